@@ -24,7 +24,6 @@ func runSmallFleet(t *testing.T, test func(t *testing.T, s *scenario)) {
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.sizeLimit = 64 << 10
 		s.useIngressLibrary("{}", "[{hosts: [shop.example], secretName: tls}]")
-		s.spec.Rollout = v1alpha1.Rollout{}
 		s.spec.Controller.ConfigPublishing.CompressionThreshold = new(int64(1))
 		s.setCertificate("shop/tls", true)
 		test(t, s)
@@ -143,8 +142,7 @@ func TestCapacity_FullFleetKeepsUpdatingAdmittedRoutes(t *testing.T) {
 func TestCapacity_NamespaceLimits(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
 		setLimits := func(limits string) {
-			s.useIngressLibrary("{}\n        namespaceLimits: "+limits, "[]")
-			s.spec.Rollout = v1alpha1.Rollout{}
+			s.useIngressLibrary("limits: {namespaces: "+limits+"}", "[]")
 		}
 		setLimits(`{"*": {routes: 2, endpoints: 3}}`)
 		s.setIngress("a/one", "x")

@@ -25,6 +25,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/cache"
+	release "k8s.io/component-base/version"
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned"
@@ -37,6 +38,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/util/probes"
 	"github.com/holdfast-project/holdfast/internal/util/typedinformer"
 	"github.com/holdfast-project/holdfast/internal/util/wakeup"
+	library "github.com/holdfast-project/holdfast/library/ingress"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
@@ -130,6 +132,8 @@ type Parts struct {
 	Checker replica.Checker
 	// Documents fetches httpResources. If it is nil, they are fetched over the network.
 	Documents http.RoundTripper
+	// Library is the Ingress library. If it is nil, the built-in one is used.
+	Library *leader.Library
 }
 
 // New creates the API clients and loads the certificates for connecting to agents. It sends no
@@ -179,10 +183,11 @@ func Assemble(options Options, parts Parts, registry *prometheus.Registry) (*Con
 		electionRegistry = prometheus.NewRegistry() // not served, because alerts count controllers by these metrics
 	}
 	metrics := status.NewMetrics(registry)
+	builtIn := &leader.Library{Release: release.Get().GitVersion, Expand: library.Expand}
 	c := &Controller{
 		options: options, agents: parts.Agents, transport: parts.Documents, registry: registry,
 		dynamic: dynamicClient, discovery: discovery.ToDiscoveryInterfaceWithContext(core.Discovery()),
-		rendering: &leader.Rendering{InputsChanged: wakeup.New(), SizeLimit: publish.MaxCheckpointBytes},
+		rendering: &leader.Rendering{Library: *cmp.Or(parts.Library, builtIn), InputsChanged: wakeup.New(), SizeLimit: publish.MaxCheckpointBytes},
 		replica: &replica.Replica{
 			Identity: election.NewIdentity(holder), PodName: options.Identity, Namespace: options.Namespace,
 			Agents: parts.Agents, Checker: parts.Checker, Kubernetes: core, Haptic: haptic,
@@ -272,7 +277,7 @@ func (c *Controller) startWatches(ctx, processCtx context.Context, background *s
 		Changed: c.rendering.InputsChanged.Raise, Metrics: httpsource.NewMetrics(c.registry), Transport: c.transport,
 	})
 	c.registry.MustRegister(watched)
-	c.rendering.Inputs = leader.NewInputSources(watched, documents)
+	c.rendering.Inputs = leader.NewInputSources(watched, documents, c.rendering.Library)
 	byName := fields.OneTermEqualSelector("metadata.name", c.options.Template).String()
 	template := typedinformer.New(c.replica.Haptic.HapticV1alpha1().HAProxyTemplateConfigs(c.options.Namespace), &v1alpha1.HAProxyTemplateConfig{}, byName)
 	if _, err := template.AddEventHandler(c.templateHandler(processCtx)); err != nil {
@@ -349,11 +354,7 @@ func (c *Controller) templateHandler(ctx context.Context) cache.ResourceEventHan
 			return
 		}
 		// Start the watches first, so that the loop never sees a template without them.
-		var spec *v1alpha1.HAProxyTemplateConfigSpec
-		if template != nil {
-			spec = &template.Spec
-		}
-		c.rendering.Inputs.SetNewest(ctx, spec)
+		c.rendering.Inputs.SetNewest(ctx, template)
 		c.replica.Templates.Set(template)
 		c.replica.Templates.Changed.Raise()
 		c.rendering.InputsChanged.Raise()

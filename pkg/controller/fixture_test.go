@@ -28,6 +28,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/health"
+	"github.com/holdfast-project/holdfast/pkg/controller/leader"
 	"github.com/holdfast-project/holdfast/pkg/controller/replica"
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
@@ -55,6 +56,8 @@ type installation struct {
 	objects *watchedObjects
 	// documents responds to the requests for httpResources.
 	documents http.RoundTripper
+	// library, if set, replaces the built-in library of the controllers that start.
+	library *leader.Library
 	// editOpenAPI, if set, modifies the OpenAPI document of the CRDs.
 	editOpenAPI func(document map[string]any)
 	// pruned, if set, names a field that the HAProxyCfg CRD prunes.
@@ -109,7 +112,7 @@ func (in *installation) start(name string, edits ...func(*Options)) *process {
 		edit(&options)
 	}
 	c, err := Assemble(options,
-		Parts{Config: in.config(name), Agents: in.fleet, Checker: in.checker, Documents: in.documents}, prometheus.NewRegistry())
+		Parts{Config: in.config(name), Agents: in.fleet, Checker: in.checker, Documents: in.documents, Library: in.library}, prometheus.NewRegistry())
 	in.must(err)
 	if !in.realPacing {
 		c.rendering.MinCheckpointInterval = throttle

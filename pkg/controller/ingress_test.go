@@ -3,7 +3,6 @@ package controller
 import (
 	"encoding/base64"
 	"fmt"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -13,24 +12,30 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/ingress/rows"
+	library "github.com/holdfast-project/holdfast/library/ingress"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
 )
 
-// useIngressLibrary selects the shipped Ingress template and creates the site shop.example.
-// Both defaultCertificate and tls are YAML.
-func (s *scenario) useIngressLibrary(defaultCertificate, tls string) {
+// useIngressLibrary selects the Ingress library and creates the site shop.example.
+// settings is spec.ingress, and tls that field of the site's Ingress. Both are YAML.
+func (s *scenario) useIngressLibrary(settings, tls string) {
 	s.t.Helper()
-	raw, err := os.ReadFile("../../manifests/examples/ingress.yaml")
-	s.must(err)
-	var template v1alpha1.HAProxyTemplateConfig
-	s.must(yaml.Unmarshal([]byte(strings.Replace(string(raw), "defaultCertificate: {}", "defaultCertificate: "+defaultCertificate, 1)), &template))
-	template.Spec.PodSelector = s.spec.PodSelector
-	s.spec = template.Spec
+	s.spec = v1alpha1.HAProxyTemplateConfigSpec{PodSelector: s.spec.PodSelector}
+	s.must(yaml.UnmarshalStrict([]byte(settings), &s.spec.Ingress))
 	s.putYAML("Service", "shop/web", `spec: {ports: [{name: http, port: 80}]}`)
 	s.putYAML("Ingress", "shop/web", `spec: {ingressClassName: holdfast, tls: `+tls+`, rules: [{host: shop.example, http: {paths: [
 		{path: /, pathType: Prefix, backend: {service: {name: web, port: {number: 80}}}}]}}]}`)
 	s.setShopEndpoint("10.0.0.1")
+}
+
+// customizeLibrary replaces s.spec by its expansion, as a custom template that a test can edit.
+func (s *scenario) customizeLibrary() {
+	s.t.Helper()
+	expanded, err := library.Expand(&s.spec, namespace)
+	s.must(err)
+	s.spec = *expanded
+	s.spec.Ingress = nil
 }
 
 func (s *scenario) putYAML(kind, key, text string) {
@@ -61,7 +66,7 @@ func (s *scenario) setCertificate(key string, valid bool) string {
 // See ingress-nginx #2204.
 func TestIngress_DeletedDefaultCertificateFreezesNothing(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
-		s.useIngressLibrary("{namespace: edge, name: default}", "[]")
+		s.useIngressLibrary("tls: {defaultCertificate: {namespace: edge, name: default}}", "[]")
 		certificate := s.setCertificate("edge/default", true)
 		s.restart()
 		s.expectServed(certificate, "10.0.0.1")
@@ -84,6 +89,7 @@ func TestIngress_SearchReportsNoProblems(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
 		sites := s.spec.WatchedResources["sites"]
 		s.useIngressLibrary("{}", "[]")
+		s.customizeLibrary()
 		s.spec.WatchedResources["sites"] = sites
 		s.spec.HAProxyConfig.Template += "\n" + siteTags
 		s.putYAML("Service", "edge/proxy", `spec: {}`)
@@ -112,6 +118,7 @@ func TestIngress_HeldAccessRuleClosesRoutesAcrossLeaders(t *testing.T) {
 			pass(10 * time.Second)
 		}
 		s.useIngressLibrary("{}", "[]")
+		s.customizeLibrary()
 		s.spec.HAProxyConfig.Template += `{{ range resources "ingresses" }}  log-tag '{{ dig "metadata" "annotations" "tag" "none" . }}'` + "\n{{ end }}"
 		s.restart()
 		setAnnotations("tag: faulty")
@@ -142,6 +149,7 @@ func TestIngress_HeldAccessRuleClosesRoutesAcrossLeaders(t *testing.T) {
 func TestIngress_ReferencedSecretsSurviveARestartAndLeaveWhenDeleted(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.useIngressLibrary("{}", "[{secretName: tls}]")
+		s.customizeLibrary()
 		// The fake ignores field selectors, so these would provide every Secret.
 		delete(s.spec.WatchedResources, "certificates")
 		delete(s.spec.WatchedResources, "fallback")

@@ -17,8 +17,7 @@ const challengePath = "/.well-known/acme-challenge/"
 
 // limitRoutes serves shop.example with TLS, and limits the routes of each namespace.
 func (s *scenario) limitRoutes(routes int) {
-	s.useIngressLibrary(fmt.Sprintf("{}\n        namespaceLimits: {'*': {routes: %d}}", routes), "[{hosts: [shop.example], secretName: tls}]")
-	s.spec.Rollout = v1alpha1.Rollout{}
+	s.useIngressLibrary(fmt.Sprintf("limits: {namespaces: {'*': {routes: %d}}}", routes), "[{hosts: [shop.example], secretName: tls}]")
 }
 
 // setRules stores an Ingress with one rule for each HOST/PATH. tls is YAML.
@@ -41,7 +40,6 @@ func (s *scenario) expectPrefixRows(text string, want int) {
 func TestNamespaceLimits_DefaultRefusesLongTLSList(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.useIngressLibrary("{}", "[]")
-		s.spec.Rollout = v1alpha1.Rollout{}
 		s.setRules("dev/small", "[]", "*.dev.example/")
 		s.restart()
 		list := "[{hosts: [" + strings.Repeat("a.dev.example,", 1000) + "]}]"

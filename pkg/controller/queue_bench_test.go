@@ -27,6 +27,7 @@ func BenchmarkQueue(b *testing.B) {
 	s := &scenario{installation: in, pod: in.addPod()}
 	s.spec.PodSelector.MatchLabels = map[string]string{"app": "proxy"}
 	s.useIngressLibrary("{}", "[]")
+	s.customizeLibrary()
 	delete(s.spec.WatchedResources, "fallback") // the fake client ignores its field selector
 	authority := certificates.NewAuthority(b, "authority")
 	for i := range 3000 {

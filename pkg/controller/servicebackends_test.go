@@ -28,7 +28,6 @@ func (s *scenario) expectStreamed(want ...string) {
 func TestServiceBackends_OnlyStrictModeRendersEndpoints(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.useIngressLibrary("{}", "[]")
-		s.spec.Rollout = v1alpha1.Rollout{}
 		s.restart()
 		renders := s.leader.metrics.Renders.WithLabelValues("accepted")
 		before := testutil.ToFloat64(renders)
@@ -103,6 +102,7 @@ func TestServiceBackends_GateRefusesAPortWithoutEndpoints(t *testing.T) {
 func TestServiceBackends_StrictModeCompletesANarrowWatch(t *testing.T) {
 	runScenario(t, func(_ *testing.T, s *scenario) {
 		s.useIngressLibrary("{}", "[]")
+		s.customizeLibrary()
 		s.spec.Recovery.Strict = true
 		s.spec.WatchedResources["own"] = v1alpha1.WatchedResource{APIVersion: "discovery.k8s.io/v1", Resources: "endpointslices", Namespaces: []string{"other"}}
 		s.setShopEndpoint("10.0.0.3")

@@ -63,7 +63,8 @@ func runTenants(t *testing.T, test func(t *testing.T, s *tenants)) {
 		s := &tenants{scenario: base, proxies: []*proxyPod{base.pod}, subnets: map[string]int{}}
 		s.checker = s
 		s.hangs.Store(int64(checkTimeout))
-		s.useIngressLibrary("{namespace: edge, name: default}", "[]")
+		s.useIngressLibrary("tls: {defaultCertificate: {namespace: edge, name: default}}", "[]")
+		s.customizeLibrary()
 		s.spec.HAProxyConfig.Template += "\n" + ingressTags
 		s.addSites("shop", "blog")
 		test(t, s)

@@ -64,7 +64,7 @@ func mayConcern(s *views.ChangeRecordStatus, ingress string) bool {
 		return false
 	}
 	isCause := slices.ContainsFunc(r.Causes, func(o views.ChangedObject) bool {
-		affectsAll := o.Kind == v1alpha1.KindTemplateConfig // an edit, a rollback or a resume
+		affectsAll := o.Kind == v1alpha1.KindTemplateConfig || o.Kind == fencing.KindRelease // an edit, a rollback, a resume or an upgrade
 		return affectsAll || o.Kind == "Ingress" && o.Namespace+"/"+o.Name == ingress
 	})
 	isWeakened := slices.ContainsFunc(r.Weakened, func(w views.WeakenedIngress) bool { return r.Namespace+"/"+w.Name == ingress })
@@ -116,7 +116,9 @@ func reportedDetails(s *views.ChangeRecordStatus, earlier []*views.ChangeRecord)
 		causes = nil
 	}
 	for _, cause := range causes {
-		cause.FieldManager = cmp.Or(cause.FieldManager, unknownAuthor)
+		if cause.Kind != fencing.KindRelease {
+			cause.FieldManager = cmp.Or(cause.FieldManager, unknownAuthor)
+		}
 		if cause.Kind == fencing.KindPinned {
 			lines.add("cause: ", "rollback to "+checkpoint.ShortID(s.Checksum))
 			continue

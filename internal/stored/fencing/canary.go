@@ -94,12 +94,17 @@ type CanaryRecord struct {
 	WithoutProbes bool `json:"withoutProbes,omitempty"`
 	// OfObjects marks a canary of changed objects, rather than of a new template.
 	OfObjects bool `json:"search,omitempty"`
-	// Displaced is the template's canary that a canary of objects has replaced, so that a rejection stays in force.
+	// Displaced is the template's canary that this one has replaced, so that a rejection stays in force.
 	Displaced *CanaryRecord `json:"displaced,omitempty"`
 
 	// Observed means that the pod watches its traffic. Lockout is the revision's last trial that failed by that.
 	Observed bool    `json:"observed,omitempty"`
 	Lockout  Lockout `json:"lockout,omitzero"`
+
+	// Release is the controller's version if the canary tests its Ingress library, with the spec that was already in use.
+	Release string `json:"release,omitempty"`
+	// Spec is the hash of the user's spec if the rejection is known not to be the fault of a new Ingress library.
+	Spec string `json:"spec,omitempty"`
 }
 
 // OfTemplate returns the last canary of a template revision, or nil. c may be nil.
@@ -108,6 +113,33 @@ func (c *CanaryRecord) OfTemplate() *CanaryRecord {
 		return c.Displaced
 	}
 	return c
+}
+
+// Alone returns a copy of c without Displaced. c may be nil.
+func (c *CanaryRecord) Alone() *CanaryRecord {
+	if c == nil {
+		return nil
+	}
+	alone := *c
+	alone.Displaced = nil
+	return &alone
+}
+
+// LastRejected returns the newest rejection among c and the canaries that it has displaced, or nil. c may be nil.
+func (c *CanaryRecord) LastRejected() *CanaryRecord {
+	if c == nil || c.IsRejected() {
+		return c
+	}
+	return c.Displaced.LastRejected()
+}
+
+// includes reports whether c, which may be nil, or a canary that it has displaced is the given trial with the same result.
+func (c *CanaryRecord) includes(trial CanaryRecord) bool {
+	if c == nil {
+		return false
+	}
+	trial.Spec = c.Spec // it can be set later
+	return c.comparable() == trial.comparable() || c.Displaced.includes(trial)
 }
 
 // IsRejected reports whether the canary has failed. c may be nil.
@@ -127,6 +159,14 @@ func (c CanaryRecord) comparable() CanaryRecord {
 	return c
 }
 
+// Subject names what the canary tests, for the start of a sentence.
+func (c *CanaryRecord) Subject() string {
+	if c.Release != "" {
+		return fmt.Sprintf("The Ingress library of release %.64q", c.Release)
+	}
+	return fmt.Sprintf("Generation %d", c.Generation)
+}
+
 // Describe returns one sentence, without a final period, for conditions and events.
 func (c *CanaryRecord) Describe() string {
 	cause := "its result is unknown after several attempts, so the template may be stopping the pods"
@@ -141,11 +181,11 @@ func (c *CanaryRecord) Describe() string {
 	case CanaryLoadFailed:
 		cause = "HAProxy did not load it"
 	}
-	return fmt.Sprintf("Generation %d was rejected by its canary on pod %s: %s", c.Generation, c.PodName, cause)
+	return fmt.Sprintf("%s was rejected by its canary on pod %s: %s", c.Subject(), c.PodName, cause)
 }
 
 func (c *CanaryRecord) describeRunning() string {
-	text := fmt.Sprintf("Generation %d is being tested on pod %s", c.Generation, c.PodName)
+	text := fmt.Sprintf("%s is being tested on pod %s", c.Subject(), c.PodName)
 	if c.Observed {
 		text += ", which observes its traffic"
 	}
@@ -158,9 +198,9 @@ func (c *CanaryRecord) describeRunning() string {
 // SetCanary replaces the canary, or removes it if canary is nil. A rejection is also added to
 // RejectedCanaries. The recorded output does not change.
 func (i *Intent) SetCanary(canary *CanaryRecord) {
-	if canary.IsRejected() && !canary.Equal(i.Canary.OfTemplate()) {
+	if canary.IsRejected() && !i.Canary.includes(*canary) {
 		earlier := i.RejectedCanaries[:min(len(i.RejectedCanaries), MaxRejectedCanaries-1)]
-		i.RejectedCanaries = slices.Concat([]CanaryRecord{*canary}, earlier)
+		i.RejectedCanaries = slices.Concat([]CanaryRecord{*canary.Alone()}, earlier)
 	}
 	i.Canary = canary
 }

@@ -44,6 +44,9 @@ type ChangeCounts struct {
 // KindPinned is the kind of the ChangeCause that names the checkpoint of a rollback. The template is its other cause.
 const KindPinned = "RetainedCheckpoint"
 
+// KindRelease is the kind of the cause of a change that a new Ingress library has made. Its name is the controller's version.
+const KindRelease = "Release"
+
 // ChangeCause identifies the revision of an input.
 type ChangeCause struct {
 	Kind            string `json:"kind"`

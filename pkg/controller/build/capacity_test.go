@@ -5,10 +5,10 @@ import (
 	"crypto/sha256"
 	"crypto/x509"
 	"encoding/base64"
+	"encoding/json"
 	"flag"
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"strings"
 	"testing"
 	"testing/cryptotest"
@@ -25,6 +25,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	library "github.com/holdfast-project/holdfast/library/ingress"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
 	testcerts "github.com/holdfast-project/holdfast/test/framework/certificates"
@@ -44,15 +45,24 @@ type filler struct {
 	authority *testcerts.Authority
 }
 
+// libraryTemplate returns the expansion of the default settings.
+func libraryTemplate() *v1alpha1.HAProxyTemplateConfig {
+	spec := &v1alpha1.HAProxyTemplateConfigSpec{Ingress: &v1alpha1.IngressConfig{}}
+	template := &v1alpha1.HAProxyTemplateConfig{Spec: *must(library.Expand(spec, "edge"))}
+	template.Name = "edge"
+	return template
+}
+
 func newFiller(t testing.TB, limit int, options ...string) *filler {
 	f := &filler{TB: t, attempt: Attempt{Objects: render.Snapshot{}, Served: &Served{}}, authority: testcerts.NewAuthority(t, "authority")}
-	raw, err := os.ReadFile("../../../manifests/examples/ingress.yaml")
-	f.must(err)
-	template := &v1alpha1.HAProxyTemplateConfig{}
-	f.must(yaml.Unmarshal(raw, template))
+	template := libraryTemplate()
 	template.Spec.Controller.ConfigPublishing.CompressionThreshold = new(int64(4 << 10))
 	values := &template.Spec.TemplatingSettings.ExtraContext.Raw
-	*values = bytes.Replace(*values, []byte(`"class":`), []byte(`"namespaceLimits":{"*":{}},`+strings.Join(options, "")+`"class":`), 1)
+	var decoded map[string]any
+	f.must(json.Unmarshal(*values, &decoded))
+	ingressOptions := decoded["ingress"].(map[string]any)
+	f.must(json.Unmarshal([]byte(`{`+strings.Join(options, "")+`"namespaceLimits":{"*":{}}}`), &ingressOptions))
+	*values = must(json.Marshal(decoded))
 	f.template = template
 	f.setStrict(false)
 	publisher := publish.New(publish.SettingsFor(template), publish.Clients{}, nil, nil, publish.NewMetrics(prometheus.NewRegistry()))

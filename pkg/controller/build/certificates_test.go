@@ -8,7 +8,6 @@ import (
 	"encoding/pem"
 	"fmt"
 	"math/big"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -20,7 +19,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
-	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
@@ -53,10 +51,11 @@ func siteWithKey(bits int) render.Snapshot {
 func TestJudge_RejectedCertificateFailsOnlyIfItIsServed(t *testing.T) {
 	checker := check.New(requires.HAProxy(t), "")
 	b := Builder{Limit: 1 << 20, StoredSize: func(*checkpoint.Output, int) (int, error) { return 0, nil }}
-	library := string(must(os.ReadFile("../../../manifests/examples/ingress.yaml")))
-	build := func(manifest string, attempt Attempt) Result {
-		template := &v1alpha1.HAProxyTemplateConfig{}
-		renderer := must(render.Compile(must(template, yaml.Unmarshal([]byte(manifest), template))))
+	library := libraryTemplate().Spec.HAProxyConfig.Template
+	build := func(config string, attempt Attempt) Result {
+		template := libraryTemplate()
+		template.Spec.HAProxyConfig.Template = config
+		renderer := must(render.Compile(template))
 		attempt.Served = &Served{}
 		result := b.Render(t.Context(), renderer, attempt)
 		for result.Output != nil && result.Output.Check == nil {

@@ -45,21 +45,25 @@ func (m *Machine) runCanary(ev *evaluation) {
 	// An optional canary is skipped if no pod serves traffic. That is allowed for a new template while the term has no
 	// other output to give the pods. For example, the stored inputs are lost and all pods are new.
 	isNewTemplate := !slices.Contains(m.Templates(), record.Template)
-	optional := isNewTemplate && m.intended() == nil
+	isNewCandidate := m.isUpgrading() && len(m.unproven) == 0
+	optional := (isNewTemplate || isNewCandidate) && m.intended() == nil
 	ev.pending = true
 	m.sequence += 2 // the second number is for returning the pod to the intended output
-	m.await(StartCanary{Job: ev.job, Canary: record, Output: ev.output, Sequence: m.sequence - 1, Optional: optional})
+	m.await(StartCanary{Job: ev.job, Canary: record, Output: ev.output, Sequence: m.sequence - 1, Optional: optional, Upgrade: m.isUpgrading()})
 }
 
 // newCanaryRecord describes a proposal's canary for the intent, which has room for only one. A canary that tests only
 // objects therefore keeps the template's last canary in Displaced, where OfTemplate finds it. A canary that tests a
-// template continues from that revision's last canary, if there is one.
+// template continues from that revision's last canary, if there is one. During an upgrade, it displaces the canary of the other candidate.
 func (m *Machine) newCanaryRecord(ev *evaluation, testsTemplate bool) fencing.CanaryRecord {
 	record := fencing.CanaryRecord{Template: ev.attempt.Template, Generation: m.latest.Policy.Generation, Since: m.now.UTC().Truncate(time.Second)}
+	record.Displaced = m.canaryOf(m.otherCandidate(record.Template)).Alone()
 	switch last := m.canaryOf(record.Template); {
 	case !testsTemplate:
 		record.OfObjects = true
 		record.Displaced = m.canary.OfTemplate()
+	case last.IsRejected() && last.Template != record.Template && m.isUpgrading():
+		// The operator has overridden the rejection of an edit. That does not excuse the new library.
 	case last.IsRejected():
 		record.WithoutProbes = true // only the override gets a rejected template this far
 	case last != nil:
@@ -84,7 +88,8 @@ func (m *Machine) onCanaryStarted(e CanaryStarted) {
 
 // onCanaryEnded turns the result of a canary into a verdict. The first rule that applies decides:
 //
-//  1. If the canary has passed, the batch is merged.
+//  1. If the canary has passed, the batch is merged. An upgrade also needs the pod to stay, because its rollout
+//     deletes pods, which then get no traffic to refuse.
 //  2. If it did not start or its pod was deleted, the batch is postponed.
 //  3. If the pod cannot load the output, and runs the HAProxy branch that checked it, the batch fails.
 //  4. Any other load failure postpones the batch. So does any other result of a canary that tests only objects.
@@ -99,6 +104,8 @@ func (m *Machine) onCanaryEnded(result fencing.CanaryResult) {
 	m.record = recordNow
 	noResult := "no result from pod " + m.canary.PodName + ": " + result.Detail
 	switch {
+	case result.PodDeleted && m.isUpgrading():
+		m.postpone(ev, noResult)
 	case result.Outcome == fencing.CanaryPassed:
 		m.merge(ev)
 	case result.Outcome == fencing.CanaryNotStarted, result.PodDeleted:
@@ -142,29 +149,36 @@ func (m *Machine) rejectCanary(result fencing.CanaryResult) {
 	record.Lockout = result.Lockout
 	if !record.WithoutProbes {
 		policy := m.latest.Policy
-		record.Refusal = policy.overrideFor(policy.refusalID(m.base.Override, "canary "+record.Template+" "+string(record.Reason)+" "+record.Probe))
+		record.Refusal = policy.overrideFor(policy.refusalID(m.base.Override, record.Template, "canary "+string(record.Reason)+" "+record.Probe))
 	}
 	m.canary = &record
-	m.canaryDetail = result.Detail
+	m.canaryDetail = map[string]string{record.Template: result.Detail}
 }
 
 // canaryOf returns the last canary of a template revision, or nil.
 func (m *Machine) canaryOf(template string) *fencing.CanaryRecord {
-	if last := m.canary.OfTemplate(); last != nil && last.Template == template {
-		return last
+	newest := &m.latest.Newest
+	for last := m.canary.OfTemplate(); last != nil; last = last.Displaced {
+		rejectsEdit := template == newest.Template && last.Spec != "" && last.Spec == newest.Spec
+		if last.Template == template || rejectsEdit {
+			return last
+		}
 	}
 	return nil
 }
 
 // canaryFailure returns the rejection of the newest template by its canary, or nil if none is in force.
-func (m *Machine) canaryFailure() *build.Failure {
-	record := m.canaryOf(m.latest.Newest.Template)
+func (m *Machine) canaryFailure() *build.Failure { return m.rejectionOf(m.latest.Newest.Template) }
+
+// rejectionOf is canaryFailure for any revision.
+func (m *Machine) rejectionOf(template string) *build.Failure {
+	record := m.canaryOf(template)
 	if !record.IsRejected() || m.latest.Policy.overrides(record.Refusal) {
 		return nil
 	}
 	failure := &build.Failure{Reason: ReasonCanaryFailed, Message: record.Describe(), Override: record.Refusal}
-	if m.canaryDetail != "" {
-		failure.Message += " (" + m.canaryDetail + ")"
+	if detail := m.canaryDetail[record.Template]; detail != "" {
+		failure.Message += " (" + detail + ")"
 	}
 	return failure
 }
@@ -175,7 +189,11 @@ func (m *Machine) settleCanary() {
 	if m.evaluation.isCanaryRunning() || m.intended() == nil {
 		return // the pod may still run the canary
 	}
-	m.canary = m.canaryOf(m.latest.Newest.Template)
+	m.canary = m.canaryOf(m.latest.Newest.Template).Alone()
+	// If the base works with the same library, the edit is at fault. Its rejection then also applies to other releases.
+	if base := m.source(m.base.Template); m.canary.IsRejected() && base != nil && base.Spec != "" {
+		m.canary.Spec = m.latest.Newest.Spec
+	}
 	if m.latest.Newest.Template == m.base.Template {
 		m.canary = nil
 	}

@@ -19,6 +19,7 @@
 //	evaluation.go  the steps of a batch: render, check, gate (gate.go), canary (canary.go)
 //	verdict.go     merging and holding
 //	fallback.go    what is tried when the base itself fails
+//	upgrade.go     a base that another Ingress library has rendered
 //	unlisted.go    namespaces that did not fit into the stored inputs
 //	pods.go        receipts, and outputs that pods reject
 //	policy.go      strict mode and the override

@@ -128,14 +128,19 @@ func (m *Machine) requeue(ev *evaluation) {
 
 // postpone ends an evaluation that cannot get a verdict now, through no fault of its changes.
 func (m *Machine) postpone(ev *evaluation, why string) {
-	if ev.kind == fallback {
+	isValidCandidate := m.isUpgrading() && ev.step == stepCanary
+	if ev.kind == fallback && !isValidCandidate {
 		m.fail(ev, &build.Failure{Undecided: true, Reason: build.ReasonCheckUnfinished, Message: why})
 		return
 	}
 	m.endEvaluation()
 	ev.waits++
 	ev.notBefore = m.now.Add(postponeBackoff.Delay(ev.waits))
-	m.requeue(ev)
+	if isValidCandidate {
+		m.awaitCanary(ev.batch)
+	} else {
+		m.requeue(ev)
+	}
 	m.syncChanges()
 }
 

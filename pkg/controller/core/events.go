@@ -24,6 +24,8 @@ type Object = unstructured.Unstructured
 type Source struct {
 	// Template is the hash of the revision.
 	Template string
+	// Spec is the hash of the user's spec, without the Ingress library. It is empty for a custom template.
+	Spec string
 	// Objects may be rendered only if Pending is false and Failure is nil. Otherwise it is nil or lacks resources.
 	Objects render.Snapshot
 	// Pending means that a watch or the first fetch of an HTTP resource has not finished.
@@ -70,6 +72,9 @@ type Observed struct {
 	// Previous is the template that Machine.Template names. It is nil if that template is the newest
 	// one or is lost.
 	Previous *Source
+	// Outdated is the result of Machine.Template if another Ingress library has rendered that template, and otherwise empty.
+	// Previous is then the same spec with this leader's library, or nil if that is the newest template. See upgrade.go.
+	Outdated string
 	Policy   Policy
 	// Reserved are the addresses that must not be listed as servers. It is nil unless the newest or the previous template is strict.
 	Reserved addresses.Reserved
@@ -146,6 +151,8 @@ type StartCanary struct {
 	Sequence uint64
 	// Optional asks to skip the canary if no pod serves traffic that it could protect.
 	Optional bool
+	// Upgrade means that the output comes from another Ingress library than the served one.
+	Upgrade bool
 }
 
 // CanaryStarted answers StartCanary. If Canary is set, CanaryEnded follows. If Canary and Err are nil, the canary was skipped.

@@ -62,7 +62,7 @@ func (m *Machine) mayRenderBase() bool {
 	if m.base.Template == m.latest.Newest.Template {
 		return true
 	}
-	return m.base.Template != "" && m.latest.Policy.holdsTemplate()
+	return m.base.Template != "" && m.latest.Policy.holdsTemplate() && !m.isUpgrading()
 }
 
 func (m *Machine) needsFallback() bool {
@@ -88,6 +88,12 @@ func (m *Machine) planFallbacks() (fallbacks []batch) {
 		if b := (batch{kind: fallback, template: template, keys: keys}); !slices.ContainsFunc(fallbacks, b.repeats) {
 			fallbacks = append(fallbacks, b)
 		}
+	}
+	if m.isUpgrading() {
+		// The candidates go first, without the waiting changes, so that a tenant's edit cannot fail their canary.
+		preferred = m.upgradedBase().Template
+		add(newest, m.withReplacements(nil))
+		add(preferred, m.withReplacements(nil))
 	}
 	untried := m.keysWhere((*change).isUntried)
 	// 1. A waiting change may repair the base, for example an edit of the Ingress that a new HAProxy rejects.
@@ -122,14 +128,17 @@ func (m *Machine) startFallback() {
 		m.fallbacks = m.planFallbacks()
 	}
 	for len(m.fallbacks) > 0 {
+		if next := &m.fallbacks[0]; next.waits > 0 {
+			next.keys = m.withReplacements(next.keys)
+		}
 		b := m.fallbacks[0]
 		source := m.source(cmp.Or(b.template, m.base.Template))
 		failure := source.Failure
 		if b.hasTemplate() {
-			failure = cmp.Or(failure, m.canaryFailure())
+			failure = cmp.Or(failure, m.rejectionOf(b.template))
 		}
 		switch {
-		case source.Pending:
+		case source.Pending, !m.hasReached(b.notBefore):
 			return
 		case failure == nil:
 			m.start(b)
@@ -148,19 +157,22 @@ func (m *Machine) failFallback(ev *evaluation, failure *build.Failure) {
 		m.cause = nil
 		m.fallbacks = m.planFallbacks()
 	}
-	if ev.hasTemplate() && !isCostly(failure) {
+	blamesTemplate := !isCostly(failure) || m.isUpgrading() // dropFallback may not keep a candidate's failure
+	if ev.template == m.latest.Newest.Template && blamesTemplate {
 		m.templateHold = m.templateHold.after(failure, m.now)
 	}
 	m.dropFallback(ev.batch, failure)
 }
 
 // dropFallback removes a failed fallback, and blocks the leader if it was the last. The leader is blocked with the
-// search's first failure, which m.cause keeps.
+// search's first failure, which m.cause keeps. During an upgrade, that is the first failure of the upgraded base.
 func (m *Machine) dropFallback(b batch, failure *build.Failure) {
-	m.cause = cmp.Or(m.cause, failure)
+	if !m.isUpgrading() || b.template == m.upgradedBase().Template {
+		m.cause = cmp.Or(m.cause, failure)
+	}
 	m.fallbacks = slices.DeleteFunc(m.fallbacks, b.repeats)
 	if len(m.fallbacks) == 0 {
-		m.blocked = m.blocked.after(m.cause, m.now)
+		m.blocked = m.blocked.after(cmp.Or(m.cause, failure), m.now)
 	}
 }
 

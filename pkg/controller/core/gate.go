@@ -70,7 +70,7 @@ func (m *Machine) onCompared(tables Compared) {
 		refusals = append(refusals, refuseRemovals(tables, ev.output.Ingresses.NamesWithoutCertificate, policy.MaxRemovedPercent)...)
 	}
 	for _, r := range refusals {
-		id := policy.refusalID(m.base.Override, r.subject)
+		id := policy.refusalID(m.base.Override, ev.attempt.Template, r.subject)
 		if !policy.overrides(id) {
 			m.fail(ev, &build.Failure{Reason: ReasonWouldRemoveRoutes, Message: r.message, Override: policy.overrideFor(id)})
 			return
@@ -132,7 +132,7 @@ func (m *Machine) offerOverride(ev *evaluation, failure *build.Failure) *build.F
 	if named := ev.named(failure); len(named) > 0 {
 		r := refuseForTemplate(named)
 		offer.Message += "; with the override, " + r.message
-		offer.Override = policy.overrideFor(policy.refusalID(m.base.Override, r.subject))
+		offer.Override = policy.overrideFor(policy.refusalID(m.base.Override, ev.attempt.Template, r.subject))
 	}
 	return &offer
 }

@@ -89,9 +89,9 @@ type Machine struct {
 	// pendingRejection is a pod's rejection that does not count yet, because other pods have not answered or because that
 	// pod runs another release branch of HAProxy.
 	pendingRejection *hold
-	// canary is stored in the intent. canaryDetail is the message of its rejection, and is kept only in memory.
+	// canary is stored in the intent. canaryDetail has the message of the last rejection, by template, and is kept only in memory.
 	canary       *fencing.CanaryRecord
-	canaryDetail string
+	canaryDetail map[string]string
 
 	// jobs and sequence are counters, from which jobs get their IDs and outputs their sequence numbers.
 	jobs     JobID
@@ -251,6 +251,9 @@ func (m *Machine) source(template string) *Source {
 			return s
 		}
 	}
+	if template != "" && template == m.latest.Outdated {
+		return m.upgradedBase()
+	}
 	return nil
 }
 
@@ -329,7 +332,7 @@ func (m *Machine) NextWake() (next time.Time, ok bool) {
 	for _, c := range m.changes {
 		times = append(times, c.hold.dueAt())
 	}
-	for _, b := range m.queue {
+	for _, b := range slices.Concat(m.queue, m.fallbacks) {
 		times = append(times, b.notBefore)
 	}
 	next = never

@@ -59,9 +59,10 @@ func (p Policy) limitsRemovals() bool { return !p.Strict }
 func (p Policy) PublishesWhileBlocked() bool { return !p.Strict }
 
 // refusalID returns the ID of a refusal, such as "7-1f2e3d4c5b6a". It depends on the last override that was used,
-// so an annotation that stays in place does not lift the same refusal a second time.
-func (p Policy) refusalID(lastOverride, subject string) string {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%q %d %q %q", p.TemplateUID, p.Generation, lastOverride, subject))
+// so an annotation that stays in place does not lift the same refusal a second time. It also depends on the hash of
+// the refused template, because a new Ingress library does not change the generation.
+func (p Policy) refusalID(lastOverride, template, subject string) string {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %d %q %q %q", p.TemplateUID, p.Generation, lastOverride, template, subject))
 	return fmt.Sprintf("%d-%x", p.Generation, sum[:refusalHashBytes])
 }
 

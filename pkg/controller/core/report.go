@@ -69,13 +69,21 @@ type QueueReport struct {
 	Searching *build.Failure
 
 	CanaryPhase CanaryPhase
-	// Canary is the last canary of a template, or nil.
+	// Canary is the last canary of a template, preferably of the newest one, or nil.
 	Canary *fencing.CanaryRecord
+	// RunningCanary is nil unless a pod is testing a template. During an upgrade, that need not be the newest one.
+	RunningCanary *fencing.CanaryRecord
+	// Upgrading means that the proxies run the output of another Ingress library, and this leader's has not passed yet.
+	Upgrading bool
 }
 
 // Report returns the current state.
 func (m *Machine) Report() QueueReport {
-	r := QueueReport{Output: m.intended(), Evaluating: m.evaluation != nil, Canary: m.canary.OfTemplate(), Held: m.heldChanges(), Waiting: m.waitingChanges()}
+	r := QueueReport{Output: m.intended(), Evaluating: m.evaluation != nil, Upgrading: m.isUpgrading(), Held: m.heldChanges(), Waiting: m.waitingChanges()}
+	r.Canary = cmp.Or(m.canaryOf(m.latest.Newest.Template), m.canary.OfTemplate())
+	if m.evaluation.isCanaryRunning() {
+		r.RunningCanary = m.canaryOf(m.evaluation.template)
+	}
 	if m.base.Template == m.latest.Newest.Template {
 		r.NewestAccepted = r.Output != nil
 	} else {
@@ -84,7 +92,8 @@ func (m *Machine) Report() QueueReport {
 		if m.templateHold != nil && r.CanaryPhase == CanaryNone {
 			r.TemplateFailure = cmp.Or(r.TemplateFailure, m.templateHold.failure)
 		}
-		r.TemplateHeld = r.TemplateFailure != nil && m.mayRenderBase()
+		hasEarlierSpec := m.mayRenderBase() || m.otherCandidate(m.latest.Newest.Template) != ""
+		r.TemplateHeld = r.TemplateFailure != nil && hasEarlierSpec
 	}
 	if r.Evaluating {
 		r.Searching = m.cause
@@ -126,14 +135,15 @@ func (h Held) degradation() *build.Failure {
 }
 
 func (m *Machine) canaryPhase() CanaryPhase {
+	newest := m.latest.Newest.Template
 	// batch.waits counts how often a batch was postponed.
-	isPostponedTemplate := func(b batch) bool { return b.hasTemplate() && b.waits > 0 }
+	isPostponedTemplate := func(b batch) bool { return b.template == newest && b.waits > 0 }
 	switch ev := m.evaluation; {
 	case m.canaryFailure() != nil:
 		return CanaryRejected
-	case ev.isCanaryRunning() && m.canaryOf(ev.template) != nil:
+	case ev.isCanaryRunning() && ev.template == newest && m.canaryOf(newest) != nil:
 		return CanaryRunning
-	case slices.ContainsFunc(m.queue, isPostponedTemplate), ev != nil && isPostponedTemplate(ev.batch):
+	case slices.ContainsFunc(slices.Concat(m.queue, m.fallbacks), isPostponedTemplate), ev != nil && isPostponedTemplate(ev.batch):
 		return CanaryWaiting
 	}
 	return CanaryNone

@@ -41,6 +41,8 @@ type PodStatus struct {
 	// condition's transition time, which may be zero.
 	NotReady      bool
 	NotReadySince time.Time
+	// ReadySince is the transition time of a Ready condition that is True, or zero.
+	ReadySince time.Time
 	// NeverStarted is true if the HAProxy container is waiting for its first start.
 	NeverStarted bool
 	// MissingImage is an image of the pod that cannot be pulled, or empty.
@@ -142,6 +144,8 @@ func statusOf(pod *corev1.Pod) (s PodStatus) {
 		if c.Type == corev1.PodReady && c.Status != corev1.ConditionTrue {
 			s.NotReady = true
 			s.NotReadySince = c.LastTransitionTime.UTC()
+		} else if c.Type == corev1.PodReady {
+			s.ReadySince = c.LastTransitionTime.UTC()
 		}
 	}
 	containers := pod.Status.ContainerStatuses

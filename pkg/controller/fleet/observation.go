@@ -20,6 +20,12 @@ import (
 // busyStateTimeout limits the search for a busy pod, so that an agent that hangs hardly delays a canary.
 const busyStateTimeout = time.Second
 
+// timeToBecomeBusy is the period by which an agent judges whether it is busy.
+const timeToBecomeBusy = time.Minute
+
+// errNoBusyPod means that it is too early to tell whether the fleet has traffic. The caller should try again later.
+var errNoBusyPod = errors.New("no proxy pod is busy, or has been Ready for a minute")
+
 // errCannotObserve means that a trial cannot be repeated on this pod.
 var errCannotObserve = errors.New("the pod's agent is too old to observe traffic")
 
@@ -30,25 +36,73 @@ var errCannotObserve = errors.New("the pod's agent is too old to observe traffic
 func (f *Fleet) PreferBusyPod(ctx context.Context, best Pod, earlier fencing.Lockout) (_ Pod, observes bool) {
 	ranked, _ := f.rankCanaryPods()
 	pods := substitutesFor(best, ranked)
-	ctx, cancel := context.WithTimeout(ctx, busyStateTimeout)
+	if pod, found := podToObserve(pods, f.readActivity(ctx, pods, busyStateTimeout), earlier); found {
+		return pod, true
+	}
+	return best, !earlier.IsZero()
+}
+
+// ChooseUpgradePod is PreferBusyPod for a new Ingress library. An upgrade also replaces the proxies, and the new ones are
+// not busy yet. It therefore takes a pod with any images, and returns an error until one is busy or has had time to become so.
+func (f *Fleet) ChooseUpgradePod(ctx context.Context, earlier fencing.Lockout) (_ Pod, observes bool, _ error) {
+	ranked, _ := f.rankCanaryPods()
+	pods := make([]Pod, len(ranked))
+	for i, c := range ranked {
+		pods[i] = c.pod
+	}
+	activities := f.readActivity(ctx, pods, canaryStateTimeout)
+	if pod, found := podToObserve(pods, activities, earlier); found && activities[slices.Index(pods, pod)] != unknownActivity {
+		return pod, true, nil
+	}
+	for i, pod := range pods {
+		if activities[i] == idle && time.Since(pod.Status.ReadySince) >= timeToBecomeBusy {
+			return pod, !earlier.IsZero(), nil
+		}
+	}
+	return Pod{}, false, errNoBusyPod
+}
+
+// activity is what a pod reports about its traffic.
+type activity int
+
+const (
+	unknownActivity activity = iota // the pod has not responded, or is marked Ready without a configuration
+	idle
+	busy
+)
+
+func (f *Fleet) readActivity(ctx context.Context, pods []Pod, timeout time.Duration) []activity {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	busy := make([]bool, len(pods))
+	activities := make([]activity, len(pods))
 	var reads sync.WaitGroup
 	for i, pod := range pods {
 		reads.Go(func() {
-			state, err := f.stateForCanary(ctx, pod)
-			busy[i] = err == nil && ptr.Deref(state.Busy, false)
+			switch state, err := f.stateForCanary(ctx, pod); {
+			case err != nil:
+				activities[i] = unknownActivity
+			case ptr.Deref(state.Busy, false):
+				activities[i] = busy
+			case state.Phase != api.PhaseBootstrap || pod.Status.NotReady:
+				activities[i] = idle
+			}
 		})
 	}
 	reads.Wait()
+	return activities
+}
+
+// podToObserve returns the first busy pod that has not had the earlier trial, or else the pod that has.
+func podToObserve(pods []Pod, activities []activity, earlier fencing.Lockout) (chosen Pod, found bool) {
 	for i, pod := range pods {
 		if pod.UID == earlier.PodUID {
-			best = pod
-		} else if busy[i] {
+			chosen = pod
+			found = true
+		} else if activities[i] == busy {
 			return pod, true
 		}
 	}
-	return best, !earlier.IsZero()
+	return chosen, found
 }
 
 // substitutesFor returns best and the pods that are about as suitable. They have its images, which a new template may

@@ -64,15 +64,15 @@ func inheritedFrom(intent fencing.Intent, stored *checkpoint.Output, objects ren
 	return last
 }
 
-// changeTo describes the next output. It returns nil if only servers differ. template identifies the template
-// of that output.
-func (last lastRecorded) changeTo(next core.Record, changes []render.ObjectChange, template fencing.ChangeCause) *fencing.Change {
+// changeTo describes the next output. It returns nil if only servers differ. ofTemplate are the causes that
+// apply if the template has changed.
+func (last lastRecorded) changeTo(next core.Record, changes []render.ObjectChange, ofTemplate []fencing.ChangeCause) *fencing.Change {
 	if plan.DifferOnlyInServers(last.plan, next.Output.Prepared.Plan) {
 		return nil
 	}
 	c := last.differenceTo(next.Output.Table)
 	if last.template != next.Template {
-		c.Causes = append(c.Causes, template)
+		c.Causes = append(c.Causes, ofTemplate...)
 	}
 	// Endpoints and statuses change all the time, so they are causes only if nothing else has changed.
 	edits := slices.DeleteFunc(slices.Clone(changes), describe.IsRoutine)
@@ -158,6 +158,18 @@ func withServices(c *fencing.Change, services []fencing.ChangeCause) *fencing.Ch
 	}
 	listed := min(len(services), fencing.MaxChangeNames)
 	return &fencing.Change{Causes: services[:listed], OmittedCauses: len(services) - listed}
+}
+
+// causesOf returns why one revision of the template has replaced another: an edit, a new Ingress library, or both.
+func (r *revisions) causesOf(before, after string) (causes []fencing.ChangeCause) {
+	isUpgrade := before != "" && before == r.upgrade.from
+	if !isUpgrade || after != r.upgrade.to {
+		causes = append(causes, r.causeOf(after))
+	}
+	if isUpgrade {
+		causes = append(causes, fencing.ChangeCause{Kind: fencing.KindRelease, Name: r.inputs.library.Release})
+	}
+	return causes
 }
 
 // causeOf identifies a revision of the template. The writer is known only for the newest one.

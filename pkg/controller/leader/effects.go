@@ -56,16 +56,17 @@ func (l *loop) readServed(ctx context.Context, e core.ReadServed) core.ServedRea
 // startCanary records a canary in the intent and then hands it to the fleet. It skips an optional canary if no pod
 // serves traffic; the answer then has neither a Canary nor an error.
 func (l *loop) startCanary(ctx, renderCtx context.Context, e core.StartCanary) core.CanaryStarted {
-	if e.Optional && l.fleet.ServesNothing(renderCtx) {
+	if l.skipsCanary(renderCtx, e) {
 		return core.CanaryStarted{Job: e.Job}
 	}
 	record := e.Canary
 	unobserved := l.whyUnobserved(e)
-	pod, err := l.fleet.ChooseCanaryPod(renderCtx)
-	if err == nil && unobserved == "" {
-		pod, record.Observed = l.fleet.PreferBusyPod(renderCtx, pod, record.Lockout)
+	if e.Upgrade && record.Template == l.revisions.upgrade.to {
+		record.Release = l.release
 	}
+	pod, observes, err := l.chooseCanaryPod(renderCtx, e, unobserved == "")
 	if err == nil {
+		record.Observed = observes
 		record.PlanID = e.Output.ID.PlanID
 		record.PodName = pod.Name
 		record.PodUID = pod.UID
@@ -77,7 +78,7 @@ func (l *loop) startCanary(ctx, renderCtx context.Context, e core.StartCanary) c
 	}
 	canary := fleet.Canary{Pod: pod, Output: e.Output.Prepared.WithSequence(e.Sequence), Unobserved: unobserved, Earlier: record.Lockout}
 	if !record.OfObjects && !record.WithoutProbes {
-		canary.Probes = l.pods.AppendKubeletProbes(agentProbes(l.revisions.newest.spec, l.revisions.baseSpec()))
+		canary.Probes = l.pods.AppendKubeletProbes(agentProbes(l.revisions.byHash[record.Template].spec, l.revisions.baseSpec()))
 	}
 	if record.Observed {
 		l.observedUntil = time.Now().Add(api.ObservationTime)
@@ -87,6 +88,18 @@ func (l *loop) startCanary(ctx, renderCtx context.Context, e core.StartCanary) c
 	return core.CanaryStarted{Job: e.Job, Canary: &record}
 }
 
+// chooseCanaryPod returns the pod for a canary, and whether it is expected to observe traffic.
+func (l *loop) chooseCanaryPod(ctx context.Context, e core.StartCanary, mayObserve bool) (pod fleet.Pod, observes bool, err error) {
+	if mayObserve && e.Upgrade {
+		return l.fleet.ChooseUpgradePod(ctx, e.Canary.Lockout)
+	}
+	pod, err = l.fleet.ChooseCanaryPod(ctx)
+	if err == nil && mayObserve {
+		pod, observes = l.fleet.PreferBusyPod(ctx, pod, e.Canary.Lockout)
+	}
+	return pod, observes, err
+}
+
 // whyUnobserved returns why a canary must not be judged by traffic, or "" if it may be.
 func (l *loop) whyUnobserved(e core.StartCanary) string {
 	switch {
@@ -94,7 +107,7 @@ func (l *loop) whyUnobserved(e core.StartCanary) string {
 		return "the template is unchanged"
 	case e.Canary.WithoutProbes:
 		return "its rejection was overridden"
-	case l.revisions.newest.spec.Rollout.IgnoreTraffic:
+	case l.revisions.byHash[e.Canary.Template].spec.Rollout.IgnoreTraffic:
 		return "spec.rollout.ignoreTraffic is set"
 	case e.Output.Prepared.ChangesProxyProtocol(l.intent.current):
 		return "it turns the PROXY protocol on or off"
@@ -121,8 +134,8 @@ func (l *loop) finishCanary(ctx, renderCtx context.Context) {
 	if !ended || l.machine == nil {
 		return
 	}
-	if before := l.machine.Report(); before.CanaryPhase == core.CanaryRunning {
-		l.reporter.ReportCanaryResult(ctx, before.Canary, result)
+	if running := l.machine.Report().RunningCanary; running != nil {
+		l.reporter.ReportCanaryResult(ctx, running, result)
 	}
 	l.step(renderCtx, core.CanaryEnded{Result: result})
 }
@@ -175,13 +188,16 @@ func (l *loop) deploy(ctx, renderCtx context.Context, e core.Record) error {
 }
 
 // recoverWhileSearching starts new pods from the checkpoint while a leader that has not deployed yet searches for
-// the inputs that cause a failure.
+// the inputs that cause a failure, or tests its Ingress library.
 func (l *loop) recoverWhileSearching() {
 	if l.intent.current != nil {
 		return
 	}
-	if failure := l.machine.Report().Searching; failure != nil {
-		l.recovery.SetRenderError(failure.Reason, failure.Message)
+	switch report := l.machine.Report(); {
+	case report.Searching != nil:
+		l.recovery.SetRenderError(report.Searching.Reason, report.Searching.Message)
+	case report.Upgrading && report.Blocked == nil:
+		l.recovery.SetRenderError(string(fleetstatus.ReasonProgressing), "the Ingress library of release "+l.release+" is being tested")
 	}
 }
 
@@ -235,6 +251,7 @@ func (l *loop) updateState(report core.QueueReport, isRecorded bool) {
 	s.QueueReport = report
 	s.Template = l.revisions.template
 	s.Generation = s.Template.Generation
+	s.Library = l.revisions.libraryStatus
 	s.Recorded = l.intent.last.id
 	s.WatchError = strings.Join(l.revisions.inputs.watches.Problems(), "; ")
 	s.FetchError = strings.Join(l.revisions.inputs.documents.Problems(), "; ")

@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync"
@@ -27,6 +28,7 @@ const SyncGrace = 10 * time.Second
 type InputSources struct {
 	watches   *watches.Set
 	documents *httpsource.Sources
+	library   Library
 
 	mu           sync.Mutex
 	newest, base v1alpha1.HAProxyTemplateConfigSpec
@@ -35,8 +37,8 @@ type InputSources struct {
 }
 
 // NewInputSources returns InputSources that watch and fetch nothing until Open is called.
-func NewInputSources(watches *watches.Set, documents *httpsource.Sources) *InputSources {
-	return &InputSources{watches: watches, documents: documents}
+func NewInputSources(watches *watches.Set, documents *httpsource.Sources, library Library) *InputSources {
+	return &InputSources{watches: watches, documents: documents, library: library}
 }
 
 // Wait returns when the watches and fetches have stopped.
@@ -53,8 +55,12 @@ func (in *InputSources) Open(ctx context.Context) {
 	in.update(ctx)
 }
 
-// SetNewest watches and fetches the inputs of the newest template. spec is nil if there is none.
-func (in *InputSources) SetNewest(ctx context.Context, spec *v1alpha1.HAProxyTemplateConfigSpec) {
+// SetNewest watches and fetches the inputs of the newest template. template is nil if there is none.
+func (in *InputSources) SetNewest(ctx context.Context, template *v1alpha1.HAProxyTemplateConfig) {
+	var spec *v1alpha1.HAProxyTemplateConfigSpec
+	if template != nil {
+		spec = in.library.expansionOf(&template.Spec, template.Namespace).spec
+	}
 	in.set(ctx, &in.newest, spec)
 }
 
@@ -88,9 +94,13 @@ func (in *InputSources) update(ctx context.Context) {
 
 // revision is one compiled revision of the template.
 type revision struct {
-	// spec and hash are the result of store.RenderSpec.
-	spec *v1alpha1.HAProxyTemplateConfigSpec
-	hash string
+	// stored has the user's spec, and spec is its expansion.
+	stored *store.Revision
+	spec   *v1alpha1.HAProxyTemplateConfigSpec
+	// hash and specHash are the fields Template and Spec of core.Source.
+	hash, specHash string
+	// outdated means that the revision has another release's Ingress library. It is neither expanded nor compiled.
+	outdated bool
 	// renderer and filter are nil if err is set.
 	renderer *render.Renderer
 	filter   *render.ChangeFilter
@@ -99,10 +109,14 @@ type revision struct {
 	firstSeen time.Time
 }
 
-// compile compiles spec as a revision of template.
-func compile(template *v1alpha1.HAProxyTemplateConfig, spec *v1alpha1.HAProxyTemplateConfigSpec, hash string) *revision {
-	rev := &revision{spec: spec, hash: hash, firstSeen: time.Now()}
-	if err := httpsource.Validate(spec.HTTPResources); err != nil {
+// compile compiles a revision of template.
+func compile(template *v1alpha1.HAProxyTemplateConfig, stored *store.Revision, expanded expansion) *revision {
+	spec := expanded.spec
+	rev := &revision{stored: stored, spec: spec, hash: stored.Hash, firstSeen: time.Now()}
+	if spec.Ingress != nil {
+		_, rev.specHash = store.RenderSpec(stored.Spec)
+	}
+	if err := cmp.Or(expanded.err, httpsource.Validate(spec.HTTPResources)); err != nil {
 		rev.err = &render.Error{Reason: render.ReasonTemplateInvalid, Err: err}
 		return rev
 	}
@@ -116,7 +130,7 @@ func compile(template *v1alpha1.HAProxyTemplateConfig, spec *v1alpha1.HAProxyTem
 // load returns everything that a revision is rendered from. If only an HTTP resource is missing, the source
 // still has the watched objects, so that a blocked leader can name the changes that wait.
 func (in *InputSources) load(ctx context.Context, rev *revision) core.Source {
-	source := core.Source{Template: rev.hash}
+	source := core.Source{Template: rev.hash, Spec: rev.specHash}
 	err := rev.err
 	if err == nil {
 		source.Objects, err = in.snapshot(ctx, rev.spec)

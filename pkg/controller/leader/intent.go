@@ -34,8 +34,8 @@ type intentWriter struct {
 	last lastRecorded
 	// position is the signed position of the last confirmed intent, or zero.
 	position fencing.Position
-	// templateCause returns the change log's description of the template revision with this hash.
-	templateCause func(hash string) fencing.ChangeCause
+	// templateCauses tells the change log why one template revision has replaced another.
+	templateCauses func(before, after string) []fencing.ChangeCause
 	// removed are the protected paths that this term has stopped serving.
 	removed []access.Removed
 	// inputs are the references to the stored inputs in the last confirmed intent, and writtenAt is
@@ -135,7 +135,7 @@ func (w *intentWriter) addChangeLog(described *fencing.IntentUpdate, record core
 	// An unchanged output changes no access, so the removed paths carry over.
 	difference := access.Difference{Removed: w.removed}
 	if described.Checksum != described.Previous {
-		described.Change = w.last.changeTo(record, changes, w.templateCause(record.Template))
+		described.Change = w.last.changeTo(record, changes, w.templateCauses(w.last.template, record.Template))
 		difference = w.last.accessTo(next.Plan.Maps, w.removed)
 	}
 	described.Change = withServices(described.Change, services)

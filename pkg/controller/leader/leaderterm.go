@@ -27,6 +27,7 @@ const flushReserve = 4 * time.Second
 
 // Rendering is the state that a process keeps for rendering, from one term to the next.
 type Rendering struct {
+	Library Library
 	// Inputs is set before the first election.
 	Inputs *InputSources
 	// InputsChanged is raised when the next render might differ.
@@ -89,11 +90,12 @@ func NewTerm(ctx context.Context, r *replica.Replica, rendering *Rendering, temp
 	t.deltas = newDeltaKeeper(term, t.store, t.publisher)
 	t.intent = &intentWriter{term: term, fleet: t.fleet, publisher: t.publisher, observer: observer, deltas: t.deltas}
 
+	newest := cmp.Or(r.Templates.Current(), template)
 	t.fleetReporter = status.NewFleetReporter(status.FleetConfig{
 		Holder: r.Identity, PodName: r.PodName, Pods: r.Pods, Fleet: t.fleet, Recovery: t.recovery,
 		Sender: r.Sender, Endpoints: r.Sender.Lookup, EndpointChanges: r.Sender.Changes, Status: t.reporter.Status,
 		Writer: status.ReportWriter{Leases: r.Kubernetes.CoordinationV1().Leases(template.Namespace), Template: template, CheckTerm: term.Check},
-	}, cmp.Or(r.Templates.Current(), template).Generation)
+	}, status.State{Generation: newest.Generation, Library: rendering.Library.statusOf(newest)})
 	observer.fleetReporter = t.fleetReporter
 
 	if template.Pin() == "" {

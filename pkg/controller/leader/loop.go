@@ -52,6 +52,7 @@ type loop struct {
 	fleetReporter  *status.FleetReporter
 	usage          *status.UsageReporter
 	served         *ServedMemory
+	release        string
 	// changed is raised when the next render might differ.
 	changed wakeup.Signal
 
@@ -74,6 +75,8 @@ type loop struct {
 	state   status.State
 	// observedUntil is the expected end of the last canary that observes traffic.
 	observedUntil time.Time
+	// unservedSince is when the canary of a new library began to find no pod that serves traffic, or zero.
+	unservedSince time.Time
 }
 
 func newLoop(t *Term, r *replica.Replica, rendering *Rendering, template types.UID) *loop {
@@ -81,12 +84,12 @@ func newLoop(t *Term, r *replica.Replica, rendering *Rendering, template types.U
 		templateClient: r.TemplateClient, checker: r.Checker, pods: r.Pods, endpoints: r.Sender.Lookup,
 		store: t.store, intent: t.intent, deltas: t.deltas, fleet: t.fleet, recovery: t.recovery, publisher: t.publisher,
 		reporter: t.reporter, fleetReporter: t.fleetReporter,
-		served: &rendering.Served, changed: rendering.InputsChanged, started: time.Now(),
+		served: &rendering.Served, release: rendering.Library.Release, changed: rendering.InputsChanged, started: time.Now(),
 		revisions: &revisions{uid: template, templates: r.Templates, inputs: rendering.Inputs, reserved: &rendering.Reserved, byHash: map[string]*revision{}},
 		builder:   build.Builder{Limit: rendering.SizeLimit, StoredSize: t.publisher.CheckSize},
 	}
 	l.usage = status.NewUsageReporter(l.builder, t.reporter.Status, t.reporter.Metrics)
-	l.intent.templateCause = l.revisions.causeOf
+	l.intent.templateCauses = l.revisions.causesOf
 	return l
 }
 

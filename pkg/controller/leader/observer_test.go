@@ -20,7 +20,7 @@ func TestMetrics_CountFailingPods(t *testing.T) {
 	metrics := status.NewMetrics(registry)
 	reporter := status.NewReporter(status.ReporterConfig{Metrics: metrics, Events: status.NewEventWriter(nil), Template: &v1alpha1.HAProxyTemplateConfig{}})
 	w := newObserver(reporter)
-	w.fleetReporter = status.NewFleetReporter(status.FleetConfig{}, 0)
+	w.fleetReporter = status.NewFleetReporter(status.FleetConfig{}, status.State{})
 	w.publisher = publish.New(publish.Settings{}, publish.Clients{}, nil, nil, publish.NewMetrics(registry))
 	output := outputOf(t, v1alpha1.HAProxyTemplateConfigSpec{HAProxyConfig: v1alpha1.Template{Template: "global\n  default-path config\n"}})
 	served := func(pod string, change func(*fleet.ApplyReport)) func() {

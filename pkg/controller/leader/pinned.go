@@ -22,6 +22,7 @@ type pinnedDriver struct {
 	applier *pin.Applier
 	served  *ServedMemory
 	deltas  *deltaKeeper
+	library Library
 	// recorded is closed when the intent names the pinned checkpoint.
 	recorded chan struct{}
 	// deployed is nil until the intent names the pinned checkpoint.
@@ -32,7 +33,7 @@ type pinnedDriver struct {
 }
 
 func newPinnedDriver(t *Term, r *replica.Replica, rendering *Rendering, template *v1alpha1.HAProxyTemplateConfig, term *election.Term) *pinnedDriver {
-	d := &pinnedDriver{observer: t.intent.observer, served: &rendering.Served, deltas: t.deltas, recorded: make(chan struct{})}
+	d := &pinnedDriver{observer: t.intent.observer, served: &rendering.Served, deltas: t.deltas, library: rendering.Library, recorded: make(chan struct{})}
 	d.applier = &pin.Applier{
 		Replica: r, Template: template, Term: term, Fleet: t.fleet, Recovery: t.recovery, Store: t.store,
 		Sink: d, Wake: rendering.InputsChanged,
@@ -88,13 +89,14 @@ func (d *pinnedDriver) OnPinRecorded(output *fleet.Prepared) {
 // OnPinResult reports the result for the template's newest generation, although that is not rendered. Otherwise a Helm
 // upgrade that repairs a pinned template would keep waiting for its generation to be observed.
 func (d *pinnedDriver) OnPinResult(result pin.Result) {
-	generation := cmp.Or(d.applier.Replica.Templates.Current(), d.applier.Template).Generation
+	template := cmp.Or(d.applier.Replica.Templates.Current(), d.applier.Template)
+	generation := template.Generation
 	if result == d.result && generation == d.generation {
 		return
 	}
 	d.result = result
 	d.generation = generation
-	state := status.State{Pin: result.Pin, Generation: generation, Recorded: result.Intended, Deployed: d.deployed}
+	state := status.State{Pin: result.Pin, Generation: generation, Library: d.library.statusOf(template), Recorded: result.Intended, Deployed: d.deployed}
 	d.fleetReporter.SetState(state)
 	d.reporter.ReportPinned(state)
 }

@@ -2,6 +2,7 @@ package leader
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 	"sync/atomic"
@@ -26,13 +27,21 @@ type revisions struct {
 	reserved *atomic.Pointer[addresses.Reserved]
 
 	// template is the object that newest was compiled from.
-	template *v1alpha1.HAProxyTemplateConfig
-	newest   *revision
+	template      *v1alpha1.HAProxyTemplateConfig
+	newest        *revision
+	libraryStatus v1alpha1.LibraryStatus
 	// base is the revision in the queue's base, or nil if that is not known. It differs from newest while an edit of the
-	// template waits or is held, so the inputs of both are watched.
-	base   *revision
-	byHash map[string]*revision
+	// template waits or is held, so the inputs of both are watched. If the queue's base, baseHash, is outdated, base
+	// is its spec with this release's library.
+	base     *revision
+	baseHash string
+	byHash   map[string]*revision
+	// upgrade is zero unless the term has had an outdated base.
+	upgrade upgrade
 }
+
+// upgrade has the hashes of an outdated revision, and of the same spec with this release's library.
+type upgrade struct{ from, to string }
 
 // refresh compiles the newest template if it has changed. It returns false if the term's template is gone or pinned.
 func (r *revisions) refresh() bool {
@@ -42,31 +51,70 @@ func (r *revisions) refresh() bool {
 	}
 	if template != r.template {
 		r.template = template
-		r.newest = r.add(store.RenderSpec(&template.Spec))
+		r.newest = r.add(&template.Spec)
+		r.libraryStatus = r.inputs.library.statusOf(template)
 	}
 	return true
 }
 
-// add compiles a result of store.RenderSpec, unless that has been done.
-func (r *revisions) add(spec *v1alpha1.HAProxyTemplateConfigSpec, hash string) *revision {
-	if r.byHash[hash] == nil {
-		r.byHash[hash] = compile(r.template, spec, hash)
+// add expands and compiles a user's spec, unless that has been done.
+func (r *revisions) add(spec *v1alpha1.HAProxyTemplateConfigSpec) *revision {
+	spec, _ = store.RenderSpec(spec)
+	expanded := r.inputs.library.expansionOf(spec, r.template.Namespace)
+	stored := store.NewRevision(spec, expanded.digest)
+	if r.byHash[stored.Hash] == nil {
+		r.byHash[stored.Hash] = compile(r.template, stored, expanded)
 	}
-	return r.byHash[hash]
+	return r.byHash[stored.Hash]
+}
+
+// restore adds a revision that a predecessor has stored, under its stored hash.
+func (r *revisions) restore(stored *store.Revision) {
+	switch {
+	case r.byHash[stored.Hash] != nil:
+		return
+	case stored.Spec.Ingress == nil:
+		r.byHash[stored.Hash] = compile(r.template, stored, expansion{spec: stored.Spec})
+	case r.add(stored.Spec).hash != stored.Hash:
+		rev := &revision{stored: stored, spec: stored.Spec, hash: stored.Hash, outdated: true}
+		// An unknown setting may be a protection, so the spec must not be rendered without it.
+		if err := stored.CheckFields(); err != nil {
+			rev.err = &render.Error{Reason: render.ReasonTemplateInvalid, Err: fmt.Errorf("the spec in use needs another release: %w", err)}
+		}
+		r.byHash[stored.Hash] = rev
+	}
 }
 
 // follow watches the inputs of the machine's base template, and forgets the revisions that it cannot return to.
 func (r *revisions) follow(ctx context.Context, machine *core.Machine) {
 	r.setBase(ctx, machine.Template())
-	keep := append(machine.Templates(), r.newest.hash)
+	keep := append(machine.Templates(), r.newest.hash, r.upgrade.to)
 	maps.DeleteFunc(r.byHash, func(hash string, _ *revision) bool { return !slices.Contains(keep, hash) })
 }
 
 func (r *revisions) setBase(ctx context.Context, hash string) {
-	if r.base != r.byHash[hash] {
-		r.base = r.byHash[hash]
+	base := r.byHash[hash]
+	if base != nil && base.outdated {
+		if base.err == nil {
+			base = r.add(base.stored.Spec)
+		}
+		r.upgrade = upgrade{from: hash, to: base.hash}
+	}
+	r.baseHash = hash
+	if r.base != base {
+		r.base = base
 		r.inputs.setBase(ctx, r.baseSpec())
 	}
+}
+
+// isBaseOutdated reports whether another Ingress library has rendered the base. A custom template that spec.ingress is
+// about to replace counts too, because it is usually a copy of an earlier library.
+func (r *revisions) isBaseOutdated() bool {
+	if r.base == nil {
+		return false
+	}
+	adoptsLibrary := r.base.spec.Ingress == nil && r.newest.spec.Ingress != nil
+	return adoptsLibrary || r.baseHash == r.upgrade.from
 }
 
 // baseSpec returns nil if the base template is not known.
@@ -96,6 +144,9 @@ func (r *revisions) load(ctx context.Context) core.Observed {
 	}
 	if r.base != nil && r.base != r.newest {
 		observed.Previous = new(r.inputs.load(ctx, r.base))
+	}
+	if r.isBaseOutdated() {
+		observed.Outdated = r.baseHash
 	}
 	return observed
 }

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	release "k8s.io/component-base/version"
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/render"
@@ -50,7 +49,7 @@ func (l *loop) restore(ctx context.Context) bool {
 	state.PlanID = intent.PlanID
 	stored := core.Stored{
 		Inputs: l.restoreInputs(ctx, state.InputContent, intent.Inputs.Template), Held: state.Held, Canary: intent.Canary,
-		OtherRelease: intent.Inputs.Release != release.Get().GitVersion,
+		OtherRelease: intent.Inputs.Release != l.release,
 	}
 	acknowledged := l.loadCheckpoint(ctx, intent)
 	if acknowledged != nil {
@@ -77,9 +76,12 @@ func (l *loop) restoreInputs(ctx context.Context, stored store.InputContent, tem
 	r := l.revisions
 	in := core.Inputs{Objects: stored.Objects, Override: stored.Override, PlanID: stored.PlanID}
 	spec := r.newest.spec
-	if stored.Spec != nil || templateHash == r.newest.hash {
+	if stored.Template != nil {
+		r.restore(stored.Template)
+	}
+	if rev := r.byHash[templateHash]; rev != nil {
 		in.Template = templateHash
-		spec = r.add(stored.Spec, templateHash).spec
+		spec = rev.spec
 	}
 	// restore passes the base first. A second call, for the proven inputs, must not replace the base's template.
 	if r.base == nil {
@@ -121,16 +123,16 @@ func (l *loop) save(ctx context.Context, e core.Record) fencing.InputRefs {
 	l.saved = state
 	state.Delta = l.deltas.content
 	refs, problems := l.store.Save(ctx, state)
-	refs.Release = release.Get().GitVersion
+	refs.Release = l.release
 	l.state.StoreProblems = problems
 	return refs
 }
 
 func (l *loop) inputsToStore(in core.Inputs) store.InputContent {
-	spec := l.revisions.byHash[in.Template].spec
+	rev := l.revisions.byHash[in.Template]
 	return store.InputContent{
-		Spec: spec, Objects: in.Objects, Override: in.Override, PlanID: in.PlanID,
-		HTTPResources: documentsToStore(&l.revisions.template.Spec, spec, in.Objects),
+		Template: rev.stored, Objects: in.Objects, Override: in.Override, PlanID: in.PlanID,
+		HTTPResources: documentsToStore(&l.revisions.template.Spec, rev.spec, in.Objects),
 	}
 }
 

@@ -207,10 +207,7 @@ func (a *Applier) checkPinIsCurrent(ctx context.Context) error {
 // a running canary is removed from the intent, and the rejected canary of a template stays. If there is nothing to
 // write, record only checks that the term still leads.
 func (a *Applier) record(ctx context.Context, rollback *fencing.IntentUpdate) error {
-	canary := a.inherited.Canary.OfTemplate()
-	if !canary.IsRejected() {
-		canary = nil
-	}
+	canary := a.inherited.Canary.LastRejected()
 	switch {
 	case rollback != nil:
 		rollback.Canary = canary

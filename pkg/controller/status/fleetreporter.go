@@ -75,9 +75,9 @@ type routingCounts struct {
 	emptyBackends   []string
 }
 
-// NewFleetReporter returns the FleetReporter of a term that starts now, with the given generation of the template.
-func NewFleetReporter(config FleetConfig, generation int64) *FleetReporter {
-	return &FleetReporter{FleetConfig: config, changed: wakeup.New(), waitingSince: time.Now(), state: State{Generation: generation}}
+// NewFleetReporter returns the FleetReporter of a term that starts now, in the given state.
+func NewFleetReporter(config FleetConfig, state State) *FleetReporter {
+	return &FleetReporter{FleetConfig: config, changed: wakeup.New(), waitingSince: time.Now(), state: state}
 }
 
 // Wake schedules an evaluation of the verdicts.
@@ -111,9 +111,10 @@ func (r *FleetReporter) Run(ctx context.Context) {
 	for ctx.Err() == nil {
 		report, state := r.compose()
 		r.Recovery.SetEndpointsProblem(endpointsProblem(report.Pods, r.Sender))
-		r.Status.Set(readiness{
-			report: &report, scaledToZero: r.isScaledToZero(ctx, &report), stalled: r.isStalled(&report),
-			awaitsCanaryPod: state.CanaryPhase == core.CanaryWaiting && state.TemplateFailure == nil,
+		r.Status.SetReadiness(state.Library, readiness{
+			report: &report, scaledToZero: r.isScaledToZero(ctx, &report), stalled: r.isStalled(&report, &state),
+			libraryMayChange: state.usesLibrary() && r.areControllersRollingOut(),
+			awaitsCanaryPod:  state.CanaryPhase == core.CanaryWaiting && state.TemplateFailure == nil,
 		}.conditions()...)
 
 		// The error of a rejected template can quote its text, so it stays out of the Lease.
@@ -154,8 +155,9 @@ func (r *FleetReporter) isScaledToZero(ctx context.Context, report *fleetstatus.
 
 // isStalled reports whether the rejection of the template's generation is final. Helm gives up on a Stalled object, but
 // during a rollout, the new controllers or proxies may accept what the old ones reject.
-func (r *FleetReporter) isStalled(report *fleetstatus.LeaderReport) bool {
-	if !report.InUse.IsFalse() || isRollingOut(r.Pods.Selected()) || isRollingOut(r.controllerPods()) {
+func (r *FleetReporter) isStalled(report *fleetstatus.LeaderReport, state *State) bool {
+	isRejected := report.InUse.IsFalse() && !state.isTestingLibrary()
+	if !isRejected || isRollingOut(r.Pods.Selected()) || r.areControllersRollingOut() {
 		r.rejectedGeneration = 0
 		return false
 	}
@@ -166,14 +168,18 @@ func (r *FleetReporter) isStalled(report *fleetstatus.LeaderReport) bool {
 	return time.Since(r.rejectedSince) >= StallDelay
 }
 
-// controllerPods returns the pods of this controller's workload, or nil if the controller does not run in a pod.
-func (r *FleetReporter) controllerPods() []*corev1.Pod {
-	own, err := r.Pods.Lister.Get(r.PodName)
+// areControllersRollingOut reports whether this controller's workload has a pod from another pod template. This
+// controller counts even if it is terminating, because it still leads.
+func (r *FleetReporter) areControllersRollingOut() bool {
+	stored, err := r.Pods.Lister.Get(r.PodName)
 	if err != nil {
-		return nil
+		return false // the controller does not run in a pod
 	}
+	own := new(*stored)
+	own.DeletionTimestamp = nil
 	all, _ := r.Pods.Lister.List(labels.Everything()) // listing an informer's cache cannot fail
-	return slices.DeleteFunc(all, func(pod *corev1.Pod) bool { return workloadOf(pod) != workloadOf(own) })
+	replicas := slices.DeleteFunc(all, func(pod *corev1.Pod) bool { return workloadOf(pod) != workloadOf(own) })
+	return isRollingOut(append(replicas, own))
 }
 
 // compose returns the current report, and the state from which it was derived.
@@ -203,6 +209,9 @@ func (r *FleetReporter) compose() (fleetstatus.LeaderReport, State) {
 	if state.isPinned() {
 		report.Pin = state.Pin
 		report.Rendering, report.InUse = state.Pin.Verdicts()
+		if report.InUse.IsTrue() && state.usesLibrary() {
+			report.InUse.Message += "; " + state.libraryName() + " is untested until you resume"
+		}
 	}
 	return report, state
 }

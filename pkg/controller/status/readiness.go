@@ -25,12 +25,18 @@ type readiness struct {
 	awaitsCanaryPod bool
 	// stalled means that the rejection of the generation is final.
 	stalled bool
+	// libraryMayChange means that the template uses the Ingress library, and that the controllers are being replaced.
+	libraryMayChange bool
 }
 
 // conditions follows the conventions of kstatus: Reconciling and Stalled are absent unless they are True, and one of
 // them is True whenever Ready is not.
 func (r readiness) conditions() []metav1.Condition {
 	ready := r.ready()
+	if ready.IsTrue() && r.libraryMayChange {
+		// An upgrade need not change the generation, so tools would take this leader's verdict for that of its successor.
+		ready = fleetstatus.Unknown(fleetstatus.ReasonProgressing, "the controllers are being replaced, and the new ones may have another Ingress library")
+	}
 	var reconciling, stalled fleetstatus.Verdict
 	switch {
 	case r.stalled:

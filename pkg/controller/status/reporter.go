@@ -299,7 +299,7 @@ func (r *Reporter) validatedCondition(ctx context.Context, s State, failure *bui
 
 // describeFailure returns the message of a False Validated condition, with the command for an override if there is one.
 func describeFailure(s State, failure *build.Failure) string {
-	message := textutil.Truncate(failure.Message, MaxMessageBytes)
+	message := s.explain(failure)
 	if blocked := s.Blocked; blocked != nil && s.TemplateHeld {
 		message += ". The proven template also fails: " + textutil.Truncate(blocked.Message, MaxMessageBytes)
 	}
@@ -311,10 +311,12 @@ func describeFailure(s State, failure *build.Failure) string {
 
 func overrideAdvice(s State, failure *build.Failure) string {
 	switch {
-	case s.isLockout(failure) && s.Deployed == nil: // for example, the fleet was resumed after a rollback
+	case s.Upgrading && s.Blocked != nil:
+		return "To deploy it anyway, at the risk of an outage"
+	case s.isLockout(failure) && !s.Upgrading && s.Deployed == nil: // for example, the fleet was resumed after a rollback
 		return "The trial included all waiting changes of Ingresses. Fix the template, or if an Ingress is the cause, override the canary"
 	case s.isLockout(failure):
-		return "If you intend this, set spec.rollout.ignoreTraffic (ingress.ignoreTraffic in the chart), or override the canary"
+		return "If you intend this, set spec.rollout.ignoreTraffic, or override the canary"
 	case failure.Reason == core.ReasonCanaryFailed:
 		return "Fix the template or its probes, or repeat the canary without probes"
 	}
@@ -430,7 +432,7 @@ func (r *Reporter) ReportCanaryResult(ctx context.Context, record *fencing.Canar
 	r.Metrics.Canaries.WithLabelValues(string(result.Outcome)).Inc()
 	klog.FromContext(ctx).Info("Canary ended", "generation", record.Generation, "pod", record.PodName, "outcome", result.Outcome, "reason", result.Reason, "detail", result.Detail)
 	if result.Outcome == fencing.CanaryPassed {
-		r.Event(corev1.EventTypeNormal, EventCanaryPassed, fmt.Sprintf("Generation %d passed its canary on pod %s: %s", record.Generation, record.PodName, result.Detail))
+		r.Event(corev1.EventTypeNormal, EventCanaryPassed, fmt.Sprintf("%s passed its canary on pod %s: %s", record.Subject(), record.PodName, result.Detail))
 	}
 }
 

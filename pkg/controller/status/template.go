@@ -62,6 +62,8 @@ type TemplateWriter struct {
 	desired []metav1.Condition
 	// override is the desired status.override. It is written together with the Validated condition.
 	override string
+	// library is the desired status.library. It is written together with the Ready condition.
+	library v1alpha1.LibraryStatus
 	// cacheBehind is true from a write until the cache has latestVersion, the resourceVersion in the API server's last
 	// response. Until then, the cached status may be outdated, so the template is read from the API server.
 	cacheBehind   bool
@@ -83,6 +85,19 @@ func isRemoval(c metav1.Condition) bool { return c.Status == "" }
 func (w *TemplateWriter) Set(conditions ...metav1.Condition) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	w.set(conditions)
+}
+
+// SetReadiness is Set for conditions that include Ready. It also sets the library that they are about.
+func (w *TemplateWriter) SetReadiness(library v1alpha1.LibraryStatus, conditions ...metav1.Condition) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.library = library
+	w.set(conditions)
+}
+
+// set implements Set. The caller must hold w.mu.
+func (w *TemplateWriter) set(conditions []metav1.Condition) {
 	for _, condition := range conditions {
 		if meta.SetStatusCondition(&w.desired, condition) {
 			w.queue.AddAfter(w.key, batchDelay)
@@ -121,8 +136,9 @@ func (w *TemplateWriter) Sync(ctx context.Context) error {
 		w.mu.Lock()
 		desired := slices.Clone(w.desired)
 		override := w.override
+		library := w.library
 		w.mu.Unlock()
-		if next, changed := withConditions(stored, w.withoutForeignRemovals(stored, desired), override); changed {
+		if next, changed := withConditions(stored, w.withoutForeignRemovals(stored, desired), override, library); changed {
 			if err := w.write(ctx, next); err != nil {
 				return err
 			}
@@ -194,7 +210,7 @@ func (w *TemplateWriter) bypassCacheUntil(version string) {
 }
 
 // withConditions returns a copy of stored that has the desired conditions.
-func withConditions(stored *v1alpha1.HAProxyTemplateConfig, desired []metav1.Condition, override string) (next *v1alpha1.HAProxyTemplateConfig, changed bool) {
+func withConditions(stored *v1alpha1.HAProxyTemplateConfig, desired []metav1.Condition, override string, library v1alpha1.LibraryStatus) (next *v1alpha1.HAProxyTemplateConfig, changed bool) {
 	next = new(*stored) // the spec can be large, and is not modified
 	next.Status = *stored.Status.DeepCopy()
 	for _, condition := range desired {
@@ -211,10 +227,11 @@ func withConditions(stored *v1alpha1.HAProxyTemplateConfig, desired []metav1.Con
 		switch condition.Type {
 		case v1alpha1.ConditionReady:
 			next.Status.ObservedGeneration = condition.ObservedGeneration
+			next.Status.Library = library
 		case v1alpha1.ConditionValidated:
 			next.Status.Override = override
 		}
 	}
 	fieldsChanged := next.Status.ObservedGeneration != stored.Status.ObservedGeneration || next.Status.Override != stored.Status.Override
-	return next, changed || fieldsChanged
+	return next, changed || fieldsChanged || next.Status.Library != stored.Status.Library
 }

@@ -14,6 +14,10 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/core"
 )
 
+// upgradeDeadline replaces fleetstatus.Deadline while a new Ingress library is tested. Its canary may wait a minute for a
+// busy pod, and is repeated if a rollout replaces that pod.
+const upgradeDeadline = 3 * time.Minute
+
 // State is what a term last said about its work. All verdicts, conditions, events and metrics are derived from it.
 type State struct {
 	// QueueReport comes from the loop that renders and deploys. It has four failures, each of which is normally nil:
@@ -22,11 +26,13 @@ type State struct {
 	//   - Degraded: outputs are deployed, but lack a change or some endpoints, and no input's owner can fix that.
 	//   - Searching: a proposal has failed, and the loop is looking for the change that caused it.
 	core.QueueReport
-	// Pin is zero unless the term is pinned. Such a term sets only Generation, Recorded and Deployed besides it.
+	// Pin is zero unless the term is pinned. Such a term sets only Generation, Library, Recorded and Deployed besides it.
 	Pin fleetstatus.Pin
 	// Template is the revision that QueueReport is about. Its generation is also known before the loop's first report.
 	Template   *v1alpha1.HAProxyTemplateConfig
 	Generation int64
+	// Library is the value for status.library. It is zero for a custom template.
+	Library v1alpha1.LibraryStatus
 	// Recorded is the output that the intent names. An earlier leader may have written that intent.
 	Recorded checkpoint.OutputID
 	// Deployed is the last output for which this term has written the intent, or nil.
@@ -46,6 +52,36 @@ type State struct {
 
 func (s *State) isPinned() bool { return s.Pin.Value != "" }
 
+func (s *State) usesLibrary() bool { return s.Library.Release != "" }
+
+// isTestingLibrary reports whether an upgrade has no result yet.
+func (s *State) isTestingLibrary() bool { return s.Upgrading && s.Blocked == nil }
+
+// libraryName names the leader's Ingress library in messages.
+func (s *State) libraryName() string {
+	if !s.usesLibrary() {
+		return "the leader's Ingress library"
+	}
+	return "the Ingress library of release " + s.Library.Release
+}
+
+// describeUpgrade says how far the test of a new Ingress library has come.
+func (s *State) describeUpgrade() string {
+	if s.RunningCanary != nil {
+		return "changes wait while " + s.libraryName() + " is tested on pod " + s.RunningCanary.PodName
+	}
+	return "changes wait until " + s.libraryName() + " has passed its canary, which needs a proxy pod that is busy or has been Ready for a minute"
+}
+
+// explain returns the message of a failure. It names the release if an upgrade has failed.
+func (s *State) explain(failure *build.Failure) string {
+	message := textutil.Truncate(failure.Message, MaxMessageBytes)
+	if s.Upgrading && s.Blocked.Outcome() == build.Invalid {
+		message += ". Changes wait, because " + s.libraryName() + " is not accepted; return to the previous release"
+	}
+	return message
+}
+
 // rendering says whether changes are deployed. waited is the age of the oldest change that the loop works on.
 //
 // The order of the cases matters: a known cause is reported in preference to the mere fact that a change is late.
@@ -53,11 +89,15 @@ func (s *State) rendering(waited time.Duration) fleetstatus.Verdict {
 	late := waited > fleetstatus.Deadline
 	switch failure := cmp.Or(s.Blocked, s.Degraded); {
 	case failure != nil:
-		return fleetstatus.False(checkpoint.Reason(failure.Reason), "%s", textutil.Truncate(failure.Message, MaxMessageBytes))
+		return fleetstatus.False(checkpoint.Reason(failure.Reason), "%s", s.explain(failure))
 	case late && s.RecordError != "":
 		return fleetstatus.False(fleetstatus.ReasonIntentNotRecorded, "%s", textutil.Truncate(s.RecordError, MaxMessageBytes))
 	case s.WatchError != "":
 		return fleetstatus.False(fleetstatus.ReasonWatchesFailing, "%s", textutil.Truncate(s.WatchError, MaxMessageBytes))
+	case s.Upgrading && waited > upgradeDeadline:
+		return fleetstatus.False(fleetstatus.ReasonChangeWaiting, "%s", s.describeUpgrade())
+	case s.Upgrading:
+		return fleetstatus.Unknown(fleetstatus.ReasonProgressing, "%s", s.describeUpgrade())
 	case late && s.Searching != nil:
 		return fleetstatus.False(fleetstatus.ReasonChangeWaiting, "changes wait while the leader searches for the cause of this error: %s",
 			textutil.Truncate(s.Searching.Message, MaxMessageBytes))
@@ -95,7 +135,7 @@ func (s *State) inUse(loaded uint64) fleetstatus.Verdict {
 		// An intended restriction may be urgent, so Helm and the views also show how to enforce it.
 		return fleetstatus.False(fleetstatus.ReasonCanaryFailed, "%s", describeFailure(*s, failure))
 	case failure.Outcome() == build.Invalid:
-		return fleetstatus.False(checkpoint.Reason(failure.Reason), "%s", textutil.Truncate(failure.Message, MaxMessageBytes))
+		return fleetstatus.False(checkpoint.Reason(failure.Reason), "%s", s.explain(failure))
 	case failure.Outcome() == build.Undecided:
 		return fleetstatus.Unknown(checkpoint.Reason(failure.Reason), "%s", textutil.Truncate(failure.Message, MaxMessageBytes))
 	case s.CanaryPhase == core.CanaryWaiting:
@@ -113,7 +153,7 @@ func (s *State) inUse(loaded uint64) fleetstatus.Verdict {
 // source returns where a new pod would get its output now, or "" if a new leader does not know yet.
 func (s *State) source() fleetstatus.Source {
 	switch {
-	case s.isPinned():
+	case s.isPinned(), s.Deployed == nil && s.Upgrading:
 		return fleetstatus.SourceCheckpoint
 	case s.Deployed == nil && cmp.Or(s.Blocked, s.Searching) != nil:
 		return fleetstatus.SourceCheckpoint

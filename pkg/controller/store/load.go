@@ -116,7 +116,7 @@ func (l *loader) state(ctx context.Context, refs fencing.InputRefs) State {
 	state := State{InputContent: InputContent{HTTPResources: map[string]string{}, Override: refs.Override, PlanID: refs.PlanID}}
 	var spec v1alpha1.HAProxyTemplateConfigSpec
 	if refs.Template != "" && l.decode(ctx, "the template", refs.Template, &spec) {
-		state.Spec = &spec
+		state.Template = &Revision{Spec: &spec, Hash: refs.Template, content: l.intact[refs.Template]}
 	}
 	for _, url := range slices.Sorted(maps.Keys(refs.HTTPResources)) {
 		if body, ok := l.read(ctx, "an HTTP resource", refs.HTTPResources[url]); ok {
@@ -127,7 +127,7 @@ func (l *loader) state(ctx context.Context, refs fencing.InputRefs) State {
 		state.Objects, state.Held = l.objects(ctx, refs.Index)
 	}
 	if refs.Proven != nil {
-		if proven := l.state(ctx, *refs.Proven); proven.Spec != nil && proven.Objects != nil {
+		if proven := l.state(ctx, *refs.Proven); proven.Template != nil && proven.Objects != nil {
 			state.Proven = &proven.InputContent
 		}
 	}

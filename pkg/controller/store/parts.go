@@ -59,7 +59,7 @@ func encodeParts(state State, previous *parts) *parts {
 
 // addInputs adds the parts for one set of inputs, and returns their references. known is the previous State's encoding.
 func (p *parts) addInputs(in InputContent, held []core.Held, known *encoding) fencing.InputRefs {
-	refs := fencing.InputRefs{Template: p.add(newPart("the template", encode(in.Spec))), HTTPResources: map[string]string{}, Override: in.Override}
+	refs := fencing.InputRefs{Template: p.add(newPart("the template", in.Template.content)), HTTPResources: map[string]string{}, Override: in.Override}
 	for i, url := range slices.Sorted(maps.Keys(in.HTTPResources)) {
 		if i == maxHTTPResources {
 			p.addProblem("cannot store more than %d HTTP resources", maxHTTPResources)

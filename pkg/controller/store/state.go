@@ -16,8 +16,8 @@ import (
 
 // InputContent holds the inputs of one output.
 type InputContent struct {
-	// Spec is a result of RenderSpec. It is nil if it could not be restored.
-	Spec *v1alpha1.HAProxyTemplateConfigSpec
+	// Template is nil if it could not be restored.
+	Template *Revision
 	// HTTPResources are the bodies that may be retained, by URLHash.
 	HTTPResources map[string]string
 	// Objects, Override and PlanID are the fields of the same name in core.Inputs.
@@ -44,8 +44,8 @@ func (s State) EqualIgnoringObjects(other State) bool {
 		sameChange := a.Key == b.Key && a.Old == b.Old && a.Hash == b.Hash
 		return sameChange && a.Reason == b.Reason
 	})
-	// The leader keeps one Spec for each revision of the template, so comparing the pointers is enough.
-	sameOutput := s.PlanID == other.PlanID && s.Spec == other.Spec && s.Override == other.Override
+	// The leader keeps one Revision for each hash, so comparing the pointers is enough.
+	sameOutput := s.PlanID == other.PlanID && s.Template == other.Template && s.Override == other.Override
 	return sameHeld && sameOutput && maps.Equal(s.HTTPResources, other.HTTPResources)
 }
 

@@ -87,7 +87,7 @@ func (f *fixture) restore(s *Store, refs fencing.InputRefs) Inherited {
 }
 
 func version(n int) State {
-	return State{InputContent: InputContent{Spec: &v1alpha1.HAProxyTemplateConfigSpec{HAProxyConfig: v1alpha1.Template{Template: fmt.Sprint(n)}}}}
+	return State{InputContent: InputContent{Template: NewRevision(&v1alpha1.HAProxyTemplateConfigSpec{HAProxyConfig: v1alpha1.Template{Template: fmt.Sprint(n)}}, "")}}
 }
 
 // A deletion arrives after the Secret is used again, by the same leader or by its successor.
@@ -111,7 +111,7 @@ func TestStore_ReuseDefeatsPendingDeletion(t *testing.T) {
 			release()
 			synctest.Wait()
 			refs, _ = s.Save(t.Context(), version(1))
-			if got := f.restore(s, refs); got.State.Spec == nil {
+			if got := f.restore(s, refs); got.State.Template == nil {
 				t.Errorf("Load() found no template: %q", got.Problems)
 			}
 		})
@@ -127,7 +127,7 @@ func TestStore_KeepsSecretsOfUnconfirmedWrite(t *testing.T) {
 		s.Save(t.Context(), version(3))
 		time.Sleep(2 * verifyInterval)
 		for _, refs := range []fencing.InputRefs{confirmed, unconfirmed} {
-			if got := f.restore(s, refs); got.State.Spec == nil {
+			if got := f.restore(s, refs); got.State.Template == nil {
 				t.Errorf("Load() found no template: %q", got.Problems)
 			}
 		}

@@ -423,12 +423,27 @@ type HAProxyTemplateConfigStatus struct {
 	// +kubebuilder:validation:MaxLength=128
 	// +kubebuilder:validation:Pattern=`^[0-9a-f,-]*$`
 	Override string `json:"override,omitempty"`
+	// library identifies the leader's Ingress library, which the Ready condition is about. It is not
+	// set for a custom template.
+	// +optional
+	Library LibraryStatus `json:"library,omitzero"`
 	// conditions are the latest observations of the template's state. Ready, Reconciling and Stalled
 	// summarize the others, and follow the conventions of kstatus.
 	// +optional
 	// +listType=map
 	// +listMapKey=type
 	Conditions []metav1.Condition `json:"conditions,omitempty"`
+}
+
+// LibraryStatus identifies the Ingress library that is built into a controller.
+type LibraryStatus struct {
+	// release is the version of the controller.
+	// +optional
+	Release string `json:"release,omitempty"`
+	// digest identifies what the library makes of the spec of observedGeneration. An upgrade that
+	// changes it is tested like an edit of the template. It is empty if the library refuses the spec.
+	// +optional
+	Digest string `json:"digest,omitempty"`
 }
 
 // HAProxyTemplateConfigList is a list of HAProxyTemplateConfig objects.

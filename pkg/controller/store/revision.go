@@ -1,0 +1,41 @@
+package store
+
+import (
+	"bytes"
+	"encoding/json"
+
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+// Revision is a revision of the template as it is stored. It is never modified.
+type Revision struct {
+	// Spec is a result of RenderSpec. It is not expanded.
+	Spec *v1alpha1.HAProxyTemplateConfigSpec
+	// Hash identifies Spec together with the digest of its expansion.
+	Hash string
+	// content is kept, because this release may not be able to reproduce what another one has stored.
+	content []byte
+}
+
+// storedRevision is the encoding of a Revision. That of a custom template is just its spec.
+type storedRevision struct {
+	v1alpha1.HAProxyTemplateConfigSpec
+	LibraryDigest string `json:"libraryDigest,omitempty"`
+}
+
+// NewRevision returns the revision of a spec. libraryDigest is a result of library.Digest, or empty if the spec has no expansion.
+func NewRevision(spec *v1alpha1.HAProxyTemplateConfigSpec, libraryDigest string) *Revision {
+	spec, hash := RenderSpec(spec)
+	content := encode(storedRevision{HAProxyTemplateConfigSpec: *spec, LibraryDigest: libraryDigest})
+	if libraryDigest != "" {
+		hash = digest(content)
+	}
+	return &Revision{Spec: spec, Hash: hash, content: content}
+}
+
+// CheckFields returns an error if Spec lacks a stored field, because only another release knows it.
+func (r *Revision) CheckFields() error {
+	decoder := json.NewDecoder(bytes.NewReader(r.content))
+	decoder.DisallowUnknownFields()
+	return decoder.Decode(&storedRevision{})
+}
