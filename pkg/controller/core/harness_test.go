@@ -61,7 +61,9 @@ type harness struct {
 	objects  map[string]*Object
 	version  int
 	template string
-	policy   Policy
+	// library, if set, has more words for the template. A revision is then written as "TEMPLATE + LIBRARY".
+	library string
+	policy  Policy
 	// haproxy holds rules in the same word syntax as a template. They apply to every template.
 	haproxy string
 	// checksFinish ends the timeouts of "hangs".
@@ -195,9 +197,19 @@ func (h *harness) observe() {
 		o := h.objects[id]
 		objects[o.GetKind()] = render.Kind{Objects: append(objects[o.GetKind()].Objects, o)}
 	}
-	in := Observed{Newest: Source{Template: h.template, Objects: objects}, Policy: h.policy}
-	if previous := h.machine.Template(); previous != "" && previous != h.template {
-		in.Previous = &Source{Template: previous, Objects: objects}
+	source := func(spec string) Source {
+		if h.library == "" {
+			return Source{Template: spec, Objects: objects}
+		}
+		return Source{Template: spec + " + " + h.library, Spec: spec, Objects: objects}
+	}
+	in := Observed{Newest: source(h.template), Policy: h.policy}
+	baseSpec, baseLibrary, _ := strings.Cut(h.machine.Template(), " + ")
+	if baseSpec != "" && baseSpec != h.template {
+		in.Previous = new(source(baseSpec))
+	}
+	if baseLibrary != h.library {
+		in.Outdated = h.machine.Template()
 	}
 	h.send(in)
 }

@@ -67,6 +67,8 @@ func (h *harness) execute(command string, out *strings.Builder) {
 		delete(h.objects, argument)
 	case "template":
 		h.template = argument
+	case "library":
+		h.library = argument
 	case "room":
 		h.room, _ = strconv.Atoi(argument)
 	case "haproxy":

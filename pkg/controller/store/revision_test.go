@@ -1,0 +1,26 @@
+package store
+
+import (
+	"bytes"
+	"testing"
+
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+func TestRevision_CustomTemplateIsStoredAsItsSpec(t *testing.T) {
+	spec := &v1alpha1.HAProxyTemplateConfigSpec{HAProxyConfig: v1alpha1.Template{Template: "global"}}
+	if r := NewRevision(spec, ""); !bytes.Equal(r.content, encode(spec)) || r.Hash != digest(r.content) {
+		t.Errorf("revision %s is stored as %s, want %s", r.Hash, r.content, encode(spec))
+	}
+}
+
+func TestRevision_CheckFieldsFindsSettingOfAnotherRelease(t *testing.T) {
+	r := NewRevision(&v1alpha1.HAProxyTemplateConfigSpec{Ingress: &v1alpha1.IngressConfig{}}, "digest")
+	if err := r.CheckFields(); err != nil {
+		t.Errorf("CheckFields() = %v for a revision of this release", err)
+	}
+	r.content = bytes.Replace(r.content, []byte(`"ingress":{}`), []byte(`"ingress":{"firewall":true}`), 1)
+	if r.CheckFields() == nil {
+		t.Errorf("CheckFields() accepts %s", r.content)
+	}
+}
