@@ -141,7 +141,6 @@ linters:
           - github.com/holdfast-project/holdfast/internal/render
           - github.com/holdfast-project/holdfast/internal/stored/
           - github.com/holdfast-project/holdfast/internal/util/
-          - github.com/holdfast-project/holdfast/library/
           - github.com/holdfast-project/holdfast/pkg/apis/
           deny:
           - {pkg: github.com/holdfast-project/holdfast/, desc: see internal/render/doc.go}
@@ -203,6 +202,7 @@ linters:
           - github.com/holdfast-project/holdfast/internal/stored/
           - github.com/holdfast-project/holdfast/internal/util/
           - github.com/holdfast-project/holdfast/internal/views/
+          - github.com/holdfast-project/holdfast/library/
           - github.com/holdfast-project/holdfast/pkg/apis/
           - github.com/holdfast-project/holdfast/pkg/registry/
           deny:

@@ -69,7 +69,7 @@ devcluster: # The development cluster and kubectl.
 ci-extra test-all nightly bench bench-peers bench-scale soak soak-views: export CONTROL_PLANE := source
 
 .PHONY: generate
-generate: ## Regenerate code, CRDs, the Ingress library and the reference pages.
+generate: ## Regenerate code, CRDs and the reference pages.
 	@hack/generate.sh
 
 .PHONY: verify

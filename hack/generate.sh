@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Regenerates generated/, the zz_generated files, the CRDs, the Ingress library, parts of the chart and
+# Regenerates generated/, the zz_generated files, the CRDs, parts of the chart and
 # docs/reference. The generators are pinned in hack/tools.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -20,9 +20,6 @@ echo "generate: deep copies"
 echo "generate: CRDs"
 rm -rf manifests/base/crd/*_*.yaml
 "$tools/controller-gen" crd paths=./pkg/apis/haptic/... output:crd:dir=manifests/base/crd
-
-echo "generate: Ingress library"
-hack/generate-library.sh
 
 echo "generate: Helm chart"
 hack/generate-chart.sh

@@ -37,7 +37,7 @@ func authTargets(t *testing.T, r *Result) string {
 }
 
 func TestExternalAuth_Targets(t *testing.T) {
-	const own, forbidden, malformed, noPath = "[>a_web_80]", "add it to the template's ingress.authURLs", "expected an HTTP", "has a literal path"
+	const own, forbidden, malformed, noPath = "[>a_web_80]", "add it to spec.ingress.tenants.authURLs", "expected an HTTP", "has a literal path"
 	for _, tc := range []struct{ url, ingresses, want string }{
 		{url: "http://web", want: own},
 		{url: "http://web.a:80/x", want: own},

@@ -129,7 +129,7 @@ func (d *Decider) addresses(services *lookup.Services, problems model.Problems) 
 	if name := d.Options.PublishService; name.Name != "" && len(found) == 0 {
 		service := services.Get(name)
 		if service == nil {
-			problems.Report(model.Origin{Object: name}, model.ReasonServiceNotFound, "publishService: %s does not exist, so Ingresses get no address; create it", name)
+			problems.Report(model.Origin{Object: name}, model.ReasonServiceNotFound, "the published %s does not exist, so Ingresses get no address; create it", name)
 			return nil
 		}
 		for _, at := range service.Status.LoadBalancer.Ingress {

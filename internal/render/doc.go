@@ -18,6 +18,6 @@
 // render fails if it takes longer than Timeout or if its output is larger than the agents accept.
 //
 // This group also holds the sources of a render's inputs (watches, httpsource), and the reader of an output's routes
-// (routing). It may import ingress, stored, haproxy, the Ingress library, pkg/apis, util, and the pure packages of
+// (routing). It may import ingress, stored, haproxy, pkg/apis, util, and the pure packages of
 // endpoints and proxy.
 package render

@@ -45,7 +45,7 @@ func (r *renderState) validateRouteSettings() error {
 	if !r.hasRouteSettings() {
 		if object, needed := r.routes.NeedsRules(); needed {
 			return &Error{Reason: ReasonTemplateOutdated, Template: configTemplate, Objects: []ObjectRef{object},
-				Err: errors.New("the template lacks the rules for annotations; update it from the current Ingress library")}
+				Err: errors.New("the template lacks the rules for annotations; use spec.ingress, or update it with kubectl retained expand")}
 		}
 		return nil
 	}

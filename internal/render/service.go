@@ -118,7 +118,7 @@ func (s ServiceBackends) Omitted(lookup func(endpoints.Key) endpoints.Answer) (c
 			continue
 		}
 		b := s[at]
-		cause := fmt.Sprintf("namespace %s exceeds its limit of %d endpoints; run fewer pods, or ask the operator to raise namespaceLimits", b.Key.Namespace, b.Limit)
+		cause := fmt.Sprintf("namespace %s exceeds its limit of %d endpoints; run fewer pods, or ask the operator to raise spec.ingress.limits.namespaces", b.Key.Namespace, b.Limit)
 		if answer.Len() == endpoints.MaxAddresses {
 			cause = fmt.Sprintf("a Service port may have %d endpoints; run fewer pods", endpoints.MaxAddresses)
 		}

@@ -36,6 +36,15 @@ var templates = sync.OnceValue(func() (spec v1alpha1.HAProxyTemplateConfigSpec) 
 	return spec
 })
 
+// Source returns the text of all of the library's templates. It is public, so messages may quote it.
+func Source() string {
+	var text strings.Builder
+	for _, file := range append(snippetFiles(), "haproxy.cfg.tmpl", "files.yaml") {
+		text.WriteString(readFile(file))
+	}
+	return text.String()
+}
+
 // snippetDefinition captures a snippet's name, its indented body, and the dash of "{{- end }}".
 var snippetDefinition = regexp.MustCompile(`(?ms)^{{ define "(\w+)" }}(.*?)^{{(-?) end }}$`)
 

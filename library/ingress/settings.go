@@ -80,14 +80,11 @@ func Values(config *v1alpha1.IngressConfig, namespace string) (map[string]any, *
 	}
 	values := map[string]any{}
 	for _, s := range settings {
-		// These calls cannot fail, because all paths lead through maps.
-		value, isSet, _ := unstructured.NestedFieldNoCopy(fields, strings.Split(s.field, ".")...)
-		if !isSet {
+		value := getPath(fields, s.field)
+		if value == nil {
 			value = s.byDefault
 		}
-		if value != nil {
-			_ = unstructured.SetNestedField(values, value, strings.Split(s.value, ".")...)
-		}
+		setPath(values, s.value, value)
 	}
 	options, err := parse.OptionsFrom(values)
 	if err != nil {
@@ -97,6 +94,32 @@ func Values(config *v1alpha1.IngressConfig, namespace string) (map[string]any, *
 		return nil, nil, fmt.Errorf("spec.ingress.listeners.trustedProxies: %w", err)
 	}
 	return values, &options, nil
+}
+
+// Fields returns the part of spec.ingress that sets the given template values, as unstructured data.
+func Fields(values map[string]any) (map[string]any, error) {
+	normalized, err := runtime.DefaultUnstructuredConverter.ToUnstructured(&values)
+	if err != nil {
+		return nil, fmt.Errorf("encoding the values: %w", err)
+	}
+	fields := map[string]any{}
+	for _, s := range settings {
+		setPath(fields, s.field, getPath(normalized, s.value))
+	}
+	return fields, nil
+}
+
+// getPath returns the value at a path with dots, or nil.
+func getPath(object map[string]any, path string) any {
+	value, _, _ := unstructured.NestedFieldNoCopy(object, strings.Split(path, ".")...)
+	return value
+}
+
+// setPath stores a copy of decoded JSON at a path with dots, unless it is nil.
+func setPath(object map[string]any, path string, value any) {
+	if value != nil {
+		_ = unstructured.SetNestedField(object, value, strings.Split(path, ".")...) // no path of settings is below another
+	}
 }
 
 // withCompleteReferences returns a copy that has the default references, and a namespace in every reference.

@@ -16,11 +16,9 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	agent "github.com/holdfast-project/holdfast/internal/proxy/agent/server"
 	"github.com/holdfast-project/holdfast/internal/render"
+	library "github.com/holdfast-project/holdfast/library/ingress"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
-
-// libraryFile is relative to the root of the repository.
-const libraryFile = "manifests/examples/ingress.yaml"
 
 // trafficMetricsLines matches the lines of the configuration that send the traffic metrics.
 const trafficMetricsLines = "log .* profile traffic|http-after-response (do-log|set-log-level)"
@@ -47,15 +45,18 @@ func prefixPath(path string) string {
 
 // renderLibrary renders the Ingress library for the proxy's address and directory.
 func renderLibrary(ctx context.Context, p *localProxy) (*render.RenderedOutput, error) {
-	library, err := os.ReadFile(libraryFile)
+	template := &v1alpha1.HAProxyTemplateConfig{}
+	template.Namespace = "edge"
+	template.Spec.Ingress = &v1alpha1.IngressConfig{
+		Listeners: v1alpha1.IngressListeners{Addresses: []v1alpha1.ListenAddress{v1alpha1.ListenAddress(p.ip)}},
+		AccessLog: v1alpha1.IngressAccessLog{Enabled: &p.accessLog},
+	}
+	spec, err := library.Expand(&template.Spec, template.Namespace)
 	if err != nil {
 		return nil, err
 	}
-	edits := strings.NewReplacer(`[0.0.0.0, "::"]`, "["+p.ip+"]", "accessLog: true", fmt.Sprint("accessLog: ", p.accessLog), "/var/lib/holdfast", p.dir+"/pod")
-	template := &v1alpha1.HAProxyTemplateConfig{}
-	if err := yaml.UnmarshalStrict([]byte(edits.Replace(string(library))), template); err != nil {
-		return nil, err
-	}
+	template.Spec = *spec
+	template.Spec.HAProxyConfig.Template = strings.ReplaceAll(spec.HAProxyConfig.Template, "/var/lib/holdfast", p.dir+"/pod")
 	template.Spec.Recovery.Strict = true // no agent adds the servers
 	snapshot := render.Snapshot{}
 	for resource := range template.Spec.WatchedResources {
@@ -100,7 +101,7 @@ func renderLibrary(ctx context.Context, p *localProxy) (*render.RenderedOutput, 
 func startPod(ctx context.Context, p *localProxy) error {
 	output, err := renderLibrary(ctx, p)
 	if err != nil {
-		return fmt.Errorf("rendering %s: %w", libraryFile, err)
+		return fmt.Errorf("rendering the Ingress library: %w", err)
 	}
 	for _, a := range output.Artifacts {
 		if err := p.write(a.RuntimePath, a.Content); err != nil {

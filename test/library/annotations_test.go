@@ -176,7 +176,7 @@ func TestIngress_TemplateWithoutAnnotationRulesFailsClosed(t *testing.T) {
 				t.Errorf("%s with %s: status = %d, want %d", path, backends, got, want)
 			}
 		}
-		mustFail(edit, "allowlist-source-range: 127.0.0.2", "update it from the current Ingress library")
+		mustFail(edit, "allowlist-source-range: 127.0.0.2", "use spec.ingress, or update it with kubectl retained expand")
 	}
 	mustFail(func(template *v1alpha1.HAProxyTemplateConfig) {
 		template.Spec.HAProxyConfig.Template = strings.Replace(template.Spec.HAProxyConfig.Template, "{{ backend (ingress).Backends }}", fromParts, 1)

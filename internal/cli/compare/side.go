@@ -9,6 +9,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/haproxy/redact"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	library "github.com/holdfast-project/holdfast/library/ingress"
 )
 
 // Side is one side of a comparison. The zero value serves nothing.
@@ -44,7 +45,12 @@ func Redacted(output *checkpoint.Output, template map[string]any) *Side {
 	o := Of(&content.Restored{Output: output})
 	o.filter = sync.OnceValue(func() *redact.Filter {
 		spec, _ := template["spec"].(map[string]any)
-		return redact.ForOutput(output, textsOf(spec["haproxyConfig"], spec["templateSnippets"], spec["maps"], spec["files"])...)
+		texts := textsOf(spec["haproxyConfig"], spec["templateSnippets"], spec["maps"], spec["files"])
+		if config, usesLibrary := spec["ingress"].(map[string]any); usesLibrary {
+			rules, _ := config["requestRules"].(string)
+			texts = append(texts, rules, library.Source())
+		}
+		return redact.ForOutput(output, texts...)
 	})
 	return o
 }

@@ -25,11 +25,7 @@ import (
 
 // readCluster reads the installed template, the objects that it watches, and the served checkpoint.
 func (r *run) readCluster(ctx context.Context) (id objectID, current inputs, err error) {
-	templates, err := r.list(ctx, templateKind, "haproxytemplateconfigs", r.Namespace, metav1.ListOptions{})
-	if err != nil {
-		return id, current, err
-	}
-	installed, err := r.chooseTemplate(templates, "namespace "+r.Namespace)
+	installed, err := r.installedTemplate(ctx)
 	if err != nil {
 		return id, current, err
 	}
@@ -54,6 +50,14 @@ func (r *run) readCluster(ctx context.Context) (id objectID, current inputs, err
 		r.lacksInputs = true
 	}
 	return id, current, nil
+}
+
+func (r *run) installedTemplate(ctx context.Context) (*object, error) {
+	templates, err := r.list(ctx, templateKind, "haproxytemplateconfigs", r.Namespace, metav1.ListOptions{})
+	if err != nil {
+		return nil, err
+	}
+	return r.chooseTemplate(templates, "namespace "+r.Namespace)
 }
 
 func (r *run) readWatch(ctx context.Context, w watch, into map[objectID]*object) error {

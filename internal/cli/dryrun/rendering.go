@@ -21,6 +21,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/render/httpsource"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	library "github.com/holdfast-project/holdfast/library/ingress"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -53,7 +54,11 @@ func (r *run) render(ctx context.Context, in inputs) (*rendering, error) {
 	if err := httpsource.Validate(in.template.Spec.HTTPResources); err != nil {
 		return nil, &render.Error{Reason: render.ReasonTemplateInvalid, Err: err}
 	}
-	renderer, err := render.Compile(in.template)
+	spec, err := library.Expand(&in.template.Spec, in.template.Namespace)
+	if err != nil {
+		return nil, &render.Error{Reason: render.ReasonTemplateInvalid, Err: err}
+	}
+	renderer, err := render.Compile(&v1alpha1.HAProxyTemplateConfig{ObjectMeta: in.template.ObjectMeta, Spec: *spec})
 	if err != nil {
 		return nil, err
 	}
@@ -77,7 +82,7 @@ func (r *run) render(ctx context.Context, in inputs) (*rendering, error) {
 func (r *run) withStandIns(in inputs) (map[objectID]*object, error) {
 	objects := maps.Clone(in.objects)
 	maps.DeleteFunc(objects, func(id objectID, _ *object) bool { return id.GroupVersionKind == secretKind })
-	options := render.IngressOptions(&in.template.Spec)
+	options := render.IngressOptions(expandedSpec(in.template))
 	for name, uses := range dependenciesOf(objects, &options) {
 		id := objectID{corev1.SchemeGroupVersion.WithKind(name.Kind), name.Namespace, name.Name}
 		if name.Name == "" || objects[id] != nil || in.isDeleted(id) {
@@ -164,7 +169,8 @@ var objectAccess = regexp.MustCompile(`\b(?:resources?|lookup) +\\"([^"\\]+)`)
 // It only improves the report: no template gets a real Secret.
 func readsSecrets(template *v1alpha1.HAProxyTemplateConfig) bool {
 	text, _ := json.Marshal(template.Spec) // it was decoded from JSON
+	watched := expandedSpec(template).WatchedResources
 	return slices.ContainsFunc(objectAccess.FindAllSubmatch(text, -1), func(call [][]byte) bool {
-		return template.Spec.WatchedResources[string(call[1])].Resources == "secrets"
+		return watched[string(call[1])].Resources == "secrets"
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/holdfast-project/holdfast/internal/cli"
@@ -23,6 +24,7 @@ func fieldsOf(template *v1alpha1.HAProxyTemplateConfig) map[string]any {
 	for _, name := range []string{"haproxyConfig", "templateSnippets", "maps", "files", "sslCertificates"} {
 		delete(fields, name)
 	}
+	unstructured.RemoveNestedField(fields, "ingress", "requestRules")
 	return fields
 }
 
@@ -40,7 +42,7 @@ func (r *run) compareFields(path string, was, is any) {
 		return
 	}
 	change := "changed"
-	isFreeForm := strings.HasPrefix(path, "spec.templatingSettings")
+	isFreeForm := strings.HasPrefix(path, "spec.templatingSettings") || strings.HasPrefix(path, "spec.ingress.defaults")
 	if !isFreeForm && plainValue.MatchString(fmt.Sprint(was)) && plainValue.MatchString(fmt.Sprint(is)) {
 		change = strings.ReplaceAll(fmt.Sprintf("%v -> %v", was, is), "<nil>", "(none)")
 	}

@@ -32,8 +32,9 @@ func watchesOf(template *v1alpha1.HAProxyTemplateConfig) (watches []watch) {
 		return nil
 	}
 	all := map[string]v1alpha1.WatchedResource{}
-	maps.Copy(all, template.Spec.WatchedResources)
-	maps.Copy(all, render.EndpointWatches(&template.Spec))
+	spec := expandedSpec(template)
+	maps.Copy(all, spec.WatchedResources)
+	maps.Copy(all, render.EndpointWatches(spec))
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		w := watch{WatchedResource: all[name], name: name}
 		version, _ := schema.ParseGroupVersion(w.APIVersion) // an invalid version selects nothing

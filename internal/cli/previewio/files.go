@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"path"
 	"regexp"
 	"strings"
@@ -381,28 +380,4 @@ func (r *manifestReader) decodeSecret(raw []byte) error {
 		s.Data[key] = []byte(value)
 	}
 	return nil
-}
-
-// ParseSettings returns the extraContext from the values of the Helm chart, or from an HAProxyTemplateConfig.
-func ParseSettings(content []byte) (map[string]any, error) {
-	var file struct {
-		Ingress struct{ ExtraContext map[string]any }
-		Proxy   struct{ ProxyProtocol *bool }
-		Spec    struct {
-			TemplatingSettings struct{ ExtraContext map[string]any }
-		}
-	}
-	if err := sigsyaml.Unmarshal(content, &file); err != nil {
-		return nil, errors.New("expected the chart's values or an HAProxyTemplateConfig")
-	}
-	settings := map[string]any{}
-	if file.Proxy.ProxyProtocol != nil {
-		settings["proxyProtocol"] = *file.Proxy.ProxyProtocol
-	}
-	maps.Copy(settings, file.Ingress.ExtraContext)
-	maps.Copy(settings, file.Spec.TemplatingSettings.ExtraContext)
-	if len(settings) == 0 {
-		return nil, errors.New("found neither ingress.extraContext nor spec.templatingSettings.extraContext")
-	}
-	return settings, nil
 }

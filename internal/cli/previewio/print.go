@@ -6,16 +6,15 @@ import (
 	"slices"
 	"strings"
 
-	"sigs.k8s.io/yaml"
-
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/ingress/preview"
+	library "github.com/holdfast-project/holdfast/library/ingress"
 )
 
 // Print prints a preview as text, unless format is "json" or "values".
 func Print(out io.Writer, r *preview.MigrationReport, format string) error {
 	if format == "json" {
-		return display.PrintJSON(out, r)
+		return printJSON(out, *r)
 	}
 	if format == "values" {
 		return printValues(out, r)
@@ -42,7 +41,7 @@ func Print(out io.Writer, r *preview.MigrationReport, format string) error {
 		fmt.Fprintf(&text, "  - %s\n", display.Printable(subject))
 	}
 	if len(r.SuggestedSettings) > 0 {
-		values, err := yaml.Marshal(map[string]any{"ingress": map[string]any{"extraContext": map[string]any{"ingress": r.SuggestedSettings}}})
+		values, err := chartValues(map[string]any{"ingress": r.SuggestedSettings})
 		if err != nil {
 			return fmt.Errorf("encoding the suggested values: %w", err)
 		}
@@ -57,8 +56,17 @@ func Print(out io.Writer, r *preview.MigrationReport, format string) error {
 	return err
 }
 
+// printJSON prints a report whose suggested settings have the form of spec.ingress.
+func printJSON(out io.Writer, r preview.MigrationReport) (err error) {
+	r.SuggestedSettings, err = library.Fields(map[string]any{"ingress": r.SuggestedSettings})
+	if err != nil {
+		return err
+	}
+	return display.PrintJSON(out, r)
+}
+
 func printValues(out io.Writer, r *preview.MigrationReport) error {
-	values, err := yaml.Marshal(map[string]any{"ingress": map[string]any{"extraContext": r.Values}})
+	values, err := chartValues(r.Values)
 	if err != nil {
 		return fmt.Errorf("encoding the values: %w", err)
 	}

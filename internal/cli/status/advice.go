@@ -12,7 +12,7 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-const remedyFull = "Delete unused routes, set namespaceLimits, or add a second fleet."
+const remedyFull = "Delete unused routes, set spec.ingress.limits.namespaces, or add a second fleet."
 
 // remedies holds the advice for the reasons of conditions and warnings that checkpoint.Remedy does not cover.
 var remedies = map[checkpoint.Reason]string{
@@ -27,12 +27,12 @@ var remedies = map[checkpoint.Reason]string{
 	fleetstatus.ReasonEndpointsStale:       "Pause rollouts of the applications. Check that a controller can read Services and EndpointSlices, and read the agents' logs.",
 	fleetstatus.ReasonProxiesUnverified:    "This is normal for a few seconds after a pause, a rollback, a resume or a change of leader. If it lasts, check the network between the leader and these pods.",
 	fleetstatus.ReasonEndpointsUnavailable: "Check the controllers' --endpoint-namespaces, and their permission to list and watch Services and EndpointSlices.",
-	fleetstatus.ReasonEndpointsLimited:     "Raise namespaceLimits, or reduce the replicas in these namespaces.",
+	fleetstatus.ReasonEndpointsLimited:     "Raise spec.ingress.limits.namespaces, or reduce the replicas in these namespaces.",
 
 	"TemplateInvalid":   "Fix the template.",
 	"RenderFailed":      "Fix the template.",
 	"TooLarge":          "Reduce the size of the output, or split the template.",
-	"CapacityExceeded":  "Delete the new Ingresses that do not fit, or raise namespaceLimits.",
+	"CapacityExceeded":  "Delete the new Ingresses that do not fit, or raise spec.ingress.limits.namespaces.",
 	"CheckFailed":       "Fix the reported line, or roll back to the HAProxy version that accepted it.",
 	"CheckUnfinished":   "Find out why the controller cannot validate the change.",
 	"WouldRemoveRoutes": "Fix the named object or the template.",

@@ -147,7 +147,7 @@ func (l *Ledger) AdmitServed(i *parse.Ingress, room Room) error {
 func (l *Ledger) checkNewRoutes(o model.Object, routes int, room Room) error {
 	own := l.Namespaces[o.Namespace]
 	if room.Routes > 0 && own.Routes > room.Routes {
-		return fmt.Errorf("namespace %s would exceed its limit of %d routes, and this %s counts as %d; delete unused routes, or ask the operator to raise namespaceLimits",
+		return fmt.Errorf("namespace %s would exceed its limit of %d routes, and this %s counts as %d; delete unused routes, or ask the operator to raise spec.ingress.limits.namespaces",
 			o.Namespace, room.Routes, o.Kind, routes)
 	}
 

@@ -18,7 +18,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/auth/policy"
 )
 
-var errAuthURLForbidden = errors.New("it is neither a Service nor a route of this namespace; ask the operator to add it to the template's ingress.authURLs")
+var errAuthURLForbidden = errors.New("it is neither a Service nor a route of this namespace; ask the operator to add it to spec.ingress.tenants.authURLs")
 
 // targetFinder decides which server an authentication URL leads to. A name that a tenant chose is never looked up in DNS,
 // because the tenant could then make the proxy call any address.
@@ -204,7 +204,7 @@ func (f *targetFinder) byService(from model.Origin, to *networkingv1.IngressServ
 	case service == nil:
 		return policy.Target{}, fmt.Errorf("%s does not exist; create it", name)
 	case service.Spec.Type == corev1.ServiceTypeExternalName:
-		return policy.Target{}, fmt.Errorf("%s is of type ExternalName; name the server itself, and ask the operator to add it to the template's ingress.authURLs", name)
+		return policy.Target{}, fmt.Errorf("%s is of type ExternalName; name the server itself, and ask the operator to add it to spec.ingress.tenants.authURLs", name)
 	case findPort(service, to.Port) == nil:
 		return policy.Target{}, fmt.Errorf("%s has no such port; use one of %s", name, formatTCPPorts(service))
 	}
@@ -237,7 +237,7 @@ func (f *targetFinder) byRoute(host string) (policy.Target, error) {
 	switch {
 	case matched.Draft == nil, matched.isCatchAll() && !hasHostToItself:
 		return policy.Target{}, errors.New("no Ingress of this namespace has a literal path for it; add an Ingress for a path such as /oauth2, name the Service or, " +
-			"if another namespace routes that path, ask the operator to add http://SERVICE.NAMESPACE.svc:PORT/PATH to the template's ingress.authURLs")
+			"if another namespace routes that path, ask the operator to add http://SERVICE.NAMESPACE.svc:PORT/PATH to spec.ingress.tenants.authURLs")
 	case f.namesOtherPort():
 		return policy.Target{}, errAuthURLForbidden // Another server may listen on that port.
 	case !matched.served:

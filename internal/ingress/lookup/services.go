@@ -226,7 +226,7 @@ func externalServer(port *corev1.ServicePort) plan.Server {
 // externalPort validates an ExternalName Service, and returns its port.
 func (r *resolver) externalPort(service *corev1.Service, want networkingv1.ServiceBackendPort) (*corev1.ServicePort, error) {
 	if !r.Options.ExternalNames.Namespaces.Has(service.Namespace) {
-		return nil, errors.New("is of type ExternalName; ask the operator to add this namespace to ingress.externalNames.namespaces")
+		return nil, errors.New("is of type ExternalName; ask the operator to add this namespace to spec.ingress.tenants.externalNames.namespaces")
 	}
 	name := strings.TrimSuffix(service.Spec.ExternalName, ".")
 	isInvalid := func(label string) bool { return len(validation.IsDNS1123Label(label)) > 0 }

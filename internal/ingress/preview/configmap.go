@@ -37,7 +37,7 @@ var globalSettings = []globalSetting{
 		},
 	},
 	{
-		keys: "global-auth-url", protects: true, fix: "set auth-url in ingress.defaults.annotations, with a full host name such as NAME.NAMESPACE.svc",
+		keys: "global-auth-url", protects: true, fix: "set auth-url in spec.ingress.defaults.annotations, with a full host name such as NAME.NAMESPACE.svc",
 		isReplaced: func(o *parse.Options) bool { return o.Defaults.Annotations["auth-url"] != "" },
 		isOverridden: func(i *networkingv1.Ingress, _ string) bool {
 			return hasAnnotation(i, "auth-url") || annotation(i, "enable-global-auth") == "false"
@@ -47,9 +47,9 @@ var globalSettings = []globalSetting{
 		keys: "global-auth-snippet global-auth-response-headers global-auth-method", protects: true, fix: "correct it and global-auth-url, and repeat the preview",
 	},
 	{keys: "denylist-source-range force-ssl-redirect", harmless: off, protects: true, isOverridden: hasAnnotation, fix: sameAnnotation},
-	{keys: "block-cidrs block-user-agents block-referers", protects: true, fix: "deny these requests in the template's requestRules"},
+	{keys: "block-cidrs block-user-agents block-referers", protects: true, fix: "deny these requests in spec.ingress.requestRules"},
 	{keys: "enable-modsecurity enable-owasp-modsecurity-crs", harmless: off, protects: true, fix: "put a web application firewall in front of the fleet"},
-	{keys: "http-snippet server-snippet location-snippet plugins", protects: true, fix: "review it, and move its access rules to the template's requestRules"},
+	{keys: "http-snippet server-snippet location-snippet plugins", protects: true, fix: "review it, and move its access rules to spec.ingress.requestRules"},
 	{keys: "proxy-body-size " + keyRequestBuffering, harmless: off, isOverridden: hasAnnotation, fix: sameAnnotation},
 	{keys: "proxy-read-timeout proxy-send-timeout", harmless: []string{"60"}, isOverridden: hasAnnotation, fix: sameAnnotation},
 	{keys: "app-root upstream-hash-by", isOverridden: hasAnnotation, fix: sameAnnotation},
@@ -58,8 +58,8 @@ var globalSettings = []globalSetting{
 	{keys: "use-proxy-protocol", harmless: off, fix: "set proxyProtocol"},
 	{keys: "ssl-redirect", harmless: []string{"true"}, fix: sameAnnotation},
 	{keys: "hsts hsts-preload", harmless: off, fix: "set hsts"},
-	{keys: "add-headers proxy-set-headers hide-headers", fix: "include the ConfigMap that it names in the input, or set the supported headers in ingress.defaults, within the limits of a header snippet"},
-	{keys: "ssl-protocols ssl-ciphers ssl-ecdh-curve", harmless: []string{"tlsv1.2 tlsv1.3"}, fix: "change the TLS options in the template's global section"},
+	{keys: "add-headers proxy-set-headers hide-headers", fix: "include the ConfigMap that it names in the input, or set the supported headers in spec.ingress.defaults, within the limits of a header snippet"},
+	{keys: "ssl-protocols ssl-ciphers ssl-ecdh-curve", harmless: []string{"tlsv1.2 tlsv1.3"}, fix: "set versions and ciphers in spec.ingress.tls; other TLS options need a custom template"},
 	{keys: "limit-req-status-code limit-conn-status-code", harmless: []string{"503"}, fix: "choose one rateLimitStatus"},
 	{keys: keyCustomErrors + " " + keyDisableErrors, harmless: off, fix: sameAnnotation},
 	{keys: "keep-alive", harmless: []string{"65"}, fix: "set keepAliveSeconds to a number from 1 to 99999"},

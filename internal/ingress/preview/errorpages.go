@@ -15,7 +15,7 @@ const (
 	keyDisableErrors   = "disable-proxy-intercept-errors"
 	pagesAreNotFetched = "custom-http-errors uses the fleet's static pages, and never fetches pages from a default-backend Service"
 	howToCopyPages     = "forward a port to the Service, save each page with curl -H 'X-Code: 404' -H 'X-Format: text/html' -o 404.html http://localhost:PORT/, " +
-		"and install the chart with --set-file ingress.extraContext.ingress.errorPages.404=404.html"
+		"and install the chart with --set-file spec.ingress.traffic.errorPages.404=404.html"
 )
 
 // compareErrorPages adds one finding for the fleet if custom-http-errors is in use. It explains that Holdfast serves

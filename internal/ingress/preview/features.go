@@ -47,7 +47,7 @@ func (p *preview) suggestBuffering(configMaps []*corev1.ConfigMap) {
 		return
 	}
 	const message = "unlike ingress-nginx, the fleet does not wait for request bodies, so slow clients can occupy all workers of a server such as gunicorn"
-	const fix = "set " + keyRequestBuffering + `: "on" in ingress.defaults.annotations`
+	const fix = "set " + keyRequestBuffering + `: "on" in spec.ingress.defaults.annotations`
 	p.addGlobal(Finding{Works, findingBuffering, message, fix})
 	p.report.Omissions = append(p.report.Omissions, "Note: "+message+"; "+fix)
 }
@@ -66,7 +66,7 @@ var privateName = regexp.MustCompile(`\.svc(\.|$)|\.(local|internal|lan)\.?$`)
 
 // allowPrivateNetwork is the fix for a private address. The preview never adds it to the suggested chart values,
 // because tenants could then bypass the protections of other Services.
-const allowPrivateNetwork = "move the Ingress to the target's namespace, or add the target's network to ingress.externalNames.allowedNetworks, which replaces the default of all public addresses; " +
+const allowPrivateNetwork = "move the Ingress to the target's namespace, or add the target's network to spec.ingress.tenants.externalNames.allowedNetworks, which replaces the default of all public addresses; " +
 	"the namespaces in externalNames.namespaces can then publish any Service in that network without its protections"
 
 // checkExternalNames reports on the addresses of ExternalName Services, which the proxies check for each request.

@@ -47,7 +47,7 @@ type Request struct {
 	IsDefaultClass bool
 	// Namespace, if set, restricts the report. Ingresses of other namespaces still compete for hosts.
 	Namespace string
-	// Settings are the operator's changes to the extraContext of the Ingress library.
+	// Settings are the values of the Ingress library's templates. They may be nil.
 	Settings map[string]any
 	Now      time.Time
 }
@@ -59,7 +59,9 @@ func (r *Request) Options() (parse.Options, error) {
 		return options, fmt.Errorf("extraContext.ingress: %w", err)
 	}
 	options.Class = r.Class
-	options.PublishService = model.Object{} // it exists only after the installation
+	// These objects exist only after the installation.
+	options.PublishService = model.Object{}
+	options.FallbackCertificate = model.Object{}
 	return options, nil
 }
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// settings are a part of the template's extraContext, as decoded JSON.
+// settings are some values of the Ingress library's templates, as decoded JSON.
 type settings = map[string]any
 
 // defaultsOf returns the settings that set ingress.defaults.FIELD to value.
@@ -42,7 +42,8 @@ func includes(have, want any) bool {
 	case settings:
 		inner, _ := have.(settings)
 		for key, value := range want {
-			if !includes(inner[key], value) {
+			allowsOtherVersions := key == "tlsVersions" && !includes(value, inner[key])
+			if allowsOtherVersions || !includes(inner[key], value) {
 				return false
 			}
 		}

@@ -59,7 +59,7 @@ Outcomes:
   State: Closed
 - From: Ingress b/c spec.rules[0].http.paths[0]
   Problems:
-  - Fix: ask the operator to add this namespace to ingress.externalNames.namespaces
+  - Fix: ask the operator to add this namespace to spec.ingress.tenants.externalNames.namespaces
     Message: Service b/external is of type ExternalName
     Reason: BackendUnsupported
   State: Closed

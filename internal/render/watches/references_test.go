@@ -64,12 +64,7 @@ func newReferences(t *testing.T, objects ...runtime.Object) *referencesFixture {
 
 func library(t *testing.T) *v1alpha1.HAProxyTemplateConfig {
 	t.Helper()
-	template := &v1alpha1.HAProxyTemplateConfig{}
-	raw, err := os.ReadFile("../../../manifests/examples/ingress.yaml")
-	if err := errors.Join(err, yaml.UnmarshalStrict(raw, template)); err != nil {
-		t.Fatal(err)
-	}
-	return template
+	return rendertest.ReadTemplate(t, "../../../manifests/examples/ingress.yaml")
 }
 
 func referringIngress(t *testing.T, name, secret, spec string) *unstructured.Unstructured {

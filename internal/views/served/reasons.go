@@ -18,6 +18,6 @@ const (
 	ReasonAccessChanging = "AccessChanging"
 	// ReasonAccessNotComputed means that the routes of the namespace take too long to evaluate.
 	ReasonAccessNotComputed = "AccessNotComputed"
-	// ReasonLibraryModified means that access is unknown, because the fleet's rules differ from the Ingress library.
+	// ReasonLibraryModified means that access is unknown, because the fleet has a custom template instead of spec.ingress.
 	ReasonLibraryModified = "LibraryModified"
 )

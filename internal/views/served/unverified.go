@@ -39,7 +39,7 @@ func (c *Checkpoint) findUnverifiedAccess(live *Live) unverifiedAccess {
 	case live.UnverifiedReason != "":
 		return unverifiedFleet(live.UnverifiedReason, "the fleet's checkpoint is not verified")
 	case c.libraryModified:
-		return unverifiedFleet(ReasonLibraryModified, "the fleet's rules differ from the Ingress library of its controller")
+		return unverifiedFleet(ReasonLibraryModified, "the fleet has a custom template instead of spec.ingress")
 	case !known:
 		return unverifiedFleet(ReasonAccessChanging, "too much has changed since the fleet's last checkpoint")
 	case canaryActive, isAfterEvidence(evidence, live.Intent.CanaryEnded):

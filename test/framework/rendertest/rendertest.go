@@ -21,6 +21,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/haproxy/check"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	library "github.com/holdfast-project/holdfast/library/ingress"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
@@ -38,7 +39,7 @@ func ReadFile(t *testing.T, path string) []byte {
 	return content
 }
 
-// ReadTemplate decodes a template from a YAML file, and rejects unknown fields.
+// ReadTemplate decodes a template from a YAML file, and rejects unknown fields. It expands spec.ingress.
 func ReadTemplate(t *testing.T, path string) *v1alpha1.HAProxyTemplateConfig {
 	t.Helper()
 	raw := ReadFile(t, path)
@@ -46,6 +47,11 @@ func ReadTemplate(t *testing.T, path string) *v1alpha1.HAProxyTemplateConfig {
 	if err := yaml.UnmarshalStrict(raw, out); err != nil {
 		t.Fatal(err)
 	}
+	spec, err := library.Expand(&out.Spec, out.Namespace)
+	if err != nil {
+		t.Fatal(err)
+	}
+	out.Spec = *spec
 	return out
 }
 

@@ -142,10 +142,7 @@ func newVictims(t *testing.T) []*victim {
 
 // compileLibrary compiles the Ingress library with the victim's options.
 func compileLibrary(t *testing.T, variant victimOptions) *render.Renderer {
-	template := &v1alpha1.HAProxyTemplateConfig{}
-	if err := yaml.UnmarshalStrict(must(os.ReadFile("../../../manifests/examples/ingress.yaml")), template); err != nil {
-		t.Fatal(err)
-	}
+	template := rendertest.ReadTemplate(t, "../../../manifests/examples/ingress.yaml")
 	values := map[string]any{}
 	if err := json.Unmarshal(template.Spec.TemplatingSettings.ExtraContext.Raw, &values); err != nil {
 		t.Fatal(err)

@@ -158,8 +158,9 @@ spec:
                   pages, keyed by file name.
                 type: object
               haproxyConfig:
-                description: haproxyConfig is the template of the main HAProxy configuration
-                  file.
+                description: |-
+                  haproxyConfig is the template of the main HAProxy configuration file, for a custom template.
+                  Set either this field or ingress.
                 properties:
                   template:
                     description: template is the template text, in Go text/template
@@ -256,6 +257,707 @@ spec:
                   httpResources are documents that the controller fetches over HTTP, keyed by the name that
                   templates use for them.
                 maxProperties: 32
+                type: object
+              ingress:
+                description: |-
+                  ingress serves Ingresses with the library that is built into the controller. "ingress: {}" is a
+                  working fleet. The spec's maps, files, snippets, watches and probes are added to those of the
+                  library, and must have other names. Set either this field or haproxyConfig.
+                properties:
+                  accessLog:
+                    description: accessLog configures the log of requests.
+                    properties:
+                      enabled:
+                        description: enabled logs every request to HAProxy's standard
+                          output. Defaults to true.
+                        type: boolean
+                      format:
+                        description: format is text, json, or an HAProxy log format.
+                          Defaults to text.
+                        maxLength: 8192
+                        type: string
+                        x-kubernetes-validations:
+                        - message: must be text, json, or an HAProxy log format on
+                            one line and without single quotation marks
+                          rule: self.matches(r'^(text|json|\s*[^\x27\n]*%[^\x27\n]*\s*)$')
+                    type: object
+                  additionalClasses:
+                    description: additionalClasses are served like class, with the
+                      same hosts, capacity and addresses. Defaults to none.
+                    items:
+                      description: ObjectName is the name of a Kubernetes object.
+                      maxLength: 253
+                      type: string
+                      x-kubernetes-validations:
+                      - message: must be a name of lower-case letters, digits, dashes
+                          and dots
+                        rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
+                    maxItems: 64
+                    type: array
+                    x-kubernetes-list-type: atomic
+                  class:
+                    description: |-
+                      class is the IngressClass to serve. If it is the cluster's default class, Ingresses without a
+                      class are served too. Defaults to holdfast.
+                    maxLength: 253
+                    type: string
+                    x-kubernetes-validations:
+                    - message: must be a name of lower-case letters, digits, dashes
+                        and dots
+                      rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
+                  defaults:
+                    description: defaults are annotations and headers for all Ingresses.
+                    properties:
+                      annotations:
+                        additionalProperties:
+                          description: AnnotationValue is the value of a default annotation.
+                          maxLength: 49152
+                          type: string
+                        description: |-
+                          annotations are ingress-nginx annotations without their prefix, such as {proxy-body-size: 8m} or
+                          {allowlist-source-range: "192.0.2.0/24,198.51.100.7"}. Quote numbers and booleans. Annotations that
+                          create or select routes cannot have a default. Defaults to none.
+                        maxProperties: 128
+                        type: object
+                        x-kubernetes-validations:
+                        - message: allowlist-source-range, whitelist-source-range
+                            and denylist-source-range must list IP addresses or CIDRs,
+                            such as 192.0.2.0/24,2001:db8::/32
+                          rule: '[''allowlist-source-range'', ''whitelist-source-range'',
+                            ''denylist-source-range''].all(k, !(k in self) || self[k].matches(''^[,[:space:]]*(((25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9])([.](25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9])){3}(/(3[0-2]|[12]?[0-9]))?|[0-9a-fA-F]{0,4}(:[0-9a-fA-F]{0,4}){2,8}([.][0-9]+){0,3}(/(12[0-8]|(1[01]|[1-9])?[0-9]))?)([,[:space:]]+|$))+$''))'
+                      exemptPaths:
+                        description: |-
+                          exemptPaths are path prefixes, each with an optional host, whose routes skip the default protections.
+                          Defaults to none.
+                        items:
+                          maxLength: 1024
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be a path such as /healthz or login.example.org/
+                            rule: self.matches('^[a-z0-9*.-]*/([A-Za-z0-9_~.-]+/?)*$')
+                        maxItems: 256
+                        type: array
+                        x-kubernetes-list-type: atomic
+                      locked:
+                        description: |-
+                          locked lists the defaults that no Ingress can override: keys of annotations, "requestHeaders" or
+                          "responseHeaders". Defaults to none.
+                        items:
+                          type: string
+                        maxItems: 130
+                        type: array
+                        x-kubernetes-list-type: atomic
+                      requestHeaders:
+                        additionalProperties:
+                          type: string
+                        description: requestHeaders replace headers of requests. An
+                          empty value removes the header. Defaults to none.
+                        maxProperties: 128
+                        type: object
+                      responseHeaders:
+                        additionalProperties:
+                          type: string
+                        description: responseHeaders replace headers of responses.
+                          An empty value removes the header. Defaults to none.
+                        maxProperties: 128
+                        type: object
+                    type: object
+                  limits:
+                    description: limits bounds connections, headers, and what each
+                      namespace may use.
+                    properties:
+                      authResponseBytes:
+                        description: |-
+                          authResponseBytes is the room for the tokens and cookies from an authentication server. Defaults
+                          to 0, with which they share 8 KiB with all other added headers.
+                        format: int32
+                        maximum: 65536
+                        minimum: 0
+                        type: integer
+                      keepAliveSeconds:
+                        description: |-
+                          keepAliveSeconds is how long a client's connection may be idle between requests. It must exceed the
+                          idle timeout of an HTTP load balancer in front of the fleet. Defaults to 65.
+                        format: int32
+                        maximum: 99999
+                        minimum: 1
+                        type: integer
+                      maxConnections:
+                        description: |-
+                          maxConnections is the connection limit of each proxy. It includes probeConnections, and 10 for
+                          metrics. Raise the proxy's memory limit with it. Defaults to 5000.
+                        format: int32
+                        maximum: 1000000
+                        minimum: 60
+                        type: integer
+                      maxHeaderBytes:
+                        description: |-
+                          maxHeaderBytes is the size limit for the headers of a request or response. The memory of each
+                          request grows with it. Defaults to 24576.
+                        format: int32
+                        maximum: 262144
+                        minimum: 8192
+                        type: integer
+                      namespaces:
+                        additionalProperties:
+                          description: NamespaceLimits bounds what one namespace may
+                            use.
+                          properties:
+                            endpoints:
+                              description: |-
+                                endpoints is the maximum number of servers in the namespace's backends. Each backend keeps at
+                                least one. Defaults to 0, which means no limit.
+                              format: int32
+                              minimum: 0
+                              type: integer
+                            routes:
+                              description: routes is the maximum number of routes.
+                                Defaults to 0, which means no limit.
+                              format: int32
+                              minimum: 0
+                              type: integer
+                          type: object
+                        description: |-
+                          namespaces bounds what each namespace may use. The key "*" applies to the namespaces that have no
+                          entry of their own. Defaults to 1000 routes and 3000 endpoints for each namespace.
+                        maxProperties: 4096
+                        type: object
+                      probeConnections:
+                        description: probeConnections is the number of connections
+                          that are reserved for the kubelet's probes. Defaults to
+                          200.
+                        format: int32
+                        maximum: 10000
+                        minimum: 10
+                        type: integer
+                    type: object
+                    x-kubernetes-validations:
+                    - message: maxConnections must exceed probeConnections by at least
+                        50; their defaults are 5000 and 200
+                      rule: '(has(self.maxConnections) ? self.maxConnections : 5000)
+                        >= (has(self.probeConnections) ? self.probeConnections : 200)
+                        + 50'
+                  listeners:
+                    description: listeners configures the proxies' addresses and ports,
+                      and how load balancers connect to them.
+                    properties:
+                      addresses:
+                        description: |-
+                          addresses are the pod's addresses for HTTP and HTTPS. Omit "::" if the nodes have no IPv6.
+                          Defaults to ["0.0.0.0", "::"].
+                        items:
+                          description: ListenAddress is an IP address, or an environment
+                            variable of the proxy, such as ${POD_IP}.
+                          maxLength: 64
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be an IP address without a port, or an environment
+                              variable such as ${POD_IP}
+                            rule: self.matches('^((25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9])([.](25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9])){3}|[0-9a-fA-F]{0,4}(:[0-9a-fA-F]{0,4}){2,8}([.][0-9]+){0,3}|[$][{][A-Za-z_][A-Za-z0-9_]*[}])$')
+                        maxItems: 16
+                        type: array
+                        x-kubernetes-list-type: atomic
+                      healthPath:
+                        description: |-
+                          healthPath is the path for the health checks of load balancers, on both ports. It does not apply to
+                          the hosts of Ingresses. Set it to "" for none. Defaults to /holdfast-healthz.
+                        maxLength: 256
+                        type: string
+                        x-kubernetes-validations:
+                        - message: must be a path such as /healthz, or empty
+                          rule: self.matches('^(/[A-Za-z0-9/_.~-]*)?$')
+                      httpPort:
+                        description: httpPort is the port for HTTP. It must match
+                          the pods' port "http". Defaults to 8080.
+                        format: int32
+                        maximum: 65535
+                        minimum: 1
+                        type: integer
+                        x-kubernetes-validations:
+                        - message: must differ from the proxy's internal ports 8404,
+                            8405, 9444 and 9445
+                          rule: '!(self in [8404, 8405, 9444, 9445])'
+                      httpsPort:
+                        description: httpsPort is the port for HTTPS. It must match
+                          the pods' port "https". Defaults to 8443.
+                        format: int32
+                        maximum: 65535
+                        minimum: 1
+                        type: integer
+                        x-kubernetes-validations:
+                        - message: must differ from the proxy's internal ports 8404,
+                            8405, 9444 and 9445
+                          rule: '!(self in [8404, 8405, 9444, 9445])'
+                      metricsAddresses:
+                        description: metricsAddresses are the addresses for HAProxy's
+                          metrics, on port 8405. Defaults to the value of addresses.
+                        items:
+                          description: ListenAddress is an IP address, or an environment
+                            variable of the proxy, such as ${POD_IP}.
+                          maxLength: 64
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be an IP address without a port, or an environment
+                              variable such as ${POD_IP}
+                            rule: self.matches('^((25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9])([.](25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9])){3}|[0-9a-fA-F]{0,4}(:[0-9a-fA-F]{0,4}){2,8}([.][0-9]+){0,3}|[$][{][A-Za-z_][A-Za-z0-9_]*[}])$')
+                        maxItems: 16
+                        type: array
+                        x-kubernetes-list-type: atomic
+                      proxyProtocol:
+                        description: |-
+                          proxyProtocol requires a PROXY protocol header on both ports. Anyone who can connect to them can
+                          then claim any client address, so only the load balancer must be able to. Defaults to false.
+                        type: boolean
+                      statusAddresses:
+                        description: statusAddresses are the addresses for the kubelet's
+                          probes, on port 8404. Defaults to the value of addresses.
+                        items:
+                          description: ListenAddress is an IP address, or an environment
+                            variable of the proxy, such as ${POD_IP}.
+                          maxLength: 64
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be an IP address without a port, or an environment
+                              variable such as ${POD_IP}
+                            rule: self.matches('^((25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9])([.](25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9])){3}|[0-9a-fA-F]{0,4}(:[0-9a-fA-F]{0,4}){2,8}([.][0-9]+){0,3}|[$][{][A-Za-z_][A-Za-z0-9_]*[}])$')
+                        maxItems: 16
+                        type: array
+                        x-kubernetes-list-type: atomic
+                      trustedProxies:
+                        description: |-
+                          trustedProxies are the IP addresses and CIDRs whose X-Forwarded-* and Forwarded headers are passed
+                          on. Allow lists and deny lists then apply to the client that X-Forwarded-For names. Defaults to none.
+                        items:
+                          description: Network is an IP address or a CIDR.
+                          maxLength: 49
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be an IP address or a CIDR, such as 192.0.2.0/24
+                              or 2001:db8::/32
+                            rule: self.matches('^((25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9])([.](25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9])){3}(/(3[0-2]|[12]?[0-9]))?|[0-9a-fA-F]{0,4}(:[0-9a-fA-F]{0,4}){2,8}([.][0-9]+){0,3}(/(12[0-8]|(1[01]|[1-9])?[0-9]))?)$')
+                        maxItems: 2048
+                        type: array
+                        x-kubernetes-list-type: atomic
+                    type: object
+                    x-kubernetes-validations:
+                    - message: httpPort and httpsPort must differ; their defaults
+                        are 8080 and 8443
+                      rule: '(has(self.httpPort) ? self.httpPort : 8080) != (has(self.httpsPort)
+                        ? self.httpsPort : 8443)'
+                  publish:
+                    description: publish selects the addresses that are written to
+                      the status of all served Ingresses.
+                    properties:
+                      addresses:
+                        description: addresses are IP addresses and host names to
+                          publish instead of those of service. Defaults to none.
+                        items:
+                          maxLength: 253
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be an IP address or a host name, such as
+                              192.0.2.1 or lb.example.com
+                            rule: self.matches('^([a-z0-9.-]+|[0-9a-fA-F:.]+)$')
+                        maxItems: 256
+                        type: array
+                        x-kubernetes-list-type: atomic
+                      service:
+                        description: |-
+                          service is the Service through which clients reach the proxies. Its load balancer addresses and
+                          external IPs are published. While it has none, the status of Ingresses is left as it is.
+                          Defaults to {name: proxy}.
+                        properties:
+                          name:
+                            description: name is the object's name, or "" for no object.
+                            maxLength: 253
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be a lower-case name such as wildcard-tls;
+                                the namespace has its own field
+                              rule: self.matches('^([a-z0-9]([-a-z0-9.]*[a-z0-9])?)?$')
+                          namespace:
+                            description: namespace is the object's namespace. Defaults
+                              to the namespace of the HAProxyTemplateConfig.
+                            maxLength: 63
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be the name of one namespace, such as
+                                shop
+                              rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
+                        required:
+                        - name
+                        type: object
+                    type: object
+                  requestRules:
+                    description: |-
+                      requestRules are lines of HAProxy configuration that run for every request before routing, such as
+                      "http-request deny if { path_beg /.git }". The text is a Go template, so it can use the spec's
+                      maps, files and snippets. Defaults to none.
+                    maxLength: 262144
+                    type: string
+                  tenants:
+                    description: tenants assigns hosts to namespaces, and grants permissions
+                      that namespaces lack by default.
+                    properties:
+                      authURLs:
+                        description: |-
+                          authURLs are the authentication servers that every namespace may name in auth-url, besides its own.
+                          An entry without a path, or whose path ends with a slash, also allows the paths below it. Defaults to none.
+                        items:
+                          maxLength: 2048
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be a URL without credentials, variables
+                              or a query, such as http://oauth2-proxy.sso.svc:4180/
+                            rule: self.matches('^https?://[^/@$?]+(/[^$?]*)?$')
+                        maxItems: 256
+                        type: array
+                        x-kubernetes-list-type: atomic
+                      externalNames:
+                        description: externalNames allows routes to Services of type
+                          ExternalName.
+                        properties:
+                          allowedNetworks:
+                            description: allowedNetworks are the only networks that
+                              such routes may reach. Defaults to all public addresses.
+                            items:
+                              description: Network is an IP address or a CIDR.
+                              maxLength: 49
+                              type: string
+                              x-kubernetes-validations:
+                              - message: must be an IP address or a CIDR, such as
+                                  192.0.2.0/24 or 2001:db8::/32
+                                rule: self.matches('^((25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9])([.](25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9])){3}(/(3[0-2]|[12]?[0-9]))?|[0-9a-fA-F]{0,4}(:[0-9a-fA-F]{0,4}){2,8}([.][0-9]+){0,3}(/(12[0-8]|(1[01]|[1-9])?[0-9]))?)$')
+                            maxItems: 1024
+                            type: array
+                            x-kubernetes-list-type: atomic
+                          deniedNetworks:
+                            description: |-
+                              deniedNetworks take precedence over allowedNetworks. Loopback, link-local and multicast addresses are
+                              always denied. Defaults to none.
+                            items:
+                              description: Network is an IP address or a CIDR.
+                              maxLength: 49
+                              type: string
+                              x-kubernetes-validations:
+                              - message: must be an IP address or a CIDR, such as
+                                  192.0.2.0/24 or 2001:db8::/32
+                                rule: self.matches('^((25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9])([.](25[0-5]|(2[0-4]|1[0-9]|[1-9])?[0-9])){3}(/(3[0-2]|[12]?[0-9]))?|[0-9a-fA-F]{0,4}(:[0-9a-fA-F]{0,4}){2,8}([.][0-9]+){0,3}(/(12[0-8]|(1[01]|[1-9])?[0-9]))?)$')
+                            maxItems: 1024
+                            type: array
+                            x-kubernetes-list-type: atomic
+                          namespaces:
+                            description: namespaces may route to such Services. "*"
+                              stands for all namespaces. Defaults to none.
+                            items:
+                              maxLength: 63
+                              type: string
+                              x-kubernetes-validations:
+                              - message: must be the name of a namespace, or * for
+                                  all namespaces
+                                rule: self.matches('^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$')
+                            maxItems: 4096
+                            type: array
+                            x-kubernetes-list-type: atomic
+                        type: object
+                      hostOwners:
+                        additionalProperties:
+                          description: NamespaceName is the name of a namespace.
+                          maxLength: 63
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be the name of one namespace, such as shop
+                            rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
+                        description: |-
+                          hostOwners maps hosts to the namespaces that may serve them. A wildcard assigns all hosts that it
+                          matches, except those with an entry of their own. Defaults to none, so a host stays with the namespace
+                          that serves it, and a new host goes to the namespace of its oldest Ingress.
+                        maxProperties: 10000
+                        type: object
+                      hostlessNamespaces:
+                        description: |-
+                          hostlessNamespaces may have rules without a host, and so receive the requests for all hosts that have
+                          no owner. "*" stands for all namespaces. Defaults to none.
+                        items:
+                          maxLength: 63
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be the name of a namespace, or * for all
+                              namespaces
+                            rule: self.matches('^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$')
+                        maxItems: 4096
+                        type: array
+                        x-kubernetes-list-type: atomic
+                      largeCertificateNamespaces:
+                        description: |-
+                          largeCertificateNamespaces may use a certificate chain with its key, or a revocation list, of more than
+                          12 KiB. Each change of such a file reloads HAProxy. "*" stands for all namespaces. Defaults to none.
+                        items:
+                          maxLength: 63
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be the name of a namespace, or * for all
+                              namespaces
+                            rule: self.matches('^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$')
+                        maxItems: 4096
+                        type: array
+                        x-kubernetes-list-type: atomic
+                      serviceUpstreamNamespaces:
+                        description: |-
+                          serviceUpstreamNamespaces may use the annotation service-upstream. List only namespaces whose users
+                          cannot write Endpoints or EndpointSlices, because a cluster IP reaches an endpoint before the
+                          controller checks its address. "*" stands for all namespaces. Defaults to none.
+                        items:
+                          maxLength: 63
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be the name of a namespace, or * for all
+                              namespaces
+                            rule: self.matches('^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$')
+                        maxItems: 4096
+                        type: array
+                        x-kubernetes-list-type: atomic
+                      sharedAuthSecrets:
+                        description: |-
+                          sharedAuthSecrets are the Secrets, as namespace/name, that all namespaces may name in auth-secret. Each
+                          namespace can then read the passwords that users send to its hosts. Defaults to none.
+                        items:
+                          maxLength: 317
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must name a Secret as namespace/name
+                            rule: self.matches('^[-a-z0-9]+/[-a-z0-9.]+$')
+                        maxItems: 256
+                        type: array
+                        x-kubernetes-list-type: atomic
+                      sharedClientCAs:
+                        description: |-
+                          sharedClientCAs are the Secrets, as namespace/name, that all namespaces may name in auth-tls-secret.
+                          Defaults to none.
+                        items:
+                          maxLength: 317
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must name a Secret as namespace/name
+                            rule: self.matches('^[-a-z0-9]+/[-a-z0-9.]+$')
+                        maxItems: 256
+                        type: array
+                        x-kubernetes-list-type: atomic
+                      sharedHosts:
+                        description: |-
+                          sharedHosts are the hosts on which every namespace may have paths. Only the owner gets their ACME
+                          challenges, so also set hostOwners. Defaults to none.
+                        items:
+                          maxLength: 254
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be a host such as shop.example.com or *.example.com
+                            rule: self.matches('^([*][.])?[A-Za-z0-9.-]+$')
+                        maxItems: 4096
+                        type: array
+                        x-kubernetes-list-type: atomic
+                    type: object
+                  tls:
+                    description: tls configures certificates, protocol versions and
+                      HSTS.
+                    properties:
+                      ciphers:
+                        description: |-
+                          ciphers is the OpenSSL cipher list for TLS 1.2 and older. Defaults to ECDHE+AESGCM:ECDHE+CHACHA20,
+                          followed by ECDHE+AES+SHA1 if versions has TLSv1.0 or TLSv1.1.
+                        maxLength: 4096
+                        type: string
+                        x-kubernetes-validations:
+                        - message: must be an OpenSSL cipher list with colons, such
+                            as ECDHE+AESGCM:ECDHE+CHACHA20
+                          rule: self.matches('^[A-Za-z0-9_:!+@=.-]*$')
+                      defaultCertificate:
+                        description: |-
+                          defaultCertificate is the Secret, of type kubernetes.io/tls, that is served if no other certificate
+                          matches a client's server name (SNI). Defaults to none.
+                        properties:
+                          name:
+                            description: name is the object's name, or "" for no object.
+                            maxLength: 253
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be a lower-case name such as wildcard-tls;
+                                the namespace has its own field
+                              rule: self.matches('^([a-z0-9]([-a-z0-9.]*[a-z0-9])?)?$')
+                          namespace:
+                            description: namespace is the object's namespace. Defaults
+                              to the namespace of the HAProxyTemplateConfig.
+                            maxLength: 63
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be the name of one namespace, such as
+                                shop
+                              rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
+                        required:
+                        - name
+                        type: object
+                      fallbackCertificate:
+                        description: |-
+                          fallbackCertificate is the generated Secret that is served if there is no usable default
+                          certificate. No client trusts it. With an empty name, the TLS handshake fails instead.
+                          Defaults to {name: holdfast-fallback-certificate}.
+                        properties:
+                          name:
+                            description: name is the object's name, or "" for no object.
+                            maxLength: 253
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be a lower-case name such as wildcard-tls;
+                                the namespace has its own field
+                              rule: self.matches('^([a-z0-9]([-a-z0-9.]*[a-z0-9])?)?$')
+                          namespace:
+                            description: namespace is the object's namespace. Defaults
+                              to the namespace of the HAProxyTemplateConfig.
+                            maxLength: 63
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be the name of one namespace, such as
+                                shop
+                              rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
+                        required:
+                        - name
+                        type: object
+                      hsts:
+                        description: |-
+                          hsts is the Strict-Transport-Security header for HTTPS responses that have none, such as
+                          "max-age=31536000; includeSubDomains". Defaults to none.
+                        maxLength: 128
+                        type: string
+                        x-kubernetes-validations:
+                        - message: must give the age in seconds, such as max-age=31536000
+                            or max-age=31536000; includeSubDomains; preload
+                          rule: self.matches('^(?i)(max-age=[0-9]+(; ?(includeSubDomains|preload))*)?$')
+                      includeUnlistedHosts:
+                        description: |-
+                          includeUnlistedHosts applies an Ingress's spec.tls to all of its hosts, as ingress-nginx does. An
+                          unlisted host is then redirected to HTTPS. It gets a certificate from the first 16 entries if one
+                          covers it, and otherwise the default certificate. Defaults to false.
+                        type: boolean
+                      versions:
+                        description: |-
+                          versions are TLS versions. Clients may use any version from the lowest to the highest of them.
+                          Defaults to [TLSv1.2, TLSv1.3].
+                        items:
+                          description: TLSVersion is a version of the TLS protocol.
+                          enum:
+                          - TLSv1.0
+                          - TLSv1.1
+                          - TLSv1.2
+                          - TLSv1.3
+                          type: string
+                        maxItems: 4
+                        type: array
+                        x-kubernetes-list-type: atomic
+                    type: object
+                  traffic:
+                    description: traffic configures retries, compression and error
+                      responses.
+                    properties:
+                      compressedTypes:
+                        description: |-
+                          compressedTypes selects the responses to compress with gzip, by the start of their Content-Type, such as
+                          text/ or application/json. Defaults to none.
+                        items:
+                          maxLength: 128
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be a media type or its start, such as application/json
+                              or text/
+                            rule: self.matches('^[a-z]+/[a-z0-9.+-]*$')
+                        maxItems: 128
+                        type: array
+                        x-kubernetes-list-type: atomic
+                      defaultBackend:
+                        description: defaultBackend receives the requests for hosts
+                          that have no owner. Defaults to none, so they get 404.
+                        properties:
+                          namespace:
+                            description: namespace is the Service's namespace. Defaults
+                              to the namespace of the HAProxyTemplateConfig.
+                            maxLength: 63
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be the name of one namespace, such as
+                                shop
+                              rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
+                          port:
+                            anyOf:
+                            - type: integer
+                            - type: string
+                            description: port is the number or the name of the Service's
+                              port.
+                            x-kubernetes-int-or-string: true
+                            x-kubernetes-validations:
+                            - message: must be a port number from 1 to 65535, or the
+                                name of a port
+                              rule: 'type(self) == int ? self >= 1 && self <= 65535
+                                : size(self) >= 1 && size(self) <= 63'
+                          service:
+                            description: service is the Service's name.
+                            maxLength: 253
+                            type: string
+                            x-kubernetes-validations:
+                            - message: must be a name of lower-case letters, digits,
+                                dashes and dots
+                              rule: self.matches('^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$')
+                        required:
+                        - port
+                        - service
+                        type: object
+                      errorPages:
+                        additionalProperties:
+                          description: ErrorPage is an HTML document.
+                          maxLength: 16384
+                          minLength: 1
+                          type: string
+                        description: |-
+                          errorPages are HTML pages of up to 16 KiB, keyed by a status code from "400" to "599". They replace the
+                          proxy's own error responses, and those that the annotation custom-http-errors selects. Defaults to none.
+                        maxProperties: 32
+                        type: object
+                      outlierDetection:
+                        description: |-
+                          outlierDetection avoids a pod that keeps failing while the other pods of its Service succeed.
+                          Defaults to true.
+                        type: boolean
+                      rateLimitStatus:
+                        description: rateLimitStatus is the status code for requests
+                          above a rate limit. Defaults to 503.
+                        format: int32
+                        maximum: 599
+                        minimum: 400
+                        type: integer
+                      retryUnanswered:
+                        description: |-
+                          retryUnanswered repeats a GET or HEAD request if its pod closes the connection without a response.
+                          Every request then gets 3 attempts to reach a pod instead of 11. Defaults to false.
+                        type: boolean
+                    type: object
+                  watch:
+                    description: watch restricts the objects that the controller reads.
+                    properties:
+                      namespaces:
+                        description: |-
+                          namespaces are the namespaces whose Ingresses are served. If another setting names a Service or
+                          a Secret elsewhere, the controller watches the Services or TLS Secrets of that namespace too.
+                          Defaults to all namespaces.
+                        items:
+                          description: NamespaceName is the name of a namespace.
+                          maxLength: 63
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be the name of one namespace, such as shop
+                            rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
+                        maxItems: 256
+                        minItems: 1
+                        type: array
+                        x-kubernetes-list-type: atomic
+                    type: object
                 type: object
               maps:
                 additionalProperties:
@@ -425,8 +1127,8 @@ spec:
                   can include by name.
                 type: object
               templatingSettings:
-                description: templatingSettings provides additional values to the
-                  templates.
+                description: templatingSettings provides additional values to a custom
+                  template.
                 properties:
                   extraContext:
                     description: |-
@@ -486,10 +1188,16 @@ spec:
                   that templates use for them.
                 type: object
             required:
-            - haproxyConfig
             - podSelector
             type: object
             x-kubernetes-preserve-unknown-fields: true
+            x-kubernetes-validations:
+            - message: 'set exactly one of ingress and haproxyConfig; ingress: {}
+                serves Ingresses with the default settings'
+              rule: has(self.ingress) != has(self.haproxyConfig)
+            - message: templatingSettings.extraContext is only for custom templates;
+                move the settings to ingress
+              rule: '!has(self.ingress) || !has(self.templatingSettings) || !has(self.templatingSettings.extraContext)'
           status:
             default:
               observedGeneration: -1

@@ -143,7 +143,7 @@ func (s *Server) answerNotify(ctx context.Context, out io.Writer, f *frame, fram
 	if len(data) > frameLimit {
 		// Keep the names of the client's headers that HAProxy must remove. They fit, because they were part of the request's frame.
 		v = verdict{status: http.StatusInternalServerError, spoofed: v.spoofed, err: fmt.Errorf(
-			"the sign-in URL, identity headers and cookies need %d bytes, but HAProxy accepts %d; raise the template's ingress.authResponseBytes", len(data), frameLimit)}
+			"the sign-in URL, identity headers and cookies need %d bytes, but HAProxy accepts %d; raise spec.ingress.limits.authResponseBytes", len(data), frameLimit)}
 		ack.payload = v.encode()
 		data = ack.encode()
 	}

@@ -1,0 +1,64 @@
+package dryrun
+
+import (
+	"context"
+	"fmt"
+	"io"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/yaml"
+
+	"github.com/holdfast-project/holdfast/internal/cli/display"
+	library "github.com/holdfast-project/holdfast/library/ingress"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+// PrintExpansion prints the custom template that is equivalent to a fleet's template, as YAML. It reads the template
+// from the request's Cluster or, without one, from its Files.
+func PrintExpansion(ctx context.Context, out io.Writer, request Request) error {
+	template, err := newRun(request).readTemplate(ctx)
+	if err != nil {
+		return err
+	}
+	spec, err := library.Expand(&template.Spec, template.Namespace)
+	if err != nil {
+		return fmt.Errorf("expanding %s", display.Printable(fmt.Sprintf("%s/%s: %v", template.Namespace, template.Name, err)))
+	}
+	spec.Ingress = nil
+	manifest, err := yaml.Marshal(map[string]any{
+		"apiVersion": template.APIVersion,
+		"kind":       template.Kind,
+		"metadata":   metav1.ObjectMeta{Namespace: template.Namespace, Name: template.Name},
+		"spec":       spec,
+	})
+	if err != nil {
+		return fmt.Errorf("encoding the template: %w", err)
+	}
+	_, err = out.Write(manifest)
+	return err
+}
+
+func (r *run) readTemplate(ctx context.Context) (*v1alpha1.HAProxyTemplateConfig, error) {
+	var chosen *object
+	var err error
+	if r.Cluster == nil {
+		r.setNamespaces()
+		chosen, err = r.chooseTemplate(r.Files.Objects, "the files")
+	} else {
+		chosen, err = r.installedTemplate(ctx)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return decodeTemplate(chosen)
+}
+
+// expandedSpec returns the spec with the watches and values of the Ingress library. An invalid spec is returned as it
+// is, because rendering it reports the error.
+func expandedSpec(template *v1alpha1.HAProxyTemplateConfig) *v1alpha1.HAProxyTemplateConfigSpec {
+	spec, err := library.Expand(&template.Spec, template.Namespace)
+	if err != nil {
+		return &template.Spec
+	}
+	return spec
+}
