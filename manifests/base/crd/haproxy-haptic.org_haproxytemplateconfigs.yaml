@@ -1265,6 +1265,20 @@ spec:
                 x-kubernetes-list-map-keys:
                 - type
                 x-kubernetes-list-type: map
+              library:
+                description: |-
+                  library identifies the leader's Ingress library, which the Ready condition is about. It is not
+                  set for a custom template.
+                properties:
+                  digest:
+                    description: |-
+                      digest identifies what the library makes of the spec of observedGeneration. An upgrade that
+                      changes it is tested like an edit of the template. It is empty if the library refuses the spec.
+                    type: string
+                  release:
+                    description: release is the version of the controller.
+                    type: string
+                type: object
               observedGeneration:
                 description: |-
                   observedGeneration is the metadata.generation that the Ready condition is about. It is -1 until
