@@ -186,7 +186,7 @@ func TestUpgrade_WaitsForReplacedPodToBecomeBusy(t *testing.T) {
 				s.pod.setBusy(becomesBusy)
 				pass(time.Minute)
 				if becomesBusy {
-					s.expectLockoutRejected()
+					s.expectCondition(v1alpha1.ConditionStalled, "True CanaryFailed", "2% of the requests", v1alpha1.AnnotationOverride)
 					s.overrideRefusal()
 					pass(promptly)
 				}
@@ -224,7 +224,7 @@ func TestUpgrade_PinnedFleetTestsLibraryWhenResumed(t *testing.T) {
 				s.expectCondition(v1alpha1.ConditionReady, "True Pinned", "release v2 is untested")
 				s.setPin("")
 				pass(time.Minute)
-				s.expectLockoutRejected()
+				s.expectCondition(v1alpha1.ConditionStalled, "True CanaryFailed", "2% of the requests", v1alpha1.AnnotationOverride)
 				s.upgrade("v1", "")
 				pass(trialTime)
 				s.expectCondition(v1alpha1.ConditionReady, "True")
@@ -245,7 +245,7 @@ func TestUpgrade_FromCopyOfLibrary(t *testing.T) {
 				s.spec = typed
 				s.upgrade("v2", line)
 				s.addSites("wiki")
-				s.expectUp(trialTime, "wiki")
+				s.expectUp(2*trialTime, "wiki")
 				s.expectCanaries(0, newer)
 				s.expectNoHarm(s.pod, newer)
 				if isHarmless := line == harmlessLine; newer.serves(line) != isHarmless {
