@@ -10,7 +10,7 @@ import (
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
-// probeName is the name of the template's only probe. It fails for inputsHarmful.
+// probeName is the name of the template's only probe. It fails for inputsHarmful and harmfulRelease.
 const probeName = "ready"
 
 // The steps of a canary at which an agent can crash.
@@ -28,7 +28,7 @@ const maxCanaryDeliveries = 50
 
 func (w *world) isHarmful(plan string) bool {
 	o := w.output(plan)
-	return o != nil && o.template.state == inputsHarmful
+	return o != nil && (o.template.state == inputsHarmful || o.release == harmfulRelease)
 }
 
 // crashAgentsInCanary makes every agent crash at the given step of its next canary.
@@ -146,9 +146,20 @@ func (w *world) noteNothingServed() {
 func (a *agent) ranCanary() bool { return a.CanaryPlan != "" && a.CanaryPlan == a.state.AppliedPlanID }
 
 // newestIsRejected reports whether the intent rejects the current template.
-func (s *schedule) newestIsRejected() bool {
-	record := s.leases.intent().Canary
-	return record.IsRejected() && s.output(record.PlanID).template == s.inputs
+func (s *schedule) newestIsRejected() bool { return s.isRejected(s.inputs) }
+
+// isRejected reports whether the intent rejects a template for the current release.
+func (s *schedule) isRejected(template inputs) bool {
+	for record := s.leases.intent().Canary; record != nil; record = record.Displaced {
+		if !record.IsRejected() {
+			continue
+		}
+		tested := s.output(record.PlanID)
+		if tested.template == template && (tested.release == s.release || record.Spec != "") {
+			return true
+		}
+	}
+	return false
 }
 
 // testCanary crashes the leader or the agent at a random step of a canary.

@@ -55,6 +55,7 @@ const (
 	invariantRefused    = "invariant 10 (no refused output is recorded or applied)"
 	invariantSearch     = "invariant 11 (a refused input delays others by bounded checks)"
 	invariantCanary     = "invariant 12 (a new template passes a canary first)"
+	invariantLibrary    = "library (a new library passes a canary first)"
 	invariantLiveness   = "liveness"
 	invariantLatch      = "latch (no publication while blocked)"
 	invariantRetention  = "retention"
@@ -87,6 +88,7 @@ func newCheckers(w *world) []checker {
 		w.drains,
 		&agreementChecker{w: w},
 		&canaryChecker{w: w, passed: map[string][]inputs{}, attempted: map[string]string{}},
+		&libraryChecker{w: w},
 		&latchChecker{w: w, ordinary: map[string]*v1alpha1.HAProxyCfg{}, blocked: map[string]int{}},
 		&retentionChecker{w: w, leases: leases, pointers: pointers},
 		w.counter,

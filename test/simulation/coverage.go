@@ -26,6 +26,8 @@ type Coverage struct {
 	Rollbacks int
 	// Rebuilt counts the recoveries from a delta.
 	Rebuilt int
+	// Upgrades counts the intents that replaced the library.
+	Upgrades int
 }
 
 // Add adds the counts of o to c.
@@ -43,6 +45,7 @@ func (c *Coverage) Add(o Coverage) {
 	c.Blocked += o.Blocked
 	c.Rollbacks += o.Rollbacks
 	c.Rebuilt += o.Rebuilt
+	c.Upgrades += o.Upgrades
 	c.Held += o.Held
 	c.Patches += o.Patches
 	c.Canaries += o.Canaries

@@ -22,7 +22,8 @@
 // change, conflict and depend on each other, and an EndpointSlice. Some tenants pass HAProxy's check
 // but cannot be loaded, some make the check time out, and some are dormant until an object in another
 // namespace is deleted. A quarter of these schedules also have an Ingress whose certificate is renewed.
-// One schedule in five sets and removes pins, and -pins selects those.
+// One schedule in five sets and removes pins, and -pins selects those. Three in eleven use spec.ingress with a
+// stand-in for the Ingress library, and change the release of some or all controllers.
 //
 // A scenario is a handwritten sequence of steps in testdata. It runs under the same checks.
 //
@@ -75,10 +76,12 @@
 //     the override. Rule 2 does not apply to the canary's own output. Its pod may go back to the
 //     intent, and recovery may ignore that pod.
 //
-// Rule 13 is about the Ingress library, which the simulation does not use. These rules are reported by name:
+// Rule 13 is about the rules of the Ingress library, which the simulation does not use. These rules are reported by name:
 //
 //   - streams: endpoint changes reach every pod, also while rendering is blocked or only the recovery
 //     controller runs. Package streams simulates the faults of that path.
+//   - library: a new library reaches no second pod without a canary, with the exceptions of rule 12. While a harmful
+//     one is rejected, new pods start, and the previous release repairs the fleet.
 //   - stored inputs: the Secrets with the proven inputs and the delta exist before an intent references
 //     them and for as long as it does, and a claim preserves the references. Once a leader has reported
 //     the deletion of a Secret, no new output has its certificate.

@@ -9,7 +9,6 @@ import (
 	"k8s.io/client-go/util/retry"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/controller/store"
 )
 
 // inputs determine the current content of the template.
@@ -191,7 +190,11 @@ func (w *world) setInputs(next inputs) {
 		w.strictTemplates = append(w.strictTemplates, next)
 	}
 	w.note("    the template is now %v, strict %t", next, w.strict)
-	w.updateTemplate(func(t *v1alpha1.HAProxyTemplateConfig) { t.Spec = next.spec(w.profile, w.strict) })
+	spec := next.spec(w.profile, w.strict)
+	if w.release != "" {
+		spec = asTyped(spec)
+	}
+	w.updateTemplate(func(t *v1alpha1.HAProxyTemplateConfig) { t.Spec = spec })
 }
 
 // editTemplate makes a new revision of the template.
@@ -226,5 +229,5 @@ func (w *world) updateTemplate(change func(*v1alpha1.HAProxyTemplateConfig)) {
 		stored, err = client.Update(w.t.Context(), stored, metav1.UpdateOptions{})
 		return err
 	}))
-	_, w.templateHash = store.RenderSpec(&stored.Spec)
+	w.spec = &stored.Spec
 }

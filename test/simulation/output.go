@@ -20,6 +20,8 @@ type output struct {
 	// template and tenants are the inputs that the output was rendered from. tenants has all ConfigMaps.
 	template inputs
 	tenants  map[string]revision
+	// release is empty for a custom template.
+	release release
 	// routes holds the hosts that the map sends to a backend. The host of a tenant is its key.
 	routes map[string]bool
 	// servers holds the addresses of the backend "app". endpoint is the number of the first
@@ -38,6 +40,9 @@ func (o *output) String() string {
 	text := fmt.Sprintf("{template %v, tenants %v, %d routes, servers %v", o.template, o.tenants, len(o.routes), o.servers)
 	if len(o.certificates) > 0 {
 		text += fmt.Sprint(", certificates ", o.certificates)
+	}
+	if o.release != "" {
+		text += ", release " + string(o.release)
 	}
 	return text + "}"
 }
@@ -59,6 +64,8 @@ func parseOutput(files map[string][]byte) *output {
 		switch f := strings.Fields(line); {
 		case len(f) == 3 && f[0] == "log-tag":
 			o.template = inputs{number(f[1]), f[2]}
+		case len(f) == 2 && f[0] == "userlist":
+			o.release = release(f[1])
 		case len(f) == 5 && f[1] == "tenant":
 			o.tenants[f[2]] = revision{number(f[3]), f[4]}
 		case len(f) == 2 && f[0] == "backend":

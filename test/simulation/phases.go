@@ -15,6 +15,7 @@ func (s *schedule) runLivenessPhase() {
 	s.crashRecoveryControllers() // the tests below expect that only controllers start pods
 	s.quotaFull.Store(false)
 	s.resumeAll()
+	s.finishRollout()
 	if !s.endPin() {
 		return
 	}
@@ -26,6 +27,9 @@ func (s *schedule) runLivenessPhase() {
 		return
 	}
 	if s.profile.tenants && !s.repair() {
+		return
+	}
+	if s.release != "" && !s.testUpgrade() {
 		return
 	}
 	if s.profile.tenants && !s.restored && s.trace.Seed%healthyChurnShare == 0 && !s.testHealthyChurn(healthyChurnTime) {

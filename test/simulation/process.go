@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/util/kubeconfig"
 	"github.com/holdfast-project/holdfast/pkg/controller"
+	"github.com/holdfast-project/holdfast/pkg/controller/leader"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -27,6 +29,7 @@ type process struct {
 	stopping, crashed, disturbed bool
 	stopped                      time.Time // When the graceful stop began.
 	paused                       bool
+	release                      release
 	// upgraded is true if the process has the new version of HAProxy.
 	upgraded bool
 	// sawDefaultMode is true if spec.recovery.strict was false at some time during the process's life.
@@ -51,6 +54,7 @@ func (p *process) owns(holder string) bool { return strings.HasPrefix(holder, p.
 func (w *world) start(pod string) *process {
 	w.starts[pod]++
 	p := &process{name: fmt.Sprintf("%s.%d", pod, w.starts[pod]), pod: pod, done: make(chan struct{}), upgraded: w.upgraded > 0}
+	p.release = w.release
 	p.sawDefaultMode = !w.strict
 	p.sawStrictMode = w.strict
 	config := w.server.Config(p.name)
@@ -60,6 +64,7 @@ func (w *world) start(pod string) *process {
 		Config:  kubeconfig.WithRelistOnInterrupt(w.overNetwork(config, p.name)),
 		Agents:  &agentClient{world: w, process: p.name},
 		Checker: &fakeHAProxy{world: w, upgraded: p.upgraded},
+		Library: &leader.Library{Release: cmp.Or(string(p.release), "custom"), Expand: p.release.expand},
 	}, prometheus.NewRegistry())
 	w.must(err)
 	ctx, stop := context.WithCancel(klog.NewContext(context.Background(), w.logger(p.name)))

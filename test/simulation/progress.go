@@ -22,6 +22,8 @@ func (s *schedule) staleInput(plan string) string {
 		return fmt.Sprintf("plan %q was never deployed", plan)
 	case !s.isValid(o.template, o.tenants):
 		return fmt.Sprintf("the served output %v is no longer valid", o)
+	case o.release != s.release:
+		return fmt.Sprintf("the library of release %s is not used in %v", s.release, o)
 	case o.template == s.inputs:
 	case s.strict, s.acceptsTemplate(o.tenants) && !s.removesTooMuch(o):
 		return fmt.Sprintf("the template %v is not used in %v", s.inputs, o)
@@ -96,12 +98,20 @@ func (s *schedule) baseMayFail() bool {
 	intent := s.leases.intent()
 	o := s.output(intent.PlanID)
 	switch {
-	case o == nil, s.stored.isLost(), s.strict && intent.Inputs.Template != s.templateHash:
+	case o == nil, s.stored.isLost(), s.strict && intent.Inputs.Template != s.templateHash():
+		return true
+	case o.release != s.release && !s.mustUpgrade(o):
 		return true
 	case o.contains(routeKeyed) && slices.ContainsFunc(s.objects[secretKey], isDeletion):
 		return true // The base lacks a deleted Secret even if another one has its name.
 	}
 	return !s.isValid(o.template, o.tenants)
+}
+
+// mustUpgrade reports whether the inputs of an output of another release must pass with the current library. Unlike a base,
+// they are a new template, which may leave out no object and needs a canary.
+func (s *schedule) mustUpgrade(o *output) bool {
+	return s.isValid(o.template, s.objects.existing()) && s.rendersEndpoints(o.template) && !s.isRejected(o.template)
 }
 
 // reportsSource reports whether the current leader names one of these sources for new pods.

@@ -71,6 +71,13 @@ func Run(t testing.TB, o Options) *Result {
 			w.profile.faults[f.name] = 1
 		}
 	}
+	if usesLibrary(o.Seed) {
+		w.release = firstRelease
+		w.profile.warmStart = true // an upgrade needs an output to replace
+		for _, f := range libraryFaults() {
+			w.profile.faults[f.name] = 1
+		}
+	}
 	defer s.tearDown()
 	s.setUp()
 	err := s.runSafetyPhase()

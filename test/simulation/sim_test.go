@@ -102,6 +102,9 @@ func TestSchedules(t *testing.T) {
 	if *schedules >= minSchedulesForCoverage && coverage.Rollbacks == 0 {
 		t.Error("no pin rolled the fleet back")
 	}
+	if *schedules >= minSchedulesForCoverage && coverage.Upgrades == 0 {
+		t.Error("no release replaced the library")
+	}
 	if *schedules >= minSchedulesForCoverage && coverage.Patches == 0 {
 		t.Error("no pod loaded an output from a patch")
 	}

@@ -22,6 +22,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -76,6 +77,8 @@ type world struct {
 	// serial is the serial number of the last input change, and upgraded that of the HAProxy
 	// upgrade, if any.
 	serial, upgraded int
+	// release is that of the controllers that start now. It is empty if the template is a custom one.
+	release release
 	// quotaFull makes the API server refuse the Secrets that controllers create.
 	quotaFull atomic.Bool
 	// rejectedValidTrial means that an injected fault has made a pod reject a canary.
@@ -108,8 +111,8 @@ type world struct {
 // inputState describes the inputs in the store.
 type inputState struct {
 	inputs inputs
-	// templateHash is the reference that an intent has to the newest template.
-	templateHash string
+	// spec is the newest template.
+	spec *v1alpha1.HAProxyTemplateConfigSpec
 	// pin is the value of the pin annotation.
 	pin string
 	// strict is spec.recovery.strict.
