@@ -131,6 +131,15 @@ func New(stored Stored) *Machine {
 	return m
 }
 
+// Restart returns a machine that continues from stored instead, in the same term. m must have neither an output nor an
+// evaluation. The counters carry over, because a canary pod refuses sequence numbers that it has already passed.
+func (m *Machine) Restart(stored Stored) *Machine {
+	next := New(stored)
+	next.jobs = m.jobs
+	next.sequence = m.sequence
+	return next
+}
+
 // Step advances the machine by one event, and returns the effects to run, in order.
 func (m *Machine) Step(now time.Time, event Event) []Effect {
 	m.now = now

@@ -57,6 +57,8 @@ type loop struct {
 
 	// machine is nil until the predecessor's state has been restored.
 	machine *core.Machine
+	// denial is set while the stored inputs are needed, but reading them is forbidden.
+	denial *denial
 	// knowsServed means that this term has read the served checkpoint or deployed an output.
 	knowsServed bool
 	// undone lists the outputs that a rollback has undone. It is empty unless this term resumes after a rollback.
@@ -197,6 +199,7 @@ func (l *loop) receive(ctx, renderCtx context.Context) {
 			l.timer.inputsChanged()
 		case <-l.timer.C:
 			l.deltas.dropIfDue(renderCtx) // both timers can fire together, and a fixed order keeps the simulation repeatable
+			l.restoreAfterDenial(renderCtx)
 			l.observe(ctx, renderCtx)
 			return
 		case <-l.deltas.timer.C:
@@ -284,7 +287,7 @@ func (l *loop) scheduleNextRead(observed *core.Observed, loadStarted time.Time) 
 		}
 	}
 	l.timer.wakeAt(time.Now().Add(resyncInterval))
-	if !isSettled(&observed.Newest) || !isSettled(observed.Previous) {
+	if !isSettled(&observed.Newest) || !isSettled(observed.Previous) || l.denial != nil {
 		l.timer.wakeAt(time.Now().Add(RetryBackoff.Initial))
 	}
 }

@@ -1,11 +1,13 @@
 package leader
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"time"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	release "k8s.io/component-base/version"
 	"k8s.io/klog/v2"
@@ -27,13 +29,20 @@ const (
 	// StoreInterval is the minimum time between two writes of the stored objects that change neither the output nor a
 	// held change. Without it, every receipt and every irrelevant edit would cause one.
 	StoreInterval = 5 * time.Second
+	// denialGrace is how long a new leader waits for permission to read the stored inputs, before it tries the newest
+	// template without them. A kube-apiserver that has just started denies requests until it has loaded the RBAC rules.
+	denialGrace = 30 * time.Second
 )
 
+// denial describes stored inputs that the leader was forbidden to read.
+type denial struct {
+	since time.Time
+	// intent is the predecessor's, and is not authenticated. The Lease loses its references if this term records a canary
+	// without the signing key.
+	intent fencing.Intent
+}
+
 // restore creates the machine from the inputs that the intent references. It returns false if it must be retried.
-//
-// The intent's inputs become the base. The intent may also reference older, proven inputs, to revert to if the pods
-// reject its output. Those are restored only if no checkpoint of the intent can be loaded, and the pods still run the
-// proven plan. Otherwise a pod may have loaded the newer output, and a revert could remove routes that it serves.
 func (l *loop) restore(ctx context.Context) bool {
 	inherited, err := l.loadInherited(ctx)
 	if err != nil {
@@ -45,6 +54,42 @@ func (l *loop) restore(ctx context.Context) bool {
 		l.retryLater()
 		return false
 	}
+	l.machine = core.New(l.inherit(ctx, inherited))
+	return true
+}
+
+// restoreAfterDenial reads the stored inputs again if the machine has started without them, and has found no valid
+// output. For example, the newest template is invalid, and only the stored one can serve new Ingresses. No effect may
+// be running.
+func (l *loop) restoreAfterDenial(ctx context.Context) {
+	if l.denial == nil || l.machine == nil {
+		return
+	}
+	report := l.machine.Report()
+	if report.Output != nil {
+		l.denial = nil // the stored inputs are outdated
+		return
+	}
+	if report.Evaluating {
+		return
+	}
+	inherited, err := l.store.Load(ctx, l.denial.intent)
+	if err != nil {
+		klog.FromContext(ctx).V(2).Info("Could not restore the stored inputs, will retry", "err", err)
+		return
+	}
+	l.denial = nil
+	inherited.Intent.Canary = cmp.Or(l.intent.canary, inherited.Intent.Canary) // this term's canary is newer
+	l.revisions.setBase(ctx, "")
+	l.machine = l.machine.Restart(l.inherit(ctx, inherited))
+}
+
+// inherit takes over the predecessor's state, and returns the machine's part of it.
+//
+// The intent's inputs become the base. The intent may also reference older, proven inputs, to revert to if the pods
+// reject its output. Those are restored only if no checkpoint of the intent can be loaded, and the pods still run the
+// proven plan. Otherwise a pod may have loaded the newer output, and a revert could remove routes that it serves.
+func (l *loop) inherit(ctx context.Context, inherited store.Inherited) core.Stored {
 	intent := inherited.Intent
 	state := inherited.State
 	state.PlanID = intent.PlanID
@@ -60,7 +105,6 @@ func (l *loop) restore(ctx context.Context) bool {
 		stored.Proven = new(l.restoreInputs(ctx, *state.Proven, intent.Inputs.Proven.Template))
 	}
 	l.undone = intent.Undone()
-	l.machine = core.New(stored)
 	l.intent.inherit(intent, acknowledged, stored.Objects)
 	if state.Delta != nil {
 		l.deltas.set(intent.Output(), intent.Origin.Parent, state.Delta)
@@ -68,7 +112,7 @@ func (l *loop) restore(ctx context.Context) bool {
 	l.failures = 0
 	l.state.StoreProblems = inherited.Problems
 	l.reporter.ReportRestoreProblems(inherited.Problems)
-	return true
+	return stored
 }
 
 // restoreInputs compiles a stored template, and hands the stored HTTP resources to their fetchers. The result has
@@ -81,7 +125,7 @@ func (l *loop) restoreInputs(ctx context.Context, stored store.InputContent, tem
 		in.Template = templateHash
 		spec = r.add(stored.Spec, templateHash).spec
 	}
-	// restore passes the base first. A second call, for the proven inputs, must not replace the base's template.
+	// inherit passes the base first. A second call, for the proven inputs, must not replace the base's template.
 	if r.base == nil {
 		r.setBase(ctx, in.Template)
 	}
@@ -143,7 +187,38 @@ func (l *loop) loadInherited(ctx context.Context) (store.Inherited, error) {
 	if err != nil {
 		return store.Inherited{}, err
 	}
-	return l.store.Load(ctx, intent)
+	inherited, err := l.store.Load(ctx, intent)
+	if apierrors.IsForbidden(err) {
+		return l.handleDenial(ctx, intent, err)
+	}
+	if err == nil {
+		l.denial = nil
+	}
+	return inherited, err
+}
+
+// handleDenial returns the error forbidden for as long as the leader must wait, and then a state without inputs.
+func (l *loop) handleDenial(ctx context.Context, intent fencing.Intent, forbidden error) (store.Inherited, error) {
+	if l.denial == nil {
+		l.denial = &denial{since: time.Now(), intent: intent}
+		klog.FromContext(ctx).Info("Waiting for permission to read the stored inputs", "err", forbidden)
+	}
+	// Without the key, the machine would not know of a rejection, and would give that template to a pod again.
+	canary := intent.Canary.OfTemplate()
+	isNewestRejected := canary.IsRejected() && canary.Template == l.revisions.newest.hash
+	if isNewestRejected || time.Since(l.denial.since) < denialGrace {
+		l.timer.wakeAt(time.Now().Add(RetryBackoff.Initial))
+		return store.Inherited{}, forbidden
+	}
+	authentic, err := l.store.LoadKey(ctx, intent)
+	if err != nil {
+		return store.Inherited{}, err
+	}
+	return store.Inherited{
+		Intent:   authentic,
+		State:    store.State{InputContent: store.InputContent{Override: authentic.Inputs.Override}},
+		Problems: []string{"cannot restore the stored inputs: " + forbidden.Error()},
+	}, nil
 }
 
 // checkTemplateIsCurrent returns an error if the watch has not delivered the newest template yet. The previous

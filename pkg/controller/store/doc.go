@@ -8,7 +8,7 @@
 //
 // The delta of the intended output is stored as one more part.
 //
-// A term calls Load once. It then calls Save before each intent write, Recorded after it, and both
+// A term calls Load first. It then calls Save before each intent write, Recorded after it, and both
 // again when Changed is raised. Run sends every request except those of Load, ReadKeys and DeleteDelta. Save waits
 // for up to two seconds until Run has stored new content. docs/design/stored-format.md describes the format.
 package store

@@ -79,10 +79,20 @@ func (s *Store) syncKey(ctx context.Context) error {
 
 // useKey makes the term sign with key from now on.
 func (s *Store) useKey(key []byte) {
-	s.term.SetKey(key)
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.term.SetKey(key)
 	s.key = key
+}
+
+// useKeyIfMissing is like useKey, but never replaces a key.
+func (s *Store) useKeyIfMissing(key []byte) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.key == nil {
+		s.term.SetKey(key)
+		s.key = key
+	}
 }
 
 // canHoldKeys reports whether an update can put the keys into a Secret.

@@ -34,8 +34,8 @@ type Inherited struct {
 }
 
 // Load authenticates an intent, and reads and verifies the parts that it references. An error means
-// that the API server did not respond, and that Load should be retried. It must not be called again
-// after it has succeeded.
+// that the API server did not respond or denied a request, and that Load should be retried. It may follow
+// LoadKey, but must not be called after Save.
 func (s *Store) Load(ctx context.Context, intent fencing.Intent) (Inherited, error) {
 	// 1. Authenticate the intent.
 	keys, err := s.keysFor(ctx, intent)
@@ -64,10 +64,11 @@ func (s *Store) Load(ctx context.Context, intent fencing.Intent) (Inherited, err
 	return Inherited{Intent: intent, State: state, Problems: l.problems}, nil
 }
 
-// LoadKey replaces Load in a term that needs no inputs. It returns the authentic part of the intent.
+// LoadKey replaces Load in a term that continues without the inputs. It returns the authentic part of the intent.
+// If reading the key is forbidden, it continues without the key, so that a rollback never waits for that permission.
 func (s *Store) LoadKey(ctx context.Context, intent fencing.Intent) (fencing.Intent, error) {
 	keys, err := s.keysFor(ctx, intent)
-	if err != nil {
+	if err != nil && !apierrors.IsForbidden(err) {
 		return fencing.Intent{}, err
 	}
 	authentic, err := intent.Authenticate(keys)
@@ -78,15 +79,13 @@ func (s *Store) LoadKey(ctx context.Context, intent fencing.Intent) (fencing.Int
 	return authentic, nil
 }
 
-// keysFor reads the keys. It returns an error only if the intent is signed and a retry may help. After any other
-// failure, such as a missing permission, loading continues without keys.
+// keysFor reads the keys. It returns an error only if the intent is signed.
 func (s *Store) keysFor(ctx context.Context, intent fencing.Intent) (fencing.Keys, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	keys, err := s.ReadKeys(ctx)
-	isTransient := err != nil && !apierrors.IsForbidden(err)
 	isSigned := intent.HMAC != "" || intent.Origin.HMAC != ""
-	if isTransient && isSigned {
+	if err != nil && isSigned {
 		return fencing.Keys{}, err
 	}
 	return keys, nil
@@ -95,6 +94,12 @@ func (s *Store) keysFor(ctx context.Context, intent fencing.Intent) (fencing.Key
 // start hands an authentic intent and the key to the term, and lets Run begin.
 func (s *Store) start(intent fencing.Intent, keys fencing.Keys) {
 	s.term.Trust(intent)
+	select {
+	case <-s.loaded:
+		s.useKeyIfMissing(keys.Current) // Run has begun, and may have a newer key
+		return
+	default:
+	}
 	s.useKey(keys.Current)
 	// During a key rotation, the intent may be signed with the previous key. An unset signedWith makes Run sign it again.
 	if keys.Previous == nil {
@@ -150,7 +155,7 @@ func (l *loader) read(ctx context.Context, what, reference string) (content []by
 	if err == nil {
 		l.intact[reference] = content
 	}
-	isLost := errors.Is(err, convert.ErrInputDamaged) || apierrors.IsNotFound(err) || apierrors.IsForbidden(err)
+	isLost := errors.Is(err, convert.ErrInputDamaged) || apierrors.IsNotFound(err)
 	if isLost {
 		l.problems = append(l.problems, fmt.Sprintf("cannot restore %s from Secret %s: %v", what, name, err))
 	} else if err != nil {
