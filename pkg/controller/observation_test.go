@@ -166,3 +166,58 @@ func TestObservation_CountsTowardNoDeadline(t *testing.T) {
 		s.expectCanaries(1, s.pod)
 	})
 }
+
+// After a rollback, a trial includes the waiting changes of objects. Here, one of them redirects most of the traffic.
+func TestObservation_AfterRollback(t *testing.T) {
+	const firstConfig = configHead + "  maxconn 8\n" + siteTags + siteBackends
+	for name, tc := range map[string]struct {
+		resumeWith string
+		rejected   bool
+	}{
+		"same template":     {resumeWith: harmlessConfig},
+		"reverted template": {resumeWith: firstConfig},
+		"new template":      {resumeWith: lockoutConfig, rejected: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runBusyScenario(t, func(_ *testing.T, s *scenario, _ *proxyPod) {
+				oldest := s.firstCheckpoint()
+				s.setConfig(firstConfig)
+				pass(time.Minute)
+				first := s.firstCheckpoint()
+				s.setConfig(harmlessConfig)
+				pass(time.Minute)
+				for _, name := range []string{oldest, first} {
+					s.setPin(name)
+					pass(20 * time.Second)
+					s.expectCondition(v1alpha1.ConditionReady, "True Pinned")
+				}
+				s.pod.With(func() { s.pod.RefusesTraffic = func(o fakeagent.Output) bool { return o.Contains("redirected") } })
+				s.setSite("a/a", "redirected")
+				s.setConfig(tc.resumeWith)
+				s.setPin("")
+				pass(time.Minute)
+				if tc.rejected {
+					s.expectCondition(v1alpha1.ConditionReady, "False CanaryFailed")
+				} else {
+					s.expectServed("redirected")
+				}
+			})
+		})
+	}
+}
+
+func TestObservation_OverriddenLockoutDoesNotUndoRollback(t *testing.T) {
+	runBusyScenario(t, func(_ *testing.T, s *scenario, _ *proxyPod) {
+		good := s.firstCheckpoint()
+		s.setConfig(lockoutConfig)
+		pass(2 * trialTime)
+		s.overrideRefusal()
+		pass(20 * time.Second)
+		s.expectServed(lockoutLine)
+		s.setPin(good)
+		pass(20 * time.Second)
+		s.setPin("")
+		pass(time.Minute)
+		s.expectCondition(v1alpha1.ConditionReady, "False CanaryFailed")
+	})
+}

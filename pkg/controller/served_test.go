@@ -842,6 +842,45 @@ func TestOverride_HasNoEffectOnLaterFailures(t *testing.T) {
 	}
 }
 
+func TestOverride_ExpiresWithItsRefusal(t *testing.T) {
+	repair := func(s *tenants) { s.putYAML("Secret", "platform/auth", `type: Opaque`) }
+	overrideLate := func(s *tenants, value string) {
+		repair(s)
+		pass(10 * time.Second)
+		s.override(value)
+	}
+	for name, tc := range map[string]struct {
+		heldEdit string
+		react    func(s *tenants, value string)
+	}{
+		"set after the repair":   {react: overrideLate},
+		"beside a held template": {heldEdit: "{{ if }}", react: overrideLate},
+		"seen with the repair": {react: func(s *tenants, value string) {
+			s.restart(func() {
+				s.override(value)
+				repair(s)
+			})
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runTenants(t, func(_ *testing.T, s *tenants) {
+				s.needSharedSecret()
+				s.restart()
+				s.setConfig(s.spec.HAProxyConfig.Template + tc.heldEdit)
+				s.remove("Secret", "platform/auth")
+				pass(10 * time.Second)
+				tc.react(s, s.template().Status.Override)
+				pass(10 * time.Second)
+
+				s.restart(func() { s.remove("Secret", "platform/auth") })
+				s.expectUp(0, "shop", "blog")
+				s.override(s.template().Status.Override)
+				s.expectDown(maxTenantDelay, "shop", "blog")
+			})
+		})
+	}
+}
+
 // An Ingress has no effect on a host that another namespace owns. It becomes active when that owner is deleted.
 func TestDormantObject_LosesNoRouteWhenItBecomesActive(t *testing.T) {
 	const host = "*.tenant.example"

@@ -7,8 +7,6 @@ import (
 	"math/rand/v2"
 	"strings"
 	"time"
-
-	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
 const (
@@ -251,12 +249,7 @@ func (s *schedule) testHeldDeletion() bool {
 // the changes that wait. A new Secret of that name ends the outage, and must not get the deleted certificate.
 func (s *schedule) testRevocationWhileBlocked() bool {
 	s.must(errors.Join(s.renew(renewalValid), s.setRoute("n0/t0", routeKeyed)))
-	if !s.repair() {
-		return false
-	}
-	// An override that the repair did not use up could permit the loss of that route.
-	s.updateTemplate(func(t *v1alpha1.HAProxyTemplateConfig) { delete(t.Annotations, v1alpha1.AnnotationOverride) })
-	if !s.rest() {
+	if !s.repair() || !s.rest() {
 		return false
 	}
 	s.note("a required Secret is deleted")

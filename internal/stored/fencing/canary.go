@@ -164,3 +164,11 @@ func (i *Intent) SetCanary(canary *CanaryRecord) {
 	}
 	i.Canary = canary
 }
+
+// AcceptedTemplates returns the hashes of the revisions that are known to have been in force, except those that a canary
+// has rejected by their traffic. The intent must be authentic. RejectedCanaries is not signed, but can only shorten the result.
+func (i Intent) AcceptedTemplates() []string {
+	return slices.DeleteFunc(i.Inputs.TemplatesBefore(""), func(hash string) bool {
+		return slices.ContainsFunc(i.RejectedCanaries, func(c CanaryRecord) bool { return c.Template == hash && c.Reason == CanaryTrafficRefused })
+	})
+}

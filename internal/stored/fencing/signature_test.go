@@ -23,7 +23,7 @@ func signedIntent(s *Signer) Intent {
 // modify gives a field another value.
 func modify(t *testing.T, field reflect.Value) {
 	t.Helper()
-	for _, text := range []string{`"x"`, `7`, `true`, `"2026-01-01T00:00:00Z"`, `{"planID":"x","podUID":"x"}`, `{"x":7}`, `[{}]`} {
+	for _, text := range []string{`"x"`, `7`, `true`, `"2026-01-01T00:00:00Z"`, `{"planID":"x","podUID":"x"}`, `{"x":7}`, `[{}]`, `["x"]`} {
 		value := reflect.New(field.Type())
 		if json.Unmarshal([]byte(text), value.Interface()) == nil {
 			field.Set(value.Elem())

@@ -15,6 +15,7 @@ func largestOutput(n int) IntentUpdate {
 	name := strings.Repeat("n", 253)
 	escaped := strings.Repeat("<", 253)
 	inputs := InputRefs{Template: hash, Index: hash, Override: hash, Release: hash, PlanID: hash, HTTPResources: map[string]string{}}
+	inputs.FormerTemplates = slices.Repeat([]string{hash}, maxFormerTemplates)
 	for i := range 64 {
 		inputs.HTTPResources[fmt.Sprintf("%032d", i)] = hash
 	}

@@ -136,3 +136,24 @@ func (m *Machine) offerOverride(ev *evaluation, failure *build.Failure) *build.F
 	}
 	return &offer
 }
+
+// expireOverride treats the override annotation as used once the fleet has no refusal that it could lift. For example,
+// one operator restores a deleted Secret while another overrides the loss that the deletion would cause. That override
+// must not remove routes when the Secret is deleted again.
+func (m *Machine) expireOverride() {
+	if m.latest.Policy.namesRefusal() && !m.mayHaveRefusal() {
+		m.base.Override = m.latest.Policy.overrideHash()
+	}
+}
+
+// mayHaveRefusal reports whether the base or the newest template is refused, or has no verdict yet.
+func (m *Machine) mayHaveRefusal() bool {
+	if m.intended() == nil || m.blocked != nil {
+		return true
+	}
+	if m.base.Template == m.latest.Newest.Template {
+		return false
+	}
+	failure := m.templateFailure()
+	return failure == nil || failure.Override != "" || failure.Reason == build.ReasonCheckUnfinished
+}

@@ -15,7 +15,7 @@ type Inputs struct {
 	Template string
 	// Objects is nil if they are lost. Those that the previous leader stored can be stubs; see NewStub.
 	Objects render.Snapshot
-	// Override identifies the last value of the override annotation that was used.
+	// Override identifies the last value of the override annotation that was used or has expired.
 	Override string
 	// PlanID identifies the output. It is empty if there is none.
 	PlanID string
@@ -228,6 +228,7 @@ func (m *Machine) onObserved(in Observed) {
 	if m.evaluation != nil {
 		m.evaluation.inputsChanged = true
 	}
+	m.expireOverride()
 	m.syncChanges()
 }
 
@@ -313,6 +314,7 @@ func (m *Machine) Templates() []string {
 }
 
 func (m *Machine) startRecord() {
+	m.expireOverride()
 	m.settleCanary()
 	m.record = recorded
 	stored := Stored{Inputs: m.base.Inputs, Held: m.heldChanges(), Canary: m.canary}

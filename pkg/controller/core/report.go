@@ -80,10 +80,7 @@ func (m *Machine) Report() QueueReport {
 		r.NewestAccepted = r.Output != nil
 	} else {
 		r.CanaryPhase = m.canaryPhase()
-		r.TemplateFailure = cmp.Or(m.latest.Newest.Failure, m.canaryFailure())
-		if m.templateHold != nil && r.CanaryPhase == CanaryNone {
-			r.TemplateFailure = cmp.Or(r.TemplateFailure, m.templateHold.failure)
-		}
+		r.TemplateFailure = m.templateFailure()
 		r.TemplateHeld = r.TemplateFailure != nil && m.mayRenderBase()
 	}
 	if r.Evaluating {
@@ -123,6 +120,15 @@ func (h Held) degradation() *build.Failure {
 		return &build.Failure{Reason: h.Reason, Message: "the template cannot render " + h.Key.String() + ": " + message}
 	}
 	return nil
+}
+
+// templateFailure returns why the newest template, which must differ from the base's, is not accepted. It may be nil.
+func (m *Machine) templateFailure() *build.Failure {
+	failure := cmp.Or(m.latest.Newest.Failure, m.canaryFailure())
+	if m.templateHold != nil && m.canaryPhase() == CanaryNone {
+		return cmp.Or(failure, m.templateHold.failure)
+	}
+	return failure
 }
 
 func (m *Machine) canaryPhase() CanaryPhase {

@@ -94,6 +94,10 @@ func (l *loop) whyUnobserved(e core.StartCanary) string {
 		return "the template is unchanged"
 	case e.Canary.WithoutProbes:
 		return "its rejection was overridden"
+	case l.revisions.base == nil && slices.Contains(l.acceptedTemplates, e.Canary.Template):
+		// Without a base, as after a rollback, the trial includes all waiting changes of Ingresses. A tenant's new
+		// redirect would count against the template, and the rejection would freeze all routes.
+		return "this revision has been in force before"
 	case l.revisions.newest.spec.Rollout.IgnoreTraffic:
 		return "spec.rollout.ignoreTraffic is set"
 	case e.Output.Prepared.ChangesProxyProtocol(l.intent.current):

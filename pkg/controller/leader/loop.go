@@ -63,6 +63,8 @@ type loop struct {
 	knowsServed bool
 	// undone lists the outputs that a rollback has undone. It is empty unless this term resumes after a rollback.
 	undone fencing.History
+	// acceptedTemplates are the hashes of the revisions that were in force before this term.
+	acceptedTemplates []string
 	// blocking is the effect whose answer the machine waits for, or nil.
 	blocking core.Effect
 	checks   checks

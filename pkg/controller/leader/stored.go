@@ -105,6 +105,7 @@ func (l *loop) inherit(ctx context.Context, inherited store.Inherited) core.Stor
 		stored.Proven = new(l.restoreInputs(ctx, *state.Proven, intent.Inputs.Proven.Template))
 	}
 	l.undone = intent.Undone()
+	l.acceptedTemplates = intent.AcceptedTemplates()
 	l.intent.inherit(intent, acknowledged, stored.Objects)
 	if state.Delta != nil {
 		l.deltas.set(intent.Output(), intent.Origin.Parent, state.Delta)
@@ -165,6 +166,7 @@ func (l *loop) save(ctx context.Context, e core.Record) fencing.InputRefs {
 	l.saved = state
 	state.Delta = l.deltas.content
 	refs, problems := l.store.Save(ctx, state)
+	refs.FormerTemplates = l.intent.inputs.TemplatesBefore(e.Template)
 	refs.Release = release.Get().GitVersion
 	l.state.StoreProblems = problems
 	return refs

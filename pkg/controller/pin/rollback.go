@@ -22,7 +22,7 @@ func describeRollback(template *v1alpha1.HAProxyTemplateConfig, intent fencing.I
 		PlanID: pinned.PlanID(), Checksum: pinned.Checksum(), Previous: intent.Checksum,
 		// Remember which override annotation was last used. Otherwise, after resuming, the same annotation would again
 		// let the gate accept the loss that this rollback undoes.
-		Inputs: fencing.InputRefs{Override: intent.Inputs.Override},
+		Inputs: fencing.InputRefs{Override: intent.Inputs.Override, FormerTemplates: intent.Inputs.TemplatesBefore("")},
 	}
 	if replaced == nil {
 		o.Change = &fencing.Change{Incomplete: true}
