@@ -115,6 +115,18 @@ func (c *CanaryRecord) OfTemplate() *CanaryRecord {
 	return c
 }
 
+// OfRevision returns the last canary of the revision with the hash template, or nil. Unless spec is empty, a rejection with
+// that Spec counts too. c may be nil.
+func (c *CanaryRecord) OfRevision(template, spec string) *CanaryRecord {
+	for last := c.OfTemplate(); last != nil; last = last.Displaced {
+		rejectsEdit := spec != "" && last.Spec == spec
+		if last.Template == template || rejectsEdit {
+			return last
+		}
+	}
+	return nil
+}
+
 // Alone returns a copy of c without Displaced. c may be nil.
 func (c *CanaryRecord) Alone() *CanaryRecord {
 	if c == nil {
@@ -162,7 +174,7 @@ func (c CanaryRecord) comparable() CanaryRecord {
 // Subject names what the canary tests, for the start of a sentence.
 func (c *CanaryRecord) Subject() string {
 	if c.Release != "" {
-		return fmt.Sprintf("The Ingress library of release %.64q", c.Release)
+		return "The Ingress library of release " + c.Release
 	}
 	return fmt.Sprintf("Generation %d", c.Generation)
 }
@@ -203,4 +215,12 @@ func (i *Intent) SetCanary(canary *CanaryRecord) {
 		i.RejectedCanaries = slices.Concat([]CanaryRecord{*canary.Alone()}, earlier)
 	}
 	i.Canary = canary
+}
+
+// AcceptedTemplates returns the hashes of the revisions that are known to have been in force, except those that a canary
+// has rejected by their traffic. The intent must be authentic. RejectedCanaries is not signed, but can only shorten the result.
+func (i Intent) AcceptedTemplates() []string {
+	return slices.DeleteFunc(i.Inputs.TemplatesBefore(""), func(hash string) bool {
+		return slices.ContainsFunc(i.RejectedCanaries, func(c CanaryRecord) bool { return c.Template == hash && c.Reason == CanaryTrafficRefused })
+	})
 }

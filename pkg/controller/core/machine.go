@@ -15,7 +15,7 @@ type Inputs struct {
 	Template string
 	// Objects is nil if they are lost. Those that the previous leader stored can be stubs; see NewStub.
 	Objects render.Snapshot
-	// Override identifies the last value of the override annotation that was used.
+	// Override identifies the last value of the override annotation that was used or has expired.
 	Override string
 	// PlanID identifies the output. It is empty if there is none.
 	PlanID string
@@ -131,6 +131,15 @@ func New(stored Stored) *Machine {
 	return m
 }
 
+// Restart returns a machine that continues from stored instead, in the same term. m must have neither an output nor an
+// evaluation. The counters carry over, because a canary pod refuses sequence numbers that it has already passed.
+func (m *Machine) Restart(stored Stored) *Machine {
+	next := New(stored)
+	next.jobs = m.jobs
+	next.sequence = m.sequence
+	return next
+}
+
 // Step advances the machine by one event, and returns the effects to run, in order.
 func (m *Machine) Step(now time.Time, event Event) []Effect {
 	m.now = now
@@ -219,6 +228,7 @@ func (m *Machine) onObserved(in Observed) {
 	if m.evaluation != nil {
 		m.evaluation.inputsChanged = true
 	}
+	m.expireOverride()
 	m.syncChanges()
 }
 
@@ -307,6 +317,7 @@ func (m *Machine) Templates() []string {
 }
 
 func (m *Machine) startRecord() {
+	m.expireOverride()
 	m.settleCanary()
 	m.record = recorded
 	stored := Stored{Inputs: m.base.Inputs, Held: m.heldChanges(), Canary: m.canary}

@@ -97,6 +97,7 @@ const (
 	storePieces    = "pkg/controller/store/pieces.go"
 	stored         = "pkg/controller/leader/stored.go"
 	fleetObserve   = "pkg/controller/fleet/observation.go"
+	fencingCanary  = "internal/stored/fencing/canary.go"
 	fleetCanary    = "pkg/controller/fleet/canary.go"
 )
 
@@ -279,9 +280,12 @@ var mutants = []mutant{
 	{"gate: override ignored", directed("TestOverride_DeploysRefusedTemplate"), []edit{{corePolicy,
 		"\treturn value != \"\" && ",
 		"\treturn !MUTANT && value != \"\" && "}}},
-	{"gate: override never ends", directed("TestOverride_PermitsOneRefusalOnce"), []edit{{coreVerdict,
-		"if ev.overridden",
-		"if ev.overridden && !MUTANT"}}},
+	{"gate: override never ends", directed("TestOverride_PermitsOneRefusalOnce"), []edit{{corePolicy,
+		"overrideHash() string { return",
+		"overrideHash() string { if MUTANT { return \"\" }; return"}}},
+	{"gate: unused override never expires", unit(controllerPackage, "TestOverride_ExpiresWithItsRefusal"), []edit{{coreGate,
+		"&& !m.mayHaveRefusal()",
+		"&& !m.mayHaveRefusal() && !MUTANT"}}},
 	// Served certificates.
 	{"certificates: not kept from memory", directed("TestRenewal_UnusableCertificateKeepsServedOne"), []edit{{coreEvaluation,
 		"if attempt.Served != nil",
@@ -427,7 +431,7 @@ var mutants = []mutant{
 	{"canary: failure treated as success", directed("TestCanary_SurvivesAgentCrashAtEveryStep"), []edit{{coreCanary,
 		"\tcase result.Outcome == fencing.CanaryPassed:",
 		"\tcase result.Outcome == fencing.CanaryPassed || MUTANT:"}}},
-	{"canary: rejection applies to another revision", directed("TestCanary_TemplateThatKillsAgentsIsRejected"), []edit{{coreCanary,
+	{"canary: rejection applies to another revision", directed("TestCanary_TemplateThatKillsAgentsIsRejected"), []edit{{fencingCanary,
 		"last.Template == template",
 		"(last.Template == template || MUTANT)"}}},
 	{"canary: claim drops the record", directed("TestCanary_SurvivesLeaderCrashAtEveryStep"), []edit{{fencingClaim,
