@@ -73,7 +73,7 @@ func TestDiffManifests_Results(t *testing.T) {
 		{"carriage return in a comment", library, library + "---\n#\r" + hiddenIngress, 1, "added   hidden.example"},
 		{"pin", customTemplate("", ""), strings.Replace(customTemplate("", ""), "edge", "edge, annotations: {haproxy-haptic.org/pin: old}", 1), 2, "would pause or roll back"},
 		{"unrendered setting", customTemplate("", ""), customTemplate("rollout: {ignoreTraffic: true},", ""), 1, "spec.rollout.ignoreTraffic: (none) -> true"},
-		{"removed setting", customTemplate("dataplane: {deploymentTimeout: 5s},", ""), customTemplate("", ""), 1, "deploymentTimeout: 5s -> (none)"},
+		{"removed setting", customTemplate("dataplane: {deploymentTimeout: 15s},", ""), customTemplate("", ""), 1, "deploymentTimeout: 15s -> (none)"},
 		{"probe with a token", customTemplate("", ""), customTemplate("rollout: {probes: [{name: a, protocol: HTTP, port: 80, path: /hunter2}]},", ""), 1, "spec.rollout.probes: changed"},
 		{"defaulted setting", customTemplate("controller: {leaderElection: {enabled: true}},", ""), customTemplate("", ""), 0, "NoChange"},
 		{"other pods", customTemplate("", ""), customTemplate("podSelector: {matchLabels: {a: b}},", ""), 2, "spec.podSelector"},

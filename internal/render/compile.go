@@ -63,6 +63,9 @@ type Renderer struct {
 // Compile validates the spec and parses all of its templates. An error is an *Error that only a
 // change to the HAProxyTemplateConfig can fix.
 func Compile(template *v1alpha1.HAProxyTemplateConfig) (*Renderer, error) {
+	if problems := template.Spec.Problems; len(problems) > 0 {
+		return nil, templateInvalid("", "%s", strings.Join(problems, "; "))
+	}
 	spec := &template.Spec
 	r := &Renderer{files: map[string]checkpoint.Family{}, spec: template.Spec, lastFiles: &auxiliaryFiles{}, rejected: secrets.Rejected{}}
 	var err error

@@ -3,10 +3,12 @@ package apis
 import (
 	"math/rand"
 	"testing"
+	"time"
 
 	"k8s.io/apimachinery/pkg/api/apitesting/fuzzer"
 	"k8s.io/apimachinery/pkg/api/apitesting/roundtrip"
 	metafuzzer "k8s.io/apimachinery/pkg/apis/meta/fuzzer"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/serializer"
 	"sigs.k8s.io/randfill"
@@ -28,6 +30,13 @@ func TestTypes_SurviveRoundTrip(t *testing.T) {
 			c.FillNoCustom(r)
 			r.Unsupported = nil // it is never serialized
 		},
+		func(s *v1alpha1.HAProxyTemplateConfigSpec, c randfill.Continue) {
+			c.FillNoCustom(s)
+			s.Problems = nil // it is never serialized
+			s.Controller.LeaderElection.LeaseDuration = &metav1.Duration{Duration: time.Minute}
+			s.Controller.LeaderElection.RetryPeriod = &metav1.Duration{Duration: time.Second}
+		},
+		func(d *metav1.Duration, _ randfill.Continue) { d.Duration = 20 * time.Second }, // within the bounds of every field
 		func(r *runtime.RawExtension, _ randfill.Continue) { r.Raw = []byte(`{"key":"value"}`) },
 	)
 	roundtrip.RoundTripExternalTypesWithoutProtobuf(t, scheme, codecs, filler, nil)

@@ -101,12 +101,8 @@ func (cand *candidate) run(ctx context.Context) error {
 	})
 	settings := election.SettingsFor(cand.template, c.replica.Identity)
 	settings.OnStartFailure = cand.reportStartFailure
-	e, err := election.New(settings, c.replica.Kubernetes.CoordinationV1().Leases(c.options.Namespace), c.replica.TemplateClient, cand, c.replica.ElectionMetrics)
-	cand.reportStartFailure(err)
-	if err != nil {
-		<-ctx.Done() // the settings are invalid, so wait for new ones
-		return nil
-	}
+	e := election.New(settings, c.replica.Kubernetes.CoordinationV1().Leases(c.options.Namespace), c.replica.TemplateClient, cand, c.replica.ElectionMetrics)
+	cand.reportStartFailure(nil)
 	return e.Run(ctx)
 }
 

@@ -90,15 +90,6 @@ func TestCandidate_ReportsWhyLeaseCannotBeAcquired(t *testing.T) {
 			repair: func(in *installation) { in.server.Hooks(fakeapi.Hooks{}) },
 			want:   "no permission",
 		},
-		"a name that is too long": {
-			prepare: func(in *installation) {
-				spec := version(1)
-				spec.Controller.LeaderElection.LeaseName = strings.Repeat("long", 80)
-				in.set(spec)
-			},
-			repair: func(in *installation) { in.set(version(1)) },
-			want:   "must be no more than 253",
-		},
 		"transitions at their maximum": {
 			prepare: func(in *installation) { in.createLease(abandonedLease(math.MaxInt32, 1)) },
 			repair:  func(in *installation) { in.deleteLease("web-leader") },

@@ -172,15 +172,13 @@ func TestDrain_PrecedesElectionWithNewSettings(t *testing.T) {
 	tests := []struct {
 		name   string
 		change func(in *installation)
-		// next is the Lease of the next term.
-		next string
 	}{
-		{name: "another lease name", next: "web-other", change: func(in *installation) {
+		{name: "another retry period", change: func(in *installation) {
 			spec := version(2)
-			spec.Controller.LeaderElection.LeaseName = "web-other"
+			spec.Controller.LeaderElection.RetryPeriod = &metav1.Duration{Duration: time.Second}
 			in.set(spec)
 		}},
-		{name: "another template of the same name", next: "web-leader", change: func(in *installation) {
+		{name: "another template of the same name", change: func(in *installation) {
 			in.must(in.haptic.HapticV1alpha1().HAProxyTemplateConfigs(namespace).Delete(in.t.Context(), tplName, metav1.DeleteOptions{}))
 			in.set(version(2))
 		}},
@@ -192,7 +190,7 @@ func TestDrain_PrecedesElectionWithNewSettings(t *testing.T) {
 				story := in.follow(intent)
 				tc.change(in)
 				pass(30 * time.Second)
-				want := []string{"promoted the held receipt", "released web-leader", "took " + tc.next}
+				want := []string{"promoted the held receipt", "released web-leader", "took web-leader"}
 				if diff := cmp.Diff(want, story()); diff != "" {
 					t.Errorf("what happened (-want +got):\n%s", diff)
 				}
@@ -309,7 +307,7 @@ func TestTerm_StartsWithoutOutputOfEarlierTerm(t *testing.T) {
 		_, _, _, intent := throttled(in)
 		pass(2 * throttle)
 		spec := broken()
-		spec.Controller.LeaderElection.LeaseName = "web-other" // starts a new term in the same process
+		spec.Controller.LeaderElection.RetryPeriod = &metav1.Duration{Duration: time.Second} // starts a new term in the same process
 		in.set(spec)
 		pass(30 * time.Second)
 		fresh := in.addPod()

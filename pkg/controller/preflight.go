@@ -144,7 +144,7 @@ func (c *Controller) checkLeaseHolder(ctx context.Context, template *v1alpha1.HA
 const (
 	remedyInstallation = "remove HAPTIC and its CRDs or use another cluster (docs/tasks/upgrade.md), or install only Holdfast's API server alongside HAPTIC (docs/tasks/audit-haptic.md)"
 	remedyNamespace    = "remove HAPTIC from the namespace, or install the fleet in its own namespace (docs/tasks/upgrade.md)"
-	remedyLease        = "stop that controller, or set spec.controller.leaderElection.leaseName to another Lease (docs/tasks/upgrade.md)"
+	remedyLease        = "stop that controller, or install the fleet in its own namespace (docs/tasks/upgrade.md)"
 )
 
 // RefusalError means that the controller must not start, because it would modify another product's
@@ -159,27 +159,21 @@ func (e *RefusalError) Error() string {
 	return "refused to start: " + e.Found + ", " + e.Want + "; " + e.Remedy
 }
 
-// openAPIDocument is the part of an OpenAPI document that says where each kind preserves unknown
+// openAPIDocument is the part of an OpenAPI document that says whether each kind preserves unknown
 // fields.
 type openAPIDocument struct {
 	Components struct {
 		Schemas map[string]struct {
-			fieldSchema
-			Kinds      []metav1.GroupVersionKind `json:"x-kubernetes-group-version-kind"`
-			Properties map[string]fieldSchema    `json:"properties"`
+			Kinds            []metav1.GroupVersionKind `json:"x-kubernetes-group-version-kind"`
+			PreservesUnknown bool                      `json:"x-kubernetes-preserve-unknown-fields"`
 		} `json:"schemas"`
 	} `json:"components"`
-}
-
-type fieldSchema struct {
-	PreservesUnknown bool `json:"x-kubernetes-preserve-unknown-fields"`
 }
 
 // checkCRDSchemas returns a *RefusalError if a CRD of the group prunes unknown fields, and another
 // error if a schema is missing.
 //
-// Holdfast's CRDs preserve unknown fields at the root, in spec and in status, because a controller
-// can read objects of a newer release. None of HAPTIC's CRDs do. Field managers would be
+// Holdfast's CRDs preserve unknown fields at the root. None of HAPTIC's CRDs do. Field managers would be
 // unreliable evidence, because every tool chooses its own name.
 func checkCRDSchemas(served []metav1.APIResource, document []byte) error {
 	var d openAPIDocument
@@ -192,18 +186,18 @@ func checkCRDSchemas(served []metav1.APIResource, document []byte) error {
 			continue
 		}
 		name := resource.Name + "." + v1alpha1.GroupName
-		places, known := d.prunedParts(resource.Kind)
+		prunes, known := d.prunesRoot(resource.Kind)
 		switch {
 		case !known:
 			missing = append(missing, name)
-		case len(places) > 0:
-			pruning = append(pruning, name+" ("+strings.Join(places, ", ")+")")
+		case prunes:
+			pruning = append(pruning, name)
 		}
 	}
 	if len(pruning) > 0 {
 		slices.Sort(pruning)
 		return &RefusalError{
-			Found:  "the CRDs " + strings.Join(pruning, ", ") + " prune unknown fields in the listed places, like HAPTIC's CRDs",
+			Found:  "the CRDs " + strings.Join(pruning, ", ") + " prune unknown fields at the root, like HAPTIC's CRDs",
 			Want:   "but Holdfast's CRDs preserve them",
 			Remedy: remedyInstallation,
 		}
@@ -216,25 +210,16 @@ func checkCRDSchemas(served []metav1.APIResource, document []byte) error {
 	return nil
 }
 
-// prunedParts returns the parts of a kind in which unknown fields are pruned. known is false if
+// prunesRoot reports whether a kind prunes unknown fields at its root. known is false if
 // the document has no schema for the kind.
-func (d *openAPIDocument) prunedParts(kind string) (places []string, known bool) {
+func (d *openAPIDocument) prunesRoot(kind string) (prunes, known bool) {
 	want := metav1.GroupVersionKind{Group: v1alpha1.GroupName, Version: v1alpha1.SchemeGroupVersion.Version, Kind: kind}
 	for _, schema := range d.Components.Schemas {
-		if !slices.Contains(schema.Kinds, want) {
-			continue
+		if slices.Contains(schema.Kinds, want) {
+			return !schema.PreservesUnknown, true
 		}
-		if !schema.PreservesUnknown {
-			places = append(places, "root")
-		}
-		for _, part := range []string{"spec", "status"} {
-			if found, ok := schema.Properties[part]; ok && !found.PreservesUnknown {
-				places = append(places, part)
-			}
-		}
-		return places, true
 	}
-	return nil, false
+	return false, false
 }
 
 // Labels that HAPTIC's chart sets on its pods.

@@ -101,30 +101,26 @@ func TestCheckCRDSchemas(t *testing.T) {
 		{name: "Holdfast's CRDs", edit: func(map[string]any) {}},
 		{
 			name: "all CRDs are HAPTIC's", edit: asHAPTIC,
-			dropping: "haproxycfgs.haproxy-haptic.org (root, spec, status), haproxycrtlistfiles.haproxy-haptic.org (root, spec, status), " +
-				"haproxygeneralfiles.haproxy-haptic.org (root, spec, status), haproxymapfiles.haproxy-haptic.org (root, spec, status), " +
-				"haproxytemplateconfigs.haproxy-haptic.org (root, spec, status)",
+			dropping: "haproxycfgs.haproxy-haptic.org, haproxycrtlistfiles.haproxy-haptic.org, " +
+				"haproxygeneralfiles.haproxy-haptic.org, haproxymapfiles.haproxy-haptic.org, " +
+				"haproxytemplateconfigs.haproxy-haptic.org",
 		},
 		{
 			name:     "one of HAPTIC's CRDs remains",
 			edit:     func(d map[string]any) { prune(d, "HAProxyMapFile", "root", "spec", "status") },
-			dropping: "haproxymapfiles.haproxy-haptic.org (root, spec, status)",
+			dropping: "haproxymapfiles.haproxy-haptic.org",
 		},
-		{
-			name:     "only status is pruned",
-			edit:     func(d map[string]any) { prune(d, "HAProxyCfg", "status") },
-			dropping: "haproxycfgs.haproxy-haptic.org (status)",
-		},
+		{name: "only the root counts", edit: func(d map[string]any) { prune(d, "HAProxyCfg", "spec", "status") }},
 		{
 			name: "a HAPTIC-only CRD alongside Holdfast's", more: []metav1.APIResource{foreignKind}, edit: addForeign,
-			dropping: "haproxytemplatelibraries.haproxy-haptic.org (root, spec)",
+			dropping: "haproxytemplatelibraries.haproxy-haptic.org",
 		},
 		{name: "a CRD of a newer Holdfast release", more: []metav1.APIResource{newerKind}, edit: addNewer},
 		{name: "a CRD without a schema yet", more: []metav1.APIResource{newerKind}, edit: func(map[string]any) {}, pending: true},
 		{
 			name: "a refusal does not wait for missing schemas", more: []metav1.APIResource{newerKind},
-			edit:     func(d map[string]any) { prune(d, "HAProxyCfg", "spec") },
-			dropping: "haproxycfgs.haproxy-haptic.org (spec)",
+			edit:     func(d map[string]any) { prune(d, "HAProxyCfg", "root") },
+			dropping: "haproxycfgs.haproxy-haptic.org",
 		},
 		{
 			name: "schemas of other versions are ignored",
@@ -143,7 +139,7 @@ func TestCheckCRDSchemas(t *testing.T) {
 			}
 			if tc.dropping != "" {
 				want := "refused to start: the CRDs " + tc.dropping +
-					" prune unknown fields in the listed places, like HAPTIC's CRDs, but Holdfast's CRDs preserve them; " + remedyInstallation
+					" prune unknown fields at the root, like HAPTIC's CRDs, but Holdfast's CRDs preserve them; " + remedyInstallation
 				if diff := cmp.Diff(want, err.Error()); diff != "" {
 					t.Errorf("error message (-want +got):\n%s", diff)
 				}

@@ -239,7 +239,7 @@ func TestPreflight_WaitsForOpenAPISchema(t *testing.T) {
 		}
 		in.addPod()
 		in.set(version(1))
-		if found := in.refusal(in.start("c1")).Found; !strings.Contains(found, "haproxytemplateconfigs.haproxy-haptic.org (root, spec, status)") {
+		if found := in.refusal(in.start("c1")).Found; !strings.Contains(found, "haproxytemplateconfigs.haproxy-haptic.org prune unknown fields") {
 			t.Errorf("found %q", found)
 		}
 	})

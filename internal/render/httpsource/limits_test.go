@@ -103,7 +103,6 @@ func TestValidate_ErrorNamesFieldAndValue(t *testing.T) {
 	}{
 		{"minBytes 20 must be between 1 and maxBytes, which is 10", v1alpha1.HTTPResource{MinBytes: ptr.To(int64(20)), MaxBytes: ptr.To(int64(10))}},
 		{"allowEmpty true contradicts minBytes 1; set only one of them", v1alpha1.HTTPResource{MinBytes: ptr.To(int64(1)), AllowEmpty: true}},
-		{"acceptAfter -1s must not be negative", v1alpha1.HTTPResource{AcceptAfter: &metav1.Duration{Duration: -time.Second}}},
 		{
 			`allowRedirectsTo "https://host/" must be a host name or an IPv4 address, without scheme, port or path`,
 			v1alpha1.HTTPResource{AllowRedirectsTo: []string{"host", "https://host/"}},

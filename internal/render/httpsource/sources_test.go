@@ -269,8 +269,7 @@ func TestSources_HonorsRetryAfter(t *testing.T) {
 	})
 }
 
-func TestValidate_RejectsInvalidURLAndDurations(t *testing.T) {
-	seconds := func(n time.Duration) *metav1.Duration { return &metav1.Duration{Duration: n * time.Second} }
+func TestValidate_RejectsInvalidURL(t *testing.T) {
 	tests := []struct {
 		name     string
 		resource v1alpha1.HTTPResource
@@ -279,8 +278,6 @@ func TestValidate_RejectsInvalidURLAndDurations(t *testing.T) {
 		{"another protocol", v1alpha1.HTTPResource{URL: "file:///etc/passwd"}, `httpResource "d": url must begin with http:// or https://, not with "file"`},
 		{"no host", v1alpha1.HTTPResource{URL: "http:///x"}, `httpResource "d": url has no host`},
 		{"an invalid URL is not quoted", v1alpha1.HTTPResource{URL: "http://user:secret@ho st/"}, `httpResource "d": url is not a valid URL`},
-		{"zero interval", v1alpha1.HTTPResource{URL: "http://h", Interval: seconds(0)}, `httpResource "d": interval 0s must be at least 1s`},
-		{"timeout above the limit", v1alpha1.HTTPResource{URL: "http://h", Timeout: seconds(61)}, `httpResource "d": timeout 1m1s must be more than 0s and at most 1m0s`},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {

@@ -22,9 +22,6 @@ const (
 	DefaultTimeout     = 5 * time.Second
 	DefaultMaxBytes    = 1 << 20
 	DefaultAcceptAfter = time.Hour
-
-	minInterval = time.Second
-	maxTimeout  = time.Minute
 )
 
 // Validate checks the constraints on httpResources that the CRD schema does not enforce.
@@ -58,16 +55,10 @@ func complete(r v1alpha1.HTTPResource) (v1alpha1.HTTPResource, error) {
 	r.MaxLossPercent = cmp.Or(r.MaxLossPercent, new(int32)) // 0 means no limit
 	r.AcceptAfter = cmp.Or(r.AcceptAfter, &metav1.Duration{Duration: DefaultAcceptAfter})
 	switch {
-	case r.Interval.Duration < minInterval:
-		return r, fmt.Errorf("interval %s must be at least %s", r.Interval.Duration, minInterval)
-	case r.Timeout.Duration <= 0 || r.Timeout.Duration > maxTimeout:
-		return r, fmt.Errorf("timeout %s must be more than 0s and at most %s", r.Timeout.Duration, maxTimeout)
 	case *r.MinBytes > *r.MaxBytes:
 		return r, fmt.Errorf("minBytes %d must be between 1 and maxBytes, which is %d", *r.MinBytes, *r.MaxBytes)
 	case *r.MinBytes > 0 && r.AllowEmpty:
 		return r, fmt.Errorf("allowEmpty true contradicts minBytes %d; set only one of them", *r.MinBytes)
-	case r.AcceptAfter.Duration < 0:
-		return r, fmt.Errorf("acceptAfter %s must not be negative", r.AcceptAfter.Duration)
 	}
 	for _, host := range r.AllowRedirectsTo {
 		if u, err := url.Parse("http://" + host); err != nil || u.Hostname() != host {

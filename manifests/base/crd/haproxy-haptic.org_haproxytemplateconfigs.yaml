@@ -85,7 +85,16 @@ spec:
                         description: |-
                           earlierCheckpointsMaxAge is how long such a checkpoint, including its private keys, is kept
                           after it was replaced. 0s keeps none. Defaults to 24h.
+                          It must be between 0s and 8760h.
+                        maxLength: 32
                         type: string
+                        x-kubernetes-validations:
+                        - message: must be between 0s and 8760h, with the unit ms,
+                            s, m or h, such as 168h for 7 days
+                          optionalOldSelf: true
+                          rule: oldSelf.hasValue() && oldSelf.value() == self || self.matches('^([0-9.]+(ms|s|m|h))+$')
+                            && duration(self) >= duration('0s') && duration(self)
+                            <= duration('8760h')
                     type: object
                   leaderElection:
                     description: leaderElection configures leader election among the
@@ -100,22 +109,58 @@ spec:
                         description: |-
                           leaseDuration is how long other replicas wait after the last renewal before they take over
                           the Lease. Defaults to 15s.
+                          It must be between 5s and 5m, and at least 1s longer than renewDeadline.
+                        maxLength: 32
                         type: string
-                      leaseName:
-                        description: |-
-                          leaseName is the name of the leader-election Lease. Defaults to the name of the
-                          HAProxyTemplateConfig with the suffix "-leader".
-                        type: string
+                        x-kubernetes-validations:
+                        - message: must be between 5s and 5m, with the unit ms, s,
+                            m or h, such as 15s
+                          optionalOldSelf: true
+                          rule: oldSelf.hasValue() && oldSelf.value() == self || self.matches('^([0-9.]+(ms|s|m|h))+$')
+                            && duration(self) >= duration('5s') && duration(self)
+                            <= duration('5m')
                       renewDeadline:
                         description: |-
                           renewDeadline is how long the leader keeps trying to renew the Lease before it stops
                           leading. Defaults to 10s.
+                          It must be between 4s and 4m, and at least twice retryPeriod.
+                        maxLength: 32
                         type: string
+                        x-kubernetes-validations:
+                        - message: must be between 4s and 4m, with the unit ms, s,
+                            m or h, such as 10s
+                          optionalOldSelf: true
+                          rule: oldSelf.hasValue() && oldSelf.value() == self || self.matches('^([0-9.]+(ms|s|m|h))+$')
+                            && duration(self) >= duration('4s') && duration(self)
+                            <= duration('4m')
                       retryPeriod:
-                        description: retryPeriod is the time between attempts to acquire
-                          or renew the Lease. Defaults to 2s.
+                        description: |-
+                          retryPeriod is the time between attempts to acquire or renew the Lease. Defaults to 2s.
+                          It must be between 500ms and 1m.
+                        maxLength: 32
                         type: string
+                        x-kubernetes-validations:
+                        - message: must be between 500ms and 1m, with the unit ms,
+                            s, m or h, such as 2s
+                          optionalOldSelf: true
+                          rule: oldSelf.hasValue() && oldSelf.value() == self || self.matches('^([0-9.]+(ms|s|m|h))+$')
+                            && duration(self) >= duration('500ms') && duration(self)
+                            <= duration('1m')
                     type: object
+                    x-kubernetes-validations:
+                    - message: leaseDuration (default 15s) must be at least 1s longer
+                        than renewDeadline (default 10s); set both
+                      optionalOldSelf: true
+                      rule: 'oldSelf.hasValue() && oldSelf.value() == self || duration(has(self.leaseDuration)
+                        ? self.leaseDuration : ''15s'') >= duration(has(self.renewDeadline)
+                        ? self.renewDeadline : ''10s'') + duration(''1s'')'
+                    - message: renewDeadline (default 10s) must be at least twice
+                        retryPeriod (default 2s); set both
+                      optionalOldSelf: true
+                      rule: 'oldSelf.hasValue() && oldSelf.value() == self || duration(has(self.renewDeadline)
+                        ? self.renewDeadline : ''10s'') >= duration(has(self.retryPeriod)
+                        ? self.retryPeriod : ''2s'') + duration(has(self.retryPeriod)
+                        ? self.retryPeriod : ''2s'')'
                 type: object
               dataplane:
                 description: dataplane configures how outputs are deployed to the
@@ -126,21 +171,55 @@ spec:
                       configPublishInterval is the minimum time between two writes of the output to its
                       HAProxyCfg. It is also the longest wait between two checkpoints, and in strict mode the fixed
                       wait. Defaults to 10s.
+                      It must be between 0s and 1m.
+                    maxLength: 32
                     type: string
+                    x-kubernetes-validations:
+                    - message: must be between 0s and 1m, with the unit ms, s, m or
+                        h, such as 10s
+                      optionalOldSelf: true
+                      rule: oldSelf.hasValue() && oldSelf.value() == self || self.matches('^([0-9.]+(ms|s|m|h))+$')
+                        && duration(self) >= duration('0s') && duration(self) <= duration('1m')
                   deploymentTimeout:
-                    description: deploymentTimeout is the time limit for one deployment
-                      to one pod. Defaults to 30s.
+                    description: |-
+                      deploymentTimeout is the time limit for one deployment to one pod. Defaults to 30s.
+                      It must be between 10s and 2m.
+                    maxLength: 32
                     type: string
+                    x-kubernetes-validations:
+                    - message: must be between 10s and 2m, with the unit ms, s, m
+                        or h, such as 30s
+                      optionalOldSelf: true
+                      rule: oldSelf.hasValue() && oldSelf.value() == self || self.matches('^([0-9.]+(ms|s|m|h))+$')
+                        && duration(self) >= duration('10s') && duration(self) <=
+                        duration('2m')
                   driftPreventionInterval:
                     description: |-
                       driftPreventionInterval is how often the controller verifies that each pod still runs the
                       desired configuration. Defaults to 60s.
+                      It must be between 5s and 10m.
+                    maxLength: 32
                     type: string
+                    x-kubernetes-validations:
+                    - message: must be between 5s and 10m, with the unit ms, s, m
+                        or h, such as 60s
+                      optionalOldSelf: true
+                      rule: oldSelf.hasValue() && oldSelf.value() == self || self.matches('^([0-9.]+(ms|s|m|h))+$')
+                        && duration(self) >= duration('5s') && duration(self) <= duration('10m')
                   minDeploymentInterval:
                     description: |-
                       minDeploymentInterval is the minimum time between two HAProxy reloads of a pod. Changes
                       that need no reload wait only for a pending reload, and streamed endpoints never wait. Defaults to 2s.
+                      It must be between 100ms and 30s.
+                    maxLength: 32
                     type: string
+                    x-kubernetes-validations:
+                    - message: must be between 100ms and 30s, with the unit ms, s,
+                        m or h, such as 2s
+                      optionalOldSelf: true
+                      rule: oldSelf.hasValue() && oldSelf.value() == self || self.matches('^([0-9.]+(ms|s|m|h))+$')
+                        && duration(self) >= duration('100ms') && duration(self) <=
+                        duration('30s')
                 type: object
               files:
                 additionalProperties:
@@ -180,7 +259,16 @@ spec:
                       description: |-
                         acceptAfter is how long a response that violates maxLossPercent must stay unchanged,
                         ignoring comment lines, before it is accepted anyway. Defaults to 1h.
+                        It must be between 0s and 8760h.
+                      maxLength: 32
                       type: string
+                      x-kubernetes-validations:
+                      - message: must be between 0s and 8760h, with the unit ms, s,
+                          m or h, such as 1h, or 24h for a day
+                        optionalOldSelf: true
+                        rule: oldSelf.hasValue() && oldSelf.value() == self || self.matches('^([0-9.]+(ms|s|m|h))+$')
+                          && duration(self) >= duration('0s') && duration(self) <=
+                          duration('8760h')
                     allowEmpty:
                       description: |-
                         allowEmpty accepts a response that is empty or contains only whitespace. By default such a
@@ -201,9 +289,18 @@ spec:
                         document is treated as empty until then.
                       type: boolean
                     interval:
-                      description: interval is the time between fetches. It must be
-                        at least 1s. Defaults to 60s.
+                      description: |-
+                        interval is the time between fetches. Defaults to 60s.
+                        It must be between 1s and 720h.
+                      maxLength: 32
                       type: string
+                      x-kubernetes-validations:
+                      - message: must be between 1s and 720h, with the unit ms, s,
+                          m or h, such as 5m, or 24h for a day
+                        optionalOldSelf: true
+                        rule: oldSelf.hasValue() && oldSelf.value() == self || self.matches('^([0-9.]+(ms|s|m|h))+$')
+                          && duration(self) >= duration('1s') && duration(self) <=
+                          duration('720h')
                     maxBytes:
                       description: |-
                         maxBytes is the maximum size of the document. A larger response is rejected. Defaults to
@@ -235,9 +332,17 @@ spec:
                       type: boolean
                     timeout:
                       description: |-
-                        timeout is the time limit for one fetch, including redirects. It must be at most 1m.
-                        Defaults to 5s.
+                        timeout is the time limit for one fetch, including redirects. Defaults to 5s.
+                        It must be between 100ms and 1m.
+                      maxLength: 32
                       type: string
+                      x-kubernetes-validations:
+                      - message: must be between 100ms and 1m, with the unit ms, s,
+                          m or h, such as 5s
+                        optionalOldSelf: true
+                        rule: oldSelf.hasValue() && oldSelf.value() == self || self.matches('^([0-9.]+(ms|s|m|h))+$')
+                          && duration(self) >= duration('100ms') && duration(self)
+                          <= duration('1m')
                     url:
                       description: url is the http or https URL of the document. Its
                         query is never shown in logs, events or conditions.
@@ -273,19 +378,27 @@ spec:
                   file name.
                 type: object
               podSelector:
+                default: {}
                 description: |-
                   podSelector selects the HAProxy pods that receive the configuration. They must be in the
-                  same namespace as this object.
+                  same namespace as this object. Defaults to the label app.kubernetes.io/name: holdfast-proxy.
+                  After the template is created, it can only be changed to that default.
                 properties:
                   matchLabels:
                     additionalProperties:
                       type: string
+                    default:
+                      app.kubernetes.io/name: holdfast-proxy
                     description: matchLabels are the labels that a pod must have to
                       be selected. All of them must match.
                     minProperties: 1
                     type: object
-                required:
-                - matchLabels
+                    x-kubernetes-validations:
+                    - message: 'cannot be changed, because new proxies would get no
+                        configuration; keep it, or remove podSelector to select app.kubernetes.io/name:
+                        holdfast-proxy'
+                      rule: 'self == oldSelf || self == {''app.kubernetes.io/name'':
+                        ''holdfast-proxy''}'
                 type: object
               recovery:
                 description: recovery configures what the controller does when the
@@ -487,9 +600,7 @@ spec:
                 type: object
             required:
             - haproxyConfig
-            - podSelector
             type: object
-            x-kubernetes-preserve-unknown-fields: true
           status:
             default:
               observedGeneration: -1

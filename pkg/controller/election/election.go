@@ -38,13 +38,9 @@ type Election struct {
 	metrics   *Metrics
 }
 
-// New returns an Election, or an error if the settings are invalid. leases must be a client for
-// settings.Namespace.
-func New(settings Settings, leases LeaseClient, templates TemplateClient, leader Leader, metrics *Metrics) (*Election, error) {
-	if err := settings.validate(); err != nil {
-		return nil, err
-	}
-	return &Election{settings: settings, leases: newRestoreDetector(leases), templates: templates, leader: leader, metrics: metrics}, nil
+// New returns an Election. leases must be a client for settings.Namespace.
+func New(settings Settings, leases LeaseClient, templates TemplateClient, leader Leader, metrics *Metrics) *Election {
+	return &Election{settings: settings, leases: newRestoreDetector(leases), templates: templates, leader: leader, metrics: metrics}
 }
 
 // Run takes part in leader election until ctx is canceled. It then drains the current term,

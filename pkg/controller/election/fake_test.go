@@ -282,9 +282,5 @@ func (l *fakeLeader) Drain(ctx context.Context, term *Term) {
 
 func mustNew(t *testing.T, s Settings, store *leaseStore, existing templates, l *fakeLeader) *Election {
 	t.Helper()
-	e, err := New(s, store.clientOf(s.Identity), existing, l, NewMetrics(noRegistry{}))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return e
+	return New(s, store.clientOf(s.Identity), existing, l, NewMetrics(noRegistry{}))
 }

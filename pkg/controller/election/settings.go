@@ -1,9 +1,7 @@
 package election
 
 import (
-	"cmp"
 	"context"
-	"fmt"
 	"strings"
 	"time"
 
@@ -15,13 +13,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-)
-
-// Defaults for a template's leader election settings.
-var (
-	defaultLeaseDuration = metav1.Duration{Duration: 15 * time.Second}
-	defaultRenewDeadline = metav1.Duration{Duration: 10 * time.Second}
-	defaultRetryPeriod   = metav1.Duration{Duration: 2 * time.Second}
 )
 
 // DrainTimeout limits Leader.Drain. The controller pod's terminationGracePeriodSeconds must be longer.
@@ -97,36 +88,19 @@ func IsIdentity(holder string) bool {
 // SettingsFor returns the leader election settings of a template, with defaults applied.
 func SettingsFor(template *v1alpha1.HAProxyTemplateConfig, identity string) Settings {
 	given := template.Spec.Controller.LeaderElection
+	leaseDuration, renewDeadline, retryPeriod := given.Timings()
 	return Settings{
 		Namespace:     template.Namespace,
 		Template:      fencing.TemplateRef{Name: template.Name, UID: string(template.UID)},
-		LeaseName:     cmp.Or(given.LeaseName, template.Name+"-leader"),
+		LeaseName:     template.Name + "-leader",
 		Identity:      identity,
-		LeaseDuration: ptr.Deref(given.LeaseDuration, defaultLeaseDuration).Duration,
-		RenewDeadline: ptr.Deref(given.RenewDeadline, defaultRenewDeadline).Duration,
-		RetryPeriod:   ptr.Deref(given.RetryPeriod, defaultRetryPeriod).Duration,
+		LeaseDuration: leaseDuration,
+		RenewDeadline: renewDeadline,
+		RetryPeriod:   retryPeriod,
 		Standalone:    !ptr.Deref(given.Enabled, true),
 	}
 }
 
 func (s Settings) retainedLeaseName() string {
 	return checkpoint.RetainedStateLeaseName(s.Template.Name)
-}
-
-func (s Settings) validate() error {
-	switch {
-	case s.LeaseName == s.retainedLeaseName():
-		return fmt.Errorf("leaseName must not be %s, which is the name of the retained-state lease", s.LeaseName)
-	case s.LeaseName == checkpoint.ReportLeaseName(s.Template.Name):
-		return fmt.Errorf("leaseName must not be %s, which is the name of the report lease", s.LeaseName)
-	case s.LeaseName == checkpoint.RecoveryLeaseName(s.Template.Name):
-		return fmt.Errorf("leaseName must not be %s, which is the name of the recovery controller's lease", s.LeaseName)
-	case s.RetryPeriod <= 0 || s.RenewDeadline <= s.RetryPeriod*6/5 || s.LeaseDuration <= s.RenewDeadline:
-		// 1.2 is client-go's leaderelection.JitterFactor.
-		return fmt.Errorf("leader election requires leaseDuration > renewDeadline > 1.2 * retryPeriod > 0, got %s, %s, %s",
-			s.LeaseDuration, s.RenewDeadline, s.RetryPeriod)
-	case s.LeaseDuration < time.Second:
-		return fmt.Errorf("leaseDuration must be at least 1s, got %s", s.LeaseDuration)
-	}
-	return nil
 }

@@ -21,35 +21,17 @@ func TestSettingsFor(t *testing.T) {
 	}
 	off := false
 	template.Spec.Controller.LeaderElection = v1alpha1.LeaderElectionSettings{
-		Enabled: &off, LeaseName: "mine",
+		Enabled:       &off,
 		LeaseDuration: &metav1.Duration{Duration: time.Minute},
 		RenewDeadline: &metav1.Duration{Duration: 15 * time.Second},
 		RetryPeriod:   &metav1.Duration{Duration: 5 * time.Second},
 	}
 	want = Settings{
-		Namespace: "ns", Template: fencing.TemplateRef{Name: "web", UID: "t-uid"}, LeaseName: "mine", Identity: "pod-1_a",
+		Namespace: "ns", Template: fencing.TemplateRef{Name: "web", UID: "t-uid"}, LeaseName: "web-leader", Identity: "pod-1_a",
 		LeaseDuration: time.Minute, RenewDeadline: 15 * time.Second, RetryPeriod: 5 * time.Second, Standalone: true,
 	}
 	if diff := cmp.Diff(want, SettingsFor(template, "pod-1_a")); diff != "" {
 		t.Errorf("SettingsFor() with all settings (-want +got):\n%s", diff)
-	}
-}
-
-func TestNew_RejectsInvalidSettings(t *testing.T) {
-	tests := map[string]func(*Settings){
-		"both leases have the same name":     func(s *Settings) { s.LeaseName = "web-retained-state" },
-		"renewDeadline equals leaseDuration": func(s *Settings) { s.RenewDeadline = s.LeaseDuration },
-		"retryPeriod equals renewDeadline":   func(s *Settings) { s.RetryPeriod = s.RenewDeadline },
-		"retryPeriod is zero":                func(s *Settings) { s.RetryPeriod = 0 },
-	}
-	for name, invalidate := range tests {
-		t.Run(name, func(t *testing.T) {
-			s := settings("pod-1_a")
-			invalidate(&s)
-			if _, err := New(s, nil, nil, &fakeLeader{}, nil); err == nil {
-				t.Error("New() accepted invalid settings")
-			}
-		})
 	}
 }
 

@@ -162,11 +162,7 @@ func (s *standIn) leadOneTerm(ctx context.Context, settings election.Settings, w
 			}
 		}, recoveryPollInterval)
 	})
-	e, err := election.New(settings, s.leases, s.replica.TemplateClient, term, s.replica.ElectionMetrics)
-	if err != nil {
-		return err
-	}
-	return e.Run(ctx)
+	return election.New(settings, s.leases, s.replica.TemplateClient, term, s.replica.ElectionMetrics).Run(ctx)
 }
 
 // waitingPods returns the UIDs of the bootstrap pods. A pod in before keeps waiting while its agent does not respond,

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -68,7 +69,8 @@ func RenderSpec(spec *v1alpha1.HAProxyTemplateConfigSpec) (_ *v1alpha1.HAProxyTe
 		resource.Retain = nil
 		spec.HTTPResources[name] = resource
 	}
-	return spec, digest(encode(spec))
+	// Problems are not encoded. Without them, a spec with a misspelled field would be the same revision as the valid one.
+	return spec, digest(append(encode(spec), strings.Join(spec.Problems, "\n")...))
 }
 
 // URLHash returns the key under which the body of an HTTP resource is stored. The URL

@@ -12,7 +12,7 @@
 //
 // Script is a list of requests to which the fake must respond like kube-apiserver. A unit test
 // compares the responses with a recording from kube-apiserver 1.37.3, and an integration test
-// compares them with a running server. After changing the CRDs or the script, record the responses
+// compares them with a running server. After changing the script or its responses, record the responses
 // again. This needs a development cluster with the CRDs and an empty namespace named
 // "fakeapi-contract":
 //

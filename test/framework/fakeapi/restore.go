@@ -3,6 +3,9 @@ package fakeapi
 import (
 	"io"
 	"maps"
+	"slices"
+
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 )
 
 // versionJump is how far the resourceVersion advances after a snapshot. It simulates the writes of
@@ -53,4 +56,18 @@ func (s *Server) Restore(made *Snapshot) {
 	}
 	s.version = made.version
 	s.noGarbage = false
+}
+
+// StoreSpec replaces the spec of a custom resource without pruning or validating it, as if another release's CRD had
+// admitted it. object is a result of Objects.
+func (s *Server) StoreSpec(object, spec map[string]any) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	next := (&unstructured.Unstructured{Object: object}).DeepCopy()
+	next.Object["spec"] = spec
+	next.SetGeneration(next.GetGeneration() + 1)
+	next.SetManagedFields(nil)
+	i := slices.IndexFunc(s.kinds.all, func(k *kind) bool { return k.gvk == next.GroupVersionKind() })
+	_, err := s.commit(&request{Call: Call{Client: Admin}}, s.kinds.all[i], next)
+	return err
 }

@@ -98,8 +98,9 @@ func (s Step) until(code int) Step {
 func discoverySteps() []Step {
 	return []Step{
 		get("the group's resources are discovered", "/apis/haproxy-haptic.org/v1alpha1").without("storageVersionHash", "verbs"),
+		// The controller reads only the root of each schema.
 		get("the OpenAPI schemas of the CRDs are served", "/openapi/v3/apis/haproxy-haptic.org/v1alpha1").
-			without("paths", "info", "description", "io.k8s.apimachinery.pkg.apis.meta.v1.DeleteOptions"),
+			without("paths", "info", "description", "properties", "io.k8s.apimachinery.pkg.apis.meta.v1.DeleteOptions"),
 		get("an unknown group is not found", "/apis/unknown.example/v1"),
 		get("an unknown resource of the CRD group is not found", hapticGroup+"haproxynothings"),
 		get("an unknown resource of the core group is not found", core+"nothings"),

@@ -57,10 +57,15 @@ func (h *hapticRelease) store() (name string) {
 			HAProxyConfig: stored.Template{Template: "global\n"},
 		},
 	}
-	template.Spec.Controller.LeaderElection.LeaseName = h.leaseName
 	created, err := h.haptic.HapticV1alpha1().HAProxyTemplateConfigs(hapticNamespace).Create(h.t.Context(), template, metav1.CreateOptions{})
 	h.must(err)
 	h.uid = created.UID
+	if h.leaseName != "" {
+		// Only HAPTIC's CRD has this field.
+		patch := `{"spec": {"controller": {"leaderElection": {"leaseName": "` + h.leaseName + `"}}}}`
+		_, err = h.haptic.HapticV1alpha1().HAProxyTemplateConfigs(hapticNamespace).Patch(h.t.Context(), h.template, types.MergePatchType, []byte(patch), metav1.PatchOptions{})
+		h.must(err)
+	}
 
 	payload := h.payload()
 	cfg := h.outputObject(checkpoint.CheckpointName(h.template, h.output.Checksum(), payload))

@@ -3,6 +3,7 @@
 //
 // The JSON schema is shared with HAPTIC 0.5 and later. Rename a field or change its type only if
 // HAPTIC's objects remain readable. The CRDs preserve unknown fields, and these types ignore them.
+// The exception is a template's spec, in which an unknown field is an error.
 //
 // +k8s:deepcopy-gen=package
 // +groupName=haproxy-haptic.org

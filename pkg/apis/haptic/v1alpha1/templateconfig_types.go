@@ -78,12 +78,17 @@ type HAProxyTemplateConfig struct {
 	Status HAProxyTemplateConfigStatus `json:"status,omitempty"`
 }
 
+// A CEL rule that a stored template can violate must accept an unchanged value, with optionalOldSelf. Otherwise that
+// value blocks pins and status writes: Kubernetes never forgives an evaluation error, such as duration('7d'), and
+// version 1.30 forgives no failed rule when the status is written.
+
 // HAProxyTemplateConfigSpec defines the templates, their inputs and the target pods.
-//
-// +kubebuilder:pruning:PreserveUnknownFields
 type HAProxyTemplateConfigSpec struct {
 	// podSelector selects the HAProxy pods that receive the configuration. They must be in the
-	// same namespace as this object.
+	// same namespace as this object. Defaults to the label app.kubernetes.io/name: holdfast-proxy.
+	// After the template is created, it can only be changed to that default.
+	// +optional
+	// +kubebuilder:default={}
 	PodSelector PodSelector `json:"podSelector"`
 	// watchedResources are the Kubernetes resources that templates can read, keyed by the name
 	// that templates use for them.
@@ -125,6 +130,10 @@ type HAProxyTemplateConfigSpec struct {
 	// the other pods receive it.
 	// +optional
 	Rollout Rollout `json:"rollout,omitzero"`
+
+	// Problems describes the unknown and unusable fields that HAProxyTemplateConfig.UnmarshalJSON found. A spec that
+	// has any is incomplete, and must not be rendered.
+	Problems []string `json:"-"`
 }
 
 // Rollout configures how a template change is tested on the canary pod.
@@ -219,7 +228,10 @@ type RecoverySettings struct {
 // PodSelector selects pods by their labels.
 type PodSelector struct {
 	// matchLabels are the labels that a pod must have to be selected. All of them must match.
+	// +optional
+	// +kubebuilder:default={"app.kubernetes.io/name":"holdfast-proxy"}
 	// +kubebuilder:validation:MinProperties=1
+	// +kubebuilder:validation:XValidation:rule="self == oldSelf || self == {'app.kubernetes.io/name': 'holdfast-proxy'}",message="cannot be changed, because new proxies would get no configuration; keep it, or remove podSelector to select app.kubernetes.io/name: holdfast-proxy"
 	MatchLabels map[string]string `json:"matchLabels"`
 }
 
@@ -260,8 +272,12 @@ type HTTPResource struct {
 	// +kubebuilder:validation:Pattern=`^https?://`
 	// +kubebuilder:validation:MaxLength=2048
 	URL string `json:"url"`
-	// interval is the time between fetches. It must be at least 1s. Defaults to 60s.
+	// interval is the time between fetches. Defaults to 60s.
+	// It must be between 1s and 720h.
 	// +optional
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=32
+	// +kubebuilder:validation:XValidation:optionalOldSelf=true,rule="oldSelf.hasValue() && oldSelf.value() == self || self.matches('^([0-9.]+(ms|s|m|h))+$') && duration(self) >= duration('1s') && duration(self) <= duration('720h')",message="must be between 1s and 720h, with the unit ms, s, m or h, such as 5m, or 24h for a day"
 	Interval *metav1.Duration `json:"interval,omitempty"`
 	// critical makes rendering fail until the document has been fetched once. If false, the
 	// document is treated as empty until then.
@@ -272,9 +288,12 @@ type HTTPResource struct {
 	// configuration. Defaults to true.
 	// +optional
 	Retain *bool `json:"retain,omitempty"`
-	// timeout is the time limit for one fetch, including redirects. It must be at most 1m.
-	// Defaults to 5s.
+	// timeout is the time limit for one fetch, including redirects. Defaults to 5s.
+	// It must be between 100ms and 1m.
 	// +optional
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=32
+	// +kubebuilder:validation:XValidation:optionalOldSelf=true,rule="oldSelf.hasValue() && oldSelf.value() == self || self.matches('^([0-9.]+(ms|s|m|h))+$') && duration(self) >= duration('100ms') && duration(self) <= duration('1m')",message="must be between 100ms and 1m, with the unit ms, s, m or h, such as 5s"
 	Timeout *metav1.Duration `json:"timeout,omitempty"`
 	// maxBytes is the maximum size of the document. A larger response is rejected. Defaults to
 	// 1048576 (1 MiB).
@@ -299,7 +318,11 @@ type HTTPResource struct {
 	MaxLossPercent *int32 `json:"maxLossPercent,omitempty"`
 	// acceptAfter is how long a response that violates maxLossPercent must stay unchanged,
 	// ignoring comment lines, before it is accepted anyway. Defaults to 1h.
+	// It must be between 0s and 8760h.
 	// +optional
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=32
+	// +kubebuilder:validation:XValidation:optionalOldSelf=true,rule="oldSelf.hasValue() && oldSelf.value() == self || self.matches('^([0-9.]+(ms|s|m|h))+$') && duration(self) >= duration('0s') && duration(self) <= duration('8760h')",message="must be between 0s and 8760h, with the unit ms, s, m or h, such as 1h, or 24h for a day"
 	AcceptAfter *metav1.Duration `json:"acceptAfter,omitempty"`
 	// allowRedirectsTo lists the hosts, other than the host of url, to which the server may
 	// redirect. Redirects to loopback and link-local addresses are never followed.
@@ -338,25 +361,36 @@ type ControllerSettings struct {
 }
 
 // LeaderElectionSettings configures leader election.
+//
+// +kubebuilder:validation:XValidation:optionalOldSelf=true,rule="oldSelf.hasValue() && oldSelf.value() == self || duration(has(self.leaseDuration) ? self.leaseDuration : '15s') >= duration(has(self.renewDeadline) ? self.renewDeadline : '10s') + duration('1s')",message="leaseDuration (default 15s) must be at least 1s longer than renewDeadline (default 10s); set both"
+// +kubebuilder:validation:XValidation:optionalOldSelf=true,rule="oldSelf.hasValue() && oldSelf.value() == self || duration(has(self.renewDeadline) ? self.renewDeadline : '10s') >= duration(has(self.retryPeriod) ? self.retryPeriod : '2s') + duration(has(self.retryPeriod) ? self.retryPeriod : '2s')",message="renewDeadline (default 10s) must be at least twice retryPeriod (default 2s); set both"
 type LeaderElectionSettings struct {
 	// enabled turns leader election on. Set it to false only if a single controller replica runs.
 	// +kubebuilder:default=true
 	// +optional
 	Enabled *bool `json:"enabled,omitempty"`
-	// leaseName is the name of the leader-election Lease. Defaults to the name of the
-	// HAProxyTemplateConfig with the suffix "-leader".
-	// +optional
-	LeaseName string `json:"leaseName,omitempty"`
 	// leaseDuration is how long other replicas wait after the last renewal before they take over
 	// the Lease. Defaults to 15s.
+	// It must be between 5s and 5m, and at least 1s longer than renewDeadline.
 	// +optional
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=32
+	// +kubebuilder:validation:XValidation:optionalOldSelf=true,rule="oldSelf.hasValue() && oldSelf.value() == self || self.matches('^([0-9.]+(ms|s|m|h))+$') && duration(self) >= duration('5s') && duration(self) <= duration('5m')",message="must be between 5s and 5m, with the unit ms, s, m or h, such as 15s"
 	LeaseDuration *metav1.Duration `json:"leaseDuration,omitempty"`
 	// renewDeadline is how long the leader keeps trying to renew the Lease before it stops
 	// leading. Defaults to 10s.
+	// It must be between 4s and 4m, and at least twice retryPeriod.
 	// +optional
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=32
+	// +kubebuilder:validation:XValidation:optionalOldSelf=true,rule="oldSelf.hasValue() && oldSelf.value() == self || self.matches('^([0-9.]+(ms|s|m|h))+$') && duration(self) >= duration('4s') && duration(self) <= duration('4m')",message="must be between 4s and 4m, with the unit ms, s, m or h, such as 10s"
 	RenewDeadline *metav1.Duration `json:"renewDeadline,omitempty"`
 	// retryPeriod is the time between attempts to acquire or renew the Lease. Defaults to 2s.
+	// It must be between 500ms and 1m.
 	// +optional
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=32
+	// +kubebuilder:validation:XValidation:optionalOldSelf=true,rule="oldSelf.hasValue() && oldSelf.value() == self || self.matches('^([0-9.]+(ms|s|m|h))+$') && duration(self) >= duration('500ms') && duration(self) <= duration('1m')",message="must be between 500ms and 1m, with the unit ms, s, m or h, such as 2s"
 	RetryPeriod *metav1.Duration `json:"retryPeriod,omitempty"`
 }
 
@@ -375,7 +409,11 @@ type ConfigPublishingSettings struct {
 	EarlierCheckpoints *int32 `json:"earlierCheckpoints,omitempty"`
 	// earlierCheckpointsMaxAge is how long such a checkpoint, including its private keys, is kept
 	// after it was replaced. 0s keeps none. Defaults to 24h.
+	// It must be between 0s and 8760h.
 	// +optional
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=32
+	// +kubebuilder:validation:XValidation:optionalOldSelf=true,rule="oldSelf.hasValue() && oldSelf.value() == self || self.matches('^([0-9.]+(ms|s|m|h))+$') && duration(self) >= duration('0s') && duration(self) <= duration('8760h')",message="must be between 0s and 8760h, with the unit ms, s, m or h, such as 168h for 7 days"
 	EarlierCheckpointsMaxAge *metav1.Duration `json:"earlierCheckpointsMaxAge,omitempty"`
 }
 
@@ -383,19 +421,35 @@ type ConfigPublishingSettings struct {
 type DataplaneSettings struct {
 	// minDeploymentInterval is the minimum time between two HAProxy reloads of a pod. Changes
 	// that need no reload wait only for a pending reload, and streamed endpoints never wait. Defaults to 2s.
+	// It must be between 100ms and 30s.
 	// +optional
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=32
+	// +kubebuilder:validation:XValidation:optionalOldSelf=true,rule="oldSelf.hasValue() && oldSelf.value() == self || self.matches('^([0-9.]+(ms|s|m|h))+$') && duration(self) >= duration('100ms') && duration(self) <= duration('30s')",message="must be between 100ms and 30s, with the unit ms, s, m or h, such as 2s"
 	MinDeploymentInterval *metav1.Duration `json:"minDeploymentInterval,omitempty"`
 	// driftPreventionInterval is how often the controller verifies that each pod still runs the
 	// desired configuration. Defaults to 60s.
+	// It must be between 5s and 10m.
 	// +optional
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=32
+	// +kubebuilder:validation:XValidation:optionalOldSelf=true,rule="oldSelf.hasValue() && oldSelf.value() == self || self.matches('^([0-9.]+(ms|s|m|h))+$') && duration(self) >= duration('5s') && duration(self) <= duration('10m')",message="must be between 5s and 10m, with the unit ms, s, m or h, such as 60s"
 	DriftPreventionInterval *metav1.Duration `json:"driftPreventionInterval,omitempty"`
 	// deploymentTimeout is the time limit for one deployment to one pod. Defaults to 30s.
+	// It must be between 10s and 2m.
 	// +optional
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=32
+	// +kubebuilder:validation:XValidation:optionalOldSelf=true,rule="oldSelf.hasValue() && oldSelf.value() == self || self.matches('^([0-9.]+(ms|s|m|h))+$') && duration(self) >= duration('10s') && duration(self) <= duration('2m')",message="must be between 10s and 2m, with the unit ms, s, m or h, such as 30s"
 	DeploymentTimeout *metav1.Duration `json:"deploymentTimeout,omitempty"`
 	// configPublishInterval is the minimum time between two writes of the output to its
 	// HAProxyCfg. It is also the longest wait between two checkpoints, and in strict mode the fixed
 	// wait. Defaults to 10s.
+	// It must be between 0s and 1m.
 	// +optional
+	// +kubebuilder:validation:Type=string
+	// +kubebuilder:validation:MaxLength=32
+	// +kubebuilder:validation:XValidation:optionalOldSelf=true,rule="oldSelf.hasValue() && oldSelf.value() == self || self.matches('^([0-9.]+(ms|s|m|h))+$') && duration(self) >= duration('0s') && duration(self) <= duration('1m')",message="must be between 0s and 1m, with the unit ms, s, m or h, such as 10s"
 	ConfigPublishInterval *metav1.Duration `json:"configPublishInterval,omitempty"`
 }
 

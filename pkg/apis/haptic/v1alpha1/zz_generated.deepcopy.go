@@ -657,6 +657,11 @@ func (in *HAProxyTemplateConfigSpec) DeepCopyInto(out *HAProxyTemplateConfigSpec
 	in.Dataplane.DeepCopyInto(&out.Dataplane)
 	out.Recovery = in.Recovery
 	in.Rollout.DeepCopyInto(&out.Rollout)
+	if in.Problems != nil {
+		in, out := &in.Problems, &out.Problems
+		*out = make([]string, len(*in))
+		copy(*out, *in)
+	}
 	return
 }
 
