@@ -25,6 +25,8 @@ import (
 func Expand(spec *v1alpha1.HAProxyTemplateConfigSpec, namespace string) (*v1alpha1.HAProxyTemplateConfigSpec, error) {
 	isCustom := spec.HAProxyConfig.Template != ""
 	switch {
+	case len(spec.Problems) > 0:
+		return nil, errors.New(strings.Join(spec.Problems, "; "))
 	case isCustom == (spec.Ingress != nil):
 		return nil, errors.New("spec: set exactly one of ingress and haproxyConfig")
 	case isCustom:
