@@ -6,6 +6,11 @@ mode: full
 # namespaces that get a fleet (default `[edge]`). Missing fleet namespaces are created.
 namespaces: null
 
+# The `spec` of each fleet's HAProxyTemplateConfig, such as `{ingress: {tls: {hsts: max-age=31536000}}}`.
+# `kubectl explain haproxytemplateconfig.spec.ingress` describes the settings. The chart adds the
+# classes that it creates, and the pods' ports. Requires `ingress.enabled`.
+spec: {}
+
 # The namespaces whose endpoints are sent to the proxies. They must exist. It sets
 # `--endpoint-namespaces` and the matching RBAC bindings. Empty means all namespaces.
 endpointNamespaces: []
@@ -43,25 +48,13 @@ ingress:
   # In full mode, install the template that serves Ingresses, with its IngressClass and RBAC. If
   # false, proxies stay NotReady until you create a template named `edge`.
   enabled: true
-  # The IngressClass of the first fleet. Each further entry of `namespaces` gets
-  # `<className>-<namespace>`.
+  # The IngressClass to create for the first fleet. Each further entry of `namespaces` gets
+  # `<className>-<namespace>`. To serve a class that already exists instead, set `spec.ingress.class`.
   className: holdfast
   # Further IngressClasses to create and serve, with the same suffixes. To rename the class, list the old name here.
   additionalClassNames: []
   # Make the first fleet's class the cluster's default IngressClass.
   defaultClass: false
-  # How many earlier checkpoints to keep for rollbacks, from 0 to 16. Null means 10.
-  earlierCheckpoints: null
-  # How long to keep an earlier checkpoint, with its private keys, after it was replaced. Null means `24h`.
-  earlierCheckpointsMaxAge: null
-  # Deploy changed settings even if the canary proxy then refuses most of its traffic. Set it only for an intended restriction.
-  ignoreTraffic: false
-  # Settings that are merged into the template's `extraContext`, such as `trustedProxies`,
-  # `ingress.defaults`, `ingress.errorPages` or `ingress.defaultCertificate`. See `files/ingress.yaml`. Unknown settings are
-  # errors, so put values for your own snippets under `custom`.
-  extraContext: {}
-  # Fields that are merged into the template's `spec`, such as `templateSnippets`.
-  spec: {}
 
 proxy:
   # `Deployment`, or `DaemonSet` for one proxy on each node that matches `nodeSelector`. A DaemonSet
@@ -132,16 +125,6 @@ proxy:
     maxUnavailable: 1
     # If set, it is used instead of `maxUnavailable`.
     minAvailable: null
-  # Require a PROXY protocol header on the HTTP and HTTPS ports. Anyone who can connect to them can
-  # then claim any client address. Requires `ingress.enabled`.
-  proxyProtocol: false
-  # The connection limit of each proxy, of which 210 are reserved for probes and metrics. Raise the
-  # memory limit with it. Requires `ingress.enabled`.
-  maxConnections: 5000
-  # Log every request to HAProxy's standard output. Requires `ingress.enabled`.
-  accessLog: true
-  # `text`, `json`, or an HAProxy log format. Requires `ingress.enabled`.
-  accessLogFormat: text
   # How long a terminating proxy keeps accepting connections, so that load balancers can remove it.
   preStopSleepSeconds: 35
   # The preStop sleep plus the time that open connections get to finish.

@@ -30,6 +30,8 @@ const (
 	setupManager = "holdfast"
 	// setupTimeout bounds the whole setup, which mostly waits until a new CRD is served.
 	setupTimeout = time.Minute
+	// schemaDelay is how long a kube-apiserver may keep using the previous schema of an updated CRD.
+	schemaDelay = 10 * time.Second
 	// crdPollInterval is the delay between attempts to use a new CRD.
 	crdPollInterval = 500 * time.Millisecond
 )
@@ -141,14 +143,22 @@ func ensureNamespace(ctx context.Context, client dynamic.Interface, namespace *u
 }
 
 // applyTemplate waits until the template's CRD is served. It overwrites manual edits of the fields
-// that the chart sets, so that they cannot block a rollback.
+// that the chart sets, so that they cannot block a rollback. The same write removes the fields that only the
+// previous chart set, so the controllers never see a spec that has neither the old settings nor the new ones.
+//
+// An error from an outdated schema looks like any other, so every error is retried for schemaDelay.
 func applyTemplate(ctx context.Context, client dynamic.Interface, template *unstructured.Unstructured) error {
+	resource := client.Resource(templates).Namespace(template.GetNamespace())
+	began := time.Now()
 	var applyErr error
 	waitErr := wait.PollUntilContextCancel(ctx, crdPollInterval, true, func(ctx context.Context) (bool, error) {
-		_, applyErr = client.Resource(templates).Namespace(template.GetNamespace()).
-			Apply(ctx, template.GetName(), template, metav1.ApplyOptions{FieldManager: setupManager, Force: true})
-		return !apierrors.IsNotFound(applyErr), nil
+		_, applyErr = resource.Apply(ctx, template.GetName(), template, metav1.ApplyOptions{FieldManager: setupManager, Force: true})
+		mayRecover := apierrors.IsNotFound(applyErr) || time.Since(began) < schemaDelay
+		return applyErr == nil || !mayRecover, nil
 	})
+	if apierrors.IsInvalid(applyErr) {
+		return fmt.Errorf("%w; correct the chart's value spec, or use kubectl edit if the field was set by hand", applyErr)
+	}
 	return errors.Join(applyErr, waitErr)
 }
 

@@ -5,11 +5,14 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/util/validation/field"
 	dynamicfake "k8s.io/client-go/dynamic/fake"
 	clienttesting "k8s.io/client-go/testing"
 )
@@ -41,6 +44,16 @@ metadata: {name: crd}
 			want:     []string{"crd", "missing", "edge", "edge"},
 		},
 		{
+			name:     "the previous schema requires a field",
+			failOnce: map[string]error{"edge": missingField("haproxyConfig")},
+			want:     []string{"crd", "missing", "edge", "edge"},
+		},
+		{
+			name:     "the previous schema lacks a field",
+			failOnce: map[string]error{"edge": apierrors.NewInternalError(errors.New(".spec.ingress: field not declared in schema"))},
+			want:     []string{"crd", "missing", "edge", "edge"},
+		},
+		{
 			name:     "a foreign CRD stops the setup",
 			failOnce: map[string]error{"crd": apierrors.NewConflict(crds.GroupResource(), "crd", errors.New("conflict with helm"))},
 			want:     []string{"crd"},
@@ -69,4 +82,22 @@ metadata: {name: crd}
 			})
 		})
 	}
+}
+
+func missingField(name string) error {
+	return apierrors.NewInvalid(schema.GroupKind{Kind: "HAProxyTemplateConfig"}, "edge", field.ErrorList{field.Required(field.NewPath("spec", name), "")})
+}
+
+func TestSetup_ReportsInvalidTemplateAfterSchemaDelay(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client := dynamicfake.NewSimpleDynamicClient(runtime.NewScheme())
+		client.PrependReactor("patch", "*", func(clienttesting.Action) (bool, runtime.Object, error) {
+			return true, nil, missingField("ingress")
+		})
+		began := time.Now()
+		err := applyAll(t.Context(), client, strings.NewReader("{apiVersion: haproxy-haptic.org/v1alpha1, kind: HAProxyTemplateConfig, metadata: {name: edge}}"))
+		if took := time.Since(began); !apierrors.IsInvalid(err) || took != schemaDelay {
+			t.Errorf("error = %v after %s, want the invalid field after %s", err, took, schemaDelay)
+		}
+	})
 }

@@ -4,6 +4,7 @@ Only this file may use lookup: the cluster's state may refuse an operation, but 
 {{- $apiserver := .Values.apiserver }}
 {{- $proxy := .Values.proxy }}
 
+{{- include "holdfast.refuseMovedValues" . }}
 {{- if and $apiserver.hostNetwork (eq (int $apiserver.containerPort) 10250) }}
 {{- fail "apiserver.hostNetwork needs another apiserver.containerPort, because the kubelet listens on 10250" }}
 {{- end }}
@@ -66,10 +67,11 @@ Only this file may use lookup: the cluster's state may refuse an operation, but 
 {{- end }}
 {{- /* Reject a reordering of namespaces that would rename a fleet's IngressClass and so drop its routes. Only the first namespace's class has no suffix. */}}
 {{- $hasTemplates := lookup "apiextensions.k8s.io/v1" "CustomResourceDefinition" "" "haproxytemplateconfigs.haproxy-haptic.org" }}
-{{- if and .Values.ingress.enabled $hasTemplates (not (dig "ingress" "class" "" (.Values.ingress.extraContext | default dict))) }}
+{{- if and .Values.ingress.enabled $hasTemplates (not ((.Values.spec).ingress).class) (not (.Values.spec).haproxyConfig) }}
 {{- range $namespace := include "holdfast.fleets" . | fromJsonArray }}
 {{- $template := lookup "haproxy-haptic.org/v1alpha1" "HAProxyTemplateConfig" $namespace "edge" }}
-{{- $live := dig "spec" "templatingSettings" "extraContext" "ingress" "class" "" $template | toString }}
+{{- $customClass := dig "spec" "templatingSettings" "extraContext" "ingress" "class" "" $template }}
+{{- $live := dig "spec" "ingress" "class" $customClass $template | toString }}
 {{- $class := include "holdfast.ingressClass" (dict "root" $ "namespace" $namespace) }}
 {{- if and (ne $live $class) (has $live (list $.Values.ingress.className (printf "%s-%s" $.Values.ingress.className $namespace))) }}
 {{- fail (printf "namespaces: this order would change the IngressClass of the fleet in namespace %s from %s to %s, and drop its routes; keep the first namespace first, and add new ones at the end" $namespace $live $class) }}

@@ -14,7 +14,7 @@ func TestChart_RunsBesideIngressNginxWithDocumentedValues(t *testing.T) {
 	_, values, _ := strings.Cut(string(page), "```yaml\n")
 	values, _, _ = strings.Cut(values, "```")
 	all := render(t, values)
-	check(t, all, map[string]string{template + settings + "ingress.class": "nginx", template + settings + "ingress.publishService": `{namespace: edge, name: ""}`})
+	check(t, all, map[string]string{template + settings + "class": "nginx", template + settings + "publish.service": `{name: ""}`})
 	for key := range all {
 		if strings.Contains(key, "nginx") {
 			t.Errorf("the chart creates %s, which belongs to ingress-nginx", key)

@@ -2,72 +2,77 @@ package chart
 
 import (
 	"os"
-	"regexp"
 	"strings"
 	"testing"
 
 	"sigs.k8s.io/yaml"
 )
 
-func TestChart_RejectsMisspelledLibrarySettings(t *testing.T) {
-	for settings, name := range map[string]string{
-		"{trustedProxys: [10.0.0.0/8]}":                    "trustedProxys",
-		"{retryUnanswered: 'false'}":                       "retryUnanswered",
-		"{ingress: {defaults: {locks: []}}}":               "locks",
-		"{ingress: {errorPages: {4xx: page}}}":             "4xx",
-		"{ingress: {hostOwner: {a.example: a}}}":           "hostOwner",
-		"{ingress: {defaultCertificate: {secret: a}}}":     "secret",
-		"{ingress: {namespaceLimits: {'*': {route: 10}}}}": "route",
+func TestChart_PassesSpecThrough(t *testing.T) {
+	const (
+		typed = `{ingress: {class: nginx, accessLog: {enabled: false}, listeners: {healthPath: ""}, limits: {maxConnections: 1000000},
+ traffic: {defaultBackend: {service: web, port: http}}, requestRules: "{{ a }}\n"}, controller: {configPublishing: {earlierCheckpoints: 0}}}`
+		custom = `{haproxyConfig: {template: global}, templatingSettings: {extraContext: {own: [{value: 1}]}}}`
+	)
+	for _, tc := range []struct{ name, values, want string }{
+		{"default", "", "{ingress: {class: holdfast}}"},
+		{"settings", "spec: " + typed, typed},
+		{"custom template", "spec: " + custom, custom},
+		{"null unsets a field", "spec: {ingress: {class: null, tls: null}, maps: null}", "{ingress: {class: holdfast}}"},
+		{
+			"the chart's listeners and classes are added",
+			`{spec: {ingress: {additionalClasses: [nginx], listeners: {healthPath: ""}}}, ingress: {additionalClassNames: [old]}, proxy: {containerPorts: {http: 80}}}`,
+			`{ingress: {class: holdfast, additionalClasses: [nginx, old], listeners: {healthPath: "", httpPort: 80}}}`,
+		},
 	} {
-		t.Run(name, func(t *testing.T) {
+		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
-			if _, err := tryRender(t, "ingress: {extraContext: "+settings+"}"); err == nil || !strings.Contains(err.Error(), name) {
-				t.Errorf("error = %v, want one that names %s", err, name)
+			check(t, render(t, tc.values), map[string]string{template + " spec": tc.want})
+		})
+	}
+}
+
+func TestChart_RejectsMalformedSpecByName(t *testing.T) {
+	for spec, want := range map[string]string{
+		"{ingres: {}}": "spec.ingres: unknown field",
+		"{ingress: {listeners: {trustedProxys: [10.0.0.0/8]}}}": "spec.ingress.listeners.trustedProxys: unknown field",
+		"{ingress: {limits: {namespaces: {'*': {route: 10}}}}}": "spec.ingress.limits.namespaces.*.route: unknown field",
+		"{rollout: {probes: [{name: a, prot: TCP}]}}": "spec.rollout.probes[0].prot: unknown field",
+		"{ingress: {accessLog: false}}": "spec.ingress.accessLog: must be of type object",
+		"{ingress: {traffic: {retryUnanswered: 'false'}}}": "spec.ingress.traffic.retryUnanswered: must be of type boolean",
+		"{ingress: {defaults: {annotations: {ssl-redirect: false}}}}": "ssl-redirect: must be of type string; quote",
+	} {
+		t.Run(spec, func(t *testing.T) {
+			t.Parallel()
+			if _, err := tryRender(t, "spec: "+spec); err == nil || !strings.Contains(err.Error(), want) {
+				t.Errorf("error = %v, want %q", err, want)
 			}
 		})
 	}
 }
 
-// The schema repeats the settings of the library and of the ingress function.
-func TestChart_AcceptsAllLibrarySettings(t *testing.T) {
-	library := render(t, "")[template]["spec"].(map[string]any)["templatingSettings"].(map[string]any)["extraContext"].(map[string]any)
-	library["custom"] = map[string]any{"own": "value"}
-	// The chart takes these two from proxy.containerPorts.
-	delete(library, "httpPort")
-	delete(library, "httpsPort")
-	values, err := yaml.Marshal(map[string]any{"ingress": map[string]any{"extraContext": library}})
+func TestChart_NamesReplacementsOfMovedValues(t *testing.T) {
+	text, err := os.ReadFile(chart + "/moved-values.yaml")
 	if err != nil {
 		t.Fatal(err)
 	}
-	check(t, render(t, string(values)), map[string]string{template + settings + "custom": "{own: value}"})
-
-	options, err := os.ReadFile("../../../internal/ingress/parse/options.go")
-	if err != nil {
+	var moved map[string]string
+	if err := yaml.UnmarshalStrict(text, &moved); err != nil {
 		t.Fatal(err)
 	}
-	schema, err := os.ReadFile(chart + "/values.schema.json")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, known, _ := strings.Cut(string(schema), `"librarySettings": {`)
-	for _, tag := range regexp.MustCompile(`json:("\w+")`).FindAllStringSubmatch(string(options), -1) {
-		if !strings.Contains(known, tag[1]) {
-			t.Errorf("values.schema.json lacks the setting %s", tag[1])
+	var flags []string
+	for old := range moved {
+		if isGroup := strings.Contains(string(text), "\n"+old+"."); !isGroup {
+			flags = append(flags, "--set="+old+"=false") // an empty value is refused too
 		}
 	}
-}
-
-func TestChart_SetsIgnoreTraffic(t *testing.T) {
-	spec := render(t, "ingress: {ignoreTraffic: true}")[template]["spec"].(map[string]any)
-	if rollout := spec["rollout"].(map[string]any); rollout["ignoreTraffic"] != true || rollout["probes"] == nil {
-		t.Errorf("rollout = %v, want ignoreTraffic and the probes", rollout)
+	_, err = tryRender(t, "", flags...)
+	if err == nil {
+		t.Fatal("the chart accepts the values")
 	}
-}
-
-func TestChart_SetsRetention(t *testing.T) {
-	spec := render(t, "ingress: {earlierCheckpoints: 0, earlierCheckpointsMaxAge: 1h}")[template]["spec"].(map[string]any)
-	got, err := yaml.Marshal(spec["controller"].(map[string]any)["configPublishing"])
-	if want := "earlierCheckpoints: 0\nearlierCheckpointsMaxAge: 1h\n"; err != nil || string(got) != want {
-		t.Errorf("configPublishing = %q, %v, want %q", got, err, want)
+	for old, replacement := range moved {
+		if want := old + " is now " + replacement + "\n"; !strings.Contains(err.Error(), want) {
+			t.Fatalf("error = %v, want %q", err, want)
+		}
 	}
 }

@@ -41,7 +41,7 @@ func TestChart_SetupJobAppliesTheSameObjectsAsHelmTemplate(t *testing.T) {
 // Argo CD starts a sync only if an object that is not a hook has changed.
 func TestChart_TemplateChangeIsVisibleWithoutHooks(t *testing.T) {
 	const class = "IngressClass//holdfast"
-	if cmp.Equal(render(t, "mode: full")[class], render(t, "{mode: full, ingress: {extraContext: {rateLimitStatus: 429}}}")[class]) {
+	if cmp.Equal(render(t, "mode: full")[class], render(t, "{mode: full, spec: {ingress: {traffic: {rateLimitStatus: 429}}}}")[class]) {
 		t.Errorf("%s does not change with the template", class)
 	}
 }

@@ -21,7 +21,7 @@ const (
 
 	pod       = " spec.template.spec."
 	container = pod + "containers.0."
-	settings  = " spec.templatingSettings.extraContext."
+	settings  = " spec.ingress."
 )
 
 // check compares fields with the YAML in want. A key is an object's key, optionally followed by a
@@ -146,15 +146,6 @@ func TestChart_ValuesTakeEffect(t *testing.T) {
 			"Service/edge/proxy spec": `{type: LoadBalancer, externalTrafficPolicy: Local, loadBalancerClass: lb, loadBalancerSourceRanges: [192.0.2.0/24], selector: {app.kubernetes.io/name: holdfast-proxy},
  ports: [{name: http, port: 80, targetPort: http}, {name: https, port: 443, targetPort: https, nodePort: 30443}]}`,
 		}},
-		{"template settings", "proxy: {proxyProtocol: true, maxConnections: 2000000, accessLog: false, accessLogFormat: json}\ningress: {extraContext: {rateLimitStatus: 429, ingress: {defaultCertificate: {name: c}}}, spec: {dataplane: {minDeploymentInterval: 1s}}}", map[string]string{
-			template + settings + "proxyProtocol":   "true",
-			template + settings + "maxConnections":  "2000000",
-			template + settings + "accessLogFormat": "json",
-			template + settings + "accessLog":       "false",
-			template + settings + "rateLimitStatus": "429",
-			template + settings + "ingress":         "{authURLs: [], defaults: {}, errorPages: {}, class: holdfast, defaultCertificate: {name: c}, fallbackCertificate: {namespace: edge, name: holdfast-fallback-certificate}, publishService: {namespace: edge, name: proxy}}",
-			template + " spec.dataplane":            "{minDeploymentInterval: 1s}",
-		}},
 		{"autoscaler", "proxy: {autoscaling: {enabled: true, minReplicas: 3, maxReplicas: 7, targetCPUUtilizationPercentage: 60, behavior: {scaleDown: {selectPolicy: Disabled}}}}", map[string]string{
 			proxy + " spec.replicas": "null",
 			"HorizontalPodAutoscaler/edge/proxy spec": `{scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: proxy}, minReplicas: 3, maxReplicas: 7, behavior: {scaleDown: {selectPolicy: Disabled}},
@@ -170,14 +161,14 @@ func TestChart_ValuesTakeEffect(t *testing.T) {
 		{"each fleet has its own class", "setupJob: {enabled: false}\nnamespaces: [a, '1']\ningress: {className: web, defaultClass: true}\napiserver: {extraNamespaces: [c]}", map[string]string{
 			"IngressClass//web metadata.annotations":                               "{ingressclass.kubernetes.io/is-default-class: 'true'}",
 			"IngressClass//web-1 metadata.annotations":                             "null",
-			"HAProxyTemplateConfig/1/edge" + settings + "ingress":                  "{authURLs: [], defaults: {}, errorPages: {}, class: web-1, defaultCertificate: {}, fallbackCertificate: {namespace: '1', name: holdfast-fallback-certificate}, publishService: {namespace: '1', name: proxy}}",
+			"HAProxyTemplateConfig/1/edge" + settings + "class": "web-1",
 			"ClusterRoleBinding//holdfast-controller-ingress subjects.1.namespace": "'1'",
 			apiserver + container + "args.-1":                                      "--namespaces=a,1,c",
 		}},
 		{"additional classes", "setupJob: {enabled: false}\nnamespaces: [a, b]\ningress: {additionalClassNames: [old], defaultClass: true}", map[string]string{
 			"IngressClass//old metadata.annotations":                                "null",
 			"IngressClass//old-b metadata.name":                                     "old-b",
-			"HAProxyTemplateConfig/b/edge" + settings + "ingress.additionalClasses": "[old-b]",
+			"HAProxyTemplateConfig/b/edge" + settings + "additionalClasses": "[old-b]",
 		}},
 		{"fleets report on some namespaces", "namespaces: [a, b, c]\napiserver: {extraNamespaces: [d, e], servedIngresses: {watchIngresses: false, fleets: {b: [web, shop], c: [], d: ['*']}}}", map[string]string{
 			apiserver + container + "args.-2":                 "--ingress-fleets=a,b=web,b=shop,d",
@@ -257,7 +248,6 @@ func TestChart_RejectsInvalidValues(t *testing.T) {
 		"proxy: {service: {typ: NodePort}}":                      "schema",
 		"proxy: {agent: {image: {name: x}}}":                     "schema",
 		"issuer: {podSecurityContext: {runAsUsr: 1}}":            "schema",
-		"proxy: {maxConnections: 210}":                           "schema",
 		"apiserver: {hostNetwork: true}":                         "the kubelet listens on 10250",
 		"{mode: audit, apiserver: {enabled: false}}":             "needs mode=full",
 		"proxy: {service: {externalTrafficPolicy: Local}}":       "LoadBalancer or NodePort",

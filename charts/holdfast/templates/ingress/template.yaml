@@ -1,28 +1,33 @@
+{{- /* The value spec, with the settings that must agree with the chart's other objects. Arguments: root, namespace. */}}
+{{- define "holdfast.spec" }}
+{{- $values := .root.Values }}
+{{- $spec := deepCopy ($values.spec | default dict) }}
+{{- $crd := .root.Files.Get "files/crds/haproxy-haptic.org_haproxytemplateconfigs.yaml" | fromYaml }}
+{{- include "holdfast.checkFields" (dict "path" "spec" "value" $spec "schema" (first $crd.spec.versions).schema.openAPIV3Schema.properties.spec) }}
+{{- if not $spec.haproxyConfig }}
+{{- $ingress := merge ($spec.ingress | default dict) (dict "class" (include "holdfast.ingressClass" .)) }}
+{{- range $values.ingress.additionalClassNames }}
+{{- $class := include "holdfast.ingressClass" (dict "root" $.root "namespace" $.namespace "name" .) }}
+{{- $_ := set $ingress "additionalClasses" (append ($ingress.additionalClasses | default list) $class | uniq) }}
+{{- end }}
+{{- if pick ($ingress.listeners | default dict) "httpPort" "httpsPort" }}
+{{- fail "spec.ingress.listeners.httpPort and httpsPort would not change the ports of the pods; set proxy.containerPorts instead" }}
+{{- end }}
+{{- with include "holdfast.listeners" .root | fromYaml }}
+{{- $_ := merge $ingress (dict "listeners" .) }}
+{{- end }}
+{{- $_ := set $spec "ingress" $ingress }}
+{{- end }}
+{{- toJson $spec }}
+{{- end }}
+
 {{- define "holdfast.templates" }}
 {{- if .Values.ingress.enabled }}
 {{- range $namespace := include "holdfast.fleets" . | fromJsonArray }}
-{{- $template := $.Files.Get "files/ingress.yaml" | fromYaml }}
-{{- $_ := set $template.metadata "namespace" $namespace }}
-{{- with $.Values.commonLabels }}{{ $_ := set $template.metadata "labels" . }}{{ end }}
-{{- $context := $template.spec.templatingSettings.extraContext }}
-{{- $_ := set $context.ingress "class" (include "holdfast.ingressClass" (dict "root" $ "namespace" $namespace)) }}
-{{- range $.Values.ingress.additionalClassNames }}
-{{- $class := include "holdfast.ingressClass" (dict "root" $ "namespace" $namespace "name" .) }}
-{{- $_ := set $context.ingress "additionalClasses" (append ($context.ingress.additionalClasses | default list) $class) }}
-{{- end }}
-{{- $_ := set $context.ingress.publishService "namespace" $namespace }}
-{{- $_ := set $context.ingress.fallbackCertificate "namespace" $namespace }}
-{{- include "holdfast.setListeners" (dict "root" $ "spec" $template.spec) }}
-{{- $_ := mergeOverwrite $context (pick $.Values.proxy "proxyProtocol" "maxConnections" "accessLog" "accessLogFormat") (deepCopy ($.Values.ingress.extraContext | default dict)) }}
-{{- if $.Values.ingress.ignoreTraffic }}
-{{- $_ := set $template.spec.rollout "ignoreTraffic" true }}
-{{- end }}
-{{- range $field, $value := pick $.Values.ingress "earlierCheckpoints" "earlierCheckpointsMaxAge" }}
-{{- if not (kindIs "invalid" $value) }}
-{{- $_ := mergeOverwrite $template.spec (dict "controller" (dict "configPublishing" (dict $field $value))) }}
-{{- end }}
-{{- end }}
-{{- $_ := mergeOverwrite $template.spec (deepCopy ($.Values.ingress.spec | default dict)) }}
+{{- $metadata := dict "name" "edge" "namespace" $namespace }}
+{{- with $.Values.commonLabels }}{{ $_ := set $metadata "labels" . }}{{ end }}
+{{- $spec := include "holdfast.spec" (dict "root" $ "namespace" $namespace) | fromJson }}
+{{- $template := dict "apiVersion" "haproxy-haptic.org/v1alpha1" "kind" "HAProxyTemplateConfig" "metadata" $metadata "spec" $spec }}
 ---
 {{ include "holdfast.kept" $template }}
 {{- end }}

@@ -24,19 +24,19 @@ replacement can be scheduled there.
 {{- $v.updateStrategy | default (dict "rollingUpdate" $default) | toJson }}
 {{- end }}
 
-{{- /* Makes the Ingress library listen where the pods expect it. Arguments: root, spec (modified). */}}
-{{- define "holdfast.setListeners" }}
-{{- $context := .spec.templatingSettings.extraContext }}
-{{- $ports := include "holdfast.proxyPorts" .root | fromJson }}
-{{- $_ := set $context "httpPort" $ports.http }}
-{{- $_ := set $context "httpsPort" $ports.https }}
-{{- range .spec.rollout.probes }}
-{{- if hasKey $ports .name }}{{ $_ := set . "port" (get $ports .name) }}{{ end }}
+{{- /* The fields of spec.ingress.listeners for which the pods need another value than the default, as YAML. */}}
+{{- define "holdfast.listeners" }}
+{{- $ports := include "holdfast.proxyPorts" . | fromJson }}
+{{- if ne (int $ports.http) 8080 }}
+httpPort: {{ $ports.http }}
 {{- end }}
-{{- if .root.Values.proxy.hostNetwork }}
+{{- if ne (int $ports.https) 8443 }}
+httpsPort: {{ $ports.https }}
+{{- end }}
+{{- if .Values.proxy.hostNetwork }}
 {{- /* The kubelet and the canary send their probes to the pod's address. */}}
-{{- $_ := set $context "statusAddresses" (list "${POD_IP}") }}
-{{- $_ := set $context "metricsAddresses" (list (ternary "${POD_IP}" "127.0.0.1" (empty (include "holdfast.localMetrics" .root)))) }}
+statusAddresses: ["${POD_IP}"]
+metricsAddresses: [{{ ternary "${POD_IP}" "127.0.0.1" (empty (include "holdfast.localMetrics" .)) | quote }}]
 {{- end }}
 {{- end }}
 

@@ -23,9 +23,6 @@
 {{- if lt (list (int $ports.http) (int $ports.https) 8404 8405 9444 9445 | uniq | len) 6 }}
 {{- fail "proxy.containerPorts must differ from each other, and from the internal ports 8404, 8405, 9444 and 9445" }}
 {{- end }}
-{{- if pick (.Values.ingress.extraContext | default dict) "httpPort" "httpsPort" }}
-{{- fail "ingress.extraContext.httpPort and httpsPort would not change the ports of the pods; set proxy.containerPorts instead" }}
-{{- end }}
 {{- if and $v.service.loadBalancerIP (ne $v.service.type "LoadBalancer") }}
 {{- fail "proxy.service.loadBalancerIP needs proxy.service.type LoadBalancer" }}
 {{- end }}
