@@ -171,7 +171,7 @@ verify helm test-unit test-race test-chart test-release test-views test-integrat
 .PHONY: nightly
 nightly: ## Run the tests that make test-all omits, which takes hours. [FROM=built-checkout]
 	@LANES=1 MAKE='$(MAKE)' hack/test.sh 'deps build-all helm definitions' \
-		'acceptance acceptance,STRICT=1 recovery-churn healthy-churn soak soak-views,SOAK=20s,CHECKPOINTS=20 nightly-sim mutants fuzz path-readings overload test-protocols nightly-agent test-plugin test-signing nightly-measure e2e-upgrade,OPTIONAL=1 bench$(if $(FROM), test-upgrade)'
+		'acceptance acceptance,STRICT=1 recovery-churn healthy-churn soak soak-views,SOAK=20s,CHECKPOINTS=20 nightly-sim mutants fuzz path-readings overload test-protocols nightly-agent test-plugin test-signing nightly-measure test-library-upgrade e2e-upgrade,OPTIONAL=1 bench$(if $(FROM), test-upgrade)'
 
 .PHONY: ci-extra
 ci-extra: # The stages that .ci/run adds to "make test".
@@ -456,8 +456,13 @@ PREVIOUS_RELEASE ?= 508f90c8cd4a0da321f059260114d8887d8712bd
 e2e-upgrade: check-push $(if $(CONTEXT),,deps) helm # Upgrade from PREVIOUS_RELEASE with Helm and roll back, under real kubelets.
 	@UPGRADE_FROM='$(PREVIOUS_RELEASE)' hack/e2e.sh $(if $(OPTIONAL),--if-possible) PreviousRelease
 
+.PHONY: test-library-upgrade
+test-library-upgrade: build-all helm # Upgrade with Helm, under traffic, to a harmless library and to one that denies everything. [RUN=regexp]
+	@hack/library-builds.sh $(BIN)
+	$(OUTAGES) -run '^TestLibraryUpgrade_/($(RUN))' -wait 2m -library-builds
+
 .PHONY: test-upgrade
-test-upgrade: build-all # Test an upgrade under traffic: make test-upgrade FROM=built-checkout.
+test-upgrade: build-all helm # Test an upgrade under traffic: make test-upgrade FROM=built-checkout.
 	$(if $(FROM),,$(error set FROM to a checkout of the previous release in which you have run make build))
 	rm -rf $(BIN)/previous && mkdir $(BIN)/previous
 	cp '$(FROM)'/bin/holdfast-* $(BIN)/previous

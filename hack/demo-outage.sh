@@ -17,7 +17,7 @@ readonly cluster=$PWD/bin/devcluster
 readonly fleet=edge web=web template=edge host=shop.example
 readonly controllers=app.kubernetes.io/name=holdfast-controller
 readonly proxies=app.kubernetes.io/name=holdfast-proxy
-readonly correct='timeout server 60s' typo='timeout sever 60s'
+readonly correct='src,map_ip' typo='scr,map_ip'
 # The timeout for each step, in seconds. The slowest step, a leader election after a crash, takes
 # about 20 s.
 readonly limit=90

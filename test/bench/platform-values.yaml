@@ -2,7 +2,7 @@
 apiserver: {replicaCount: 1}
 controller: {replicaCount: 1}
 proxy: {replicaCount: 1}
-ingress:
-  extraContext:
+spec:
+  ingress:
     # All pods of the development cluster share one network namespace.
-    listenAddresses: ["${POD_IP}"]
+    listeners: {addresses: ["${POD_IP}"]}

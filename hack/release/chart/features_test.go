@@ -41,15 +41,15 @@ func TestChart_ProxyPlacementAndPorts(t *testing.T) {
 			proxy + container + "ports.0.hostPort": "null",
 		}},
 		{"host network", "proxy: {hostNetwork: true}", map[string]string{
-			proxy + " spec.strategy":                 stopFirst,
-			proxy + pod + "hostNetwork":              "true",
-			proxy + pod + "dnsPolicy":                "ClusterFirstWithHostNet",
-			proxy + pod + "containers.1.args.-1":     "--health-listen=127.0.0.1:9445",
+			proxy + " spec.strategy":                           stopFirst,
+			proxy + pod + "hostNetwork":                        "true",
+			proxy + pod + "dnsPolicy":                          "ClusterFirstWithHostNet",
+			proxy + pod + "containers.1.args.-1":               "--health-listen=127.0.0.1:9445",
 			template + settings + "listeners.statusAddresses":  `["${POD_IP}"]`,
 			template + settings + "listeners.metricsAddresses": "[127.0.0.1]",
 		}},
 		{"host network with monitoring", "proxy: {hostNetwork: true}\nmonitoring: {enabled: true}", map[string]string{
-			proxy + pod + "containers.1.args.-1":     "--max-old-workers=8",
+			proxy + pod + "containers.1.args.-1":               "--max-old-workers=8",
 			template + settings + "listeners.metricsAddresses": `["${POD_IP}"]`,
 		}},
 		{"host network with monitoring but private metrics", "proxy: {hostNetwork: true, hostNetworkMetrics: false}\nmonitoring: {enabled: true}", map[string]string{
@@ -58,8 +58,8 @@ func TestChart_ProxyPlacementAndPorts(t *testing.T) {
 		{"container ports", "proxy: {containerPorts: {http: 80, https: 443}}", map[string]string{
 			proxy + container + "ports.0":                            "{name: http, containerPort: 80}",
 			proxy + container + "ports.1":                            "{name: https, containerPort: 443}",
-			template + settings + "listeners.httpPort":                         "80",
-			template + settings + "listeners.httpsPort":                        "443",
+			template + settings + "listeners.httpPort":               "80",
+			template + settings + "listeners.httpsPort":              "443",
 			"NetworkPolicy/edge/holdfast-proxy spec.ingress.1.ports": "[{port: 80}, {port: 443}, {port: 8404}]",
 		}},
 		{"addresses", "proxy: {service: {type: LoadBalancer, loadBalancerIP: 192.0.2.1, ipFamilyPolicy: RequireDualStack, ipFamilies: [IPv6, IPv4]}}", map[string]string{
@@ -185,7 +185,7 @@ func TestChart_RejectsInvalidPlacementAndPorts(t *testing.T) {
 		"proxy: {kind: DaemonSet, updateStrategy: {type: Recreate}}":                                  "does not support Recreate",
 		"proxy: {updateStrategy: {type: OnDelete}}":                                                   "does not support OnDelete",
 		"proxy: {hostNetwork: true, hostPorts: {http: 80}}":                                           "set proxy.containerPorts",
-		"spec: {ingress: {listeners: {httpPort: 80}}}":                                                     "set proxy.containerPorts",
+		"spec: {ingress: {listeners: {httpPort: 80}}}":                                                "set proxy.containerPorts",
 		"proxy: {containerPorts: {http: 8404}}":                                                       "must differ",
 		"proxy: {service: {loadBalancerIP: 192.0.2.1}}":                                               "needs proxy.service.type LoadBalancer",
 		"proxy: {service: {ipFamilies: [IPv4, IPv6]}}":                                                "PreferDualStack",

@@ -35,11 +35,11 @@ func TestChart_PassesSpecThrough(t *testing.T) {
 func TestChart_RejectsMalformedSpecByName(t *testing.T) {
 	for spec, want := range map[string]string{
 		"{ingres: {}}": "spec.ingres: unknown field",
-		"{ingress: {listeners: {trustedProxys: [10.0.0.0/8]}}}": "spec.ingress.listeners.trustedProxys: unknown field",
-		"{ingress: {limits: {namespaces: {'*': {route: 10}}}}}": "spec.ingress.limits.namespaces.*.route: unknown field",
-		"{rollout: {probes: [{name: a, prot: TCP}]}}": "spec.rollout.probes[0].prot: unknown field",
-		"{ingress: {accessLog: false}}": "spec.ingress.accessLog: must be of type object",
-		"{ingress: {traffic: {retryUnanswered: 'false'}}}": "spec.ingress.traffic.retryUnanswered: must be of type boolean",
+		"{ingress: {listeners: {trustedProxys: [10.0.0.0/8]}}}":       "spec.ingress.listeners.trustedProxys: unknown field",
+		"{ingress: {limits: {namespaces: {'*': {route: 10}}}}}":       "spec.ingress.limits.namespaces.*.route: unknown field",
+		"{rollout: {probes: [{name: a, prot: TCP}]}}":                 "spec.rollout.probes[0].prot: unknown field",
+		"{ingress: {accessLog: false}}":                               "spec.ingress.accessLog: must be of type object",
+		"{ingress: {traffic: {retryUnanswered: 'false'}}}":            "spec.ingress.traffic.retryUnanswered: must be of type boolean",
 		"{ingress: {defaults: {annotations: {ssl-redirect: false}}}}": "ssl-redirect: must be of type string; quote",
 	} {
 		t.Run(spec, func(t *testing.T) {

@@ -161,13 +161,13 @@ func TestChart_ValuesTakeEffect(t *testing.T) {
 		{"each fleet has its own class", "setupJob: {enabled: false}\nnamespaces: [a, '1']\ningress: {className: web, defaultClass: true}\napiserver: {extraNamespaces: [c]}", map[string]string{
 			"IngressClass//web metadata.annotations":                               "{ingressclass.kubernetes.io/is-default-class: 'true'}",
 			"IngressClass//web-1 metadata.annotations":                             "null",
-			"HAProxyTemplateConfig/1/edge" + settings + "class": "web-1",
+			"HAProxyTemplateConfig/1/edge" + settings + "class":                    "web-1",
 			"ClusterRoleBinding//holdfast-controller-ingress subjects.1.namespace": "'1'",
 			apiserver + container + "args.-1":                                      "--namespaces=a,1,c",
 		}},
 		{"additional classes", "setupJob: {enabled: false}\nnamespaces: [a, b]\ningress: {additionalClassNames: [old], defaultClass: true}", map[string]string{
-			"IngressClass//old metadata.annotations":                                "null",
-			"IngressClass//old-b metadata.name":                                     "old-b",
+			"IngressClass//old metadata.annotations":                        "null",
+			"IngressClass//old-b metadata.name":                             "old-b",
 			"HAProxyTemplateConfig/b/edge" + settings + "additionalClasses": "[old-b]",
 		}},
 		{"fleets report on some namespaces", "namespaces: [a, b, c]\napiserver: {extraNamespaces: [d, e], servedIngresses: {watchIngresses: false, fleets: {b: [web, shop], c: [], d: ['*']}}}", map[string]string{

@@ -10,10 +10,9 @@ patches:
     kind: HAProxyTemplateConfig
     metadata: {name: edge, namespace: edge}
     spec:
-      templatingSettings:
-        extraContext:
-          # All pods of the development cluster share one network namespace.
-          listenAddresses: ["${POD_IP}"]
+      ingress:
+        # All pods of the development cluster share one network namespace.
+        listeners: {addresses: ["${POD_IP}"]}
 # With its lowest bounds, the change log fills early, and its growth does not look like a leak.
 - target: {kind: Deployment, name: holdfast-apiserver}
   patch: |-

@@ -16,14 +16,13 @@ patches:
     kind: HAProxyTemplateConfig
     metadata: {name: edge, namespace: edge}
     spec:
-      templatingSettings:
-        extraContext:
-          # All pods of the development cluster share one network namespace.
-          listenAddresses: ["${POD_IP}"]
-          # Traefik has no access log by default.
-          accessLog: false
-          # All applications of a fleet are in one namespace.
-          ingress: {namespaceLimits: {"*": {routes: 0, endpoints: 0}}}
+      ingress:
+        # All pods of the development cluster share one network namespace.
+        listeners: {addresses: ["${POD_IP}"]}
+        # Traefik has no access log by default.
+        accessLog: {enabled: false}
+        # All applications of a fleet are in one namespace.
+        limits: {namespaces: {"*": {routes: 0, endpoints: 0}}}
 - target: {kind: Deployment, name: proxy}
   patch: |-
     - op: replace

@@ -21,7 +21,8 @@ const (
 	// smallFleet runs one replica of each workload, because all pods of the development cluster
 	// share one network namespace.
 	smallFleet = `--set-json={"controller": {"replicaCount": 1}, "apiserver": {"replicaCount": 1},
-		"proxy": {"replicaCount": 1, "preStopSleepSeconds": 1}, "ingress": {"extraContext": {"listenAddresses": ["${POD_IP}"]}}}`
+		"proxy": {"replicaCount": 1, "preStopSleepSeconds": 1}, "spec": {"ingress": {"listeners": {"addresses": ["${POD_IP}"]}}}}`
+	noRedirect = "--set-string=spec.ingress.defaults.annotations.ssl-redirect=false"
 	// noValidation skips loading the OpenAPI schemas, which is slow. The first installation has
 	// already validated the objects.
 	noValidation = "--disable-openapi-validation"
@@ -48,7 +49,7 @@ func TestHelm_FullReleaseLifecycle(t *testing.T) {
 	}
 	const (
 		template = "haproxytemplateconfig/edge"
-		limit    = ".spec.templatingSettings.extraContext.maxConnections"
+		limit    = ".spec.ingress.limits.maxConnections"
 	)
 
 	// 1. One command installs the CRDs and a fleet that serves Ingresses, but not beside HAPTIC.
@@ -56,7 +57,7 @@ func TestHelm_FullReleaseLifecycle(t *testing.T) {
 	kube(t, "apply", "--server-side", "--field-manager=helm", "-f", hapticCRDs)
 	checkHelmFails(t, "--set mode=audit", "install", "holdfast", chart, "--namespace", system, "--create-namespace")
 	kube(t, "delete", "-f", hapticCRDs)
-	helm(t, "install", "holdfast", chart, "--namespace", system, "--create-namespace", "--wait", smallFleet, "--set=ingress.extraContext.ingress.defaults.annotations.ssl-redirect=false")
+	helm(t, "install", "holdfast", chart, "--namespace", system, "--create-namespace", "--wait", smallFleet, noRedirect)
 	eventually(t, "the Ingress is served", settleTimeout, responds(edge, "shop.example", "shop says hello"))
 	uid := kube(t, "-n", edge, "get", template, "-o", "jsonpath={.metadata.uid}")
 
@@ -64,11 +65,11 @@ func TestHelm_FullReleaseLifecycle(t *testing.T) {
 	// template.
 	upgrade()
 	kube(t, "patch", "namespace", edge, "--type=json", "-p", `[{"op": "add", "path": "/metadata/annotations", "value": {}}]`)
-	upgrade("--set=proxy.maxConnections=4000")
+	upgrade("--set=spec.ingress.limits.maxConnections=4000")
 	check("Active", ".status.phase", "namespace/"+edge)
 	check("4000", limit, template)
 	helm(t, "rollback", "holdfast", "1", "--namespace", system)
-	check("5000", limit, template)
+	check("", limit, template)
 	check(uid, ".metadata.uid", template)
 	// An upgrade to audit mode must not delete the fleet.
 	checkHelmFails(t, "mode=audit would delete", "upgrade", "holdfast", chart, "--namespace", system, noValidation, "--set=mode=audit,namespaces={"+edge+"}")
@@ -81,20 +82,20 @@ func TestHelm_FullReleaseLifecycle(t *testing.T) {
 	helm(t, "rollback", "holdfast", "1", "--namespace", system)
 	check("1", ".spec.replicas", "deployment/proxy")
 	scaleByHand()
-	const twoProxies = "--set=proxy.replicaCount=2,ingress.extraContext.ingress.defaults.annotations.ssl-redirect=false"
-	upgrade(twoProxies)
+	const twoProxies = "--set=proxy.replicaCount=2"
+	upgrade(twoProxies, noRedirect)
 	check("2", ".spec.replicas", "deployment/proxy")
-	upgrade("--set=proxy.replicaCount=null,ingress.extraContext.ingress.defaults.annotations.ssl-redirect=false")
+	upgrade("--set=proxy.replicaCount=null", noRedirect)
 	check("2", ".spec.replicas", "deployment/proxy")
 
 	// 4. A second release cannot take over the API server, but it can add a fleet.
-	second := []string{"install", "second", chart, "--namespace=haptic", smallFleet, noValidation, "--set=namespaces={haptic},ingress.className=second,ingress.extraContext.ingress.defaults.annotations.ssl-redirect=false"}
+	second := []string{"install", "second", chart, "--namespace=haptic", smallFleet, noValidation, "--set=namespaces={haptic},ingress.className=second", noRedirect}
 	checkHelmFails(t, "already installed in namespace "+system, append(second, "--take-ownership")...)
 	helm(t, append(second, "--set=apiserver.enabled=false", "--wait")...)
 	// The API server can read the second fleet's namespace only while the second release exists.
 	upgradeAPIServer := func(args ...string) {
 		t.Helper()
-		upgrade(append(args, twoProxies)...)
+		upgrade(append(args, twoProxies, noRedirect)...)
 		kube(t, "-n", system, "rollout", "status", "deployment/holdfast-apiserver", "--timeout=2m")
 		eventually(t, "requests succeed", settleTimeout, func(ctx context.Context) error { return listSucceeds(ctx, t) })
 	}

@@ -15,7 +15,7 @@ import (
 
 // requestRules returns a Helm flag that adds rules to the Ingress library.
 func requestRules(rules string) string {
-	return fmt.Sprintf(`--set-json={"ingress": {"spec": {"templateSnippets": {"requestRules": {"template": %q}}}}}`, "\n    "+rules)
+	return fmt.Sprintf(`--set-json={"spec": {"ingress": {"requestRules": %q}}}`, rules)
 }
 
 // TestHelm_WaitsForTheTemplate checks that Helm's exit code says whether the template is in use. Each
@@ -33,7 +33,7 @@ func TestHelm_WaitsForTheTemplate(t *testing.T) {
 		// A timeout has a different message.
 		rejected = "the controller rejected it: "
 	)
-	upgrade := []string{"upgrade", "--install", "holdfast", chart, "--namespace", system, "--create-namespace", smallFleet, noValidation, "--set=ingress.extraContext.ingress.defaults.annotations.ssl-redirect=false"}
+	upgrade := []string{"upgrade", "--install", "holdfast", chart, "--namespace", system, "--create-namespace", smallFleet, noValidation, noRedirect}
 	succeeds := func(what string, flags ...string) {
 		t.Helper()
 		began := time.Now()
@@ -84,11 +84,11 @@ func TestHelm_WaitsForTheTemplate(t *testing.T) {
 
 	// 4. Only the verdict of the new controller counts. A flag stands in for a new release.
 	const newController = "--set=controller.extraArgs={--allow-unsafe-directives}"
-	newLibrary := requestRules(respondWith("third") + " !{ src -f /dev/null }")
-	fails("a new library with the old controller", "CheckFailed", "--wait", newLibrary)
-	succeeds("a new library with the new controller", "--wait", newLibrary, newController)
+	unsafeRule := requestRules(respondWith("third") + " !{ src -f /dev/null }")
+	fails("an unsafe rule with the old controller", "CheckFailed", "--wait", unsafeRule)
+	succeeds("an unsafe rule with the new controller", "--wait", unsafeRule, newController)
 	servesNow("third")
-	fails("a controller that rejects the Ready template", "CheckFailed", newLibrary)
+	fails("a controller that rejects the Ready template", "CheckFailed", unsafeRule)
 
 	// 5. A fleet that is scaled to zero gets both verdicts too.
 	succeeds("removing the proxy", "--wait", noProxies)

@@ -119,7 +119,7 @@ func createExampleInputs(t *testing.T, dir string) {
 	runDocumented(t, dir, "mkdir -p overlays/production")
 	runDocumented(t, dir, "kubectl get -n default service/old ingress/old -o yaml > overlays/production/old.yaml")
 	runDocumented(t, dir, "echo 'resources: [old.yaml]' > overlays/production/kustomization.yaml")
-	runDocumented(t, dir, "echo 'ingress: {extraContext: {ingress: {class: nginx}}}' > values.yaml")
+	runDocumented(t, dir, "echo 'spec: {ingress: {class: nginx}}' > values.yaml")
 	runDocumented(t, dir, "echo '{apiVersion: v1, kind: ConfigMap, metadata: {name: ingress-nginx-controller}}' > nginx.yaml")
 	runDocumented(t, dir, "mkdir -p ingresses")
 	runDocumented(t, dir, "cp overlays/production/old.yaml ingresses/")

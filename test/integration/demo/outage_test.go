@@ -43,7 +43,7 @@ const outageLimit = 8 * time.Minute
 // outageOutput lists patterns that the script's output must match, in order.
 var outageOutput = []string{
 	`Act 1: `,
-	`the template is rejected: .*sever`,
+	`the template is rejected: .*scr`,
 	`the leader uses the proven template`,
 	`there is no leader until the Lease of \S+ expires`,
 	`https://shop\.example/ through \S+: shop says hello`,

@@ -134,10 +134,10 @@ func (r repository) testPrune(t *testing.T) {
 	kube(t, "wait", "--for=delete", "--timeout="+waitLimit.String(), apiService)
 }
 
-// syncRule sets the template's requestRules snippet to one line, and applies all objects.
+// syncRule sets the template's requestRules to one line, and applies all objects.
 func (r repository) syncRule(t *testing.T, rule string) {
 	t.Helper()
-	must(t, unstructured.SetNestedField(r.template.Object, "\n    "+rule, "spec", "templateSnippets", "requestRules", "template"))
+	must(t, unstructured.SetNestedField(r.template.Object, rule, "spec", "ingress", "requestRules"))
 	r.flux.apply(t, r.objects...)
 }
 

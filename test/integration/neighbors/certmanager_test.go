@@ -80,7 +80,7 @@ func (c cluster) testACME(t *testing.T) {
 			site{"password-in-place.example", http.StatusUnauthorized, []string{basicAuth, users, inPlace}})
 	})
 	t.Run("FleetDefault", func(t *testing.T) {
-		const patch = `{"spec": {"templatingSettings": {"extraContext": {"ingress": {"defaults": %s}}}}}`
+		const patch = `{"spec": {"ingress": {"defaults": %s}}}`
 		const defaults = `{"annotations": {"allowlist-source-range": "` + memberIP + `/32", "force-ssl-redirect": "true"}, "locked": ["allowlist-source-range"]}`
 		patchTemplate(t, fmt.Sprintf(patch, defaults), fmt.Sprintf(patch, "null"))
 		c.issueAndRenew(t, stranger,

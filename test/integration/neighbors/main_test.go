@@ -34,8 +34,8 @@ const (
 
 	template = "haproxytemplateconfig/edge"
 	// typo is a patch of the template that HAProxy rejects, and noTypo reverts it.
-	typo   = `{"spec": {"templateSnippets": {"requestRules": {"template": "\n    timeout sever 60s"}}}}`
-	noTypo = `{"spec": {"templateSnippets": {"requestRules": {"template": "{{- \"\" }}"}}}}`
+	typo   = `{"spec": {"ingress": {"requestRules": "timeout sever 60s"}}}`
+	noTypo = `{"spec": {"ingress": {"requestRules": null}}}`
 )
 
 var (

@@ -80,8 +80,9 @@ func statusPortMovedInSteps(s *scenario) (repair func()) {
 		const address = "{{ . }}:"
 		marker := strings.Join(ports, "-")
 		s.editTemplate(func(spec *v1alpha1.HAProxyTemplateConfigSpec) {
-			spec.HAProxyConfig.Template = strings.ReplaceAll(spec.HAProxyConfig.Template, address+statusPort, address+strings.Join(ports, ","+address))
 			addMarker(spec, marker)
+			s.expand(spec)
+			spec.HAProxyConfig.Template = strings.ReplaceAll(spec.HAProxyConfig.Template, address+statusPort, address+strings.Join(ports, ","+address))
 		})
 		s.awaitMarker(marker)
 	}
@@ -125,7 +126,7 @@ func (s *scenario) rejectByCanary(shop *site, edit harmfulEdit) {
 		}
 	})
 	stopRequests := s.requestEveryProxy(canaryRequestInterval, edit.breaks)
-	s.editTemplate(func(spec *v1alpha1.HAProxyTemplateConfigSpec) {
+	s.editTemplate(s.expand, func(spec *v1alpha1.HAProxyTemplateConfigSpec) {
 		spec.HAProxyConfig.Template = strings.ReplaceAll(spec.HAProxyConfig.Template, edit.from, edit.to)
 	})
 	canary := s.awaitRejection(edit.probe)

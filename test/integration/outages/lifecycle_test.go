@@ -141,7 +141,7 @@ func helmKeepsPin(s *scenario) (repair func()) {
 	for _, args := range [][]string{
 		{
 			"upgrade", "holdfast", *chart, "--reuse-values", "--set-string=controller.podAnnotations.outages=pinned",
-			"--set-string=ingress.spec.templateSnippets.requestRules.template=http-request deny",
+			"--set-string=spec.ingress.requestRules=http-request deny",
 		},
 		{"rollback", "holdfast"},
 	} {

@@ -4,7 +4,6 @@ package outages
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"maps"
 	"net/http"
@@ -14,7 +13,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -37,13 +35,9 @@ func withRule(rule string) templateEdit {
 	return func(spec *v1alpha1.HAProxyTemplateConfigSpec) { addRequestRules(spec, "\n    "+rule) }
 }
 
-// withSetting sets a field below extraContext.
-func (s *scenario) withSetting(value string, path ...string) templateEdit {
+func withDefaultAnnotation(key string, value v1alpha1.AnnotationValue) templateEdit {
 	return func(spec *v1alpha1.HAProxyTemplateConfigSpec) {
-		var values map[string]any
-		must(s.t, json.Unmarshal(spec.TemplatingSettings.ExtraContext.Raw, &values))
-		must(s.t, unstructured.SetNestedField(values, value, path...))
-		spec.TemplatingSettings.ExtraContext.Raw = []byte(object(values).String())
+		setEntry(&spec.Ingress.Defaults.Annotations, key, value)
 	}
 }
 
@@ -135,7 +129,7 @@ func lockoutByRule(s *scenario) (repair func()) {
 }
 
 func lockoutByAllowList(s *scenario) (repair func()) {
-	wrongNetwork := s.withSetting("192.0.2.0/24", "ingress", "defaults", "annotations", "allowlist-source-range")
+	wrongNetwork := withDefaultAnnotation("allowlist-source-range", "192.0.2.0/24")
 	s.rejectByTraffic(wrongNetwork)
 	_, _ = s.plugin("status") // for the log
 	return func() {
@@ -148,7 +142,7 @@ func lockoutByAllowList(s *scenario) (repair func()) {
 func lockoutByAuthURL(s *scenario) (repair func()) {
 	login := s.newApplication(s.t, tenant, "login")
 	s.put(endpointSlices, login.endpointSlice(login.name, s.backendIP, 1)) // nothing listens there
-	s.rejectByTraffic(s.withSetting("http://login."+tenant+".svc/auth", "ingress", "defaults", "annotations", "auth-url"))
+	s.rejectByTraffic(withDefaultAnnotation("auth-url", "http://login."+tenant+".svc/auth"))
 	return s.restoreTemplate
 }
 
@@ -230,12 +224,8 @@ func rollbackDuringObservation(s *scenario) (repair func()) {
 func helmLockout(s *scenario) (repair func()) {
 	stopVisitors := s.startVisitors()
 	time.Sleep(time.Minute)
-	output, err := builtHelm().command("upgrade", "holdfast", *chart, "--reuse-values",
-		"--set", "ingress.extraContext.ingress.defaults.annotations.allowlist-source-range=192.0.2.0/24").CombinedOutput()
-	s.t.Logf("helm upgrade:\n%s", output)
-	if err == nil || !containsAll(string(output), "not in force", v1alpha1.AnnotationOverride) {
-		s.t.Errorf("helm upgrade ended with %v, want a failure with the canary's message", err)
-	}
+	s.expectHelmFailure([]string{"upgrade", "holdfast", *chart, "--reuse-values", "--set=spec.ingress.defaults.annotations.allowlist-source-range=192.0.2.0/24"},
+		"not in force", v1alpha1.AnnotationOverride)
 	s.expectTwoTrials(stopVisitors())
 	s.startTraffic()
 	return func() {

@@ -27,7 +27,7 @@ import (
 // An Ingress passes haproxy -c, but the proxies cannot load it because its port is in use.
 func portInUse(s *scenario) (repair func()) {
 	const portAnnotation = "outages.example/port"
-	s.editTemplate(func(spec *v1alpha1.HAProxyTemplateConfigSpec) {
+	s.editTemplate(s.expand, func(spec *v1alpha1.HAProxyTemplateConfigSpec) {
 		spec.HAProxyConfig.Template += `
 {{- range resources "ingresses" }}
 {{- with dig "metadata" "annotations" "` + portAnnotation + `" "" . }}
@@ -176,7 +176,7 @@ func unusableRenewals(s *scenario) (repair func()) {
 // only if there are several.
 func listServers(option string) func(*v1alpha1.HAProxyTemplateConfigSpec) {
 	return func(spec *v1alpha1.HAProxyTemplateConfigSpec) {
-		spec.WatchedResources["slices"] = v1alpha1.WatchedResource{APIVersion: "discovery.k8s.io/v1", Resources: "endpointslices", Namespaces: []string{tenant}}
+		setEntry(&spec.WatchedResources, "slices", v1alpha1.WatchedResource{APIVersion: "discovery.k8s.io/v1", Resources: "endpointslices", Namespaces: []string{tenant}})
 		const route = "use_backend %[var(txn.backend)]"
 		spec.HAProxyConfig.Template = strings.Replace(spec.HAProxyConfig.Template, route, "use_backend listed if { req.hdr(Host) -m beg large. }\n    "+route, 1)
 		spec.HAProxyConfig.Template += `
@@ -197,26 +197,26 @@ func listServers(option string) func(*v1alpha1.HAProxyTemplateConfigSpec) {
 func typoForLargeBackends(s *scenario) (repair func()) {
 	shop := s.newSite(bystander, "shop")
 	large := s.newSite(tenant, "large")
-	s.editTemplate(listServers(typo))
+	s.editTemplate(s.expand, listServers(typo))
 	s.serve(shop, large)
 	s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionTrue)
 	must(s.t, large.app.addSecondEndpoint(s.t.Context(), s.cluster, s.backendIP))
 	s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionFalse, "sever")
 	s.rollOut(shop)
-	s.editTemplate(listServers(corrected))
+	s.editTemplate(s.expand, listServers(corrected))
 	s.awaitNormal("the repaired template is deployed")
 
-	s.recreateTemplate(listServers(typo))
+	s.recreateTemplate(s.expand, listServers(typo))
 	s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionFalse, "sever")
 	time.Sleep(reloadPause) // leaves time to deploy an output without the large backend's servers
-	return func() { s.editTemplate(listServers(corrected)) }
+	return func() { s.editTemplate(s.expand, listServers(corrected)) }
 }
 
 // The template names the wrong class. Its output is valid and passes all probes, but has no routes.
 func classTypo(s *scenario) (repair func()) {
 	shop := s.newSite(bystander, "shop")
 	s.serve(shop, s.newSite(tenant, "wiki"))
-	s.editTemplate(s.withSetting("holdfst", "ingress", "class"))
+	s.editTemplate(func(spec *v1alpha1.HAProxyTemplateConfigSpec) { spec.Ingress.Class = "holdfst" })
 	s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionFalse, "WouldRemoveRoutes", v1alpha1.AnnotationOverride+"=")
 	s.rollOut(shop)
 	s.restartControllers(nil)

@@ -20,6 +20,7 @@ var (
 	nodeScript  = flag.String("nodes", "", "script that created the nodes of -context, such as hack/nodes.sh; without it, no node is drained or stopped")
 	credentials = flag.String("pull-credentials", "", "Docker config.json with which the nodes pull the images of -chart")
 	waitLimit   = flag.Duration("wait", 45*time.Second, "timeout for each change to take effect")
+	hasBuilds   = flag.Bool("library-builds", false, "hack/library-builds.sh has run; see make test-library-upgrade")
 	upgradeFrom = flag.String("upgrade-from", "", "checkout of the previous release; see make test-upgrade")
 )
 

@@ -6,7 +6,6 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/base64"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -17,7 +16,6 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/util/wait"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -127,7 +125,7 @@ const (
 // option then fails every output except one that has no routes.
 func (s *scenario) setBackendOption(option string) {
 	s.t.Helper()
-	s.editTemplate(func(spec *v1alpha1.HAProxyTemplateConfigSpec) {
+	s.editTemplate(s.expand, func(spec *v1alpha1.HAProxyTemplateConfigSpec) {
 		before, after, found := strings.Cut(spec.HAProxyConfig.Template, "{{ backend (ingress).Backends }}")
 		if !found {
 			s.t.Fatal("the Ingress library does not print its backends as expected")
@@ -157,7 +155,7 @@ func typoAndRestarts(s *scenario) (repair func()) {
 }
 
 func addTemplateError(spec *v1alpha1.HAProxyTemplateConfigSpec) {
-	spec.Maps["typo.map"] = v1alpha1.Template{Template: "{{ .noSuchValue }}"}
+	setEntry(&spec.Maps, "typo.map", v1alpha1.Template{Template: "{{ .noSuchValue }}"})
 }
 
 // Endpoints stay live while the template cannot be rendered (kubernetes/kubernetes#109414).
@@ -175,10 +173,7 @@ func templateErrorAndRollout(s *scenario) (repair func()) {
 func (s *scenario) useDefaultCertificate() {
 	s.t.Helper()
 	s.editTemplate(func(spec *v1alpha1.HAProxyTemplateConfigSpec) {
-		var values map[string]any
-		must(s.t, json.Unmarshal(spec.TemplatingSettings.ExtraContext.Raw, &values))
-		must(s.t, unstructured.SetNestedStringMap(values, map[string]string{"namespace": tenant, "name": "default"}, "ingress", "defaultCertificate"))
-		spec.TemplatingSettings.ExtraContext.Raw = []byte(object(values).String())
+		spec.Ingress.TLS.DefaultCertificate = &v1alpha1.NamespacedReference{Namespace: tenant, Name: "default"}
 	})
 }
 
@@ -320,7 +315,7 @@ func requiredConfigMapDeleted(s *scenario) (repair func()) {
 	putSettings(tenant)
 	putSettings(bystander)
 	s.editTemplate(func(spec *v1alpha1.HAProxyTemplateConfigSpec) {
-		spec.WatchedResources["settings"] = v1alpha1.WatchedResource{APIVersion: "v1", Resources: "configmaps", Namespaces: []string{tenant, bystander}}
+		setEntry(&spec.WatchedResources, "settings", v1alpha1.WatchedResource{APIVersion: "v1", Resources: "configmaps", Namespaces: []string{tenant, bystander}})
 		addRequestRules(spec, `
 {{- range resources "ingresses" }}
 {{- if hasPrefix "outages-" .metadata.namespace }}

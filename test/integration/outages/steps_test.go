@@ -25,6 +25,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 
+	library "github.com/holdfast-project/holdfast/library/ingress"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
@@ -294,7 +295,23 @@ func (s *scenario) editTemplate(edits ...func(*v1alpha1.HAProxyTemplateConfigSpe
 func (s *scenario) restoreTemplate() { s.editTemplate() }
 
 func addRequestRules(spec *v1alpha1.HAProxyTemplateConfigSpec, rules string) {
-	spec.TemplateSnippets["requestRules"] = v1alpha1.Template{Template: spec.TemplateSnippets["requestRules"].Template + rules}
+	spec.Ingress.RequestRules += rules
+}
+
+// expand turns the spec into the equivalent custom template, so that later edits can change the library's text.
+func (s *scenario) expand(spec *v1alpha1.HAProxyTemplateConfigSpec) {
+	expanded, err := library.Expand(spec, fleetNamespace)
+	must(s.t, err)
+	*spec = *expanded
+	spec.Ingress = nil
+}
+
+// setEntry sets an entry of a map that may be nil.
+func setEntry[T any](entries *map[string]T, name string, value T) {
+	if *entries == nil {
+		*entries = map[string]T{}
+	}
+	(*entries)[name] = value
 }
 
 func (s *scenario) put(resource schema.GroupVersionResource, manifest string) {
@@ -454,7 +471,7 @@ func (s *scenario) addHTTPResource(spec *v1alpha1.HAProxyTemplateConfigSpec, ret
 	spec.HTTPResources = map[string]v1alpha1.HTTPResource{
 		"denied": {URL: "http://" + s.backendIP + ":8000/", Critical: true, Retain: retain, Interval: &metav1.Duration{Duration: 5 * time.Second}},
 	}
-	spec.Maps["denied.map"] = v1alpha1.Template{Template: `{{ http "denied" }}`}
+	setEntry(&spec.Maps, "denied.map", v1alpha1.Template{Template: `{{ http "denied" }}`})
 	addRequestRules(spec, `
     http-request deny if { path,map_str({{ mapPath "denied.map" }}) -m found }`)
 }

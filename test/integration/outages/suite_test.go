@@ -73,8 +73,10 @@ func newSuite(t *testing.T) *suite {
 	}
 	applyManifests(t, s.fixtures(t))
 	s.baseline = template.Spec.DeepCopy()
-	addRequestRules(s.baseline, logLevelRules)
-	must(t, s.setTemplate(ctx, s.baseline))
+	if s.baseline.Ingress != nil { // it is nil before an upgrade from a full template
+		addRequestRules(s.baseline, logLevelRules)
+		must(t, s.setTemplate(ctx, s.baseline))
+	}
 	owncluster.Eventually(t, "the backend and the proxies are Ready", setupLimit, func(ctx context.Context) error {
 		pod, err := s.core.Pods(suiteNamespace).Get(ctx, "backend", metav1.GetOptions{})
 		if err != nil || !isReady(pod) {

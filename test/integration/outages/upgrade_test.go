@@ -25,7 +25,7 @@ const previousPrograms = "/opt/holdfast/bin/previous"
 
 // releaseManifests are the parts of a release that an upgrade can apply at different times.
 type releaseManifests struct {
-	library, proxies string
+	template, proxies string
 	// controlPlane has the controllers and all remaining objects.
 	controlPlane string
 }
@@ -35,9 +35,12 @@ func TestUpgrade_AdjacentReleasesWorkTogether(t *testing.T) {
 	if *upgradeFrom == "" || *kubeContext != "" {
 		t.Skip("run make test-upgrade FROM=directory")
 	}
+	if shipsFullTemplate(*upgradeFrom) {
+		t.Skip("the previous release has no spec.ingress, so a rollback to it is not supported")
+	}
 	current := splitRelease(t, shippedManifests(t), "")
 	previous := splitRelease(t, kubectl(t, "", "kustomize", filepath.Join(*upgradeFrom, "test/integration/outages/testdata/install")), previousPrograms)
-	applyManifests(t, previous.controlPlane+previous.proxies+previous.library)
+	applyManifests(t, previous.controlPlane+previous.proxies+previous.template)
 	suite := newSuite(t)
 
 	// The new controllers cannot render, so proxies of both releases must start from the previous release's checkpoint.
@@ -68,51 +71,20 @@ func TestUpgrade_AdjacentReleasesWorkTogether(t *testing.T) {
 		return func() { s.serve(s.newSite(bystander, "new")) }
 	})
 
-	// This is Helm's order, with a pause in each state that its rollouts can pass through.
-	suite.run(t, "LibraryFirst", func(s *scenario) (repair func()) {
-		shop, repair := s.serveUpgradeSites()
-		s.useLibrary(current)
-		s.rollOut(shop)
-		s.useWorkloads(current.controlPlane)
-		s.awaitLibraryServed(shop)
-		s.useWorkloads(current.proxies)
-		s.awaitLibraryServed(shop)
-		s.servePasswordSite("vault")
-
-		s.useLibrary(previous)
-		s.rollOut(shop)
-		s.useWorkloads(previous.controlPlane + previous.proxies)
-		s.awaitLibraryServed(shop)
-		return repair
-	})
-
-	// Controllers may be unable to render the other release's library. Endpoints must stay live, and new proxies must start.
-	suite.run(t, "LibraryLast", func(s *scenario) (repair func()) {
-		shop, repair := s.serveUpgradeSites()
-		switchTo := func(r releaseManifests) {
-			// After a rollout, the terminating leader could still configure the new proxies.
-			s.restartControllers(func() { applyManifests(s.t, r.controlPlane) })
-			s.awaitValidation()
-			s.useWorkloads(r.proxies)
-			s.useLibrary(r)
-			s.awaitLibraryServed(shop)
+	// Helm replaces all workloads at once. These scenarios pause in each state that the rollouts can pass through.
+	inOrder := func(steps ...string) func(*scenario) (repair func()) {
+		return func(s *scenario) (repair func()) {
+			shop, repair := s.serveUpgradeSites()
+			s.servePasswordSite("vault")
+			for _, manifests := range steps {
+				s.useWorkloads(manifests)
+				s.awaitLibraryServed(shop)
+			}
+			return repair
 		}
-		switchTo(current)
-		s.servePasswordSite("vault")
-		switchTo(previous)
-		return repair
-	})
-
-	// Without annotations, the previous library keeps working. The proxies are replaced first here.
-	suite.run(t, "LibraryKept", func(s *scenario) (repair func()) {
-		shop := s.newHTTPSSite(bystander, "shop")
-		s.serve(shop)
-		s.useWorkloads(current.proxies)
-		s.rollOut(shop)
-		s.restartControllers(func() { applyManifests(s.t, current.controlPlane) })
-		s.awaitLibraryServed(shop)
-		return func() { s.serve(s.newSite(bystander, "new")) }
-	})
+	}
+	suite.run(t, "ControllersFirst", inOrder(current.controlPlane, current.proxies, previous.controlPlane, previous.proxies))
+	suite.run(t, "ProxiesFirst", inOrder(current.proxies, current.controlPlane, previous.proxies, previous.controlPlane))
 }
 
 // splitRelease sorts manifests into their parts. Unless path is empty, it becomes the PATH of all containers.
@@ -127,7 +99,7 @@ func splitRelease(t *testing.T, manifests, path string) (r releaseManifests) {
 		}
 		switch {
 		case o.Kind == "HAProxyTemplateConfig":
-			r.library = manifest
+			r.template = manifest
 		case o.Kind == "Deployment" && o.Name == proxyDeployment:
 			r.proxies = manifest + separator
 		default:
@@ -220,20 +192,18 @@ func (s *scenario) intendedPlan() (id string) {
 	return id
 }
 
-// useLibrary replaces the template, and waits until the controllers have accepted or rejected it.
-func (s *scenario) useLibrary(r releaseManifests) {
-	s.t.Helper()
-	var library v1alpha1.HAProxyTemplateConfig
-	must(s.t, yaml.Unmarshal([]byte(r.library), &library))
-	addRequestRules(&library.Spec, logLevelRules)
-	must(s.t, s.setTemplate(s.t.Context(), &library.Spec))
-	s.awaitValidation()
-}
-
 func (s *scenario) useWorkloads(manifests string) {
 	s.t.Helper()
 	applyManifests(s.t, manifests)
 	s.awaitRolledOut(controllerDeployment, proxyDeployment)
+	// A terminating leader would still report on its own library.
+	s.await("the replaced controllers have stopped", func(ctx context.Context) error {
+		pods, err := s.pods(ctx, controllerSelector)
+		if err == nil && len(pods) != controllerReplicas {
+			return errors.New("one still exists")
+		}
+		return err
+	})
 	s.awaitValidation()
 }
 

@@ -2,16 +2,15 @@ certificates: cert-manager
 monitoring: {enabled: true}
 apiserver: {replicaCount: 1}
 proxy: {preStopSleepSeconds: 1}
-ingress:
-  extraContext:
-    listenAddresses: ["${POD_IP}"]
-  spec:
-    # As in the demo, a new leader cannot render without the block list.
-    httpResources:
-      blocklist: {url: "http://10.96.0.80/denied.txt", interval: 5s, critical: true, retain: false}
-    maps:
-      denied.map:
-        template: |
-          {{- range addresses "blocklist" }}
-          {{ . }} denied
-          {{- end }}
+spec:
+  ingress:
+    listeners: {addresses: ["${POD_IP}"]}
+  # As in the demo, a new leader cannot render without the block list.
+  httpResources:
+    blocklist: {url: "http://10.96.0.80/denied.txt", interval: 5s, critical: true, retain: false}
+  maps:
+    denied.map:
+      template: |
+        {{- range addresses "blocklist" }}
+        {{ . }} denied
+        {{- end }}

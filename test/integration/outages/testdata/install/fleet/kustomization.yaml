@@ -15,6 +15,6 @@ patches:
 - target:
     kind: HAProxyTemplateConfig
   patch: |-
-    - op: replace
-      path: /spec/templatingSettings/extraContext/listenAddresses
-      value: ["${POD_IP}"]
+    - op: add
+      path: /spec/ingress/listeners
+      value: {addresses: ["${POD_IP}"]}

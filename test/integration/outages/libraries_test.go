@@ -1,0 +1,221 @@
+//go:build integration
+
+package outages
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"os"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/wait"
+
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// This file has the Helm upgrades that change the Ingress library. They run in the development cluster.
+
+const (
+	chartSource = "../../../charts/holdfast"
+	// podAddress is needed because all pods of the development cluster share one network namespace.
+	podAddress = `--set-json=spec.ingress.listeners.addresses=["${POD_IP}"]`
+
+	// The builds of hack/library-builds.sh. The harmless one responds to /marker with its name.
+	harmlessBuild = "harmless"
+	denyAllBuild  = "deny-all"
+	// currentBuild has no directory, so all its programs are those of make build.
+	currentBuild = "current"
+)
+
+// upgradeArgs returns the Helm arguments that install a build, or upgrade to it. The development cluster ignores
+// images, so PATH selects the programs. The controllers still see that the proxies' images differ.
+func upgradeArgs(chartDir, build string, flags ...string) []string {
+	programs := path.Dir(previousPrograms)
+	args := []string{
+		"upgrade", "--install", "holdfast", chartDir, "--create-namespace", "--reset-values", "--disable-openapi-validation",
+		"--set=apiserver.replicaCount=1," + shortStopDelays, "--set=proxy.image.tag=" + build,
+	}
+	for _, container := range []string{"controller", "apiserver", "issuer", "proxy.agent", "proxy.auth"} {
+		args = append(args, fmt.Sprintf(`--set-json=%s.extraEnv=[{"name": "PATH", "value": "%[2]s/%[3]s:%[2]s/containers:%[2]s:/usr/sbin:/usr/bin"}]`, container, programs, build))
+	}
+	return append(args, flags...)
+}
+
+// expectHelmFailure checks that Helm fails, and that its output contains the given strings.
+func (s *scenario) expectHelmFailure(args []string, want ...string) {
+	s.t.Helper()
+	output, err := builtHelm().command(args...).CombinedOutput()
+	s.t.Logf("helm %s:\n%s", args[0], output)
+	if err == nil || !containsAll(string(output), want...) {
+		s.t.Errorf("helm %s ended with %v, want a failure with %q", args[0], err, want)
+	}
+}
+
+// visitReadyProxies is like requestEveryProxy, but follows the Ready pods through a rollout, as a Service does.
+func (s *scenario) visitReadyProxies(request proxyRequest) (stop func() map[string]*requestLog) {
+	const requestsPerRound = 8
+	logs := map[string]*requestLog{}
+	stopRequests := inBackground(s.t, func(ctx context.Context) {
+		wait.NonSlidingUntilWithContext(ctx, func(ctx context.Context) {
+			ctx = context.WithoutCancel(ctx)
+			if err := s.client.everyProxy(ctx, func(proxy *corev1.Pod) error {
+				if logs[proxy.Name] == nil {
+					logs[proxy.Name] = &requestLog{}
+				}
+				for range requestsPerRound {
+					began := time.Now()
+					logs[proxy.Name].record(began, request(ctx, proxy))
+				}
+				return nil
+			}); err != nil {
+				s.traffic.record(err)
+			}
+		}, trafficInterval)
+	})
+	return func() map[string]*requestLog { stopRequests(); return logs }
+}
+
+// keepBusy sends enough requests for a canary to observe. None may fail.
+func (s *scenario) keepBusy(target *site) {
+	s.visitReadyProxies(func(ctx context.Context, proxy *corev1.Pod) error {
+		s.traffic.record(s.client.check(ctx, proxy, target, 0))
+		return nil
+	})
+}
+
+func TestLibraryUpgrade_PassesThroughCanary(t *testing.T) {
+	if !*hasBuilds || *kubeContext != "" {
+		t.Skip("run make test-library-upgrade")
+	}
+	builtHelm().run(t, upgradeArgs(chartSource, currentBuild, podAddress)...)
+	suite := newSuite(t)
+	suite.run(t, "HarmlessLibrary", harmlessLibrary)
+	suite.run(t, "LibraryDeniesAll", libraryDeniesAll)
+}
+
+// The library changes twice without a failed request. The second time, an edit is held, which Helm reports.
+func harmlessLibrary(s *scenario) (repair func()) {
+	s.serve(s.newHTTPSSite(bystander, "shop"))
+	s.keepBusy(s.background)
+	time.Sleep(warmUp)
+	s.expectObservedCanary(harmlessBuild, func(args []string) { builtHelm().run(s.t, args...) })
+
+	s.editTemplate(withRule(denyAll), addTemplateError)
+	s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionFalse, "noSuchValue")
+	s.expectObservedCanary(currentBuild, func(args []string) { s.expectHelmFailure(args, "noSuchValue") })
+	s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionFalse, "noSuchValue")
+	s.serve(s.newSite(tenant, "new"))
+	return s.restoreTemplate
+}
+
+// expectObservedCanary checks that a build's library reaches every proxy, but that only one runs it at a time until its
+// traffic has been observed.
+func (s *scenario) expectObservedCanary(build string, runHelm func(args []string)) {
+	s.t.Helper()
+	checkLibrary := func(ctx context.Context, proxy *corev1.Pod) error {
+		got, err := s.client.get(ctx, proxy, s.background, "/marker")
+		if err == nil && (got.body == harmlessBuild) != (build == harmlessBuild) {
+			return fmt.Errorf("%s runs the previous library", proxy.Name)
+		}
+		return err
+	}
+	var onOne, onSeveral time.Time
+	isObserved := false
+	stop := inBackground(s.t, func(ctx context.Context) {
+		// The scenario's traffic reports failed requests, and the view is unavailable while its server is replaced.
+		_ = wait.PollUntilContextCancel(ctx, trafficInterval, true, func(ctx context.Context) (bool, error) {
+			_ = s.checkView(ctx, func(status *views.DeploymentIntentStatus) error {
+				isObserved = isObserved || status.Canary != nil && strings.Contains(status.Canary.Message, "observes")
+				return nil
+			})
+			proxies, _ := s.pods(ctx, proxySelector)
+			upgraded := slices.DeleteFunc(proxies, func(proxy corev1.Pod) bool { return checkLibrary(ctx, &proxy) != nil })
+			if len(upgraded) > 0 && onOne.IsZero() {
+				onOne = time.Now()
+			}
+			onSeveral = time.Now()
+			return len(upgraded) > 1, nil
+		})
+	})
+	began := time.Now()
+	runHelm(upgradeArgs(chartSource, build, podAddress))
+	took := time.Since(began)
+	s.await("every proxy runs the new library", func(ctx context.Context) error { return s.client.everyProxy(ctx, checkLibrary) })
+	stop()
+	alone := onSeveral.Sub(onOne)
+	s.report("the upgrade to %s took %.0f s, and a second proxy got its library %.1f s after the first", build, took.Seconds(), alone.Seconds())
+	if !isObserved || onOne.IsZero() || alone < api.ObservationTime/2 {
+		s.t.Errorf("the library spread after %s, and a canary was observed before that: %t", alone, isObserved)
+	}
+}
+
+// Only the canaries fail requests. The fleet then serves its checkpoint with live endpoints, until Helm rolls back.
+func libraryDeniesAll(s *scenario) (repair func()) {
+	s.stopTraffic()
+	stopVisitors := s.visitReadyProxies(func(ctx context.Context, proxy *corev1.Pod) error { return s.client.check(ctx, proxy, s.background, 0) })
+	time.Sleep(warmUp)
+	s.expectHelmFailure(upgradeArgs(chartSource, denyAllBuild, podAddress), "the controller rejected it", "CanaryFailed", denyAllBuild)
+	trials := stopVisitors()
+	maps.DeleteFunc(trials, func(_ string, log *requestLog) bool { return log.failed == 0 })
+	s.expectTwoTrials(trials)
+
+	s.startTraffic()
+	s.keepBusy(s.background)
+	_, _ = s.plugin("status") // for the log
+	s.addProxy()
+	s.moveApplication()
+	builtHelm().run(s.t, "rollback", "holdfast")
+	s.serve(s.newSite(tenant, "new"))
+	return func() {}
+}
+
+// shipsFullTemplate reports whether a checkout predates spec.ingress, as commit 22257265 does.
+func shipsFullTemplate(checkout string) bool {
+	_, err := os.Stat(filepath.Join(checkout, "charts/holdfast/files/ingress.yaml"))
+	return err == nil
+}
+
+// One upgrade with translated values replaces the full template. No request fails or passes the default allow list.
+func TestUpgrade_ReplacesFullTemplate(t *testing.T) {
+	if *upgradeFrom == "" || *kubeContext != "" || !shipsFullTemplate(*upgradeFrom) {
+		t.Skip("run make test-upgrade FROM=directory, with a checkout of commit 22257265")
+	}
+	const defaults = `{"annotations": {"allowlist-source-range": "192.0.2.0/24"}, "exemptPaths": ["background.outages.example/"]}`
+	builtHelm().run(t, upgradeArgs(filepath.Join(*upgradeFrom, "charts/holdfast"), path.Base(previousPrograms),
+		`--set-json=ingress.extraContext={"listenAddresses": ["${POD_IP}"], "ingress": {"defaults": `+defaults+`}}`)...)
+
+	newSuite(t).run(t, "FullTemplate", func(s *scenario) (repair func()) {
+		shop := s.newHTTPSSite(bystander, "shop")
+		shop.annotations = map[string]string{"nginx.ingress.kubernetes.io/allowlist-source-range": "0.0.0.0/0"}
+		office := s.newSite(tenant, "office")
+		office.deniedPath = "/"
+		s.serve(shop, office)
+		s.keepBusy(s.background)
+		s.keepBusy(office)
+		before, err := s.templates.Get(s.t.Context(), templateName, metav1.GetOptions{})
+		must(s.t, err)
+		for _, reuse := range []string{"--reuse-values", "--reset-then-reuse-values"} {
+			s.expectHelmFailure([]string{"upgrade", "holdfast", chartSource, reuse}, "ingress.extraContext.ingress.defaults is now spec.ingress.defaults")
+		}
+
+		builtHelm().run(s.t, upgradeArgs(chartSource, currentBuild, podAddress, "--set-json=spec.ingress.defaults="+defaults)...)
+		after, err := s.templates.Get(s.t.Context(), templateName, metav1.GetOptions{})
+		must(s.t, err)
+		if writes := after.Generation - before.Generation; after.UID != before.UID || writes != 1 || after.Spec.Ingress == nil {
+			s.t.Errorf("spec.ingress is %+v after %d writes, want one write to the same object", after.Spec.Ingress, writes)
+		}
+		s.baseline = &after.Spec
+		s.renew(shop)
+		return func() {}
+	})
+}
