@@ -4,9 +4,6 @@ metadata:
   name: edge
   namespace: edge
 spec:
-  podSelector:
-    matchLabels:
-      app.kubernetes.io/name: holdfast-proxy
   watchedResources:
     services:
       apiVersion: v1

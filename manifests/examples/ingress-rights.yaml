@@ -1,8 +1,9 @@
 # RBAC for the Ingress library. It lets the controller watch the library's inputs in all
 # namespaces, report problems as events, and write addresses to the Ingress status.
 #
-# This grants read access to all Secrets, regardless of the template's fieldSelector. To narrow
-# it, list the namespaces in the template and bind the role only in those.
+# This grants read access to all Secrets, although the controller watches only some. To narrow it, set
+# spec.ingress.watch.namespaces, and grant access to Secrets only in those namespaces and in those
+# of the Secrets that other settings name.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

@@ -302,7 +302,7 @@ spec:
         severity: warning
       annotations:
         summary: 'The proxies of {{ $labels.namespace }} use {{ $value | humanizePercentage }} of their capacity'
-        description: 'A full fleet refuses new routes, those of the largest namespace first. The CapacityAvailable condition of the template shows the usage. Delete unused routes, set namespaceLimits, or add a second fleet.'
+        description: 'A full fleet refuses new routes, those of the largest namespace first. The CapacityAvailable condition of the template shows the usage. Delete unused routes, set spec.ingress.limits.namespaces, or add a second fleet.'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyfleetnearlyfull
     - alert: HAProxyEndpointsOmitted
       expr: max by (namespace) (holdfast_controller_omitted_endpoints) > 0

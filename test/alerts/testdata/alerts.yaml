@@ -607,7 +607,7 @@ tests:
     - exp_labels: {severity: warning, namespace: edge}
       exp_annotations:
         summary: The proxies of edge use 85% of their capacity
-        description: 'A full fleet refuses new routes, those of the largest namespace first. The CapacityAvailable condition of the template shows the usage. Delete unused routes, set namespaceLimits, or add a second fleet.'
+        description: 'A full fleet refuses new routes, those of the largest namespace first. The CapacityAvailable condition of the template shows the usage. Delete unused routes, set spec.ingress.limits.namespaces, or add a second fleet.'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyfleetnearlyfull
   - eval_time: 16m
     alertname: HAProxyEndpointsOmitted

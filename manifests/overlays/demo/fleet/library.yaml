@@ -6,6 +6,16 @@ metadata:
   name: edge
   namespace: edge
 spec:
+  ingress:
+    listeners:
+      # All pods in the development cluster share one network namespace, so each must bind its own
+      # address.
+      addresses: ["${POD_IP}"]
+    tls:
+      # Every demo host has a certificate. One file less keeps the tutorials' output short.
+      fallbackCertificate: {name: ""}
+    requestRules: |
+      http-request deny if { src,map_ip({{ mapPath "denied.map" }}) -m found }
   # The block list has one address per line. It is critical: no configuration is rendered without
   # it. It is not retained, so that make demo-outage can show a recovery from the checkpoint.
   httpResources:
@@ -16,14 +26,6 @@ spec:
       critical: true
       retain: false
       maxBytes: 65536
-  templatingSettings:
-    extraContext:
-      # All pods in the development cluster share one network namespace, so each must bind its own
-      # address.
-      listenAddresses: ["${POD_IP}"]
-      # Every demo host has a certificate. One file less keeps the tutorials' output short.
-      ingress:
-        fallbackCertificate: {name: ""}
   # A map is replaced without a reload.
   maps:
     denied.map:
@@ -32,11 +34,6 @@ spec:
         {{- range addresses "blocklist" }}
         {{ . }} denied
         {{- end }}
-  templateSnippets:
-    requestRules:
-      template: |-
-        {{- "" }}
-            http-request deny if { src,map_ip({{ mapPath "denied.map" }}) -m found }
   controller:
     leaderElection:
       leaseDuration: 15s
