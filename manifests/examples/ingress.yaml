@@ -6,8 +6,5 @@ metadata:
   name: edge
   namespace: edge
 spec:
-  podSelector:
-    matchLabels:
-      app.kubernetes.io/name: holdfast-proxy
   ingress:
     class: holdfast

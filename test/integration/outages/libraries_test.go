@@ -150,7 +150,9 @@ func (s *scenario) expectObservedCanary(build string, runHelm func(args []string
 	began := time.Now()
 	runHelm(upgradeArgs(chartSource, build, podAddress))
 	took := time.Since(began)
-	s.await("every proxy runs the new library", func(ctx context.Context) error { return s.client.everyProxy(ctx, checkLibrary) })
+	s.await("every proxy runs the new library", func(ctx context.Context) error {
+		return s.client.everyProxy(ctx, func(proxy *corev1.Pod) error { return checkLibrary(ctx, proxy) })
+	})
 	stop()
 	alone := onSeveral.Sub(onOne)
 	s.report("the upgrade to %s took %.0f s, and a second proxy got its library %.1f s after the first", build, took.Seconds(), alone.Seconds())
