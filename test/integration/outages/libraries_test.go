@@ -51,6 +51,13 @@ func upgradeArgs(chartDir, build string, flags ...string) []string {
 	return append(args, flags...)
 }
 
+// installBuild runs Helm in the development cluster, after removing the CRDs and PriorityClasses that it starts with.
+func installBuild(t *testing.T, args ...string) {
+	t.Helper()
+	kubectl(t, "", "delete", "-k", "../../../manifests/base/crd")
+	builtHelm().run(t, args...)
+}
+
 // expectHelmFailure checks that Helm fails, and that its output contains the given strings.
 func (s *scenario) expectHelmFailure(args []string, want ...string) {
 	s.t.Helper()
@@ -97,7 +104,7 @@ func TestLibraryUpgrade_PassesThroughCanary(t *testing.T) {
 	if !*hasBuilds || *kubeContext != "" {
 		t.Skip("run make test-library-upgrade")
 	}
-	builtHelm().run(t, upgradeArgs(chartSource, currentBuild, podAddress)...)
+	installBuild(t, upgradeArgs(chartSource, currentBuild, podAddress)...)
 	suite := newSuite(t)
 	suite.run(t, "HarmlessLibrary", harmlessLibrary)
 	suite.run(t, "LibraryDeniesAll", libraryDeniesAll)
@@ -193,7 +200,7 @@ func TestUpgrade_ReplacesFullTemplate(t *testing.T) {
 		t.Skip("run make test-upgrade FROM=directory, with a checkout of commit 22257265")
 	}
 	const defaults = `{"annotations": {"allowlist-source-range": "192.0.2.0/24"}, "exemptPaths": ["background.outages.example/"]}`
-	builtHelm().run(t, upgradeArgs(filepath.Join(*upgradeFrom, "charts/holdfast"), path.Base(previousPrograms),
+	installBuild(t, upgradeArgs(filepath.Join(*upgradeFrom, "charts/holdfast"), path.Base(previousPrograms),
 		`--set-json=ingress.extraContext={"listenAddresses": ["${POD_IP}"], "ingress": {"defaults": `+defaults+`}}`)...)
 
 	newSuite(t).run(t, "FullTemplate", func(s *scenario) (repair func()) {
