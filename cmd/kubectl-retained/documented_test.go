@@ -101,7 +101,7 @@ func writeExampleFiles(t *testing.T, healthy string) {
 	}
 	for name, text := range map[string]string{
 		"edge.yaml": healthy, "backup/edge/all.yaml": healthy, "secrets.yaml": healthy,
-		"ingresses.yaml": plainIngress, "values.yaml": "ingress: {extraContext: {ingress: {class: nginx}}}",
+		"ingresses.yaml": plainIngress, "values.yaml": "spec: {ingress: {class: nginx}}",
 	} {
 		if err := os.WriteFile(name, []byte(text), 0o600); err != nil {
 			t.Fatal(err)

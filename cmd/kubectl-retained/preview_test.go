@@ -78,7 +78,7 @@ func TestPreview_Verdicts(t *testing.T) {
 	withOtherTLSHost := func(object string) string {
 		return strings.Replace(object, "rules:", "tls: [{hosts: [y.example], secretName: other}], rules:", 1)
 	}
-	const defaultCertificate = "ingress: {defaultCertificate: {namespace: a, name: b}}"
+	const defaultCertificate = "tls: {defaultCertificate: {namespace: a, name: b}}"
 	for _, tc := range []struct{ name, objects, flags, settings, want string }{
 		{name: "absent Service and Secret", objects: tlsIngress, want: "0 a=works"},
 		{name: "absent passwords", objects: sibling("/", "auth-type: basic", "auth-secret: users"), want: "0 b=works"},
@@ -90,7 +90,7 @@ func TestPreview_Verdicts(t *testing.T) {
 			objects: plainIngress + sibling("/b", "auth-url: 'http://login/'") + nginxConfigMap("proxy-buffer-size: 1M"),
 		},
 		{
-			name: "room for large tokens", settings: "ingress: {authResponseBytes: 16384}", want: "0 b=works",
+			name: "room for large tokens", settings: "limits: {authResponseBytes: 16384}", want: "0 b=works",
 			objects: sibling("/", "auth-url: 'http://login/'", "proxy-buffer-size: 16k"),
 		},
 		{name: "last slash", objects: strings.Replace(sibling("/b/"), "Prefix", "ImplementationSpecific", 1), want: "0 b=works"},
@@ -100,7 +100,7 @@ func TestPreview_Verdicts(t *testing.T) {
 		{name: "small header buffers", objects: plainIngress + nginxConfigMap("large-client-header-buffers: 4 16k"), want: "0 a=works"},
 		{
 			name: "short ExternalName", objects: plainIngress + webService("type: ExternalName, externalName: web.b.svc"),
-			settings: "ingress: {externalNames: {namespaces: [a], allowedNetworks: [10.96.0.0/12]}}", want: "1 a=refused ExternalName",
+			settings: "tenants: {externalNames: {namespaces: [a], allowedNetworks: [10.96.0.0/12]}}", want: "1 a=refused ExternalName",
 		},
 		{name: "undefined key", objects: sibling("/", "set-real-ip-from: x"), want: "0 b=works"},
 		{name: "noticeable key", objects: sibling("/", "server-alias: y.example"), want: "1 b=differs AnnotationNotApplied"},
@@ -113,7 +113,7 @@ func TestPreview_Verdicts(t *testing.T) {
 		},
 		{
 			name: "private ExternalName", objects: plainIngress + webService("type: ExternalName, externalName: web.b.svc.cluster.local"),
-			settings: "ingress: {externalNames: {namespaces: [a]}}", want: "1 a=refused ExternalName",
+			settings: "tenants: {externalNames: {namespaces: [a]}}", want: "1 a=refused ExternalName",
 		},
 		{name: "no default certificate", objects: strings.Replace(tlsIngress, "secretName: tls", "", 1), want: "1 a=differs SecretNotFound"},
 		{name: "redirect without certificate", objects: sibling("/", "force-ssl-redirect: 'true'"), want: "1 b=differs NoCertificate"},
@@ -122,7 +122,7 @@ func TestPreview_Verdicts(t *testing.T) {
 		{name: "unlisted TLS host that allows HTTP", objects: withOtherTLSHost(sibling("/", "ssl-redirect: 'false'")), settings: defaultCertificate, want: "0 b=works"},
 		{name: "unlisted TLS host that forces HTTPS", objects: withOtherTLSHost(sibling("/", "force-ssl-redirect: 'true'")), settings: defaultCertificate, want: "0 b=works"},
 		{name: "TLS host that a sibling lists", objects: tlsIngress + withOtherTLSHost(sibling("/b")), want: "0 a=works b=works"},
-		{name: "TLS and no host", objects: withOtherTLSHost(nginxIngress("a/a", "/")), settings: "ingress: {hostlessNamespaces: [a]}", want: "0 a=works"},
+		{name: "TLS and no host", objects: withOtherTLSHost(nginxIngress("a/a", "/")), settings: "tenants: {hostlessNamespaces: [a]}", want: "0 a=works"},
 		{name: "invalid hosts", objects: nginxIngress("a/a", "$A/.*", "use-regex: 'true'") + nginxIngress("a/b", "$B/b"), want: "1 a=refused HostInvalid b=refused HostInvalid"},
 		{name: "host of a hidden namespace", objects: plainIngress + nginxIngress("b/b", "x.example/b"), flags: "-n b", want: "1 b=refused HostTaken"},
 		{name: "string prefix", objects: strings.Replace(sibling("/b"), "Prefix", "ImplementationSpecific", 1), want: "0 b=works"},
@@ -131,7 +131,7 @@ func TestPreview_Verdicts(t *testing.T) {
 			objects: nginxIngress("a/a", "x.example/", "allowlist-source-range: 10.0.0.0/8") + strings.Replace(sibling("/b"), "Prefix", "ImplementationSpecific", 1),
 		},
 		{
-			name: "beside an expression on a shared host", settings: "ingress: {sharedHosts: [x.example]}", want: "1 a=works b=differs PathMatching",
+			name: "beside an expression on a shared host", settings: "tenants: {sharedHosts: [x.example]}", want: "1 a=works b=differs PathMatching",
 			objects: nginxIngress("a/a", "x.example/a/.*", "use-regex: 'true'") + sibling("/b"),
 		},
 		{name: "beside an expression", objects: nginxIngress("a/a", "x.example/a/.*", "use-regex: 'true'") + sibling("/b"), want: "0 a=works b=works"},
@@ -140,30 +140,31 @@ func TestPreview_Verdicts(t *testing.T) {
 		{name: "canary without a main path", objects: plainIngress + sibling("/x", "canary: 'true'"), want: "1 a=works b=refused CanaryIgnored"},
 		{name: "cached authentication", objects: sibling("/", "auth-cache-key: $host"), want: "1 b=differs AnnotationNotApplied"},
 		{name: "error pages", objects: sibling("/", "custom-http-errors: '404'"), want: "1 b=differs AnnotationNotApplied controller=ErrorPages"},
-		{name: "copied error pages", objects: sibling("/", "custom-http-errors: '404'"), settings: "ingress: {errorPages: {404: hunter2}}", want: "0 b=works controller=ErrorPages"},
+		{name: "copied error pages", objects: sibling("/", "custom-http-errors: '404'"), settings: "traffic: {errorPages: {404: hunter2}}", want: "0 b=works controller=ErrorPages"},
 		{name: "disabled error pages", objects: sibling("/", "custom-http-errors: '404'", "disable-proxy-intercept-errors: 'true'"), want: "0 b=works"},
 		{name: "error page for a challenge", objects: sibling("/", "custom-http-errors: '401'"), want: "1 b=differs AnnotationNotApplied controller=ErrorPages"},
 		{name: "global error pages", objects: plainIngress + nginxConfigMap("custom-http-errors: '404'"), want: "1 a=works controller=ErrorPages controller=GlobalSetting"},
 		{
 			name: "default error pages that are missing", objects: plainIngress + nginxConfigMap("custom-http-errors: '404,503'"),
-			settings: "ingress: {errorPages: {404: x}, defaults: {annotations: {custom-http-errors: '404,503'}}}", want: "1 a=works controller=ErrorPages",
+			settings: "traffic: {errorPages: {404: x}}, defaults: {annotations: {custom-http-errors: '404,503'}}", want: "1 a=works controller=ErrorPages",
 		},
 		{name: "standby", objects: sibling("/", "default-backend: sorry"), want: "0 b=works"},
 		{name: "same zone", objects: plainIngress + webService("ports: [{port: 80}], trafficDistribution: PreferSameZone"), want: "1 a=differs Topology"},
 		{name: "location", objects: plainIngress + sibling("/b", "server-snippet: 'location /hunter2 { deny all; }'"), want: "0 a=works b=works"},
 		{name: "server snippet", objects: plainIngress + sibling("/b", "server-snippet: 'add_header A b;'"), want: "1 a=differs HostWideAnnotation b=works"},
-		{name: "limit", objects: plainIngress + sibling("/b"), settings: "ingress: {namespaceLimits: {a: {routes: 1}}}", want: "1 a=works b=refused CapacityExceeded"},
+		{name: "limit", objects: plainIngress + sibling("/b"), settings: "limits: {namespaces: {a: {routes: 1}}}", want: "1 a=works b=refused CapacityExceeded"},
 		{
 			name: "global source list", want: "1 a=differs GlobalProtection b=works controller=GlobalProtection",
 			objects: plainIngress + sibling("/b", "allowlist-source-range: 10.0.0.0/8") + nginxConfigMap("whitelist-source-range: hunter2"),
 		},
 		{name: "global setting", objects: plainIngress + nginxConfigMap("use-proxy-protocol: 'true'"), want: "1 a=works controller=GlobalSetting"},
-		{name: "replaced setting", objects: plainIngress + nginxConfigMap("use-proxy-protocol: 'true'"), settings: "proxyProtocol: true", want: "0 a=works"},
+		{name: "replaced setting", objects: plainIngress + nginxConfigMap("use-proxy-protocol: 'true'"), settings: "listeners: {proxyProtocol: true}", want: "0 a=works"},
 		{name: "flag", objects: plainIngress + nginxController("--default-ssl-certificate, a/b"), want: "1 a=works controller=GlobalSetting"},
 		{name: "watched without class", objects: classless + nginxController("--watch-ingress-without-class"), want: "1 a=refused ClassMissing"},
 		{name: "default class", objects: classless, flags: "--default-class", want: "0 a=works"},
 		{name: "no match", objects: classless, want: "3"},
-		{name: "misspelled setting", objects: plainIngress, settings: "ingress: {sharedHost: []}", want: "3"},
+		{name: "fewer TLS versions", objects: plainIngress + nginxConfigMap("ssl-protocols: TLSv1.3"), settings: "class: nginx", want: "1 a=works controller=GlobalSetting"},
+		{name: "misspelled setting", objects: plainIngress, settings: "tenants: {sharedHost: []}", want: "3"},
 		{name: "List with aliases", objects: "kind: List\nitems:\n- &a " + plainIngress[4:] + "- *a\n", want: "0 a=works"},
 		{name: "alias bomb", objects: plainIngress + "---\na: &a " + strings.Repeat("x", 10000) + "\nb: [" + strings.Repeat("*a,", 100) + "]", want: "3"},
 		{name: "invalid YAML", objects: plainIngress + "---\na: *hunter2", want: "3"},
@@ -174,7 +175,7 @@ func TestPreview_Verdicts(t *testing.T) {
 			args := strings.Fields("-f - " + tc.flags)
 			if tc.settings != "" {
 				args = append(args, "--values", t.TempDir()+"/values.yaml")
-				write(t, args[len(args)-1], "ingress: {extraContext: {"+tc.settings+"}}")
+				write(t, args[len(args)-1], "spec: {ingress: {"+tc.settings+"}}")
 			}
 			if got, _ := previewSummary(t, tc.objects, args...); got != tc.want {
 				t.Errorf("result = %q, want %q", got, tc.want)
@@ -247,9 +248,9 @@ func TestPreview_CarriesConfigMapOver(t *testing.T) {
 		nginxConfigMap(`whitelist-source-range: 10.0.0.0/8, block-cidrs: 10.0.0.1, proxy-body-size: 1k, limit-req-status-code: '429', worker-processes: '2',
 			global-auth-url: 'http://login.sso.svc/', global-auth-signin: /login, proxy-set-headers: old/headers, hide-headers: Server, hsts-preload: 'true',
 			use-gzip: 'true', gzip-types: text/css, ssl-protocols: TLSv1.3, proxy-real-ip-cidr: 0.0.0.0/0`)
-	want, err := yaml.YAMLToJSON([]byte(`ingress: {extraContext: {rateLimitStatus: 429, compressedTypes: [text/html, text/css], tlsVersions: [TLSv1.3],
-		hsts: max-age=31536000; includeSubDomains; preload, ingress: {defaults: {locked: [denylist-source-range], requestHeaders: {x-token: hunter2}, responseHeaders: {server: ''},
-		annotations: {whitelist-source-range: 10.0.0.0/8, denylist-source-range: 10.0.0.1, proxy-body-size: 1k, auth-url: 'http://login.sso.svc/', auth-signin: /login}}}}}`))
+	want, err := yaml.YAMLToJSON([]byte(`spec: {ingress: {traffic: {rateLimitStatus: 429, compressedTypes: [text/html, text/css]}, tls: {versions: [TLSv1.3],
+		hsts: max-age=31536000; includeSubDomains; preload}, defaults: {locked: [denylist-source-range], requestHeaders: {x-token: hunter2}, responseHeaders: {server: ''},
+		annotations: {whitelist-source-range: 10.0.0.0/8, denylist-source-range: 10.0.0.1, proxy-body-size: 1k, auth-url: 'http://login.sso.svc/', auth-signin: /login}}}}`))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -315,7 +316,7 @@ func TestPreview_ValuesRaiseHeaderLimit(t *testing.T) {
 				t.Errorf("without the values: result = %q, want %q", got, tc.before)
 			}
 			_, out, _ := runPlugin(t, tc.objects, "kubectl-retained", "preview", "-f", "-", "-o", "values")
-			if !strings.Contains(out, "\n    maxHeaderBytes: "+tc.bytes) || strings.Contains(out, "Not carried over") {
+			if !strings.Contains(out, "\n    limits:\n      maxHeaderBytes: "+tc.bytes) || strings.Contains(out, "Not carried over") {
 				t.Errorf("want all keys carried over as maxHeaderBytes %s:\n%s", tc.bytes, out)
 			}
 			values := t.TempDir() + "/values.yaml"
@@ -331,7 +332,7 @@ func TestPreview_NamesRiskOfPrivateNetworks(t *testing.T) {
 	for _, name := range []string{"web.b.svc.cluster.local", "db.a", "10.0.0.1"} {
 		for _, format := range []string{"table", "values"} {
 			_, out, _ := runPlugin(t, plainIngress+webService("type: ExternalName, externalName: "+name), "kubectl-retained", "preview", "-f", "-", "-o", format)
-			explains := strings.Contains(out, "ingress.externalNames.allowedNetworks") && strings.Contains(out, "without its protections")
+			explains := strings.Contains(out, "tenants.externalNames.allowedNetworks") && strings.Contains(out, "without its protections")
 			if !explains || strings.Contains(out, "allowedNetworks:") {
 				t.Errorf("%s: want the setting and its risk, but no value for it:\n%s", name, out)
 			}

@@ -110,11 +110,4 @@ func TestAccessLog_CustomFormat(t *testing.T) {
 	if got, want := next(), `200 "Shop" #$HOME`; got != want {
 		t.Errorf("line = %q, want %q", got, want)
 	}
-	for _, format := range []string{"jsno", "%ST'", "%ST\n    bind :1"} {
-		template := loadTemplate(t, ingressTemplate)
-		replaceSetting(`"accessLogFormat":"text"`, `"accessLogFormat":`+strconv.Quote(format))(template)
-		if _, err := renderOnce(t, template, readObjects(t, nil, template)); err == nil {
-			t.Errorf("the format %q was accepted", format)
-		}
-	}
 }

@@ -73,7 +73,7 @@ func TestIngressLibrary_RejectsCiphersThatOldVersionsCannotUse(t *testing.T) {
 	for _, ciphers := range []string{"ECDHE+AESGCM:ECDHE+CHACHA20", "ECDHE-RSA-AES128-SHA256:!aNULL:@SECLEVEL=0", "HIGH:@SECLEVEL=2", "HIGH:!SHA1"} {
 		template := loadTemplate(t, ingressTemplate)
 		withTLSSettings(t, "TLSv1.1", ciphers)(template)
-		if _, err := renderOnce(t, template, readObjects(t, nil, template)); err == nil || !strings.Contains(err.Error(), "tlsCiphers must") {
+		if _, err := renderOnce(t, template, readObjects(t, nil, template)); err == nil || !strings.Contains(err.Error(), "tls.ciphers must") {
 			t.Errorf("%s: error = %v, want one about tlsCiphers", ciphers, err)
 		}
 	}

@@ -195,14 +195,3 @@ func TestIngressLibrary_HealthPathAndTenantsDoNotShadowEachOther(t *testing.T) {
 		t.Errorf("without a host: status = %d, want 200", got)
 	}
 }
-
-func TestIngressLibrary_RejectsInvalidHTTPSettings(t *testing.T) {
-	for from, value := range map[string]string{`"hsts":""`: "true", `"healthPath":"/holdfast-healthz"`: `"/a b"`, `"maxHeaderBytes":24576`: `"32k"`, `"keepAliveSeconds":65`: `"5m"`} {
-		name, _, _ := strings.Cut(from, ":")
-		template := loadTemplate(t, ingressTemplate)
-		replaceSetting(from, name+":"+value)(template)
-		if _, err := renderOnce(t, template, readObjects(t, nil, template)); err == nil || !strings.Contains(err.Error(), strings.Trim(name, `"`)+" must") {
-			t.Errorf("%s: %s: error = %v, want one about the setting", name, value, err)
-		}
-	}
-}

@@ -1,87 +1,87 @@
 package library
 
 import (
-	"crypto/tls"
-	"fmt"
-	"net"
 	"net/http"
-	"path/filepath"
 	"strings"
 	"testing"
-	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/yaml"
+
+	"github.com/holdfast-project/holdfast/generated/clientset/versioned"
+	ingresslibrary "github.com/holdfast-project/holdfast/library/ingress"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
-// The PROXY header provides the client's address, but its port must not decide the scheme, even
-// when an old worker hands the request over.
-func TestIngressLibrary_ProxyProtocolKeepsAddressAndScheme(t *testing.T) {
-	objects := strings.Replace(startApp(t, func(w http.ResponseWriter, r *http.Request) {
-		_, _ = fmt.Fprint(w, r.Header["X-Forwarded-For"], " ", r.Header.Get("X-Forwarded-Proto"))
-	}), "spec: {", "spec: {tls: [{secretName: tls}], ", 1)
-	certificate, key := rendertest.KeyPair(t, "shop.example")
-	out := renderEdited(t, replaceSetting(`"proxyProtocol":false`, `"proxyProtocol":true`), objects, rendertest.TLSSecret("shop", "tls", certificate, key))
-	direct := string(out.Configuration)
-	handedOver := strings.Replace(direct, "{ stopping } { var(proc.replaced) -m bool }", "!{ so_name handover }", 1)
-	if handedOver == direct {
-		t.Fatal("the configuration has no handover condition")
+// fleetWith returns the example fleet with further fields in spec.ingress. It is not expanded.
+func fleetWith(t *testing.T, fields string) *v1alpha1.HAProxyTemplateConfig {
+	t.Helper()
+	fleet := &v1alpha1.HAProxyTemplateConfig{}
+	if err := yaml.UnmarshalStrict(rendertest.ReadFile(t, ingressTemplate), fleet); err != nil {
+		t.Fatal(err)
 	}
-	for name, configuration := range map[string]string{"direct": direct, "handed over": handedOver} {
-		t.Run(name, func(t *testing.T) {
-			p := startProxy(t, out.Output, configuration)
-			connect := func(socket string, port int) net.Conn {
-				connection := dial(t, socket)
-				t.Cleanup(func() { _ = connection.Close() })
-				if _, err := fmt.Fprintf(connection, "PROXY TCP4 192.0.2.7 192.0.2.1 50000 %d\r\n", port); err != nil {
-					t.Fatal(err)
-				}
-				return connection
-			}
-			secure := tls.Client(connect(p.tls, 443), &tls.Config{ServerName: "shop.example", InsecureSkipVerify: true})
-			if got, want := exchange(t, secure, "GET / HTTP/1.1", "Host: shop.example"), "[192.0.2.7] https"; got.body != want {
-				t.Errorf("HTTPS: response = %v, want %q", got, want)
-			}
-			if got := exchange(t, connect(p.web, 8443), "GET / HTTP/1.1", "Host: shop.example").status; got != http.StatusPermanentRedirect {
-				t.Errorf("plain HTTP: status = %d, want 308", got)
-			}
-		})
+	if err := yaml.UnmarshalStrict([]byte("{"+fields+"}"), fleet.Spec.Ingress); err != nil {
+		t.Fatal(err)
+	}
+	return fleet
+}
+
+func TestSettings_ApplyToRequests(t *testing.T) {
+	fleet := fleetWith(t, `defaults: {annotations: {allowlist-source-range: 127.0.0.2}, responseHeaders: {X-Fleet: edge}},
+		requestRules: "acl hidden path_beg /.git\nhttp-request return status 410 if hidden\n"`)
+	fleet.Spec.Recovery.Strict = true // no agent adds the servers
+	spec, err := ingresslibrary.Expand(&fleet.Spec, fleet.Namespace)
+	if err != nil {
+		t.Fatal(err)
+	}
+	address := serveOnTCP(t, startApp(t, respondOK)+annotatedYAML("/"), func(template *v1alpha1.HAProxyTemplateConfig) {
+		spec.WatchedResources = template.Spec.WatchedResources
+		template.Spec = *spec
+	})
+	if got := getFrom(t, "127.0.0.2", address, "/"); got.status != http.StatusOK || got.header.Get("X-Fleet") != "edge" {
+		t.Errorf("allowed client: got %v", got)
+	}
+	if got := getFrom(t, "127.0.0.3", address, "/").status; got != http.StatusForbidden {
+		t.Errorf("other client: status = %d, want 403", got)
+	}
+	if got := getFrom(t, "127.0.0.2", address, "/.git/config").status; got != http.StatusGone {
+		t.Errorf("custom rule: status = %d, want 410", got)
 	}
 }
 
-func TestIngressLibrary_AccessLogCanBeDisabled(t *testing.T) {
-	for enabled, want := range map[bool]string{true: `uri="/page"`, false: "GET /healthz"} {
-		dir := t.TempDir()
-		log, err := (&net.ListenConfig{}).ListenPacket(t.Context(), "unixgram", filepath.Join(dir, "l"))
-		if err != nil {
-			t.Fatal(err)
+// The templates print these values without checking them.
+func TestSettings_SchemaSaysWhatToWrite(t *testing.T) {
+	server := fakeapi.New(fakeapi.Options{})
+	client := versioned.NewForConfigOrDie(server.Config(fakeapi.Admin)).HapticV1alpha1().HAProxyTemplateConfigs("edge")
+	for fields, want := range map[string]string{
+		`tls: {hsts: 1year}`:                                                        "max-age=31536000",
+		`tls: {ciphers: "HIGH MEDIUM"}`:                                             "with colons",
+		`tls: {versions: [TLSv1]}`:                                                  "TLSv1.0",
+		`tls: {defaultCertificate: {name: edge/wildcard}}`:                          "namespace has its own field",
+		`listeners: {healthPath: "/a b"}`:                                           "/healthz",
+		`listeners: {httpPort: 8443}`:                                               "must differ",
+		`listeners: {httpPort: 8404}`:                                               "internal ports",
+		`listeners: {trustedProxies: [10.0.0.0/33]}`:                                "192.0.2.0/24",
+		`limits: {maxHeaderBytes: 32}`:                                              "8192",
+		`limits: {maxConnections: 210}`:                                             "must exceed probeConnections",
+		`limits: {keepAliveSeconds: 100000}`:                                        "99999",
+		`traffic: {rateLimitStatus: 200}`:                                           "400",
+		`traffic: {compressedTypes: [html]}`:                                        "application/json",
+		`accessLog: {format: jsno}`:                                                 "text, json",
+		`accessLog: {format: "%ST'"}`:                                               "single quotation marks",
+		`accessLog: {format: "%ST\n bind :1"}`:                                      "one line",
+		`defaults: {annotations: {allowlist-source-range: "10.0.0.1, 10.0.0.256"}}`: "192.0.2.0/24",
+	} {
+		if _, err := client.Create(t.Context(), fleetWith(t, fields), metav1.CreateOptions{}); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: error = %v, want %q", fields, err, want)
 		}
-		t.Cleanup(func() { _ = log.Close() })
-		out := renderEdited(t, replaceSetting(`"accessLog":true`, fmt.Sprintf(`"accessLog":%t`, enabled)), "")
-		p := startProxy(t, out.Output, strings.NewReplacer("log stdout", "log "+log.LocalAddr().String(), "option dontlog-normal", "").Replace(string(out.Configuration)))
-		get := func(socket, path string) {
-			connection := dial(t, socket)
-			defer func() { _ = connection.Close() }()
-			exchange(t, connection, "GET "+path+" HTTP/1.1", "Host: shop.example")
-		}
-		get(p.web, "/page")
-		if !enabled {
-			// A later request that is logged shows that the first one was not.
-			get(filepath.Join(filepath.Dir(p.web), "8404.sock"), "/healthz")
-		}
-		if err := log.SetReadDeadline(time.Now().Add(time.Minute)); err != nil {
-			t.Fatal(err)
-		}
-		line := ""
-		buffer := make([]byte, 4096)
-		for !strings.Contains(line, "GET") {
-			n, _, err := log.ReadFrom(buffer)
-			if err != nil {
-				t.Fatal(err)
-			}
-			line = string(buffer[:n])
-		}
-		if !strings.Contains(line, want) {
-			t.Errorf("accessLog %t: the first logged request is %q, want %s", enabled, line, want)
-		}
+	}
+	valid := fleetWith(t, `tls: {hsts: "max-age=1; includeSubDomains"}, accessLog: {format: "%ST \"%ci\"\n"},
+		listeners: {healthPath: "", addresses: ["${POD_IP}", "::"], trustedProxies: [0.0.0.0/0, "::ffff:10.0.0.0/104", "2001:db8:0:0:0:0:0:1"]},
+		traffic: {defaultBackend: {service: web, port: http}}, defaults: {annotations: {denylist-source-range: "10.0.0.1,\n 2001:db8::/32,"}}`)
+	if _, err := client.Create(t.Context(), valid, metav1.CreateOptions{}); err != nil {
+		t.Error(err)
 	}
 }

@@ -183,13 +183,8 @@ func TestView_UnknownAccess(t *testing.T) {
 	objects := other + accessYAML("a", "a.example", "/", fromOffice)
 	first := renderObjects(t, objects)
 	open := renderObjects(t, other+accessYAML("a", "a.example", "/", unprotected))
-	withSnippet := func(name string) *render.RenderedOutput {
-		return renderEdited(t, func(c *v1alpha1.HAProxyTemplateConfig) {
-			c.Spec.TemplateSnippets[name] = v1alpha1.Template{Template: "\n# own"}
-		}, objects)
-	}
-	extended := withSnippet("requestRules")
-	modified := withSnippet("sourceLists")
+	extended := renderEdited(t, func(c *v1alpha1.HAProxyTemplateConfig) { c.Spec.Ingress.RequestRules = "# own" }, objects)
+	modified := renderEdited(t, func(c *v1alpha1.HAProxyTemplateConfig) { c.Spec.Ingress = nil }, objects)
 	drifting := liveAfter(first, first)
 	drifting.Report.Drift = []fleetstatus.Drift{{}}
 	for name, tc := range map[string]struct {

@@ -1,0 +1,175 @@
+package library
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	"sigs.k8s.io/yaml"
+
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+func decodeSpec(t *testing.T, fields string) *v1alpha1.HAProxyTemplateConfigSpec {
+	t.Helper()
+	spec := &v1alpha1.HAProxyTemplateConfigSpec{}
+	if err := yaml.UnmarshalStrict([]byte("{"+fields+"}"), spec); err != nil {
+		t.Fatal(err)
+	}
+	return spec
+}
+
+func mustExpand(t *testing.T, fields string) *v1alpha1.HAProxyTemplateConfigSpec {
+	t.Helper()
+	spec := decodeSpec(t, fields)
+	expanded, err := Expand(spec, "edge")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff(decodeSpec(t, fields), spec); diff != "" {
+		t.Errorf("Expand modified its argument (-want +got):\n%s", diff)
+	}
+	return expanded
+}
+
+func TestExpand_ErrorsNameTheField(t *testing.T) {
+	for fields, want := range map[string]string{
+		"": "spec: set exactly one",
+		"ingress: {}, haproxyConfig: {template: x}":                      "spec: set exactly one",
+		"ingress: {}, templatingSettings: {extraContext: {hsts: x}}":     "spec.templatingSettings.extraContext:",
+		"ingress: {}, maps: {hosts.map: {template: x}}":                  "spec.maps:",
+		"ingress: {}, files: {auth.spoe: {template: x}}":                 "spec.files:",
+		"ingress: {}, templateSnippets: {access: {template: x}}":         "spec.templateSnippets:",
+		"ingress: {}, templateSnippets: {requestRules: {template: x}}":   "spec.templateSnippets:",
+		"ingress: {}, watchedResources: {ingresses: {}}":                 "spec.watchedResources:",
+		"ingress: {}, rollout: {probes: [{name: https}]}":                "spec.rollout.probes:",
+		"ingress: {listeners: {trustedProxies: ['1::2::3']}}":            "spec.ingress.listeners.trustedProxies:",
+		"ingress: {limits: {namespaces: {Shop: {}}}}":                    "spec.ingress.limits.namespaces:",
+		"ingress: {traffic: {errorPages: {'200': x}}}":                   "spec.ingress.traffic.errorPages:",
+		"ingress: {tenants: {authURLs: [x]}}":                            "spec.ingress.tenants.authURLs:",
+		"ingress: {defaults: {annotations: {allowlist-source-rang: x}}}": "spec.ingress.defaults: annotations:",
+	} {
+		if _, err := Expand(decodeSpec(t, fields), "edge"); err == nil || !strings.HasPrefix(err.Error(), want) {
+			t.Errorf("%s: error = %v, want %q", fields, err, want)
+		}
+	}
+}
+
+func TestExpand_KeepsAdditions(t *testing.T) {
+	spec := mustExpand(t, "ingress: {listeners: {httpPort: 80}}, maps: {own.map: {template: x}}, rollout: {probes: [{name: own, protocol: HTTP, port: 80}]}")
+	want := []v1alpha1.RolloutProbe{{Name: "http", Protocol: "TCP", Port: 80}, {Name: "https", Protocol: "TCP", Port: 8443}, {Name: "own", Protocol: "HTTP", Port: 80}}
+	if diff := cmp.Diff(want, spec.Rollout.Probes); diff != "" {
+		t.Errorf("probes (-want +got):\n%s", diff)
+	}
+	if got, want := len(spec.Maps), len(mustExpand(t, "ingress: {}").Maps)+1; got != want {
+		t.Errorf("got %d maps, want %d", got, want)
+	}
+}
+
+func TestExpand_WatchesCoverNamedObjects(t *testing.T) {
+	spec := mustExpand(t, `ingress: {watch: {namespaces: [shop]},
+		tls: {defaultCertificate: {namespace: certs, name: a}, fallbackCertificate: {namespace: generated, name: b}},
+		traffic: {defaultBackend: {namespace: errors, service: a, port: 80}},
+		tenants: {authURLs: ['http://a.login.svc/', 'https://login.example.com/'], sharedClientCAs: [pki/a]},
+		defaults: {annotations: {auth-url: 'http://a.sso.svc/', auth-type: basic, auth-secret: users/a}}}`)
+	got := map[string]string{}
+	for name, resource := range spec.WatchedResources {
+		got[name] = strings.Join(resource.Namespaces, " ")
+	}
+	const secrets = "certs generated pki shop users"
+	want := map[string]string{
+		"classes": "", "terminating": "", "ingresses": "shop", "services": "edge errors login shop sso",
+		"certificates": secrets, "referenced": secrets, "fallback": "generated",
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("namespaces (-want +got):\n%s", diff)
+	}
+}
+
+func TestValues_KeepExplicitlyEmptySettings(t *testing.T) {
+	spec := decodeSpec(t, `ingress: {listeners: {healthPath: ""}, accessLog: {enabled: false}, traffic: {outlierDetection: false}, publish: {service: {name: ""}}}`)
+	values, _, err := Values(spec.Ingress, "edge")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for path, want := range map[string]any{"healthPath": "", "accessLog": false, "outlierDetection": false, "ingress.publishService.name": ""} {
+		if got := getPath(values, path); got != want {
+			t.Errorf("%s = %v, want %v", path, got, want)
+		}
+	}
+}
+
+type fieldSchema struct {
+	Description string
+	Default     any
+	Properties  map[string]fieldSchema
+}
+
+// A field that settings lacks would be accepted and have no effect.
+func TestSettings_MatchTheCRD(t *testing.T) {
+	raw, err := os.ReadFile("../../manifests/base/crd/haproxy-haptic.org_haproxytemplateconfigs.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var crd struct {
+		Spec struct {
+			Versions []struct {
+				Schema struct{ OpenAPIV3Schema fieldSchema }
+			}
+		}
+	}
+	if err := yaml.Unmarshal(raw, &crd); err != nil {
+		t.Fatal(err)
+	}
+	defaults := map[string]any{"watch": nil, "requestRules": nil}
+	for _, s := range settings {
+		defaults[s.field] = s.byDefault
+	}
+	var visit func(prefix string, group fieldSchema)
+	visit = func(prefix string, group fieldSchema) {
+		for name, field := range group.Properties {
+			byDefault, isSetting := defaults[prefix+name]
+			delete(defaults, prefix+name)
+			switch {
+			case field.Default != nil:
+				t.Errorf("%s%s has a default in the CRD", prefix, name)
+			case isSetting && !documentsDefault(field.Description, byDefault):
+				t.Errorf("the description of %s%s lacks its default %v", prefix, name, byDefault)
+			case !isSetting && field.Properties == nil:
+				t.Errorf("%s%s is missing from settings", prefix, name)
+			case !isSetting:
+				visit(prefix+name+".", field)
+			}
+		}
+	}
+	visit("", crd.Spec.Versions[0].Schema.OpenAPIV3Schema.Properties["spec"].Properties["ingress"])
+	if len(defaults) > 0 {
+		t.Errorf("settings that the CRD lacks: %v", defaults)
+	}
+}
+
+func documentsDefault(description string, value any) bool {
+	switch text := fmt.Sprint(value); text {
+	case "<nil>", "", "[]", "map[]":
+		return true
+	default:
+		return strings.Contains(strings.NewReplacer("\n", " ", `"`, "", ",", "").Replace(description), "Defaults to "+text+".")
+	}
+}
+
+func TestSnippetFiles_HaveOnlyCommentsAndUniqueSnippets(t *testing.T) {
+	count := 0
+	for _, file := range snippetFiles() {
+		count += strings.Count(readFile(file), "{{ define ")
+		rest := snippetDefinition.ReplaceAllString(readFile(file), "")
+		if line := regexp.MustCompile(`(?m)^[^#\n].*`).FindString(rest); line != "" {
+			t.Errorf("%s: this line is in no snippet: %s", file, line)
+		}
+	}
+	if got := len(templates().TemplateSnippets); got != count {
+		t.Errorf("got %d snippets from %d definitions", got, count)
+	}
+}
