@@ -11,7 +11,11 @@ library of the plugin's own release. The command changes nothing.
 
 You can edit the result, and apply it as a custom template. Upgrades then no
 longer update its rules, and the access to its routes is reported as Unknown.
-To add only a few rules, use spec.ingress.requestRules instead.`
+To add only a few rules, use spec.ingress.requestRules instead.
+
+Exit codes:
+  0  the template was printed
+  3  invalid usage, unreadable input, or an invalid template`
 
 const expandExamples = `  # Save the complete template of a fleet
   %[1]s expand -n edge > custom.yaml

@@ -18,6 +18,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	ingresslibrary "github.com/holdfast-project/holdfast/library/ingress"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/docs"
@@ -143,6 +144,23 @@ func TestOnCall_RoleAllowsAllPreviews(t *testing.T) {
 	c.expect("resume"+unattended, "Removed the pin", "!could not be previewed")
 	c.Template.Spec.Recovery.Strict = true
 	c.expect("diff -f -", "x.example")
+}
+
+func TestOnCall_OtherLibrary(t *testing.T) {
+	c := newOnCall(t)
+	expanded, err := ingresslibrary.Expand(&c.Template.Spec, c.Template.Namespace)
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.Template.Status.ObservedGeneration = c.Template.Generation
+	c.Template.Status.Library = v1alpha1.LibraryStatus{Release: "v0.9.0", Digest: ingresslibrary.Digest(expanded)}
+	c.expect("expand", "frontend web")
+	c.expect("diff -f -", "x.example", "!v0.9.0")
+
+	c.Template.Status.Library.Digest = "other"
+	c.expect("diff -f -", "x.example", "use the plugin of release v0.9.0")
+	c.expect("pause"+unattended, "Set the pin")
+	c.expect("resume"+unattended, "WARNING: another Ingress library", "v0.9.0", "Removed the pin")
 }
 
 func TestOnCall_OneID(t *testing.T) {

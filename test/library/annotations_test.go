@@ -165,6 +165,7 @@ func TestIngress_TemplateWithoutAnnotationRulesFailsClosed(t *testing.T) {
 	}
 	for backends, denied := range map[string]int{"{{ backend (ingress).Backends }}": http.StatusForbidden, fromParts: http.StatusServiceUnavailable} {
 		edit := func(template *v1alpha1.HAProxyTemplateConfig) {
+			template.Spec.Ingress = nil
 			template.Spec.Maps = map[string]v1alpha1.Template{"prefix.map": {Template: `{{ (ingress).Prefixes | join "\n" }}` + "\n"}}
 			template.Spec.HAProxyConfig.Template = "global\n default-path config\ndefaults\n mode http\nfrontend web\n bind \"0.0.0.0:8080\"\n" +
 				" http-request set-var(txn.to) base,concat(/),map_beg({{ mapPath \"prefix.map\" }})\n use_backend %[var(txn.to)]\n" +

@@ -33,25 +33,23 @@ import (
 type clusterState struct {
 	objects string
 	secrets []*unstructured.Unstructured
-	// rule is added to the backend for requests without a route.
+	// rule is the value of requestRules.
 	rule string
 	// hasDefault means that the Secret shop/tls is the default certificate.
 	hasDefault bool
 }
 
-func (s clusterState) addRule(template *v1alpha1.HAProxyTemplateConfig) {
-	text := &template.Spec.HAProxyConfig.Template
-	*text = strings.Replace(*text, "\nbackend no_route\n", "\nbackend no_route\n    "+s.rule+"\n", 1)
+func (s clusterState) addRule(t *testing.T, template *v1alpha1.HAProxyTemplateConfig) {
+	template.Spec.TemplateSnippets = expanded(t, s.template(t)).Spec.TemplateSnippets
 }
 
 func (s clusterState) template(t *testing.T) *v1alpha1.HAProxyTemplateConfig {
-	template := loadStreamedLibrary(t)
+	template := fleetWith(t, "")
 	template.Name = clitest.TemplateName
 	template.UID = clitest.TemplateUID
-	s.addRule(template)
+	template.Spec.Ingress.RequestRules = s.rule
 	if s.hasDefault {
-		settings := &template.Spec.TemplatingSettings.ExtraContext.Raw
-		*settings = []byte(strings.Replace(string(*settings), `"fallbackCertificate":`, `"defaultCertificate":{"namespace":"shop","name":"tls"},"fallbackCertificate":`, 1))
+		template.Spec.Ingress.TLS.DefaultCertificate = &v1alpha1.NamespacedReference{Namespace: "shop", Name: "tls"}
 	}
 	return template
 }
@@ -65,14 +63,14 @@ func (s clusterState) output(t *testing.T) *checkpoint.Output {
 		issuedFallback = rendertest.TLSSecret("edge", "holdfast-fallback-certificate", certificate, key)
 		issuedFallback.Object["type"] = "Opaque"
 	}
-	return renderEdited(t, func(template *v1alpha1.HAProxyTemplateConfig) { *template = *s.template(t) }, s.objects, append(s.secrets, issuedFallback)...).Output
+	return renderEdited(t, func(template *v1alpha1.HAProxyTemplateConfig) { *template = *expanded(t, s.template(t)) }, s.objects, append(s.secrets, issuedFallback)...).Output
 }
 
 // cluster serves the checkpoints of e, and the template and objects of s. It forbids Secrets outside of the fleet's namespace.
 func (s clusterState) cluster(t *testing.T, e *clitest.Fixture) *cli.Cluster {
 	e.Template.Spec = s.template(t).Spec
 	stored := e.WithAPI(t)
-	watched := rendertest.WatchedObjects(t, []byte(s.objects), e.Template)
+	watched := rendertest.WatchedObjects(t, []byte(s.objects), expanded(t, e.Template))
 	responses := map[string]any{"v1": metav1.APIResourceList{APIResources: []metav1.APIResource{
 		{Name: "ingresses", Kind: "Ingress", Namespaced: true}, {Name: "services", Kind: "Service", Namespaced: true},
 		{Name: "ingressclasses", Kind: "IngressClass"}, {Name: "namespaces", Kind: "Namespace"},
@@ -227,12 +225,12 @@ func TestPreviews_NameWhatRequestsNotice(t *testing.T) {
 	values := map[string]int{}
 	p := startAuthPod(t)
 	deploy := func() (clusterState, map[string]reply) {
-		s := clusterState{objects: services, rule: fmt.Sprint("http-request return status 41", values["template"]%2)}
+		s := clusterState{objects: services, rule: fmt.Sprint("http-request return status 41", values["template"]%2, " if { hdr(host) other.test }")}
 		s.secrets = append(s.secrets, passwordSecret("users", "auth", []string{"ann:", "bob:"}[values["Secret"]%2]+apr1Hash))
 		for _, name := range slices.Sorted(maps.Keys(ingresses)) {
 			s.objects += strings.ReplaceAll(ingresses[name], "#", fmt.Sprint(1+values[name]%2))
 		}
-		p.edit = s.addRule
+		p.edit = func(template *v1alpha1.HAProxyTemplateConfig) { s.addRule(t, template) }
 		p.deploy(s.objects, s.secrets...)
 		replies := map[string]reply{}
 		for _, host := range []string{"shop.example", "a.shop.example", "login.example", "other.test"} {

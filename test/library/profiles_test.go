@@ -27,6 +27,7 @@ func profilesOf(out *render.RenderedOutput) map[string]string {
 }
 
 func withoutLightProfile(template *v1alpha1.HAProxyTemplateConfig) {
+	template.Spec.Ingress = nil
 	config := &template.Spec.HAProxyConfig
 	config.Template = strings.Replace(config.Template, "defaults light", "defaults unused", 1)
 }
@@ -57,6 +58,7 @@ func TestLightProfile_ServesOnlyRoutesThatItImplements(t *testing.T) {
 		{"default protection", app(), withDefaults(t, "annotations: {"+onlyOthers+"}"), features, 403, 403},
 		{"older template", app(), withoutLightProfile, features, 200, 413},
 		{"operator's rule", app(), func(template *v1alpha1.HAProxyTemplateConfig) {
+			template.Spec.Ingress = nil
 			snippets := template.Spec.TemplateSnippets
 			snippets["features"] = v1alpha1.Template{Template: "http-request deny\n" + snippets["features"].Template}
 		}, features, 403, 403},

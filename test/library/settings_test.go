@@ -28,17 +28,23 @@ func fleetWith(t *testing.T, fields string) *v1alpha1.HAProxyTemplateConfig {
 	return fleet
 }
 
-func TestSettings_ApplyToRequests(t *testing.T) {
-	fleet := fleetWith(t, `defaults: {annotations: {allowlist-source-range: 127.0.0.2}, responseHeaders: {X-Fleet: edge}},
-		requestRules: "acl hidden path_beg /.git\nhttp-request return status 410 if hidden\n"`)
-	fleet.Spec.Recovery.Strict = true // no agent adds the servers
+func expanded(t *testing.T, fleet *v1alpha1.HAProxyTemplateConfig) *v1alpha1.HAProxyTemplateConfig {
+	t.Helper()
 	spec, err := ingresslibrary.Expand(&fleet.Spec, fleet.Namespace)
 	if err != nil {
 		t.Fatal(err)
 	}
+	return &v1alpha1.HAProxyTemplateConfig{ObjectMeta: fleet.ObjectMeta, Spec: *spec}
+}
+
+func TestSettings_ApplyToRequests(t *testing.T) {
+	fleet := fleetWith(t, `defaults: {annotations: {allowlist-source-range: 127.0.0.2}, responseHeaders: {X-Fleet: edge}},
+		requestRules: "acl hidden path_beg /.git\nhttp-request return status 410 if hidden\n"`)
+	fleet.Spec.Recovery.Strict = true // no agent adds the servers
+	spec := expanded(t, fleet).Spec
 	address := serveOnTCP(t, startApp(t, respondOK)+annotatedYAML("/"), func(template *v1alpha1.HAProxyTemplateConfig) {
 		spec.WatchedResources = template.Spec.WatchedResources
-		template.Spec = *spec
+		template.Spec = spec
 	})
 	if got := getFrom(t, "127.0.0.2", address, "/"); got.status != http.StatusOK || got.header.Get("X-Fleet") != "edge" {
 		t.Errorf("allowed client: got %v", got)

@@ -62,3 +62,20 @@ func expandedSpec(template *v1alpha1.HAProxyTemplateConfig) *v1alpha1.HAProxyTem
 	}
 	return spec
 }
+
+// noteOtherLibrary reports if the fleet's leader expands the installed template differently than this plugin.
+func (r *run) noteOtherLibrary(installed *v1alpha1.HAProxyTemplateConfig) (differs bool) {
+	fleet := installed.Status.Library
+	if installed.Spec.Ingress == nil || fleet.Digest == "" {
+		return false
+	}
+	if installed.Status.ObservedGeneration != installed.Generation {
+		r.report.assume("The fleet has the Ingress library of this plugin. Its status is outdated, so that was not compared.")
+		return false
+	}
+	if fleet.Digest == library.Digest(expandedSpec(installed)) {
+		return false
+	}
+	r.report.Skip("the fleet's own HAProxy rules and defaults, because its Ingress library differs from the plugin's; use the plugin of release %s", fleet.Release)
+	return true
+}

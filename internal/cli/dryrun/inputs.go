@@ -70,6 +70,7 @@ func (r *run) load(ctx context.Context) (current, proposed inputs, err error) {
 	if r.Cluster != nil {
 		r.setNamespaces()
 		r.noteStatus(current.template)
+		r.noteOtherLibrary(current.template)
 	}
 	r.report.Template = id.namespace + "/" + id.name
 

@@ -45,6 +45,10 @@ func PrintPending(ctx context.Context, out io.Writer, cluster *cli.Cluster, name
 			change.Text += " (uncertain: rendered with empty HTTP resources)"
 		}
 	}
+	if r.noteOtherLibrary(current.template) {
+		r.report.FleetUncertain = true
+		r.report.Warn("another Ingress library", "the changes of the fleet's settings may come from the plugin's release")
+	}
 	r.noteDefaultCertificate(ctx, pending)
 	r.report.assume("HAProxy accepts the configuration. This preview does not run haproxy -c.")
 	for _, p := range pending.Problems {
