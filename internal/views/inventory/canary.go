@@ -16,6 +16,7 @@ import (
 func canaryView(c fencing.CanaryRecord, fallback time.Time) views.Canary {
 	c.PodName = sanitizeName(c.PodName, validation.DNS1123SubdomainMaxLength)
 	c.Probe = sanitizeName(c.Probe, validation.DNS1123LabelMaxLength)
+	c.Release = sanitizeName(c.Release, validation.DNS1123LabelMaxLength)
 	c.Reason = fencing.CanaryReason(sanitizeName(string(c.Reason), validation.DNS1123LabelMaxLength))
 	if year := c.Since.UTC().Year(); year < 1970 || year > 9999 {
 		c.Since = fallback

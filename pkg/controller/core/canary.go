@@ -157,14 +157,10 @@ func (m *Machine) rejectCanary(result fencing.CanaryResult) {
 
 // canaryOf returns the last canary of a template revision, or nil.
 func (m *Machine) canaryOf(template string) *fencing.CanaryRecord {
-	newest := &m.latest.Newest
-	for last := m.canary.OfTemplate(); last != nil; last = last.Displaced {
-		rejectsEdit := template == newest.Template && last.Spec != "" && last.Spec == newest.Spec
-		if last.Template == template || rejectsEdit {
-			return last
-		}
+	if template == m.latest.Newest.Template {
+		return m.canary.OfRevision(template, m.latest.Newest.Spec)
 	}
-	return nil
+	return m.canary.OfRevision(template, "")
 }
 
 // canaryFailure returns the rejection of the newest template by its canary, or nil if none is in force.

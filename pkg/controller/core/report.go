@@ -88,10 +88,7 @@ func (m *Machine) Report() QueueReport {
 		r.NewestAccepted = r.Output != nil
 	} else {
 		r.CanaryPhase = m.canaryPhase()
-		r.TemplateFailure = cmp.Or(m.latest.Newest.Failure, m.canaryFailure())
-		if m.templateHold != nil && r.CanaryPhase == CanaryNone {
-			r.TemplateFailure = cmp.Or(r.TemplateFailure, m.templateHold.failure)
-		}
+		r.TemplateFailure = m.templateFailure()
 		hasEarlierSpec := m.mayRenderBase() || m.otherCandidate(m.latest.Newest.Template) != ""
 		r.TemplateHeld = r.TemplateFailure != nil && hasEarlierSpec
 	}
@@ -132,6 +129,15 @@ func (h Held) degradation() *build.Failure {
 		return &build.Failure{Reason: h.Reason, Message: "the template cannot render " + h.Key.String() + ": " + message}
 	}
 	return nil
+}
+
+// templateFailure returns why the newest template, which must differ from the base's, is not accepted. It may be nil.
+func (m *Machine) templateFailure() *build.Failure {
+	failure := cmp.Or(m.latest.Newest.Failure, m.canaryFailure())
+	if m.templateHold != nil && m.canaryPhase() == CanaryNone {
+		return cmp.Or(failure, m.templateHold.failure)
+	}
+	return failure
 }
 
 func (m *Machine) canaryPhase() CanaryPhase {
