@@ -205,6 +205,7 @@ linters:
           - github.com/holdfast-project/holdfast/library/
           - github.com/holdfast-project/holdfast/pkg/apis/
           - github.com/holdfast-project/holdfast/pkg/registry/
+          - github.com/holdfast-project/holdfast/manifests$
           deny:
           - {pkg: github.com/holdfast-project/holdfast/, desc: see internal/cli/doc.go}
         group-issuer:

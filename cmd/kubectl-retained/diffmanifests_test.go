@@ -79,7 +79,9 @@ func TestDiffManifests_Results(t *testing.T) {
 		{"removed setting", customTemplate("dataplane: {deploymentTimeout: 15s},", ""), customTemplate("", ""), 1, "deploymentTimeout: 15s -> (none)"},
 		{"probe with a token", customTemplate("", ""), customTemplate("rollout: {probes: [{name: a, protocol: HTTP, port: 80, path: /hunter2}]},", ""), 1, "spec.rollout.probes: changed"},
 		{"defaulted setting", customTemplate("controller: {leaderElection: {enabled: true}},", ""), customTemplate("", ""), 0, "NoChange"},
-		{"other pods", customTemplate("", ""), customTemplate("podSelector: {matchLabels: {a: b}},", ""), 2, "spec.podSelector"},
+		{"other pods", customTemplate("", ""), customTemplate("podSelector: {matchLabels: {a: b}},", ""), 4, "spec.podSelector"},
+		{"default pods", customTemplate("podSelector: {matchLabels: {a: b}},", ""), customTemplate("", ""), 2, "spec.podSelector"},
+		{"defaulted pods", customTemplate("podSelector: {matchLabels: {app.kubernetes.io/name: holdfast-proxy}},", ""), customTemplate("", ""), 0, "NoChange"},
 		{"no template", "", plainIngress, exitError, "no matching HAProxyTemplateConfig"},
 		{"no objects", "", "", exitError, "no Kubernetes objects"},
 		{"backup", "", read(t, testdataDir+"healthy.yaml"), exitError, "specify FROM and TO"},
@@ -172,7 +174,7 @@ func TestDiffManifests_HostileFiles(t *testing.T) {
 		{"escape sequence", customTemplate("", "{{ fail `\x1b[2J` }}"), 4, "rendering fails"},
 		{"CI command", customTemplate("", "{{ fail `##vso[task.uploadfile]` }}"), 4, "#?vso["},
 		{"kubeconfig", customTemplate("watchedResources: {c: {apiVersion: v1, resources: configs}},", `# read{{ if resources "c" }}{{ fail "found" }}{{ end }}`) + "---\n{apiVersion: v1, kind: Config, users: [hunter2]}", 1, "haproxy.cfg"},
-		{"wrong type in a template", customTemplate("maps: 1,", ""), 4, "decoding"},
+		{"wrong type in a template", customTemplate("maps: 1,", ""), 4, "spec.maps: must be of type object"},
 		{"wrong type in an object", libraryTemplate(t) + webService("ports: [1, null], type: [], clusterIP: {}"), 4, "rendering fails"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

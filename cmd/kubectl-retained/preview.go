@@ -60,7 +60,7 @@ func newPreviewCommand(o *options) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				request.Settings, err = previewio.ParseSettings(content)
+				request.Settings, err = previewio.ParseSettings(cmd.Context(), content)
 				if err != nil {
 					return fmt.Errorf("reading %s: %w", valuesFile, err)
 				}

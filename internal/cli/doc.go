@@ -17,6 +17,6 @@
 //     creation timestamps are used.
 //
 // This group may import views, stored, ingress, haproxy, render/routing, apiserver/logstore, package endpoints, the
-// Ingress library, the API packages and util, but no code that deploys. Only package dryrun may import the renderer, so
+// Ingress library, the API packages, the embedded CRD and util, but no code that deploys. Only package dryrun may import the renderer, so
 // that the other commands work whatever a template does.
 package cli

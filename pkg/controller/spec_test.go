@@ -3,6 +3,7 @@ package controller
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -16,6 +17,7 @@ import (
 	celconfig "k8s.io/apiserver/pkg/apis/cel"
 	"k8s.io/client-go/dynamic"
 
+	"github.com/holdfast-project/holdfast/internal/cli/templateschema"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
@@ -85,14 +87,22 @@ func (s *recoveryScenario) expectRecoveryAfterRestarts() {
 	s.expectNewPodStarts()
 }
 
-// admittedValues returns the generated values that the CRD admits as an edit, without those that have the same effect.
-func admittedValues(t *testing.T) (admitted []specValue) {
+// useTemplateFor stores a template that may have the value's field.
+func (s *scenario) useTemplateFor(v specValue) {
+	if v.isIngressSetting() {
+		s.useIngressLibrary("{}", "[]")
+	}
+	s.apply()
+}
+
+// admittedValues returns the values that the CRD admits as an edit, without those that have the same effect.
+func admittedValues(t *testing.T, values []specValue) (admitted []specValue) {
 	runScenario(t, func(t *testing.T, s *scenario) {
-		s.apply()
+		s.useTemplateFor(values[0])
 		base := s.storedSpec()
 		seen := map[string]bool{fmt.Sprint(base): true}
 		isCovered := map[string]bool{}
-		for _, v := range valuesBelow("spec", specSchema(t)) {
+		for _, v := range values {
 			spec := merged(base, v.patch())
 			err := s.updateSpec(spec)
 			isCovered[v.path] = isCovered[v.path] || err == nil
@@ -102,6 +112,9 @@ func admittedValues(t *testing.T) (admitted []specValue) {
 			isUnknown := strings.Contains(fmt.Sprint(v.value), unknownField)
 			if mustHold := hasWrongType || isUnusableDuration || isUnknown; mustHold && len(problems) == 0 && !v.field.XPreserveUnknownFields {
 				t.Errorf("%s is not held if it bypasses the CRD, which says: %v", v, err)
+			}
+			if local := templateschema.Validate(t.Context(), spec, base); (local != nil) != (err != nil || isUnknown) {
+				t.Errorf("%s: the plugin says %v, but the API server says %v", v, local, err)
 			}
 			if err != nil {
 				continue
@@ -125,26 +138,46 @@ func admittedValues(t *testing.T) (admitted []specValue) {
 }
 
 func TestSpec_EveryValueIsRefusedHeldOrUsable(t *testing.T) {
-	for i, v := range admittedValues(t) {
-		if i%effort.Choose(1, 25) != 0 {
-			continue
+	all := valuesBelow("spec", specSchema())
+	settings := slices.DeleteFunc(slices.Clone(all), func(v specValue) bool { return !v.isIngressSetting() })
+	others := slices.DeleteFunc(all, specValue.isIngressSetting)
+
+	// The controllers' own settings take effect without being rendered, so each value gets its own restart.
+	isUnrendered := regexp.MustCompile(`^spec\.(controller|dataplane|podSelector|recovery)`).MatchString
+	var groups [][]specValue
+	for _, v := range slices.Concat(admittedValues(t, others), admittedValues(t, settings)) {
+		last := len(groups) - 1
+		if last >= 0 && groups[last][0].path == v.path && !isUnrendered(v.path) {
+			groups[last] = append(groups[last], v)
+		} else {
+			groups = append(groups, []specValue{v})
 		}
-		t.Run(v.String(), func(t *testing.T) {
-			runRecoveryScenario(t, func(t *testing.T, s *recoveryScenario) {
-				s.must(s.updateSpec(merged(s.storedSpec(), v.patch())))
-				s.expectRecoveryAfterRestarts()
-				pass(15 * time.Second)
-				t.Logf("Validated: %.200q", s.condition(v1alpha1.ConditionValidated))
-				if report := s.report(); !report.Rendering.IsTrue() {
-					t.Errorf("rendering is blocked: %+v", report.Rendering)
-				}
-			})
-		})
+	}
+	for i := 0; i < len(groups); i += effort.Choose(1, 30) {
+		t.Run(groups[i][0].path, func(t *testing.T) { expectHeldOrUsable(t, groups[i]) })
 	}
 }
 
+func expectHeldOrUsable(t *testing.T, values []specValue) {
+	runScenario(t, func(t *testing.T, base *scenario) {
+		s := &recoveryScenario{scenario: base, recovery: base.start(recoveryName, recoveryOnly)}
+		s.useTemplateFor(values[0])
+		s.restart()
+		valid := s.storedSpec()
+		for _, v := range values {
+			s.must(s.updateSpec(merged(valid, v.patch())))
+			pass(15 * time.Second)
+			t.Logf("%s: %.250q", v, s.condition(v1alpha1.ConditionValidated))
+			if report := s.report(); !report.Rendering.IsTrue() {
+				t.Errorf("%s blocks rendering: %+v", v, report.Rendering)
+			}
+		}
+		s.expectRecoveryAfterRestarts()
+	})
+}
+
 func TestSpec_NewPodStartsAtAllBounds(t *testing.T) {
-	fields := specSchema(t).Properties
+	fields := specSchema().Properties
 	for _, sides := range effort.Choose([][2]int{{0, 0}, {0, 1}, {1, 0}, {1, 1}}, [][2]int{{0, 1}}) {
 		t.Run(fmt.Sprint(sides), func(t *testing.T) {
 			runRecoveryScenario(t, func(_ *testing.T, s *recoveryScenario) {
@@ -181,18 +214,36 @@ func TestSpec_PodSelectorOnlyReturnsToItsDefault(t *testing.T) {
 // Kubernetes 1.30 evaluates the rules in this way, without ratcheting, when the status is written.
 func TestSpec_RulesAcceptUnchangedValues(t *testing.T) {
 	// No CRD has had these fields without their rules.
-	alwaysValidated := regexp.MustCompile(`^spec\.(rollout\.probes|httpResources\.key\.url)`)
-	schema := specSchema(t)
+	alwaysValidated := regexp.MustCompile(`^spec\.(ingress\.|rollout\.probes|httpResources\.key\.url)`)
+	schema := specSchema()
 	rules := cel.NewValidator(schema, false, celconfig.PerCallLimit)
 	for _, v := range valuesBelow("spec", schema) {
 		hasRightType := fmt.Sprintf("%T", v.value) == fmt.Sprintf("%T", sampleOf(v.path, v.field))
-		if !hasRightType || alwaysValidated.MatchString(v.path) {
+		hasNullItem := cmp.Equal(v.value, []any{nil})
+		if !hasRightType || hasNullItem || alwaysValidated.MatchString(v.path) {
 			continue
 		}
 		if errs, _ := rules.Validate(t.Context(), nil, schema, v.within, v.within, celconfig.RuntimeCELCostBudget); len(errs) > 0 {
 			t.Errorf("a stored %s blocks status writes: %v", v, errs)
 		}
 	}
+}
+
+// Without the field, each of these specs equals the one in use.
+func TestSpec_StoredBadIngressSettingIsHeld(t *testing.T) {
+	runScenario(t, func(_ *testing.T, s *scenario) {
+		s.useIngressLibrary("{}", "[]")
+		s.restart()
+		valid := s.storedSpec()
+		for _, field := range []string{"hts", "includeUnlistedHosts"} {
+			s.forceSpec(merged(valid, jsonObject{"ingress": jsonObject{"tls": jsonObject{field: "yes"}}}))
+			s.crashLeader()
+			s.startLeader()
+			s.expectNewPodStarts()
+			pass(15 * time.Second)
+			s.expectCondition(v1alpha1.ConditionValidated, "False TemplateInvalid", "spec.ingress.tls."+field)
+		}
+	})
 }
 
 func TestSpec_StoredBadValueIsHeld(t *testing.T) {

@@ -5,19 +5,16 @@ import (
 	"fmt"
 	"maps"
 	"math"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
-	"testing"
 	"time"
 
-	"k8s.io/apiextensions-apiserver/pkg/apis/apiextensions"
-	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	structural "k8s.io/apiextensions-apiserver/pkg/apiserver/schema"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/utils/ptr"
-	"sigs.k8s.io/yaml"
+
+	"github.com/holdfast-project/holdfast/internal/cli/templateschema"
 )
 
 // This file derives extreme and malformed values for every field of the spec from the CRD.
@@ -39,35 +36,11 @@ func (v specValue) String() string {
 }
 
 // patch returns the fields of the spec that set the value.
-func (v specValue) patch() jsonObject {
-	patch := v.within.(jsonObject)
-	if !strings.HasPrefix(v.path, "spec.haproxyConfig") {
-		delete(patch, "haproxyConfig")
-	}
-	return patch
-}
+func (v specValue) patch() jsonObject { return v.within.(jsonObject) }
 
-func specSchema(t *testing.T) *structural.Structural {
-	t.Helper()
-	raw, err := os.ReadFile("../../manifests/base/crd/haproxy-haptic.org_haproxytemplateconfigs.yaml")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var crd apiextensionsv1.CustomResourceDefinition
-	if err := yaml.Unmarshal(raw, &crd); err != nil {
-		t.Fatal(err)
-	}
-	var spec apiextensions.JSONSchemaProps
-	err = apiextensionsv1.Convert_v1_JSONSchemaProps_To_apiextensions_JSONSchemaProps(new(crd.Spec.Versions[0].Schema.OpenAPIV3Schema.Properties["spec"]), &spec, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	schema, err := structural.NewStructural(&spec)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return schema
-}
+func (v specValue) isIngressSetting() bool { return strings.HasPrefix(v.path, "spec.ingress") }
+
+func specSchema() *structural.Structural { return new(templateschema.Schema().Properties["spec"]) }
 
 // valuesBelow returns the values for all fields, items and map entries below a schema.
 func valuesBelow(path string, s *structural.Structural) (all []specValue) {
@@ -97,7 +70,13 @@ func valuesBelow(path string, s *structural.Structural) (all []specValue) {
 }
 
 // samples has a valid value for each field, by its name, whose schema does not suggest one.
-var samples = jsonObject{"apiVersion": "v1", "resources": "configmaps", "url": "http://host/list", "path": "/", "protocol": "HTTP"}
+var samples = jsonObject{
+	"apiVersion": "v1", "resources": "configmaps", "url": "http://host/list", "path": "/", "protocol": "HTTP",
+	"addresses[0]": "::", "statusAddresses[0]": "::", "metricsAddresses[0]": "::", "trustedProxies[0]": "::/0",
+	"allowedNetworks[0]": "::/0", "deniedNetworks[0]": "::/0", "authURLs[0]": "http://auth.example/", "exemptPaths[0]": "/",
+	"sharedAuthSecrets[0]": "a/b", "sharedClientCAs[0]": "a/b", "compressedTypes[0]": "text/", "versions[0]": "TLSv1.3",
+	"format": "json", "hsts": "max-age=0", "healthPath": "/",
+}
 
 func limitsOf(s *structural.Structural) structural.ValueValidation {
 	return ptr.Deref(s.ValueValidation, structural.ValueValidation{})

@@ -39,18 +39,19 @@ func PrintExpansion(ctx context.Context, out io.Writer, request Request) error {
 }
 
 func (r *run) readTemplate(ctx context.Context) (*v1alpha1.HAProxyTemplateConfig, error) {
-	var chosen *object
-	var err error
-	if r.Cluster == nil {
-		r.setNamespaces()
-		chosen, err = r.chooseTemplate(r.Files.Objects, "the files")
-	} else {
-		chosen, err = r.installedTemplate(ctx)
+	if r.Cluster != nil {
+		installed, err := r.installedTemplate(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return decodeTemplate(installed)
 	}
+	r.setNamespaces()
+	manifest, err := r.chooseTemplate(r.Files.Objects, "the files")
 	if err != nil {
 		return nil, err
 	}
-	return decodeTemplate(chosen)
+	return decodeManifest(ctx, manifest, nil)
 }
 
 // expandedSpec returns the spec with the watches and values of the Ingress library. An invalid spec is returned as it

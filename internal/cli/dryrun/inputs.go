@@ -18,6 +18,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
+	"github.com/holdfast-project/holdfast/internal/cli/templateschema"
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -79,7 +80,7 @@ func (r *run) load(ctx context.Context) (current, proposed inputs, err error) {
 		r.fail(fmt.Sprintf("%s would be deleted with its checkpoints; if it is meant to stay, add it to -f", id))
 		return current, proposed, nil
 	}
-	proposed.template, err = decodeTemplate(proposed.objects[id])
+	proposed.template, err = decodeManifest(ctx, proposed.objects[id], current.objects[id])
 	if err != nil {
 		r.report.Failures = append(r.report.Failures, err.Error())
 		return current, proposed, nil
@@ -135,15 +136,32 @@ func (r *run) chooseTemplate(objects []*object, source string) (*object, error) 
 	return chosen, nil
 }
 
+// decodeManifest decodes a template that the API server has not validated. previous is the template that it replaces, or nil.
+func decodeManifest(ctx context.Context, o, previous *object) (*v1alpha1.HAProxyTemplateConfig, error) {
+	if o == previous {
+		return decodeTemplate(o) // the files do not contain it
+	}
+	var previousSpec any
+	if previous != nil {
+		previousSpec = previous.Object["spec"]
+	}
+	if err := templateschema.Validate(ctx, o.Object["spec"], previousSpec); err != nil {
+		return nil, fmt.Errorf("%s is invalid: %w", display.Printable(idOf(o).String()), err)
+	}
+	return decodeTemplate(o)
+}
+
 func decodeTemplate(o *object) (*v1alpha1.HAProxyTemplateConfig, error) {
 	template := &v1alpha1.HAProxyTemplateConfig{}
-	raw, err := json.Marshal(o.Object)
+	raw, err := json.Marshal(templateschema.WithDefaults(o.Object))
 	if err == nil {
 		err = utiljson.Unmarshal(raw, template)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("decoding %s: %w", display.Printable(idOf(o).String()), rawinput.DecodeError(err))
 	}
+	election := &template.Spec.Controller.LeaderElection
+	election.Enabled = cmp.Or(election.Enabled, new(true)) // the CRD's default needs an existing leaderElection
 	return template, nil
 }
 

@@ -16,11 +16,7 @@ import (
 
 // fieldsOf returns the spec of a template without its texts, whose whole effect is in the output.
 func fieldsOf(template *v1alpha1.HAProxyTemplateConfig) map[string]any {
-	spec := template.Spec
-	if spec.Controller.LeaderElection.Enabled == nil {
-		spec.Controller.LeaderElection.Enabled = new(true) // as the API server does
-	}
-	fields, _ := runtime.DefaultUnstructuredConverter.ToUnstructured(&spec) // it was decoded from JSON
+	fields, _ := runtime.DefaultUnstructuredConverter.ToUnstructured(&template.Spec) // it was decoded from JSON
 	for _, name := range []string{"haproxyConfig", "templateSnippets", "maps", "files", "sslCertificates"} {
 		delete(fields, name)
 	}

@@ -2,13 +2,17 @@ package previewio
 
 import (
 	"cmp"
-	"encoding/json"
+	"context"
 	"errors"
 	"fmt"
 
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime"
+	utiljson "k8s.io/apimachinery/pkg/util/json"
 	"sigs.k8s.io/yaml"
 
 	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/cli/templateschema"
 	library "github.com/holdfast-project/holdfast/library/ingress"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
@@ -17,26 +21,31 @@ import (
 const chartNamespace = "edge"
 
 // ParseSettings returns the template values for the spec in the values of the Helm chart, or in an HAProxyTemplateConfig.
-func ParseSettings(content []byte) (map[string]any, error) {
+func ParseSettings(ctx context.Context, content []byte) (map[string]any, error) {
 	var file struct {
-		Namespaces []string
-		Metadata   struct{ Namespace string }
-		Spec       struct {
-			Ingress            json.RawMessage
-			TemplatingSettings struct{ ExtraContext map[string]any }
-		}
+		Namespaces []string `json:"namespaces"`
+		Metadata   struct {
+			Namespace string `json:"namespace"`
+		} `json:"metadata"`
+		Spec map[string]any `json:"spec"`
 	}
-	if err := yaml.Unmarshal(content, &file); err != nil {
+	data, err := yaml.YAMLToJSON(content)
+	if err != nil || utiljson.Unmarshal(data, &file) != nil {
 		return nil, errors.New("expected the chart's values or an HAProxyTemplateConfig")
 	}
-	if file.Spec.Ingress == nil {
-		if custom := file.Spec.TemplatingSettings.ExtraContext; len(custom) > 0 {
-			return custom, nil
-		}
+	custom, _, _ := unstructured.NestedMap(file.Spec, "templatingSettings", "extraContext")
+	if file.Spec["ingress"] == nil && len(custom) == 0 {
 		return nil, errors.New("found no spec.ingress")
 	}
+	if err := templateschema.Validate(ctx, file.Spec, nil); err != nil {
+		return nil, err
+	}
+	fields, isTyped := file.Spec["ingress"].(map[string]any)
+	if !isTyped {
+		return custom, nil
+	}
 	var config v1alpha1.IngressConfig
-	if err := yaml.UnmarshalStrict(file.Spec.Ingress, &config); err != nil {
+	if err := runtime.DefaultUnstructuredConverter.FromUnstructured(fields, &config); err != nil {
 		return nil, fmt.Errorf("spec.ingress: %s", display.Printable(err.Error()))
 	}
 	values, _, err := library.Values(&config, cmp.Or(file.Metadata.Namespace, cmp.Or(file.Namespaces...), chartNamespace))

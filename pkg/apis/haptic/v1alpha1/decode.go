@@ -20,12 +20,19 @@ func (t *HAProxyTemplateConfig) UnmarshalJSON(data []byte) error {
 		Spec            json.RawMessage   `json:"spec"`
 		Status          json.RawMessage   `json:"status"`
 	}
-	if err := kjson.UnmarshalCaseSensitivePreserveInts(data, &parts); err != nil {
+	unknown, err := kjson.UnmarshalStrict(data, &parts, kjson.DisallowUnknownFields)
+	if err != nil {
 		return err
 	}
 	*t = HAProxyTemplateConfig{TypeMeta: parts.TypeMeta, ObjectMeta: parts.Metadata}
 	if parts.Spec != nil {
 		t.Spec = decodeSpec(parts.Spec)
+	}
+	// The CRD keeps unknown fields at its root, so it cannot refuse a setting that lacks its indentation.
+	for _, field := range unknown {
+		if path := field.(kjson.FieldError).FieldPath(); !strings.HasPrefix(path, "metadata.") {
+			t.Spec.Problems = append(t.Spec.Problems, path+": unknown field; move it into spec or remove it")
+		}
 	}
 	if err := kjson.UnmarshalCaseSensitivePreserveInts(parts.Status, &t.Status); err != nil {
 		t.Status = HAProxyTemplateConfigStatus{} // the leader writes it again

@@ -18,6 +18,7 @@ func TestTemplate_DecodesAroundBadFields(t *testing.T) {
 		want  HAProxyTemplateConfigSpec
 		paths string
 	}{
+		{spec: `{}, rollout: {}`, paths: "rollout"},
 		{spec: `7`, paths: "spec"},
 		{spec: `{rolout: {maxRemovedPercent: 0}, Recovery: {strict: true}}`, paths: "spec.Recovery spec.rolout"},
 		{
@@ -51,7 +52,7 @@ func TestTemplate_DecodesAroundBadFields(t *testing.T) {
 	for _, tc := range tests {
 		t.Run(tc.paths, func(t *testing.T) {
 			var got HAProxyTemplateConfig
-			if err := yaml.Unmarshal([]byte(`{metadata: {name: edge}, status: {conditions: 7}, spec: `+tc.spec+`}`), &got); err != nil {
+			if err := yaml.Unmarshal([]byte(`{metadata: {name: edge, newer: 1}, status: {conditions: 7}, spec: `+tc.spec+`}`), &got); err != nil {
 				t.Fatal(err)
 			}
 			tc.want.Problems = strings.Fields(tc.paths)

@@ -3,7 +3,7 @@
 //
 // The JSON schema is shared with HAPTIC 0.5 and later. Rename a field or change its type only if
 // HAPTIC's objects remain readable. The CRDs preserve unknown fields, and these types ignore them.
-// The exception is a template's spec, in which an unknown field is an error.
+// The exception is a template, which is invalid if its root or its spec has an unknown field.
 //
 // +k8s:deepcopy-gen=package
 // +groupName=haproxy-haptic.org
