@@ -219,9 +219,9 @@ func (m *Machine) mustRunCheck(ev *evaluation) bool {
 	return suspectTimedOut || m.blocked.hasReason(build.ReasonCheckUnfinished)
 }
 
-// changesKnownTemplate reports whether the batch replaces the base's template, and that template is not lost.
+// changesKnownTemplate reports whether the batch edits the base's template, and that template is not lost.
 func (m *Machine) changesKnownTemplate(ev *evaluation) bool {
-	return ev.hasTemplate() && m.base.Template != ""
+	return m.editsSpec(ev) && m.base.Template != ""
 }
 
 // attempt adds what the machine knows about the fleet to a set of inputs.

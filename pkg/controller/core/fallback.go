@@ -285,7 +285,7 @@ func (m *Machine) extentOf(ev *evaluation, key Key) extent {
 		return dropIfUnserved
 	case isInBatch && !isReverted:
 		return revertEdit
-	case ev.hasTemplate():
+	case m.editsSpec(ev):
 		return dropIfUnserved
 	case slices.Contains(m.unverified, key), followsOwnDeletion():
 		return dropObject
@@ -296,7 +296,7 @@ func (m *Machine) extentOf(ev *evaluation, key Key) extent {
 // omitGuess looks for a faulty object by trial and error. It puts the previous group of ev.guesses back into the
 // proposal, and leaves out the next. It returns false if no group is left.
 func (m *Machine) omitGuess(ev *evaluation, failure *build.Failure) bool {
-	if ev.hasTemplate() {
+	if m.editsSpec(ev) {
 		return false
 	}
 	if len(ev.guesses) == 0 {

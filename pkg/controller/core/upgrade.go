@@ -32,6 +32,13 @@ func (m *Machine) upgradedBase() *Source {
 	return &m.latest.Newest
 }
 
+// editsSpec reports whether a proposal has another spec than the base, and not only another library. The upgraded base
+// may leave out the same invalid objects as the base, so that one tenant's object cannot block an upgrade.
+func (m *Machine) editsSpec(ev *evaluation) bool {
+	isUpgradedBase := m.isUpgrading() && ev.template == m.upgradedBase().Template
+	return ev.hasTemplate() && !isUpgradedBase
+}
+
 // otherCandidate returns the hash of the candidate that is not the given one, or "" if there is none.
 func (m *Machine) otherCandidate(template string) string {
 	switch {
