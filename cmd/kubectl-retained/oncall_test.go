@@ -158,6 +158,7 @@ func TestOnCall_OtherLibrary(t *testing.T) {
 	c.expect("diff -f -", "x.example", "!v0.9.0")
 
 	c.Template.Status.Library.Digest = "other"
+	c.expect("expand", "use the plugin of release v0.9.0", "!frontend web")
 	c.expect("diff -f -", "x.example", "use the plugin of release v0.9.0")
 	c.expect("pause"+unattended, "Set the pin")
 	c.expect("resume"+unattended, "WARNING: another Ingress library", "v0.9.0", "Removed the pin")

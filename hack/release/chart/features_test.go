@@ -186,6 +186,7 @@ func TestChart_RejectsInvalidPlacementAndPorts(t *testing.T) {
 		"proxy: {updateStrategy: {type: OnDelete}}":                                                   "does not support OnDelete",
 		"proxy: {hostNetwork: true, hostPorts: {http: 80}}":                                           "set proxy.containerPorts",
 		"spec: {ingress: {listeners: {httpPort: 80}}}":                                                "set proxy.containerPorts",
+		"namespaces: [a, b]\nspec: {templatingSettings: {extraContext: {ingress: {class: a}}}}":       "the same Ingresses",
 		"proxy: {containerPorts: {http: 8404}}":                                                       "must differ",
 		"proxy: {service: {loadBalancerIP: 192.0.2.1}}":                                               "needs proxy.service.type LoadBalancer",
 		"proxy: {service: {ipFamilies: [IPv4, IPv6]}}":                                                "PreferDualStack",

@@ -16,9 +16,13 @@ import (
 // PrintExpansion prints the custom template that is equivalent to a fleet's template, as YAML. It reads the template
 // from the request's Cluster or, without one, from its Files.
 func PrintExpansion(ctx context.Context, out io.Writer, request Request) error {
-	template, err := newRun(request).readTemplate(ctx)
+	r := newRun(request)
+	template, err := r.readTemplate(ctx)
 	if err != nil {
 		return err
+	}
+	if r.Cluster != nil && r.noteOtherLibrary(template) {
+		return fmt.Errorf("the fleet has another Ingress library; use the plugin of release %s, or pass the template with -f", display.Printable(template.Status.Library.Release))
 	}
 	spec, err := library.Expand(&template.Spec, template.Namespace)
 	if err != nil {

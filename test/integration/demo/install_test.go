@@ -131,7 +131,7 @@ func createExampleInputs(t *testing.T, dir string) {
 	runDocumented(t, dir, "kubectl create ingress new -n default --class=holdfast --rule='new.example/*=old:80' --dry-run=client -o yaml > ingresses.yaml")
 
 	// The installed manifests take the place of an earlier release's install files.
-	runDocumented(t, dir, "cp manifests/examples/ingress.yaml install-ingress.yaml")
+	runDocumented(t, dir, "kubectl kustomize manifests/examples > install-ingress.yaml")
 	runDocumented(t, dir, "kubectl kustomize manifests/overlays/full > install-full.yaml")
 }
 

@@ -4,6 +4,10 @@
 {{- $spec := deepCopy ($values.spec | default dict) }}
 {{- $crd := .root.Files.Get "files/crds/haproxy-haptic.org_haproxytemplateconfigs.yaml" | fromYaml }}
 {{- include "holdfast.checkFields" (dict "path" "spec" "value" $spec "schema" (first $crd.spec.versions).schema.openAPIV3Schema.properties.spec) }}
+{{- $namesClass := ((($spec.templatingSettings).extraContext).ingress).class }}
+{{- if and $namesClass (gt (include "holdfast.fleets" .root | fromJsonArray | len) 1) }}
+{{- fail "spec.templatingSettings.extraContext.ingress.class is set, so all fleets of this release would serve the same Ingresses; install each fleet as its own release" }}
+{{- end }}
 {{- if not $spec.haproxyConfig }}
 {{- $ingress := merge ($spec.ingress | default dict) (dict "class" (include "holdfast.ingressClass" .)) }}
 {{- range $values.ingress.additionalClassNames }}
