@@ -16,9 +16,13 @@ import (
 // PrintExpansion prints the custom template that is equivalent to a fleet's template, as YAML. It reads the template
 // from the request's Cluster or, without one, from its Files.
 func PrintExpansion(ctx context.Context, out io.Writer, request Request) error {
-	template, err := newRun(request).readTemplate(ctx)
+	r := newRun(request)
+	template, err := r.readTemplate(ctx)
 	if err != nil {
 		return err
+	}
+	if r.Cluster != nil && r.noteOtherLibrary(template) {
+		return fmt.Errorf("the fleet has another Ingress library; use the plugin of release %s, or pass the template with -f", display.Printable(template.Status.Library.Release))
 	}
 	spec, err := library.Expand(&template.Spec, template.Namespace)
 	if err != nil {
@@ -39,18 +43,19 @@ func PrintExpansion(ctx context.Context, out io.Writer, request Request) error {
 }
 
 func (r *run) readTemplate(ctx context.Context) (*v1alpha1.HAProxyTemplateConfig, error) {
-	var chosen *object
-	var err error
-	if r.Cluster == nil {
-		r.setNamespaces()
-		chosen, err = r.chooseTemplate(r.Files.Objects, "the files")
-	} else {
-		chosen, err = r.installedTemplate(ctx)
+	if r.Cluster != nil {
+		installed, err := r.installedTemplate(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return decodeTemplate(installed)
 	}
+	r.setNamespaces()
+	manifest, err := r.chooseTemplate(r.Files.Objects, "the files")
 	if err != nil {
 		return nil, err
 	}
-	return decodeTemplate(chosen)
+	return decodeManifest(ctx, manifest, nil)
 }
 
 // expandedSpec returns the spec with the watches and values of the Ingress library. An invalid spec is returned as it
@@ -61,4 +66,21 @@ func expandedSpec(template *v1alpha1.HAProxyTemplateConfig) *v1alpha1.HAProxyTem
 		return &template.Spec
 	}
 	return spec
+}
+
+// noteOtherLibrary reports if the fleet's leader expands the installed template differently than this plugin.
+func (r *run) noteOtherLibrary(installed *v1alpha1.HAProxyTemplateConfig) (differs bool) {
+	fleet := installed.Status.Library
+	if installed.Spec.Ingress == nil || fleet.Digest == "" {
+		return false
+	}
+	if installed.Status.ObservedGeneration != installed.Generation {
+		r.report.assume("The fleet has the Ingress library of this plugin. Its status is outdated, so that was not compared.")
+		return false
+	}
+	if fleet.Digest == library.Digest(expandedSpec(installed)) {
+		return false
+	}
+	r.report.Skip("the fleet's own HAProxy rules and defaults, because its Ingress library differs from the plugin's; use the plugin of release %s", fleet.Release)
+	return true
 }
