@@ -41,6 +41,9 @@ func buildOverlay(t *testing.T, overlay string) []object {
 	}
 	var all []object
 	for text := range strings.SplitSeq(string(out), "\n---\n") {
+		if strings.Contains(text, "\nkind: HAProxyTemplateConfig\n") {
+			continue // its spec.ingress is not that of a NetworkPolicy
+		}
 		var o object
 		if err := yaml.Unmarshal([]byte(text), &o); err != nil {
 			t.Fatalf("%s: %v\n%.300s", overlay, err, text)
