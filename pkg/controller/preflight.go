@@ -166,6 +166,9 @@ type openAPIDocument struct {
 		Schemas map[string]struct {
 			Kinds            []metav1.GroupVersionKind `json:"x-kubernetes-group-version-kind"`
 			PreservesUnknown bool                      `json:"x-kubernetes-preserve-unknown-fields"`
+			Properties       map[string]struct {
+				PreservesUnknown bool `json:"x-kubernetes-preserve-unknown-fields"`
+			} `json:"properties"`
 		} `json:"schemas"`
 	} `json:"components"`
 }
@@ -173,7 +176,8 @@ type openAPIDocument struct {
 // checkCRDSchemas returns a *RefusalError if a CRD of the group prunes unknown fields, and another
 // error if a schema is missing.
 //
-// Holdfast's CRDs preserve unknown fields at the root. None of HAPTIC's CRDs do. Field managers would be
+// Holdfast's CRDs preserve unknown fields at the root or in status. None of HAPTIC's CRDs do. The template's root must
+// prune, or server-side apply would silently drop a misspelled field anywhere below it. Field managers would be
 // unreliable evidence, because every tool chooses its own name.
 func checkCRDSchemas(served []metav1.APIResource, document []byte) error {
 	var d openAPIDocument
@@ -186,7 +190,7 @@ func checkCRDSchemas(served []metav1.APIResource, document []byte) error {
 			continue
 		}
 		name := resource.Name + "." + v1alpha1.GroupName
-		prunes, known := d.prunesRoot(resource.Kind)
+		prunes, known := d.prunesLikeHAPTIC(resource.Kind)
 		switch {
 		case !known:
 			missing = append(missing, name)
@@ -197,7 +201,7 @@ func checkCRDSchemas(served []metav1.APIResource, document []byte) error {
 	if len(pruning) > 0 {
 		slices.Sort(pruning)
 		return &RefusalError{
-			Found:  "the CRDs " + strings.Join(pruning, ", ") + " prune unknown fields at the root, like HAPTIC's CRDs",
+			Found:  "the CRDs " + strings.Join(pruning, ", ") + " prune unknown fields at the root and in status, like HAPTIC's CRDs",
 			Want:   "but Holdfast's CRDs preserve them",
 			Remedy: remedyInstallation,
 		}
@@ -210,13 +214,13 @@ func checkCRDSchemas(served []metav1.APIResource, document []byte) error {
 	return nil
 }
 
-// prunesRoot reports whether a kind prunes unknown fields at its root. known is false if
+// prunesLikeHAPTIC reports whether a kind prunes unknown fields both at its root and in status. known is false if
 // the document has no schema for the kind.
-func (d *openAPIDocument) prunesRoot(kind string) (prunes, known bool) {
+func (d *openAPIDocument) prunesLikeHAPTIC(kind string) (prunes, known bool) {
 	want := metav1.GroupVersionKind{Group: v1alpha1.GroupName, Version: v1alpha1.SchemeGroupVersion.Version, Kind: kind}
 	for _, schema := range d.Components.Schemas {
 		if slices.Contains(schema.Kinds, want) {
-			return !schema.PreservesUnknown, true
+			return !schema.PreservesUnknown && !schema.Properties["status"].PreservesUnknown, true
 		}
 	}
 	return false, false

@@ -110,7 +110,7 @@ func TestCheckCRDSchemas(t *testing.T) {
 			edit:     func(d map[string]any) { prune(d, "HAProxyMapFile", "root", "spec", "status") },
 			dropping: "haproxymapfiles.haproxy-haptic.org",
 		},
-		{name: "only the root counts", edit: func(d map[string]any) { prune(d, "HAProxyCfg", "spec", "status") }},
+		{name: "the root is enough", edit: func(d map[string]any) { prune(d, "HAProxyCfg", "spec", "status") }},
 		{
 			name: "a HAPTIC-only CRD alongside Holdfast's", more: []metav1.APIResource{foreignKind}, edit: addForeign,
 			dropping: "haproxytemplatelibraries.haproxy-haptic.org",
@@ -119,7 +119,7 @@ func TestCheckCRDSchemas(t *testing.T) {
 		{name: "a CRD without a schema yet", more: []metav1.APIResource{newerKind}, edit: func(map[string]any) {}, pending: true},
 		{
 			name: "a refusal does not wait for missing schemas", more: []metav1.APIResource{newerKind},
-			edit:     func(d map[string]any) { prune(d, "HAProxyCfg", "root") },
+			edit:     func(d map[string]any) { prune(d, "HAProxyCfg", "root", "status") },
 			dropping: "haproxycfgs.haproxy-haptic.org",
 		},
 		{
@@ -139,7 +139,7 @@ func TestCheckCRDSchemas(t *testing.T) {
 			}
 			if tc.dropping != "" {
 				want := "refused to start: the CRDs " + tc.dropping +
-					" prune unknown fields at the root, like HAPTIC's CRDs, but Holdfast's CRDs preserve them; " + remedyInstallation
+					" prune unknown fields at the root and in status, like HAPTIC's CRDs, but Holdfast's CRDs preserve them; " + remedyInstallation
 				if diff := cmp.Diff(want, err.Error()); diff != "" {
 					t.Errorf("error message (-want +got):\n%s", diff)
 				}

@@ -1412,7 +1412,6 @@ spec:
         required:
         - spec
         type: object
-        x-kubernetes-preserve-unknown-fields: true
     served: true
     storage: true
     subresources:

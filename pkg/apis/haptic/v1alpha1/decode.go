@@ -28,7 +28,7 @@ func (t *HAProxyTemplateConfig) UnmarshalJSON(data []byte) error {
 	if parts.Spec != nil {
 		t.Spec = decodeSpec(parts.Spec)
 	}
-	// The CRD keeps unknown fields at its root, so it cannot refuse a setting that lacks its indentation.
+	// An unknown field at the root may be a setting that lacks its indentation.
 	for _, field := range unknown {
 		if path := field.(kjson.FieldError).FieldPath(); !strings.HasPrefix(path, "metadata.") {
 			t.Spec.Problems = append(t.Spec.Problems, path+": unknown field; move it into spec or remove it")
