@@ -36,7 +36,7 @@ var remedies = map[checkpoint.Reason]string{
 	"CheckFailed":       "Fix the reported line, or roll back to the HAProxy version that accepted it.",
 	"CheckUnfinished":   "Find out why the controller cannot validate the change.",
 	"WouldRemoveRoutes": "Fix the named object or the template.",
-	"CanaryFailed":      "Fix the template, or any probe that is wrong.",
+	"CanaryFailed":      "Fix the template or its probes, or roll back a failed upgrade.",
 	"LoadFailed":        "Fix the cause that the pod reports.",
 
 	// Reasons of warnings.

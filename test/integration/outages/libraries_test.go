@@ -5,7 +5,6 @@ package outages
 import (
 	"context"
 	"fmt"
-	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -69,19 +68,27 @@ func (s *scenario) expectHelmFailure(args []string, want ...string) {
 }
 
 // visitReadyProxies is like requestEveryProxy, but follows the Ready pods through a rollout, as a Service does.
+// It logs each series of failures separately, because the only busy pod of a rollout can have several trials.
 func (s *scenario) visitReadyProxies(request proxyRequest) (stop func() map[string]*requestLog) {
 	const requestsPerRound = 8
 	logs := map[string]*requestLog{}
+	ongoing := map[string]*requestLog{}
 	stopRequests := inBackground(s.t, func(ctx context.Context) {
 		wait.NonSlidingUntilWithContext(ctx, func(ctx context.Context) {
 			ctx = context.WithoutCancel(ctx)
 			if err := s.client.everyProxy(ctx, func(proxy *corev1.Pod) error {
-				if logs[proxy.Name] == nil {
-					logs[proxy.Name] = &requestLog{}
-				}
 				for range requestsPerRound {
 					began := time.Now()
-					logs[proxy.Name].record(began, request(ctx, proxy))
+					err := request(ctx, proxy)
+					if err == nil {
+						delete(ongoing, proxy.Name)
+						continue
+					}
+					if ongoing[proxy.Name] == nil {
+						ongoing[proxy.Name] = &requestLog{}
+						logs[fmt.Sprint(proxy.Name, "/", len(logs))] = ongoing[proxy.Name]
+					}
+					ongoing[proxy.Name].record(began, err)
 				}
 				return nil
 			}); err != nil {
@@ -175,8 +182,15 @@ func libraryDeniesAll(s *scenario) (repair func()) {
 	time.Sleep(warmUp)
 	s.expectHelmFailure(upgradeArgs(chartSource, denyAllBuild, podAddress), "the controller rejected it", "CanaryFailed", denyAllBuild)
 	trials := stopVisitors()
-	maps.DeleteFunc(trials, func(_ string, log *requestLog) bool { return log.failed == 0 })
-	s.expectTwoTrials(trials)
+	s.expectShortTrials(trials)
+	var total time.Duration
+	for _, trial := range trials {
+		total += trial.lastFailure.Sub(trial.firstFailure)
+	}
+	// A trial is repeated if the rollout replaces its pod.
+	if limit := 3 * api.ObservationTime; total == 0 || total > limit {
+		s.t.Errorf("the trials failed requests for %s, want more than 0 and at most %s", total, limit)
+	}
 
 	s.startTraffic()
 	s.keepBusy(s.background)

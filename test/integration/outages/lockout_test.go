@@ -64,8 +64,8 @@ func (s *scenario) awaitLockoutRejected() {
 	s.awaitCondition(v1alpha1.ConditionReady, metav1.ConditionFalse, "CanaryFailed", "not in force", v1alpha1.AnnotationOverride+"=")
 }
 
-// expectTwoTrials checks that each of two proxies has failed for less than ten seconds, one after the other.
-func (s *scenario) expectTwoTrials(logs map[string]*requestLog) {
+// expectShortTrials checks that each trial has failed requests for less than ten seconds, one after the other.
+func (s *scenario) expectShortTrials(logs map[string]*requestLog) {
 	s.t.Helper()
 	trials := slices.SortedFunc(maps.Values(logs), func(a, b *requestLog) int { return a.firstFailure.Compare(b.firstFailure) })
 	for i, trial := range trials {
@@ -95,7 +95,7 @@ func (s *scenario) rejectByTraffic(edit templateEdit) {
 	if took := time.Since(created); took > 30*time.Second {
 		s.t.Errorf("the new Ingress was served after %s", took)
 	}
-	s.expectTwoTrials(stopVisitors())
+	s.expectShortTrials(stopVisitors())
 	s.startTraffic()
 }
 
@@ -226,7 +226,7 @@ func helmLockout(s *scenario) (repair func()) {
 	time.Sleep(time.Minute)
 	s.expectHelmFailure([]string{"upgrade", "holdfast", *chart, "--reuse-values", "--set=spec.ingress.defaults.annotations.allowlist-source-range=192.0.2.0/24"},
 		"not in force", v1alpha1.AnnotationOverride)
-	s.expectTwoTrials(stopVisitors())
+	s.expectShortTrials(stopVisitors())
 	s.startTraffic()
 	return func() {
 		builtHelm().run(s.t, "rollback", "holdfast")
