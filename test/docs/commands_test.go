@@ -54,7 +54,8 @@ func commands(t *testing.T) []command {
 			t.Fatal(err)
 		}
 		for _, match := range inlineCommand.FindAllStringSubmatch(string(raw), -1) {
-			found = append(found, command{where: filepath.Base(document), args: strings.Fields(match[1])})
+			first, _, _ := strings.Cut(match[1], " | ")
+			found = append(found, command{where: filepath.Base(document), args: strings.Fields(first)})
 		}
 	}
 	return found
