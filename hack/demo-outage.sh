@@ -68,9 +68,9 @@ pods() { kube -n "${2:-$fleet}" get pods -l "$1" -o 'jsonpath={range .items[*]}{
 
 condition_is() { [[ $(condition "$1" status) == "$2" ]]; }
 intent_is() { [[ $(field deploymentintent "$template" "{.status.conditions[?(@.type==\"$1\")].status}") == "$2" ]]; }
-state_is() { [[ $(field deploymentintent "$template" '{.status.state}') == "$1" ]]; }
+recovery_is() { [[ $(field deploymentintent "$template" '{.status.recovery}') == "$1" ]]; }
 has_checkpoint() { [[ $(field deploymentintent "$template" '{.status.conditions[?(@.type=="Recoverable")].reason}') == Recoverable ]]; }
-template_is_held() { [[ $(field deploymentintent "$template" '{.status.held[?(@.input=="template")].earlierRevision}') == true ]]; }
+template_is_held() { [[ $(field deploymentintent "$template" '{.status.held[?(@.input.type=="Template")].earlierRevision}') == true ]]; }
 pod_count_is() { [[ $(pods "$1" | wc -l) == "$2" ]]; }
 pod_is_ready() { [[ $(field pod "$1" '{.status.conditions[?(@.type=="Ready")].status}') == True ]]; }
 two_are_ready() { [[ $(field deployment "$1" '{.status.readyReplicas}/{.status.replicas}') == 2/2 ]] && pod_count_is "$2" 2; }
@@ -144,7 +144,7 @@ site_is_served() {
 
 is_healthy() {
 	two_are_ready proxy "$proxies" && two_are_ready holdfast-controller "$controllers" &&
-		condition_is Validated True && gauge_is 0 && intent_is Ready True && state_is Recoverable && has_checkpoint
+		condition_is Validated True && gauge_is 0 && intent_is Ready True && recovery_is Recoverable && has_checkpoint
 }
 
 # edit_template OLD NEW replaces text in the template. It fails if it conflicts with a status update.
@@ -273,7 +273,7 @@ act_two() {
 	await_new_proxy
 	await "the gauge to report the checkpoint" gauge_is 1
 	say "the leader's metrics: $(gauge)"
-	await "the DeploymentIntent to report the checkpoint" state_is Recovering
+	await "the DeploymentIntent to report the checkpoint" recovery_is Recovering
 	move_application
 	show_traffic
 	show_status

@@ -37,12 +37,14 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		v1alpha1.DeploymentIntentStatus{}.OpenAPIModelName():          schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref),
 		v1alpha1.Envelope{}.OpenAPIModelName():                        schema_pkg_apis_retained_v1alpha1_Envelope(ref),
 		v1alpha1.HeldChange{}.OpenAPIModelName():                      schema_pkg_apis_retained_v1alpha1_HeldChange(ref),
+		v1alpha1.IgnoredPod{}.OpenAPIModelName():                      schema_pkg_apis_retained_v1alpha1_IgnoredPod(ref),
 		v1alpha1.IngressCertificate{}.OpenAPIModelName():              schema_pkg_apis_retained_v1alpha1_IngressCertificate(ref),
 		v1alpha1.IngressFleet{}.OpenAPIModelName():                    schema_pkg_apis_retained_v1alpha1_IngressFleet(ref),
 		v1alpha1.IngressProblem{}.OpenAPIModelName():                  schema_pkg_apis_retained_v1alpha1_IngressProblem(ref),
 		v1alpha1.IngressRoute{}.OpenAPIModelName():                    schema_pkg_apis_retained_v1alpha1_IngressRoute(ref),
 		v1alpha1.IngressSplit{}.OpenAPIModelName():                    schema_pkg_apis_retained_v1alpha1_IngressSplit(ref),
 		v1alpha1.IngressSummary{}.OpenAPIModelName():                  schema_pkg_apis_retained_v1alpha1_IngressSummary(ref),
+		v1alpha1.InputReference{}.OpenAPIModelName():                  schema_pkg_apis_retained_v1alpha1_InputReference(ref),
 		v1alpha1.Intent{}.OpenAPIModelName():                          schema_pkg_apis_retained_v1alpha1_Intent(ref),
 		v1alpha1.LeaseReference{}.OpenAPIModelName():                  schema_pkg_apis_retained_v1alpha1_LeaseReference(ref),
 		v1alpha1.ObjectReference{}.OpenAPIModelName():                 schema_pkg_apis_retained_v1alpha1_ObjectReference(ref),
@@ -164,10 +166,11 @@ func schema_pkg_apis_retained_v1alpha1_ArtifactStatus(ref common.ReferenceCallba
 				Properties: map[string]spec.Schema{
 					"family": {
 						SchemaProps: spec.SchemaProps{
-							Description: "family is the type of the file: Map, General, Certificate, CA, CRTList or GeneralCA.",
+							Description: "family is the type of the file.\n\nPossible enum values:\n - `\"CA\"` is a CA bundle that is stored in a Secret.\n - `\"CRTList\"` is a crt-list.\n - `\"Certificate\"` is a certificate with its private key.\n - `\"General\"` is a general file, such as an error page.\n - `\"GeneralCA\"` is a CA bundle that is stored as a general file.\n - `\"Map\"` is a map file.\n - `\"Secret\"` is a general file that is stored in a Secret.\n - `\"SensitiveMap\"` is a map file that is stored in a Secret.\n - `\"unknown\"` is a family that this release does not know.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
+							Enum:        []interface{}{"CA", "CRTList", "Certificate", "General", "GeneralCA", "Map", "Secret", "SensitiveMap", "unknown"},
 						},
 					},
 					"name": {
@@ -215,10 +218,11 @@ func schema_pkg_apis_retained_v1alpha1_ArtifactStatus(ref common.ReferenceCallba
 					},
 					"verdict": {
 						SchemaProps: spec.SchemaProps{
-							Description: "verdict is the result of verifying the file: Verified, Damaged or Unknown.",
+							Description: "verdict is the result of verifying the file: Verified, Damaged or Unknown.\n\nPossible enum values:\n - `\"Damaged\"` means that the file was modified or is missing.\n - `\"Unknown\"` means that data needed for a verdict could not be read.\n - `\"Verified\"` means that the stored file matches the checkpoint.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
+							Enum:        []interface{}{"Damaged", "Unknown", "Verified"},
 						},
 					},
 					"reason": {
@@ -253,10 +257,11 @@ func schema_pkg_apis_retained_v1alpha1_Canary(ref common.ReferenceCallback) comm
 				Properties: map[string]spec.Schema{
 					"state": {
 						SchemaProps: spec.SchemaProps{
-							Description: "state is Running or Rejected.",
+							Description: "state is Running or Rejected.\n\nPossible enum values:\n - `\"Rejected\"` means that the canary failed, so no other pod receives the revision.\n - `\"Running\"` means that the result is not known yet.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
+							Enum:        []interface{}{"Rejected", "Running"},
 						},
 					},
 					"generation": {
@@ -415,9 +420,9 @@ func schema_pkg_apis_retained_v1alpha1_Certificates(ref common.ReferenceCallback
 							},
 						},
 					},
-					"omitted": {
+					"omittedCertificates": {
 						SchemaProps: spec.SchemaProps{
-							Description: "omitted is the number of further certificates. None of them expires before a listed one.",
+							Description: "omittedCertificates is the number of further certificates. None of them expires before a listed one.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
@@ -463,10 +468,11 @@ func schema_pkg_apis_retained_v1alpha1_ChainLink(ref common.ReferenceCallback) c
 					},
 					"chain": {
 						SchemaProps: spec.SchemaProps{
-							Description: "chain is deployments, access or events.",
+							Description: "chain is deployments, access or events.\n\nPossible enum values:\n - `\"access\"` has the Weakened records.\n - `\"deployments\"` has the Deployed records.\n - `\"events\"` has all other records, so that frequent deployments cannot displace them.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
+							Enum:        []interface{}{"access", "deployments", "events"},
 						},
 					},
 					"sequence": {
@@ -521,10 +527,11 @@ func schema_pkg_apis_retained_v1alpha1_Change(ref common.ReferenceCallback) comm
 				Properties: map[string]spec.Schema{
 					"type": {
 						SchemaProps: spec.SchemaProps{
-							Description: "type is Deployed, Weakened, Tampered, Repaired, Health, Gap, Pruned or Unverified.",
+							Description: "type is Deployed, Weakened, Tampered, Repaired, Health, Gap, Pruned or Unverified.\n\nPossible enum values:\n - `\"Deployed\"` means that the intended output changed in more than its servers, or that a routed Service changed.\n - `\"Gap\"` means that the log cannot account for a period.\n - `\"Health\"` means that a condition of the fleet changed, or that a fallback began or ended.\n - `\"Pruned\"` means that old records or their content were removed to keep the log's bounds.\n - `\"Repaired\"` means that the subject of a Tampered record is intact again.\n - `\"Tampered\"` means that a stored object stopped verifying, or that an agent found drift.\n - `\"Unverified\"` stands in for a stored record that failed verification.\n - `\"Weakened\"` means that an output may admit requests that the previous one refused.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
+							Enum:        []interface{}{"Deployed", "Gap", "Health", "Pruned", "Repaired", "Tampered", "Unverified", "Weakened"},
 						},
 					},
 					"time": {
@@ -571,9 +578,10 @@ func schema_pkg_apis_retained_v1alpha1_Change(ref common.ReferenceCallback) comm
 					},
 					"outcome": {
 						SchemaProps: spec.SchemaProps{
-							Description: "outcome is how far the deployment had got when the record was written: Retained, Acknowledged, Refused, Replaced, Pending or Recovery.",
+							Description: "outcome is how far the deployment had got when the record was written: Retained, Acknowledged, Refused, Replaced, Pending or Recovery.\n\nPossible enum values:\n - `\"Acknowledged\"` means that a pod acknowledged the output, but no checkpoint was promoted.\n - `\"Pending\"` means that this is the newest output and no pod has acknowledged it yet.\n - `\"Recovery\"` means that no configuration could be rendered, and pods were started from this output's checkpoint.\n - `\"Refused\"` means that pods rejected the output and none acknowledged it.\n - `\"Replaced\"` means that a newer output replaced this one before any pod responded.\n - `\"Retained\"` means that a pod acknowledged the output and its checkpoint was promoted.",
 							Type:        []string{"string"},
 							Format:      "",
+							Enum:        []interface{}{"Acknowledged", "Pending", "Recovery", "Refused", "Replaced", "Retained"},
 						},
 					},
 					"diff": {
@@ -764,10 +772,11 @@ func schema_pkg_apis_retained_v1alpha1_ChangeRecordStatus(ref common.ReferenceCa
 				Properties: map[string]spec.Schema{
 					"type": {
 						SchemaProps: spec.SchemaProps{
-							Description: "type is Deployed, Weakened, Tampered, Repaired, Health, Gap, Pruned or Unverified.",
+							Description: "type is Deployed, Weakened, Tampered, Repaired, Health, Gap, Pruned or Unverified.\n\nPossible enum values:\n - `\"Deployed\"` means that the intended output changed in more than its servers, or that a routed Service changed.\n - `\"Gap\"` means that the log cannot account for a period.\n - `\"Health\"` means that a condition of the fleet changed, or that a fallback began or ended.\n - `\"Pruned\"` means that old records or their content were removed to keep the log's bounds.\n - `\"Repaired\"` means that the subject of a Tampered record is intact again.\n - `\"Tampered\"` means that a stored object stopped verifying, or that an agent found drift.\n - `\"Unverified\"` stands in for a stored record that failed verification.\n - `\"Weakened\"` means that an output may admit requests that the previous one refused.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
+							Enum:        []interface{}{"Deployed", "Gap", "Health", "Pruned", "Repaired", "Tampered", "Unverified", "Weakened"},
 						},
 					},
 					"time": {
@@ -814,9 +823,10 @@ func schema_pkg_apis_retained_v1alpha1_ChangeRecordStatus(ref common.ReferenceCa
 					},
 					"outcome": {
 						SchemaProps: spec.SchemaProps{
-							Description: "outcome is how far the deployment had got when the record was written: Retained, Acknowledged, Refused, Replaced, Pending or Recovery.",
+							Description: "outcome is how far the deployment had got when the record was written: Retained, Acknowledged, Refused, Replaced, Pending or Recovery.\n\nPossible enum values:\n - `\"Acknowledged\"` means that a pod acknowledged the output, but no checkpoint was promoted.\n - `\"Pending\"` means that this is the newest output and no pod has acknowledged it yet.\n - `\"Recovery\"` means that no configuration could be rendered, and pods were started from this output's checkpoint.\n - `\"Refused\"` means that pods rejected the output and none acknowledged it.\n - `\"Replaced\"` means that a newer output replaced this one before any pod responded.\n - `\"Retained\"` means that a pod acknowledged the output and its checkpoint was promoted.",
 							Type:        []string{"string"},
 							Format:      "",
+							Enum:        []interface{}{"Acknowledged", "Pending", "Recovery", "Refused", "Replaced", "Retained"},
 						},
 					},
 					"diff": {
@@ -1132,9 +1142,25 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref common.Referen
 							Format:      "int64",
 						},
 					},
-					"state": {
+					"ready": {
 						SchemaProps: spec.SchemaProps{
-							Description: "state says whether the fleet can be recovered: Recoverable, Recovering, Pending, Unrecoverable or Unknown.\n\nPossible enum values:\n - `\"Pending\"` means that the checkpoint of a new output is being written, and is not late. Until it is stored, the Recoverable condition is False.\n - `\"Recoverable\"` means that replacement pods would start if rendering failed now.\n - `\"Recovering\"` means that rendering fails and replacement pods are started from the checkpoint.\n - `\"Unknown\"` means that data needed for a verdict could not be read.\n - `\"Unrecoverable\"` means that replacement pods would not start if rendering failed now.",
+							Description: "ready is the status of the Ready condition, for field selectors: True, False or Unknown.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"recoverable": {
+						SchemaProps: spec.SchemaProps{
+							Description: "recoverable is the status of the Recoverable condition, for field selectors: True, False or Unknown.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"recovery": {
+						SchemaProps: spec.SchemaProps{
+							Description: "recovery says whether the fleet can be recovered: Recoverable, Recovering, Pending, Unrecoverable or Unknown.\n\nPossible enum values:\n - `\"Pending\"` means that the checkpoint of a new output is being written, and is not late. Until it is stored, the Recoverable condition is False.\n - `\"Recoverable\"` means that replacement pods would start if rendering failed now.\n - `\"Recovering\"` means that rendering fails and replacement pods are started from the checkpoint.\n - `\"Unknown\"` means that data needed for a verdict could not be read.\n - `\"Unrecoverable\"` means that replacement pods would not start if rendering failed now.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -1150,9 +1176,10 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref common.Referen
 					},
 					"controller": {
 						SchemaProps: spec.SchemaProps{
-							Description: "controller is the product that manages the fleet: Holdfast or HAPTIC. It is empty until a controller has stored something.",
+							Description: "controller is the product that manages the fleet: Holdfast or HAPTIC. It is empty until a controller has stored something.\n\nPossible enum values:\n - `\"HAPTIC\"` means that HAPTIC manages the fleet, and Holdfast only verifies it.\n - `\"Holdfast\"` means that Holdfast's controller manages the fleet.",
 							Type:        []string{"string"},
 							Format:      "",
+							Enum:        []interface{}{"HAPTIC", "Holdfast"},
 						},
 					},
 					"leader": {
@@ -1245,9 +1272,10 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref common.Referen
 					},
 					"startFrom": {
 						SchemaProps: spec.SchemaProps{
-							Description: "startFrom is where a new proxy would get its output now: FreshRender, ProvenInputs, LastOutput or Checkpoint. It is empty if that is unknown, or if no new proxy would start.",
+							Description: "startFrom is where a new proxy would get its output now: FreshRender, ProvenInputs, LastOutput or Checkpoint. It is empty if that is unknown, or if no new proxy would start.\n\nPossible enum values:\n - `\"Checkpoint\"` means that the output is read from a checkpoint.\n - `\"FreshRender\"` means that the output is rendered from the newest inputs.\n - `\"LastOutput\"` means the output that the leader rendered before rendering failed. It is lost when that leader exits.\n - `\"ProvenInputs\"` means that the output is rendered with an earlier revision of a held input.",
 							Type:        []string{"string"},
 							Format:      "",
+							Enum:        []interface{}{"Checkpoint", "FreshRender", "LastOutput", "ProvenInputs"},
 						},
 					},
 					"override": {
@@ -1345,16 +1373,22 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref common.Referen
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "ignoredPods lists the pods that the leader's last rehearsal ignored, each with the reason. They do not block a recovery, although they are not known to run the intended output. After ten pods, a last entry counts the rest.",
+							Description: "ignoredPods lists up to 10 pods that the leader's last rehearsal ignored. They do not block a recovery, although they are not known to run the intended output.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
 									SchemaProps: spec.SchemaProps{
-										Type:   []string{"string"},
-										Format: "",
+										Ref: ref(v1alpha1.IgnoredPod{}.OpenAPIModelName()),
 									},
 								},
 							},
+						},
+					},
+					"omittedIgnoredPods": {
+						SchemaProps: spec.SchemaProps{
+							Description: "omittedIgnoredPods is the number of further pods that ignoredPods does not list.",
+							Type:        []string{"integer"},
+							Format:      "int32",
 						},
 					},
 					"conditions": {
@@ -1379,11 +1413,11 @@ func schema_pkg_apis_retained_v1alpha1_DeploymentIntentStatus(ref common.Referen
 						},
 					},
 				},
-				Required: []string{"state", "template"},
+				Required: []string{"ready", "recoverable", "recovery", "template"},
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.ActiveRecovery{}.OpenAPIModelName(), v1alpha1.Canary{}.OpenAPIModelName(), v1alpha1.Certificates{}.OpenAPIModelName(), v1alpha1.HeldChange{}.OpenAPIModelName(), v1alpha1.Intent{}.OpenAPIModelName(), v1alpha1.LeaseReference{}.OpenAPIModelName(), v1alpha1.Pin{}.OpenAPIModelName(), v1alpha1.Proxies{}.OpenAPIModelName(), v1alpha1.PublishedSet{}.OpenAPIModelName(), v1alpha1.Routing{}.OpenAPIModelName(), v1alpha1.TemplateReference{}.OpenAPIModelName(), v1alpha1.Warning{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName()},
+			v1alpha1.ActiveRecovery{}.OpenAPIModelName(), v1alpha1.Canary{}.OpenAPIModelName(), v1alpha1.Certificates{}.OpenAPIModelName(), v1alpha1.HeldChange{}.OpenAPIModelName(), v1alpha1.IgnoredPod{}.OpenAPIModelName(), v1alpha1.Intent{}.OpenAPIModelName(), v1alpha1.LeaseReference{}.OpenAPIModelName(), v1alpha1.Pin{}.OpenAPIModelName(), v1alpha1.Proxies{}.OpenAPIModelName(), v1alpha1.PublishedSet{}.OpenAPIModelName(), v1alpha1.Routing{}.OpenAPIModelName(), v1alpha1.TemplateReference{}.OpenAPIModelName(), v1alpha1.Warning{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName()},
 	}
 }
 
@@ -1445,10 +1479,9 @@ func schema_pkg_apis_retained_v1alpha1_HeldChange(ref common.ReferenceCallback) 
 				Properties: map[string]spec.Schema{
 					"input": {
 						SchemaProps: spec.SchemaProps{
-							Description: "input is \"template\", or the name of a watched resource followed by the name of an object.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
+							Description: "input identifies what is held.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(v1alpha1.InputReference{}.OpenAPIModelName()),
 						},
 					},
 					"reason": {
@@ -1477,7 +1510,37 @@ func schema_pkg_apis_retained_v1alpha1_HeldChange(ref common.ReferenceCallback) 
 			},
 		},
 		Dependencies: []string{
-			v1.Time{}.OpenAPIModelName()},
+			v1alpha1.InputReference{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
+	}
+}
+
+func schema_pkg_apis_retained_v1alpha1_IgnoredPod(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "IgnoredPod is a pod that does not block a recovery.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"name": {
+						SchemaProps: spec.SchemaProps{
+							Description: "name is the name of the pod.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"message": {
+						SchemaProps: spec.SchemaProps{
+							Description: "message says why the pod is ignored.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"name", "message"},
+			},
+		},
 	}
 }
 
@@ -1536,18 +1599,20 @@ func schema_pkg_apis_retained_v1alpha1_IngressFleet(ref common.ReferenceCallback
 					},
 					"state": {
 						SchemaProps: spec.SchemaProps{
-							Description: "state is Served, Degraded, Closed, Pending, Removing or Unknown.",
+							Description: "state is Served, Degraded, Closed, Pending, Removing or Unknown.\n\nPossible enum values:\n - `\"Closed\"` means that no request reaches its Services.\n - `\"Degraded\"` means that it is served only in part, or not entirely as declared.\n - `\"Pending\"` means that its current revision is not served yet. The routes are those of the served revision.\n - `\"Removing\"` means that it was deleted, but a fleet still has its routes.\n - `\"Served\"` means that it works as declared.\n - `\"Unknown\"` means that no verified checkpoint says what is served.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
+							Enum:        []interface{}{"Closed", "Degraded", "Pending", "Removing", "Served", "Unknown"},
 						},
 					},
 					"access": {
 						SchemaProps: spec.SchemaProps{
-							Description: "access is that of the most open path: Public, Unknown, Restricted, Authenticated or None, in that order. Redirects count only if the Ingress has no route to a Service.",
+							Description: "access is that of the most open path: Public, Unknown, Restricted, Authenticated or None, in that order. Redirects count only if the Ingress has no route to a Service.\n\nPossible enum values:\n - `\"Authenticated\"` means that the credentials of every client are checked. The check need not be sound.\n - `\"None\"` means that no client is admitted.\n - `\"Public\"` means that anonymous clients from a large part of the internet are admitted.\n - `\"Restricted\"` means that anonymous clients are admitted only from some networks.\n - `\"Unknown\"` means that the server cannot tell what the proxies enforce. The path may be public.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
+							Enum:        []interface{}{"Authenticated", "None", "Public", "Restricted", "Unknown"},
 						},
 					},
 					"certificateNotAfter": {
@@ -1702,17 +1767,19 @@ func schema_pkg_apis_retained_v1alpha1_IngressRoute(ref common.ReferenceCallback
 					},
 					"pathType": {
 						SchemaProps: spec.SchemaProps{
-							Description: "pathType says how the path is matched.",
+							Description: "pathType says how the path is matched.\n\nPossible enum values:\n - `\"DefaultBackend\"` matches the requests that no other path matches.\n - `\"Exact\"` matches only the path itself.\n - `\"Prefix\"` matches whole segments, so /a matches /a/b but not /ab.\n - `\"RegularExpression\"` matches a regular expression.\n - `\"StringPrefix\"` matches characters, so /a also matches /ab.",
 							Type:        []string{"string"},
 							Format:      "",
+							Enum:        []interface{}{"DefaultBackend", "Exact", "Prefix", "RegularExpression", "StringPrefix"},
 						},
 					},
 					"action": {
 						SchemaProps: spec.SchemaProps{
-							Description: "action is what the proxies do with a request.",
+							Description: "action is what the proxies do with a request.\n\nPossible enum values:\n - `\"Close\"` refuses the request.\n - `\"Forward\"` sends the request to a Service.\n - `\"NotServed\"` means that the path has no route. Another route may take its requests.\n - `\"Redirect\"` responds with a redirect.\n - `\"Respond\"` responds with a fixed text.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
+							Enum:        []interface{}{"Close", "Forward", "NotServed", "Redirect", "Respond"},
 						},
 					},
 					"service": {
@@ -1724,10 +1791,11 @@ func schema_pkg_apis_retained_v1alpha1_IngressRoute(ref common.ReferenceCallback
 					},
 					"access": {
 						SchemaProps: spec.SchemaProps{
-							Description: "access says who can reach the path. An unserved path has the access of the route that takes its requests.",
+							Description: "access says who can reach the path. An unserved path has the access of the route that takes its requests.\n\nPossible enum values:\n - `\"Authenticated\"` means that the credentials of every client are checked. The check need not be sound.\n - `\"None\"` means that no client is admitted.\n - `\"Public\"` means that anonymous clients from a large part of the internet are admitted.\n - `\"Restricted\"` means that anonymous clients are admitted only from some networks.\n - `\"Unknown\"` means that the server cannot tell what the proxies enforce. The path may be public.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
+							Enum:        []interface{}{"Authenticated", "None", "Public", "Restricted", "Unknown"},
 						},
 					},
 					"protections": {
@@ -1744,6 +1812,7 @@ func schema_pkg_apis_retained_v1alpha1_IngressRoute(ref common.ReferenceCallback
 									SchemaProps: spec.SchemaProps{
 										Type:   []string{"string"},
 										Format: "",
+										Enum:   []interface{}{"AllowList", "BasicAuth", "ClientCertificate", "DenyList", "ExternalAuth"},
 									},
 								},
 							},
@@ -1843,18 +1912,20 @@ func schema_pkg_apis_retained_v1alpha1_IngressSummary(ref common.ReferenceCallba
 				Properties: map[string]spec.Schema{
 					"state": {
 						SchemaProps: spec.SchemaProps{
-							Description: "state is Served, Degraded, Closed, Pending, Removing or Unknown.",
+							Description: "state is Served, Degraded, Closed, Pending, Removing or Unknown.\n\nPossible enum values:\n - `\"Closed\"` means that no request reaches its Services.\n - `\"Degraded\"` means that it is served only in part, or not entirely as declared.\n - `\"Pending\"` means that its current revision is not served yet. The routes are those of the served revision.\n - `\"Removing\"` means that it was deleted, but a fleet still has its routes.\n - `\"Served\"` means that it works as declared.\n - `\"Unknown\"` means that no verified checkpoint says what is served.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
+							Enum:        []interface{}{"Closed", "Degraded", "Pending", "Removing", "Served", "Unknown"},
 						},
 					},
 					"access": {
 						SchemaProps: spec.SchemaProps{
-							Description: "access is that of the most open path: Public, Unknown, Restricted, Authenticated or None, in that order. Redirects count only if the Ingress has no route to a Service.",
+							Description: "access is that of the most open path: Public, Unknown, Restricted, Authenticated or None, in that order. Redirects count only if the Ingress has no route to a Service.\n\nPossible enum values:\n - `\"Authenticated\"` means that the credentials of every client are checked. The check need not be sound.\n - `\"None\"` means that no client is admitted.\n - `\"Public\"` means that anonymous clients from a large part of the internet are admitted.\n - `\"Restricted\"` means that anonymous clients are admitted only from some networks.\n - `\"Unknown\"` means that the server cannot tell what the proxies enforce. The path may be public.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
+							Enum:        []interface{}{"Authenticated", "None", "Public", "Restricted", "Unknown"},
 						},
 					},
 					"certificateNotAfter": {
@@ -1883,6 +1954,50 @@ func schema_pkg_apis_retained_v1alpha1_IngressSummary(ref common.ReferenceCallba
 		},
 		Dependencies: []string{
 			v1.Time{}.OpenAPIModelName()},
+	}
+}
+
+func schema_pkg_apis_retained_v1alpha1_InputReference(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "InputReference identifies an input from which the configuration is rendered.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"type": {
+						SchemaProps: spec.SchemaProps{
+							Description: "type is Template, Object or HTTPResource.\n\nPossible enum values:\n - `\"HTTPResource\"` is an entry of the template's spec.httpResources.\n - `\"Object\"` is a Kubernetes object that the template watches.\n - `\"Template\"` is the fleet's HAProxyTemplateConfig.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"HTTPResource", "Object", "Template"},
+						},
+					},
+					"resource": {
+						SchemaProps: spec.SchemaProps{
+							Description: "resource is the name under which the template watches an object, such as \"ingresses\". Other inputs have none.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"namespace": {
+						SchemaProps: spec.SchemaProps{
+							Description: "namespace is the namespace of the object, if it has one.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"name": {
+						SchemaProps: spec.SchemaProps{
+							Description: "name is the name of the object or of the HTTP resource. It is absent for the template.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"type"},
+			},
+		},
 	}
 }
 
@@ -1955,10 +2070,11 @@ func schema_pkg_apis_retained_v1alpha1_LeaseReference(ref common.ReferenceCallba
 					},
 					"role": {
 						SchemaProps: spec.SchemaProps{
-							Description: "role is LeaderElection or RetainedState.",
+							Description: "role is LeaderElection or RetainedState.\n\nPossible enum values:\n - `\"LeaderElection\"` is the Lease with which the controllers elect a leader.\n - `\"RetainedState\"` is the Lease that exists to store the intent.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
+							Enum:        []interface{}{"LeaderElection", "RetainedState"},
 						},
 					},
 				},
@@ -2057,10 +2173,11 @@ func schema_pkg_apis_retained_v1alpha1_Pin(ref common.ReferenceCallback) common.
 					},
 					"state": {
 						SchemaProps: spec.SchemaProps{
-							Description: "state is Pending, Applied or Unusable. Applied means that every Ready proxy runs the checkpoint.",
+							Description: "state is Pending, Applied or Unusable. Applied means that every Ready proxy runs the checkpoint.\n\nPossible enum values:\n - `\"Applied\"` means that every Ready proxy runs the checkpoint.\n - `\"Pending\"` means that the checkpoint has not reached every Ready proxy yet.\n - `\"Unusable\"` means that the checkpoint is missing or damaged, or that HAProxy rejects it.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
+							Enum:        []interface{}{"Applied", "Pending", "Unusable"},
 						},
 					},
 					"message": {
@@ -2154,9 +2271,9 @@ func schema_pkg_apis_retained_v1alpha1_Proxies(ref common.ReferenceCallback) com
 							},
 						},
 					},
-					"omitted": {
+					"omittedPods": {
 						SchemaProps: spec.SchemaProps{
-							Description: "omitted is the number of further pods that are not listed.",
+							Description: "omittedPods is the number of further pods that are not listed.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
@@ -2202,9 +2319,10 @@ func schema_pkg_apis_retained_v1alpha1_Proxy(ref common.ReferenceCallback) commo
 					},
 					"state": {
 						SchemaProps: spec.SchemaProps{
-							Description: "state says whether a Ready pod follows the intent: Current, Overdue, Canary or Unverified. It is empty until the leader has reported on the pod.",
+							Description: "state says whether a Ready pod follows the intent: Current, Overdue, Canary or Unverified. It is empty until the leader has reported on the pod.\n\nPossible enum values:\n - `\"Canary\"` means that the pod is testing another output than the intended one.\n - `\"Current\"` means that the pod runs the intended output, or has been behind it for at most 30 seconds.\n - `\"Overdue\"` means that the pod has been behind the intent for more than 30 seconds.\n - `\"Unverified\"` means that it is not known what the pod runs.",
 							Type:        []string{"string"},
 							Format:      "",
+							Enum:        []interface{}{"Canary", "Current", "Overdue", "Unverified"},
 						},
 					},
 					"checksum": {
@@ -2266,10 +2384,11 @@ func schema_pkg_apis_retained_v1alpha1_PublishedSet(ref common.ReferenceCallback
 					},
 					"format": {
 						SchemaProps: spec.SchemaProps{
-							Description: "format tells how the files are bound to the set: ContentAddressed, or the older SetID or Legacy.",
+							Description: "format tells how the files are bound to the set: ContentAddressed, or the older SetID or Legacy.\n\nPossible enum values:\n - `\"ContentAddressed\"` means that the files are named after their content.\n - `\"Legacy\"` means that the set has no ID.\n - `\"SetID\"` means that each file carries the ID of the set.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
+							Enum:        []interface{}{"ContentAddressed", "Legacy", "SetID"},
 						},
 					},
 					"files": {
@@ -2320,10 +2439,11 @@ func schema_pkg_apis_retained_v1alpha1_Receipt(ref common.ReferenceCallback) com
 					},
 					"mode": {
 						SchemaProps: spec.SchemaProps{
-							Description: "mode is how the output was applied, for example by a reload.",
+							Description: "mode is how the output was applied, for example by a reload.\n\nPossible enum values:\n - `\"file_only\"` means that only files had to be written.\n - `\"noop\"` means that nothing had to change.\n - `\"reload\"` means that HAProxy was reloaded.\n - `\"runtime\"` means that HAProxy was updated through its runtime API.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
+							Enum:        []interface{}{"file_only", "noop", "reload", "runtime"},
 						},
 					},
 				},
@@ -2628,6 +2748,22 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref common.Refer
 							Format:      "",
 						},
 					},
+					"verified": {
+						SchemaProps: spec.SchemaProps{
+							Description: "verified is the status of the Verified condition, for field selectors: True, False or Unknown.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"recoverable": {
+						SchemaProps: spec.SchemaProps{
+							Description: "recoverable is the status of the Recoverable condition, for field selectors: True, False or Unknown.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
 					"storedName": {
 						SchemaProps: spec.SchemaProps{
 							Description: "storedName is the name of the HAProxyCfg that stores the checkpoint.",
@@ -2750,16 +2886,16 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref common.Refer
 							},
 						},
 					},
-					"storedFilesOmitted": {
+					"omittedStoredFiles": {
 						SchemaProps: spec.SchemaProps{
-							Description: "storedFilesOmitted is the number of files that storedFiles does not list.",
+							Description: "omittedStoredFiles is the number of files that storedFiles does not list.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
 					},
-					"storedFilesOmittedUnverified": {
+					"omittedUnverifiedFiles": {
 						SchemaProps: spec.SchemaProps{
-							Description: "storedFilesOmittedUnverified is how many of those are Damaged or Unknown.",
+							Description: "omittedUnverifiedFiles is how many of the omitted files are Damaged or Unknown.",
 							Type:        []string{"integer"},
 							Format:      "int32",
 						},
@@ -2810,7 +2946,7 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref common.Refer
 						},
 					},
 				},
-				Required: []string{"state", "storedName", "template", "checksum", "position"},
+				Required: []string{"state", "verified", "recoverable", "storedName", "template", "checksum", "position"},
 			},
 		},
 		Dependencies: []string{
@@ -3032,18 +3168,20 @@ func schema_pkg_apis_retained_v1alpha1_ServedIngressStatus(ref common.ReferenceC
 				Properties: map[string]spec.Schema{
 					"state": {
 						SchemaProps: spec.SchemaProps{
-							Description: "state is Served, Degraded, Closed, Pending, Removing or Unknown.",
+							Description: "state is Served, Degraded, Closed, Pending, Removing or Unknown.\n\nPossible enum values:\n - `\"Closed\"` means that no request reaches its Services.\n - `\"Degraded\"` means that it is served only in part, or not entirely as declared.\n - `\"Pending\"` means that its current revision is not served yet. The routes are those of the served revision.\n - `\"Removing\"` means that it was deleted, but a fleet still has its routes.\n - `\"Served\"` means that it works as declared.\n - `\"Unknown\"` means that no verified checkpoint says what is served.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
+							Enum:        []interface{}{"Closed", "Degraded", "Pending", "Removing", "Served", "Unknown"},
 						},
 					},
 					"access": {
 						SchemaProps: spec.SchemaProps{
-							Description: "access is that of the most open path: Public, Unknown, Restricted, Authenticated or None, in that order. Redirects count only if the Ingress has no route to a Service.",
+							Description: "access is that of the most open path: Public, Unknown, Restricted, Authenticated or None, in that order. Redirects count only if the Ingress has no route to a Service.\n\nPossible enum values:\n - `\"Authenticated\"` means that the credentials of every client are checked. The check need not be sound.\n - `\"None\"` means that no client is admitted.\n - `\"Public\"` means that anonymous clients from a large part of the internet are admitted.\n - `\"Restricted\"` means that anonymous clients are admitted only from some networks.\n - `\"Unknown\"` means that the server cannot tell what the proxies enforce. The path may be public.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
+							Enum:        []interface{}{"Authenticated", "None", "Public", "Restricted", "Unknown"},
 						},
 					},
 					"certificateNotAfter": {
@@ -3062,6 +3200,14 @@ func schema_pkg_apis_retained_v1alpha1_ServedIngressStatus(ref common.ReferenceC
 					"message": {
 						SchemaProps: spec.SchemaProps{
 							Description: "message explains the reason. It is absent if the Served condition or a problem has the same text.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"public": {
+						SchemaProps: spec.SchemaProps{
+							Description: "public is True if access is Public, Unknown if access is Unknown, and otherwise False. The field selector status.public!=False therefore finds every Ingress that may be public.",
+							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -3113,7 +3259,7 @@ func schema_pkg_apis_retained_v1alpha1_ServedIngressStatus(ref common.ReferenceC
 						},
 					},
 				},
-				Required: []string{"state", "access"},
+				Required: []string{"state", "access", "public"},
 			},
 		},
 		Dependencies: []string{

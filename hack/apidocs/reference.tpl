@@ -17,10 +17,9 @@ available from `kubectl explain`.
 
 ## Field selectors
 
-Each kind lists the fields that you can use with `--field-selector`. On the views, `status.verified` and `status.recoverable` are not
-fields of the object. They select by the status of the `Verified` or `Recoverable` condition: `True`, `False` or `Unknown`. On a
-DeploymentIntent, `status.checksum` selects by `status.intent.checksum`. On a ServedIngress, `status.public` is `True` for the access Public,
-`Unknown` for Unknown, and otherwise `False`.
+Each kind lists the fields that you can use with `--field-selector`. For example, `status.ready!=True` finds the DeploymentIntents
+of fleets that are not known to work. A selector cannot look into a list, so `status.ready`, `status.recoverable` and `status.verified` repeat the status of
+the condition with that name.
 
 The aggregated API server responds with 400 Bad Request to a value that can never match, such as a misspelled state.
 

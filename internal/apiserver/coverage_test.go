@@ -88,7 +88,7 @@ func TestFieldSelector_RejectsValuesThatCanNeverMatch(t *testing.T) {
 		{"retainedcheckpoints", "status.checksum=01234567", "16 lowercase hex digits"},
 		{"retainedcheckpoints", "status.storedName=HAProxyCfg/x", "object names"},
 		{"retainedcheckpoints", "metadata.name=web-haproxycfg-retained-0123", "status.storedName"},
-		{"deploymentintents", "status.state=Damaged", "Recoverable, Recovering, Pending, Unrecoverable, Unknown"},
+		{"deploymentintents", "status.recovery=Damaged", "Recoverable, Recovering, Pending, Unrecoverable, Unknown"},
 		{"deploymentintents", "status.template.name=Web", "object names"},
 		{"deploymentintents", "status.verified=True", "supported fields are"},
 	} {

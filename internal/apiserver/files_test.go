@@ -23,7 +23,7 @@ func TestSubresources_UseTheCompleteLists(t *testing.T) {
 	for _, name := range []string{"x", "deleted"} {
 		short := newCheckpoint(name, metav1.ConditionTrue)
 		short.Status.StoredFiles = nil
-		short.Status.StoredFilesOmitted = 3
+		short.Status.OmittedStoredFiles = 3
 		s.views.Checkpoints.Set(short)
 	}
 	complete := newCheckpoint("x", metav1.ConditionTrue)

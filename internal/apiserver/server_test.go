@@ -254,7 +254,7 @@ func newCheckpoint(name string, verified metav1.ConditionStatus) *views.Retained
 			Labels:            map[string]string{"haproxy-haptic.org/template-config": "web"},
 		},
 		Status: views.RetainedCheckpointStatus{
-			State: views.CheckpointRecoverable, StoredName: "stored-" + name,
+			State: views.CheckpointRecoverable, Verified: verified, Recoverable: verified, StoredName: "stored-" + name,
 			Template: views.TemplateReference{Name: "web", UID: "t1"},
 			Checksum: "0123456789abcdef", PlanID: "fedcba9876543210", Position: views.PositionNewest,
 			Configuration: &views.ConfigurationSummary{Path: "haproxy.cfg", Size: 7, SHA256: checkpoint.FileChecksum([]byte("global\n"))},

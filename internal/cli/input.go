@@ -170,7 +170,7 @@ func (in *Input) ReadRecords(v *views.RetainedCheckpoint) ([]byte, error) {
 	if f == nil {
 		return nil, nil
 	}
-	if f.Verdict != string(checkpoint.Verified) || f.Object == nil || f.Size == nil {
+	if f.Verdict != views.FileVerified || f.Object == nil || f.Size == nil {
 		return nil, fmt.Errorf("file %s is not verified: %s", f.Path, f.Reason)
 	}
 	id := ObjectKey{f.Object.Kind, v.Namespace, f.Object.Name}

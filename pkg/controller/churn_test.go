@@ -158,7 +158,7 @@ func TestRecovery_ListedServersNeedCheckpoint(t *testing.T) {
 				t.Errorf("strict mode recorded the origin %+v", origin)
 			}
 			if status := s.verify().Intents[0].Status; !meta.IsStatusConditionFalse(status.Conditions, views.ConditionRecoverable) {
-				t.Errorf("the view's state is %s, want Recoverable to be False", status.State)
+				t.Errorf("the view's recovery is %s, want Recoverable to be False", status.Recovery)
 			}
 			s.expectRefused(s.recoverPod(), fleetstatus.ReasonNoCheckpoint)
 		})

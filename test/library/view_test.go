@@ -272,7 +272,7 @@ func TestView_AgreesWithRequests(t *testing.T) {
 		// The pod's template differs from the library in its sockets.
 		for _, e := range loadView(t, stored, `"Modified":true`, `"Modified":false`).Entries(live) {
 			for _, r := range e.Status.Routes {
-				path := map[string]string{"Exact": r.Path, "Prefix": r.Path + "z", "StringPrefix": r.Path + "z", "DefaultBackend": "/z", "RegularExpression": "/a/c"}[r.PathType]
+				path := map[views.PathType]string{"Exact": r.Path, "Prefix": r.Path + "z", "StringPrefix": r.Path + "z", "DefaultBackend": "/z", "RegularExpression": "/a/c"}[r.PathType]
 				if outer, own, isSnippet := strings.Cut(r.Path, "(?-i)"); isSnippet {
 					path = strings.TrimSuffix(own+"z", "$z")
 					if !regexp.MustCompile("^" + strings.ReplaceAll(outer, "(?=", "(")).MatchString(path) {

@@ -154,13 +154,14 @@ func (f *Feed) view(viewKey key) *views.ServedIngress {
 		status = served.Merge(identity.UID, fleets)
 	} else {
 		status.IngressSummary = f.explainMissingFleet(ingress, classes)
+		status.SetAccess(views.AccessUnknown) // it is not None, because a controller needs no IngressClass to serve an Ingress
 	}
 	if status.State == "" {
 		return nil
 	}
 	// A fleet without a readable checkpoint may serve the Ingress with less protection, so only Public is certain.
 	if hasUnreadFleet && status.Access != views.AccessPublic {
-		status.Access = views.AccessUnknown
+		status.SetAccess(views.AccessUnknown)
 		status.Reason = cmp.Or(status.Reason, served.ReasonFleetUnknown)
 		status.Message = cmp.Or(status.Message, "another fleet may serve this Ingress too, but has no readable checkpoint")
 	}
@@ -237,7 +238,7 @@ func (f *Feed) explainMissingFleet(ingress *object, classes sets.Set[string]) vi
 		}
 		if !class.isForeign {
 			return views.IngressSummary{
-				State: views.IngressUnknown, Access: views.AccessUnknown, Reason: served.ReasonFleetUnknown,
+				State: views.IngressUnknown, Reason: served.ReasonFleetUnknown,
 				Message: "no fleet of this class has a readable checkpoint and may report on this namespace; ask the operator to check the fleet and --ingress-fleets",
 			}
 		}
@@ -250,9 +251,8 @@ func (f *Feed) explainMissingFleet(ingress *object, classes sets.Set[string]) vi
 	if ingress.class == "" {
 		cause = "the Ingress has no class, and there is no default"
 	}
-	// A controller needs no IngressClass to serve an Ingress, so its access is not None.
 	return views.IngressSummary{
-		State: views.IngressClosed, Access: views.AccessUnknown, Reason: served.ReasonClassNotFound, Message: cause + "; set spec.ingressClassName to an existing class",
+		State: views.IngressClosed, Reason: served.ReasonClassNotFound, Message: cause + "; set spec.ingressClassName to an existing class",
 	}
 }
 

@@ -70,7 +70,7 @@ func (a *applications) change(number int, now time.Time) Entry {
 	return Entry{Content: &a.content, Change: views.Change{
 		Type: views.ChangeDeployed, Time: metav1.NewMicroTime(now), Template: views.TemplateReference{UID: "7b0e6f0c-52c1-4d0a-9a53-1f6a3c8e2d94"},
 		Summary: "1 route changed", Checksum: a.content.Checksum, Outcome: views.OutcomeRetained, Diff: diff,
-		Reported: &views.ReportedChange{Time: metav1.NewTime(now), Number: uint64(number), Epoch: 1, Diff: diff, Causes: []views.ChangedObject{cause}},
+		Reported: &views.ReportedChange{Time: metav1.NewTime(now), Number: int64(number), Epoch: 1, Diff: diff, Causes: []views.ChangedObject{cause}},
 	}}
 }
 

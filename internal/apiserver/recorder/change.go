@@ -103,7 +103,7 @@ func reportedChange(now time.Time, e *fencing.HistoryEntry) views.Change {
 	c.Checksum = clean(in.Checksum)
 	c.Outcome = outcomeOf(e)
 	c.Reported = &views.ReportedChange{
-		Time: reportedTime(e.First), Number: in.Number, Epoch: e.Epoch, Diff: diff, Incomplete: in.Incomplete,
+		Time: reportedTime(e.First), Number: int64(in.Number), Epoch: int64(e.Epoch), Diff: diff, Incomplete: in.Incomplete,
 		OmittedCauses: int32(min(max(0, in.OmittedCauses+len(in.Causes)-len(listed(in.Causes))), math.MaxInt32)),
 	}
 	for _, cause := range listed(in.Causes) {

@@ -53,7 +53,7 @@ func readContent(ctx context.Context, feed Feed, r *contentRequest, previous fun
 	content.Versions = map[string]string{}
 	var viewable []views.ArtifactStatus
 	for _, f := range files {
-		if checkpoint.IsContentViewable(f.Family) && f.Object != nil {
+		if checkpoint.IsContentViewable(string(f.Family)) && f.Object != nil {
 			viewable = append(viewable, f)
 			size += ptr.Deref(f.Size, 0)
 		} else {
@@ -76,7 +76,7 @@ func readContent(ctx context.Context, feed Feed, r *contentRequest, previous fun
 			}
 		}
 		content.Files[f.Path] = text
-		if f.Family == checkpoint.Map.String() {
+		if f.Family == views.FamilyMap {
 			maps[f.Path] = plan.Map{Path: f.Path, Entries: plan.MapEntries(text)}
 		}
 	}

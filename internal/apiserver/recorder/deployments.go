@@ -54,7 +54,7 @@ type deployment struct {
 }
 
 func (dep *deployment) isFromEntry(e *fencing.HistoryEntry) bool {
-	return dep.change.Reported != nil && dep.change.Reported.Number == e.Change.Number && dep.change.Checksum == clean(e.Change.Checksum)
+	return dep.change.Reported != nil && dep.change.Reported.Number == int64(e.Change.Number) && dep.change.Checksum == clean(e.Change.Checksum)
 }
 
 func (dep *deployment) hasOutput(checksum string) bool {
@@ -138,7 +138,7 @@ func (d *deployments) observe(now time.Time, o *inventory.Observation) (gaps []v
 	firstNew := d.updateKnown(o)
 	for _, e := range o.Changes[firstNew:] {
 		last := d.current
-		breaksSequence := last != nil && e.Change.Number != last.change.Reported.Number+1
+		breaksSequence := last != nil && int64(e.Change.Number) != last.change.Reported.Number+1
 		if breaksSequence && gaps == nil {
 			gaps = append(gaps, newGap(gapHistoryIncomplete, last.change.Time.Time, now))
 		}

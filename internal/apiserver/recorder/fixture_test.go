@@ -157,7 +157,7 @@ func (w *world) promote(backend string, endpoint int) {
 	file := func(family checkpoint.Family, path, text string) views.ArtifactStatus {
 		w.objects.Store(checksum+path, text)
 		return views.ArtifactStatus{
-			Family: family.String(), Path: path, Checksum: checkpoint.FileChecksum([]byte(text)), Object: &views.ObjectReference{Kind: family.Kind(), Name: checksum + path},
+			Family: views.FileFamily(family.String()), Path: path, Checksum: checkpoint.FileChecksum([]byte(text)), Object: &views.ObjectReference{Kind: family.Kind(), Name: checksum + path},
 		}
 	}
 	w.state.Checkpoints = []*views.RetainedCheckpoint{{

@@ -57,7 +57,7 @@ func (h health) observe(now time.Time, o *inventory.Observation) (changes []view
 			continue
 		}
 		// Recoverable is briefly False after every deployment, until the checkpoint is stored. Do not record that.
-		pending := c.Type == views.ConditionRecoverable && o.Status.State == views.IntentPending
+		pending := c.Type == views.ConditionRecoverable && o.Status.Recovery == views.IntentPending
 		if pending && state.recorded != metav1.ConditionTrue {
 			continue // keep differsSince, or frequent deployments would prevent the record of the return to True
 		}
@@ -109,14 +109,14 @@ func describePin(o *inventory.Observation) string {
 // a checkpoint, and while the fleet runs the proven template because the newest one is held.
 func fallbackOf(s *views.DeploymentIntentStatus) metav1.Condition {
 	// Only a held template counts. Otherwise a tenant could flood the log with held objects, and get other records pruned.
-	isTemplate := func(held views.HeldChange) bool { return held.Input == "template" }
-	switch source := fleetstatus.Source(s.StartFrom); {
-	case s.Active != nil || s.State == views.IntentRecovering:
-		return metav1.Condition{Type: changelog.ConditionFallback, Status: metav1.ConditionTrue, Reason: string(fleetstatus.SourceCheckpoint)}
-	case source == fleetstatus.SourceProvenInputs && slices.ContainsFunc(s.Held, isTemplate):
-		return metav1.Condition{Type: changelog.ConditionFallback, Status: metav1.ConditionTrue, Reason: s.StartFrom}
-	case source != fleetstatus.SourceFreshRender && source != fleetstatus.SourceProvenInputs:
+	isTemplate := func(held views.HeldChange) bool { return held.Input.Type == views.InputTemplate }
+	switch source := s.StartFrom; {
+	case s.Active != nil || s.Recovery == views.IntentRecovering:
+		return metav1.Condition{Type: changelog.ConditionFallback, Status: metav1.ConditionTrue, Reason: string(views.SourceCheckpoint)}
+	case source == views.SourceProvenInputs && slices.ContainsFunc(s.Held, isTemplate):
+		return metav1.Condition{Type: changelog.ConditionFallback, Status: metav1.ConditionTrue, Reason: string(source)}
+	case source != views.SourceFreshRender && source != views.SourceProvenInputs:
 		return metav1.Condition{}
 	}
-	return metav1.Condition{Type: changelog.ConditionFallback, Status: metav1.ConditionFalse, Reason: string(fleetstatus.SourceFreshRender)}
+	return metav1.Condition{Type: changelog.ConditionFallback, Status: metav1.ConditionFalse, Reason: string(views.SourceFreshRender)}
 }

@@ -250,18 +250,18 @@ func TestHealth_IgnoresMomentsAndTenants(t *testing.T) {
 		w.after(5 * time.Second)
 		set(views.ConditionRendering, metav1.ConditionTrue, "Rendering")
 		w.want()
-		w.status.State = views.IntentPending
+		w.status.Recovery = views.IntentPending
 		set(views.ConditionRecoverable, metav1.ConditionFalse, "NoCheckpoint")
 		w.want()
-		w.status.State = views.IntentUnrecoverable
+		w.status.Recovery = views.IntentUnrecoverable
 		w.want("Health NoCheckpoint")
 
-		w.status.StartFrom = string(fleetstatus.SourceProvenInputs)
-		w.status.Held = []views.HeldChange{{Input: "ingresses web/pay"}}
+		w.status.StartFrom = views.SourceProvenInputs
+		w.status.Held = []views.HeldChange{{Input: views.InputReference{Type: views.InputObject, Resource: "ingresses", Namespace: "web", Name: "pay"}}}
 		w.want()
-		w.status.Held = []views.HeldChange{{Input: "template"}}
+		w.status.Held = []views.HeldChange{{Input: views.InputReference{Type: views.InputTemplate}}}
 		w.want("Health ProvenInputs")
-		w.status.StartFrom = string(fleetstatus.SourceFreshRender)
+		w.status.StartFrom = views.SourceFreshRender
 		w.want("Health FreshRender")
 	})
 }
@@ -486,8 +486,8 @@ func TestContent_DoesNotDependOnPacking(t *testing.T) {
 		s.Certificates = &views.Certificates{Count: 1, ExpiringFirst: []views.Certificate{site}}
 		unpacked := read()
 
-		s.StoredFiles[1] = views.ArtifactStatus{Family: checkpoint.SecretFile.String(), Path: pack.BucketPrefix(site.Path) + "0", Checksum: "seal"}
-		s.StoredFiles = append(s.StoredFiles, views.ArtifactStatus{Family: checkpoint.General.String(), Path: pack.RecordsPath})
+		s.StoredFiles[1] = views.ArtifactStatus{Family: views.FamilySecret, Path: pack.BucketPrefix(site.Path) + "0", Checksum: "seal"}
+		s.StoredFiles = append(s.StoredFiles, views.ArtifactStatus{Family: views.FamilyGeneral, Path: pack.RecordsPath})
 		if diff := cmp.Diff(unpacked, read()); diff != "" {
 			w.Errorf("content (-unpacked +packed):\n%s", diff)
 		}

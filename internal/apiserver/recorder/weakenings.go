@@ -63,9 +63,9 @@ func (w *weakenings) resume(c *views.Change) {
 		return
 	}
 	t := w.tenant(c.Reported.Namespace)
-	t.newestKnown = weakeningID{number: c.Reported.Number, checksum: c.Checksum}
+	t.newestKnown = weakeningID{number: uint64(c.Reported.Number), checksum: c.Checksum}
 	t.limit.charge(c.Time.Time)
-	w.number = max(w.number, c.Reported.Number)
+	w.number = max(w.number, uint64(c.Reported.Number))
 	w.seenAt = c.Time.Time
 }
 
@@ -137,7 +137,7 @@ func (w *weakenings) addToPending(now time.Time, t *tenant, entry *fencing.Weake
 // mergeWeakening adds an entry's Ingresses to a pending record, and marks the record as Incomplete if details are lost.
 // hasEarlierEntry is false for a new record.
 func mergeWeakening(reported *views.ReportedChange, entry *fencing.Weakening, hasEarlierEntry bool) {
-	reported.Number = entry.Number
+	reported.Number = int64(entry.Number)
 	// An entry without Ingresses means that access was not compared. One record cannot state both that and a weakening.
 	recordNamesIngresses := len(reported.Weakened) > 0
 	entryNamesIngresses := len(entry.Ingresses) > 0

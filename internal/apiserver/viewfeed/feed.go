@@ -5,7 +5,6 @@ import (
 	"sync"
 	"time"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/util/workqueue"
@@ -141,14 +140,7 @@ func NewViews(start time.Time, metrics *Metrics) *Views {
 }
 
 func ingressFields(v *views.ServedIngress) fields.Set {
-	public := metav1.ConditionFalse
-	switch v.Status.Access {
-	case views.AccessPublic:
-		public = metav1.ConditionTrue
-	case views.AccessUnknown:
-		public = metav1.ConditionUnknown
-	}
-	return fields.Set{views.FieldState: string(v.Status.State), views.FieldAccess: string(v.Status.Access), views.FieldPublic: string(public)}
+	return fields.Set{views.FieldState: string(v.Status.State), views.FieldAccess: string(v.Status.Access), views.FieldPublic: string(v.Status.Public)}
 }
 
 func recordFields(v *views.ChangeRecord) fields.Set {

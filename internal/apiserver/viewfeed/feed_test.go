@@ -329,8 +329,8 @@ func TestFeed_ServesUnfinishedCheckpointsAsVerifying(t *testing.T) {
 			t.Errorf("CheckFresh = %v and CheckVerified = %v, want an error only from the latter", fresh, verified)
 		}
 		p.expect(viewStatus{"Unknown", "Verifying", "Unknown", "Verifying"})
-		if v, i := p.checkpoint().Status, p.intent().Status; v.State != views.CheckpointUnknown || v.Reason != "Verifying" || i.State != views.IntentUnknown || inventory.FindCondition(i.Conditions, views.ConditionRecoverable).Reason != "Verifying" {
-			t.Errorf("the checkpoint is %s (%s) and the intent %s (%s)", v.State, v.Reason, i.State, i.Reason)
+		if v, i := p.checkpoint().Status, p.intent().Status; v.State != views.CheckpointUnknown || v.Reason != "Verifying" || i.Recovery != views.IntentUnknown || inventory.FindCondition(i.Conditions, views.ConditionRecoverable).Reason != "Verifying" {
+			t.Errorf("the checkpoint is %s (%s) and the intent %s (%s)", v.State, v.Reason, i.Recovery, i.Reason)
 		}
 		got := []float64{
 			testutil.ToFloat64(metrics.Ready), testutil.ToFloat64(metrics.Checkpoints.WithLabelValues("Damaged")), testutil.ToFloat64(metrics.Checkpoints.WithLabelValues("Unknown")),

@@ -114,7 +114,7 @@ func collectFleet(to chan<- prometheus.Metric, name types.NamespacedName, status
 		gauge(expirationDesc, float64(c.ExpiringFirst[0].NotAfter.Unix()))
 	}
 	recovering := 0.0
-	if status.State == views.IntentRecovering {
+	if status.Recovery == views.IntentRecovering {
 		recovering = 1
 	}
 	gauge(recoveringDesc, recovering)

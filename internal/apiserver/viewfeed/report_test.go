@@ -92,8 +92,8 @@ func TestFeed_PendingEndsWithoutAnEvent(t *testing.T) {
 		moved := p.fixture.retained.DeepCopy()
 		moved.Annotations[v1alpha1.AnnotationDeploymentIntent] = strings.ReplaceAll(moved.Annotations[v1alpha1.AnnotationDeploymentIntent], p.fixture.checksum, "0123456789abcdef")
 		p.put(moved)
-		for _, want := range []views.IntentState{views.IntentPending, views.IntentUnrecoverable} {
-			if got := p.intent().Status.State; got != want {
+		for _, want := range []views.RecoveryState{views.IntentPending, views.IntentUnrecoverable} {
+			if got := p.intent().Status.Recovery; got != want {
 				t.Errorf("state = %s, want %s", got, want)
 			}
 			advance(25 * time.Second)

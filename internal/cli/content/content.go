@@ -118,7 +118,7 @@ func lacksOnlySecrets(v *views.RetainedCheckpoint) bool {
 	}
 	lacksPermission := cli.ConditionOf(v, views.ConditionVerified).Reason == string(checkpoint.ReasonNotPermitted)
 	isUnverifiedNonSecret := func(a views.ArtifactStatus) bool {
-		return a.Verdict != string(checkpoint.Verified) && !checkpoint.ParseFamily(a.Family).IsSecret()
+		return a.Verdict != views.FileVerified && !checkpoint.ParseFamily(string(a.Family)).IsSecret()
 	}
 	return lacksPermission && !slices.ContainsFunc(v.Status.StoredFiles, isUnverifiedNonSecret)
 }
@@ -206,8 +206,8 @@ func IsSensitive(a *checkpoint.Artifact) bool {
 // fetchFile fetches a checkpoint's file from the config subresource of the aggregated API.
 func fetchFile(ctx context.Context, c *cli.Cluster, v *views.RetainedCheckpoint, path string) ([]byte, error) {
 	for _, a := range inventory.UnpackedFiles(v) {
-		if a.Path == path && !checkpoint.IsContentViewable(a.Family) {
-			return nil, sensitiveFileError(path, cli.DisplayName(v), a.Family)
+		if a.Path == path && !checkpoint.IsContentViewable(string(a.Family)) {
+			return nil, sensitiveFileError(path, cli.DisplayName(v), string(a.Family))
 		}
 	}
 	return fetchViewable(ctx, c, v, path)
@@ -235,8 +235,8 @@ func fetchOutput(ctx context.Context, c *cli.Cluster, v *views.RetainedCheckpoin
 		output.ConfigurationPath = v.Status.Configuration.Path
 	}
 	for _, a := range inventory.UnpackedFiles(v) {
-		artifact := checkpoint.Artifact{Descriptor: checkpoint.Descriptor{Family: checkpoint.ParseFamily(a.Family), Name: a.Name, Path: a.Path}}
-		if checkpoint.IsContentViewable(a.Family) {
+		artifact := checkpoint.Artifact{Descriptor: checkpoint.Descriptor{Family: checkpoint.ParseFamily(string(a.Family)), Name: a.Name, Path: a.Path}}
+		if checkpoint.IsContentViewable(string(a.Family)) {
 			artifact.Content, err = fetchViewable(ctx, c, v, a.Path)
 		} else {
 			artifact.Content = []byte(inventory.VersionOf(&a))

@@ -57,10 +57,10 @@ func (c *Command) readResult(ctx context.Context, wantPin string) fleetstatus.Ve
 }
 
 func pinResult(p *views.Pin) fleetstatus.Verdict {
-	switch fleetstatus.PinState(p.State) {
-	case fleetstatus.PinApplied:
+	switch p.State {
+	case views.PinApplied:
 		return fleetstatus.True("", "all Ready proxies run the pinned checkpoint")
-	case fleetstatus.PinUnusable:
+	case views.PinUnusable:
 		return fleetstatus.False("", "%s", p.Message)
 	}
 	return fleetstatus.Unknown("", "%s", p.Message)

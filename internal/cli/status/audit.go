@@ -195,7 +195,7 @@ func (a *openingAudit) checkAgainstLease(intent fencing.Intent, records []*views
 	for _, r := range records {
 		s := &r.Status
 		if s.Link.Chain == views.ChainAccess && s.Reported != nil && string(s.Template.UID) == intent.UID {
-			newest[s.Reported.Namespace] = s.Reported.Number
+			newest[s.Reported.Namespace] = uint64(s.Reported.Number)
 		}
 	}
 	unrecorded := 0
@@ -320,7 +320,7 @@ func auditCertificates(intent *views.DeploymentIntent, v *views.RetainedCheckpoi
 	a.Count.Found = len(a.Rows)
 	unread := all.Unreadable
 	if len(a.Rows) == len(all.ExpiringFirst) { // otherwise, the omitted certificates are known to expire later
-		unread += all.Omitted
+		unread += all.OmittedCertificates
 	}
 	if unread > 0 {
 		a.Count.addCaveat("Certificates whose expiry could not be read: %d.", unread)

@@ -165,7 +165,7 @@ func TestWriteHTML_CountsAreBareNumbersOnlyIfComplete(t *testing.T) {
 		{"unreadable certificate", func(a *audited) { a.certificates.Unreadable = 2 }, "0", "0", unknown, "could not be read: 2"},
 		{"omitted certificates", func(a *audited) {
 			a.certificates.ExpiringFirst[0].NotAfter = clitest.Created
-			a.certificates.Omitted = 5
+			a.certificates.OmittedCertificates = 5
 		}, "0", "0", atLeastOne, "could not be read: 5"},
 		{"unreadable plan", func(a *audited) { a.intended.Status.Certificates = nil }, "0", "0", unknown, "is not verified"},
 	} {
@@ -299,7 +299,7 @@ func TestWriteHTML_ResumeBlamesNoWriter(t *testing.T) {
 		{Kind: v1alpha1.KindTemplateConfig, FieldManager: "bystander"},
 		{Kind: v1alpha1.KindTemplateConfig, FieldManager: "editor"},
 	} {
-		a.record(views.ChainDeployments, views.ChangeDeployed, day, "").Reported = &views.ReportedChange{Number: uint64(i + 1), Incomplete: true, Causes: []views.ChangedObject{cause}}
+		a.record(views.ChainDeployments, views.ChangeDeployed, day, "").Reported = &views.ReportedChange{Number: int64(i + 1), Incomplete: true, Causes: []views.ChangedObject{cause}}
 	}
 	_, text := pageOf(t, New(a.Report))
 	clitest.WantText(t, text, "cause: resume", "(editor)")

@@ -224,7 +224,7 @@ func (s *screen) addHeld() {
 	if more := len(held) - len(listed) + int(s.intent.Status.OmittedHeld); more > 0 {
 		s.add("held", "%s", textutil.AndMore(more))
 	}
-	if slices.ContainsFunc(held, func(h views.HeldChange) bool { return h.Input != "template" }) {
+	if slices.ContainsFunc(held, func(h views.HeldChange) bool { return h.Input.Type != views.InputTemplate }) {
 		s.suggest(heldEventsCommand)
 	}
 }
@@ -255,22 +255,26 @@ func (s *screen) addRehearsal() {
 		versions, _, _ := strings.Cut(rehearsed.Message, inventory.CaveatSeparator)
 		s.add("haproxy", "%s", versions)
 	}
-	if ignored := s.intent.Status.IgnoredPods; len(ignored) > 0 {
-		s.add("ignored", "%s", textutil.List(ignored, maxListedNames))
+	var ignored []string
+	for _, pod := range s.intent.Status.IgnoredPods {
+		ignored = append(ignored, fmt.Sprintf("%s (%s)", pod.Name, pod.Message))
+	}
+	if len(ignored) > 0 {
+		s.add("ignored", "%s", textutil.PartialList(ignored, maxListedNames, len(ignored)+int(s.intent.Status.OmittedIgnoredPods)))
 	}
 }
 
-var sourceTexts = map[fleetstatus.Source]string{
-	fleetstatus.SourceFreshRender:  "a fresh render",
-	fleetstatus.SourceProvenInputs: "the proven inputs",
-	fleetstatus.SourceLastOutput:   "the leader's last output",
-	fleetstatus.SourceCheckpoint:   "the checkpoint",
+var sourceTexts = map[views.OutputSource]string{
+	views.SourceFreshRender:  "a fresh render",
+	views.SourceProvenInputs: "the proven inputs",
+	views.SourceLastOutput:   "the leader's last output",
+	views.SourceCheckpoint:   "the checkpoint",
 }
 
 func (s *screen) addFacts() {
 	status := &s.intent.Status
 	if status.StartFrom != "" {
-		s.add("new pods", "start from %s", cmp.Or(sourceTexts[fleetstatus.Source(status.StartFrom)], status.StartFrom))
+		s.add("new pods", "start from %s", cmp.Or(sourceTexts[status.StartFrom], string(status.StartFrom)))
 	}
 	if status.Leader != "" {
 		s.add("leader", "%s", podOf(status.Leader))
@@ -330,7 +334,7 @@ func (s *screen) addProxies() {
 		}
 	}
 	text := fmt.Sprintf("%d of %d ready", proxies.Ready, proxies.Total)
-	if recovered > 0 && proxies.Omitted > 0 {
+	if recovered > 0 && proxies.OmittedPods > 0 {
 		text += fmt.Sprintf(", at least %d of them started from the checkpoint", recovered)
 	} else if recovered > 0 {
 		text += fmt.Sprintf(", %d of them started from the checkpoint", recovered)

@@ -92,7 +92,7 @@ func isNotReported(c metav1.Condition) bool { return c.Reason == string(fleetsta
 
 // isPending reports whether a condition is False only because a checkpoint is being written.
 func isPending(intent *views.DeploymentIntent, c metav1.Condition) bool {
-	return c.Type == views.ConditionRecoverable && intent.Status.State == views.IntentPending
+	return c.Type == views.ConditionRecoverable && intent.Status.Recovery == views.IntentPending
 }
 
 // Read returns the status of the fleets in a cluster.

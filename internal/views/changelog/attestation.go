@@ -55,7 +55,7 @@ func AttestationOf(v *views.RetainedCheckpoint, subject string, now time.Time) *
 	}
 	for _, f := range s.StoredFiles {
 		attested := AttestedFile{Path: f.Path}
-		if family := checkpoint.ParseFamily(f.Family); family.Valid() && !family.IsSealed() {
+		if family := checkpoint.ParseFamily(string(f.Family)); family.Valid() && !family.IsSealed() {
 			attested.Digest = f.Checksum
 		}
 		a.Files = append(a.Files, attested)

@@ -44,8 +44,8 @@ func TestIntentView_ShowsCanary(t *testing.T) {
 			if listed := len(got.RejectedCanaries) == 1; listed != tc.canary.IsRejected() {
 				t.Errorf("rejectedCanaries = %+v", got.RejectedCanaries)
 			}
-			if got.State != before.State || got.Checkpoint != before.Checkpoint {
-				t.Errorf("the canary changed the state to %s with checkpoint %s", got.State, got.Checkpoint)
+			if got.Recovery != before.Recovery || got.Checkpoint != before.Checkpoint {
+				t.Errorf("the canary changed the state to %s with checkpoint %s", got.Recovery, got.Checkpoint)
 			}
 		})
 	}

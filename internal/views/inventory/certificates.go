@@ -147,7 +147,7 @@ func firstCertificates(all *views.Certificates) *views.Certificates {
 	}
 	first := *all
 	first.ExpiringFirst = slices.Clone(all.ExpiringFirst[:maxListedCertificates])
-	first.Omitted = int32(len(all.ExpiringFirst) - maxListedCertificates)
+	first.OmittedCertificates = int32(len(all.ExpiringFirst) - maxListedCertificates)
 	return &first
 }
 

@@ -91,7 +91,7 @@ func TestCheckpointCertificates_ListsThoseThatExpireFirst(t *testing.T) {
 		t.Errorf("certificates (-want +got):\n%s", diff)
 	}
 	want.ExpiringFirst = want.ExpiringFirst[:10]
-	want.Omitted = 15
+	want.OmittedCertificates = 15
 	stored := []*views.RetainedCheckpoint{{Status: views.RetainedCheckpointStatus{Certificates: n.checkpointCertificates(verdict)}}}
 	if diff := cmp.Diff(want, fleetCertificates(stored, "")); diff != "" {
 		t.Errorf("certificates of the fleet (-want +got):\n%s", diff)

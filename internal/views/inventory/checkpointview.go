@@ -71,13 +71,15 @@ func (in *checkpointInput) view() *views.RetainedCheckpoint {
 	}
 	if receipt := in.Verdict.Receipt; receipt != nil {
 		v.Status.Receipt = &views.Receipt{
-			Pod: receipt.PodName, PodUID: receipt.PodUID, RuntimeID: receipt.PodRuntimeID, Mode: receipt.Mode,
+			Pod: receipt.PodName, PodUID: receipt.PodUID, RuntimeID: receipt.PodRuntimeID, Mode: views.ApplyMode(receipt.Mode),
 		}
 	}
 	if form := in.Verdict.SetIDForm; form != 0 {
 		v.Status.LoadedBy = form.Releases()
 	}
 	v.Status.Conditions = in.conditions()
+	v.Status.Verified = statusOf(v.Status.Conditions, views.ConditionVerified)
+	v.Status.Recoverable = statusOf(v.Status.Conditions, views.ConditionRecoverable)
 	v.Status.State, v.Status.Reason = checkpointState(v.Status.Conditions)
 	return v
 }
@@ -223,9 +225,9 @@ func artifactStatuses(verdicts []checkpoint.ArtifactVerdict) []views.ArtifactSta
 	for i := range verdicts {
 		verdict := &verdicts[i]
 		status := views.ArtifactStatus{
-			Family: verdict.Family.String(), Name: verdict.Name, Path: verdict.Path,
+			Family: views.FileFamily(verdict.Family.String()), Name: verdict.Name, Path: verdict.Path,
 			Size: verdict.Size, Checksum: verdict.Checksum, Shared: verdict.Shared,
-			Verdict: string(verdict.State), Reason: string(verdict.Reason), Message: verdict.Message,
+			Verdict: views.FileVerdict(verdict.State), Reason: string(verdict.Reason), Message: verdict.Message,
 		}
 		if verdict.Object != "" {
 			status.Object = &views.ObjectReference{Kind: verdict.Kind, Name: verdict.Object, UID: types.UID(verdict.UID)}

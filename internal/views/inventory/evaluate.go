@@ -299,7 +299,7 @@ func (n *Namespace) intent(name string) *views.DeploymentIntent {
 		keepTransitionTimes(v.Status.Conditions, before.conditions, n.now)
 	}
 	entry := intentEntry{templateUID: t.UID, conditions: v.Status.Conditions, neededDelta: in.neededDelta()}
-	isPending := v.Status.State == views.IntentPending
+	isPending := v.Status.Recovery == views.IntentPending
 	hasRecentDelta := entry.neededDelta != nil && in.isBeforeCheckpointDue()
 	entry.awaitsCheckpoint = isPending || (hasRecentDelta && in.expectsCheckpoint())
 	if isPending || hasRecentDelta {

@@ -99,10 +99,10 @@ func (p *proxies) view() *views.Proxies {
 		return nil
 	}
 	listed := min(len(p.pods), fleetstatus.MaxListed)
-	v := &views.Proxies{Ready: int32(p.ready), Total: int32(p.total), Omitted: int32(p.omitted + len(p.pods) - listed)}
+	v := &views.Proxies{Ready: int32(p.ready), Total: int32(p.total), OmittedPods: int32(p.omitted + len(p.pods) - listed)}
 	for _, pod := range p.pods[:listed] {
 		v.Pods = append(v.Pods, views.Proxy{
-			Name: pod.Name, Ready: pod.Ready, Terminating: pod.Terminating, State: string(pod.State), Checksum: pod.Checksum,
+			Name: pod.Name, Ready: pod.Ready, Terminating: pod.Terminating, State: proxyStates[pod.State], Checksum: pod.Checksum,
 			Recovered: pod.Recovered, StartError: pod.StartError, ApplyError: pod.Error,
 		})
 	}
@@ -120,7 +120,7 @@ func (in *leadership) freshReport() *fleetstatus.LeaderReport {
 // controller returns the product that manages the fleet, or "" if no controller has stored anything.
 // A fleet that has moved between the products has data from both, so the order matters: a fresh report decides first,
 // then HAPTIC's condition on the template, and only then the rest of the Leases.
-func (in *leadership) controller() string {
+func (in *leadership) controller() views.ControllerProduct {
 	if in.freshReport() != nil {
 		return views.ControllerHoldfast
 	}
@@ -256,7 +256,7 @@ func (in *leadership) describeFleet(status *views.DeploymentIntentStatus) {
 	status.Leader = in.leaderName()
 	status.Pin = in.pinView()
 	if r := in.recoveryRehearsal(); r != nil {
-		status.IgnoredPods = r.Ignored
+		status.IgnoredPods, status.OmittedIgnoredPods = parseIgnoredPods(r.Ignored)
 	}
 	report := in.Leases.Report
 	if report == nil || status.Controller == views.ControllerHAPTIC {
@@ -280,7 +280,7 @@ func (in *leadership) describeReport(status *views.DeploymentIntentStatus, repor
 	status.OmittedHeld = int32(report.OmittedHeld)
 	for _, held := range report.Held {
 		status.Held = append(status.Held, views.HeldChange{
-			Input: held.Input, Reason: held.Reason, Since: metav1.NewTime(held.Since), EarlierRevision: held.EarlierRevision,
+			Input: parseInput(held.Input), Reason: held.Reason, Since: metav1.NewTime(held.Since), EarlierRevision: held.EarlierRevision,
 		})
 	}
 	r := report.Rehearsal
@@ -288,7 +288,7 @@ func (in *leadership) describeReport(status *views.DeploymentIntentStatus, repor
 	if r == nil || !leaderReports || r.Epoch < in.Intent.Value.Epoch {
 		return
 	}
-	status.IgnoredPods = r.Ignored
+	status.IgnoredPods, status.OmittedIgnoredPods = parseIgnoredPods(r.Ignored)
 }
 
 // startFrom returns where a new pod would get its output, or "" if that is unknown or no pod would start.

@@ -134,7 +134,7 @@ func TestIntentView_Verdicts(t *testing.T) {
 				change(f)
 			}
 			s := f.status()
-			got := fmt.Sprintln(statusOf(s.Conditions, "Ready"), statusOf(s.Conditions, "Rendering"), statusOf(s.Conditions, "Serving"), s.State, s.Reason)
+			got := fmt.Sprintln(statusOf(s.Conditions, "Ready"), statusOf(s.Conditions, "Rendering"), statusOf(s.Conditions, "Serving"), s.Recovery, s.Reason)
 			if strings.TrimSpace(got) != tc.want {
 				t.Errorf("got %swant %s", got, tc.want)
 			}
@@ -153,8 +153,8 @@ func TestIntentView_ShowsFactsAsFields(t *testing.T) {
 	want := []any{
 		&views.Proxies{Ready: 1, Total: 1, Pods: []views.Proxy{{Name: "p1", Ready: true, State: "Current", Checksum: checksum}}},
 		&views.Routing{Routes: 4, Backends: 4},
-		[]views.HeldChange{{Input: "template", Reason: "CheckFailed", Since: metav1.NewTime(modified), EarlierRevision: true}},
-		int32(2), "Holdfast", "h1", "FreshRender",
+		[]views.HeldChange{{Input: views.InputReference{Type: views.InputTemplate}, Reason: "CheckFailed", Since: metav1.NewTime(modified), EarlierRevision: true}},
+		int32(2), views.ControllerHoldfast, "h1", views.SourceFreshRender,
 	}
 	if diff := cmp.Diff(want, []any{s.Proxies, s.Routing, s.Held, s.OmittedHeld, s.Controller, s.Leader, s.StartFrom}); diff != "" {
 		t.Errorf("fields (-want +got):\n%s", diff)
@@ -204,7 +204,7 @@ func TestIntentView_Pin(t *testing.T) {
 			if tc.leaderless {
 				f.Leases.Expired = recorded
 			}
-			if got := f.status().Pin; got.State != string(tc.want) {
+			if got := f.status().Pin; got.State != views.PinState(tc.want) {
 				t.Errorf("got %+v, want the state %s", got, tc.want)
 			}
 		})

@@ -34,12 +34,6 @@ type intentInput struct {
 	Now time.Time
 }
 
-// Roles of the Lease from which an intent was read.
-const (
-	RoleElection = "LeaderElection"
-	RoleRetained = "RetainedState"
-)
-
 // claimFingerprintBytes is how many bytes of a claim's SHA-256 digest the view shows. This
 // distinguishes claims without revealing the token that permits writes.
 const claimFingerprintBytes = 6
@@ -83,8 +77,10 @@ func (in *intentInput) view() *views.DeploymentIntent {
 	for i := range v.Status.Conditions {
 		v.Status.Conditions[i].ObservedGeneration = v.Generation
 	}
-	v.Status.State = in.state(recoverable)
-	v.Status.StartFrom = string(in.startFrom(recoverable))
+	v.Status.Ready = statusOf(v.Status.Conditions, views.ConditionReady)
+	v.Status.Recoverable = statusOf(v.Status.Conditions, views.ConditionRecoverable)
+	v.Status.Recovery = in.state(recoverable)
+	v.Status.StartFrom = outputSources[in.startFrom(recoverable)]
 	v.Status.Warnings = in.warnings(&v.Status)
 	v.Status.Reason = worstReason(&v.Status)
 	return v
@@ -96,13 +92,13 @@ func (in *intentInput) describe(status *views.DeploymentIntentStatus) {
 		return
 	}
 	intent := &in.Intent.Value
-	status.Source = &views.LeaseReference{Name: in.Leases.RetainedName, Role: RoleRetained}
+	status.Source = &views.LeaseReference{Name: in.Leases.RetainedName, Role: views.LeaseRetainedState}
 	if in.Intent.Source == fencing.SourceElection {
-		status.Source = &views.LeaseReference{Name: in.Leases.ElectionName, Role: RoleElection}
+		status.Source = &views.LeaseReference{Name: in.Leases.ElectionName, Role: views.LeaseLeaderElection}
 	}
 	if intent.HasPlan() {
 		status.Intent = &views.Intent{
-			PlanID: intent.PlanID, Checksum: intent.Checksum, Holder: intent.Holder, Epoch: intent.Epoch,
+			PlanID: intent.PlanID, Checksum: intent.Checksum, Holder: intent.Holder, Epoch: int64(intent.Epoch),
 		}
 		if intent.Claim != "" {
 			sum := sha256.Sum256([]byte(intent.Claim))

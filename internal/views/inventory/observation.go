@@ -115,13 +115,13 @@ func (n *Namespace) observeCheckpoint(o *Observation, name string) {
 	readable := r.view.Status.Configuration != nil
 	for i := range r.view.Status.StoredFiles {
 		f := &r.view.Status.StoredFiles[i]
-		if f.Verdict == string(checkpoint.Verified) {
+		if f.Verdict == views.FileVerified {
 			continue
 		}
 		// An unverified file makes the checkpoint unreadable only if its content can be viewed. The change log does not
 		// need the other files, which a server without permission for Secrets can never verify.
-		readable = readable && !checkpoint.IsContentViewable(f.Family)
-		if f.Verdict == string(checkpoint.Damaged) && f.Object != nil {
+		readable = readable && !checkpoint.IsContentViewable(string(f.Family))
+		if f.Verdict == views.FileDamaged && f.Object != nil {
 			d := n.damage(File{f.Object.Kind, f.Object.Name}, name, f.Reason, f.Message)
 			d.Path = f.Path
 			o.Damage = append(o.Damage, d)

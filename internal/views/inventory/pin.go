@@ -1,6 +1,8 @@
 package inventory
 
 import (
+	"cmp"
+
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
@@ -31,7 +33,7 @@ func (in *leadership) pinView() *views.Pin {
 	if in.pin() == "" {
 		return nil
 	}
-	v := &views.Pin{Value: in.pin(), Reason: in.Template.PinReason, State: string(fleetstatus.PinPending), Message: "the leader has not reported on the pin yet"}
+	v := &views.Pin{Value: in.pin(), Reason: in.Template.PinReason, State: views.PinPending, Message: "the leader has not reported on the pin yet"}
 	var result fleetstatus.Pin
 	if in.leaderless() {
 		result = in.Leases.RecoveryPin
@@ -41,7 +43,7 @@ func (in *leadership) pinView() *views.Pin {
 	}
 	outdated := result.State == fleetstatus.PinApplied && result.Checksum != in.Intent.Value.Checksum
 	if result.Value == v.Value && !outdated {
-		v.State = string(result.State)
+		v.State = cmp.Or(pinStates[result.State], views.PinPending)
 		v.Message = result.Message
 	}
 	return v

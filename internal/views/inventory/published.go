@@ -127,7 +127,7 @@ func (n *Namespace) verifyPublished(t *Template, p *publication, children *publi
 		return conditionUnknown(found.Reason, found.Message, children.modified)
 	}
 	p.complete = &views.PublishedSet{
-		Name: name, SetID: output.set.SetID, Format: checkpoint.FormatOf(output.set.SetID).String(), Files: int32(len(output.set.Lists)),
+		Name: name, SetID: output.set.SetID, Format: views.SetFormat(checkpoint.FormatOf(output.set.SetID).String()), Files: int32(len(output.set.Lists)),
 	}
 	p.verified = new(conditionTrue(checkpoint.ReasonVerified, "all files of the ordinary HAProxyCfg match its committed references", children.modified))
 	return *p.verified

@@ -49,7 +49,7 @@ func equalCertificates(a, b *views.Certificates) bool {
 	if a == b || a == nil || b == nil {
 		return a == b
 	}
-	return a.Count == b.Count && a.Omitted == b.Omitted && a.Unreadable == b.Unreadable &&
+	return a.Count == b.Count && a.OmittedCertificates == b.OmittedCertificates && a.Unreadable == b.Unreadable &&
 		slices.EqualFunc(a.ExpiringFirst, b.ExpiringFirst, equalCertificate)
 }
 

@@ -35,9 +35,9 @@ func listedFiles(all []views.ArtifactStatus) (listed []views.ArtifactStatus) {
 	var every, damaged, viewable []int
 	for i := range all {
 		every = append(every, i)
-		if all[i].Verdict == string(checkpoint.Damaged) {
+		if all[i].Verdict == views.FileDamaged {
 			damaged = append(damaged, i)
-		} else if checkpoint.IsContentViewable(all[i].Family) {
+		} else if checkpoint.IsContentViewable(string(all[i].Family)) {
 			viewable = append(viewable, i)
 		}
 	}
@@ -69,8 +69,8 @@ func fittingPrefix(all []views.ArtifactStatus, indexes []int) []int {
 func (s *shortLists) apply(complete *views.RetainedCheckpoint) *views.RetainedCheckpoint {
 	short := *complete
 	short.Status.StoredFiles = s.files
-	short.Status.StoredFilesOmitted = s.omitted
-	short.Status.StoredFilesOmittedUnverified = s.omittedUnverified
+	short.Status.OmittedStoredFiles = s.omitted
+	short.Status.OmittedUnverifiedFiles = s.omittedUnverified
 	short.Status.Certificates = s.certificates
 	if IsComplete(&short) {
 		return complete
@@ -85,8 +85,8 @@ func Shorten(complete *views.RetainedCheckpoint) *views.RetainedCheckpoint {
 
 // IsComplete reports whether a view lists all its files and readable certificates.
 func IsComplete(v *views.RetainedCheckpoint) bool {
-	omitsCertificates := v.Status.Certificates != nil && v.Status.Certificates.Omitted > 0
-	return v.Status.StoredFilesOmitted == 0 && !omitsCertificates
+	omitsCertificates := v.Status.Certificates != nil && v.Status.Certificates.OmittedCertificates > 0
+	return v.Status.OmittedStoredFiles == 0 && !omitsCertificates
 }
 
 // CompleteView returns the last complete view of a stored checkpoint, or nil. The caller must not modify it.

@@ -18,7 +18,7 @@ func largeView(state checkpoint.State) *views.RetainedCheckpoint {
 	for i := range s.Certificates.Count {
 		path := fmt.Sprintf("ssl/team-catalog-123_checkout-identity-web-%d.pem", i)
 		s.StoredFiles = append(s.StoredFiles, views.ArtifactStatus{
-			Family: "Certificate", Name: path, Path: path, Checksum: checksum, Verdict: string(state), Object: &views.ObjectReference{Name: path + checksum},
+			Family: "Certificate", Name: path, Path: path, Checksum: checksum, Verdict: views.FileVerdict(state), Object: &views.ObjectReference{Name: path + checksum},
 		})
 		s.Certificates.ExpiringFirst = append(s.Certificates.ExpiringFirst, views.Certificate{
 			Path: path, Checksum: checksum, Fingerprint: checksum, Names: slices.Repeat([]string{strings.Repeat("x", 253)}, maxCertificateNames),
@@ -37,8 +37,8 @@ func TestShorten_BoundsTheSizeAndKeepsTheCounts(t *testing.T) {
 			if encoded, err := json.Marshal(short); err != nil || len(encoded) > maxBytes {
 				t.Errorf("the view has %d bytes, want at most %d: %v", len(encoded), maxBytes, err)
 			}
-			if CountFiles(short) != 3002 || CountUnverified(short) != CountUnverified(complete) || short.Status.Certificates.Omitted != 2990 {
-				t.Errorf("%d files, %d unverified, %d omitted certificates", CountFiles(short), CountUnverified(short), short.Status.Certificates.Omitted)
+			if CountFiles(short) != 3002 || CountUnverified(short) != CountUnverified(complete) || short.Status.Certificates.OmittedCertificates != 2990 {
+				t.Errorf("%d files, %d unverified, %d omitted certificates", CountFiles(short), CountUnverified(short), short.Status.Certificates.OmittedCertificates)
 			}
 			if IsComplete(short) || !IsComplete(complete) {
 				t.Error("only the copy must be cut")

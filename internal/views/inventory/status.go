@@ -43,24 +43,24 @@ func CheckpointFields(v *views.RetainedCheckpoint) fields.Set {
 		views.FieldStoredName:   v.Status.StoredName,
 		views.FieldTemplateName: v.Status.Template.Name,
 		views.FieldChecksum:     v.Status.Checksum,
-		views.FieldVerified:     statusOf(v.Status.Conditions, views.ConditionVerified),
-		views.FieldRecoverable:  statusOf(v.Status.Conditions, views.ConditionRecoverable),
+		views.FieldVerified:     string(v.Status.Verified),
+		views.FieldRecoverable:  string(v.Status.Recoverable),
 	}
 }
 
 // IntentFields returns the values that field selectors can match in a DeploymentIntent.
 func IntentFields(v *views.DeploymentIntent) fields.Set {
 	return fields.Set{
-		views.FieldState:        string(v.Status.State),
-		views.FieldTemplateName: v.Status.Template.Name,
-		views.FieldChecksum:     ptr.Deref(v.Status.Intent, views.Intent{}).Checksum,
-		views.FieldReady:        statusOf(v.Status.Conditions, views.ConditionReady),
-		views.FieldRecoverable:  statusOf(v.Status.Conditions, views.ConditionRecoverable),
+		views.FieldRecovery:       string(v.Status.Recovery),
+		views.FieldTemplateName:   v.Status.Template.Name,
+		views.FieldIntentChecksum: ptr.Deref(v.Status.Intent, views.Intent{}).Checksum,
+		views.FieldReady:          string(v.Status.Ready),
+		views.FieldRecoverable:    string(v.Status.Recoverable),
 	}
 }
 
-func statusOf(conditions []metav1.Condition, conditionType string) string {
-	return string(FindCondition(conditions, conditionType).Status)
+func statusOf(conditions []metav1.Condition, conditionType string) metav1.ConditionStatus {
+	return FindCondition(conditions, conditionType).Status
 }
 
 // FindCondition returns the condition of the given type, or the zero value if there is none.
@@ -82,12 +82,12 @@ func StateOf(v *views.RetainedCheckpoint) checkpoint.State {
 // CountUnverified returns the number of files in a checkpoint that are damaged or could not be
 // verified.
 func CountUnverified(v *views.RetainedCheckpoint) int {
-	return countUnverified(v.Status.StoredFiles) + int(v.Status.StoredFilesOmittedUnverified)
+	return countUnverified(v.Status.StoredFiles) + int(v.Status.OmittedUnverifiedFiles)
 }
 
 func countUnverified(files []views.ArtifactStatus) (count int) {
 	for i := range files {
-		if files[i].Verdict != string(checkpoint.Verified) {
+		if files[i].Verdict != views.FileVerified {
 			count++
 		}
 	}
@@ -96,5 +96,5 @@ func countUnverified(files []views.ArtifactStatus) (count int) {
 
 // CountFiles returns the number of stored files of a checkpoint, including those that the view omits.
 func CountFiles(v *views.RetainedCheckpoint) int {
-	return len(v.Status.StoredFiles) + int(v.Status.StoredFilesOmitted)
+	return len(v.Status.StoredFiles) + int(v.Status.OmittedStoredFiles)
 }

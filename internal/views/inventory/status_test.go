@@ -56,7 +56,7 @@ func TestViews_State(t *testing.T) {
 			if got := strings.TrimSpace(CheckpointFields(v)[views.FieldState] + " " + v.Status.Reason); got != tc.checkpoint {
 				t.Errorf("checkpoint is %s, want %s", got, tc.checkpoint)
 			}
-			if got := strings.TrimSpace(IntentFields(intent)[views.FieldState] + " " + intent.Status.Reason); got != tc.intent {
+			if got := strings.TrimSpace(IntentFields(intent)[views.FieldRecovery] + " " + intent.Status.Reason); got != tc.intent {
 				t.Errorf("intent is %s, want %s", got, tc.intent)
 			}
 		})
@@ -93,7 +93,7 @@ func TestIntentView_ReportsOnlyCurrentFacts(t *testing.T) {
 			tc.change(&in.leadership)
 			v := (&intentInput{leadership: in.leadership, Checkpoints: []*views.RetainedCheckpoint{in.view()}}).view()
 			c := conditionsOf(v.Status.Conditions)
-			if got := fmt.Sprintf("%s, %s, %s", c["Rehearsed"], c["Rendering"], v.Status.State); got != tc.want {
+			if got := fmt.Sprintf("%s, %s, %s", c["Rehearsed"], c["Rendering"], v.Status.Recovery); got != tc.want {
 				t.Errorf("got %s, want %s", got, tc.want)
 			}
 		})

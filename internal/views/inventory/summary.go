@@ -28,7 +28,7 @@ const (
 )
 
 // state summarizes whether the fleet can be recovered.
-func (in *intentInput) state(recoverable fleetstatus.Verdict) views.IntentState {
+func (in *intentInput) state(recoverable fleetstatus.Verdict) views.RecoveryState {
 	reportedByEvent := in.RecoveryEvent != nil && in.RecoveryEvent.reason == selection.EventActive
 	recovering := in.Intent.Value.Active != nil || reportedByEvent
 	switch {
@@ -162,7 +162,7 @@ func worstReason(status *views.DeploymentIntentStatus) string {
 		return ready.Reason
 	case warning == string(fleetstatus.ReasonMostBackendsEmpty):
 		return warning
-	case status.State == views.IntentUnrecoverable:
+	case status.Recovery == views.IntentUnrecoverable:
 		return recoverable.Reason
 	case published.Status == metav1.ConditionFalse:
 		return published.Reason

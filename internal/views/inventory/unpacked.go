@@ -45,12 +45,12 @@ func UnpackedFiles(v *views.RetainedCheckpoint) []views.ArtifactStatus {
 	for _, c := range CertificatesOf(v) {
 		if !stored.Has(c.Path) {
 			files = append(files, views.ArtifactStatus{
-				Family: checkpoint.Certificate.String(), Name: path.Base(c.Path), Path: c.Path, Checksum: c.Checksum, Verdict: string(checkpoint.Verified),
+				Family: views.FamilyCertificate, Name: path.Base(c.Path), Path: c.Path, Checksum: c.Checksum, Verdict: views.FileVerified,
 			})
 		}
 	}
 	slices.SortFunc(files, func(a, b views.ArtifactStatus) int {
-		byFamily := cmp.Compare(checkpoint.ParseFamily(a.Family), checkpoint.ParseFamily(b.Family))
+		byFamily := cmp.Compare(checkpoint.ParseFamily(string(a.Family)), checkpoint.ParseFamily(string(b.Family)))
 		return cmp.Or(byFamily, cmp.Compare(a.Name, b.Name), cmp.Compare(a.Path, b.Path))
 	})
 	return files

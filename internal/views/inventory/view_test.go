@@ -383,12 +383,12 @@ func TestIntentView_ShowsSourceAndHidesClaim(t *testing.T) {
 	if got := v.Status.Intent.ClaimFingerprint; len(got) != 12 || strings.Contains(fmt.Sprintf("%+v", v), "CLAIM") {
 		t.Errorf("fingerprint %q in %+v", got, v.Status)
 	}
-	if v.Status.Source.Name != "web-retained-state" || v.Status.Source.Role != RoleRetained {
+	if v.Status.Source.Name != "web-retained-state" || v.Status.Source.Role != views.LeaseRetainedState {
 		t.Errorf("source = %+v", v.Status.Source)
 	}
 	in := validIntentInput()
 	in.Intent.Source = fencing.SourceElection
-	if got := in.view().Status.Source; got.Name != "web-leader" || got.Role != RoleElection {
+	if got := in.view().Status.Source; got.Name != "web-leader" || got.Role != views.LeaseLeaderElection {
 		t.Errorf("source = %+v", got)
 	}
 }
@@ -415,7 +415,7 @@ func TestSelectableFields(t *testing.T) {
 	}
 	in := validIntentInput()
 	in.Intent = fencing.EffectiveIntent{}
-	want = map[string]string{"status.state": "Unrecoverable", "status.template.name": "web", "status.checksum": "", "status.ready": "True", "status.recoverable": "False"}
+	want = map[string]string{"status.recovery": "Unrecoverable", "status.template.name": "web", "status.intent.checksum": "", "status.ready": "True", "status.recoverable": "False"}
 	if diff := cmp.Diff(want, map[string]string(IntentFields(in.view()))); diff != "" {
 		t.Errorf("intent (-want +got):\n%s", diff)
 	}

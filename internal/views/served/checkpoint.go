@@ -268,7 +268,7 @@ func (e *loadedEntry) addForward(added sets.Set[string], f forward) {
 // summarizeAccess returns the access of an Ingress. routes must be sorted with the most open first. A redirect reaches
 // no pod, so it counts only if the Ingress has no route to a Service.
 func summarizeAccess(routes []views.IngressRoute, withoutRedirects access.Level) views.Access {
-	hasService := slices.ContainsFunc(routes, func(r views.IngressRoute) bool { return r.Action == string(model.Forward) })
+	hasService := slices.ContainsFunc(routes, func(r views.IngressRoute) bool { return r.Action == views.ActionForward })
 	hasUnknown := slices.ContainsFunc(routes, func(r views.IngressRoute) bool { return r.Access == views.AccessUnknown })
 	switch {
 	case len(routes) > 0 && !hasService:
@@ -280,8 +280,12 @@ func summarizeAccess(routes []views.IngressRoute, withoutRedirects access.Level)
 }
 
 // pathTypes has the name of each kind of path in the API.
-var pathTypes = map[model.PathKind]string{
-	model.Exact: "Exact", model.Segments: "Prefix", model.StringPrefix: "StringPrefix", model.Expression: "RegularExpression", model.Fallback: "DefaultBackend",
+var pathTypes = map[model.PathKind]views.PathType{
+	model.Exact:        views.PathExact,
+	model.Segments:     views.PathPrefix,
+	model.StringPrefix: views.PathStringPrefix,
+	model.Expression:   views.PathRegularExpression,
+	model.Fallback:     views.PathDefaultBackend,
 }
 
 // describeRoute describes one path, and adds the Ingresses that decide its access to e. It also returns the routes
@@ -293,15 +297,15 @@ func (l *loader) describeRoute(e *loadedEntry, row rows.Row) (views.IngressRoute
 	}
 	switch route := rows.ReadRoute(row.Route); {
 	case row.Route == "":
-		r.Action = "NotServed"
+		r.Action = views.ActionNotServed
 	case route.Backend == rows.ClosedBackend:
-		r.Action = string(model.Close)
+		r.Action = views.ActionClose
 	case route.ReturnsText():
-		r.Action = string(model.Respond)
+		r.Action = views.ActionRespond
 	case rows.RespondsItself(route.Backend):
-		r.Action = string(model.Redirect)
+		r.Action = views.ActionRedirect
 	default:
-		r.Action = string(model.Forward)
+		r.Action = views.ActionForward
 		r.Service = clean(route.ServicePort(), maxNameBytes)
 		for _, split := range l.splits[route.PathID] {
 			r.Splits = append(r.Splits, describeSplit(split))
@@ -315,7 +319,9 @@ func (l *loader) describeRoute(e *loadedEntry, row rows.Row) (views.IngressRoute
 	mostOpen, deciding := l.table.Judge(e.Namespace, row)
 	if mostOpen != nil {
 		r.Access = views.Access(mostOpen.Level.String())
-		r.Protections = mostOpen.Kinds
+		for _, kind := range mostOpen.Kinds {
+			r.Protections = append(r.Protections, views.Protection(kind))
+		}
 		if mostOpen.Namespace == e.Namespace {
 			r.AccessNote = l.accessNote(mostOpen)
 		}

@@ -62,7 +62,7 @@ func TestLoad_LimitsCountItemsButNotTheTextOfTenants(t *testing.T) {
 }
 
 func TestEntries_ReportsUnverifiedProtectionOfPublicIngress(t *testing.T) {
-	for _, route := range []views.IngressRoute{{Access: views.AccessRestricted}, {Access: views.AccessPublic, Protections: []string{"DenyList"}}} {
+	for _, route := range []views.IngressRoute{{Access: views.AccessRestricted}, {Access: views.AccessPublic, Protections: []views.Protection{"DenyList"}}} {
 		e := Entry{Namespace: "a", Name: "b"}
 		e.Status.Access = views.AccessPublic
 		e.Status.Routes = []views.IngressRoute{{Access: views.AccessPublic}, route}

@@ -42,7 +42,7 @@ func (l Live) mayBeReady(pod string) bool {
 	if at := slices.IndexFunc(l.Proxies.Pods, func(p views.Proxy) bool { return p.Name == pod }); at >= 0 {
 		return l.Proxies.Pods[at].Ready
 	}
-	return l.Proxies.Omitted > 0
+	return l.Proxies.OmittedPods > 0
 }
 
 // possibleOutputs returns the checksums of the outputs that Ready pods may run. They can include unknownOutput.

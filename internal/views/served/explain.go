@@ -6,7 +6,6 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -35,15 +34,15 @@ func withFix(p views.IngressProblem) string {
 
 // whyReachable says where the access of a closed Ingress comes from.
 func whyReachable(f *views.IngressFleet, access views.Access) string {
-	has := func(action model.ActionKind) bool {
-		return slices.ContainsFunc(f.Routes, func(r views.IngressRoute) bool { return r.Access == access && r.Action == string(action) })
+	has := func(action views.RouteAction) bool {
+		return slices.ContainsFunc(f.Routes, func(r views.IngressRoute) bool { return r.Access == access && r.Action == action })
 	}
 	switch {
 	case f.Access != access:
 		return "another fleet serves the Ingress"
-	case has(model.Forward):
+	case has(views.ActionForward):
 		return "that applies as soon as its Service can be reached"
-	case has(model.Redirect):
+	case has(views.ActionRedirect):
 		return "it still sends a redirect"
 	}
 	return "another route takes its requests"

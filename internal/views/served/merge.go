@@ -40,5 +40,7 @@ func Merge(uid types.UID, fleets []views.IngressFleet) views.ServedIngressStatus
 		}
 	}
 	s.Message = explain(&worst, s.Access)
-	return views.ServedIngressStatus{IngressSummary: s, IngressUID: uid, Fleets: fleets}
+	status := views.ServedIngressStatus{IngressSummary: s, IngressUID: uid, Fleets: fleets}
+	status.SetAccess(s.Access)
+	return status
 }

@@ -59,7 +59,7 @@ func cells(v *views.DeploymentIntent, age string) []any {
 		checkpoint = output
 	}
 	return []any{
-		v.Name, string(ready.Status), proxies, string(s.State), reason, age,
+		v.Name, string(ready.Status), proxies, string(s.Recovery), reason, age,
 		routes, backends, output, checkpoint, s.Leader, string(ptr.Deref(s.Canary, views.Canary{}).State),
 	}
 }

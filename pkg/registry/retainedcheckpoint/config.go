@@ -95,7 +95,7 @@ func (s *ConfigStorage) Get(ctx context.Context, name string, options runtime.Ob
 	}
 	if slices.ContainsFunc(inventory.CertificatesOf(view), func(c views.Certificate) bool { return c.Path == path }) {
 		// A certificate in a pack is not among the stored files. Let file respond with 403 instead of 404.
-		return s.file(view, &views.ArtifactStatus{Family: checkpoint.Certificate.String(), Path: path})
+		return s.file(view, &views.ArtifactStatus{Family: views.FamilyCertificate, Path: path})
 	}
 	isPathOnDisk := view.Status.Configuration != nil && path == view.Status.Configuration.Path
 	if path == "" || path == plan.ConfigPath || isPathOnDisk {
@@ -124,10 +124,10 @@ func (s *ConfigStorage) configuration(view *views.RetainedCheckpoint) (runtime.O
 func (s *ConfigStorage) file(view *views.RetainedCheckpoint, artifact *views.ArtifactStatus) (runtime.Object, error) {
 	path := artifact.Path
 	switch {
-	case !checkpoint.IsContentViewable(artifact.Family):
+	case !checkpoint.IsContentViewable(string(artifact.Family)):
 		return nil, apierrors.NewForbidden(configResource, view.Name,
 			fmt.Errorf("%s is a %s file; certificates, keys and CA bundles are never served", path, artifact.Family))
-	case artifact.Verdict != string(checkpoint.Verified) || artifact.Object == nil:
+	case artifact.Verdict != views.FileVerified || artifact.Object == nil:
 		return nil, newConflict(view.Name, fmt.Sprintf("file %s failed verification: %s", path, artifact.Message))
 	}
 	return &contentStreamer{

@@ -66,7 +66,7 @@ func TestRoundTrip_EveryFileFamilyVerifies(t *testing.T) {
 		want[a.Path] = a.Family.String() + " " + checkpoint.FileChecksum(a.Content)
 	}
 	for _, a := range found.Status.StoredFiles {
-		got[a.Path] = a.Family + " " + a.Checksum
+		got[a.Path] = string(a.Family) + " " + a.Checksum
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("artifacts (-published +shown):\n%s", diff)

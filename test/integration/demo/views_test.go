@@ -41,8 +41,8 @@ func TestViews_IntentNamesNewestCheckpoint(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	if status.State != views.IntentRecoverable || status.Leader == "" {
-		t.Errorf("state %s and leader %q, want Recoverable and a leader", status.State, status.Leader)
+	if status.Recovery != views.IntentRecoverable || status.Leader == "" {
+		t.Errorf("recovery %s and leader %q, want Recoverable and a leader", status.Recovery, status.Leader)
 	}
 }
 
@@ -94,7 +94,7 @@ func TestViews_ExplainDescribesEveryField(t *testing.T) {
 func artifactOf(t *testing.T, c *views.RetainedCheckpoint, family string) views.ArtifactStatus {
 	t.Helper()
 	for _, a := range c.Status.StoredFiles {
-		if a.Family == family && a.Object != nil {
+		if string(a.Family) == family && a.Object != nil {
 			return a
 		}
 	}

@@ -103,7 +103,7 @@ func (s *scenario) awaitEarlierRevision(contains ...string) {
 	s.t.Helper()
 	s.awaitView(contains[0]+" is held", func(status *views.DeploymentIntentStatus) error {
 		if !slices.ContainsFunc(status.Held, func(held views.HeldChange) bool {
-			return held.EarlierRevision && containsAll(held.Input+" "+held.Reason, contains...)
+			return held.EarlierRevision && containsAll(held.Input.String()+" "+held.Reason, contains...)
 		}) {
 			return fmt.Errorf("held is %+v, want an earlier revision with %q", status.Held, contains)
 		}

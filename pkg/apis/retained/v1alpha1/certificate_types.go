@@ -12,9 +12,9 @@ type Certificates struct {
 	// +optional
 	// +listType=atomic
 	ExpiringFirst []Certificate `json:"expiringFirst,omitempty"`
-	// omitted is the number of further certificates. None of them expires before a listed one.
+	// omittedCertificates is the number of further certificates. None of them expires before a listed one.
 	// +optional
-	Omitted int32 `json:"omitted,omitempty"`
+	OmittedCertificates int32 `json:"omittedCertificates,omitempty"`
 	// unreadable is the number of files whose expiry is unknown, because their Secret cannot be
 	// read, fails verification or has no certificate that can be parsed.
 	// +optional

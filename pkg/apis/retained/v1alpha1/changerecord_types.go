@@ -37,6 +37,7 @@ type ChangeRecordStatus struct {
 }
 
 // ChangeType is the type of a record.
+// +enum
 type ChangeType string
 
 // Values of ChangeType.
@@ -111,10 +112,10 @@ type ReportedChange struct {
 	Time metav1.Time `json:"time"`
 	// number counts the fleet's changes. It restarts if the retained-state Lease is lost.
 	// +optional
-	Number uint64 `json:"number,omitempty"`
+	Number int64 `json:"number,omitempty"`
 	// epoch is the number of the leader term.
 	// +optional
-	Epoch uint64 `json:"epoch,omitempty"`
+	Epoch int64 `json:"epoch,omitempty"`
 	// diff compares the output with the previous one.
 	// +optional
 	Diff *RoutingDiff `json:"diff,omitempty"`
@@ -241,6 +242,7 @@ type RecordedContent struct {
 }
 
 // Chain names one of a fleet's chains of records.
+// +enum
 type Chain string
 
 // Values of Chain. Each chain can also have records about itself, of type Gap or Pruned.

@@ -44,23 +44,23 @@ const (
 	ConditionPublished = "Published"
 )
 
-// IntentState says whether a fleet can be recovered.
+// RecoveryState says whether a fleet can be recovered.
 // +enum
-type IntentState string
+type RecoveryState string
 
 const (
 	// IntentRecoverable means that replacement pods would start if rendering failed now.
-	IntentRecoverable IntentState = "Recoverable"
+	IntentRecoverable RecoveryState = "Recoverable"
 	// IntentRecovering means that rendering fails and replacement pods are started from the
 	// checkpoint.
-	IntentRecovering IntentState = "Recovering"
+	IntentRecovering RecoveryState = "Recovering"
 	// IntentUnrecoverable means that replacement pods would not start if rendering failed now.
-	IntentUnrecoverable IntentState = "Unrecoverable"
+	IntentUnrecoverable RecoveryState = "Unrecoverable"
 	// IntentPending means that the checkpoint of a new output is being written, and is not late.
 	// Until it is stored, the Recoverable condition is False.
-	IntentPending IntentState = "Pending"
+	IntentPending RecoveryState = "Pending"
 	// IntentUnknown means that data needed for a verdict could not be read.
-	IntentUnknown IntentState = "Unknown"
+	IntentUnknown RecoveryState = "Unknown"
 )
 
 // DeploymentIntentStatus describes a fleet.
@@ -68,9 +68,13 @@ type DeploymentIntentStatus struct {
 	// observedGeneration is the template's generation that the controller last reported on.
 	// +optional
 	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
-	// state says whether the fleet can be recovered: Recoverable, Recovering, Pending, Unrecoverable
+	// ready is the status of the Ready condition, for field selectors: True, False or Unknown.
+	Ready metav1.ConditionStatus `json:"ready"`
+	// recoverable is the status of the Recoverable condition, for field selectors: True, False or Unknown.
+	Recoverable metav1.ConditionStatus `json:"recoverable"`
+	// recovery says whether the fleet can be recovered: Recoverable, Recovering, Pending, Unrecoverable
 	// or Unknown.
-	State IntentState `json:"state"`
+	Recovery RecoveryState `json:"recovery"`
 	// reason is a machine-readable code for the worst problem, or empty if there is none. The
 	// condition or the warning with the same reason has the details.
 	// +optional
@@ -78,7 +82,7 @@ type DeploymentIntentStatus struct {
 	// controller is the product that manages the fleet: Holdfast or HAPTIC. It is empty until a
 	// controller has stored something.
 	// +optional
-	Controller string `json:"controller,omitempty"`
+	Controller ControllerProduct `json:"controller,omitempty"`
 	// leader is the identity of the leading controller. It is empty if none leads.
 	// +optional
 	Leader string `json:"leader,omitempty"`
@@ -111,7 +115,7 @@ type DeploymentIntentStatus struct {
 	// startFrom is where a new proxy would get its output now: FreshRender, ProvenInputs,
 	// LastOutput or Checkpoint. It is empty if that is unknown, or if no new proxy would start.
 	// +optional
-	StartFrom string `json:"startFrom,omitempty"`
+	StartFrom OutputSource `json:"startFrom,omitempty"`
 	// override is the value of the template's override annotation that would lift the current refusal
 	// by the gate or the canary. It is empty if there is no such refusal.
 	// +optional
@@ -158,12 +162,14 @@ type DeploymentIntentStatus struct {
 	// state. It is absent if the server has not seen a complete set since it started.
 	// +optional
 	Published *PublishedSet `json:"published,omitempty"`
-	// ignoredPods lists the pods that the leader's last rehearsal ignored, each with the reason.
-	// They do not block a recovery, although they are not known to run the intended output. After
-	// ten pods, a last entry counts the rest.
+	// ignoredPods lists up to 10 pods that the leader's last rehearsal ignored.
+	// They do not block a recovery, although they are not known to run the intended output.
 	// +optional
 	// +listType=atomic
-	IgnoredPods []string `json:"ignoredPods,omitempty"`
+	IgnoredPods []IgnoredPod `json:"ignoredPods,omitempty"`
+	// omittedIgnoredPods is the number of further pods that ignoredPods does not list.
+	// +optional
+	OmittedIgnoredPods int32 `json:"omittedIgnoredPods,omitempty"`
 	// conditions are Ready, Rendering, Serving, Recoverable, Rehearsed and Published.
 	// +optional
 	// +listType=map
@@ -171,11 +177,41 @@ type DeploymentIntentStatus struct {
 	Conditions []metav1.Condition `json:"conditions,omitempty"`
 }
 
-// Values of DeploymentIntentStatus.Controller.
+// ControllerProduct is the product that manages a fleet.
+// +enum
+type ControllerProduct string
+
+// Values of ControllerProduct.
 const (
-	ControllerHoldfast = "Holdfast"
-	ControllerHAPTIC   = "HAPTIC"
+	// ControllerHoldfast means that Holdfast's controller manages the fleet.
+	ControllerHoldfast ControllerProduct = "Holdfast"
+	// ControllerHAPTIC means that HAPTIC manages the fleet, and Holdfast only verifies it.
+	ControllerHAPTIC ControllerProduct = "HAPTIC"
 )
+
+// OutputSource says where a new proxy gets its output.
+// +enum
+type OutputSource string
+
+// Values of OutputSource.
+const (
+	// SourceFreshRender means that the output is rendered from the newest inputs.
+	SourceFreshRender OutputSource = "FreshRender"
+	// SourceProvenInputs means that the output is rendered with an earlier revision of a held input.
+	SourceProvenInputs OutputSource = "ProvenInputs"
+	// SourceLastOutput means the output that the leader rendered before rendering failed. It is lost when that leader exits.
+	SourceLastOutput OutputSource = "LastOutput"
+	// SourceCheckpoint means that the output is read from a checkpoint.
+	SourceCheckpoint OutputSource = "Checkpoint"
+)
+
+// IgnoredPod is a pod that does not block a recovery.
+type IgnoredPod struct {
+	// name is the name of the pod.
+	Name string `json:"name"`
+	// message says why the pod is ignored.
+	Message string `json:"message"`
+}
 
 // Pin describes the pin annotation of a template.
 type Pin struct {
@@ -185,11 +221,25 @@ type Pin struct {
 	// +optional
 	Reason string `json:"reason,omitempty"`
 	// state is Pending, Applied or Unusable. Applied means that every Ready proxy runs the checkpoint.
-	State string `json:"state"`
+	State PinState `json:"state"`
 	// message says what a pending pin waits for, or why the pin is unusable.
 	// +optional
 	Message string `json:"message,omitempty"`
 }
+
+// PinState says how far a pin has been applied.
+// +enum
+type PinState string
+
+// Values of PinState.
+const (
+	// PinPending means that the checkpoint has not reached every Ready proxy yet.
+	PinPending PinState = "Pending"
+	// PinApplied means that every Ready proxy runs the checkpoint.
+	PinApplied PinState = "Applied"
+	// PinUnusable means that the checkpoint is missing or damaged, or that HAProxy rejects it.
+	PinUnusable PinState = "Unusable"
+)
 
 // Proxies describes the pods that a template selects.
 type Proxies struct {
@@ -201,9 +251,9 @@ type Proxies struct {
 	// +optional
 	// +listType=atomic
 	Pods []Proxy `json:"pods,omitempty"`
-	// omitted is the number of further pods that are not listed.
+	// omittedPods is the number of further pods that are not listed.
 	// +optional
-	Omitted int32 `json:"omitted,omitempty"`
+	OmittedPods int32 `json:"omittedPods,omitempty"`
 }
 
 // Proxy describes one proxy pod.
@@ -218,7 +268,7 @@ type Proxy struct {
 	// state says whether a Ready pod follows the intent: Current, Overdue, Canary or Unverified. It
 	// is empty until the leader has reported on the pod.
 	// +optional
-	State string `json:"state,omitempty"`
+	State ProxyState `json:"state,omitempty"`
 	// checksum is the content checksum of the output that the pod runs. It can be 15 seconds old.
 	// +optional
 	Checksum string `json:"checksum,omitempty"`
@@ -233,6 +283,22 @@ type Proxy struct {
 	ApplyError string `json:"applyError,omitempty"`
 }
 
+// ProxyState says whether a pod follows the intent.
+// +enum
+type ProxyState string
+
+// Values of ProxyState.
+const (
+	// ProxyCurrent means that the pod runs the intended output, or has been behind it for at most 30 seconds.
+	ProxyCurrent ProxyState = "Current"
+	// ProxyOverdue means that the pod has been behind the intent for more than 30 seconds.
+	ProxyOverdue ProxyState = "Overdue"
+	// ProxyCanary means that the pod is testing another output than the intended one.
+	ProxyCanary ProxyState = "Canary"
+	// ProxyUnverified means that it is not known what the pod runs.
+	ProxyUnverified ProxyState = "Unverified"
+)
+
 // Routing counts what an output serves. It does not include handwritten sections of a template.
 type Routing struct {
 	// routes is the number of map rows that refer to a backend.
@@ -246,8 +312,8 @@ type Routing struct {
 
 // HeldChange is an input whose newest revision is not in use.
 type HeldChange struct {
-	// input is "template", or the name of a watched resource followed by the name of an object.
-	Input string `json:"input"`
+	// input identifies what is held.
+	Input InputReference `json:"input"`
 	// reason is a machine-readable code for the cause. The input's events have the details.
 	Reason string `json:"reason"`
 	// since is when the input was first held.
@@ -257,6 +323,48 @@ type HeldChange struct {
 	// +optional
 	EarlierRevision bool `json:"earlierRevision,omitempty"`
 }
+
+// InputReference identifies an input from which the configuration is rendered.
+type InputReference struct {
+	// type is Template, Object or HTTPResource.
+	Type InputType `json:"type"`
+	// resource is the name under which the template watches an object, such as "ingresses". Other inputs have none.
+	// +optional
+	Resource string `json:"resource,omitempty"`
+	// namespace is the namespace of the object, if it has one.
+	// +optional
+	Namespace string `json:"namespace,omitempty"`
+	// name is the name of the object or of the HTTP resource. It is absent for the template.
+	// +optional
+	Name string `json:"name,omitempty"`
+}
+
+// String names the input as events do, for example "template" or "ingresses shop/web".
+func (r InputReference) String() string {
+	switch {
+	case r.Type == InputTemplate:
+		return "template"
+	case r.Type == InputHTTPResource:
+		return "httpResource " + r.Name
+	case r.Namespace == "":
+		return r.Resource + " " + r.Name
+	}
+	return r.Resource + " " + r.Namespace + "/" + r.Name
+}
+
+// InputType is the type of an input.
+// +enum
+type InputType string
+
+// Values of InputType.
+const (
+	// InputTemplate is the fleet's HAProxyTemplateConfig.
+	InputTemplate InputType = "Template"
+	// InputObject is a Kubernetes object that the template watches.
+	InputObject InputType = "Object"
+	// InputHTTPResource is an entry of the template's spec.httpResources.
+	InputHTTPResource InputType = "HTTPResource"
+)
 
 // Warning describes a problem that does not decide a condition.
 type Warning struct {
@@ -277,7 +385,7 @@ type Intent struct {
 	// +optional
 	Holder string `json:"holder,omitempty"`
 	// epoch is the number of the leader term that recorded the intent.
-	Epoch uint64 `json:"epoch"`
+	Epoch int64 `json:"epoch"`
 	// claimFingerprint is the first 12 hex digits of the SHA-256 digest of the claim, the leader's
 	// random writer token. It distinguishes claims without revealing the token.
 	// +optional
@@ -289,8 +397,20 @@ type LeaseReference struct {
 	// name is the name of the Lease.
 	Name string `json:"name"`
 	// role is LeaderElection or RetainedState.
-	Role string `json:"role"`
+	Role LeaseRole `json:"role"`
 }
+
+// LeaseRole is the purpose of a Lease.
+// +enum
+type LeaseRole string
+
+// Values of LeaseRole.
+const (
+	// LeaseLeaderElection is the Lease with which the controllers elect a leader.
+	LeaseLeaderElection LeaseRole = "LeaderElection"
+	// LeaseRetainedState is the Lease that exists to store the intent.
+	LeaseRetainedState LeaseRole = "RetainedState"
+)
 
 // ActiveRecovery describes a recovery in progress.
 type ActiveRecovery struct {
@@ -322,6 +442,7 @@ type Canary struct {
 }
 
 // CanaryState is the state of a canary.
+// +enum
 type CanaryState string
 
 // Values of CanaryState. A canary that has passed is not recorded, because its output is the intent.
@@ -341,12 +462,27 @@ type PublishedSet struct {
 	SetID string `json:"setID,omitempty"`
 	// format tells how the files are bound to the set: ContentAddressed, or the older SetID or
 	// Legacy.
-	Format string `json:"format"`
+	Format SetFormat `json:"format"`
 	// files is the number of files in the set.
 	Files int32 `json:"files"`
 }
 
+// SetFormat says how auxiliary files are bound to their set.
+// +enum
+type SetFormat string
+
+// Values of SetFormat.
+const (
+	// FormatContentAddressed means that the files are named after their content.
+	FormatContentAddressed SetFormat = "ContentAddressed"
+	// FormatSetID means that each file carries the ID of the set.
+	FormatSetID SetFormat = "SetID"
+	// FormatLegacy means that the set has no ID.
+	FormatLegacy SetFormat = "Legacy"
+)
+
 // HistoryOutcome is the result of deploying an output.
+// +enum
 type HistoryOutcome string
 
 // Values of HistoryOutcome.

@@ -86,6 +86,10 @@ type RetainedCheckpointStatus struct {
 	// Recoverable or Superseded. The condition with the same reason has the details.
 	// +optional
 	Reason string `json:"reason,omitempty"`
+	// verified is the status of the Verified condition, for field selectors: True, False or Unknown.
+	Verified metav1.ConditionStatus `json:"verified"`
+	// recoverable is the status of the Recoverable condition, for field selectors: True, False or Unknown.
+	Recoverable metav1.ConditionStatus `json:"recoverable"`
 	// storedName is the name of the HAProxyCfg that stores the checkpoint.
 	StoredName string `json:"storedName"`
 	// template is the HAProxyTemplateConfig the checkpoint belongs to.
@@ -139,12 +143,12 @@ type RetainedCheckpointStatus struct {
 	// +optional
 	// +listType=atomic
 	StoredFiles []ArtifactStatus `json:"storedFiles,omitempty"`
-	// storedFilesOmitted is the number of files that storedFiles does not list.
+	// omittedStoredFiles is the number of files that storedFiles does not list.
 	// +optional
-	StoredFilesOmitted int32 `json:"storedFilesOmitted,omitempty"`
-	// storedFilesOmittedUnverified is how many of those are Damaged or Unknown.
+	OmittedStoredFiles int32 `json:"omittedStoredFiles,omitempty"`
+	// omittedUnverifiedFiles is how many of the omitted files are Damaged or Unknown.
 	// +optional
-	StoredFilesOmittedUnverified int32 `json:"storedFilesOmittedUnverified,omitempty"`
+	OmittedUnverifiedFiles int32 `json:"omittedUnverifiedFiles,omitempty"`
 	// receipt is the stored proof that a pod's HAProxy worker ran the output. The pod may no
 	// longer exist.
 	// +optional
@@ -181,8 +185,8 @@ type ConfigurationSummary struct {
 
 // ArtifactStatus describes one auxiliary file without its content.
 type ArtifactStatus struct {
-	// family is the type of the file: Map, General, Certificate, CA, CRTList or GeneralCA.
-	Family string `json:"family"`
+	// family is the type of the file.
+	Family FileFamily `json:"family"`
 	// name is the file's logical name.
 	Name string `json:"name"`
 	// path is the path of the file.
@@ -200,7 +204,7 @@ type ArtifactStatus struct {
 	// +optional
 	Shared bool `json:"shared,omitempty"`
 	// verdict is the result of verifying the file: Verified, Damaged or Unknown.
-	Verdict string `json:"verdict"`
+	Verdict FileVerdict `json:"verdict"`
 	// reason is a machine-readable code that explains the verdict.
 	// +optional
 	Reason string `json:"reason,omitempty"`
@@ -208,6 +212,46 @@ type ArtifactStatus struct {
 	// +optional
 	Message string `json:"message,omitempty"`
 }
+
+// FileFamily is the type of an auxiliary file.
+// +enum
+type FileFamily string
+
+// Values of FileFamily.
+const (
+	// FamilyMap is a map file.
+	FamilyMap FileFamily = "Map"
+	// FamilyGeneral is a general file, such as an error page.
+	FamilyGeneral FileFamily = "General"
+	// FamilyCertificate is a certificate with its private key.
+	FamilyCertificate FileFamily = "Certificate"
+	// FamilyCA is a CA bundle that is stored in a Secret.
+	FamilyCA FileFamily = "CA"
+	// FamilyCRTList is a crt-list.
+	FamilyCRTList FileFamily = "CRTList"
+	// FamilyGeneralCA is a CA bundle that is stored as a general file.
+	FamilyGeneralCA FileFamily = "GeneralCA"
+	// FamilySecret is a general file that is stored in a Secret.
+	FamilySecret FileFamily = "Secret"
+	// FamilySensitiveMap is a map file that is stored in a Secret.
+	FamilySensitiveMap FileFamily = "SensitiveMap"
+	// FamilyUnknown is a family that this release does not know.
+	FamilyUnknown FileFamily = "unknown"
+)
+
+// FileVerdict is the result of verifying a file.
+// +enum
+type FileVerdict string
+
+// Values of FileVerdict.
+const (
+	// FileVerified means that the stored file matches the checkpoint.
+	FileVerified FileVerdict = "Verified"
+	// FileDamaged means that the file was modified or is missing.
+	FileDamaged FileVerdict = "Damaged"
+	// FileUnknown means that data needed for a verdict could not be read.
+	FileUnknown FileVerdict = "Unknown"
+)
 
 // ObjectReference identifies a stored object in the same namespace.
 type ObjectReference struct {
@@ -229,8 +273,24 @@ type Receipt struct {
 	// runtimeID identifies the instance of the pod's proxy container.
 	RuntimeID string `json:"runtimeID"`
 	// mode is how the output was applied, for example by a reload.
-	Mode string `json:"mode"`
+	Mode ApplyMode `json:"mode"`
 }
+
+// ApplyMode says how a pod applied an output. The values are spelled as in the stored receipt.
+// +enum
+type ApplyMode string
+
+// Values of ApplyMode.
+const (
+	// ApplyReload means that HAProxy was reloaded.
+	ApplyReload ApplyMode = "reload"
+	// ApplyRuntime means that HAProxy was updated through its runtime API.
+	ApplyRuntime ApplyMode = "runtime"
+	// ApplyFileOnly means that only files had to be written.
+	ApplyFileOnly ApplyMode = "file_only"
+	// ApplyNoop means that nothing had to change.
+	ApplyNoop ApplyMode = "noop"
+)
 
 // PodReport is a pod's entry in the status of the template's ordinary (non-checkpoint) HAProxyCfg.
 type PodReport struct {

@@ -13,16 +13,18 @@ import (
 
 // Fields that field selectors support, in addition to metadata.name and metadata.namespace.
 const (
-	FieldState        = "status.state"
-	FieldStoredName   = "status.storedName"
-	FieldTemplateName = "status.template.name"
-	FieldChecksum     = "status.checksum"
-	FieldVerified     = "status.verified"
-	FieldRecoverable  = "status.recoverable"
-	FieldReady        = "status.ready"
-	FieldType         = "status.type"
-	FieldAccess       = "status.access"
-	FieldPublic       = "status.public"
+	FieldState          = "status.state"
+	FieldStoredName     = "status.storedName"
+	FieldTemplateName   = "status.template.name"
+	FieldChecksum       = "status.checksum"
+	FieldVerified       = "status.verified"
+	FieldRecoverable    = "status.recoverable"
+	FieldReady          = "status.ready"
+	FieldRecovery       = "status.recovery"
+	FieldIntentChecksum = "status.intent.checksum"
+	FieldType           = "status.type"
+	FieldAccess         = "status.access"
+	FieldPublic         = "status.public"
 )
 
 // fieldValidators maps a selectable field to a function that rejects values that can never match.
@@ -59,9 +61,9 @@ var selectableFields = map[string]fieldValidators{
 	"DeploymentIntent": {
 		"metadata.name":      validateName,
 		"metadata.namespace": validateName,
-		FieldState:           oneOf(IntentRecoverable, IntentRecovering, IntentPending, IntentUnrecoverable, IntentUnknown),
+		FieldRecovery:        oneOf(IntentRecoverable, IntentRecovering, IntentPending, IntentUnrecoverable, IntentUnknown),
 		FieldTemplateName:    validateName,
-		FieldChecksum:        validateChecksum,
+		FieldIntentChecksum:  validateChecksum,
 		FieldReady:           validateStatus,
 		FieldRecoverable:     validateStatus,
 	},

@@ -31,6 +31,7 @@ const (
 )
 
 // IngressState says what became of an Ingress or of one of its paths.
+// +enum
 type IngressState string
 
 // Values of IngressState.
@@ -50,6 +51,7 @@ const (
 )
 
 // Access says who can reach a path.
+// +enum
 type Access string
 
 // Values of Access.
@@ -69,6 +71,9 @@ const (
 // ServedIngressStatus has the worst state, the most open access and the first expiry of all fleets.
 type ServedIngressStatus struct {
 	IngressSummary `json:",inline"`
+	// public is True if access is Public, Unknown if access is Unknown, and otherwise False. The field selector
+	// status.public!=False therefore finds every Ingress that may be public.
+	Public metav1.ConditionStatus `json:"public"`
 	// ingressUID is the UID of the Ingress.
 	// +optional
 	IngressUID types.UID `json:"ingressUID,omitempty"`
@@ -81,6 +86,19 @@ type ServedIngressStatus struct {
 	// +listType=map
 	// +listMapKey=type
 	Conditions []metav1.Condition `json:"conditions,omitempty"`
+}
+
+// SetAccess sets Access and Public, which must agree.
+func (s *ServedIngressStatus) SetAccess(access Access) {
+	s.Access = access
+	switch access {
+	case AccessPublic:
+		s.Public = metav1.ConditionTrue
+	case AccessUnknown:
+		s.Public = metav1.ConditionUnknown
+	default:
+		s.Public = metav1.ConditionFalse
+	}
 }
 
 // Explanation returns the worst problem and its fix, or "" if there is no problem.
@@ -151,9 +169,9 @@ type IngressRoute struct {
 	Path string `json:"path,omitempty"`
 	// pathType says how the path is matched.
 	// +optional
-	PathType string `json:"pathType,omitempty"`
+	PathType PathType `json:"pathType,omitempty"`
 	// action is what the proxies do with a request.
-	Action string `json:"action"`
+	Action RouteAction `json:"action"`
 	// service is the Service and port that receive the requests.
 	// +optional
 	Service string `json:"service,omitempty"`
@@ -162,7 +180,7 @@ type IngressRoute struct {
 	// protections lists the protections that have an effect: AllowList, DenyList, BasicAuth, ExternalAuth and ClientCertificate.
 	// +optional
 	// +listType=atomic
-	Protections []string `json:"protections,omitempty"`
+	Protections []Protection `json:"protections,omitempty"`
 	// accessNote says how clients can skip a protection: through "satisfy: any", or by claiming another address.
 	// +optional
 	AccessNote string `json:"accessNote,omitempty"`
@@ -177,6 +195,60 @@ type IngressRoute struct {
 	// +listType=atomic
 	Splits []IngressSplit `json:"splits,omitempty"`
 }
+
+// PathType says how the path of a route is matched.
+// +enum
+type PathType string
+
+// Values of PathType.
+const (
+	// PathExact matches only the path itself.
+	PathExact PathType = "Exact"
+	// PathPrefix matches whole segments, so /a matches /a/b but not /ab.
+	PathPrefix PathType = "Prefix"
+	// PathStringPrefix matches characters, so /a also matches /ab.
+	PathStringPrefix PathType = "StringPrefix"
+	// PathRegularExpression matches a regular expression.
+	PathRegularExpression PathType = "RegularExpression"
+	// PathDefaultBackend matches the requests that no other path matches.
+	PathDefaultBackend PathType = "DefaultBackend"
+)
+
+// RouteAction is what the proxies do with a request.
+// +enum
+type RouteAction string
+
+// Values of RouteAction.
+const (
+	// ActionForward sends the request to a Service.
+	ActionForward RouteAction = "Forward"
+	// ActionRedirect responds with a redirect.
+	ActionRedirect RouteAction = "Redirect"
+	// ActionRespond responds with a fixed text.
+	ActionRespond RouteAction = "Respond"
+	// ActionClose refuses the request.
+	ActionClose RouteAction = "Close"
+	// ActionNotServed means that the path has no route. Another route may take its requests.
+	ActionNotServed RouteAction = "NotServed"
+)
+
+// Protection is a check that restricts access to a route.
+// +enum
+type Protection string
+
+// Values of Protection.
+const (
+	// ProtectionAllowList admits only some client addresses.
+	ProtectionAllowList Protection = "AllowList"
+	// ProtectionDenyList refuses some client addresses.
+	ProtectionDenyList Protection = "DenyList"
+	// ProtectionBasicAuth checks a user name and a password.
+	ProtectionBasicAuth Protection = "BasicAuth"
+	// ProtectionExternalAuth asks an authentication server.
+	ProtectionExternalAuth Protection = "ExternalAuth"
+	// ProtectionClientCertificate requires a TLS client certificate.
+	ProtectionClientCertificate Protection = "ClientCertificate"
+)
 
 // IngressSplit is a canary Ingress or the Service in the annotation default-backend. It has the access of its route.
 type IngressSplit struct {

@@ -103,6 +103,11 @@ func (in HeldChange) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in IgnoredPod) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.IgnoredPod"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in IngressCertificate) OpenAPIModelName() string {
 	return "org.haproxy-haptic.retained.v1alpha1.IngressCertificate"
 }
@@ -130,6 +135,11 @@ func (in IngressSplit) OpenAPIModelName() string {
 // OpenAPIModelName returns the OpenAPI model name for this type.
 func (in IngressSummary) OpenAPIModelName() string {
 	return "org.haproxy-haptic.retained.v1alpha1.IngressSummary"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in InputReference) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.InputReference"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
