@@ -60,6 +60,7 @@ func newScreen(status *Status, intent *views.DeploymentIntent) *screen {
 			s.checkpoint = c
 		}
 	}
+	s.addUnreachableFleet()
 	for _, conditionType := range shownConditions {
 		s.addCondition(intentCondition(intent, conditionType))
 	}
@@ -115,6 +116,15 @@ func (s *screen) lasting(start metav1.Time) string {
 		return ""
 	}
 	return " for " + duration.HumanDuration(max(0, s.now.Sub(start.Time)))
+}
+
+// addUnreachableFleet says why the controller reaches no proxy. That comes first, because it causes the other problems.
+func (s *screen) addUnreachableFleet() {
+	c := intentCondition(s.intent, views.ConditionRecoverable)
+	if c.Status == metav1.ConditionUnknown && c.Reason == string(fleetstatus.ReasonPodUnreachable) {
+		s.addProblem("why", c.Reason, c.Message)
+		s.add("do", "If the error is about a certificate, check that the fleet's issuer runs. Otherwise check the proxies' nodes, and the network from the controllers to them.")
+	}
 }
 
 func (s *screen) addCondition(c metav1.Condition) {

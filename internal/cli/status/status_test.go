@@ -287,6 +287,12 @@ func TestStatus_IsTheSameForEveryRoleAndSource(t *testing.T) {
 			e.damageMaps()
 			e.refuseRecovery("PodsCannotStart", "no more pods")
 		}, Unhealthy, []string{"no more pods", "NotVerified:"}},
+		{"no proxy is reachable", func(e *fleet) {
+			e.Others[len(e.Others)-1].(*corev1.Pod).Status.Conditions[0].Status = corev1.ConditionFalse
+			e.LeaderReport.SetPods([]fleetstatus.Pod{{Name: "proxy-0", UID: "proxy-0-uid", Created: clitest.Created.Time}})
+			e.refuseRecovery("PodUnreachable", "no proxy is reachable; pod proxy-0: x509: certificate has expired")
+			e.LeaderReport.Rehearsal.Answer = fencing.RehearsalUnknown
+		}, Unhealthy, []string{"Recoverable Unknown", "(PodUnreachable) why PodUnreachable:", "certificate has expired do If the error is about a certificate"}},
 		{"a recovery has limitations", func(e *fleet) {
 			e.LeaderReport.Rehearsal.Reason = string(fleetstatus.ReasonHAProxyDiffers)
 			e.LeaderReport.Rehearsal.Message = "proxy-0 runs 3.0.11" + inventory.CaveatSeparator + "pod creation was not tested"

@@ -236,6 +236,7 @@ func TestRehearsal_FollowsReadinessAndMode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		one := fleettest.SiteOutput(t, "one")
 		env := newTestEnv(t, publish(t, one))
+		env.add("healthy", fleettest.ConfiguredState(t, one))
 		lost := env.addSilent("lost", fleet.PodStatus{})
 		refused := "False PodUnreachable " + one.Checksum() + " [lost]"
 		accepted := "True Recoverable " + one.Checksum() + " []"
@@ -249,6 +250,34 @@ func TestRehearsal_FollowsReadinessAndMode(t *testing.T) {
 			running.Wake()
 			env.advanceTime(20 * time.Second)
 			env.wantRehearsals(t, "in strict mode", refused, accepted, refused)
+		})
+	})
+}
+
+// See rke2 #8318.
+func TestRehearsal_IsUnknownIfNoPodIsReachable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const cause = "x509: certificate has expired"
+		one := fleettest.SiteOutput(t, "one")
+		env := newTestEnv(t, publish(t, one))
+		for _, name := range []string{"a", "b"} {
+			agent := env.add(name, fleettest.BootstrapState())
+			agent.Down = errors.New(cause)
+			agent.pod.Status = notReadyNow()
+		}
+		unknown := "Unknown PodUnreachable " + one.Checksum() + " [b]"
+		env.runRehearsing(t, func(*runningFleet) {
+			env.advanceTime(25 * time.Second)
+			env.wantRehearsals(t, "while the pods may be starting")
+			env.advanceTime(15 * time.Second)
+			env.wantRehearsals(t, "after the deadline", unknown)
+			if got := fmt.Sprint(env.rehearsals); !strings.Contains(got, cause) {
+				t.Errorf("rehearsals = %s, want the cause %q", got, cause)
+			}
+			repaired := env.agent("a")
+			repaired.With(func() { repaired.Down = nil })
+			env.advanceTime(fleet.DefaultDriftInterval)
+			env.wantRehearsals(t, "after one pod has responded", unknown, "True Recoverable "+one.Checksum()+" []")
 		})
 	})
 }

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -224,6 +225,7 @@ func (r *Recovery) dryRunRecovery(ctx context.Context, observed []observation) (
 	if refusal := r.checkSenders(d.Prepared); refusal != nil {
 		return fencing.Rehearsal{}, refusal
 	}
+	unreachable := longestUnreachable(observed)
 	observed = slices.DeleteFunc(slices.Clone(observed), func(o observation) bool { return o.state == nil }) // ignored pods
 	if refusal := d.checkRebuiltLoads(observed); refusal != nil {
 		return fencing.Rehearsal{}, refusal
@@ -242,6 +244,9 @@ func (r *Recovery) dryRunRecovery(ctx context.Context, observed []observation) (
 		refusal.Checksum = d.Checksum()
 		return fencing.Rehearsal{}, refusal
 	}
+	if unreachable != nil && len(observed) == 0 {
+		return noPodReachable(unreachable, d.Checksum())
+	}
 	result := fencing.Rehearsal{Answer: fencing.RehearsalTrue, Reason: string(fleetstatus.ReasonRecoverable), Checksum: d.Checksum(), Pods: pendingPods}
 	result.Message = "Replacement pods would be started from checkpoint " + checkpoint.ViewName(d.choice.Name)
 	if d.choice.Rebuilt {
@@ -254,6 +259,29 @@ func (r *Recovery) dryRunRecovery(ctx context.Context, observed []observation) (
 		result.Message = text + caveat
 	}
 	return result, nil
+}
+
+// longestUnreachable returns the running pod that has been ignored as unreachable for the longest time, or nil.
+func longestUnreachable(observed []observation) *observation {
+	running := slices.DeleteFunc(slices.Clone(observed), func(o observation) bool { return o.ignored != ignoredUnreachable || o.pod.Terminating })
+	if len(running) == 0 {
+		return nil
+	}
+	return new(slices.MaxFunc(running, func(a, b observation) int {
+		return cmp.Or(cmp.Compare(a.notReadyFor.Truncate(time.Second), b.notReadyFor.Truncate(time.Second)), cmp.Compare(a.pod.Name, b.pod.Name))
+	}))
+}
+
+// noPodReachable returns the result of dryRunRecovery if pods run, but none responds. It is Unknown: a replacement would
+// start if their nodes are lost, but not if the internal certificates have expired.
+func noPodReachable(o *observation, checksum string) (fencing.Rehearsal, error) {
+	if o.notReadyFor < fleetstatus.Deadline {
+		return fencing.Rehearsal{}, &selection.Refusal{Cause: selection.CausePodStarting, Transient: true}
+	}
+	return fencing.Rehearsal{
+		Answer: fencing.RehearsalUnknown, Reason: string(fleetstatus.ReasonPodUnreachable), Checksum: checksum, Pods: []string{o.pod.Name},
+		Message: fmt.Sprintf("no proxy is reachable; pod %s: %s", o.pod.Name, fleet.DescribeError(o.err)),
+	}, nil
 }
 
 // checkReplacement returns a refusal if Kubernetes would not start a pod like samplePod, which is empty if no pod is
