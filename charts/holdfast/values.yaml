@@ -218,9 +218,9 @@ proxy:
       tag: ""
       digest: ""
       pullPolicy: ""
-    # Resource requests and limits.
+    # Resource requests and limits. The memory includes HAProxy's configuration files and certificates.
     resources:
-      requests: {cpu: 20m, memory: 64Mi}
+      requests: {cpu: 20m, memory: 192Mi}
       limits: {memory: 512Mi}
     # The container's security context.
     containerSecurityContext:

@@ -86,6 +86,22 @@ func TestManifests_ProxyReadinessIgnoresAgent(t *testing.T) {
 	t.Error("the overlay has no proxy Deployment")
 }
 
+// A volume on disk would outlast a reboot, and the proxy would return with outdated routes and endpoints. See kubernetes #53423.
+func TestManifests_ProxyStateIsInMemory(t *testing.T) {
+	for _, o := range buildOverlay(t, "../../manifests/overlays/full") {
+		if o.Kind != "Deployment" || o.Metadata.Name != "proxy" {
+			continue
+		}
+		volumes := o.Spec.Template.Spec.Volumes
+		state := volumes[slices.IndexFunc(volumes, func(v corev1.Volume) bool { return v.Name == "state" })].EmptyDir
+		if state.Medium != corev1.StorageMediumMemory || state.SizeLimit != nil {
+			t.Errorf("the volume state is %v, want the medium Memory and no sizeLimit", state)
+		}
+		return
+	}
+	t.Error("the overlay has no proxy Deployment")
+}
+
 // TestManifests_ReplaceProxiesOfFailedNodes checks the proxies' tolerations. Kubernetes needs up to
 // 55 s to report a lost node, and a replacement must serve within a minute. A node that is only not
 // ready, as during a restart of its container runtime, still has working proxies.

@@ -89,7 +89,7 @@ spec:
         resources: &agent
           requests:
             cpu: 20m
-            memory: 64Mi
+            memory: 192Mi
           limits:
             memory: 512Mi
         securityContext: &restricted
@@ -250,8 +250,11 @@ spec:
         - name: auth
           mountPath: /var/lib/holdfast-auth
       volumes:
+      # A reboot empties this volume, so the pod cannot return with outdated routes and endpoints. The files count
+      # towards the agent's memory limit. A sizeLimit could make updates fail while memory is still free.
       - name: state
-        emptyDir: {}
+        emptyDir:
+          medium: Memory
       - name: auth
         emptyDir: {}
       - name: tls

@@ -27,7 +27,7 @@
 // end.
 //
 // "make e2e" installs the chart in a cluster with real kubelets. It runs the same scenarios there,
-// and those in e2e_test.go: upgrades, restarts, and drained or lost nodes.
+// and those in e2e_test.go: upgrades, restarts, and drained, rebooted or lost nodes.
 //
 // "make recovery-churn" is a long run that measures how often the fleet is recoverable while
 // endpoints change, and kills its leader repeatedly.

@@ -21,6 +21,7 @@ var (
 	}
 	nodeScenarios = []namedScenario{
 		{"NodeDrained", nodeDrained, fleetReady},
+		{"NodeRebooted", nodeRebooted, fleetReady},
 		{"NodeLostWithBrokenTemplate", nodeLost, templateRejected},
 		{"NodeLostWhileRenderBlocked", nodeLostWhileRenderBlocked, fleetReady},
 	}

@@ -131,7 +131,7 @@ automountServiceAccountToken: false
         {{- with $auth.extraVolumeMounts }}{{ toYaml . | nindent 8 }}{{ end }}
       volumes:
       - name: state
-        emptyDir: {}
+        emptyDir: {medium: Memory}
       - name: auth
         emptyDir: {}
       - name: tls
