@@ -100,7 +100,7 @@ func (f *Fleet) canaryContext(ctx context.Context, run *canaryRun, observes bool
 	if !observes {
 		return context.WithTimeout(ctx, f.settings.Timeout)
 	}
-	ctx, cancel := context.WithTimeout(ctx, f.settings.Timeout+api.ObservationTime)
+	ctx, cancel := context.WithTimeout(ctx, f.settings.Timeout+api.ControlTime+api.ObservationTime)
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	run.observed = ctx.Done()
@@ -131,9 +131,10 @@ func (f *Fleet) AwaitObservation(ctx context.Context, pod Pod) {
 
 // passed returns the result of a canary that the agent has committed. seen is nil if it has not observed traffic.
 func (c *Canary) passed(seen *api.Observation) fencing.CanaryResult {
-	result := fencing.CanaryResult{Outcome: fencing.CanaryPassed, Detail: "no requests were observed, because the pod has reported too little traffic"}
+	slow := fmt.Sprintf("; responses that take longer than %s are not observed", api.MaxObservedLatency)
+	result := fencing.CanaryResult{Outcome: fencing.CanaryPassed, Detail: "no requests were observed, because the pod has reported too little traffic" + slow}
 	if seen != nil {
-		result.Detail = fmt.Sprintf("%d requests were observed", seen.Requests)
+		result.Detail = fmt.Sprintf("%d requests were observed", seen.Requests) + slow
 	} else if c.Unobserved != "" {
 		result.Detail = "no requests were observed, because " + c.Unobserved
 	}

@@ -200,6 +200,57 @@ func harmlessChangesAmidErrors(s *scenario) (repair func()) {
 	return s.restoreTemplate
 }
 
+// passHarmlessChange edits the template, and waits until the edit is in force.
+func (s *scenario) passHarmlessChange() {
+	s.t.Helper()
+	before := s.countCanaries()
+	s.editTemplate(withRule("http-request set-header X-Change 1"))
+	s.awaitCondition(v1alpha1.ConditionReady, metav1.ConditionTrue)
+	s.report("the change passed in trial %v", s.countCanaries()-before)
+}
+
+// Responses take eight seconds, and each proxy responds with one 404 a second.
+func harmlessChangeOfSlowFleet(s *scenario) (repair func()) {
+	slow := s.newSite(tenant, "slow")
+	port := s.startLocalApplication(func(http.ResponseWriter, *http.Request) { time.Sleep(8 * time.Second) })
+	s.put(endpointSlices, slow.app.endpointSlice(slow.name, s.backendIP, port))
+	s.put(ingresses, slow.manifest())
+	s.stopTraffic()
+	for _, target := range append(slices.Repeat([]*site{slow}, 9), &site{name: "unknown"}) {
+		s.requestEveryProxy(time.Second, func(ctx context.Context, proxy *corev1.Pod) error {
+			_, err := s.client.get(ctx, proxy, target, "/")
+			return err
+		})
+		time.Sleep(time.Second) // spreads the responses
+	}
+	time.Sleep(warmUp + 8*time.Second)
+	s.passHarmlessChange()
+	s.startTraffic()
+	return s.restoreTemplate
+}
+
+// One proxy gets all traffic, and its only busy site is redirected just before the template changes.
+func harmlessChangeWithRedirect(s *scenario) (repair func()) {
+	shop := s.newSite(tenant, "shop")
+	s.put(ingresses, shop.manifest())
+	s.await("the site is served", s.served(shop))
+	s.stopTraffic()
+	proxies, err := s.readyPods(s.t.Context(), proxySelector)
+	must(s.t, err)
+	stopVisitors := s.requestEveryProxy(visitorInterval, func(ctx context.Context, _ *corev1.Pod) error {
+		_, err := s.client.get(ctx, &proxies[0], shop, "/")
+		return err
+	})
+	time.Sleep(warmUp)
+	shop.annotations = map[string]string{"nginx.ingress.kubernetes.io/temporal-redirect": "https://elsewhere.example/"}
+	s.put(ingresses, shop.manifest())
+	s.awaitStatus(shop, http.StatusFound)
+	s.passHarmlessChange()
+	stopVisitors()
+	s.startTraffic()
+	return s.restoreTemplate
+}
+
 func rollbackDuringObservation(s *scenario) (repair func()) {
 	shop := s.newSite(tenant, "shop")
 	s.put(ingresses, shop.manifest())

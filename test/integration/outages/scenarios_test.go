@@ -59,6 +59,8 @@ var scenarios = []namedScenario{
 	{"LockoutByAuthURL", lockoutByAuthURL, templateRejected},
 	{"LockoutByRedirect", lockoutByRedirect, templateRejected},
 	{"HarmlessChangesAmidErrors", harmlessChangesAmidErrors, fleetReady},
+	{"HarmlessChangeOfSlowFleet", harmlessChangeOfSlowFleet, fleetReady},
+	{"HarmlessChangeWithRedirect", harmlessChangeWithRedirect, fleetReady},
 	{"RollbackDuringObservation", rollbackDuringObservation, fleetPinned},
 	{"BadObjectsKeepChanging", badObjectsKeepChanging, fleetReady},
 	{"HTTPResourceUnreachable", httpResourceUnreachable, fleetReady},

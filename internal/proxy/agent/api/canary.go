@@ -18,6 +18,13 @@ const StageTraffic = "traffic"
 // ObservationTime is how long a canary observes traffic that shows no harm.
 const ObservationTime = 10 * time.Second
 
+// ControlTime is how long a repeated trial first observes the traffic of the previous output.
+const ControlTime = 5 * time.Second
+
+// MaxObservedLatency is the time within which a request must be answered to count as forwarded. A new worker sends no
+// slower response in the first seconds of a trial, which would look like a loss of traffic.
+const MaxObservedLatency = 2 * time.Second
+
 // Canary makes an apply conditional. The agent runs the probes before and after it loads the output, and commits the
 // apply only if every probe that passed before also passes afterwards. Otherwise, and if the agent restarts before the
 // commit, it restores the previous file set with a reload. A canary is never deferred: it reloads immediately,
@@ -28,6 +35,7 @@ type Canary struct {
 	// request is canceled meanwhile, the agent restores the previous set. Agents that do not report State.Busy reject it.
 	Observe bool `json:"observe,omitempty"`
 	// Earlier is the usual traffic in an earlier trial of the same template. A pod that is not busy compares with it.
+	// If it is set, the apply takes ControlTime longer.
 	Earlier UsualTraffic `json:"earlier,omitzero"`
 }
 

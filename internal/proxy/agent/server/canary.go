@@ -96,14 +96,20 @@ func (a *agent) applyCanary(ctx context.Context, up *upload, p pendingApply) (*a
 		return nil, errCanaryNotStarted("HAProxy cannot be reloaded yet")
 	}
 
-	// 4. Find the probes that pass with the current set, then load the new set and repeat those probes.
+	// 4. Find the usual traffic.
+	before := a.traffic.History.LastMinute()
+	observation, err := a.newObservation(ctx, up, before)
+	if err != nil {
+		return nil, err
+	}
+
+	// 5. Find the probes that pass with the current set, then load the new set and repeat those probes.
 	c, err := a.probeBaseline(ctx, probeClient{ip: up.local.Addr(), timeout: a.probeTimeout}, m.Canary.Probes)
 	if err != nil {
 		return nil, err
 	}
 	p.Canary = true
-	before := a.traffic.History.LastMinute()
-	c.observation = newObservation(ctx, up, before)
+	c.observation = observation
 	result, err := a.activate(ctx, &activation{staged: staged, pending: p, canary: c})
 	if err == nil && !result.OK {
 		a.traffic.History.Rewind(before)

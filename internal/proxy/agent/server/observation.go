@@ -16,23 +16,50 @@ var errLocksOut = errors.New("HAProxy refuses most of the traffic that it forwar
 // observation is the part of a canary that watches real traffic.
 type observation struct {
 	usual api.UsualTraffic
-	// isRepeat means that an earlier trial has failed, which silence does not refute.
-	isRepeat bool
+	// mustForward means that an earlier trial has failed, which silence does not refute. It is false if the previous
+	// output refuses all visitors too.
+	mustForward bool
 	// canceled and shutdown end it without a verdict. Unlike the rest of an apply, it can be interrupted.
 	canceled, shutdown <-chan struct{}
 }
 
-// newObservation returns nil unless the upload asks for one. ctx is that of the request.
-func newObservation(ctx context.Context, up *upload, before traffic.Minute) *observation {
+// newObservation returns nil unless the upload asks for one. ctx is that of the request. For a repeat, it first observes
+// the current output, because the refusals of the earlier trial may have had another cause.
+func (a *agent) newObservation(ctx context.Context, up *upload, before traffic.Minute) (*observation, error) {
 	request := up.manifest.Canary
 	if !request.Observe {
-		return nil
+		return nil, nil
 	}
-	o := &observation{usual: before.Usual(), isRepeat: request.Earlier.Rate > 0, canceled: ctx.Done(), shutdown: up.shutdown}
-	if o.isRepeat && !before.IsBusy() {
+	o := &observation{usual: before.Usual(), canceled: ctx.Done(), shutdown: up.shutdown}
+	isRepeat := request.Earlier.Rate > 0
+	if !isRepeat {
+		return o, nil
+	}
+	if !before.IsBusy() {
 		o.usual = request.Earlier
 	}
-	return o
+	start := a.traffic.History.Total()
+	if err := o.await(time.After(api.ControlTime)); err != nil {
+		return nil, errCanaryNotStarted(err.Error())
+	}
+	share, applies := before.ControlShare(a.traffic.History.Total().Since(start), o.usual.Rate)
+	if applies {
+		o.usual.Share = min(o.usual.Share, share)
+	}
+	o.mustForward = !applies || share > 0
+	return o, nil
+}
+
+// await waits for a timer, and returns an error if the observation is interrupted first.
+func (o *observation) await(timer <-chan time.Time) error {
+	select {
+	case <-o.canceled:
+		return errors.New("the controller ended the canary")
+	case <-o.shutdown:
+		return errors.New("the agent is shutting down")
+	case <-timer:
+		return nil
+	}
 }
 
 // observeTraffic judges the traffic of a canary's worker after each second. It returns what it has seen if there is a
@@ -44,12 +71,8 @@ func (a *agent) observeTraffic(ctx context.Context, o *observation, loaded hapro
 	start := a.traffic.History.Total()
 	previous := start
 	for {
-		select {
-		case <-o.canceled:
-			return nil, errors.New("the controller ended the canary")
-		case <-o.shutdown:
-			return nil, errors.New("the agent is shutting down")
-		case <-ticker.C:
+		if err := o.await(ticker.C); err != nil {
+			return nil, err
 		}
 		total := a.traffic.History.Total()
 		trial = append(trial, total.Since(previous))
@@ -62,7 +85,7 @@ func (a *agent) observeTraffic(ctx context.Context, o *observation, loaded hapro
 			return &seen, errLocksOut
 		case len(trial) < int(api.ObservationTime/time.Second):
 			continue
-		case o.isRepeat && total.Forwarded == start.Forwarded:
+		case o.mustForward && total.Forwarded == start.Forwarded:
 			return nil, errors.New("the first trial refused most requests, and this one forwarded none")
 		}
 		now, err := a.haproxy.Observe(ctx)

@@ -83,3 +83,24 @@ func TestObservation_SilentRepeatDoesNotPass(t *testing.T) {
 		t.Errorf("result = %+v, want no verdict", result)
 	}
 }
+
+// The only site got a redirect just before the first trial, so both outputs refuse all requests.
+func TestObservation_RepeatIgnoresRefusalsOfPreviousOutput(t *testing.T) {
+	t.Parallel()
+	p := newCanaryPod(t)
+	history := &p.agent.traffic.History
+	history.Rewind(traffic.Minute(slices.Repeat([]traffic.Counts{{Forwarded: 2}}, 60)))
+	request := p.canaryRequest(p.site("after"))
+	request.Manifest.Canary.Observe = true
+	request.Manifest.Canary.Earlier = api.UsualTraffic{Share: 1, Rate: 2}
+	var visitors sync.WaitGroup
+	t.Cleanup(visitors.Wait)
+	visitors.Go(func() {
+		wait.Until(func() { history.Add(traffic.Counts{Refused: 1}) }, 50*time.Millisecond, t.Context().Done())
+	})
+	result, err := p.client.Apply(t.Context(), p.target, request)
+	must(t, err)
+	if !result.OK {
+		t.Errorf("the repeat failed with %+v after %+v", result.Error, result.Observation)
+	}
+}

@@ -8,6 +8,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/holdfast-project/holdfast/internal/ingress/rows"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 )
 
 // maxLineBytes exceeds the length of any line whose names are valid in Kubernetes.
@@ -106,6 +107,9 @@ func parseResponse(line string) (r response, ok bool) {
 	}
 	r.owner = ownerOf(route)
 	r.latency = max(time.Duration(now-began)*time.Millisecond, 0) // The clock can be set back.
+	if r.latency > api.MaxObservedLatency {
+		r.counts.Forwarded = 0
+	}
 	return r, true
 }
 

@@ -1,6 +1,10 @@
 package traffic
 
-import "github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+import (
+	"slices"
+
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+)
 
 // The thresholds of docs/concepts/canary.md, in seconds.
 const (
@@ -17,7 +21,8 @@ const (
 
 // Counts are the requests of a period.
 type Counts struct {
-	// Forwarded requests are those for which HAProxy tried to reach an application, whatever came back.
+	// Forwarded requests are those for which HAProxy tried to reach an application, whatever came back within
+	// api.MaxObservedLatency.
 	Forwarded int
 	// Refused requests got HAProxy's own 3xx to 5xx response, or failed in the TLS handshake or the HTTP parser.
 	Refused int
@@ -72,6 +77,18 @@ func (m Minute) Usual() api.UsualTraffic {
 	whole := sum(m[:])
 	recent := sum(m[historySeconds-recentSeconds:])
 	return api.UsualTraffic{Share: min(whole.share(), recent.share()), Rate: float64(whole.Forwarded) / historySeconds}
+}
+
+// ControlShare returns the forwarded share of a control: the api.ControlTime after this minute, in which the pod ran its
+// previous output. rate is the usual rate of forwarded requests.
+//
+// applies is true if new refusals amount to a quarter of that rate, for example because a tenant has just redirected the
+// busiest site. Otherwise the share is misleading: the first trial may have driven away all clients except a scanner.
+func (m Minute) ControlShare(control Counts, rate float64) (share float64, applies bool) {
+	earlier := slices.DeleteFunc(m[:historySeconds-recentSeconds], func(c Counts) bool { return c == Counts{} })
+	refusedBefore := float64(sum(earlier).Refused) / float64(max(len(earlier), 1))
+	refusedNow := float64(control.Refused) / api.ControlTime.Seconds()
+	return control.share(), refusedNow-refusedBefore >= rate/4
 }
 
 // Judge reports whether an output locks visitors out. trial has the counts of each second since it was loaded.

@@ -40,6 +40,32 @@ func TestJudge(t *testing.T) {
 	}
 }
 
+func TestJudge_AfterControl(t *testing.T) {
+	healthy := steady(60, 30, 0)
+	for name, tc := range map[string]struct {
+		before, control, trial []Counts
+		locksOut               bool
+	}{
+		"a site is redirected":     {before: healthy, control: steady(5, 3, 27), trial: steady(10, 3, 27)},
+		"its clients also leave":   {before: healthy, control: steady(5, 3, 9), trial: steady(10, 3, 9)},
+		"all sites are redirected": {before: healthy, control: steady(5, 0, 30), trial: steady(10, 0, 30)},
+		"a redirect and a lockout": {before: healthy, control: steady(5, 3, 27), trial: steady(5, 0, 30), locksOut: true},
+		"refused clients pause":    {before: healthy, control: steady(5, 3, 0), trial: append(steady(5, 3, 0), steady(5, 3, 27)...), locksOut: true},
+		"only a scanner remains":   {before: steady(60, 30, 90), control: steady(5, 0, 90), trial: steady(5, 0, 90), locksOut: true},
+		"the same on a new pod":    {before: append(steady(30, 0, 0), steady(30, 30, 90)...), control: steady(5, 0, 90), trial: steady(5, 0, 90), locksOut: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			usual := Minute(tc.before).Usual()
+			if share, applies := Minute(tc.before).ControlShare(sum(tc.control), usual.Rate); applies {
+				usual.Share = share
+			}
+			if seen, got := Judge(usual, tc.trial); got != tc.locksOut {
+				t.Errorf("Judge() = %+v, %t, want %t", seen, got, tc.locksOut)
+			}
+		})
+	}
+}
+
 func TestHistory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var h History
@@ -76,6 +102,20 @@ func TestRecord_ClassifiesLines(t *testing.T) {
 			if got := NewMetrics(prometheus.NewRegistry()).record(line); got != want {
 				t.Errorf("record(%q) = %+v, want %+v", line, got, want)
 			}
+		}
+	}
+}
+
+// A new worker sends no slow response in its first seconds, but refuses requests for unknown hosts at once.
+func TestRecord_SlowResponsesAreNotUsualTraffic(t *testing.T) {
+	for line, want := range map[string]Counts{
+		"<6>200 -- 1000 3000 -": {Forwarded: 1},
+		"<6>200 -- 1000 3001 -": {},
+		"<6>504 sH 1000 9000 -": {},
+		"<6>503 PR 1000 6000 -": {Refused: 1},
+	} {
+		if got := NewMetrics(prometheus.NewRegistry()).record(line); got != want {
+			t.Errorf("record(%q) = %+v, want %+v", line, got, want)
 		}
 	}
 }
