@@ -25,7 +25,7 @@ const (
 	// data.
 	ReasonRenderFailed Reason = "RenderFailed"
 	// ReasonInputUnavailable means that Validated is False, because a watched resource is not
-	// installed, forbidden or not synced, or because a critical HTTP resource was never fetched.
+	// installed or is forbidden, or because a critical HTTP resource was never fetched.
 	ReasonInputUnavailable = Reason(fleetstatus.ReasonInputUnavailable)
 	// ReasonTooLarge means that Validated is False, because the output exceeds a size limit.
 	ReasonTooLarge Reason = "TooLarge"

@@ -268,7 +268,7 @@ func TestReconciler_WaitsForWatchesToSync(t *testing.T) {
 			t.Errorf("Validated = %q within the grace period, want none", got)
 		}
 		pass(leader.RetryBackoff.Max)
-		s.expectCondition(v1alpha1.ConditionValidated, "False InputUnavailable")
+		s.expectCondition(v1alpha1.ConditionValidated, "False InputsLoading")
 		close(s.objects.discoverable)
 		pass(leader.RetryBackoff.Max)
 		s.expectHistory("one")

@@ -133,11 +133,41 @@ func TestPauseListAndResume(t *testing.T) {
 	clitest.WantText(t, fmt.Sprint(w.Pause(ctx)), "cannot be paused")
 }
 
-func TestResumeResult_WaitsForUnpinnedTerm(t *testing.T) {
-	for reason, want := range map[string]metav1.ConditionStatus{"Pinned": "Unknown", "PinUnusable": "Unknown", "NoLeader": "Unknown", "InputUnavailable": "Unknown", "RenderFailed": "False"} {
+func TestResumeResult_WaitsOnlyForProgress(t *testing.T) {
+	for reason, want := range map[string]metav1.ConditionStatus{
+		"Pinned": "Unknown", "PinUnusable": "Unknown", "NoLeader": "Unknown",
+		"InputsLoading": "Unknown", "CheckUnfinished": "Unknown", "ChangeWaiting": "Unknown",
+		"InputUnavailable": "False", "WatchesFailing": "False", "RenderFailed": "False",
+	} {
 		got := resumeResult([]metav1.Condition{{Type: "Ready", Status: "False", Reason: reason}, {Type: "Rendering", Status: "False", Reason: reason}})
 		if got.Status != want {
 			t.Errorf("%s: got %s, want %s", reason, got.Status, want)
+		}
+		got = resumeResult([]metav1.Condition{
+			{Type: "Ready", Status: "False", Reason: "NoReadyProxy"},
+			{Type: "Serving", Status: "False", Reason: "NoReadyProxy"},
+			{Type: "Rendering", Status: "False", Reason: reason},
+		})
+		if got.Status != want {
+			t.Errorf("%s without a Ready proxy: got %s, want %s", reason, got.Status, want)
+		}
+	}
+}
+
+// After a pause, the previous template keeps rendering.
+func TestResumeResult_OfHeldTemplate(t *testing.T) {
+	for _, tc := range []struct {
+		reason      string
+		ready, want metav1.ConditionStatus
+	}{
+		{reason: "CanaryFailed", ready: "False", want: "False"},
+		{reason: "InputUnavailable", ready: "Unknown", want: "False"},
+		{reason: "InputsLoading", ready: "Unknown", want: "Unknown"},
+		{reason: "CheckUnfinished", ready: "Unknown", want: "Unknown"},
+	} {
+		got := resumeResult([]metav1.Condition{{Type: "Ready", Status: tc.ready, Reason: tc.reason}, {Type: "Rendering", Status: "True"}})
+		if got.Status != tc.want {
+			t.Errorf("%s: got %s, want %s", tc.reason, got.Status, tc.want)
 		}
 	}
 }

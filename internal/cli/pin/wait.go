@@ -66,20 +66,26 @@ func pinResult(p *views.Pin) fleetstatus.Verdict {
 	return fleetstatus.Unknown("", "%s", p.Message)
 }
 
+// resumeResult is Unknown while the fleet can become Ready by itself, and False if someone has to repair it.
 func resumeResult(conditions []metav1.Condition) fleetstatus.Verdict {
-	switch checkpoint.Reason(inventory.FindCondition(conditions, views.ConditionRendering).Reason) {
+	rendering := inventory.FindCondition(conditions, views.ConditionRendering)
+	switch checkpoint.Reason(rendering.Reason) {
 	case fleetstatus.ReasonPinned, fleetstatus.ReasonPinUnusable, fleetstatus.ReasonNoLeader:
 		return fleetstatus.Unknown("", "waiting for a controller to start rendering")
+	case fleetstatus.ReasonInputsLoading, fleetstatus.ReasonCheckUnfinished, fleetstatus.ReasonChangeWaiting:
+		return fleetstatus.Unknown("", "%s", rendering.Message)
 	}
 	ready := inventory.FindCondition(conditions, views.ConditionReady)
 	// Proxies that are not serving may only be waiting for the new output.
 	proxiesLag := inventory.FindCondition(conditions, views.ConditionServing).Status == metav1.ConditionFalse
-	// The leader lists all watched objects again, and reports them as unavailable if that takes long, as in a large cluster.
-	awaitsInputs := ready.Reason == string(fleetstatus.ReasonInputUnavailable)
+	// Ready is only Unknown if the previous template renders, while the newest one watches a forbidden resource.
+	lacksInput := ready.Reason == string(fleetstatus.ReasonInputUnavailable)
 	switch {
 	case ready.Status == metav1.ConditionTrue:
 		return fleetstatus.True("", "%s", ready.Message)
-	case ready.Status == metav1.ConditionFalse && !proxiesLag && !awaitsInputs:
+	case rendering.Status == metav1.ConditionFalse:
+		return fleetstatus.False("", "%s: %s", rendering.Reason, rendering.Message)
+	case ready.Status == metav1.ConditionFalse && !proxiesLag, lacksInput:
 		return fleetstatus.False("", "%s: %s", ready.Reason, ready.Message)
 	}
 	return fleetstatus.Unknown("", "%s", ready.Message)

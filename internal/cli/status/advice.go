@@ -20,6 +20,7 @@ var remedies = map[checkpoint.Reason]string{
 	fleetstatus.ReasonIntentNotRecorded: "Find out what rejects updates of the Lease: an admission policy, RBAC, or a full etcd.",
 	fleetstatus.ReasonWatchesFailing:    "Grant the controller the RBAC verbs list and watch, or install the CRD. This error is shown until the watches have worked for a minute.",
 	fleetstatus.ReasonInputUnavailable:  "Restore the input. If it is a forbidden watched resource, grant the controller the RBAC verbs list and watch on it.",
+	fleetstatus.ReasonInputsLoading:     "Wait: in a large cluster, a new leader needs time to list all objects. If the message has an error, fix its cause.",
 	fleetstatus.ReasonAuthRestarted:     "Read the events of the pod, and run kubectl logs --previous -c auth for it.",
 	fleetstatus.ReasonPinUnusable:       "Roll back to another checkpoint, or resume.",
 	fleetstatus.ReasonMostBackendsEmpty: "Check that the pods of the applications are Ready.",

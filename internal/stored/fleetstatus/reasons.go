@@ -36,8 +36,11 @@ const (
 	ReasonIntentNotRecorded checkpoint.Reason = "IntentNotRecorded"
 	// ReasonWatchesFailing means that the leader or the API server cannot list or watch a resource, so it does not see its changes.
 	ReasonWatchesFailing checkpoint.Reason = "WatchesFailing"
-	// ReasonInputUnavailable means that the leader cannot render, because it has not loaded a watched resource or a critical HTTP resource.
+	// ReasonInputUnavailable means that the leader cannot render, because it cannot load a watched resource or a critical HTTP resource.
 	ReasonInputUnavailable checkpoint.Reason = "InputUnavailable"
+	// ReasonInputsLoading means that the leader cannot render yet, because it has been loading its inputs for more than
+	// ten seconds. Validated is False with the same reason.
+	ReasonInputsLoading checkpoint.Reason = "InputsLoading"
 	// ReasonReportMissing means that the leader has not written its report in the last 45 seconds.
 	ReasonReportMissing checkpoint.Reason = "ReportMissing"
 	// ReasonCanaryFailed means that the newest template revision is rejected.

@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/render/httpsource"
 	"github.com/holdfast-project/holdfast/internal/render/watches"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 	"github.com/holdfast-project/holdfast/pkg/controller/core"
@@ -128,6 +129,9 @@ func (in *InputSources) load(ctx context.Context, rev *revision) core.Source {
 	source.Pending = syncing && time.Since(rev.firstSeen) < SyncGrace
 	if err != nil && !source.Pending {
 		source.Failure = build.FailureOf(err, nil)
+		if syncing {
+			source.Failure.Reason = string(fleetstatus.ReasonInputsLoading)
+		}
 	}
 	return source
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 	"github.com/holdfast-project/holdfast/pkg/controller/core"
 	"github.com/holdfast-project/holdfast/pkg/controller/replica"
@@ -47,8 +48,12 @@ func (l *loop) restore(ctx context.Context) bool {
 	inherited, err := l.loadInherited(ctx)
 	if err != nil {
 		if time.Since(l.revisions.newest.firstSeen) >= SyncGrace {
+			reason := fleetstatus.ReasonInputsLoading
+			if apierrors.IsForbidden(err) {
+				reason = fleetstatus.ReasonInputUnavailable
+			}
 			l.publish(ctx, core.QueueReport{Blocked: &build.Failure{
-				Undecided: true, Reason: string(render.ReasonInputUnavailable), Message: "restoring the stored inputs: " + err.Error(),
+				Undecided: true, Reason: string(reason), Message: "restoring the stored inputs: " + err.Error(),
 			}})
 		}
 		l.retryLater()
