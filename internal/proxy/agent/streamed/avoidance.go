@@ -76,14 +76,19 @@ func (a *avoidance) count(ready []netip.AddrPort, failures map[string]int, now t
 func (a *avoidance) expire(now time.Time) bool {
 	before := a.len()
 	maps.DeleteFunc(a.until, func(_ netip.AddrPort, end time.Time) bool { return !now.Before(end) })
-	maps.DeleteFunc(a.outliers.until, func(_ string, end time.Time) bool { return !now.Before(end) })
+	a.outliers.expire(now)
 	return a.len() < before
 }
 
-func (a *avoidance) len() int { return len(a.until) + len(a.outliers.until) }
+func (a *avoidance) len() int {
+	if a.outliers.isAvoided {
+		return len(a.until) + 1
+	}
+	return len(a.until)
+}
 
 // avoided returns the ready servers that get no new sessions. An overloaded application must not lose one server after
-// another, so unreachable servers make up at most half, rounded up, and outliers are added only up to half, rounded down.
+// another, so unreachable servers make up at most half, rounded up, and the outlier is added only up to half, rounded down.
 // For example, among three pods, it avoids two unreachable ones, or one outlier if none is unreachable.
 func (a *avoidance) avoided(ready []netip.AddrPort) map[netip.AddrPort]bool {
 	if a.len() == 0 || len(ready) < 2 {
@@ -96,7 +101,7 @@ func (a *avoidance) avoided(ready []netip.AddrPort) map[netip.AddrPort]bool {
 		}
 	}
 	for _, at := range ready {
-		if _, isOutlier := a.outliers.until[endpoints.ServerName(at)]; isOutlier && len(avoided) < len(ready)/2 {
+		if a.outliers.avoids(endpoints.ServerName(at)) && len(avoided) < len(ready)/2 {
 			avoided[at] = true
 		}
 	}
@@ -134,7 +139,7 @@ func (u *Updater) NoteOutcomes(outcomes []traffic.Outcome) {
 // Avoided returns the number of avoided pods of each Service that has any. The caller must not modify the map.
 func (u *Updater) Avoided() map[types.NamespacedName]int { return u.report.Load().avoided }
 
-// observe queues the backends that have a new outlier, or whose counters must be read. It reports whether there are any.
+// observe queues the backends whose outlier has changed, or whose counters must be read. It reports whether there are any.
 func (u *Updater) observe(ctx context.Context, outcomes []traffic.Outcome) (queued bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -151,8 +156,12 @@ func (u *Updater) observe(ctx context.Context, outcomes []traffic.Outcome) (queu
 		}
 		// With a hash, one failing key would move from pod to pod, and take the other keys of each pod along.
 		detectsOutliers := IsServerName(outcome.Server) && !strings.Contains(b.reference.Settings, "hash-key")
-		if detectsOutliers && b.avoidance.outliers.observe(outcome, len(b.want.Ready), now) {
-			klog.FromContext(ctx).Info("Avoiding a server whose requests fail", "backend", b.name, "server", outcome.Server)
+		if detectsOutliers && b.avoidance.outliers.observe(outcome, now) {
+			if b.avoidance.outliers.isAvoided {
+				klog.FromContext(ctx).Info("Avoiding a server whose requests fail", "backend", b.name, "server", outcome.Server)
+			} else {
+				klog.FromContext(ctx).Info("Suspending outlier detection because a second server fails", "backend", b.name, "server", outcome.Server)
+			}
 			u.worker.markChanged(b)
 			queued = true
 		}

@@ -20,16 +20,26 @@ const (
 	peerSuccesses   = 5
 	// maxAvoidTime limits the doubling of avoidTime. An outlier that keeps failing is avoided for 10 s, 20 s, 40 s and so on.
 	maxAvoidTime = 5 * time.Minute
+	// suspendTime is how long no outlier is avoided after a second server has failed. An avoidance also counts as the
+	// cause of such failures for this long after its end, because they appear only when clients give up.
+	suspendTime = time.Minute
 )
 
-// outliers finds the servers of a backend that accept connections, but fail the requests. Its maps are keyed by server
-// name. The zero value is ready to use.
+// outliers finds the one server of a backend that accepts connections, but fails the requests. The zero value is ready to use.
+//
+// If a second server fails too, avoidance may be the cause. For example, two pods that are 80% busy would be avoided in
+// turn, and overload each other forever. So the outlier returns, and detection is suspended.
 type outliers struct {
+	// streaks is keyed by server name.
 	streaks map[string]*streak
 	// successes has the latest start times among the backend's successful requests, oldest first.
 	successes [peerSuccesses]time.Time
-	// until says when each avoided server returns.
-	until map[string]time.Time
+	// latest names the last outlier, and until is the end of its avoidance. isAvoided is true until expire has seen that end.
+	latest    string
+	until     time.Time
+	isAvoided bool
+
+	suspendedUntil time.Time
 }
 
 // streak describes the failures of one server since its last success. The times are those at which requests began.
@@ -40,9 +50,9 @@ type streak struct {
 	avoidedFor time.Duration
 }
 
-// observe counts an outcome, and reports whether it starts avoiding the server. ready is the number of ready servers.
-func (o *outliers) observe(outcome traffic.Outcome, ready int, now time.Time) bool {
-	if _, avoided := o.until[outcome.Server]; avoided {
+// observe counts an outcome, and reports whether isAvoided has changed.
+func (o *outliers) observe(outcome traffic.Outcome, now time.Time) bool {
+	if o.avoids(outcome.Server) {
 		return false
 	}
 	s := o.streakOf(outcome.Server)
@@ -63,21 +73,33 @@ func (o *outliers) observe(outcome traffic.Outcome, ready int, now time.Time) bo
 		s.firstFailure = outcome.Began
 	}
 	s.failures++
-	peersSucceed := o.successes[0].After(s.firstFailure)
-	hasRoom := len(o.until) < ready/2
-	if s.failures < outlierFailures || !peersSucceed || !hasRoom {
+	if s.failures < outlierFailures || now.Before(o.suspendedUntil) {
+		return false
+	}
+	isSecondServer := o.latest != "" && o.latest != outcome.Server && now.Before(o.until.Add(suspendTime))
+	if isSecondServer {
+		wasAvoided := o.isAvoided
+		*o = outliers{suspendedUntil: now.Add(suspendTime)}
+		return wasAvoided
+	}
+	if peersSucceed := o.successes[0].After(s.firstFailure); !peersSucceed {
 		return false
 	}
 	s.failures = 0
 	s.avoidedFor = min(max(2*s.avoidedFor, avoidTime), maxAvoidTime)
-	o.until[strings.Clone(outcome.Server)] = now.Add(s.avoidedFor)
+	o.latest = strings.Clone(outcome.Server)
+	o.until = now.Add(s.avoidedFor)
+	o.isAvoided = true
 	return true
 }
+
+func (o *outliers) avoids(server string) bool { return o.isAvoided && o.latest == server }
+
+func (o *outliers) expire(now time.Time) { o.isAvoided = o.isAvoided && now.Before(o.until) }
 
 func (o *outliers) streakOf(server string) *streak {
 	if o.streaks == nil {
 		o.streaks = map[string]*streak{}
-		o.until = map[string]time.Time{}
 	}
 	s := o.streaks[server]
 	if s == nil {
@@ -97,5 +119,8 @@ func (o *outliers) retain(ready []netip.AddrPort) {
 		names.Insert(endpoints.ServerName(at))
 	}
 	maps.DeleteFunc(o.streaks, func(name string, _ *streak) bool { return !names.Has(name) })
-	maps.DeleteFunc(o.until, func(name string, _ time.Time) bool { return !names.Has(name) })
+	if !names.Has(o.latest) {
+		o.latest = ""
+		o.isAvoided = false
+	}
 }

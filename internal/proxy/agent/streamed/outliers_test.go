@@ -1,7 +1,6 @@
 package streamed
 
 import (
-	"maps"
 	"net/netip"
 	"slices"
 	"strings"
@@ -18,37 +17,48 @@ import (
 // requestLog feeds outcomes to an avoidance, one millisecond apart.
 type requestLog struct {
 	avoidance
-	ready int
-	now   time.Time
+	now time.Time
 }
 
-// play takes one letter for each request: "a" is a success of the server a, and "A" is a failure.
+// play takes one letter for each request: "a" is a success of the server a, and "A" is a failure. A dot is ten seconds.
 func (l *requestLog) play(requests string) {
 	for _, letter := range requests {
+		if letter == '.' {
+			l.now = l.now.Add(10 * time.Second)
+			l.expire(l.now)
+			continue
+		}
 		l.now = l.now.Add(time.Millisecond)
-		l.outliers.observe(traffic.Outcome{Server: strings.ToLower(string(letter)), Began: l.now, Failed: unicode.IsUpper(letter)}, l.ready, l.now)
+		l.outliers.observe(traffic.Outcome{Server: strings.ToLower(string(letter)), Began: l.now, Failed: unicode.IsUpper(letter)}, l.now)
 	}
 }
 
 func TestOutliers_Detection(t *testing.T) {
-	tests := []struct {
-		name, requests string
-		ready          int
-		want           []string
-	}{
-		{"four failures", "AbcAbcAbcAbc", 3, nil},
-		{"five failures", "AbcAbcAbcAbcA", 3, []string{"a"}},
-		{"a success in between", "AbcAbcAbcabcAbcAbc", 3, nil},
-		{"four successes of others", "AbAbAbAbA", 2, nil},
-		{"all pods fail, and then recover", "abcdefg" + strings.Repeat("ABCDEFG", 9) + "abcdefg", 7, nil},
-		{"two of three pods fail", strings.Repeat("ABc", 9), 3, []string{"a"}},
+	const aFails, bFails = "AbcAbcAbcAbcA", "BacBacBacBacB"
+	tests := []struct{ name, requests, want string }{
+		{"four failures", "AbcAbcAbcAbc", ""},
+		{"five failures", aFails, "a"},
+		{"a success in between", "AbcAbcAbcabcAbcAbc", ""},
+		{"four successes of others", "AbAbAbAbA", ""},
+		{"all pods fail, and then recover", "abcdefg" + strings.Repeat("ABCDEFG", 9) + "abcdefg", ""},
+		{"two of three pods fail", strings.Repeat("ABc", 20), ""},
+		{"the only other pod fails", aFails + "BBBBB", ""},
+		{"another pod fails now and then", aFails + strings.Repeat("BBBBb", 9), "a"},
+		{"another pod fails soon afterwards", aFails + "......" + bFails + aFails, ""},
+		{"another pod fails much later", aFails + "......." + bFails, "b"},
+		{"during a suspension", aFails + "BBBBB....." + bFails, ""},
+		{"after a suspension", aFails + "BBBBB......" + bFails, "b"},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			l := requestLog{ready: tc.ready}
+			l := requestLog{}
 			l.play(tc.requests)
-			if diff := cmp.Diff(tc.want, slices.Sorted(maps.Keys(l.outliers.until))); diff != "" {
-				t.Errorf("outliers (-want +got):\n%s", diff)
+			got := ""
+			if l.outliers.isAvoided {
+				got = l.outliers.latest
+			}
+			if got != tc.want {
+				t.Errorf("avoided %q, want %q", got, tc.want)
 			}
 		})
 	}
@@ -56,11 +66,11 @@ func TestOutliers_Detection(t *testing.T) {
 
 func TestOutliers_TellHangsFromLongPolls(t *testing.T) {
 	for meanwhile, want := range map[string]int{"bcbcbc": 1, "abcbcbc": 0} {
-		l := requestLog{ready: 3}
+		l := requestLog{}
 		abandoned := traffic.Outcome{Server: "a", Began: l.now, Failed: true}
 		l.play(meanwhile)
 		for range outlierFailures {
-			l.outliers.observe(abandoned, l.ready, l.now)
+			l.outliers.observe(abandoned, l.now)
 		}
 		if l.len() != want {
 			t.Errorf("with the successes %s, %d servers are avoided, want %d", meanwhile, l.len(), want)
@@ -70,13 +80,13 @@ func TestOutliers_TellHangsFromLongPolls(t *testing.T) {
 
 func TestOutliers_AvoidanceDoublesUntilSuccess(t *testing.T) {
 	const failing = "AbcAbcAbcAbcA"
-	l := requestLog{ready: 3}
+	l := requestLog{}
 	var got []float64
 	for _, requests := range append(slices.Repeat([]string{failing}, 7), "a"+failing) {
 		l.play(requests)
-		got = append(got, l.outliers.until["a"].Sub(l.now).Seconds())
+		got = append(got, l.outliers.until.Sub(l.now).Seconds())
 		l.play(failing + "a") // Sessions still reach an avoided server.
-		l.now = l.outliers.until["a"]
+		l.now = l.outliers.until
 		l.expire(l.now)
 	}
 	if diff := cmp.Diff([]float64{10, 20, 40, 80, 160, 300, 300, 10}, got); diff != "" {
@@ -94,7 +104,7 @@ func TestAvoidance_OutliersYieldToUnreachableServers(t *testing.T) {
 	for port := range uint16(4) {
 		ready = append(ready, netip.AddrPortFrom(netip.IPv6Loopback(), port))
 	}
-	a := avoidance{outliers: outliers{until: map[string]time.Time{endpoints.ServerName(ready[0]): {}}}}
+	a := avoidance{outliers: outliers{latest: endpoints.ServerName(ready[0]), isAvoided: true}}
 	a.count(ready, map[string]int{endpoints.ServerName(ready[1]): maxFailures}, time.Time{})
 	for pods, want := range map[int][]netip.AddrPort{1: ready[:1], 2: ready[:1], 3: {ready[0], ready[2]}, 4: ready[2:]} {
 		if got := a.apply(endpoints.Answer{Ready: ready[:pods]}).Ready; !slices.Equal(want, got) {
