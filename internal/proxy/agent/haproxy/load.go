@@ -56,6 +56,8 @@ type Backlog struct {
 	Worker      int64
 	ID, Backend string
 	Bytes       int64
+	// Waiting is a lower bound for the time since the server last accepted data. Both are whole seconds.
+	Age, Waiting time.Duration
 }
 
 // Backlogs returns the backlogs among the given sessions of a worker. The ID "all" stands for every session.
@@ -73,6 +75,14 @@ func (c *Client) EndSessions(ctx context.Context, worker int64, ids ...string) e
 	return err
 }
 
+// EndServerSessions aborts all sessions of the current worker's servers, which are given as "backend/server". Their names
+// must fit into one of HAProxy's buffers.
+func (c *Client) EndServerSessions(ctx context.Context, servers ...string) error {
+	const command = "shutdown sessions server "
+	_, err := c.CLI.Query(ctx, c.WorkerSocket, command+strings.Join(servers, ";"+command))
+	return err
+}
+
 // forSessions returns a line for the master that makes a worker run a command once for each ID.
 func forSessions(worker int64, command string, ids []string) string {
 	return fmt.Sprintf("@@!%d %s %s", worker, command, strings.Join(ids, ";"+command+" "))
@@ -86,8 +96,9 @@ var receiveBuffers = regexp.MustCompile(`\.rxbuf\.c=(\d{1,9}) \.t=\S+/(\d{1,9}) 
 //
 //	0x7f3a5c02e000: [31/Dec/2026:10:00:00.000000] id=7 proto=tcpv4 source=192.0.2.7:51234
 //	  backend=shop_web_80 (id=9 mode=http) addr=10.0.0.2:40000
+//	  task=0x7f3a5c02f000 (state=0x00 ... age=4s)
 //	      h2s=0x7f3a5c030000 h2s.id=1 .st=OPN .flg=0x4100 .rxwin=0 .rxbuf.c=88 .t=1024@0x7f3a5d000000+0/32768 .h=...
-//	  scb=0x7f3a5c031000 flags=0x00000011 state=EST ...
+//	  scb=0x7f3a5c031000 flags=0x00000011 ioto=1m state=EST ... wex=56s ...
 func parseBacklogs(worker int64, response io.Reader) ([]Backlog, error) {
 	var backlogs []Backlog
 	var stream Backlog
@@ -101,7 +112,10 @@ func parseBacklogs(worker int64, response io.Reader) ([]Backlog, error) {
 			stream = Backlog{Worker: worker, ID: id}
 		case strings.HasPrefix(line, "  backend="):
 			stream.Backend, _, _ = strings.Cut(strings.TrimPrefix(line, "  backend="), " ")
+		case strings.HasPrefix(line, "  task="):
+			stream.Age, _ = parseTime(strings.TrimSuffix(wordAfter(line, " age="), ")"))
 		case strings.HasPrefix(line, "  scb="):
+			stream.Waiting = waitingTime(line, stream.Age)
 			if stream.Bytes > 0 && sessionID.MatchString(stream.ID) && !strings.Contains(line, " state=CLO") {
 				backlogs = append(backlogs, stream)
 			}
@@ -110,6 +124,36 @@ func parseBacklogs(worker int64, response io.Reader) ([]Backlog, error) {
 		}
 	}
 	return backlogs, scanner.Err()
+}
+
+// waitingTime reads from the line "scb" how much of the write timeout has passed. Each write restarts that timeout.
+func waitingTime(line string, age time.Duration) time.Duration {
+	if !strings.Contains(line, " state=EST") {
+		return age
+	}
+	timeout, _ := parseTime(wordAfter(line, " ioto="))
+	remaining, precision := parseTime(wordAfter(line, " wex="))
+	if precision == 0 {
+		return 0 // No write is pending.
+	}
+	return max(timeout-remaining-precision, 0)
+}
+
+// parseTime parses a time such as "59m59s" or "1d2h", which HAProxy rounds down to two units. It returns zeros for other text.
+func parseTime(text string) (value, precision time.Duration) {
+	if days, rest, found := strings.Cut(text, "d"); found {
+		count, _ := strconv.Atoi(days)
+		value, _ = time.ParseDuration(rest) // It may be empty.
+		return time.Duration(count)*24*time.Hour + value, time.Hour
+	}
+	value, err := time.ParseDuration(text)
+	switch {
+	case err != nil:
+		return 0, 0
+	case value >= time.Hour:
+		return value, time.Minute
+	}
+	return value, time.Second
 }
 
 // backlogBytes returns the size of a line's receive buffers, or 0 unless it has more than spareBuffers.

@@ -18,6 +18,10 @@ type Session struct {
 	// "show sess" increments it.
 	ID, Epoch       string
 	Backend, Server string
+	// Connection is the same for the streams of one client connection.
+	Connection string
+	// HTTP1 means that the client is known to use HTTP/1.1. See SessionsWithVersions.
+	HTTP1 bool
 	// Blocked means that HAProxy waits for the server to read more of the request.
 	Blocked bool
 	// Routing is true until HAProxy has run the request's rules and chosen a server.
@@ -36,27 +40,43 @@ func ParseSessions(response io.Reader) ([]Session, error) {
 	scanner := bufio.NewScanner(response)
 	for scanner.Scan() {
 		id, fields, _ := strings.Cut(scanner.Text(), ":")
-		field := func(prefix string) string {
-			_, value, _ := strings.Cut(fields, prefix)
-			value, _, _ = strings.Cut(value, " ")
-			return value
-		}
+		fields, requestLine, _ := strings.Cut(fields, ` uri="`) // A client chooses this text.
+		field := func(prefix string) string { return wordAfter(fields, prefix) }
 		if frontend := field(" fe="); sessionID.MatchString(id) && frontend != "GLOBAL" && frontend != "" {
 			_, writeTimeout, _ := strings.Cut(strings.TrimSuffix(field(" scb="), "]"), ",wex=")
 			server := field(" srv=")
+			connection, _, _ := strings.Cut(wordAfter(field(" scf="), ",fd="), ",")
 			sessions = append(sessions, Session{
 				ID: id, Epoch: field(" epoch="), Backend: field(" be="), Server: server,
 				Blocked: writeTimeout != "", Routing: server == "<none>",
+				Connection: connection, HTTP1: strings.HasSuffix(requestLine, ` HTTP/1.1"`),
 			})
 		}
 	}
 	return sessions, scanner.Err()
 }
 
+// wordAfter returns the text between the first occurrence of prefix and the next space.
+func wordAfter(text, prefix string) string {
+	_, word, _ := strings.Cut(text, prefix)
+	word, _, _ = strings.Cut(word, " ")
+	return word
+}
+
 // ListSessions returns the client sessions of the worker that socket and prefix lead to. For prefix, see
 // Client.QueryWorker.
-func ListSessions(ctx context.Context, cli *CLI, socket, prefix string) (sessions []Session, err error) {
-	err = cli.Stream(ctx, socket, prefix+"show sess", func(response io.Reader) (err error) {
+func ListSessions(ctx context.Context, cli *CLI, socket, prefix string) ([]Session, error) {
+	return querySessions(ctx, cli, socket, prefix+"show sess")
+}
+
+// SessionsWithVersions returns the client sessions of the current worker, and sets their field HTTP1. HAProxy shows the
+// version only in the request line, of which it keeps 1,023 bytes if the frontend has a rule or a log format that reads HTTP.
+func (c *Client) SessionsWithVersions(ctx context.Context) ([]Session, error) {
+	return querySessions(ctx, &c.CLI, c.WorkerSocket, "show sess show-uri")
+}
+
+func querySessions(ctx context.Context, cli *CLI, socket, command string) (sessions []Session, err error) {
+	err = cli.Stream(ctx, socket, command, func(response io.Reader) (err error) {
 		sessions, err = ParseSessions(response)
 		return err
 	})

@@ -4,11 +4,13 @@
 // sum, and the kernel would kill it, with the requests of all tenants.
 //
 // The Guard ends such streams one by one. A busy HAProxy needs seconds for that, and a burst of uploads can be faster. As
-// a last resort, the Guard therefore ends all requests of the pods that have stopped reading, with one command for each pod.
+// a last resort, the Guard therefore ends all requests of the pods that block the most uploads, with one command for each pod.
+//
+// Its priorities are, in order: stay below the limit, end nothing of a tenant that holds little memory, and end stalled
+// streams before progressing ones.
 package memoryguard
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -28,10 +30,12 @@ const (
 	busyInterval = 250 * time.Millisecond
 	// batchSize is the number of streams that one command checks or ends.
 	batchSize = 64
+	// serverBatchSize is the same for servers, whose names are longer.
+	serverBatchSize = 32
 	// stepTimeout limits one attempt to list or to end streams.
 	stepTimeout = 15 * time.Second
-	// uploadBytes is what one stalled upload can hold with the default buffer size.
-	uploadBytes = 3 << 20
+	// connectionBytes is what the uploads of one HTTP/2 connection can hold with the default buffer size.
+	connectionBytes = 3 << 20
 )
 
 // limit is the memory limit of HAProxy's container, in bytes. The thresholds apply to the workers' pools, and leave room
@@ -41,14 +45,20 @@ type limit int64
 // watchAbove is the usage above which the Guard uses busyInterval: 256 MiB.
 func (l limit) watchAbove() int64 { return int64(l) / 8 }
 
-// actAbove is the usage above which the Guard ends streams: 768 MiB.
-func (l limit) actAbove() int64 { return int64(l) / 8 * 3 }
+// Above 768 MiB, the Guard ends stalled streams, down to 512 MiB.
+func (l limit) endStalledAbove() int64  { return int64(l) / 8 * 3 }
+func (l limit) endStalledDownTo() int64 { return int64(l) / 4 }
 
-// lastResortAbove is the usage above which the Guard ends all requests of stalled pods: 1,024 MiB.
+// Above 1,152 MiB, it ends other streams too, down to 1,024 MiB.
+func (l limit) endAnyAbove() int64  { return int64(l) / 16 * 9 }
+func (l limit) endAnyDownTo() int64 { return int64(l) / 2 }
+
+// Above 1,024 MiB, it uses the last resort if the usage is about to exceed 1,365 MiB.
 func (l limit) lastResortAbove() int64 { return int64(l) / 2 }
+func (l limit) ceiling() int64         { return int64(l) / 3 * 2 }
 
-// target is the usage at which the Guard stops ending streams: 512 MiB.
-func (l limit) target() int64 { return int64(l) / 4 }
+// little is what a tenant's uploads may hold to be ended last: 64 MiB.
+func (l limit) little() int64 { return int64(l) / 32 }
 
 // minBacklog is the least that backlogs must hold together to be the cause of the usage: 256 MiB.
 func (l limit) minBacklog() int64 { return int64(l) / 8 }
@@ -58,13 +68,15 @@ type Guard struct {
 	haproxy *haproxy.Client
 	limit   limit
 	ended   prometheus.Counter
-	// peaks has the highest usage of each worker, by PID. Only check uses it.
+	// peaks has the highest usage of each worker, by PID. Only check uses it and trend.
 	peaks map[int64]int64
+	trend trend
 
-	// workers is the result of the last check. stalled is that of the last findStalledServers, until it is used.
-	mu      sync.Mutex
-	workers []haproxy.WorkerInfo
-	stalled []server
+	// These are the last results of check, endBacklogs and findBlockedServers. servers is cleared when it has been used.
+	mu       sync.Mutex
+	workers  []haproxy.WorkerInfo
+	backlogs []haproxy.Backlog
+	servers  []holder
 }
 
 // New returns a Guard for a container with the given memory limit. If that is zero, the Guard does nothing.
@@ -83,7 +95,7 @@ func (g *Guard) Run(ctx context.Context) {
 	// Listing sessions is slow exactly when memory grows fast, so the checks must not wait for it.
 	var listings sync.WaitGroup
 	defer listings.Wait()
-	listings.Go(func() { repeat(ctx, g.findStalledServers) })
+	listings.Go(func() { repeat(ctx, g.findBlockedServers) })
 	listings.Go(func() { repeat(ctx, g.endBacklogs) })
 	repeat(ctx, g.check)
 }
@@ -121,9 +133,10 @@ func (g *Guard) check(ctx context.Context) (time.Duration, error) {
 	for _, old := range workers[1:] {
 		occupied += peaks[old.PID]
 	}
+	g.trend = g.trend.add(reading{at: time.Now(), bytes: occupied})
 	switch {
-	case occupied > g.limit.lastResortAbove():
-		return busyInterval, g.endStalledServers(ctx)
+	case g.trend.needsLastResort(g.limit):
+		return busyInterval, g.endServers(ctx, occupied)
 	case occupied > g.limit.watchAbove():
 		return busyInterval, nil
 	}
@@ -134,16 +147,34 @@ func (g *Guard) check(ctx context.Context) (time.Duration, error) {
 func (g *Guard) usage() (used int64, workers []haproxy.WorkerInfo) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	for _, w := range g.workers {
-		used += w.PoolBytes
-	}
-	return used, g.workers
+	return sumPools(g.workers), g.workers
 }
 
-// endBacklogs lists the streams of all workers, and ends those that choose returns.
+func sumPools(workers []haproxy.WorkerInfo) (used int64) {
+	for _, w := range workers {
+		used += w.PoolBytes
+	}
+	return used
+}
+
+func (g *Guard) hasBlockedUploads() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return sumBytes(g.servers) > g.limit.little()
+}
+
+func (g *Guard) setBacklogs(backlogs []haproxy.Backlog) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.backlogs = backlogs
+}
+
+// endBacklogs lists the streams of all workers, and ends those that chooseStreams returns. It begins to list them early,
+// so that the last resort knows the progressing uploads before a burst.
 func (g *Guard) endBacklogs(ctx context.Context) (time.Duration, error) {
 	used, workers := g.usage()
-	if used <= g.limit.actAbove() {
+	if used <= g.limit.endStalledAbove() && !g.hasBlockedUploads() {
+		g.setBacklogs(nil)
 		return busyInterval, nil
 	}
 	var backlogs []haproxy.Backlog
@@ -153,48 +184,27 @@ func (g *Guard) endBacklogs(ctx context.Context) (time.Duration, error) {
 		errs = append(errs, err)
 		backlogs = append(backlogs, found...)
 	}
-	used, _ = g.usage() // The listing can take seconds.
-	chosen := choose(backlogs, used, g.limit)
+	g.setBacklogs(backlogs)
+	// The listing can take seconds. It lacks the streams that began meanwhile, and the last resort may have ended others.
+	if after, err := g.haproxy.Workers(ctx); err == nil {
+		used = min(used, sumPools(after))
+	}
+	chosen := chooseStreams(backlogs, used, g.limit)
 	if len(chosen) == 0 {
+		if used > g.limit.lastResortAbove() && g.hasBlockedUploads() {
+			return busyInterval, errors.Join(errs...)
+		}
 		return idleInterval, errors.Join(errs...) // The listing is costly.
 	}
-	klog.FromContext(ctx).Info("Ending streams because HAProxy is short of memory", "streams", len(chosen), "backend", chosen[0].Backend, "usedBytes", used)
+	klog.FromContext(ctx).Info("Ending streams because HAProxy is short of memory", "streams", len(chosen), "backend", chosen[0].backend, "usedBytes", used)
 	byWorker := map[int64][]string{}
-	for _, b := range chosen {
-		byWorker[b.Worker] = append(byWorker[b.Worker], b.ID)
+	for _, stream := range chosen {
+		byWorker[stream.worker] = append(byWorker[stream.worker], stream.name)
 	}
 	for pid, ids := range byWorker {
 		errs = append(errs, g.endInWorker(ctx, pid, ids))
 	}
 	return busyInterval, errors.Join(errs...)
-}
-
-// choose returns the streams to end. Each one is the largest of the backend that still holds the most. So a tenant's
-// single upload to a slow application continues, although it buffers as much as each of another tenant's 600 stalled ones.
-func choose(backlogs []haproxy.Backlog, used int64, l limit) []haproxy.Backlog {
-	sorted := slices.SortedFunc(slices.Values(backlogs), func(a, b haproxy.Backlog) int { return cmp.Compare(a.Bytes, b.Bytes) })
-	var total int64
-	byBackend := map[string]int64{}
-	// held says how much a stream's backend holds once its larger streams have ended.
-	held := map[haproxy.Backlog]int64{}
-	for _, b := range sorted {
-		total += b.Bytes
-		byBackend[b.Backend] += b.Bytes
-		held[b] = byBackend[b.Backend]
-	}
-	if total < l.minBacklog() {
-		return nil
-	}
-	slices.SortStableFunc(sorted, func(a, b haproxy.Backlog) int { return cmp.Compare(held[b], held[a]) })
-	for i, b := range sorted {
-		// If other requests use most of the memory, ending the last backlogs would not reach the target either.
-		if used <= l.target() || total <= l.minBacklog()/2 {
-			return sorted[:i]
-		}
-		used -= b.Bytes
-		total -= b.Bytes
-	}
-	return sorted
 }
 
 // endInWorker checks each stream again just before it ends it, because HAProxy gives the ID of a finished stream to the next one.

@@ -3,7 +3,6 @@ package memoryguard
 import (
 	"cmp"
 	"context"
-	"maps"
 	"slices"
 	"time"
 
@@ -12,72 +11,126 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
 )
 
-// server counts the sessions of one of HAProxy's servers.
-type server struct {
-	backend, name     string
-	sessions, blocked int
-}
-
-// findStalledServers prepares the last resort. It looks only at the current worker, because old ones get no new clients.
-func (g *Guard) findStalledServers(ctx context.Context) (delay time.Duration, err error) {
+// findBlockedServers prepares the last resort. It looks only at the current worker, because old ones get no new clients.
+func (g *Guard) findBlockedServers(ctx context.Context) (delay time.Duration, err error) {
 	var sessions []haproxy.Session
 	delay = busyInterval
 	if used, _ := g.usage(); used > g.limit.watchAbove() {
-		sessions, err = haproxy.ListSessions(ctx, &g.haproxy.CLI, g.haproxy.WorkerSocket, "")
+		sessions, err = g.haproxy.SessionsWithVersions(ctx)
 		delay = 2 * busyInterval
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.stalled = chooseServers(sessions, g.limit)
+	g.servers = blockedServers(sessions, g.backlogs)
 	return delay, err
 }
 
-// endStalledServers ends all sessions of the servers that findStalledServers has found.
-func (g *Guard) endStalledServers(ctx context.Context) error {
+// endServers ends all sessions of the servers that chooseServers returns. It has no time to ask HAProxy anything first.
+func (g *Guard) endServers(ctx context.Context, occupied int64) error {
 	g.mu.Lock()
-	stalled := g.stalled
-	g.stalled = nil
+	chosen := chooseServers(g.servers, occupied, g.limit)
+	if len(chosen) > 0 {
+		g.servers = nil
+	}
 	g.mu.Unlock()
-	for _, s := range stalled {
-		klog.FromContext(ctx).Info("Ending all requests of a stalled server because HAProxy is running out of memory", "backend", s.backend, "server", s.name, "requests", s.sessions)
-		if _, err := g.haproxy.CLI.Query(ctx, g.haproxy.WorkerSocket, "shutdown sessions server "+s.backend+"/"+s.name); err != nil {
+	for batch := range slices.Chunk(chosen, serverBatchSize) {
+		var names []string
+		requests := 0
+		for _, s := range batch {
+			names = append(names, s.backend+"/"+s.name)
+			requests += s.sessions
+		}
+		klog.FromContext(ctx).Info("Ending all requests of servers because HAProxy is running out of memory", "servers", names, "requests", requests, "usedBytes", occupied)
+		if err := g.haproxy.EndServerSessions(ctx, names...); err != nil {
 			return err
 		}
-		g.ended.Add(float64(s.sessions))
+		g.ended.Add(float64(requests))
 	}
 	return nil
 }
 
-// chooseServers returns servers that have half of the blocked uploads, beginning with the backend that has the most. It
-// returns none if there are too few such uploads to be the cause: fewer than 86 with a limit of 2 GiB.
-func chooseServers(sessions []haproxy.Session, l limit) []server {
-	servers := map[[2]string]server{}
-	byBackend := map[string]int{}
-	total := 0
+// blockedServers estimates what the uploads of each server hold. An upload that was progressing in backlogs counts with
+// its measured size. Any other blocked HTTP/2 upload counts with its share of a full connection.
+func blockedServers(sessions []haproxy.Session, backlogs []haproxy.Backlog) []holder {
+	type key struct{ backend, name string }
+	measured := map[key]int64{}
+	for _, b := range backlogs {
+		if progressOf(b) == progressing {
+			measured[key{b.Backend, b.ID}] = b.Bytes
+		}
+	}
+	perConnection := map[string]int64{}
 	for _, session := range sessions {
-		key := [2]string{session.Backend, session.Server}
-		s := cmp.Or(servers[key], server{backend: session.Backend, name: session.Server})
+		if buffersUpload(session) {
+			perConnection[session.Connection]++
+		}
+	}
+
+	servers := map[key]holder{}
+	progressingBytes := map[key]int64{}
+	for _, session := range sessions {
+		k := key{session.Backend, session.Server}
+		s := cmp.Or(servers[k], holder{backend: session.Backend, name: session.Server, progress: unproven})
 		s.sessions++
-		if session.Blocked && !session.Routing {
-			s.blocked++
-			byBackend[s.backend]++
-			total++
+		if buffersUpload(session) {
+			bytes := measured[key{session.Backend, session.ID}]
+			progressingBytes[k] += bytes
+			s.bytes += cmp.Or(bytes, connectionBytes/perConnection[session.Connection])
 		}
-		servers[key] = s
+		servers[k] = s
 	}
-	if int64(total)*uploadBytes < l.minBacklog() {
-		return nil
-	}
-	mostBlockedFirst := func(a, b server) int {
-		return cmp.Or(cmp.Compare(byBackend[b.backend], byBackend[a.backend]), cmp.Compare(b.blocked, a.blocked))
-	}
-	var chosen []server
-	remaining := total
-	for _, s := range slices.SortedFunc(maps.Values(servers), mostBlockedFirst) {
-		if s.blocked > 0 && remaining > total/2 {
-			chosen = append(chosen, s)
-			remaining -= s.blocked
+
+	var blocked []holder
+	for k, s := range servers {
+		if progressingBytes[k] > s.bytes/2 {
+			s.progress = progressing
 		}
+		if s.bytes > 0 {
+			blocked = append(blocked, s)
+		}
+	}
+	return blocked
+}
+
+// buffersUpload reports whether a session can fill receive buffers. HAProxy just stops reading a blocked HTTP/1 upload.
+func buffersUpload(s haproxy.Session) bool { return s.Blocked && !s.Routing && !s.HTTP1 }
+
+// chooseServers returns servers that hold up to half of the blocked uploads. A forecast is no reason to end a progressing
+// server, because the uploads that cause the growth may not have been listed yet.
+func chooseServers(servers []holder, occupied int64, l limit) []holder {
+	large, small := rank(servers, l)
+	chosen := firstToFree(slices.Concat(large, small), sumBytes(servers)/2, l)
+	for i, s := range chosen {
+		if s.progress == progressing && occupied <= l.ceiling() {
+			return chosen[:i]
+		}
+		occupied -= s.bytes
 	}
 	return chosen
+}
+
+// forecastTime is about how long the last resort takes in a busy HAProxy.
+const forecastTime = time.Second
+
+// trend has the readings of the last forecastTime and the one before them, oldest first.
+type trend []reading
+
+type reading struct {
+	at    time.Time
+	bytes int64
+}
+
+func (t trend) add(r reading) trend {
+	for len(t) > 1 && r.at.Sub(t[1].at) >= forecastTime {
+		t = t[1:]
+	}
+	return append(t, r)
+}
+
+// needsLastResort reports whether the usage would exceed the ceiling if its recent growth were repeated.
+func (t trend) needsLastResort(l limit) bool {
+	latest := t[len(t)-1].bytes
+	lowest := slices.MinFunc(t, func(a, b reading) int { return cmp.Compare(a.bytes, b.bytes) }).bytes
+	forecast := latest + (latest - lowest)
+	return latest > l.lastResortAbove() && forecast > l.ceiling()
 }
