@@ -26,6 +26,7 @@ import (
 	"golang.org/x/net/http2/hpack"
 	"k8s.io/klog/v2"
 
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
 	"github.com/holdfast-project/holdfast/test/framework/echo"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
@@ -39,11 +40,13 @@ const (
 	avoidedMetric = "holdfast_agent_avoided_pods"
 )
 
-// overloadCases leave their overload in place when they return.
-var overloadCases = []struct {
+// overloadCase leaves its overload in place when cause returns.
+type overloadCase struct {
 	name  string
 	cause func(*overloadPod)
-}{
+}
+
+var overloadCases = []overloadCase{
 	{"TwoServicesHang", func(p *overloadPod) { p.hang(overHTTP2, tenSites[:2]...) }},
 	{"TenServicesHang", func(p *overloadPod) { p.hang(overHTTP2, tenSites...) }},
 	{"TenServicesHangOverHTTP1", func(p *overloadPod) { p.hang(overHTTP1, tenSites...) }},
@@ -74,13 +77,17 @@ var slowOverloadCases = []string{"UploadsStall", "UploadsStallRepeatedly", "Uplo
 // TestOverload judges each case by 40 concurrent requests of another tenant, by HAProxy's memory, and by whether the
 // overloaded Service works again afterwards.
 func TestOverload(t *testing.T) {
-	if *fullOverload {
+	if *fullOverload && !testing.Verbose() {
 		klog.SetLogger(logr.Discard()) // gRPC would log each aborted stream.
 		defer klog.ClearLogger()
 	}
 	table := tabwriter.NewWriter(os.Stdout, 0, 0, 3, ' ', 0)
-	fmt.Fprintln(table, "CASE\tRESULT\tOTHERS' FAILED REQUESTS\tPEAK MIB\tSHED\tENDED STREAMS\tNOTE")
-	for _, tc := range overloadCases {
+	fmt.Fprintln(table, "CASE\tRESULT\tOTHERS' FAILED REQUESTS\tPEAK MIB\tSHED\tENDED STREAMS\tLOST\tWITHOUT PROTECTION\tNOTE")
+	cases := overloadCases
+	if *fullOverload {
+		cases = slices.Concat(overloadCases, controlledCases)
+	}
+	for i, tc := range cases {
 		t.Run(tc.name, func(t *testing.T) {
 			if testing.Short() && slices.Contains(slowOverloadCases, tc.name) {
 				t.Skip("it waits for ten seconds or more")
@@ -88,11 +95,15 @@ func TestOverload(t *testing.T) {
 			if *fullOverload {
 				fmt.Println("overload:", tc.name)
 			}
+			control := "-"
+			if hasControl := i >= len(overloadCases); hasControl {
+				control = runControl(t, tc)
+			}
 			p := startOverloadPod(t)
 			defer func() {
 				result := map[bool]string{false: "ok", true: "FAIL"}[t.Failed()]
-				fmt.Fprintf(table, "%s\t%s\t%d of %d\t%d\t%d\t%d\t%s\n", tc.name, result,
-					p.failed.Load(), p.sent.Load(), p.peakBytes.Load()>>20, p.Metric(shedMetric), p.Metric(endedMetric), p.note)
+				fmt.Fprintf(table, "%s\t%s\t%d of %d\t%d\t%d\t%d\t%s\t%s\t%s\n", tc.name, result,
+					p.failed.Load(), p.sent.Load(), p.peakBytes.Load()>>20, p.Metric(shedMetric), p.Metric(endedMetric), &p.losses, control, p.note)
 			}()
 			p.keepRequesting("bystander")
 			tc.cause(p)
@@ -223,6 +234,30 @@ func uploadsStallAcrossReload(p *overloadPod) {
 	})
 }
 
+// The guard's last resort spares HTTP/1.1 uploads, which it can recognize only if HAProxy keeps their request lines.
+func TestSessions_ShowTheirHTTPVersion(t *testing.T) {
+	for _, accessLog := range []string{"true", "false"} {
+		t.Run("accessLog="+accessLog, func(t *testing.T) {
+			p := startOverloadPod(t)
+			p.edit = replaceSetting(`"accessLog":true`, `"accessLog":`+accessLog)
+			p.reload()
+			p.await("the old worker to exit", func() bool { return len(p.Workers()) == 1 })
+			p.hold(1, overHTTP1, "s1")
+			p.hold(1, overHTTP2, "s2")
+			client := haproxy.Client{WorkerSocket: filepath.Join(p.RunDir(), "worker.sock")}
+			sessions, err := client.SessionsWithVersions(t.Context())
+			p.must(err)
+			byBackend := map[string]haproxy.Session{}
+			for _, s := range sessions {
+				byBackend[s.Backend] = s
+			}
+			if first, second := byBackend["s1_s1_80"], byBackend["s2_s2_80"]; !first.HTTP1 || second.HTTP1 || first.Connection == second.Connection {
+				t.Errorf("got %+v, want separate connections, and HTTP/1.1 only for s1", sessions)
+			}
+		})
+	}
+}
+
 // besideHealthyStreams runs stall beside quiet gRPC streams, and beside an upload whose application reads slowly.
 func (p *overloadPod) besideHealthyStreams(stall func()) {
 	check := p.openSessions(scaled(2000), echo.GRPCStream, "calls")
@@ -246,24 +281,32 @@ func (p *overloadPod) awaitSteadyMemory() {
 	}
 }
 
-// stallUploads starts uploads on separate connections, to an application that does not read them. Their client is
-// another process, because so many busy goroutines would delay the agent.
 func (p *overloadPod) stallUploads(uploads int) {
+	p.startStalledUploads(uploads, "s0")
+	p.awaitSteadyMemory()
+}
+
+// startStalledUploads starts uploads to each site on separate connections, and the applications do not read them. Their clients
+// are other processes, because so many busy goroutines would delay the agent.
+func (p *overloadPod) startStalledUploads(uploads int, sites ...string) {
 	body := filepath.Join(p.t.TempDir(), "body")
 	p.must(os.WriteFile(body, make([]byte, 16<<20), 0o600))
 	c := p.newCrowd(0)
 	count := fmt.Sprint(scaled(uploads))
-	args := []string{"-c", count, "-n", count, "-d", body, "-H", ":authority: s0.example", "-H", "Crowd: " + c.name}
+	// Some versions of h2load would choose P-384, whose slow handshakes flatten the burst.
+	args := []string{"--groups=X25519", "-c", count, "-n", count, "-d", body, "-H", "Crowd: " + c.name}
 	if !*fullOverload {
 		args = append(args, "--rate=1", "--rate-period=50ms") // Otherwise the smaller limit would be reached five times as fast.
 	}
-	client := exec.CommandContext(p.load, requires.Program(p.t, "h2load"), append(args, fmt.Sprint("https://127.0.0.1:", p.httpsPort))...)
 	endedBefore := p.Metric(endedMetric)
-	p.must(client.Start())
-	p.clients.Go(func() { _ = client.Wait() })
+	for _, site := range sites {
+		target := []string{"-H", ":authority: " + site + ".example", fmt.Sprint("https://127.0.0.1:", p.httpsPort)}
+		client := exec.CommandContext(p.load, requires.Program(p.t, "h2load"), slices.Concat(args, target)...)
+		p.must(client.Start())
+		p.clients.Go(func() { _ = client.Wait() })
+	}
 	// The agent can end an upload before it reaches the application.
-	p.await("the uploads", func() bool { return int(c.held.Load())+p.Metric(endedMetric)-endedBefore >= scaled(uploads) })
-	p.awaitSteadyMemory()
+	p.await("the uploads", func() bool { return int(c.held.Load())+p.Metric(endedMetric)-endedBefore >= scaled(uploads)*len(sites) })
 }
 
 // An application sends over HTTP/2 to clients that stop reading. Their other requests must not be blocked.
@@ -307,10 +350,7 @@ func (p *overloadPod) requestsToBadPod(bad http.HandlerFunc) int64 {
 		lost.Add(1)
 		bad(w, r)
 	}))
-	// The agent sees no outcomes until HAProxy has connected to it.
-	p.await("the traffic metrics", func() bool {
-		return p.get("s1", "/", overloadTimeout) == nil && p.Metric("holdfast_agent_ingress_requests_total") > 0
-	})
+	p.awaitTrafficMetrics()
 	var clients sync.WaitGroup
 	for range 5 {
 		clients.Go(func() {

@@ -73,6 +73,10 @@ type overloadPod struct {
 	workers      atomic.Pointer[[]string]
 	peakBytes    atomic.Int64
 	note         string
+
+	// See controlledCases.
+	isControl bool
+	losses    losses
 }
 
 // tenSites can be overloaded. The other sites are "bystander", and "calls", whose application speaks HTTP/2.
@@ -80,14 +84,15 @@ var tenSites = strings.Fields("s0 s1 s2 s3 s4 s5 s6 s7 s8 s9")
 
 var rsaKey = sync.OnceValues(func() (*rsa.PrivateKey, error) { return rsa.GenerateKey(rand.Reader, 2048) })
 
-func startOverloadPod(t *testing.T) *overloadPod {
+func startOverloadPod(t *testing.T, edits ...func(*server.Config)) *overloadPod {
 	t.Helper()
 	p := &overloadPod{t: t, httpPort: freeport.Reserve(t), httpsPort: freeport.Reserve(t), edit: unchanged}
 	private, err := rsaKey()
 	p.must(err)
 	certificate, key := certificates.NewAuthority(t, "overload").IssueFor(private, "*.example", nil)
 	p.certificate = rendertest.TLSSecret("edge", "tls", certificate, key)
-	p.Agent = agenttest.Start(t, requires.HAProxy(t), func(c *server.Config) { c.HAProxyMemoryLimit = int64(scaled(shippedMemoryLimit)) })
+	limitMemory := func(c *server.Config) { c.HAProxyMemoryLimit = int64(scaled(shippedMemoryLimit)) }
+	p.Agent = agenttest.Start(t, requires.HAProxy(t), append([]func(*server.Config){limitMemory}, edits...)...)
 	p.load, p.endLoad = context.WithCancel(t.Context())
 
 	answers := map[string]endpoints.Answer{}
@@ -194,6 +199,13 @@ func (p *overloadPod) setPods(site string, pods ...netip.AddrPort) {
 	for _, pod := range pods {
 		p.await("the new endpoints", func() bool { return p.HasServer(pod) })
 	}
+}
+
+// awaitTrafficMetrics waits until HAProxy has connected to the agent, which sees no outcomes before that.
+func (p *overloadPod) awaitTrafficMetrics() {
+	p.await("the traffic metrics", func() bool {
+		return p.get("s1", "/", overloadTimeout) == nil && p.Metric("holdfast_agent_ingress_requests_total") > 0
+	})
 }
 
 type zeros struct{}
