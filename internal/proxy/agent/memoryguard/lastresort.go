@@ -22,6 +22,9 @@ func (g *Guard) findBlockedServers(ctx context.Context) (delay time.Duration, er
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.servers = blockedServers(sessions, g.backlogs)
+	if sumBytes(g.servers) > g.limit.little() {
+		delay = busyInterval // An outdated list would delay the last resort.
+	}
 	return delay, err
 }
 
