@@ -115,7 +115,7 @@ func TestStatusOf(t *testing.T) {
 		want   PodStatus
 	}{
 		{"no status", corev1.PodStatus{}, PodStatus{}},
-		{"Ready", ready(corev1.ConditionTrue), PodStatus{}},
+		{"Ready", ready(corev1.ConditionTrue), PodStatus{ReadySince: since}},
 		{"not Ready", ready(corev1.ConditionFalse), PodStatus{NotReady: true, NotReadySince: since}},
 		{"HAProxy's image is missing", containers(running("agent"), waiting("haproxy", "ImagePullBackOff", 0)), PodStatus{NeverStarted: true, MissingImage: "haproxy:1"}},
 		{"the agent's image is missing", containers(waiting("agent", "ErrImagePull", 0), running("haproxy")), PodStatus{MissingImage: "agent:1"}},
