@@ -89,6 +89,8 @@ func TestChooseServers(t *testing.T) {
 		{"HTTP/1.1 uploads hold nothing", 1900, []server{{"a", "a1", 90, 90, hanging}, {"b", "b1", 900, 900, overHTTP1}}, []string{"a1"}},
 		{"streams share their connection's buffers", 1900, []server{{"a", "a1", 90, 90, hanging}, {"b", "b1", 99, 99, onOneConnection}}, []string{"a1"}},
 		{"a forecast ends no progressing server", 1350, []server{{"a", "a1", 90, 90, hanging}, {"b", "b1", 300, 300, reading}}, []string{"a1"}},
+		{"a few new uploads are not blamed for a forecast", 1350, []server{{"a", "a1", 30, 30, hanging}, {"b", "b1", 350, 350, reading}}, nil},
+		{"nor for the limit", 1600, []server{{"a", "a1", 30, 30, hanging}, {"b", "b1", 500, 500, reading}}, []string{"b1"}},
 		{"the limit comes before progress", 1600, []server{{"a", "a1", 9, 9, hanging}, {"b", "b1", 500, 500, reading}}, []string{"b1"}},
 		{"and before small tenants", 1100, []server{{"a", "a1", 21, 21, hanging}, {"b", "b1", 20, 20, hanging}, {"c", "c1", 19, 19, hanging}, {"d", "d1", 18, 18, hanging}, {"e", "e1", 17, 17, hanging}}, []string{"a1", "b1", "c1"}},
 	}

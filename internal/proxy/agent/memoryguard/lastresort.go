@@ -101,7 +101,7 @@ func buffersUpload(s haproxy.Session) bool { return s.Blocked && !s.Routing && !
 // chooseServers returns servers that hold up to half of the blocked uploads. A forecast is no reason to end a progressing
 // server, because the uploads that cause the growth may not have been listed yet.
 func chooseServers(servers []holder, occupied int64, l limit) []holder {
-	large, small := rank(servers, l)
+	large, small := rank(withoutMinorSuspects(servers, l), l)
 	chosen := firstToFree(slices.Concat(large, small), sumBytes(servers)/2, l)
 	for i, s := range chosen {
 		if s.progress == progressing && occupied <= l.ceiling() {
@@ -110,6 +110,23 @@ func chooseServers(servers []holder, occupied int64, l limit) []holder {
 		occupied -= s.bytes
 	}
 	return chosen
+}
+
+// withoutMinorSuspects counts all servers as progressing if the others hold too little to be the cause of the usage.
+// Otherwise, one tenant's few new uploads would be ended before another tenant's gigabyte.
+func withoutMinorSuspects(servers []holder, l limit) []holder {
+	cleared := slices.Clone(servers)
+	var suspectBytes int64
+	for i, s := range servers {
+		if s.progress != progressing {
+			suspectBytes += s.bytes
+		}
+		cleared[i].progress = progressing
+	}
+	if suspectBytes < l.minBacklog() {
+		return cleared
+	}
+	return servers
 }
 
 // forecastTime is about how long the last resort takes in a busy HAProxy.

@@ -38,11 +38,15 @@ func (a *agent) newObservation(ctx context.Context, up *upload, before traffic.M
 	if !before.IsBusy() {
 		o.usual = request.Earlier
 	}
-	start := a.traffic.History.Total()
-	if err := o.await(time.After(api.ControlTime)); err != nil {
-		return nil, errCanaryNotStarted(err.Error())
+	control := make([]traffic.Counts, api.ControlTime/time.Second)
+	for second := range control {
+		start := a.traffic.History.Total()
+		if err := o.await(time.After(time.Second)); err != nil {
+			return nil, errCanaryNotStarted(err.Error())
+		}
+		control[second] = a.traffic.History.Total().Since(start)
 	}
-	share, applies := before.ControlShare(a.traffic.History.Total().Since(start), o.usual.Rate)
+	share, applies := before.ControlShare(control, o.usual.Rate)
 	if applies {
 		o.usual.Share = min(o.usual.Share, share)
 	}

@@ -80,15 +80,17 @@ func (m Minute) Usual() api.UsualTraffic {
 }
 
 // ControlShare returns the forwarded share of a control: the api.ControlTime after this minute, in which the pod ran its
-// previous output. rate is the usual rate of forwarded requests.
+// previous output. control has the counts of each second, and rate is the usual rate of forwarded requests.
 //
-// applies is true if new refusals amount to a quarter of that rate, for example because a tenant has just redirected the
+// applies is true if new, steady refusals amount to a quarter of that rate, for example because a tenant has just redirected the
 // busiest site. Otherwise the share is misleading: the first trial may have driven away all clients except a scanner.
-func (m Minute) ControlShare(control Counts, rate float64) (share float64, applies bool) {
+func (m Minute) ControlShare(control []Counts, rate float64) (share float64, applies bool) {
 	earlier := slices.DeleteFunc(m[:historySeconds-recentSeconds], func(c Counts) bool { return c == Counts{} })
 	refusedBefore := float64(sum(earlier).Refused) / float64(max(len(earlier), 1))
-	refusedNow := float64(control.Refused) / api.ControlTime.Seconds()
-	return control.share(), refusedNow-refusedBefore >= rate/4
+	total := sum(control)
+	refusedNow := float64(total.Refused) / api.ControlTime.Seconds()
+	_, refusing := secondsWith(control)
+	return total.share(), refusing >= minRefusingSeconds && refusedNow-refusedBefore >= rate/4
 }
 
 // Judge reports whether an output locks visitors out. trial has the counts of each second since it was loaded.

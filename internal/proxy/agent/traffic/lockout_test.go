@@ -51,12 +51,13 @@ func TestJudge_AfterControl(t *testing.T) {
 		"all sites are redirected": {before: healthy, control: steady(5, 0, 30), trial: steady(10, 0, 30)},
 		"a redirect and a lockout": {before: healthy, control: steady(5, 3, 27), trial: steady(5, 0, 30), locksOut: true},
 		"refused clients pause":    {before: healthy, control: steady(5, 3, 0), trial: append(steady(5, 3, 0), steady(5, 3, 27)...), locksOut: true},
+		"one burst of refusals":    {before: healthy, control: append(steady(4, 0, 0), steady(1, 0, 60)...), trial: steady(5, 0, 30), locksOut: true},
 		"only a scanner remains":   {before: steady(60, 30, 90), control: steady(5, 0, 90), trial: steady(5, 0, 90), locksOut: true},
 		"the same on a new pod":    {before: append(steady(30, 0, 0), steady(30, 30, 90)...), control: steady(5, 0, 90), trial: steady(5, 0, 90), locksOut: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			usual := Minute(tc.before).Usual()
-			if share, applies := Minute(tc.before).ControlShare(sum(tc.control), usual.Rate); applies {
+			if share, applies := Minute(tc.before).ControlShare(tc.control, usual.Rate); applies {
 				usual.Share = share
 			}
 			if seen, got := Judge(usual, tc.trial); got != tc.locksOut {
