@@ -9,6 +9,7 @@ import (
 	jsonpatch "gopkg.in/evanphx/json-patch.v4"
 	"sigs.k8s.io/yaml"
 
+	library "github.com/holdfast-project/holdfast/library/ingress"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
@@ -33,6 +34,11 @@ func demoTemplate(t *testing.T) *v1alpha1.HAProxyTemplateConfig {
 	if err := json.Unmarshal(merged, out); err != nil {
 		t.Fatal(err)
 	}
+	spec, err := library.Expand(&out.Spec, out.Namespace)
+	if err != nil {
+		t.Fatal(err)
+	}
+	out.Spec = *spec
 	return out
 }
 

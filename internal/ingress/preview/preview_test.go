@@ -82,8 +82,8 @@ func TestRun_NotesChunkedBodiesForEverySourceOfLimit(t *testing.T) {
 
 func TestSizesAndCipherPatterns_MatchIngressLibrary(t *testing.T) {
 	for _, tc := range []struct{ file, want string }{
-		{"settings.yaml", fmt.Sprintf("maxHeaderBytes: %d\n", defaultHeaderBytes)},
-		{"haproxy.cfg.tmpl", fmt.Sprintf("(gt (int .maxHeaderBytes) %d)", largestHeaderBytes)},
+		{"settings.go", fmt.Sprintf(`"maxHeaderBytes", int64(%d)`, defaultHeaderBytes)},
+		{"../../pkg/apis/haptic/v1alpha1/ingress_types.go", fmt.Sprintf("Maximum=%d\n\tMaxHeaderBytes ", largestHeaderBytes)},
 		{"haproxy.cfg.tmpl", fmt.Sprintf("$reserved := max %d ", defaultReservedBytes)},
 		{"features/ciphers.tmpl", fmt.Sprintf("$addsNoOldSuite := regexMatch %q", addsNoOldSuite)},
 		{"features/ciphers.tmpl", fmt.Sprintf("$forbidsOldSuites := regexMatch %q", forbidsOldSuites)},

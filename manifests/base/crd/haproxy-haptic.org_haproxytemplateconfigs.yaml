@@ -171,15 +171,15 @@ spec:
                       configPublishInterval is the minimum time between two writes of the output to its
                       HAProxyCfg. It is also the longest wait between two checkpoints, and in strict mode the fixed
                       wait. Defaults to 10s.
-                      It must be between 0s and 1m.
+                      It must be between 0s and 5m.
                     maxLength: 32
                     type: string
                     x-kubernetes-validations:
-                    - message: must be between 0s and 1m, with the unit ms, s, m or
+                    - message: must be between 0s and 5m, with the unit ms, s, m or
                         h, such as 10s
                       optionalOldSelf: true
                       rule: oldSelf.hasValue() && oldSelf.value() == self || self.matches('^([0-9.]+(ms|s|m|h))+$')
-                        && duration(self) >= duration('0s') && duration(self) <= duration('1m')
+                        && duration(self) >= duration('0s') && duration(self) <= duration('5m')
                   deploymentTimeout:
                     description: |-
                       deploymentTimeout is the time limit for one deployment to one pod. Defaults to 30s.

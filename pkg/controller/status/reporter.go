@@ -312,7 +312,7 @@ func describeFailure(s State, failure *build.Failure) string {
 func overrideAdvice(s State, failure *build.Failure) string {
 	switch {
 	case s.Upgrading && s.Blocked != nil:
-		return "To deploy it anyway, at the risk of an outage"
+		return "An override deploys it anyway, at the risk of an outage"
 	case s.isLockout(failure) && !s.Upgrading && s.Deployed == nil: // for example, the fleet was resumed after a rollback
 		return "The trial included all waiting changes of Ingresses. Fix the template, or if an Ingress is the cause, override the canary"
 	case s.isLockout(failure):

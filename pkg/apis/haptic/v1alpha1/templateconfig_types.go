@@ -454,11 +454,11 @@ type DataplaneSettings struct {
 	// configPublishInterval is the minimum time between two writes of the output to its
 	// HAProxyCfg. It is also the longest wait between two checkpoints, and in strict mode the fixed
 	// wait. Defaults to 10s.
-	// It must be between 0s and 1m.
+	// It must be between 0s and 5m.
 	// +optional
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:MaxLength=32
-	// +kubebuilder:validation:XValidation:optionalOldSelf=true,rule="oldSelf.hasValue() && oldSelf.value() == self || self.matches('^([0-9.]+(ms|s|m|h))+$') && duration(self) >= duration('0s') && duration(self) <= duration('1m')",message="must be between 0s and 1m, with the unit ms, s, m or h, such as 10s"
+	// +kubebuilder:validation:XValidation:optionalOldSelf=true,rule="oldSelf.hasValue() && oldSelf.value() == self || self.matches('^([0-9.]+(ms|s|m|h))+$') && duration(self) >= duration('0s') && duration(self) <= duration('5m')",message="must be between 0s and 5m, with the unit ms, s, m or h, such as 10s"
 	ConfigPublishInterval *metav1.Duration `json:"configPublishInterval,omitempty"`
 }
 

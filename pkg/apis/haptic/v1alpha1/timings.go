@@ -33,7 +33,7 @@ func (p fieldProblems) resetUnusableTimings(spec *HAProxyTemplateConfigSpec) {
 	p.resetUnlessBetween("spec.dataplane.minDeploymentInterval", &dataplane.MinDeploymentInterval, 100*time.Millisecond, 30*time.Second)
 	p.resetUnlessBetween("spec.dataplane.driftPreventionInterval", &dataplane.DriftPreventionInterval, 5*time.Second, 10*time.Minute)
 	p.resetUnlessBetween("spec.dataplane.deploymentTimeout", &dataplane.DeploymentTimeout, 10*time.Second, 2*time.Minute)
-	p.resetUnlessBetween("spec.dataplane.configPublishInterval", &dataplane.ConfigPublishInterval, 0, time.Minute)
+	p.resetUnlessBetween("spec.dataplane.configPublishInterval", &dataplane.ConfigPublishInterval, 0, 5*time.Minute)
 
 	const agePath = "spec.controller.configPublishing.earlierCheckpointsMaxAge"
 	publishing := &spec.Controller.ConfigPublishing
