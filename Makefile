@@ -449,7 +449,7 @@ bystander: build-all # Check that a busy tenant does not harm another: make byst
 	$(OUTAGES) -timeout 0 -run '^TestBystander_' -bystander-for $(SAMPLE_FOR) -tenant-pause $(TENANT_PAUSE)
 
 # The tag of the last release, or a commit until there is one.
-PREVIOUS_RELEASE ?= 508f90c8cd4a0da321f059260114d8887d8712bd
+PREVIOUS_RELEASE ?= c795e280bb356b1c274b24d8105bfe0576a94817
 
 # With OPTIONAL=1, it is skipped if this machine cannot run nodes.
 .PHONY: e2e-upgrade
