@@ -16,9 +16,9 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
-// Expand returns the spec that is rendered for a user's spec in a namespace. A custom template is returned as it is.
-// A spec with Ingress is copied, and gets the library's templates, values, watches and probes. An error names the
-// invalid field.
+// Expand turns a spec that has Ingress into a complete template. It returns a copy with the library's templates, values,
+// watches and probes added. A custom template is returned unchanged. namespace is the fleet's namespace, and the default
+// for references to Secrets and Services. An error names the invalid field.
 //
 // The expansion keeps Ingress, which tells the renderer that the rules are the library's. It therefore cannot be
 // expanded again, or written to the cluster. Clearing Ingress turns it into a custom template.

@@ -213,7 +213,7 @@ func TestSpec_PodSelectorOnlyReturnsToItsDefault(t *testing.T) {
 
 // Kubernetes 1.30 evaluates the rules in this way, without ratcheting, when the status is written.
 func TestSpec_RulesAcceptUnchangedValues(t *testing.T) {
-	// No CRD has had these fields without their rules.
+	// Every CRD that had these fields also validated them, so they are not expected to hold an invalid stored value.
 	alwaysValidated := regexp.MustCompile(`^spec\.(ingress\.|rollout\.probes|httpResources\.key\.url)`)
 	schema := specSchema()
 	rules := cel.NewValidator(schema, false, celconfig.PerCallLimit)
@@ -229,7 +229,7 @@ func TestSpec_RulesAcceptUnchangedValues(t *testing.T) {
 	}
 }
 
-// Without the field, each of these specs equals the one in use.
+// Decoding drops the bad field, which leaves the spec that is already deployed. The template must still be reported as invalid.
 func TestSpec_StoredBadIngressSettingIsHeld(t *testing.T) {
 	runScenario(t, func(_ *testing.T, s *scenario) {
 		s.useIngressLibrary("{}", "[]")

@@ -234,7 +234,8 @@ func uploadsStallAcrossReload(p *overloadPod) {
 	})
 }
 
-// The guard's last resort spares HTTP/1.1 uploads, which it can recognize only if HAProxy keeps their request lines.
+// The memory guard does not count HTTP/1.1 uploads, because they use little memory. It reads the HTTP version from the
+// request line in "show sess", so the configuration must make HAProxy keep that line.
 func TestSessions_ShowTheirHTTPVersion(t *testing.T) {
 	for _, accessLog := range []string{"true", "false"} {
 		t.Run("accessLog="+accessLog, func(t *testing.T) {

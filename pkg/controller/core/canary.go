@@ -63,7 +63,7 @@ func (m *Machine) newCanaryRecord(ev *evaluation, testsTemplate bool) fencing.Ca
 		record.OfObjects = true
 		record.Displaced = m.canary.OfTemplate()
 	case last.IsRejected() && last.Template != record.Template && m.isUpgrading():
-		// The operator has overridden the rejection of an edit. That does not excuse the new library.
+		// The operator has overridden the rejection of an edit. The new library is untested, so it still gets a full canary.
 	case last.IsRejected():
 		record.WithoutProbes = true // only the override gets a rejected template this far
 	case last != nil:
@@ -166,7 +166,7 @@ func (m *Machine) canaryOf(template string) *fencing.CanaryRecord {
 // canaryFailure returns the rejection of the newest template by its canary, or nil if none is in force.
 func (m *Machine) canaryFailure() *build.Failure { return m.rejectionOf(m.latest.Newest.Template) }
 
-// rejectionOf is canaryFailure for any revision.
+// rejectionOf returns the rejection of a template revision by its canary, or nil if none is in force.
 func (m *Machine) rejectionOf(template string) *build.Failure {
 	record := m.canaryOf(template)
 	if !record.IsRejected() || m.latest.Policy.overrides(record.Refusal) {

@@ -21,7 +21,7 @@ type Library struct {
 	Expand func(spec *v1alpha1.HAProxyTemplateConfigSpec, namespace string) (*v1alpha1.HAProxyTemplateConfigSpec, error)
 }
 
-// expansion is the spec that is rendered for a user's spec. If err is set, it is the user's spec, without a digest.
+// expansion is a result of Library.Expand. If err is set, spec is the user's unchanged spec, and digest is empty.
 type expansion struct {
 	spec   *v1alpha1.HAProxyTemplateConfigSpec
 	digest string

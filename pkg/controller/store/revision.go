@@ -9,11 +9,11 @@ import (
 
 // Revision is a revision of the template as it is stored. It is never modified.
 type Revision struct {
-	// Spec is a result of RenderSpec. It is not expanded.
+	// Spec has the fields of the user's spec that affect the output (see RenderSpec). It does not contain the Ingress library.
 	Spec *v1alpha1.HAProxyTemplateConfigSpec
 	// Hash identifies Spec together with the digest of its expansion.
 	Hash string
-	// content is kept, because this release may not be able to reproduce what another one has stored.
+	// content is the stored JSON. Encoding Spec again could give other bytes, if another release wrote it.
 	content []byte
 }
 

@@ -57,8 +57,8 @@ func (l limit) endAnyDownTo() int64 { return int64(l) / 2 }
 func (l limit) lastResortAbove() int64 { return int64(l) / 2 }
 func (l limit) ceiling() int64         { return int64(l) / 3 * 2 }
 
-// little is what a tenant's uploads may hold to be ended last: 64 MiB.
-func (l limit) little() int64 { return int64(l) / 32 }
+// smallTenantBytes is 64 MiB. If a tenant's uploads hold no more than that, the Guard ends them last.
+func (l limit) smallTenantBytes() int64 { return int64(l) / 32 }
 
 // minBacklog is the least that backlogs must hold together to be the cause of the usage: 256 MiB.
 func (l limit) minBacklog() int64 { return int64(l) / 8 }
@@ -160,7 +160,7 @@ func sumPools(workers []haproxy.WorkerInfo) (used int64) {
 func (g *Guard) hasBlockedUploads() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return sumBytes(g.servers) > g.limit.little()
+	return sumBytes(g.servers) > g.limit.smallTenantBytes()
 }
 
 func (g *Guard) setBacklogs(backlogs []haproxy.Backlog) {

@@ -66,7 +66,7 @@ func rank(holders []holder, l limit) (ofLargeTenants, ofSmallTenants []holder) {
 	sortByShare(sorted, func(h holder) string { return h.backend })
 	byTenant := sortByShare(sorted, holder.tenant)
 	for _, h := range sorted {
-		if byTenant[h.tenant()] > l.little() {
+		if byTenant[h.tenant()] > l.smallTenantBytes() {
 			ofLargeTenants = append(ofLargeTenants, h)
 		} else {
 			ofSmallTenants = append(ofSmallTenants, h)

@@ -22,7 +22,7 @@ func (g *Guard) findBlockedServers(ctx context.Context) (delay time.Duration, er
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.servers = blockedServers(sessions, g.backlogs)
-	if sumBytes(g.servers) > g.limit.little() {
+	if sumBytes(g.servers) > g.limit.smallTenantBytes() {
 		delay = busyInterval // An outdated list would delay the last resort.
 	}
 	return delay, err
@@ -101,7 +101,7 @@ func buffersUpload(s haproxy.Session) bool { return s.Blocked && !s.Routing && !
 // chooseServers returns servers that hold up to half of the blocked uploads. A forecast is no reason to end a progressing
 // server, because the uploads that cause the growth may not have been listed yet.
 func chooseServers(servers []holder, occupied int64, l limit) []holder {
-	large, small := rank(withoutMinorSuspects(servers, l), l)
+	large, small := rank(ignoreMinorStalls(servers, l), l)
 	chosen := firstToFree(slices.Concat(large, small), sumBytes(servers)/2, l)
 	for i, s := range chosen {
 		if s.progress == progressing && occupied <= l.ceiling() {
@@ -112,9 +112,9 @@ func chooseServers(servers []holder, occupied int64, l limit) []holder {
 	return chosen
 }
 
-// withoutMinorSuspects counts all servers as progressing if the others hold too little to be the cause of the usage.
-// Otherwise, one tenant's few new uploads would be ended before another tenant's gigabyte.
-func withoutMinorSuspects(servers []holder, l limit) []holder {
+// ignoreMinorStalls marks every server as progressing if the servers without progress hold too little memory to explain
+// the usage. Without this rule, one tenant's few new uploads would be ended before another tenant's gigabyte.
+func ignoreMinorStalls(servers []holder, l limit) []holder {
 	cleared := slices.Clone(servers)
 	var suspectBytes int64
 	for i, s := range servers {
