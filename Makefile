@@ -289,6 +289,7 @@ bench-peers: build-all ## Compare Holdfast with the traefik on PATH. [APPLICATIO
 .PHONY: bench-scale
 bench-scale: deps build-all helm ## Measure 3,000 applications on one fleet, 10,000 on four, up to 50 proxies, and ten fleets.
 	@hack/bench.sh ordinary -window $(WINDOW) $(BENCHFLAGS)
+	@hack/bench.sh ordinary -window $(WINDOW) $(BENCHFLAGS) -rows other-class
 	@hack/bench.sh platform $(BENCHFLAGS)
 	@hack/bench.sh scale -window $(WINDOW) $(BENCHFLAGS)
 

@@ -76,7 +76,6 @@ func isReady(pod *corev1.Pod) bool {
 // awaitPods waits until exactly count pods have the app.kubernetes.io/name label and are Ready. It gives up as soon
 // as any container in the namespace keeps crashing.
 func (c *cluster) awaitPods(ctx context.Context, namespace, app string, count int) (pods []corev1.Pod, err error) {
-	notReady := func(p corev1.Pod) bool { return !isReady(&p) }
 	var crash error
 	err = owncluster.Poll(ctx, "waiting for "+namespace+"/"+app, peerTimeout, func(ctx context.Context) error {
 		list, err := c.core.CoreV1().Pods(namespace).List(ctx, metav1.ListOptions{})
@@ -85,15 +84,23 @@ func (c *cluster) awaitPods(ctx context.Context, namespace, app string, count in
 		}
 		crash = c.findCrash(ctx, list.Items)
 		pods = slices.DeleteFunc(list.Items, func(p corev1.Pod) bool { return p.Labels["app.kubernetes.io/name"] != app })
-		if crash == nil && (len(pods) != count || slices.ContainsFunc(pods, notReady)) {
-			return fmt.Errorf("found %d pods, want %d that are all Ready", len(pods), count)
+		if crash != nil {
+			return nil
 		}
-		return nil
+		return checkReady(pods, count)
 	})
 	if err != nil {
 		c.logWarnings(ctx, namespace)
 	}
 	return pods, errors.Join(err, crash)
+}
+
+func checkReady(pods []corev1.Pod, count int) error {
+	notReady := func(p corev1.Pod) bool { return !isReady(&p) }
+	if len(pods) != count || slices.ContainsFunc(pods, notReady) {
+		return fmt.Errorf("found %d pods, want %d that are all Ready", len(pods), count)
+	}
+	return nil
 }
 
 // findCrash returns an error with the last output of a container that keeps crashing, if there is one.

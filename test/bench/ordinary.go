@@ -44,6 +44,7 @@ type ordinarySettings struct {
 	plugin                     string
 	small, medium, large       int
 	manyProxies, memoryChanges int
+	repeats                    int
 	memoryInterval, cpuBefore  time.Duration
 	latencyBefore              time.Duration
 }
@@ -53,8 +54,8 @@ func (s *ordinarySettings) addFlags() {
 	for _, row := range s.allRows() {
 		all = append(all, row.name)
 	}
-	s.rows = all
-	flag.Func("rows", "comma-separated rows of the ordinary benchmark (default "+strings.Join(all, ",")+")", func(list string) error {
+	s.rows = slices.DeleteFunc(slices.Clone(all), func(name string) bool { return name == otherClassRow })
+	flag.Func("rows", "comma-separated rows of the ordinary benchmark, or "+otherClassRow+" (default "+strings.Join(s.rows, ",")+")", func(list string) error {
 		s.rows = strings.Split(list, ",")
 		for _, name := range s.rows {
 			if !slices.Contains(all, name) {
@@ -67,6 +68,7 @@ func (s *ordinarySettings) addFlags() {
 	flag.IntVar(&s.small, "small", 100, "number of ordinary applications in the row recoverable-small")
 	flag.IntVar(&s.medium, "medium", 1000, "number of ordinary applications in the row cpu and in the soak")
 	flag.IntVar(&s.large, "large", 3000, "number of ordinary applications in the other rows")
+	flag.IntVar(&s.repeats, "repeats", 5, "number of measurements in the rows rollback, failover and recovery")
 	flag.IntVar(&s.manyProxies, "many-proxies", 20, "number of proxies in the row etcd-many")
 	flag.IntVar(&s.memoryChanges, "memory-changes", 300, "number of changes in the row memory")
 	flag.DurationVar(&s.memoryInterval, "memory-interval", time.Second, "time between two changes in the row memory")
@@ -84,6 +86,7 @@ type ordinaryRow struct {
 // allRows returns the rows in execution order. The fleet only grows, so the row that adds proxies is the last.
 func (s *ordinarySettings) allRows() []ordinaryRow {
 	return []ordinaryRow{
+		{otherClassRow, applicationsPerTeam, (*ordinaryRun).measureOtherClass},
 		{"recoverable-small", s.small, func(r *ordinaryRun, ctx context.Context) error {
 			return r.measureRecoverable(ctx, smallChangeInterval)
 		}},
@@ -97,6 +100,8 @@ func (s *ordinarySettings) allRows() []ordinaryRow {
 		{"latency", s.large, (*ordinaryRun).measureLatency},
 		{"memory", s.large, (*ordinaryRun).measureMemory},
 		{"rollback", s.large, (*ordinaryRun).measureRollback},
+		{"failover", s.large, (*ordinaryRun).measureFailover},
+		{"recovery", s.large, (*ordinaryRun).measureRecovery},
 		{"etcd-many", s.large, func(r *ordinaryRun, ctx context.Context) error { return r.measureEtcd(ctx, s.manyProxies, 3) }},
 	}
 }

@@ -119,11 +119,9 @@ func (r *ordinaryRun) runMemoryStages(ctx context.Context, containers []*contain
 			return err
 		}
 		for _, c := range containers {
-			log, err := r.core.CoreV1().Pods(c.pod.Namespace).GetLogs(c.pod.Name, &corev1.PodLogOptions{Container: c.spec.Name}).DoRaw(ctx)
-			if err != nil {
-				return fmt.Errorf("reading the log of %s: %w", c.name(), err)
+			if err := r.readHeap(ctx, c, stage); err != nil {
+				return err
 			}
-			c.readHeap(stage, string(log))
 		}
 		logf("    changes: %d of %d", (stage+1)*count, memoryStages*count)
 	}
@@ -132,7 +130,16 @@ func (r *ordinaryRun) runMemoryStages(ctx context.Context, containers []*contain
 
 // readHeap sets a stage's live heap to the median of the collections that are new in the log. If there are none, the
 // last collection counts.
-func (c *containerMemory) readHeap(stage int, log string) {
+func (r *ordinaryRun) readHeap(ctx context.Context, c *containerMemory, stage int) error {
+	log, err := r.core.CoreV1().Pods(c.pod.Namespace).GetLogs(c.pod.Name, &corev1.PodLogOptions{Container: c.spec.Name}).DoRaw(ctx)
+	if err != nil {
+		return fmt.Errorf("reading the log of %s: %w", c.name(), err)
+	}
+	c.parseHeap(stage, string(log))
+	return nil
+}
+
+func (c *containerMemory) parseHeap(stage int, log string) {
 	var live []float64
 	for _, match := range collectionLine.FindAllStringSubmatch(log, -1) {
 		number, _ := strconv.Atoi(match[1]) // both groups are digits

@@ -141,7 +141,7 @@ func (r *platformRun) runSteps(ctx context.Context) (failures error) {
 		{"lists", r.measureKubectl},
 		{"API server restart", r.restartServer},
 		{"controller crash", r.members[0].crashController},
-		{"rollback", r.members[1].measureRollback},
+		{"rollback", r.members[1].rollBackOnce},
 		{"move", func(ctx context.Context) error { return r.moveApplication(ctx, r.members[2], r.members[3]) }},
 		{"final check", r.checkFinalState},
 	} {

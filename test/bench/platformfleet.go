@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
@@ -61,44 +60,16 @@ func (f *platformFleet) requestAll(ctx context.Context) error {
 
 // crashController kills the only controller just after a change, and starts a proxy without it.
 func (f *platformFleet) crashController(ctx context.Context) error {
-	const controller = "holdfast-controller"
-
-	// 1. Kill the controller, and keep it down.
-	pods, err := f.awaitPods(ctx, f.fleet, controller, 1)
-	if err != nil {
-		return err
-	}
-	if err := errors.Join(f.apps.add(ctx), f.awaitLastChange(ctx), f.sendKill(ctx, pods[0].Name+"/controller")); err != nil {
-		return err
-	}
-	crashed := time.Now()
-	if _, err := f.scale(ctx, controller, controller, 0); err != nil {
-		return err
-	}
-
-	// 2. A new proxy must serve everything, including that change, and follow the endpoints.
-	if err := f.scaleProxies(ctx, 2); err != nil {
+	if _, err := f.addProxyWhileControllersCrash(ctx); err != nil {
 		f.logConditions(ctx)
 		return err
 	}
-	logf("    a new proxy is Ready %.1f s after the crash", time.Since(crashed).Seconds())
+	// The new proxy must serve everything, and follow the endpoints.
 	if err := errors.Join(f.requestAll(ctx), f.changeEndpoint(ctx)); err != nil {
 		return err
 	}
-
-	// 3. A new controller deploys the change that has waited for it.
-	if err := f.apps.add(ctx); err != nil {
-		return err
-	}
-	started := time.Now()
-	if _, err := f.scale(ctx, controller, controller, 1); err != nil {
-		return err
-	}
-	if err := f.onEveryProxy(ctx, f.apps.last, expectation.await); err != nil {
-		return err
-	}
-	logf("    a new controller has deployed a change after %.1f s", time.Since(started).Seconds())
-	return nil
+	_, err := f.startControllers(ctx, 1)
+	return err
 }
 
 // awaitAddress waits until the status of an Ingress has only this fleet's address.

@@ -39,7 +39,7 @@ type disturbance struct {
 // then only evicts proxies, because a new process or term would hide a leak.
 // The last third has all kinds of disturbances in random order.
 func scheduleDisturbances(duration time.Duration) (schedule []disturbance) {
-	rollback := disturbance{name: "Rollback and resume", apply: (*soakRun).measureRollback}
+	rollback := disturbance{name: "Rollback and resume", apply: (*soakRun).rollBackOnce}
 	proxyEviction := disturbance{name: "Proxy evicted", apply: (*soakRun).evictProxy}
 	all := []disturbance{
 		rollback,
@@ -131,8 +131,7 @@ func (r *soakRun) leaseHolder(ctx context.Context, namespace, name string) (stri
 	if err != nil {
 		return "", err
 	}
-	pod, _, _ := strings.Cut(ptr.Deref(lease.Spec.HolderIdentity, ""), "_")
-	return pod, nil
+	return podOfIdentity(ptr.Deref(lease.Spec.HolderIdentity, "")), nil
 }
 
 func (r *soakRun) deleteLeases(ctx context.Context) error {
