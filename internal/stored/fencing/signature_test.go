@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"reflect"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -104,5 +105,36 @@ func TestSigner_SignsNoForgery(t *testing.T) {
 	s.SetCanary(&intent, &CanaryRecord{Template: "b"})
 	if got, err := intent.Authenticate(Keys{Current: newKey}); err != nil || got.Inputs.Template != "" || got.Canary == nil {
 		t.Errorf("after SetCanary, Authenticate() = %+v, %v; want only the canary", got, err)
+	}
+}
+
+// Do not update this test to add a field. The previous release drops a field that it does not know, computes another
+// signature, and distrusts the intent. Renaming or moving a field has the same effect. Give new data its own signature,
+// as Origin has.
+func TestSignature_SignedFieldsAreFrozen(t *testing.T) {
+	want := map[string]string{
+		"InputRefs": "template,omitempty formerTemplates,omitempty httpResources,omitempty index,omitempty override,omitempty " +
+			"release,omitempty proven,omitempty planID,omitempty",
+		"CanaryRecord": "template generation planID podName podUID since reason,omitempty probe,omitempty attempts,omitempty refusal,omitempty " +
+			"withoutProbes,omitempty search,omitempty displaced,omitempty observed,omitempty lockout,omitzero release,omitempty spec,omitempty",
+		"Lockout":  "podUID usualShare share usualRate",
+		"Origin":   "position parent,omitzero delta,omitempty hmac,omitempty",
+		"Position": "epoch sequence",
+		"OutputID": "planID checksum",
+
+		"signedContent": `["holdfast-intent-v1","uid","plan","sum",{},null]`,
+		"originContent": `["holdfast-origin-v1","uid","plan","sum",{"position":{"epoch":0,"sequence":0}}]`,
+	}
+	i := Intent{UID: "uid", PlanID: "plan", Checksum: "sum"}
+	got := map[string]string{"signedContent": string(i.signedContent()), "originContent": string(i.originContent())}
+	for _, signed := range []any{i.Inputs, CanaryRecord{}, CanaryRecord{}.Lockout, i.Origin, i.Origin.Position, i.Origin.Parent} {
+		var tags []string
+		for _, field := range reflect.VisibleFields(reflect.TypeOf(signed)) {
+			tags = append(tags, field.Tag.Get("json"))
+		}
+		got[reflect.TypeOf(signed).Name()] = strings.Join(tags, " ")
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("signed fields (-want +got):\n%s", diff)
 	}
 }
