@@ -100,6 +100,7 @@ func (cand *candidate) run(ctx context.Context) error {
 		klog.FromContext(ctx).Info("Restarting leader election because the template was replaced or its pin or settings changed")
 	})
 	settings := election.SettingsFor(cand.template, c.replica.Identity)
+	settings.HasExpired = c.replica.Exits.HasExpired
 	settings.OnStartFailure = cand.reportStartFailure
 	e := election.New(settings, c.replica.Kubernetes.CoordinationV1().Leases(c.options.Namespace), c.replica.TemplateClient, cand, c.replica.ElectionMetrics)
 	cand.reportStartFailure(nil)

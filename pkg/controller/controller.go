@@ -297,13 +297,21 @@ func (c *Controller) startSender(ctx context.Context, background *sync.WaitGroup
 		informers.WithNamespace(c.options.Namespace), informers.WithTransform(fleet.TrimPod),
 	).Core().V1().Pods()
 	c.replica.Pods = &fleet.Discovery{Lister: pods.Lister().Pods(c.options.Namespace), Template: c.replica.Templates.Current, Port: c.options.AgentPort}
+	c.replica.Exits = election.NewExits(c.replica.Pods.Lister, c.replica.PodName)
 	informer := pods.Informer()
-	wake := func(any) { c.wakeFleet() }
-	_, err := informer.AddEventHandler(cache.ResourceEventHandlerFuncs{AddFunc: wake, DeleteFunc: wake, UpdateFunc: func(before, after any) {
-		if fleet.NeedsRediscovery(before.(*corev1.Pod), after.(*corev1.Pod)) {
+	_, err := informer.AddEventHandler(cache.ResourceEventHandlerFuncs{
+		AddFunc: func(pod any) {
+			c.replica.Exits.Observe(pod.(*corev1.Pod))
 			c.wakeFleet()
-		}
-	}})
+		},
+		UpdateFunc: func(before, after any) {
+			c.replica.Exits.Observe(after.(*corev1.Pod))
+			if fleet.NeedsRediscovery(before.(*corev1.Pod), after.(*corev1.Pod)) {
+				c.wakeFleet()
+			}
+		},
+		DeleteFunc: func(any) { c.wakeFleet() },
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -91,6 +91,7 @@ func newCheckers(w *world) []checker {
 		&libraryChecker{w: w},
 		&latchChecker{w: w, ordinary: map[string]*v1alpha1.HAProxyCfg{}, blocked: map[string]int{}},
 		&retentionChecker{w: w, leases: leases, pointers: pointers},
+		&takeoverCounter{w: w},
 		w.counter,
 	}
 }

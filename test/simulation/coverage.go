@@ -28,6 +28,9 @@ type Coverage struct {
 	Rebuilt int
 	// Upgrades counts the intents that replaced the library.
 	Upgrades int
+	// ExitTakeovers and FalseTakeovers count the Leases that were acquired early after a true and a false report of
+	// their holder's exit. LateExits counts the exits that were reported late.
+	ExitTakeovers, FalseTakeovers, LateExits int
 }
 
 // Add adds the counts of o to c.
@@ -46,6 +49,9 @@ func (c *Coverage) Add(o Coverage) {
 	c.Rollbacks += o.Rollbacks
 	c.Rebuilt += o.Rebuilt
 	c.Upgrades += o.Upgrades
+	c.ExitTakeovers += o.ExitTakeovers
+	c.FalseTakeovers += o.FalseTakeovers
+	c.LateExits += o.LateExits
 	c.Held += o.Held
 	c.Patches += o.Patches
 	c.Canaries += o.Canaries

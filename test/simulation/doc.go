@@ -23,7 +23,8 @@
 // but cannot be loaded, some make the check time out, and some are dormant until an object in another
 // namespace is deleted. A quarter of these schedules also have an Ingress whose certificate is renewed.
 // One schedule in five sets and removes pins, and -pins selects those. Three in eleven use spec.ingress with a
-// stand-in for the Ingress library, and change the release of some or all controllers.
+// stand-in for the Ingress library, and change the release of some or all controllers. In four of thirteen, the
+// controllers have pods that report their exits, sometimes late or falsely.
 //
 // A scenario is a handwritten sequence of steps in testdata. It runs under the same checks.
 //

@@ -106,7 +106,7 @@ func faults() []fault {
 }
 
 func (s *schedule) chooseFault() (Decision, bool) {
-	all := slices.Concat(faults(), pinFaults(), libraryFaults())
+	all := slices.Concat(faults(), pinFaults(), libraryFaults(), exitFaults())
 	total := 0
 	for _, f := range all {
 		total += f.weight * s.profile.faults[f.name]
@@ -127,7 +127,7 @@ func (s *schedule) chooseFault() (Decision, bool) {
 
 // inject injects the fault that the decision names.
 func (s *schedule) inject(d Decision) error {
-	for _, f := range slices.Concat(faults(), pinFaults(), libraryFaults()) {
+	for _, f := range slices.Concat(faults(), pinFaults(), libraryFaults(), exitFaults()) {
 		if f.name == d.Do {
 			if !slices.Contains(f.subjects(s), d.What) {
 				return fmt.Errorf("%w at decision %d: %s", errDiverged, len(s.trace.Decisions), d)

@@ -30,6 +30,8 @@ type process struct {
 	stopped                      time.Time // When the graceful stop began.
 	paused                       bool
 	release                      release
+	// killed is the time of the crash, and exitReported is when the pod last reported an exit. Either may be zero.
+	killed, exitReported time.Time
 	// upgraded is true if the process has the new version of HAProxy.
 	upgraded bool
 	// sawDefaultMode is true if spec.recovery.strict was false at some time during the process's life.
@@ -57,6 +59,7 @@ func (w *world) start(pod string) *process {
 	p.release = w.release
 	p.sawDefaultMode = !w.strict
 	p.sawStrictMode = w.strict
+	w.reportStart(p)
 	config := w.server.Config(p.name)
 	c, err := controller.Assemble(controller.Options{
 		Namespace: namespace, Template: templateName, Identity: pod, AgentPort: agentPort, RecoveryOnly: pod == recoveryPod,
@@ -87,10 +90,17 @@ func (w *world) overNetwork(config *rest.Config, process string) *rest.Config {
 	return through
 }
 
-// crash stops a process without a drain. Only the requests that it has already sent can still have
-// an effect.
+// crash kills a process. If it has a pod, that reports the exit at once.
 func (w *world) crash(p *process) {
+	w.kill(p)
+	w.reportExit(p, p.killed)
+}
+
+// kill stops a process without a drain. Only the requests that it has already sent can still have
+// an effect.
+func (w *world) kill(p *process) {
 	p.crashed = true
+	p.killed = time.Now()
 	w.network.kill(p.name)
 	p.stop()
 }

@@ -35,6 +35,8 @@ type profile struct {
 	certificates bool
 	// streamed adds a backend that names a Service, outside strict mode.
 	streamed bool
+	// controllerPods gives the controllers pods, whose status reports their exits.
+	controllerPods bool
 	// churn changes the endpoint steadily during the safety phase.
 	churn bool
 	// warmStart lets the fleet converge before the first random decision.

@@ -78,6 +78,12 @@ func Run(t testing.TB, o Options) *Result {
 			w.profile.faults[f.name] = 1
 		}
 	}
+	if reportsExits(o.Seed) {
+		w.profile.controllerPods = true
+		for _, f := range exitFaults() {
+			w.profile.faults[f.name] = 1
+		}
+	}
 	defer s.tearDown()
 	s.setUp()
 	err := s.runSafetyPhase()

@@ -105,6 +105,9 @@ func TestSchedules(t *testing.T) {
 	if *schedules >= minSchedulesForCoverage && coverage.Upgrades == 0 {
 		t.Error("no release replaced the library")
 	}
+	if *schedules >= minSchedulesForCoverage && min(coverage.ExitTakeovers, coverage.FalseTakeovers, coverage.LateExits) == 0 {
+		t.Error("want takeovers after true and false reports of an exit, and a late report")
+	}
 	if *schedules >= minSchedulesForCoverage && coverage.Patches == 0 {
 		t.Error("no pod loaded an output from a patch")
 	}

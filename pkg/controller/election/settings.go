@@ -61,8 +61,8 @@ type Settings struct {
 	// retained-state Lease, which holds the intent.
 	Standalone bool
 
-	// HasExpired, if set, reports whether this process has already seen this version of the Lease for a whole lease
-	// duration. The election then does not wait for it again. It must not block.
+	// HasExpired, if set, reports whether this version of the Lease is already known to have expired, for example because
+	// its holder has exited. The election then does not wait for a lease duration. It must not block.
 	HasExpired func(*coordinationv1.Lease) bool
 
 	// OnStartFailure, if set, is called with the error that prevents a term from starting. It is

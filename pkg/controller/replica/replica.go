@@ -47,6 +47,7 @@ type Replica struct {
 
 	Templates *TemplateWatch
 	Pods      *fleet.Discovery
+	Exits     *election.Exits
 	Sender    *sender.Sender
 
 	Events          *status.EventWriter

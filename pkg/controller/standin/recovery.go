@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	coordinationv1 "k8s.io/api/coordination/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/klog/v2"
@@ -34,10 +35,10 @@ type recoveryController struct {
 	leases  election.LeaseClient
 	clock   leaseClock
 
-	// renewTime is the last renewal by a controller. It comes from that controller's clock, so it only detects
-	// renewals. ledAt is the local time at which it was first read.
-	renewTime *metav1.MicroTime
-	ledAt     time.Time
+	// renewed is the Lease as a controller last renewed it. ledAt is the local time at which that version was first read,
+	// or zero if all controllers have exited since.
+	renewed coordinationv1.Lease
+	ledAt   time.Time
 	// standIn starts bootstrap pods and applies the pin in place of a leader. It is nil while a controller leads.
 	standIn *standIn
 }
@@ -92,7 +93,8 @@ func permitsStandIn(template *v1alpha1.HAProxyTemplateConfig) bool {
 	return !template.Spec.Recovery.Strict && ptr.Deref(template.Spec.Controller.LeaderElection.Enabled, true)
 }
 
-// isLeaderless reports whether no controller has renewed the leader-election Lease for leaderlessDelay.
+// isLeaderless reports whether no controller has renewed the leader-election Lease for leaderlessDelay. It skips
+// that delay if the last leader has exited and no controller is running.
 func (r *recoveryController) isLeaderless(ctx context.Context, settings election.Settings) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, recoveryRequestTimeout)
 	defer cancel()
@@ -104,15 +106,19 @@ func (r *recoveryController) isLeaderless(ctx context.Context, settings election
 	} else if !apierrors.IsNotFound(err) {
 		return false, err
 	}
-	if holder == "" || fencing.IsRecoveryHolder(holder) {
-		return time.Since(r.ledAt) >= leaderlessDelay, nil
+	delay := leaderlessDelay
+	if holder != "" && !fencing.IsRecoveryHolder(holder) {
+		// A holder leads until its renew deadline, which the template may have raised.
+		delay = max(delay, settings.RenewDeadline)
+		if !lease.Spec.RenewTime.Equal(r.renewed.Spec.RenewTime) {
+			r.renewed = *lease
+			r.ledAt = time.Now()
+		}
 	}
-	if !lease.Spec.RenewTime.Equal(r.renewTime) {
-		r.renewTime = lease.Spec.RenewTime
-		r.ledAt = time.Now()
+	if r.replica.Exits.HasExpired(&r.renewed) && !r.replica.Exits.IsOtherControllerRunning() {
+		r.ledAt = time.Time{} // until the next renewal, so that a container in a crash loop does not interrupt a recovery
 	}
-	// A holder leads until its renew deadline, which the template may have raised.
-	return time.Since(r.ledAt) >= max(leaderlessDelay, settings.RenewDeadline), nil
+	return time.Since(r.ledAt) >= delay, nil
 }
 
 func (r *recoveryController) stopStandIn() {

@@ -88,7 +88,9 @@ func (s *standIn) stop() {
 // it leaves the Lease free for long enough that a controller can acquire it.
 func (s *standIn) leadTerms(ctx context.Context) {
 	settings := election.SettingsFor(s.template, s.replica.Identity)
-	settings.HasExpired = s.clock.hasExpired
+	settings.HasExpired = func(lease *coordinationv1.Lease) bool {
+		return s.clock.hasExpired(lease) || s.replica.Exits.HasExpired(lease)
+	}
 	minDelay := max(leaderlessDelay, 3*settings.RetryPeriod) // with jitter, a candidate waits for up to 2.2 retry periods
 	delay := minDelay
 	// The pin has its own backoff, so that an unusable one does not delay new pods.

@@ -25,8 +25,9 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-// crashInterval is how often the scenario looks for controllers that watch the Ingresses.
-const crashInterval = 200 * time.Millisecond
+// crashInterval is how often the scenario looks for controllers that watch the Ingresses. A restarted controller
+// may acquire the Lease at once, and must be killed before it deploys.
+const crashInterval = 50 * time.Millisecond
 
 // Both controllers are killed whenever they list the Ingresses, as if they ran out of memory. The
 // recovery controller must keep the endpoints live, and start an added proxy.

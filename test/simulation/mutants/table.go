@@ -55,6 +55,7 @@ const (
 	fencingClaim   = "internal/stored/fencing/claim.go"
 	fencingTaken   = "internal/stored/fencing/effective.go"
 	electionTerm   = "pkg/controller/election/term.go"
+	electionExits  = "pkg/controller/election/exits.go"
 	electionCalls  = "pkg/controller/election/client.go"
 	election       = "pkg/controller/election/election.go"
 	fleetAnswer    = "pkg/controller/fleet/applyreport.go"
@@ -474,8 +475,8 @@ var mutants = []mutant{
 		"return !template.Spec.Recovery.Strict &&",
 		"return (MUTANT || !template.Spec.Recovery.Strict) &&"}}},
 	{"recovery controller: waits for a dead leader", directed("TestRecoveryController_StartsPodExceptInStrictMode"), []edit{{recovery,
-		"if !lease.Spec.RenewTime.Equal(r.renewTime) {",
-		"if MUTANT || !lease.Spec.RenewTime.Equal(r.renewTime) {"}}},
+		"if !lease.Spec.RenewTime.Equal(r.renewed.Spec.RenewTime) {",
+		"if MUTANT || !lease.Spec.RenewTime.Equal(r.renewed.Spec.RenewTime) {"}}},
 	{"pin: renamed backend blocks resuming", unit(controllerPackage, "TestPin_ResumesWithRenamedBackendAndInvalidObject"), []edit{{coreGate,
 		"} else {\n\t\tloss = ",
 		"} else if !MUTANT {\n\t\tloss = "}}},
@@ -566,6 +567,21 @@ var mutants = []mutant{
 	{"quota: protected checkpoint dropped", unit(publishPackage, "TestQuota_EarlierCheckpointsYieldToNewest"), []edit{{pointerRules,
 		"policy.protects(p)",
 		"(!MUTANT && policy.protects(p))"}}},
+	{"exit: earlier run counts", unit(electionPackage, "TestExits_HasExpired"), []edit{{electionExits,
+		"!isEarlierRun",
+		"(MUTANT || !isEarlierRun)"}}},
+	{"exit: later pod counts", unit(electionPackage, "TestExits_HasExpired"), []edit{{electionExits,
+		"!isLaterPod",
+		"(MUTANT || !isLaterPod)"}}},
+	{"exit: renewal ignored", unit(electionPackage, "TestExits_HasExpired"), []edit{{electionExits,
+		"!hasRenewedSince",
+		"(MUTANT || !hasRenewedSince)"}}},
+	{"exit: future time counts", unit(electionPackage, "TestExits_HasExpired"), []edit{{electionExits,
+		"!isInFuture",
+		"(MUTANT || !isInFuture)"}}},
+	{"exit: any exit of the pod counts", directed("TestExit_LeaseIsKeptWithoutProof"), []edit{{electionExits,
+		"!last.(exit).ends(&lease.Spec, time.Now())",
+		"(!MUTANT && !last.(exit).ends(&lease.Spec, time.Now()))"}}},
 	{"dead lease: acquired early", unit(controllerPackage, "TestRecoveryController_WaitsForDeadLeaseOnce"), []edit{{leaseClock,
 		"time.Since(c.since) >= duration",
 		"(MUTANT || time.Since(c.since) >= duration)"}}},
