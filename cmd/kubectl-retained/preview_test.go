@@ -151,6 +151,11 @@ func TestPreview_Verdicts(t *testing.T) {
 		{name: "standby", objects: sibling("/", "default-backend: sorry"), want: "0 b=works"},
 		{name: "same zone", objects: plainIngress + webService("ports: [{port: 80}], trafficDistribution: PreferSameZone"), want: "1 a=differs Topology"},
 		{name: "location", objects: plainIngress + sibling("/b", "server-snippet: 'location /hunter2 { deny all; }'"), want: "0 a=works b=works"},
+		{name: "anchored literal", objects: plainIngress + sibling("/b", "server-snippet: 'location ~ ^/metrics { deny all; }'"), want: "0 a=works b=works"},
+		{
+			name: "location with an expression", objects: plainIngress + sibling("/b", "server-snippet: 'location ~ hunter2$ { deny all; }'"),
+			want: "1 a=differs PathMatching b=differs PathMatching",
+		},
 		{name: "server snippet", objects: plainIngress + sibling("/b", "server-snippet: 'add_header A b;'"), want: "1 a=differs HostWideAnnotation b=works"},
 		{name: "limit", objects: plainIngress + sibling("/b"), settings: "limits: {namespaces: {a: {routes: 1}}}", want: "1 a=works b=refused CapacityExceeded"},
 		{

@@ -112,3 +112,19 @@ func TestIngressLibrary_NoReadingOfAPathBypassesProtection(t *testing.T) {
 		}
 	}
 }
+
+func TestIngressLibrary_NoReadingOfAPathBypassesAnchoredLiteral(t *testing.T) {
+	snippet := inServer("location ~ ^/metrics { deny all; } location ~ ^/a/status { deny all; }")
+	address := serveOnTCP(t, startApp(t, respondOK)+annotatedYAML("/snippet", snippet), unchanged)
+	for _, target := range append(spellings("/metrics"), spellings("/a/status")...) {
+		for server, read := range pathReadings {
+			if !strings.HasPrefix(read(target), "/a/status") && !strings.HasPrefix(read(target), "/metrics") {
+				continue
+			}
+			if got := getFrom(t, "127.0.0.1", address, target).status; got != http.StatusBadRequest && got != http.StatusForbidden {
+				t.Errorf("%s, which %s reads as %s: status = %d, want 400 or 403", target, server, read(target), got)
+			}
+			break
+		}
+	}
+}

@@ -124,7 +124,7 @@ type Snippet struct {
 	WholeHost bool `json:",omitempty"`
 	// Refuses is true if the directive responds with an error status.
 	Refuses bool `json:",omitempty"`
-	// Literal is true for a location without a regular expression.
+	// Literal is true for a location with a plain path, or with an expression such as ^/metrics that only spells one out.
 	Literal bool `json:",omitempty"`
 	// PrefixBytes is the length of the path of a prefix location. It is 0 for all other directives.
 	PrefixBytes int `json:",omitempty"`

@@ -46,6 +46,9 @@ const (
 
 var literalLocation = regexp.MustCompile(`^/[\w/.~@:,+=*$-]*$`)
 
+// anchoredLiteral matches the expressions that only spell out a prefix or a whole path, such as ^/metrics or ^/a\.txt$.
+var anchoredLiteral = regexp.MustCompile(`^(\(\?i\))?\^([\w/~@:,=-]|\\[./-])+(\.\*|\(\.\*\)|(/\?)?\$|\(/\|\$\))?$`)
+
 // parseLocationHead parses the arguments of a location, such as "= /health", into a rule without an action.
 func parseLocationHead(args []string) (head snippetRule, err error) {
 	path := args[len(args)-1]
@@ -53,7 +56,11 @@ func parseLocationHead(args []string) (head snippetRule, err error) {
 	head.precedence = len(path)
 	switch modifier := strings.Join(args[:len(args)-1], ""); {
 	case modifier == "~", modifier == "~*":
-		head.Literal = false
+		head.Literal = anchoredLiteral.MatchString(path)
+		if head.Literal {
+			// In nginx, $ also matches before a final newline. HAProxy leaves that encoded, and a literal's guard admits it.
+			path = strings.Replace(path, "$", "(?:%0A)?$", 1)
+		}
 		head.precedence = regexPrecedence
 		head.match, err = urlpath.ParseSearch(path, modifier == "~*")
 	case !literalLocation.MatchString(path), !slices.Contains([]string{"", "=", "^~"}, modifier):
