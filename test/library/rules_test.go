@@ -57,7 +57,8 @@ func TestIngressLibrary_SkipsNormalizationOnlyWhereItHasNoEffect(t *testing.T) {
 
 // spoofableHeaders returns header names from which applications learn about the client.
 func spoofableHeaders() []string {
-	names := strings.Fields(`Proxy Forwarded Forwarded-For X-Forwarded X-Forwarded-Prefix X_Forwarded_For X_forwarded-Proto X-Original
+	names := strings.Fields(`Forwarded Forwarded-For X-Forwarded X-Forwarded-Prefix X_Forwarded_For X_forwarded-Proto X-Original
+		X-Original-Uri X-Original-Method X-Original-Host X-Original-Proto X-Original-For X-Original-Forwarded-Host X_Original_URL X.Original.Host X_Real_IP
 		X-Original-Url X-Scheme X-Url-Scheme X-Host X-Rewrite-Url Front-End-Https Cf-Pseudo-Ipv4 X-Envoy-Internal Ssl-Client-Verify X-Ssl-Client-Dn`)
 	for _, subject := range strings.Fields("Client Real Remote User Proxyuser Socket Connecting Originating") {
 		for _, form := range strings.Fields("%sip X-%s-Ip Cf-%s-Ipv6 X_Azure_%s_Addr X-%sADDR") {
@@ -91,6 +92,7 @@ func TestIngressLibrary_ForwardingHeaders(t *testing.T) {
 	}
 	// Each case lists how the received headers differ from those of a request without headers.
 	type changes map[string]string
+	const chain, absent = "x-original-forwarded-for", "(absent)"
 	type testCase struct {
 		send               []string
 		untrusted, trusted changes
@@ -102,10 +104,17 @@ func TestIngressLibrary_ForwardingHeaders(t *testing.T) {
 		{send: []string{"X-Forwarded-Proto: a", "x-forwarded-proto: b"}, trusted: changes{"x-forwarded-port": "443", "x-forwarded-proto": "a|b"}},
 		{send: []string{"X-Forwarded-Host: a, b"}, trusted: changes{"x-forwarded-host": "a, b"}},
 		{send: []string{"X-Forwarded-Proto:", "X-Forwarded-Host:"}, trusted: changes{"x-forwarded-port": "443", "x-forwarded-proto": "", "x-forwarded-host": ""}},
-		{send: []string{"X-Forwarded-For: 192.0.2.1"}, trusted: changes{"x-forwarded-for": "192.0.2.1, 127.0.0.2", "x-real-ip": "192.0.2.1"}},
+		{send: []string{"X-Forwarded-For: 192.0.2.1"}, trusted: changes{"x-forwarded-for": "192.0.2.1", "x-real-ip": "192.0.2.1", chain: "192.0.2.1"}},
+		{
+			send:    []string{"X-Forwarded-For: 127.0.0.1, 198.51.100.7", "X-Original-Forwarded-For: forged"},
+			trusted: changes{"x-forwarded-for": "198.51.100.7", "x-real-ip": "198.51.100.7", chain: "127.0.0.1, 198.51.100.7"},
+		},
+		{send: []string{"X-Forwarded-For: 127.0.0.1, unknown"}, trusted: changes{"x-forwarded-for": absent, "x-real-ip": absent, chain: "127.0.0.1, unknown"}},
+		{send: []string{`X-Forwarded-For: ", 192.0.2.1`}, trusted: changes{"x-forwarded-for": absent, "x-real-ip": absent, chain: `", 192.0.2.1`}},
+		forAll(nil, "Proxy: a", "X-Original-Forwarded-For: a", "X_Original.Forwarded-For: a"),
 		{
 			send:    []string{"X-Forwarded-For: 192.0.2.6, 2001:db8::1", "X-Forwarded-For: 127.0.0.2", "X-Real-IP: 192.0.2.6"},
-			trusted: changes{"x-forwarded-for": "192.0.2.6, 2001:db8::1, 127.0.0.2, 127.0.0.2", "x-real-ip": "2001:db8::1"},
+			trusted: changes{"x-forwarded-for": "2001:db8::1", chain: "192.0.2.6, 2001:db8::1, 127.0.0.2", "x-real-ip": "2001:db8::1"},
 		},
 		{send: []string{"X-Forwarded-Port: 81"}, trusted: changes{"x-forwarded-port": "81"}},
 		forAll(nil, "X-Real-IP: 192.0.2.1"),
@@ -119,12 +128,13 @@ func TestIngressLibrary_ForwardingHeaders(t *testing.T) {
 		forAll(changes{"connection": "upgrade", "upgrade": "other"}, "Connection: X-Forwarded-For, Upgrade", "Connection: X-Forwarded-Host", "Upgrade: other"),
 	}
 	for _, name := range spoofableHeaders() {
-		if name == "X-Real-Ip" {
-			continue // replaced even for trusted proxies
+		if name == "X-Real-Ip" || strings.ContainsAny(name, "_.") {
+			tests = append(tests, forAll(nil, name+": a"))
+			continue
 		}
 		tests = append(tests, testCase{send: []string{name + ": a", name + ": b"}, trusted: changes{strings.ToLower(name): "a|b"}})
 	}
-	for _, name := range strings.Fields("X-Zip X-Ip X-Client-Id X-Unreal-Ip X-Client-Ip-Country X-Proxy X-Hostname X-Originally X-Email-Addr") {
+	for _, name := range strings.Fields("X-Zip X-Ip X-Client-Id X-Unreal-Ip X-Client-Ip-Country X-Proxy X-Hostname X-Originally X-Original-Filename X-Original-Format X_Original_Size X-Email-Addr") {
 		tests = append(tests, forAll(changes{strings.ToLower(name): "a"}, name+": a"))
 	}
 	for _, peer := range []struct {
@@ -145,6 +155,7 @@ func TestIngressLibrary_ForwardingHeaders(t *testing.T) {
 				} else {
 					maps.Copy(want, tc.untrusted)
 				}
+				maps.DeleteFunc(want, func(_, value string) bool { return value == absent })
 				if diff := cmp.Diff(want, received(t, "127.0.0.2", address, tc.send...)); diff != "" {
 					t.Errorf("%q: received headers (-want +got):\n%s", tc.send, diff)
 				}

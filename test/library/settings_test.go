@@ -57,6 +57,22 @@ func TestSettings_ApplyToRequests(t *testing.T) {
 	}
 }
 
+func TestSettings_Threads(t *testing.T) {
+	p := startAuthPod(t)
+	for _, threads := range []string{"3", "1"} {
+		p.edit = withSettings(t, "limits: {threads: "+threads+"}")
+		p.deploy("")
+		out := renderEdited(t, p.edit, "")
+		rendertest.CheckWithHAProxy(t, out.Output)
+		connection := dial(t, p.RunDir()+"/8405")
+		got := exchange(t, connection, "GET /metrics?scope=global HTTP/1.1", "Host: proxy").body
+		_ = connection.Close()
+		if want := "haproxy_process_nbthread " + threads + "\n"; !strings.Contains(got, want) {
+			t.Errorf("the metrics lack %q", want)
+		}
+	}
+}
+
 // The templates print these values without checking them.
 func TestSettings_SchemaSaysWhatToWrite(t *testing.T) {
 	server := fakeapi.New(fakeapi.Options{})
@@ -70,6 +86,7 @@ func TestSettings_SchemaSaysWhatToWrite(t *testing.T) {
 		`listeners: {httpPort: 8443}`:                                               "must differ",
 		`listeners: {httpPort: 8404}`:                                               "internal ports",
 		`listeners: {trustedProxies: [10.0.0.0/33]}`:                                "192.0.2.0/24",
+		`limits: {threads: 65}`:                                                     "64",
 		`limits: {maxHeaderBytes: 32}`:                                              "8192",
 		`limits: {maxConnections: 210}`:                                             "must exceed probeConnections",
 		`limits: {keepAliveSeconds: 100000}`:                                        "99999",

@@ -82,7 +82,16 @@ type chooser struct {
 //  3. The default certificate takes the place of invalid and missing ones.
 //  4. addSecondCertificates pairs RSA with ECDSA certificates.
 //  5. groupByCertificate turns the choices into files and crt-list lines.
+//
+// With Options.TLSAtLoadBalancer, the result has only the hosts that ask for TLS, and no problem is reported.
 func Choose(in Input, problems model.Problems) Result {
+	if in.Options.TLSAtLoadBalancer {
+		return Result{Listener: Listener{Secure: choose(in, model.Problems{}).Secure}}
+	}
+	return choose(in, problems)
+}
+
+func choose(in Input, problems model.Problems) Result {
 	in.Ingresses = slices.DeleteFunc(slices.Clone(in.Ingresses), func(i *admit.Ingress) bool { return !i.Served || len(i.TLS) == 0 })
 	d := &chooser{
 		Input: in, problems: problems, result: Result{KeptCertificates: map[model.Object]string{}}, unusable: sets.New[string](),

@@ -117,6 +117,8 @@ func (r *resolver) assignClientPolicy(i *parse.Ingress) error {
 
 func (r *resolver) clientCA(namespace string, a *parse.ClientAuth) (*secrets.ClientCA, error) {
 	switch {
+	case r.Options.TLSAtLoadBalancer:
+		return nil, errors.New("the fleet's load balancer ends TLS, so no client certificate arrives; use a fleet without tlsAtLoadBalancer")
 	case a.Invalid:
 		return nil, errors.New("an auth-tls annotation is invalid")
 	case a.CA.Name == "" || a.Mode == "off":

@@ -40,7 +40,7 @@ var splitAnnotations = []annotation[string]{
 	{
 		keys: keys(ingressNginx, "default-backend"),
 		description: "A Service in the same namespace. Its first port gets the requests for a path whose own Service is missing or has no ready pods, " +
-			"with that path's protections and settings. It has [the limits of a canary's Service](#canary-ingresses).",
+			"with that path's protections and settings, `X-Code: 503`, and the `Accept` header in `X-Format`. It has [the limits of a canary's Service](#canary-ingresses).",
 		parse: func(standby *string, value string) error {
 			*standby = value
 			return nil

@@ -51,6 +51,8 @@ type Options struct {
 	ServiceUpstreamNamespaces Namespaces `json:"serviceUpstreamNamespaces"`
 	// TLSForUnlistedHosts applies spec.tls to all hosts of an Ingress, as ingress-nginx does.
 	TLSForUnlistedHosts bool `json:"tlsForUnlistedHosts"`
+	// TLSAtLoadBalancer means that the proxies see no handshakes, so they neither serve nor verify certificates.
+	TLSAtLoadBalancer bool `json:"tlsAtLoadBalancer"`
 	// LargeCertificateNamespaces may use certificates and revocation lists that are too large to be
 	// loaded without a reload. "*" stands for all namespaces.
 	LargeCertificateNamespaces Namespaces `json:"largeCertificateNamespaces"`

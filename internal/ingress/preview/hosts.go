@@ -54,7 +54,7 @@ func (p *preview) compareHosts() {
 		p.reportSnippets(host, locations)
 		p.compareRedirects(host, locations)
 		_, domain, _ := strings.Cut(host, ".")
-		if !certified.HasAny(host, "*."+domain) && p.options.DefaultCertificate.Name == "" {
+		if !certified.HasAny(host, "*."+domain) && p.options.DefaultCertificate.Name == "" && !p.options.TLSAtLoadBalancer {
 			p.reportNoCertificate(host, locations)
 		}
 	}

@@ -535,6 +535,14 @@ spec:
                         maximum: 10000
                         minimum: 10
                         type: integer
+                      threads:
+                        description: |-
+                          threads is the number of HAProxy's threads in each proxy. With 0, HAProxy starts one for each CPU
+                          that it may run on, regardless of the container's CPU limit. Defaults to 0.
+                        format: int32
+                        maximum: 64
+                        minimum: 0
+                        type: integer
                     type: object
                     x-kubernetes-validations:
                     - message: maxConnections must exceed probeConnections by at least
@@ -628,10 +636,16 @@ spec:
                         maxItems: 16
                         type: array
                         x-kubernetes-list-type: atomic
+                      tlsAtLoadBalancer:
+                        description: |-
+                          tlsAtLoadBalancer makes httpsPort expect no TLS, because a network load balancer has ended it. Every
+                          request on that port counts as HTTPS. The proxies then serve no certificates, and hosts that verify
+                          client certificates respond with 403. Defaults to false.
+                        type: boolean
                       trustedProxies:
                         description: |-
-                          trustedProxies are the IP addresses and CIDRs whose X-Forwarded-* and Forwarded headers are passed
-                          on. Allow lists and deny lists then apply to the client that X-Forwarded-For names. Defaults to none.
+                          trustedProxies are the IP addresses and CIDRs whose X-Forwarded-* and Forwarded headers are trusted.
+                          Applications and source lists then see the client that X-Forwarded-For names. Defaults to none.
                         items:
                           description: Network is an IP address or a CIDR.
                           maxLength: 49

@@ -96,8 +96,13 @@ type IngressListeners struct {
 	// then claim any client address, so only the load balancer must be able to. Defaults to false.
 	// +optional
 	ProxyProtocol bool `json:"proxyProtocol,omitempty"`
-	// trustedProxies are the IP addresses and CIDRs whose X-Forwarded-* and Forwarded headers are passed
-	// on. Allow lists and deny lists then apply to the client that X-Forwarded-For names. Defaults to none.
+	// tlsAtLoadBalancer makes httpsPort expect no TLS, because a network load balancer has ended it. Every
+	// request on that port counts as HTTPS. The proxies then serve no certificates, and hosts that verify
+	// client certificates respond with 403. Defaults to false.
+	// +optional
+	TLSAtLoadBalancer bool `json:"tlsAtLoadBalancer,omitempty"`
+	// trustedProxies are the IP addresses and CIDRs whose X-Forwarded-* and Forwarded headers are trusted.
+	// Applications and source lists then see the client that X-Forwarded-For names. Defaults to none.
 	// +optional
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=2048
@@ -177,6 +182,12 @@ type IngressLimits struct {
 	// +kubebuilder:validation:Minimum=10
 	// +kubebuilder:validation:Maximum=10000
 	ProbeConnections int32 `json:"probeConnections,omitempty"`
+	// threads is the number of HAProxy's threads in each proxy. With 0, HAProxy starts one for each CPU
+	// that it may run on, regardless of the container's CPU limit. Defaults to 0.
+	// +optional
+	// +kubebuilder:validation:Minimum=0
+	// +kubebuilder:validation:Maximum=64
+	Threads int32 `json:"threads,omitempty"`
 	// maxHeaderBytes is the size limit for the headers of a request or response. The memory of each
 	// request grows with it. Defaults to 24576.
 	// +optional
