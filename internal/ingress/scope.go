@@ -2,7 +2,6 @@ package ingress
 
 import (
 	"slices"
-	"strings"
 
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -25,19 +24,10 @@ type Scope struct {
 
 // NewScope returns the scope of the objects that the options name. They must have been passed through Complete.
 func NewScope(options *parse.Options) *Scope {
-	s := &Scope{
-		options:    options,
-		namespaces: sets.New(options.DefaultCertificate.Namespace, options.FallbackCertificate.Namespace, options.PublishService.Namespace),
-		referenced: sets.New(options.FallbackCertificate, options.PublishService),
-	}
-	for _, d := range Dependencies(nil, options) {
-		s.reference(d.Object)
-	}
-	s.namespaces.Insert(options.DefaultBackend.Namespace, options.Defaults.AuthService().Namespace)
-	for _, shared := range options.NamedSecrets() {
-		namespace, name, _ := strings.Cut(shared, "/")
-		s.reference(model.Object{Kind: "Secret", Namespace: namespace, Name: name})
-		s.namespaces.Insert(namespace)
+	s := &Scope{options: options, namespaces: sets.New[string](), referenced: sets.New[model.Object]()}
+	for _, o := range options.NamedObjects() {
+		s.namespaces.Insert(o.Namespace)
+		s.reference(o)
 	}
 	return s
 }
@@ -57,7 +47,6 @@ func (s *Scope) Add(i *networkingv1.Ingress) {
 	}
 	if u := parse.AuthURLOf(i); u != nil {
 		if service, ok := u.Service(i.Namespace, s.options); ok {
-			s.namespaces.Insert(service.Namespace)
 			s.reference(service)
 		}
 	}

@@ -18,7 +18,7 @@ import (
 // rendered once. It is then rendered anyway, so that it has been accepted when an Ingress switches to it later.
 const unreferencedDelay = time.Second
 
-// ChangeFilter postpones the changes of objects that a template does not serve, so that they cause no render.
+// ChangeFilter decides which objects are inputs of a template, and postpones the changes that need no render yet.
 //
 // A watched resource keeps its previous objects until one of its changes is in scope. Then all of its changes appear
 // together. That is what a slow watch does, so resourceVersions stay in order and no object seems to be deleted.
@@ -29,7 +29,7 @@ type ChangeFilter struct {
 	// strict is true in strict mode. A backend may then list the endpoints of any Service, so all Services and
 	// EndpointSlices are in scope.
 	strict bool
-	// ingresses are the Ingresses of the last call of Apply, and previous is its result.
+	// ingresses are the Ingresses of the last call of Extend, and previous is the last result of Apply.
 	ingresses []*unstructured.Unstructured
 	previous  Snapshot
 	// dueAt is the end of unreferencedDelay, or zero if no object waits for it.
@@ -56,7 +56,7 @@ func (f *ChangeFilter) Apply(newest Snapshot, accepted []*unstructured.Unstructu
 	if f.scope == nil {
 		return newest
 	}
-	f.extendScope(append(newest.ObjectsOfKinds("Ingress"), accepted...))
+	f.Extend(newest, accepted)
 	out := maps.Clone(newest)
 	dueAt := f.dueAt
 	if dueAt.IsZero() {
@@ -65,7 +65,7 @@ func (f *ChangeFilter) Apply(newest Snapshot, accepted []*unstructured.Unstructu
 	f.dueAt = time.Time{}
 	for name, previous := range f.previous {
 		removed, added := sliceutil.Diff(previous.Objects, newest[name].Objects)
-		if slices.ContainsFunc(added, f.isNeeded) || slices.ContainsFunc(removed, f.isInScope) {
+		if slices.ContainsFunc(added, f.IsNeeded) || slices.ContainsFunc(removed, f.isInScope) {
 			continue // rule 1: out already has the newest objects
 		}
 		if !slices.ContainsFunc(added, f.isInScope) {
@@ -82,8 +82,11 @@ func (f *ChangeFilter) Apply(newest Snapshot, accepted []*unstructured.Unstructu
 // DueAt returns when Apply must be called again, even if nothing changes. It is zero if there is no need.
 func (f *ChangeFilter) DueAt() time.Time { return f.dueAt }
 
-// isNeeded reports whether a new object must be rendered at once.
-func (f *ChangeFilter) isNeeded(o *unstructured.Unstructured) bool {
+// IsNeeded reports whether a new object must be rendered at once.
+func (f *ChangeFilter) IsNeeded(o *unstructured.Unstructured) bool {
+	if f.scope == nil {
+		return true
+	}
 	if !f.isInScope(o) {
 		return false
 	}
@@ -92,8 +95,12 @@ func (f *ChangeFilter) isNeeded(o *unstructured.Unstructured) bool {
 	return f.strict || !needsReference || f.scope.MayBeReferenced(name)
 }
 
-// extendScope adds the Ingresses of served classes to the scope, unless the last call had them too.
-func (f *ChangeFilter) extendScope(ingresses []*unstructured.Unstructured) {
+// Extend adds the namespaces and references of the Ingresses in s and in accepted to the scope, if their class is served.
+func (f *ChangeFilter) Extend(s Snapshot, accepted []*unstructured.Unstructured) {
+	if f.scope == nil {
+		return
+	}
+	ingresses := append(s.ObjectsOfKinds("Ingress"), accepted...)
 	_, added := sliceutil.Diff(f.ingresses, ingresses)
 	f.ingresses = ingresses
 	for _, o := range added {
@@ -109,15 +116,39 @@ func (f *ChangeFilter) extendScope(ingresses []*unstructured.Unstructured) {
 
 // isInScope reports whether an object can affect the output, judging by its kind and its class or namespace.
 func (f *ChangeFilter) isInScope(o *unstructured.Unstructured) bool {
-	switch o.GetKind() {
-	case "Ingress":
-		return f.scope.HasClass(ClassOf(o))
-	case "EndpointSlice":
+	if o.GetKind() == "EndpointSlice" {
 		return f.strict
+	}
+	return f.Includes(GroupOf(o))
+}
+
+// Group identifies objects that enter the scope together: the Ingresses of a class, or the Services or the Secrets of
+// a namespace. The zero value stands for all other kinds, which are always inputs.
+type Group struct{ kind, name string }
+
+// GroupOf returns the group of an object.
+func GroupOf(o *unstructured.Unstructured) Group {
+	switch kind := o.GetKind(); kind {
+	case "Ingress":
+		return Group{kind: kind, name: ClassOf(o)}
+	case "Service", "Secret":
+		return Group{kind: kind, name: o.GetNamespace()}
+	}
+	return Group{}
+}
+
+// Includes reports whether the objects of a group are inputs. The zero ChangeFilter includes all groups.
+func (f *ChangeFilter) Includes(g Group) bool {
+	if f.scope == nil {
+		return true
+	}
+	switch g.kind {
+	case "Ingress":
+		return f.scope.HasClass(g.name)
 	case "Service":
-		return f.strict || f.scope.HasNamespace(o.GetNamespace())
+		return f.strict || f.scope.HasNamespace(g.name)
 	case "Secret":
-		return f.scope.HasNamespace(o.GetNamespace())
+		return f.scope.HasNamespace(g.name)
 	}
 	return true
 }

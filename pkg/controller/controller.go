@@ -271,7 +271,7 @@ func (c *Controller) serve(ctx, processCtx context.Context, background *sync.Wai
 // ends. The resources that the template watches or fetches are read only after Inputs.Open.
 func (c *Controller) startWatches(ctx, processCtx context.Context, background *sync.WaitGroup, podsSynced cache.InformerSynced) error {
 	watched := watches.New(processCtx, watches.Config{
-		Client: c.dynamic, Discovery: c.discovery, Namespace: c.options.Namespace, Changed: c.rendering.InputsChanged.Raise,
+		Client: c.dynamic, Discovery: c.discovery, Namespace: c.options.Namespace, Changed: c.rendering.InputsChanged.Raise, Standby: true,
 	})
 	documents := httpsource.New(processCtx, httpsource.Config{
 		Changed: c.rendering.InputsChanged.Raise, Metrics: httpsource.NewMetrics(c.registry), Transport: c.transport,

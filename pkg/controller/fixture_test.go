@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"os"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -62,6 +63,8 @@ type installation struct {
 	editOpenAPI func(document map[string]any)
 	// pruned, if set, names a field that the HAProxyCfg CRD prunes.
 	pruned *atomic.Pointer[string]
+	// statusPatches, if set, receives the patches of a statusRecorder.
+	statusPatches *sync.Map
 	// sizeLimit, if set, lowers the size limit of a checkpoint.
 	sizeLimit int
 	// realPacing stores checkpoints as soon as in production, instead of after the publish interval.

@@ -31,6 +31,9 @@ func (in *installation) config(name string) *rest.Config {
 	if in.editOpenAPI != nil {
 		config.Transport = openAPIEditor{next: config.Transport, edit: in.editOpenAPI}
 	}
+	if in.statusPatches != nil {
+		config.Transport = statusRecorder{next: config.Transport, patches: in.statusPatches}
+	}
 	if in.pruned != nil {
 		config.Transport = pruningTransport{next: config.Transport, field: in.pruned}
 	}

@@ -157,8 +157,8 @@ func (r *referenceWatch) addTo(s render.Snapshot, accepted []*unstructured.Unstr
 			return fmt.Errorf("%s: %w", name, ErrNotSynced)
 		}
 		w.initial = false
-		if o, found, _ := w.informers[0].GetStore().GetByKey(name.String()); found { // reading a cache cannot fail
-			kind.Objects = append(kind.Objects, o.(*unstructured.Unstructured))
+		if o := w.get(name); o != nil {
+			kind.Objects = append(kind.Objects, o)
 		}
 	}
 	s[r.parent.name] = kind

@@ -19,6 +19,7 @@ import (
 	clienttesting "k8s.io/client-go/testing"
 
 	"github.com/holdfast-project/holdfast/internal/ingress/lookup"
+	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
@@ -75,7 +76,7 @@ func referringIngress(t *testing.T, name, secret, spec string) *unstructured.Uns
 func (f *referencesFixture) expect(after time.Duration, want string) *unstructured.Unstructured {
 	f.t.Helper()
 	time.Sleep(after)
-	s, err := f.Snapshot(f.t.Context(), f.resources)
+	s, err := f.Snapshot(f.t.Context(), f.resources, &render.ChangeFilter{})
 	if err != nil {
 		f.t.Fatal(err)
 	}
@@ -117,7 +118,7 @@ func TestReferences_NewLeaderWaitsForTheSecrets(t *testing.T) {
 		f.Relist()
 		for range 2 {
 			time.Sleep(2 * referenceTimeout)
-			if _, err := f.Snapshot(t.Context(), f.resources); !errors.Is(err, ErrNotSynced) {
+			if _, err := f.Snapshot(t.Context(), f.resources, &render.ChangeFilter{}); !errors.Is(err, ErrNotSynced) {
 				t.Errorf("Snapshot() error = %v, want ErrNotSynced", err)
 			}
 		}
@@ -178,7 +179,7 @@ func TestReferences_AreBoundedPerNamespace(t *testing.T) {
 		for i := range 2 * lookup.MaxSecrets {
 			f.edit(fmt.Sprint("edit", i))
 			synctest.Wait()
-			_, _ = f.Snapshot(t.Context(), f.resources)
+			_, _ = f.Snapshot(t.Context(), f.resources, &render.ChangeFilter{})
 		}
 		if got, want := len(f.currentWatches()[1].references.secrets), 2*lookup.MaxSecrets+3; got != want {
 			t.Errorf("%d Secrets are watched, want %d", got, want)

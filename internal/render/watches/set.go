@@ -19,6 +19,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 
 	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -40,6 +41,9 @@ type Config struct {
 	// Changed is called whenever the next snapshot might differ, which can be often. It must not
 	// block.
 	Changed func()
+	// Standby keeps only the names of Ingresses, Services and Secrets until the first call of Relist. A follower needs
+	// no more, because it lists all objects again when it becomes the leader.
+	Standby bool
 }
 
 // Set runs the informers for a template's watchedResources. It is safe for concurrent use.
@@ -101,6 +105,9 @@ func (s *Set) Update(revisions ...map[string]v1alpha1.WatchedResource) error {
 // Relist discards all caches and starts the watches again. The next complete snapshot is
 // therefore no older than this call, even if a watch had stalled.
 func (s *Set) Relist() {
+	s.mu.Lock()
+	s.config.Standby = false
+	s.mu.Unlock()
 	s.restart(func(*watch) bool { return true })
 }
 
@@ -127,6 +134,7 @@ func (s *Set) restart(isSelected func(*watch) bool) {
 func (s *Set) start(name string, resource v1alpha1.WatchedResource) *watch {
 	ctx, cancel := context.WithCancel(s.ctx)
 	w := &watch{name: name, resource: *resource.DeepCopy(), config: s.config, cancel: cancel, failures: map[string]watchFailure{}}
+	w.standby = s.config.Standby && slices.Contains([]string{"ingresses", "services", "secrets"}, resource.Resources)
 	if selectsReferences(resource) {
 		w.references = newReferenceWatch(ctx, &s.wg, w)
 	} else {
@@ -152,7 +160,9 @@ func (s *Set) Accepted() []*unstructured.Unstructured {
 // Snapshot returns the cached objects of the given resources, which must have been passed to
 // Update. If a resource has not synced or is unavailable, it returns a *render.Error that names it:
 // partial input could render a valid configuration that lacks routes.
-func (s *Set) Snapshot(ctx context.Context, resources map[string]v1alpha1.WatchedResource) (render.Snapshot, error) {
+//
+// The snapshot has only the objects that filter includes, after its scope has been extended by the snapshot's Ingresses.
+func (s *Set) Snapshot(ctx context.Context, resources map[string]v1alpha1.WatchedResource, filter *render.ChangeFilter) (render.Snapshot, error) {
 	out := render.Snapshot{}
 	s.mu.Lock()
 	watches := s.watches
@@ -160,7 +170,12 @@ func (s *Set) Snapshot(ctx context.Context, resources map[string]v1alpha1.Watche
 	s.mu.Unlock()
 	// A dependent watch has only the Secrets that Ingresses name, so it is read after the other resources.
 	var dependent []*watch
-	for _, name := range slices.Sorted(maps.Keys(resources)) {
+	// Ingresses are read first, so that none appears without the Services and Secrets of its namespace.
+	ingresses, others := sliceutil.Partition(slices.Sorted(maps.Keys(resources)), func(name string) bool { return resources[name].Resources == "ingresses" })
+	for at, name := range slices.Concat(ingresses, others) {
+		if at == len(ingresses) {
+			filter.Extend(out, accepted)
+		}
 		w := findWatch(watches, name, resources[name])
 		if w == nil {
 			return nil, inputUnavailable(name, resources[name], ErrNotSynced)
@@ -169,7 +184,7 @@ func (s *Set) Snapshot(ctx context.Context, resources map[string]v1alpha1.Watche
 			dependent = append(dependent, w)
 			continue
 		}
-		objects, err := w.objects(ctx)
+		objects, err := w.objects(ctx, filter)
 		if err != nil {
 			return nil, inputUnavailable(name, w.resource, err)
 		}
@@ -188,22 +203,30 @@ func inputUnavailable(name string, resource v1alpha1.WatchedResource, err error)
 }
 
 // Ingress returns the newest cached revision of an Ingress, or nil if no watch has it. Unlike a
-// rendered revision, it has the current status.
+// rendered revision, it has the current status, and may have any class.
 func (s *Set) Ingress(name cache.ObjectName) *networkingv1.Ingress {
 	for _, w := range s.currentWatches() {
 		if w.resource.Resources != "ingresses" {
 			continue
 		}
-		w.mu.Lock()
-		informers := w.informers
-		w.mu.Unlock()
-		for _, informer := range informers {
-			if object, found, _ := informer.GetStore().GetByKey(name.String()); found { // reading a cache cannot fail
-				typed, err := render.ToTyped(object.(*unstructured.Unstructured))
-				if cached, ok := typed.(*networkingv1.Ingress); ok && err == nil {
-					return cached
-				}
+		if o := w.get(name); o != nil {
+			typed, err := render.ToTyped(o)
+			if cached, ok := typed.(*networkingv1.Ingress); ok && err == nil {
+				return cached
 			}
+		}
+	}
+	return nil
+}
+
+// Excluded returns the cached object with a key if filter does not include it, and otherwise nil.
+func (s *Set) Excluded(key render.ObjectKey, filter *render.ChangeFilter) *unstructured.Unstructured {
+	for _, w := range s.currentWatches() {
+		if w.name != key.Resource {
+			continue
+		}
+		if o := w.get(cache.NewObjectName(key.Namespace, key.Name)); o != nil && !filter.Includes(render.GroupOf(o)) {
+			return o
 		}
 	}
 	return nil

@@ -90,7 +90,7 @@ func (f *inputsFixture) update(resources map[string]v1alpha1.WatchedResource) er
 func (f *inputsFixture) await(t *testing.T, check func(render.Snapshot, error) bool) {
 	t.Helper()
 	for deadline := time.Now().Add(10 * time.Second); ; {
-		s, err := f.Snapshot(t.Context(), f.resources)
+		s, err := f.Snapshot(t.Context(), f.resources, &render.ChangeFilter{})
 		if check(s, err) {
 			return
 		}
@@ -130,8 +130,8 @@ func TestSet_SnapshotsKeepTheirOrderWhileNothingChanges(t *testing.T) {
 			t.Fatal(err)
 		}
 		time.Sleep(time.Second)
-		first, firstErr := f.Snapshot(t.Context(), f.resources)
-		second, secondErr := f.Snapshot(t.Context(), f.resources)
+		first, firstErr := f.Snapshot(t.Context(), f.resources, &render.ChangeFilter{})
+		second, secondErr := f.Snapshot(t.Context(), f.resources, &render.ChangeFilter{})
 		if err := errors.Join(firstErr, secondErr); err != nil {
 			t.Fatal(err)
 		}
@@ -179,7 +179,7 @@ func TestSet_WatchesDeclaredNamespaces(t *testing.T) {
 		}
 		f.await(t, func(s render.Snapshot, err error) bool { return err == nil && namesOf(s, "maps") == tc.want })
 	}
-	s, err := f.Snapshot(t.Context(), f.resources)
+	s, err := f.Snapshot(t.Context(), f.resources, &render.ChangeFilter{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -204,10 +204,10 @@ func TestSet_WatchesSeveralRevisions(t *testing.T) {
 	if err := f.Update(revision("b")); err != nil {
 		t.Fatal(err)
 	}
-	if s, err := f.Snapshot(t.Context(), revision("b")); err != nil || namesOf(s, "maps") != "b/two" {
+	if s, err := f.Snapshot(t.Context(), revision("b"), &render.ChangeFilter{}); err != nil || namesOf(s, "maps") != "b/two" {
 		t.Errorf("Snapshot() of the remaining revision = %v, %v; want its cache to be kept", s, err)
 	}
-	if _, err := f.Snapshot(t.Context(), revision("a")); !errors.Is(err, ErrNotSynced) {
+	if _, err := f.Snapshot(t.Context(), revision("a"), &render.ChangeFilter{}); !errors.Is(err, ErrNotSynced) {
 		t.Errorf("Snapshot() of the removed revision: error = %v, want ErrNotSynced", err)
 	}
 }

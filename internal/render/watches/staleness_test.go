@@ -20,6 +20,7 @@ import (
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/rest"
 
+	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -119,7 +120,7 @@ func testStaleResource(t *testing.T, watches bool) {
 		if changed && changes.Load() == before {
 			t.Errorf("%s: no change was reported", what)
 		}
-		s, err := inputs.Snapshot(ctx, resources)
+		s, err := inputs.Snapshot(ctx, resources, &render.ChangeFilter{})
 		if err != nil || namesOf(s, "maps") != "edge/a" {
 			t.Errorf("%s: Snapshot() = %s, %v", what, namesOf(s, "maps"), err)
 		}

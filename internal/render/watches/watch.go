@@ -24,6 +24,7 @@ import (
 	"k8s.io/klog/v2"
 	"k8s.io/utils/ptr"
 
+	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/internal/util/watcherrors"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -40,6 +41,8 @@ type watch struct {
 	resource v1alpha1.WatchedResource
 	config   Config
 	cancel   context.CancelFunc
+	// standby means that the watch caches only names, and so provides no snapshot. See Config.Standby.
+	standby bool
 	// references replaces the informers if the resource selects the Secrets that Ingresses name.
 	references *referenceWatch
 
@@ -50,8 +53,11 @@ type watch struct {
 	// creatable is true if discovery initially listed the create verb. If the verb disappears
 	// later, the CRD is being deleted along with all its objects.
 	creatable bool
-	// cachedList is the result of the last call of list, or nil if an object has changed since.
-	cachedList []*unstructured.Unstructured
+	// entries are those of the last call of list, or nil if an object has changed since.
+	entries []*entry
+	// wanted has the groups of those entries. A value is true once any snapshot has included the group, so that the
+	// snapshots of two template revisions do not pack each other's inputs.
+	wanted map[render.Group]bool
 
 	// deleted is true if objects were deleted since the last discovery request.
 	deleted atomic.Bool
@@ -127,27 +133,65 @@ func (w *watch) informer(namespace string) cache.SharedIndexInformer {
 		cache.ToListWatcherWithWatchListSemantics(source, w.config.Client), &unstructured.Unstructured{}, 0, cache.Indexers{})
 	// These calls fail only on an informer that has already been started.
 	_, _ = informer.AddEventHandler(cache.ResourceEventHandlerFuncs{
-		AddFunc: func(any) {
-			w.forgetList()
-			w.config.Changed()
-		},
-		UpdateFunc: func(before, after any) {
-			w.forgetList()
-			if !isIngressStatusUpdate(before, after) {
-				w.config.Changed()
-			}
-		},
-		DeleteFunc: func(any) {
+		AddFunc:    func(added any) { w.onChange(nil, added) },
+		UpdateFunc: w.onChange,
+		DeleteFunc: func(deleted any) {
 			w.deleted.Store(true)
-			w.forgetList()
-			w.config.Changed()
+			if tombstone, ok := deleted.(cache.DeletedFinalStateUnknown); ok {
+				deleted = tombstone.Obj
+			}
+			w.onChange(deleted, nil)
 		},
 	})
-	_ = informer.SetTransform(stripManagedFields)
+	_ = informer.SetTransform(w.toEntry)
 	_ = informer.SetWatchErrorHandlerWithContext(func(ctx context.Context, _ *cache.Reflector, err error) {
 		klog.FromContext(ctx).V(2).Info("Watch ended, will retry", "resource", w.name, "err", err)
 	})
 	return informer
+}
+
+// toEntry is the informer's transform. It may be called again with its own result.
+func (w *watch) toEntry(object any) (any, error) {
+	o, ok := object.(*unstructured.Unstructured)
+	if !ok {
+		return object, nil
+	}
+	e := &entry{namespace: o.GetNamespace(), name: o.GetName(), resourceVersion: o.GetResourceVersion()}
+	if !w.standby {
+		stripManagedFields(o)
+		e.group = render.GroupOf(o)
+		e.holdsStoredInputs = holdsStoredInputs(o)
+		e.object = o
+	}
+	return e, nil
+}
+
+// onChange calls Changed if a change may affect an input. Each argument is an entry or nil.
+func (w *watch) onChange(before, after any) {
+	w.mu.Lock()
+	w.entries = nil
+	old := w.packUnlessInput(before)
+	updated := w.packUnlessInput(after)
+	w.mu.Unlock()
+	isForeign := old == nil && updated == nil
+	isStatusUpdate := old != nil && updated != nil && isIngressStatusUpdate(old, updated)
+	if !isForeign && !isStatusUpdate {
+		w.config.Changed()
+	}
+}
+
+// packUnlessInput packs an entry that is known not to be an input, and returns nil. Otherwise it returns the object. A
+// new group counts as an input until a snapshot has decided. w.mu must be held.
+func (w *watch) packUnlessInput(cached any) *unstructured.Unstructured {
+	e, ok := cached.(*entry)
+	if !ok {
+		return nil
+	}
+	if isWanted, isKnown := w.wanted[e.group]; isKnown && !isWanted {
+		e.pack()
+		return nil
+	}
+	return e.content()
 }
 
 // listWatch returns the requests of one namespace's informer. An informer retries failures by itself and keeps serving
@@ -201,9 +245,7 @@ func fallsBackToList(options metav1.ListOptions, err error) bool {
 
 // isIngressStatusUpdate reports whether only the status of an Ingress changed, and it has an address. The controller
 // writes the status of every new Ingress, and that must not trigger another render.
-func isIngressStatusUpdate(before, after any) bool {
-	old := before.(*unstructured.Unstructured)
-	updated := after.(*unstructured.Unstructured)
+func isIngressStatusUpdate(old, updated *unstructured.Unstructured) bool {
 	if updated.GetKind() != "Ingress" {
 		return false
 	}
@@ -221,12 +263,8 @@ func isIngressStatusUpdate(before, after any) bool {
 // fieldManagerKey is the key in an object's metadata that replaces managedFields.
 const fieldManagerKey = "fieldManager"
 
-// stripManagedFields is an informer transform that saves memory. It keeps only the name of the last writer.
-func stripManagedFields(object any) (any, error) {
-	o, ok := object.(*unstructured.Unstructured)
-	if !ok {
-		return object, nil
-	}
+// stripManagedFields saves memory. It keeps only the name of the last writer.
+func stripManagedFields(o *unstructured.Unstructured) {
 	metadata, _ := o.Object["metadata"].(map[string]any)
 	entries, _ := metadata["managedFields"].([]any)
 	for _, entry := range entries {
@@ -237,7 +275,6 @@ func stripManagedFields(object any) (any, error) {
 		metadata[fieldManagerKey] = manager
 	}
 	delete(metadata, "managedFields")
-	return object, nil
 }
 
 // FieldManagerOf returns the last writer of a watched object, or "" if that is not known. See convert.LastWriters.
@@ -256,9 +293,9 @@ func (w *watch) recordRequest(ctx context.Context, namespace string, err error) 
 
 func isExpired(err error) bool { return apierrors.IsResourceExpired(err) || apierrors.IsGone(err) }
 
-// objects returns the cached objects in no particular order, or an error if the cache is
+// objects returns the cached inputs in no particular order, or an error if the cache is
 // incomplete or cannot be trusted.
-func (w *watch) objects(ctx context.Context) ([]*unstructured.Unstructured, error) {
+func (w *watch) objects(ctx context.Context, filter *render.ChangeFilter) ([]*unstructured.Unstructured, error) {
 	w.mu.Lock()
 	informers := w.informers
 	creatable := w.creatable
@@ -271,7 +308,7 @@ func (w *watch) objects(ctx context.Context) ([]*unstructured.Unstructured, erro
 	if problem != nil {
 		notSynced = fmt.Errorf("%w: %w", ErrNotSynced, problem)
 	}
-	if len(informers) == 0 {
+	if len(informers) == 0 || w.standby {
 		return nil, notSynced
 	}
 	for _, informer := range informers {
@@ -279,7 +316,7 @@ func (w *watch) objects(ctx context.Context) ([]*unstructured.Unstructured, erro
 			return nil, notSynced
 		}
 	}
-	out := w.list()
+	out := w.list(filter)
 	if creatable && w.deleted.Swap(false) {
 		if err := w.checkStillServed(ctx); err != nil {
 			w.deleted.Store(true)
@@ -289,21 +326,54 @@ func (w *watch) objects(ctx context.Context) ([]*unstructured.Unstructured, erro
 	return out, nil
 }
 
-// list returns the objects of all informers. Their order stays the same until one of them changes,
-// so that comparing two snapshots can skip an unchanged resource.
-func (w *watch) list() []*unstructured.Unstructured {
+// list returns the objects that the filter includes, and packs those that no filter has included. Their order stays the
+// same until an object changes, so that comparing two snapshots can skip an unchanged resource.
+func (w *watch) list(filter *render.ChangeFilter) (objects []*unstructured.Unstructured) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.cachedList == nil {
-		for _, informer := range w.informers {
-			for _, object := range informer.GetStore().List() {
-				if o := object.(*unstructured.Unstructured); !holdsStoredInputs(o) {
-					w.cachedList = append(w.cachedList, o)
-				}
+	if w.entries == nil {
+		w.readEntries()
+	}
+	included := make(map[render.Group]bool, len(w.wanted))
+	for group, wasWanted := range w.wanted {
+		included[group] = filter.Includes(group)
+		w.wanted[group] = wasWanted || included[group]
+	}
+	for _, e := range w.entries {
+		if included[e.group] {
+			e.unpack()
+			objects = append(objects, e.object)
+		} else if !w.wanted[e.group] {
+			e.pack()
+		}
+	}
+	return slices.Clip(objects)
+}
+
+// readEntries fills w.entries from the informers, and forgets the groups that have become empty. w.mu must be held.
+func (w *watch) readEntries() {
+	wanted := make(map[render.Group]bool, len(w.wanted))
+	for _, informer := range w.informers {
+		for _, cached := range informer.GetStore().List() {
+			if e := cached.(*entry); !e.holdsStoredInputs {
+				w.entries = append(w.entries, e)
+				wanted[e.group] = w.wanted[e.group]
 			}
 		}
 	}
-	return slices.Clip(w.cachedList)
+	w.wanted = wanted
+}
+
+// get returns a cached object, whether or not it is an input, or nil.
+func (w *watch) get(name cache.ObjectName) *unstructured.Unstructured {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, informer := range w.informers {
+		if cached, found, _ := informer.GetStore().GetByKey(name.String()); found { // reading a cache cannot fail
+			return cached.(*entry).content()
+		}
+	}
+	return nil
 }
 
 // holdsStoredInputs reports whether a leader stores its inputs in o. If that were an input too, each write would cause
@@ -311,12 +381,6 @@ func (w *watch) list() []*unstructured.Unstructured {
 func holdsStoredInputs(o *unstructured.Unstructured) bool {
 	_, labeled, _ := unstructured.NestedFieldNoCopy(o.Object, "metadata", "labels", v1alpha1.LabelInputsFor)
 	return labeled && o.GetKind() == "Secret"
-}
-
-func (w *watch) forgetList() {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.cachedList = nil
 }
 
 // worstError returns the ongoing failure to report, preferring permanent errors over transient

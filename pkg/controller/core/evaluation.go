@@ -2,6 +2,7 @@ package core
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"time"
 
@@ -242,7 +243,15 @@ func (m *Machine) proposal(ev *evaluation, cluster render.Snapshot) render.Snaps
 			held.Insert(key)
 		}
 	}
-	objects := cluster.With(m.undoneChanges(ev))
+	undone := m.undoneChanges(ev)
+	if ev.hasTemplate() {
+		// An edit may have moved an Ingress to a class that the new template lacks. Its old revision must not return,
+		// because the edit would no longer close its paths.
+		maps.DeleteFunc(undone, func(key Key, old *Object) bool {
+			return old != nil && old.GetKind() == "Ingress" && find(cluster, key) == nil
+		})
+	}
+	objects := cluster.With(undone)
 	for resource, kind := range objects {
 		// Snapshot.With has put all replaced revisions into Held. Those that have not failed are only waiting.
 		kind.Held, kind.Waiting = sliceutil.Partition(kind.Held, func(o *Object) bool { return held.Has(render.KeyOf(resource, o)) })

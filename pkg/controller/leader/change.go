@@ -125,6 +125,26 @@ func (last lastRecorded) changedObjects(objects render.Snapshot) []render.Object
 	})
 }
 
+// withoutScopeChanges corrects the changes of objects that have entered or left the scope of a template revision. For
+// example, an Ingress that has moved to another class was edited and not deleted, and its Service has not changed at all.
+func (r *revisions) withoutScopeChanges(template string, changes []render.ObjectChange) (corrected []render.ObjectChange) {
+	filter := r.byHash[template].filter
+	for _, c := range changes {
+		mayBeCause := true
+		switch {
+		case c.Old == nil:
+			mayBeCause = filter.IsNeeded(c.New)
+		case c.New == nil:
+			c.New = r.inputs.watches.Excluded(c.Key, filter)
+			mayBeCause = c.New == nil || core.ContentHash(c.New) != core.ContentHash(c.Old)
+		}
+		if mayBeCause {
+			corrected = append(corrected, c)
+		}
+	}
+	return corrected
+}
+
 // changedServices returns the routed Services that were created, or whose selector, ports or type changed. That sends
 // requests to other pods, although the output may stay the same.
 func changedServices(changes []render.ObjectChange, routed render.ServiceBackends) (causes []fencing.ChangeCause) {

@@ -134,7 +134,7 @@ func (in *InputSources) load(ctx context.Context, rev *revision) core.Source {
 	source := core.Source{Template: rev.hash, Spec: rev.specHash}
 	err := rev.err
 	if err == nil {
-		source.Objects, err = in.snapshot(ctx, rev.spec)
+		source.Objects, err = in.snapshot(ctx, rev)
 	}
 	if err == nil {
 		source.Objects = rev.filter.Apply(source.Objects, in.watches.Accepted(), time.Now())
@@ -150,12 +150,12 @@ func (in *InputSources) load(ctx context.Context, rev *revision) core.Source {
 	return source
 }
 
-func (in *InputSources) snapshot(ctx context.Context, spec *v1alpha1.HAProxyTemplateConfigSpec) (render.Snapshot, error) {
-	objects, err := in.watches.Snapshot(ctx, watches.Of(spec))
+func (in *InputSources) snapshot(ctx context.Context, rev *revision) (render.Snapshot, error) {
+	objects, err := in.watches.Snapshot(ctx, watches.Of(rev.spec), rev.filter)
 	if err != nil {
 		return nil, err
 	}
-	documents, err := in.documents.Documents(spec.HTTPResources)
+	documents, err := in.documents.Documents(rev.spec.HTTPResources)
 	if errors.Is(err, httpsource.ErrTooLarge) {
 		return objects, &render.Error{Reason: render.ReasonTooLarge, Err: err}
 	} else if err != nil {

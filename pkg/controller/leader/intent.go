@@ -36,6 +36,8 @@ type intentWriter struct {
 	position fencing.Position
 	// templateCauses tells the change log why one template revision has replaced another.
 	templateCauses func(before, after string) []fencing.ChangeCause
+	// objectCauses selects the changed objects that the change log may name.
+	objectCauses func(template string, changes []render.ObjectChange) []render.ObjectChange
 	// removed are the protected paths that this term has stopped serving.
 	removed []access.Removed
 	// inputs are the references to the stored inputs in the last confirmed intent, and writtenAt is
@@ -95,7 +97,7 @@ func (w *intentWriter) sync(ctx, renderCtx context.Context, record core.Record, 
 	if !strict {
 		described.Origin = w.deltas.origin(described.Position)
 	}
-	removed := w.addChangeLog(&described, record, output, changes, services)
+	removed := w.addChangeLog(&described, record, output, w.objectCauses(record.Template, changes), services)
 	err := w.term.Record(ctx, described)
 	// A write that fails, for example with a timeout, may still have stored both the output and the canary.
 	w.unconfirmed = err != nil

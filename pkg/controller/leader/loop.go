@@ -94,6 +94,7 @@ func newLoop(t *Term, r *replica.Replica, rendering *Rendering, template types.U
 	}
 	l.usage = status.NewUsageReporter(l.builder, t.reporter.Status, t.reporter.Metrics)
 	l.intent.templateCauses = l.revisions.causesOf
+	l.intent.objectCauses = l.revisions.withoutScopeChanges
 	return l
 }
 
