@@ -68,6 +68,7 @@ func newPreviewCommand(o *options) *cobra.Command {
 			if !o.allNamespaces {
 				request.Namespace = *o.config.Namespace
 			}
+			request.Validate = func(values map[string]any) error { return previewio.ValidateSettings(cmd.Context(), values) }
 			request.Now = time.Now()
 			in, err := o.previewInput(cmd.Context(), &request)
 			if err != nil {

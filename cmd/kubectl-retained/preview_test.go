@@ -9,9 +9,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"sigs.k8s.io/yaml"
 
+	"github.com/holdfast-project/holdfast/internal/ingress"
 	"github.com/holdfast-project/holdfast/internal/ingress/preview"
 )
 
@@ -384,7 +386,7 @@ func TestPreview_ReadsCluster(t *testing.T) {
 		"ingress-nginx-controller": nginxConfigMap("global-auth-url: hunter2"),
 	}
 	for _, tc := range []struct{ forbidden, flags, want string }{
-		{want: "1 a=differs SecretNotFound GlobalProtection controller=GlobalProtection"},
+		{want: "1 a=differs GlobalProtection controller=GlobalProtection"},
 		{forbidden: "/a/secrets /old/configmaps /services", want: "2 a=works"},
 		{forbidden: "/secrets /configmaps v1/ingresses /apps", flags: "-n a", want: "2 a=works"},
 		{forbidden: "v1/ingresses", want: "3"},
@@ -408,5 +410,94 @@ func TestPreview_ReadsCluster(t *testing.T) {
 			t.Errorf("with %q forbidden: result = %q, want %q", tc.forbidden, got, tc.want)
 		}
 		server.Close()
+	}
+}
+
+func TestPreview_FailsOnlyForNoticeableDifferences(t *testing.T) {
+	nginx := nginxController("--v=2")
+	config := func(data string) string { return plainIngress + nginxConfigMap(data) }
+	other := func(data string) string {
+		return strings.Replace(nginxConfigMap(data), "ingress-nginx-controller", "other", 1)
+	}
+	secret := func(host string) string {
+		s, err := preview.StandInSecret([]ingress.Dependency{{Hosts: []string{host}}}, time.Now())
+		if err != nil {
+			t.Fatal(err)
+		}
+		return fmt.Sprintf("---\n{apiVersion: v1, kind: Secret, metadata: {namespace: a, name: tls}, stringData: {tls.crt: %q, tls.key: %q}}\n", s.Data["tls.crt"], s.Data["tls.key"])
+	}
+	noSecret := strings.Replace(tlsIngress, "secretName: tls", "", 1)
+	unlisted := strings.Replace(nginxIngress("a/a", "x.example/", "ssl-redirect: 'false'"), "rules:", "tls: [{hosts: [y.example], secretName: tls}], rules:", 1)
+	passthrough := plainIngress + nginxIngress("a/b", "x.example/b", "ssl-passthrough: 'true'")
+	tcp := plainIngress + nginxController("--tcp-services-configmap=old/other")
+	for _, tc := range []struct {
+		name, objects string
+		exit          int
+		text          string
+	}{
+		{"Brotli", config("enable-brotli: 'true'"), 0, "sets enable-brotli"},
+		{"gzip", config("use-gzip: 'true', gzip-types: '*'"), 0, "sets use-gzip"},
+		{"logs and traces", config("disable-access-log: 'true', enable-opentelemetry: 'true', main-snippet: 'env A;', ssl-ecdh-curve: auto"), 0, "sets main-snippet"},
+		{"GeoIP in logs", config("use-geoip2: 'true', log-format-upstream: $geoip2_city"), 0, "sets use-geoip2"},
+		{"GeoIP in a header", config("use-geoip2: 'true', proxy-set-headers: old/other") + other("X-City: $geoip2_city"), 1, "set the supported headers"},
+		{"GeoIP in a rule", config("use-geoip2: 'true', server-snippet: 'if ($geoip2_city) { return 403; }'"), 1, "would be lost"},
+		{"GeoIP in an annotation", nginxIngress("a/a", "x.example/", "configuration-snippet: 'proxy_set_header A $geoip2_city;'"), 1, "refused: 1"},
+		{"full chain", config("compute-full-forwarded-for: 'true', use-forwarded-headers: 'true'"), 1, "X-Original-Forwarded-For"},
+		{"full chain without effect", config("compute-full-forwarded-for: 'true'"), 0, "sets compute-full-forwarded-for"},
+		{"authentication option without effect", config("global-auth-method: GET"), 0, "sets global-auth-method"},
+		{"original URI", config("proxy-add-original-uri-header: 'true'"), 1, "sets proxy-add-original-uri-header"},
+		{"no certificate", noSecret + nginx, 0, "no secretName"},
+		{"default certificate", noSecret + nginxController("--default-ssl-certificate=a/b"), 1, "differs: 1"},
+		{"certificate of another host", tlsIngress + secret("y.example") + nginx, 0, "not valid for host"},
+		{"unlisted host without a certificate", unlisted + secret("y.example") + nginx, 0, "no trusted certificate"},
+		{"unlisted host with a certificate", unlisted + secret("x.example") + nginx, 1, "no trusted certificate"},
+		{"unlisted host with an unknown certificate", unlisted + nginx, 1, "no trusted certificate"},
+		{"unused passthrough", passthrough + nginx, 1, "kubectl annotate ingress -n a b nginx.ingress.kubernetes.io/ssl-passthrough-\n"},
+		{"beside unused passthrough", passthrough + nginxController("--enable-ssl-passthrough=false"), 1, "works: 1"},
+		{"passthrough", passthrough + nginxController("--enable-ssl-passthrough"), 1, "set backend-protocol"},
+		{"no TCP services", tcp + other(""), 0, ""},
+		{"TCP services", tcp + other("'22': 'a/git:22'"), 1, "--tcp-services"},
+		{"unknown TCP services", tcp, 1, "--tcp-services"},
+		{"watched namespace", plainIngress + nginxController("--watch-namespace=a"), 0, "--watch-namespace"},
+		{"unwatched namespace", plainIngress + nginxController("--watch-namespace=b"), 1, "--watch-namespace"},
+		{"unused topology", plainIngress + nginx + webService("ports: [{port: 80}], trafficDistribution: PreferSameZone"), 0, ""},
+		{"annotation of another controller", strings.Replace(plainIngress, "team: x", "nginx.org/client-max-body-size: 1m", 1), 0, "client-max-body-size"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			exit, out, errOut := runPlugin(t, tc.objects, "kubectl-retained", "preview", "-f", "-")
+			if exit != tc.exit || !strings.Contains(out, tc.text) {
+				t.Errorf("exit code = %d, want %d and %q in:\n%s%s", exit, tc.exit, tc.text, out, errOut)
+			}
+		})
+	}
+}
+
+// --values checks a file against the CRD, so the second run would exit with 3 for values that it does not admit.
+func TestPreview_PrintsSafeAndValidValues(t *testing.T) {
+	const balancer = "hsts: 'true', hsts-max-age: '600', proxy-real-ip-cidr: 10.0.0.0/8, "
+	for _, tc := range []struct {
+		name, objects, want, unwanted string
+		exit                          int
+	}{
+		{"default backend", nginxController("--default-backend-service=a/web") + webService("ports: [{port: 81}, {port: 80}]"), "port: 81", "port: 80", 0},
+		{"unknown default backend", nginxController("--default-backend-service=$(POD_NAMESPACE)/pages"), "service: pages", "POD", 0},
+		{"HSTS behind a balancer", nginxConfigMap(balancer + "use-forwarded-headers: 'true'"), "X-Forwarded-Host", "max-age=", 0},
+		{"HSTS with real addresses", nginxConfigMap(balancer + "enable-real-ip: 'true'"), "HSTS", "max-age=", 0},
+		{"variable", nginxController("--default-ssl-certificate=$(NS)/a, --default-backend-service=a/$(NAME)"), "defaultCertificate", "$(", 1},
+		{"repeated versions", nginxConfigMap("ssl-protocols: " + strings.Repeat("TLSv1.3 ", 5)), "TLSv1.3", "Differs", 0},
+		{"long ciphers", nginxConfigMap("ssl-ciphers: " + strings.Repeat("A", 5000)), "Differs: ssl-ciphers", "AAA", 1},
+		{"address with a zone", nginxConfigMap("enable-real-ip: 'true', proxy-real-ip-cidr: 'fe80::1%eth0'"), "Differs: enable-real-ip", "eth0", 1},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			_, out, _ := runPlugin(t, plainIngress+tc.objects, "kubectl-retained", "preview", "-f", "-", "-o", "values")
+			if !strings.Contains(out, tc.want) || strings.Contains(out, tc.unwanted) {
+				t.Errorf("want %q and not %q in:\n%s", tc.want, tc.unwanted, out)
+			}
+			values := t.TempDir() + "/values.yaml"
+			write(t, values, out)
+			if exit, out, errOut := runPlugin(t, plainIngress+tc.objects, "kubectl-retained", "preview", "-f", "-", "--values", values); exit != tc.exit {
+				t.Errorf("with the values: exit code = %d, want %d:\n%s%s", exit, tc.exit, out, errOut)
+			}
+		})
 	}
 }

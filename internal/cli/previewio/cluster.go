@@ -84,7 +84,7 @@ func skipForbidden(in *preview.Input, err error, subject string) error {
 }
 
 // readConfigMaps reads the ConfigMaps of ingress-nginx, or all ConfigMaps if their names are unknown. It then reads
-// the ConfigMaps with custom headers that their settings refer to.
+// the ConfigMaps with headers or TCP and UDP services that it refers to.
 func readConfigMaps(ctx context.Context, c *cli.Cluster, request *preview.Request, in *preview.Input) (err error) {
 	configMaps := in.ConfigMapNames(request)
 	if len(configMaps) == 0 {
@@ -93,8 +93,8 @@ func readConfigMaps(ctx context.Context, c *cli.Cluster, request *preview.Reques
 	for _, name := range configMaps {
 		err = errors.Join(err, skipForbidden(in, getInto(ctx, c, "configmaps", name, &in.ConfigMaps), "the ConfigMaps of namespace "+name.Namespace))
 	}
-	for _, name := range in.MissingConfigMaps() {
-		err = errors.Join(err, skipForbidden(in, getInto(ctx, c, "configmaps", name, &in.ConfigMaps), "the headers in "+name.String()))
+	for _, name := range in.MissingConfigMaps(request) {
+		err = errors.Join(err, skipForbidden(in, getInto(ctx, c, "configmaps", name, &in.ConfigMaps), name.String()))
 	}
 	return err
 }

@@ -52,6 +52,15 @@ func ParseSettings(ctx context.Context, content []byte) (map[string]any, error) 
 	return values, err
 }
 
+// ValidateSettings returns an error unless the CRD admits the fields that set the given template values.
+func ValidateSettings(ctx context.Context, values map[string]any) error {
+	fields, err := library.Fields(values)
+	if err != nil {
+		return err
+	}
+	return templateschema.Validate(ctx, map[string]any{"ingress": fields}, nil)
+}
+
 // chartValues returns the YAML of the chart's values that set the given template values.
 func chartValues(values map[string]any) ([]byte, error) {
 	fields, err := library.Fields(values)

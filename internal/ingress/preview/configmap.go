@@ -21,6 +21,8 @@ type globalSetting struct {
 	fix string
 	// protects is true if requests that the setting denies could reach the applications.
 	protects bool
+	// unnoticed is true if visitors and applications work the same without the setting, so that it gets only a note.
+	unnoticed bool
 	// isOverridden reports whether the annotations of an Ingress replace the key. It is nil if none can.
 	isOverridden func(i *networkingv1.Ingress, key string) bool
 	// isReplaced reports whether the operator has set an equivalent option, so that the key needs no finding. It may be nil.
@@ -59,16 +61,23 @@ var globalSettings = []globalSetting{
 	{keys: "ssl-redirect", harmless: []string{"true"}, fix: sameAnnotation},
 	{keys: "hsts hsts-preload", harmless: off, fix: "set hsts"},
 	{keys: "add-headers proxy-set-headers hide-headers", fix: "include the ConfigMap that it names in the input, or set the supported headers in spec.ingress.defaults, within the limits of a header snippet"},
-	{keys: "ssl-protocols ssl-ciphers ssl-ecdh-curve", harmless: []string{"tlsv1.2 tlsv1.3"}, fix: "set versions and ciphers in spec.ingress.tls; other TLS options need a custom template"},
+	{keys: "ssl-protocols ssl-ciphers ssl-ecdh-curve", harmless: []string{"tlsv1.2 tlsv1.3", "auto"}, fix: "set versions and ciphers in spec.ingress.tls; other TLS options need a custom template"},
 	{keys: "limit-req-status-code limit-conn-status-code", harmless: []string{"503"}, fix: "choose one rateLimitStatus"},
 	{keys: keyCustomErrors + " " + keyDisableErrors, harmless: off, fix: sameAnnotation},
 	{keys: "keep-alive", harmless: []string{"65"}, fix: "set keepAliveSeconds to a number from 1 to 99999"},
 	{keys: headerSizeKeys},
-	{keys: "disable-access-log", harmless: off},
+	{keys: "disable-access-log gzip-types", harmless: off, unnoticed: true},
+	{keys: "use-gzip enable-brotli", harmless: off, unnoticed: true, fix: "set spec.ingress.traffic.compressedTypes to compress responses with gzip"},
+	// A rule or a header that uses the variables of GeoIP has its own finding.
+	{keys: "use-geoip use-geoip2 enable-opentelemetry main-snippet", harmless: off, unnoticed: true, fix: noSuchSetting},
+	{keys: keyFullChain, harmless: off, fix: "X-Forwarded-For has only the verified client, so let applications read the chain from X-Original-Forwarded-For, and remove the key"},
+	{keys: "global-auth-signin global-auth-signin-redirect-param global-auth-request-redirect", fix: "correct it and global-auth-url, and repeat the preview"},
 	{keys: "no-auth-locations no-tls-redirect-locations", harmless: []string{"/.well-known/acme-challenge"}, fix: "give these paths an Ingress of their own"},
-	{keys: "limit-rate enable-opentelemetry proxy-redirect-from proxy-cookie-domain proxy-cookie-path", harmless: off, isOverridden: hasAnnotation, fix: noSuchSetting},
-	{keys: "use-gzip enable-brotli service-upstream use-geoip2 main-snippet stream-snippet", harmless: off, fix: noSuchSetting},
+	{keys: "limit-rate proxy-redirect-from proxy-cookie-domain proxy-cookie-path", harmless: off, isOverridden: hasAnnotation, fix: noSuchSetting},
+	{keys: "service-upstream stream-snippet proxy-add-original-uri-header", harmless: off, fix: noSuchSetting},
 }
+
+const keyFullChain = "compute-full-forwarded-for"
 
 const (
 	sameAnnotation = "set the annotation of the same name on each Ingress that needs it"
@@ -105,21 +114,29 @@ func (p *preview) compareConfigMap(c *corev1.ConfigMap) {
 		}
 	}
 
+	hasBalancer := p.noteBalancer(validData)
+
 	// In reverse alphabetical order, global-auth-url precedes the keys that are invalid without it.
 	for _, key := range slices.Backward(slices.Sorted(maps.Keys(c.Data))) {
 		s := settingOf(key)
 		isHeaderSize := headerSizeIn(c, key) > 0 // see compareHeaderSizes
 		isHarmless := !slices.Contains(s.keysIn(c), key)
-		if isHeaderSize || isHarmless {
+		couldTurnOnHSTS := hasBalancer && strings.HasPrefix(key, "hsts")
+		if isHeaderSize || isHarmless || couldTurnOnHSTS {
 			continue
+		}
+		if required := requiredKey(key); required != "" {
+			value := strings.ToLower(validData[required])
+			s.unnoticed = value == "" || slices.Contains(off, value)
+			s.protects = s.protects && !s.unnoticed
 		}
 		wanted := p.in.translate(validData, key)
 		values := merged(p.report.Values, wanted)
-		_, err := parse.OptionsFrom(values)
-		if err != nil && s.fix == sameAnnotation {
-			s.fix = correctValue // err may quote the value, so it is not reported
+		isInvalid := wanted != nil && !p.isValid(values)
+		if isInvalid && s.fix == sameAnnotation {
+			s.fix = correctValue
 		}
-		isTranslated := err == nil && wanted != nil && validData[key] != ""
+		isTranslated := !isInvalid && wanted != nil && validData[key] != ""
 		if isTranslated {
 			p.report.Values = values
 			s.fix = "install the chart with the file that -o values prints"
@@ -139,6 +156,17 @@ func (p *preview) compareConfigMap(c *corev1.ConfigMap) {
 	}
 }
 
+// requiredKey returns the key without which ingress-nginx ignores another one, or "".
+func requiredKey(key string) string {
+	if strings.HasPrefix(key, "global-auth-") {
+		return "global-auth-url"
+	}
+	if key == keyFullChain {
+		return "use-forwarded-headers"
+	}
+	return ""
+}
+
 // settingOf returns a copy of the entry of globalSettings for a key. An unknown key gets an entry without a fix.
 func settingOf(key string) globalSetting {
 	for _, s := range globalSettings {
@@ -154,7 +182,7 @@ func (p *preview) noteOmitted(key string, s *globalSetting) {
 	switch r := p.report; {
 	case s.protects:
 		r.Omissions = slices.Insert(r.Omissions, 0, fmt.Sprintf("PROTECTION LOST: %s; %s", key, s.fix))
-	case s.fix != "":
+	case s.fix != "" && !s.unnoticed:
 		r.Omissions = append(r.Omissions, fmt.Sprintf("Differs: %s; %s", key, s.fix))
 	default:
 		r.NotCarriedOver = slices.Insert(r.NotCarriedOver, 0, key)
@@ -164,7 +192,7 @@ func (p *preview) noteOmitted(key string, s *globalSetting) {
 // reportSetting reports a key once for the fleet. If annotations can replace a protection, only some Ingresses lose it,
 // so it is also reported on those.
 func (p *preview) reportSetting(c *corev1.ConfigMap, key string, s *globalSetting) {
-	f := Finding{Differs, findingSetting, fmt.Sprintf("%s sets %s, which the fleet's settings lack", configMapObject(c), key), s.fix}
+	f := Finding{differsIf(!s.unnoticed), findingSetting, fmt.Sprintf("%s sets %s, which the fleet's settings lack", configMapObject(c), key), s.fix}
 	if s.protects {
 		f.Reason = findingProtection
 		f.Message += ", so any protection in it would be lost"

@@ -67,6 +67,12 @@ func (in *Input) controllers(r *Request) (out []map[string]string) {
 	return out
 }
 
+// mayHaveFlag is false only if ingress-nginx was found, and runs without the flag.
+func (p *preview) mayHaveFlag(name string) bool {
+	hasFlag := func(flags map[string]string) bool { return flags[name] != "" && flags[name] != "false" }
+	return len(p.controllers) == 0 || slices.ContainsFunc(p.controllers, hasFlag)
+}
+
 // ConfigMapNames returns the ConfigMaps that the workloads of ingress-nginx name for their settings.
 func (in *Input) ConfigMapNames(r *Request) (out []model.Object) {
 	for _, flags := range in.controllers(r) {
@@ -92,14 +98,13 @@ func mayConfigureIngressNginx(c *corev1.ConfigMap) bool {
 
 // compareController reports the flags and settings of ingress-nginx that Holdfast does not read.
 func (p *preview) compareController() {
-	controllers := p.in.controllers(&p.Request)
-	if len(controllers) == 0 {
+	if len(p.controllers) == 0 {
 		p.notChecked("the flags of ingress-nginx, such as --default-ssl-certificate, because its Deployment or DaemonSet was not found")
 	}
-	for _, flags := range controllers {
+	for _, flags := range p.controllers {
 		p.compareFlags(flags)
 	}
-	p.reportClassless(slices.ContainsFunc(controllers, func(flags map[string]string) bool { return isTrue(flags["--watch-ingress-without-class"]) }))
+	p.reportClassless(slices.ContainsFunc(p.controllers, func(flags map[string]string) bool { return isTrue(flags["--watch-ingress-without-class"]) }))
 
 	configMaps := p.findConfigMaps()
 	p.noteBodyLimits(configMaps)
@@ -142,6 +147,14 @@ func (p *preview) compareFlags(flags map[string]string) {
 	if namespace, name, ok := strings.Cut(flags["--default-ssl-certificate"], "/"); ok && p.options.DefaultCertificate.Name == "" {
 		p.report.SuggestedSettings["defaultCertificate"] = map[string]any{"namespace": namespace, "name": name}
 	}
+	if namespace, name, ok := strings.Cut(flags["--default-backend-service"], "/"); ok && p.options.DefaultBackend.Service == "" {
+		p.report.SuggestedSettings["defaultBackend"] = map[string]any{"namespace": namespace, "service": name, "port": p.firstPort(namespace, name)}
+	}
+	isEmpty := func(flag string) bool {
+		entries := p.in.entriesOf(flags[flag])
+		return entries != nil && len(entries) == 0
+	}
+	isUnwatched := func(i *networkingv1.Ingress) bool { return i.Namespace != flags["--watch-namespace"] }
 	const onlyHTTP = "expose those ports with Services of their own"
 	const allNamespaces = "make sure that no other namespace has Ingresses of the class that must stay unserved"
 	for _, flag := range []struct {
@@ -150,16 +163,28 @@ func (p *preview) compareFlags(flags map[string]string) {
 	}{
 		{"--default-ssl-certificate", "set defaultCertificate to that Secret", p.options.DefaultCertificate.Name != ""},
 		{"--default-backend-service", "set defaultBackend to that Service, which then serves unknown hosts", p.options.DefaultBackend.Service != ""},
-		{"--tcp-services-configmap", onlyHTTP, false},
-		{"--udp-services-configmap", onlyHTTP, false},
+		{"--tcp-services-configmap", onlyHTTP, isEmpty("--tcp-services-configmap")},
+		{"--udp-services-configmap", onlyHTTP, isEmpty("--udp-services-configmap")},
 		{"--watch-namespace", allNamespaces, false},
 		{"--watch-namespace-selector", allNamespaces, false},
 		{"--annotations-prefix", "rename the annotations, or their protections may be lost", flags["--annotations-prefix"] == "nginx.ingress.kubernetes.io"},
 	} {
 		if flags[flag.name] != "" && !flag.handled {
-			p.addGlobal(Finding{Differs, findingSetting, fmt.Sprintf("ingress-nginx runs with %s=%s", flag.name, flags[flag.name]), flag.fix})
+			isNoticeable := flag.name != "--watch-namespace" || slices.ContainsFunc(p.ingresses, isUnwatched)
+			p.addGlobal(Finding{differsIf(isNoticeable), findingSetting, fmt.Sprintf("ingress-nginx runs with %s=%s", flag.name, flags[flag.name]), flag.fix})
 		}
 	}
+}
+
+// firstPort returns the port of a Service that ingress-nginx uses for its default backend.
+func (p *preview) firstPort(namespace, name string) int32 {
+	for _, s := range p.in.Services {
+		if s.Namespace == namespace && s.Name == name && len(s.Spec.Ports) > 0 {
+			return s.Spec.Ports[0].Port
+		}
+	}
+	p.notChecked("the port of the default backend, because its Service was not found; it is assumed to be 80")
+	return 80
 }
 
 // reportClassless reports the Ingresses without a class that Holdfast would not serve. servedBefore is true if

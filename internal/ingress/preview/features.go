@@ -48,14 +48,40 @@ func (p *preview) suggestBuffering(configMaps []*corev1.ConfigMap) {
 	}
 	const message = "unlike ingress-nginx, the fleet does not wait for request bodies, so slow clients can occupy all workers of a server such as gunicorn"
 	const fix = "set " + keyRequestBuffering + `: "on" in spec.ingress.defaults.annotations`
-	p.addGlobal(Finding{Works, findingBuffering, message, fix})
+	p.noteWithValues(findingBuffering, message, fix)
+}
+
+// noteBalancer reports whether a load balancer may terminate TLS, and notes what differs in that case.
+func (p *preview) noteBalancer(data map[string]string) bool {
+	usesHeaders := isTrue(data["use-forwarded-headers"])
+	if usesHeaders {
+		p.noteWithValues(findingSetting, "ingress-nginx takes the host for applications and redirects from X-Forwarded-Host, but Holdfast uses Host", "let the load balancer keep the Host header")
+	}
+	hasBalancer := usesHeaders || isTrue(data["enable-real-ip"]) || trustsProxies(&p.options)
+	if hasBalancer && data["hsts"] != "false" {
+		p.noteWithValues(findingSetting, "HSTS is not carried over, because ingress-nginx sends none if a load balancer terminates TLS, but Holdfast would",
+			"set spec.ingress.tls.hsts only if responses have Strict-Transport-Security today")
+	}
+	return hasBalancer
+}
+
+// noteWithValues adds a note for the fleet, which is also printed with the chart values.
+func (p *preview) noteWithValues(reason, message, fix string) {
+	p.addGlobal(Finding{Works, reason, message, fix})
 	p.report.Omissions = append(p.report.Omissions, "Note: "+message+"; "+fix)
 }
 
-// notePassthrough warns that removing or waiving ssl-passthrough alone can send plain HTTP to a TLS port.
+const flagPassthrough = "--enable-ssl-passthrough"
+
+// notePassthrough warns that removing or waiving ssl-passthrough alone can send plain HTTP to a TLS port, unless
+// ingress-nginx ignores the annotation.
 func (p *preview) notePassthrough() {
 	for _, i := range p.ingresses {
-		if isTrue(annotation(i, "ssl-passthrough")) {
+		asks := isTrue(annotation(i, "ssl-passthrough"))
+		if asks && !p.mayHaveFlag(flagPassthrough) {
+			p.resultOf(i).add(Finding{Works, findingPassthrough, "ssl-passthrough has no effect today, because ingress-nginx runs without " + flagPassthrough,
+				fmt.Sprintf("kubectl annotate ingress -n %s %s nginx.ingress.kubernetes.io/ssl-passthrough-", i.Namespace, i.Name)})
+		} else if asks {
 			p.resultOf(i).add(Finding{Works, findingPassthrough, "without ssl-passthrough, the proxy terminates TLS: provide a certificate and, if the Service expects TLS, set backend-protocol to HTTPS or GRPCS, " +
 				"or give the pods their own load balancer if they verify client certificates", ""})
 		}
@@ -113,6 +139,9 @@ func (p *preview) checkExternalNames() {
 
 // checkTopology reports the Services that ask for nearby endpoints.
 func (p *preview) checkTopology() {
+	if !p.mayHaveFlag("--enable-topology-aware-routing") {
+		return
+	}
 	prefersNearby := map[model.Object]bool{}
 	for _, s := range p.in.Services {
 		mode := cmp.Or(s.Annotations[corev1.DeprecatedAnnotationTopologyAwareHints], s.Annotations[corev1.AnnotationTopologyMode])

@@ -88,7 +88,8 @@ func (p *preview) collectLocations() map[string][]location {
 func (p *preview) compareHostWide(host string, locations []location) {
 	for _, name := range []string{"server-snippet", "ssl-ciphers", "ssl-passthrough", "auth-tls-secret"} {
 		at := slices.IndexFunc(locations, func(l location) bool { return annotation(l.owner, name) != "" && annotation(l.owner, name) != "false" })
-		if at < 0 {
+		hasNoEffect := name == "ssl-passthrough" && !p.mayHaveFlag(flagPassthrough)
+		if at < 0 || hasNoEffect {
 			continue
 		}
 		source := locations[at].owner
@@ -155,22 +156,36 @@ func (p *preview) compareRedirects(host string, locations []location) {
 // reportNoCertificate reports the Ingresses that expect HTTPS on a host without a certificate, unless they have a
 // finding that explains it.
 func (p *preview) reportNoCertificate(host string, locations []location) {
+	hasHost := func(r networkingv1.IngressRule) bool { return strings.EqualFold(r.Host, host) }
+	certifies := func(i *networkingv1.Ingress) bool {
+		return slices.ContainsFunc(i.Spec.Rules, hasHost) && p.nginxMayCertify(i, host)
+	}
 	for _, l := range locations {
 		result := p.resultOf(l.owner)
 		explained := slices.ContainsFunc(result.Findings, func(f Finding) bool {
-			return f.Verdict == Refused || f.Reason == string(model.ReasonSecretNotFound) || f.Reason == string(model.ReasonCertificateInvalid)
+			concernsSecret := f.Reason == string(model.ReasonSecretNotFound) || f.Reason == string(model.ReasonCertificateInvalid)
+			return f.Verdict == Refused || (f.Verdict == Differs && concernsSecret)
 		})
 		if explained {
 			continue
 		}
 		switch {
 		case len(l.owner.Spec.TLS) > 0 && host != model.AnyHost, hasAnnotation(l.owner, "auth-tls-secret"):
-			// ingress-nginx uses any certificate of the Ingress that is valid for the host.
-			result.add(Finding{Differs, findingNoCertificate, fmt.Sprintf("host %s gets no trusted certificate", host),
+			isLoss := hasAnnotation(l.owner, "auth-tls-secret") || slices.ContainsFunc(p.ingresses, certifies)
+			result.add(Finding{differsIf(isLoss), findingNoCertificate, fmt.Sprintf("host %s gets no trusted certificate", host),
 				"list the host in spec.tls of an Ingress in the namespace that owns it, or set defaultCertificate"})
 		case isTrue(annotation(l.owner, "force-ssl-redirect")) && !trustsProxies(&p.options):
 			result.add(Finding{Differs, findingNoCertificate, fmt.Sprintf("host %s is redirected to HTTPS, but gets no trusted certificate", host),
 				"set defaultCertificate or, if a load balancer terminates TLS, add it to trustedProxies"})
 		}
 	}
+}
+
+// nginxMayCertify reports whether ingress-nginx may have a certificate for an Ingress: its default, a Secret that Holdfast
+// could not parse, or one that covers host, which may be empty. ingress-nginx tries all Secrets of an Ingress for each host.
+func (p *preview) nginxMayCertify(i *networkingv1.Ingress, host string) bool {
+	return p.mayHaveFlag("--default-ssl-certificate") || slices.ContainsFunc(i.Spec.TLS, func(entry networkingv1.IngressTLS) bool {
+		pair, mayExist := p.keyPairs[model.Object{Kind: "Secret", Namespace: i.Namespace, Name: entry.SecretName}]
+		return mayExist && (pair == nil || pair.Covers(host))
+	})
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/admit"
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/ingress/parse"
+	"github.com/holdfast-project/holdfast/internal/ingress/secrets"
 )
 
 // Input has the objects of a cluster or of files.
@@ -49,6 +50,8 @@ type Request struct {
 	Namespace string
 	// Settings are the values of the Ingress library's templates. They may be nil.
 	Settings map[string]any
+	// Validate checks values against the CRD before they are suggested. It may be nil.
+	Validate func(values map[string]any) error
 	Now      time.Time
 }
 
@@ -65,6 +68,12 @@ func (r *Request) Options() (parse.Options, error) {
 	return options, nil
 }
 
+// isValid reports whether both the controller and the CRD accept some settings.
+func (r *Request) isValid(values settings) bool {
+	_, err := parse.OptionsFrom(values)
+	return err == nil && (r.Validate == nil || r.Validate(values) == nil)
+}
+
 // preview is the working state from which a MigrationReport is built.
 type preview struct {
 	Request
@@ -72,9 +81,13 @@ type preview struct {
 	options parse.Options
 	// ingresses are the Ingresses of the class, oldest first.
 	ingresses []*networkingv1.Ingress
-	decision  *ingress.Result
-	results   map[model.Object]*Ingress
-	report    *MigrationReport
+	// controllers has the flags of each installation of ingress-nginx.
+	controllers []map[string]string
+	// keyPairs has an entry for each Secret that may exist. It is nil if the Secret is unknown or Holdfast cannot use it.
+	keyPairs map[model.Object]*secrets.KeyPair
+	decision *ingress.Result
+	results  map[model.Object]*Ingress
+	report   *MigrationReport
 }
 
 // Run previews the Ingresses of the requested class. It returns an error if the settings are invalid or no Ingress matches.
@@ -85,6 +98,7 @@ func Run(in *Input, request Request) (*MigrationReport, error) {
 	}
 	p := &preview{
 		Request: request, in: in, options: options, ingresses: in.Select(&request), results: map[model.Object]*Ingress{},
+		controllers: in.controllers(&request), keyPairs: map[model.Object]*secrets.KeyPair{},
 		report: &MigrationReport{
 			Class: request.Class, Controller: []Finding{}, NotChecked: append([]string{}, in.Unread...), Incomplete: len(in.Unread) > 0,
 			Summary: map[Compatibility]int{Works: 0, Differs: 0, Refused: 0}, SuggestedSettings: map[string]any{},
@@ -123,6 +137,12 @@ func (p *preview) summarize() (*MigrationReport, error) {
 	for option, entries := range p.decision.MissingEntries(p.Namespace) {
 		if err := unstructured.SetNestedStringSlice(p.report.SuggestedSettings, entries, strings.Split(option, ".")...); err != nil {
 			return nil, fmt.Errorf("suggesting %s: %w", option, err)
+		}
+	}
+	for _, option := range slices.Sorted(maps.Keys(p.report.SuggestedSettings)) {
+		if !p.isValid(settings{"ingress": settings{option: p.report.SuggestedSettings[option]}}) {
+			delete(p.report.SuggestedSettings, option)
+			p.report.Omissions = append(p.report.Omissions, "Differs: the input gives no valid value for "+option+"; set it yourself")
 		}
 	}
 	p.report.Values = merged(settings{"ingress": p.report.SuggestedSettings}, p.report.Values)
@@ -249,8 +269,9 @@ func (p *preview) verdictOf(problem model.Problem) Compatibility {
 	case problem.Reason == model.ReasonAnnotationIgnored:
 		return Works
 	case problem.Reason == model.ReasonAnnotationNotApplied:
-		// ingress-nginx also ignores annotations with its former prefix, so they make no difference.
-		if strings.HasPrefix(problem.Annotation, "ingress.kubernetes.io/") || slices.Contains(unnoticedByClients, problem.Annotation) {
+		// ingress-nginx also ignores annotations with other prefixes, so they make no difference.
+		isForeign := problem.Annotation != "" && !strings.HasPrefix(problem.Annotation, "nginx.ingress.kubernetes.io/")
+		if isForeign || slices.Contains(unnoticedByClients, problem.Annotation) {
 			return Works
 		}
 		return Differs
@@ -258,6 +279,11 @@ func (p *preview) verdictOf(problem model.Problem) Compatibility {
 		return Refused
 	case problem.Reason == model.ReasonSecretNotFound && problem.Kind == "Ingress" && p.options.DefaultCertificate.Name != "":
 		return Works // both controllers serve the default certificate
+	case problem.Reason == model.ReasonSecretNotFound, problem.Reason == model.ReasonCertificateInvalid:
+		nginxMayDoBetter := func(i *networkingv1.Ingress) bool { return objectOf(i) == problem.Object && p.nginxMayCertify(i, "") }
+		if problem.Kind == "Ingress" && !slices.ContainsFunc(p.ingresses, nginxMayDoBetter) {
+			return Works // clients get no trusted certificate today either
+		}
 	case problem.Reason == model.ReasonHostMissing:
 		return Works // ingress-nginx serves no certificate for a host without a rule either
 	case problem.Reason == model.ReasonHostTaken:

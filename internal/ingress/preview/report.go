@@ -17,6 +17,14 @@ const (
 	Refused Compatibility = "refused"
 )
 
+// differsIf returns Differs for a lost protection, or for something that a visitor or an application would notice.
+func differsIf(isNoticeable bool) Compatibility {
+	if isNoticeable {
+		return Differs
+	}
+	return Works
+}
+
 func (v Compatibility) rank() int { return slices.Index([]Compatibility{Works, Differs, Refused}, v) }
 
 // MigrationReport is the result of a preview, and the JSON output of the plugin. It quotes no Secret, snippet or ConfigMap value.

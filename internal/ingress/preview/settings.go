@@ -10,6 +10,9 @@ import (
 // settings are some values of the Ingress library's templates, as decoded JSON.
 type settings = map[string]any
 
+// exactSet is a list to which the operator must not add entries, because they would weaken a protection.
+type exactSet []string
+
 // defaultsOf returns the settings that set ingress.defaults.FIELD to value.
 func defaultsOf(field string, value any) settings {
 	return settings{"ingress": settings{"defaults": settings{field: value}}}
@@ -42,12 +45,14 @@ func includes(have, want any) bool {
 	case settings:
 		inner, _ := have.(settings)
 		for key, value := range want {
-			allowsOtherVersions := key == "tlsVersions" && !includes(value, inner[key])
-			if allowsOtherVersions || !includes(inner[key], value) {
+			if !includes(inner[key], value) {
 				return false
 			}
 		}
 		return true
+	case exactSet:
+		list := listOf(strings.Join(want, " "))
+		return includes(have, list) && includes(list, have)
 	case []any:
 		list, _ := have.([]any)
 		for _, entry := range want {

@@ -36,6 +36,7 @@ func (p *preview) withStandIns() (*ingress.Input, error) {
 	for _, s := range p.in.Secrets {
 		parsed := secrets.Parse(s)
 		given.Insert(parsed.Object)
+		p.keyPairs[parsed.Object] = parsed.Pair
 		out.Secrets = append(out.Secrets, parsed)
 	}
 	// needed has the uses of each object that gets a stand-in. shown has, by kind, those objects that the report counts.
@@ -66,6 +67,7 @@ func (p *preview) withStandIns() (*ingress.Input, error) {
 			out.Services = append(out.Services, StandInService(uses))
 			continue
 		}
+		p.keyPairs[name] = nil
 		secret, err := StandInSecret(uses, p.Now)
 		if err != nil {
 			return nil, fmt.Errorf("creating a stand-in for %s: %w", name, err)

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/ingress/parse"
@@ -65,11 +66,11 @@ func (in *Input) translate(data map[string]string, key string) settings {
 			return defaultsOf("exemptPaths", listOf(value))
 		}
 	case "proxy-set-headers":
-		return defaultHeaders("requestHeaders", in.headersIn(value))
+		return defaultHeaders("requestHeaders", in.entriesOf(value))
 	case "add-headers":
-		return defaultHeaders("responseHeaders", in.headersIn(value))
+		return defaultHeaders("responseHeaders", in.entriesOf(value))
 	case "hide-headers":
-		return defaultHeaders("responseHeaders", hiddenHeaders(value, in.headersIn(data["add-headers"])))
+		return defaultHeaders("responseHeaders", hiddenHeaders(value, in.entriesOf(data["add-headers"])))
 	case "limit-req-status-code", "limit-conn-status-code":
 		// Holdfast has one status for both limits. If the keys differ, limit-req-status-code wins.
 		if winner := cmp.Or(data["limit-req-status-code"], value); value == winner {
@@ -109,19 +110,19 @@ var (
 // The default ciphers of ingress-nginx rule them out.
 func translateTLSVersions(protocols, ciphers string) settings {
 	needsTLS12 := ciphers == "" || addsNoOldSuite.MatchString(ciphers) || forbidsOldSuites.MatchString(ciphers)
-	var versions []any
+	versions := sets.New[string]()
 	for version := range strings.FieldsSeq(protocols) {
 		if version == "TLSv1" {
 			version = "TLSv1.0"
 		}
 		if version >= "TLSv1.2" || !needsTLS12 {
-			versions = append(versions, version)
+			versions.Insert(version)
 		}
 	}
 	if len(versions) == 0 {
 		return nil
 	}
-	return settings{"tlsVersions": versions}
+	return settings{"tlsVersions": exactSet(sets.List(versions))}
 }
 
 func translateHSTS(data map[string]string) settings {
@@ -181,26 +182,31 @@ func hiddenHeaders(names string, added settings) settings {
 	return headers
 }
 
-// headersIn returns the headers in the ConfigMap "namespace/name", or nil if it is not in the input.
-func (in *Input) headersIn(name string) settings {
+// entriesOf returns the data of the ConfigMap "namespace/name" with lower-case keys, or nil if it is not in the input.
+func (in *Input) entriesOf(name string) settings {
 	at := slices.IndexFunc(in.ConfigMaps, func(c *corev1.ConfigMap) bool { return c.Namespace+"/"+c.Name == name })
 	if at < 0 {
 		return nil
 	}
-	headers := settings{}
-	for header, value := range in.ConfigMaps[at].Data {
-		headers[strings.ToLower(header)] = strings.TrimSpace(value)
+	entries := settings{}
+	for key, value := range in.ConfigMaps[at].Data {
+		entries[strings.ToLower(key)] = strings.TrimSpace(value)
 	}
-	return headers
+	return entries
 }
 
-// MissingConfigMaps returns the ConfigMaps that add-headers or proxy-set-headers names, but that are not in the input.
-func (in *Input) MissingConfigMaps() (out []model.Object) {
+// MissingConfigMaps returns the ConfigMaps with headers, or with TCP and UDP services, that ingress-nginx uses but the input lacks.
+func (in *Input) MissingConfigMaps(r *Request) (out []model.Object) {
+	var references []string
 	for _, c := range in.ConfigMaps {
-		for _, key := range []string{"add-headers", "proxy-set-headers"} {
-			if namespace, name, ok := strings.Cut(c.Data[key], "/"); ok && in.headersIn(c.Data[key]) == nil {
-				out = append(out, model.Object{Kind: "ConfigMap", Namespace: namespace, Name: name})
-			}
+		references = append(references, c.Data["add-headers"], c.Data["proxy-set-headers"])
+	}
+	for _, flags := range in.controllers(r) {
+		references = append(references, flags["--tcp-services-configmap"], flags["--udp-services-configmap"])
+	}
+	for _, reference := range references {
+		if namespace, name, ok := strings.Cut(reference, "/"); ok && in.entriesOf(reference) == nil {
+			out = append(out, model.Object{Kind: "ConfigMap", Namespace: namespace, Name: name})
 		}
 	}
 	return slices.DeleteFunc(out, func(o model.Object) bool { return !parse.IsValidName(o) })
