@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -209,6 +210,15 @@ func (o *options) cluster() (*cli.Cluster, error) {
 	}
 	cluster.NamespaceFromKubeconfig = !explicit && !o.allNamespaces
 	return cluster, nil
+}
+
+// contextName returns the kubeconfig context of the input, or "" if files or other flags select the input.
+func (o *options) contextName() string {
+	if o.fromFiles() || *o.config.APIServer != "" || *o.config.ClusterName != "" {
+		return ""
+	}
+	kubeconfig, _ := o.config.ToRawKubeConfigLoader().RawConfig() // cluster reports the error
+	return cmp.Or(*o.config.Context, kubeconfig.CurrentContext)
 }
 
 func signalContext(ctx context.Context) (context.Context, context.CancelFunc) {

@@ -192,6 +192,8 @@ func newReportCommand(o *options) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			found.Context = o.contextName()
+			found.Version = cmd.Root().Version
 			var page bytes.Buffer
 			if err := found.WriteHTML(&page, time.Now()); err != nil {
 				return err

@@ -37,6 +37,8 @@ const (
 type page struct {
 	Written   time.Time
 	Live      bool
+	Context   string
+	Version   string
 	Title     string
 	Templates []pageTemplate
 	// NoTemplate is shown if Templates is empty.
@@ -98,6 +100,8 @@ type pageCheckpoint struct {
 // loads no external resources and contains no file content.
 func (s *Status) WriteHTML(out io.Writer, now time.Time) error {
 	p := page{Written: now, Live: s.Report.Input.Live || s.Report.ViewSource != nil, Elsewhere: s.otherTemplates, Notices: s.Report.Notices}
+	p.Context = s.Context
+	p.Version = s.Version
 	p.NoTemplate = noTemplateText(s.Report)
 	p.FleetsUnknown = s.Report.TemplatesUnknown
 	p.ExpiryDays = expiryDays

@@ -37,6 +37,8 @@ type Status struct {
 	// Notices says what is missing from the status or wrong with its input.
 	Notices []string    `json:"notices,omitempty"`
 	Report  *cli.Report `json:"-"`
+	// Context is the kubeconfig context, if it is known, and Version is that of the plugin. The HTML report shows both.
+	Context, Version string `json:"-"`
 	// otherTemplates lists the templates in other namespaces if the selected one has none.
 	otherTemplates []string
 	// permitted says which of the suggested commands the user may run. It is nil if the report was read from files.
