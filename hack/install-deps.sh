@@ -2,7 +2,7 @@
 # Installs the missing Debian packages that the demo and the tests need. With the argument "demo"
 # it installs only what the demo needs. "browser" adds Chromium, and "path-readings" adds Tomcat, Node and nginx.
 # "applications" adds Django, gunicorn and uWSGI, and "protocols" adds testssl.sh.
-# "neighbors" adds Pebble and Prometheus. All other tools are built from Go modules.
+# "neighbors" adds Pebble. All other tools are built from Go modules.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -51,7 +51,7 @@ extract() {
 extract_test_tools() {
 	[[ $only != demo ]] || return 0
 	extract promtool prometheus
-	[[ $only != neighbors ]] || extract prometheus prometheus
+	extract prometheus prometheus
 	extract docker-registry docker-registry
 }
 

@@ -40,9 +40,12 @@ func seriesNames(t *testing.T) map[string]bool {
 
 // panel holds the fields of a Grafana panel that the tests inspect.
 type panel struct {
-	ID      int    `json:"id"`
-	Title   string `json:"title"`
-	Type    string `json:"type"`
+	ID        int    `json:"id"`
+	Title     string `json:"title"`
+	Type      string `json:"type"`
+	Collapsed bool
+	// Panels are those of a collapsed row.
+	Panels  []panel
 	GridPos struct{ X, Y, W, H int }
 	Targets []struct {
 		Expr    string `json:"expr"`
@@ -63,19 +66,71 @@ type panel struct {
 	}
 }
 
-func panels(t *testing.T) []panel {
+type dashboard struct {
+	Panels     []panel
+	Templating struct {
+		List []struct{ Name, AllValue string }
+	}
+}
+
+func readDashboard(t *testing.T) (d dashboard) {
 	t.Helper()
 	raw, err := os.ReadFile(monitoring + "dashboard.json")
 	if err != nil {
 		t.Fatal(err)
 	}
-	var dashboard struct {
-		Panels []panel `json:"panels"`
-	}
-	if err := json.Unmarshal(raw, &dashboard); err != nil {
+	if err := json.Unmarshal(raw, &d); err != nil {
 		t.Fatal(err)
 	}
-	return dashboard.Panels
+	return d
+}
+
+// panels returns all rows and panels, including the collapsed ones.
+func panels(t *testing.T) (all []panel) {
+	t.Helper()
+	for _, p := range readDashboard(t).Panels {
+		all = append(append(all, p), p.Panels...)
+	}
+	return all
+}
+
+func TestDashboard_ShowsVerdictsFirstAndCollapsesInternals(t *testing.T) {
+	shown := readDashboard(t).Panels
+	for i, want := range []string{"Ready", "Rendering", "Serving", "Recoverable"} {
+		if p := shown[i+1]; p.Title != want || p.GridPos.Y != 1 {
+			t.Errorf("panel %d is %q at y=%d, want %q at the top", i+1, p.Title, p.GridPos.Y, want)
+		}
+	}
+	isInternal := false
+	for _, p := range shown {
+		isInternal = isInternal || p.Collapsed
+		if isInternal && (!p.Collapsed || len(p.Panels) == 0) {
+			t.Errorf("%q is not a collapsed row with panels", p.Title)
+		}
+		if !isInternal && p.Type != "stat" && strings.Contains(fmt.Sprint(p.Targets), "holdfast_controller_") {
+			t.Errorf("panel %q shows internals, but is not collapsed", p.Title)
+		}
+	}
+}
+
+func TestDashboard_VariablesSelectIngresses(t *testing.T) {
+	allValues := map[string]string{}
+	for _, variable := range readDashboard(t).Templating.List {
+		allValues[variable.Name] = variable.AllValue
+	}
+	selectors := regexp.MustCompile(`holdfast_agent_ingress_(requests|latency|shed|closed)[^}]*`)
+	for _, label := range []string{"ingress_namespace", "ingress"} {
+		if allValues[label] != ".*" {
+			t.Errorf("there is no variable %s that can select all values", label)
+		}
+		for _, p := range panels(t) {
+			for _, selector := range selectors.FindAllString(fmt.Sprint(p.Targets), -1) {
+				if !strings.Contains(selector, label+`=~"$`+label+`"`) {
+					t.Errorf("panel %q ignores the variable %s", p.Title, label)
+				}
+			}
+		}
+	}
 }
 
 // TestDashboard_UsesDeclaredMetrics checks that some binary declares every metric that the

@@ -26,7 +26,7 @@ type meteredPod struct {
 	t        *testing.T
 	dir      string
 	registry *prometheus.Registry
-	history  *traffic.History
+	metrics  *traffic.Metrics
 }
 
 func newMeteredPod(t *testing.T) *meteredPod {
@@ -42,7 +42,7 @@ func newMeteredPod(t *testing.T) *meteredPod {
 func (p *meteredPod) startAgent() (stop func()) {
 	p.registry = prometheus.NewRegistry()
 	metrics := traffic.NewMetrics(p.registry)
-	p.history = &metrics.History
+	p.metrics = metrics
 	ctx, cancel := context.WithCancel(p.t.Context())
 	var running sync.WaitGroup
 	running.Go(func() {
@@ -188,9 +188,9 @@ func TestIngressLibrary_LinesTellForwardedFromRefused(t *testing.T) {
 				_ = connection.Close()
 				want.Forwarded += tc.forwarded
 				want.Refused += tc.refused
-				for deadline := time.Now().Add(20 * time.Second); pod.history.Total() != want; time.Sleep(20 * time.Millisecond) {
+				for deadline := time.Now().Add(20 * time.Second); pod.metrics.History.Total() != want; time.Sleep(20 * time.Millisecond) {
 					if time.Now().After(deadline) {
-						t.Fatalf("%s: total = %+v, want %+v", tc.name, pod.history.Total(), want)
+						t.Fatalf("%s: total = %+v, want %+v", tc.name, pod.metrics.History.Total(), want)
 					}
 				}
 			}

@@ -379,22 +379,6 @@ func TestIngressLibrary_ReservesConnectionsForProbes(t *testing.T) {
 	}
 }
 
-// HAProxy must export every metric that the Grafana dashboard queries.
-func TestIngressLibrary_ExportsDashboardMetrics(t *testing.T) {
-	p := startIngress(t, renderObjects(t, "").Output)
-	got, _ := ingressProxy{web: filepath.Join(filepath.Dir(p.web), "8405.sock")}.get(t, "http://pod/metrics?scope=frontend&scope=backend")
-	dashboard := rendertest.ReadFile(t, "../../manifests/components/monitoring/dashboard.json")
-	names := regexp.MustCompile(`\bhaproxy_[a-z_]+`).FindAllString(string(dashboard), -1)
-	if len(names) == 0 {
-		t.Error("the dashboard queries no haproxy_ metrics")
-	}
-	for _, name := range names {
-		if !strings.Contains(got, "\n"+name+"{") {
-			t.Errorf("HAProxy has no metric %s:\n%.300s", name, got)
-		}
-	}
-}
-
 func TestIngressLibrary_TLSForUnlistedHosts(t *testing.T) {
 	certificate, key := rendertest.KeyPair(t, "listed.example", "covered.example", "foreign.example", "all.example")
 	objects := ingressYAML(1, "other", "owner", "foreign.example", rootToWeb+"}") + ingressYAML(1, "shop", "all", "all.example", rootToWeb+", tls: [{secretName: tls}]}")

@@ -45,6 +45,16 @@ spec:
         summary: Ingress {{ $labels.ingress_namespace }}/{{ $labels.ingress }} responds with 5xx
         description: '{{ $value | humanizePercentage }} of its requests through the fleet in {{ $labels.namespace }} fail.'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyingressfailing
+    # max_over_time bridges the first minute of new proxies, which have not yet read their routes.
+    - alert: HAProxyIngressClosed
+      expr: max by (namespace, ingress_namespace, ingress) (max_over_time(holdfast_agent_ingress_closed[2m]))
+      for: 5m
+      labels:
+        severity: warning
+      annotations:
+        summary: Ingress {{ $labels.ingress_namespace }}/{{ $labels.ingress }} is closed
+        description: 'The fleet in {{ $labels.namespace }} responds with 403 for some or all of its paths. For the cause, run: kubectl describe servedingress -n {{ $labels.ingress_namespace }} {{ $labels.ingress }}'
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyingressclosed
     # A proxy has as many request slots as connections, and either can run out.
     - alert: HAProxyNearlyFull
       expr: |-

@@ -16,11 +16,11 @@ spec:
       values: [holdfast-controller, holdfast-recovery, holdfast-proxy, holdfast-issuer, holdfast-fleet-issuer]
   podMetricsEndpoints:
   - port: health
-  # HAProxy's own metrics. The server scope is omitted, because it adds hundreds of series per
-  # endpoint.
+  # HAProxy's own metrics. The backend and server scopes are omitted, because they add more than 80
+  # series for each backend and endpoint.
   - port: metrics
     params:
-      scope: [global, frontend, backend]
+      scope: [global, frontend]
 ---
 # The API server's /metrics endpoint requires authorization. Prometheus gets a token that has only
 # that permission.

@@ -175,7 +175,8 @@ const (
 // Action is what happens to a request that Access admits.
 type Action struct {
 	Kind ActionKind
-	// Status replaces 403 if a snippet closes the route on purpose.
+	// Status is the response of a route that is closed although nothing is wrong: by a snippet, or because it would lead
+	// around a protection. Other closed routes respond with 403.
 	Status int `json:",omitempty"`
 	// Suspended marks a route that is closed only until its protections can be enforced, for example until its password
 	// Secret exists. Revision is the Access.Revision with which it will then be served.

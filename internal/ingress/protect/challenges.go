@@ -1,6 +1,7 @@
 package protect
 
 import (
+	"net/http"
 	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/ingress/model"
@@ -25,8 +26,11 @@ func (p *protector) closeExceptChallenge(s *site, r *model.Route) []*model.Route
 		return nil
 	}
 	closeRoute(r)
-	// Add no route if r names no challenge, if it was closed before this call, or if the exact path has a route.
-	if exact.Path.Value == "" || exact.IsClosed() || p.siteFor(s.Host).byKey[exact.Key()] != nil {
+	if exact.Path.Value == "" || exact.IsClosed() {
+		return nil // r names no challenge, or was closed before this call
+	}
+	r.Action.Status = http.StatusForbidden
+	if p.siteFor(s.Host).byKey[exact.Key()] != nil {
 		return nil
 	}
 	return []*model.Route{&exact}

@@ -2,6 +2,7 @@ package protect
 
 import (
 	"math"
+	"net/http"
 	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/ingress/admit"
@@ -114,7 +115,7 @@ func (c closer) protectPath(s *site, draft *parse.Draft) {
 		path = model.Prefix(path.Value)
 		c.shadowUnservedPath(s, draft, path.Value)
 	} else if draft.Loose {
-		c.closePath(s, draft.From, model.Prefix(strings.TrimSuffix(path.Value, "/")))
+		c.closeVariant(s, draft.From, model.Prefix(strings.TrimSuffix(path.Value, "/")))
 	}
 
 	if c.closePath(s, draft.From, path) {
@@ -126,7 +127,7 @@ func (c closer) protectPath(s *site, draft *parse.Draft) {
 	for _, prefix := range urlpath.Respellings(path.Value) {
 		other := model.Prefix(prefix)
 		other.Unscanned = true
-		c.closePath(s, draft.From, other)
+		c.closeVariant(s, draft.From, other)
 	}
 }
 
@@ -149,6 +150,15 @@ func (c closer) shadowUnservedPath(s *site, draft *parse.Draft, literalPrefix st
 		c.recordProtectedTarget(s, draft, prefix)
 	}
 	c.problems.Report(draft.From, model.ReasonPathUnsupported, "host %s: requests that could match the protected path %s get 403", s.Host, model.Quote(draft.Path.Declared))
+}
+
+// closeVariant closes another spelling of a protected path. That is no fault, unless it replaces a route.
+func (c closer) closeVariant(s *site, from model.Origin, path model.Path) {
+	before := len(s.Routes)
+	c.closePath(s, from, path)
+	for _, added := range s.Routes[before:] {
+		added.Action.Status = http.StatusForbidden
+	}
 }
 
 // closePath adds a closed route, which replaces that of a newer Ingress. It reports whether the path is now routed.

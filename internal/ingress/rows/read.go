@@ -38,6 +38,9 @@ func (r Route) IsSuspended() bool {
 	return r.Backend == ClosedBackend && strings.HasPrefix(r.ID, suspendedID)
 }
 
+// IsClosedByFault reports whether the route is closed until someone corrects an object. See model.Action.Status.
+func (r Route) IsClosedByFault() bool { return r.Backend == ClosedBackend && r.flags == "" }
+
 // ServicePort returns a text such as "web:80". It lacks the port if the backend's name was shortened.
 func (r Route) ServicePort() string {
 	name, _, _ := strings.Cut(r.Backend, ".")

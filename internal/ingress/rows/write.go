@@ -226,7 +226,7 @@ func valueOf(r *model.Route, s *settings) routeValue {
 	case a.Suspended:
 		awaitedProtections := a.Revision[:min(len(a.Revision), accessDigestBytes)]
 		v.id = suspendedID + awaitedProtections
-	case a.Status != 0: // a snippet's refusal
+	case a.Status != 0: // closed on purpose
 		v.flags = []string{strconv.Itoa(a.Status)}
 	case !r.IsClosed() && len(s.flags) > 0:
 		v.id = s.id()

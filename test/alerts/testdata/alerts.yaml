@@ -703,6 +703,26 @@ tests:
         description: These requests get 503, because too many others are still open. Usually the application hangs.
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxysheddingrequests
   - {eval_time: 17m, alertname: HAProxySheddingRequests, exp_alerts: []}
+- name: one Ingress is closed until it is corrected, and another waits briefly for its Secret
+  interval: 1m
+  input_series:
+  - series: holdfast_agent_ingress_closed{namespace="edge",pod="a",ingress_namespace="shop",ingress="site"}
+    values: 1x3 stale
+  - series: holdfast_agent_ingress_closed{namespace="edge",pod="b",ingress_namespace="shop",ingress="site"}
+    values: _x5 1x4 stale
+  - series: holdfast_agent_ingress_closed{namespace="edge",pod="a",ingress_namespace="shop",ingress="new"}
+    values: 1x2 stale
+  alert_rule_test:
+  - {eval_time: 4m, alertname: HAProxyIngressClosed, exp_alerts: []}
+  - eval_time: 6m
+    alertname: HAProxyIngressClosed
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: edge, ingress_namespace: shop, ingress: site}
+      exp_annotations:
+        summary: Ingress shop/site is closed
+        description: 'The fleet in edge responds with 403 for some or all of its paths. For the cause, run: kubectl describe servedingress -n shop site'
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyingressclosed
+  - {eval_time: 12m, alertname: HAProxyIngressClosed, exp_alerts: []}
 - name: a fleet keeps changing, and then stops storing checkpoints
   interval: 1m
   input_series:
@@ -764,6 +784,7 @@ tests:
   interval: 1m
   input_series: []
   alert_rule_test:
+  - {eval_time: 30m, alertname: HAProxyIngressClosed, exp_alerts: []}
   - {eval_time: 30m, alertname: HAProxyIngressFailing, exp_alerts: []}
   - {eval_time: 30m, alertname: HAProxyNearlyFull, exp_alerts: []}
   - {eval_time: 30m, alertname: HAProxyCheckpointNotStored, exp_alerts: []}

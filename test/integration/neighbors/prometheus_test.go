@@ -64,12 +64,15 @@ func (c cluster) testPrometheus(t *testing.T) {
 		// A missing Secret appears on the dashboard, but causes no alert.
 		kube(t, "-n", web, "create", "ingress", "no-secret", "--class=holdfast", "--rule=no-secret.example/*=shop:http,tls=missing")
 		t.Cleanup(func() { kube(t, "-n", web, "delete", "ingress", "no-secret") })
+		kube(t, "-n", web, "create", "ingress", "closed", "--class=holdfast", "--rule=closed.example/*=shop:http",
+			"--annotation=nginx.ingress.kubernetes.io/whitelist-source-range=10.0.0.0/33")
+		t.Cleanup(func() { kube(t, "-n", web, "delete", "ingress", "closed") })
 		scale(t, web, "blog", 0)
 		owncluster.Eventually(t, "the blog fails", *waitLimit, func(ctx context.Context) error {
 			return client.expect(ctx, "blog.example", http.StatusServiceUnavailable)
 		})
 		client.keepExpecting(t, "blog.example", http.StatusServiceUnavailable)
-	}, "HAProxyIngressFailing", "HAProxyTemplateHeld")
+	}, "HAProxyIngressClosed", "HAProxyIngressFailing", "HAProxyTemplateHeld")
 	outage("NothingRenders", func(t *testing.T) {
 		blockRendering(t)
 		scale(t, edge, "proxy", 3)
@@ -86,7 +89,7 @@ func (c cluster) testPrometheus(t *testing.T) {
 
 	t.Run("Dashboard", func(t *testing.T) {
 		dashboard := kube(t, "-n", system, "get", "configmap", "holdfast-dashboard", "-o", `jsonpath={.data.holdfast\.json}`)
-		variables := strings.NewReplacer("$namespace", edge, "$__rate_interval", (4 * scrapeInterval).String())
+		variables := strings.NewReplacer("$namespace", edge, "$ingress_namespace", ".*", "$ingress", ".*", "$__rate_interval", (4 * scrapeInterval).String())
 		matches := regexp.MustCompile(`"expr": *("(?:[^"\\]|\\.)*")`).FindAllStringSubmatch(variables.Replace(dashboard), -1)
 		if len(matches) == 0 {
 			t.Fatal("the dashboard has no queries")

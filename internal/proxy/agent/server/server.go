@@ -195,7 +195,7 @@ func (s *Server) Run(ctx context.Context) error {
 	s.agent.traffic.OnOutcomes = s.agent.endpoints.NoteOutcomes
 	group.Go(func() error { return s.agent.traffic.Receive(ctx, s.agent.layout.Run()) })
 	group.Go(func() error {
-		s.agent.traffic.PruneDeleted(ctx, os.DirFS(s.agent.layout.Current()))
+		s.agent.traffic.WatchRoutes(ctx, os.DirFS(s.agent.layout.Current()))
 		return nil
 	})
 	group.Go(func() error {

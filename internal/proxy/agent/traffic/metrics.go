@@ -32,10 +32,13 @@ type Metrics struct {
 	shed     *prometheus.CounterVec
 	latency  *prometheus.HistogramVec
 	dropped  prometheus.Counter
+	closed   *prometheus.GaugeVec
 
 	mu           sync.Mutex
 	owners       map[owner]*series
 	perNamespace map[string]int
+	// closedIngresses have no Service. The capacity of the fleet bounds their number.
+	closedIngresses map[owner]bool
 }
 
 // series has the metrics of one owner.
@@ -69,6 +72,10 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 			Namespace: "holdfast", Subsystem: "agent", Name: "ingress_dropped_lines_total",
 			Help: "Number of responses that are missing from the traffic metrics because HAProxy's buffer was full.",
 		}),
+		closed: in.NewGaugeVec(prometheus.GaugeOpts{
+			Namespace: "holdfast", Subsystem: "agent", Name: "ingress_closed",
+			Help: "1 for each Ingress with a path that responds with 403 because of a fault, such as an invalid annotation. It is updated every minute.",
+		}, []string{"ingress_namespace", "ingress"}),
 		owners:       map[owner]*series{},
 		perNamespace: map[string]int{},
 	}
@@ -139,6 +146,21 @@ func (m *Metrics) add(o owner) *series {
 	m.owners[o] = s
 	m.perNamespace[o.namespace]++
 	return s
+}
+
+// setClosed replaces the closed Ingresses. It does not reset the gauge, because a scrape could then miss a series.
+func (m *Metrics) setClosed(closed map[owner]bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	for o := range m.closedIngresses {
+		if !closed[o] {
+			m.closed.DeleteLabelValues(o.namespace, o.ingress)
+		}
+	}
+	for o := range closed {
+		m.closed.WithLabelValues(o.namespace, o.ingress).Set(1)
+	}
+	m.closedIngresses = closed
 }
 
 // prune deletes the series of owners that have no route. It keeps those that were used since the

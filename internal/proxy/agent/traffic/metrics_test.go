@@ -127,7 +127,7 @@ func TestMetrics_SeriesOfDeletedRoutesGoAway(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		registry := prometheus.NewRegistry()
 		m := NewMetrics(registry)
-		go m.PruneDeleted(t.Context(), fstest.MapFS{"maps/prefix.map": {Data: []byte("shop.example/ b|shop|quiet|web\n")}})
+		go m.WatchRoutes(t.Context(), fstest.MapFS{"maps/prefix.map": {Data: []byte("shop.example/ b|shop|quiet|web\n")}})
 		m.record("200 -- 0 0 b|shop|quiet|web\n200 -- 0 5 b|shop|deleted|web\n")
 		time.Sleep(pruneInterval + time.Second)
 		if gather(t, registry)["deleted,shop,web,2xx"] != 1 {

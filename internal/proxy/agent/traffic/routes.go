@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"k8s.io/klog/v2"
 
@@ -15,8 +16,8 @@ import (
 // pruneInterval is at least the usual scrape interval, so that Prometheus sees the final values of a deleted route.
 const pruneInterval = time.Minute
 
-// PruneDeleted deletes the series of deleted routes until ctx ends. files has HAProxy's current files.
-func (m *Metrics) PruneDeleted(ctx context.Context, files fs.FS) {
+// WatchRoutes calls SyncRoutes periodically until ctx ends. files has HAProxy's current files.
+func (m *Metrics) WatchRoutes(ctx context.Context, files fs.FS) {
 	ticker := time.NewTicker(pruneInterval)
 	defer ticker.Stop()
 	for {
@@ -25,18 +26,16 @@ func (m *Metrics) PruneDeleted(ctx context.Context, files fs.FS) {
 			return
 		case <-ticker.C:
 		}
-		routed, err := readOwners(files)
-		if err != nil {
+		if err := m.SyncRoutes(files); err != nil {
 			klog.FromContext(ctx).Error(err, "Failed to read the routes for the traffic metrics, will retry")
-			continue
 		}
-		m.prune(routed)
 	}
 }
 
-// readOwners returns the metric labels (owners) of the routes and traffic splits in HAProxy's maps. It includes the
-// "_other" labels, under which routes beyond the limits on series are counted.
-func readOwners(files fs.FS) (map[owner]bool, error) {
+// SyncRoutes reads HAProxy's maps, exports the closed Ingresses, and deletes the series of deleted routes and traffic splits.
+func (m *Metrics) SyncRoutes(files fs.FS) error {
+	closed := map[owner]bool{}
+	// Routes beyond the limits on series are counted under the "_other" labels.
 	routed := map[owner]bool{{other, other, other}: true}
 	names, _ := fs.Glob(files, "maps/*") // The pattern is well-formed.
 	for _, name := range names {
@@ -45,17 +44,23 @@ func readOwners(files fs.FS) (map[owner]bool, error) {
 		}
 		content, err := fs.ReadFile(files, name)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		for row := range strings.SplitSeq(string(content), "\n") {
 			key, value, _ := strings.Cut(row, " ")
 			if _, isSplit := rows.ReadSplit(key, value); name == rows.SettingsMap && !isSplit {
 				continue
 			}
-			o := ownerOf(rows.ReadRoute(value))
+			route := rows.ReadRoute(value)
+			o := ownerOf(route)
 			routed[o] = true
 			routed[owner{o.namespace, other, other}] = true
+			if route.IsClosedByFault() && o.ingress != "" && utf8.ValidString(value) {
+				closed[owner{namespace: strings.Clone(o.namespace), ingress: strings.Clone(o.ingress)}] = true
+			}
 		}
 	}
-	return routed, nil
+	m.setClosed(closed)
+	m.prune(routed)
+	return nil
 }
