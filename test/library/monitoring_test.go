@@ -102,7 +102,7 @@ func TestMonitoring_PrometheusNamesClosedIngresses(t *testing.T) {
 	}
 	healthy := startApp(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) })
 	faulty := "---\n{apiVersion: v1, kind: Service, metadata: {namespace: shop, name: guarded, annotations: {haproxy.org/allow-list: x}}, spec: {ports: [{port: 80}]}}\n"
-	statuses := map[string]int{"shop.example/": 401, "unknown.example/": 404}
+	statuses := map[string]int{"shop.example/": 401, "shop.example/../x": 400, "unknown.example/": 404}
 	for _, tc := range []struct {
 		object, target string
 		status         int

@@ -57,7 +57,10 @@ func (p *preview) noteBalancer(data map[string]string) bool {
 	if usesHeaders {
 		p.noteWithValues(findingSetting, "ingress-nginx takes the host for applications and redirects from X-Forwarded-Host, but Holdfast uses Host", "let the load balancer keep the Host header")
 	}
-	hasBalancer := usesHeaders || isTrue(data["enable-real-ip"]) || trustsProxies(&p.options)
+	hasTLS := func(i *networkingv1.Ingress) bool { return len(i.Spec.TLS) > 0 }
+	hasCertificates := p.mayHaveFlag("--default-ssl-certificate") || slices.ContainsFunc(p.ingresses, hasTLS)
+	trustsBalancer := usesHeaders || isTrue(data["enable-real-ip"]) || trustsProxies(&p.options)
+	hasBalancer := trustsBalancer || p.options.TLSAtLoadBalancer || !hasCertificates
 	if hasBalancer && data["hsts"] != "false" {
 		p.noteWithValues(findingSetting, "HSTS is not carried over, because ingress-nginx sends none if a load balancer terminates TLS, but Holdfast would",
 			"set spec.ingress.tls.hsts only if responses have Strict-Transport-Security today")
