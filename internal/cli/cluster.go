@@ -20,6 +20,7 @@ import (
 	"k8s.io/client-go/rest"
 
 	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -29,6 +30,8 @@ import (
 const (
 	// pageSize limits one list response to about 150 MiB, at 1.5 MiB per object.
 	pageSize = 100
+	// inputPageSize is for Services, Ingresses and the like. It is the default of kubectl.
+	inputPageSize = 500
 	// recordPageSize is larger, because change records are small and numerous.
 	recordPageSize = 2000
 	// Client-side rate limit. It is generous because each referenced file may need its own GET.
@@ -115,6 +118,57 @@ func (c *Cluster) VerifyWithoutSecrets(ctx context.Context, namespace string) (*
 	scope := &Cluster{client: c.client, Namespace: namespace, skipped: []string{v1alpha1.KindSecret, inventory.KindPod, inventory.KindEvent}}
 	scope.now.Store(c.now.Load()) // the client records the time only in c, and without it no Lease expires
 	return scope.Verify(ctx)
+}
+
+// Pointers reads the ordinary output of a template into the input, and returns its pointers.
+func (c *Cluster) Pointers(ctx context.Context, in *Input, template string) ([]checkpoint.Pointer, error) {
+	ordinary, err := c.readOutput(ctx, in, checkpoint.OrdinaryName(template))
+	if err != nil {
+		return nil, err
+	}
+	pointers, _ := convert.PointersAndPods(ordinary)
+	return pointers, nil
+}
+
+// readOutput adds one HAProxyCfg to the input.
+func (c *Cluster) readOutput(ctx context.Context, in *Input, name string) (*v1alpha1.HAProxyCfg, error) {
+	resource := ResourceOf(v1alpha1.KindCfg)
+	raw, err := c.GetRaw(ctx, resource.GroupVersion(), c.Namespace, resource.Resource, name)
+	if err != nil {
+		return nil, fmt.Errorf("reading %s %s: %w", resource.Resource, name, err)
+	}
+	object, err := decodeObject(raw, resource, "the cluster")
+	if err != nil {
+		return nil, err
+	}
+	in.objects[ObjectKey{resource.Kind, c.Namespace, name}] = &inputObject{object: object, raw: raw}
+	return object.(*v1alpha1.HAProxyCfg), nil
+}
+
+// VerifySelected adds some checkpoints to the input of Progress and Pointers, and verifies only those. The report's
+// notices and intents count all other checkpoints and files as missing.
+func (c *Cluster) VerifySelected(ctx context.Context, in *Input, selected []checkpoint.Pointer) (*Report, error) {
+	// A list of Secrets saves a request for each pack. The other files are few, and differ between checkpoints.
+	secrets := NewInput(true)
+	err := c.readAll(ctx, secrets, ResourceOf(v1alpha1.KindSecret))
+	if err != nil && !apierrors.IsForbidden(err) {
+		return nil, fmt.Errorf("listing secrets: %w", err)
+	}
+	for _, pointer := range selected {
+		cfg, err := c.readOutput(ctx, in, pointer.Name)
+		if err != nil {
+			return nil, err
+		}
+		for _, id := range ReferencesOf(cfg) {
+			if secret := secrets.objects[id]; secret != nil {
+				in.objects[id] = secret
+			}
+		}
+	}
+	if err := c.readReferenced(ctx, in); err != nil {
+		return nil, err
+	}
+	return Verify(in)
 }
 
 // verifyWithRetry reads and verifies the stored objects, and retries once if the report is not
@@ -247,7 +301,7 @@ func (c *Cluster) ListRaw(ctx context.Context, version schema.GroupVersion, name
 // ListSelected is like ListRaw, with the selectors of options.
 func (c *Cluster) ListSelected(ctx context.Context, version schema.GroupVersion, namespace, resource string, options metav1.ListOptions) ([]json.RawMessage, error) {
 	scope := &Cluster{client: c.client, Namespace: namespace}
-	options.Limit = pageSize
+	options.Limit = inputPageSize
 	return scope.list(ctx, version, resource, options)
 }
 
@@ -421,17 +475,13 @@ func (c *Cluster) findReplacedFiles(ctx context.Context, in *Input) error {
 // currentReferences reads an output again, and returns the files that it references now. It returns none if the output
 // is deleted or forbidden, so that all its absent files count as replaced.
 func (c *Cluster) currentReferences(ctx context.Context, cfg *v1alpha1.HAProxyCfg) ([]ObjectKey, error) {
-	resource := ResourceOf(v1alpha1.KindCfg)
-	raw, err := c.GetRaw(ctx, resource.GroupVersion(), cfg.Namespace, resource.Resource, cfg.Name)
+	scope := &Cluster{client: c.client, Namespace: cfg.Namespace}
+	current, err := scope.readOutput(ctx, NewInput(true), cfg.Name)
 	if apierrors.IsNotFound(err) || apierrors.IsForbidden(err) {
 		return nil, nil
 	}
 	if err != nil {
-		return nil, fmt.Errorf("reading %s %s: %w", resource.Resource, cfg.Name, err)
+		return nil, err
 	}
-	var current v1alpha1.HAProxyCfg
-	if err := json.Unmarshal(raw, &current); err != nil {
-		return nil, fmt.Errorf("decoding %s %s: %w", resource.Resource, cfg.Name, rawinput.DecodeError(err))
-	}
-	return ReferencesOf(&current), nil
+	return ReferencesOf(current), nil
 }

@@ -19,6 +19,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/compare"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/selection"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
@@ -90,7 +92,7 @@ func (c *Command) Rollback(ctx context.Context, ref string) error {
 	if proceed, err := c.approve(ctx, f, shown.target, "Roll back"); !proceed {
 		return err
 	}
-	if c.Confirm != nil {
+	if c.Confirm != nil && !c.isUnchanged(ctx, f) {
 		// While the user was reading, the checkpoint may have been dropped, or a path may have been closed.
 		_, current, err := c.planRollback(ctx, shown.target)
 		if err != nil {
@@ -147,11 +149,12 @@ func (c *Command) removeIgnoredPin(ctx context.Context, f *fleet) error {
 
 // pinID returns the ID of the pinned checkpoint. It returns the pin's value if the checkpoints cannot be read, which must not prevent a resume.
 func (c *Command) pinID(ctx context.Context, f *fleet) string {
-	report, err := c.Cluster.VerifyWithoutSecrets(ctx, f.intent.Namespace)
+	pointers, _ := c.Cluster.Pointers(ctx, f.report.Input, f.intent.Name)
+	pointer, err := selection.ResolvePin(f.pin(), pointers, "")
 	if err != nil {
 		return f.pin()
 	}
-	return report.ID(f.pin())
+	return checkpoint.ShortID(pointer.Checksum)
 }
 
 func (c *Command) printReason(f *fleet) {

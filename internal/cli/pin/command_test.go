@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -41,7 +42,10 @@ func newWorld(t *testing.T) *world {
 	w.server = w.WithoutAPI(t)
 	w.Out = &w.out
 	w.Timeout = time.Minute
+	var mu sync.Mutex
 	w.Cluster = clitest.ClusterOf(t, http.HandlerFunc(func(response http.ResponseWriter, r *http.Request) {
+		mu.Lock()
+		defer mu.Unlock()
 		if r.Method != http.MethodPatch {
 			w.server.Objects = w.Stored()
 			w.server.ServeHTTP(response, r)
@@ -112,6 +116,30 @@ func TestRollback(t *testing.T) {
 			clitest.WantText(t, fmt.Sprint(w.out.String(), err), tc.want)
 			if w.writes != tc.writes {
 				t.Errorf("%d writes, want %d; error: %v", w.writes, tc.writes, err)
+			}
+		})
+	}
+}
+
+func TestRollback_ReadsCheckpointsAgainOnlyAfterChange(t *testing.T) {
+	for name, tc := range map[string]struct {
+		change func(*world)
+		reads  int
+	}{
+		"nothing":     {func(*world) {}, 1},
+		"pointers":    {func(w *world) { slices.Reverse(w.Ordinary.Status.RetainedConfigs) }, 2},
+		"held inputs": {func(w *world) { w.LeaderReport.Held = []fleetstatus.HeldChange{{Input: "template", Reason: "Invalid"}} }, 2},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			w.setPin("")
+			w.whileAsking(func() { tc.change(w) })
+			err := w.Rollback(t.Context(), w.Predecessor.Spec.Checksum[:8])
+			if got := w.server.Count("list secrets"); got != tc.reads {
+				t.Errorf("the files were read %d times, want %d; error: %v", got, tc.reads, err)
+			}
+			if w.server.Count("list haproxycfgs") > 0 {
+				t.Error("all checkpoints were read")
 			}
 		})
 	}

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -48,8 +49,11 @@ func (e *effects) addsRiskTo(shown *effects) bool {
 }
 
 // planRollback finds a usable checkpoint, and compares it with the one that the fleet runs.
-func (c *Command) planRollback(ctx context.Context, ref string) (*fleet, *effects, error) {
-	f, err := c.readWithCheckpoints(ctx)
+func (c *Command) planRollback(ctx context.Context, ref string) (f *fleet, _ *effects, err error) {
+	f = c.readSelected(ctx, ref)
+	if f == nil {
+		f, err = c.readWithCheckpoints(ctx)
+	}
 	if err != nil {
 		return nil, nil, err
 	}
@@ -74,8 +78,12 @@ func (c *Command) planRollback(ctx context.Context, ref string) (*fleet, *effect
 	}
 	from, running, unchecked := runningPlan(f)
 	f.report.CertificateSource = c.Cluster
-	before, beforeErr := f.outputOf(ctx, running, from)
+	var before *compare.Side
+	var beforeErr error
+	var restoring sync.WaitGroup
+	restoring.Go(func() { before, beforeErr = f.outputOf(ctx, running, from) })
 	after, afterErr := f.outputOf(ctx, target.Name, to)
+	restoring.Wait()
 	alignVersions(before, after, from, to)
 	e := &effects{Comparison: compare.Outputs(before, after), target: target.Name, running: running}
 	e.NotChecked = append(e.NotChecked, unchecked...)

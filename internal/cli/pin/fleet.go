@@ -26,6 +26,8 @@ type fleet struct {
 	report   *cli.Report
 	intent   *views.DeploymentIntent
 	template *unstructured.Unstructured
+	// pointers is set only by readSelected.
+	pointers []checkpoint.Pointer
 }
 
 // read returns the fleet without its checkpoints.
@@ -54,6 +56,52 @@ func (c *Command) readWithCheckpoints(ctx context.Context) (*fleet, error) {
 	return f, err
 }
 
+// readSelected returns a fleet with only the checkpoints that a rollback to ref compares. It returns nil if anything is
+// wrong with them, because readWithCheckpoints can then explain that, or find another one to compare with.
+func (c *Command) readSelected(ctx context.Context, ref string) *fleet {
+	f, err := c.read(ctx)
+	if err != nil || inventory.IsStrict(f.template) {
+		return nil
+	}
+	pointers, err := c.Cluster.Pointers(ctx, f.report.Input, f.intent.Name)
+	if err != nil {
+		return nil
+	}
+	var selected []checkpoint.Pointer
+	for i, p := range pointers {
+		isTarget := ref == p.Name || ref == checkpoint.ViewName(p.Name) || strings.HasPrefix(p.Checksum, ref)
+		if i == 0 || isTarget || p.Checksum == f.intended().Checksum {
+			selected = append(selected, p)
+		}
+	}
+	report, err := c.Cluster.VerifySelected(ctx, f.report.Input, selected)
+	if err != nil {
+		return nil
+	}
+	isUnusable := func(found cli.Checkpoint) bool { return checkUsable(found.View) != nil }
+	if _, err := report.Find(ref); err != nil || slices.ContainsFunc(report.Checkpoints, isUnusable) {
+		return nil
+	}
+	f, err = c.selectFleet(ctx, report)
+	if err != nil {
+		return nil
+	}
+	f.pointers = pointers
+	return f
+}
+
+// isUnchanged reports whether a fleet is known to still have the same intended output, pointers and held inputs.
+func (c *Command) isUnchanged(ctx context.Context, seen *fleet) bool {
+	f, err := c.read(ctx)
+	if err != nil || seen.pointers == nil || f.intended() != seen.intended() {
+		return false
+	}
+	pointers, err := c.Cluster.Pointers(ctx, f.report.Input, f.intent.Name)
+	held, _ := f.heldInputs()
+	heldBefore, _ := seen.heldInputs()
+	return err == nil && slices.Equal(pointers, seen.pointers) && slices.Equal(held, heldBefore)
+}
+
 // selectFleet returns the fleet that the user means, or an error if Holdfast does not manage it.
 func (c *Command) selectFleet(ctx context.Context, report *cli.Report) (*fleet, error) {
 	var f *fleet
@@ -77,6 +125,8 @@ func (c *Command) selectFleet(ctx context.Context, report *cli.Report) (*fleet, 
 }
 
 func (f *fleet) String() string { return f.intent.Namespace + "/" + f.intent.Name }
+
+func (f *fleet) intended() checkpoint.OutputID { return f.report.Leases[f.intent].Intent.Output() }
 
 func (f *fleet) pin() string { return f.template.GetAnnotations()[v1alpha1.AnnotationPin] }
 
