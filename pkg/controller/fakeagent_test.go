@@ -3,6 +3,7 @@ package controller
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
@@ -77,6 +78,8 @@ type proxyPods struct {
 	all map[string]*proxyPod
 	// onApply, if set, is called before each apply.
 	onApply func(planID string)
+	// beforeApply is like onApply, but may be set while controllers run.
+	beforeApply atomic.Pointer[func()]
 }
 
 func newProxyPods() *proxyPods {
@@ -97,6 +100,9 @@ func (a *proxyPods) at(address string) *fakeagent.Agent {
 func (a *proxyPods) Apply(ctx context.Context, target client.Target, request client.ApplyRequest) (*api.Result, error) {
 	if a.onApply != nil {
 		a.onApply(request.Manifest.PlanID)
+	}
+	if hook := a.beforeApply.Load(); hook != nil {
+		(*hook)()
 	}
 	return a.Client.Apply(ctx, target, request)
 }

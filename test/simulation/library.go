@@ -63,7 +63,8 @@ func (r release) expand(spec *v1alpha1.HAProxyTemplateConfigSpec, _ string) (*v1
 func (w *world) templateHash() string {
 	expanded, err := w.release.expand(w.spec, namespace)
 	w.must(err)
-	return store.NewRevision(w.spec, library.Digest(expanded)).Hash
+	spec, _ := store.RenderSpec(w.spec)
+	return store.NewRevision(spec, library.Digest(expanded)).Hash
 }
 
 func libraryFaults() []fault {

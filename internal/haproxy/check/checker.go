@@ -129,7 +129,7 @@ func New(binary, dir string) *Checker {
 // It returns an error only if ctx is canceled or if a Rehearsal check is preempted by a more
 // urgent check. Every other failure is reported as an Unknown verdict.
 func (c *Checker) Check(ctx context.Context, output *checkpoint.Output, priority Priority) (Validation, error) {
-	ctx, release, err := c.queue.acquire(ctx, priority)
+	ctx, release, err := c.queue.acquire(ctx, priority, output.PlanID())
 	if err != nil {
 		return Validation{}, err
 	}

@@ -13,7 +13,7 @@ type Priority int
 const (
 	// Recovery is for a checkpoint that pods are about to be started from.
 	Recovery Priority = iota
-	// NewOutput is for an output rendered from the latest inputs.
+	// NewOutput is for an output rendered from the latest inputs, and for a leader's rollback.
 	NewOutput
 	// Isolation is for an output rendered to find out which input is invalid.
 	Isolation
@@ -23,7 +23,7 @@ const (
 
 // queue runs one check at a time. A running check is normally not interrupted, because it has a
 // timeout and its verdict is cached. The exception is a rehearsal, which is canceled when a more
-// urgent check arrives.
+// urgent check arrives, unless that is a recovery of the same plan, which needs its verdict.
 type queue struct {
 	mu sync.Mutex
 	// slots holds the running check, followed by the waiting checks in order.
@@ -32,6 +32,7 @@ type queue struct {
 
 type slot struct {
 	priority Priority
+	planID   string
 	// ready is closed when the check may run. cancel cancels its context.
 	ready  chan struct{}
 	cancel context.CancelFunc
@@ -39,9 +40,9 @@ type slot struct {
 
 // acquire blocks until it is the caller's turn or ctx is canceled. The caller must run the check
 // with the returned context and then call release.
-func (q *queue) acquire(ctx context.Context, priority Priority) (running context.Context, release func(), err error) {
+func (q *queue) acquire(ctx context.Context, priority Priority, planID string) (running context.Context, release func(), err error) {
 	running, cancel := context.WithCancel(ctx)
-	s := &slot{priority: priority, ready: make(chan struct{}), cancel: cancel}
+	s := &slot{priority: priority, planID: planID, ready: make(chan struct{}), cancel: cancel}
 	release = func() {
 		cancel()
 		q.remove(s)
@@ -52,9 +53,11 @@ func (q *queue) acquire(ctx context.Context, priority Priority) (running context
 		at--
 	}
 	q.slots = slices.Insert(q.slots, at, s)
+	first := q.slots[0]
+	needsVerdictOfFirst := priority == Recovery && planID == first.planID
 	if at == 0 {
 		close(s.ready)
-	} else if first := q.slots[0]; first.priority == Rehearsal && priority < Rehearsal {
+	} else if first.priority == Rehearsal && priority < Rehearsal && !needsVerdictOfFirst {
 		first.cancel()
 	}
 	q.mu.Unlock()

@@ -17,7 +17,7 @@ type queueHarness struct {
 
 func (l *queueHarness) enter(ctx context.Context, name string, priority Priority) {
 	go func() {
-		_, release, err := l.queue.acquire(ctx, priority)
+		_, release, err := l.queue.acquire(ctx, priority, "plan")
 		if err != nil {
 			l.order = append(l.order, name+" gave up")
 			return
@@ -79,13 +79,13 @@ func TestQueue_ReleasesSlotGrantedDuringCancellation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := &queue{}
 		for range 50 {
-			_, release, err := q.acquire(t.Context(), NewOutput)
+			_, release, err := q.acquire(t.Context(), NewOutput, "plan")
 			if err != nil {
 				t.Fatalf("acquire() = %v, want a free slot", err)
 			}
 			ctx, cancel := context.WithCancel(t.Context())
 			go func() {
-				if _, release, err := q.acquire(ctx, NewOutput); err == nil {
+				if _, release, err := q.acquire(ctx, NewOutput, "plan"); err == nil {
 					release()
 				}
 			}()
@@ -103,7 +103,7 @@ func TestQueue_ReleasesSlotGrantedDuringCancellation(t *testing.T) {
 func TestQueue_PreemptsRunningRehearsal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := &queueHarness{next: make(chan struct{})}
-		running, release, err := l.queue.acquire(t.Context(), Rehearsal)
+		running, release, err := l.queue.acquire(t.Context(), Rehearsal, "plan")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -123,4 +123,22 @@ func TestQueue_PreemptsRunningRehearsal(t *testing.T) {
 		l.proceed()
 		l.proceed()
 	})
+}
+
+func TestQueue_RecoveryWaitsForRehearsalOfSamePlan(t *testing.T) {
+	for rehearsed, want := range map[string]bool{"plan": false, "other": true} {
+		synctest.Test(t, func(t *testing.T) {
+			l := &queueHarness{next: make(chan struct{})}
+			running, release, err := l.queue.acquire(t.Context(), Rehearsal, rehearsed)
+			if err != nil {
+				t.Fatal(err)
+			}
+			l.enter(t.Context(), "recovery", Recovery)
+			if canceled := running.Err() != nil; canceled != want {
+				t.Errorf("the rehearsal of %q was canceled = %t, want %t", rehearsed, canceled, want)
+			}
+			release()
+			l.proceed()
+		})
+	}
 }

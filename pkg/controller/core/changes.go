@@ -106,7 +106,7 @@ func (m *Machine) pruneQueue() {
 func (v *version) adopt(cluster render.Snapshot) {
 	equal := map[Key]*Object{}
 	for _, d := range cluster.Diff(v.Objects) {
-		if d.Old != nil && ContentHash(d.Old) == ContentHash(d.New) {
+		if d.Old != nil && SameContent(d.Old, d.New) {
 			equal[d.Key] = d.New
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"maps"
+	"reflect"
 	"slices"
 
 	"k8s.io/apimachinery/pkg/types"
@@ -23,9 +24,34 @@ func ContentHash(o *Object) string {
 	case IsStub(o):
 		return string(o.Object[stubField].(stubHash))
 	}
-	hash := sha256.New()
-	_ = json.NewEncoder(hash).Encode(Content(o)) // the content was decoded from JSON
-	return hex.EncodeToString(hash.Sum(nil)[:16])
+	_, hash := EncodeContent(o)
+	return hash
+}
+
+// EncodeContent returns the JSON of an object's Content, and its ContentHash. o must not be a stub.
+func EncodeContent(o *Object) (content []byte, hash string) {
+	content, _ = json.Marshal(Content(o))       // the content was decoded from JSON
+	sum := sha256.Sum256(append(content, '\n')) // stored hashes include the newline
+	return content, hex.EncodeToString(sum[:16])
+}
+
+// SameContent reports whether two revisions have the same ContentHash. It does not encode equal objects.
+func SameContent(a, b *Object) bool {
+	areEqual := a != nil && b != nil && equalJSON(Content(a), Content(b))
+	return areEqual || ContentHash(a) == ContentHash(b)
+}
+
+// equalJSON compares decoded JSON. It avoids reflection on maps, which costs as much as encoding them.
+func equalJSON(a, b any) bool {
+	switch a := a.(type) {
+	case map[string]any:
+		b, ok := b.(map[string]any)
+		return ok && maps.EqualFunc(a, b, equalJSON)
+	case []any:
+		b, ok := b.([]any)
+		return ok && slices.EqualFunc(a, b, equalJSON)
+	}
+	return reflect.DeepEqual(a, b)
 }
 
 // Content returns the fields of an object, except those that change without an edit: the resourceVersion, the last

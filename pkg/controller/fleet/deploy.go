@@ -243,7 +243,12 @@ func (f *Fleet) applyOutput(ctx context.Context, w *podWorker, pod Pod, o *Prepa
 	previous := w.member.output
 	awaitsReload := previous == o && w.member.scheduled
 	f.mu.Unlock()
+	isFirstAttempt := previous == nil && w.minSequence == 0 // a canary also clears the previous output
 	state, err := w.takeKnownState(checked, previous == o)
+	if inherited := f.inherited.Load(); inherited != nil && isFirstAttempt {
+		previous = inherited
+		state, err = f.readInheritedState(ctx, w, target, inherited)
+	}
 	if err != nil {
 		return applyResult{}, err
 	}
@@ -351,6 +356,19 @@ func (f *Fleet) readVerifiedState(ctx context.Context, w *podWorker, target clie
 	}
 	w.verifiedAt = time.Now()
 	f.noteEarlierResults(w, o, state)
+	f.noteState(w, state)
+	return state, nil
+}
+
+// readInheritedState relies on the previous term's last drift check. It returns nil unless the pod runs the inherited
+// output. It does not set w.verifiedAt, so this term's first drift check follows the attempt at once.
+func (f *Fleet) readInheritedState(ctx context.Context, w *podWorker, target client.Target, inherited *Prepared) (*api.State, error) {
+	options := verifiedState
+	options.MaxAge = f.settings.DriftInterval + callTimeout
+	state, err := f.deps.Agents.State(ctx, target, options)
+	if err != nil || !inherited.runsOn(state) {
+		return nil, err
+	}
 	f.noteState(w, state)
 	return state, nil
 }

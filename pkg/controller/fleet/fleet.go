@@ -49,6 +49,8 @@ type Fleet struct {
 	// plan is fetched, so that many pods with the same plan cause only one download.
 	plans         *lru.Cache
 	planFetchLock *semaphore.Weighted
+	// inherited is the argument of Inherit, until all pods run an output of this term.
+	inherited atomic.Pointer[Prepared]
 	// wake triggers pod discovery and recovery.
 	wake wakeup.Signal
 	// progress wakes Drain whenever a pod was synced or removed.
@@ -221,6 +223,20 @@ func (f *Fleet) Deploy(o *Prepared) {
 	}
 }
 
+// Deployed returns the last argument of Deploy, or nil.
+func (f *Fleet) Deployed() *Prepared {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.deployed
+}
+
+// Inherit offers an earlier term's output, which must have a checkpoint. A pod whose state proves that it runs this
+// output gets only the difference from it, as if this term had deployed it.
+func (f *Fleet) Inherit(o *Prepared) {
+	f.plans.Add(o.planProof, o.Plan)
+	f.inherited.Store(o)
+}
+
 // Withdraw stops applying the deployed output, and ends any canary. Call it when the output is about to be
 // reverted: a pod that loaded it in the meantime would lose routes again. Deploy must precede the next canary.
 func (f *Fleet) Withdraw() {
@@ -378,6 +394,7 @@ func (f *Fleet) updateProgress() {
 		}
 	}
 	f.converged = o
+	f.inherited.Store(nil)
 	f.Wake()
 }
 

@@ -120,8 +120,7 @@ func (last lastRecorded) changedObjects(objects render.Snapshot) []render.Object
 		if !isInherited {
 			return false
 		}
-		oldHash := core.ContentHash(c.Old)
-		return oldHash == "" || oldHash == core.ContentHash(c.New)
+		return core.SameContent(c.Old, c.New) || core.ContentHash(c.Old) == ""
 	})
 }
 

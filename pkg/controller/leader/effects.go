@@ -19,6 +19,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/core"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/pkg/controller/health"
+	"github.com/holdfast-project/holdfast/pkg/controller/recovery"
 )
 
 // This file has the parts of the loop that talk to the API server and to the pods. core.Machine asks for that work with
@@ -39,11 +40,13 @@ func (l *loop) compare(ctx context.Context, e core.Compare) core.Compared {
 // readServed returns the routing table, certificates and host owners that the fleet serves. The certificates and owners
 // come from the checkpoint. A recreated template has no checkpoint, so those that this process remembers are used.
 func (l *loop) readServed(ctx context.Context, e core.ReadServed) core.ServedRead {
-	found, err := l.recovery.Served(ctx, e.Canary)
+	if err := l.readCheckpoints(ctx); err != nil {
+		return core.ServedRead{Err: err}
+	}
+	found, err := l.recovery.Served(ctx, e.Canary, l.checkpoints)
 	if err != nil {
 		return core.ServedRead{Err: err}
 	}
-	l.rememberCheckpoint(found.Checkpoint)
 	served := l.served.load()
 	served.Table = found.Table
 	served.Owners, err = l.withUndoneOwners(ctx, served.Owners)
@@ -188,6 +191,7 @@ func (l *loop) deploy(ctx, renderCtx context.Context, e core.Record) error {
 	l.store.Recorded()
 	l.served.storeReport(&e.Output.Ingresses)
 	l.knowsServed = true
+	l.checkpoints = recovery.Checkpoints{}
 	return nil
 }
 
@@ -234,6 +238,9 @@ func (l *loop) isConclusive(report core.QueueReport, isRecorded bool) bool {
 // announceResult tells recovery, the publisher and the operator whether there is a usable output. blocked may be nil
 // only if the term has recorded an output.
 func (l *loop) announceResult(ctx context.Context, blocked *build.Failure) {
+	if blocked == nil || blocked.Reason != string(fleetstatus.ReasonInputsLoading) {
+		l.decided.Raise()
+	}
 	l.recovery.SetBlocked(blocked != nil)
 	if blocked != nil && !l.revisions.policy().PublishesWhileBlocked() {
 		l.publisher.Block()

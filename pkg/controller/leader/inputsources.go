@@ -100,6 +100,8 @@ type revision struct {
 	spec   *v1alpha1.HAProxyTemplateConfigSpec
 	// hash and specHash are the fields Template and Spec of core.Source.
 	hash, specHash string
+	// expandedFrom is the hash of the user's spec, if this release has expanded it. digest is that of the expansion.
+	expandedFrom, digest string
 	// outdated means that the revision has another release's Ingress library. It is neither expanded nor compiled.
 	outdated bool
 	// renderer and filter are nil if err is set.
@@ -113,9 +115,9 @@ type revision struct {
 // compile compiles a revision of template.
 func compile(template *v1alpha1.HAProxyTemplateConfig, stored *store.Revision, expanded expansion) *revision {
 	spec := expanded.spec
-	rev := &revision{stored: stored, spec: spec, hash: stored.Hash, firstSeen: time.Now()}
+	rev := &revision{stored: stored, spec: spec, hash: stored.Hash, digest: expanded.digest, firstSeen: time.Now()}
 	if spec.Ingress != nil {
-		_, rev.specHash = store.RenderSpec(stored.Spec)
+		rev.specHash = store.SpecHash(stored.Spec)
 	}
 	if err := cmp.Or(expanded.err, httpsource.Validate(spec.HTTPResources)); err != nil {
 		rev.err = &render.Error{Reason: render.ReasonTemplateInvalid, Err: err}

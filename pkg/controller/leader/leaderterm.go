@@ -25,6 +25,12 @@ import (
 // the receipts of the other pods from being published.
 const flushReserve = 4 * time.Second
 
+// handoverTime is how long a process keeps its last output for the next term. A follower does not need it.
+const handoverTime = 10 * time.Second
+
+// maxRehearsalDelay bounds how long rehearsals leave the CPU to a term's first deployment.
+const maxRehearsalDelay = 20 * time.Second
+
 // Rendering is the state that a process keeps for rendering, from one term to the next.
 type Rendering struct {
 	Library Library
@@ -39,6 +45,9 @@ type Rendering struct {
 	SizeLimit int
 	// MinCheckpointInterval is passed to publish.Settings.
 	MinCheckpointInterval time.Duration
+
+	// handedOver is the output of a term that has just ended, if it has a checkpoint. A rollback starts from it.
+	handedOver atomic.Pointer[fleet.Prepared]
 }
 
 // driver chooses the outputs of a Term, and passes a status.State to its reporters.
@@ -59,6 +68,9 @@ type Term struct {
 	store         *store.Store
 	reporter      *status.Reporter
 	fleetReporter *status.FleetReporter
+	rendering     *Rendering
+	// decided is raised when the driver has deployed an output, or has found that it cannot.
+	decided wakeup.Signal
 
 	// driverCtx ends when a drain starts, ahead of the term. driverDone is closed when the driver has stopped.
 	driverCtx  context.Context
@@ -68,7 +80,7 @@ type Term struct {
 
 // NewTerm returns a term that renders, or that applies the template's pin. ctx is the term's context.
 func NewTerm(ctx context.Context, r *replica.Replica, rendering *Rendering, template *v1alpha1.HAProxyTemplateConfig, term *election.Term) *Term {
-	t := &Term{driverDone: make(chan struct{})}
+	t := &Term{rendering: rendering, decided: wakeup.New(), driverDone: make(chan struct{})}
 	t.driverCtx, t.stopDriver = context.WithCancel(ctx)
 	t.reporter = status.NewReporter(status.ReporterConfig{
 		Template: template, Events: r.Events, Health: r.Health, Metrics: r.Metrics, Endpoints: r.Sender.Lookup,
@@ -126,7 +138,10 @@ func (t *Term) Run(ctx context.Context) {
 	wg.Go(func() { t.publisher.Run(ctx) })
 	wg.Go(func() { t.store.Run(t.driverCtx) })
 	wg.Go(func() { t.recovery.Run(ctx) })
-	wg.Go(func() { t.recovery.Rehearse(ctx) })
+	wg.Go(func() {
+		wakeup.Sleep(ctx, maxRehearsalDelay, t.decided)
+		t.recovery.Rehearse(ctx)
+	})
 	wg.Go(func() { t.reporter.Status.Run(ctx) })
 	wg.Go(func() { t.reporter.Ingresses.Run(ctx) })
 	wg.Go(func() { t.fleetReporter.Run(t.driverCtx) })
@@ -135,6 +150,20 @@ func (t *Term) Run(ctx context.Context) {
 		t.driver.run(ctx, t.driverCtx)
 	})
 	wg.Wait()
+	t.handOver()
+}
+
+// handOver keeps the deployed output for handoverTime, if it is the newest checkpoint.
+func (t *Term) handOver() {
+	output := t.fleet.Deployed()
+	if output == nil {
+		return
+	}
+	if _, isNewest := t.publisher.PromotedAt(output.OutputID()); isNewest {
+		handedOver := &t.rendering.handedOver
+		handedOver.Store(output)
+		time.AfterFunc(handoverTime, func() { handedOver.CompareAndSwap(output, nil) })
+	}
 }
 
 // Drain stops the driver and recovery, waits for the last deployment as long as time allows,

@@ -38,10 +38,15 @@ func (l Library) expansionOf(spec *v1alpha1.HAProxyTemplateConfigSpec, namespace
 
 // statusOf returns the value for a template's status.library.
 func (l Library) statusOf(template *v1alpha1.HAProxyTemplateConfig) v1alpha1.LibraryStatus {
+	return l.statusWith(template, l.expansionOf(&template.Spec, template.Namespace).digest)
+}
+
+// statusWith is statusOf for a known digest.
+func (l Library) statusWith(template *v1alpha1.HAProxyTemplateConfig, digest string) v1alpha1.LibraryStatus {
 	if template.Spec.Ingress == nil {
 		return v1alpha1.LibraryStatus{}
 	}
-	return v1alpha1.LibraryStatus{Release: l.Release, Digest: l.expansionOf(&template.Spec, template.Namespace).digest}
+	return v1alpha1.LibraryStatus{Release: l.Release, Digest: digest}
 }
 
 // skipsCanary reports whether an optional canary has no traffic to protect.

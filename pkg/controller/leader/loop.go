@@ -55,6 +55,7 @@ type loop struct {
 	release        string
 	// changed is raised when the next render might differ.
 	changed wakeup.Signal
+	decided wakeup.Signal
 
 	// machine is nil until the predecessor's state has been restored.
 	machine *core.Machine
@@ -62,6 +63,9 @@ type loop struct {
 	denial *denial
 	// knowsServed means that this term has read the served checkpoint or deployed an output.
 	knowsServed bool
+	// checkpoints are those of the predecessor, until this term deploys. nextInherit is the earliest retry of inheritServed.
+	checkpoints recovery.Checkpoints
+	nextInherit time.Time
 	// undone lists the outputs that a rollback has undone. It is empty unless this term resumes after a rollback.
 	undone fencing.History
 	// acceptedTemplates are the hashes of the revisions that were in force before this term.
@@ -87,7 +91,7 @@ func newLoop(t *Term, r *replica.Replica, rendering *Rendering, template types.U
 	l := &loop{
 		templateClient: r.TemplateClient, checker: r.Checker, pods: r.Pods, endpoints: r.Sender.Lookup,
 		store: t.store, intent: t.intent, deltas: t.deltas, fleet: t.fleet, recovery: t.recovery, publisher: t.publisher,
-		reporter: t.reporter, fleetReporter: t.fleetReporter,
+		reporter: t.reporter, fleetReporter: t.fleetReporter, decided: t.decided,
 		served: &rendering.Served, release: rendering.Library.Release, changed: rendering.InputsChanged, started: time.Now(),
 		revisions: &revisions{uid: template, templates: r.Templates, inputs: rendering.Inputs, reserved: &rendering.Reserved, byHash: map[string]*revision{}},
 		builder:   build.Builder{Limit: rendering.SizeLimit, StoredSize: t.publisher.CheckSize},

@@ -5,8 +5,10 @@ import (
 	"context"
 	"sync"
 
+	"github.com/holdfast-project/holdfast/internal/haproxy/check"
 	"github.com/holdfast-project/holdfast/internal/render/routing"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
@@ -23,6 +25,7 @@ type pinnedDriver struct {
 	served  *ServedMemory
 	deltas  *deltaKeeper
 	library Library
+	decided wakeup.Signal
 	// recorded is closed when the intent names the pinned checkpoint.
 	recorded chan struct{}
 	// deployed is nil until the intent names the pinned checkpoint.
@@ -33,10 +36,10 @@ type pinnedDriver struct {
 }
 
 func newPinnedDriver(t *Term, r *replica.Replica, rendering *Rendering, template *v1alpha1.HAProxyTemplateConfig, term *election.Term) *pinnedDriver {
-	d := &pinnedDriver{observer: t.intent.observer, served: &rendering.Served, deltas: t.deltas, library: rendering.Library, recorded: make(chan struct{})}
+	d := &pinnedDriver{observer: t.intent.observer, served: &rendering.Served, deltas: t.deltas, library: rendering.Library, decided: t.decided, recorded: make(chan struct{})}
 	d.applier = &pin.Applier{
 		Replica: r, Template: template, Term: term, Fleet: t.fleet, Recovery: t.recovery, Store: t.store,
-		Sink: d, Wake: rendering.InputsChanged,
+		Sink: d, Wake: rendering.InputsChanged, Priority: check.NewOutput, Previous: rendering.handedOver.Swap(nil),
 	}
 	d.OnPinResult(pin.Result{Pin: pin.Starting(template.Pin())})
 	return d
@@ -93,6 +96,9 @@ func (d *pinnedDriver) OnPinResult(result pin.Result) {
 	generation := template.Generation
 	if result == d.result && generation == d.generation {
 		return
+	}
+	if result.Blocked || d.deployed != nil {
+		d.decided.Raise()
 	}
 	d.result = result
 	d.generation = generation

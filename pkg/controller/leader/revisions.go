@@ -52,19 +52,25 @@ func (r *revisions) refresh() bool {
 	if template != r.template {
 		r.template = template
 		r.newest = r.add(&template.Spec)
-		r.libraryStatus = r.inputs.library.statusOf(template)
+		r.libraryStatus = r.inputs.library.statusWith(template, r.newest.digest)
 	}
 	return true
 }
 
 // add expands and compiles a user's spec, unless that has been done.
 func (r *revisions) add(spec *v1alpha1.HAProxyTemplateConfigSpec) *revision {
-	spec, _ = store.RenderSpec(spec)
+	spec, specHash := store.RenderSpec(spec)
+	for _, rev := range r.byHash {
+		if rev.expandedFrom == specHash {
+			return rev
+		}
+	}
 	expanded := r.inputs.library.expansionOf(spec, r.template.Namespace)
 	stored := store.NewRevision(spec, expanded.digest)
 	if r.byHash[stored.Hash] == nil {
 		r.byHash[stored.Hash] = compile(r.template, stored, expanded)
 	}
+	r.byHash[stored.Hash].expandedFrom = specHash
 	return r.byHash[stored.Hash]
 }
 

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"k8s.io/klog/v2"
 
@@ -17,6 +18,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/selection"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
+	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 )
 
 // ServedMemory holds the certificates and host owners of the last output that this process deployed or inherited. It
@@ -54,24 +56,39 @@ func (l *loop) inheritServed(ctx context.Context) {
 	if l.knowsServed {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, inheritTimeout)
-	defer cancel()
-	output, err := l.recovery.ServedCheckpoint(ctx)
-	if err != nil {
-		klog.FromContext(ctx).Info("Could not read the served certificates and host owners from a checkpoint, will retry", "err", err)
-		l.retryLater()
+	began := time.Now()
+	if began.Before(l.nextInherit) {
+		l.timer.wakeAt(l.nextInherit)
 		return
 	}
-	l.rememberCheckpoint(output)
+	if err := l.readCheckpoints(ctx); err != nil {
+		klog.FromContext(ctx).Info("Could not read the served certificates and host owners from a checkpoint, will retry", "err", err)
+		l.nextInherit = time.Now().Add(time.Since(began)) // reads that hang must leave time for rendering
+		l.retryLater()
+	}
 }
 
-// rememberCheckpoint takes the result of a successful read. output is nil if there is no verified checkpoint.
-func (l *loop) rememberCheckpoint(output *checkpoint.Output) {
+// readCheckpoints sets l.checkpoints, unless it has one, and passes the served one on.
+func (l *loop) readCheckpoints(ctx context.Context) error {
+	if l.checkpoints.Served() != nil {
+		return nil
+	}
+	found, err := l.recovery.ReadCheckpoints(ctx)
+	if err != nil {
+		return fmt.Errorf("reading the checkpoints: %w", err)
+	}
+	l.checkpoints = found
 	l.knowsServed = true
-	if output != nil {
+	if output := found.Served(); output != nil {
 		l.served.storeCheckpoint(output)
 		l.publisher.InheritParent(output)
 	}
+	if found.Intended != nil && !l.revisions.policy().Strict {
+		if prepared, err := fleet.Prepare(found.Intended, 0, nil, nil); err == nil { // otherwise pods get the whole output
+			l.fleet.Inherit(prepared)
+		}
+	}
+	return nil
 }
 
 // withUndoneOwners adds the owners of the hosts that a rollback has removed. Otherwise an older Ingress of another

@@ -12,7 +12,6 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/render"
-	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
@@ -24,7 +23,7 @@ import (
 // This file passes the state of the queue (core.Machine) from one leader to the next.
 
 const (
-	// inheritTimeout bounds how long a new leader waits for the intent's checkpoint, and for the pods' plans.
+	// inheritTimeout bounds how long a new leader waits for the pods' plans.
 	inheritTimeout = 2 * time.Second
 	// StoreInterval is the minimum time between two writes of the stored objects that change neither the output nor a
 	// held change. Without it, every receipt and every irrelevant edit would cause one.
@@ -101,10 +100,8 @@ func (l *loop) inherit(ctx context.Context, inherited store.Inherited) core.Stor
 		Inputs: l.restoreInputs(ctx, state.InputContent, intent.Inputs.Template), Held: state.Held, Canary: intent.Canary,
 		OtherRelease: intent.Inputs.Release != l.release,
 	}
-	acknowledged := l.loadCheckpoint(ctx, intent)
-	if acknowledged != nil {
-		l.rememberCheckpoint(acknowledged)
-	}
+	l.inheritServed(ctx)
+	acknowledged := l.checkpoints.Intended
 	if state.Proven != nil && acknowledged == nil && l.podsRun(ctx, state.Proven.PlanID, intent.Canary) {
 		stored.Proven = new(l.restoreInputs(ctx, *state.Proven, intent.Inputs.Proven.Template))
 	}
@@ -150,12 +147,8 @@ func (l *loop) restoreInputs(ctx context.Context, stored store.InputContent, tem
 func (l *loop) podsRun(ctx context.Context, planID string, canary *fencing.CanaryRecord) bool {
 	ctx, cancel := context.WithTimeout(ctx, inheritTimeout)
 	defer cancel()
-	served, err := l.recovery.Served(ctx, canary)
-	if err != nil {
-		return false
-	}
-	l.rememberCheckpoint(served.Checkpoint) // saves inheritServed a second read
-	return served.PlanID == planID
+	served, err := l.recovery.Served(ctx, canary, l.checkpoints)
+	return l.knowsServed && err == nil && served.PlanID == planID
 }
 
 // save stores the inputs of a Record effect, and returns the references for the intent.
@@ -242,19 +235,4 @@ func (l *loop) checkTemplateIsCurrent(ctx context.Context) error {
 		return errors.New("the watch of the template is out of date")
 	}
 	return nil
-}
-
-// loadCheckpoint returns the predecessor's output, or nil. Without it, the change log lacks the details of this
-// term's first change.
-func (l *loop) loadCheckpoint(ctx context.Context, intent fencing.Intent) *checkpoint.Output {
-	if !intent.HasPlan() {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, inheritTimeout)
-	defer cancel()
-	output, err := l.recovery.LoadCheckpoint(ctx, intent)
-	if err != nil {
-		klog.FromContext(ctx).V(2).Info("Could not load the previous leader's checkpoint", "err", err)
-	}
-	return output
 }

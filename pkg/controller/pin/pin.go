@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/klog/v2"
 
+	"github.com/holdfast-project/holdfast/internal/haproxy/check"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
@@ -61,6 +62,10 @@ type Applier struct {
 	Sink     Sink
 	// Wake makes Run report its result again. It may be nil.
 	Wake wakeup.Signal
+	// Priority is that of the HAProxy check. The zero value loads every certificate.
+	Priority check.Priority
+	// Previous is the output that this process has just deployed and stored as a checkpoint, or nil.
+	Previous *fleet.Prepared
 
 	// inherited is the authentic part of the predecessor's intent, and pinned the checked checkpoint. They are nil
 	// until they have been read.
@@ -129,6 +134,10 @@ func (a *Applier) deploy(ctx, driverCtx context.Context) error {
 	}
 
 	// 4. Deploy.
+	if a.Previous != nil {
+		a.Fleet.Inherit(a.Previous)
+		a.Previous = nil
+	}
 	a.Sink.OnPinRecorded(output)
 	a.Fleet.Deploy(output)
 	klog.FromContext(ctx).Info("Deployed the pinned checkpoint", "checkpoint", a.pinned.Name, "plan", output.PlanID(), "rollback", rollback != nil)
@@ -167,7 +176,7 @@ func (a *Applier) load(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := a.Recovery.CheckPinned(ctx, pinned); err != nil {
+	if err := a.Recovery.CheckPinned(ctx, pinned, a.Priority); err != nil {
 		return err
 	}
 	a.pinned = pinned
@@ -176,6 +185,9 @@ func (a *Applier) load(ctx context.Context) error {
 
 // loadReplaced returns the checkpoint of the inherited intent, or nil.
 func (a *Applier) loadReplaced(ctx context.Context) *checkpoint.Output {
+	if a.Previous != nil && a.Previous.OutputID() == a.inherited.Output() {
+		return a.Previous.Output
+	}
 	ctx, cancel := context.WithTimeout(ctx, compareTimeout)
 	defer cancel()
 	output, err := a.Recovery.LoadCheckpoint(ctx, *a.inherited)

@@ -66,7 +66,7 @@ func (r *Recovery) selectCheckpoint(ctx context.Context, observed []observation,
 	prepare := func(output *checkpoint.Output) (*fleet.Prepared, error) { return prepareCheckpoint(output, nil) }
 	validate := r.config.Check
 	if priority == check.Rehearsal && !r.config.Strict() {
-		// Rehearsals repeat, so they reuse earlier results. A real recovery reads and checks everything again.
+		// Rehearsals repeat, so they reuse earlier results. A real recovery reads everything again, and postpones no check.
 		cache = r.config.Cache
 		prepare = r.rehearsed.prepare
 		validate = r.checkAtBoundedRate

@@ -50,8 +50,8 @@ func (r *Recovery) LoadPinned(ctx context.Context, pin string, intended checkpoi
 }
 
 // CheckPinned validates a checkpoint with the current HAProxy binary. The error is a *selection.Refusal.
-func (r *Recovery) CheckPinned(ctx context.Context, p *Pinned) error {
-	verdict, err := r.config.Check(ctx, p.Output, check.Recovery)
+func (r *Recovery) CheckPinned(ctx context.Context, p *Pinned, priority check.Priority) error {
+	verdict, err := r.config.Check(ctx, p.Output, priority)
 	if refusal := haproxyRefusal(p.choice, p.Prepared, verdict, err); refusal != nil {
 		return refusal
 	}

@@ -90,7 +90,7 @@ type Config struct {
 	PublishInterval time.Duration
 	Term            Term
 	Sink            Sink
-	// Cache is used only by rehearsals outside strict mode. It may be nil.
+	// Cache is not used in strict mode, and only rehearsals read through it. It may be nil.
 	Cache Cache
 	// Haptic and Core must read directly from the API server, never from a cache.
 	Haptic versioned.Interface
@@ -220,9 +220,9 @@ func (r *Recovery) syncRecovery(ctx, recoveryCtx context.Context) time.Duration 
 // them out. Ignored pods are read, but need not agree with the checkpoint (see ignore.go).
 func (r *Recovery) attemptRecovery(ctx, recoveryCtx context.Context, renderErr renderError) (outcome string, delay time.Duration) {
 	// 1. Read the state of every pod. If there is no pod to start, skip reading the stored
-	//    objects.
+	//    objects. The agents may reuse a recent verification, because step 3 demands a new one.
 	excluded := r.fleet.SyncMembers(ctx)
-	observed := r.observePods(recoveryCtx, 0)
+	observed := r.observePods(recoveryCtx, r.maxStateAge())
 	report := func(refusal *selection.Refusal) {
 		r.reportRefusal(ctx, refusal, renderErr, append(describeIgnored(observed), excluded...))
 	}

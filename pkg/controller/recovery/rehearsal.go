@@ -191,13 +191,15 @@ func (r *Recovery) recordRehearsal(result fencing.Rehearsal, observed []observat
 	r.config.Sink.OnRehearsal(result)
 }
 
-// maxStateAge returns how old an agent's last verification of its state may be, so that a rehearsal can reuse that of
-// the last drift check. It is zero until the term's first deployment, because no drift checks run before it.
+// maxStateAge returns how old an agent's last verification of its state may be, except immediately before an apply.
 func (r *Recovery) maxStateAge() time.Duration {
-	if deployedAt, _ := r.fleet.LastDeployment(); deployedAt.IsZero() {
+	if r.fleet.Deployed() != nil {
+		return r.config.DriftInterval + callTimeout // the next drift check may be about to end
+	}
+	if r.config.Strict() {
 		return 0
 	}
-	return r.config.DriftInterval + callTimeout // the next check may be about to end
+	return r.config.DriftInterval / 2 // no drift checks run, so each periodic rehearsal must cause a verification
 }
 
 // untilOverdue returns how much longer a refusal may be attributed to a deployment in progress instead of being

@@ -176,26 +176,38 @@ func TestRehearsal_ReportsHAProxyVersionMismatch(t *testing.T) {
 	})
 }
 
-// failingCache fails every rehearsal that uses it.
-type failingCache struct{ Cache }
+// failingCache fails every read, and counts the verifications.
+type failingCache struct {
+	Cache
+	verifications *int
+}
+
+func (c failingCache) Verify(b checkpoint.Bundle) (checkpoint.Verification, *checkpoint.Output) {
+	*c.verifications++
+	return b.Verify()
+}
 
 func (failingCache) GetOutput(context.Context, string) (*v1alpha1.HAProxyCfg, error) {
 	return nil, errors.New("cache was used")
 }
 
-func TestSelectCheckpoint_RecoveryAndStrictModeUseNoCache(t *testing.T) {
+func TestSelectCheckpoint_RecoveryAndStrictModeReadNoCache(t *testing.T) {
 	env := newTestEnv(t, publish(t, fleettest.SiteOutput(t, "one")))
 	r := newReadOnlyRecovery(env.store.haptic, env.store.core)
 	r.config.Term = env
 	r.config.Check = env.checkOutput
-	r.config.Cache = failingCache{}
 	for _, strict := range []bool{false, true} {
+		verifications := 0
+		r.config.Cache = failingCache{verifications: &verifications}
 		r.config.Strict = func() bool { return strict }
 		for _, priority := range []check.Priority{check.Recovery, check.Rehearsal} {
 			_, err := r.selectCheckpoint(t.Context(), nil, priority)
 			if want := !strict && priority == check.Rehearsal; (err != nil) != want {
 				t.Errorf("strict %t, priority %d: error %v, want the cache to be used: %t", strict, priority, err, want)
 			}
+		}
+		if shared := verifications > 0; shared == strict {
+			t.Errorf("strict %t: verifications are shared: %t", strict, shared)
 		}
 	}
 }
@@ -275,8 +287,13 @@ func TestRehearsal_ReliesOnDriftChecksOnlyAfterDeployment(t *testing.T) {
 			return blocked
 		}
 		env.runRehearsing(t, func(f *runningFleet) {
-			if !blocksWithinInterval() {
-				t.Error("nothing verified the pod before the first deployment")
+			for range 3 {
+				advanceTime(fleet.DefaultDriftInterval + time.Second)
+				a.With(func() {
+					if time.Since(a.VerifiedAt) > fleet.DefaultDriftInterval {
+						t.Error("nothing verified the pod in an interval before the first deployment")
+					}
+				})
 			}
 			f.Deploy(prepared(t, fleettest.SiteOutput(t, "one"), 1))
 			synctest.Wait()

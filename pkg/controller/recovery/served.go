@@ -3,14 +3,11 @@ package recovery
 import (
 	"cmp"
 	"context"
-	"fmt"
-	"sync"
 
 	"github.com/holdfast-project/holdfast/internal/render/routing"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
-	"github.com/holdfast-project/holdfast/internal/stored/pack"
 )
 
 // Served is what a leader can find out about the fleet before it has deployed anything.
@@ -19,8 +16,6 @@ type Served struct {
 	Table *routing.Table
 	// PlanID identifies the output that Table describes, as an intent would.
 	PlanID string
-	// Checkpoint is the intent's checkpoint, or else the newest verified checkpoint. It is nil if there is none.
-	Checkpoint *checkpoint.Output
 }
 
 // Served returns the routing table of the first of these that exists:
@@ -29,26 +24,17 @@ type Served struct {
 //  2. The newest verified checkpoint.
 //  3. The pod that runs the output of canary.
 //
-// A pod reports only its plan, so its TLS names are taken from Served.Checkpoint, where that has the same files.
+// A pod reports only its plan, so its TLS names are taken from Checkpoints.Served, where that has the same files.
 //
-// It returns an error if the API server cannot be read, or if a Ready pod does not report its plan and nothing else is
+// It returns an error if a Ready pod does not report its plan and nothing else is
 // known. The caller should retry later. Served changes nothing and does not depend on Run.
-func (r *Recovery) Served(ctx context.Context, canary *fencing.CanaryRecord) (Served, error) {
-	var stored storedOutputs
-	var storedErr error
-	var reads sync.WaitGroup
-	reads.Go(func() { stored, storedErr = r.readStoredOutputs(ctx) })
+func (r *Recovery) Served(ctx context.Context, canary *fencing.CanaryRecord, stored Checkpoints) (served Served, _ error) {
 	p, isCanary, podErr := r.fleet.ServedPlan(ctx, canary)
-	reads.Wait()
-	if storedErr != nil {
-		return Served{}, fmt.Errorf("reading the checkpoints: %w", storedErr)
-	}
-	served := Served{Checkpoint: stored.served()}
 	switch {
 	case ctx.Err() != nil:
 		return Served{}, ctx.Err()
 	case p != nil && (!isCanary || stored.newest == nil):
-		served.Table = routing.New(p.Plan, nil, routing.Of(served.Checkpoint, nil))
+		served.Table = routing.New(p.Plan, nil, routing.Of(stored.Served(), nil))
 		served.PlanID = p.ID
 	case stored.newest != nil:
 		served.Table = routing.Of(stored.newest, nil)
@@ -59,25 +45,16 @@ func (r *Recovery) Served(ctx context.Context, canary *fencing.CanaryRecord) (Se
 	return served, nil
 }
 
-// ServedCheckpoint returns Served.Checkpoint without contacting the pods. It returns an error if the API server cannot
-// be read.
-func (r *Recovery) ServedCheckpoint(ctx context.Context) (*checkpoint.Output, error) {
-	stored, err := r.readStoredOutputs(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return stored.served(), nil
-}
-
-// storedOutputs holds the newest checkpoint that passes verification, and the one that the intent can be recovered
+// Checkpoints holds the newest checkpoint that passes verification, and the one that the intent can be recovered
 // from. Either may be nil.
-type storedOutputs struct{ newest, intended *checkpoint.Output }
+type Checkpoints struct{ newest, Intended *checkpoint.Output }
 
-func (s storedOutputs) served() *checkpoint.Output { return cmp.Or(s.intended, s.newest) }
+// Served returns the intent's checkpoint, or else the newest one, or nil.
+func (s Checkpoints) Served() *checkpoint.Output { return cmp.Or(s.Intended, s.newest) }
 
-// readStoredOutputs also considers the checkpoints of a deleted template with the same name, as long as they have
-// not been garbage collected. It skips damaged checkpoints.
-func (r *Recovery) readStoredOutputs(ctx context.Context) (stored storedOutputs, err error) {
+// ReadCheckpoints also considers the checkpoints of a deleted template with the same name, as long as they have
+// not been garbage collected. It skips damaged checkpoints, and fails if the API server cannot be read within 30 seconds.
+func (r *Recovery) ReadCheckpoints(ctx context.Context) (stored Checkpoints, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*callTimeout)
 	defer cancel()
 	template := r.config.Template
@@ -97,7 +74,7 @@ func (r *Recovery) readStoredOutputs(ctx context.Context) (stored storedOutputs,
 	}
 	want := intent.Output()
 	for i, pointer := range pointers {
-		mayBeIntended := stored.intended == nil && pointer.Checksum == want.Checksum
+		mayBeIntended := stored.Intended == nil && pointer.Checksum == want.Checksum
 		mayBeNewest := stored.newest == nil && i < maxCheckpoints
 		if !mayBeIntended && !mayBeNewest {
 			continue
@@ -113,13 +90,13 @@ func (r *Recovery) readStoredOutputs(ctx context.Context) (stored storedOutputs,
 		if err != nil {
 			return stored, err
 		}
-		verdict, output := pack.Restore(checkpoint.Bundle{Template: template, Checkpoint: convert.Checkpoint(cfg), Children: children, Pointer: &pointer})
+		verdict, output := r.verify(checkpoint.Bundle{Template: template, Checkpoint: convert.Checkpoint(cfg), Children: children, Pointer: &pointer})
 		if verdict.State != checkpoint.Verified || output == nil {
 			continue
 		}
 		stored.newest = cmp.Or(stored.newest, output)
 		if mayBeIntended && output.PlanID() == want.PlanID {
-			stored.intended = output
+			stored.Intended = output
 		}
 	}
 	return stored, nil

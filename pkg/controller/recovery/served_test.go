@@ -93,14 +93,18 @@ func TestServed(t *testing.T) {
 				pods := fleet.New(fleet.Settings{Template: template}, fleet.Dependencies{Agents: env, Term: env, Pods: env.discovered})
 				f := &Recovery{fleet: pods, config: Config{Template: template, Term: env, Haptic: env.store.haptic, Core: env.store.core}}
 				began := time.Now()
-				served, err := f.Served(t.Context(), canary)
+				var served Served
+				stored, err := f.ReadCheckpoints(t.Context())
+				if err == nil {
+					served, err = f.Served(t.Context(), canary, stored)
+				}
 				if took := time.Since(began); (err != nil) != tc.wantErr || took > 3*time.Second {
 					t.Fatalf("Served() took %s, error = %v, want an error: %t", took, err, tc.wantErr)
 				}
 				if (served.Table == nil) != (tc.wantTable == "") || served.Table != nil && served.PlanID != fleettest.SiteOutput(t, tc.wantTable).Plan.ID {
 					t.Errorf("the table is not that of version %q", tc.wantTable)
 				}
-				if c := served.Checkpoint; (c == nil) != (tc.wantCheckpoint == "") || c != nil && c.ID() != fleettest.SiteOutput(t, tc.wantCheckpoint).ID() {
+				if c := stored.Served(); (c == nil) != (tc.wantCheckpoint == "") || c != nil && c.ID() != fleettest.SiteOutput(t, tc.wantCheckpoint).ID() {
 					t.Errorf("the checkpoint is not that of version %q", tc.wantCheckpoint)
 				}
 			})

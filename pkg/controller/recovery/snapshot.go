@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/internal/stored/pack"
 	"github.com/holdfast-project/holdfast/internal/stored/selection"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
@@ -38,7 +39,7 @@ const (
 )
 
 // readSnapshot reads the pointers, the checkpoints and files that they refer to, and then the
-// pointers again to detect concurrent changes. It reads the checkpoints that match the intent, and at most
+// pointers again to detect concurrent changes. It reads the checkpoints that match the intent and, if there are any, at most
 // the given number of others. cache may be nil.
 func (r *Recovery) readSnapshot(ctx context.Context, intent fencing.Intent, others int, cache Cache) (s selection.Snapshot, err error) {
 	ordinary := checkpoint.OrdinaryName(r.config.Template.Name)
@@ -47,18 +48,19 @@ func (r *Recovery) readSnapshot(ctx context.Context, intent fencing.Intent, othe
 	getOutput := r.getHAProxyCfg
 	if cache != nil {
 		getOutput = cache.GetOutput
-		s.Verify = cache.Verify
 	}
+	s.Verify = r.verify
 	s.Before, err = getOutput(ctx, ordinary)
 	if err != nil || selection.ValidateOrdinaryOutput(r.config.Template, s.Before) != nil {
 		return s, err
 	}
 	pointers, _ := convert.PointersAndPods(s.Before)
 	s.Checkpoints = map[string]*v1alpha1.HAProxyCfg{}
+	isListed := slices.ContainsFunc(pointers, func(p checkpoint.Pointer) bool { return p.Checksum == intent.Checksum })
 	var read []*v1alpha1.HAProxyCfg
 	for i, pointer := range pointers {
 		mayBeIntended := pointer.Checksum == intent.Checksum
-		checkForDamage := i < others && !r.isKeptForRollback(pointers, i)
+		checkForDamage := isListed && i < others && !r.isKeptForRollback(pointers, i)
 		if !mayBeIntended && !checkForDamage {
 			continue
 		}
@@ -82,6 +84,14 @@ func (r *Recovery) readSnapshot(ctx context.Context, intent fencing.Intent, othe
 	}
 	s.After, err = getOutput(ctx, ordinary)
 	return s, err
+}
+
+// verify is pack.Restore. Outside strict mode, it reuses the last result if the objects are equal byte for byte.
+func (r *Recovery) verify(b checkpoint.Bundle) (checkpoint.Verification, *checkpoint.Output) {
+	if r.config.Cache == nil || r.config.Strict() {
+		return pack.Restore(b)
+	}
+	return r.config.Cache.Verify(b)
 }
 
 // isKeptForRollback reports whether the pointer at index i names a checkpoint that is kept for rollbacks. Such a checkpoint is

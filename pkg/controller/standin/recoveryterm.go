@@ -18,6 +18,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/pkg/controller/health"
 	"github.com/holdfast-project/holdfast/pkg/controller/pin"
+	"github.com/holdfast-project/holdfast/pkg/controller/publish"
 	"github.com/holdfast-project/holdfast/pkg/controller/replica"
 	"github.com/holdfast-project/holdfast/pkg/controller/store"
 )
@@ -28,6 +29,7 @@ type recoveryTerm struct {
 	discardSink
 	replica  *replica.Replica
 	template *v1alpha1.HAProxyTemplateConfig
+	clients  publish.Clients
 	pin      *pinWatch
 	// end cancels active, which drains the term and releases the Lease.
 	active context.Context
@@ -47,7 +49,7 @@ func (r *recoveryTerm) Announce(ctx context.Context, term *election.Term) (floor
 // Lead applies the pin, or else configures waiting pods from the checkpoint. It makes the same checks as a leader that cannot render.
 func (r *recoveryTerm) Lead(ctx context.Context, term *election.Term) {
 	defer r.end()
-	f, recoverer := r.replica.NewFleet(r.template, term, r, r.replica.NewPublishClients(r.template), nil)
+	f, recoverer := r.replica.NewFleet(r.template, term, r, r.clients, nil)
 	r.fleet.Store(f)
 	var background sync.WaitGroup
 	defer background.Wait()

@@ -25,6 +25,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+	"github.com/holdfast-project/holdfast/pkg/controller/publish"
 	"github.com/holdfast-project/holdfast/pkg/controller/recovery"
 	"github.com/holdfast-project/holdfast/pkg/controller/replica"
 )
@@ -50,6 +51,8 @@ type standIn struct {
 	fleet    *fleet.Fleet
 	recovery *recovery.Recovery
 	pin      pinWatch
+	// clients is shared with the terms, so that a rehearsal and a recovery verify a checkpoint only once.
+	clients publish.Clients
 
 	// rehearsal is the latest result, or nil. reportChanged is raised when it is set, and when the status of the pin changes.
 	rehearsal     atomic.Pointer[fencing.Rehearsal]
@@ -66,7 +69,8 @@ func startStandIn(ctx context.Context, process *replica.Replica, template *v1alp
 		replica: process, template: template, leases: leases, clock: clock,
 		intent: readOnlyTerm{leases: leases, template: template}, reportChanged: wakeup.New(),
 	}
-	s.fleet, s.recovery = process.NewFleet(template, s.intent, s, process.NewPublishClients(template), nil)
+	s.clients = process.NewPublishClients(template)
+	s.fleet, s.recovery = process.NewFleet(template, s.intent, s, s.clients, nil)
 	s.pin.standIn = s
 	ctx, s.cancel = context.WithCancel(ctx)
 	if template.Pin() != "" {
@@ -155,7 +159,7 @@ func (s *standIn) leadOneTerm(ctx context.Context, settings election.Settings, w
 	defer background.Wait()
 	ctx, cancel := context.WithTimeout(ctx, settings.LeaseDuration+recoveryTermTimeout)
 	defer cancel()
-	term := &recoveryTerm{replica: s.replica, template: s.template, pin: &s.pin, active: ctx, end: cancel, applierDone: make(chan struct{})}
+	term := &recoveryTerm{replica: s.replica, template: s.template, clients: s.clients, pin: &s.pin, active: ctx, end: cancel, applierDone: make(chan struct{})}
 	background.Go(func() {
 		wait.UntilWithContext(ctx, func(ctx context.Context) {
 			waiting = s.waitingPods(ctx, waiting)

@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	"golang.org/x/sync/errgroup"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	utiljson "k8s.io/apimachinery/pkg/util/json"
@@ -145,13 +146,8 @@ func (l *loader) read(ctx context.Context, what, reference string) (content []by
 	if content, ok = l.intact[reference]; ok || l.err != nil {
 		return content, ok
 	}
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
 	name := secretName(l.store.template, reference)
-	secret, err := l.store.secrets.Get(ctx, name, metav1.GetOptions{})
-	if err == nil {
-		content, err = convert.InputContent(secret, reference, maxContentBytes)
-	}
+	content, err := l.fetch(ctx, reference)
 	if err == nil {
 		l.intact[reference] = content
 	}
@@ -162,6 +158,42 @@ func (l *loader) read(ctx context.Context, what, reference string) (content []by
 		l.err = fmt.Errorf("reading %s from Secret %s: %w", what, name, err)
 	}
 	return content, err == nil
+}
+
+// fetch requests and verifies a part. It is safe for concurrent use.
+func (l *loader) fetch(ctx context.Context, reference string) ([]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	secret, err := l.store.secrets.Get(ctx, secretName(l.store.template, reference), metav1.GetOptions{})
+	if err != nil {
+		return nil, err
+	}
+	return convert.InputContent(secret, reference, maxContentBytes)
+}
+
+// maxFetches limits the concurrent requests for pieces, and with them the memory for decompression.
+const maxFetches = 8
+
+// prefetch adds parts to l.intact concurrently. After an error it adds none, so that read finds and reports it.
+func (l *loader) prefetch(ctx context.Context, references []string) {
+	contents := make([][]byte, len(references))
+	group, ctx := errgroup.WithContext(ctx)
+	group.SetLimit(maxFetches)
+	for i, reference := range references {
+		contents[i] = l.intact[reference]
+		if contents[i] == nil {
+			group.Go(func() (err error) {
+				contents[i], err = l.fetch(ctx, reference)
+				return err
+			})
+		}
+	}
+	if group.Wait() != nil {
+		return
+	}
+	for i, reference := range references {
+		l.intact[reference] = contents[i]
+	}
 }
 
 func (l *loader) decode(ctx context.Context, what, reference string, into any) bool {
@@ -185,6 +217,7 @@ func (l *loader) objects(ctx context.Context, index string) (_ render.Snapshot, 
 	if !l.decode(ctx, what, index, &references) {
 		return nil, nil
 	}
+	l.prefetch(ctx, references)
 	objects := render.Snapshot{}
 	for _, reference := range references {
 		var entries []entry

@@ -168,11 +168,15 @@ func withHold(e entry, h core.Held) *entry {
 func (c *encoding) entryOf(key revisionKey, previous *encoding) *entry {
 	e := cmp.Or(c.entries[key], previous.entries[key])
 	if o := key.object; e == nil {
-		e = &entry{Resource: key.resource, Namespace: o.GetNamespace(), Name: o.GetName(), Kind: o.GetKind(), UID: o.GetUID(), Hash: core.ContentHash(o)}
+		e = &entry{Resource: key.resource, Namespace: o.GetNamespace(), Name: o.GetName(), Kind: o.GetKind(), UID: o.GetUID()}
 		// Secrets are confidential, and endpoints change too often.
 		storesContent := e.Kind != "Secret" && !build.IsEndpointChange(render.ObjectChange{New: o})
 		if storesContent && !core.IsStub(o) { // a stub has only a hash
-			e.Object = rawJSON(encode(core.Content(o)))
+			content, hash := core.EncodeContent(o)
+			e.Object = rawJSON(content)
+			e.Hash = hash
+		} else {
+			e.Hash = core.ContentHash(o)
 		}
 	}
 	c.entries[key] = e

@@ -23,12 +23,12 @@ type storedRevision struct {
 	LibraryDigest string `json:"libraryDigest,omitempty"`
 }
 
-// NewRevision returns the revision of a spec. libraryDigest is a result of library.Digest, or empty if the spec has no expansion.
+// NewRevision returns the revision of a result of RenderSpec. libraryDigest is a result of library.Digest, or empty if the spec has no expansion.
 func NewRevision(spec *v1alpha1.HAProxyTemplateConfigSpec, libraryDigest string) *Revision {
-	spec, hash := RenderSpec(spec)
 	content := encode(storedRevision{HAProxyTemplateConfigSpec: *spec, LibraryDigest: libraryDigest})
-	if libraryDigest != "" {
-		hash = digest(content)
+	hash := digest(content)
+	if libraryDigest == "" {
+		hash = SpecHash(spec)
 	}
 	return &Revision{Spec: spec, Hash: hash, content: content}
 }

@@ -69,8 +69,13 @@ func RenderSpec(spec *v1alpha1.HAProxyTemplateConfigSpec) (_ *v1alpha1.HAProxyTe
 		resource.Retain = nil
 		spec.HTTPResources[name] = resource
 	}
+	return spec, SpecHash(spec)
+}
+
+// SpecHash returns the hash of a result of RenderSpec.
+func SpecHash(spec *v1alpha1.HAProxyTemplateConfigSpec) string {
 	// Problems are not encoded. Without them, a spec with a misspelled field would be the same revision as the valid one.
-	return spec, digest(append(encode(spec), strings.Join(spec.Problems, "\n")...))
+	return digest(append(encode(spec), strings.Join(spec.Problems, "\n")...))
 }
 
 // URLHash returns the key under which the body of an HTTP resource is stored. The URL

@@ -133,6 +133,8 @@ type Record struct {
 	Reads, Applies int
 	// BlockingReads counts the reads for which a real agent verifies everything at once, and applies nothing meanwhile.
 	BlockingReads int
+	// VerifiedAt is the time of the last read for which a real agent would not have reused a verification.
+	VerifiedAt time.Time
 	// Patches counts the applies whose content was reconstructed from a patch.
 	Patches int
 	// Announced holds the accepted epochs.
@@ -215,6 +217,9 @@ func (a *Agent) ReadLocked(ctx context.Context, target client.Target, opts clien
 		return nil, errRefused
 	}
 	a.Reads++
+	if opts.Verify && time.Since(a.VerifiedAt) > opts.MaxAge {
+		a.VerifiedAt = time.Now()
+	}
 	if opts.Verify && opts.Spread == 0 && opts.MaxAge == 0 {
 		a.BlockingReads++
 	}
