@@ -130,6 +130,17 @@ func TestIngressLibrary_ForwardedPortAndHSTSFollowURL(t *testing.T) {
 	}
 }
 
+// The port of an HTTP URL never accepts TLS.
+func TestIngressLibrary_ForcedRedirectDropsHTTPPort(t *testing.T) {
+	p := serveBothSchemes(t, startApp(t, respondOK)+annotatedYAML("/forced", "force-ssl-redirect: 'true'"), unchanged)
+	const want = "https://shop.example/forced?a=b:1"
+	for _, host := range []string{"shop.example", "shop.example:8000"} {
+		if got := p.roundTrip(t, http.MethodGet, "http://"+host+"/forced?a=b:1", "").header.Get("Location"); got != want {
+			t.Errorf("%s: Location = %q, want %q", host, got, want)
+		}
+	}
+}
+
 // The rules read only the first Host header, so the application must never see another one.
 func TestIngressLibrary_RoutesAndForwardsOneHost(t *testing.T) {
 	address := serveOnTCP(t, startApp(t, func(w http.ResponseWriter, r *http.Request) {
