@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 
 	"github.com/holdfast-project/holdfast/internal/ingress/admit"
@@ -46,6 +47,9 @@ type StatusReport struct {
 	Unserved []*networkingv1.Ingress `json:"-"`
 	// Addresses are the addresses for status.loadBalancer. The list is empty until they are known.
 	Addresses []networkingv1.IngressLoadBalancerIngress
+	// ClusterIPs are for Ingresses that have no other address, which Argo CD would never consider healthy. The list is
+	// empty if there are Addresses, or if a load balancer is pending.
+	ClusterIPs []networkingv1.IngressLoadBalancerIngress `json:"-"`
 	// ServedCertificates are the certificates of this result. Once it is served, pass them as Input.Served.
 	ServedCertificates certificates.Served `json:"-"`
 	// Owners are the owners of this result's hosts. Once it is served, pass them as Input.Owners.
@@ -96,8 +100,9 @@ func (d *Decider) newReport(in *Input, rendered []*parse.Ingress, canaries []loo
 	r := StatusReport{
 		ServedCertificates: tls.ServedCertificates, KeptCertificates: tls.KeptCertificates, NamesWithoutCertificate: tls.NamesWithoutCertificate,
 		RenderAgainAt: tls.RenderAgainAt, CertificateFiles: len(tls.Certificates),
-		Usage: admit.NewLedger(rendered, secretSizes(in.Secrets), d.Strict).Usage, Addresses: d.addresses(objects.Services, problems),
+		Usage: admit.NewLedger(rendered, secretSizes(in.Secrets), d.Strict).Usage,
 	}
+	r.Addresses, r.ClusterIPs = d.addresses(objects.Services, problems)
 
 	hasHost := make(map[model.Object]bool, len(rendered))
 	for _, i := range objects.Ingresses {
@@ -122,23 +127,31 @@ func (d *Decider) newReport(in *Input, rendered []*parse.Ingress, canaries []loo
 }
 
 // addresses returns the addresses for the Ingresses' status: publishAddresses if set, otherwise
-// those of publishService. Cluster IPs are never published: clients cannot reach them, but tools
-// such as external-dns would put them into DNS.
-func (d *Decider) addresses(services *lookup.Services, problems model.Problems) (out []networkingv1.IngressLoadBalancerIngress) {
-	found := d.Options.PublishAddresses
-	if name := d.Options.PublishService; name.Name != "" && len(found) == 0 {
-		service := services.Get(name)
-		if service == nil {
-			problems.Report(model.Origin{Object: name}, model.ReasonServiceNotFound, "the published %s does not exist, so Ingresses get no address; create it", name)
-			return nil
-		}
-		for _, at := range service.Status.LoadBalancer.Ingress {
-			out = append(out, networkingv1.IngressLoadBalancerIngress{IP: at.IP, Hostname: at.Hostname})
-		}
-		found = service.Spec.ExternalIPs
+// those of publishService. See StatusReport for the results.
+func (d *Decider) addresses(services *lookup.Services, problems model.Problems) (out, clusterIPs []networkingv1.IngressLoadBalancerIngress) {
+	name := d.Options.PublishService
+	if name.Name == "" || len(d.Options.PublishAddresses) > 0 {
+		return addressesOf(d.Options.PublishAddresses), nil
 	}
-	for _, given := range found {
-		out = append(out, parse.AddressOf(given))
+	service := services.Get(name)
+	if service == nil {
+		problems.Report(model.Origin{Object: name}, model.ReasonServiceNotFound, "the published %s does not exist, so Ingresses get no address; create it", name)
+		return nil, nil
+	}
+	for _, at := range service.Status.LoadBalancer.Ingress {
+		out = append(out, networkingv1.IngressLoadBalancerIngress{IP: at.IP, Hostname: at.Hostname})
+	}
+	out = append(out, addressesOf(service.Spec.ExternalIPs)...)
+	isHeadless := slices.Contains(service.Spec.ClusterIPs, corev1.ClusterIPNone)
+	if len(out) > 0 || isHeadless || service.Spec.Type == corev1.ServiceTypeLoadBalancer {
+		return out, nil
+	}
+	return nil, addressesOf(service.Spec.ClusterIPs)
+}
+
+func addressesOf(texts []string) (out []networkingv1.IngressLoadBalancerIngress) {
+	for _, text := range texts {
+		out = append(out, parse.AddressOf(text))
 	}
 	return out
 }

@@ -22,6 +22,9 @@ import (
 // has a resourceVersion precondition.
 const termCheckInterval = time.Second
 
+// maxRecentClusterIPs covers a dual-stack Service that is recreated several times before all Ingresses are updated.
+const maxRecentClusterIPs = 16
+
 type addressList = []networkingv1.IngressLoadBalancerIngress
 
 // ingressState says whether the fleet serves an Ingress.
@@ -58,11 +61,14 @@ type addressWriter struct {
 	addresses     addressList
 	publishing    bool
 	termCheckedAt time.Time
+	// clusterIPs are those of the newest report. recentClusterIPs also has the earlier ones of this term, newest first.
+	clusterIPs, recentClusterIPs addressList
 }
 
 // update replaces the desired state and queues the Ingresses for which it has changed.
 func (w *addressWriter) update(r ingress.StatusReport) {
-	if slices.Equal(r.Served, w.last.Served) && slices.Equal(r.Unserved, w.last.Unserved) && reflect.DeepEqual(r.Addresses, w.last.Addresses) {
+	clusterIPsChanged := !reflect.DeepEqual(r.ClusterIPs, w.last.ClusterIPs)
+	if !clusterIPsChanged && slices.Equal(r.Served, w.last.Served) && slices.Equal(r.Unserved, w.last.Unserved) && reflect.DeepEqual(r.Addresses, w.last.Addresses) {
 		return
 	}
 	w.last = r
@@ -85,8 +91,13 @@ func (w *addressWriter) update(r ingress.StatusReport) {
 	if addressesChanged {
 		w.addresses = r.Addresses
 	}
+	if clusterIPsChanged {
+		w.clusterIPs = r.ClusterIPs
+		recent := slices.Concat(r.ClusterIPs, w.recentClusterIPs)
+		w.recentClusterIPs = recent[:min(len(recent), maxRecentClusterIPs)]
+	}
 	for name, t := range targets {
-		if addressesChanged || t != w.targets[name] {
+		if addressesChanged || clusterIPsChanged || t != w.targets[name] {
 			w.queue.Add(name)
 		}
 	}
@@ -107,15 +118,12 @@ func (w *addressWriter) resync() {
 func (w *addressWriter) sync(ctx context.Context, name cache.ObjectName) error {
 	w.mu.Lock()
 	t, found := w.targets[name]
-	addresses := w.addresses
-	publishing := w.publishing
 	w.mu.Unlock()
-	nothingToPublish := t.state == stateServed && !publishing
-	if !found || nothingToPublish {
+	if !found {
 		return nil
 	}
 	if cached := w.config.Cached(name); cached != nil {
-		if desired, changed := desiredAddresses(t, cached, addresses); changed {
+		if desired, changed := w.desiredAddresses(t, cached); changed {
 			if err := w.write(ctx, cached, desired); err != nil {
 				return err
 			}
@@ -129,21 +137,33 @@ func (w *addressWriter) sync(ctx context.Context, name cache.ObjectName) error {
 	return nil
 }
 
-// desiredAddresses returns the addresses that cached should have, given those of the fleet.
-func desiredAddresses(t target, cached *networkingv1.Ingress, fleet addressList) (desired addressList, changed bool) {
+// desiredAddresses returns the addresses that cached should have.
+func (w *addressWriter) desiredAddresses(t target, cached *networkingv1.Ingress) (desired addressList, changed bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
 	current := cached.Status.LoadBalancer.Ingress
 	switch {
 	case cached.UID != t.rendered.UID:
 		return nil, false
 	case t.state != stateReleased && !parse.SameClass(cached, t.rendered):
 		return nil, false // the Ingress may belong to another controller now, which the next report will show
+	case t.state == stateServed && w.publishing:
+		return w.addresses, !reflect.DeepEqual(current, w.addresses)
 	case t.state == stateServed:
-		return fleet, !reflect.DeepEqual(current, fleet)
+		hasOtherAddress := len(withoutAddresses(current, w.recentClusterIPs)) > 0
+		if hasOtherAddress || len(w.clusterIPs) == 0 {
+			return nil, false
+		}
+		return w.clusterIPs, !reflect.DeepEqual(current, w.clusterIPs)
 	}
-	desired = slices.DeleteFunc(slices.Clone(current), func(a networkingv1.IngressLoadBalancerIngress) bool {
-		return slices.ContainsFunc(fleet, func(b networkingv1.IngressLoadBalancerIngress) bool { return a.IP == b.IP && a.Hostname == b.Hostname })
-	})
+	desired = withoutAddresses(current, slices.Concat(w.addresses, w.recentClusterIPs))
 	return desired, len(desired) < len(current)
+}
+
+func withoutAddresses(all, removed addressList) addressList {
+	return slices.DeleteFunc(slices.Clone(all), func(a networkingv1.IngressLoadBalancerIngress) bool {
+		return slices.ContainsFunc(removed, func(b networkingv1.IngressLoadBalancerIngress) bool { return a.IP == b.IP && a.Hostname == b.Hostname })
+	})
 }
 
 // write patches the addresses with a resourceVersion precondition, so that the patch cannot apply

@@ -33,7 +33,7 @@ func TestIngressStatus_OwnerSeesAddressAndProblems(t *testing.T) {
 	port.Spec.Rules[0].HTTP.Paths[0].Backend.Service.Port.Number = 81
 	s.create(t, tenant, service, secret, port, ingress("absent", "service.owner.example", "/"), ingress("app.path", "shop.example", "/cart"))
 
-	// Ingresses get an address only once the fleet is exposed.
+	// An external IP replaces the cluster IP.
 	const address = "192.0.2.10"
 	kube(t, "-n", fleet, "patch", "service", "proxy", "--type=merge", "-p", `{"spec":{"externalIPs":["`+address+`"]}}`)
 	defer kube(t, "-n", fleet, "patch", "service", "proxy", "--type=merge", "-p", `{"spec":{"externalIPs":null}}`)

@@ -118,7 +118,8 @@ type IngressListeners struct {
 // IngressPublish selects the addresses that are written to the status of Ingresses.
 type IngressPublish struct {
 	// service is the Service through which clients reach the proxies. Its load balancer addresses and
-	// external IPs are published. While it has none, the status of Ingresses is left as it is.
+	// external IPs are published. While it has none, Ingresses keep their addresses. Those without an
+	// address get its cluster IPs, unless its type is LoadBalancer.
 	// Defaults to {name: proxy}.
 	// +optional
 	Service *NamespacedReference `json:"service,omitempty"`
