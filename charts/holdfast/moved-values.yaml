@@ -1,4 +1,5 @@
 # Values of earlier charts, and their replacements. The chart refuses them, because ignoring one could remove an allow list.
+apiserver.ipFamily: detected automatically, so remove it
 ingress.earlierCheckpoints: spec.controller.configPublishing.earlierCheckpoints
 ingress.earlierCheckpointsMaxAge: spec.controller.configPublishing.earlierCheckpointsMaxAge
 ingress.extraContext: spec.ingress

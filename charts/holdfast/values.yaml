@@ -90,6 +90,11 @@ proxy:
     loadBalancerClass: ""
     # CIDRs that may connect to the load balancer.
     loadBalancerSourceRanges: []
+    ports:
+      # The Service's port for HTTP.
+      http: 80
+      # The Service's port for HTTPS. Redirects from HTTP always lead to port 443.
+      https: 443
     # Fixed node ports, with the keys `http` and `https`.
     nodePorts: {}
     # The address to request from the load balancer, if its implementation supports that.
@@ -327,8 +332,6 @@ apiserver:
   # One replica is active and the others are standbys. The default is 2 in full mode and 1 in audit
   # mode.
   replicaCount: null
-  # The cluster's primary IP family, `IPv4` or `IPv6`. It matters only with a standby replica.
-  ipFamily: IPv4
   # The port that the control plane connects to. Most firewalls allow the default, because it is the
   # kubelet's port.
   containerPort: 10250

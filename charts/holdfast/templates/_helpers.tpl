@@ -44,7 +44,7 @@
 
 {{- /* Prints an object that a deployment tool must not delete, because checkpoints depend on it. */}}
 {{- define "holdfast.kept" }}
-{{- merge . (dict "metadata" (dict "annotations" (dict "helm.sh/resource-policy" "keep"))) | toYaml }}
+{{- merge . (dict "metadata" (dict "annotations" (dict "helm.sh/resource-policy" "keep" "argocd.argoproj.io/sync-options" "Prune=false,Delete=false"))) | toYaml }}
 {{- end }}
 
 {{- /*

@@ -38,10 +38,6 @@ Only this file may use lookup: the cluster's state may refuse an operation, but 
 {{- if and $binding (or (ne $installedIn .Release.Namespace) (not $adoptable)) }}
 {{- fail (printf "Holdfast's API server is already installed in namespace %s, and a cluster can have only one; to add a fleet, set mode=full, apiserver.enabled=false, apiserver.existingNamespace=%s, and your own namespaces and ingress.className" $installedIn $installedIn) }}
 {{- end }}
-{{- $family := dig "spec" "ipFamilies" (list $apiserver.ipFamily) (lookup "v1" "Service" "default" "kubernetes") | first }}
-{{- if and (include "holdfast.standby" .) (ne $family $apiserver.ipFamily) }}
-{{- fail (printf "apiserver.ipFamily: this cluster's primary IP family is %s; add --set apiserver.ipFamily=%s" $family $family) }}
-{{- end }}
 {{- else if ne $installedIn $apiserver.existingNamespace }}
 {{- fail (printf "apiserver.existingNamespace: Holdfast's API server is not installed in namespace %s" $apiserver.existingNamespace) }}
 {{- end }}

@@ -137,7 +137,6 @@ func TestChart_ValuesTakeEffect(t *testing.T) {
 			apiserver + container + "ports.0.containerPort":                         "4443",
 			apiserver + " spec.strategy.rollingUpdate":                              "{maxSurge: 0, maxUnavailable: 1}",
 			"Service/holdfast-system/holdfast-apiserver spec.ports.0.port":          "443",
-			"EndpointSlice/holdfast-system/holdfast-apiserver-active ports.0.port":  "4443",
 			"NetworkPolicy/holdfast-system/holdfast-apiserver spec.ingress.0.ports": "[{port: https}]",
 		}},
 		{"load balancer", "proxy: {service: {type: LoadBalancer, annotations: {a: b}, labels: {c: d}, externalTrafficPolicy: Local, loadBalancerClass: lb, loadBalancerSourceRanges: [192.0.2.0/24], nodePorts: {https: 30443}}}", map[string]string{
@@ -145,6 +144,12 @@ func TestChart_ValuesTakeEffect(t *testing.T) {
 			"Service/edge/proxy metadata.labels.c":    "d",
 			"Service/edge/proxy spec": `{type: LoadBalancer, externalTrafficPolicy: Local, loadBalancerClass: lb, loadBalancerSourceRanges: [192.0.2.0/24], selector: {app.kubernetes.io/name: holdfast-proxy},
  ports: [{name: http, port: 80, targetPort: http}, {name: https, port: 443, targetPort: https, nodePort: 30443}]}`,
+		}},
+		{"Service ports", "proxy: {service: {ports: {http: 8000, https: 4443}}}", map[string]string{
+			"Service/edge/proxy spec.ports": "[{name: http, port: 8000, targetPort: http}, {name: https, port: 4443, targetPort: https}]",
+		}},
+		{"Service ports are missing from reused values", "proxy: {service: {ports: null}}", map[string]string{
+			"Service/edge/proxy spec.ports": "[{name: http, port: 80, targetPort: http}, {name: https, port: 443, targetPort: https}]",
 		}},
 		{"autoscaler", "proxy: {autoscaling: {enabled: true, minReplicas: 3, maxReplicas: 7, targetCPUUtilizationPercentage: 60, behavior: {scaleDown: {selectPolicy: Disabled}}}}", map[string]string{
 			proxy + " spec.replicas": "null",
@@ -251,6 +256,8 @@ func TestChart_RejectsInvalidValues(t *testing.T) {
 		"apiserver: {hostNetwork: true}":                         "the kubelet listens on 10250",
 		"{mode: audit, apiserver: {enabled: false}}":             "needs mode=full",
 		"proxy: {service: {externalTrafficPolicy: Local}}":       "LoadBalancer or NodePort",
+		"proxy: {service: {ports: {http: 443}}}":                 "proxy.service.ports must differ",
+		"apiserver: {ipFamily: IPv6}":                            "apiserver.ipFamily is now detected",
 		"proxy: {preStopSleepSeconds: 60}":                       "must be greater",
 		"proxy: {autoscaling: {enabled: true, minReplicas: 11}}": "must not be greater",
 	} {

@@ -39,14 +39,15 @@
 // takeover for up to seven seconds. If no replica serves, it takes over without waiting for its
 // verdicts.
 //
-// A deleted Lease or EndpointSlice is recreated within seconds. This does not need the create
-// permission, which RBAC cannot restrict to a name: updating a missing Lease creates it, and so
-// does applying a missing EndpointSlice.
+// The replicas create the Lease and the EndpointSlice, because some deployment tools ignore these
+// kinds, and recreate them within seconds of a deletion. The Service owns both. RBAC cannot restrict
+// a create request to a name, so the replicas update the missing Lease and apply the missing
+// EndpointSlice instead.
 //
 // # Limitations
 //
-// Only the active replica recreates the EndpointSlice, so it stays missing while no replica leads,
-// unless the manifests are applied again. Deleting the Lease also deletes the version timestamp.
+// Only the active replica creates the EndpointSlice, so it stays missing while no replica leads.
+// Deleting the Lease, or the Service that owns it, also deletes the version timestamp.
 // Running replicas remember it, but if none is running, version order depends on the clocks. While
 // an EndpointSlice change propagates to all aggregators, a client may reach two different
 // replicas. It then gets 410 Expired and lists again.

@@ -9,11 +9,13 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
 	"k8s.io/apimachinery/pkg/util/wait"
 	applydiscoveryv1 "k8s.io/client-go/applyconfigurations/discovery/v1"
+	applymetav1 "k8s.io/client-go/applyconfigurations/meta/v1"
 	"k8s.io/klog/v2"
 	"k8s.io/utils/ptr"
 )
@@ -75,13 +77,21 @@ func (r *Replica) claimSlice(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("reading the EndpointSlice: %w", err)
 	}
-	changed, err := desiredSlice(slice, r.Address)
-	if err != nil || changed == nil {
-		return err
+	changed := r.desiredSlice(slice)
+	if equality.Semantic.DeepEqual(slice, changed) {
+		return nil
 	}
 	lease, err := r.readLease(ctx)
 	if err != nil || holder(lease) != r.lock.identity {
 		return err
+	}
+	if slice.AddressType != changed.AddressType {
+		// The address type is immutable, so the slice must be created again.
+		unchanged := &metav1.Preconditions{UID: &slice.UID, ResourceVersion: &slice.ResourceVersion}
+		if err := r.Slices.Delete(ctx, slice.Name, metav1.DeleteOptions{Preconditions: unchanged}); err != nil {
+			return fmt.Errorf("deleting the EndpointSlice of another IP family: %w", err)
+		}
+		return nil
 	}
 	if _, err := r.Slices.Update(ctx, changed, metav1.UpdateOptions{}); err != nil {
 		return fmt.Errorf("updating the EndpointSlice: %w", err)
@@ -95,7 +105,7 @@ func (r *Replica) slicePointsHere(ctx context.Context) (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("reading the EndpointSlice: %w", err)
 	}
-	return hasAddress(slice, r.Address), nil
+	return r.isTargetOf(slice), nil
 }
 
 // HandOver stops Run, releases the Lease and blocks until clients no longer reach this replica,
@@ -147,7 +157,7 @@ func (r *Replica) withdraw(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("reading the EndpointSlice: %w", err)
 	}
-	if !hasAddress(slice, r.Address) {
+	if !r.isTargetOf(slice) {
 		return nil
 	}
 	slice.Endpoints = nil
@@ -157,53 +167,55 @@ func (r *Replica) withdraw(ctx context.Context) error {
 	return r.syncEndpoints(ctx)
 }
 
-// fieldManager is the field manager and the managed-by label of a recreated EndpointSlice.
+// fieldManager is the field manager and the managed-by label of the EndpointSlice.
 const fieldManager = "holdfast-apiserver"
+
+// portName is the name of the Service's port. Kubernetes ignores the EndpointSlice if they differ.
+const portName = "https"
 
 // SliceClient is the subset of a namespaced EndpointSlice client that this package uses.
 type SliceClient interface {
 	Get(ctx context.Context, name string, opts metav1.GetOptions) (*discoveryv1.EndpointSlice, error)
 	Update(ctx context.Context, slice *discoveryv1.EndpointSlice, opts metav1.UpdateOptions) (*discoveryv1.EndpointSlice, error)
 	Apply(ctx context.Context, slice *applydiscoveryv1.EndpointSliceApplyConfiguration, opts metav1.ApplyOptions) (*discoveryv1.EndpointSlice, error)
+	Delete(ctx context.Context, name string, opts metav1.DeleteOptions) error
 }
 
-// hasAddress reports whether any endpoint of the slice has the given address.
-func hasAddress(slice *discoveryv1.EndpointSlice, address string) bool {
-	return slices.ContainsFunc(slice.Endpoints, func(e discoveryv1.Endpoint) bool {
-		return slices.Contains(e.Addresses, address)
-	})
+// isTargetOf reports whether the slice has this replica's address and port. Replicas in a node's
+// network can share an address.
+func (s *Settings) isTargetOf(slice *discoveryv1.EndpointSlice) bool {
+	hasAddress := slices.ContainsFunc(slice.Endpoints, func(e discoveryv1.Endpoint) bool { return slices.Contains(e.Addresses, s.Address) })
+	hasPort := slices.ContainsFunc(slice.Ports, func(p discoveryv1.EndpointPort) bool { return ptr.Deref(p.Port, 0) == s.Port })
+	return hasAddress && hasPort
 }
 
-// desiredSlice returns a copy of slice with address as its only, ready endpoint. It returns nil if
-// no update is needed, and an error if the IP families differ.
-func desiredSlice(slice *discoveryv1.EndpointSlice, address string) (*discoveryv1.EndpointSlice, error) {
-	if want := addressType(address); slice.AddressType != want {
-		return nil, fmt.Errorf("EndpointSlice %s/%s has address type %s, but this replica's address %s is %s",
-			slice.Namespace, slice.Name, slice.AddressType, address, want)
-	}
-	if len(slice.Endpoints) == 1 && slices.Equal(slice.Endpoints[0].Addresses, []string{address}) &&
-		ptr.Deref(slice.Endpoints[0].Conditions.Ready, true) {
-		return nil, nil
-	}
+// desiredSlice returns a copy of slice with this replica as its only, ready endpoint.
+func (r *Replica) desiredSlice(slice *discoveryv1.EndpointSlice) *discoveryv1.EndpointSlice {
 	changed := slice.DeepCopy()
+	r.owner.adopt(changed)
+	changed.AddressType = addressType(r.Address)
+	changed.Ports = []discoveryv1.EndpointPort{{Name: ptr.To(portName), Port: ptr.To(r.Port), Protocol: ptr.To(corev1.ProtocolTCP)}}
 	changed.Endpoints = []discoveryv1.Endpoint{{
-		Addresses:  []string{address},
+		Addresses:  []string{r.Address},
 		Conditions: discoveryv1.EndpointConditions{Ready: ptr.To(true), Serving: ptr.To(true), Terminating: ptr.To(false)},
 	}}
-	return changed, nil
+	return changed
 }
 
 // sliceName returns the name of the EndpointSlice.
 func (s *Settings) sliceName() string { return s.Service + "-active" }
 
-// newSlice returns the same EndpointSlice as the manifests, for when it was deleted or a
-// deployment tool skipped it. It has no endpoints, so a replica that applies it after a pause
+// newSlice returns the EndpointSlice without endpoints, so a replica that applies it after a pause
 // cannot overwrite its successor's address.
-func (s *Settings) newSlice() *applydiscoveryv1.EndpointSliceApplyConfiguration {
-	return applydiscoveryv1.EndpointSlice(s.sliceName(), s.Namespace).
-		WithLabels(map[string]string{discoveryv1.LabelServiceName: s.Service, discoveryv1.LabelManagedBy: fieldManager}).
-		WithAddressType(addressType(s.Address)).
-		WithPorts(applydiscoveryv1.EndpointPort().WithName("https").WithPort(s.Port).WithProtocol(corev1.ProtocolTCP))
+func (r *Replica) newSlice() *applydiscoveryv1.EndpointSliceApplyConfiguration {
+	slice := applydiscoveryv1.EndpointSlice(r.sliceName(), r.Namespace).
+		WithLabels(map[string]string{discoveryv1.LabelServiceName: r.Service, discoveryv1.LabelManagedBy: fieldManager}).
+		WithAddressType(addressType(r.Address)).
+		WithPorts(applydiscoveryv1.EndpointPort().WithName(portName).WithPort(r.Port).WithProtocol(corev1.ProtocolTCP))
+	if o := r.owner.reference.Load(); o != nil {
+		slice.WithOwnerReferences(applymetav1.OwnerReference().WithAPIVersion(o.APIVersion).WithKind(o.Kind).WithName(o.Name).WithUID(o.UID))
+	}
+	return slice
 }
 
 func addressType(address string) discoveryv1.AddressType {

@@ -13,6 +13,7 @@ import (
 	"github.com/go-logr/logr"
 	"github.com/prometheus/client_golang/prometheus"
 	coordinationv1 "k8s.io/api/coordination/v1"
+	corev1 "k8s.io/api/core/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -40,6 +41,8 @@ type fakeCluster struct {
 	lease     *coordinationv1.Lease
 	slice     *discoveryv1.EndpointSlice
 	endpoints *legacyEndpoints
+	// serviceUID is empty while the Service does not exist.
+	serviceUID types.UID
 	// saved is a backup of the Lease.
 	saved  *coordinationv1.Lease
 	writes int
@@ -189,6 +192,19 @@ func (l leaseLink) Update(ctx context.Context, given *coordinationv1.Lease, _ me
 	return stored, err
 }
 
+type serviceLink struct{ *link }
+
+func (l serviceLink) Get(ctx context.Context, name string, _ metav1.GetOptions) (found *corev1.Service, err error) {
+	err = l.call(ctx, func(c *fakeCluster) error {
+		if c.serviceUID == "" {
+			return apierrors.NewNotFound(corev1.Resource("services"), name)
+		}
+		found = &corev1.Service{ObjectMeta: metav1.ObjectMeta{Name: name, UID: c.serviceUID}}
+		return nil
+	})
+	return found, err
+}
+
 type sliceLink struct{ *link }
 
 func (l sliceLink) Get(ctx context.Context, _ string, _ metav1.GetOptions) (found *discoveryv1.EndpointSlice, err error) {
@@ -230,6 +246,9 @@ func (l sliceLink) Update(ctx context.Context, given *discoveryv1.EndpointSlice,
 		if c.slice == nil {
 			return apierrors.NewNotFound(schema.GroupResource{Resource: "endpointslices"}, "slice")
 		}
+		if given.AddressType != c.slice.AddressType {
+			return apierrors.NewBadRequest("addressType is immutable")
+		}
 		version, err := c.next(c.slice, given)
 		if err != nil {
 			return err
@@ -245,6 +264,19 @@ func (l sliceLink) Update(ctx context.Context, given *discoveryv1.EndpointSlice,
 		return nil
 	})
 	return stored, err
+}
+
+func (l sliceLink) Delete(ctx context.Context, _ string, opts metav1.DeleteOptions) error {
+	return l.call(ctx, func(c *fakeCluster) error {
+		if c.slice == nil {
+			return apierrors.NewNotFound(schema.GroupResource{Resource: "endpointslices"}, "slice")
+		}
+		_, err := c.next(c.slice, &metav1.ObjectMeta{UID: *opts.Preconditions.UID, ResourceVersion: *opts.Preconditions.ResourceVersion})
+		if err == nil {
+			c.slice = nil
+		}
+		return err
+	})
 }
 
 // fakeViews records the counters that are passed to Restart.
@@ -286,10 +318,11 @@ func configFor(cluster *fakeCluster, address string, views Views) (Config, *link
 	settings.Service = "slice"
 	settings.Namespace = "system"
 	settings.Address = address
+	settings.Port = 10250
 	to := &link{cluster: cluster}
 	return Config{
 		Settings: settings, HostName: fmt.Sprintf("pod-%s", address),
-		Leases: leaseLink{to}, Slices: sliceLink{to}, Endpoints: endpointsLink{to}, Views: views,
+		Leases: leaseLink{to}, Slices: sliceLink{to}, Endpoints: endpointsLink{to}, Services: serviceLink{to}, Views: views,
 		Ready: func() error { return nil }, Verified: func() error { return nil }, Lag: lag, Metrics: prometheus.NewRegistry(),
 	}, to
 }

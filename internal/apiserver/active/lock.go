@@ -42,6 +42,7 @@ type LeaseClient interface {
 // stopped.
 type lock struct {
 	*Config
+	owner    *owner
 	identity string
 	// onAcquired is called synchronously after the write that acquires the Lease. It receives the
 	// term's version counter, which is the previous term's counter if no other replica led in
@@ -88,7 +89,7 @@ func (l *lock) read(ctx context.Context) (*coordinationv1.Lease, error) {
 	return lease, err
 }
 
-// Create recreates a deleted Lease. Until the deleted Lease would have expired, only the active
+// Create creates a missing Lease. Until a deleted Lease would have expired, only the active
 // replica may do so, which lets it keep its resource versions. After that, only a replica that is
 // not leading may.
 func (l *lock) Create(ctx context.Context, next resourcelock.LeaderElectionRecord) error {
@@ -101,9 +102,6 @@ func (l *lock) Create(ctx context.Context, next resourcelock.LeaderElectionRecor
 		return errors.New("the Lease was deleted, and another replica has priority to recreate it")
 	}
 	lease := &coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{Namespace: l.Namespace, Name: l.Lease}}
-	if l.lease != nil {
-		lease.Labels = l.lease.Labels
-	}
 	return l.write(ctx, lease, next)
 }
 
@@ -134,7 +132,7 @@ func (l *lock) checkHandOver(ctx context.Context) error {
 		return nil
 	}
 	slice, err := l.Slices.Get(ctx, l.sliceName(), metav1.GetOptions{})
-	noOtherReplica := err == nil && (len(slice.Endpoints) == 0 || hasAddress(slice, l.Address))
+	noOtherReplica := err == nil && (len(slice.Endpoints) == 0 || l.isTargetOf(slice))
 	if apierrors.IsNotFound(err) || noOtherReplica {
 		return nil
 	}
@@ -149,6 +147,7 @@ func (l *lock) write(ctx context.Context, changed *coordinationv1.Lease, next re
 		versions = l.versionsForNewTerm(changed, time.Now())
 	}
 	changed.Spec = resourcelock.LeaderElectionRecordToLeaseSpec(&next)
+	l.owner.adopt(changed)
 	stamp := l.stampFor(versions)
 	setStamp(changed, stamp)
 	stored, err := l.Leases.Update(ctx, changed, metav1.UpdateOptions{})

@@ -63,33 +63,25 @@ func TestDesiredSlice(t *testing.T) {
 	to := func(address string, ready *bool) discoveryv1.Endpoint {
 		return discoveryv1.Endpoint{Addresses: []string{address}, Conditions: discoveryv1.EndpointConditions{Ready: ready}}
 	}
-	tests := []struct {
-		name    string
-		slice   *discoveryv1.EndpointSlice
-		address string
-		writes  bool
-		wantErr bool
-	}{
-		{"an empty slice is updated", slice(), first, true, false},
-		{"another replica's address is replaced", slice(to(second, nil)), first, true, false},
-		{"own address is kept", slice(to(first, nil)), first, false, false},
-		{"own ready address is kept", slice(to(first, ptr.To(true))), first, false, false},
-		{"own unready address is updated", slice(to(first, ptr.To(false))), first, true, false},
-		{"an additional address is removed", slice(to(first, nil), to(second, nil)), first, true, false},
-		{"a different IP family is rejected", slice(), "fd00::1", false, true},
-	}
-	for _, tc := range tests {
-		t.Run(tc.name, func(t *testing.T) {
-			before := tc.slice.DeepCopy()
-			changed, err := desiredSlice(tc.slice, tc.address)
-			if (err != nil) != tc.wantErr || (changed != nil) != tc.writes {
-				t.Fatalf("got %v, error %v", changed, err)
-			}
-			if diff := cmp.Diff(before, tc.slice); diff != "" {
+	r := &Replica{Config: Config{Settings: Settings{Address: first, Port: 4443}}}
+	for name, given := range map[string]*discoveryv1.EndpointSlice{
+		"an empty slice is updated":             slice(),
+		"another replica's address is replaced": slice(to(second, nil)),
+		"own address is kept":                   slice(to(first, nil)),
+		"own unready address is updated":        slice(to(first, ptr.To(false))),
+		"an additional address is removed":      slice(to(first, nil), to(second, nil)),
+	} {
+		t.Run(name, func(t *testing.T) {
+			before := given.DeepCopy()
+			changed := r.desiredSlice(given)
+			if diff := cmp.Diff(before, given); diff != "" {
 				t.Errorf("the input was modified (-before +after):\n%s", diff)
 			}
-			if changed != nil && (len(changed.Endpoints) != 1 || !hasAddress(changed, tc.address)) {
-				t.Errorf("got %v", changed.Endpoints)
+			if len(changed.Endpoints) != 1 || !r.isTargetOf(changed) || !*changed.Endpoints[0].Conditions.Ready {
+				t.Errorf("got %v", changed)
+			}
+			if diff := cmp.Diff(changed, r.desiredSlice(changed)); diff != "" {
+				t.Errorf("the result needs another update (-first +second):\n%s", diff)
 			}
 		})
 	}

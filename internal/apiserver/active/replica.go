@@ -37,6 +37,7 @@ type Config struct {
 	Leases    LeaseClient
 	Slices    SliceClient
 	Endpoints EndpointsClient
+	Services  ServiceClient
 	Views     Views
 	// Ready returns nil once this replica can serve views. The replica does not join the election
 	// before that.
@@ -65,6 +66,7 @@ const (
 // Replica takes part in the election on behalf of one API server process.
 type Replica struct {
 	Config
+	owner   owner
 	lock    *lock
 	elector *leaderelection.LeaderElector
 	active  prometheus.Gauge
@@ -93,7 +95,7 @@ func New(config Config) (*Replica, error) {
 		}),
 	}
 	// The random suffix gives a restarted container a new identity.
-	r.lock = &lock{Config: &r.Config, identity: config.HostName + "_" + uuid.NewString(), onAcquired: r.startLeading}
+	r.lock = &lock{Config: &r.Config, owner: &r.owner, identity: config.HostName + "_" + uuid.NewString(), onAcquired: r.startLeading}
 	elector, err := leaderelection.NewLeaderElector(leaderelection.LeaderElectionConfig{
 		Lock: r.lock, Name: config.Lease,
 		LeaseDuration: leaseDuration, RenewDeadline: RenewDeadline, RetryPeriod: retryPeriod,
@@ -123,6 +125,7 @@ func (r *Replica) Run(ctx context.Context) {
 	defer cancel()
 	defer context.AfterFunc(wait.ContextForChannel(r.stopping), cancel)()
 	var running sync.WaitGroup
+	running.Go(func() { r.owner.follow(ctx, r.Services, r.Service) })
 	running.Go(func() { r.campaign(ctx) })
 	running.Go(func() { r.runSliceSync(ctx) })
 	running.Wait()

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 )
 
 const (
@@ -383,6 +385,56 @@ func TestReplica_WithoutVerdicts(t *testing.T) {
 		handOver(active)()
 		if diff := cmp.Diff([]string{first, second}, c.state().addresses); diff != "" {
 			t.Errorf("addresses in the EndpointSlice (-want +got):\n%s", diff)
+		}
+	})
+}
+
+func TestReplica_SuccessorWritesItsPortAndIPFamily(t *testing.T) {
+	for name, address := range map[string]string{"another pod": second, "the same node's network": first, "IPv6": "fd00::1"} {
+		runWithCluster(name, t, func(t *testing.T, c *fakeCluster) {
+			a := startActive(t, c)
+			config, to := configFor(c, address, &fakeViews{})
+			config.Port = 4443
+			startWith(t, config, to)
+			a.HandOver(t.Context())
+			if diff := cmp.Diff([]string{first, address}, c.state().addresses); diff != "" {
+				t.Errorf("addresses in the EndpointSlice (-want +got):\n%s", diff)
+			}
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			if len(c.slice.Ports) != 1 || *c.slice.Ports[0].Port != config.Port || c.slice.AddressType != addressType(address) {
+				t.Errorf("the EndpointSlice has the type %s and the ports %v", c.slice.AddressType, c.slice.Ports)
+			}
+		})
+	}
+}
+
+func TestReplica_ServiceOwnsLeaseAndEndpointSlice(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster()
+		startActive(t, c)
+		for _, step := range []struct {
+			name          string
+			service, want types.UID
+			collected     bool
+		}{
+			{name: "existing objects are adopted", service: "a", want: "a"},
+			{name: "the Service is deleted", collected: true, want: "a"},
+			{name: "the Service is recreated", service: "b", collected: true, want: "b"},
+		} {
+			c.mu.Lock()
+			c.serviceUID = step.service
+			c.mu.Unlock()
+			c.delete(step.collected, step.collected)
+			time.Sleep(waitTimeout)
+			want := []metav1.OwnerReference{{APIVersion: "v1", Kind: "Service", Name: "slice", UID: step.want}}
+			c.mu.Lock()
+			for _, object := range []metav1.Object{c.lease, c.slice} {
+				if diff := cmp.Diff(want, object.GetOwnerReferences()); diff != "" {
+					t.Errorf("%s: owners of %s (-want +got):\n%s", step.name, object.GetName(), diff)
+				}
+			}
+			c.mu.Unlock()
 		}
 	})
 }

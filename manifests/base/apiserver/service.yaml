@@ -9,6 +9,7 @@ spec:
   selector:
     app.kubernetes.io/name: holdfast-apiserver
   ports:
-  - name: https
+  # A single replica has its own port name, so that an EndpointSlice left by two replicas is ignored.
+  - name: https-single
     port: 443
     targetPort: https

@@ -3,7 +3,6 @@
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:
-- active.yaml
 - disruption-budget.yaml
 - rbac.yaml
 patches:
@@ -45,3 +44,6 @@ patches:
   patch: |-
     - op: remove
       path: /spec/selector
+    - op: replace
+      path: /spec/ports/0/name
+      value: https

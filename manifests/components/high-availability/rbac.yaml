@@ -1,5 +1,6 @@
-# The only objects that the API server writes. "create" lets it restore a deleted one. With
-# resourceNames, that verb works only through update or server-side apply.
+# The API server creates these objects itself. With resourceNames, "create" works only through
+# update or server-side apply. It needs "delete" to change the EndpointSlice's IP family, and to set
+# an owner in clusters with the admission plugin OwnerReferencesPermissionEnforcement.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -9,16 +10,21 @@ rules:
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   resourceNames: [holdfast-apiserver]
-  verbs: [get, update, create]
+  verbs: [get, update, create, delete]
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   resourceNames: [holdfast-apiserver-active]
-  verbs: [get, update, patch, create]
+  verbs: [get, update, patch, create, delete]
 # The aggregator of Kubernetes 1.33 and earlier reads Endpoints instead of EndpointSlices.
 - apiGroups: [""]
   resources: [endpoints]
   resourceNames: [holdfast-apiserver]
   verbs: [get, update, patch, create]
+# The Service owns the Lease and the EndpointSlice.
+- apiGroups: [""]
+  resources: [services]
+  resourceNames: [holdfast-apiserver]
+  verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

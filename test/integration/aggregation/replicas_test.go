@@ -33,6 +33,7 @@ func TestHighAvailability_RecreatesLeaseAndEndpointSlice(t *testing.T) {
 		"-f", haComponent+"rbac.yaml")
 	kube(t, "apply", "--server-side", "-n", edge, "-f", "../../../manifests/base/served/rights.yaml", "-f", "../../../manifests/base/served/secret-rights.yaml")
 	kube(t, "-n", system, "delete", "--ignore-not-found", "endpointslice", "holdfast-apiserver-process")
+	kube(t, "-n", system, "patch", "service/holdfast-apiserver", "-p", `{"spec": {"ports": [{"port": 443, "name": "https"}]}}`)
 	ca := certificates.NewAuthority(t, "replicas")
 	replicas := map[string]*server{}
 	for _, address := range []string{serverAddress, "10.244.77.8"} {
@@ -44,14 +45,17 @@ func TestHighAvailability_RecreatesLeaseAndEndpointSlice(t *testing.T) {
 		for _, s := range replicas {
 			s.kill() // a running replica would recreate the objects deleted below
 		}
-		if _, err := tryKube(context.Background(), "delete", "-f", haComponent+"active.yaml", "-f", haComponent+"rbac.yaml"); err != nil {
+		if _, err := tryKube(context.Background(), "-n", system, "delete", "--ignore-not-found", activeLease, activeSlice, "service/holdfast-apiserver"); err != nil {
+			t.Error(err)
+		}
+		if _, err := tryKube(context.Background(), "delete", "-f", haComponent+"rbac.yaml"); err != nil {
 			t.Error(err)
 		}
 	})
 	replicas[serverAddress].setCABundle(ca.PEM)
 	replicas[serverAddress].awaitServing()
 
-	for _, deleted := range []string{"lease/holdfast-apiserver", "endpointslice/holdfast-apiserver-active"} {
+	for _, deleted := range []string{activeLease, activeSlice} {
 		kube(t, "-n", system, "delete", deleted)
 		eventually(t, deleted+" is recreated", recoveryLimit, func(ctx context.Context) error {
 			_, err := activeAddress(ctx, t)

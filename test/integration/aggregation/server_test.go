@@ -113,7 +113,7 @@ func createEndpointSlice(t *testing.T, address string) {
 		ObjectMeta:  metav1.ObjectMeta{Name: "holdfast-apiserver-process", Labels: map[string]string{discoveryv1.LabelServiceName: "holdfast-apiserver"}},
 		AddressType: discoveryv1.AddressTypeIPv4,
 		Endpoints:   []discoveryv1.Endpoint{{Addresses: []string{address}, Conditions: discoveryv1.EndpointConditions{Ready: ptr.To(true)}}},
-		Ports:       []discoveryv1.EndpointPort{{Name: ptr.To("https"), Port: ptr.To[int32](6443), Protocol: ptr.To(corev1.ProtocolTCP)}},
+		Ports:       []discoveryv1.EndpointPort{{Name: ptr.To("https-single"), Port: ptr.To[int32](6443), Protocol: ptr.To(corev1.ProtocolTCP)}},
 	}
 	_, err := core(t).DiscoveryV1().EndpointSlices(system).Create(t.Context(), slice, metav1.CreateOptions{})
 	if err != nil && !apierrors.IsAlreadyExists(err) {

@@ -55,6 +55,7 @@ func TestAuditOnly_ServesHAPTICObjectsWithoutWriting(t *testing.T) {
 		awaitRecordTypes(t, olderTemplate, "Deployed", "Gap", "Tampered", "Repaired")
 		wantWrites(t, apiServerAccount,
 			"update leases "+system+"/holdfast-apiserver", "update endpointslices "+system+"/holdfast-apiserver-active",
+			"patch endpointslices "+system+"/holdfast-apiserver-active",
 			"patch endpoints "+system+"/holdfast-apiserver", "update endpoints "+system+"/holdfast-apiserver")
 	})
 	// Check that the audit log records such requests at all. It must contain the test's own writes

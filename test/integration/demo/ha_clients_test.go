@@ -259,13 +259,15 @@ func checkWritePermissions(t *testing.T) {
 	slices.Sort(writes)
 	want := []string{
 		system + ": create endpoints [] [holdfast-apiserver] [get update patch create]",
-		system + ": create endpointslices.discovery.k8s.io [] [holdfast-apiserver-active] [get update patch create]",
-		system + ": create leases.coordination.k8s.io [] [holdfast-apiserver] [get update create]",
+		system + ": create endpointslices.discovery.k8s.io [] [holdfast-apiserver-active] [get update patch create delete]",
+		system + ": create leases.coordination.k8s.io [] [holdfast-apiserver] [get update create delete]",
+		system + ": delete endpointslices.discovery.k8s.io [] [holdfast-apiserver-active] [get update patch create delete]",
+		system + ": delete leases.coordination.k8s.io [] [holdfast-apiserver] [get update create delete]",
 		system + ": patch endpoints [] [holdfast-apiserver] [get update patch create]",
-		system + ": patch endpointslices.discovery.k8s.io [] [holdfast-apiserver-active] [get update patch create]",
+		system + ": patch endpointslices.discovery.k8s.io [] [holdfast-apiserver-active] [get update patch create delete]",
 		system + ": update endpoints [] [holdfast-apiserver] [get update patch create]",
-		system + ": update endpointslices.discovery.k8s.io [] [holdfast-apiserver-active] [get update patch create]",
-		system + ": update leases.coordination.k8s.io [] [holdfast-apiserver] [get update create]",
+		system + ": update endpointslices.discovery.k8s.io [] [holdfast-apiserver-active] [get update patch create delete]",
+		system + ": update leases.coordination.k8s.io [] [holdfast-apiserver] [get update create delete]",
 	}
 	if diff := cmp.Diff(want, writes); diff != "" {
 		t.Errorf("write permissions (-want +got):\n%s", diff)

@@ -1,30 +1,7 @@
 {{- if and .Values.apiserver.enabled (include "holdfast.standby" .) }}
-# The chart sets none of the fields that the active replica writes, so applying them again is
-# harmless. The Lease has a label because Kubernetes does not track managedFields for an object
-# that was applied without any fields.
-apiVersion: coordination.k8s.io/v1
-kind: Lease
-metadata:
-  name: holdfast-apiserver
-  namespace: {{ .Release.Namespace | quote }}
-  {{- include "holdfast.labels" (list $ (dict "app.kubernetes.io/name" "holdfast-apiserver")) }}
----
-apiVersion: discovery.k8s.io/v1
-kind: EndpointSlice
-metadata:
-  name: holdfast-apiserver-active
-  namespace: {{ .Release.Namespace | quote }}
-  {{- include "holdfast.labels" (list $ (dict "kubernetes.io/service-name" "holdfast-apiserver" "endpointslice.kubernetes.io/managed-by" "holdfast-apiserver")) }}
-  annotations:
-    kustomize.toolkit.fluxcd.io/ssa: IfNotPresent
-addressType: {{ .Values.apiserver.ipFamily }}
-ports:
-- name: https
-  port: {{ .Values.apiserver.containerPort }}
-  protocol: TCP
----
-# The only objects that the API server writes. "create" lets it restore a deleted one. With
-# resourceNames, that verb works only through update or server-side apply.
+# The API server creates these objects itself. With resourceNames, "create" works only through
+# update or server-side apply. It needs "delete" to change the EndpointSlice's IP family, and to set
+# an owner in clusters with the admission plugin OwnerReferencesPermissionEnforcement.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:
@@ -35,16 +12,21 @@ rules:
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   resourceNames: [holdfast-apiserver]
-  verbs: [get, update, create]
+  verbs: [get, update, create, delete]
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   resourceNames: [holdfast-apiserver-active]
-  verbs: [get, update, patch, create]
+  verbs: [get, update, patch, create, delete]
 # The aggregator of Kubernetes 1.33 and earlier reads Endpoints instead of EndpointSlices.
 - apiGroups: [""]
   resources: [endpoints]
   resourceNames: [holdfast-apiserver]
   verbs: [get, update, patch, create]
+# The Service owns the Lease and the EndpointSlice.
+- apiGroups: [""]
+  resources: [services]
+  resourceNames: [holdfast-apiserver]
+  verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding

@@ -12,7 +12,8 @@ spec:
     app.kubernetes.io/name: holdfast-apiserver
   {{- end }}
   ports:
-  - name: https
+  # A single replica has its own port name, so that an EndpointSlice left by two replicas is ignored.
+  - name: {{ if include "holdfast.standby" . }}https{{ else }}https-single{{ end }}
     port: 443
     targetPort: https
 {{- end }}

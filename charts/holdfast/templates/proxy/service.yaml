@@ -1,4 +1,8 @@
 {{- $v := .Values.proxy.service }}
+{{- $ports := dict "http" (($v.ports).http | default 80 | int) "https" (($v.ports).https | default 443 | int) }}
+{{- if eq $ports.http $ports.https }}
+{{- fail "proxy.service.ports must differ from each other" }}
+{{- end }}
 {{- range $namespace := include "holdfast.fleets" . | fromJsonArray }}
 ---
 apiVersion: v1
@@ -38,7 +42,7 @@ spec:
   selector:
     app.kubernetes.io/name: holdfast-proxy
   ports:
-  {{- range $name, $port := dict "http" 80 "https" 443 }}
+  {{- range $name, $port := $ports }}
   - name: {{ $name }}
     port: {{ $port }}
     targetPort: {{ $name }}

@@ -1,0 +1,181 @@
+//go:build integration
+
+package aggregation
+
+import (
+	"context"
+	"flag"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/wait"
+
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
+)
+
+var earlierChart = flag.String("earlier-chart", "", "A chart that contains the Lease and the EndpointSlice. Defaults to the current chart with both added.")
+
+const (
+	twoAPIServers = "--set=mode=audit,apiserver.replicaCount=2"
+	activeLease   = "lease/holdfast-apiserver"
+	activeSlice   = "endpointslice/holdfast-apiserver-active"
+)
+
+// Argo CD ignores Leases and EndpointSlices.
+func TestChart_PortChangesWithoutLeasesAndEndpointSlices(t *testing.T) {
+	prepareForChart(t)
+	sync := func(port string) string {
+		rendered := helm(t, "template", "holdfast", chart, "--namespace", system, "--no-hooks", twoAPIServers,
+			"--set=setupJob.enabled=false,apiserver.containerPort="+port)
+		objects := strings.Join(slices.DeleteFunc(strings.Split(rendered, "\n---\n"), func(object string) bool {
+			return strings.Contains(object, "\nkind: Lease\n") || strings.Contains(object, "\nkind: EndpointSlice\n")
+		}), "\n---\n")
+		pipeToKubectl(t.Context(), t, objects, "apply", "--server-side")
+		awaitAPIServers(t, 2)
+		return objects
+	}
+	sync("10250")
+	eventually(t, "the API responds", settleTimeout, auditResponds(t))
+	objects := sync("4443")
+	eventually(t, "the API responds on the new port", recoveryLimit, auditResponds(t))
+	checkNamespaceDeletion(t)
+
+	unregister(t)
+	pipeToKubectl(t.Context(), t, objects, "delete", "--ignore-not-found", "--wait=false")
+	awaitElectionCollected(t)
+}
+
+// Helm deletes both objects during the upgrade, while the earlier replicas still run.
+func TestHelm_UpgradesFromChartWithLeaseAndEndpointSlice(t *testing.T) {
+	prepareForChart(t)
+	helm(t, "install", "holdfast", chartWithElection(t), "--namespace", system, noValidation, twoAPIServers)
+	awaitAPIServers(t, 2)
+	eventually(t, "the API responds", settleTimeout, auditResponds(t))
+
+	upgrade := []string{"upgrade", "holdfast", chart, "--namespace", system, noValidation, "--reset-then-reuse-values", "--set=apiserver.podAnnotations.release=next"}
+	for _, args := range [][]string{upgrade, {"rollback", "holdfast", "--namespace", system}, upgrade} {
+		outage := longestOutage(t, func() {
+			helm(t, args...)
+			awaitAPIServers(t, 2)
+			eventually(t, "the API responds", recoveryLimit, auditResponds(t))
+		})
+		t.Logf("helm %s: the longest outage lasted %s", args[0], outage)
+		if outage > recoveryLimit {
+			t.Errorf("helm %s: the API was unavailable for more than %s", args[0], recoveryLimit)
+		}
+	}
+
+	// The EndpointSlice stays behind with a dead address, which must get no requests.
+	helm(t, append(upgrade, "--set=apiserver.replicaCount=1")...)
+	awaitAPIServers(t, 1)
+	eventually(t, "a single replica responds", settleTimeout, auditResponds(t))
+
+	helm(t, "uninstall", "holdfast", "--namespace", system)
+	awaitElectionCollected(t)
+}
+
+// prepareForChart empties the cluster, and creates the release's namespace for the duration of the test.
+func prepareForChart(t *testing.T) {
+	t.Helper()
+	if _, err := os.Stat(owncluster.Binary("helm")); err != nil {
+		t.Skip("helm is not built; run make helm")
+	}
+	emptyCluster(t)
+	kube(t, "create", "namespace", system)
+	t.Cleanup(func() {
+		_, err := tryKube(context.Background(), "delete", "--ignore-not-found", "--timeout=2m", "apiservice/"+apiService, "namespace/"+system, "namespace/"+logNamespace)
+		if err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+func chartWithElection(t *testing.T) string {
+	t.Helper()
+	if *earlierChart != "" {
+		return *earlierChart
+	}
+	dir := t.TempDir()
+	if err := os.CopyFS(dir, os.DirFS(chart)); err != nil {
+		t.Fatal(err)
+	}
+	objects, err := os.ReadFile("testdata/earlier-election.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(filepath.Join(dir, "templates", "election.yaml"), objects, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+// awaitAPIServers waits until the rollout is complete and the earlier pods are gone.
+func awaitAPIServers(t *testing.T, want int) {
+	t.Helper()
+	if want > 0 {
+		kube(t, "-n", system, "rollout", "status", "deployment/holdfast-apiserver", "--timeout=3m")
+	}
+	pods := core(t).CoreV1().Pods(system)
+	eventually(t, "the earlier API servers are gone", settleTimeout, func(ctx context.Context) error {
+		found, err := pods.List(ctx, metav1.ListOptions{LabelSelector: "app.kubernetes.io/name=holdfast-apiserver"})
+		if err == nil && len(found.Items) != want {
+			err = fmt.Errorf("%d pods exist, want %d", len(found.Items), want)
+		}
+		return err
+	})
+}
+
+func awaitElectionCollected(t *testing.T) {
+	t.Helper()
+	awaitAPIServers(t, 0)
+	kube(t, "-n", system, "wait", "--for=delete", "--timeout=2m", activeLease, activeSlice)
+}
+
+// auditResponds returns a check that sends enough requests to reach every endpoint of the Service.
+func auditResponds(t *testing.T) func(context.Context) error {
+	t.Helper()
+	api := aggregator(t, owncluster.Config(t))
+	return func(ctx context.Context) error {
+		for range 20 {
+			got, err := api.get(ctx, groupPath+"/namespaces/haptic/retainedcheckpoints")
+			if err != nil {
+				return err
+			}
+			if got.code != http.StatusOK {
+				return fmt.Errorf("%d %s", got.code, got.body)
+			}
+		}
+		return nil
+	}
+}
+
+// longestOutage returns the longest time between two successful checks of the API while action runs.
+func longestOutage(t *testing.T, action func()) time.Duration {
+	t.Helper()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	check := auditResponds(t)
+	result := make(chan time.Duration, 1)
+	go func() {
+		var longest time.Duration
+		succeededAt := time.Now()
+		wait.UntilWithContext(ctx, func(ctx context.Context) {
+			err := check(ctx)
+			longest = max(longest, time.Since(succeededAt))
+			if err == nil {
+				succeededAt = time.Now()
+			}
+		}, 500*time.Millisecond)
+		result <- longest
+	}()
+	action()
+	cancel()
+	return <-result
+}
