@@ -31,11 +31,11 @@ var (
 	replay    = flag.String("replay", "", "trace file for TestReplay")
 	traces    = flag.String("traces", "../../_output/sim", "directory for traces of failed schedules")
 	verbose   = flag.Bool("history", false, "add controller logs and store changes to the history, and print it")
-	until     = flag.Int("until", 0, "maximum number of schedules for TestUntilViolation")
+	until     = flag.Int("until", 0, "maximum number of schedules for TestSchedulesInOneProcess")
 	tenants   = flag.Bool("tenants", false, "skip the seeds whose schedules have no watched objects")
 	pins      = flag.Bool("pins", false, "skip the seeds whose schedules set no pins")
 	failures  = flag.Int("failures", 10, "number of failed schedules after which a worker process stops")
-	repeats   = flag.Int("repeats", 0, "number of seeds that TestRepeats runs twice to measure determinism")
+	repeats   = flag.Int("repeats", 0, "number of seeds that TestSeeds_RepeatTheirDecisions runs twice")
 )
 
 // TestMain initializes the compressor outside any synctest bubble. The compressor keeps its
@@ -244,9 +244,9 @@ func TestReplay(t *testing.T) {
 	}
 }
 
-// TestRepeats counts the seeds that produce the same decisions twice without a trace. It only
-// prints the count, because the Go scheduler also influences a run.
-func TestRepeats(t *testing.T) {
+// A failed schedule is reported by its seed, so most seeds must produce the same decisions twice. Not all of them do,
+// because the Go scheduler also influences a run.
+func TestSeeds_RepeatTheirDecisions(t *testing.T) {
 	if *repeats == 0 {
 		t.Skip("-repeats is not set")
 	}
@@ -266,12 +266,14 @@ func TestRepeats(t *testing.T) {
 			}
 		}
 	}
-	fmt.Printf("sim seeds %d repeated %d share %.2f\n", *repeats, same, float64(same)/float64(*repeats))
+	t.Logf("%d of %d seeds repeated their decisions", same, *repeats)
+	if same <= *repeats/2 {
+		t.Error("want more than half")
+	}
 }
 
-// TestUntilViolation runs schedules until the first violation and prints its seed. The
-// mutants command parses that output.
-func TestUntilViolation(t *testing.T) {
+// TestSchedulesInOneProcess fails at the first violation, and writes no trace. The mutants command parses its message.
+func TestSchedulesInOneProcess(t *testing.T) {
 	if *until == 0 {
 		t.Skip("-until is not set")
 	}
@@ -279,8 +281,7 @@ func TestUntilViolation(t *testing.T) {
 	for range *until {
 		result := runOne(t, Options{Seed: nextSeed()})
 		if len(result.Trace.Violations) > 0 {
-			fmt.Printf("\nfirst violation with seed %d: %s\n", result.Trace.Seed, result.Trace.Violations[0])
-			return
+			t.Fatalf("first violation with seed %d: %s", result.Trace.Seed, result.Trace.Violations[0])
 		}
 	}
 }

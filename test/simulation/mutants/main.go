@@ -79,8 +79,8 @@ func run(ctx context.Context, o options) error {
 }
 
 var (
-	// violationLine matches the line that TestUntilViolation prints for the first violation.
-	violationLine = regexp.MustCompile(`(?m)^first violation with (seed \d+: [^:]*)`)
+	// violationLine matches the message with which TestSchedulesInOneProcess fails.
+	violationLine = regexp.MustCompile(`first violation with (seed \d+: [^:]*)`)
 	failureLine   = regexp.MustCompile(`--- FAIL: (\S+)`)
 )
 
@@ -90,7 +90,7 @@ func runMutant(ctx context.Context, o options, dir string, m mutant) (caughtBy s
 	args := []string{"-test.failfast", "-test.timeout=10m", "-test.run=^" + d.test + "$"}
 	evidence := failureLine
 	if d.test == "" {
-		args = []string{"-test.run=^TestUntilViolation$", "-until", strconv.Itoa(o.schedules), "-seed", strconv.FormatUint(d.seed, 10)}
+		args = []string{"-test.run=^TestSchedulesInOneProcess$", "-until", strconv.Itoa(o.schedules), "-seed", strconv.FormatUint(d.seed, 10)}
 		evidence = violationLine
 	}
 	command := exec.CommandContext(ctx, filepath.Join(dir, filepath.Base(d.pkg)+".test"), args...)
