@@ -103,8 +103,12 @@ check-system: # Say what to do if this system cannot run the demo and the tests.
 	@hack/check-system.sh $(HAPROXY)
 
 .PHONY: deps
-deps: # Debian packages that the tests need.
+deps: # Debian packages that the tests and the linters need.
 	@hack/install-deps.sh
+
+.PHONY: test-deps
+test-deps: # Only those that "make test" needs.
+	@hack/install-deps.sh test
 
 # The HAProxy version of the demo and the tests. With "installed", the demo and the tests use the one on PATH,
 # which must be 3.4 or later.
@@ -143,20 +147,28 @@ kubectl-retained: # Only the plugin, for the tests that do not use the developme
 
 ##@ Test
 
+# go test starts packages in the order of its arguments.
+SLOWEST_PACKAGES := ./pkg/controller ./test/library ./internal/proxy/agent/server ./internal/apiserver ./test/simulation
+
 # The target sim runs TestSchedules.
 .PHONY: test-unit
 test-unit: optional-haproxy ## Run the tests that need no cluster, with the pinned HAProxy 3.4. [SHORT=0]
 	@echo "test: unit tests (the first build takes several minutes)"
-	@$(GO) test -p $(JOBS) $(GOTESTFLAGS) $(if $(IS_SHORT),-short) -skip '^TestSchedules$$' ./... | grep --line-buffered -vF '[no test files]'
+	@$(GO) test -p $(JOBS) $(GOTESTFLAGS) $(if $(IS_SHORT),-short) -skip '^TestSchedules$$' $(SLOWEST_PACKAGES) ./... 2>&1 | \
+		hack/summarize-downloads.sh | grep --line-buffered -vF '[no test files]'
 
-# The acceptance and outage tests use the shipped timeouts, so they run before the parallel lanes.
-# At most two lanes run a cluster, because more of them starve each other on two cores.
 # The build comes first, because the tests of the manifests and documents skip without bin/kubectl.
+# The tests with a cluster mostly wait, so they run beside those that compute. Without -short, the unit tests run alone,
+# because some of them overload HAProxy.
+SHORT_TEST_LANES := 'test-deps build-all' 'acceptance,QUICK=1 test-views' 'test-unit sim,SCHEDULES=20'
+FULL_TEST_LANES = 'test-deps build-all test-unit' 'acceptance,QUICK=1 test-views' sim,SCHEDULES=$(SCHEDULES)
+
 .PHONY: test
 test: check-system ## Also run a short simulation, and the tests of ADR-0033 and of the views in a cluster. [SHORT=0] [LANES=1]
-	@MAKE='$(MAKE)' hack/test.sh 'deps build-all test-unit acceptance,QUICK=1' test-views sim,SCHEDULES=$(if $(IS_SHORT),20,$(SCHEDULES))
+	@MAKE='$(MAKE)' hack/test.sh $(if $(IS_SHORT),$(SHORT_TEST_LANES),$(FULL_TEST_LANES))
 
 # Every stage that compiles the dependencies again, with other flags or for another platform, belongs here.
+# At most two lanes run a cluster, because more of them starve each other on two cores.
 # The outages come last in their lane, so that they overlap little with the third lane, which needs the most CPU.
 .PHONY: test-all
 test-all: check-system ## Also run the slower integration tests, the race detector and a part of e2e.
@@ -175,7 +187,7 @@ nightly: ## Run the tests that make test-all omits, which takes hours. [FROM=bui
 
 .PHONY: ci-extra
 ci-extra: # The stages that .ci/run adds to "make test".
-	@MAKE='$(MAKE)' hack/test.sh 'deps verify lint build-all helm outages,QUICK=1' conformance,QUICK=1 'test-integration,QUICK=1 test-chart'
+	@MAKE='$(MAKE)' hack/test.sh 'deps verify lint build-all helm outages,QUICK=1 acceptance,QUICK=1,STRICT=1' conformance,QUICK=1 'test-integration,QUICK=1 test-chart'
 
 ##@ Run one suite with a cluster. RUN=regexp selects tests, and QUICK=1 the most important ones.
 
@@ -363,9 +375,9 @@ install-grype: # The same for Grype.
 # The other stages of test-all and nightly, and tests that need more setup. CONTRIBUTING.md lists them.
 
 .PHONY: nightly-sim
-nightly-sim: # Run different simulation schedules every day, and measure their determinism.
+nightly-sim: # Run different simulation schedules every day, and check their determinism.
 	@$(MAKE) --no-print-directory sim SCHEDULES=20000 SEED=$$(date -u +%Y%m%d)00000
-	$(GO) test -count=1 $(GOTESTFLAGS) -v -run '^TestRepeats$$' ./test/simulation -repeats 50
+	$(GO) test -count=1 $(GOTESTFLAGS) -v -run '^TestSeeds_' ./test/simulation -repeats 50
 	$(GO) test -count=1 -vet=off -timeout 0 -v -run '^TestSimulation_ReplicasAndClientsConverge$$' ./internal/apiserver/viewfeed -viewfeed.seeds 100000
 
 .PHONY: nightly-agent

@@ -3,6 +3,7 @@
 #
 #	hack/build.sh MODULE-DIRECTORY PACKAGES OUTPUT BUILD-FLAG...
 set -euo pipefail
+hack=$(realpath "$(dirname "${BASH_SOURCE[0]}")")
 cd "$1"
 
 readonly packages=$2 output=$3
@@ -25,5 +26,5 @@ progress() {
 	done
 }
 
-stale=$(go list "$@" -deps -f '{{if .Stale}}{{.ImportPath}}{{end}}' "$packages" | wc -l)
+stale=$(go list "$@" -deps -f '{{if .Stale}}{{.ImportPath}}{{end}}' "$packages" 2> >("$hack/summarize-downloads.sh" >&2) | wc -l)
 go build "$@" -v -p "${JOBS:-2}" -o "$output" "$packages" 2>&1 | progress $((stale))

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Installs the missing Debian packages that the demo and the tests need. With the argument "demo"
-# it installs only what the demo needs. "browser" adds Chromium, and "path-readings" adds Tomcat, Node and nginx.
+# it installs only what the demo needs, and with "test" only what "make test" needs.
+# "browser" adds Chromium, and "path-readings" adds Tomcat, Node and nginx.
 # "applications" adds Django, gunicorn and uWSGI, and "protocols" adds testssl.sh.
 # "neighbors" adds Pebble. All other tools are built from Go modules.
 set -euo pipefail
@@ -12,7 +13,8 @@ PATH+=:$tools
 # command:package
 needed=(curl:curl git:git make:make openssl:openssl)
 [[ ${HAPROXY:-} == installed ]] || needed+=(patchelf:patchelf)
-[[ $only == demo ]] || needed+=(gcc:gcc shellcheck:shellcheck jq:jq h2load:nghttp2-client)
+[[ $only == demo ]] || needed+=(jq:jq h2load:nghttp2-client)
+[[ -n $only ]] || needed+=(gcc:gcc shellcheck:shellcheck)
 [[ $only != browser ]] || needed+=(chromium:chromium)
 [[ $only != neighbors ]] || needed+=(pebble:pebble)
 [[ $only != applications ]] || needed+=(django-admin:python3-django gunicorn:gunicorn uwsgi_python3:uwsgi-plugin-python3)
@@ -52,7 +54,7 @@ extract_test_tools() {
 	[[ $only != demo ]] || return 0
 	extract promtool prometheus
 	extract prometheus prometheus
-	extract docker-registry docker-registry
+	[[ -n $only ]] || extract docker-registry docker-registry
 }
 
 sudo=()

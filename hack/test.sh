@@ -50,7 +50,7 @@ lane() {
 		began=$SECONDS result=ok
 		case ${target%%,*} in
 		# These targets may ask for a password, or print their progress briefly.
-		deps | build-all | test-unit) run "$target" || result=FAILED ;;
+		deps | test-deps | build-all | test-unit) run "$target" || result=FAILED ;;
 		*)
 			run "$target" >"$logs/$target.log" 2>&1 || result=FAILED
 			[[ $result == ok ]] || flock "$logs" cat "$logs/$target.log"

@@ -8,6 +8,7 @@ import (
 	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // TestMain initializes the compressor outside of any synctest bubble, because its channels cannot
@@ -20,5 +21,5 @@ func TestMain(m *testing.M) {
 	// Disable client-go's error handlers. One of them sleeps based on the time of the last error
 	// in the process, which goes wrong because synctest restarts the clock for every test.
 	utilruntime.ErrorHandlers = nil
-	os.Exit(m.Run())
+	os.Exit(effort.RunRepresentatives(m, "../.."))
 }

@@ -1,4 +1,4 @@
-// Package effort scales tests down for "go test -short", so that they need not be skipped.
+// Package effort scales tests down for "go test -short".
 package effort
 
 import (

@@ -19,6 +19,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/client"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // These environment variables make the test binary run as an agent that kills itself. They hold
@@ -38,7 +39,7 @@ func TestMain(m *testing.M) {
 		}
 		return
 	}
-	os.Exit(m.Run())
+	os.Exit(effort.RunRepresentatives(m, "../../../.."))
 }
 
 func runAgentProcess(raw string) error {
