@@ -65,7 +65,7 @@ func previewSummary(t *testing.T, stdin string, args ...string) (string, *previe
 		}
 	}
 	for _, f := range report.Controller {
-		if f.Reason != "RequestBuffering" { // nearly every report has this note
+		if f.Reason != "RequestBuffering" && f.Reason != "DefaultHSTS" { // nearly every report has these notes
 			words = append(words, "controller="+f.Reason)
 		}
 	}
@@ -80,6 +80,10 @@ func TestPreview_Verdicts(t *testing.T) {
 	withOtherTLSHost := func(object string) string {
 		return strings.Replace(object, "rules:", "tls: [{hosts: [y.example], secretName: other}], rules:", 1)
 	}
+	forwards := func(value string) string {
+		return sibling("/", "configuration-snippet: 'proxy_set_header X-Forwarded-For "+value+";'")
+	}
+	const trusted = "listeners: {trustedProxies: [10.0.0.0/8]}"
 	const defaultCertificate = "tls: {defaultCertificate: {namespace: a, name: b}}"
 	for _, tc := range []struct{ name, objects, flags, settings, want string }{
 		{name: "absent Service and Secret", objects: tlsIngress, want: "0 a=works"},
@@ -172,6 +176,13 @@ func TestPreview_Verdicts(t *testing.T) {
 		{name: "no match", objects: classless, want: "3"},
 		{name: "fewer TLS versions", objects: plainIngress + nginxConfigMap("ssl-protocols: TLSv1.3"), settings: "class: nginx", want: "1 a=works controller=GlobalSetting"},
 		{name: "HSTS with TLS at the balancer", objects: plainIngress + nginxConfigMap("hsts: 'true'"), settings: "listeners: {tlsAtLoadBalancer: true}", want: "0 a=works controller=GlobalSetting"},
+		{name: "redirect with TLS at the balancer", objects: sibling("/", "force-ssl-redirect: 'true'"), settings: "listeners: {tlsAtLoadBalancer: true}", want: "0 b=works"},
+		{name: "HSTS undecided", objects: tlsIngress + nginxConfigMap("hsts-max-age: '600'"), settings: trusted, want: "1 a=works controller=GlobalSetting"},
+		{name: "HSTS chosen", objects: tlsIngress + nginxConfigMap("hsts-max-age: '600'"), settings: trusted + ", tls: {hsts: max-age=0}", want: "0 a=works"},
+		{name: "relayed chain", objects: forwards("$http_x_forwarded_for"), settings: trusted, want: "1 b=differs ForwardedFor"},
+		{name: "extended chain", objects: forwards(`"$proxy_add_x_forwarded_for"`), settings: trusted, want: "1 b=differs ForwardedFor"},
+		{name: "chain without proxies", objects: forwards("$proxy_add_x_forwarded_for"), want: "0 b=works"},
+		{name: "no chain", objects: forwards("$remote_addr"), settings: trusted, want: "0 b=works"},
 		{name: "misspelled setting", objects: plainIngress, settings: "tenants: {sharedHost: []}", want: "3"},
 		{name: "List with aliases", objects: "kind: List\nitems:\n- &a " + plainIngress[4:] + "- *a\n", want: "0 a=works"},
 		{name: "alias bomb", objects: plainIngress + "---\na: &a " + strings.Repeat("x", 10000) + "\nb: [" + strings.Repeat("*a,", 100) + "]", want: "3"},
@@ -387,7 +398,7 @@ func TestPreview_ReadsCluster(t *testing.T) {
 		"ingress-nginx-controller": nginxConfigMap("global-auth-url: hunter2"),
 	}
 	for _, tc := range []struct{ forbidden, flags, want string }{
-		{want: "1 a=differs GlobalProtection controller=GlobalProtection"},
+		{want: "1 a=differs GlobalProtection controller=GlobalSetting controller=GlobalProtection"},
 		{forbidden: "/a/secrets /old/configmaps /services", want: "2 a=works"},
 		{forbidden: "/secrets /configmaps v1/ingresses /apps", flags: "-n a", want: "2 a=works"},
 		{forbidden: "v1/ingresses", want: "3"},
@@ -447,6 +458,8 @@ func TestPreview_FailsOnlyForNoticeableDifferences(t *testing.T) {
 		{"full chain without effect", config("compute-full-forwarded-for: 'true'"), 0, "sets compute-full-forwarded-for"},
 		{"authentication option without effect", config("global-auth-method: GET"), 0, "sets global-auth-method"},
 		{"original URI", config("proxy-add-original-uri-header: 'true'"), 1, "sets proxy-add-original-uri-header"},
+		{"redirect without a certificate", nginxIngress("a/a", "x.example/", "force-ssl-redirect: 'true'"), 1, "tlsAtLoadBalancer"},
+		{"default HSTS", tlsIngress + secret("x.example") + nginx + nginxConfigMap(""), 0, "no HSTS by default"},
 		{"no certificate", noSecret + nginx, 0, "no secretName"},
 		{"default certificate", noSecret + nginxController("--default-ssl-certificate=a/b"), 1, "differs: 1"},
 		{"certificate of another host", tlsIngress + secret("y.example") + nginx, 0, "not valid for host"},
@@ -476,14 +489,23 @@ func TestPreview_FailsOnlyForNoticeableDifferences(t *testing.T) {
 // --values checks a file against the CRD, so the second run would exit with 3 for values that it does not admit.
 func TestPreview_PrintsSafeAndValidValues(t *testing.T) {
 	const balancer = "hsts: 'true', hsts-max-age: '600', proxy-real-ip-cidr: 10.0.0.0/8, "
+	withTLS := func(entry string) string {
+		return nginxController("--v=2") + strings.Replace(nginxIngress("a/b", "y.example/"), "rules:", "tls: [{"+entry+"}], rules:", 1)
+	}
 	for _, tc := range []struct {
 		name, objects, want, unwanted string
 		exit                          int
 	}{
 		{"default backend", nginxController("--default-backend-service=a/web") + webService("ports: [{port: 81}, {port: 80}]"), "port: 81", "port: 80", 0},
 		{"unknown default backend", nginxController("--default-backend-service=$(POD_NAMESPACE)/pages"), "service: pages", "POD", 0},
-		{"HSTS behind a balancer", nginxConfigMap(balancer + "use-forwarded-headers: 'true'"), "X-Forwarded-Host", "max-age=", 0},
-		{"HSTS with real addresses", nginxConfigMap(balancer + "enable-real-ip: 'true'"), "HSTS", "max-age=", 0},
+		{"HSTS behind a balancer", nginxConfigMap(balancer + "use-forwarded-headers: 'true'"), "X-Forwarded-Host", "max-age=", 1},
+		{"HSTS with real addresses", nginxConfigMap(balancer + "enable-real-ip: 'true'"), "Differs: HSTS", "max-age=", 1},
+		{"HSTS declined", nginxConfigMap("hsts: 'false', hsts-max-age: '600', proxy-real-ip-cidr: 10.0.0.0/8, enable-real-ip: 'true'"), "trustedProxies", "HSTS", 0},
+		{"HSTS without a Secret", withTLS("hosts: [y.example]") + nginxConfigMap("hsts-max-age: '600'"), "tlsAtLoadBalancer", "max-age=", 0},
+		{"HSTS with a Secret", withTLS("secretName: tls") + nginxConfigMap("hsts-max-age: '600'"), "max-age=600", "HSTS", 0},
+		{"default HSTS", withTLS("secretName: tls") + nginxConfigMap(""), "HSTS", "max-age=", 0},
+		{"no certificates", nginxController("--v=2") + nginxConfigMap("hsts: 'false'"), "tlsAtLoadBalancer", "tlsAtLoadBalancer:", 0},
+		{"PROXY protocol", nginxConfigMap("enable-real-ip: 'true', use-proxy-protocol: 'true'"), "proxyProtocol: true", "trustedProxies", 0},
 		{"HSTS without certificates", nginxController("--v=2") + nginxConfigMap(balancer+"use-proxy-protocol: 'true'"), "HSTS", "max-age=", 0},
 		{"variable", nginxController("--default-ssl-certificate=$(NS)/a, --default-backend-service=a/$(NAME)"), "defaultCertificate", "$(", 1},
 		{"repeated versions", nginxConfigMap("ssl-protocols: " + strings.Repeat("TLSv1.3 ", 5)), "TLSv1.3", "Differs", 0},

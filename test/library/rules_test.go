@@ -128,7 +128,7 @@ func TestIngressLibrary_ForwardingHeaders(t *testing.T) {
 		forAll(changes{"connection": "upgrade", "upgrade": "other"}, "Connection: X-Forwarded-For, Upgrade", "Connection: X-Forwarded-Host", "Upgrade: other"),
 	}
 	for _, name := range spoofableHeaders() {
-		if name == "X-Real-Ip" || strings.ContainsAny(name, "_.") {
+		if name == "X-Real-Ip" || name == "X-Rewrite-Url" || strings.ContainsAny(name, "_.") {
 			tests = append(tests, forAll(nil, name+": a"))
 			continue
 		}

@@ -55,7 +55,7 @@ var globalSettings = []globalSetting{
 	{keys: "proxy-body-size " + keyRequestBuffering, harmless: off, isOverridden: hasAnnotation, fix: sameAnnotation},
 	{keys: "proxy-read-timeout proxy-send-timeout", harmless: []string{"60"}, isOverridden: hasAnnotation, fix: sameAnnotation},
 	{keys: "app-root upstream-hash-by", isOverridden: hasAnnotation, fix: sameAnnotation},
-	{keys: "use-forwarded-headers enable-real-ip", harmless: off, isReplaced: trustsProxies, fix: "set trustedProxies, or source lists apply to the load balancer's address"},
+	{keys: "use-forwarded-headers enable-real-ip", harmless: off, isReplaced: trustsProxies, fix: "set trustedProxies for an HTTP load balancer, or source lists apply to its address; without one, remove the key"},
 	{keys: "forwarded-for-header", harmless: []string{"x-forwarded-for"}, fix: "let the load balancer send X-Forwarded-For"},
 	{keys: "use-proxy-protocol", harmless: off, fix: "set proxyProtocol"},
 	{keys: "ssl-redirect", harmless: []string{"true"}, fix: sameAnnotation},
@@ -70,7 +70,7 @@ var globalSettings = []globalSetting{
 	{keys: "use-gzip enable-brotli", harmless: off, unnoticed: true, fix: "set spec.ingress.traffic.compressedTypes to compress responses with gzip"},
 	// A rule or a header that uses the variables of GeoIP has its own finding.
 	{keys: "use-geoip use-geoip2 enable-opentelemetry main-snippet", harmless: off, unnoticed: true, fix: noSuchSetting},
-	{keys: keyFullChain, harmless: off, fix: "X-Forwarded-For has only the verified client, so let applications read the chain from X-Original-Forwarded-For, and remove the key"},
+	{keys: keyFullChain, harmless: off, fix: readChain + ", and remove the key"},
 	{keys: "global-auth-signin global-auth-signin-redirect-param global-auth-request-redirect", fix: "correct it and global-auth-url, and repeat the preview"},
 	{keys: "no-auth-locations no-tls-redirect-locations", harmless: []string{"/.well-known/acme-challenge"}, fix: "give these paths an Ingress of their own"},
 	{keys: "limit-rate proxy-redirect-from proxy-cookie-domain proxy-cookie-path", harmless: off, isOverridden: hasAnnotation, fix: noSuchSetting},
@@ -82,6 +82,7 @@ const keyFullChain = "compute-full-forwarded-for"
 const (
 	sameAnnotation = "set the annotation of the same name on each Ingress that needs it"
 	correctValue   = "the value is invalid or exceeds a limit of the annotation of the same name, so correct or shorten it, and repeat the preview"
+	readChain      = "X-Forwarded-For has only the verified client, so let applications read the chain from X-Original-Forwarded-For"
 	noSuchSetting  = "Holdfast has no such setting, so check whether the applications depend on it"
 )
 
@@ -122,7 +123,8 @@ func (p *preview) compareConfigMap(c *corev1.ConfigMap) {
 		isHeaderSize := headerSizeIn(c, key) > 0 // see compareHeaderSizes
 		isHarmless := !slices.Contains(s.keysIn(c), key)
 		couldTurnOnHSTS := hasBalancer && strings.HasPrefix(key, "hsts")
-		if isHeaderSize || isHarmless || couldTurnOnHSTS {
+		isSuperseded := key == "enable-real-ip" && isTrue(validData["use-proxy-protocol"])
+		if isHeaderSize || isHarmless || isSuperseded || couldTurnOnHSTS {
 			continue
 		}
 		if required := requiredKey(key); required != "" {

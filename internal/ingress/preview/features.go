@@ -51,21 +51,53 @@ func (p *preview) suggestBuffering(configMaps []*corev1.ConfigMap) {
 	p.noteWithValues(findingBuffering, message, fix)
 }
 
-// noteBalancer reports whether a load balancer may terminate TLS, and notes what differs in that case.
+// noteBalancer reports whether a load balancer may terminate TLS, and adds the findings about that and about HSTS.
 func (p *preview) noteBalancer(data map[string]string) bool {
 	usesHeaders := isTrue(data["use-forwarded-headers"])
 	if usesHeaders {
 		p.noteWithValues(findingSetting, "ingress-nginx takes the host for applications and redirects from X-Forwarded-Host, but Holdfast uses Host", "let the load balancer keep the Host header")
 	}
-	hasTLS := func(i *networkingv1.Ingress) bool { return len(i.Spec.TLS) > 0 }
-	hasCertificates := p.mayHaveFlag("--default-ssl-certificate") || slices.ContainsFunc(p.ingresses, hasTLS)
-	trustsBalancer := usesHeaders || isTrue(data["enable-real-ip"]) || trustsProxies(&p.options)
-	hasBalancer := trustsBalancer || p.options.TLSAtLoadBalancer || !hasCertificates
-	if hasBalancer && data["hsts"] != "false" {
-		p.noteWithValues(findingSetting, "HSTS is not carried over, because ingress-nginx sends none if a load balancer terminates TLS, but Holdfast would",
-			"set spec.ingress.tls.hsts only if responses have Strict-Transport-Security today")
+	hasCertificates := p.mayHaveFlag("--default-ssl-certificate")
+	for _, i := range p.ingresses {
+		for _, entry := range i.Spec.TLS {
+			_, mayExist := p.keyPairs[model.Object{Kind: "Secret", Namespace: i.Namespace, Name: entry.SecretName}]
+			hasCertificates = hasCertificates || mayExist
+		}
+	}
+	if !hasCertificates && !p.options.TLSAtLoadBalancer {
+		p.noteWithValues(findingSetting, "ingress-nginx has no certificates", "if a network load balancer terminates TLS, set spec.ingress.listeners.tlsAtLoadBalancer")
+	}
+	mayTerminateTLS := hasCertificates && !p.options.TLSAtLoadBalancer
+	hasBalancer := usesHeaders || isTrue(data["enable-real-ip"]) || trustsProxies(&p.options) || !mayTerminateTLS
+
+	const message = "HSTS is not carried over, because ingress-nginx sends none if a load balancer terminates TLS, but Holdfast would"
+	const fix = "set spec.ingress.tls.hsts only if responses have Strict-Transport-Security today"
+	chosen, _ := p.Settings["hsts"].(string)
+	isDecided := chosen != "" || len(translateHSTS(data)) == 0
+	isExplicit := data["hsts"]+data["hsts-max-age"]+data["hsts-include-subdomains"] != "" || isTrue(data["hsts-preload"])
+	switch {
+	case isDecided:
+	case hasBalancer && isExplicit && mayTerminateTLS:
+		const choice = fix + `; otherwise, set hsts: "false" in the ConfigMap`
+		p.addGlobal(Finding{Differs, findingSetting, message, choice})
+		p.report.Omissions = append(p.report.Omissions, "Differs: "+message+"; "+choice)
+	case hasBalancer:
+		p.noteWithValues(findingSetting, message, fix)
+	case !isExplicit:
+		p.noteWithValues(findingDefaultHSTS, "unlike ingress-nginx, the fleet sends no HSTS by default", fix)
 	}
 	return hasBalancer
+}
+
+var forwardsChain = regexp.MustCompile(`(?im)^[^#\n]*_set_header[\s"']+x-forwarded-for[\s"']+\$(http|proxy_add)_x_forwarded_for`)
+
+// checkForwardedFor reports the snippets that pass a trusted proxy's X-Forwarded-For on. They have no effect in Holdfast.
+func (p *preview) checkForwardedFor() {
+	for _, i := range p.ingresses {
+		if trustsProxies(&p.options) && forwardsChain.MatchString(annotation(i, "configuration-snippet")) {
+			p.resultOf(i).add(Finding{Differs, findingForwardedFor, "configuration-snippet passes on the chain of addresses, like " + keyFullChain, readChain + ", and remove the directive"})
+		}
+	}
 }
 
 // noteWithValues adds a note for the fleet, which is also printed with the chart values.

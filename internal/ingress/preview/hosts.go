@@ -176,7 +176,7 @@ func (p *preview) reportNoCertificate(host string, locations []location) {
 				"list the host in spec.tls of an Ingress in the namespace that owns it, or set defaultCertificate"})
 		case isTrue(annotation(l.owner, "force-ssl-redirect")) && !trustsProxies(&p.options):
 			result.add(Finding{Differs, findingNoCertificate, fmt.Sprintf("host %s is redirected to HTTPS, but gets no trusted certificate", host),
-				"set defaultCertificate or, if a load balancer terminates TLS, add it to trustedProxies"})
+				"set defaultCertificate or, if a load balancer terminates TLS, listeners.tlsAtLoadBalancer for a network load balancer and listeners.trustedProxies for an HTTP one"})
 		}
 	}
 }

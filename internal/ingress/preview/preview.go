@@ -123,6 +123,7 @@ func Run(in *Input, request Request) (*MigrationReport, error) {
 	// 2. Compare with ingress-nginx.
 	p.checkExternalNames()
 	p.checkTopology()
+	p.checkForwardedFor()
 	p.notePassthrough()
 	p.noteGuards()
 	p.compareHosts()

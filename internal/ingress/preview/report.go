@@ -95,6 +95,8 @@ const (
 	findingErrorPages    = "ErrorPages"
 	findingExternalName  = "ExternalName"
 	findingPassthrough   = "Passthrough"
+	findingDefaultHSTS   = "DefaultHSTS"
+	findingForwardedFor  = "ForwardedFor"
 	findingTopology      = "Topology"
 	findingHostWide      = "HostWideAnnotation"
 	findingNoCertificate = "NoCertificate"

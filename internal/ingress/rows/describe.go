@@ -84,7 +84,7 @@ var shownSettings = []string{
 }
 
 // impliedFlags follow from other flags and settings.
-var impliedFlags = []string{"", "client", "auth", "client-timeout", "tunnel-timeout", "query-groups", splitFlag}
+var impliedFlags = []string{"", "403", "client", "auth", "client-timeout", "tunnel-timeout", "query-groups", splitFlag}
 
 func userName(name string) string { return cmp.Or(userNames[name], name) }
 
