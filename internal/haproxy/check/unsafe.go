@@ -151,7 +151,8 @@ func findOutsideConverter(word string) (string, bool) {
 	if !strings.Contains(word, "(") {
 		return "", false
 	}
-	for _, found := range fileConverter.FindAllStringSubmatch(unquote.Replace(word), -1) {
+	word = unquote.Replace(word)
+	for _, found := range fileConverter.FindAllStringSubmatch(word, -1) {
 		converter := found[1]
 		argumentList := found[2]
 		// In a log format, plain text can look like a converter and enclose a real one: map(a,%[src,map(/file)].
@@ -163,7 +164,7 @@ func findOutsideConverter(word string) (string, bool) {
 			arguments = arguments[:1] // the second argument is a default value
 		}
 		// A quoted path can contain the characters that end an argument, so also search the whole word for "/../".
-		if slices.ContainsFunc(arguments, isOutside) || strings.Contains(unquote.Replace(word), "/../") {
+		if slices.ContainsFunc(arguments, isOutside) || strings.Contains(word, "/../") {
 			return converter, true
 		}
 	}
