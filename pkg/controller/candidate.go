@@ -3,6 +3,7 @@ package controller
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -28,6 +29,10 @@ const reasonNoLeader = string(fleetstatus.ReasonNoLeader)
 // served certificates and host owners.
 const headStart = 3 * time.Second
 
+// pinHeadStart is the same for a standby after the pin has changed. The previous leader rolls back in half the time,
+// because it knows the output that the pods run, and has checked its certificates.
+const pinHeadStart = time.Second
+
 // candidate takes part in leader election for as long as the template's UID, pin and settings
 // stay the same. It keeps no state from one term to the next.
 type candidate struct {
@@ -35,6 +40,7 @@ type candidate struct {
 	// template is the version that the candidate started with.
 	template *v1alpha1.HAProxyTemplateConfig
 	status   *status.TemplateWriter
+	hasLed   atomic.Bool
 
 	mu sync.Mutex
 	// startFailure says why no term can start. It is empty if nothing prevents one.
@@ -45,7 +51,7 @@ type candidate struct {
 // process reports itself as ready once runElections has started, unless a HAPTIC controller holds the template's
 // Lease.
 func (c *Controller) runElections(ctx context.Context) error {
-	var previous *v1alpha1.HAProxyTemplateConfig
+	var previous *candidate
 	for ctx.Err() == nil {
 		template := c.replica.Templates.Current()
 		if template == nil {
@@ -62,21 +68,34 @@ func (c *Controller) runElections(ctx context.Context) error {
 			return err
 		}
 		c.replica.Health.Started()
-		wasRecreated := previous != nil && previous.UID != template.UID
-		if wasRecreated && c.rendering.Served.IsEmpty() {
+		if delay := c.electionDelay(previous, template); delay > 0 {
 			select {
 			case <-ctx.Done():
 				return nil
-			case <-time.After(headStart):
+			case <-time.After(delay):
 			}
 		}
-		previous = template
 		writer := status.NewTemplateWriter(status.TemplateConfig{Client: c.replica.TemplateClient, Template: template, Cached: c.replica.Templates.Current})
-		if err := (&candidate{controller: c, template: template, status: writer}).run(ctx); err != nil {
+		cand := &candidate{controller: c, template: template, status: writer}
+		if err := cand.run(ctx); err != nil {
 			return err
 		}
+		previous = cand
 	}
 	return nil
+}
+
+// electionDelay returns how long this replica leaves the next election to the previous leader. previous may be nil.
+func (c *Controller) electionDelay(previous *candidate, template *v1alpha1.HAProxyTemplateConfig) time.Duration {
+	switch {
+	case previous == nil:
+		return 0
+	case previous.template.UID != template.UID && c.rendering.Served.IsEmpty():
+		return headStart
+	case previous.template.Pin() != template.Pin() && !previous.hasLed.Load():
+		return pinHeadStart
+	}
+	return 0
 }
 
 // run takes part in leader election until ctx ends or the template's settings change. It
@@ -137,6 +156,7 @@ func (cand *candidate) Announce(ctx context.Context, term *election.Term) (floor
 // Lead runs one term. It returns when all of the term's goroutines have stopped.
 func (cand *candidate) Lead(ctx context.Context, term *election.Term) {
 	c := cand.controller
+	cand.hasLed.Store(true)
 	t := leader.NewTerm(ctx, c.replica, c.rendering, cand.template, term)
 	c.term.Store(t)
 	defer c.term.Store(nil)

@@ -48,7 +48,7 @@ func (s *scenario) expectWork(want work, readTime time.Duration, do func()) {
 	}
 }
 
-// expectPatch checks that the first pod got only a difference during expectWork.
+// expectPatch checks that the first pod has got only a difference since its counter was reset.
 func (s *scenario) expectPatch() {
 	s.pod.With(func() {
 		if s.pod.Patches != 1 {
@@ -70,6 +70,45 @@ func TestReuse_RollbackReadsOnlyPinnedCheckpoint(t *testing.T) {
 		if got := s.haproxy.checks.Load(); got != 1 {
 			t.Errorf("%d checks could skip accepted certificates, want 1", got)
 		}
+	})
+}
+
+func TestReuse_PinWithoutReloadIsFollowedByDriftCheck(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.setSite("a/a", "one")
+		s.restart()
+		pinned := time.Now()
+		s.setPin(s.firstCheckpoint())
+		pass(5 * time.Second)
+		s.pod.With(func() {
+			if s.pod.VerifiedAt.Before(pinned) {
+				t.Error("the pod has not been verified since the pin was set")
+			}
+		})
+	})
+}
+
+func TestReuse_LeaderAppliesPinBeforeStandbyCan(t *testing.T) {
+	runScenario(t, func(_ *testing.T, s *scenario) {
+		s.setSite("a/a", "one")
+		s.restart()
+		standby := s.start("standby")
+		defer standby.end()
+		earlier := s.firstCheckpoint()
+		s.setSite("a/a", "two")
+		pass(20 * time.Second)
+		// The standby would read the Lease just after the leader has released it.
+		delays := map[string]time.Duration{"standby": 70 * time.Millisecond, s.leader.name: 50 * time.Millisecond}
+		s.server.Hooks(fakeapi.Hooks{Before: func(ctx context.Context, c fakeapi.Call) error {
+			if c.Verb == "get" && c.Resource == "leases" {
+				wakeup.Sleep(ctx, delays[c.Client], nil)
+			}
+			return ctx.Err()
+		}})
+		s.pod.With(func() { s.pod.Patches = 0 })
+		s.setPin(earlier)
+		pass(10 * time.Second)
+		s.expectPatch()
 	})
 }
 

@@ -8,6 +8,10 @@ import (
 	"github.com/holdfast-project/holdfast/internal/util/timeutil"
 )
 
+// firstDriftSpread is short, because a term's first apply may have relied on the previous term's check. An operator who
+// rolls back expects a manual change in HAProxy to be undone too.
+const firstDriftSpread = 2 * time.Second
+
 // driftCheck asks an agent to verify that its files and HAProxy still match the output. It has its own goroutine, so
 // that it delays no apply.
 type driftCheck struct {
@@ -75,6 +79,9 @@ func (f *Fleet) driftSpread() time.Duration {
 func (f *Fleet) startDriftCheck(ctx context.Context, w *podWorker, pod Pod) {
 	options := verifiedState
 	options.Spread = f.driftSpread()
+	if w.verifiedAt.IsZero() {
+		options.Spread = min(options.Spread, firstDriftSpread)
+	}
 	ctx, cancel := context.WithTimeout(ctx, f.driftSpread()+f.settings.Timeout)
 	check := &driftCheck{cancel: cancel, done: make(chan struct{})}
 	w.check = check

@@ -90,6 +90,7 @@ func (a *Applier) Run(ctx, driverCtx context.Context) {
 		case <-attempt.C:
 			attempts++
 			err = a.deploy(ctx, driverCtx)
+			a.Previous = nil // it is large, and an unusable pin can stay for long
 			if err != nil {
 				klog.FromContext(ctx).Info("Could not apply the pin, will retry", "err", err)
 				attempt.Reset(RetryBackoff.Delay(attempts))
@@ -136,7 +137,6 @@ func (a *Applier) deploy(ctx, driverCtx context.Context) error {
 	// 4. Deploy.
 	if a.Previous != nil {
 		a.Fleet.Inherit(a.Previous)
-		a.Previous = nil
 	}
 	a.Sink.OnPinRecorded(output)
 	a.Fleet.Deploy(output)
