@@ -205,13 +205,12 @@ acceptance: build-all ## Run the acceptance tests of ADR-0033. [COUNT=n] [STRICT
 	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -vet=off -ldflags=-w -timeout $$(( $(COUNT) * 50 ))m -v -count=$(COUNT) ./test/integration/acceptance \
 		$(if $(QUICK),-run,-run '$(RUN)' -skip) '^TestAllAcceptanceParallel$$' $(if $(filter 1,$(STRICT)),-strict)
 
-# With QUICK=1, conformance and test-integration omit these tests, because CI runs all three targets.
+# With QUICK=1, conformance omits these tests, because CI runs both targets.
 VIEWS_KUBECTL := Kubectl|Plugin
 
 .PHONY: test-views
 test-views: build-all ## Test the views behind the aggregator, with kubectl and RBAC.
 	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -count=1 $(GOTESTFLAGS) -v -run '^Test($(VIEWS_KUBECTL))_' ./test/integration/aggregation
-	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -count=1 $(GOTESTFLAGS) -v -run '^TestRBAC_' ./test/integration/demo
 
 API_TESTS := ./test/integration/conformance ./test/integration/aggregation
 
@@ -228,7 +227,7 @@ INSTALLS := ^Test(Install|AuditOnly|FullOverlay|HAPTICReleases)_
 test-integration: build-all $(if $(QUICK),,definitions etcd-tools) ## Run the integration tests against the demo.
 	@echo "test: integration with kube-apiserver, etcd, HAProxy and kubectl"
 	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -count=1 $(GOTESTFLAGS) -v -skip '$(INSTALLS)' ./test/integration/demo \
-		-run '$(if $(QUICK),^Test(Tutorials|Authentication|FakeAPIServer)_,$(RUN))'
+		-run '$(if $(QUICK),^Test(Tutorials|Authentication|RBAC|FakeAPIServer)_,$(RUN))'
 
 # Without CONTEXT, e2e creates its own nodes, of Kubernetes version K8S. With QUICK=1, it is skipped if it cannot.
 .PHONY: e2e
