@@ -135,7 +135,7 @@ func reexecInside(ctx context.Context) (int, error) {
 	if err != nil {
 		return 0, fmt.Errorf("finding the test binary: %w", err)
 	}
-	cmd := exec.CommandContext(ctx, Binary("devcluster"), append([]string{"exec", "--", self}, os.Args[1:]...)...)
+	cmd := Command(ctx, "devcluster", append([]string{"exec", "--", self}, os.Args[1:]...)...)
 	cmd.Env = append(os.Environ(), insideVariable+"=1")
 	cmd.Stdout = os.Stdout
 	cmd.Stderr = os.Stderr
@@ -151,7 +151,7 @@ func reexecInside(ctx context.Context) (int, error) {
 func devcluster(ctx context.Context, args ...string) error {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
-	out, err := exec.CommandContext(ctx, Binary("devcluster"), args...).CombinedOutput()
+	out, err := Command(ctx, "devcluster", args...).CombinedOutput()
 	if err != nil {
 		return fmt.Errorf("devcluster %v: %w: %s", args, err, out)
 	}

@@ -4,10 +4,15 @@ import (
 	"bytes"
 	"context"
 	"fmt"
+	"os"
 	"os/exec"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	corev1 "k8s.io/api/core/v1"
 )
 
 // Limits for the delay between two checks. The delay is three times the duration of the last
@@ -71,4 +76,47 @@ func Output(cmd *exec.Cmd) (string, error) {
 		return stdout.String(), fmt.Errorf("%s: %w: %s", strings.Join(cmd.Args, " "), err, stderr.String())
 	}
 	return stdout.String(), nil
+}
+
+// Command returns the command that runs a built binary, such as kubectl or helm.
+func Command(ctx context.Context, binary string, args ...string) *exec.Cmd {
+	return exec.CommandContext(ctx, Binary(binary), args...)
+}
+
+// Run runs a built binary and returns its standard output, or fails the test. It also works in
+// cleanup functions.
+func Run(t testing.TB, binary string, args ...string) string {
+	t.Helper()
+	out, err := Output(Command(context.Background(), binary, args...))
+	Must(t, err)
+	return out
+}
+
+// Kubectl runs kubectl like Run. It works only in tests that Cluster.Main runs.
+func Kubectl(t testing.TB, args ...string) string {
+	t.Helper()
+	return Run(t, "kubectl", args...)
+}
+
+// Must ends the test with a failure if err is not nil.
+func Must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// TempFile writes a file into a new temporary directory of the test, and returns its path.
+func TempFile(t testing.TB, name string, content []byte) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), name)
+	Must(t, os.WriteFile(path, content, 0o600))
+	return path
+}
+
+// IsReady reports whether a pod is Ready and not terminating.
+func IsReady(pod *corev1.Pod) bool {
+	return pod.DeletionTimestamp == nil && slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool {
+		return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue
+	})
 }

@@ -16,6 +16,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 const (
@@ -201,7 +203,7 @@ func (s *scenario) dumpDiagnostics(ctx context.Context) {
 		for _, container := range pod.Spec.Containers {
 			text, err := s.core.CoreV1().Pods(s.namespace).
 				GetLogs(pod.Name, &corev1.PodLogOptions{Container: container.Name, TailLines: &tail}).DoRaw(ctx)
-			s.t.Logf("log of %s/%s (ready %t, error %v):\n%s", pod.Name, container.Name, isReady(pod), err, text)
+			s.t.Logf("log of %s/%s (ready %t, error %v):\n%s", pod.Name, container.Name, owncluster.IsReady(pod), err, text)
 		}
 	}
 }

@@ -17,6 +17,8 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 const (
@@ -68,7 +70,7 @@ func (s *scenario) startLoadOnReady(rate float64) *loadGenerator {
 	var at time.Time
 	return s.startLoadOn(rate, func() []string {
 		if time.Since(at) > endpointLag {
-			ready := addressesOf(slices.DeleteFunc(s.pods.active(proxyName), func(p *corev1.Pod) bool { return !isReady(p) }))
+			ready := addressesOf(slices.DeleteFunc(s.pods.active(proxyName), func(p *corev1.Pod) bool { return !owncluster.IsReady(p) }))
 			if at = time.Now(); len(ready) > 0 {
 				known = ready
 			}

@@ -12,6 +12,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 // endpointSnippet adds a snippet that reads the backend's server address from the inputs
@@ -94,7 +96,7 @@ func (s *scenario) killDuringRecovery(leader, victim *corev1.Pod) (fourth *corev
 	s.await("the HAProxy container was restarted", func(context.Context) error {
 		for _, pod := range s.pods.active(proxyName) {
 			for _, container := range pod.Status.ContainerStatuses {
-				if pod.UID == victim.UID && container.Name == "haproxy" && container.RestartCount == 1 && isReady(pod) {
+				if pod.UID == victim.UID && container.Name == "haproxy" && container.RestartCount == 1 && owncluster.IsReady(pod) {
 					return nil
 				}
 			}

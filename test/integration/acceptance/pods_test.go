@@ -20,6 +20,8 @@ import (
 	"k8s.io/client-go/kubernetes"
 	corelisters "k8s.io/client-go/listers/core/v1"
 	"k8s.io/client-go/tools/cache"
+
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 // The names of the Deployments, and the app.kubernetes.io/name labels of their pods.
@@ -74,7 +76,7 @@ func (w *podWatch) record(object any) {
 	if _, known := w.seen[pod.UID]; !known {
 		w.seen[pod.UID] = time.Now()
 	}
-	if _, known := w.readied[pod.UID]; !known && isReady(pod) {
+	if _, known := w.readied[pod.UID]; !known && owncluster.IsReady(pod) {
 		w.readied[pod.UID] = time.Now()
 	}
 }
@@ -84,12 +86,6 @@ func (w *podWatch) times(uid types.UID) (created, ready time.Time) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.seen[uid], w.readied[uid]
-}
-
-func isReady(pod *corev1.Pod) bool {
-	return pod.DeletionTimestamp == nil && slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool {
-		return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue
-	})
 }
 
 // named returns the pods with the given name label, including terminating pods, sorted by name.
@@ -118,7 +114,7 @@ func (w *podWatch) allReady(name string, want int) error {
 	ready := 0
 	pods := w.named(name)
 	for _, pod := range pods {
-		if isReady(pod) {
+		if owncluster.IsReady(pod) {
 			ready++
 		}
 	}

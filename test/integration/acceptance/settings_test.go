@@ -70,7 +70,7 @@ func TestSettings_StoredBadValuesStopNeitherNewProxyNorRollback(t *testing.T) {
 		return nil
 	})
 
-	rollback := exec.CommandContext(t.Context(), owncluster.Binary("kubectl-retained"), "rollback", "-n", s.namespace, checkpoint.ViewName(first.Name), "--yes")
+	rollback := owncluster.Command(t.Context(), "kubectl-retained", "rollback", "-n", s.namespace, checkpoint.ViewName(first.Name), "--yes")
 	if out, err := rollback.CombinedOutput(); err != nil {
 		t.Fatalf("rolling back: %v\n%s", err, out)
 	}

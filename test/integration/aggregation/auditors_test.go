@@ -155,7 +155,7 @@ func serviceAccountKubeconfig(t *testing.T, role string) string {
 // code.
 func runPlugin(t *testing.T, kubeconfig string, args ...string) (printed string, code int) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), owncluster.Binary("kubectl"), append([]string{"retained", "-n", edge}, args...)...)
+	cmd := owncluster.Command(t.Context(), "kubectl", append([]string{"retained", "-n", edge}, args...)...)
 	cmd.Env = append(os.Environ(), "KUBECONFIG="+kubeconfig, "PATH="+os.Getenv(owncluster.BinVariable)+":"+os.Getenv("PATH"))
 	var out bytes.Buffer
 	cmd.Stdout = &out

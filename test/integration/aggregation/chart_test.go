@@ -8,8 +8,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"os"
-	"os/exec"
 	"strings"
 	"testing"
 
@@ -31,9 +29,7 @@ const (
 // TestHelm_FullReleaseLifecycle covers the parts of the chart that depend on the cluster's state.
 // Each step builds on the previous one.
 func TestHelm_FullReleaseLifecycle(t *testing.T) {
-	if _, err := os.Stat(owncluster.Binary("helm")); err != nil {
-		t.Skip("helm is not built; run make helm")
-	}
+	requireHelm(t)
 	emptyCluster(t)
 	before := listAllObjects(t)
 	kube(t, "apply", "-k", "../../../manifests/overlays/demo/web")
@@ -118,7 +114,7 @@ func TestHelm_FullReleaseLifecycle(t *testing.T) {
 // checkHelmFails checks that Helm fails with an error that contains want.
 func checkHelmFails(t *testing.T, want string, args ...string) {
 	t.Helper()
-	out, err := exec.CommandContext(t.Context(), owncluster.Binary("helm"), args...).CombinedOutput()
+	out, err := owncluster.Command(t.Context(), "helm", args...).CombinedOutput()
 	if err == nil || !strings.Contains(string(out), want) {
 		t.Errorf("helm %s: %v, want an error with %q:\n%s", args[0], err, want, out)
 	}

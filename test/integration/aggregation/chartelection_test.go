@@ -84,9 +84,7 @@ func TestHelm_UpgradesFromChartWithLeaseAndEndpointSlice(t *testing.T) {
 // prepareForChart empties the cluster, and creates the release's namespace for the duration of the test.
 func prepareForChart(t *testing.T) {
 	t.Helper()
-	if _, err := os.Stat(owncluster.Binary("helm")); err != nil {
-		t.Skip("helm is not built; run make helm")
-	}
+	requireHelm(t)
 	emptyCluster(t)
 	kube(t, "create", "namespace", system)
 	t.Cleanup(func() {

@@ -5,12 +5,9 @@ package aggregation
 import (
 	"context"
 	"fmt"
-	"os"
 	"slices"
 	"testing"
 	"time"
-
-	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 // requestRules returns a Helm flag that adds rules to the Ingress library.
@@ -21,9 +18,7 @@ func requestRules(rules string) string {
 // TestHelm_WaitsForTheTemplate checks that Helm's exit code says whether the template is in use. Each
 // step builds on the previous one.
 func TestHelm_WaitsForTheTemplate(t *testing.T) {
-	if _, err := os.Stat(owncluster.Binary("helm")); err != nil {
-		t.Skip("helm is not built; run make helm")
-	}
+	requireHelm(t)
 	emptyCluster(t)
 	before := listAllObjects(t)
 	kube(t, "apply", "-k", "../../../manifests/overlays/demo/web")

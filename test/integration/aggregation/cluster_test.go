@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os/exec"
 	"testing"
 	"time"
 
@@ -52,22 +51,13 @@ func impersonate(config *rest.Config, user string) *rest.Config {
 }
 
 func tryKube(ctx context.Context, args ...string) (string, error) {
-	return owncluster.Output(exec.CommandContext(ctx, owncluster.Binary("kubectl"), args...))
+	return owncluster.Output(owncluster.Command(ctx, "kubectl", args...))
 }
 
-func kube(t *testing.T, args ...string) string {
-	t.Helper()
-	out, err := tryKube(t.Context(), args...)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return out
-}
-
-func eventually(t *testing.T, what string, limit time.Duration, check func(ctx context.Context) error) time.Duration {
-	t.Helper()
-	return owncluster.Eventually(t, what, limit, check)
-}
+var (
+	kube       = owncluster.Kubectl
+	eventually = owncluster.Eventually
+)
 
 // available returns a check that passes when the APIService's Available condition has the given
 // status.

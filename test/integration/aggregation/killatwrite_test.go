@@ -10,8 +10,6 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"sync/atomic"
 	"testing"
 
@@ -52,12 +50,9 @@ func killAtWrite(t *testing.T, n int, program string, args ...string) bool {
 	server := httptest.NewServer(proxy)
 	defer server.Close()
 
-	kubeconfig := filepath.Join(t.TempDir(), "kubeconfig")
 	text := fmt.Sprintf(`{clusters: [{name: c, cluster: {server: "%s"}}], contexts: [{name: c, context: {cluster: c}}], current-context: c}`, server.URL)
-	if err := os.WriteFile(kubeconfig, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	cmd := exec.CommandContext(ctx, owncluster.Binary(program), args...)
+	kubeconfig := owncluster.TempFile(t, "kubeconfig", []byte(text))
+	cmd := owncluster.Command(ctx, program, args...)
 	cmd.Env = append(os.Environ(), "KUBECONFIG="+kubeconfig)
 	out, err := cmd.CombinedOutput()
 	if err != nil && ctx.Err() == nil {

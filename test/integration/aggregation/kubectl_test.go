@@ -7,7 +7,6 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -83,23 +82,20 @@ func TestKubectl_Output(t *testing.T) {
 		}
 	})
 	t.Run("an empty list prints the standard kubectl message", func(t *testing.T) {
-		out, err := exec.CommandContext(t.Context(), owncluster.Binary("kubectl"), "get", "rckpt", "-n", edge, "-l", "no=thing").CombinedOutput()
+		out, err := owncluster.Command(t.Context(), "kubectl", "get", "rckpt", "-n", edge, "-l", "no=thing").CombinedOutput()
 		if err != nil || string(out) != "No resources found in edge namespace.\n" {
 			t.Errorf("%v: %s", err, out)
 		}
 	})
 	t.Run("the plugin lists the same names from a file", func(t *testing.T) {
-		file := filepath.Join(t.TempDir(), "edge.yaml")
-		if err := os.WriteFile(file, []byte(kube(t, "get", "htplcfg,hpcfg,hpmap", "-n", edge, "-o", "yaml")), 0o600); err != nil {
-			t.Fatal(err)
-		}
-		offline, err := exec.CommandContext(t.Context(), owncluster.Binary("kubectl-retained"), "list", "-f", file, "-o", "name").Output()
+		file := owncluster.TempFile(t, "edge.yaml", []byte(kube(t, "get", "htplcfg,hpcfg,hpmap", "-n", edge, "-o", "yaml")))
+		offline, err := owncluster.Command(t.Context(), "kubectl-retained", "list", "-f", file, "-o", "name").Output()
 		if diff := cmp.Diff(strings.Fields(kube(t, "get", "rckpt", "-n", edge, "-o", "name")), strings.Fields(string(offline))); err != nil || diff != "" {
 			t.Errorf("%v; names (-server +plugin):\n%s", err, diff)
 		}
 	})
 	t.Run("the config subresource explains how to read it", func(t *testing.T) {
-		out, err := exec.CommandContext(t.Context(), owncluster.Binary("kubectl"), "get", "rckpt", checkpoint.ViewName(sound), "-n", edge, "--subresource=config").CombinedOutput()
+		out, err := owncluster.Command(t.Context(), "kubectl", "get", "rckpt", checkpoint.ViewName(sound), "-n", edge, "--subresource=config").CombinedOutput()
 		if err == nil || !strings.Contains(string(out), "kubectl retained config") {
 			t.Errorf("%v: %s", err, out)
 		}
@@ -174,7 +170,7 @@ func compareGolden(t *testing.T, file, got string) {
 // checkWatchOutput repairs and then damages a checkpoint while "kubectl get -w" is running.
 func checkWatchOutput(t *testing.T, name, file string) {
 	ctx, cancel := context.WithCancel(t.Context())
-	cmd := exec.CommandContext(ctx, owncluster.Binary("kubectl"), "get", "rckpt", name, "-n", edge, "-w", "-o", "wide", "--show-labels")
+	cmd := owncluster.Command(ctx, "kubectl", "get", "rckpt", name, "-n", edge, "-w", "-o", "wide", "--show-labels")
 	printed := &logBuffer{}
 	cmd.Stdout = printed
 	if err := cmd.Start(); err != nil {

@@ -12,7 +12,6 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync/atomic"
@@ -140,7 +139,7 @@ func TestManyNamespaces_AreCheapAndIndependent(t *testing.T) {
 	kube(t, "delete", "clusterrolebinding", clusterWideRole)
 	measure("RoleBindings", len(inventory.Resources)*fleets)
 
-	out, err := exec.CommandContext(t.Context(), owncluster.Binary("kubectl"), "get", "deploymentintents", "-A").CombinedOutput()
+	out, err := owncluster.Command(t.Context(), "kubectl", "get", "deploymentintents", "-A").CombinedOutput()
 	if text := string(out); err != nil || strings.Count(text, "\nfleet-") != fleets || !strings.Contains(text, "their views are omitted: deleted;") {
 		t.Errorf("want %d intents and a warning, got error %v:\n%s", fleets, err, out)
 	}

@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"os/exec"
 	"strings"
 	"syscall"
 	"testing"
@@ -80,7 +79,7 @@ func TestOutage_FailsFastAndUnblocksNamespaceDeletion(t *testing.T) {
 // stdout and stderr contain the given text.
 func checkPluginFallback(t *testing.T, command, wantStdout, wantStderr string) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), owncluster.Binary("kubectl-retained"), command, "-n", edge)
+	cmd := owncluster.Command(t.Context(), "kubectl-retained", command, "-n", edge)
 	var out, errOut strings.Builder
 	cmd.Stdout = &out
 	cmd.Stderr = &errOut

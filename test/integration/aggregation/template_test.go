@@ -4,7 +4,6 @@ package aggregation
 
 import (
 	"context"
-	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -47,7 +46,7 @@ func expectExplained(t *testing.T, path string, group schema.Structural) {
 
 func TestKubectl_RefusesBadSettingsWithARemedy(t *testing.T) {
 	apply := func(spec, mode string) (string, error) {
-		cmd := exec.CommandContext(t.Context(), owncluster.Binary("kubectl"), "apply", mode, "-n", "default", "-o", "yaml", "-f", "-")
+		cmd := owncluster.Command(t.Context(), "kubectl", "apply", mode, "-n", "default", "-o", "yaml", "-f", "-")
 		cmd.Stdin = strings.NewReader("apiVersion: haproxy-haptic.org/v1alpha1\nkind: HAProxyTemplateConfig\nmetadata: {name: settings}\nspec: {" + spec + "}")
 		return owncluster.Output(cmd)
 	}

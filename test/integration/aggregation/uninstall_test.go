@@ -25,7 +25,7 @@ func runDocumented(t *testing.T, line string) {
 	if !isKubectl {
 		t.Fatalf("the documentation has a command other than kubectl: %s", line)
 	}
-	cmd := exec.CommandContext(t.Context(), owncluster.Binary("kubectl"), strings.Fields(args)...)
+	cmd := owncluster.Command(t.Context(), "kubectl", strings.Fields(args)...)
 	cmd.Dir = "../../.."
 	if _, err := owncluster.Output(cmd); err != nil {
 		t.Error(err)
@@ -44,7 +44,7 @@ func applyForTest(t *testing.T, objects string) {
 // pipeToKubectl runs kubectl with the objects on its standard input.
 func pipeToKubectl(ctx context.Context, t *testing.T, objects string, args ...string) {
 	t.Helper()
-	cmd := exec.CommandContext(ctx, owncluster.Binary("kubectl"), append(args, "-f", "-")...)
+	cmd := owncluster.Command(ctx, "kubectl", append(args, "-f", "-")...)
 	cmd.Stdin = strings.NewReader(objects)
 	if _, err := owncluster.Output(cmd); err != nil {
 		t.Error(err)
@@ -233,9 +233,7 @@ func checkInstallAndUninstall(t *testing.T, file string, withJob bool) {
 // points. The chart must install in audit mode, never leave an APIService without a
 // server, and uninstall completely.
 func TestHelm_NeverLeavesDeadAPIService(t *testing.T) {
-	if _, err := os.Stat(owncluster.Binary("helm")); err != nil {
-		t.Skip("helm is not built; run make helm")
-	}
+	requireHelm(t)
 	emptyCluster(t)
 	before := listAllObjects(t)
 	install := []string{"install", "holdfast", chart, "--namespace", system, "--create-namespace", "--set=mode=audit"}
@@ -280,22 +278,22 @@ func checkAPIServicePinned(t *testing.T) {
 	}
 }
 
+func requireHelm(t *testing.T) {
+	t.Helper()
+	if _, err := os.Stat(owncluster.Binary("helm")); err != nil {
+		t.Skip("helm is not built; run make helm")
+	}
+}
+
 func helm(t *testing.T, args ...string) string {
 	t.Helper()
-	out, err := owncluster.Output(exec.CommandContext(t.Context(), owncluster.Binary("helm"), args...))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return out
+	return owncluster.Run(t, "helm", args...)
 }
 
 // unregister runs the command of the chart's pre-delete hook.
 func unregister(t *testing.T) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), owncluster.Binary("holdfast-issuer"), "unregister", "--kubeconfig="+os.Getenv("KUBECONFIG"))
-	if _, err := owncluster.Output(cmd); err != nil {
-		t.Fatal(err)
-	}
+	owncluster.Run(t, "holdfast-issuer", "unregister", "--kubeconfig="+os.Getenv("KUBECONFIG"))
 }
 
 // checkNoDeadAPIService fails the test if the APIService exists while no API server replica is
@@ -313,7 +311,7 @@ func checkNoDeadAPIService(t *testing.T) {
 // runCheck runs "kubectl retained check" and verifies its exit code and output.
 func runCheck(t *testing.T, code int, wantOutput string, args ...string) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), owncluster.Binary("kubectl-retained"), append([]string{"check"}, args...)...)
+	cmd := owncluster.Command(t.Context(), "kubectl-retained", append([]string{"check"}, args...)...)
 	out, err := cmd.CombinedOutput()
 	if cmd.ProcessState.ExitCode() != code || !strings.Contains(string(out), wantOutput) {
 		t.Errorf("kubectl retained check %v: %v, want exit code %d and %q:\n%s", args, err, code, wantOutput, out)

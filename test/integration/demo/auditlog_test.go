@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 // maxEntryBytes limits the length of one line of the audit log.
@@ -33,7 +35,7 @@ type auditedRequests struct {
 // entry before it responds, so no completed request is missing.
 func requestsBy(t *testing.T, user string) auditedRequests {
 	t.Helper()
-	files, err := filepath.Glob(filepath.Join(os.Getenv("HOLDFAST_DEVCLUSTER"), "logs", "audit*.log"))
+	files, err := filepath.Glob(filepath.Join(owncluster.StateDir(), "logs", "audit*.log"))
 	if err != nil || len(files) == 0 {
 		t.Fatalf("the cluster has no audit log: %v", err)
 	}

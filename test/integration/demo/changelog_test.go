@@ -144,7 +144,7 @@ func newAudit(t *testing.T) *audit {
 	a := &audit{t: t, dir: copyManifests(t), began: time.Now(), admin: kubernetes.NewForConfigOrDie(realConfig(t))}
 	user := bindRole(t, auditorRole, fleet)
 	a.auditor = a.clientOf(user)
-	state := os.Getenv("HOLDFAST_DEVCLUSTER")
+	state := owncluster.StateDir()
 	config, err := clientcmd.LoadFromFile(filepath.Join(state, "kubeconfig"))
 	a.check(err)
 	for _, info := range config.AuthInfos {

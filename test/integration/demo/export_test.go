@@ -33,7 +33,7 @@ type verifyResult struct {
 // verifyFile verifies an export offline, without a kubeconfig.
 func verifyFile(t *testing.T, file, format string) verifyResult {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), owncluster.Binary("kubectl-retained"), "verify", "-f", file, "-o", format)
+	cmd := owncluster.Command(t.Context(), "kubectl-retained", "verify", "-f", file, "-o", format)
 	cmd.Env = append(os.Environ(), "KUBECONFIG=/nonexistent")
 	var stdout, stderr bytes.Buffer
 	cmd.Stdout = &stdout
@@ -178,9 +178,5 @@ func tamperedCopy(t *testing.T, file string, ref *views.ObjectReference, change 
 	if raw, err = yaml.Marshal(list); err != nil {
 		t.Fatal(err)
 	}
-	changed := filepath.Join(t.TempDir(), "tampered.yaml")
-	if err := os.WriteFile(changed, raw, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return changed
+	return owncluster.TempFile(t, "tampered.yaml", raw)
 }

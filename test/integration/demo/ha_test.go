@@ -123,7 +123,7 @@ func processAt(address string) (int, error) {
 		line, _ := os.ReadFile(filepath.Join(dir, "cmdline"))
 		mounts, _ := os.ReadFile(filepath.Join(dir, "mountinfo"))
 		if strings.HasPrefix(string(line), "holdfast-apiserver\x00") && strings.Contains(string(line), "--bind-address="+address+"\x00") &&
-			strings.Contains(string(mounts), os.Getenv("HOLDFAST_DEVCLUSTER")) {
+			strings.Contains(string(mounts), owncluster.StateDir()) {
 			return strconv.Atoi(filepath.Base(dir))
 		}
 	}

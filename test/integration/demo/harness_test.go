@@ -27,7 +27,7 @@ const (
 )
 
 func cluster(ctx context.Context, args ...string) *exec.Cmd {
-	return exec.CommandContext(ctx, owncluster.Binary("devcluster"), args...)
+	return owncluster.Command(ctx, "devcluster", args...)
 }
 
 func tryKube(ctx context.Context, args ...string) (string, error) {

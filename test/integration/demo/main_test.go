@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 // startLimit is the timeout for one run of the demo script. The script has its own timeouts, which
@@ -60,7 +62,7 @@ func runAll(m *testing.M) (int, error) {
 	if err := demo("down"); err != nil {
 		return code, fmt.Errorf("stopping the demo: %w", err)
 	}
-	return code, awaitNoLeftovers(os.Getenv("HOLDFAST_DEVCLUSTER"))
+	return code, awaitNoLeftovers(owncluster.StateDir())
 }
 
 func demo(verb string) error {

@@ -11,8 +11,6 @@ import (
 	"maps"
 	"net"
 	"net/url"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -121,10 +119,7 @@ func (m *podMonitor) scrape(t *testing.T) map[string]string {
 				target := url.URL{Scheme: cmp.Or(endpoint.Scheme, "http"), Host: net.JoinHostPort(host, port), Path: "/metrics", RawQuery: endpoint.Params.Encode()}
 				args := []string{"curl", "-sS", "--fail", "--max-time", "10", "--resolve", host + ":" + port + ":" + pod.Status.PodIP}
 				if endpoint.Scheme == "https" {
-					file := filepath.Join(t.TempDir(), "ca.crt")
-					if err := os.WriteFile(file, []byte(secret(endpoint.TLSConfig.CA.Secret)), 0o600); err != nil {
-						t.Fatal(err)
-					}
+					file := owncluster.TempFile(t, "ca.crt", []byte(secret(endpoint.TLSConfig.CA.Secret)))
 					args = append(args, "--cacert", file, "-H", "Authorization: Bearer "+secret(endpoint.Authorization.Credentials))
 				}
 				text, err := execInCluster(t.Context(), append(args, target.String())...)

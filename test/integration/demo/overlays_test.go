@@ -101,10 +101,7 @@ func TestOverlays_AreAcceptedAndHaveNoAPIService(t *testing.T) {
 // checkAccepted checks with a server-side dry run that kube-apiserver accepts all objects.
 func checkAccepted(t *testing.T, objects []string) {
 	t.Helper()
-	file := filepath.Join(t.TempDir(), "overlay.yaml")
-	if err := os.WriteFile(file, []byte(strings.Join(objects, "\n---\n")), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	file := owncluster.TempFile(t, "overlay.yaml", []byte(strings.Join(objects, "\n---\n")))
 	out := kube(t, "apply", "--server-side", "--dry-run=server", "--field-manager=it", "--force-conflicts", "-f", file)
 	if got := strings.Count(out, "serverside-applied"); got != len(objects) {
 		t.Errorf("%d of %d objects were accepted:\n%s", got, len(objects), out)

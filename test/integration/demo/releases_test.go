@@ -8,7 +8,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -65,13 +64,10 @@ func TestHAPTICReleases_APIMatchesPlugin(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			file := filepath.Join(t.TempDir(), "export.yaml")
 			text := namespaceField.ReplaceAllString(string(raw), "${1}"+hapticNamespace)
-			if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
-				t.Fatal(err)
-			}
+			file := owncluster.TempFile(t, "export.yaml", []byte(text))
 			// Ignore the exit code, which is 1 for a damaged export.
-			out, err := exec.CommandContext(t.Context(), owncluster.Binary("kubectl-retained"), "verify", "-f", file, "-o", "json").Output()
+			out, err := owncluster.Command(t.Context(), "kubectl-retained", "verify", "-f", file, "-o", "json").Output()
 			if len(out) == 0 {
 				t.Fatal(err)
 			}
@@ -129,7 +125,7 @@ func TestHelperWriteToEtcd(t *testing.T) {
 	if file == "" {
 		t.Skip("only runs as a subprocess of another test")
 	}
-	pki := filepath.Join(os.Getenv("HOLDFAST_DEVCLUSTER"), "pki")
+	pki := filepath.Join(owncluster.StateDir(), "pki")
 	pair, err := tls.LoadX509KeyPair(filepath.Join(pki, "etcd-client.crt"), filepath.Join(pki, "etcd-client.key"))
 	if err != nil {
 		t.Fatal(err)

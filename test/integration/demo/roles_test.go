@@ -75,7 +75,7 @@ func runAs(t *testing.T, user, namespace, command string) (code int, output stri
 		args = append(args, "--", after)
 	}
 	cmd := exec.CommandContext(t.Context(), args[0], args[1:]...)
-	cmd.Env = append(os.Environ(), "KUBECONFIG="+filepath.Join(os.Getenv("HOLDFAST_DEVCLUSTER"), "kubeconfig"))
+	cmd.Env = append(os.Environ(), "KUBECONFIG="+filepath.Join(owncluster.StateDir(), "kubeconfig"))
 	cmd.Env = append(cmd.Env, "PATH="+os.Getenv(owncluster.BinVariable)+":"+os.Getenv("PATH")) // drill needs HAProxy
 	out, err := cmd.CombinedOutput()
 	if exit := (*exec.ExitError)(nil); err != nil && !errors.As(err, &exit) {
@@ -139,11 +139,8 @@ func roleCommands(t *testing.T) []roleCommand {
 	sum := view.Status.Checksum
 	hpmap := "hpmap/" + artifactOf(t, view, "Map").Object.Name
 	certificate, itsPack := demoCertificate(t, view)
-	manifest := filepath.Join(t.TempDir(), "map.yaml")
 	text := "{apiVersion: haproxy-haptic.org/v1alpha1, kind: HAProxyMapFile, metadata: {name: it-roles, resourceVersion: '1'}}"
-	if err := os.WriteFile(manifest, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	manifest := owncluster.TempFile(t, "map.yaml", []byte(text))
 	// If an earlier test has restored etcd, verification must report the records that the log has lost.
 	verifyCode := 0
 	if strings.Contains(kube(t, "-n", fleet, "get", "changerecords", "-o", "json"), `"LogRecordsLost"`) {

@@ -7,8 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -205,9 +203,6 @@ func (s *tenants) create(t *testing.T, namespace string, objects ...any) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	file := filepath.Join(t.TempDir(), "objects.json")
-	if err := os.WriteFile(file, list, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	file := owncluster.TempFile(t, "objects.json", list)
 	kube(t, "-n", namespace, "create", "-f", file)
 }

@@ -4,7 +4,6 @@ package demo
 
 import (
 	"debug/elf"
-	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -34,7 +33,7 @@ func TestBinaries_AreStaticallyLinked(t *testing.T) {
 func TestBinaries_ReportSameVersion(t *testing.T) {
 	versions := map[string]string{}
 	for _, name := range binaries {
-		out, err := exec.CommandContext(t.Context(), owncluster.Binary(name), "--version").Output()
+		out, err := owncluster.Command(t.Context(), name, "--version").Output()
 		if err != nil {
 			t.Fatalf("%s --version: %v", name, err)
 		}

@@ -6,7 +6,6 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -89,7 +88,7 @@ func (r repository) testRejectedTemplate(t *testing.T) {
 
 // testPinned pauses the fleet, and syncs a repair of the rejected template.
 func (r repository) testPinned(t *testing.T) {
-	run(t, "kubectl-retained", "pause", "-n", "edge", "--yes")
+	owncluster.Run(t, "kubectl-retained", "pause", "-n", "edge", "--yes")
 	pin := r.liveTemplate(t).GetAnnotations()[pinAnnotation]
 	if pin == "" {
 		t.Fatal("pause set no pin")
@@ -107,7 +106,7 @@ func (r repository) testPinned(t *testing.T) {
 	}
 	r.awaitHealth(t, "Healthy", "pinned")
 
-	run(t, "kubectl-retained", "resume", "-n", "edge", "--yes")
+	owncluster.Run(t, "kubectl-retained", "resume", "-n", "edge", "--yes")
 	must(t, r.flux.wait(r.objects...))
 	r.awaitHealth(t, "Healthy", "")
 }
@@ -178,22 +177,7 @@ func firstOfKind(t *testing.T, objects []*unstructured.Unstructured, kind string
 	return objects[i]
 }
 
-// run runs a built binary and returns its output.
-func run(t *testing.T, binary string, args ...string) string {
-	t.Helper()
-	out, err := owncluster.Output(exec.CommandContext(t.Context(), owncluster.Binary(binary), args...))
-	must(t, err)
-	return out
-}
-
-func kube(t *testing.T, args ...string) string {
-	t.Helper()
-	return run(t, "kubectl", args...)
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var (
+	kube = owncluster.Kubectl
+	must = owncluster.Must
+)

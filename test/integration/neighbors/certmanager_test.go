@@ -183,7 +183,7 @@ func startPebble(t *testing.T) (rootPEM []byte) {
 	t.Setenv("PEBBLE_AUTHZREUSE", "0") // a renewal must pass a new challenge
 	start(t, "pebble", "-dnsserver", nameserver, "-config", jsonFile(t, object{"pebble": object{
 		"listenAddress": "127.0.0.1:14000", "managementListenAddress": "127.0.0.1:15000", "httpPort": 80,
-		"certificate": tempFile(t, certificate), "privateKey": tempFile(t, key),
+		"certificate": owncluster.TempFile(t, "file", certificate), "privateKey": owncluster.TempFile(t, "file", key),
 	}}))
 	client := &http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{ServerName: "pebble.example", RootCAs: authority.Pool()}}}
 	owncluster.Eventually(t, "Pebble responds", *waitLimit, func(ctx context.Context) (err error) {

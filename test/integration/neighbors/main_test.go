@@ -65,7 +65,7 @@ func TestNeighbors(t *testing.T) {
 	kube(t, "apply", "-k", root+"manifests/overlays/demo/web")
 	kube(t, "apply", "-k", root+"manifests/overlays/demo/blocklist")
 	kube(t, "apply", "-f", "testdata/fixtures.yaml")
-	run(t, "helm", "upgrade", "--install", "holdfast", root+"charts/holdfast", "--namespace", system, "--create-namespace",
+	owncluster.Run(t, "helm", "upgrade", "--install", "holdfast", root+"charts/holdfast", "--namespace", system, "--create-namespace",
 		"--values=testdata/values.yaml", "--take-ownership", "--force-conflicts", "--wait") // the cluster already has the CRDs and a PriorityClass
 	await(t, "", "condition=Available", apiService)
 	await(t, edge, "condition=Ready", "deploymentintent/edge")
@@ -76,25 +76,10 @@ func TestNeighbors(t *testing.T) {
 	t.Run("Prometheus", c.testPrometheus)
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
-
-// run runs a built binary and returns its output. It also works in cleanup functions.
-func run(t *testing.T, binary string, args ...string) string {
-	t.Helper()
-	out, err := owncluster.Output(exec.Command(owncluster.Binary(binary), args...))
-	must(t, err)
-	return out
-}
-
-func kube(t *testing.T, args ...string) string {
-	t.Helper()
-	return run(t, "kubectl", args...)
-}
+var (
+	kube = owncluster.Kubectl
+	must = owncluster.Must
+)
 
 // await runs kubectl wait.
 func await(t *testing.T, namespace, state string, objects ...string) {
@@ -130,19 +115,11 @@ func start(t *testing.T, command string, args ...string) {
 	})
 }
 
-// tempFile returns the path of a new file with the given content.
-func tempFile(t *testing.T, content []byte) string {
-	t.Helper()
-	path := filepath.Join(t.TempDir(), "file")
-	must(t, os.WriteFile(path, content, 0o600))
-	return path
-}
-
 func jsonFile(t *testing.T, value any) string {
 	t.Helper()
 	content, err := json.Marshal(value)
 	must(t, err)
-	return tempFile(t, content)
+	return owncluster.TempFile(t, "file", content)
 }
 
 // fetch returns the body of a response with the status 200.

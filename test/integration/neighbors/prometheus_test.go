@@ -215,7 +215,9 @@ func (c cluster) startPrometheus(t *testing.T) {
 	t.Helper()
 	var monitors struct{ Items []podMonitor }
 	must(t, json.Unmarshal([]byte(kube(t, "-n", system, "get", "podmonitors", "-o", "json")), &monitors))
-	secretFile := func(s corev1.SecretKeySelector) string { return tempFile(t, c.secret(t, system, s.Name)[s.Key]) }
+	secretFile := func(s corev1.SecretKeySelector) string {
+		return owncluster.TempFile(t, "file", c.secret(t, system, s.Name)[s.Key])
+	}
 	interval := scrapeInterval.String()
 	var jobs []object
 	for _, monitor := range monitors.Items {
@@ -239,7 +241,7 @@ func (c cluster) startPrometheus(t *testing.T) {
 	})
 	start(t, "prometheus", "--web.listen-address="+prometheusAddress, "--storage.tsdb.path="+t.TempDir(), "--config.file="+jsonFile(t, object{
 		"global":         object{"scrape_interval": interval, "evaluation_interval": interval},
-		"rule_files":     []string{tempFile(t, []byte(rules))},
+		"rule_files":     []string{owncluster.TempFile(t, "file", []byte(rules))},
 		"scrape_configs": jobs,
 	}))
 }

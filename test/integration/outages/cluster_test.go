@@ -102,18 +102,13 @@ func connect(t *testing.T) *cluster {
 	}
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = owncluster.Must
 
 func kubectlCommand(ctx context.Context, args ...string) *exec.Cmd {
 	if *kubeContext != "" {
 		return exec.CommandContext(ctx, "kubectl", append([]string{"--context", *kubeContext}, args...)...)
 	}
-	return exec.CommandContext(ctx, owncluster.Binary("kubectl"), args...)
+	return owncluster.Command(ctx, "kubectl", args...)
 }
 
 // kubectl runs kubectl and returns its output. It also works in cleanup functions.
@@ -184,13 +179,9 @@ func (c *cluster) pods(ctx context.Context, selector string) ([]corev1.Pod, erro
 func (c *cluster) readyPods(ctx context.Context, selector string) ([]corev1.Pod, error) {
 	pods, err := c.pods(ctx, selector)
 	lost := c.lostNode.Load()
-	return slices.DeleteFunc(pods, func(pod corev1.Pod) bool { return !isReady(&pod) || lost != nil && pod.Spec.NodeName == *lost }), err
-}
-
-func isReady(pod *corev1.Pod) bool {
-	return pod.DeletionTimestamp == nil && slices.ContainsFunc(pod.Status.Conditions, func(c corev1.PodCondition) bool {
-		return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue
-	})
+	return slices.DeleteFunc(pods, func(pod corev1.Pod) bool {
+		return !owncluster.IsReady(&pod) || lost != nil && pod.Spec.NodeName == *lost
+	}), err
 }
 
 // controllerMetrics returns the value of each metric, summed over its labels and all controllers.

@@ -171,7 +171,7 @@ func (s *scenario) awaitImagesOf(packaged string) {
 				return err
 			}
 			for _, pod := range pods.Items {
-				if !isReady(&pod) {
+				if !owncluster.IsReady(&pod) {
 					problems = append(problems, fmt.Errorf("%s is not Ready", pod.Name))
 				}
 				for _, c := range slices.Concat(pod.Spec.InitContainers, pod.Spec.Containers) {

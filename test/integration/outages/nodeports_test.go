@@ -109,7 +109,7 @@ func (s *scenario) installNodeFleet(name, proxyValues string) *nodeFleet {
 func (f *nodeFleet) helm(namespace string, args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), 2*setupLimit)
 	defer cancel()
-	return owncluster.Output(exec.CommandContext(ctx, owncluster.Binary("helm"), append(args, "--kube-context", *kubeContext, "--namespace", namespace)...))
+	return owncluster.Output(owncluster.Command(ctx, "helm", append(args, "--kube-context", *kubeContext, "--namespace", namespace)...))
 }
 
 // uninstall removes the fleet, and waits until the nodes' ports are free.
@@ -133,7 +133,7 @@ func (f *nodeFleet) readyProxies(ctx context.Context) ([]corev1.Pod, error) {
 	if err != nil {
 		return nil, err
 	}
-	return slices.DeleteFunc(list.Items, func(pod corev1.Pod) bool { return !isReady(&pod) }), nil
+	return slices.DeleteFunc(list.Items, func(pod corev1.Pod) bool { return !owncluster.IsReady(&pod) }), nil
 }
 
 // awaitProxies waits until two proxies serve all sites on the ports of their nodes.

@@ -160,7 +160,7 @@ func (c *cluster) checkNodeIsBack(ctx context.Context, name string) error {
 		return err
 	}
 	for i := range pods.Items {
-		if pod := &pods.Items[i]; !isReady(pod) {
+		if pod := &pods.Items[i]; !owncluster.IsReady(pod) {
 			return fmt.Errorf("pod %s is not Ready", pod.Name)
 		}
 	}
@@ -285,7 +285,7 @@ func (s *scenario) deployApplication(node string) *site {
 // checkReadyOn returns an error unless a deployed application has a Ready pod on a matching node.
 func (c *cluster) checkReadyOn(ctx context.Context, s *site, matches func(node string) bool) error {
 	pods, err := c.core.Pods(s.app.namespace).List(ctx, metav1.ListOptions{LabelSelector: "app=" + s.app.name})
-	if err == nil && !slices.ContainsFunc(pods.Items, func(pod corev1.Pod) bool { return isReady(&pod) && matches(pod.Spec.NodeName) }) {
+	if err == nil && !slices.ContainsFunc(pods.Items, func(pod corev1.Pod) bool { return owncluster.IsReady(&pod) && matches(pod.Spec.NodeName) }) {
 		return fmt.Errorf("%s has no Ready pod on the expected node", s.app.name)
 	}
 	return err

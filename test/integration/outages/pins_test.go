@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"maps"
 	"net/http"
-	"os/exec"
 	"strings"
 	"sync"
 	"time"
@@ -261,7 +260,7 @@ func (s *scenario) plugin(args ...string) (string, error) {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(s.t.Context(), setupLimit)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, owncluster.Binary("kubectl-retained"), args...)
+	cmd := owncluster.Command(ctx, "kubectl-retained", args...)
 	cmd.Args = append(cmd.Args, "--namespace="+fleetNamespace, "--context="+*kubeContext)
 	began := time.Now()
 	out, err := cmd.CombinedOutput()

@@ -11,6 +11,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 // No controller of either kind runs. A proxy keeps its configuration when its containers restart, but serves nothing
@@ -51,7 +53,7 @@ func nodeRebooted(s *scenario) (repair func()) {
 		if got, err := s.client.get(s.t.Context(), proxy, deleted, "/"); err == nil {
 			s.t.Errorf("the rebooted proxy responds with %d for the deleted Ingress", got.status)
 		}
-		if isReady(proxy) {
+		if owncluster.IsReady(proxy) {
 			s.t.Error("the rebooted proxy is Ready without a controller")
 		}
 		s.startTraffic()

@@ -106,7 +106,7 @@ func stopDelays(proxy *corev1.Pod) (sleep, finish time.Duration) {
 // notice a terminating proxy still sends it requests.
 func behindSlowLoadBalancer(proxy *corev1.Pod) bool {
 	if proxy.DeletionTimestamp == nil {
-		return isReady(proxy)
+		return owncluster.IsReady(proxy)
 	}
 	// DeletionTimestamp is the end of the grace period. The kubelet resets it when the pod has stopped.
 	_, finish := stopDelays(proxy)

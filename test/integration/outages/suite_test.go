@@ -79,7 +79,7 @@ func newSuite(t *testing.T) *suite {
 	}
 	owncluster.Eventually(t, "the backend and the proxies are Ready", setupLimit, func(ctx context.Context) error {
 		pod, err := s.core.Pods(suiteNamespace).Get(ctx, "backend", metav1.GetOptions{})
-		if err != nil || !isReady(pod) {
+		if err != nil || !owncluster.IsReady(pod) {
 			return fmt.Errorf("the backend pod is not Ready (error: %v)", err)
 		}
 		s.backendIP = pod.Status.PodIP
