@@ -174,7 +174,7 @@ test: check-system ## Also run a short simulation, and the tests of ADR-0033 and
 test-all: check-system ## Also run the slower integration tests, the race detector and a part of e2e.
 	@MAKE='$(MAKE)' hack/test.sh \
 		'deps build-all test-unit,SHORT=0 helm definitions etcd-tools lint-all acceptance,QUICK=1' \
-		'test-install test-cluster e2e,QUICK=1 outages' 'conformance test-integration test-neighbors test-gitops test-release test-browser test-applications' 'test-race tenants sim'
+		'test-install test-cluster e2e,QUICK=1 outages' 'conformance test-integration test-neighbors test-gitops test-backup test-release test-browser test-applications' 'test-race tenants sim'
 
 # These processes are short-lived, so trade memory for speed. Pods do not inherit the setting.
 verify helm test-unit test-race test-chart test-release test-views test-integration test-install acceptance outages: export GOGC := 400
@@ -431,6 +431,10 @@ test-neighbors: build-all helm definitions # Test the chart beside cert-manager,
 .PHONY: test-gitops
 test-gitops: build-all # Sync the full overlay with Flux's library, and run the documented Argo CD health check.
 	HOLDFAST_BIN=$(BIN) $(GO) -C test/integration/gitops test -tags=integration -count=1 $(GOTESTFLAGS) -v
+
+.PHONY: test-backup
+test-backup: build-all helm # Follow the backup page from one cluster into a second, empty one.
+	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -count=1 $(GOTESTFLAGS) -timeout 30m -v ./test/integration/backup
 
 .PHONY: test-cluster
 test-cluster: build-all # Test the development cluster itself.

@@ -125,7 +125,7 @@ var builtin = map[string]bool{
 	"all": true, "apiservice": true, "deployment": true, "events": true, "leases": true, "nodes": true, "ns": true,
 	"pod": true, "pods": true, "secrets": true, "namespace": true, "ingress": true, "endpointslices": true,
 	"lease": true, "secret": true, "configmap": true, "service": true, "crd": true, "job": true, "validatingwebhookconfiguration": true,
-	"rolebindings": true, "clusterrolebindings": true, "clusterrole": true, "clusterrolebinding": true,
+	"rolebindings": true, "clusterrolebindings": true, "clusterrole": true, "clusterrolebinding": true, "podtemplates": true,
 }
 
 // TestDocumentedCommands_ResourcesAndFilesExist checks that every resource name in a documented

@@ -68,7 +68,7 @@ const (
 var remedies = map[Reason]string{
 	ReasonContentModified:   "Find out who modified the stored objects. If rendering works, the leader repairs the newest checkpoint automatically; older checkpoints are eventually garbage collected.",
 	ReasonObjectMissing:     "Restore the object from a backup. If rendering works, the leader publishes the checkpoint again.",
-	ReasonMetadataModified:  "Restore the owner reference or label shown in the message. Backup tools often drop owner references during a restore.",
+	ReasonMetadataModified:  "Restore the owner reference or label shown in the message. If the checkpoint belongs to an earlier template, as after a restore, see docs/tasks/backup-and-restore.md#remove-ownerless-checkpoints.",
 	ReasonFieldPruned:       "Check whether an outdated HAProxyCfg CRD prunes spec.retainedPlan or a list in status.auxiliaryFiles, and install the current CRD.",
 	ReasonTooLarge:          "Reduce the size of the output, or split the template.",
 	ReasonUnsupportedFormat: "Upgrade Holdfast and the kubectl plugin to a release that supports the stored format. If no newer release wrote the object, find out who modified it.",
