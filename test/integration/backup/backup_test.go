@@ -63,8 +63,7 @@ func (s shell) testBackUp(t *testing.T) {
 	s.run(t, upgrade+`--set setupJob.waitSeconds=240 --set 'spec.ingress.tenants.hostOwners.shop\.example=web'`)
 	s.awaitSites(t)
 	s.backUp(t)
-	s.run(t, getStored+`-l haproxy-haptic.org/retained-for -o json > stored.json`)
-	s.run(t, getStored+`-l haproxy-haptic.org/inputs-for -o json >> stored.json`)
+	s.run(t, getStored+"-o json > stored.json")
 }
 
 func (s shell) testCheckFails(t *testing.T) {
@@ -111,6 +110,7 @@ func (s shell) testRestore(t *testing.T) {
 func (s shell) testOwnerlessCheckpoints(t *testing.T) {
 	const recovery = `kubectl get deploymentintent edge -n edge -o jsonpath='{.status.conditions[?(@.type=="Recoverable")].reason}'`
 	s.await(t, recovery, "Recoverable")
+	s.run(t, "kubectl wait --for=condition=Published deploymentintent/edge -n edge --timeout=2m")
 	// A leader would hide a wrong deletion by storing the object again.
 	s.run(t, scale+"0")
 	s.run(t, "kubectl wait --for=delete pods -n edge -l app.kubernetes.io/name=holdfast-controller --timeout=2m")
@@ -137,7 +137,7 @@ func (s shell) testOwnerlessCheckpoints(t *testing.T) {
 	s.awaitSites(t)
 
 	// Live objects stay even if they lost their owner or have a wrong label.
-	s.run(t, `kubectl patch -n edge $(kubectl get hpcfg -n edge -o name) --type=merge -p '{"metadata": {"ownerReferences": null}}'`)
+	s.run(t, `kubectl patch -n edge $(kubectl get hpcfg,secrets -n edge -o name) --type=merge -p '{"metadata": {"ownerReferences": null}}'`)
 	s.run(t, "kubectl label hpmap -n edge --all --overwrite haproxy-haptic.org/retained-for=wrong")
 	remove()
 }
