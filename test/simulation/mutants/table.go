@@ -293,7 +293,7 @@ var mutants = []mutant{
 		"if attempt.Served != nil && (!MUTANT || m.intended() == nil)"}}},
 	{"certificates: not kept from the checkpoint", directed("TestRenewal_UnusableCertificateKeepsServedOne"), []edit{{effects,
 		"served := l.served.load()",
-		"served := l.served.load()\n\tif found.Checkpoint != nil && MUTANT {\n\t\tserved = new(ServedMemory).load()\n\t}"}}},
+		"served := l.served.load()\n\tif l.checkpoints.Served() != nil && MUTANT {\n\t\tserved = new(ServedMemory).load()\n\t}"}}},
 	// The three outcomes.
 	{"Valid: inputs proven without a receipt", directed("TestIsolation_NoNamespaceDelaysAnother"), []edit{{corePods,
 		"m.unproven[0].sequence <= loaded {",
