@@ -25,6 +25,11 @@ func (s *schedule) staleInput(plan string) string {
 	case o.release != s.release:
 		return fmt.Sprintf("the library of release %s is not used in %v", s.release, o)
 	case o.template == s.inputs:
+		// A switch of the mode keeps the inputs, but is a new revision.
+		isSwitching := s.leases.intent().Inputs.Template != s.templateHash() && s.leases.report.InUse.Reason == fleetstatus.ReasonProgressing
+		if isSwitching {
+			return "the switch of the mode is still in progress"
+		}
 	case s.strict, s.acceptsTemplate(o.tenants) && !s.removesTooMuch(o):
 		return fmt.Sprintf("the template %v is not used in %v", s.inputs, o)
 	case s.heldReason(core.TemplateName) == "":
