@@ -129,7 +129,9 @@ func (m *Machine) requeue(ev *evaluation) {
 
 // postpone ends an evaluation that cannot get a verdict now, through no fault of its changes.
 func (m *Machine) postpone(ev *evaluation, why string) {
-	isValidCandidate := m.isUpgrading() && ev.step == stepCanary
+	// If the pods have rejected a candidate, none may ever become Ready for its canary. The other candidate must not wait for that.
+	wasRejected := slices.ContainsFunc(m.unproven, func(v *version) bool { return v.Template == ev.template })
+	isValidCandidate := m.isUpgrading() && ev.step == stepCanary && !wasRejected
 	if ev.kind == fallback && !isValidCandidate {
 		m.fail(ev, &build.Failure{Undecided: true, Reason: build.ReasonCheckUnfinished, Message: why})
 		return
