@@ -194,6 +194,8 @@ func TestRecovery_RaisesEpochAbovePodFloor(t *testing.T) {
 					pods = append(pods, env.add(fmt.Sprintf("old-%d", i), fleettest.ConfiguredState(t, one)))
 				}
 				env.duringCheck = func() {
+					// Let the term announce its epoch to all pods first. A late announcement would find the floors in any order.
+					time.Sleep(time.Millisecond)
 					for i, floor := range tc.floors {
 						pods[i].With(func() { pods[i].Fence = api.Token{LeaderEpoch: max(floor, pods[i].Fence.LeaderEpoch)} })
 					}
