@@ -11,6 +11,7 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
+	"github.com/holdfast-project/holdfast/internal/util/backoff"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
@@ -29,8 +30,8 @@ const reasonNoLeader = string(fleetstatus.ReasonNoLeader)
 // served certificates and host owners.
 const headStart = 3 * time.Second
 
-// pinHeadStart is the same for a standby after the pin has changed. The previous leader rolls back in half the time,
-// because it knows the output that the pods run, and has checked its certificates.
+// pinHeadStart is how long a standby stays out of the election after the pin has changed. The previous leader rolls
+// back in half the time, because it knows the output that the pods run, and has checked its certificates.
 const pinHeadStart = time.Second
 
 // candidate takes part in leader election for as long as the template's UID, pin and settings
@@ -69,10 +70,8 @@ func (c *Controller) runElections(ctx context.Context) error {
 		}
 		c.replica.Health.Started()
 		if delay := c.electionDelay(previous, template); delay > 0 {
-			select {
-			case <-ctx.Done():
-				return nil
-			case <-time.After(delay):
+			if backoff.Sleep(ctx, delay) != nil {
+				break
 			}
 		}
 		writer := status.NewTemplateWriter(status.TemplateConfig{Client: c.replica.TemplateClient, Template: template, Cached: c.replica.Templates.Current})

@@ -155,7 +155,7 @@ func TestMonitoring_PrometheusNamesClosedIngresses(t *testing.T) {
 	}
 	pod.readRoutes(out)
 
-	// Prometheus starts last, so it never sees a series change.
+	// Start Prometheus after the requests. The alert must fire even if no metric changes between two scrapes.
 	address := pod.startPrometheus()
 	const alerts = `ALERTS{alertstate="firing", ingress!=""}`
 	awaitIngresses(t, address, alerts, closed)

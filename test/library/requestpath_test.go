@@ -71,7 +71,8 @@ func TestIngressLibrary_DefaultBackendGetsCodeAndFormat(t *testing.T) {
 	}
 }
 
-// An authentication server may admit the load balancer's network, so a visitor must not get that address by breaking the chain.
+// An authentication server may admit the load balancer's network, so a visitor who sends an invalid X-Forwarded-For
+// must not appear to have the load balancer's address.
 func TestIngressLibrary_AuthServerGetsOnlyVerifiedClient(t *testing.T) {
 	p := startAuthPod(t)
 	p.edit = replaceSetting(`"trustedProxies":[]`, `"trustedProxies":["127.0.0.1"]`)

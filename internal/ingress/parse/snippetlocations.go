@@ -58,7 +58,8 @@ func parseLocationHead(args []string) (head snippetRule, err error) {
 	case modifier == "~", modifier == "~*":
 		head.Literal = anchoredLiteral.MatchString(path)
 		if head.Literal {
-			// In nginx, $ also matches before a final newline. HAProxy leaves that encoded, and a literal's guard admits it.
+			// In nginx, ^/metrics$ also matches /metrics%0A, because $ matches before a final newline.
+			// HAProxy does not decode %0A, and no other rule refuses it for a literal path, so match it here.
 			path = strings.Replace(path, "$", "(?:%0A)?$", 1)
 		}
 		head.precedence = regexPrecedence

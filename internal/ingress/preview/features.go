@@ -112,11 +112,13 @@ const flagPassthrough = "--enable-ssl-passthrough"
 // ingress-nginx ignores the annotation.
 func (p *preview) notePassthrough() {
 	for _, i := range p.ingresses {
-		asks := isTrue(annotation(i, "ssl-passthrough"))
-		if asks && !p.mayHaveFlag(flagPassthrough) {
+		if !isTrue(annotation(i, "ssl-passthrough")) {
+			continue
+		}
+		if !p.mayHaveFlag(flagPassthrough) {
 			p.resultOf(i).add(Finding{Works, findingPassthrough, "ssl-passthrough has no effect today, because ingress-nginx runs without " + flagPassthrough,
 				fmt.Sprintf("kubectl annotate ingress -n %s %s nginx.ingress.kubernetes.io/ssl-passthrough-", i.Namespace, i.Name)})
-		} else if asks {
+		} else {
 			p.resultOf(i).add(Finding{Works, findingPassthrough, "without ssl-passthrough, the proxy terminates TLS: provide a certificate and, if the Service expects TLS, set backend-protocol to HTTPS or GRPCS, " +
 				"or give the pods their own load balancer if they verify client certificates", ""})
 		}

@@ -68,7 +68,8 @@ func (l *loop) inheritServed(ctx context.Context) {
 	}
 }
 
-// readCheckpoints sets l.checkpoints, unless it has one, and passes the served one on.
+// readCheckpoints reads the previous leader's checkpoints, unless this term has already found one. The term then
+// continues with the certificates, host owners and output of the checkpoint that is served.
 func (l *loop) readCheckpoints(ctx context.Context) error {
 	if l.checkpoints.Served() != nil {
 		return nil

@@ -52,7 +52,9 @@ type Checkpoints struct{ newest, Intended *checkpoint.Output }
 // Served returns the intent's checkpoint, or else the newest one, or nil.
 func (s Checkpoints) Served() *checkpoint.Output { return cmp.Or(s.Intended, s.newest) }
 
-// ReadCheckpoints also considers the checkpoints of a deleted template with the same name, as long as they have
+// ReadCheckpoints reads and verifies the newest checkpoint and the one that the intent names.
+//
+// It also considers the checkpoints of a deleted template with the same name, as long as they have
 // not been garbage collected. It skips damaged checkpoints, and fails if the API server cannot be read within 30 seconds.
 func (r *Recovery) ReadCheckpoints(ctx context.Context) (stored Checkpoints, err error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*callTimeout)

@@ -92,7 +92,7 @@ func Run(t testing.TB, binary string, args ...string) string {
 	return out
 }
 
-// Kubectl runs kubectl like Run. It works only in tests that Cluster.Main runs.
+// Kubectl runs kubectl against the test cluster, with the same results as Run. The package's TestMain must call Cluster.Main.
 func Kubectl(t testing.TB, args ...string) string {
 	t.Helper()
 	return Run(t, "kubectl", args...)
