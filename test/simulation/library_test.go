@@ -18,10 +18,3 @@ func TestUpgrade_SurvivesLeaderCrash(t *testing.T) {
 		}
 	}
 }
-
-// In this schedule, a fleet without pods gets a new library and an edit that no pod can load. Then a pod starts.
-func TestUpgrade_RejectedCandidateDoesNotWaitForReadyPod(t *testing.T) {
-	if result := runOne(t, Options{Seed: 91422417}); len(result.Trace.Violations) > 0 {
-		report(t, result)
-	}
-}

@@ -1,6 +1,7 @@
 package core
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -77,6 +78,8 @@ type harness struct {
 	podVersion string
 	podBroken  bool
 	podDies    int
+	// podIsNew means that the pod is not Ready, because it has loaded no output yet.
+	podIsNew bool
 
 	// blocking is the effect that the machine waits for, and checks are the running checks.
 	blocking Effect
@@ -299,11 +302,16 @@ func describeResult(result build.Result) string {
 }
 
 func (h *harness) runCanary(e StartCanary) {
-	if h.served == nil && e.Optional {
+	if (h.served == nil || h.podIsNew) && e.Optional {
 		h.send(CanaryStarted{Job: e.Job})
 		return
 	}
 	output := h.outputs[e.Output.ID]
+	if h.podIsNew {
+		h.logf("StartCanary %s -> no pod is Ready", output.describe(true))
+		h.send(CanaryStarted{Job: e.Job, Err: errors.New("no pod is Ready")})
+		return
+	}
 	e.Canary.PodName = "p1"
 	h.record.Canary = &e.Canary
 	result := fencing.CanaryResult{Outcome: fencing.CanaryRejected, Version: h.podVersion}
@@ -346,6 +354,7 @@ func (h *harness) runRecord(e Record) {
 		h.logf("Record %s -> receipt", output.describe(true))
 		h.pod.Loaded = e.Sequence
 		h.served = output.values
+		h.podIsNew = false
 		h.servedTemplate = output.template
 		h.servedTable = e.Output.Table
 		h.deploys++

@@ -92,6 +92,8 @@ func (h *harness) execute(command string, out *strings.Builder) {
 		h.podVersion = argument
 	case "pod-broken":
 		h.podBroken = argument == "true"
+	case "new-pod":
+		h.podIsNew = true
 	case "pod-dies":
 		h.podDies, _ = strconv.Atoi(argument)
 	case "step":
