@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holdfast-project/holdfast/test/framework/agenttest"
 )
 
 // TestManifests_SetResourcesAndDisruptionBudgets checks that every container sets resource
@@ -100,6 +102,17 @@ func TestManifests_ProxyStateIsInMemory(t *testing.T) {
 		return
 	}
 	t.Error("the overlay has no proxy Deployment")
+}
+
+// TestOverload measures HAProxy's memory with this setting.
+func TestManifests_ConfigureTheAllocatorAsTested(t *testing.T) {
+	all := buildOverlay(t, "../../manifests/overlays/full")
+	proxy := all[slices.IndexFunc(all, func(o object) bool { return o.Kind == "Deployment" && o.Metadata.Name == "proxy" })]
+	haproxy := proxy.Spec.Template.Spec.Containers[0]
+	want := corev1.EnvVar{Name: "MALLOC_CONF", Value: agenttest.MallocConf}
+	if !slices.Contains(haproxy.Env, want) {
+		t.Errorf("the container %s lacks %s=%s", haproxy.Name, want.Name, want.Value)
+	}
 }
 
 // TestManifests_ReplaceProxiesOfFailedNodes checks the proxies' tolerations. Kubernetes needs up to

@@ -65,7 +65,7 @@ spec:
         image: holdfast-agent
         command: [holdfast-agent, init]
         args: [--dir=/var/lib/holdfast]
-        env: &env
+        env:
         - &name
           name: POD_NAME
           valueFrom:
@@ -116,7 +116,15 @@ spec:
         - /var/lib/holdfast/current/haproxy.cfg
         - -f
         - /var/lib/holdfast/nonce.cfg
-        env: *env
+        env:
+        # Let jemalloc reuse large free areas. Otherwise a burst of uploads takes new memory although
+        # the agent has just freed as much. Other allocators ignore this variable.
+        - name: MALLOC_CONF
+          value: lg_extent_max_active_fit:30
+        - *name
+        - *namespace
+        - *uid
+        - *ip
         ports:
         - name: http
           containerPort: 8080

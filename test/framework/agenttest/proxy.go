@@ -28,6 +28,9 @@ import (
 // bootstrap listens on no port, so that pods can run in parallel.
 const bootstrap = "global\n    httpclient.ssl.verify none\n"
 
+// MallocConf is the value of MALLOC_CONF in the shipped HAProxy container.
+const MallocConf = "lg_extent_max_active_fit:30"
+
 // RunDir returns the directory of the pod's sockets, which is /var/lib/holdfast/run in a cluster.
 func (a *Agent) RunDir() string { return filepath.Join(a.config.Dir, "run") }
 
@@ -38,6 +41,7 @@ func (a *Agent) startMaster(haproxy string) {
 	check(a.t, err)
 	a.master = exec.CommandContext(a.t.Context(), haproxy, "-W", "-dr", "-S", a.RunDir()+"/master.sock,level,admin",
 		"-f", a.config.Dir+"/current/haproxy.cfg", "-f", a.config.Dir+"/nonce.cfg")
+	a.master.Env = append(os.Environ(), "MALLOC_CONF="+MallocConf)
 	a.master.Stderr = log
 	a.master.Cancel = func() error { return a.master.Process.Signal(syscall.SIGTERM) }
 	a.master.WaitDelay = startTimeout

@@ -64,7 +64,9 @@ automountServiceAccountToken: false
         - /var/lib/holdfast/current/haproxy.cfg
         - -f
         - /var/lib/holdfast/nonce.cfg
-        {{- include "holdfast.container" (dict "root" $ "image" "haproxy" "values" $v "fields" $fields) | nindent 8 }}
+        {{- /* Let jemalloc reuse the memory of the uploads that the agent has ended. */}}
+        {{- $haproxyEnv := list (dict "name" "MALLOC_CONF" "value" "lg_extent_max_active_fit:30") }}
+        {{- include "holdfast.container" (dict "root" $ "image" "haproxy" "values" $v "env" $haproxyEnv "fields" $fields) | nindent 8 }}
         ports:
         {{- range $name, $port := include "holdfast.proxyPorts" $ | fromJson }}
         - {name: {{ $name }}, containerPort: {{ $port }}{{ with get ($v.hostPorts | default dict) $name }}, hostPort: {{ . }}{{ end }}}

@@ -75,6 +75,7 @@ type Guard struct {
 	// These are the last results of check, endBacklogs and findBlockedServers. servers is cleared when it has been used.
 	mu       sync.Mutex
 	workers  []haproxy.WorkerInfo
+	occupied int64
 	backlogs []haproxy.Backlog
 	servers  []holder
 }
@@ -133,6 +134,9 @@ func (g *Guard) check(ctx context.Context) (time.Duration, error) {
 	for _, old := range workers[1:] {
 		occupied += peaks[old.PID]
 	}
+	g.mu.Lock()
+	g.occupied = occupied
+	g.mu.Unlock()
 	g.trend = g.trend.add(reading{at: time.Now(), bytes: occupied})
 	switch {
 	case g.trend.needsLastResort(g.limit):

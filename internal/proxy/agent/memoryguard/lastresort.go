@@ -12,17 +12,23 @@ import (
 )
 
 // findBlockedServers prepares the last resort. It looks only at the current worker, because old ones get no new clients.
+// Like the last resort, it counts the memory that old workers keep after their uploads have ended.
 func (g *Guard) findBlockedServers(ctx context.Context) (delay time.Duration, err error) {
+	g.mu.Lock()
+	occupied := g.occupied
+	isRunning := len(g.workers) > 0
+	g.mu.Unlock()
+
 	var sessions []haproxy.Session
 	delay = busyInterval
-	if used, _ := g.usage(); used > g.limit.watchAbove() {
+	if isRunning && occupied > g.limit.watchAbove() {
 		sessions, err = g.haproxy.SessionsWithVersions(ctx)
 		delay = 2 * busyInterval
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.servers = blockedServers(sessions, g.backlogs)
-	if sumBytes(g.servers) > g.limit.smallTenantBytes() {
+	if occupied > g.limit.endStalledAbove() || sumBytes(g.servers) > g.limit.smallTenantBytes() {
 		delay = busyInterval // An outdated list would delay the last resort.
 	}
 	return delay, err
