@@ -68,6 +68,9 @@ func newScreen(status *Status, intent *views.DeploymentIntent) *screen {
 	s.addRollbackAdvice(r.CheckpointsOf(intent))
 	s.addCanary()
 	for _, w := range intent.Status.Warnings {
+		if s.onlyAddsOverride(w.Message) {
+			continue
+		}
 		s.addProblem("warning", w.Reason, w.Message)
 		if w.Reason == string(fleetstatus.ReasonPinIgnored) {
 			s.suggest(pinCommand(intent, "resume", "remove the pin"))
@@ -165,6 +168,12 @@ func (s *screen) addProblem(label, reason, message string) {
 	if remedy := cmp.Or(remedies[cause], checkpoint.Remedy(cause)); remedy != "" {
 		s.add("do", "%s", remedy)
 	}
+}
+
+// onlyAddsOverride reports whether a message repeats a problem in order to offer the override, which addCanary has done.
+func (s *screen) onlyAddsOverride(message string) bool {
+	repeats := slices.ContainsFunc(s.messages, func(shown string) bool { return shown != "" && strings.HasPrefix(message, shown) })
+	return repeats && safeArgument.MatchString(s.intent.Status.Override) && strings.Contains(message, s.intent.Status.Override)
 }
 
 func (s *screen) hasShown(message string) bool {

@@ -436,6 +436,24 @@ func TestExport_OmitsCredentialsOfPods(t *testing.T) {
 	}
 }
 
+func TestScreen_DoesNotRepeatRejectedLibrary(t *testing.T) {
+	const (
+		rejection = "the library is not accepted"
+		advice    = ". An override deploys it anyway: override=4e61de13"
+	)
+	for warning, want := range map[string]bool{rejection + advice: false, "an edit is rejected too" + advice: true} {
+		intent := &views.DeploymentIntent{Status: views.DeploymentIntentStatus{
+			Conditions: []metav1.Condition{{Type: views.ConditionRendering, Status: metav1.ConditionFalse, Reason: "CanaryFailed", Message: rejection}},
+			Warnings:   []views.Warning{{Reason: "CanaryFailed", Message: warning}},
+			Override:   "4e61de13",
+		}}
+		s := newScreen(New(clitest.VerifyPath(t, "../../stored/convert/testdata/exports/16-blob-reference.yaml")), intent)
+		if got := strings.Contains(fmt.Sprint(s.Rows), warning); got != want {
+			t.Errorf("the warning %q is shown: %t, want %t", warning, got, want)
+		}
+	}
+}
+
 func TestStatus_ShowsRecoverableCaveats(t *testing.T) {
 	var out strings.Builder
 	if err := New(clitest.VerifyPath(t, "../../stored/convert/testdata/exports/16-blob-reference.yaml")).Print(&out, "table"); err != nil {

@@ -135,7 +135,8 @@ func PodOf(pod *corev1.Pod) (_ Pod, ok bool) {
 		}
 	}
 	for _, c := range pod.Status.ContainerStatuses {
-		if last := c.LastTerminationState.Terminated; c.Name == authContainer && last != nil {
+		last := c.LastTerminationState.Terminated
+		if c.Name == authContainer && last != nil && !endedWithNode(last) {
 			p.AuthRestarted = last.FinishedAt.UTC()
 		}
 	}
@@ -144,6 +145,11 @@ func PodOf(pod *corev1.Pod) (_ Pod, ok bool) {
 	}
 	p.StartError = textutil.Truncate(p.StartError, maxDetailBytes)
 	return p, pod.Status.Phase != corev1.PodSucceeded && pod.Status.Phase != corev1.PodFailed
+}
+
+// endedWithNode reports whether nothing saw a container exit, which is how the kubelet describes it after a reboot.
+func endedWithNode(state *corev1.ContainerStateTerminated) bool {
+	return state.Reason == "Unknown" || state.Reason == "ContainerStatusUnknown"
 }
 
 // containerError describes the first container that waits because of an error, or returns "".

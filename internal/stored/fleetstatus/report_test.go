@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 )
@@ -21,6 +23,17 @@ func healthyReport() *LeaderReport {
 	}
 	r.SetPods([]Pod{{Name: "a", Ready: true}})
 	return r
+}
+
+func TestPodOf_RebootIsNoAuthRestart(t *testing.T) {
+	for reason, want := range map[string]bool{"Error": true, "OOMKilled": true, "Unknown": false, "ContainerStatusUnknown": false} {
+		auth := corev1.ContainerStatus{Name: authContainer}
+		auth.LastTerminationState.Terminated = &corev1.ContainerStateTerminated{Reason: reason, FinishedAt: metav1.NewTime(start)}
+		pod, _ := PodOf(&corev1.Pod{Status: corev1.PodStatus{ContainerStatuses: []corev1.ContainerStatus{auth}}})
+		if got := !pod.AuthRestarted.IsZero(); got != want {
+			t.Errorf("the reason %s counts as a restart: %t, want %t", reason, got, want)
+		}
+	}
 }
 
 func TestSucceed_ForgetsOldAuthRestarts(t *testing.T) {
