@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
@@ -44,7 +45,7 @@ func TestDiffManifests_Results(t *testing.T) {
 	const secret = "---\n{apiVersion: v1, kind: Secret, metadata: {namespace: a, name: users}}\n"
 	backdated := strings.NewReplacer("name: a,", `name: 0-old, creationTimestamp: "2001-01-01T00:00:00Z",`, "name: web", "name: other").Replace(plainIngress)
 	mutualTLS := strings.Replace(tlsIngress, "team: x", "nginx.ingress.kubernetes.io/auth-tls-secret: a/ca", 1)
-	for _, tc := range []struct {
+	for _, tc := range effort.Sample([]struct {
 		name, base, files string
 		code              int
 		text              string
@@ -85,7 +86,7 @@ func TestDiffManifests_Results(t *testing.T) {
 		{"no template", "", plainIngress, exitError, "no matching HAProxyTemplateConfig"},
 		{"no objects", "", "", exitError, "no Kubernetes objects"},
 		{"backup", "", read(t, testdataDir+"healthy.yaml"), exitError, "specify FROM and TO"},
-	} {
+	}) {
 		t.Run(tc.name, func(t *testing.T) {
 			expectLocalDiff(t, tc.base, tc.files, tc.code, tc.text, "--haproxy", requires.HAProxy(t))
 		})

@@ -153,7 +153,7 @@ func TestSpec_EveryValueIsRefusedHeldOrUsable(t *testing.T) {
 			groups = append(groups, []specValue{v})
 		}
 	}
-	for i := 0; i < len(groups); i += effort.Choose(1, 40) {
+	for i := 0; i < len(groups); i += effort.Choose(1, 100) {
 		t.Run(groups[i][0].path, func(t *testing.T) { expectHeldOrUsable(t, groups[i]) })
 	}
 }

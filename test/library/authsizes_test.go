@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
@@ -92,7 +93,7 @@ func (p *authPod) sendSized(s authSizes) int {
 }
 
 func TestIngressLibrary_AuthenticationRespondsToEverySize(t *testing.T) {
-	for _, limit := range []int{24576, 8192, 131072} {
+	for _, limit := range effort.Sample([]int{24576, 8192, 131072}) {
 		t.Run(fmt.Sprint("maxHeaderBytes=", limit), func(t *testing.T) {
 			p := startSizedAuth(t, replaceSetting(`"maxHeaderBytes":24576`, fmt.Sprint(`"maxHeaderBytes":`, limit)))
 			cases := []authSizes{{path: "/signin", verdict: 401, query: 12000}, {path: "/plain", verdict: 200, cookie: 33000}}

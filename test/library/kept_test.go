@@ -17,6 +17,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/render/routing"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
@@ -80,7 +81,7 @@ func TestIngressLibrary_NamesKeepServedCertificates(t *testing.T) {
 		{name: "default for one name", isDefault: true, steps: []render.Kind{old, onlyA, expired}, want: map[string]string{a: "only-a", b: "old"}, kept: true},
 		{name: "recreated default", isDefault: true, steps: []render.Kind{old, is(withUID(malformed.Objects[0], "second"))}, without: []string{a, b}},
 	}
-	for _, tc := range tests {
+	for _, tc := range effort.Sample(tests) {
 		t.Run(tc.name, func(t *testing.T) {
 			template := loadTemplate(t, ingressTemplate)
 			secret := "tls"

@@ -28,6 +28,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
 	"github.com/holdfast-project/holdfast/test/framework/echo"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
@@ -72,8 +73,6 @@ var overloadCases = []overloadCase{
 	{"HealthyRollout", healthyRollout},
 }
 
-var slowOverloadCases = []string{"UploadsStall", "UploadsStallRepeatedly", "UploadsStallAcrossReload", "HandshakesNeverStart"}
-
 // TestOverload judges each case by 40 concurrent requests of another tenant, by HAProxy's memory, and by whether the
 // overloaded Service works again afterwards.
 func TestOverload(t *testing.T) {
@@ -83,15 +82,12 @@ func TestOverload(t *testing.T) {
 	}
 	table := tabwriter.NewWriter(os.Stdout, 0, 0, 3, ' ', 0)
 	fmt.Fprintln(table, "CASE\tRESULT\tOTHERS' FAILED REQUESTS\tPEAK MIB\tSHED\tENDED STREAMS\tLOST\tWITHOUT PROTECTION\tNOTE")
-	cases := overloadCases
+	cases := effort.Sample(overloadCases)
 	if *fullOverload {
 		cases = slices.Concat(overloadCases, controlledCases)
 	}
 	for i, tc := range cases {
 		t.Run(tc.name, func(t *testing.T) {
-			if testing.Short() && slices.Contains(slowOverloadCases, tc.name) {
-				t.Skip("it waits for ten seconds or more")
-			}
 			if *fullOverload {
 				fmt.Println("overload:", tc.name)
 			}

@@ -26,6 +26,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/clitest"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
@@ -153,7 +154,7 @@ func TestPreviews_DescribeEdits(t *testing.T) {
 	}
 	const forward = "diff,diff -f,resume"
 	const all = forward + ",rollback"
-	for name, tc := range map[string]struct {
+	for name, tc := range effort.Cases(map[string]struct {
 		before, after  clusterState
 		commands, want string
 	}{
@@ -177,7 +178,7 @@ func TestPreviews_DescribeEdits(t *testing.T) {
 		"gate":              {clusterState{objects: app("a: b").objects + annotatedYAML("/b", "a: b")}, plain, "resume", "the new configuration would remove 2 of 3 routes"},
 		"template":          {plain, clusterState{objects: site, rule: "http-request deny if { hdr(host) a.example }"}, all, " http-request deny if { hdr(host) a.example }"},
 		"template password": {plain, clusterState{objects: site, rule: "stats auth a:hunter2"}, "diff -f,resume,rollback", "[redacted]"},
-	} {
+	}) {
 		t.Run(name, func(t *testing.T) {
 			previews := previewsOf(t, tc.before, tc.after,
 				fleetstatus.HeldChange{Input: "ingresses blog/web", Reason: "Invalid", EarlierRevision: true}, fleetstatus.HeldChange{Input: "template", Reason: "Invalid"})

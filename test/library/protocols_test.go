@@ -16,6 +16,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/agenttest"
 	"github.com/holdfast-project/holdfast/test/framework/echo"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/freeport"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
@@ -237,7 +238,7 @@ func TestIngressLibrary_ProtocolsWorkInEveryCombination(t *testing.T) {
 		{name: "termination", event: (*protocolPod).Terminate, wantApp: "first", stopped: true},
 		{name: "reload then termination", event: func(p *protocolPod) { p.reload(); p.Terminate() }, wantApp: "first", stopped: true},
 	}
-	for _, tc := range tests {
+	for _, tc := range effort.Sample(tests) {
 		t.Run(tc.name, func(t *testing.T) {
 			p := startProtocolPod(t, tc.edits...)
 			flows := p.flows("plain", "settings")

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-project/holdfast/test/framework/echo"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // startPodWithoutReloads returns a pod, and a function that makes it serve objects without a reload.
@@ -108,7 +109,7 @@ func TestIngressLibrary_EditsHaveNoIntermediateState(t *testing.T) {
 			}
 		})
 	}
-	for i := range 6 {
+	for i := range effort.Choose(6, 2) {
 		deploy(states[(i+1)%2])
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/ingress/access"
 	"github.com/holdfast-project/holdfast/internal/ingress/rows"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
@@ -115,7 +116,7 @@ func routineWork(app, dependency string) map[string][]string {
 }
 
 func TestWeakenings_RoutineWorkHasNone(t *testing.T) {
-	for name, tc := range map[string]struct{ path, annotations, dependency, defaults string }{
+	for name, tc := range effort.Cases(map[string]struct{ path, annotations, dependency, defaults string }{
 		"allow list":            {path: "/", annotations: fromOffice},
 		"password":              {path: "/", annotations: byPassword + ";app-root: /start;from-to-www-redirect: 'true'", dependency: withUsers},
 		"authentication server": {path: "/", annotations: byLogin, dependency: namedServiceYAML("login")},
@@ -124,7 +125,7 @@ func TestWeakenings_RoutineWorkHasNone(t *testing.T) {
 		"snippet":               {path: "/", annotations: byPassword + ";" + hideSemicolons(inLocation("location ~ php$ { deny all; }")), dependency: withUsers},
 		"fixed text":            {path: "/", annotations: byPassword + ";" + hideSemicolons(inServer("location /robots.txt { return 200 none; }")), dependency: withUsers},
 		"default password":      {path: "/", annotations: unprotected, dependency: withUsers, defaults: "annotations: {auth-type: basic, auth-secret: shop/users}"},
-	} {
+	}) {
 		t.Run(name, func(t *testing.T) {
 			renderSteps := stepRenderer(t, tc.defaults)
 			app := strings.Replace(accessYAML("app", "app.example", tc.path, tc.annotations), "rules:", "tls: [{hosts: [app.example], secretName: tls}], rules:", 1)

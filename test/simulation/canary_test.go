@@ -5,13 +5,15 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 func TestCanary_SurvivesLeaderCrashAtEveryStep(t *testing.T) {
 	for _, state := range []string{inputsGood, inputsHarmful} {
 		ended := false
-		for deliveries := 0; !ended; deliveries++ {
-			if deliveries == maxCanaryDeliveries {
+		for deliveries := 0; !ended; deliveries += effort.Choose(1, 10) {
+			if deliveries >= maxCanaryDeliveries {
 				t.Fatalf("a canary of a %s template takes more than %d deliveries", state, deliveries)
 			}
 			runSeed(t, 0, false, func(s *schedule) bool {

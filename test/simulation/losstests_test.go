@@ -11,7 +11,7 @@ import (
 )
 
 func TestRenewal_UnusableCertificateKeepsServedOne(t *testing.T) {
-	for _, content := range []string{renewalFirstName, renewalOtherName, renewalExpired, renewalMalformed, renewalRecreated} {
+	for _, content := range effort.Sample([]string{renewalFirstName, renewalOtherName, renewalExpired, renewalMalformed, renewalRecreated}) {
 		for _, betweenLeaders := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, between leaders %t", content, betweenLeaders), func(t *testing.T) {
 				runWithCertificates(t, 0, func(s *schedule) bool {
@@ -44,7 +44,7 @@ func TestNarrowTemplate_MayRemoveOneRoute(t *testing.T) {
 }
 
 func TestIsolation_NoNamespaceDelaysAnother(t *testing.T) {
-	for _, d := range disturbances() {
+	for _, d := range effort.Sample(disturbances()) {
 		t.Run(d.name, func(t *testing.T) {
 			for seed := range uint64(effort.Choose(2, 1)) {
 				runSeed(t, seed, false, func(s *schedule) bool { return s.runIsolation(d) })

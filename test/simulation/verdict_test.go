@@ -4,11 +4,13 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 func TestVerdict_ServingStaysDuringHealthyChurn(t *testing.T) {
 	for _, strict := range []bool{false, true} {
-		runSeed(t, 0, strict, func(s *schedule) bool { return s.testHealthyChurn(5 * time.Minute) })
+		runSeed(t, 0, strict, func(s *schedule) bool { return s.testHealthyChurn(effort.Choose(5*time.Minute, 30*time.Second)) })
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/views/changelog"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // lines returns the stored form of each record, and the name of its Secret.
@@ -42,7 +43,7 @@ func (c *cluster) setLines(lines [][]byte, names []string) {
 
 // TestLog_AnyTamperingIsDetected applies each attack to each stored record of random logs.
 func TestLog_AnyTamperingIsDetected(t *testing.T) {
-	for seed := range uint64(2) {
+	for seed := range effort.Choose[uint64](2, 1) {
 		rng := rand.New(rand.NewPCG(seed, 0))
 		letters := []byte("abcdefghABC")
 		rng.Shuffle(len(letters), func(i, j int) { letters[i], letters[j] = letters[j], letters[i] })

@@ -26,6 +26,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/clitest"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // fleetTime is the time at which the leader of newFleet last renewed its Leases.
@@ -345,7 +346,7 @@ func TestStatus_IsTheSameForEveryRoleAndSource(t *testing.T) {
 			e.setCondition(v1alpha1.ConditionRetained, metav1.ConditionFalse, "CheckpointNotStored", "denied")
 		}, Unhealthy, []string{"denied"}},
 	}
-	for _, tc := range tests {
+	for _, tc := range effort.Sample(tests) {
 		t.Run(tc.name, func(t *testing.T) {
 			e := newFleet(t)
 			tc.edit(e)

@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
@@ -32,7 +33,7 @@ func TestInheritsValidation_AgreesWithHAProxy(t *testing.T) {
 	}
 	inherited := 0
 	others := 0
-	for seed := *inheritSeed; inherited < *inheritPairs; seed++ {
+	for seed := *inheritSeed; inherited < effort.Choose(*inheritPairs, *inheritPairs/5); seed++ {
 		random := rand.New(rand.NewPCG(seed, 0))
 		accepted := validDraft()
 		for range 60 {

@@ -27,6 +27,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
 	testcerts "github.com/holdfast-project/holdfast/test/framework/certificates"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 var fullFleet = flag.Bool("full-fleet", false, "make FuzzCapacity fill a checkpoint of the real size")
@@ -253,7 +254,7 @@ func hostileApplications(seed uint64) func(int) application {
 
 // FuzzCapacity checks that whatever the count admits fits into a checkpoint and into the agent's limits.
 func FuzzCapacity(f *testing.F) {
-	for _, seed := range []uint64{1, 2, 3, 4, 7, 9, 11, 12, 19, 23, 26, 28, 30, 31, 36, 39, 43, 46, 50, 55, 56, 57, 77, 170, 187, 1680} {
+	for _, seed := range effort.Sample([]uint64{1, 2, 3, 4, 7, 9, 11, 12, 19, 23, 26, 28, 30, 31, 36, 39, 43, 46, 50, 55, 56, 57, 77, 170, 187, 1680}) {
 		f.Add(seed, false)
 		f.Add(seed, true)
 	}
@@ -382,9 +383,9 @@ func TestCapacity_HoldsThreeThousandOrdinaryApplications(t *testing.T) {
 
 // In a fleet of the real size, the copies of a name are far apart, so compression finds fewer of them than in FuzzCapacity.
 func TestCapacity_RandomNamesFit(t *testing.T) {
-	for name, shape := range map[string]struct{ services, serviceBytes, hostLabels, secretBytes int }{
+	for name, shape := range effort.Cases(map[string]struct{ services, serviceBytes, hostLabels, secretBytes int }{
 		"many Services": {20, 4, 0, 0}, "long Services": {10, 63, 0, 0}, "long hosts": {1, 4, 4, 4}, "long Secrets": {1, 4, 0, 90},
-	} {
+	}) {
 		t.Run(name, func(t *testing.T) {
 			random := rand.New(rand.NewPCG(1, 1))
 			text := func(length int) string {

@@ -20,3 +20,11 @@ func Cases[T any](cases map[string]T) map[string]T {
 	first := slices.Min(slices.Collect(maps.Keys(cases)))
 	return Choose(cases, map[string]T{first: cases[first]})
 }
+
+// Sample returns all cases of a table test, or with -short the first and then every fifth.
+func Sample[T any](cases []T) (sample []T) {
+	for chunk := range slices.Chunk(cases, Choose(1, 5)) {
+		sample = append(sample, chunk[0])
+	}
+	return sample
+}

@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
@@ -20,11 +21,12 @@ const batchSize = 16
 func TestIsolation_HostileTenantsDoNotAffectVictim(t *testing.T) {
 	requires.HAProxy(t)
 	victims := newVictims(t)
+	wanted := effort.Choose(*sets, min(*sets, batchSize))
 	tried := 0
 	began := time.Now()
-	for !t.Failed() && (*duration == 0 && tried < *sets || time.Since(began) < *duration) {
+	for !t.Failed() && (*duration == 0 && tried < wanted || time.Since(began) < *duration) {
 		var next []*tenantSet
-		for len(next) < batchSize && (*duration > 0 || tried < *sets) {
+		for len(next) < batchSize && (*duration > 0 || tried < wanted) {
 			seed := *firstSeed + uint64(tried)
 			against := victims[seed%uint64(len(victims))]
 			next = append(next, &tenantSet{seed: seed, victim: against, hostileObjects: hostileObjects(seed, against)})

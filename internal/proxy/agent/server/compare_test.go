@@ -8,6 +8,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeapi"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/freeport"
 )
 
@@ -72,7 +73,7 @@ func TestVerify_ReportsManualChanges(t *testing.T) {
 		{"another certificate", []string{"set ssl cert x.pem <<\n" + string(certificate) + string(key), "commit ssl cert x.pem"}, runtimeapi.ViolationCertificates},
 		{"an open transaction", []string{"set ssl cert x.pem <<\n" + string(certificate) + string(key)}, runtimeapi.ViolationCertificates},
 	}
-	for _, tc := range tests {
+	for _, tc := range effort.Sample(tests) {
 		t.Run(tc.name, func(t *testing.T) {
 			o := p.richOutput(tc.name)
 			loaded := p.mustLoad(o)

@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 var errCrash = errors.New("simulated crash")
@@ -32,9 +33,9 @@ func TestApply_SurvivesCrashAtEveryWrite(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			p := newPod(t)
 			p.mustLoad(p.output("round 0").with("a.map", "round 0\n"))
-			for step := int64(1); ; step++ {
+			for step := int64(1); ; step += effort.Choose[int64](1, 5) {
 				if !p.crashAt(step, restart) {
-					t.Logf("crashed at each of %d steps", step-1)
+					t.Logf("an apply has fewer than %d steps", step)
 					return
 				}
 			}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/freeport"
 )
 
@@ -54,7 +55,7 @@ func TestInPlace_CertificateFileLayouts(t *testing.T) {
 	serial := serialOf(t, certificate)
 	var keys keyFragments
 	keys.add(string(key))
-	for _, tc := range tests {
+	for _, tc := range effort.Sample(tests) {
 		t.Run(tc.name, func(t *testing.T) {
 			certificate, key := p.certs.Issue("www.example.org", nil)
 			keys.add(string(key))

@@ -27,6 +27,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/freeport"
 )
 
@@ -189,7 +190,7 @@ func TestPrivateKeys_DoNotLeakInAnyFormat(t *testing.T) {
 		keys.add(start[path][strings.Index(start[path], "-----BEGIN PRIVATE"):])
 	}
 	send(start)
-	for _, shape := range keyFormats() {
+	for _, shape := range effort.Sample(keyFormats()) {
 		t.Run(shape.name, func(t *testing.T) {
 			p.t = t
 			signer, block := shape.block(t)
