@@ -65,6 +65,9 @@ type StatusReport struct {
 	// other certificate. Their Ingresses have a Problem. It also has the names whose kept default certificate
 	// is replaced by another Secret.
 	NamesWithoutCertificate []string `json:"-"`
+	// LostDefaultCertificate names the Secret of the option defaultCertificate if that is missing or unusable, although
+	// Input.Served has a default certificate other than the fallback certificate. Otherwise it is empty.
+	LostDefaultCertificate string `json:"-"`
 	// RenderAgainAt is when a kept or second certificate is due to be replaced although no object changes, because it expires
 	// or its successor becomes valid. It is zero if there is no such time.
 	RenderAgainAt time.Time `json:"-"`
@@ -99,7 +102,8 @@ func newFleet(hosts *admit.Hosts, resolved *lookup.Result, tls *certificates.Lis
 func (d *Decider) newReport(in *Input, rendered []*parse.Ingress, canaries []lookup.CanaryPath, objects lookup.Input, tls *certificates.Result, problems model.Problems) StatusReport {
 	r := StatusReport{
 		ServedCertificates: tls.ServedCertificates, KeptCertificates: tls.KeptCertificates, NamesWithoutCertificate: tls.NamesWithoutCertificate,
-		RenderAgainAt: tls.RenderAgainAt, CertificateFiles: len(tls.Certificates),
+		LostDefaultCertificate: tls.LostDefaultCertificate,
+		RenderAgainAt:          tls.RenderAgainAt, CertificateFiles: len(tls.Certificates),
 		Usage: admit.NewLedger(rendered, secretSizes(in.Secrets), d.Strict).Usage,
 	}
 	r.Addresses, r.ClusterIPs = d.addresses(objects.Services, problems)

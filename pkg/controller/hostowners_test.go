@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/cli/dryrun"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -118,5 +119,42 @@ func TestServedHost_KeepsDefaultCertificate(t *testing.T) {
 		s.within(time.Minute, "another Secret replaces the certificate", func(f files) bool {
 			return f.certificateOf("shop.example") == "" && presents("default_certificate.invalid", second)(f)
 		})
+	})
+}
+
+func TestDefaultCertificate_MisspelledNameIsHeld(t *testing.T) {
+	const unknownHost = "default_certificate.invalid"
+	runTenants(t, func(_ *testing.T, s *tenants) {
+		fallback := s.issue("edge/holdfast-fallback-certificate", func(*x509.Certificate) {})
+		s.setSettings("{}")
+		s.restart()
+		s.setSettings("tls: {defaultCertificate: {name: default}}")
+		s.apply()
+		pass(time.Minute)
+		s.within(0, "the fallback certificate waits for the first Secret", presents(unknownHost, fallback))
+		s.expectCondition(v1alpha1.ConditionValidated, "True")
+		first := s.issue("edge/default", func(*x509.Certificate) {})
+		s.within(time.Minute, "the first Secret is served", presents(unknownHost, first))
+
+		s.setSettings("tls: {defaultCertificate: {namespace: certs, name: second}}")
+		s.apply()
+		for _, d := range []disruption{sameLeader, newLeader} {
+			d.do(s)
+			pass(time.Minute)
+			s.within(0, "the certificate is kept after: "+d.name, presents(unknownHost, first))
+			s.expectCondition(v1alpha1.ConditionValidated, "False WouldRemoveRoutes")
+		}
+		s.addSites("wiki")
+		s.expectUp(promptly, "wiki")
+
+		second := s.issue("certs/second", func(*x509.Certificate) {})
+		s.within(2*time.Minute, "the edit is deployed once its Secret exists", presents(unknownHost, second))
+
+		s.remove("Secret", "certs/second")
+		s.setSettings("tls: {defaultCertificate: {namespace: certs, name: second}, hsts: max-age=77}")
+		s.apply()
+		s.within(promptly, "a deletion does not wait for an edit", func(f files) bool { return !presents(unknownHost, second)(f) })
+		pass(time.Minute)
+		s.expectServed("max-age=77")
 	})
 }

@@ -47,6 +47,7 @@ type Result struct {
 	ServedCertificates      Served
 	KeptCertificates        map[model.Object]string
 	NamesWithoutCertificate []string
+	LostDefaultCertificate  string
 	RenderAgainAt           time.Time
 	DependsOnServed         bool
 }
@@ -101,6 +102,7 @@ func choose(in Input, problems model.Problems) Result {
 	if name := in.Options.DefaultCertificate; name.Name != "" {
 		secret := d.checkSecret(name, model.Origin{Object: name}, "defaultCertificate: ")
 		d.defaultCert = d.currentOrKept(defaultContent(secret), unknownHost)
+		d.reportLostDefault()
 	}
 	for _, i := range in.Ingresses {
 		d.addOffers(i)

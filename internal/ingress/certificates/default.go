@@ -48,6 +48,23 @@ func (d *chooser) keepDefault() {
 	}
 }
 
+// reportLostDefault records if the Secret of Options.DefaultCertificate has nothing to replace the default certificate
+// that is served. The fallback certificate is no loss, so a new fleet may name a Secret that is yet to be issued.
+func (d *chooser) reportLostDefault() {
+	if d.defaultCert.exists() {
+		return
+	}
+	d.result.DependsOnServed = true
+	served := d.Served.orEmpty().defaultCert
+	if !served.hasPair() {
+		return
+	}
+	fallback := d.Secrets.Current[d.Options.FallbackCertificate]
+	if fallback == nil || served.pair().SecretID != fallback.ID {
+		d.result.LostDefaultCertificate = d.Options.DefaultCertificate.String()
+	}
+}
+
 // defaultFor returns the default certificate, or the earlier one that the host keeps.
 func (d *chooser) defaultFor(host string) choice {
 	if c := d.currentOrKept(defaultContent(d.defaultCert.secret), host); c.kept != nil {

@@ -7,10 +7,11 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 )
 
-// The gate keeps a valid output from losing routes, backends or TLS names by accident. It has two rules:
+// The gate keeps a valid output from losing routes, backends or TLS names by accident. It has three rules:
 //
 //   - Leaving out an invalid object may remove nothing that is served (refuseOmissions).
 //   - A new template or release may remove at most maxRemovedPercent of what is served (refuseRemovals).
+//   - An edit of the template may not replace the default certificate by an unusable Secret (refuseLostDefault).
 //
 // runGate asks the caller for the routing tables, and onCompared applies the rules to them. Each refusal has an ID,
 // with which the operator can accept that loss in the override annotation; see policy.go.
@@ -31,7 +32,7 @@ func (m *Machine) limitsRemovals(ev *evaluation) bool {
 	return m.latest.Policy.limitsRemovals() && (ev.hasTemplate() || m.otherRelease)
 }
 
-// runGate passes a proposal to which neither rule applies. Otherwise it asks for the routing tables to compare, after
+// runGate passes a proposal to which no rule applies. Otherwise it asks for the routing tables to compare, after
 // first asking what the fleet serves if that is not known yet.
 func (m *Machine) runGate(ev *evaluation) {
 	omitted := map[Key]*Object{}
@@ -68,6 +69,9 @@ func (m *Machine) onCompared(tables Compared) {
 	// The refusal of a new template may name only the omitted objects and not the loss, so both rules apply to it.
 	if m.limitsRemovals(ev) && (len(refusals) == 0 || m.changesKnownTemplate(ev)) {
 		refusals = append(refusals, refuseRemovals(tables, ev.output.Ingresses.NamesWithoutCertificate, policy.MaxRemovedPercent)...)
+	}
+	if len(refusals) == 0 && m.limitsRemovals(ev) && m.changesKnownTemplate(ev) {
+		refusals = refuseLostDefault(ev.output.Ingresses.LostDefaultCertificate)
 	}
 	for _, r := range refusals {
 		id := policy.refusalID(m.base.Override, ev.attempt.Template, r.subject)
@@ -113,6 +117,16 @@ func refuseRemovals(tables Compared, unusable []string, percent int) []refusal {
 		return nil
 	}
 	return []refusal{{subject: excess.Subject, message: excess.Message}}
+}
+
+// refuseLostDefault catches a misspelled name of the default certificate, whose hosts need not be among the TLS names.
+func refuseLostDefault(secret string) []refusal {
+	if secret == "" {
+		return nil
+	}
+	message := "the new configuration would remove the default certificate, because " + secret +
+		" is missing or unusable; create it with the type kubernetes.io/tls, or correct spec.ingress.tls.defaultCertificate"
+	return []refusal{{subject: secret, message: message}}
 }
 
 // refuseForTemplate returns the refusal of a new template that fails on objects.
