@@ -110,7 +110,7 @@ func (d *Defaults) complete(pages ErrorPages) error {
 	}
 	for _, name := range d.Locked {
 		if _, ok := d.Annotations[name]; !ok && name != "requestHeaders" && name != "responseHeaders" {
-			return fmt.Errorf("locked: %q has no default; add it to annotations", name)
+			return fmt.Errorf("locked: %q has no default; check its spelling, or add it to annotations", name)
 		}
 		d.locked |= kindOf(name)
 		if name == "satisfy" {
@@ -129,7 +129,7 @@ func (d *Defaults) parseAnnotations(pages ErrorPages) error {
 	for _, name := range slices.Sorted(maps.Keys(d.Annotations)) {
 		isAccessOrTraffic := kindOf(name) != 0 || name == "satisfy" || trafficDefault.MatchString(name)
 		if !isImplemented(ingressNginx+name) || !isAccessOrTraffic {
-			return fmt.Errorf("annotations: %q cannot have a default; use an annotation for access or traffic, without its prefix", name)
+			return fmt.Errorf("annotations: %q is unknown or cannot have a default; check its spelling, and use an annotation for access or traffic, without its prefix", name)
 		}
 		all[ingressNginx+name] = string(d.Annotations[name])
 		d.set |= kindOf(name)

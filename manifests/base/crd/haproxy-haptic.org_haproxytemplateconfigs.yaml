@@ -949,8 +949,9 @@ spec:
                         maxLength: 128
                         type: string
                         x-kubernetes-validations:
-                        - message: must give the age in seconds, such as max-age=31536000
-                            or max-age=31536000; includeSubDomains; preload
+                        - message: must give the age in seconds, and optionally includeSubDomains
+                            and preload, such as max-age=31536000 or max-age=31536000;
+                            includeSubDomains; preload
                           rule: self.matches('^(?i)(max-age=[0-9]+(; ?(includeSubDomains|preload))*)?$')
                       includeUnlistedHosts:
                         description: |-

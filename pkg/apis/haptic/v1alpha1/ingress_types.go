@@ -159,7 +159,7 @@ type IngressTLS struct {
 	// "max-age=31536000; includeSubDomains". Defaults to none.
 	// +optional
 	// +kubebuilder:validation:MaxLength=128
-	// +kubebuilder:validation:XValidation:rule="self.matches('^(?i)(max-age=[0-9]+(; ?(includeSubDomains|preload))*)?$')",message="must give the age in seconds, such as max-age=31536000 or max-age=31536000; includeSubDomains; preload"
+	// +kubebuilder:validation:XValidation:rule="self.matches('^(?i)(max-age=[0-9]+(; ?(includeSubDomains|preload))*)?$')",message="must give the age in seconds, and optionally includeSubDomains and preload, such as max-age=31536000 or max-age=31536000; includeSubDomains; preload"
 	HSTS string `json:"hsts,omitempty"`
 	// includeUnlistedHosts applies an Ingress's spec.tls to all of its hosts, as ingress-nginx does. An
 	// unlisted host is then redirected to HTTPS. It gets a certificate from the first 16 entries if one
