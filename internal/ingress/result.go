@@ -102,8 +102,7 @@ func newFleet(hosts *admit.Hosts, resolved *lookup.Result, tls *certificates.Lis
 func (d *Decider) newReport(in *Input, rendered []*parse.Ingress, canaries []lookup.CanaryPath, objects lookup.Input, tls *certificates.Result, problems model.Problems) StatusReport {
 	r := StatusReport{
 		ServedCertificates: tls.ServedCertificates, KeptCertificates: tls.KeptCertificates, NamesWithoutCertificate: tls.NamesWithoutCertificate,
-		LostDefaultCertificate: tls.LostDefaultCertificate,
-		RenderAgainAt:          tls.RenderAgainAt, CertificateFiles: len(tls.Certificates),
+		LostDefaultCertificate: tls.LostDefaultCertificate, RenderAgainAt: tls.RenderAgainAt, CertificateFiles: len(tls.Certificates),
 		Usage: admit.NewLedger(rendered, secretSizes(in.Secrets), d.Strict).Usage,
 	}
 	r.Addresses, r.ClusterIPs = d.addresses(objects.Services, problems)
