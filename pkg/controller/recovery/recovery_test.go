@@ -194,7 +194,7 @@ func TestRecovery_RaisesEpochAbovePodFloor(t *testing.T) {
 					pods = append(pods, env.add(fmt.Sprintf("old-%d", i), fleettest.ConfiguredState(t, one)))
 				}
 				env.duringCheck = func() {
-					// Let the term announce its epoch to all pods first. A late announcement would find the floors in any order.
+					// Let the leader send its epoch to all pods first. Otherwise it would learn their higher epochs in a random order.
 					time.Sleep(time.Millisecond)
 					for i, floor := range tc.floors {
 						pods[i].With(func() { pods[i].Fence = api.Token{LeaderEpoch: max(floor, pods[i].Fence.LeaderEpoch)} })

@@ -12,7 +12,7 @@ import (
 )
 
 // findBlockedServers prepares the last resort. It looks only at the current worker, because old ones get no new clients.
-// Like the last resort, it counts the memory that old workers keep after their uploads have ended.
+// It lists sessions whenever memory is short, even if the cause is an old worker that has not returned its freed memory.
 func (g *Guard) findBlockedServers(ctx context.Context) (delay time.Duration, err error) {
 	g.mu.Lock()
 	occupied := g.occupied
