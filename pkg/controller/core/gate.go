@@ -70,8 +70,8 @@ func (m *Machine) onCompared(tables Compared) {
 	if m.limitsRemovals(ev) && (len(refusals) == 0 || m.changesKnownTemplate(ev)) {
 		refusals = append(refusals, refuseRemovals(tables, ev.output.Ingresses.NamesWithoutCertificate, policy.MaxRemovedPercent)...)
 	}
-	if len(refusals) == 0 && m.limitsRemovals(ev) && m.changesKnownTemplate(ev) {
-		refusals = refuseLostDefault(ev.output.Ingresses.LostDefaultCertificate)
+	if m.limitsRemovals(ev) && m.changesKnownTemplate(ev) {
+		refusals = append(refusals, refuseLostDefault(ev.output.Ingresses.LostDefaultCertificate)...)
 	}
 	for _, r := range refusals {
 		id := policy.refusalID(m.base.Override, ev.attempt.Template, r.subject)

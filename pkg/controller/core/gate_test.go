@@ -54,6 +54,24 @@ func TestGate_LastRouteIsRemovedOnlyInStrictMode(t *testing.T) {
 	}
 }
 
+func TestGate_EachRefusalNeedsItsOwnOverride(t *testing.T) {
+	h := newHarness(t, "a/route:x", "b/route:y", "c/route:z")
+	h.settle()
+	h.template = "v2 rejects=x drops=y misspelled harmful"
+	for _, want := range []string{"would leave out", "maxRemovedPercent", "default certificate", "canary"} {
+		h.wait(time.Minute)
+		failure := h.machine.Report().TemplateFailure
+		if failure == nil || !strings.Contains(failure.Message, want) {
+			t.Fatalf("the failure is %+v, want one with %q", failure, want)
+		}
+		h.override()
+	}
+	h.wait(time.Minute)
+	if h.servedTemplate != h.template {
+		t.Errorf("the served template is %q, want %q", h.servedTemplate, h.template)
+	}
+}
+
 func TestGate_LimitsRemovalsOfNewRelease(t *testing.T) {
 	for _, otherRelease := range []bool{false, true} {
 		h := newHarness(t, "a/route:x", "b/route:x")

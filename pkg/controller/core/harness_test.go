@@ -52,6 +52,7 @@ const (
 //	needs=NS/NAME it fails without that object
 //	max=N         it fails on EndpointSlices with more than N addresses
 //	drops=WORD    it renders no route for the objects that have that word
+//	misspelled    it names a default certificate that does not exist
 //	harmful       its probes fail
 //	kills         its canary gives no result
 type harness struct {
@@ -435,6 +436,9 @@ func (h *harness) build(attempt build.Attempt) (modelOutput, build.Result) {
 	}
 
 	built := &build.BuiltOutput{ID: checkpoint.OutputID{PlanID: output.describe(true)}, Table: output.table(), Prepared: &fleet.Prepared{Output: &checkpoint.Output{Plan: &plan.Plan{}}}}
+	if slices.Contains(strings.Fields(output.template), "misspelled") {
+		built.Ingresses.LostDefaultCertificate = "Secret edge/typo"
+	}
 	h.outputs[built.ID] = output
 	inherits := slices.ContainsFunc(attempt.Validated, func(other *build.BuiltOutput) bool {
 		return other != nil && h.outputs[other.ID].describe(false) == output.describe(false)

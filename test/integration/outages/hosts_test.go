@@ -54,3 +54,25 @@ func defaultCertificateOfOtherDomain(s *scenario) (repair func()) {
 	s.rollOut(user)
 	return func() { issue("*.outages.example") }
 }
+
+// The operator misspells the name of the default certificate. Its hosts keep it, and their endpoints stay live.
+func defaultCertificateMisspelled(s *scenario) (repair func()) {
+	certificate, key := s.authority.Issue("*.outages.example", nil)
+	s.putSecret(tenant, "default", certificate, key)
+	s.useDefaultCertificate()
+	user := s.newSite(bystander, "user")
+	user.https = true
+	s.serve(user)
+	s.awaitNormal("the default certificate is deployed")
+
+	s.editTemplate(func(spec *v1alpha1.HAProxyTemplateConfigSpec) {
+		spec.Ingress.TLS.DefaultCertificate = &v1alpha1.NamespacedReference{Namespace: tenant, Name: "typo"}
+	})
+	s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionFalse, "default certificate", tenant+"/typo")
+	s.rollOut(user)
+	s.restartControllers(nil)
+	s.serve(s.newSite(bystander, "later")) // shows that the new leader has deployed an output
+	s.awaitEarlierRevision("template")
+	s.rollOut(user)
+	return s.useDefaultCertificate
+}

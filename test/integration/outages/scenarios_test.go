@@ -93,6 +93,7 @@ var scenarios = []namedScenario{
 	{"CheckHangs", checkHangs, fleetFrozen},
 	{"UnusableRenewals", unusableRenewals, fleetReady},
 	{"HostClaimedByOlderIngress", hostClaimedByOlderIngress, fleetReady},
+	{"DefaultCertificateMisspelled", defaultCertificateMisspelled, templateRejected},
 	{"DefaultCertificateOfOtherDomain", defaultCertificateOfOtherDomain, fleetReady},
 	{"TypoForLargeBackends", typoForLargeBackends, notRendering},
 	{"ClassTypo", classTypo, templateRejected},
