@@ -171,7 +171,7 @@ func TestDecide_FallbackCertificateNeitherCausesNorHidesProblems(t *testing.T) {
 }
 
 func TestDecide_MissingDefaultCertificateAffectsOnlyItsUsers(t *testing.T) {
-	const fix = "create the Secret, or set defaultCertificate to the Secret in --default-ssl-certificate of ingress-nginx"
+	const fix = "create the Secret, correct its name, or set the fleet's spec.ingress.tls.defaultCertificate"
 	in := inputOf(t, "1 a/one x.example tls:s; 2 b/two y.example tls:")
 	in.Secrets = []*secrets.Secret{secretOf(t, "a/s", 2027, "x.example")}
 	name := model.Object{Kind: "Secret", Namespace: "edge", Name: "d"}

@@ -34,7 +34,7 @@ var remedies = map[checkpoint.Reason]string{
 	"RenderFailed":      "Fix the template.",
 	"TooLarge":          "Reduce the size of the output, or split the template.",
 	"CapacityExceeded":  "Delete the new Ingresses that do not fit, or raise spec.ingress.limits.namespaces.",
-	"CheckFailed":       "Fix the reported line, or roll back to the HAProxy version that accepted it.",
+	"CheckFailed":       "Fix the reported line in your custom rule or template. If only HAProxy has changed, roll back to its previous version.",
 	"CheckUnfinished":   "Find out why the controller cannot validate the change.",
 	"WouldRemoveRoutes": "Fix the named object or the template.",
 	"CanaryFailed":      "Fix the template or its probes, or roll back a failed upgrade.",

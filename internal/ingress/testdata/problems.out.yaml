@@ -19,8 +19,7 @@ Outcomes:
   State: Closed
 - From: Ingress a/a spec.tls[0]
   Problems:
-  - Fix: create the Secret, or set defaultCertificate to the Secret in --default-ssl-certificate
-      of ingress-nginx
+  - Fix: create the Secret, correct its name, or set the fleet's spec.ingress.tls.defaultCertificate
     Message: Secret a/gone of type kubernetes.io/tls does not exist
     Reason: SecretNotFound
   State: Differs
@@ -85,8 +84,7 @@ Outcomes:
   State: Closed
 - From: Ingress b/d spec.tls[0]
   Problems:
-  - Fix: create the Secret, or set defaultCertificate to the Secret in --default-ssl-certificate
-      of ingress-nginx
+  - Fix: create the Secret, correct its name, or set the fleet's spec.ingress.tls.defaultCertificate
     Message: spec.tls[0] has no secretName, and no default certificate is configured
     Reason: SecretNotFound
   State: Differs
