@@ -74,41 +74,26 @@ func TestManifests_RunTwoAPIServersByDefault(t *testing.T) {
 // busy, hung or unreachable. The agent's other probes must use exec, so that connections from
 // other pods cannot make them fail.
 func TestManifests_ProxyReadinessIgnoresAgent(t *testing.T) {
-	for _, o := range buildOverlay(t, "../../manifests/overlays/full") {
-		if o.Kind != "Deployment" || o.Metadata.Name != "proxy" {
-			continue
-		}
-		i := slices.IndexFunc(o.Spec.Template.Spec.Containers, func(c corev1.Container) bool { return c.Name == "agent" })
-		agent := o.Spec.Template.Spec.Containers[i]
-		if agent.ReadinessProbe != nil || agent.StartupProbe.Exec == nil || agent.LivenessProbe.Exec == nil {
-			t.Errorf("probes of the agent: readiness %v, startup %v, liveness %v; want none, exec and exec", agent.ReadinessProbe, agent.StartupProbe, agent.LivenessProbe)
-		}
-		return
+	pod := podOf(t, "proxy")
+	i := slices.IndexFunc(pod.Containers, func(c corev1.Container) bool { return c.Name == "agent" })
+	agent := pod.Containers[i]
+	if agent.ReadinessProbe != nil || agent.StartupProbe.Exec == nil || agent.LivenessProbe.Exec == nil {
+		t.Errorf("probes of the agent: readiness %v, startup %v, liveness %v; want none, exec and exec", agent.ReadinessProbe, agent.StartupProbe, agent.LivenessProbe)
 	}
-	t.Error("the overlay has no proxy Deployment")
 }
 
 // A volume on disk would outlast a reboot, and the proxy would return with outdated routes and endpoints. See kubernetes #53423.
 func TestManifests_ProxyStateIsInMemory(t *testing.T) {
-	for _, o := range buildOverlay(t, "../../manifests/overlays/full") {
-		if o.Kind != "Deployment" || o.Metadata.Name != "proxy" {
-			continue
-		}
-		volumes := o.Spec.Template.Spec.Volumes
-		state := volumes[slices.IndexFunc(volumes, func(v corev1.Volume) bool { return v.Name == "state" })].EmptyDir
-		if state.Medium != corev1.StorageMediumMemory || state.SizeLimit != nil {
-			t.Errorf("the volume state is %v, want the medium Memory and no sizeLimit", state)
-		}
-		return
+	volumes := podOf(t, "proxy").Volumes
+	state := volumes[slices.IndexFunc(volumes, func(v corev1.Volume) bool { return v.Name == "state" })].EmptyDir
+	if state.Medium != corev1.StorageMediumMemory || state.SizeLimit != nil {
+		t.Errorf("the volume state is %v, want the medium Memory and no sizeLimit", state)
 	}
-	t.Error("the overlay has no proxy Deployment")
 }
 
 // TestOverload measures HAProxy's memory with this setting.
 func TestManifests_ConfigureTheAllocatorAsTested(t *testing.T) {
-	all := buildOverlay(t, "../../manifests/overlays/full")
-	proxy := all[slices.IndexFunc(all, func(o object) bool { return o.Kind == "Deployment" && o.Metadata.Name == "proxy" })]
-	haproxy := proxy.Spec.Template.Spec.Containers[0]
+	haproxy := podOf(t, "proxy").Containers[0]
 	want := corev1.EnvVar{Name: "MALLOC_CONF", Value: agenttest.MallocConf}
 	if !slices.Contains(haproxy.Env, want) {
 		t.Errorf("the container %s lacks %s=%s", haproxy.Name, want.Name, want.Value)
@@ -119,10 +104,9 @@ func TestManifests_ConfigureTheAllocatorAsTested(t *testing.T) {
 // 55 s to report a lost node, and a replacement must serve within a minute. A node that is only not
 // ready, as during a restart of its container runtime, still has working proxies.
 func TestManifests_ReplaceProxiesOfFailedNodes(t *testing.T) {
-	all := buildOverlay(t, "../../manifests/overlays/full")
-	proxy := all[slices.IndexFunc(all, func(o object) bool { return o.Kind == "Deployment" && o.Metadata.Name == "proxy" })]
+	pod := podOf(t, "proxy")
 	for taint, want := range map[string]bool{corev1.TaintNodeUnreachable: true, corev1.TaintNodeNotReady: false} {
-		if got := slices.ContainsFunc(proxy.Spec.Template.Spec.Tolerations, func(c corev1.Toleration) bool {
+		if got := slices.ContainsFunc(pod.Tolerations, func(c corev1.Toleration) bool {
 			return c.Key == taint && c.Effect == corev1.TaintEffectNoExecute && c.TolerationSeconds != nil && *c.TolerationSeconds < 5
 		}); got != want {
 			t.Errorf("toleration of less than 5 s for %s: got %t, want %t", taint, got, want)
@@ -135,13 +119,9 @@ func TestManifests_ReplaceProxiesOfFailedNodes(t *testing.T) {
 //
 // See kubernetes-sigs/metrics-server#45.
 func TestManifests_APIServerUsesKubeletPort(t *testing.T) {
-	for _, o := range buildOverlay(t, "../../manifests/overlays/full") {
-		if o.Kind != "Deployment" || o.Metadata.Name != "holdfast-apiserver" {
-			continue
-		}
-		if c := o.Spec.Template.Spec.Containers[0]; c.Ports[0].ContainerPort != 10250 || !slices.Contains(c.Args, "--secure-port=10250") {
-			t.Errorf("ports are %v and arguments %v, want port 10250 in both", c.Ports, c.Args)
-		}
+	c := podOf(t, "holdfast-apiserver").Containers[0]
+	if c.Ports[0].ContainerPort != 10250 || !slices.Contains(c.Args, "--secure-port=10250") {
+		t.Errorf("ports are %v and arguments %v, want port 10250 in both", c.Ports, c.Args)
 	}
 }
 
@@ -172,4 +152,15 @@ func TestManifests_MatchDocumentedRequests(t *testing.T) {
 			t.Errorf("install.md does not contain %q", text)
 		}
 	}
+}
+
+// podOf returns the pod specification of a Deployment in the full overlay.
+func podOf(t *testing.T, deployment string) corev1.PodSpec {
+	t.Helper()
+	all := buildOverlay(t, "../../manifests/overlays/full")
+	i := slices.IndexFunc(all, func(o object) bool { return o.Kind == "Deployment" && o.Metadata.Name == deployment })
+	if i < 0 {
+		t.Fatalf("the overlay has no Deployment %s", deployment)
+	}
+	return all[i].Spec.Template.Spec
 }

@@ -86,25 +86,49 @@ func (c Cluster) runInCluster() (code int, err error) {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if !c.Reuse || os.Getenv(stateVariable) == "" || devcluster(ctx, "status") != nil {
-		// Keep the path short: it contains Unix sockets, whose path length is limited.
-		dir, problem := os.MkdirTemp("", "hfown")
+		remove, problem := start(ctx)
 		if problem != nil {
-			return 0, fmt.Errorf("creating the state directory: %w", problem)
+			return 0, problem
 		}
-		if err := os.Setenv(stateVariable, filepath.Join(dir, "c")); err != nil {
-			return 0, err
-		}
-		defer func() {
-			err = errors.Join(err, devcluster(context.WithoutCancel(ctx), "down"), os.RemoveAll(dir))
-		}()
-		if err := devcluster(ctx, "up", "--bin", os.Getenv(BinVariable)); err != nil {
-			return 0, err
-		}
+		defer func() { err = errors.Join(err, remove()) }()
 	}
 	if err := c.prepare(ctx); err != nil {
 		return 0, err
 	}
 	return reexecInside(ctx)
+}
+
+// StartEmpty starts a cluster without Holdfast's CRDs, and deletes it when the test ends. The test stays outside the
+// cluster's network, so it can use several clusters, one after another. It must not run in parallel.
+func StartEmpty(t *testing.T) {
+	t.Helper()
+	t.Setenv(stateVariable, "") // restores the variable, which start sets
+	remove, err := start(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		if err := remove(); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// start starts a cluster in a new directory, which it stores in stateVariable. After an error, nothing is left to remove.
+func start(ctx context.Context) (remove func() error, _ error) {
+	// Keep the path short: it contains Unix sockets, whose path length is limited.
+	dir, err := os.MkdirTemp("", "hfown")
+	if err != nil {
+		return nil, fmt.Errorf("creating the state directory: %w", err)
+	}
+	if err := os.Setenv(stateVariable, filepath.Join(dir, "c")); err != nil {
+		return nil, errors.Join(err, os.Remove(dir))
+	}
+	remove = func() error { return errors.Join(devcluster(context.WithoutCancel(ctx), "down"), os.RemoveAll(dir)) }
+	if err := devcluster(ctx, "up", "--bin", os.Getenv(BinVariable)); err != nil {
+		return nil, errors.Join(err, remove())
+	}
+	return remove, nil
 }
 
 // prepare installs the CRDs and creates the namespaces.

@@ -50,7 +50,7 @@ func TestBackup_RestoresIntoEmptyCluster(t *testing.T) {
 }
 
 func (s shell) testBackUp(t *testing.T) {
-	startCluster(t)
+	owncluster.StartEmpty(t)
 	s.run(t, `openssl req -x509 -newkey rsa:2048 -nodes -keyout tls.key -out tls.crt -subj /CN=web -addext subjectAltName=DNS:shop.example,DNS:blog.example`)
 	s.run(t, createSites)
 	s.run(t, `helm install holdfast "$CHART" -n holdfast-system --create-namespace -f "$TESTDATA/values.yaml" --wait`)
@@ -98,7 +98,7 @@ func (s shell) testCheckFails(t *testing.T) {
 }
 
 func (s shell) testRestore(t *testing.T) {
-	startCluster(t)
+	owncluster.StartEmpty(t)
 	s.run(t, createRival)
 	s.run(t, createSites)
 	s.run(t, documented(t, "Restore"))
@@ -167,25 +167,6 @@ func documented(t *testing.T, heading string) string {
 		script.WriteString(command.Line + "\n")
 	}
 	return script.String()
-}
-
-// startCluster starts a cluster without Holdfast's CRDs, and deletes it when the test ends.
-func startCluster(t *testing.T) {
-	t.Helper()
-	// The path of t.TempDir is too long for the cluster's Unix sockets.
-	dir, err := os.MkdirTemp("", "hfbackup")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	t.Setenv("HOLDFAST_DEVCLUSTER", filepath.Join(dir, "c"))
-	devcluster := func(args ...string) {
-		if _, err := owncluster.Output(exec.Command(owncluster.Binary("devcluster"), args...)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	t.Cleanup(func() { devcluster("down") })
-	devcluster("up", "--bin", os.Getenv(owncluster.BinVariable))
 }
 
 // shell runs scripts in the network of the current cluster. Only the files in dir outlive a cluster.
