@@ -55,7 +55,8 @@ func defaultCertificateOfOtherDomain(s *scenario) (repair func()) {
 	return func() { issue("*.outages.example") }
 }
 
-// The operator misspells the name of the default certificate. Its hosts keep it, and their endpoints stay live.
+// The operator misspells the name of the default certificate. The proxies keep presenting the previous certificate,
+// and still follow changes of endpoints.
 func defaultCertificateMisspelled(s *scenario) (repair func()) {
 	certificate, key := s.authority.Issue("*.outages.example", nil)
 	s.putSecret(tenant, "default", certificate, key)
