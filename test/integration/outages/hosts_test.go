@@ -36,34 +36,21 @@ func hostClaimedByOlderIngress(s *scenario) (repair func()) {
 
 // The wildcard default certificate is overwritten with that of another domain. A host without spec.tls keeps the earlier one.
 func defaultCertificateOfOtherDomain(s *scenario) (repair func()) {
-	issue := func(name string) {
-		certificate, key := s.authority.Issue(name, nil)
-		s.putSecret(tenant, "default", certificate, key)
-	}
-	issue("*.outages.example")
-	s.useDefaultCertificate()
-	user := s.newSite(bystander, "user")
-	user.https = true
-	s.serve(user)
+	user := s.serveWithDefaultCertificate()
 
-	issue("*.other.example")
+	s.issueDefaultCertificate("*.other.example")
 	s.awaitCondition(v1alpha1.ConditionInputsAccepted, metav1.ConditionFalse, tenant+"/default")
 	s.restartControllers(nil)
 	s.serve(s.newSite(bystander, "later")) // shows that the new leader has deployed an output
 	s.awaitCondition(v1alpha1.ConditionInputsAccepted, metav1.ConditionFalse, tenant+"/default")
 	s.rollOut(user)
-	return func() { issue("*.outages.example") }
+	return func() { s.issueDefaultCertificate("*.outages.example") }
 }
 
 // The operator misspells the name of the default certificate. The proxies keep presenting the previous certificate,
 // and still follow changes of endpoints.
 func defaultCertificateMisspelled(s *scenario) (repair func()) {
-	certificate, key := s.authority.Issue("*.outages.example", nil)
-	s.putSecret(tenant, "default", certificate, key)
-	s.useDefaultCertificate()
-	user := s.newSite(bystander, "user")
-	user.https = true
-	s.serve(user)
+	user := s.serveWithDefaultCertificate()
 	s.awaitNormal("the default certificate is deployed")
 
 	s.editTemplate(func(spec *v1alpha1.HAProxyTemplateConfigSpec) {
@@ -76,4 +63,22 @@ func defaultCertificateMisspelled(s *scenario) (repair func()) {
 	s.awaitEarlierRevision("template")
 	s.rollOut(user)
 	return s.useDefaultCertificate
+}
+
+// serveWithDefaultCertificate configures a wildcard default certificate, and serves a bystander's site that relies on it.
+func (s *scenario) serveWithDefaultCertificate() *site {
+	s.t.Helper()
+	s.issueDefaultCertificate("*.outages.example")
+	s.useDefaultCertificate()
+	user := s.newSite(bystander, "user")
+	user.https = true
+	s.serve(user)
+	return user
+}
+
+// issueDefaultCertificate stores a new certificate for host in the tenant's Secret "default".
+func (s *scenario) issueDefaultCertificate(host string) {
+	s.t.Helper()
+	certificate, key := s.authority.Issue(host, nil)
+	s.putSecret(tenant, "default", certificate, key)
 }
