@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// Command is one line of a shell code block in the documentation.
+// Command is one line of a shell code block in the documentation, with the indented lines that continue it.
 type Command struct {
 	// Document is the file's base name. Heading is the closest heading above the block.
 	Document, Heading string
@@ -38,7 +38,7 @@ func pagesWithCommands(root string) ([]string, error) {
 	return pages, nil
 }
 
-// Commands returns the lines of all shell code blocks in docs/, README.md and CONTRIBUTING.md, in
+// Commands returns the commands of all shell code blocks in docs/, README.md and CONTRIBUTING.md, in
 // document order. root is the repository root.
 func Commands(root string) ([]Command, error) {
 	documents, err := pagesWithCommands(root)
@@ -99,20 +99,29 @@ func UnderHeading(document, heading string) func(Command) bool {
 
 func commandsOf(document, text string) []Command {
 	var found []Command
-	at := Command{Document: document}
-	fence := "" // the opening fence of the current code block, or "" outside a block
-	for line := range strings.Lines(text) {
-		line = strings.TrimSpace(line)
+	heading := ""
+	fence := ""  // the opening fence of the current code block, or "" outside a block
+	margin := "" // the indentation of that fence
+	blockHasCommand := false
+	for line := range strings.SplitSeq(text, "\n") {
+		trimmed := strings.TrimSpace(line)
+		isFence := strings.HasPrefix(trimmed, "```")
 		switch {
-		case strings.HasPrefix(line, "```") && fence == "":
-			fence = line
-		case strings.HasPrefix(line, "```"):
+		case isFence && fence == "":
+			fence = trimmed
+			margin, _, _ = strings.Cut(line, fence)
+			blockHasCommand = false
+		case isFence:
 			fence = ""
-		case fence == "" && strings.HasPrefix(line, "#"):
-			at.Heading = strings.TrimLeft(line, "# ")
-		case fence == "```sh" && line != "":
-			at.Line = line
-			found = append(found, at)
+		case fence == "" && strings.HasPrefix(trimmed, "#"):
+			heading = strings.TrimLeft(trimmed, "# ")
+		case fence != "```sh" || trimmed == "":
+			continue
+		case blockHasCommand && strings.HasPrefix(line, margin+" "):
+			found[len(found)-1].Line += "\n" + strings.TrimPrefix(line, margin)
+		default:
+			found = append(found, Command{Document: document, Heading: heading, Line: trimmed})
+			blockHasCommand = true
 		}
 	}
 	return found

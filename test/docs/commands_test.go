@@ -5,6 +5,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -59,6 +60,30 @@ func commands(t *testing.T) []command {
 		}
 	}
 	return found
+}
+
+func TestCommandsOf_JoinsIndentedLines(t *testing.T) {
+	tests := []struct {
+		name, text string
+		want       []string
+	}{
+		{"two commands", "```sh\na\nb\n```", []string{"a", "b"}},
+		{"continued command", "```sh\na |\n  b \\\n    c\nd\n```", []string{"a |\n  b \\\n    c", "d"}},
+		{"block in a list", "1. Run:\n   ```sh\n   a |\n     b\n   c\n   ```", []string{"a |\n  b", "c"}},
+		{"next block", "```sh\na\n```\n```sh\n  b\n```", []string{"a", "b"}},
+		{"other language", "```sh\na\n```\n```yaml\nb:\n  c: d\n```", []string{"a"}},
+	}
+	for _, tc := range tests {
+		t.Run(tc.name, func(t *testing.T) {
+			var got []string
+			for _, c := range commandsOf("page.md", tc.text) {
+				got = append(got, c.Line)
+			}
+			if !slices.Equal(tc.want, got) {
+				t.Errorf("found %q, want %q", got, tc.want)
+			}
+		})
+	}
 }
 
 // kubectl returns the path of bin/kubectl, or else of the kubectl on PATH. It skips the test if

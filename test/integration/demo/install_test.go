@@ -22,7 +22,7 @@ func testedElsewhere(c docs.Command) bool {
 		return true // TestUninstall_DocumentedCommandsLeaveNothing
 	case "Run two API servers":
 		return true // TestHighAvailability_ReplicasActAsOneServer
-	case "Before you back up", "Check the backup", "Remove ownerless checkpoints":
+	case "Remove ownerless checkpoints":
 		return true // TestBackup_RestoresIntoEmptyCluster
 	case "Serve it from both fleets", "Remove it from the old fleet":
 		return true // the platform benchmark in test/bench
