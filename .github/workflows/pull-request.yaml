@@ -60,7 +60,7 @@ jobs:
   # The runner provides Docker, kind and kubectl.
   e2e:
     runs-on: ubuntu-24.04
-    timeout-minutes: 75
+    timeout-minutes: 120 # it takes up to 75 minutes on two cores
     steps:
     - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       with:
