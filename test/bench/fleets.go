@@ -68,11 +68,6 @@ func (c *cluster) setReplicas(ctx context.Context, namespace, name string, repli
 	return nil
 }
 
-func isReady(pod *corev1.Pod) bool {
-	ready := func(c corev1.PodCondition) bool { return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue }
-	return slices.ContainsFunc(pod.Status.Conditions, ready)
-}
-
 // awaitPods waits until exactly count pods have the app.kubernetes.io/name label and are Ready. It gives up as soon
 // as any container in the namespace keeps crashing.
 func (c *cluster) awaitPods(ctx context.Context, namespace, app string, count int) (pods []corev1.Pod, err error) {
@@ -87,20 +82,12 @@ func (c *cluster) awaitPods(ctx context.Context, namespace, app string, count in
 		if crash != nil {
 			return nil
 		}
-		return checkReady(pods, count)
+		return owncluster.CheckReady(pods, count)
 	})
 	if err != nil {
 		c.logWarnings(ctx, namespace)
 	}
 	return pods, errors.Join(err, crash)
-}
-
-func checkReady(pods []corev1.Pod, count int) error {
-	notReady := func(p corev1.Pod) bool { return !isReady(&p) }
-	if len(pods) != count || slices.ContainsFunc(pods, notReady) {
-		return fmt.Errorf("found %d pods, want %d that are all Ready", len(pods), count)
-	}
-	return nil
 }
 
 // findCrash returns an error with the last output of a container that keeps crashing, if there is one.

@@ -162,7 +162,7 @@ func (r *ordinaryRun) scaleDuringCrashes(ctx context.Context, name, app string, 
 			return err
 		}
 		pods = list.Items
-		return checkReady(pods, count)
+		return owncluster.CheckReady(pods, count)
 	})
 	return pods, err
 }

@@ -204,7 +204,7 @@ func (r *soakRun) awaitOnReadyProxies(ctx context.Context, want expectation, che
 func (r *soakRun) readyProxies() (ready []corev1.Pod) {
 	for _, object := range r.pods.List() {
 		pod := object.(*corev1.Pod)
-		if pod.Labels["app.kubernetes.io/name"] == "holdfast-proxy" && pod.DeletionTimestamp == nil && isReady(pod) {
+		if pod.Labels["app.kubernetes.io/name"] == "holdfast-proxy" && owncluster.IsReady(pod) {
 			ready = append(ready, *pod)
 		}
 	}

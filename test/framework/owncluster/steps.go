@@ -120,3 +120,17 @@ func IsReady(pod *corev1.Pod) bool {
 		return c.Type == corev1.PodReady && c.Status == corev1.ConditionTrue
 	})
 }
+
+// CheckReady returns an error unless there are exactly want pods, and IsReady holds for all of them. Unlike
+// "kubectl rollout status", it fails while an earlier pod is still terminating.
+func CheckReady(pods []corev1.Pod, want int) error {
+	if len(pods) != want {
+		return fmt.Errorf("found %d pods, want %d", len(pods), want)
+	}
+	for i := range pods {
+		if !IsReady(&pods[i]) {
+			return fmt.Errorf("pod %s is not Ready, or is terminating", pods[i].Name)
+		}
+	}
+	return nil
+}

@@ -111,17 +111,11 @@ func (w *podWatch) added(name string, before []*corev1.Pod) []*corev1.Pod {
 }
 
 func (w *podWatch) allReady(name string, want int) error {
-	ready := 0
-	pods := w.named(name)
-	for _, pod := range pods {
-		if owncluster.IsReady(pod) {
-			ready++
-		}
+	var pods []corev1.Pod
+	for _, pod := range w.named(name) {
+		pods = append(pods, *pod)
 	}
-	if len(pods) != want || ready != want {
-		return fmt.Errorf("%d of %d pods are ready, want %d", ready, len(pods), want)
-	}
-	return nil
+	return owncluster.CheckReady(pods, want)
 }
 
 func (s *scenario) scale(deployment string, replicas int32) {

@@ -123,10 +123,10 @@ func awaitAPIServers(t *testing.T, want int) {
 	pods := core(t).CoreV1().Pods(system)
 	eventually(t, "the earlier API servers are gone", settleTimeout, func(ctx context.Context) error {
 		found, err := pods.List(ctx, metav1.ListOptions{LabelSelector: "app.kubernetes.io/name=holdfast-apiserver"})
-		if err == nil && len(found.Items) != want {
-			err = fmt.Errorf("%d pods exist, want %d", len(found.Items), want)
+		if err != nil {
+			return err
 		}
-		return err
+		return owncluster.CheckReady(found.Items, want)
 	})
 }
 

@@ -9,10 +9,12 @@ import (
 	"strings"
 	"testing"
 
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	stored "github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 const template = "edge"
@@ -81,16 +83,18 @@ func templateCondition(ctx context.Context, kind string, status metav1.Condition
 }
 
 // awaitTwoPods waits until exactly two pods have the name label, both Ready and not terminating.
-// "kubectl rollout status" does not wait for terminating pods.
 func awaitTwoPods(t *testing.T, namespace, name string) {
 	t.Helper()
 	eventually(t, "only two Ready pods of "+name+" are left", func(ctx context.Context) error {
-		out, err := tryKube(ctx, "-n", namespace, "get", "pods", "-l", "app.kubernetes.io/name="+name, "-o",
-			`jsonpath={range .items[*]}{.status.conditions[?(@.type=="Ready")].status}{.metadata.deletionTimestamp},{end}`)
-		if err == nil && out != "True,True," {
-			err = fmt.Errorf("their readiness and deletion times are %q", out)
+		out, err := tryKube(ctx, "-n", namespace, "get", "pods", "-l", "app.kubernetes.io/name="+name, "-o", "json")
+		if err != nil {
+			return err
 		}
-		return err
+		var pods corev1.PodList
+		if err := json.Unmarshal([]byte(out), &pods); err != nil {
+			return fmt.Errorf("decoding pods: %w", err)
+		}
+		return owncluster.CheckReady(pods.Items, 2)
 	})
 }
 

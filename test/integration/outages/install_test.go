@@ -179,10 +179,7 @@ func (s *scenario) awaitReplicas(w workload) (pods []corev1.Pod) {
 			return err
 		}
 		pods = slices.DeleteFunc(list.Items, func(pod corev1.Pod) bool { return pod.DeletionTimestamp != nil })
-		if len(pods) != 2 || !owncluster.IsReady(&pods[0]) || !owncluster.IsReady(&pods[1]) {
-			return fmt.Errorf("it has %d pods, or one is not Ready", len(pods))
-		}
-		return nil
+		return owncluster.CheckReady(pods, 2)
 	})
 	return pods
 }
