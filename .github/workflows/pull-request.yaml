@@ -46,7 +46,7 @@ jobs:
 
   race:
     runs-on: ubuntu-24.04
-    timeout-minutes: 150 # the race detector makes pkg/controller alone take most of an hour
+    timeout-minutes: 150 # the race detector makes pkg/controller alone take 80 minutes
     steps:
     - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       with:
