@@ -49,7 +49,7 @@ linters:
           - "**/internal/stored/checkpoint/*.go"
           - "**/internal/stored/fencing/*.go"
           - "**/internal/proxy/agent/api/*.go"
-          - "**/internal/proxy/auth/policy/*.go"
+          - "**/internal/routes/policy/*.go"
           - "**/internal/endpoints/*.go"
           - "**/internal/endpoints/addresses/*.go"
           - "**/internal/haproxy/syntax/*.go"
@@ -57,9 +57,9 @@ linters:
           - "**/internal/stored/selection/*.go"
           - "**/internal/views/inventory/*.go"
           - "**/internal/views/served/*.go"
-          - "**/internal/ingress/**"
-          - "**/internal/ingress/preview/*.go"
-          - "**/internal/render/routing/*.go"
+          - "**/internal/routes/**"
+          - "**/internal/routes/preview/*.go"
+          - "**/internal/routes/routing/*.go"
           - "**/internal/stored/fleetstatus/*.go"
           - "**/internal/views/changelog/*.go"
           - "**/pkg/controller/core/*.go"
@@ -116,19 +116,19 @@ linters:
           - {pkg: github.com/holdfast-project/holdfast/, desc: see internal/endpoints/doc.go}
         group-ingress:
           list-mode: lax
-          files: ["**/internal/ingress/**", "!$test"]
+          files: ["**/internal/routes/**", "!$test"]
           allow:
           - github.com/holdfast-project/holdfast/internal/endpoints$
           - github.com/holdfast-project/holdfast/internal/endpoints/addresses
           - github.com/holdfast-project/holdfast/internal/haproxy/syntax
-          - github.com/holdfast-project/holdfast/internal/ingress
+          - github.com/holdfast-project/holdfast/internal/routes
           - github.com/holdfast-project/holdfast/internal/proxy/agent/api
-          - github.com/holdfast-project/holdfast/internal/proxy/auth/policy
-          - github.com/holdfast-project/holdfast/internal/render/routing
+          - github.com/holdfast-project/holdfast/internal/routes/policy
+          - github.com/holdfast-project/holdfast/internal/routes/routing
           - github.com/holdfast-project/holdfast/internal/stored/
           - github.com/holdfast-project/holdfast/internal/util/
           deny:
-          - {pkg: github.com/holdfast-project/holdfast/, desc: see internal/ingress/doc.go}
+          - {pkg: github.com/holdfast-project/holdfast/, desc: see internal/routes/doc.go}
         group-render:
           list-mode: lax
           files: ["**/internal/render/**", "!$test"]
@@ -136,7 +136,7 @@ linters:
           - github.com/holdfast-project/holdfast/internal/endpoints$
           - github.com/holdfast-project/holdfast/internal/endpoints/addresses
           - github.com/holdfast-project/holdfast/internal/haproxy/
-          - github.com/holdfast-project/holdfast/internal/ingress
+          - github.com/holdfast-project/holdfast/internal/routes
           - github.com/holdfast-project/holdfast/internal/proxy/agent/api
           - github.com/holdfast-project/holdfast/internal/render
           - github.com/holdfast-project/holdfast/internal/stored/
@@ -150,7 +150,7 @@ linters:
           allow:
           - github.com/holdfast-project/holdfast/internal/endpoints
           - github.com/holdfast-project/holdfast/internal/haproxy/syntax
-          - github.com/holdfast-project/holdfast/internal/ingress/rows
+          - github.com/holdfast-project/holdfast/internal/routes/rows
           - github.com/holdfast-project/holdfast/internal/proxy/
           - github.com/holdfast-project/holdfast/internal/stored/plan
           - github.com/holdfast-project/holdfast/internal/util/
@@ -163,8 +163,8 @@ linters:
           allow:
           - github.com/holdfast-project/holdfast/internal/endpoints$
           - github.com/holdfast-project/holdfast/internal/haproxy/syntax
-          - github.com/holdfast-project/holdfast/internal/ingress
-          - github.com/holdfast-project/holdfast/internal/render/routing
+          - github.com/holdfast-project/holdfast/internal/routes
+          - github.com/holdfast-project/holdfast/internal/routes/routing
           - github.com/holdfast-project/holdfast/internal/stored/
           - github.com/holdfast-project/holdfast/internal/util/
           - github.com/holdfast-project/holdfast/internal/views/
@@ -177,8 +177,8 @@ linters:
           allow:
           - github.com/holdfast-project/holdfast/generated/
           - github.com/holdfast-project/holdfast/internal/apiserver
-          - github.com/holdfast-project/holdfast/internal/ingress/parse
-          - github.com/holdfast-project/holdfast/internal/render/routing
+          - github.com/holdfast-project/holdfast/internal/routes/parse
+          - github.com/holdfast-project/holdfast/internal/routes/routing
           - github.com/holdfast-project/holdfast/internal/stored/
           - github.com/holdfast-project/holdfast/internal/util/
           - github.com/holdfast-project/holdfast/internal/views/
@@ -195,10 +195,10 @@ linters:
           - github.com/holdfast-project/holdfast/internal/cli
           - github.com/holdfast-project/holdfast/internal/endpoints$
           - github.com/holdfast-project/holdfast/internal/haproxy/
-          - github.com/holdfast-project/holdfast/internal/ingress
+          - github.com/holdfast-project/holdfast/internal/routes
           - github.com/holdfast-project/holdfast/internal/render$
           - github.com/holdfast-project/holdfast/internal/render/httpsource
-          - github.com/holdfast-project/holdfast/internal/render/routing
+          - github.com/holdfast-project/holdfast/internal/routes/routing
           - github.com/holdfast-project/holdfast/internal/stored/
           - github.com/holdfast-project/holdfast/internal/util/
           - github.com/holdfast-project/holdfast/internal/views/
@@ -228,7 +228,7 @@ linters:
         cli-renderer:
           list-mode: lax
           files: ["**/internal/cli/**", "**/cmd/kubectl-retained/**", "!**/internal/cli/dryrun/**", "!$test", "!**/hack/**"]
-          allow: [github.com/holdfast-project/holdfast/internal/render/routing]
+          allow: [github.com/holdfast-project/holdfast/internal/routes/routing]
           deny:
           - {pkg: github.com/holdfast-project/holdfast/internal/render, desc: only internal/cli/dryrun may render}
         # The code that the plugin's commands share imports none of them.
@@ -249,7 +249,7 @@ linters:
           - "**/pkg/controller/publish/*.go"
           - "**/pkg/controller/health/*.go"
           - "!$test"
-          allow: [github.com/holdfast-project/holdfast/internal/render/routing]
+          allow: [github.com/holdfast-project/holdfast/internal/routes/routing]
           deny:
           - {pkg: github.com/holdfast-project/holdfast/pkg/controller, desc: pass it in from package controller}
           - {pkg: github.com/holdfast-project/holdfast/internal/render, desc: pass it in from package controller}
@@ -281,7 +281,7 @@ linters:
           files: ["**/pkg/controller/recovery/*.go", "!$test"]
           allow:
           - github.com/holdfast-project/holdfast/pkg/controller/fleet
-          - github.com/holdfast-project/holdfast/internal/render/routing
+          - github.com/holdfast-project/holdfast/internal/routes/routing
           deny:
           - {pkg: github.com/holdfast-project/holdfast/pkg/controller, desc: pass it in from package controller}
           - {pkg: github.com/holdfast-project/holdfast/internal/render, desc: recovery must work while rendering fails}

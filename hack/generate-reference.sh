@@ -12,4 +12,4 @@ readonly tools=$PWD/bin/tools pages=$PWD/docs/reference
 (cd hack/release && go run ./valuesdoc ../../charts/holdfast/values.yaml "$pages/chart-values.md")
 
 # These tests fill in the marked parts of the pages. See test/framework/reference.
-go test -p "${JOBS:-2}" -count=1 -vet=off -ldflags=-w -run '^TestReference_' ./cmd/... ./internal/ingress/parse ./test/docs -update-reference
+go test -p "${JOBS:-2}" -count=1 -vet=off -ldflags=-w -run '^TestReference_' ./cmd/... ./internal/routes/parse ./test/docs -update-reference

@@ -10,7 +10,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/previewio"
-	"github.com/holdfast-project/holdfast/internal/ingress/preview"
+	"github.com/holdfast-project/holdfast/internal/routes/preview"
 )
 
 const previewHelp = `Show what would happen to each Ingress of a class if Holdfast served it instead

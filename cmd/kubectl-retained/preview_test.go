@@ -13,8 +13,8 @@ import (
 
 	"sigs.k8s.io/yaml"
 
-	"github.com/holdfast-project/holdfast/internal/ingress"
-	"github.com/holdfast-project/holdfast/internal/ingress/preview"
+	"github.com/holdfast-project/holdfast/internal/routes"
+	"github.com/holdfast-project/holdfast/internal/routes/preview"
 )
 
 // nginxIngress returns an Ingress for "namespace/name" that routes "host/path" to the Service web.
@@ -432,7 +432,7 @@ func TestPreview_FailsOnlyForNoticeableDifferences(t *testing.T) {
 		return strings.Replace(nginxConfigMap(data), "ingress-nginx-controller", "other", 1)
 	}
 	secret := func(host string) string {
-		s, err := preview.StandInSecret([]ingress.Dependency{{Hosts: []string{host}}}, time.Now())
+		s, err := preview.StandInSecret([]routes.Dependency{{Hosts: []string{host}}}, time.Now())
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -10,8 +10,8 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/endpoints"
 	"github.com/holdfast-project/holdfast/internal/haproxy/syntax"
-	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
@@ -91,7 +91,7 @@ func newBackend(data map[string]any) (*backendSection, error) {
 	return section, nil
 }
 
-// ingressBackend builds the section for a backend from package ingress, which has already validated it.
+// ingressBackend builds the section for a backend from package routes, which has already validated it.
 func (r *Renderer) ingressBackend(b *model.Backend) *backendSection {
 	section := &backendSection{
 		service: b.Reference,

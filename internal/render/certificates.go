@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"maps"
 
-	"github.com/holdfast-project/holdfast/internal/ingress/certificates"
-	"github.com/holdfast-project/holdfast/internal/ingress/secrets"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/internal/routes/certificates"
+	"github.com/holdfast-project/holdfast/internal/routes/secrets"
 )
 
 // certificate implements the "certificate" template function. It adds a certificate file whose

@@ -10,11 +10,11 @@ import (
 	utiljson "k8s.io/apimachinery/pkg/util/json"
 	"k8s.io/client-go/util/jsonpath"
 
-	"github.com/holdfast-project/holdfast/internal/ingress"
-	"github.com/holdfast-project/holdfast/internal/ingress/certificates"
-	ingressparse "github.com/holdfast-project/holdfast/internal/ingress/parse"
-	"github.com/holdfast-project/holdfast/internal/ingress/secrets"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/internal/routes"
+	"github.com/holdfast-project/holdfast/internal/routes/certificates"
+	ingressparse "github.com/holdfast-project/holdfast/internal/routes/parse"
+	"github.com/holdfast-project/holdfast/internal/routes/secrets"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
@@ -47,10 +47,10 @@ type Renderer struct {
 	indexPaths map[string][]*jsonpath.JSONPath
 	// ingress backs the "ingress" template function, and typedObjects caches its inputs after
 	// conversion from unstructured objects, by watched resource.
-	ingress      ingress.Decider
+	ingress      routes.Decider
 	typedObjects map[string]*typedKind
 	// stored is the description of the template that is written to plan.OutcomesPath.
-	stored ingress.StoredTemplate
+	stored routes.StoredTemplate
 	// rejected are the files that HAProxy could not load. See Reject.
 	rejected secrets.Rejected
 	// lastFiles are the auxiliary files of the previous output. They are empty before the first one.

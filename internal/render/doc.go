@@ -9,7 +9,7 @@
 // The input is a Snapshot, which package watches provides. Documents (the content of httpResources)
 // are part of it, so a render never waits for the network.
 //
-// Package ingress computes the routes for Ingresses. Templates only print the result.
+// Package routes computes the routes for Ingresses. Templates only print the result.
 //
 // An error names the template, line and expression, and the watched objects and documents that may
 // have caused it. It never quotes a watched Secret or a document.

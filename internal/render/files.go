@@ -7,9 +7,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/holdfast-project/holdfast/internal/ingress"
-	"github.com/holdfast-project/holdfast/internal/ingress/secrets"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/internal/routes"
+	"github.com/holdfast-project/holdfast/internal/routes/secrets"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
@@ -52,7 +52,7 @@ func (r *renderState) renderAuxiliaryFiles(configuration []byte) (*auxiliaryFile
 	var secretFiles map[string][]byte
 	if r.routes != nil {
 		secretFiles = r.routes.SecretFiles
-		declared[plan.OutcomesPath] = ingress.EncodeOutcomes(r.routes, r.stored)
+		declared[plan.OutcomesPath] = routes.EncodeOutcomes(r.routes, r.stored)
 		for _, status := range slices.Sorted(maps.Keys(r.routes.ErrorPages)) {
 			file := r.routes.ErrorPages.File(status)
 			if _, taken := declared[file]; taken {

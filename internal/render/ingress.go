@@ -8,22 +8,22 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/util/sets"
 
-	"github.com/holdfast-project/holdfast/internal/ingress"
-	"github.com/holdfast-project/holdfast/internal/ingress/certificates"
-	"github.com/holdfast-project/holdfast/internal/ingress/parse"
-	"github.com/holdfast-project/holdfast/internal/ingress/rows"
-	"github.com/holdfast-project/holdfast/internal/ingress/secrets"
-	"github.com/holdfast-project/holdfast/internal/render/routing"
+	"github.com/holdfast-project/holdfast/internal/routes"
+	"github.com/holdfast-project/holdfast/internal/routes/certificates"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
+	"github.com/holdfast-project/holdfast/internal/routes/routing"
+	"github.com/holdfast-project/holdfast/internal/routes/rows"
+	"github.com/holdfast-project/holdfast/internal/routes/secrets"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
-// This file connects the renderer to package ingress, which turns Ingresses into routes and decides which of them fit
+// This file connects the renderer to package routes, which turns Ingresses into routes and decides which of them fit
 // into the fleet.
 
 // ingresses implements the "ingress" template function. The result is computed once per render and
 // shared by all files.
-func (r *renderState) ingresses() (*ingress.Result, error) {
+func (r *renderState) ingresses() (*routes.Result, error) {
 	var err error
 	if r.routes == nil {
 		r.routes, err = r.decideRoutes(r.snapshot, r.options)
@@ -84,7 +84,7 @@ func (r *Renderer) Reject(files secrets.Rejected) bool {
 	return len(r.rejected) > before
 }
 
-func (r *Renderer) decideRoutes(s Snapshot, options Options) (*ingress.Result, error) {
+func (r *Renderer) decideRoutes(s Snapshot, options Options) (*routes.Result, error) {
 	in, err := r.ingressInput(s)
 	if err != nil {
 		return nil, err
@@ -97,9 +97,9 @@ func (r *Renderer) decideRoutes(s Snapshot, options Options) (*ingress.Result, e
 }
 
 // ingressInput selects objects by kind, not by their names in watchedResources.
-func (r *Renderer) ingressInput(s Snapshot) (*ingress.Input, error) {
+func (r *Renderer) ingressInput(s Snapshot) (*routes.Input, error) {
 	kinds, err := r.convert(s)
-	in := &ingress.Input{}
+	in := &routes.Input{}
 	for _, kind := range kinds {
 		addObjects(&in.Objects, kind.objects...)
 		addObjects(&in.Waiting, kind.waiting...)
@@ -108,7 +108,7 @@ func (r *Renderer) ingressInput(s Snapshot) (*ingress.Input, error) {
 	return in, err
 }
 
-// Refusal explains why there is no room for a change. See ingress.Refusal for Expendable.
+// Refusal explains why there is no room for a change. See routes.Refusal for Expendable.
 type Refusal struct {
 	Message    string
 	Expendable bool
@@ -120,7 +120,7 @@ func (r *Renderer) Admit(s Snapshot, changes []ObjectChange, served *routing.Tab
 	if r.ingress.Options.Class == "" {
 		return nil
 	}
-	var counted ingress.Changes
+	var counted routes.Changes
 	// An object has one key for each watched resource that selects it.
 	keys := map[ObjectRef][]ObjectKey{}
 	for _, c := range changes {

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/endpoints/addresses"
-	"github.com/holdfast-project/holdfast/internal/ingress"
-	"github.com/holdfast-project/holdfast/internal/ingress/certificates"
-	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/internal/routes"
+	"github.com/holdfast-project/holdfast/internal/routes/certificates"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
@@ -25,7 +25,7 @@ var errTimeout = fmt.Errorf("rendering took longer than %s", Timeout)
 // problems and addresses to publish on the Ingresses.
 type RenderedOutput struct {
 	*checkpoint.Output
-	ingress.StatusReport
+	routes.StatusReport
 	Services ServiceBackends
 }
 
@@ -36,7 +36,7 @@ type Options struct {
 	// Certificates are the served certificates, from StatusReport.ServedCertificates or CertificatesOf. A TLS
 	// name keeps its certificate if the new content of its Secret is unusable for it.
 	Certificates certificates.Served
-	// Owners are the owners of the served hosts, from StatusReport.Owners or ingress.OwnersOf.
+	// Owners are the owners of the served hosts, from StatusReport.Owners or routes.OwnersOf.
 	Owners model.Owners
 }
 

@@ -10,7 +10,7 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
-	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/routes"
 	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 )
 
@@ -25,7 +25,7 @@ const unreferencedDelay = time.Second
 // It is not safe for concurrent use.
 type ChangeFilter struct {
 	// scope is nil if the templates can read any object.
-	scope *ingress.Scope
+	scope *routes.Scope
 	// strict is true in strict mode. A backend may then list the endpoints of any Service, so all Services and
 	// EndpointSlices are in scope.
 	strict bool
@@ -41,7 +41,7 @@ func (r *Renderer) NewChangeFilter() *ChangeFilter {
 	if r.readsObjects {
 		return &ChangeFilter{}
 	}
-	return &ChangeFilter{scope: ingress.NewScope(&r.ingress.Options), strict: r.spec.Recovery.Strict}
+	return &ChangeFilter{scope: routes.NewScope(&r.ingress.Options), strict: r.spec.Recovery.Strict}
 }
 
 // Apply returns a snapshot that renders the same output as newest. accepted are the earlier revisions that stay in

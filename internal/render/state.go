@@ -8,7 +8,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/runtime"
 
-	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/routes"
 )
 
 // maxFileBytes limits one rendered file, so that a runaway template cannot exhaust memory. The
@@ -30,7 +30,7 @@ type renderState struct {
 	// shared caches the results of the "shared" function by snippet name.
 	shared map[string]any
 	// routes caches the result of the "ingress" function.
-	routes *ingress.Result
+	routes *routes.Result
 	// lastRead is the object or document that the innermost snippet read last. An error names it as a possible cause.
 	lastRead ObjectRef
 	// activeBlocks is a stack, with the innermost block last.

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 )
 
@@ -51,7 +51,7 @@ func (r *renderState) currentObjects() []ObjectRef {
 // line 0 means the whole file, as for a rejected certificate. This is a heuristic: the result can
 // be empty or wrong.
 //
-// It first asks package ingress which objects produced the backend, row or file that the line belongs to. If there are
+// It first asks package routes which objects produced the backend, row or file that the line belongs to. If there are
 // none, it searches all inputs for the line's text.
 func (r *Renderer) Suspects(s Snapshot, output *checkpoint.Output, file string, line int, options Options) []ObjectRef {
 	text, generatedName := textAndNameAt(output, file, line)

@@ -11,11 +11,11 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 
-	"github.com/holdfast-project/holdfast/internal/ingress"
-	"github.com/holdfast-project/holdfast/internal/ingress/secrets"
+	"github.com/holdfast-project/holdfast/internal/routes"
+	"github.com/holdfast-project/holdfast/internal/routes/secrets"
 )
 
-// A Snapshot holds unstructured objects, but package ingress and strict mode need typed ones. This file converts them,
+// A Snapshot holds unstructured objects, but package routes and strict mode need typed ones. This file converts them,
 // and caches the results from one render to the next.
 
 // convert returns the typed objects of each watched resource, in the order of their names.
@@ -76,7 +76,7 @@ func convertKind(kind Kind, previous *typedKind) (*typedKind, error) {
 	}, nil
 }
 
-func addObjects(in *ingress.Objects, values ...any) {
+func addObjects(in *routes.Objects, values ...any) {
 	for _, value := range values {
 		switch o := value.(type) {
 		case *networkingv1.Ingress:
@@ -93,7 +93,7 @@ func addObjects(in *ingress.Objects, values ...any) {
 	}
 }
 
-// ToTyped converts an object to the type that package ingress expects. It returns nil for kinds
+// ToTyped converts an object to the type that package routes expects. It returns nil for kinds
 // that affect neither routes nor servers.
 func ToTyped(o *unstructured.Unstructured) (any, error) {
 	var out any

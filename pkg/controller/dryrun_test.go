@@ -24,9 +24,9 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/dryrun"
 	"github.com/holdfast-project/holdfast/internal/cli/previewio"
-	"github.com/holdfast-project/holdfast/internal/ingress"
-	"github.com/holdfast-project/holdfast/internal/ingress/preview"
-	"github.com/holdfast-project/holdfast/internal/ingress/rows"
+	"github.com/holdfast-project/holdfast/internal/routes"
+	"github.com/holdfast-project/holdfast/internal/routes/preview"
+	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
@@ -323,7 +323,7 @@ func TestDryRun_PrintsPendingSettingsAndAccess(t *testing.T) {
 		}
 		s.addSites("wiki", "bank")
 		s.enableTLS("bank")
-		ca, err := preview.StandInSecret([]ingress.Dependency{{Hosts: []string{"ca.example"}}}, time.Now())
+		ca, err := preview.StandInSecret([]routes.Dependency{{Hosts: []string{"ca.example"}}}, time.Now())
 		s.must(err)
 		encode := base64.StdEncoding.EncodeToString
 		s.putYAML("Secret", "edge/holdfast-fallback-certificate", "{type: Opaque, data: {tls.crt: "+encode(ca.Data["tls.crt"])+", tls.key: "+encode(ca.Data["tls.key"])+"}}")

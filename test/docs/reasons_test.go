@@ -19,7 +19,7 @@ const remediesPage = "docs/troubleshooting/reasons.md"
 // reasonFiles are the source files that declare condition and event reasons.
 var reasonFiles = []string{
 	"internal/stored/checkpoint/reasons.go", "internal/stored/fleetstatus/reasons.go",
-	"internal/render/errors.go", "internal/ingress/model/reasons.go",
+	"internal/render/errors.go", "internal/routes/model/reasons.go",
 	"pkg/controller/status/reporter.go", "pkg/controller/build/types.go",
 	"pkg/controller/core/canary.go", "pkg/controller/core/gate.go", "pkg/controller/core/pods.go",
 }

@@ -16,10 +16,10 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/content"
-	"github.com/holdfast-project/holdfast/internal/ingress"
-	"github.com/holdfast-project/holdfast/internal/ingress/access"
-	"github.com/holdfast-project/holdfast/internal/ingress/model"
-	"github.com/holdfast-project/holdfast/internal/ingress/rows"
+	"github.com/holdfast-project/holdfast/internal/routes"
+	"github.com/holdfast-project/holdfast/internal/routes/access"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
@@ -210,7 +210,7 @@ func (c *Comparison) compareRevisions() {
 	digests := func(x *index) map[string]string {
 		found := map[string]string{}
 		text, exists := x.Files[plan.OutcomesPath]
-		_, all, err := ingress.DecodeOutcomes(string(text))
+		_, all, err := routes.DecodeOutcomes(string(text))
 		if err != nil && exists {
 			c.Skip("the revisions of the Ingresses: %v", err)
 		}

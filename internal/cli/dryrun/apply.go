@@ -11,7 +11,7 @@ import (
 	utiljson "k8s.io/apimachinery/pkg/util/json"
 	"k8s.io/apimachinery/pkg/util/sets"
 
-	"github.com/holdfast-project/holdfast/internal/ingress/preview"
+	"github.com/holdfast-project/holdfast/internal/routes/preview"
 )
 
 // applyFiles returns the objects after applying the new manifests (r.Files), and deleting the objects that only the

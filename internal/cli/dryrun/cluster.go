@@ -15,8 +15,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/content"
 	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
-	"github.com/holdfast-project/holdfast/internal/ingress"
-	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/routes"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -131,7 +131,7 @@ func (r *run) readServed(ctx context.Context, template *v1alpha1.HAProxyTemplate
 		}
 		r.owners = model.Owners{}
 		maps.Copy(r.owners, undone)
-		maps.Copy(r.owners, ingress.OwnersOf(r.served))
+		maps.Copy(r.owners, routes.OwnersOf(r.served))
 		return nil
 	}
 	return errors.New("the fleet has no checkpoint")
@@ -153,7 +153,7 @@ func undoneOwners(ctx context.Context, stored *cli.Report, view *views.Deploymen
 			if err != nil {
 				return nil, err
 			}
-			return ingress.OwnersOf(restored.Output), nil
+			return routes.OwnersOf(restored.Output), nil
 		}
 	}
 	return nil, nil

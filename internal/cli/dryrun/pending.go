@@ -13,10 +13,10 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/compare"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
-	"github.com/holdfast-project/holdfast/internal/ingress"
-	"github.com/holdfast-project/holdfast/internal/ingress/preview"
 	"github.com/holdfast-project/holdfast/internal/render"
-	"github.com/holdfast-project/holdfast/internal/render/routing"
+	"github.com/holdfast-project/holdfast/internal/routes"
+	"github.com/holdfast-project/holdfast/internal/routes/preview"
+	"github.com/holdfast-project/holdfast/internal/routes/routing"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 )
@@ -110,10 +110,10 @@ func (r *run) warnOfGate(pending *rendering) {
 // tableOf returns the table of an output whose certificates were not read. It assumes that each covers its SNI filters.
 func (r *run) tableOf(o *checkpoint.Output) *routing.Table {
 	files := redacted(o, nil).Files
-	uses := map[string][]ingress.Dependency{}
+	uses := map[string][]routes.Dependency{}
 	for _, entry := range routing.ParseCRTList(string(files[compare.CRTListPath])) {
 		hosts := slices.DeleteFunc(entry.SNIFilters, func(filter string) bool { return strings.HasSuffix(filter, ".invalid") })
-		uses[entry.Cert] = append(uses[entry.Cert], ingress.Dependency{Hosts: hosts})
+		uses[entry.Cert] = append(uses[entry.Cert], routes.Dependency{Hosts: hosts})
 	}
 	for path := range uses {
 		secret, err := preview.StandInSecret(uses[path], r.Now)

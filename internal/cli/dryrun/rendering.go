@@ -13,12 +13,12 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/holdfast-project/holdfast/internal/cli/compare"
-	"github.com/holdfast-project/holdfast/internal/ingress"
-	"github.com/holdfast-project/holdfast/internal/ingress/model"
-	"github.com/holdfast-project/holdfast/internal/ingress/parse"
-	"github.com/holdfast-project/holdfast/internal/ingress/preview"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/render/httpsource"
+	"github.com/holdfast-project/holdfast/internal/routes"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
+	"github.com/holdfast-project/holdfast/internal/routes/preview"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	library "github.com/holdfast-project/holdfast/library/ingress"
@@ -28,7 +28,7 @@ import (
 // rendering is an output together with its sources.
 type rendering struct {
 	output *checkpoint.Output
-	ingress.StatusReport
+	routes.StatusReport
 	inputs
 	renderer *render.Renderer
 	snapshot render.Snapshot
@@ -116,9 +116,9 @@ func (r *run) withStandIns(in inputs) (map[objectID]*object, error) {
 }
 
 // dependenciesOf returns the uses of each Service and Secret. An unset option has an entry without a name.
-func dependenciesOf(objects map[objectID]*object, options *parse.Options) map[model.Object][]ingress.Dependency {
+func dependenciesOf(objects map[objectID]*object, options *parse.Options) map[model.Object][]routes.Dependency {
 	var ingresses []*networkingv1.Ingress
-	defaultCertificate := ingress.Dependency{Object: options.DefaultCertificate}
+	defaultCertificate := routes.Dependency{Object: options.DefaultCertificate}
 	for _, o := range objects {
 		typed, err := render.ToTyped(o)
 		i, isIngress := typed.(*networkingv1.Ingress)
@@ -133,9 +133,9 @@ func dependenciesOf(objects map[objectID]*object, options *parse.Options) map[mo
 		}
 	}
 	slices.SortFunc(ingresses, parse.ByAge)
-	ofOptions := []ingress.Dependency{defaultCertificate, {Object: options.FallbackCertificate}, {Object: options.PublishService}}
-	uses := map[model.Object][]ingress.Dependency{}
-	for _, d := range slices.Concat(ingress.Dependencies(ingresses, options), ofOptions) {
+	ofOptions := []routes.Dependency{defaultCertificate, {Object: options.FallbackCertificate}, {Object: options.PublishService}}
+	uses := map[model.Object][]routes.Dependency{}
+	for _, d := range slices.Concat(routes.Dependencies(ingresses, options), ofOptions) {
 		uses[d.Object] = append(uses[d.Object], d)
 	}
 	return uses

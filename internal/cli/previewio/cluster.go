@@ -17,9 +17,9 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
-	"github.com/holdfast-project/holdfast/internal/ingress"
-	"github.com/holdfast-project/holdfast/internal/ingress/model"
-	"github.com/holdfast-project/holdfast/internal/ingress/preview"
+	"github.com/holdfast-project/holdfast/internal/routes"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/preview"
 )
 
 const everywhere = metav1.NamespaceAll
@@ -58,7 +58,7 @@ func ReadCluster(ctx context.Context, c *cli.Cluster, request *preview.Request) 
 	}
 
 	// 3. Read the referenced Secrets.
-	lookedUp, err := readSecrets(ctx, c, request, ingress.Dependencies(in.Select(request), &options), in)
+	lookedUp, err := readSecrets(ctx, c, request, routes.Dependencies(in.Select(request), &options), in)
 	if err != nil {
 		return nil, err
 	}
@@ -101,7 +101,7 @@ func readConfigMaps(ctx context.Context, c *cli.Cluster, request *preview.Reques
 
 // readSecrets reads the Secrets among the dependencies. It returns those that it has read or found not to exist.
 // It skips a namespace after one denial, to avoid filling the audit log.
-func readSecrets(ctx context.Context, c *cli.Cluster, request *preview.Request, dependencies []ingress.Dependency, in *preview.Input) (sets.Set[model.Object], error) {
+func readSecrets(ctx context.Context, c *cli.Cluster, request *preview.Request, dependencies []routes.Dependency, in *preview.Input) (sets.Set[model.Object], error) {
 	lookedUp := sets.New[model.Object]()
 	denied := sets.New[string]()
 	for _, d := range dependencies {

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/cli/display"
-	"github.com/holdfast-project/holdfast/internal/ingress/preview"
+	"github.com/holdfast-project/holdfast/internal/routes/preview"
 	library "github.com/holdfast-project/holdfast/library/ingress"
 )
 

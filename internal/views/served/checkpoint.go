@@ -15,10 +15,10 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/validation"
 
-	"github.com/holdfast-project/holdfast/internal/ingress"
-	"github.com/holdfast-project/holdfast/internal/ingress/access"
-	"github.com/holdfast-project/holdfast/internal/ingress/model"
-	"github.com/holdfast-project/holdfast/internal/ingress/rows"
+	"github.com/holdfast-project/holdfast/internal/routes"
+	"github.com/holdfast-project/holdfast/internal/routes/access"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -95,7 +95,7 @@ func Load(checksum string, files map[string][]byte, certificates []views.Certifi
 	if err != nil {
 		return nil, err
 	}
-	template, stored, err := ingress.DecodeOutcomes(string(files[plan.OutcomesPath]))
+	template, stored, err := routes.DecodeOutcomes(string(files[plan.OutcomesPath]))
 	if err != nil {
 		return nil, err
 	}
@@ -107,11 +107,11 @@ func Load(checksum string, files map[string][]byte, certificates []views.Certifi
 	for _, class := range template.Classes[:min(len(template.Classes), maxClasses)] {
 		c.Classes = append(c.Classes, clean(class, maxNameBytes))
 	}
-	byName := func(a, b ingress.StoredIngress) int {
+	byName := func(a, b routes.StoredIngress) int {
 		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
 	}
 	slices.SortStableFunc(stored, byName)
-	for _, i := range slices.CompactFunc(stored, func(a, b ingress.StoredIngress) bool { return byName(a, b) == 0 }) {
+	for _, i := range slices.CompactFunc(stored, func(a, b routes.StoredIngress) bool { return byName(a, b) == 0 }) {
 		if isValidName(i.Namespace, i.Name) {
 			e := l.loadEntry(&i, paths[types.NamespacedName{Namespace: i.Namespace, Name: i.Name}])
 			e.Status.Snippets = template.Extended
@@ -173,7 +173,7 @@ func (l *loader) pathsByIngress() map[types.NamespacedName][]rows.Row {
 }
 
 // loadEntry builds the entry of one Ingress from its stored outcome and its served paths.
-func (l *loader) loadEntry(outcome *ingress.StoredIngress, paths []rows.Row) loadedEntry {
+func (l *loader) loadEntry(outcome *routes.StoredIngress, paths []rows.Row) loadedEntry {
 	entry := loadedEntry{Entry: Entry{
 		Namespace: strings.Clone(outcome.Namespace), Name: strings.Clone(outcome.Name),
 		UID: clean(outcome.UID, maxNameBytes), Digest: clean(outcome.Digest, maxNameBytes), Created: outcome.Created,
@@ -204,7 +204,7 @@ func (l *loader) loadEntry(outcome *ingress.StoredIngress, paths []rows.Row) loa
 }
 
 // copyOutcome copies the state and the problems of an Ingress from the outcomes file.
-func copyOutcome(status *views.IngressFleet, outcome *ingress.StoredIngress) {
+func copyOutcome(status *views.IngressFleet, outcome *routes.StoredIngress) {
 	switch {
 	case outcome.Closed:
 		status.State = views.IngressClosed
@@ -214,7 +214,7 @@ func copyOutcome(status *views.IngressFleet, outcome *ingress.StoredIngress) {
 		status.State = views.IngressServed
 	}
 	status.OmittedProblems = max(0, outcome.Omitted)
-	for _, p := range slices.Backward(outcome.Problems[:min(len(outcome.Problems), ingress.MaxStoredProblems)]) {
+	for _, p := range slices.Backward(outcome.Problems[:min(len(outcome.Problems), routes.MaxStoredProblems)]) {
 		prependProblem(status, views.IngressProblem{
 			Reason: cleanReason(p.Reason), Field: clean(p.Field, maxNameBytes), Fix: clean(p.Fix, maxTextBytes),
 			Message: cmp.Or(clean(p.Message, maxTextBytes), "this namespace has too many problems to describe; see the events of the Ingress"),

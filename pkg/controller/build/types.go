@@ -7,11 +7,11 @@ package build
 
 import (
 	"github.com/holdfast-project/holdfast/internal/endpoints/addresses"
-	"github.com/holdfast-project/holdfast/internal/ingress"
-	"github.com/holdfast-project/holdfast/internal/ingress/certificates"
-	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/render"
-	"github.com/holdfast-project/holdfast/internal/render/routing"
+	"github.com/holdfast-project/holdfast/internal/routes"
+	"github.com/holdfast-project/holdfast/internal/routes/certificates"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/routing"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 )
@@ -50,7 +50,7 @@ type Failure struct {
 	// NoRoom has a failure for each of Attempt.Changes that is valid, but needs capacity
 	// that its namespace does not have left.
 	NoRoom map[render.ObjectKey]*Failure
-	// Expendable is set in an element of NoRoom if the object may be left out without the gate. See ingress.Refusal.
+	// Expendable is set in an element of NoRoom if the object may be left out without the gate. See routes.Refusal.
 	Expendable bool
 	// Override is the value of the override annotation that lifts this failure, if there is one.
 	Override string
@@ -103,7 +103,7 @@ type BuiltOutput struct {
 	// Prepared is the output as agents receive it. Its sequence is not set.
 	Prepared *fleet.Prepared
 	// Ingresses is what the output means for the owners of Ingresses.
-	Ingresses ingress.StatusReport
+	Ingresses routes.StatusReport
 	// Services are the backends that name a Service port. Reserved is copied from Attempt.Reserved.
 	Services render.ServiceBackends
 	Reserved addresses.Reserved

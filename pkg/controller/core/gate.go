@@ -3,7 +3,7 @@ package core
 import (
 	"fmt"
 
-	"github.com/holdfast-project/holdfast/internal/render/routing"
+	"github.com/holdfast-project/holdfast/internal/routes/routing"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 )
 

@@ -3,7 +3,7 @@ package core
 import (
 	"time"
 
-	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 )

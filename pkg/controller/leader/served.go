@@ -11,9 +11,9 @@ import (
 
 	"k8s.io/klog/v2"
 
-	"github.com/holdfast-project/holdfast/internal/ingress"
-	"github.com/holdfast-project/holdfast/internal/ingress/model"
 	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/routes"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/selection"
@@ -39,14 +39,14 @@ func (m *ServedMemory) load() build.Served {
 	return build.Served{}
 }
 
-func (m *ServedMemory) storeReport(r *ingress.StatusReport) {
+func (m *ServedMemory) storeReport(r *routes.StatusReport) {
 	served := build.Served{Certificates: r.ServedCertificates, Owners: r.Owners}
 	m.get.Store(new(func() build.Served { return served }))
 }
 
 func (m *ServedMemory) storeCheckpoint(o *checkpoint.Output) {
 	m.get.Store(new(sync.OnceValue(func() build.Served {
-		return build.Served{Certificates: render.CertificatesOf(o), Owners: ingress.OwnersOf(o)}
+		return build.Served{Certificates: render.CertificatesOf(o), Owners: routes.OwnersOf(o)}
 	})))
 }
 
@@ -104,7 +104,7 @@ func (l *loop) withUndoneOwners(ctx context.Context, served model.Owners) (model
 			return nil, fmt.Errorf("reading the checkpoint from before the rollback: %w", err)
 		}
 		owners := model.Owners{}
-		maps.Copy(owners, ingress.OwnersOf(output))
+		maps.Copy(owners, routes.OwnersOf(output))
 		maps.Copy(owners, served)
 		return owners, nil
 	}

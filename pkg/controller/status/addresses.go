@@ -14,8 +14,8 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/util/workqueue"
 
-	"github.com/holdfast-project/holdfast/internal/ingress"
-	"github.com/holdfast-project/holdfast/internal/ingress/parse"
+	"github.com/holdfast-project/holdfast/internal/routes"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
 )
 
 // termCheckInterval is how long addresses may be written after checking that the term has not ended. Each write also
@@ -52,7 +52,7 @@ type addressWriter struct {
 	config IngressConfig
 	queue  workqueue.TypedRateLimitingInterface[cache.ObjectName]
 	// last is the previous argument of update, which only one goroutine calls.
-	last ingress.StatusReport
+	last routes.StatusReport
 
 	mu      sync.Mutex
 	targets map[cache.ObjectName]target
@@ -66,7 +66,7 @@ type addressWriter struct {
 }
 
 // update replaces the desired state and queues the Ingresses for which it has changed.
-func (w *addressWriter) update(r ingress.StatusReport) {
+func (w *addressWriter) update(r routes.StatusReport) {
 	clusterIPsChanged := !reflect.DeepEqual(r.ClusterIPs, w.last.ClusterIPs)
 	if !clusterIPsChanged && slices.Equal(r.Served, w.last.Served) && slices.Equal(r.Unserved, w.last.Unserved) && reflect.DeepEqual(r.Addresses, w.last.Addresses) {
 		return

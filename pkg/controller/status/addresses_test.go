@@ -10,9 +10,9 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
-	"github.com/holdfast-project/holdfast/internal/ingress"
-	"github.com/holdfast-project/holdfast/internal/ingress/model"
-	"github.com/holdfast-project/holdfast/internal/ingress/parse"
+	"github.com/holdfast-project/holdfast/internal/routes"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 )
 
@@ -25,7 +25,7 @@ func (s *fakeIngressAPI) store(i *networkingv1.Ingress) *networkingv1.Ingress {
 }
 
 func (s *fakeIngressAPI) serve(address string, all ...*networkingv1.Ingress) {
-	s.writer.Report(ingress.StatusReport{Served: all, Addresses: served("", "", "", address).Status.LoadBalancer.Ingress})
+	s.writer.Report(routes.StatusReport{Served: all, Addresses: served("", "", "", address).Status.LoadBalancer.Ingress})
 	synctest.Wait()
 }
 
@@ -101,7 +101,7 @@ func TestIngressWriter_RemovesAddressOfUnservedIngress(t *testing.T) {
 		both.Status.LoadBalancer.Ingress = append(both.Status.LoadBalancer.Ingress, networkingv1.IngressLoadBalancerIngress{IP: theirs})
 		unserved := []*networkingv1.Ingress{s.store(both), s.store(served("wiki", "w", "1", ""))}
 		blog := s.store(served("blog", "v", "1", ours))
-		s.writer.Report(ingress.StatusReport{Served: append(unserved, blog), Unserved: unserved, Addresses: blog.Status.LoadBalancer.Ingress})
+		s.writer.Report(routes.StatusReport{Served: append(unserved, blog), Unserved: unserved, Addresses: blog.Status.LoadBalancer.Ingress})
 		s.expect(t, "two Ingresses have no usable host", "shop has [198.51.100.1]")
 		s.serve(ours)
 		s.expect(t, "all have left the class", "blog has []")
@@ -115,13 +115,13 @@ func TestIngressWriter_RemovesAddressOfUnservedIngress(t *testing.T) {
 // docs/tasks/migrate-from-ingress-nginx.md relies on this.
 func TestIngressWriter_WritesNothingWithoutPublishService(t *testing.T) {
 	withIngressWriter(t, func(t *testing.T, s *fakeIngressAPI) {
-		in := &ingress.Input{Objects: ingress.Objects{Ingresses: []*networkingv1.Ingress{served("shop", "u", "1", "192.0.2.9"), served("refused", "v", "1", "192.0.2.9")}}}
+		in := &routes.Input{Objects: routes.Objects{Ingresses: []*networkingv1.Ingress{served("shop", "u", "1", "192.0.2.9"), served("refused", "v", "1", "192.0.2.9")}}}
 		in.Ingresses[0].Spec.Rules = []networkingv1.IngressRule{{Host: "shop.example"}}
 		for _, i := range in.Ingresses {
 			i.Spec.IngressClassName = new("nginx")
 			s.store(i)
 		}
-		decider := ingress.Decider{Options: parse.Options{Class: "nginx", PublishService: model.Object{Namespace: "edge"}}}
+		decider := routes.Decider{Options: parse.Options{Class: "nginx", PublishService: model.Object{Namespace: "edge"}}}
 		report := decider.Decide(in).StatusReport
 		if len(report.Served) != 2 || len(report.Unserved) != 1 {
 			t.Fatalf("%d Ingresses are served and %d unserved, want 2 and 1", len(report.Served), len(report.Unserved))

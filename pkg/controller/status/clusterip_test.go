@@ -8,16 +8,16 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holdfast-project/holdfast/internal/ingress"
-	"github.com/holdfast-project/holdfast/internal/ingress/model"
-	"github.com/holdfast-project/holdfast/internal/ingress/parse"
+	"github.com/holdfast-project/holdfast/internal/routes"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
 )
 
 // serveBehind reports the Ingresses as served by a fleet with the given Service, and waits for a resync.
 func (s *fakeIngressAPI) serveBehind(spec corev1.ServiceSpec, all ...*networkingv1.Ingress) {
 	service := &corev1.Service{ObjectMeta: metav1.ObjectMeta{Namespace: "edge", Name: "proxy"}, Spec: spec}
-	decider := ingress.Decider{Options: parse.Options{PublishService: model.Object{Kind: "Service", Namespace: "edge", Name: "proxy"}}}
-	report := decider.Decide(&ingress.Input{Objects: ingress.Objects{Services: []*corev1.Service{service}}}).StatusReport
+	decider := routes.Decider{Options: parse.Options{PublishService: model.Object{Kind: "Service", Namespace: "edge", Name: "proxy"}}}
+	report := decider.Decide(&routes.Input{Objects: routes.Objects{Services: []*corev1.Service{service}}}).StatusReport
 	report.Served = all
 	s.writer.Report(report)
 	time.Sleep(resyncInterval)

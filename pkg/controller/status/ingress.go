@@ -9,7 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/tools/cache"
 
-	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/routes"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -40,7 +40,7 @@ type IngressConfig struct {
 // for one term.
 type IngressWriter struct {
 	// newest holds the report that Run has not received yet.
-	newest    chan ingress.StatusReport
+	newest    chan routes.StatusReport
 	addresses *addressWriter
 	problems  *problemReporter
 }
@@ -48,14 +48,14 @@ type IngressWriter struct {
 // NewIngressWriter returns a writer. The caller must call Run, which shuts down the writer's workqueue when it ends.
 func NewIngressWriter(config IngressConfig) *IngressWriter {
 	return &IngressWriter{
-		newest:    make(chan ingress.StatusReport, 1),
+		newest:    make(chan routes.StatusReport, 1),
 		addresses: &addressWriter{config: config, queue: newQueue[cache.ObjectName]()},
 		problems:  &problemReporter{template: config.Template, events: config.Events, lastEvent: map[string]time.Time{}},
 	}
 }
 
 // Report replaces the pending report without blocking. Only one goroutine may call it.
-func (w *IngressWriter) Report(r ingress.StatusReport) {
+func (w *IngressWriter) Report(r routes.StatusReport) {
 	select {
 	case <-w.newest:
 	default:

@@ -20,8 +20,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/tools/cache"
 
-	"github.com/holdfast-project/holdfast/internal/ingress"
-	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/routes"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -143,7 +143,7 @@ func TestIngressWriter_EmitsOneEventPerProblem(t *testing.T) {
 	withIngressWriter(t, func(t *testing.T, s *fakeIngressAPI) {
 		missing := problem("shop", model.ReasonServiceNotFound, "no cart")
 		report := func(uid string, problems ...model.Problem) {
-			s.writer.Report(ingress.StatusReport{Served: []*networkingv1.Ingress{served("shop", uid, "1", "")}, Problems: problems})
+			s.writer.Report(routes.StatusReport{Served: []*networkingv1.Ingress{served("shop", uid, "1", "")}, Problems: problems})
 			time.Sleep(time.Second)
 		}
 		report("u1", missing)
@@ -174,7 +174,7 @@ func TestIngressWriter_EmitsOneEventPerProblem(t *testing.T) {
 
 func TestIngressWriter_EventsNameNoOtherTenant(t *testing.T) {
 	withIngressWriter(t, func(t *testing.T, s *fakeIngressAPI) {
-		s.writer.Report(ingress.StatusReport{Served: []*networkingv1.Ingress{served("shop", "u", "1", "")}, Problems: []model.Problem{
+		s.writer.Report(routes.StatusReport{Served: []*networkingv1.Ingress{served("shop", "u", "1", "")}, Problems: []model.Problem{
 			problem("shop", model.ReasonHostTaken, "host *.example does not get the requests for a.example, which belongs to namespace a"),
 			problem("shop", model.ReasonHostTaken, "host *.example does not get the requests for b.example, which belongs to namespace b"),
 		}})
@@ -194,7 +194,7 @@ func TestIngressWriter_ReportsAcquiredHost(t *testing.T) {
 		report := func(version, host string, problems ...model.Problem) {
 			i := served("shop", "u", version, "")
 			i.Spec.Rules = []networkingv1.IngressRule{{Host: host}}
-			s.writer.Report(ingress.StatusReport{Served: []*networkingv1.Ingress{i}, Problems: problems})
+			s.writer.Report(routes.StatusReport{Served: []*networkingv1.Ingress{i}, Problems: problems})
 			time.Sleep(time.Minute)
 		}
 		report("1", "shop.example", taken("a"))
@@ -210,7 +210,7 @@ func TestIngressWriter_ReportsAcquiredHost(t *testing.T) {
 
 func TestIngressWriter_NamespacesTakeTurns(t *testing.T) {
 	withIngressWriter(t, func(t *testing.T, s *fakeIngressAPI) {
-		r := ingress.StatusReport{Served: []*networkingv1.Ingress{served("shop", "u", "1", "")}}
+		r := routes.StatusReport{Served: []*networkingv1.Ingress{served("shop", "u", "1", "")}}
 		for n := range 3000 {
 			r.Problems = append(r.Problems, problem("shop", model.ReasonPathUnsupported, fmt.Sprint("path ", n)))
 		}
@@ -234,7 +234,7 @@ func TestIngressWriter_NamespacesTakeTurns(t *testing.T) {
 
 func TestIngressWriter_RateLimitsEvents(t *testing.T) {
 	withIngressWriter(t, func(t *testing.T, s *fakeIngressAPI) {
-		r := ingress.StatusReport{Served: []*networkingv1.Ingress{served("shop", "u", "1", "")}}
+		r := routes.StatusReport{Served: []*networkingv1.Ingress{served("shop", "u", "1", "")}}
 		for n := range 3000 {
 			r.Problems = append(r.Problems, problem("shop", model.ReasonHostTaken, fmt.Sprint("host ", n)))
 		}
@@ -264,7 +264,7 @@ func TestIngressWriter_RateLimitsEvents(t *testing.T) {
 // The API server deletes events after an hour.
 func TestIngressWriter_RepeatsEventForLastingProblem(t *testing.T) {
 	withIngressWriter(t, func(t *testing.T, s *fakeIngressAPI) {
-		s.writer.Report(ingress.StatusReport{Served: []*networkingv1.Ingress{served("shop", "u", "1", "")}, Problems: []model.Problem{problem("shop", model.ReasonServiceNotFound, "no web")}})
+		s.writer.Report(routes.StatusReport{Served: []*networkingv1.Ingress{served("shop", "u", "1", "")}, Problems: []model.Problem{problem("shop", model.ReasonServiceNotFound, "no web")}})
 		time.Sleep(30 * time.Minute)
 		s.expect(t, "at first", "u ServiceNotFound: no web")
 		time.Sleep(time.Hour)

@@ -7,7 +7,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
-	"github.com/holdfast-project/holdfast/internal/ingress"
+	"github.com/holdfast-project/holdfast/internal/routes"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
@@ -78,7 +78,7 @@ func (m *Metrics) observeState(s State) {
 	}
 }
 
-func (m *Metrics) observeIngressProblems(report ingress.StatusReport) {
+func (m *Metrics) observeIngressProblems(report routes.StatusReport) {
 	m.Problems.Reset()
 	for _, p := range report.Problems {
 		m.Problems.WithLabelValues(string(p.Reason)).Inc()

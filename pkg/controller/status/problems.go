@@ -9,8 +9,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/holdfast-project/holdfast/internal/ingress"
-	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/routes"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -69,7 +69,7 @@ type problemState struct {
 
 // update tracks the problems in r and forgets all others, so that a problem that recurs
 // causes a new event.
-func (o *problemReporter) update(r ingress.StatusReport) {
+func (o *problemReporter) update(r routes.StatusReport) {
 	if len(r.Problems) == 0 && len(o.problems) == 0 {
 		return
 	}

@@ -20,8 +20,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/utils/ptr"
 
-	"github.com/holdfast-project/holdfast/internal/ingress"
-	"github.com/holdfast-project/holdfast/internal/ingress/model"
+	"github.com/holdfast-project/holdfast/internal/routes"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 	"github.com/holdfast-project/holdfast/pkg/controller/core"
@@ -165,14 +165,14 @@ func TestReporter_ReportsHTTPResourceProblems(t *testing.T) {
 func TestMetrics_CountIngressProblemsByReason(t *testing.T) {
 	m := NewMetrics(prometheus.NewRegistry())
 	taken := string(model.ReasonHostTaken)
-	m.observeIngressProblems(ingress.StatusReport{Problems: []model.Problem{
+	m.observeIngressProblems(routes.StatusReport{Problems: []model.Problem{
 		problem("shop", model.ReasonHostTaken, "one"), problem("blog", model.ReasonHostTaken, "two"), problem("blog", model.ReasonPathTaken, "three"),
 	}})
 	m.observeState(failedState("RenderFailed", ""))
 	if got := testutil.ToFloat64(m.Problems.WithLabelValues(taken)); got != 2 {
 		t.Errorf("got %v host problems while rendering is blocked, want 2", got)
 	}
-	m.observeIngressProblems(ingress.StatusReport{})
+	m.observeIngressProblems(routes.StatusReport{})
 	if got := testutil.CollectAndCount(m.Problems); got != 0 {
 		t.Errorf("got %d reasons after all problems were fixed, want 0", got)
 	}

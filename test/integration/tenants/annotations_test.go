@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/holdfast-project/holdfast/internal/ingress/parse"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
 )
 
 const nginxPrefix = "nginx.ingress.kubernetes.io/"

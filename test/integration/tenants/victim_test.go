@@ -11,8 +11,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
-	"github.com/holdfast-project/holdfast/internal/ingress"
 	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/routes"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
@@ -70,8 +70,8 @@ var (
 
 func newVictim(t *testing.T, options victimOptions) *victim {
 	ingress := &networkingv1.Ingress{ObjectMeta: metav1.ObjectMeta{Namespace: victimNamespace, Name: "shop", CreationTimestamp: metav1.NewTime(victimCreated)}}
-	ingress.Spec.IngressClassName = &class
-	ingress.Spec.Rules = []networkingv1.IngressRule{
+	routes.Spec.IngressClassName = &class
+	routes.Spec.Rules = []networkingv1.IngressRule{
 		rule(victimHosts[0], path("/", networkingv1.PathTypePrefix, "web"), path("/api", networkingv1.PathTypePrefix, "api"), path("/health", networkingv1.PathTypeExact, "api")),
 		rule(victimHosts[1], path("/app", networkingv1.PathTypePrefix, "web")),
 		rule(victimHosts[2], path("/api", networkingv1.PathTypePrefix, "api")),
@@ -79,10 +79,10 @@ func newVictim(t *testing.T, options victimOptions) *victim {
 	v := &victim{victimOptions: options, renderer: compileLibrary(t, options)}
 	if options.fallback {
 		to := service("fallback")
-		ingress.Spec.DefaultBackend = &to
+		routes.Spec.DefaultBackend = &to
 	}
 	if options.tls {
-		ingress.Spec.TLS = []networkingv1.IngressTLS{{Hosts: []string{victimHosts[0], victimHosts[2]}, SecretName: "tls"}}
+		routes.Spec.TLS = []networkingv1.IngressTLS{{Hosts: []string{victimHosts[0], victimHosts[2]}, SecretName: "tls"}}
 		v.objects = append(v.objects, toUnstructured(secret(victimNamespace, "tls", certificate{names: victimHosts, year: 2030, bits: 2048}.pair())))
 	}
 	if options.defaultCertificate {
@@ -94,7 +94,7 @@ func newVictim(t *testing.T, options victimOptions) *victim {
 		{"rewritten", "rewrite-target", "/new"}, {"moved", "permanent-redirect", "https://new.example"}, {"cors", "enable-cors", "true"},
 		{"limited", "limit-rpm", "2"}, {"headers", "configuration-snippet", "add_header X-Victim yes;"},
 	} {
-		annotated := ingress.DeepCopy()
+		annotated := routes.DeepCopy()
 		annotated.Name = extra.name
 		annotated.Annotations = map[string]string{nginxPrefix + extra.key: extra.value}
 		annotated.Spec = networkingv1.IngressSpec{IngressClassName: &class, Rules: []networkingv1.IngressRule{rule(victimHosts[0], path("/"+extra.name, networkingv1.PathTypePrefix, "web"))}}
@@ -131,7 +131,7 @@ func newVictims(t *testing.T) []*victim {
 			incumbent := *s.victim
 			incumbent.servedFirst = true
 			incumbent.renderer = compileLibrary(t, incumbent.victimOptions)
-			incumbent.served = render.Options{Owners: ingress.OwnersOf(s.output.Output), Certificates: render.CertificatesOf(s.output.Output)}
+			incumbent.served = render.Options{Owners: routes.OwnersOf(s.output.Output), Certificates: render.CertificatesOf(s.output.Output)}
 			victims = append(victims, &incumbent)
 		}
 	}

@@ -84,7 +84,7 @@ const (
 	coreCanary     = "pkg/controller/core/canary.go"
 	coreChanges    = "pkg/controller/core/changes.go"
 	coreGate       = "pkg/controller/core/gate.go"
-	routingExcess  = "internal/render/routing/excess.go"
+	routingExcess  = "internal/routes/routing/excess.go"
 	coreMachine    = "pkg/controller/core/machine.go"
 	coreEvaluation = "pkg/controller/core/evaluation.go"
 	corePods       = "pkg/controller/core/pods.go"

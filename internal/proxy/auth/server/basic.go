@@ -17,7 +17,7 @@ import (
 	"github.com/tg123/go-htpasswd"
 	"k8s.io/utils/lru"
 
-	"github.com/holdfast-project/holdfast/internal/proxy/auth/policy"
+	"github.com/holdfast-project/holdfast/internal/routes/policy"
 )
 
 const (

@@ -18,7 +18,7 @@ import (
 
 	"golang.org/x/net/http/httpguts"
 
-	"github.com/holdfast-project/holdfast/internal/proxy/auth/policy"
+	"github.com/holdfast-project/holdfast/internal/routes/policy"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
 

@@ -23,7 +23,7 @@ import (
 	"golang.org/x/time/rate"
 	"k8s.io/klog/v2"
 
-	"github.com/holdfast-project/holdfast/internal/proxy/auth/policy"
+	"github.com/holdfast-project/holdfast/internal/routes/policy"
 )
 
 const (

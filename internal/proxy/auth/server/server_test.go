@@ -18,7 +18,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/holdfast-project/holdfast/internal/proxy/auth/policy"
+	"github.com/holdfast-project/holdfast/internal/routes/policy"
 )
 
 // The tests in test/library send requests through HAProxy.

@@ -1,0 +1,321 @@
+package access
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/rows"
+)
+
+// Two outputs are compared by routing sample paths through both. Regular expressions are not run, so a path has a list
+// of possible routes: those of the expressions that may match, in order, and then one that certainly does.
+//
+// The work is counted in steps, one for each route or network that is handled, and is limited for each namespace.
+
+const (
+	// maxRemoved bounds Difference.Removed for each namespace, and maxAllRemoved in total. The oldest paths are forgotten.
+	maxRemoved, maxAllRemoved = 300, 3000
+)
+
+// Weakening is a change that may admit a request that used to be refused.
+type Weakening struct {
+	Before, After *Access
+	Reason        string
+	// ByDefaults means that the fleet's defaults have changed, and that the protections of the Ingress have not.
+	ByDefaults bool
+}
+
+// Subject returns the Ingress that had the protection. For the defaults, its namespace and name are "*".
+func (w Weakening) Subject() model.Object {
+	if w.ByDefaults {
+		return model.Object{Namespace: "*", Name: "*"}
+	}
+	return model.Object{Namespace: w.Before.Namespace, Name: w.Before.Ingress}
+}
+
+// Removed is the last known protection of a path, an Ingress or a Service that is not served now.
+type Removed struct {
+	access *Access
+	// object is zero for a path.
+	object     model.Object
+	host, path string
+	// routes are the routes that a request for the path was matched against, in order. access belongs to the last of them.
+	routes []possibleRoute
+}
+
+func (r Removed) isPath() bool { return r.object == model.Object{} }
+
+// Difference is the result of Compare.
+type Difference struct {
+	// Weakened is sorted by the namespace of Subject, and then has the most open results first.
+	Weakened []Weakening
+	// Removed must be passed to the next comparison, which then detects an Ingress that is recreated or reopened with less protection.
+	Removed []Removed
+	// Changed lists, by namespace, the Ingresses whose access may be weaker or stronger. Nil stands for all Ingresses.
+	// The map is nil if the newer output is not from the Ingress library.
+	Changed map[string][]string
+	// Skipped are the namespaces whose comparison exceeded maxSteps.
+	Skipped []string
+	// Incomplete means that nothing was compared, although one of the outputs is from the Ingress library.
+	Incomplete bool
+}
+
+// comparison looks for weakenings in one direction, from before to after.
+type comparison struct {
+	Difference
+	before, after *Table
+	// compared has the results of compareRoutes.
+	compared map[[2]*Access]bool
+	// stepsLeft is the work that the current host or removed path may still cause.
+	stepsLeft int
+	budget    budget
+}
+
+func newComparison(before, after *Table) *comparison {
+	return &comparison{before: before, after: after, compared: map[[2]*Access]bool{}}
+}
+
+// Compare finds the paths, Ingresses and Services whose access is weaker in after than in before, or than in removed.
+// For example, a tenant deletes a protected /admin, and later recreates it without the password. It ignores the routes
+// of single ACME challenges.
+//
+// Only the hosts whose rows differ are evaluated. Two expressions are assumed to overlap if their literal prefixes do.
+func Compare(before, after rows.Maps, removed []Removed) Difference {
+	if !after.AreOfLibrary() {
+		return Difference{Removed: removed, Incomplete: before.AreOfLibrary()}
+	}
+	changed := rows.ChangedHosts(before, after)
+	if len(changed) == 0 {
+		return Difference{Removed: removed, Changed: map[string][]string{}}
+	}
+	isWanted := relevantHosts(changed, removed)
+	from := newTable(before, isWanted)
+	to := newTable(after, isWanted)
+	c := newComparison(from.withoutChallenges(from.sites), to.withoutChallenges(to.sites))
+
+	// 1. Compare the paths in removed with the routes that serve them now.
+	for _, r := range removed {
+		if r.isPath() {
+			c.compareRemoved(r)
+		}
+	}
+
+	// 2. Compare the paths of each changed host, and list the Ingresses whose access has changed either way.
+	c.Changed = map[string][]string{}
+	c.noteCanaries(from.splits(), to.splits())
+	c.compareBothWays(from, to, changed)
+
+	// 3. Compare the most open route of each Ingress and Service, which finds a route that was both moved and weakened.
+	c.compareExposure(changed, removed)
+
+	c.Removed = limitRemoved(c.Removed)
+	slices.SortStableFunc(c.Weakened, func(a, b Weakening) int {
+		return cmp.Or(cmp.Compare(a.Subject().Namespace, b.Subject().Namespace), cmp.Compare(a.After.Level, b.After.Level))
+	})
+	return c.Difference
+}
+
+// relevantHosts selects the hosts whose rows can route a request for a changed host or a removed path.
+func relevantHosts(changed map[string]bool, removed []Removed) func(host string) bool {
+	wanted := map[string]bool{model.AnyHost: true}
+	want := func(host string) {
+		wanted[host] = true
+		wanted[model.WildcardOf(host)] = true
+	}
+	for host := range changed {
+		want(host)
+	}
+	for _, r := range removed {
+		want(r.host)
+	}
+	return func(host string) bool { return wanted[host] }
+}
+
+// compareBothWays fills Weakened, Skipped and Changed for the changed hosts. from and to include the ACME challenges.
+//
+// What is weaker in the reverse direction is an added protection. It belongs in Changed, because a lagging pod does
+// not enforce it yet. If either direction runs out of budget, all Ingresses of the host count as changed.
+func (c *comparison) compareBothWays(from, to *Table, changed map[string]bool) {
+	reverse := newComparison(to, from)
+	for _, host := range slices.Sorted(maps.Keys(changed)) {
+		owner := ownerOf(cmp.Or(from.sites[host], to.site(host)))
+		complete := c.compareWithinBudget(owner, host)
+		if !complete {
+			c.skip(owner)
+		}
+		comparedBothWays := complete && reverse.compareWithinBudget(owner, host)
+		c.noteRows(from, to, host, !comparedBothWays)
+	}
+	for _, w := range slices.Concat(c.Weakened, reverse.Weakened) {
+		c.noteChanged(w.Before.Namespace, w.Before.Ingress)
+	}
+}
+
+func (c *comparison) skip(namespace string) {
+	if !slices.Contains(c.Skipped, namespace) {
+		c.Skipped = append(c.Skipped, namespace)
+	}
+}
+
+// compareHost compares sample paths at and below each path of the host. It returns false if it runs out of steps.
+func (c *comparison) compareHost(host string) bool {
+	before := c.before.site(host)
+	after := c.after.site(host)
+	if !c.before.hasProtection(before) {
+		return true
+	}
+	paths := startsOf(before, after)
+	expressions := len(before.Scan) + len(after.Scan)
+	if expressions > 0 {
+		if !c.takeSteps(len(paths) * len(paths)) {
+			return false
+		}
+		var ok bool
+		if paths, ok = withOtherCases(paths); !ok {
+			return false
+		}
+	}
+
+	for _, start := range paths {
+		for _, path := range []string{cmp.Or(strings.TrimSuffix(start, "/"), "/"), start, start + unroutedSuffix} {
+			c.takeSteps(expressions)
+			c.comparePath(host, path, c.before.possibleRoutes(before, path), c.after.possibleRoutes(after, path))
+		}
+		if c.isOutOfSteps() {
+			return false
+		}
+	}
+	return true
+}
+
+// comparePath compares each pair of routes that one request can take before and after. An expression that is in both outputs
+// matches the request in both or in neither.
+func (c *comparison) comparePath(host, path string, before, after []possibleRoute) {
+	unmatched := map[string]bool{}
+	for at, was := range before {
+		// The route is not known to be removed yet. compareSuccessors decides whether to keep this value.
+		c.compareSuccessors(Removed{access: was.Access, host: host, path: path, routes: before[:at+1]}, after, unmatched)
+		unmatched[was.pattern] = true
+	}
+}
+
+// compareRemoved continues the comparison of a path that an earlier output stopped serving.
+func (c *comparison) compareRemoved(r Removed) {
+	after := c.after.possibleRoutes(c.after.site(r.host), r.path)
+	if len(after) > 1 && after[len(after)-1].isUnserved() {
+		after = after[:len(after)-1] // an expression has taken the path over
+	}
+	unmatched := map[string]bool{}
+	for _, earlier := range r.routes[:len(r.routes)-1] {
+		unmatched[earlier.pattern] = true
+	}
+	c.stepsLeft = maxSteps
+	c.compareSuccessors(r, after, unmatched)
+}
+
+// compareSuccessors compares the earlier route was with each route in after that can take its requests. unmatched has the
+// patterns of the expressions that were tried before that route. Its requests did not match them, so they are skipped in after.
+//
+// If the requests now have no route, or one that is suspended (closed until its protections can be enforced), their future
+// access is unknown. Unless a weakening was found, the earlier route is then added to Removed, for the next comparison.
+func (c *comparison) compareSuccessors(was Removed, after []possibleRoute, unmatched map[string]bool) {
+	var isUndecided, isWeakened bool
+	for _, is := range after {
+		if !c.takeSteps(1) {
+			return
+		}
+		if !unmatched[is.pattern] && was.access.isProtected() {
+			hidesAccess := is.suspended && !was.access.isClosedLike(is.Access)
+			if is.isUnserved() || hidesAccess {
+				isUndecided = true
+			} else if c.compareRoutes(was.access, is.Access) {
+				isWeakened = true
+			}
+		}
+		if is.pattern == was.routes[len(was.routes)-1].pattern {
+			break // the same expression still matches, so no later route gets these requests
+		}
+	}
+	if isUndecided && !isWeakened {
+		was.host = strings.Clone(was.host)
+		was.path = strings.Clone(was.path)
+		c.Removed = append(c.Removed, was)
+	}
+}
+
+// compareRoutes returns true if the second route is weaker. It reports each pair once.
+func (c *comparison) compareRoutes(was, is *Access) bool {
+	pair := [2]*Access{was, is}
+	if _, known := c.compared[pair]; !known {
+		c.takeSteps(was.listedNetworks + is.listedNetworks)
+		reason := was.weakeningReason(is)
+		c.compared[pair] = reason != ""
+		if reason != "" {
+			c.report(was, is, reason)
+		}
+	}
+	return c.compared[pair]
+}
+
+func (c *comparison) report(was, is *Access, reason string) {
+	ingressUnchanged := was.ingress() == is.ingress() && (was.revision == is.revision || was.Level == None)
+	byDefaults := ingressUnchanged && c.before.defaultsRevision != c.after.defaultsRevision
+	c.Weakened = append(c.Weakened, Weakening{Before: was, After: is, Reason: reason, ByDefaults: byDefaults})
+}
+
+// startsOf returns the paths at which the choice of a route can change.
+func startsOf(sites ...*rows.Site) []string {
+	paths := []string{"/"}
+	for _, s := range sites {
+		paths = slices.AppendSeq(slices.AppendSeq(paths, maps.Keys(s.Exact)), maps.Keys(s.Prefixes))
+		for _, row := range s.Scan {
+			if start := encodePath(row.Start); strings.HasPrefix(start, "/") {
+				paths = append(paths, start, strings.TrimSuffix(start, "/")+"/")
+			}
+		}
+	}
+	slices.Sort(paths)
+	return slices.Compact(paths)
+}
+
+// withOtherCases adds variants of the paths in another letter case. An expression still matches such a variant, whereas
+// literal routing sends it to a shorter path. For example, /app/ and /app/admin/ add /app/ADMIN/.
+// It returns false if there are too many variants.
+func withOtherCases(paths []string) ([]string, bool) {
+	all := slices.Clone(paths)
+	for _, path := range paths {
+		if len(all)*len(paths) > maxSteps {
+			return nil, false
+		}
+		for _, start := range paths {
+			if len(start) < len(path) && strings.EqualFold(start, path[:len(start)]) {
+				all = append(all, start+strings.Map(swapCase, path[len(start):]))
+			}
+		}
+	}
+	slices.Sort(all)
+	return slices.Compact(all), true
+}
+
+func swapCase(r rune) rune {
+	if unicode.IsUpper(r) {
+		return unicode.ToLower(r)
+	}
+	return unicode.ToUpper(r)
+}
+
+func limitRemoved(all []Removed) (kept []Removed) {
+	counts := map[string]int{}
+	for _, r := range slices.Backward(all) {
+		counts[r.access.Namespace]++
+		if counts[r.access.Namespace] <= maxRemoved && len(kept) < maxAllRemoved {
+			kept = append(kept, r)
+		}
+	}
+	slices.Reverse(kept)
+	return kept
+}

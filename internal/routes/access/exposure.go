@@ -1,0 +1,180 @@
+package access
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/rows"
+)
+
+const kindIngress, kindService = "Ingress", "Service"
+
+// exposure maps each Ingress and Service to the access of its least protected route. The levels are ordered
+// Public < Restricted < Authenticated < None. Closed routes have the level None, and count for an Ingress but not for a Service.
+type exposure map[model.Object]*Access
+
+func (e exposure) add(o model.Object, a *Access) {
+	if o.Kind == kindService && a.Level == None {
+		return
+	}
+	if known := e[o]; known == nil || isMoreOpen(a, known) {
+		e[o] = a
+	}
+}
+
+// isMoreOpen reports whether a is less protected than b. Of two closed routes, a suspended one is more open, because it
+// is served as soon as its protections can be enforced.
+func isMoreOpen(a, b *Access) bool {
+	if a.Level == b.Level {
+		return a.suspended && !b.suspended
+	}
+	return a.Level < b.Level
+}
+
+// compareExposure finds the losses of protection that comparing each path with itself would miss. For example, one edit
+// renames a host and drops its allow list. removed has the last known protections that earlier comparisons remembered.
+func (c *comparison) compareExposure(changed map[string]bool, removed []Removed) {
+	before, after := c.exposures(changed)
+
+	// Report each Ingress at most once for each level to which its protection has dropped.
+	type result struct {
+		ingress model.Object
+		level   Level
+	}
+	reported := map[result]bool{}
+	for _, w := range c.Weakened {
+		reported[result{ingress: w.After.ingress(), level: w.After.Level}] = true
+	}
+	for _, baseline := range baselinesOf(before, removed) {
+		was := baseline.access
+		is := after[baseline.object]
+		if !was.isProtected() || slices.Contains(c.Skipped, was.Namespace) {
+			continue
+		}
+		isUnserved := is == nil || is.Level == None
+		if isUnserved {
+			if mustRemember(was, before, after) {
+				c.Removed = append(c.Removed, baseline)
+			}
+			continue
+		}
+		key := result{ingress: is.ingress(), level: is.Level}
+		if reason := exposureReason(baseline.object, was, is); reason != "" && !reported[key] {
+			reported[key] = true
+			c.report(was, is, reason)
+		}
+	}
+}
+
+// exposures returns the exposure of the objects that have a route on a changed host, in both outputs.
+func (c *comparison) exposures(changed map[string]bool) (before, after exposure) {
+	before = c.exposureOn(c.before, changed)
+	after = c.exposureOn(c.after, changed)
+	isAffected := func(o model.Object) bool { return before[o] != nil || after[o] != nil }
+
+	// These objects may also have routes on unchanged hosts. Those routes are the same in both outputs, so read them
+	// once and add them to both results.
+	output := c.after.checks.Maps
+	splits := c.after.splits()
+	unchanged := map[string]bool{}
+	for host, route := range output.Routes {
+		if !changed[host] && slices.ContainsFunc(objectsOf(route, splits), isAffected) {
+			unchanged[host] = true
+		}
+	}
+	if len(unchanged) == 0 {
+		return before, after
+	}
+	rest := c.after.withoutChallenges(output.Sites(func(host string) bool { return unchanged[host] }))
+	for o, a := range c.exposureOn(rest, unchanged) {
+		if isAffected(o) {
+			before.add(o, a)
+			after.add(o, a)
+		}
+	}
+	return before, after
+}
+
+// exposureOn returns the exposure that results from the routes of some hosts.
+func (c *comparison) exposureOn(t *Table, hosts map[string]bool) exposure {
+	e := exposure{}
+	splits := t.splits()
+	for _, host := range slices.Sorted(maps.Keys(hosts)) {
+		s := cmp.Or(t.sites[host], noSite)
+		for _, row := range s.Rows() {
+			route := rows.ReadRoute(row.Route)
+			if c.budget.isExceeded(route.Namespace) {
+				c.skip(route.Namespace)
+				continue
+			}
+			stepsBefore := t.checks.Steps
+			for _, o := range objectsOf(route, splits) {
+				e.add(o, t.access(s, row.Route))
+			}
+			c.budget.spend(route.Namespace, t.checks.Steps-stepsBefore)
+		}
+	}
+	return e
+}
+
+// objectsOf returns the Ingress and the Services of a route. A route that HAProxy answers, such as a redirect,
+// exposes nothing.
+func objectsOf(route rows.Route, splits map[string][]rows.Split) (objects []model.Object) {
+	if route.Service == "" && route.Backend != rows.ClosedBackend {
+		return nil
+	}
+	add := func(kind, name string) {
+		if name != "" {
+			objects = append(objects, model.Object{Kind: kind, Namespace: route.Namespace, Name: name})
+		}
+	}
+	add(kindIngress, route.Ingress)
+	add(kindService, route.Service)
+	for _, split := range splits[route.PathID] {
+		add(kindService, split.Service)
+	}
+	return objects
+}
+
+// baselinesOf returns the earlier access of each Ingress and Service, either remembered or from the previous output.
+func baselinesOf(before exposure, removed []Removed) []Removed {
+	baselines := slices.DeleteFunc(slices.Clone(removed), Removed.isPath)
+	// Ingresses come first, because their reasons say more than those of Services.
+	byKind := func(a, b model.Object) int { return cmp.Or(cmp.Compare(a.Kind, b.Kind), a.Compare(b)) }
+	for _, o := range slices.SortedFunc(maps.Keys(before), byKind) {
+		object := model.Object{Kind: o.Kind, Namespace: before[o].Namespace, Name: strings.Clone(o.Name)}
+		baselines = append(baselines, Removed{object: object, access: before[o]})
+	}
+	return baselines
+}
+
+// mustRemember reports whether the next comparison needs was, the earlier access of an object that is not served now.
+func mustRemember(was *Access, before, after exposure) bool {
+	ingress := was.ingress()
+	is := after[ingress]
+	if is == nil {
+		ingressIsGone := before[ingress] != nil // otherwise it has no route on a changed host
+		return !ingressIsGone
+	}
+	// A closed Ingress whose rows no longer show the earlier access could reopen with less protection.
+	return is.Level == None && !was.isClosedLike(is)
+}
+
+// exposureReason says why an object's most open route is weaker, or returns "". The routes of different Ingresses
+// normally have different lists and passwords, so only the level counts for a Service.
+func exposureReason(o model.Object, was, is *Access) string {
+	if o.Kind == kindService {
+		if is.Level < was.Level {
+			return "ServiceExposed"
+		}
+		return ""
+	}
+	isEdited := is.Level == was.Level && is.revision != was.revision
+	if is.Level < was.Level || isEdited {
+		return was.weakeningReason(is)
+	}
+	return ""
+}

@@ -1,0 +1,159 @@
+package access
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/rows"
+	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
+)
+
+// Table routes requests as the Ingress library does. It is not safe for concurrent use.
+type Table struct {
+	sites  map[string]*rows.Site
+	checks rows.CheckReader
+	cache  map[hostRoute]*Access
+	// splits returns the traffic splits by path ID. It reads them only once.
+	splits func() map[string][]rows.Split
+	// defaults has the source lists of the fleet's defaults.
+	defaults         clients
+	defaultsRevision string
+	budget           budget
+}
+
+type hostRoute struct {
+	host  string
+	route rows.Route
+}
+
+// possibleRoute is a route that a request may take.
+type possibleRoute struct {
+	// pattern is the Key of its ScanRow. It is empty for the literalRoute.
+	pattern string
+	*Access
+}
+
+// isUnserved reports whether the request matches no route. The level tells that apart from worstCaseAccess.
+func (r possibleRoute) isUnserved() bool { return r.Namespace == "" && r.Level == None }
+
+var noSite = &rows.Site{}
+
+// New returns the table of a plan's maps.
+func New(maps rows.Maps) *Table { return newTable(maps, func(string) bool { return true }) }
+
+func newTable(maps rows.Maps, wanted func(host string) bool) *Table {
+	t := &Table{sites: maps.Sites(wanted), checks: rows.CheckReader{Maps: maps}, cache: map[hostRoute]*Access{}, splits: sync.OnceValue(maps.Splits)}
+	revision, allow, deny := t.checks.Defaults()
+	t.defaultsRevision = revision
+	t.defaults = clients{allow: union(allow), deny: union(deny)}
+	return t
+}
+
+// withoutChallenges returns a table for some sites of the same output, without the routes of single ACME challenges.
+func (t *Table) withoutChallenges(sites map[string]*rows.Site) *Table {
+	other := *t
+	other.sites = make(map[string]*rows.Site, len(sites))
+	for host, s := range sites {
+		other.sites[host] = s.WithoutChallenges()
+	}
+	return &other
+}
+
+// Rows yields the routes of all sites, sorted by host.
+func (t *Table) Rows(yield func(rows.Row) bool) {
+	for _, host := range slices.Sorted(maps.Keys(t.sites)) {
+		for _, row := range t.sites[host].Rows() {
+			if !yield(row) {
+				return
+			}
+		}
+	}
+}
+
+// Lookup returns the access of a host and a normalized path. If it is uncertain which regular expression matches, it
+// combines the possible routes with mostOpen.
+func (t *Table) Lookup(host, path string) *Access {
+	return mostOpen(t.possibleRoutes(t.site(host), path))
+}
+
+// mostOpen returns the access of the most open route, with only those kinds of protection that all reachable routes
+// have.
+func mostOpen(routes []possibleRoute) *Access {
+	open := *slices.MinFunc(routes, func(a, b possibleRoute) int { return cmp.Compare(a.Level, b.Level) }).Access
+	open.Kinds = slices.DeleteFunc(slices.Clone(open.Kinds), func(kind string) bool {
+		return slices.ContainsFunc(routes, func(r possibleRoute) bool { return r.Level != None && !slices.Contains(r.Kinds, kind) })
+	})
+	return &open
+}
+
+// site returns the routes that serve a host: its own, or else those of its wildcard, or else those without a host.
+func (t *Table) site(host string) *rows.Site {
+	return cmp.Or(t.sites[host], t.sites[model.WildcardOf(host)], t.sites[model.AnyHost], noSite)
+}
+
+// possibleRoutes returns the routes that a request may take, in the order in which HAProxy tries them. There can be
+// several, because the site's regular expressions (s.Scan) are not run: /api/v[1-2] possibly matches /api/v3, judging
+// by its literal start. The result always ends with a route that is certain to match.
+//
+// If the work exceeds maxSteps, worstCaseAccess stands in for the remaining routes.
+func (t *Table) possibleRoutes(s *rows.Site, path string) (found []possibleRoute) {
+	literal := literalRoute(s, path)
+	decoded := urlpath.Decode(path)
+	limit := t.checks.Steps + maxSteps
+	for _, row := range s.Scan {
+		if t.checks.Steps > limit {
+			return append(found, possibleRoute{Access: worstCaseAccess()})
+		}
+		if possible, certain := row.Match(decoded); possible {
+			// A row without a value keeps the literal route.
+			found = append(found, possibleRoute{pattern: row.Key, Access: t.access(s, cmp.Or(row.Value, literal))})
+			if certain {
+				return found
+			}
+		}
+	}
+	return append(found, possibleRoute{Access: t.access(s, literal)})
+}
+
+// literalRoute returns the route that applies if no expression matches.
+func literalRoute(s *rows.Site, path string) string {
+	if route := s.Exact[path]; route != "" {
+		return route
+	}
+	for prefix := path + "/"; prefix != ""; prefix = prefix[:len(prefix)-1] {
+		if route := s.Prefixes[prefix]; route != "" {
+			return route
+		}
+	}
+	return s.Fallback
+}
+
+func worstCaseAccess() *Access {
+	all := clients{allow: everyone}
+	return &Access{Level: Public, audience: audience{admitted: all, anonymous: all}}
+}
+
+// access returns the access of the route in a map value. Routes of a host that differ only in PathID share a cache entry.
+func (t *Table) access(s *rows.Site, value string) *Access {
+	key := hostRoute{s.Host, rows.ReadRoute(value)}
+	key.route.PathID = ""
+	if t.cache[key] == nil {
+		t.checks.Steps += (len(t.defaults.allow) + len(t.defaults.deny)) / defaultNetworksPerStep
+		t.cache[key] = newAccess(s.Host, key.route, t.checks.Read(s.Host, key.route), t.defaults)
+	}
+	return t.cache[key]
+}
+
+func (t *Table) hasProtection(s *rows.Site) bool {
+	for _, values := range []map[string]string{s.Exact, s.Prefixes} {
+		for _, value := range values {
+			if t.access(s, value).isProtected() {
+				return true
+			}
+		}
+	}
+	return t.access(s, s.Fallback).isProtected() || slices.ContainsFunc(s.Scan, func(row rows.ScanRow) bool { return t.access(s, row.Value).isProtected() })
+}

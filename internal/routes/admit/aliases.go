@@ -1,0 +1,63 @@
+package admit
+
+import (
+	"net/netip"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
+	"github.com/holdfast-project/holdfast/internal/routes/rows"
+)
+
+// AddAliases adds the sites that redirect from or to "www.". They get only names that no rule has claimed. They have no
+// protections, because a redirect reveals only the name of the host.
+func (h *Hosts) AddAliases(ingresses []*Ingress, problems model.Problems) {
+	for _, i := range ingresses {
+		if !i.Served || !i.RedirectsWWW {
+			continue
+		}
+		i.Aliases = map[string]string{}
+		from := i.At(parse.AnnotationsField)
+		for _, rule := range i.Rules {
+			alias := wwwAliasOf(rule.Host)
+			if alias == "" || h.OwnerOf(rule.Host) != i.Namespace {
+				continue
+			}
+			switch owner := h.OwnerOf(alias); {
+			case owner != "" && owner != i.Namespace:
+				problems.Report(from, model.ReasonAnnotationNotApplied, "from-to-www-redirect has no effect for %s, which belongs to namespace %s", alias, owner)
+			case h.isFreeForAlias(i.Namespace, alias):
+				i.Aliases[rule.Host] = alias
+				h.oldest[alias] = i
+				site := h.addSite(alias)
+				site.Routes = append(site.Routes, &model.Route{
+					From: from, Host: alias, Path: model.Path{Kind: model.Fallback, Value: "/"}, Rank: i.Rank,
+					Action: model.Action{Kind: model.Redirect, Backend: rows.RedirectBackend(i.Namespace), ToHost: rule.Host},
+				})
+			}
+		}
+	}
+}
+
+// wwwAliasOf returns host with "www." added or removed, or "" if that is not a name that an Ingress could have.
+func wwwAliasOf(host string) string {
+	alias, hasWWW := strings.CutPrefix(host, "www.")
+	if !hasWWW {
+		alias = "www." + host
+	}
+	if _, err := netip.ParseAddr(alias); err == nil || host == "" {
+		return ""
+	}
+	return parse.RuleHost(alias)
+}
+
+// isFreeForAlias reports whether namespace may use host for a redirect. The caller has checked that no other namespace
+// owns the host. It is free if no Ingress has a rule for it. It also counts as free if the oldest rule is from another
+// namespace and the host is not shared, because that rule is not served. That happens if hostOwners assigns the host.
+func (h *Hosts) isFreeForAlias(namespace, host string) bool {
+	first := h.oldest[host]
+	if first == nil {
+		return true
+	}
+	return first.Namespace != namespace && !h.options.IsShared(host)
+}

@@ -1,0 +1,166 @@
+package admit
+
+import (
+	"fmt"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
+)
+
+// A mark is the fraction of the fleet's capacity up to which a kind of change is admitted. More urgent kinds have higher
+// marks, so that new routes cannot block edits, and edits cannot block certificate renewals. For example, a fleet that is
+// 96% full refuses a new Ingress, but admits an ACME challenge.
+type mark struct {
+	// changes names the kind of change in messages.
+	changes  string
+	fullness float64
+	// largeMargin lowers the mark for a namespace that has more than largeFraction of the fleet.
+	largeMargin float64
+}
+
+var (
+	routeMark            = mark{changes: "new routes", fullness: 0.95, largeMargin: 0.015}
+	editMark             = mark{changes: "edits", fullness: 0.97, largeMargin: 0.015}
+	furtherChallengeMark = mark{changes: "further ACME challenges", fullness: 0.985}
+	firstChallengeMark   = mark{changes: "ACME challenges", fullness: 1}
+	servedMark           = mark{changes: "served routes", fullness: 1}
+)
+
+const largeFraction = 0.05
+
+// maxChallenges is how many challenges a namespace may have beyond its limit and its mark.
+const maxChallenges = 16
+
+// Room has the limits for one change. Routes is the limit of the namespace, or zero if it has no limit.
+// StoredBytes is the size limit of a checkpoint.
+type Room struct{ Routes, StoredBytes int }
+
+// AdmitSecret counts a new size of a Secret, or explains to its owner why there is no room. A Secret counts as one more
+// route for each parse.FileBytes of data, so its growth is checked like new routes.
+func (l *Ledger) AdmitSecret(secret model.Object, bytes int, room Room) error {
+	before := l.secretBytes[secret]
+	routesBefore := l.Routes
+	l.resize(secret, bytes)
+	if l.Routes <= routesBefore {
+		return nil
+	}
+	err := l.checkNewRoutes(secret, parse.SecretUse{}.Size(bytes).Routes, room)
+	if err != nil {
+		l.resize(secret, before)
+	}
+	return err
+}
+
+// AdmitIngress counts a new revision, or explains to its owner why there is no room. before may be nil.
+func (l *Ledger) AdmitIngress(before, after *parse.Declaration, room Room) error {
+	var costBefore parse.Cost
+	if before != nil {
+		costBefore = before.Cost
+	}
+	sizeBefore := l.Size
+	l.replace(before, after)
+	total := l.Sub(sizeBefore)
+	challenges := after.Cost.ChallengeSize().Sub(costBefore.ChallengeSize())
+	err := l.checkIngress(after, growth{total: total, lasting: total.Sub(challenges)}, room)
+	if err != nil {
+		l.replace(after, before)
+	}
+	return err
+}
+
+// growth is the size that a revision and its Secrets add to the fleet.
+type growth struct {
+	total parse.Size
+	// lasting is the part that remains when the ACME challenges are over.
+	lasting parse.Size
+}
+
+// checkIngress checks a revision that is already counted against the mark for its kind of growth.
+func (l *Ledger) checkIngress(i *parse.Declaration, added growth, room Room) error {
+	switch {
+	case added.lasting.Routes > 0, added.total.Routes > 0 && !l.isRenewal(i):
+		return l.checkNewRoutes(i.Object, i.Cost.Routes, room)
+	case l.fractionOf(added.lasting, room.StoredBytes) > 0: // for example, a longer annotation
+		return l.checkMark(i.Object, editMark, room)
+	case l.fractionOf(added.total, room.StoredBytes) <= 0:
+		return nil
+	case l.challenges[i.Namespace] > 1:
+		return l.checkMark(i.Object, furtherChallengeMark, room)
+	default:
+		return l.checkMark(i.Object, firstChallengeMark, room)
+	}
+}
+
+// isRenewal reports whether the challenges of an Ingress are for hosts that its namespace already uses, in another path or
+// in spec.tls. It returns false if the namespace has more than maxChallenges.
+func (l *Ledger) isRenewal(i *parse.Declaration) bool {
+	if l.challenges[i.Namespace] > maxChallenges {
+		return false
+	}
+	usedHosts := sets.New[string]()
+	for _, other := range l.ingresses[i.Namespace] {
+		for c := range other.Drafts {
+			if !c.IsChallenge() {
+				usedHosts.Insert(c.Host)
+			}
+		}
+
+		for _, entry := range other.TLS {
+			for _, name := range entry.Names {
+				usedHosts.Insert(name.Host)
+			}
+		}
+	}
+
+	for _, host := range i.Cost.Challenges {
+		if !usedHosts.HasAny(host, model.WildcardOf(host)) {
+			return false
+		}
+	}
+	return true
+}
+
+// AdmitServed admits an Ingress that the fleet already serves in an unknown revision. The lower marks do not apply, and the
+// namespace may exceed its limit, which may have been lowered since. The Ingress is refused only if the fleet would be more
+// than 100% full, or if this Ingress alone has more routes than the namespace's limit.
+func (l *Ledger) AdmitServed(i *parse.Declaration, room Room) error {
+	l.replace(nil, i)
+	// The routes may have been admitted before strict mode was turned on, so measure them as in the default mode.
+	packed := l.Usage
+	packed.strict = false
+	var err error
+	if packed.Fullness(room.StoredBytes) > servedMark.fullness {
+		err = l.checkMark(i.Object, servedMark, room)
+	}
+	if room.Routes > 0 && i.Cost.Lasting.Routes > room.Routes {
+		err = l.checkNewRoutes(i.Object, i.Cost.Routes, room)
+	}
+	if err != nil {
+		l.replace(i, nil)
+	}
+	return err
+}
+
+// checkNewRoutes checks a change that is already counted against the namespace's limit and routeMark. routes is only for the message.
+func (l *Ledger) checkNewRoutes(o model.Object, routes int, room Room) error {
+	own := l.Namespaces[o.Namespace]
+	if room.Routes > 0 && own.Routes > room.Routes {
+		return fmt.Errorf("namespace %s would exceed its limit of %d routes, and this %s counts as %d; delete unused routes, or ask the operator to raise spec.ingress.limits.namespaces",
+			o.Namespace, room.Routes, o.Kind, routes)
+	}
+
+	return l.checkMark(o, routeMark, room)
+}
+
+func (l *Ledger) checkMark(o model.Object, m mark, room Room) error {
+	allowed := m.fullness
+	if l.fractionOf(l.Namespaces[o.Namespace], room.StoredBytes) > largeFraction {
+		allowed -= m.largeMargin
+	}
+	if l.Fullness(room.StoredBytes) <= allowed {
+		return nil
+	}
+	return fmt.Errorf("the fleet is full: %s of namespace %s may fill it to %.3g%%; delete unused routes, or ask the operator for the class of another fleet", m.changes, o.Namespace, 100*allowed)
+}

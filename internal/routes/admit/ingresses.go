@@ -1,0 +1,150 @@
+// Package admit decides between competitors: which revision of an Ingress counts, which namespace owns a host,
+// which Ingress gets a path, and which changes there is room for. A served host keeps its owner. Otherwise the older
+// Ingress wins.
+package admit
+
+import (
+	"reflect"
+	"slices"
+
+	networkingv1 "k8s.io/api/networking/v1"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
+)
+
+// Ingress is an Ingress of the fleet. It has a served revision, a pending revision or both, which are never merged.
+type Ingress struct {
+	// Ingress is the served revision or, if there is none, the same as Pending.
+	*parse.Declaration
+	Served bool
+	// Pending is the newest revision, unless that is served. It can reserve hosts and close paths, but serves nothing.
+	// Held is true if it failed, and false if it only waits for its turn.
+	Pending *parse.Declaration
+	Held    bool
+	// Withdrawn closes the served revision, because a held edit removes a path, changes a protection or leaves the fleet.
+	// For example, an edit that adds an allow list and a typo must not leave the site public.
+	Withdrawn bool
+	// Rank is the index among all Ingresses, oldest first.
+	Rank int
+	// Admitted are the drafts on hosts that the namespace may use. HasHost is true if there is such a host.
+	Admitted []*parse.Draft
+	HasHost  bool
+	// Aliases maps hosts to the names that redirect to them.
+	Aliases map[string]string
+}
+
+// Revisions pairs each rendered Ingress with its waiting or held revision, and adds the pending Ingresses for which inFleet
+// is true. The result is sorted oldest first. It omits canary Ingresses, because one that is older than its main Ingress
+// would win its hosts and paths.
+func Revisions(rendered, waiting, held []*parse.Declaration, inFleet func(*networkingv1.Ingress) bool, problems model.Problems) []*Ingress {
+	all := make([]*Ingress, 0, len(rendered))
+	hasPending := make(map[model.Object]bool, len(held)+len(waiting))
+	for _, i := range slices.Concat(held, waiting) {
+		hasPending[i.Object] = true
+	}
+	edited := map[model.Object]*Ingress{}
+	for _, i := range rendered {
+		problems.Add(i.Problems...)
+		if i.Canary {
+			continue
+		}
+		served := &Ingress{Declaration: i, Served: true}
+		all = append(all, served)
+		if hasPending[i.Object] {
+			edited[i.Object] = served
+		}
+	}
+
+	addPending := func(p pendingRevision) {
+		p.inFleet = inFleet(p.Source) && !p.Canary
+		if served := edited[p.Object]; served != nil {
+			served.addEdit(p, problems)
+		} else if p.inFleet {
+			all = append(all, &Ingress{Declaration: p.Declaration, Pending: p.Declaration, Held: p.held})
+		}
+	}
+	for _, i := range held {
+		addPending(pendingRevision{Declaration: i, held: true})
+	}
+	for _, i := range waiting {
+		addPending(pendingRevision{Declaration: i})
+	}
+
+	slices.SortFunc(all, func(a, b *Ingress) int { return parse.ByAge(a.Source, b.Source) })
+	for rank, i := range all {
+		i.Rank = rank
+	}
+	return all
+}
+
+type pendingRevision struct {
+	*parse.Declaration
+	held    bool
+	inFleet bool
+}
+
+func (i *Ingress) addEdit(edit pendingRevision, problems model.Problems) {
+	if edit.inFleet {
+		i.Pending = edit.Declaration
+	}
+	i.Held = edit.held
+	if edit.held {
+		i.Withdrawn = !edit.inFleet || removesPath(i.Declaration, edit.Declaration) || changesProtection(i.Declaration, edit.Declaration)
+	}
+	if i.Withdrawn {
+		problems.Report(i.Origin, model.ReasonAccessRuleRejected,
+			"requests get 403 because the newest revision is held, and removes a path or adds or changes an access rule; see the ChangeHeld event")
+	}
+}
+
+// removesPath reports whether an edit removes or narrows a path or a default backend.
+// A path is narrowed if its Widening decreases, for example if /app no longer matches /apple.
+func removesPath(before, after *parse.Declaration) bool {
+	remaining := map[model.Key]model.Widening{}
+	for c := range after.Drafts {
+		if c.Err == nil {
+			remaining[c.Key()] = max(remaining[c.Key()], c.Path.Widening)
+		}
+	}
+
+	for c := range before.Drafts {
+		if c.Err != nil {
+			continue
+		}
+		if widening, remains := remaining[c.Key()]; !remains || widening < c.Path.Widening {
+			return true
+		}
+	}
+
+	return false
+}
+
+// changesProtection reports whether an edit adds or changes a protection.
+// It is false for an edit that only lifts protections, because the served revision is then stricter.
+func changesProtection(before, after *parse.Declaration) bool {
+	// With "satisfy: any", the allow list and authentication are alternatives, so removing one locks clients out.
+	hadAllowList := before.Sources != nil && len(before.Sources.Allow) > 0
+	hadAlternatives := hadAllowList && before.Auth != nil && before.Auth.Policy.Any
+	keepsOnlyOne := (after.Auth == nil) != (after.Sources == nil)
+	if hadAlternatives && keepsOnlyOne {
+		return true
+	}
+	// Inherited.Kinds are the fleet's default protections that apply. An edit restores one if it stops overriding it.
+	// Closed means that the edit has an invalid or unsupported annotation, which may be meant as a protection.
+	restoresDefault := before.Inherited.Overridden.Has(after.Inherited.Kinds)
+	changesSatisfy := before.Inherited.Kinds != 0 && before.Inherited.Satisfy != after.Inherited.Satisfy
+	if after.Closed || restoresDefault || changesSatisfy {
+		return true
+	}
+	changesAddressRules := isAddedOrChanged(before.Sources, after.Sources) || isAddedOrChanged(before.Limits, after.Limits)
+	changesAuthentication := isAddedOrChanged(before.Auth, after.Auth) || isAddedOrChanged(before.Client, after.Client)
+	// Refusals is a digest of the snippets, and is empty unless they deny some paths.
+	changesRefusals := after.Refusals != "" && after.Refusals != before.Refusals
+	return changesAddressRules || changesAuthentication || changesRefusals
+}
+
+// isAddedOrChanged reports whether a protection was added or changed. Its removal does not count.
+func isAddedOrChanged[T any](before, after *T) bool {
+	return after != nil && !reflect.DeepEqual(before, after)
+}

@@ -1,0 +1,102 @@
+package admit
+
+import (
+	"slices"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
+)
+
+// Ledger counts what Ingresses and their Secrets can add to an output, and admits changes while there is room.
+type Ledger struct {
+	Usage
+	secretBytes map[model.Object]int
+	// uses counts the Ingresses that need each file from a Secret. A namespace is charged only once for each file.
+	uses map[fileUse]int
+	// challenges counts the ACME challenge paths of each namespace, and ingresses has its counted revisions.
+	challenges map[string]int
+	ingresses  map[string][]*parse.Declaration
+}
+
+type fileUse struct {
+	namespace string
+	parse.SecretUse
+}
+
+// NewLedger counts the Ingresses of the base, even if they exceed a limit. secretBytes has the data size of each Secret, and
+// may omit Secrets below parse.FileBytes. The Ledger keeps and modifies that map. strict selects the count of strict mode.
+func NewLedger(base []*parse.Declaration, secretBytes map[model.Object]int, strict bool) *Ledger {
+	l := &Ledger{
+		Usage: Usage{Namespaces: map[string]parse.Size{}, strict: strict}, secretBytes: secretBytes,
+		uses: make(map[fileUse]int, len(base)), challenges: map[string]int{}, ingresses: map[string][]*parse.Declaration{},
+	}
+
+	for _, i := range base {
+		l.replace(nil, i)
+	}
+	return l
+}
+
+// replace swaps two revisions, either of which may be nil.
+func (l *Ledger) replace(before, after *parse.Declaration) {
+	if before != nil {
+		l.ingresses[before.Namespace] = slices.DeleteFunc(l.ingresses[before.Namespace], func(i *parse.Declaration) bool { return i == before })
+		l.count(before, subtract)
+	}
+
+	if after != nil {
+		l.count(after, add)
+		l.ingresses[after.Namespace] = append(l.ingresses[after.Namespace], after)
+	}
+}
+
+// The signs for count and charge.
+const (
+	add      = 1
+	subtract = -1
+)
+
+// count adds an Ingress to the usage, or subtracts it. l.ingresses must not contain it.
+func (l *Ledger) count(i *parse.Declaration, sign int) {
+	size := i.Cost.Size
+	if len(l.ingresses[i.Namespace]) == 0 {
+		// The only Ingress of a namespace pays for the namespace's name. That is stored in the plan,
+		// in the configuration and in the list of files. Its repetitions compress.
+		nameBytes := 44 + 4*len(i.Namespace)
+		size.StoredBytes += nameBytes
+		size.PackedBytes += nameBytes
+	}
+	if len(i.Cost.Challenges) > 0 {
+		l.challenges[i.Namespace] += sign * len(i.Cost.Challenges)
+	}
+	for _, secret := range i.Cost.Secrets {
+		use := fileUse{i.Namespace, secret}
+		users := l.uses[use]
+		l.uses[use] = users + sign
+		isFirstOrLastUser := users == 0 || users+sign == 0
+		if isFirstOrLastUser {
+			size = size.Add(secret.Size(l.secretBytes[secret.Object]))
+		}
+	}
+	l.charge(i.Namespace, sign, size)
+}
+
+// resize records the new size of a Secret, and charges the difference to each namespace that uses it.
+func (l *Ledger) resize(secret model.Object, bytes int) {
+	before := l.secretBytes[secret]
+	l.secretBytes[secret] = bytes
+	// Secrets are counted in steps of parse.FileBytes, so a change within one step affects no usage.
+	if anyUse := (parse.SecretUse{}); anyUse.Size(before) == anyUse.Size(bytes) {
+		return
+	}
+	for use, users := range l.uses {
+		if use.Object == secret && users > 0 {
+			l.charge(use.namespace, add, use.Size(bytes).Sub(use.Size(before)))
+		}
+	}
+}
+
+func (l *Ledger) charge(namespace string, sign int, size parse.Size) {
+	l.Size = l.Plus(sign, size)
+	l.Namespaces[namespace] = l.Namespaces[namespace].Plus(sign, size)
+}

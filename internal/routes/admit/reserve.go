@@ -1,0 +1,113 @@
+package admit
+
+import (
+	"slices"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
+)
+
+// These limits bound the hosts that appear only in pending revisions, which are held or queued. Such a revision may have
+// been refused for its size, so it must not fill the fleet. A host beyond the byte limits keeps its owner, but
+// is routed as if no Ingress named it.
+const (
+	maxPendingRules              = 1000
+	maxPendingHostBytes          = 16 << 10
+	maxNamespacePendingHostBytes = 4 << 10
+)
+
+// reserveHosts returns the hosts for which pending revisions may add a site, which holds the routes of one host.
+//
+// The requests for a host without a site fall through to a wildcard or a hostless rule. For example, those for a held
+// admin.example.org with a password would reach *.example.org, whose routes would then have to be closed. Such hosts are
+// urgent, and are reserved before all others. Within each group, the namespaces take turns.
+func reserveHosts(ingresses []*Ingress) sets.Set[model.NamespaceHost] {
+	if !slices.ContainsFunc(ingresses, func(i *Ingress) bool { return i.Pending != nil }) {
+		return nil
+	}
+	reserved := servedHosts(ingresses) // these need no further room
+	urgent, others := pendingHosts(ingresses, reserved)
+	queue := hostQueue{queued: sets.New[model.NamespaceHost](), bytesByNamespace: map[string]int{}}
+	queue.addGroup(urgent)
+	queue.addGroup(others)
+
+	totalBytes := 0
+	for _, entry := range queue.entries {
+		totalBytes += len(entry.Host)
+		if totalBytes > maxPendingHostBytes {
+			break
+		}
+		reserved.Insert(entry.NamespaceHost)
+	}
+	return reserved
+}
+
+func servedHosts(ingresses []*Ingress) sets.Set[model.NamespaceHost] {
+	hosts := sets.New[model.NamespaceHost]()
+	for _, i := range ingresses {
+		if !i.Served {
+			continue
+		}
+		for _, rule := range i.Rules {
+			hosts.Insert(model.NamespaceHost{Namespace: i.Namespace, Host: rule.Host})
+		}
+	}
+	return hosts
+}
+
+// pendingHosts returns the unserved hosts in two groups. urgent has the protected hosts whose requests would fall through
+// to a wildcard or a hostless rule of their namespace.
+func pendingHosts(ingresses []*Ingress, served sets.Set[model.NamespaceHost]) (urgent, others []model.NamespaceHost) {
+	for _, i := range ingresses {
+		if i.Pending == nil {
+			continue
+		}
+		own := func(host string) model.NamespaceHost { return model.NamespaceHost{Namespace: i.Namespace, Host: host} }
+		for _, rule := range i.pendingRules() {
+			if served.Has(own(rule.Host)) {
+				continue
+			}
+			fallsThrough := served.HasAny(own(model.WildcardOf(rule.Host)), own(model.AnyHost))
+			if fallsThrough && i.Pending.Protects() {
+				urgent = append(urgent, own(rule.Host))
+			} else {
+				others = append(others, own(rule.Host))
+			}
+		}
+	}
+	return urgent, others
+}
+
+func (i *Ingress) pendingRules() []parse.Rule {
+	return i.Pending.Rules[:min(len(i.Pending.Rules), maxPendingRules)]
+}
+
+// hostQueue has the pending hosts in the order in which they get room.
+type hostQueue struct {
+	entries          []queuedHost
+	queued           sets.Set[model.NamespaceHost]
+	bytesByNamespace map[string]int
+}
+
+type queuedHost struct {
+	model.NamespaceHost
+	// namespaceBytes is the length of this host and of its namespace's earlier hosts.
+	namespaceBytes int
+}
+
+// addGroup appends hosts so that their namespaces take turns. For example, a1 a2 a3 b1 becomes a1 b1 a2 a3.
+func (q *hostQueue) addGroup(hosts []model.NamespaceHost) {
+	groupStart := len(q.entries)
+	for _, key := range hosts {
+		namespaceBytes := q.bytesByNamespace[key.Namespace] + len(key.Host)
+		if q.queued.Has(key) || namespaceBytes > maxNamespacePendingHostBytes {
+			continue
+		}
+		q.queued.Insert(key)
+		q.bytesByNamespace[key.Namespace] = namespaceBytes
+		q.entries = append(q.entries, queuedHost{NamespaceHost: key, namespaceBytes: namespaceBytes})
+	}
+	slices.SortStableFunc(q.entries[groupStart:], func(a, b queuedHost) int { return a.namespaceBytes - b.namespaceBytes })
+}

@@ -1,0 +1,44 @@
+package admit
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+)
+
+// Below returns the hosts that match a wildcard and have a site, in the order of Sites.
+func (h *Hosts) Below(wildcard string) []string { return h.below[wildcard] }
+
+// OwnedBelow is Below for the hosts of one namespace.
+func (h *Hosts) OwnedBelow(namespace, wildcard string) []string {
+	if len(h.below[wildcard]) > 0 && h.belowByOwner[wildcard] == nil {
+		byOwner := map[string][]string{}
+		for _, host := range h.below[wildcard] {
+			owner := h.sites[host].Owner
+			byOwner[owner] = append(byOwner[owner], host)
+		}
+		h.belowByOwner[wildcard] = byOwner
+	}
+	return h.belowByOwner[wildcard][namespace]
+}
+
+// ReportWildcardExceptions tells the owner of a wildcard that other namespaces have taken hosts below it, unless the
+// operator has arranged that.
+func (h *Hosts) ReportWildcardExceptions(problems model.Problems) {
+	for _, wildcard := range slices.Sorted(maps.Keys(h.below)) {
+		i := h.oldest[wildcard]
+		if i == nil || !i.Served || h.options.HostOwners[wildcard] != "" {
+			continue
+		}
+		for _, host := range slices.Backward(h.below[wildcard]) {
+			site := h.sites[host]
+			arrangedByOperator := h.options.HostOwners[host] != "" || site.Shared
+			if site.Owner != i.Namespace && !arrangedByOperator {
+				problems.Add(model.NewProblem(i.At("spec.rules"), model.ReasonHostTaken,
+					"host %s does not get the requests for %s, which belongs to namespace %s; to reserve the domain, ask the operator to add the wildcard to hostOwners",
+					wildcard, host, site.Owner).AsDifference())
+			}
+		}
+	}
+}

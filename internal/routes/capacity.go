@@ -1,0 +1,241 @@
+package routes
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/routes/admit"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
+	"github.com/holdfast-project/holdfast/internal/routes/secrets"
+)
+
+// Changes says how the Objects of an Input differ from the base. Objects of the base are never refused.
+type Changes struct {
+	// Changed names the Ingresses and Secrets that were created or edited. Before has their revisions in the base.
+	Changed sets.Set[model.Object]
+	Before  Objects
+	// ServedRoutes and ServedTLSNames describe what the fleet serves, for Ingresses that the base lacks.
+	// ServedRoutes counts the open routes of each Ingress. Both may be nil.
+	ServedRoutes   map[model.Object]int
+	ServedTLSNames sets.Set[string]
+}
+
+// Refusal is the outcome of a change for which there is no room.
+type Refusal struct {
+	model.Outcome
+	// Expendable means that an Ingress may be left out even if its earlier revision is lost. Either nothing of it is
+	// served, or its namespace has outgrown its own limit.
+	Expendable bool
+}
+
+// Admit returns a refusal for each change for which there is no room. It renders nothing. storedLimit is the size limit
+// of a checkpoint in bytes.
+//
+//  1. Count the base in a ledger: the unchanged objects, and the earlier revisions of the changed ones.
+//  2. Add the changed Secrets, smallest first.
+//  3. Add the changed Ingresses, by priority and then by age. A refused change leaves the ledger as it was.
+//
+// An Ingress can be served although the base lacks it, for example if a new leader could not restore the stored inputs.
+// Its served revision is then unknown, and refusing it would remove live routes, so it gets a higher priority and more
+// lenient limits.
+func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []Refusal) {
+	base, changed := d.separateChanges(in, changes)
+
+	a := admission{ledger: admit.NewLedger(base, baseSecretSizes(in, changes), d.Strict), options: &d.Options, storedLimit: storedLimit, changes: changes}
+	a.outgrown = d.outgrownNamespaces(changed, changes.ServedRoutes)
+	refused = append(a.addSecrets(in.Secrets), a.addIngresses(changed)...)
+
+	if len(refused) > 0 {
+		// Decide normally prunes this cache, but it does not run after a refusal.
+		for _, i := range changed {
+			delete(d.parsed, i.Source)
+		}
+	}
+
+	return refused
+}
+
+// changedIngress is the new revision of an Ingress that was created or edited.
+type changedIngress struct {
+	*parse.Declaration
+	// inBase is the earlier revision, or nil if the base lacks the Ingress.
+	inBase *parse.Declaration
+}
+
+func (i changedIngress) pathCount() (paths int) {
+	for _, rule := range i.Source.Spec.Rules {
+		if rule.HTTP != nil {
+			paths += len(rule.HTTP.Paths)
+		}
+	}
+	return paths
+}
+
+func (i changedIngress) tlsNames() (hosts []string) {
+	for _, entry := range i.TLS {
+		for _, name := range entry.Names {
+			hosts = append(hosts, name.Host)
+		}
+	}
+	return hosts
+}
+
+// separateChanges returns the fleet's Ingresses as they were without the changes, and the changed ones.
+func (d *Decider) separateChanges(in *Input, changes Changes) (base []*parse.Declaration, changed []changedIngress) {
+	inFleet := d.membership(in)
+	before := map[model.Object]*parse.Declaration{}
+	for _, source := range changes.Before.Ingresses {
+		if inFleet(source) {
+			i := parse.NewIngress(source, &d.Options)
+			before[i.Object] = i
+		}
+	}
+
+	for _, i := range d.parseAll(in.Ingresses, inFleet) {
+		if !changes.Changed.Has(i.Object) {
+			base = append(base, i)
+			continue
+		}
+
+		inBase := before[i.Object]
+		changed = append(changed, changedIngress{Declaration: i, inBase: inBase})
+		if inBase != nil {
+			base = append(base, inBase)
+		}
+	}
+
+	return base, changed
+}
+
+func baseSecretSizes(in *Input, changes Changes) map[model.Object]int {
+	sizes := secretSizes(in.Secrets)
+	maps.DeleteFunc(sizes, func(o model.Object, _ int) bool { return changes.Changed.Has(o) })
+	maps.Copy(sizes, secretSizes(changes.Before.Secrets))
+	return sizes
+}
+
+// secretSizes returns the sizes in bytes of the Secrets that are large enough to be charged for their size.
+func secretSizes(all []*secrets.Secret) map[model.Object]int {
+	sizes := map[model.Object]int{}
+	for _, s := range all {
+		if s.Bytes >= parse.FileBytes {
+			sizes[s.Object] = s.Bytes
+		}
+	}
+	return sizes
+}
+
+// outgrownNamespaces returns the namespaces whose served routes are within their limit, but whose served Ingresses now
+// declare more. If the served routes exceed the limit too, the operator has lowered it, which must remove no route.
+// It counts paths and not their cost, because the cost of the served revision is unknown.
+func (d *Decider) outgrownNamespaces(ingresses []changedIngress, servedRoutes map[model.Object]int) sets.Set[string] {
+	type pathCounts struct{ served, declared int }
+	byNamespace := map[string]pathCounts{}
+	for _, i := range ingresses {
+		if routes := servedRoutes[i.Object]; routes > 0 && !i.IsACMEChallenge() {
+			paths := byNamespace[i.Namespace]
+			paths.served += routes
+			paths.declared += i.pathCount()
+			byNamespace[i.Namespace] = paths
+		}
+	}
+	outgrown := sets.New[string]()
+	for namespace, paths := range byNamespace {
+		if limit := d.Options.LimitsOf(namespace).Routes; paths.served <= limit && limit < paths.declared {
+			outgrown.Insert(namespace)
+		}
+	}
+	return outgrown
+}
+
+// admission is the state of one call of Admit.
+type admission struct {
+	ledger      *admit.Ledger
+	options     *parse.Options
+	storedLimit int
+	changes     Changes
+	// outgrown is the result of outgrownNamespaces.
+	outgrown sets.Set[string]
+}
+
+// addSecrets counts the changed Secrets among all, and returns a refusal for each that does not fit.
+func (a *admission) addSecrets(all []*secrets.Secret) (refused []Refusal) {
+	changed := slices.DeleteFunc(slices.Clone(all), func(s *secrets.Secret) bool { return !a.changes.Changed.Has(s.Object) })
+	slices.SortFunc(changed, func(x, y *secrets.Secret) int { return cmp.Or(x.Bytes-y.Bytes, x.Compare(y.Object)) })
+	for _, s := range changed {
+		if err := a.ledger.AdmitSecret(s.Object, s.Bytes, a.roomFor(s.Namespace)); err != nil {
+			refused = append(refused, Refusal{Outcome: overCapacity(model.Origin{Object: s.Object}, err)})
+		}
+	}
+	return refused
+}
+
+// addIngresses sorts and counts the changed Ingresses, and returns a refusal for each that does not fit.
+func (a *admission) addIngresses(changed []changedIngress) (refused []Refusal) {
+	slices.SortFunc(changed, func(x, y changedIngress) int {
+		return cmp.Or(cmp.Compare(a.priorityOf(x), a.priorityOf(y)), parse.ByAge(x.Source, y.Source))
+	})
+	// An Ingress without served routes may still provide a served certificate, if it has only spec.tls. The Ingresses with
+	// served routes come earlier in the order, and remove their TLS names from namesWithoutSource. A later Ingress that lists a
+	// remaining name may be its only source, and so is not expendable.
+	namesWithoutSource := a.changes.ServedTLSNames.Clone()
+	for _, i := range changed {
+		var expendable bool
+		var err error
+		if p := a.priorityOf(i); p == priorityServed || p == priorityOutgrown {
+			namesWithoutSource.Delete(i.tlsNames()...)
+			expendable = p == priorityOutgrown
+			err = a.ledger.AdmitServed(i.Declaration, a.roomFor(i.Namespace))
+		} else {
+			expendable = !namesWithoutSource.HasAny(i.tlsNames()...)
+			err = a.ledger.AdmitIngress(i.inBase, i.Declaration, a.roomFor(i.Namespace))
+		}
+		if err != nil {
+			refused = append(refused, Refusal{Outcome: overCapacity(i.Origin, err), Expendable: expendable})
+		}
+	}
+	return refused
+}
+
+// priority is the order in which changed Ingresses are admitted.
+type priority int
+
+const (
+	// priorityShrinking is for edits that free capacity.
+	priorityShrinking priority = iota
+	// priorityServed is for Ingresses that are served, although the base lacks them.
+	priorityServed
+	// priorityOutgrown replaces priorityServed in a namespace that has outgrown its limit. It must not take the room of
+	// the routes that other namespaces serve.
+	priorityOutgrown
+	priorityNormal
+	// priorityChallenge is last, because the hosts of ACME challenges must be known.
+	priorityChallenge
+)
+
+func (a *admission) priorityOf(i changedIngress) priority {
+	switch {
+	case i.inBase != nil && i.Cost.Routes < i.inBase.Cost.Routes:
+		return priorityShrinking
+	case i.inBase == nil && a.changes.ServedRoutes[i.Object] > 0:
+		if a.outgrown.Has(i.Namespace) {
+			return priorityOutgrown
+		}
+		return priorityServed
+	case i.IsACMEChallenge():
+		return priorityChallenge
+	}
+	return priorityNormal
+}
+
+func (a *admission) roomFor(namespace string) admit.Room {
+	return admit.Room{Routes: a.options.LimitsOf(namespace).Routes, StoredBytes: a.storedLimit}
+}
+
+func overCapacity(from model.Origin, err error) model.Outcome {
+	return model.Outcome{From: from, State: model.OverCapacity, Problems: []model.Problem{model.NewProblem(from, model.ReasonCapacityExceeded, "%v", err)}}
+}

@@ -1,0 +1,158 @@
+// Package certificates chooses the certificates of each TLS name. Only the owner of a host chooses for it. A name
+// keeps its served certificate while the new content of its Secret is unusable.
+package certificates
+
+import (
+	"crypto/x509"
+	"slices"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/routes/admit"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
+	"github.com/holdfast-project/holdfast/internal/routes/secrets"
+)
+
+// Input holds the arguments of Choose.
+type Input struct {
+	Ingresses []*admit.Ingress
+	Hosts     *admit.Hosts
+	Secrets   *secrets.Index
+	// ClientCAs is keyed by host.
+	ClientCAs map[string]*secrets.ClientCA
+	// Served has the certificates of the previous output, which a host can keep.
+	Served  Served
+	Options *parse.Options
+	Now     time.Time
+}
+
+// Listener holds the certificates and hosts of a TLS listener. Templates read the fields, so their names are part of the
+// API.
+type Listener struct {
+	// Certificates are sorted by file, but the default certificate is first.
+	Certificates []Certificate
+	// HasDefaultCertificate is true if the first of Certificates is the default or the fallback certificate. Otherwise a
+	// template must set strict-sni, or HAProxy would present a tenant's certificate for unknown hosts.
+	HasDefaultCertificate bool
+	// Secure are the sorted hosts whose owner asks for TLS. That includes those without a usable certificate, so that
+	// losing a Secret never exposes a host over plain HTTP.
+	Secure []string
+}
+
+// Result is the result of Choose. routes.StatusReport documents the fields after Listener.
+type Result struct {
+	Listener
+	ServedCertificates      Served
+	KeptCertificates        map[model.Object]string
+	NamesWithoutCertificate []string
+	LostDefaultCertificate  string
+	RenderAgainAt           time.Time
+	DependsOnServed         bool
+}
+
+func (r *Result) renderAgainBy(t time.Time) {
+	if r.RenderAgainAt.IsZero() || t.Before(r.RenderAgainAt) {
+		r.RenderAgainAt = t
+	}
+}
+
+// chooser is the state of one call of Choose.
+type chooser struct {
+	Input
+	result   Result
+	problems model.Problems
+	// defaultCert is from Options.DefaultCertificate or, after useGeneratedDefault, from Options.FallbackCertificate.
+	defaultCert choice
+	// best has the preferred certificate of each host, and runnersUp its other usable ones.
+	best       map[string]choice
+	runnersUp  map[string][]choice
+	asksForTLS sets.Set[string]
+	// unusable has the hosts whose Secret exists but has no certificate for them, and those that lose a default
+	// certificate that they had kept. If no other certificate covers such a host, it is listed in
+	// Result.NamesWithoutCertificate, so that the gate does not refuse the output for losing it.
+	unusable sets.Set[string]
+}
+
+// Choose gives each TLS name the best certificate that its owner offers, and possibly one of another key type.
+//
+//  1. addOffers picks the best Secret for each name in spec.tls. If a Secret's content is unusable, the certificate
+//     that is already served from it competes instead. Such a certificate is called kept.
+//  2. keepDefault does the same for the hosts that rely on the default certificate.
+//  3. The default certificate takes the place of invalid and missing ones.
+//  4. addSecondCertificates pairs RSA with ECDSA certificates.
+//  5. groupByCertificate turns the choices into files and crt-list lines.
+//
+// With Options.TLSAtLoadBalancer, the result has only the hosts that ask for TLS, and no problem is reported.
+func Choose(in Input, problems model.Problems) Result {
+	if in.Options.TLSAtLoadBalancer {
+		return Result{Listener: Listener{Secure: choose(in, model.Problems{}).Secure}}
+	}
+	return choose(in, problems)
+}
+
+func choose(in Input, problems model.Problems) Result {
+	in.Ingresses = slices.DeleteFunc(slices.Clone(in.Ingresses), func(i *admit.Ingress) bool { return !i.Served || len(i.TLS) == 0 })
+	d := &chooser{
+		Input: in, problems: problems, result: Result{KeptCertificates: map[model.Object]string{}}, unusable: sets.New[string](),
+		best: make(map[string]choice, len(in.Ingresses)), runnersUp: map[string][]choice{}, asksForTLS: make(sets.Set[string], len(in.Ingresses)),
+	}
+
+	if name := in.Options.DefaultCertificate; name.Name != "" {
+		secret := d.checkSecret(name, model.Origin{Object: name}, "defaultCertificate: ")
+		d.defaultCert = d.currentOrKept(defaultContent(secret), unknownHost)
+		d.reportLostDefault()
+	}
+	for _, i := range in.Ingresses {
+		d.addOffers(i)
+	}
+	d.keepDefault()
+	d.replaceInvalid()
+	d.useGeneratedDefault()
+	d.addClientCAHosts()
+
+	d.result.Secure = sets.List(d.asksForTLS)
+	d.result.HasDefaultCertificate = d.defaultCert.exists()
+	for _, host := range sets.List(d.unusable) {
+		if !d.best[host].covers(host) {
+			d.result.NamesWithoutCertificate = append(d.result.NamesWithoutCertificate, host)
+		}
+	}
+
+	chosen := d.addSecondCertificates()
+	d.groupByCertificate(chosen, d.defaultCert)
+	if len(d.Secrets.Held)+len(d.result.KeptCertificates) > 0 {
+		d.reportHeldRenewals(chosen)
+	}
+	return d.result
+}
+
+func (d *chooser) report(from model.Origin, reason model.Reason, format string, args ...any) {
+	d.problems.Add(model.NewProblem(from, reason, format, args...).AsDifference())
+}
+
+// addSecondCertificates gives a host both an RSA and an ECDSA certificate if it has both. Clients then choose, so
+// both must be valid, and either both or neither self-signed.
+func (d *chooser) addSecondCertificates() map[string][]choice {
+	otherAlgorithm := map[x509.PublicKeyAlgorithm]x509.PublicKeyAlgorithm{x509.RSA: x509.ECDSA, x509.ECDSA: x509.RSA}
+	all := make(map[string][]choice, len(d.best))
+	for host, first := range d.best {
+		var second choice
+		for _, c := range d.runnersUp[host] {
+			complements := c.pair.Algorithm == otherAlgorithm[first.pair.Algorithm] && c.pair.SelfSigned == first.pair.SelfSigned
+			if !complements || !d.isValidNow(c.pair) {
+				continue
+			}
+			if !second.exists() || d.isBetter(c.pair, second.pair) {
+				second = c
+			}
+		}
+		all[host] = []choice{first}
+		if second.exists() {
+			all[host] = append(all[host], second)
+			d.result.renderAgainBy(second.pair.NotAfter.Add(time.Second))
+		}
+	}
+	return all
+}

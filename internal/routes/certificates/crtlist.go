@@ -1,0 +1,253 @@
+package certificates
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/secrets"
+)
+
+// This file turns the chosen certificates of each host into files and crt-list lines. groupByCertificate is the entry point:
+//  1. collectFiles lists the hosts of each certificate, and sniFilter writes the filters for each host.
+//  2. nameFiles names the files. A Secret needs several names if some hosts keep its earlier certificate.
+
+// Dir is the directory of an output's certificate files.
+const Dir = "ssl/"
+
+// Certificate is a TLS Secret together with the hosts that it is served for.
+//
+// A line of HAProxy's crt-list names a file, and then the SNI filters that select it:
+//
+//	ssl/shop_tls.pem example.org *.example.org !other.example.org
+type Certificate struct {
+	File   string
+	Secret model.Object
+	*secrets.KeyPair
+	// Hosts are the hosts that the certificate is served for.
+	Hosts []string
+	// Filters has the SNI filters for each of the certificate's crt-list lines: Hosts, plus
+	// "!host" for each host that matches one of its wildcards but belongs to another namespace.
+	Filters []string
+	// ClientCA is nil unless the hosts ask for client certificates.
+	ClientCA *secrets.ClientCA `json:"-"`
+}
+
+// String returns the certificate's crt-list lines.
+func (c Certificate) String() string {
+	file := Dir + c.File + " " + c.ClientCA.Options()
+	return file + strings.Join(c.Filters, "\n"+file)
+}
+
+// defaultFile is the file name of the default certificate. It cannot collide with a Secret's file,
+// because no namespace starts with an underscore.
+const (
+	defaultStem = "_default"
+	defaultFile = defaultStem + ".pem"
+)
+
+// maxFilterBytes keeps a crt-list line within HAProxy's limits of 2,048 words and 16 KiB,
+// including the file name.
+const maxFilterBytes = 10000
+
+// defaultFilter is the only filter of the default certificate's first line. That line must not
+// change with the certificate's hosts, because HAProxy cannot replace it without a reload. No
+// Ingress can claim the name, because a host cannot contain an underscore.
+const defaultFilter = "default_certificate.invalid"
+
+// addFilter appends an SNI filter to the last crt-list line if it fits, because HAProxy keeps a
+// copy of the certificate for each line.
+func (c *Certificate) addFilter(words string) {
+	last := len(c.Filters) - 1
+	if last < 0 || c.Filters[last] == defaultFilter || len(c.Filters[last])+len(words) > maxFilterBytes {
+		c.Filters = append(c.Filters, words)
+		return
+	}
+	c.Filters[last] += " " + words
+}
+
+// sniFilter returns host, followed by a negative filter for each matching host that must not get the certificate. HAProxy
+// applies negative filters only within one line, so filters beyond maxFilterBytes are omitted, starting with the namespace
+// that has the most. Dropping the line instead would let any tenant take a wildcard's certificate away.
+func (d *chooser) sniFilter(host string, c choice, chosen map[string][]choice) string {
+	if len(d.Hosts.Below(host)) == 0 {
+		return host
+	}
+	excluded := d.excludedHosts(host, c, chosen)
+	d.interleaveOwners(excluded)
+	var out strings.Builder
+	out.WriteString(host)
+	for _, below := range excluded {
+		if out.Len()+len(" !")+len(below) <= maxFilterBytes {
+			out.WriteString(" !" + below)
+		}
+	}
+	return out.String()
+}
+
+// excludedHosts returns the hosts below a wildcard that must not get its certificate c, the urgent ones first.
+func (d *chooser) excludedHosts(wildcard string, c choice, chosen map[string][]choice) []string {
+	// urgent hosts would get the wildcard's certificate instead of their own, or would get its client CA. foreign hosts
+	// only belong to another namespace.
+	var urgent, foreign []string
+	for _, below := range d.Hosts.Below(wildcard) {
+		// HAProxy looks for each key type separately, so a wildcard's ECDSA certificate beats an exact RSA one.
+		hasSameKeyType := slices.ContainsFunc(chosen[below], func(own choice) bool { return own.pair.Algorithm == c.pair.Algorithm })
+		if !hasSameKeyType && (len(chosen[below]) > 0 || d.ClientCAs[wildcard] != nil) {
+			urgent = append(urgent, below)
+		} else if d.Hosts.OwnerOf(below) != d.Hosts.OwnerOf(wildcard) {
+			foreign = append(foreign, below)
+		}
+	}
+	return slices.Concat(urgent, foreign)
+}
+
+// interleaveOwners reorders hosts so that their namespaces take turns. For example, a1 a2 b1 becomes a1 b1 a2.
+func (d *chooser) interleaveOwners(hosts []string) {
+	// offset is the position of a host's filter among those of its namespace, in bytes.
+	offset := map[string]int{}
+	used := map[string]int{}
+	for _, host := range hosts {
+		owner := d.Hosts.OwnerOf(host)
+		offset[host] = used[owner]
+		used[owner] += len(" !") + len(host)
+	}
+	slices.SortStableFunc(hosts, func(a, b string) int { return cmp.Compare(offset[a], offset[b]) })
+}
+
+// groupByCertificate sets Result.Certificates and Result.ServedCertificates. The default
+// certificate comes first, because HAProxy uses the first entry as its default. It may have no hosts.
+func (d *chooser) groupByCertificate(chosen map[string][]choice, defaultCert choice) {
+	files := d.collectFiles(chosen, defaultCert)
+	all, served := nameFiles(files, defaultCert, len(chosen))
+	d.result.ServedCertificates = Served{served}
+	// Sort by file name. The default file gets the empty key, so it comes first.
+	sortKey := func(c *Certificate) string { return strings.TrimPrefix(c.File, defaultFile) }
+	slices.SortFunc(all, func(a, b *Certificate) int { return strings.Compare(sortKey(a), sortKey(b)) })
+	d.result.Certificates = make([]Certificate, len(all))
+	for at, c := range all {
+		d.result.Certificates[at] = *c
+	}
+}
+
+// fileSet has the files of each choice, one for each client CA of its hosts.
+type fileSet struct {
+	byChoice map[choice][]*Certificate
+	// order has the choices in the order of their first use.
+	order []choice
+}
+
+// fileFor returns the file for a choice and a client CA, which may be nil. It adds the file if necessary.
+func (s *fileSet) fileFor(c choice, ca *secrets.ClientCA) *Certificate {
+	files := s.byChoice[c]
+	for _, file := range files {
+		if file.ClientCA.Equal(ca) {
+			return file
+		}
+	}
+	if files == nil {
+		s.order = append(s.order, c)
+	}
+	file := &Certificate{Secret: c.secret.Object, KeyPair: c.pair, ClientCA: ca}
+	s.byChoice[c] = append(files, file)
+	return file
+}
+
+// collectFiles returns the files with their hosts and filters, but without names.
+func (d *chooser) collectFiles(chosen map[string][]choice, defaultCert choice) fileSet {
+	files := fileSet{byChoice: make(map[choice][]*Certificate, len(chosen)), order: make([]choice, 0, len(chosen)+1)}
+	if defaultCert.exists() {
+		// Without a filter, HAProxy would serve the default certificate for every name that the certificate contains.
+		d.addToFile(&files, defaultCert, unknownHost, defaultFilter)
+	}
+	// Secure has most keys of chosen and is sorted, which makes the sort below cheap.
+	hosts := slices.Clone(d.result.Secure)
+	for host := range chosen {
+		if !d.asksForTLS.Has(host) {
+			hosts = append(hosts, host)
+		}
+	}
+	slices.Sort(hosts)
+	for _, host := range hosts {
+		for _, c := range chosen[host] {
+			d.addToFile(&files, c, host, d.sniFilter(host, c, chosen))
+		}
+	}
+	return files
+}
+
+// addToFile adds a host and its filter to the file of c. host is unknownHost for the first line of the default certificate.
+func (d *chooser) addToFile(files *fileSet, c choice, host, filter string) {
+	file := files.fileFor(c, d.ClientCAs[host])
+	if host != unknownHost {
+		file.Hosts = append(file.Hosts, host)
+	}
+	file.addFilter(filter)
+	if c.kept != nil {
+		d.reportKept(c, host)
+	}
+}
+
+// nameFiles sets the name of each file. It returns all files, and the certificates by host, which the next render
+// falls back to if a Secret becomes unusable.
+func nameFiles(files fileSet, defaultCert choice, hostCount int) ([]*Certificate, *servedCertificates) {
+	suffixed := suffixedFiles(files.order, defaultCert)
+	served := &servedCertificates{byHost: make(map[string][]*certificateFile, hostCount)}
+	all := make([]*Certificate, 0, len(files.order))
+	for _, c := range files.order {
+		hasSuffix := suffixed[c]
+		pair := c.pair
+		name := c.fileStem() + ".pem"
+		if hasSuffix {
+			name = c.fileStem() + fileSuffix(pair.PEM)
+		}
+		file := &certificateFile{pair: func() *secrets.KeyPair { return pair }, isDefault: c.isDefault, suffixed: func() bool { return hasSuffix }}
+		if c == defaultCert {
+			served.defaultCert = file
+		}
+		for _, certificate := range files.byChoice[c] {
+			certificate.File = certificate.ClientCA.CertificateFile(name)
+			all = append(all, certificate)
+			for _, host := range certificate.Hosts {
+				if !c.isDefault || pair.Covers(host) {
+					served.byHost[host] = append(served.byHost[host], file)
+				}
+			}
+		}
+	}
+	return all, served
+}
+
+func (c choice) fileStem() string {
+	if c.isDefault {
+		return defaultStem
+	}
+	return c.secret.FileStem()
+}
+
+// suffixedFiles returns the certificates that cannot have their Secret's plain file name. A kept certificate stays
+// in its file, so that its hosts are not affected while the agent updates the others.
+//
+// For example, if a renewal drops one of two hosts, that host keeps shop_tls.pem, and the other gets shop_tls_DIGEST.pem.
+func suffixedFiles(all []choice, defaultCert choice) map[choice]bool {
+	type stem struct {
+		secret    *secrets.Secret
+		isDefault bool
+	}
+	suffixed := map[choice]bool{}
+	// taken has the plain names that are in use. They go to the default certificate, then to the kept ones, and then to the rest.
+	taken := map[stem]bool{{secret: defaultCert.secret, isDefault: true}: true}
+	for _, c := range all {
+		if key := (stem{secret: c.secret, isDefault: c.isDefault}); c.kept != nil && c != defaultCert {
+			suffixed[c] = taken[key] || c.kept.suffixed()
+			taken[key] = taken[key] || !suffixed[c]
+		}
+	}
+	for _, c := range all {
+		if c.kept == nil && c != defaultCert && taken[stem{secret: c.secret, isDefault: c.isDefault}] {
+			suffixed[c] = true
+		}
+	}
+	return suffixed
+}

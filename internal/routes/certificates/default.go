@@ -1,0 +1,120 @@
+package certificates
+
+import (
+	"time"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/secrets"
+)
+
+// keepDefault lets the routed hosts without a certificate of their own keep the earlier default certificate. For example,
+// shop.example.org has no spec.tls, and the Secret with *.example.org is overwritten with *.example.net. The host
+// then keeps the certificate for *.example.org.
+func (d *chooser) keepDefault() {
+	if !d.defaultCert.exists() {
+		return
+	}
+	var onCurrentDefault []string
+	for _, site := range d.Hosts.Sites() {
+		host := site.Host
+		if host == model.AnyHost {
+			continue
+		}
+		best := d.best[host]
+		hasOwn := best.exists() && !best.isDefault && d.isValidNow(best.pair)
+		if !hasOwn && !d.defaultCert.pair.Covers(host) {
+			d.result.DependsOnServed = true // only Input.Served can tell whether an earlier default covers the host
+		}
+		if best.exists() {
+			continue
+		}
+		if c := d.defaultFor(host); c != d.defaultCert {
+			d.best[host] = c
+		} else {
+			onCurrentDefault = append(onCurrentDefault, host)
+		}
+	}
+
+	// A kept certificate for a wildcard would also match the hosts below it, so they need their own entry for the new default.
+	for _, host := range onCurrentDefault {
+		wildcard := d.best[model.WildcardOf(host)]
+		isBelowKeptWildcard := wildcard.isDefault && wildcard != d.defaultCert
+		if isBelowKeptWildcard && d.defaultCert.pair.Covers(host) {
+			d.best[host] = d.defaultCert
+		}
+		if d.Served.hasDefaultOfOtherSecret(host, d.defaultCert.secret) {
+			d.unusable.Insert(host) // the operator has named another Secret, so the gate must not count this name as lost
+		}
+	}
+}
+
+// reportLostDefault records if the Secret of Options.DefaultCertificate has nothing to replace the default certificate
+// that is served. The fallback certificate is no loss, so a new fleet may name a Secret that is yet to be issued.
+func (d *chooser) reportLostDefault() {
+	if d.defaultCert.exists() {
+		return
+	}
+	d.result.DependsOnServed = true
+	served := d.Served.orEmpty().defaultCert
+	if !served.hasPair() {
+		return
+	}
+	fallback := d.Secrets.Current[d.Options.FallbackCertificate]
+	if fallback == nil || served.pair().SecretID != fallback.ID {
+		d.result.LostDefaultCertificate = d.Options.DefaultCertificate.String()
+	}
+}
+
+// defaultFor returns the default certificate, or the earlier one that the host keeps.
+func (d *chooser) defaultFor(host string) choice {
+	if c := d.currentOrKept(defaultContent(d.defaultCert.secret), host); c.kept != nil {
+		return c
+	}
+	return d.defaultCert
+}
+
+// replaceInvalid gives a host the default certificate if that is valid now and its own is not. It also requests a render
+// for the time at which a host's choice can change.
+func (d *chooser) replaceInvalid() {
+	for host, first := range d.best {
+		for _, other := range d.runnersUp[host] {
+			d.scheduleSwitch(first.pair, other.pair)
+		}
+		if first.isDefault {
+			continue
+		}
+		if defaultCert := d.defaultFor(host); defaultCert.covers(host) {
+			d.scheduleSwitch(first.pair, defaultCert.pair)
+			if !d.isValidNow(first.pair) && d.isValidNow(defaultCert.pair) {
+				d.best[host] = defaultCert
+			}
+		}
+	}
+}
+
+// scheduleSwitch requests a render for the next time at which the choice between two certificates can change.
+func (d *chooser) scheduleSwitch(preferred, other *secrets.KeyPair) {
+	for _, pair := range []*secrets.KeyPair{preferred, other} {
+		if d.Now.Before(pair.NotBefore) {
+			d.result.renderAgainBy(pair.NotBefore)
+		}
+	}
+	if d.isValidNow(preferred) && other.NotAfter.After(preferred.NotAfter) {
+		d.result.renderAgainBy(preferred.NotAfter.Add(time.Second))
+	}
+}
+
+func (d *chooser) useGeneratedDefault() {
+	if generated := d.Secrets.Current[d.Options.FallbackCertificate]; !d.defaultCert.exists() && generated != nil {
+		d.defaultCert = defaultContent(generated)
+	}
+}
+
+// addClientCAHosts gives each host that verifies clients a crt-list line, even if it has no certificate of its own.
+func (d *chooser) addClientCAHosts() {
+	for host := range d.ClientCAs {
+		if !d.best[host].exists() && d.defaultCert.exists() {
+			d.best[host] = d.defaultCert
+		}
+	}
+}

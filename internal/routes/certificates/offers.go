@@ -1,0 +1,146 @@
+package certificates
+
+import (
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holdfast-project/holdfast/internal/routes/admit"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
+	"github.com/holdfast-project/holdfast/internal/routes/secrets"
+)
+
+// addOffers considers each Secret in the spec.tls of an Ingress for the names that its namespace owns.
+func (d *chooser) addOffers(i *admit.Ingress) {
+	unlisted := d.unlistedNames(i)
+	for _, name := range unlisted {
+		d.asksForTLS.Insert(name.Host)
+	}
+	for at, entry := range i.TLS {
+		secret := d.secretOf(entry)
+		names := d.ownedNames(entry)
+		if at < parse.MaxSecretsPerName {
+			// No entry lists these hosts, so any of the first Secrets that covers them can serve them.
+			covered := slices.DeleteFunc(slices.Clone(unlisted), func(n parse.TLSName) bool { return !d.provides(secret, n.Host) })
+			names = append(names, covered...)
+		}
+
+		for _, name := range names {
+			d.offer(name, secret)
+			if alias := i.Aliases[name.Host]; alias != "" && d.provides(secret, alias) {
+				d.offer(parse.TLSName{From: name.From, Host: alias}, secret)
+			}
+		}
+	}
+}
+
+// unlistedNames returns the owned hosts of an Ingress that get TLS only because of the option tlsForUnlistedHosts.
+func (d *chooser) unlistedNames(i *admit.Ingress) (out []parse.TLSName) {
+	for _, host := range i.UnlistedHosts {
+		if d.Hosts.OwnerOf(host) == i.Namespace {
+			out = append(out, parse.TLSName{From: i.At("spec.tls"), Host: host})
+		}
+	}
+
+	return out
+}
+
+// secretOf returns the Secret of an entry, and reports its problems. It returns nil if the entry names no existing Secret.
+func (d *chooser) secretOf(entry parse.TLSEntry) *secrets.Secret {
+	switch {
+	case entry.Secret != "":
+		return d.checkSecret(entry.From.Sibling("Secret", entry.Secret), entry.From, "")
+	case d.Options.DefaultCertificate.Name == "":
+		d.report(entry.From, model.ReasonSecretNotFound, "%s has no secretName, and no default certificate is configured", entry.From.Field)
+	case !d.defaultCert.exists():
+		d.report(entry.From, model.ReasonSecretNotFound, "%s has no secretName, and the default certificate is missing or invalid", entry.From.Field)
+	}
+	return nil
+}
+
+// checkSecret returns the named Secret, or nil if it is missing. Problems are reported on subject,
+// with prefix before the message.
+func (d *chooser) checkSecret(name model.Object, subject model.Origin, prefix string) *secrets.Secret {
+	secret := d.Secrets.Current[name]
+	switch {
+	case secret == nil:
+		d.report(subject, model.ReasonSecretNotFound, "%s%s of type %s does not exist", prefix, name, corev1.SecretTypeTLS)
+	case secret.Pair == nil:
+		d.report(subject, model.ReasonCertificateInvalid, "%s%s %s", prefix, name, secret.InvalidReason)
+	case d.Now.Before(secret.Pair.NotBefore):
+		d.report(subject, model.ReasonCertificateInvalid, "%sthe certificate of %s is not valid before %s", prefix, name, secret.Pair.NotBefore.UTC().Format(time.RFC3339))
+	case d.Now.After(secret.Pair.NotAfter):
+		d.report(subject, model.ReasonCertificateInvalid, "%sthe certificate of %s expired at %s", prefix, name, secret.Pair.NotAfter.UTC().Format(time.RFC3339))
+	}
+	return secret
+}
+
+// ownedNames returns the names of an entry, and the hosts below its wildcards, that belong to the entry's namespace.
+func (d *chooser) ownedNames(entry parse.TLSEntry) (out []parse.TLSName) {
+	namespace := entry.From.Namespace
+	for _, name := range entry.Names {
+		switch owner := d.Hosts.OwnerOf(name.Host); {
+		case owner == namespace, owner == "" && d.Options.HostlessNamespaces.Has(namespace):
+			out = append(out, name)
+		case owner == "" && !strings.HasPrefix(name.Host, "*."):
+			d.report(name.From, model.ReasonHostMissing, "%s.hosts: host %s appears in no rule, so no certificate is served for it", entry.From.Field, name.Host)
+		case owner != "" && d.Options.IsShared(name.Host):
+			d.report(name.From, model.ReasonHostTaken, "host %s is shared, but only namespace %s can set its certificate", name.Host, owner)
+		case owner != "":
+			d.problems.Add(d.Hosts.Taken(name.From, name.Host).AsDifference())
+		}
+
+		for _, host := range d.Hosts.OwnedBelow(namespace, name.Host) {
+			out = append(out, parse.TLSName{From: name.From, Host: host})
+		}
+	}
+
+	return out
+}
+
+// provides reports whether a Secret, which may be nil, has a current or a kept certificate for a host.
+func (d *chooser) provides(secret *secrets.Secret, host string) bool {
+	return d.currentOrKept(ownContent(secret), host).covers(host)
+}
+
+// offer considers a Secret, which may be nil, for one name. If the Secret provides no certificate at all, the name gets
+// the default certificate until another Secret has one for it. A certificate that covers only other hosts is not used.
+func (d *chooser) offer(name parse.TLSName, secret *secrets.Secret) {
+	host := name.Host
+	d.asksForTLS.Insert(host)
+	own := d.currentOrKept(ownContent(secret), host)
+	switch {
+	case !own.exists():
+		isDefaultUnusable := d.defaultCert.secret != nil && !d.defaultCert.exists()
+		if secret != nil || isDefaultUnusable {
+			d.unusable.Insert(host)
+		}
+		if !d.best[host].exists() && d.defaultCert.exists() {
+			d.best[host] = d.defaultFor(host)
+		}
+	case own.pair.Covers(host):
+		d.rank(host, own)
+	default:
+		d.unusable.Insert(host)
+	}
+
+	if secret != nil && secret.Pair != nil && !secret.Pair.Covers(host) {
+		d.report(name.From, model.ReasonCertificateInvalid, "the certificate of %s is not valid for host %s", secret, host)
+	}
+}
+
+// rank makes a certificate that covers host either its best one or a runner-up. It always displaces the default certificate.
+func (d *chooser) rank(host string, own choice) {
+	switch before := d.best[host]; {
+	case !before.exists() || before.isDefault:
+		d.best[host] = own
+	case d.isBetter(own.pair, before.pair):
+		d.best[host] = own
+		d.runnersUp[host] = append(d.runnersUp[host], before)
+	case own != before:
+		d.runnersUp[host] = append(d.runnersUp[host], own)
+	}
+}

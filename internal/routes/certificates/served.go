@@ -1,0 +1,143 @@
+package certificates
+
+import (
+	"bytes"
+	"maps"
+	"path"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/routing"
+	"github.com/holdfast-project/holdfast/internal/routes/secrets"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+)
+
+// Served are the certificates of an output, by TLS name. A name keeps its certificate in the next output
+// if the new content of its Secret is unusable for it. The value is immutable, and the zero value has no certificates.
+type Served struct{ *servedCertificates }
+
+type servedCertificates struct {
+	// byHost has several files for a name that has both an RSA and an ECDSA certificate.
+	byHost map[string][]*certificateFile
+	// defaultCert may be nil.
+	defaultCert *certificateFile
+}
+
+// certificateFile is one file of an output.
+type certificateFile struct {
+	// pair returns nil if the file is not a key pair from a Secret. It is a function, so that a new leader parses
+	// only the files that it keeps.
+	pair func() *secrets.KeyPair
+	// isDefault is true if the Secret was used as the default certificate.
+	isDefault bool
+	// suffixed reports whether the file has a name such as shop_tls_DIGEST.pem instead of shop_tls.pem. The next output
+	// needs this to leave a kept certificate in the same file.
+	suffixed func() bool
+}
+
+// Of returns the certificates that the template function "ingress" added to an output. o may be nil.
+func Of(o *checkpoint.Output) Served {
+	if o == nil {
+		return Served{}
+	}
+	served := &servedCertificates{byHost: map[string][]*certificateFile{}}
+	// The copies of a certificate for different client CAs count as one file.
+	nameOf := func(file string) string { return secrets.TrustSuffix.ReplaceAllString(path.Base(file), ".pem") }
+	byName := map[string]*certificateFile{}
+	for _, a := range o.Artifacts {
+		if a.Family != checkpoint.Certificate || !bytes.HasPrefix(a.Content, []byte(secrets.IDPrefix)) {
+			continue
+		}
+		name := nameOf(a.RuntimePath)
+		byName[name] = &certificateFile{
+			pair:      sync.OnceValue(func() *secrets.KeyPair { return secrets.ParseCertificateFile(a.Content) }),
+			isDefault: strings.HasPrefix(name, defaultStem),
+			suffixed:  func() bool { return strings.HasSuffix(name, fileSuffix(a.Content)) },
+		}
+		if name == defaultFile {
+			served.defaultCert = byName[name]
+		}
+	}
+	table := routing.Of(o, nil)
+	for name := range table.TLSNames() {
+		for _, each := range table.CertificatePaths(name) {
+			if file := byName[nameOf(each)]; file != nil {
+				served.byHost[name] = append(served.byHost[name], file)
+			}
+		}
+	}
+	return Served{served}
+}
+
+// unknownHost stands for the clients whose SNI matches no certificate.
+const unknownHost = ""
+
+// suits reports whether pair, which may be nil, can be presented for host.
+func suits(pair *secrets.KeyPair, host string) bool {
+	return pair != nil && (host == unknownHost || pair.Covers(host))
+}
+
+// earlierFile returns the file that is served for host from the same Secret as current and in the same role, or nil.
+func (s Served) earlierFile(host string, current choice) *certificateFile {
+	hasSameSource := func(f *certificateFile) bool {
+		return f.isDefault == current.isDefault && f.hasPair() && f.pair().SecretID == current.secret.ID
+	}
+	served := s.orEmpty()
+	for _, f := range served.byHost[host] {
+		if hasSameSource(f) {
+			return f
+		}
+	}
+	// The default certificate is also served for hosts that no crt-list line names.
+	if f := served.defaultCert; f != nil && hasSameSource(f) && suits(f.pair(), host) {
+		return f
+	}
+	return nil
+}
+
+// hasDefaultOfOtherSecret reports whether a host has a crt-list line for a default certificate that is not from secret.
+func (s Served) hasDefaultOfOtherSecret(host string, secret *secrets.Secret) bool {
+	return slices.ContainsFunc(s.orEmpty().byHost[host], func(f *certificateFile) bool {
+		return f.isDefault && f.hasPair() && f.pair().SecretID != secret.ID
+	})
+}
+
+// fileSuffix distinguishes the files of a Secret while several of its certificates are served.
+func fileSuffix(content []byte) string { return "_" + model.Digest(string(content)) + ".pem" }
+
+// Equal reports whether both values have the same certificates for the same names.
+func (s Served) Equal(other Served) bool {
+	a := s.orEmpty()
+	b := other.orEmpty()
+	return a.defaultCert.equal(b.defaultCert) && maps.EqualFunc(a.byHost, b.byHost, sameFiles)
+}
+
+func sameFiles(a, b []*certificateFile) bool {
+	if len(a) != len(b) {
+		return false
+	}
+	for _, f := range a {
+		if !slices.ContainsFunc(b, f.equal) {
+			return false
+		}
+	}
+	return true
+}
+
+func (s Served) orEmpty() servedCertificates {
+	if s.servedCertificates == nil {
+		return servedCertificates{}
+	}
+	return *s.servedCertificates
+}
+
+func (f *certificateFile) hasPair() bool { return f != nil && f.pair() != nil }
+
+func (f *certificateFile) equal(other *certificateFile) bool {
+	if !f.hasPair() || !other.hasPair() {
+		return f == other
+	}
+	return f.isDefault == other.isDefault && f.suffixed() == other.suffixed() && bytes.Equal(f.pair().PEM, other.pair().PEM)
+}

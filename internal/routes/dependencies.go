@@ -1,0 +1,123 @@
+package routes
+
+import (
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/routes/lookup"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
+)
+
+// MissingEntries returns, by the name of a list in the options, the entries that the operator would have to add for the
+// Ingresses of a namespace, or of all namespaces if it is empty.
+func (r *Result) MissingEntries(namespace string) map[string][]string {
+	missing := map[string][]string{}
+	addIf := func(condition bool, option, entry string) {
+		if condition {
+			missing[option] = append(missing[option], entry)
+		}
+	}
+
+	options := r.objects.Options
+	for _, i := range r.objects.Ingresses {
+		if namespace != "" && i.Namespace != namespace {
+			continue
+		}
+		for c := range i.Drafts {
+			isRefused := c.Host != "" && !r.objects.Hosts.MayUse(i.Namespace, c.Host)
+			addIf(isRefused && c.Host == model.AnyHost, "hostlessNamespaces", i.Namespace)
+			addIf(isRefused && c.Host != model.AnyHost, "sharedHosts", c.Host)
+			addIf(c.Traffic.ClusterIP && !options.ServiceUpstreamNamespaces.Has(i.Namespace), "serviceUpstreamNamespaces", i.Namespace)
+			if s := r.objects.Services.Get(c.Target()); s != nil {
+				addIf(s.Spec.Type == corev1.ServiceTypeExternalName && !options.ExternalNames.Namespaces.Has(i.Namespace), "externalNames.namespaces", i.Namespace)
+			}
+		}
+
+		if a := i.Client; a != nil {
+			addIf(a.CA.Name != "" && !options.MayUseCA(i.Namespace, a.CA), "sharedClientCAs", a.CA.Namespace+"/"+a.CA.Name)
+		}
+		if a := i.Auth; a != nil {
+			addIf(a.Passwords.Name != "" && !options.MayUsePasswords(i.Namespace, a.Passwords), "sharedAuthSecrets", a.Passwords.Namespace+"/"+a.Passwords.Name)
+		}
+		for _, entry := range lookup.MissingAuthURLs(r.objects, i) {
+			addIf(true, "authURLs", entry)
+		}
+	}
+
+	for option, entries := range missing {
+		missing[option] = sets.List(sets.New(entries...))
+	}
+	return missing
+}
+
+// Dependency is one use of a Service or a Secret.
+type Dependency struct {
+	model.Object
+	// Ingress is empty if the options name the object.
+	Ingress model.Object
+	// Port is set for a Service, Hosts for a certificate, and PasswordFormat for passwords.
+	Port           networkingv1.ServiceBackendPort
+	Hosts          []string
+	PasswordFormat string
+}
+
+func passwordsOf(ingress model.Object, a *parse.Auth) Dependency {
+	d := Dependency{Ingress: ingress, Object: a.Passwords, PasswordFormat: "auth-file"}
+	if a.PasswordsByKey {
+		d.PasswordFormat = "auth-map"
+	}
+	return d
+}
+
+// Dependencies returns the Services and Secrets that a decision about the Ingresses may read.
+func Dependencies(ingresses []*networkingv1.Ingress, options *parse.Options) []Dependency {
+	to := options.DefaultBackend
+	out := []Dependency{{Object: options.DefaultCertificate}, {Object: model.Object{Kind: "Service", Namespace: to.Namespace, Name: to.Service}, Port: to.Backend().Port}}
+	if a := options.Defaults.Auth; a != nil {
+		out = append(out, passwordsOf(model.Object{}, a))
+		if service := options.Defaults.AuthService(); service.Name != "" {
+			out = append(out, Dependency{Object: service, Port: a.URL.Backend(service).Port})
+		}
+	}
+	for _, source := range ingresses {
+		i := parse.NewIngress(source, options)
+		for c := range i.Drafts {
+			if c.To != nil {
+				out = append(out, Dependency{Ingress: i.Object, Object: c.Target(), Port: c.To.Port})
+			}
+		}
+
+		// Standby is the Service of the default-backend annotation. Requests go to its first port, whatever the number,
+		// so 80 is only a placeholder.
+		out = append(out, Dependency{Ingress: i.Object, Object: i.Sibling("Service", i.Standby), Port: networkingv1.ServiceBackendPort{Number: 80}})
+
+		for _, entry := range i.TLS {
+			d := Dependency{Ingress: i.Object, Object: i.Sibling("Secret", entry.Secret)}
+			for _, name := range entry.Names {
+				d.Hosts = append(d.Hosts, name.Host)
+			}
+			out = append(out, d)
+		}
+
+		if a := i.Auth; a != nil && a.URL != nil {
+			if service, ok := a.URL.Service(i.Namespace, options); ok {
+				out = append(out, Dependency{Ingress: i.Object, Object: service, Port: a.URL.Backend(service).Port})
+			}
+		}
+
+		if a := i.Auth; a != nil && options.MayUsePasswords(i.Namespace, a.Passwords) {
+			out = append(out, passwordsOf(i.Object, a))
+		}
+
+		if a := i.Client; a != nil && options.MayUseCA(i.Namespace, a.CA) {
+			out = append(out, Dependency{Ingress: i.Object, Object: a.CA})
+		}
+	}
+
+	// This also drops the references that are not set, because their names are empty.
+	return slices.DeleteFunc(out, func(d Dependency) bool { return !parse.IsValidName(d.Object) })
+}

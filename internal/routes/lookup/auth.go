@@ -1,0 +1,90 @@
+package lookup
+
+import (
+	"errors"
+
+	"github.com/holdfast-project/holdfast/internal/routes/admit"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
+	"github.com/holdfast-project/holdfast/internal/routes/rows"
+	"github.com/holdfast-project/holdfast/internal/routes/secrets"
+	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
+)
+
+// authentication is the resolved policy of one Ingress, with the backends of its targets.
+type authentication struct {
+	model.Authentication
+	backends []*model.Backend
+}
+
+type passwordKey struct {
+	secret *secrets.Secret
+	byKey  bool // the Secret's keys are the user names
+}
+
+// authentication looks up the password file and the authentication servers of an Ingress. It fills in copies of Basic
+// and External, because the parsed Ingress is cached.
+func (r *resolver) authentication(i *admit.Ingress) (_ *authentication, err error) {
+	if i.Auth.Err != nil {
+		return nil, i.Auth.Err
+	}
+	a := &authentication{Authentication: i.Auth.Authentication}
+	if basic := a.Policy.Basic; basic != nil {
+		a.Policy.Basic = new(*basic)
+		a.Policy.Basic.File, err = r.passwordFile(i)
+		if err != nil {
+			return nil, parse.PasswordsError(err)
+		}
+	}
+
+	if external := a.Policy.External; external != nil {
+		finder := targetFinder{resolver: r, ingress: i, url: i.Auth.URL}
+		a.Policy.External = new(*external)
+		a.Policy.External.Targets, err = finder.targets()
+		if err != nil {
+			return nil, parse.AuthURLError(err)
+		}
+		a.backends = finder.backends
+	}
+
+	if len(a.Policy.Encode()) > rows.MaxSettingBytes {
+		return nil, errors.New("the auth-* annotations are too long together; shorten them, or move hosts to another Ingress")
+	}
+	return a, nil
+}
+
+// applyAuthentication makes a route require the authentication a, which may be nil.
+// It exempts a declared ACME challenge, which cert-manager can add to any Ingress. ingress-nginx does too.
+func (r *resolver) applyAuthentication(route *model.Route, a *authentication) {
+	isChallenge := route.ServesChallenges() && route.Path.Value != urlpath.ACME+"/"
+	if a == nil || isChallenge {
+		return
+	}
+	route.Access.Authentication = &a.Authentication
+	r.out.AuthBackends = append(r.out.AuthBackends, a.backends...)
+	a.backends = nil // the other routes of the Ingress need not add them again
+}
+
+// passwordFile adds the file for the Ingress's password Secret to the output, and returns its path.
+func (r *resolver) passwordFile(i *admit.Ingress) (string, error) {
+	if !r.Options.MayUsePasswords(i.Namespace, i.Auth.Passwords) {
+		return "", errors.New("expected the name of a Secret in the namespace of the Ingress; copy the Secret, or ask the operator to add it to sharedAuthSecrets")
+	}
+
+	secret, err := r.secret(i.Auth.Passwords)
+	if err != nil {
+		return "", err
+	}
+	key := passwordKey{secret, i.Auth.PasswordsByKey}
+	file, err := r.passwordCache.get(key, func() (secrets.Passwords, error) { return secret.Passwords(key.byKey) })
+	if err != nil {
+		return "", err
+	}
+	if file.Skipped > 0 {
+		r.problems.Report(i.At(parse.AnnotationsField), model.ReasonAnnotationNotApplied,
+			"%d of the users in %s cannot sign in, because their hashes are unsupported; %s", file.Skipped, secret.Object, secrets.HashAdvice)
+	}
+
+	r.out.PasswordFiles[file.Path] = file.Content
+	return file.Path, nil
+}

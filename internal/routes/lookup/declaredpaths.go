@@ -1,0 +1,147 @@
+package lookup
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
+)
+
+// An auth-url such as https://$host/oauth2/auth leads to the Service that an Ingress has for that path. The routes do not
+// exist yet when the URL is resolved, so this file predicts the match from the paths that the Ingresses declare.
+
+// declaredPaths are the paths that the Ingresses of one namespace declare for one host.
+type declaredPaths struct {
+	// literal has the paths, read as plain text and not as regular expressions. The host in its keys is empty.
+	literal map[model.Key]declaredPath
+	// isIncomplete is true if literal lacks a path, such as /(a|b), that is invalid as plain text.
+	isIncomplete bool
+	// mayUseExpressions is false only if every path is certain to be served as plain text.
+	mayUseExpressions bool
+}
+
+// declaredPath is a path with the state of its Ingress revision. Draft is nil if there is no such path.
+type declaredPath struct {
+	*parse.Draft
+	revisionState
+}
+
+// revisionState says whether a revision of an Ingress is served, and whether it is closed or withdrawn.
+type revisionState struct{ served, closed bool }
+
+// variableSpellings gives one spelling to each variable that match looks for.
+var variableSpellings = strings.NewReplacer(
+	"${request_uri}", "$request_uri", "${is_args}", "$is_args", "${args}", "$args", "$query_string", "$args", "${query_string}", "$args",
+)
+
+// match returns the path that a request would be routed by. It returns no path if that is uncertain: a variable may
+// select the path, or a prefix may match within a segment, as /auth may match /authorize.
+func (p declaredPaths) match(u *parse.AuthURL) declaredPath {
+	withoutQuery := strings.TrimSuffix(variableSpellings.Replace(u.Path), "$is_args$args")
+	path, rest, hasVariable := strings.Cut(withoutQuery, "$")
+	if strings.HasPrefix(rest, "request_uri") {
+		// Its value starts with a slash. Longer paths are ignored, so that a client cannot choose the server.
+		path += "/"
+	} else if hasVariable && p.variableMaySelectPath(path) {
+		return declaredPath{}
+	}
+	if found, ok := p.literal[model.Key{Kind: model.Exact, Value: path}]; ok && !hasVariable {
+		return found
+	}
+	for end := len(path); end > 1; end-- {
+		prefix := path[:end] + "/"
+		declared, ok := p.literal[model.Key{Kind: model.Segments, Value: prefix}]
+		if !ok {
+			continue
+		}
+		if end == len(path) || path[end] == '/' {
+			return declared
+		}
+		if p.widens(declared.Literal.Widening) {
+			return declaredPath{}
+		}
+	}
+	return p.literal[model.Key{Kind: model.Segments, Value: "/"}]
+}
+
+// variableMaySelectPath reports whether a declared path matches only some values of a variable that follows start.
+// For /auth/$host, that is true of /auth/example.org, but not of the prefix /auth.
+func (p declaredPaths) variableMaySelectPath(start string) bool {
+	matchesAllValues := model.Key{Kind: model.Segments, Value: start}
+	for key := range p.literal {
+		if key != matchesAllValues && strings.HasPrefix(key.Value, start) {
+			return true
+		}
+	}
+	return false
+}
+
+// widens reports whether a prefix such as /auth also matches /authorize on this host.
+func (p *declaredPaths) widens(mode model.Widening) bool {
+	if mode == model.WidenBesideExpressions {
+		return p.mayUseExpressions
+	}
+	return mode == model.WidenAlways
+}
+
+// isCatchAll reports whether the path is the prefix "/".
+func (p declaredPath) isCatchAll() bool {
+	return p.Draft != nil && p.Literal.Kind == model.Segments && p.Literal.Value == "/"
+}
+
+// isDirect reports whether the path exists and is open, and does not redirect, rewrite or authenticate its requests.
+func (p declaredPath) isDirect() bool { return p.Draft != nil && !p.closed && !p.Indirect }
+
+// declaredPathsOf returns the paths of a namespace by host. Those of pending revisions are included, so that a shorter
+// path is not mistaken for an authentication server that is not served yet.
+func (r *resolver) declaredPathsOf(namespace string) map[string]*declaredPaths {
+	if hosts, known := r.declared[namespace]; known {
+		return hosts
+	}
+	hosts := map[string]*declaredPaths{}
+	r.declared[namespace] = hosts
+	var edits []*parse.Declaration
+	for _, i := range r.Ingresses {
+		if i.Namespace != namespace {
+			continue
+		}
+		addDeclaredPaths(hosts, i.Declaration, revisionState{served: i.Served, closed: i.Closed || i.Withdrawn})
+		if i.Served && i.Pending != nil {
+			edits = append(edits, i.Pending)
+		}
+	}
+
+	for _, edit := range edits {
+		addDeclaredPaths(hosts, edit, revisionState{served: false})
+	}
+	return hosts
+}
+
+// declaredPathsOn is declaredPathsOf for one host. It never returns nil.
+func (r *resolver) declaredPathsOn(namespace, host string) *declaredPaths {
+	return cmp.Or(r.declaredPathsOf(namespace)[host], &declaredPaths{})
+}
+
+// addDeclaredPaths adds the paths of a revision to hosts. If a path is declared twice, the first one stays.
+func addDeclaredPaths(hosts map[string]*declaredPaths, revision *parse.Declaration, state revisionState) {
+	for c := range revision.Drafts {
+		if !c.Listed { // not an element of http.paths
+			continue
+		}
+		if hosts[c.Host] == nil {
+			hosts[c.Host] = &declaredPaths{literal: map[model.Key]declaredPath{}}
+		}
+		paths := hosts[c.Host]
+		isPlainText := c.Literal.Kind != ""
+		if !isPlainText {
+			paths.isIncomplete = true
+		}
+		if !isPlainText || c.Path.Kind == model.Expression || c.Err != nil {
+			paths.mayUseExpressions = true
+		}
+		if key := (model.Key{Kind: c.Literal.Kind, Value: c.Literal.Value}); paths.literal[key].Draft == nil {
+			paths.literal[key] = declaredPath{Draft: c, revisionState: state}
+		}
+	}
+}

@@ -1,0 +1,81 @@
+// Package model describes what a fleet serves and who may reach it. It is plain data that prints as JSON or YAML,
+// and holds no private key and no password hash. Header values and URLs from annotations can be credentials.
+// Package routes lists the stages that fill it.
+package model
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+)
+
+// AnyHost stands for all hosts without an owner.
+const AnyHost = "*"
+
+// Fleet is the routing of one fleet.
+type Fleet struct {
+	// Sites are sorted by host. A request goes to the site with its name, or else to its wildcard, or else to AnyHost.
+	Sites []*Site
+	// AuthBackends are the Service ports of authentication servers.
+	AuthBackends []*Backend `json:",omitempty"`
+	// ClientPolicies are the enforced policies for client certificates, oldest first.
+	ClientPolicies []*ClientPolicy `json:"-"`
+	// TrustedProxies may name the client in X-Forwarded-For.
+	TrustedProxies []netip.Prefix `json:",omitempty"`
+	Defaults       Defaults       `json:"-"`
+	Outcomes       []Outcome
+}
+
+// Site is a host name or a single-label wildcard.
+type Site struct {
+	Host string
+	// Owner is a namespace. Others can have routes only if the site is Shared or AnyHost.
+	Owner  string `json:",omitempty"`
+	Shared bool   `json:",omitempty"`
+	// TLS is nil unless the owner asks for TLS.
+	TLS *TLS `json:",omitempty"`
+	// Routes are sorted by precedence once package protect has run.
+	Routes           []*Route          `json:",omitempty"`
+	ProtectedTargets []ProtectedTarget `json:",omitempty"`
+	// Snippets has the routes of snippets until package protect moves them to Routes.
+	Snippets []*Route `json:"-"`
+}
+
+// WithSnippets returns Routes and Snippets. The result must not be modified.
+func (s *Site) WithSnippets() []*Route { return append(slices.Clip(s.Routes), s.Snippets...) }
+
+// HasExpressions reports whether a declared path is a regular expression.
+func (s *Site) HasExpressions() bool {
+	return slices.ContainsFunc(s.Routes, func(r *Route) bool { return r.Path.Kind == Expression && r.Path.Snippet == nil })
+}
+
+// TLS names the Secrets whose certificates a site presents. There may be none.
+type TLS struct{ Secrets []Object }
+
+// ProtectedTarget is a path prefix of a Service that one Ingress protects, and that other Ingresses must not expose through
+// a rewrite. For example, if /admin is protected, a rewrite of /public/(.*) to /$1 must not serve /public/admin. A rewrite
+// to /admin/$1 is allowed: its fixed part covers the whole prefix, so its author chose that path, and not the client.
+type ProtectedTarget struct {
+	Service, Ingress Object
+	Prefix           string
+}
+
+// Site returns the site with exactly this host, or nil.
+func (f *Fleet) Site(host string) *Site {
+	at, found := slices.BinarySearchFunc(f.Sites, host, func(s *Site, host string) int { return strings.Compare(s.Host, host) })
+	if !found {
+		return nil
+	}
+	return f.Sites[at]
+}
+
+// Routes yields the routes of all sites.
+func (f *Fleet) Routes(yield func(*Route) bool) {
+	for _, site := range f.Sites {
+		for _, r := range site.Routes {
+			if !yield(r) {
+				return
+			}
+		}
+	}
+}

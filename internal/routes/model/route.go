@@ -1,0 +1,245 @@
+package model
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/endpoints"
+	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
+)
+
+// Route says what happens to the requests for one path of a site. The values behind its pointers are shared, and
+// must not be modified.
+type Route struct {
+	From    Origin
+	Host    string `json:"-"`
+	Path    Path
+	Access  Access  `json:",omitzero"`
+	Traffic Traffic `json:",omitzero"`
+	Action  Action
+	// HasSnippets is true if a snippet's directives apply to the path. It is also set for an ACME challenge, which skips them.
+	HasSnippets bool `json:"-"`
+	// Rank is the position of the route's Ingress among all Ingresses, oldest first. Sequence orders the routes of one Ingress.
+	// Rank is -1 for a route without an Ingress, such as the operator's default backend.
+	Rank, Sequence int `json:"-"`
+}
+
+// ByAge orders routes by Rank and Sequence.
+func ByAge(a, b *Route) int { return cmp.Or(a.Rank-b.Rank, a.Sequence-b.Sequence) }
+
+// Key is equal for routes that compete for the same requests.
+type Key struct {
+	Host  string
+	Kind  PathKind
+	Value string
+}
+
+// Key returns the key of the route.
+func (r *Route) Key() Key {
+	if r.Path.Kind == Expression {
+		return Key{r.Host, Expression, r.Path.Expression.Pattern}
+	}
+	return Key{r.Host, r.Path.Kind, r.Path.Value}
+}
+
+// IsClosed reports whether all requests are refused.
+func (r *Route) IsClosed() bool { return r.Action.Kind == Close }
+
+// Service returns the Service that gets the requests, or the zero value.
+func (r *Route) Service() Object {
+	if r.Action.Kind != Forward {
+		return Object{}
+	}
+	return r.Action.Backend.Service
+}
+
+// ServesChallenges reports whether the path is literal and below urlpath.ACME.
+func (r *Route) ServesChallenges() bool {
+	return r.Path.Kind != Expression && urlpath.InACME(r.Path.Value)
+}
+
+// Challenge returns the request path of the ACME challenge that p names, or "". If p is a prefix, it also matches other
+// paths.
+func (p Path) Challenge() string {
+	path := p.Value
+	if p.Kind == Segments {
+		path = strings.TrimSuffix(path, "/")
+	}
+	if p.Kind == Expression || !urlpath.IsChallenge(path) {
+		return ""
+	}
+	return path
+}
+
+// OwnLocation returns the route's redirect if that can differ between the routes of one Ingress, and otherwise nil.
+func (r *Route) OwnLocation() *Location {
+	if r.Path.Kind == Expression || urlpath.InACME(r.Path.Value) {
+		return r.Action.Location
+	}
+	return r.Action.AppRoot
+}
+
+// PathKind says how a Path is matched.
+type PathKind string
+
+// The kinds of paths. The value of Segments ends with a slash: /app/ matches /app and /app/x. That of StringPrefix does
+// not: /app also matches /apple. Expression is a regular expression. Fallback matches the requests that no other route
+// of the site does.
+const (
+	Exact        PathKind = "Exact"
+	Segments     PathKind = "Segments"
+	StringPrefix PathKind = "StringPrefix"
+	Expression   PathKind = "Expression"
+	Fallback     PathKind = "Fallback"
+)
+
+// Path selects requests.
+type Path struct {
+	Kind PathKind
+	// Value is canonical. For an expression, it is a prefix of all matches.
+	Value string
+	// Declared is the path as its author wrote it.
+	Declared   string              `json:"-"`
+	Expression *urlpath.Expression `json:",omitempty"`
+	// Widening says when a Segments path that was declared as /app should match /apple too. Widened is true if it does.
+	Widening Widening `json:"-"`
+	Widened  bool     `json:",omitempty"`
+	// Unscanned marks a closed path that is left out of the map of regular expressions, which HAProxy scans row by row.
+	// That map sees decoded paths, so it needs no row for /%40 as another spelling of a protected /@.
+	Unscanned bool `json:",omitempty"`
+	// Shadow marks a closed path that is only in the map of regular expressions. It stands in for a protected expression
+	// that is not served.
+	Shadow bool `json:",omitempty"`
+	// Snippet is set for an expression that stands for a directive. It does not change how the site's paths are matched.
+	Snippet *Snippet `json:",omitempty"`
+}
+
+// Snippet describes an nginx directive from a snippet annotation: location, return or rewrite.
+type Snippet struct {
+	// Declared is the directive's pattern as its author wrote it, such as "= /health" for a location or "^/old" for a rewrite.
+	// It is empty for a return outside a location.
+	Declared string `json:",omitempty"`
+	// WholeHost is true for a server-snippet. Other directives take requests only from the route with the same origin.
+	WholeHost bool `json:",omitempty"`
+	// Refuses is true if the directive responds with an error status.
+	Refuses bool `json:",omitempty"`
+	// Literal is true for a location with a plain path, or with an expression such as ^/metrics that only spells one out.
+	Literal bool `json:",omitempty"`
+	// PrefixBytes is the length of the path of a prefix location. It is 0 for all other directives.
+	PrefixBytes int `json:",omitempty"`
+}
+
+// Prefix returns the path that matches everything that starts with a canonical value.
+func Prefix(value string) Path {
+	if strings.HasSuffix(value, "/") {
+		return Path{Kind: Segments, Value: value}
+	}
+	return Path{Kind: StringPrefix, Value: value}
+}
+
+// Start returns a decoded, lower-case prefix of all matching paths. Append a slash to a request path before comparing
+// it: for example, the request /app belongs to the start /app/.
+func (p Path) Start() string {
+	switch p.Kind {
+	case Expression:
+		return p.Expression.Prefix
+	case Exact:
+		return urlpath.CleanPrefix(urlpath.Decode(p.Value) + "/")
+	}
+
+	return urlpath.Lower(urlpath.Decode(p.Value))
+}
+
+// Widening says when ingress-nginx reads a path as a string prefix.
+type Widening uint8
+
+// A larger Widening applies in more cases. WidenBesideExpressions applies only on a site that has regular expressions.
+const (
+	WidenNever Widening = iota
+	WidenBesideExpressions
+	WidenAlways
+)
+
+// ActionKind says who responds to a request.
+type ActionKind string
+
+// The kinds of actions. Respond sends Action.Text, and Close responds with 403.
+const (
+	Forward  ActionKind = "Forward"
+	Redirect ActionKind = "Redirect"
+	Respond  ActionKind = "Respond"
+	Close    ActionKind = "Close"
+)
+
+// Action is what happens to a request that Access admits.
+type Action struct {
+	Kind ActionKind
+	// Status is the response of a route that is closed although nothing is wrong: by a snippet, or because it would lead
+	// around a protection. Other closed routes respond with 403.
+	Status int `json:",omitempty"`
+	// Suspended marks a route that is closed only until its protections can be enforced, for example until its password
+	// Secret exists. Revision is the Access.Revision with which it will then be served.
+	Suspended bool   `json:"-"`
+	Revision  string `json:"-"`
+	// Backend may be nil for a closed route, which never uses it.
+	Backend *Backend `json:",omitempty"`
+	// Splits has at most one canary and one standby, and only for the kind Forward.
+	Splits []Split `json:",omitempty"`
+	// IsSplit marks the copy of a route from which the backend of a split is derived.
+	IsSplit bool `json:"-"`
+	// ExternalName is the DNS name or address in a Service of that type.
+	ExternalName string `json:",omitempty"`
+	// AppRoot takes precedence over Location, and over all expressions of the site.
+	Location, AppRoot *Location `json:",omitempty"`
+	// Text is the body of a response with the status 200. It may be empty.
+	Text *string `json:",omitempty"`
+	// ToHost redirects to the same URL on this host, which is the route's with "www." added or removed.
+	ToHost string `json:",omitempty"`
+}
+
+// Location is the target of a redirect: Start, and then each of Parts. HAProxy only concatenates them, so nothing
+// that a client sends is ever expanded.
+type Location struct {
+	Code  int
+	Start string
+	Parts []LocationPart `json:",omitempty"`
+	// Rewritten appends the result of Traffic.Rewrite. Authentication then applies first.
+	Rewritten bool `json:",omitempty"`
+}
+
+// LocationPart is one of LocationVariables and the text that follows it.
+type LocationPart struct{ Variable, Text string }
+
+// LocationVariables are the nginx variables that a redirect can use, in the order in which the Ingress library expands them.
+var LocationVariables = []string{"scheme", "host", "http_host", "request_uri", "uri", "is_args", "args"}
+
+// Backend is an HAProxy backend for one port of a Service with one profile and protocol. The backends
+// for closed routes and for redirects have no Service.
+type Backend struct {
+	Name    string
+	Service Object
+	// Profile is the defaults section of the Ingress library that the backend inherits from, if it needs one.
+	Profile string
+	// Options replace the profiles "closed" and "tls" in a template that has no profiles.
+	Options []string
+	// Reference is the value for the key "service" of the template function "backend".
+	Reference Reference
+	// ServerOptions are the HAProxy keywords that select the protocol for all servers.
+	ServerOptions []string
+}
+
+// Reference says where a backend's servers come from. The zero value stands for no servers.
+type Reference struct {
+	// Key is the Service port whose endpoints are the servers. Problems with them are reported on Subject.
+	Key     endpoints.Key
+	Subject Object
+	// External replaces Key for a Service of type ExternalName.
+	External []plan.Server
+}
+
+// NamesPort reports whether Key is set.
+func (r Reference) NamesPort() bool { return r.Key != endpoints.Key{} }
+
+// MarshalText returns the name, which identifies the Service port, the profile and the protocol.
+func (b Backend) MarshalText() ([]byte, error) { return []byte(b.Name), nil }

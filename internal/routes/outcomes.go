@@ -1,0 +1,96 @@
+package routes
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/holdfast-project/holdfast/internal/routes/admit"
+	"github.com/holdfast-project/holdfast/internal/routes/certificates"
+	"github.com/holdfast-project/holdfast/internal/routes/lookup"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+)
+
+// outcomes returns an outcome for each path and TLS name of the served Ingresses, and for each other field with problems.
+// It moves each problem out of problems and into its outcome.
+func outcomes(f *model.Fleet, ingresses []*admit.Ingress, tls *certificates.Listener, problems model.Problems) []model.Outcome {
+	routes := make(map[model.Key]*model.Route, len(ingresses))
+	for r := range f.Routes {
+		if !r.Path.Shadow {
+			routes[r.Key()] = r
+		}
+	}
+
+	out := make([]model.Outcome, 0, len(routes)+len(tls.Secure))
+	for _, i := range ingresses {
+		if i.Served {
+			out = appendDeclared(out, i, f, routes, problems)
+		}
+
+		out = append(out, problems.TakeRest(i.Origin)...)
+	}
+
+	// The remaining problems belong to objects that are not in ingresses. Sorting makes the result deterministic.
+	for _, o := range slices.SortedFunc(maps.Keys(problems), model.Object.Compare) {
+		out = append(out, problems.TakeRest(model.Origin{Object: o})...)
+	}
+	return out
+}
+
+// appendDeclared appends the outcomes for the paths and TLS names of one Ingress. routes has the winner of each path.
+func appendDeclared(out []model.Outcome, i *admit.Ingress, f *model.Fleet, routes map[model.Key]*model.Route, problems model.Problems) []model.Outcome {
+	ownedByOtherNamespace := func(host string) bool {
+		site := f.Site(host)
+		if site == nil || site.Shared {
+			return false
+		}
+		return site.Owner != "" && site.Owner != i.Namespace
+	}
+
+	for c := range i.Drafts {
+		state := model.Served
+		r := routes[c.Key()]
+		lostToOtherIngress := r != nil && r.Rank != i.Rank
+		switch {
+		case c.Err != nil:
+			state = model.Closed
+		case r == nil && ownedByOtherNamespace(c.Host), lostToOtherIngress:
+			state = model.Taken
+		case r == nil, r.IsClosed():
+			state = model.Closed
+		}
+
+		out = append(out, problems.Take(c.From, state))
+	}
+
+	for _, entry := range i.TLS {
+		// The problems of the Secret concern all of its names. They are reported once, and each name inherits their state.
+		secret := problems.Take(entry.From, model.Served)
+		if len(secret.Problems) > 0 {
+			out = append(out, secret)
+		}
+		for _, name := range entry.Names {
+			outcome := problems.Take(name.From, secret.State)
+			// A name on another namespace's host counts as taken only if a problem was reported for that name.
+			if len(outcome.Problems) > 0 && ownedByOtherNamespace(name.Host) {
+				outcome.State = model.Taken
+			}
+			out = append(out, outcome)
+		}
+	}
+
+	return out
+}
+
+// canaryOutcomes returns an outcome for each path of a canary Ingress.
+func canaryOutcomes(paths []lookup.CanaryPath, problems model.Problems) (out []model.Outcome) {
+	for _, c := range paths {
+		state := model.Closed
+		if slices.ContainsFunc(c.Main, func(r *model.Route) bool { return !r.IsClosed() }) {
+			state = model.Served
+		} else if len(c.Main) > 0 {
+			problems.Report(c.From, model.ReasonCanaryIgnored, "host %s, path %s: the path of the main Ingress is closed; see its events", c.Host, model.Quote(c.Path.Declared))
+		}
+		out = append(out, problems.Take(c.From, state))
+	}
+	return out
+}

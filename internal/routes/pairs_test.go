@@ -1,0 +1,109 @@
+package routes
+
+import (
+	"flag"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/yaml"
+
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
+	"github.com/holdfast-project/holdfast/internal/routes/secrets"
+	testcerts "github.com/holdfast-project/holdfast/test/framework/certificates"
+)
+
+var update = flag.Bool("update", false, "rewrite testdata/*.out.yaml")
+
+// TestPairs compares the model and the rows for each testdata/NAME.in.yaml with NAME.out.yaml.
+//
+// An input has Ingresses, Services, Secrets, and a document of the kind Options. The label "state" can be waiting or
+// held. A Secret with the label "certificate" gets a key pair for that host, and a CA.
+func TestPairs(t *testing.T) {
+	inputs, _ := filepath.Glob("testdata/*.in.yaml") // the pattern is well-formed
+	for _, input := range inputs {
+		name := strings.TrimSuffix(input, ".in.yaml")
+		t.Run(filepath.Base(name), func(t *testing.T) {
+			in, options := readInput(t, input)
+			result := decide(t, in, options)
+			got, err := yaml.Marshal(result.Fleet)
+			if err != nil {
+				t.Fatal(err)
+			}
+			for _, name := range []string{"string-prefix", "settings"} {
+				if rows, _ := result.Map(name); rows != "" {
+					rows = regexp.MustCompile(`client-cert \w+`).ReplaceAllString(rows, "client-cert CA")
+					got = append(got, name+".map: |\n  "+strings.ReplaceAll(rows, "\n", "\n  ")+"\n"...)
+				}
+			}
+
+			// The last two start a PEM block and a secret file in base64.
+			if leak := regexp.MustCompile(`PRIVATE KEY|apr1|LS0tLS1|I3NlY3JldC1pZ`).Find(got); leak != nil {
+				t.Fatalf("the model prints secret content: %s", leak)
+			}
+			if *update {
+				if err := os.WriteFile(name+".out.yaml", got, 0o644); err != nil {
+					t.Fatal(err)
+				}
+			}
+
+			want, err := os.ReadFile(name + ".out.yaml")
+			if diff := cmp.Diff(string(want), string(got)); diff != "" {
+				t.Errorf("run with -update to accept (-want +got), %v:\n%s", err, diff)
+			}
+		})
+	}
+}
+
+func readInput(t *testing.T, file string) (in *Input, options parse.Options) {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	in = &Input{Now: time.Date(2026, 6, 1, 0, 0, 0, 0, time.UTC)}
+	for at, document := range strings.Split(string(text), "\n---\n") {
+		meta := decode[metav1.PartialObjectMetadata](t, document)
+		group := map[string]*Objects{"": &in.Objects, "waiting": &in.Waiting, "held": &in.Held}[meta.Labels["state"]]
+		switch meta.Kind {
+		case "Options":
+			options = *decode[parse.Options](t, document)
+		case "Ingress":
+			i := decode[networkingv1.Ingress](t, document)
+			i.CreationTimestamp = metav1.Unix(int64(at), 0)
+			i.Spec.IngressClassName = new("holdfast")
+			group.Ingresses = append(group.Ingresses, i)
+		case "Service":
+			group.Services = append(group.Services, decode[corev1.Service](t, document))
+		case "Secret":
+			s := decode[corev1.Secret](t, document)
+			s.Data = map[string][]byte{}
+			for key, value := range s.StringData {
+				s.Data[key] = []byte(value)
+			}
+			if host := s.Labels["certificate"]; host != "" {
+				s.Data["tls.crt"], s.Data["tls.key"] = keyPair(t, 2027, host, host)
+				s.Data["ca.crt"] = testcerts.NewAuthority(t, "root").PEM
+			}
+
+			group.Secrets = append(group.Secrets, secrets.Parse(s))
+		default:
+			t.Fatalf("document %d has the unknown kind %q", at, meta.Kind)
+		}
+	}
+
+	return in, options
+}
+
+func decode[T any](t *testing.T, document string) (out *T) {
+	if err := yaml.Unmarshal([]byte(document), &out); err != nil {
+		t.Fatal(err)
+	}
+	return out
+}

@@ -1,0 +1,196 @@
+package parse
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
+)
+
+// maxListedKeys keeps a message within the size limit of an event.
+const maxListedKeys = 8
+
+// annotations is the classified annotations of one Ingress or Service. settings has the values of the implemented ones.
+// The lists have the others, which cause one of three results:
+//
+//	List                           Routes   Reported as
+//	ignored, undefined             served   AnnotationIgnored
+//	noticeable, waived, overruled  served   AnnotationNotApplied
+//	unsupported, invalid           closed   AnnotationUnsupported, AnnotationInvalid
+type annotations struct {
+	settings
+	// ignored has the keys whose absence no application notices, such as proxy-buffering.
+	ignored []string
+	// undefined has the keys that are meant for ingress-nginx, but that it does not know either, such as proxy-timeout.
+	undefined []string
+	// noticeable has the keys whose absence changes the traffic but exposes nothing, such as mirror-target.
+	noticeable []string
+	// waived has the keys that the owner has listed in AnnotationWaiver, to be served without them.
+	waived []string
+	// unsupported has the keys whose absence could expose the application, such as modsecurity-snippet.
+	unsupported []string
+	// overruled has the annotations that a default of the fleet replaces. Unlike the lists above, it is not sorted.
+	overruled []string
+	// invalid has an error for each implemented annotation with an invalid value.
+	invalid []error
+	// invalidForHost is true if other controllers apply one of the invalid annotations to the whole host.
+	invalidForHost bool
+	// accessDigest covers the annotations that can deny requests. It is empty if there are none.
+	accessDigest string
+}
+
+// parseServiceAnnotations classifies the annotations of a Service. None of them is implemented there, so a protection
+// counts as unsupported.
+func parseServiceAnnotations(s *corev1.Service) annotations {
+	return parseAnnotations(s.Annotations, nil)
+}
+
+// parseAnnotations classifies the annotations of the Ingress i. Only parseServiceAnnotations passes nil.
+//
+// A key that is meant for an ingress controller gets the first class that fits:
+//  1. undefined. A misspelled protection, such as auth-ur, qualifies only if it is waived. Otherwise it is unsupported.
+//  2. waived. This precedes the rest, so that a waiver turns off both unsupported and implemented annotations.
+//  3. unsupported. This includes all keys that annotationTable lacks, so group is not nil in the later cases.
+//  4. noticeable, unless its value is harmless.
+//  5. ignored, if it is not implemented or is on a Service.
+//  6. implemented. Its value is parsed, and may turn out to be invalid.
+func parseAnnotations(all map[string]string, i *networkingv1.Ingress) (a annotations) {
+	if len(all) == 0 {
+		return a
+	}
+	onService := i == nil
+	waived := sets.New(splitList(all[AnnotationWaiver])...)
+	for _, key := range slices.Sorted(maps.Keys(all)) {
+		group := annotationsByKey[key]
+		isUnrelated := group == nil && !hasVendorPrefix(key)
+		if isUnrelated || key == AnnotationWaiver {
+			continue
+		}
+		value := strings.TrimSpace(all[key])
+		undefined := group == nil && isUndefined(key)
+		switch {
+		case undefined && (waived.Has(key) || !resemblesProtection(key)):
+			a.undefined = append(a.undefined, key)
+		case waived.Has(key):
+			a.waived = append(a.waived, key)
+		case group == nil, group.support == unsupported, group.restrictsAccess && onService, group.onlyIf != nil && !group.onlyIf(value, i):
+			a.unsupported = append(a.unsupported, key)
+		case group.support == noticeable && (group.harmlessIf == nil || !group.harmlessIf(value, i)):
+			a.noticeable = append(a.noticeable, key)
+		case group.support != implemented, onService:
+			a.ignored = append(a.ignored, key)
+		default:
+			if group.restrictsAccess {
+				a.accessDigest = model.Digest(a.accessDigest, key, value)
+			}
+			if err := group.parse(&a.settings, value); err != nil {
+				a.invalid = append(a.invalid, fmt.Errorf("annotation %s is invalid: %w", key, err))
+				a.invalidForHost = a.invalidForHost || appliesToHost(key)
+			}
+		}
+	}
+	return a
+}
+
+// closes reports whether all requests must be denied.
+func (a *annotations) closes() bool { return len(a.unsupported) > 0 || len(a.invalid) > 0 }
+
+// problems returns the problems with the annotations of the object source, to be reported on the object subject.
+//
+// The two differ for a Service, whose problems are reported on the Ingresses that use it.
+func (a *annotations) problems(subject model.Origin, source model.Object) (out []model.Problem) {
+	add := func(reason model.Reason, format string, args ...any) {
+		out = append(out, model.NewProblem(subject, reason, format, args...))
+	}
+	if misspelled := slices.DeleteFunc(slices.Clone(a.unsupported), func(key string) bool { return !isUndefined(key) }); len(misspelled) > 0 {
+		fix := "correct their names"
+		if slices.ContainsFunc(misspelled, hasMisspelledPrefix) {
+			fix = "correct their prefix to " + ingressNginx
+		}
+		add(model.ReasonAnnotationUnsupported, "requests get 403 because %s has annotations that look like a protection, although ingress-nginx ignores them: %s; %s, or remove them",
+			source, formatKeys(misspelled), fix)
+	}
+	if others := slices.DeleteFunc(slices.Clone(a.unsupported), isUndefined); len(others) > 0 {
+		add(model.ReasonAnnotationUnsupported, "requests get 403 because %s has unsupported annotations: %s; remove them, or list them in its annotation %s to serve requests without them",
+			source, formatKeys(others), AnnotationWaiver)
+	}
+	for _, err := range a.invalid {
+		add(model.ReasonAnnotationInvalid, "requests get 403 because %v", err)
+		out[len(out)-1].Value = valueOf(err)
+	}
+	// An invalid body size closes nothing, because the limit is no protection: any client can avoid it by omitting Content-Length.
+	for _, err := range slices.Concat(a.cors.invalid, a.delivery.invalid, a.customErrors.notApplied, []error{a.bodySize.err}) {
+		if err != nil && !a.closes() {
+			add(model.ReasonAnnotationNotApplied, "%v", err)
+			out[len(out)-1].Value = valueOf(err)
+		}
+	}
+
+	if len(a.overruled) > 0 && !a.closes() {
+		add(model.ReasonAnnotationNotApplied, "the fleet's defaults apply instead of these annotations: %s; remove them", formatKeys(slices.Sorted(slices.Values(a.overruled))))
+	}
+	if a.snippets.server.refusesAllowedClients || a.snippets.configuration.refusesAllowedClients {
+		add(model.ReasonAnnotationNotApplied, "a snippet's location with allow or deny responds with 403 to all clients, even to the allowed ones; give that path an Ingress with a source list")
+	}
+	if len(a.waived) > 0 {
+		add(model.ReasonAnnotationNotApplied, "requests are served without the waived annotations of %s: %s; remove them if the application does not need them", source, formatKeys(a.waived))
+	}
+	for _, key := range a.noticeable {
+		add(model.ReasonAnnotationNotApplied, "annotation %s of %s has no effect: %s", key, source, annotationsByKey[key].description)
+		out[len(out)-1].Annotation = key
+	}
+	if names := slices.Concat(a.snippets.server.ignored, a.snippets.configuration.ignored); len(names) > 0 {
+		add(model.ReasonAnnotationIgnored, "these directives of the snippets have no effect, because the proxies cache nothing, send no version and size their buffers by maxHeaderBytes: %s",
+			textutil.List(sets.List(sets.New(names...)), maxListedDirectives))
+	}
+	if len(a.undefined) > 0 {
+		add(model.ReasonAnnotationIgnored, "these annotations of %s have no effect, and ingress-nginx does not define them either: %s", source, formatKeys(a.undefined))
+	}
+	if len(a.ignored) > 0 {
+		add(model.ReasonAnnotationIgnored, "these annotations of %s have no effect: %s", source, formatKeys(a.ignored))
+	}
+	return out
+}
+
+func formatKeys(keys []string) string {
+	return textutil.List(keys, maxListedKeys)
+}
+
+// splitList splits a value at commas and white space.
+func splitList(value string) []string { return strings.Fields(strings.ReplaceAll(value, ",", " ")) }
+
+// complete derives the traffic settings that depend on several annotations.
+func (a *annotations) complete(i *networkingv1.Ingress) {
+	if a.closes() || len(i.Annotations) == 0 {
+		return
+	}
+	a.traffic.MaxBodyBytes = a.bodySize.bytes
+	a.traffic.CloseConnection = a.delivery.closesConnection
+	a.traffic.CORS = a.cors.result()
+	var err error
+	a.traffic.Headers, err = a.snippets.merged().result(staticVariables(i))
+	if err != nil {
+		a.invalid = append(a.invalid, err)
+	}
+}
+
+// Service is the effect of a Service's annotations.
+type Service struct {
+	// Closed is true if the routes to the Service must respond with 403.
+	Closed bool
+	// Problems have no object, because they are reported on each Ingress that uses the Service.
+	Problems []model.Problem
+}
+
+// NewService parses the annotations of one revision.
+func NewService(s *corev1.Service) Service {
+	a := parseServiceAnnotations(s)
+	return Service{Closed: a.closes(), Problems: a.problems(model.Origin{}, model.Object{Kind: "Service", Namespace: s.Namespace, Name: s.Name})}
+}

@@ -1,0 +1,149 @@
+package parse
+
+import (
+	"errors"
+	"fmt"
+	"regexp/syntax"
+	"slices"
+	"strconv"
+	"strings"
+
+	networkingv1 "k8s.io/api/networking/v1"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+)
+
+const (
+	splitOptions = "canary-weight canary-weight-total canary-by-header canary-by-header-value canary-by-header-pattern canary-by-cookie affinity-canary-behavior"
+	// minWeightTotal replaces a smaller canary-weight-total, as in ingress-nginx.
+	minWeightTotal = 100
+)
+
+var canaryKeys = keys(ingressNginx, "canary "+splitOptions)
+
+// splitAnnotations store only the value of default-backend. newCanary reads the canary annotations itself.
+var splitAnnotations = []annotation[string]{
+	{
+		keys: keys(ingressNginx, "canary"), description: "`true` makes the Ingress [a canary](#canary-ingresses).",
+		parse: func(_ *string, value string) error {
+			if strings.EqualFold(value, "off") {
+				return nil
+			}
+			_, err := parseBool(value)
+			return err
+		},
+	},
+	{
+		keys: keys(ingressNginx, splitOptions), description: "They select [the requests for a canary](#canary-ingresses).",
+		parse: func(*string, string) error { return nil },
+	},
+	{
+		keys: keys(ingressNginx, "default-backend"),
+		description: "A Service in the same namespace. Its first port gets the requests for a path whose own Service is missing or has no ready pods, " +
+			"with that path's protections and settings, `X-Code: 503`, and the `Accept` header in `X-Format`. It has [the limits of a canary's Service](#canary-ingresses).",
+		parse: func(standby *string, value string) error {
+			*standby = value
+			return nil
+		},
+	},
+}
+
+// newCanary parses a canary Ingress. It reads no other annotations and no spec.tls, which Flagger copies from the
+// main Ingress. Its paths only identify those of the main Ingress by their declared text, because Argo Rollouts
+// copies regular expressions without the use-regex annotation.
+func newCanary(source *networkingv1.Ingress) *Declaration {
+	routesOnly := *source
+	routesOnly.Annotations = nil
+	routesOnly.Spec.TLS = nil
+	i := newIngress(&routesOnly, &Options{})
+	i.Canary = true
+	var err error
+	i.Selector, err = parseSelector(func(name string) string { return strings.TrimSpace(source.Annotations[ingressNginx+name]) })
+	if err != nil {
+		i.Problems = append(i.Problems, model.NewProblem(i.At(AnnotationsField), model.ReasonCanaryIgnored, "this canary gets no requests because annotation %s%v", ingressNginx, err))
+	}
+
+	// The cost does not depend on the weight, so a full fleet refuses no step of a rollout.
+	i.Cost = costOf(i, &Options{})
+	i.Source = source
+	i.Digest = Digest(source)
+	return i
+}
+
+// parseSelector reads the annotations that choose a canary's requests. value looks one up by its name without the prefix.
+func parseSelector(value func(name string) string) (*model.Selector, error) {
+	weight, err := parseWeight("canary-weight", value)
+	if err != nil {
+		return nil, err
+	}
+	total, err := parseWeight("canary-weight-total", value)
+	if err != nil {
+		return nil, err
+	}
+	total = max(total, minWeightTotal)
+	s := &model.Selector{
+		Header:      strings.ReplaceAll(value("canary-by-header"), "_", "-"),
+		HeaderValue: value("canary-by-header-value"),
+		Cookie:      value("canary-by-cookie"),
+		Weight:      min(weight, total),
+		Total:       total,
+	}
+	// Anyone can forge the affinity cookie, so it must not lead to a canary Ingress with the weight 0.
+	s.Sticky = value("affinity-canary-behavior") != "legacy" && s.Weight > 0
+
+	for _, name := range []string{"canary-by-header", "canary-by-cookie"} {
+		if value(name) != "" && !cookieNamePattern.MatchString(value(name)) {
+			return nil, fmt.Errorf("%s is invalid; use up to 64 characters from A-Z a-z 0-9 _ . -", name)
+		}
+	}
+	if pattern := value("canary-by-header-pattern"); pattern != "" && s.Header != "" && s.HeaderValue == "" {
+		s.HeaderPattern = headerPattern(pattern)
+		if s.HeaderPattern == "" {
+			return nil, errors.New("canary-by-header-pattern is invalid or too costly; use RE2 syntax, and repeat at most one character or class")
+		}
+	}
+	return s, nil
+}
+
+func parseWeight(name string, value func(name string) string) (int, error) {
+	text := value(name)
+	if text == "" {
+		return 0, nil
+	}
+	weight, err := strconv.ParseUint(text, 10, 31) // fits into a signed 32-bit integer
+	if err != nil {
+		return 0, fmt.Errorf("%s is invalid; use a whole number that is not negative", name)
+	}
+	return int(weight), nil
+}
+
+// headerPattern translates canary-by-header-pattern to PCRE, with the limits of subjectPattern. It returns "" for an
+// unsupported expression.
+func headerPattern(value string) string {
+	parsed := parseASCIIPattern(value)
+	if parsed == nil {
+		return ""
+	}
+	// The expression may match anywhere in the header, so drop a repetition such as .* at either end. It only adds work.
+	for at, sub := range parsed.Sub {
+		isFirstOrLast := at == 0 || at == len(parsed.Sub)-1
+		if parsed.Op == syntax.OpConcat && isFirstOrLast && sub.Op == syntax.OpStar {
+			parsed.Sub[at] = &syntax.Regexp{Op: syntax.OpEmptyMatch}
+		}
+	}
+	pattern, _ := searchPattern(parsed) // empty on error
+	return pattern
+}
+
+// Overridden lists the annotations of a canary whose values differ from those of its main Ingress, or returns "".
+func (i *Declaration) Overridden(main *Declaration) string {
+	var differing []string
+	for key, value := range i.Source.Annotations {
+		isTakenFromMain := hasVendorPrefix(key) && !slices.Contains(canaryKeys, key)
+		if isTakenFromMain && value != main.Source.Annotations[key] {
+			differing = append(differing, key)
+		}
+	}
+	slices.Sort(differing)
+	return formatKeys(differing)
+}

@@ -1,0 +1,147 @@
+package parse
+
+import (
+	"fmt"
+	"slices"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
+)
+
+// Cost is the most that an Ingress can add to an output. It does not depend on whether the Ingress is served now,
+// because a deletion elsewhere can activate it at any time. For example, the older Ingress that has its host may be deleted.
+type Cost struct {
+	Size
+	// Secrets are charged once for each namespace, whether or not they exist.
+	Secrets []SecretUse
+	// Challenges has the host of each path for an ACME challenge. Lasting is Size without those paths.
+	Challenges []string
+	Lasting    Size
+}
+
+// ChallengeSize returns the part of Size that the ACME challenges take.
+func (c Cost) ChallengeSize() Size { return c.Sub(c.Lasting) }
+
+// Size is an amount of capacity, in each of the units that limit a fleet.
+type Size struct {
+	// Routes is the unit of Limits.Routes. It usually equals the number of paths.
+	Routes int
+	// StoredBytes is space in the unpacked checkpoint of strict mode, and PlanBytes in the uncompressed plan.
+	StoredBytes, PlanBytes int
+	// PackedBytes is space in any one object of a packed checkpoint.
+	PackedBytes int
+	// SecretBytes is the size to which the files from Secrets can grow without being admitted again.
+	SecretBytes int
+	// Files counts a large file once for each FileBytes.
+	Files int
+}
+
+// Add returns s + other.
+func (s Size) Add(other Size) Size { return s.Plus(1, other) }
+
+// Sub returns s - other.
+func (s Size) Sub(other Size) Size { return s.Plus(-1, other) }
+
+// Plus returns s + times * other.
+func (s Size) Plus(times int, other Size) Size {
+	return Size{
+		Routes:      s.Routes + times*other.Routes,
+		StoredBytes: s.StoredBytes + times*other.StoredBytes,
+		PlanBytes:   s.PlanBytes + times*other.PlanBytes,
+		PackedBytes: s.PackedBytes + times*other.PackedBytes,
+		SecretBytes: s.SecretBytes + times*other.SecretBytes,
+		Files:       s.Files + times*other.Files,
+	}
+}
+
+// SecretUse is one file that is made from a Secret. Form distinguishes the files of one Secret. It is empty for a TLS
+// certificate. Otherwise it has the file's purpose and options, such as "CA 1" for a client CA with verification depth 1.
+type SecretUse struct {
+	model.Object
+	Form string
+}
+
+const (
+	// FileBytes is the amount of Secret data that counts as a further route and file. An ordinary certificate is
+	// smaller, so renewing it never needs more capacity.
+	FileBytes = 16 << 10
+	// maxChallengeRoutes is the most that a challenge may cost. It allows for the longest host name.
+	maxChallengeRoutes = 3
+)
+
+// Size returns the size of the file for a Secret with the given amount of data.
+func (u SecretUse) Size(bytes int) Size {
+	// A checkpoint lists the names of its files without compression.
+	size := fileSize.Add(Size{Routes: bytes / FileBytes, Files: bytes / FileBytes, StoredBytes: 3*len(u.Namespace) + 5*len(u.Name)})
+	size.SecretBytes = size.Files * FileBytes
+	switch {
+	case u.Form != "":
+		size.StoredBytes += 4 * 33          // the ID of a CA
+		size.PackedBytes = size.StoredBytes // only certificates are packed
+	case bytes < FileBytes:
+		size.SecretBytes = certificateBytes
+		size.PackedBytes = PackReferenceBytes / certificatesPerPack
+	default:
+		size.PackedBytes = size.StoredBytes + PackReferenceBytes // it can start a pack, or be stored by itself
+	}
+	return size
+}
+
+// IsChallenge reports whether the draft answers one ACME HTTP-01 challenge.
+func (c *Draft) IsChallenge() bool { return urlpath.IsChallenge(c.Path.Declared) }
+
+// costOf measures an Ingress with and without its ACME challenges, because package admit lets challenges exceed some
+// limits. Challenges that cost more than maxChallengeRoutes each get no such privilege, and count as ordinary paths.
+func costOf(i *Declaration, options *Options) Cost {
+	cost := Cost{Secrets: secretUses(i)}
+	cost.Size = sizeOf(i, i.Rules, cost.Secrets, options)
+	cost.Lasting = cost.Size
+
+	lastingRules, challenges := separateChallenges(i.Rules)
+	if len(challenges) == 0 {
+		return cost
+	}
+	var lastingSize Size
+	if len(lastingRules)+len(i.TLS)+len(cost.Secrets) > 0 {
+		lastingSize = sizeOf(i, lastingRules, cost.Secrets, options)
+	}
+	if cost.Routes-lastingSize.Routes <= maxChallengeRoutes*len(challenges) {
+		cost.Challenges = challenges
+		cost.Lasting = lastingSize
+	}
+
+	return cost
+}
+
+// separateChallenges returns the rules without their ACME challenges, and the host of each challenge. cert-manager either
+// adds a challenge to an existing Ingress, or creates an Ingress that has nothing else.
+func separateChallenges(rules []Rule) (lastingRules []Rule, challenges []string) {
+	for _, rule := range rules {
+		others := slices.DeleteFunc(slices.Clone(rule.Drafts), func(c Draft) bool { return c.IsChallenge() })
+		challenges = append(challenges, slices.Repeat([]string{rule.Host}, len(rule.Drafts)-len(others))...)
+		onlyChallenges := len(rule.Drafts) > 0 && len(others) == 0 && len(rule.Snippets) == 0
+		if !onlyChallenges {
+			lastingRules = append(lastingRules, Rule{Host: rule.Host, Drafts: others, Snippets: rule.Snippets})
+		}
+	}
+	return lastingRules, challenges
+}
+
+func secretUses(i *Declaration) []SecretUse {
+	uses := sets.New[SecretUse]()
+	for _, entry := range i.TLS {
+		if entry.Secret != "" {
+			uses.Insert(SecretUse{Object: i.Sibling("Secret", entry.Secret)})
+		}
+	}
+
+	if a := i.Auth; a != nil && a.Passwords.Name != "" {
+		uses.Insert(SecretUse{Object: a.Passwords, Form: fmt.Sprint("passwords ", a.PasswordsByKey)})
+	}
+	if a := i.Client; a != nil && a.CA.Name != "" {
+		uses.Insert(SecretUse{Object: a.CA, Form: fmt.Sprint("CA ", a.Depth)}, SecretUse{Object: a.CA, Form: fmt.Sprint("CRL ", a.Depth)})
+	}
+	return uses.UnsortedList()
+}

@@ -1,0 +1,371 @@
+// Package parse turns one Ingress into draft routes, and reads the operator's options. No other stage reads annotations.
+//
+// It fails closed: an annotation that annotationTable neither implements nor allows to be ignored closes all routes
+// of its Ingress. See docs/reference/annotations.md.
+package parse
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/util/validation"
+	"k8s.io/utils/ptr"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
+)
+
+// Declaration is one parsed revision of an Ingress. It depends on no other object, and is never modified.
+type Declaration struct {
+	model.Origin
+	Source *networkingv1.Ingress
+	// Digest identifies the revision.
+	Digest string
+	Rules  []Rule
+	TLS    []TLSEntry
+	// UnlistedHosts ask for TLS only because of Options.TLSForUnlistedHosts.
+	UnlistedHosts []string
+	Protections
+	Inherited Inheritance
+	// Closed is true if an annotation is unsupported or invalid. ClosesHosts is true if other controllers apply that
+	// annotation to all Ingresses of a host.
+	Closed, ClosesHosts bool
+	// HostSources is a digest of the allow and deny directives of server-snippet, if they exclude a client.
+	// Package protect closes the namespace's other routes on the host if their Ingress has a different digest.
+	HostSources string
+	// Canary is true if the Ingress asks only for some of another one's requests. Selector chooses those requests, and
+	// is nil if the canary annotations are invalid.
+	Canary   bool
+	Selector *model.Selector
+	// Standby is the name of a Service for the paths without endpoints. It has not been validated.
+	Standby      string
+	RedirectsWWW bool
+	Problems     []model.Problem
+	Cost         Cost
+}
+
+// Protections are the access rules of an Ingress. A field is set only if it can deny a request.
+type Protections struct {
+	Sources *model.Sources
+	Limits  *model.RateLimits
+	Auth    *Auth
+	Client  *ClientAuth
+	// Refusals is a digest of the snippets if they refuse some paths.
+	Refusals string
+}
+
+// Rule has the drafts for one host.
+type Rule struct {
+	From model.Origin
+	// Host is the canonical host name. It is model.AnyHost if the rule has no host, and empty if the host is invalid.
+	Host   string
+	Drafts []Draft
+	// Snippets has the drafts for the directives of snippets, in order.
+	Snippets []Draft
+	// Implicit marks the hostless rule that is added to an Ingress without rules.
+	Implicit bool
+}
+
+// Draft is a route that one Ingress asks for, such as "send example.com/api to the Service api". It may never be
+// served, because it has not been checked against other objects yet. Package admit later decides which Ingress gets
+// the host and the path, and package lookup finds the Service and the Secrets.
+type Draft struct {
+	model.Route
+	// To is nil if the backend is not a Service.
+	To *networkingv1.IngressServiceBackend
+	// ValidNames is the result of HasValidNames for To.
+	ValidNames bool
+	// Err says why the draft cannot be served. Path is then a prefix of all paths that the author could have meant.
+	Err error
+	// Literal is the path when read literally instead of as an expression. Its Kind is empty if that reading is invalid.
+	Literal model.Path
+	// Listed is true for an element of http.paths.
+	Listed bool
+	// Loose is true if other controllers match a path such as /admin against /admin.php too. Closing the path
+	// then closes those requests as well.
+	Loose bool
+	// Targets is set for an expression. Every path that the Service receives starts with one of them. See urlpath.CleanPrefix.
+	Targets []string
+	// Indirect is true if the Ingress is meant to redirect, rewrite or authenticate requests, even if that is waived.
+	// An auth-url that leads to such a path is rejected.
+	Indirect bool
+	// enclosingPatternBytes is set for a snippet's directive. It bounds the length of the pattern of the enclosing path.
+	enclosingPatternBytes int
+}
+
+// IsACMEChallenge reports whether the Ingress has no routes other than ACME challenges, like those of cert-manager.
+func (i *Declaration) IsACMEChallenge() bool {
+	return i.Cost.Lasting.Routes == 0
+}
+
+// HasValidNames reports whether the Service and port names are safe to print in a configuration. The API server
+// rejects invalid names too, but an Ingress that was stored with one would make the configuration invalid and block
+// the changes of all tenants.
+func HasValidNames(s *networkingv1.IngressServiceBackend) bool {
+	if s == nil || len(validation.IsDNS1123Label(s.Name)) > 0 {
+		return false
+	}
+	return s.Port.Name == "" || len(validation.IsValidPortName(s.Port.Name)) == 0
+}
+
+// Target returns the Service that the draft names, or the zero value.
+func (c *Draft) Target() model.Object {
+	if c.To == nil {
+		return model.Object{}
+	}
+	return c.From.Sibling("Service", c.To.Name)
+}
+
+// Protects reports whether the Ingress denies some or all requests.
+func (i *Declaration) Protects() bool { return i.Closed || i.Protections != Protections{} }
+
+// AccessRevision returns the model.Access.Revision that all drafts share.
+func (i *Declaration) AccessRevision() string {
+	for c := range i.Drafts {
+		return c.Access.Revision
+	}
+	return ""
+}
+
+// SelectsClients reports whether the routes exclude clients that other routes of the host admit. Rate limits exclude
+// nobody, and client certificates apply to the whole host.
+func (i *Declaration) SelectsClients() bool { return i.Sources != nil || i.Auth != nil }
+
+// Names reports whether the Ingress has a rule for the host.
+func (i *Declaration) Names(host string) bool {
+	return slices.ContainsFunc(i.Rules, func(r Rule) bool { return r.Host == host })
+}
+
+// Drafts yields the drafts of all rules.
+func (i *Declaration) Drafts(yield func(*Draft) bool) {
+	for _, rule := range i.Rules {
+		for at := range rule.Drafts {
+			if !yield(&rule.Drafts[at]) {
+				return
+			}
+		}
+	}
+}
+
+// ObjectOf returns the name of an Ingress.
+func ObjectOf(i *networkingv1.Ingress) model.Object {
+	return model.Object{Kind: "Ingress", Namespace: i.Namespace, Name: i.Name}
+}
+
+// ByAge orders Ingresses oldest first.
+func ByAge(a, b *networkingv1.Ingress) int {
+	if order := a.CreationTimestamp.Compare(b.CreationTimestamp.Time); order != 0 {
+		return order
+	}
+	if order := strings.Compare(a.Namespace, b.Namespace); order != 0 {
+		return order
+	}
+	return strings.Compare(a.Name, b.Name)
+}
+
+// AnnotationsField is the field of the problems with annotations. Their messages name the keys.
+const AnnotationsField = "metadata.annotations"
+
+// maxExpressions bounds the work for one Ingress, which is parsed even if it is refused for its size.
+const maxExpressions = 2000
+
+// parser holds what the drafts of one Ingress share.
+type parser struct {
+	annotations
+	out         *Declaration
+	hasTLS      func(host string) bool
+	expressions int
+}
+
+// NewIngress parses one revision. If the parser panics, the result is closed, so that other Ingresses are still rendered.
+func NewIngress(source *networkingv1.Ingress, options *Options) (i *Declaration) {
+	defer func() {
+		if recover() != nil { // discard the panic's value, because it could quote an annotation
+			i = newUnparsable(source)
+		}
+	}()
+	return newIngress(source, options)
+}
+
+// newUnparsable returns a closed Ingress with the paths of source. It parses no annotation and no expression.
+func newUnparsable(source *networkingv1.Ingress) *Declaration {
+	bare := *source
+	bare.Annotations = nil
+	if isCanary(source) {
+		bare.Spec.TLS = nil
+	}
+	i := newIngress(&bare, &Options{})
+	i.Canary = isCanary(source)
+	i.Closed = !i.Canary // a canary without a Selector gets no requests
+	for key := range source.Annotations {
+		// An expression can protect the paths of the namespace's other Ingresses too.
+		reachesOthers := appliesToHost(key) || key == ingressNginx+"use-regex" || key == ingressNginx+"rewrite-target"
+		if i.Closed && reachesOthers {
+			i.ClosesHosts = true
+		}
+	}
+	i.Problems = append(i.Problems, model.NewProblem(i.At(AnnotationsField), model.ReasonAnnotationInvalid,
+		"no request reaches this Ingress because of an internal error in the parser; undo its last edit, and report the manifest as a bug"))
+	i.Cost = costOf(i, &Options{})
+	i.Source = source
+	i.Digest = Digest(source)
+	return i
+}
+
+func isCanary(source *networkingv1.Ingress) bool {
+	is, _ := strconv.ParseBool(strings.TrimSpace(source.Annotations[ingressNginx+"canary"]))
+	return is
+}
+
+func newIngress(source *networkingv1.Ingress, options *Options) *Declaration {
+	if isCanary(source) {
+		return newCanary(source)
+	}
+	i := &Declaration{Source: source, Digest: Digest(source)}
+	i.Origin = model.Origin{Object: ObjectOf(source), Generation: source.Generation}
+	p := parser{out: i, hasTLS: tlsMatcher(source)}
+	p.parseWithDefaults(source, options)
+	i.Closed = p.closes()
+	i.ClosesHosts = p.invalidForHost || slices.ContainsFunc(p.unsupported, appliesToHost)
+	i.Standby = p.standby
+	i.RedirectsWWW = p.redirects.www
+	i.Problems = p.problems(i.At(AnnotationsField), i.Object)
+
+	if options.TLSForUnlistedHosts && len(source.Spec.TLS) > 0 {
+		i.UnlistedHosts = unlistedHosts(source)
+		p.hasTLS = func(host string) bool { return host != model.AnyHost }
+	}
+
+	for at := range source.Spec.Rules {
+		p.addRule(&source.Spec.Rules[at], i.At(fmt.Sprintf("spec.rules[%d]", at)))
+	}
+	if len(source.Spec.Rules) == 0 {
+		i.Rules = []Rule{{From: i.At("spec.defaultBackend"), Host: model.AnyHost, Implicit: true}}
+		if source.Spec.DefaultBackend != nil {
+			i.Rules[0].Drafts = []Draft{p.fallback(i.Rules[0].From, model.AnyHost)}
+		}
+	}
+
+	for at := range i.Rules {
+		p.addSnippets(&i.Rules[at])
+	}
+
+	i.parseTLS()
+	i.Cost = costOf(i, options)
+	return i
+}
+
+// addRule adds a rule with a draft for each listed path, a draft for "/" if app-root is set, and a fallback draft if the
+// Ingress has a default backend or redirects the whole host.
+func (p *parser) addRule(given *networkingv1.IngressRule, from model.Origin) {
+	rule := Rule{From: from, Host: RuleHost(given.Host)}
+	if rule.Host == "" {
+		_, err := canonicalHost(given.Host)
+		p.out.Problems = append(p.out.Problems, model.NewProblem(from, model.ReasonHostInvalid, "%s.host: %v", from.Field, err))
+	}
+
+	for at, path := range pathsOf(given) {
+		rule.Drafts = append(rule.Drafts, p.listedPath(from.At(fmt.Sprintf("%s.http.paths[%d]", from.Field, at)), rule.Host, &path))
+	}
+
+	if p.redirects.appRoot != nil {
+		rule.Drafts = append(rule.Drafts, p.draft(from.At(AnnotationsField), rule.Host, model.Path{Kind: model.Exact, Value: "/", Declared: "/"}))
+	}
+
+	redirectsHost := given.HTTP == nil && (p.redirect().isRedirect() || p.rewrite.to.isRedirect())
+	if p.out.Source.Spec.DefaultBackend != nil || redirectsHost {
+		c := p.fallback(from, rule.Host)
+		if redirectsHost && c.Action.Location == nil {
+			c.Action.Location = p.rewrite.hostRedirect()
+		}
+		rule.Drafts = append(rule.Drafts, c)
+	} else if given.HTTP == nil && p.redirects.appRoot == nil && len(p.snippets.server.orderedRules()) == 0 {
+		rule.Drafts = append(rule.Drafts, Draft{Route: model.Route{From: from, Host: rule.Host}, Err: errors.New("the rule has no paths and the Ingress has no defaultBackend")})
+	}
+
+	p.out.Rules = append(p.out.Rules, rule)
+}
+
+// fallback returns the draft for the requests that match no path of a rule's host.
+func (p *parser) fallback(rule model.Origin, host string) Draft {
+	c := p.draft(rule, host, model.Path{Kind: model.Fallback, Value: "/"})
+	if backend := p.out.Source.Spec.DefaultBackend; backend != nil {
+		c.From = p.out.At("spec.defaultBackend")
+		c.To = backend.Service
+		c.ValidNames = HasValidNames(c.To)
+	}
+	return c
+}
+
+// listedPath returns the draft for an element of http.paths. An invalid path also gets a draft, with Err set, so that
+// later stages can report it, and close it if it is protected.
+func (p *parser) listedPath(from model.Origin, host string, given *networkingv1.HTTPIngressPath) Draft {
+	literal, err := literalPath(given)
+	path := literal
+	if p.rewrite.isExpression(cmp.Or(given.Path, "/")) {
+		path, err = p.expressionPath(given)
+	}
+	if err != nil {
+		path = model.Prefix(urlpath.LiteralPrefix(given.Path))
+	}
+	path.Declared = given.Path
+
+	c := p.draft(from, host, path)
+	c.To = given.Backend.Service
+	c.ValidNames = HasValidNames(c.To)
+	c.Err = err
+	c.Literal = literal
+	c.Listed = true
+	isBelowRoot := path.Kind == model.Segments && path.Value != "/"
+	endsWithSlash := strings.HasSuffix(strings.TrimSuffix(given.Path, "*"), "/")
+	c.Loose = isBelowRoot && !endsWithSlash && ptr.Deref(given.PathType, "") != networkingv1.PathTypePrefix
+	all := p.out.Source.Annotations
+	rewritesPath := cmp.Or(all[ingressNginx+"rewrite-target"], given.Path) != given.Path
+	c.Indirect = rewritesPath || slices.ContainsFunc(indirectAnnotations, func(key string) bool { return all[key] != "" })
+	return c
+}
+
+var indirectAnnotations = keys(ingressNginx, "permanent-redirect temporal-redirect auth-url auth-type")
+
+func (p *parser) expressionPath(given *networkingv1.HTTPIngressPath) (model.Path, error) {
+	p.expressions++
+	if p.expressions > maxExpressions {
+		return model.Path{}, fmt.Errorf("the Ingress has more than %d regular expressions; split it", maxExpressions)
+	}
+	e, err := urlpath.ParseExpression(cmp.Or(given.Path, "/"), ptr.Deref(given.PathType, "") == networkingv1.PathTypeExact)
+	return model.Path{Kind: model.Expression, Value: urlpath.LiteralPrefix(given.Path), Expression: e}, err
+}
+
+// draft applies the annotations to one path.
+func (p *parser) draft(from model.Origin, host string, path model.Path) Draft {
+	c := Draft{Route: model.Route{From: from, Host: host, Path: path, Traffic: p.traffic}}
+	if p.out.Protections != (Protections{}) {
+		c.Access = model.Access{Sources: p.out.Sources, Limits: p.out.Limits, Revision: p.accessDigest}
+	}
+
+	c.Traffic.Affinity = p.affinity.cookieFor(path.Value)
+	wantsHTTPS := p.redirects.forceHTTPS || (p.redirects.redirectTLSHosts && p.hasTLS(host))
+	// A host needs plain HTTP for ACME challenges to obtain its first certificate.
+	c.Traffic.HTTPSOnly = wantsHTTPS && !c.ServesChallenges()
+	c.Traffic.AllowHTTP = p.redirects.allowHTTP && !c.Traffic.HTTPSOnly
+	p.rewrite.apply(&c)
+	if path.Challenge() != "" {
+		p.redirects.destination().apply(&c, "") // an ACME challenge ignores the redirects of snippets
+	} else {
+		p.redirect().apply(&c, "")
+	}
+	if path.Kind == model.Exact && path.Value == "/" {
+		c.Action.AppRoot = p.redirects.appRoot
+	}
+	return c
+}
+
+// redirect returns the redirect for all paths, or the zero value.
+func (p *parser) redirect() destination {
+	return cmp.Or(p.snippets.redirect(), p.redirects.destination())
+}

@@ -1,0 +1,319 @@
+package parse
+
+import (
+	"encoding/base64"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/utils/ptr"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
+)
+
+const (
+	// These amounts count as one route, so that the default limit of a namespace is at most half of a fleet.
+	routeStoredBytes = 640
+	routePlanBytes   = 4 << 10
+	// wordBytes is added for each word of an annotation, because a word can become a row.
+	wordBytes = 8
+)
+
+// These are the sizes of the parts of an output, without names. FuzzCapacity in package build checks them.
+var (
+	rowSize     = Size{StoredBytes: 6, PlanBytes: 24}
+	backendSize = Size{StoredBytes: 67, PlanBytes: 800}
+	fileSize    = Size{StoredBytes: 107, PlanBytes: 330, Files: 1}
+	// certificateCopySize is the copy of a host's certificate that is made for a client CA. The certificate can come from any
+	// Secret, so the size allows for the longest Secret name.
+	certificateCopySize = Size{StoredBytes: 600, PlanBytes: 400, SecretBytes: certificateBytes, Files: 1}
+)
+
+// meter adds up the size of one Ingress.
+//
+// An output repeats names, so their lengths are multiplied. For example, 3 * len(host) allows for a host that is in three
+// maps. The factors are estimates. FuzzCapacity in package build checks that real outputs do not exceed the sum.
+type meter struct {
+	Size
+	// pathsAndBareHosts also counts the routes of snippets.
+	pathsAndBareHosts int
+	// routeValueBytes bounds the value of a route's row, without the name of its Service.
+	routeValueBytes int
+}
+
+// sizeOf returns the size of an Ingress if it had only the given rules. It adds up the bytes for its annotations, paths,
+// backends and hosts, and then derives Routes from the paths, the Secrets or the bytes, whichever gives the most.
+// secrets affect only Routes, because admit.Ledger charges their bytes once for each namespace.
+func sizeOf(i *Declaration, rules []Rule, secrets []SecretUse, options *Options) Size {
+	m := meter{Size: Size{StoredBytes: len(i.Name)}}
+	m.addAnnotations(i)
+	m.addDefaults(i, &options.Defaults)
+	hosts := sets.New[string]()
+	backends := sets.New[networkingv1.IngressServiceBackend]()
+	for _, rule := range rules {
+		hosts.Insert(rule.Host)
+		m.addRule(i, rule)
+		for at := range rule.Drafts {
+			backends.Insert(ptr.Deref(rule.Drafts[at].To, networkingv1.IngressServiceBackend{}))
+		}
+	}
+
+	m.addSplits(i, rules)
+	for b := range backends {
+		m.addBackend(i, b)
+	}
+
+	for host := range hosts {
+		m.addHost(i, host)
+		if options.IsShared(host) {
+			m.addRows(1, len(host)+len(urlpath.ACME)+m.routeValueBytes) // the route that closes the ACME directory
+		}
+	}
+	m.addTLSOnlyHosts(i, hosts)
+
+	// A packed checkpoint is spread over several objects. Charge for the one that grows most: the HAProxyCfg, the
+	// outcomes, or the backend records with the crt-list.
+	m.PackedBytes = max(m.StoredBytes-recordBytes(i, backends), outcomeBytes(i, rules), listBytes(i, backends))
+	m.Routes = m.routeUnits(i, secrets)
+	return m.Size
+}
+
+// addAnnotations charges for the implemented annotations. It also sets routeValueBytes, so it must run first.
+func (m *meter) addAnnotations(i *Declaration) {
+	// These bound the fixed text in a route's row, the flags of one annotation, and the bits of a network.
+	const fixedBytes, flagBytes, networkBytes = 60, 24, 100
+	// A byte can be escaped twice on its way into a plan.
+	const escapedBytes = 7
+	idBytes := len(i.Namespace) + len(i.Name)
+	m.routeValueBytes = fixedBytes + len(i.Namespace) + 3*idBytes
+	for key, value := range i.Source.Annotations {
+		if group := annotationsByKey[key]; group != nil && group.support == implemented {
+			words := len(splitList(value))
+			m.StoredBytes += len(value) + len(urlpath.Escape(value)) + words*wordBytes
+			m.PlanBytes += escapedBytes * len(value)
+			m.addRows(words, idBytes+fixedBytes)
+			mayListSources := i.Sources != nil && strings.HasSuffix(key, "-snippet")
+			if group.restrictsAccess || mayListSources {
+				m.StoredBytes += flagBytes // digests in the keys
+				m.PlanBytes += words * networkBytes
+			}
+			m.routeValueBytes += flagBytes
+		}
+	}
+}
+
+// addDefaults charges for the fleet's default annotations. Each can add flags to a route's row. Some are also copied into
+// the rows of the Ingress: for example, the CORS defaults are combined with its own CORS annotations.
+func (m *meter) addDefaults(i *Declaration, d *Defaults) {
+	const flagBytes, escapedBytes = 48, 7
+	for c := range i.Drafts {
+		if i.Protects() && d.ExemptionOf(&c.Route) != "" {
+			m.addAnnotations(i) // exempt routes have their own rows
+			break
+		}
+	}
+	hasCORS := slices.ContainsFunc(slices.Collect(maps.Keys(i.Source.Annotations)), func(key string) bool { return strings.Contains(key, "cors") })
+	copied := ClientCertificates
+	if i.Protects() || i.Inherited.Satisfy != "" {
+		copied |= BasicAuth | ExternalAuth
+	}
+	for name, value := range d.Annotations {
+		joinsOwnCORS := hasCORS && strings.Contains(name, "cors")
+		if copied.Has(kindOf(name)) || joinsOwnCORS || strings.HasPrefix(name, "session-cookie-") {
+			m.StoredBytes += len(value)
+			m.PlanBytes += escapedBytes * len(value)
+			m.addRows(len(splitList(string(value))), m.routeValueBytes)
+		}
+	}
+	for name := range d.Annotations {
+		if name != requestBuffering { // the template applies it without a flag
+			m.routeValueBytes += flagBytes
+		}
+	}
+}
+
+// addRule charges for the paths of a rule, and for the routes of its snippets.
+func (m *meter) addRule(i *Declaration, rule Rule) {
+	paths := 0
+	for at := range rule.Drafts {
+		c := &rule.Drafts[at]
+		m.addDraft(c, i.Protects() || i.Inherited.Kinds != 0)
+		if c.Path.Kind != model.Fallback {
+			paths++
+		}
+	}
+
+	for at := range rule.Snippets {
+		m.addDraft(&rule.Snippets[at], i.Protects())
+	}
+	m.pathsAndBareHosts += max(1, paths+len(rule.Snippets))
+}
+
+// addDraft charges for one path and its settings. If protected is true, that includes the rows that package protect may add.
+func (m *meter) addDraft(c *Draft, protected bool) {
+	pathBytes := len(urlpath.Escape(c.Path.Declared))
+	pattern := urlpath.QuoteLiteral(c.Path.Value)
+	if e := c.Path.Expression; e != nil {
+		pattern = e.Pattern
+		m.StoredBytes += pathBytes // its prefix is repeated in lower case
+	}
+	service := ptr.Deref(c.To, networkingv1.IngressServiceBackend{}).Name
+	m.StoredBytes += 2*pathBytes + (len(pattern)+c.enclosingPatternBytes)/2
+	keyBytes := len(c.Host) + c.enclosingPatternBytes + len(pattern) + strings.Count(pattern, `\`)
+	m.addRows(maxRouteRows(c, protected), keyBytes+m.routeValueBytes+2*len(service))
+	m.addPathSettings(c)
+}
+
+func maxRouteRows(c *Draft, protected bool) int {
+	// Another Ingress can give the host an expression, which gives each route of the host a second row.
+	rows := 2
+	if c.Loose || c.Path.Widening != model.WidenNever {
+		rows++
+	}
+	if c.Path.Kind == model.Segments && c.Path.Challenge() != "" {
+		rows += 2 // an exact route, if the prefix is closed
+	}
+	if c.Path.Expression != nil {
+		rows += 2
+	}
+
+	if protected {
+		rows += 1 + max(len(c.Targets), len(urlpath.Respellings(c.Path.Value)))
+	}
+	return rows
+}
+
+// addPathSettings charges for the settings that differ between the paths of an Ingress.
+func (m *meter) addPathSettings(c *Draft) {
+	const escapedBytes, nameBytes = 6, 253
+	if r := c.Traffic.Rewrite; r != nil {
+		all := r.Path + r.Query + r.Query + r.ForwardedPrefix
+		m.PlanBytes += len(all) + escapedBytes*(2*strings.Count(all, "&")+strings.Count(all, "+")+strings.Count(all, "$"))
+	}
+
+	if l := c.OwnLocation(); l != nil {
+		m.addPathSettingRow(len(fmt.Sprint(*l)) + escapedBytes*strings.Count(fmt.Sprint(*l), "&"))
+	}
+
+	if body := c.Action.Text; body != nil {
+		encoded := base64.StdEncoding.EncodedLen(len(*body))
+		m.StoredBytes += encoded
+		m.addPathSettingRow(encoded)
+	}
+
+	if a := c.Traffic.Affinity; a != nil {
+		m.addPathSettingRow(len(a.Path))
+		m.addRows(1, m.routeValueBytes+len(a.Name)) // another Ingress can make the name collide
+	}
+
+	if host := c.Traffic.Host; host != "" {
+		m.addPathSettingRow(len(host) + nameBytes*strings.Count(host, "$"))
+	}
+}
+
+func (m *meter) addPathSettingRow(textBytes int) {
+	const digestRows = 5 // the digest in the row's key costs as much as this many empty rows
+	m.addRows(digestRows, 0)
+	m.addRows(1, m.routeValueBytes+textBytes)
+}
+
+// addSplits charges for the map rows of a canary, or of a standby, which is the Service in default-backend.
+// A canary's cost cannot depend on the snippets of its main Ingress, so
+// every route from a snippet is charged as if it had a canary.
+func (m *meter) addSplits(i *Declaration, rules []Rule) {
+	// Each row of a route gains two IDs, which can be those of another Ingress. A split's row has a digest as its key.
+	const (
+		routeRows          = 5
+		idBytes            = 64
+		storedBytes        = 60
+		splitBytes         = 120
+		longestCanaryBytes = 512
+	)
+	addSplitRoutes := func(routes, textBytes int) {
+		m.StoredBytes += routes * storedBytes
+		m.addRows(routes, m.routeValueBytes+splitBytes+textBytes+routeRows*2*(len(i.Namespace)+idBytes))
+	}
+	var drafts, snippetRoutes int
+	for _, rule := range rules {
+		drafts += len(rule.Drafts)
+		for at := range rule.Snippets {
+			if rule.Snippets[at].To != nil {
+				snippetRoutes++
+			}
+		}
+	}
+	addSplitRoutes(snippetRoutes, longestCanaryBytes)
+	if s := i.Selector; s != nil {
+		addSplitRoutes(drafts, len(s.Header)+len(s.Cookie))
+		m.StoredBytes += splitBytes + 2*(len(s.Header)+len(s.Cookie)+len(s.HeaderPattern))
+		m.addRows(1, idBytes+2*len(s.HeaderPattern))
+	}
+	if i.Standby != "" {
+		addSplitRoutes(drafts+snippetRoutes, 2*len(i.Standby))
+		m.Size = m.Add(backendSize)
+	}
+}
+
+func (m *meter) addBackend(i *Declaration, b networkingv1.IngressServiceBackend) {
+	m.Size = m.Add(backendSize)
+	// The usual name of a port compresses as well as a number.
+	m.StoredBytes += 3 * (len(b.Name) + len(strings.TrimPrefix(b.Port.Name, "http")))
+	m.PlanBytes += 4 * (len(i.Namespace) + len(b.Name) + len(b.Port.Name))
+}
+
+// addHost charges for a host's rows in the host map, a path map and the TLS map, and for its per-host features.
+// The TLS map counts even without spec.tls, because a wildcard of another Ingress can put the host there.
+func (m *meter) addHost(i *Declaration, host string) {
+	m.StoredBytes += 3 * len(host)
+	m.addRows(2, len(host)+len(" no_route"))
+	if i.RedirectsWWW {
+		m.pathsAndBareHosts++
+		m.StoredBytes += 2 * len(host)
+		m.addRows(2, len(host)+m.routeValueBytes)
+	}
+
+	if i.Client != nil {
+		m.Size = m.Plus(2, certificateCopySize) // copies of an RSA and an ECDSA certificate
+		m.addRows(1, len(host)+m.routeValueBytes)
+	}
+
+	if i.Auth != nil && i.Auth.URL != nil {
+		m.Size = m.Add(backendSize)
+	}
+}
+
+// addTLSOnlyHosts charges for the hosts in spec.tls that have no rule.
+func (m *meter) addTLSOnlyHosts(i *Declaration, ruleHosts sets.Set[string]) {
+	for _, entry := range i.Source.Spec.TLS {
+		for _, host := range entry.Hosts {
+			if !ruleHosts.Has(host) {
+				m.pathsAndBareHosts++
+				m.StoredBytes += 2 * len(host)
+				m.addRows(1, len(host))
+			}
+		}
+	}
+}
+
+// routeUnits returns how many routes the measured Ingress counts as. The result is the same in strict mode.
+func (m *meter) routeUnits(i *Declaration, secrets []SecretUse) int {
+	total := m.Size
+	for _, use := range secrets {
+		total = total.Add(use.Size(0))
+	}
+	annotated, tls := SecretNames(i.Source)
+	bySecrets := sets.New(annotated...).Insert(tls...).Len()
+	byStoredBytes := 1 + max(total.StoredBytes, total.PackedBytes)/routeStoredBytes
+	byPlanBytes := 1 + total.PlanBytes/routePlanBytes
+	return max(m.pathsAndBareHosts, bySecrets, byStoredBytes, byPlanBytes)
+}
+
+// addRows charges for count map rows, each with the given bytes of text.
+func (m *meter) addRows(count, bytes int) {
+	m.Size = m.Plus(count, rowSize)
+	m.PlanBytes += count * bytes
+}

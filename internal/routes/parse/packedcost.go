@@ -1,0 +1,75 @@
+package parse
+
+import (
+	"strings"
+
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
+)
+
+// This file estimates how many bytes an Ingress adds to a packed checkpoint (see package pack). Three parts of such a
+// checkpoint grow with the fleet, and all have the same size limit:
+//
+//   - the HAProxyCfg, which takes its unpacked size minus recordBytes
+//   - the outcomes file (outcomeBytes)
+//   - the file of backend records, counted together with the crt-list (listBytes)
+//
+// An Ingress is charged the largest of the three amounts. If the sum of all charges is within the limit, then so is each
+// part. The maps are not counted separately, because the plan in the HAProxyCfg repeats them. Names count with their
+// length, because a byte of a random name takes about one byte after compression and base64.
+
+const (
+	// PackReferenceBytes is the space that one pack takes in the HAProxyCfg.
+	PackReferenceBytes = 320
+	// certificateBytes is the size limit of a certificate outside Options.LargeCertificateNamespaces.
+	certificateBytes = 12 << 10
+	// certificatesPerPack is how many such certificates a full pack has at least.
+	certificatesPerPack = 40
+	// shortenedBytes is the stored size of the digest that model.Shorten adds to a name.
+	shortenedBytes = 24
+)
+
+// recordBytes returns the space that packing frees in the HAProxyCfg: the record of each backend, with its digests and its name.
+func recordBytes(i *Declaration, backends sets.Set[networkingv1.IngressServiceBackend]) (bytes int) {
+	const fixedBytes, longestPortNumber = 56, "65535"
+	for b := range backends {
+		bytes += fixedBytes + len(b.Name) + len(strings.TrimPrefix(b.Port.Name, "http"))
+		if name := i.Namespace + "_" + b.Name + "_" + b.Port.Name + longestPortNumber; model.Shorten(name) != name {
+			bytes -= 2 * shortenedBytes // not freed: the name's digest stays in the configuration and in the maps
+		}
+	}
+	return bytes
+}
+
+// outcomeBytes returns the space that an Ingress can take in the outcomes file. That file lists each path that is not
+// served, so the worst case counts all paths. It adds half, because a third of the file is reserved for problems.
+func outcomeBytes(i *Declaration, rules []Rule) int {
+	// A line has a UID, a digest and a time.
+	const lineBytes = 64
+	bytes := lineBytes + len(i.Name)
+	for _, rule := range rules {
+		bytes += len(rule.Host)
+		for at := range rule.Drafts {
+			bytes += rowSize.StoredBytes + len(urlpath.Escape(rule.Drafts[at].Path.Declared))
+		}
+	}
+	return bytes * 3 / 2
+}
+
+// listBytes returns the space in the records and the crt-list together. They name backends, certificates and TLS hosts.
+func listBytes(i *Declaration, backends sets.Set[networkingv1.IngressServiceBackend]) (bytes int) {
+	const lineBytes = 24 + shortenedBytes
+	for b := range backends {
+		bytes += lineBytes + len(b.Name) + len(b.Port.Name)
+	}
+	for _, entry := range i.TLS {
+		bytes += lineBytes + len(entry.Secret)
+		for _, name := range entry.Names {
+			bytes += len(name.Host)
+		}
+	}
+	return bytes
+}

@@ -1,0 +1,143 @@
+package parse
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
+)
+
+// This file turns the rules of snippets, which are their return, rewrite and location directives, into drafts. A rule of
+// server-snippet makes one draft for each host. A rule of configuration-snippet makes one for each path. Package protect
+// later puts their routes among those of the paths.
+
+// maxSnippetRoutes bounds the product of the paths of an Ingress and the rules of its snippets.
+const maxSnippetRoutes = 2000
+
+// completeSnippets checks the snippets against the rest of the Ingress, and adds their allow and deny directives to its
+// source lists. Snippets that fail the check are dropped, and count as an invalid annotation, which closes the routes.
+func (p *parser) completeSnippets(options *Options) {
+	server := &p.snippets.server
+	configuration := &p.snippets.configuration
+	if server.text == "" && configuration.text == "" {
+		return
+	}
+	if err := p.validateSnippets(options); err != nil {
+		p.invalid = append(p.invalid, err)
+		// In nginx, the rules and the source list of a server-snippet also cover the other Ingresses of the host.
+		p.invalidForHost = p.invalidForHost || len(server.orderedRules()) > 0 || server.restricts()
+		p.snippets = snippets{}
+		return
+	}
+
+	if err := p.completeAuthHeaders(); err != nil {
+		p.invalid = append(p.invalid, err)
+	}
+	for _, b := range []*block{server, configuration} {
+		if b.restricts() {
+			b.narrow(&p.sources)
+			p.accessDigest = model.Digest(p.accessDigest, fmt.Sprint(b.accessList))
+		}
+	}
+	if server.restricts() {
+		p.out.HostSources = model.Digest(fmt.Sprint(server.allow, server.deny, server.deniesRest))
+	}
+}
+
+// validateSnippets returns an error if the snippets cannot be enforced with the hosts, paths and annotations of the Ingress.
+func (p *parser) validateSnippets(options *Options) error {
+	server := &p.snippets.server
+	configuration := &p.snippets.configuration
+	ingressRules := p.out.Source.Spec.Rules
+	usesSharedHost := len(ingressRules) == 0 // the Ingress has only a defaultBackend, which names no host
+	routes := 0
+	for _, ingressRule := range ingressRules {
+		usesSharedHost = usesSharedHost || ingressRule.Host == "" || options.IsShared(RuleHost(ingressRule.Host))
+		routes += len(server.orderedRules()) + (1+len(pathsOf(&ingressRule)))*len(configuration.orderedRules())
+	}
+
+	switch {
+	case usesSharedHost && slices.ContainsFunc(slices.Concat(server.orderedRules(), configuration.orderedRules()), snippetRule.returnsText):
+		return errors.New("a snippet has return 200 on a host that other namespaces may use; serve that text from a Service")
+	case usesSharedHost && (len(server.orderedRules()) > 0 || configuration.refuses()):
+		return errors.New("a snippet has a location, return or rewrite that cannot be enforced on a host that other namespaces may use; give that path an Ingress with a source list or a redirect")
+	case routes > maxSnippetRoutes:
+		return fmt.Errorf("the location, return and rewrite directives need more than %d routes; split the Ingress", maxSnippetRoutes)
+	case server.deniesRest && p.auth.satisfyAny:
+		return errors.New("allow and deny in a server-snippet cannot be combined with satisfy: any; use allowlist-source-range")
+	}
+	return nil
+}
+
+// refusals returns a digest of the snippets if they refuse some paths, and otherwise "".
+func (s *snippets) refusals() string {
+	if !s.server.refuses() && !s.configuration.refuses() {
+		return ""
+	}
+	return model.Digest(s.server.text, s.configuration.text)
+}
+
+// redirect returns the destination of a return for all requests of the Ingress, or the zero value.
+func (s *snippets) redirect() destination {
+	return cmp.Or(s.server.firstReturn, s.configuration.firstReturn, &snippetRule{}).destination
+}
+
+// addSnippets fills host.Snippets with the drafts that both snippets make on one host.
+func (p *parser) addSnippets(host *Rule) {
+	for _, rule := range p.snippets.server.orderedRules() {
+		rule.WholeHost = true
+		allPaths := p.draft(p.out.At(AnnotationsField), host.Host, model.Prefix("/"))
+		host.Snippets = append(host.Snippets, p.snippetDraft(allPaths, rule))
+	}
+	p.addConfigurationSnippet(host)
+}
+
+// addConfigurationSnippet adds a draft for each path and rule, and marks the paths that snippets affect.
+func (p *parser) addConfigurationSnippet(host *Rule) {
+	rules := p.snippets.configuration.orderedRules()
+	for at := range host.Drafts {
+		c := &host.Drafts[at]
+		if c.Err != nil || c.Action.AppRoot != nil {
+			continue
+		}
+		if c.Path.Challenge() != "" {
+			// An ACME challenge skips the rules. HasSnippets makes package protect close the other paths that its route matches.
+			c.HasSnippets = len(rules) > 0 || p.snippets.redirect().isRedirect()
+			continue
+		}
+		c.HasSnippets = len(rules) > 0
+		c.Indirect = c.Indirect || slices.ContainsFunc(rules, snippetRule.makesPathIndirect)
+		for _, rule := range rules {
+			host.Snippets = append(host.Snippets, p.snippetDraft(*c, rule))
+		}
+	}
+}
+
+// snippetDraft returns the draft for those requests of c that a rule matches.
+func (p *parser) snippetDraft(c Draft, rule snippetRule) Draft {
+	c.enclosingPatternBytes = maxLookaheadBytes(c.Path)
+	rule.Refuses = rule.isRefusal()
+	c.Path = model.Path{Kind: model.Expression, Value: c.Path.Value, Declared: cmp.Or(rule.Declared, c.Path.Declared, "/"), Expression: rule.match, Snippet: &rule.Snippet}
+	c.Action = model.Action{Text: rule.body}
+	c.Targets = nil
+	c.Traffic.Rewrite = nil
+	c.Traffic.ForwardedPrefix = ""
+	if rule.Refuses {
+		c.Action = model.Action{Kind: model.Close, Status: rule.refusalStatus}
+	} else {
+		rule.apply(&c, p.rewrite.forwardedPrefix)
+	}
+	return c
+}
+
+// maxLookaheadBytes bounds the length of a path's pattern once urlpath.Expression.Within has copied it into that of a rule.
+func maxLookaheadBytes(path model.Path) int {
+	if path.Expression == nil {
+		return len(urlpath.QuoteLiteral(path.Value))
+	}
+	const maxGrowth = len("(?:)") / len("()") // Within makes each group non-capturing
+	return maxGrowth * len(path.Expression.Pattern)
+}

@@ -1,0 +1,208 @@
+package preview
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+)
+
+// Workload is the part of a Deployment or a DaemonSet that identifies ingress-nginx.
+type Workload struct {
+	metav1.ObjectMeta `json:"metadata"`
+	Spec              struct {
+		Template struct {
+			Spec struct {
+				Containers []struct{ Command, Args []string }
+			}
+		}
+	}
+}
+
+// flags returns the flags of ingress-nginx, or nil if the workload runs something else.
+func (w *Workload) flags() map[string]string {
+	for _, c := range w.Spec.Template.Spec.Containers {
+		args := slices.Concat(c.Command, c.Args)
+		if !slices.ContainsFunc(args, func(arg string) bool { return strings.HasSuffix(arg, "/nginx-ingress-controller") }) {
+			continue
+		}
+		flags := map[string]string{}
+		for i, arg := range args {
+			name, value, hasValue := strings.Cut(arg, "=")
+			if !hasValue {
+				value = "true"
+				if i+1 < len(args) && !strings.HasPrefix(args[i+1], "-") {
+					value = args[i+1]
+				}
+			}
+			flags[name] = strings.ReplaceAll(value, "$(POD_NAMESPACE)", w.Namespace)
+		}
+		return flags
+	}
+	return nil
+}
+
+// controllers returns the flags of each installation of ingress-nginx that may serve one of the classes.
+func (in *Input) controllers(r *Request) (out []map[string]string) {
+	options, _ := r.Options() // Run reports the error
+	for _, w := range in.Workloads {
+		flags := w.flags()
+		serves := func(class string) bool {
+			at := slices.IndexFunc(in.Classes, func(c *networkingv1.IngressClass) bool { return c.Name == class && c.Spec.Controller != "" })
+			if at < 0 {
+				return true // the controller of the class is unknown, so it could be any installation
+			}
+			return cmp.Or(flags["--ingress-class"], "nginx") == class || cmp.Or(flags["--controller-class"], "k8s.io/ingress-nginx") == in.Classes[at].Spec.Controller
+		}
+		if flags != nil && slices.ContainsFunc(options.Classes(), serves) {
+			out = append(out, flags)
+		}
+	}
+	return out
+}
+
+// mayHaveFlag is false only if ingress-nginx was found, and runs without the flag.
+func (p *preview) mayHaveFlag(name string) bool {
+	hasFlag := func(flags map[string]string) bool { return flags[name] != "" && flags[name] != "false" }
+	return len(p.controllers) == 0 || slices.ContainsFunc(p.controllers, hasFlag)
+}
+
+// ConfigMapNames returns the ConfigMaps that the workloads of ingress-nginx name for their settings.
+func (in *Input) ConfigMapNames(r *Request) (out []model.Object) {
+	for _, flags := range in.controllers(r) {
+		if namespace, name, ok := strings.Cut(flags["--configmap"], "/"); ok {
+			out = append(out, model.Object{Kind: "ConfigMap", Namespace: namespace, Name: name})
+		}
+	}
+	return out
+}
+
+// mayConfigureIngressNginx guesses from a ConfigMap's name and keys whether it holds the settings of ingress-nginx.
+// A key that protects applications is enough by itself.
+func mayConfigureIngressNginx(c *corev1.ConfigMap) bool {
+	text := c.Namespace + " " + c.Name + " " + c.Labels["app.kubernetes.io/name"]
+	if strings.Contains(text, "nginx") && strings.Contains(text, "ingress") && strings.HasSuffix(c.Name, "controller") {
+		return true
+	}
+	hasLikelyName := strings.Contains(text, "nginx") || strings.Contains(text, "ingress")
+	return slices.ContainsFunc(globalSettings, func(s globalSetting) bool {
+		return (s.protects || hasLikelyName) && len(s.keysIn(c)) > 0
+	})
+}
+
+// compareController reports the flags and settings of ingress-nginx that Holdfast does not read.
+func (p *preview) compareController() {
+	if len(p.controllers) == 0 {
+		p.notChecked("the flags of ingress-nginx, such as --default-ssl-certificate, because its Deployment or DaemonSet was not found")
+	}
+	for _, flags := range p.controllers {
+		p.compareFlags(flags)
+	}
+	p.reportClassless(slices.ContainsFunc(p.controllers, func(flags map[string]string) bool { return isTrue(flags["--watch-ingress-without-class"]) }))
+
+	configMaps := p.findConfigMaps()
+	p.noteBodyLimits(configMaps)
+	p.suggestBuffering(configMaps)
+	p.compareHeaderSizes(configMaps)
+	p.compareErrorPages(configMaps)
+	bufferSize := ""
+	for _, c := range configMaps {
+		p.compareConfigMap(c)
+		bufferSize = cmp.Or(bufferSize, c.Data["proxy-buffer-size"])
+	}
+	p.compareAuthBuffers(bufferSize, slices.ContainsFunc(configMaps, func(c *corev1.ConfigMap) bool { return c.Data["global-auth-url"] != "" }))
+}
+
+// findConfigMaps returns the ConfigMaps that the workloads of ingress-nginx name or, failing that, the likely ones.
+// It notes in the report if one is missing.
+func (p *preview) findConfigMaps() []*corev1.ConfigMap {
+	named := p.in.ConfigMapNames(&p.Request)
+	configMaps := slices.DeleteFunc(slices.Clone(p.in.ConfigMaps), func(c *corev1.ConfigMap) bool { return !slices.Contains(named, configMapObject(c)) })
+	if len(configMaps) == 0 {
+		configMaps = slices.DeleteFunc(slices.Clone(p.in.ConfigMaps), func(c *corev1.ConfigMap) bool { return !mayConfigureIngressNginx(c) })
+	}
+	if len(configMaps) < max(1, len(named)) {
+		p.notChecked("the ConfigMap of ingress-nginx, because it was not found; a source list or authentication in it would be lost")
+	}
+	return configMaps
+}
+
+func configMapObject(c *corev1.ConfigMap) model.Object {
+	return model.Object{Kind: "ConfigMap", Namespace: c.Namespace, Name: c.Name}
+}
+
+func (p *preview) addGlobal(f Finding) {
+	if !slices.Contains(p.report.Controller, f) {
+		p.report.Controller = append(p.report.Controller, f)
+	}
+}
+
+func (p *preview) compareFlags(flags map[string]string) {
+	if namespace, name, ok := strings.Cut(flags["--default-ssl-certificate"], "/"); ok && p.options.DefaultCertificate.Name == "" {
+		p.report.SuggestedSettings["defaultCertificate"] = map[string]any{"namespace": namespace, "name": name}
+	}
+	if namespace, name, ok := strings.Cut(flags["--default-backend-service"], "/"); ok && p.options.DefaultBackend.Service == "" {
+		p.report.SuggestedSettings["defaultBackend"] = map[string]any{"namespace": namespace, "service": name, "port": p.firstPort(namespace, name)}
+	}
+	isEmpty := func(flag string) bool {
+		entries := p.in.entriesOf(flags[flag])
+		return entries != nil && len(entries) == 0
+	}
+	isUnwatched := func(i *networkingv1.Ingress) bool { return i.Namespace != flags["--watch-namespace"] }
+	const onlyHTTP = "expose those ports with Services of their own"
+	const allNamespaces = "make sure that no other namespace has Ingresses of the class that must stay unserved"
+	for _, flag := range []struct {
+		name, fix string
+		handled   bool // Holdfast already behaves as the flag asks
+	}{
+		{"--default-ssl-certificate", "set defaultCertificate to that Secret", p.options.DefaultCertificate.Name != ""},
+		{"--default-backend-service", "set defaultBackend to that Service, which then serves unknown hosts", p.options.DefaultBackend.Service != ""},
+		{"--tcp-services-configmap", onlyHTTP, isEmpty("--tcp-services-configmap")},
+		{"--udp-services-configmap", onlyHTTP, isEmpty("--udp-services-configmap")},
+		{"--watch-namespace", allNamespaces, false},
+		{"--watch-namespace-selector", allNamespaces, false},
+		{"--annotations-prefix", "rename the annotations, or their protections may be lost", flags["--annotations-prefix"] == "nginx.ingress.kubernetes.io"},
+	} {
+		if flags[flag.name] != "" && !flag.handled {
+			isNoticeable := flag.name != "--watch-namespace" || slices.ContainsFunc(p.ingresses, isUnwatched)
+			p.addGlobal(Finding{differsIf(isNoticeable), findingSetting, fmt.Sprintf("ingress-nginx runs with %s=%s", flag.name, flags[flag.name]), flag.fix})
+		}
+	}
+}
+
+// firstPort returns the port of a Service that ingress-nginx uses for its default backend.
+func (p *preview) firstPort(namespace, name string) int32 {
+	for _, s := range p.in.Services {
+		if s.Namespace == namespace && s.Name == name && len(s.Spec.Ports) > 0 {
+			return s.Spec.Ports[0].Port
+		}
+	}
+	p.notChecked("the port of the default backend, because its Service was not found; it is assumed to be 80")
+	return 80
+}
+
+// reportClassless reports the Ingresses without a class that Holdfast would not serve. servedBefore is true if
+// ingress-nginx serves them.
+func (p *preview) reportClassless(servedBefore bool) {
+	skipped := 0
+	for _, i := range p.in.Ingresses {
+		if classOf(i) != "" || p.results[objectOf(i)] != nil || !p.shows(i.Namespace) {
+			continue
+		}
+		if servedBefore {
+			p.resultOf(i).add(Finding{Refused, findingClass, "the Ingress has no class, and is served only because of --watch-ingress-without-class",
+				"set spec.ingressClassName, or make the IngressClass the default"})
+		} else {
+			skipped++
+		}
+	}
+	if skipped > 0 {
+		p.notChecked("the Ingresses without a class (%d), which are served only if the class is the default; --default-class includes them", skipped)
+	}
+}

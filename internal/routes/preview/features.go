@@ -1,0 +1,198 @@
+package preview
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"regexp"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/routes"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+)
+
+// noteBodyLimits points out that HAProxy cannot limit every body.
+func (p *preview) noteBodyLimits(configMaps []*corev1.ConfigMap) {
+	const key = "proxy-body-size"
+	sizes := []string{string(p.options.Defaults.Annotations[key])}
+	for _, c := range configMaps {
+		sizes = append(sizes, strings.TrimSpace(c.Data[key]))
+	}
+	for _, i := range p.ingresses {
+		if p.shows(i.Namespace) {
+			sizes = append(sizes, annotation(i, key))
+		}
+	}
+	isLimit := func(size string) bool { return strings.ContainsAny(size, "123456789") } // unlike "0m" or "off"
+	if slices.ContainsFunc(sizes, isLimit) {
+		p.addGlobal(Finding{Works, findingBodySize, key + " limits only the requests that have a Content-Length header, so a larger chunked body reaches the application", ""})
+	}
+}
+
+const keyRequestBuffering = "proxy-request-buffering"
+
+// suggestBuffering adds one note for the fleet if an Ingress relies on the default of ingress-nginx, which is "on".
+func (p *preview) suggestBuffering(configMaps []*corev1.ConfigMap) {
+	setsKey := func(c *corev1.ConfigMap) bool { return c.Data[keyRequestBuffering] != "" }
+	isChosen := p.options.Defaults.Annotations[keyRequestBuffering] != "" || slices.ContainsFunc(configMaps, setsKey)
+	usesDefault := func(i *networkingv1.Ingress) bool {
+		return p.shows(i.Namespace) && !hasAnnotation(i, keyRequestBuffering)
+	}
+	if isChosen || !slices.ContainsFunc(p.ingresses, usesDefault) {
+		return
+	}
+	const message = "unlike ingress-nginx, the fleet does not wait for request bodies, so slow clients can occupy all workers of a server such as gunicorn"
+	const fix = "set " + keyRequestBuffering + `: "on" in spec.ingress.defaults.annotations`
+	p.noteWithValues(findingBuffering, message, fix)
+}
+
+// noteBalancer reports whether a load balancer may terminate TLS, and adds the findings about that and about HSTS.
+func (p *preview) noteBalancer(data map[string]string) bool {
+	usesHeaders := isTrue(data["use-forwarded-headers"])
+	if usesHeaders {
+		p.noteWithValues(findingSetting, "ingress-nginx takes the host for applications and redirects from X-Forwarded-Host, but Holdfast uses Host", "let the load balancer keep the Host header")
+	}
+	hasCertificates := p.mayHaveFlag("--default-ssl-certificate")
+	for _, i := range p.ingresses {
+		for _, entry := range i.Spec.TLS {
+			_, mayExist := p.keyPairs[model.Object{Kind: "Secret", Namespace: i.Namespace, Name: entry.SecretName}]
+			hasCertificates = hasCertificates || mayExist
+		}
+	}
+	if !hasCertificates && !p.options.TLSAtLoadBalancer {
+		p.noteWithValues(findingSetting, "ingress-nginx has no certificates", "if a network load balancer terminates TLS, set spec.ingress.listeners.tlsAtLoadBalancer")
+	}
+	mayTerminateTLS := hasCertificates && !p.options.TLSAtLoadBalancer
+	hasBalancer := usesHeaders || isTrue(data["enable-real-ip"]) || trustsProxies(&p.options) || !mayTerminateTLS
+
+	const message = "HSTS is not carried over, because ingress-nginx sends none if a load balancer terminates TLS, but Holdfast would"
+	const fix = "set spec.ingress.tls.hsts only if responses have Strict-Transport-Security today"
+	chosen, _ := p.Settings["hsts"].(string)
+	isDecided := chosen != "" || len(translateHSTS(data)) == 0
+	isExplicit := data["hsts"]+data["hsts-max-age"]+data["hsts-include-subdomains"] != "" || isTrue(data["hsts-preload"])
+	switch {
+	case isDecided:
+	case hasBalancer && isExplicit && mayTerminateTLS:
+		const choice = fix + `; otherwise, set hsts: "false" in the ConfigMap`
+		p.addGlobal(Finding{Differs, findingSetting, message, choice})
+		p.report.Omissions = append(p.report.Omissions, "Differs: "+message+"; "+choice)
+	case hasBalancer:
+		p.noteWithValues(findingSetting, message, fix)
+	case !isExplicit:
+		p.noteWithValues(findingDefaultHSTS, "unlike ingress-nginx, the fleet sends no HSTS by default", fix)
+	}
+	return hasBalancer
+}
+
+var forwardsChain = regexp.MustCompile(`(?im)^[^#\n]*_set_header[\s"']+x-forwarded-for[\s"']+\$(http|proxy_add)_x_forwarded_for`)
+
+// checkForwardedFor reports the snippets that pass a trusted proxy's X-Forwarded-For on. They have no effect in Holdfast.
+func (p *preview) checkForwardedFor() {
+	for _, i := range p.ingresses {
+		if trustsProxies(&p.options) && forwardsChain.MatchString(annotation(i, "configuration-snippet")) {
+			p.resultOf(i).add(Finding{Differs, findingForwardedFor, "configuration-snippet passes on the chain of addresses, like " + keyFullChain, readChain + ", and remove the directive"})
+		}
+	}
+}
+
+// noteWithValues adds a note for the fleet, which is also printed with the chart values.
+func (p *preview) noteWithValues(reason, message, fix string) {
+	p.addGlobal(Finding{Works, reason, message, fix})
+	p.report.Omissions = append(p.report.Omissions, "Note: "+message+"; "+fix)
+}
+
+const flagPassthrough = "--enable-ssl-passthrough"
+
+// notePassthrough warns that removing or waiving ssl-passthrough alone can send plain HTTP to a TLS port, unless
+// ingress-nginx ignores the annotation.
+func (p *preview) notePassthrough() {
+	for _, i := range p.ingresses {
+		if !isTrue(annotation(i, "ssl-passthrough")) {
+			continue
+		}
+		if !p.mayHaveFlag(flagPassthrough) {
+			p.resultOf(i).add(Finding{Works, findingPassthrough, "ssl-passthrough has no effect today, because ingress-nginx runs without " + flagPassthrough,
+				fmt.Sprintf("kubectl annotate ingress -n %s %s nginx.ingress.kubernetes.io/ssl-passthrough-", i.Namespace, i.Name)})
+		} else {
+			p.resultOf(i).add(Finding{Works, findingPassthrough, "without ssl-passthrough, the proxy terminates TLS: provide a certificate and, if the Service expects TLS, set backend-protocol to HTTPS or GRPCS, " +
+				"or give the pods their own load balancer if they verify client certificates", ""})
+		}
+	}
+}
+
+var privateName = regexp.MustCompile(`\.svc(\.|$)|\.(local|internal|lan)\.?$`)
+
+// allowPrivateNetwork is the fix for a private address. The preview never adds it to the suggested chart values,
+// because tenants could then bypass the protections of other Services.
+const allowPrivateNetwork = "move the Ingress to the target's namespace, or add the target's network to spec.ingress.tenants.externalNames.allowedNetworks, which replaces the default of all public addresses; " +
+	"the namespaces in externalNames.namespaces can then publish any Service in that network without its protections"
+
+// checkExternalNames reports on the addresses of ExternalName Services, which the proxies check for each request.
+func (p *preview) checkExternalNames() {
+	names := map[model.Object]string{}
+	namespaces := sets.New[string]()
+	for _, s := range p.in.Services {
+		namespaces.Insert(s.Namespace)
+		if s.Spec.Type == corev1.ServiceTypeExternalName {
+			names[model.Object{Kind: "Service", Namespace: s.Namespace, Name: s.Name}] = s.Spec.ExternalName
+		}
+	}
+	for _, d := range routes.Dependencies(p.ingresses, &p.options) {
+		name, isExternal := names[d.Object]
+		result := p.results[d.Ingress]
+		if !isExternal || result == nil {
+			continue
+		}
+		_, domain, _ := strings.Cut(name, ".")
+		// The name of a namespace, such as dev, can also be a top-level domain, so NAME.NAMESPACE is only a suspicion.
+		mayBeService := namespaces.Has(domain)
+		address, _ := netip.ParseAddr(name) // the zero address is not private
+		isPrivate := address.IsPrivate() || privateName.MatchString(name)
+		if strings.HasSuffix(name, ".svc") {
+			result.add(Finding{Refused, findingExternalName, fmt.Sprintf("%s has a name that needs a DNS search domain", d.Object), "append the cluster's domain, such as .cluster.local"})
+		}
+
+		f := Finding{Works, findingExternalName, fmt.Sprintf("%s must resolve to an address that externalNames allows, which was not checked", d.Object), ""}
+		label := "Refused"
+		if isPrivate && len(p.options.ExternalNames.AllowedNetworks) == 0 {
+			f = Finding{Refused, findingExternalName, fmt.Sprintf("%s leads to a private address", d.Object), allowPrivateNetwork}
+		} else if mayBeService {
+			f.Fix = "if it names a Service of this cluster, use the fully qualified name, and " + allowPrivateNetwork
+			label = "Note"
+		}
+		result.add(f)
+		// The chart values do not include the fix, so also list it in the comments that are printed with them.
+		omission := fmt.Sprintf("%s: %s; %s", label, f.Message, f.Fix)
+		if f.Fix != "" && p.shows(d.Namespace) && !slices.Contains(p.report.Omissions, omission) {
+			p.report.Omissions = append(p.report.Omissions, omission)
+		}
+	}
+}
+
+// checkTopology reports the Services that ask for nearby endpoints.
+func (p *preview) checkTopology() {
+	if !p.mayHaveFlag("--enable-topology-aware-routing") {
+		return
+	}
+	prefersNearby := map[model.Object]bool{}
+	for _, s := range p.in.Services {
+		mode := cmp.Or(s.Annotations[corev1.DeprecatedAnnotationTopologyAwareHints], s.Annotations[corev1.AnnotationTopologyMode])
+		prefersNearby[model.Object{Kind: "Service", Namespace: s.Namespace, Name: s.Name}] = s.Spec.TrafficDistribution != nil || strings.EqualFold(mode, "auto")
+	}
+	for r := range p.decision.Fleet.Routes {
+		primary := model.Split{From: r.From, Backend: r.Action.Backend}
+		for _, split := range append([]model.Split{primary}, r.Action.Splits...) {
+			b := split.Backend
+			ignoresTopology := b != nil && prefersNearby[b.Service] && !b.Reference.Key.ClusterIP
+			if result := p.results[split.From.Object]; result != nil && ignoresTopology {
+				result.add(Finding{Differs, findingTopology, fmt.Sprintf("%s prefers nearby endpoints, but requests go to all zones, unlike with --enable-topology-aware-routing", b.Service),
+					"accept the traffic between zones, or set service-upstream"})
+			}
+		}
+	}
+}

@@ -1,0 +1,137 @@
+package preview
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/utils/ptr"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+)
+
+const lastSlashDifference = "ingress-nginx redirects a request without the last slash, but Holdfast passes it on"
+
+// noteGuards points out the Ingresses with a route that rejects ambiguous paths.
+func (p *preview) noteGuards() {
+	for r := range p.decision.Fleet.Routes {
+		if result := p.results[r.From.Object]; result != nil && r.Access.Guard != nil && !r.IsClosed() {
+			result.add(Finding{Works, findingPathMatching, "ambiguous paths such as //api/x or /a/../b get 400, because they could lead around a protection", ""})
+			if r.Access.Guard.LiteralSeparators {
+				result.add(Finding{Differs, findingPathMatching, "host " + r.Host + ": paths with a semicolon, %2F or // get 400, because they could lead around a snippet's refusal or a protected expression",
+					"if the application uses such paths, protect a literal prefix instead, as in location /metrics"})
+			}
+		}
+	}
+}
+
+// comparePaths reports the paths of a host that match other requests in ingress-nginx than in Holdfast.
+func (p *preview) comparePaths(host string, locations []location) {
+	if slices.ContainsFunc(locations, location.needsRegex) {
+		p.compareRegexPaths(host, locations)
+		return
+	}
+	for _, l := range locations {
+		if l.Path == "" || l.Path == "/" {
+			continue
+		}
+		switch ptr.Deref(l.PathType, networkingv1.PathTypeImplementationSpecific) {
+		case networkingv1.PathTypePrefix:
+			if strings.HasSuffix(l.Path, "/") {
+				p.resultOf(l.owner).add(Finding{Works, findingPathMatching, fmt.Sprintf("Prefix path %.80q: %s, as the Ingress API specifies", l.Path, lastSlashDifference), ""})
+			}
+		case networkingv1.PathTypeImplementationSpecific:
+			p.compareImplementationSpecific(host, l)
+		}
+	}
+}
+
+func (p *preview) compareImplementationSpecific(host string, l location) {
+	reportDifference := func(message string) {
+		p.resultOf(l.owner).add(Finding{Differs, findingPathMatching, fmt.Sprintf("host %s, ImplementationSpecific path %.80q: %s", host, l.Path, message),
+			"use the path type Prefix, or set use-regex"})
+	}
+	switch {
+	case strings.HasPrefix(l.Path, acmePrefix):
+		return
+	case strings.ContainsAny(l.Path, `*()[]|$`):
+		reportDifference("ingress-nginx reads it literally without use-regex, but Holdfast does not")
+	case p.isStringPrefix(host, l.Path):
+		return
+	case strings.HasSuffix(l.Path, "/"):
+		p.resultOf(l.owner).add(Finding{Works, findingPathMatching, fmt.Sprintf("ImplementationSpecific path %.80q: %s", l.Path, lastSlashDifference), ""})
+	default:
+		reportDifference(fmt.Sprintf("ingress-nginx also matches %.80q, but Holdfast matches whole segments on shared hosts and beside protections", l.Path+"x"))
+	}
+}
+
+// isStringPrefix reports whether Holdfast lets a path such as /app also match /apple. host is a result of parse.RuleHost.
+func (p *preview) isStringPrefix(host, path string) bool {
+	site := p.decision.Fleet.Site(host)
+	return site != nil && slices.ContainsFunc(site.Routes, func(r *model.Route) bool { return r.Path.Widened && r.Path.Declared == path })
+}
+
+// compareRegexPaths handles a host on which ingress-nginx reads every path as an expression, and tries the longest first.
+func (p *preview) compareRegexPaths(host string, locations []location) {
+	for _, l := range locations {
+		if message, fix := p.regexPathDifference(host, l); message != "" {
+			p.resultOf(l.owner).add(Finding{Differs, findingPathMatching, fmt.Sprintf("host %s, path %.80q: %s", host, l.Path, message), fix})
+		}
+		if l.needsRegex() {
+			p.reportOverlaps(host, l, locations)
+		}
+	}
+}
+
+// regexPathDifference says how Holdfast matches a path differently on a host with regular expressions.
+// The message is empty if it does not.
+func (p *preview) regexPathDifference(host string, l location) (message, fix string) {
+	if strings.HasPrefix(l.Path, acmePrefix) {
+		return "", ""
+	}
+	if ptr.Deref(l.PathType, "") == networkingv1.PathTypeExact && !strings.HasSuffix(l.Path, "$") {
+		return "ingress-nginx ignores the type Exact on a host with regular expressions, but Holdfast does not", "change the type if longer paths must match too"
+	}
+	if p.matchesLikeRegex(host, l.Path) || l.needsRegex() || len(l.Path) <= 1 {
+		return "", ""
+	}
+	return "another path of the host makes ingress-nginx read this one as a regular expression, but Holdfast matches whole segments", "set use-regex on this Ingress too"
+}
+
+// matchesLikeRegex reports whether Holdfast matches a plain path such as /app like the expression (?i)^/app.
+func (p *preview) matchesLikeRegex(host, path string) bool {
+	site := p.decision.Fleet.Site(host)
+	if site == nil || !site.HasExpressions() || strings.ContainsAny(path, `()[]$+`) {
+		return false
+	}
+	// On a shared host, another namespace's expression does not make Holdfast ignore case.
+	bothMatchSegments := strings.HasSuffix(path, "/") && !site.Shared
+	return bothMatchSegments || p.isStringPrefix(host, path)
+}
+
+// reportOverlaps reports the paths of other Ingresses that an expression hides in ingress-nginx. Holdfast may serve
+// them, because it prefers protected paths and, on a shared host, specific ones.
+func (p *preview) reportOverlaps(host string, l location, locations []location) {
+	expression, err := regexp.Compile("(?i)^" + l.Path)
+	if err != nil {
+		return
+	}
+	for _, other := range locations {
+		literalPrefix := other.Path[:strings.IndexAny(other.Path+"$", `()[]{}|$*+?\`)]
+		isDuplicate := other.Path == l.Path && other.needsRegex() && ptr.Equal(other.PathType, l.PathType)
+		if other.owner == l.owner || isDuplicate {
+			continue
+		}
+		// ingress-nginx tries longer paths first, so an expression cannot hide a path that is longer than itself.
+		isHidden := len(other.Path) <= len(l.Path) && expression.MatchString(literalPrefix)
+		if !isHidden {
+			continue
+		}
+		f := Finding{Differs, findingPathMatching, fmt.Sprintf("host %s: the expression %.80q of %s also matches the path %.80q of %s, and only one of them gets those requests",
+			host, l.Path, objectOf(l.owner), other.Path, objectOf(other.owner)), "change the paths so that they do not overlap, because Holdfast may choose the other one"}
+		p.resultOf(l.owner).add(f)
+		p.resultOf(other.owner).add(f)
+	}
+}

@@ -1,0 +1,106 @@
+package preview
+
+import (
+	"slices"
+)
+
+// Compatibility says what happens to an Ingress if Holdfast replaces ingress-nginx.
+type Compatibility string
+
+// The verdicts, from best to worst.
+const (
+	// Works means that no difference was found, apart from those for the whole fleet.
+	Works Compatibility = "works"
+	// Differs means that all paths are served, but that a client could notice a difference.
+	Differs Compatibility = "differs"
+	// Refused means that at least one host or path does not reach its Service.
+	Refused Compatibility = "refused"
+)
+
+// differsIf returns Differs for a lost protection, or for something that a visitor or an application would notice.
+func differsIf(isNoticeable bool) Compatibility {
+	if isNoticeable {
+		return Differs
+	}
+	return Works
+}
+
+func (v Compatibility) rank() int { return slices.Index([]Compatibility{Works, Differs, Refused}, v) }
+
+// MigrationReport is the result of a preview, and the JSON output of the plugin. It quotes no Secret, snippet or ConfigMap value.
+type MigrationReport struct {
+	Class string `json:"class"`
+	// Ingresses are sorted by namespace and name.
+	Ingresses []*Ingress `json:"ingresses"`
+	// Controller has the findings that concern the whole fleet, such as those about the configuration of ingress-nginx.
+	Controller []Finding `json:"controller"`
+	// NotChecked names the inputs that were not given or could not be read.
+	NotChecked []string `json:"notChecked"`
+	// Incomplete is true if an input exists but could not be read.
+	Incomplete bool `json:"incomplete"`
+	// SuggestedSettings has the entries with which more Ingresses work, in the form of parse.Options. The plugin
+	// prints them as fields of spec.ingress.
+	SuggestedSettings map[string]any `json:"suggestedSettings"`
+	// NotCarriedOver has the keys of the ConfigMap that are neither translated nor assessed. Most only tune nginx.
+	NotCarriedOver []string `json:"notCarriedOver,omitempty"`
+	// Omissions says what Values lacks and the operator must resolve, with lost protections first. Findings report the same.
+	Omissions []string `json:"-"`
+	// Values are the template values for the translated keys and SuggestedSettings. It quotes the ConfigMap, so it is printed only on request.
+	Values map[string]any `json:"-"`
+	// Summary counts the Ingresses by verdict.
+	Summary map[Compatibility]int `json:"summary"`
+}
+
+// AllWork reports whether nothing that was checked differs or is refused.
+func (r *MigrationReport) AllWork() bool {
+	return r.Summary[Works] == len(r.Ingresses) && !slices.ContainsFunc(r.Controller, func(f Finding) bool { return f.Verdict != Works })
+}
+
+// Ingress is the result for one Ingress. Its verdict is the worst of its findings.
+type Ingress struct {
+	Namespace string        `json:"namespace"`
+	Name      string        `json:"name"`
+	Verdict   Compatibility `json:"verdict"`
+	Findings  []Finding     `json:"findings"`
+	// Assumed names the Services and Secrets that were not available, and that the verdict assumes to be valid.
+	Assumed []string `json:"assumed,omitempty"`
+}
+
+func (i *Ingress) add(f Finding) {
+	if !slices.Contains(i.Findings, f) {
+		i.Findings = append(i.Findings, f)
+	}
+	if f.Verdict.rank() > i.Verdict.rank() {
+		i.Verdict = f.Verdict
+	}
+}
+
+// Finding is one observation. With the verdict Works, it is only a note.
+type Finding struct {
+	Verdict Compatibility `json:"verdict"`
+	// Reason is the reason of the event that the controller would emit, or one of the constants below.
+	Reason  string `json:"reason"`
+	Message string `json:"message"`
+	Fix     string `json:"fix,omitempty"`
+}
+
+// The reasons of findings that are not problems of package routes.
+const (
+	findingClass         = "ClassMissing"
+	findingPathMatching  = "PathMatching"
+	findingAuthResponse  = "AuthResponseSize"
+	findingHeaderSize    = "HeaderSize"
+	findingBodySize      = "BodySize"
+	findingBuffering     = "RequestBuffering"
+	findingErrorPages    = "ErrorPages"
+	findingExternalName  = "ExternalName"
+	findingPassthrough   = "Passthrough"
+	findingDefaultHSTS   = "DefaultHSTS"
+	findingForwardedFor  = "ForwardedFor"
+	findingTopology      = "Topology"
+	findingHostWide      = "HostWideAnnotation"
+	findingNoCertificate = "NoCertificate"
+	findingNoRedirect    = "NoRedirect"
+	findingProtection    = "GlobalProtection"
+	findingSetting       = "GlobalSetting"
+)

@@ -1,0 +1,202 @@
+package protect
+
+import (
+	"math"
+	"net/http"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/routes/admit"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
+	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
+)
+
+// closer closes paths for one revision.
+type closer struct {
+	*protector
+	revision  *parse.Declaration
+	rank      int
+	isPending bool
+	// isProtectedRevision is false if only the Services of the revision can deny requests.
+	isProtectedRevision bool
+}
+
+// closeBypassesOf handles both the served and the pending revision, so that a new protection closes its paths even while
+// it is held. A Withdrawn revision, which a held edit has closed, counts as protected.
+func (p *protector) closeBypassesOf(i *admit.Ingress) {
+	if i.Served {
+		c := closer{protector: p, revision: i.Declaration, rank: i.Rank, isProtectedRevision: p.protects(i.Declaration) || i.Withdrawn}
+		c.closeBypasses()
+	}
+	if i.Pending != nil {
+		c := closer{protector: p, revision: i.Pending, rank: i.Rank, isPending: true, isProtectedRevision: p.protects(i.Pending)}
+		c.closeBypasses()
+	}
+}
+
+// closeBypasses adds closed routes for the requests that the revision protects, but that its own routes do not match.
+// For example, while a new Ingress with a password for /admin is held, an open route for / must not serve /admin.
+func (c closer) closeBypasses() {
+	for _, rule := range c.revision.Rules {
+		mayUseHost := rule.Host != "" && c.hosts.MayUse(c.revision.Namespace, c.hosts.SiteFor(rule.Host).Host)
+		if mayUseHost && c.revision.ClosesHosts && !rule.Implicit {
+			c.closeHost(rule)
+		}
+		if mayUseHost {
+			c.protectSnippets(rule)
+		}
+		for at := range rule.Drafts {
+			draft := &rule.Drafts[at]
+			service := draft.Target()
+			if c.isProtectedRevision && draft.To != nil {
+				c.protectedServices.raise(service, c.guardLevel(), c.revision.Object)
+			}
+			if mayUseHost && (c.isProtectedRevision || c.serviceProtects(service)) {
+				c.protectDraft(rule, draft)
+			}
+		}
+	}
+}
+
+// closeHost closes the namespace's routes on a host, because an annotation for the whole host cannot be enforced.
+func (c closer) closeHost(rule parse.Rule) {
+	s := c.siteFor(rule.Host)
+	if s.standsInFor(rule.Host) {
+		c.recordOverflow(s, model.Prefix("/"))
+		return
+	}
+
+	c.addShadow(s, "/", math.MaxInt)
+	// Only the owner can have a default backend, which this route hides.
+	if s.Owner == c.revision.Namespace {
+		c.closePath(s, rule.From, model.Prefix("/"))
+	}
+}
+
+// guardLevel returns the level that a protected revision gives to its Services.
+func (c closer) guardLevel() protectionLevel {
+	if !c.isPending && c.revision.Protects() {
+		return guardRequired
+	}
+	return guardOptional
+}
+
+// protectDraft closes the bypasses of one path.
+func (c closer) protectDraft(rule parse.Rule, draft *parse.Draft) {
+	switch s := c.siteFor(rule.Host); {
+	case s.standsInFor(rule.Host):
+		c.recordOverflow(s, draft.Path) // there was no room to reserve the host
+	case draft.Listed: // an element of http.paths
+		c.protectPath(s, draft)
+	case draft.Path.Kind == model.Fallback: // a default backend
+		if c.isProtectedRevision && !rule.Implicit {
+			c.recordProtectedPrefix(s, "/")
+		}
+		if c.isPending && (s.Owner == c.revision.Namespace || s.Host == model.AnyHost) {
+			c.closePath(s, draft.From, draft.Path)
+		}
+	}
+}
+
+// protectPath handles one protected element of http.paths. An expression that has a route is only recorded, for the
+// guards. Otherwise, it closes these paths, unless this Ingress or an older one routes them:
+//   - the path itself, or the literal prefix of an expression or of an invalid path;
+//   - its string prefix, if other controllers would match /admin against /admin.php too;
+//   - its other spellings, such as /%40 for /@me.
+func (c closer) protectPath(s *site, draft *parse.Draft) {
+	isExpression := draft.Path.Expression != nil
+	if isExpression && c.hasOwnOrOlderRoute(s, draft.Key()) {
+		c.recordServedExpression(s, draft)
+		return
+	}
+
+	path := model.Path{Kind: draft.Path.Kind, Value: draft.Path.Value}
+	if isExpression || draft.Err != nil {
+		path = model.Prefix(path.Value)
+		c.shadowUnservedPath(s, draft, path.Value)
+	} else if draft.Loose {
+		c.closeVariant(s, draft.From, model.Prefix(strings.TrimSuffix(path.Value, "/")))
+	}
+
+	if c.closePath(s, draft.From, path) {
+		c.recordProtectedTarget(s, draft, path.Start())
+	}
+	if path.Kind != model.Exact {
+		c.recordProtectedPrefix(s, path.Value)
+	}
+	for _, prefix := range urlpath.Respellings(path.Value) {
+		other := model.Prefix(prefix)
+		other.Unscanned = true
+		c.closeVariant(s, draft.From, other)
+	}
+}
+
+// recordServedExpression records what the guards of other routes need to know about a protected expression.
+func (c closer) recordServedExpression(s *site, draft *parse.Draft) {
+	e := draft.Path.Expression
+	if e.MaxPathBytes > 0 && draft.To != nil {
+		s.protected.patterns[draft.Target()] = append(s.protected.patterns[draft.Target()], c.revision.Object)
+	}
+	c.recordProtectedPrefix(s, urlpath.Escape(urlpath.CleanPrefix(e.Prefix+"/")))
+	for _, prefix := range draft.Targets {
+		c.recordProtectedTarget(s, draft, prefix)
+	}
+}
+
+// shadowUnservedPath covers everything that an unserved expression or an invalid path could match.
+func (c closer) shadowUnservedPath(s *site, draft *parse.Draft, literalPrefix string) {
+	c.addShadow(s, literalPrefix, len(draft.Path.Declared))
+	for _, prefix := range draft.Targets {
+		c.recordProtectedTarget(s, draft, prefix)
+	}
+	c.problems.Report(draft.From, model.ReasonPathUnsupported, "host %s: requests that could match the protected path %s get 403", s.Host, model.Quote(draft.Path.Declared))
+}
+
+// closeVariant closes another spelling of a protected path. That is no fault, unless it replaces a route.
+func (c closer) closeVariant(s *site, from model.Origin, path model.Path) {
+	before := len(s.Routes)
+	c.closePath(s, from, path)
+	for _, added := range s.Routes[before:] {
+		added.Action.Status = http.StatusForbidden
+	}
+}
+
+// closePath adds a closed route, which replaces that of a newer Ingress. It reports whether the path is now routed.
+func (c closer) closePath(s *site, from model.Origin, path model.Path) bool {
+	c.sequence++
+	closed := &model.Route{From: from, Host: s.Host, Path: path, Action: model.Action{Kind: model.Close}, Rank: c.rank, Sequence: c.sequence}
+	closed.Action.Suspended = c.isPending && !c.revision.Closed
+	closed.Action.Revision = c.revision.AccessRevision()
+	if c.hasOwnOrOlderRoute(s, closed.Key()) {
+		return true
+	}
+	if c.hosts.IsReserved(from.Namespace, s.Host, path.Value) || !c.reserveRow(s, path, len(urlpath.QuoteLiteral(path.Value))) {
+		return false
+	}
+	if c.budget.isDryRun {
+		c.markCounted(s, closed)
+		return true
+	}
+	if newer := s.byKey[closed.Key()]; newer != nil {
+		c.problems.Add(admit.PathTaken(newer, closed))
+		*newer = *closed
+		return true
+	}
+
+	s.byKey[closed.Key()] = closed
+	s.Routes = append(s.Routes, closed)
+	return true
+}
+
+func (c closer) hasOwnOrOlderRoute(s *site, key model.Key) bool {
+	return s.byKey[key] != nil && s.byKey[key].Rank <= c.rank
+}
+
+// markCounted keeps later Ingresses in the dry run from counting the row of a closed route again. If the namespace may
+// get no room for the row, the other namespaces on the site must still count it.
+func (c closer) markCounted(s *site, closed *model.Route) {
+	if c.isPending && s.isOpenToSeveralNamespaces() {
+		return
+	}
+	s.byKey[closed.Key()] = closed
+}

@@ -1,0 +1,153 @@
+package protect
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
+)
+
+// protectionLevel says whether the routes to a Service need guards.
+type protectionLevel int
+
+const (
+	unprotected protectionLevel = iota
+	// guardOptional means that no served revision declares the protection, so a template without guards may still render.
+	guardOptional
+	guardRequired
+)
+
+// protectedServices has the Services that protected Ingresses route to.
+type protectedServices map[model.Object]protection
+
+type protection struct {
+	level protectionLevel
+	// onlyBy is the Ingress that protects the Service. It is the zero value if there are several, or a traffic split does.
+	onlyBy model.Object
+}
+
+func (s protectedServices) raise(service model.Object, level protectionLevel, by model.Object) {
+	earlier, found := s[service]
+	if found && earlier.onlyBy != by {
+		by = model.Object{}
+	}
+	s[service] = protection{level: max(earlier.level, level), onlyBy: by}
+}
+
+// protectedPaths has the paths of a site that make the guards of other Ingresses stricter.
+type protectedPaths struct {
+	// prefixes has the oldest Ingress that protects each lower-case prefix.
+	prefixes map[string]model.Object
+	// patterns has, by Service, the Ingresses that protect an expression with variable text before its end, such as
+	// /users/[^/]+/edit.
+	patterns map[model.Object][]model.Object
+}
+
+func newProtectedPaths() protectedPaths {
+	return protectedPaths{prefixes: map[string]model.Object{}, patterns: map[model.Object][]model.Object{}}
+}
+
+// recordProtectedPrefix lets guard recognize the routes of other Ingresses below a protected prefix.
+func (c closer) recordProtectedPrefix(s *site, prefix string) {
+	prefix = strings.ToLower(prefix)
+	s.protected.prefixes[prefix] = cmp.Or(s.protected.prefixes[prefix], c.revision.Object)
+}
+
+// guard gives a Guard to a route whose Service has a protected route anywhere, or that is exempt from the fleet's
+// default protections. For example, if / and a protected /admin lead to one Service, the application may read
+// /x/..;/admin as /admin.
+func (p *protector) guard(s *site, r *model.Route) {
+	level := p.protectedServices[r.Service()].level
+	isExempt := r.Access.Defaults.Exempt != "" && !r.IsClosed()
+	mayBypass := level != unprotected && !p.enforcesAllProtections(s, r)
+	if !mayBypass && !isExempt {
+		return
+	}
+	g := &model.Guard{Optional: level != guardRequired}
+	r.Access.Guard = g
+	if r.Traffic.Rewrite != nil {
+		return // the application does not see how the client spelled the path
+	}
+
+	// Many servers match /users/;a/edit and /users/a%2Fb/edit against /users/[^/]+/edit, but the router does not.
+	// Reject such separators if another Ingress protects an expression like that for the same Service.
+	g.LiteralSeparators = slices.ContainsFunc(s.protected.patterns[r.Service()], func(o model.Object) bool { return o != r.From.Object })
+
+	// An application that does not recognize /healthz;x or /HEALTHZ would pass them to its protected handler for /.
+	// A route that is an exception to a protection therefore requires its own segments to be spelled literally.
+	path := r.Path.Value
+	if r.Path.Kind != model.Exact {
+		path = strings.TrimSuffix(path, "/")
+	}
+	segments := strings.Count(path, "/")
+	if e := r.Path.Expression; e != nil {
+		path = urlpath.Escape(e.Prefix)
+		segments = max(1, strings.Count(strings.TrimSuffix(e.Prefix, "/"), "/"))
+	}
+
+	if isExempt || s.isBelowOthersProtection(r.From.Object, strings.ToLower(path)) {
+		g.LiteralSegments = segments
+		// Keep the route case-sensitive even on a site with expressions, unless it is not exempt and its own Ingress has
+		// protections.
+		g.MatchCase = isExempt || !hasIngress(r) || !p.ingresses[r.Rank].Protects()
+	}
+}
+
+// enforcesAllProtections reports whether a request on the route passes the same checks however the application reads
+// its path. For example, if the only Ingress of a Service has / and a rate limit, //api/x bypasses nothing.
+func (p *protector) enforcesAllProtections(s *site, r *model.Route) bool {
+	forwardsAllPaths := r.Path.Kind == model.Segments && r.Path.Value == "/" && r.Traffic.Rewrite == nil && !r.HasSnippets
+	isOnlyProtector := p.protectedServices[r.Service()].onlyBy == r.From.Object
+	// An authentication server may decide by the path.
+	asksServer := r.Access.Authentication != nil && r.Access.Authentication.Policy.External != nil
+	// Routes of other namespaces lead to other pods, and must not affect this one.
+	mayBeStricter := func(other *model.Route) bool {
+		hasOtherChecks := other.IsClosed() || (other.From.Object != r.From.Object && p.isProtected(other))
+		return hasOtherChecks && other.From.Namespace == r.From.Namespace
+	}
+	return forwardsAllPaths && isOnlyProtector && !asksServer && !slices.ContainsFunc(s.Routes, mayBeStricter)
+}
+
+// isBelowOthersProtection reports whether a path is below a prefix that another Ingress protects.
+func (s *site) isBelowOthersProtection(source model.Object, path string) bool {
+	for at := range len(path) {
+		if path[at] != '/' {
+			continue
+		}
+		if owner, ok := s.protected.prefixes[path[:at+1]]; ok && owner != source {
+			return true
+		}
+	}
+
+	return false
+}
+
+// narrow keeps a path to whole segments if it could otherwise take requests from a protected route, or expose more
+// of a protected Service. For example, /app normally also matches /apple, but not if /apple is protected.
+func (p *protector) narrow(s *site) {
+	var protectedStarts []string
+	for _, r := range s.Routes {
+		if !p.isProtected(r) {
+			continue
+		}
+		if r.Path.Kind == model.Exact {
+			protectedStarts = append(protectedStarts, model.Prefix(r.Path.Value).Start())
+		} else {
+			protectedStarts = append(protectedStarts, r.Path.Start())
+		}
+	}
+
+	for _, r := range s.Routes {
+		if !r.Path.Widened {
+			continue
+		}
+		path := r.Path.Start()
+		// A protected path below this one, such as /app/admin, does not count: widening /app does not affect it.
+		takesRequestsFrom := func(start string) bool {
+			return overlap(start, strings.TrimSuffix(path, "/")) && !strings.HasPrefix(start, path)
+		}
+		r.Path.Widened = r.Access.Guard == nil && !r.IsClosed() && !slices.ContainsFunc(protectedStarts, takesRequestsFrom)
+	}
+}

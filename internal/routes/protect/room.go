@@ -1,0 +1,105 @@
+package protect
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
+)
+
+// A pending revision, which is waiting or held, serves nothing, but needs map rows that close its protected paths. It may
+// have been refused for its size, so these limits keep those rows within the capacity that package admit reserves.
+const (
+	maxPendingBytes = 32 << 10
+	// rowBytes is the size that is counted for each row besides its names. It includes model.Action.Revision.
+	rowBytes = 20
+)
+
+// account pays for the rows of a namespace's pending revisions. Sites (hosts) without routes have a separate account
+// with a lower priority, because a row there only turns 404 into 403.
+type account struct {
+	namespace string
+	emptySite bool
+}
+
+// pendingBudget limits the map rows that close paths for pending revisions.
+type pendingBudget struct {
+	// spent has the bytes of the rows so far, and room has their limits.
+	spent, room map[account]int
+	// isDryRun is true if the rows are only counted, and no route changes.
+	isDryRun bool
+}
+
+// divideRoom returns the bytes that each account may spend. Namespaces get equal quotas, and pass on the part that they
+// do not need. Sites without routes get the rest.
+func (p *protector) divideRoom() map[account]int {
+	// Measure what each account needs, by closing the paths in a protector that is then discarded.
+	dryRun := newProtector(p.ingresses, p.hosts, p.serviceProtects, model.Problems{})
+	dryRun.budget.isDryRun = true
+	for _, i := range p.ingresses {
+		if i.Pending != nil {
+			dryRun.closeBypassesOf(i)
+		}
+	}
+
+	// room starts as each account's need. The smallest needs are met first, each up to an equal part of what is left.
+	room := dryRun.budget.spent
+	byNeed := slices.SortedFunc(maps.Keys(room), func(a, b account) int { return cmp.Or(room[a]-room[b], cmp.Compare(a.namespace, b.namespace)) })
+	left := maxPendingBytes
+	for _, emptySite := range []bool{false, true} {
+		group := slices.DeleteFunc(slices.Clone(byNeed), func(a account) bool { return a.emptySite != emptySite })
+		for at, a := range group {
+			room[a] = min(room[a], left/(len(group)-at))
+			left -= room[a]
+		}
+	}
+	return room
+}
+
+// reserveRow charges a row that protects a path to its account, and reports whether it fits. Only pending revisions are
+// charged. If the row does not fit, recordOverflow records the path, so that the namespace's routes that could get its
+// requests are closed instead.
+func (c closer) reserveRow(s *site, path model.Path, bytes int) bool {
+	if !c.isPending {
+		return true
+	}
+	a := account{namespace: c.revision.Namespace, emptySite: s.wasEmpty}
+	room := c.budget.room[a]
+	if c.budget.isDryRun {
+		room = maxPendingBytes
+	}
+	bytes += rowBytes + len(s.Host) + len(a.namespace) + len(c.revision.Name)
+	if c.budget.spent[a]+bytes > room {
+		c.recordOverflow(s, path)
+		return false
+	}
+	c.budget.spent[a] += bytes
+	return true
+}
+
+// overflows has, by namespace, the common start of a site's protected paths for whose rows there was no room.
+type overflows map[string]string
+
+func (c closer) recordOverflow(s *site, path model.Path) {
+	if !c.isPending {
+		return // the host belongs to another namespace
+	}
+
+	start := path.Start()
+	if earlier, ok := s.overflows[c.revision.Namespace]; ok {
+		start = urlpath.CommonPrefix([]string{start, earlier})
+	}
+	s.overflows[c.revision.Namespace] = start
+}
+
+// covers reports whether a route could get the requests for such a path, or could rewrite a request to it.
+func (o overflows) covers(r *model.Route) bool {
+	start, hasOverflow := o[r.From.Namespace]
+	mayRewrite := r.Traffic.Rewrite != nil || r.HasSnippets
+	return hasOverflow && (mayRewrite || overlap(start, strings.TrimSuffix(r.Path.Start(), "/")))
+}
+
+func overlap(a, b string) bool { return strings.HasPrefix(a, b) || strings.HasPrefix(b, a) }

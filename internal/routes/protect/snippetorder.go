@@ -1,0 +1,124 @@
+package protect
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/rows"
+	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
+)
+
+// maxSnippetSteps bounds the backtracking for one request among the snippets of one namespace on one host. Each route
+// counts as at least minSnippetSteps, which bounds their number.
+const maxSnippetSteps, minSnippetSteps = 1_000_000, 2000
+
+// orderSnippets moves the routes of snippets among the ordered routes of a site: each directly before the route of
+// its path, and those for the whole host where nginx would try them.
+//
+// For example, with the paths /api/v1 and /, and "location /api" in a server-snippet, the order is: the
+// configuration-snippet of /api/v1, /api/v1 itself, the location, the configuration-snippet of /, and / itself.
+// If a snippet's route exceeds maxSnippetSteps, it is left out, and the routes that would get its requests are closed.
+func (p *protector) orderSnippets(s *site) {
+	all := slices.Concat(s.Snippets, s.serverSnippets.pendingRefusals)
+	if len(all) == 0 {
+		return
+	}
+	s.Snippets = nil
+	forHost, byPath := groupSnippets(all)
+	guardRefusals(s, all)
+
+	o := snippetOrder{protector: p, site: s, unplacedForHost: forHost, stepsByNamespace: map[string]int{}, placed: map[model.Key]bool{}}
+	if s.HasExpressions() {
+		o.placeAllForHost()
+	}
+	for _, r := range s.Routes {
+		// An exact path and a longer prefix win over a location with a prefix.
+		if r.Path.Kind == model.Exact {
+			o.placeForHost(urlpath.MaxBytes)
+		} else {
+			o.placeForHost(len(urlpath.Decode(strings.TrimSuffix(r.Path.Value, "/"))))
+		}
+		o.placePath(r, byPath[r.From])
+	}
+	o.placeAllForHost()
+	s.Routes = o.ordered
+}
+
+// groupSnippets separates the routes of server-snippets from those that belong to one path.
+func groupSnippets(all []*model.Route) (forHost []*model.Route, byPath map[model.Origin][]*model.Route) {
+	byPath = map[model.Origin][]*model.Route{}
+	for _, r := range all {
+		if r.Path.Snippet.WholeHost {
+			forHost = append(forHost, r)
+		} else {
+			byPath[r.From] = append(byPath[r.From], r)
+		}
+	}
+	return forHost, byPath
+}
+
+// snippetOrder builds the final list of a site's routes.
+type snippetOrder struct {
+	*protector
+	site    *site
+	ordered []*model.Route
+	// unplacedForHost has the routes of server-snippets that are not in ordered yet.
+	unplacedForHost []*model.Route
+	// closesLaterPaths is set once such a route is left out, because the paths after it would get its requests.
+	closesLaterPaths bool
+	placed           map[model.Key]bool
+	stepsByNamespace map[string]int
+}
+
+func (o *snippetOrder) placeAllForHost() { o.placeForHost(0) }
+
+// placeForHost places the remaining routes of server-snippets, except for prefix locations that are shorter than minPrefixBytes.
+func (o *snippetOrder) placeForHost(minPrefixBytes int) {
+	remaining := o.unplacedForHost[:0]
+	for _, r := range o.unplacedForHost {
+		if length := r.Path.Snippet.PrefixBytes; length > 0 && length < minPrefixBytes {
+			remaining = append(remaining, r)
+		} else if !o.closesLaterPaths {
+			o.closesLaterPaths = !o.place(r)
+		}
+	}
+	o.unplacedForHost = remaining
+}
+
+// placePath places the routes of a path's configuration-snippet, and then the path's own route r.
+func (o *snippetOrder) placePath(r *model.Route, snippets []*model.Route) {
+	if o.closesLaterPaths {
+		o.ordered = append(o.ordered, o.closeExceptChallenge(o.site, r)...)
+	}
+	for _, directive := range snippets {
+		if r.IsClosed() {
+			break
+		}
+		directive.Path.Expression = directive.Path.Expression.Within(rows.ExpressionOf(r.Path))
+		o.guard(o.site, directive)
+		directive.Access.Guard = cmp.Or(r.Access.Guard, directive.Access.Guard)
+		if !o.place(directive) {
+			closeRoute(r)
+		}
+	}
+	o.ordered = append(o.ordered, r)
+}
+
+// place appends the route of a snippet, unless an equal one has been placed. If it would exceed a limit, place reports
+// a problem and returns false.
+func (o *snippetOrder) place(r *model.Route) (fits bool) {
+	if o.placed[r.Key()] {
+		return true
+	}
+	total := o.stepsByNamespace[r.From.Namespace] + max(r.Path.Expression.Steps, minSnippetSteps)
+	if total > maxSnippetSteps || len(r.Path.Expression.Pattern) > rows.MaxScannedPathBytes {
+		o.problems.Report(r.From, model.ReasonPathUnsupported, "host %s: requests get 403, because its snippets take too long to match; use fewer or simpler location and rewrite directives", o.site.Host)
+		return false
+	}
+	o.stepsByNamespace[r.From.Namespace] = total
+	o.placed[r.Key()] = true
+	o.ordered = append(o.ordered, r)
+	return true
+}

@@ -1,0 +1,123 @@
+package protect
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
+)
+
+// Each return, rewrite or location directive of a snippet has its own route, except for a redirecting return in a
+// configuration-snippet, which the route of the Ingress's path sends. A refusal is a snippet's route that responds with an
+// error, as "location /admin { deny all; }" does.
+
+// serverSnippets has the protections that server-snippets impose on a whole site.
+type serverSnippets struct {
+	// sources has, by namespace, the oldest revision that restricts client addresses.
+	sources map[string]*parse.Declaration
+	// pendingRefusals has the closed routes of revisions that are not served.
+	pendingRefusals []*model.Route
+}
+
+func newServerSnippets() serverSnippets {
+	return serverSnippets{sources: map[string]*parse.Declaration{}}
+}
+
+// protectSnippets records the source lists, rewrite targets and refusals of snippets that affect other Ingresses of the
+// host. For an unprotected revision, it records only the source list.
+func (c closer) protectSnippets(rule parse.Rule) {
+	if len(rule.Snippets) == 0 && c.revision.HostSources == "" {
+		return
+	}
+	s := c.siteFor(rule.Host)
+	if s.standsInFor(rule.Host) {
+		if c.isProtectedRevision {
+			c.recordOverflow(s, model.Prefix("/"))
+		}
+		return
+	}
+	if namespace := c.revision.Namespace; c.revision.HostSources != "" && !rule.Implicit {
+		s.serverSnippets.sources[namespace] = cmp.Or(s.serverSnippets.sources[namespace], c.revision)
+	}
+	if c.isProtectedRevision {
+		c.protectDirectives(s, rule)
+	}
+}
+
+// protectDirectives records the targets of a rule's rewrites. It also records the refusals of its server-snippet,
+// unless the served revision already enforces them. orderSnippets later places them among the site's routes. For
+// example, while an edit that adds "location /admin { deny all; }" is held, requests for /admin are already refused.
+func (c closer) protectDirectives(s *site, rule parse.Rule) {
+	isEnforced := c.areRefusalsServed(rule.Host)
+	for at := range rule.Snippets {
+		draft := &rule.Snippets[at]
+		for _, prefix := range draft.Targets {
+			c.recordProtectedTarget(s, draft, prefix)
+		}
+		refusesForHost := draft.IsClosed() && draft.Path.Snippet.WholeHost
+		if refusesForHost && !isEnforced {
+			c.addPendingRefusal(s, draft)
+		}
+	}
+}
+
+// areRefusalsServed reports whether the Ingress's served revision has the same refusals on a host as c.revision.
+func (c closer) areRefusalsServed(host string) bool {
+	current := c.ingresses[c.rank]
+	return current.Served && current.Refusals == c.revision.Refusals && current.Names(host)
+}
+
+func (c closer) addPendingRefusal(s *site, draft *parse.Draft) {
+	if c.reserveRow(s, draft.Path, 2*len(draft.Path.Expression.Pattern)) {
+		c.sequence++
+		refusal := &model.Route{From: draft.From, Host: s.Host, Path: draft.Path, Action: draft.Action, Rank: c.rank, Sequence: c.sequence}
+		s.serverSnippets.pendingRefusals = append(s.serverSnippets.pendingRefusals, refusal)
+	}
+}
+
+// closeIfLacksHostSources closes a route that lacks the source list of its host's server-snippet.
+func (p *protector) closeIfLacksHostSources(s *site, r *model.Route) {
+	if !p.lacksHostSources(s, r) || r.IsClosed() || r.Path.Challenge() != "" {
+		return
+	}
+	source := s.serverSnippets.sources[r.From.Namespace]
+	p.problems.Report(r.From, model.ReasonPathTaken,
+		"host %s: requests get 403, because the server-snippet of %s has allow or deny for the whole host; copy those directives to the server-snippet of this Ingress", s.Host, source.Object)
+	closeRoute(r)
+}
+
+// lacksHostSources reports whether another Ingress of the namespace has a source list for the whole host that r's Ingress
+// does not repeat.
+func (p *protector) lacksHostSources(s *site, r *model.Route) bool {
+	source := s.serverSnippets.sources[r.From.Namespace]
+	if source == nil || !hasIngress(r) {
+		return false
+	}
+	return source.Object != r.From.Object && source.HostSources != p.ingresses[r.Rank].HostSources
+}
+
+// guardRefusals adds a guard to every open route of a site that has refusals. The guard rejects the spellings of a path
+// that nginx or the application could match against a refusal, although HAProxy does not: /admin/..;/x against /admin,
+// and /x;.php against \.php$. A shared site has no refusals, so other namespaces are not affected.
+func guardRefusals(s *site, snippets []*model.Route) {
+	refusals := slices.DeleteFunc(slices.Clone(snippets), func(r *model.Route) bool { return !r.Path.Snippet.Refuses })
+	if len(refusals) == 0 {
+		return
+	}
+	hasPatterns := slices.ContainsFunc(refusals, func(r *model.Route) bool { return !r.Path.Snippet.Literal })
+	for _, r := range s.Routes {
+		if r.IsClosed() {
+			continue
+		}
+		g := cmp.Or(r.Access.Guard, &model.Guard{})
+		g.Optional = false
+		g.LiteralSeparators = g.LiteralSeparators || hasPatterns
+		g.LiteralSegments = max(g.LiteralSegments, strings.Count(strings.TrimSuffix(r.Path.Value, "/"), "/"))
+		if r.Path.Kind == model.Exact {
+			g.LiteralSegments = strings.Count(r.Path.Value, "/")
+		}
+		r.Access.Guard = g
+	}
+}

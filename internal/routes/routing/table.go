@@ -1,0 +1,212 @@
+package routing
+
+import (
+	"bytes"
+	"slices"
+	"sync"
+
+	"github.com/holdfast-project/holdfast/internal/endpoints"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/rows"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
+)
+
+// Route is a map row whose value is one of the plan's backends. Further fields may follow, each after a "|".
+type Route struct{ Map, Key, Backend string }
+
+// Table is the routing table of one output. It is immutable and safe for concurrent use. A nil
+// *Table is the empty table.
+type Table struct {
+	plan *plan.Plan
+	// maps is keyed by path. An unchanged routeMap or tlsTable is shared with the previous table.
+	maps   map[string]*routeMap
+	tls    *tlsTable
+	counts Counts
+	// services has the Service port of each streamed backend. Their endpoints are unknown until WithEndpoints sets answers.
+	services map[string]endpoints.Key
+	answers  map[endpoints.Key]endpoints.Answer
+}
+
+// Counts is the size of a table. Routes includes closed routes.
+type Counts struct{ Routes, Backends, BackendsWithServers, TLSNames int }
+
+// routeMap holds the routes of one map file.
+type routeMap struct {
+	entries []plan.MapEntry
+	// backends maps the key of each route to its backend.
+	backends map[string]string
+}
+
+var emptyTable = &Table{plan: &plan.Plan{}, tls: &tlsTable{}}
+
+func (t *Table) orEmpty() *Table {
+	if t == nil {
+		return emptyTable
+	}
+	return t
+}
+
+// New returns the table of a plan, which must not be modified afterwards.
+//
+// content returns a file by its path in the plan, including plan.ConfigPath. It may be nil or return
+// nil. The TLS names and Service ports that depend on such a file are then unknown, unless previous has the same file.
+//
+// previous may be nil. Its maps, crt-lists and certificates are not parsed again if they are unchanged.
+func New(p *plan.Plan, content func(path string) []byte, previous *Table) *Table {
+	if p == nil {
+		return nil
+	}
+	if content == nil {
+		content = func(string) []byte { return nil }
+	}
+	previous = previous.orEmpty()
+	configuration := content(plan.ConfigPath)
+	t := &Table{plan: p, maps: make(map[string]*routeMap, len(p.Maps)), tls: newTLSTable(p, configuration, content, previous)}
+	t.services = servicesOf(p, configuration, previous)
+	t.countBackendsWithServers()
+	t.counts.Backends = len(p.Backends)
+	t.counts.TLSNames = len(t.tls.names)
+
+	// A row is a route only if its backend exists, so a map's routes can be reused only if the backends are the same.
+	sameBackends := t.hasSameBackendNames(previous)
+	for path, m := range p.Maps {
+		routes := previous.maps[path]
+		if routes == nil || !sameBackends || !slices.Equal(routes.entries, m.Entries) {
+			routes = t.newRouteMap(path, m.Entries)
+		}
+		t.maps[path] = routes
+		t.counts.Routes += len(routes.backends)
+	}
+	return t
+}
+
+func (t *Table) hasSameBackendNames(other *Table) bool {
+	if len(t.plan.Backends) != len(other.plan.Backends) {
+		return false
+	}
+	for name := range t.plan.Backends {
+		if !other.hasBackend(name) {
+			return false
+		}
+	}
+	return true
+}
+
+// Of returns the table of an output, which may be nil. See New.
+func Of(o *checkpoint.Output, previous *Table) *Table {
+	if o == nil {
+		return nil
+	}
+	files := sync.OnceValue(func() map[string][]byte {
+		byPath := make(map[string][]byte, len(o.Artifacts))
+		for i := range o.Artifacts {
+			byPath[o.Artifacts[i].RuntimePath] = o.Artifacts[i].Content
+		}
+		return byPath
+	})
+	return New(o.Plan, func(path string) []byte {
+		if path == plan.ConfigPath {
+			return o.Configuration
+		}
+		return files()[path]
+	}, previous)
+}
+
+func (t *Table) newRouteMap(path string, entries []plan.MapEntry) *routeMap {
+	m := &routeMap{entries: entries, backends: map[string]string{}}
+	// HAProxy uses the first of several rows with the same key, so iterate backward and let earlier rows overwrite later ones.
+	for _, entry := range slices.Backward(entries) {
+		if backend := rows.ReadRoute(entry.Value).Backend; !rows.IsSetting(path, entry.Key) && t.hasBackend(backend) {
+			m.backends[rows.ReadKey(entry.Key)] = backend
+		}
+	}
+	return m
+}
+
+func (t *Table) hasBackend(name string) bool {
+	_, ok := t.plan.Backends[name]
+	return ok
+}
+
+// backendOf returns the backend of a route, or "" if there is no such route.
+func (t *Table) backendOf(path, key string) string {
+	if m := t.maps[path]; m != nil {
+		return m.backends[key]
+	}
+	return ""
+}
+
+// Counts returns the size of the table. Unknown TLS names are not counted.
+func (t *Table) Counts() Counts { return t.orEmpty().counts }
+
+// CountRoutes counts the routes of a stored plan, which may be nil. A packed plan has no backends, so their names are taken
+// from the configuration.
+func CountRoutes(p *plan.Plan, configuration []byte) (count int) {
+	if p == nil {
+		return 0
+	}
+	for _, m := range storedRoutes(p.Maps, configuration).maps {
+		count += len(m.backends)
+	}
+	return count
+}
+
+// ListRoutes returns the routes that CountRoutes counts, sorted by map and key.
+func ListRoutes(maps map[string]plan.Map, configuration []byte) []Route {
+	return diffRoutes(emptyTable, storedRoutes(maps, configuration)).Added
+}
+
+// storedRoutes returns a table that has only the names of the configuration's backends, and the routes to them.
+func storedRoutes(maps map[string]plan.Map, configuration []byte) *Table {
+	t := &Table{plan: &plan.Plan{Backends: map[string]plan.Backend{}}, maps: make(map[string]*routeMap, len(maps))}
+	for line := range bytes.Lines(configuration) {
+		if rest, found := bytes.CutPrefix(line, []byte("backend ")); found && len(t.plan.Backends) < plan.MaxSections {
+			name, _, _ := bytes.Cut(bytes.TrimSpace(rest), []byte(" "))
+			t.plan.Backends[string(name)] = plan.Backend{}
+		}
+	}
+	delete(t.plan.Backends, rows.NoRoute) // its rows mark the absence of a route
+	for path, m := range maps {
+		t.maps[path] = t.newRouteMap(path, m.Entries)
+	}
+	return t
+}
+
+// ForwardingBackends counts the backends that pass requests on, and names those of them that have no servers and therefore
+// respond with 503. An empty backend is in neither result if it needs no servers: that of a closed route, of a redirect, or
+// of a traffic split whose route has servers of its own (see spareBackends).
+func (t *Table) ForwardingBackends() (total int, withoutEndpoints []string) {
+	t = t.orEmpty()
+	spare := spareBackends(t, t)
+	for name := range t.plan.Backends {
+		if t.serverCount(name) == 0 && !rows.RespondsItself(name) && !spare.Has(name) {
+			withoutEndpoints = append(withoutEndpoints, name)
+		}
+	}
+	return t.counts.BackendsWithServers + len(withoutEndpoints), withoutEndpoints
+}
+
+// NamesIngresses reports whether the routes have the layout of the Ingress library, so that Ingresses is complete.
+func (t *Table) NamesIngresses() bool { return rows.Maps(t.orEmpty().plan.Maps).AreOfLibrary() }
+
+// Ingresses returns how many routes each Ingress serves. A traffic split counts as a route, and a closed route does not.
+// The Ingress library writes the Ingress's name into each map row, but other templates may not; see NamesIngresses.
+// Each call computes a new map.
+func (t *Table) Ingresses() map[model.Object]int {
+	all := map[model.Object]int{}
+	for _, m := range t.orEmpty().maps {
+		for _, entry := range m.entries {
+			if backend := m.backends[rows.ReadKey(entry.Key)]; backend != "" && backend != rows.ClosedBackend {
+				route := rows.ReadRoute(entry.Value)
+				all[model.Object{Kind: "Ingress", Namespace: route.Namespace, Name: route.Ingress}]++
+			}
+		}
+	}
+	for _, splits := range rows.Maps(t.orEmpty().plan.Maps).Splits() {
+		for _, split := range splits {
+			all[model.Object{Kind: "Ingress", Namespace: split.Namespace, Name: split.Ingress}]++
+		}
+	}
+	return all
+}

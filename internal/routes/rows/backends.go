@@ -1,0 +1,134 @@
+package rows
+
+import (
+	"slices"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+)
+
+const (
+	// ClosedBackend responds with 403. An output has it only if a route needs it.
+	ClosedBackend = "closed_route"
+	// NoRoute is the backend for hosts without a default backend. The template must define it.
+	NoRoute = "no_route"
+	// redirectSuffix follows a namespace, as in shop_redirect. That cannot collide with the backend of a Service, whose
+	// name has two underscores, as in shop_web_80.
+	redirectSuffix = "_redirect"
+)
+
+// These are names of defaults sections in the Ingress library.
+const (
+	lightProfile    = "light"
+	featuresProfile = "features"
+	affinityProfile = "affinity"
+	hashProfile     = "hash"
+	closedProfile   = "closed"
+	// tlsProfile has a longer connect timeout. It is also the suffix of the variants of other profiles that do.
+	tlsProfile = "tls"
+)
+
+// lightFlags are the flags that lightProfile or the frontend implement. Any other flag needs the rules of featuresProfile.
+// The snippet "light" checks them again. It also accepts the flags that a route gets after its backend is chosen, from
+// inheritDefaults and from a traffic split.
+var lightFlags = sets.New("body-size", "timeout", "client-timeout", "tunnel-timeout", "https-only", "allow-http", "stream-body")
+
+// profileOf returns the profile with the fewest rules that implements all settings of a route.
+func profileOf(r *model.Route, useLightProfile bool) string {
+	s := settingsOf(r)
+	if useLightProfile && s.profile == featuresProfile && lightFlags.HasAll(s.flags...) {
+		return lightProfile
+	}
+	return s.profile
+}
+
+var closedBackend = &model.Backend{Name: ClosedBackend, Profile: closedProfile, Options: []string{
+	`http-request return status 403 content-type text/plain string "this route is closed; see the events of its Ingress\n"`,
+}}
+
+// NegotiatedHTTPS is the protocol for "appProtocol: https", which uses HTTP/2 if the pod offers it. The annotation's
+// HTTPS means HTTP/1.1, as in nginx, so that upgrades to protocols such as SPDY work.
+const NegotiatedHTTPS = "HTTPS-H2"
+
+// protocolOptions has the HAProxy server keywords for NegotiatedHTTPS and each value of Traffic.Protocol. The Ingress
+// API provides no CA or server name with which to verify the pods. WebSockets use HTTP/1.1, because
+// few servers accept them over HTTP/2.
+var protocolOptions = map[string][]string{
+	"HTTP":          nil,
+	"GRPC":          {"proto h2", "ws h1"},
+	"HTTPS":         {"ssl", "verify none", "alpn http/1.1", "sni req.hdr(host),field(1,:)"},
+	NegotiatedHTTPS: {"ssl", "verify none", "alpn h2,http/1.1", "ws h1", "sni req.hdr(host),field(1,:)"},
+	"GRPCS":         {"ssl", "verify none", "alpn h2", "ws h1", "sni req.hdr(host),field(1,:)"},
+}
+
+// BackendOf returns the backend that a route's row names, or "" if the route has no action.
+func BackendOf(r *model.Route) string {
+	switch r.Action.Kind {
+	case "":
+		return ""
+	case model.Close:
+		return ClosedBackend
+	}
+
+	return r.Action.Backend.Name
+}
+
+// RedirectBackend returns the backend for the redirects and the fixed texts of a namespace.
+func RedirectBackend(namespace string) *model.Backend {
+	return &model.Backend{Name: namespace + redirectSuffix, Profile: featuresProfile}
+}
+
+// ServicePortIn returns a text such as "web:80" for the name of a Service's backend. It returns "" if the Service is in
+// another namespace, or if the name was shortened.
+func ServicePortIn(namespace, backend string) string {
+	name, _, _ := strings.Cut(backend, ".")
+	parts := strings.SplitN(name, "_", 4)
+	if len(parts) != 3 || parts[0] != namespace {
+		return ""
+	}
+	return parts[1] + ":" + parts[2]
+}
+
+// RespondsItself reports whether HAProxy answers the requests of the named backend itself, so that it needs no servers.
+func RespondsItself(backend string) bool {
+	namespace, hasSuffix := strings.CutSuffix(backend, redirectSuffix)
+	redirects := hasSuffix && !strings.Contains(namespace, "_")
+	return backend == ClosedBackend || redirects
+}
+
+// ServiceBackend returns the backend that runs the rules for a route's settings. HAProxy cannot change the profile or
+// the protocol of a running backend, so they are part of its name, as in shop_web_80.affinity.https.
+func ServiceBackend(r *model.Route, service model.Object, port, protocol string, servers model.Reference, useLightProfile bool) *model.Backend {
+	b := &model.Backend{
+		Name:    model.Shorten(service.Namespace + "_" + service.Name + "_" + port),
+		Service: service, Profile: profileOf(r, useLightProfile), Reference: servers, ServerOptions: protocolOptions[protocol],
+	}
+
+	if b.Profile != "" {
+		b.Name += "." + b.Profile
+	}
+	if len(b.ServerOptions) > 0 {
+		b.Name += "." + strings.ToLower(protocol)
+	}
+	if servers.Key.ClusterIP {
+		b.Name += ".cluster-ip"
+	}
+	if servers.External != nil {
+		// Only routes whose rules set a destination may reach an external server. The separate name keeps other routes
+		// away from it, even while the maps are being updated.
+		b.Name += ".external"
+	} else if b.Profile == hashProfile {
+		// By default, the choice of a server depends on the order in which the servers were added. Hashing their
+		// addresses makes all proxies choose the same one.
+		b.ServerOptions = slices.Concat(b.ServerOptions, []string{"hash-key addr-port"})
+	}
+
+	if slices.Contains(b.ServerOptions, "ssl") {
+		b.Profile = strings.TrimPrefix(b.Profile+"-"+tlsProfile, "-")
+		b.Options = []string{"timeout connect 5s"}
+	}
+
+	return b
+}

@@ -1,0 +1,136 @@
+package rows
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/routes/policy"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
+)
+
+// This file reads access checks back from the maps of an output. A flag in a route's row turns a check on, and the check's
+// data is in rows whose keys start with the route's ID. For example, the flag "allowlist" with 10.0.0.0/8 has this row:
+//
+//	ID|allow|4:00001010 pass
+
+// Checks are the access checks that the Ingress library runs for a route.
+type Checks struct {
+	// Closed means that the route refuses all requests. That is also the case if one of its settings is missing.
+	Closed bool
+	// Allow and Deny are networks such as "4:00001010": the address family and the leading bits. Allow applies only if
+	// HasAllow is set. Proxies are the networks whose X-Forwarded-For header is trusted.
+	Allow, Deny, Proxies []string
+	HasAllow             bool
+	// DefaultAllow and DefaultDeny add the lists of CheckReader.Defaults to all other checks.
+	DefaultAllow, DefaultDeny bool
+	// Policy is nil without authentication. If Policy.Any is set, clients in Allow skip authentication, and others may log in.
+	Policy *policy.Policy
+	// ClientMode is empty unless client certificates are checked. See model.ClientPolicy.
+	ClientMode, ClientCA, ClientSubject string
+}
+
+// itemsPerStep is how many scanned rows, or bytes of a setting, count as one of CheckReader.Steps.
+const itemsPerStep = 16
+
+// CheckReader reads the checks of routes. It is not safe for concurrent use.
+type CheckReader struct {
+	Maps Maps
+	// Steps estimates the work so far, so that callers can limit it. Reading one network of a source list is one step.
+	Steps int
+	// byID has the settings and networks. The trusted proxies have the empty ID.
+	byID map[string][]plan.MapEntry
+}
+
+// rowsOf returns the rows of an ID, with "ID|" removed from their keys. The first call builds the index.
+func (r *CheckReader) rowsOf(id string) []plan.MapEntry {
+	if r.byID == nil {
+		r.byID = map[string][]plan.MapEntry{}
+		for _, file := range []string{SettingsMap, SourcesMap} {
+			for _, row := range r.Maps[file].Entries {
+				if owner, name, found := strings.Cut(row.Key, "|"); found {
+					r.byID[owner] = append(r.byID[owner], plan.MapEntry{Key: name, Value: row.Value})
+				} else {
+					r.byID[""] = append(r.byID[""], row)
+				}
+			}
+		}
+	}
+	r.Steps += len(r.byID[id]) / itemsPerStep
+	return r.byID[id]
+}
+
+func (r *CheckReader) setting(id, name string) string {
+	for _, row := range r.rowsOf(id) {
+		if row.Key == name {
+			r.Steps += len(row.Value) / itemsPerStep
+			return row.Value
+		}
+	}
+	return ""
+}
+
+// networks returns the networks in the rows of the form "id|keyPrefixNETWORK value".
+func (r *CheckReader) networks(id, keyPrefix, value string) (networks []string) {
+	for _, row := range r.rowsOf(id) {
+		if bits, ok := strings.CutPrefix(row.Key, keyPrefix); ok && row.Value == value {
+			networks = append(networks, bits)
+		}
+	}
+	r.Steps += len(networks)
+	return networks
+}
+
+// Read is the inverse of addAccess and addClientPolicy, for a route of a site.
+func (r *CheckReader) Read(host string, route Route) Checks {
+	has := route.hasFlag
+	skipsAuth := route.redirectsBeforeAuth()
+	// With "satisfy: any", the allow list is only an alternative to authentication, so it is skipped too.
+	skipsAllowList := skipsAuth && has("auth-any")
+	c := Checks{Closed: route.Backend == ClosedBackend, HasAllow: has("allowlist") && !skipsAllowList}
+	c.DefaultAllow = has("default-allow")
+	c.DefaultDeny = has("default-deny")
+	hasDefaultList := c.DefaultAllow || c.DefaultDeny
+	if c.HasAllow || has("denylist") || hasDefaultList {
+		c.Allow = r.networks(route.idForSetting("allow"), "allow|", "pass")
+		c.Proxies = r.networks("", "", "proxy") // the trusted proxies have no ID and no prefix
+	}
+	if has("denylist") {
+		c.Deny = r.networks(route.ID, "deny|", "deny")
+	}
+
+	if has("auth") && !skipsAuth {
+		var err error
+		c.Policy, err = policy.Decode(r.setting(route.idForSetting("auth"), "auth"))
+		c.Closed = c.Closed || err != nil
+	}
+
+	if has("client-cert") && !has("client-cert-acme") { // ACME challenges need no client certificate
+		r.readClientPolicy(host, &c)
+	}
+	return c
+}
+
+func (r Route) hasFlag(flag string) bool { return strings.Contains(r.flags, ","+flag+",") }
+
+// redirectsBeforeAuth reports whether the route redirects before the result of authentication is applied.
+func (r Route) redirectsBeforeAuth() bool {
+	redirects := slices.ContainsFunc([]string{"redirect", "location", "add-www", "remove-www"}, r.hasFlag)
+	return redirects && !r.hasFlag("auth-first") && !r.hasFlag("rewrite")
+}
+
+// readClientPolicy adds a host's checks of client certificates to c. A missing policy closes the route.
+func (r *CheckReader) readClientPolicy(host string, c *Checks) {
+	// The row is "CA|POLICY ID|,MODE,OPTION,...,".
+	ca, rest, found := strings.Cut(r.setting(host, "client-cert"), "|")
+	id, options, _ := strings.Cut(rest, "|,")
+	c.Closed = c.Closed || !found
+	c.ClientCA = ca
+	c.ClientMode, _, _ = strings.Cut(options, ",")
+	r.Steps += len(r.Maps[subjectsMap].Entries)
+	start := "^" + id
+	for _, row := range r.Maps[subjectsMap].Entries {
+		if subject, ok := strings.CutPrefix(row.Key, start); ok && strings.Contains(options, ",subject,") {
+			c.ClientSubject = subject
+		}
+	}
+}

@@ -1,0 +1,352 @@
+package rows
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"net/netip"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/policy"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
+)
+
+// Description has the rows of the Ingress library's maps, under the names that users know.
+type Description struct {
+	Routes []*DescribedRoute
+	// Fleet has the defaults, the trusted proxies, and every row that no route refers to.
+	Fleet Values
+	// Scans has an entry for each host, with the keys of its expressions in the order in which they are tried.
+	Scans map[string][]string
+}
+
+// DescribedRoute is a route, or a split of one, with all rows that it refers to.
+type DescribedRoute struct {
+	// Ingress is "namespace/name". It is empty for the fleet's default backend.
+	Ingress string
+	// Name is a text such as "shop.example/app (Exact)", and Target one such as "Service web:80".
+	Name, Target string
+	// Start begins every path that the route matches on Host.
+	Host, Start string
+	Kind        model.PathKind
+	Settings    Values
+	// Backends and Files are the other parts of the output on which the route depends.
+	Backends, Files []string
+}
+
+// ClosedTarget is the Target of a route that refuses all requests.
+const ClosedTarget = "closed"
+
+// AlsoMatches names the setting for the further spellings of a literal path, such as /APP on a host with expressions.
+const AlsoMatches = "also matches"
+
+// Value is the value of a setting. Exact is only for comparison, because it can contain a credential.
+type Value struct{ Shown, Exact string }
+
+// Hidden is shown instead of a value that can contain a credential.
+const Hidden = "(value not shown)"
+
+// Values are settings by name.
+type Values map[string]Value
+
+// Add sets a value, or appends it to that of the same name.
+func (v Values) Add(name, shown, exact string) {
+	if earlier, found := v[name]; found {
+		shown = earlier.Shown + ", " + shown
+		exact = earlier.Exact + "\n" + exact
+	}
+	v[name] = Value{shown, exact}
+}
+
+// userNames has the annotation or the description of each flag and setting whose own name would not be recognized.
+var userNames = map[string]string{
+	"allow": "allowlist-source-range", "allowlist": "allowlist-source-range", "deny": "denylist-source-range", "denylist": "denylist-source-range",
+	"default-allow": "default allowlist-source-range", "default-deny": "default denylist-source-range", "": "trustedProxies",
+	"auth-basic": "auth-secret", "auth-any": "satisfy: any", "auth-cookies": "auth-always-set-cookie", "revision": "defaults",
+	"limits": "limit-rps, limit-rpm or limit-connections", "unlimited": "limit-allowlist",
+	"client-cert": "auth-tls-*", "client-error-page": "auth-tls-error-page",
+	"https-only": "force-ssl-redirect", "allow-http": "ssl-redirect: false", "add-www": "from-to-www-redirect", "remove-www": "from-to-www-redirect",
+	"stream-body": "proxy-request-buffering: off", "buffer-body": "proxy-request-buffering", "body-size": "proxy-body-size",
+	"timeout": "proxy-read-timeout or proxy-send-timeout", "vhost": "upstream-vhost", "forwarded-prefix": "x-forwarded-prefix",
+	"rewrite": "rewrite-target", "error-pages": "custom-http-errors", "cors": "enable-cors and cors-*", "origin": "cors-allow-origin",
+	"cookie-name": "session-cookie-name", "cookie-domain": "session-cookie-domain", "cookie-attributes": "session-cookie-*",
+	"hash": "upstream-hash-by", "redirect": "permanent-redirect or temporal-redirect", "location": "redirect of app-root or a snippet",
+	"external": "externalName", "text": "response text of a snippet",
+}
+
+// shownSettings are printed as they are stored. A setting that describer.add does not know is hidden.
+var shownSettings = []string{
+	"body-size", "vhost", "forwarded-prefix", "error-pages", "cors", "cookie-name", "cookie-domain", "cookie-attributes",
+	"redirect", "location", "external",
+}
+
+// impliedFlags follow from other flags and settings.
+var impliedFlags = []string{"", "403", "client", "auth", "client-timeout", "tunnel-timeout", "query-groups", splitFlag}
+
+func userName(name string) string { return cmp.Or(userNames[name], name) }
+
+type describer struct {
+	Description
+	// byID has the rows of the settings without "ID|". A list of networks is one row.
+	byID map[string][]plan.MapEntry
+	used map[string]bool
+}
+
+// Describe assigns each row of the library's maps to the routes that it affects, or else to the fleet.
+func (m Maps) Describe() Description {
+	d := describer{Description: Description{Fleet: Values{}, Scans: map[string][]string{}}, byID: m.settingsByID(), used: map[string]bool{}}
+	byValue := map[[2]string][]*DescribedRoute{}
+	for _, file := range routeMaps {
+		for _, row := range m[file].Entries {
+			r := d.locate(file, row)
+			value, isCopy := strings.CutPrefix(row.Value, copiedRoute)
+			key := [2]string{r.Host, value}
+			original := slices.IndexFunc(byValue[key], func(o *DescribedRoute) bool {
+				return isCopy && strings.TrimSuffix(o.Start, "/") == strings.TrimSuffix(r.Start, "/")
+			})
+			switch {
+			case value == NoRoute || value == keepRoute || value == pathTooLong: // Scans has these rows
+			case original >= 0:
+				byValue[key][original].Settings.Add(AlsoMatches, r.Name, row.Key)
+			default:
+				d.addRoute(r, value)
+				byValue[key] = append(byValue[key], r)
+			}
+		}
+	}
+	for _, id := range slices.Sorted(maps.Keys(d.byID)) {
+		if id == "" || id == DefaultsID {
+			d.addAll(&DescribedRoute{Settings: d.Fleet}, id)
+		} else if !d.used[id] {
+			d.Fleet.Add("settings of "+id, Hidden, fmt.Sprint(d.byID[id]))
+		}
+	}
+	return d.Description
+}
+
+func (m Maps) settingsByID() map[string][]plan.MapEntry {
+	byID := map[string][]plan.MapEntry{}
+	add := func(key, value string) {
+		id, name, _ := strings.Cut(key, "|")
+		byID[id] = append(byID[id], plan.MapEntry{Key: name, Value: value})
+	}
+	for _, row := range m[SettingsMap].Entries {
+		add(row.Key, row.Value)
+	}
+	lists := map[string][]string{}
+	for _, row := range m[SourcesMap].Entries {
+		at := strings.LastIndex(row.Key, "|")
+		list := row.Key[:max(at, 0)]
+		network, isNetwork := readNetwork(row.Key[at+1:])
+		completesDenyList := strings.HasSuffix(list, "|deny") && row.Value == "pass" && network.Bits() == 0
+		if !isNetwork {
+			add(ReadID(row.Key)+"|"+protectedTargets, row.Key+" "+row.Value)
+		} else if !completesDenyList {
+			lists[list] = append(lists[list], network.String())
+		}
+	}
+	for _, list := range slices.Sorted(maps.Keys(lists)) {
+		add(list, strings.Join(lists[list], ", "))
+	}
+	for _, row := range m[subjectsMap].Entries {
+		key := strings.TrimPrefix(row.Key, "^")
+		idBytes := min(len(key), len(model.Digest()))
+		add(key[:idBytes]+"|auth-tls-match-cn or canary-by-header-pattern", key[idBytes:]+" "+row.Value)
+	}
+	return byID
+}
+
+// protectedTargets names the rows of addProtectedTargets.
+const protectedTargets = "protected paths that a rewrite must not reach"
+
+// readNetwork reads a key such as "4:00001010". See addNetworks.
+func readNetwork(key string) (netip.Prefix, bool) {
+	family, bits, _ := strings.Cut(key, ":")
+	raw := make([]byte, map[string]int{"4": 4, "6": 16}[family])
+	for i := range min(len(bits), 8*len(raw)) {
+		raw[i/8] |= (bits[i] & 1) << (7 - i%8)
+	}
+	address, _ := netip.AddrFromSlice(raw)
+	network := netip.PrefixFrom(address, len(bits))
+	return network, network.IsValid()
+}
+
+// readablePattern removes the escapes that a user would not have written.
+var readablePattern = strings.NewReplacer(`\.`, ".", `\-`, "-", `\z`, "$", "(?:", "(")
+
+// locate returns a route that has only the fields that follow from a row's key. It also updates Scans.
+func (d *describer) locate(file string, row plan.MapEntry) *DescribedRoute {
+	host, path := splitKey(row.Key)
+	r := &DescribedRoute{Name: host + path, Host: host, Start: path, Kind: model.Segments, Settings: Values{}}
+	switch file {
+	case prefixMap:
+	case hostsMap:
+		r.Kind = model.Fallback
+		r.Name += " (default backend)"
+		d.Scans[host] = []string{}
+	case exactMap:
+		r.Kind = model.Exact
+		r.Name += " (Exact)"
+	default:
+		scan := readScanRow(row.Key, path, row.Value)
+		r.Kind = model.Expression
+		r.Start = scan.LongestStart()
+		r.Name = host + readablePattern.Replace(path) + " (regex)"
+		r.Settings.Add("use-regex", "on", row.Key)
+		d.Scans[host] = append(d.Scans[host], path)
+	}
+	return r
+}
+
+func (d *describer) addRoute(r *DescribedRoute, value string) {
+	route := ReadRoute(value)
+	d.addTarget(r, route)
+	fields, rewrite, rewrites := strings.Cut(value, rewriteMark)
+	if rewrites {
+		path, _, _ := strings.Cut(rewrite, `\x0a`)
+		r.Settings.Add(userName("rewrite"), strings.ReplaceAll(path, `\`, "$"), rewrite)
+	}
+	const guardField = 7
+	if all := strings.SplitN(fields, "|", guardField+1); len(all) > guardField {
+		r.Settings.Add("check for ambiguous paths", "on", all[guardField])
+	}
+	for _, id := range []string{route.ID, route.PathID, r.Host} {
+		if id != "" {
+			d.addAll(r, id)
+		}
+	}
+	for _, row := range d.byID[DefaultsID] {
+		name, _, _ := strings.Cut(row.Key, ":")
+		if route.idForSetting(name) == DefaultsID {
+			d.add(r, row)
+		}
+		if route.hasFlag("default-" + name) {
+			r.Settings.Add(userName("default-"+name), row.Value, "")
+		}
+	}
+	for flag := range strings.SplitSeq(route.flags, ",") {
+		_, hasValue := r.Settings[userName(flag)]
+		if !hasValue && !slices.Contains(impliedFlags, flag) && !strings.HasPrefix(flag, "_") {
+			r.Settings.Add(userName(flag), "on", flag)
+		}
+	}
+}
+
+// addTarget lists a route, with the Ingress and the Service that its row names.
+func (d *describer) addTarget(r *DescribedRoute, route Route) {
+	d.Routes = append(d.Routes, r)
+	r.Backends = append(r.Backends, route.Backend)
+	if route.Ingress != "" {
+		r.Ingress = route.Namespace + "/" + route.Ingress
+	}
+	switch {
+	case route.Backend == ClosedBackend:
+		r.Target = ClosedTarget
+	case RespondsItself(route.Backend):
+		r.Target = "redirect or fixed response"
+	case route.Ingress == "" || route.ServicePort() == route.Service:
+		r.Target = "backend " + route.Backend // only its name identifies the namespace and the port
+	default:
+		r.Target = "Service " + route.ServicePort()
+	}
+	for _, suffix := range strings.Split(route.Backend, ".")[1:] {
+		if protocol := strings.ToUpper(suffix); protocolOptions[protocol] != nil {
+			r.Settings.Add("backend-protocol", protocol, "")
+		} else if suffix == "cluster-ip" {
+			r.Settings.Add("service-upstream", "on", "")
+		}
+	}
+}
+
+func (d *describer) addAll(r *DescribedRoute, id string) {
+	d.used[id] = true
+	for _, row := range d.byID[id] {
+		d.add(r, row)
+	}
+}
+
+// addReferenced adds the rows that another setting refers to. It follows no further references, which could be circular.
+func (d *describer) addReferenced(r *DescribedRoute, id string) {
+	if id == "" {
+		return
+	}
+	d.used[id] = true
+	for _, row := range d.byID[id] {
+		r.Settings.Add(userName(row.Key), Hidden, row.Value)
+	}
+}
+
+func (d *describer) add(r *DescribedRoute, row plan.MapEntry) {
+	name, argument, _ := strings.Cut(row.Key, ":")
+	shown := Hidden
+	switch name {
+	case "regex":
+		return // Scans has the effect
+	case protectedTargets:
+		if _, rewrites := r.Settings[userName("rewrite")]; rewrites {
+			r.Settings[name] = Value{Hidden, model.Digest(r.Settings[name].Exact, row.Value)}
+		}
+		return
+	case "auth":
+		if p, err := policy.Decode(row.Value); err == nil {
+			r.addPolicy(p)
+			return
+		}
+	case "", "allow", "deny", "unlimited":
+		shown = row.Value
+	case "origin":
+		shown = argument
+	case "timeout":
+		shown = row.Value + "ms"
+	case "limits":
+		if f := strings.Split(row.Value, ":"); len(f) == 7 {
+			shown = strings.TrimSuffix(fmt.Sprintf("%s/s, %s/min, %s connections", f[1], f[4], f[6]), fmt.Sprintf(", %d connections", model.MaxRateLimit))
+		}
+	case "client-cert":
+		_, rest, _ := strings.Cut(row.Value, "|")
+		id, options, _ := strings.Cut(rest, "|")
+		shown = strings.Trim(options, ",")
+		d.addReferenced(r, id)
+	case canarySetting, standbySetting:
+		shown = d.addSplit(r, name, row.Value)
+	}
+	if slices.Contains(shownSettings, name) {
+		shown, _, _ = strings.Cut(strings.ReplaceAll(row.Value, "|", " "), "?") // a query can have a token
+	}
+	r.Settings.Add(userName(name), shown, argument+row.Value)
+}
+
+// addSplit lists a split of r as a route of its own Ingress, and returns a summary. They share their settings.
+func (d *describer) addSplit(r *DescribedRoute, name, value string) string {
+	split, _ := ReadSplit("|"+name, value)
+	second := *r
+	second.Name += " (" + name + ")"
+	second.Backends = nil
+	d.addTarget(&second, split.Route)
+	r.Backends = append(r.Backends, split.Backend)
+	if !split.IsCanary() {
+		return second.Target
+	}
+	d.addReferenced(r, value[strings.LastIndex(value, "|")+1:])
+	return strings.TrimSpace(fmt.Sprintf("%s, weight %s/%s %s %s", second.Target, split.Weight, split.Total, split.Header, split.Cookie))
+}
+
+func (r *DescribedRoute) addPolicy(p *policy.Policy) {
+	if p.Basic != nil {
+		r.Files = append(r.Files, p.Basic.File)
+		r.Settings.Add("auth-secret", p.Basic.File, "")
+		if p.Basic.Realm != "" {
+			r.Settings.Add("auth-realm", p.Basic.Realm, "")
+		}
+	}
+	if p.External != nil {
+		exact, _ := json.Marshal(p.External) // it was decoded from JSON
+		r.Settings.Add("auth-url", Hidden, string(exact))
+		for _, target := range p.External.Targets {
+			r.Backends = append(r.Backends, target.Backend)
+		}
+	}
+}

@@ -1,0 +1,96 @@
+package rows
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+)
+
+// SettingsMap and SourcesMap are the paths of the maps that hold the settings of routes.
+const (
+	SettingsMap = "maps/settings.map"
+	SourcesMap  = "maps/sources.map"
+)
+
+// Route is the value of a route's row: "backend|namespace|ingress|service|ID|flags|path ID". Missing fields are
+// empty. A field for the guard and a rewrite may follow in the row. Route omits both.
+type Route struct {
+	Backend, Namespace, Ingress, Service string
+	// ID starts the keys of the settings of the Ingress, and PathID those of this route alone.
+	ID, PathID string
+	flags      string
+}
+
+// ReadRoute reads the value of a row. It does not allocate, because the agent calls it for every response.
+func ReadRoute(value string) Route {
+	value, _, _ = strings.Cut(value, rewriteMark)
+	var fields [7]string
+	for i := range fields {
+		fields[i], value, _ = strings.Cut(value, "|")
+	}
+	return Route{Backend: fields[0], Namespace: fields[1], Ingress: fields[2], Service: fields[3], ID: fields[4], flags: fields[5], PathID: fields[6]}
+}
+
+// IsSuspended reports whether the route is closed only until its protections can be enforced. See model.Action.Suspended.
+func (r Route) IsSuspended() bool {
+	return r.Backend == ClosedBackend && strings.HasPrefix(r.ID, suspendedID)
+}
+
+// IsClosedByFault reports whether the route is closed until someone corrects an object. See model.Action.Status.
+func (r Route) IsClosedByFault() bool { return r.Backend == ClosedBackend && r.flags == "" }
+
+// ServicePort returns a text such as "web:80". It lacks the port if the backend's name was shortened.
+func (r Route) ServicePort() string {
+	name, _, _ := strings.Cut(r.Backend, ".")
+	if port, ok := strings.CutPrefix(name, r.Namespace+"_"+r.Service+"_"); ok && !strings.Contains(port, "_") {
+		return r.Service + ":" + port
+	}
+	return r.Service
+}
+
+// ReturnsText reports whether the route responds with the text of a snippet.
+func (r Route) ReturnsText() bool { return strings.Contains(r.flags, ",text,") }
+
+// ReadKey returns a row's key without the flag that ignores case, which is the form that Key returns. The flag
+// depends on other Ingresses of the host, so it does not identify the route.
+func ReadKey(key string) string { return strings.TrimPrefix(key, ignoreCase) }
+
+// ReadID returns the ID with which the key of a setting starts.
+func ReadID(key string) string {
+	id, _, _ := strings.Cut(key, "|")
+	return id
+}
+
+// IsSetting reports whether a row of a file is a setting. Tenants choose the values of settings, so callers must not
+// read one as a route, even if it looks like one.
+func IsSetting(file, key string) bool {
+	return (file == SettingsMap || file == SourcesMap) && strings.Contains(key, "|")
+}
+
+// BelongsTo reports whether the row with a key was written for a route, or for the settings of its Ingress.
+func BelongsTo(key string, r *model.Route) bool {
+	if Key(r) == ReadKey(key) {
+		return true
+	}
+	return strings.HasPrefix(ReadID(key)+"/", sourceID(r.From.Object)+"/") && HasSettings(r)
+}
+
+// WithoutClientCAs returns a copy of the maps without the IDs of client CAs, which are digests of their Secrets.
+func (m Maps) WithoutClientCAs() Maps {
+	content, found := m[SettingsMap]
+	if !found {
+		return m
+	}
+	content.Entries = slices.Clone(content.Entries)
+	for i, row := range content.Entries {
+		if strings.HasSuffix(row.Key, "|client-cert") {
+			_, rest, _ := strings.Cut(row.Value, "|")
+			content.Entries[i].Value = "|" + rest
+		}
+	}
+	stripped := maps.Clone(m)
+	stripped[SettingsMap] = content
+	return stripped
+}

@@ -1,0 +1,151 @@
+package rows
+
+import (
+	"cmp"
+	"fmt"
+	"net/netip"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
+)
+
+const (
+	// MaxSettingBytes keeps a row within HAProxy's buffer for the lines of map files.
+	MaxSettingBytes = 8000
+	// maxIDNameBytes is the longest name of an Ingress that is used in its ID, which every row repeats.
+	maxIDNameBytes = 39
+	// accessDigestBytes is the length of the digest in the ID of a protected Ingress.
+	accessDigestBytes = 8
+	// suspendedID starts the ID of a suspended route (see model.Action.Suspended). Only a revision follows it, because
+	// such a route has no settings to look up.
+	suspendedID = "//"
+)
+
+// networkList gives a value to the clients in some networks. key starts the keys of its rows.
+type networkList struct {
+	key, value string
+	networks   []netip.Prefix
+}
+
+// settings are the flags and rows of one route. The rules that read them are fixed, so no edit changes a rule.
+//
+// A flag in the route's row turns a rule on, and the rule finds its value under the route's ID. For example, with
+// "proxy-body-size: 1k" on the Ingress shop/site:
+//
+//	prefix.map     example.org/ shop_web_80.light|shop|site|web|shop/site|,body-size,
+//	settings.map   shop/site|body-size 1024
+type settings struct {
+	route *model.Route
+	// isDefault is true for the fleet's defaults.
+	isDefault bool
+	// profile is the defaults section of the route's backend, unless profileOf finds a smaller one. It is empty for a
+	// route that needs no rules there.
+	profile string
+	// pathID starts the keys of the rows that apply to this route only. It is empty if there are none.
+	pathID string
+	flags  []string
+	rows   []plan.MapEntry
+	lists  []networkList
+}
+
+func settingsOf(r *model.Route) settings {
+	s := settings{route: r}
+	s.addAccess(&r.Access)
+	s.addRedirects(&r.Action)
+	s.addText(r.Action.Text)
+	s.addTraffic(&r.Traffic)
+	s.addClientPolicy(r.Access.ClientPolicy)
+	s.addExternalName(r.Action.ExternalName)
+	s.addSplits(&r.Action)
+	return s
+}
+
+// HasSettings reports whether a route is open, and depends on the rules of the Ingress library.
+func HasSettings(r *model.Route) bool { return !r.IsClosed() && len(settingsOf(r).flags) > 0 }
+
+// Validate returns an error if a setting of a route cannot be written. Such a route must be closed.
+func Validate(r *model.Route) error {
+	for _, row := range settingsOf(r).rows {
+		if !isValidSetting(row.Value) {
+			return fmt.Errorf("the setting %s must be one line of text with 1 to %d bytes", row.Key, MaxSettingBytes)
+		}
+	}
+
+	return nil
+}
+
+func isValidSetting(value string) bool {
+	fits := value != "" && len(value) <= MaxSettingBytes
+	isOneLine := value == strings.TrimSpace(value) && utf8.ValidString(value) && !strings.ContainsFunc(value, unicode.IsControl)
+	// The renderer rejects a whole output that contains the text that templates print for nil.
+	return fits && isOneLine && !strings.Contains(value, "<no value>")
+}
+
+// sourceID returns the ID of an Ingress. It survives edits, so a route's row and its settings can be updated separately.
+func sourceID(o model.Object) string {
+	switch {
+	case o.Kind == "Service":
+		return o.Namespace + "/_default"
+	case len(o.Name) > maxIDNameBytes:
+		return o.Namespace + "/_" + model.Digest(o.Name)
+	}
+
+	return o.Namespace + "/" + o.Name
+}
+
+// id returns the ID that starts the keys of the route's settings. For a protected Ingress it includes a digest of the
+// protections, as in shop/site/1a2b3c4d, so that a request never sees a mixture of old and new rows.
+func (s *settings) id() string {
+	if s.isDefault {
+		return DefaultsID
+	}
+	id := sourceID(s.route.From.Object)
+	if access := &s.route.Access; access.Revision != "" {
+		id += "/" + access.Revision[:accessDigestBytes]
+		if access.Defaults.Exempt != "" {
+			id += exemptSuffix
+		}
+	}
+	return id
+}
+
+// flagIf names a feature in the route's row, and selects a backend that runs the features' rules.
+func (s *settings) flagIf(condition bool, name string) {
+	if condition && !slices.Contains(s.flags, name) {
+		s.flags = append(s.flags, name)
+		s.profile = cmp.Or(s.profile, featuresProfile)
+	}
+}
+
+func (s *settings) flag(name string) { s.flagIf(true, name) }
+
+// enable adds a flag and a setting with the same name.
+func (s *settings) enable(name, value string) {
+	s.flag(name)
+	s.set(name, value)
+}
+
+// set adds a setting whose value is the same for all routes of the Ingress.
+func (s *settings) set(name, value string) { s.addRow(s.id(), name, value) }
+
+// setForPath adds a setting for this route only.
+func (s *settings) setForPath(name, value string) {
+	kind := map[model.PathKind]string{model.Exact: "exact ", model.Segments: "prefix "}[s.route.Path.Kind]
+	s.pathID = s.id() + "/" + model.Digest(kind+Key(s.route))
+	s.addRow(s.pathID, name, value)
+}
+
+func (s *settings) addRow(id, name, value string) {
+	s.rows = append(s.rows, plan.MapEntry{Key: id + "|" + name, Value: value})
+}
+
+// setNetworks adds networks to a list that is the same for all routes of the Ingress. A client gets the value of the
+// longest network that contains it. A list must not have a network twice.
+func (s *settings) setNetworks(list string, networks []netip.Prefix, value string) {
+	s.flag("client")
+	s.lists = append(s.lists, networkList{key: s.id() + "|" + list + "|", value: value, networks: networks})
+}

@@ -1,0 +1,278 @@
+// Package rows is the only writer and reader of the Ingress library's map rows, and names the backends that they
+// refer to. docs/design/route-settings.md describes the format. The agent imports it, so it imports no Kubernetes API.
+package rows
+
+import (
+	"cmp"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
+)
+
+// Tables are the maps and backends of a fleet. Templates read the fields, so their names are part of the API.
+type Tables struct {
+	// Hosts and Backends are sorted by name.
+	Hosts    []Host
+	Backends []model.Backend
+	// Exact and Prefixes are sorted by age, so a new Ingress only appends rows, and HAProxy need not replace the map.
+	Exact, Prefixes []Path
+	maps            map[string][]plan.MapEntry
+}
+
+// Host is a site. Backend serves the requests that match none of its paths, and may be empty.
+type Host struct{ Name, Backend string }
+
+// String returns a row that has only the backend.
+func (h Host) String() string { return h.Name + " " + cmp.Or(h.Backend, NoRoute) }
+
+// Path is a route. Match is the host followed by the path.
+type Path struct {
+	Match, Backend string
+	Ingress        model.Object
+}
+
+// String returns a row that has only the backend.
+func (p Path) String() string { return p.Match + " " + p.Backend }
+
+var mapName = regexp.MustCompile(`^(hosts|exact|string-prefix|settings|sources|subjects|regex-[0-7])$`)
+
+// Map returns the content of a map file.
+func (t *Tables) Map(name string) (string, error) {
+	if !mapName.MatchString(name) {
+		return "", fmt.Errorf("unknown map %q", name)
+	}
+	var out strings.Builder
+	for _, row := range t.maps[name] {
+		out.WriteString(row.Key)
+		out.WriteByte(' ')
+		out.WriteString(row.Value)
+		out.WriteByte('\n')
+	}
+
+	return strings.TrimSuffix(out.String(), "\n"), nil
+}
+
+type writer struct {
+	Tables
+	// values has the text of the routeValue for each route that was added.
+	values map[*model.Route]string
+	// written has the keys of the settings and the network lists, which routes share.
+	written map[string]bool
+	// defaults is nil if the fleet has none.
+	defaults *settings
+}
+
+// Write returns the tables of a fleet.
+func Write(f *model.Fleet) Tables {
+	routes := slices.SortedFunc(f.Routes, model.ByAge)
+	w := &writer{values: make(map[*model.Route]string, len(routes)), written: map[string]bool{}}
+	w.Hosts = slices.Grow(w.Hosts, len(f.Sites))
+	w.Prefixes = slices.Grow(w.Prefixes, len(routes))
+	w.maps = map[string][]plan.MapEntry{}
+	for _, name := range []string{"hosts", "string-prefix"} {
+		w.maps[name] = make([]plan.MapEntry, 0, max(len(routes), len(f.Sites)))
+	}
+	w.addNetworks(networkList{value: "proxy", networks: f.TrustedProxies})
+	w.addDefaults(&f.Defaults)
+	w.addRoutes(routes)
+	for _, site := range f.Sites {
+		host := Host{Name: site.Host}
+		value := NoRoute
+		if at := slices.IndexFunc(site.Routes, func(r *model.Route) bool { return r.Path.Kind == model.Fallback }); at >= 0 {
+			host.Backend = BackendOf(site.Routes[at])
+			value = w.values[site.Routes[at]]
+		}
+
+		w.Hosts = append(w.Hosts, host)
+		w.add("hosts", site.Host, value)
+	}
+
+	for _, p := range f.ClientPolicies {
+		if p.Subject != "" {
+			w.add("subjects", "^"+clientPolicyID(p)+p.Subject, "pass")
+		}
+	}
+
+	w.addExpressions(f.Sites)
+	w.addProtectedTargets(f.Sites)
+	w.Backends = backendsOf(routes, f.AuthBackends)
+	return w.Tables
+}
+
+func backendsOf(routes []*model.Route, others []*model.Backend) []model.Backend {
+	all := make([]*model.Backend, 0, len(routes))
+	listed := make(map[string]bool, len(routes))
+	add := func(b *model.Backend) {
+		if b != nil && !listed[b.Name] {
+			listed[b.Name] = true
+			all = append(all, b)
+		}
+	}
+	for _, r := range routes {
+		if r.IsClosed() {
+			add(closedBackend)
+		}
+		add(r.Action.Backend)
+		for _, split := range r.Action.Splits {
+			add(split.Backend)
+		}
+	}
+	for _, b := range others {
+		add(b)
+	}
+
+	slices.SortFunc(all, func(a, b *model.Backend) int { return strings.Compare(a.Name, b.Name) })
+	out := make([]model.Backend, len(all))
+	for at, b := range all {
+		out[at] = *b
+	}
+	return out
+}
+
+func (w *writer) add(name, key, value string) {
+	w.maps[name] = append(w.maps[name], plan.MapEntry{Key: key, Value: value})
+}
+
+// Key returns the key of a route's row.
+func Key(r *model.Route) string {
+	switch r.Path.Kind {
+	case model.Fallback:
+		return r.Host
+	case model.Expression:
+		return expressionKey(r.Host, r.Path.Expression.Pattern)
+	}
+
+	return r.Host + r.Path.Value
+}
+
+func (w *writer) addSettings(s *settings) {
+	for _, row := range s.rows {
+		if !w.written[row.Key] {
+			w.written[row.Key] = true
+			w.add("settings", row.Key, row.Value)
+		}
+	}
+
+	for _, list := range s.lists {
+		w.addNetworks(list)
+	}
+}
+
+// addRoutes adds routes that are sorted by age. It puts the longest prefixes of each Ingress first, because only then
+// can they be appended to a running HAProxy one by one: /admin must be there before / is.
+func (w *writer) addRoutes(routes []*model.Route) {
+	start := 0 // the first prefix of the current Ingress
+	for i, r := range routes {
+		w.addRoute(r)
+		isLastOfIngress := i == len(routes)-1 || routes[i+1].Rank != r.Rank
+		if isLastOfIngress {
+			prefixes := w.maps["string-prefix"]
+			slices.SortStableFunc(prefixes[start:], func(a, b plan.MapEntry) int { return len(b.Key) - len(a.Key) })
+			start = len(prefixes)
+		}
+	}
+}
+
+func (w *writer) addRoute(r *model.Route) {
+	var s settings
+	if r.Action.Backend != nil {
+		s = settingsOf(r)
+	}
+	s.inheritDefaults(w.defaults)
+	w.addSettings(&s)
+
+	w.addHeaderPatterns(r.Action.Splits)
+	key := Key(r)
+	value := valueOf(r, &s).String()
+	w.values[r] = value
+	isLiteral := r.Path.Kind != model.Expression && r.Path.Kind != model.Fallback
+	if !isLiteral || r.Path.Shadow {
+		return // a fallback goes into the hosts map, and an expression or a shadow path into a map of regular expressions
+	}
+	if r.Path.Kind == model.Exact {
+		w.Exact = append(w.Exact, Path{Match: key, Backend: BackendOf(r), Ingress: r.From.Object})
+		w.add("exact", key, value)
+		return
+	}
+	w.Prefixes = append(w.Prefixes, Path{Match: key, Backend: BackendOf(r), Ingress: r.From.Object})
+	w.add("string-prefix", key, value)
+	if r.Path.Widened {
+		// A widened prefix such as /app/ also matches /apple, so it needs a second row without the slash.
+		w.add("string-prefix", strings.TrimSuffix(key, "/"), copiedRoute+value)
+	}
+}
+
+// routeValue is the value of a route's row, which ReadRoute reads.
+type routeValue struct {
+	backend, namespace, ingress, service string
+	// id starts the keys of the Ingress's rows in the settings map, and pathID those of this path alone.
+	id, pathID string
+	flags      []string
+	guard      *model.Guard
+}
+
+// valueOf returns the value of a route's row. Only that of an open route refers to the settings s.
+func valueOf(r *model.Route, s *settings) routeValue {
+	v := routeValue{backend: BackendOf(r), namespace: r.From.Namespace, ingress: r.From.Name, service: r.Service().Name, guard: r.Access.Guard}
+	if r.From.Kind == "Service" {
+		v.ingress = "" // the operator's default backend
+	}
+	switch a := &r.Action; {
+	case a.Suspended:
+		awaitedProtections := a.Revision[:min(len(a.Revision), accessDigestBytes)]
+		v.id = suspendedID + awaitedProtections
+	case a.Status != 0: // closed on purpose
+		v.flags = []string{strconv.Itoa(a.Status)}
+	case !r.IsClosed() && len(s.flags) > 0:
+		v.id = s.id()
+		v.flags = s.flags
+		v.pathID = s.pathID
+	}
+	return v
+}
+
+// String returns the following text. It omits empty fields at the end, but never the first four.
+//
+//	backend|namespace|ingress|service|id|,flag,flag,|pathID|guard
+//
+// guard is the number of literal leading segments, after a + if separators must be literal too.
+func (v routeValue) String() string {
+	var flags, guard string
+	if len(v.flags) > 0 {
+		flags = "," + strings.Join(v.flags, ",") + ","
+	}
+	if v.guard != nil {
+		guard = strconv.Itoa(v.guard.LiteralSegments)
+		if v.guard.LiteralSeparators {
+			guard = "+" + guard
+		}
+	}
+	optional := "|" + v.id + "|" + flags + "|" + v.pathID + "|" + guard
+	return v.backend + "|" + v.namespace + "|" + v.ingress + "|" + v.service + strings.TrimRight(optional, "|")
+}
+
+// addNetworks adds the rows of a list unless they exist. HAProxy can match an address against only a whole file, so
+// the rows have the bits of the networks as text, after the address family. For example, the key for 10.0.0.0/8 is
+// list.key + "4:00001010".
+func (w *writer) addNetworks(list networkList) {
+	if w.written[list.key+list.value] {
+		return
+	}
+	w.written[list.key+list.value] = true
+	for _, network := range list.networks {
+		key := []byte(list.key + "6:")
+		if network.Addr().Is4() {
+			key = []byte(list.key + "4:")
+		}
+		address := network.Addr().AsSlice()
+		for bit := range network.Bits() {
+			key = append(key, '0'+address[bit/8]>>(7-bit%8)&1)
+		}
+		w.add("sources", string(key), list.value)
+	}
+}

@@ -1,0 +1,78 @@
+package routes
+
+import (
+	"slices"
+
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
+)
+
+// maxScopeSize bounds the memory of a Scope. A set that has reached this size is treated as including everything.
+const maxScopeSize = 100_000
+
+// Scope is a superset of the objects that can affect a Result. It never shrinks, because an earlier revision of an
+// Ingress may still be served.
+type Scope struct {
+	options    *parse.Options
+	namespaces sets.Set[string]
+	// referenced has the Services and Secrets that the options or an Ingress have named.
+	referenced sets.Set[model.Object]
+}
+
+// NewScope returns the scope of the objects that the options name. They must have been passed through Complete.
+func NewScope(options *parse.Options) *Scope {
+	s := &Scope{options: options, namespaces: sets.New[string](), referenced: sets.New[model.Object]()}
+	for _, o := range options.NamedObjects() {
+		s.namespaces.Insert(o.Namespace)
+		s.reference(o)
+	}
+	return s
+}
+
+// Add adds the objects that an Ingress may use.
+func (s *Scope) Add(i *networkingv1.Ingress) {
+	if s.includesAllNamespaces() {
+		return
+	}
+	s.namespaces.Insert(i.Namespace)
+	annotated, tls := parse.SecretNames(i)
+	for _, name := range slices.Concat(annotated, tls) {
+		s.reference(model.Object{Kind: "Secret", Namespace: i.Namespace, Name: name})
+	}
+	for _, name := range parse.ServiceNames(i) {
+		s.reference(model.Object{Kind: "Service", Namespace: i.Namespace, Name: name})
+	}
+	if u := parse.AuthURLOf(i); u != nil {
+		if service, ok := u.Service(i.Namespace, s.options); ok {
+			s.reference(service)
+		}
+	}
+}
+
+func (s *Scope) reference(o model.Object) {
+	if len(s.referenced) < maxScopeSize && parse.IsValidName(o) {
+		s.referenced.Insert(o)
+	}
+}
+
+// MayBeReferenced returns false for a Service or Secret that neither the options nor an Ingress have named.
+func (s *Scope) MayBeReferenced(o model.Object) bool {
+	return s.includesAllNamespaces() || len(s.referenced) >= maxScopeSize || s.referenced.Has(o)
+}
+
+func (s *Scope) includesAllNamespaces() bool { return len(s.namespaces) >= maxScopeSize }
+
+// HasClass reports whether an Ingress of a class may be served. That is true without a class, because a served class
+// can become the default.
+func (s *Scope) HasClass(class string) bool {
+	return class == "" || slices.Contains(s.options.Classes(), class)
+}
+
+// HasNamespace reports whether the Services and Secrets of a namespace are in scope. That includes unused ones, so
+// that they are already in the base when an Ingress switches to them.
+func (s *Scope) HasNamespace(namespace string) bool {
+	return s.includesAllNamespaces() || s.namespaces.Has(namespace)
+}

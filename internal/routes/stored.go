@@ -1,0 +1,225 @@
+package routes
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
+)
+
+const (
+	// MaxStoredProblems bounds the problems of one Ingress.
+	MaxStoredProblems = 10
+	// maxProblemBytes is divided among the namespaces with problems. Once a namespace has used its part, each of its Ingresses
+	// stores only one reason. The rest of a line is part of the Ingress's parse.Cost.
+	maxProblemBytes = 384 << 10
+	// maxStoredIngresses exceeds the capacity of a fleet.
+	maxStoredIngresses = 20_000
+	// maxObjects bounds the JSON values that are decoded, as estimated by countSeparators. A limit on bytes would not
+	// bound the memory well, because the encoding of a path or a problem can be as short as "{}".
+	maxObjects = 500_000
+	// requiredFields is the number of fields of a StoredIngress line before the optional JSON.
+	requiredFields = 5
+	// createdBits caps a creation time in Unix seconds at the year 4147, so that it can always be printed as RFC 3339.
+	createdBits = 36
+)
+
+// storedHeader is the first line of the file plan.OutcomesPath.
+type storedHeader struct {
+	StoredTemplate
+	// Hosts has the sorted hosts of each namespace. It is nil if the release that wrote the file recorded no owners.
+	Hosts map[string][]string
+}
+
+// StoredTemplate describes the template in the first line of the file plan.OutcomesPath.
+type StoredTemplate struct {
+	Classes []string
+	// Modified means that the template is a custom one. Extended means that the operator has added rules to the library.
+	Modified, Extended bool `json:",omitempty"`
+	// ProxyProtocol means that the fleet takes the client's address from the PROXY protocol header.
+	ProxyProtocol bool `json:",omitempty"`
+}
+
+// StoredIngress is one line after the header of the file plan.OutcomesPath: "NAMESPACE NAME UID DIGEST CREATED",
+// followed by the other fields as JSON if the Ingress has any. Views show it to tenants, so it contains neither the values of
+// annotations nor names from other namespaces.
+type StoredIngress struct {
+	// Digest is the parse.Digest of the served revision. It is empty if the Ingress only closes paths.
+	Namespace, Name, UID, Digest string    `json:"-"`
+	Created                      time.Time `json:"-"`
+	// Differs means that a field does not work as declared. Closed means that no path reaches its Service.
+	Differs, Closed bool `json:",omitempty"`
+	// Unserved are the declared paths that have no row of this Ingress. An expression is reduced to its literal start.
+	Unserved []model.Key `json:",omitempty"`
+	// Problems has the worst first. Omitted counts the others.
+	Problems []StoredProblem `json:",omitempty"`
+	Omitted  int32           `json:",omitempty"`
+}
+
+// StoredProblem is the part of a model.Problem that every reader of the namespace may see.
+type StoredProblem struct {
+	Reason, Field, Message, Fix string `json:",omitempty"`
+}
+
+// EncodeOutcomes returns the file plan.OutcomesPath. docs/design/stored-format.md describes it.
+func EncodeOutcomes(r *Result, template StoredTemplate) []byte {
+	// 1. Find out which Ingresses have problems, differ or are closed.
+	details := r.storedProblems()
+	r.markDiffering(details)
+
+	// 2. Find out which Ingress has the map row of each path. The path of a canary Ingress is served without a row of its own.
+	winners := make(map[model.Key]*model.Route, len(r.rendered))
+	hasRows := make(map[model.Object]bool, len(r.rendered))
+	isCanaryPath := map[model.Origin]bool{}
+	for route := range r.Fleet.Routes {
+		for _, split := range route.Action.Splits {
+			isCanaryPath[split.From] = split.Selector != nil
+		}
+		hasRows[route.From.Object] = true
+		if !route.Path.Shadow {
+			winners[route.Key()] = route
+		}
+	}
+
+	// 3. Write the header, the rendered Ingresses, and then the unserved Ingresses that only close paths.
+	out, _ := json.Marshal(storedHeader{StoredTemplate: template, Hosts: hostsByNamespace(r.Owners)}) // these types always encode
+	out = append(slices.Grow(out, 100*len(r.rendered)), '\n')
+	for _, i := range r.rendered {
+		for c := range i.Drafts {
+			winner := winners[c.Key()]
+			hasRow := winner != nil && winner.From.Object == i.Object
+			isValid := c.Host != "" && c.Path.Kind != ""
+			if isValid && !hasRow && !isCanaryPath[c.From] {
+				d := detailsOf(details, i.Object)
+				d.Unserved = append(d.Unserved, model.Key{Host: c.Host, Kind: c.Path.Kind, Value: c.Path.Value})
+			}
+		}
+		out = appendLine(out, i, i.Digest, details[i.Object])
+	}
+	for _, i := range r.objects.Ingresses {
+		if !i.Served && hasRows[i.Object] {
+			out = appendLine(out, i.Declaration, "", &StoredIngress{Closed: true})
+		}
+	}
+	return out
+}
+
+// detailsOf returns the entry of an Ingress, which it adds if necessary.
+func detailsOf(details map[model.Object]*StoredIngress, o model.Object) *StoredIngress {
+	details[o] = cmp.Or(details[o], &StoredIngress{})
+	return details[o]
+}
+
+// markDiffering sets Differs for each Ingress with an outcome other than Served. It also sets Closed, unless one of
+// the Ingress's routes works.
+func (r *Result) markDiffering(details map[model.Object]*StoredIngress) {
+	for _, o := range r.Fleet.Outcomes {
+		if o.State != model.Served {
+			detailsOf(details, o.From.Object).Differs = true
+			detailsOf(details, o.From.Object).Closed = true
+		}
+	}
+	for _, o := range r.Fleet.Outcomes {
+		isRoute := strings.Contains(o.From.Field, ".paths[") || o.From.Field == "spec.defaultBackend"
+		reachesService := isRoute && (o.State == model.Served || o.State == model.Differs)
+		if d := details[o.From.Object]; d != nil && reachesService {
+			d.Closed = false
+		}
+	}
+	for route := range r.Fleet.Routes {
+		redirects := route.Action.Kind == model.Redirect && route.Action.Location != nil
+		if d := details[route.From.Object]; d != nil && (redirects || route.Action.Kind == model.Respond) {
+			d.Closed = false // a redirect or a text needs no declared path
+		}
+	}
+}
+
+func appendLine(out []byte, i *parse.Declaration, digest string, details *StoredIngress) []byte {
+	for _, field := range []string{i.Namespace, i.Name, string(i.Source.UID), digest} {
+		out = append(append(out, field...), ' ')
+	}
+	out = strconv.AppendInt(out, max(0, i.Source.CreationTimestamp.Unix()), 10)
+	if details != nil {
+		text, _ := json.Marshal(details) // these types always encode
+		out = append(append(out, ' '), text...)
+	}
+	return append(out, '\n')
+}
+
+// storedProblems groups the problems by Ingress, worst first, within MaxStoredProblems and maxProblemBytes.
+func (r *Result) storedProblems() map[model.Object]*StoredIngress {
+	// spent has the bytes used by each namespace. All keys are added first, because their number determines the quota.
+	spent := map[string]int{}
+	for _, p := range r.Problems {
+		spent[p.Namespace] = 0
+	}
+	details := map[model.Object]*StoredIngress{}
+	for _, p := range slices.SortedStableFunc(slices.Values(r.Problems), func(a, b model.Problem) int { return cmp.Compare(b.Effect, a.Effect) }) {
+		d := cmp.Or(details[p.Object], &StoredIngress{})
+		details[p.Object] = d
+		switch total := spent[p.Namespace] + len(p.Field) + len(p.Message) + len(p.Fix); {
+		case len(d.Problems) < MaxStoredProblems && total <= maxProblemBytes/len(spent):
+			spent[p.Namespace] = total
+			p = p.ForTenant()
+			d.Problems = append(d.Problems, StoredProblem{Reason: string(p.Reason), Field: p.Field, Message: p.Message, Fix: p.Fix})
+		case len(d.Problems) == 0:
+			d.Problems = []StoredProblem{{Reason: string(p.Reason)}}
+		default:
+			d.Omitted++
+		}
+	}
+	return details
+}
+
+// DecodeOutcomes reads a result of EncodeOutcomes. The result shares memory with text, and its strings are not validated.
+func DecodeOutcomes(text string) (template StoredTemplate, all []StoredIngress, _ error) {
+	header, rest, _ := strings.Cut(text, "\n")
+	items := countSeparators(header)
+	if strings.Count(rest, "\n") > maxStoredIngresses || items > maxObjects || json.Unmarshal([]byte(header), &template) != nil {
+		return template, nil, errors.New("the outcomes are malformed or too large")
+	}
+	for line := range strings.Lines(rest) {
+		var i StoredIngress
+		fields := strings.SplitN(strings.TrimSuffix(line, "\n"), " ", requiredFields+1)
+		details := "{}"
+		if len(fields) > requiredFields {
+			details = fields[requiredFields]
+		}
+		items += countSeparators(details)
+		if len(fields) < requiredFields || items > maxObjects || json.Unmarshal([]byte(details), &i) != nil {
+			return template, nil, fmt.Errorf("line %d of the outcomes is malformed or too large", len(all)+2)
+		}
+		// A time that is not a number becomes 1970, so readers treat the Ingress as one of an earlier, deleted namespace.
+		created, _ := strconv.ParseUint(fields[4], 10, createdBits)
+		i.Namespace = fields[0]
+		i.Name = fields[1]
+		i.UID = fields[2]
+		i.Digest = fields[3]
+		i.Created = time.Unix(int64(created), 0).UTC()
+		all = append(all, i)
+	}
+	return template, all, nil
+}
+
+// countSeparators counts the commas of a JSON text. It skips strings, whose content tenants choose.
+func countSeparators(text string) (count int) {
+	quoted := false
+	for i := 0; i < len(text); i++ {
+		switch c := text[i]; {
+		case c == '\\':
+			i++
+		case c == '"':
+			quoted = !quoted
+		case c == ',' && !quoted:
+			count++
+		}
+	}
+	return count
+}
