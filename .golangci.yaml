@@ -49,7 +49,6 @@ linters:
           - "**/internal/stored/checkpoint/*.go"
           - "**/internal/stored/fencing/*.go"
           - "**/internal/proxy/agent/api/*.go"
-          - "**/internal/routes/policy/*.go"
           - "**/internal/endpoints/*.go"
           - "**/internal/endpoints/addresses/*.go"
           - "**/internal/haproxy/syntax/*.go"
@@ -58,8 +57,6 @@ linters:
           - "**/internal/views/inventory/*.go"
           - "**/internal/views/served/*.go"
           - "**/internal/routes/**"
-          - "**/internal/routes/preview/*.go"
-          - "**/internal/routes/routing/*.go"
           - "**/internal/stored/fleetstatus/*.go"
           - "**/internal/views/changelog/*.go"
           - "**/pkg/controller/core/*.go"
@@ -84,12 +81,12 @@ linters:
           deny:
           - {pkg: k8s.io/, desc: convert Kubernetes objects in internal/stored/convert}
           - {pkg: sigs.k8s.io/, desc: convert Kubernetes objects in internal/stored/convert}
-        # One rule for each group in internal. The group's doc.go explains it.
+        # One rule for each group in internal. The group's doc.go explains it. A group imports only those before it:
+        # util, stored, endpoints, haproxy, routes, render, proxy, views, apiserver, issuer, cli.
         group-stored:
           list-mode: lax
           files: ["**/internal/stored/**", "**/pkg/apis/**", "!$test"]
           allow:
-          - github.com/holdfast-project/holdfast/internal/endpoints$
           - github.com/holdfast-project/holdfast/internal/stored/
           - github.com/holdfast-project/holdfast/internal/util/
           - github.com/holdfast-project/holdfast/pkg/apis/
@@ -114,7 +111,7 @@ linters:
           - github.com/holdfast-project/holdfast/internal/util/
           deny:
           - {pkg: github.com/holdfast-project/holdfast/, desc: see internal/endpoints/doc.go}
-        group-ingress:
+        group-routes:
           list-mode: lax
           files: ["**/internal/routes/**", "!$test"]
           allow:
@@ -122,9 +119,6 @@ linters:
           - github.com/holdfast-project/holdfast/internal/endpoints/addresses
           - github.com/holdfast-project/holdfast/internal/haproxy/syntax
           - github.com/holdfast-project/holdfast/internal/routes
-          - github.com/holdfast-project/holdfast/internal/proxy/agent/api
-          - github.com/holdfast-project/holdfast/internal/routes/policy
-          - github.com/holdfast-project/holdfast/internal/routes/routing
           - github.com/holdfast-project/holdfast/internal/stored/
           - github.com/holdfast-project/holdfast/internal/util/
           deny:
@@ -137,7 +131,6 @@ linters:
           - github.com/holdfast-project/holdfast/internal/endpoints/addresses
           - github.com/holdfast-project/holdfast/internal/haproxy/
           - github.com/holdfast-project/holdfast/internal/routes
-          - github.com/holdfast-project/holdfast/internal/proxy/agent/api
           - github.com/holdfast-project/holdfast/internal/render
           - github.com/holdfast-project/holdfast/internal/stored/
           - github.com/holdfast-project/holdfast/internal/util/
@@ -150,6 +143,7 @@ linters:
           allow:
           - github.com/holdfast-project/holdfast/internal/endpoints
           - github.com/holdfast-project/holdfast/internal/haproxy/syntax
+          - github.com/holdfast-project/holdfast/internal/routes/policy
           - github.com/holdfast-project/holdfast/internal/routes/rows
           - github.com/holdfast-project/holdfast/internal/proxy/
           - github.com/holdfast-project/holdfast/internal/stored/plan
@@ -164,7 +158,6 @@ linters:
           - github.com/holdfast-project/holdfast/internal/endpoints$
           - github.com/holdfast-project/holdfast/internal/haproxy/syntax
           - github.com/holdfast-project/holdfast/internal/routes
-          - github.com/holdfast-project/holdfast/internal/routes/routing
           - github.com/holdfast-project/holdfast/internal/stored/
           - github.com/holdfast-project/holdfast/internal/util/
           - github.com/holdfast-project/holdfast/internal/views/
@@ -198,7 +191,6 @@ linters:
           - github.com/holdfast-project/holdfast/internal/routes
           - github.com/holdfast-project/holdfast/internal/render$
           - github.com/holdfast-project/holdfast/internal/render/httpsource
-          - github.com/holdfast-project/holdfast/internal/routes/routing
           - github.com/holdfast-project/holdfast/internal/stored/
           - github.com/holdfast-project/holdfast/internal/util/
           - github.com/holdfast-project/holdfast/internal/views/
@@ -228,7 +220,6 @@ linters:
         cli-renderer:
           list-mode: lax
           files: ["**/internal/cli/**", "**/cmd/kubectl-retained/**", "!**/internal/cli/dryrun/**", "!$test", "!**/hack/**"]
-          allow: [github.com/holdfast-project/holdfast/internal/routes/routing]
           deny:
           - {pkg: github.com/holdfast-project/holdfast/internal/render, desc: only internal/cli/dryrun may render}
         # The code that the plugin's commands share imports none of them.
@@ -249,7 +240,6 @@ linters:
           - "**/pkg/controller/publish/*.go"
           - "**/pkg/controller/health/*.go"
           - "!$test"
-          allow: [github.com/holdfast-project/holdfast/internal/routes/routing]
           deny:
           - {pkg: github.com/holdfast-project/holdfast/pkg/controller, desc: pass it in from package controller}
           - {pkg: github.com/holdfast-project/holdfast/internal/render, desc: pass it in from package controller}
@@ -281,7 +271,6 @@ linters:
           files: ["**/pkg/controller/recovery/*.go", "!$test"]
           allow:
           - github.com/holdfast-project/holdfast/pkg/controller/fleet
-          - github.com/holdfast-project/holdfast/internal/routes/routing
           deny:
           - {pkg: github.com/holdfast-project/holdfast/pkg/controller, desc: pass it in from package controller}
           - {pkg: github.com/holdfast-project/holdfast/internal/render, desc: recovery must work while rendering fails}

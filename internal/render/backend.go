@@ -10,7 +10,6 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/endpoints"
 	"github.com/holdfast-project/holdfast/internal/haproxy/syntax"
-	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
@@ -158,7 +157,7 @@ func newServer(data any) (plan.Server, error) {
 		Disabled: d.flag("disabled"), Extra: parseKeywords(d.lines("extra")),
 	}
 	if _, ok := d.data["weight"]; ok {
-		weight := d.number("weight", 0, api.MaxWeight)
+		weight := d.number("weight", 0, plan.MaxWeight)
 		s.Weight = &weight
 	}
 	if _, err := netip.ParseAddr(s.Address); err != nil && !hostNamePattern.MatchString(s.Address) {
@@ -221,7 +220,7 @@ func (d *dictReader) fail(format string, args ...any) {
 // name reads a required HAProxy identifier.
 func (d *dictReader) name(key string) string {
 	text := d.text(key)
-	if !api.NamePattern.MatchString(text) {
+	if !plan.NamePattern.MatchString(text) {
 		d.fail("%s %q must be 1 to 128 characters from A-Z a-z 0-9 _ . : -", key, text)
 	}
 	return text

@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"maps"
 
-	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/routes/certificates"
 	"github.com/holdfast-project/holdfast/internal/routes/secrets"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
 // certificate implements the "certificate" template function. It adds a certificate file whose
@@ -38,8 +38,8 @@ func (r *renderState) certificate(name string, content any) (string, error) {
 		return path, nil
 	}
 	// Count this certificate too, and leave room for the main configuration.
-	if files := len(r.files) + len(r.addedCerts) + 1; files >= api.MaxFiles {
-		return "", tooLarge("%d files exceed the limit of %d", files+1, api.MaxFiles)
+	if files := len(r.files) + len(r.addedCerts) + 1; files >= plan.MaxFiles {
+		return "", tooLarge("%d files exceed the limit of %d", files+1, plan.MaxFiles)
 	}
 	r.addedCerts[path] = pair.PEM
 	return path, nil

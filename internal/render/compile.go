@@ -10,12 +10,12 @@ import (
 	utiljson "k8s.io/apimachinery/pkg/util/json"
 	"k8s.io/client-go/util/jsonpath"
 
-	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/routes"
 	"github.com/holdfast-project/holdfast/internal/routes/certificates"
 	ingressparse "github.com/holdfast-project/holdfast/internal/routes/parse"
 	"github.com/holdfast-project/holdfast/internal/routes/secrets"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -110,8 +110,8 @@ func (r *Renderer) collectSources(spec *v1alpha1.HAProxyTemplateConfigSpec) erro
 			r.files[path] = group.family
 		}
 	}
-	if len(r.files) >= api.MaxFiles { // the configuration counts as one more file
-		return tooLarge("%d files exceed the limit of %d", len(r.files)+1, api.MaxFiles)
+	if len(r.files) >= plan.MaxFiles { // the configuration counts as one more file
+		return tooLarge("%d files exceed the limit of %d", len(r.files)+1, plan.MaxFiles)
 	}
 	for name, snippet := range spec.TemplateSnippets {
 		if _, taken := r.sources[name]; taken {
@@ -186,7 +186,7 @@ func topLevelValues(t *v1alpha1.HAProxyTemplateConfig) (map[string]any, error) {
 // validateFileName checks that a name is a single path element, is valid on every system that
 // stores the file, and needs no quoting in HAProxy's configuration.
 func validateFileName(path, name string) error {
-	if err := api.ValidatePath(path); err != nil {
+	if err := plan.ValidatePath(path); err != nil {
 		return fmt.Errorf("file name %w", err)
 	}
 	if strings.ContainsAny(name, "/ \t\"'#$,;:()[]{}<>|*?&`") {

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/routes"
 	"github.com/holdfast-project/holdfast/internal/routes/secrets"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
@@ -61,8 +60,8 @@ func (r *renderState) renderAuxiliaryFiles(configuration []byte) (*auxiliaryFile
 			declared[file] = []byte(r.routes.ErrorPages[status])
 		}
 	}
-	if files := 1 + len(declared) + len(r.addedCerts) + len(secretFiles); files > api.MaxFiles {
-		return nil, tooLarge("%d files exceed the limit of %d", files, api.MaxFiles)
+	if files := 1 + len(declared) + len(r.addedCerts) + len(secretFiles); files > plan.MaxFiles {
+		return nil, tooLarge("%d files exceed the limit of %d", files, plan.MaxFiles)
 	}
 	return r.describeFiles(declared, r.addedCerts, secretFiles), nil
 }

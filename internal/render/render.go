@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/endpoints/addresses"
-	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/routes"
 	"github.com/holdfast-project/holdfast/internal/routes/certificates"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
@@ -87,8 +86,8 @@ func (r *Renderer) render(ctx context.Context, snapshot Snapshot, options Option
 	if err := state.validateRouteSettings(); err != nil {
 		return nil, err
 	}
-	if total := len(configuration) + files.bytes; total > api.MaxApplyBytes {
-		return nil, tooLarge("the output has %d bytes, the limit is %d", total, api.MaxApplyBytes)
+	if total := len(configuration) + files.bytes; total > plan.MaxApplyBytes {
+		return nil, tooLarge("the output has %d bytes, the limit is %d", total, plan.MaxApplyBytes)
 	}
 	output, err := state.buildOutput(assembled, files)
 	if err != nil {

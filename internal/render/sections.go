@@ -13,7 +13,6 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/endpoints"
 	"github.com/holdfast-project/holdfast/internal/haproxy/syntax"
-	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
@@ -167,7 +166,7 @@ func (t *sectionBuilder) addText(text []byte, openBackend string) error {
 // newProfileName returns NAME from the line "defaults [NAME] [from PARENT]" if that section becomes a profile, and ""
 // otherwise. Only the first section with a given name does. current names the profile that is being collected.
 func (t *sectionBuilder) newProfileName(words []string, current string) string {
-	isNamed := len(words) > 1 && api.NamePattern.MatchString(words[1]) && words[1] != "from"
+	isNamed := len(words) > 1 && plan.NamePattern.MatchString(words[1]) && words[1] != "from"
 	if isNamed && t.profiles[words[1]].Name == "" && words[1] != current {
 		return words[1]
 	}

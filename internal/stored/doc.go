@@ -2,5 +2,5 @@
 // checkpoints, plans, intents and the leader's report. A package belongs here if the writer and the readers of an
 // object must agree on it.
 //
-// The group performs no I/O. It may import pkg/apis, package endpoints and util.
+// The group performs no I/O. It may import pkg/apis and util.
 package stored

@@ -4,10 +4,10 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/pack"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
 // DefaultStoredBytes is the size limit of a checkpoint, for callers that cannot ask package publish.
@@ -49,7 +49,7 @@ func (u *Usage) fractionOf(s parse.Size, storedLimit int) float64 {
 	}
 	// The plan describes the files that are not from Secrets, so its count stands in for their size.
 	total := float64(s.SecretBytes+s.PlanBytes) / checkpoint.MaxTotalBytes
-	return max(float64(s.PackedBytes)/float64(storedLimit), float64(s.PlanBytes)/api.MaxPlanBytes, float64(s.Files)/api.MaxFiles, total)
+	return max(float64(s.PackedBytes)/float64(storedLimit), float64(s.PlanBytes)/plan.MaxPlanBytes, float64(s.Files)/plan.MaxFiles, total)
 }
 
 // LargestNamespace returns the namespace that takes the most room, or "".

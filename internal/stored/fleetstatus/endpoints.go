@@ -3,8 +3,6 @@ package fleetstatus
 import (
 	"slices"
 	"strings"
-
-	"github.com/holdfast-project/holdfast/internal/endpoints"
 )
 
 // EndpointState says how current the streamed endpoints of a pod are. It is empty if the pod's output names no Service.
@@ -22,26 +20,17 @@ const (
 	EndpointsUnverified EndpointState = "Unverified"
 )
 
-// EndpointStateOf evaluates a fresh status of an agent.
-func EndpointStateOf(status endpoints.Status) EndpointState {
-	switch {
-	case status.Subscribed == 0:
-		return ""
-	case status.UnconfirmedFor > Deadline:
-		return EndpointsUnconfirmed
-	case status.UnappliedFor > Deadline:
-		return EndpointsUnapplied
-	}
-	return EndpointsCurrent
-}
-
 // IsStale reports whether the pod may be sending requests to outdated addresses.
 func (s EndpointState) IsStale() bool { return s == EndpointsUnconfirmed || s == EndpointsUnapplied }
 
-// firstNamespaces returns the first endpoints.MaxListedNamespaces distinct names in alphabetical order.
+// MaxListedNamespaces limits each list of namespaces in a LeaderReport. It equals the limit of an agent's lists, so a
+// shorter list is complete.
+const MaxListedNamespaces = 10
+
+// firstNamespaces returns the first MaxListedNamespaces distinct names in alphabetical order.
 func firstNamespaces(names []string) []string {
 	names = slices.Compact(slices.Sorted(slices.Values(names)))
-	return names[:min(len(names), endpoints.MaxListedNamespaces)]
+	return names[:min(len(names), MaxListedNamespaces)]
 }
 
 // maxBackendBytes bounds LeaderReport.EmptyBackends. It is enough for about 300 names.

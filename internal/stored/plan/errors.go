@@ -8,6 +8,12 @@ const (
 	MaxSections = 65536
 	// MaxFiles is the maximum number of files that an agent accepts.
 	MaxFiles = 8192
+	// MaxApplyBytes limits the body of the request that sends an output to an agent.
+	MaxApplyBytes = 64 << 20
+	// MaxPlanBytes limits the encoded plan in that request.
+	MaxPlanBytes = 20 << 20
+	// MaxWeight is HAProxy's maximum server weight.
+	MaxWeight = 256
 	// MaxJSON is the maximum size of plan JSON in bytes.
 	MaxJSON = 64 << 20
 	// MaxValues bounds the memory for decoding, which MaxJSON alone does not: "{}" can decode into a large struct.

@@ -9,7 +9,6 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holdfast-project/holdfast/internal/endpoints"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
@@ -138,10 +137,10 @@ func (in *intentInput) warnings(status *views.DeploymentIntentStatus) (warnings 
 	return warnings
 }
 
-// listNamespaces formats namespaces from the leader's report, whose lists are cut at endpoints.MaxListedNamespaces.
+// listNamespaces formats namespaces from the leader's report, whose lists are cut at fleetstatus.MaxListedNamespaces.
 func listNamespaces(names []string) string {
 	text := strings.Join(names, ", ")
-	if len(names) == endpoints.MaxListedNamespaces {
+	if len(names) == fleetstatus.MaxListedNamespaces {
 		text += " and possibly more"
 	}
 	return text

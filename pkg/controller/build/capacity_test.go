@@ -17,7 +17,6 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routes"
 	"github.com/holdfast-project/holdfast/internal/routes/admit"
@@ -316,7 +315,7 @@ func TestCapacity_WorstOutcomesFit(t *testing.T) {
 			}
 			_, all, err := routes.DecodeOutcomes(string(text))
 			t.Logf("%d Ingresses have %d bytes of outcomes: %+v", len(all), len(text), usage)
-			if err != nil || len(text) > api.MaxPlanBytes || usage.Measured > output.Ingresses.Usage.Fullness(publish.MaxCheckpointBytes) {
+			if err != nil || len(text) > plan.MaxPlanBytes || usage.Measured > output.Ingresses.Usage.Fullness(publish.MaxCheckpointBytes) {
 				t.Errorf("the outcomes exceed the count, or cannot be read: %v", err)
 			}
 		})

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"sync"
 
-	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/routing"
@@ -151,8 +150,8 @@ func (b Builder) Usage(output *BuiltOutput) (Usage, error) {
 	var u Usage
 	u.Measured = max(
 		float64(stored)/float64(b.Limit),
-		float64(len(encoded))/api.MaxPlanBytes,
-		float64(len(o.Plan.Files))/api.MaxFiles,
+		float64(len(encoded))/plan.MaxPlanBytes,
+		float64(len(o.Plan.Files))/plan.MaxFiles,
 		float64(bytes)/checkpoint.MaxTotalBytes,
 	)
 	u.Fraction = u.Measured

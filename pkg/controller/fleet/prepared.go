@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/client"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
 // errTooLarge means that the output exceeds the limits of the agent API.
@@ -55,8 +56,8 @@ func Prepare(output *checkpoint.Output, sequence uint64, before *Prepared, redac
 	if err != nil {
 		return nil, fmt.Errorf("encoding the plan: %w", err)
 	}
-	if len(blob) > api.MaxPlanBytes {
-		return nil, fmt.Errorf("%w: its plan has %d bytes, the limit is %d", errTooLarge, len(blob), api.MaxPlanBytes)
+	if len(blob) > plan.MaxPlanBytes {
+		return nil, fmt.Errorf("%w: its plan has %d bytes, the limit is %d", errTooLarge, len(blob), plan.MaxPlanBytes)
 	}
 	if redact == nil {
 		redact = func(text string) string { return text }

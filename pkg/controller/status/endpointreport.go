@@ -19,7 +19,7 @@ type EndpointSender interface {
 // is known to depend on endpoint streams.
 func reportEndpoints(report *fleetstatus.LeaderReport, pod *fleetstatus.Pod, namesServices bool, sender EndpointSender) {
 	status, fresh := sender.PodStatus(pod.UID)
-	state := fleetstatus.EndpointStateOf(status)
+	state := endpointStateOf(status)
 	switch {
 	case !pod.Ready:
 		// The API server can see the pod become Ready before the next report. A new pod has its endpoints by then, so only a
@@ -34,6 +34,19 @@ func reportEndpoints(report *fleetstatus.LeaderReport, pod *fleetstatus.Pod, nam
 	case namesServices:
 		pod.Endpoints = fleetstatus.EndpointsUnverified
 	}
+}
+
+// endpointStateOf evaluates a fresh status of an agent.
+func endpointStateOf(status endpoints.Status) fleetstatus.EndpointState {
+	switch {
+	case status.Subscribed == 0:
+		return ""
+	case status.UnconfirmedFor > fleetstatus.Deadline:
+		return fleetstatus.EndpointsUnconfirmed
+	case status.UnappliedFor > fleetstatus.Deadline:
+		return fleetstatus.EndpointsUnapplied
+	}
+	return fleetstatus.EndpointsCurrent
 }
 
 // endpointsProblem returns why a new pod would get no endpoints, or nil. The other senders are known only through the

@@ -119,6 +119,3 @@ func Declare(file File, content []byte) File {
 	file.FileState, _ = Identify(bytes.NewReader(content)) // Reading from memory cannot fail.
 	return file
 }
-
-// UnfilledConfigPath is where a pod keeps the output's configuration if the file at ConfigPath has streamed servers.
-const UnfilledConfigPath = ConfigPath + "~unfilled"

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"net/netip"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -20,8 +19,6 @@ const (
 	// MaxLineBytes limits one HAProxy CLI command line, and one payload. HAProxy's buffer is 16
 	// KiB by default, and input beyond that is lost.
 	MaxLineBytes = 12 << 10
-	// MaxWeight is HAProxy's maximum server weight.
-	MaxWeight = 256
 	// MaxOpResults limits the results of one apply to those of its last operations.
 	MaxOpResults = 1000
 )
@@ -108,7 +105,7 @@ func checkOp(op plan.Operation, fileKinds map[string]string) string {
 		problem = checkKind(fileKinds[op.Path], plan.FileCA)
 	case plan.OpCertDelete, plan.OpCADelete:
 		expected = plan.Operation{Path: op.Path}
-		if fileKinds[op.Path] != "" || ValidatePath(op.Path) != nil {
+		if fileKinds[op.Path] != "" || plan.ValidatePath(op.Path) != nil {
 			problem = "path must be a valid path that is not among the files"
 		}
 	case plan.OpCRTListUpdate:
@@ -135,14 +132,11 @@ func checkKind(got, want string) string {
 }
 
 func checkNames(names ...string) string {
-	if slices.ContainsFunc(names, func(name string) bool { return !NamePattern.MatchString(name) }) {
+	if slices.ContainsFunc(names, func(name string) bool { return !plan.NamePattern.MatchString(name) }) {
 		return "backend, profile and server must be valid HAProxy names"
 	}
 	return ""
 }
-
-// NamePattern matches valid names of HAProxy sections and servers.
-var NamePattern = regexp.MustCompile(`^[A-Za-z0-9_.:-]{1,128}$`)
 
 func checkAddress(op plan.Operation) string {
 	address, err := netip.ParseAddr(op.Address)
@@ -156,8 +150,8 @@ func checkAddress(op plan.Operation) string {
 }
 
 func checkWeight(op plan.Operation) string {
-	if op.Weight == nil || *op.Weight < 0 || *op.Weight > MaxWeight {
-		return fmt.Sprintf("weight must be between 0 and %d", MaxWeight)
+	if op.Weight == nil || *op.Weight < 0 || *op.Weight > plan.MaxWeight {
+		return fmt.Sprintf("weight must be between 0 and %d", plan.MaxWeight)
 	}
 	return ""
 }

@@ -7,6 +7,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/internal/util/bytediff"
 )
 
@@ -124,8 +125,8 @@ func (m *Manifest) ExpandFiles(base []File) error {
 		if edit.Keep < 0 || edit.Skip < 0 || edit.Skip > len(base)-edit.Keep {
 			return fieldError(fmt.Sprintf("file_edits.edits[%d]", i), "is outside the pod's list of files")
 		}
-		if len(files)+len(edit.Insert) > MaxFiles {
-			return fieldError("file_edits", "exceeds the limit of %d files", MaxFiles)
+		if len(files)+len(edit.Insert) > plan.MaxFiles {
+			return fieldError("file_edits", "exceeds the limit of %d files", plan.MaxFiles)
 		}
 		files = append(files, base[:edit.Keep]...)
 		files = append(files, edit.Insert...)

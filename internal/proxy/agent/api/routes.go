@@ -84,21 +84,15 @@ const (
 // API limits. They bound the resources that one request or response can consume. Exceeding a limit
 // is an error that names the limit, unless noted otherwise.
 const (
-	// MaxApplyBytes limits the body of an apply request.
-	MaxApplyBytes = 64 << 20
-	// MaxManifestBytes limits the manifest part. It has room for MaxFiles entries and
+	// MaxManifestBytes limits the manifest part. It has room for plan.MaxFiles entries and
 	// plan.MaxOperations operations with the longest names.
 	MaxManifestBytes = 20 << 20
-	// MaxPlanBytes limits the encoded plan.
-	MaxPlanBytes = 20 << 20
-	// MaxFiles limits the number of files in an output.
-	MaxFiles = 8192
 	// MaxTemplateNameBytes limits HeaderTemplateName. It is the Kubernetes limit for object names.
 	MaxTemplateNameBytes = 253
 	// MaxEpochBytes limits the body of an epoch announcement.
 	MaxEpochBytes = 4 << 10
 	// MaxResponseBytes limits the response that a client reads. It fits a State with a
-	// base64-encoded plan and MaxFiles entries.
+	// base64-encoded plan and plan.MaxFiles entries.
 	MaxResponseBytes = 48 << 20
 	// MaxMessageBytes limits error messages, including HAProxy's. Longer messages are truncated.
 	MaxMessageBytes = 8 << 10

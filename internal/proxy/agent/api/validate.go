@@ -2,10 +2,8 @@ package api
 
 import (
 	"fmt"
-	"io/fs"
 	"slices"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
@@ -50,14 +48,14 @@ func (m *Manifest) Validate() error {
 }
 
 func validateFiles(files []File) error {
-	if len(files) > MaxFiles {
-		return fieldError("files", "%d files exceed the limit of %d", len(files), MaxFiles)
+	if len(files) > plan.MaxFiles {
+		return fieldError("files", "%d files exceed the limit of %d", len(files), plan.MaxFiles)
 	}
 	var total int64
 	for i, f := range files {
 		total += f.Size
 		field := func(name string) string { return fmt.Sprintf("files[%d].%s", i, name) }
-		if err := ValidatePath(f.Path); err != nil {
+		if err := plan.ValidatePath(f.Path); err != nil {
 			return fieldError(field("path"), "%v", err)
 		}
 		switch {
@@ -65,16 +63,16 @@ func validateFiles(files []File) error {
 			return fieldError(field("digest"), "must be 16 lower-case hex digits")
 		case !IsProof(f.Proof):
 			return fieldError(field("proof"), "must be sha256: followed by 64 lower-case hex digits")
-		case f.Size < 0 || f.Size > MaxApplyBytes:
-			return fieldError(field("size"), "must be between 0 and %d", int64(MaxApplyBytes))
+		case f.Size < 0 || f.Size > plan.MaxApplyBytes:
+			return fieldError(field("size"), "must be between 0 and %d", int64(plan.MaxApplyBytes))
 		case !slices.Contains([]string{plan.FileConfig, plan.FileMap, plan.FileCert, plan.FileCA, plan.FileCRTList, plan.FileGeneral}, f.Kind):
 			return fieldError(field("kind"), "unknown file kind %q", f.Kind)
 		case (f.Kind == plan.FileConfig) != (f.Path == ConfigPath):
 			return fieldError(field("kind"), "%s, and no other file, must have kind %s", ConfigPath, plan.FileConfig)
 		}
 	}
-	if total > MaxApplyBytes {
-		return fieldError("files", "%d bytes exceed the limit of %d", total, int64(MaxApplyBytes))
+	if total > plan.MaxApplyBytes {
+		return fieldError("files", "%d bytes exceed the limit of %d", total, int64(plan.MaxApplyBytes))
 	}
 	return validateTree(files)
 }
@@ -112,30 +110,6 @@ func validateTree(files []File) error {
 			}
 			dirs[folded] = dir
 		}
-	}
-	return nil
-}
-
-// ValidatePath checks that path is a clean, relative, UTF-8 path of at most plan.MaxPathBytes that
-// stays inside a file set's directory.
-func ValidatePath(path string) error {
-	switch {
-	case path == "":
-		return fmt.Errorf("must not be empty")
-	case len(path) > plan.MaxPathBytes:
-		return fmt.Errorf("has %d bytes, the limit is %d", len(path), plan.MaxPathBytes)
-	case !utf8.ValidString(path):
-		return fmt.Errorf("must be valid UTF-8")
-	case strings.Contains(path, UnfilledConfigPath):
-		return fmt.Errorf("%q must not contain %q, which the agent reserves", path, UnfilledConfigPath)
-	case path[0] == '/':
-		return fmt.Errorf("%q must not be absolute", path)
-	}
-	if strings.ContainsFunc(path, func(r rune) bool { return r < 0x20 || r == 0x7f || r == '\\' }) {
-		return fmt.Errorf("%q must not contain control characters or backslashes", path)
-	}
-	if path == "." || !fs.ValidPath(path) {
-		return fmt.Errorf("%q must not contain an empty, \".\" or \"..\" element", path)
 	}
 	return nil
 }

@@ -3,7 +3,6 @@ package api
 import (
 	"encoding/json"
 	"fmt"
-	"path"
 	"strings"
 	"testing"
 
@@ -49,7 +48,7 @@ func TestValidateManifest(t *testing.T) {
 		{"total size too large", func(m *Manifest) {
 			for i := range 3 {
 				f := mapFile(fmt.Sprint(i))
-				f.Size = MaxApplyBytes / 2
+				f.Size = plan.MaxApplyBytes / 2
 				m.Files = append(m.Files, f)
 			}
 		}, "files"},
@@ -72,21 +71,6 @@ func TestValidateManifest(t *testing.T) {
 			}
 		})
 	}
-}
-
-// FuzzValidatePath checks that accepted paths are clean and stay inside the directory.
-func FuzzValidatePath(f *testing.F) {
-	for _, seed := range []string{"a", "a/b", "../a", "/a", "a/../b", "a\x00", "a//b", ".", "a/."} {
-		f.Add(seed)
-	}
-	f.Fuzz(func(t *testing.T, p string) {
-		if ValidatePath(p) != nil {
-			return
-		}
-		if path.Clean(p) != p || path.IsAbs(p) || p == ".." || strings.HasPrefix(p, "../") || strings.ContainsRune(p, 0) {
-			t.Errorf("accepted %q", p)
-		}
-	})
 }
 
 // FuzzManifest checks that validation never panics and that a valid manifest stays valid after a

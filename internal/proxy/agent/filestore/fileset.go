@@ -18,6 +18,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/internal/util/bounded"
 )
 
@@ -75,7 +76,7 @@ func (s *Set) ReadFile(l Layout, path string) ([]byte, error) {
 		return nil, err
 	}
 	defer file.Close()
-	content := make([]byte, min(declared.Size, api.MaxApplyBytes))
+	content := make([]byte, min(declared.Size, plan.MaxApplyBytes))
 	_, err = io.ReadFull(file, content)
 	return content, err
 }
@@ -195,7 +196,7 @@ func LoadSet(l Layout, id string) (*Set, error) {
 	if loaded.ID != id {
 		return nil, fmt.Errorf("slot of set %s contains set %q instead", id, loaded.ID)
 	}
-	if blob, err := bounded.ReadFile(filepath.Join(l.Set(id), PlanFile), api.MaxPlanBytes); err == nil && api.PlanProof(blob) == loaded.PlanProof {
+	if blob, err := bounded.ReadFile(filepath.Join(l.Set(id), PlanFile), plan.MaxPlanBytes); err == nil && api.PlanProof(blob) == loaded.PlanProof {
 		loaded.Plan = blob
 	}
 	return loaded, nil
@@ -226,7 +227,7 @@ func decodeSet(raw []byte) (*Set, error) {
 		return nil, fmt.Errorf("nonce %q is not a valid set ID", decoded.NonceSetID)
 	}
 	for _, f := range decoded.Files {
-		if err := api.ValidatePath(f.Path); err != nil {
+		if err := plan.ValidatePath(f.Path); err != nil {
 			return nil, err
 		}
 	}
@@ -255,7 +256,7 @@ func hashFile(root *os.Root, path string) (api.FileState, fs.FileMode, error) {
 	}
 	defer file.Close()
 	// The limit also sizes the copy buffer, which matters for thousands of small files.
-	got, err := api.Identify(io.LimitReader(file, min(info.Size(), api.MaxApplyBytes)+1))
+	got, err := api.Identify(io.LimitReader(file, min(info.Size(), plan.MaxApplyBytes)+1))
 	return got, info.Mode().Perm(), err
 }
 
@@ -318,7 +319,7 @@ func VerifySetLayout(l Layout, s *Set) error {
 	missing := ByPath(s.Files)
 	// The walk follows no symlinks. It therefore needs no os.Root, which would cost a system call for every file.
 	err := fs.WalkDir(os.DirFS(dir), ".", func(path string, entry fs.DirEntry, err error) error {
-		if err != nil || entry.IsDir() || path == api.UnfilledConfigPath {
+		if err != nil || entry.IsDir() || path == plan.UnfilledConfigPath {
 			return err
 		}
 		if _, ok := missing[path]; !ok {

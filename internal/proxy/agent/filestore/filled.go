@@ -14,13 +14,13 @@ import (
 
 // A set is a directory with the files of one output.
 // It is "filled" if the agent has inserted the servers from the endpoint stream into its haproxy.cfg. The original,
-// which the manifest declares, is then in api.UnfilledConfigPath. Hashing, sharing and patching use that original.
+// which the manifest declares, is then in plan.UnfilledConfigPath. Hashing, sharing and patching use that original.
 
 const (
 	// fillingFile is the temporary name of a filled configuration. It is outside FilesDir, which allows no other files.
 	fillingFile = "filling"
 	// maxFilledBytes leaves room for about a million servers.
-	maxFilledBytes = api.MaxApplyBytes + 128<<20
+	maxFilledBytes = plan.MaxApplyBytes + 128<<20
 )
 
 // declaredPath returns the path below dir that has the declared content of a file.
@@ -28,10 +28,10 @@ func declaredPath(dir, path string) string {
 	if path != api.ConfigPath {
 		return path
 	}
-	if _, err := os.Lstat(filepath.Join(dir, api.UnfilledConfigPath)); err != nil {
+	if _, err := os.Lstat(filepath.Join(dir, plan.UnfilledConfigPath)); err != nil {
 		return path
 	}
-	return api.UnfilledConfigPath
+	return plan.UnfilledConfigPath
 }
 
 // Config returns the path of a set's unfilled configuration.
@@ -62,7 +62,7 @@ func (d *Disk) WriteFilled(l Layout, id string, content []byte) error {
 	temporary := filepath.Join(l.Set(id), fillingFile)
 	isFilled := l.Config(id) != path
 	if !isFilled {
-		if err := d.link(path, filepath.Join(dir, api.UnfilledConfigPath)); err != nil {
+		if err := d.link(path, filepath.Join(dir, plan.UnfilledConfigPath)); err != nil {
 			return err
 		}
 	}
@@ -81,12 +81,12 @@ func (d *Disk) WriteFilled(l Layout, id string, content []byte) error {
 
 // restoreDeclaredConfig undoes WriteFilled, so that haproxy.cfg has no streamed servers. The set must not be current.
 func (d *Disk) restoreDeclaredConfig(root *os.Root) error {
-	if _, err := root.Lstat(api.UnfilledConfigPath); errors.Is(err, fs.ErrNotExist) {
+	if _, err := root.Lstat(plan.UnfilledConfigPath); errors.Is(err, fs.ErrNotExist) {
 		return nil
 	}
 	// Unlink first. After a failed WriteFilled, both names can be links to one file, and a rename would then do nothing.
 	if err := d.unlink(root, api.ConfigPath); err != nil {
 		return err
 	}
-	return d.step("rename", api.ConfigPath, func() error { return root.Rename(api.UnfilledConfigPath, api.ConfigPath) })
+	return d.step("rename", api.ConfigPath, func() error { return root.Rename(plan.UnfilledConfigPath, api.ConfigPath) })
 }

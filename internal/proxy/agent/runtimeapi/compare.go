@@ -12,8 +12,8 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
-	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
 	"github.com/holdfast-project/holdfast/internal/util/bounded"
 )
@@ -134,7 +134,7 @@ func (c *Client) CompareServers(ctx context.Context) error {
 	}
 	backends := sets.List(c.ChangedBackends)
 	allIsAsFast := total <= (len(backends)+1)*ServersPerQuery
-	isUnsafeName := func(name string) bool { return !api.NamePattern.MatchString(name) }
+	isUnsafeName := func(name string) bool { return !plan.NamePattern.MatchString(name) }
 	if c.ChangedBackends == nil || allIsAsFast || slices.ContainsFunc(backends, isUnsafeName) {
 		return check("show servers state", sets.KeySet(want.servers))
 	}

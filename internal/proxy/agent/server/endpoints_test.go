@@ -332,7 +332,7 @@ func TestEndpoints_ModifiedFilesDisownThePod(t *testing.T) {
 		restart, refill      bool
 	}{
 		{name: "address", path: api.ConfigPath, from: " 127.0.0.1:", to: " 127.0.0.2:"},
-		{name: "unfilled file", path: api.UnfilledConfigPath, from: "maxconn 500", to: "maxconn 501"},
+		{name: "unfilled file", path: plan.UnfilledConfigPath, from: "maxconn 500", to: "maxconn 501"},
 		{name: "overwritten by a refill", path: api.ConfigPath, from: "maxconn 500", to: "maxconn 501", refill: true},
 		{name: "while the agent is down", path: api.ConfigPath, from: "weight 1", to: "weight 1 send-proxy", restart: true},
 	}
@@ -427,7 +427,7 @@ func TestEndpoints_RepairOfUnreadableConfigurationKeepsServers(t *testing.T) {
 	t.Parallel()
 	p, _, o := newStreamedPod(t)
 	p.stop()
-	must(t, os.WriteFile(filepath.Join(p.layout.Current(), api.UnfilledConfigPath), nil, 0o640))
+	must(t, os.WriteFile(filepath.Join(p.layout.Current(), plan.UnfilledConfigPath), nil, 0o640))
 	p.startAgent()
 	if status := p.state(false).Endpoints; status.UnconfirmedFor == 0 {
 		t.Errorf("frozen endpoints are reported as current: %+v", status)

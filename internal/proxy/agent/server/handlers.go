@@ -16,6 +16,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/internal/util/bounded"
 )
 
@@ -195,7 +196,7 @@ func (s *Server) drain(w http.ResponseWriter, r *http.Request) (any, error) {
 func (s *Server) writeError(w http.ResponseWriter, r *http.Request, err error, stage string) {
 	// Drain the body first. Otherwise a client that is still sending would see a broken connection
 	// instead of the response. The read deadline limits how long this takes.
-	_, _ = io.CopyN(io.Discard, r.Body, api.MaxApplyBytes)
+	_, _ = io.CopyN(io.Discard, r.Body, plan.MaxApplyBytes)
 	var conflict *api.Conflict
 	var missing *api.Missing
 	var reqErr *requestError

@@ -232,7 +232,7 @@ func (a *agent) changedBackends(worker *runtimeapi.Client, ops []plan.Operation)
 
 // committedConfig reads the configuration of the committed set, which must exist.
 func (a *agent) committedConfig() (string, error) {
-	text, err := bounded.ReadFile(a.layout.Config(a.current.ID), api.MaxApplyBytes)
+	text, err := bounded.ReadFile(a.layout.Config(a.current.ID), plan.MaxApplyBytes)
 	return string(text), err
 }
 

@@ -28,7 +28,7 @@ import (
 const uploadTimeout = 60 * time.Second
 
 // maxParts limits the parts of one request: the manifest, the plan and the files.
-const maxParts = api.MaxFiles + 2
+const maxParts = plan.MaxFiles + 2
 
 // receive reads an apply request into up. It validates the manifest before writing anything to
 // disk. On success, the caller owns up.staging; on error, the staging directory is already
@@ -187,14 +187,14 @@ func (up *upload) fileContent(part *multipart.Part, file api.File) (io.Reader, e
 // planContent returns the unverified content of the plan's part.
 func (up *upload) planContent(part *multipart.Part) ([]byte, error) {
 	if up.isDiff(part) {
-		return applyDiff(up.base.Plan, part, api.MaxPlanBytes)
+		return applyDiff(up.base.Plan, part, plan.MaxPlanBytes)
 	}
 	content, err := up.partReader(part)
 	if err != nil {
 		return nil, err
 	}
 	// Allocate an eighth more than the previous plan needed. Growing the buffer would cost more than decompressing.
-	return bounded.ReadInto(make([]byte, 0, len(up.base.Plan)*9/8), content, api.MaxPlanBytes)
+	return bounded.ReadInto(make([]byte, 0, len(up.base.Plan)*9/8), content, plan.MaxPlanBytes)
 }
 
 func (up *upload) isDiff(part *multipart.Part) bool {
@@ -279,7 +279,7 @@ func openMultipart(w http.ResponseWriter, r *http.Request, timeout time.Duration
 	if err := cmp.Or(readErr, writeErr); err != nil {
 		return nil, fmt.Errorf("setting request deadlines: %w", err)
 	}
-	r.Body = http.MaxBytesReader(w, r.Body, api.MaxApplyBytes)
+	r.Body = http.MaxBytesReader(w, r.Body, plan.MaxApplyBytes)
 	form, err := r.MultipartReader()
 	if err != nil {
 		return nil, badRequest(api.StageRequest, "%w", err)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
 // FuzzUpload checks that a request body is either accepted or rejected without leftovers, and
@@ -55,7 +56,7 @@ func FuzzUpload(f *testing.F) {
 		err := a.receive(multipart.NewReader(bytes.NewReader(raw), "x"), up)
 		if err == nil {
 			for path := range up.staging.Have {
-				if api.ValidatePath(path) != nil {
+				if plan.ValidatePath(path) != nil {
 					t.Errorf("accepted invalid path %q", path)
 				}
 			}

@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/endpoints"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/endpointfiles"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
 // maxLineBytes bounds a line of the configuration.
@@ -64,7 +65,7 @@ func (b *backends) serversOf(backend string) ([]string, error) {
 
 // load reads the configuration if it has changed. It prefers the copy without streamed servers, which changes less often.
 func (b *backends) load() error {
-	file, err := os.Open(filepath.Join(b.dir, api.UnfilledConfigPath))
+	file, err := os.Open(filepath.Join(b.dir, plan.UnfilledConfigPath))
 	if errors.Is(err, fs.ErrNotExist) {
 		file, err = os.Open(filepath.Join(b.dir, api.ConfigPath))
 	}
@@ -80,7 +81,7 @@ func (b *backends) load() error {
 	if sameFile && info.ModTime().Equal(b.loaded.ModTime()) && info.Size() == b.loaded.Size() {
 		return nil
 	}
-	config, err := io.ReadAll(io.LimitReader(file, api.MaxApplyBytes))
+	config, err := io.ReadAll(io.LimitReader(file, plan.MaxApplyBytes))
 	if err != nil {
 		return err
 	}
