@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // block makes rendering impossible: a new leader cannot fetch a critical HTTP resource that is not stored.
@@ -49,6 +50,7 @@ func TestBlocked_CorrectedFirstTemplateNeedsNoRestart(t *testing.T) {
 }
 
 func TestBlocked_ReportNamesWaitingChanges(t *testing.T) {
+	effort.SkipIfShort(t)
 	runTenants(t, func(t *testing.T, s *tenants) {
 		s.enableTLS("shop")
 		repair := s.block()
@@ -70,6 +72,7 @@ func TestBlocked_ReportNamesWaitingChanges(t *testing.T) {
 }
 
 func TestBlocked_RecreatedSecretLosesItsContent(t *testing.T) {
+	effort.SkipIfShort(t)
 	runTenants(t, func(t *testing.T, s *tenants) {
 		deleted := s.enableTLS("shop")
 		repair := s.block()
@@ -86,6 +89,7 @@ func TestBlocked_RecreatedSecretLosesItsContent(t *testing.T) {
 
 // No error names these objects, and without the stored inputs there is no base on which to search for them.
 func TestBlocked_WithoutStoredInputsUntilObjectIsFixed(t *testing.T) {
+	effort.SkipIfShort(t)
 	for tag, reason := range map[string]string{unbindable: "LoadFailed", "slow": "CheckUnfinished", "faulty": "CheckFailed"} {
 		t.Run(reason, func(t *testing.T) {
 			forEach(t, []disruption{lostLeases, recreatedBetweenLeaders}, func(_ *testing.T, s *tenants, d disruption) {

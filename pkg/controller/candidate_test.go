@@ -19,6 +19,7 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
 	"github.com/holdfast-project/holdfast/pkg/controller/health"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -73,6 +74,7 @@ func TestCandidate_ReportsUnparsableIntent(t *testing.T) {
 
 // Without the report, the template would look as if it had been rendered.
 func TestCandidate_ReportsWhyLeaseCannotBeAcquired(t *testing.T) {
+	effort.SkipIfShort(t)
 	tests := map[string]struct {
 		prepare func(in *installation)
 		repair  func(in *installation)

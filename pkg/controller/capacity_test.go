@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // runSmallFleet serves shop.example from the Ingress library, with a size limit that a few dozen
@@ -140,6 +141,7 @@ func TestCapacity_FullFleetKeepsUpdatingAdmittedRoutes(t *testing.T) {
 }
 
 func TestCapacity_NamespaceLimits(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		setLimits := func(limits string) {
 			s.useIngressLibrary("limits: {namespaces: "+limits+"}", "[]")
@@ -176,6 +178,7 @@ func TestCapacity_NamespaceLimits(t *testing.T) {
 }
 
 func TestCapacity_FleetTooLargeForStrictModeKeepsItsRoutes(t *testing.T) {
+	effort.SkipIfShort(t)
 	runSmallFleet(t, func(t *testing.T, s *scenario) {
 		const applications = 450
 		s.sizeLimit = 160 << 10

@@ -21,6 +21,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/store"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -136,6 +137,7 @@ func TestIntent_RecordingCostsOneLeaseWrite(t *testing.T) {
 }
 
 func TestRecovery_NeedsNoKey(t *testing.T) {
+	effort.SkipIfShort(t)
 	runChurnScenario(t, false, func(t *testing.T, s *churnScenario) {
 		s.churn(3)
 		s.leader.end() // the drain stores the checkpoint
@@ -146,6 +148,7 @@ func TestRecovery_NeedsNoKey(t *testing.T) {
 
 // ADR-0033 refuses to recover if the newest output has no checkpoint. The default mode refuses if it also has no delta.
 func TestRecovery_ListedServersNeedCheckpoint(t *testing.T) {
+	effort.SkipIfShort(t)
 	for _, strict := range []bool{true, false} {
 		runChurnScenario(t, strict, func(t *testing.T, s *churnScenario) {
 			s.churn(3)

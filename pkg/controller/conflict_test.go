@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 func TestConflict_LaterHAPTICIsReportedAndFleetRecovers(t *testing.T) {
@@ -71,6 +72,7 @@ func TestConflict_LaterHAPTICIsReportedAndFleetRecovers(t *testing.T) {
 }
 
 func TestConflict_RefusesFleetThatHAPTICTookOver(t *testing.T) {
+	effort.SkipIfShort(t)
 	install(t, func(t *testing.T, in *installation) {
 		in.set(version(1))
 		first := in.start("c1")

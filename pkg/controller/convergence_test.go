@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/leader"
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -38,6 +39,7 @@ func TestStatus_LeaderRestoresEditedConditions(t *testing.T) {
 }
 
 func TestStatus_IngressGetsPublishedAddress(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.useIngressLibrary("{}", "[]")
 		s.putYAML("Service", "edge/proxy", `spec: {externalIPs: [192.0.2.1]}`)
@@ -56,6 +58,7 @@ func TestStatus_IngressGetsPublishedAddress(t *testing.T) {
 }
 
 func TestStatus_FailingPodIsReportedWhileOutputsChange(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.restart()
 		s.fleet.mu.Lock()
@@ -92,6 +95,7 @@ func (s *scenario) addUnreachablePod(ready corev1.ConditionStatus) string {
 }
 
 func TestStatus_StartingPodIsReportedOnlyIfItStaysUnreachable(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.restart()
 		s.addUnreachablePod(corev1.ConditionFalse)
@@ -107,6 +111,7 @@ func TestStatus_StartingPodIsReportedOnlyIfItStaysUnreachable(t *testing.T) {
 }
 
 func TestStatus_TerminatingPodIsNotReported(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.restart()
 		name := s.addUnreachablePod(corev1.ConditionTrue)

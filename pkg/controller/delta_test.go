@@ -27,6 +27,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/store"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -280,6 +281,7 @@ func TestDelta_StartsNoPod(t *testing.T) {
 }
 
 func TestDelta_IsDroppedAfterPromotion(t *testing.T) {
+	effort.SkipIfShort(t)
 	for name, finish := range map[string]func(*scenario){
 		"leading":  func(*scenario) { pass(6 * time.Second) },
 		"draining": func(s *scenario) { s.leader.end() },
@@ -308,6 +310,7 @@ func TestDelta_IsDroppedAfterPromotion(t *testing.T) {
 }
 
 func TestDelta_OutlastsLeadersAndKeysWithoutReceipt(t *testing.T) {
+	effort.SkipIfShort(t)
 	runRecoveryScenario(t, func(t *testing.T, s *recoveryScenario) {
 		s.pod.setDelay(time.Hour)
 		s.changeWithoutCheckpoint("two")
@@ -328,6 +331,7 @@ func TestDelta_OutlastsLeadersAndKeysWithoutReceipt(t *testing.T) {
 }
 
 func TestDelta_RejectedOutputFailsRehearsalAndIsReverted(t *testing.T) {
+	effort.SkipIfShort(t)
 	runRecoveryScenario(t, func(t *testing.T, s *recoveryScenario) {
 		proven := s.intent()
 		s.pod.RejectContent("'two'", "cannot bind socket")
@@ -355,6 +359,7 @@ func TestDelta_IsIgnoredInStrictMode(t *testing.T) {
 }
 
 func TestDelta_NeverHoldsChange(t *testing.T) {
+	effort.SkipIfShort(t)
 	runRecoveryScenario(t, func(_ *testing.T, s *recoveryScenario) {
 		s.failRequests(errors.New("unavailable"), func(c fakeapi.Call) bool { return c.Verb == "create" })
 		s.setSite("a/a", "two")
@@ -368,6 +373,7 @@ func TestDelta_NeverHoldsChange(t *testing.T) {
 }
 
 func TestDelta_KeepsBusyLibraryFleetRecoverable(t *testing.T) {
+	effort.SkipIfShort(t)
 	runTenants(t, func(t *testing.T, s *tenants) {
 		s.spec.Controller.ConfigPublishing.EarlierCheckpoints = new(int32)
 		s.restart()

@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/store"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -52,6 +53,7 @@ func TestForbiddenSecrets_ProvenTemplateIsRestoredLater(t *testing.T) {
 }
 
 func TestForbiddenSecrets_RejectedTemplateGetsOneCanary(t *testing.T) {
+	effort.SkipIfShort(t)
 	for _, rejectedBefore := range []bool{true, false} {
 		t.Run(fmt.Sprint("rejectedBefore=", rejectedBefore), func(t *testing.T) {
 			runCanaryScenario(t, func(_ *testing.T, s *scenario) {
@@ -75,6 +77,7 @@ func TestForbiddenSecrets_RejectedTemplateGetsOneCanary(t *testing.T) {
 }
 
 func TestForbiddenSecrets_ValidTemplateProceedsAfterGrace(t *testing.T) {
+	effort.SkipIfShort(t)
 	for _, prefix := range []string{store.KeySecretName, inputSecretPrefix} {
 		t.Run(prefix, func(t *testing.T) {
 			runScenario(t, func(_ *testing.T, s *scenario) {
@@ -99,6 +102,7 @@ func TestForbiddenSecrets_ValidTemplateProceedsAfterGrace(t *testing.T) {
 }
 
 func TestForbiddenSecrets_RollbackDoesNotWait(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(_ *testing.T, s *scenario) {
 		s.startSites()
 		earlier := s.firstCheckpoint()

@@ -8,6 +8,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // useDocuments makes the template print the HTTP resources a and b, and sets their bodies.
@@ -48,6 +49,7 @@ func TestHTTPResource_ContentIsValidatedBeforeDeployment(t *testing.T) {
 }
 
 func TestHTTPResource_ValidOneOfSeveralChangesIsUsed(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		// A broken template in strict mode makes both changes reach the same render.
 		s.spec.Recovery.Strict = true
@@ -67,6 +69,7 @@ func TestHTTPResource_ValidOneOfSeveralChangesIsUsed(t *testing.T) {
 }
 
 func TestHTTPResource_CriticalIsNeverOmitted(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.useDocuments(true, "", "b1")
 		s.restart()
@@ -83,6 +86,7 @@ func TestHTTPResource_CriticalIsNeverOmitted(t *testing.T) {
 }
 
 func TestHTTPResource_NonCriticalBlocksNothing(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.useDocuments(false, "", "b1")
 		s.restart()
@@ -98,6 +102,7 @@ func TestHTTPResource_NonCriticalBlocksNothing(t *testing.T) {
 }
 
 func TestHTTPResource_OversizedIsReportedAsTooLarge(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.useDocuments(true, "0123456789", "b1")
 		a := s.spec.HTTPResources["a"]
@@ -110,6 +115,7 @@ func TestHTTPResource_OversizedIsReportedAsTooLarge(t *testing.T) {
 }
 
 func TestHTTPResource_ColdLeaderUsesRetainedBody(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.useDocuments(true, "a1", "b1")
 		s.setEndpoint("10.0.0.1")
@@ -127,6 +133,7 @@ func TestHTTPResource_ColdLeaderUsesRetainedBody(t *testing.T) {
 }
 
 func TestHTTPResource_BodyIsNotStoredIfForbidden(t *testing.T) {
+	effort.SkipIfShort(t)
 	for name, forbid := range map[string]func(*v1alpha1.HAProxyTemplateConfigSpec){
 		"strict": func(spec *v1alpha1.HAProxyTemplateConfigSpec) { spec.Recovery.Strict = true },
 		"retain false": func(spec *v1alpha1.HAProxyTemplateConfigSpec) {
@@ -158,6 +165,7 @@ func TestHTTPResource_BodyIsNotStoredIfForbidden(t *testing.T) {
 }
 
 func TestHTTPResource_CRDRejectsCredentialsInURL(t *testing.T) {
+	effort.SkipIfShort(t)
 	install(t, func(t *testing.T, in *installation) {
 		for url, rejected := range map[string]bool{"https://u:p@host/": true, "http://token@host": true, "https://host/list@v1": false} {
 			template := &v1alpha1.HAProxyTemplateConfig{ObjectMeta: metav1.ObjectMeta{Name: tplName}, Spec: version(1)}

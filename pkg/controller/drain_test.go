@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -235,6 +236,7 @@ func (in *installation) follow(intent fencing.Intent) (story func() []string) {
 // A pod that hangs beyond the drain timeout must not prevent the other pods' receipts from being
 // published.
 func TestDrain_PublishesReceiptsDespiteHungPod(t *testing.T) {
+	effort.SkipIfShort(t)
 	install(t, func(t *testing.T, in *installation) {
 		in.addPod() // the first pod gets the canary
 		hanging := in.addPod()
@@ -256,6 +258,7 @@ func TestDrain_PublishesReceiptsDespiteHungPod(t *testing.T) {
 
 // A drain waits for recoveries that are in progress, but starts no new ones.
 func TestDrain_StartsNoNewRecovery(t *testing.T) {
+	effort.SkipIfShort(t)
 	install(t, func(t *testing.T, in *installation) {
 		first, _, _, intent := throttled(in)
 		first.end()

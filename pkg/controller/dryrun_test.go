@@ -29,6 +29,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // pluginTransport adds the watched objects to the API server. It fails the test if a dry run exceeds its permissions.
@@ -203,6 +204,7 @@ func TestDryRun_PredictsServedRoutes(t *testing.T) {
 }
 
 func TestDryRun_HostKeepsServedOwner(t *testing.T) {
+	effort.SkipIfShort(t)
 	runTenants(t, func(_ *testing.T, s *tenants) {
 		s.contestShop()
 		edit := manifestOf("Ingress", "shop/api", "", "ingressClassName: holdfast, rules: ["+rule("shop.example", "/api", "web")+"]")
@@ -213,6 +215,7 @@ func TestDryRun_HostKeepsServedOwner(t *testing.T) {
 }
 
 func TestDryRun_AgreesWithGate(t *testing.T) {
+	effort.SkipIfShort(t)
 	runTenants(t, func(_ *testing.T, s *tenants) {
 		s.restart()
 		working := s.templateManifest()
@@ -231,6 +234,7 @@ func TestDryRun_AgreesWithGate(t *testing.T) {
 }
 
 func TestDryRun_HostileTemplateReadsNothingNew(t *testing.T) {
+	effort.SkipIfShort(t)
 	runTenants(t, func(_ *testing.T, s *tenants) {
 		s.enableTLS("shop")
 		s.setSite("vault/hunter2", "hunter2")
@@ -246,6 +250,7 @@ func TestDryRun_HostileTemplateReadsNothingNew(t *testing.T) {
 }
 
 func TestDryRun_PrintsPendingRoutes(t *testing.T) {
+	effort.SkipIfShort(t)
 	runTenants(t, func(t *testing.T, s *tenants) {
 		s.enableTLS("shop")
 		s.restart()
@@ -269,6 +274,7 @@ func TestDryRun_PrintsPendingRoutes(t *testing.T) {
 }
 
 func TestDryRun_PredictsGateOnResume(t *testing.T) {
+	effort.SkipIfShort(t)
 	for _, rollsBack := range []bool{false, true} {
 		t.Run(fmt.Sprint("rollback=", rollsBack), func(t *testing.T) {
 			runTenants(t, func(t *testing.T, s *tenants) {
@@ -304,6 +310,7 @@ func TestDryRun_PredictsGateOnResume(t *testing.T) {
 }
 
 func TestDryRun_PrintsPendingSettingsAndAccess(t *testing.T) {
+	effort.SkipIfShort(t)
 	runTenants(t, func(t *testing.T, s *tenants) {
 		const prefix = "nginx.ingress.kubernetes.io/"
 		const password = prefix + "auth-type: basic, " + prefix + "auth-secret: users"

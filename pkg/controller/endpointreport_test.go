@@ -9,6 +9,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -43,6 +44,7 @@ func TestReport_EndpointChangesAddNoWrite(t *testing.T) {
 }
 
 func TestReport_IsNeitherServingNorRecoverableWithoutSender(t *testing.T) {
+	effort.SkipIfShort(t)
 	runTenants(t, func(t *testing.T, s *tenants) {
 		expect := func(serving, rehearsal checkpoint.Reason) {
 			t.Helper()

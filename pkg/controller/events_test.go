@@ -19,6 +19,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/selection"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -49,6 +50,7 @@ func TestEventWriter_AlarmSurvivesFlood(t *testing.T) {
 // The warning about active recovery is stored exactly once, despite a flood of render failures and
 // every kind of API error.
 func TestEventWriter_StoresWarningOnceDespiteAPIErrors(t *testing.T) {
+	effort.SkipIfShort(t)
 	install(t, func(t *testing.T, in *installation) {
 		in.addPod()
 		in.set(version(1))
@@ -109,6 +111,7 @@ func TestEventWriter_StoresWarningOnceDespiteAPIErrors(t *testing.T) {
 }
 
 func TestEvents_HeldChangeNamesNoOtherNamespace(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		// The template fails at the second of two equal sites.
 		s.spec.HAProxyConfig.Template += `{{ $last := "" }}{{ range resources "sites" }}{{ if eq .data.v $last }}{{ fail "twice" }}{{ end }}{{ $last = .data.v }}{{ end }}`

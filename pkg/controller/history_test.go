@@ -10,6 +10,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // The history survives a leader change and needs no writes of its own.
@@ -65,6 +66,7 @@ func TestIntent_KeepsDeploymentHistory(t *testing.T) {
 }
 
 func TestHistory_RedirectedRouteGetsEntryWithItsCause(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.spec.HAProxyConfig.Template = configHead + siteBackends
 		s.spec.Maps = map[string]v1alpha1.Template{"routes.map": {Template: `{{ range resources "sites" }}{{ .metadata.name }}.example {{ .data.v }}` + "\n{{ end }}"}}
@@ -107,6 +109,7 @@ func TestHistory_RedirectedRouteGetsEntryWithItsCause(t *testing.T) {
 }
 
 func TestDrift_IsReportedOnceEvenIfAlreadyRepaired(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.restart()
 		s.pod.With(func() {

@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/cli/dryrun"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -40,6 +41,7 @@ func TestServedHost_KeepsOwnerUntilReleased(t *testing.T) {
 }
 
 func TestServedHost_KeepsOwnerAfterRollbacks(t *testing.T) {
+	effort.SkipIfShort(t)
 	runTenants(t, func(_ *testing.T, s *tenants) {
 		s.restart()
 		first := s.firstCheckpoint()
@@ -72,6 +74,7 @@ func TestServedHost_KeepsOwnerAfterRollbacks(t *testing.T) {
 }
 
 func TestServedHost_FailedReadOfCheckpointIsRetried(t *testing.T) {
+	effort.SkipIfShort(t)
 	for name, mistake := range map[string]string{"working template": "", "broken template": "{{ if }}"} {
 		t.Run(name, func(t *testing.T) {
 			runTenants(t, func(_ *testing.T, s *tenants) {
@@ -98,6 +101,7 @@ func TestServedHost_FailedReadOfCheckpointIsRetried(t *testing.T) {
 }
 
 func TestServedHost_KeepsDefaultCertificate(t *testing.T) {
+	effort.SkipIfShort(t)
 	runTenants(t, func(_ *testing.T, s *tenants) {
 		issue := func(secret, name string) string {
 			return s.issue(secret, func(c *x509.Certificate) { c.DNSNames = []string{name} })
@@ -123,6 +127,7 @@ func TestServedHost_KeepsDefaultCertificate(t *testing.T) {
 }
 
 func TestDefaultCertificate_MisspelledNameIsHeld(t *testing.T) {
+	effort.SkipIfShort(t)
 	const unknownHost = "default_certificate.invalid"
 	runTenants(t, func(_ *testing.T, s *tenants) {
 		fallback := s.issue("edge/holdfast-fallback-certificate", func(*x509.Certificate) {})

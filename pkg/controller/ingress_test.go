@@ -15,6 +15,7 @@ import (
 	library "github.com/holdfast-project/holdfast/library/ingress"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // useIngressLibrary selects the Ingress library and creates the site shop.example.
@@ -86,6 +87,7 @@ func TestIngress_DeletedDefaultCertificateFreezesNothing(t *testing.T) {
 // The search for an invalid object renders without some existing Services. They must not be
 // reported as missing.
 func TestIngress_SearchReportsNoProblems(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		sites := s.spec.WatchedResources["sites"]
 		s.useIngressLibrary("{}", "[]")
@@ -110,6 +112,7 @@ func TestIngress_SearchReportsNoProblems(t *testing.T) {
 }
 
 func TestIngress_HeldAccessRuleClosesRoutesAcrossLeaders(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		const open, closed = "shop.example/ shop_web_80", "shop.example/ " + rows.ClosedBackend
 		setAnnotations := func(annotations string) {
@@ -147,6 +150,7 @@ func TestIngress_HeldAccessRuleClosesRoutesAcrossLeaders(t *testing.T) {
 }
 
 func TestIngress_ReferencedSecretsSurviveARestartAndLeaveWhenDeleted(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.useIngressLibrary("{}", "[{secretName: tls}]")
 		s.customizeLibrary()

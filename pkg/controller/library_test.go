@@ -12,6 +12,7 @@ import (
 	library "github.com/holdfast-project/holdfast/library/ingress"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/leader"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // harmlessLine tells the next release's library from the built-in one.
@@ -87,6 +88,7 @@ func TestUpgrade_SameExpansionNeedsNoCanary(t *testing.T) {
 }
 
 func TestUpgrade_IsObservedOnBusyPodWithOlderImages(t *testing.T) {
+	effort.SkipIfShort(t)
 	runUpgrade(t, func(t *testing.T, s *tenants) {
 		newer := s.addPodWithImage("newer")
 		pass(time.Second)
@@ -108,6 +110,7 @@ func TestUpgrade_IsObservedOnBusyPodWithOlderImages(t *testing.T) {
 }
 
 func TestUpgrade_PreviousReleaseRepairsRejectedLibrary(t *testing.T) {
+	effort.SkipIfShort(t)
 	for name, line := range map[string]string{"traffic": lockoutLine, "probe": harmfulLine, "check": "  faulty\n"} {
 		t.Run(name, func(t *testing.T) {
 			runUpgrade(t, func(_ *testing.T, s *tenants) {
@@ -129,6 +132,7 @@ func TestUpgrade_PreviousReleaseRepairsRejectedLibrary(t *testing.T) {
 }
 
 func TestUpgrade_EditStaysHeld(t *testing.T) {
+	effort.SkipIfShort(t)
 	for reason, edit := range map[string]func(*v1alpha1.HAProxyTemplateConfigSpec){
 		"TemplateInvalid": func(spec *v1alpha1.HAProxyTemplateConfigSpec) {
 			spec.Maps = map[string]v1alpha1.Template{"hosts.map": {Template: "taken"}}
@@ -158,6 +162,7 @@ func TestUpgrade_EditStaysHeld(t *testing.T) {
 }
 
 func TestUpgrade_EditRepairsSpecThatNewLibraryRefuses(t *testing.T) {
+	effort.SkipIfShort(t)
 	runUpgrade(t, func(_ *testing.T, s *tenants) {
 		s.spec.Ingress.TLS.HSTS = "max-age=1"
 		s.restart()
@@ -175,6 +180,7 @@ func TestUpgrade_EditRepairsSpecThatNewLibraryRefuses(t *testing.T) {
 }
 
 func TestUpgrade_WaitsForReplacedPodToBecomeBusy(t *testing.T) {
+	effort.SkipIfShort(t)
 	for name, becomesBusy := range map[string]bool{"busy": true, "idle": false} {
 		t.Run(name, func(t *testing.T) {
 			runUpgrade(t, func(_ *testing.T, s *tenants) {
@@ -197,6 +203,7 @@ func TestUpgrade_WaitsForReplacedPodToBecomeBusy(t *testing.T) {
 }
 
 func TestUpgrade_FleetWithoutProxiesSkipsCanary(t *testing.T) {
+	effort.SkipIfShort(t)
 	runUpgrade(t, func(_ *testing.T, s *tenants) {
 		s.deleteProxy(s.pod)
 		s.upgrade("v2", harmlessLine)
@@ -209,6 +216,7 @@ func TestUpgrade_FleetWithoutProxiesSkipsCanary(t *testing.T) {
 }
 
 func TestUpgrade_PinnedFleetTestsLibraryWhenResumed(t *testing.T) {
+	effort.SkipIfShort(t)
 	for name, rollsBack := range map[string]bool{"pause": false, "rollback": true} {
 		t.Run(name, func(t *testing.T) {
 			runUpgrade(t, func(_ *testing.T, s *tenants) {
@@ -234,6 +242,7 @@ func TestUpgrade_PinnedFleetTestsLibraryWhenResumed(t *testing.T) {
 }
 
 func TestUpgrade_FromCopyOfLibrary(t *testing.T) {
+	effort.SkipIfShort(t)
 	for name, line := range map[string]string{"harmless": harmlessLine, "harmful": harmfulLine} {
 		t.Run(name, func(t *testing.T) {
 			runUpgrade(t, func(t *testing.T, s *tenants) {
@@ -257,6 +266,7 @@ func TestUpgrade_FromCopyOfLibrary(t *testing.T) {
 }
 
 func TestUpgrade_OldLeaderIsNotReadyWhileControllersRollOut(t *testing.T) {
+	effort.SkipIfShort(t)
 	runUpgrade(t, func(_ *testing.T, s *tenants) {
 		s.addControllerPod("c1", "old")
 		s.addControllerPod("c2", "new")

@@ -8,7 +8,6 @@ import (
 	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
-	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // TestMain initializes the compressor outside of any synctest bubble, because its channels cannot
@@ -21,5 +20,5 @@ func TestMain(m *testing.M) {
 	// Disable client-go's error handlers. One of them sleeps based on the time of the last error
 	// in the process, which goes wrong because synctest restarts the clock for every test.
 	utilruntime.ErrorHandlers = nil
-	os.Exit(effort.RunRepresentatives(m, "../.."))
+	os.Exit(m.Run())
 }

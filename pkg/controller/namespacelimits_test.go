@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 const challengePath = "/.well-known/acme-challenge/"
@@ -57,6 +58,7 @@ func TestNamespaceLimits_DefaultRefusesLongTLSList(t *testing.T) {
 }
 
 func TestNamespaceLimits_LargeCertificateCounts(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		setLarge := func(key string) {
 			certificate, privateKey := certificates.NewAuthority(t, "authority").Issue("shop.example", nil)
@@ -82,6 +84,7 @@ func TestNamespaceLimits_LargeCertificateCounts(t *testing.T) {
 }
 
 func TestNamespaceLimits_AdmitFewChallenges(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.limitRoutes(1)
 		s.restart()
@@ -108,6 +111,7 @@ func TestNamespaceLimits_AdmitFewChallenges(t *testing.T) {
 }
 
 func TestCapacity_FullFleetAdmitsChallenges(t *testing.T) {
+	effort.SkipIfShort(t)
 	runSmallFleet(t, func(t *testing.T, s *scenario) {
 		s.setIngress("filler/site", "")
 		s.restart()
@@ -124,6 +128,7 @@ func TestCapacity_FullFleetAdmitsChallenges(t *testing.T) {
 }
 
 func TestCapacity_HeldRemovalClosesTheIngress(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		tooLong := "dev.example/" + strings.Repeat("x", 2000)
 		s.limitRoutes(4)
@@ -151,6 +156,7 @@ func TestCapacity_HeldRemovalClosesTheIngress(t *testing.T) {
 }
 
 func TestCapacity_DormantIngressCounts(t *testing.T) {
+	effort.SkipIfShort(t)
 	runSmallFleet(t, func(t *testing.T, s *scenario) {
 		large := func(host string) (routes []string) {
 			for i := range 20 {
@@ -173,6 +179,7 @@ func TestCapacity_DormantIngressCounts(t *testing.T) {
 }
 
 func TestCapacity_RefusalAfterRollback(t *testing.T) {
+	effort.SkipIfShort(t)
 	for _, tc := range []struct {
 		name        string
 		whilePinned func(s *scenario)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeagent"
 )
 
@@ -81,6 +82,7 @@ func TestObservation_RejectsAfterTwoTrials(t *testing.T) {
 }
 
 func TestObservation_SuccessorRepeatsOnSamePodThatIsNoLongerBusy(t *testing.T) {
+	effort.SkipIfShort(t)
 	runBusyScenario(t, func(t *testing.T, s *scenario, newer *proxyPod) {
 		s.setConfig(lockoutConfig)
 		pass(trialTime)
@@ -93,6 +95,7 @@ func TestObservation_SuccessorRepeatsOnSamePodThatIsNoLongerBusy(t *testing.T) {
 }
 
 func TestObservation_SuccessorWaitsForBusyPodThatRespondsLast(t *testing.T) {
+	effort.SkipIfShort(t)
 	runBusyScenario(t, func(t *testing.T, s *scenario, newer *proxyPod) {
 		s.pod.With(func() { s.pod.AnnounceDelay = 500 * time.Millisecond })
 		s.restart(func() { s.setConfig(lockoutConfig) })
@@ -102,6 +105,7 @@ func TestObservation_SuccessorWaitsForBusyPodThatRespondsLast(t *testing.T) {
 }
 
 func TestObservation_OneFailureDoesNotReject(t *testing.T) {
+	effort.SkipIfShort(t)
 	runBusyScenario(t, func(t *testing.T, s *scenario, _ *proxyPod) {
 		s.setConfig(lockoutConfig)
 		pass(trialTime)
@@ -112,6 +116,7 @@ func TestObservation_OneFailureDoesNotReject(t *testing.T) {
 }
 
 func TestObservation_IsSkipped(t *testing.T) {
+	effort.SkipIfShort(t)
 	for name, change := range map[string]func(s *scenario){
 		"idle fleet": func(s *scenario) {
 			s.pod.setBusy(false)
@@ -137,6 +142,7 @@ func TestObservation_IsSkipped(t *testing.T) {
 }
 
 func TestObservation_DoesNotDelayRollback(t *testing.T) {
+	effort.SkipIfShort(t)
 	runBusyScenario(t, func(t *testing.T, s *scenario, _ *proxyPod) {
 		good := s.firstCheckpoint()
 		s.setSite("a/a", "mistake")
@@ -153,6 +159,7 @@ func TestObservation_DoesNotDelayRollback(t *testing.T) {
 }
 
 func TestObservation_CountsTowardNoDeadline(t *testing.T) {
+	effort.SkipIfShort(t)
 	runBusyScenario(t, func(t *testing.T, s *scenario, _ *proxyPod) {
 		s.pod.setDelay(29 * time.Second)
 		s.setConfig(harmlessConfig)
@@ -169,6 +176,7 @@ func TestObservation_CountsTowardNoDeadline(t *testing.T) {
 
 // After a rollback, a trial includes the waiting changes of objects. Here, one of them redirects most of the traffic.
 func TestObservation_AfterRollback(t *testing.T) {
+	effort.SkipIfShort(t)
 	const firstConfig = configHead + "  maxconn 8\n" + siteTags + siteBackends
 	for name, tc := range map[string]struct {
 		resumeWith string
@@ -207,6 +215,7 @@ func TestObservation_AfterRollback(t *testing.T) {
 }
 
 func TestObservation_OverriddenLockoutDoesNotUndoRollback(t *testing.T) {
+	effort.SkipIfShort(t)
 	runBusyScenario(t, func(_ *testing.T, s *scenario, _ *proxyPod) {
 		good := s.firstCheckpoint()
 		s.setConfig(lockoutConfig)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // fetching returns a template with a critical HTTP resource that is not retained.
@@ -104,6 +105,7 @@ func TestRecovery_StartsPodsWhileCriticalHTTPResourceIsDown(t *testing.T) {
 
 // After an etcd restore the controllers exit, so that they restart with empty caches.
 func TestController_ExitsAfterEtcdRestore(t *testing.T) {
+	effort.SkipIfShort(t)
 	install(t, func(t *testing.T, in *installation) {
 		pod := in.addPod()
 		in.set(version(1))

@@ -21,6 +21,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeagent"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
@@ -133,6 +134,7 @@ func TestPin_RestoresDeletedIngressesAfterBurst(t *testing.T) {
 }
 
 func TestPin_ReadsManyPacksFromSlowAPIServer(t *testing.T) {
+	effort.SkipIfShort(t)
 	runTenants(t, func(_ *testing.T, s *tenants) {
 		for i := range 40 {
 			site := fmt.Sprint("t", i)
@@ -158,6 +160,7 @@ func TestPin_ReadsManyPacksFromSlowAPIServer(t *testing.T) {
 }
 
 func TestPin_RepairedTemplateNeverReturns(t *testing.T) {
+	effort.SkipIfShort(t)
 	runRecoveryScenario(t, func(t *testing.T, s *recoveryScenario) {
 		name := s.firstCheckpoint()
 		s.setConfig(configHead + siteTags + "  log-tag 'deny'\n" + siteBackends)
@@ -184,6 +187,7 @@ func TestPin_RepairedTemplateNeverReturns(t *testing.T) {
 }
 
 func TestPin_RecoveryControllerRollsBackIntentWithoutCheckpoint(t *testing.T) {
+	effort.SkipIfShort(t)
 	runRecoveryScenario(t, func(t *testing.T, s *recoveryScenario) {
 		good := s.intent()
 		s.failRequests(errors.New("unavailable"), func(c fakeapi.Call) bool { return c.Resource == "haproxycfgs" })
@@ -225,6 +229,7 @@ func TestPin_RecoveryControllerRollsBackIntentWithoutCheckpoint(t *testing.T) {
 }
 
 func TestPin_PauseThatRacesWithChangeIsNoRollback(t *testing.T) {
+	effort.SkipIfShort(t)
 	for _, delay := range []time.Duration{0, 500 * time.Millisecond, 1500 * time.Millisecond, 2500 * time.Millisecond} {
 		t.Run(delay.String(), func(t *testing.T) {
 			runRecoveryScenario(t, func(t *testing.T, s *recoveryScenario) {
@@ -247,6 +252,7 @@ func TestPin_PauseThatRacesWithChangeIsNoRollback(t *testing.T) {
 }
 
 func TestPin_PauseIgnoresIntentOfEarlierCheckpoint(t *testing.T) {
+	effort.SkipIfShort(t)
 	runRecoveryScenario(t, func(_ *testing.T, s *recoveryScenario) {
 		earlier := s.intent()
 		s.setSite("a/a", "closed")
@@ -261,6 +267,7 @@ func TestPin_PauseIgnoresIntentOfEarlierCheckpoint(t *testing.T) {
 }
 
 func TestPin_MisspelledStopsNoNewPod(t *testing.T) {
+	effort.SkipIfShort(t)
 	withEitherController(t, func(_ *testing.T, s *recoveryScenario, p *process, earlier string) {
 		before := s.intent()
 		s.setPin(earlier + "x")
@@ -294,6 +301,7 @@ func TestPin_RecordsNothingUntilHAProxyAccepts(t *testing.T) {
 }
 
 func TestPin_ReportsRejectionByPod(t *testing.T) {
+	effort.SkipIfShort(t)
 	withEitherController(t, func(_ *testing.T, s *recoveryScenario, p *process, earlier string) {
 		s.pod.With(func() { s.pod.Rejects = fakeagent.RejectAll("cannot bind socket") })
 		s.setPin(earlier)
@@ -318,6 +326,7 @@ func (s *scenario) startWithFreezableWatch(name string, edits ...func(*Options))
 }
 
 func TestPin_RemovedPinInOutdatedCacheIsNotApplied(t *testing.T) {
+	effort.SkipIfShort(t)
 	withEitherController(t, func(_ *testing.T, s *recoveryScenario, p *process, earlier string) {
 		p.end()
 		freeze := s.startWithFreezableWatch("outdated", func(o *Options) { o.RecoveryOnly = p == s.recovery })
@@ -332,6 +341,7 @@ func TestPin_RemovedPinInOutdatedCacheIsNotApplied(t *testing.T) {
 }
 
 func TestPin_FollowerWithOutdatedCacheDoesNotRender(t *testing.T) {
+	effort.SkipIfShort(t)
 	runRecoveryScenario(t, func(_ *testing.T, s *recoveryScenario) {
 		freeze := s.startWithFreezableWatch("follower")
 		freeze()
@@ -344,6 +354,7 @@ func TestPin_FollowerWithOutdatedCacheDoesNotRender(t *testing.T) {
 }
 
 func TestPin_RollbackIsLoggedWithItsWeakenings(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.useIngressLibrary("{}", "[]")
 		s.setAdminIngress("")
@@ -370,6 +381,7 @@ func TestPin_RollbackIsLoggedWithItsWeakenings(t *testing.T) {
 }
 
 func TestPin_UsedOverrideDoesNotUndoRollback(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(_ *testing.T, s *scenario) {
 		s.setEndpoint("10.0.0.1")
 		s.restart()
@@ -390,6 +402,7 @@ func TestPin_UsedOverrideDoesNotUndoRollback(t *testing.T) {
 }
 
 func TestPin_KeepsRejectedCanary(t *testing.T) {
+	effort.SkipIfShort(t)
 	withEitherController(t, func(_ *testing.T, s *recoveryScenario, p *process, earlier string) {
 		s.spec.Rollout.Probes = []v1alpha1.RolloutProbe{{Name: "home", Protocol: v1alpha1.ProbeProtocolTCP, Port: 8080}}
 		s.spec.HAProxyConfig.Template = configHead + harmfulLine + siteTags + siteBackends
@@ -409,6 +422,7 @@ func TestPin_KeepsRejectedCanary(t *testing.T) {
 }
 
 func TestPin_ResumesWithRenamedBackendAndInvalidObject(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(_ *testing.T, s *scenario) {
 		s.spec.HAProxyConfig.Template = configHead + siteTags + `{{ range resources "sites" }}` +
 			`{{ backend (dict "name" (printf "%s_%s_%s" .metadata.namespace .metadata.name .data.v) "servers" (list (dict "name" "s" "address" "10.0.0.1" "port" 80))) }}` + "\n{{ end }}"
@@ -428,6 +442,7 @@ func TestPin_ResumesWithRenamedBackendAndInvalidObject(t *testing.T) {
 }
 
 func TestPin_StrictModeIgnoresIt(t *testing.T) {
+	effort.SkipIfShort(t)
 	runRecoveryScenario(t, func(t *testing.T, s *recoveryScenario) {
 		s.spec.Recovery.Strict = true
 		s.restart()

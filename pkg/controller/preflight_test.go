@@ -19,6 +19,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/rest"
 
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -135,6 +136,7 @@ func TestPreflight_RefusesNamespaceWithHAPTICController(t *testing.T) {
 // The template can name HAPTIC's Lease before or after the controller starts. A Lease that is no
 // longer renewed is taken over regardless of its timestamps, which is how an upgrade works.
 func TestPreflight_DetectsForeignLeaseHolderByRenewals(t *testing.T) {
+	effort.SkipIfShort(t)
 	install(t, func(t *testing.T, in *installation) {
 		left := abandonedLease(1, 15)
 		renew := func() {
@@ -165,6 +167,7 @@ func TestPreflight_DetectsForeignLeaseHolderByRenewals(t *testing.T) {
 // A refusal needs positive evidence. A fleet must not lose its controller because a request
 // failed.
 func TestPreflight_StartsWithoutOpenAPI(t *testing.T) {
+	effort.SkipIfShort(t)
 	down := errors.New("connection refused")
 	tests := []struct {
 		name string
@@ -231,6 +234,7 @@ func TestPreflight_StartsWithoutOpenAPI(t *testing.T) {
 
 // The OpenAPI schema is published a moment after the CRD is created.
 func TestPreflight_WaitsForOpenAPISchema(t *testing.T) {
+	effort.SkipIfShort(t)
 	install(t, func(t *testing.T, in *installation) {
 		began := time.Now()
 		in.editOpenAPI = func(document map[string]any) {

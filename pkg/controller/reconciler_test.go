@@ -20,6 +20,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/leader"
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -53,6 +54,7 @@ func TestReconciler_DeploysOnlyChangedOutputs(t *testing.T) {
 }
 
 func TestReconciler_RendersPromptlyWhenRendersAreFast(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.restart()
 		for i := range 3 { // the events of one change
@@ -74,6 +76,7 @@ func TestReconciler_RendersPromptlyWhenRendersAreFast(t *testing.T) {
 }
 
 func TestReconciler_BatchesChangesWhenRendersAreSlow(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.haproxy.setDelay(leader.MaxQuiet)
 		s.restart()
@@ -90,6 +93,7 @@ func TestReconciler_BatchesChangesWhenRendersAreSlow(t *testing.T) {
 }
 
 func TestReconciler_DeploysWhenInputsChangeFasterThanChecks(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.haproxy.setDelay(3 * time.Second)
 		s.launch()
@@ -159,6 +163,7 @@ func TestReconciler_InvalidOutputIsNeitherRecordedNorDeployed(t *testing.T) {
 }
 
 func TestReconciler_UnfinishedCheckIsReported(t *testing.T) {
+	effort.SkipIfShort(t)
 	for _, strict := range []bool{false, true} {
 		t.Run(fmt.Sprint("strict=", strict), func(t *testing.T) {
 			runScenario(t, func(t *testing.T, s *scenario) {
@@ -185,6 +190,7 @@ func TestReconciler_UnfinishedCheckIsReported(t *testing.T) {
 }
 
 func TestReconciler_ReportsTemplateErrorWithAllObjects(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.setSite("a/site", "one")
 		s.spec.HAProxyConfig.Template = `{{ $_ := required "no object" (first (resources "sites")) }}{{ .noSuchValue }}`
@@ -215,6 +221,7 @@ func TestReconciler_RetriesFailedIntentWrite(t *testing.T) {
 // If the drain hid that the output was accepted, the publisher would stay blocked and the
 // output would get no checkpoint.
 func TestReconciler_StopDuringDeploymentReportsOutput(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.spec.Recovery.Strict = true
 		s.spec.Maps = version(1).Maps
@@ -244,6 +251,7 @@ func TestReconciler_StopDuringDeploymentReportsOutput(t *testing.T) {
 }
 
 func TestReconciler_RetriesUnfinishedCheckWithBackoff(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.haproxy.verdict.Store(&check.Validation{Outcome: check.Unknown, Message: "took too long"})
 		s.setSite("a/site", "one")
@@ -259,6 +267,7 @@ func TestReconciler_RetriesUnfinishedCheckWithBackoff(t *testing.T) {
 }
 
 func TestReconciler_WaitsForWatchesToSync(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.objects.discoverable = make(chan struct{})
 		s.setSite("a/site", "one")
@@ -289,6 +298,7 @@ func (p *proxyPod) endpointHistory() (history []int) {
 }
 
 func TestReconciler_ListedServersFollowCheckInOrder(t *testing.T) {
+	effort.SkipIfShort(t)
 	tests := []struct {
 		name   string
 		change func(*scenario)
@@ -337,6 +347,7 @@ func TestReconciler_ListedServersFollowCheckInOrder(t *testing.T) {
 }
 
 func TestReconciler_EndpointChangeThatNeedsCheckIsNotDeployedDuringAnother(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.setEndpoint("10.0.0.1")
 		s.restart()
@@ -351,6 +362,7 @@ func TestReconciler_EndpointChangeThatNeedsCheckIsNotDeployedDuringAnother(t *te
 }
 
 func TestQueue_InvalidObjectAffectsOnlyItself(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		for _, name := range []string{"w", "x", "y"} {
 			s.setSite(name+"/site", name+"1")
@@ -383,6 +395,7 @@ func TestQueue_InvalidObjectAffectsOnlyItself(t *testing.T) {
 // kubectl apply sends the objects one by one. The old template rejects each new object, and
 // the new template rejects all old ones.
 func TestQueue_NewTemplateReleasesObjectsThatItNeeds(t *testing.T) {
+	effort.SkipIfShort(t)
 	requiring := func(value string) string {
 		return configHead + `{{ range resources "sites" }}{{ if ne .data.v "` + value + `" }}{{ fail "wrong value" }}{{ end }}{{ end }}` + siteTags
 	}
@@ -405,6 +418,7 @@ func TestQueue_NewTemplateReleasesObjectsThatItNeeds(t *testing.T) {
 }
 
 func TestQueue_NewLeaderRemovesNothingDuringItsSearch(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.setSite("a/site", "first")
 		s.restart()
@@ -432,6 +446,7 @@ func TestQueue_NewLeaderRemovesNothingDuringItsSearch(t *testing.T) {
 // One tenant has more invalid objects than there are valid ones, and more than the condition
 // lists. The other tenant's objects share a name.
 func TestQueue_ObjectsAddedBetweenLeadersDoNotAffectOtherTenants(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.setSite("shop/web", "shop")
 		s.put("Service", "shop/web", map[string]any{})
@@ -458,6 +473,7 @@ func TestQueue_ObjectsAddedBetweenLeadersDoNotAffectOtherTenants(t *testing.T) {
 }
 
 func TestQueue_FlappingObjectsDoNotStarveValidRoute(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.haproxy.setDelay(50 * time.Millisecond)
 		s.restart()
@@ -483,6 +499,7 @@ func TestQueue_FlappingObjectsDoNotStarveValidRoute(t *testing.T) {
 }
 
 func TestReconciler_NewApplicationIsRenderedOnce(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		const gap = 200 * time.Millisecond
 		s.useIngressLibrary("{}", "[]")

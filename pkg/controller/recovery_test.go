@@ -17,6 +17,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/stored/selection"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -117,6 +118,7 @@ func TestRecoveryController_StartsPodsWhileNoControllerLeads(t *testing.T) {
 }
 
 func TestRecoveryController_WaitsForDeadLeaseOnce(t *testing.T) {
+	effort.SkipIfShort(t)
 	for downtime, limit := range map[time.Duration]time.Duration{0: 21 * time.Second, time.Minute: 2 * time.Second} {
 		runRecoveryScenario(t, func(t *testing.T, s *recoveryScenario) {
 			s.crashLeader()
@@ -136,6 +138,7 @@ func TestRecoveryController_WaitsForDeadLeaseOnce(t *testing.T) {
 }
 
 func TestRecoveryController_WritesNothing(t *testing.T) {
+	effort.SkipIfShort(t)
 	tests := map[string]func(s *recoveryScenario){
 		"a controller leads": func(*recoveryScenario) {},
 		"a leader renews rarely": func(s *recoveryScenario) {
@@ -174,6 +177,7 @@ func TestRecoveryController_WritesNothing(t *testing.T) {
 }
 
 func TestRecoveryController_OnlyRehearsesWhileNoPodWaits(t *testing.T) {
+	effort.SkipIfShort(t)
 	runRecoveryScenario(t, func(t *testing.T, s *recoveryScenario) {
 		s.stopLeader()
 		before := s.intent()
@@ -192,6 +196,7 @@ func TestRecoveryController_OnlyRehearsesWhileNoPodWaits(t *testing.T) {
 }
 
 func TestRecoveryController_IsNoController(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, base *scenario) {
 		s := &recoveryScenario{scenario: base}
 		s.apply()
@@ -221,6 +226,7 @@ func TestRecoveryController_IsNoController(t *testing.T) {
 }
 
 func TestRecoveryController_BacksOffAfterRefusal(t *testing.T) {
+	effort.SkipIfShort(t)
 	runRecoveryScenario(t, func(t *testing.T, s *recoveryScenario) {
 		s.stopLeader()
 		s.haproxy.verdict.Store(&check.Validation{Outcome: check.Refused, Message: "unknown keyword"})
@@ -243,6 +249,7 @@ func TestRecoveryController_BacksOffAfterRefusal(t *testing.T) {
 }
 
 func TestRecoveryController_RefusesOlderCheckpoint(t *testing.T) {
+	effort.SkipIfShort(t)
 	runRecoveryScenario(t, func(t *testing.T, s *recoveryScenario) {
 		s.pod.setDelay(time.Hour) // no receipt, so no checkpoint
 		s.setSite("a/a", "two")
@@ -259,6 +266,7 @@ func TestRecoveryController_RefusesOlderCheckpoint(t *testing.T) {
 }
 
 func TestRecoveryController_CannotKeepControllerFromLeading(t *testing.T) {
+	effort.SkipIfShort(t)
 	for name, hang := range map[string]func(*recoveryScenario, *proxyPod){
 		"the pod hangs":   func(_ *recoveryScenario, pod *proxyPod) { pod.setDelay(time.Hour) },
 		"the check hangs": func(s *recoveryScenario, _ *proxyPod) { s.haproxy.setDelay(time.Hour) },
@@ -282,6 +290,7 @@ func TestRecoveryController_CannotKeepControllerFromLeading(t *testing.T) {
 }
 
 func TestRecoveryController_SwitchToStrictModeEndsTerm(t *testing.T) {
+	effort.SkipIfShort(t)
 	runRecoveryScenario(t, func(t *testing.T, s *recoveryScenario) {
 		s.stopLeader()
 		s.haproxy.setDelay(20 * time.Second)
@@ -297,6 +306,7 @@ func TestRecoveryController_SwitchToStrictModeEndsTerm(t *testing.T) {
 }
 
 func TestRecoveryController_ExitsAfterEtcdRestore(t *testing.T) {
+	effort.SkipIfShort(t)
 	runRecoveryScenario(t, func(t *testing.T, s *recoveryScenario) {
 		snapshot := s.server.Snapshot()
 		pass(time.Minute)
@@ -311,6 +321,7 @@ func TestRecoveryController_ExitsAfterEtcdRestore(t *testing.T) {
 }
 
 func TestRecoveryController_ReportsThatItCannotReadEndpoints(t *testing.T) {
+	effort.SkipIfShort(t)
 	runRecoveryScenario(t, func(_ *testing.T, s *recoveryScenario) {
 		s.setConfig(s.spec.HAProxyConfig.Template + `{{ backend (dict "name" "shop" "service" (dict "namespace" "shop" "name" "web" "port" 80)) }}` + "\n")
 		pass(time.Minute)

@@ -16,6 +16,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/haproxy/check"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // heldRenewalEvents counts the RenewalHeld events. All must be on shop's Ingress and name the expiry.
@@ -75,6 +76,7 @@ func (c *certificateRejecter) Check(ctx context.Context, o *checkpoint.Output, p
 
 // The API server deletes events after an hour.
 func TestHeldRenewal_IsReportedEveryHourUntilFixed(t *testing.T) {
+	effort.SkipIfShort(t)
 	runTenants(t, func(t *testing.T, s *tenants) {
 		expiry := time.Now().Add(24 * time.Hour)
 		served := s.enableTLS("shop")
@@ -126,6 +128,7 @@ func (c *refusalCounter) Check(ctx context.Context, o *checkpoint.Output, p chec
 }
 
 func TestRejectedCertificate_IsCheckedOnceAndStartsNoSearch(t *testing.T) {
+	effort.SkipIfShort(t)
 	runTenants(t, func(t *testing.T, s *tenants) {
 		served := s.enableTLS("shop")
 		s.enableTLS("blog")

@@ -9,6 +9,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/selection"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // blockRendering deletes an object that the template requires.
@@ -72,6 +73,7 @@ func TestRetained_IsFalseWhileStrictModeHoldsReceipt(t *testing.T) {
 }
 
 func TestRetained_BlockedLeaderCorrectsConditionOfPredecessor(t *testing.T) {
+	effort.SkipIfShort(t)
 	for _, strict := range []bool{false, true} {
 		t.Run(fmt.Sprint("strict=", strict), func(t *testing.T) {
 			runChurnScenario(t, strict, func(_ *testing.T, s *churnScenario) {

@@ -19,6 +19,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/health"
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -80,6 +81,7 @@ func (p pruningTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 
 // The retries cause few writes, and the checkpoint is stored once the CRD is corrected.
 func TestRetention_ReportsUnstorableCheckpoint(t *testing.T) {
+	effort.SkipIfShort(t)
 	for field, named := range map[string]string{
 		"spec.retainedPlan": "spec.retainedPlan", "status.retainedConfigs": "status.retainedConfigs", "status.auxiliaryFiles.mapFiles": "maps/hosts.map",
 	} {
@@ -129,6 +131,7 @@ func TestRetention_ReportsUnstorableCheckpoint(t *testing.T) {
 }
 
 func TestRetention_CheckpointsKeepUpWithFrequentEdits(t *testing.T) {
+	effort.SkipIfShort(t)
 	runTenants(t, func(t *testing.T, s *tenants) {
 		s.realPacing = true
 		s.spec.Dataplane.ConfigPublishInterval = &metav1.Duration{Duration: throttle}
@@ -147,6 +150,7 @@ func TestRetention_CheckpointsKeepUpWithFrequentEdits(t *testing.T) {
 }
 
 func TestRetention_RenewalsFitIntoQuota(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.useIngressLibrary("{}", "[{hosts: [shop.example], secretName: tls}]")
 		s.setCertificate("shop/tls", true)

@@ -16,6 +16,7 @@ import (
 	library "github.com/holdfast-project/holdfast/library/ingress"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/leader"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -74,6 +75,7 @@ func TestReuse_RollbackReadsOnlyPinnedCheckpoint(t *testing.T) {
 }
 
 func TestReuse_PinWithoutReloadIsFollowedByDriftCheck(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.setSite("a/a", "one")
 		s.restart()
@@ -89,6 +91,7 @@ func TestReuse_PinWithoutReloadIsFollowedByDriftCheck(t *testing.T) {
 }
 
 func TestReuse_LeaderAppliesPinBeforeStandbyCan(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(_ *testing.T, s *scenario) {
 		s.setSite("a/a", "one")
 		s.restart()
@@ -113,6 +116,7 @@ func TestReuse_LeaderAppliesPinBeforeStandbyCan(t *testing.T) {
 }
 
 func TestReuse_NewLeaderReadsSlowCheckpointOnce(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(_ *testing.T, s *scenario) {
 		s.setSite("a/a", "one")
 		s.restart()
@@ -124,6 +128,7 @@ func TestReuse_NewLeaderReadsSlowCheckpointOnce(t *testing.T) {
 }
 
 func TestReuse_RecoveryFromDeltaReadsAndVerifiesOnce(t *testing.T) {
+	effort.SkipIfShort(t)
 	runRecoveryScenario(t, func(_ *testing.T, s *recoveryScenario) {
 		for _, value := range []string{"two", "three"} {
 			s.setSite("a/a", value)
@@ -142,6 +147,7 @@ func TestReuse_RecoveryFromDeltaReadsAndVerifiesOnce(t *testing.T) {
 }
 
 func TestStoredInputs_PiecesAreReadConcurrently(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		for i := range 4 {
 			s.setSite(fmt.Sprintf("n%d/a", i), "one")
@@ -165,6 +171,7 @@ func TestStoredInputs_PiecesAreReadConcurrently(t *testing.T) {
 }
 
 func TestReuse_UnchangedSpecIsNotExpandedAgain(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		var expansions atomic.Int64
 		s.library = &leader.Library{Expand: func(spec *v1alpha1.HAProxyTemplateConfigSpec, namespace string) (*v1alpha1.HAProxyTemplateConfigSpec, error) {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -107,6 +108,7 @@ func TestCanary_RejectsHarmfulTemplate(t *testing.T) {
 }
 
 func TestCanary_ReportShowsWhetherPodHasReturned(t *testing.T) {
+	effort.SkipIfShort(t)
 	runCanaryScenario(t, func(t *testing.T, s *scenario) {
 		s.startSites()
 		s.pod.setDelay(3 * time.Second)
@@ -129,6 +131,7 @@ func TestCanary_ReportShowsWhetherPodHasReturned(t *testing.T) {
 }
 
 func TestCanary_OneWriteAcceptsRevision(t *testing.T) {
+	effort.SkipIfShort(t)
 	runCanaryScenario(t, func(t *testing.T, s *scenario) {
 		other := s.addPod()
 		s.startSites()
@@ -158,6 +161,7 @@ func TestCanary_OneWriteAcceptsRevision(t *testing.T) {
 }
 
 func TestCanary_IsSkipped(t *testing.T) {
+	effort.SkipIfShort(t)
 	tests := map[string]func(s *scenario){
 		"first installation": func(s *scenario) {
 			s.spec.HAProxyConfig.Template = harmfulConfig
@@ -182,6 +186,7 @@ func TestCanary_IsSkipped(t *testing.T) {
 }
 
 func TestCanary_IsNotNeededForSameOutputOrObjects(t *testing.T) {
+	effort.SkipIfShort(t)
 	runCanaryScenario(t, func(_ *testing.T, s *scenario) {
 		s.startSites()
 		s.setConfig("{{/* a comment */}}" + s.spec.HAProxyConfig.Template)
@@ -194,6 +199,7 @@ func TestCanary_IsNotNeededForSameOutputOrObjects(t *testing.T) {
 }
 
 func TestCanary_WaitsForPodAndBootstrapsItFirst(t *testing.T) {
+	effort.SkipIfShort(t)
 	runCanaryScenario(t, func(t *testing.T, s *scenario) {
 		s.startSites()
 		s.must(s.core.CoreV1().Pods(namespace).Delete(t.Context(), s.pod.name, metav1.DeleteOptions{}))
@@ -211,6 +217,7 @@ func TestCanary_WaitsForPodAndBootstrapsItFirst(t *testing.T) {
 
 // A GitOps prune recreates the template, which loses the proven inputs.
 func TestCanary_ProtectsPodsWithoutProvenTemplate(t *testing.T) {
+	effort.SkipIfShort(t)
 	runCanaryScenario(t, func(t *testing.T, s *scenario) {
 		s.startSites()
 		s.must(s.haptic.HapticV1alpha1().HAProxyTemplateConfigs(namespace).Delete(t.Context(), tplName, metav1.DeleteOptions{}))
@@ -227,6 +234,7 @@ func TestCanary_ProtectsPodsWithoutProvenTemplate(t *testing.T) {
 }
 
 func TestCanary_TriesAnotherPodIfApplyNeverBegan(t *testing.T) {
+	effort.SkipIfShort(t)
 	runCanaryScenario(t, func(_ *testing.T, s *scenario) {
 		s.pod = s.addPod()
 		s.startSites()
@@ -241,6 +249,7 @@ func TestCanary_TriesAnotherPodIfApplyNeverBegan(t *testing.T) {
 }
 
 func TestCanary_TimeoutTriesAnotherPodAndFencesLateApply(t *testing.T) {
+	effort.SkipIfShort(t)
 	// No deployment follows a harmful template, so only the reset of the pod can fence its canary.
 	for _, config := range []string{harmlessConfig, harmfulConfig} {
 		runCanaryScenario(t, func(t *testing.T, s *scenario) {
@@ -264,6 +273,7 @@ func TestCanary_TimeoutTriesAnotherPodAndFencesLateApply(t *testing.T) {
 
 // The probes must not blame the template for a change of objects that arrives with it.
 func TestCanary_ObjectsAreDeployedFirst(t *testing.T) {
+	effort.SkipIfShort(t)
 	runCanaryScenario(t, func(t *testing.T, s *scenario) {
 		s.startSites()
 		s.haproxy.setDelay(time.Second)
@@ -281,6 +291,7 @@ func TestCanary_ObjectsAreDeployedFirst(t *testing.T) {
 }
 
 func TestCanary_PrefersNewestReadyPod(t *testing.T) {
+	effort.SkipIfShort(t)
 	runCanaryScenario(t, func(t *testing.T, s *scenario) {
 		pods := s.core.CoreV1().Pods(namespace)
 		pass(time.Second)
@@ -300,6 +311,7 @@ func TestCanary_PrefersNewestReadyPod(t *testing.T) {
 
 // Between two trials, the pod is sent the unloadable intent again, and schedules its reload.
 func TestCanary_RepairsFirstOutputThatNoPodCanLoad(t *testing.T) {
+	effort.SkipIfShort(t)
 	repairs := map[string]func(s *scenario){
 		harmfulLine: func(s *scenario) { s.setConfig(harmlessConfig) },
 		"b1":        func(s *scenario) { s.setSite("b/site", "b2") },

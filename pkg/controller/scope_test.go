@@ -22,6 +22,7 @@ import (
 	library "github.com/holdfast-project/holdfast/library/ingress"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/leader"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // runBesideOtherClass runs a fleet with the sites shop and blog. The site "foreign" has the class "other".
@@ -165,6 +166,7 @@ func TestScope_IngressEntersAndLeavesClass(t *testing.T) {
 }
 
 func TestScope_FirstIngressFindsOlderServiceAndSecret(t *testing.T) {
+	effort.SkipIfShort(t)
 	for name, enter := range map[string]func(s *tenants){
 		"new Ingress": func(s *tenants) {
 			s.remove("Ingress", "foreign/web")
@@ -203,6 +205,7 @@ func TestScope_FirstIngressFindsOlderServiceAndSecret(t *testing.T) {
 }
 
 func TestScope_SettingsAndTemplatesReachOtherNamespaces(t *testing.T) {
+	effort.SkipIfShort(t)
 	runBesideOtherClass(t, func(_ *testing.T, s *tenants) {
 		s.restart()
 		s.spec.Files = map[string]v1alpha1.Template{"all.txt": {Template: `{{ range resources "ingresses" }}saw-{{ .metadata.namespace }} {{ end }}`}}
@@ -233,6 +236,7 @@ func (s *tenants) exceedFewRoutes(class string) {
 }
 
 func TestScope_HeldIngressSurvivesFailover(t *testing.T) {
+	effort.SkipIfShort(t)
 	runBesideOtherClass(t, func(_ *testing.T, s *tenants) {
 		s.setSettings(fewRoutes)
 		s.restart()
@@ -247,6 +251,7 @@ func TestScope_HeldIngressSurvivesFailover(t *testing.T) {
 }
 
 func TestScope_DroppedClassDoesNotReopenHeldIngress(t *testing.T) {
+	effort.SkipIfShort(t)
 	runBesideOtherClass(t, func(_ *testing.T, s *tenants) {
 		s.addSites("wiki", "docs")
 		s.setSettings(fewRoutes + "\nadditionalClasses: [second]")
@@ -259,6 +264,7 @@ func TestScope_DroppedClassDoesNotReopenHeldIngress(t *testing.T) {
 }
 
 func TestScope_MistypedClassMeetsGate(t *testing.T) {
+	effort.SkipIfShort(t)
 	for _, class := range []string{"holdfst", "other"} {
 		t.Run(class, func(t *testing.T) {
 			runBesideOtherClass(t, func(_ *testing.T, s *tenants) {
@@ -283,6 +289,7 @@ func TestScope_MistypedClassMeetsGate(t *testing.T) {
 
 // The previous release stored all watched objects, like a library that reads them.
 func TestScope_UpgradeDropsStoredForeignObjects(t *testing.T) {
+	effort.SkipIfShort(t)
 	runBesideOtherClass(t, func(t *testing.T, s *tenants) {
 		s.useRelease("v1", `{{ range resources "ingresses" }}{{ end }}`)
 		s.restart()

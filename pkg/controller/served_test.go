@@ -91,6 +91,7 @@ func TestPodRejection_ObjectAffectsOnlyItself(t *testing.T) {
 }
 
 func TestPodRejection_EditKeepsRevisionThatPodsRun(t *testing.T) {
+	effort.SkipIfShort(t)
 	forEach(t, []disruption{sameLeader, newLeader, crashedLeader}, func(_ *testing.T, s *tenants, d disruption) {
 		s.addProxy()
 		s.occupyPort(s.proxies...)
@@ -107,6 +108,7 @@ func TestPodRejection_EditKeepsRevisionThatPodsRun(t *testing.T) {
 }
 
 func TestPodRejection_SearchSparesOtherChangesAndUsesOnePod(t *testing.T) {
+	effort.SkipIfShort(t)
 	runTenants(t, func(t *testing.T, s *tenants) {
 		s.addProxy()
 		s.addProxy()
@@ -131,6 +133,7 @@ func TestPodRejection_SearchSparesOtherChangesAndUsesOnePod(t *testing.T) {
 }
 
 func TestPodRejection_NewLeaderFindsObject(t *testing.T) {
+	effort.SkipIfShort(t)
 	forEach(t, []disruption{newLeader, crashedLeader}, func(_ *testing.T, s *tenants, d disruption) {
 		s.addProxy()
 		s.occupyPort(s.proxies...)
@@ -150,7 +153,8 @@ func TestPodRejection_NewLeaderFindsObject(t *testing.T) {
 }
 
 func TestPodRejection_SuccessorFinishesInterruptedSearch(t *testing.T) {
-	for _, after := range effort.Choose([]time.Duration{500, 1500, 2500, 3500}, []time.Duration{1500}) {
+	effort.SkipIfShort(t)
+	for _, after := range []time.Duration{500, 1500, 2500, 3500} {
 		t.Run(fmt.Sprint("crash after ", after*time.Millisecond), func(t *testing.T) {
 			runTenants(t, func(_ *testing.T, s *tenants) {
 				s.addProxy()
@@ -175,6 +179,7 @@ func TestPodRejection_SuccessorFinishesInterruptedSearch(t *testing.T) {
 }
 
 func TestPodRejection_FaultOfPodBlamesNoObject(t *testing.T) {
+	effort.SkipIfShort(t)
 	tests := map[string]func(s *tenants){
 		"another pod loads the output": func(s *tenants) { s.occupyPort(s.pod) },
 		"the pods load nothing": func(s *tenants) {
@@ -189,7 +194,7 @@ func TestPodRejection_FaultOfPodBlamesNoObject(t *testing.T) {
 			s.occupyPort(s.proxies...)
 		},
 	}
-	for name, breakPods := range effort.Cases(tests) {
+	for name, breakPods := range tests {
 		t.Run(name, func(t *testing.T) {
 			runTenants(t, func(_ *testing.T, s *tenants) {
 				s.addProxy()
@@ -210,6 +215,7 @@ func TestPodRejection_FaultOfPodBlamesNoObject(t *testing.T) {
 }
 
 func TestPodRejection_TemplateBlamesNoObject(t *testing.T) {
+	effort.SkipIfShort(t)
 	inBothModes(t, func(_ *testing.T, s *tenants) {
 		s.addProxy()
 		s.occupyPort(s.proxies...)
@@ -229,6 +235,7 @@ func TestPodRejection_TemplateBlamesNoObject(t *testing.T) {
 }
 
 func TestUnfinishedCheck_DelaysOnlyTheChangeThatNeedsIt(t *testing.T) {
+	effort.SkipIfShort(t)
 	forEach(t, []disruption{sameLeader, newLeader, crashedLeader}, func(_ *testing.T, s *tenants, d disruption) {
 		s.restart()
 		s.keepUp("shop", "blog")
@@ -253,6 +260,7 @@ func TestUnfinishedCheck_DelaysOnlyTheChangeThatNeedsIt(t *testing.T) {
 }
 
 func TestUnfinishedCheck_SimultaneousChangeIsDeployed(t *testing.T) {
+	effort.SkipIfShort(t)
 	inBothModes(t, func(_ *testing.T, s *tenants) {
 		s.restart()
 		s.keepUp("shop", "blog")
@@ -269,6 +277,7 @@ func TestUnfinishedCheck_SimultaneousChangeIsDeployed(t *testing.T) {
 }
 
 func TestUnfinishedCheck_EndpointsStayLiveIfNoCheckFinishes(t *testing.T) {
+	effort.SkipIfShort(t)
 	runTenants(t, func(_ *testing.T, s *tenants) {
 		s.restart()
 		s.keepUp("shop", "blog")
@@ -288,6 +297,7 @@ func TestUnfinishedCheck_EndpointsStayLiveIfNoCheckFinishes(t *testing.T) {
 }
 
 func TestUnfinishedCheck_TemplateIsReportedAndRetried(t *testing.T) {
+	effort.SkipIfShort(t)
 	runTenants(t, func(_ *testing.T, s *tenants) {
 		s.restart()
 		s.keepUp("shop", "blog")
@@ -304,6 +314,7 @@ func TestUnfinishedCheck_TemplateIsReportedAndRetried(t *testing.T) {
 }
 
 func TestUnfinishedCheck_DeletionsAreDeployed(t *testing.T) {
+	effort.SkipIfShort(t)
 	runTenants(t, func(_ *testing.T, s *tenants) {
 		s.addSites("wiki", "bank")
 		s.enableTLS("shop")
@@ -350,7 +361,8 @@ func presents(host, certificate string) func(files) bool {
 }
 
 func TestServedCertificate_SurvivesUnusableRenewal(t *testing.T) {
-	for name, renew := range effort.Cases(unusableRenewals) {
+	effort.SkipIfShort(t)
+	for name, renew := range unusableRenewals {
 		t.Run(name, func(t *testing.T) {
 			runTenants(t, func(_ *testing.T, s *tenants) {
 				s.spec.Recovery.Strict = name == "expired" // one kind also covers strict mode
@@ -371,7 +383,8 @@ func TestServedCertificate_SurvivesUnusableRenewal(t *testing.T) {
 }
 
 func TestServedCertificate_SurvivesRenewalBetweenLeaders(t *testing.T) {
-	for name, renew := range effort.Cases(unusableRenewals) {
+	effort.SkipIfShort(t)
+	for name, renew := range unusableRenewals {
 		t.Run(name, func(t *testing.T) {
 			runTenants(t, func(_ *testing.T, s *tenants) {
 				served := s.enableTLS("shop")
@@ -396,8 +409,9 @@ func TestServedCertificate_SurvivesRenewalBetweenLeaders(t *testing.T) {
 
 // An operator may recreate the template to repair a leader that has never been able to deploy.
 func TestServedCertificate_SurvivesRecreationBeforeFirstDeployment(t *testing.T) {
+	effort.SkipIfShort(t)
 	mistakes := map[string]string{"syntax error": "{{ if }}", "render fails": `{{ fail "broken" }}`}
-	for name, mistake := range effort.Cases(mistakes) {
+	for name, mistake := range mistakes {
 		t.Run(name, func(t *testing.T) {
 			forEach(t, []disruption{lostInputs, lostLeases}, func(_ *testing.T, s *tenants, d disruption) {
 				served := s.enableTLS("shop")
@@ -421,6 +435,7 @@ func TestServedCertificate_SurvivesRecreationBeforeFirstDeployment(t *testing.T)
 }
 
 func TestServedCertificate_IsKeptPerName(t *testing.T) {
+	effort.SkipIfShort(t)
 	runTenants(t, func(_ *testing.T, s *tenants) {
 		served := s.enableTLS("shop", "www.shop.example")
 		s.restart()
@@ -434,6 +449,7 @@ func TestServedCertificate_IsKeptPerName(t *testing.T) {
 }
 
 func TestServedCertificate_IsReplacedWhenRenewalBecomesValid(t *testing.T) {
+	effort.SkipIfShort(t)
 	runTenants(t, func(_ *testing.T, s *tenants) {
 		served := s.enableTLS("shop")
 		s.restart()
@@ -445,6 +461,7 @@ func TestServedCertificate_IsReplacedWhenRenewalBecomesValid(t *testing.T) {
 }
 
 func TestServedCertificate_CanBeRevoked(t *testing.T) {
+	effort.SkipIfShort(t)
 	tests := map[string]func(s *tenants){
 		"the Secret is deleted": func(s *tenants) { s.remove("Secret", "shop/tls") },
 		"the Secret is recreated": func(s *tenants) {
@@ -453,7 +470,7 @@ func TestServedCertificate_CanBeRevoked(t *testing.T) {
 		},
 		"the Ingress no longer names it": func(s *tenants) { s.setTag("shop", "") },
 	}
-	for name, revoke := range effort.Cases(tests) {
+	for name, revoke := range tests {
 		for _, betweenLeaders := range []bool{false, true} {
 			t.Run(fmt.Sprint(name, "/betweenLeaders=", betweenLeaders), func(t *testing.T) {
 				runTenants(t, func(t *testing.T, s *tenants) {
@@ -478,6 +495,7 @@ func TestServedCertificate_CanBeRevoked(t *testing.T) {
 
 // Neither the controller's memory nor a checkpoint has the certificate in this case.
 func TestServedCertificate_LossIsReportedAndBlocksNobody(t *testing.T) {
+	effort.SkipIfShort(t)
 	runTenants(t, func(_ *testing.T, s *tenants) {
 		s.enableTLS("shop")
 		other := s.enableTLS("blog")
@@ -521,6 +539,7 @@ func (s *tenants) addLargeBackendError(mistake string) (line string) {
 }
 
 func TestTemplateError_ForLargeBackendsRemovesNoServer(t *testing.T) {
+	effort.SkipIfShort(t)
 	for name, mistake := range largeBackendErrors {
 		t.Run(name, func(t *testing.T) {
 			all := []disruption{sameLeader, newLeader, lostLeases, lostInputs, recreatedTemplate, recreatedBetweenLeaders}
@@ -549,6 +568,7 @@ func TestTemplateError_ForLargeBackendsRemovesNoServer(t *testing.T) {
 }
 
 func TestTemplateError_ForNewEndpointsKeepsListedServers(t *testing.T) {
+	effort.SkipIfShort(t)
 	for name, mistake := range largeBackendErrors {
 		t.Run(name, func(t *testing.T) {
 			forEach(t, []disruption{sameLeader, newLeader, crashedLeader}, func(_ *testing.T, s *tenants, d disruption) {
@@ -598,6 +618,7 @@ func (s *tenants) watchOnly(resource string, namespaces ...string) {
 }
 
 func TestRemovalLimit_RefusesTemplateThatEmptiesFleet(t *testing.T) {
+	effort.SkipIfShort(t)
 	mistakes := map[string]func(s *tenants){
 		"routes":  func(s *tenants) { s.setClass("holdfast", "holdfst") },
 		"servers": func(s *tenants) { s.watchOnly("services", "edge") },
@@ -607,7 +628,7 @@ func TestRemovalLimit_RefusesTemplateThatEmptiesFleet(t *testing.T) {
 			*config = strings.Replace(*config, "certificates (ingress).Certificates", "certificates (slice (ingress).Certificates 0 1)", 1)
 		},
 	}
-	for name, mistake := range effort.Cases(mistakes) {
+	for name, mistake := range mistakes {
 		t.Run(name, func(t *testing.T) {
 			all := []disruption{sameLeader, newLeader, crashedLeader, lostLeases, recreatedTemplate, recreatedBetweenLeaders}
 			forEach(t, all, func(_ *testing.T, s *tenants, d disruption) {
@@ -642,6 +663,7 @@ func TestRemovalLimit_RefusesTemplateThatEmptiesFleet(t *testing.T) {
 }
 
 func TestRemovalLimit_FollowsMaxRemovedPercent(t *testing.T) {
+	effort.SkipIfShort(t)
 	tests := []struct {
 		name           string
 		percent        *int32
@@ -690,6 +712,7 @@ func TestRemovalLimit_FollowsMaxRemovedPercent(t *testing.T) {
 }
 
 func TestRemovalLimit_DoesNotChargeDeletionsToTemplate(t *testing.T) {
+	effort.SkipIfShort(t)
 	forEach(t, []disruption{sameLeader, newLeader}, func(_ *testing.T, s *tenants, d disruption) {
 		s.addSites("t0", "t1", "t2")
 		s.restart()
@@ -708,6 +731,7 @@ func TestRemovalLimit_DoesNotChargeDeletionsToTemplate(t *testing.T) {
 }
 
 func TestRemovalLimit_AllowsRenamingBackendsAndKeys(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(_ *testing.T, s *scenario) {
 		use := func(prefix string) {
 			s.spec.Maps = map[string]v1alpha1.Template{"hosts.map": {Template: `{{ range resources "sites" }}` + prefix + `.{{ .metadata.namespace }} ` + prefix + "_{{ .metadata.namespace }}\n{{ end }}"}}
@@ -730,6 +754,7 @@ func (s *tenants) addClassPublic() {
 }
 
 func TestClasses_RenameInTwoSyncsHasNoGap(t *testing.T) {
+	effort.SkipIfShort(t)
 	runTenants(t, func(_ *testing.T, s *tenants) {
 		s.restart()
 		s.keepUp("shop", "blog")
@@ -744,6 +769,7 @@ func TestClasses_RenameInTwoSyncsHasNoGap(t *testing.T) {
 
 // The earlier revision must not stay in use, because it lacks the allow list.
 func TestClasses_MovedIngressDoesNotWaitForHeldTemplate(t *testing.T) {
+	effort.SkipIfShort(t)
 	runTenants(t, func(_ *testing.T, s *tenants) {
 		s.restart()
 		s.keepUp("blog")
@@ -757,6 +783,7 @@ func TestClasses_MovedIngressDoesNotWaitForHeldTemplate(t *testing.T) {
 }
 
 func TestOverride_PermitsOnlyTheRefusalThatItNames(t *testing.T) {
+	effort.SkipIfShort(t)
 	forEach(t, []disruption{sameLeader, newLeader}, func(t *testing.T, s *tenants, d disruption) {
 		s.restart()
 		s.setClass("holdfast", "holdfst")
@@ -799,6 +826,7 @@ func (s *tenants) needSharedSecret() {
 }
 
 func TestOverride_HasNoEffectOnLaterFailures(t *testing.T) {
+	effort.SkipIfShort(t)
 	uses := map[string]func(s *tenants){
 		"after a refused removal": func(s *tenants) {
 			s.watchOnly("ingresses", "shop", "blog")
@@ -843,6 +871,7 @@ func TestOverride_HasNoEffectOnLaterFailures(t *testing.T) {
 }
 
 func TestOverride_ExpiresWithItsRefusal(t *testing.T) {
+	effort.SkipIfShort(t)
 	repair := func(s *tenants) { s.putYAML("Secret", "platform/auth", `type: Opaque`) }
 	overrideLate := func(s *tenants, value string) {
 		repair(s)
@@ -883,6 +912,7 @@ func TestOverride_ExpiresWithItsRefusal(t *testing.T) {
 
 // An Ingress has no effect on a host that another namespace owns. It becomes active when that owner is deleted.
 func TestDormantObject_LosesNoRouteWhenItBecomesActive(t *testing.T) {
+	effort.SkipIfShort(t)
 	const host = "*.tenant.example"
 	// Each function returns the further fields of the Ingress, and the Service of its dormant rule.
 	tests := map[string]func(s *tenants) (fields, service string){
@@ -904,7 +934,7 @@ func TestDormantObject_LosesNoRouteWhenItBecomesActive(t *testing.T) {
 			return "", unbindable
 		},
 	}
-	for name, prepare := range effort.Cases(tests) {
+	for name, prepare := range tests {
 		t.Run(name, func(t *testing.T) {
 			forEach(t, []disruption{sameLeader, newLeader}, func(_ *testing.T, s *tenants, d disruption) {
 				fields, service := prepare(s)
@@ -986,6 +1016,7 @@ func (s *tenants) startSlowProxies(count int) {
 }
 
 func TestLostCanary_IsRepeatedOnAnotherPod(t *testing.T) {
+	effort.SkipIfShort(t)
 	tests := map[string]func(s *tenants){
 		"the pod is deleted": func(s *tenants) { s.deleteProxy(s.awaitCanary()) },
 		"four pods are deleted": func(s *tenants) {
@@ -1029,6 +1060,7 @@ func TestLostCanary_IsRepeatedOnAnotherPod(t *testing.T) {
 }
 
 func TestLostCanary_IsRepeatedOnReplacementOfOnlyPod(t *testing.T) {
+	effort.SkipIfShort(t)
 	runTenants(t, func(_ *testing.T, s *tenants) {
 		s.startSlowProxies(1)
 		s.setConfig(s.spec.HAProxyConfig.Template + "# edited\n")
@@ -1040,6 +1072,7 @@ func TestLostCanary_IsRepeatedOnReplacementOfOnlyPod(t *testing.T) {
 }
 
 func TestCanary_ChangedProbeMustPassEvenIfItFailedBefore(t *testing.T) {
+	effort.SkipIfShort(t)
 	tests := map[string]struct {
 		edit     func(probes []v1alpha1.RolloutProbe) []v1alpha1.RolloutProbe
 		repaired bool

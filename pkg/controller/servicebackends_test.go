@@ -13,6 +13,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -55,6 +56,7 @@ func TestServiceBackends_OnlyStrictModeRendersEndpoints(t *testing.T) {
 }
 
 func TestServiceBackends_StrictModeDropsTheMetricsPortOfANewProxy(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.useIngressLibrary("{}", "[]")
 		s.spec.Recovery.Strict = true
@@ -71,6 +73,7 @@ func TestServiceBackends_StrictModeDropsTheMetricsPortOfANewProxy(t *testing.T) 
 }
 
 func TestServiceBackends_GateRefusesAPortWithoutEndpoints(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		config := func(port string) string {
 			return configHead + `{{ backend (dict "name" "` + shopBackend + `" "service" (dict "namespace" "shop" "name" "web" "port" ` + port + ")) }}\n"
@@ -100,6 +103,7 @@ func TestServiceBackends_GateRefusesAPortWithoutEndpoints(t *testing.T) {
 }
 
 func TestServiceBackends_StrictModeCompletesANarrowWatch(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(_ *testing.T, s *scenario) {
 		s.useIngressLibrary("{}", "[]")
 		s.customizeLibrary()
@@ -112,6 +116,7 @@ func TestServiceBackends_StrictModeCompletesANarrowWatch(t *testing.T) {
 }
 
 func TestSender_NeedsNoTemplate(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.useIngressLibrary("{}", "[]")
 		s.restart()

@@ -177,8 +177,9 @@ func expectHeldOrUsable(t *testing.T, values []specValue) {
 }
 
 func TestSpec_NewPodStartsAtAllBounds(t *testing.T) {
+	effort.SkipIfShort(t)
 	fields := specSchema().Properties
-	for _, sides := range effort.Choose([][2]int{{0, 0}, {0, 1}, {1, 0}, {1, 1}}, [][2]int{{0, 1}}) {
+	for _, sides := range [][2]int{{0, 0}, {0, 1}, {1, 0}, {1, 1}} {
 		t.Run(fmt.Sprint(sides), func(t *testing.T) {
 			runRecoveryScenario(t, func(_ *testing.T, s *recoveryScenario) {
 				bounds := jsonObject{"controller": atBound(fields["controller"], sides[0]), "dataplane": atBound(fields["dataplane"], sides[1])}
@@ -190,6 +191,7 @@ func TestSpec_NewPodStartsAtAllBounds(t *testing.T) {
 }
 
 func TestSpec_PodSelectorOnlyReturnsToItsDefault(t *testing.T) {
+	effort.SkipIfShort(t)
 	runRecoveryScenario(t, func(t *testing.T, s *recoveryScenario) {
 		spec := merged(s.storedSpec(), jsonObject{"podSelector": jsonObject{"matchLabels": jsonObject{"app": "porxy"}}})
 		if err := s.updateSpec(spec); err == nil || !strings.Contains(err.Error(), "remove podSelector") {
@@ -231,6 +233,7 @@ func TestSpec_RulesAcceptUnchangedValues(t *testing.T) {
 
 // Decoding drops the bad field, which leaves the spec that is already deployed. The template must still be reported as invalid.
 func TestSpec_StoredBadIngressSettingIsHeld(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(_ *testing.T, s *scenario) {
 		s.useIngressLibrary("{}", "[]")
 		s.restart()
@@ -247,14 +250,15 @@ func TestSpec_StoredBadIngressSettingIsHeld(t *testing.T) {
 }
 
 func TestSpec_StoredBadValueIsHeld(t *testing.T) {
-	for field, text := range effort.Cases(map[string]string{
+	effort.SkipIfShort(t)
+	for field, text := range map[string]string{
 		"earlierCheckpointsMaxAge": `controller: {configPublishing: {earlierCheckpointsMaxAge: 7d}}`,
 		"leaseDuration":            `controller: {leaderElection: {leaseDuration: 10s}}`,
 		"retryPeriod":              `controller: {leaderElection: {retryPeriod: 1d}}`,
 		"spec.dataplane":           `dataplane: {deploymentTimeout: 1ms, driftPreventionInterval: -1s, minDeploymentInterval: 1h}`,
 		"list.interval":            `httpResources: {list: {url: "http://host/list", interval: 1d}}`,
 		"rolout":                   `rolout: {maxRemovedPercent: 0}`,
-	}) {
+	} {
 		t.Run(field, func(t *testing.T) {
 			runRecoveryScenario(t, func(t *testing.T, s *recoveryScenario) {
 				earlier := s.firstCheckpoint()

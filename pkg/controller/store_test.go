@@ -22,6 +22,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
 	"github.com/holdfast-project/holdfast/pkg/controller/store"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -90,6 +91,7 @@ func (s *scenario) createSecret(secret *corev1.Secret) {
 func (s *scenario) signingKey() []byte { return s.keySecret().Data["hmac.key"] }
 
 func TestSignature_ForgedInputsAreIgnored(t *testing.T) {
+	effort.SkipIfShort(t)
 	planted := bytes.Repeat([]byte("k"), 32)
 	plant := func(immutable bool) func(*scenario) {
 		return func(s *scenario) {
@@ -138,6 +140,7 @@ func TestSignature_ForgedInputsAreIgnored(t *testing.T) {
 
 // This shows that only the signature stops the forgery of the other tests.
 func TestSignature_KeyHolderCanForgeInputs(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.startSites()
 		s.restart(func() { s.forgeInputs(s.signingKey()) })
@@ -146,6 +149,7 @@ func TestSignature_KeyHolderCanForgeInputs(t *testing.T) {
 }
 
 func TestSignature_BlockedLeadersSignNoForgery(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.startSites()
 		s.breakTemplate()
@@ -159,6 +163,7 @@ func TestSignature_BlockedLeadersSignNoForgery(t *testing.T) {
 }
 
 func TestSignature_OnlyAuthenticCanaryExemptsPodFromAgreement(t *testing.T) {
+	effort.SkipIfShort(t)
 	for _, authentic := range []bool{true, false} {
 		runChurnScenario(t, false, func(t *testing.T, s *churnScenario) {
 			earlier := s.intent()
@@ -218,6 +223,7 @@ func (s *scenario) expectKeyReplaced(old []byte) {
 }
 
 func TestSigningKey_ReplacementKeepsProvenTemplate(t *testing.T) {
+	effort.SkipIfShort(t)
 	for name, replace := range map[string]func(*scenario){"rotated": (*scenario).rotateKey, "deleted": (*scenario).deleteKey} {
 		t.Run(name, func(t *testing.T) {
 			runScenario(t, func(t *testing.T, s *scenario) {
@@ -235,6 +241,7 @@ func TestSigningKey_ReplacementKeepsProvenTemplate(t *testing.T) {
 }
 
 func TestSigningKey_ReplacementWhileBlockedKeepsFleetRecoverable(t *testing.T) {
+	effort.SkipIfShort(t)
 	for name, replace := range map[string]func(*scenario){"rotated": (*scenario).rotateKey, "deleted": (*scenario).deleteKey} {
 		t.Run(name, func(t *testing.T) {
 			runChurnScenario(t, false, func(t *testing.T, s *churnScenario) {
@@ -252,6 +259,7 @@ func TestSigningKey_ReplacementWhileBlockedKeepsFleetRecoverable(t *testing.T) {
 }
 
 func TestSigningKey_RotationSurvivesLeaderChangeAtEveryStep(t *testing.T) {
+	effort.SkipIfShort(t)
 	for name, isLost := range map[string]func(fakeapi.Call) bool{
 		"both keys are stored": func(c fakeapi.Call) bool { return c.Name == retainedName && c.Verb == "update" },
 		"the intent is signed": func(fakeapi.Call) bool { return false },
@@ -278,6 +286,7 @@ func TestSigningKey_RotationSurvivesLeaderChangeAtEveryStep(t *testing.T) {
 }
 
 func TestSigningKey_RotationEndsForgeryWithStolenKey(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.startSites()
 		s.forgeInputs(s.signingKey())
@@ -290,6 +299,7 @@ func TestSigningKey_RotationEndsForgeryWithStolenKey(t *testing.T) {
 }
 
 func TestSigningKey_InstalledSecretIsFilledAndOutlivesTemplate(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.createSecret(&corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: store.KeySecretName}})
 		installed := s.keySecret().UID
@@ -305,6 +315,7 @@ func TestSigningKey_InstalledSecretIsFilledAndOutlivesTemplate(t *testing.T) {
 }
 
 func TestHTTPResource_ColdLeaderKeepsContentOfPreviousURL(t *testing.T) {
+	effort.SkipIfShort(t)
 	for _, critical := range []bool{false, true} {
 		runScenario(t, func(t *testing.T, s *scenario) {
 			s.useDocuments(critical, "a1", "b1")

@@ -28,6 +28,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/health"
 	"github.com/holdfast-project/holdfast/pkg/controller/leader"
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -120,6 +121,7 @@ func TestStoredInputs_HeldTemplateIsReported(t *testing.T) {
 }
 
 func TestStoredInputs_LeasesQuoteNoInput(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.useDocuments(true, "private", "b1")
 		s.startSites()
@@ -140,6 +142,7 @@ func TestStoredInputs_LeasesQuoteNoInput(t *testing.T) {
 }
 
 func TestStoredInputs_LostSecretRemovesNoRoute(t *testing.T) {
+	effort.SkipIfShort(t)
 	for _, damaged := range []bool{false, true} {
 		t.Run(fmt.Sprint("damaged=", damaged), func(t *testing.T) {
 			runScenario(t, func(t *testing.T, s *scenario) {
@@ -183,6 +186,7 @@ func TestStoredInputs_LostSecretRemovesNoRoute(t *testing.T) {
 }
 
 func TestStoredInputs_FullQuotaStopsNoDeployment(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.startSites()
 		s.server.Hooks(fakeapi.Hooks{Before: func(_ context.Context, c fakeapi.Call) error {
@@ -216,6 +220,7 @@ func TestStoredInputs_FullQuotaStopsNoDeployment(t *testing.T) {
 }
 
 func TestStoredInputs_StreamedEndpointsAndRetriesWriteNoSecret(t *testing.T) {
+	effort.SkipIfShort(t)
 	runTenants(t, func(t *testing.T, s *tenants) {
 		s.restart()
 		s.setTag("blog", "faulty")
@@ -232,6 +237,7 @@ func TestStoredInputs_StreamedEndpointsAndRetriesWriteNoSecret(t *testing.T) {
 }
 
 func TestStoredInputs_CollectsUnreferencedSecrets(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.startSites()
 		s.setSite("a/site", "faulty")
@@ -253,6 +259,7 @@ func TestStoredInputs_CollectsUnreferencedSecrets(t *testing.T) {
 }
 
 func TestStoredInputs_BudgetIsPerNamespace(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		for _, name := range []string{"one", "three"} {
 			noise := make([]byte, len(name)*80<<10)
@@ -276,6 +283,7 @@ func TestStoredInputs_BudgetIsPerNamespace(t *testing.T) {
 }
 
 func TestStoredInputs_IntentWithoutInputsRemovesNoRoute(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.startSites()
 		s.setSite("a/site", "faulty, and long enough for the error to name it")
@@ -297,6 +305,7 @@ func TestStoredInputs_IntentWithoutInputsRemovesNoRoute(t *testing.T) {
 }
 
 func TestStoredInputs_StandbyKeepsAcceptedRevision(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.startSites()
 		s.start("standby")
@@ -320,6 +329,7 @@ func TestStoredInputs_StandbyKeepsAcceptedRevision(t *testing.T) {
 }
 
 func TestStoredInputs_DeletionOfRequiredObjectBetweenLeadersIsHeld(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(_ *testing.T, s *scenario) {
 		s.spec.HAProxyConfig.Template += `{{ $_ := required "no site" (resource "sites" "a" "site") }}`
 		s.startSites()
@@ -335,6 +345,7 @@ func TestStoredInputs_DeletionOfRequiredObjectBetweenLeadersIsHeld(t *testing.T)
 }
 
 func TestStoredInputs_SecretIsStoredOnlyWhileItsChangeIsHeld(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.spec.WatchedResources["sites"] = v1alpha1.WatchedResource{APIVersion: "v1", Resources: "secrets", Namespaces: []string{"*"}}
 		set := func(value string) { s.put("Secret", "a/site", map[string]any{"data": map[string]any{"v": value}}) }
@@ -373,6 +384,7 @@ func (s *tenants) floodWithSecrets(namespace string) {
 }
 
 func TestStoredInputs_OversizedNamespaceHarmsOnlyItself(t *testing.T) {
+	effort.SkipIfShort(t)
 	for name, edit := range map[string]struct {
 		tag   string
 		paths int
@@ -421,6 +433,7 @@ func TestStoredInputs_OversizedNamespaceHarmsOnlyItself(t *testing.T) {
 }
 
 func TestStoredInputs_LongOverrideLeavesIntentReadable(t *testing.T) {
+	effort.SkipIfShort(t)
 	runTenants(t, func(t *testing.T, s *tenants) {
 		s.restart()
 		s.setClass("holdfast", "other")

@@ -22,6 +22,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -124,6 +125,7 @@ func (s *scenario) addControllerPod(name, revision string) {
 }
 
 func TestKstatus_RejectionDuringRolloutIsNotFinal(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.addControllerPod("c1", "old")
 		s.restart()
@@ -141,6 +143,7 @@ func TestKstatus_RejectionDuringRolloutIsNotFinal(t *testing.T) {
 }
 
 func TestReport_SaysThatIntentCannotBeWritten(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.setEndpoint("10.0.0.1")
 		s.restart()
@@ -165,6 +168,7 @@ func TestReport_SaysThatIntentCannotBeWritten(t *testing.T) {
 }
 
 func TestReport_NamesPodThatStaysBehindWhileEndpointsChange(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		slow := s.addPod()
 		s.setEndpoint("10.0.0.1")
@@ -182,6 +186,7 @@ func TestReport_NamesPodThatStaysBehindWhileEndpointsChange(t *testing.T) {
 }
 
 func TestReport_BlockedLeaderVerifiesRecoveredPods(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.restart()
 		s.spec = broken()
@@ -194,6 +199,7 @@ func TestReport_BlockedLeaderVerifiesRecoveredPods(t *testing.T) {
 }
 
 func TestReport_PodThatIsReadyAgainIsUpdatedAtOnce(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.restart()
 		connect := func(ready corev1.ConditionStatus, agents map[string]*proxyPod) {
@@ -220,6 +226,7 @@ func TestReport_PodThatIsReadyAgainIsUpdatedAtOnce(t *testing.T) {
 }
 
 func TestKstatus_NewControllerThatRejectsTheTemplateFails(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.restart()
 		s.restart(func() {

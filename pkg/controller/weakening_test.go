@@ -8,6 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 func TestIntent_ListsWeakenings(t *testing.T) {
@@ -50,6 +51,7 @@ func TestIntent_ListsWeakenings(t *testing.T) {
 }
 
 func TestHistory_NamesRoutedServiceWithAnotherSelector(t *testing.T) {
+	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
 		s.useIngressLibrary("{}", "[]")
 		s.restart()

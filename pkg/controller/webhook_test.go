@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -58,6 +59,7 @@ func TestWebhook_FiveSecondTimeoutStopsNothing(t *testing.T) {
 }
 
 func TestWebhook_LongTimeoutIsNamedAsCause(t *testing.T) {
+	effort.SkipIfShort(t)
 	for _, timeout := range []time.Duration{8 * time.Second, 10 * time.Second, 30 * time.Second} {
 		t.Run(timeout.String(), func(t *testing.T) {
 			runScenario(t, func(t *testing.T, s *scenario) {

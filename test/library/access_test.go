@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
@@ -143,6 +144,7 @@ func TestIngressLibrary_AccessAgreesWithRequests(t *testing.T) {
 }
 
 func TestIngressLibrary_Weakenings(t *testing.T) {
+	effort.SkipIfShort(t)
 	const verify = "auth-tls-secret: shop/ca"
 	admin := func(annotations string) string { return accessYAML("admin", "shop.example", "/admin", annotations) }
 	alone := func(annotations string) string { return accessYAML("alone", "alone.example", "/", annotations) }
@@ -196,6 +198,7 @@ func TestIngressLibrary_Weakenings(t *testing.T) {
 }
 
 func TestAccess_OwnersChallengeDoesNotWeakenGuest(t *testing.T) {
+	effort.SkipIfShort(t)
 	var s regexSite
 	render := func() *render.RenderedOutput {
 		app := servingYAML(80, "")

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // startLogging starts a proxy whose application responds with the request ID. next returns the next line of its log.
@@ -88,6 +90,7 @@ func TestAccessLog_CannotBeForged(t *testing.T) {
 
 // HAProxy logs a response when it starts, unless a format needs its size.
 func TestAccessLog_CountsTheWholeResponse(t *testing.T) {
+	effort.SkipIfShort(t)
 	const size = 1 << 20
 	socket, next := listenForLog(t)
 	objects := startApp(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(make([]byte, size)) })
@@ -105,6 +108,7 @@ func TestAccessLog_CountsTheWholeResponse(t *testing.T) {
 }
 
 func TestAccessLog_CustomFormat(t *testing.T) {
+	effort.SkipIfShort(t)
 	p, next := startLogging(t, `%ST "%[var(txn.route),field(2,|),regsub(^s,S)]" #$HOME`)
 	p.get(t, "http://shop.example/")
 	if got, want := next(), `200 "Shop" #$HOME`; got != want {

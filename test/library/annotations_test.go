@@ -15,6 +15,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/freeport"
 )
 
@@ -112,6 +113,7 @@ func TestIngressLibrary_ProtectedPathsDenyEverySpelling(t *testing.T) {
 }
 
 func TestIngressLibrary_SourceListsBehindTrustedProxies(t *testing.T) {
+	effort.SkipIfShort(t)
 	var many []string
 	for i := range 200 {
 		many = append(many, fmt.Sprintf("172.16.%d.0/24", i))
@@ -152,6 +154,7 @@ func TestIngressLibrary_SourceListsBehindTrustedProxies(t *testing.T) {
 
 // The author of a custom template may not know about annotations.
 func TestIngress_TemplateWithoutAnnotationRulesFailsClosed(t *testing.T) {
+	effort.SkipIfShort(t)
 	objects := startApp(t, respondOK) + strings.Replace(annotatedYAML("/closed", "denylist-source-range: x"), "name: web", "name: other", 1)
 	const fromParts = "{{ range (ingress).Backends }}\n{{ backend (dict \"name\" .Name \"service\" .Reference) }}\n{{ end }}"
 	mustFail := func(edit func(*v1alpha1.HAProxyTemplateConfig), annotation, want string) {
@@ -185,6 +188,7 @@ func TestIngress_TemplateWithoutAnnotationRulesFailsClosed(t *testing.T) {
 }
 
 func TestIngressLibrary_SSLRedirectAppliesPerIngress(t *testing.T) {
+	effort.SkipIfShort(t)
 	const challenge = "/.well-known/acme-challenge/token"
 	withTLS := func(ingress string) string {
 		return strings.Replace(ingress, "spec: {", "spec: {tls: [{hosts: [shop.example], secretName: absent}], ", 1)
@@ -208,6 +212,7 @@ func TestIngressLibrary_SSLRedirectAppliesPerIngress(t *testing.T) {
 }
 
 func TestIngressLibrary_BackendProtocol(t *testing.T) {
+	effort.SkipIfShort(t)
 	for protocol, want := range map[string]string{"HTTP": "HTTP/1.1 false", "https": "HTTP/1.1 true", "GRPC": "HTTP/2.0 false", "GRPCS": "HTTP/2.0 true"} {
 		server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = fmt.Fprint(w, r.Proto, " ", r.TLS != nil) }))
 		if strings.HasSuffix(want, "true") {
@@ -229,6 +234,7 @@ func TestIngressLibrary_BackendProtocol(t *testing.T) {
 }
 
 func TestIngressLibrary_TimeoutsApplyPerIngress(t *testing.T) {
+	effort.SkipIfShort(t)
 	objects := startApp(t, func(http.ResponseWriter, *http.Request) { time.Sleep(1500 * time.Millisecond) }) +
 		annotatedYAML("/short", "proxy-read-timeout: '1'") + annotatedYAML("/long", "proxy-read-timeout: '1'", "proxy-send-timeout: '99999999999'")
 	address := serveOnTCP(t, objects, unchanged)
@@ -258,6 +264,7 @@ func startReplicas(t *testing.T, count int) (port int, endpoints []string) {
 }
 
 func TestIngressLibrary_AffinityCookieIsSecureOverTLS(t *testing.T) {
+	effort.SkipIfShort(t)
 	p := serveBothSchemes(t, startApp(t, respondOK)+annotatedYAML("/cart", "affinity: cookie"), unchanged)
 	for scheme, want := range map[string]bool{"http": false, "https": true} {
 		cookie, err := http.ParseSetCookie(p.roundTrip(t, http.MethodGet, scheme+"://shop.example/cart", "").header.Get("Set-Cookie"))
@@ -268,6 +275,7 @@ func TestIngressLibrary_AffinityCookieIsSecureOverTLS(t *testing.T) {
 }
 
 func TestIngressLibrary_CookieAffinitySurvivesEndpointChanges(t *testing.T) {
+	effort.SkipIfShort(t)
 	port, endpoints := startReplicas(t, 3)
 	sticky := annotatedYAML("/cart", "affinity: cookie", "session-cookie-name: route", "session-cookie-max-age: '60'", "session-cookie-expires: '5'", "session-cookie-samesite: none",
 		"session-cookie-domain: .Shop.example")
@@ -297,6 +305,7 @@ func TestIngressLibrary_CookieAffinitySurvivesEndpointChanges(t *testing.T) {
 }
 
 func TestIngressLibrary_FQDNEndpointsCannotReachLoopback(t *testing.T) {
+	effort.SkipIfShort(t)
 	address := serveOnTCP(t, strings.Replace(startApp(t, respondOK), "addressType: IPv4", "addressType: FQDN", 1), unchanged)
 	if got := getFrom(t, "127.0.0.1", address, "/").status; got != http.StatusServiceUnavailable {
 		t.Errorf("status = %d, want 503", got)
@@ -304,6 +313,7 @@ func TestIngressLibrary_FQDNEndpointsCannotReachLoopback(t *testing.T) {
 }
 
 func TestIngressLibrary_TerminatingNamespaceReleasesHost(t *testing.T) {
+	effort.SkipIfShort(t)
 	p := startIngress(t, renderObjects(t, ingressYAML(1, "old", "site", "x.example", rootToWeb+"}")+ingressYAML(2, "new", "site", "x.example", rootToWeb+"}")+
 		"---\n{apiVersion: v1, kind: Namespace, metadata: {name: old, deletionTimestamp: '2026-02-01T00:00:00Z'}, status: {phase: Terminating}}\n").Output)
 	if got, _ := p.get(t, "http://x.example/"); got != "new_web_80" {

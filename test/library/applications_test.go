@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/test/framework/echo"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 const (
@@ -84,6 +85,7 @@ const unfinishedBody = "Content-Length: 2\r\n\r\na"
 
 // Regression test for benoitc/gunicorn #2652.
 func TestIngressLibrary_RequestBufferingWaitsForSmallBodies(t *testing.T) {
+	effort.SkipIfShort(t)
 	objects := startApp(t, respondBeforeBody) + annotatedYAML("/wait", bufferRequests) + annotatedYAML("/stream", "proxy-request-buffering: 'off'") +
 		annotatedYAML("/typo", "proxy-request-buffering: maybe") + annotatedYAML("/small", "proxy-body-size: 1k") +
 		annotatedYAML("/http", "ssl-redirect: 'false'") + annotatedYAML("/denied", onlyOthers) + annotatedYAML("/closed", "auth-type: digest")
@@ -129,6 +131,7 @@ func TestIngressLibrary_RequestBufferingWaitsForSmallBodies(t *testing.T) {
 }
 
 func TestIngressLibrary_DefaultRequestBufferingChangesNoRoute(t *testing.T) {
+	effort.SkipIfShort(t)
 	objects := servingYAML(80, "")
 	before := renderObjects(t, objects).Plan.Maps
 	after := renderEdited(t, withDefaults(t, "annotations: {"+bufferRequests+"}"), objects).Plan.Maps
@@ -139,6 +142,7 @@ func TestIngressLibrary_DefaultRequestBufferingChangesNoRoute(t *testing.T) {
 }
 
 func TestIngressLibrary_RequestBufferingAndConnectionCloseSpareStreams(t *testing.T) {
+	effort.SkipIfShort(t)
 	p := startProtocolPod(t)
 	for _, annotation := range []string{bufferRequests, closeConnections} {
 		p.defaults = "annotations: {" + annotation + "}"
@@ -152,6 +156,7 @@ func TestIngressLibrary_RequestBufferingAndConnectionCloseSpareStreams(t *testin
 }
 
 func TestIngressLibrary_WaitingRequestCausesNoReload(t *testing.T) {
+	effort.SkipIfShort(t)
 	p := startAuthPod(t)
 	objects := startApp(t, respondOK)
 	buffered := withAnnotations(objects, bufferRequests)
@@ -171,6 +176,7 @@ func TestIngressLibrary_WaitingRequestCausesNoReload(t *testing.T) {
 }
 
 func TestIngressLibrary_RequestBufferingKeepsBodies(t *testing.T) {
+	effort.SkipIfShort(t)
 	objects := startApp(t, func(w http.ResponseWriter, r *http.Request) {
 		size, _ := io.Copy(io.Discard, r.Body)
 		fmt.Fprint(w, size)
@@ -188,6 +194,7 @@ func TestIngressLibrary_RequestBufferingKeepsBodies(t *testing.T) {
 
 // Regression test for haproxytech/kubernetes-ingress #327.
 func TestIngressLibrary_HTTPSBackendPassesUpgrades(t *testing.T) {
+	effort.SkipIfShort(t)
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Connection", "upgrade")
 		w.Header().Set("Upgrade", r.Header.Get("Upgrade"))
@@ -207,6 +214,7 @@ func TestIngressLibrary_HTTPSBackendPassesUpgrades(t *testing.T) {
 
 // Regression test for kubernetes/ingress-nginx #5548.
 func TestIngressLibrary_IdleConnectionsCloseSilently(t *testing.T) {
+	effort.SkipIfShort(t)
 	out := renderEdited(t, replaceSetting(`"keepAliveSeconds":65`, `"keepAliveSeconds":3`), startApp(t, respondOK))
 	shorten := strings.NewReplacer("timeout http-request 10s", "timeout http-request 1s", "timeout client 60s", "timeout client 1s")
 	p := startProxy(t, out.Output, shorten.Replace(string(out.Configuration)))
@@ -227,6 +235,7 @@ func TestIngressLibrary_IdleConnectionsCloseSilently(t *testing.T) {
 }
 
 func TestIngressLibrary_UniformProtectionAllowsAmbiguousPaths(t *testing.T) {
+	effort.SkipIfShort(t)
 	const limit = "limit-rps: '1000'"
 	app := startApp(t, respondOK)
 	limited := withAnnotations(app, limit)
@@ -252,6 +261,7 @@ func TestIngressLibrary_UniformProtectionAllowsAmbiguousPaths(t *testing.T) {
 }
 
 func TestIngressLibrary_SnippetCopiesHeadersOfAuthenticationServer(t *testing.T) {
+	effort.SkipIfShort(t)
 	const (
 		login  = "auth-url: 'http://login/'"
 		define = "auth_request_set $user $upstream_http_x_user; "

@@ -23,6 +23,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/agenttest"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/freeport"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
@@ -224,6 +225,7 @@ func TestIngressLibrary_BasicAuthentication(t *testing.T) {
 }
 
 func TestIngressLibrary_ExternalAuthentication(t *testing.T) {
+	effort.SkipIfShort(t)
 	const url, identity = "auth-url: 'http://login.shop.svc.cluster.local/check'", "auth-response-headers: 'X-User, x-groups,X-Seen'"
 	port := startLogin(t, fakeLogin)
 	p := startAuthPod(t)
@@ -286,6 +288,7 @@ func TestIngressLibrary_ExternalAuthentication(t *testing.T) {
 
 // A body arrives while HAProxy waits for the verdict, and fills the buffer to which the identity must be added.
 func TestIngressLibrary_AuthenticatesUploads(t *testing.T) {
+	effort.SkipIfShort(t)
 	token := strings.Repeat("t", 6000)
 	p := startAuthPod(t)
 	p.deploy(startApp(t, func(w http.ResponseWriter, r *http.Request) {
@@ -302,6 +305,7 @@ func TestIngressLibrary_AuthenticatesUploads(t *testing.T) {
 }
 
 func TestIngressLibrary_SlowAuthenticationServerDelaysNoOtherNamespace(t *testing.T) {
+	effort.SkipIfShort(t)
 	const limit = 256
 	arrived := make(chan struct{}, 2*limit)
 	hanging := startLogin(t, func(_ http.ResponseWriter, r *http.Request) {
@@ -321,6 +325,7 @@ func TestIngressLibrary_SlowAuthenticationServerDelaysNoOtherNamespace(t *testin
 }
 
 func TestIngressLibrary_AuthenticationThroughPodLifecycle(t *testing.T) {
+	effort.SkipIfShort(t)
 	app := startApp(t, printRequestHeaders)
 	protected := app + annotatedYAML("/app", "auth-url: 'http://login'", "auth-response-headers: X-User") + basicAuthYAML("/basic", `auth-realm: 'a; "b" \ <<'`)
 	objects := protected + loginYAML("shop", startLogin(t, fakeLogin))
@@ -376,6 +381,7 @@ func TestIngressLibrary_AuthenticationThroughPodLifecycle(t *testing.T) {
 
 // HAProxy reuses its connections to holdfast-auth. The verdict for a client that has left must neither delay nor admit another.
 func TestIngressLibrary_AbandonedAuthenticationAffectsNoOtherRequest(t *testing.T) {
+	effort.SkipIfShort(t)
 	arrived := make(chan struct{})
 	release := make(chan struct{})
 	login := startLogin(t, func(_ http.ResponseWriter, r *http.Request) {
@@ -402,6 +408,7 @@ func TestIngressLibrary_AbandonedAuthenticationAffectsNoOtherRequest(t *testing.
 }
 
 func TestIngressLibrary_SharedAuthSecrets(t *testing.T) {
+	effort.SkipIfShort(t)
 	p := startAuthPod(t)
 	p.edit = func(template *v1alpha1.HAProxyTemplateConfig) {
 		rendertest.SetIngressOption(t, template, `"sharedAuthSecrets":["edge/staff"]`)

@@ -130,6 +130,7 @@ func TestIngressLibrary_AuthenticationRespondsToEverySize(t *testing.T) {
 }
 
 func TestIngressLibrary_AuthResponseBytes(t *testing.T) {
+	effort.SkipIfShort(t)
 	for limit, size := range map[int]int{16384: 16384, 65536: 65000} {
 		p := startSizedAuth(t, func(template *v1alpha1.HAProxyTemplateConfig) {
 			rendertest.SetIngressOption(t, template, fmt.Sprint(`"authResponseBytes":`, limit))

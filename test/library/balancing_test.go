@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 type podState string
@@ -104,6 +106,7 @@ func TestBalancing_SplitsPreferReadyPods(t *testing.T) {
 }
 
 func TestBalancing_PodStatesNeedNoReload(t *testing.T) {
+	effort.SkipIfShort(t)
 	p, deploy := startPodWithoutReloads(t)
 	main := annotatedYAML("/app", "affinity: cookie")
 	site := versionYAML(t, "web") + main + canaryOf(main, "canary-weight: '100'")
@@ -145,6 +148,7 @@ func replicatedYAML(t *testing.T, name string) string {
 }
 
 func TestBalancing_PromotionRewritesCookie(t *testing.T) {
+	effort.SkipIfShort(t)
 	const target = "shop.example/app"
 	main := annotatedYAML("/app", "affinity: cookie")
 	pods := replicatedYAML(t, "next")
@@ -171,6 +175,7 @@ func TestBalancing_PromotionRewritesCookie(t *testing.T) {
 }
 
 func TestBalancing_CollidingCookiesStaySticky(t *testing.T) {
+	effort.SkipIfShort(t)
 	const sticky = "affinity: cookie;session-cookie-path: /"
 	const wide = sticky + ";session-cookie-domain: wide.example"
 	objects := replicatedYAML(t, "web") + replicatedYAML(t, "api") + replicatedYAML(t, "third") + replicatedYAML(t, "next")
@@ -206,6 +211,7 @@ func TestBalancing_CollidingCookiesStaySticky(t *testing.T) {
 }
 
 func TestBalancing_HashSkipsRefusingPods(t *testing.T) {
+	effort.SkipIfShort(t)
 	const keys = 2000
 	port, pods := startReplicas(t, 2)
 	objects := servingYAML(port, strings.Join(pods, ",")+",{addresses: [127.0.9.1]},{addresses: [127.0.9.2]}") + annotatedYAML("/app", "upstream-hash-by: $uri")

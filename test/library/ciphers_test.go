@@ -13,6 +13,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/freeport"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
@@ -70,6 +71,7 @@ func TestIngressLibrary_CipherSuites(t *testing.T) {
 }
 
 func TestIngressLibrary_RejectsCiphersThatOldVersionsCannotUse(t *testing.T) {
+	effort.SkipIfShort(t)
 	for _, ciphers := range []string{"ECDHE+AESGCM:ECDHE+CHACHA20", "ECDHE-RSA-AES128-SHA256:!aNULL:@SECLEVEL=0", "HIGH:@SECLEVEL=2", "HIGH:!SHA1"} {
 		template := loadTemplate(t, ingressTemplate)
 		withTLSSettings(t, "TLSv1.1", ciphers)(template)

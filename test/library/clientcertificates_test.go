@@ -23,6 +23,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
@@ -231,6 +232,7 @@ func TestIngressLibrary_ClientCertificates(t *testing.T) {
 }
 
 func TestIngressLibrary_ClientCAChangesEndEarlierAccess(t *testing.T) {
+	effort.SkipIfShort(t)
 	const site = "https://secure/"
 	p := startTLSPod(t)
 	if !p.isShipped() {

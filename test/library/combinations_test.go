@@ -12,6 +12,7 @@ import (
 	"golang.org/x/net/http2"
 
 	"github.com/holdfast-project/holdfast/test/framework/echo"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // withPath replaces the path in a result of annotatedYAML.
@@ -45,6 +46,7 @@ func TestIngressLibrary_ConnectOpensNoTunnel(t *testing.T) {
 }
 
 func TestIngressLibrary_HostNamesOnlyOneSite(t *testing.T) {
+	effort.SkipIfShort(t)
 	p := startAuthPod(t)
 	p.deploy(startApp(t, printRequestHeaders) + ingressYAML(2, "shop", "all", "*.example", rootToWeb+"}") +
 		strings.Replace(annotatedYAML("/admin", onlyOthers), "shop.example", "admin.example", 1))
@@ -58,6 +60,7 @@ func TestIngressLibrary_HostNamesOnlyOneSite(t *testing.T) {
 
 // Otherwise the time that a refusal takes would tell whether a password is correct.
 func TestIngressLibrary_RefusedRequestsAreNotAuthenticated(t *testing.T) {
+	effort.SkipIfShort(t)
 	const login = "auth-url: 'http://login'"
 	var calls atomic.Int32
 	p := startAuthPod(t)
@@ -80,6 +83,7 @@ func TestIngressLibrary_RefusedRequestsAreNotAuthenticated(t *testing.T) {
 }
 
 func TestIngressLibrary_AuthenticationWithOtherFeatures(t *testing.T) {
+	effort.SkipIfShort(t)
 	const login = "auth-url: 'https://$host/oauth2/auth'"
 	p := startAuthPod(t)
 	p.deploy(startApp(t, func(w http.ResponseWriter, r *http.Request) {
@@ -111,6 +115,7 @@ func TestIngressLibrary_AuthenticationWithOtherFeatures(t *testing.T) {
 }
 
 func TestIngressLibrary_PasswordWithWebSocketAffinityAndTLS(t *testing.T) {
+	effort.SkipIfShort(t)
 	app := httptest.NewTLSServer(echo.Handler("app"))
 	t.Cleanup(app.Close)
 	p := startAuthPod(t)
@@ -126,6 +131,7 @@ func TestIngressLibrary_PasswordWithWebSocketAffinityAndTLS(t *testing.T) {
 }
 
 func TestIngressLibrary_WeakerProtectionHidesNoExpression(t *testing.T) {
+	effort.SkipIfShort(t)
 	const limit = "limit-rps: '100'"
 	var s regexSite
 	s.add("shop/admin a/(api|web)/admin", useRegex, onlyOthers)

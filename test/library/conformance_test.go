@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 func TestIngressLibrary_ConformsToHostAndPathRules(t *testing.T) {
@@ -42,6 +44,7 @@ func hostlessOnly(objects string) string {
 var allowHostless = replaceSetting(`"class":"holdfast"`, `"class":"holdfast","hostlessNamespaces":["*"]`)
 
 func TestIngressLibrary_DefaultBackendOfAnyNamespaceGetsAllRequests(t *testing.T) {
+	effort.SkipIfShort(t)
 	objects := hostlessOnly(startApp(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/own" {
 			w.Header().Set("Server", "app")
@@ -64,6 +67,7 @@ func TestIngressLibrary_DefaultBackendOfAnyNamespaceGetsAllRequests(t *testing.T
 }
 
 func TestIngressLibrary_BalancesOverAllEndpoints(t *testing.T) {
+	effort.SkipIfShort(t)
 	port, endpoints := startReplicas(t, 10)
 	address := serveOnTCP(t, hostlessOnly(servingYAML(port, strings.Join(endpoints, ","))), allowHostless)
 	reached := map[string]bool{}

@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/freeport"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
@@ -119,6 +120,7 @@ func TestDefaults_Protections(t *testing.T) {
 }
 
 func TestDefaults_Traffic(t *testing.T) {
+	effort.SkipIfShort(t)
 	p := startAuthPod(t)
 	objects := startApp(t, printRequestHeaders) + annotatedYAML("/own", "proxy-body-size: 1k", "limit-rpm: '100'",
 		`configuration-snippet: 'more_set_headers "Policy: own"; proxy_set_header X-Fleet own;'`) +
@@ -145,6 +147,7 @@ func TestDefaults_Traffic(t *testing.T) {
 }
 
 func TestDefaults_TLS(t *testing.T) {
+	effort.SkipIfShort(t)
 	p := startAuthPod(t)
 	port := freeport.Reserve(t)
 	ca, _ := certificates.NewAuthority(t, "ca").Issue("ca", nil)
@@ -162,6 +165,7 @@ func TestDefaults_TLS(t *testing.T) {
 }
 
 func TestDefaults_AreStoredAndWeakenedOnce(t *testing.T) {
+	effort.SkipIfShort(t)
 	mapsOf := func(list, objects string) rows.Maps {
 		return renderEdited(t, withDefaults(t, "annotations: {proxy-body-size: 1k, limit-rps: 1, "+defaultLogin+", "+list+"}"),
 			servingYAML(80, "")+loginYAML("sso", 80)+ingressYAML(1, "b", "b", "b.example", rootToWeb+"}")+objects).Plan.Maps
@@ -202,6 +206,7 @@ func TestDefaults_InvalidOnesRejectTheTemplate(t *testing.T) {
 }
 
 func TestDefaults_ViewListsExemptPaths(t *testing.T) {
+	effort.SkipIfShort(t)
 	out := renderEdited(t, withDefaults(t, "annotations: {"+fromOffice+"}, exemptPaths: [/free]"), servingYAML(80, "")+annotatedYAML("/free", unprotected))
 	got := ""
 	for _, e := range loadView(t, out).Entries(liveAfter(out, out)) {

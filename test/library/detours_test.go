@@ -1,6 +1,10 @@
 package library
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/holdfast-project/holdfast/test/framework/effort"
+)
 
 func TestIngressLibrary_RefusalsSpareOnlyChallenges(t *testing.T) {
 	const acme = "/.well-known/acme-challenge/"
@@ -16,6 +20,7 @@ func TestIngressLibrary_RefusalsSpareOnlyChallenges(t *testing.T) {
 }
 
 func TestIngressLibrary_UnusableRedirectClosesOnlyItsIngress(t *testing.T) {
+	effort.SkipIfShort(t)
 	var s regexSite
 	s.add("shop/a a/", "permanent-redirect: 'HTTPS://new.test/$1'")
 	s.add("shop/b b/(.*)", useRegex, inLocation("return 301 Https://new.test/$1;"))
@@ -25,6 +30,7 @@ func TestIngressLibrary_UnusableRedirectClosesOnlyItsIngress(t *testing.T) {
 }
 
 func TestDefaults_SatisfyOpensNoDetour(t *testing.T) {
+	effort.SkipIfShort(t)
 	p := startAuthPod(t)
 	p.edit = withDefaults(t, "annotations: {"+fromOffice+", "+defaultLogin+"}")
 	p.deploy(startApp(t, respondOK) + loginYAML("sso", startLogin(t, fakeLogin)) + annotatedYAML("/any", "satisfy: any"))
@@ -34,6 +40,7 @@ func TestDefaults_SatisfyOpensNoDetour(t *testing.T) {
 }
 
 func TestIngressLibrary_SnippetsApplyBelowTheACMEDirectory(t *testing.T) {
+	effort.SkipIfShort(t)
 	const acme = "/.well-known/acme-challenge/"
 	var s regexSite
 	s.add("shop/a a"+acme, inLocation(`location ~ \.php$ { return 410; }`))

@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/freeport"
 )
 
@@ -62,6 +63,7 @@ func TestDjango_UWSGILosesNoRequestWithConnectionClose(t *testing.T) {
 }
 
 func TestDjango_GunicornServesBesideUnfinishedRequests(t *testing.T) {
+	effort.SkipIfShort(t)
 	objects := startDjango(t, "gunicorn", "shop", "--preload", "--workers", "2", "--bind")
 	for _, tc := range []struct {
 		name, address string
@@ -84,6 +86,7 @@ func TestDjango_GunicornServesBesideUnfinishedRequests(t *testing.T) {
 
 // The migration guide describes this difference from nginx.
 func TestDjango_ReadsChunkedBodyAsEmpty(t *testing.T) {
+	effort.SkipIfShort(t)
 	objects := startDjango(t, "gunicorn", "shop", "--bind")
 	connection := dialTCP(t, "", serveOnTCP(t, withAnnotations(objects, bufferRequests), unchanged))
 	defer connection.Close()

@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/routing"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // annotationEdits are the states of one Ingress. Each has the arguments of annotatedYAML. Add a row for each feature.
@@ -61,6 +62,7 @@ func TestIngressLibrary_AnnotationEditsNeedNoReload(t *testing.T) {
 }
 
 func TestIngressLibrary_EditsOfSettingsAreChangedRoutes(t *testing.T) {
+	effort.SkipIfShort(t)
 	render := func(annotations ...string) *render.RenderedOutput {
 		return renderObjects(t, servingYAML(8000, "{addresses: [192.0.2.1]}")+annotatedYAML("/app", annotations...))
 	}
@@ -87,6 +89,7 @@ func TestIngressLibrary_EditsOfSettingsAreChangedRoutes(t *testing.T) {
 }
 
 func TestIngressLibrary_MissingRowsDeny(t *testing.T) {
+	effort.SkipIfShort(t)
 	objects := startApp(t, respondOK) + annotatedYAML("/allow", "allowlist-source-range: 127.0.0.1") + annotatedYAML("/deny", "denylist-source-range: 192.0.2.1")
 	address := serveOnTCP(t, objects, func(template *v1alpha1.HAProxyTemplateConfig) {
 		template.Spec.Maps["sources.map"] = v1alpha1.Template{Template: "\n"}
@@ -99,6 +102,7 @@ func TestIngressLibrary_MissingRowsDeny(t *testing.T) {
 }
 
 func TestIngressLibrary_EditsTakeEffectInPlace(t *testing.T) {
+	effort.SkipIfShort(t)
 	p := startProtocolPod(t)
 	site := startApp(t, func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, r.RequestURI) })
 	const strip = "rewrite-target: /$2"

@@ -17,6 +17,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/haproxy/check"
 	"github.com/holdfast-project/holdfast/internal/stored/pack"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
@@ -134,6 +135,7 @@ func TestErrorPages_ReplaceOwnAndListedResponses(t *testing.T) {
 }
 
 func TestErrorPages_KeepHeaders(t *testing.T) {
+	effort.SkipIfShort(t)
 	const cors, listed = "enable-cors: 'true'", "custom-http-errors: '503'"
 	p := startAuthPod(t)
 	p.edit = withErrorPages(t, "responseHeaders: {X-Frame-Options: DENY}", `"maxHeaderBytes":24576`, `"maxHeaderBytes":8192`,
@@ -166,6 +168,7 @@ func TestErrorPages_KeepHeaders(t *testing.T) {
 }
 
 func TestErrorPages_TenantEditsNeedNoReload(t *testing.T) {
+	effort.SkipIfShort(t)
 	const byDefault = "annotations: {custom-http-errors: 404}"
 	for defaults, edits := range map[string][]struct{ annotation, want string }{
 		"": {
@@ -194,6 +197,7 @@ func TestErrorPages_TenantEditsNeedNoReload(t *testing.T) {
 
 // Recovery and rollbacks deploy an unpacked output, and have no settings to read pages from.
 func TestErrorPages_AreRestoredFromStoredOutput(t *testing.T) {
+	effort.SkipIfShort(t)
 	p := startAuthPod(t)
 	p.edit = withErrorPages(t, "")
 	first := p.render("").Output
@@ -224,6 +228,7 @@ func TestErrorPages_AreRestoredFromStoredOutput(t *testing.T) {
 }
 
 func TestErrorPages_MetricsAndLogKeepStatus(t *testing.T) {
+	effort.SkipIfShort(t)
 	pod := newMeteredPod(t)
 	pod.startAgent()
 	socket, next := listenForLog(t)

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/net/dns/dnsmessage"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
@@ -118,6 +119,7 @@ func TestIngressLibrary_ExternalNameChecksEveryAddress(t *testing.T) {
 }
 
 func TestIngressLibrary_ExternalNameWithoutDNSFailsAlone(t *testing.T) {
+	effort.SkipIfShort(t)
 	out := renderEdited(t, func(template *v1alpha1.HAProxyTemplateConfig) {
 		rendertest.SetIngressOption(t, template, `"externalNames":{"namespaces":["*"]}`)
 	}, startApp(t, respondOK)+externalYAML("external", "host.example", 80))
@@ -130,6 +132,7 @@ func TestIngressLibrary_ExternalNameWithoutDNSFailsAlone(t *testing.T) {
 }
 
 func TestIngressLibrary_ExternalNameAndHashEditsNeedNoReload(t *testing.T) {
+	effort.SkipIfShort(t)
 	// Allow the loopback address, so that the requests can arrive.
 	p := startProtocolPod(t, "{{ trim . }}", `{{ trim . | replace "127.0.0.0/8" "127.1.0.0/16" }}`, "parse-resolv-conf", "nameserver test 127.0.0.1:1")
 	p.options = `,"externalNames":{"namespaces":["*"]}`

@@ -13,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
@@ -75,6 +76,7 @@ func TestIngressLibrary_LimitsExecutionsOfUnansweredRequest(t *testing.T) {
 
 // Regression test for openshift/origin #4437.
 func TestIngressLibrary_SkipsManyDeadEndpoints(t *testing.T) {
+	effort.SkipIfShort(t)
 	server := httptest.NewServer(http.HandlerFunc(respondOK))
 	defer server.Close()
 	endpoints := ""
@@ -91,6 +93,7 @@ func TestIngressLibrary_SkipsManyDeadEndpoints(t *testing.T) {
 
 // Regression test for kubernetes/ingress-nginx #3095.
 func TestIngressLibrary_PassesLargeHeaders(t *testing.T) {
+	effort.SkipIfShort(t)
 	objects := startApp(t, func(w http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
 		w.Header().Set("Set-Cookie", r.Header.Get("Cookie"))
@@ -110,6 +113,7 @@ func TestIngressLibrary_PassesLargeHeaders(t *testing.T) {
 }
 
 func TestIngressLibrary_ForwardedPortAndHSTSFollowURL(t *testing.T) {
+	effort.SkipIfShort(t)
 	const policy = "max-age=60; includeSubDomains"
 	p := serveBothSchemes(t, startApp(t, func(w http.ResponseWriter, r *http.Request) {
 		w.Header()["Strict-Transport-Security"] = r.URL.Query()["hsts"]
@@ -132,6 +136,7 @@ func TestIngressLibrary_ForwardedPortAndHSTSFollowURL(t *testing.T) {
 
 // The port of an HTTP URL never accepts TLS.
 func TestIngressLibrary_ForcedRedirectDropsHTTPPort(t *testing.T) {
+	effort.SkipIfShort(t)
 	p := serveBothSchemes(t, startApp(t, respondOK)+annotatedYAML("/forced", "force-ssl-redirect: 'true'"), unchanged)
 	const want = "https://shop.example/forced?a=b:1"
 	for _, host := range []string{"shop.example", "shop.example:8000"} {
@@ -143,6 +148,7 @@ func TestIngressLibrary_ForcedRedirectDropsHTTPPort(t *testing.T) {
 
 // The rules read only the first Host header, so the application must never see another one.
 func TestIngressLibrary_RoutesAndForwardsOneHost(t *testing.T) {
+	effort.SkipIfShort(t)
 	address := serveOnTCP(t, startApp(t, func(w http.ResponseWriter, r *http.Request) {
 		_, _ = fmt.Fprint(w, r.Host, " ", r.Header["X-Forwarded-Host"])
 	}), unchanged)
@@ -177,6 +183,7 @@ func TestIngressLibrary_RoutesAndForwardsOneHost(t *testing.T) {
 }
 
 func TestIngressLibrary_TrustedSchemeAppliesToOneRequest(t *testing.T) {
+	effort.SkipIfShort(t)
 	address := serveOnTCP(t, startApp(t, func(w http.ResponseWriter, r *http.Request) {
 		_, _ = fmt.Fprint(w, r.Header["X-Forwarded-Proto"], r.Header["X-Forwarded-Port"])
 	}), replaceSetting(`"trustedProxies":[]`, `"trustedProxies":["127.0.0.1"]`))
@@ -192,6 +199,7 @@ func TestIngressLibrary_TrustedSchemeAppliesToOneRequest(t *testing.T) {
 }
 
 func TestIngressLibrary_HealthPathAndTenantsDoNotShadowEachOther(t *testing.T) {
+	effort.SkipIfShort(t)
 	objects := startApp(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "tenant") }) +
 		ingressYAML(2, "shop", "addresses", "*.0.2.1", rootToWeb+"}") + ingressYAML(2, "shop", "wildcard", "*.shop.example", rootToWeb+"}")
 	p := serveBothSchemes(t, objects, unchanged)

@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // withEndpoints returns a copy of s in which one EndpointSlice has up to three addresses that depend on value.
@@ -54,7 +55,7 @@ func expectFreshOutput(t *testing.T, used *render.Renderer, unused render.Render
 // Every three bytes are one change: its kind, its object and a value.
 func FuzzRender_IncrementalEqualsFresh(f *testing.F) {
 	random := rand.NewChaCha8([32]byte{})
-	for range 5 {
+	for range effort.Choose(5, 1) {
 		changes := make([]byte, 90)
 		_, _ = random.Read(changes)
 		f.Add(changes)

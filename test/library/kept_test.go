@@ -133,6 +133,7 @@ func TestIngressLibrary_NamesKeepServedCertificates(t *testing.T) {
 }
 
 func TestIngressLibrary_KeptCertificateEndsOnTime(t *testing.T) {
+	effort.SkipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
 		template := loadTemplate(t, ingressTemplate)
 		snapshot := readObjects(t, []byte(tlsIngressYAML("shop", "a.example", "tls")), template)

@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
@@ -59,6 +60,7 @@ func TestIngressLibrary_MatchesGoldenFiles(t *testing.T) {
 
 // The fake API server validates the object against the CRD in the manifests, as a real one does.
 func TestIngressLibrary_PassesCRDValidation(t *testing.T) {
+	effort.SkipIfShort(t)
 	server := fakeapi.New(fakeapi.Options{})
 	client := versioned.NewForConfigOrDie(server.Config(fakeapi.Admin)).HapticV1alpha1().HAProxyTemplateConfigs("edge")
 	template := loadTemplate(t, ingressTemplate)
@@ -74,6 +76,7 @@ func TestIngressLibrary_PassesCRDValidation(t *testing.T) {
 }
 
 func TestIngressLibrary_PassesHAProxyCheck(t *testing.T) {
+	effort.SkipIfShort(t)
 	rendertest.CheckWithHAProxy(t, renderIngress(t))
 	rendertest.CheckWithHAProxy(t, renderObjects(t, "").Output)
 }
@@ -81,6 +84,7 @@ func TestIngressLibrary_PassesHAProxyCheck(t *testing.T) {
 // The new output must inherit the previous output's validation, so that it needs neither "haproxy
 // -c" nor a reload.
 func TestIngressLibrary_RouteToExistingBackendInheritsValidation(t *testing.T) {
+	effort.SkipIfShort(t)
 	objects := ingressYAML(1, "a", "one", "x.example", rootToWeb+"}")
 	before := renderObjects(t, objects)
 	after := renderObjects(t, objects+ingressYAML(2, "a", "two", "y.example", rootToWeb+"}"))

@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
@@ -58,6 +59,7 @@ func unixListeners(t *testing.T, pid int) (addresses []string) {
 }
 
 func TestIngressLibrary_ListenersFollowSettings(t *testing.T) {
+	effort.SkipIfShort(t)
 	certificate, key := rendertest.KeyPair(t, "shop.example")
 	out := renderEdited(t, func(template *v1alpha1.HAProxyTemplateConfig) {
 		replaceSetting(`["0.0.0.0","::"]`, `["0.0.0.0"]`)(template)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/freeport"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
@@ -94,6 +95,7 @@ func getOverHTTP2(t *testing.T, connection net.Conn) string {
 }
 
 func TestView_TLSAtLoadBalancer(t *testing.T) {
+	effort.SkipIfShort(t)
 	s := viewOf(t, withSettings(t, "listeners: {tlsAtLoadBalancer: true}"),
 		strings.Replace(accessYAML("a", "a.example", "/", unprotected), "rules:", "tls: [{hosts: [a.example]}], rules:", 1))
 	if f := s.Fleets[0]; len(f.Problems) > 0 || f.Routes[0].Certificate != nil {

@@ -18,6 +18,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/traffic"
 	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
@@ -151,6 +152,7 @@ func TestIngressLibrary_MetricsNameTheTenant(t *testing.T) {
 }
 
 func TestIngressLibrary_LinesTellForwardedFromRefused(t *testing.T) {
+	effort.SkipIfShort(t)
 	for _, accessLog := range []string{"true", "false"} {
 		t.Run("accessLog="+accessLog, func(t *testing.T) {
 			t.Parallel()
@@ -200,6 +202,7 @@ func TestIngressLibrary_LinesTellForwardedFromRefused(t *testing.T) {
 }
 
 func TestIngressLibrary_MetricsCountEachRequestOnceAcrossReload(t *testing.T) {
+	effort.SkipIfShort(t)
 	const inFlight = 100
 	pod := newMeteredPod(t)
 	var arrived sync.WaitGroup
@@ -243,6 +246,7 @@ func TestIngressLibrary_MetricsCountEachRequestOnceAcrossReload(t *testing.T) {
 }
 
 func TestIngressLibrary_ServesAndCountsWhileAgentRestarts(t *testing.T) {
+	effort.SkipIfShort(t)
 	pod := newMeteredPod(t)
 	stop := pod.startAgent()
 	p := pod.startWorker(renderObjects(t, startApp(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "ok") })))
@@ -267,6 +271,7 @@ func TestIngressLibrary_ServesAndCountsWhileAgentRestarts(t *testing.T) {
 }
 
 func TestIngressLibrary_ServesAndReportsDropsWhileAgentHangs(t *testing.T) {
+	effort.SkipIfShort(t)
 	pod := newMeteredPod(t)
 	pod.startAgent()
 	hanging, err := net.Listen("unix", pod.dir+"/hanging")

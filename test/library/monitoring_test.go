@@ -22,6 +22,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/freeport"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
@@ -94,6 +95,7 @@ func TestMonitoring_ScrapeIsSmallAndComplete(t *testing.T) {
 }
 
 func TestMonitoring_PrometheusNamesClosedIngresses(t *testing.T) {
+	effort.SkipIfShort(t)
 	const listed = "allowlist-source-range: 192.0.2.0/24"
 	const challenge = "/.well-known/acme-challenge/token"
 	// site returns the Ingress shop/NAME for NAME.example/NAME, after replacing pairs of texts.
@@ -172,6 +174,7 @@ func TestMonitoring_PrometheusNamesClosedIngresses(t *testing.T) {
 
 // The alert tells the operator to look for the cause, so each closed Ingress must have one.
 func TestMonitoring_ClosedIngressesHaveProblems(t *testing.T) {
+	effort.SkipIfShort(t)
 	pod := newMeteredPod(t)
 	pod.startAgent()
 	protected := strings.NewReplacer("set-real-ip-from: x", "allowlist-source-range: 192.0.2.1", "server-alias: x", "server-snippet: 'location /a { deny all; }'")

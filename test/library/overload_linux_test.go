@@ -233,6 +233,7 @@ func uploadsStallAcrossReload(p *overloadPod) {
 // The memory guard does not count HTTP/1.1 uploads, because they use little memory. It reads the HTTP version from the
 // request line in "show sess", so the configuration must make HAProxy keep that line.
 func TestSessions_ShowTheirHTTPVersion(t *testing.T) {
+	effort.SkipIfShort(t)
 	for _, accessLog := range []string{"true", "false"} {
 		t.Run("accessLog="+accessLog, func(t *testing.T) {
 			p := startOverloadPod(t)
@@ -372,6 +373,7 @@ func (p *overloadPod) expectAvoidance(bad http.HandlerFunc) {
 }
 
 func TestOutlierDetection_Exemptions(t *testing.T) {
+	effort.SkipIfShort(t)
 	for name, exempt := range map[string]func(*overloadPod){
 		"setting": func(p *overloadPod) { p.edit = replaceSetting(`"outlierDetection":true`, `"outlierDetection":false`) },
 		"hash": func(p *overloadPod) {

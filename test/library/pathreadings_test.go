@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 var (
@@ -114,6 +116,7 @@ func TestIngressLibrary_NoReadingOfAPathBypassesProtection(t *testing.T) {
 }
 
 func TestIngressLibrary_NoReadingOfAPathBypassesAnchoredLiteral(t *testing.T) {
+	effort.SkipIfShort(t)
 	snippet := inServer("location ~ ^/metrics { deny all; } location ~ ^/a/status { deny all; }")
 	address := serveOnTCP(t, startApp(t, respondOK)+annotatedYAML("/snippet", snippet), unchanged)
 	for _, target := range append(spellings("/metrics"), spellings("/a/status")...) {

@@ -26,6 +26,7 @@ import (
 	"golang.org/x/net/http2"
 	"golang.org/x/net/http2/hpack"
 
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/freeport"
 )
 
@@ -293,6 +294,7 @@ func TestIngressLibrary_RealServersReadNoOpenPathAsProtected(t *testing.T) {
 }
 
 func TestIngressLibrary_DeniesPathsThatServersReadAsProtected(t *testing.T) {
+	effort.SkipIfShort(t)
 	server := httptest.NewServer(http.HandlerFunc(respondOK))
 	defer server.Close()
 	address := serveOnTCP(t, protectedSitesYAML(portOf(t, server)), unchanged)

@@ -205,6 +205,7 @@ var generatedAnnotations = [][]string{
 // If a request gets another response after an edit, each command must name the Ingresses that served it before and after.
 // Each Ingress has its own application, so a response shows which one that is.
 func TestPreviews_NameWhatRequestsNotice(t *testing.T) {
+	effort.SkipIfShort(t)
 	random := rand.New(rand.NewPCG(1, 2))
 	pick := func(values ...string) string { return values[random.IntN(len(values))] }
 	names := []string{"a", "b", "c"}
@@ -246,9 +247,6 @@ func TestPreviews_NameWhatRequestsNotice(t *testing.T) {
 		return s, replies
 	}
 	steps := 28
-	if testing.Short() {
-		steps = 8
-	}
 	before, was := deploy()
 	noticed := map[string]bool{}
 	edited := ""

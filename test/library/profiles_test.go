@@ -10,6 +10,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routes/routing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 const (
@@ -81,6 +82,7 @@ func TestLightProfile_ServesOnlyRoutesThatItImplements(t *testing.T) {
 }
 
 func TestLightProfile_DeniesUnknownFlags(t *testing.T) {
+	effort.SkipIfShort(t)
 	out := renderObjects(t, startApp(t, respondOK)+annotatedYAML("/app", bodyLimit))
 	withoutBodySize := strings.ReplaceAll(string(out.Configuration), "(?:body-size|", "(?:")
 	address := startOnTCP(t, out.Output, withoutBodySize, "127.0.0.1")
@@ -91,6 +93,7 @@ func TestLightProfile_DeniesUnknownFlags(t *testing.T) {
 
 // An upgrade to a template with the profile renames and splits backends, and a downgrade merges them again.
 func TestLightProfile_GateSeesNoRemoval(t *testing.T) {
+	effort.SkipIfShort(t)
 	objects := servingYAML(8000, "{addresses: [192.0.2.1]}") + annotatedYAML("/app", bodyLimit) + annotatedYAML("/admin", onlyOthers)
 	objects += strings.ReplaceAll(objects, "shop", "blog") // the gate allows a single removal
 	older := routing.Of(renderEdited(t, withoutLightProfile, objects).Output, nil)

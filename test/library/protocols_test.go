@@ -273,6 +273,7 @@ func TestIngressLibrary_ProtocolsWorkInEveryCombination(t *testing.T) {
 
 // Regression test for kubernetes/ingress-nginx #12434.
 func TestIngressLibrary_ReadTimeoutKeepsQuietStreams(t *testing.T) {
+	effort.SkipIfShort(t)
 	short := []string{"timeout client 60s", "timeout client 3s", "timeout server 60s", "timeout server 3s"}
 	flows := startProtocolPod(t, short...).flows("settings")
 	handedOver := startProtocolPod(t, slices.Concat(short, alwaysHandOver)...).flows("settings")
@@ -295,6 +296,7 @@ func TestIngressLibrary_ReadTimeoutKeepsQuietStreams(t *testing.T) {
 
 // The kernel's delay would add 200 ms to every step, so one faster step rules it out, even on a busy machine.
 func TestIngressLibrary_StreamsAreNotDelayed(t *testing.T) {
+	effort.SkipIfShort(t)
 	f := startProtocolPod(t).flows("plain")[0]
 	session, err := f.dial(t).Open(t.Context(), echo.Stream)
 	if err != nil {
@@ -311,6 +313,7 @@ func TestIngressLibrary_StreamsAreNotDelayed(t *testing.T) {
 }
 
 func TestIngressLibrary_HealthPathFailsWhilePodTerminates(t *testing.T) {
+	effort.SkipIfShort(t)
 	p := startProtocolPod(t)
 	await := func(want int, when string) {
 		t.Helper()

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // acceptedRequests sends count requests and returns how many were accepted. The others must get 503.
@@ -64,6 +66,7 @@ func TestIngressLibrary_RateLimitsAreLeakyBuckets(t *testing.T) {
 }
 
 func TestIngressLibrary_RateLimitsSurviveFloodOfClients(t *testing.T) {
+	effort.SkipIfShort(t)
 	out := renderObjects(t, startApp(t, respondOK)+annotatedYAML("/login", "limit-rpm: '1'")+annotatedYAML("/flood", "limit-rpm: '1'"))
 	address := startOnTCP(t, out.Output, strings.ReplaceAll(string(out.Configuration), "len 20 size 50k", "len 20 size 8"), "127.0.0.1")
 	acceptedRequests(t, 6, "127.0.0.1", address, "/login")
@@ -80,6 +83,7 @@ func TestIngressLibrary_RateLimitsSurviveFloodOfClients(t *testing.T) {
 }
 
 func TestIngressLibrary_LimitsConcurrentRequests(t *testing.T) {
+	effort.SkipIfShort(t)
 	arrived := make(chan bool)
 	release := make(chan bool)
 	address := serveOnTCP(t, startApp(t, func(_ http.ResponseWriter, r *http.Request) {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
@@ -62,6 +63,7 @@ func TestIngressLibrary_Redirects(t *testing.T) {
 }
 
 func TestIngressLibrary_AppRootPrecedesOtherPaths(t *testing.T) {
+	effort.SkipIfShort(t)
 	paths := map[string][]string{
 		"prefix":    {"path: /, pathType: Prefix"},
 		"exact":     {"path: /, pathType: Exact"},
@@ -87,6 +89,7 @@ func TestIngressLibrary_AppRootPrecedesOtherPaths(t *testing.T) {
 }
 
 func TestIngressLibrary_WWWRedirectRespectsOwnersAndCertificates(t *testing.T) {
+	effort.SkipIfShort(t)
 	site := func(host, tls string) string {
 		return withAnnotations(ingressYAML(2, "shop", host, host, rootToWeb+tls+"}"), "from-to-www-redirect: 'true'")
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
@@ -85,6 +86,7 @@ func TestIngressLibrary_RegexPrecedence(t *testing.T) {
 }
 
 func TestIngressLibrary_GuestGetsNoChallenges(t *testing.T) {
+	effort.SkipIfShort(t)
 	const solved = someChallenge + "2"
 	for _, path := range []string{"/", "/.well-known"} {
 		t.Run(path, func(t *testing.T) {
@@ -101,6 +103,7 @@ func TestIngressLibrary_GuestGetsNoChallenges(t *testing.T) {
 }
 
 func TestIngressLibrary_Rewrites(t *testing.T) {
+	effort.SkipIfShort(t)
 	var s regexSite
 	s.add("shop/same a/", "rewrite-target: /", "x-forwarded-prefix: /fixed")
 	s.add("shop/strip a/app(/|$)(.*)", "rewrite-target: /$2")
@@ -123,6 +126,7 @@ func TestIngressLibrary_Rewrites(t *testing.T) {
 }
 
 func TestIngressLibrary_RewritesKeepEscapes(t *testing.T) {
+	effort.SkipIfShort(t)
 	var s regexSite
 	s.add("shop/find a/s/(.*)", "rewrite-target: '/find?role=guest&q=$1'")
 	s.add("shop/both a/b/([^/]*)/(.*)", "rewrite-target: '/$1?$1+$2&'", "x-forwarded-prefix: /$2")
@@ -140,6 +144,7 @@ func TestIngressLibrary_RewritesKeepEscapes(t *testing.T) {
 }
 
 func TestIngressLibrary_RegexCannotBypassProtection(t *testing.T) {
+	effort.SkipIfShort(t)
 	var s regexSite
 	s.add("shop/root a/")
 	s.add("shop/admin a/admin", onlyOthers)
@@ -169,6 +174,7 @@ func TestIngressLibrary_RegexCannotBypassProtection(t *testing.T) {
 }
 
 func TestIngressLibrary_StringPrefixes(t *testing.T) {
+	effort.SkipIfShort(t)
 	var s regexSite
 	s.add("shop/app plain/app")
 	s.add("shop/slash plain/dir/")
@@ -191,6 +197,7 @@ func TestIngressLibrary_StringPrefixes(t *testing.T) {
 }
 
 func TestIngressLibrary_StringPrefixesOpenNoProtectedPath(t *testing.T) {
+	effort.SkipIfShort(t)
 	var s regexSite
 	s.add("shop/root below/", onlyOthers)
 	s.add("shop/admin beside/pub-admin", onlyOthers)

@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/endpoints"
 	"github.com/holdfast-project/holdfast/internal/endpoints/addresses"
 	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
@@ -32,6 +33,7 @@ func TestIngressLibrary_IndependentOfObjectOrder(t *testing.T) {
 
 // A Service that appears may have annotations that close its routes, so its endpoints must not arrive first.
 func TestService_MissingServiceIsNotStreamed(t *testing.T) {
+	effort.SkipIfShort(t)
 	template := loadStreamedLibrary(t)
 	objects := servingYAML(8000, "") + ingressYAML(2, "new", "new", "new.example", rootToWeb+"}")
 	out := mustRender(t, mustCompile(t, template), readObjects(t, []byte(objects), template), render.Options{})
@@ -43,6 +45,7 @@ func TestService_MissingServiceIsNotStreamed(t *testing.T) {
 }
 
 func TestService_StrictModeListsServers(t *testing.T) {
+	effort.SkipIfShort(t)
 	template := loadTemplate(t, ingressTemplate)
 	rendertest.SetIngressOption(t, template, `"namespaceLimits": {"shop": {"endpoints": 2}}`)
 	options := render.Options{Reserved: addresses.Reserved{netip.MustParseAddrPort("10.0.0.1:8405"): true}}
@@ -67,6 +70,7 @@ func TestService_StrictModeListsServers(t *testing.T) {
 
 // Every part of the Ingress library's output can be traced to exactly one object.
 func TestSuspects_TracesIngressLibraryOutput(t *testing.T) {
+	effort.SkipIfShort(t)
 	template := loadTemplate(t, ingressTemplate)
 	snapshot := ingressSnapshot(t, template)
 	r := mustCompile(t, template)

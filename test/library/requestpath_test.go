@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 func TestIngressLibrary_RefusesTraversalNULAndTrace(t *testing.T) {
@@ -29,6 +31,7 @@ func TestIngressLibrary_RefusesTraversalNULAndTrace(t *testing.T) {
 }
 
 func TestIngressLibrary_AnchoredLiteralIsGuardedLikePrefix(t *testing.T) {
+	effort.SkipIfShort(t)
 	var s regexSite
 	want := map[string]string{}
 	for at, location := range []string{`~ ^/metrics`, `~* ^/METRICS`, `~ ^\/metrics$`, `~ ^/metrics/?$`, `~ ^/metrics(/|$)`, `~ ^/metrics.*`} {
@@ -51,6 +54,7 @@ func TestIngressLibrary_AnchoredLiteralIsGuardedLikePrefix(t *testing.T) {
 }
 
 func TestIngressLibrary_DefaultBackendGetsCodeAndFormat(t *testing.T) {
+	effort.SkipIfShort(t)
 	echo := func(w http.ResponseWriter, r *http.Request) {
 		_, _ = fmt.Fprint(w, r.Header["X-Code"], r.Header["X-Format"])
 	}
@@ -74,6 +78,7 @@ func TestIngressLibrary_DefaultBackendGetsCodeAndFormat(t *testing.T) {
 // An authentication server may admit the load balancer's network, so a visitor who sends an invalid X-Forwarded-For
 // must not appear to have the load balancer's address.
 func TestIngressLibrary_AuthServerGetsOnlyVerifiedClient(t *testing.T) {
+	effort.SkipIfShort(t)
 	p := startAuthPod(t)
 	p.edit = replaceSetting(`"trustedProxies":[]`, `"trustedProxies":["127.0.0.1"]`)
 	login := startLogin(t, func(w http.ResponseWriter, r *http.Request) {

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // Ordinary paths skip normalization. No path may be routed or forwarded differently because of that.
@@ -71,6 +73,7 @@ func spoofableHeaders() []string {
 var uuidPattern = regexp.MustCompile(`^[0-9a-f-]{36}$`)
 
 func TestIngressLibrary_ForwardingHeaders(t *testing.T) {
+	effort.SkipIfShort(t)
 	objects := startApp(t, func(w http.ResponseWriter, r *http.Request) {
 		for name, values := range r.Header {
 			_, _ = fmt.Fprintf(w, "%s: %s\n", strings.ToLower(name), strings.Join(values, "|"))

@@ -13,6 +13,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 var (
@@ -73,6 +75,7 @@ func TestScanners_H2spec(t *testing.T) {
 }
 
 func TestScanners_Testssl(t *testing.T) {
+	effort.SkipIfShort(t)
 	address := startScanTarget(t, *testssl)
 	var findings []struct{ ID, Severity, Finding string }
 	report := scan(t, *testssl, "--jsonfile", "--quiet", "--color", "0", "--warnings", "off", "--nodns", "none", "-p", "-s", "-f", "-U", address)

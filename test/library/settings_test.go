@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned"
 	ingresslibrary "github.com/holdfast-project/holdfast/library/ingress"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
@@ -58,6 +59,7 @@ func TestSettings_ApplyToRequests(t *testing.T) {
 }
 
 func TestSettings_Threads(t *testing.T) {
+	effort.SkipIfShort(t)
 	p := startAuthPod(t)
 	for _, threads := range []string{"3", "1"} {
 		p.edit = withSettings(t, "limits: {threads: "+threads+"}")
@@ -75,6 +77,7 @@ func TestSettings_Threads(t *testing.T) {
 
 // The templates print these values without checking them.
 func TestSettings_SchemaSaysWhatToWrite(t *testing.T) {
+	effort.SkipIfShort(t)
 	server := fakeapi.New(fakeapi.Options{})
 	client := versioned.NewForConfigOrDie(server.Config(fakeapi.Admin)).HapticV1alpha1().HAProxyTemplateConfigs("edge")
 	for fields, want := range map[string]string{

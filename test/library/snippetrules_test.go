@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 func inServer(text string) string   { return fmt.Sprintf("server-snippet: %q", text) }
@@ -54,6 +56,7 @@ func TestIngressLibrary_SnippetRules(t *testing.T) {
 
 // Add what this test finds to TestIngressLibrary_SnippetRules. docs/reference/snippets.md lists the differences.
 func TestIngressLibrary_RealServersRunSnippetsAlike(t *testing.T) {
+	effort.SkipIfShort(t)
 	const hosts, maxFindings = 120, 10
 	if *realServersFor == 0 {
 		t.Skip("run make path-readings")
@@ -141,6 +144,7 @@ func TestIngressLibrary_RealServersRunSnippetsAlike(t *testing.T) {
 }
 
 func TestIngressLibrary_SnippetsKeepCanariesAndLocks(t *testing.T) {
+	effort.SkipIfShort(t)
 	snippet := hideSemicolons(inLocation("allow all; rewrite ^/a/old /new break; rewrite ^/a/go / redirect;"))
 	p := startAuthPod(t)
 	p.edit = withDefaults(t, "annotations: {"+fromOffice+"}, locked: [allowlist-source-range], exemptPaths: [/a]")
@@ -154,6 +158,7 @@ func TestIngressLibrary_SnippetsKeepCanariesAndLocks(t *testing.T) {
 }
 
 func TestIngressLibrary_IgnoredDirectivesAndLegacyRewrite(t *testing.T) {
+	effort.SkipIfShort(t)
 	var s regexSite
 	s.add("shop/a a/", inServer("server_tokens off; location /x { proxy_cache off; deny all; }"), inLocation("proxy_pass_header Server; proxy_cache_valid 200 1m;"))
 	s.add("shop/b b/app", "ssl-redirect: 'false', ingress.kubernetes.io/rewrite-target: /")
@@ -162,6 +167,7 @@ func TestIngressLibrary_IgnoredDirectivesAndLegacyRewrite(t *testing.T) {
 }
 
 func TestIngressLibrary_RewriteToURLRedirectsHostWithoutPaths(t *testing.T) {
+	effort.SkipIfShort(t)
 	var s regexSite
 	s.add("shop/own a/own")
 	for host, target := range map[string]string{"a": "https://new.test/", "b": "https://new.test$request_uri", "c": "https://$host/n/$1?k=v", "d": "/path"} {

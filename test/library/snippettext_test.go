@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 func TestIngressLibrary_SnippetsReturnText(t *testing.T) {
@@ -26,6 +28,7 @@ func TestIngressLibrary_SnippetsReturnText(t *testing.T) {
 }
 
 func TestIngressLibrary_SnippetTextIsLiteralAndFollowsAuthentication(t *testing.T) {
+	effort.SkipIfShort(t)
 	p := startAuthPod(t)
 	app := startApp(t, func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Cookie") == "" {
@@ -47,6 +50,7 @@ func TestIngressLibrary_SnippetTextIsLiteralAndFollowsAuthentication(t *testing.
 }
 
 func TestView_ListsSnippetText(t *testing.T) {
+	effort.SkipIfShort(t)
 	out := renderObjects(t, servingYAML(80, "")+hostOnlyYAML("a", inServer("return 200 text;")))
 	s := loadView(t, out).Entries(liveAfter(out, out))[0].Status
 	if len(s.Routes) != 1 || s.Routes[0].Action != "Respond" || s.Access != "Public" {

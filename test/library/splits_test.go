@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-project/holdfast/internal/routes/routing"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // versionYAML starts a Service that responds with its name and the path.
@@ -100,6 +101,7 @@ func TestIngressLibrary_Splits(t *testing.T) {
 }
 
 func TestIngressLibrary_CanaryWeightAndMetrics(t *testing.T) {
+	effort.SkipIfShort(t)
 	pod := newMeteredPod(t)
 	pod.startAgent()
 	main := ingressYAML(1, "shop", "app", "shop.example", rootToWeb+"}")
@@ -118,6 +120,7 @@ func TestIngressLibrary_CanaryWeightAndMetrics(t *testing.T) {
 }
 
 func TestIngressLibrary_RolloutFailsNoRequest(t *testing.T) {
+	effort.SkipIfShort(t)
 	p, deploy := startPodWithoutReloads(t)
 	main := ingressYAML(1, "shop", "app", "shop.example", rootToWeb+"}")
 	site := versionYAML(t, "web") + main
@@ -166,6 +169,7 @@ func TestIngressLibrary_RolloutFailsNoRequest(t *testing.T) {
 }
 
 func TestIngressLibrary_RoutingTableSeesCanaries(t *testing.T) {
+	effort.SkipIfShort(t)
 	table := func(objects string) *routing.Table { return routing.Of(renderObjects(t, objects).Output, nil) }
 	main := ingressYAML(1, "shop", "app", "shop.example", rootToWeb+"}")
 	site := versionYAML(t, "web") + main
@@ -186,6 +190,7 @@ func TestIngressLibrary_RoutingTableSeesCanaries(t *testing.T) {
 }
 
 func TestView_ShowsSplits(t *testing.T) {
+	effort.SkipIfShort(t)
 	main := accessYAML("app", "a.example", "/(a|b)", fromOffice+";default-backend: next")
 	open := accessYAML("open", "b.example", "/", unprotected)
 	site := versionYAML(t, "web") + versionYAML(t, "next") + main + open

@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
@@ -78,6 +79,7 @@ func TestIngressLibrary_UnusableDefaultCertificateAffectsOnlyItsUsers(t *testing
 }
 
 func TestIngressLibrary_HostWithoutCertificateGetsFallback(t *testing.T) {
+	effort.SkipIfShort(t)
 	const fallbackName = "fallback.holdfast.invalid"
 	secretFor := func(namespace, name, host string) *unstructured.Unstructured {
 		certificate, key := rendertest.KeyPair(t, host)
@@ -115,6 +117,7 @@ func TestIngressLibrary_HostWithoutCertificateGetsFallback(t *testing.T) {
 
 // Regression test for kubernetes/ingress-nginx #2972.
 func TestIngressLibrary_RedirectsWithoutUsableCertificate(t *testing.T) {
+	effort.SkipIfShort(t)
 	certificate, key := rendertest.KeyPair(t, "omitted.example", "invalid.example")
 	_, otherKey := rendertest.KeyPair(t, "invalid.example")
 	p := startWithOmitted(t, `"hostlessNamespaces":["edge"]`,
@@ -138,6 +141,7 @@ func TestIngressLibrary_RedirectsWithoutUsableCertificate(t *testing.T) {
 }
 
 func TestIngressLibrary_ServesOnlyRoutedACMEChallengesOverHTTP(t *testing.T) {
+	effort.SkipIfShort(t)
 	const dir = "/.well-known/acme-challenge/"
 	site := func(name, path, pathType string) string {
 		solver := strings.NewReplacer("name: web", "name: solver", "Prefix", pathType).Replace(pathToWeb(path))
@@ -174,6 +178,7 @@ func TestIngressLibrary_ServesOnlyRoutedACMEChallengesOverHTTP(t *testing.T) {
 // A solver's route usually arrives without a reload. prefix.map is read with two match methods,
 // and the runtime API must update both.
 func TestIngressLibrary_ACMERouteAddedAtRuntime(t *testing.T) {
+	effort.SkipIfShort(t)
 	const path = "/.well-known/acme-challenge/token"
 	out := renderObjects(t, tlsIngressYAML("a", "a.example", "tls"))
 	socket := filepath.Join(t.TempDir(), "s")
@@ -198,6 +203,7 @@ func TestIngressLibrary_ACMERouteAddedAtRuntime(t *testing.T) {
 // The requests for an omitted Service or Ingress must not reach a less specific route or another
 // namespace's wildcard.
 func TestIngressLibrary_OmittedObjectsDoNotFallThrough(t *testing.T) {
+	effort.SkipIfShort(t)
 	p := startWithOmitted(t, `"defaultCertificate":{}`,
 		ingressYAML(1, "a", "site", "a.example", rootToWeb+"}")+
 			ingressYAML(1, "a", "guard", "a.example", strings.Replace(pathToWeb("/admin"), "name: web", "name: omitted", 1)+"}")+

@@ -24,6 +24,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/freeport"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
@@ -78,6 +79,7 @@ func TestIngressLibrary_ServesCertificateOfHostOwner(t *testing.T) {
 
 // Regression test for kgateway-dev/kgateway #1151.
 func TestIngressLibrary_OtherIngressesCannotDisableHTTPSRedirect(t *testing.T) {
+	effort.SkipIfShort(t)
 	certificate, key := rendertest.KeyPair(t, "good.example")
 	out := renderObjects(t, ingressYAML(2, "a", "one", "good.example", rootToWeb+", tls: [{hosts: [good.example], secretName: tls}]}")+
 		ingressYAML(3, "b", "two", "good.example", rootToWeb+", tls: [{hosts: [good.example], secretName: absent}]}")+
@@ -94,6 +96,7 @@ func pathToWeb(path string) string {
 
 // Regression test for haproxytech/kubernetes-ingress #811 and kubernetes/ingress-nginx #8473.
 func TestIngressLibrary_RequestsStayInOwnerNamespace(t *testing.T) {
+	effort.SkipIfShort(t)
 	fallback := ", defaultBackend: {service: {name: fallback, port: {number: 80}}}}"
 	p := startIngress(t, renderObjects(t, ingressYAML(1, "a", "landing", "a.example", pathToWeb("/app")+fallback)+
 		ingressYAML(2, "b", "bank", "bank.example", pathToWeb("/api")+fallback)+
@@ -113,6 +116,7 @@ func TestIngressLibrary_RequestsStayInOwnerNamespace(t *testing.T) {
 // An alternative spelling of a path must not bypass the backend that guards the path. The
 // application still receives the path as the client sent it.
 func TestIngressLibrary_RoutesOnNormalizedPath(t *testing.T) {
+	effort.SkipIfShort(t)
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, r.RequestURI) }))
 	defer server.Close()
 	objects := servingYAML(portOf(t, server), "{addresses: [127.0.0.1]}") + ingressYAML(2, "shop", "guard", "shop.example", strings.Replace(pathToWeb("/admin"), "name: web", "name: guard", 1)+"}")
@@ -133,6 +137,7 @@ func TestIngressLibrary_RoutesOnNormalizedPath(t *testing.T) {
 
 // Backends that use TLS can have slow handshakes, and need HTTP/2 for gRPC.
 func TestIngressLibrary_TLSBackends(t *testing.T) {
+	effort.SkipIfShort(t)
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, r.Proto) }))
 	server.EnableHTTP2 = true
 	server.TLS = &tls.Config{GetConfigForClient: func(hello *tls.ClientHelloInfo) (*tls.Config, error) {
@@ -152,6 +157,7 @@ func TestIngressLibrary_TLSBackends(t *testing.T) {
 }
 
 func TestIngressLibrary_EndpointChangesNeedNoReloadWithAnyProtocol(t *testing.T) {
+	effort.SkipIfShort(t)
 	for _, protocol := range []string{"HTTP", "HTTPS", "GRPC", "GRPCS"} {
 		render := func(address string) *checkpoint.Output {
 			return renderObjects(t, servingYAML(8000, "{addresses: ["+address+"]}")+annotatedYAML("/app", "backend-protocol: "+protocol)).Output
@@ -169,6 +175,7 @@ func TestIngressLibrary_EndpointChangesNeedNoReloadWithAnyProtocol(t *testing.T)
 // endpoints, and two spellings of one IPv6 address. See kubernetes/ingress-nginx #984,
 // haproxytech/kubernetes-ingress #737 and kubernetes/kubernetes #101935.
 func TestIngressLibrary_EndpointEdgeCases(t *testing.T) {
+	effort.SkipIfShort(t)
 	objects := rendertest.ReadFile(t, "testdata/ingress/endpoints.yaml")
 	out := renderObjects(t, string(objects))
 	rendertest.CheckWithHAProxy(t, out.Output)
@@ -191,6 +198,7 @@ func TestIngressLibrary_EndpointEdgeCases(t *testing.T) {
 
 // Regression test for projectcontour/contour #6334.
 func TestIngressLibrary_NonCanonicalHostsAndPaths(t *testing.T) {
+	effort.SkipIfShort(t)
 	path := func(day int, path, service string) string {
 		return ingressYAML(day, "shop", service, "Shop.example", fmt.Sprintf(
 			", http: {paths: [{path: %q, pathType: ImplementationSpecific, backend: {service: {name: %s, port: {number: 80}}}}]}}]}", path, service))
@@ -225,6 +233,7 @@ func portOf(t *testing.T, server *httptest.Server) int {
 // After a reload, hard-stop-after closes the WebSockets of the old worker.
 // Regression test for jcmoraisjr/haproxy-ingress #865.
 func TestIngressLibrary_OldWorkerOutlastsIdleTunnels(t *testing.T) {
+	effort.SkipIfShort(t)
 	out := renderObjects(t, "")
 	limits := map[string]time.Duration{}
 	for _, found := range regexp.MustCompile(`(?m)^ *(hard-stop-after|timeout tunnel) (\S+)$`).FindAllStringSubmatch(string(out.Configuration), -1) {
@@ -241,6 +250,7 @@ func TestIngressLibrary_OldWorkerOutlastsIdleTunnels(t *testing.T) {
 
 // Regression test for kubernetes/kubernetes #87484.
 func TestIngressLibrary_ListensOnAllAddresses(t *testing.T) {
+	effort.SkipIfShort(t)
 	out := renderObjects(t, ingressYAML(1, "shop", "shop", "shop.example", rootToWeb+"}"))
 	for _, address := range []string{"127.0.0.1", "::1"} {
 		response, err := http.Get("http://" + startOnTCP(t, out.Output, string(out.Configuration), address)) //nolint:noctx // local test server
@@ -267,6 +277,7 @@ func onPort(configuration string, port int) string {
 // If an endpoint is the proxy itself, a single looping request could use up all of its
 // connections.
 func TestIngressLibrary_BreaksRequestLoops(t *testing.T) {
+	effort.SkipIfShort(t)
 	port := freeport.Reserve(t)
 	out := renderObjects(t, servingYAML(port, "{addresses: [127.0.0.1]}"))
 	startProxy(t, out.Output, onPort(string(out.Configuration), port))
@@ -286,6 +297,7 @@ func startSmallProxy(t *testing.T, objects string) ingressProxy {
 }
 
 func TestIngressLibrary_IdleClientsDoNotExhaustConnections(t *testing.T) {
+	effort.SkipIfShort(t)
 	p := startSmallProxy(t, "")
 	for client := range 60 {
 		connection := dial(t, p.web)
@@ -299,6 +311,7 @@ func TestIngressLibrary_IdleClientsDoNotExhaustConnections(t *testing.T) {
 }
 
 func TestIngressLibrary_HangingBackendDoesNotExhaustConnections(t *testing.T) {
+	effort.SkipIfShort(t)
 	hanging, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -317,6 +330,7 @@ func TestIngressLibrary_HangingBackendDoesNotExhaustConnections(t *testing.T) {
 
 // With HTTP/2, a single client connection can carry a hundred concurrent requests.
 func TestIngressLibrary_HTTP2StreamsDoNotExhaustConnections(t *testing.T) {
+	effort.SkipIfShort(t)
 	hanging, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -363,6 +377,7 @@ func TestIngressLibrary_HTTP2StreamsDoNotExhaustConnections(t *testing.T) {
 }
 
 func TestIngressLibrary_ReservesConnectionsForProbes(t *testing.T) {
+	effort.SkipIfShort(t)
 	out := renderObjects(t, "")
 	configuration := strings.NewReplacer("maxconn 5000", "maxconn 12", "maxconn 4790", "maxconn 10").Replace(string(out.Configuration))
 	p := startProxy(t, out.Output, configuration)
@@ -380,6 +395,7 @@ func TestIngressLibrary_ReservesConnectionsForProbes(t *testing.T) {
 }
 
 func TestIngressLibrary_TLSForUnlistedHosts(t *testing.T) {
+	effort.SkipIfShort(t)
 	certificate, key := rendertest.KeyPair(t, "listed.example", "covered.example", "foreign.example", "all.example")
 	objects := ingressYAML(1, "other", "owner", "foreign.example", rootToWeb+"}") + ingressYAML(1, "shop", "all", "all.example", rootToWeb+", tls: [{secretName: tls}]}")
 	for _, name := range []string{"covered", "uncovered", "foreign"} {

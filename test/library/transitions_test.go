@@ -115,6 +115,7 @@ func TestIngressLibrary_EditsHaveNoIntermediateState(t *testing.T) {
 }
 
 func TestIngressLibrary_RoutineChangesKeepTheWorker(t *testing.T) {
+	effort.SkipIfShort(t)
 	// Adding a server waits for all threads, which takes long on an overloaded machine.
 	p, deploy := startPodWithoutReloads(t, "hard-stop-after", "nbthread 1\n    hard-stop-after")
 	p.options = `,"externalNames":{"namespaces":["shop"]}`

@@ -24,6 +24,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/freeport"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
@@ -88,6 +89,7 @@ func TestView_DescribesIngresses(t *testing.T) {
 }
 
 func TestView_ExplainsSatisfyAny(t *testing.T) {
+	effort.SkipIfShort(t)
 	for annotations, want := range map[string]bool{
 		byLogin + ";satisfy: any;" + fromOffice: true,
 		byLogin + ";satisfy: any":               false,
@@ -115,6 +117,7 @@ func viewOf(t *testing.T, edit func(*v1alpha1.HAProxyTemplateConfig), ingresses 
 }
 
 func TestView_RedirectsCountOnlyWithoutService(t *testing.T) {
+	effort.SkipIfShort(t)
 	for annotations, want := range map[string]views.Access{
 		byLogin + ";app-root: /app":                          views.AccessAuthenticated,
 		byLogin + ";app-root: /app;" + useRegex:              views.AccessAuthenticated,
@@ -130,6 +133,7 @@ func TestView_RedirectsCountOnlyWithoutService(t *testing.T) {
 }
 
 func TestView_ForgeableAddressesDoNotRestrict(t *testing.T) {
+	effort.SkipIfShort(t)
 	for _, tc := range []struct{ proxies, annotations, want string }{
 		{`"0.0.0.0/0"`, fromOffice, "Public []"},
 		{`"::/0"`, fromOffice, "Public []"},
@@ -150,6 +154,7 @@ func TestView_ForgeableAddressesDoNotRestrict(t *testing.T) {
 }
 
 func TestView_NotesProxyProtocol(t *testing.T) {
+	effort.SkipIfShort(t)
 	s := viewOf(t, replaceSetting(`"proxyProtocol":false`, `"proxyProtocol":true`), accessYAML("a", "a.example", "/", fromOffice))
 	if r := s.Fleets[0].Routes[0]; r.Access != views.AccessRestricted || !strings.Contains(r.AccessNote, "PROXY protocol") {
 		t.Errorf("got %+v, want a restricted route with a note", r)
@@ -157,6 +162,7 @@ func TestView_NotesProxyProtocol(t *testing.T) {
 }
 
 func TestView_NamesEachCause(t *testing.T) {
+	effort.SkipIfShort(t)
 	site := func(annotations string) string { return accessYAML("a", "a.example", "/", annotations) }
 	for _, tc := range []struct {
 		name, ingress string
@@ -179,6 +185,7 @@ func TestView_NamesEachCause(t *testing.T) {
 }
 
 func TestView_UnknownAccess(t *testing.T) {
+	effort.SkipIfShort(t)
 	other := servingYAML(80, "") + accessYAML("b", "b.example", "/", fromOffice)
 	objects := other + accessYAML("a", "a.example", "/", fromOffice)
 	first := renderObjects(t, objects)
@@ -209,6 +216,7 @@ func TestView_UnknownAccess(t *testing.T) {
 }
 
 func TestView_OutcomesNeedNoReloadCheckOrRecord(t *testing.T) {
+	effort.SkipIfShort(t)
 	objects := servingYAML(80, "") + accessYAML("a", "a.example", "/", unprotected+";no-such-thing: one")
 	before := renderObjects(t, objects)
 	after := renderObjects(t, strings.Replace(objects, ": one", ": two", 1))
@@ -223,6 +231,7 @@ func TestView_OutcomesNeedNoReloadCheckOrRecord(t *testing.T) {
 // Each round edits or holds a quarter of the Ingresses. The view is compared with anonymous requests while the pod lags,
 // while a blocked fleet has only an earlier checkpoint, and once all agree.
 func TestView_AgreesWithRequests(t *testing.T) {
+	effort.SkipIfShort(t)
 	const domains, rounds, verify = 8, 6, "auth-tls-secret: shop/ca"
 	protections := append(slices.Clone(accessProtections), verify, verify+";auth-tls-verify-client: optional")
 	random := rand.New(rand.NewPCG(3, 4))

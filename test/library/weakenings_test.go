@@ -145,6 +145,7 @@ func TestWeakenings_RoutineWorkHasNone(t *testing.T) {
 }
 
 func TestWeakenings_OpeningsCannotHide(t *testing.T) {
+	effort.SkipIfShort(t)
 	const both, directory = byPassword + ";" + fromOffice, "/.well-known/acme-challenge/"
 	app := func(annotations string) string { return accessYAML("app", "app.example", "/", annotations) }
 	moved := func(annotations string) string { return accessYAML("app", "new.example", "/", annotations) }

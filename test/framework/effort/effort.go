@@ -7,6 +7,14 @@ import (
 	"testing"
 )
 
+// SkipIfShort skips a slow test with -short.
+func SkipIfShort(t testing.TB) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("skipping a slow test with -short")
+	}
+}
+
 // Choose returns short with -short, and otherwise full.
 func Choose[T any](full, short T) T {
 	if testing.Short() {

@@ -19,6 +19,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/client"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/freeport"
 )
 
@@ -155,6 +156,7 @@ func TestCanary_RestoresPreviousOutputIfProbeFails(t *testing.T) {
 }
 
 func TestCanary_CommitsIfNoProbeRegresses(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newCanaryPod(t)
 	for _, body := range []string{"all probes pass", "one probe already fails"} {
@@ -169,6 +171,7 @@ func TestCanary_CommitsIfNoProbeRegresses(t *testing.T) {
 }
 
 func TestCanary_RejectsProbeOfAgent(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newCanaryPod(t)
 	before := p.state(true)
@@ -182,6 +185,7 @@ func TestCanary_RejectsProbeOfAgent(t *testing.T) {
 }
 
 func TestCanary_RestoresScheduledOutput(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newCanaryPod(t)
 	request := p.request(p.site("scheduled"))
@@ -198,6 +202,7 @@ func TestCanary_RestoresScheduledOutput(t *testing.T) {
 
 // The previous worker keeps the dropped port open during its grace period.
 func TestCanary_WaitsForPreviousWorkerToCloseListeners(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newCanaryPod(t)
 	p.mustLoad(p.site("before", "global\n", "global\n    grace 1s\n"))
@@ -207,6 +212,7 @@ func TestCanary_WaitsForPreviousWorkerToCloseListeners(t *testing.T) {
 }
 
 func TestAwaitHandover_DoesNotWaitForConnections(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newCanaryPod(t)
 	o, arrived, _ := p.heldSite()
@@ -225,6 +231,7 @@ func TestAwaitHandover_DoesNotWaitForConnections(t *testing.T) {
 }
 
 func TestAwaitHandover_FailsWhilePreviousWorkerHangs(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newCanaryPod(t)
 	previous := p.mustLoad(p.site("before", "global\n", "global\n    grace 1h\n")).HAProxy.WorkerPID
@@ -238,6 +245,7 @@ func TestAwaitHandover_FailsWhilePreviousWorkerHangs(t *testing.T) {
 
 // Without a worker, every probe would fail before the apply and be ignored.
 func TestCanary_DoesNotStartWithoutWorker(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newCanaryPod(t)
 	before := p.state(true)
@@ -252,6 +260,7 @@ func TestCanary_DoesNotStartWithoutWorker(t *testing.T) {
 }
 
 func TestCanary_FinishesAfterClientDisconnects(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newCanaryPod(t)
 	before := p.state(true)
@@ -275,6 +284,7 @@ func TestCanary_FinishesAfterClientDisconnects(t *testing.T) {
 
 // An ordinary apply that is interrupted after its reload is adopted at the next start.
 func TestCanary_IsNotAdoptedAfterCrashDuringProbes(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newCanaryPod(t)
 	before := p.state(true)
@@ -298,6 +308,7 @@ func TestCanary_IsNotAdoptedAfterCrashDuringProbes(t *testing.T) {
 // An agent process is killed at later and later disk writes of a failing canary, until HAProxy has
 // loaded the output.
 func TestCanary_RestoresPreviousSetAfterAgentIsKilled(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newCanaryPod(t)
 	before := p.state(true)

@@ -108,6 +108,7 @@ func TestVerify_ReportsManualChanges(t *testing.T) {
 
 // Certificates are queried in batches. Drift in the last batch must be found too.
 func TestVerify_ComparesAllCertificateBatches(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	o := p.richOutput("many").edit(t, api.ConfigPath, "ssl crt x.pem", "ssl crt x.pem crt certs")
@@ -127,6 +128,7 @@ func TestVerify_ComparesAllCertificateBatches(t *testing.T) {
 
 // A map larger than haproxy.MaxResponseBytes must be compared completely.
 func TestVerify_ComparesLargeMap(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	rows := strings.Builder{}

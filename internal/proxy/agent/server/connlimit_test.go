@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // floodConns exceeds the connection limit of every agent listener.
@@ -48,6 +49,7 @@ func TestHealthPort_IdleConnectionsDoNotBlockProbes(t *testing.T) {
 // Unauthenticated connections must neither evict a controller's connection nor prevent a new
 // leader from connecting.
 func TestAPIPort_AnonymousConnectionsDoNotBlockController(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	certificate, err := tls.LoadX509KeyPair(filepath.Join(p.dir, "controller-tls", "tls.crt"), filepath.Join(p.dir, "controller-tls", "tls.key"))

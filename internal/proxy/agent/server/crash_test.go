@@ -119,6 +119,7 @@ func (p *pod) checkNoLeftovers(what string) {
 
 // A single failed disk write must leave the pod consistent, and the next apply must work.
 func TestApply_SurvivesEveryFailedWrite(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	p.mustLoad(p.output("before"))
@@ -153,6 +154,7 @@ func TestApply_SurvivesEveryFailedWrite(t *testing.T) {
 
 // An in-place update fails halfway, and a disk write then prevents the reload that should follow.
 func TestInPlace_FailedFallbackRestoresWorker(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	start := p.richOutput("start")
@@ -182,6 +184,7 @@ func TestInPlace_FailedFallbackRestoresWorker(t *testing.T) {
 
 // The init container can be killed at any step and must succeed when it runs again.
 func TestInitialize_SurvivesCrashAtEveryStep(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	for step := int64(1); ; step++ {
 		l, err := filestore.NewLayout(filepath.Join(t.TempDir(), "d"))

@@ -16,6 +16,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeapi"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 const sniList = "files/certificates.txt"
@@ -178,6 +179,7 @@ func (p *pod) checkAlwaysServed(name string, change func()) {
 // Without a default certificate, the first line is an ordinary host's and changes like any other. A
 // host that moves between lines must have a certificate at all times.
 func TestInPlace_CRTListRandomSequence(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	reference := newPod(t)
@@ -205,6 +207,7 @@ func TestInPlace_CRTListRandomSequence(t *testing.T) {
 }
 
 func TestInPlace_CRTListFallsBackToReload(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	start := p.sniOutput("", "a a.example", "b b.example")
@@ -241,6 +244,7 @@ func TestInPlace_CRTListFallsBackToReload(t *testing.T) {
 
 // If HAProxy accepts one new certificate and rejects another, clients must see neither afterwards.
 func TestInPlace_RejectedCertificateRestoresPreviousSet(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	start := p.sniOutput("strict-sni", "a a.example")
@@ -256,6 +260,7 @@ func TestInPlace_RejectedCertificateRestoresPreviousSet(t *testing.T) {
 }
 
 func TestVerify_ReportsManualCRTListChanges(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	o := p.sniOutput("", "a a.example", "b b.example")
@@ -270,6 +275,7 @@ func TestVerify_ReportsManualCRTListChanges(t *testing.T) {
 
 // While a reload is scheduled, a new host's map rows must wait for it like the host's certificate.
 func TestScheduledReload_DoesNotRouteHostBeforeItsCertificate(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t, func(p *pod) { p.reloadInterval = api.MaxReloadInterval })
 	p.mustLoad(mapOutput(t, p, "", "old"))

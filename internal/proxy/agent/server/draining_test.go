@@ -18,6 +18,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeapi"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/test/framework/echo"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 func startEchoApp(t *testing.T, name string) protocolApp {
@@ -131,6 +132,7 @@ func TestDraining_ServerOutlivesItsRemoval(t *testing.T) {
 }
 
 func TestDraining_BackendOutlivesItsRemoval(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	app := startEchoApp(t, "app")
@@ -166,6 +168,7 @@ func TestDraining_BackendOutlivesItsRemoval(t *testing.T) {
 }
 
 func TestDraining_ClosesOldestServerAtLimit(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	p.locked(func(a *agent) { a.maxDraining = 1 })
@@ -186,6 +189,7 @@ func TestDraining_ClosesOldestServerAtLimit(t *testing.T) {
 
 // The request has read its route, and needs the route's backend only after its body has arrived.
 func TestInPlace_WaitsForRequestsThatAreBeingRouted(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	app := startEchoApp(t, "app")
@@ -222,6 +226,7 @@ func TestInPlace_WaitsForRequestsThatAreBeingRouted(t *testing.T) {
 }
 
 func TestInPlace_ChangesUnusedMap(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	p.mustLoad(p.output("x").with("a.map", "k v\n"))

@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/client"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeapi"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // checkDrift runs a drift check that calls between after each step, with the number of steps so far.
@@ -68,6 +69,7 @@ func TestDriftCheck_FindsEveryKindOfDrift(t *testing.T) {
 
 // Applies between the steps must neither fail a step nor make the check start again.
 func TestDriftCheck_LetsAppliesPass(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	o, lines := p.manyHostsOutput(8)
@@ -107,6 +109,7 @@ func TestDriftCheck_LetsAppliesPass(t *testing.T) {
 }
 
 func TestDriftCheck_ReliesOnlyOnRecentVerification(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	o, _ := p.manyHostsOutput(1)
@@ -131,6 +134,7 @@ func TestDriftCheck_ReliesOnlyOnRecentVerification(t *testing.T) {
 }
 
 func TestSpreadOver(t *testing.T) {
+	effort.SkipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
 		hurry := make(chan struct{})

@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/endpoints"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // unreachableAddress returns an address that drops connection attempts, because its listener's queue is full.
@@ -75,6 +76,7 @@ func TestEndpoints_UnreachablePodIsAvoided(t *testing.T) {
 
 // A stopping worker closes its socket, but still serves a request on each idle connection.
 func TestEndpoints_ReachStoppingWorker(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p, sender, _ := newStreamedPod(t)
 	conn, err := net.Dial("tcp", p.frontend())

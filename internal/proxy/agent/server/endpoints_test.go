@@ -20,6 +20,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/endpointfiles"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 func TestEndpoints_ChangeOutsideTheOutput(t *testing.T) {
@@ -54,6 +55,7 @@ func TestEndpoints_ChangeOutsideTheOutput(t *testing.T) {
 }
 
 func TestEndpoints_RestartsWithoutSender(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p, sender, o := newStreamedPod(t)
 	p.suspendRefills()
@@ -75,6 +77,7 @@ func TestEndpoints_RestartsWithoutSender(t *testing.T) {
 }
 
 func TestEndpoints_LostStateKeepsServers(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p, _, o := newStreamedPod(t)
 	p.stop()
@@ -87,6 +90,7 @@ func TestEndpoints_LostStateKeepsServers(t *testing.T) {
 }
 
 func TestEndpoints_BootstrapPodWaitsForKnowledge(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	o := p.routedOutput("b", streamedBackend("b", "shop"), streamedBackend("c", "unknown"))
@@ -107,6 +111,7 @@ func TestEndpoints_BootstrapPodWaitsForKnowledge(t *testing.T) {
 }
 
 func TestEndpoints_InPlaceUpdatesFailNoRequest(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p, sender, _ := newStreamedPod(t)
 	two, three, four := startApp(t, "two"), startApp(t, "three"), startApp(t, "four")
@@ -156,6 +161,7 @@ func TestEndpoints_InPlaceUpdatesFailNoRequest(t *testing.T) {
 
 // Sets with the same configuration share its file, and reuse each other's directories.
 func TestEndpoints_UnchangedConfigurationStaysVerifiable(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p, sender, o := newStreamedPod(t)
 	for i := range 8 {
@@ -173,6 +179,7 @@ func TestEndpoints_UnchangedConfigurationStaysVerifiable(t *testing.T) {
 }
 
 func TestEndpoints_ScheduledReload(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p, sender, _ := newStreamedPod(t)
 	request := p.request(p.routedOutput("b", streamedBackend("b", "blog")))
@@ -188,6 +195,7 @@ func TestEndpoints_ScheduledReload(t *testing.T) {
 }
 
 func TestEndpoints_RestoreHasNewestServers(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p, sender, o := newStreamedPod(t)
 	two := readyAt(startApp(t, "two"))
@@ -212,6 +220,7 @@ func TestEndpoints_RestoreHasNewestServers(t *testing.T) {
 }
 
 func TestEndpoints_RemovedServerDrains(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p, sender, _ := newStreamedPod(t)
 	var hold, holding atomic.Bool
@@ -252,6 +261,7 @@ func TestEndpoints_RemovedServerDrains(t *testing.T) {
 }
 
 func TestEndpoints_TerminatingPodKeepsItsSessions(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p, sender, o := newStreamedPod(t)
 	o = o.edit(t, api.ConfigPath, "frontend ", "    cookie pod insert indirect dynamic\n    dynamic-cookie-key k\nfrontend ")
@@ -285,6 +295,7 @@ func TestEndpoints_TerminatingPodKeepsItsSessions(t *testing.T) {
 }
 
 func TestEndpoints_RulesSeeThatNoPodIsReady(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p, sender, o := newStreamedPod(t)
 	const rule = "http-request return status 200 content-type text/plain string other if { str(b/" + endpoints.NoneReadyServer + "),srv_is_up -m bool }"
@@ -304,6 +315,7 @@ func TestEndpoints_RulesSeeThatNoPodIsReady(t *testing.T) {
 }
 
 func TestEndpoints_DriftIsCorrectedAndReported(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p, _, _ := newStreamedPod(t)
 	server := "b/" + p.serversOf("b")[0].Name
@@ -326,6 +338,7 @@ func TestEndpoints_DriftIsCorrectedAndReported(t *testing.T) {
 }
 
 func TestEndpoints_ModifiedFilesDisownThePod(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	tests := []struct {
 		name, path, from, to string
@@ -364,6 +377,7 @@ func TestEndpoints_ModifiedFilesDisownThePod(t *testing.T) {
 }
 
 func TestEndpoints_NamespaceLimitCountsEachBackend(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	sender := p.connectSender(answers{"large": readyAt(unusedAddresses(0, 2)...), "small": readyAt(unusedAddresses(500, 2)...)})
@@ -386,6 +400,7 @@ func TestEndpoints_NamespaceLimitCountsEachBackend(t *testing.T) {
 
 // HAProxy cannot add a server at runtime if the profile has a static balancing algorithm.
 func TestEndpoints_RejectedServersCauseReload(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p, sender, o := newStreamedPod(t)
 	o = o.edit(t, api.ConfigPath, "roundrobin", "static-rr")
@@ -403,6 +418,7 @@ func TestEndpoints_RejectedServersCauseReload(t *testing.T) {
 }
 
 func TestEndpoints_StreamNeedsControllerAndPod(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	if _, err := p.client.Stream(t.Context(), client.Target{PodUID: "another", Address: p.agentAddr}); err == nil {
@@ -424,6 +440,7 @@ func TestEndpoints_StreamNeedsControllerAndPod(t *testing.T) {
 }
 
 func TestEndpoints_RepairOfUnreadableConfigurationKeepsServers(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p, _, o := newStreamedPod(t)
 	p.stop()
@@ -437,6 +454,7 @@ func TestEndpoints_RepairOfUnreadableConfigurationKeepsServers(t *testing.T) {
 }
 
 func TestEndpoints_ReplacedServersDoNotAccumulate(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	const size = 600
 	p, sender, _ := newStreamedPod(t)

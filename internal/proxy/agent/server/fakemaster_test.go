@@ -15,6 +15,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // runWithFakeMaster runs an agent until ctx ends. It returns the master's socket and the result of Run.
@@ -65,6 +66,7 @@ func TestRun_WaitsForUnfinishedCLIResponse(t *testing.T) {
 }
 
 func TestOldWorkers_FailedObservationDefersReload(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	dir, err := os.MkdirTemp("", "hf") // short enough for Unix sockets
 	must(t, err)
@@ -86,6 +88,7 @@ func TestOldWorkers_FailedObservationDefersReload(t *testing.T) {
 }
 
 func TestRun_RejectsOldHAProxy(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), waitLimit)
 	defer cancel()

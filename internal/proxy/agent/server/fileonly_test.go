@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // Files that workers do not load are replaced without a reload, and the result survives restarts
@@ -53,6 +54,7 @@ func TestFileOnly_ReplacesFilesWithoutReload(t *testing.T) {
 
 // Like a reload, a file-only update is atomic at whichever step the agent crashes.
 func TestFileOnly_SurvivesCrashAtEveryWrite(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	p.mustLoad(p.output("one").with("notes.txt", "0"))

@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/client"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // mount mounts a file system until the test ends. It skips the test without the permission to
@@ -125,6 +126,7 @@ func fillDisk(t *testing.T, path string, room int) {
 
 // On a read-only file system, applies fail but state requests still work.
 func TestApply_ReadOnlyFileSystem(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPodOnTmpfs(t, 1<<20)
 	p.mustLoad(p.output("one"))
@@ -148,6 +150,7 @@ func TestApply_ReadOnlyFileSystem(t *testing.T) {
 
 // The sets can be on a different device from the symlinks that point to them.
 func TestApply_SetsOnAnotherDevice(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newStoppedPodWith(t, func(shared string) {
 		must(t, os.Mkdir(filepath.Join(shared, "sets"), 0o700))
@@ -167,6 +170,7 @@ func TestApply_SetsOnAnotherDevice(t *testing.T) {
 // A bind-mounted file cannot be removed or replaced. A slot that contains one is skipped. If the
 // journal is bind-mounted, every apply fails without a partial change.
 func TestApply_BindMountedFile(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	p.mustLoad(p.output("one"))
@@ -200,6 +204,7 @@ func TestApply_BindMountedFile(t *testing.T) {
 // Replacing a slot or its files directory with a symlink must not make the agent write or delete
 // anything outside its directory.
 func TestApply_DoesNotFollowSymlinksInSlots(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	p.mustLoad(p.output("one"))
@@ -243,6 +248,7 @@ func TestApply_DoesNotFollowSymlinksInSlots(t *testing.T) {
 
 // HAProxy keeps serving on a full disk, so the agent must be able to start too.
 func TestRestart_OnFullDisk(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPodOnTmpfs(t, 1<<20)
 	p.mustLoad(p.output("one"))

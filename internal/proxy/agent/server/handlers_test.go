@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // Invalid headers, query parameters and epoch announcements must be rejected without changing the
@@ -87,6 +88,7 @@ func (s *slowReader) Read(b []byte) (int, error) {
 
 // A slow client may occupy an upload slot only until the upload timeout.
 func TestUpload_TimesOut(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	p.uploadTimeout = 100 * time.Millisecond
@@ -104,6 +106,7 @@ func TestUpload_TimesOut(t *testing.T) {
 
 // If the stored plan is corrupt, the pod stays configured and reports that it has no stored plan.
 func TestRestart_ReportsCorruptPlan(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	loaded := p.mustLoad(p.output("one"))

@@ -17,6 +17,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeapi"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // workCounter counts an agent's disk steps and its commands to the worker socket.
@@ -159,6 +160,7 @@ func TestInPlace_DoesNoWorkForUnchangedFiles(t *testing.T) {
 // An in-place update does not read unchanged files, so it misses a modification. The next verified
 // read must find it, and the repair must not take the modified file from any slot.
 func TestVerify_FindsModificationThatUpdateSkipped(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	o, _ := p.manyHostsOutput(2)
@@ -183,6 +185,7 @@ func TestVerify_FindsModificationThatUpdateSkipped(t *testing.T) {
 
 // An apply that finds a modified file must not take that file from a reused slot.
 func TestFileOnly_DoesNotReuseModifiedFile(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	o, _ := p.manyHostsOutput(2)
@@ -199,6 +202,7 @@ func TestFileOnly_DoesNotReuseModifiedFile(t *testing.T) {
 // A reload must not load a modified or foreign file from a reused slot, and a slot must not keep
 // the key of a certificate that no verified set has.
 func TestReload_VerifiesReusedSlot(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	o, lines := p.manyHostsOutput(3)
@@ -235,6 +239,7 @@ func TestReload_VerifiesReusedSlot(t *testing.T) {
 // In a large configuration, an update compares only the backends that its text or its operations
 // change. The next verified read compares the others.
 func TestInPlace_ComparesChangedBackends(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	start, _ := p.manyHostsOutput(1)
@@ -274,6 +279,7 @@ func TestInPlace_ComparesChangedBackends(t *testing.T) {
 }
 
 func TestInPlace_FirstUpdatesLinkNoFiles(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	o, _ := p.manyHostsOutput(2 * filestore.MaxLinksPerUpdate)

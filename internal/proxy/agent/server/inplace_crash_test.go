@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/runtimeapi"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // A worker that starts after an in-place update loads the updated files. The agent must not
@@ -58,6 +59,7 @@ func TestInPlace_WorkerRestart(t *testing.T) {
 // The agent is killed at each step of an in-place update. After a restart, the update must be
 // either complete or undone, with a partially updated worker reloaded.
 func TestInPlace_SurvivesKillAtEveryStep(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	current := p.richOutput("start").with("maps/hosts.map", "k 0\n")
@@ -152,6 +154,7 @@ func TestInPlace_ReloadsIfWorkerRestartsDuringSwitch(t *testing.T) {
 
 // A file that cannot be reused is requested before any operation runs.
 func TestInPlace_RequestsMissingFileFirst(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	start := p.richOutput("start")
@@ -171,6 +174,7 @@ func TestInPlace_RequestsMissingFileFirst(t *testing.T) {
 // In-place updates ignore the minimum reload interval. A fallback to a reload is scheduled as
 // usual, and the partially updated worker is reported as drifted until then.
 func TestInPlace_FallbackRespectsReloadInterval(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t, func(p *pod) { p.reloadInterval = api.MaxReloadInterval })
 	start := p.richOutput("start")

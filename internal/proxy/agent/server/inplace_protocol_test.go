@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // protocolApp is an application that responds with its name and with how it was reached.
@@ -141,6 +142,7 @@ func TestInPlace_ReplacesServersOfHTTP2AndTLSBackends(t *testing.T) {
 }
 
 func TestInPlace_AddedServerIsVerified(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	const keywords, refused = "ssl verify required ca-file auth/ca.pem verifyhost app.example", "503 Service Unavailable"
 	p := newPod(t)
@@ -169,6 +171,7 @@ func TestInPlace_AddedServerIsVerified(t *testing.T) {
 
 // Protocol keywords in one backend must not force a reload for a change in another.
 func TestInPlace_ChangesWeightBesideTLSBackend(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	start := p.protocolOutput("ssl verify none").edit(t, api.ConfigPath, "backend b\n    balance", "backend other\n"+s1Line+"backend b\n    balance")

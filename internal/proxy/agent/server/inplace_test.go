@@ -8,6 +8,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/client"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 func (p *pod) requestWithOps(o output, ops ...plan.Operation) client.ApplyRequest {
@@ -163,6 +164,7 @@ func TestInPlace_Operations(t *testing.T) {
 // Map keys and values with special characters must reach the worker unchanged.
 // The plan ID changes by itself when an output is first packed, and when strict mode is turned on or off.
 func TestInPlace_NewPlanIDNeedsNoReload(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	current := p.richOutput("same")
@@ -179,6 +181,7 @@ func TestInPlace_NewPlanIDNeedsNoReload(t *testing.T) {
 }
 
 func TestInPlace_MapRowsWithSpecialCharacters(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	current := p.richOutput("rows").with("maps/hosts.map", "first 1\n")
@@ -212,6 +215,7 @@ func TestInPlace_MapRowsWithSpecialCharacters(t *testing.T) {
 // Anything unexpected during an in-place update must lead to a reload within the same apply,
 // leaving no trace of the attempt.
 func TestInPlace_FallsBackToReload(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	start := p.richOutput("start")

@@ -227,6 +227,7 @@ func TestPrivateKeys_DoNotLeakInAnyFormat(t *testing.T) {
 // HAProxy quotes a key that is in the wrong file in its own log. The agent must not repeat it
 // anywhere.
 func TestPrivateKeys_DoNotLeakFromWrongFile(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newRecordingPod(t)
 	start := p.crtListOutput(freeport.Reserve(t), "default.example", "one.example")
@@ -272,6 +273,7 @@ func (p *recordingPod) sendInvalid(o output, key string) {
 
 // Only the owner may read a key. holdfast-auth shares the group, and must be able to reach the other files.
 func TestPrivateKeys_Permissions(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	p.mustLoad(p.output("x").with("certs/a.pem", p.newPEM()))

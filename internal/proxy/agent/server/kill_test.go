@@ -19,7 +19,6 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/client"
-	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // These environment variables make the test binary run as an agent that kills itself. They hold
@@ -39,7 +38,7 @@ func TestMain(m *testing.M) {
 		}
 		return
 	}
-	os.Exit(effort.RunRepresentatives(m, "../../../.."))
+	os.Exit(m.Run())
 }
 
 func runAgentProcess(raw string) error {

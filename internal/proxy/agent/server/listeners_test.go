@@ -9,6 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 func TestParseListeners(t *testing.T) {
@@ -55,6 +56,7 @@ func FuzzParseListeners(f *testing.F) {
 
 // HAProxy would refuse connections for two seconds while it retries the address.
 func TestApply_RejectsUnbindableAddressWithoutReload(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	p.mustLoad(p.withLiteralAddress("before"))
@@ -85,6 +87,7 @@ func TestApply_RejectsUnbindableAddressWithoutReload(t *testing.T) {
 }
 
 func TestApply_AddsAddressToPortInUseByHAProxy(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	p.mustLoad(p.withLiteralAddress("before"))

@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // The master is killed while the agent keeps running. HAProxy restarts with the same set, and the
@@ -46,6 +47,7 @@ func TestMaster_RestartIsRecognized(t *testing.T) {
 // The right nonce is not enough after a master restart, because the master may have loaded
 // modified files.
 func TestMaster_RestartWithModifiedFilesDisownsPod(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	p.mustLoad(p.output("one"))
@@ -67,6 +69,7 @@ func TestMaster_RestartWithModifiedFilesDisownsPod(t *testing.T) {
 // A master that accepts connections but does not respond is reported as silent, not absent. Its
 // worker keeps serving.
 func TestMaster_UnresponsiveDefersReload(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	p.mustLoad(p.output("one"))
@@ -94,6 +97,7 @@ func TestMaster_UnresponsiveDefersReload(t *testing.T) {
 }
 
 func TestRestart_PhaseAfterDataLoss(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	tests := []struct {
 		name   string

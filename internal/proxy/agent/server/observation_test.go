@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/traffic"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 func TestObservation_RestoresOutputAndHistory(t *testing.T) {
@@ -43,6 +44,7 @@ func TestObservation_RestoresOutputAndHistory(t *testing.T) {
 
 // An observation that ran to its end would commit the output, because there is no traffic.
 func TestObservation_EndsWithoutVerdict(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	for name, interrupt := range map[string]func(p *canaryPod, cancel context.CancelFunc){
 		"request canceled": func(_ *canaryPod, cancel context.CancelFunc) { cancel() },
@@ -72,6 +74,7 @@ func TestObservation_EndsWithoutVerdict(t *testing.T) {
 }
 
 func TestObservation_SilentRepeatDoesNotPass(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newCanaryPod(t)
 	request := p.canaryRequest(p.site("after"))
@@ -86,6 +89,7 @@ func TestObservation_SilentRepeatDoesNotPass(t *testing.T) {
 
 // The only site got a redirect just before the first trial, so both outputs refuse all requests.
 func TestObservation_RepeatIgnoresRefusalsOfPreviousOutput(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newCanaryPod(t)
 	history := &p.agent.traffic.History

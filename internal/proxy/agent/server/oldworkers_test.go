@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/freeport"
 )
 
@@ -107,6 +108,7 @@ func TestOldWorkers_OldestIsStoppedAtLimit(t *testing.T) {
 // Sixty outputs in quick succession must respect the minimum reload interval, and the last one
 // must end up running. See haproxytech/kubernetes-ingress #247.
 func TestOldWorkers_ReloadStorm(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newStoppedPod(t)
 	p.reloadInterval = 200 * time.Millisecond
@@ -140,6 +142,7 @@ func TestOldWorkers_ReloadStorm(t *testing.T) {
 // While the oldest worker is stuck, the reload waits and the state shows it as overdue. It runs
 // automatically once that worker exits.
 func TestOldWorkers_StuckWorkerDefersReload(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t, func(p *pod) { p.maxOld = 1 })
 	l := p.tunnels()
@@ -164,6 +167,7 @@ func TestOldWorkers_StuckWorkerDefersReload(t *testing.T) {
 
 // A tenant that causes reloads has more connections on every worker than the bystander has on the first.
 func TestOldWorkers_BystanderIsNotEvicted(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t, func(p *pod) { p.maxOld = 3 })
 	l := p.tunnels()

@@ -8,6 +8,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/client"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 func TestPatch_FallsBackUnlessTheResultIsVerified(t *testing.T) {
@@ -53,6 +54,7 @@ func TestPatch_FallsBackUnlessTheResultIsVerified(t *testing.T) {
 }
 
 func TestPatch_IsRetriedAndFencedLikeAWholeRequest(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	p.mustLoad(p.output("one"))

@@ -14,6 +14,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
@@ -104,6 +105,7 @@ func checkRejected(t *testing.T, before *api.State, result *api.Result, after *a
 
 // Reloads must not refuse or reset any client connection.
 func TestReload_DropsNoConnections(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	p.mustLoad(p.output("start"))
@@ -117,6 +119,7 @@ func TestReload_DropsNoConnections(t *testing.T) {
 // While the port is in use, the previous output stays on disk. The same request succeeds once the
 // port is free. See haproxy/haproxy #1883 and jcmoraisjr/haproxy-ingress #696.
 func TestReload_SucceedsOncePortIsFree(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	p.mustLoad(p.output("before"))
@@ -147,6 +150,7 @@ func TestReload_SucceedsOncePortIsFree(t *testing.T) {
 // After a rejected first apply, recovery can still configure the pod, but leaders of earlier terms
 // are fenced.
 func TestApply_RejectedFirstOutputKeepsBootstrapPhase(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	if !p.state(true).IsBootstrap() {
@@ -169,6 +173,7 @@ func TestApply_RejectedFirstOutputKeepsBootstrapPhase(t *testing.T) {
 // Applying the same output again is a no-op. Resending the same manifest returns the original
 // result.
 func TestApply_NoopAndRetry(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	request := p.request(p.output("one"))
@@ -196,6 +201,7 @@ func TestApply_NoopAndRetry(t *testing.T) {
 // If the result of a reload cannot be determined, the apply reports that and restores the previous set, so
 // HAProxy restarts with the previous set.
 func TestReload_UnresolvedRestoresPreviousSet(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	first := p.mustLoad(p.output("one"))
@@ -217,6 +223,7 @@ func TestReload_UnresolvedRestoresPreviousSet(t *testing.T) {
 }
 
 func TestDefaultBootstrap_IsValid(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	binary := requires.HAProxy(t)
 	path := filepath.Join(t.TempDir(), "bootstrap.cfg")

@@ -22,6 +22,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/client"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // part is one part of a hand-built multipart body.
@@ -187,6 +188,7 @@ func TestUpload_InvalidRequestsChangeNothing(t *testing.T) {
 // The agent lists the files that it lacks, and resending the manifest with exactly those files
 // succeeds.
 func TestUpload_ReportsMissingFiles(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	p.mustLoad(p.output("one").with("keep.map", "k v\n"))
@@ -217,6 +219,7 @@ func TestUpload_ReportsMissingFiles(t *testing.T) {
 // Each failed precondition returns its own conflict reason. An epoch announcement alone does not
 // end the bootstrap phase.
 func TestFencing_RejectsFailedPreconditions(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	ctx := t.Context()
@@ -262,6 +265,7 @@ func TestFencing_RejectsFailedPreconditions(t *testing.T) {
 
 // After both Leases are deleted, epochs restart at 1, so two terms can have the same epoch.
 func TestFencing_RejectsSameEpochFromAnotherTerm(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	former := p.target

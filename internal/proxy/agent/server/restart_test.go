@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // ignoreWorkerIdentity ignores the fields that change when HAProxy restarts.
@@ -39,6 +40,7 @@ func TestRestart_PreservesState(t *testing.T) {
 // HAProxy exits the master when a worker is killed, so the container restarts. An apply that
 // arrives in between must succeed.
 func TestApply_SucceedsAcrossHAProxyRestart(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	p.mustLoad(p.output("one"))
@@ -98,6 +100,7 @@ func TestVerify_ReportsForeignWorker(t *testing.T) {
 
 // Any change to the committed set's files must be detected.
 func TestVerify_ModifiedFilesDisownPod(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	tests := []struct {
 		name   string
@@ -138,6 +141,7 @@ func TestVerify_ModifiedFilesDisownPod(t *testing.T) {
 
 // A no-op must be based on hashing the files now, not on an earlier check.
 func TestApply_ModifiedFilesPreventNoop(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	o := p.output("one").with("a.map", "a b\n")
@@ -156,6 +160,7 @@ func TestApply_ModifiedFilesPreventNoop(t *testing.T) {
 // A pod that has files but no readable journal is disowned, so it rejects a recovery apply that
 // expects a bootstrap pod.
 func TestRestart_LostJournalDisownsPod(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	for _, damage := range []string{"", "{", `{"version":2,"current":"s0-00000000000000000000000000000000"}`} {

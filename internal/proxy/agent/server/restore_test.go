@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // mapOutput returns an output that responds with the request path's value in m.map.
@@ -43,6 +44,7 @@ func TestRestore_UndoesOperationsOfRejectedOutput(t *testing.T) {
 
 // The same applies if the fallback reload is scheduled, and then does not succeed.
 func TestRestore_UndoesOperationsOfScheduledOutput(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	for name, end := range map[string]func(*pod){
 		"canceled by a later term": func(p *pod) {
@@ -79,6 +81,7 @@ func TestRestore_UndoesOperationsOfScheduledOutput(t *testing.T) {
 // Idle HTTP/2 connections keep an old worker alive but are not sessions that can be closed. They
 // must not block reloads.
 func TestOldWorkers_IdleConnectionsDoNotBlockReload(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t, func(p *pod) { p.maxOld = 1 })
 	certificate, key := p.certs.Issue("a.example", nil)

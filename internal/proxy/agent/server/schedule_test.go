@@ -7,6 +7,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // newRateLimitedPod returns a pod that has just loaded the output "one". Its reload interval
@@ -93,6 +94,7 @@ func TestScheduledReload_LoadsNewestOutput(t *testing.T) {
 // Resending the manifest, or the same output with a newer token, does not change the scheduled
 // reload.
 func TestScheduledReload_RetryKeepsDueTime(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newRateLimitedPod(t)
 	request := p.request(p.output("two"))
@@ -115,6 +117,7 @@ func TestScheduledReload_RetryKeepsDueTime(t *testing.T) {
 
 // A failed scheduled reload restores the previous set and removes the rejected one.
 func TestScheduledReload_FailureRestoresPreviousSet(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newRateLimitedPod(t)
 	before := p.state(true)
@@ -133,6 +136,7 @@ func TestScheduledReload_FailureRestoresPreviousSet(t *testing.T) {
 
 // Once a pod has seen a later term, it must not load an output from an earlier one.
 func TestScheduledReload_CanceledByLaterTerm(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newRateLimitedPod(t)
 	before := p.state(true)
@@ -157,6 +161,7 @@ func TestScheduledReload_CanceledByLaterTerm(t *testing.T) {
 
 // Setting the clock back must not postpone a scheduled reload.
 func TestScheduledReload_ClockSetBack(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newRateLimitedPod(t)
 	scheduled := p.mustSchedule(p.output("two"))
@@ -168,6 +173,7 @@ func TestScheduledReload_ClockSetBack(t *testing.T) {
 // A restarted agent resumes the scheduled reload. If HAProxy restarts before that, it loads the
 // last verified set.
 func TestScheduledReload_SurvivesAgentRestart(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newRateLimitedPod(t)
 	scheduled := p.mustSchedule(p.output("two").with("a.map", "a b\n"))

@@ -8,6 +8,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/client"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // A soft stop lasts until the last connection closes, and new outputs can arrive in that time. A
@@ -37,6 +38,7 @@ func TestApply_RejectedDuringSoftStop(t *testing.T) {
 // The leader tries to repair a pod without a worker. If the pod is terminating, that apply would wait for a master that
 // never returns, and delay the agent's exit.
 func TestApply_RejectedAfterHAProxyExitsDuringDrain(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	drained := make(chan int, 1) // the response status, or zero if the request failed

@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
@@ -85,6 +86,7 @@ func TestReload_HAProxyRestartDuringSwitch(t *testing.T) {
 // A container that starts during a restore can combine the restored nonce with the rejected
 // files. The agent must reload it.
 func TestReload_HAProxyRestartDuringRestore(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	start := p.richOutput("start")

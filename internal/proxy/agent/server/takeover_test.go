@@ -7,6 +7,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/client"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // lead makes the client act as a term of the given template and announces its epoch.
@@ -67,6 +68,7 @@ func TestTakeover_RecreatedTemplate(t *testing.T) {
 }
 
 func TestTakeover_WaitsForScheduledReload(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t, func(p *pod) { p.reloadInterval = time.Minute })
 	must(t, p.lead("web", "old", 1))
@@ -80,6 +82,7 @@ func TestTakeover_WaitsForScheduledReload(t *testing.T) {
 }
 
 func TestTakeover_NeedsSameName(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	must(t, p.lead("web", "old", 1))

@@ -14,6 +14,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/client"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // The API requires the controller's certificate. The health routes do not.
@@ -81,6 +82,7 @@ func (p *pod) get(dir, route string, version uint16) int {
 // The client must reject a server that presents a controller certificate instead of an agent
 // certificate.
 func TestClient_RejectsServerWithWrongRole(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newStoppedPod(t)
 	p.startHAProxy()
@@ -96,6 +98,7 @@ func TestClient_RejectsServerWithWrongRole(t *testing.T) {
 // Both sides reload their certificates. A connection that was established under the old CA loses
 // its authorization.
 func TestAPIPort_ReloadsCertificatesAndCA(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	p.state(false)
@@ -121,6 +124,7 @@ func TestAPIPort_ReloadsCertificatesAndCA(t *testing.T) {
 // The local socket serves state and drain without a certificate, but no routes that change the
 // pod.
 func TestLocalSocket_ServesReadOnlyRoutes(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	p := newPod(t)
 	info, err := os.Stat(p.layout.AgentSocket())
