@@ -18,7 +18,8 @@ fail() {
 }
 
 [[ -f $lock ]] || fail "HAProxy $version is not supported; use 3.4"
-if [[ -x $file && -x $copy ]] && cmp -s "$lock" "$root/lock"; then
+inputs=$(cat "$lock" hack/haproxy.sh | cksum)
+if [[ -x $file && -x $copy ]] && cmp -s - "$root/inputs" <<<"$inputs"; then
 	exit 0
 fi
 for program in dpkg curl patchelf; do
@@ -58,9 +59,11 @@ link() {
 	local loader
 	loader=$(cd "$root" && echo usr/lib/*-linux-gnu/ld-linux-*.so.*)
 	cp "$root/usr/sbin/haproxy" "$1"
+	# Use glibc's allocator, as the official image does.
+	patchelf --remove-needed libjemalloc.so.2 "$1"
 	patchelf --force-rpath --set-rpath "$2/${loader%/*}" --set-interpreter "$2/$loader" "$1"
 }
 link "$file" "$root"
 # Pods cannot read a checkout that is in /tmp or in a home directory, but they mount its binaries here.
 link "$copy" "/opt/holdfast/bin/${root##*/}"
-cp "$lock" "$root/lock"
+echo "$inputs" >"$root/inputs"
