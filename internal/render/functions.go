@@ -54,6 +54,7 @@ func staticFunctions() template.FuncMap {
 		"atoi":         strconv.Atoi,
 		"b32dec":       strictDecoder(base32.StdEncoding.DecodeString),
 		"b64dec":       strictDecoder(base64.StdEncoding.DecodeString),
+		"checkRules":   checkRules,
 		"fromJson":     fromJSON,
 		"fromYaml":     fromYAML,
 		"indent":       indent,

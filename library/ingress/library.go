@@ -46,7 +46,7 @@ func Source() string {
 }
 
 // snippetDefinition captures a snippet's name, its indented body, and the dash of "{{- end }}".
-var snippetDefinition = regexp.MustCompile(`(?ms)^{{ define "(\w+)" }}(.*?)^{{(-?) end }}$`)
+var snippetDefinition = regexp.MustCompile(`(?ms)^{{ define "([\w.]+)" }}(.*?)^{{(-?) end }}$`)
 
 func snippetFiles() []string {
 	features, _ := fs.Glob(files, "features/*") // the pattern is valid

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -108,6 +109,33 @@ func TestIngressLibrary_PassesLargeHeaders(t *testing.T) {
 					t.Errorf("%s with %d bytes of cookies: status = %d, want 200 and the cookies", url, len(cookies), got.status)
 				}
 			}
+		}
+	}
+}
+
+// Regression test for cloudfoundry/routing-release #309.
+func TestIngressLibrary_PassesManyHeaders(t *testing.T) {
+	headers := slices.Repeat([]string{"Tag: a"}, 450)
+	p := serveBothSchemes(t, startApp(t, func(w http.ResponseWriter, r *http.Request) { w.Header()["Tag"] = r.Header["Tag"] }), unchanged)
+	for _, url := range []string{"http://shop.example/", "https://shop.example/"} {
+		if got := p.roundTrip(t, http.MethodGet, url, "", headers...); len(got.header["Tag"]) != len(headers) {
+			t.Errorf("%s: status %d with %d headers, want 200 with %d", url, got.status, len(got.header["Tag"]), len(headers))
+		}
+	}
+}
+
+// Regression test for istio/istio #53239.
+func TestIngressLibrary_IgnoresOffersToUpgradeTheTransport(t *testing.T) {
+	server := httptest.NewUnstartedServer(http.HandlerFunc(respondOK))
+	server.Config.Protocols = new(http.Protocols)
+	server.Config.Protocols.SetUnencryptedHTTP2(true)
+	server.Start()
+	defer server.Close()
+
+	address := serveOnTCP(t, servingYAML(portOf(t, server), "{addresses: [127.0.0.1]}")+annotatedYAML("/h2", "backend-protocol: GRPC"), unchanged)
+	for _, offer := range []string{"TLS/1.2", "TLS/1.2,TLS/1.1", "tls", "HTTP/2.0", "h2", "h2c"} {
+		if got := getFrom(t, "", address, "/h2", "Connection: Upgrade", "Upgrade: "+offer).status; got != http.StatusOK {
+			t.Errorf("%s: status = %d, want 200", offer, got)
 		}
 	}
 }

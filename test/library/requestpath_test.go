@@ -10,19 +10,23 @@ import (
 )
 
 func TestIngressLibrary_RefusesTraversalNULAndTrace(t *testing.T) {
-	address := serveOnTCP(t, startApp(t, respondOK), unchanged)
+	// No application responds, because Go's server would refuse some of these paths itself.
+	p := startIngress(t, renderObjects(t, servingYAML(80, "")).Output)
 	expect := func(line string, want int) {
-		connection := dialTCP(t, "", address)
+		connection := dial(t, p.web)
 		defer func() { _ = connection.Close() }()
 		if got := exchange(t, connection, line+" HTTP/1.1", "Host: shop.example").status; got != want {
 			t.Errorf("%s: status = %d, want %d", line, got, want)
 		}
 	}
 	for target := range strings.FieldsSeq(`/static/../../etc/passwd /%2e%2e/x /.%2E/x /.. /..?q /../ /a/../.. /a//../../x /./../x /a/%2e/../../x /..%2fx /a%2F..%2F..%2Fx
-		/../a/b/.. /..;/x /a;%2F..%2F..%2Fx /%zz/../../x ../../x http://shop.example/../x /a%00.png /a;b=%00 /%00/../a`) {
+		/../a/b/.. /..;/x /a;%2F..%2F..%2Fx /%zz/../../x ../../x http://shop.example/../x /a%00.png /a;b=%00 /%00/../a
+		/icons/.%%32%65/.%%32%65/etc/passwd /a/%u002e%u002e/b /a% /a%2?0 /a;%g0 /%/../a
+		/a/;/../b /a/..;/b /a/../b;c /a;/b/..?q /a/%3b%2F.%2E%2fb`) {
 		expect("GET "+target, http.StatusBadRequest)
 	}
-	for target := range strings.FieldsSeq(`/a/../b /a/.. /a/b/../../c /..data /..data/..x /.../x /a../b /a?q=/../../%00 /?/.. /a%2500 /%252e%252e/x`) {
+	for target := range strings.FieldsSeq(`/a/../b /a/.. /a/b/../../c /..data /..data/..x /.../x /a../b /a?q=/../../%00 /?/.. /a%2500 /%252e%252e/x
+		/a?%zz% /a/../b?; /a;b?/../ /a;b/..c`) {
 		expect("GET "+target, http.StatusOK)
 	}
 	expect("TRACE /", http.StatusMethodNotAllowed)
@@ -57,7 +61,11 @@ func TestIngressLibrary_DefaultBackendGetsCodeAndFormat(t *testing.T) {
 	effort.SkipIfShort(t)
 	echo := func(w http.ResponseWriter, r *http.Request) {
 		_, _ = fmt.Fprint(w, r.Header["X-Code"], r.Header["X-Format"])
+		for _, name := range []string{"X-Namespace", "X-Ingress-Name", "X-Service-Name", "X_Service_Port"} {
+			_, _ = fmt.Fprint(w, r.Header.Get(name))
+		}
 	}
+	const owner = "X-Namespace: a\r\nX-Ingress-Name: b\r\nX-Service-Name: c\r\nX_Service_Port: d"
 	const standby = "default-backend: next"
 	split := annotatedYAML("/canary", standby)
 	address := serveOnTCP(t, startApp(t, echo)+strings.ReplaceAll(loginYAML("shop", startLogin(t, echo)), "login", "next")+
@@ -66,6 +74,8 @@ func TestIngressLibrary_DefaultBackendGetsCodeAndFormat(t *testing.T) {
 	for _, tc := range []struct{ path, send, want string }{
 		{"/down", "Accept: text/html, */*", "[503] [text/html, */*]"},
 		{"/down", "X-Code: 200\r\nX-Format: forged", "[503] []"},
+		{"/down", owner, "[503] []"},
+		{"/up", owner, "[] []abcd"},
 		{"/up", "Accept: text/html\r\nX-Code: own", "[own] []"},
 		{"/canary", "Accept: text/html", "[] []"},
 	} {
@@ -75,7 +85,7 @@ func TestIngressLibrary_DefaultBackendGetsCodeAndFormat(t *testing.T) {
 	}
 }
 
-// An authentication server may admit the load balancer's network, so a visitor who sends an invalid X-Forwarded-For
+// An authentication server may admit the load balancer's network, so a request with an invalid X-Forwarded-For
 // must not appear to have the load balancer's address.
 func TestIngressLibrary_AuthServerGetsOnlyVerifiedClient(t *testing.T) {
 	effort.SkipIfShort(t)
@@ -92,5 +102,5 @@ func TestIngressLibrary_AuthServerGetsOnlyVerifiedClient(t *testing.T) {
 			name: "forged entry", path: "/app", send: []string{"X-Forwarded-For: 10.0.0.1, 192.0.2.7", "X-Original-Forwarded-For: forged", "Proxy: forged"},
 			status: 401, has: []string{"[192.0.2.7] [192.0.2.7] [10.0.0.1, 192.0.2.7] []"},
 		},
-		authCase{name: "unverifiable chain", path: "/app", send: []string{`X-Forwarded-For: ", 192.0.2.7`}, status: 403})
+		authCase{name: "unverifiable chain", path: "/app", send: []string{"X-Forwarded-For: 192.0.2.7, unknown"}, status: 403})
 }

@@ -60,8 +60,8 @@ func TestIngressLibrary_SkipsNormalizationOnlyWhereItHasNoEffect(t *testing.T) {
 // spoofableHeaders returns header names from which applications learn about the client.
 func spoofableHeaders() []string {
 	names := strings.Fields(`Forwarded Forwarded-For X-Forwarded X-Forwarded-Prefix X_Forwarded_For X_forwarded-Proto X-Original
-		X-Original-Uri X-Original-Method X-Original-Host X-Original-Proto X-Original-For X-Original-Forwarded-Host X_Original_URL X.Original.Host X_Real_IP
-		X-Original-Url X-Scheme X-Url-Scheme X-Host X-Rewrite-Url Front-End-Https Cf-Pseudo-Ipv4 X-Envoy-Internal Ssl-Client-Verify X-Ssl-Client-Dn`)
+		X-Original-Uri X-Original-Method X-Original-Host X-Original-Proto X-Original-For X_Scheme X_Original_URL X.Original.Host X_Real_IP
+		X-Original-Url X-Amzn-Client-Ip X-Url-Scheme X-Host X-Rewrite-Url Front-End-Https Cf-Pseudo-Ipv4 X-Envoy-Internal Ssl-Client-Verify X-Ssl-Client-Dn`)
 	for _, subject := range strings.Fields("Client Real Remote User Proxyuser Socket Connecting Originating") {
 		for _, form := range strings.Fields("%sip X-%s-Ip Cf-%s-Ipv6 X_Azure_%s_Addr X-%sADDR") {
 			names = append(names, fmt.Sprintf(form, subject))
@@ -113,7 +113,11 @@ func TestIngressLibrary_ForwardingHeaders(t *testing.T) {
 			trusted: changes{"x-forwarded-for": "198.51.100.7", "x-real-ip": "198.51.100.7", chain: "127.0.0.1, 198.51.100.7"},
 		},
 		{send: []string{"X-Forwarded-For: 127.0.0.1, unknown"}, trusted: changes{"x-forwarded-for": absent, "x-real-ip": absent, chain: "127.0.0.1, unknown"}},
-		{send: []string{`X-Forwarded-For: ", 192.0.2.1`}, trusted: changes{"x-forwarded-for": absent, "x-real-ip": absent, chain: `", 192.0.2.1`}},
+		{send: []string{`X-Forwarded-For: ", 192.0.2.1`}, trusted: changes{"x-forwarded-for": "192.0.2.1", "x-real-ip": "192.0.2.1", chain: `", 192.0.2.1`}},
+		{
+			send:    []string{"X-Forwarded-Scheme: a", "X-Scheme: a", "X-Scheme: b", "X-Original-Forwarded-Host:"},
+			trusted: changes{"x-forwarded-scheme": "http", "x-scheme": "http", "x-original-forwarded-host": "shop.example"},
+		},
 		forAll(nil, "Proxy: a", "X-Original-Forwarded-For: a", "X_Original.Forwarded-For: a"),
 		{
 			send:    []string{"X-Forwarded-For: 192.0.2.6, 2001:db8::1", "X-Forwarded-For: 127.0.0.2", "X-Real-IP: 192.0.2.6"},
@@ -127,6 +131,7 @@ func TestIngressLibrary_ForwardingHeaders(t *testing.T) {
 		forAll(nil, "X-Request-ID:"),
 		forAll(nil, "Connection: X-Forwarded-For", "Connection: X-Forwarded-Proto"),
 		forAll(nil, "Connection: Upgrade", "Upgrade: h2c"),
+		forAll(nil, "Connection: Upgrade", "Upgrade: other, tls/1.3"),
 		forAll(nil, "Connection: Upgrade", "Upgrade: other, H2C-14", "Upgrade: another"),
 		forAll(changes{"connection": "upgrade", "upgrade": "other"}, "Connection: X-Forwarded-For, Upgrade", "Connection: X-Forwarded-Host", "Upgrade: other"),
 	}
@@ -137,7 +142,8 @@ func TestIngressLibrary_ForwardingHeaders(t *testing.T) {
 		}
 		tests = append(tests, testCase{send: []string{name + ": a", name + ": b"}, trusted: changes{strings.ToLower(name): "a|b"}})
 	}
-	for _, name := range strings.Fields("X-Zip X-Ip X-Client-Id X-Unreal-Ip X-Client-Ip-Country X-Proxy X-Hostname X-Originally X-Original-Filename X-Original-Format X_Original_Size X-Email-Addr") {
+	for _, name := range strings.Fields(`X-Zip X-Ip X-Client-Id X-Unreal-Ip X-Client-Ip-Country X-Proxy X-Hostname X-Originally X-Original-Filename X-Original-Format X_Original_Size X-Email-Addr
+		X-Amz-Meta-Client-Ip X-Amz-Meta-remote_addr X-Amz-User-Ip X-Goog-Meta-Client-Ip X-Ms-Meta-ClientIp`) {
 		tests = append(tests, forAll(changes{strings.ToLower(name): "a"}, name+": a"))
 	}
 	for _, peer := range []struct {
