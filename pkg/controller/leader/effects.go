@@ -24,8 +24,6 @@ import (
 
 // This file has the parts of the loop that talk to the API server and to the pods. core.Machine asks for that work with
 // an effect, such as core.Record, and the method of the same name returns the answer.
-//
-// Where a method takes two contexts, ctx lasts for the whole term, and renderCtx ends earlier, when a drain starts.
 
 // compare returns the routing tables that the gate compares, all with the same current endpoints.
 func (l *loop) compare(ctx context.Context, e core.Compare) core.Compared {
@@ -58,8 +56,8 @@ func (l *loop) readServed(ctx context.Context, e core.ReadServed) core.ServedRea
 
 // startCanary records a canary in the intent and then hands it to the fleet. It skips an optional canary if no pod
 // serves traffic; the answer then has neither a Canary nor an error.
-func (l *loop) startCanary(ctx, renderCtx context.Context, e core.StartCanary) core.CanaryStarted {
-	if l.skipsCanary(renderCtx, e) {
+func (l *loop) startCanary(life lifetimes, e core.StartCanary) core.CanaryStarted {
+	if l.skipsCanary(life.untilDrain, e) {
 		return core.CanaryStarted{Job: e.Job}
 	}
 	record := e.Canary
@@ -67,16 +65,16 @@ func (l *loop) startCanary(ctx, renderCtx context.Context, e core.StartCanary) c
 	if e.Upgrade && record.Template == l.revisions.upgrade.to {
 		record.Release = l.release
 	}
-	pod, observes, err := l.chooseCanaryPod(renderCtx, e, unobserved == "")
+	pod, observes, err := l.chooseCanaryPod(life.untilDrain, e, unobserved == "")
 	if err == nil {
 		record.Observed = observes
 		record.PlanID = e.Output.ID.PlanID
 		record.PodName = pod.Name
 		record.PodUID = pod.UID
-		err = l.intent.syncCanary(ctx, &record)
+		err = l.intent.syncCanary(life.untilLost, &record)
 	}
 	if err != nil {
-		klog.FromContext(ctx).V(2).Info("Could not start a canary, will retry", "err", err)
+		klog.FromContext(life.untilLost).V(2).Info("Could not start a canary, will retry", "err", err)
 		return core.CanaryStarted{Job: e.Job, Err: err}
 	}
 	canary := fleet.Canary{Pod: pod, Output: e.Output.Prepared.WithSequence(e.Sequence), Unobserved: unobserved, Earlier: record.Lockout}
@@ -87,7 +85,7 @@ func (l *loop) startCanary(ctx, renderCtx context.Context, e core.StartCanary) c
 		l.observedUntil = time.Now().Add(api.ObservationTime)
 	}
 	l.fleet.StartCanary(canary)
-	klog.FromContext(ctx).Info("Started a canary", "generation", record.Generation, "plan", record.PlanID, "pod", record.PodName, "ofObjects", record.OfObjects)
+	klog.FromContext(life.untilLost).Info("Started a canary", "generation", record.Generation, "plan", record.PlanID, "pod", record.PodName, "ofObjects", record.OfObjects)
 	return core.CanaryStarted{Job: e.Job, Canary: &record}
 }
 
@@ -136,23 +134,23 @@ func agentProbes(spec, previous *v1alpha1.HAProxyTemplateConfigSpec) []api.Probe
 }
 
 // finishCanary reports the result of a canary that has ended, and passes it to the machine.
-func (l *loop) finishCanary(ctx, renderCtx context.Context) {
+func (l *loop) finishCanary(life lifetimes) {
 	result, ended := l.fleet.CanaryResult()
 	if !ended || l.machine == nil {
 		return
 	}
 	if running := l.machine.Report().RunningCanary; running != nil {
-		l.reporter.ReportCanaryResult(ctx, running, result)
+		l.reporter.ReportCanaryResult(life.untilLost, running, result)
 	}
-	l.step(renderCtx, core.CanaryEnded{Result: result})
+	l.step(life.untilDrain, core.CanaryEnded{Result: result})
 }
 
 // record records and deploys the output, and updates the canary in the intent. Unless e.HoldsPod is set, it then releases
 // the canary's pod. A write of the intent that has begun is completed during a drain.
-func (l *loop) record(ctx, renderCtx context.Context, e core.Record) core.Recorded {
-	err := l.deploy(ctx, renderCtx, e)
+func (l *loop) record(life lifetimes, e core.Record) core.Recorded {
+	err := l.deploy(life, e)
 	if err == nil {
-		err = l.intent.syncCanary(ctx, e.Canary)
+		err = l.intent.syncCanary(life.untilLost, e.Canary)
 		if !e.HoldsPod {
 			l.fleet.EndCanary()
 		}
@@ -161,11 +159,11 @@ func (l *loop) record(ctx, renderCtx context.Context, e core.Record) core.Record
 	l.state.RecordError = errorText(err)
 	if err == nil {
 		l.failures = 0
-		l.report(ctx) // not renderCtx: reporting unblocks the publisher, which a drain needs for its last checkpoint
+		l.report(life.untilLost) // reporting unblocks the publisher, which a drain needs for its last checkpoint
 		return core.Recorded{}
 	}
-	if renderCtx.Err() == nil {
-		klog.FromContext(ctx).Error(err, "Could not record the intent, so the output is not deployed")
+	if life.untilDrain.Err() == nil {
+		klog.FromContext(life.untilLost).Error(err, "Could not record the intent, so the output is not deployed")
 	}
 	l.retryLater()
 	return core.Recorded{Err: err}
@@ -173,19 +171,19 @@ func (l *loop) record(ctx, renderCtx context.Context, e core.Record) core.Record
 
 // deploy brings the stored inputs, the intent and the fleet up to date. The Secrets that store the inputs are written
 // before the intent that references them, and unreferenced ones are deleted only after it.
-func (l *loop) deploy(ctx, renderCtx context.Context, e core.Record) error {
+func (l *loop) deploy(life lifetimes, e core.Record) error {
 	if e.Output == nil {
 		return nil
 	}
-	l.revisions.follow(ctx, l.machine)
+	l.revisions.follow(life.untilLost, l.machine)
 	l.revisions.inputs.documents.Accept(e.Objects.Documents())
 	strict := l.revisions.policy().Strict
-	l.deltas.prepare(ctx, e.Output.Prepared, strict)
-	inputs := l.save(renderCtx, e)
-	if err := renderCtx.Err(); err != nil {
+	l.deltas.prepare(life.untilLost, e.Output.Prepared, strict)
+	inputs := l.save(life.untilDrain, e)
+	if err := life.untilDrain.Err(); err != nil {
 		return err // save may have stopped early, and the intent would then lose its references to some inputs
 	}
-	if err := l.intent.sync(ctx, renderCtx, e, inputs, l.store.Key(), strict); err != nil {
+	if err := l.intent.sync(life, e, inputs, l.store.Key(), strict); err != nil {
 		return fmt.Errorf("recording the intent for plan %s: %w", e.Output.ID.PlanID, err)
 	}
 	l.store.Recorded()
@@ -203,16 +201,16 @@ func (l *loop) recoverWhileSearching() {
 	}
 	switch report := l.machine.Report(); {
 	case report.Searching != nil:
-		l.recovery.SetRenderError(report.Searching.Reason, report.Searching.Message)
+		l.recovery.Activate(report.Searching.Reason, report.Searching.Message)
 	case report.Upgrading && report.Blocked == nil:
-		l.recovery.SetRenderError(string(fleetstatus.ReasonProgressing), "the Ingress library of release "+l.release+" is being tested")
+		l.recovery.Activate(string(fleetstatus.ReasonProgressing), "the Ingress library of release "+l.release+" is being tested")
 	}
 }
 
-func (l *loop) report(ctx context.Context) { l.publish(ctx, l.machine.Report()) }
+func (l *loop) report(ctx context.Context) { l.reportState(ctx, l.machine.Report()) }
 
-// publish completes the machine's report, and passes it to everything that depends on it. It writes no checkpoint.
-func (l *loop) publish(ctx context.Context, report core.QueueReport) {
+// reportState completes the machine's report, and passes it to everything that depends on it.
+func (l *loop) reportState(ctx context.Context, report core.QueueReport) {
 	isRecorded := report.Output != nil && l.intent.isCurrent(report.Output)
 	l.updateState(report, isRecorded)
 	l.fleetReporter.SetState(l.state)
@@ -249,7 +247,7 @@ func (l *loop) announceResult(ctx context.Context, blocked *build.Failure) {
 	}
 	state := l.state
 	if l.intent.current == nil {
-		l.recovery.SetRenderError(blocked.Reason, blocked.Message)
+		l.recovery.Activate(blocked.Reason, blocked.Message)
 		state.Output = nil
 	}
 	l.reporter.Report(ctx, state)

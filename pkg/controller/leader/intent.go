@@ -65,9 +65,8 @@ type intentWriter struct {
 //
 // Only the first case also deploys.
 //
-// ctx is the term's context. renderCtx ends earlier, when the term is drained: a write that has begun is completed and
-// its output is deployed.
-func (w *intentWriter) sync(ctx, renderCtx context.Context, record core.Record, inputs fencing.InputRefs, key []byte, strict bool) error {
+// During a drain, a write that has begun is completed, and its output is deployed.
+func (w *intentWriter) sync(life lifetimes, record core.Record, inputs fencing.InputRefs, key []byte, strict bool) error {
 	// The same sequence means the same output. Reuse w.current then, so that the pointers can be compared.
 	output := w.current
 	if output == nil || output.Sequence != record.Sequence {
@@ -89,7 +88,7 @@ func (w *intentWriter) sync(ctx, renderCtx context.Context, record core.Record, 
 		return nil
 	}
 	// No pod may be starting from a checkpoint when another output becomes the intent.
-	if err := w.fleet.StopRecovery(renderCtx); err != nil {
+	if err := w.fleet.StopRecovery(life.untilDrain); err != nil {
 		return err
 	}
 	described := w.describe(output, inputs)
@@ -98,7 +97,7 @@ func (w *intentWriter) sync(ctx, renderCtx context.Context, record core.Record, 
 		described.Origin = w.deltas.origin(described.Position)
 	}
 	removed := w.addChangeLog(&described, record, output, w.objectCauses(record.Template, changes), services)
-	err := w.term.Record(ctx, described)
+	err := w.term.Record(life.untilLost, described)
 	// A write that fails, for example with a timeout, may still have stored both the output and the canary.
 	w.unconfirmed = err != nil
 	w.canaryUnconfirmed = err != nil
@@ -115,7 +114,7 @@ func (w *intentWriter) sync(ctx, renderCtx context.Context, record core.Record, 
 	w.strict = strict
 	w.deltas.onRecorded(described.Origin.Delta)
 	if newOutput {
-		w.deploy(ctx, output)
+		w.deploy(life.untilLost, output)
 	}
 	return nil
 }

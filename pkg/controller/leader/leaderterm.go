@@ -50,10 +50,18 @@ type Rendering struct {
 	handedOver atomic.Pointer[fleet.Prepared]
 }
 
+// lifetimes has the two contexts of a term.
+type lifetimes struct {
+	// untilLost ends with the term. It is for work that a drain must complete, such as a write of the intent.
+	untilLost context.Context
+	// untilDrain ends earlier, when a drain starts.
+	untilDrain context.Context
+}
+
 // driver chooses the outputs of a Term, and passes a status.State to its reporters.
 type driver interface {
-	// run works until driverCtx ends. ctx is the term's context, which outlasts driverCtx during a drain.
-	run(ctx, driverCtx context.Context)
+	// run works until a drain starts.
+	run(life lifetimes)
 }
 
 // Term owns the components that deploy, publish and report during one leadership term. Only its driver knows where
@@ -147,7 +155,7 @@ func (t *Term) Run(ctx context.Context) {
 	wg.Go(func() { t.fleetReporter.Run(t.driverCtx) })
 	wg.Go(func() {
 		defer close(t.driverDone)
-		t.driver.run(ctx, t.driverCtx)
+		t.driver.run(lifetimes{untilLost: ctx, untilDrain: t.driverCtx})
 	})
 	wg.Wait()
 	t.handOver()

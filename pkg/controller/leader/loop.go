@@ -114,48 +114,48 @@ type checkResult struct {
 	verdict check.Validation
 }
 
-// run works until renderCtx ends. ctx is the term's context, which outlasts renderCtx during a drain.
-func (l *loop) run(ctx, renderCtx context.Context) {
+// run implements driver.
+func (l *loop) run(life lifetimes) {
 	l.checks = checks{cancel: map[core.JobID]context.CancelFunc{}, done: make(chan checkResult)}
 	defer l.checks.running.Wait()
 	var usage sync.WaitGroup
 	defer usage.Wait()
-	usageCtx, stopUsage := context.WithCancel(renderCtx)
-	defer stopUsage() // a panic must not wait for renderCtx
+	usageCtx, stopUsage := context.WithCancel(life.untilDrain)
+	defer stopUsage() // a panic must not wait for life.untilDrain
 	usage.Go(func() { l.usage.Run(usageCtx) })
 	l.timer = newTimer()
 	defer l.timer.Stop()
-	defer l.revisions.stop(ctx)
+	defer l.revisions.stop(life.untilLost)
 	// A follower's caches can be behind the previous leader's. Rendering them would undo changes that are
 	// already being served.
 	l.revisions.inputs.watches.Relist()
 
-	for renderCtx.Err() == nil {
+	for life.untilDrain.Err() == nil {
 		// 1. Wait for a notification, and pass it on as an event.
 		l.fleetReporter.SetWaitingSince(l.waitingSince())
-		l.receive(ctx, renderCtx)
+		l.receive(life)
 		if l.machine == nil {
 			continue
 		}
 
 		// 2. Run the blocking effects. Each answer can lead to the next one.
 		started := time.Now()
-		for l.blocking != nil && renderCtx.Err() == nil {
+		for l.blocking != nil && life.untilDrain.Err() == nil {
 			effect := l.blocking
 			l.blocking = nil
 			l.noteBusy()
-			answer := l.runEffect(ctx, renderCtx, effect)
+			answer := l.runEffect(life, effect)
 			if _, isRender := effect.(core.Render); isRender {
 				// Searching a failed batch for the change at fault can take many renders. New changes and
 				// receipts must not wait for all of them.
-				l.poll(ctx, renderCtx)
+				l.poll(life)
 			}
-			l.step(renderCtx, answer)
+			l.step(life.untilDrain, answer)
 		}
 		l.timer.worked(started)
 
 		// 3. Report the state, and schedule the retries that no notification will trigger.
-		l.report(renderCtx)
+		l.report(life.untilDrain)
 		if at, scheduled := l.machine.NextWake(); scheduled {
 			l.timer.wakeAt(at)
 		}
@@ -179,7 +179,7 @@ func (l *loop) waitingSince() time.Time {
 func (l *loop) noteBusy() { l.fleetReporter.SetWaitingSince(cmp.Or(l.waitingSince(), time.Now())) }
 
 // poll reads the results of pods, and the inputs if that is due. It does not wait.
-func (l *loop) poll(ctx, renderCtx context.Context) {
+func (l *loop) poll(life lifetimes) {
 	select {
 	case <-l.changed:
 		l.timer.inputsChanged()
@@ -187,55 +187,55 @@ func (l *loop) poll(ctx, renderCtx context.Context) {
 	}
 	select {
 	case <-l.fleet.ResultsChanged:
-		l.step(renderCtx, core.PodsReported{Pods: l.fleet.Results()})
+		l.step(life.untilDrain, core.PodsReported{Pods: l.fleet.Results()})
 	default:
 	}
 	select {
 	case <-l.timer.C:
-		l.observe(ctx, renderCtx)
+		l.observe(life)
 	default:
 	}
 }
 
 // receive waits for a notification that is worth an event.
-func (l *loop) receive(ctx, renderCtx context.Context) {
+func (l *loop) receive(life lifetimes) {
 	for {
 		select {
-		case <-renderCtx.Done():
+		case <-life.untilDrain.Done():
 			return
 		case <-l.changed:
 			l.timer.inputsChanged()
 		case <-l.store.Changed():
 			l.timer.inputsChanged()
 		case <-l.timer.C:
-			l.deltas.dropIfDue(renderCtx) // both timers can fire together, and a fixed order keeps the simulation repeatable
-			l.restoreAfterDenial(renderCtx)
-			l.observe(ctx, renderCtx)
+			l.deltas.dropIfDue(life.untilDrain) // both timers can fire together, and a fixed order keeps the simulation repeatable
+			l.restoreAfterDenial(life.untilDrain)
+			l.observe(life)
 			return
 		case <-l.deltas.timer.C:
-			l.deltas.dropIfDue(renderCtx)
+			l.deltas.dropIfDue(life.untilDrain)
 		case result := <-l.checks.done:
-			l.finishCheck(renderCtx, result)
+			l.finishCheck(life.untilDrain, result)
 			return
 		case <-l.fleet.ResultsChanged:
-			l.step(renderCtx, core.PodsReported{Pods: l.fleet.Results()})
+			l.step(life.untilDrain, core.PodsReported{Pods: l.fleet.Results()})
 			return
 		case <-l.fleet.CanaryEnded:
-			l.finishCanary(ctx, renderCtx)
+			l.finishCanary(life)
 			return
 		}
 	}
 }
 
 // step passes one event to the machine. It starts the background effects, and keeps the blocking one for run.
-func (l *loop) step(renderCtx context.Context, event core.Event) {
-	if l.machine == nil || renderCtx.Err() != nil {
+func (l *loop) step(untilDrain context.Context, event core.Event) {
+	if l.machine == nil || untilDrain.Err() != nil {
 		return // during a drain, a canceled request would look like a failure
 	}
 	for _, effect := range l.machine.Step(time.Now(), event) {
 		switch e := effect.(type) {
 		case core.Check:
-			l.startCheck(renderCtx, e)
+			l.startCheck(untilDrain, e)
 		case core.CancelCheck:
 			l.cancelCheck(e.Job)
 		case core.Withdraw:
@@ -251,40 +251,40 @@ func (l *loop) step(renderCtx context.Context, event core.Event) {
 }
 
 // runEffect runs a blocking effect and returns its answer.
-func (l *loop) runEffect(ctx, renderCtx context.Context, effect core.Effect) core.Event {
+func (l *loop) runEffect(life lifetimes, effect core.Effect) core.Event {
 	switch e := effect.(type) {
 	case core.Render:
 		l.recoverWhileSearching()
-		return core.Rendered{Job: e.Job, Result: l.builder.Render(renderCtx, l.revisions.renderer(e.Attempt.Template), e.Attempt)}
+		return core.Rendered{Job: e.Job, Result: l.builder.Render(life.untilDrain, l.revisions.renderer(e.Attempt.Template), e.Attempt)}
 	case core.Compare:
-		return l.compare(renderCtx, e)
+		return l.compare(life.untilDrain, e)
 	case core.ReadServed:
-		return l.readServed(renderCtx, e)
+		return l.readServed(life.untilDrain, e)
 	case core.StartCanary:
-		return l.startCanary(ctx, renderCtx, e)
+		return l.startCanary(life, e)
 	case core.Record:
-		return l.record(ctx, renderCtx, e)
+		return l.record(life, e)
 	}
 	panic("unknown effect")
 }
 
 // observe reads the newest inputs. The first call restores the predecessor's state.
-func (l *loop) observe(ctx, renderCtx context.Context) {
+func (l *loop) observe(life lifetimes) {
 	l.timer.fired()
 	l.noteBusy()
 	if !l.revisions.refresh() {
 		return // the term is about to end
 	}
-	if l.machine == nil && !l.restore(renderCtx) {
+	if l.machine == nil && !l.restore(life.untilDrain) {
 		return
 	}
-	l.inheritServed(renderCtx)
-	l.revisions.follow(ctx, l.machine)
+	l.inheritServed(life.untilDrain)
+	l.revisions.follow(life.untilLost, l.machine)
 	l.revisions.inputs.watches.SetAccepted(l.machine.Superseded())
 	loadStarted := time.Now()
-	observed := l.revisions.load(renderCtx)
+	observed := l.revisions.load(life.untilDrain)
 	l.scheduleNextRead(&observed, loadStarted)
-	l.step(renderCtx, observed)
+	l.step(life.untilDrain, observed)
 }
 
 // scheduleNextRead sets the timer for the changes of the inputs that no notification will announce.
@@ -317,12 +317,12 @@ func (l *loop) retryLater() {
 	l.timer.wakeAt(time.Now().Add(RetryBackoff.Delay(l.failures)))
 }
 
-func (l *loop) startCheck(renderCtx context.Context, effect core.Check) {
+func (l *loop) startCheck(untilDrain context.Context, effect core.Check) {
 	priority := check.NewOutput
 	if effect.Attempt.Searching {
 		priority = check.Isolation
 	}
-	ctx, cancel := context.WithCancel(renderCtx)
+	ctx, cancel := context.WithCancel(untilDrain)
 	l.checks.cancel[effect.Job] = cancel
 	l.checks.running.Go(func() {
 		verdict, err := l.checker.Check(ctx, effect.Output.Prepared.Output, priority)
@@ -346,10 +346,10 @@ func (l *loop) cancelCheck(job core.JobID) bool {
 	return running
 }
 
-func (l *loop) finishCheck(renderCtx context.Context, c checkResult) {
+func (l *loop) finishCheck(untilDrain context.Context, c checkResult) {
 	wasRunning := l.cancelCheck(c.Job)
 	if wasRunning {
-		result := l.builder.Judge(renderCtx, l.revisions.renderer(c.Attempt.Template), c.Attempt, c.Output, c.verdict)
-		l.step(renderCtx, core.Checked{Job: c.Job, Result: result})
+		result := l.builder.Judge(untilDrain, l.revisions.renderer(c.Attempt.Template), c.Attempt, c.Output, c.verdict)
+		l.step(untilDrain, core.Checked{Job: c.Job, Result: result})
 	}
 }

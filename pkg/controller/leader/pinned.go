@@ -45,12 +45,11 @@ func newPinnedDriver(t *Term, r *replica.Replica, rendering *Rendering, template
 	return d
 }
 
-// run works until driverCtx ends. ctx is the term's context. It outlasts driverCtx during a drain, so that an intent
-// write that has begun can finish.
-func (d *pinnedDriver) run(ctx, driverCtx context.Context) {
+// run implements driver.
+func (d *pinnedDriver) run(life lifetimes) {
 	var background sync.WaitGroup
-	background.Go(func() { d.dropInheritedDelta(driverCtx) })
-	d.applier.Run(ctx, driverCtx)
+	background.Go(func() { d.dropInheritedDelta(life.untilDrain) })
+	d.applier.Run(life.untilLost, life.untilDrain)
 	background.Wait()
 }
 

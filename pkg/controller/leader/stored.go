@@ -50,7 +50,7 @@ func (l *loop) restore(ctx context.Context) bool {
 			if apierrors.IsForbidden(err) {
 				reason = fleetstatus.ReasonInputUnavailable
 			}
-			l.publish(ctx, core.QueueReport{Blocked: &build.Failure{
+			l.reportState(ctx, core.QueueReport{Blocked: &build.Failure{
 				Undecided: true, Reason: string(reason), Message: "restoring the stored inputs: " + err.Error(),
 			}})
 		}

@@ -245,7 +245,7 @@ func (a *Applier) report(err error) {
 			result.Intended = a.inherited.Output()
 		}
 		rendering, _ := result.Verdicts()
-		a.Recovery.SetRenderError(string(rendering.Reason), result.Message)
+		a.Recovery.Activate(string(rendering.Reason), result.Message)
 	}
 	a.Recovery.SetBlocked(result.Blocked)
 	if result.State == fleetstatus.PinUnusable && result.Message != a.reported {

@@ -26,7 +26,7 @@ import (
 
 // A recovery has these stages within one term:
 //
-//  1. SetRenderError starts it. Run then calls attemptRecovery repeatedly, to start bootstrap pods from the checkpoint.
+//  1. Activate starts it. Run then calls attemptRecovery repeatedly, to start bootstrap pods from the checkpoint.
 //  2. Once a pod has been sent the checkpoint, the recovery is reported as active, in a metric and on the Lease.
 //  3. When a render is accepted, Fleet.StopRecovery cancels recoveryCtx, which ends the attempts.
 //  4. When all pods run a new output, finishRecovery reports that the recovery is no longer active.
@@ -50,8 +50,8 @@ const (
 	callTimeout = 10 * time.Second
 )
 
-// renderError describes why rendering fails.
-type renderError struct{ reason, message string }
+// activation says why the term has no output of its own for new pods.
+type activation struct{ reason, message string }
 
 // Term is the leadership term that authorizes a recovery. It is implemented by election.Term.
 type Term interface {
@@ -121,8 +121,8 @@ type Recovery struct {
 	blocked atomic.Bool
 
 	mu sync.Mutex
-	// renderErr and endpointsProblem are the last arguments of SetRenderError and SetEndpointsProblem.
-	renderErr        *renderError
+	// activation and endpointsProblem are the last arguments of Activate and SetEndpointsProblem.
+	activation       *activation
 	endpointsProblem error
 
 	// Only Run accesses the fields in this group. strict is the last seen value of Config.Strict.
@@ -142,7 +142,7 @@ type Recovery struct {
 	rehearsed rehearsed
 }
 
-// New returns a Recovery that starts no pod until SetRenderError is called.
+// New returns a Recovery that starts no pod until Activate is called.
 func New(f *fleet.Fleet, config Config, metrics *Metrics) *Recovery {
 	config.DriftInterval = cmp.Or(config.DriftInterval, fleet.DefaultDriftInterval)
 	return &Recovery{fleet: f, config: config, metrics: metrics, changed: f.PodsChanged, strict: config.Strict()}
@@ -166,25 +166,25 @@ func (r *Recovery) Run(ctx context.Context) {
 }
 
 // cause returns why rendering fails, or nil if no recovery is needed or it has been stopped.
-func (r *Recovery) cause() *renderError {
+func (r *Recovery) cause() *activation {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.fleet.RecoveryContext().Err() != nil {
 		return nil
 	}
-	return r.renderErr
+	return r.activation
 }
 
-// SetRenderError starts recovery, or updates its cause. Call it when a render fails or its output
-// is rejected and the term has no accepted output yet. It does nothing after StopRecovery.
-func (r *Recovery) SetRenderError(reason, message string) {
-	next := renderError{reason: reason, message: message}
+// Activate starts recovery, or updates its cause. Call it while the term has no accepted output, for example
+// because a render has failed or a new release is being tested. It does nothing after StopRecovery.
+func (r *Recovery) Activate(reason, message string) {
+	next := activation{reason: reason, message: message}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	stopped := r.fleet.RecoveryContext().Err() != nil
-	isNewCause := r.renderErr == nil || *r.renderErr != next
+	isNewCause := r.activation == nil || *r.activation != next
 	if !stopped && isNewCause {
-		r.renderErr = &next
+		r.activation = &next
 		r.fleet.Wake()
 	}
 }
@@ -196,17 +196,17 @@ func (r *Recovery) syncRecovery(ctx, recoveryCtx context.Context) time.Duration 
 		r.strict = strict
 		r.changed.Raise()
 	}
-	renderErr := r.cause()
+	cause := r.cause()
 	_, converged := r.fleet.LastDeployment()
 	switch wait := time.Until(r.lastAttempt.Add(minAttemptInterval)); {
 	case converged:
 		return r.finishRecovery(ctx)
-	case renderErr == nil:
+	case cause == nil:
 		return idleInterval
 	case wait > 0:
 		return wait
 	}
-	outcome, delay := r.attemptRecovery(ctx, recoveryCtx, *renderErr)
+	outcome, delay := r.attemptRecovery(ctx, recoveryCtx, *cause)
 	r.metrics.Attempts.WithLabelValues(outcome).Inc()
 	r.lastAttempt = time.Now()
 	return delay
@@ -218,15 +218,15 @@ func (r *Recovery) syncRecovery(ctx, recoveryCtx context.Context) time.Duration 
 //
 // Its reports name two kinds of pods that do not block recovery. Excluded pods cannot be running, so discovery leaves
 // them out. Ignored pods are read, but need not agree with the checkpoint (see ignore.go).
-func (r *Recovery) attemptRecovery(ctx, recoveryCtx context.Context, renderErr renderError) (outcome string, delay time.Duration) {
+func (r *Recovery) attemptRecovery(ctx, recoveryCtx context.Context, cause activation) (outcome string, delay time.Duration) {
 	// 1. Read the state of every pod. If there is no pod to start, skip reading the stored
 	//    objects. The agents may reuse a recent verification, because step 3 demands a new one.
 	excluded := r.fleet.SyncMembers(ctx)
 	observed := r.observePods(recoveryCtx, r.maxStateAge())
 	report := func(refusal *selection.Refusal) {
-		r.reportRefusal(ctx, refusal, renderErr, append(describeIgnored(observed), excluded...))
+		r.reportRefusal(ctx, refusal, cause, append(describeIgnored(observed), excluded...))
 	}
-	checkedEarlierRecovery := r.resumeRecovery(recoveryCtx, observed, renderErr, excluded)
+	checkedEarlierRecovery := r.resumeRecovery(recoveryCtx, observed, cause, excluded)
 	for _, refusal := range r.fleet.TakeStartFailures() {
 		report(refusal)
 	}
@@ -288,7 +288,7 @@ func (r *Recovery) attemptRecovery(ctx, recoveryCtx context.Context, renderErr r
 
 	// 5. Report the recovery only now, because the recheck could have refused it.
 	if launched {
-		r.reportRecoveryActive(ctx, checkpointInUse{checksum: d.Checksum(), damaged: d.choice.Damaged, rebuilt: d.choice.Rebuilt}, observed, renderErr, excluded)
+		r.reportRecoveryActive(ctx, checkpointInUse{checksum: d.Checksum(), damaged: d.choice.Damaged, rebuilt: d.choice.Rebuilt}, observed, cause, excluded)
 	}
 	return "scheduled", recoveryRetryDelay
 }
@@ -341,7 +341,7 @@ func (r *Recovery) ignoredRetryDelay(observed []observation) time.Duration {
 
 // resumeRecovery reports an active recovery if an earlier term started a pod from a checkpoint and
 // the pod still runs it. It returns false if it could not read the intent to find out.
-func (r *Recovery) resumeRecovery(ctx context.Context, observed []observation, renderErr renderError, excluded []string) bool {
+func (r *Recovery) resumeRecovery(ctx context.Context, observed []observation, cause activation, excluded []string) bool {
 	// Only recovery applies an output with render sequence 0.
 	recovered := slices.DeleteFunc(slices.Clone(observed), func(o observation) bool {
 		return o.validate(r.config.Template.UID) != nil || o.state.IsBootstrap() || o.state.AppliedToken.RenderSeq != 0
@@ -354,7 +354,7 @@ func (r *Recovery) resumeRecovery(ctx context.Context, observed []observation, r
 		return false
 	}
 	if checksum := recoveredChecksum(recovered, intent); checksum != "" {
-		r.reportRecoveryActive(ctx, checkpointInUse{checksum: checksum, rebuilt: intent.Origin.Delta != ""}, observed, renderErr, excluded)
+		r.reportRecoveryActive(ctx, checkpointInUse{checksum: checksum, rebuilt: intent.Origin.Delta != ""}, observed, cause, excluded)
 	}
 	return true
 }

@@ -285,7 +285,7 @@ func TestRecovery_ResumesInNextTerm(t *testing.T) {
 			b.Delay = 50 * time.Millisecond
 			c.Delay = 150 * time.Millisecond
 			first := env.startFleet()
-			first.SetRenderError("RenderFailed", "x")
+			first.Activate("RenderFailed", "x")
 			env.advanceTime(time.Duration(at) * 10 * time.Millisecond)
 			first.stop()
 			if first.gauge() != 0 {

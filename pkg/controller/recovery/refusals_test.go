@@ -225,9 +225,9 @@ func TestRecovery_EmitsEventForEachRenderErrorReason(t *testing.T) {
 		env.add("new", fleettest.BootstrapState())
 		env.runBlocked(t, func(running *runningFleet) {
 			env.advanceTime(time.Minute)
-			running.SetRenderError("CheckFailed", "unknown keyword")
+			running.Activate("CheckFailed", "unknown keyword")
 			env.advanceTime(time.Minute)
-			running.SetRenderError("CheckFailed", "unknown keyword")
+			running.Activate("CheckFailed", "unknown keyword")
 			env.advanceTime(time.Minute)
 			if got := env.recordedEvents(); len(got) != 2 || !strings.Contains(got[1], "CheckFailed: unknown keyword") {
 				t.Errorf("events = %q, want one for each render error", got)

@@ -334,7 +334,7 @@ func (d *decision) findVersionMismatch(observed []observation) (pods []string, t
 		len(pods), len(observed), controllerVersion, pods[0], podVersions[pods[0]])
 }
 
-// SetBlocked records whether rendering is blocked. Unlike SetRenderError, it also applies to a term that has
+// SetBlocked records whether rendering is blocked. Unlike Activate, it also applies to a term that has
 // deployed. A change triggers a rehearsal.
 func (r *Recovery) SetBlocked(blocked bool) {
 	if r.blocked.Swap(blocked) != blocked {

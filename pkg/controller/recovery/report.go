@@ -18,7 +18,7 @@ import (
 
 // reportRefusal updates the metrics and health message for a refusal. Unless the refusal is
 // transient, it also emits an event. excluded lists the selected pods that do not count, each as "name (reason)".
-func (r *Recovery) reportRefusal(ctx context.Context, refusal *selection.Refusal, renderErr renderError, excluded []string) {
+func (r *Recovery) reportRefusal(ctx context.Context, refusal *selection.Refusal, cause activation, excluded []string) {
 	r.metrics.Refusals.WithLabelValues(string(refusal.Reason())).Inc()
 	r.setHealth(refusal.Error() + formatOtherRefusals(refusal))
 	if refusal.Transient {
@@ -27,8 +27,8 @@ func (r *Recovery) reportRefusal(ctx context.Context, refusal *selection.Refusal
 	}
 	// Deduplicate by reasons rather than by text, because render errors and HAProxy messages can
 	// differ on every attempt.
-	key := strings.Join(append([]string{renderErr.reason, string(refusal.Cause), refusal.Checksum}, refusal.Pods...), " ")
-	if r.emitEvent(selection.EventUnavailable, key, unavailableNote(refusal, renderErr, excluded)) {
+	key := strings.Join(append([]string{cause.reason, string(refusal.Cause), refusal.Checksum}, refusal.Pods...), " ")
+	if r.emitEvent(selection.EventUnavailable, key, unavailableNote(refusal, cause, excluded)) {
 		klog.FromContext(ctx).Info("Refused to start pods from a checkpoint", "reason", refusal.Reason(), "checksum", refusal.Checksum, "err", refusal.Message)
 	}
 }
@@ -44,13 +44,13 @@ type checkpointInUse struct {
 
 // reportRecoveryActive publishes that a verified checkpoint is now in use, through the metric, the
 // Lease, an event and the health message.
-func (r *Recovery) reportRecoveryActive(ctx context.Context, c checkpointInUse, observed []observation, renderErr renderError, excluded []string) {
+func (r *Recovery) reportRecoveryActive(ctx context.Context, c checkpointInUse, observed []observation, cause activation, excluded []string) {
 	checksum := c.checksum
 	r.metrics.Active.Set(1)
 	if r.active == nil || r.active.Checksum != checksum {
 		r.activeDirty = true
 		r.active = &fencing.ActiveRecovery{
-			Checksum: checksum, Since: time.Now().UTC().Truncate(time.Second), Cause: textutil.Truncate(renderErr.reason+": "+renderErr.message, maxCauseBytes),
+			Checksum: checksum, Since: time.Now().UTC().Truncate(time.Second), Cause: textutil.Truncate(cause.reason+": "+cause.message, maxCauseBytes),
 			Rebuilt: c.rebuilt,
 		}
 	}
@@ -59,8 +59,8 @@ func (r *Recovery) reportRecoveryActive(ctx context.Context, c checkpointInUse, 
 	lasting := slices.DeleteFunc(slices.Clone(observed), func(o observation) bool {
 		return o.ignored == ignoredNeverStarted && o.pod.Status.MissingImage == ""
 	})
-	key := strings.Join(append([]string{renderErr.reason, checksum}, describeIgnored(lasting)...), " ")
-	if r.emitEvent(selection.EventActive, key, activeNote(c, renderErr, append(describeIgnored(observed), excluded...))) {
+	key := strings.Join(append([]string{cause.reason, checksum}, describeIgnored(lasting)...), " ")
+	if r.emitEvent(selection.EventActive, key, activeNote(c, cause, append(describeIgnored(observed), excluded...))) {
 		klog.FromContext(ctx).Info("Using a checkpoint to start pods", "checksum", checksum)
 	}
 	r.setHealth(r.activeMessage())
@@ -148,9 +148,9 @@ const (
 // activeNote returns the note for a RetainedConfigActive event. The checksum and render error come
 // first, because long notes are truncated. It omits the started pods, because each new pod would
 // then produce a distinct event.
-func activeNote(c checkpointInUse, renderErr renderError, excluded []string) string {
+func activeNote(c checkpointInUse, cause activation, excluded []string) string {
 	text := fmt.Sprintf("Checkpoint %s is used to start new pods because rendering failed: %s: %s",
-		c.checksum, renderErr.reason, textutil.Truncate(renderErr.message, fleet.MaxNoteBytes/2))
+		c.checksum, cause.reason, textutil.Truncate(cause.message, fleet.MaxNoteBytes/2))
 	if len(c.damaged) > 0 {
 		text += ". Damaged checkpoints that are not needed now: " + strings.Join(c.damaged, ", ")
 	}
@@ -159,9 +159,9 @@ func activeNote(c checkpointInUse, renderErr renderError, excluded []string) str
 
 // unavailableNote returns the note for a RetainedConfigUnavailable event. The checksum and reason
 // come first, because long notes are truncated.
-func unavailableNote(refusal *selection.Refusal, renderErr renderError, excluded []string) string {
+func unavailableNote(refusal *selection.Refusal, cause activation, excluded []string) string {
 	text := fmt.Sprintf("Checkpoint %s: %s%s. Render error: %s: %s",
-		cmp.Or(refusal.Checksum, "none"), refusal.Error(), textutil.Truncate(formatExcluded(excluded), maxExcludedBytes), renderErr.reason, textutil.Truncate(renderErr.message, maxCauseBytes))
+		cmp.Or(refusal.Checksum, "none"), refusal.Error(), textutil.Truncate(formatExcluded(excluded), maxExcludedBytes), cause.reason, textutil.Truncate(cause.message, maxCauseBytes))
 	return textutil.Truncate(text+formatOtherRefusals(refusal), fleet.MaxNoteBytes)
 }
 

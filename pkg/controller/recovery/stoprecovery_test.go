@@ -30,7 +30,7 @@ func TestStopRecovery_WaitsForInFlightApply(t *testing.T) {
 				t.Errorf("StopRecovery() returned after %v with %d applies, want it to wait for the apply", took, slow.Applies)
 			}
 			fresh := env.add("fresh", fleettest.BootstrapState())
-			running.SetRenderError("RenderFailed", "again")
+			running.Activate("RenderFailed", "again")
 			running.Wake()
 			env.advanceTime(5 * time.Minute)
 			if fresh.Applies != 0 || fresh.Reads != 0 {
@@ -95,7 +95,7 @@ func TestStopRecovery_PreventsPendingStart(t *testing.T) {
 						t.Errorf("StopRecovery() took %v with no apply in flight", took)
 					}
 				})
-				running.SetRenderError("RenderFailed", "x")
+				running.Activate("RenderFailed", "x")
 				env.advanceTime(time.Minute)
 				if fresh.Applies != 0 || env.health != "" {
 					t.Errorf("%d applies, health %q after StopRecovery, want none", fresh.Applies, env.health)

@@ -335,7 +335,7 @@ func inTerm(t *testing.T, env *testEnv, test func(t *testing.T, f *runningFleet)
 func (e *testEnv) runBlocked(t *testing.T, test func(running *runningFleet)) {
 	t.Helper()
 	running := e.startFleet()
-	running.SetRenderError("RenderFailed", "line 3: missing key")
+	running.Activate("RenderFailed", "line 3: missing key")
 	test(running)
 	e.syncLocks()
 	running.stop()

@@ -54,7 +54,7 @@ func (r *recoveryTerm) Lead(ctx context.Context, term *election.Term) {
 	var background sync.WaitGroup
 	defer background.Wait()
 	if r.template.Pin() == "" {
-		recoverer.SetRenderError(string(fleetstatus.ReasonNoLeader), "no controller leads")
+		recoverer.Activate(string(fleetstatus.ReasonNoLeader), "no controller leads")
 		close(r.applierDone)
 	} else {
 		applier := &pin.Applier{
