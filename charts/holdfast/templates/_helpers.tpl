@@ -60,21 +60,3 @@ object's own label sets. An earlier set takes precedence, and commonLabels comes
   labels: {{- toYaml . | nindent 4 }}
 {{- end }}
 {{- end }}
-
-{{- /* Fails with the new name of every value in moved-values.yaml that is set. */}}
-{{- define "holdfast.refuseMovedValues" }}
-{{- $found := list }}
-{{- range $old, $new := .Files.Get "moved-values.yaml" | fromYaml }}
-{{- $parent := $.Values }}
-{{- range splitList "." $old | initial }}
-{{- $parent = ternary (get $parent .) dict (kindIs "map" (get $parent .)) }}
-{{- end }}
-{{- if not (kindIs "invalid" (index $parent (splitList "." $old | last))) }}
-{{- $found = append $found (printf "  %s is now %s" $old $new) }}
-{{- end }}
-{{- end }}
-{{- with $found }}
-{{- $save := printf "helm get values %s --namespace %s --output yaml > values.yaml" $.Release.Name $.Release.Namespace }}
-{{- fail (printf "these values have moved:\n%s\nRename them in your values file, which \"%s\" creates. Then upgrade with --reset-values --values values.yaml, and without --reuse-values or --reset-then-reuse-values." (join "\n" .) $save) }}
-{{- end }}
-{{- end }}

@@ -4,7 +4,6 @@ Only this file may use lookup: the cluster's state may refuse an operation, but 
 {{- $apiserver := .Values.apiserver }}
 {{- $proxy := .Values.proxy }}
 
-{{- include "holdfast.refuseMovedValues" . }}
 {{- if and $apiserver.hostNetwork (eq (int $apiserver.containerPort) 10250) }}
 {{- fail "apiserver.hostNetwork needs another apiserver.containerPort, because the kubelet listens on 10250" }}
 {{- end }}

@@ -1,8 +1,6 @@
 {{- /*
 Helm waits only for the objects in its manifest, and setup.yaml keeps the templates out of it. This
 Job waits for them instead. It is a hook, because --wait does not wait for other Jobs.
-
-With --reuse-values, the values of an earlier release may lack waitSeconds.
 */}}
 {{- $seconds := dig "waitSeconds" 240 .Values.setupJob | int }}
 {{- $fleets := include "holdfast.fleets" . | fromJsonArray }}

@@ -1,11 +1,8 @@
 package chart
 
 import (
-	"os"
 	"strings"
 	"testing"
-
-	"sigs.k8s.io/yaml"
 )
 
 func TestChart_PassesSpecThrough(t *testing.T) {
@@ -48,31 +45,5 @@ func TestChart_RejectsMalformedSpecByName(t *testing.T) {
 				t.Errorf("error = %v, want %q", err, want)
 			}
 		})
-	}
-}
-
-func TestChart_NamesReplacementsOfMovedValues(t *testing.T) {
-	text, err := os.ReadFile(chart + "/moved-values.yaml")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var moved map[string]string
-	if err := yaml.UnmarshalStrict(text, &moved); err != nil {
-		t.Fatal(err)
-	}
-	var flags []string
-	for old := range moved {
-		if isGroup := strings.Contains(string(text), "\n"+old+"."); !isGroup {
-			flags = append(flags, "--set="+old+"=false") // an empty value is refused too
-		}
-	}
-	_, err = tryRender(t, "", flags...)
-	if err == nil {
-		t.Fatal("the chart accepts the values")
-	}
-	for old, replacement := range moved {
-		if want := old + " is now " + replacement + "\n"; !strings.Contains(err.Error(), want) {
-			t.Fatalf("error = %v, want %q", err, want)
-		}
 	}
 }

@@ -257,7 +257,9 @@ func TestChart_RejectsInvalidValues(t *testing.T) {
 		"{mode: audit, apiserver: {enabled: false}}":             "needs mode=full",
 		"proxy: {service: {externalTrafficPolicy: Local}}":       "LoadBalancer or NodePort",
 		"proxy: {service: {ports: {http: 443}}}":                 "proxy.service.ports must differ",
-		"apiserver: {ipFamily: IPv6}":                            "apiserver.ipFamily is now detected",
+		"apiserver: {ipFamily: IPv6}":                            "schema",
+		"ingress: {extraContext: {hsts: x}}":                     "schema",
+		"proxy: {maxConnections: 1}":                             "schema",
 		"proxy: {preStopSleepSeconds: 60}":                       "must be greater",
 		"proxy: {autoscaling: {enabled: true, minReplicas: 11}}": "must not be greater",
 	} {

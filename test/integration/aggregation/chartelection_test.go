@@ -4,23 +4,16 @@ package aggregation
 
 import (
 	"context"
-	"flag"
 	"fmt"
 	"net/http"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/wait"
 
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
-
-var earlierChart = flag.String("earlier-chart", "", "A chart that contains the Lease and the EndpointSlice. Defaults to the current chart with both added.")
 
 const (
 	twoAPIServers = "--set=mode=audit,apiserver.replicaCount=2"
@@ -52,28 +45,14 @@ func TestChart_PortChangesWithoutLeasesAndEndpointSlices(t *testing.T) {
 	awaitElectionCollected(t)
 }
 
-// Helm deletes both objects during the upgrade, while the earlier replicas still run.
-func TestHelm_UpgradesFromChartWithLeaseAndEndpointSlice(t *testing.T) {
+func TestHelm_TwoAPIServersBecomeOne(t *testing.T) {
 	prepareForChart(t)
-	helm(t, "install", "holdfast", chartWithElection(t), "--namespace", system, noValidation, twoAPIServers)
+	helm(t, "install", "holdfast", chart, "--namespace", system, noValidation, twoAPIServers)
 	awaitAPIServers(t, 2)
 	eventually(t, "the API responds", settleTimeout, auditResponds(t))
 
-	upgrade := []string{"upgrade", "holdfast", chart, "--namespace", system, noValidation, "--reset-then-reuse-values", "--set=apiserver.podAnnotations.release=next"}
-	for _, args := range [][]string{upgrade, {"rollback", "holdfast", "--namespace", system}, upgrade} {
-		outage := longestOutage(t, func() {
-			helm(t, args...)
-			awaitAPIServers(t, 2)
-			eventually(t, "the API responds", recoveryLimit, auditResponds(t))
-		})
-		t.Logf("helm %s: the longest outage lasted %s", args[0], outage)
-		if outage > recoveryLimit {
-			t.Errorf("helm %s: the API was unavailable for more than %s", args[0], recoveryLimit)
-		}
-	}
-
 	// The EndpointSlice stays behind with a dead address, which must get no requests.
-	helm(t, append(upgrade, "--set=apiserver.replicaCount=1")...)
+	helm(t, "upgrade", "holdfast", chart, "--namespace", system, noValidation, "--reset-then-reuse-values", "--set=apiserver.replicaCount=1")
 	awaitAPIServers(t, 1)
 	eventually(t, "a single replica responds", settleTimeout, auditResponds(t))
 
@@ -93,25 +72,6 @@ func prepareForChart(t *testing.T) {
 			t.Error(err)
 		}
 	})
-}
-
-func chartWithElection(t *testing.T) string {
-	t.Helper()
-	if *earlierChart != "" {
-		return *earlierChart
-	}
-	dir := t.TempDir()
-	if err := os.CopyFS(dir, os.DirFS(chart)); err != nil {
-		t.Fatal(err)
-	}
-	objects, err := os.ReadFile("testdata/earlier-election.yaml")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(filepath.Join(dir, "templates", "election.yaml"), objects, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return dir
 }
 
 // awaitAPIServers waits until the rollout is complete and the earlier pods are gone.
@@ -152,28 +112,4 @@ func auditResponds(t *testing.T) func(context.Context) error {
 		}
 		return nil
 	}
-}
-
-// longestOutage returns the longest time between two successful checks of the API while action runs.
-func longestOutage(t *testing.T, action func()) time.Duration {
-	t.Helper()
-	ctx, cancel := context.WithCancel(t.Context())
-	defer cancel()
-	check := auditResponds(t)
-	result := make(chan time.Duration, 1)
-	go func() {
-		var longest time.Duration
-		succeededAt := time.Now()
-		wait.UntilWithContext(ctx, func(ctx context.Context) {
-			err := check(ctx)
-			longest = max(longest, time.Since(succeededAt))
-			if err == nil {
-				succeededAt = time.Now()
-			}
-		}, 500*time.Millisecond)
-		result <- longest
-	}()
-	action()
-	cancel()
-	return <-result
 }

@@ -10,7 +10,7 @@
 {{- $limit := dict "containerName" "haproxy" "resource" "limits.memory" "divisor" "1" }}
 {{- $agentEnv = list (dict "name" "HAPROXY_MEMORY_LIMIT" "valueFrom" (dict "resourceFieldRef" $limit)) }}
 {{- end }}
-{{- /* After "helm upgrade --reuse-values" from an older chart, proxy.auth is missing. */}}
+{{- /* If proxy.auth is null, the container gets the agent's resources and security context. */}}
 {{- $auth := merge (dict "image" $v.agent.image) (deepCopy ($v.auth | default (pick $v.agent "resources" "containerSecurityContext"))) }}
 {{- $podContext := $v.podSecurityContext | default dict }}
 {{- if and $podContext.fsGroup (not (kindIs "invalid" $podContext.runAsUser)) }}
