@@ -94,10 +94,10 @@ func (s *objectCache) get(listed metav1.Object) *storedObject {
 
 // prune forgets the objects that match the selector of a list but were not found. Unless needed is nil, it also forgets
 // the checkpoint files that are not in needed.
-func (s *objectCache) prune(selector labels.Selector, found []*storedObject, needed map[objectKey]bool) {
+func (s *objectCache) prune(selector labels.Selector, found []*storedObject, needed sets.Set[objectKey]) {
 	names := make(sets.Set[string], len(found))
 	for _, object := range found {
-		if needed == nil || needed[object.key()] || !isRetained(object) {
+		if needed == nil || needed.Has(object.key()) || !isRetained(object) {
 			names.Insert(object.GetName())
 		}
 	}
@@ -112,7 +112,7 @@ func (s *objectCache) prune(selector labels.Selector, found []*storedObject, nee
 // that are not in needed may be returned without their content. A nil map means that all are needed.
 //
 // It also reads all content, in one list, if the cache has expired or if too many of the needed objects are not cached.
-func (k *kindClient) listCached(ctx context.Context, selector string, needed map[objectKey]bool, readAll bool) (found []*storedObject, err error) {
+func (k *kindClient) listCached(ctx context.Context, selector string, needed sets.Set[objectKey], readAll bool) (found []*storedObject, err error) {
 	parsed, err := labels.Parse(selector)
 	if err != nil {
 		return nil, err
@@ -138,10 +138,10 @@ func (k *kindClient) listCached(ctx context.Context, selector string, needed map
 
 // listByVersion lists metadata, and then reads the needed objects whose version is unknown. It returns errManyUnknown
 // if there are more than maxSingleReads.
-func (k *kindClient) listByVersion(ctx context.Context, selector string, needed map[objectKey]bool) (found []*storedObject, err error) {
+func (k *kindClient) listByVersion(ctx context.Context, selector string, needed sets.Set[objectKey]) (found []*storedObject, err error) {
 	var unknown []string
 	err = k.listMetadata(ctx, selector, func(listed *metav1.PartialObjectMetadata) {
-		if needed != nil && !needed[objectKey{k.name, listed.Name}] {
+		if needed != nil && !needed.Has(objectKey{k.name, listed.Name}) {
 			found = append(found, &storedObject{Object: listed, kind: k})
 		} else if known := k.cache.get(listed); known != nil {
 			found = append(found, known)

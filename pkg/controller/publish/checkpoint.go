@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
@@ -34,14 +35,14 @@ type checkpointPublication struct {
 }
 
 // neededFiles returns the objects whose content is needed to store and verify the checkpoint.
-func (r *checkpointPublication) neededFiles() map[objectKey]bool {
-	needed := map[objectKey]bool{}
+func (r *checkpointPublication) neededFiles() sets.Set[objectKey] {
+	needed := sets.New[objectKey]()
 	if r.checkpoint != nil {
 		needed = referencedObjects(r.checkpoint)
 	}
 	for i := range r.encoded.files {
 		f := &r.encoded.files[i]
-		needed[objectKey{kind: f.Family.Kind(), name: f.sharedName()}] = true
+		needed.Insert(objectKey{kind: f.Family.Kind(), name: f.sharedName()})
 	}
 	return needed
 }
@@ -199,8 +200,8 @@ func (p *Publisher) storeCheckpoint(ctx context.Context, r *checkpointPublicatio
 }
 
 // promotedFiles returns the files that the usable checkpoints in the pointer list reference.
-func (p *Publisher) promotedFiles(ctx context.Context, pointers []checkpoint.Pointer) (map[objectKey]bool, error) {
-	files := map[objectKey]bool{}
+func (p *Publisher) promotedFiles(ctx context.Context, pointers []checkpoint.Pointer) (sets.Set[objectKey], error) {
+	files := sets.New[objectKey]()
 	if len(pointers) == 0 {
 		return files, nil
 	}

@@ -10,6 +10,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
@@ -39,7 +40,7 @@ type childSet struct {
 	// committed holds the children that a committed reference list already names. They keep their
 	// claim. All other children get the new claim, which changes their resourceVersion and so
 	// makes a concurrent deletion fail.
-	committed map[objectKey]bool
+	committed sets.Set[objectKey]
 	// listed holds the children that were found in the cluster.
 	listed []*storedObject
 }
@@ -69,7 +70,7 @@ func (p *Publisher) ensureChildren(ctx context.Context, e *encodedOutput, set ch
 		key := objectKey{kind: f.Family.Kind(), name: set.name(f)}
 		c := &children[i]
 		*c = desiredObject{
-			key: key, file: f, stored: found[key], committed: set.committed[key],
+			key: key, file: f, stored: found[key], committed: set.committed.Has(key),
 			want: buildChild(f, metav1.ObjectMeta{
 				Name: key.name, Namespace: p.settings.Template.Namespace, Labels: set.labels, OwnerReferences: []metav1.OwnerReference{*set.owner},
 			}, set.claim),

@@ -19,6 +19,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/rest"
 
@@ -107,7 +108,7 @@ func (c *Clients) GetOutput(ctx context.Context, name string) (*v1alpha1.HAProxy
 // listFiles lists file objects from the API server, with concurrent requests for the kinds. Checkpoint files that
 // HAPTIC 0.5 wrote have no label in common, so checkpoints use an empty selector, which lists every file in the namespace.
 // Objects that are not in needed may be returned without their content. A nil map means that all are needed.
-func (c *Clients) listFiles(ctx context.Context, selector string, needed map[objectKey]bool) ([]*storedObject, error) {
+func (c *Clients) listFiles(ctx context.Context, selector string, needed sets.Set[objectKey]) ([]*storedObject, error) {
 	lists := make([][]*storedObject, len(c.files))
 	var group errgroup.Group
 	for i, k := range c.files {
@@ -131,7 +132,7 @@ func (c *Clients) listFiles(ctx context.Context, selector string, needed map[obj
 
 // ListChildren returns at least the files that the checkpoints reference. They must not be modified.
 func (c *Clients) ListChildren(ctx context.Context, checkpoints ...*v1alpha1.HAProxyCfg) ([]*checkpoint.StoredChild, error) {
-	needed := map[objectKey]bool{}
+	needed := sets.New[objectKey]()
 	for _, cfg := range checkpoints {
 		maps.Copy(needed, referencedObjects(cfg))
 	}

@@ -9,6 +9,8 @@ import (
 	"reflect"
 	"time"
 
+	"k8s.io/apimachinery/pkg/util/sets"
+
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -35,6 +37,7 @@ func (p *Publisher) ensureOutput(ctx context.Context, current, want *v1alpha1.HA
 	if needsWrite, err := c.needsWrite(); err != nil || !needsWrite {
 		return current, false, err
 	}
+
 	if err := p.writeInBatches(ctx, 1, func(int) error { return p.writeObject(ctx, c) }); err != nil {
 		return nil, true, err
 	}
@@ -54,6 +57,7 @@ func changedField(current, want *v1alpha1.HAProxyCfg) string {
 	case current.Spec.Compressed == want.Spec.Compressed && current.Spec.Content == want.Spec.Content:
 		return ""
 	}
+
 	stored, err := checkpoint.DecodeContent(current.Spec.Content, current.Spec.Compressed, nil)
 	wanted, wantedErr := checkpoint.DecodeContent(want.Spec.Content, want.Spec.Compressed, nil)
 	if err != nil || wantedErr != nil || !bytes.Equal(stored, wanted) {
@@ -70,6 +74,7 @@ func (p *Publisher) updateStatus(ctx context.Context, current *v1alpha1.HAProxyC
 	if !change(changed) {
 		return current, false, nil
 	}
+
 	if err := p.fence.Check(ctx); err != nil {
 		return nil, false, err
 	}
@@ -89,7 +94,7 @@ func (p *Publisher) publishOrdinary(ctx context.Context, e *encodedOutput) (chan
 	if err != nil {
 		return false, err
 	}
-	committed := map[objectKey]bool{}
+	committed := sets.New[objectKey]()
 	if current != nil {
 		committed = referencedObjects(current)
 	}
@@ -97,6 +102,7 @@ func (p *Publisher) publishOrdinary(ctx context.Context, e *encodedOutput) (chan
 	if err != nil {
 		return false, err
 	}
+
 	cfg, wroteSpec, err := p.ensureOutput(ctx, current, want)
 	if err != nil {
 		return wroteSpec, err
@@ -109,6 +115,7 @@ func (p *Publisher) publishOrdinary(ctx context.Context, e *encodedOutput) (chan
 	if err != nil {
 		return true, err
 	}
+
 	refs := e.references(cfg.Namespace, name)
 	changed = wroteSpec || wroteFiles
 	// If only the spec changed, the references are already correct and the status update is skipped. The next
@@ -124,13 +131,14 @@ func (p *Publisher) publishOrdinary(ctx context.Context, e *encodedOutput) (chan
 		}
 	}
 	p.statuses.setPublished(e, cfg.UID, files)
+
 	// Delete the files that this HAProxyCfg owns but no longer references, including files in
 	// older formats. Only files that were listed before the first write are candidates.
 	want.Status.AuxiliaryFiles = refs // cfg may lack lists that an outdated CRD pruned.
-	named := referencedObjects(want)
+	referenced := referencedObjects(want)
 	self := outputOwner(cfg)
 	if err := p.deleteChildren(ctx, listed, func(c *storedObject) bool {
-		return !named[c.key()] && isControlledBy(c, self)
+		return !referenced.Has(c.key()) && isControlledBy(c, self)
 	}); err != nil {
 		return changed, fmt.Errorf("delete files of earlier outputs: %w", err)
 	}
@@ -174,12 +182,12 @@ func setReferences(cfg *v1alpha1.HAProxyCfg, refs *v1alpha1.AuxiliaryFileReferen
 }
 
 // referencedObjects returns the objects that the references in cfg's status name.
-func referencedObjects(cfg *v1alpha1.HAProxyCfg) map[objectKey]bool {
-	named := map[objectKey]bool{}
+func referencedObjects(cfg *v1alpha1.HAProxyCfg) sets.Set[objectKey] {
+	referenced := sets.New[objectKey]()
 	if refs := convert.Checkpoint(cfg).References; refs != nil {
 		for _, ref := range refs.Lists {
-			named[objectKey{kind: ref.Kind, name: ref.Name}] = true
+			referenced.Insert(objectKey{kind: ref.Kind, name: ref.Name})
 		}
 	}
-	return named
+	return referenced
 }

@@ -10,6 +10,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
@@ -122,11 +123,11 @@ func (s *podStatusTracker) untilResync(now time.Time) time.Duration {
 
 // pruneApplied forgets the entries that were applied to objects other than targets.
 func (s *podStatusTracker) pruneApplied(targets []*storedObject) {
-	current := map[objectKey]bool{}
+	current := sets.New[objectKey]()
 	for _, target := range targets {
-		current[target.key()] = true
+		current.Insert(target.key())
 	}
-	maps.DeleteFunc(s.applied, func(key appliedKey, _ appliedEntry) bool { return !current[key.object] })
+	maps.DeleteFunc(s.applied, func(key appliedKey, _ appliedEntry) bool { return !current.Has(key.object) })
 }
 
 // mergedInto returns a copy of stored that has the newest entries of the given pods.

@@ -9,6 +9,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
@@ -115,7 +116,7 @@ const retiredSecretGrace = verifyInterval / 2
 func (p *Publisher) hasRetiredSecrets(pub *checkpointPublication) bool {
 	current := referencedObjects(pub.checkpoint)
 	return slices.ContainsFunc(pub.files, func(c *storedObject) bool {
-		return c.kind.name == v1alpha1.KindSecret && p.isShared(c) && !current[c.key()] && c.GetDeletionTimestamp() == nil
+		return c.kind.name == v1alpha1.KindSecret && p.isShared(c) && !current.Has(c.key()) && c.GetDeletionTimestamp() == nil
 	})
 }
 
@@ -200,7 +201,7 @@ func (p *Publisher) collectGarbage(ctx context.Context, pointers []checkpoint.Po
 	}
 
 	// 2. Delete the files.
-	referenced := map[objectKey]bool{}
+	referenced := sets.New[objectKey]()
 	for _, cfg := range remaining {
 		if !isCommitted(cfg) {
 			// It is not yet known which files the uncommitted checkpoint will reference.
@@ -210,7 +211,7 @@ func (p *Publisher) collectGarbage(ctx context.Context, pointers []checkpoint.Po
 		maps.Copy(referenced, referencedObjects(cfg))
 	}
 	return p.deleteChildren(ctx, files, func(c *storedObject) bool {
-		return !referenced[c.key()] && p.isShared(c)
+		return !referenced.Has(c.key()) && p.isShared(c)
 	})
 }
 

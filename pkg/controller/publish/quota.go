@@ -52,7 +52,7 @@ func (p *Publisher) makeRoom(ctx context.Context, pub *checkpointPublication) er
 	// This also deletes the files of earlier attempts for other outputs.
 	p.gcPending = true
 	needed := pub.neededFiles()
-	others := slices.DeleteFunc(slices.Clone(pub.files), func(c *storedObject) bool { return needed[c.key()] })
+	others := slices.DeleteFunc(slices.Clone(pub.files), func(c *storedObject) bool { return needed.Has(c.key()) })
 	if err := p.collectGarbage(ctx, kept, intent.Checksum, others); err != nil {
 		return fmt.Errorf("collect checkpoints: %w", err)
 	}
