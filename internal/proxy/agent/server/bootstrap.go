@@ -23,57 +23,66 @@ var defaultBootstrap []byte
 // If a current set already exists, the pod has been running before, and Initialize keeps that set for
 // HAProxy to start from. An empty bootstrap selects the built-in configuration.
 func Initialize(ctx context.Context, dir string, bootstrap []byte) error {
-	l, err := filestore.NewLayout(dir)
+	layout, err := filestore.NewLayout(dir)
 	if err != nil {
 		return err
 	}
-	return initializeDir(ctx, &filestore.Disk{}, l, bootstrap)
+	return initializeDir(ctx, &filestore.Disk{}, layout, bootstrap)
 }
 
-func initializeDir(ctx context.Context, d *filestore.Disk, l filestore.Layout, bootstrap []byte) error {
-	for _, dir := range []string{l.Dir, l.Sets(), l.Run()} {
-		if err := d.Mkdir(dir); err != nil {
+func initializeDir(ctx context.Context, disk *filestore.Disk, layout filestore.Layout, bootstrap []byte) error {
+	for _, dir := range []string{layout.Dir, layout.Sets(), layout.Run()} {
+		if err := disk.Mkdir(dir); err != nil {
 			return fmt.Errorf("creating directory: %w", err)
 		}
 	}
-	if err := os.Chmod(l.Run(), 0o700); err != nil {
-		return fmt.Errorf("restricting permissions of %s: %w", l.Run(), err)
+	if err := os.Chmod(layout.Run(), 0o700); err != nil {
+		return fmt.Errorf("restricting permissions of %s: %w", layout.Run(), err)
 	}
-	if err := os.Remove(l.Drained()); err != nil && !errors.Is(err, fs.ErrNotExist) {
+
+	if err := os.Remove(layout.Drained()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("removing the marker of an earlier drain: %w", err)
 	}
-	if err := d.Relink(filestore.NonceTarget, l.Nonce()+".tmp", l.Nonce()); err != nil {
-		return fmt.Errorf("linking %s: %w", l.Nonce(), err)
+	if err := disk.Relink(filestore.NonceTarget, layout.Nonce()+".tmp", layout.Nonce()); err != nil {
+		return fmt.Errorf("linking %s: %w", layout.Nonce(), err)
 	}
-	if _, err := os.Lstat(l.Current()); !errors.Is(err, fs.ErrNotExist) {
-		return err // Usually nil: a current set exists.
+
+	_, err := os.Lstat(layout.Current())
+	if err == nil {
+		return nil // HAProxy starts from the existing set.
 	}
+	if !errors.Is(err, fs.ErrNotExist) {
+		return fmt.Errorf("checking for a current file set: %w", err)
+	}
+
 	if len(bootstrap) == 0 {
 		bootstrap = defaultBootstrap
 	}
-	id, err := stageBootstrap(filestore.NewSlotPool(d, l), bootstrap)
+	id, err := stageBootstrap(filestore.NewSlotPool(disk, layout), bootstrap)
 	if err != nil {
 		return fmt.Errorf("writing bootstrap set: %w", err)
 	}
-	if err := saveJournal(d, l, freshJournal(l, id)); err != nil {
+	if err := saveJournal(disk, layout, freshJournal(layout, id)); err != nil {
 		return err
 	}
-	if err := d.Relink(filestore.CurrentTarget(id), l.ForwardLink(), l.Current()); err != nil {
-		return err
+	if err := disk.Relink(filestore.CurrentTarget(id), layout.ForwardLink(), layout.Current()); err != nil {
+		return fmt.Errorf("linking %s: %w", layout.Current(), err)
 	}
-	klog.FromContext(ctx).Info("Created the bootstrap file set", "set", id, "dir", l.Dir)
+
+	klog.FromContext(ctx).Info("Created the bootstrap file set", "set", id, "dir", layout.Dir)
 	return nil
 }
 
 // freshJournal returns the journal for a new bootstrap set. It keeps the fencing state of an
 // existing journal: a pod that lost its "current" symlink must not forget the terms it has seen,
 // or appear to have never been configured.
-func freshJournal(l filestore.Layout, id string) *journal {
+func freshJournal(layout filestore.Layout, id string) *journal {
 	fresh := &journal{Current: id}
-	old, err := loadJournal(l)
+	old, err := loadJournal(layout)
 	if err != nil {
 		return fresh
 	}
+
 	fresh.TemplateUID = old.TemplateUID
 	fresh.TemplateName = old.TemplateName
 	fresh.Fence = old.Fence
@@ -86,18 +95,19 @@ func freshJournal(l filestore.Layout, id string) *journal {
 	return fresh
 }
 
-func stageBootstrap(s *filestore.SlotPool, config []byte) (string, error) {
-	st, err := filestore.NewStaging(s)
+func stageBootstrap(slots *filestore.SlotPool, config []byte) (string, error) {
+	staging, err := filestore.NewStaging(slots)
 	if err != nil {
 		return "", err
 	}
+
 	file := api.Declare(api.File{Path: api.ConfigPath, Kind: plan.FileConfig, ReloadOnChange: true}, config)
-	err = st.Write(file, bytes.NewReader(config))
+	err = staging.Write(file, bytes.NewReader(config))
 	if err == nil {
-		err = st.Finish(&filestore.Set{ID: st.ID, Bootstrap: true, Files: []api.File{file}})
+		err = staging.Finish(&filestore.Set{ID: staging.ID, Bootstrap: true, Files: []api.File{file}})
 	}
 	if err != nil {
-		return "", errors.Join(err, st.Discard())
+		return "", errors.Join(err, staging.Discard())
 	}
-	return st.ID, nil
+	return staging.ID, nil
 }
