@@ -5,7 +5,6 @@ import (
 	"net/netip"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/endpoints"
@@ -27,6 +26,30 @@ type backendSection struct {
 	service model.Reference
 }
 
+// backendDict is the argument of the "backend" function.
+type backendDict struct {
+	Name          string   `dict:"name"`
+	Profile       string   `dict:"profile"`
+	Mode          string   `dict:"mode"`
+	Balance       string   `dict:"balance"`
+	HashType      string   `dict:"hashType"`
+	DefaultServer []string `dict:"defaultServer"`
+	Options       []string `dict:"options"`
+	Comments      []string `dict:"comments"`
+	Servers       []any    `dict:"servers"`
+	Service       any      `dict:"service"`
+}
+
+// serverDict is an element of backendDict.Servers.
+type serverDict struct {
+	Name     string   `dict:"name"`
+	Address  string   `dict:"address"`
+	Port     any      `dict:"port"`
+	Weight   any      `dict:"weight"`
+	Disabled bool     `dict:"disabled"`
+	Extra    []string `dict:"extra"`
+}
+
 var hostNamePattern = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9_.-]{0,252})$`)
 
 // newBackend builds a backend section from the dict that a template passed to the "backend"
@@ -38,54 +61,57 @@ var hostNamePattern = regexp.MustCompile(`^[A-Za-z0-9]([A-Za-z0-9_.-]{0,252})$`)
 //	backend web
 //	    server a 192.0.2.1:80
 func newBackend(data map[string]any) (*backendSection, error) {
-	dict := newDictReader(data, "name", "profile", "mode", "balance", "hashType", "defaultServer", "options", "comments", "servers", "service")
-	section := &backendSection{
-		record: plan.Backend{
-			Name:          dict.name("name"),
-			Mode:          dict.text("mode"),
-			Balance:       dict.text("balance"),
-			HashType:      dict.text("hashType"),
-			DefaultServer: parseKeywords(dict.lines("defaultServer")),
-		},
-		lines: checkpoint.BackendText{Body: dict.lines("options"), Comments: dict.lines("comments")},
+	dict, err := decodeDict[backendDict](data)
+	if err != nil {
+		return nil, err
 	}
-	if dict.text("profile") != "" {
-		section.from = dict.name("profile")
+	if err := validateIdentifier("name", dict.Name); err != nil {
+		return nil, err
 	}
-	servers := dict.list("servers")
-	if dict.err != nil {
-		return nil, dict.err
-	}
-	if mode := section.record.Mode; !slices.Contains([]string{"", "http", "tcp"}, mode) {
-		return nil, fmt.Errorf("backend %q: mode must be http or tcp, not %q", section.record.Name, mode)
-	}
-	if service, named := data["service"]; named {
-		if len(servers) > 0 {
-			return nil, fmt.Errorf("backend %q: service and servers exclude each other; remove one of them", section.record.Name)
+	if dict.Profile != "" {
+		if err := validateIdentifier("profile", dict.Profile); err != nil {
+			return nil, err
 		}
-		reference, err := parseService(service)
+	}
+	if !slices.Contains([]string{"", "http", "tcp"}, dict.Mode) {
+		return nil, fmt.Errorf("backend %q: mode must be http or tcp, not %q", dict.Name, dict.Mode)
+	}
+
+	section := &backendSection{
+		record: plan.Backend{Name: dict.Name, Mode: dict.Mode, Balance: dict.Balance, HashType: dict.HashType, DefaultServer: parseKeywords(dict.DefaultServer)},
+		lines:  checkpoint.BackendText{Body: dict.Options, Comments: dict.Comments},
+		from:   dict.Profile,
+	}
+
+	if dict.Service != nil {
+		if len(dict.Servers) > 0 {
+			return nil, fmt.Errorf("backend %q: service and servers exclude each other; remove one of them", dict.Name)
+		}
+		reference, err := parseService(dict.Service)
 		if err != nil {
-			return nil, fmt.Errorf("backend %q: service: %w", section.record.Name, err)
+			return nil, fmt.Errorf("backend %q: service: %w", dict.Name, err)
 		}
 		section.service = reference
 		section.record.Servers = reference.External
 	}
-	for i, data := range servers {
+
+	for i, data := range dict.Servers {
 		server, err := newServer(data)
 		if err != nil {
-			return nil, fmt.Errorf("backend %q: servers[%d]: %w", section.record.Name, i, err)
+			return nil, fmt.Errorf("backend %q: servers[%d]: %w", dict.Name, i, err)
 		}
 		if slices.ContainsFunc(section.record.Servers, func(s plan.Server) bool { return s.Name == server.Name }) {
-			return nil, fmt.Errorf("backend %q: duplicate server name %q", section.record.Name, server.Name)
+			return nil, fmt.Errorf("backend %q: duplicate server name %q", dict.Name, server.Name)
 		}
 		section.record.Servers = append(section.record.Servers, server)
 	}
+
 	if err := validateOptions(section.lines); err != nil {
-		return nil, fmt.Errorf("backend %q: %w", section.record.Name, err)
+		return nil, fmt.Errorf("backend %q: %w", dict.Name, err)
 	}
 	section.generateText()
 	if strings.Contains(section.text, endpoints.Marker) {
-		return nil, fmt.Errorf("backend %q: %w", section.record.Name, errReservedComment)
+		return nil, fmt.Errorf("backend %q: %w", dict.Name, errReservedComment)
 	}
 	return section, nil
 }
@@ -151,19 +177,37 @@ func (section *backendSection) generateText() {
 }
 
 func newServer(data any) (plan.Server, error) {
-	d := newDictReader(data, "name", "address", "port", "weight", "disabled", "extra")
-	s := plan.Server{
-		Name: d.name("name"), Address: d.text("address"), Port: d.number("port", 1, 65535),
-		Disabled: d.flag("disabled"), Extra: parseKeywords(d.lines("extra")),
+	dict, err := decodeDict[serverDict](data)
+	if err != nil {
+		return plan.Server{}, err
 	}
-	if _, ok := d.data["weight"]; ok {
-		weight := d.number("weight", 0, plan.MaxWeight)
-		s.Weight = &weight
+	if err := validateIdentifier("name", dict.Name); err != nil {
+		return plan.Server{}, err
 	}
-	if _, err := netip.ParseAddr(s.Address); err != nil && !hostNamePattern.MatchString(s.Address) {
-		d.fail("address %q is neither an IP address nor a host name", s.Address)
+	if _, err := netip.ParseAddr(dict.Address); err != nil && !hostNamePattern.MatchString(dict.Address) {
+		return plan.Server{}, fmt.Errorf("address %q is neither an IP address nor a host name", dict.Address)
 	}
-	return s, d.err
+	port, err := decodeInteger("port", dict.Port, 1, 65535)
+	if err != nil {
+		return plan.Server{}, err
+	}
+
+	server := plan.Server{Name: dict.Name, Address: dict.Address, Port: port, Disabled: dict.Disabled, Extra: parseKeywords(dict.Extra)}
+	if dict.Weight != nil {
+		weight, err := decodeInteger("weight", dict.Weight, 0, plan.MaxWeight)
+		if err != nil {
+			return plan.Server{}, err
+		}
+		server.Weight = &weight
+	}
+	return server, nil
+}
+
+func validateIdentifier(key, value string) error {
+	if !plan.NamePattern.MatchString(value) {
+		return fmt.Errorf("%s %q must be 1 to 128 characters from A-Z a-z 0-9 _ . : -", key, value)
+	}
+	return nil
 }
 
 func parseKeywords(lines []string) (out []plan.Keyword) {
@@ -186,117 +230,4 @@ func validateOptions(lines checkpoint.BackendText) error {
 		}
 	}
 	return nil
-}
-
-// dictReader reads typed values from a dict built by a template. It keeps the first error, so that
-// a caller can read all keys and check err once.
-type dictReader struct {
-	data map[string]any
-	err  error
-}
-
-// newDictReader rejects unknown keys, because a misspelled key would otherwise be ignored
-// silently.
-func newDictReader(data any, known ...string) *dictReader {
-	dict, ok := data.(map[string]any)
-	d := &dictReader{data: dict}
-	if !ok {
-		d.fail("must be a dict, got %T", data)
-	}
-	for _, key := range keys(dict) {
-		if !slices.Contains(known, key) {
-			d.fail("unknown key %q; valid keys are %s", key, strings.Join(known, ", "))
-		}
-	}
-	return d
-}
-
-func (d *dictReader) fail(format string, args ...any) {
-	if d.err == nil {
-		d.err = fmt.Errorf(format, args...)
-	}
-}
-
-// name reads a required HAProxy identifier.
-func (d *dictReader) name(key string) string {
-	text := d.text(key)
-	if !plan.NamePattern.MatchString(text) {
-		d.fail("%s %q must be 1 to 128 characters from A-Z a-z 0-9 _ . : -", key, text)
-	}
-	return text
-}
-
-// text reads a single-line string. It returns "" if the key is absent.
-func (d *dictReader) text(key string) string { return d.line(key, d.data[key]) }
-
-func (d *dictReader) line(key string, value any) string {
-	text, ok := value.(string)
-	if !ok && value != nil {
-		d.fail("%s must be a string, got %T", key, value)
-	}
-	text = strings.TrimSpace(text)
-	if hasControl(text) {
-		d.fail("%s must be one line without control characters", key)
-	}
-	return text
-}
-
-// hasControl reports whether text has an ASCII control character other than a tab.
-func hasControl(text string) bool {
-	for i := range len(text) {
-		if c := text[i]; (c < ' ' && c != '\t') || c == 0x7f {
-			return true
-		}
-	}
-	return false
-}
-
-func (d *dictReader) flag(key string) bool {
-	flag, ok := d.data[key].(bool)
-	if !ok && d.data[key] != nil {
-		d.fail("%s must be true or false, got %T", key, d.data[key])
-	}
-	return flag
-}
-
-// number reads a required integer between low and high, inclusive. The value can have any type
-// that JSON, YAML or a template produces for a number.
-func (d *dictReader) number(key string, low, high int64) int64 {
-	n, err := strconv.ParseInt(fmt.Sprint(d.data[key]), 10, 64)
-	if err != nil || n < low || n > high {
-		d.fail("%s %v must be an integer between %d and %d", key, d.data[key], low, high)
-	}
-	return n
-}
-
-// list reads a list. A string is treated as the list of its lines.
-func (d *dictReader) list(key string) []any {
-	var texts []string
-	switch value := d.data[key].(type) {
-	case nil:
-	case []any:
-		return value
-	case []string:
-		texts = value
-	case string:
-		texts = strings.Split(value, "\n")
-	default:
-		d.fail("%s must be a list, got %T", key, value)
-	}
-	out := make([]any, 0, len(texts))
-	for _, text := range texts {
-		out = append(out, text)
-	}
-	return out
-}
-
-// lines reads a list of single-line strings and drops the blank ones.
-func (d *dictReader) lines(key string) []string {
-	var out []string
-	for i, value := range d.list(key) {
-		if line := d.line(fmt.Sprintf("%s[%d]", key, i), value); line != "" {
-			out = append(out, line)
-		}
-	}
-	return out
 }

@@ -102,6 +102,7 @@ func TestNewBackend_RejectsInvalidInput(t *testing.T) {
 		{"no name", map[string]any{}, `name "" must be 1 to 128 characters from A-Z a-z 0-9 _ . : -`},
 		{"a name with a line break", map[string]any{"name": "b\nfrontend x"}, "name must be one line without control characters"},
 		{"misspelled key", map[string]any{"name": "b", "balanse": "x"}, `unknown key "balanse"; valid keys are name, profile, mode, balance, hashType, defaultServer, options, comments, servers, service`},
+		{"a service that is nil", map[string]any{"name": "b", "service": nil}, "service must not be nil"},
 		{"unsupported mode", map[string]any{"name": "b", "mode": "health"}, `backend "b": mode must be http or tcp, not "health"`},
 		{"an option that starts a section", map[string]any{"name": "b", "options": []any{"frontend x"}}, `backend "b": option "frontend x" would start another section`},
 		{"a server as an option", map[string]any{"name": "b", "options": []any{"server x 1.2.3.4:80"}}, `backend "b": option "server x 1.2.3.4:80" must be set through its own dict key, not in options`},

@@ -15,20 +15,31 @@ import (
 // errReservedComment keeps templates and their inputs from naming a Service port that the "backend" function has not checked.
 var errReservedComment = errors.New("the text " + endpoints.Marker + " is reserved; remove it, or pass service to the backend function")
 
+// serviceDict names a Service port, by name or by number.
+type serviceDict struct {
+	Namespace string `dict:"namespace"`
+	Name      string `dict:"name"`
+	Port      any    `dict:"port"`
+}
+
 // parseService reads the value of the "backend" function's key "service".
 func parseService(data any) (model.Reference, error) {
 	switch given := data.(type) {
 	case model.Reference:
 		return given, nil
 	case map[string]any:
-		f := newDictReader(given, "namespace", "name", "port")
-		key := endpoints.Key{Namespace: f.text("namespace"), Service: f.text("name")}
-		if _, isText := given["port"].(string); isText {
-			key.Port = f.text("port")
-		} else {
-			key.Port = fmt.Sprint(f.number("port", 1, 65535))
+		dict, err := decodeDict[serviceDict](given)
+		if err != nil {
+			return model.Reference{}, err
 		}
-		return model.Reference{Key: key}, cmp.Or(f.err, key.Validate())
+		if _, isText := dict.Port.(string); !isText {
+			if _, err := decodeInteger("port", dict.Port, 1, 65535); err != nil {
+				return model.Reference{}, err
+			}
+		}
+
+		key := endpoints.Key{Namespace: dict.Namespace, Service: dict.Name, Port: strings.TrimSpace(fmt.Sprint(dict.Port))}
+		return model.Reference{Key: key}, key.Validate()
 	}
 	return model.Reference{}, fmt.Errorf("must be a dict with namespace, name and port, or the .Reference of a backend from the ingress function, got %T", data)
 }

@@ -38,6 +38,7 @@ func TestService_ErrorsNameTheFix(t *testing.T) {
 		"also servers":                {keys: shopService + ` "servers" (list (dict))`, want: "remove one of them"},
 		"no port":                     {keys: `"service" (dict "namespace" "a" "name" "b")`, want: "between 1 and 65535"},
 		"injected setting":            {keys: `"service" (dict "namespace" "a" "name" "b" "port" "80 limit=0")`, want: "1 to 63 characters"},
+		"injected line":               {keys: `"service" (dict "namespace" "a" "name" "b" "port" "80\nx")`, want: "1 to 63 characters"},
 		"forged comment":              {keys: `"comments" "holdfast:service a/b:80 limit=0"`, want: "is reserved"},
 		"forged option":               {keys: `"options" "# holdfast:service a/b:80 limit=0"`, want: "is reserved"},
 		"forged section":              {before: "backend x\n    # holdfast:{{ `service` }} a/b:80 limit=0\n", want: "is reserved"},
