@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strconv"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -22,6 +23,7 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/util/kubeconfig"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
 const (
@@ -122,14 +124,30 @@ func applyAll(ctx context.Context, client dynamic.Interface, stream io.Reader) e
 	}
 }
 
-// applyCRD does not force conflicts, because HAPTIC's CRDs have the same names.
+// applyCRD never downgrades a CRD, because kube-apiserver would delete the fields that the older schema lacks, such as
+// an allow list. It does not force conflicts, because HAPTIC's CRDs have the same names.
 func applyCRD(ctx context.Context, client dynamic.Interface, crd *unstructured.Unstructured) error {
-	_, err := client.Resource(crds).Apply(ctx, crd.GetName(), crd, metav1.ApplyOptions{FieldManager: setupManager})
+	installed, err := client.Resource(crds).Get(ctx, crd.GetName(), metav1.GetOptions{})
+	if err != nil && !apierrors.IsNotFound(err) {
+		return fmt.Errorf("reading the installed CRD: %w", err)
+	}
+	if err == nil && schemaRevision(installed) > schemaRevision(crd) {
+		klog.FromContext(ctx).Info("Keeping the CRD of a later release", "crd", klog.KObj(crd), "revision", schemaRevision(installed))
+		return nil
+	}
+
+	_, err = client.Resource(crds).Apply(ctx, crd.GetName(), crd, metav1.ApplyOptions{FieldManager: setupManager})
 	if apierrors.IsConflict(err) {
 		return fmt.Errorf("another tool manages this CRD; beside HAPTIC, install with --set mode=audit; otherwise apply Holdfast's CRDs "+
 			"once with kubectl apply --server-side --field-manager=%s --force-conflicts: %w", setupManager, err)
 	}
 	return err
+}
+
+// schemaRevision returns 0 for a CRD without a revision, such as HAPTIC's.
+func schemaRevision(crd metav1.Object) int {
+	revision, _ := strconv.Atoi(crd.GetAnnotations()[v1alpha1.AnnotationSchemaRevision])
+	return revision
 }
 
 // ensureNamespace creates a missing namespace, and never modifies an existing one.

@@ -15,6 +15,8 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation/field"
 	dynamicfake "k8s.io/client-go/dynamic/fake"
 	clienttesting "k8s.io/client-go/testing"
+
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
 func TestSetup_AppliesObjectsInOrder(t *testing.T) {
@@ -100,4 +102,41 @@ func TestSetup_ReportsInvalidTemplateAfterSchemaDelay(t *testing.T) {
 			t.Errorf("error = %v after %s, want the invalid field after %s", err, took, schemaDelay)
 		}
 	})
+}
+
+func TestSetup_NeverDowngradesCRD(t *testing.T) {
+	crdAt := func(revision string) *unstructured.Unstructured {
+		crd := &unstructured.Unstructured{}
+		crd.SetName("crd")
+		crd.SetAnnotations(map[string]string{v1alpha1.AnnotationSchemaRevision: revision})
+		return crd
+	}
+	for name, tc := range map[string]struct {
+		installed   string
+		readErr     error
+		wantApplied bool
+	}{
+		"no revision":      {wantApplied: true},
+		"earlier revision": {installed: "8", wantApplied: true},
+		"same revision":    {installed: "9", wantApplied: true},
+		"later revision":   {installed: "10"},
+		"unreadable":       {readErr: errors.New("unavailable")},
+	} {
+		t.Run(name, func(t *testing.T) {
+			client := dynamicfake.NewSimpleDynamicClient(runtime.NewScheme())
+			client.PrependReactor("get", "*", func(clienttesting.Action) (bool, runtime.Object, error) {
+				return true, crdAt(tc.installed), tc.readErr
+			})
+			applied := false
+			client.PrependReactor("patch", "*", func(clienttesting.Action) (bool, runtime.Object, error) {
+				applied = true
+				return true, &unstructured.Unstructured{}, nil
+			})
+
+			err := applyCRD(t.Context(), client, crdAt("9"))
+			if applied != tc.wantApplied || !errors.Is(err, tc.readErr) {
+				t.Errorf("applied = %t with error %v, want %t with %v", applied, err, tc.wantApplied, tc.readErr)
+			}
+		})
+	}
 }

@@ -85,7 +85,7 @@ rules:
   {{- range $path, $_ := .Files.Glob "files/crds/*.yaml" }}
   - {{ ($.Files.Get $path | fromYaml).metadata.name }}
   {{- end }}
-  verbs: [create, patch]
+  verbs: [get, create, patch]
 - apiGroups: [haproxy-haptic.org]
   resources: [haproxytemplateconfigs]
   resourceNames: [edge]

@@ -4,6 +4,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     controller-gen.kubebuilder.io/version: v0.23.0
+    haproxy-haptic.org/schema-revision: "1"
   name: haproxycfgs.haproxy-haptic.org
 spec:
   group: haproxy-haptic.org

@@ -11,6 +11,7 @@ import (
 // +kubebuilder:object:root=true
 // +kubebuilder:subresource:status
 // +kubebuilder:resource:shortName=hpmap,scope=Namespaced
+// +kubebuilder:metadata:annotations="haproxy-haptic.org/schema-revision=1"
 // +kubebuilder:printcolumn:name="Map",type=string,JSONPath=`.spec.mapName`
 // +kubebuilder:printcolumn:name="Path",type=string,JSONPath=`.spec.path`
 // +kubebuilder:printcolumn:name="Checksum",type=string,JSONPath=`.spec.checksum`,priority=1
@@ -73,6 +74,7 @@ type HAProxyMapFileList struct {
 // +kubebuilder:object:root=true
 // +kubebuilder:subresource:status
 // +kubebuilder:resource:shortName=hpgf,scope=Namespaced
+// +kubebuilder:metadata:annotations="haproxy-haptic.org/schema-revision=1"
 // +kubebuilder:printcolumn:name="File",type=string,JSONPath=`.spec.fileName`
 // +kubebuilder:printcolumn:name="Path",type=string,JSONPath=`.spec.path`
 // +kubebuilder:printcolumn:name="Checksum",type=string,JSONPath=`.spec.checksum`,priority=1
@@ -138,6 +140,7 @@ type HAProxyGeneralFileList struct {
 // +kubebuilder:object:root=true
 // +kubebuilder:subresource:status
 // +kubebuilder:resource:shortName=hpcl,scope=Namespaced
+// +kubebuilder:metadata:annotations="haproxy-haptic.org/schema-revision=1"
 // +kubebuilder:printcolumn:name="List",type=string,JSONPath=`.spec.listName`
 // +kubebuilder:printcolumn:name="Path",type=string,JSONPath=`.spec.path`
 // +kubebuilder:printcolumn:name="Checksum",type=string,JSONPath=`.spec.checksum`,priority=1

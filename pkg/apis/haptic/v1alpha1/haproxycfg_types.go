@@ -15,6 +15,7 @@ import (
 // +kubebuilder:object:root=true
 // +kubebuilder:subresource:status
 // +kubebuilder:resource:shortName=hpcfg,scope=Namespaced
+// +kubebuilder:metadata:annotations="haproxy-haptic.org/schema-revision=1"
 // +kubebuilder:printcolumn:name="Checksum",type=string,JSONPath=`.spec.checksum`
 // +kubebuilder:printcolumn:name="Age",type=date,JSONPath=`.metadata.creationTimestamp`
 // +kubebuilder:pruning:PreserveUnknownFields

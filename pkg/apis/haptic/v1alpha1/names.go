@@ -81,6 +81,9 @@ func (t *HAProxyTemplateConfig) Pin() string {
 	return t.Annotations[AnnotationPin]
 }
 
+// AnnotationSchemaRevision is set on every CRD. It is an integer that increases with each change of the schema.
+const AnnotationSchemaRevision = "haproxy-haptic.org/schema-revision"
+
 // Annotations on stored objects and Leases.
 const (
 	// AnnotationAuxiliarySetID is set on every HAProxyCfg. It identifies the set of auxiliary
