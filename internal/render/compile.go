@@ -144,6 +144,10 @@ func (r *Renderer) parse() error {
 			if _, isSource := r.sources[t.Name()]; isSource && t.Name() != name {
 				return templateInvalid(name, "define %q would replace the template of that name", t.Name())
 			}
+			isDefine := t.Name() != name
+			if isDefine && r.spec.Ingress != nil && v1alpha1.IsReservedName(t.Name()) {
+				return templateInvalid(name, "the Ingress library reserves the name %q; choose another that does not begin with holdfast", t.Name())
+			}
 			definedIn[t.Name()] = name
 			r.readsObjects = r.readsObjects || mayReadObjects(t.Root)
 			instrumentTree(t.Tree)

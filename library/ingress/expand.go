@@ -73,7 +73,7 @@ func rulesSnippet(rules string) v1alpha1.Template {
 func addEntries[T any](field string, entries *map[string]T, library map[string]T) error {
 	all := maps.Clone(library)
 	for _, name := range slices.Sorted(maps.Keys(*entries)) {
-		if _, isTaken := library[name]; isTaken {
+		if _, isTaken := library[name]; isTaken || v1alpha1.IsReservedName(name) {
 			return nameConflict(field, name)
 		}
 		all[name] = (*entries)[name]
@@ -88,9 +88,10 @@ func addProbes(rollout *v1alpha1.Rollout, listeners *v1alpha1.IngressListeners) 
 		{Name: "http", Protocol: v1alpha1.ProbeProtocolTCP, Port: int32(cmp.Or(listeners.HTTPPort, defaultHTTPPort))},
 		{Name: "https", Protocol: v1alpha1.ProbeProtocolTCP, Port: int32(cmp.Or(listeners.HTTPSPort, defaultHTTPSPort))},
 	}
-	for _, probe := range probes {
-		if slices.ContainsFunc(rollout.Probes, func(own v1alpha1.RolloutProbe) bool { return own.Name == probe.Name }) {
-			return nameConflict("rollout.probes", probe.Name)
+	for _, own := range rollout.Probes {
+		isTaken := slices.ContainsFunc(probes, func(probe v1alpha1.RolloutProbe) bool { return probe.Name == own.Name })
+		if isTaken || v1alpha1.IsReservedName(own.Name) {
+			return nameConflict("rollout.probes", own.Name)
 		}
 	}
 	rollout.Probes = slices.Concat(probes, rollout.Probes)
@@ -98,7 +99,7 @@ func addProbes(rollout *v1alpha1.Rollout, listeners *v1alpha1.IngressListeners) 
 }
 
 func nameConflict(field, name string) error {
-	return fmt.Errorf("spec.%s: the Ingress library already has an entry named %s; rename yours, or use the matching field of spec.ingress", field, name)
+	return fmt.Errorf("spec.%s: the Ingress library reserves the name %s; choose another that does not begin with holdfast, or use the matching field of spec.ingress", field, name)
 }
 
 // watches returns the resources that the library reads. EndpointSlices need no entry: they are streamed to the

@@ -2,6 +2,8 @@ package v1alpha1
 
 import (
 	"fmt"
+	"path"
+	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
@@ -116,3 +118,11 @@ const (
 	SecretKeyFile     = "file"
 	SecretKeyChecksum = "checksum"
 )
+
+// IsReservedName reports whether only the Ingress library may use a name in a template with spec.ingress. The form
+// with a hyphen is for probes, whose names cannot have a dot. A directory is ignored, because a snippet named
+// maps/NAME conflicts with the map NAME.
+func IsReservedName(name string) bool {
+	name = path.Base(name)
+	return strings.HasPrefix(name, "holdfast.") || strings.HasPrefix(name, "holdfast-")
+}
