@@ -201,3 +201,20 @@ func TestChart_RejectsInvalidPlacementAndPorts(t *testing.T) {
 		})
 	}
 }
+
+// The cluster autoscaler does not remove a node whose pods have local storage.
+func TestChart_NoPodHasLocalStorage(t *testing.T) {
+	for key, object := range render(t, "") {
+		for _, field := range []string{"spec", "template", "spec"} {
+			object, _ = object[field].(map[string]any)
+		}
+		volumes, _ := object["volumes"].([]any)
+		for _, entry := range volumes {
+			volume, _ := entry.(map[string]any)
+			emptyDir, isEmptyDir := volume["emptyDir"].(map[string]any)
+			if volume["hostPath"] != nil || isEmptyDir && emptyDir["medium"] != "Memory" {
+				t.Errorf("%s: the volume %s is on the node's disk", key, volume["name"])
+			}
+		}
+	}
+}

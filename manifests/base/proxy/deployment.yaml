@@ -263,8 +263,10 @@ spec:
       - name: state
         emptyDir:
           medium: Memory
+      # The cluster autoscaler does not remove a node whose pods have an emptyDir on disk.
       - name: auth
-        emptyDir: {}
+        emptyDir:
+          medium: Memory
       - name: tls
         secret:
           secretName: holdfast-agent-identity

@@ -135,7 +135,7 @@ automountServiceAccountToken: false
       - name: state
         emptyDir: {medium: Memory}
       - name: auth
-        emptyDir: {}
+        emptyDir: {medium: Memory}
       - name: tls
         secret:
           secretName: holdfast-agent-identity
