@@ -8,6 +8,7 @@ import (
 	"text/template"
 
 	utiljson "k8s.io/apimachinery/pkg/util/json"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/util/jsonpath"
 
 	"github.com/holdfast-project/holdfast/internal/routes"
@@ -76,6 +77,7 @@ func Compile(template *v1alpha1.HAProxyTemplateConfig) (*Renderer, error) {
 	r.ingress.Strict = spec.Recovery.Strict
 	r.stored.Classes = r.ingress.Options.Classes()
 	r.stored.ProxyProtocol = r.values["proxyProtocol"] == true
+	r.stored.Namespaces = ingressNamespaces(template)
 	r.stored.Modified = spec.Ingress == nil
 	r.stored.Extended = spec.Ingress != nil && strings.TrimSpace(spec.Ingress.RequestRules) != ""
 	r.ingress.Options.UseLightProfile = !r.stored.Modified
@@ -87,6 +89,25 @@ func Compile(template *v1alpha1.HAProxyTemplateConfig) (*Renderer, error) {
 		return nil, err
 	}
 	return r, r.parse()
+}
+
+// ingressNamespaces returns the sorted namespaces in which a template watches Ingresses, or nil for all namespaces.
+func ingressNamespaces(template *v1alpha1.HAProxyTemplateConfig) []string {
+	namespaces := sets.New[string]()
+	for _, resource := range template.Spec.WatchedResources {
+		if resource.Resources != "ingresses" {
+			continue
+		}
+		namespaces.Insert(resource.Namespaces...)
+		if len(resource.Namespaces) == 0 {
+			namespaces.Insert(template.Namespace)
+		}
+	}
+
+	if namespaces.Has("*") {
+		return nil
+	}
+	return sets.List(namespaces)
 }
 
 // collectSources fills r.sources and r.files from the main template, the declared files and the snippets.

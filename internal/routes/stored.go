@@ -41,6 +41,8 @@ type storedHeader struct {
 // StoredTemplate describes the template in the first line of the file plan.OutcomesPath.
 type StoredTemplate struct {
 	Classes []string
+	// Namespaces are those in which the template watches Ingresses. It is empty for all namespaces.
+	Namespaces []string `json:",omitempty"`
 	// Modified means that the template is a custom one. Extended means that the operator has added rules to the library.
 	Modified, Extended bool `json:",omitempty"`
 	// ProxyProtocol means that the fleet takes the client's address from the PROXY protocol header.

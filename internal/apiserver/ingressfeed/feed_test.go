@@ -116,7 +116,12 @@ func (w *world) apply(name, class, sources string) *networkingv1.Ingress {
 
 // store returns the state of a fleet whose checkpoint serves Ingresses. The class has the fleet's name.
 func (w *world) store(fleet, checksum string, ingresses ...*networkingv1.Ingress) inventory.Observation {
-	files := map[string]string{plan.OutcomesPath: fmt.Sprintf("{\"Classes\":[%q]}\n", fleet)}
+	return w.storeWithHeader(fmt.Sprintf(`{"Classes":[%q]}`, fleet), checksum, ingresses...)
+}
+
+// storeWithHeader is like store, with the given first line of the outcomes.
+func (w *world) storeWithHeader(header, checksum string, ingresses ...*networkingv1.Ingress) inventory.Observation {
+	files := map[string]string{plan.OutcomesPath: header + "\n"}
 	var sites model.Fleet
 	for _, i := range ingresses {
 		r := &model.Route{Host: i.Name + ".example", Path: model.Path{Kind: model.Segments, Value: "/"}}
@@ -219,6 +224,27 @@ func TestFeed_ExplainsUnservedIngresses(t *testing.T) {
 		w.observe("edge", o)
 		w.expect("status.public!=False", "deleted edge Removing Public FleetBlocked", "new edge Pending Unknown FleetBlocked", "recreated edge Pending Public FleetBlocked",
 			"typo Closed Unknown ClassNotFound")
+	})
+}
+
+func TestFeed_ExplainsUnwatchedNamespace(t *testing.T) {
+	const onlyWeb = `{"Classes":["edge"],"Namespaces":["web"]}`
+	run(t, "", func(w *world) {
+		w.apply("shared/foreign", "nginx", "")
+		pay := w.apply("shared/pay", "edge", "")
+		w.observe("edge", w.store("edge", "1", pay))
+		w.expect("", "pay edge Served Public")
+
+		w.observe("edge", w.storeWithHeader(onlyWeb, "2"))
+		w.expect("", "pay Closed Unknown NamespaceNotWatched")
+
+		w.observe("edge", w.storeWithHeader(`{"Classes":["edge"],"Namespaces":["shared","web"]}`, "3"))
+		w.expect("", "pay edge Pending Unknown Progressing")
+
+		// Two fleets of one class divide the namespaces.
+		w.observe("edge", w.storeWithHeader(onlyWeb, "4"))
+		w.observe("partner", w.store("edge", "5", pay))
+		w.expect("", "pay partner Served Public")
 	})
 }
 

@@ -46,13 +46,18 @@ type fleet struct {
 	failedAt time.Time
 
 	// refresh derives the fields below. unread is true if the fleet has deployed an output, but loaded is nil.
-	live    served.Live
-	entries map[key]*served.Entry
-	classes []string
-	unread  bool
+	live       served.Live
+	entries    map[key]*served.Entry
+	classes    []string
+	namespaces []string
+	unread     bool
 }
 
 func (fl *fleet) mayReportOn(namespace string) bool { return fl.granted.HasAny("", namespace) }
+
+func (fl *fleet) watches(namespace string) bool {
+	return len(fl.namespaces) == 0 || slices.Contains(fl.namespaces, namespace)
+}
 
 // checkpointToLoad returns the intended checkpoint if it is intact, or else the newest intact one, or nil. If the loaded
 // checkpoint has become damaged, there is no such fallback, because an older checkpoint would lack the newest Ingresses.
@@ -85,12 +90,14 @@ func (fl *fleet) currentLive() served.Live {
 	return live
 }
 
-// computeEntries replaces entries and classes.
+// computeEntries replaces entries, classes and namespaces.
 func (fl *fleet) computeEntries() {
 	fl.entries = make(map[key]*served.Entry, len(fl.entries))
 	fl.classes = nil
+	fl.namespaces = nil
 	if fl.content != nil {
 		fl.classes = fl.content.Classes
+		fl.namespaces = fl.content.Namespaces
 		for _, e := range fl.content.Entries(fl.live) {
 			if fl.live.UnverifiedReason != "" {
 				e.Status.State = views.IngressUnknown
@@ -137,8 +144,8 @@ func (f *Feed) refresh(fl *fleet, newContent bool) {
 		fl.computeEntries()
 	}
 
-	// These two fields also affect the views of Ingresses that have no entry in this fleet.
-	if fl.unread != before.unread || !slices.Equal(fl.classes, before.classes) {
+	// These fields also affect the views of Ingresses that have no entry in this fleet.
+	if fl.unread != before.unread || !slices.Equal(fl.classes, before.classes) || !slices.Equal(fl.namespaces, before.namespaces) {
 		f.syncAll("")
 		return
 	}

@@ -19,7 +19,7 @@ import (
 
 // A view compares an Ingress in the cluster with its entry in each fleet's checkpoint:
 //   - If both have the same UID and digest, the view shows the entry's state.
-//   - If they differ, or a fleet of the Ingress's class has no entry yet, the state is Pending.
+//   - If they differ, or a fleet of the Ingress's class watches its namespace but has no entry yet, the state is Pending.
 //   - If only the entry exists, the state is Removing.
 //
 // A fleet can still serve an Ingress after its namespace was deleted, and another tenant may then get a namespace with
@@ -122,7 +122,7 @@ func (f *Feed) view(viewKey key) *views.ServedIngress {
 
 	// 1. Collect the fleets that serve the Ingress, or that should.
 	var fleets []views.IngressFleet
-	var hasUnreadFleet bool
+	var hasUnreadFleet, isUnwatched bool
 	for _, fl := range f.fleets {
 		if !fl.mayReportOn(k.Namespace) {
 			continue
@@ -134,6 +134,10 @@ func (f *Feed) view(viewKey key) *views.ServedIngress {
 		}
 		// A nil ingress has no classes, so after this check at least one of entry and ingress is set.
 		if entry == nil && !classes.HasAny(fl.classes...) {
+			continue
+		}
+		if entry == nil && !fl.watches(k.Namespace) {
+			isUnwatched = true // another fleet of the class may still serve it
 			continue
 		}
 		status := fl.compareRevisions(k, entry, ingress, ingressOutdated)
@@ -150,9 +154,15 @@ func (f *Feed) view(viewKey key) *views.ServedIngress {
 
 	// 2. Merge them, or explain why there are none.
 	status := views.ServedIngressStatus{IngressUID: identity.UID}
-	if len(fleets) > 0 {
+	switch {
+	case len(fleets) > 0:
 		status = served.Merge(identity.UID, fleets)
-	} else {
+	case isUnwatched && !hasUnreadFleet:
+		status.State = views.IngressClosed
+		status.Reason = served.ReasonNamespaceNotWatched
+		status.Message = "no fleet of this class watches this namespace; ask the operator to add it to spec.ingress.watch.namespaces"
+		status.SetAccess(views.AccessUnknown) // it may be served before a checkpoint shows that
+	default:
 		status.IngressSummary = f.explainMissingFleet(ingress, classes)
 		status.SetAccess(views.AccessUnknown) // it is not None, because a controller needs no IngressClass to serve an Ingress
 	}

@@ -33,6 +33,8 @@ const (
 	// maxDependencies bounds loadedEntry.dependencies. An entry with more dependencies gets dependsOnAll.
 	maxDependencies = 16
 	maxClasses      = 64
+	// maxNamespaces is the limit of spec.ingress.watch.namespaces. A longer list counts as all namespaces.
+	maxNamespaces = 256
 	// maxTextBytes bounds a message or a path, and maxNameBytes any other string.
 	maxTextBytes, maxNameBytes = 1024, 253
 )
@@ -70,7 +72,9 @@ type forward struct {
 // Checkpoint has the Ingresses of one output. It is immutable.
 type Checkpoint struct {
 	// Classes lists the IngressClasses that the template serves.
-	Classes         []string
+	Classes []string
+	// Namespaces lists those in which the template watches Ingresses. It is empty for all namespaces.
+	Namespaces      []string
 	checksum        string
 	libraryModified bool
 	entries         []loadedEntry
@@ -107,6 +111,12 @@ func Load(checksum string, files map[string][]byte, certificates []views.Certifi
 	for _, class := range template.Classes[:min(len(template.Classes), maxClasses)] {
 		c.Classes = append(c.Classes, clean(class, maxNameBytes))
 	}
+	if len(template.Namespaces) <= maxNamespaces {
+		for _, namespace := range template.Namespaces {
+			c.Namespaces = append(c.Namespaces, clean(namespace, maxNameBytes))
+		}
+	}
+
 	byName := func(a, b routes.StoredIngress) int {
 		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
 	}

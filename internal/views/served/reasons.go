@@ -10,6 +10,8 @@ const (
 	ReasonFleetUnknown = "FleetUnknown"
 	// ReasonClassNotFound means that the Ingress has no existing IngressClass.
 	ReasonClassNotFound = "ClassNotFound"
+	// ReasonNamespaceNotWatched means that no fleet of the Ingress's class watches its namespace.
+	ReasonNamespaceNotWatched = "NamespaceNotWatched"
 	// ReasonNoEndpoints means that a Service of the Ingress, or that of its auth-url, has no ready endpoints.
 	ReasonNoEndpoints = "NoEndpoints"
 	// ReasonCertificateUnread means that the expiry of a certificate is unknown, because its Secret was not read.
