@@ -94,7 +94,7 @@ func NewTerm(ctx context.Context, r *replica.Replica, rendering *Rendering, temp
 		Template: template, Events: r.Events, Health: r.Health, Metrics: r.Metrics, Endpoints: r.Sender.Lookup,
 		Status: status.NewTemplateWriter(status.TemplateConfig{Client: r.TemplateClient, Template: template, Cached: r.Templates.Current, CheckTerm: term.Check}),
 		Ingresses: status.NewIngressWriter(status.IngressConfig{
-			Template: template, Events: r.Events, Cached: rendering.Inputs.watches.Ingress, Patch: r.PatchIngressStatus, CheckTerm: term.Check,
+			Template: template, Events: r.Events, Cached: rendering.Inputs.watches.Ingress, Get: r.GetIngress, Patch: r.PatchIngressStatus, CheckTerm: term.Check,
 		}),
 	})
 

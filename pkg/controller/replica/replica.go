@@ -6,7 +6,9 @@ import (
 	"cmp"
 	"context"
 
+	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes"
 	"k8s.io/client-go/tools/cache"
@@ -100,6 +102,16 @@ func (r *Replica) NewFleet(template *v1alpha1.HAProxyTemplateConfig, term recove
 		Check: r.Checker.Check, Promoted: promoted, Keys: secrets.ReadKeys,
 		Cache: &clients, Strict: clients.Strict,
 	}, r.RecoveryMetrics)
+}
+
+// GetIngress returns an Ingress, or nil if it does not exist. The controller may list Ingresses, but not get them.
+func (r *Replica) GetIngress(ctx context.Context, name cache.ObjectName) (*networkingv1.Ingress, error) {
+	byName := fields.OneTermEqualSelector(metav1.ObjectNameField, name.Name)
+	list, err := r.Kubernetes.NetworkingV1().Ingresses(name.Namespace).List(ctx, metav1.ListOptions{FieldSelector: byName.String()})
+	if err != nil || len(list.Items) == 0 {
+		return nil, err
+	}
+	return &list.Items[0], nil
 }
 
 // PatchIngressStatus applies a JSON merge patch to the status of an Ingress.

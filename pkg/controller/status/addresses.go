@@ -36,8 +36,8 @@ const (
 	// stateUnserved means that the Ingress has the served class but gets no traffic. The fleet's addresses are removed
 	// from its status.
 	stateUnserved
-	// stateReleased means that the Ingress has moved to another class. The fleet's addresses are removed from its
-	// status only once, because its new controller may publish the same addresses.
+	// stateReleased means that the Ingress has moved to another class, or is no longer watched. The fleet's addresses are
+	// removed from its status only once, because its new controller may publish the same addresses.
 	stateReleased
 )
 
@@ -122,19 +122,41 @@ func (w *addressWriter) sync(ctx context.Context, name cache.ObjectName) error {
 	if !found {
 		return nil
 	}
-	if cached := w.config.Cached(name); cached != nil {
-		if desired, changed := w.desiredAddresses(t, cached); changed {
-			if err := w.write(ctx, cached, desired); err != nil {
+
+	current, err := w.read(ctx, name, t.state)
+	if err != nil {
+		return err
+	}
+	if current != nil {
+		if desired, changed := w.desiredAddresses(t, current); changed {
+			if err := w.write(ctx, current, desired); err != nil {
 				return err
 			}
 		}
 	}
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if t.state == stateReleased && w.targets[name] == t {
 		delete(w.targets, name)
 	}
 	return nil
+}
+
+// read returns the newest revision of an Ingress, or nil if it was deleted or may no longer be read. A released Ingress
+// that is not cached can still exist, for example in a namespace that was removed from spec.ingress.watch.namespaces.
+func (w *addressWriter) read(ctx context.Context, name cache.ObjectName, state ingressState) (*networkingv1.Ingress, error) {
+	if cached := w.config.Cached(name); cached != nil || state != stateReleased {
+		return cached, nil
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, WriteTimeout)
+	defer cancel()
+	current, err := w.config.Get(ctx, name)
+	if err != nil && !apierrors.IsForbidden(err) {
+		return nil, fmt.Errorf("reading the Ingress: %w", err)
+	}
+	return current, nil
 }
 
 // desiredAddresses returns the addresses that cached should have.

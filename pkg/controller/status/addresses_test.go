@@ -133,3 +133,31 @@ func TestIngressWriter_WritesNothingWithoutPublishService(t *testing.T) {
 		s.expect(t, "the Ingresses were served, refused and released")
 	})
 }
+
+func TestIngressWriter_RemovesAddressOfUnwatchedIngress(t *testing.T) {
+	withIngressWriter(t, func(t *testing.T, s *fakeIngressAPI) {
+		var all []*networkingv1.Ingress
+		uncached := map[string]*networkingv1.Ingress{}
+		for _, name := range []string{"shop", "deleted", "adopted", "unavailable", "forbidden"} {
+			all = append(all, s.store(served(name, name, "1", ours)))
+			uncached[name] = nil
+		}
+		s.serve(ours, all...)
+
+		s.store(served("adopted", "adopted", "2", theirs))
+		s.set(func() {
+			s.stale = uncached
+			delete(s.stored, "deleted")
+			s.failures = map[string]error{
+				"unavailable": errors.New("timeout"),
+				"forbidden":   apierrors.NewForbidden(networkingv1.Resource("ingresses"), "", errors.New("revoked")),
+			}
+		})
+		s.serve(ours)
+		s.expect(t, "the watch has ended", "shop has []")
+
+		s.set(func() { s.failures = nil })
+		time.Sleep(resyncInterval)
+		s.expect(t, "only the transient error is retried", "unavailable has []")
+	})
+}

@@ -30,6 +30,8 @@ type IngressConfig struct {
 	Events   EventRecorder
 	// Cached returns an Ingress from the watch cache, or nil.
 	Cached func(name cache.ObjectName) *networkingv1.Ingress
+	// Get returns an Ingress from the API server, or nil.
+	Get func(ctx context.Context, name cache.ObjectName) (*networkingv1.Ingress, error)
 	// Patch applies a merge patch to the status of an Ingress.
 	Patch func(ctx context.Context, name cache.ObjectName, patch []byte) error
 	// CheckTerm returns an error if the term has ended.

@@ -31,7 +31,7 @@ type fakeIngressAPI struct {
 	stored map[string]*networkingv1.Ingress
 	// stale overrides stored for readers of the cache.
 	stale map[string]*networkingv1.Ingress
-	// failures are the errors of writes, by name. fenced means that the term has ended.
+	// failures are the errors of requests, by name. fenced means that the term has ended.
 	failures map[string]error
 	fenced   error
 	story    []string
@@ -41,10 +41,19 @@ type fakeIngressAPI struct {
 func (s *fakeIngressAPI) cached(name cache.ObjectName) *networkingv1.Ingress {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if i := s.stale[name.Name]; i != nil {
+	if i, found := s.stale[name.Name]; found {
 		return i
 	}
 	return s.stored[name.Name]
+}
+
+func (s *fakeIngressAPI) get(_ context.Context, name cache.ObjectName) (*networkingv1.Ingress, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err := s.failures[name.Name]; err != nil {
+		return nil, err
+	}
+	return s.stored[name.Name], nil
 }
 
 func (s *fakeIngressAPI) patch(_ context.Context, key cache.ObjectName, patch []byte) error {
@@ -113,7 +122,7 @@ func withIngressWriter(t *testing.T, test func(t *testing.T, s *fakeIngressAPI))
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		s := &fakeIngressAPI{stored: map[string]*networkingv1.Ingress{}}
-		s.writer = NewIngressWriter(IngressConfig{Template: &v1alpha1.HAProxyTemplateConfig{}, Events: s, Cached: s.cached, Patch: s.patch, CheckTerm: s.check})
+		s.writer = NewIngressWriter(IngressConfig{Template: &v1alpha1.HAProxyTemplateConfig{}, Events: s, Cached: s.cached, Get: s.get, Patch: s.patch, CheckTerm: s.check})
 		ctx, stop := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { s.writer.Run(ctx) })
