@@ -283,6 +283,35 @@ func TestPin_MisspelledStopsNoNewPod(t *testing.T) {
 	})
 }
 
+func TestPin_RefusesUnverifiedCheckpoint(t *testing.T) {
+	for name, damage := range map[string]func(*v1alpha1.HAProxyCfg){
+		"modified content": func(cfg *v1alpha1.HAProxyCfg) { cfg.Spec.Content += "# modified\n" },
+		"no receipt":       func(cfg *v1alpha1.HAProxyCfg) { cfg.Status.DeployedToPods = nil },
+	} {
+		t.Run(name, func(t *testing.T) {
+			withEitherController(t, func(t *testing.T, s *recoveryScenario, p *process, earlier string) {
+				found, err := s.verify().Find(earlier)
+				s.must(err)
+				client := s.haptic.HapticV1alpha1().HAProxyCfgs(namespace)
+				cfg, err := client.Get(t.Context(), found.View.Status.StoredName, metav1.GetOptions{})
+				s.must(err)
+				// Each request writes only the spec or only the status.
+				damage(cfg)
+				cfg, err = client.Update(t.Context(), cfg, metav1.UpdateOptions{})
+				s.must(err)
+				damage(cfg)
+				_, err = client.UpdateStatus(t.Context(), cfg, metav1.UpdateOptions{})
+				s.must(err)
+
+				s.setPin(earlier)
+				pass(30 * time.Second)
+				s.expectPin(p, fleetstatus.PinUnusable)
+				s.expectHistory("one", "two")
+			})
+		})
+	}
+}
+
 func TestPin_RecordsNothingUntilHAProxyAccepts(t *testing.T) {
 	withEitherController(t, func(t *testing.T, s *recoveryScenario, p *process, earlier string) {
 		before := s.intent()
