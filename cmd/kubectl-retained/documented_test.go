@@ -37,7 +37,7 @@ func TestDocumentedCommands_Run(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, c := range commands {
-		texts[c.Document] += c.Line + "\n"
+		texts[c.Document] += c.Text + "\n"
 	}
 	code := 0
 	for _, cmd := range newCommand("kubectl retained", genericiooptions.NewTestIOStreamsDiscard(), &code).Commands() {

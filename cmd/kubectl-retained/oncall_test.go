@@ -282,8 +282,8 @@ func TestDiffManifests_ReadsTemplateOfSetupJob(t *testing.T) {
 // kubectl exits with 1 if it finds no plugin, which is also the exit code for differences.
 func TestDocumentedDiffs_FailWithoutPlugin(t *testing.T) {
 	isScripted := regexp.MustCompile(`retained diff.*(\|\||\| jq)`)
-	for _, c := range docs.Find(t, func(c docs.Command) bool { return isScripted.MatchString(c.Line) }) {
-		script := "kubectl() { return 1; }; kubectl-retained() { return 127; }; " + c.Line
+	for _, c := range docs.Find(t, func(c docs.Command) bool { return isScripted.MatchString(c.Text) }) {
+		script := "kubectl() { return 1; }; kubectl-retained() { return 127; }; " + c.Text
 		if exec.CommandContext(t.Context(), "bash", "-c", script).Run() == nil {
 			t.Errorf("%s succeeds", c)
 		}

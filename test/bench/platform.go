@@ -62,7 +62,7 @@ func measurePlatform(ctx context.Context, c *cluster, s settings, results *repor
 		return err
 	}
 	defer backend.Close()
-	guide, err := readPlatformGuide(platformGuideFile)
+	guide, err := readPlatformGuide(".")
 	if err != nil {
 		return err
 	}

@@ -5,10 +5,13 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strings"
 
 	"sigs.k8s.io/yaml"
+
+	"github.com/holdfast-project/holdfast/test/docs"
 )
 
 const platformGuideFile = "docs/tasks/multiple-fleets.md"
@@ -22,25 +25,41 @@ type platformGuide struct {
 	startMove, finishMove string
 }
 
-// codeBlock returns the first code block of a language below a heading, or "".
-func codeBlock(page []byte, heading, language string) string {
-	match := regexp.MustCompile("(?s)# " + heading + "\n.*?```" + language + "\n(.*?)```").FindSubmatch(page)
-	if match == nil {
-		return ""
+// fleetValues captures the first YAML block below the heading "Add fleets".
+var fleetValues = regexp.MustCompile("(?s)# Add fleets\n.*?```yaml\n(.*?)```")
+
+// guideScript joins the commands under one heading of the guide.
+func guideScript(commands []docs.Command, heading string) string {
+	isWanted := docs.UnderHeading(filepath.Base(platformGuideFile), heading)
+	var script strings.Builder
+	for _, command := range commands {
+		if isWanted(command) {
+			script.WriteString(command.Text + "\n")
+		}
 	}
-	return string(match[1])
+	return script.String()
 }
 
-func readPlatformGuide(path string) (platformGuide, error) {
+// readPlatformGuide reads the guide of the repository at root.
+func readPlatformGuide(root string) (platformGuide, error) {
+	path := filepath.Join(root, platformGuideFile)
 	page, err := os.ReadFile(path)
 	if err != nil {
 		return platformGuide{}, err
 	}
-	guide := platformGuide{
-		values:     codeBlock(page, "Add fleets", "yaml"),
-		startMove:  codeBlock(page, "Serve it from both fleets", "sh"),
-		finishMove: codeBlock(page, "Remove it from the old fleet", "sh"),
+	commands, err := docs.Commands(root)
+	if err != nil {
+		return platformGuide{}, err
 	}
+
+	guide := platformGuide{
+		startMove:  guideScript(commands, "Serve it from both fleets"),
+		finishMove: guideScript(commands, "Remove it from the old fleet"),
+	}
+	if match := fleetValues.FindSubmatch(page); match != nil {
+		guide.values = string(match[1])
+	}
+
 	var values struct {
 		Namespaces []string `json:"namespaces"`
 	}

@@ -3,7 +3,7 @@ package main
 import "testing"
 
 func TestPlatformGuide_HasValuesAndCommands(t *testing.T) {
-	if _, err := readPlatformGuide("../../" + platformGuideFile); err != nil {
+	if _, err := readPlatformGuide("../.."); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -95,7 +95,7 @@ func TestAuditPolicy_DocumentedQueryListsReaders(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	documented := Find(t, UnderHeading("audit-a-fleet.md", "Who read the configuration?"))[0].Line
+	documented := Find(t, UnderHeading("audit-a-fleet.md", "Who read the configuration?"))[0].Text
 	args := strings.Fields(strings.Replace(documented, "audit.log", file, 1))
 	query := exec.CommandContext(t.Context(), args[0], args[1:]...)
 	query.Dir = "../.."

@@ -10,15 +10,15 @@ import (
 	"testing"
 )
 
-// Command is one line of a shell code block in the documentation, with the indented lines that continue it.
+// Command is a shell command, which may span several lines. In a code block, the lines after its first are indented.
 type Command struct {
 	// Document is the file's base name. Heading is the closest heading above the block.
 	Document, Heading string
-	// Line is the command as written, including any trailing comment.
-	Line string
+	// Text is the command as written, including any trailing comment.
+	Text string
 }
 
-func (c Command) String() string { return c.Document + ": " + c.Line }
+func (c Command) String() string { return c.Document + ": " + c.Text }
 
 // pagesWithCommands returns the Markdown files in docs/ and its subdirectories, in lexical order.
 // It omits the CLI reference, which repeats the plugin's help. The tests in cmd/kubectl-retained
@@ -118,9 +118,9 @@ func commandsOf(document, text string) []Command {
 		case fence != "```sh" || trimmed == "":
 			continue
 		case blockHasCommand && strings.HasPrefix(line, margin+" "):
-			found[len(found)-1].Line += "\n" + strings.TrimPrefix(line, margin)
+			found[len(found)-1].Text += "\n" + strings.TrimPrefix(line, margin)
 		default:
-			found = append(found, Command{Document: document, Heading: heading, Line: trimmed})
+			found = append(found, Command{Document: document, Heading: heading, Text: trimmed})
 			blockHasCommand = true
 		}
 	}

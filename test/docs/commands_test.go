@@ -21,6 +21,7 @@ type command struct {
 var plugins = map[string]bool{"retained": true, "krew": true}
 
 var (
+	shellComment   = regexp.MustCompile(` #.*`)
 	shellSeparator = regexp.MustCompile(`\|\||&&|[|;]`)
 	inlineCommand  = regexp.MustCompile("(?s)`kubectl ([^`]+)`")
 )
@@ -28,14 +29,14 @@ var (
 // commands returns the kubectl commands of all documents, from code blocks and inline code.
 func commands(t *testing.T) []command {
 	t.Helper()
-	lines, err := Commands("../..")
+	documented, err := Commands("../..")
 	if err != nil {
 		t.Fatal(err)
 	}
 	var found []command
-	for _, c := range lines {
-		line, _, _ := strings.Cut(c.Line, " #")
-		for _, part := range shellSeparator.Split(line, -1) {
+	for _, c := range documented {
+		text := shellComment.ReplaceAllString(c.Text, "")
+		for _, part := range shellSeparator.Split(text, -1) {
 			rest, isKubectl := strings.CutPrefix(strings.TrimSpace(part), "kubectl ")
 			if !isKubectl {
 				continue
@@ -77,7 +78,7 @@ func TestCommandsOf_JoinsIndentedLines(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			var got []string
 			for _, c := range commandsOf("page.md", tc.text) {
-				got = append(got, c.Line)
+				got = append(got, c.Text)
 			}
 			if !slices.Equal(tc.want, got) {
 				t.Errorf("found %q, want %q", got, tc.want)

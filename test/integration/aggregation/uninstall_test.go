@@ -132,14 +132,14 @@ func TestUninstall_DocumentedCommandsLeaveNothing(t *testing.T) {
 		checkNoDeadAPIService(t)
 	}
 	for _, command := range docs.Find(t, docs.UnderHeading("audit-haptic.md", "Install audit mode with kustomize")) {
-		runDocumented(t, command.Line)
+		runDocumented(t, command.Text)
 	}
 	commands := docs.Find(t, docs.UnderHeading("uninstall.md", "Uninstall audit mode"))
-	if !strings.HasPrefix(commands[0].Line, "kubectl delete apiservice "+apiService) {
+	if !strings.HasPrefix(commands[0].Text, "kubectl delete apiservice "+apiService) {
 		t.Errorf("docs/tasks/uninstall.md does not delete the APIService first: %q", commands)
 	}
 	for _, command := range commands {
-		runDocumented(t, command.Line)
+		runDocumented(t, command.Text)
 	}
 	awaitNoLeftovers(t, before)
 	took := checkNamespaceDeletion(t)

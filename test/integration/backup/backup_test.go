@@ -164,7 +164,7 @@ func documented(t *testing.T, heading string) string {
 	t.Helper()
 	var script strings.Builder
 	for _, command := range docs.Find(t, docs.UnderHeading(page, heading)) {
-		script.WriteString(command.Line + "\n")
+		script.WriteString(command.Text + "\n")
 	}
 	return script.String()
 }

@@ -209,7 +209,7 @@ func (a *audit) run(line string) string {
 func (a *audit) runDocumented(moment, record string) map[string]string {
 	output := map[string]string{}
 	for _, c := range docs.Find(a.t, usesChangeLog) {
-		line := regexp.MustCompile(`\S+T\S+Z`).ReplaceAllString(c.Line, moment)
+		line := regexp.MustCompile(`\S+T\S+Z`).ReplaceAllString(c.Text, moment)
 		line = regexp.MustCompile(`edge-\d{8}-\S+`).ReplaceAllString(line, record)
 		line = strings.ReplaceAll(line, "4e61de13", `$(kubectl get rckpt -n edge -o jsonpath='{.items[?(@.status.position=="Newest")].metadata.name}')`)
 		output[c.Heading] += a.run(line)

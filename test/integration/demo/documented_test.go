@@ -20,7 +20,7 @@ import (
 // documentedCommands returns the kubectl commands in the documentation that match wanted.
 func documentedCommands(t *testing.T, wanted func(docs.Command) bool) []docs.Command {
 	t.Helper()
-	return docs.Find(t, func(c docs.Command) bool { return strings.HasPrefix(c.Line, "kubectl ") && wanted(c) })
+	return docs.Find(t, func(c docs.Command) bool { return strings.HasPrefix(c.Text, "kubectl ") && wanted(c) })
 }
 
 // shellPrelude sets up what the documentation assumes: kubectl, the plugin and a kubeconfig. It

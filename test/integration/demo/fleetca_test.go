@@ -26,7 +26,7 @@ func TestFleetCA_ManualRotationNeedsNoRestart(t *testing.T) {
 	before := restartCounts(t)
 	began := time.Now()
 	for _, c := range documentedCommands(t, docs.UnderHeading("tls.md", "Replace a CA")) {
-		runDocumented(t, "../../..", c.Line)
+		runDocumented(t, "../../..", c.Text)
 	}
 	eventually(t, "controllers and agents trust the same new CA", func(ctx context.Context) error {
 		agents, err := bundle(ctx, "holdfast-agent-identity")

@@ -66,7 +66,7 @@ func enableHighAvailability(t *testing.T) {
 func runTwoReplicaMigration(t *testing.T) {
 	t.Helper()
 	for _, c := range documentedCommands(t, docs.UnderHeading("install.md", "Run two API servers")) {
-		runDocumented(t, "../../..", c.Line)
+		runDocumented(t, "../../..", c.Text)
 	}
 }
 

@@ -57,25 +57,25 @@ func TestInstall_DocumentedCommandsWork(t *testing.T) {
 	examples := strings.NewReplacer()
 	run := func(commands []docs.Command) {
 		for _, c := range commands {
-			ran[c.Line] = true
-			c.Line = changesPin.ReplaceAllString(c.Line, "$0 --dry-run")
-			if findsChanges.MatchString(c.Line) {
-				c.Line = "set +e\n" + c.Line + "\ntest $? = 1"
+			ran[c.Text] = true
+			c.Text = changesPin.ReplaceAllString(c.Text, "$0 --dry-run")
+			if findsChanges.MatchString(c.Text) {
+				c.Text = "set +e\n" + c.Text + "\ntest $? = 1"
 			}
-			if mayFailAtFirst.MatchString(c.Line) {
-				eventually(t, c.Line, func(ctx context.Context) error { return tryDocumented(ctx, dir, examples.Replace(c.Line)) })
+			if mayFailAtFirst.MatchString(c.Text) {
+				eventually(t, c.Text, func(ctx context.Context) error { return tryDocumented(ctx, dir, examples.Replace(c.Text)) })
 				continue
 			}
 			if c.Heading == "Replace a CA" {
-				replaceFleetCA(t, dir, c.Line)
+				replaceFleetCA(t, dir, c.Text)
 				examples = exampleReplacer(t)
 				continue
 			}
-			runDocumented(t, dir, examples.Replace(c.Line))
+			runDocumented(t, dir, examples.Replace(c.Text))
 		}
 	}
 	purges := docs.UnderHeading("change-log.md", "Purge content")
-	removes := func(c docs.Command) bool { return strings.Contains(c.Line, " delete ") && !purges(c) }
+	removes := func(c docs.Command) bool { return strings.Contains(c.Text, " delete ") && !purges(c) }
 	full := docs.UnderHeading("install.md", "Install with kustomize")
 	began := time.Now()
 	run(documentedCommands(t, full))
@@ -85,7 +85,7 @@ func TestInstall_DocumentedCommandsWork(t *testing.T) {
 	createExampleInputs(t, dir)
 
 	run(documentedCommands(t, func(c docs.Command) bool {
-		return !testedElsewhere(c) && !full(c) && !removes(c) && !strings.Contains(c.Line, " krew ")
+		return !testedElsewhere(c) && !full(c) && !removes(c) && !strings.Contains(c.Text, " krew ")
 	}))
 
 	refused := docs.UnderHeading("install.md", "If the cluster already has HAPTIC")
@@ -103,7 +103,7 @@ func TestInstall_DocumentedCommandsWork(t *testing.T) {
 	}
 
 	for _, c := range documentedCommands(t, func(docs.Command) bool { return true }) {
-		if !ran[c.Line] && !testedElsewhere(c) && !strings.Contains(c.Line, " krew ") {
+		if !ran[c.Text] && !testedElsewhere(c) && !strings.Contains(c.Text, " krew ") {
 			t.Errorf("no test runs %s", c)
 		}
 	}

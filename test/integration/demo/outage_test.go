@@ -26,12 +26,12 @@ func TestTutorials_DocumentedCommandsWork(t *testing.T) {
 	functions := ""
 	for _, c := range docs.Find(t, inTutorial) {
 		switch {
-		case strings.Contains(c.Line, "make "):
+		case strings.Contains(c.Text, "make "):
 			// Skip make commands, because TestMain starts and stops the demo.
-		case strings.Contains(c.Line, "() {"):
-			functions += c.Line + "\n"
+		case strings.Contains(c.Text, "() {"):
+			functions += c.Text + "\n"
 		default:
-			eventually(t, c.Line, func(ctx context.Context) error { return tryDocumented(ctx, dir, functions+c.Line) })
+			eventually(t, c.Text, func(ctx context.Context) error { return tryDocumented(ctx, dir, functions+c.Text) })
 		}
 	}
 }

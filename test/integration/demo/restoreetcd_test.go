@@ -21,7 +21,7 @@ import (
 // TestRestore_EtcdSnapshot restores etcd from a snapshot while our API server, the controllers and
 // the agents keep running. All of them must converge on the restored state.
 func TestRestore_EtcdSnapshot(t *testing.T) {
-	command := docs.Find(t, func(c docs.Command) bool { return strings.HasPrefix(c.Line, "etcdutl ") })[0].Line
+	command := docs.Find(t, func(c docs.Command) bool { return strings.HasPrefix(c.Text, "etcdutl ") })[0].Text
 	plain, _, _ := strings.Cut(command, " --bump-revision")
 	for _, tc := range []struct {
 		name, command string
