@@ -121,6 +121,7 @@ linters:
           - github.com/holdfast-project/holdfast/internal/routes
           - github.com/holdfast-project/holdfast/internal/stored/
           - github.com/holdfast-project/holdfast/internal/util/
+          - github.com/holdfast-project/holdfast/pkg/apis/
           deny:
           - {pkg: github.com/holdfast-project/holdfast/, desc: see internal/routes/doc.go}
         group-render:

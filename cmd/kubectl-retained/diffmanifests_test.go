@@ -66,7 +66,7 @@ func TestDiffManifests_Results(t *testing.T) {
 		{"gate allows deletions", library + plainIngress, library + "    limits: {maxConnections: 4000}\n", 1, "haproxy.cfg"},
 		{"changed setting", library, library + "    limits: {maxConnections: 4000}\n", 1, "spec.ingress.limits.maxConnections: (none) -> 4000"},
 		{"added rule", library, library + "    requestRules: http-request deny if { path_beg /.git }\n", 1, "path_beg /.git"},
-		{"invalid setting", library, library + "    defaults: {locked: [auth-url]}\n", 4, "spec.ingress.defaults: locked"},
+		{"invalid setting", library, library + "    defaults: {locked: [auth-url]}\n", 4, "spec.ingress.defaults.locked"},
 		{"other default certificate", library, library + "    tls: {fallbackCertificate: {name: other}}\n", 1, "names another Secret"},
 		{"syntax error", "", customTemplate("", "{{ if }}"), 4, "line 6"},
 		{"rejected by HAProxy", "", customTemplate("", "timeout sever 1s"), 4, "rejects the configuration"},

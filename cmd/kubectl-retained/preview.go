@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/previewio"
 	"github.com/holdfast-project/holdfast/internal/routes/preview"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
 const previewHelp = `Show what would happen to each Ingress of a class if Holdfast served it instead
@@ -68,7 +69,7 @@ func newPreviewCommand(o *options) *cobra.Command {
 			if !o.allNamespaces {
 				request.Namespace = *o.config.Namespace
 			}
-			request.Validate = func(values map[string]any) error { return previewio.ValidateSettings(cmd.Context(), values) }
+			request.Validate = func(config *v1alpha1.IngressConfig) error { return previewio.ValidateSettings(cmd.Context(), config) }
 			request.Now = time.Now()
 			in, err := o.previewInput(cmd.Context(), &request)
 			if err != nil {

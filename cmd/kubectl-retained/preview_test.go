@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"path"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -257,7 +258,7 @@ func TestPreview_PrintedValuesAdmitRefusedIngresses(t *testing.T) {
 	paragraphs := strings.Split(out, "\n\n")
 	values := t.TempDir() + "/values.yaml"
 	write(t, values, paragraphs[len(paragraphs)-2])
-	if got, report := previewSummary(t, objects, "-f", "-", "--values", values); got[0] != '0' || len(report.SuggestedSettings) > 0 {
+	if got, report := previewSummary(t, objects, "-f", "-", "--values", values); got[0] != '0' || !reflect.ValueOf(*report.SuggestedSettings).IsZero() {
 		t.Errorf("result = %q, want all to work without further suggestions", got)
 	}
 }
@@ -290,7 +291,7 @@ func TestPreview_CarriesConfigMapOver(t *testing.T) {
 func TestPreview_ValuesSayWhatTheyLack(t *testing.T) {
 	objects := plainIngress + webService("type: ExternalName, externalName: web.b.svc") + nginxConfigMap("block-user-agents: a, use-forwarded-headers: 'true', worker-processes: '1'")
 	_, out, _ := runPlugin(t, objects, "kubectl-retained", "preview", "-f", "-", "-o", "values")
-	for _, want := range []string{"# PROTECTION LOST: block-user-agents", "# Differs: use-forwarded-headers; set trustedProxies", "allowedNetworks", "tuning: worker-processes\n"} {
+	for _, want := range []string{"# PROTECTION LOST: block-user-agents", "# Differs: use-forwarded-headers; set spec.ingress.listeners.trustedProxies", "allowedNetworks", "tuning: worker-processes\n"} {
 		if !strings.Contains(out, want) {
 			t.Errorf("the values lack %q:\n%s", want, out)
 		}

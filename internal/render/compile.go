@@ -3,6 +3,7 @@ package render
 import (
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 	"text/template"
@@ -70,14 +71,18 @@ func Compile(template *v1alpha1.HAProxyTemplateConfig) (*Renderer, error) {
 	if err != nil {
 		return nil, err
 	}
-	r.ingress.Options, err = ingressparse.OptionsFrom(r.values)
+	r.ingress.Options, err = ingressparse.OptionsFrom(r.values, template.Namespace)
 	if err != nil {
 		return nil, templateInvalid("", "templatingSettings.extraContext.ingress: %w", err)
 	}
+	if r.values["ingress"] != nil {
+		r.values["ingress"] = templateValue(reflect.ValueOf(r.ingress.Options.IngressConfig))
+	}
+
 	r.ingress.Strict = spec.Recovery.Strict
 	r.stored.Classes = r.ingress.Options.Classes()
-	r.stored.ProxyProtocol = r.values["proxyProtocol"] == true
 	r.stored.Namespaces = ingressNamespaces(template)
+	r.stored.ProxyProtocol = r.ingress.Options.Listeners.ProxyProtocol
 	r.stored.Modified = spec.Ingress == nil
 	r.stored.Extended = spec.Ingress != nil && strings.TrimSpace(spec.Ingress.RequestRules) != ""
 	r.ingress.Options.UseLightProfile = !r.stored.Modified
@@ -206,6 +211,28 @@ func topLevelValues(t *v1alpha1.HAProxyTemplateConfig) (map[string]any, error) {
 	}
 	values[reservedValue] = map[string]any{"name": t.Name, "namespace": t.Namespace, "uid": string(t.UID)}
 	return values, nil
+}
+
+// templateValue returns settings as decoded JSON. It keeps the empty fields of each group, because a missing key is
+// an error in a template.
+func templateValue(v reflect.Value) (out any) {
+	switch {
+	case v.Kind() == reflect.Struct:
+		fields := map[string]any{}
+		for field, value := range v.Fields() {
+			name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+			fields[name] = templateValue(value)
+		}
+		return fields
+	case v.Kind() == reflect.Slice && v.IsNil():
+		return []any{}
+	case v.Kind() == reflect.Map && v.IsNil():
+		return map[string]any{}
+	}
+
+	raw, _ := utiljson.Marshal(v.Interface()) // the settings were decoded from JSON
+	_ = utiljson.Unmarshal(raw, &out)
+	return out
 }
 
 // validateFileName checks that a name is a single path element, is valid on every system that

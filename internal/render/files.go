@@ -55,7 +55,7 @@ func (r *renderState) renderAuxiliaryFiles(configuration []byte) (*auxiliaryFile
 		for _, status := range slices.Sorted(maps.Keys(r.routes.ErrorPages)) {
 			file := r.routes.ErrorPages.File(status)
 			if _, taken := declared[file]; taken {
-				return nil, templateInvalid(file, "errorPages needs this file name; rename the template's file")
+				return nil, templateInvalid(file, "spec.ingress.traffic.errorPages needs this file name; rename the template's file")
 			}
 			declared[file] = []byte(r.routes.ErrorPages[status])
 		}

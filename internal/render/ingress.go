@@ -42,6 +42,9 @@ func (r *renderState) validateRouteSettings() error {
 	if r.routes == nil {
 		return nil
 	}
+	if err := parse.CheckMisplacedSettings(r.values); err != nil {
+		return templateInvalid("", "%w", err)
+	}
 	if !r.hasRouteSettings() {
 		if object, needed := r.routes.NeedsRules(); needed {
 			return &Error{Reason: ReasonTemplateOutdated, Template: configTemplate, Objects: []ObjectRef{object},
@@ -153,9 +156,9 @@ func (r *Renderer) Admit(s Snapshot, changes []ObjectChange, served *routing.Tab
 }
 
 // IngressOptions returns a template's settings for Ingresses, as far as they are valid. Compile reports the errors.
-func IngressOptions(spec *v1alpha1.HAProxyTemplateConfigSpec) parse.Options {
+func IngressOptions(spec *v1alpha1.HAProxyTemplateConfigSpec, namespace string) parse.Options {
 	values, _ := topLevelValues(&v1alpha1.HAProxyTemplateConfig{Spec: *spec})
-	options, _ := parse.OptionsFrom(values)
+	options, _ := parse.OptionsFrom(values, namespace)
 	return options
 }
 

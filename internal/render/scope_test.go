@@ -28,7 +28,7 @@ func TestChangeFilter_PostponesOnlyUnservedObjects(t *testing.T) {
 		return s
 	}
 	template := rendertest.ReadTemplate(t, ingressTemplate)
-	rendertest.SetIngressOption(t, template, `"defaultCertificate": {"namespace": "tls", "name": "default"}, "authURLs": ["http://login.sso.svc/"], "sharedClientCAs": ["pki/ca"]`)
+	rendertest.SetSettings(template, `tls.defaultCertificate: {"namespace": "tls", "name": "default"}`, `tenants.authURLs: ["http://login.sso.svc/"]`, `tenants.sharedClientCAs: ["pki/ca"]`)
 	library := mustCompile(t, template)
 	template.Spec.HAProxyConfig.Template += `{{ if true }}{{ range resources "services" }}{{ end }}{{ end }}`
 	custom := mustCompile(t, template)

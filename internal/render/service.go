@@ -151,7 +151,7 @@ func serviceOf(key endpoints.Key) model.Object {
 func (r *renderState) resolveServices() error {
 	for name, b := range r.backends {
 		if key := b.service.Key; b.service.NamesPort() {
-			limit := r.ingress.Options.LimitsOf(key.Namespace).Endpoints
+			limit := int(r.ingress.Options.LimitsOf(key.Namespace).Endpoints)
 			r.services = append(r.services, ServiceBackend{Name: name, Key: key, Limit: limit, Subject: cmp.Or(b.service.Subject, serviceOf(key))})
 		}
 	}

@@ -200,19 +200,9 @@ func TestDecide_HeldServiceRevisionClosesRoutes(t *testing.T) {
 	}
 }
 
-func TestDecide_InvalidTrustedProxiesCloseOnlySourceLists(t *testing.T) {
-	in := inputOf(t, "1 a/a x.example/; 2 a/b x.example/admin")
-	options := parse.Options{}
-	in.Ingresses[1].Annotations = annotationsOf("allowlist-source-range=10.0.0.0/8")
-	options.SetTrustedProxies([]string{"localhost"})
-	if diff := cmp.Diff([]string{"x.example/admin/"}, closedRoutes(decide(t, in, options))); diff != "" {
-		t.Errorf("closed routes (-want +got):\n%s", diff)
-	}
-}
-
 func TestDecide_TerminatingNamespaceReleasesHosts(t *testing.T) {
 	in := inputOf(t, "1 a/a x.example/; held 1 a/held *.example/; 2 b/b x.example/")
-	decider := Decider{Options: parse.Options{Class: "holdfast"}}
+	decider := Decider{Options: optionsOf(t, "class: holdfast")}
 	decider.Decide(in)
 	next := *in
 	next.Namespaces = []*corev1.Namespace{{ObjectMeta: metav1.ObjectMeta{Name: "a", DeletionTimestamp: &metav1.Time{}}}, {ObjectMeta: metav1.ObjectMeta{Name: "b"}}}
@@ -332,7 +322,7 @@ func settingFor(t *testing.T, name, key, value string) string {
 func TestDecide_SendTimeoutLiftsNoLockedReadTimeout(t *testing.T) {
 	in := inputOf(t, "1 a/a x.example/")
 	in.Ingresses[0].Annotations = annotationsOf("proxy-send-timeout=3600")
-	r := decide(t, in, *decode[parse.Options](t, "defaults: {annotations: {proxy-read-timeout: '30'}, locked: [proxy-read-timeout]}"))
+	r := decide(t, in, optionsOf(t, "defaults: {annotations: {proxy-read-timeout: '30'}, locked: [proxy-read-timeout]}"))
 	if settings, _ := r.Map("settings"); strings.Contains(settings, "a/a|timeout") || !strings.Contains(fmt.Sprint(r.Problems), "proxy-send-timeout") {
 		t.Errorf("settings = %q with problems %v, want only the default timeout and a warning", settings, r.Problems)
 	}
@@ -344,7 +334,7 @@ func TestDecide_RelatedAnnotationLiftsNoLock(t *testing.T) {
 		"session-cookie-max-age=3600": "{annotations: {affinity: cookie, session-cookie-expires: 60}, locked: [session-cookie-expires]}",
 		"affinity=cookie":             "{annotations: {upstream-hash-by: $uri}, locked: [upstream-hash-by]}",
 	} {
-		options := *decode[parse.Options](t, "defaults: "+defaults)
+		options := optionsOf(t, "defaults: "+defaults)
 		want, _ := decide(t, inputOf(t, "1 a/a x.example/"), options).Map("settings")
 		in := inputOf(t, "1 a/a x.example/")
 		in.Ingresses[0].Annotations = annotationsOf(own)

@@ -108,7 +108,7 @@ func TestExternalAuth_Targets(t *testing.T) {
 			alias.Name = "alias"
 			alias.Spec.Type = corev1.ServiceTypeExternalName
 			in.Services = append(in.Services, alias)
-			options := parse.Options{AuthURLs: []string{"https://sso.example/auth/", "http://web.b.svc/check"}, SharedHosts: []string{"s.example"}}
+			options := optionsOf(t, "tenants: {authURLs: ['https://sso.example/auth/', 'http://web.b.svc/check'], sharedHosts: [s.example]}")
 			if got := authTargets(t, decide(t, in, options)); !strings.Contains(got, tc.want) {
 				t.Errorf("got %s, want %s", got, tc.want)
 			}
@@ -124,7 +124,7 @@ func TestMissingEntries_NamesMissingAuthURLs(t *testing.T) {
 	} {
 		in := inputOf(t, "1 a/a x.example/")
 		in.Ingresses[0].Annotations = annotationsOf("auth-url=" + url)
-		if got := fmt.Sprint(decide(t, in, parse.Options{Class: "holdfast"}).MissingEntries("")["authURLs"]); got != want {
+		if got := fmt.Sprint(decide(t, in, optionsOf(t, "class: holdfast")).MissingEntries("")["tenants.authURLs"]); got != want {
 			t.Errorf("%s: got %s, want %s", url, got, want)
 		}
 	}
@@ -195,7 +195,7 @@ func TestDecide_ClientCertificatesApplyToTheHost(t *testing.T) {
 				in.Held.Ingresses[0].Annotations = annotationsOf(tc.rejected)
 			}
 			// The Decider has seen the older Ingress alone.
-			decider := Decider{Options: parse.Options{Class: "holdfast", SharedHosts: []string{"shared.example"}, HostlessNamespaces: []string{"a"}}}
+			decider := Decider{Options: optionsOf(t, "class: holdfast, tenants: {sharedHosts: [shared.example], hostlessNamespaces: [a]}")}
 			earlier := *in
 			earlier.Ingresses = all[:1]
 			decider.Decide(&earlier)
@@ -217,7 +217,7 @@ func TestDecide_VerifyDepthsAreCountedPerNamespace(t *testing.T) {
 	for at, depth := range []int{1, 1, 2, 3, 4, 5, 4} {
 		in.Ingresses[at].Annotations = annotationsOf(fmt.Sprint("auth-tls-secret=a/ca & auth-tls-verify-depth=", depth))
 	}
-	got := clientAccessOf(decide(t, in, parse.Options{SharedClientCAs: []string{"a/ca"}}))
+	got := clientAccessOf(decide(t, in, optionsOf(t, "tenants: {sharedClientCAs: [a/ca]}")))
 	if want := "verified verified verified verified verified closed verified"; got != want {
 		t.Errorf("routes = %q, want %q", got, want)
 	}

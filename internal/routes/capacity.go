@@ -145,7 +145,7 @@ func (d *Decider) outgrownNamespaces(ingresses []changedIngress, servedRoutes ma
 	}
 	outgrown := sets.New[string]()
 	for namespace, paths := range byNamespace {
-		if limit := d.Options.LimitsOf(namespace).Routes; paths.served <= limit && limit < paths.declared {
+		if limit := int(d.Options.LimitsOf(namespace).Routes); paths.served <= limit && limit < paths.declared {
 			outgrown.Insert(namespace)
 		}
 	}
@@ -233,7 +233,7 @@ func (a *admission) priorityOf(i changedIngress) priority {
 }
 
 func (a *admission) roomFor(namespace string) admit.Room {
-	return admit.Room{Routes: a.options.LimitsOf(namespace).Routes, StoredBytes: a.storedLimit}
+	return admit.Room{Routes: int(a.options.LimitsOf(namespace).Routes), StoredBytes: a.storedLimit}
 }
 
 func overCapacity(from model.Origin, err error) model.Outcome {

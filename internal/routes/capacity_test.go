@@ -50,7 +50,7 @@ func TestDecide_BoundsWorkForTLSLists(t *testing.T) {
 		"a wildcard with many Secrets": numbered(2000, "tls:s%d:*.x.example", " "),
 		"entries without hosts":        numbered(2000, "tls:s%d", " "),
 	} {
-		decider := Decider{Options: parse.Options{Class: "holdfast"}}
+		decider := Decider{Options: optionsOf(t, "class: holdfast")}
 		result := decider.Decide(inputOf(t, "1 a/a "+numbered(hosts, "h%d.x.example/", " ")+" "+entries))
 		visits := 0
 		for _, entry := range result.objects.Ingresses[0].TLS {
@@ -95,7 +95,7 @@ func TestDecide_ChargesDormantIngressesAndTheirFiles(t *testing.T) {
 }
 
 func TestAdmit_OneNamespaceCannotTakeTheRoomOfOthers(t *testing.T) {
-	d := &Decider{Options: parse.Options{Class: "holdfast", NamespaceLimits: map[string]parse.Limits{"*": {}}}}
+	d := &Decider{Options: optionsOf(t, "class: holdfast, limits: {namespaces: {'*': {}}}")}
 	base := map[model.Object]*networkingv1.Ingress{}
 	// try adds the admitted revisions to the base, and returns the number of refused ones.
 	try := func(lines, annotations string) int {
@@ -143,7 +143,7 @@ func TestAdmit_OneNamespaceCannotTakeTheRoomOfOthers(t *testing.T) {
 }
 
 func TestAdmit_ServedIngressesGoFirst(t *testing.T) {
-	d := &Decider{Options: parse.Options{Class: "holdfast", NamespaceLimits: map[string]parse.Limits{"*": {Routes: 1}}}}
+	d := &Decider{Options: optionsOf(t, "class: holdfast, limits: {namespaces: {'*': {routes: 1}}}")}
 	older := model.Object{Kind: "Ingress", Namespace: "a", Name: "older"}
 	changes := Changes{Changed: sets.New(older, older.Sibling("Ingress", "b"), older.Sibling("Ingress", "c"))}
 	changes.ServedRoutes = map[model.Object]int{older.Sibling("Ingress", "b"): 1, older.Sibling("Ingress", "c"): 1}
@@ -154,7 +154,7 @@ func TestAdmit_ServedIngressesGoFirst(t *testing.T) {
 }
 
 func TestAdmit_OnlySourceOfServedTLSNameIsNotExpendable(t *testing.T) {
-	d := &Decider{Options: parse.Options{Class: "holdfast", NamespaceLimits: map[string]parse.Limits{"*": {Routes: 1}}}}
+	d := &Decider{Options: optionsOf(t, "class: holdfast, limits: {namespaces: {'*': {routes: 1}}}")}
 	web := model.Object{Kind: "Ingress", Namespace: "a", Name: "web"}
 	changes := Changes{Changed: sets.New(web, web.Sibling("Ingress", "tls")), ServedRoutes: map[model.Object]int{web: 1}, ServedTLSNames: sets.New("x.example")}
 	for _, webHasTLS := range []bool{false, true} {
@@ -172,7 +172,7 @@ func TestAdmit_OnlySourceOfServedTLSNameIsNotExpendable(t *testing.T) {
 
 // The Ingress has one path, which is served, but its TLS names make it cost more than the lowered limit.
 func TestAdmit_LoweredLimitMakesNothingExpendable(t *testing.T) {
-	d := &Decider{Options: parse.Options{Class: "holdfast", NamespaceLimits: map[string]parse.Limits{"*": {Routes: 1}}}}
+	d := &Decider{Options: optionsOf(t, "class: holdfast, limits: {namespaces: {'*': {routes: 1}}}")}
 	web := model.Object{Kind: "Ingress", Namespace: "a", Name: "web"}
 	in := inputOf(t, "1 a/web x.example/")
 	in.Ingresses[0].Spec.TLS = []networkingv1.IngressTLS{{Hosts: []string{"x.example", "y.example", "z.example"}, SecretName: "s"}}
@@ -192,7 +192,7 @@ func BenchmarkDecide(b *testing.B) {
 		in.Secrets = append(in.Secrets, new(secret))
 	}
 
-	d := Decider{Options: parse.Options{Class: "holdfast"}}
+	d := Decider{Options: optionsOf(b, "class: holdfast")}
 	result := d.Decide(in)
 	cpu := func() int64 {
 		var usage syscall.Rusage

@@ -20,6 +20,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 	"github.com/holdfast-project/holdfast/internal/routes/secrets"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	testcerts "github.com/holdfast-project/holdfast/test/framework/certificates"
 )
 
@@ -72,7 +73,7 @@ func TestDecide_CertificateSelection(t *testing.T) {
 		{name: "a CA-signed certificate wins over a longer-lived self-signed one", ingresses: "1 a/one x.example tls:self:x.example; 2 a/two x.example tls:s:x.example",
 			secrets: []*secrets.Secret{selfSigned(secretOf(t, "a/self", 2036, "x.example")), secretOf(t, "a/s", 2027, "x.example")}, want: "certificate a_s.pem for x.example"},
 		{name: "the default certificate if the Secret is missing", ingresses: "1 a/one x.example tls:gone:x.example",
-			secrets: []*secrets.Secret{secretOf(t, "edge/d", 2027, "*.example")}, options: parse.Options{DefaultCertificate: model.Object{Kind: "Secret", Namespace: "edge", Name: "d"}},
+			secrets: []*secrets.Secret{secretOf(t, "edge/d", 2027, "*.example")}, options: optionsOf(t, "tls: {defaultCertificate: {namespace: edge, name: d}}"),
 			want: "certificate _default.pem for default_certificate.invalid,x.example; SecretNotFound a/one"},
 		{name: "a certificate for other hosts is not used", ingresses: "1 a/one x.example tls:s:x.example",
 			secrets: []*secrets.Secret{secretOf(t, "a/s", 2027, "y.example")}, want: "CertificateInvalid a/one"},
@@ -85,10 +86,10 @@ func TestDecide_CertificateSelection(t *testing.T) {
 		{name: "a TLS host without a rule gets no certificate", ingresses: "1 a/one x.example tls:s:x.example,y.example",
 			secrets: []*secrets.Secret{secretOf(t, "a/s", 2027, "x.example", "y.example")}, want: "certificate a_s.pem for x.example; HostMissing a/one"},
 		{name: "the default certificate if secretName is empty", ingresses: "1 a/one x.example tls::x.example",
-			secrets: []*secrets.Secret{secretOf(t, "edge/d", 2027, "*.example")}, options: parse.Options{DefaultCertificate: model.Object{Kind: "Secret", Namespace: "edge", Name: "d"}},
+			secrets: []*secrets.Secret{secretOf(t, "edge/d", 2027, "*.example")}, options: optionsOf(t, "tls: {defaultCertificate: {namespace: edge, name: d}}"),
 			want: "certificate _default.pem for default_certificate.invalid,x.example"},
 		{name: "a referenced certificate wins over the default certificate", ingresses: "1 a/one x.example tls:s:x.example; 2 a/two x.example tls::x.example",
-			secrets: []*secrets.Secret{secretOf(t, "edge/d", 2030, "*.example"), secretOf(t, "a/s", 2027, "x.example")}, options: parse.Options{DefaultCertificate: model.Object{Kind: "Secret", Namespace: "edge", Name: "d"}},
+			secrets: []*secrets.Secret{secretOf(t, "edge/d", 2030, "*.example"), secretOf(t, "a/s", 2027, "x.example")}, options: optionsOf(t, "tls: {defaultCertificate: {namespace: edge, name: d}}"),
 			want: "certificate _default.pem for default_certificate.invalid; certificate a_s.pem for x.example"},
 	}
 	for _, tc := range tests {
@@ -108,7 +109,7 @@ func TestDecide_CertificatesShareNoFilter(t *testing.T) {
 	in := inputOf(t, "1 a/one "+"default_certificate.invalid"+" tls:s; 2 a/two x.example a.w.example tls:s; 3 b/three X.example. *.w.example tls:s; 4 b/four *.W.example tls:t")
 	in.Secrets = []*secrets.Secret{secretOf(t, "edge/d", 2027, hosts...), secretOf(t, "a/s", 2027, hosts...), secretOf(t, "b/s", 2027, hosts...), secretOf(t, "b/t", 2027, hosts...)}
 	files := map[string]string{}
-	for _, c := range decide(t, in, parse.Options{DefaultCertificate: model.Object{Kind: "Secret", Namespace: "edge", Name: "d"}}).Certificates {
+	for _, c := range decide(t, in, optionsOf(t, "tls: {defaultCertificate: {namespace: edge, name: d}}")).Certificates {
 		for filter := range strings.FieldsSeq(strings.ToLower(strings.Join(c.Filters, " "))) {
 			if other, taken := files[filter]; taken {
 				t.Errorf("%s and %s both have the filter %s", other, c.File, filter)
@@ -156,9 +157,9 @@ func TestDecide_ReportsInvalidSecret(t *testing.T) {
 func TestDecide_FallbackCertificateNeitherCausesNorHidesProblems(t *testing.T) {
 	name := model.Object{Kind: "Secret", Namespace: "edge", Name: "f"}
 	empty := secrets.Parse(&corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: "edge", Name: "f"}})
-	options := parse.Options{DefaultCertificate: model.Object{Kind: "Secret", Namespace: "edge", Name: "absent"}}
+	options := optionsOf(t, "tls: {defaultCertificate: {namespace: edge, name: absent}}")
 	want := decide(t, &Input{}, options).Problems
-	options.FallbackCertificate = name
+	options.TLS.FallbackCertificate = &v1alpha1.NamespacedReference{Namespace: v1alpha1.NamespaceName(name.Namespace), Name: name.Name}
 	for state, secrets := range map[string][]*secrets.Secret{"missing": nil, "empty": {empty}, "issued": {secretOf(t, "edge/f", 2027, "fallback.invalid")}} {
 		got := decide(t, &Input{Objects: Objects{Secrets: secrets}}, options)
 		if diff := cmp.Diff(want, got.Problems); diff != "" || len(want) == 0 {
@@ -179,9 +180,9 @@ func TestDecide_MissingDefaultCertificateAffectsOnlyItsUsers(t *testing.T) {
 		{Object: model.Object{Kind: "Ingress", Namespace: "b", Name: "two"}, Reason: model.ReasonSecretNotFound,
 			Effect: model.Differs, Fix: fix, Field: "spec.tls[0]", Message: "spec.tls[0] has no secretName, and the default certificate is missing or invalid"},
 		{Object: name, Reason: model.ReasonSecretNotFound,
-			Effect: model.Differs, Fix: fix, Message: "defaultCertificate: Secret edge/d of type kubernetes.io/tls does not exist"},
+			Effect: model.Differs, Fix: fix, Message: "spec.ingress.tls.defaultCertificate: Secret edge/d of type kubernetes.io/tls does not exist"},
 	}
-	if diff := cmp.Diff(want, decide(t, in, parse.Options{DefaultCertificate: name}).Problems); diff != "" {
+	if diff := cmp.Diff(want, decide(t, in, withDefaultCertificate(t, name)).Problems); diff != "" {
 		t.Errorf("problems (-want +got):\n%s", diff)
 	}
 }
@@ -302,7 +303,7 @@ func TestDecide_PrefersCertificateThatIsValidNow(t *testing.T) {
 			var got []string
 			last := ""
 			for !in.Now.IsZero() {
-				result := decide(t, in, parse.Options{DefaultCertificate: model.Object{Kind: "Secret", Namespace: "edge", Name: "d"}})
+				result := decide(t, in, optionsOf(t, "tls: {defaultCertificate: {namespace: edge, name: d}}"))
 				for _, c := range result.Certificates {
 					if slices.Contains(c.Hosts, "x.example") && c.Secret.Name != last {
 						last = c.Secret.Name
@@ -347,7 +348,7 @@ func TestDecide_ReportsHeldRenewalOnItsUsers(t *testing.T) {
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			options := parse.Options{DefaultCertificate: shared.Object}
+			options := withDefaultCertificate(t, shared.Object)
 			before := inputOf(t, ingresses)
 			before.Secrets = []*secrets.Secret{shared, own}
 			in := inputOf(t, ingresses)
@@ -371,7 +372,7 @@ func TestDecide_ReportsHeldRenewalOfUnlistedHost(t *testing.T) {
 	in := inputOf(t, "1 a/first x.example/ y.example/ tls:s")
 	in.Ingresses[0].Spec.TLS[0].Hosts = []string{"x.example"}
 	in.Secrets = []*secrets.Secret{secretOf(t, "a/s", 2027, "x.example", "y.example")}
-	options := parse.Options{TLSForUnlistedHosts: true}
+	options := optionsOf(t, "tls: {includeUnlistedHosts: true}")
 	in.Served = decide(t, in, options).ServedCertificates
 	in.Secrets = []*secrets.Secret{secretOf(t, "a/s", 2028, "x.example")}
 	problems := decide(t, in, options).Problems
@@ -420,10 +421,10 @@ func TestOptions_LargeCertificatesNeedPermission(t *testing.T) {
 		usable  bool
 	}{
 		"defaults":            {},
-		"another namespace":   {options: parse.Options{LargeCertificateNamespaces: []string{"b"}}},
-		"its namespace":       {parse.Options{LargeCertificateNamespaces: []string{"a"}}, true},
-		"all namespaces":      {parse.Options{LargeCertificateNamespaces: []string{"*"}}, true},
-		"default certificate": {parse.Options{DefaultCertificate: large.Object}, true},
+		"another namespace":   {options: optionsOf(t, "tenants: {largeCertificateNamespaces: [b]}")},
+		"its namespace":       {optionsOf(t, "tenants: {largeCertificateNamespaces: [a]}"), true},
+		"all namespaces":      {optionsOf(t, "tenants: {largeCertificateNamespaces: ['*']}"), true},
+		"default certificate": {withDefaultCertificate(t, large.Object), true},
 	} {
 		if usable := secrets.NewIndex([]*secrets.Secret{large}, nil, nil, nil, &tc.options).Current[large.Object].Pair != nil; usable != tc.usable {
 			t.Errorf("%s: usable = %t, want %t", name, usable, tc.usable)
@@ -445,4 +446,8 @@ func TestDecide_RejectedFilesAreUnusable(t *testing.T) {
 	if r := decide(t, in, parse.Options{}); r.Certificates[0].KeyPair != before.Certificates[0].KeyPair || len(closedRoutes(r)) != 1 {
 		t.Errorf("result = %s, want the earlier certificate and a closed route", summary(r))
 	}
+}
+
+func withDefaultCertificate(t *testing.T, secret model.Object) parse.Options {
+	return optionsOf(t, "tls: {defaultCertificate: {namespace: "+secret.Namespace+", name: "+secret.Name+"}}")
 }

@@ -51,7 +51,7 @@ type Input struct {
 // Decider makes each decision from scratch, but parses each revision of an Ingress only once. A caller must therefore
 // replace a changed Ingress rather than modify it. It is not safe for concurrent use.
 type Decider struct {
-	// Options must have been passed through Complete and must not change afterwards.
+	// Options are a result of parse.NewOptions, and must not change afterwards.
 	Options parse.Options
 	// Strict selects the capacity of strict mode, whose checkpoints are not packed.
 	Strict bool
@@ -119,7 +119,7 @@ func (d *Decider) Decide(in *Input) *Result {
 	report.Problems = fleet.Problems()
 	return &Result{
 		Fleet: fleet, Tables: rows.Write(fleet), Listener: tls.Listener, StatusReport: report, Defaults: fleet.Defaults, ErrorPages: options.ErrorPages,
-		ExternalNetworks: options.ExternalNames.Networks(), SecretFiles: resolved.PasswordFiles, objects: objects, rendered: rendered,
+		ExternalNetworks: options.ExternalNetworks, SecretFiles: resolved.PasswordFiles, objects: objects, rendered: rendered,
 	}
 }
 

@@ -23,6 +23,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
 // parseIngress builds an Ingress from a line of the form "DAY NAMESPACE/NAME WORD...". DAY is its
@@ -127,10 +128,25 @@ func summary(r *Result) string {
 	return strings.Join(out, "; ")
 }
 
+// optionsOf returns the options for some fields of spec.ingress, without defaults.
+func optionsOf(t testing.TB, fields string) parse.Options {
+	t.Helper()
+	var config v1alpha1.IngressConfig
+	if err := yaml.UnmarshalStrict([]byte("{"+fields+"}"), &config); err != nil {
+		t.Fatal(err)
+	}
+	options, err := parse.NewOptions(&config)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return options
+}
+
 func decide(t *testing.T, in *Input, options parse.Options) *Result {
 	t.Helper()
 	options.Class = "holdfast"
-	if err := options.Complete(); err != nil {
+	options, err := parse.NewOptions(&options.IngressConfig)
+	if err != nil {
 		t.Fatal(err)
 	}
 	return (&Decider{Options: options}).Decide(in)
@@ -157,7 +173,7 @@ func TestDecide_HostOwnership(t *testing.T) {
 		{name: "the owner of a wildcard cannot take an exact host back", ingresses: "1 a/one *.x.example/; 2 b/two b.x.example/; 3 a/three b.x.example/api default",
 			want: "*.x.example/ a_web_80; b.x.example/ b_web_80; HostTaken a/one; HostTaken a/three"},
 		{name: "hostOwners reserves the hosts below a wildcard", ingresses: "1 a/one *.x.example/; 2 b/two b.x.example/ c.x.example/",
-			options: parse.Options{HostOwners: map[string]string{"*.x.example": "a", "c.x.example": "b"}}, want: "*.x.example/ a_web_80; c.x.example/ b_web_80; HostTaken b/two"},
+			options: optionsOf(t, "tenants: {hostOwners: {'*.x.example': a, c.x.example: b}}"), want: "*.x.example/ a_web_80; c.x.example/ b_web_80; HostTaken b/two"},
 		{name: "a newer wildcard does not take over older hosts", ingresses: "1 b/one b.x.example/api; 2 a/two *.x.example/",
 			want: "*.x.example/ a_web_80; b.x.example/api/ b_web_80; HostTaken a/two"},
 		{name: "a wildcard covers one label", ingresses: "1 a/one *.x.example/; 2 b/two c.b.x.example/; 2 b/three x.example/",
@@ -167,21 +183,21 @@ func TestDecide_HostOwnership(t *testing.T) {
 		{name: "the next oldest Ingress takes over when the owner's is deleted", ingresses: "2 b/two x.example/; 3 c/three x.example/",
 			want: "x.example/ b_web_80; HostTaken c/three"},
 		{name: "hostOwners overrides age", ingresses: "1 a/one x.example/; 2 b/two x.example/",
-			options: parse.Options{HostOwners: map[string]string{"X.example": "b"}}, want: "x.example/ b_web_80; HostTaken a/one"},
+			options: optionsOf(t, "tenants: {hostOwners: {X.example: b}}"), want: "x.example/ b_web_80; HostTaken a/one"},
 		{name: "a wildcard in hostOwners overrides older hosts", ingresses: "1 a/one a.x.example/; 2 b/two b.x.example/",
-			options: parse.Options{HostOwners: map[string]string{"*.x.example": "b"}}, want: "b.x.example/ b_web_80; HostTaken a/one"},
+			options: optionsOf(t, "tenants: {hostOwners: {'*.x.example': b}}"), want: "b.x.example/ b_web_80; HostTaken a/one"},
 		{name: "sharedHosts allows paths from other namespaces", ingresses: "1 a/one x.example/; 2 b/two x.example/b x.example/",
-			options: parse.Options{SharedHosts: []string{"x.example"}}, want: "x.example/ a_web_80; x.example/b/ b_web_80; PathTaken b/two"},
+			options: optionsOf(t, "tenants: {sharedHosts: [x.example]}"), want: "x.example/ a_web_80; x.example/b/ b_web_80; PathTaken b/two"},
 		{name: "the ACME challenge path of a shared host is reserved for its owner", ingresses: "1 a/one x.example/; 2 b/two x.example/.well-known/acme-challenge/t",
-			options: parse.Options{SharedHosts: []string{"x.example"}}, want: "x.example/ a_web_80; HostTaken b/two"},
+			options: optionsOf(t, "tenants: {sharedHosts: [x.example]}"), want: "x.example/ a_web_80; HostTaken b/two"},
 		{name: "a guest's prefix does not get the ACME challenges", ingresses: "1 a/one x.example/; 2 b/two x.example/.well-known",
-			options: parse.Options{SharedHosts: []string{"x.example"}}, want: "x.example/ a_web_80; x.example/.well-known/ b_web_80; x.example/.well-known/acme-challenge/ closed_route"},
+			options: optionsOf(t, "tenants: {sharedHosts: [x.example]}"), want: "x.example/ a_web_80; x.example/.well-known/ b_web_80; x.example/.well-known/acme-challenge/ closed_route"},
 		{name: "the owner's longer prefix keeps the ACME challenges", ingresses: "1 a/one x.example/.well-known; 2 b/two x.example/",
-			options: parse.Options{SharedHosts: []string{"x.example"}}, want: "x.example/ b_web_80; x.example/.well-known/ a_web_80"},
+			options: optionsOf(t, "tenants: {sharedHosts: [x.example]}"), want: "x.example/ b_web_80; x.example/.well-known/ a_web_80"},
 		{name: "only the owner sets the default backend of a shared host", ingresses: "1 a/one x.example/; 2 b/two x.example/b default",
-			options: parse.Options{SharedHosts: []string{"*.example"}}, want: "x.example/ a_web_80; x.example/b/ b_web_80; PathTaken b/two"},
+			options: optionsOf(t, "tenants: {sharedHosts: ['*.example']}"), want: "x.example/ a_web_80; x.example/b/ b_web_80; PathTaken b/two"},
 		{name: "a wildcard in sharedHosts shares the matching hosts", ingresses: "1 a/one *.x.example/; 2 b/two b.x.example/",
-			options: parse.Options{SharedHosts: []string{"*.x.example"}}, want: "*.x.example/ a_web_80; b.x.example/ b_web_80"},
+			options: optionsOf(t, "tenants: {sharedHosts: ['*.x.example']}"), want: "*.x.example/ a_web_80; b.x.example/ b_web_80"},
 		{name: "a default backend applies only to the hosts of its Ingress", ingresses: "1 a/one a.example/app default; 2 b/two b.example/api",
 			want: "a.example/app/ a_web_80; b.example/api/ b_web_80; a.example else a_fallback_80"},
 		{name: "a rule without paths leads to the default backend", ingresses: "1 a/one a.example default",
@@ -189,9 +205,9 @@ func TestDecide_HostOwnership(t *testing.T) {
 		{name: "rules without a host are rejected by default", ingresses: "1 a/one /x; 1 b/two default",
 			want: "HostMissing a/one; HostMissing b/two"},
 		{name: "hostlessNamespaces allows rules without a host", ingresses: "1 a/one /x; 1 a/two default",
-			options: parse.Options{HostlessNamespaces: []string{"a"}}, want: "*/x/ a_web_80; * else a_fallback_80"},
+			options: optionsOf(t, "tenants: {hostlessNamespaces: [a]}"), want: "*/x/ a_web_80; * else a_fallback_80"},
 		{name: "the defaultBackend option overrides Ingresses without a host", ingresses: "1 a/two default",
-			options: parse.Options{HostlessNamespaces: []string{"a"}, DefaultBackend: parse.ServicePort{Namespace: "a", Service: "web"}}, want: "* else a_web_0; PathTaken a/two; ServiceNotFound a/web"},
+			options: optionsOf(t, "tenants: {hostlessNamespaces: [a]}, traffic: {defaultBackend: {namespace: a, service: web}}"), want: "* else a_web_0; PathTaken a/two; ServiceNotFound a/web"},
 		{name: "an invalid host is skipped", ingresses: "1 a/one x.example:80/ *.*.example/ a_b/ ./ ok.example/",
 			want: "ok.example/ a_web_80; HostInvalid a/one; HostInvalid a/one; HostInvalid a/one; HostInvalid a/one"},
 		{name: "an internationalized host is converted to Punycode", ingresses: "1 a/one Bücher.example/",
@@ -301,13 +317,13 @@ func TestDecide_PublishedAddresses(t *testing.T) {
 		{name: "none for a ClusterIP Service", spec: corev1.ServiceSpec{Type: "ClusterIP", ClusterIPs: []string{"10.0.0.1", "fd00::1"}}},
 		{name: "none for a NodePort Service", spec: corev1.ServiceSpec{Type: "NodePort", ClusterIPs: []string{"10.0.0.1"}}},
 		{name: "none for a headless Service", spec: corev1.ServiceSpec{Type: "ClusterIP", ClusterIP: "None", ClusterIPs: []string{"None"}}},
-		{name: "publishAddresses overrides the Service", status: given, options: parse.Options{PublishAddresses: []string{"192.0.2.3", "www.example"}}, want: "192.0.2.3 www.example"},
-		{name: "missing Service", options: parse.Options{PublishService: model.Object{Namespace: "edge", Name: "other"}}, want: "ServiceNotFound edge/other"},
+		{name: "publishAddresses overrides the Service", status: given, options: optionsOf(t, "publish: {addresses: [192.0.2.3, www.example]}"), want: "192.0.2.3 www.example"},
+		{name: "missing Service", options: optionsOf(t, "publish: {service: {namespace: edge, name: other}}"), want: "ServiceNotFound edge/other"},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
 			if tc.options.PublishService.Name == "" {
-				tc.options.PublishService = model.Object{Namespace: "edge", Name: "proxy"}
+				tc.options.Publish.Service = &v1alpha1.NamespacedReference{Namespace: "edge", Name: "proxy"}
 			}
 			service := &corev1.Service{ObjectMeta: metav1.ObjectMeta{Namespace: "edge", Name: "proxy"}, Spec: tc.spec, Status: tc.status}
 			r := decide(t, &Input{Objects: Objects{Services: []*corev1.Service{service}}}, tc.options)
@@ -322,9 +338,6 @@ func TestDecide_PublishedAddresses(t *testing.T) {
 				t.Errorf("(-want +got):\n%s", diff)
 			}
 		})
-	}
-	if err := (&parse.Options{PublishAddresses: []string{"192.0.2.1:80"}}).Complete(); err == nil {
-		t.Error("Complete() accepted a publish address with a port")
 	}
 }
 

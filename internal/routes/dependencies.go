@@ -12,7 +12,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 )
 
-// MissingEntries returns, by the name of a list in the options, the entries that the operator would have to add for the
+// MissingEntries returns, by the path of a list in spec.ingress, the entries that the operator would have to add for the
 // Ingresses of a namespace, or of all namespaces if it is empty.
 func (r *Result) MissingEntries(namespace string) map[string][]string {
 	missing := map[string][]string{}
@@ -29,22 +29,22 @@ func (r *Result) MissingEntries(namespace string) map[string][]string {
 		}
 		for c := range i.Drafts {
 			isRefused := c.Host != "" && !r.objects.Hosts.MayUse(i.Namespace, c.Host)
-			addIf(isRefused && c.Host == model.AnyHost, "hostlessNamespaces", i.Namespace)
-			addIf(isRefused && c.Host != model.AnyHost, "sharedHosts", c.Host)
-			addIf(c.Traffic.ClusterIP && !options.ServiceUpstreamNamespaces.Has(i.Namespace), "serviceUpstreamNamespaces", i.Namespace)
+			addIf(isRefused && c.Host == model.AnyHost, "tenants.hostlessNamespaces", i.Namespace)
+			addIf(isRefused && c.Host != model.AnyHost, "tenants.sharedHosts", c.Host)
+			addIf(c.Traffic.ClusterIP && !options.Tenants.ServiceUpstreamNamespaces.Has(i.Namespace), "tenants.serviceUpstreamNamespaces", i.Namespace)
 			if s := r.objects.Services.Get(c.Target()); s != nil {
-				addIf(s.Spec.Type == corev1.ServiceTypeExternalName && !options.ExternalNames.Namespaces.Has(i.Namespace), "externalNames.namespaces", i.Namespace)
+				addIf(s.Spec.Type == corev1.ServiceTypeExternalName && !options.Tenants.ExternalNames.Namespaces.Has(i.Namespace), "tenants.externalNames.namespaces", i.Namespace)
 			}
 		}
 
 		if a := i.Client; a != nil {
-			addIf(a.CA.Name != "" && !options.MayUseCA(i.Namespace, a.CA), "sharedClientCAs", a.CA.Namespace+"/"+a.CA.Name)
+			addIf(a.CA.Name != "" && !options.MayUseCA(i.Namespace, a.CA), "tenants.sharedClientCAs", a.CA.Namespace+"/"+a.CA.Name)
 		}
 		if a := i.Auth; a != nil {
-			addIf(a.Passwords.Name != "" && !options.MayUsePasswords(i.Namespace, a.Passwords), "sharedAuthSecrets", a.Passwords.Namespace+"/"+a.Passwords.Name)
+			addIf(a.Passwords.Name != "" && !options.MayUsePasswords(i.Namespace, a.Passwords), "tenants.sharedAuthSecrets", a.Passwords.Namespace+"/"+a.Passwords.Name)
 		}
 		for _, entry := range lookup.MissingAuthURLs(r.objects, i) {
-			addIf(true, "authURLs", entry)
+			addIf(true, "tenants.authURLs", entry)
 		}
 	}
 
@@ -75,8 +75,7 @@ func passwordsOf(ingress model.Object, a *parse.Auth) Dependency {
 
 // Dependencies returns the Services and Secrets that a decision about the Ingresses may read.
 func Dependencies(ingresses []*networkingv1.Ingress, options *parse.Options) []Dependency {
-	to := options.DefaultBackend
-	out := []Dependency{{Object: options.DefaultCertificate}, {Object: model.Object{Kind: "Service", Namespace: to.Namespace, Name: to.Service}, Port: to.Backend().Port}}
+	out := []Dependency{{Object: options.DefaultCertificate}, {Object: options.DefaultBackend, Port: options.DefaultBackendPort}}
 	if a := options.Defaults.Auth; a != nil {
 		out = append(out, passwordsOf(model.Object{}, a))
 		if service := options.Defaults.AuthService(); service.Name != "" {

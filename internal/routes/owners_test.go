@@ -27,12 +27,12 @@ func TestDecide_ServedHostKeepsOwner(t *testing.T) {
 		{name: "rule without paths", ingresses: older + "2 prod/web x.example", want: "prod"},
 		{name: "owner is held", ingresses: older + "held 2 prod/web x.example/", want: "prod"},
 		{name: "host moves to a held edit", ingresses: older + "2 prod/web y.example/; held 2 prod/web x.example/", want: "prod"},
-		{name: "shared host", ingresses: older + "2 prod/web x.example/a", options: parse.Options{SharedHosts: []string{host}}, want: "prod"},
+		{name: "shared host", ingresses: older + "2 prod/web x.example/a", options: optionsOf(t, "tenants: {sharedHosts: ["+host+"]}"), want: "prod"},
 		{name: "only a canary Ingress is left", ingresses: older + "2 prod/web x.example/", want: "prod", edit: func(in *Input) {
 			in.Ingresses[1].Annotations = map[string]string{"nginx.ingress.kubernetes.io/canary": "true"}
 		}},
 		{name: "only a wildcard and a TLS name are left", ingresses: older + "2 prod/web *.example/ tls:s:x.example", want: "staging"},
-		{name: "hostOwners", ingresses: older + "2 prod/web x.example/", options: parse.Options{HostOwners: map[string]string{"*.example": "staging"}}, want: "staging"},
+		{name: "hostOwners", ingresses: older + "2 prod/web x.example/", options: optionsOf(t, "tenants: {hostOwners: {'*.example': staging}}"), want: "staging"},
 		{name: "another class", ingresses: older + "2 prod/web x.example/", want: "staging", edit: func(in *Input) {
 			in.Ingresses[1].Spec.IngressClassName = new("other")
 		}},
@@ -85,7 +85,7 @@ func outputOf(t testing.TB, r *Result, outcomes []byte) *checkpoint.Output {
 
 func TestOwnersOf_DerivesUnrecordedOwnersFromRoutes(t *testing.T) {
 	in := inputOf(t, "1 a/web x.example/ shared.example/a lent.example; 2 b/web =*.y.example/b x.example/b shared.example/b lent.example/")
-	r := decide(t, in, parse.Options{SharedHosts: []string{"shared.example", "lent.example"}})
+	r := decide(t, in, optionsOf(t, "tenants: {sharedHosts: [shared.example, lent.example]}"))
 	want := model.Owners{"x.example": "a", "*.y.example": "b"}
 	for _, header := range []string{`{"Classes":["holdfast"]}`, `{"Hosts":1}`, ""} {
 		if diff := cmp.Diff(want, OwnersOf(outputOf(t, r, []byte(header)))); diff != "" {
@@ -95,7 +95,7 @@ func TestOwnersOf_DerivesUnrecordedOwnersFromRoutes(t *testing.T) {
 }
 
 func TestDecide_RoutedHostsKeepDefaultCertificate(t *testing.T) {
-	options := parse.Options{DefaultCertificate: model.Object{Kind: "Secret", Namespace: "edge", Name: "d"}}
+	options := optionsOf(t, "tls: {defaultCertificate: {namespace: edge, name: d}}")
 	in := inputOf(t, "1 a/one x.example/ y.example/ *.example/ uncovered.test/; 2 a/two expired.example/ tls:s")
 	all := []string{"*.example", "expired.example", "x.example", "y.example"}
 	for _, step := range []struct {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 	"github.com/holdfast-project/holdfast/internal/routes/secrets"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	testcerts "github.com/holdfast-project/holdfast/test/framework/certificates"
 )
 
@@ -73,7 +74,7 @@ func readInput(t *testing.T, file string) (in *Input, options parse.Options) {
 		group := map[string]*Objects{"": &in.Objects, "waiting": &in.Waiting, "held": &in.Held}[meta.Labels["state"]]
 		switch meta.Kind {
 		case "Options":
-			options = *decode[parse.Options](t, document)
+			options = parse.Options{IngressConfig: *decode[v1alpha1.IngressConfig](t, document)}
 		case "Ingress":
 			i := decode[networkingv1.Ingress](t, document)
 			i.CreationTimestamp = metav1.Unix(int64(at), 0)

@@ -50,7 +50,7 @@ func randomFleet(t *testing.T, seed uint64) (*Input, parse.Options) {
 	for _, i := range in.Ingresses {
 		i.Annotations = annotationsOf(oneOf(sampleAnnotations...) + " & " + oneOf("", "", "use-regex=true", "allowlist-source-range=10.0.0.0/8"))
 	}
-	return in, parse.Options{Class: "holdfast", SharedHosts: []string{"shared.example"}, HostlessNamespaces: []string{"a"}}
+	return in, optionsOf(t, "class: holdfast, tenants: {sharedHosts: [shared.example], hostlessNamespaces: [a]}")
 }
 
 var compiled = map[string]*regexp.Regexp{}

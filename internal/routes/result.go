@@ -81,7 +81,7 @@ type StatusReport struct {
 func newFleet(hosts *admit.Hosts, resolved *lookup.Result, tls *certificates.Listener, options *parse.Options) *model.Fleet {
 	f := &model.Fleet{Sites: slices.Clone(hosts.Sites()), AuthBackends: resolved.AuthBackends, ClientPolicies: resolved.ClientPolicies, Defaults: resolved.Defaults}
 	slices.SortFunc(f.Sites, func(a, b *model.Site) int { return strings.Compare(a.Host, b.Host) })
-	f.TrustedProxies, _ = options.TrustedProxies() // package lookup reports the error
+	f.TrustedProxies = options.TrustedProxies
 	for _, host := range tls.Secure {
 		if site := hosts.SiteFor(host); site.Host == host {
 			site.TLS = &model.TLS{}
@@ -129,12 +129,12 @@ func (d *Decider) newReport(in *Input, rendered []*parse.Declaration, canaries [
 	return r
 }
 
-// addresses returns the addresses for the Ingresses' status: publishAddresses if set, otherwise
-// those of publishService. See StatusReport for the results.
+// addresses returns the addresses for the Ingresses' status: publish.addresses if set, otherwise
+// those of publish.service. See StatusReport for the results.
 func (d *Decider) addresses(services *lookup.Services, problems model.Problems) (out, clusterIPs []networkingv1.IngressLoadBalancerIngress) {
 	name := d.Options.PublishService
-	if name.Name == "" || len(d.Options.PublishAddresses) > 0 {
-		return addressesOf(d.Options.PublishAddresses), nil
+	if name.Name == "" || len(d.Options.Publish.Addresses) > 0 {
+		return addressesOf(d.Options.Publish.Addresses), nil
 	}
 	service := services.Get(name)
 	if service == nil {

@@ -22,7 +22,7 @@ type Scope struct {
 	referenced sets.Set[model.Object]
 }
 
-// NewScope returns the scope of the objects that the options name. They must have been passed through Complete.
+// NewScope returns the scope of the objects that the options name.
 func NewScope(options *parse.Options) *Scope {
 	s := &Scope{options: options, namespaces: sets.New[string](), referenced: sets.New[model.Object]()}
 	for _, o := range options.NamedObjects() {

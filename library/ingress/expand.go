@@ -34,11 +34,17 @@ func Expand(spec *v1alpha1.HAProxyTemplateConfigSpec, namespace string) (*v1alph
 	case spec.TemplatingSettings.ExtraContext != nil:
 		return nil, errors.New("spec.templatingSettings.extraContext: it is only for custom templates; move the settings to spec.ingress")
 	}
-	values, options, err := Values(spec.Ingress, namespace)
+
+	config := spec.Ingress.WithDefaults(namespace)
+	options, err := parse.NewOptions(config)
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("spec.ingress.%w", err)
 	}
-	encoded, err := json.Marshal(values)
+
+	// These two settings become watched resources and a snippet. The templates get all others.
+	config.Watch = v1alpha1.IngressWatch{}
+	config.RequestRules = ""
+	encoded, err := json.Marshal(map[string]any{"ingress": config})
 	if err != nil {
 		return nil, fmt.Errorf("encoding spec.ingress: %w", err)
 	}
@@ -53,8 +59,8 @@ func Expand(spec *v1alpha1.HAProxyTemplateConfigSpec, namespace string) (*v1alph
 		addEntries("templateSnippets", &out.TemplateSnippets, snippets),
 		addEntries("maps", &out.Maps, library.Maps),
 		addEntries("files", &out.Files, library.Files),
-		addEntries("watchedResources", &out.WatchedResources, watches(spec.Ingress.Watch, options, namespace)),
-		addProbes(&out.Rollout, &spec.Ingress.Listeners))
+		addEntries("watchedResources", &out.WatchedResources, watches(spec.Ingress.Watch, &options, namespace)),
+		addProbes(&out.Rollout, &config.Listeners))
 	if err != nil {
 		return nil, err
 	}
@@ -85,8 +91,8 @@ func addEntries[T any](field string, entries *map[string]T, library map[string]T
 // addProbes adds a probe for each listener. They use TCP, because responses and certificates depend on the Ingresses.
 func addProbes(rollout *v1alpha1.Rollout, listeners *v1alpha1.IngressListeners) error {
 	probes := []v1alpha1.RolloutProbe{
-		{Name: "http", Protocol: v1alpha1.ProbeProtocolTCP, Port: int32(cmp.Or(listeners.HTTPPort, defaultHTTPPort))},
-		{Name: "https", Protocol: v1alpha1.ProbeProtocolTCP, Port: int32(cmp.Or(listeners.HTTPSPort, defaultHTTPSPort))},
+		{Name: "http", Protocol: v1alpha1.ProbeProtocolTCP, Port: int32(listeners.HTTPPort)},
+		{Name: "https", Protocol: v1alpha1.ProbeProtocolTCP, Port: int32(listeners.HTTPSPort)},
 	}
 	for _, own := range rollout.Probes {
 		isTaken := slices.ContainsFunc(probes, func(probe v1alpha1.RolloutProbe) bool { return probe.Name == own.Name })
@@ -124,7 +130,7 @@ func watches(watch v1alpha1.IngressWatch, options *parse.Options, namespace stri
 	// The issuer's Secrets have no type, so "certificates" does not select the fallback certificate.
 	secret := options.FallbackCertificate
 	fallback := v1alpha1.WatchedResource{APIVersion: "v1", Resources: "secrets",
-		FieldSelector: "metadata.name=" + cmp.Or(secret.Name, defaultFallbackCertificate) + ",type!=kubernetes.io/tls"}
+		FieldSelector: "metadata.name=" + cmp.Or(secret.Name, v1alpha1.FallbackCertificateName) + ",type!=kubernetes.io/tls"}
 	if secret.Name != "" && secret.Namespace != namespace {
 		fallback.Namespaces = []string{secret.Namespace}
 	}

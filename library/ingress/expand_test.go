@@ -1,6 +1,7 @@
 package library
 
 import (
+	"encoding/json"
 	"fmt"
 	"os"
 	"regexp"
@@ -8,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"sigs.k8s.io/yaml"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -50,7 +52,8 @@ func TestExpand_ErrorsNameTheField(t *testing.T) {
 		"ingress: {limits: {namespaces: {Shop: {}}}}":                    "spec.ingress.limits.namespaces:",
 		"ingress: {traffic: {errorPages: {'200': x}}}":                   "spec.ingress.traffic.errorPages:",
 		"ingress: {tenants: {authURLs: [x]}}":                            "spec.ingress.tenants.authURLs:",
-		"ingress: {defaults: {annotations: {allowlist-source-rang: x}}}": "spec.ingress.defaults: annotations:",
+		"ingress: {defaults: {annotations: {allowlist-source-rang: x}}}": "spec.ingress.defaults.annotations:",
+		"ingress: {publish: {addresses: ['192.0.2.1:80']}}":              "spec.ingress.publish.addresses:",
 	} {
 		if _, err := Expand(decodeSpec(t, fields), "edge"); err == nil || !strings.HasPrefix(err.Error(), want) {
 			t.Errorf("%s: error = %v, want %q", fields, err, want)
@@ -89,14 +92,25 @@ func TestExpand_WatchesCoverNamedObjects(t *testing.T) {
 	}
 }
 
-func TestValues_KeepExplicitlyEmptySettings(t *testing.T) {
-	spec := decodeSpec(t, `ingress: {listeners: {healthPath: ""}, accessLog: {enabled: false}, traffic: {outlierDetection: false}, publish: {service: {name: ""}}}`)
-	values, _, err := Values(spec.Ingress, "edge")
-	if err != nil {
+// settingsOf returns extraContext.ingress.
+func settingsOf(t *testing.T, spec *v1alpha1.HAProxyTemplateConfigSpec) map[string]any {
+	t.Helper()
+	var values map[string]map[string]any
+	if err := json.Unmarshal(spec.TemplatingSettings.ExtraContext.Raw, &values); err != nil {
 		t.Fatal(err)
 	}
-	for path, want := range map[string]any{"healthPath": "", "accessLog": false, "outlierDetection": false, "ingress.publishService.name": ""} {
-		if got := getPath(values, path); got != want {
+	return values["ingress"]
+}
+
+func valueAt(settings map[string]any, path string) any {
+	value, _, _ := unstructured.NestedFieldNoCopy(settings, strings.Split(path, ".")...)
+	return value
+}
+
+func TestExpand_KeepsExplicitlyEmptySettings(t *testing.T) {
+	spec := mustExpand(t, `ingress: {listeners: {healthPath: ""}, accessLog: {enabled: false}, traffic: {outlierDetection: false}, publish: {service: {name: ""}}}`)
+	for path, want := range map[string]any{"listeners.healthPath": "", "accessLog.enabled": false, "traffic.outlierDetection": false, "publish.service.name": ""} {
+		if got := valueAt(settingsOf(t, spec), path); got != want {
 			t.Errorf("%s = %v, want %v", path, got, want)
 		}
 	}
@@ -108,8 +122,7 @@ type fieldSchema struct {
 	Properties  map[string]fieldSchema
 }
 
-// A field that settings lacks would be accepted and have no effect.
-func TestSettings_MatchTheCRD(t *testing.T) {
+func TestDefaults_MatchTheCRDsDescriptions(t *testing.T) {
 	raw, err := os.ReadFile("../../manifests/base/crd/haproxy-haptic.org_haproxytemplateconfigs.yaml")
 	if err != nil {
 		t.Fatal(err)
@@ -124,31 +137,26 @@ func TestSettings_MatchTheCRD(t *testing.T) {
 	if err := yaml.Unmarshal(raw, &crd); err != nil {
 		t.Fatal(err)
 	}
-	defaults := map[string]any{"watch": nil, "requestRules": nil}
-	for _, s := range settings {
-		defaults[s.field] = s.byDefault
-	}
+	defaults := settingsOf(t, mustExpand(t, "ingress: {}"))
 	var visit func(prefix string, group fieldSchema)
 	visit = func(prefix string, group fieldSchema) {
 		for name, field := range group.Properties {
-			byDefault, isSetting := defaults[prefix+name]
-			delete(defaults, prefix+name)
+			byDefault := valueAt(defaults, prefix+name)
 			switch {
 			case field.Default != nil:
 				t.Errorf("%s%s has a default in the CRD", prefix, name)
-			case isSetting && !documentsDefault(field.Description, byDefault):
-				t.Errorf("the description of %s%s lacks its default %v", prefix, name, byDefault)
-			case !isSetting && field.Properties == nil:
-				t.Errorf("%s%s is missing from settings", prefix, name)
-			case !isSetting:
+			case field.Properties["name"].Description != "": // a reference
+				if object := valueAt(defaults, prefix+name+".name"); object != nil && !documentsDefault(field.Description, fmt.Sprintf("{name: %s}", object)) {
+					t.Errorf("the description of %s%s lacks its default %v", prefix, name, object)
+				}
+			case field.Properties != nil:
 				visit(prefix+name+".", field)
+			case !documentsDefault(field.Description, byDefault):
+				t.Errorf("the description of %s%s lacks its default %v", prefix, name, byDefault)
 			}
 		}
 	}
 	visit("", crd.Spec.Versions[0].Schema.OpenAPIV3Schema.Properties["spec"].Properties["ingress"])
-	if len(defaults) > 0 {
-		t.Errorf("settings that the CRD lacks: %v", defaults)
-	}
 }
 
 func documentsDefault(description string, value any) bool {

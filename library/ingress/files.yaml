@@ -54,7 +54,7 @@ files:
           args peer=src,concat() client=var(txn.client),concat()
   trusted-proxies.txt:
     template: |
-      {{ .trustedProxies | join "\n" }}
+      {{ .ingress.listeners.trustedProxies | join "\n" }}
   # The crt-list: each certificate with its SNI filters.
   certificates.txt:
     template: |

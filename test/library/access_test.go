@@ -203,7 +203,7 @@ func TestAccess_OwnersChallengeDoesNotWeakenGuest(t *testing.T) {
 	render := func() *render.RenderedOutput {
 		app := servingYAML(80, "")
 		share := func(template *v1alpha1.HAProxyTemplateConfig) {
-			rendertest.SetIngressOption(t, template, `"sharedHosts":["shared"]`)
+			rendertest.SetSettings(template, `tenants.sharedHosts: ["shared"]`)
 		}
 		return renderEdited(t, share, app+strings.ReplaceAll("---\n"+app, "shop", "guest")+s.objects)
 	}

@@ -20,7 +20,7 @@ func startLogging(t *testing.T, format string) (p ingressProxy, next func() stri
 	t.Helper()
 	socket, next := listenForLog(t)
 	objects := startApp(t, func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, r.Header.Get("X-Request-ID")) })
-	out := renderEdited(t, replaceSetting(`"accessLogFormat":"text"`, `"accessLogFormat":`+strconv.Quote(format)), objects)
+	out := renderEdited(t, withSetting(`accessLog.format: `+strconv.Quote(format)), objects)
 	p = startProxy(t, out.Output, strings.ReplaceAll(string(out.Configuration), "log stdout len", "log "+socket+" len"))
 	return p, next
 }
@@ -94,7 +94,7 @@ func TestAccessLog_CountsTheWholeResponse(t *testing.T) {
 	const size = 1 << 20
 	socket, next := listenForLog(t)
 	objects := startApp(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(make([]byte, size)) })
-	out := renderEdited(t, replaceSetting(`"accessLogFormat":"text"`, `"accessLogFormat":"json"`), objects)
+	out := renderEdited(t, withSetting(`accessLog.format: "json"`), objects)
 	p := startProxy(t, out.Output, strings.ReplaceAll(string(out.Configuration), "log stdout len", "log "+socket+" len"))
 	p.get(t, "http://shop.example/")
 	var got struct {

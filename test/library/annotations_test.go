@@ -2,7 +2,6 @@ package library
 
 import (
 	"bufio"
-	"bytes"
 	"crypto/tls"
 	"fmt"
 	"io"
@@ -17,6 +16,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/freeport"
+	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
 // annotatedYAML returns an Ingress in the namespace shop that routes a path of shop.example to the
@@ -45,11 +45,9 @@ func serveOnTCP(t *testing.T, objects string, edit func(*v1alpha1.HAProxyTemplat
 
 func unchanged(*v1alpha1.HAProxyTemplateConfig) {}
 
-func replaceSetting(from, to string) func(*v1alpha1.HAProxyTemplateConfig) {
-	return func(template *v1alpha1.HAProxyTemplateConfig) {
-		values := template.Spec.TemplatingSettings.ExtraContext
-		values.Raw = bytes.Replace(values.Raw, []byte(from), []byte(to), 1)
-	}
+// withSetting takes the arguments of rendertest.SetSettings.
+func withSetting(settings ...string) func(*v1alpha1.HAProxyTemplateConfig) {
+	return func(template *v1alpha1.HAProxyTemplateConfig) { rendertest.SetSettings(template, settings...) }
 }
 
 // reply is a response with its body.
@@ -120,7 +118,7 @@ func TestIngressLibrary_SourceListsBehindTrustedProxies(t *testing.T) {
 	}
 	objects := startApp(t, respondOK) + annotatedYAML("/allow", "allowlist-source-range: '10.0.0.0/8,127.0.0.2,2001:db8::/32,"+strings.Join(many, ",")+"'", "denylist-source-range: 10.6.6.6") +
 		annotatedYAML("/deny", "denylist-source-range: 192.0.2.0/24")
-	address := serveOnTCP(t, objects, replaceSetting(`"trustedProxies":[]`, `"trustedProxies":["127.0.0.2","10.9.0.0/16","fd00::/8"]`))
+	address := serveOnTCP(t, objects, withSetting(`listeners.trustedProxies: ["127.0.0.2","10.9.0.0/16","fd00::/8"]`))
 	for _, tc := range []struct {
 		source, path, forwarded string
 		want                    int
@@ -198,7 +196,7 @@ func TestIngressLibrary_SSLRedirectAppliesPerIngress(t *testing.T) {
 	for setting, byDefault := range map[string]int{"true": 308, "false": 200} {
 		address := serveOnTCP(t, objects, func(template *v1alpha1.HAProxyTemplateConfig) {
 			withDefaults(t, "annotations: {ssl-redirect: "+setting+"}")(template)
-			replaceSetting(`"trustedProxies":[]`, `"trustedProxies":["127.0.0.2"]`)(template)
+			rendertest.SetSettings(template, `listeners.trustedProxies: ["127.0.0.2"]`)
 		})
 		for path, want := range map[string]int{"/": byDefault, "/tls": 308, "/plain": 200, "/forced": 308, challenge: 200} {
 			if got := getFrom(t, "127.0.0.1", address, path, "X-Forwarded-Proto: https").status; got != want {

@@ -215,7 +215,7 @@ func TestIngressLibrary_HTTPSBackendPassesUpgrades(t *testing.T) {
 // Regression test for kubernetes/ingress-nginx #5548.
 func TestIngressLibrary_IdleConnectionsCloseSilently(t *testing.T) {
 	effort.SkipIfShort(t)
-	out := renderEdited(t, replaceSetting(`"keepAliveSeconds":65`, `"keepAliveSeconds":3`), startApp(t, respondOK))
+	out := renderEdited(t, withSetting(`limits.keepAliveSeconds: 3`), startApp(t, respondOK))
 	shorten := strings.NewReplacer("timeout http-request 10s", "timeout http-request 1s", "timeout client 60s", "timeout client 1s")
 	p := startProxy(t, out.Output, shorten.Replace(string(out.Configuration)))
 	unused := dial(t, p.web)

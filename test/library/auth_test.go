@@ -230,8 +230,8 @@ func TestIngressLibrary_ExternalAuthentication(t *testing.T) {
 	port := startLogin(t, fakeLogin)
 	p := startAuthPod(t)
 	p.edit = func(template *v1alpha1.HAProxyTemplateConfig) {
-		replaceSetting(`"authURLs":[]`, fmt.Sprintf(`"authURLs":["http://127.0.0.1:%d/check/","http://login.sso.svc"]`, port))(template)
-		replaceSetting(`"trustedProxies":[]`, `"trustedProxies":["127.0.0.9"]`)(template)
+		rendertest.SetSettings(template, fmt.Sprintf(`tenants.authURLs: ["http://127.0.0.1:%d/check/","http://login.sso.svc"]`, port))
+		rendertest.SetSettings(template, `listeners.trustedProxies: ["127.0.0.9"]`)
 	}
 	p.deploy(startApp(t, printRequestHeaders)+loginYAML("shop", port)+loginYAML("sso", port)+loginRouteYAML("shop.example", "/oauth2")+loginRouteYAML("login.example", "/")+
 		annotatedYAML("/app", url, identity)+annotatedYAML("/always", url, "auth-always-set-cookie: 'true'")+
@@ -411,7 +411,7 @@ func TestIngressLibrary_SharedAuthSecrets(t *testing.T) {
 	effort.SkipIfShort(t)
 	p := startAuthPod(t)
 	p.edit = func(template *v1alpha1.HAProxyTemplateConfig) {
-		rendertest.SetIngressOption(t, template, `"sharedAuthSecrets":["edge/staff"]`)
+		rendertest.SetSettings(template, `tenants.sharedAuthSecrets: ["edge/staff"]`)
 	}
 	objects := startApp(t, printRequestHeaders)
 	var secrets []*unstructured.Unstructured

@@ -50,7 +50,7 @@ func startSizedAuth(t *testing.T, edit func(*v1alpha1.HAProxyTemplateConfig)) *a
 	p := startAuthPod(t)
 	p.edit = func(template *v1alpha1.HAProxyTemplateConfig) {
 		edit(template)
-		replaceSetting(`"accessLog":true`, `"accessLog":false`)(template)
+		rendertest.SetSettings(template, `accessLog.enabled: false`)
 		// Without these timeouts, a lost verdict cannot be mistaken for a slow response.
 		spoe := template.Spec.Files["auth.spoe"]
 		spoe.Template = strings.Replace(spoe.Template, "processing 20s", "processing 1h", 1)
@@ -95,7 +95,7 @@ func (p *authPod) sendSized(s authSizes) int {
 func TestIngressLibrary_AuthenticationRespondsToEverySize(t *testing.T) {
 	for _, limit := range effort.Sample([]int{24576, 8192, 131072}) {
 		t.Run(fmt.Sprint("maxHeaderBytes=", limit), func(t *testing.T) {
-			p := startSizedAuth(t, replaceSetting(`"maxHeaderBytes":24576`, fmt.Sprint(`"maxHeaderBytes":`, limit)))
+			p := startSizedAuth(t, withSetting(fmt.Sprint(`limits.maxHeaderBytes: `, limit)))
 			cases := []authSizes{{path: "/signin", verdict: 401, query: 12000}, {path: "/plain", verdict: 200, cookie: 33000}}
 			// Try every size at which the verdict almost fills a buffer.
 			buffer := limit + 8192
@@ -133,7 +133,7 @@ func TestIngressLibrary_AuthResponseBytes(t *testing.T) {
 	effort.SkipIfShort(t)
 	for limit, size := range map[int]int{16384: 16384, 65536: 65000} {
 		p := startSizedAuth(t, func(template *v1alpha1.HAProxyTemplateConfig) {
-			rendertest.SetIngressOption(t, template, fmt.Sprint(`"authResponseBytes":`, limit))
+			rendertest.SetSettings(template, fmt.Sprint(`limits.authResponseBytes: `, limit))
 		})
 		for _, s := range []authSizes{{token: 12000}, {token: size, header: 20000}, {cookie: size}} {
 			s.path = "/plain"

@@ -216,7 +216,7 @@ func TestBalancing_HashSkipsRefusingPods(t *testing.T) {
 	port, pods := startReplicas(t, 2)
 	objects := servingYAML(port, strings.Join(pods, ",")+",{addresses: [127.0.9.1]},{addresses: [127.0.9.2]}") + annotatedYAML("/app", "upstream-hash-by: $uri")
 	for _, retry := range []bool{false, true} {
-		address := serveOnTCP(t, objects, replaceSetting(`"retryUnanswered":false`, fmt.Sprint(`"retryUnanswered":`, retry)))
+		address := serveOnTCP(t, objects, withSetting(fmt.Sprint(`traffic.retryUnanswered: `, retry)))
 		failed := 0
 		for key := range keys {
 			if getFrom(t, "127.0.0.1", address, fmt.Sprint("/app/", key)).status != http.StatusOK {

@@ -69,8 +69,8 @@ func (p *tlsPod) deploy(objects string) (reloaded bool) {
 
 func (p *tlsPod) template() *v1alpha1.HAProxyTemplateConfig {
 	template := loadTemplate(p.t, ingressTemplate)
-	rendertest.SetIngressOption(p.t, template, `"sharedClientCAs":["pki/shared"]`)
-	replaceSetting(`"httpsPort":8443`, fmt.Sprint(`"httpsPort":`, p.httpsPort))(template)
+	rendertest.SetSettings(template, `tenants.sharedClientCAs: ["pki/shared"]`)
+	rendertest.SetSettings(template, fmt.Sprint(`listeners.httpsPort: `, p.httpsPort))
 	runLocally(template, p.RunDir(), p.httpPort, p.generation)
 	return template
 }

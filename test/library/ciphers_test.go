@@ -30,15 +30,15 @@ func serveWithRSA(t *testing.T, objects string, edit func(*v1alpha1.HAProxyTempl
 	port := freeport.Reserve(t)
 	p.edit = func(template *v1alpha1.HAProxyTemplateConfig) {
 		edit(template)
-		replaceSetting(`"httpsPort":8443`, fmt.Sprint(`"httpsPort":`, port))(template)
-		rendertest.SetIngressOption(t, template, `"defaultCertificate":{"namespace":"edge","name":"tls"}`)
+		rendertest.SetSettings(template, fmt.Sprint(`listeners.httpsPort: `, port))
+		rendertest.SetSettings(template, `tls.defaultCertificate: {"namespace":"edge","name":"tls"}`)
 	}
 	p.deploy(objects, rendertest.TLSSecret("edge", "tls", certificate, key))
 	return fmt.Sprint("127.0.0.1:", port)
 }
 
 func withTLSSettings(t *testing.T, oldest, ciphers string) func(*v1alpha1.HAProxyTemplateConfig) {
-	return withDefaults(t, "", "TLSv1.2", oldest, `"tlsCiphers":""`, fmt.Sprintf(`"tlsCiphers":%q`, ciphers))
+	return withDefaults(t, "", "tls.versions: ["+oldest+", TLSv1.3]", fmt.Sprintf(`tls.ciphers: %q`, ciphers))
 }
 
 func TestIngressLibrary_CipherSuites(t *testing.T) {

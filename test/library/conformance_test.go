@@ -41,7 +41,7 @@ func hostlessOnly(objects string) string {
 	return strings.Replace(objects, `rules: [{host: "shop.example"`+rootToWeb, "defaultBackend: {service: {name: web, port: {number: 80}}}", 1)
 }
 
-var allowHostless = replaceSetting(`"class":"holdfast"`, `"class":"holdfast","hostlessNamespaces":["*"]`)
+var allowHostless = withSetting(`tenants.hostlessNamespaces: ["*"]`)
 
 func TestIngressLibrary_DefaultBackendOfAnyNamespaceGetsAllRequests(t *testing.T) {
 	effort.SkipIfShort(t)

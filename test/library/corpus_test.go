@@ -105,7 +105,7 @@ func (e *corpusEntry) isExplained(problems []model.Problem) bool {
 func startCorpus(t *testing.T, entries []corpusEntry) (ingressProxy, []model.Problem) {
 	t.Helper()
 	template := loadTemplate(t, ingressTemplate)
-	rendertest.SetIngressOption(t, template, `"defaultCertificate":{"namespace":"edge","name":"tls"},"hostlessNamespaces":["*"]`)
+	rendertest.SetSettings(template, `tls.defaultCertificate: {"namespace":"edge","name":"tls"}`, `tenants.hostlessNamespaces: ["*"]`)
 	objects := "---\n{apiVersion: v1, kind: Service, metadata: {namespace: edge, name: proxy}}\n"
 	certificate, key := rendertest.KeyPair(t, "default.example")
 	secrets := render.Kind{}

@@ -8,7 +8,6 @@ import (
 	"testing"
 
 	"k8s.io/apimachinery/pkg/util/sets"
-	"sigs.k8s.io/yaml"
 
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routes/access"
@@ -25,16 +24,10 @@ const (
 	optOut       = "enable-global-auth: 'false'"
 )
 
-// withDefaults sets ingress.defaults to YAML entries, and then replaces pairs of texts in the settings.
-func withDefaults(t *testing.T, entries string, pairs ...string) func(*v1alpha1.HAProxyTemplateConfig) {
-	raw, err := yaml.YAMLToJSON([]byte("{" + entries + "}"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return func(template *v1alpha1.HAProxyTemplateConfig) {
-		values := template.Spec.TemplatingSettings.ExtraContext
-		values.Raw = []byte(strings.NewReplacer(append(pairs, `"defaults":{}`, `"defaults":`+string(raw))...).Replace(string(values.Raw)))
-	}
+// withDefaults sets spec.ingress.defaults to YAML entries, and further settings as withSetting does.
+func withDefaults(t *testing.T, entries string, settings ...string) func(*v1alpha1.HAProxyTemplateConfig) {
+	t.Helper()
+	return withSetting(append(settings, "defaults: {"+entries+"}")...)
 }
 
 func TestDefaults_Protections(t *testing.T) {
@@ -129,7 +122,7 @@ func TestDefaults_Traffic(t *testing.T) {
 		cors-allow-origin: 'https://a.example'}, requestHeaders: {X-Fleet: $remote_addr}, responseHeaders: {Policy: "'self' 100% #\\ \"", Date: '', Verb: $request_method}`
 	inherited := []string{`Policy: 'self' 100% #\ "`, "X-Fleet: 127.0.0.1", "Verb: GET"}
 	body := []string{"Content-Length: 2", ""}
-	p.edit = withDefaults(t, defaults, `"compressedTypes":[]`, `"compressedTypes":["text/","image/svg"]`)
+	p.edit = withDefaults(t, defaults, `traffic.compressedTypes: ["text/","image/svg"]`)
 	p.deploy(objects)
 	p.expect(
 		authCase{name: "headers", path: "/", send: []string{"X_Fleet: forged"}, status: 200, has: inherited, lacks: []string{"forged", "Date"}},
@@ -138,7 +131,7 @@ func TestDefaults_Traffic(t *testing.T) {
 		authCase{name: "body", path: "/waived", send: body, status: 413},
 		authCase{name: "overridden", path: "/own", send: body, status: 200, has: []string{"Policy: own", "X-Fleet: own"}})
 
-	p.edit = withDefaults(t, defaults+", locked: [proxy-body-size, limit-rpm, requestHeaders, responseHeaders]", `"rateLimitStatus":503`, `"rateLimitStatus":429`)
+	p.edit = withDefaults(t, defaults+", locked: [proxy-body-size, limit-rpm, requestHeaders, responseHeaders]", `traffic.rateLimitStatus: 429`)
 	p.deploy(objects)
 	p.expect(authCase{name: "locked body", path: "/own", send: body, status: 413}, authCase{name: "locked headers", path: "/own", status: 200, has: inherited, lacks: []string{"own"}})
 	for _, status := range []int{200, 200, 429} {
@@ -152,8 +145,8 @@ func TestDefaults_TLS(t *testing.T) {
 	port := freeport.Reserve(t)
 	ca, _ := certificates.NewAuthority(t, "ca").Issue("ca", nil)
 	certificate, key := rendertest.KeyPair(t, "shop.example")
-	p.edit = withDefaults(t, "annotations: {auth-tls-secret: sso/ca}, locked: [auth-tls-secret]", `"httpsPort":8443`, fmt.Sprint(`"httpsPort":`, port),
-		`,"TLSv1.3"`, "", `"tlsCiphers":""`, `"tlsCiphers":"ECDHE+CHACHA20"`)
+	p.edit = withDefaults(t, "annotations: {auth-tls-secret: sso/ca}, locked: [auth-tls-secret]", fmt.Sprint(`listeners.httpsPort: `, port),
+		"tls.versions: [TLSv1.2]", `tls.ciphers: "ECDHE+CHACHA20"`)
 	own := strings.Replace(annotatedYAML("/own", "auth-tls-verify-client: 'off'"), "rules:", "tls: [{secretName: tls}], rules:", 1)
 	p.deploy(startApp(t, respondOK)+own, caSecret("sso", "ca", ca, nil), rendertest.TLSSecret("shop", "tls", certificate, key))
 	p.port = port
@@ -199,7 +192,7 @@ func TestDefaults_InvalidOnesRejectTheTemplate(t *testing.T) {
 	} {
 		template := loadTemplate(t, ingressTemplate)
 		withDefaults(t, entries)(template)
-		if _, err := render.Compile(template); err == nil || !strings.Contains(err.Error(), "defaults: ") {
+		if _, err := render.Compile(template); err == nil || !strings.Contains(err.Error(), "defaults.") {
 			t.Errorf("%s: error = %v, want one about the defaults", entries, err)
 		}
 	}

@@ -56,7 +56,7 @@ func lostRequests(t *testing.T, address string) int32 {
 func TestDjango_UWSGILosesNoRequestWithConnectionClose(t *testing.T) {
 	objects := startDjango(t, "uwsgi_python3", "--module", "shop", "--need-app", "--threads", "4", "--die-on-term", "--disable-logging", "--http-socket")
 	t.Logf("lost without the annotation: %d", lostRequests(t, serveOnTCP(t, objects, unchanged)))
-	t.Logf("lost with retryUnanswered: %d", lostRequests(t, serveOnTCP(t, objects, replaceSetting(`"retryUnanswered":false`, `"retryUnanswered":true`))))
+	t.Logf("lost with retryUnanswered: %d", lostRequests(t, serveOnTCP(t, objects, withSetting(`traffic.retryUnanswered: true`))))
 	if lost := lostRequests(t, serveOnTCP(t, withAnnotations(objects, closeConnections), unchanged)); lost > 0 {
 		t.Errorf("%d requests were lost", lost)
 	}

@@ -30,7 +30,7 @@ func errorPage(status int) string {
 }
 
 // withErrorPages sets pages, and takes the arguments of withDefaults. 418 is a status that HAProxy has no message for.
-func withErrorPages(t *testing.T, defaults string, pairs ...string) func(*v1alpha1.HAProxyTemplateConfig) {
+func withErrorPages(t *testing.T, defaults string, settings ...string) func(*v1alpha1.HAProxyTemplateConfig) {
 	t.Helper()
 	pages := map[int]string{}
 	for _, status := range []int{400, 401, 403, 404, 405, 407, 410, 413, 414, 418, 421, 502, 503, 504, 508} {
@@ -40,7 +40,7 @@ func withErrorPages(t *testing.T, defaults string, pairs ...string) func(*v1alph
 	if err != nil {
 		t.Fatal(err)
 	}
-	return withDefaults(t, defaults, append(pairs, `"errorPages":{}`, `"errorPages":`+string(raw))...)
+	return withDefaults(t, defaults, append(settings, `traffic.errorPages: `+string(raw))...)
 }
 
 // respondAsQueried sends the query's parameters as headers, and its parameter "status" as the status.
@@ -81,8 +81,8 @@ func TestErrorPages_ReplaceOwnAndListedResponses(t *testing.T) {
 		ingressYAML(1, "blog", "posts", "blog.example", rootToWeb+"}")
 	for name, setting := range map[string][]string{
 		"default buffers":  nil,
-		"smallest buffers": {`"maxHeaderBytes":24576`, `"maxHeaderBytes":8192`},
-		"compression":      {`"compressedTypes":[]`, `"compressedTypes":["text/"]`},
+		"smallest buffers": {`limits.maxHeaderBytes: 8192`},
+		"compression":      {`traffic.compressedTypes: ["text/"]`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -138,8 +138,8 @@ func TestErrorPages_KeepHeaders(t *testing.T) {
 	effort.SkipIfShort(t)
 	const cors, listed = "enable-cors: 'true'", "custom-http-errors: '503'"
 	p := startAuthPod(t)
-	p.edit = withErrorPages(t, "responseHeaders: {X-Frame-Options: DENY}", `"maxHeaderBytes":24576`, `"maxHeaderBytes":8192`,
-		`"hsts":""`, `"hsts":"max-age=60"`, `"trustedProxies":[]`, `"trustedProxies":["127.0.0.1"]`)
+	p.edit = withErrorPages(t, "responseHeaders: {X-Frame-Options: DENY}", `limits.maxHeaderBytes: 8192`,
+		`tls.hsts: "max-age=60"`, `listeners.trustedProxies: ["127.0.0.1"]`)
 	p.deploy(startApp(t, respondAsQueried) + loginYAML("shop", startLogin(t, fakeLogin)) + annotatedYAML("/listed", cors, listed) +
 		annotatedYAML("/private", cors, listed, "auth-url: 'http://login/'", "auth-always-set-cookie: 'true'"))
 	for _, tc := range []struct{ path, verdict, want, wantHeaders string }{
@@ -215,7 +215,7 @@ func TestErrorPages_AreRestoredFromStoredOutput(t *testing.T) {
 
 	get := func() reply { return exchange(t, p.connect("127.0.0.1"), "GET / HTTP/1.1", "Host: unknown.example") }
 	for _, page := range []string{"second", "third"} {
-		p.edit = replaceSetting(`"errorPages":{}`, `"errorPages":{"404":"`+page+`"}`)
+		p.edit = withSetting(`traffic.errorPages: {"404":"` + page + `"}`)
 		p.deploy("")
 		if got := get().body; got != page {
 			t.Errorf("after an edit: page = %q, want %q", got, page)
@@ -280,7 +280,7 @@ func TestErrorPages_InvalidPageRejectsTemplate(t *testing.T) {
 		`"404":"x` + strings.Repeat("ü", 8<<10) + `"`: "404: the page has 16385 bytes",
 	} {
 		template := loadTemplate(t, ingressTemplate)
-		replaceSetting(`"errorPages":{}`, `"errorPages":{`+pages+`}`)(template)
+		rendertest.SetSettings(template, `traffic.errorPages: {`+pages+`}`)
 		if _, err := renderOnce(t, template, nil); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.20s: error = %v, want %q", pages, err, want)
 		}

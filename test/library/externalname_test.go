@@ -98,7 +98,7 @@ func TestIngressLibrary_ExternalNameChecksEveryAddress(t *testing.T) {
 				add(hostile, "")
 			}
 			out := renderEdited(t, func(template *v1alpha1.HAProxyTemplateConfig) {
-				rendertest.SetIngressOption(t, template, `"externalNames":{`+tc.options+`}`)
+				rendertest.SetSettings(template, `tenants.externalNames: {`+tc.options+`}`)
 			}, objects)
 			// Report the destination, and then replace it, so that no connection leaves this machine.
 			address := startOnTCP(t, out.Output, strings.NewReplacer("parse-resolv-conf", "nameserver test "+startDNS(t, &records),
@@ -121,7 +121,7 @@ func TestIngressLibrary_ExternalNameChecksEveryAddress(t *testing.T) {
 func TestIngressLibrary_ExternalNameWithoutDNSFailsAlone(t *testing.T) {
 	effort.SkipIfShort(t)
 	out := renderEdited(t, func(template *v1alpha1.HAProxyTemplateConfig) {
-		rendertest.SetIngressOption(t, template, `"externalNames":{"namespaces":["*"]}`)
+		rendertest.SetSettings(template, `tenants.externalNames: {"namespaces":["*"]}`)
 	}, startApp(t, respondOK)+externalYAML("external", "host.example", 80))
 	address := startOnTCP(t, out.Output, strings.Replace(string(out.Configuration), "parse-resolv-conf", "nameserver test 127.0.0.1:1", 1), "127.0.0.1")
 	for path, want := range map[string]int{"/": http.StatusOK, "/external": http.StatusServiceUnavailable} {
@@ -135,7 +135,7 @@ func TestIngressLibrary_ExternalNameAndHashEditsNeedNoReload(t *testing.T) {
 	effort.SkipIfShort(t)
 	// Allow the loopback address, so that the requests can arrive.
 	p := startProtocolPod(t, "{{ trim . }}", `{{ trim . | replace "127.0.0.0/8" "127.1.0.0/16" }}`, "parse-resolv-conf", "nameserver test 127.0.0.1:1")
-	p.options = `,"externalNames":{"namespaces":["*"]}`
+	p.settings = []string{`tenants.externalNames: {"namespaces":["*"]}`}
 	p.deploy()
 	for i, annotation := range []string{"", "", "upstream-hash-by: $uri", "limit-rps: '5'", ""} {
 		app := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = fmt.Fprint(w, i) }))

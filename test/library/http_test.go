@@ -52,7 +52,7 @@ func serveBothSchemes(t *testing.T, objects string, edit func(*v1alpha1.HAProxyT
 	certificate, key := rendertest.KeyPair(t, "default.example")
 	out := renderEdited(t, func(template *v1alpha1.HAProxyTemplateConfig) {
 		edit(template)
-		rendertest.SetIngressOption(t, template, `"defaultCertificate":{"namespace":"edge","name":"tls"}`)
+		rendertest.SetSettings(template, `tls.defaultCertificate: {"namespace":"edge","name":"tls"}`)
 	}, objects, rendertest.TLSSecret("edge", "tls", certificate, key))
 	return startProxy(t, out.Output, string(out.Configuration))
 }
@@ -65,7 +65,7 @@ func TestIngressLibrary_LimitsExecutionsOfUnansweredRequest(t *testing.T) {
 		panic(http.ErrAbortHandler)
 	})
 	for retry, wantForGet := range map[bool]int32{false: 1, true: 3} {
-		p := serveBothSchemes(t, objects, replaceSetting(`"retryUnanswered":false`, fmt.Sprint(`"retryUnanswered":`, retry)))
+		p := serveBothSchemes(t, objects, withSetting(fmt.Sprint(`traffic.retryUnanswered: `, retry)))
 		for method, want := range map[string]int32{http.MethodGet: wantForGet, http.MethodPost: 1} {
 			status := p.roundTrip(t, method, "http://shop.example/", "").status
 			if got := executions.Swap(0); got != want || status != http.StatusBadGateway {
@@ -100,7 +100,7 @@ func TestIngressLibrary_PassesLargeHeaders(t *testing.T) {
 		w.Header().Set("Set-Cookie", r.Header.Get("Cookie"))
 	})
 	for limit, size := range map[int]int{24576: 24000, 65536: 64000} {
-		p := serveBothSchemes(t, objects, replaceSetting(`"maxHeaderBytes":24576`, fmt.Sprint(`"maxHeaderBytes":`, limit)))
+		p := serveBothSchemes(t, objects, withSetting(fmt.Sprint(`limits.maxHeaderBytes: `, limit)))
 		// Browsers keep up to 180 cookies per site, and HTTP/2 sends each as a separate field.
 		for _, cookies := range []string{"a=" + strings.Repeat("x", size), strings.Repeat("a="+strings.Repeat("x", size/180-4)+"; ", 179) + "z=1"} {
 			for _, url := range []string{"http://shop.example/", "https://shop.example/"} {
@@ -146,7 +146,7 @@ func TestIngressLibrary_ForwardedPortAndHSTSFollowURL(t *testing.T) {
 	p := serveBothSchemes(t, startApp(t, func(w http.ResponseWriter, r *http.Request) {
 		w.Header()["Strict-Transport-Security"] = r.URL.Query()["hsts"]
 		w.Header()["Port"] = r.Header["X-Forwarded-Port"]
-	}), replaceSetting(`"hsts":""`, `"hsts":"`+policy+`"`))
+	}), withSetting(`tls.hsts: "`+policy+`"`))
 	for url, want := range map[string]string{
 		"http://shop.example/":                 "[80] []",
 		"http://shop.example:30080/":           "[30080] []",
@@ -214,7 +214,7 @@ func TestIngressLibrary_TrustedSchemeAppliesToOneRequest(t *testing.T) {
 	effort.SkipIfShort(t)
 	address := serveOnTCP(t, startApp(t, func(w http.ResponseWriter, r *http.Request) {
 		_, _ = fmt.Fprint(w, r.Header["X-Forwarded-Proto"], r.Header["X-Forwarded-Port"])
-	}), replaceSetting(`"trustedProxies":[]`, `"trustedProxies":["127.0.0.1"]`))
+	}), withSetting(`listeners.trustedProxies: ["127.0.0.1"]`))
 	connection := dialTCP(t, "127.0.0.1", address)
 	defer func() { _ = connection.Close() }()
 	for range 2 {

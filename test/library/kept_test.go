@@ -86,7 +86,7 @@ func TestIngressLibrary_NamesKeepServedCertificates(t *testing.T) {
 			template := loadTemplate(t, ingressTemplate)
 			secret := "tls"
 			if tc.isDefault {
-				rendertest.SetIngressOption(t, template, `"defaultCertificate":{"namespace":"shop","name":"tls"}`)
+				rendertest.SetSettings(template, `tls.defaultCertificate: {"namespace":"shop","name":"tls"}`)
 				secret = ""
 			}
 			snapshot := readObjects(t, []byte(twoHostsYAML(secret)), template)

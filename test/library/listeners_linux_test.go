@@ -62,12 +62,12 @@ func TestIngressLibrary_ListenersFollowSettings(t *testing.T) {
 	effort.SkipIfShort(t)
 	certificate, key := rendertest.KeyPair(t, "shop.example")
 	out := renderEdited(t, func(template *v1alpha1.HAProxyTemplateConfig) {
-		replaceSetting(`["0.0.0.0","::"]`, `["0.0.0.0"]`)(template)
-		replaceSetting(`"statusAddresses":[]`, `"statusAddresses":["${POD_IP}"]`)(template)
-		replaceSetting(`"metricsAddresses":[]`, `"metricsAddresses":["127.0.0.1"]`)(template)
-		replaceSetting(`"httpPort":8080`, `"httpPort":80`)(template)
-		replaceSetting(`"httpsPort":8443`, `"httpsPort":443`)(template)
-		replaceSetting(`"proxyProtocol":false`, `"proxyProtocol":true`)(template)
+		rendertest.SetSettings(template, `listeners.addresses: ["0.0.0.0"]`)
+		rendertest.SetSettings(template, `listeners.statusAddresses: ["${POD_IP}"]`)
+		rendertest.SetSettings(template, `listeners.metricsAddresses: ["127.0.0.1"]`)
+		rendertest.SetSettings(template, `listeners.httpPort: 80`)
+		rendertest.SetSettings(template, `listeners.httpsPort: 443`)
+		rendertest.SetSettings(template, `listeners.proxyProtocol: true`)
 	}, tlsIngressYAML("shop", "shop.example", "tls"), rendertest.TLSSecret("shop", "tls", certificate, key))
 	var got []string
 	for line := range strings.Lines(string(out.Configuration)) {

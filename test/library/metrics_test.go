@@ -129,7 +129,7 @@ func TestIngressLibrary_MetricsNameTheTenant(t *testing.T) {
 			}) + annotatedYAML("/slow", "proxy-read-timeout: '1'") + annotatedYAML("/closed", "allowlist-source-range: invalid") +
 				ingressYAML(1, "blog", "posts", "blog.example", rootToWeb+"}")
 			pod.startAgent()
-			p := pod.startWorker(renderEdited(t, replaceSetting(`"accessLog":true`, `"accessLog":`+accessLog), objects))
+			p := pod.startWorker(renderEdited(t, withSetting(`accessLog.enabled: `+accessLog), objects))
 			idle := dial(t, p.web)
 			sendOnly(t, dial(t, p.web), "/socket", "Connection: upgrade", "Upgrade: chat")
 			sendOnly(t, dial(t, p.web), "/stream")
@@ -165,7 +165,7 @@ func TestIngressLibrary_LinesTellForwardedFromRefused(t *testing.T) {
 				t.Fatal(err)
 			}
 			pod.startAgent()
-			p := pod.startWorker(renderEdited(t, replaceSetting(`"accessLog":true`, `"accessLog":`+accessLog), objects),
+			p := pod.startWorker(renderEdited(t, withSetting(`accessLog.enabled: `+accessLog), objects),
 				"frontend web\n", fmt.Sprintf("frontend web\n    bind unix@%[1]s/tls ssl crt %[1]s/pem\n", pod.dir))
 
 			const shop = " HTTP/1.1\r\nHost: shop.example\r\n"
@@ -280,7 +280,7 @@ func TestIngressLibrary_ServesAndReportsDropsWhileAgentHangs(t *testing.T) {
 	}
 	defer hanging.Close()
 	// Long lines and a small ring fill all buffers quickly.
-	p := pod.startWorker(renderEdited(t, replaceSetting(`"accessLog":true`, `"accessLog":false`), ""), "size 2097152", "size 65536",
+	p := pod.startWorker(renderEdited(t, withSetting(`accessLog.enabled: false`), ""), "size 2097152", "size 65536",
 		"/var/lib/holdfast/run/traffic.sock", pod.dir+"/hanging", "%ST %ts", "%ST %ts"+strings.Repeat("-", 900))
 	lines, err := hanging.Accept()
 	if err != nil {

@@ -237,7 +237,7 @@ func TestSessions_ShowTheirHTTPVersion(t *testing.T) {
 	for _, accessLog := range []string{"true", "false"} {
 		t.Run("accessLog="+accessLog, func(t *testing.T) {
 			p := startOverloadPod(t)
-			p.edit = replaceSetting(`"accessLog":true`, `"accessLog":`+accessLog)
+			p.edit = withSetting(`accessLog.enabled: ` + accessLog)
 			p.reload()
 			p.await("the old worker to exit", func() bool { return len(p.Workers()) == 1 })
 			p.hold(1, overHTTP1, "s1")
@@ -375,7 +375,7 @@ func (p *overloadPod) expectAvoidance(bad http.HandlerFunc) {
 func TestOutlierDetection_Exemptions(t *testing.T) {
 	effort.SkipIfShort(t)
 	for name, exempt := range map[string]func(*overloadPod){
-		"setting": func(p *overloadPod) { p.edit = replaceSetting(`"outlierDetection":true`, `"outlierDetection":false`) },
+		"setting": func(p *overloadPod) { p.edit = withSetting(`traffic.outlierDetection: false`) },
 		"hash": func(p *overloadPod) {
 			const ingress = "metadata: {namespace: s0"
 			p.objects = strings.Replace(p.objects, ingress, withAnnotations(ingress, "upstream-hash-by: $http_x_request_id"), 1)

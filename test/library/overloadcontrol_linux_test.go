@@ -33,7 +33,7 @@ func runControl(t *testing.T, tc overloadCase) (result string) {
 	t.Run("Control", func(t *testing.T) {
 		p := startOverloadPod(t, func(c *server.Config) { c.HAProxyMemoryLimit = 0 })
 		p.isControl = true
-		p.edit = replaceSetting(`"outlierDetection":true`, `"outlierDetection":false`)
+		p.edit = withSetting(`traffic.outlierDetection: false`)
 		p.reload()
 		tc.cause(p)
 		result = fmt.Sprintf("%s, %d MiB", &p.losses, p.peakBytes.Load()>>20)

@@ -132,9 +132,9 @@ func (p *overloadPod) await(what string, done func() bool) {
 func (p *overloadPod) reload() {
 	p.reloads++
 	template := loadStreamedLibrary(p.t)
-	rendertest.SetIngressOption(p.t, template, `"defaultCertificate":{"namespace":"edge","name":"tls"}`)
-	replaceSetting(`"httpsPort":8443`, fmt.Sprint(`"httpsPort":`, p.httpsPort))(template)
-	replaceSetting(`"maxConnections":5000`, fmt.Sprint(`"maxConnections":`, scaled(shippedSlots)+5000-shippedSlots))(template)
+	rendertest.SetSettings(template, `tls.defaultCertificate: {"namespace":"edge","name":"tls"}`)
+	rendertest.SetSettings(template, fmt.Sprint(`listeners.httpsPort: `, p.httpsPort))
+	rendertest.SetSettings(template, fmt.Sprint(`limits.maxConnections: `, scaled(shippedSlots)+5000-shippedSlots))
 	p.edit(template)
 	runLocally(template, p.RunDir(), p.httpPort, p.reloads)
 	snapshot := readObjects(p.t, []byte(p.objects), template)

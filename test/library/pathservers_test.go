@@ -269,7 +269,7 @@ func TestIngressLibrary_RealServersReadNoOpenPathAsProtected(t *testing.T) {
 	}
 	for name, start := range realServers {
 		t.Run(name, func(t *testing.T) {
-			address := serveOnTCP(t, protectedSitesYAML(start(t)), replaceSetting(`"accessLog":true`, `"accessLog":false`))
+			address := serveOnTCP(t, protectedSitesYAML(start(t)), withSetting(`accessLog.enabled: false`))
 			for _, http2 := range []bool{false, true} {
 				if status, body := (rawRequest{"shop.example", "/open", http2}).send(t, address); !strings.HasPrefix(body, "/open") {
 					t.Fatalf("an open path got %d %q", status, body)

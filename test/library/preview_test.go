@@ -1,7 +1,6 @@
 package library
 
 import (
-	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -12,6 +11,7 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
+	"sigs.k8s.io/yaml"
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/preview"
@@ -31,11 +31,14 @@ func TestPreview_AgreesWithRenderAndTraffic(t *testing.T) {
 	for seed := range uint64(4) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
 			objects := randomCluster(rand.New(rand.NewPCG(seed, 0)))
-			option := []string{`"tlsForUnlistedHosts":true,"serviceUpstreamNamespaces":["a"]`, `"sharedHosts":["*.example"]`, `"hostlessNamespaces":["a"]`, `"hostOwners":{"*.example":"a"}`}[seed%4]
+			option := []string{
+				"tls: {includeUnlistedHosts: true}, tenants: {serviceUpstreamNamespaces: [a]}", "tenants: {sharedHosts: ['*.example']}",
+				"tenants: {hostlessNamespaces: [a]}", "tenants: {hostOwners: {'*.example': a}}",
+			}[seed%4]
 			certificate, key := rendertest.KeyPair(t, "*.example")
 			secrets := []*unstructured.Unstructured{rendertest.TLSSecret("a", "tls", certificate, key), rendertest.TLSSecret("b", "tls", certificate, nil)}
 			out := renderEdited(t, func(template *v1alpha1.HAProxyTemplateConfig) {
-				rendertest.SetIngressOption(t, template, option)
+				withSettings(t, option)(template)
 				withDefaults(t, "annotations: {ssl-redirect: false}")(template)
 			}, objects, secrets...)
 			proxy := startIngress(t, out.Output)
@@ -46,7 +49,7 @@ func TestPreview_AgreesWithRenderAndTraffic(t *testing.T) {
 			convertAll(t, snapshot["services"].Objects, &in.Services)
 			convertAll(t, secrets, &in.Secrets)
 			request := preview.Request{Class: "holdfast", Now: time.Now()}
-			if err := json.Unmarshal([]byte(`{"ingress":{`+option+`}}`), &request.Settings); err != nil {
+			if err := yaml.UnmarshalStrict([]byte("{"+option+"}"), &request.Settings); err != nil {
 				t.Fatal(err)
 			}
 			report, err := preview.Run(in, request)

@@ -49,7 +49,7 @@ func TestLightProfile_ServesOnlyRoutesThatItImplements(t *testing.T) {
 		status, largeStatus int
 	}{
 		{"timeouts", app(longTimeout, "ssl-redirect: 'false'", "proxy-request-buffering: 'off'"), unchanged, light, 200, 413},
-		{"HTTPS only", app("force-ssl-redirect: 'true'"), replaceSetting(`"trustedProxies":[]`, `"trustedProxies":["127.0.0.1"]`), light, 200, 413},
+		{"HTTPS only", app("force-ssl-redirect: 'true'"), withSetting(`listeners.trustedProxies: ["127.0.0.1"]`), light, 200, 413},
 		{"protection", app(onlyOthers), unchanged, features, 403, 403},
 		{"shared Service", app(onlyOthers) + annotatedYAML("/open", bodyLimit), unchanged,
 			profiles{"shop_web_80.light": "light", "shop_web_80.features": "features"}, 403, 403},

@@ -26,8 +26,8 @@ import (
 // applications, it has the hosts "plain-PROTOCOL.example" and "settings-PROTOCOL.example".
 type protocolPod struct {
 	*agenttest.Agent
-	// options continues the JSON object of the Ingress options.
-	options             string
+	// settings are passed to rendertest.SetSettings.
+	settings            []string
 	t                   *testing.T
 	httpPort, httpsPort int
 	certificate         *unstructured.Unstructured
@@ -64,8 +64,8 @@ func startAgent(t *testing.T) *agenttest.Agent {
 // runLocally moves the library's listeners to a loopback port and to sockets in runDir. A new generation forces a
 // reload. edits are pairs of old and new text.
 func runLocally(template *v1alpha1.HAProxyTemplateConfig, runDir string, httpPort, generation int, edits ...string) {
-	replaceSetting(`["0.0.0.0","::"]`, `["127.0.0.1"]`)(template)
-	replaceSetting(`"httpPort":8080`, fmt.Sprint(`"httpPort":`, httpPort))(template)
+	rendertest.SetSettings(template, `listeners.addresses: ["127.0.0.1"]`)
+	rendertest.SetSettings(template, fmt.Sprint(`listeners.httpPort: `, httpPort))
 	text := strings.NewReplacer(slices.Concat(edits, []string{"/var/lib/holdfast/run", runDir})...).Replace(template.Spec.HAProxyConfig.Template)
 	text = regexp.MustCompile(`"{{ . }}:(840\d)" v6only`).ReplaceAllString(text, "unix@"+runDir+"/$1")
 	template.Spec.HAProxyConfig.Template = strings.Replace(text, "global\n", fmt.Sprintf("global\n    httpclient.ssl.verify none\n    node n%d\n", generation), 1)
@@ -101,9 +101,10 @@ func (p *protocolPod) deploy() (reloaded bool) {
 
 func (p *protocolPod) render() *checkpoint.Output {
 	return renderEdited(p.t, func(template *v1alpha1.HAProxyTemplateConfig) {
-		rendertest.SetIngressOption(p.t, template, `"defaultCertificate":{"namespace":"edge","name":"tls"}`+p.options)
+		rendertest.SetSettings(template, `tls.defaultCertificate: {"namespace":"edge","name":"tls"}`)
+		rendertest.SetSettings(template, p.settings...)
 		withDefaults(p.t, p.defaults)(template)
-		replaceSetting(`"httpsPort":8443`, fmt.Sprint(`"httpsPort":`, p.httpsPort))(template)
+		rendertest.SetSettings(template, fmt.Sprint(`listeners.httpsPort: `, p.httpsPort))
 		runLocally(template, p.RunDir(), p.httpPort, p.reloads, p.edits...)
 	}, p.objects, p.certificate).Output
 }

@@ -28,7 +28,7 @@ func TestIngressLibrary_RateLimitsAreLeakyBuckets(t *testing.T) {
 	objects := startApp(t, respondOK) + annotatedYAML("/rps", "limit-rps: '2'") + annotatedYAML("/zero", "limit-rps: '0'") +
 		annotatedYAML("/both", "limit-rps: '1'", "limit-rpm: '3'", "limit-burst-multiplier: '1'", "limit-whitelist: 127.0.0.4/31") +
 		annotatedYAML("/huge", "limit-rpm: '99999999999'", "limit-burst-multiplier: '99999999999'") + annotatedYAML("/invalid", "limit-rps: '1,1'")
-	out := renderEdited(t, replaceSetting(`"trustedProxies":[]`, `"trustedProxies":["127.0.0.9"]`), objects)
+	out := renderEdited(t, withSetting(`listeners.trustedProxies: ["127.0.0.9"]`), objects)
 	// The requests set the clock.
 	address := startOnTCP(t, out.Output, strings.ReplaceAll(string(out.Configuration), "date(0,ms),and", "req.hdr_val(Clock),and"), "127.0.0.1")
 	const start = 1<<40 - 700 // shortly before 32 bits wrap around

@@ -103,7 +103,7 @@ func TestIngressLibrary_WWWRedirectRespectsOwnersAndCertificates(t *testing.T) {
 		site("reserved.example", "") + other(1, "reserved", "www.reserved.example")
 	certificate, key := rendertest.KeyPair(t, "covered.example", "www.covered.example", "listed.example", "www.listed.example", "uncovered.example")
 	out := renderEdited(t, func(template *v1alpha1.HAProxyTemplateConfig) {
-		rendertest.SetIngressOption(t, template, `"hostOwners":{"www.pinned.example":"other","www.reserved.example":"shop"}`)
+		rendertest.SetSettings(template, `tenants.hostOwners: {"www.pinned.example":"other","www.reserved.example":"shop"}`)
 	}, objects, rendertest.TLSSecret("shop", "tls", certificate, key))
 	// There is no default certificate, so HTTPS works only for the names that have their own.
 	p := startProxy(t, out.Output, string(out.Configuration))

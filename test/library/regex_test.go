@@ -35,8 +35,8 @@ func (s *regexSite) expect(t *testing.T, want map[string]string) {
 		_, _ = io.WriteString(w, r.Host+" "+r.RequestURI+" "+r.Header.Get("X-Forwarded-Prefix"))
 	})
 	address := serveOnTCP(t, app+strings.ReplaceAll("---\n"+app, "shop", "guest")+s.objects, func(template *v1alpha1.HAProxyTemplateConfig) {
-		rendertest.SetIngressOption(t, template, `"sharedHosts":["shared"]`)
-		replaceSetting(`"accessLog":true`, `"accessLog":false`)(template)
+		rendertest.SetSettings(template, `tenants.sharedHosts: ["shared"]`)
+		rendertest.SetSettings(template, `accessLog.enabled: false`)
 	})
 	for target, want := range want {
 		host, path, _ := strings.Cut(target, "/")

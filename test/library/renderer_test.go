@@ -47,7 +47,7 @@ func TestService_MissingServiceIsNotStreamed(t *testing.T) {
 func TestService_StrictModeListsServers(t *testing.T) {
 	effort.SkipIfShort(t)
 	template := loadTemplate(t, ingressTemplate)
-	rendertest.SetIngressOption(t, template, `"namespaceLimits": {"shop": {"endpoints": 2}}`)
+	rendertest.SetSettings(template, `limits.namespaces: {"shop": {"endpoints": 2}}`)
 	options := render.Options{Reserved: addresses.Reserved{netip.MustParseAddrPort("10.0.0.1:8405"): true}}
 	const second = "    server srv-10-0-0-2-8405 10.0.0.2:8405\n"
 	const third = "    server srv-10-0-0-3-8405 10.0.0.3:8405"

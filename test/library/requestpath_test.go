@@ -90,7 +90,7 @@ func TestIngressLibrary_DefaultBackendGetsCodeAndFormat(t *testing.T) {
 func TestIngressLibrary_AuthServerGetsOnlyVerifiedClient(t *testing.T) {
 	effort.SkipIfShort(t)
 	p := startAuthPod(t)
-	p.edit = replaceSetting(`"trustedProxies":[]`, `"trustedProxies":["127.0.0.1"]`)
+	p.edit = withSetting(`listeners.trustedProxies: ["127.0.0.1"]`)
 	login := startLogin(t, func(w http.ResponseWriter, r *http.Request) {
 		h := r.Header
 		w.Header().Set("WWW-Authenticate", fmt.Sprint(h["X-Forwarded-For"], h["X-Real-Ip"], h["X-Original-Forwarded-For"], h["Proxy"]))

@@ -39,7 +39,7 @@ func TestIngressLibrary_RealServersRewriteAlike(t *testing.T) {
 		locations = append(locations, fmt.Sprintf(`location ~* "^%s" { rewrite "(?i)%[1]s" %s break; proxy_pass %s; }`, path, target, app.URL))
 	}
 	nginx := fmt.Sprint("127.0.0.1:", startNginx(t, strings.Join(locations, "\n")))
-	haproxy := serveOnTCP(t, servingYAML(portOf(t, app), "{addresses: [127.0.0.1]}")+site.objects, replaceSetting(`"accessLog":true`, `"accessLog":false`))
+	haproxy := serveOnTCP(t, servingYAML(portOf(t, app), "{addresses: [127.0.0.1]}")+site.objects, withSetting(`accessLog.enabled: false`))
 
 	sent := 0
 	findings := 0

@@ -153,7 +153,7 @@ func (p ingressProxy) get(t *testing.T, url string) (result, certificate string)
 
 func TestIngressLibrary_Routing(t *testing.T) {
 	template := loadTemplate(t, ingressTemplate)
-	rendertest.SetIngressOption(t, template, `"hostlessNamespaces":["blog"]`)
+	rendertest.SetSettings(template, `tenants.hostlessNamespaces: ["blog"]`)
 	out := mustRenderOnce(t, template, ingressSnapshot(t, template))
 	p := startIngress(t, out)
 	tests := []struct{ name, url, want, certificate string }{

@@ -16,7 +16,7 @@ import (
 
 // Ordinary paths skip normalization. No path may be routed or forwarded differently because of that.
 func TestIngressLibrary_SkipsNormalizationOnlyWhereItHasNoEffect(t *testing.T) {
-	out := renderEdited(t, replaceSetting(`"accessLog":true`, `"accessLog":false`), startApp(t, respondOK))
+	out := renderEdited(t, withSetting(`accessLog.enabled: false`), startApp(t, respondOK))
 	// The backend responds with the path that was routed and the target that it would forward.
 	shipped := strings.Replace(string(out.Configuration), "backend shop_web_80\n",
 		"backend shop_web_80\n    http-request return status 200 content-type text/plain lf-string \"%[var(txn.path)] %[url]\"\n", 1)
@@ -153,7 +153,7 @@ func TestIngressLibrary_ForwardingHeaders(t *testing.T) {
 		{"no trusted proxies", `[]`, false}, {"untrusted peer", `["127.0.0.3"]`, false}, {"trusted peer", `["127.0.0.2"]`, true},
 	} {
 		t.Run(peer.name, func(t *testing.T) {
-			address := serveOnTCP(t, objects, replaceSetting(`"trustedProxies":[]`, `"trustedProxies":`+peer.trustedProxies))
+			address := serveOnTCP(t, objects, withSetting(`listeners.trustedProxies: `+peer.trustedProxies))
 			for _, tc := range tests {
 				want := map[string]string{
 					"cdn-loop": "holdfast", "x-forwarded-for": "127.0.0.2", "x-forwarded-host": "shop.example", "x-forwarded-proto": "http",

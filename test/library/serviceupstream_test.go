@@ -28,7 +28,7 @@ func TestIngressLibrary_ServiceUpstream(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			edits := strings.NewReplacer("ports: [{port: 80}]", fmt.Sprintf("%s, ports: [{port: %d}]", tc.spec, servicePort), "number: 80", fmt.Sprint("number: ", servicePort))
 			out := renderEdited(t, func(template *v1alpha1.HAProxyTemplateConfig) {
-				rendertest.SetIngressOption(t, template, `"serviceUpstreamNamespaces":["`+tc.allowed+`"]`)
+				rendertest.SetSettings(template, `tenants.serviceUpstreamNamespaces: ["`+tc.allowed+`"]`)
 			}, edits.Replace(servingYAML(podPort, "{addresses: [127.0.0.1]}"+tc.endpoint)+annotatedYAML("/mesh", "service-upstream: 'true'")))
 			p := startProxy(t, out.Output, string(out.Configuration))
 			for path, want := range map[string]string{"/": "pod", "/mesh": tc.want} {

@@ -107,7 +107,7 @@ func TestIngressLibrary_RealServersRunSnippetsAlike(t *testing.T) {
 		servers = append(servers, fmt.Sprintf("server_name h%d; port_in_redirect off; %s location /a/o/ {%s} location = /a/o {%[3]s} location / {%s %s}", n, server, pass("o"), nested+own, pass("r")))
 	}
 	nginx := fmt.Sprint("127.0.0.1:", startNginx(t, servers...))
-	haproxy := serveOnTCP(t, servingYAML(portOf(t, app), "{addresses: [127.0.0.1]}")+site.objects, replaceSetting(`"accessLog":true`, `"accessLog":false`))
+	haproxy := serveOnTCP(t, servingYAML(portOf(t, app), "{addresses: [127.0.0.1]}")+site.objects, withSetting(`accessLog.enabled: false`))
 
 	unusual := regexp.MustCompile(`[%;]|//|/\.\.?($|[/?])`)
 	counts := map[string]int{}

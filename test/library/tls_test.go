@@ -16,11 +16,11 @@ import (
 )
 
 // startWithOmitted serves objects and Secrets with the Ingress library. Objects whose name is
-// "omitted" are in Kind.Held. option is passed to setIngressOption.
+// "omitted" are in Kind.Held. option is passed to rendertest.SetSettings.
 func startWithOmitted(t *testing.T, option, objects string, secrets ...*unstructured.Unstructured) ingressProxy {
 	t.Helper()
 	template := loadTemplate(t, ingressTemplate)
-	rendertest.SetIngressOption(t, template, option)
+	rendertest.SetSettings(template, option)
 	snapshot := readObjects(t, []byte(objects), template)
 	snapshot["certificates"] = render.Kind{Objects: secrets}
 	omitted := map[render.ObjectKey]*unstructured.Unstructured{}
@@ -58,7 +58,7 @@ func TestIngressLibrary_UnusableDefaultCertificateAffectsOnlyItsUsers(t *testing
 	certificate, key := rendertest.KeyPair(t, "shop.example")
 	for _, name := range []string{"absent", "invalid", "omitted"} {
 		t.Run(name, func(t *testing.T) {
-			p := startWithOmitted(t, fmt.Sprintf(`"defaultCertificate":{"namespace":"edge","name":%q}`, name),
+			p := startWithOmitted(t, fmt.Sprintf(`tls.defaultCertificate: {"namespace":"edge","name":%q}`, name),
 				tlsIngressYAML("shop", "shop.example", "tls")+tlsIngressYAML("user", "user.example", ""),
 				rendertest.TLSSecret("shop", "tls", certificate, key), rendertest.TLSSecret("edge", "invalid", certificate, nil), rendertest.TLSSecret("edge", "omitted", certificate, key))
 			if got, _ := p.get(t, "https://shop.example/"); got != "shop_web_80" {
@@ -102,7 +102,7 @@ func TestIngressLibrary_HostWithoutCertificateGetsFallback(t *testing.T) {
 		"default certificate":         {`{"namespace":"edge","name":"d"}`, []*unstructured.Unstructured{own, secretFor("edge", "d", "*.example")}, "shop.example", "*.example"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := startWithOmitted(t, `"defaultCertificate":`+tc.defaultCertificate, objects, append(tc.secrets, generated)...)
+			p := startWithOmitted(t, `tls.defaultCertificate: `+tc.defaultCertificate, objects, append(tc.secrets, generated)...)
 			for host, want := range map[string][2]string{
 				"shop.example": {"shop_web_80", tc.wantShop}, "new.example": {"new_web_80", tc.wantOthers}, "plain.example": {"plain_web_80", tc.wantOthers},
 				"unknown.example": {"no_route", tc.wantOthers}, "192.0.2.1": {"no_route", tc.wantOthers},
@@ -120,7 +120,7 @@ func TestIngressLibrary_RedirectsWithoutUsableCertificate(t *testing.T) {
 	effort.SkipIfShort(t)
 	certificate, key := rendertest.KeyPair(t, "omitted.example", "invalid.example")
 	_, otherKey := rendertest.KeyPair(t, "invalid.example")
-	p := startWithOmitted(t, `"hostlessNamespaces":["edge"]`,
+	p := startWithOmitted(t, `tenants.hostlessNamespaces: ["edge"]`,
 		tlsIngressYAML("a", "absent.example", "absent")+tlsIngressYAML("b", "invalid.example", "tls")+
 			tlsIngressYAML("c", "omitted.example", "omitted")+tlsIngressYAML("d", "mismatch.example", "tls")+
 			tlsIngressYAML("e", "unnamed.example", "")+tlsIngressYAML("f", "*.apps.example", "absent")+
@@ -148,7 +148,7 @@ func TestIngressLibrary_ServesOnlyRoutedACMEChallengesOverHTTP(t *testing.T) {
 		return tlsIngressYAML(name, name+".example", "tls") + ingressYAML(2, name, "solver", name+".example", solver+"}")
 	}
 	certificate, key := rendertest.KeyPair(t, "exact.example")
-	p := startWithOmitted(t, `"sharedHosts":["none.example"]`,
+	p := startWithOmitted(t, `tenants.sharedHosts: ["none.example"]`,
 		site("exact", dir+"a-Z_9", "Exact")+site("token", dir+"a-Z_9", "ImplementationSpecific")+site("all", dir, "Prefix")+
 			site("none", "/.well-known", "Prefix")+ingressYAML(3, "thief", "solver", "none.example", pathToWeb(dir)+"}"),
 		rendertest.TLSSecret("exact", "tls", certificate, key))
@@ -204,7 +204,7 @@ func TestIngressLibrary_ACMERouteAddedAtRuntime(t *testing.T) {
 // namespace's wildcard.
 func TestIngressLibrary_OmittedObjectsDoNotFallThrough(t *testing.T) {
 	effort.SkipIfShort(t)
-	p := startWithOmitted(t, `"defaultCertificate":{}`,
+	p := startWithOmitted(t, `tls.defaultCertificate: {}`,
 		ingressYAML(1, "a", "site", "a.example", rootToWeb+"}")+
 			ingressYAML(1, "a", "guard", "a.example", strings.Replace(pathToWeb("/admin"), "name: web", "name: omitted", 1)+"}")+
 			"---\n{apiVersion: v1, kind: Service, metadata: {namespace: a, name: omitted}, spec: {ports: [{port: 80}]}}\n"+

@@ -290,8 +290,8 @@ func TestIngressLibrary_BreaksRequestLoops(t *testing.T) {
 func startSmallProxy(t *testing.T, objects string) ingressProxy {
 	t.Helper()
 	out := renderEdited(t, func(template *v1alpha1.HAProxyTemplateConfig) {
-		replaceSetting(`"maxConnections":5000`, `"maxConnections":60`)(template)
-		replaceSetting(`"probeConnections":200`, `"probeConnections":20`)(template)
+		rendertest.SetSettings(template, `limits.maxConnections: 60`)
+		rendertest.SetSettings(template, `limits.probeConnections: 20`)
 	}, objects)
 	return startProxy(t, out.Output, string(out.Configuration))
 }
@@ -404,7 +404,7 @@ func TestIngressLibrary_TLSForUnlistedHosts(t *testing.T) {
 	fallback, fallbackKey := rendertest.KeyPair(t, "default")
 	for _, enabled := range []bool{false, true} {
 		p := startIngress(t, renderEdited(t, func(template *v1alpha1.HAProxyTemplateConfig) {
-			rendertest.SetIngressOption(t, template, fmt.Sprint(`"defaultCertificate":{"namespace":"edge","name":"tls"},"tlsForUnlistedHosts":`, enabled))
+			rendertest.SetSettings(template, `tls.defaultCertificate: {"namespace":"edge","name":"tls"}`, fmt.Sprint(`tls.includeUnlistedHosts: `, enabled))
 		}, objects, rendertest.TLSSecret("shop", "tls", certificate, key), rendertest.TLSSecret("edge", "tls", fallback, fallbackKey)).Output)
 		type result struct{ redirects, hasCertificate bool }
 		for name, want := range map[string]result{"all": {true, true}, "covered": {enabled, enabled}, "uncovered": {enabled, false}, "foreign": {}} {

@@ -118,7 +118,7 @@ func TestIngressLibrary_RoutineChangesKeepTheWorker(t *testing.T) {
 	effort.SkipIfShort(t)
 	// Adding a server waits for all threads, which takes long on an overloaded machine.
 	p, deploy := startPodWithoutReloads(t, "hard-stop-after", "nbthread 1\n    hard-stop-after")
-	p.options = `,"externalNames":{"namespaces":["shop"]}`
+	p.settings = []string{`tenants.externalNames: {"namespaces":["shop"]}`}
 	p.deploy()
 	site := servingYAML(8000, "{addresses: [192.0.2.1]}")
 	for _, annotations := range annotationEdits {

@@ -146,7 +146,7 @@ func TestView_ForgeableAddressesDoNotRestrict(t *testing.T) {
 		{`"0.0.0.0/0"`, byLogin + ";satisfy: any;" + fromOffice, "Public []"},
 		{`"0.0.0.0/0"`, byLogin + ";" + fromOffice, "Authenticated [ExternalAuth]"},
 	} {
-		s := viewOf(t, replaceSetting(`"trustedProxies":[]`, `"trustedProxies":[`+tc.proxies+`]`), accessYAML("a", "a.example", "/", tc.annotations))
+		s := viewOf(t, withSetting(`listeners.trustedProxies: [`+tc.proxies+`]`), accessYAML("a", "a.example", "/", tc.annotations))
 		if got := fmt.Sprintf("%s %v", s.Access, s.Fleets[0].Routes[0].Protections); got != tc.want {
 			t.Errorf("%s behind %s: got %s, want %s", tc.annotations, tc.proxies, got, tc.want)
 		}
@@ -155,7 +155,7 @@ func TestView_ForgeableAddressesDoNotRestrict(t *testing.T) {
 
 func TestView_NotesProxyProtocol(t *testing.T) {
 	effort.SkipIfShort(t)
-	s := viewOf(t, replaceSetting(`"proxyProtocol":false`, `"proxyProtocol":true`), accessYAML("a", "a.example", "/", fromOffice))
+	s := viewOf(t, withSetting(`listeners.proxyProtocol: true`), accessYAML("a", "a.example", "/", fromOffice))
 	if r := s.Fleets[0].Routes[0]; r.Access != views.AccessRestricted || !strings.Contains(r.AccessNote, "PROXY protocol") {
 		t.Errorf("got %+v, want a restricted route with a note", r)
 	}
@@ -237,7 +237,7 @@ func TestView_AgreesWithRequests(t *testing.T) {
 	random := rand.New(rand.NewPCG(3, 4))
 	p := startAuthPod(t)
 	securePort := freeport.Reserve(t)
-	p.edit = replaceSetting(`"httpsPort":8443`, fmt.Sprint(`"httpsPort":`, securePort))
+	p.edit = withSetting(fmt.Sprint(`listeners.httpsPort: `, securePort))
 	var names []string
 	for domain := range domains {
 		names = append(names, fmt.Sprintf("*.d%d.example", domain))

@@ -186,7 +186,7 @@ func (r *run) noteOtherIngresses(after *rendering) {
 	for _, i := range after.Served {
 		others.Delete(parse.ObjectOf(i).String())
 	}
-	if len(others) > 0 && render.IngressOptions(expandedSpec(after.template)).Class != "" {
+	if len(others) > 0 && render.IngressOptions(expandedSpec(after.template), after.template.Namespace).Class != "" {
 		r.report.assume("Because of their class or namespace, these are not meant for this fleet: %s.", textutil.List(sets.List(others), maxListed))
 	}
 }

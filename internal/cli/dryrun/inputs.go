@@ -213,7 +213,7 @@ func (r *run) noteUnrenderedSettings(current, proposed *v1alpha1.HAProxyTemplate
 
 // defaultSecretsOf returns the Secrets whose names are not part of the output.
 func defaultSecretsOf(template *v1alpha1.HAProxyTemplateConfig) [2]model.Object {
-	options := render.IngressOptions(expandedSpec(template))
+	options := render.IngressOptions(expandedSpec(template), template.Namespace)
 	return [2]model.Object{options.DefaultCertificate, options.FallbackCertificate}
 }
 

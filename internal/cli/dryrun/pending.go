@@ -70,10 +70,10 @@ const defaultCertificatePath = "ssl/_default.pem"
 
 // noteDefaultCertificate reports that the default certificate may change, unless it is and stays the fallback certificate.
 func (r *run) noteDefaultCertificate(ctx context.Context, pending *rendering) {
-	if secret := render.IngressOptions(expandedSpec(pending.template)).DefaultCertificate; secret.Name != "" {
+	if secret := render.IngressOptions(expandedSpec(pending.template), pending.template.Namespace).DefaultCertificate; secret.Name != "" {
 		r.report.Skip("whether the checkpoint's default certificate is from %s", secret)
 	} else if _, exists := redacted(r.served, nil).Versions[defaultCertificatePath]; exists && !r.servesFallback(ctx) {
-		r.report.Skip("the checkpoint's default certificate, which the fallback certificate may replace, because the template has no defaultCertificate")
+		r.report.Skip("the checkpoint's default certificate, which the fallback certificate may replace, because the template has no spec.ingress.tls.defaultCertificate")
 	}
 }
 

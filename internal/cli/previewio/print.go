@@ -3,18 +3,18 @@ package previewio
 import (
 	"fmt"
 	"io"
+	"reflect"
 	"slices"
 	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/routes/preview"
-	library "github.com/holdfast-project/holdfast/library/ingress"
 )
 
 // Print prints a preview as text, unless format is "json" or "values".
 func Print(out io.Writer, r *preview.MigrationReport, format string) error {
 	if format == "json" {
-		return printJSON(out, *r)
+		return display.PrintJSON(out, r)
 	}
 	if format == "values" {
 		return printValues(out, r)
@@ -40,8 +40,8 @@ func Print(out io.Writer, r *preview.MigrationReport, format string) error {
 	for _, subject := range r.NotChecked {
 		fmt.Fprintf(&text, "  - %s\n", display.Printable(subject))
 	}
-	if len(r.SuggestedSettings) > 0 {
-		values, err := chartValues(map[string]any{"ingress": r.SuggestedSettings})
+	if !reflect.ValueOf(*r.SuggestedSettings).IsZero() {
+		values, err := chartValues(r.SuggestedSettings)
 		if err != nil {
 			return fmt.Errorf("encoding the suggested values: %w", err)
 		}
@@ -54,15 +54,6 @@ func Print(out io.Writer, r *preview.MigrationReport, format string) error {
 		display.Printable(r.Class), len(r.Ingresses), r.Summary[preview.Works], r.Summary[preview.Differs], r.Summary[preview.Refused])
 	_, err := io.WriteString(out, text.String())
 	return err
-}
-
-// printJSON prints a report whose suggested settings have the form of spec.ingress.
-func printJSON(out io.Writer, r preview.MigrationReport) (err error) {
-	r.SuggestedSettings, err = library.Fields(map[string]any{"ingress": r.SuggestedSettings})
-	if err != nil {
-		return err
-	}
-	return display.PrintJSON(out, r)
 }
 
 func printValues(out io.Writer, r *preview.MigrationReport) error {

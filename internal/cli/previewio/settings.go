@@ -13,15 +13,15 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/cli/templateschema"
-	library "github.com/holdfast-project/holdfast/library/ingress"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
 // chartNamespace is the namespace of the chart's fleet, unless the values name others.
 const chartNamespace = "edge"
 
-// ParseSettings returns the template values for the spec in the values of the Helm chart, or in an HAProxyTemplateConfig.
-func ParseSettings(ctx context.Context, content []byte) (map[string]any, error) {
+// ParseSettings returns the settings in the values of the Helm chart, or in an HAProxyTemplateConfig.
+func ParseSettings(ctx context.Context, content []byte) (*v1alpha1.IngressConfig, error) {
 	var file struct {
 		Namespaces []string `json:"namespaces"`
 		Metadata   struct {
@@ -40,32 +40,34 @@ func ParseSettings(ctx context.Context, content []byte) (map[string]any, error) 
 	if err := templateschema.Validate(ctx, file.Spec, nil); err != nil {
 		return nil, err
 	}
+
+	namespace := cmp.Or(file.Metadata.Namespace, cmp.Or(file.Namespaces...), chartNamespace)
 	fields, isTyped := file.Spec["ingress"].(map[string]any)
 	if !isTyped {
-		return custom, nil
+		options, err := parse.OptionsFrom(custom, namespace)
+		if err != nil {
+			return nil, fmt.Errorf("templatingSettings.extraContext.ingress: %w", err)
+		}
+		return &options.IngressConfig, parse.CheckMisplacedSettings(custom)
 	}
+
 	var config v1alpha1.IngressConfig
 	if err := runtime.DefaultUnstructuredConverter.FromUnstructured(fields, &config); err != nil {
 		return nil, fmt.Errorf("spec.ingress: %s", display.Printable(err.Error()))
 	}
-	values, _, err := library.Values(&config, cmp.Or(file.Metadata.Namespace, cmp.Or(file.Namespaces...), chartNamespace))
-	return values, err
+	return config.WithDefaults(namespace), nil
 }
 
-// ValidateSettings returns an error unless the CRD admits the fields that set the given template values.
-func ValidateSettings(ctx context.Context, values map[string]any) error {
-	fields, err := library.Fields(values)
+// ValidateSettings returns an error unless the CRD admits the settings.
+func ValidateSettings(ctx context.Context, config *v1alpha1.IngressConfig) error {
+	fields, err := runtime.DefaultUnstructuredConverter.ToUnstructured(config)
 	if err != nil {
 		return err
 	}
 	return templateschema.Validate(ctx, map[string]any{"ingress": fields}, nil)
 }
 
-// chartValues returns the YAML of the chart's values that set the given template values.
-func chartValues(values map[string]any) ([]byte, error) {
-	fields, err := library.Fields(values)
-	if err != nil {
-		return nil, err
-	}
-	return yaml.Marshal(map[string]any{"spec": map[string]any{"ingress": fields}})
+// chartValues returns the YAML of the chart's values for the settings.
+func chartValues(config *v1alpha1.IngressConfig) ([]byte, error) {
+	return yaml.Marshal(map[string]any{"spec": map[string]any{"ingress": config}})
 }

@@ -60,7 +60,7 @@ const (
 )
 
 func optionSelectors(spec *v1alpha1.HAProxyTemplateConfigSpec) string {
-	options := render.IngressOptions(spec)
+	options := render.IngressOptions(spec, "") // neither classes nor shared Secrets default to the fleet's namespace
 	classes := fieldselector.EscapeValue(strings.Join(options.Classes(), " "))
 	return classSelector + strings.Join(slices.Concat([]string{classes}, options.NamedSecrets()), sharedSelector)
 }

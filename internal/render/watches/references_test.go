@@ -53,7 +53,7 @@ func newReferences(t *testing.T, objects ...runtime.Object) *referencesFixture {
 		return f.unavailable.Load(), nil, errors.New("unavailable")
 	})
 	template := library(t)
-	template.Spec.TemplatingSettings.ExtraContext.Raw = []byte(`{"ingress":{"class":"holdfast","sharedClientCAs":["pki/ca"],"sharedAuthSecrets":["pki/users"]}}`)
+	template.Spec.TemplatingSettings.ExtraContext.Raw = []byte(`{"ingress":{"class":"holdfast","tenants":{"sharedClientCAs":["pki/ca"],"sharedAuthSecrets":["pki/users"]}}}`)
 	resources := Of(&template.Spec)
 	maps.DeleteFunc(resources, func(name string, _ v1alpha1.WatchedResource) bool { return name != "ingresses" && name != "referenced" })
 	if err := f.update(resources); err != nil {

@@ -25,7 +25,7 @@ func (h *Hosts) admitDrafts(i *Ingress, problems model.Problems) {
 				h.admitDraft(i, &rule.Snippets[at], problems)
 			}
 		case rule.Host == model.AnyHost:
-			problems.Report(rule.From, model.ReasonHostMissing, "rules without a host are not allowed in namespace %s; set a host, or add the namespace to hostlessNamespaces", i.Namespace)
+			problems.Report(rule.From, model.ReasonHostMissing, "rules without a host are not allowed in namespace %s; set a host, or add the namespace to spec.ingress.tenants.hostlessNamespaces", i.Namespace)
 		default:
 			problems.Add(h.Taken(rule.From, rule.Host))
 		}

@@ -160,7 +160,7 @@ func (h *Hosts) ownerByRule(host string) string {
 // MayUse reports whether a namespace may have paths on a host.
 func (h *Hosts) MayUse(namespace, host string) bool {
 	if host == model.AnyHost {
-		return h.options.HostlessNamespaces.Has(namespace)
+		return h.options.Tenants.HostlessNamespaces.Has(namespace)
 	}
 	return h.OwnerOf(host) == namespace || h.options.IsShared(host)
 }

@@ -36,7 +36,7 @@ func (h *Hosts) ReportWildcardExceptions(problems model.Problems) {
 			arrangedByOperator := h.options.HostOwners[host] != "" || site.Shared
 			if site.Owner != i.Namespace && !arrangedByOperator {
 				problems.Add(model.NewProblem(i.At("spec.rules"), model.ReasonHostTaken,
-					"host %s does not get the requests for %s, which belongs to namespace %s; to reserve the domain, ask the operator to add the wildcard to hostOwners",
+					"host %s does not get the requests for %s, which belongs to namespace %s; to reserve the domain, ask the operator to add the wildcard to spec.ingress.tenants.hostOwners",
 					wildcard, host, site.Owner).AsDifference())
 			}
 		}

@@ -84,9 +84,9 @@ type chooser struct {
 //  4. addSecondCertificates pairs RSA with ECDSA certificates.
 //  5. groupByCertificate turns the choices into files and crt-list lines.
 //
-// With Options.TLSAtLoadBalancer, the result has only the hosts that ask for TLS, and no problem is reported.
+// With Options.Listeners.TLSAtLoadBalancer, the result has only the hosts that ask for TLS, and no problem is reported.
 func Choose(in Input, problems model.Problems) Result {
-	if in.Options.TLSAtLoadBalancer {
+	if in.Options.Listeners.TLSAtLoadBalancer {
 		return Result{Listener: Listener{Secure: choose(in, model.Problems{}).Secure}}
 	}
 	return choose(in, problems)
@@ -100,7 +100,7 @@ func choose(in Input, problems model.Problems) Result {
 	}
 
 	if name := in.Options.DefaultCertificate; name.Name != "" {
-		secret := d.checkSecret(name, model.Origin{Object: name}, "defaultCertificate: ")
+		secret := d.checkSecret(name, model.Origin{Object: name}, "spec.ingress.tls.defaultCertificate: ")
 		d.defaultCert = d.currentOrKept(defaultContent(secret), unknownHost)
 		d.reportLostDefault()
 	}

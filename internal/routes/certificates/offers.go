@@ -37,7 +37,7 @@ func (d *chooser) addOffers(i *admit.Ingress) {
 	}
 }
 
-// unlistedNames returns the owned hosts of an Ingress that get TLS only because of the option tlsForUnlistedHosts.
+// unlistedNames returns the owned hosts of an Ingress that get TLS only because of the option tls.includeUnlistedHosts.
 func (d *chooser) unlistedNames(i *admit.Ingress) (out []parse.TLSName) {
 	for _, host := range i.UnlistedHosts {
 		if d.Hosts.OwnerOf(host) == i.Namespace {
@@ -83,7 +83,7 @@ func (d *chooser) ownedNames(entry parse.TLSEntry) (out []parse.TLSName) {
 	namespace := entry.From.Namespace
 	for _, name := range entry.Names {
 		switch owner := d.Hosts.OwnerOf(name.Host); {
-		case owner == namespace, owner == "" && d.Options.HostlessNamespaces.Has(namespace):
+		case owner == namespace, owner == "" && d.Options.Tenants.HostlessNamespaces.Has(namespace):
 			out = append(out, name)
 		case owner == "" && !strings.HasPrefix(name.Host, "*."):
 			d.report(name.From, model.ReasonHostMissing, "%s.hosts: host %s appears in no rule, so no certificate is served for it", entry.From.Field, name.Host)

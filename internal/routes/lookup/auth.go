@@ -68,7 +68,7 @@ func (r *resolver) applyAuthentication(route *model.Route, a *authentication) {
 // passwordFile adds the file for the Ingress's password Secret to the output, and returns its path.
 func (r *resolver) passwordFile(i *admit.Ingress) (string, error) {
 	if !r.Options.MayUsePasswords(i.Namespace, i.Auth.Passwords) {
-		return "", errors.New("expected the name of a Secret in the namespace of the Ingress; copy the Secret, or ask the operator to add it to sharedAuthSecrets")
+		return "", errors.New("expected the name of a Secret in the namespace of the Ingress; copy the Secret, or ask the operator to add it to spec.ingress.tenants.sharedAuthSecrets")
 	}
 
 	secret, err := r.secret(i.Auth.Passwords)

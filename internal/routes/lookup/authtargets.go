@@ -25,10 +25,10 @@ var errAuthURLForbidden = errors.New("it is neither a Service nor a route of thi
 //
 // For an Ingress in the namespace shop, auth-url can be:
 //
-//	http://sso.shop.svc/verify       a Service of shop, or one in Options.AuthURLs (byService)
-//	https://sso.example.org/verify   another server in Options.AuthURLs, which is called by its name
+//	http://sso.shop.svc/verify       a Service of shop, or one in Options.Tenants.AuthURLs (byService)
+//	https://sso.example.org/verify   another server in Options.Tenants.AuthURLs, which is called by its name
 //	https://$host/oauth2/auth        a path that an Ingress of shop routes to a Service (byRoute), or that another
-//	                                 namespace routes to its Service in Options.AuthURLs (trustedRoute)
+//	                                 namespace routes to its Service in Options.Tenants.AuthURLs (trustedRoute)
 //
 // The last form also works with a fixed host. Its Service is called directly, so the route must not redirect, rewrite or
 // authenticate requests. Routes do not exist yet at this stage, so declaredPaths.match predicts which path gets the URL.
@@ -41,7 +41,7 @@ type targetFinder struct {
 	backends []*model.Backend
 }
 
-// MissingAuthURLs returns the entries that the operator would have to add to Options.AuthURLs for an Ingress.
+// MissingAuthURLs returns the entries that the operator would have to add to Options.Tenants.AuthURLs for an Ingress.
 func MissingAuthURLs(in Input, i *admit.Ingress) (entries []string) {
 	if i.Auth == nil || i.Auth.URL == nil {
 		return nil
@@ -63,7 +63,7 @@ func MissingAuthURLs(in Input, i *admit.Ingress) (entries []string) {
 }
 
 // entriesForRoute finds the oldest Ingress of another namespace that routes the URL, and returns the entry of
-// Options.AuthURLs that would allow its Service.
+// Options.Tenants.AuthURLs that would allow its Service.
 func (f *targetFinder) entriesForRoute(host string) []string {
 	for _, other := range f.Ingresses {
 		if other.Namespace == f.ingress.Namespace || !other.Names(host) {
@@ -90,7 +90,7 @@ func (f *targetFinder) targets() (map[string]policy.Target, error) {
 		return f.defaultTargets()
 	}
 	if f.ingress.Auth.SetsHost && f.Options.AllowsAuthURL(f.url) {
-		return nil, errors.New("auth-snippet sets Host, which could select another site of a server in authURLs; set X-Forwarded-Host instead")
+		return nil, errors.New("auth-snippet sets Host, which could select another site of a server in spec.ingress.tenants.authURLs; set X-Forwarded-Host instead")
 	}
 
 	if f.url.Host != "" {
@@ -168,7 +168,7 @@ func (f *targetFinder) namesOtherPort() bool {
 	return f.url.Host != "" && f.url.Port != 80 && f.url.Port != 443
 }
 
-// trustedRoute looks for a Service in Options.AuthURLs whose own namespace routes the URL's path to it on host. It returns
+// trustedRoute looks for a Service in Options.Tenants.AuthURLs whose own namespace routes the URL's path to it on host. It returns
 // the URL for that Service, or nil. It ignores the routes of other namespaces, so that they cannot capture the requests.
 func (f *targetFinder) trustedRoute(host string) *parse.AuthURL {
 	if f.ingress.Auth.SetsHost || f.namesOtherPort() {

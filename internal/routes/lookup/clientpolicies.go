@@ -117,14 +117,14 @@ func (r *resolver) assignClientPolicy(i *parse.Declaration) error {
 
 func (r *resolver) clientCA(namespace string, a *parse.ClientAuth) (*secrets.ClientCA, error) {
 	switch {
-	case r.Options.TLSAtLoadBalancer:
-		return nil, errors.New("the fleet's load balancer ends TLS, so no client certificate arrives; use a fleet without tlsAtLoadBalancer")
+	case r.Options.Listeners.TLSAtLoadBalancer:
+		return nil, errors.New("the fleet's load balancer ends TLS, so no client certificate arrives; use a fleet without spec.ingress.listeners.tlsAtLoadBalancer")
 	case a.Invalid:
 		return nil, errors.New("an auth-tls annotation is invalid")
 	case a.CA.Name == "" || a.Mode == "off":
 		return nil, errors.New("no client certificate can be verified; set auth-tls-secret to the name of a Secret, and do not turn auth-tls-verify-client off")
 	case !r.Options.MayUseCA(namespace, a.CA):
-		return nil, errors.New("auth-tls-secret names a Secret of another namespace; copy it, or ask the operator to add it to sharedClientCAs")
+		return nil, errors.New("auth-tls-secret names a Secret of another namespace; copy it, or ask the operator to add it to spec.ingress.tenants.sharedClientCAs")
 	}
 
 	secret, err := r.secret(a.CA)

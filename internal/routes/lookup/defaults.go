@@ -58,10 +58,7 @@ func (r *resolver) applyDefaults(route *model.Route, inherited parse.Inheritance
 	access.Defaults.Deny = inherited.Kinds.Has(parse.DenyList)
 	access.Limits = cmp.Or(inherited.Limits, access.Limits)
 
-	if err := r.inheritAuthentication(access, inherited); err != nil {
-		return err
-	}
-	return r.validateTrustedProxies()
+	return r.inheritAuthentication(access, inherited)
 }
 
 // inheritAuthentication adds the default authentication to a route's access, and decides how it combines with the allow list.

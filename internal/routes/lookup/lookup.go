@@ -6,6 +6,8 @@ import (
 	"cmp"
 	"sync"
 
+	networkingv1 "k8s.io/api/networking/v1"
+
 	"github.com/holdfast-project/holdfast/internal/routes/admit"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
@@ -57,7 +59,7 @@ func Routes(in Input, problems model.Problems) Result {
 	}
 
 	r.defaultAuthErr = r.resolveDefaults()
-	if in.Options.DefaultBackend.Service != "" {
+	if in.Options.DefaultBackend.Name != "" {
 		r.addDefaultBackend()
 	}
 
@@ -73,11 +75,11 @@ func Routes(in Input, problems model.Problems) Result {
 }
 
 func (r *resolver) addDefaultBackend() {
-	to := r.Options.DefaultBackend
-	from := model.Origin{Object: model.Object{Kind: "Service", Namespace: to.Namespace, Name: to.Service}, Field: "defaultBackend"}
+	to := &networkingv1.IngressServiceBackend{Name: r.Options.DefaultBackend.Name, Port: r.Options.DefaultBackendPort}
+	from := model.Origin{Object: r.Options.DefaultBackend, Field: "defaultBackend"}
 	route := &model.Route{From: from, Host: model.AnyHost, Path: model.Path{Kind: model.Fallback, Value: "/"}, Rank: -1}
 	err := r.applyDefaults(route, r.Options.Defaults.ForOperator())
-	r.setAction(route, to.Backend(), parse.HasValidNames(to.Backend()))
+	r.setAction(route, to, parse.HasValidNames(to))
 	if err != nil {
 		r.reportClosed(from, err)
 		route.Action = model.Action{Kind: model.Close, Suspended: true}

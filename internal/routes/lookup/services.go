@@ -206,8 +206,8 @@ func protocolOf(port *corev1.ServicePort) string {
 func (r *resolver) mayUseClusterIP(subject model.Origin, service *corev1.Service) bool {
 	const effect = "annotation service-upstream has no effect, so requests go to the pods; "
 	switch {
-	case !r.Options.ServiceUpstreamNamespaces.Has(service.Namespace):
-		r.problems.Report(subject, model.ReasonAnnotationNotApplied, effect+"ask the operator to add this namespace to serviceUpstreamNamespaces")
+	case !r.Options.Tenants.ServiceUpstreamNamespaces.Has(service.Namespace):
+		r.problems.Report(subject, model.ReasonAnnotationNotApplied, effect+"ask the operator to add this namespace to spec.ingress.tenants.serviceUpstreamNamespaces")
 	case !addresses.ClusterIP(service).IsValid():
 		r.problems.Report(subject, model.ReasonAnnotationNotApplied, effect+"give Service %s a cluster IP and a selector", service.Name)
 	default:
@@ -225,7 +225,7 @@ func externalServer(port *corev1.ServicePort) plan.Server {
 
 // externalPort validates an ExternalName Service, and returns its port.
 func (r *resolver) externalPort(service *corev1.Service, want networkingv1.ServiceBackendPort) (*corev1.ServicePort, error) {
-	if !r.Options.ExternalNames.Namespaces.Has(service.Namespace) {
+	if !r.Options.Tenants.ExternalNames.Namespaces.Has(service.Namespace) {
 		return nil, errors.New("is of type ExternalName; ask the operator to add this namespace to spec.ingress.tenants.externalNames.namespaces")
 	}
 	name := strings.TrimSuffix(service.Spec.ExternalName, ".")

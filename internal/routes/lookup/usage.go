@@ -22,23 +22,12 @@ const (
 type usage struct{ networks, secrets, secretBytes int }
 
 func (r *resolver) reserveNetworks(namespace string, count int) error {
-	if err := r.validateTrustedProxies(); err != nil {
-		return err
-	}
-
 	used := r.usageByNamespace[namespace]
 	used.networks += count
 	if used.networks > maxNamespaceNetworks {
 		return fmt.Errorf("the source lists of this namespace have more than %d entries", maxNamespaceNetworks)
 	}
 	r.usageByNamespace[namespace] = used
-	return nil
-}
-
-func (r *resolver) validateTrustedProxies() error {
-	if _, err := r.Options.TrustedProxies(); err != nil {
-		return fmt.Errorf("source lists and rate limits need the client's address, and the template's trustedProxies is invalid: %w", err)
-	}
 	return nil
 }
 

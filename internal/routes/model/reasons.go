@@ -11,7 +11,7 @@ const (
 	// reason for the hosts below it that other namespaces serve.
 	ReasonHostTaken Reason = "HostTaken"
 	// ReasonHostMissing means that a rule has no host and the namespace is not in
-	// hostlessNamespaces, or that a TLS entry matches no rule's host.
+	// spec.ingress.tenants.hostlessNamespaces, or that a TLS entry matches no rule's host.
 	ReasonHostMissing Reason = "HostMissing"
 	// ReasonPathTaken means that an older Ingress has the same host and path, or that the path is
 	// closed because another Ingress protects it. It also reports a defaultBackend that is ignored
@@ -61,7 +61,7 @@ const (
 
 // generalFixes are for the problems that have no specific fix.
 var generalFixes = map[Reason]string{
-	ReasonHostTaken:            "ask the operator to assign the host with hostOwners, or to add it to sharedHosts",
+	ReasonHostTaken:            "ask the operator to assign the host with spec.ingress.tenants.hostOwners, or to add it to spec.ingress.tenants.sharedHosts",
 	ReasonHostMissing:          "add a rule for the host",
 	ReasonHostInvalid:          "correct the host",
 	ReasonPathTaken:            "remove the path from one of the Ingresses, or correct the other Ingress",

@@ -147,7 +147,7 @@ func (a *annotations) problems(subject model.Origin, source model.Object) (out [
 		out[len(out)-1].Annotation = key
 	}
 	if names := slices.Concat(a.snippets.server.ignored, a.snippets.configuration.ignored); len(names) > 0 {
-		add(model.ReasonAnnotationIgnored, "these directives of the snippets have no effect, because the proxies cache nothing, send no version and size their buffers by maxHeaderBytes: %s",
+		add(model.ReasonAnnotationIgnored, "these directives of the snippets have no effect, because the proxies cache nothing, send no version and size their buffers by spec.ingress.limits.maxHeaderBytes: %s",
 			textutil.List(sets.List(sets.New(names...)), maxListedDirectives))
 	}
 	if len(a.undefined) > 0 {

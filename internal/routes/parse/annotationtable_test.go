@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/reference"
 )
 
@@ -128,9 +129,9 @@ func TestSubjectPattern(t *testing.T) {
 }
 
 func TestExternalNames_RejectInvalidNetworks(t *testing.T) {
-	for network, valid := range map[string]bool{"10.0.0.0/8": true, "fc00::/7": true, "192.0.2.1": true, "::/0": false, "example.org": false, "": false} {
-		for _, options := range []ExternalNames{{AllowedNetworks: []string{network}}, {DeniedNetworks: []string{network}}} {
-			if err := options.complete(); (err == nil) != valid {
+	for network, valid := range map[v1alpha1.Network]bool{"10.0.0.0/8": true, "fc00::/7": true, "192.0.2.1": true, "::/0": false, "example.org": false, "": false} {
+		for _, options := range []v1alpha1.IngressExternalNames{{AllowedNetworks: []v1alpha1.Network{network}}, {DeniedNetworks: []v1alpha1.Network{network}}} {
+			if _, err := NewOptions(&v1alpha1.IngressConfig{Tenants: v1alpha1.IngressTenants{ExternalNames: options}}); (err == nil) != valid {
 				t.Errorf("%+v: error = %v, want valid = %t", options, err, valid)
 			}
 		}

@@ -103,7 +103,7 @@ var basicAuthAnnotations = []annotation[authentication]{
 		},
 	},
 	{
-		keys: keys(ingressNginx, "auth-secret"), description: "The Secret with the users and their password hashes, in the namespace of the Ingress or in `sharedAuthSecrets`.",
+		keys: keys(ingressNginx, "auth-secret"), description: "The Secret with the users and their password hashes, in the namespace of the Ingress or in `spec.ingress.tenants.sharedAuthSecrets`.",
 		parse: func(a *authentication, value string) error {
 			a.basic.secret = value
 			return nil

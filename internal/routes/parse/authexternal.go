@@ -40,7 +40,7 @@ var externalAuthAnnotations = []annotation[authentication]{
 	{
 		keys: keys(ingressNginx, "auth-url"),
 		description: "The [authentication server](../tasks/authentication.md#use-an-authentication-server): a Service or a route of the same namespace, " +
-			"or a URL in the template's `authURLs`.",
+			"or a URL in the template's `spec.ingress.tenants.authURLs`.",
 		parse: func(a *authentication, value string) (err error) {
 			a.external.url, err = parseAuthURL(value)
 			return withOrigin(value, err)

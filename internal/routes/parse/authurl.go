@@ -18,7 +18,7 @@ import (
 
 const maxAuthURLBytes = 2048
 
-// AuthURL is the value of auth-url, or an entry of Options.AuthURLs.
+// AuthURL is the value of auth-url, or an entry of Options.Tenants.AuthURLs.
 type AuthURL struct {
 	Scheme string
 	// authority is the host and port as they were written.
@@ -66,11 +66,10 @@ func parseAuthURL(value string) (*AuthURL, error) {
 }
 
 func (o *Options) parseAuthURLs() error {
-	o.authURLs = nil
-	for i, given := range o.AuthURLs {
+	for i, given := range o.Tenants.AuthURLs {
 		u, err := parseAuthURL(given)
 		if err != nil || strings.ContainsAny(given, "$?") {
-			return optionError("authURLs", "entry %d: expected an HTTP or HTTPS URL without credentials, variables or a query", i+1)
+			return fmt.Errorf("tenants.authURLs: entry %d: expected an HTTP or HTTPS URL without credentials, variables or a query", i+1)
 		}
 		o.authURLs = append(o.authURLs, u)
 	}
@@ -112,7 +111,7 @@ func (u *AuthURL) Address() string {
 }
 
 // Service returns the Service that the URL names, if an Ingress in the namespace may use it: either
-// Options.AuthURLs allows the URL, or the Service is in that namespace.
+// Options.Tenants.AuthURLs allows the URL, or the Service is in that namespace.
 func (u *AuthURL) Service(namespace string, options *Options) (_ model.Object, ok bool) {
 	if options.AllowsAuthURL(u) {
 		service := u.clusterService()
@@ -142,7 +141,7 @@ func AuthURLOf(i *networkingv1.Ingress) *AuthURL {
 	return u
 }
 
-// Entry returns the narrowest entry of Options.AuthURLs that would allow the URL. For example, the entry for
+// Entry returns the narrowest entry of Options.Tenants.AuthURLs that would allow the URL. For example, the entry for
 // http://sso/auth/$host is http://sso/auth/.
 func (u *AuthURL) Entry() string {
 	path, _, hasVariable := strings.Cut(strings.ReplaceAll(u.Path, "$request_uri", "/$"), "$")

@@ -32,7 +32,7 @@ const maxVerifyDepth = 100
 var errorPagePattern = regexp.MustCompile(`^https?://[A-Za-z0-9][A-Za-z0-9._~:/?#@!&()*+,;=%-]{0,1000}$`)
 
 var clientAuthAnnotations = []annotation[ClientAuth]{
-	clientAnnotation("secret", "Requires a client certificate on all paths of the hosts. It names a Secret with `ca.crt` and optionally `ca.crl`, in the same namespace or in `sharedClientCAs`. Needs HAProxy 3.4.4.",
+	clientAnnotation("secret", "Requires a client certificate on all paths of the hosts. It names a Secret with `ca.crt` and optionally `ca.crl`, in the same namespace or in `spec.ingress.tenants.sharedClientCAs`. Needs HAProxy 3.4.4.",
 		func(a *ClientAuth, value string) error {
 			a.secret = value
 			if value == "" {

@@ -2,7 +2,6 @@ package parse
 
 import (
 	"cmp"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -15,39 +14,20 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
 // Defaults apply to all Ingresses of a fleet. See docs/tasks/defaults.md.
 type Defaults struct {
-	// Annotations is keyed by the names of ingress-nginx annotations without their prefix, such as "auth-url".
-	Annotations map[string]scalar `json:"annotations"`
-	// RequestHeaders and ResponseHeaders replace headers. An empty value removes one.
-	RequestHeaders  map[string]scalar `json:"requestHeaders"`
-	ResponseHeaders map[string]scalar `json:"responseHeaders"`
-	// Locked names the annotations, or the two fields above, that no Ingress can override.
-	Locked []string `json:"locked"`
-	// ExemptPaths are prefixes, each with an optional host, whose routes skip the default protections.
-	ExemptPaths []string `json:"exemptPaths"`
+	v1alpha1.IngressDefaults
 
-	// Parsed and Auth are the result of the fields above. Auth may be nil.
-	Parsed model.Defaults `json:"-"`
-	Auth   *Auth          `json:"-"`
+	// Parsed and Auth are the result of the settings. Auth may be nil.
+	Parsed model.Defaults
+	Auth   *Auth
 
 	client *ClientAuth
 	// set has the protections with a default, and locked those of them that no Ingress can override.
 	set, locked Kinds
-}
-
-// scalar is a string that may be written as a number or a boolean.
-type scalar string
-
-func (s *scalar) UnmarshalJSON(raw []byte) error {
-	// A string or null decodes as usual, and an array or an object gets the usual error.
-	if strings.ContainsAny(string(raw[:1]), `"[{n`) {
-		return json.Unmarshal(raw, (*string)(s))
-	}
-	*s = scalar(raw)
-	return nil
 }
 
 // Kinds is a set of protections. The annotations of one kind are inherited and locked together.
@@ -98,19 +78,19 @@ func isImplemented(key string) bool {
 	return annotationsByKey[key] != nil && annotationsByKey[key].support == implemented
 }
 
-// complete validates the fields that were decoded from JSON, and derives the others from them.
+// complete validates the settings, and derives the other fields from them.
 func (d *Defaults) complete(pages ErrorPages) error {
 	for _, path := range d.ExemptPaths {
 		if !exemptPath.MatchString(path) {
-			return fmt.Errorf("exemptPaths: %q: expected a path such as /healthz or login.example.org/", path)
+			return fmt.Errorf("defaults.exemptPaths: %q: expected a path such as /healthz or login.example.org/", path)
 		}
 	}
 	if err := d.parseAnnotations(pages); err != nil {
-		return err
+		return fmt.Errorf("defaults.annotations: %w", err)
 	}
 	for _, name := range d.Locked {
 		if _, ok := d.Annotations[name]; !ok && name != "requestHeaders" && name != "responseHeaders" {
-			return fmt.Errorf("locked: %q has no default; check its spelling, or add it to annotations", name)
+			return fmt.Errorf("defaults.locked: %q has no default; check its spelling, or add it to annotations", name)
 		}
 		d.locked |= kindOf(name)
 		if name == "satisfy" {
@@ -118,7 +98,7 @@ func (d *Defaults) complete(pages ErrorPages) error {
 			d.locked |= d.set & (AllowList | BasicAuth | ExternalAuth)
 		}
 	}
-	return errors.Join(d.parseHeaders("requestHeaders", d.RequestHeaders, &d.Parsed.RequestHeaders), d.parseHeaders("responseHeaders", d.ResponseHeaders, &d.Parsed.ResponseHeaders))
+	return cmp.Or(d.parseHeaders("requestHeaders", d.RequestHeaders, &d.Parsed.RequestHeaders), d.parseHeaders("responseHeaders", d.ResponseHeaders, &d.Parsed.ResponseHeaders))
 }
 
 func (d *Defaults) parseAnnotations(pages ErrorPages) error {
@@ -129,7 +109,7 @@ func (d *Defaults) parseAnnotations(pages ErrorPages) error {
 	for _, name := range slices.Sorted(maps.Keys(d.Annotations)) {
 		isAccessOrTraffic := kindOf(name) != 0 || name == "satisfy" || trafficDefault.MatchString(name)
 		if !isImplemented(ingressNginx+name) || !isAccessOrTraffic {
-			return fmt.Errorf("annotations: %q is unknown or cannot have a default; check its spelling, and use an annotation for access or traffic, without its prefix", name)
+			return fmt.Errorf("%q is unknown or cannot have a default; check its spelling, and use an annotation for access or traffic, without its prefix", name)
 		}
 		all[ingressNginx+name] = string(d.Annotations[name])
 		d.set |= kindOf(name)
@@ -147,11 +127,11 @@ func (d *Defaults) parseAnnotations(pages ErrorPages) error {
 	case err != nil:
 		return err
 	case d.set.Has(BasicAuth) && auth.Passwords.Name == "":
-		return errors.New("annotations: basic authentication needs auth-secret as namespace/name")
+		return errors.New("basic authentication needs auth-secret as namespace/name")
 	case d.set.Has(ClientCertificates) && (p.Client == nil || p.Client.CA.Name == ""):
-		return errors.New("annotations: client certificates need auth-tls-secret as namespace/name")
+		return errors.New("client certificates need auth-tls-secret as namespace/name")
 	case d.set.Has(ExternalAuth) && (auth.URL == nil || !strings.ContainsAny(auth.URL.Host, ".:")):
-		return errors.New("annotations: external authentication needs auth-url with a full host name, such as NAME.NAMESPACE.svc")
+		return errors.New("external authentication needs auth-url with a full host name, such as NAME.NAMESPACE.svc")
 	}
 
 	d.Auth = p.Auth
@@ -164,16 +144,16 @@ func (d *Defaults) parseAnnotations(pages ErrorPages) error {
 }
 
 // parseHeaders parses requestHeaders or responseHeaders into out. Both are validated like the request headers of a snippet.
-func (d *Defaults) parseHeaders(field string, given map[string]scalar, out *model.DefaultHeaders) error {
+func (d *Defaults) parseHeaders(field string, given map[string]string, out *model.DefaultHeaders) error {
 	var edits headerEdits
 	for _, name := range slices.Sorted(maps.Keys(given)) {
-		if err := edits.request.add(name, string(given[name])); err != nil {
-			return fmt.Errorf("%s: %q %w", field, name, err)
+		if err := edits.request.add(name, given[name]); err != nil {
+			return fmt.Errorf("defaults.%s: %q %w", field, name, err)
 		}
 	}
 	parsed, err := edits.result(nil)
 	if err != nil {
-		return fmt.Errorf("%s has the limits of a header snippet: %w", field, err)
+		return fmt.Errorf("defaults.%s has the limits of a header snippet: %w", field, err)
 	}
 	if parsed != nil {
 		*out = model.DefaultHeaders{Remove: parsed.RemoveRequest, Add: parsed.AddRequest, Locked: slices.Contains(d.Locked, field)}
@@ -186,7 +166,7 @@ func (d *Defaults) Locks(kinds Kinds) bool { return d.locked.Has(kinds) }
 
 // AuthService returns the Service in the default auth-url, or the zero value.
 func (d *Defaults) AuthService() model.Object {
-	if !d.set.Has(ExternalAuth) {
+	if d.Auth == nil || !d.set.Has(ExternalAuth) {
 		return model.Object{}
 	}
 	return d.Auth.URL.clusterService()
@@ -194,8 +174,8 @@ func (d *Defaults) AuthService() model.Object {
 
 // NamedSecrets returns the passwords and CAs that the options name, as "namespace/name".
 func (o *Options) NamedSecrets() []string {
-	names := slices.Concat(o.SharedClientCAs, o.SharedAuthSecrets)
-	if d := &o.Defaults; d.set.Has(BasicAuth) {
+	names := slices.Concat(o.sharedClientCAs, o.Tenants.SharedAuthSecrets)
+	if d := &o.Defaults; d.Auth != nil && d.set.Has(BasicAuth) {
 		names = append(names, d.Auth.Passwords.Namespace+"/"+d.Auth.Passwords.Name)
 	}
 	return names

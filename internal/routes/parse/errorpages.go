@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
 // AnnotationCustomErrors lists the statuses for which the fleet's pages replace an application's responses.
@@ -28,7 +29,7 @@ var (
 )
 
 // ErrorPages has the operator's HTML by status code. Templates call its methods, so their names are part of the API.
-type ErrorPages map[string]string
+type ErrorPages map[string]v1alpha1.ErrorPage
 
 func (p ErrorPages) validate() error {
 	if len(p) > MaxErrorPages {
@@ -125,9 +126,9 @@ func (s *settings) completeCustomErrors(pages ErrorPages, isOwn bool) {
 		c.notApplied = append(c.notApplied, c.err)
 	}
 	if len(missing) > 0 {
-		fix := "ask the operator to add pages to errorPages"
+		fix := "ask the operator to add pages to spec.ingress.traffic.errorPages"
 		if len(pages)+len(missing) > MaxErrorPages {
-			fix = fmt.Sprintf("list fewer statuses, because errorPages holds at most %d pages", MaxErrorPages)
+			fix = fmt.Sprintf("list fewer statuses, because spec.ingress.traffic.errorPages holds at most %d pages", MaxErrorPages)
 		}
 		c.notApplied = append(c.notApplied, fmt.Errorf("annotation %s has no effect on %s, for which the fleet has no page; %s", AnnotationCustomErrors, formatKeys(missing), fix))
 	}

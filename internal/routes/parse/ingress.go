@@ -28,7 +28,7 @@ type Declaration struct {
 	Digest string
 	Rules  []Rule
 	TLS    []TLSEntry
-	// UnlistedHosts ask for TLS only because of Options.TLSForUnlistedHosts.
+	// UnlistedHosts ask for TLS only because of Options.TLS.IncludeUnlistedHosts.
 	UnlistedHosts []string
 	Protections
 	Inherited Inheritance
@@ -236,7 +236,7 @@ func newIngress(source *networkingv1.Ingress, options *Options) *Declaration {
 	i.RedirectsWWW = p.redirects.www
 	i.Problems = p.problems(i.At(AnnotationsField), i.Object)
 
-	if options.TLSForUnlistedHosts && len(source.Spec.TLS) > 0 {
+	if options.TLS.IncludeUnlistedHosts && len(source.Spec.TLS) > 0 {
 		i.UnlistedHosts = unlistedHosts(source)
 		p.hasTLS = func(host string) bool { return host != model.AnyHost }
 	}

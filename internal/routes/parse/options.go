@@ -1,201 +1,140 @@
 package parse
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/netip"
 	"slices"
-	"strings"
 
 	networkingv1 "k8s.io/api/networking/v1"
-	"k8s.io/apimachinery/pkg/util/intstr"
 	"k8s.io/apimachinery/pkg/util/validation"
+	"k8s.io/utils/ptr"
+	kjson "sigs.k8s.io/json"
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/policy"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
-// Options are the operator's settings, from the template value "ingress". The Ingress library derives
-// that value from spec.ingress, and a custom template sets it in its extraContext.
+// Options are the operator's settings, and the values that NewOptions derives from them.
 type Options struct {
-	// Class names the IngressClass that is served.
-	Class string `json:"class"`
-	// AdditionalClasses are served too. All classes share one set of hosts and one capacity.
-	AdditionalClasses []string `json:"additionalClasses"`
-	// HostOwners assigns hosts to namespaces, regardless of the age of their Ingresses.
-	HostOwners map[string]string `json:"hostOwners"`
-	// SharedHosts are hosts on which every namespace may add paths.
-	SharedHosts []string `json:"sharedHosts"`
-	// HostlessNamespaces may have rules without a host. Such rules serve all hosts that have no
-	// owner. "*" stands for all namespaces.
-	HostlessNamespaces Namespaces `json:"hostlessNamespaces"`
-	// ExternalNames allows Services of type ExternalName.
-	ExternalNames ExternalNames `json:"externalNames"`
-	// DefaultBackend serves requests for hosts that have no owner.
-	DefaultBackend ServicePort `json:"defaultBackend"`
-	// DefaultCertificate is the Secret that is served when a client's SNI matches no other
-	// certificate.
-	DefaultCertificate model.Object `json:"defaultCertificate"`
-	// FallbackCertificate is a generated Secret, of any type, that is served if DefaultCertificate
-	// is unset or unusable. It may be missing or empty. No client trusts it, so problems with
-	// certificates are still reported.
-	FallbackCertificate model.Object `json:"fallbackCertificate"`
-	// SharedClientCAs are the Secrets, as "namespace/name", that Ingresses of all namespaces may use to verify
-	// client certificates.
-	SharedClientCAs []string `json:"sharedClientCAs"`
-	// SharedAuthSecrets are the Secrets, as "namespace/name", that Ingresses of all namespaces may name in auth-secret.
-	SharedAuthSecrets []string `json:"sharedAuthSecrets"`
-	// ServiceUpstreamNamespaces may send requests to the cluster IPs of their Services. "*" stands for all namespaces.
-	ServiceUpstreamNamespaces Namespaces `json:"serviceUpstreamNamespaces"`
-	// TLSForUnlistedHosts applies spec.tls to all hosts of an Ingress, as ingress-nginx does.
-	TLSForUnlistedHosts bool `json:"tlsForUnlistedHosts"`
-	// TLSAtLoadBalancer means that the proxies see no handshakes, so they neither serve nor verify certificates.
-	TLSAtLoadBalancer bool `json:"tlsAtLoadBalancer"`
-	// LargeCertificateNamespaces may use certificates and revocation lists that are too large to be
-	// loaded without a reload. "*" stands for all namespaces.
-	LargeCertificateNamespaces Namespaces `json:"largeCertificateNamespaces"`
-	// PublishService is the Service through which clients reach the proxies. Its addresses are
-	// written to the status of all served Ingresses.
-	PublishService model.Object `json:"publishService"`
-	// PublishAddresses are IP addresses and host names to publish instead of those of
-	// PublishService.
-	PublishAddresses []string `json:"publishAddresses"`
-	// NamespaceLimits bounds what each namespace may use. The entry "*" applies to the namespaces
-	// that have no entry of their own, and replaces the default limits.
-	NamespaceLimits map[string]Limits `json:"namespaceLimits"`
-	// AuthURLs are the authentication servers that every namespace may name in auth-url. An entry
-	// without a path, or whose path ends with a slash, also allows the paths below it.
-	AuthURLs []string `json:"authURLs"`
-	// AuthResponseBytes is the room that the Ingress library reserves in each of HAProxy's buffers for the
-	// headers from an authentication server. By default, they share 8 KiB with all other added headers.
-	AuthResponseBytes int `json:"authResponseBytes"`
-	// ErrorPages replace the proxy's own error responses, and those that custom-http-errors selects.
-	ErrorPages ErrorPages `json:"errorPages"`
-	// Defaults apply to all Ingresses.
-	Defaults Defaults `json:"defaults"`
-	// UseLightProfile is not a setting. It is true only for the unmodified Ingress library, because another template may
+	v1alpha1.IngressConfig
+
+	// These are the objects that the settings name. An unset reference has no name.
+	DefaultCertificate, FallbackCertificate, PublishService, DefaultBackend model.Object
+	DefaultBackendPort                                                      networkingv1.ServiceBackendPort
+	// HostOwners is keyed by canonical hosts.
+	HostOwners     map[string]string
+	TrustedProxies []netip.Prefix
+	// ExternalNetworks is nil unless some namespace may use Services of type ExternalName.
+	ExternalNetworks *ExternalNetworks
+	ErrorPages       ErrorPages
+	Defaults         Defaults
+	// UseLightProfile is true only for the unmodified Ingress library, because another template may
 	// lack the profile "light", or have rules of its own that this profile would skip.
-	UseLightProfile bool `json:"-"`
+	UseLightProfile bool
 
-	authURLs          []*AuthURL
-	trustedProxies    []netip.Prefix
-	trustedProxiesErr error
+	sharedHosts     []string
+	sharedClientCAs []string
+	authURLs        []*AuthURL
 }
 
-// SetTrustedProxies sets the IP addresses and CIDRs whose X-Forwarded-For header names the client
-// for source lists. An invalid entry closes the routes that have a source list.
-func (o *Options) SetTrustedProxies(entries []string) {
-	o.trustedProxies, o.trustedProxiesErr = parseNetworks(entries)
-}
-
-// Namespaces lists the namespaces that have a permission.
-type Namespaces []string
-
-// Has reports whether the list has the namespace or "*".
-func (n Namespaces) Has(namespace string) bool {
-	return slices.Contains(n, namespace) || slices.Contains(n, "*")
-}
-
-// ServicePort names a port of a Service, by its number or its name.
-type ServicePort struct {
-	Namespace string             `json:"namespace"`
-	Service   string             `json:"service"`
-	Port      intstr.IntOrString `json:"port"`
-}
-
-// OptionError says why an option is invalid.
-type OptionError struct {
-	// Option is the JSON name of a field of Options.
-	Option string
-	Err    error
-}
-
-func (e *OptionError) Error() string { return e.Option + ": " + e.Err.Error() }
-
-func (e *OptionError) Unwrap() error { return e.Err }
-
-func optionError(option, format string, args ...any) error {
-	return &OptionError{Option: option, Err: fmt.Errorf(format, args...)}
-}
-
-// Complete validates the options, converts their hosts to canonical form, and fills in the kinds
-// of the object references. An error is an *OptionError.
-func (o *Options) Complete() error {
-	if len(o.AdditionalClasses) > 0 && slices.Contains(o.Classes(), "") {
-		return optionError("additionalClasses", "expected names that are not empty, and a class")
+// NewOptions validates settings that have their defaults. An error begins with the path of the invalid field, and
+// comes with the options as far as they are valid.
+func NewOptions(config *v1alpha1.IngressConfig) (Options, error) {
+	backend := ptr.Deref(config.Traffic.DefaultBackend, v1alpha1.ServicePortReference{})
+	o := Options{
+		IngressConfig:       *config,
+		DefaultCertificate:  referencedObject("Secret", config.TLS.DefaultCertificate),
+		FallbackCertificate: referencedObject("Secret", config.TLS.FallbackCertificate),
+		PublishService:      referencedObject("Service", config.Publish.Service),
+		DefaultBackend:      model.Object{Kind: "Service", Namespace: string(backend.Namespace), Name: string(backend.Service)},
+		DefaultBackendPort:  networkingv1.ServiceBackendPort{Name: backend.Port.StrVal, Number: backend.Port.IntVal},
+		ErrorPages:          config.Traffic.ErrorPages,
+		Defaults:            Defaults{IngressDefaults: config.Defaults},
+		sharedClientCAs:     slices.Clone(config.Tenants.SharedClientCAs),
 	}
-	if err := o.canonicalizeHosts(); err != nil {
-		return err
+
+	err := cmp.Or(o.validate(), o.parseHosts(), o.parseTrustedProxies(), o.parseAuthURLs(), o.parseExternalNames(), o.Defaults.complete(o.ErrorPages))
+	if c := o.Defaults.client; c != nil {
+		o.sharedClientCAs = append(o.sharedClientCAs, c.CA.Namespace+"/"+c.CA.Name)
 	}
-	if err := cmp.Or(validateSecretNames("sharedClientCAs", o.SharedClientCAs), validateSecretNames("sharedAuthSecrets", o.SharedAuthSecrets)); err != nil {
-		return err
+	return o, err
+}
+
+func referencedObject(kind string, reference *v1alpha1.NamespacedReference) model.Object {
+	r := ptr.Deref(reference, v1alpha1.NamespacedReference{})
+	return model.Object{Kind: kind, Namespace: string(r.Namespace), Name: r.Name}
+}
+
+func (o *Options) validate() error {
+	if slices.Contains(o.AdditionalClasses, "") {
+		return errors.New("additionalClasses: expected names that are not empty")
 	}
-	for _, given := range o.PublishAddresses {
+	for _, given := range o.Publish.Addresses {
 		if address := AddressOf(given); address.IP == "" && len(validation.IsDNS1123Subdomain(given)) > 0 {
-			return optionError("publishAddresses", "%q: expected an IP address or a host name", given)
+			return fmt.Errorf("publish.addresses: %q: expected an IP address or a host name", given)
 		}
 	}
-	for namespace, limits := range o.NamespaceLimits {
+
+	for namespace, limits := range o.Limits.Namespaces {
 		isValidKey := namespace == "*" || len(validation.IsDNS1123Label(namespace)) == 0
 		if !isValidKey || limits.Routes < 0 || limits.Endpoints < 0 {
-			return optionError("namespaceLimits", `%q: expected a namespace or "*", with routes and endpoints that are not negative`, namespace)
+			return fmt.Errorf(`limits.namespaces: %q: expected a namespace or "*", with routes and endpoints that are not negative`, namespace)
 		}
 	}
-	if o.AuthResponseBytes < 0 || o.AuthResponseBytes > policy.MaxResponseBytes {
-		return optionError("authResponseBytes", "expected a number from 0 to %d", policy.MaxResponseBytes)
+	if size := o.Limits.AuthResponseBytes; size < 0 || size > policy.MaxResponseBytes {
+		return fmt.Errorf("limits.authResponseBytes: expected a number from 0 to %d", policy.MaxResponseBytes)
 	}
-	if err := o.parseAuthURLs(); err != nil {
-		return err
-	}
-	if err := o.ExternalNames.complete(); err != nil {
-		return optionError("externalNames", "%w", err)
-	}
+
 	if err := o.ErrorPages.validate(); err != nil {
-		return optionError("errorPages", "%w", err)
+		return fmt.Errorf("traffic.errorPages: %w", err)
 	}
-	if err := o.Defaults.complete(o.ErrorPages); err != nil {
-		return optionError("defaults", "%w", err)
+	return cmp.Or(validateSecretNames("tenants.sharedClientCAs", o.Tenants.SharedClientCAs), validateSecretNames("tenants.sharedAuthSecrets", o.Tenants.SharedAuthSecrets))
+}
+
+func (o *Options) parseHosts() error {
+	o.HostOwners = map[string]string{}
+	for given, namespace := range o.Tenants.HostOwners {
+		host, err := canonicalHost(given)
+		if err != nil || host == "" || namespace == "" {
+			return fmt.Errorf("tenants.hostOwners: %q: %q: expected a valid host and a namespace", given, namespace)
+		}
+		o.HostOwners[host] = string(namespace)
 	}
-	if c := o.Defaults.client; c != nil {
-		o.SharedClientCAs = append(o.SharedClientCAs, c.CA.Namespace+"/"+c.CA.Name)
+
+	for _, given := range o.Tenants.SharedHosts {
+		host, err := canonicalHost(given)
+		if err != nil || host == "" {
+			return fmt.Errorf("tenants.sharedHosts: %q: expected a valid host", given)
+		}
+		o.sharedHosts = append(o.sharedHosts, host)
 	}
-	o.PublishService.Kind = "Service"
-	o.DefaultCertificate.Kind = "Secret"
-	o.FallbackCertificate.Kind = "Secret"
 	return nil
 }
 
-func (o *Options) canonicalizeHosts() error {
-	owners := make(map[string]string, len(o.HostOwners))
-	for given, namespace := range o.HostOwners {
-		host, err := canonicalHost(given)
-		if err != nil || host == "" || namespace == "" {
-			return optionError("hostOwners", "%q: %q: expected a valid host and a namespace", given, namespace)
-		}
-		owners[host] = namespace
-	}
-	o.HostOwners = owners
-	for i, given := range o.SharedHosts {
-		host, err := canonicalHost(given)
-		if err != nil || host == "" {
-			return optionError("sharedHosts", "%q: expected a valid host", given)
-		}
-		o.SharedHosts[i] = host
+func (o *Options) parseTrustedProxies() (err error) {
+	o.TrustedProxies, err = parseNetworks(o.Listeners.TrustedProxies)
+	if err != nil {
+		return fmt.Errorf("listeners.trustedProxies: %w", err)
 	}
 	return nil
 }
 
 // Classes returns Class and AdditionalClasses.
-func (o *Options) Classes() []string { return append([]string{o.Class}, o.AdditionalClasses...) }
+func (o *Options) Classes() []string {
+	classes := []string{string(o.Class)}
+	for _, class := range o.AdditionalClasses {
+		classes = append(classes, string(class))
+	}
+	return classes
+}
 
 // NamedObjects returns all Services and Secrets that the options name.
 func (o *Options) NamedObjects() []model.Object {
-	objects := []model.Object{
-		o.DefaultCertificate, o.FallbackCertificate, o.PublishService, o.Defaults.AuthService(),
-		{Kind: "Service", Namespace: o.DefaultBackend.Namespace, Name: o.DefaultBackend.Service},
-	}
+	objects := []model.Object{o.DefaultCertificate, o.FallbackCertificate, o.PublishService, o.Defaults.AuthService(), o.DefaultBackend}
 	for _, u := range o.authURLs {
 		objects = append(objects, u.clusterService())
 	}
@@ -206,30 +145,30 @@ func (o *Options) NamedObjects() []model.Object {
 }
 
 // LimitsOf returns the limits that apply to a namespace.
-func (o *Options) LimitsOf(namespace string) Limits {
-	if limits, ok := o.NamespaceLimits[namespace]; ok {
+func (o *Options) LimitsOf(namespace string) v1alpha1.NamespaceLimits {
+	if limits, ok := o.Limits.Namespaces[namespace]; ok {
 		return limits
 	}
-	if limits, ok := o.NamespaceLimits["*"]; ok {
+	if limits, ok := o.Limits.Namespaces["*"]; ok {
 		return limits
 	}
-	return defaultLimits
+	return v1alpha1.NamespaceLimits{Routes: 1000, Endpoints: 3000}
 }
 
 // IsShared reports whether every namespace may add paths to a canonical host.
 func (o *Options) IsShared(host string) bool {
-	return len(o.SharedHosts) > 0 && (slices.Contains(o.SharedHosts, host) || slices.Contains(o.SharedHosts, model.WildcardOf(host)))
+	return len(o.sharedHosts) > 0 && (slices.Contains(o.sharedHosts, host) || slices.Contains(o.sharedHosts, model.WildcardOf(host)))
 }
 
 // MayUsePasswords reports whether the Secret is in the namespace, or is shared for this purpose.
 func (o *Options) MayUsePasswords(namespace string, secret model.Object) bool {
-	return secret.Namespace == namespace || slices.Contains(o.SharedAuthSecrets, secret.Namespace+"/"+secret.Name)
+	return secret.Namespace == namespace || slices.Contains(o.Tenants.SharedAuthSecrets, secret.Namespace+"/"+secret.Name)
 }
 
-func validateSecretNames(option string, entries []string) error {
+func validateSecretNames(path string, entries []string) error {
 	for _, given := range entries {
 		if secretName("", given).Name == "" {
-			return optionError(option, "%q: expected namespace/name", given)
+			return fmt.Errorf("%s: %q: expected namespace/name", path, given)
 		}
 	}
 	return nil
@@ -237,18 +176,12 @@ func validateSecretNames(option string, entries []string) error {
 
 // MayUseCA reports whether the Secret is in the namespace, or is shared for this purpose.
 func (o *Options) MayUseCA(namespace string, ca model.Object) bool {
-	return ca.Namespace == namespace || slices.Contains(o.SharedClientCAs, ca.Namespace+"/"+ca.Name)
+	return ca.Namespace == namespace || o.IsSharedCA(ca)
 }
 
-// defaultLimits apply unless Options.NamespaceLimits has an entry for the namespace or for "*".
-var defaultLimits = Limits{Routes: 1000, Endpoints: 3000}
-
-// Limits bound what one namespace may use. Zero means no limit.
-type Limits struct {
-	// Routes bounds the sum of Size.Routes.
-	Routes int `json:"routes"`
-	// Endpoints bounds the servers of the namespace's backends. Each backend keeps at least one.
-	Endpoints int `json:"endpoints"`
+// IsSharedCA reports whether the Secret is in tenants.sharedClientCAs, or is the default auth-tls-secret.
+func (o *Options) IsSharedCA(ca model.Object) bool {
+	return slices.Contains(o.sharedClientCAs, ca.Namespace+"/"+ca.Name)
 }
 
 // AddressOf converts an IP address or a host name.
@@ -259,49 +192,34 @@ func AddressOf(given string) networkingv1.IngressLoadBalancerIngress {
 	return networkingv1.IngressLoadBalancerIngress{IP: given}
 }
 
-// OptionsFrom decodes and validates the options in a template's extraContext. It rejects unknown fields, because a
-// misspelled option would silently change how hosts are served.
-func OptionsFrom(context map[string]any) (options Options, err error) {
-	raw, err := json.Marshal(context["ingress"])
-	if err == nil {
-		decoder := json.NewDecoder(bytes.NewReader(raw))
-		decoder.DisallowUnknownFields()
-		err = decoder.Decode(&options)
+// OptionsFrom is NewOptions for the key "ingress" of a template's extraContext, if it has one. namespace is the fleet's.
+// It rejects unknown fields, because a misspelled setting would silently change how hosts are served.
+func OptionsFrom(context map[string]any, namespace string) (Options, error) {
+	var config v1alpha1.IngressConfig
+	if context["ingress"] == nil {
+		return NewOptions(&config)
 	}
-	if err == nil {
-		err = options.Complete()
+
+	raw, _ := json.Marshal(context["ingress"]) // it was decoded from JSON
+	unknown, err := kjson.UnmarshalStrict(raw, &config)
+	switch {
+	case len(unknown) > 0:
+		err = fmt.Errorf("%w; use the fields that kubectl explain haproxytemplateconfig.spec.ingress shows", unknown[0])
+	case config.Watch.Namespaces != nil, config.RequestRules != "":
+		err = errors.New("watch and requestRules apply only in spec.ingress; use watchedResources and haproxyConfig instead")
 	}
-	if err != nil {
-		return options, err
-	}
-	options.SetTrustedProxies(trustedProxies(context))
-	return options, nil
+
+	options, invalid := NewOptions(config.WithDefaults(namespace))
+	return options, cmp.Or(err, invalid)
 }
 
-// trustedProxies returns the entries of the Ingress library's setting of that name. The library
-// prints them as the lines of a pattern file, which can have comments.
-func trustedProxies(context map[string]any) (entries []string) {
-	value := context["trustedProxies"]
-	list, isList := value.([]any)
-	if !isList && value != nil {
-		list = []any{value}
-	}
-	for _, item := range list {
-		for line := range strings.Lines(fmt.Sprint(item)) {
-			if line = strings.TrimSpace(line); line != "" && line[0] != '#' {
-				entries = append(entries, line)
-			}
+// CheckMisplacedSettings returns an error if the extraContext of a template that serves Ingresses says at its top level
+// who may name a client's address. Its own rules would then disagree with the source lists and the reported access.
+func CheckMisplacedSettings(context map[string]any) error {
+	for _, name := range []string{"trustedProxies", "proxyProtocol"} {
+		if _, found := context[name]; found {
+			return fmt.Errorf("templatingSettings.extraContext.%s: move it to extraContext.ingress.listeners.%[1]s", name)
 		}
 	}
-	return entries
-}
-
-// Backend returns the port in the form that an Ingress uses.
-func (p ServicePort) Backend() *networkingv1.IngressServiceBackend {
-	return &networkingv1.IngressServiceBackend{Name: p.Service, Port: networkingv1.ServiceBackendPort{Name: p.Port.StrVal, Number: p.Port.IntVal}}
-}
-
-// TrustedProxies returns the networks from SetTrustedProxies, or why they are invalid.
-func (o *Options) TrustedProxies() ([]netip.Prefix, error) {
-	return o.trustedProxies, o.trustedProxiesErr
+	return nil
 }

@@ -24,7 +24,7 @@ import (
 const (
 	// PackReferenceBytes is the space that one pack takes in the HAProxyCfg.
 	PackReferenceBytes = 320
-	// certificateBytes is the size limit of a certificate outside Options.LargeCertificateNamespaces.
+	// certificateBytes is the size limit of a certificate outside Options.Tenants.LargeCertificateNamespaces.
 	certificateBytes = 12 << 10
 	// certificatesPerPack is how many such certificates a full pack has at least.
 	certificatesPerPack = 40

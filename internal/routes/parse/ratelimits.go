@@ -11,7 +11,7 @@ import (
 var rateLimitsAnnotations = []annotation[model.RateLimits]{
 	{
 		keys: keys(ingressNginx, "limit-rps"), parse: func(l *model.RateLimits, value string) error { return parseRateLimit(&l.PerSecond, value) },
-		description: "The requests per second that each proxy accepts from one client address. Further requests get 503, or `rateLimitStatus`. See [Rate limits](#rate-limits).",
+		description: "The requests per second that each proxy accepts from one client address. Further requests get 503, or `spec.ingress.traffic.rateLimitStatus`. See [Rate limits](#rate-limits).",
 	},
 	{
 		keys: keys(ingressNginx, "limit-rpm"), parse: func(l *model.RateLimits, value string) error { return parseRateLimit(&l.PerMinute, value) },

@@ -73,12 +73,12 @@ var redirectsAnnotations = []annotation[redirects]{
 	},
 	{
 		keys: keys(ingressNginx, "force-ssl-redirect"), parse: parseForceRedirect,
-		description: "`true` redirects even without `spec.tls`. If a load balancer terminates TLS, it must be in `trustedProxies` and set `X-Forwarded-Proto`, or the redirect loops.",
+		description: "`true` redirects even without `spec.tls`. If a load balancer terminates TLS, it must be in `spec.ingress.listeners.trustedProxies` and set `X-Forwarded-Proto`, or the redirect loops.",
 	},
 	{
 		keys: keys(ingressNginx, "from-to-www-redirect"),
 		description: "`true` redirects `www.HOST` to each host with 308, or the name without `www.` if the host has it. The other name gets the host's certificate if that covers it. " +
-			"There is no redirect if any Ingress has a rule for that name, or if it belongs to another namespace through a wildcard or `hostOwners`.",
+			"There is no redirect if any Ingress has a rule for that name, or if it belongs to another namespace through a wildcard or `spec.ingress.tenants.hostOwners`.",
 		parse: func(s *redirects, value string) (err error) {
 			s.www, err = parseBool(value)
 			return err

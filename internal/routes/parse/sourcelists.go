@@ -25,9 +25,10 @@ var sourceListsAnnotations = []annotation[model.Sources]{
 }
 
 // parseNetworks parses IP addresses and CIDRs into a sorted list.
-func parseNetworks(entries []string) ([]netip.Prefix, error) {
+func parseNetworks[S ~string](entries []S) ([]netip.Prefix, error) {
 	out := make([]netip.Prefix, 0, len(entries))
-	for i, entry := range entries {
+	for i := range entries {
+		entry := string(entries[i])
 		network, err := netip.ParsePrefix(entry)
 		if address, addressErr := netip.ParseAddr(entry); addressErr == nil && address.Zone() == "" {
 			network, err = address.Prefix(address.BitLen())

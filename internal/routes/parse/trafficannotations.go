@@ -33,7 +33,7 @@ var trafficAnnotations = []annotation[model.Traffic]{
 	},
 	{
 		keys: keys(ingressNginx, "service-upstream"),
-		description: "`true` sends requests to the cluster IP, if the namespace is in [`serviceUpstreamNamespaces`](templating.md#ingress-settings) and the Service has a selector. " +
+		description: "`true` sends requests to the cluster IP, if the namespace is in [`spec.ingress.tenants.serviceUpstreamNamespaces`](templating.md#ingress-settings) and the Service has a selector. " +
 			"Otherwise, and while the Service has an endpoint with a forbidden address, they go to the pods.",
 		parse: func(s *model.Traffic, value string) (err error) {
 			s.ClusterIP, err = parseBool(value)
@@ -141,7 +141,7 @@ var ignorableAnnotations = []annotationGroup{
 var noticeableAnnotations = []annotationGroup{
 	{
 		support: noticeable, harmlessIf: fitsDefaultBuffer, keys: []string{AnnotationBufferSize, nginx + "proxy-buffer-size", legacy + "proxy-buffer-size"},
-		description: "responses get 502 if their headers exceed the fleet's limit; raise the template's maxHeaderBytes if they do",
+		description: "responses get 502 if their headers exceed the fleet's limit; raise the template's spec.ingress.limits.maxHeaderBytes if they do",
 	},
 	{
 		support: noticeable, harmlessIf: isOneOf("1.1"), keys: keys(ingressNginx, "proxy-http-version"),
@@ -150,7 +150,7 @@ var noticeableAnnotations = []annotationGroup{
 	{
 		support: noticeable, harmlessIf: isOneOf("error", "error timeout", "3"),
 		keys:        slices.Concat(keys(ingressNginx, "proxy-next-upstream proxy-next-upstream-tries"), keys(kong, "retries")),
-		description: "only failed connections are retried, unless the operator sets retryUnanswered; let clients retry the rest",
+		description: "only failed connections are retried, unless the operator sets spec.ingress.traffic.retryUnanswered; let clients retry the rest",
 	},
 	{
 		support: noticeable, harmlessIf: isOneOf("false"),

@@ -20,15 +20,15 @@ func (p *preview) compareAuthBuffers(globalSize string, hasGlobalAuth bool) {
 		size := min(parseBufferSize(cmp.Or(annotation(i, "proxy-buffer-size"), globalSize)), policy.MaxResponseBytes)
 		usesGlobalAuth := hasGlobalAuth && annotation(i, "enable-global-auth") != "false"
 		asksServer := usesGlobalAuth || hasAnnotation(i, "auth-url")
-		if !p.shows(i.Namespace) || !asksServer || size <= max(defaultReservedBytes, p.options.AuthResponseBytes) {
+		if !p.shows(i.Namespace) || !asksServer || size <= max(defaultReservedBytes, int(p.options.Limits.AuthResponseBytes)) {
 			continue
 		}
 		p.resultOf(i).add(Finding{
 			Differs, findingAuthResponse, "proxy-buffer-size allows larger tokens and cookies from the authentication server than the fleet does, so requests can get 500",
-			fmt.Sprintf("set authResponseBytes to %d", size),
+			fmt.Sprintf("set spec.ingress.limits.authResponseBytes to %d", size),
 		})
 		largest = max(largest, size)
-		p.report.SuggestedSettings["authResponseBytes"] = largest
+		p.suggested["limits.authResponseBytes"] = largest
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
 
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 )
@@ -55,16 +56,16 @@ var globalSettings = []globalSetting{
 	{keys: "proxy-body-size " + keyRequestBuffering, harmless: off, isOverridden: hasAnnotation, fix: sameAnnotation},
 	{keys: "proxy-read-timeout proxy-send-timeout", harmless: []string{"60"}, isOverridden: hasAnnotation, fix: sameAnnotation},
 	{keys: "app-root upstream-hash-by", isOverridden: hasAnnotation, fix: sameAnnotation},
-	{keys: "use-forwarded-headers enable-real-ip", harmless: off, isReplaced: trustsProxies, fix: "set trustedProxies for an HTTP load balancer, or source lists apply to its address; without one, remove the key"},
+	{keys: "use-forwarded-headers enable-real-ip", harmless: off, isReplaced: trustsProxies, fix: "set spec.ingress.listeners.trustedProxies for an HTTP load balancer, or source lists apply to its address; without one, remove the key"},
 	{keys: "forwarded-for-header", harmless: []string{"x-forwarded-for"}, fix: "let the load balancer send X-Forwarded-For"},
-	{keys: "use-proxy-protocol", harmless: off, fix: "set proxyProtocol"},
+	{keys: "use-proxy-protocol", harmless: off, fix: "set spec.ingress.listeners.proxyProtocol"},
 	{keys: "ssl-redirect", harmless: []string{"true"}, fix: sameAnnotation},
-	{keys: "hsts hsts-preload", harmless: off, fix: "set hsts"},
+	{keys: "hsts hsts-preload", harmless: off, fix: "set spec.ingress.tls.hsts"},
 	{keys: "add-headers proxy-set-headers hide-headers", fix: "include the ConfigMap that it names in the input, or set the supported headers in spec.ingress.defaults, within the limits of a header snippet"},
 	{keys: "ssl-protocols ssl-ciphers ssl-ecdh-curve", harmless: []string{"tlsv1.2 tlsv1.3", "auto"}, fix: "set versions and ciphers in spec.ingress.tls; other TLS options need a custom template"},
-	{keys: "limit-req-status-code limit-conn-status-code", harmless: []string{"503"}, fix: "choose one rateLimitStatus"},
+	{keys: "limit-req-status-code limit-conn-status-code", harmless: []string{"503"}, fix: "choose one spec.ingress.traffic.rateLimitStatus"},
 	{keys: keyCustomErrors + " " + keyDisableErrors, harmless: off, fix: sameAnnotation},
-	{keys: "keep-alive", harmless: []string{"65"}, fix: "set keepAliveSeconds to a number from 1 to 99999"},
+	{keys: "keep-alive", harmless: []string{"65"}, fix: "set spec.ingress.limits.keepAliveSeconds to a number from 1 to 99999"},
 	{keys: headerSizeKeys},
 	{keys: "disable-access-log gzip-types", harmless: off, unnoticed: true},
 	{keys: "use-gzip enable-brotli", harmless: off, unnoticed: true, fix: "set spec.ingress.traffic.compressedTypes to compress responses with gzip"},
@@ -86,10 +87,7 @@ const (
 	noSuchSetting  = "Holdfast has no such setting, so check whether the applications depend on it"
 )
 
-func trustsProxies(o *parse.Options) bool {
-	networks, _ := o.TrustedProxies()
-	return len(networks) > 0
-}
+func trustsProxies(o *parse.Options) bool { return len(o.TrustedProxies) > 0 }
 
 func hasAnnotation(i *networkingv1.Ingress, name string) bool { return annotation(i, name) != "" }
 
@@ -132,19 +130,22 @@ func (p *preview) compareConfigMap(c *corev1.ConfigMap) {
 			s.unnoticed = value == "" || slices.Contains(off, value)
 			s.protects = s.protects && !s.unnoticed
 		}
-		wanted := p.in.translate(validData, key)
-		values := merged(p.report.Values, wanted)
-		isInvalid := wanted != nil && !p.isValid(values)
+
+		values := p.report.Values.DeepCopy()
+		hasTranslation := p.in.translate(validData, key, values)
+		isInvalid := hasTranslation && !p.isValid(values)
 		if isInvalid && s.fix == sameAnnotation {
 			s.fix = correctValue
 		}
-		isTranslated := !isInvalid && wanted != nil && validData[key] != ""
+		isTranslated := !isInvalid && hasTranslation && validData[key] != ""
 		if isTranslated {
 			p.report.Values = values
 			s.fix = "install the chart with the file that -o values prints"
 		}
 
-		isInstalled := isTranslated && includes(p.Settings, wanted)
+		wanted := p.options.DeepCopy()
+		p.in.translate(validData, key, wanted)
+		isInstalled := isTranslated && equality.Semantic.DeepEqual(wanted, &p.options.IngressConfig)
 		isReplaced := s.isReplaced != nil && s.isReplaced(&p.options)
 		if isInstalled || isReplaced {
 			continue

@@ -145,10 +145,10 @@ func (p *preview) addGlobal(f Finding) {
 
 func (p *preview) compareFlags(flags map[string]string) {
 	if namespace, name, ok := strings.Cut(flags["--default-ssl-certificate"], "/"); ok && p.options.DefaultCertificate.Name == "" {
-		p.report.SuggestedSettings["defaultCertificate"] = map[string]any{"namespace": namespace, "name": name}
+		p.suggested["tls.defaultCertificate"] = map[string]any{"namespace": namespace, "name": name}
 	}
-	if namespace, name, ok := strings.Cut(flags["--default-backend-service"], "/"); ok && p.options.DefaultBackend.Service == "" {
-		p.report.SuggestedSettings["defaultBackend"] = map[string]any{"namespace": namespace, "service": name, "port": p.firstPort(namespace, name)}
+	if namespace, name, ok := strings.Cut(flags["--default-backend-service"], "/"); ok && p.options.DefaultBackend.Name == "" {
+		p.suggested["traffic.defaultBackend"] = map[string]any{"namespace": namespace, "service": name, "port": p.firstPort(namespace, name)}
 	}
 	isEmpty := func(flag string) bool {
 		entries := p.in.entriesOf(flags[flag])
@@ -161,8 +161,8 @@ func (p *preview) compareFlags(flags map[string]string) {
 		name, fix string
 		handled   bool // Holdfast already behaves as the flag asks
 	}{
-		{"--default-ssl-certificate", "set defaultCertificate to that Secret", p.options.DefaultCertificate.Name != ""},
-		{"--default-backend-service", "set defaultBackend to that Service, which then serves unknown hosts", p.options.DefaultBackend.Service != ""},
+		{"--default-ssl-certificate", "set spec.ingress.tls.defaultCertificate to that Secret", p.options.DefaultCertificate.Name != ""},
+		{"--default-backend-service", "set spec.ingress.traffic.defaultBackend to that Service, which then serves unknown hosts", p.options.DefaultBackend.Name != ""},
 		{"--tcp-services-configmap", onlyHTTP, isEmpty("--tcp-services-configmap")},
 		{"--udp-services-configmap", onlyHTTP, isEmpty("--udp-services-configmap")},
 		{"--watch-namespace", allNamespaces, false},

@@ -45,7 +45,7 @@ func (p *preview) compareErrorPages(configMaps []*corev1.ConfigMap) {
 		p.addGlobal(Finding{Works, findingErrorPages, pagesAreNotFetched, ""})
 		return
 	}
-	message := pagesAreNotFetched + ", but errorPages lacks " + strings.Join(sets.List(missing), ", ")
+	message := pagesAreNotFetched + ", but spec.ingress.traffic.errorPages lacks " + strings.Join(sets.List(missing), ", ")
 	fix := adviseOnPages(len(p.options.ErrorPages), len(missing))
 	p.addGlobal(Finding{Differs, findingErrorPages, message, fix})
 	p.report.Omissions = append(p.report.Omissions, "Differs: "+message+"; "+fix)
@@ -57,7 +57,7 @@ func adviseOnPages(present, missing int) string {
 	if excess <= 0 {
 		return howToCopyPages
 	}
-	advice := fmt.Sprintf("errorPages holds at most %d pages, so remove %d of these statuses from custom-http-errors", parse.MaxErrorPages, excess)
+	advice := fmt.Sprintf("spec.ingress.traffic.errorPages holds at most %d pages, so remove %d of these statuses from custom-http-errors", parse.MaxErrorPages, excess)
 	if excess == missing {
 		return advice
 	}

@@ -64,16 +64,15 @@ func (p *preview) noteBalancer(data map[string]string) bool {
 			hasCertificates = hasCertificates || mayExist
 		}
 	}
-	if !hasCertificates && !p.options.TLSAtLoadBalancer {
+	if !hasCertificates && !p.options.Listeners.TLSAtLoadBalancer {
 		p.noteWithValues(findingSetting, "ingress-nginx has no certificates", "if a network load balancer terminates TLS, set spec.ingress.listeners.tlsAtLoadBalancer")
 	}
-	mayTerminateTLS := hasCertificates && !p.options.TLSAtLoadBalancer
+	mayTerminateTLS := hasCertificates && !p.options.Listeners.TLSAtLoadBalancer
 	hasBalancer := usesHeaders || isTrue(data["enable-real-ip"]) || trustsProxies(&p.options) || !mayTerminateTLS
 
 	const message = "HSTS is not carried over, because ingress-nginx sends none if a load balancer terminates TLS, but Holdfast would"
 	const fix = "set spec.ingress.tls.hsts only if responses have Strict-Transport-Security today"
-	chosen, _ := p.Settings["hsts"].(string)
-	isDecided := chosen != "" || len(translateHSTS(data)) == 0
+	isDecided := p.options.TLS.HSTS != "" || translateHSTS(data) == ""
 	isExplicit := data["hsts"]+data["hsts-max-age"]+data["hsts-include-subdomains"] != "" || isTrue(data["hsts-preload"])
 	switch {
 	case isDecided:
@@ -130,7 +129,7 @@ var privateName = regexp.MustCompile(`\.svc(\.|$)|\.(local|internal|lan)\.?$`)
 // allowPrivateNetwork is the fix for a private address. The preview never adds it to the suggested chart values,
 // because tenants could then bypass the protections of other Services.
 const allowPrivateNetwork = "move the Ingress to the target's namespace, or add the target's network to spec.ingress.tenants.externalNames.allowedNetworks, which replaces the default of all public addresses; " +
-	"the namespaces in externalNames.namespaces can then publish any Service in that network without its protections"
+	"the namespaces in spec.ingress.tenants.externalNames.namespaces can then publish any Service in that network without its protections"
 
 // checkExternalNames reports on the addresses of ExternalName Services, which the proxies check for each request.
 func (p *preview) checkExternalNames() {
@@ -157,9 +156,9 @@ func (p *preview) checkExternalNames() {
 			result.add(Finding{Refused, findingExternalName, fmt.Sprintf("%s has a name that needs a DNS search domain", d.Object), "append the cluster's domain, such as .cluster.local"})
 		}
 
-		f := Finding{Works, findingExternalName, fmt.Sprintf("%s must resolve to an address that externalNames allows, which was not checked", d.Object), ""}
+		f := Finding{Works, findingExternalName, fmt.Sprintf("%s must resolve to an address that spec.ingress.tenants.externalNames allows, which was not checked", d.Object), ""}
 		label := "Refused"
-		if isPrivate && len(p.options.ExternalNames.AllowedNetworks) == 0 {
+		if isPrivate && len(p.options.Tenants.ExternalNames.AllowedNetworks) == 0 {
 			f = Finding{Refused, findingExternalName, fmt.Sprintf("%s leads to a private address", d.Object), allowPrivateNetwork}
 		} else if mayBeService {
 			f.Fix = "if it names a Service of this cluster, use the fully qualified name, and " + allowPrivateNetwork

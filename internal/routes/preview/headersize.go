@@ -3,7 +3,6 @@ package preview
 import (
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -29,17 +28,14 @@ func headerSizeIn(c *corev1.ConfigMap, key string) int {
 // compareHeaderSizes reports where ingress-nginx accepts larger headers than the fleet. If the fleet's limit or the
 // default is too small, it adds a sufficient maxHeaderBytes to the suggested Helm values.
 func (p *preview) compareHeaderSizes(configMaps []*corev1.ConfigMap) {
-	limit, err := strconv.Atoi(fmt.Sprint(p.Settings["maxHeaderBytes"]))
-	if err != nil {
-		limit = defaultHeaderBytes
-	}
+	limit := int(p.options.Limits.MaxHeaderBytes)
 	largest := 0
 	compare := func(subject string, size int, report func(Finding)) {
 		needed := min(size, largestHeaderBytes)
 		largest = max(largest, needed)
 		message := fmt.Sprintf("%s allows headers above the fleet's limit of %d bytes, which get 431 or 502", subject, limit)
 		if needed > limit {
-			report(Finding{Differs, findingHeaderSize, message, fmt.Sprintf("set maxHeaderBytes to at least %d, as -o values does, and raise the proxies' memory limit", needed)})
+			report(Finding{Differs, findingHeaderSize, message, fmt.Sprintf("set spec.ingress.limits.maxHeaderBytes to at least %d, as -o values does, and raise the proxies' memory limit", needed)})
 		} else if size > limit {
 			report(Finding{Works, findingHeaderSize, message, ""}) // the limit is already at its maximum, so there is no fix
 		}
@@ -61,7 +57,7 @@ func (p *preview) compareHeaderSizes(configMaps []*corev1.ConfigMap) {
 		}
 	}
 	if largest > min(limit, defaultHeaderBytes) {
-		p.report.Values = merged(p.report.Values, settings{"maxHeaderBytes": max(largest, limit)})
-		p.report.Omissions = append(p.report.Omissions, "Memory: every request uses buffers of maxHeaderBytes; raise the proxies' memory limit in proportion")
+		p.report.Values.Limits.MaxHeaderBytes = int32(max(largest, limit))
+		p.report.Omissions = append(p.report.Omissions, "Memory: every request uses buffers of spec.ingress.limits.maxHeaderBytes; raise the proxies' memory limit in proportion")
 	}
 }

@@ -54,7 +54,7 @@ func (p *preview) compareHosts() {
 		p.reportSnippets(host, locations)
 		p.compareRedirects(host, locations)
 		_, domain, _ := strings.Cut(host, ".")
-		if !certified.HasAny(host, "*."+domain) && p.options.DefaultCertificate.Name == "" && !p.options.TLSAtLoadBalancer {
+		if !certified.HasAny(host, "*."+domain) && p.options.DefaultCertificate.Name == "" && !p.options.Listeners.TLSAtLoadBalancer {
 			p.reportNoCertificate(host, locations)
 		}
 	}
@@ -146,8 +146,8 @@ func (p *preview) compareRedirects(host string, locations []location) {
 		if nginxRedirects && !holdfastRedirects && !strings.HasPrefix(l.Path, acmePrefix) {
 			p.resultOf(l.owner).add(Finding{Differs, findingNoRedirect, fmt.Sprintf("host %s: ingress-nginx redirects to HTTPS, but Holdfast serves plain HTTP too", host),
 				"list the host in spec.tls of an Ingress in the namespace that owns it, or set force-ssl-redirect"})
-			if p.shows(l.owner.Namespace) && !p.options.TLSForUnlistedHosts {
-				p.report.SuggestedSettings["tlsForUnlistedHosts"] = true
+			if p.shows(l.owner.Namespace) && !p.options.TLS.IncludeUnlistedHosts {
+				p.suggested["tls.includeUnlistedHosts"] = true
 			}
 		}
 	}
@@ -173,10 +173,10 @@ func (p *preview) reportNoCertificate(host string, locations []location) {
 		case len(l.owner.Spec.TLS) > 0 && host != model.AnyHost, hasAnnotation(l.owner, "auth-tls-secret"):
 			isLoss := hasAnnotation(l.owner, "auth-tls-secret") || slices.ContainsFunc(p.ingresses, certifies)
 			result.add(Finding{differsIf(isLoss), findingNoCertificate, fmt.Sprintf("host %s gets no trusted certificate", host),
-				"list the host in spec.tls of an Ingress in the namespace that owns it, or set defaultCertificate"})
+				"list the host in spec.tls of an Ingress in the namespace that owns it, or set spec.ingress.tls.defaultCertificate"})
 		case isTrue(annotation(l.owner, "force-ssl-redirect")) && !trustsProxies(&p.options):
 			result.add(Finding{Differs, findingNoCertificate, fmt.Sprintf("host %s is redirected to HTTPS, but gets no trusted certificate", host),
-				"set defaultCertificate or, if a load balancer terminates TLS, listeners.tlsAtLoadBalancer for a network load balancer and listeners.trustedProxies for an HTTP one"})
+				"set spec.ingress.tls.defaultCertificate or, if a load balancer terminates TLS, listeners.tlsAtLoadBalancer for a network load balancer and listeners.trustedProxies for an HTTP one"})
 		}
 	}
 }

@@ -6,6 +6,7 @@ package preview
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"slices"
@@ -15,7 +16,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/utils/ptr"
 
@@ -24,6 +24,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 	"github.com/holdfast-project/holdfast/internal/routes/secrets"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
 // Input has the objects of a cluster or of files.
@@ -48,20 +49,20 @@ type Request struct {
 	IsDefaultClass bool
 	// Namespace, if set, restricts the report. Ingresses of other namespaces still compete for hosts.
 	Namespace string
-	// Settings are the values of the Ingress library's templates. They may be nil.
-	Settings map[string]any
-	// Validate checks values against the CRD before they are suggested. It may be nil.
-	Validate func(values map[string]any) error
+	// Settings are the operator's. They may be nil.
+	Settings *v1alpha1.IngressConfig
+	// Validate checks settings against the CRD before they are suggested. It may be nil.
+	Validate func(*v1alpha1.IngressConfig) error
 	Now      time.Time
 }
 
 // Options returns the options of the decision.
 func (r *Request) Options() (parse.Options, error) {
-	options, err := parse.OptionsFrom(r.Settings)
+	options, err := parse.NewOptions(cmp.Or(r.Settings, &v1alpha1.IngressConfig{}).WithDefaults(""))
 	if err != nil {
-		return options, fmt.Errorf("extraContext.ingress: %w", err)
+		return options, fmt.Errorf("spec.ingress.%w", err)
 	}
-	options.Class = r.Class
+	options.Class = v1alpha1.ObjectName(r.Class)
 	// These objects exist only after the installation.
 	options.PublishService = model.Object{}
 	options.FallbackCertificate = model.Object{}
@@ -69,8 +70,8 @@ func (r *Request) Options() (parse.Options, error) {
 }
 
 // isValid reports whether both the controller and the CRD accept some settings.
-func (r *Request) isValid(values settings) bool {
-	_, err := parse.OptionsFrom(values)
+func (r *Request) isValid(values *v1alpha1.IngressConfig) bool {
+	_, err := parse.NewOptions(values)
 	return err == nil && (r.Validate == nil || r.Validate(values) == nil)
 }
 
@@ -87,7 +88,9 @@ type preview struct {
 	keyPairs map[model.Object]*secrets.KeyPair
 	decision *routes.Result
 	results  map[model.Object]*Ingress
-	report   *MigrationReport
+	// suggested has the values for SuggestedSettings that are not validated yet, by their path in spec.ingress.
+	suggested map[string]any
+	report    *MigrationReport
 }
 
 // Run previews the Ingresses of the requested class. It returns an error if the settings are invalid or no Ingress matches.
@@ -98,10 +101,10 @@ func Run(in *Input, request Request) (*MigrationReport, error) {
 	}
 	p := &preview{
 		Request: request, in: in, options: options, ingresses: in.Select(&request), results: map[model.Object]*Ingress{},
-		controllers: in.controllers(&request), keyPairs: map[model.Object]*secrets.KeyPair{},
+		controllers: in.controllers(&request), keyPairs: map[model.Object]*secrets.KeyPair{}, suggested: map[string]any{},
 		report: &MigrationReport{
 			Class: request.Class, Controller: []Finding{}, NotChecked: append([]string{}, in.Unread...), Incomplete: len(in.Unread) > 0,
-			Summary: map[Compatibility]int{Works: 0, Differs: 0, Refused: 0}, SuggestedSettings: map[string]any{},
+			Summary: map[Compatibility]int{Works: 0, Differs: 0, Refused: 0}, SuggestedSettings: &v1alpha1.IngressConfig{}, Values: &v1alpha1.IngressConfig{},
 		},
 	}
 	for _, i := range p.ingresses {
@@ -135,18 +138,18 @@ func Run(in *Input, request Request) (*MigrationReport, error) {
 
 // summarize completes the report with the suggested settings, and the results of the Ingresses that it covers.
 func (p *preview) summarize() (*MigrationReport, error) {
-	for option, entries := range p.decision.MissingEntries(p.Namespace) {
-		if err := unstructured.SetNestedStringSlice(p.report.SuggestedSettings, entries, strings.Split(option, ".")...); err != nil {
-			return nil, fmt.Errorf("suggesting %s: %w", option, err)
+	for path, entries := range p.decision.MissingEntries(p.Namespace) {
+		p.suggested[path] = entries
+	}
+	for _, path := range slices.Sorted(maps.Keys(p.suggested)) {
+		if settings := overlay(p.report.SuggestedSettings, p.suggested[path], strings.Split(path, ".")...); p.isValid(settings) {
+			p.report.SuggestedSettings = settings
+		} else {
+			p.report.Omissions = append(p.report.Omissions, "Differs: the input gives no valid value for spec.ingress."+path+"; set it yourself")
 		}
 	}
-	for _, option := range slices.Sorted(maps.Keys(p.report.SuggestedSettings)) {
-		if !p.isValid(settings{"ingress": settings{option: p.report.SuggestedSettings[option]}}) {
-			delete(p.report.SuggestedSettings, option)
-			p.report.Omissions = append(p.report.Omissions, "Differs: the input gives no valid value for "+option+"; set it yourself")
-		}
-	}
-	p.report.Values = merged(settings{"ingress": p.report.SuggestedSettings}, p.report.Values)
+	p.report.Values = overlay(p.report.SuggestedSettings, p.report.Values)
+
 	for _, result := range p.results {
 		if p.shows(result.Namespace) {
 			slices.SortStableFunc(result.Findings, func(a, b Finding) int { return b.Verdict.rank() - a.Verdict.rank() })
@@ -161,6 +164,18 @@ func (p *preview) summarize() (*MigrationReport, error) {
 		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
 	})
 	return p.report, nil
+}
+
+// overlay returns a copy of base with a value at a path. It replaces lists, and merges groups.
+func overlay(base *v1alpha1.IngressConfig, value any, path ...string) *v1alpha1.IngressConfig {
+	for _, name := range slices.Backward(path) {
+		value = map[string]any{name: value}
+	}
+
+	out := base.DeepCopy()
+	raw, _ := json.Marshal(value) // all values are plain data of their field's type
+	_ = json.Unmarshal(raw, out)
+	return out
 }
 
 // Select returns the Ingresses that a fleet with the requested classes would serve, oldest first.

@@ -13,10 +13,11 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
 // findingsFor previews one Ingress. global is the key's value in the ConfigMap, and own its value as an annotation.
-func findingsFor(t *testing.T, key, global, own string, given settings) []Finding {
+func findingsFor(t *testing.T, key, global, own string, given *v1alpha1.IngressConfig) []Finding {
 	t.Helper()
 	i := &networkingv1.Ingress{ObjectMeta: metav1.ObjectMeta{Namespace: "a", Name: "a"}}
 	i.Spec.Rules = []networkingv1.IngressRule{{Host: "a.example"}}
@@ -53,11 +54,11 @@ func TestRun_AdviceStaysWithinLimits(t *testing.T) {
 		{name: "too many networks", key: "denylist-source-range", global: numbered("2001:db8:%x::1", 20000), want: correctValue, unwanted: sameAnnotation},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			pages := settings{}
+			pages := map[string]v1alpha1.ErrorPage{}
 			for i := range tc.pages {
 				pages[strconv.Itoa(500+i)] = "page"
 			}
-			got := fmt.Sprint(findingsFor(t, tc.key, tc.global, tc.own, settings{"ingress": settings{"errorPages": pages}}))
+			got := fmt.Sprint(findingsFor(t, tc.key, tc.global, tc.own, &v1alpha1.IngressConfig{Traffic: v1alpha1.IngressTraffic{ErrorPages: pages}}))
 			if !strings.Contains(got, tc.want) || strings.Contains(got, tc.unwanted) {
 				t.Errorf("got %s, want %q and not %q", got, tc.want, tc.unwanted)
 			}
@@ -71,7 +72,7 @@ func TestRun_NotesChunkedBodiesForEverySourceOfLimit(t *testing.T) {
 		for source, findings := range map[string][]Finding{
 			"ConfigMap":  findingsFor(t, key, size, "", nil),
 			"annotation": findingsFor(t, key, "", size, nil),
-			"defaults":   findingsFor(t, key, "", "", defaultsOf("annotations", settings{key: size})),
+			"defaults":   findingsFor(t, key, "", "", overlay(&v1alpha1.IngressConfig{}, size, "defaults", "annotations", key)),
 		} {
 			if got := slices.ContainsFunc(findings, func(f Finding) bool { return f.Reason == findingBodySize }); got != want {
 				t.Errorf("%s in the %s: noted = %t, want %t", size, source, got, want)
@@ -82,7 +83,7 @@ func TestRun_NotesChunkedBodiesForEverySourceOfLimit(t *testing.T) {
 
 func TestSizesAndCipherPatterns_MatchIngressLibrary(t *testing.T) {
 	for _, tc := range []struct{ file, want string }{
-		{"settings.go", fmt.Sprintf(`"maxHeaderBytes", int64(%d)`, defaultHeaderBytes)},
+		{"../../pkg/apis/haptic/v1alpha1/ingress_defaults.go", fmt.Sprintf("MaxHeaderBytes, %d)", defaultHeaderBytes)},
 		{"../../pkg/apis/haptic/v1alpha1/ingress_types.go", fmt.Sprintf("Maximum=%d\n\tMaxHeaderBytes ", largestHeaderBytes)},
 		{"haproxy.cfg.tmpl", fmt.Sprintf("$reserved := max %d ", defaultReservedBytes)},
 		{"features/ciphers.tmpl", fmt.Sprintf("$addsNoOldSuite := regexMatch %q", addsNoOldSuite)},

@@ -2,6 +2,8 @@ package preview
 
 import (
 	"slices"
+
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
 // Compatibility says what happens to an Ingress if Holdfast replaces ingress-nginx.
@@ -38,15 +40,14 @@ type MigrationReport struct {
 	NotChecked []string `json:"notChecked"`
 	// Incomplete is true if an input exists but could not be read.
 	Incomplete bool `json:"incomplete"`
-	// SuggestedSettings has the entries with which more Ingresses work, in the form of parse.Options. The plugin
-	// prints them as fields of spec.ingress.
-	SuggestedSettings map[string]any `json:"suggestedSettings"`
+	// SuggestedSettings has the entries with which more Ingresses work.
+	SuggestedSettings *v1alpha1.IngressConfig `json:"suggestedSettings"`
 	// NotCarriedOver has the keys of the ConfigMap that are neither translated nor assessed. Most only tune nginx.
 	NotCarriedOver []string `json:"notCarriedOver,omitempty"`
 	// Omissions says what Values lacks and the operator must resolve, with lost protections first. Findings report the same.
 	Omissions []string `json:"-"`
-	// Values are the template values for the translated keys and SuggestedSettings. It quotes the ConfigMap, so it is printed only on request.
-	Values map[string]any `json:"-"`
+	// Values has the translated keys and SuggestedSettings. It quotes the ConfigMap, so it is printed only on request.
+	Values *v1alpha1.IngressConfig `json:"-"`
 	// Summary counts the Ingresses by verdict.
 	Summary map[Compatibility]int `json:"summary"`
 }

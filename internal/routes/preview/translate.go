@@ -2,6 +2,7 @@ package preview
 
 import (
 	"cmp"
+	"maps"
 	"net/netip"
 	"regexp"
 	"slices"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
 // gzipTypes is the default of ingress-nginx, without text/html.
@@ -36,68 +38,102 @@ var validValues = map[string]*regexp.Regexp{
 // translated, because Holdfast would take its host for a public name.
 var shortServiceURL = regexp.MustCompile(`^https?://[\w-]+\.[\w-]+(:|/|$)`)
 
-// translate returns the settings that replace a key of ingress-nginx's ConfigMap, or nil if there are none.
-// data is the content of that ConfigMap, with only trimmed and valid values.
-func (in *Input) translate(data map[string]string, key string) settings {
+// translate changes the settings in c that replace a key of ingress-nginx's ConfigMap, unless they have its effect already.
+// data is the content of that ConfigMap, with only trimmed and valid values. If it returns false, the key has no
+// translation, and c must be discarded.
+func (in *Input) translate(data map[string]string, key string, c *v1alpha1.IngressConfig) bool {
 	value := data[key]
+	number, _ := strconv.ParseInt(value, 10, 32)
+	annotate := func(name, value string) {
+		setEntries(&c.Defaults.Annotations, map[string]v1alpha1.AnnotationValue{name: v1alpha1.AnnotationValue(value)})
+	}
+
 	switch key {
 	case "proxy-body-size", keyRequestBuffering, "proxy-read-timeout", "proxy-send-timeout", "upstream-hash-by", "ssl-redirect", "force-ssl-redirect", "whitelist-source-range", "allowlist-source-range",
 		"global-auth-method", "global-auth-signin", "global-auth-signin-redirect-param", "global-auth-response-headers",
-		"global-auth-request-redirect", "global-auth-snippet", "global-auth-always-set-cookie":
-		return defaultsOf("annotations", settings{strings.TrimPrefix(key, "global-"): value})
+		"global-auth-request-redirect", "global-auth-snippet", "global-auth-always-set-cookie", keyCustomErrors, keyDisableErrors:
+		annotate(strings.TrimPrefix(key, "global-"), value)
 	case "global-auth-url":
-		if shortServiceURL.MatchString(value) {
-			return nil
-		}
-		return defaultsOf("annotations", settings{"auth-url": value})
-	case keyCustomErrors, keyDisableErrors:
-		return defaultsOf("annotations", settings{key: value})
+		annotate("auth-url", value)
+		return !shortServiceURL.MatchString(value)
 	case "denylist-source-range":
-		return defaultsOf("annotations", settings{key: strings.Trim(value+","+data["block-cidrs"], ",")})
+		annotate(key, strings.Trim(value+","+data["block-cidrs"], ","))
 	case "block-cidrs":
 		// These networks join the default deny list, which is locked so that no Ingress can override it.
-		return merged(in.translate(data, "denylist-source-range"), defaultsOf("locked", listOf("denylist-source-range")))
+		setList(&c.Defaults.Locked, "denylist-source-range")
+		return in.translate(data, "denylist-source-range", c)
 	case "service-upstream":
-		return merged(defaultsOf("annotations", settings{key: value}), settings{"ingress": settings{"serviceUpstreamNamespaces": listOf("*")}})
+		annotate(key, value)
+		setList(&c.Tenants.ServiceUpstreamNamespaces, "*")
 	case "no-auth-locations":
+		setList(&c.Defaults.ExemptPaths, value)
 		// Exempt paths would skip the source lists too, so the key is translated only if there are none.
 		hasSourceLists := data["whitelist-source-range"]+data["allowlist-source-range"]+data["denylist-source-range"]+data["block-cidrs"] != ""
-		if data["global-auth-url"] != "" && !hasSourceLists {
-			return defaultsOf("exemptPaths", listOf(value))
-		}
+		return data["global-auth-url"] != "" && !hasSourceLists
 	case "proxy-set-headers":
-		return defaultHeaders("requestHeaders", in.entriesOf(value))
+		setEntries(&c.Defaults.RequestHeaders, in.entriesOf(value))
+		return in.entriesOf(value) != nil
 	case "add-headers":
-		return defaultHeaders("responseHeaders", in.entriesOf(value))
+		setEntries(&c.Defaults.ResponseHeaders, in.entriesOf(value))
+		return in.entriesOf(value) != nil
 	case "hide-headers":
-		return defaultHeaders("responseHeaders", hiddenHeaders(value, in.entriesOf(data["add-headers"])))
+		// An empty value removes the header, unless add-headers sets it too.
+		added := in.entriesOf(data["add-headers"])
+		for _, name := range listOf[string](strings.ToLower(value)) {
+			setEntries(&c.Defaults.ResponseHeaders, map[string]string{name: added[name]})
+		}
 	case "limit-req-status-code", "limit-conn-status-code":
+		c.Traffic.RateLimitStatus = int32(number)
 		// Holdfast has one status for both limits. If the keys differ, limit-req-status-code wins.
-		if winner := cmp.Or(data["limit-req-status-code"], value); value == winner {
-			code, _ := strconv.Atoi(value)
-			return settings{"rateLimitStatus": code}
-		}
+		return value == cmp.Or(data["limit-req-status-code"], value)
 	case "use-gzip", "gzip-types":
-		if isTrue(data["use-gzip"]) {
-			return settings{"compressedTypes": listOf("text/html " + cmp.Or(data["gzip-types"], gzipTypes))}
-		}
+		setList(&c.Traffic.CompressedTypes, "text/html "+cmp.Or(data["gzip-types"], gzipTypes))
+		return isTrue(data["use-gzip"])
 	case "ssl-protocols":
-		return translateTLSVersions(value, data["ssl-ciphers"])
+		// Unlike in the other lists, a further entry would weaken a protection.
+		versions := translateTLSVersions(value, data["ssl-ciphers"])
+		if !versions.Equal(sets.New(c.TLS.Versions...)) {
+			c.TLS.Versions = sets.List(versions)
+		}
+		return len(versions) > 0
 	case "ssl-ciphers":
-		return settings{"tlsCiphers": value}
+		c.TLS.Ciphers = value
 	case "hsts", "hsts-max-age", "hsts-include-subdomains", "hsts-preload":
-		return translateHSTS(data)
+		c.TLS.HSTS = cmp.Or(translateHSTS(data), c.TLS.HSTS)
 	case "keep-alive":
-		seconds, _ := strconv.Atoi(value)
-		return settings{"keepAliveSeconds": seconds}
+		c.Limits.KeepAliveSeconds = int32(number)
 	case "use-proxy-protocol":
-		return settings{"proxyProtocol": isTrue(value)}
+		c.Listeners.ProxyProtocol = isTrue(value)
 	case "disable-access-log":
-		return settings{"accessLog": !isTrue(value)}
+		c.AccessLog.Enabled = new(!isTrue(value))
 	case "use-forwarded-headers", "enable-real-ip", "proxy-real-ip-cidr":
-		return translateProxies(data)
+		setList(&c.Listeners.TrustedProxies, data["proxy-real-ip-cidr"])
+		return namesTrustedProxies(data)
+	default:
+		return false
 	}
-	return nil
+	return true
+}
+
+func listOf[S ~string](text string) (out []S) {
+	for word := range strings.FieldsSeq(strings.ReplaceAll(text, ",", " ")) {
+		out = append(out, S(word))
+	}
+	return out
+}
+
+// setList replaces a list by the words of a text, unless it has all of them.
+func setList[L ~[]S, S ~string](list *L, text string) {
+	if words := listOf[S](text); !sets.New(*list...).HasAll(words...) {
+		*list = words
+	}
+}
+
+func setEntries[V any](target *map[string]V, entries map[string]V) {
+	if *target == nil && len(entries) > 0 {
+		*target = map[string]V{}
+	}
+	maps.Copy(*target, entries)
 }
 
 // These match the cipher lists that the Ingress library's snippet "ciphers" rejects for TLS 1.0 and 1.1.
@@ -108,26 +144,23 @@ var (
 
 // translateTLSVersions omits TLS 1.0 and 1.1 if ssl-ciphers rules them out, because they then fail in nginx too.
 // The default ciphers of ingress-nginx rule them out.
-func translateTLSVersions(protocols, ciphers string) settings {
+func translateTLSVersions(protocols, ciphers string) sets.Set[v1alpha1.TLSVersion] {
 	needsTLS12 := ciphers == "" || addsNoOldSuite.MatchString(ciphers) || forbidsOldSuites.MatchString(ciphers)
-	versions := sets.New[string]()
+	versions := sets.New[v1alpha1.TLSVersion]()
 	for version := range strings.FieldsSeq(protocols) {
 		if version == "TLSv1" {
 			version = "TLSv1.0"
 		}
 		if version >= "TLSv1.2" || !needsTLS12 {
-			versions.Insert(version)
+			versions.Insert(v1alpha1.TLSVersion(version))
 		}
 	}
-	if len(versions) == 0 {
-		return nil
-	}
-	return settings{"tlsVersions": exactSet(sets.List(versions))}
+	return versions
 }
 
-func translateHSTS(data map[string]string) settings {
+func translateHSTS(data map[string]string) string {
 	if !isTrue(cmp.Or(data["hsts"], "true")) {
-		return settings{}
+		return ""
 	}
 	header := "max-age=" + cmp.Or(data["hsts-max-age"], "31536000")
 	if isTrue(cmp.Or(data["hsts-include-subdomains"], "true")) {
@@ -136,25 +169,22 @@ func translateHSTS(data map[string]string) settings {
 	if isTrue(data["hsts-preload"]) {
 		header += "; preload"
 	}
-	return settings{"hsts": header}
+	return header
 }
 
-// translateProxies returns the trustedProxies setting, or nil. ingress-nginx trusts all addresses by default. That is
-// never translated, because any client could then forge its address and pass a source list.
-func translateProxies(data map[string]string) settings {
-	networks := listOf(data["proxy-real-ip-cidr"])
-	for _, each := range networks {
-		text, _ := each.(string)
-		if !isAddressOrSubnet(text) {
-			return nil
+// namesTrustedProxies reports whether proxy-real-ip-cidr can become listeners.trustedProxies. ingress-nginx trusts all
+// addresses by default. That is never translated, because any client could then forge its address and pass a source list.
+func namesTrustedProxies(data map[string]string) bool {
+	networks := listOf[string](data["proxy-real-ip-cidr"])
+	for _, network := range networks {
+		if !isAddressOrSubnet(network) {
+			return false
 		}
 	}
+
 	trustsHeaders := isTrue(data["use-forwarded-headers"]) || isTrue(data["enable-real-ip"])
 	// With the PROXY protocol, the networks are those that may send its header, so they are not translated.
-	if len(networks) == 0 || isTrue(data["use-proxy-protocol"]) || !trustsHeaders {
-		return nil
-	}
-	return settings{"trustedProxies": networks}
+	return trustsHeaders && len(networks) > 0 && !isTrue(data["use-proxy-protocol"])
 }
 
 // isAddressOrSubnet is false for invalid text, and for a network that covers all addresses.
@@ -166,29 +196,13 @@ func isAddressOrSubnet(text string) bool {
 	return err == nil && network.Bits() > 0
 }
 
-func defaultHeaders(field string, headers settings) settings {
-	if headers == nil {
-		return nil
-	}
-	return defaultsOf(field, headers)
-}
-
-// hiddenHeaders gives each of the listed names an empty value, which removes the header, unless added sets it too.
-func hiddenHeaders(names string, added settings) settings {
-	headers := settings{}
-	for name := range strings.FieldsSeq(strings.ToLower(strings.ReplaceAll(names, ",", " "))) {
-		headers[name] = cmp.Or[any](added[name], "")
-	}
-	return headers
-}
-
 // entriesOf returns the data of the ConfigMap "namespace/name" with lower-case keys, or nil if it is not in the input.
-func (in *Input) entriesOf(name string) settings {
+func (in *Input) entriesOf(name string) map[string]string {
 	at := slices.IndexFunc(in.ConfigMaps, func(c *corev1.ConfigMap) bool { return c.Namespace+"/"+c.Name == name })
 	if at < 0 {
 		return nil
 	}
-	entries := settings{}
+	entries := map[string]string{}
 	for key, value := range in.ConfigMaps[at].Data {
 		entries[strings.ToLower(key)] = strings.TrimSpace(value)
 	}

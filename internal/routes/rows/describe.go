@@ -64,7 +64,7 @@ func (v Values) Add(name, shown, exact string) {
 // userNames has the annotation or the description of each flag and setting whose own name would not be recognized.
 var userNames = map[string]string{
 	"allow": "allowlist-source-range", "allowlist": "allowlist-source-range", "deny": "denylist-source-range", "denylist": "denylist-source-range",
-	"default-allow": "default allowlist-source-range", "default-deny": "default denylist-source-range", "": "trustedProxies",
+	"default-allow": "default allowlist-source-range", "default-deny": "default denylist-source-range", "": "listeners.trustedProxies",
 	"auth-basic": "auth-secret", "auth-any": "satisfy: any", "auth-cookies": "auth-always-set-cookie", "revision": "defaults",
 	"limits": "limit-rps, limit-rpm or limit-connections", "unlimited": "limit-allowlist",
 	"client-cert": "auth-tls-*", "client-error-page": "auth-tls-error-page",

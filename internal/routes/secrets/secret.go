@@ -6,7 +6,6 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
-	"slices"
 
 	corev1 "k8s.io/api/core/v1"
 
@@ -150,7 +149,7 @@ func (x *Index) ClientCA(secret *Secret, depth int) (*ClientCA, error) {
 
 // tooLargeAdvice completes a message about a file for which exceedsPEMLimit is true.
 var tooLargeAdvice = fmt.Sprintf("more than %d bytes, which HAProxy cannot load without a reload; "+
-	"make it smaller, or ask the operator to add the namespace to largeCertificateNamespaces", plan.MaxPEMBytes)
+	"make it smaller, or ask the operator to add the namespace to spec.ingress.tenants.largeCertificateNamespaces", plan.MaxPEMBytes)
 
 // exceedsPEMLimit reports whether a certificate file or revocation list from a Secret is refused because loading it
 // needs a reload. A tenant could otherwise close the long-lived connections of others.
@@ -159,6 +158,6 @@ func (x *Index) exceedsPEMLimit(secret model.Object, file []byte) bool {
 		return false
 	}
 	o := x.options
-	namedByOperator := secret == o.DefaultCertificate || slices.Contains(o.SharedClientCAs, secret.Namespace+"/"+secret.Name)
-	return !namedByOperator && !o.LargeCertificateNamespaces.Has(secret.Namespace)
+	namedByOperator := secret == o.DefaultCertificate || o.IsSharedCA(secret)
+	return !namedByOperator && !o.Tenants.LargeCertificateNamespaces.Has(secret.Namespace)
 }

@@ -45,7 +45,8 @@ Outcomes:
   State: Closed
 - From: Ingress b/b spec.rules[0]
   Problems:
-  - Fix: ask the operator to assign the host with hostOwners, or to add it to sharedHosts
+  - Fix: ask the operator to assign the host with spec.ingress.tenants.hostOwners,
+      or to add it to spec.ingress.tenants.sharedHosts
     Message: host x.example belongs to namespace a, so this Ingress is ignored for
       that host
     Reason: HostTaken
@@ -72,7 +73,7 @@ Outcomes:
   State: Closed
 - From: Ingress b/c spec.rules[1]
   Problems:
-  - Fix: set a host, or add the namespace to hostlessNamespaces
+  - Fix: set a host, or add the namespace to spec.ingress.tenants.hostlessNamespaces
     Message: rules without a host are not allowed in namespace b
     Reason: HostMissing
   State: Closed

@@ -360,7 +360,7 @@ func (e *loadedEntry) addDependencies(deciding []*access.Access) {
 // accessNote says how clients can skip a protection of a route.
 func (l *loader) accessNote(a *access.Access) string {
 	if a.AddressForgeable {
-		return "source lists have no effect, because the fleet's trustedProxies lets the public claim any address"
+		return "source lists have no effect, because the fleet's spec.ingress.listeners.trustedProxies lets the public claim any address"
 	}
 	var notes []string
 	if a.AllowListSkipsAuth {

@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"crypto/x509"
 	"encoding/base64"
-	"encoding/json"
 	"flag"
 	"fmt"
 	"math/rand/v2"
@@ -27,6 +26,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
 	testcerts "github.com/holdfast-project/holdfast/test/framework/certificates"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
+	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
 var fullFleet = flag.Bool("full-fleet", false, "make FuzzCapacity fill a checkpoint of the real size")
@@ -55,12 +55,7 @@ func newFiller(t testing.TB, limit int, options ...string) *filler {
 	f := &filler{TB: t, attempt: Attempt{Objects: render.Snapshot{}, Served: &Served{}}, authority: testcerts.NewAuthority(t, "authority")}
 	template := libraryTemplate()
 	template.Spec.Controller.ConfigPublishing.CompressionThreshold = new(int64(4 << 10))
-	values := &template.Spec.TemplatingSettings.ExtraContext.Raw
-	var decoded map[string]any
-	f.must(json.Unmarshal(*values, &decoded))
-	ingressOptions := decoded["ingress"].(map[string]any)
-	f.must(json.Unmarshal([]byte(`{`+strings.Join(options, "")+`"namespaceLimits":{"*":{}}}`), &ingressOptions))
-	*values = must(json.Marshal(decoded))
+	rendertest.SetSettings(template, append(options, `limits.namespaces: {"*": {}}`)...)
 	f.template = template
 	f.setStrict(false)
 	publisher := publish.New(publish.SettingsFor(template), publish.Clients{}, nil, nil, publish.NewMetrics(prometheus.NewRegistry()))
@@ -264,9 +259,9 @@ func FuzzCapacity(f *testing.F) {
 		if *fullFleet {
 			limit = publish.MaxCheckpointBytes
 		}
-		defaults := ""
+		defaults := "defaults: {}"
 		if seed%10 == 3 {
-			defaults = `"defaults":{"annotations":{"denylist-source-range":"::1","auth-url":"https://login.example/","limit-rps":1,"enable-cors":true,"affinity":"cookie"}},`
+			defaults = `defaults: {"annotations":{"denylist-source-range":"::1","auth-url":"https://login.example/","limit-rps":1,"enable-cors":true,"affinity":"cookie"}}`
 		}
 		fleet := newFiller(t, limit, defaults)
 		fleet.setStrict(strict)

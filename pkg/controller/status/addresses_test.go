@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
 const ours, theirs = "192.0.2.1", "198.51.100.1"
@@ -121,7 +122,7 @@ func TestIngressWriter_WritesNothingWithoutPublishService(t *testing.T) {
 			i.Spec.IngressClassName = new("nginx")
 			s.store(i)
 		}
-		decider := routes.Decider{Options: parse.Options{Class: "nginx", PublishService: model.Object{Namespace: "edge"}}}
+		decider := routes.Decider{Options: parse.Options{IngressConfig: v1alpha1.IngressConfig{Class: "nginx"}, PublishService: model.Object{Namespace: "edge"}}}
 		report := decider.Decide(in).StatusReport
 		if len(report.Served) != 2 || len(report.Unserved) != 1 {
 			t.Fatalf("%d Ingresses are served and %d unserved, want 2 and 1", len(report.Served), len(report.Unserved))

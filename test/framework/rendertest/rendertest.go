@@ -6,16 +6,19 @@ import (
 	"bytes"
 	"crypto/x509"
 	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"flag"
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
 	utilyaml "k8s.io/apimachinery/pkg/util/yaml"
 	"sigs.k8s.io/yaml"
 
@@ -86,18 +89,26 @@ func WatchedObjects(t *testing.T, text []byte, template *v1alpha1.HAProxyTemplat
 	}
 }
 
-// SetIngressOption adds a JSON field to extraContext.ingress of the Ingress library.
-func SetIngressOption(t *testing.T, template *v1alpha1.HAProxyTemplateConfig, option string) {
-	t.Helper()
-	const empty = `"defaultCertificate":{}`
-	values := template.Spec.TemplatingSettings.ExtraContext
-	if !bytes.Contains(values.Raw, []byte(empty)) {
-		t.Fatalf("defaultCertificate not found in extraContext: %s", values.Raw)
+// SetSettings changes the settings of an expanded template. Each is a path in spec.ingress with a YAML value, such as
+// "listeners.trustedProxies: [192.0.2.1]". It panics if the path or the type is wrong.
+func SetSettings(template *v1alpha1.HAProxyTemplateConfig, settings ...string) {
+	context := template.Spec.TemplatingSettings.ExtraContext
+	var values struct {
+		Ingress v1alpha1.IngressConfig `json:"ingress"`
 	}
-	if !strings.HasPrefix(option, `"defaultCertificate"`) {
-		option = empty + "," + option
+	utilruntime.Must(json.Unmarshal(context.Raw, &values))
+
+	for _, setting := range settings {
+		path, value, _ := strings.Cut(setting, ": ")
+		for _, name := range slices.Backward(strings.Split(path, ".")) {
+			value = "{" + name + ": " + value + "}"
+		}
+		utilruntime.Must(yaml.UnmarshalStrict([]byte(value), &values.Ingress))
 	}
-	values.Raw = bytes.Replace(values.Raw, []byte(empty), []byte(option), 1)
+
+	var err error
+	context.Raw, err = json.Marshal(values)
+	utilruntime.Must(err)
 }
 
 // KeyPair returns a PEM certificate and key for host and any further DNS names.

@@ -3,6 +3,7 @@
 package outages
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -14,8 +15,10 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
@@ -54,6 +57,25 @@ func protectionsAfterRecovery(s *scenario) (repair func()) {
 		must(s.t, enforced(s.t.Context()))
 	})
 	return func() { s.switchHTTPResource("on") }
+}
+
+// The fleet changes to the expansion of its template, holds an edit with a misplaced setting, and returns to spec.ingress.
+func expansionAndBack(s *scenario) (repair func()) {
+	enforced := s.enforces(s.protectSites())
+	s.await("the sites are protected", enforced)
+
+	s.editTemplate(s.expand)
+	s.awaitCondition(v1alpha1.ConditionReady, metav1.ConditionTrue)
+	must(s.t, enforced(s.t.Context()))
+
+	s.editTemplate(s.expand, func(spec *v1alpha1.HAProxyTemplateConfigSpec) {
+		values := spec.TemplatingSettings.ExtraContext
+		values.Raw = bytes.Replace(values.Raw, []byte("{"), []byte(`{"trustedProxies":["0.0.0.0/0"],`), 1)
+	})
+	s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionFalse, "ingress.listeners.trustedProxies")
+	s.addProxy()
+	must(s.t, enforced(s.t.Context()))
+	return s.restoreTemplate
 }
 
 // holdfast-auth freezes in all pods. It is restarted and reported, and the other sites lose no request.

@@ -68,6 +68,7 @@ var scenarios = []namedScenario{
 	{"RenderBlockedAfterRestart", renderBlockedAfterRestart, fleetFrozen},
 	{"RenderBlockedWithStuckProxy", renderBlockedWithStuckProxy, fleetFrozen},
 	{"ProtectionsAfterRecovery", protectionsAfterRecovery, fleetFrozen},
+	{"ExpansionAndBack", expansionAndBack, templateRejected},
 	{"ControllersCrashInLoop", controllersCrashInLoop, fleetReady},
 	{"NoControllerRuns", noControllerRuns, fleetReady},
 	{"ControllersKilledAfterChange", controllersKilledAfterChange, fleetReady},

@@ -141,32 +141,29 @@ func newVictims(t *testing.T) []*victim {
 // compileLibrary compiles the Ingress library with the victim's options.
 func compileLibrary(t *testing.T, variant victimOptions) *render.Renderer {
 	template := rendertest.ReadTemplate(t, "../../../manifests/examples/ingress.yaml")
-	values := map[string]any{}
-	if err := json.Unmarshal(template.Spec.TemplatingSettings.ExtraContext.Raw, &values); err != nil {
-		t.Fatal(err)
+	set := func(path string, value any) {
+		rendertest.SetSettings(template, path+": "+string(must(json.Marshal(value))))
 	}
-	options := values["ingress"].(map[string]any)
-	options["serviceUpstreamNamespaces"] = []string{"*"}
-	options["sharedAuthSecrets"] = []string{"b-tenant/credentials"}
-	options["tlsForUnlistedHosts"] = !variant.tls // with TLS, the victim serves an unlisted host over HTTP
-	options["authURLs"] = []string{"https://login.example/auth"}
+	set("tenants.serviceUpstreamNamespaces", []string{"*"})
+	set("tenants.sharedAuthSecrets", []string{"b-tenant/credentials"})
+	set("tls.includeUnlistedHosts", !variant.tls) // with TLS, the victim serves an unlisted host over HTTP
+	set("tenants.authURLs", []string{"https://login.example/auth"})
 	if variant.hasDefaults() {
 		list := map[bool]string{true: "denylist-source-range", false: "allowlist-source-range"}[variant.pinned]
-		options["defaults"] = map[string]any{
+		set("defaults", map[string]any{
 			"annotations": map[string]any{
 				list: map[bool]string{true: "192.0.2.1", false: "10.0.0.0/8"}[variant.pinned], "proxy-body-size": "1m", "enable-cors": true, "limit-rps": 1000,
 			},
 			"locked": []string{list}, "responseHeaders": map[string]string{"X-Fleet": "$host"},
 			"exemptPaths": []string{victimHosts[0] + "/", victimHosts[1] + "/", victimHosts[2] + "/"},
-		}
+		})
 	}
 	if variant.pinned {
-		options["hostOwners"] = map[string]string{victimHosts[0]: victimNamespace, victimHosts[1]: victimNamespace, victimHosts[2]: victimNamespace}
+		set("tenants.hostOwners", map[string]string{victimHosts[0]: victimNamespace, victimHosts[1]: victimNamespace, victimHosts[2]: victimNamespace})
 	}
 	if variant.defaultCertificate {
-		options["defaultCertificate"] = map[string]string{"namespace": operatorNamespace, "name": "default-certificate"}
+		set("tls.defaultCertificate", map[string]string{"namespace": operatorNamespace, "name": "default-certificate"})
 	}
-	template.Spec.TemplatingSettings.ExtraContext.Raw = must(json.Marshal(values))
 	template.Spec.Recovery.Strict = true // no agent adds the servers
 	return must(render.Compile(template))
 }

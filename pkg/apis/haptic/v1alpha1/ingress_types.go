@@ -1,11 +1,13 @@
 package v1alpha1
 
 import (
+	"slices"
+
 	"k8s.io/apimachinery/pkg/util/intstr"
 )
 
 // These types have no CRD defaults, because a new default would change a stored spec without a new
-// generation. The Ingress library applies the defaults that the comments name.
+// generation. IngressConfig.WithDefaults applies the defaults that the comments name.
 
 // IngressConfig has the settings of the Ingress library, the template that is built into the
 // controller. All of them are optional.
@@ -415,6 +417,11 @@ type NamespaceName string
 // +kubebuilder:validation:items:MaxLength=63
 // +kubebuilder:validation:items:XValidation:rule="self.matches('^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$')",message="must be the name of a namespace, or * for all namespaces"
 type NamespaceList []string
+
+// Has reports whether the list has the namespace or "*".
+func (l NamespaceList) Has(namespace string) bool {
+	return slices.Contains(l, namespace) || slices.Contains(l, "*")
+}
 
 // SecretList names Secrets as annotations do, in the form namespace/name.
 //
