@@ -51,6 +51,8 @@ func TestExpand_ErrorsNameTheField(t *testing.T) {
 		"ingress: {listeners: {trustedProxies: ['1::2::3']}}":            "spec.ingress.listeners.trustedProxies:",
 		"ingress: {limits: {namespaces: {Shop: {}}}}":                    "spec.ingress.limits.namespaces:",
 		"ingress: {traffic: {errorPages: {'200': x}}}":                   "spec.ingress.traffic.errorPages:",
+		"ingress: {tenants: {hostOwners: {A.example: a, a.example: b}}}": "spec.ingress.tenants.hostOwners:",
+		"ingress: {tenants: {hostOwners: {'*.a.b.': a, '*.a.b': b}}}":    "spec.ingress.tenants.hostOwners:",
 		"ingress: {tenants: {authURLs: [x]}}":                            "spec.ingress.tenants.authURLs:",
 		"ingress: {defaults: {annotations: {allowlist-source-rang: x}}}": "spec.ingress.defaults.annotations:",
 		"ingress: {publish: {addresses: ['192.0.2.1:80']}}":              "spec.ingress.publish.addresses:",

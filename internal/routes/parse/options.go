@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/netip"
 	"slices"
 
@@ -97,12 +98,16 @@ func (o *Options) validate() error {
 
 func (o *Options) parseHosts() error {
 	o.HostOwners = map[string]string{}
-	for given, namespace := range o.Tenants.HostOwners {
+	for _, given := range slices.Sorted(maps.Keys(o.Tenants.HostOwners)) {
+		namespace := string(o.Tenants.HostOwners[given])
 		host, err := canonicalHost(given)
 		if err != nil || host == "" || namespace == "" {
 			return fmt.Errorf("tenants.hostOwners: %q: %q: expected a valid host and a namespace", given, namespace)
 		}
-		o.HostOwners[host] = string(namespace)
+		if other := o.HostOwners[host]; other != "" && other != namespace {
+			return fmt.Errorf("tenants.hostOwners: two spellings of %s name the namespaces %s and %s; remove one", host, other, namespace)
+		}
+		o.HostOwners[host] = namespace
 	}
 
 	for _, given := range o.Tenants.SharedHosts {
