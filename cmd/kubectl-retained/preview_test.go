@@ -526,3 +526,52 @@ func TestPreview_PrintsSafeAndValidValues(t *testing.T) {
 		})
 	}
 }
+
+// previewValues returns the exit code of a preview with some fields of spec.ingress, and the values that it prints.
+func previewValues(t *testing.T, objects, settings string) (exit int, values string) {
+	t.Helper()
+	file := t.TempDir() + "/values.yaml"
+	write(t, file, "spec: {ingress: {"+settings+"}}")
+	exit, _, _ = runPlugin(t, objects, "kubectl-retained", "preview", "-f", "-", "--values", file)
+	_, values, _ = runPlugin(t, objects, "kubectl-retained", "preview", "-f", "-", "--values", file, "-o", "values")
+	return exit, values
+}
+
+func TestPreview_AsksWhichBalancerEndsTLS(t *testing.T) {
+	const (
+		plain    = "{port: 443, targetPort: http}"
+		headers  = "use-forwarded-headers: 'true', proxy-real-ip-cidr: 10.0.0.0/8, hsts-max-age: '600'"
+		question = "Differs: a load balancer terminates TLS"
+	)
+	for name, tc := range map[string]struct {
+		ports, flag, data, settings, want string
+		exit                              int
+	}{
+		"forwarded headers": {ports: plain, data: headers, want: question, exit: 1},
+		"real addresses":    {ports: plain, data: "enable-real-ip: 'true', proxy-real-ip-cidr: 10.0.0.0/8", want: question, exit: 1},
+		"HSTS":              {ports: plain, data: "hsts-max-age: '600'", want: question, exit: 1},
+		"PROXY protocol":    {ports: plain, data: "use-proxy-protocol: 'true'", settings: "listeners: {proxyProtocol: true}", want: question, exit: 1},
+		"port number":       {ports: "{port: 443, targetPort: 80}", want: question, exit: 1},
+		"other HTTP port":   {ports: "{port: 443, targetPort: 8080}", flag: "--http-port=8080", want: question, exit: 1},
+		"other name":        {ports: "{port: 443, targetPort: web}, {port: 80, targetPort: web}", want: question, exit: 1},
+		"network balancer":  {ports: plain, data: headers, settings: "listeners: {tlsAtLoadBalancer: true}", want: "forge"},
+		"HTTP balancer":     {ports: plain, data: headers, settings: "listeners: {trustedProxies: [10.0.0.0/8]}", want: "trustedProxies:"},
+		"TLS in nginx":      {ports: "{port: 80, targetPort: http}, {port: 443, targetPort: https}"},
+		"no target ports":   {ports: "{port: 80}, {port: 443}"},
+		"unknown Service":   {ports: plain, flag: "--publish-service=old/other", want: "Not checked: whether a load balancer"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			objects := tlsIngress + nginxController("--publish-service=$(POD_NAMESPACE)/lb, "+tc.flag) + nginxConfigMap(tc.data) +
+				"---\n{apiVersion: v1, kind: Service, metadata: {namespace: old, name: lb}, spec: {ports: [" + tc.ports + "]}}\n"
+			exit, values := previewValues(t, objects, tc.settings)
+			if exit != tc.exit || !strings.Contains(values, tc.want) {
+				t.Errorf("exit code = %d, want %d, and %q in:\n%s", exit, tc.exit, tc.want, values)
+			}
+			for _, unsafe := range []string{"trustedProxies:", "max-age="} {
+				if strings.Contains(values, unsafe) && !strings.Contains(tc.settings, unsafe) {
+					t.Errorf("the values have %q:\n%s", unsafe, values)
+				}
+			}
+		})
+	}
+}

@@ -125,6 +125,12 @@ func (p *preview) compareConfigMap(c *corev1.ConfigMap) {
 		if isHeaderSize || isHarmless || isSuperseded || couldTurnOnHSTS {
 			continue
 		}
+		grantsTrust := key == "use-forwarded-headers" || key == "enable-real-ip" || key == "proxy-real-ip-cidr"
+		if grantsTrust && p.balancerEndsTLS && !trustsProxies(&p.options) {
+			p.noteWithValues(findingSetting, key+" is not carried over, because clients could forge their address through a network load balancer",
+				"list only HTTP load balancers in spec.ingress.listeners.trustedProxies")
+			continue
+		}
 		if required := requiredKey(key); required != "" {
 			value := strings.ToLower(validData[required])
 			s.unnoticed = value == "" || slices.Contains(off, value)

@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 )
@@ -101,8 +102,10 @@ func (p *preview) compareController() {
 	if len(p.controllers) == 0 {
 		p.notChecked("the flags of ingress-nginx, such as --default-ssl-certificate, because its Deployment or DaemonSet was not found")
 	}
+	p.balancerEndsTLS = p.options.Listeners.TLSAtLoadBalancer
 	for _, flags := range p.controllers {
 		p.compareFlags(flags)
+		p.checkPublishedService(flags)
 	}
 	p.reportClassless(slices.ContainsFunc(p.controllers, func(flags map[string]string) bool { return isTrue(flags["--watch-ingress-without-class"]) }))
 
@@ -173,6 +176,37 @@ func (p *preview) compareFlags(flags map[string]string) {
 			isNoticeable := flag.name != "--watch-namespace" || slices.ContainsFunc(p.ingresses, isUnwatched)
 			p.addGlobal(Finding{differsIf(isNoticeable), findingSetting, fmt.Sprintf("ingress-nginx runs with %s=%s", flag.name, flags[flag.name]), flag.fix})
 		}
+	}
+}
+
+// checkPublishedService reports a Service that sends port 443 to the HTTP port of ingress-nginx, until the settings say which
+// kind of load balancer terminates TLS. Both kinds use such a Service, but only an HTTP load balancer appends to X-Forwarded-For.
+func (p *preview) checkPublishedService(flags map[string]string) {
+	name := flags["--publish-service"]
+	at := slices.IndexFunc(p.in.Services, func(s *corev1.Service) bool { return s.Namespace+"/"+s.Name == name })
+	if at < 0 {
+		if name != "" {
+			p.notChecked("whether a load balancer terminates TLS, because the Service %s was not found", name)
+		}
+		return
+	}
+
+	targets := map[int32]string{}
+	for _, port := range p.in.Services[at].Spec.Ports {
+		target := cmp.Or(port.TargetPort, intstr.FromInt32(port.Port))
+		targets[port.Port] = target.String()
+	}
+	httpTargets := []string{"http", cmp.Or(flags["--http-port"], "80"), targets[80]}
+	if targets[443] == "" || !slices.Contains(httpTargets, targets[443]) {
+		return
+	}
+
+	p.balancerEndsTLS = true
+	if !p.options.Listeners.TLSAtLoadBalancer && !trustsProxies(&p.options) {
+		message := "a load balancer terminates TLS, because the Service " + name + " sends port 443 to the HTTP port"
+		const fix = "for a network load balancer, set spec.ingress.listeners.tlsAtLoadBalancer; for an HTTP one, set spec.ingress.listeners.trustedProxies and send its requests to the proxies' HTTP port"
+		p.addGlobal(Finding{Differs, findingSetting, message, fix})
+		p.report.Omissions = append(p.report.Omissions, "Differs: "+message+"; "+fix)
 	}
 }
 

@@ -64,10 +64,10 @@ func (p *preview) noteBalancer(data map[string]string) bool {
 			hasCertificates = hasCertificates || mayExist
 		}
 	}
-	if !hasCertificates && !p.options.Listeners.TLSAtLoadBalancer {
+	if !hasCertificates && !p.balancerEndsTLS {
 		p.noteWithValues(findingSetting, "ingress-nginx has no certificates", "if a network load balancer terminates TLS, set spec.ingress.listeners.tlsAtLoadBalancer")
 	}
-	mayTerminateTLS := hasCertificates && !p.options.Listeners.TLSAtLoadBalancer
+	mayTerminateTLS := hasCertificates && !p.balancerEndsTLS
 	hasBalancer := usesHeaders || isTrue(data["enable-real-ip"]) || trustsProxies(&p.options) || !mayTerminateTLS
 
 	const message = "HSTS is not carried over, because ingress-nginx sends none if a load balancer terminates TLS, but Holdfast would"

@@ -84,6 +84,8 @@ type preview struct {
 	ingresses []*networkingv1.Ingress
 	// controllers has the flags of each installation of ingress-nginx.
 	controllers []map[string]string
+	// balancerEndsTLS is true if the settings or the Service of ingress-nginx say that a load balancer terminates TLS.
+	balancerEndsTLS bool
 	// keyPairs has an entry for each Secret that may exist. It is nil if the Secret is unknown or Holdfast cannot use it.
 	keyPairs map[model.Object]*secrets.KeyPair
 	decision *routes.Result
