@@ -575,3 +575,20 @@ func TestPreview_AsksWhichBalancerEndsTLS(t *testing.T) {
 		})
 	}
 }
+
+func TestPreview_NotesHeadersThatBecomeTrusted(t *testing.T) {
+	const realIP = "enable-real-ip: 'true', proxy-real-ip-cidr: 10.0.0.0/8"
+	for _, tc := range []struct {
+		data, settings string
+		want           bool
+	}{
+		{data: realIP, want: true},
+		{data: "enable-real-ip: 'true'", settings: "listeners: {trustedProxies: [10.0.0.0/8]}", want: true},
+		{data: realIP + ", use-forwarded-headers: 'true'"},
+		{data: realIP + ", use-proxy-protocol: 'true'"},
+	} {
+		if _, values := previewValues(t, plainIngress+nginxConfigMap(tc.data), tc.settings); strings.Contains(values, "forged X-Forwarded-Host") != tc.want {
+			t.Errorf("%+v: got\n%s", tc, values)
+		}
+	}
+}

@@ -163,6 +163,12 @@ func (p *preview) compareConfigMap(c *corev1.ConfigMap) {
 			p.reportSetting(c, key, &s)
 		}
 	}
+
+	willTrustProxies := trustsProxies(&p.options) || len(p.report.Values.Listeners.TrustedProxies) > 0
+	if willTrustProxies && isTrue(validData["enable-real-ip"]) && !isTrue(validData["use-forwarded-headers"]) {
+		p.noteWithValues(findingSetting, "unlike enable-real-ip, spec.ingress.listeners.trustedProxies trusts all forwarding headers, so a forged X-Forwarded-Host can reach the applications",
+			"let the load balancer replace or remove Forwarded and the X-Forwarded-* headers of clients")
+	}
 }
 
 // requiredKey returns the key without which ingress-nginx ignores another one, or "".
