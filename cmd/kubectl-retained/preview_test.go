@@ -490,6 +490,7 @@ func TestPreview_FailsOnlyForNoticeableDifferences(t *testing.T) {
 // --values checks a file against the CRD, so the second run would exit with 3 for values that it does not admit.
 func TestPreview_PrintsSafeAndValidValues(t *testing.T) {
 	const balancer = "hsts: 'true', hsts-max-age: '600', proxy-real-ip-cidr: 10.0.0.0/8, "
+	unlisted := strings.Replace(nginxIngress("a/b", "y.example/"), "rules:", "tls: [{hosts: [x.example], secretName: tls}], rules:", 1)
 	withTLS := func(entry string) string {
 		return nginxController("--v=2") + strings.Replace(nginxIngress("a/b", "y.example/"), "rules:", "tls: [{"+entry+"}], rules:", 1)
 	}
@@ -505,6 +506,8 @@ func TestPreview_PrintsSafeAndValidValues(t *testing.T) {
 		{"HSTS without a Secret", withTLS("hosts: [y.example]") + nginxConfigMap("hsts-max-age: '600'"), "tlsAtLoadBalancer", "max-age=", 0},
 		{"HSTS with a Secret", withTLS("secretName: tls") + nginxConfigMap("hsts-max-age: '600'"), "max-age=600", "HSTS", 0},
 		{"default HSTS", withTLS("secretName: tls") + nginxConfigMap(""), "HSTS", "max-age=", 0},
+		{"unlisted host", unlisted, "includeUnlistedHosts: true", "Differs", 0},
+		{"unlisted host with known flags", unlisted + nginxController("--v=2"), "includeUnlistedHosts: true", "Differs", 0},
 		{"no certificates", nginxController("--v=2") + nginxConfigMap("hsts: 'false'"), "tlsAtLoadBalancer", "tlsAtLoadBalancer:", 0},
 		{"PROXY protocol", nginxConfigMap("enable-real-ip: 'true', use-proxy-protocol: 'true'"), "proxyProtocol: true", "trustedProxies", 0},
 		{"HSTS without certificates", nginxController("--v=2") + nginxConfigMap(balancer+"use-proxy-protocol: 'true'"), "HSTS", "max-age=", 0},

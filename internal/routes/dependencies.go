@@ -63,6 +63,8 @@ type Dependency struct {
 	Port           networkingv1.ServiceBackendPort
 	Hosts          []string
 	PasswordFormat string
+	// UnlistedHosts use the certificate too if it covers them, because of tls.includeUnlistedHosts.
+	UnlistedHosts []string
 }
 
 func passwordsOf(ingress model.Object, a *parse.Auth) Dependency {
@@ -95,7 +97,7 @@ func Dependencies(ingresses []*networkingv1.Ingress, options *parse.Options) []D
 		out = append(out, Dependency{Ingress: i.Object, Object: i.Sibling("Service", i.Standby), Port: networkingv1.ServiceBackendPort{Number: 80}})
 
 		for _, entry := range i.TLS {
-			d := Dependency{Ingress: i.Object, Object: i.Sibling("Secret", entry.Secret)}
+			d := Dependency{Ingress: i.Object, Object: i.Sibling("Secret", entry.Secret), UnlistedHosts: i.UnlistedHosts}
 			for _, name := range entry.Names {
 				d.Hosts = append(d.Hosts, name.Host)
 			}

@@ -47,6 +47,8 @@ func (p *preview) withStandIns() (*routes.Input, error) {
 		if !needsStandIn {
 			continue
 		}
+		// If the real certificate does not cover an unlisted host, neither controller uses it for that host.
+		d.Hosts = append(d.Hosts, d.UnlistedHosts...)
 		needed[d.Object] = append(needed[d.Object], d)
 		result := p.results[d.Ingress]
 		if result == nil || p.shows(result.Namespace) {
