@@ -8,7 +8,7 @@ export JOBS := $(or $(JOBS),$(shell hack/jobs.sh))
 BIN := $(CURDIR)/bin
 # k8s.io/component-base requires a semantic version.
 VERSION ?= v0.1.0-$(shell git describe --always --dirty 2>/dev/null || echo unknown)
-LDFLAGS := -s -w -X k8s.io/component-base/version.gitVersion=$(VERSION)
+LDFLAGS = -s -w $(shell hack/version-flags.sh $(VERSION))
 # RUN selects tests or scenarios by a regular expression. COUNT repeats the acceptance tests.
 RUN ?= .
 COUNT ?= 1

@@ -68,7 +68,7 @@ for arch in "${archs[@]}"; do
 	echo "images: building the binaries for $arch"
 	mkdir "$binaries/$arch"
 	GOOS=linux GOARCH=$arch go build -p "${JOBS:-2}" "${flags[@]}" \
-		-ldflags "-s -w -buildid= -X k8s.io/component-base/version.gitVersion=$version" -o "$binaries/$arch/" ./cmd/...
+		-ldflags "-s -w -buildid= $(hack/version-flags.sh "$version")" -o "$binaries/$arch/" ./cmd/...
 	for binary in "$binaries/$arch"/*; do
 		"$tools/cyclonedx-gomod" bin -json -noserial -notimestamp -version "$version" \
 			-output "$out/sbom/${binary##*/}-$arch.cdx.json" "$binary" 2>/dev/null

@@ -183,7 +183,7 @@ func Assemble(options Options, parts Parts, registry *prometheus.Registry) (*Con
 		electionRegistry = prometheus.NewRegistry() // not served, because alerts count controllers by these metrics
 	}
 	metrics := status.NewMetrics(registry)
-	builtIn := &leader.Library{Release: release.Get().GitVersion, Expand: library.Expand}
+	builtIn := &leader.Library{Release: leader.ReleaseOf(release.Get()), Expand: library.Expand}
 	c := &Controller{
 		options: options, agents: parts.Agents, transport: parts.Documents, registry: registry,
 		dynamic: dynamicClient, discovery: discovery.ToDiscoveryInterfaceWithContext(core.Discovery()),

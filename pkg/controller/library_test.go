@@ -58,10 +58,14 @@ func runUpgrade(t *testing.T, test func(t *testing.T, s *tenants)) {
 func (s *tenants) replaceProxy() {
 	s.deleteProxy(s.pod)
 	s.pod = s.addProxy()
+	s.setReadySince(time.Now())
+}
+
+func (s *tenants) setReadySince(since time.Time) {
 	pods := s.core.CoreV1().Pods(namespace)
 	pod, err := pods.Get(s.t.Context(), s.pod.name, metav1.GetOptions{})
 	s.must(err)
-	pod.Status.Conditions[0].LastTransitionTime = metav1.Now()
+	pod.Status.Conditions[0].LastTransitionTime = metav1.NewTime(since)
 	_, err = pods.UpdateStatus(s.t.Context(), pod, metav1.UpdateOptions{})
 	s.must(err)
 }

@@ -2,9 +2,7 @@ package controller
 
 import (
 	"bytes"
-	"compress/gzip"
 	"context"
-	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -59,21 +57,12 @@ func (s *scenario) forgeInputs(key []byte) {
 	intent := s.intent()
 	spec := s.spec.DeepCopy()
 	spec.HAProxyConfig.Template = configHead + "# forged\n" + siteTags + siteBackends
-	spec, reference := store.RenderSpec(spec)
+	spec, _ = store.RenderSpec(spec)
 	raw, err := json.Marshal(spec)
 	s.must(err)
-	var content bytes.Buffer
-	w := gzip.NewWriter(&content)
-	_, err = w.Write(raw)
-	s.must(err)
-	s.must(w.Close())
-	s.createSecret(&corev1.Secret{
-		ObjectMeta: metav1.ObjectMeta{Name: fmt.Sprintf("holdfast-inputs-%.20x", sha256.Sum256([]byte(intent.UID+"/"+reference)))},
-		Data:       map[string][]byte{"content.gz": content.Bytes()},
-	})
 	_, newest := store.RenderSpec(&s.spec)
 	intent.Canary = &fencing.CanaryRecord{Template: newest, PlanID: intent.PlanID, Reason: fencing.CanaryLoadFailed}
-	intent.Inputs.Template = reference
+	intent.Inputs.Template = s.storeInput(raw)
 	if key != nil {
 		signer := fencing.Signer{Key: key}
 		signer.Trust(intent)

@@ -64,7 +64,7 @@ func (w *world) templateHash() string {
 	expanded, err := w.release.expand(w.spec, namespace)
 	w.must(err)
 	spec, _ := store.RenderSpec(w.spec)
-	return store.NewRevision(spec, library.Digest(expanded)).Hash
+	return store.NewRevision(spec, library.Digest(expanded), string(w.release)).Hash
 }
 
 func libraryFaults() []fault {

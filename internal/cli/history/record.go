@@ -37,7 +37,9 @@ func endsRollback(previous, next *views.ReportedChange) bool {
 		return false
 	}
 	wasRollback := len(previous.Causes) > 0 && previous.Causes[0].Kind == fencing.KindPinned
-	namesOnlyTemplate := len(next.Causes) == 1 && next.Causes[0].Kind == v1alpha1.KindTemplateConfig
+	isUpgrade := len(next.Causes) == 2 && next.Causes[1].Kind == fencing.KindRelease
+	namesNoObjects := len(next.Causes) == 1 || isUpgrade
+	namesOnlyTemplate := namesNoObjects && next.Causes[0].Kind == v1alpha1.KindTemplateConfig
 	return wasRollback && namesOnlyTemplate && next.Incomplete
 }
 
@@ -113,7 +115,7 @@ func reportedDetails(s *views.ChangeRecordStatus, earlier []*views.ChangeRecord)
 	causes := r.Causes
 	if isResume(s, earlier) {
 		lines.add("cause: ", "resume after a rollback ("+unknownAuthor+")")
-		causes = nil
+		causes = causes[1:] // a new release stays
 	}
 	for _, cause := range causes {
 		if cause.Kind != fencing.KindRelease {

@@ -12,6 +12,7 @@ import (
 func TestRecordDetails_RollbackAndResume(t *testing.T) {
 	template := []views.ChangedObject{{Kind: v1alpha1.KindTemplateConfig, Name: "web"}}
 	rollback := []views.ChangedObject{{Kind: fencing.KindPinned, Name: "web-1"}, template[0]}
+	upgrade := []views.ChangedObject{template[0], {Kind: fencing.KindRelease, Name: "v2"}}
 	const edit = "HAProxyTemplateConfig web (author unknown)"
 	deployed := func(r views.ReportedChange) *views.ChangeRecord {
 		return &views.ChangeRecord{Status: views.ChangeRecordStatus{Change: views.Change{Type: views.ChangeDeployed, Checksum: "0123456789abcdef", Reported: &r}}}
@@ -24,6 +25,8 @@ func TestRecordDetails_RollbackAndResume(t *testing.T) {
 		"rollback":                           {template, rollback, false, "rollback to 01234567"},
 		"second rollback":                    {rollback, rollback, true, "rollback to 01234567"},
 		"resume":                             {rollback, template, true, "resume after a rollback (author unknown)"},
+		"resume after an upgrade":            {rollback, upgrade, true, "resume after a rollback (author unknown)"},
+		"release that resumes":               {rollback, upgrade, true, "Release v2"},
 		"edit after a resume without effect": {rollback, template, false, edit},
 		"edit under a new leader":            {template, template, true, edit},
 	} {

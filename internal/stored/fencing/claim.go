@@ -104,6 +104,7 @@ func claimWith(retained RetainedLease, election ElectionLease, t TermIdentity) (
 	intent.PlanID = last.PlanID
 	intent.Checksum = last.Checksum
 	intent.Inputs = last.Inputs
+	intent.FormerReleases = last.FormerReleases
 	intent.Recorded = last.Recorded
 	intent.Origin = last.Origin
 	intent.HMAC = last.HMAC // a claim never signs, so a forged intent stays invalid

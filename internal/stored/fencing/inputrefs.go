@@ -20,7 +20,7 @@ type InputRefs struct {
 	// Override is the hash of the last override annotation that was used or has expired. The IDs of later refusals
 	// depend on it, so the same annotation does not work again.
 	Override string `json:"override,omitempty"`
-	// Release is the version of the controller that rendered the output.
+	// Release is the version and commit of the controller that rendered the output. It is empty after a rollback.
 	Release string `json:"release,omitempty"`
 	// Proven references the inputs to revert to if the pods reject the output. It is removed after a receipt.
 	Proven *InputRefs `json:"proven,omitempty"`

@@ -35,6 +35,9 @@ type Intent struct {
 	AccessTrail AccessTrail `json:"accessTrail,omitempty"`
 	// Inputs is empty in records written by HAPTIC.
 	Inputs InputRefs `json:"inputs,omitzero"`
+	// FormerReleases are the releases that rendered before Inputs.Release, newest first. After a rollback, which has no
+	// Inputs.Release, they begin with the release that rendered last. They are not signed, because the signed fields are frozen.
+	FormerReleases []string `json:"formerReleases,omitempty"`
 	// Recorded is the epoch and render sequence at which the output was last recorded. Unlike
 	// Epoch, it does not change when a new term claims the Lease. It is zero in records written by
 	// HAPTIC.
@@ -204,6 +207,7 @@ func (i *Intent) Record(o IntentUpdate) {
 	i.AccessTrail = i.AccessTrail.withOutput(o, i.Checksum)
 	i.PlanID = o.PlanID
 	i.Checksum = o.Checksum
+	i.FormerReleases = i.releasesBefore(o.Inputs.Release)
 	i.Inputs = o.Inputs
 	i.Recorded = o.Position
 	i.Origin = o.Origin

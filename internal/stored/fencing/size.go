@@ -30,7 +30,7 @@ func (i *Intent) fit(limit int) error {
 	}
 }
 
-// shorten drops the least important detail that only the views and the change log read. It returns false if none is
+// shorten drops the least important detail that a leader can do without. It returns false if none is
 // left. The newest change and weakening stay, because readers detect dropped entries from the gap in the numbering.
 // History and RejectedCanaries are ordered newest first, so they are shortened from the end.
 func (i *Intent) shorten() bool {
@@ -51,6 +51,8 @@ func (i *Intent) shorten() bool {
 		i.RejectedCanaries = i.RejectedCanaries[:len(i.RejectedCanaries)-1]
 	case len(i.Weakenings) > 1:
 		i.Weakenings = slices.Clone(i.Weakenings).dropOne()
+	case len(i.FormerReleases) > 0:
+		i.FormerReleases = nil
 	default:
 		return false
 	}

@@ -75,7 +75,10 @@ type Observed struct {
 	// Outdated is the result of Machine.Template if another Ingress library has rendered that template, and otherwise empty.
 	// Previous is then the same spec with this leader's library, or nil if that is the newest template. See upgrade.go.
 	Outdated string
-	Policy   Policy
+	// OtherLibrary replaces Outdated if the base's template is lost. It means that Newest has the Ingress library, and that
+	// another release rendered last before this term.
+	OtherLibrary bool
+	Policy       Policy
 	// Reserved are the addresses that must not be listed as servers. It is nil unless the newest or the previous template is strict.
 	Reserved addresses.Reserved
 }

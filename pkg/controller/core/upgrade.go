@@ -15,16 +15,19 @@ import (
 // They differ only if the template was edited. For example, Friday's typo is still held when Monday's release arrives.
 // The upgraded base then passes, and the typo stays held.
 //
-// The candidates are tried as fallbacks. A return to an earlier release is an upgrade like any other.
+// The candidates are tried as fallbacks. If the base is lost, as after a rollback, the newest template is the only one.
 
 // isUpgrading reports whether a candidate has yet to replace an outdated base. Strict mode needs no such rule, because it
 // renders only the newest template.
 func (m *Machine) isUpgrading() bool {
-	isOutdated := m.base.Template != "" && m.base.Template == m.latest.Outdated
+	isOutdated := m.base.Template == m.latest.Outdated
+	if m.base.Template == "" {
+		isOutdated = m.latest.OtherLibrary
+	}
 	return isOutdated && m.base.output == nil && m.latest.Policy.holdsTemplate()
 }
 
-// upgradedBase returns the second candidate. It is meaningful only if Observed.Outdated is set.
+// upgradedBase returns the second candidate. It is meaningful only during an upgrade.
 func (m *Machine) upgradedBase() *Source {
 	if m.latest.Previous != nil {
 		return m.latest.Previous
@@ -35,7 +38,7 @@ func (m *Machine) upgradedBase() *Source {
 // editsSpec reports whether a proposal has another spec than the base, and not only another library. The upgraded base
 // may leave out the same invalid objects as the base, so that one tenant's object cannot block an upgrade.
 func (m *Machine) editsSpec(ev *evaluation) bool {
-	isUpgradedBase := m.isUpgrading() && ev.template == m.upgradedBase().Template
+	isUpgradedBase := m.isUpgrading() && m.base.Template != "" && ev.template == m.upgradedBase().Template
 	return ev.hasTemplate() && !isUpgradedBase
 }
 

@@ -20,8 +20,8 @@ import (
 // busyStateTimeout limits the search for a busy pod, so that an agent that hangs hardly delays a canary.
 const busyStateTimeout = time.Second
 
-// timeToBecomeBusy is the period by which an agent judges whether it is busy.
-const timeToBecomeBusy = time.Minute
+// TimeToBecomeBusy is the period by which an agent judges whether it is busy.
+const TimeToBecomeBusy = time.Minute
 
 // errNoBusyPod means that it is too early to tell whether the fleet has traffic. The caller should try again later.
 var errNoBusyPod = errors.New("no proxy pod is busy, or has been Ready for a minute")
@@ -43,8 +43,8 @@ func (f *Fleet) PreferBusyPod(ctx context.Context, best Pod, earlier fencing.Loc
 }
 
 // ChooseUpgradePod is PreferBusyPod for a new Ingress library. An upgrade also replaces the proxies, and the new ones are
-// not busy yet. It therefore takes a pod with any images, and returns an error until one is busy or has had time to become so.
-func (f *Fleet) ChooseUpgradePod(ctx context.Context, earlier fencing.Lockout) (_ Pod, observes bool, _ error) {
+// not busy yet. It therefore takes a pod with any images, and returns an error until one is busy or has been Ready for minReady.
+func (f *Fleet) ChooseUpgradePod(ctx context.Context, earlier fencing.Lockout, minReady time.Duration) (_ Pod, observes bool, _ error) {
 	ranked, _ := f.rankCanaryPods()
 	pods := make([]Pod, len(ranked))
 	for i, c := range ranked {
@@ -55,11 +55,24 @@ func (f *Fleet) ChooseUpgradePod(ctx context.Context, earlier fencing.Lockout) (
 		return pod, true, nil
 	}
 	for i, pod := range pods {
-		if activities[i] == idle && time.Since(pod.Status.ReadySince) >= timeToBecomeBusy {
+		if activities[i] == idle && f.readyFor(pod) >= minReady {
 			return pod, !earlier.IsZero(), nil
 		}
 	}
 	return Pod{}, false, errNoBusyPod
+}
+
+// readyFor returns how long a pod has been Ready. The node's clock may be wrong, so the result is at least as long as this
+// term has seen the pod's status, and otherwise at most the pod's age.
+func (f *Fleet) readyFor(pod Pod) time.Duration {
+	reported := min(time.Since(pod.Status.ReadySince), time.Since(pod.Created))
+
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if m := f.members[pod.UID]; m != nil && m.pod.Status == pod.Status {
+		return max(reported, time.Since(m.statusSeenAt))
+	}
+	return reported
 }
 
 // activity is what a pod reports about its traffic.

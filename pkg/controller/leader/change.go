@@ -181,7 +181,11 @@ func withServices(c *fencing.Change, services []fencing.ChangeCause) *fencing.Ch
 
 // causesOf returns why one revision of the template has replaced another: an edit, a new Ingress library, or both.
 func (r *revisions) causesOf(before, after string) (causes []fencing.ChangeCause) {
-	isUpgrade := before != "" && before == r.upgrade.from
+	isUpgrade := before == r.upgrade.from
+	if before == "" {
+		isUpgrade = r.hasOtherLibrary()
+	}
+
 	if !isUpgrade || after != r.upgrade.to {
 		causes = append(causes, r.causeOf(after))
 	}

@@ -62,7 +62,8 @@ func (l *loop) startCanary(life lifetimes, e core.StartCanary) core.CanaryStarte
 	}
 	record := e.Canary
 	unobserved := l.whyUnobserved(e)
-	if e.Upgrade && record.Template == l.revisions.upgrade.to {
+	isKnownEdit := l.revisions.base != nil && record.Template != l.revisions.upgrade.to
+	if e.Upgrade && !isKnownEdit {
 		record.Release = l.release
 	}
 	pod, observes, err := l.chooseCanaryPod(life.untilDrain, e, unobserved == "")
@@ -92,7 +93,11 @@ func (l *loop) startCanary(life lifetimes, e core.StartCanary) core.CanaryStarte
 // chooseCanaryPod returns the pod for a canary, and whether it is expected to observe traffic.
 func (l *loop) chooseCanaryPod(ctx context.Context, e core.StartCanary, mayObserve bool) (pod fleet.Pod, observes bool, err error) {
 	if mayObserve && e.Upgrade {
-		return l.fleet.ChooseUpgradePod(ctx, e.Canary.Lockout)
+		minReady := fleet.TimeToBecomeBusy
+		if l.isReturn(e) {
+			minReady = 0
+		}
+		return l.fleet.ChooseUpgradePod(ctx, e.Canary.Lockout, minReady)
 	}
 	pod, err = l.fleet.ChooseCanaryPod(ctx)
 	if err == nil && mayObserve {
@@ -103,12 +108,16 @@ func (l *loop) chooseCanaryPod(ctx context.Context, e core.StartCanary, mayObser
 
 // whyUnobserved returns why a canary must not be judged by traffic, or "" if it may be.
 func (l *loop) whyUnobserved(e core.StartCanary) string {
+	wasInForce := slices.Contains(l.acceptedTemplates, e.Canary.Template)
 	switch {
 	case e.Canary.OfObjects:
 		return "the template is unchanged"
 	case e.Canary.WithoutProbes:
 		return "its rejection was overridden"
-	case l.revisions.base == nil && slices.Contains(l.acceptedTemplates, e.Canary.Template):
+	case wasInForce && l.isReturn(e):
+		// The release that the fleet leaves may have lost a protection. Restoring it would look like a lockout.
+		return "the fleet returns to an earlier release"
+	case wasInForce && !e.Upgrade && l.revisions.base == nil:
 		// Without a base, as after a rollback, the trial includes all waiting changes of Ingresses. A tenant's new
 		// redirect would count against the template, and the rejection would freeze all routes.
 		return "this revision has been in force before"

@@ -3,8 +3,12 @@ package leader
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
+	"k8s.io/apimachinery/pkg/version"
+
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	library "github.com/holdfast-project/holdfast/library/ingress"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/core"
@@ -16,9 +20,19 @@ const CheckpointGrace = time.Minute
 
 // Library is the Ingress library of a release.
 type Library struct {
+	// Release is a result of ReleaseOf.
 	Release string
 	// Expand is library.Expand, except in tests.
 	Expand func(spec *v1alpha1.HAProxyTemplateConfigSpec, namespace string) (*v1alpha1.HAProxyTemplateConfigSpec, error)
+}
+
+// ReleaseOf names a build, as in "v0.1.0+1f2e3d4c5b6a". It includes the commit, because users build one version from several commits.
+func ReleaseOf(build version.Info) string {
+	isPlaceholder := strings.HasPrefix(build.GitCommit, "$") // the linker has not set it
+	if build.GitCommit == "" || isPlaceholder {
+		return build.GitVersion
+	}
+	return build.GitVersion + "+" + build.GitCommit
 }
 
 // expansion is a result of Library.Expand. If err is set, spec is the user's unchanged spec, and digest is empty.
@@ -49,13 +63,19 @@ func (l Library) statusWith(template *v1alpha1.HAProxyTemplateConfig, digest str
 	return v1alpha1.LibraryStatus{Release: l.Release, Digest: digest}
 }
 
+// isReturn reports whether a canary is that of a release from which the fleet was upgraded. A return may end an outage, in
+// which no pod is busy, so it does not wait for traffic.
+func (l *loop) isReturn(e core.StartCanary) bool {
+	return e.Upgrade && l.revisions.releaseChange == fencing.FormerRelease
+}
+
 // skipsCanary reports whether an optional canary has no traffic to protect.
 //
 // An upgrade may replace all pods at once, so a new library first lets them start from the checkpoint. It does not wait
 // forever, because the fleet may be scaled to zero, or the new HAProxy may reject that checkpoint.
 func (l *loop) skipsCanary(ctx context.Context, e core.StartCanary) bool {
 	servesNothing := e.Optional && l.fleet.ServesNothing(ctx)
-	if !e.Upgrade {
+	if !e.Upgrade || l.isReturn(e) {
 		return servesNothing
 	}
 	if !servesNothing || l.awaitsContainers() {

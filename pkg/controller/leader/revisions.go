@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/endpoints/addresses"
 	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/core"
 	"github.com/holdfast-project/holdfast/pkg/controller/replica"
@@ -38,6 +39,8 @@ type revisions struct {
 	byHash   map[string]*revision
 	// upgrade is zero unless the term has had an outdated base.
 	upgrade upgrade
+	// releaseChange compares this release with the one that rendered last before the term.
+	releaseChange fencing.ReleaseChange
 }
 
 // upgrade has the hashes of an outdated revision, and of the same spec with this release's library.
@@ -66,7 +69,7 @@ func (r *revisions) add(spec *v1alpha1.HAProxyTemplateConfigSpec) *revision {
 		}
 	}
 	expanded := r.inputs.library.expansionOf(spec, r.template.Namespace)
-	stored := store.NewRevision(spec, expanded.digest)
+	stored := store.NewRevision(spec, expanded.digest, r.inputs.library.Release)
 	if r.byHash[stored.Hash] == nil {
 		r.byHash[stored.Hash] = compile(r.template, stored, expanded)
 	}
@@ -76,16 +79,23 @@ func (r *revisions) add(spec *v1alpha1.HAProxyTemplateConfigSpec) *revision {
 
 // restore adds a revision that a predecessor has stored, under its stored hash.
 func (r *revisions) restore(stored *store.Revision) {
-	switch {
-	case r.byHash[stored.Hash] != nil:
+	if r.byHash[stored.Hash] != nil {
 		return
+	}
+
+	// An unknown setting may be a protection, so the spec must not be rendered without it.
+	var refusal error
+	if err := stored.CheckFields(); err != nil {
+		refusal = fmt.Errorf("the spec in use has a field of another release; remove it from the template: %w", err)
+	}
+
+	switch {
 	case stored.Spec.Ingress == nil:
-		r.byHash[stored.Hash] = compile(r.template, stored, expansion{spec: stored.Spec})
+		r.byHash[stored.Hash] = compile(r.template, stored, expansion{spec: stored.Spec, err: refusal})
 	case r.add(stored.Spec).hash != stored.Hash:
 		rev := &revision{stored: stored, spec: stored.Spec, hash: stored.Hash, outdated: true}
-		// An unknown setting may be a protection, so the spec must not be rendered without it.
-		if err := stored.CheckFields(); err != nil {
-			rev.err = &render.Error{Reason: render.ReasonTemplateInvalid, Err: fmt.Errorf("the spec in use needs another release: %w", err)}
+		if refusal != nil {
+			rev.err = &render.Error{Reason: render.ReasonTemplateInvalid, Err: refusal}
 		}
 		r.byHash[stored.Hash] = rev
 	}
@@ -123,6 +133,12 @@ func (r *revisions) isBaseOutdated() bool {
 	return adoptsLibrary || r.baseHash == r.upgrade.from
 }
 
+// hasOtherLibrary reports whether the newest template uses the Ingress library, and another release rendered last before
+// the term. Unlike isBaseOutdated, it also works without a base.
+func (r *revisions) hasOtherLibrary() bool {
+	return r.releaseChange != fencing.SameRelease && r.newest.spec.Ingress != nil
+}
+
 // baseSpec returns nil if the base template is not known.
 func (r *revisions) baseSpec() *v1alpha1.HAProxyTemplateConfigSpec {
 	if r.base == nil {
@@ -143,7 +159,7 @@ func (r *revisions) policy() core.Policy { return core.PolicyOf(r.template) }
 
 // load reads the inputs of the newest and the base revision.
 func (r *revisions) load(ctx context.Context) core.Observed {
-	observed := core.Observed{Newest: r.inputs.load(ctx, r.newest), Policy: r.policy()}
+	observed := core.Observed{Newest: r.inputs.load(ctx, r.newest), OtherLibrary: r.hasOtherLibrary(), Policy: r.policy()}
 	baseIsStrict := r.base != nil && r.base.spec.Recovery.Strict
 	if observed.Policy.Strict || baseIsStrict {
 		observed.Reserved = ptr.Deref(r.reserved.Load(), nil)

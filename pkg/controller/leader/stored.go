@@ -107,6 +107,7 @@ func (l *loop) inherit(ctx context.Context, inherited store.Inherited) core.Stor
 	}
 	l.undone = intent.Undone()
 	l.acceptedTemplates = intent.AcceptedTemplates()
+	l.revisions.releaseChange = intent.ChangeTo(l.release)
 	l.intent.inherit(intent, acknowledged, stored.Objects)
 	if state.Delta != nil {
 		l.deltas.set(intent.Output(), intent.Origin.Parent, state.Delta)

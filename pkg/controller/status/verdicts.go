@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routes/routing"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
@@ -76,10 +77,16 @@ func (s *State) describeUpgrade() string {
 // explain returns the message of a failure. It names the release if an upgrade has failed.
 func (s *State) explain(failure *build.Failure) string {
 	message := textutil.Truncate(failure.Message, MaxMessageBytes)
-	if s.Upgrading && s.Blocked.Outcome() == build.Invalid {
-		message += ". Changes wait, because " + s.libraryName() + " is not accepted; return to the previous release"
+	if s.Upgrading && s.Blocked.Outcome() == build.Invalid && !s.isBlockedByField() {
+		message += ". Changes wait, because " + s.libraryName() + " is not accepted; return to the previous release, or correct the template if you have edited it"
 	}
 	return message
+}
+
+// isBlockedByField reports whether the leader is blocked by a field of the template that it cannot read, as after a
+// downgrade. The failure then names the remedy. Blocked must not be nil.
+func (s *State) isBlockedByField() bool {
+	return s.Blocked.Reason == string(render.ReasonTemplateInvalid) && len(s.Template.Spec.Problems) > 0
 }
 
 // rendering says whether changes are deployed. waited is the age of the oldest change that the loop works on.
