@@ -100,6 +100,7 @@ func TestCommands_AnswerCompletelyOrSaySo(t *testing.T) {
 	empty := clitest.New(t, clitest.Artifact(checkpoint.General, plan.OutcomesPath, "{}\n"),
 		clitest.Artifact(checkpoint.Map, "maps/prefix.map", ""), clitest.Artifact(checkpoint.Map, "maps/sources.map", ""),
 		clitest.Artifact(checkpoint.Map, "maps/exact.map", ""), clitest.Artifact(checkpoint.Map, "maps/settings.map", "")).WithAPI(t)
+	newer := clitest.New(t, clitest.Artifact(checkpoint.General, plan.OutcomesPath, `{"MinReaderVersion":1000}`+"\nshop admin uid digest 1\n")).WithAPI(t)
 	auditorOf := func(edit func(*clitest.Fixture)) http.Handler {
 		return boundInNamespace(ingressFleet(t, edit), clitest.DeniedToAuditor)
 	}
@@ -143,6 +144,7 @@ func TestCommands_AnswerCompletelyOrSaySo(t *testing.T) {
 		{"tenant", withIngressViews(tenant), "ingresses -n shop", 0, "of-other", "Warning"},
 		{"wrong namespace", tenant, "ingresses -n shop", 2, "pass -n", none},
 		{"template without the library", clitest.New(t).WithAPI(t), "ingresses -n edge", 2, "does not describe Ingresses", none},
+		{"checkpoint of a later release", newer, "ingresses -n edge --public", 2, "later release", none},
 		{"omitted Ingresses", partial, "ingresses -A", 2, "incomplete", none},
 		{"omitted checkpoints", partial, "list -A", 2, "incomplete", ""},
 		{"omitted records", partial, "history -A --weakened", 2, "incomplete", ""},

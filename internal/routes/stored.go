@@ -33,6 +33,7 @@ const (
 
 // storedHeader is the first line of the file plan.OutcomesPath.
 type storedHeader struct {
+	storedVersion
 	StoredTemplate
 	// Hosts has the sorted hosts of each namespace. It is nil if the release that wrote the file recorded no owners.
 	Hosts map[string][]string
@@ -91,7 +92,9 @@ func EncodeOutcomes(r *Result, template StoredTemplate) []byte {
 	}
 
 	// 3. Write the header, the rendered Ingresses, and then the unserved Ingresses that only close paths.
-	out, _ := json.Marshal(storedHeader{StoredTemplate: template, Hosts: hostsByNamespace(r.Owners)}) // these types always encode
+	header := storedHeader{StoredTemplate: template, Hosts: hostsByNamespace(r.Owners)}
+	header.MinReaderVersion = readerVersion
+	out, _ := json.Marshal(header) // these types always encode
 	out = append(slices.Grow(out, 100*len(r.rendered)), '\n')
 	for _, i := range r.rendered {
 		for c := range i.Drafts {
@@ -183,6 +186,10 @@ func (r *Result) storedProblems() map[model.Object]*StoredIngress {
 // DecodeOutcomes reads a result of EncodeOutcomes. The result shares memory with text, and its strings are not validated.
 func DecodeOutcomes(text string) (template StoredTemplate, all []StoredIngress, _ error) {
 	header, rest, _ := strings.Cut(text, "\n")
+	if err := CheckVersion([]byte(header)); err != nil {
+		return template, nil, err
+	}
+
 	items := countSeparators(header)
 	if strings.Count(rest, "\n") > maxStoredIngresses || items > maxObjects || json.Unmarshal([]byte(header), &template) != nil {
 		return template, nil, errors.New("the outcomes are malformed or too large")

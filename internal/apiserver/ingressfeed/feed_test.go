@@ -210,6 +210,29 @@ func TestFeed_EditSendsEventsForOneView(t *testing.T) {
 	})
 }
 
+func TestFeed_CheckpointOfLaterReleaseIsUnknown(t *testing.T) {
+	run(t, "", func(w *world) {
+		pay := w.apply("web/pay", "edge", "")
+		readable := w.store("edge", "1", pay)
+		w.observe("edge", readable)
+
+		const outcomes = `{"MinReaderVersion":1000,"Classes":["edge"]}`
+		newer := w.store("edge", "2", pay)
+		w.files.Store("newer", outcomes)
+		newer.Checkpoints[0].Status.StoredFiles = []views.ArtifactStatus{
+			{Path: plan.OutcomesPath, Checksum: checkpoint.FileChecksum([]byte(outcomes)), Object: &views.ObjectReference{Name: "newer"}},
+		}
+		w.observe("edge", newer)
+		w.expect("status.public!=False", "pay Unknown Unknown FleetUnknown")
+		if diff := cmp.Diff([]string{"edge"}, w.Unread()); diff != "" {
+			w.Errorf("namespaces that lists warn of (-want +got):\n%s", diff)
+		}
+
+		w.observe("edge", readable)
+		w.expect("", "pay edge Served Public")
+	})
+}
+
 func TestFeed_ExplainsUnservedIngresses(t *testing.T) {
 	run(t, "", func(w *world) {
 		w.apply("web/foreign", "nginx", "")

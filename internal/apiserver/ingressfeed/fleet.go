@@ -12,6 +12,7 @@ import (
 	"k8s.io/klog/v2"
 	"k8s.io/utils/ptr"
 
+	"github.com/holdfast-project/holdfast/internal/routes"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/internal/views/served"
@@ -182,6 +183,11 @@ func (f *Feed) readCheckpoints(ctx context.Context, store Store, namespace strin
 			klog.FromContext(ctx).Info("Reading the Ingresses of a checkpoint failed, will retry", "checkpoint", klog.KObj(v), "err", err)
 			fl.failed = v.Status.StoredName
 			fl.failedAt = time.Now()
+		}
+		if errors.Is(err, routes.ErrNewerFormat) {
+			// No retry will succeed, so the previous content would lack ever more Ingresses. The fleet counts as unread.
+			fl.loaded = nil
+			fl.content = nil
 		}
 		f.refresh(fl, true)
 		f.mu.Unlock()

@@ -292,6 +292,11 @@ func (c *Comparison) changedLines(was, is string) (lines []string) {
 }
 
 func (c *Comparison) compareAccess() {
+	if err := cmp.Or(routes.CheckVersion(c.from.Files[plan.OutcomesPath]), routes.CheckVersion(c.to.Files[plan.OutcomesPath])); err != nil {
+		c.Skip("the access to routes: %v", err)
+		return
+	}
+
 	d := access.Compare(c.from.maps, c.to.maps, nil)
 	for _, w := range d.Weakened {
 		subject := w.Subject()

@@ -2,10 +2,12 @@ package compare
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/holdfast-project/holdfast/internal/haproxy/redact"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
 func TestChangedLines_BoundsRedaction(t *testing.T) {
@@ -22,5 +24,14 @@ func TestChangedLines_BoundsRedaction(t *testing.T) {
 	}
 	if calls > 2*maxChangedLines {
 		t.Errorf("%d lines were redacted", calls)
+	}
+}
+
+func TestOutputs_DoesNotJudgeAccessOfLaterRelease(t *testing.T) {
+	newer := &Side{Files: map[string][]byte{plan.OutcomesPath: []byte(`{"MinReaderVersion":1000}`)}}
+	for _, c := range []*Comparison{Outputs(newer, &Side{}), Outputs(&Side{}, newer)} {
+		if !strings.Contains(fmt.Sprint(c.NotChecked), "later release") {
+			t.Errorf("not checked: %q, want the access", c.NotChecked)
+		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/routes"
 	"github.com/holdfast-project/holdfast/internal/routes/access"
 	"github.com/holdfast-project/holdfast/internal/routes/routing"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
@@ -32,7 +33,7 @@ import (
 type lastRecorded struct {
 	// id is zero if there is no intent yet.
 	id checkpoint.OutputID
-	// plan and table are nil if a predecessor recorded the output and left no checkpoint of it. table is a function
+	// plan and table are nil if a predecessor recorded the output and left no readable checkpoint. table is a function
 	// because a new leader rarely needs it.
 	plan  *plan.Plan
 	table func() *routing.Table
@@ -57,7 +58,7 @@ func inheritedFrom(intent fencing.Intent, stored *checkpoint.Output, objects ren
 	if _, isPartial := objects[core.UnlistedResource]; isPartial {
 		last.objects = nil // objects that are missing from the snapshot would look new
 	}
-	if stored != nil {
+	if stored != nil && !routes.HasNewerFormat(stored) {
 		last.plan = stored.Plan
 		last.table = func() *routing.Table { return routing.Of(stored, nil) }
 	}

@@ -10,19 +10,25 @@ import (
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routes/access"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/controller/describe"
 )
 
-func TestWeakenings_LeaderWithoutCheckpointReportsAGap(t *testing.T) {
+func TestWeakenings_LeaderWithoutReadableCheckpointReportsAGap(t *testing.T) {
 	next := rows.Maps{}
 	for _, path := range []string{"maps/hosts.map", "maps/exact.map", "maps/prefix.map", rows.SettingsMap, rows.SourcesMap} {
 		next[path] = plan.Map{Path: path}
 	}
-	last := inheritedFrom(fencing.Intent{PlanID: "plan", Checksum: "sum"}, nil, nil)
-	if diff := cmp.Diff([]fencing.Weakening{{}}, describe.Weakenings(last.accessTo(next, nil), nil)); diff != "" {
-		t.Errorf("weakenings (-want +got):\n%s", diff)
+	newer := &checkpoint.Output{Plan: &plan.Plan{Maps: next}}
+	newer.Artifacts = []checkpoint.Artifact{{Content: []byte(`{"MinReaderVersion":1000}`)}}
+	newer.Artifacts[0].RuntimePath = plan.OutcomesPath
+	for name, stored := range map[string]*checkpoint.Output{"missing": nil, "of a later release": newer} {
+		last := inheritedFrom(fencing.Intent{PlanID: "plan", Checksum: "sum"}, stored, nil)
+		if diff := cmp.Diff([]fencing.Weakening{{}}, describe.Weakenings(last.accessTo(next, nil), nil)); diff != "" {
+			t.Errorf("%s: weakenings (-want +got):\n%s", name, diff)
+		}
 	}
 }
 

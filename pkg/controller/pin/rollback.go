@@ -1,6 +1,7 @@
 package pin
 
 import (
+	"github.com/holdfast-project/holdfast/internal/routes"
 	"github.com/holdfast-project/holdfast/internal/routes/access"
 	"github.com/holdfast-project/holdfast/internal/routes/routing"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
@@ -13,7 +14,7 @@ import (
 )
 
 // describeRollback returns the pinned checkpoint as the intent stores it. replaced is the checkpoint of the current
-// intent. If it is nil, there is nothing to compare with, so the change is marked as incomplete.
+// intent. If it is nil, or if only a later release can read either output, the change is marked as incomplete.
 //
 // The result has no stored inputs, so a leader that resumes cannot return to the replaced output. It also does not
 // list the Ingresses whose access has changed (AccessChanged), because the two outputs may come from different templates.
@@ -24,13 +25,16 @@ func describeRollback(template *v1alpha1.HAProxyTemplateConfig, intent fencing.I
 		// let the gate accept the loss that this rollback undoes.
 		Inputs: fencing.InputRefs{Override: intent.Inputs.Override, FormerTemplates: intent.Inputs.TemplatesBefore("")},
 	}
-	if replaced == nil {
+	canCompare := replaced != nil && !routes.HasNewerFormat(replaced) && !routes.HasNewerFormat(pinned.Output)
+	if !canCompare {
 		o.Change = &fencing.Change{Incomplete: true}
 		o.Weakenings = describe.Weakenings(access.Difference{Incomplete: rows.Maps(pinned.Plan.Maps).AreOfLibrary()}, nil)
 	} else {
 		before := routing.Of(replaced, nil)
 		o.Change = describe.Difference(routing.Diff(before, routing.Of(pinned.Output, before)))
 		o.Weakenings = describe.Weakenings(access.Compare(replaced.Plan.Maps, pinned.Plan.Maps, nil), nil)
+	}
+	if replaced != nil {
 		o.Outcomes = map[string]fencing.DeploymentOutcome{intent.Checksum: fencing.OutcomeRetained}
 	}
 	o.Change.Causes = []fencing.ChangeCause{
