@@ -16,6 +16,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // upgradeCode is like upgrade, for a release that has the library digest of v1. It stands in for other Go code by
@@ -70,6 +71,7 @@ func TestRelease_SameLibraryWithOtherOutputHasCanary(t *testing.T) {
 }
 
 func TestRelease_SameOutputHasNoCanaryWhileEditIsHeld(t *testing.T) {
+	effort.SkipIfShort(t)
 	for name, edit := range map[string]func(*tenants){
 		"by the check":  func(s *tenants) { s.spec.Ingress.RequestRules = "  faulty\n# end" },
 		"by the gate":   func(s *tenants) { s.spec.Ingress.Class = "typo" },
@@ -97,7 +99,33 @@ func TestRelease_SameOutputHasNoCanaryWhileEditIsHeld(t *testing.T) {
 	}
 }
 
+func TestRelease_SameOutputHasNoCanaryWhileObjectIsHeld(t *testing.T) {
+	effort.SkipIfShort(t)
+	for held, edit := range map[string]func(*tenants){
+		"shop/web": func(s *tenants) { s.exceedFewRoutes("holdfast") },
+		"shop/tls": func(s *tenants) { s.setCertificate("shop/tls", false) },
+	} {
+		t.Run(held, func(t *testing.T) {
+			runUpgrade(t, func(_ *testing.T, s *tenants) {
+				s.setSettings(fewRoutes)
+				s.enableTLS("shop")
+				s.restart()
+				edit(s)
+				pass(time.Minute)
+				s.replaceProxy()
+
+				s.upgrade("v2", "")
+				s.expectCondition(v1alpha1.ConditionReady, "True")
+				pass(2 * time.Minute)
+				s.expectOnlyHeld(held)
+				s.expectCanaries(0, s.pod)
+			})
+		})
+	}
+}
+
 func TestRelease_ReturnDoesNotWaitAndReinstallationIsTested(t *testing.T) {
+	effort.SkipIfShort(t)
 	for name, meanwhile := range map[string]func(*tenants){
 		"directly":              func(*tenants) {},
 		"after another release": func(s *tenants) { s.upgrade("v4", lockoutLine+harmlessLine) },
@@ -136,6 +164,7 @@ func TestRelease_ReturnDoesNotWaitAndReinstallationIsTested(t *testing.T) {
 
 // Release v2 loses a protection, without which most requests are forwarded.
 func TestRelease_ReturnRestoresProtectionWithoutOverride(t *testing.T) {
+	effort.SkipIfShort(t)
 	runUpgrade(t, func(_ *testing.T, s *tenants) {
 		s.pod.setBusy(false)
 		s.upgrade("protected", lockoutLine)
@@ -150,6 +179,7 @@ func TestRelease_ReturnRestoresProtectionWithoutOverride(t *testing.T) {
 }
 
 func TestRelease_IsTestedWhenRollbackEnds(t *testing.T) {
+	effort.SkipIfShort(t)
 	for name, rollBack := range map[string]func(*tenants){
 		"new release": (*tenants).rollBack,
 		"release that the fleet has returned from": func(s *tenants) {
@@ -186,6 +216,7 @@ func TestRelease_IsTestedWhenRollbackEnds(t *testing.T) {
 }
 
 func TestRelease_EditAfterRollbackDoesNotWait(t *testing.T) {
+	effort.SkipIfShort(t)
 	runUpgrade(t, func(_ *testing.T, s *tenants) {
 		s.rollBack()
 		s.restart()
@@ -198,6 +229,7 @@ func TestRelease_EditAfterRollbackDoesNotWait(t *testing.T) {
 }
 
 func TestRelease_WaitIgnoresClocksOfNodes(t *testing.T) {
+	effort.SkipIfShort(t)
 	for _, skew := range []time.Duration{time.Hour, -time.Hour} {
 		t.Run(skew.String(), func(t *testing.T) {
 			runUpgrade(t, func(_ *testing.T, s *tenants) {
@@ -281,6 +313,7 @@ func TestRelease_RevisionWithUnknownFieldIsNotRendered(t *testing.T) {
 }
 
 func TestRelease_IsNamedAsCauseAfterRollback(t *testing.T) {
+	effort.SkipIfShort(t)
 	runUpgrade(t, func(t *testing.T, s *tenants) {
 		s.rollBack()
 		s.upgrade("v2", harmlessLine)
