@@ -335,7 +335,7 @@ publish: ## Push and sign the images and the chart of the tag VERSION to REGISTR
 	@[[ '$(VERSION)' =~ ^v[0-9]+\.[0-9]+\.[0-9]+(-[0-9A-Za-z.-]+)?$$ ]] || { echo "publish: $(VERSION) is not a semantic version such as v0.1.0" >&2; exit 1; }
 	@git tag --points-at HEAD | grep -qxF '$(VERSION)' && [[ -z $$(git status --porcelain) ]] || { echo "publish: needs a clean checkout of the tag $(VERSION)" >&2; exit 1; }
 	rm -rf _output/release
-	FROZEN=1 $(MAKE) --no-print-directory check-push man release
+	$(MAKE) --no-print-directory check-push man release
 	GORELEASER_CURRENT_TAG=$(VERSION) $(GORELEASER) release --clean --parallelism 1
 
 .PHONY: images

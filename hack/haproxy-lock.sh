@@ -4,18 +4,14 @@
 #
 #	hack/haproxy-lock.sh 3.4 [FILE]   # the default is hack/release/haproxy-3.4.lock
 #
-# Builds run this script when the mirror no longer has a pinned package. Set FROZEN=1 to make them
-# fail instead, so that a release contains only the packages that its commit pins.
+# Builds run this script when the mirror no longer has a pinned package.
+# The lock includes libjemalloc2, because the previous release's stand-in image is built from it too.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
 readonly version=${1:?a version of HAProxy, such as 3.4} lock=${2:-hack/release/haproxy-$1.lock}
 # If several suites have the same version, the first one wins.
 readonly suites=(stable stable-security stable-backports testing testing-security unstable experimental)
-if [[ -n ${FROZEN:-} ]]; then
-	echo "haproxy-lock: $lock is out of date; run hack/haproxy-lock.sh $version and commit the result" >&2
-	exit 1
-fi
 readonly keyring=/usr/share/keyrings/debian-archive-keyring.gpg
 if [[ ! -f $keyring ]]; then
 	echo "haproxy-lock: cannot update $lock without the package debian-archive-keyring" >&2

@@ -8,9 +8,8 @@
 #
 #	ARCHS          architectures to build (default: amd64 arm64)
 #	REGISTRY       registry to push to (default: do not push)
-#	HAPROXY_IMAGE  base image of the proxy and the controller (default: the official image), or:
-#	                 debian-packages  no base image, but the pinned packages; see hack/debian-mirror.sh
-#	                 stand-in         for tests: push an imitation of the official image to REGISTRY, and use it
+#	HAPROXY_IMAGE  base image of the proxy and the controller (default: the official image); for tests,
+#	               "stand-in" pushes an imitation of the official image to REGISTRY, and uses it
 #	UNRELEASED=1   reuse the build cache of "make build"; the result is not reproducible
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
@@ -24,7 +23,7 @@ binaries=$(mktemp -d)
 trap 'rm -rf "$binaries"' EXIT
 base=${HAPROXY_IMAGE:-haproxy:$haproxy}
 mirror=''
-if [[ $base == debian-packages || $base == stand-in ]]; then mirror=$(hack/debian-mirror.sh); fi
+if [[ $base == stand-in ]]; then mirror=$(hack/debian-mirror.sh); fi
 
 images() {
 	"$tools/images" -binaries "$binaries" -out "$out" -version "$version" -registry "${REGISTRY:-}" \
@@ -55,13 +54,10 @@ if [[ $base == stand-in ]]; then
 	base=${REGISTRY:?the stand-in needs a registry}/holdfast-haproxy:stand-in
 	with_current_lock images stand-in
 fi
-if [[ $base != debian-packages ]]; then
-	base=$(images resolve) || {
-		echo "images: set HAPROXY_IMAGE to an image of HAProxy $haproxy that this machine can pull." >&2
-		echo "images: HAPROXY_IMAGE=debian-packages needs no pull, but gets no timely security fixes; see SECURITY.md." >&2
-		exit 1
-	}
-fi
+base=$(images resolve) || {
+	echo "images: set HAPROXY_IMAGE to an image of HAProxy $haproxy that this machine can pull." >&2
+	exit 1
+}
 echo "images: HAProxy comes from $base"
 
 for arch in "${archs[@]}"; do
@@ -75,4 +71,4 @@ for arch in "${archs[@]}"; do
 	done
 done
 
-with_current_lock images build
+images build

@@ -13,24 +13,15 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"time"
 
-	cdx "github.com/CycloneDX/cyclonedx-go"
 	"github.com/blakesmith/ar"
-	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/ulikunitz/xz"
 )
 
-// debianPackages is the value of -base that selects the pinned packages instead of a base image.
-const debianPackages = "debian-packages"
-
 // errGone reports that the mirror no longer has a pinned package.
 var errGone = errors.New("replaced by a newer package")
-
-// statusDirectory holds one file of metadata for each package.
-const statusDirectory = "var/lib/dpkg/status.d/"
 
 // pkg is a Debian package pinned by hack/haproxy-lock.sh.
 type pkg struct{ arch, name, version, sha256, path string }
@@ -52,54 +43,34 @@ func readLock(file string) (map[string][]pkg, error) {
 	return packages, nil
 }
 
-// These patterns select HAProxy, its libraries and licenses, and the public CA certificates.
+// These patterns select HAProxy's libraries and licenses, and the public CA certificates.
 var (
-	needed      = regexp.MustCompile(`^usr/sbin/haproxy$|^(usr/)?lib(64)?((/[^/]+)?/[^/]+\.so[.0-9]*)?$|^usr/lib/os-release$|^usr/share/doc/[^/]+(/copyright)?$`)
+	needed      = regexp.MustCompile(`^(usr/)?lib(64)?((/[^/]+)?/[^/]+\.so[.0-9]*)?$|^usr/lib/os-release$|^usr/share/doc/[^/]+(/copyright)?$`)
 	authorities = regexp.MustCompile(`^usr/share/ca-certificates/.*\.crt$`)
 )
 
-// debianBase builds a base from the pinned packages.
-func (o options) debianBase(arch string) (base, error) {
-	locked, err := readLock(o.lock)
-	if err != nil {
-		return base{}, err
-	}
-	packages := locked[arch]
-	layer, err := o.packageLayer(packages)
-	if err != nil {
-		return base{}, err
-	}
-	publicCAs, err := o.packageLayer(slices.DeleteFunc(slices.Clone(packages), func(p pkg) bool { return p.name != "ca-certificates" }))
-	return base{layers: []v1.Layer{layer}, publicCAs: publicCAs, components: sbomComponents(packages)}, err
-}
-
-// packageLayer builds a layer with HAProxy, its libraries and the public CA bundle. It includes the
-// dpkg status of each package for vulnerability scanners.
-func (o options) packageLayer(packages []pkg) (v1.Layer, error) {
+// writePackages adds HAProxy, its libraries and the public CA bundle to a layer.
+func (o options) writePackages(w *tar.Writer, packages []pkg) error {
 	if len(packages) == 0 {
-		return nil, fmt.Errorf("%s pins no packages for this architecture", o.lock)
+		return fmt.Errorf("%s pins no packages for this architecture", o.lock)
 	}
-	return newLayer(func(w *tar.Writer) error {
-		// Grype finds the status files only if their directory has its own entry.
-		if err := w.WriteHeader(&tar.Header{Name: statusDirectory, Typeflag: tar.TypeDir, Mode: 0o755, ModTime: time.Unix(0, 0)}); err != nil {
-			return err
+
+	var trusted bytes.Buffer
+	for _, p := range packages {
+		deb, err := o.fetch(p)
+		if err != nil {
+			return fmt.Errorf("package %s %s: %w", p.name, p.version, err)
 		}
-		var trusted bytes.Buffer
-		for _, p := range packages {
-			deb, err := o.fetch(p)
-			if err != nil {
-				return fmt.Errorf("package %s %s: %w", p.name, p.version, err)
-			}
-			if err := unpack(w, p, deb, &trusted); err != nil {
-				return fmt.Errorf("unpack %s %s: %w", p.name, p.version, err)
-			}
+		if err := unpack(w, deb, &trusted); err != nil {
+			return fmt.Errorf("unpack %s %s: %w", p.name, p.version, err)
 		}
-		if err := writeFile(w, caBundle, 0o644, trusted.Bytes()); err != nil {
-			return err
-		}
-		// OpenSSL's default certificate directory.
-		return w.WriteHeader(&tar.Header{Name: "usr/lib/ssl/certs", Typeflag: tar.TypeSymlink, Linkname: "/etc/ssl/certs", Mode: 0o777, ModTime: time.Unix(0, 0)})
-	})
+	}
+
+	if err := writeFile(w, caBundle, 0o644, trusted.Bytes()); err != nil {
+		return err
+	}
+	// OpenSSL's default certificate directory.
+	return w.WriteHeader(&tar.Header{Name: "usr/lib/ssl/certs", Typeflag: tar.TypeSymlink, Linkname: "/etc/ssl/certs", Mode: 0o777, ModTime: time.Unix(0, 0)})
 }
 
 // fetch returns a package from the cache or the mirror and verifies its checksum.
@@ -139,7 +110,7 @@ func hexSum(content []byte) string {
 }
 
 // unpack writes the needed files of a package to w and appends its CA certificates to trusted.
-func unpack(w *tar.Writer, p pkg, deb []byte, trusted *bytes.Buffer) error {
+func unpack(w *tar.Writer, deb []byte, trusted *bytes.Buffer) error {
 	members := ar.NewReader(bytes.NewReader(deb))
 	for {
 		member, err := members.Next()
@@ -149,20 +120,20 @@ func unpack(w *tar.Writer, p pkg, deb []byte, trusted *bytes.Buffer) error {
 		if err != nil {
 			return err
 		}
-		if !strings.HasSuffix(member.Name, ".tar.xz") {
+		if member.Name != "data.tar.xz" {
 			continue
 		}
 		archive, err := xz.NewReader(members)
 		if err != nil {
 			return fmt.Errorf("%s: %w", member.Name, err)
 		}
-		if err := unpackArchive(w, p, archive, trusted); err != nil {
+		if err := unpackArchive(w, archive, trusted); err != nil {
 			return fmt.Errorf("%s: %w", member.Name, err)
 		}
 	}
 }
 
-func unpackArchive(w *tar.Writer, p pkg, archive io.Reader, trusted *bytes.Buffer) error {
+func unpackArchive(w *tar.Writer, archive io.Reader, trusted *bytes.Buffer) error {
 	return forEachFile(archive, func(header *tar.Header, file io.Reader) error {
 		name := path.Clean(header.Name)
 		link := header.Typeflag == tar.TypeSymlink
@@ -174,8 +145,8 @@ func unpackArchive(w *tar.Writer, p pkg, archive io.Reader, trusted *bytes.Buffe
 			return err
 		}
 		switch {
-		case name == "control":
-			err = writeFile(w, statusDirectory+p.name, 0o644, content)
+		case name == "usr/sbin/haproxy":
+			err = writeFile(w, officialBinary, header.Mode, withoutJemalloc(content))
 		case authorities.MatchString(name):
 			_, err = trusted.Write(content)
 		case needed.MatchString(name) && link:
@@ -187,14 +158,11 @@ func unpackArchive(w *tar.Writer, p pkg, archive io.Reader, trusted *bytes.Buffe
 	})
 }
 
-func sbomComponents(packages []pkg) []cdx.Component {
-	components := make([]cdx.Component, 0, len(packages))
-	for _, p := range packages {
-		components = append(components, cdx.Component{
-			Type: cdx.ComponentTypeLibrary, Name: p.name, Version: p.version,
-			PackageURL: fmt.Sprintf("pkg:deb/debian/%s@%s?arch=%s", p.name, strings.ReplaceAll(p.version, "+", "%2B"), p.arch),
-			Hashes:     &[]cdx.Hash{{Algorithm: cdx.HashAlgoSHA256, Value: p.sha256}},
-		})
-	}
-	return components
+// withoutJemalloc makes an executable use glibc's allocator, as the official image does. It renames the required
+// library to libc, which is loaded anyway. The new name is padded, so that no offset in the file changes.
+func withoutJemalloc(executable []byte) []byte {
+	jemalloc := []byte("libjemalloc.so.2")
+	libc := make([]byte, len(jemalloc))
+	copy(libc, "libc.so.6")
+	return bytes.ReplaceAll(executable, jemalloc, libc)
 }

@@ -1,5 +1,5 @@
 // Command images builds reproducible OCI images from static binaries, without a Docker daemon. HAProxy
-// comes from a base image or from Debian's packages.
+// comes from a base image.
 //
 //	images FLAGS resolve   print the base image's reference with its digest
 //	images FLAGS build     build the images
@@ -64,13 +64,13 @@ type options struct {
 func main() {
 	var o options
 	archs := flag.String("archs", "", "architectures, separated by spaces")
-	flag.StringVar(&o.base, "base", "", "image that contains HAProxy, or "+debianPackages)
+	flag.StringVar(&o.base, "base", "", "image that contains HAProxy")
 	flag.StringVar(&o.binaries, "binaries", "", "directory with one subdirectory of binaries per architecture")
 	flag.StringVar(&o.out, "out", "", "output directory for layout/, digests.txt, base.txt and sbom/")
 	flag.StringVar(&o.version, "version", "", "tag of the images")
 	flag.Int64Var(&o.created, "created", 0, "image creation time, in seconds since the Unix epoch")
 	flag.StringVar(&o.registry, "registry", "", "registry to push to; if empty, nothing is pushed")
-	flag.StringVar(&o.lock, "haproxy", "", "lock file with the packages of HAProxy")
+	flag.StringVar(&o.lock, "haproxy", "", "lock file with the packages of the stand-in")
 	flag.StringVar(&o.mirror, "mirror", "", "base URL of a Debian mirror that serves debian/ and debian-security/")
 	flag.StringVar(&o.cache, "cache", "", "directory for downloaded packages")
 	flag.Parse()
@@ -105,7 +105,7 @@ func (o options) run(command string) error {
 func (o options) build() error {
 	images := map[string]v1.ImageIndex{} // by name, with one manifest for each architecture
 	for _, arch := range o.archs {
-		haproxy, err := o.loadBase(arch)
+		haproxy, err := pullBase(o.base, arch)
 		if err != nil {
 			return fmt.Errorf("HAProxy for %s from %s: %w", arch, o.base, err)
 		}
@@ -134,13 +134,6 @@ func (o options) build() error {
 		return err
 	}
 	return os.WriteFile(filepath.Join(o.out, "base.txt"), []byte(o.base+"\n"), 0o644)
-}
-
-func (o options) loadBase(arch string) (base, error) {
-	if o.base == debianPackages {
-		return o.debianBase(arch)
-	}
-	return pullBase(o.base, arch)
 }
 
 // image builds a non-root image whose entrypoint is the command of the same name.

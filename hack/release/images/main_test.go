@@ -26,16 +26,7 @@ func TestRelease_ImagesRun(t *testing.T) {
 	if os.Getenv("HOLDFAST_BIN") == "" || os.Getuid() != 0 {
 		t.Skip("needs HOLDFAST_BIN with helm, and root for chroot: run make test-release")
 	}
-	for _, source := range []string{"stand-in", debianPackages} {
-		t.Run(source, func(t *testing.T) {
-			repository := startRegistry(t)
-			t.Setenv("HAPROXY_IMAGE", source)
-			testRelease(t, repository)
-		})
-	}
-}
-
-func testRelease(t *testing.T, repository string) {
+	repository := startRegistry(t)
 	out := t.TempDir()
 	run(t, repository, "../../release.sh", "v0.0.1", out)
 	images := read(t, out, "images/digests.txt")
@@ -72,6 +63,13 @@ func testRelease(t *testing.T, repository string) {
 			config.Entrypoint = []string{"haproxy"}
 			start(t, root, config, "-c", "-dr", "-f", "/haproxy.cfg")
 			if image == "holdfast-haproxy" {
+				t.Run("allocator is glibc's", func(t *testing.T) {
+					tracing := config
+					tracing.Env = []string{config.Env[0], "LD_TRACE_LOADED_OBJECTS=1"}
+					if libraries := start(t, root, tracing); strings.Contains(libraries, "jemalloc") {
+						t.Errorf("HAProxy loads jemalloc:\n%s", libraries)
+					}
+				})
 				t.Run("stop signal lets a request finish", func(t *testing.T) { testGracefulStop(t, root, config) })
 			}
 		})

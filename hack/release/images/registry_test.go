@@ -73,8 +73,8 @@ func TestImages_FailBeforeBuildingIfBaseIsMissing(t *testing.T) {
 	repository := startRegistry(t)
 	out, err := exec.CommandContext(t.Context(), "make", "-C", "../../..", "images", "HAPROXY_IMAGE="+repository+"/missing",
 		"ARCHS="+runtime.GOARCH, "UNRELEASED=1").CombinedOutput()
-	if err == nil || !strings.Contains(string(out), "HAPROXY_IMAGE="+debianPackages) {
-		t.Errorf("make images returned %v, want an error that names the alternative:\n%s", err, out)
+	if err == nil || !strings.Contains(string(out), "set HAPROXY_IMAGE") {
+		t.Errorf("make images returned %v, want an error that names the remedy:\n%s", err, out)
 	}
 	if strings.Contains(string(out), "building the binaries") {
 		t.Errorf("make images built the binaries before it failed:\n%s", out)

@@ -4,12 +4,14 @@ import (
 	"archive/tar"
 	"errors"
 	"fmt"
-	"io"
 
 	"github.com/google/go-containerregistry/pkg/name"
 	v1 "github.com/google/go-containerregistry/pkg/v1"
 	"github.com/google/go-containerregistry/pkg/v1/remote"
 )
+
+// officialBinary is the path of HAProxy in the official image.
+const officialBinary = "usr/local/sbin/haproxy"
 
 // officialConfig has the settings of the official HAProxy image.
 var officialConfig = v1.Config{
@@ -22,7 +24,7 @@ var officialConfig = v1.Config{
 }
 
 // pushStandIn pushes an image that tests use instead of the official one, under the name o.base. It has
-// Debian's HAProxy with the official image's paths and settings.
+// Debian's HAProxy with the official image's paths, settings and allocator.
 func (o options) pushStandIn() error {
 	ref, err := name.NewTag(o.base)
 	if err != nil {
@@ -48,27 +50,9 @@ func (o options) pushStandIn() error {
 }
 
 func (o options) standInLayer(packages []pkg) (v1.Layer, error) {
-	debian, err := o.packageLayer(packages)
-	if err != nil {
-		return nil, err
-	}
-	content, err := debian.Uncompressed()
-	if err != nil {
-		return nil, err
-	}
-	defer content.Close()
 	return newLayer(func(w *tar.Writer) error {
-		err := forEachFile(content, func(header *tar.Header, file io.Reader) error {
-			if header.Name == "usr/sbin/haproxy" {
-				header.Name = "usr/local/sbin/haproxy"
-			}
-			if err := w.WriteHeader(header); err != nil {
-				return err
-			}
-			_, err := io.Copy(w, file)
-			return err
-		})
-		return errors.Join(err,
+		return errors.Join(
+			o.writePackages(w, packages),
 			writeFile(w, "etc/passwd", 0o644, []byte("root:x:0:0::/root:\nhaproxy:x:99:99::/var/lib/haproxy:\n")),
 			writeFile(w, "etc/group", 0o644, []byte("root:x:0:\nhaproxy:x:99:\n")),
 			w.WriteHeader(&tar.Header{Name: "var/lib/haproxy/", Typeflag: tar.TypeDir, Mode: 0o755, Uid: 99, Gid: 99}),
