@@ -71,6 +71,7 @@ var overloadCases = []overloadCase{
 	{"WeakCiphers", weakCiphers},
 	{"HealthyBurst", func(p *overloadPod) { p.finish(p.hold(scaled(2000), overHTTP1, "s0")) }},
 	{"HealthyRollout", healthyRollout},
+	{"UploadsEndInOldWorkers", uploadsEndInOldWorkers},
 }
 
 // TestOverload judges each case by 40 concurrent requests of another tenant, by HAProxy's memory, and by whether the
@@ -230,6 +231,28 @@ func uploadsStallAcrossReload(p *overloadPod) {
 	})
 }
 
+// A WebSocket keeps each old worker running after its uploads have ended. Together, their peaks exceed the limit.
+func uploadsEndInOldWorkers(p *overloadPod) {
+	for range 8 {
+		check := p.openSessions(1, echo.WebSocket, "bystander")
+		defer check()
+
+		endUploads := p.startStalledUploads(80, "s0")
+		time.Sleep(2 * time.Second) // Let the uploads fill their buffers.
+		p.reload()
+		endUploads()
+	}
+
+	// Only the uploads are scaled, and not the memory that a worker needs for itself.
+	const workerBytes = 30 << 20
+	want := int64(len(p.Workers())*workerBytes + scaled(shippedMemoryLimit)/8)
+	p.await("the old workers to return their memory", func() bool { return p.residentBytes() < want })
+	p.note = fmt.Sprint(len(p.Workers()), " workers keep ", p.residentBytes()>>20, " MiB")
+	if ended := p.Metric(endedMetric); ended > 0 {
+		p.t.Errorf("the agent ended %d streams, although they fit", ended)
+	}
+}
+
 // The memory guard does not count HTTP/1.1 uploads, because they use little memory. It reads the HTTP version from the
 // request line in "show sess", so the configuration must make HAProxy keep that line.
 func TestSessions_ShowTheirHTTPVersion(t *testing.T) {
@@ -286,10 +309,12 @@ func (p *overloadPod) stallUploads(uploads int) {
 
 // startStalledUploads starts uploads to each site on separate connections, and the applications do not read them. Their clients
 // are other processes, because so many busy goroutines would delay the agent.
-func (p *overloadPod) startStalledUploads(uploads int, sites ...string) {
+func (p *overloadPod) startStalledUploads(uploads int, sites ...string) (end func()) {
+	ctx, end := context.WithCancel(p.load)
 	body := filepath.Join(p.t.TempDir(), "body")
 	p.must(os.WriteFile(body, make([]byte, 16<<20), 0o600))
 	c := p.newCrowd(0)
+	context.AfterFunc(ctx, c.release)
 	count := fmt.Sprint(scaled(uploads))
 	// Some versions of h2load would choose P-384, whose slow handshakes flatten the burst.
 	args := []string{"--groups=X25519", "-c", count, "-n", count, "-d", body, "-H", "Crowd: " + c.name}
@@ -299,12 +324,13 @@ func (p *overloadPod) startStalledUploads(uploads int, sites ...string) {
 	endedBefore := p.Metric(endedMetric)
 	for _, site := range sites {
 		target := []string{"-H", ":authority: " + site + ".example", fmt.Sprint("https://127.0.0.1:", p.httpsPort)}
-		client := exec.CommandContext(p.load, requires.Program(p.t, "h2load"), slices.Concat(args, target)...)
+		client := exec.CommandContext(ctx, requires.Program(p.t, "h2load"), slices.Concat(args, target)...)
 		p.must(client.Start())
 		p.clients.Go(func() { _ = client.Wait() })
 	}
 	// The agent can end an upload before it reaches the application.
 	p.await("the uploads", func() bool { return int(c.held.Load())+p.Metric(endedMetric)-endedBefore >= scaled(uploads)*len(sites) })
+	return end
 }
 
 // An application sends over HTTP/2 to clients that stop reading. Their other requests must not be blocked.

@@ -23,6 +23,7 @@ var controlledCases = []overloadCase{
 	{"PodsFailInTurn", podsFailInTurn},
 	{"HealthyUploads", func(p *overloadPod) { p.uploadWithoutLosses(400) }},
 	{"HealthyUploadsQueue", func(p *overloadPod) { p.uploadWithoutLosses(20) }},
+	{"HealthyUploadsAfterReload", healthyUploadsAfterReload},
 	{"TooManyHealthyUploads", tooManyHealthyUploads},
 	{"UploadsStallBesideHTTP1Uploads", func(p *overloadPod) { p.stallBesideUploads(96, overHTTP1) }},
 	{"UploadsStallBesideHTTP2Uploads", func(p *overloadPod) { p.stallBesideUploads(150, overHTTP2) }},
@@ -197,6 +198,20 @@ func (p *overloadPod) startUploads(uploads, workers int, version httpVersion) (f
 func (p *overloadPod) uploadWithoutLosses(workers int) {
 	finish := p.startUploads(320, workers, overHTTP2)
 	finish()
+	p.expectLossesUpTo(0)
+}
+
+// A stream keeps the old worker running. The memory of its finished uploads must not count against the new ones.
+func healthyUploadsAfterReload(p *overloadPod) {
+	check := p.openSessions(1, echo.Stream, "bystander")
+	finish := p.startUploads(240, 240, overHTTP2)
+	finish()
+	check()
+
+	p.reload()
+	finish = p.startUploads(240, 240, overHTTP2)
+	finish()
+	check()
 	p.expectLossesUpTo(0)
 }
 

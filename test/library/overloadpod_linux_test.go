@@ -145,14 +145,21 @@ func (p *overloadPod) reload() {
 
 // measureMemory raises peakBytes to the resident memory of all workers.
 func (p *overloadPod) measureMemory() {
-	var sum int64
+	p.peakBytes.Store(max(p.residentBytes(), p.peakBytes.Load()))
+}
+
+func (p *overloadPod) residentBytes() (sum int64) {
 	for _, pid := range *p.workers.Load() {
-		var size, resident int64
-		text, _ := os.ReadFile("/proc/" + pid + "/statm") // A worker that has exited counts as zero.
-		_, _ = fmt.Sscan(string(text), &size, &resident)
-		sum += resident * int64(os.Getpagesize())
+		sum += residentBytesOf(pid)
 	}
-	p.peakBytes.Store(max(sum, p.peakBytes.Load()))
+	return sum
+}
+
+func residentBytesOf(pid string) int64 {
+	var size, resident int64
+	text, _ := os.ReadFile("/proc/" + pid + "/statm") // A worker that has exited counts as zero.
+	_, _ = fmt.Sscan(string(text), &size, &resident)
+	return resident * int64(os.Getpagesize())
 }
 
 func (p *overloadPod) startPod(handler http.HandlerFunc) netip.AddrPort {

@@ -60,18 +60,18 @@ type Backlog struct {
 	Age, Waiting time.Duration
 }
 
-// Backlogs returns the backlogs among the given sessions of a worker. The ID "all" stands for every session.
-func (c *Client) Backlogs(ctx context.Context, worker int64, ids ...string) (backlogs []Backlog, err error) {
-	err = c.CLI.Stream(ctx, c.MasterSocket, forSessions(worker, "show sess", ids), func(response io.Reader) (err error) {
+// Backlogs returns the backlog of a worker's session, if it has one. The ID "all" stands for every session.
+func (c *Client) Backlogs(ctx context.Context, worker int64, id string) (backlogs []Backlog, err error) {
+	err = c.CLI.Stream(ctx, c.MasterSocket, inWorker(worker, "show sess "+id), func(response io.Reader) (err error) {
 		backlogs, err = parseBacklogs(worker, response)
 		return err
 	})
 	return backlogs, err
 }
 
-// EndSessions aborts sessions of a worker. Their IDs must fit into one of HAProxy's buffers.
-func (c *Client) EndSessions(ctx context.Context, worker int64, ids ...string) error {
-	_, err := c.CLI.Query(ctx, c.MasterSocket, forSessions(worker, "shutdown session", ids))
+// EndSession aborts a session of a worker.
+func (c *Client) EndSession(ctx context.Context, worker int64, id string) error {
+	_, err := c.CLI.Query(ctx, c.MasterSocket, inWorker(worker, "shutdown session "+id))
 	return err
 }
 
@@ -83,9 +83,31 @@ func (c *Client) EndServerSessions(ctx context.Context, servers ...string) error
 	return err
 }
 
-// forSessions returns a line for the master that makes a worker run a command once for each ID.
-func forSessions(worker int64, command string, ids []string) string {
-	return fmt.Sprintf("@@!%d %s %s", worker, command, strings.Join(ids, ";"+command+" "))
+// TrimMemory makes a worker return its free memory to the kernel, which can pause it for most of a second.
+//
+// HAProxy has no command for that, but does it after clearing an ACL or a map. TrimMemory clears a version that does
+// not exist, so it deletes nothing. It fails if the configuration has neither an ACL nor a map with the ID 0.
+func (c *Client) TrimMemory(ctx context.Context, worker int64) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, CommandTimeout)
+	defer cancel()
+
+	var response string
+	for _, kind := range []string{"acl", "map"} {
+		// Without the echo, success would look like a connection that a reload has closed.
+		response, err = c.CLI.Query(ctx, c.MasterSocket, inWorker(worker, "clear "+kind+" @4000000000 #0;echo done"))
+		if err != nil {
+			return err
+		}
+		if strings.TrimSpace(response) == "done" {
+			return nil
+		}
+	}
+	return fmt.Errorf("clearing an unused version of the first ACL or map: unexpected response %q", response)
+}
+
+// inWorker returns a line for the master that makes a worker run commands.
+func inWorker(worker int64, commands string) string {
+	return fmt.Sprintf("@@!%d %s", worker, commands)
 }
 
 // receiveBuffers matches the number of a stream's buffers, and the size of the last one.

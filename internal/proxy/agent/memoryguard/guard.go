@@ -13,7 +13,6 @@ package memoryguard
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync"
 	"time"
 
@@ -28,9 +27,7 @@ import (
 const (
 	idleInterval = time.Second
 	busyInterval = 250 * time.Millisecond
-	// batchSize is the number of streams that one command checks or ends.
-	batchSize = 64
-	// serverBatchSize is the same for servers, whose names are longer.
+	// serverBatchSize is the number of servers whose sessions one command ends.
 	serverBatchSize = 32
 	// stepTimeout limits one attempt to list or to end streams.
 	stepTimeout = 15 * time.Second
@@ -60,6 +57,9 @@ func (l limit) ceiling() int64         { return int64(l) / 3 * 2 }
 // smallTenantBytes is 64 MiB. If a tenant's uploads hold no more than that, the Guard ends them last.
 func (l limit) smallTenantBytes() int64 { return int64(l) / 32 }
 
+// trimAbove is how much freed memory an old worker may keep: 32 MiB.
+func (l limit) trimAbove() int64 { return int64(l) / 64 }
+
 // minBacklog is the least that backlogs must hold together to be the cause of the usage: 256 MiB.
 func (l limit) minBacklog() int64 { return int64(l) / 8 }
 
@@ -68,8 +68,7 @@ type Guard struct {
 	haproxy *haproxy.Client
 	limit   limit
 	ended   prometheus.Counter
-	// peaks has the highest usage of each worker, by PID. Only check uses it and trend.
-	peaks map[int64]int64
+	// Only check uses trend.
 	trend trend
 
 	// These are the last results of check, endBacklogs and findBlockedServers. servers is cleared when it has been used.
@@ -78,14 +77,17 @@ type Guard struct {
 	occupied int64
 	backlogs []haproxy.Backlog
 	servers  []holder
+	// histories has an entry for each worker, by PID.
+	histories map[int64]history
 }
 
 // New returns a Guard for a container with the given memory limit. If that is zero, the Guard does nothing.
 func New(client *haproxy.Client, limitBytes int64, reg prometheus.Registerer) *Guard {
-	return &Guard{haproxy: client, limit: limit(limitBytes), ended: promauto.With(reg).NewCounter(prometheus.CounterOpts{
+	ended := promauto.With(reg).NewCounter(prometheus.CounterOpts{
 		Namespace: "holdfast", Subsystem: "agent", Name: "ended_streams_total",
 		Help: "Number of requests and streams that the agent ended to keep HAProxy below its memory limit.",
-	})}
+	})
+	return &Guard{haproxy: client, limit: limit(limitBytes), ended: ended, histories: map[int64]history{}}
 }
 
 // Run guards the memory until ctx ends.
@@ -93,11 +95,13 @@ func (g *Guard) Run(ctx context.Context) {
 	if g.limit == 0 {
 		return
 	}
-	// Listing sessions is slow exactly when memory grows fast, so the checks must not wait for it.
-	var listings sync.WaitGroup
-	defer listings.Wait()
-	listings.Go(func() { repeat(ctx, g.findBlockedServers) })
-	listings.Go(func() { repeat(ctx, g.endBacklogs) })
+
+	// Listing sessions and trimming are slow exactly when memory grows fast, so the checks must not wait for them.
+	var slowSteps sync.WaitGroup
+	defer slowSteps.Wait()
+	slowSteps.Go(func() { repeat(ctx, g.findBlockedServers) })
+	slowSteps.Go(func() { repeat(ctx, g.endBacklogs) })
+	slowSteps.Go(func() { repeat(ctx, g.trimOldWorkers) })
 	repeat(ctx, g.check)
 }
 
@@ -124,23 +128,12 @@ func (g *Guard) check(ctx context.Context) (time.Duration, error) {
 		klog.FromContext(ctx).V(4).Info("Could not read HAProxy's memory usage", "err", err) // This is normal during a reload.
 		return busyInterval, nil
 	}
-	peaks := map[int64]int64{}
-	for _, w := range workers {
-		peaks[w.PID] = max(w.PoolBytes, g.peaks[w.PID])
-	}
-	g.peaks = peaks
-	// A worker rarely returns freed memory to the kernel. The current one reuses it, but an old one counts with its peak.
-	occupied := workers[0].PoolBytes
-	for _, old := range workers[1:] {
-		occupied += peaks[old.PID]
-	}
-	g.mu.Lock()
-	g.occupied = occupied
-	g.mu.Unlock()
+
+	occupied := g.updatePeaks(workers)
 	g.trend = g.trend.add(reading{at: time.Now(), bytes: occupied})
 	switch {
 	case g.trend.needsLastResort(g.limit):
-		return busyInterval, g.endServers(ctx, occupied)
+		return busyInterval, g.endServers(ctx, workers[0].PID, occupied)
 	case occupied > g.limit.watchAbove():
 		return busyInterval, nil
 	}
@@ -201,34 +194,38 @@ func (g *Guard) endBacklogs(ctx context.Context) (time.Duration, error) {
 		return idleInterval, errors.Join(errs...) // The listing is costly.
 	}
 	klog.FromContext(ctx).Info("Ending streams because HAProxy is short of memory", "streams", len(chosen), "backend", chosen[0].backend, "usedBytes", used)
-	byWorker := map[int64][]string{}
+	byWorker := map[int64][]holder{}
 	for _, stream := range chosen {
-		byWorker[stream.worker] = append(byWorker[stream.worker], stream.name)
+		byWorker[stream.worker] = append(byWorker[stream.worker], stream)
 	}
-	for pid, ids := range byWorker {
-		errs = append(errs, g.endInWorker(ctx, pid, ids))
+	for pid, streams := range byWorker {
+		errs = append(errs, g.endInWorker(ctx, pid, streams))
 	}
 	return busyInterval, errors.Join(errs...)
 }
 
-// endInWorker checks each stream again just before it ends it, because HAProxy gives the ID of a finished stream to the next one.
-func (g *Guard) endInWorker(ctx context.Context, pid int64, ids []string) error {
-	for batch := range slices.Chunk(ids, batchSize) {
-		backlogs, err := g.haproxy.Backlogs(ctx, pid, batch...)
+// endInWorker checks each stream again just before it ends it, because HAProxy gives the ID of a finished stream to the
+// next one, which may be another tenant's. It sends no batches, since HAProxy serves traffic between their commands.
+func (g *Guard) endInWorker(ctx context.Context, pid int64, streams []holder) error {
+	began := time.Now()
+	for _, stream := range streams {
+		found, err := g.haproxy.Backlogs(ctx, pid, stream.name)
 		if err != nil {
 			return err
 		}
-		var confirmed []string
-		for _, b := range backlogs {
-			confirmed = append(confirmed, b.ID)
+
+		lastResortEnd := g.historyOf(pid).lastResortAt.Add(forecastTime)
+		if lastResortEnd.After(began) {
+			return nil // It frees many IDs at once, and probably enough memory.
 		}
-		if len(confirmed) == 0 {
+		if len(found) == 0 || found[0].Backend != stream.backend {
 			continue
 		}
-		if err := g.haproxy.EndSessions(ctx, pid, confirmed...); err != nil {
+
+		if err := g.haproxy.EndSession(ctx, pid, stream.name); err != nil {
 			return err
 		}
-		g.ended.Add(float64(len(confirmed)))
+		g.ended.Inc()
 	}
 	return nil
 }

@@ -4,10 +4,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
 )
@@ -144,6 +146,68 @@ func TestTrend_NeedsLastResort(t *testing.T) {
 			}
 			if got := readings.needsLastResort(2 << 30); got != tc.want {
 				t.Errorf("needsLastResort() = %t, want %t", got, tc.want)
+			}
+		})
+	}
+}
+
+// The Guard has chosen the uploads 0x1 and 0x2 of one tenant. Then another tenant's upload gets the ID 0x2.
+func TestEndInWorker_SparesReusedID(t *testing.T) {
+	const worker = 3
+	const backlog = "%s:\n  backend=%s \n      .rxbuf.c=80 .t=1@0xc+0/1000 \n  scb=0xd state=EST\n"
+	tests := []struct {
+		name, reusedAfter string
+		byLastResort      bool
+	}{
+		{"before its check", "show sess 0x1", false},
+		{"while another stream is ended", "shutdown session 0x1", false},
+		{"after its check, because of the last resort", "show sess 0x2", true},
+	}
+	for _, tc := range tests {
+		t.Run(tc.name, func(t *testing.T) {
+			guard := New(nil, 2<<30, prometheus.NewRegistry())
+			if tc.byLastResort {
+				guard.servers = []holder{{backend: "stalled", name: "pod", bytes: 1 << 30}}
+			}
+
+			var mu sync.Mutex
+			var ended []string
+			backends := map[string]string{"0x1": "stalled", "0x2": "stalled"}
+			guard.haproxy = serveCLIFunc(t, func(line string) (response string) {
+				commands, isForwarded := strings.CutPrefix(line, fmt.Sprintf("@@!%d ", worker))
+				if !isForwarded {
+					return "" // the last resort
+				}
+
+				mu.Lock()
+				defer mu.Unlock()
+				for command := range strings.SplitSeq(commands, ";") {
+					id := strings.Fields(command)[2]
+					if strings.HasPrefix(command, "show") {
+						response += fmt.Sprintf(backlog, id, backends[id])
+					} else {
+						ended = append(ended, backends[id])
+					}
+
+					if command == tc.reusedAfter {
+						if err := guard.endServers(t.Context(), worker, 2<<30); err != nil {
+							t.Error(err)
+						}
+						backends["0x2"] = "bystander"
+					}
+				}
+				return response
+			})
+
+			chosen := []holder{{backend: "stalled", name: "0x1"}, {backend: "stalled", name: "0x2"}}
+			if err := guard.endInWorker(t.Context(), worker, chosen); err != nil {
+				t.Fatal(err)
+			}
+
+			mu.Lock()
+			defer mu.Unlock()
+			if diff := cmp.Diff([]string{"stalled"}, ended); diff != "" {
+				t.Errorf("backends of the ended streams (-want +got):\n%s", diff)
 			}
 		})
 	}

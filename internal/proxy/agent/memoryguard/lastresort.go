@@ -35,7 +35,7 @@ func (g *Guard) findBlockedServers(ctx context.Context) (delay time.Duration, er
 }
 
 // endServers ends all sessions of the servers that chooseServers returns. It has no time to ask HAProxy anything first.
-func (g *Guard) endServers(ctx context.Context, occupied int64) error {
+func (g *Guard) endServers(ctx context.Context, currentWorker, occupied int64) error {
 	g.mu.Lock()
 	chosen := chooseServers(g.servers, occupied, g.limit)
 	if len(chosen) > 0 {
@@ -50,6 +50,7 @@ func (g *Guard) endServers(ctx context.Context, occupied int64) error {
 			requests += s.sessions
 		}
 		klog.FromContext(ctx).Info("Ending all requests of servers because HAProxy is running out of memory", "servers", names, "requests", requests, "usedBytes", occupied)
+		g.editHistory(currentWorker, func(h *history) { h.lastResortAt = time.Now() })
 		if err := g.haproxy.EndServerSessions(ctx, names...); err != nil {
 			return err
 		}

@@ -67,6 +67,18 @@ func (p poolsMiB) responses() map[string]string {
 // serveCLI returns the client of a fake HAProxy. A command that is not in responses fails the test.
 func serveCLI(t *testing.T, responses map[string]string) *haproxy.Client {
 	t.Helper()
+	return serveCLIFunc(t, func(command string) string {
+		response, isKnown := responses[command]
+		if !isKnown {
+			t.Errorf("unexpected command %q", command)
+		}
+		return response
+	})
+}
+
+// serveCLIFunc is like serveCLI, but calls respond for each command, in a goroutine of its own.
+func serveCLIFunc(t *testing.T, respond func(command string) string) *haproxy.Client {
+	t.Helper()
 	t.Chdir(t.TempDir()) // An absolute path could be too long for a socket.
 	const socket = "cli.sock"
 	listener, err := net.Listen("unix", socket)
@@ -84,13 +96,14 @@ func serveCLI(t *testing.T, responses map[string]string) *haproxy.Client {
 			if err != nil {
 				return
 			}
-			command, err := io.ReadAll(conn)
-			response, isKnown := responses[strings.TrimSpace(string(command))]
-			if err != nil || !isKnown {
-				t.Errorf("read command %q with error %v, want a known command", command, err)
-			}
-			fmt.Fprintln(conn, response)
-			conn.Close()
+			server.Go(func() {
+				defer conn.Close()
+				command, err := io.ReadAll(conn)
+				if err != nil {
+					t.Error(err)
+				}
+				fmt.Fprintln(conn, respond(strings.TrimSpace(string(command))))
+			})
 		}
 	})
 	return &haproxy.Client{MasterSocket: socket, WorkerSocket: socket}
