@@ -16,7 +16,12 @@
 // The Go scheduler is not deterministic, even under testing/synctest. The simulation therefore
 // waits until all goroutines are blocked and then makes exactly one decision: it releases one
 // waiting network item, advances the clock, or injects a fault. The recorded decisions form a
-// trace, which replays the run.
+// trace, which usually replays the run.
+//
+// Three things can still vary between two decisions: which of several ready channels a select chooses, the order of
+// goroutines that wake at the same virtual time, and the order of iteration over a map. They can change which request
+// a controller sends next, or which goroutine draws which jitter. The liveness phase is not recorded, and follows from the
+// seed. TestReplay therefore makes up to ten attempts, and TestSeeds_RepeatTheirDecisions counts the seeds that repeat.
 //
 // One schedule in three starts in strict mode. One in four has tenants: watched objects that
 // change, conflict and depend on each other, and an EndpointSlice. Some tenants pass HAProxy's check

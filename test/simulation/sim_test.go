@@ -224,6 +224,10 @@ func report(t *testing.T, result *Result) {
 		result.Trace.Seed, strings.Join(result.Trace.Violations, "\n"), path, strings.Join(end, "\n"))
 }
 
+// replayAttempts limits how often TestReplay runs a trace. The package's documentation says why runs can differ.
+const replayAttempts = 10
+
+// TestReplay runs a trace until it finds a violation. A trace that recorded none only has to be followed to its end.
 func TestReplay(t *testing.T) {
 	if *replay == "" {
 		t.Skip("-replay is not set")
@@ -232,7 +236,22 @@ func TestReplay(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	result := runOne(t, Options{Seed: trace.Seed, Replay: trace, Verbose: true})
+
+	var result *Result
+	for attempt := 1; attempt <= replayAttempts; attempt++ {
+		latest := runOne(t, Options{Seed: trace.Seed, Replay: trace, Verbose: true})
+		violated := len(latest.Trace.Violations) > 0
+		followed := latest.Diverged == nil
+		t.Logf("attempt %d: followed the trace: %t, found a violation: %t", attempt, followed, violated)
+
+		if result == nil || violated || followed {
+			result = latest
+		}
+		if violated || (followed && len(trace.Violations) == 0) {
+			break
+		}
+	}
+
 	if result.Diverged != nil {
 		t.Errorf("seed %d: %v", trace.Seed, result.Diverged)
 	}

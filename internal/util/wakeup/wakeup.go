@@ -21,6 +21,14 @@ func (s Signal) Raise() {
 	}
 }
 
+// Drain discards the pending notification of a Signal, which may be nil. It does not block.
+func Drain(signal <-chan struct{}) {
+	select {
+	case <-signal:
+	default:
+	}
+}
+
 // Sleep waits for d, or until ctx ends or wake is raised. wake may be nil.
 func Sleep(ctx context.Context, d time.Duration, wake Signal) {
 	timer := time.NewTimer(d)

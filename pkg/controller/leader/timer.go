@@ -30,8 +30,9 @@ type timer struct {
 	took      time.Duration
 }
 
-// newTimer returns a timer that fires at once.
-func newTimer() timer { return timer{Timer: time.NewTimer(0)} }
+// newTimer returns a timer that fires after MinQuiet. If it fired at once, the loop would choose randomly between it and
+// a pending notification, and a simulation would not repeat.
+func newTimer() timer { return timer{Timer: time.NewTimer(MinQuiet)} }
 
 // inputsChanged restarts the wait for quiet. The first change of a burst chooses the length of that wait.
 func (t *timer) inputsChanged() {

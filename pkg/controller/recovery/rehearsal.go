@@ -20,6 +20,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/stored/selection"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
+	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 )
 
@@ -100,6 +101,10 @@ func (r *Recovery) Rehearse(ctx context.Context) {
 		case <-r.config.Promoted:
 		case <-time.After(delay - minRehearsalInterval):
 		}
+
+		// This rehearsal covers every pending notification, whichever of them the select has chosen.
+		wakeup.Drain(r.changed)
+		wakeup.Drain(r.config.Promoted)
 		delay = r.rehearseOnce(ctx)
 	}
 }
