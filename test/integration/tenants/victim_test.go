@@ -70,8 +70,8 @@ var (
 
 func newVictim(t *testing.T, options victimOptions) *victim {
 	ingress := &networkingv1.Ingress{ObjectMeta: metav1.ObjectMeta{Namespace: victimNamespace, Name: "shop", CreationTimestamp: metav1.NewTime(victimCreated)}}
-	routes.Spec.IngressClassName = &class
-	routes.Spec.Rules = []networkingv1.IngressRule{
+	ingress.Spec.IngressClassName = &class
+	ingress.Spec.Rules = []networkingv1.IngressRule{
 		rule(victimHosts[0], path("/", networkingv1.PathTypePrefix, "web"), path("/api", networkingv1.PathTypePrefix, "api"), path("/health", networkingv1.PathTypeExact, "api")),
 		rule(victimHosts[1], path("/app", networkingv1.PathTypePrefix, "web")),
 		rule(victimHosts[2], path("/api", networkingv1.PathTypePrefix, "api")),
@@ -79,10 +79,10 @@ func newVictim(t *testing.T, options victimOptions) *victim {
 	v := &victim{victimOptions: options, renderer: compileLibrary(t, options)}
 	if options.fallback {
 		to := service("fallback")
-		routes.Spec.DefaultBackend = &to
+		ingress.Spec.DefaultBackend = &to
 	}
 	if options.tls {
-		routes.Spec.TLS = []networkingv1.IngressTLS{{Hosts: []string{victimHosts[0], victimHosts[2]}, SecretName: "tls"}}
+		ingress.Spec.TLS = []networkingv1.IngressTLS{{Hosts: []string{victimHosts[0], victimHosts[2]}, SecretName: "tls"}}
 		v.objects = append(v.objects, toUnstructured(secret(victimNamespace, "tls", certificate{names: victimHosts, year: 2030, bits: 2048}.pair())))
 	}
 	if options.defaultCertificate {
@@ -94,7 +94,7 @@ func newVictim(t *testing.T, options victimOptions) *victim {
 		{"rewritten", "rewrite-target", "/new"}, {"moved", "permanent-redirect", "https://new.example"}, {"cors", "enable-cors", "true"},
 		{"limited", "limit-rpm", "2"}, {"headers", "configuration-snippet", "add_header X-Victim yes;"},
 	} {
-		annotated := routes.DeepCopy()
+		annotated := ingress.DeepCopy()
 		annotated.Name = extra.name
 		annotated.Annotations = map[string]string{nginxPrefix + extra.key: extra.value}
 		annotated.Spec = networkingv1.IngressSpec{IngressClassName: &class, Rules: []networkingv1.IngressRule{rule(victimHosts[0], path("/"+extra.name, networkingv1.PathTypePrefix, "web"))}}
