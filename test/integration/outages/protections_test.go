@@ -63,6 +63,8 @@ func protectionsAfterRecovery(s *scenario) (repair func()) {
 func expansionAndBack(s *scenario) (repair func()) {
 	enforced := s.enforces(s.protectSites())
 	s.await("the sites are protected", enforced)
+	s.keepBusy(s.background)
+	time.Sleep(warmUp)
 
 	s.editTemplate(s.expand)
 	s.awaitCondition(v1alpha1.ConditionReady, metav1.ConditionTrue)
@@ -73,7 +75,6 @@ func expansionAndBack(s *scenario) (repair func()) {
 		values.Raw = bytes.Replace(values.Raw, []byte("{"), []byte(`{"trustedProxies":["0.0.0.0/0"],`), 1)
 	})
 	s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionFalse, "ingress.listeners.trustedProxies")
-	s.addProxy()
 	must(s.t, enforced(s.t.Context()))
 	return s.restoreTemplate
 }
