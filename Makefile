@@ -473,8 +473,8 @@ e2e-upgrade: check-push $(if $(CONTEXT),,deps) helm # Upgrade from PREVIOUS_RELE
 	@UPGRADE_FROM='$(PREVIOUS_RELEASE)' hack/e2e.sh $(if $(OPTIONAL),--if-possible) PreviousRelease
 
 .PHONY: test-library-upgrade
-test-library-upgrade: build-all helm # Upgrade with Helm, under traffic, to a harmless library and to one that denies everything. [RUN=regexp]
-	@hack/library-builds.sh $(BIN)
+test-library-upgrade: build-all helm # Upgrade with Helm, under traffic, to harmless and harmful builds of the controller. [RUN=regexp]
+	@hack/library-builds.sh $(BIN) $(VERSION)
 	$(OUTAGES) -run '^TestLibraryUpgrade_/($(RUN))' -wait 2m -library-builds
 
 .PHONY: test-upgrade

@@ -1,21 +1,31 @@
 #!/usr/bin/env bash
-# Builds two controllers whose Ingress libraries have one more rule, for "make test-library-upgrade".
+# Builds the controllers for "make test-library-upgrade". All have the same version, and their name as the commit.
 #
-#	hack/library-builds.sh BIN-DIRECTORY
+#	hack/library-builds.sh BIN-DIRECTORY VERSION
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-readonly bin=$1 template=$PWD/library/ingress/haproxy.cfg.tmpl
+readonly bin=$1 version=$2 template=library/ingress/haproxy.cfg.tmpl
 
-# build NAME RULE
+# build NAME FILE SED-SCRIPT
 build() {
 	local out=$bin/$1
 	mkdir -p "$out"
-	awk -v rule="    $2" '{ print } /include "requestRules"/ { print rule }' "$template" >"$out/haproxy.cfg.tmpl"
-	printf '{"Replace": {"%s": "%s"}}\n' "$template" "$out/haproxy.cfg.tmpl" >"$out/overlay.json"
+	sed "$3" "$2" >"$out/edited"
+	if cmp -s "$2" "$out/edited"; then
+		echo "library-builds: the edit for $1 no longer matches $2" >&2
+		exit 1
+	fi
+	printf '{"Replace": {"%s": "%s"}}\n' "$PWD/$2" "$out/edited" >"$out/overlay.json"
 	hack/build.sh . ./cmd/holdfast-controller "$out/" -overlay "$out/overlay.json" \
-		-ldflags "-s -w -X k8s.io/component-base/version.gitVersion=v0.1.0-$1"
+		-ldflags "-s -w $(hack/version-flags.sh "$version") -X k8s.io/component-base/version.gitCommit=$1"
 }
 
-build harmless 'http-request return status 200 content-type text/plain string harmless if { path /marker }'
-build deny-all 'http-request deny if TRUE'
+build harmless "$template" '/include "requestRules"/a\    http-request return status 200 content-type text/plain string harmless if { path /marker }'
+build deny-all "$template" '/include "requestRules"/a\    http-request deny if TRUE'
+
+# The others change only Go code.
+build wrong-key internal/routes/rows/access.go 's/setNetworks("allow"/setNetworks("allowed"/'
+for name in patch-1 patch-2 patch-3; do
+	build "$name" cmd/holdfast-controller/main.go "\$a func init() { println(\"$name\") }"
+done

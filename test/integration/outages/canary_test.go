@@ -225,15 +225,20 @@ func (l *requestLog) record(began time.Time, err error) {
 	l.lastFailure = time.Now()
 }
 
-// checkIntentIsNotRejected returns an error if the intent names the plan or the template of a
-// rejected canary.
-func (c *cluster) checkIntentIsNotRejected(ctx context.Context) error {
+func (c *cluster) readIntent(ctx context.Context) (fencing.Intent, error) {
 	lease, err := c.dynamic.Resource(coordinationv1.SchemeGroupVersion.WithResource("leases")).Namespace(fleetNamespace).
 		Get(ctx, checkpoint.RetainedStateLeaseName(templateName), metav1.GetOptions{})
 	if err != nil {
-		return err
+		return fencing.Intent{}, err
 	}
 	intent, _, err := fencing.ParseIntent(lease.GetAnnotations()[v1alpha1.AnnotationDeploymentIntent])
+	return intent, err
+}
+
+// checkIntentIsNotRejected returns an error if the intent names the plan or the template of a
+// rejected canary.
+func (c *cluster) checkIntentIsNotRejected(ctx context.Context) error {
+	intent, err := c.readIntent(ctx)
 	if err != nil {
 		return err
 	}

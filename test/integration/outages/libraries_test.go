@@ -32,6 +32,11 @@ const (
 	// The builds of hack/library-builds.sh. The harmless one responds to /marker with its name.
 	harmlessBuild = "harmless"
 	denyAllBuild  = "deny-all"
+	// These differ from currentBuild only in Go code. The first misspells the rows of allow lists, and the others change no output.
+	wrongKeyBuild = "wrong-key"
+	firstPatch    = "patch-1"
+	secondPatch   = "patch-2"
+	thirdPatch    = "patch-3"
 	// currentBuild has no directory, so all its programs are those of make build.
 	currentBuild = "current"
 )
@@ -113,8 +118,50 @@ func TestLibraryUpgrade_PassesThroughCanary(t *testing.T) {
 	}
 	installBuild(t, upgradeArgs(chartSource, currentBuild, podAddress)...)
 	suite := newSuite(t)
+	suite.run(t, "CodeKeepsOutput", codeKeepsOutput)
+	suite.run(t, "CodeDeniesAll", codeDeniesAll)
 	suite.run(t, "HarmlessLibrary", harmlessLibrary)
 	suite.run(t, "LibraryDeniesAll", libraryDeniesAll)
+}
+
+// Two releases render the same output, and neither has a canary. The second arrives while a harmful edit is held.
+func codeKeepsOutput(s *scenario) (repair func()) {
+	s.serve(s.newHTTPSSite(bystander, "shop"))
+	s.expectNoCanary(firstPatch, func(args []string) { builtHelm().run(s.t, args...) })
+
+	s.rejectByTraffic(withRule(denyAll))
+	s.expectNoCanary(secondPatch, func(args []string) { s.expectHelmFailure(args, "CanaryFailed") })
+	s.serve(s.newSite(tenant, "new"))
+	s.awaitLockoutRejected()
+	return s.restoreTemplate
+}
+
+// expectNoCanary checks that a build takes over the fleet's output as it is.
+func (s *scenario) expectNoCanary(build string, runHelm func(args []string)) {
+	s.t.Helper()
+	before, err := s.readIntent(s.t.Context())
+	must(s.t, err)
+
+	runHelm(upgradeArgs(chartSource, build, podAddress))
+	s.awaitRolledOut(controllerDeployment, proxyDeployment)
+
+	after, err := s.readIntent(s.t.Context())
+	must(s.t, err)
+	if !strings.HasSuffix(after.Inputs.Release, "+"+build) || after.Inputs.Template == before.Inputs.Template {
+		s.t.Errorf("release %s has recorded revision %s, want a new revision of %s", after.Inputs.Release, after.Inputs.Template, build)
+	}
+	if after.PlanID != before.PlanID || !after.CanaryEnded.Equal(before.CanaryEnded) {
+		s.t.Errorf("the plan is %s and the last canary ended at %s, want %s and %s", after.PlanID, after.CanaryEnded, before.PlanID, before.CanaryEnded)
+	}
+	s.report("%s replaced %s", after.Inputs.Release, before.Inputs.Release)
+}
+
+// The library's rules are unchanged, but no longer find the rows of the default allow list.
+func codeDeniesAll(s *scenario) (repair func()) {
+	s.editTemplate(withDefaultAnnotation("allowlist-source-range", "127.0.0.0/8,10.0.0.0/8"))
+	s.awaitCondition(v1alpha1.ConditionReady, metav1.ConditionTrue)
+	s.rejectAndReturn(wrongKeyBuild)
+	return s.restoreTemplate
 }
 
 // The library changes twice without a failed request. The second time, an edit is held, which Helm reports.
@@ -126,7 +173,7 @@ func harmlessLibrary(s *scenario) (repair func()) {
 
 	s.editTemplate(withRule(denyAll), addTemplateError)
 	s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionFalse, "noSuchValue")
-	s.expectObservedCanary(currentBuild, func(args []string) { s.expectHelmFailure(args, "noSuchValue") })
+	s.expectObservedCanary(thirdPatch, func(args []string) { s.expectHelmFailure(args, "noSuchValue") })
 	s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionFalse, "noSuchValue")
 	s.serve(s.newSite(tenant, "new"))
 	return s.restoreTemplate
@@ -175,12 +222,18 @@ func (s *scenario) expectObservedCanary(build string, runHelm func(args []string
 	}
 }
 
-// Only the canaries fail requests. The fleet then serves its checkpoint with live endpoints, until Helm rolls back.
 func libraryDeniesAll(s *scenario) (repair func()) {
+	s.rejectAndReturn(denyAllBuild)
+	return func() {}
+}
+
+// rejectAndReturn upgrades to a harmful build. Only the canaries fail requests. The fleet then serves its checkpoint with
+// live endpoints, until Helm rolls back, which needs no override.
+func (s *scenario) rejectAndReturn(build string) {
 	s.stopTraffic()
 	stopVisitors := s.visitReadyProxies(func(ctx context.Context, proxy *corev1.Pod) error { return s.client.check(ctx, proxy, s.background, 0) })
 	time.Sleep(warmUp)
-	s.expectHelmFailure(upgradeArgs(chartSource, denyAllBuild, podAddress), "the controller rejected it", "CanaryFailed", denyAllBuild)
+	s.expectHelmFailure(upgradeArgs(chartSource, build, podAddress), "the controller rejected it", "CanaryFailed", build)
 	trials := stopVisitors()
 	s.expectShortTrials(trials)
 	var total time.Duration
@@ -199,7 +252,6 @@ func libraryDeniesAll(s *scenario) (repair func()) {
 	s.moveApplication()
 	builtHelm().run(s.t, "rollback", "holdfast")
 	s.serve(s.newSite(tenant, "new"))
-	return func() {}
 }
 
 // shipsFullTemplate reports whether a checkout predates spec.ingress, as commit 22257265 does.
