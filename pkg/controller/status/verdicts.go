@@ -78,7 +78,7 @@ func (s *State) describeUpgrade() string {
 func (s *State) explain(failure *build.Failure) string {
 	message := textutil.Truncate(failure.Message, MaxMessageBytes)
 	if s.Upgrading && s.Blocked.Outcome() == build.Invalid && !s.isBlockedByField() {
-		message += ". Changes wait, because " + s.libraryName() + " is not accepted; return to the previous release, or correct the template if you have edited it"
+		message += ". Changes wait, because " + s.libraryName() + " is not accepted; return to the previous release, or correct the template"
 	}
 	return message
 }
