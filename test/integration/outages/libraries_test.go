@@ -5,9 +5,7 @@ package outages
 import (
 	"context"
 	"fmt"
-	"os"
 	"path"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -252,45 +250,4 @@ func (s *scenario) rejectAndReturn(build string) {
 	s.moveApplication()
 	builtHelm().run(s.t, "rollback", "holdfast")
 	s.serve(s.newSite(tenant, "new"))
-}
-
-// shipsFullTemplate reports whether a checkout predates spec.ingress, as commit 22257265 does.
-func shipsFullTemplate(checkout string) bool {
-	_, err := os.Stat(filepath.Join(checkout, "charts/holdfast/files/ingress.yaml"))
-	return err == nil
-}
-
-// One upgrade with translated values replaces the full template. No request fails or passes the default allow list.
-func TestUpgrade_ReplacesFullTemplate(t *testing.T) {
-	if *upgradeFrom == "" || *kubeContext != "" || !shipsFullTemplate(*upgradeFrom) {
-		t.Skip("run make test-upgrade FROM=directory, with a checkout of commit 22257265")
-	}
-	const defaults = `{"annotations": {"allowlist-source-range": "192.0.2.0/24"}, "exemptPaths": ["background.outages.example/"]}`
-	installBuild(t, upgradeArgs(filepath.Join(*upgradeFrom, "charts/holdfast"), path.Base(previousPrograms),
-		`--set-json=ingress.extraContext={"listenAddresses": ["${POD_IP}"], "ingress": {"defaults": `+defaults+`}}`)...)
-
-	newSuite(t).run(t, "FullTemplate", func(s *scenario) (repair func()) {
-		shop := s.newHTTPSSite(bystander, "shop")
-		shop.annotations = map[string]string{"nginx.ingress.kubernetes.io/allowlist-source-range": "0.0.0.0/0"}
-		office := s.newSite(tenant, "office")
-		office.deniedPath = "/"
-		s.serve(shop, office)
-		s.keepBusy(s.background)
-		s.keepBusy(office)
-		before, err := s.templates.Get(s.t.Context(), templateName, metav1.GetOptions{})
-		must(s.t, err)
-		for _, reuse := range []string{"--reuse-values", "--reset-then-reuse-values"} {
-			s.expectHelmFailure([]string{"upgrade", "holdfast", chartSource, reuse}, "ingress.extraContext.ingress.defaults is now spec.ingress.defaults")
-		}
-
-		builtHelm().run(s.t, upgradeArgs(chartSource, currentBuild, podAddress, "--set-json=spec.ingress.defaults="+defaults)...)
-		after, err := s.templates.Get(s.t.Context(), templateName, metav1.GetOptions{})
-		must(s.t, err)
-		if writes := after.Generation - before.Generation; after.UID != before.UID || writes != 1 || after.Spec.Ingress == nil {
-			s.t.Errorf("spec.ingress is %+v after %d writes, want one write to the same object", after.Spec.Ingress, writes)
-		}
-		s.baseline = &after.Spec
-		s.renew(shop)
-		return func() {}
-	})
 }

@@ -35,9 +35,6 @@ func TestUpgrade_AdjacentReleasesWorkTogether(t *testing.T) {
 	if *upgradeFrom == "" || *kubeContext != "" {
 		t.Skip("run make test-upgrade FROM=directory")
 	}
-	if shipsFullTemplate(*upgradeFrom) {
-		t.Skip("the previous release has no spec.ingress, so a rollback to it is not supported")
-	}
 	current := splitRelease(t, shippedManifests(t), "")
 	previous := splitRelease(t, kubectl(t, "", "kustomize", filepath.Join(*upgradeFrom, "test/integration/outages/testdata/install")), previousPrograms)
 	applyManifests(t, previous.controlPlane+previous.proxies+previous.template)
