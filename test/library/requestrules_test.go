@@ -83,6 +83,8 @@ func TestRequestRules_DocumentedExamplesWork(t *testing.T) {
 		denyGit: {{other, "/.git/config", 403}, {other, "/%2egit/config", 403}, {other, "//x/../.git", 403}, {other, "/git", 200}},
 		"http-request deny if { src 192.0.2.0/24 }":                        {{listed, "/", 403}, {other, "/", 200}},
 		"http-request deny unless { src 192.0.2.0/24 }":                    {{listed, "/", 200}, {other, "/", 403}},
+		"http-request deny if { path,url_dec -m beg /@fs }":                {{other, "/@fs/a", 403}, {other, "//%40fs/a", 403}, {other, "/%40fs/%", 400}, {other, "/fs", 200}},
+		"http-request deny if { path_dir .env }":                           {{other, "/.env", 403}, {other, "/a/.env/.", 403}, {other, "/%2eenv%2f.", 403}, {other, "/a.env", 200}},
 		"http-request deny if { var(txn.pathq),field(1,?) -i -m sub %2F }": {{other, "/a%2fb", 403}, {other, "/a/b?c=%2F", 200}, {other, "/a/b", 200}},
 	}
 	if documented := documentedRules(t); !documented.Equal(sets.KeySet(requests)) {
