@@ -136,6 +136,7 @@ nav:
   - docs/design/change-log.md
   - docs/design/agent.md
   - docs/design/route-settings.md
+  - docs/design/gateway-api.md
   - docs/design/stored-format.md
   - docs/design/conformance.md
   - docs/design/glossary.md

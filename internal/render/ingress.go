@@ -45,6 +45,9 @@ func (r *renderState) validateRouteSettings() error {
 	if err := parse.CheckMisplacedSettings(r.values); err != nil {
 		return templateInvalid("", "%w", err)
 	}
+	if _, declared := r.files[rows.TablesMap]; r.ingress.Options.GatewayAPI != nil && !declared {
+		return templateInvalid(configTemplate, "the template lacks the rules for gatewayAPI; set that field in spec.ingress, and run kubectl retained expand again")
+	}
 	if !r.hasRouteSettings() {
 		if object, needed := r.routes.NeedsRules(); needed {
 			return &Error{Reason: ReasonTemplateOutdated, Template: configTemplate, Objects: []ObjectRef{object},

@@ -10,8 +10,10 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
+	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/holdfast-project/holdfast/internal/routes"
+	"github.com/holdfast-project/holdfast/internal/routes/gateway"
 	"github.com/holdfast-project/holdfast/internal/routes/secrets"
 )
 
@@ -87,6 +89,12 @@ func addObjects(in *routes.Objects, values ...any) {
 			in.Namespaces = append(in.Namespaces, o)
 		case *corev1.Service:
 			in.Services = append(in.Services, o)
+		case *gateway.Gateway:
+			in.GatewayAPI.Gateways = append(in.GatewayAPI.Gateways, o)
+		case *gateway.Route:
+			in.GatewayAPI.Routes = append(in.GatewayAPI.Routes, o)
+		case *gateway.Grant:
+			in.GatewayAPI.Grants = append(in.GatewayAPI.Grants, o)
 		case *secrets.Secret:
 			in.Secrets = append(in.Secrets, o)
 		}
@@ -96,6 +104,10 @@ func addObjects(in *routes.Objects, values ...any) {
 // ToTyped converts an object to the type that package routes expects. It returns nil for kinds
 // that affect neither routes nor servers.
 func ToTyped(o *unstructured.Unstructured) (any, error) {
+	if o.GroupVersionKind().Group == gatewayv1.GroupName {
+		return gateway.Decode(o.Object)
+	}
+
 	var out any
 	switch o.GroupVersionKind() {
 	case networkingv1.SchemeGroupVersion.WithKind("Ingress"):

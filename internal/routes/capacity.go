@@ -4,18 +4,21 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"sync"
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/routes/admit"
+	"github.com/holdfast-project/holdfast/internal/routes/gateway"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 	"github.com/holdfast-project/holdfast/internal/routes/secrets"
+	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 )
 
 // Changes says how the Objects of an Input differ from the base. Objects of the base are never refused.
 type Changes struct {
-	// Changed names the Ingresses and Secrets that were created or edited. Before has their revisions in the base.
+	// Changed names the Ingresses, routes, Gateways and Secrets that were created or edited. Before has their revisions in the base.
 	Changed sets.Set[model.Object]
 	Before  Objects
 	// ServedRoutes and ServedTLSNames describe what the fleet serves, for Ingresses that the base lacks.
@@ -36,6 +39,7 @@ type Refusal struct {
 // of a checkpoint in bytes.
 //
 //  1. Count the base in a ledger: the unchanged objects, and the earlier revisions of the changed ones.
+//     The Gateways count with their new revisions. If that overfills the fleet, only their changes are refused.
 //  2. Add the changed Secrets, smallest first.
 //  3. Add the changed Ingresses, by priority and then by age. A refused change leaves the ledger as it was.
 //
@@ -47,13 +51,14 @@ func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []
 
 	a := admission{ledger: admit.NewLedger(base, baseSecretSizes(in, changes), d.Strict), options: &d.Options, storedLimit: storedLimit, changes: changes}
 	a.outgrown = d.outgrownNamespaces(changed, changes.ServedRoutes)
-	refused = append(a.addSecrets(in.Secrets), a.addIngresses(changed)...)
+	refused = d.checkGateways(&a, in)
+	if len(refused) == 0 {
+		refused = append(a.addSecrets(in.Secrets), a.addIngresses(changed)...)
+	}
 
 	if len(refused) > 0 {
 		// Decide normally prunes this cache, but it does not run after a refusal.
-		for _, i := range changed {
-			delete(d.parsed, i.Source)
-		}
+		maps.DeleteFunc(d.parsed, func(_ any, r *revision) bool { return changes.Changed.Has(r.Object) })
 	}
 
 	return refused
@@ -67,9 +72,9 @@ type changedIngress struct {
 }
 
 func (i changedIngress) pathCount() (paths int) {
-	for _, rule := range i.Source.Spec.Rules {
-		if rule.HTTP != nil {
-			paths += len(rule.HTTP.Paths)
+	for c := range i.Drafts {
+		if c.Listed {
+			paths++
 		}
 	}
 	return paths
@@ -86,16 +91,15 @@ func (i changedIngress) tlsNames() (hosts []string) {
 
 // separateChanges returns the fleet's Ingresses as they were without the changes, and the changed ones.
 func (d *Decider) separateChanges(in *Input, changes Changes) (base []*parse.Declaration, changed []changedIngress) {
-	inFleet := d.membership(in)
+	isMember := d.membership(in)
+	graph := d.newGraph(in)
 	before := map[model.Object]*parse.Declaration{}
-	for _, source := range changes.Before.Ingresses {
-		if inFleet(source) {
-			i := parse.NewIngress(source, &d.Options)
-			before[i.Object] = i
-		}
+	for _, i := range d.parseMembers(&changes.Before, isMember, graph) {
+		before[i.Object] = i
 	}
 
-	for _, i := range d.parseAll(in.Ingresses, inFleet) {
+	base = graph.Gateways()
+	for _, i := range d.parseMembers(&in.Objects, isMember, graph) {
 		if !changes.Changed.Has(i.Object) {
 			base = append(base, i)
 			continue
@@ -109,6 +113,24 @@ func (d *Decider) separateChanges(in *Input, changes Changes) (base []*parse.Dec
 	}
 
 	return base, changed
+}
+
+// checkGateways refuses the changes of Gateways if their listeners multiply the routes beyond the fleet's limit.
+func (d *Decider) checkGateways(a *admission, in *Input) (refused []Refusal) {
+	changed, unchanged := sliceutil.Partition(in.GatewayAPI.Gateways, func(g *gateway.Gateway) bool { return a.changes.Changed.Has(g.Object()) })
+	sizeBefore := sync.OnceValue(func() parse.Size {
+		earlier := *in
+		earlier.GatewayAPI.Gateways = slices.Concat(unchanged, a.changes.Before.GatewayAPI.Gateways)
+		base, _ := d.separateChanges(&earlier, a.changes)
+		return admit.NewLedger(base, baseSecretSizes(in, a.changes), d.Strict).Size
+	})
+
+	for _, g := range changed {
+		if err := a.ledger.AdmitGateway(g.Object(), sizeBefore, a.roomFor(g.Namespace)); err != nil && g.IsSelected(&d.Options) {
+			refused = append(refused, Refusal{Outcome: overCapacity(g.Declaration().Origin, err)})
+		}
+	}
+	return refused
 }
 
 func baseSecretSizes(in *Input, changes Changes) map[model.Object]int {

@@ -7,25 +7,29 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/routes/admit"
 	"github.com/holdfast-project/holdfast/internal/routes/certificates"
+	"github.com/holdfast-project/holdfast/internal/routes/gateway"
 	"github.com/holdfast-project/holdfast/internal/routes/lookup"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 	"github.com/holdfast-project/holdfast/internal/routes/protect"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/internal/routes/secrets"
+	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 )
 
 // Objects is a group of Kubernetes objects.
 type Objects struct {
 	Classes []*networkingv1.IngressClass
-	// Namespaces are read only to find those that are being deleted. The others may be omitted.
+	// Namespaces need only include those that are being deleted, unless listeners select them by their labels.
 	Namespaces []*corev1.Namespace
 	Ingresses  []*networkingv1.Ingress
 	Services   []*corev1.Service
 	Secrets    []*secrets.Secret
+	GatewayAPI gateway.Objects
 }
 
 // Input is everything that a decision depends on. It is not modified.
@@ -56,7 +60,7 @@ type Decider struct {
 	// Strict selects the capacity of strict mode, whose checkpoints are not packed.
 	Strict bool
 	// parsed caches the revisions that have been used since Decide last started. decisions counts the calls of Decide.
-	parsed    map[*networkingv1.Ingress]*revision
+	parsed    map[any]*revision
 	decisions int
 }
 
@@ -64,6 +68,8 @@ type revision struct {
 	*parse.Declaration
 	// lastUse is the value that Decider.decisions had when the revision was last requested.
 	lastUse int
+	// fingerprint identifies what the declaration depends on besides its object.
+	fingerprint string
 }
 
 // Decide computes the routes, backends and certificates of all Ingresses. Errors in objects become problems.
@@ -77,12 +83,12 @@ func (d *Decider) Decide(in *Input) *Result {
 	problems := model.Problems{}
 
 	// 1. Parse each revision into draft routes.
-	inFleet := d.membership(in)
-	rendered, waiting, held := d.parseInput(in, inFleet)
+	graph := d.newGraph(in)
+	rendered, waiting, held, inFleet := d.parseInput(in, graph)
 
 	// 2. Pair the revisions of each Ingress, and give each host an owner. AssignHosts stores the admitted drafts in ingresses.
 	ingresses := admit.Revisions(rendered, waiting, held, inFleet, problems)
-	hosts := admit.AssignHosts(ingresses, rendered, in.Owners, options, problems)
+	hosts := admit.AssignHosts(ingresses, rendered, in.Owners, graph.Listeners, options, problems)
 
 	// 3. Resolve the admitted drafts into routes, and add one route for each path to hosts.
 	objects := lookup.Input{
@@ -112,26 +118,42 @@ func (d *Decider) Decide(in *Input) *Result {
 
 	// 8. Write the rows, and report.
 	fleet := newFleet(hosts, &resolved, &tls.Listener, options)
-	report := d.newReport(in, rendered, canaries, objects, &tls, problems)
+	fleet.GatewayHosts = hosts.GatewayHosts(problems)
+	report := d.newReport(in, rendered, canaries, objects, &tls)
+	report.Addresses, report.ClusterIPs = d.addresses(in.Services, problems)
 	fleet.Outcomes = append(canaryOutcomes(canaries, problems), outcomes(fleet, ingresses, &tls.Listener, problems)...)
 	report.Owners = hosts.Owners(ingresses)
 	report.DependsOnServed = tls.DependsOnServed || hosts.DependsOnServed(report.Owners, slices.Concat(rendered, waiting, held))
 	report.Problems = fleet.Problems()
+	report.GatewayAPI = graph.Status(gateway.Outcome{Problems: report.Problems, Secrets: objects.Secrets, Resolves: objects.Resolves})
 	return &Result{
 		Fleet: fleet, Tables: rows.Write(fleet), Listener: tls.Listener, StatusReport: report, Defaults: fleet.Defaults, ErrorPages: options.ErrorPages,
 		ExternalNetworks: options.ExternalNetworks, SecretFiles: resolved.PasswordFiles, objects: objects, rendered: rendered,
 	}
 }
 
+func (d *Decider) newGraph(in *Input) *gateway.Graph {
+	addresses, clusterIPs := d.addresses(in.Services, model.Problems{})
+	return gateway.New(gateway.Input{
+		Rendered: in.GatewayAPI, Waiting: in.Waiting.GatewayAPI, Held: in.Held.GatewayAPI,
+		Namespaces: in.Namespaces, HeldNamespaces: in.Held.Namespaces, Addresses: slices.Concat(addresses, clusterIPs), Options: &d.Options,
+	})
+}
+
 // parseInput parses the revisions of the input, and drops all others from the cache. rendered is sorted oldest first.
-func (d *Decider) parseInput(in *Input, inFleet func(*networkingv1.Ingress) bool) (rendered, waiting, held []*parse.Declaration) {
+// waiting and held include the revisions that would take an object out of the fleet, for which inFleet is false.
+func (d *Decider) parseInput(in *Input, graph *gateway.Graph) (rendered, waiting, held []*parse.Declaration, inFleet func(*parse.Declaration) bool) {
 	d.decisions++
-	rendered = d.parseAll(in.Ingresses, inFleet)
+	isMember := d.membership(in)
+	rendered = append(d.parseMembers(&in.Objects, isMember, graph), graph.Gateways()...)
 	slices.SortFunc(rendered, func(a, b *parse.Declaration) int { return parse.ByAge(a.Source, b.Source) })
-	waiting = d.parseAll(in.Waiting.Ingresses, nil)
-	held = d.parseAll(in.Held.Ingresses, nil)
-	maps.DeleteFunc(d.parsed, func(_ *networkingv1.Ingress, r *revision) bool { return r.lastUse != d.decisions })
-	return rendered, waiting, held
+
+	members := sets.New(d.parseMembers(&in.Waiting, isMember, graph)...).Insert(d.parseMembers(&in.Held, isMember, graph)...)
+	waiting = d.parseAll(in.Waiting.Ingresses, in.Waiting.GatewayAPI.Routes, graph)
+	held = d.parseAll(in.Held.Ingresses, in.Held.GatewayAPI.Routes, graph)
+
+	maps.DeleteFunc(d.parsed, func(_ any, r *revision) bool { return r.lastUse != d.decisions })
+	return rendered, waiting, held, members.Has
 }
 
 // membership returns a function that is true for the Ingresses of the served classes whose namespace is not being deleted.
@@ -142,28 +164,38 @@ func (d *Decider) membership(in *Input) func(*networkingv1.Ingress) bool {
 		terminating[n.Name] = n.DeletionTimestamp != nil
 	}
 	return func(i *networkingv1.Ingress) bool {
-		return !terminating[i.Namespace] && parse.HasClass(i, served, in.Classes)
+		return d.Options.ServesIngresses() && !terminating[i.Namespace] && parse.HasClass(i, served, in.Classes)
 	}
 }
 
-// parseAll parses the selected Ingresses, or all if selected is nil.
-func (d *Decider) parseAll(sources []*networkingv1.Ingress, selected func(*networkingv1.Ingress) bool) []*parse.Declaration {
-	out := make([]*parse.Declaration, 0, len(sources))
-	if d.parsed == nil {
-		d.parsed = map[*networkingv1.Ingress]*revision{}
+// parseMembers parses the Ingresses and routes that belong to the fleet.
+func (d *Decider) parseMembers(objects *Objects, isMember func(*networkingv1.Ingress) bool, graph *gateway.Graph) []*parse.Declaration {
+	ingresses, _ := sliceutil.Partition(objects.Ingresses, isMember)
+	routes, _ := sliceutil.Partition(objects.GatewayAPI.Routes, graph.Has)
+	return d.parseAll(ingresses, routes, graph)
+}
+
+func (d *Decider) parseAll(ingresses []*networkingv1.Ingress, routes []*gateway.Route, graph *gateway.Graph) []*parse.Declaration {
+	out := make([]*parse.Declaration, 0, len(ingresses)+len(routes))
+	for _, i := range ingresses {
+		out = append(out, d.cached(i, "", func() *parse.Declaration { return parse.NewIngress(i, &d.Options) }))
 	}
-	for _, source := range sources {
-		if selected != nil && !selected(source) {
-			continue
-		}
-		r := d.parsed[source]
-		if r == nil {
-			r = &revision{Declaration: parse.NewIngress(source, &d.Options)}
-			d.parsed[source] = r
-		}
-		r.lastUse = d.decisions
-		out = append(out, r.Declaration)
+	for _, r := range routes {
+		out = append(out, d.cached(r, graph.Fingerprint(r), func() *parse.Declaration { return graph.Declare(r) }))
+	}
+	return out
+}
+
+func (d *Decider) cached(source any, fingerprint string, declare func() *parse.Declaration) *parse.Declaration {
+	if d.parsed == nil {
+		d.parsed = map[any]*revision{}
 	}
 
-	return out
+	r := d.parsed[source]
+	if r == nil || r.fingerprint != fingerprint {
+		r = &revision{Declaration: declare(), fingerprint: fingerprint}
+		d.parsed[source] = r
+	}
+	r.lastUse = d.decisions
+	return r.Declaration
 }

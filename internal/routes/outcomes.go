@@ -39,11 +39,11 @@ func outcomes(f *model.Fleet, ingresses []*admit.Ingress, tls *certificates.List
 // appendDeclared appends the outcomes for the paths and TLS names of one Ingress. routes has the winner of each path.
 func appendDeclared(out []model.Outcome, i *admit.Ingress, f *model.Fleet, routes map[model.Key]*model.Route, problems model.Problems) []model.Outcome {
 	ownedByOtherNamespace := func(host string) bool {
-		site := f.Site(host)
+		site := f.Site(model.HostOf(host))
 		if site == nil || site.Shared {
 			return false
 		}
-		return site.Owner != "" && site.Owner != i.Namespace
+		return site.Owner != "" && !model.SameOwner(site.Owner, model.TenantOf(i.Namespace, host))
 	}
 
 	for c := range i.Drafts {
@@ -51,7 +51,7 @@ func appendDeclared(out []model.Outcome, i *admit.Ingress, f *model.Fleet, route
 		r := routes[c.Key()]
 		lostToOtherIngress := r != nil && r.Rank != i.Rank
 		switch {
-		case c.Err != nil:
+		case c.Err != nil, c.Unmatchable:
 			state = model.Closed
 		case r == nil && ownedByOtherNamespace(c.Host), lostToOtherIngress:
 			state = model.Taken

@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/routes/admit"
 	"github.com/holdfast-project/holdfast/internal/routes/certificates"
+	"github.com/holdfast-project/holdfast/internal/routes/gateway"
 	"github.com/holdfast-project/holdfast/internal/routes/lookup"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
@@ -50,6 +51,8 @@ type StatusReport struct {
 	// ClusterIPs are for Ingresses that have no other address, which Argo CD would never consider healthy. The list is
 	// empty if there are Addresses, or if a load balancer is pending.
 	ClusterIPs []networkingv1.IngressLoadBalancerIngress `json:"-"`
+	// GatewayAPI is nil unless the fleet serves the Gateway API.
+	GatewayAPI *gateway.Status `json:"-"`
 	// ServedCertificates are the certificates of this result. Once it is served, pass them as Input.Served.
 	ServedCertificates certificates.Served `json:"-"`
 	// Owners are the owners of this result's hosts. Once it is served, pass them as Input.Owners.
@@ -82,6 +85,7 @@ func newFleet(hosts *admit.Hosts, resolved *lookup.Result, tls *certificates.Lis
 	f := &model.Fleet{Sites: slices.Clone(hosts.Sites()), AuthBackends: resolved.AuthBackends, ClientPolicies: resolved.ClientPolicies, Defaults: resolved.Defaults}
 	slices.SortFunc(f.Sites, func(a, b *model.Site) int { return strings.Compare(a.Host, b.Host) })
 	f.TrustedProxies = options.TrustedProxies
+	f.Listeners = hosts.Listeners()
 	for _, host := range tls.Secure {
 		if site := hosts.SiteFor(host); site.Host == host {
 			site.TLS = &model.TLS{}
@@ -99,13 +103,12 @@ func newFleet(hosts *admit.Hosts, resolved *lookup.Result, tls *certificates.Lis
 	return f
 }
 
-func (d *Decider) newReport(in *Input, rendered []*parse.Declaration, canaries []lookup.CanaryPath, objects lookup.Input, tls *certificates.Result, problems model.Problems) StatusReport {
+func (d *Decider) newReport(in *Input, rendered []*parse.Declaration, canaries []lookup.CanaryPath, objects lookup.Input, tls *certificates.Result) StatusReport {
 	r := StatusReport{
 		ServedCertificates: tls.ServedCertificates, KeptCertificates: tls.KeptCertificates, NamesWithoutCertificate: tls.NamesWithoutCertificate,
 		LostDefaultCertificate: tls.LostDefaultCertificate, RenderAgainAt: tls.RenderAgainAt, CertificateFiles: len(tls.Certificates),
 		Usage: admit.NewLedger(rendered, secretSizes(in.Secrets), d.Strict).Usage,
 	}
-	r.Addresses, r.ClusterIPs = d.addresses(objects.Services, problems)
 
 	hasHost := make(map[model.Object]bool, len(rendered))
 	for _, i := range objects.Ingresses {
@@ -116,7 +119,9 @@ func (d *Decider) newReport(in *Input, rendered []*parse.Declaration, canaries [
 		hasHost[c.From.Object] = hasHost[c.From.Object] || len(c.Main) > 0
 	}
 	for _, i := range rendered {
-		r.Served = append(r.Served, i.Source)
+		if i.Kind == model.KindIngress {
+			r.Served = append(r.Served, i.Source)
+		}
 	}
 	for _, i := range slices.Concat(in.Ingresses, in.Held.Ingresses) {
 		if name := parse.ObjectOf(i); !hasHost[name] && parse.HasClass(i, d.Options.Classes(), in.Classes) {
@@ -131,16 +136,17 @@ func (d *Decider) newReport(in *Input, rendered []*parse.Declaration, canaries [
 
 // addresses returns the addresses for the Ingresses' status: publish.addresses if set, otherwise
 // those of publish.service. See StatusReport for the results.
-func (d *Decider) addresses(services *lookup.Services, problems model.Problems) (out, clusterIPs []networkingv1.IngressLoadBalancerIngress) {
+func (d *Decider) addresses(services []*corev1.Service, problems model.Problems) (out, clusterIPs []networkingv1.IngressLoadBalancerIngress) {
 	name := d.Options.PublishService
 	if name.Name == "" || len(d.Options.Publish.Addresses) > 0 {
 		return addressesOf(d.Options.Publish.Addresses), nil
 	}
-	service := services.Get(name)
-	if service == nil {
+	found := slices.IndexFunc(services, func(s *corev1.Service) bool { return s.Name == name.Name && s.Namespace == name.Namespace })
+	if found < 0 {
 		problems.Report(model.Origin{Object: name}, model.ReasonServiceNotFound, "the published %s does not exist, so Ingresses get no address; create it", name)
 		return nil, nil
 	}
+	service := services[found]
 	for _, at := range service.Status.LoadBalancer.Ingress {
 		out = append(out, networkingv1.IngressLoadBalancerIngress{IP: at.IP, Hostname: at.Hostname})
 	}

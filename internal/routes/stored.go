@@ -97,6 +97,10 @@ func EncodeOutcomes(r *Result, template StoredTemplate) []byte {
 	out, _ := json.Marshal(header) // these types always encode
 	out = append(slices.Grow(out, 100*len(r.rendered)), '\n')
 	for _, i := range r.rendered {
+		if i.Kind == model.KindGateway {
+			continue
+		}
+
 		for c := range i.Drafts {
 			winner := winners[c.Key()]
 			hasRow := winner != nil && winner.From.Object == i.Object
@@ -132,7 +136,7 @@ func (r *Result) markDiffering(details map[model.Object]*StoredIngress) {
 		}
 	}
 	for _, o := range r.Fleet.Outcomes {
-		isRoute := strings.Contains(o.From.Field, ".paths[") || o.From.Field == "spec.defaultBackend"
+		isRoute := strings.Contains(o.From.Field, ".paths[") || strings.Contains(o.From.Field, ".matches[") || o.From.Field == "spec.defaultBackend"
 		reachesService := isRoute && (o.State == model.Served || o.State == model.Differs)
 		if d := details[o.From.Object]; d != nil && reachesService {
 			d.Closed = false
@@ -147,7 +151,7 @@ func (r *Result) markDiffering(details map[model.Object]*StoredIngress) {
 }
 
 func appendLine(out []byte, i *parse.Declaration, digest string, details *StoredIngress) []byte {
-	for _, field := range []string{i.Namespace, i.Name, string(i.Source.UID), digest} {
+	for _, field := range []string{i.Namespace, i.RowName(), string(i.Source.UID), digest} {
 		out = append(append(out, field...), ' ')
 	}
 	out = strconv.AppendInt(out, max(0, i.Source.CreationTimestamp.Unix()), 10)

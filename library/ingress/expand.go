@@ -52,12 +52,17 @@ func Expand(spec *v1alpha1.HAProxyTemplateConfigSpec, namespace string) (*v1alph
 	library := templates()
 	snippets := maps.Clone(library.TemplateSnippets)
 	snippets["requestRules"] = rulesSnippet(spec.Ingress.RequestRules)
+	mapFiles := maps.Clone(library.Maps)
+	if config.GatewayAPI == nil {
+		maps.DeleteFunc(mapFiles, func(name string, _ v1alpha1.Template) bool { return strings.HasPrefix(name, "holdfast.gateway-") })
+	}
+
 	out := spec.DeepCopy()
 	out.HAProxyConfig = library.HAProxyConfig
 	out.TemplatingSettings.ExtraContext = &runtime.RawExtension{Raw: encoded}
 	err = cmp.Or(
 		addEntries("templateSnippets", &out.TemplateSnippets, snippets),
-		addEntries("maps", &out.Maps, library.Maps),
+		addEntries("maps", &out.Maps, mapFiles),
 		addEntries("files", &out.Files, library.Files),
 		addEntries("watchedResources", &out.WatchedResources, watches(spec.Ingress.Watch, &options, namespace)),
 		addProbes(&out.Rollout, &config.Listeners))
@@ -134,7 +139,7 @@ func watches(watch v1alpha1.IngressWatch, options *parse.Options, namespace stri
 	if secret.Name != "" && secret.Namespace != namespace {
 		fallback.Namespaces = []string{secret.Namespace}
 	}
-	return map[string]v1alpha1.WatchedResource{
+	resources := map[string]v1alpha1.WatchedResource{
 		"classes":   {APIVersion: "networking.k8s.io/v1", Resources: "ingressclasses"},
 		"ingresses": {APIVersion: "networking.k8s.io/v1", Resources: "ingresses", Namespaces: namespacesFor("Ingress")},
 		"services":  {APIVersion: "v1", Resources: "services", Namespaces: namespacesFor("Service")},
@@ -146,4 +151,15 @@ func watches(watch v1alpha1.IngressWatch, options *parse.Options, namespace stri
 		// Other Secrets are watched one by one, and only while a served Ingress or a setting names them.
 		"referenced": {APIVersion: "v1", Resources: "secrets", Namespaces: namespacesFor("Secret"), FieldSelector: "metadata.name=$referenced,type!=kubernetes.io/tls"},
 	}
+	if options.GatewayAPI == nil {
+		return resources
+	}
+
+	// Listeners select namespaces by their labels.
+	delete(resources, "terminating")
+	resources["holdfast.namespaces"] = v1alpha1.WatchedResource{APIVersion: "v1", Resources: "namespaces"}
+	for name, version := range map[string]string{"gateways": "v1", "httproutes": "v1", "grpcroutes": "v1", "referencegrants": "v1beta1"} {
+		resources["holdfast."+name] = v1alpha1.WatchedResource{APIVersion: "gateway.networking.k8s.io/" + version, Resources: name, Namespaces: namespacesFor("")}
+	}
+	return resources
 }

@@ -37,17 +37,17 @@ func renderObjects(t *testing.T, objects string, secrets ...*unstructured.Unstru
 
 const heldMarker = "# held\n"
 
-// renderEdited is like renderObjects, but calls edit on the template first. The Ingresses after heldMarker are held.
+// renderEdited is like renderObjects, but calls edit on the template first. The objects after heldMarker are held.
 func renderEdited(t *testing.T, edit func(*v1alpha1.HAProxyTemplateConfig), objects string, secrets ...*unstructured.Unstructured) *render.RenderedOutput {
 	t.Helper()
 	template := loadTemplate(t, ingressTemplate)
 	edit(template)
 	objects, held, _ := strings.Cut(objects, heldMarker)
 	snapshot := readObjects(t, []byte(objects), template)
-	if held != "" {
-		ingresses := snapshot["ingresses"]
-		ingresses.Held = readObjects(t, []byte(held), template)["ingresses"].Objects
-		snapshot["ingresses"] = ingresses
+	for name, newest := range readObjects(t, []byte(held), template) {
+		kind := snapshot[name]
+		kind.Held = newest.Objects
+		snapshot[name] = kind
 	}
 	kind := snapshot["certificates"]
 	kind.Objects = append(kind.Objects, secrets...)

@@ -25,10 +25,10 @@ func (h *Hosts) AddAliases(ingresses []*Ingress, problems model.Problems) {
 			}
 			switch owner := h.OwnerOf(alias); {
 			case owner != "" && owner != i.Namespace:
-				problems.Report(from, model.ReasonAnnotationNotApplied, "from-to-www-redirect has no effect for %s, which belongs to namespace %s", alias, owner)
-			case h.isFreeForAlias(i.Namespace, alias):
+				problems.Report(from, model.ReasonAnnotationNotApplied, "from-to-www-redirect has no effect for %s, which belongs to namespace %s", alias, model.NamespaceOf(owner))
+			case h.oldest[alias].Ingress == nil:
 				i.Aliases[rule.Host] = alias
-				h.oldest[alias] = i
+				h.oldest[alias] = claimant{Ingress: i, tenant: i.Namespace}
 				site := h.addSite(alias)
 				site.Routes = append(site.Routes, &model.Route{
 					From: from, Host: alias, Path: model.Path{Kind: model.Fallback, Value: "/"}, Rank: i.Rank,
@@ -49,15 +49,4 @@ func wwwAliasOf(host string) string {
 		return ""
 	}
 	return parse.RuleHost(alias)
-}
-
-// isFreeForAlias reports whether namespace may use host for a redirect. The caller has checked that no other namespace
-// owns the host. It is free if no Ingress has a rule for it. It also counts as free if the oldest rule is from another
-// namespace and the host is not shared, because that rule is not served. That happens if hostOwners assigns the host.
-func (h *Hosts) isFreeForAlias(namespace, host string) bool {
-	first := h.oldest[host]
-	if first == nil {
-		return true
-	}
-	return first.Namespace != namespace && !h.options.IsShared(host)
 }

@@ -70,6 +70,16 @@ func (l *Ledger) AdmitIngress(before, after *parse.Declaration, room Room) error
 	return err
 }
 
+// AdmitGateway checks a change of a Gateway that is already counted, with its effect on all routes. Only the fleet's limit
+// applies, because other namespaces own those routes. before returns the size without the change.
+func (l *Ledger) AdmitGateway(gateway model.Object, before func() parse.Size, room Room) error {
+	err := l.checkMark(gateway, editMark, room)
+	if err != nil && l.fractionOf(l.Sub(before()), room.StoredBytes) > 0 {
+		return err
+	}
+	return nil
+}
+
 // growth is the size that a revision and its Secrets add to the fleet.
 type growth struct {
 	total parse.Size
@@ -103,7 +113,7 @@ func (l *Ledger) isRenewal(i *parse.Declaration) bool {
 	for _, other := range l.ingresses[i.Namespace] {
 		for c := range other.Drafts {
 			if !c.IsChallenge() {
-				usedHosts.Insert(c.Host)
+				usedHosts.Insert(model.HostOf(c.Host))
 			}
 		}
 

@@ -18,11 +18,12 @@ import (
 // rules without a host. A pending revision of an Ingress (one that waits in the queue or is held) serves nothing, but can
 // reserve a host: the host gets a site, so that its requests no longer fall through.
 type Hosts struct {
-	options *parse.Options
+	options   *parse.Options
+	listeners model.Listeners
 	// kept has the hosts that stay with their owner in the served output, because it still has a rule for them.
 	kept model.Owners
 	// oldest has the oldest Ingress with a rule for each host. For a kept host, only the owner's Ingresses count.
-	oldest  map[string]*Ingress
+	oldest  map[string]claimant
 	sites   map[string]*model.Site
 	ordered []*model.Site
 	// below lists the sites that match each wildcard. Those in Options.HostOwners come first, and the rest oldest first.
@@ -33,15 +34,21 @@ type Hosts struct {
 	reserved sets.Set[model.NamespaceHost]
 }
 
+// claimant is an object with a rule for a host. tenant is a result of model.TenantOf.
+type claimant struct {
+	*Ingress
+	tenant string
+}
+
 // AssignHosts gives each host an owner, and sets the admitted drafts of each served Ingress. Unlike ingresses, rendered
 // includes the canary Ingresses. served has the owners of the served output, and may be nil.
-func AssignHosts(ingresses []*Ingress, rendered []*parse.Declaration, served model.Owners, options *parse.Options, problems model.Problems) *Hosts {
+func AssignHosts(ingresses []*Ingress, rendered []*parse.Declaration, served model.Owners, listeners model.Listeners, options *parse.Options, problems model.Problems) *Hosts {
 	h := &Hosts{
-		options: options, oldest: make(map[string]*Ingress, len(ingresses)), sites: make(map[string]*model.Site, len(ingresses)),
+		options: options, listeners: listeners, oldest: make(map[string]claimant, len(ingresses)), sites: make(map[string]*model.Site, len(ingresses)),
 		below: map[string][]string{}, belowByOwner: map[string]map[string][]string{}, reserved: reserveHosts(ingresses),
 		kept: make(model.Owners, len(served)),
 	}
-	h.keepOwners(rendered, served)
+	h.keepOwners(ingresses, rendered, served)
 
 	h.addSite(model.AnyHost)
 	for _, host := range slices.Sorted(maps.Keys(options.HostOwners)) {
@@ -72,56 +79,75 @@ func AssignHosts(ingresses []*Ingress, rendered []*parse.Declaration, served mod
 
 func (h *Hosts) addServedHosts(i *Ingress) {
 	for _, rule := range i.Rules {
-		if !isNamed(rule.Host) {
-			continue
-		}
-		h.recordOldest(i, rule.Host)
-		if h.MayUse(i.Namespace, rule.Host) {
-			h.addSite(rule.Host)
-		}
+		h.recordOldest(i, rule)
+		h.addSitesOf(i, rule)
 	}
 }
 
 func (h *Hosts) addPendingHosts(i *Ingress) {
 	for _, rule := range i.pendingRules() {
-		if !isNamed(rule.Host) {
+		if i.Served && !h.editMayReserve(i.Pending, rule) {
 			continue
 		}
-		if i.Served && !h.editMayReserve(i.Pending, rule.Host) {
-			continue
-		}
-		h.recordOldest(i, rule.Host)
-		hasRoom := h.reserved.Has(model.NamespaceHost{Namespace: i.Namespace, Host: rule.Host})
-		if hasRoom && h.MayUse(i.Namespace, rule.Host) {
-			h.addSite(rule.Host)
+
+		h.recordOldest(i, rule)
+		if h.reserved.Has(model.NamespaceHost{Namespace: i.Namespace, Host: rule.Host}) {
+			h.addSitesOf(i, rule)
 		}
 	}
 }
 
-func (h *Hosts) recordOldest(i *Ingress, host string) {
-	mayOwn := h.kept[host] == "" || h.kept[host] == i.Namespace
-	if mayOwn && h.oldest[host] == nil {
-		h.oldest[host] = i
+// addSitesOf adds the site of a rule's host, and its table if it has one. The site of a Gateway's host stays empty.
+func (h *Hosts) addSitesOf(i *Ingress, rule parse.Rule) {
+	host := rule.Claim()
+	mayUse := h.MayUse(i.Namespace, rule.Host)
+	if model.IsTable(rule.Host) {
+		h.addSite(rule.Host)
+		mayUse = mayUse && model.IsGatewayTenant(h.OwnerOf(host))
+	}
+	if host != "" && mayUse {
+		h.addSite(host)
+	}
+}
+
+func (h *Hosts) recordOldest(i *Ingress, rule parse.Rule) {
+	host := rule.Claim()
+	tenant := model.TenantOf(i.Namespace, rule.Host)
+	isKeptByOther := h.kept[host] != "" && !model.SameOwner(h.kept[host], tenant)
+	if host == "" || isKeptByOther || h.oldest[host].Ingress != nil || !h.mayClaim(i.Namespace, rule.Host) {
+		return
+	}
+
+	h.oldest[host] = claimant{Ingress: i, tenant: tenant}
+	if assigned := h.sites[host]; assigned != nil {
+		assigned.Owner = h.decideOwner(host)
 	}
 }
 
 // editMayReserve reports whether a pending edit may reserve a host. It may if the host has no owner, or is kept by the
 // edit's namespace. Otherwise the edit must have a protection. For example, *.example.org keeps serving a.example.org
 // while an edit that adds this host waits, unless the edit also protects it.
-func (h *Hosts) editMayReserve(edit *parse.Declaration, host string) bool {
-	if h.OwnerOf(host) == "" || h.kept[host] == edit.Namespace {
+func (h *Hosts) editMayReserve(edit *parse.Declaration, rule parse.Rule) bool {
+	host := rule.Claim()
+	if h.OwnerOf(host) == "" || h.kept[host] == model.TenantOf(edit.Namespace, rule.Host) {
 		return true
 	}
-	return edit.Protects() && h.MayUse(edit.Namespace, host)
+	return edit.Protects() && h.MayUse(edit.Namespace, rule.Host)
 }
 
 func (h *Hosts) addSite(host string) *model.Site {
 	if site := h.sites[host]; site != nil {
 		return site
 	}
-	site := &model.Site{Host: host, Owner: h.OwnerOf(host), Shared: h.options.IsShared(host)}
+	site := &model.Site{Host: host}
 	h.sites[host] = site
 	h.ordered = append(h.ordered, site)
+	if model.IsTable(host) {
+		return site
+	}
+
+	site.Owner = h.decideOwner(host)
+	site.Shared = h.options.IsShared(host) && !model.IsGatewayTenant(site.Owner)
 	if wildcard := model.WildcardOf(host); wildcard != host {
 		h.below[wildcard] = append(h.below[wildcard], host)
 		delete(h.belowByOwner, wildcard)
@@ -130,15 +156,24 @@ func (h *Hosts) addSite(host string) *model.Site {
 	return site
 }
 
-// OwnerOf returns the namespace that owns a host, or "".
+// OwnerOf returns the owner of a host (see model.TenantOf), or "".
 func (h *Hosts) OwnerOf(host string) string {
 	if site := h.sites[host]; site != nil {
 		return site.Owner
 	}
-	if owner := cmp.Or(h.assignedOwner(host), h.ownerByRule(host)); owner != "" {
+	return h.decideOwner(host)
+}
+
+func (h *Hosts) decideOwner(host string) string {
+	owner := h.ownerByRule(host)
+	if owner == "" && h.options.HostOwners[host] == "" {
+		owner = h.ownerByRule(model.WildcardOf(host))
+	}
+	// The operator assigns a host to a namespace, but the rules decide which kind serves it.
+	if model.IsGatewayTenant(owner) {
 		return owner
 	}
-	return h.ownerByRule(model.WildcardOf(host))
+	return cmp.Or(h.assignedOwner(host), owner)
 }
 
 // assignedOwner returns the namespace to which the operator has assigned a host or its wildcard, or "".
@@ -151,10 +186,7 @@ func (h *Hosts) assignedOwner(host string) string {
 
 // ownerByRule returns the namespace that wins among those with a rule for exactly this host, or "".
 func (h *Hosts) ownerByRule(host string) string {
-	if i := h.oldest[host]; i != nil {
-		return i.Namespace
-	}
-	return h.kept[host]
+	return cmp.Or(h.kept[host], h.oldest[host].tenant)
 }
 
 // MayUse reports whether a namespace may have paths on a host.
@@ -162,13 +194,22 @@ func (h *Hosts) MayUse(namespace, host string) bool {
 	if host == model.AnyHost {
 		return h.options.Tenants.HostlessNamespaces.Has(namespace)
 	}
-	return h.OwnerOf(host) == namespace || h.options.IsShared(host)
+	if model.IsTable(host) {
+		return h.mayUseTable(namespace, host)
+	}
+
+	owner := h.OwnerOf(host)
+	return owner == namespace || h.options.IsShared(host) && !model.IsGatewayTenant(owner)
 }
 
 // SiteFor returns the site that gets the requests for a host.
 func (h *Hosts) SiteFor(host string) *model.Site {
 	if site := h.sites[host]; site != nil {
 		return site
+	}
+	if model.IsTable(host) {
+		// A request never falls from a table to an Ingress. Nobody may use the empty site.
+		return append(h.Broader(host), &model.Site{})[0]
 	}
 	return cmp.Or(h.sites[model.WildcardOf(host)], h.sites[model.AnyHost])
 }

@@ -7,15 +7,13 @@ import (
 	"reflect"
 	"slices"
 
-	networkingv1 "k8s.io/api/networking/v1"
-
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 )
 
-// Ingress is an Ingress of the fleet. It has a served revision, a pending revision or both, which are never merged.
+// Ingress is an Ingress, a route or a Gateway of the fleet. It has a served revision, a pending revision or both, which are never merged.
 type Ingress struct {
-	// Ingress is the served revision or, if there is none, the same as Pending.
+	// Declaration is the served revision or, if there is none, the same as Pending.
 	*parse.Declaration
 	Served bool
 	// Pending is the newest revision, unless that is served. It can reserve hosts and close paths, but serves nothing.
@@ -37,7 +35,7 @@ type Ingress struct {
 // Revisions pairs each rendered Ingress with its waiting or held revision, and adds the pending Ingresses for which inFleet
 // is true. The result is sorted oldest first. It omits canary Ingresses, because one that is older than its main Ingress
 // would win its hosts and paths.
-func Revisions(rendered, waiting, held []*parse.Declaration, inFleet func(*networkingv1.Ingress) bool, problems model.Problems) []*Ingress {
+func Revisions(rendered, waiting, held []*parse.Declaration, inFleet func(*parse.Declaration) bool, problems model.Problems) []*Ingress {
 	all := make([]*Ingress, 0, len(rendered))
 	hasPending := make(map[model.Object]bool, len(held)+len(waiting))
 	for _, i := range slices.Concat(held, waiting) {
@@ -57,7 +55,7 @@ func Revisions(rendered, waiting, held []*parse.Declaration, inFleet func(*netwo
 	}
 
 	addPending := func(p pendingRevision) {
-		p.inFleet = inFleet(p.Source) && !p.Canary
+		p.inFleet = inFleet(p.Declaration) && !p.Canary
 		if served := edited[p.Object]; served != nil {
 			served.addEdit(p, problems)
 		} else if p.inFleet {

@@ -1,6 +1,7 @@
 package admit
 
 import (
+	"cmp"
 	"maps"
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
@@ -21,19 +22,59 @@ import (
 // A rule of a pending (waiting or held) revision counts too, so that a host can move between two Ingresses. Its host must
 // be in h.reserved, which takes only a limited number of pending hosts. Pending revisions are not charged for capacity, so
 // they could otherwise grow the stored owners without a bound.
-func (h *Hosts) keepOwners(rendered []*parse.Declaration, previous model.Owners) {
-	keep := func(namespace, host string) {
-		if previous[host] == namespace && h.assignedOwner(host) == "" {
-			h.kept[host] = namespace
+//
+// If the owner has no such rule, the other routes on a Gateway's host come next, and then the owner's objects of the
+// other kind. A site can therefore move from an Ingress to a route although a stranger's Ingress is older.
+func (h *Hosts) keepOwners(ingresses []*Ingress, rendered []*parse.Declaration, previous model.Owners) {
+	otherRoutes := model.Owners{}
+	otherKind := model.Owners{}
+	keep := func(namespace string, rule parse.Rule) {
+		host := rule.Claim()
+		switch tenant := model.TenantOf(namespace, rule.Host); {
+		case !h.isContestable(namespace, rule):
+		case tenant == previous[host]:
+			h.kept[host] = tenant
+		case model.SameOwner(tenant, previous[host]):
+			otherRoutes[host] = cmp.Or(otherRoutes[host], tenant)
+		case namespace == model.NamespaceOf(previous[host]):
+			otherKind[host] = tenant
 		}
 	}
+
 	for _, i := range rendered {
 		for _, rule := range i.Rules {
-			keep(i.Namespace, rule.Host)
+			keep(i.Namespace, rule)
 		}
 	}
-	for reservation := range h.reserved {
-		keep(reservation.Namespace, reservation.Host)
+	for _, i := range ingresses {
+		for _, rule := range i.pendingRules() {
+			if h.reserved.Has(model.NamespaceHost{Namespace: i.Namespace, Host: rule.Host}) {
+				keep(i.Namespace, rule)
+			}
+		}
+	}
+
+	for host, tenant := range otherKind {
+		if otherRoutes[host] != "" {
+			tenant = previous[host] // the namespace keeps its turn until those routes are gone too
+		}
+		h.kept[host] = cmp.Or(h.kept[host], tenant)
+	}
+	for host, tenant := range otherRoutes {
+		h.kept[host] = cmp.Or(h.kept[host], tenant)
+	}
+}
+
+// isContestable reports whether the previous output and the age of a rule decide if it gets its host. For an assigned
+// host, they decide only between Ingresses and routes.
+func (h *Hosts) isContestable(namespace string, rule parse.Rule) bool {
+	switch assigned := h.assignedOwner(rule.Claim()); {
+	case rule.Claim() == "":
+		return false
+	case model.IsTable(rule.Host):
+		return h.mayClaim(namespace, rule.Host)
+	default:
+		return assigned == "" || assigned == namespace && len(h.listeners) > 0
 	}
 }
 
@@ -48,8 +89,8 @@ func (h *Hosts) Owners(ingresses []*Ingress) model.Owners {
 			continue // it has only a pending revision
 		}
 		for _, rule := range i.Rules {
-			if isNamed(rule.Host) && h.OwnerOf(rule.Host) == i.Namespace {
-				owners[rule.Host] = i.Namespace
+			if host := rule.Claim(); host != "" && model.SameOwner(h.OwnerOf(host), model.TenantOf(i.Namespace, rule.Host)) {
+				owners[host] = h.OwnerOf(host)
 			}
 		}
 	}
@@ -61,14 +102,11 @@ func (h *Hosts) Owners(ingresses []*Ingress) model.Owners {
 func (h *Hosts) DependsOnServed(owners model.Owners, revisions []*parse.Declaration) bool {
 	for _, i := range revisions {
 		for _, rule := range i.Rules {
-			lacksHost := isNamed(rule.Host) && owners[rule.Host] != i.Namespace
-			if lacksHost && h.assignedOwner(rule.Host) == "" {
+			lacksHost := !model.SameOwner(owners[rule.Claim()], model.TenantOf(i.Namespace, rule.Host))
+			if lacksHost && h.isContestable(i.Namespace, rule) {
 				return true
 			}
 		}
 	}
 	return false
 }
-
-// isNamed is false for an invalid host and for a rule without a host, which have no owner.
-func isNamed(host string) bool { return host != "" && host != model.AnyHost }

@@ -69,7 +69,7 @@ func pendingHosts(ingresses []*Ingress, served sets.Set[model.NamespaceHost]) (u
 			if served.Has(own(rule.Host)) {
 				continue
 			}
-			fallsThrough := served.HasAny(own(model.WildcardOf(rule.Host)), own(model.AnyHost))
+			fallsThrough := served.HasAny(own(model.WildcardOf(rule.Host)), own(model.AnyHost)) || model.IsTable(rule.Host)
 			if fallsThrough && i.Pending.Protects() {
 				urgent = append(urgent, own(rule.Host))
 			} else {
@@ -81,6 +81,9 @@ func pendingHosts(ingresses []*Ingress, served sets.Set[model.NamespaceHost]) (u
 }
 
 func (i *Ingress) pendingRules() []parse.Rule {
+	if i.Pending == nil {
+		return nil
+	}
 	return i.Pending.Rules[:min(len(i.Pending.Rules), maxPendingRules)]
 }
 

@@ -22,6 +22,11 @@ func (h *Hosts) PlaceRoutes(routes []*model.Route, problems model.Problems) {
 			continue
 		}
 		first := placed[r.Key()]
+		if first != nil && r.SharesMatchWith(first) {
+			site.Routes = append(site.Routes, r)
+			continue
+		}
+
 		isDefaultBackendOfNonOwner := r.Path.Kind == model.Fallback && r.Host != model.AnyHost && site.Owner != r.From.Namespace
 		isTaken := first != nil && conflict(first, r)
 		if isDefaultBackendOfNonOwner || isTaken {
@@ -55,7 +60,7 @@ func conflict(a, b *model.Route) bool {
 	if a.From.Object == b.From.Object {
 		return false
 	}
-	hasRules := func(r *model.Route) bool { return r.HasSnippets || rows.HasSettings(r) }
+	hasRules := func(r *model.Route) bool { return r.HasSnippets || r.Weight != nil || rows.HasSettings(r) }
 	return a.IsClosed() || hasRules(a) || hasRules(b)
 }
 
@@ -65,7 +70,7 @@ func PathTaken(loser, winner *model.Route) model.Problem {
 		return model.NewProblem(loser.From, model.ReasonPathTaken, "host %s: defaultBackend is ignored because the host already has one or belongs to another namespace", loser.Host)
 	}
 
-	return model.NewProblem(loser.From, model.ReasonPathTaken, "host %s, path %s: already used by %s", loser.Host, model.Quote(loser.Path.Declared), winner.From.Object)
+	return model.NewProblem(loser.From, model.ReasonPathTaken, "host %s, path %s: already used by %s", model.HostOf(loser.Host), model.Quote(loser.Path.Declared), winner.From.Object)
 }
 
 // maxHostSteps bounds the backtracking for one request among the expressions of one namespace on one host. Each

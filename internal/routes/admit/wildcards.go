@@ -28,16 +28,17 @@ func (h *Hosts) OwnedBelow(namespace, wildcard string) []string {
 func (h *Hosts) ReportWildcardExceptions(problems model.Problems) {
 	for _, wildcard := range slices.Sorted(maps.Keys(h.below)) {
 		i := h.oldest[wildcard]
-		if i == nil || !i.Served || h.options.HostOwners[wildcard] != "" {
+		if i.Ingress == nil || !i.Served || h.options.HostOwners[wildcard] != "" {
 			continue
 		}
 		for _, host := range slices.Backward(h.below[wildcard]) {
 			site := h.sites[host]
 			arrangedByOperator := h.options.HostOwners[host] != "" || site.Shared
-			if site.Owner != i.Namespace && !arrangedByOperator {
+			owner := model.NamespaceOf(site.Owner)
+			if owner != i.Namespace && !model.SameOwner(site.Owner, i.tenant) && !arrangedByOperator {
 				problems.Add(model.NewProblem(i.At("spec.rules"), model.ReasonHostTaken,
 					"host %s does not get the requests for %s, which belongs to namespace %s; to reserve the domain, ask the operator to add the wildcard to spec.ingress.tenants.hostOwners",
-					wildcard, host, site.Owner).AsDifference())
+					wildcard, host, owner).AsDifference())
 			}
 		}
 	}

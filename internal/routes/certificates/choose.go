@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 	"github.com/holdfast-project/holdfast/internal/routes/secrets"
+	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 )
 
 // Input holds the arguments of Choose.
@@ -78,7 +79,7 @@ type chooser struct {
 // Choose gives each TLS name the best certificate that its owner offers, and possibly one of another key type.
 //
 //  1. addOffers picks the best Secret for each name in spec.tls. If a Secret's content is unusable, the certificate
-//     that is already served from it competes instead. Such a certificate is called kept.
+//     that is already served from it competes instead. Such a certificate is called kept. addListeners does this for Gateways.
 //  2. keepDefault does the same for the hosts that rely on the default certificate.
 //  3. The default certificate takes the place of invalid and missing ones.
 //  4. addSecondCertificates pairs RSA with ECDSA certificates.
@@ -94,6 +95,8 @@ func Choose(in Input, problems model.Problems) Result {
 
 func choose(in Input, problems model.Problems) Result {
 	in.Ingresses = slices.DeleteFunc(slices.Clone(in.Ingresses), func(i *admit.Ingress) bool { return !i.Served || len(i.TLS) == 0 })
+	gateways, ingresses := sliceutil.Partition(in.Ingresses, func(i *admit.Ingress) bool { return i.Kind == model.KindGateway })
+	in.Ingresses = ingresses
 	d := &chooser{
 		Input: in, problems: problems, result: Result{KeptCertificates: map[model.Object]string{}}, unusable: sets.New[string](),
 		best: make(map[string]choice, len(in.Ingresses)), runnersUp: map[string][]choice{}, asksForTLS: make(sets.Set[string], len(in.Ingresses)),
@@ -107,6 +110,7 @@ func choose(in Input, problems model.Problems) Result {
 	for _, i := range in.Ingresses {
 		d.addOffers(i)
 	}
+	d.addListeners(gateways)
 	d.keepDefault()
 	d.replaceInvalid()
 	d.useGeneratedDefault()

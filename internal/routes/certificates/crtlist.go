@@ -89,14 +89,14 @@ func (d *chooser) sniFilter(host string, c choice, chosen map[string][]choice) s
 // excludedHosts returns the hosts below a wildcard that must not get its certificate c, the urgent ones first.
 func (d *chooser) excludedHosts(wildcard string, c choice, chosen map[string][]choice) []string {
 	// urgent hosts would get the wildcard's certificate instead of their own, or would get its client CA. foreign hosts
-	// only belong to another namespace.
+	// only belong to another namespace. A listener's wildcard is for all of the Gateways' hosts.
 	var urgent, foreign []string
 	for _, below := range d.Hosts.Below(wildcard) {
 		// HAProxy looks for each key type separately, so a wildcard's ECDSA certificate beats an exact RSA one.
 		hasSameKeyType := slices.ContainsFunc(chosen[below], func(own choice) bool { return own.pair.Algorithm == c.pair.Algorithm })
 		if !hasSameKeyType && (len(chosen[below]) > 0 || d.ClientCAs[wildcard] != nil) {
 			urgent = append(urgent, below)
-		} else if d.Hosts.OwnerOf(below) != d.Hosts.OwnerOf(wildcard) {
+		} else if d.Hosts.OwnerOf(below) != d.Hosts.OwnerOf(wildcard) && (d.asksForTLS.Has(wildcard) || d.Hosts.BelongsToIngresses(below)) {
 			foreign = append(foreign, below)
 		}
 	}

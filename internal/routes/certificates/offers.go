@@ -52,7 +52,7 @@ func (d *chooser) unlistedNames(i *admit.Ingress) (out []parse.TLSName) {
 func (d *chooser) secretOf(entry parse.TLSEntry) *secrets.Secret {
 	switch {
 	case entry.Secret != "":
-		return d.checkSecret(entry.From.Sibling("Secret", entry.Secret), entry.From, "")
+		return d.checkSecret(entry.Object(), entry.From, "")
 	case d.Options.DefaultCertificate.Name == "":
 		d.report(entry.From, model.ReasonSecretNotFound, "%s has no secretName, and no default certificate is configured", entry.From.Field)
 	case !d.defaultCert.exists():
@@ -87,7 +87,7 @@ func (d *chooser) ownedNames(entry parse.TLSEntry) (out []parse.TLSName) {
 			out = append(out, name)
 		case owner == "" && !strings.HasPrefix(name.Host, "*."):
 			d.report(name.From, model.ReasonHostMissing, "%s.hosts: host %s appears in no rule, so no certificate is served for it", entry.From.Field, name.Host)
-		case owner != "" && d.Options.IsShared(name.Host):
+		case d.Hosts.BelongsToIngresses(name.Host) && d.Options.IsShared(name.Host):
 			d.report(name.From, model.ReasonHostTaken, "host %s is shared, but only namespace %s can set its certificate", name.Host, owner)
 		case owner != "":
 			d.problems.Add(d.Hosts.Taken(name.From, name.Host).AsDifference())

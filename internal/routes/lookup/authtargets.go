@@ -124,7 +124,7 @@ func (f *targetFinder) targetsByHost() (map[string]policy.Target, error) {
 		if target, err := f.byRoute(host); err != nil {
 			failures = append(failures, fmt.Errorf("host %s: %w", host, err))
 		} else {
-			targets[host] = target
+			targets[model.HostOf(host)] = target
 		}
 	}
 
@@ -154,10 +154,11 @@ func (f *targetFinder) byName(u *parse.AuthURL) (policy.Target, error) {
 	if f.Options.AllowsAuthURL(u) {
 		return policy.Target{Address: u.Address(), TLS: u.Scheme == "https"}, nil
 	}
-	if f.declaredPathsOf(f.ingress.Namespace)[u.Host] != nil {
-		return f.byRoute(u.Host)
+	site := f.Hosts.SiteOf(u.Scheme, u.Host)
+	if f.declaredPathsOf(f.ingress.Namespace)[site] != nil {
+		return f.byRoute(site)
 	}
-	if trusted := f.trustedRoute(u.Host); trusted != nil {
+	if trusted := f.trustedRoute(site); trusted != nil {
 		return f.byName(trusted)
 	}
 	return policy.Target{}, errAuthURLForbidden

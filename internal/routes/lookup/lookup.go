@@ -100,7 +100,10 @@ func (r *resolver) addRoutes(i *admit.Ingress, clientCertErr error) {
 		if closesAllRoutes && onlyRedirectsToAppRoot {
 			continue
 		}
-		route := &model.Route{From: draft.From, Host: draft.Host, Path: draft.Path, HasSnippets: draft.HasSnippets, Rank: i.Rank, Sequence: len(r.out.Routes)}
+		route := &model.Route{
+			From: draft.From, Host: draft.Host, Path: draft.Path, ServiceNamespace: draft.ServiceNamespace, Weight: draft.Weight,
+			HasSnippets: draft.HasSnippets, Rank: i.Rank, Sequence: len(r.out.Routes),
+		}
 		var routeErr error
 		if !closesAllRoutes {
 			route.Access = draft.Access
@@ -112,6 +115,9 @@ func (r *resolver) addRoutes(i *admit.Ingress, clientCertErr error) {
 
 		// This also reports the problems of a closed route's Service.
 		r.setAction(route, draft.To, draft.ValidNames)
+		if draft.UnresolvedStatus != 0 && route.Action.Kind == model.Forward && !r.Resolves(draft.Target(), draft.To.Port) {
+			route.Action = model.Action{Kind: model.Close, Status: draft.UnresolvedStatus, Suspended: true, Revision: draft.Access.Revision}
+		}
 		routeErr = cmp.Or(routeErr, rows.Validate(route))
 		r.reportClosed(route.From, routeErr)
 		// If a protected /admin had no route, an open / would get its requests.

@@ -98,13 +98,13 @@ func declaresBackend(route *model.Route) bool {
 	return route.Path.Kind != model.Fallback || route.From.Field == "spec.defaultBackend"
 }
 
-// forward leads a route to a Service of its own namespace, or closes it if the Service's annotations require that.
+// forward leads a route to a Service, or closes it if the Service's annotations require that.
 //
 // If the Service or its port is missing, the backend gets no endpoint reference, and so no servers. Otherwise, streamed
 // endpoints would send requests to a new Service before a render has read its annotations and protocol.
 func (r *resolver) forward(route *model.Route, to *networkingv1.IngressServiceBackend) {
 	from := route.From
-	name := from.Sibling("Service", to.Name)
+	name := route.ServiceNamed(to.Name)
 	annotations := r.Services.annotations[name]
 	for _, p := range annotations.Problems {
 		p.Object = from.Object
@@ -146,10 +146,20 @@ func (r *resolver) forward(route *model.Route, to *networkingv1.IngressServiceBa
 
 	protocol := route.Traffic.Protocol
 	if protocol == "" && port != nil {
-		protocol = protocolOf(port)
+		protocol = protocolOf(port, route.Traffic.HTTP2)
 	}
 	route.Action.Kind = model.Forward
 	route.Action.Backend = rows.ServiceBackend(route, name, portName, protocol, servers, r.Options.UseLightProfile)
+}
+
+// Resolves reports whether requests can be sent to a port of a Service.
+func (in *Input) Resolves(name model.Object, port networkingv1.ServiceBackendPort) bool {
+	service := in.Services.Get(name)
+	if service != nil && service.Spec.Type == corev1.ServiceTypeExternalName {
+		_, err := in.externalPort(service, port)
+		return err == nil
+	}
+	return service != nil && findPort(service, port) != nil
 }
 
 // hostHeader returns Traffic.Host with variables such as $service_name replaced by their values.
@@ -158,7 +168,7 @@ func (r *resolver) hostHeader(route *model.Route, to *networkingv1.IngressServic
 		return ""
 	}
 	port := to.Port.Number
-	if service := r.Services.Get(route.From.Sibling("Service", to.Name)); service != nil {
+	if service := r.Services.Get(route.ServiceNamed(to.Name)); service != nil {
 		if found := findPort(service, to.Port); found != nil {
 			port = found.Port
 		}
@@ -191,12 +201,15 @@ func formatTCPPorts(service *corev1.Service) string {
 }
 
 // protocolOf returns the backend's protocol for a port's appProtocol.
-func protocolOf(port *corev1.ServicePort) string {
+func protocolOf(port *corev1.ServicePort, needsHTTP2 bool) string {
 	switch strings.ToLower(ptr.Deref(port.AppProtocol, "")) {
 	case "kubernetes.io/h2c", "h2c", "grpc":
 		return "GRPC"
 	case "https", "kubernetes.io/wss":
 		return rows.NegotiatedHTTPS
+	}
+	if needsHTTP2 {
+		return "GRPC"
 	}
 	return "HTTP"
 }
@@ -224,8 +237,8 @@ func externalServer(port *corev1.ServicePort) plan.Server {
 }
 
 // externalPort validates an ExternalName Service, and returns its port.
-func (r *resolver) externalPort(service *corev1.Service, want networkingv1.ServiceBackendPort) (*corev1.ServicePort, error) {
-	if !r.Options.Tenants.ExternalNames.Namespaces.Has(service.Namespace) {
+func (in *Input) externalPort(service *corev1.Service, want networkingv1.ServiceBackendPort) (*corev1.ServicePort, error) {
+	if !in.Options.Tenants.ExternalNames.Namespaces.Has(service.Namespace) {
 		return nil, errors.New("is of type ExternalName; ask the operator to add this namespace to spec.ingress.tenants.externalNames.namespaces")
 	}
 	name := strings.TrimSuffix(service.Spec.ExternalName, ".")

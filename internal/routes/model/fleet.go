@@ -16,6 +16,9 @@ const AnyHost = "*"
 type Fleet struct {
 	// Sites are sorted by host. A request goes to the site with its name, or else to its wildcard, or else to AnyHost.
 	Sites []*Site
+	// GatewayHosts get their routes from the sites that are tables.
+	GatewayHosts []GatewayHost `json:",omitempty"`
+	Listeners    Listeners     `json:"-"`
 	// AuthBackends are the Service ports of authentication servers.
 	AuthBackends []*Backend `json:",omitempty"`
 	// ClientPolicies are the enforced policies for client certificates, oldest first.
@@ -26,10 +29,10 @@ type Fleet struct {
 	Outcomes       []Outcome
 }
 
-// Site is a host name or a single-label wildcard.
+// Site has the routes of a host name, of a single-label wildcard, or of a table (see TableName).
 type Site struct {
 	Host string
-	// Owner is a namespace. Others can have routes only if the site is Shared or AnyHost.
+	// Owner is a result of TenantOf. Others can have routes only if the site is Shared or AnyHost. A table has no owner.
 	Owner  string `json:",omitempty"`
 	Shared bool   `json:",omitempty"`
 	// TLS is nil unless the owner asks for TLS.

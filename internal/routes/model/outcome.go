@@ -107,13 +107,13 @@ func (p Problem) ForTenant() Problem {
 }
 
 // mention matches the ways in which a message names a namespace, its object, or its host below a wildcard.
-var mention = regexp.MustCompile(`(?:Ingress|Service|Secret) ([a-z0-9-]+)/[a-z0-9.-]+|(requests for \S+, which belongs )?\b(to|for|only|in|of) namespace ([a-z0-9-]+)`)
+var mention = regexp.MustCompile(`(?:Ingress|HTTPRoute|GRPCRoute|Service|Secret) ([a-z0-9-]+)/[a-z0-9.-]+|(requests for \S+, which belongs )?\b(to|for|only|in|of) namespace ([a-z0-9-]+)`)
 
 // withoutOthers removes the names of other tenants from a message.
 func withoutOthers(text, namespace string) string {
 	// The expression is slow, and most messages name only the Ingress's own objects.
 	isOwn := func(kind string) bool { return strings.Count(text, kind) == strings.Count(text, kind+namespace+"/") }
-	namesOnlyOwnObjects := isOwn("Ingress ") && isOwn("Service ") && isOwn("Secret ")
+	namesOnlyOwnObjects := isOwn("Ingress ") && isOwn("Route ") && isOwn("Service ") && isOwn("Secret ")
 	if namesOnlyOwnObjects && !strings.Contains(text, "namespace ") {
 		return text
 	}

@@ -47,6 +47,15 @@ const (
 	// ReasonAnnotationInvalid means that routes are closed because an implemented annotation has an
 	// invalid value.
 	ReasonAnnotationInvalid Reason = "AnnotationInvalid"
+	// ReasonFieldUnsupported means that a field of a Gateway, an HTTPRoute or a GRPCRoute is unknown,
+	// not implemented or invalid. If it could restrict requests, its rule responds with 500.
+	ReasonFieldUnsupported Reason = "FieldUnsupported"
+	// ReasonNotAttached means that a route gets no requests through one of its parents, because no
+	// served listener has that name, admits the route and matches its hostnames.
+	ReasonNotAttached Reason = "NotAttached"
+	// ReasonListenerClosed means that a route responds with 403 on a listener, because the Gateway has
+	// a field or an annotation that cannot be enforced.
+	ReasonListenerClosed Reason = "ListenerClosed"
 	// ReasonCanaryIgnored means that a path of a canary Ingress gets no requests. Its main Ingress is not affected.
 	ReasonCanaryIgnored Reason = "CanaryIgnored"
 	// ReasonAccessRuleRejected means that routes are closed because a revision that is not served removes a path,
@@ -65,6 +74,7 @@ var generalFixes = map[Reason]string{
 	ReasonHostMissing:          "add a rule for the host",
 	ReasonHostInvalid:          "correct the host",
 	ReasonPathTaken:            "remove the path from one of the Ingresses, or correct the other Ingress",
+	ReasonFieldUnsupported:     "correct or remove the field",
 	ReasonPathUnsupported:      "correct the path",
 	ReasonBackendUnsupported:   "correct the backend",
 	ReasonServiceNotFound:      "create the Service, or correct the backend",

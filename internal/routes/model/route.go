@@ -18,6 +18,10 @@ type Route struct {
 	Access  Access  `json:",omitzero"`
 	Traffic Traffic `json:",omitzero"`
 	Action  Action
+	// ServiceNamespace is set if the route's Service is in another namespace.
+	ServiceNamespace string `json:"-"`
+	// Weight is set if several routes with the same origin and path divide its requests among their backends.
+	Weight *int `json:",omitempty"`
 	// HasSnippets is true if a snippet's directives apply to the path. It is also set for an ACME challenge, which skips them.
 	HasSnippets bool `json:"-"`
 	// Rank is the position of the route's Ingress among all Ingresses, oldest first. Sequence orders the routes of one Ingress.
@@ -33,14 +37,26 @@ type Key struct {
 	Host  string
 	Kind  PathKind
 	Value string
+	// Conditions is empty if the path has none. It can contain credentials.
+	Conditions string `json:"-"`
 }
 
 // Key returns the key of the route.
 func (r *Route) Key() Key {
 	if r.Path.Kind == Expression {
-		return Key{r.Host, Expression, r.Path.Expression.Pattern}
+		return Key{Host: r.Host, Kind: Expression, Value: r.Path.Expression.Pattern}
 	}
-	return Key{r.Host, r.Path.Kind, r.Path.Value}
+	return Key{Host: r.Host, Kind: r.Path.Kind, Value: r.Path.Value, Conditions: r.Path.Conditions.key()}
+}
+
+// SharesMatchWith reports whether two routes of one path are weighted backends of the same match.
+func (r *Route) SharesMatchWith(other *Route) bool {
+	return r.Weight != nil && other.Weight != nil && r.From == other.From
+}
+
+// ServiceNamed returns a Service that the route refers to.
+func (r *Route) ServiceNamed(name string) Object {
+	return Object{Kind: "Service", Namespace: cmp.Or(r.ServiceNamespace, r.From.Namespace), Name: name}
 }
 
 // IsClosed reports whether all requests are refused.
@@ -99,6 +115,10 @@ type Path struct {
 	Kind PathKind
 	// Value is canonical. For an expression, it is a prefix of all matches.
 	Value string
+	// Conditions may be nil. Only the routes of a table have them.
+	Conditions *Conditions `json:",omitempty"`
+	// Uncertain means that Value is only the literal start of a path that is not supported.
+	Uncertain bool `json:"-"`
 	// Declared is the path as its author wrote it.
 	Declared   string              `json:"-"`
 	Expression *urlpath.Expression `json:",omitempty"`
@@ -176,7 +196,7 @@ const (
 type Action struct {
 	Kind ActionKind
 	// Status is the response of a route that is closed although nothing is wrong: by a snippet, or because it would lead
-	// around a protection. Other closed routes respond with 403.
+	// around a protection. The Gateway API also demands a status for invalid rules. Other closed routes respond with 403.
 	Status int `json:",omitempty"`
 	// Suspended marks a route that is closed only until its protections can be enforced, for example until its password
 	// Secret exists. Revision is the Access.Revision with which it will then be served.

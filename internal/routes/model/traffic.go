@@ -18,6 +18,8 @@ type Traffic struct {
 	CloseConnection bool `json:",omitempty"`
 	// Protocol is HTTP, HTTPS, GRPC or GRPCS. It overrides the Service's appProtocol.
 	Protocol string `json:",omitempty"`
+	// HTTP2 selects HTTP/2 if neither Protocol nor the appProtocol says otherwise.
+	HTTP2 bool `json:",omitempty"`
 	// ClusterIP asks for the Service's address instead of its endpoints.
 	ClusterIP bool `json:",omitempty"`
 	// Host and ForwardedPrefix are the values of request headers.
@@ -25,6 +27,7 @@ type Traffic struct {
 	MaxBodyBytes             int64         `json:",omitempty"`
 	ReadTimeout, SendTimeout time.Duration `json:",omitempty"`
 	Rewrite                  *Rewrite      `json:",omitempty"`
+	NewPath                  *NewPath      `json:",omitempty"`
 	Headers                  *Headers      `json:",omitempty"`
 	CORS                     *CORS         `json:",omitempty"`
 	Affinity                 *Affinity     `json:",omitempty"`
@@ -66,6 +69,8 @@ type CORS struct {
 	AnyOrigin, Credentials            bool
 	Origins                           []string `json:",omitempty"`
 	Methods, Headers, Exposed, MaxAge string   `json:",omitempty"`
+	// IsFilter selects the Gateway API's rules: a wildcard matches several labels, and "*" stands for what the client asks for.
+	IsFilter bool `json:",omitempty"`
 }
 
 // Affinity is the cookie that keeps a client with one endpoint.

@@ -64,7 +64,7 @@ func newCanary(source *networkingv1.Ingress) *Declaration {
 	}
 
 	// The cost does not depend on the weight, so a full fleet refuses no step of a rollout.
-	i.Cost = costOf(i, &Options{})
+	i.Cost = CostOf(i, &Options{})
 	i.Source = source
 	i.Digest = Digest(source)
 	return i

@@ -92,9 +92,9 @@ func (u SecretUse) Size(bytes int) Size {
 // IsChallenge reports whether the draft answers one ACME HTTP-01 challenge.
 func (c *Draft) IsChallenge() bool { return urlpath.IsChallenge(c.Path.Declared) }
 
-// costOf measures an Ingress with and without its ACME challenges, because package admit lets challenges exceed some
+// CostOf measures an Ingress with and without its ACME challenges, because package admit lets challenges exceed some
 // limits. Challenges that cost more than maxChallengeRoutes each get no such privilege, and count as ordinary paths.
-func costOf(i *Declaration, options *Options) Cost {
+func CostOf(i *Declaration, options *Options) Cost {
 	cost := Cost{Secrets: secretUses(i)}
 	cost.Size = sizeOf(i, i.Rules, cost.Secrets, options)
 	cost.Lasting = cost.Size
@@ -120,7 +120,7 @@ func costOf(i *Declaration, options *Options) Cost {
 func separateChallenges(rules []Rule) (lastingRules []Rule, challenges []string) {
 	for _, rule := range rules {
 		others := slices.DeleteFunc(slices.Clone(rule.Drafts), func(c Draft) bool { return c.IsChallenge() })
-		challenges = append(challenges, slices.Repeat([]string{rule.Host}, len(rule.Drafts)-len(others))...)
+		challenges = append(challenges, slices.Repeat([]string{model.HostOf(rule.Host)}, len(rule.Drafts)-len(others))...)
 		onlyChallenges := len(rule.Drafts) > 0 && len(others) == 0 && len(rule.Snippets) == 0
 		if !onlyChallenges {
 			lastingRules = append(lastingRules, Rule{Host: rule.Host, Drafts: others, Snippets: rule.Snippets})
@@ -133,7 +133,7 @@ func secretUses(i *Declaration) []SecretUse {
 	uses := sets.New[SecretUse]()
 	for _, entry := range i.TLS {
 		if entry.Secret != "" {
-			uses.Insert(SecretUse{Object: i.Sibling("Secret", entry.Secret)})
+			uses.Insert(SecretUse{Object: entry.Object()})
 		}
 	}
 

@@ -20,9 +20,10 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
 )
 
-// Declaration is one parsed revision of an Ingress. It depends on no other object, and is never modified.
+// Declaration is one parsed revision of an Ingress, a route or a Gateway. It is never modified.
 type Declaration struct {
 	model.Origin
+	// Source has only the kind and the metadata, unless the object is an Ingress.
 	Source *networkingv1.Ingress
 	// Digest identifies the revision.
 	Digest string
@@ -55,20 +56,30 @@ type Protections struct {
 	Limits  *model.RateLimits
 	Auth    *Auth
 	Client  *ClientAuth
-	// Refusals is a digest of the snippets if they refuse some paths.
+	// Refusals is a digest of the snippets or rules that refuse some paths.
 	Refusals string
 }
 
 // Rule has the drafts for one host.
 type Rule struct {
 	From model.Origin
-	// Host is the canonical host name. It is model.AnyHost if the rule has no host, and empty if the host is invalid.
+	// Host is the canonical host name, or a model.TableName. It is model.AnyHost if the rule has no host, and empty if the host is invalid.
 	Host   string
 	Drafts []Draft
 	// Snippets has the drafts for the directives of snippets, in order.
 	Snippets []Draft
 	// Implicit marks the hostless rule that is added to an Ingress without rules.
 	Implicit bool
+	// ClaimsNothing marks a rule that serves its host only if no Ingress has it, such as a redirect for a whole listener.
+	ClaimsNothing bool
+}
+
+// Claim returns the host or wildcard that the rule asks to own, or "".
+func (r Rule) Claim() string {
+	if host := model.HostOf(r.Host); host != model.AnyHost && !r.ClaimsNothing {
+		return host
+	}
+	return ""
 }
 
 // Draft is a route that one Ingress asks for, such as "send example.com/api to the Service api". It may never be
@@ -80,6 +91,10 @@ type Draft struct {
 	To *networkingv1.IngressServiceBackend
 	// ValidNames is the result of HasValidNames for To.
 	ValidNames bool
+	// UnresolvedStatus closes the route with this status while its Service or port is missing. It may be zero.
+	UnresolvedStatus int
+	// Unmatchable means that it is not known which of the requests for Path are meant. The draft gets no route of its own.
+	Unmatchable bool
 	// Err says why the draft cannot be served. Path is then a prefix of all paths that the author could have meant.
 	Err error
 	// Literal is the path when read literally instead of as an expression. Its Kind is empty if that reading is invalid.
@@ -118,7 +133,7 @@ func (c *Draft) Target() model.Object {
 	if c.To == nil {
 		return model.Object{}
 	}
-	return c.From.Sibling("Service", c.To.Name)
+	return c.ServiceNamed(c.To.Name)
 }
 
 // Protects reports whether the Ingress denies some or all requests.
@@ -154,7 +169,7 @@ func (i *Declaration) Drafts(yield func(*Draft) bool) {
 
 // ObjectOf returns the name of an Ingress.
 func ObjectOf(i *networkingv1.Ingress) model.Object {
-	return model.Object{Kind: "Ingress", Namespace: i.Namespace, Name: i.Name}
+	return model.Object{Kind: model.KindIngress, Namespace: i.Namespace, Name: i.Name}
 }
 
 // ByAge orders Ingresses oldest first.
@@ -165,7 +180,7 @@ func ByAge(a, b *networkingv1.Ingress) int {
 	if order := strings.Compare(a.Namespace, b.Namespace); order != 0 {
 		return order
 	}
-	return strings.Compare(a.Name, b.Name)
+	return cmp.Or(strings.Compare(a.Name, b.Name), strings.Compare(a.Kind, b.Kind))
 }
 
 // AnnotationsField is the field of the problems with annotations. Their messages name the keys.
@@ -211,7 +226,7 @@ func newUnparsable(source *networkingv1.Ingress) *Declaration {
 	}
 	i.Problems = append(i.Problems, model.NewProblem(i.At(AnnotationsField), model.ReasonAnnotationInvalid,
 		"no request reaches this Ingress because of an internal error in the parser; undo its last edit, and report the manifest as a bug"))
-	i.Cost = costOf(i, &Options{})
+	i.Cost = CostOf(i, &Options{})
 	i.Source = source
 	i.Digest = Digest(source)
 	return i
@@ -229,7 +244,7 @@ func newIngress(source *networkingv1.Ingress, options *Options) *Declaration {
 	i := &Declaration{Source: source, Digest: Digest(source)}
 	i.Origin = model.Origin{Object: ObjectOf(source), Generation: source.Generation}
 	p := parser{out: i, hasTLS: tlsMatcher(source)}
-	p.parseWithDefaults(source, options)
+	p.parseWithDefaults(source, hasOnlyChallenges(source), options)
 	i.Closed = p.closes()
 	i.ClosesHosts = p.invalidForHost || slices.ContainsFunc(p.unsupported, appliesToHost)
 	i.Standby = p.standby
@@ -256,7 +271,7 @@ func newIngress(source *networkingv1.Ingress, options *Options) *Declaration {
 	}
 
 	i.parseTLS()
-	i.Cost = costOf(i, options)
+	i.Cost = CostOf(i, options)
 	return i
 }
 

@@ -21,10 +21,9 @@ import (
 //   - A default protection, such as auth-url, is not copied. Ingress.Inherited records it for package lookup.
 //
 // An Ingress that only solves ACME challenges gets no traffic defaults, and overrides no protection.
-func (p *parser) parseWithDefaults(source *networkingv1.Ingress, options *Options) {
+func (p *parser) parseWithDefaults(source *networkingv1.Ingress, isACMESolver bool, options *Options) {
 	d := &options.Defaults
 	own := ownAnnotationsOf(source.Annotations)
-	isACMESolver := hasOnlyChallenges(source)
 
 	// 1. Merge the traffic defaults into a copy of the annotations.
 	merged := *source

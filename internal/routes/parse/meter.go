@@ -58,7 +58,10 @@ func sizeOf(i *Declaration, rules []Rule, secrets []SecretUse, options *Options)
 		hosts.Insert(rule.Host)
 		m.addRule(i, rule)
 		for at := range rule.Drafts {
-			backends.Insert(ptr.Deref(rule.Drafts[at].To, networkingv1.IngressServiceBackend{}))
+			backends.Insert(chargedBackend(&rule.Drafts[at]))
+		}
+		if model.IsTable(rule.Host) {
+			m.addTable(rule)
 		}
 	}
 
@@ -82,13 +85,31 @@ func sizeOf(i *Declaration, rules []Rule, secrets []SecretUse, options *Options)
 	return m.Size
 }
 
+// chargedBackend returns a value that differs for drafts that need different backends, and has the length of their names.
+func chargedBackend(c *Draft) networkingv1.IngressServiceBackend {
+	b := ptr.Deref(c.To, networkingv1.IngressServiceBackend{})
+	if !model.IsTable(c.Host) {
+		return b
+	}
+
+	// The rules of one route can need three profiles.
+	b.Name += c.ServiceNamespace
+	switch {
+	case c.hasFilters():
+		b.Name += ".."
+	case c.Traffic.ReadTimeout > 0:
+		b.Name += "."
+	}
+	return b
+}
+
 // addAnnotations charges for the implemented annotations. It also sets routeValueBytes, so it must run first.
 func (m *meter) addAnnotations(i *Declaration) {
 	// These bound the fixed text in a route's row, the flags of one annotation, and the bits of a network.
 	const fixedBytes, flagBytes, networkBytes = 60, 24, 100
 	// A byte can be escaped twice on its way into a plan.
 	const escapedBytes = 7
-	idBytes := len(i.Namespace) + len(i.Name)
+	idBytes := len(i.Namespace) + len(i.RowName())
 	m.routeValueBytes = fixedBytes + len(i.Namespace) + 3*idBytes
 	for key, value := range i.Source.Annotations {
 		if group := annotationsByKey[key]; group != nil && group.support == implemented {
@@ -161,7 +182,7 @@ func (m *meter) addDraft(c *Draft, protected bool) {
 		pattern = e.Pattern
 		m.StoredBytes += pathBytes // its prefix is repeated in lower case
 	}
-	service := ptr.Deref(c.To, networkingv1.IngressServiceBackend{}).Name
+	service := chargedBackend(c).Name
 	m.StoredBytes += 2*pathBytes + (len(pattern)+c.enclosingPatternBytes)/2
 	keyBytes := len(c.Host) + c.enclosingPatternBytes + len(pattern) + strings.Count(pattern, `\`)
 	m.addRows(maxRouteRows(c, protected), keyBytes+m.routeValueBytes+2*len(service))

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"net/netip"
 	"slices"
+	"strings"
 
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
@@ -58,7 +59,7 @@ func NewOptions(config *v1alpha1.IngressConfig) (Options, error) {
 		sharedClientCAs:     slices.Clone(config.Tenants.SharedClientCAs),
 	}
 
-	err := cmp.Or(o.validate(), o.parseHosts(), o.parseTrustedProxies(), o.parseAuthURLs(), o.parseExternalNames(), o.Defaults.complete(o.ErrorPages))
+	err := cmp.Or(o.validate(), o.parseHosts(), o.parseTrustedProxies(), o.parseAuthURLs(), o.parseExternalNames(), o.Defaults.complete(o.ErrorPages), o.validateGatewayAPI())
 	if c := o.Defaults.client; c != nil {
 		o.sharedClientCAs = append(o.sharedClientCAs, c.CA.Namespace+"/"+c.CA.Name)
 	}
@@ -95,6 +96,30 @@ func (o *Options) validate() error {
 	}
 	return cmp.Or(validateSecretNames("tenants.sharedClientCAs", o.Tenants.SharedClientCAs), validateSecretNames("tenants.sharedAuthSecrets", o.Tenants.SharedAuthSecrets))
 }
+
+// validateGatewayAPI needs the completed defaults.
+func (o *Options) validateGatewayAPI() error {
+	if o.GatewayAPI == nil {
+		return nil
+	}
+	if o.Defaults.client != nil {
+		return errors.New("gatewayAPI: routes cannot enforce the default auth-tls-secret; set that annotation on the Ingresses instead, or use two fleets")
+	}
+
+	for _, entry := range o.GatewayAPI.Gateways {
+		namespace, name, _ := strings.Cut(entry, "/")
+		if name == "*" {
+			name = "any"
+		}
+		if !IsValidName(model.Object{Namespace: namespace, Name: name}) {
+			return fmt.Errorf("gatewayAPI.gateways: %q: expected namespace/name or namespace/*", entry)
+		}
+	}
+	return nil
+}
+
+// ServesIngresses is false if the fleet serves only the Gateway API.
+func (o *Options) ServesIngresses() bool { return o.GatewayAPI == nil || !o.GatewayAPI.Exclusive }
 
 func (o *Options) parseHosts() error {
 	o.HostOwners = map[string]string{}

@@ -1,6 +1,7 @@
 package parse
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -15,7 +16,14 @@ import (
 type TLSEntry struct {
 	From   model.Origin
 	Secret string
-	Names  []TLSName
+	// SecretNamespace is empty for an Ingress, whose Secrets are in its own namespace.
+	SecretNamespace string
+	Names           []TLSName
+}
+
+// Object returns the Secret.
+func (e TLSEntry) Object() model.Object {
+	return model.Object{Kind: "Secret", Namespace: cmp.Or(e.SecretNamespace, e.From.Namespace), Name: e.Secret}
 }
 
 // TLSName is a canonical host or wildcard.

@@ -13,20 +13,20 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 )
 
-// maxTimeout equals hard-stop-after in the Ingress library.
-const maxTimeout = 24 * time.Hour
+// MaxTimeout equals hard-stop-after in the Ingress library.
+const MaxTimeout = 24 * time.Hour
 
-// parseTimeout accepts seconds, such as "90", or a duration, such as "5m". It caps the result at maxTimeout.
+// parseTimeout accepts seconds, such as "90", or a duration, such as "5m". It caps the result at MaxTimeout.
 func parseTimeout(value string) (time.Duration, error) {
 	timeout, err := time.ParseDuration(value)
 	if seconds, numberErr := strconv.ParseUint(value, 10, 64); numberErr == nil {
-		timeout = time.Duration(min(seconds, uint64(maxTimeout.Seconds()))) * time.Second
+		timeout = time.Duration(min(seconds, uint64(MaxTimeout.Seconds()))) * time.Second
 		err = nil
 	}
 	if err != nil || timeout < time.Second {
 		return 0, withValue(value, errors.New("expected a positive number of seconds"))
 	}
-	return min(timeout, maxTimeout), nil
+	return min(timeout, MaxTimeout), nil
 }
 
 func parseReadTimeout(s *model.Traffic, value string) (err error) {

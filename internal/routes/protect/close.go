@@ -50,6 +50,7 @@ func (c closer) closeBypasses() {
 			service := draft.Target()
 			if c.isProtectedRevision && draft.To != nil {
 				c.protectedServices.raise(service, c.guardLevel(), c.revision.Object)
+				c.protectedDrafts[service] = append(c.protectedDrafts[service], draft)
 			}
 			if mayUseHost && (c.isProtectedRevision || c.serviceProtects(service)) {
 				c.protectDraft(rule, draft)
@@ -86,6 +87,8 @@ func (c closer) protectDraft(rule parse.Rule, draft *parse.Draft) {
 	switch s := c.siteFor(rule.Host); {
 	case s.standsInFor(rule.Host):
 		c.recordOverflow(s, draft.Path) // there was no room to reserve the host
+	case draft.Unmatchable:
+		c.closeUnmatchable(s, draft)
 	case draft.Listed: // an element of http.paths
 		c.protectPath(s, draft)
 	case draft.Path.Kind == model.Fallback: // a default backend
@@ -110,7 +113,7 @@ func (c closer) protectPath(s *site, draft *parse.Draft) {
 		return
 	}
 
-	path := model.Path{Kind: draft.Path.Kind, Value: draft.Path.Value}
+	path := model.Path{Kind: draft.Path.Kind, Value: draft.Path.Value, Conditions: draft.Path.Conditions}
 	if isExpression || draft.Err != nil {
 		path = model.Prefix(path.Value)
 		c.shadowUnservedPath(s, draft, path.Value)

@@ -87,7 +87,8 @@ func (p *protector) guard(s *site, r *model.Route) {
 		segments = max(1, strings.Count(strings.TrimSuffix(e.Prefix, "/"), "/"))
 	}
 
-	if isExempt || s.isBelowOthersProtection(r.From.Object, strings.ToLower(path)) {
+	isException := func(s *site) bool { return s != nil && s.isBelowOthersProtection(r.From.Object, strings.ToLower(path)) }
+	if isExempt || isException(s) || slices.ContainsFunc(p.hosts.Broader(s.Host), func(other *model.Site) bool { return isException(p.sites[other]) }) {
 		g.LiteralSegments = segments
 		// Keep the route case-sensitive even on a site with expressions, unless it is not exempt and its own Ingress has
 		// protections.

@@ -11,9 +11,12 @@ import (
 // order sorts the routes of a site by precedence.
 func (p *protector) order(s *site) {
 	firstMatchWins := s.HasExpressions() || (s.isOpenToSeveralNamespaces() && len(s.Snippets) > 0)
-	if firstMatchWins {
+	switch {
+	case model.IsTable(s.Host):
+		p.fitRows(s)
+	case firstMatchWins:
 		p.orderForFirstMatch(s)
-	} else {
+	default:
 		slices.SortFunc(s.Routes, exactThenLongest)
 	}
 }

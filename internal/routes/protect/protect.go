@@ -12,6 +12,7 @@
 //   - A longer regular expression, such as /(.*)(/|$), is tried first. order.go moves /admin before it.
 //
 // snippets.go, snippetorder.go, splits.go and challenges.go handle the bypasses that involve snippets, traffic splits and ACME challenges.
+// tables.go handles those that involve conditions and replaced prefixes.
 package protect
 
 import (
@@ -31,7 +32,9 @@ type protector struct {
 
 	sites             map[*model.Site]*site
 	protectedServices protectedServices
-	budget            pendingBudget
+	// protectedDrafts has the protected paths of each Service.
+	protectedDrafts map[model.Object][]*parse.Draft
+	budget          pendingBudget
 	// overriding has the namespaces in which an Ingress overrides a default protection.
 	overriding map[string]bool
 	// sequence numbers the added routes. It starts high, so that they sort after the declared routes of their Ingress.
@@ -73,6 +76,7 @@ func Apply(ingresses []*admit.Ingress, hosts *admit.Hosts, serviceProtects func(
 			p.guard(s, r)
 		}
 
+		p.closeDetours(s)
 		p.narrow(s)            // /app must not match a protected /apple
 		p.reserveChallenges(s) // on a shared host, another namespace's / must not get the owner's ACME challenges
 		s.listTargets()
@@ -90,7 +94,8 @@ func newProtector(ingresses []*admit.Ingress, hosts *admit.Hosts, serviceProtect
 	}
 	return &protector{
 		ingresses: ingresses, hosts: hosts, problems: problems, serviceProtects: serviceProtects, overriding: overriding,
-		sites: map[*model.Site]*site{}, protectedServices: protectedServices{}, budget: pendingBudget{spent: map[account]int{}}, sequence: math.MaxInt / 2,
+		protectedDrafts: map[model.Object][]*parse.Draft{},
+		sites:           map[*model.Site]*site{}, protectedServices: protectedServices{}, budget: pendingBudget{spent: map[account]int{}}, sequence: math.MaxInt / 2,
 	}
 }
 

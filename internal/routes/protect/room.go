@@ -16,6 +16,9 @@ const (
 	maxPendingBytes = 32 << 10
 	// rowBytes is the size that is counted for each row besides its names. It includes model.Action.Revision.
 	rowBytes = 20
+	// conditionalRowBytes is added for a row with conditions, which repeats up to model.MaxRowBytes of other routes. That
+	// compresses well, but must fit into the reserve of the plan.
+	conditionalRowBytes = 1024
 )
 
 // account pays for the rows of a namespace's pending revisions. Sites (hosts) without routes have a separate account
@@ -72,6 +75,9 @@ func (c closer) reserveRow(s *site, path model.Path, bytes int) bool {
 		room = maxPendingBytes
 	}
 	bytes += rowBytes + len(s.Host) + len(a.namespace) + len(c.revision.Name)
+	if path.Conditions != nil {
+		bytes += conditionalRowBytes + path.Conditions.Bytes()
+	}
 	if c.budget.spent[a]+bytes > room {
 		c.recordOverflow(s, path)
 		return false
@@ -93,6 +99,10 @@ func (c closer) recordOverflow(s *site, path model.Path) {
 		start = urlpath.CommonPrefix([]string{start, earlier})
 	}
 	s.overflows[c.revision.Namespace] = start
+
+	if broader := c.hosts.Broader(s.Host); len(broader) > 0 {
+		c.recordOverflow(c.siteFor(broader[0].Host), path)
+	}
 }
 
 // covers reports whether a route could get the requests for such a path, or could rewrite a request to it.

@@ -50,6 +50,9 @@ func (s *settings) inheritDefaults(defaults *settings) {
 	}
 	id := s.id()
 	s.inheritSettings(id, defaults)
+	if len(s.filters) > 0 {
+		s.inheritSettings(s.pathID, defaults)
+	}
 	s.inheritLists(id, defaults)
 }
 

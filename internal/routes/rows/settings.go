@@ -50,6 +50,8 @@ type settings struct {
 	flags  []string
 	rows   []plan.MapEntry
 	lists  []networkList
+	// filters has the names and values of the settings that wait for addFilters.
+	filters []plan.MapEntry
 }
 
 func settingsOf(r *model.Route) settings {
@@ -61,7 +63,23 @@ func settingsOf(r *model.Route) settings {
 	s.addClientPolicy(r.Access.ClientPolicy)
 	s.addExternalName(r.Action.ExternalName)
 	s.addSplits(&r.Action)
+	s.addFilters()
 	return s
+}
+
+// filterSettings can differ between the rules of an object whose routes are in tables. The snippet "owner" has the same list.
+var filterSettings = []string{"headers", "redirect", "timeout", "cors", "origin"}
+
+// addFilters stores the settings of a table's route under their digest. They therefore change together with its row, and
+// the matches and hosts of one rule share them.
+func (s *settings) addFilters() {
+	if len(s.filters) == 0 {
+		return
+	}
+	s.pathID = s.id() + "/=" + model.Digest(fmt.Sprintf("%q", s.filters))
+	for _, each := range s.filters {
+		s.addRow(s.pathID, each.Key, each.Value)
+	}
 }
 
 // HasSettings reports whether a route is open, and depends on the rules of the Ingress library.
@@ -91,10 +109,10 @@ func sourceID(o model.Object) string {
 	case o.Kind == "Service":
 		return o.Namespace + "/_default"
 	case len(o.Name) > maxIDNameBytes:
-		return o.Namespace + "/_" + model.Digest(o.Name)
+		return o.Namespace + "/_" + model.Digest(o.RowName())
 	}
 
-	return o.Namespace + "/" + o.Name
+	return o.Namespace + "/" + o.RowName()
 }
 
 // id returns the ID that starts the keys of the route's settings. For a protected Ingress it includes a digest of the
@@ -130,10 +148,21 @@ func (s *settings) enable(name, value string) {
 }
 
 // set adds a setting whose value is the same for all routes of the Ingress.
-func (s *settings) set(name, value string) { s.addRow(s.id(), name, value) }
+func (s *settings) set(name, value string) {
+	if base, _, _ := strings.Cut(name, ":"); model.IsTable(s.route.Host) && slices.Contains(filterSettings, base) {
+		s.setForPath(name, value)
+		return
+	}
+	s.addRow(s.id(), name, value)
+}
 
 // setForPath adds a setting for this route only.
 func (s *settings) setForPath(name, value string) {
+	if model.IsTable(s.route.Host) {
+		s.filters = append(s.filters, plan.MapEntry{Key: name, Value: value})
+		return
+	}
+
 	kind := map[model.PathKind]string{model.Exact: "exact ", model.Segments: "prefix "}[s.route.Path.Kind]
 	s.pathID = s.id() + "/" + model.Digest(kind+Key(s.route))
 	s.addRow(s.pathID, name, value)

@@ -54,6 +54,9 @@ func (s *settings) addTraffic(t *model.Traffic) {
 	if t.Rewrite != nil {
 		s.addRewrite(t.Rewrite)
 	}
+	if t.NewPath != nil {
+		s.addNewPath(t.NewPath)
+	}
 	if t.Headers != nil {
 		s.addHeaders(t.Headers)
 	}
@@ -74,6 +77,16 @@ func (s *settings) addRewrite(r *model.Rewrite) {
 	s.flag("rewrite")
 	s.flagIf(model.GroupReference.MatchString(r.Query), "query-groups")
 	s.flagIf(r.DropQuery, "drop-query")
+}
+
+func (s *settings) addNewPath(p *model.NewPath) {
+	if p.KeepsRest {
+		s.flag("new-prefix")
+		s.setForPath("new-prefix", strings.TrimSuffix(s.route.Path.Value, "/")+"|"+p.Value)
+	} else {
+		s.flag("new-path")
+		s.setForPath("new-path", p.Value)
+	}
 }
 
 // addHeaders writes one row, so that an edit is atomic. The row has nine fields, separated by "|":
@@ -112,7 +125,8 @@ func (s *settings) addHeaders(h *model.Headers) {
 	if count > 0 {
 		s.enable("headers", strings.Join(fields, "|"))
 	}
-	s.flagIf(len(h.RemoveRequest) > 0, "request-headers")
+	// As in nginx, a snippet also drops all headers with "_". A filter must not, because gRPC metadata has such names.
+	s.flagIf(len(h.RemoveRequest) > 0 && !model.IsTable(s.route.Host), "request-headers")
 	s.flagIf(h.PassAuthorization, "pass-authorization")
 	s.flagIf(hasVariables, "header-variables")
 }
@@ -131,7 +145,11 @@ func appendWithLength(out []byte, text string) []byte {
 
 func (s *settings) addCORS(c *model.CORS) {
 	allowed := "any"
-	if !c.AnyOrigin {
+	s.flagIf(c.IsFilter, "cors-filter")
+	if c.IsFilter {
+		allowed = "listed"
+		s.setForPath("cors-filter", ","+strings.Join(c.Origins, ",")+",")
+	} else if !c.AnyOrigin {
 		allowed = "listed"
 		for _, origin := range c.Origins {
 			s.set("origin:"+origin, "allowed")

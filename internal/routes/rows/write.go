@@ -5,6 +5,7 @@ package rows
 import (
 	"cmp"
 	"fmt"
+	"net/http"
 	"regexp"
 	"slices"
 	"strconv"
@@ -39,7 +40,7 @@ type Path struct {
 // String returns a row that has only the backend.
 func (p Path) String() string { return p.Match + " " + p.Backend }
 
-var mapName = regexp.MustCompile(`^(hosts|exact|string-prefix|settings|sources|subjects|regex-[0-7])$`)
+var mapName = regexp.MustCompile(`^(hosts|exact|string-prefix|settings|sources|subjects|gateway-paths|gateway-listeners|regex-[0-7])$`)
 
 // Map returns the content of a map file.
 func (t *Tables) Map(name string) (string, error) {
@@ -81,6 +82,10 @@ func Write(f *model.Fleet) Tables {
 	w.addDefaults(&f.Defaults)
 	w.addRoutes(routes)
 	for _, site := range f.Sites {
+		if isServedByTables(f, site) {
+			continue
+		}
+
 		host := Host{Name: site.Host}
 		value := NoRoute
 		if at := slices.IndexFunc(site.Routes, func(r *model.Route) bool { return r.Path.Kind == model.Fallback }); at >= 0 {
@@ -91,6 +96,8 @@ func Write(f *model.Fleet) Tables {
 		w.Hosts = append(w.Hosts, host)
 		w.add("hosts", site.Host, value)
 	}
+
+	w.addGatewayHosts(f)
 
 	for _, p := range f.ClientPolicies {
 		if p.Subject != "" {
@@ -191,6 +198,9 @@ func (w *writer) addRoute(r *model.Route) {
 	value := valueOf(r, &s).String()
 	w.values[r] = value
 	isLiteral := r.Path.Kind != model.Expression && r.Path.Kind != model.Fallback
+	if model.IsTable(r.Host) {
+		return // see addGatewayHosts
+	}
 	if !isLiteral || r.Path.Shadow {
 		return // a fallback goes into the hosts map, and an expression or a shadow path into a map of regular expressions
 	}
@@ -218,16 +228,20 @@ type routeValue struct {
 
 // valueOf returns the value of a route's row. Only that of an open route refers to the settings s.
 func valueOf(r *model.Route, s *settings) routeValue {
-	v := routeValue{backend: BackendOf(r), namespace: r.From.Namespace, ingress: r.From.Name, service: r.Service().Name, guard: r.Access.Guard}
+	v := routeValue{backend: BackendOf(r), namespace: r.From.Namespace, ingress: r.From.RowName(), service: r.Service().Name, guard: r.Access.Guard}
+	if r.ServiceNamespace != "" && v.service != "" {
+		v.service = r.ServiceNamespace + "/" + v.service
+	}
 	if r.From.Kind == "Service" {
 		v.ingress = "" // the operator's default backend
+	}
+	if status := r.Action.Status; status != 0 && (!r.Action.Suspended || status != http.StatusForbidden) {
+		v.flags = []string{strconv.Itoa(status)}
 	}
 	switch a := &r.Action; {
 	case a.Suspended:
 		awaitedProtections := a.Revision[:min(len(a.Revision), accessDigestBytes)]
 		v.id = suspendedID + awaitedProtections
-	case a.Status != 0: // closed on purpose
-		v.flags = []string{strconv.Itoa(a.Status)}
 	case !r.IsClosed() && len(s.flags) > 0:
 		v.id = s.id()
 		v.flags = s.flags

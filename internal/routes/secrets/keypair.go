@@ -112,6 +112,9 @@ func (k *KeyPair) Covers(host string) bool {
 	return found
 }
 
+// Names returns the sorted DNS names of the certificate. The result must not be modified.
+func (k *KeyPair) Names() []string { return k.names }
+
 // IsValidAt reports whether a time is within the validity period.
 func (k *KeyPair) IsValidAt(now time.Time) bool {
 	return !now.Before(k.NotBefore) && !now.After(k.NotAfter)

@@ -19,13 +19,13 @@ const (
 // appendableMaps has the names of the maps that may gain several entries one by one. In other maps, a lookup that
 // misses may be repeated with another key. For example, if hosts.map gained *.example before shop.example, the
 // wildcard would briefly serve the shop's requests.
-var appendableMaps = []string{"exact.map", "prefix.map", "settings.map"}
+var appendableMaps = []string{"exact.map", "prefix.map", "holdfast.gateway-paths.map", "settings.map"}
 
 // networkKey matches the keys that may be IP addresses or networks.
 var networkKey = regexp.MustCompile(`^[0-9A-Fa-f:.]+(/[0-9.]+)?$`)
 
 // routeMaps has the names of the maps that choose a request's route, in order of precedence.
-var routeMaps = []string{"regex-*.map", "exact.map", "prefix.map", "hosts.map"}
+var routeMaps = []string{"regex-*.map", "exact.map", "prefix.map", "holdfast.gateway-paths.map", "hosts.map"}
 
 // precedence returns the position of a map in routeMaps, or -1 for any other map. Routes may refer
 // to the entries of those other maps, so diffMaps grows them first and shrinks them last.

@@ -61,7 +61,10 @@ func ReadTemplate(t *testing.T, path string) *v1alpha1.HAProxyTemplateConfig {
 // WatchedObjects parses multi-document YAML, and groups the objects by the template's watched resources.
 func WatchedObjects(t *testing.T, text []byte, template *v1alpha1.HAProxyTemplateConfig) map[string][]*unstructured.Unstructured {
 	t.Helper()
-	plural := map[string]string{"Ingress": "ingresses", "IngressClass": "ingressclasses", "Service": "services", "EndpointSlice": "endpointslices", "Secret": "secrets", "ConfigMap": "configmaps", "Namespace": "namespaces"}
+	plural := map[string]string{
+		"Ingress": "ingresses", "IngressClass": "ingressclasses", "Service": "services", "EndpointSlice": "endpointslices", "Secret": "secrets", "ConfigMap": "configmaps", "Namespace": "namespaces",
+		"Gateway": "gateways", "HTTPRoute": "httproutes", "GRPCRoute": "grpcroutes", "ReferenceGrant": "referencegrants",
+	}
 	objects := map[string][]*unstructured.Unstructured{}
 	for name := range template.Spec.WatchedResources {
 		objects[name] = nil

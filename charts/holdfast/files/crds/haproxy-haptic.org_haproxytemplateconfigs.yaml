@@ -4,7 +4,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     controller-gen.kubebuilder.io/version: v0.23.0
-    haproxy-haptic.org/schema-revision: "1"
+    haproxy-haptic.org/schema-revision: "2"
   name: haproxytemplateconfigs.haproxy-haptic.org
 spec:
   group: haproxy-haptic.org
@@ -467,6 +467,34 @@ spec:
                           An empty value removes the header. Defaults to none.
                         maxProperties: 128
                         type: object
+                    type: object
+                  gatewayAPI:
+                    description: |-
+                      gatewayAPI also serves HTTPRoutes and GRPCRoutes, with the same addresses and settings. The Gateway API's CRDs
+                      must be installed. Set it to {} for the defaults. It is off by default.
+                    properties:
+                      class:
+                        description: |-
+                          class is the GatewayClass to serve. Its controllerName must be github.com/holdfast-project/holdfast/ followed by this
+                          name. Defaults to holdfast.
+                        maxLength: 200
+                        pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                        type: string
+                      exclusive:
+                        description: exclusive serves no Ingresses, which would be
+                          a way around the listeners' allowedRoutes. Defaults to false.
+                        type: boolean
+                      gateways:
+                        description: |-
+                          gateways limits the fleet to these Gateways of the class, each as namespace/name or namespace/*. Whoever can
+                          write such a Gateway can take the hosts of the others. Defaults to all Gateways of the class.
+                        items:
+                          maxLength: 317
+                          pattern: ^[-a-z0-9]+/([*]|[-a-z0-9.]+)$
+                          type: string
+                        maxItems: 256
+                        type: array
+                        x-kubernetes-list-type: atomic
                     type: object
                   limits:
                     description: limits bounds connections, headers, and what each

@@ -24,6 +24,9 @@ func (c *IngressConfig) WithDefaults(namespace string) *IngressConfig {
 	setDefault(&c.Traffic.OutlierDetection, new(true))
 	setDefault(&c.AccessLog.Enabled, new(true))
 	setDefault(&c.AccessLog.Format, "text")
+	if c.GatewayAPI != nil {
+		setDefault(&c.GatewayAPI.Class, "holdfast")
+	}
 	if len(c.Listeners.Addresses) == 0 {
 		c.Listeners.Addresses = []ListenAddress{"0.0.0.0", "::"}
 	}

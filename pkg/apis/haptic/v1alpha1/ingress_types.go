@@ -21,6 +21,10 @@ type IngressConfig struct {
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=64
 	AdditionalClasses []ObjectName `json:"additionalClasses,omitempty"`
+	// gatewayAPI also serves HTTPRoutes and GRPCRoutes, with the same addresses and settings. The Gateway API's CRDs
+	// must be installed. Set it to {} for the defaults. It is off by default.
+	// +optional
+	GatewayAPI *GatewayAPI `json:"gatewayAPI,omitempty"`
 	// watch restricts the objects that the controller reads.
 	// +optional
 	Watch IngressWatch `json:"watch,omitzero"`
@@ -54,6 +58,37 @@ type IngressConfig struct {
 	// +optional
 	// +kubebuilder:validation:MaxLength=262144
 	RequestRules string `json:"requestRules,omitempty"`
+}
+
+// GatewayAPI selects the Gateways that a fleet serves. Their listeners are merged.
+type GatewayAPI struct {
+	// class is the GatewayClass to serve. Its controllerName must be github.com/holdfast-project/holdfast/ followed by this
+	// name. Defaults to holdfast.
+	// +optional
+	// +kubebuilder:validation:MaxLength=200
+	// +kubebuilder:validation:Pattern=`^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$`
+	Class string `json:"class,omitempty"`
+	// gateways limits the fleet to these Gateways of the class, each as namespace/name or namespace/*. Whoever can
+	// write such a Gateway can take the hosts of the others. Defaults to all Gateways of the class.
+	// +optional
+	// +listType=atomic
+	// +kubebuilder:validation:MaxItems=256
+	// +kubebuilder:validation:items:MaxLength=317
+	// +kubebuilder:validation:items:Pattern=`^[-a-z0-9]+/([*]|[-a-z0-9.]+)$`
+	Gateways []string `json:"gateways,omitempty"`
+	// exclusive serves no Ingresses, which would be a way around the listeners' allowedRoutes. Defaults to false.
+	// +optional
+	Exclusive bool `json:"exclusive,omitempty"`
+}
+
+// ControllerName returns the name in the GatewayClass, and in the status of routes.
+func (g *GatewayAPI) ControllerName() string {
+	return "github.com/holdfast-project/holdfast/" + g.Class
+}
+
+// Selects reports whether the field gateways includes a Gateway. It ignores the class.
+func (g *GatewayAPI) Selects(namespace, name string) bool {
+	return len(g.Gateways) == 0 || slices.Contains(g.Gateways, namespace+"/"+name) || slices.Contains(g.Gateways, namespace+"/*")
 }
 
 // IngressWatch restricts the objects that the controller reads.

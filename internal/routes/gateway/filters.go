@@ -1,0 +1,217 @@
+package gateway
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"k8s.io/apimachinery/pkg/util/validation"
+	"k8s.io/utils/ptr"
+	v1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
+	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
+)
+
+// ports has the port of each scheme's listeners, which is also the default port of its URLs.
+var ports = map[string]v1.PortNumber{model.HTTP: 80, model.HTTPS: 443}
+
+// applyFilters adds filters to a draft, in order. An error must close the draft.
+func applyFilters(c *parse.Draft, filters []v1.HTTPRouteFilter) error {
+	var headers model.Headers
+	for _, f := range filters {
+		var err error
+		switch {
+		case f.Type == v1.HTTPRouteFilterRequestHeaderModifier && f.RequestHeaderModifier != nil:
+			editHeaders(&headers.RemoveRequest, &headers.AddRequest, f.RequestHeaderModifier)
+			c.Traffic.Headers = &headers
+		case f.Type == v1.HTTPRouteFilterResponseHeaderModifier && f.ResponseHeaderModifier != nil:
+			editHeaders(&headers.RemoveResponse, &headers.AddResponse, f.ResponseHeaderModifier)
+			c.Traffic.Headers = &headers
+		case f.Type == v1.HTTPRouteFilterRequestRedirect && f.RequestRedirect != nil:
+			err = applyRedirect(c, f.RequestRedirect)
+		case f.Type == v1.HTTPRouteFilterURLRewrite && f.URLRewrite != nil:
+			c.Traffic.Host = cmp.Or(string(ptr.Deref(f.URLRewrite.Hostname, "")), c.Traffic.Host)
+			err = cmp.Or(validateHostname(f.URLRewrite.Hostname), replacePath(c, f.URLRewrite.Path))
+		case f.Type == v1.HTTPRouteFilterCORS && f.CORS != nil:
+			c.Traffic.CORS = corsOf(f.CORS)
+			err = parse.ValidateCORS(c.Traffic.CORS)
+		default:
+			err = fmt.Errorf("the filter %s is not supported", model.Quote(string(f.Type)))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return parse.ValidateHeaders(&headers)
+}
+
+// editHeaders combines a filter with earlier ones. HAProxy first removes headers, and then adds them.
+func editHeaders(removed *[]string, added *[]model.Header, f *v1.HTTPHeaderFilter) {
+	set := firstOfEachName(f.Set)
+	names := slices.Clone(f.Remove)
+	for _, h := range set {
+		names = append(names, h.Name)
+	}
+
+	for _, name := range names {
+		*removed = append(*removed, strings.ToLower(name))
+		*added = slices.DeleteFunc(*added, func(h model.Header) bool { return strings.EqualFold(h.Name, name) })
+	}
+	*added = slices.Concat(*added, set, firstOfEachName(f.Add))
+}
+
+func firstOfEachName(given []v1.HTTPHeader) (headers []model.Header) {
+	for _, h := range given {
+		name := strings.ToLower(string(h.Name))
+		if !slices.ContainsFunc(headers, func(earlier model.Header) bool { return earlier.Name == name }) {
+			headers = append(headers, model.Header{Name: name, Value: strings.Trim(h.Value, " \t")})
+		}
+	}
+	return headers
+}
+
+func applyRedirect(c *parse.Draft, f *v1.HTTPRequestRedirectFilter) error {
+	location := &model.Location{Code: ptr.Deref(f.StatusCode, http.StatusFound)}
+	scheme := ptr.Deref(f.Scheme, model.SchemeOf(c.Host))
+	if ports[scheme] == 0 || !slices.Contains([]int{301, 302, 303, 307, 308}, location.Code) {
+		return errors.New("the scheme or the status of the redirect is not supported")
+	}
+
+	port := ""
+	if f.Port != nil && *f.Port != ports[scheme] {
+		port = fmt.Sprint(":", *f.Port)
+	}
+	afterScheme := "://"
+	if f.Hostname != nil {
+		afterScheme += string(*f.Hostname) + port
+	}
+
+	if f.Scheme != nil {
+		location.Start = scheme + afterScheme
+	} else {
+		location.Parts = append(location.Parts, model.LocationPart{Variable: "scheme", Text: afterScheme})
+	}
+	if f.Hostname == nil {
+		location.Parts = append(location.Parts, model.LocationPart{Variable: "host", Text: port})
+	}
+	location.Parts = append(location.Parts, model.LocationPart{Variable: "request_uri"})
+
+	c.Action.Location = location
+	return cmp.Or(validateHostname(f.Hostname), replacePath(c, f.Path))
+}
+
+func validateHostname(hostname *v1.PreciseHostname) error {
+	if hostname != nil && len(validation.IsDNS1123Subdomain(string(*hostname))) > 0 {
+		return errors.New("the hostname of a filter is invalid")
+	}
+	return nil
+}
+
+var unsafePathCharacters = strings.NewReplacer("|", "%7C", `\`, "%5C")
+
+func replacePath(c *parse.Draft, modifier *v1.HTTPPathModifier) error {
+	var given string
+	switch {
+	case modifier == nil:
+		return nil
+	case c.Traffic.NewPath != nil:
+		return errors.New("two filters replace the path")
+	case modifier.Type == v1.FullPathHTTPPathModifier && modifier.ReplaceFullPath != nil:
+		given = *modifier.ReplaceFullPath
+	case modifier.Type == v1.PrefixMatchHTTPPathModifier && modifier.ReplacePrefixMatch != nil && c.Path.Kind == model.Segments:
+		given = *modifier.ReplacePrefixMatch
+	default:
+		return errors.New("this kind of path replacement is not supported for the match")
+	}
+	if len(given) > maxPathBytes {
+		return errors.New("the new path is too long")
+	}
+
+	path := &model.NewPath{KeepsRest: modifier.Type == v1.PrefixMatchHTTPPathModifier}
+	path.Value = "/" + unsafePathCharacters.Replace(urlpath.Escape(strings.TrimPrefix(given, "/")))
+	if path.KeepsRest {
+		path.Value = strings.TrimRight(path.Value, "/")
+	}
+	c.Traffic.NewPath = path
+	return nil
+}
+
+// defaultCORSMaxAge is the CRD's default, in seconds.
+const defaultCORSMaxAge = 5
+
+func corsOf(f *v1.HTTPCORSFilter) *model.CORS {
+	c := &model.CORS{
+		IsFilter: true, Credentials: ptr.Deref(f.AllowCredentials, false), MaxAge: strconv.Itoa(int(cmp.Or(f.MaxAge, defaultCORSMaxAge))),
+		Methods: corsList(f.AllowMethods), Headers: corsList(f.AllowHeaders), Exposed: corsList(f.ExposeHeaders),
+	}
+	if c.Credentials && c.Exposed == "*" {
+		// With credentials, browsers read "*" as the name of a header.
+		c.Exposed = corsList(slices.DeleteFunc(slices.Clone(f.ExposeHeaders), func(name v1.HTTPHeaderName) bool { return name == "*" }))
+	}
+
+	for _, given := range f.AllowOrigins {
+		// Browsers omit the default port.
+		origin := strings.ToLower(string(given))
+		scheme, _, _ := strings.Cut(origin, ":")
+		c.Origins = append(c.Origins, strings.TrimSuffix(origin, fmt.Sprint(":", ports[scheme])))
+	}
+	return c
+}
+
+func corsList[T ~string](items []T) string {
+	var texts []string
+	for _, item := range items {
+		if item == "*" {
+			return "*"
+		}
+		texts = append(texts, string(item))
+	}
+	return strings.Join(texts, ", ")
+}
+
+// applyTimeouts uses the shorter of a rule's timeouts as a limit on inactivity. Zero turns a timeout off.
+func applyTimeouts(t *model.Traffic, given *v1.HTTPRouteTimeouts) error {
+	if given == nil || *given == (v1.HTTPRouteTimeouts{}) {
+		return nil
+	}
+
+	t.SendTimeout = 0
+	t.ReadTimeout = parse.MaxTimeout
+	for _, text := range []*v1.Duration{given.Request, given.BackendRequest} {
+		timeout, err := time.ParseDuration(string(ptr.Deref(text, "0s")))
+		if err != nil {
+			return errors.New("a timeout is invalid")
+		}
+		if timeout >= time.Millisecond {
+			t.ReadTimeout = min(t.ReadTimeout, timeout)
+		}
+	}
+	return nil
+}
+
+// restoreLocked undoes the filters and timeouts that would replace a locked default. It returns the name of such a
+// default, or "". before has the settings from the annotations and the defaults.
+func restoreLocked(t, before *model.Traffic, locked []string) (overruledBy string) {
+	for _, name := range locked {
+		switch {
+		case strings.Contains(name, "cors") && t.CORS != before.CORS:
+			t.CORS = before.CORS
+		case name == "upstream-vhost" && t.Host != before.Host:
+			t.Host = before.Host
+		case strings.HasSuffix(name, "-timeout") && t.ReadTimeout != before.ReadTimeout:
+			t.ReadTimeout = before.ReadTimeout
+			t.SendTimeout = before.SendTimeout
+		default:
+			continue
+		}
+		overruledBy = name
+	}
+	return overruledBy
+}

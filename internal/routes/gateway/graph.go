@@ -1,0 +1,197 @@
+package gateway
+
+import (
+	"cmp"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/utils/ptr"
+	v1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
+)
+
+// Input is everything that a Graph depends on. A permission counts only if the rendered revision of its object gives it,
+// and the held revision does too. A revocation therefore takes effect even if its edit is held.
+type Input struct {
+	Rendered, Waiting, Held    Objects
+	Namespaces, HeldNamespaces []*corev1.Namespace
+	// Addresses are those of the fleet.
+	Addresses []networkingv1.IngressLoadBalancerIngress
+	Options   *parse.Options
+}
+
+// Graph has the listeners of a fleet's Gateways, and the permissions with which routes attach to them.
+type Graph struct {
+	in Input
+	// Listeners are those that are served.
+	Listeners model.Listeners
+
+	// gateways is sorted oldest first.
+	gateways []*gateway
+	byName   map[model.Object]*gateway
+	// grants has the rendered grants of each namespace.
+	grants     map[string][]*Grant
+	heldGrants map[model.Object]*Grant
+	// namespaces has the rendered and the held revision of each namespace.
+	namespaces map[string][]*corev1.Namespace
+	// attachments caches the results of attach.
+	attachments map[*Route]*attachment
+}
+
+// New returns the graph of the Gateways that the options select. It is empty if the Gateway API is turned off.
+func New(in Input) *Graph {
+	g := &Graph{
+		in: in, Listeners: model.Listeners{}, byName: map[model.Object]*gateway{}, grants: map[string][]*Grant{},
+		heldGrants: byObject(in.Held.Grants), namespaces: map[string][]*corev1.Namespace{}, attachments: map[*Route]*attachment{},
+	}
+	for _, grant := range in.Rendered.Grants {
+		g.grants[grant.Namespace] = append(g.grants[grant.Namespace], grant)
+	}
+	for _, n := range slices.Concat(in.Namespaces, in.HeldNamespaces) {
+		g.namespaces[n.Name] = append(g.namespaces[n.Name], n)
+	}
+
+	held := byObject(in.Held.Gateways)
+	for _, source := range in.Rendered.Gateways {
+		if source.IsSelected(in.Options) && !g.isTerminating(source.Namespace) {
+			g.gateways = append(g.gateways, g.newGateway(source))
+		}
+	}
+	slices.SortFunc(g.gateways, func(a, b *gateway) int { return parse.ByAge(a.declaration.Source, b.declaration.Source) })
+	for _, gw := range g.gateways {
+		g.byName[gw.Object()] = gw
+		if edit := held[gw.Object()]; edit != nil {
+			gw.restrictTo(g.newGateway(edit), edit.IsSelected(in.Options))
+		}
+		g.merge(gw)
+		g.declareCertificates(gw)
+	}
+	return g
+}
+
+func byObject[T interface{ Object() model.Object }](objects []T) map[model.Object]T {
+	index := make(map[model.Object]T, len(objects))
+	for _, o := range objects {
+		index[o.Object()] = o
+	}
+	return index
+}
+
+// IsSelected reports whether the Gateway belongs to the fleet. Its GatewayClass need not exist.
+func (g *Gateway) IsSelected(options *parse.Options) bool {
+	config := options.GatewayAPI
+	return config != nil && string(g.Spec.GatewayClassName) == config.Class && config.Selects(g.Namespace, g.Name)
+}
+
+func (g *Graph) isTerminating(namespace string) bool {
+	return slices.ContainsFunc(g.namespaces[namespace], func(n *corev1.Namespace) bool { return n.DeletionTimestamp != nil })
+}
+
+// Permits reports whether the grant lets an object of the Gateway API refer to a Service or a Secret. A grant with an
+// unknown field permits nothing, because that field may restrict it.
+func (g *Grant) Permits(from, to model.Object) bool {
+	namesSource := slices.Contains(g.Spec.From, v1.ReferenceGrantFrom{Group: v1.GroupName, Kind: v1.Kind(from.Kind), Namespace: v1.Namespace(from.Namespace)})
+	namesTarget := slices.ContainsFunc(g.Spec.To, func(t v1.ReferenceGrantTo) bool {
+		return t.Group == "" && string(t.Kind) == to.Kind && (t.Name == nil || string(*t.Name) == to.Name)
+	})
+	return g.Namespace == to.Namespace && namesSource && namesTarget && len(g.unknown) == 0
+}
+
+func (g *Graph) permits(from, to model.Object) bool {
+	return from.Namespace == to.Namespace || slices.ContainsFunc(g.grants[to.Namespace], func(grant *Grant) bool {
+		newest := cmp.Or(g.heldGrants[grant.Object()], grant)
+		return grant.Permits(from, to) && newest.Permits(from, to)
+	})
+}
+
+// attachment is the relation of one revision of a route to the fleet's Gateways.
+type attachment struct {
+	parents []parent
+	placement
+}
+
+// placement is everything outside a route on which its declaration depends.
+type placement struct {
+	// tables has the tables that get the route's rules. The value says why the table's listener is closed, or is empty.
+	tables map[string]string
+	// charged has the tables that would get them with all permissions, and without other listeners.
+	charged sets.Set[string]
+	// forbidden has the Services that the route may not use.
+	forbidden []model.Object
+}
+
+// parent is an element of parentRefs that names one of the fleet's Gateways.
+type parent struct {
+	ref     v1.ParentReference
+	gateway *gateway
+	// listeners admit the route, and intersect its hostnames. refusal says why there are none.
+	listeners []*listener
+	refusal   fault
+	tables    []string
+}
+
+// Has reports whether a route names one of the fleet's Gateways, and its namespace is not being deleted.
+func (g *Graph) Has(r *Route) bool { return len(g.attach(r).parents) > 0 }
+
+func (g *Graph) attach(r *Route) *attachment {
+	if a := g.attachments[r]; a != nil {
+		return a
+	}
+
+	a := &attachment{placement: placement{tables: map[string]string{}, charged: sets.New[string]()}}
+	for _, ref := range r.ParentRefs {
+		if gw := g.byName[ParentOf(r.Namespace, ref)]; gw != nil && !g.isTerminating(r.Namespace) {
+			a.parents = append(a.parents, g.attachTo(gw, r, ref, &a.placement))
+		}
+	}
+	for _, service := range r.Services() {
+		if !g.permits(r.Object(), service) {
+			a.forbidden = append(a.forbidden, service)
+		}
+	}
+	g.attachments[r] = a
+	return a
+}
+
+// attachTo attaches a route to the listeners that one reference names, and adds their tables to place.
+func (g *Graph) attachTo(gw *gateway, r *Route, ref v1.ParentReference, place *placement) parent {
+	p := parent{ref: ref, gateway: gw}
+	var isNamed, isAdmitted bool
+	for _, l := range gw.listeners {
+		if ptr.Deref(ref.SectionName, l.spec.Name) != l.spec.Name || ptr.Deref(ref.Port, l.spec.Port) != l.spec.Port {
+			continue
+		}
+		isNamed = true
+		tables := l.tablesOf(r)
+		place.charged.Insert(tables...)
+		if !l.admits(r, g.namespaces[r.Namespace]) {
+			continue
+		}
+
+		isAdmitted = true
+		if len(tables) > 0 {
+			p.listeners = append(p.listeners, l)
+		}
+		for _, table := range tables {
+			// Listeners are isolated: the requests for a.x.org never reach a route on *.x.org if a.x.org has a listener.
+			if mostSpecific, _ := g.Listeners.For(l.Scheme, model.HostOf(table)); l.isServed && mostSpecific == l.Listener {
+				p.tables = append(p.tables, table)
+				place.tables[table] = l.closed
+			}
+		}
+	}
+
+	switch {
+	case !isNamed:
+		p.refusal = newFault(v1.RouteReasonNoMatchingParent, "the Gateway has no listener with this sectionName and port; correct them")
+	case !isAdmitted:
+		p.refusal = newFault(v1.RouteReasonNotAllowedByListeners, "no listener admits this kind of route from this namespace; ask the Gateway's owner to change allowedRoutes")
+	case len(p.listeners) == 0:
+		p.refusal = newFault(v1.RouteReasonNoMatchingListenerHostname, "no listener that admits the route matches its hostnames; correct them")
+	}
+	return p
+}

@@ -1,0 +1,246 @@
+package gateway
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/labels"
+	"k8s.io/utils/ptr"
+	v1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
+)
+
+// gateway is a Gateway of the fleet.
+type gateway struct {
+	*Gateway
+	declaration *parse.Declaration
+	listeners   []*listener
+	// refusal is set if the Gateway asks for infrastructure of its own. Merging it could publish an internal Gateway.
+	refusal fault
+}
+
+type listener struct {
+	// Listener has no Scheme if the protocol is not supported.
+	model.Listener
+	spec     *v1.Listener
+	from     model.Origin
+	isServed bool
+	// refusal says why the listener itself cannot be served, and closed why its routes refuse all requests.
+	refusal fault
+	closed  string
+
+	kinds      []v1.RouteGroupKind
+	invalidRef fault
+	secrets    []model.Object
+	namespaces v1.FromNamespaces
+	selector   labels.Selector
+	// held is the same listener in the Gateway's held revision, if there is one.
+	held *listener
+}
+
+var schemes = map[v1.ProtocolType]string{v1.HTTPProtocolType: model.HTTP, v1.HTTPSProtocolType: model.HTTPS}
+
+func (g *Graph) newGateway(source *Gateway) *gateway {
+	gw := &gateway{Gateway: source, declaration: source.Declaration(), refusal: source.checkInfrastructure(g.in.Addresses)}
+	for at := range source.Spec.Listeners {
+		spec := &source.Spec.Listeners[at]
+		l := &listener{spec: spec, from: gw.declaration.At(fmt.Sprintf("spec.listeners[%d]", at)), closed: source.closureOf(at)}
+		l.Listener = model.Listener{Scheme: schemes[spec.Protocol], Host: parse.RuleHost(string(ptr.Deref(spec.Hostname, "")))}
+		switch {
+		case l.Scheme == "":
+			l.refusal = newFault(v1.ListenerReasonUnsupportedProtocol, "the protocol is not supported; use HTTP or HTTPS")
+		case spec.Port != ports[l.Scheme]:
+			l.refusal = newFault(v1.ListenerReasonPortUnavailable, "the fleet serves %s only on port %d; use that port", spec.Protocol, ports[l.Scheme])
+		case l.Host == "":
+			l.refusal = newFault(v1.ListenerReasonUnsupportedValue, "the hostname is invalid; correct it")
+		}
+		l.readAllowedRoutes()
+		gw.listeners = append(gw.listeners, l)
+	}
+	return gw
+}
+
+func (g *Gateway) checkInfrastructure(ours []networkingv1.IngressLoadBalancerIngress) fault {
+	const fix = "; remove it, or give the Gateway a fleet of its own"
+	infrastructure := ptr.Deref(g.Spec.Infrastructure, v1.GatewayInfrastructure{})
+	if infrastructure.ParametersRef != nil || len(infrastructure.Annotations) > 0 {
+		return newFault(v1.GatewayReasonInvalidParameters, "all Gateways share the fleet's load balancer, so spec.infrastructure cannot have parametersRef or annotations"+fix)
+	}
+
+	for at, address := range g.Spec.Addresses {
+		kind := ptr.Deref(address.Type, v1.IPAddressType)
+		isOurs := slices.ContainsFunc(ours, func(a networkingv1.IngressLoadBalancerIngress) bool {
+			return a.IP == address.Value || a.Hostname == address.Value
+		})
+		switch {
+		case kind != v1.IPAddressType && kind != v1.HostnameAddressType:
+			return newFault(v1.GatewayReasonUnsupportedAddress, "the type of spec.addresses[%d] is not supported"+fix, at)
+		case address.Value != "" && !isOurs:
+			return newFault(v1.GatewayReasonAddressNotUsable, "spec.addresses[%d] is not an address of the fleet"+fix, at)
+		}
+	}
+	return fault{}
+}
+
+// closureOf says why the routes of a listener must refuse all requests, or returns "".
+func (g *Gateway) closureOf(index int) string {
+	if keys := parse.UnenforceableAnnotations(g.Annotations); keys != "" {
+		return "the Gateway has annotations that cannot be enforced there: " + keys + "; move them to its routes, or to the fleet's spec.ingress.defaults"
+	}
+
+	spec := &g.Spec.Listeners[index]
+	fields := g.unknownFor(index)
+	tls := ptr.Deref(g.Spec.TLS, v1.GatewayTLSConfig{})
+	if tls.Frontend != nil {
+		fields = append(fields, "spec.tls.frontend")
+	}
+	if tls.Backend != nil {
+		fields = append(fields, "spec.tls.backend")
+	}
+	if own := spec.TLS; own != nil && (len(own.Options) > 0 || ptr.Deref(own.Mode, v1.TLSModeTerminate) != v1.TLSModeTerminate) {
+		fields = append(fields, fmt.Sprintf("spec.listeners[%d].tls.options or mode", index))
+	}
+
+	for _, field := range fields {
+		if spec.Protocol == v1.HTTPSProtocolType || !strings.HasPrefix(field, "spec.tls.frontend") {
+			return "the Gateway's field " + field + " is not supported; remove it"
+		}
+	}
+	return ""
+}
+
+func (l *listener) readAllowedRoutes() {
+	allowed := ptr.Deref(l.spec.AllowedRoutes, v1.AllowedRoutes{})
+	if len(allowed.Kinds) == 0 && l.Scheme != "" {
+		allowed.Kinds = []v1.RouteGroupKind{{Kind: model.KindHTTPRoute}, {Kind: model.KindGRPCRoute}}
+	}
+	l.kinds = []v1.RouteGroupKind{}
+	for _, k := range allowed.Kinds {
+		isRoute := ptr.Deref(k.Group, v1.GroupName) == v1.GroupName && (k.Kind == model.KindHTTPRoute || k.Kind == model.KindGRPCRoute)
+		if isRoute && l.Scheme != "" {
+			l.kinds = append(l.kinds, v1.RouteGroupKind{Group: new(v1.Group(v1.GroupName)), Kind: k.Kind})
+		} else {
+			l.invalidRef = newFault(v1.ListenerReasonInvalidRouteKinds, "allowedRoutes.kinds has an unsupported kind; use HTTPRoute or GRPCRoute")
+		}
+	}
+
+	namespaces := ptr.Deref(allowed.Namespaces, v1.RouteNamespaces{})
+	l.namespaces = ptr.Deref(namespaces.From, v1.NamespacesFromSame)
+	var err error
+	l.selector, err = metav1.LabelSelectorAsSelector(namespaces.Selector)
+	if err != nil && l.namespaces == v1.NamespacesFromSelector {
+		l.namespaces = v1.NamespacesFromNone
+		l.closed = "the selector in allowedRoutes is invalid; correct it"
+	}
+}
+
+// admits reports whether a route may attach. namespace has the revisions of the route's Namespace.
+func (l *listener) admits(r *Route, namespace []*corev1.Namespace) bool {
+	hasKind := slices.ContainsFunc(l.kinds, func(k v1.RouteGroupKind) bool { return string(k.Kind) == r.Kind })
+	isRevoked := l.held != nil && !l.held.admits(r, namespace)
+	if !hasKind || isRevoked {
+		return false
+	}
+
+	switch l.namespaces {
+	case v1.NamespacesFromAll:
+		return true
+	case v1.NamespacesFromSame:
+		return r.Namespace == l.from.Namespace
+	case v1.NamespacesFromSelector:
+		isExcluded := func(n *corev1.Namespace) bool { return !l.selector.Matches(labels.Set(n.Labels)) }
+		return len(namespace) > 0 && !slices.ContainsFunc(namespace, isExcluded)
+	}
+	return false
+}
+
+// tablesOf returns a table for each hostname of a route that intersects the listener's.
+func (l *listener) tablesOf(r *Route) (tables []string) {
+	for _, hostname := range r.hostnames {
+		if table := model.TableName(l.Listener, hostname); table != "" && l.Scheme != "" {
+			tables = append(tables, table)
+		}
+	}
+	return tables
+}
+
+// restrictTo takes away what a held edit of the Gateway would.
+func (gw *gateway) restrictTo(edit *gateway, isSelected bool) {
+	gw.refusal = cmp.Or(gw.refusal, edit.refusal)
+	for _, l := range gw.listeners {
+		l.held = &listener{} // admits nothing
+		for _, other := range edit.listeners {
+			if isSelected && other.Listener == l.Listener && other.spec.Port == l.spec.Port {
+				l.held = other
+			}
+		}
+		l.closed = cmp.Or(l.closed, l.held.closed)
+	}
+}
+
+// merge serves the listeners of a Gateway, unless an older Gateway has an equal one.
+func (g *Graph) merge(gw *gateway) {
+	for _, l := range gw.listeners {
+		switch {
+		case gw.refusal.exists(), l.refusal.exists():
+		case g.Listeners[l.Listener] != "":
+			l.refusal = newFault(v1.ListenerReasonHostnameConflict, "an older Gateway of the fleet has a listener with this port and hostname; change the hostname, or use that Gateway")
+		default:
+			l.isServed = true
+			g.Listeners[l.Listener] = gw.Namespace
+		}
+	}
+}
+
+// declareCertificates completes the declaration of a Gateway. All its Secrets are charged, because a grant or the
+// deletion of another Gateway can activate them at any time.
+func (g *Graph) declareCertificates(gw *gateway) {
+	d := gw.declaration
+	charged := *d
+	for _, l := range gw.listeners {
+		charged.Rules = append(charged.Rules, parse.Rule{Host: model.TableName(l.Listener, l.Host)})
+		if l.Scheme != model.HTTPS {
+			continue
+		}
+
+		for _, ref := range orZeroValue(ptr.Deref(l.spec.TLS, v1.ListenerTLSConfig{}).CertificateRefs) {
+			secret := gw.reference("Secret", ref)
+			entry := parse.TLSEntry{From: l.from, Secret: secret.Name, SecretNamespace: secret.Namespace, Names: []parse.TLSName{{From: l.from, Host: l.Host}}}
+			charged.TLS = append(charged.TLS, entry)
+			switch {
+			case secret.Name == "":
+				l.invalidRef = newFault(v1.ListenerReasonInvalidCertificateRef, "tls.certificateRefs must name Secrets; correct it")
+			case !g.permits(d.Object, secret):
+				l.invalidRef = newFault(v1.ListenerReasonRefNotPermitted, "no ReferenceGrant permits the use of %s; create one in its namespace", secret)
+			default:
+				l.secrets = append(l.secrets, secret)
+				if l.isServed {
+					d.TLS = append(d.TLS, entry)
+				}
+			}
+		}
+	}
+	d.Cost = parse.CostOf(&charged, g.in.Options)
+
+	// These fields only invite further objects, which are not served.
+	allowed := ptr.Deref(ptr.Deref(gw.Spec.AllowedListeners, v1.AllowedListeners{}).Namespaces, v1.ListenerNamespaces{})
+	if ptr.Deref(allowed.From, v1.NamespacesFromNone) != v1.NamespacesFromNone || gw.Spec.DefaultScope == v1.GatewayDefaultScopeAll {
+		problem := model.NewProblem(d.At("spec"), model.ReasonFieldUnsupported, "allowedListeners and defaultScope attach nothing; use spec.listeners and the routes' parentRefs")
+		d.Problems = append(d.Problems, problem.AsDifference())
+	}
+}
+
+// Gateways returns a declaration with the certificates of each Gateway.
+func (g *Graph) Gateways() (all []*parse.Declaration) {
+	for _, gw := range g.gateways {
+		all = append(all, gw.declaration)
+	}
+	return all
+}

@@ -1,0 +1,145 @@
+package gateway
+
+import (
+	"cmp"
+	"errors"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+
+	"golang.org/x/net/http/httpguts"
+	"k8s.io/utils/ptr"
+	v1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
+)
+
+// match is an element of a rule's matches.
+type match struct {
+	path model.Path
+	// err says why the match cannot be evaluated. path then covers all requests that its author could have meant.
+	err error
+}
+
+// maxPathBytes is the CRDs' limit for a path, a gRPC service and a gRPC method.
+const maxPathBytes = 1024
+
+// validPath is the CRDs' rule for a literal path.
+var validPath = regexp.MustCompile(`^/(?:[-A-Za-z0-9/._~!$&'()*+,;=:@]|%[0-9a-fA-F]{2})*$`)
+
+var errExpression = errors.New("regular expressions are not supported")
+
+func httpMatch(given v1.HTTPRouteMatch) match {
+	path := ptr.Deref(given.Path, v1.HTTPPathMatch{})
+	m := pathMatch(ptr.Deref(path.Value, "/"), ptr.Deref(path.Type, v1.PathMatchPathPrefix))
+
+	conditions := model.Conditions{Method: string(ptr.Deref(given.Method, ""))}
+	for _, h := range given.Headers {
+		m.requireExact((*string)(h.Type))
+		conditions.Headers = append(conditions.Headers, model.Header{Name: strings.ToLower(string(h.Name)), Value: h.Value})
+	}
+	for _, q := range given.QueryParams {
+		m.requireExact((*string)(q.Type))
+		conditions.Query = append(conditions.Query, model.Header{Name: escapeQuery(string(q.Name)), Value: escapeQuery(q.Value)})
+	}
+	m.setConditions(conditions)
+	return m
+}
+
+func grpcMatch(given v1.GRPCRouteMatch) match {
+	method := ptr.Deref(given.Method, v1.GRPCMethodMatch{})
+	service := strings.TrimPrefix(ptr.Deref(method.Service, ""), ".")
+	name := ptr.Deref(method.Method, "")
+
+	var m match
+	var conditions model.Conditions
+	switch {
+	case ptr.Deref(method.Type, v1.GRPCMethodMatchExact) != v1.GRPCMethodMatchExact:
+		m = pathMatch("/"+service, v1.PathMatchRegularExpression)
+	case service != "" && name != "":
+		m = pathMatch("/"+service+"/"+name, v1.PathMatchExact)
+	default:
+		m = pathMatch("/"+service, v1.PathMatchPathPrefix)
+		conditions.RPC = name
+	}
+
+	for _, h := range given.Headers {
+		m.requireExact((*string)(h.Type))
+		conditions.Headers = append(conditions.Headers, model.Header{Name: strings.ToLower(string(h.Name)), Value: h.Value})
+	}
+	m.setConditions(conditions)
+	return m
+}
+
+func pathMatch(declared string, kind v1.PathMatchType) (m match) {
+	value := urlpath.Normalize(urlpath.Escape(declared))
+	switch {
+	case kind != v1.PathMatchExact && kind != v1.PathMatchPathPrefix:
+		m.err = errExpression
+	case !validPath.MatchString(declared) || len(declared) > 2*(maxPathBytes+1):
+		m.err = errors.New("the path is invalid")
+	case kind == v1.PathMatchExact:
+		m.path = model.Path{Kind: model.Exact, Value: value}
+	default:
+		m.path = model.Prefix(strings.TrimSuffix(value, "/") + "/")
+	}
+
+	if m.err != nil {
+		m.path = model.Prefix(urlpath.LiteralPrefix(declared))
+		m.path.Uncertain = true
+	}
+	m.path.Declared = declared
+	return m
+}
+
+func (m *match) requireExact(kind *string) {
+	if ptr.Deref(kind, "Exact") != "Exact" {
+		m.err = errExpression
+	}
+}
+
+// setConditions validates the conditions. Of several with the same name, only the first counts.
+func (m *match) setConditions(c model.Conditions) {
+	for _, list := range []*[]model.Header{&c.Headers, &c.Query} {
+		slices.SortStableFunc(*list, func(a, b model.Header) int { return cmp.Compare(a.Name, b.Name) })
+		*list = slices.CompactFunc(*list, func(a, b model.Header) bool { return a.Name == b.Name })
+	}
+
+	isControl := func(r rune) bool { return r != '\t' && unicode.IsControl(r) }
+	isInvalid := func(h model.Header) bool {
+		return !httpguts.ValidHeaderFieldName(h.Name) || strings.ContainsFunc(h.Value, isControl)
+	}
+	if slices.ContainsFunc(slices.Concat(c.Headers, c.Query), isInvalid) || strings.ContainsFunc(c.Method+c.RPC, isControl) {
+		m.err = errors.New("a condition has an invalid name or a control character")
+	}
+	if m.err == nil && c.Count() > 0 {
+		m.path.Conditions = &c
+	}
+}
+
+var queryEscapes = strings.NewReplacer("&", "%26", "%3F", "?")
+
+// escapeQuery escapes only the characters that a client cannot send in a query parameter.
+func escapeQuery(text string) string { return queryEscapes.Replace(urlpath.Escape(text)) }
+
+var (
+	// forwardingHeader matches the names that the Ingress library removes from the requests of untrusted peers.
+	forwardingHeader = regexp.MustCompile(`^(proxy|(x-)?forwarded(-.*)?|x-original(-(ur[il]|method|host|proto|scheme|port|prefix|ip|for|forwarded.*))?|` +
+		`x-((url-)?scheme|host|rewrite-url)|front-end-https|cf-pseudo-ipv4|x-envoy-.*|(x-)?ssl-client-.*|` +
+		`(.*-)?(client|real|remote|user|proxyuser|socket|connecting|originating)-?(ip(v6)?|addr))$`)
+	// presentHeader matches those of them that it spares, or sets itself.
+	presentHeader = regexp.MustCompile(`^(x-forwarded-(for|proto|host|port)$|x-real-ip$|x-amz-|x-[a-z]+-meta-)`)
+	separators    = strings.NewReplacer("_", "-", ".", "-")
+)
+
+// removedHeader returns a header of the match that is removed before routing, or "".
+func (m *match) removedHeader() string {
+	for _, h := range ptr.Deref(m.path.Conditions, model.Conditions{}).Headers {
+		if forwardingHeader.MatchString(separators.Replace(h.Name)) && !presentHeader.MatchString(h.Name) {
+			return h.Name
+		}
+	}
+	return ""
+}

@@ -1,0 +1,219 @@
+// Package gateway is the front end for the Gateway API. A Graph merges the listeners of a fleet's Gateways and attaches
+// routes to them. Both the declarations for the later stages and the status are derived from it.
+//
+// It fails closed: a field that it does not know or implement closes the listeners or the rule that it concerns.
+// docs/design/gateway-api.md explains the rules. The package is pure.
+package gateway
+
+import (
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"strconv"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
+	v1 "sigs.k8s.io/gateway-api/apis/v1"
+	kjson "sigs.k8s.io/json"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
+)
+
+// KindGrant is the kind of a Grant. Package model has the other kinds.
+const KindGrant = "ReferenceGrant"
+
+// Objects are revisions of the Gateway API's objects.
+type Objects struct {
+	Gateways []*Gateway
+	Routes   []*Route
+	Grants   []*Grant
+}
+
+// Revision is the part that all decoded objects have in common.
+type Revision struct {
+	Kind string
+	metav1.ObjectMeta
+	specDigest string
+	// unknown has the paths of the fields that this release does not know, such as spec.listeners[0].filters.
+	unknown []string
+}
+
+// Object returns the kind and the name.
+func (r *Revision) Object() model.Object {
+	return model.Object{Kind: r.Kind, Namespace: r.Namespace, Name: r.Name}
+}
+
+// Declaration returns a new declaration that has only the object's identity, digest and metadata.
+func (r *Revision) Declaration() *parse.Declaration {
+	return parse.NewDeclaration(r.Kind, &r.ObjectMeta, r.specDigest)
+}
+
+// Gateway is one revision of a Gateway.
+type Gateway struct {
+	Revision
+	Spec v1.GatewaySpec
+}
+
+// Grant is one revision of a ReferenceGrant.
+type Grant struct {
+	Revision
+	Spec v1.ReferenceGrantSpec
+}
+
+// Route is one revision of an HTTPRoute or a GRPCRoute.
+type Route struct {
+	Revision
+	v1.CommonRouteSpec
+	// hostnames are canonical. A route without hostnames has model.AnyHost.
+	hostnames []string
+	rules     []rule[match]
+}
+
+// rule is a rule of either kind of route. They differ only in their matches, and in the fields that GRPCRoute lacks.
+type rule[M any] struct {
+	v1.HTTPRouteRule
+	Matches []M `json:"matches"`
+}
+
+// Decode converts an unstructured object of the Gateway API's group to a *Gateway, a *Route or a *Grant. It returns nil
+// for other kinds. An unknown field is no error.
+func Decode(object map[string]any) (any, error) {
+	switch object["kind"] {
+	case model.KindGateway:
+		out := &Gateway{}
+		return out, out.decode(object, &out.Spec)
+	case KindGrant:
+		out := &Grant{}
+		return out, out.decode(object, &out.Spec)
+	case model.KindHTTPRoute:
+		return decodeRoute(object, httpMatch)
+	case model.KindGRPCRoute:
+		return decodeRoute(object, grpcMatch)
+	}
+	return nil, nil
+}
+
+// maxUnknownFields is the number of unknown fields after which the decoder stops listing them.
+const maxUnknownFields = 100
+
+func (r *Revision) decode(object map[string]any, spec any) error {
+	r.Kind, _ = object["kind"].(string)
+	metadata, _ := json.Marshal(object["metadata"]) // the object was decoded from JSON
+	if err := json.Unmarshal(metadata, &r.ObjectMeta); err != nil {
+		return fmt.Errorf("decoding metadata: %w", err)
+	}
+
+	text, _ := json.Marshal(object["spec"])
+	r.specDigest = model.Digest(string(text))
+	unknown, err := kjson.UnmarshalStrict(text, spec, kjson.DisallowUnknownFields)
+	if err != nil {
+		return fmt.Errorf("decoding spec: %w", err)
+	}
+	for _, each := range unknown {
+		r.unknown = append(r.unknown, "spec."+each.(kjson.FieldError).FieldPath())
+	}
+	if len(unknown) >= maxUnknownFields {
+		r.unknown = append(r.unknown, "spec")
+	}
+	return nil
+}
+
+func decodeRoute[M any](object map[string]any, convert func(M) match) (*Route, error) {
+	var spec struct {
+		v1.CommonRouteSpec
+		Hostnames []string  `json:"hostnames"`
+		Rules     []rule[M] `json:"rules"`
+	}
+	out := &Route{}
+	if err := out.decode(object, &spec); err != nil {
+		return nil, err
+	}
+
+	out.CommonRouteSpec = spec.CommonRouteSpec
+	for _, given := range orZeroValue(spec.Hostnames) {
+		if host := parse.RuleHost(given); host != "" {
+			out.hostnames = append(out.hostnames, host)
+		}
+	}
+	for _, given := range orZeroValue(spec.Rules) {
+		converted := rule[match]{HTTPRouteRule: given.HTTPRouteRule}
+		for _, m := range orZeroValue(given.Matches) {
+			converted.Matches = append(converted.Matches, convert(m))
+		}
+		out.rules = append(out.rules, converted)
+	}
+	return out, nil
+}
+
+// orZeroValue gives an empty list one element, whose defaults then apply.
+func orZeroValue[T any](list []T) []T {
+	if len(list) == 0 {
+		return make([]T, 1)
+	}
+	return list
+}
+
+var listItem = regexp.MustCompile(`^spec\.(?:listeners|rules)\[(\d+)\]`)
+
+// unknownFor returns the unknown fields that concern a listener or a rule: its own, and those outside that list.
+func (r *Revision) unknownFor(index int) (fields []string) {
+	for _, field := range r.unknown {
+		if item := listItem.FindStringSubmatch(field); item == nil || item[1] == strconv.Itoa(index) {
+			fields = append(fields, field)
+		}
+	}
+	return fields
+}
+
+// ParentOf returns the Gateway that a route in a namespace refers to, or the zero value for another kind of parent.
+func ParentOf(namespace string, ref v1.ParentReference) model.Object {
+	if ptr.Deref(ref.Group, v1.GroupName) != v1.GroupName || ptr.Deref(ref.Kind, model.KindGateway) != model.KindGateway {
+		return model.Object{}
+	}
+	return model.Object{Kind: model.KindGateway, Namespace: string(ptr.Deref(ref.Namespace, v1.Namespace(namespace))), Name: string(ref.Name)}
+}
+
+// reference returns an object of a core kind, or the zero value if ref has another kind.
+func (r *Revision) reference(kind v1.Kind, ref v1.SecretObjectReference) model.Object {
+	if ptr.Deref(ref.Group, "") != "" || ptr.Deref(ref.Kind, kind) != kind {
+		return model.Object{}
+	}
+	return model.Object{Kind: string(kind), Namespace: string(ptr.Deref(ref.Namespace, v1.Namespace(r.Namespace))), Name: string(ref.Name)}
+}
+
+func (r *Route) serviceOf(ref *v1.HTTPBackendRef) model.Object {
+	return r.reference("Service", v1.SecretObjectReference{Group: ref.Group, Kind: ref.Kind, Namespace: ref.Namespace, Name: ref.Name})
+}
+
+func (r *Route) backendRefs(yield func(*v1.HTTPBackendRef) bool) {
+	for i := range r.rules {
+		for at := range r.rules[i].BackendRefs {
+			if !yield(&r.rules[i].BackendRefs[at]) {
+				return
+			}
+		}
+	}
+}
+
+// Services returns the Services that the route names, whether or not it may use them.
+func (r *Route) Services() (all []model.Object) {
+	for ref := range r.backendRefs {
+		if service := r.serviceOf(ref); service.Name != "" {
+			all = append(all, service)
+		}
+	}
+	return all
+}
+
+// Secrets returns the Secrets that the listeners name, whether or not they may use them.
+func (g *Gateway) Secrets() (all []model.Object) {
+	for _, l := range g.Spec.Listeners {
+		for _, ref := range ptr.Deref(l.TLS, v1.ListenerTLSConfig{}).CertificateRefs {
+			if secret := g.reference("Secret", ref); secret.Name != "" {
+				all = append(all, secret)
+			}
+		}
+	}
+	return all
+}

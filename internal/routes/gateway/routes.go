@@ -1,0 +1,260 @@
+package gateway
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+
+	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/utils/ptr"
+	v1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
+)
+
+const (
+	// maxDrafts bounds the product of a route's tables, matches and backends. A route is parsed even if it is refused
+	// for its size.
+	maxDrafts = 8192
+	// These are the CRDs' limits for the backends of a rule. The rules of the Ingress library depend on them.
+	maxBackends, maxWeight = 16, 1_000_000
+)
+
+// Declare returns the declaration of one revision of a route. It is the same for all graphs with an equal Fingerprint.
+func (g *Graph) Declare(r *Route) *parse.Declaration {
+	a := g.attach(r)
+	d := declare(r, a.placement, g.in.Options)
+	for _, p := range a.parents {
+		if cause := p.unserved(); cause.exists() {
+			d.Problems = append(d.Problems, model.NewProblem(d.At("spec.parentRefs"), model.ReasonNotAttached, "Gateway %s: %s", p.ref.Name, cause.message))
+		}
+	}
+
+	// A permission can be given at any time, so charge as if the route had all. A route that attaches nowhere is charged
+	// too, or else its namespace could prepare any number of them for a future listener.
+	worstCase := placement{tables: map[string]string{}, charged: a.charged}
+	tables := sets.List(a.charged)
+	if len(tables) == 0 {
+		anyListener := listener{Listener: model.Listener{Scheme: model.HTTP, Host: model.AnyHost}}
+		tables = anyListener.tablesOf(r)
+	}
+	for _, table := range tables {
+		worstCase.tables[table] = ""
+	}
+	d.Cost = parse.CostOf(declare(r, worstCase, g.in.Options), g.in.Options)
+	return d
+}
+
+// Fingerprint changes whenever a listener, a grant or a namespace changes the declaration of a route.
+func (g *Graph) Fingerprint(r *Route) string {
+	a := g.attach(r)
+	parts := sets.List(a.charged)
+	for _, p := range a.parents {
+		parts = append(parts, p.gateway.Name, p.unserved().message)
+		for _, table := range p.tables {
+			parts = append(parts, table, a.tables[table])
+		}
+	}
+	for _, service := range a.forbidden {
+		parts = append(parts, service.String())
+	}
+	return strings.Join(parts, "\n")
+}
+
+// unserved says why the route gets no requests through a parent.
+func (p *parent) unserved() fault {
+	switch {
+	case p.refusal.exists():
+		return p.refusal
+	case len(p.tables) > 0:
+		return fault{}
+	case slices.ContainsFunc(p.listeners, func(l *listener) bool { return l.isServed }):
+		return newFault(model.ReasonNotAttached, "a more specific listener gets the requests for the route's hostnames; attach it to that listener")
+	}
+	return newFault(model.ReasonNotAttached, "the route's listeners are not served; see the status of the Gateway")
+}
+
+// declarer builds the declaration of one route.
+type declarer struct {
+	*Route
+	placement
+	out     *parse.Declaration
+	builder *parse.Builder
+	options *parse.Options
+}
+
+func declare(r *Route, place placement, options *parse.Options) *parse.Declaration {
+	onlyChallenges := true
+	hasBackend := false
+	drafts := 0
+	for _, rule := range r.rules {
+		onlyChallenges = onlyChallenges && len(rule.Filters) == 0 && !slices.ContainsFunc(rule.Matches, func(m match) bool { return m.path.Challenge() == "" })
+		hasBackend = hasBackend || len(rule.BackendRefs) > 0
+		drafts += len(rule.Matches) * max(1, len(rule.BackendRefs))
+	}
+	rules := r.rules
+	if drafts*max(len(place.charged), len(place.tables)) > maxDrafts {
+		everything := pathMatch("/", v1.PathMatchRegularExpression)
+		everything.err = fmt.Errorf("the route has more than %d combinations of a listener, a hostname, a match and a backend", maxDrafts)
+		rules = []rule[match]{{Matches: []match{everything}}}
+	}
+
+	d := declarer{Route: r, placement: place, out: r.Declaration(), options: options}
+	d.builder = parse.NewBuilder(d.out, onlyChallenges, options)
+	for _, table := range slices.Sorted(maps.Keys(place.tables)) {
+		out := parse.Rule{From: d.out.At("spec.hostnames"), Host: table, ClaimsNothing: !hasBackend && r.hostnames[0] == model.AnyHost}
+		for index := range rules {
+			out.Drafts = append(out.Drafts, d.draftsOf(table, index, &rules[index])...)
+		}
+		if why := place.tables[table]; why != "" {
+			d.report(model.NewProblem(d.out.At("spec.parentRefs"), model.ReasonListenerClosed, "requests get 403 because %s", why))
+			for at := range out.Drafts {
+				closeDraft(&out.Drafts[at], 0)
+			}
+		}
+		d.out.Rules = append(d.out.Rules, out)
+	}
+	return d.out
+}
+
+func (d *declarer) report(p model.Problem) {
+	if !slices.Contains(d.out.Problems, p) {
+		d.out.Problems = append(d.out.Problems, p)
+	}
+}
+
+// draftsOf returns a draft for each match and backend of a rule, so that the later stages see every Service.
+func (d *declarer) draftsOf(table string, index int, rule *rule[match]) (drafts []parse.Draft) {
+	field := fmt.Sprintf("spec.rules[%d]", index)
+	unsupported := d.unknownFor(index)
+	if rule.Retry != nil || rule.SessionPersistence != nil {
+		unsupported = append(unsupported, field+".retry or sessionPersistence")
+	}
+	var ruleErr error
+	switch {
+	case len(unsupported) > 0:
+		ruleErr = fmt.Errorf("the field %s is not supported", unsupported[0])
+	case len(rule.BackendRefs) > maxBackends:
+		ruleErr = fmt.Errorf("the rule has more than %d backends", maxBackends)
+	}
+
+	// Backends of weight 0 are kept, so that they have endpoints before they get requests.
+	backends := rule.BackendRefs[:min(len(rule.BackendRefs), maxBackends)]
+	if !slices.ContainsFunc(backends, func(b v1.HTTPBackendRef) bool { return weightOf(&b) > 0 }) {
+		backends = make([]v1.HTTPBackendRef, 1)
+	}
+
+	for at, m := range rule.Matches {
+		base := d.builder.Draft(fmt.Sprintf("%s.matches[%d]", field, at), m.path)
+		base.Host = table
+		base.Unmatchable = m.err != nil || slices.ContainsFunc(unsupported, func(f string) bool { return strings.HasPrefix(f, base.From.Field) })
+		if name := m.removedHeader(); name != "" {
+			d.report(model.NewProblem(base.From, model.ReasonFieldUnsupported, "the header %s is removed before routing, unless a trusted proxy sends it; match another header", name).AsDifference())
+		}
+
+		for i := range backends {
+			c := base
+			if len(backends) > 1 {
+				c.Weight = new(weightOf(&backends[i]))
+			}
+			err := cmp.Or(m.err, ruleErr, d.applyRule(&c, rule, &backends[i]))
+			d.setBackend(&c, &backends[i])
+			if err != nil {
+				d.refuse(&c, err)
+			}
+			// An auth-url may lead only to a route that always forwards the unchanged request to one Service of its namespace.
+			c.Indirect = c.Indirect || c.IsClosed() || c.Weight != nil || c.Path.Conditions != nil || c.ServiceNamespace != ""
+			drafts = append(drafts, c)
+		}
+	}
+	return drafts
+}
+
+func weightOf(ref *v1.HTTPBackendRef) int {
+	return min(max(int(ptr.Deref(ref.Weight, 1)), 0), maxWeight)
+}
+
+func (d *declarer) applyRule(c *parse.Draft, rule *rule[match], backend *v1.HTTPBackendRef) error {
+	c.Traffic.HTTP2 = d.Kind == model.KindGRPCRoute
+	before := c.Traffic
+	filters := slices.Concat(rule.Filters, backend.Filters)
+	c.Indirect = c.Indirect || len(filters) > 0
+	err := cmp.Or(applyFilters(c, filters), applyTimeouts(&c.Traffic, rule.Timeouts))
+
+	if name := restoreLocked(&c.Traffic, &before, d.options.Defaults.Locked); name != "" {
+		d.report(model.NewProblem(c.From, model.ReasonFieldUnsupported, "the fleet's locked default %s applies instead of a filter or a timeout; remove that", name).AsDifference())
+	}
+	return err
+}
+
+// setBackend leads a draft to a Service, or gives it the response that the Gateway API demands for an invalid backend.
+func (d *declarer) setBackend(c *parse.Draft, ref *v1.HTTPBackendRef) {
+	if c.Action.Location != nil {
+		return
+	}
+
+	c.UnresolvedStatus = http.StatusInternalServerError
+	absentStatus := http.StatusInternalServerError
+	if d.Kind == model.KindGRPCRoute {
+		// gRPC clients read these as UNAVAILABLE and UNIMPLEMENTED.
+		c.UnresolvedStatus = http.StatusServiceUnavailable
+		absentStatus = http.StatusNotFound
+	}
+
+	if ref.Name == "" {
+		d.report(model.NewProblem(c.From, model.ReasonBackendUnsupported, "requests get %d because the rule has no backend with a weight; add one", absentStatus))
+		closeDraft(c, absentStatus)
+		return
+	}
+	if cause := d.checkBackend(ref, d.forbidden); cause.exists() {
+		d.report(model.NewProblem(c.From, model.ReasonBackendUnsupported, "requests get %d because %s", c.UnresolvedStatus, cause.message))
+		closeDraft(c, c.UnresolvedStatus)
+		// A grant can open the route without an edit.
+		c.Action.Suspended = true
+		c.Action.Revision = c.Access.Revision
+		return
+	}
+
+	c.To = backendOf(ref)
+	c.ValidNames = true
+	if service := d.serviceOf(ref); service.Namespace != d.Namespace {
+		c.ServiceNamespace = service.Namespace
+	}
+}
+
+func backendOf(ref *v1.HTTPBackendRef) *networkingv1.IngressServiceBackend {
+	return &networkingv1.IngressServiceBackend{Name: string(ref.Name), Port: networkingv1.ServiceBackendPort{Number: ptr.Deref(ref.Port, 0)}}
+}
+
+// checkBackend finds the faults of a reference that do not depend on its Service.
+func (r *Route) checkBackend(ref *v1.HTTPBackendRef, forbidden []model.Object) fault {
+	switch service := r.serviceOf(ref); {
+	case service.Name == "":
+		return newFault(v1.RouteReasonInvalidKind, "the backend %s is not a Service; use a Service", model.Quote(string(ref.Name)))
+	case slices.Contains(forbidden, service):
+		return newFault(v1.RouteReasonRefNotPermitted, "no ReferenceGrant permits the use of the backend %s; create one in its namespace", model.Quote(service.Name))
+	case !parse.IsValidName(service) || !parse.HasValidNames(backendOf(ref)) || ptr.Deref(ref.Port, 0) <= 0:
+		return newFault(v1.RouteReasonBackendNotFound, "the backend %s has an invalid name or port; correct it", model.Quote(service.Name))
+	}
+	return fault{}
+}
+
+// refuse closes a draft that has a field that cannot be enforced. That field may be meant as a protection, so the path
+// is guarded like a protected one.
+func (d *declarer) refuse(c *parse.Draft, err error) {
+	d.report(model.NewProblem(c.From, model.ReasonFieldUnsupported, "requests get 500 because %v", err))
+	d.out.Refusals = model.Digest(d.out.Refusals, fmt.Sprint(c.Key()))
+	closeDraft(c, http.StatusInternalServerError)
+}
+
+// closeDraft keeps the Service and the new path of a draft, from which package protect finds the ways around it.
+func closeDraft(c *parse.Draft, status int) {
+	c.Action = model.Action{Kind: model.Close, Status: status}
+	c.Traffic = model.Traffic{NewPath: c.Traffic.NewPath}
+	c.Indirect = true
+}

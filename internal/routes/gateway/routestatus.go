@@ -1,0 +1,133 @@
+package gateway
+
+import (
+	"cmp"
+	"reflect"
+	"slices"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+	v1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+)
+
+func (g *Graph) routeStatuses(outcome Outcome) (all []RouteStatus) {
+	closing := map[model.Object][]model.Problem{}
+	for _, p := range outcome.Problems {
+		// For these reasons, each parent has a cause of its own.
+		isReportedElsewhere := p.Reason == model.ReasonNotAttached || p.Reason == model.ReasonListenerClosed
+		if p.Effect >= model.Closed && !isReportedElsewhere {
+			closing[p.Object] = append(closing[p.Object], p)
+		}
+	}
+
+	waitingRoutes := byObject(g.in.Waiting.Routes)
+	waitingGateways := byObject(g.in.Waiting.Gateways)
+	held := byObject(g.in.Held.Routes)
+	for _, r := range g.in.Rendered.Routes {
+		edit := held[r.Object()]
+		delete(held, r.Object())
+		parentWaits := slices.ContainsFunc(r.ParentRefs, func(ref v1.ParentReference) bool { return waitingGateways[ParentOf(r.Namespace, ref)] != nil })
+		if waitingRoutes[r.Object()] != nil || parentWaits {
+			continue
+		}
+
+		status := RouteStatus{Revision: &cmp.Or(edit, r).Revision}
+		for _, p := range g.attach(r).parents {
+			conditions := []metav1.Condition{r.unless(accepted, p.refusal), r.unless(resolvedRefs, g.unresolved(r, outcome))}
+			g.addParent(&status, p.ref, append(conditions, r.programming(&p, edit, closing[r.Object()])...))
+		}
+		if edit != nil {
+			g.addHeldParents(&status, edit)
+		}
+		all = append(all, status)
+	}
+
+	for _, r := range g.in.Held.Routes {
+		if held[r.Object()] != nil {
+			status := RouteStatus{Revision: &r.Revision}
+			g.addHeldParents(&status, r)
+			all = append(all, status)
+		}
+	}
+	return all
+}
+
+// addParent adds an entry, unless the status has one for that reference.
+func (g *Graph) addParent(status *RouteStatus, ref v1.ParentReference, conditions []metav1.Condition) {
+	if !slices.ContainsFunc(status.Parents, func(p v1.RouteParentStatus) bool { return reflect.DeepEqual(p.ParentRef, ref) }) {
+		controller := v1.GatewayController(g.in.Options.GatewayAPI.ControllerName())
+		status.Parents = append(status.Parents, v1.RouteParentStatus{ParentRef: ref, ControllerName: controller, Conditions: conditions})
+	}
+}
+
+// addHeldParents adds the parents that only a held revision names.
+func (g *Graph) addHeldParents(status *RouteStatus, held *Route) {
+	for _, p := range g.attach(held).parents {
+		g.addParent(status, p.ref, []metav1.Condition{held.unless(accepted, heldFault), held.unless(programmed, heldFault)})
+	}
+}
+
+// unresolved describes the first invalid reference of a route.
+func (g *Graph) unresolved(r *Route, outcome Outcome) fault {
+	var filters []v1.HTTPRouteFilter
+	for ref := range r.backendRefs {
+		filters = append(filters, ref.Filters...)
+		if cause := r.checkBackend(ref, g.attach(r).forbidden); cause.exists() {
+			return cause
+		}
+		if service := r.serviceOf(ref); !outcome.Resolves(service, backendOf(ref).Port) {
+			return newFault(v1.RouteReasonBackendNotFound, "%s does not exist, or has no usable TCP port %d; create it, or correct the backend", service, *ref.Port)
+		}
+	}
+
+	for i := range r.rules {
+		filters = append(filters, r.rules[i].Filters...)
+	}
+	if slices.ContainsFunc(filters, func(f v1.HTTPRouteFilter) bool { return f.Type == v1.HTTPRouteFilterExtensionRef }) {
+		return newFault(v1.RouteReasonInvalidKind, "no kind of ExtensionRef is supported; remove the filter")
+	}
+	return fault{}
+}
+
+// programming returns the conditions that say whether a route works as declared. Its faults never change Accepted,
+// because external-dns would then delete the route's DNS records. edit is the held revision, or nil.
+func (r *Route) programming(p *parent, edit *Route, problems []model.Problem) []metav1.Condition {
+	const partiallyInvalid = string(v1.RouteConditionPartiallyInvalid)
+	if p.refusal.exists() {
+		return []metav1.Condition{r.unless(programmed, p.refusal)}
+	}
+	if edit != nil {
+		fallBack := newFault(v1.RouteReasonUnsupportedValue, "Fall Back: %s", heldFault.message)
+		cause := heldFault
+		if at := slices.IndexFunc(problems, func(p model.Problem) bool { return p.Reason == model.ReasonAccessRuleRejected }); at >= 0 {
+			cause = faultOf(problems[at])
+		}
+		return []metav1.Condition{edit.unless(programmed, cause), edit.because(partiallyInvalid, fallBack)}
+	}
+
+	cause := p.unserved()
+	for _, l := range p.listeners {
+		if l.isServed && l.closed != "" {
+			cause = newFault(model.ReasonListenerClosed, "requests to the listener %s get 403 because %s", l.spec.Name, l.closed)
+		}
+	}
+	dropped := sets.New[string]()
+	for _, problem := range problems {
+		cause = cmp.Or(cause, faultOf(problem))
+		if problem.Reason == model.ReasonFieldUnsupported {
+			dropped.Insert(listItem.FindString(problem.Field))
+		}
+	}
+
+	conditions := []metav1.Condition{r.unless(programmed, cause)}
+	if len(dropped) > 0 && len(dropped) < len(r.rules) {
+		drop := newFault(v1.RouteReasonUnsupportedValue, "Dropped Rule: %s; see the route's events", strings.Join(sets.List(dropped), ", "))
+		conditions = append(conditions, r.because(partiallyInvalid, drop))
+	}
+	return conditions
+}
+
+func faultOf(p model.Problem) fault { return newFault(p.Reason, "%s", p.ForTenant().Text()) }

@@ -1,0 +1,232 @@
+package gateway
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	networkingv1 "k8s.io/api/networking/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+	v1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/secrets"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+// Status is the desired status of a fleet's objects. Conditions have no timestamps. An object whose newest revision, or
+// whose Gateway, still waits in the queue has no entry, and its status must not be written.
+type Status struct {
+	Config   *v1alpha1.GatewayAPI `json:"-"`
+	Gateways []GatewayStatus
+	// Routes includes the routes that name none of the fleet's Gateways. They must have no entry of the fleet.
+	Routes []RouteStatus
+}
+
+// GatewayStatus is the status for the newest revision of a Gateway.
+type GatewayStatus struct {
+	*Revision `json:"-"`
+	Status    v1.GatewayStatus
+}
+
+// RouteStatus has the fleet's entries in status.parents for the newest revision of a route.
+type RouteStatus struct {
+	*Revision `json:"-"`
+	Parents   []v1.RouteParentStatus
+}
+
+// Outcome is what the later stages have found out.
+type Outcome struct {
+	Problems []model.Problem
+	Secrets  *secrets.Index
+	// Resolves reports whether requests can be sent to a port of a Service.
+	Resolves func(service model.Object, port networkingv1.ServiceBackendPort) bool
+}
+
+// SupportedFeatures are the sorted names for the status of the GatewayClass. The timeouts are missing, because they
+// limit only inactivity.
+var SupportedFeatures = strings.Fields(`
+	GRPCRoute GRPCRouteNamedRouteRule Gateway GatewayHTTPListenerIsolation GatewayHTTPSListenerDetectMisdirectedRequests
+	HTTPRoute HTTPRoute303RedirectStatusCode HTTPRoute307RedirectStatusCode HTTPRoute308RedirectStatusCode
+	HTTPRouteBackendProtocolH2C HTTPRouteBackendProtocolWebSocket HTTPRouteBackendRequestHeaderModification HTTPRouteCORS
+	HTTPRouteHostRewrite HTTPRouteMethodMatching HTTPRouteNamedRouteRule HTTPRoutePathRedirect HTTPRoutePathRewrite
+	HTTPRoutePortRedirect HTTPRouteQueryParamMatching HTTPRouteResponseHeaderModification HTTPRouteSchemeRedirect ReferenceGrant`)
+
+// The types of the conditions that are true if all is well. Each is then also its own reason.
+const (
+	accepted     = "Accepted"
+	programmed   = "Programmed"
+	resolvedRefs = "ResolvedRefs"
+)
+
+// fault is the reason and the message of a condition. The zero value means that all is well.
+type fault struct{ reason, message string }
+
+var heldFault = fault{"ChangeHeld", "the newest revision is held; see its ChangeHeld event"}
+
+func newFault[R ~string](reason R, format string, args ...any) fault {
+	return fault{string(reason), fmt.Sprintf(format, args...)}
+}
+
+func (f fault) exists() bool { return f.reason != "" }
+
+// unless returns a condition that is true unless there is a fault.
+func (r *Revision) unless(kind string, f fault) metav1.Condition {
+	c := metav1.Condition{Type: kind, Status: metav1.ConditionTrue, ObservedGeneration: r.Generation, Reason: cmp.Or(f.reason, kind), Message: f.message}
+	if f.exists() {
+		c.Status = metav1.ConditionFalse
+	}
+	return c
+}
+
+// because returns a condition that is true, and describes a fault.
+func (r *Revision) because(kind string, f fault) metav1.Condition {
+	c := r.unless(kind, f)
+	c.Status = metav1.ConditionTrue
+	return c
+}
+
+// Status returns the status of all objects, or nil if the Gateway API is turned off.
+func (g *Graph) Status(outcome Outcome) *Status {
+	if g.in.Options.GatewayAPI == nil {
+		return nil
+	}
+	return &Status{Config: g.in.Options.GatewayAPI, Gateways: g.gatewayStatuses(outcome.Secrets), Routes: g.routeStatuses(outcome)}
+}
+
+func (g *Graph) gatewayStatuses(index *secrets.Index) (all []GatewayStatus) {
+	attached := map[*listener]sets.Set[*Route]{}
+	for _, r := range g.in.Rendered.Routes {
+		for _, p := range g.attach(r).parents {
+			for _, l := range p.listeners {
+				if attached[l] == nil {
+					attached[l] = sets.New[*Route]()
+				}
+				attached[l].Insert(r)
+			}
+		}
+	}
+
+	waiting := byObject(g.in.Waiting.Gateways)
+	held := byObject(g.in.Held.Gateways)
+	for _, gw := range g.gateways {
+		if waiting[gw.Object()] == nil {
+			all = append(all, g.gatewayStatus(gw, held[gw.Object()], attached, index))
+		}
+	}
+	for _, gw := range g.in.Held.Gateways {
+		if g.byName[gw.Object()] == nil && gw.IsSelected(g.in.Options) {
+			conditions := []metav1.Condition{gw.unless(accepted, heldFault), gw.unless(programmed, heldFault)}
+			all = append(all, GatewayStatus{Revision: &gw.Revision, Status: v1.GatewayStatus{Conditions: conditions}})
+		}
+	}
+	return all
+}
+
+// gatewayStatus returns the status of a rendered Gateway. edit is its held revision, or nil.
+func (g *Graph) gatewayStatus(gw *gateway, edit *Gateway, attached map[*listener]sets.Set[*Route], index *secrets.Index) GatewayStatus {
+	var status v1.GatewayStatus
+	var refused []string
+	for _, l := range gw.listeners {
+		status.Listeners = append(status.Listeners, v1.ListenerStatus{
+			Name: l.spec.Name, SupportedKinds: l.kinds, AttachedRoutes: int32(len(attached[l])), Conditions: g.listenerConditions(gw, l, index),
+		})
+		if l.refusal.exists() {
+			refused = append(refused, string(l.spec.Name))
+		}
+	}
+	if slices.ContainsFunc(gw.listeners, func(l *listener) bool { return l.isServed }) {
+		status.Addresses = g.addresses()
+	}
+
+	acceptance := gw.unless(accepted, fault{})
+	invalid := newFault(v1.GatewayReasonListenersNotValid, "these listeners are not served: %s; see their conditions", strings.Join(refused, ", "))
+	switch {
+	case gw.refusal.reason == string(v1.GatewayReasonAddressNotUsable): // the standard has this reason only for Programmed
+	case gw.refusal.exists():
+		acceptance = gw.unless(accepted, gw.refusal)
+	case len(refused) == len(gw.listeners):
+		acceptance = gw.unless(accepted, invalid)
+	case len(refused) > 0:
+		acceptance = gw.because(accepted, invalid)
+	}
+
+	var unprogrammed fault
+	switch {
+	case edit != nil:
+		unprogrammed = heldFault
+	case acceptance.Status == metav1.ConditionFalse:
+		unprogrammed = newFault(v1.GatewayReasonInvalid, "%s", acceptance.Message)
+	case gw.refusal.exists():
+		unprogrammed = gw.refusal
+	case !slices.ContainsFunc(gw.listeners, func(l *listener) bool { return l.isServed && l.closed == "" }):
+		unprogrammed = newFault(model.ReasonListenerClosed, "all listeners are closed; see their conditions")
+	case len(status.Addresses) == 0:
+		unprogrammed = newFault(v1.GatewayReasonAddressNotAssigned, "the fleet has no address yet; see the Service in its spec.ingress.publish")
+	}
+
+	newest := cmp.Or(edit, gw.Gateway)
+	status.Conditions = []metav1.Condition{acceptance, newest.unless(programmed, unprogrammed)}
+	return GatewayStatus{Revision: &newest.Revision, Status: status}
+}
+
+// maxAddresses is the CRD's limit.
+const maxAddresses = 16
+
+func (g *Graph) addresses() (all []v1.GatewayStatusAddress) {
+	for _, a := range g.in.Addresses[:min(len(g.in.Addresses), maxAddresses)] {
+		kind := v1.IPAddressType
+		if a.IP == "" {
+			kind = v1.HostnameAddressType
+		}
+		all = append(all, v1.GatewayStatusAddress{Type: &kind, Value: cmp.Or(a.IP, a.Hostname)})
+	}
+	return all
+}
+
+func (g *Graph) listenerConditions(gw *gateway, l *listener, index *secrets.Index) []metav1.Condition {
+	unresolved := l.invalidRef
+	hasCertificate := l.Scheme != model.HTTPS || g.in.Options.Listeners.TLSAtLoadBalancer
+	for _, name := range l.secrets {
+		switch secret := cmp.Or(index.Held[name], index.Current[name]); {
+		case g.in.Options.Listeners.TLSAtLoadBalancer:
+		case secret == nil:
+			unresolved = newFault(v1.ListenerReasonInvalidCertificateRef, "%s does not exist; create it", name)
+		case secret.Pair == nil || index.Current[name].Pair == nil:
+			unresolved = newFault(v1.ListenerReasonInvalidCertificateRef, "%s %s", name, cmp.Or(secret.InvalidReason, index.Current[name].InvalidReason))
+		default:
+			hasCertificate = true
+		}
+	}
+
+	var unprogrammed fault
+	switch {
+	case !l.isServed:
+		unprogrammed = newFault(v1.ListenerReasonInvalid, "%s", cmp.Or(l.refusal, gw.refusal).message)
+	case l.closed != "":
+		unprogrammed = newFault(model.ReasonListenerClosed, "no request reaches a route because %s", l.closed)
+	case !hasCertificate:
+		unprogrammed = newFault(v1.ListenerReasonInvalid, "%s", unresolved.message)
+	}
+
+	conditions := []metav1.Condition{gw.unless(accepted, l.refusal), gw.unless(resolvedRefs, unresolved), gw.unless(programmed, unprogrammed)}
+	if l.refusal.reason == string(v1.ListenerReasonHostnameConflict) {
+		conditions = append(conditions, gw.because(string(v1.ListenerConditionConflicted), l.refusal))
+	}
+	if l.isServed && l.Scheme == model.HTTPS && g.overlaps(l.Listener) {
+		overlap := newFault(v1.ListenerReasonOverlappingHostnames, "another HTTPS listener matches some of the same hosts, so a reused connection can get 421")
+		conditions = append(conditions, gw.because(string(v1.ListenerConditionOverlappingTLSConfig), overlap))
+	}
+	return conditions
+}
+
+func (g *Graph) overlaps(l model.Listener) bool {
+	for other := range g.Listeners {
+		if other != l && other.Scheme == l.Scheme && (model.Covers(l.Host, other.Host) || model.Covers(other.Host, l.Host)) {
+			return true
+		}
+	}
+	return false
+}

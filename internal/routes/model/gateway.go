@@ -1,0 +1,207 @@
+package model
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+)
+
+// The kinds of the objects that declare routes or TLS names.
+const (
+	KindIngress   = "Ingress"
+	KindGateway   = "Gateway"
+	KindHTTPRoute = "HTTPRoute"
+	KindGRPCRoute = "GRPCRoute"
+)
+
+// rowPrefixes precede the names of objects in map rows, logs and metrics. The name of an Ingress has no prefix.
+var rowPrefixes = map[string]string{KindHTTPRoute: "httproute:", KindGRPCRoute: "grpcroute:"}
+
+// RowName returns a name that includes the kind, such as httproute:shop.
+func (o Object) RowName() string { return rowPrefixes[o.Kind] + o.Name }
+
+// ParseRowName is the inverse of RowName.
+func ParseRowName(namespace, rowName string) Object {
+	for kind, prefix := range rowPrefixes {
+		if name, found := strings.CutPrefix(rowName, prefix); found {
+			return Object{Kind: kind, Namespace: namespace, Name: name}
+		}
+	}
+	return Object{Kind: KindIngress, Namespace: namespace, Name: rowName}
+}
+
+// The schemes of listeners.
+const (
+	HTTP  = "http"
+	HTTPS = "https"
+)
+
+// TableName returns the Host of a table. A table is a Site with the routes that name one hostname on one listener.
+// Its name starts with the hosts that it can serve, and ends with the routes' hostname if that is broader:
+//
+//	listener   route     table
+//	*.x.org    a.x.org   a.x.org@https
+//	*.x.org    *         *.x.org@https@*
+//
+// It returns "" if the two hostnames do not intersect.
+func TableName(listener Listener, hostname string) string {
+	switch {
+	case Covers(listener.Host, hostname):
+		return hostname + "@" + listener.Scheme
+	case Covers(hostname, listener.Host):
+		return listener.Host + "@" + listener.Scheme + "@" + hostname
+	}
+	return ""
+}
+
+// IsTable reports whether the Host of a site is a result of TableName.
+func IsTable(site string) bool { return strings.Contains(site, "@") }
+
+// HostOf returns the host or wildcard of a site, which may be a table.
+func HostOf(site string) string {
+	host, _, _ := strings.Cut(site, "@")
+	return host
+}
+
+// SchemeOf returns the scheme of a table, or "" for another site.
+func SchemeOf(site string) string {
+	_, rest, _ := strings.Cut(site, "@")
+	scheme, _, _ := strings.Cut(rest, "@")
+	return scheme
+}
+
+// Covers reports whether a hostname of the Gateway API matches every host that name does. Unlike an Ingress's wildcard,
+// *.x.org also covers a.b.x.org.
+func Covers(hostname, name string) bool {
+	suffix, isWildcard := strings.CutPrefix(hostname, "*")
+	return hostname == name || isWildcard && strings.HasSuffix(name, suffix)
+}
+
+// Covering returns all hostnames that cover a name, the most specific first: a.x.org, *.x.org, *.org and AnyHost.
+func Covering(name string) []string {
+	all := []string{name}
+	for name != AnyHost {
+		_, domain, _ := strings.Cut(strings.TrimPrefix(name, "*."), ".")
+		name = strings.TrimSuffix("*."+domain, ".")
+		all = append(all, name)
+	}
+	return all
+}
+
+// Listener identifies a listener among the merged Gateways of a fleet. Host is AnyHost if it has no hostname.
+type Listener struct{ Scheme, Host string }
+
+// Listeners has the namespace of the Gateway of each served listener.
+type Listeners map[Listener]string
+
+// For returns the most specific listener that covers a host. Only its routes get the host's requests.
+func (all Listeners) For(scheme, host string) (Listener, bool) {
+	for _, name := range Covering(host) {
+		if l := (Listener{Scheme: scheme, Host: name}); all[l] != "" {
+			return l, true
+		}
+	}
+	return Listener{}, false
+}
+
+// MaxTables bounds the tables that one request is looked up in.
+const MaxTables = 4
+
+// GatewayHost is a host or wildcard whose requests the Gateways get.
+type GatewayHost struct {
+	Host string
+	// Tables has the names of the tables that are tried in turn, for each scheme that has a listener.
+	Tables map[string][]string
+	// AssignedTo is the host's entry in tenants.hostOwners. If it is set, only the routes of that namespace and of the
+	// Gateway's namespace apply.
+	AssignedTo string `json:",omitempty"`
+}
+
+// Admits reports whether a route of one of the tables applies to the host.
+func (h *GatewayHost) Admits(r *Route, gatewayNamespace string) bool {
+	return h.AssignedTo == "" || r.From.Namespace == h.AssignedTo || r.From.Namespace == gatewayNamespace
+}
+
+// gatewayTenant cannot start the name of a namespace.
+const gatewayTenant = "gateway:"
+
+// TenantOf returns the name under which a namespace owns the host of a site: "shop" for its Ingresses, and
+// "gateway:shop" for its routes. In the second case, the host is open to all routes that its listeners admit.
+func TenantOf(namespace, site string) string {
+	if IsTable(site) {
+		return gatewayTenant + namespace
+	}
+	return namespace
+}
+
+// IsGatewayTenant reports whether an owner stands for the Gateways.
+func IsGatewayTenant(owner string) bool { return strings.HasPrefix(owner, gatewayTenant) }
+
+// SameOwner reports whether two owners are equal, or both stand for the Gateways.
+func SameOwner(a, b string) bool { return a == b || IsGatewayTenant(a) && IsGatewayTenant(b) }
+
+// NamespaceOf returns the namespace of an owner.
+func NamespaceOf(owner string) string { return strings.TrimPrefix(owner, gatewayTenant) }
+
+// Conditions select among the requests for a path. All must hold. The values can be credentials.
+type Conditions struct {
+	// Method is an HTTP method. RPC is the name of a gRPC method of any service.
+	Method, RPC string `json:",omitempty"`
+	// Headers have lower-case names, and Query is percent-encoded. Both are sorted by name.
+	Headers, Query []Header `json:",omitempty"`
+}
+
+// Count returns the number of conditions. c may be nil.
+func (c *Conditions) Count() int {
+	if c == nil {
+		return 0
+	}
+	return c.methods() + len(c.Headers) + len(c.Query)
+}
+
+func (c *Conditions) methods() int { return min(1, len(c.Method)+len(c.RPC)) }
+
+// Bytes bounds the size of the conditions in a map row, where a byte takes up to three. c may be nil.
+func (c *Conditions) Bytes() int { return 3 * len(c.key()) }
+
+func (c *Conditions) key() string {
+	if c == nil {
+		return ""
+	}
+	return fmt.Sprintf("%q", *c)
+}
+
+// ByPrecedence orders the routes of a table as the Gateway API's HTTPRouteRule.Matches demands: an exact path, the
+// longest prefix, a method, the most headers, the most query parameters, and then the oldest route and its first rule.
+func ByPrecedence(a, b *Route) int {
+	x := cmp.Or(a.Path.Conditions, &Conditions{})
+	y := cmp.Or(b.Path.Conditions, &Conditions{})
+	return cmp.Or(len(b.Path.TableKey())-len(a.Path.TableKey()), y.methods()-x.methods(), len(y.Headers)-len(x.Headers), len(y.Query)-len(x.Query), ByAge(a, b))
+}
+
+// ExactSuffix follows a request's path when it is looked up in a table. No path contains a question mark.
+const ExactSuffix = "/?"
+
+// TableKey returns a text with which the lookups of all matching requests start. That of an exact path is longer than
+// that of any prefix that matches too.
+func (p Path) TableKey() string {
+	if p.Kind == Exact {
+		return p.Value + ExactSuffix
+	}
+	return p.Value
+}
+
+// NewPath replaces the path of a request or of a redirect.
+type NewPath struct {
+	// Value is percent-encoded. If KeepsRest is true, it replaces only the route's prefix, and has no final slash.
+	Value     string
+	KeepsRest bool `json:",omitempty"`
+}
+
+// These limits bound what other objects can add to the rows of a route in a table.
+const (
+	// MaxRowBytes keeps a row within the part of HAProxy's buffer that a request cannot fill.
+	MaxRowBytes = 8000
+	// MaxDetours bounds the closed paths below one rewritten prefix, and MaxDetourBytes what each adds to the prefix.
+	MaxDetours, MaxDetourBytes = 4, 64
+)

@@ -1,0 +1,115 @@
+package parse
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	networkingv1 "k8s.io/api/networking/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+)
+
+// portable matches the implemented annotations that work on every kind of route. The others select or rewrite routes,
+// apply to a whole host, or have a counterpart in the Gateway API.
+var portable = regexp.MustCompile(`/(\w+-source-range|auth-.*|enable-global-auth|satisfy|limit-.*|(proxy|client-max)-body-size|proxy-(read|send)-timeout|backend-protocol|force-ssl-redirect)$`)
+
+func isPortable(key string) bool {
+	return portable.MatchString(key) && !appliesToHost(key) && !strings.HasSuffix(key, "-snippet")
+}
+
+// NewDeclaration returns a declaration without rules for an object of another front end. spec identifies the
+// revision of everything but the annotations.
+func NewDeclaration(kind string, meta *metav1.ObjectMeta, spec string) *Declaration {
+	source := &networkingv1.Ingress{TypeMeta: metav1.TypeMeta{Kind: kind}, ObjectMeta: *meta}
+	return &Declaration{
+		Origin: model.Origin{Object: model.Object{Kind: kind, Namespace: meta.Namespace, Name: meta.Name}, Generation: meta.Generation},
+		Source: source, Digest: model.Digest(Digest(source), spec),
+	}
+}
+
+// Builder applies the annotations of a declaration and the fleet's defaults to the drafts of another front end.
+type Builder struct{ parser parser }
+
+// NewBuilder parses the annotations into a result of NewDeclaration. onlyChallenges means that all its paths are ACME
+// challenges.
+func NewBuilder(d *Declaration, onlyChallenges bool, options *Options) *Builder {
+	source := *d.Source
+	source.Annotations = maps.Clone(source.Annotations)
+	waived := splitList(source.Annotations[AnnotationWaiver])
+	var refused []string
+	for _, key := range slices.Sorted(maps.Keys(source.Annotations)) {
+		if isImplemented(key) && !isPortable(key) && !slices.Contains(waived, key) {
+			refused = append(refused, key)
+			delete(source.Annotations, key)
+		}
+	}
+
+	p := parser{out: d, hasTLS: func(string) bool { return false }}
+	p.parseWithDefaults(&source, onlyChallenges && hasOnlyChallenges(&source), options)
+	p.unsupported = append(p.unsupported, refused...)
+	d.Closed = p.closes()
+	d.Problems = p.problems(d.At(AnnotationsField), d.Object)
+	return &Builder{parser: p}
+}
+
+// Draft returns a draft for a literal path, without a host or a backend.
+func (b *Builder) Draft(field string, path model.Path) Draft {
+	c := b.parser.draft(b.parser.out.At(field), "", path)
+	c.Listed = true
+	c.Literal = path
+	c.Indirect = b.parser.out.Auth != nil
+	return c
+}
+
+// UnenforceableAnnotations lists the keys that may be meant to protect an object that takes no annotations, or returns "".
+func UnenforceableAnnotations(all map[string]string) string {
+	a := parseAnnotations(all, nil)
+	keys := sets.New(a.unsupported...)
+	for _, key := range a.ignored {
+		if strings.HasSuffix(key, "-snippet") {
+			keys.Insert(key)
+		}
+	}
+	return formatKeys(sets.List(keys))
+}
+
+// ValidateHeaders applies the rules for the header edits of snippets. The error quotes no value.
+func ValidateHeaders(h *model.Headers) error {
+	all := slices.Concat(h.AddRequest, h.AddResponse)
+	for _, name := range slices.Concat(h.RemoveRequest, h.RemoveResponse) {
+		all = append(all, model.Header{Name: name})
+	}
+
+	bytes := 0
+	for _, header := range all {
+		if err := new(headerList).add(header.Name, header.Value); err != nil {
+			return fmt.Errorf("the edit of the header %s %w", model.Quote(header.Name), err)
+		}
+		bytes += len(header.Name) + len(": ") + len(header.Value)
+	}
+	if bytes > maxEditedHeaderBytes {
+		return fmt.Errorf("the header edits exceed %d bytes", maxEditedHeaderBytes)
+	}
+	return nil
+}
+
+// ValidateCORS applies the rules for the CORS annotations, but also accepts an origin such as https://*.
+func ValidateCORS(c *model.CORS) error {
+	for _, origin := range c.Origins {
+		if !corsOriginPattern.MatchString(strings.Replace(origin, "://*", "://any", 1)) {
+			return fmt.Errorf("the origin %s is invalid", model.Quote(origin))
+		}
+	}
+	for _, list := range []string{c.Methods, c.Headers, c.Exposed} {
+		if len(list) > maxCORSValueBytes || !corsListPattern.MatchString(list) {
+			return errors.New("a list of the CORS filter is too long, or has an unusual character")
+		}
+	}
+	return nil
+}

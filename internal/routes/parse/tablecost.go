@@ -1,0 +1,63 @@
+package parse
+
+import (
+	"fmt"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+)
+
+// storedDigestBytes is the space that a digest and its repetitions take in a checkpoint.
+const storedDigestBytes = 24
+
+// addTable charges for what the routes of a table need beyond those of an Ingress. See model.TableName.
+func (m *meter) addTable(rule Rule) {
+	// The host's row can name the most tables for both schemes. Each name has a digest and up to two hostnames.
+	m.StoredBytes += storedDigestBytes
+	m.PlanBytes += 2 * model.MaxTables * (storedDigestBytes + 2*len(rule.Host))
+
+	// A path without an unconditional route repeats the routes of shorter paths, which any object can add.
+	conditional := sets.New[string]()
+	unconditional := sets.New[string]()
+	for at := range rule.Drafts {
+		c := &rule.Drafts[at]
+		m.addFilters(c)
+		if c.Path.Conditions == nil {
+			unconditional.Insert(c.Path.TableKey())
+			continue
+		}
+		conditional.Insert(c.Path.TableKey())
+		m.StoredBytes += c.Path.Conditions.Bytes() / 2
+		m.PlanBytes += 2 * c.Path.Conditions.Bytes()
+	}
+	m.addRows(len(conditional.Difference(unconditional)), model.MaxRowBytes)
+}
+
+// addFilters charges for the settings of one rule, and for the closed paths that its rewrite may need.
+func (m *meter) addFilters(c *Draft) {
+	const flagBytes, escapedBytes = 64, 6
+	t := &c.Traffic
+	if !c.hasFilters() && t.ReadTimeout == 0 && t.SendTimeout == 0 {
+		return
+	}
+
+	m.addPathSettingRow(flagBytes)
+	if c.hasFilters() {
+		textBytes := len(fmt.Sprint(t.Headers, t.CORS, t.NewPath, t.Host, c.Action.Location, c.Path.Value))
+		m.StoredBytes += 3 * textBytes / 2
+		m.PlanBytes += escapedBytes*textBytes + 4*m.routeValueBytes
+	}
+
+	if t.NewPath != nil && t.NewPath.KeepsRest && c.To != nil {
+		m.addRows(model.MaxDetours, len(c.Host)+len(c.Path.Value)+model.MaxDetourBytes+m.routeValueBytes)
+		if c.Path.Conditions != nil {
+			m.addRows(model.MaxDetours, model.MaxRowBytes)
+		}
+	}
+}
+
+func (c *Draft) hasFilters() bool {
+	t := &c.Traffic
+	return t.Headers != nil || t.CORS != nil || t.NewPath != nil || t.Host != "" || c.Action.Location != nil
+}

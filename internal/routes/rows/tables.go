@@ -1,0 +1,210 @@
+package rows
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
+)
+
+// The row of a Gateway's host names its tables, and a table's row lists the candidates for one path:
+//
+//	hosts.map     a.x.org                    gateway;a.x.org;http;https|c8e8~a.x.org@https|51f0~*.x.org@https
+//	TablesMap     c8e8~a.x.org@https/shop/   @beta:%20yes%0CROUTE%0A=%0A*100*90:ROUTE*100:ROUTE
+//
+// The name of a table starts with a digest of its rows, so they never change. One operation on the host's row therefore
+// applies a whole edit, or moves the host between Ingresses and Gateways. See docs/design/gateway-api.md.
+const (
+	// TablesMap has the rows of all tables.
+	TablesMap = "maps/holdfast.gateway-paths.map"
+
+	gatewayMark = "gateway;"
+	// lineBreak separates candidates. Those after the line copiedRoute belong to shorter paths.
+	lineBreak = "%0A"
+	// conditionEnd follows each condition: "@name: value" for a header, and "&name=value" for a query parameter.
+	conditionEnd = "%0C"
+	// weightMark precedes the total weight, and then each route with the sum of the weights up to it.
+	weightMark = "*"
+	// maxRowConditions bounds the work for one request, which grows with the conditions times the size of its headers.
+	maxRowConditions = 64
+)
+
+// Candidate has the routes for one match: one for each backend.
+type Candidate []*model.Route
+
+// Table has the candidates of a site by model.Path.TableKey, in order of precedence.
+type Table map[string][]Candidate
+
+// NewTable groups routes that are sorted by model.ByPrecedence.
+func NewTable(routes []*model.Route) Table {
+	t := Table{}
+	for _, r := range routes {
+		key := r.Path.TableKey()
+		if last := len(t[key]) - 1; last >= 0 && r.SharesMatchWith(t[key][last][0]) {
+			t[key][last] = append(t[key][last], r)
+		} else {
+			t[key] = append(t[key], Candidate{r})
+		}
+	}
+	return t
+}
+
+// Row returns the candidates for the requests of a path, including those of shorter paths. It ends with the first that
+// has no conditions.
+func (t Table) Row(key string) (row []Candidate) {
+	for ; key != ""; key = key[:len(key)-1] {
+		for _, c := range t[key] {
+			row = append(row, c)
+			if c[0].Path.Conditions == nil {
+				return row
+			}
+		}
+	}
+	return row
+}
+
+// Load returns the fractions of a row's limits that a candidate takes: of the bytes, and of the conditions.
+func (c Candidate) Load() (bytes, conditions float64) {
+	text := c.encode(func(r *model.Route) string {
+		s := settingsOf(r)
+		// Each flag can gain a second one that refers to the defaults.
+		return valueOf(r, &s).String() + strings.Join(s.flags, "_,_")
+	})
+	return float64(len(text+lineBreak+copiedRoute+lineBreak)) / model.MaxRowBytes, float64(c[0].Path.Conditions.Count()) / maxRowConditions
+}
+
+func (c Candidate) encode(valueOf func(*model.Route) string) string {
+	conditions := encodeConditions(c[0].Path.Conditions)
+	if len(c) == 1 {
+		return conditions + valueOf(c[0])
+	}
+
+	total := 0
+	var shares strings.Builder
+	for _, r := range c {
+		total += *r.Weight
+		fmt.Fprintf(&shares, "%s%d:%s", weightMark, total, valueOf(r))
+	}
+	return fmt.Sprint(conditions, weightMark, total, shares.String())
+}
+
+func encodeConditions(c *model.Conditions) (text string) {
+	if c == nil {
+		return ""
+	}
+
+	add := func(condition string) { text += url.PathEscape(condition) + conditionEnd }
+	if c.Method != "" {
+		add("@:method: " + c.Method)
+	}
+	if c.RPC != "" {
+		add("@:rpc: " + c.RPC)
+	}
+	for _, h := range c.Headers {
+		add("@" + h.Name + ": " + h.Value)
+	}
+	for _, q := range c.Query {
+		add("&" + q.Name + "=" + q.Value)
+	}
+	return text
+}
+
+// isServedByTables reports whether addGatewayHosts writes the rows of a site.
+func isServedByTables(f *model.Fleet, site *model.Site) bool {
+	if site.Host != model.AnyHost && !model.IsGatewayTenant(site.Owner) {
+		return model.IsTable(site.Host)
+	}
+	_, found := slices.BinarySearchFunc(f.GatewayHosts, site.Host, func(h model.GatewayHost, host string) int { return strings.Compare(h.Host, host) })
+	return found
+}
+
+// writtenTable has the rows of a table, and the name that starts their keys.
+type writtenTable struct {
+	name   string
+	rows   []plan.MapEntry
+	oldest *model.Route
+}
+
+// addGatewayHosts writes the rows of the Gateways' hosts, and the tables and listeners that they need.
+func (w *writer) addGatewayHosts(f *model.Fleet) {
+	type variant struct{ site, assignedTo string }
+	tables := map[variant]writtenTable{}
+	for _, host := range f.GatewayHosts {
+		value := gatewayMark + host.Host
+		for _, scheme := range []string{model.HTTP, model.HTTPS} {
+			if scheme == model.HTTP || host.Tables[scheme] != nil {
+				value += ";" + scheme
+			}
+			for _, site := range host.Tables[scheme] {
+				key := variant{site, host.AssignedTo}
+				if tables[key].name == "" {
+					listener, _ := f.Listeners.For(scheme, host.Host)
+					isExcluded := func(r *model.Route) bool { return !host.Admits(r, f.Listeners[listener]) }
+					tables[key] = w.encodeTable(site, slices.DeleteFunc(slices.Clone(f.Site(site).Routes), isExcluded))
+				}
+				value += "|" + tables[key].name
+			}
+		}
+
+		if strings.HasPrefix(host.Host, "*.") {
+			w.add("hosts", reversedKey(host.Host), value)
+		} else {
+			w.add("hosts", host.Host, value)
+		}
+	}
+
+	// The newest table comes last, so that a new route only appends rows.
+	byAge := func(a, b writtenTable) int {
+		return cmp.Or(model.ByAge(a.oldest, b.oldest), strings.Compare(a.name, b.name))
+	}
+	sorted := slices.SortedFunc(maps.Values(tables), byAge)
+	for _, table := range slices.CompactFunc(sorted, func(a, b writtenTable) bool { return a.name == b.name }) {
+		for _, row := range table.rows {
+			w.add("gateway-paths", table.name+row.Key, row.Value)
+		}
+	}
+
+	for _, l := range slices.SortedFunc(maps.Keys(f.Listeners), func(a, b model.Listener) int { return strings.Compare(a.Host, b.Host) }) {
+		if l.Scheme == model.HTTPS {
+			w.add("gateway-listeners", reversedKey(l.Host), l.Host)
+		}
+	}
+}
+
+func (w *writer) encodeTable(site string, routes []*model.Route) writtenTable {
+	out := writtenTable{oldest: slices.MinFunc(routes, model.ByAge)}
+	table := NewTable(routes)
+	var content []string
+	for _, key := range slices.Backward(slices.Sorted(maps.Keys(table))) {
+		var lines []string
+		for at, c := range table.Row(key) {
+			if at == len(table[key]) {
+				lines = append(lines, copiedRoute)
+			}
+			lines = append(lines, c.encode(func(r *model.Route) string { return w.values[r] }))
+		}
+
+		value := strings.Join(lines, lineBreak)
+		if len(value) > model.MaxRowBytes {
+			// Package protect has fitted the row, but without another namespace's route, it can continue with shorter paths.
+			value = NoRoute + "|"
+		}
+		out.rows = append(out.rows, plan.MapEntry{Key: key, Value: value})
+		content = append(content, key, value)
+	}
+	out.name = model.Digest(content...) + "~" + site
+	return out
+}
+
+// reversedKey returns the key for a lookup by prefix: ":org.x.a:" for a.x.org, ":org.x." for *.x.org, and ":" for "*".
+// No host has a colon.
+func reversedKey(name string) string {
+	labels := strings.Split(name, ".")
+	slices.Reverse(labels)
+	return strings.TrimSuffix(":"+strings.Join(labels, ".")+":", "*:")
+}
