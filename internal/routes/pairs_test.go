@@ -94,8 +94,12 @@ func readInput(t *testing.T, file string) (in *Input, options parse.Options) {
 			}
 
 			group.Secrets = append(group.Secrets, secrets.Parse(s))
+		case "Namespace":
+			group.Namespaces = append(group.Namespaces, decode[corev1.Namespace](t, document))
+		case "Owners":
+			in.Owners = decode[struct{ Hosts map[string]string }](t, document).Hosts
 		default:
-			t.Fatalf("document %d has the unknown kind %q", at, meta.Kind)
+			addGatewayObject(t, &group.GatewayAPI, document, metav1.Unix(int64(at), 0))
 		}
 	}
 

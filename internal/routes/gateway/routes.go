@@ -247,7 +247,7 @@ func (r *Route) checkBackend(ref *v1.HTTPBackendRef, forbidden []model.Object) f
 // refuse closes a draft that has a field that cannot be enforced. That field may be meant as a protection, so the path
 // is guarded like a protected one.
 func (d *declarer) refuse(c *parse.Draft, err error) {
-	d.report(model.NewProblem(c.From, model.ReasonFieldUnsupported, "requests get 500 because %v", err))
+	d.report(model.NewProblem(c.From, model.ReasonFieldUnsupported, "%s responds with 500 because %v", listItem.FindString(c.From.Field), err))
 	d.out.Refusals = model.Digest(d.out.Refusals, fmt.Sprint(c.Key()))
 	closeDraft(c, http.StatusInternalServerError)
 }

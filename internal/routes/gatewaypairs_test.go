@@ -1,0 +1,118 @@
+package routes
+
+import (
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/internal/routes/gateway"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/rows"
+)
+
+// TestGatewayPairs compares the owners, the routes and the status for each testdata/gateway/NAME.in.yaml with
+// NAME.out.txt. The inputs are like those of TestPairs. A document of the kind Owners has those of the served output.
+func TestGatewayPairs(t *testing.T) {
+	inputs, _ := filepath.Glob("testdata/gateway/*.in.yaml") // the pattern is well-formed
+	for _, input := range inputs {
+		name := strings.TrimSuffix(input, ".in.yaml")
+		t.Run(filepath.Base(name), func(t *testing.T) {
+			in, options := readInput(t, input)
+			got := summarizeGateways(decide(t, in, options))
+			if *update {
+				if err := os.WriteFile(name+".out.txt", []byte(got), 0o644); err != nil {
+					t.Fatal(err)
+				}
+			}
+
+			want, err := os.ReadFile(name + ".out.txt")
+			if diff := cmp.Diff(string(want), got); diff != "" {
+				t.Errorf("run with -update to accept (-want +got), %v:\n%s", err, diff)
+			}
+		})
+	}
+}
+
+// A cached declaration depends on the listeners, grants and namespaces of an earlier decision.
+func TestDecide_CachedRoutesFollowOtherObjects(t *testing.T) {
+	in, options := readInput(t, "testdata/gateway/permissions.in.yaml")
+	cached := &Decider{Options: *decide(t, in, options).objects.Options}
+	for step, edit := range []func(){
+		func() {},
+		func() { in.Held = Objects{} },
+		func() { in.GatewayAPI.Grants = nil },
+		func() { in.Namespaces = nil },
+		func() {
+			in.GatewayAPI.Gateways[0].Annotations = map[string]string{"nginx.ingress.kubernetes.io/auth-url": "x"}
+		},
+	} {
+		edit()
+		if diff := cmp.Diff(summarizeGateways(decide(t, in, options)), summarizeGateways(cached.Decide(in))); diff != "" {
+			t.Errorf("step %d (-new +cached):\n%s", step, diff)
+		}
+	}
+}
+
+func addGatewayObject(t *testing.T, group *gateway.Objects, document string, created metav1.Time) {
+	object, err := gateway.Decode(*decode[map[string]any](t, document))
+	if err != nil {
+		t.Fatal(err)
+	}
+	switch o := object.(type) {
+	case *gateway.Gateway:
+		o.CreationTimestamp = created
+		group.Gateways = append(group.Gateways, o)
+	case *gateway.Route:
+		o.CreationTimestamp = created
+		group.Routes = append(group.Routes, o)
+	case *gateway.Grant:
+		group.Grants = append(group.Grants, o)
+	default:
+		t.Fatalf("unknown kind in %s", document)
+	}
+}
+
+// summarizeGateways omits the conditions that say that all is well.
+func summarizeGateways(r *Result) string {
+	var out strings.Builder
+	printFaults := func(subject string, conditions []metav1.Condition) {
+		fmt.Fprintln(&out, subject)
+		for _, c := range conditions {
+			if c.Reason != c.Type {
+				fmt.Fprintf(&out, "    %s=%s %s: %s\n", c.Type, c.Status, c.Reason, c.Message)
+			}
+		}
+	}
+
+	for _, host := range slices.Sorted(maps.Keys(r.Owners)) {
+		fmt.Fprintln(&out, "owner", host, r.Owners[host])
+	}
+	for _, host := range r.Fleet.GatewayHosts {
+		fmt.Fprintln(&out, "host", host.Host, host.Tables[model.HTTP], host.Tables[model.HTTPS])
+	}
+	for route := range r.Fleet.Routes {
+		fmt.Fprintln(&out, "route", route.Host+route.Path.Value, route.From.Object, strings.TrimSuffix(fmt.Sprint(rows.BackendOf(route), " ", route.Action.Status), " 0"))
+	}
+	for _, c := range r.Certificates {
+		fmt.Fprintln(&out, "certificate", c)
+	}
+	for _, g := range r.GatewayAPI.Gateways {
+		printFaults(fmt.Sprint(g.Object(), ", addresses: ", len(g.Status.Addresses)), g.Status.Conditions)
+		for _, l := range g.Status.Listeners {
+			printFaults(fmt.Sprint("  listener ", l.Name, ", routes: ", l.AttachedRoutes), l.Conditions)
+		}
+	}
+	for _, route := range r.GatewayAPI.Routes {
+		for _, p := range route.Parents {
+			printFaults(fmt.Sprint(route.Object(), " on ", p.ParentRef.Name), p.Conditions)
+		}
+	}
+	return out.String()
+}
