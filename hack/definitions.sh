@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
-# Copies the third-party CRDs that the manifests use (cert-manager, Prometheus operator) out of
-# their Go modules.
+# Copies the third-party CRDs that the manifests use (cert-manager, Prometheus operator, Gateway API)
+# out of their Go modules.
 #
 #	hack/definitions.sh DIRECTORY
 set -euo pipefail
 
-readonly target=$1
+target=$1
 
 # get MODULE SUM FILE... downloads a module, verifies its checksum and copies the files.
 get() {
@@ -35,3 +35,8 @@ get github.com/cert-manager/cert-manager@v1.21.2 h1:UWgoYM+KLNtRlqmoWOKjKBOBUPVH
 	deploy/crds/cert-manager.io_{certificates,issuers}.yaml
 get github.com/prometheus-operator/prometheus-operator@v0.93.0 h1:AohlYJT+En8TmNpAcEUJ3GsaJTAqfEBwHmGTVpRm/Io= \
 	example/prometheus-operator-crd/monitoring.coreos.com_{podmonitors,prometheusrules}.yaml
+
+# These have their own directory, because most tests must pass in a cluster without them.
+target+=/gateway-api
+get sigs.k8s.io/gateway-api@v1.6.3 h1:lKpJa5bGlraC/QeACvCpsHLdmO6y0iKfzVl6gzaFEYc= \
+	config/crd/standard/gateway.networking.k8s.io_{backendtlspolicies,gatewayclasses,gateways,listenersets,referencegrants,{grpc,http,tcp,tls,udp}routes}.yaml

@@ -56,6 +56,14 @@ ingress:
   # Make the first fleet's class the cluster's default IngressClass.
   defaultClass: false
 
+gatewayAPI:
+  # Set `spec.ingress.gatewayAPI`, and add its RBAC and GatewayClass. The Gateway API's CRDs must be
+  # installed. The class has the name of the fleet's IngressClass, unless you set `spec.ingress.gatewayAPI.class`.
+  enabled: false
+  # Create the GatewayClass. If several releases share a class, only one may create it, and each must
+  # select its own Gateways with `spec.ingress.gatewayAPI.gateways`.
+  createClass: true
+
 proxy:
   # `Deployment`, or `DaemonSet` for one proxy on each node that matches `nodeSelector`. A DaemonSet
   # ignores `replicaCount`, `podDisruptionBudget`, `nodeFailureTolerationSeconds` and

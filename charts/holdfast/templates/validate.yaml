@@ -13,6 +13,9 @@ Only this file may use lookup: the cluster's state may refuse an operation, but 
 {{- if not (or $full $apiserver.enabled) }}
 {{- fail "apiserver.enabled=false installs only a fleet, so it needs mode=full" }}
 {{- end }}
+{{- if and (.Values.gatewayAPI).enabled (not (and $full .Values.ingress.enabled)) }}
+{{- fail "gatewayAPI.enabled needs mode=full and ingress.enabled; to serve no Ingresses, set spec.ingress.gatewayAPI.exclusive" }}
+{{- end }}
 {{- if and (eq $proxy.service.type "ClusterIP") (or (and $proxy.service.externalTrafficPolicy (not $proxy.service.externalIPs)) $proxy.service.nodePorts) }}
 {{- fail "proxy.service.externalTrafficPolicy and nodePorts need proxy.service.type LoadBalancer or NodePort" }}
 {{- end }}
@@ -46,6 +49,26 @@ Only this file may use lookup: the cluster's state may refuse an operation, but 
 {{- range (lookup "apps/v1" "Deployment" "" "").items }}
 {{- if and (eq .metadata.name "holdfast-controller") (ne .metadata.namespace "edge") (eq (include "holdfast.owner" .) (printf "%s/%s" $.Release.Namespace $.Release.Name)) }}
 {{- fail (printf "namespaces: this release runs a fleet in namespace %s, which the default would delete; pass all your values again or use --reset-then-reuse-values, or set namespaces to remove the fleet" .metadata.namespace) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- if (.Values.gatewayAPI).enabled }}
+{{- range list "v1/GatewayClass" "v1/Gateway" "v1/HTTPRoute" "v1/GRPCRoute" "v1beta1/ReferenceGrant" }}
+{{- if not ($.Capabilities.APIVersions.Has (print "gateway.networking.k8s.io/" .)) }}
+{{- fail (printf "gatewayAPI.enabled: this cluster does not serve gateway.networking.k8s.io/%s; install the Gateway API's standard CRDs first" .) }}
+{{- end }}
+{{- end }}
+{{- else if and (.Capabilities.APIVersions.Has "gateway.networking.k8s.io/v1/Gateway") (lookup "rbac.authorization.k8s.io/v1" "ClusterRole" "" (include "holdfast.gatewayRole" .)) }}
+{{- /* The gate would keep the previous template for its routes, but Helm would delete the RBAC that it needs. */}}
+{{- range $namespace := include "holdfast.fleets" . | fromJsonArray }}
+{{- $live := lookup "haproxy-haptic.org/v1alpha1" "HAProxyTemplateConfig" $namespace "edge" | dig "spec" "ingress" "gatewayAPI" dict }}
+{{- range (lookup "gateway.networking.k8s.io/v1" "Gateway" "" "").items }}
+{{- $name := printf "%s/%s" .metadata.namespace .metadata.name }}
+{{- $isSelected := or (not $live.gateways) (has $name $live.gateways) (has (print .metadata.namespace "/*") $live.gateways) }}
+{{- if and $isSelected (eq .spec.gatewayClassName (get $live "class")) }}
+{{- fail (printf "gatewayAPI.enabled: the fleet in namespace %s still serves the Gateway %s; keep the value true, or first delete that Gateway or change its class" $namespace $name) }}
+{{- end }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -44,6 +44,11 @@ func TestChart_MatchesKustomize(t *testing.T) {
 			edits:  []string{"- ../../components/network-policies/apiserver\n", "- ../../components/network-policies/apiserver\n- ../../components/pull-secret\n"},
 		},
 		{
+			name: "full with the Gateway API", overlay: "full",
+			values: "gatewayAPI: {enabled: true}",
+			edits:  []string{"- ingress.yaml\n", "- ingress.yaml\ncomponents: [../components/gateway-api]\n"},
+		},
+		{
 			name: "full with cert-manager and one API server", overlay: "full",
 			values: "{mode: full, certificates: cert-manager, apiserver: {replicaCount: 1}}",
 			edits:  []string{"components/issuer/", "components/cert-manager/", "- ../../components/high-availability\n", ""},
@@ -58,7 +63,7 @@ func TestChart_MatchesKustomize(t *testing.T) {
 			dropHelmOnly(got)
 			want := kustomize(t, "/overlays/"+tc.overlay, tc.edits...)
 			if tc.overlay == "full" {
-				maps.Copy(want, kustomize(t, "/examples"))
+				maps.Copy(want, kustomize(t, "/examples", tc.edits...))
 			}
 			delete(want, "Namespace//holdfast-system") // Helm creates the release namespace.
 			if diff := cmp.Diff(want, got); diff != "" {

@@ -14,6 +14,11 @@
 {{- $class := include "holdfast.ingressClass" (dict "root" $.root "namespace" $.namespace "name" .) }}
 {{- $_ := set $ingress "additionalClasses" (append ($ingress.additionalClasses | default list) $class | uniq) }}
 {{- end }}
+{{- if ($values.gatewayAPI).enabled }}
+{{- $_ := set $ingress "gatewayAPI" (set ($ingress.gatewayAPI | default dict) "class" (include "holdfast.gatewayClass" .)) }}
+{{- else if hasKey $ingress "gatewayAPI" }}
+{{- fail "spec.ingress.gatewayAPI is set, but the controllers would lack its RBAC; set gatewayAPI.enabled=true, or remove the field" }}
+{{- end }}
 {{- if pick ($ingress.listeners | default dict) "httpPort" "httpsPort" }}
 {{- fail "spec.ingress.listeners.httpPort and httpsPort would not change the ports of the pods; set proxy.containerPorts instead" }}
 {{- end }}

@@ -1,0 +1,72 @@
+{{- /* The GatewayClass of a fleet. Arguments: root, namespace. */}}
+{{- define "holdfast.gatewayClass" }}
+{{- $spec := .root.Values.spec | default dict }}
+{{- $class := (($spec.ingress).gatewayAPI).class }}
+{{- if $spec.haproxyConfig }}
+{{- $class = (((($spec.templatingSettings).extraContext).ingress).gatewayAPI).class | default "holdfast" }}
+{{- end }}
+{{- if and $class (gt (include "holdfast.fleets" .root | fromJsonArray | len) 1) }}
+{{- fail "spec sets the GatewayClass, so all fleets of this release would serve the same Gateways; install each fleet as its own release" }}
+{{- end }}
+{{- $class | default (include "holdfast.ingressClass" .) }}
+{{- end }}
+
+{{- define "holdfast.gatewayRole" -}}
+holdfast-controller-gateway-api{{ if not .Values.apiserver.enabled }}-{{ .Values.ingress.className }}{{ end }}
+{{- end }}
+
+{{- if (.Values.gatewayAPI).enabled }}
+{{- $name := include "holdfast.gatewayRole" . }}
+{{- $fleets := include "holdfast.fleets" . | fromJsonArray }}
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ $name }}
+  {{- include "holdfast.labels" (list $) }}
+rules:
+- apiGroups: [gateway.networking.k8s.io]
+  resources: [gatewayclasses, gateways, httproutes, grpcroutes, referencegrants]
+  verbs: [get, list, watch]
+- apiGroups: [gateway.networking.k8s.io]
+  resources: [gatewayclasses/status, gateways/status, httproutes/status, grpcroutes/status]
+  verbs: [update, patch]
+# The deletion of a CRD must not be mistaken for the deletion of its objects.
+- apiGroups: [apiextensions.k8s.io]
+  resources: [customresourcedefinitions]
+  resourceNames:
+  - gatewayclasses.gateway.networking.k8s.io
+  - gateways.gateway.networking.k8s.io
+  - httproutes.gateway.networking.k8s.io
+  - grpcroutes.gateway.networking.k8s.io
+  - referencegrants.gateway.networking.k8s.io
+  verbs: [get, list, watch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: {{ $name }}
+  {{- include "holdfast.labels" (list $) }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: {{ $name }}
+subjects:
+{{- range $fleets }}
+- kind: ServiceAccount
+  name: holdfast-controller
+  namespace: {{ quote . }}
+{{- end }}
+{{- if dig "createClass" true .Values.gatewayAPI }}
+{{- range $fleets }}
+{{- $class := include "holdfast.gatewayClass" (dict "root" $ "namespace" .) }}
+---
+apiVersion: gateway.networking.k8s.io/v1
+kind: GatewayClass
+metadata:
+  name: {{ quote $class }}
+  {{- include "holdfast.labels" (list $) }}
+spec:
+  controllerName: github.com/holdfast-project/holdfast/{{ $class }}
+{{- end }}
+{{- end }}
+{{- end }}
