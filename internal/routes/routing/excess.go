@@ -3,6 +3,10 @@ package routing
 import (
 	"fmt"
 	"strings"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/routes/rows"
 )
 
 // Excess is a loss beyond spec.rollout.maxRemovedPercent.
@@ -17,6 +21,7 @@ type Excess struct {
 // has no valid certificate. percent is spec.rollout.maxRemovedPercent.
 //
 // Backends that are merged into another one, or whose traffic split has ended, do not count as removed.
+// The Gateways' routes are counted separately, so that many Ingresses cannot hide the loss of all of them.
 func ExcessRemovals(served, proposal *Table, unusable []string, percent int) *Excess {
 	before := served.Counts()
 	after := proposal.Counts()
@@ -34,9 +39,11 @@ func ExcessRemovals(served, proposal *Table, unusable []string, percent int) *Ex
 		// A recreated template has no checkpoint, and pods report only the files of their certificates.
 		tls = counted{"certificates", served.CertificateFiles(), proposal.CertificateFiles() + len(unusable)}
 	}
+	gateways := counted{"routes of Gateways", len(served.gatewayRoutes().backends), len(proposal.gatewayRoutes().backends)}
 	var excess []string
 	for _, count := range []counted{
-		{"routes", before.Routes, after.Routes},
+		{"routes", before.Routes - gateways.before, after.Routes - gateways.after + countMoved(served, proposal)},
+		gateways,
 		{"backends with servers", before.BackendsWithServers, after.BackendsWithServers},
 		tls,
 	} {
@@ -55,4 +62,18 @@ func ExcessRemovals(served, proposal *Table, unusable []string, percent int) *Ex
 		return &Excess{Subject: message, Message: message}
 	}
 	return &Excess{Subject: loss.Digest(), Message: message + ". It would remove " + loss.String()}
+}
+
+// countMoved counts the removed routes of Ingresses whose host the Gateways now forward, as after setting
+// gatewayAPI.exclusive. The opposite direction is a removal, because a mistyped class would cause it.
+func countMoved(served, proposal *Table) int {
+	hosts := sets.New[string]()
+	for key, backend := range proposal.gatewayRoutes().backends {
+		if !rows.RespondsItself(backend) {
+			hosts.Insert(rows.HostOfName(key))
+		}
+	}
+
+	removed := diffRoutes(served.orEmpty(), proposal.orEmpty()).Removed
+	return len(filter(removed, func(r Route) bool { return r.Map != rows.TablesMap && hosts.Has(rows.HostOfName(r.Key)) }))
 }

@@ -36,14 +36,18 @@ type Loss struct {
 //   - Removing a closed route, which serves nothing. Otherwise a tenant could cause a loss by editing a rejected
 //     Ingress, whose protected paths are closed.
 //   - Ending a traffic split, if its routes have servers of their own. See spareBackends.
+//   - Removing a backend with the weight 0.
 //   - Removing the row of a snippet directive, which disappears when its path is closed. See rows.IsSnippet.
 func Lost(before, after *Table) Loss {
 	before = before.orEmpty()
 	after = after.orEmpty()
 	diff := diffTargets(before, after)
 	spare := spareBackends(before, after)
+	hadRequests := func(r Route) bool {
+		return r.Backend != rows.ClosedBackend && !rows.IsSnippet(r.Key) && !before.maps[r.Map].idle.Has(r.Key)
+	}
 	loss := Loss{
-		Routes:   filter(diff.Routes.Removed, func(r Route) bool { return r.Backend != rows.ClosedBackend && !rows.IsSnippet(r.Key) }),
+		Routes:   filter(diff.Routes.Removed, hadRequests),
 		Backends: filter(diff.Backends.Changed, func(name string) bool { return after.serverCount(name) == 0 && !spare.Has(name) }),
 		TLSNames: diff.TLSNames.Removed,
 	}

@@ -6,7 +6,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
-	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
 // reconfigured returns the routes that keep their backend, but whose other fields or settings differ.
@@ -20,25 +19,16 @@ func reconfigured(before, after *Table) (routes []Route) {
 		if len(changedIDs) == 0 && slices.Equal(was.entries, m.entries) {
 			continue
 		}
-		earlier := valuesOf(was.entries)
-		for key, value := range valuesOf(m.entries) {
+		earlier := was.choices(path)
+		for key, choice := range m.choices(path) {
 			backend := m.backends[key]
-			keepsBackend := backend != "" && backend == was.backends[key]
-			if keepsBackend && (value != earlier[key] || hasID(value, changedIDs)) {
+			keepsBackend := backend == was.backends[key]
+			if keepsBackend && (choice != earlier[key] || hasID(choice.Route, changedIDs)) {
 				routes = append(routes, Route{path, key, backend})
 			}
 		}
 	}
 	return routes
-}
-
-// valuesOf returns the value of the first row with each key.
-func valuesOf(entries []plan.MapEntry) map[string]string {
-	values := make(map[string]string, len(entries))
-	for _, entry := range slices.Backward(entries) {
-		values[rows.ReadKey(entry.Key)] = entry.Value
-	}
-	return values
 }
 
 // hasID reports whether the value of a route's row refers to settings under one of ids.

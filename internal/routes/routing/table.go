@@ -2,8 +2,11 @@ package routing
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 	"sync"
+
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/endpoints"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
@@ -13,6 +16,7 @@ import (
 )
 
 // Route is a map row whose value is one of the plan's backends. Further fields may follow, each after a "|".
+// The row of a Gateway has a route for each match and backend. Key is a name from rows.NamedChoices.
 type Route struct{ Map, Key, Backend string }
 
 // Table is the routing table of one output. It is immutable and safe for concurrent use. A nil
@@ -36,6 +40,21 @@ type routeMap struct {
 	entries []plan.MapEntry
 	// backends maps the key of each route to its backend.
 	backends map[string]string
+	// idle has the keys of the routes with the weight 0.
+	idle sets.Set[string]
+}
+
+// choices returns the first choice for the key of each route. path is that of the map.
+func (m *routeMap) choices(path string) map[string]rows.Choice {
+	all := make(map[string]rows.Choice, len(m.backends))
+	for _, entry := range slices.Backward(m.entries) {
+		for key, choice := range rows.NamedChoices(path, entry) {
+			if m.backends[key] != "" {
+				all[key] = choice
+			}
+		}
+	}
+	return all
 }
 
 var emptyTable = &Table{plan: &plan.Plan{}, tls: &tlsTable{}}
@@ -114,11 +133,16 @@ func Of(o *checkpoint.Output, previous *Table) *Table {
 }
 
 func (t *Table) newRouteMap(path string, entries []plan.MapEntry) *routeMap {
-	m := &routeMap{entries: entries, backends: map[string]string{}}
+	m := &routeMap{entries: entries, backends: map[string]string{}, idle: sets.New[string]()}
 	// HAProxy uses the first of several rows with the same key, so iterate backward and let earlier rows overwrite later ones.
 	for _, entry := range slices.Backward(entries) {
-		if backend := rows.ReadRoute(entry.Value).Backend; !rows.IsSetting(path, entry.Key) && t.hasBackend(backend) {
-			m.backends[rows.ReadKey(entry.Key)] = backend
+		for key, choice := range rows.NamedChoices(path, entry) {
+			if backend := rows.ReadRoute(choice.Route).Backend; !rows.IsSetting(path, entry.Key) && t.hasBackend(backend) {
+				m.backends[key] = backend
+			}
+			if choice.IsIdle() {
+				m.idle.Insert(key)
+			}
 		}
 	}
 	return m
@@ -135,6 +159,11 @@ func (t *Table) backendOf(path, key string) string {
 		return m.backends[key]
 	}
 	return ""
+}
+
+// gatewayRoutes returns the routes of the Gateways.
+func (t *Table) gatewayRoutes() *routeMap {
+	return cmp.Or(t.orEmpty().maps[rows.TablesMap], &routeMap{})
 }
 
 // Counts returns the size of the table. Unknown TLS names are not counted.
@@ -190,22 +219,21 @@ func (t *Table) ForwardingBackends() (total int, withoutEndpoints []string) {
 // NamesIngresses reports whether the routes have the layout of the Ingress library, so that Ingresses is complete.
 func (t *Table) NamesIngresses() bool { return rows.Maps(t.orEmpty().plan.Maps).AreOfLibrary() }
 
-// Ingresses returns how many routes each Ingress serves. A traffic split counts as a route, and a closed route does not.
+// Ingresses returns how many routes each Ingress, HTTPRoute or GRPCRoute serves. A traffic split counts as a route, and a closed route does not.
 // The Ingress library writes the Ingress's name into each map row, but other templates may not; see NamesIngresses.
 // Each call computes a new map.
 func (t *Table) Ingresses() map[model.Object]int {
 	all := map[model.Object]int{}
-	for _, m := range t.orEmpty().maps {
-		for _, entry := range m.entries {
-			if backend := m.backends[rows.ReadKey(entry.Key)]; backend != "" && backend != rows.ClosedBackend {
-				route := rows.ReadRoute(entry.Value)
-				all[model.Object{Kind: "Ingress", Namespace: route.Namespace, Name: route.Ingress}]++
+	for path, m := range t.orEmpty().maps {
+		for _, choice := range m.choices(path) {
+			if route := rows.ReadRoute(choice.Route); route.Backend != rows.ClosedBackend {
+				all[route.Object()]++
 			}
 		}
 	}
 	for _, splits := range rows.Maps(t.orEmpty().plan.Maps).Splits() {
 		for _, split := range splits {
-			all[model.Object{Kind: "Ingress", Namespace: split.Namespace, Name: split.Ingress}]++
+			all[split.Object()]++
 		}
 	}
 	return all

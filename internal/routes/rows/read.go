@@ -17,6 +17,7 @@ const (
 // Route is the value of a route's row: "backend|namespace|ingress|service|ID|flags|path ID". Missing fields are
 // empty. A field for the guard and a rewrite may follow in the row. Route omits both.
 type Route struct {
+	// Ingress is a model.Object.RowName. Service is "namespace/name" if it is in another namespace.
 	Backend, Namespace, Ingress, Service string
 	// ID starts the keys of the settings of the Ingress, and PathID those of this route alone.
 	ID, PathID string
@@ -39,12 +40,30 @@ func (r Route) IsSuspended() bool {
 }
 
 // IsClosedByFault reports whether the route is closed until someone corrects an object. See model.Action.Status.
-func (r Route) IsClosedByFault() bool { return r.Backend == ClosedBackend && r.flags == "" }
+func (r Route) IsClosedByFault() bool {
+	isInvalidRule := r.Object().Kind != model.KindIngress && !r.hasFlag("403")
+	return r.Backend == ClosedBackend && (r.flags == "" || isInvalidRule)
+}
+
+// AwaitsBackend reports whether the route is suspended until its Service exists, or until a grant permits it.
+func (r Route) AwaitsBackend() bool { return r.IsSuspended() && (r.hasFlag("500") || r.hasFlag("503")) }
+
+// Object returns the Ingress, HTTPRoute or GRPCRoute.
+func (r Route) Object() model.Object { return model.ParseRowName(r.Namespace, r.Ingress) }
+
+// ServiceObject returns the Service, whose name is empty if the route has none.
+func (r Route) ServiceObject() model.Object {
+	if namespace, name, isGranted := strings.Cut(r.Service, "/"); isGranted {
+		return model.Object{Kind: "Service", Namespace: namespace, Name: name}
+	}
+	return model.Object{Kind: "Service", Namespace: r.Namespace, Name: r.Service}
+}
 
 // ServicePort returns a text such as "web:80". It lacks the port if the backend's name was shortened.
 func (r Route) ServicePort() string {
 	name, _, _ := strings.Cut(r.Backend, ".")
-	if port, ok := strings.CutPrefix(name, r.Namespace+"_"+r.Service+"_"); ok && !strings.Contains(port, "_") {
+	service := r.ServiceObject()
+	if port, ok := strings.CutPrefix(name, service.Namespace+"_"+service.Name+"_"); ok && !strings.Contains(port, "_") {
 		return r.Service + ":" + port
 	}
 	return r.Service
@@ -56,6 +75,12 @@ func (r Route) ReturnsText() bool { return strings.Contains(r.flags, ",text,") }
 // ReadKey returns a row's key without the flag that ignores case, which is the form that Key returns. The flag
 // depends on other Ingresses of the host, so it does not identify the route.
 func ReadKey(key string) string { return strings.TrimPrefix(key, ignoreCase) }
+
+// HostOfName returns the host or wildcard in a name from NamedChoices.
+func HostOfName(name string) string {
+	site, _ := splitKey(name)
+	return model.HostOf(site)
+}
 
 // ReadID returns the ID with which the key of a setting starts.
 func ReadID(key string) string {
@@ -71,7 +96,8 @@ func IsSetting(file, key string) bool {
 
 // BelongsTo reports whether the row with a key was written for a route, or for the settings of its Ingress.
 func BelongsTo(key string, r *model.Route) bool {
-	if Key(r) == ReadKey(key) {
+	isInTableRow := model.IsTable(r.Host) && withoutDigest(key) == r.Host+r.Path.TableKey()
+	if isInTableRow || Key(r) == ReadKey(key) {
 		return true
 	}
 	return strings.HasPrefix(ReadID(key)+"/", sourceID(r.From.Object)+"/") && HasSettings(r)

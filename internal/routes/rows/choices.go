@@ -1,0 +1,202 @@
+package rows
+
+import (
+	"fmt"
+	"iter"
+	"net/url"
+	"strconv"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
+)
+
+const (
+	// maxShares is the number of backends of one candidate that the Ingress library reads.
+	maxShares = 16
+	// maxNameBytes bounds the hostnames and the path in the name of a table's route, which each candidate repeats.
+	maxNameBytes = 256
+)
+
+// Choice is one backend of one candidate in a row. The row of an Ingress has one choice.
+type Choice struct {
+	// Route is a value for ReadRoute.
+	Route string
+	When  Conditions
+	// Share numbers the backends of a candidate from 0. Weight and Total are 0 if there is only one.
+	Share, Weight, Total int
+	// IsCopy means that the route belongs to another row, such as that of a shorter path.
+	IsCopy bool
+}
+
+// IsIdle reports whether the backend has the weight 0.
+func (c Choice) IsIdle() bool { return c.Total > 0 && c.Weight == 0 }
+
+// Choices reads the value of a route's row, in order of precedence. The value may be malformed.
+func Choices(value string) iter.Seq[Choice] {
+	return func(yield func(Choice) bool) {
+		// The rewrite of an Ingress can contain separators, so only the first byte tells whether this is a list.
+		if !strings.ContainsAny(value[:min(len(value), 1)], "@&"+weightMark) {
+			route, isCopy := strings.CutPrefix(value, copiedRoute)
+			yield(Choice{Route: route, IsCopy: isCopy})
+			return
+		}
+		if len(value) > model.MaxRowBytes {
+			return
+		}
+
+		isCopy := false
+		for line := range strings.SplitSeq(value, lineBreak) {
+			isCopy = isCopy || line == copiedRoute
+			for _, c := range readCandidate(line) {
+				c.IsCopy = isCopy
+				if strings.Count(c.Route, "|") >= MinSeparators && !yield(c) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// MinSeparators is the least number of "|" in each route of a list of candidates.
+const MinSeparators = 3
+
+// readCandidate is the inverse of Candidate.encode.
+func readCandidate(line string) (choices []Choice) {
+	var when Conditions
+	if at := strings.LastIndex(line, conditionEnd); at >= 0 {
+		when = Conditions(line[:at])
+		line = line[at+len(conditionEnd):]
+	}
+	if !strings.HasPrefix(line, weightMark) {
+		return []Choice{{Route: line, When: when}}
+	}
+
+	fields := strings.SplitN(line[len(weightMark):], weightMark, 1+maxShares)
+	total, _ := strconv.Atoi(fields[0]) // if that fails, no backend counts as idle
+	reached := 0
+	for share, field := range fields[1:] {
+		number, route, _ := strings.Cut(field, ":")
+		sum, _ := strconv.Atoi(number)
+		sum = max(sum, reached)
+		choices = append(choices, Choice{Route: route, When: when, Share: share, Weight: sum - reached, Total: total})
+		reached = sum
+	}
+	return choices
+}
+
+// Conditions are those of a candidate, as its row has them. They can contain credentials, so show only their names.
+type Conditions string
+
+// all yields the encoded name and value of each condition.
+func (c Conditions) all(yield func(name, value string) bool) {
+	for condition := range strings.SplitSeq(string(c), conditionEnd) {
+		separator := ":%20"
+		if strings.HasPrefix(condition, "&") {
+			separator = "="
+		}
+		if name, value, found := strings.Cut(condition, separator); found && !yield(name, value) {
+			return
+		}
+	}
+}
+
+var conditionKinds = strings.NewReplacer("@:method", "method", "@:rpc", "gRPC method", "@", "header ", "&", "query ")
+
+// Names returns texts such as "method", "header x-beta" and "query debug". They are not validated.
+func (c Conditions) Names() (names []string) {
+	for encoded := range c.all {
+		name, _ := url.PathUnescape(encoded) // a malformed name stays empty
+		names = append(names, conditionKinds.Replace(name))
+	}
+	return names
+}
+
+// String returns only the names.
+func (c Conditions) String() string { return strings.Join(c.Names(), ", ") }
+
+// Implies reports whether each request that meets c also meets other.
+func (c Conditions) Implies(other Conditions) bool {
+	for name, wanted := range other.all {
+		if value, found := c.valueOf(name); !found || value != wanted {
+			return false
+		}
+	}
+	return true
+}
+
+// Excludes reports whether no request meets both. Of repeated headers or parameters, only the first counts.
+func (c Conditions) Excludes(other Conditions) bool {
+	for name, wanted := range other.all {
+		if value, found := c.valueOf(name); found && value != wanted {
+			return true
+		}
+	}
+	return false
+}
+
+func (c Conditions) valueOf(wanted string) (value string, found bool) {
+	for name, value := range c.all {
+		if name == wanted {
+			return value, true
+		}
+	}
+	return "", false
+}
+
+// NamedChoices yields the choices of a row in any map, except for copies. Their names survive edits of other routes, of
+// weights and of the values of conditions. Outside TablesMap, the name is the row's key. Otherwise it is a text such as
+//
+//	a.x.org@https/shop/ (header beta; shop/httproute:site #1) (backend 2)
+//
+// The variants of a table for tenants.hostOwners repeat their routes under the same names.
+func NamedChoices(file string, row plan.MapEntry) iter.Seq2[string, Choice] {
+	return func(yield func(string, Choice) bool) {
+		if file != TablesMap {
+			if !strings.HasPrefix(row.Value, copiedRoute) {
+				yield(ReadKey(row.Key), Choice{Route: row.Value})
+			}
+			return
+		}
+
+		key := nameOfTableRow(row.Key)
+		matches := map[string]int{}
+		for c := range Choices(row.Value) {
+			if c.IsCopy {
+				return
+			}
+			name := key
+			if c.When != "" {
+				route := ReadRoute(c.Route)
+				match := fmt.Sprintf("%s; %s/%s", c.When, route.Namespace, route.Ingress)
+				if c.Share == 0 {
+					matches[match]++
+				}
+				name += fmt.Sprintf(" (%s #%d)", match, matches[match])
+			}
+			if c.Share > 0 {
+				name += fmt.Sprintf(" (backend %d)", c.Share+1)
+			}
+			if !yield(name, c) {
+				return
+			}
+		}
+	}
+}
+
+func nameOfTableRow(key string) string {
+	name := withoutDigest(key)
+	if path, isExact := strings.CutSuffix(name, model.ExactSuffix); isExact {
+		name = path + " (Exact)"
+	}
+	if len(name) > maxNameBytes {
+		return name[:maxNameBytes] + "..." + model.Digest(name)
+	}
+	return name
+}
+
+// withoutDigest removes the digest from the name of a table, or from a key of TablesMap.
+func withoutDigest(name string) string {
+	_, rest, _ := strings.Cut(name, "~")
+	return rest
+}
