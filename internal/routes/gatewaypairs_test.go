@@ -103,15 +103,16 @@ func summarizeGateways(r *Result) string {
 	for _, c := range r.Certificates {
 		fmt.Fprintln(&out, "certificate", c)
 	}
-	for _, g := range r.GatewayAPI.Gateways {
-		printFaults(fmt.Sprint(g.Object(), ", addresses: ", len(g.Status.Addresses)), g.Status.Conditions)
-		for _, l := range g.Status.Listeners {
-			printFaults(fmt.Sprint("  listener ", l.Name, ", routes: ", l.AttachedRoutes), l.Conditions)
+	byAge := func(a, b *gateway.ObjectStatus) int { return a.CreationTimestamp.Compare(b.CreationTimestamp.Time) }
+	for _, o := range slices.SortedFunc(maps.Values(r.GatewayAPI.Objects), byAge) {
+		if g := o.Gateway; g != nil {
+			printFaults(fmt.Sprint(o.Object(), ", addresses: ", len(g.Addresses)), g.Conditions)
+			for _, l := range g.Listeners {
+				printFaults(fmt.Sprint("  listener ", l.Name, ", routes: ", l.AttachedRoutes), l.Conditions)
+			}
 		}
-	}
-	for _, route := range r.GatewayAPI.Routes {
-		for _, p := range route.Parents {
-			printFaults(fmt.Sprint(route.Object(), " on ", p.ParentRef.Name), p.Conditions)
+		for _, p := range o.Parents {
+			printFaults(fmt.Sprint(o.Object(), " on ", p.ParentRef.Name), p.Conditions)
 		}
 	}
 	return out.String()

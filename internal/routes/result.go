@@ -43,6 +43,8 @@ type StatusReport struct {
 	// Served are the Ingresses of the served class that are rendered and not in a terminating
 	// namespace, oldest first.
 	Served []*networkingv1.Ingress
+	// OtherKinds stand in for the rendered Gateways and routes. They have only the type and the metadata.
+	OtherKinds []*networkingv1.Ingress `json:"-"`
 	// Unserved are the Ingresses of the served class that must not have an address: those that are
 	// not in Served, and those in Served that may use none of their hosts.
 	Unserved []*networkingv1.Ingress `json:"-"`
@@ -121,6 +123,8 @@ func (d *Decider) newReport(in *Input, rendered []*parse.Declaration, canaries [
 	for _, i := range rendered {
 		if i.Kind == model.KindIngress {
 			r.Served = append(r.Served, i.Source)
+		} else {
+			r.OtherKinds = append(r.OtherKinds, i.Source)
 		}
 	}
 	for _, i := range slices.Concat(in.Ingresses, in.Held.Ingresses) {

@@ -104,7 +104,10 @@ func TestGateway_ObtainsItsFirstCertificate(t *testing.T) {
 
 	p, out := serveGateway(t, objects)
 	p.expectResponses(t, map[string]string{"http://a.x.org" + challenge: "app", "http://a.x.org/": "https://a.x.org/"})
-	for _, route := range out.GatewayAPI.Routes {
+	for _, route := range out.GatewayAPI.Objects {
+		if route.Gateway != nil {
+			continue
+		}
 		if conditions := route.Parents[0].Conditions; !meta.IsStatusConditionTrue(conditions, "Accepted") {
 			t.Errorf("%s: conditions = %v, want Accepted", route.Name, conditions)
 		}
@@ -138,8 +141,9 @@ func TestGateway_ListenerKeepsLastGoodCertificate(t *testing.T) {
 		a.Object["data"].(map[string]any)["tls.key"] = b.Object["data"].(map[string]any)["tls.key"]
 		out := mustRender(t, mustCompile(t, template), snapshot, render.Options{Certificates: render.CertificatesOf(checkpoint)})
 		startProxy(t, out.Output, string(out.Configuration)).expectResponses(t, map[string]string{"https://a.x.org/": hostA, "https://b.x.org/": hostB})
+		status := out.GatewayAPI.Objects[render.ObjectRef{Kind: "Gateway", Namespace: "edge", Name: "public"}].Gateway
 		for at, want := range []string{"InvalidCertificateRef", "ResolvedRefs"} {
-			if got := meta.FindStatusCondition(out.GatewayAPI.Gateways[0].Status.Listeners[at].Conditions, "ResolvedRefs").Reason; got != want {
+			if got := meta.FindStatusCondition(status.Listeners[at].Conditions, "ResolvedRefs").Reason; got != want {
 				t.Errorf("listener %d: reason = %s, want %s", at, got, want)
 			}
 		}

@@ -46,7 +46,9 @@ func (r *Revision) Object() model.Object {
 
 // Declaration returns a new declaration that has only the object's identity, digest and metadata.
 func (r *Revision) Declaration() *parse.Declaration {
-	return parse.NewDeclaration(r.Kind, &r.ObjectMeta, r.specDigest)
+	d := parse.NewDeclaration(r.Kind, &r.ObjectMeta, r.specDigest)
+	d.Source.APIVersion = v1.GroupVersion.String() // for events
+	return d
 }
 
 // Gateway is one revision of a Gateway.

@@ -13,7 +13,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 )
 
-func (g *Graph) routeStatuses(outcome Outcome) (all []RouteStatus) {
+func (g *Graph) routeStatuses(outcome Outcome) (all []ObjectStatus) {
 	closing := map[model.Object][]model.Problem{}
 	for _, p := range outcome.Problems {
 		// For these reasons, each parent has a cause of its own.
@@ -23,18 +23,11 @@ func (g *Graph) routeStatuses(outcome Outcome) (all []RouteStatus) {
 		}
 	}
 
-	waitingRoutes := byObject(g.in.Waiting.Routes)
-	waitingGateways := byObject(g.in.Waiting.Gateways)
 	held := byObject(g.in.Held.Routes)
 	for _, r := range g.in.Rendered.Routes {
 		edit := held[r.Object()]
 		delete(held, r.Object())
-		parentWaits := slices.ContainsFunc(r.ParentRefs, func(ref v1.ParentReference) bool { return waitingGateways[ParentOf(r.Namespace, ref)] != nil })
-		if waitingRoutes[r.Object()] != nil || parentWaits {
-			continue
-		}
-
-		status := RouteStatus{Revision: &cmp.Or(edit, r).Revision}
+		status := ObjectStatus{Revision: &cmp.Or(edit, r).Revision}
 		for _, p := range g.attach(r).parents {
 			conditions := []metav1.Condition{r.unless(accepted, p.refusal), r.unless(resolvedRefs, g.unresolved(r, outcome))}
 			g.addParent(&status, p.ref, append(conditions, r.programming(&p, edit, closing[r.Object()])...))
@@ -47,7 +40,7 @@ func (g *Graph) routeStatuses(outcome Outcome) (all []RouteStatus) {
 
 	for _, r := range g.in.Held.Routes {
 		if held[r.Object()] != nil {
-			status := RouteStatus{Revision: &r.Revision}
+			status := ObjectStatus{Revision: &r.Revision}
 			g.addHeldParents(&status, r)
 			all = append(all, status)
 		}
@@ -56,7 +49,7 @@ func (g *Graph) routeStatuses(outcome Outcome) (all []RouteStatus) {
 }
 
 // addParent adds an entry, unless the status has one for that reference.
-func (g *Graph) addParent(status *RouteStatus, ref v1.ParentReference, conditions []metav1.Condition) {
+func (g *Graph) addParent(status *ObjectStatus, ref v1.ParentReference, conditions []metav1.Condition) {
 	if !slices.ContainsFunc(status.Parents, func(p v1.RouteParentStatus) bool { return reflect.DeepEqual(p.ParentRef, ref) }) {
 		controller := v1.GatewayController(g.in.Options.GatewayAPI.ControllerName())
 		status.Parents = append(status.Parents, v1.RouteParentStatus{ParentRef: ref, ControllerName: controller, Conditions: conditions})
@@ -64,7 +57,7 @@ func (g *Graph) addParent(status *RouteStatus, ref v1.ParentReference, condition
 }
 
 // addHeldParents adds the parents that only a held revision names.
-func (g *Graph) addHeldParents(status *RouteStatus, held *Route) {
+func (g *Graph) addHeldParents(status *ObjectStatus, held *Route) {
 	for _, p := range g.attach(held).parents {
 		g.addParent(status, p.ref, []metav1.Condition{held.unless(accepted, heldFault), held.unless(programmed, heldFault)})
 	}
@@ -96,6 +89,9 @@ func (g *Graph) unresolved(r *Route, outcome Outcome) fault {
 // because external-dns would then delete the route's DNS records. edit is the held revision, or nil.
 func (r *Route) programming(p *parent, edit *Route, problems []model.Problem) []metav1.Condition {
 	const partiallyInvalid = string(v1.RouteConditionPartiallyInvalid)
+	if p.refusal.exists() && edit != nil {
+		return []metav1.Condition{edit.unless(programmed, heldFault)}
+	}
 	if p.refusal.exists() {
 		return []metav1.Condition{r.unless(programmed, p.refusal)}
 	}

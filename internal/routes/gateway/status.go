@@ -16,25 +16,25 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
-// Status is the desired status of a fleet's objects. Conditions have no timestamps. An object whose newest revision, or
-// whose Gateway, still waits in the queue has no entry, and its status must not be written.
+// Status is the desired status of a fleet's objects. Conditions have no timestamps.
 type Status struct {
-	Config   *v1alpha1.GatewayAPI `json:"-"`
-	Gateways []GatewayStatus
-	// Routes includes the routes that name none of the fleet's Gateways. They must have no entry of the fleet.
-	Routes []RouteStatus
+	Config *v1alpha1.GatewayAPI
+	// Objects includes the routes that name none of the fleet's Gateways. They must have no entry of the fleet.
+	Objects map[model.Object]*ObjectStatus
+	// Waiting has the objects whose newest revision, or whose Gateway, still waits in the queue. They are not in Objects,
+	// and their status must not be written.
+	Waiting sets.Set[model.Object]
 }
 
-// GatewayStatus is the status for the newest revision of a Gateway.
-type GatewayStatus struct {
+// ObjectStatus is the status for the newest revision of a Gateway or a route.
+type ObjectStatus struct {
 	*Revision `json:"-"`
-	Status    v1.GatewayStatus
-}
-
-// RouteStatus has the fleet's entries in status.parents for the newest revision of a route.
-type RouteStatus struct {
-	*Revision `json:"-"`
-	Parents   []v1.RouteParentStatus
+	// Gateway is nil for a route.
+	Gateway *v1.GatewayStatus `json:",omitempty"`
+	// KeepsAddresses means that the Gateway is served, but the fleet has no address. DNS records may depend on the stored ones.
+	KeepsAddresses bool `json:",omitempty"`
+	// Parents are the fleet's entries in the status of a route.
+	Parents []v1.RouteParentStatus `json:",omitempty"`
 }
 
 // Outcome is what the later stages have found out.
@@ -93,10 +93,27 @@ func (g *Graph) Status(outcome Outcome) *Status {
 	if g.in.Options.GatewayAPI == nil {
 		return nil
 	}
-	return &Status{Config: g.in.Options.GatewayAPI, Gateways: g.gatewayStatuses(outcome.Secrets), Routes: g.routeStatuses(outcome)}
+
+	s := &Status{Config: g.in.Options.GatewayAPI, Objects: map[model.Object]*ObjectStatus{}, Waiting: g.waitingObjects()}
+	for _, status := range slices.Concat(g.gatewayStatuses(outcome.Secrets), g.routeStatuses(outcome)) {
+		if !s.Waiting.Has(status.Object()) {
+			s.Objects[status.Object()] = &status
+		}
+	}
+	return s
 }
 
-func (g *Graph) gatewayStatuses(index *secrets.Index) (all []GatewayStatus) {
+func (g *Graph) waitingObjects() sets.Set[model.Object] {
+	waiting := sets.KeySet(byObject(g.in.Waiting.Routes)).Union(sets.KeySet(byObject(g.in.Waiting.Gateways)))
+	for _, r := range slices.Concat(g.in.Rendered.Routes, g.in.Held.Routes) {
+		if slices.ContainsFunc(r.ParentRefs, func(ref v1.ParentReference) bool { return waiting.Has(ParentOf(r.Namespace, ref)) }) {
+			waiting.Insert(r.Object())
+		}
+	}
+	return waiting
+}
+
+func (g *Graph) gatewayStatuses(index *secrets.Index) (all []ObjectStatus) {
 	attached := map[*listener]sets.Set[*Route]{}
 	for _, r := range g.in.Rendered.Routes {
 		for _, p := range g.attach(r).parents {
@@ -109,24 +126,21 @@ func (g *Graph) gatewayStatuses(index *secrets.Index) (all []GatewayStatus) {
 		}
 	}
 
-	waiting := byObject(g.in.Waiting.Gateways)
 	held := byObject(g.in.Held.Gateways)
 	for _, gw := range g.gateways {
-		if waiting[gw.Object()] == nil {
-			all = append(all, g.gatewayStatus(gw, held[gw.Object()], attached, index))
-		}
+		all = append(all, g.gatewayStatus(gw, held[gw.Object()], attached, index))
 	}
 	for _, gw := range g.in.Held.Gateways {
 		if g.byName[gw.Object()] == nil && gw.IsSelected(g.in.Options) {
 			conditions := []metav1.Condition{gw.unless(accepted, heldFault), gw.unless(programmed, heldFault)}
-			all = append(all, GatewayStatus{Revision: &gw.Revision, Status: v1.GatewayStatus{Conditions: conditions}})
+			all = append(all, ObjectStatus{Revision: &gw.Revision, Gateway: &v1.GatewayStatus{Conditions: conditions}})
 		}
 	}
 	return all
 }
 
 // gatewayStatus returns the status of a rendered Gateway. edit is its held revision, or nil.
-func (g *Graph) gatewayStatus(gw *gateway, edit *Gateway, attached map[*listener]sets.Set[*Route], index *secrets.Index) GatewayStatus {
+func (g *Graph) gatewayStatus(gw *gateway, edit *Gateway, attached map[*listener]sets.Set[*Route], index *secrets.Index) ObjectStatus {
 	var status v1.GatewayStatus
 	var refused []string
 	for _, l := range gw.listeners {
@@ -137,7 +151,8 @@ func (g *Graph) gatewayStatus(gw *gateway, edit *Gateway, attached map[*listener
 			refused = append(refused, string(l.spec.Name))
 		}
 	}
-	if slices.ContainsFunc(gw.listeners, func(l *listener) bool { return l.isServed }) {
+	isServed := slices.ContainsFunc(gw.listeners, func(l *listener) bool { return l.isServed })
+	if isServed {
 		status.Addresses = g.addresses()
 	}
 
@@ -169,7 +184,7 @@ func (g *Graph) gatewayStatus(gw *gateway, edit *Gateway, attached map[*listener
 
 	newest := cmp.Or(edit, gw.Gateway)
 	status.Conditions = []metav1.Condition{acceptance, newest.unless(programmed, unprogrammed)}
-	return GatewayStatus{Revision: &newest.Revision, Status: status}
+	return ObjectStatus{Revision: &newest.Revision, Gateway: &status, KeepsAddresses: isServed && len(status.Addresses) == 0}
 }
 
 // maxAddresses is the CRD's limit.

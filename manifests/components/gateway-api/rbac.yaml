@@ -5,10 +5,10 @@ metadata:
 rules:
 - apiGroups: [gateway.networking.k8s.io]
   resources: [gatewayclasses, gateways, httproutes, grpcroutes, referencegrants]
-  verbs: [get, list, watch]
+  verbs: [list, watch]
 - apiGroups: [gateway.networking.k8s.io]
   resources: [gatewayclasses/status, gateways/status, httproutes/status, grpcroutes/status]
-  verbs: [update, patch]
+  verbs: [patch]
 # The deletion of a CRD must not be mistaken for the deletion of its objects.
 - apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]

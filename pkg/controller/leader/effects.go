@@ -223,6 +223,13 @@ func (l *loop) reportState(ctx context.Context, report core.QueueReport) {
 	isRecorded := report.Output != nil && l.intent.isCurrent(report.Output)
 	l.updateState(report, isRecorded)
 	l.fleetReporter.SetState(l.state)
+
+	if report.Blocked != nil {
+		l.gatewayWriter.Set(nil)
+	} else if isRecorded {
+		l.gatewayWriter.Set(l.gatewayStatus.advance(report.Output.Ingresses.GatewayAPI, l.intent.current.Sequence))
+	}
+
 	if ctx.Err() == nil && l.isConclusive(report, isRecorded) {
 		l.announceResult(ctx, report.Blocked)
 	}

@@ -76,6 +76,7 @@ type Term struct {
 	store         *store.Store
 	reporter      *status.Reporter
 	fleetReporter *status.FleetReporter
+	gatewayWriter *status.GatewayWriter
 	rendering     *Rendering
 	// decided is raised when the driver has deployed an output, or has found that it cannot.
 	decided wakeup.Signal
@@ -97,6 +98,7 @@ func NewTerm(ctx context.Context, r *replica.Replica, rendering *Rendering, temp
 			Template: template, Events: r.Events, Cached: rendering.Inputs.watches.Ingress, Get: r.GetIngress, Patch: r.PatchIngressStatus, CheckTerm: term.Check,
 		}),
 	})
+	t.gatewayWriter = status.NewGatewayWriter(rendering.Inputs.watches, term.Check)
 
 	observer := newObserver(t.reporter)
 	clients := r.NewPublishClients(template)
@@ -152,6 +154,7 @@ func (t *Term) Run(ctx context.Context) {
 	})
 	wg.Go(func() { t.reporter.Status.Run(ctx) })
 	wg.Go(func() { t.reporter.Ingresses.Run(ctx) })
+	wg.Go(func() { t.gatewayWriter.Run(t.driverCtx) })
 	wg.Go(func() { t.fleetReporter.Run(t.driverCtx) })
 	wg.Go(func() {
 		defer close(t.driverDone)

@@ -50,6 +50,8 @@ type loop struct {
 	publisher      *publish.Publisher
 	reporter       *status.Reporter
 	fleetReporter  *status.FleetReporter
+	gatewayWriter  *status.GatewayWriter
+	gatewayStatus  gatewayStatus
 	usage          *status.UsageReporter
 	served         *ServedMemory
 	release        string
@@ -91,7 +93,7 @@ func newLoop(t *Term, r *replica.Replica, rendering *Rendering, template types.U
 	l := &loop{
 		templateClient: r.TemplateClient, checker: r.Checker, pods: r.Pods, endpoints: r.Sender.Lookup,
 		store: t.store, intent: t.intent, deltas: t.deltas, fleet: t.fleet, recovery: t.recovery, publisher: t.publisher,
-		reporter: t.reporter, fleetReporter: t.fleetReporter, decided: t.decided,
+		reporter: t.reporter, fleetReporter: t.fleetReporter, gatewayWriter: t.gatewayWriter, decided: t.decided,
 		served: &rendering.Served, release: rendering.Library.Release, changed: rendering.InputsChanged, started: time.Now(),
 		revisions: &revisions{uid: template, templates: r.Templates, inputs: rendering.Inputs, reserved: &rendering.Reserved, byHash: map[string]*revision{}},
 		builder:   build.Builder{Limit: rendering.SizeLimit, StoredSize: t.publisher.CheckSize},
@@ -232,6 +234,10 @@ func (l *loop) step(untilDrain context.Context, event core.Event) {
 	if l.machine == nil || untilDrain.Err() != nil {
 		return // during a drain, a canceled request would look like a failure
 	}
+	if reported, ok := event.(core.PodsReported); ok {
+		l.gatewayStatus.onPodsReported(reported.Pods)
+	}
+
 	for _, effect := range l.machine.Step(time.Now(), event) {
 		switch e := effect.(type) {
 		case core.Check:
@@ -240,6 +246,7 @@ func (l *loop) step(untilDrain context.Context, event core.Event) {
 			l.cancelCheck(e.Job)
 		case core.Withdraw:
 			l.fleet.Withdraw()
+			l.gatewayStatus.awaited = nil
 		case core.Observe:
 			l.timer.waitForQuiet(e.Quiet)
 		case core.Decided:

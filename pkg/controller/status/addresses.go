@@ -2,12 +2,10 @@ package status
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"reflect"
 	"slices"
 	"sync"
-	"time"
 
 	networkingv1 "k8s.io/api/networking/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -17,10 +15,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 )
-
-// termCheckInterval is how long addresses may be written after checking that the term has not ended. Each write also
-// has a resourceVersion precondition.
-const termCheckInterval = time.Second
 
 // maxRecentClusterIPs covers a dual-stack Service that is recreated several times before all Ingresses are updated.
 const maxRecentClusterIPs = 16
@@ -49,8 +43,9 @@ type target struct {
 
 // addressWriter keeps status.loadBalancer of each Ingress at its desired value.
 type addressWriter struct {
-	config IngressConfig
-	queue  workqueue.TypedRateLimitingInterface[cache.ObjectName]
+	config  IngressConfig
+	patcher patcher
+	queue   workqueue.TypedRateLimitingInterface[cache.ObjectName]
 	// last is the previous argument of update, which only one goroutine calls.
 	last routes.StatusReport
 
@@ -58,9 +53,8 @@ type addressWriter struct {
 	targets map[cache.ObjectName]target
 	// addresses are the fleet's last known addresses. publishing is false if the newest report has
 	// none. Served Ingresses then keep theirs, because DNS records may depend on them.
-	addresses     addressList
-	publishing    bool
-	termCheckedAt time.Time
+	addresses  addressList
+	publishing bool
 	// clusterIPs are those of the newest report. recentClusterIPs also has the earlier ones of this term, newest first.
 	clusterIPs, recentClusterIPs addressList
 }
@@ -188,39 +182,9 @@ func withoutAddresses(all, removed addressList) addressList {
 	})
 }
 
-// write patches the addresses with a resourceVersion precondition, so that the patch cannot apply
-// to a modified or recreated Ingress.
 func (w *addressWriter) write(ctx context.Context, cached *networkingv1.Ingress, addresses addressList) error {
-	ctx, cancel := context.WithTimeout(ctx, WriteTimeout)
-	defer cancel()
-	if err := w.checkTerm(ctx); err != nil {
-		return err
-	}
-	patch, err := json.Marshal(map[string]any{
-		"metadata": map[string]any{"resourceVersion": cached.ResourceVersion},
-		"status":   map[string]any{"loadBalancer": map[string]any{"ingress": addresses}},
+	status := map[string]any{"loadBalancer": map[string]any{"ingress": addresses}}
+	return w.patcher.write(ctx, cached, status, func(ctx context.Context, patch []byte) error {
+		return w.config.Patch(ctx, cache.MetaObjectToName(cached), patch)
 	})
-	if err == nil {
-		err = w.config.Patch(ctx, cache.MetaObjectToName(cached), patch)
-	}
-	if err != nil && !apierrors.IsNotFound(err) {
-		return fmt.Errorf("patching the Ingress's status: %w", err)
-	}
-	return nil
-}
-
-func (w *addressWriter) checkTerm(ctx context.Context) error {
-	w.mu.Lock()
-	recent := time.Since(w.termCheckedAt) < termCheckInterval
-	w.mu.Unlock()
-	if recent {
-		return nil
-	}
-	if err := w.config.CheckTerm(ctx); err != nil {
-		return err
-	}
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	w.termCheckedAt = time.Now()
-	return nil
 }

@@ -51,7 +51,7 @@ type IngressWriter struct {
 func NewIngressWriter(config IngressConfig) *IngressWriter {
 	return &IngressWriter{
 		newest:    make(chan routes.StatusReport, 1),
-		addresses: &addressWriter{config: config, queue: newQueue[cache.ObjectName]()},
+		addresses: &addressWriter{config: config, patcher: patcher{check: config.CheckTerm}, queue: newQueue[cache.ObjectName]()},
 		problems:  &problemReporter{template: config.Template, events: config.Events, lastEvent: map[string]time.Time{}},
 	}
 }

@@ -1,7 +1,9 @@
 package status
 
 import (
+	"cmp"
 	"reflect"
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -30,7 +32,7 @@ const (
 	eventProblemResolved = "ProblemResolved"
 )
 
-// problemReporter emits events about the problems of Ingresses. One goroutine uses it.
+// problemReporter emits events about the problems of Ingresses, and likewise of Gateways and routes. One goroutine uses it.
 //
 // A problem causes these events:
 //
@@ -74,8 +76,8 @@ func (o *problemReporter) update(r routes.StatusReport) {
 		return
 	}
 	served := make(map[model.Object]*networkingv1.Ingress, len(r.Served))
-	for _, i := range r.Served {
-		served[model.Object{Kind: "Ingress", Namespace: i.Namespace, Name: i.Name}] = i
+	for _, i := range slices.Concat(r.Served, r.OtherKinds) {
+		served[model.Object{Kind: cmp.Or(i.Kind, model.KindIngress), Namespace: i.Namespace, Name: i.Name}] = i
 	}
 	problems := make(map[problemKey]*problemState, len(r.Problems))
 	// stillPresent has the hostOnly and reasonOnly keys of the current problems.
@@ -110,8 +112,8 @@ func (o *problemReporter) reportEnded(served map[model.Object]*networkingv1.Ingr
 		}
 		i, isIngress := before.object.(*networkingv1.Ingress)
 		hostIsFree := key.Host != "" && !stillPresent[key.hostOnly()]
-		if hostIsFree && isIngress && reflect.DeepEqual(current.Spec, i.Spec) {
-			o.events.Event(current, corev1.EventTypeNormal, eventHostServed, "host "+key.Host+" is now served for this Ingress because no other namespace claims it")
+		if hostIsFree && isIngress && hasSameSpec(current, i) {
+			o.events.Event(current, corev1.EventTypeNormal, eventHostServed, "host "+key.Host+" is now served for this "+key.Kind+" because no other namespace claims it")
 		}
 		reason := key.reasonOnly()
 		if key.Host == "" && !stillPresent[reason] {
@@ -119,6 +121,11 @@ func (o *problemReporter) reportEnded(served map[model.Object]*networkingv1.Ingr
 			o.events.Event(current, corev1.EventTypeNormal, eventProblemResolved, "the "+string(key.Reason)+" warning no longer applies")
 		}
 	}
+}
+
+// hasSameSpec also compares the generations, because the stand-in for another kind has no spec.
+func hasSameSpec(a, b *networkingv1.Ingress) bool {
+	return a.Generation == b.Generation && reflect.DeepEqual(a.Spec, b.Spec)
 }
 
 // emitNextEvent emits at most one event. The returned channel fires when it should be called
