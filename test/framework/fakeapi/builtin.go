@@ -36,6 +36,7 @@ type builtIn struct {
 	createOnUpdate bool
 	unconditional  bool
 	returnsDeleted bool
+	clusterScoped  bool
 }
 
 // rules are the kind-specific parts of a REST strategy. All but validate may be nil.
@@ -54,7 +55,7 @@ type coreStrategy struct {
 	rules rules
 }
 
-func (coreStrategy) NamespaceScoped() bool                                            { return true }
+func (s coreStrategy) NamespaceScoped() bool                                          { return !s.of.clusterScoped }
 func (coreStrategy) Canonicalize(runtime.Object)                                      {}
 func (s coreStrategy) AllowCreateOnUpdate(context.Context) bool                       { return s.of.createOnUpdate }
 func (s coreStrategy) AllowUnconditionalUpdate(context.Context) bool                  { return s.of.unconditional }
@@ -127,6 +128,14 @@ func builtInKinds() ([]*kind, error) {
 			rules: rules{validate: validateMeta}, unconditional: true,
 		},
 		{
+			kind: "IngressClass", gvr: networkingv1.SchemeGroupVersion.WithResource("ingressclasses"), singular: "ingressclass",
+			rules: rules{validate: validateClusterMeta}, unconditional: true, clusterScoped: true,
+		},
+		{
+			kind: "Namespace", gvr: core("namespaces"), singular: "namespace", shortNames: []string{"ns"},
+			rules: rules{validate: validateClusterMeta}, fields: namespaceFields, unconditional: true, clusterScoped: true,
+		},
+		{
 			kind: "Event", gvr: core("events"), singular: "event", shortNames: []string{"ev"},
 			rules: eventRules, fields: eventFields, createOnUpdate: true, unconditional: true,
 		},
@@ -149,7 +158,7 @@ func (d builtIn) toKind() *kind {
 	k := &kind{
 		gvr: d.gvr, gvk: gvk, returnsDeleted: d.returnsDeleted, strategy: base, fields: d.fields,
 		api: metav1.APIResource{
-			Name: d.gvr.Resource, SingularName: d.singular, Namespaced: true, Kind: d.kind, ShortNames: d.shortNames,
+			Name: d.gvr.Resource, SingularName: d.singular, Namespaced: !d.clusterScoped, Kind: d.kind, ShortNames: d.shortNames,
 		},
 		keyPrefix: "/registry/" + d.gvr.Resource + "/",
 		itemHead:  fmt.Appendf(nil, `{"kind":%q,"apiVersion":%q,`, gvk.Kind, gvk.GroupVersion()),

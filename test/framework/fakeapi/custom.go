@@ -80,11 +80,12 @@ func customKind(crd *apiextensionsv1.CustomResourceDefinition, version *apiexten
 		return nil, err
 	}
 	names := crd.Spec.Names
+	namespaced := crd.Spec.Scope == apiextensionsv1.NamespaceScoped
 	k := &kind{
 		gvr: schema.GroupVersionResource{Group: crd.Spec.Group, Version: version.Name, Resource: names.Plural},
 		gvk: schema.GroupVersionKind{Group: crd.Spec.Group, Version: version.Name, Kind: names.Kind},
 		api: metav1.APIResource{
-			Name: names.Plural, SingularName: names.Singular, Namespaced: true, Kind: names.Kind,
+			Name: names.Plural, SingularName: names.Singular, Namespaced: namespaced, Kind: names.Kind,
 			ShortNames: names.ShortNames, Categories: names.Categories,
 		},
 	}
@@ -103,7 +104,7 @@ func customKind(crd *apiextensionsv1.CustomResourceDefinition, version *apiexten
 			}
 		}
 	}
-	made := customresource.NewStrategy(typer{}, true, k.gvk, validator, statusValidator, schemaOf, status, nil, version.SelectableFields)
+	made := customresource.NewStrategy(typer{}, namespaced, k.gvk, validator, statusValidator, schemaOf, status, nil, version.SelectableFields)
 	k.strategy = made
 	k.statusStrategy = customresource.NewStatusStrategy(made)
 	k.openAPI, err = builder.BuildOpenAPIV3(crd, version.Name, builder.Options{})

@@ -24,6 +24,7 @@ func (s *Server) discover(r *request) (apiResponse, error) {
 	}
 	path := strings.Trim(r.Name, "/")
 	segments := strings.Split(path, "/")
+	installed := kinds{all: slices.DeleteFunc(slices.Clone(s.kinds.all), func(k *kind) bool { return !s.isInstalled(k) })}
 	var body any
 	switch {
 	case len(segments) == 5 && strings.HasPrefix(path, "openapi/v3/apis/"):
@@ -36,11 +37,11 @@ func (s *Server) discover(r *request) (apiResponse, error) {
 			ServerAddressByClientCIDRs: []metav1.ServerAddressByClientCIDR{},
 		}
 	case path == "apis":
-		body = s.kinds.groups()
+		body = installed.groups()
 	case len(segments) == 2 && segments[0] == "api":
-		body = s.kinds.resources(schema.GroupVersion{Version: segments[1]})
+		body = installed.resources(schema.GroupVersion{Version: segments[1]})
 	case len(segments) == 3 && segments[0] == "apis":
-		body = s.kinds.resources(schema.GroupVersion{Group: segments[1], Version: segments[2]})
+		body = installed.resources(schema.GroupVersion{Group: segments[1], Version: segments[2]})
 	}
 	if list, ok := body.(*metav1.APIResourceList); body == nil || ok && list == nil {
 		return notServed(), nil
@@ -81,7 +82,7 @@ func (ks *kinds) resources(gv schema.GroupVersion) *metav1.APIResourceList {
 		list.APIResources = append(list.APIResources, resource)
 		if k.hasStatus {
 			list.APIResources = append(list.APIResources, metav1.APIResource{
-				Name: k.api.Name + "/status", Namespaced: true, Kind: k.api.Kind, Verbs: metav1.Verbs{"get", "patch", "update"},
+				Name: k.api.Name + "/status", Namespaced: k.api.Namespaced, Kind: k.api.Kind, Verbs: metav1.Verbs{"get", "patch", "update"},
 			})
 		}
 	}

@@ -5,7 +5,7 @@
 // testing/synctest bubble with virtual time.
 //
 // It serves Holdfast's CRDs from manifests/base/crd, as well as Leases, Pods, Secrets, ConfigMaps,
-// Services, EndpointSlices, Ingresses and Events. Custom resources pass through kube-apiserver's own strategy,
+// Services, EndpointSlices, Ingresses, IngressClasses, Namespaces and Events. Custom resources pass through kube-apiserver's own strategy,
 // defaulting, pruning and validation code. All kinds use the real field managers.
 //
 // # Contract test
@@ -22,6 +22,8 @@
 //
 //   - Every namespace exists. There is no authorization, admission, quota, warning header or
 //     aggregated discovery. OpenAPI is served only for the CRDs.
+//   - The kinds of the Gateway API are served after Server.InstallGatewayAPI, without validation or defaults.
+//     Deleting one of their CRDs drops its objects without events. Other CRD objects have no effect.
 //   - UIDs and generated names come from a counter, so that simulations are repeatable.
 //   - Garbage collection runs only on request (Options.AutoGC or Server.CollectGarbage), with
 //     background propagation. An owner of a kind that is not served is assumed to exist. A

@@ -3,6 +3,7 @@ package fakeapi
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"sync"
 
 	structural "k8s.io/apiextensions-apiserver/pkg/apiserver/schema"
@@ -132,7 +133,11 @@ var loadKinds = sync.OnceValue(func() *kinds {
 	if err != nil {
 		panic(fmt.Errorf("loading the CRDs: %w", err))
 	}
-	ks := &kinds{all: append(all, custom...), byGVR: map[schema.GroupVersionResource]*kind{}}
+	schemaless, err := schemalessKinds()
+	if err != nil {
+		panic(err)
+	}
+	ks := &kinds{all: slices.Concat(all, custom, schemaless), byGVR: map[schema.GroupVersionResource]*kind{}}
 	for _, k := range ks.all {
 		k.initListHead()
 		ks.byGVR[k.gvr] = k

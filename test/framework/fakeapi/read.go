@@ -15,7 +15,7 @@ import (
 )
 
 func (s *Server) get(r *request) (apiResponse, error) {
-	if r.Namespace == "" {
+	if r.lacksNamespace() {
 		return notServed(), nil
 	}
 	if version := r.query.Get("resourceVersion"); version != "" {

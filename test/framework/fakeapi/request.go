@@ -31,6 +31,8 @@ type request struct {
 	tooLarge bool
 }
 
+func (r *request) lacksNamespace() bool { return r.kind.api.Namespaced && r.Namespace == "" }
+
 func (s *Server) roundTrip(client string, req *http.Request) (*http.Response, error) {
 	ctx := req.Context()
 	r, err := s.parseRequest(client, req)
@@ -171,7 +173,7 @@ func (s *Server) serve(ctx context.Context, r *request, hooks Hooks) apiResponse
 }
 
 func (s *Server) dispatch(ctx context.Context, r *request, hooks Hooks) (apiResponse, error) {
-	if r.kind == nil {
+	if r.kind == nil || !s.isInstalled(r.kind) {
 		return s.discover(r)
 	}
 	if r.Subresource != "" && (r.Subresource != "status" || !r.kind.hasStatus) {
@@ -200,7 +202,7 @@ func (s *Server) dispatch(ctx context.Context, r *request, hooks Hooks) (apiResp
 	if !named && r.Verb == "update" && r.kind.custom() {
 		return apiResponse{}, apierrors.NewBadRequest("name is required")
 	}
-	if r.Namespace == "" || !named || r.Verb == "create" && r.named && !r.kind.custom() {
+	if r.lacksNamespace() || !named || r.Verb == "create" && r.named && !r.kind.custom() {
 		return apiResponse{}, apierrors.NewMethodNotSupported(r.kind.gvr.GroupResource(), r.Verb)
 	}
 	if err := checkOptions(r); err != nil {

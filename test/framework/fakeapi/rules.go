@@ -18,6 +18,14 @@ func validateMeta(object runtime.Object) field.ErrorList {
 	return apivalidation.ValidateObjectMetaAccessor(object.(metav1.Object), true, apivalidation.NameIsDNSSubdomain, metadataPath)
 }
 
+func validateClusterMeta(object runtime.Object) field.ErrorList {
+	return apivalidation.ValidateObjectMetaAccessor(object.(metav1.Object), false, apivalidation.NameIsDNSSubdomain, metadataPath)
+}
+
+func namespaceFields(o *storedObject) fields.Set {
+	return fields.Set{"status.phase": string(o.object.(*corev1.Namespace).Status.Phase)}
+}
+
 // setDefaults applies kube-apiserver's defaults to Secrets and Pods.
 func setDefaults(object runtime.Object) {
 	switch o := object.(type) {

@@ -161,6 +161,9 @@ func (s *Server) discard(client string, old *storedObject) (*storedObject, error
 	}
 	delete(s.tables[old.kind].objects, objectKey{old.meta.GetNamespace(), old.meta.GetName()})
 	s.publish(client, old.kind, &historyEntry{event: watch.Deleted, version: last.version, old: old, new: last})
+	if old.kind.gvr == crdResource {
+		s.uninstall()
+	}
 	return last, nil
 }
 

@@ -1,0 +1,89 @@
+package fakeapi
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/client-go/dynamic"
+)
+
+const gatewayGroup = "gateway.networking.k8s.io"
+
+var crdResource = apiextensionsv1.SchemeGroupVersion.WithResource("customresourcedefinitions")
+
+// schemalessKinds returns the kinds of the Gateway API, and CustomResourceDefinition.
+func schemalessKinds() (all []*kind, err error) {
+	v1 := schema.GroupVersion{Group: gatewayGroup, Version: "v1"}
+	v1beta1 := schema.GroupVersion{Group: gatewayGroup, Version: "v1beta1"}
+	for _, described := range []struct {
+		kind  string
+		gvr   schema.GroupVersionResource
+		scope apiextensionsv1.ResourceScope
+	}{
+		{"CustomResourceDefinition", crdResource, apiextensionsv1.ClusterScoped},
+		{"GatewayClass", v1.WithResource("gatewayclasses"), apiextensionsv1.ClusterScoped},
+		{"Gateway", v1.WithResource("gateways"), apiextensionsv1.NamespaceScoped},
+		{"HTTPRoute", v1.WithResource("httproutes"), apiextensionsv1.NamespaceScoped},
+		{"GRPCRoute", v1.WithResource("grpcroutes"), apiextensionsv1.NamespaceScoped},
+		{"ReferenceGrant", v1beta1.WithResource("referencegrants"), apiextensionsv1.NamespaceScoped},
+	} {
+		anything := apiextensionsv1.JSONSchemaProps{Type: "object", XPreserveUnknownFields: new(true)}
+		version := apiextensionsv1.CustomResourceDefinitionVersion{
+			Name: described.gvr.Version, Served: true, Storage: true,
+			Subresources: &apiextensionsv1.CustomResourceSubresources{Status: &apiextensionsv1.CustomResourceSubresourceStatus{}},
+			Schema: &apiextensionsv1.CustomResourceValidation{OpenAPIV3Schema: &apiextensionsv1.JSONSchemaProps{
+				Type: "object", Properties: map[string]apiextensionsv1.JSONSchemaProps{"spec": anything, "status": anything},
+			}},
+		}
+		k, err := customKind(&apiextensionsv1.CustomResourceDefinition{Spec: apiextensionsv1.CustomResourceDefinitionSpec{
+			Group: described.gvr.Group, Scope: described.scope, Versions: []apiextensionsv1.CustomResourceDefinitionVersion{version},
+			Names: apiextensionsv1.CustomResourceDefinitionNames{
+				Kind: described.kind, ListKind: described.kind + "List", Plural: described.gvr.Resource, Singular: strings.ToLower(described.kind),
+			},
+		}}, &version)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, k)
+	}
+	return all, nil
+}
+
+// InstallGatewayAPI creates the missing CRDs of the Gateway API, without which its kinds are not served.
+func (s *Server) InstallGatewayAPI() error {
+	client := dynamic.NewForConfigOrDie(s.Config(Admin)).Resource(crdResource)
+	for _, k := range s.kinds.all {
+		if k.gvr.Group != gatewayGroup {
+			continue
+		}
+		crd := s.kinds.byGVR[crdResource].empty().(*unstructured.Unstructured)
+		crd.SetName(k.gvr.GroupResource().String())
+		if _, err := client.Apply(context.Background(), crd.GetName(), crd, metav1.ApplyOptions{FieldManager: Admin}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// isInstalled reports whether a kind is served. The caller must hold the server's lock.
+func (s *Server) isInstalled(k *kind) bool {
+	return k.gvr.Group != gatewayGroup || s.tables[s.kinds.byGVR[crdResource]].objects[objectKey{name: k.gvr.GroupResource().String()}] != nil
+}
+
+// uninstall drops the objects and ends the watches of the kinds whose CRD is gone.
+func (s *Server) uninstall() {
+	for k, t := range s.tables {
+		if s.isInstalled(k) {
+			continue
+		}
+		for w := range t.watches {
+			w.cancel(errors.New("the CRD was deleted"))
+		}
+		s.tables[k] = newTable(s.version)
+	}
+}
