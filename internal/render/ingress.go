@@ -130,8 +130,7 @@ func (r *Renderer) Admit(s Snapshot, changes []ObjectChange, served *routing.Tab
 	// An object has one key for each watched resource that selects it.
 	keys := map[ObjectRef][]ObjectKey{}
 	for _, c := range changes {
-		usesCapacity := c.New != nil && (c.New.GetKind() == "Ingress" || c.New.GetKind() == "Secret")
-		if !usesCapacity {
+		if c.New == nil || !TraitsOf(c.New).UsesCapacity {
 			continue
 		}
 		name := ObjectRef{Kind: c.New.GetKind(), Namespace: c.Key.Namespace, Name: c.Key.Name}

@@ -1,17 +1,22 @@
 package render
 
 import (
+	"cmp"
 	"maps"
 	"regexp"
 	"slices"
+	"strings"
 	"text/template/parse"
 	"time"
 
-	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/routes"
+	"github.com/holdfast-project/holdfast/internal/routes/gateway"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
 // unreferencedDelay is how long a new Service or Secret waits for an Ingress that names it, so that a new application is
@@ -29,9 +34,13 @@ type ChangeFilter struct {
 	// strict is true in strict mode. A backend may then list the endpoints of any Service, so all Services and
 	// EndpointSlices are in scope.
 	strict bool
-	// ingresses are the Ingresses of the last call of Extend, and previous is the last result of Apply.
-	ingresses []*unstructured.Unstructured
-	previous  Snapshot
+	// gatewayAPI may be nil. gateways has the NAMESPACE/NAME of the Gateways that it selects now. The routes of a deleted
+	// Gateway use no capacity, so they must leave the scope, and be admitted again if it returns.
+	gatewayAPI *v1alpha1.GatewayAPI
+	gateways   sets.Set[string]
+	// extended has the objects of the last call of Extend for each role, and previous is the last result of Apply.
+	extended [RoleOther][]*unstructured.Unstructured
+	previous Snapshot
 	// dueAt is the end of unreferencedDelay, or zero if no object waits for it.
 	dueAt time.Time
 }
@@ -41,7 +50,7 @@ func (r *Renderer) NewChangeFilter() *ChangeFilter {
 	if r.readsObjects {
 		return &ChangeFilter{}
 	}
-	return &ChangeFilter{scope: routes.NewScope(&r.ingress.Options), strict: r.spec.Recovery.Strict}
+	return &ChangeFilter{scope: routes.NewScope(&r.ingress.Options), strict: r.spec.Recovery.Strict, gatewayAPI: r.ingress.Options.GatewayAPI}
 }
 
 // Apply returns a snapshot that renders the same output as newest. accepted are the earlier revisions that stay in
@@ -56,7 +65,9 @@ func (f *ChangeFilter) Apply(newest Snapshot, accepted []*unstructured.Unstructu
 	if f.scope == nil {
 		return newest
 	}
-	f.Extend(newest, accepted)
+	for role := range RoleOther {
+		f.Extend(role, newest, accepted)
+	}
 	out := maps.Clone(newest)
 	dueAt := f.dueAt
 	if dueAt.IsZero() {
@@ -65,7 +76,7 @@ func (f *ChangeFilter) Apply(newest Snapshot, accepted []*unstructured.Unstructu
 	f.dueAt = time.Time{}
 	for name, previous := range f.previous {
 		removed, added := sliceutil.Diff(previous.Objects, newest[name].Objects)
-		if slices.ContainsFunc(added, f.IsNeeded) || slices.ContainsFunc(removed, f.isInScope) {
+		if slices.ContainsFunc(added, f.IsNeeded) || slices.ContainsFunc(removed, f.mayHaveBeenInput) {
 			continue // rule 1: out already has the newest objects
 		}
 		if !slices.ContainsFunc(added, f.isInScope) {
@@ -95,23 +106,36 @@ func (f *ChangeFilter) IsNeeded(o *unstructured.Unstructured) bool {
 	return f.strict || !needsReference || f.scope.MayBeReferenced(name)
 }
 
-// Extend adds the namespaces and references of the Ingresses in s and in accepted to the scope, if their class is served.
-func (f *ChangeFilter) Extend(s Snapshot, accepted []*unstructured.Unstructured) {
-	if f.scope == nil {
+// Extend adds the namespaces and references of the objects of one role in s and in accepted to the scope.
+func (f *ChangeFilter) Extend(role Role, s Snapshot, accepted []*unstructured.Unstructured) {
+	if f.scope == nil || role == RoleOther {
 		return
 	}
-	ingresses := append(s.ObjectsOfKinds("Ingress"), accepted...)
-	_, added := sliceutil.Diff(f.ingresses, ingresses)
-	f.ingresses = ingresses
-	for _, o := range added {
-		if !f.isInScope(o) {
-			continue
-		}
-		typed, _ := ToTyped(o) // the render reports a malformed object
-		if i, ok := typed.(*networkingv1.Ingress); ok {
-			f.scope.Add(i)
+
+	hasRole := func(o *unstructured.Unstructured) bool { return TraitsOf(o).Role == role }
+	objects := s.ObjectsOfKinds(hasRole)
+	if role == RoleGateways {
+		f.gateways = sets.New[string]()
+		for _, o := range objects {
+			f.gateways.Insert(o.GetNamespace() + "/" + o.GetName())
 		}
 	}
+
+	accepted, _ = sliceutil.Partition(accepted, hasRole)
+	objects = append(objects, accepted...)
+	_, added := sliceutil.Diff(f.extended[role], objects)
+	f.extended[role] = objects
+	for _, o := range added {
+		if f.mayHaveBeenInput(o) {
+			typed, _ := ToTyped(o) // the render reports a malformed object
+			f.scope.Add(typed)
+		}
+	}
+}
+
+// mayHaveBeenInput is like isInScope, but allows for a route that has left the scope with its Gateway.
+func (f *ChangeFilter) mayHaveBeenInput(o *unstructured.Unstructured) bool {
+	return TraitsOf(o).ofGatewayAPI || f.isInScope(o)
 }
 
 // isInScope reports whether an object can affect the output, judging by its kind and its class or namespace.
@@ -122,19 +146,50 @@ func (f *ChangeFilter) isInScope(o *unstructured.Unstructured) bool {
 	return f.Includes(GroupOf(o))
 }
 
-// Group identifies objects that enter the scope together: the Ingresses of a class, or the Services or the Secrets of
-// a namespace. The zero value stands for all other kinds, which are always inputs.
-type Group struct{ kind, name string }
+// Group identifies objects that enter the scope together, such as the Ingresses of a class, or the Services of a
+// namespace. The zero value stands for the kinds that are always inputs.
+type Group struct {
+	kind, class, namespace, name string
+	// references are the parents of a route, or the namespaces that a grant trusts, separated by spaces.
+	references string
+}
 
 // GroupOf returns the group of an object.
 func GroupOf(o *unstructured.Unstructured) Group {
-	switch kind := o.GetKind(); kind {
-	case "Ingress":
-		return Group{kind: kind, name: ClassOf(o)}
-	case "Service", "Secret":
-		return Group{kind: kind, name: o.GetNamespace()}
+	kind := o.GetKind()
+	switch role := TraitsOf(o).Role; {
+	case kind == model.KindIngress:
+		return Group{kind: kind, class: ClassOf(o)}
+	case kind == "Service", kind == "Secret":
+		return Group{kind: kind, namespace: o.GetNamespace()}
+	case kind == "Namespace":
+		return Group{kind: kind, namespace: o.GetName()}
+	case role == RoleGateways:
+		class, _, _ := unstructured.NestedString(o.Object, "spec", "gatewayClassName")
+		return Group{kind: kind, class: class, namespace: o.GetNamespace(), name: o.GetName()}
+	case role == RoleRoutes:
+		return Group{kind: kind, references: referencesIn(o, "parentRefs")}
+	case role == RoleGrants:
+		return Group{kind: kind, references: referencesIn(o, "from")}
 	}
 	return Group{}
+}
+
+// referencesIn returns NAMESPACE/NAME or NAMESPACE for each item of a list in the spec.
+func referencesIn(o *unstructured.Unstructured, field string) string {
+	var references []string
+	list, _, _ := unstructured.NestedFieldNoCopy(o.Object, "spec", field)
+	items, _ := list.([]any)
+	for _, item := range items {
+		fields, _ := item.(map[string]any)
+		namespace, _ := fields["namespace"].(string)
+		reference := cmp.Or(namespace, o.GetNamespace())
+		if name, hasName := fields["name"].(string); hasName {
+			reference += "/" + name
+		}
+		references = append(references, reference)
+	}
+	return strings.Join(references, " ")
 }
 
 // Includes reports whether the objects of a group are inputs. The zero ChangeFilter includes all groups.
@@ -143,12 +198,20 @@ func (f *ChangeFilter) Includes(g Group) bool {
 		return true
 	}
 	switch g.kind {
-	case "Ingress":
-		return f.scope.HasClass(g.name)
+	case model.KindIngress:
+		return f.scope.HasClass(g.class)
+	case model.KindGateway:
+		return f.gatewayAPI != nil && f.gatewayAPI.Class == g.class && f.gatewayAPI.Selects(g.namespace, g.name)
+	case model.KindHTTPRoute, model.KindGRPCRoute:
+		return f.gateways.HasAny(strings.Fields(g.references)...)
+	case gateway.KindGrant:
+		return slices.ContainsFunc(strings.Fields(g.references), f.scope.HasGrantee)
+	case "Namespace":
+		return f.gatewayAPI == nil || f.scope.HasNamespace(g.namespace)
 	case "Service":
-		return f.strict || f.scope.HasNamespace(g.name)
+		return f.strict || f.scope.HasNamespace(g.namespace)
 	case "Secret":
-		return f.scope.HasNamespace(g.name)
+		return f.scope.HasNamespace(g.namespace)
 	}
 	return true
 }
@@ -167,10 +230,11 @@ func mayReadObjects(node parse.Node) bool {
 	return node.Type() != parse.NodeText && objectFunctions.MatchString(node.String())
 }
 
-// ObjectsOfKinds returns the objects of some kinds, in the same order for equal snapshots.
-func (s Snapshot) ObjectsOfKinds(kinds ...string) (out []*unstructured.Unstructured) {
+// ObjectsOfKinds returns the objects of some kinds, in the same order for equal snapshots. It tests one object of
+// each resource.
+func (s Snapshot) ObjectsOfKinds(hasKind func(*unstructured.Unstructured) bool) (out []*unstructured.Unstructured) {
 	for _, name := range slices.Sorted(maps.Keys(s)) {
-		if objects := s[name].Objects; len(objects) > 0 && slices.Contains(kinds, objects[0].GetKind()) {
+		if objects := s[name].Objects; len(objects) > 0 && hasKind(objects[0]) {
 			out = append(out, objects...)
 		}
 	}

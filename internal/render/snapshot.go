@@ -47,6 +47,10 @@ type Snapshot map[string]Kind
 // watchedResources.
 const DocumentResource = "httpResources/"
 
+// CRDSuffix follows the name of a watched resource of the Gateway API, in the Snapshot key of an object that has the name
+// and the UID of its CRD.
+const CRDSuffix = "/crd"
+
 // NewDocument wraps the text of an httpResource in an object, so that it can be part of a
 // Snapshot.
 func NewDocument(name, text string) *unstructured.Unstructured {
@@ -171,6 +175,22 @@ func (s Snapshot) With(revisions map[ObjectKey]*unstructured.Unstructured) Snaps
 // KeyOf returns the key of an object of the named watched resource.
 func KeyOf(resource string, o *unstructured.Unstructured) ObjectKey {
 	return ObjectKey{Resource: resource, Namespace: o.GetNamespace(), Name: o.GetName()}
+}
+
+// Content returns the fields of an object, except those that change without an edit: the resourceVersion, the last
+// writer and the status of an Ingress, a route or a Gateway. The result shares memory with o.
+func Content(o *unstructured.Unstructured) map[string]any {
+	content := maps.Clone(o.Object)
+	if metadata, ok := content["metadata"].(map[string]any); ok {
+		metadata = maps.Clone(metadata)
+		delete(metadata, "resourceVersion")
+		delete(metadata, "fieldManager")
+		content["metadata"] = metadata
+	}
+	if TraitsOf(o).IgnoresStatus {
+		delete(content, "status")
+	}
+	return content
 }
 
 // SameRevision reports whether two objects have equal content. Either may be nil. Comparing

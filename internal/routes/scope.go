@@ -6,6 +6,7 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/holdfast-project/holdfast/internal/routes/gateway"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 )
@@ -13,18 +14,20 @@ import (
 // maxScopeSize bounds the memory of a Scope. A set that has reached this size is treated as including everything.
 const maxScopeSize = 100_000
 
-// Scope is a superset of the objects that can affect a Result. It never shrinks, because an earlier revision of an
-// Ingress may still be served.
+// Scope is a superset of the objects that can affect a Result. Its namespaces and references never shrink, because
+// an earlier revision of an Ingress or a route may still be served.
 type Scope struct {
 	options    *parse.Options
 	namespaces sets.Set[string]
+	// grantees are the namespaces of the Gateways and their routes.
+	grantees sets.Set[string]
 	// referenced has the Services and Secrets that the options or an Ingress have named.
 	referenced sets.Set[model.Object]
 }
 
 // NewScope returns the scope of the objects that the options name.
 func NewScope(options *parse.Options) *Scope {
-	s := &Scope{options: options, namespaces: sets.New[string](), referenced: sets.New[model.Object]()}
+	s := &Scope{options: options, namespaces: sets.New[string](), grantees: sets.New[string](), referenced: sets.New[model.Object]()}
 	for _, o := range options.NamedObjects() {
 		s.namespaces.Insert(o.Namespace)
 		s.reference(o)
@@ -32,11 +35,34 @@ func NewScope(options *parse.Options) *Scope {
 	return s
 }
 
-// Add adds the objects that an Ingress may use.
-func (s *Scope) Add(i *networkingv1.Ingress) {
+// Add adds the objects that an Ingress, a Gateway or a route may use, or that a grant offers. Another namespace enters
+// the scope only through its grant, so a tenant cannot make the controller store a stranger's objects.
+func (s *Scope) Add(object any) {
 	if s.includesAllNamespaces() {
 		return
 	}
+
+	switch o := object.(type) {
+	case *networkingv1.Ingress:
+		s.addIngress(o)
+	case *gateway.Gateway:
+		s.addGrantee(&o.Revision, o.Secrets())
+	case *gateway.Route:
+		s.addGrantee(&o.Revision, o.Services())
+	case *gateway.Grant:
+		s.namespaces.Insert(o.Namespace)
+	}
+}
+
+func (s *Scope) addGrantee(r *gateway.Revision, references []model.Object) {
+	s.grantees.Insert(r.Namespace)
+	s.addIngress(&networkingv1.Ingress{ObjectMeta: r.ObjectMeta}) // the annotations are the same
+	for _, o := range references {
+		s.reference(o)
+	}
+}
+
+func (s *Scope) addIngress(i *networkingv1.Ingress) {
 	s.namespaces.Insert(i.Namespace)
 	annotated, tls := parse.SecretNames(i)
 	for _, name := range slices.Concat(annotated, tls) {
@@ -69,6 +95,11 @@ func (s *Scope) includesAllNamespaces() bool { return len(s.namespaces) >= maxSc
 // can become the default.
 func (s *Scope) HasClass(class string) bool {
 	return class == "" || slices.Contains(s.options.Classes(), class)
+}
+
+// HasGrantee reports whether the grants to a namespace are in scope.
+func (s *Scope) HasGrantee(namespace string) bool {
+	return s.includesAllNamespaces() || s.grantees.Has(namespace)
 }
 
 // HasNamespace reports whether the Services and Secrets of a namespace are in scope. That includes unused ones, so

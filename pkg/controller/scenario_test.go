@@ -143,12 +143,18 @@ func (s *scenario) setEndpoint(address string) {
 func (s *scenario) put(kind, key string, fields map[string]any) {
 	s.t.Helper()
 	gvr := watchedKinds[kind]
-	tracker := s.objects.client.Tracker()
 	namespace, name, _ := strings.Cut(key, "/")
 	o := &unstructured.Unstructured{Object: fields}
 	o.SetGroupVersionKind(gvr.GroupVersion().WithKind(kind))
 	o.SetNamespace(namespace)
 	o.SetName(name)
+	if s.objects == nil {
+		_, err := s.clientFor(kind, namespace).Apply(s.t.Context(), name, o, metav1.ApplyOptions{FieldManager: "tenant", Force: true})
+		s.must(err)
+		return
+	}
+
+	tracker := s.objects.client.Tracker()
 	if client := s.senderClient(kind, namespace); client != nil {
 		_, err := client.Update(s.t.Context(), o, metav1.UpdateOptions{})
 		if apierrors.IsNotFound(err) {
@@ -171,6 +177,11 @@ func (s *scenario) put(kind, key string, fields map[string]any) {
 func (s *scenario) remove(kind, key string) {
 	s.t.Helper()
 	namespace, name, _ := strings.Cut(key, "/")
+	if s.objects == nil {
+		s.must(s.clientFor(kind, namespace).Delete(s.t.Context(), name, metav1.DeleteOptions{}))
+		return
+	}
+
 	s.must(s.objects.client.Tracker().Delete(watchedKinds[kind], namespace, name))
 	if client := s.senderClient(kind, namespace); client != nil {
 		s.must(client.Delete(s.t.Context(), name, metav1.DeleteOptions{}))
@@ -183,6 +194,10 @@ func (s *scenario) senderClient(kind, namespace string) dynamic.ResourceInterfac
 	if namespace == "app" || kind != "Service" && kind != "EndpointSlice" {
 		return nil
 	}
+	return s.clientFor(kind, namespace)
+}
+
+func (s *scenario) clientFor(kind, namespace string) dynamic.ResourceInterface {
 	return dynamic.NewForConfigOrDie(s.server.Config(fakeapi.Admin)).Resource(watchedKinds[kind]).Namespace(namespace)
 }
 
@@ -331,9 +346,17 @@ var watchedKinds = map[string]schema.GroupVersionResource{
 	"EndpointSlice": {Group: "discovery.k8s.io", Version: "v1", Resource: "endpointslices"},
 	"Ingress":       {Group: "networking.k8s.io", Version: "v1", Resource: "ingresses"},
 	"IngressClass":  {Group: "networking.k8s.io", Version: "v1", Resource: "ingressclasses"},
+
+	"GatewayClass":   {Group: "gateway.networking.k8s.io", Version: "v1", Resource: "gatewayclasses"},
+	"Gateway":        {Group: "gateway.networking.k8s.io", Version: "v1", Resource: "gateways"},
+	"HTTPRoute":      {Group: "gateway.networking.k8s.io", Version: "v1", Resource: "httproutes"},
+	"GRPCRoute":      {Group: "gateway.networking.k8s.io", Version: "v1", Resource: "grpcroutes"},
+	"ReferenceGrant": {Group: "gateway.networking.k8s.io", Version: "v1beta1", Resource: "referencegrants"},
+
+	"CustomResourceDefinition": {Group: "apiextensions.k8s.io", Version: "v1", Resource: "customresourcedefinitions"},
 }
 
-// watchedObjects serves watchedKinds, most of which fakeapi does not have.
+// watchedObjects serves watchedKinds faster than fakeapi, without validation or field selectors.
 type watchedObjects struct {
 	client  *dynamicfake.FakeDynamicClient
 	version atomic.Int64

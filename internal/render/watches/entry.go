@@ -20,6 +20,8 @@ type entry struct {
 	// watch. Only the holder of the watch's mutex may use them.
 	object *unstructured.Unstructured
 	packed []byte
+	// sameAs is an earlier revision that differs only in its status, or nil. Snapshots have it instead of object.
+	sameAs *unstructured.Unstructured
 }
 
 // GetObjectMeta implements metav1.ObjectMetaAccessor, for the informer.
@@ -41,6 +43,7 @@ func (e *entry) pack() {
 	if e.object != nil {
 		e.packed, _ = json.Marshal(e.object.Object) // the object was decoded from JSON
 		e.object = nil
+		e.sameAs = nil
 	}
 }
 

@@ -18,7 +18,9 @@ import (
 	"k8s.io/client-go/tools/cache"
 
 	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/routes/gateway"
 	"github.com/holdfast-project/holdfast/internal/routes/lookup"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
@@ -53,16 +55,22 @@ func Of(spec *v1alpha1.HAProxyTemplateConfigSpec) map[string]v1alpha1.WatchedRes
 // Of appends these selectors. They are never sent to the API server. Because they are part of the fieldSelector,
 // Set.Update restarts the watch when they change. For example:
 //
-//	metadata.name=$referenced,$class=haproxy nginx,$shared=infra/ca
+//	metadata.name=$referenced,$class=haproxy nginx,$shared=infra/ca,$gateways=holdfast edge/public
 const (
 	classSelector  = ",$class="
 	sharedSelector = ",$shared="
+	// gatewaySelector precedes the class and the selected Gateways.
+	gatewaySelector = ",$gateways="
 )
 
 func optionSelectors(spec *v1alpha1.HAProxyTemplateConfigSpec) string {
 	options := render.IngressOptions(spec, "") // neither classes nor shared Secrets default to the fleet's namespace
 	classes := fieldselector.EscapeValue(strings.Join(options.Classes(), " "))
-	return classSelector + strings.Join(slices.Concat([]string{classes}, options.NamedSecrets()), sharedSelector)
+	selectors := classSelector + strings.Join(slices.Concat([]string{classes}, options.NamedSecrets()), sharedSelector)
+	if config := options.GatewayAPI; config != nil {
+		selectors += gatewaySelector + fieldselector.EscapeValue(config.Class+" "+strings.Join(config.Gateways, " "))
+	}
+	return selectors
 }
 
 func selectsReferences(r v1alpha1.WatchedResource) bool {
@@ -71,7 +79,7 @@ func selectsReferences(r v1alpha1.WatchedResource) bool {
 
 // referenceWatch watches the Secrets that Ingresses name, each with an informer of its own, as the kubelet does for
 // the Secrets of pods. Taking a snapshot starts and stops the informers, so only the leader runs them. Their failures
-// never make the resource stale, because tenants choose the names.
+// never make the resource stale, because tenants choose the names. Routes and Gateways are treated like Ingresses.
 //
 // The watch of a Secret has three stages:
 //
@@ -88,6 +96,8 @@ type referenceWatch struct {
 	// selector is the fieldSelector that contains referencedName.
 	selector string
 	classes  []string
+	// options has only GatewayAPI.
+	options parse.Options
 	// shared are the Secrets that the template's Ingress options name, as NAMESPACE/NAME. They are always watched.
 	shared []string
 
@@ -102,13 +112,56 @@ type referenceWatch struct {
 	previous render.Snapshot
 }
 
-// referrer is one revision of an Ingress.
+// referrer is one revision of an Ingress, a route, a Gateway or a grant.
 type referrer struct {
 	object *unstructured.Unstructured
 	// header has only the metadata and the class.
 	header *networkingv1.Ingress
-	// annotated and tls are the names of the Secrets in its annotations and in spec.tls.
-	annotated, tls []string
+	// annotated and tls are the Secrets in its annotations and in its spec.
+	annotated, tls []cache.ObjectName
+	// Each of these fields is set for one kind.
+	parents []model.Object
+	gateway *gateway.Gateway
+	grant   *gateway.Grant
+}
+
+// newReferrer returns nil for other kinds.
+func newReferrer(o *unstructured.Unstructured, typed any) *referrer {
+	i := &referrer{object: o, header: &networkingv1.Ingress{}}
+	switch typed := typed.(type) {
+	case *networkingv1.Ingress:
+		i.header = typed
+	case *gateway.Route:
+		i.header.ObjectMeta = typed.ObjectMeta
+		for _, ref := range typed.ParentRefs {
+			i.parents = append(i.parents, gateway.ParentOf(typed.Namespace, ref))
+		}
+	case *gateway.Gateway:
+		i.header.ObjectMeta = typed.ObjectMeta
+		i.gateway = typed
+	case *gateway.Grant:
+		i.grant = typed
+	default:
+		return nil
+	}
+
+	annotated, tls := parse.SecretNames(i.header)
+	for _, name := range annotated {
+		i.annotated = append(i.annotated, cache.NewObjectName(i.header.Namespace, name))
+	}
+	for _, name := range tls {
+		i.tls = append(i.tls, cache.NewObjectName(i.header.Namespace, name))
+	}
+	i.header.Spec = networkingv1.IngressSpec{IngressClassName: i.header.Spec.IngressClassName}
+	return i
+}
+
+func isReferrer(o *unstructured.Unstructured) bool {
+	return render.TraitsOf(o).Role != render.RoleOther
+}
+
+func isSource(o *unstructured.Unstructured) bool {
+	return isReferrer(o) || o.GetKind() == "IngressClass" || o.GetKind() == "Secret"
 }
 
 // secretWatch is the watch of one Secret.
@@ -123,9 +176,17 @@ type secretWatch struct {
 
 func newReferenceWatch(ctx context.Context, wg *sync.WaitGroup, parent *watch) *referenceWatch {
 	selector, rest, _ := strings.Cut(parent.resource.FieldSelector, classSelector)
+	rest, gateways, hasGateways := strings.Cut(rest, gatewaySelector)
 	options := strings.Split(rest, sharedSelector)
 	classes, _ := fieldselector.UnescapeValue(options[0]) // Of has escaped it
-	return &referenceWatch{parent: parent, ctx: ctx, wg: wg, selector: selector, classes: strings.Split(classes, " "), shared: options[1:], secrets: map[cache.ObjectName]*secretWatch{}}
+	r := &referenceWatch{parent: parent, ctx: ctx, wg: wg, selector: selector, classes: strings.Split(classes, " "), shared: options[1:], secrets: map[cache.ObjectName]*secretWatch{}}
+
+	if hasGateways {
+		gateways, _ = fieldselector.UnescapeValue(gateways)
+		class, selected, _ := strings.Cut(gateways, " ")
+		r.options.GatewayAPI = &v1alpha1.GatewayAPI{Class: class, Gateways: strings.Fields(selected)}
+	}
+	return r
 }
 
 // addTo adds the Secrets that the Ingresses in s and in accepted name, unless s has them already. It returns
@@ -137,7 +198,7 @@ func (r *referenceWatch) addTo(s render.Snapshot, accepted []*unstructured.Unstr
 	now := time.Now()
 
 	// 1. Watch the Secrets that are named now.
-	sources := slices.Concat(s.ObjectsOfKinds("Ingress", "IngressClass", "Secret"), accepted)
+	sources := slices.Concat(s.ObjectsOfKinds(isSource), accepted)
 	if r.previous == nil || !slices.Equal(sources, r.sources) {
 		r.sources = sources
 		r.reconcile(now)
@@ -213,7 +274,7 @@ func (r *referenceWatch) startMissing(wanted sets.Set[cache.ObjectName], now tim
 	cache.WaitFor(ctx, "", started...)
 }
 
-// readSources groups r.sources by kind. It stores the Ingresses in r.referrers, and returns the IngressClasses and the
+// readSources groups r.sources by kind. It sets r.referrers, and returns the IngressClasses and the
 // names of the Secrets.
 func (r *referenceWatch) readSources() (classes []*networkingv1.IngressClass, present sets.Set[cache.ObjectName]) {
 	present = make(sets.Set[cache.ObjectName], len(r.referrers))
@@ -227,32 +288,68 @@ func (r *referenceWatch) readSources() (classes []*networkingv1.IngressClass, pr
 			present.Insert(cache.MetaObjectToName(o))
 			continue
 		}
-		typed, _ := render.ToTyped(o) // the render reports a malformed object
-		switch typed := typed.(type) {
-		case *networkingv1.IngressClass:
-			classes = append(classes, typed)
-		case *networkingv1.Ingress:
-			annotated, tls := parse.SecretNames(typed)
-			typed.Spec = networkingv1.IngressSpec{IngressClassName: typed.Spec.IngressClassName}
-			referrers[o] = &referrer{object: o, header: typed, annotated: annotated, tls: tls}
+		typed, err := render.ToTyped(o)
+		if err != nil {
+			continue // the render reports a malformed object
+		}
+		if class, ok := typed.(*networkingv1.IngressClass); ok {
+			classes = append(classes, class)
+		} else if i := newReferrer(o, typed); i != nil {
+			referrers[o] = i
 		}
 	}
 	r.referrers = referrers
 	return classes, present
 }
 
-// referrersToFollow returns the Ingresses of the served classes and watched namespaces that name a Secret which is not present.
+// referrersToFollow returns the fleet's referrers in the watched namespaces that name a Secret which is not present.
 func (r *referenceWatch) referrersToFollow(classes []*networkingv1.IngressClass, present sets.Set[cache.ObjectName]) (served []*referrer) {
 	namespaces, _ := r.parent.namespaces(true) // it fails only for cluster-scoped resources
-	for _, ingress := range r.referrers {
-		inScope := namespaces[0] == "" || slices.Contains(namespaces, ingress.header.Namespace)
-		isAbsent := func(name string) bool { return !present.Has(cache.NewObjectName(ingress.header.Namespace, name)) }
-		needsWatch := slices.ContainsFunc(ingress.annotated, isAbsent) || slices.ContainsFunc(ingress.tls, isAbsent)
-		if inScope && needsWatch && parse.HasClass(ingress.header, r.classes, classes) {
-			served = append(served, ingress)
+	gateways := r.resolveGateways()
+	for _, i := range r.referrers {
+		inScope := namespaces[0] == "" || slices.Contains(namespaces, i.header.Namespace)
+		needsWatch := !present.HasAll(i.annotated...) || !present.HasAll(i.tls...)
+		if !inScope || !needsWatch {
+			continue
+		}
+
+		hasClass := i.object.GetKind() == model.KindIngress && parse.HasClass(i.header, r.classes, classes)
+		if hasClass || r.isSelectedGateway(i) || gateways.HasAny(i.parents...) {
+			served = append(served, i)
 		}
 	}
 	return served
+}
+
+func (r *referenceWatch) isSelectedGateway(i *referrer) bool {
+	return i.gateway != nil && i.gateway.IsSelected(&r.options)
+}
+
+// resolveGateways returns the fleet's Gateways, and sets their field tls to the Secrets that they may use.
+func (r *referenceWatch) resolveGateways() sets.Set[model.Object] {
+	var selected []*referrer
+	grants := map[string][]*gateway.Grant{}
+	for _, i := range r.referrers {
+		if i.grant != nil {
+			grants[i.grant.Namespace] = append(grants[i.grant.Namespace], i.grant)
+		} else if r.isSelectedGateway(i) {
+			selected = append(selected, i)
+		}
+	}
+
+	names := sets.New[model.Object]()
+	for _, i := range selected {
+		from := i.gateway.Object()
+		names.Insert(from)
+		i.tls = nil
+		for _, secret := range i.gateway.Secrets() {
+			isGranted := slices.ContainsFunc(grants[secret.Namespace], func(g *gateway.Grant) bool { return g.Permits(from, secret) })
+			if parse.IsValidName(secret) && (isGranted || secret.Namespace == from.Namespace) {
+				i.tls = append(i.tls, cache.NewObjectName(secret.Namespace, secret.Name))
+			}
+		}
+	}
+	return names
 }
 
 // wantedSecrets returns up to lookup.MaxSecrets names per namespace. Annotations go before spec.tls, and
@@ -264,20 +361,19 @@ func wantedSecrets(served []*referrer, present sets.Set[cache.ObjectName]) sets.
 	})
 	wanted := sets.New[cache.ObjectName]()
 	counts := map[string]int{}
-	add := func(namespace string, names []string) {
-		for _, name := range names {
-			key := cache.NewObjectName(namespace, name)
-			if counts[namespace] < lookup.MaxSecrets && !present.Has(key) && !wanted.Has(key) {
+	add := func(names []cache.ObjectName) {
+		for _, key := range names {
+			if counts[key.Namespace] < lookup.MaxSecrets && !present.Has(key) && !wanted.Has(key) {
 				wanted.Insert(key)
-				counts[namespace]++
+				counts[key.Namespace]++
 			}
 		}
 	}
 	for _, i := range served {
-		add(i.header.Namespace, i.annotated)
+		add(i.annotated)
 	}
 	for _, i := range served {
-		add(i.header.Namespace, i.tls)
+		add(i.tls)
 	}
 	return wanted
 }
@@ -336,8 +432,8 @@ func (w *secretWatch) isPending() bool {
 
 // mustWait reports whether an Ingress names a pending Secret, other than an initial one, within referenceTimeout.
 func (r *referenceWatch) mustWait(i *referrer, now time.Time) bool {
-	isUnread := func(name string) bool {
-		w := r.secrets[cache.NewObjectName(i.header.Namespace, name)]
+	isUnread := func(name cache.ObjectName) bool {
+		w := r.secrets[name]
 		if w == nil || w.initial {
 			return false
 		}
@@ -353,7 +449,7 @@ func (r *referenceWatch) holdBack(s render.Snapshot) {
 		return
 	}
 	earlier := map[types.UID]*unstructured.Unstructured{}
-	for _, o := range r.previous.ObjectsOfKinds("Ingress") {
+	for _, o := range r.previous.ObjectsOfKinds(isReferrer) {
 		earlier[o.GetUID()] = o
 	}
 	replacements := map[*unstructured.Unstructured]*unstructured.Unstructured{}

@@ -17,9 +17,9 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/tools/cache"
+	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/holdfast-project/holdfast/internal/render"
-	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -41,7 +41,7 @@ type Config struct {
 	// Changed is called whenever the next snapshot might differ, which can be often. It must not
 	// block.
 	Changed func()
-	// Standby keeps only the names of Ingresses, Services and Secrets until the first call of Relist. A follower needs
+	// Standby keeps only the names of numerous objects, such as Ingresses, until the first call of Relist. A follower needs
 	// no more, because it lists all objects again when it becomes the leader.
 	Standby bool
 }
@@ -56,7 +56,7 @@ type Set struct {
 	// watches is sorted by name and replaced as a whole. A name occurs twice while two template
 	// revisions define it differently.
 	watches []*watch
-	// accepted are the revisions that stand in for held Ingresses.
+	// accepted are the revisions that stand in for held Ingresses, routes, Gateways and grants.
 	accepted []*unstructured.Unstructured
 }
 
@@ -134,7 +134,10 @@ func (s *Set) restart(isSelected func(*watch) bool) {
 func (s *Set) start(name string, resource v1alpha1.WatchedResource) *watch {
 	ctx, cancel := context.WithCancel(s.ctx)
 	w := &watch{name: name, resource: *resource.DeepCopy(), config: s.config, cancel: cancel, failures: map[string]watchFailure{}}
-	w.standby = s.config.Standby && slices.Contains([]string{"ingresses", "services", "secrets"}, resource.Resources)
+	w.standby = s.config.Standby && render.TraitsOfResource(resource.Resources).Numerous
+	if w.servesGatewayAPI() {
+		w.crd = &crdGuard{name: resource.Resources + "." + gatewayv1.GroupName, config: s.config}
+	}
 	if selectsReferences(resource) {
 		w.references = newReferenceWatch(ctx, &s.wg, w)
 	} else {
@@ -147,10 +150,12 @@ func (s *Set) start(name string, resource v1alpha1.WatchedResource) *watch {
 func (s *Set) SetAccepted(objects []*unstructured.Unstructured) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.accepted = slices.DeleteFunc(slices.Clone(objects), func(o *unstructured.Unstructured) bool { return o == nil || o.GetKind() != "Ingress" })
+	s.accepted = slices.DeleteFunc(slices.Clone(objects), func(o *unstructured.Unstructured) bool {
+		return o == nil || render.TraitsOf(o).Role == render.RoleOther
+	})
 }
 
-// Accepted returns the earlier revisions that are served in place of held Ingresses.
+// Accepted returns the earlier revisions that are served in place of held Ingresses, routes, Gateways and grants.
 func (s *Set) Accepted() []*unstructured.Unstructured {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -161,35 +166,46 @@ func (s *Set) Accepted() []*unstructured.Unstructured {
 // Update. If a resource has not synced or is unavailable, it returns a *render.Error that names it:
 // partial input could render a valid configuration that lacks routes.
 //
-// The snapshot has only the objects that filter includes, after its scope has been extended by the snapshot's Ingresses.
+// The snapshot has only the objects that filter includes, after its scope has been extended by the snapshot's objects.
 func (s *Set) Snapshot(ctx context.Context, resources map[string]v1alpha1.WatchedResource, filter *render.ChangeFilter) (render.Snapshot, error) {
+	s.restart(func(w *watch) bool { return w.crd != nil && w.crd.gone.Load() })
+
 	out := render.Snapshot{}
 	s.mu.Lock()
 	watches := s.watches
 	accepted := s.accepted
 	s.mu.Unlock()
-	// A dependent watch has only the Secrets that Ingresses name, so it is read after the other resources.
+
+	// A dependent watch has only the Secrets that other objects name, so it is read after the other resources.
 	var dependent []*watch
-	// Ingresses are read first, so that none appears without the Services and Secrets of its namespace.
-	ingresses, others := sliceutil.Partition(slices.Sorted(maps.Keys(resources)), func(name string) bool { return resources[name].Resources == "ingresses" })
-	for at, name := range slices.Concat(ingresses, others) {
-		if at == len(ingresses) {
-			filter.Extend(out, accepted)
-		}
-		w := findWatch(watches, name, resources[name])
-		if w == nil {
+	var byRole [render.RoleOther + 1][]*watch
+	for _, name := range slices.Sorted(maps.Keys(resources)) {
+		switch w := findWatch(watches, name, resources[name]); {
+		case w == nil:
 			return nil, inputUnavailable(name, resources[name], ErrNotSynced)
-		}
-		if w.references != nil {
+		case w.references != nil:
 			dependent = append(dependent, w)
-			continue
+		default:
+			role := render.TraitsOfResource(w.resource.Resources).Role
+			byRole[role] = append(byRole[role], w)
 		}
-		objects, err := w.objects(ctx, filter)
-		if err != nil {
-			return nil, inputUnavailable(name, w.resource, err)
-		}
-		out[name] = render.Kind{Objects: objects}
 	}
+
+	// In this order, no Ingress or route appears without its grants, Services and Secrets.
+	for role, ofRole := range byRole {
+		for _, w := range ofRole {
+			objects, err := w.objects(ctx, filter)
+			if err != nil {
+				return nil, inputUnavailable(w.name, w.resource, err)
+			}
+			out[w.name] = render.Kind{Objects: objects}
+			if w.crd != nil {
+				out[w.name+render.CRDSuffix] = render.Kind{Objects: []*unstructured.Unstructured{w.crd.identity}}
+			}
+		}
+		filter.Extend(render.Role(role), out, accepted)
+	}
+
 	for _, w := range dependent {
 		if err := w.references.addTo(out, accepted); err != nil {
 			return nil, inputUnavailable(w.name, w.resource, err)

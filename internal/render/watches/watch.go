@@ -1,6 +1,7 @@
 package watches
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,6 +26,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/internal/util/watcherrors"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -45,6 +47,8 @@ type watch struct {
 	standby bool
 	// references replaces the informers if the resource selects the Secrets that Ingresses name.
 	references *referenceWatch
+	// crd is nil unless servesGatewayAPI is true.
+	crd *crdGuard
 
 	mu        sync.Mutex
 	informers []cache.SharedIndexInformer
@@ -59,8 +63,13 @@ type watch struct {
 	// snapshots of two template revisions do not pack each other's inputs.
 	wanted map[render.Group]bool
 
-	// deleted is true if objects were deleted since the last discovery request.
+	// deleted is true if objects were deleted since the last call of checkStillServed.
 	deleted atomic.Bool
+}
+
+// servesGatewayAPI reports whether the setting gatewayAPI has added the watch, for one of that API's kinds.
+func (w *watch) servesGatewayAPI() bool {
+	return v1alpha1.IsReservedName(w.name) && render.IsGatewayAPI(w.resource.APIVersion)
 }
 
 // run waits until discovery finds the resource, then runs its informers until ctx is canceled.
@@ -69,7 +78,13 @@ func (w *watch) run(ctx context.Context) {
 	var namespaces []string
 	if err := wait.PollUntilContextCancel(ctx, discoveryRetry, true, func(ctx context.Context) (bool, error) {
 		var err error
-		if served, err = w.discover(ctx); err == nil {
+		if w.crd != nil {
+			w.crd.identity, err = w.crd.read(ctx)
+		}
+		if err == nil {
+			served, err = w.discover(ctx)
+		}
+		if err == nil {
 			namespaces, err = w.namespaces(served.Namespaced)
 		}
 		w.recordResult("", err)
@@ -163,7 +178,21 @@ func (w *watch) toEntry(object any) (any, error) {
 		e.holdsStoredInputs = holdsStoredInputs(o)
 		e.object = o
 	}
+	if !w.standby && w.servesGatewayAPI() {
+		w.reuseRevision(e)
+	}
 	return e, nil
+}
+
+// reuseRevision sets e.sameAs, so that a write of the status never becomes a change in the queue.
+func (w *watch) reuseRevision(e *entry) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	old := w.cachedEntry(cache.NewObjectName(e.namespace, e.name))
+	if old != nil && old.object != nil && differOnlyInStatus(old.object, e.object) {
+		e.sameAs = cmp.Or(old.sameAs, old.object)
+		e.object.Object["spec"] = old.object.Object["spec"] // saves memory
+	}
 }
 
 // onChange calls Changed if a change may affect an input. Each argument is an entry or nil.
@@ -174,7 +203,7 @@ func (w *watch) onChange(before, after any) {
 	updated := w.packUnlessInput(after)
 	w.mu.Unlock()
 	isForeign := old == nil && updated == nil
-	isStatusUpdate := old != nil && updated != nil && isIngressStatusUpdate(old, updated)
+	isStatusUpdate := old != nil && updated != nil && w.isStatusUpdate(old, updated)
 	if !isForeign && !isStatusUpdate {
 		w.config.Changed()
 	}
@@ -215,6 +244,9 @@ func (w *watch) listWatch(namespace string) *cache.ListWatch {
 		},
 		WatchFuncWithContext: func(ctx context.Context, options metav1.ListOptions) (apiwatch.Interface, error) {
 			stream, err := client.Watch(ctx, selected(options))
+			if w.crd != nil {
+				_ = w.crd.verify(ctx) // deleting an empty CRD only ends its watches; the next snapshot reports that
+			}
 			afterList := listed.Swap(false)
 			record := func(err error) {
 				if afterList && isExpired(err) { // even a fresh list is too old, so report an error that recordRequest does not ignore
@@ -243,10 +275,18 @@ func fallsBackToList(options metav1.ListOptions, err error) bool {
 	return !utilnet.IsConnectionRefused(err) && !apierrors.IsTooManyRequests(err)
 }
 
+// isStatusUpdate reports whether an update needs no render.
+func (w *watch) isStatusUpdate(old, updated *unstructured.Unstructured) bool {
+	if w.servesGatewayAPI() {
+		return differOnlyInStatus(old, updated)
+	}
+	return isIngressStatusUpdate(old, updated)
+}
+
 // isIngressStatusUpdate reports whether only the status of an Ingress changed, and it has an address. The controller
 // writes the status of every new Ingress, and that must not trigger another render.
 func isIngressStatusUpdate(old, updated *unstructured.Unstructured) bool {
-	if updated.GetKind() != "Ingress" {
+	if updated.GetKind() != model.KindIngress {
 		return false
 	}
 	// Another ingress controller may clear the addresses when it shuts down, which also removes
@@ -254,10 +294,11 @@ func isIngressStatusUpdate(old, updated *unstructured.Unstructured) bool {
 	if addresses, _, _ := unstructured.NestedSlice(updated.Object, "status", "loadBalancer", "ingress"); len(addresses) == 0 {
 		return false
 	}
-	old = old.DeepCopy()
-	old.SetResourceVersion(updated.GetResourceVersion())
-	old.Object["status"] = updated.Object["status"]
-	return reflect.DeepEqual(old, updated)
+	return differOnlyInStatus(old, updated)
+}
+
+func differOnlyInStatus(a, b *unstructured.Unstructured) bool {
+	return reflect.DeepEqual(render.Content(a), render.Content(b))
 }
 
 // fieldManagerKey is the key in an object's metadata that replaces managedFields.
@@ -298,7 +339,7 @@ func isExpired(err error) bool { return apierrors.IsResourceExpired(err) || apie
 func (w *watch) objects(ctx context.Context, filter *render.ChangeFilter) ([]*unstructured.Unstructured, error) {
 	w.mu.Lock()
 	informers := w.informers
-	creatable := w.creatable
+	mayLoseCRD := w.creatable || w.crd != nil
 	problem := w.worstError()
 	w.mu.Unlock()
 	if problem != nil && isPermanentError(problem) {
@@ -317,7 +358,7 @@ func (w *watch) objects(ctx context.Context, filter *render.ChangeFilter) ([]*un
 		}
 	}
 	out := w.list(filter)
-	if creatable && w.deleted.Swap(false) {
+	if mayLoseCRD && w.deleted.Swap(false) {
 		if err := w.checkStillServed(ctx); err != nil {
 			w.deleted.Store(true)
 			return nil, err
@@ -342,7 +383,7 @@ func (w *watch) list(filter *render.ChangeFilter) (objects []*unstructured.Unstr
 	for _, e := range w.entries {
 		if included[e.group] {
 			e.unpack()
-			objects = append(objects, e.object)
+			objects = append(objects, cmp.Or(e.sameAs, e.object))
 		} else if !w.wanted[e.group] {
 			e.pack()
 		}
@@ -362,15 +403,27 @@ func (w *watch) readEntries() {
 		}
 	}
 	w.wanted = wanted
+
+	if w.crd != nil && w.crd.mayLackObjects(w.entries) {
+		w.deleted.Store(true)
+	}
 }
 
 // get returns a cached object, whether or not it is an input, or nil.
 func (w *watch) get(name cache.ObjectName) *unstructured.Unstructured {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	if e := w.cachedEntry(name); e != nil {
+		return e.content()
+	}
+	return nil
+}
+
+// cachedEntry returns nil if no informer has the object. w.mu must be held.
+func (w *watch) cachedEntry(name cache.ObjectName) *entry {
 	for _, informer := range w.informers {
 		if cached, found, _ := informer.GetStore().GetByKey(name.String()); found { // reading a cache cannot fail
-			return cached.(*entry).content()
+			return cached.(*entry)
 		}
 	}
 	return nil
@@ -402,6 +455,10 @@ func (w *watch) worstError() error {
 // checkStillServed distinguishes deleted objects from a deleted CRD. Deleting a CRD first deletes
 // its objects one by one, and rendering the remainder would drop routes that no user removed.
 func (w *watch) checkStillServed(ctx context.Context) error {
+	if w.crd != nil {
+		return w.crd.verify(ctx)
+	}
+
 	ctx, cancel := context.WithTimeout(ctx, discoveryRetry)
 	defer cancel()
 	found, err := w.discover(ctx)
@@ -420,5 +477,5 @@ func (w *watch) checkStillServed(ctx context.Context) error {
 func isPermanentError(err error) bool {
 	isDenied := apierrors.IsForbidden(err) || apierrors.IsUnauthorized(err)
 	isUnsupported := apierrors.IsNotFound(err) || apierrors.IsMethodNotSupported(err) || apierrors.IsBadRequest(err)
-	return isDenied || isUnsupported
+	return isDenied || isUnsupported || errors.Is(err, errCRDGone)
 }

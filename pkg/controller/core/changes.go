@@ -72,7 +72,7 @@ func (m *Machine) syncChanges() {
 	deleted := map[Key]time.Time{}
 	m.unverified = nil
 	for _, d := range cluster.Objects.Diff(m.base.Objects) {
-		if isGone(d) && !mayOutliveDeletion(d.Old) {
+		if isGone(d) && (isCRD(d.Key) || !mayOutliveDeletion(d.Old)) {
 			deleted[d.Key] = earliest(m.deleted[d.Key], m.now)
 			d.Old = nil
 		}

@@ -189,12 +189,12 @@ func (m *Machine) render(ev *evaluation) {
 // changesToCount returns the differences between the base and a proposal that the capacity check may refuse.
 func (m *Machine) changesToCount(objects render.Snapshot) (changes []render.ObjectChange) {
 	for _, c := range objects.Diff(m.base.Objects) {
-		// A stub has only the hash of the old revision, so it is unknown how much the object has grown. An Ingress then
+		// A stub has only the hash of the old revision, so it is unknown how much the object has grown. An Ingress or a route then
 		// counts as new, and so does an object that may have been refused before. Other objects are not counted, so that
 		// a full fleet still accepts a renewed certificate.
 		if IsStub(c.Old) && c.New != nil {
 			mayBeRefused := m.changes[c.Key] != nil || isUnlisted(c.Old)
-			if !mayBeRefused && c.New.GetKind() != "Ingress" {
+			if !mayBeRefused && render.TraitsOf(c.New).Role != render.RoleRoutes {
 				continue
 			}
 			c.Old = nil
@@ -248,9 +248,9 @@ func (m *Machine) proposal(ev *evaluation, cluster render.Snapshot) render.Snaps
 	undone := m.undoneChanges(ev)
 	if ev.hasTemplate() {
 		// An edit may have moved an Ingress to a class that the new template lacks. Its old revision must not return,
-		// because the edit would no longer close its paths.
+		// because the edit would no longer close its paths. The same applies to routes, Gateways and grants.
 		maps.DeleteFunc(undone, func(key Key, old *Object) bool {
-			return old != nil && old.GetKind() == "Ingress" && find(cluster, key) == nil
+			return old != nil && render.TraitsOf(old).Role != render.RoleOther && find(cluster, key) == nil
 		})
 	}
 	objects := cluster.With(undone)

@@ -1,17 +1,20 @@
 package core
 
 import (
+	"cmp"
 	"fmt"
 
+	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routes/routing"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 )
 
-// The gate keeps a valid output from losing routes, backends or TLS names by accident. It has three rules:
+// The gate keeps a valid output from losing routes, backends or TLS names by accident. It has four rules:
 //
 //   - Leaving out an invalid object may remove nothing that is served (refuseOmissions).
 //   - A new template or release may remove at most maxRemovedPercent of what is served (refuseRemovals).
 //   - An edit of the template may not replace the default certificate by an unusable Secret (refuseLostDefault).
+//   - A reinstalled CRD may not lack objects that the base has (refuseReinstalledCRDs).
 //
 // runGate asks the caller for the routing tables, and onCompared applies the rules to them. Each refusal has an ID,
 // with which the operator can accept that loss in the override annotation; see policy.go.
@@ -41,7 +44,7 @@ func (m *Machine) runGate(ev *evaluation) {
 	}
 	served := m.currentlyServed()
 	switch {
-	case len(omitted) == 0 && !m.limitsRemovals(ev):
+	case len(omitted) == 0 && !m.limitsRemovals(ev) && len(m.refuseReinstalledCRDs(ev)) == 0:
 		ev.moveTo(stepCanary)
 	case served == nil:
 		m.await(ReadServed{Canary: m.canary})
@@ -73,6 +76,7 @@ func (m *Machine) onCompared(tables Compared) {
 	if m.limitsRemovals(ev) && m.changesKnownTemplate(ev) {
 		refusals = append(refusals, refuseLostDefault(ev.output.Ingresses.LostDefaultCertificate)...)
 	}
+	refusals = append(m.refuseReinstalledCRDs(ev), refusals...)
 	for _, r := range refusals {
 		id := policy.refusalID(m.base.Override, ev.attempt.Template, r.subject)
 		if !policy.overrides(id) {
@@ -127,6 +131,29 @@ func refuseLostDefault(secret string) []refusal {
 	message := "the new configuration would remove the default certificate, because " + secret +
 		" is missing or unusable; create it with the type kubernetes.io/tls, or correct spec.ingress.tls.defaultCertificate"
 	return []refusal{{subject: secret, message: message}}
+}
+
+// refuseReinstalledCRDs waits for the objects that were deleted with their CRD. It allows no percentage, because they are
+// applied again one by one. For example, the route for / would otherwise serve /admin until its protected route is back.
+func (m *Machine) refuseReinstalledCRDs(ev *evaluation) []refusal {
+	var crd string
+	var missing []Key
+	for _, c := range ev.attempt.Changes {
+		resource := c.Key.Resource + render.CRDSuffix
+		for _, old := range m.base.Objects[resource].Objects {
+			isReinstalled := isGone(render.ObjectChange{Old: old, New: find(ev.attempt.Objects, render.KeyOf(resource, old))})
+			if isReinstalled && c.New == nil {
+				crd = cmp.Or(crd, old.GetName())
+				missing = append(missing, c.Key)
+			}
+		}
+	}
+	if len(missing) == 0 {
+		return nil
+	}
+
+	message := fmt.Sprintf("the CRD %s was reinstalled, which deleted its objects; apply these again: %s", crd, listKeys(missing))
+	return []refusal{{subject: fmt.Sprint(missing), message: message}}
 }
 
 // refuseForTemplate returns the refusal of a new template that fails on objects.

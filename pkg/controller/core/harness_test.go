@@ -171,7 +171,7 @@ func (h *harness) restart() {
 			if isHashed || o.Object["value"] == "padded" {
 				objects = append(objects, NewStub(key, resource, o.GetUID(), ContentHash(o)))
 			} else {
-				objects = append(objects, &Object{Object: Content(o)})
+				objects = append(objects, &Object{Object: render.Content(o)})
 			}
 		}
 		stored.Objects[resource] = render.Kind{Objects: objects}

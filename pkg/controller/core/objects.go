@@ -7,6 +7,7 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"strings"
 
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -28,16 +29,16 @@ func ContentHash(o *Object) string {
 	return hash
 }
 
-// EncodeContent returns the JSON of an object's Content, and its ContentHash. o must not be a stub.
+// EncodeContent returns the JSON of an object's render.Content, and its ContentHash. o must not be a stub.
 func EncodeContent(o *Object) (content []byte, hash string) {
-	content, _ = json.Marshal(Content(o))       // the content was decoded from JSON
-	sum := sha256.Sum256(append(content, '\n')) // stored hashes include the newline
+	content, _ = json.Marshal(render.Content(o)) // the content was decoded from JSON
+	sum := sha256.Sum256(append(content, '\n'))  // stored hashes include the newline
 	return content, hex.EncodeToString(sum[:16])
 }
 
 // SameContent reports whether two revisions have the same ContentHash. It does not encode equal objects.
 func SameContent(a, b *Object) bool {
-	areEqual := a != nil && b != nil && equalJSON(Content(a), Content(b))
+	areEqual := a != nil && b != nil && equalJSON(render.Content(a), render.Content(b))
 	return areEqual || ContentHash(a) == ContentHash(b)
 }
 
@@ -52,22 +53,6 @@ func equalJSON(a, b any) bool {
 		return ok && slices.EqualFunc(a, b, equalJSON)
 	}
 	return reflect.DeepEqual(a, b)
-}
-
-// Content returns the fields of an object, except those that change without an edit: the resourceVersion, the last
-// writer and the status of an Ingress. The result shares memory with o.
-func Content(o *Object) map[string]any {
-	content := maps.Clone(o.Object)
-	if metadata, ok := content["metadata"].(map[string]any); ok {
-		metadata = maps.Clone(metadata)
-		delete(metadata, "resourceVersion")
-		delete(metadata, "fieldManager")
-		content["metadata"] = metadata
-	}
-	if o.GetKind() == "Ingress" {
-		delete(content, "status")
-	}
-	return content
 }
 
 // stubField holds the stubHash of a stub. No decoded object can have a value of that type.
@@ -108,11 +93,13 @@ func isGone(c render.ObjectChange) bool {
 	return c.Old != nil && (c.New == nil || c.New.GetUID() != c.Old.GetUID())
 }
 
-// mayOutliveDeletion reports whether the deletion of an object may be held. Deleting an Ingress or a Secret revokes
-// access, so it must take effect. The deletion of a stub cannot be held either, because there is no content to keep.
+// mayOutliveDeletion reports whether the deletion of an object may be held. A deletion that revokes access, such as
+// that of an Ingress, must take effect. The deletion of a stub cannot be held either, because there is no content to keep.
 func mayOutliveDeletion(o *Object) bool {
-	return !IsStub(o) && !slices.Contains([]string{"Ingress", "Secret"}, o.GetKind())
+	return !IsStub(o) && !render.TraitsOf(o).GivesAccess
 }
+
+func isCRD(key Key) bool { return strings.HasSuffix(key.Resource, render.CRDSuffix) }
 
 // isEdit reports whether a change is to anything but an EndpointSlice or an Endpoints object. Only edits make held
 // changes retry early. Endpoints change so often that the retries would never stop.

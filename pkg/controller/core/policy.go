@@ -14,9 +14,9 @@ import (
 // When the gate or the canary refuses an output, the refusal gets an ID. The operator lifts the refusal by listing
 // that ID in the template's override annotation.
 
-// maxOverrides bounds the IDs in a result of overrideFor. One generation of the template can be refused four
+// maxOverrides bounds the IDs in a result of overrideFor. One generation of the template can be refused five
 // times: once by each rule of the gate, and once by the canary.
-const maxOverrides = 4
+const maxOverrides = 5
 
 // refusalHashBytes is the length of the hash in a refusal ID, before hexadecimal encoding.
 const refusalHashBytes = 6

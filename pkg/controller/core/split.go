@@ -6,6 +6,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 )
 
@@ -45,14 +46,16 @@ func halve[T any](all []T, isNamed func(T) bool) (first, second []T) {
 // before or after the whole batch, and so that the newer of two conflicting objects is held. For example, if a
 // route moves to another Service, the order is the new Service, the Ingress, and the deletion of the old Service.
 func (m *Machine) compareChanges(a, b Key) int {
-	const dependencies, ingresses, deletions = 0, 1, 2
+	const dependencies, gateways, routes, deletions = 0, 1, 2, 3
 	rank := func(key Key) (stage int, created int64) {
 		o := m.changes[key].New
 		switch {
 		case o == nil:
 			return deletions, 0
-		case o.GetKind() == "Ingress":
-			return ingresses, o.GetCreationTimestamp().Unix()
+		case render.TraitsOf(o).Role == render.RoleGateways:
+			return gateways, o.GetCreationTimestamp().Unix()
+		case render.TraitsOf(o).Role == render.RoleRoutes:
+			return routes, o.GetCreationTimestamp().Unix()
 		}
 		return dependencies, o.GetCreationTimestamp().Unix()
 	}

@@ -1,11 +1,13 @@
 package describe
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routes/access"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
@@ -57,8 +59,8 @@ func attributeEdits(all []access.Weakening, changes []render.ObjectChange) []acc
 	}
 	edited := map[[2]string]bool{}
 	for _, c := range changes {
-		if c.New != nil && c.New.GetKind() == "Ingress" && !IsRoutine(c) {
-			edited[[2]string{c.Key.Namespace, c.Key.Name}] = true
+		if c.New != nil && rowNameOf(c) != "" && !IsRoutine(c) {
+			edited[[2]string{c.Key.Namespace, rowNameOf(c)}] = true
 		}
 	}
 	all = slices.Clone(all)
@@ -69,19 +71,27 @@ func attributeEdits(all []access.Weakening, changes []render.ObjectChange) []acc
 	return all
 }
 
+// rowNameOf returns the name that map rows have for a changed Ingress or route, or "" for other kinds.
+func rowNameOf(c render.ObjectChange) string {
+	o := cmp.Or(c.New, c.Old)
+	if render.TraitsOf(o).Role != render.RoleRoutes {
+		return ""
+	}
+	return model.Object{Kind: o.GetKind(), Name: c.Key.Name}.RowName()
+}
+
 // authorOf returns the field manager whose edit weakened a route. Different Ingresses may serve the route before and
 // after. The result is "" unless exactly one of them has changed.
 func authorOf(w access.Weakening, changes []render.ObjectChange) string {
 	var authors []string
 	for _, c := range changes {
-		isIngressOf := func(a *access.Access) bool { return c.Key.Name == a.Ingress && c.Key.Namespace == a.Namespace }
+		name := rowNameOf(c)
+		isIngressOf := func(a *access.Access) bool { return name == a.Ingress && c.Key.Namespace == a.Namespace }
 		involved := isIngressOf(w.Before) || isIngressOf(w.After)
-		if !involved || IsRoutine(c) {
+		if name == "" || !involved || IsRoutine(c) {
 			continue
 		}
-		if cause := Cause(c); cause.Kind == "Ingress" {
-			authors = append(authors, cause.FieldManager)
-		}
+		authors = append(authors, Cause(c).FieldManager)
 	}
 	if len(authors) != 1 {
 		return ""

@@ -128,7 +128,7 @@ func (c *encoding) entriesByBucket(objects render.Snapshot, held []core.Held, pr
 				// The cluster no longer has the revision in use, so store its content even if entryOf omitted it.
 				// A deleted Secret is not stored, because its h.Old is nil.
 				if e.Object == "" && h.Old == o {
-					e.Object = rawJSON(encode(core.Content(o)))
+					e.Object = rawJSON(encode(render.Content(o)))
 				}
 			}
 			add(e)

@@ -1,0 +1,78 @@
+package watches
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/client-go/tools/cache"
+)
+
+var (
+	crdResource = schema.GroupVersionResource{Group: "apiextensions.k8s.io", Version: "v1", Resource: "customresourcedefinitions"}
+	errCRDGone  = errors.New("it is not installed, or is being deleted; install it, or remove gatewayAPI from the template")
+)
+
+// crdGuard ties a watch to one installation of its CRD. Kubernetes deletes the objects before their CRD, so a missing
+// object counts as deleted only if the CRD is intact afterwards. A watch of the CRD could lag, so the guard reads it directly.
+type crdGuard struct {
+	name   string
+	config Config
+	// identity has the name and the UID of the CRD. It is set before the informers start.
+	identity *unstructured.Unstructured
+	// gone means that this installation has ended, so the watch must be replaced.
+	gone atomic.Bool
+	// cached has the names of the last call of mayLackObjects. The watch's mutex guards it.
+	cached sets.Set[cache.ObjectName]
+}
+
+// read returns the identity of the CRD.
+func (g *crdGuard) read(ctx context.Context) (*unstructured.Unstructured, error) {
+	ctx, cancel := context.WithTimeout(ctx, discoveryRetry)
+	defer cancel()
+	crd, err := g.config.Client.Resource(crdResource).Get(ctx, g.name, metav1.GetOptions{})
+	isTerminating := err == nil && crd.GetDeletionTimestamp() != nil
+	if isTerminating || apierrors.IsNotFound(err) {
+		err = errCRDGone
+	}
+	if err != nil {
+		return nil, fmt.Errorf("CRD %s: %w", g.name, stableError(err))
+	}
+
+	identity := &unstructured.Unstructured{}
+	identity.SetKind(crd.GetKind())
+	identity.SetName(g.name)
+	identity.SetUID(crd.GetUID())
+	return identity, nil
+}
+
+// verify returns an error unless the CRD is known to be intact.
+func (g *crdGuard) verify(ctx context.Context) error {
+	current, err := g.read(ctx)
+	if err == nil && current.GetUID() != g.identity.GetUID() {
+		err = fmt.Errorf("CRD %s: %w", g.name, errCRDGone)
+	}
+
+	if errors.Is(err, errCRDGone) {
+		g.gone.Store(true)
+		g.config.Changed()
+	}
+	return err
+}
+
+// mayLackObjects reports whether this is the first call, or an object has disappeared since the last one. The informer's
+// event handlers run after its cache has changed, so they would report that too late.
+func (g *crdGuard) mayLackObjects(entries []*entry) bool {
+	before := g.cached
+	g.cached = make(sets.Set[cache.ObjectName], len(entries))
+	for _, e := range entries {
+		g.cached.Insert(cache.NewObjectName(e.namespace, e.name))
+	}
+	return before == nil || !g.cached.IsSuperset(before)
+}
