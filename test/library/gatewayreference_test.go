@@ -1,0 +1,169 @@
+package library
+
+import (
+	"cmp"
+	"fmt"
+	"net/http"
+	"slices"
+	"strings"
+)
+
+// This file is a reference matcher. It follows the Gateway API's specification and the rules for the owners of hosts,
+// and shares no code with the product. An empty hostname matches all hosts.
+
+// refCluster has its Gateways and its routes oldest first.
+type refCluster struct {
+	gateways [2][]refListener
+	routes   []refRoute
+}
+
+type refListener struct {
+	name, scheme, hostname string
+	// onlyShop admits only the Gateway's namespace.
+	onlyShop bool
+}
+
+// refRoute is an HTTPRoute, a GRPCRoute or an Ingress. The zero value stands for a deleted object.
+type refRoute struct {
+	kind, namespace string
+	// parents has the sectionName, or "", for the index of each Gateway that the route names.
+	parents   map[int]string
+	hostnames []string
+	rules     []refRule
+}
+
+// refRule redirects to the host tag if it has no service. Otherwise it sends tag, if there is one, in a header.
+type refRule struct {
+	matches      []refMatch
+	service, tag string
+}
+
+// refMatch has the service and the method of a GRPCRoute as its path. rpc is a method without a service.
+type refMatch struct {
+	path, method, rpc string
+	exact             bool
+	headers, query    map[string]string
+}
+
+func hostnameMatches(hostname, host string) bool {
+	return hostname == "" || hostname == host || hostname[0] == '*' && strings.HasSuffix(host, hostname[1:])
+}
+
+func specificity(hostname string) int {
+	if hostname == "" || hostname[0] == '*' {
+		return len(hostname)
+	}
+	return 1000
+}
+
+func (m refMatch) holds(r *http.Request) bool {
+	for name, value := range m.headers {
+		if r.Header.Get(name) != value {
+			return false
+		}
+	}
+	for name, value := range m.query {
+		if r.URL.Query().Get(name) != value {
+			return false
+		}
+	}
+
+	path := r.URL.Path
+	hasPath := path == m.path || !m.exact && strings.HasPrefix(path+"/", strings.TrimSuffix(m.path, "/")+"/")
+	hasRPC := m.rpc == "" || m.rpc == strings.Split(path+"/", "/")[2]
+	return hasPath && hasRPC && cmp.Or(m.method, r.Method) == r.Method
+}
+
+// rank is greater for the match that takes precedence.
+func (m refMatch) rank(hostname string) []int {
+	path := len(strings.TrimSuffix(m.path, "/"))
+	if m.exact {
+		path = 1000
+	}
+	return []int{specificity(hostname), path, min(1, len(m.method+m.rpc)), len(m.headers), len(m.query)}
+}
+
+// listenerOf returns the most specific listener for a host, and whether a route is attached to it.
+func (c refCluster) listenerOf(route refRoute, scheme, host string) (best refListener, isAttached bool) {
+	for gateway, listeners := range c.gateways {
+		for _, l := range listeners {
+			isBetter := best.name == "" || specificity(l.hostname) > specificity(best.hostname)
+			if l.scheme != scheme || !hostnameMatches(l.hostname, host) || !isBetter {
+				continue
+			}
+			section, isParent := route.parents[gateway]
+			best = l
+			isAttached = isParent && cmp.Or(section, l.name) == l.name && (!l.onlyShop || route.namespace == "shop")
+		}
+	}
+	return best, isAttached
+}
+
+// claimant returns the oldest object that claims exactly this host or wildcard, or the zero value.
+func (c refCluster) claimant(name string) refRoute {
+	for _, route := range c.routes {
+		if route.kind == "Ingress" && route.hostnames[0] == name {
+			return route
+		}
+
+		hasBackend := slices.ContainsFunc(route.rules, func(r refRule) bool { return r.service != "" })
+		for _, scheme := range []string{"http", "https"} {
+			l, isAttached := c.listenerOf(route, scheme, name)
+			for _, hostname := range route.hostnames {
+				isIntersection := hostname == name || l.hostname == name && hostnameMatches(hostname, name)
+				if name != "" && isAttached && isIntersection && (hostname != "" || hasBackend) {
+					return route
+				}
+			}
+		}
+	}
+	return refRoute{}
+}
+
+// owner returns the object whose claim decides a host. An Ingress's wildcard matches only one label.
+func (c refCluster) owner(host string) refRoute {
+	labels := strings.Split(host, ".")
+	for replaced := range labels {
+		name := host
+		if replaced > 0 {
+			name = "*." + strings.Join(labels[replaced:], ".")
+		}
+		if o := c.claimant(name); o.kind != "" && (o.kind != "Ingress" || replaced <= 1) {
+			return o
+		}
+	}
+	return c.claimant("")
+}
+
+// respond returns the expected result of matchingPod.send.
+func (c refCluster) respond(r *http.Request) string {
+	owner := c.owner(r.Host)
+	response := "404"
+	var best []int
+	for _, route := range c.routes {
+		_, applies := c.listenerOf(route, r.URL.Scheme, r.Host)
+		if owner.kind == "Ingress" {
+			host := owner.hostnames[0]
+			applies = route.kind == "Ingress" && route.hostnames[0] == host && (host == "" || route.namespace == owner.namespace)
+		}
+
+		for _, hostname := range route.hostnames {
+			for _, rule := range route.rules {
+				for _, m := range rule.matches {
+					if applies && hostnameMatches(hostname, r.Host) && m.holds(r) && slices.Compare(m.rank(hostname), best) > 0 {
+						best = m.rank(hostname)
+						response = rule.response(route.namespace, r)
+					}
+				}
+			}
+		}
+	}
+	return response
+}
+
+func (rule refRule) response(namespace string, r *http.Request) string {
+	if rule.service == "" {
+		return fmt.Sprintf("302 %s://%s%s", r.URL.Scheme, rule.tag, r.URL.RequestURI())
+	}
+	return strings.TrimSpace(fmt.Sprintf("200 %s/%s %s", namespace, rule.service, rule.tag))
+}
