@@ -21,8 +21,8 @@ type Status struct {
 	Config *v1alpha1.GatewayAPI
 	// Objects includes the routes that name none of the fleet's Gateways. They must have no entry of the fleet.
 	Objects map[model.Object]*ObjectStatus
-	// Waiting has the objects whose newest revision, or whose Gateway, still waits in the queue. They are not in Objects,
-	// and their status must not be written.
+	// Waiting has the objects whose newest revision, or whose Gateway, still waits in the queue. Their status
+	// must not be written.
 	Waiting sets.Set[model.Object]
 }
 

@@ -227,7 +227,7 @@ func (l *loop) reportState(ctx context.Context, report core.QueueReport) {
 	if report.Blocked != nil {
 		l.gatewayWriter.Set(nil)
 	} else if isRecorded {
-		l.gatewayWriter.Set(l.gatewayStatus.advance(report.Output.Ingresses.GatewayAPI, l.intent.current.Sequence))
+		l.gatewayWriter.Set(l.gatewayStatus.advance(gatewayStatusOf(&report), l.intent.current.Sequence))
 	}
 
 	if ctx.Err() == nil && l.isConclusive(report, isRecorded) {

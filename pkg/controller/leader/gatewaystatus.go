@@ -2,6 +2,8 @@ package leader
 
 import (
 	"github.com/holdfast-project/holdfast/internal/routes/gateway"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/pkg/controller/core"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 )
 
@@ -43,4 +45,23 @@ func (g *gatewayStatus) advance(recorded *gateway.Status, sequence uint64) *gate
 		g.awaitedSequence = sequence
 	}
 	return g.served
+}
+
+// gatewayStatusOf returns the status of the intended output, or nil. The repair of a held object is rendered as held
+// until its retry, but it has not failed, so it counts as waiting.
+func gatewayStatusOf(report *core.QueueReport) *gateway.Status {
+	rendered := report.Output.Ingresses.GatewayAPI
+	var untried []model.Object
+	for _, h := range report.Held {
+		if h.Hash == "" && h.New != nil {
+			untried = append(untried, model.Object{Kind: h.New.GetKind(), Namespace: h.Key.Namespace, Name: h.Key.Name})
+		}
+	}
+	if rendered == nil || len(untried) == 0 {
+		return rendered
+	}
+
+	status := *rendered
+	status.Waiting = rendered.Waiting.Clone().Insert(untried...)
+	return &status
 }

@@ -54,7 +54,7 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 		Pods:             gauge("proxy_pods", "Number of discovered proxy pods. Only the leader reports it."),
 		Failing:          gauge("failing_pods", "Number of proxy pods that rejected the newest output or failed three consecutive applies. Only the leader reports it."),
 		Held:             gauges("held_changes", "resource", "Number of held changes, by the name of the watched resource, template or httpResource."),
-		Problems:         gauges("ingress_problems", "reason", "Number of problems of served Ingresses, such as a missing Service or a host conflict, by reason."),
+		Problems:         gauges("ingress_problems", "reason", "Number of problems of served objects, such as a missing Service or a host conflict, by reason."),
 	}
 }
 

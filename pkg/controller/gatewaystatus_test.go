@@ -1,0 +1,337 @@
+package controller
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+	"github.com/prometheus/client_golang/prometheus/testutil"
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/types"
+	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
+	"sigs.k8s.io/yaml"
+
+	"github.com/holdfast-project/holdfast/test/framework/effort"
+	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
+)
+
+const (
+	ownController = "github.com/holdfast-project/holdfast/holdfast"
+	servedRoute   = "main: Accepted@1 ResolvedRefs@1 Programmed@1"
+	servedGateway = "Accepted@1 Programmed@1 192.0.2.1"
+)
+
+// statusScenario serves the HTTPRoute shop/a on the Gateway shop/main, and records the writes of statuses.
+type statusScenario struct {
+	*scenario
+	// conflicts is the number of failed writes that expectWrites expects.
+	conflicts int
+
+	mu     sync.Mutex
+	writes []string
+}
+
+func runStatusScenario(t *testing.T, test func(t *testing.T, s *statusScenario)) {
+	t.Helper()
+	runScenario(t, func(t *testing.T, base *scenario) {
+		s := &statusScenario{scenario: base}
+		s.objects = nil
+		s.must(s.server.InstallGatewayAPI())
+		s.server.Observe(s.recordWrite)
+		s.useIngressLibrary(`{gatewayAPI: {gateways: [shop/main]}, publish: {addresses: [192.0.2.1]}, limits: {namespaces: {'*': {routes: 30}}}}`, "[]")
+		s.editSpec("GatewayClass", "/holdfast", "controllerName: "+ownController)
+		s.editGateway("holdfast")
+		s.editRoute("a", "main", "a.example", "web")
+		s.restart()
+		s.expectWrites("a "+servedRoute, "holdfast Accepted@1 features", "main "+servedGateway)
+		test(t, s)
+	})
+}
+
+func (s *statusScenario) recordWrite(c fakeapi.Change) {
+	if c.GVR.Group != gatewayv1.GroupName || c.Client == fakeapi.Admin {
+		return
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	words := s.summarize(c.New["status"].(map[string]any))
+	s.writes = append(s.writes, strings.Join(append([]string{c.Name}, words...), " "))
+}
+
+// summarize prints a condition as TYPE@GENERATION, followed by its reason unless it is true.
+func (s *statusScenario) summarize(status map[string]any) (words []string) {
+	add := func(conditions []metav1.Condition) {
+		for _, c := range conditions {
+			word := fmt.Sprint(c.Type, "@", c.ObservedGeneration)
+			if c.Status != metav1.ConditionTrue {
+				word += "=" + c.Reason
+			}
+			words = append(words, word)
+		}
+	}
+	for _, parent := range decode[gatewayv1.RouteStatus](s.t, status).Parents {
+		words = append(words, string(parent.ParentRef.Name)+":")
+		add(parent.Conditions)
+	}
+	gateway := decode[gatewayv1.GatewayStatus](s.t, status)
+	add(gateway.Conditions)
+	for _, address := range gateway.Addresses {
+		words = append(words, address.Value)
+	}
+	if status["supportedFeatures"] != nil {
+		words = append(words, "features")
+	}
+	return words
+}
+
+// expectWrites waits for ten seconds, and checks the sorted writes since its last call.
+func (s *statusScenario) expectWrites(want ...string) {
+	s.t.Helper()
+	pass(10 * time.Second)
+	sent := slices.DeleteFunc(s.server.Requests(), func(r fakeapi.Request) bool {
+		return r.Group != gatewayv1.GroupName || r.Client == fakeapi.Admin || !r.Writes()
+	})
+	s.server.ResetRequests()
+	if len(sent) != len(want)+s.conflicts {
+		s.t.Errorf("%d writes were sent, want %d", len(sent), len(want)+s.conflicts)
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	slices.Sort(s.writes)
+	if diff := cmp.Diff(want, s.writes); diff != "" {
+		s.t.Errorf("status writes (-want +got):\n%s", diff)
+	}
+	s.writes = nil
+}
+
+func (s *statusScenario) storedRoute(name string) *unstructured.Unstructured {
+	o, err := s.clientFor("HTTPRoute", "shop").Get(s.t.Context(), name, metav1.GetOptions{})
+	s.must(err)
+	return o
+}
+
+func (s *statusScenario) editSpec(kind, key, spec string) { s.putYAML(kind, key, "spec: {"+spec+"}") }
+
+func (s *statusScenario) editStatus(kind, name, status string) {
+	patch, err := yaml.YAMLToJSON([]byte("status: {" + status + "}"))
+	s.must(err)
+	_, err = s.clientFor(kind, "shop").Patch(s.t.Context(), name, types.MergePatchType, patch, metav1.PatchOptions{}, "status")
+	s.must(err)
+}
+
+func (s *statusScenario) editGateway(class string) {
+	s.editSpec("Gateway", "shop/main", "gatewayClassName: "+class+", listeners: [{name: http, port: 80, protocol: HTTP}]")
+}
+
+func (s *statusScenario) editRoute(name, parent, hosts, service string) {
+	s.editSpec("HTTPRoute", "shop/"+name, fmt.Sprintf("parentRefs: [{name: %s}], hostnames: [%s], rules: [{backendRefs: [{name: %s, port: 80}]}]", parent, hosts, service))
+}
+
+func (s *statusScenario) expectRouteEvent(name, reason string) {
+	s.t.Helper()
+	uid := s.storedRoute(name).GetUID()
+	for _, stored := range s.server.Objects("events") {
+		e := decode[corev1.Event](s.t, stored)
+		if o := e.InvolvedObject; e.Reason == reason && o.UID == uid && o.Kind == "HTTPRoute" && o.APIVersion == gatewayv1.GroupVersion.String() {
+			return
+		}
+	}
+	s.t.Errorf("the route %s has no event %s", name, reason)
+}
+
+func TestGatewayStatus_WritesOnlyChanges(t *testing.T) {
+	runStatusScenario(t, func(t *testing.T, s *statusScenario) {
+		s.editSpec("GRPCRoute", "shop/b", "parentRefs: [{name: main}], hostnames: [b.example], rules: [{backendRefs: [{name: web, port: 80}]}]")
+		s.expectWrites("b "+servedRoute, "main "+servedGateway)
+
+		pass(time.Minute)
+		s.restart()
+		s.expectWrites()
+
+		s.editGateway("holdfast, infrastructure: {}") // the output stays the same
+		s.expectWrites("main Accepted@2 Programmed@2 192.0.2.1")
+	})
+}
+
+func TestGatewayStatus_WaitsForAllProxies(t *testing.T) {
+	effort.SkipIfShort(t)
+	runStatusScenario(t, func(t *testing.T, s *statusScenario) {
+		s.addPod()
+		s.expectWrites()
+		s.pod.setDelay(15 * time.Second)
+		s.editRoute("b", "main", "b.example", "web")
+		s.expectWrites()
+
+		// A newer output does not postpone the status of b. The route a is not written for an outdated generation.
+		s.editRoute("a", "main", "new.example", "web")
+		s.expectWrites("b "+servedRoute, "main "+servedGateway)
+		pass(10 * time.Second)
+		s.expectWrites("a main: Accepted@2 ResolvedRefs@2 Programmed@2")
+	})
+}
+
+func TestGatewayStatus_HeldChanges(t *testing.T) {
+	effort.SkipIfShort(t)
+	runStatusScenario(t, func(t *testing.T, s *statusScenario) {
+		tooLarge := "parentRefs: [{name: main}], hostnames: [a.example], rules: [{backendRefs: [{name: web, port: 80}]},"
+		for i := range 40 {
+			tooLarge += fmt.Sprintf("{matches: [{path: {value: /%d}}], backendRefs: [{name: web, port: 80}]},", i)
+		}
+		s.editSpec("HTTPRoute", "shop/a", tooLarge+"]")
+		s.expectWrites("a main: Accepted@1 ResolvedRefs@1 Programmed@2=ChangeHeld PartiallyInvalid@2")
+		s.editSpec("HTTPRoute", "shop/b", tooLarge+"]")
+		s.expectWrites("b main: Accepted@1=ChangeHeld Programmed@1=ChangeHeld")
+		s.expectRouteEvent("b", "ChangeHeld")
+
+		s.restart()
+		s.expectWrites()
+
+		s.editRoute("a", "main", "a.example", "web")
+		s.expectWrites("a main: Accepted@3 ResolvedRefs@3 Programmed@3")
+	})
+}
+
+func TestGatewayStatus_HostOfAnIngress(t *testing.T) {
+	effort.SkipIfShort(t)
+	runStatusScenario(t, func(t *testing.T, s *statusScenario) {
+		s.editRoute("b", "main", "shop.example", "web")
+		s.expectWrites("b main: Accepted@1 ResolvedRefs@1 Programmed@1=HostTaken", "main "+servedGateway)
+		s.expectRouteEvent("b", "HostTaken")
+		if got := testutil.ToFloat64(s.leader.metrics.Problems.WithLabelValues("HostTaken")); got != 1 {
+			t.Errorf("the metric counts %v problems, want 1", got)
+		}
+
+		s.remove("Ingress", "shop/web")
+		s.expectWrites("b " + servedRoute)
+		s.expectRouteEvent("b", "HostServed")
+	})
+}
+
+// See pomerium/ingress-controller #1244.
+func TestGatewayStatus_PreservesForeignEntries(t *testing.T) {
+	effort.SkipIfShort(t)
+	runStatusScenario(t, func(t *testing.T, s *statusScenario) {
+		const rest = `status: "True", lastTransitionTime: "1999-01-01T00:00:00Z"}`
+		s.editStatus("HTTPRoute", "a", `parents: [`+
+			`{parentRef: {name: main}, controllerName: example.org/other, future: field, conditions: [{type: Accepted, `+rest+`]},`+
+			`{parentRef: {name: main}, controllerName: `+ownController+`, conditions: [{type: Policy, `+rest+`, {type: Accepted, `+rest+`]},`+
+			`{parentRef: {name: other-fleet}, controllerName: `+ownController+`, conditions: [{type: Accepted, `+rest+`]}]`)
+		pass(3 * time.Minute)
+		s.expectWrites("a main: Accepted@0 main: Policy@0 Accepted@1 ResolvedRefs@1 Programmed@1 other-fleet: Accepted@0")
+
+		text, _ := json.Marshal(s.storedRoute("a"))
+		if strings.Count(string(text), "1999-") != 4 || !strings.Contains(string(text), "future") {
+			t.Errorf("the route has lost a timestamp or an unknown field: %s", text)
+		}
+	})
+}
+
+func TestGatewayStatus_KeepsConcurrentWrite(t *testing.T) {
+	effort.SkipIfShort(t)
+	runStatusScenario(t, func(t *testing.T, s *statusScenario) {
+		var once sync.Once
+		s.server.Hooks(fakeapi.Hooks{Before: func(_ context.Context, c fakeapi.Call) error {
+			if c.Resource == "httproutes" && c.Writes() {
+				once.Do(func() { s.editStatus("HTTPRoute", "b", "parents: [{parentRef: {name: foreign}}]") })
+			}
+			return nil
+		}})
+		s.conflicts = 1
+		s.editRoute("b", "main", "b.example", "web")
+		s.expectWrites("b foreign: "+servedRoute, "main "+servedGateway)
+	})
+}
+
+// See external-dns #4023.
+func TestGatewayStatus_SurvivesOutages(t *testing.T) {
+	effort.SkipIfShort(t)
+	runStatusScenario(t, func(t *testing.T, s *statusScenario) {
+		earlier := s.firstCheckpoint()
+		s.editRoute("b", "main", "b.example", "missing")
+		s.expectWrites("b main: Accepted@1 ResolvedRefs@1=BackendNotFound Programmed@1=ServiceNotFound", "main "+servedGateway)
+		s.crashLeader()
+		s.restart()
+		s.expectWrites()
+
+		s.setPin(earlier)
+		s.expectWrites()
+		s.editRoute("b", "main", "b.example", "web")
+		pass(time.Minute)
+		s.expectWrites()
+		s.setPin("")
+		pass(time.Minute)
+		s.expectWrites("b main: Accepted@2 ResolvedRefs@2 Programmed@2")
+
+		s.spec.Ingress.Publish.Addresses = nil
+		s.apply()
+		pass(time.Minute)
+		s.expectWrites("main Accepted@1 Programmed@1=AddressNotAssigned 192.0.2.1")
+
+		// In strict mode, an invalid template blocks the leader, and its successor only recovers.
+		s.spec.Recovery.Strict = true
+		s.restart()
+		s.spec.Ingress.RequestRules = "timeout sever 5s"
+		s.apply()
+		s.expectWrites()
+		if testutil.ToFloat64(s.leader.metrics.Blocked) != 1 {
+			t.Fatal("the leader is not blocked")
+		}
+		s.editSpec("GatewayClass", "/holdfast", "description: new, controllerName: "+ownController)
+		s.editRoute("a", "foreign", "a.example", "web")
+		pass(time.Minute)
+		s.restart()
+		s.expectWrites()
+	})
+}
+
+func TestGatewayStatus_ReleasesObjects(t *testing.T) {
+	effort.SkipIfShort(t)
+	leave := func(s *statusScenario) { s.editRoute("a", "foreign", "a.example", "web") }
+	remove := func(s *statusScenario) { s.remove("Gateway", "shop/main") }
+	for name, tc := range map[string]struct {
+		change func(*statusScenario)
+		want   []string
+	}{
+		"the route leaves":                        {leave, []string{"a", "main " + servedGateway}},
+		"the route leaves without a leader":       {func(s *statusScenario) { s.restart(func() { leave(s) }) }, []string{"a", "main " + servedGateway}},
+		"the Gateway is deleted":                  {remove, []string{"a"}},
+		"the Gateway is deleted without a leader": {func(s *statusScenario) { s.restart(func() { remove(s) }) }, []string{"a"}},
+		"the Gateway leaves":                      {func(s *statusScenario) { s.editGateway("other") }, []string{"a", "main Accepted@0=Pending Programmed@0=Pending"}},
+		"another controller is faster": {func(s *statusScenario) {
+			s.pod.setDelay(time.Second)
+			s.editGateway("other")
+			s.editStatus("Gateway", "main", "conditions: [{type: Accepted, observedGeneration: 2}]")
+		}, []string{"a"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runStatusScenario(t, func(t *testing.T, s *statusScenario) {
+				tc.change(s)
+				s.expectWrites(tc.want...)
+				pass(time.Minute)
+				s.expectWrites()
+			})
+		})
+	}
+}
+
+func TestGatewayStatus_Classes(t *testing.T) {
+	effort.SkipIfShort(t)
+	runStatusScenario(t, func(t *testing.T, s *statusScenario) {
+		s.editSpec("GatewayClass", "/foreign", "controllerName: example.org/other")
+		s.editSpec("GatewayClass", "/second", "controllerName: "+ownController)
+		s.editSpec("GatewayClass", "/holdfast", "parametersRef: {kind: ConfigMap, name: x}, controllerName: "+ownController)
+		s.expectWrites("holdfast Accepted@2=InvalidParameters", "second Accepted@1=Unsupported")
+
+		s.remove("GatewayClass", "/holdfast")
+		s.expectWrites()
+	})
+}
