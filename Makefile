@@ -12,7 +12,7 @@ LDFLAGS = -s -w $(shell hack/version-flags.sh $(VERSION))
 # RUN selects tests or scenarios by a regular expression. COUNT repeats the acceptance tests.
 RUN ?= .
 COUNT ?= 1
-# QUICK=1 selects the most important tests of acceptance, outages, conformance, test-integration and e2e.
+# QUICK=1 selects the most important tests of acceptance, outages, conformance, gateway-conformance, test-integration and e2e.
 QUICK ?=
 # SHORT=0 runs the unit tests without -short, and all schedules of the simulation.
 SHORT ?= 1
@@ -30,7 +30,7 @@ export PATH := $(PATH):/usr/sbin:$(BIN)/tools
 
 .PHONY: help
 help:
-	@awk -F ':.*## ' '/^##@/ {print "\n" substr($$0, 5)} /^[a-z0-9-]+:.*## / {printf "  %-17s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^##@/ {print "\n" substr($$0, 5)} /^[a-z0-9-]+:.*## / {printf "  %-19s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 ##@ Try Holdfast
 
@@ -82,8 +82,8 @@ lint: ## Run golangci-lint on the main and release modules, logcheck and shellch
 
 # This is separate because the linters analyze all dependencies, which here include Kubernetes' control plane.
 .PHONY: lint-all
-lint-all: lint # Also lint the development cluster, the GitOps tests and the workflows, and compile for macOS and Windows.
-	@hack/lint.sh hack/devcluster test/integration/gitops
+lint-all: lint # Also lint the development cluster, the Gateway API and GitOps tests and the workflows, and compile for macOS and Windows.
+	@hack/lint.sh hack/devcluster test/integration/gateway test/integration/gitops
 	$(GO) run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
 	$(GO) -C hack/devcluster vet -tags=prebuilt ./internal/controlplane
 	GOOS=darwin $(GO) vet ./...
@@ -174,10 +174,10 @@ test: check-system ## Also run a short simulation, and the tests of ADR-0033 and
 test-all: check-system ## Also run the slower integration tests, the race detector and a part of e2e.
 	@MAKE='$(MAKE)' hack/test.sh \
 		'deps build-all test-unit,SHORT=0 helm definitions etcd-tools lint-all acceptance,QUICK=1' \
-		'test-install test-cluster e2e,QUICK=1 outages' 'conformance test-integration test-neighbors test-gitops test-backup test-release test-browser test-applications' 'test-race tenants sim'
+		'test-install test-cluster e2e,QUICK=1 outages' 'conformance gateway-conformance test-integration test-neighbors test-gitops test-backup test-release test-browser test-applications' 'test-race tenants sim'
 
 # These processes are short-lived, so trade memory for speed. Pods do not inherit the setting.
-verify helm test-unit test-race test-chart test-release test-views test-integration test-install acceptance outages: export GOGC := 400
+verify helm test-unit test-race test-chart test-release test-views test-integration test-install acceptance outages gateway-conformance: export GOGC := 400
 
 # test-upgrade runs only if FROM is set, because it needs a built checkout of the previous release.
 .PHONY: nightly
@@ -187,7 +187,7 @@ nightly: ## Run the tests that make test-all omits, which takes hours. [FROM=bui
 
 .PHONY: ci-extra
 ci-extra: # The stages that .ci/run adds to "make test".
-	@MAKE='$(MAKE)' hack/test.sh 'deps verify lint build-all helm outages,QUICK=1 acceptance,QUICK=1,STRICT=1' conformance,QUICK=1 'test-integration,QUICK=1 test-chart'
+	@MAKE='$(MAKE)' hack/test.sh 'deps verify lint build-all helm outages,QUICK=1 acceptance,QUICK=1,STRICT=1' 'conformance,QUICK=1 gateway-conformance,QUICK=1' 'test-integration,QUICK=1 test-chart'
 
 ##@ Run one suite with a cluster. RUN=regexp selects tests, and QUICK=1 the most important ones.
 
@@ -219,6 +219,19 @@ API_TESTS := ./test/integration/conformance ./test/integration/aggregation
 conformance: build-all $(if $(QUICK),,helm) ## Compare the API server with a built-in resource and test it behind the aggregator.
 	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -p 1 -count=1 $(GOTESTFLAGS) -v -run '$(RUN)' $(API_TESTS) \
 		$(if $(QUICK),-skip '^Test(Helm|ReleaseManifests|Uninstall|Memory|ManyNamespaces|Partition|$(VIEWS_KUBECTL))_')
+
+GATEWAY_GO = $(GO) -C test/integration/gateway
+
+# Each test gets a cluster of its own. QUICK=1 runs only the suite's core profiles.
+.PHONY: gateway-conformance
+gateway-conformance: build-all helm definitions ## Run the Gateway API's conformance suite, and write its report to _output/gateway-conformance.
+	@hack/install-deps.sh gateway
+	@install hack/own-network.sh $(BIN)/own-network
+	$(GATEWAY_GO) build -p $(JOBS) -ldflags='-s -w' -o $(BIN)/ tool
+	for name in $$(printf '%s\n' TestConformance $(if $(QUICK),,TestHelm TestKustomize) | grep -E '$(RUN)'); do \
+		HOLDFAST_BIN=$(BIN) $(GATEWAY_GO) test -tags=integration -count=1 $(GOTESTFLAGS) -v -run "^$$name$$" -version $(VERSION) $(if $(QUICK),-core-only) \
+			-gateway-api-source "$$($(GATEWAY_GO) list -m -f '{{.Dir}}' sigs.k8s.io/gateway-api)"; \
+	done
 
 # Integration tests that start from an empty cluster instead of the demo.
 INSTALLS := ^Test(Install|AuditOnly|FullOverlay|HAPTICReleases)_

@@ -1,7 +1,7 @@
 version: 2
 updates:
 - package-ecosystem: gomod
-  directories: [/, /hack/certmanager, /hack/devcluster, /hack/release, /hack/tools, /test/integration/gitops]
+  directories: [/, /hack/certmanager, /hack/devcluster, /hack/release, /hack/tools, /test/integration/gateway, /test/integration/gitops]
   schedule:
     interval: weekly
   groups:

@@ -3,7 +3,7 @@
 # it installs only what the demo needs, and with "test" only what "make test" needs.
 # "browser" adds Chromium, and "path-readings" adds Tomcat, Node and nginx.
 # "applications" adds Django, gunicorn and uWSGI, and "protocols" adds testssl.sh.
-# "neighbors" adds Pebble. All other tools are built from Go modules.
+# "neighbors" adds Pebble, and "gateway" adds iproute2. All other tools are built from Go modules.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -17,6 +17,7 @@ needed=(curl:curl git:git make:make openssl:openssl)
 [[ -n $only ]] || needed+=(gcc:gcc shellcheck:shellcheck)
 [[ $only != browser ]] || needed+=(chromium:chromium)
 [[ $only != neighbors ]] || needed+=(pebble:pebble)
+[[ $only != gateway ]] || needed+=(ip:iproute2 nsenter:util-linux)
 [[ $only != applications ]] || needed+=(django-admin:python3-django gunicorn:gunicorn uwsgi_python3:uwsgi-plugin-python3)
 [[ $only != protocols ]] || needed+=(testssl:testssl.sh)
 missing=()

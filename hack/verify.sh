@@ -21,7 +21,7 @@ if [[ -n $unformatted ]]; then
 fi
 
 echo "verify: go.mod of every module"
-for mod in . hack/certmanager hack/devcluster hack/flagger hack/tools hack/release test/integration/gitops; do
+for mod in . hack/certmanager hack/devcluster hack/flagger hack/tools hack/release test/integration/gateway test/integration/gitops; do
 	(cd "$mod" && go mod tidy -diff) || {
 		echo "verify: go.mod in $mod is not tidy; run go mod tidy there" >&2
 		exit 1

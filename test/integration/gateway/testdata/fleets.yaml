@@ -1,0 +1,42 @@
+# The suite's Gateways of each fleet. Two Gateways that exist at the same time, and whose listeners would conflict or
+# answer each other's requests, need different fleets. The first three fleets have the Gateways that always exist.
+- name: fleet-1
+  gateways:
+  - same-namespace
+  - same-namespace-with-https-listener
+  - gateway-only-unsupported-protocols
+- name: fleet-2
+  gateways:
+  - all-namespaces
+  - gateway-certificate-nonexistent-secret
+  - gateway-add-listener
+  - gateway-secret-invalid-reference-grant
+  - gateway-secret-missing-reference-grant
+  - gateway-secret-reference-grant-all-in-namespace
+  - gateway-secret-reference-grant-specific
+  - unresolved-gateway-with-one-attached-unresolved-route
+- name: fleet-3
+  gateways:
+  - backend-namespaces
+  - gateway-certificate-unsupported-group
+- name: fleet-4
+  gateways:
+  - http-listener-isolation
+  - gateway-invalid-parameters-ref
+  - gateway-supported-and-unsupported-protocols
+  - gateway-only-invalid-route-kind
+  - gateway-certificate-unsupported-kind
+  - gateway-remove-listener
+  - gateway-observed-generation-bump
+  - gateway-with-one-attached-route
+  - grpcroute-listener-hostname-matching
+  - httproute-hostname-intersection
+  - gateway-with-one-not-matching-port-and-section-name-route
+  - httproute-listener-hostname-matching
+- name: fleet-5
+  gateways:
+  - http-listener-isolation-with-hostname-intersection
+  - gateway-supported-and-invalid-route-kind
+  - gateway-certificate-malformed-secret
+  - gateway-with-two-attached-routes
+  - httproute-hostname-intersection-all
