@@ -3389,7 +3389,7 @@ func schema_pkg_apis_retained_v1alpha1_WeakenedIngress(ref common.ReferenceCallb
 					},
 					"reason": {
 						SchemaProps: spec.SchemaProps{
-							Description: "reason is Opened, ServiceExposed, SourcesWidened, TrustedProxiesWidened, AuthenticationRemoved or AuthenticationChanged.",
+							Description: "reason is Opened, ServiceExposed, SourcesWidened, TrustedProxiesWidened, HTTPSRedirectRemoved, AuthenticationRemoved or AuthenticationChanged.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",

@@ -72,6 +72,10 @@ func recordedOwners(outcomes []byte) model.Owners {
 func ownersOfRoutes(routeMaps rows.Maps) model.Owners {
 	owners := model.Owners{}
 	for host, site := range routeMaps.Sites(func(host string) bool { return host != model.AnyHost }) {
+		if model.IsTable(host) {
+			continue // outputs with tables record their owners
+		}
+
 		namespaces := sets.New[string]()
 		for _, row := range site.Rows() {
 			if route := rows.ReadRoute(row.Route); route.Ingress != "" { // the operator's default backend has no Ingress

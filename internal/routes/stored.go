@@ -93,7 +93,10 @@ func EncodeOutcomes(r *Result, template StoredTemplate) []byte {
 
 	// 3. Write the header, the rendered Ingresses, and then the unserved Ingresses that only close paths.
 	header := storedHeader{StoredTemplate: template, Hosts: hostsByNamespace(r.Owners)}
-	header.MinReaderVersion = readerVersion
+	header.MinReaderVersion = versionWithoutGateways
+	if len(r.Fleet.GatewayHosts) > 0 {
+		header.MinReaderVersion = readerVersion
+	}
 	out, _ := json.Marshal(header) // these types always encode
 	out = append(slices.Grow(out, 100*len(r.rendered)), '\n')
 	for _, i := range r.rendered {

@@ -36,7 +36,9 @@ maps:
   # Hosts that ask for TLS.
   tls.map:
     template: |
-      {{ with (ingress).Secure }}{{ join " yes\n" . }} yes{{ end }}
+      {{- /* The value tells package access whether a host that moves to a Gateway has a redirect to lose. */}}
+      {{- $redirects := " yes" }}{{ if and .ingress.gatewayAPI (ingress).Defaults.AllowHTTP }}{{ $redirects = " no" }}{{ end }}
+      {{- with (ingress).Secure }}{{ join (print $redirects "\n") . }}{{ $redirects }}{{ end }}
 files:
   # The message with which HAProxy asks holdfast-auth about a request.
   auth.spoe:

@@ -37,6 +37,7 @@ var clientModes = []string{"", "optional_no_ca", "optional", "on"}
 // Access is the effective access of a route. It shares no memory with the output.
 type Access struct {
 	// Namespace is empty if there is no route. Ingress is also empty for the operator's default backend.
+	// Otherwise it is a model.Object.RowName.
 	Namespace, Ingress string
 	Level              Level
 	// Kinds lists the protections that have an effect.
@@ -56,6 +57,9 @@ type Access struct {
 	// suspended is true if the route is closed only until its protections can be enforced, for example until its password
 	// Secret exists.
 	suspended bool
+	// awaitsBackend is true if it is suspended until its Service exists or is granted.
+	awaitsBackend         bool
+	httpsOnly, allowsHTTP bool
 	// listedNetworks is the size of the allow and deny lists. It estimates the cost of a comparison.
 	listedNetworks int
 	audience
@@ -95,6 +99,9 @@ func newAccess(host string, route rows.Route, c rows.Checks, defaults clients) *
 	a := &Access{Namespace: strings.Clone(route.Namespace), Ingress: strings.Clone(route.Ingress), Level: None, listedNetworks: len(c.Allow) + len(c.Deny)}
 	a.revision = strings.Clone(route.Revision())
 	a.suspended = route.IsSuspended()
+	a.awaitsBackend = route.AwaitsBackend()
+	a.httpsOnly = c.HTTPSOnly
+	a.allowsHTTP = c.AllowHTTP
 	passing := clientsPassingLists(&c, defaults)
 	a.audience = audienceOf(&c, passing, defaults)
 	hasBackend := route.Backend != "" && route.Backend != rows.NoRoute
@@ -195,19 +202,20 @@ func methodsOf(p *policy.Policy, host string) (methods []string) {
 
 // isProtected reports whether a route exists and can refuse a client.
 func (a *Access) isProtected() bool {
-	if a.Namespace == "" {
+	if a.Namespace == "" || a.awaitsBackend && a.revision == "" {
 		return false
 	}
 	hasSourceList := len(a.anonymous.deny) > 0 || !slices.Equal(a.anonymous.allow, everyone)
 	return a.Level != Public || a.clientCertStrictness > 0 || hasSourceList
 }
 
-func (a *Access) ingress() model.Object {
-	return model.Object{Kind: kindIngress, Namespace: a.Namespace, Name: a.Ingress}
-}
+func (a *Access) reachesPods() bool { return a.Level != None && !a.Redirects }
+
+// Object returns the Ingress, HTTPRoute or GRPCRoute.
+func (a *Access) Object() model.Object { return model.ParseRowName(a.Namespace, a.Ingress) }
 
 func (a *Access) declaresSameAs(other *Access) bool {
-	return a.ingress() == other.ingress() && a.revision == other.revision
+	return a.Object() == other.Object() && a.revision == other.revision
 }
 
 // isClosedLike reports whether a is closed in the same way as another closed route: both have the same Ingress and

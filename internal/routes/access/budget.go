@@ -2,6 +2,7 @@ package access
 
 import (
 	"cmp"
+	"slices"
 
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 )
@@ -55,13 +56,25 @@ func (b *budget) spend(namespace string, steps int) {
 func ownerOf(s *rows.Site) (owner string) {
 	for _, values := range []map[string]string{s.Exact, s.Prefixes} {
 		for _, value := range values {
-			owner = max(owner, rows.ReadRoute(value).Namespace)
+			for c := range rows.Choices(value) {
+				owner = max(owner, rows.ReadRoute(c.Route).Namespace)
+			}
 		}
 	}
 	for _, row := range s.Scan {
 		owner = max(owner, rows.ReadRoute(row.Value).Namespace)
 	}
 	return cmp.Or(owner, rows.ReadRoute(s.Fallback).Namespace)
+}
+
+// payerFor returns the namespace that is charged for comparing a host. For a Gateway's host, that is the owner of its
+// largest table, so that one tenant's routes without hostnames do not use up the budgets of the others.
+func (c *comparison) payerFor(sites []*rows.Site) string {
+	largest := slices.MaxFunc(sites, func(a, b *rows.Site) int { return len(a.Exact) + len(a.Prefixes) - len(b.Exact) - len(b.Prefixes) })
+	if _, known := c.owners[largest]; !known {
+		c.owners[largest] = ownerOf(largest)
+	}
+	return c.owners[largest]
 }
 
 // compareWithinBudget compares a host, and charges the work to the namespace owner. It returns false if the budget

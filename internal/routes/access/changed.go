@@ -26,26 +26,29 @@ func (c *comparison) noteCanaries(before, after map[string][]rows.Split) {
 	}
 }
 
-// noteRows adds an Ingress to Changed if one of its rows was added, was removed or has other protections. If all is true, it
-// adds every Ingress of the host.
-func (c *comparison) noteRows(before, after *Table, host string, all bool) {
+// noteRows adds an Ingress to Changed if one of its rows was added, was removed or has other protections. It adds every
+// Ingress of the skipped sites. It takes all changed sites at once, because an edited table has a new key.
+func (c *comparison) noteRows(before, after *Table, changed, skipped map[string]bool) {
 	type rowAccess struct {
 		model.Key
 		namespace, ingress, access string
+		when                       rows.Conditions
 		redirects                  bool
 	}
 	// sides has one bit for each table that has the row.
 	const inBoth = 0b11
 	sides := map[rowAccess]int{}
 	for side, t := range []*Table{before, after} {
-		s := cmp.Or(t.sites[host], noSite)
-		for _, row := range s.Rows() {
-			route := rows.ReadRoute(row.Route)
-			if all {
-				c.noteChanged(route.Namespace, route.Ingress)
-			} else {
-				a := t.access(s, row.Route)
-				sides[rowAccess{row.Key, route.Namespace, route.Ingress, a.String(), a.Redirects}] |= 1 << side
+		for host := range changed {
+			s := cmp.Or(t.sites[host], noSite)
+			for _, row := range s.Rows() {
+				route := rows.ReadRoute(row.Route)
+				if skipped[host] {
+					c.noteChanged(route.Namespace, route.Ingress)
+				} else {
+					a := t.access(s, row.Route)
+					sides[rowAccess{row.Key, route.Namespace, route.Ingress, a.String(), row.When, a.Redirects}] |= 1 << side
+				}
 			}
 		}
 	}

@@ -43,6 +43,8 @@ type Removed struct {
 	// object is zero for a path.
 	object     model.Object
 	host, path string
+	// scheme is empty for both schemes.
+	scheme string
 	// routes are the routes that a request for the path was matched against, in order. access belongs to the last of them.
 	routes []possibleRoute
 }
@@ -70,13 +72,16 @@ type comparison struct {
 	before, after *Table
 	// compared has the results of compareRoutes.
 	compared map[[2]*Access]bool
+	// lostRedirects has the pairs that compareRedirect has reported, and owners the results of ownerOf.
+	lostRedirects map[[2]*Access]bool
+	owners        map[*rows.Site]string
 	// stepsLeft is the work that the current host or removed path may still cause.
 	stepsLeft int
 	budget    budget
 }
 
 func newComparison(before, after *Table) *comparison {
-	return &comparison{before: before, after: after, compared: map[[2]*Access]bool{}}
+	return &comparison{before: before, after: after, compared: map[[2]*Access]bool{}, lostRedirects: map[[2]*Access]bool{}, owners: map[*rows.Site]string{}}
 }
 
 // Compare finds the paths, Ingresses and Services whose access is weaker in after than in before, or than in removed.
@@ -123,8 +128,9 @@ func Compare(before, after rows.Maps, removed []Removed) Difference {
 func relevantHosts(changed map[string]bool, removed []Removed) func(host string) bool {
 	wanted := map[string]bool{model.AnyHost: true}
 	want := func(host string) {
-		wanted[host] = true
-		wanted[model.WildcardOf(host)] = true
+		for _, key := range rows.SitesFor(host) {
+			wanted[key] = true
+		}
 	}
 	for host := range changed {
 		want(host)
@@ -141,15 +147,30 @@ func relevantHosts(changed map[string]bool, removed []Removed) func(host string)
 // not enforce it yet. If either direction runs out of budget, all Ingresses of the host count as changed.
 func (c *comparison) compareBothWays(from, to *Table, changed map[string]bool) {
 	reverse := newComparison(to, from)
+	skipped := map[string]bool{}
 	for _, host := range slices.Sorted(maps.Keys(changed)) {
-		owner := ownerOf(cmp.Or(from.sites[host], to.site(host)))
+		if model.IsTable(host) {
+			continue // it is compared as a part of its hosts
+		}
+
+		sites := to.withTables(to.site(host))
+		if s := from.sites[host]; s != nil {
+			sites = append(from.withTables(s), sites[1:]...)
+		}
+		owner := c.payerFor(sites)
 		complete := c.compareWithinBudget(owner, host)
 		if !complete {
 			c.skip(owner)
 		}
 		comparedBothWays := complete && reverse.compareWithinBudget(owner, host)
-		c.noteRows(from, to, host, !comparedBothWays)
+		if !comparedBothWays {
+			for _, key := range slices.Concat([]string{host}, from.site(host).TableNames(), to.site(host).TableNames()) {
+				skipped[key] = true
+			}
+		}
 	}
+
+	c.noteRows(from, to, changed, skipped)
 	for _, w := range slices.Concat(c.Weakened, reverse.Weakened) {
 		c.noteChanged(w.Before.Namespace, w.Before.Ingress)
 	}
@@ -165,10 +186,12 @@ func (c *comparison) skip(namespace string) {
 func (c *comparison) compareHost(host string) bool {
 	before := c.before.site(host)
 	after := c.after.site(host)
-	if !c.before.hasProtection(before) {
+	sites := c.before.withTables(before)
+	mayLoseRedirect := !before.IsGatewayHost() && after.IsGatewayHost()
+	if !mayLoseRedirect && !slices.ContainsFunc(sites, c.before.hasProtection) {
 		return true
 	}
-	paths := startsOf(before, after)
+	paths := startsOf(append(sites, c.after.withTables(after)...)...)
 	expressions := len(before.Scan) + len(after.Scan)
 	if expressions > 0 {
 		if !c.takeSteps(len(paths) * len(paths)) {
@@ -183,7 +206,9 @@ func (c *comparison) compareHost(host string) bool {
 	for _, start := range paths {
 		for _, path := range []string{cmp.Or(strings.TrimSuffix(start, "/"), "/"), start, start + unroutedSuffix} {
 			c.takeSteps(expressions)
-			c.comparePath(host, path, c.before.possibleRoutes(before, path), c.after.possibleRoutes(after, path))
+			for _, scheme := range schemesOf(before, after) {
+				c.comparePath(scheme, host, path)
+			}
 		}
 		if c.isOutOfSteps() {
 			return false
@@ -194,19 +219,30 @@ func (c *comparison) compareHost(host string) bool {
 
 // comparePath compares each pair of routes that one request can take before and after. An expression that is in both outputs
 // matches the request in both or in neither.
-func (c *comparison) comparePath(host, path string, before, after []possibleRoute) {
+func (c *comparison) comparePath(scheme, host, path string) {
+	before := c.earlierRoutes(scheme, host, path)
+	after := c.after.routesByScheme(scheme, host, path)
 	unmatched := map[string]bool{}
 	for at, was := range before {
 		// The route is not known to be removed yet. compareSuccessors decides whether to keep this value.
-		c.compareSuccessors(Removed{access: was.Access, host: host, path: path, routes: before[:at+1]}, after, unmatched)
+		c.compareSuccessors(Removed{access: was.Access, scheme: scheme, host: host, path: path, routes: before[:at+1]}, after, unmatched)
 		unmatched[was.pattern] = true
 	}
 }
 
 // compareRemoved continues the comparison of a path that an earlier output stopped serving.
 func (c *comparison) compareRemoved(r Removed) {
-	after := c.after.possibleRoutes(c.after.site(r.host), r.path)
-	if len(after) > 1 && after[len(after)-1].isUnserved() {
+	s := c.after.site(r.host)
+	if r.scheme == "" && s.IsGatewayHost() {
+		for _, scheme := range schemesOf(s) {
+			r.scheme = scheme
+			c.compareRemoved(r)
+		}
+		return
+	}
+
+	after := c.after.routesByScheme(r.scheme, r.host, r.path)
+	if len(after) > 1 && !s.IsGatewayHost() && after[len(after)-1].isUnserved() {
 		after = after[:len(after)-1] // an expression has taken the path over
 	}
 	unmatched := map[string]bool{}
@@ -223,21 +259,24 @@ func (c *comparison) compareRemoved(r Removed) {
 // If the requests now have no route, or one that is suspended (closed until its protections can be enforced), their future
 // access is unknown. Unless a weakening was found, the earlier route is then added to Removed, for the next comparison.
 func (c *comparison) compareSuccessors(was Removed, after []possibleRoute, unmatched map[string]bool) {
+	taken := was.routes[len(was.routes)-1]
+	isProtected := was.access.isProtected()
 	var isUndecided, isWeakened bool
 	for _, is := range after {
 		if !c.takeSteps(1) {
 			return
 		}
-		if !unmatched[is.pattern] && was.access.isProtected() {
+		mayBeWeaker := (isProtected || taken.requiresHTTPS()) && !is.redirectsToHTTPS
+		if mayBeWeaker && !unmatched[is.pattern] && c.mayTake(is, was.routes) {
 			hidesAccess := is.suspended && !was.access.isClosedLike(is.Access)
 			if is.isUnserved() || hidesAccess {
 				isUndecided = true
-			} else if c.compareRoutes(was.access, is.Access) {
+			} else if isProtected && c.compareRoutes(was.access, is.Access) || c.compareRedirect(taken, is.Access) {
 				isWeakened = true
 			}
 		}
-		if is.pattern == was.routes[len(was.routes)-1].pattern {
-			break // the same expression still matches, so no later route gets these requests
+		if is.pattern == taken.pattern || is.when != "" && taken.when.Implies(is.when) {
+			break // this route certainly matches, so no later route gets these requests
 		}
 	}
 	if isUndecided && !isWeakened {
@@ -262,7 +301,7 @@ func (c *comparison) compareRoutes(was, is *Access) bool {
 }
 
 func (c *comparison) report(was, is *Access, reason string) {
-	ingressUnchanged := was.ingress() == is.ingress() && (was.revision == is.revision || was.Level == None)
+	ingressUnchanged := was.Object() == is.Object() && (was.revision == is.revision || was.Level == None)
 	byDefaults := ingressUnchanged && c.before.defaultsRevision != c.after.defaultsRevision
 	c.Weakened = append(c.Weakened, Weakening{Before: was, After: is, Reason: reason, ByDefaults: byDefaults})
 }

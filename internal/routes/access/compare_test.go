@@ -84,7 +84,7 @@ func TestJudge_ExpressionHasAccessOfRoutesBeforeIt(t *testing.T) {
 		maps["maps/regex-0.map"] = plan.Map{Entries: []plan.MapEntry{
 			{Key: host + tc.public, Value: "app|web|public"}, {Key: host + tc.closed, Value: rows.ClosedBackend + "|web|closed"},
 		}}
-		row := rows.Row{Key: model.Key{Host: "app0.example", Kind: model.Expression, Value: tc.closed}, Route: rows.ClosedBackend + "|web|closed"}
+		row := rows.Row{Key: model.Key{Host: "app0.example", Kind: model.Expression, Value: tc.closed}, Choice: rows.Choice{Route: rows.ClosedBackend + "|web|closed"}}
 		if got, _ := New(maps).Judge("web", row); got.Level != tc.want {
 			t.Errorf("%s after %s: got %s, want %s", tc.closed, tc.public, got, tc.want)
 		}

@@ -10,7 +10,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 )
 
-const kindIngress, kindService = "Ingress", "Service"
+const kindService = "Service"
 
 // exposure maps each Ingress and Service to the access of its least protected route. The levels are ordered
 // Public < Restricted < Authenticated < None. Closed routes have the level None, and count for an Ingress but not for a Service.
@@ -46,7 +46,7 @@ func (c *comparison) compareExposure(changed map[string]bool, removed []Removed)
 	}
 	reported := map[result]bool{}
 	for _, w := range c.Weakened {
-		reported[result{ingress: w.After.ingress(), level: w.After.Level}] = true
+		reported[result{ingress: w.After.Object(), level: w.After.Level}] = true
 	}
 	for _, baseline := range baselinesOf(before, removed) {
 		was := baseline.access
@@ -61,7 +61,7 @@ func (c *comparison) compareExposure(changed map[string]bool, removed []Removed)
 			}
 			continue
 		}
-		key := result{ingress: is.ingress(), level: is.Level}
+		key := result{ingress: is.Object(), level: is.Level}
 		if reason := exposureReason(baseline.object, was, is); reason != "" && !reported[key] {
 			reported[key] = true
 			c.report(was, is, reason)
@@ -102,7 +102,7 @@ func (c *comparison) exposures(changed map[string]bool) (before, after exposure)
 func (c *comparison) exposureOn(t *Table, hosts map[string]bool) exposure {
 	e := exposure{}
 	splits := t.splits()
-	for _, host := range slices.Sorted(maps.Keys(hosts)) {
+	for _, host := range t.sortedByHost(maps.Keys(hosts)) {
 		s := cmp.Or(t.sites[host], noSite)
 		for _, row := range s.Rows() {
 			route := rows.ReadRoute(row.Route)
@@ -126,17 +126,11 @@ func objectsOf(route rows.Route, splits map[string][]rows.Split) (objects []mode
 	if route.Service == "" && route.Backend != rows.ClosedBackend {
 		return nil
 	}
-	add := func(kind, name string) {
-		if name != "" {
-			objects = append(objects, model.Object{Kind: kind, Namespace: route.Namespace, Name: name})
-		}
-	}
-	add(kindIngress, route.Ingress)
-	add(kindService, route.Service)
+	objects = []model.Object{route.Object(), route.ServiceObject()}
 	for _, split := range splits[route.PathID] {
-		add(kindService, split.Service)
+		objects = append(objects, split.ServiceObject())
 	}
-	return objects
+	return slices.DeleteFunc(objects, func(o model.Object) bool { return o.Name == "" })
 }
 
 // baselinesOf returns the earlier access of each Ingress and Service, either remembered or from the previous output.
@@ -145,7 +139,7 @@ func baselinesOf(before exposure, removed []Removed) []Removed {
 	// Ingresses come first, because their reasons say more than those of Services.
 	byKind := func(a, b model.Object) int { return cmp.Or(cmp.Compare(a.Kind, b.Kind), a.Compare(b)) }
 	for _, o := range slices.SortedFunc(maps.Keys(before), byKind) {
-		object := model.Object{Kind: o.Kind, Namespace: before[o].Namespace, Name: strings.Clone(o.Name)}
+		object := model.Object{Kind: o.Kind, Namespace: strings.Clone(o.Namespace), Name: strings.Clone(o.Name)}
 		baselines = append(baselines, Removed{object: object, access: before[o]})
 	}
 	return baselines
@@ -153,7 +147,7 @@ func baselinesOf(before exposure, removed []Removed) []Removed {
 
 // mustRemember reports whether the next comparison needs was, the earlier access of an object that is not served now.
 func mustRemember(was *Access, before, after exposure) bool {
-	ingress := was.ingress()
+	ingress := was.Object()
 	is := after[ingress]
 	if is == nil {
 		ingressIsGone := before[ingress] != nil // otherwise it has no route on a changed host

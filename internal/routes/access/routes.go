@@ -14,7 +14,7 @@ import (
 const unroutedSuffix = "\x00"
 
 // Judge determines who can reach a path that an Ingress declares. row.Value is the path or expression, and row.Route is its
-// route, or empty if the path is not served.
+// route, or empty if the path is not served. Each match and backend of a Gateway's route is judged alone, whatever its weight.
 //
 // deciding has the access of each route that can receive the path's requests, and open is the most open access that they
 // give. For a literal path such as /app, routes with longer paths such as /app/admin are ignored. Both results are nil if
@@ -24,7 +24,10 @@ func (t *Table) Judge(namespace string, row rows.Row) (open *Access, deciding []
 	if t.budget.isExceeded(namespace) {
 		return nil, nil
 	}
-	s := t.site(row.Host)
+	s := t.site(model.HostOf(row.Host))
+	if model.IsTable(row.Host) && row.Route != "" {
+		s = &rows.Site{Host: row.Host}
+	}
 	stepsBefore := t.checks.Steps
 	routes := t.routesReceiving(s, row)
 	t.budget.spend(namespace, t.checks.Steps-stepsBefore+len(s.Scan))
@@ -40,7 +43,7 @@ func (t *Table) Judge(namespace string, row rows.Row) (open *Access, deciding []
 // routesReceiving returns the routes that can receive the requests of a declared path, starting with its own.
 func (t *Table) routesReceiving(s *rows.Site, row rows.Row) []possibleRoute {
 	if row.Route == "" {
-		return t.possibleRoutes(s, samplePath(row))
+		return t.routesFor(row.Host, samplePath(row))
 	}
 	own := []possibleRoute{{Access: t.access(s, row.Route)}}
 	siteHasExpressions := len(s.Scan) > 0

@@ -2,6 +2,7 @@ package access
 
 import (
 	"cmp"
+	"iter"
 	"maps"
 	"slices"
 	"sync"
@@ -31,10 +32,18 @@ type hostRoute struct {
 
 // possibleRoute is a route that a request may take.
 type possibleRoute struct {
-	// pattern is the Key of its ScanRow. It is empty for the literalRoute.
+	// pattern is the Key of its ScanRow, or its conditions. It is empty for the literalRoute.
 	pattern string
+	when    rows.Conditions
+	// redirectsToHTTPS means that the request uses HTTP, and gets that redirect instead of Access.
+	redirectsToHTTPS bool
 	*Access
 }
+
+// requiresHTTPS reports whether a redirect to HTTPS keeps the request away from pods.
+func (r possibleRoute) requiresHTTPS() bool { return r.redirectsToHTTPS && r.reachesPods() }
+
+func byLevel(a, b possibleRoute) int { return cmp.Compare(a.Level, b.Level) }
 
 // isUnserved reports whether the request matches no route. The level tells that apart from worstCaseAccess.
 func (r possibleRoute) isUnserved() bool { return r.Namespace == "" && r.Level == None }
@@ -62,10 +71,17 @@ func (t *Table) withoutChallenges(sites map[string]*rows.Site) *Table {
 	return &other
 }
 
-// Rows yields the routes of all sites, sorted by host.
+// Rows yields the routes of all sites, sorted by host. A route that is in several variants of a table appears once.
 func (t *Table) Rows(yield func(rows.Row) bool) {
-	for _, host := range slices.Sorted(maps.Keys(t.sites)) {
-		for _, row := range t.sites[host].Rows() {
+	listed := map[rows.Row]bool{}
+	for _, key := range t.sortedByHost(maps.Keys(t.sites)) {
+		for _, row := range t.sites[key].Rows() {
+			if listed[row] {
+				continue
+			}
+			if model.IsTable(key) {
+				listed[row] = true
+			}
 			if !yield(row) {
 				return
 			}
@@ -73,25 +89,40 @@ func (t *Table) Rows(yield func(rows.Row) bool) {
 	}
 }
 
-// Lookup returns the access of a host and a normalized path. If it is uncertain which regular expression matches, it
-// combines the possible routes with mostOpen.
+// sortedByHost sorts the keys of sites, so that the digests of tables do not decide their order.
+func (t *Table) sortedByHost(keys iter.Seq[string]) []string {
+	return slices.SortedFunc(keys, func(a, b string) int {
+		return cmp.Or(cmp.Compare(cmp.Or(t.sites[a], noSite).Host, cmp.Or(t.sites[b], noSite).Host), cmp.Compare(a, b))
+	})
+}
+
+// Lookup returns the access of a host and a normalized path. If it is uncertain which expression or condition matches, it
+// combines the possible routes with mostOpen. It also combines the schemes, unless host has one, as in a.x.org@https.
 func (t *Table) Lookup(host, path string) *Access {
-	return mostOpen(t.possibleRoutes(t.site(host), path))
+	return mostOpen(t.routesFor(host, path))
 }
 
 // mostOpen returns the access of the most open route, with only those kinds of protection that all reachable routes
 // have.
 func mostOpen(routes []possibleRoute) *Access {
-	open := *slices.MinFunc(routes, func(a, b possibleRoute) int { return cmp.Compare(a.Level, b.Level) }).Access
+	open := *slices.MinFunc(routes, byLevel).Access
 	open.Kinds = slices.DeleteFunc(slices.Clone(open.Kinds), func(kind string) bool {
 		return slices.ContainsFunc(routes, func(r possibleRoute) bool { return r.Level != None && !slices.Contains(r.Kinds, kind) })
 	})
 	return &open
 }
 
-// site returns the routes that serve a host: its own, or else those of its wildcard, or else those without a host.
+// site returns the routes that serve a host: its own, or else those of a wildcard, or else those without a host.
 func (t *Table) site(host string) *rows.Site {
-	return cmp.Or(t.sites[host], t.sites[model.WildcardOf(host)], t.sites[model.AnyHost], noSite)
+	if s := t.sites[host]; s != nil {
+		return s
+	}
+	for _, key := range rows.SitesFor(host) {
+		if s := t.sites[key]; s != nil {
+			return s
+		}
+	}
+	return noSite
 }
 
 // possibleRoutes returns the routes that a request may take, in the order in which HAProxy tries them. There can be
@@ -138,11 +169,11 @@ func worstCaseAccess() *Access {
 
 // access returns the access of the route in a map value. Routes of a host that differ only in PathID share a cache entry.
 func (t *Table) access(s *rows.Site, value string) *Access {
-	key := hostRoute{s.Host, rows.ReadRoute(value)}
+	key := hostRoute{model.HostOf(s.Host), rows.ReadRoute(value)}
 	key.route.PathID = ""
 	if t.cache[key] == nil {
 		t.checks.Steps += (len(t.defaults.allow) + len(t.defaults.deny)) / defaultNetworksPerStep
-		t.cache[key] = newAccess(s.Host, key.route, t.checks.Read(s.Host, key.route), t.defaults)
+		t.cache[key] = newAccess(key.host, key.route, t.checks.Read(key.host, key.route), t.defaults)
 	}
 	return t.cache[key]
 }
@@ -150,8 +181,12 @@ func (t *Table) access(s *rows.Site, value string) *Access {
 func (t *Table) hasProtection(s *rows.Site) bool {
 	for _, values := range []map[string]string{s.Exact, s.Prefixes} {
 		for _, value := range values {
-			if t.access(s, value).isProtected() {
-				return true
+			for c := range rows.Choices(value) {
+				a := t.access(s, c.Route)
+				mayRedirect := model.SchemeOf(s.Host) == model.HTTP && (a.httpsOnly || a.Redirects)
+				if a.isProtected() || mayRedirect {
+					return true
+				}
 			}
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
-// ChangedHosts returns the hosts whose routes or settings may differ.
+// ChangedHosts returns the hosts and tables whose routes or settings may differ, by their keys in Maps.Sites.
 func ChangedHosts(before, after Maps) map[string]bool {
 	changes := changedSettings(before, after)
 	hosts := map[string]bool{}
@@ -21,9 +21,21 @@ func ChangedHosts(before, after Maps) map[string]bool {
 		}
 		for _, row := range after[file].Entries {
 			host, _ := splitKey(row.Key)
-			if changes.affect(host, ReadRoute(row.Value)) {
-				hosts[host] = true
+			for c := range Choices(row.Value) {
+				if changes.affect(host, ReadRoute(c.Route)) {
+					hosts[host] = true
+				}
 			}
+		}
+	}
+	if changes.isEmpty() {
+		return hosts // other changes of a table also change its name in the rows of its hosts
+	}
+
+	for _, row := range after[hostsMap].Entries {
+		host, _ := splitKey(row.Key)
+		if strings.HasPrefix(row.Value, gatewayMark) && slices.ContainsFunc(readHost(host, row.Value).TableNames(), func(table string) bool { return hosts[table] }) {
+			hosts[host] = true
 		}
 	}
 	return hosts

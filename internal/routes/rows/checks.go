@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/policy"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
@@ -27,6 +28,8 @@ type Checks struct {
 	Policy *policy.Policy
 	// ClientMode is empty unless client certificates are checked. See model.ClientPolicy.
 	ClientMode, ClientCA, ClientSubject string
+	// HTTPSOnly and AllowHTTP override CheckReader.AsksForTLS.
+	HTTPSOnly, AllowHTTP bool
 }
 
 // itemsPerStep is how many scanned rows, or bytes of a setting, count as one of CheckReader.Steps.
@@ -39,6 +42,8 @@ type CheckReader struct {
 	Steps int
 	// byID has the settings and networks. The trusted proxies have the empty ID.
 	byID map[string][]plan.MapEntry
+	// secure has the hosts that ask for TLS.
+	secure map[string]bool
 }
 
 // rowsOf returns the rows of an ID, with "ID|" removed from their keys. The first call builds the index.
@@ -87,6 +92,8 @@ func (r *CheckReader) Read(host string, route Route) Checks {
 	// With "satisfy: any", the allow list is only an alternative to authentication, so it is skipped too.
 	skipsAllowList := skipsAuth && has("auth-any")
 	c := Checks{Closed: route.Backend == ClosedBackend, HasAllow: has("allowlist") && !skipsAllowList}
+	c.HTTPSOnly = has("https-only")
+	c.AllowHTTP = has("allow-http")
 	c.DefaultAllow = has("default-allow")
 	c.DefaultDeny = has("default-deny")
 	hasDefaultList := c.DefaultAllow || c.DefaultDeny
@@ -108,6 +115,26 @@ func (r *CheckReader) Read(host string, route Route) Checks {
 		r.readClientPolicy(host, &c)
 	}
 	return c
+}
+
+// AsksForTLS reports whether the site of some Ingresses redirects the requests for a host to HTTPS.
+func (r *CheckReader) AsksForTLS(s *Site, host string) bool {
+	if r.secure == nil {
+		r.secure = map[string]bool{}
+		for _, row := range r.Maps[tlsMap].Entries {
+			r.secure[row.Key] = row.Value != "no"
+		}
+	}
+	return r.secure[host] || r.secure[s.Host] || s.Host == model.AnyHost && r.secure[model.WildcardOf(host)]
+}
+
+// RedirectsToHTTPS reports whether a table's route responds with a redirect to an HTTPS URL.
+func (r *CheckReader) RedirectsToHTTPS(route Route) bool {
+	if !route.hasFlag("redirect") {
+		return false
+	}
+	_, location, _ := strings.Cut(r.setting(route.PathID, "redirect"), "|")
+	return strings.HasPrefix(location, "https://")
 }
 
 func (r Route) hasFlag(flag string) bool { return strings.Contains(r.flags, ","+flag+",") }

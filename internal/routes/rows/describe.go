@@ -80,7 +80,7 @@ var userNames = map[string]string{
 // shownSettings are printed as they are stored. A setting that describer.add does not know is hidden.
 var shownSettings = []string{
 	"body-size", "vhost", "forwarded-prefix", "error-pages", "cors", "cookie-name", "cookie-domain", "cookie-attributes",
-	"redirect", "location", "external",
+	"redirect", "location", "external", "new-path", "new-prefix", "cors-filter",
 }
 
 // impliedFlags follow from other flags and settings.
@@ -100,6 +100,11 @@ func (m Maps) Describe() Description {
 	d := describer{Description: Description{Fleet: Values{}, Scans: map[string][]string{}}, byID: m.settingsByID(), used: map[string]bool{}}
 	byValue := map[[2]string][]*DescribedRoute{}
 	for _, file := range routeMaps {
+		if file == TablesMap {
+			d.addTables(m[file].Entries)
+			continue
+		}
+
 		for _, row := range m[file].Entries {
 			r := d.locate(file, row)
 			value, isCopy := strings.CutPrefix(row.Value, copiedRoute)
@@ -109,6 +114,7 @@ func (m Maps) Describe() Description {
 			})
 			switch {
 			case value == NoRoute || value == keepRoute || value == pathTooLong: // Scans has these rows
+			case strings.HasPrefix(value, gatewayMark): // its tables have the routes
 			case original >= 0:
 				byValue[key][original].Settings.Add(AlsoMatches, r.Name, row.Key)
 			default:
@@ -125,6 +131,39 @@ func (m Maps) Describe() Description {
 		}
 	}
 	return d.Description
+}
+
+// addTables lists each match and backend of the Gateways' routes once.
+func (d *describer) addTables(entries []plan.MapEntry) {
+	listed := map[[2]string]bool{}
+	for _, row := range entries {
+		_, path := splitKey(row.Key)
+		position := 0
+		for name, c := range NamedChoices(TablesMap, row) {
+			if c.Share == 0 {
+				position++
+			}
+			key := [2]string{name, c.Route}
+			if listed[key] || ReadRoute(c.Route).Backend == NoRoute {
+				continue
+			}
+			listed[key] = true
+
+			r := &DescribedRoute{Name: name, Host: HostOfName(name), Start: path, Kind: model.Segments, Settings: Values{}}
+			if exact, isExact := strings.CutSuffix(path, model.ExactSuffix); isExact {
+				r.Start = exact
+				r.Kind = model.Exact
+			}
+			if c.When != "" {
+				r.Settings.Add("match", Hidden, string(c.When))
+				r.Settings.Add("precedence", fmt.Sprint(position), "")
+			}
+			if c.Total > 0 {
+				r.Settings.Add("weight", fmt.Sprintf("%d/%d", c.Weight, c.Total), "")
+			}
+			d.addRoute(r, c.Route)
+		}
+	}
 }
 
 func (m Maps) settingsByID() map[string][]plan.MapEntry {
@@ -186,7 +225,7 @@ func (d *describer) locate(file string, row plan.MapEntry) *DescribedRoute {
 	case hostsMap:
 		r.Kind = model.Fallback
 		r.Name += " (default backend)"
-		d.Scans[host] = []string{}
+		d.Scans[strings.Replace(host, deepWildcard+"*", "*", 1)] = []string{}
 	case exactMap:
 		r.Kind = model.Exact
 		r.Name += " (Exact)"

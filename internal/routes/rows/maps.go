@@ -14,11 +14,14 @@ import (
 //	exact.map     example.org/app
 //	prefix.map    example.org/app/
 //	regex-N.map   (?s)^example\.org\|PATTERN   see ScanRow
+//
+// See TablesMap for the rows of Gateways.
 
 const (
 	hostsMap    = "maps/hosts.map"
 	exactMap    = "maps/exact.map"
 	prefixMap   = "maps/prefix.map"
+	tlsMap      = "maps/tls.map"
 	subjectsMap = "maps/subjects.map"
 )
 
@@ -27,7 +30,7 @@ var routeMaps = append([]string{hostsMap}, pathMaps...)
 
 // pathMaps are the routeMaps whose keys include a request path.
 var pathMaps = func() []string {
-	paths := []string{exactMap, prefixMap}
+	paths := []string{exactMap, prefixMap, TablesMap}
 	for number := range regexMaps {
 		paths = append(paths, fmt.Sprintf("maps/regex-%d.map", number))
 	}
@@ -47,23 +50,30 @@ func (m Maps) AreOfLibrary() bool {
 	return !slices.ContainsFunc([]string{hostsMap, exactMap, prefixMap, SettingsMap, SourcesMap}, func(path string) bool { return m[path].Path == "" })
 }
 
-// Routes yields the host and the route of each row.
+// Routes yields each route, with the key of its site in Sites.
 func (m Maps) Routes(yield func(string, Route) bool) {
 	for _, file := range routeMaps {
 		for _, row := range m[file].Entries {
 			host, _ := splitKey(row.Key)
-			if !yield(host, ReadRoute(strings.TrimPrefix(row.Value, copiedRoute))) {
-				return
+			for c := range Choices(row.Value) {
+				if !yield(host, ReadRoute(c.Route)) {
+					return
+				}
 			}
 		}
 	}
 }
 
-// splitKey returns the host of a route's key, and its path or pattern.
+// splitKey returns the site of a route's key, and its path or pattern.
 func splitKey(key string) (host, path string) {
 	if expression, ok := strings.CutPrefix(ReadKey(key), "(?s)^"); ok {
 		host, path, _ = strings.Cut(expression, `\|`)
 		return unquoteLiteral(host), path
+	}
+	if reversed, ok := strings.CutPrefix(key, ":"); ok {
+		labels := strings.SplitN(reversed+"*", ".", maxHostBytes)
+		slices.Reverse(labels)
+		return deepWildcard + strings.Join(labels, "."), ""
 	}
 	host, _, _ = strings.Cut(key, "/")
 	return host, key[len(host):]

@@ -11,7 +11,24 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
-// Site has the routes of one host, as values for ReadRoute.
+const (
+	// deepWildcard precedes a Gateway's wildcard, as in *.*.x.org, because Ingresses can have *.x.org at the same time.
+	deepWildcard = "*."
+	maxHostBytes = 255
+)
+
+// SitesFor returns the keys of the sites that can get the requests for a host, in order of precedence.
+func SitesFor(host string) []string {
+	keys := []string{host, model.WildcardOf(host)}
+	for _, name := range model.Covering(host[max(0, len(host)-maxHostBytes):]) {
+		if strings.HasPrefix(name, "*.") {
+			keys = append(keys, deepWildcard+name)
+		}
+	}
+	return append(keys, model.AnyHost)
+}
+
+// Site has the rows of one host or table, as values for Choices.
 type Site struct {
 	// Fallback is the route for the requests that match no path.
 	Host, Fallback string
@@ -20,27 +37,55 @@ type Site struct {
 	Exact, Prefixes map[string]string
 	// Scan has the rows of the regex maps. They are tried in order, and a match can override the other routes.
 	Scan []ScanRow
+	// Tables has the keys of the sites that are tried in turn, by scheme. Only a Gateway's host has them, and it has no rows.
+	Tables map[string][]string
 }
 
-// Row is a path and its route, as a value for ReadRoute.
+// readHost reads the value of a row in the hosts map.
+func readHost(host, value string) *Site {
+	fields := strings.SplitN(value, ";", 4)
+	if !strings.HasPrefix(value, gatewayMark) || len(fields) < 3 {
+		return &Site{Host: host, Fallback: strings.TrimPrefix(value, copiedRoute), Exact: map[string]string{}, Prefixes: map[string]string{}}
+	}
+
+	// Without an HTTPS listener, the tables of HTTP get the requests whose TLS a trusted proxy has ended.
+	names := func(field string) []string { return strings.SplitN(field, "|", 1+model.MaxTables)[1:] }
+	return &Site{Host: host, Tables: map[string][]string{model.HTTP: names(fields[2]), model.HTTPS: names(fields[len(fields)-1])}}
+}
+
+// IsGatewayHost reports whether the site passes its requests to tables.
+func (s *Site) IsGatewayHost() bool { return s.Tables != nil }
+
+// TableNames returns the tables of both schemes.
+func (s *Site) TableNames() []string {
+	return slices.Concat(s.Tables[model.HTTPS], s.Tables[model.HTTP])
+}
+
+// Row is a path and one of its routes. The Host of a Gateway's route is a model.TableName.
 type Row struct {
 	model.Key
-	Route string
+	Choice
 }
 
-// Sites returns the wanted sites by host.
+// Sites returns the wanted sites and the tables that they name. The key of a table starts with its digest.
 func (m Maps) Sites(wanted func(host string) bool) map[string]*Site {
 	sites := map[string]*Site{}
+	isNamed := map[string]bool{}
 	for _, row := range m[hostsMap].Entries {
 		if host, _ := splitKey(row.Key); sites[host] == nil && wanted(host) {
-			fallback := strings.TrimPrefix(row.Value, copiedRoute)
-			sites[host] = &Site{Host: host, Fallback: fallback, Exact: map[string]string{}, Prefixes: map[string]string{}}
+			sites[host] = readHost(host, row.Value)
+			for _, table := range sites[host].TableNames() {
+				isNamed[table] = true
+			}
 		}
 	}
 	for _, file := range pathMaps {
 		for _, row := range m[file].Entries {
 			host, path := splitKey(row.Key)
-			if site := sites[host]; site != nil {
+			if file == TablesMap && sites[host] == nil && (isNamed[host] || wanted(host)) {
+				sites[host] = readHost(withoutDigest(host), "")
+			}
+			if site := sites[host]; site != nil && !site.IsGatewayHost() {
 				site.addRow(file, path, row)
 			}
 		}
@@ -54,6 +99,12 @@ func (s *Site) addRow(file, path string, row plan.MapEntry) {
 		return
 	}
 	switch file {
+	case TablesMap:
+		if exact, isExact := strings.CutSuffix(path, model.ExactSuffix); isExact {
+			setFirst(s.Exact, exact, route)
+		} else {
+			setFirst(s.Prefixes, path, route)
+		}
 	case exactMap:
 		setFirst(s.Exact, path, route)
 	case prefixMap:
@@ -73,8 +124,10 @@ func setFirst(values map[string]string, key, value string) {
 // Rows returns each route of the site once, sorted by path.
 func (s *Site) Rows() (all []Row) {
 	add := func(kind model.PathKind, path, value string) {
-		if ReadRoute(value).Namespace != "" {
-			all = append(all, Row{model.Key{Host: s.Host, Kind: kind, Value: path}, value})
+		for c := range Choices(value) {
+			if !c.IsCopy && ReadRoute(c.Route).Namespace != "" {
+				all = append(all, Row{model.Key{Host: s.Host, Kind: kind, Value: path}, c})
+			}
 		}
 	}
 	add(model.Fallback, "", s.Fallback)
@@ -102,7 +155,7 @@ func (s *Site) Rows() (all []Row) {
 // WithoutChallenges returns a copy of the site that lacks the rows of each literal path that names one ACME challenge.
 func (s *Site) WithoutChallenges() *Site {
 	isChallenge := func(path string) bool { return urlpath.IsChallenge(strings.TrimSuffix(path, "/")) }
-	other := &Site{Host: s.Host, Fallback: s.Fallback, Exact: maps.Clone(s.Exact), Prefixes: maps.Clone(s.Prefixes)}
+	other := &Site{Host: s.Host, Fallback: s.Fallback, Exact: maps.Clone(s.Exact), Prefixes: maps.Clone(s.Prefixes), Tables: s.Tables}
 	maps.DeleteFunc(other.Exact, func(path, _ string) bool { return urlpath.IsChallenge(path) })
 	maps.DeleteFunc(other.Prefixes, func(path, _ string) bool { return isChallenge(path) })
 	other.Scan = slices.DeleteFunc(slices.Clone(s.Scan), func(row ScanRow) bool {

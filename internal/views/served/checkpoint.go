@@ -24,7 +24,7 @@ import (
 )
 
 const (
-	// MaxBytes and maxItems bound the input of Load. An item is a line, or a word of the crt-list.
+	// MaxBytes and maxItems bound the input of Load. An item is a line, a route in a table, or a word of the crt-list.
 	// The size limit of a plan, 20 MiB, keeps a real fleet below both.
 	MaxBytes = 28 << 20
 	maxItems = 1 << 20
@@ -41,6 +41,9 @@ const (
 
 // ErrNoIngresses means that the output's template does not call the function "ingress".
 var ErrNoIngresses = errors.New("the output does not describe Ingresses")
+
+// ErrGatewayRoutes says why the entries of a checkpoint with HasGatewayRoutes are incomplete.
+var ErrGatewayRoutes = errors.New("its HTTPRoutes and GRPCRoutes are not evaluated")
 
 // Entry is what one fleet serves for one Ingress. Its slices are shared, and must not be modified.
 type Entry struct {
@@ -74,10 +77,12 @@ type Checkpoint struct {
 	// Classes lists the IngressClasses that the template serves.
 	Classes []string
 	// Namespaces lists those in which the template watches Ingresses. It is empty for all namespaces.
-	Namespaces      []string
-	checksum        string
-	libraryModified bool
-	entries         []loadedEntry
+	Namespaces []string
+	// HasGatewayRoutes means that the output has routes for which there are no entries.
+	HasGatewayRoutes bool
+	checksum         string
+	libraryModified  bool
+	entries          []loadedEntry
 }
 
 // Reads reports whether Load needs a file. path is its runtime path, the one that it has on the proxies.
@@ -108,6 +113,7 @@ func Load(checksum string, files map[string][]byte, certificates []views.Certifi
 	l.proxyProtocol = template.ProxyProtocol
 	paths := l.pathsByIngress()
 	c := &Checkpoint{checksum: checksum, libraryModified: template.Modified || !maps.AreOfLibrary(), entries: make([]loadedEntry, 0, len(stored))}
+	c.HasGatewayRoutes = len(maps[rows.TablesMap].Entries) > 0
 	for _, class := range template.Classes[:min(len(template.Classes), maxClasses)] {
 		c.Classes = append(c.Classes, clean(class, maxNameBytes))
 	}
@@ -140,6 +146,9 @@ func parseMaps(files map[string][]byte) (rows.Maps, error) {
 		items += bytes.Count(content, []byte("\n"))
 		if path == crtListPath { // only this file is split into words; spaces in the others may come from tenants
 			items += bytes.Count(content, []byte(" ")) + bytes.Count(content, []byte("\t"))
+		}
+		if path == rows.TablesMap {
+			items += bytes.Count(content, []byte("|")) / rows.MinSeparators
 		}
 		if size > MaxBytes || items > maxItems {
 			return nil, fmt.Errorf("the files exceed %d bytes or %d items", MaxBytes, maxItems)

@@ -74,7 +74,7 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 		}),
 		closed: in.NewGaugeVec(prometheus.GaugeOpts{
 			Namespace: "holdfast", Subsystem: "agent", Name: "ingress_closed",
-			Help: "1 for each Ingress with a path that responds with 403 because of a fault, such as an invalid annotation. It is updated every minute.",
+			Help: "1 for each Ingress with a path that is closed because of a fault, such as an invalid annotation. It is updated every minute.",
 		}, []string{"ingress_namespace", "ingress"}),
 		owners:       map[owner]*series{},
 		perNamespace: map[string]int{},

@@ -51,12 +51,14 @@ func (m *Metrics) SyncRoutes(files fs.FS) error {
 			if _, isSplit := rows.ReadSplit(key, value); name == rows.SettingsMap && !isSplit {
 				continue
 			}
-			route := rows.ReadRoute(value)
-			o := ownerOf(route)
-			routed[o] = true
-			routed[owner{o.namespace, other, other}] = true
-			if route.IsClosedByFault() && o.ingress != "" && utf8.ValidString(value) {
-				closed[owner{namespace: strings.Clone(o.namespace), ingress: strings.Clone(o.ingress)}] = true
+			for choice := range rows.Choices(value) {
+				route := rows.ReadRoute(choice.Route)
+				o := ownerOf(route)
+				routed[o] = true
+				routed[owner{o.namespace, other, other}] = true
+				if route.IsClosedByFault() && !choice.IsIdle() && !choice.IsCopy && o.ingress != "" && utf8.ValidString(value) {
+					closed[owner{namespace: strings.Clone(o.namespace), ingress: strings.Clone(o.ingress)}] = true
+				}
 			}
 		}
 	}

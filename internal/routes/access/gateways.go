@@ -1,0 +1,135 @@
+package access
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/rows"
+)
+
+// conditionBytesPerStep is how many bytes of a row or of conditions count as one step.
+const conditionBytesPerStep = 64
+
+// schemesOf returns the schemes that must be told apart for some sites. Ingresses have the same routes for both, which
+// the empty scheme stands for.
+func schemesOf(sites ...*rows.Site) []string {
+	if slices.ContainsFunc(sites, (*rows.Site).IsGatewayHost) {
+		return []string{model.HTTPS, model.HTTP}
+	}
+	return []string{""}
+}
+
+// withTables returns a site and the tables that it names.
+func (t *Table) withTables(s *rows.Site) []*rows.Site {
+	all := []*rows.Site{s}
+	for _, name := range s.TableNames() {
+		all = append(all, cmp.Or(t.sites[name], noSite))
+	}
+	return all
+}
+
+// routesFor returns the routes that a request may take. The site is a host, or a host with a scheme such as a.x.org@https.
+// In the first case, redirects to HTTPS are left out.
+func (t *Table) routesFor(site, path string) (found []possibleRoute) {
+	host := model.HostOf(site)
+	if model.IsTable(site) {
+		return t.routesByScheme(model.SchemeOf(site), host, path)
+	}
+
+	for _, scheme := range schemesOf(t.site(host)) {
+		found = append(found, t.routesByScheme(scheme, host, path)...)
+	}
+	return slices.DeleteFunc(found, func(r possibleRoute) bool { return r.redirectsToHTTPS })
+}
+
+// routesByScheme is possibleRoutes for hosts of both kinds. Each candidate with conditions may or may not match.
+func (t *Table) routesByScheme(scheme, host, path string) (found []possibleRoute) {
+	s := t.site(host)
+	if !s.IsGatewayHost() {
+		found = t.possibleRoutes(s, path)
+		for at, r := range found {
+			found[at].redirectsToHTTPS = scheme == model.HTTP && (r.httpsOnly || !r.allowsHTTP && t.checks.AsksForTLS(s, host))
+		}
+		return found
+	}
+
+	for _, name := range s.Tables[scheme] {
+		table := cmp.Or(t.sites[name], noSite)
+		for _, r := range t.candidates(table, literalRoute(table, path)) {
+			if r.redirectsToHTTPS && scheme == model.HTTPS {
+				r = t.afterProxy(r)
+			}
+			found = append(found, r)
+			if r.when == "" {
+				return found
+			}
+		}
+	}
+	return append(found, possibleRoute{Access: t.access(s, rows.NoRoute)})
+}
+
+// afterProxy adjusts a route of an HTTP listener that redirects to HTTPS, for a request whose TLS a trusted proxy has ended.
+func (t *Table) afterProxy(r possibleRoute) possibleRoute {
+	r.redirectsToHTTPS = false
+	if r.Redirects {
+		r.Access = t.access(noSite, rows.NoRoute) // the redirect is a loop
+	}
+	return r
+}
+
+// candidates returns the most open backend of each candidate in a table's row.
+func (t *Table) candidates(table *rows.Site, value string) (found []possibleRoute) {
+	t.checks.Steps += len(value) / conditionBytesPerStep
+	for c := range rows.Choices(value) {
+		r := possibleRoute{pattern: string(c.When), when: c.When, Access: t.access(table, c.Route)}
+		if c.IsIdle() || r.isUnserved() {
+			continue
+		}
+		r.redirectsToHTTPS = model.SchemeOf(table.Host) == model.HTTP && (r.httpsOnly || t.checks.RedirectsToHTTPS(rows.ReadRoute(c.Route)))
+
+		switch last := len(found) - 1; {
+		case last < 0 || found[last].when != c.When:
+			found = append(found, r)
+		case c.Share > 0 && (isMoreOpen(r.Access, found[last].Access) || found[last].Redirects && r.reachesPods()):
+			found[last] = r
+		}
+	}
+	return found
+}
+
+// earlierRoutes returns the routes of the earlier output. A redirect to HTTPS gets the access of the routes that it leads
+// to, because those are what it protects.
+func (c *comparison) earlierRoutes(scheme, host, path string) []possibleRoute {
+	routes := c.before.routesByScheme(scheme, host, path)
+	for at, r := range routes {
+		if r.redirectsToHTTPS && r.Redirects {
+			routes[at].Access = slices.MinFunc(c.before.routesByScheme(model.HTTPS, host, path), byLevel).Access
+		}
+	}
+	return routes
+}
+
+// mayTake reports whether the conditions of a route admit a request that took the last of some routes.
+func (c *comparison) mayTake(is possibleRoute, tried []possibleRoute) bool {
+	if is.when == "" {
+		return true
+	}
+	last := len(tried) - 1
+	if tried[last].when.Excludes(is.when) {
+		return false
+	}
+
+	c.takeSteps(last * (1 + len(is.when)/conditionBytesPerStep))
+	return !slices.ContainsFunc(tried[:last], func(missed possibleRoute) bool { return missed.when != "" && is.when.Implies(missed.when) })
+}
+
+// compareRedirect returns true if a route that was served only over HTTPS is now served over HTTP. It reports each pair once.
+func (c *comparison) compareRedirect(was possibleRoute, is *Access) bool {
+	isLost := was.requiresHTTPS() && is.reachesPods()
+	if pair := [2]*Access{was.Access, is}; isLost && !c.lostRedirects[pair] {
+		c.lostRedirects[pair] = true
+		c.report(was.Access, is, "HTTPSRedirectRemoved")
+	}
+	return isLost
+}
