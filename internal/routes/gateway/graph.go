@@ -33,8 +33,8 @@ type Graph struct {
 	// gateways is sorted oldest first.
 	gateways []*gateway
 	byName   map[model.Object]*gateway
-	// grants has the rendered grants of each namespace.
-	grants     map[string][]*Grant
+	// grants has the rendered grants that name each reference. A grant for all objects of a kind has no name in its key.
+	grants     map[reference][]*Grant
 	heldGrants map[model.Object]*Grant
 	// namespaces has the rendered and the held revision of each namespace.
 	namespaces map[string][]*corev1.Namespace
@@ -45,11 +45,11 @@ type Graph struct {
 // New returns the graph of the Gateways that the options select. It is empty if the Gateway API is turned off.
 func New(in Input) *Graph {
 	g := &Graph{
-		in: in, Listeners: model.Listeners{}, byName: map[model.Object]*gateway{}, grants: map[string][]*Grant{},
+		in: in, Listeners: model.Listeners{}, byName: map[model.Object]*gateway{}, grants: map[reference][]*Grant{},
 		heldGrants: byObject(in.Held.Grants), namespaces: map[string][]*corev1.Namespace{}, attachments: map[*Route]*attachment{},
 	}
 	for _, grant := range in.Rendered.Grants {
-		g.grants[grant.Namespace] = append(g.grants[grant.Namespace], grant)
+		g.addGrant(grant)
 	}
 	for _, n := range slices.Concat(in.Namespaces, in.HeldNamespaces) {
 		g.namespaces[n.Name] = append(g.namespaces[n.Name], n)
@@ -101,11 +101,31 @@ func (g *Grant) Permits(from, to model.Object) bool {
 	return g.Namespace == to.Namespace && namesSource && namesTarget && len(g.unknown) == 0
 }
 
+// reference leads from any object of a kind and namespace to a Service or a Secret.
+type reference struct {
+	kind, namespace string
+	to              model.Object
+}
+
+func (g *Graph) addGrant(grant *Grant) {
+	for _, from := range grant.Spec.From {
+		for _, to := range grant.Spec.To {
+			target := model.Object{Kind: string(to.Kind), Namespace: grant.Namespace, Name: string(ptr.Deref(to.Name, ""))}
+			if key := (reference{string(from.Kind), string(from.Namespace), target}); from.Group == v1.GroupName && to.Group == "" {
+				g.grants[key] = append(g.grants[key], grant)
+			}
+		}
+	}
+}
+
 func (g *Graph) permits(from, to model.Object) bool {
-	return from.Namespace == to.Namespace || slices.ContainsFunc(g.grants[to.Namespace], func(grant *Grant) bool {
-		newest := cmp.Or(g.heldGrants[grant.Object()], grant)
-		return grant.Permits(from, to) && newest.Permits(from, to)
-	})
+	isGranted := func(target model.Object) bool {
+		return slices.ContainsFunc(g.grants[reference{from.Kind, from.Namespace, target}], func(grant *Grant) bool {
+			newest := cmp.Or(g.heldGrants[grant.Object()], grant)
+			return grant.Permits(from, to) && newest.Permits(from, to)
+		})
+	}
+	return from.Namespace == to.Namespace || isGranted(to) || isGranted(to.Sibling(to.Kind, ""))
 }
 
 // attachment is the relation of one revision of a route to the fleet's Gateways.

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"net/http"
@@ -19,8 +20,8 @@ import (
 
 const (
 	// maxDrafts bounds the product of a route's tables, matches and backends. A route is parsed even if it is refused
-	// for its size.
-	maxDrafts = 8192
+	// for its size. A draft counts once more for each draftBytes of its match and filters.
+	maxDrafts, draftBytes = 8192, 512
 	// These are the CRDs' limits for the backends of a rule. The rules of the Ingress library depend on them.
 	maxBackends, maxWeight = 16, 1_000_000
 )
@@ -46,7 +47,11 @@ func (g *Graph) Declare(r *Route) *parse.Declaration {
 	for _, table := range tables {
 		worstCase.tables[table] = ""
 	}
-	d.Cost = parse.CostOf(declare(r, worstCase, g.in.Options), g.in.Options)
+	charged := d
+	if len(a.forbidden) > 0 || !maps.Equal(a.tables, worstCase.tables) {
+		charged = declare(r, worstCase, g.in.Options)
+	}
+	d.Cost = parse.CostOf(charged, g.in.Options)
 	return d
 }
 
@@ -83,9 +88,10 @@ func (p *parent) unserved() fault {
 type declarer struct {
 	*Route
 	placement
-	out     *parse.Declaration
-	builder *parse.Builder
-	options *parse.Options
+	out      *parse.Declaration
+	builder  *parse.Builder
+	options  *parse.Options
+	reported sets.Set[model.Problem]
 }
 
 func declare(r *Route, place placement, options *parse.Options) *parse.Declaration {
@@ -95,16 +101,16 @@ func declare(r *Route, place placement, options *parse.Options) *parse.Declarati
 	for _, rule := range r.rules {
 		onlyChallenges = onlyChallenges && len(rule.Filters) == 0 && !slices.ContainsFunc(rule.Matches, func(m match) bool { return m.path.Challenge() == "" })
 		hasBackend = hasBackend || len(rule.BackendRefs) > 0
-		drafts += len(rule.Matches) * max(1, len(rule.BackendRefs))
+		drafts += countDrafts(&rule)
 	}
 	rules := r.rules
 	if drafts*max(len(place.charged), len(place.tables)) > maxDrafts {
 		everything := pathMatch("/", v1.PathMatchRegularExpression)
-		everything.err = fmt.Errorf("the route has more than %d combinations of a listener, a hostname, a match and a backend", maxDrafts)
+		everything.err = fmt.Errorf("the route has more than %d combinations of a listener, a hostname, a match and a backend, where long matches and filters count several times", maxDrafts)
 		rules = []rule[match]{{Matches: []match{everything}}}
 	}
 
-	d := declarer{Route: r, placement: place, out: r.Declaration(), options: options}
+	d := declarer{Route: r, placement: place, out: r.Declaration(), options: options, reported: sets.New[model.Problem]()}
 	d.builder = parse.NewBuilder(d.out, onlyChallenges, options)
 	for _, table := range slices.Sorted(maps.Keys(place.tables)) {
 		out := parse.Rule{From: d.out.At("spec.hostnames"), Host: table, ClaimsNothing: !hasBackend && r.hostnames[0] == model.AnyHost}
@@ -122,8 +128,20 @@ func declare(r *Route, place placement, options *parse.Options) *parse.Declarati
 	return d.out
 }
 
+// countDrafts returns the part of maxDrafts that a rule takes in each table.
+func countDrafts(rule *rule[match]) (drafts int) {
+	for _, backend := range orZeroValue(rule.BackendRefs) {
+		filters, _ := json.Marshal(slices.Concat(rule.Filters, backend.Filters)) // they were decoded from JSON
+		for _, m := range rule.Matches {
+			drafts += 1 + (len(filters)+len(m.path.Declared)+len(m.path.Value)+m.path.Conditions.Bytes())/draftBytes
+		}
+	}
+	return drafts
+}
+
 func (d *declarer) report(p model.Problem) {
-	if !slices.Contains(d.out.Problems, p) {
+	if !d.reported.Has(p) {
+		d.reported.Insert(p)
 		d.out.Problems = append(d.out.Problems, p)
 	}
 }

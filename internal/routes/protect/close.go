@@ -50,7 +50,7 @@ func (c closer) closeBypasses() {
 			service := draft.Target()
 			if c.isProtectedRevision && draft.To != nil {
 				c.protectedServices.raise(service, c.guardLevel(), c.revision.Object)
-				c.protectedDrafts[service] = append(c.protectedDrafts[service], draft)
+				c.protectedDrafts[service] = append(c.protectedDrafts[service], protectedDraft{Draft: draft, received: receivedPath(draft)})
 			}
 			if mayUseHost && (c.isProtectedRevision || c.serviceProtects(service)) {
 				c.protectDraft(rule, draft)
@@ -93,7 +93,7 @@ func (c closer) protectDraft(rule parse.Rule, draft *parse.Draft) {
 		c.protectPath(s, draft)
 	case draft.Path.Kind == model.Fallback: // a default backend
 		if c.isProtectedRevision && !rule.Implicit {
-			c.recordProtectedPrefix(s, "/")
+			c.recordProtectedPrefix(s, draft, "/")
 		}
 		if c.isPending && (s.Owner == c.revision.Namespace || s.Host == model.AnyHost) {
 			c.closePath(s, draft.From, draft.Path)
@@ -125,7 +125,7 @@ func (c closer) protectPath(s *site, draft *parse.Draft) {
 		c.recordProtectedTarget(s, draft, path.Start())
 	}
 	if path.Kind != model.Exact {
-		c.recordProtectedPrefix(s, path.Value)
+		c.recordProtectedPrefix(s, draft, path.Value)
 	}
 	for _, prefix := range urlpath.Respellings(path.Value) {
 		other := model.Prefix(prefix)
@@ -140,7 +140,7 @@ func (c closer) recordServedExpression(s *site, draft *parse.Draft) {
 	if e.MaxPathBytes > 0 && draft.To != nil {
 		s.protected.patterns[draft.Target()] = append(s.protected.patterns[draft.Target()], c.revision.Object)
 	}
-	c.recordProtectedPrefix(s, urlpath.Escape(urlpath.CleanPrefix(e.Prefix+"/")))
+	c.recordProtectedPrefix(s, draft, urlpath.Escape(urlpath.CleanPrefix(e.Prefix+"/")))
 	for _, prefix := range draft.Targets {
 		c.recordProtectedTarget(s, draft, prefix)
 	}

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
 	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
 )
 
@@ -36,23 +37,28 @@ func (s protectedServices) raise(service model.Object, level protectionLevel, by
 	s[service] = protection{level: max(earlier.level, level), onlyBy: by}
 }
 
+// scopedPath is a path that concerns one namespace, or all if that is empty.
+type scopedPath struct{ namespace, path string }
+
 // protectedPaths has the paths of a site that make the guards of other Ingresses stricter.
 type protectedPaths struct {
-	// prefixes has the oldest Ingress that protects each lower-case prefix.
-	prefixes map[string]model.Object
+	// prefixes has the oldest Ingress that protects each lower-case prefix, of any Service and of those in each namespace.
+	prefixes map[scopedPath]model.Object
 	// patterns has, by Service, the Ingresses that protect an expression with variable text before its end, such as
 	// /users/[^/]+/edit.
 	patterns map[model.Object][]model.Object
 }
 
 func newProtectedPaths() protectedPaths {
-	return protectedPaths{prefixes: map[string]model.Object{}, patterns: map[model.Object][]model.Object{}}
+	return protectedPaths{prefixes: map[scopedPath]model.Object{}, patterns: map[model.Object][]model.Object{}}
 }
 
 // recordProtectedPrefix lets guard recognize the routes of other Ingresses below a protected prefix.
-func (c closer) recordProtectedPrefix(s *site, prefix string) {
-	prefix = strings.ToLower(prefix)
-	s.protected.prefixes[prefix] = cmp.Or(s.protected.prefixes[prefix], c.revision.Object)
+func (c closer) recordProtectedPrefix(s *site, draft *parse.Draft, prefix string) {
+	for _, namespace := range []string{"", cmp.Or(draft.ServiceNamespace, c.revision.Namespace)} {
+		key := scopedPath{namespace, strings.ToLower(prefix)}
+		s.protected.prefixes[key] = cmp.Or(s.protected.prefixes[key], c.revision.Object)
+	}
 }
 
 // guard gives a Guard to a route whose Service has a protected route anywhere, or that is exempt from the fleet's
@@ -87,8 +93,13 @@ func (p *protector) guard(s *site, r *model.Route) {
 		segments = max(1, strings.Count(strings.TrimSuffix(e.Prefix, "/"), "/"))
 	}
 
-	isException := func(s *site) bool { return s != nil && s.isBelowOthersProtection(r.From.Object, strings.ToLower(path)) }
-	if isExempt || isException(s) || slices.ContainsFunc(p.hosts.Broader(s.Host), func(other *model.Site) bool { return isException(p.sites[other]) }) {
+	path = strings.ToLower(path)
+	isException := s.isBelowOthersProtection(r.From.Object, "", path)
+	for _, broader := range p.hosts.Broader(s.Host) {
+		// A stranger's route without hostnames leads to other pods, and must not affect this site.
+		isException = isException || p.siteFor(broader.Host).isBelowOthersProtection(r.From.Object, r.Service().Namespace, path)
+	}
+	if isExempt || isException {
 		g.LiteralSegments = segments
 		// Keep the route case-sensitive even on a site with expressions, unless it is not exempt and its own Ingress has
 		// protections.
@@ -112,12 +123,12 @@ func (p *protector) enforcesAllProtections(s *site, r *model.Route) bool {
 }
 
 // isBelowOthersProtection reports whether a path is below a prefix that another Ingress protects.
-func (s *site) isBelowOthersProtection(source model.Object, path string) bool {
+func (s *site) isBelowOthersProtection(source model.Object, namespace, path string) bool {
 	for at := range len(path) {
 		if path[at] != '/' {
 			continue
 		}
-		if owner, ok := s.protected.prefixes[path[:at+1]]; ok && owner != source {
+		if owner, ok := s.protected.prefixes[scopedPath{namespace, path[:at+1]}]; ok && owner != source {
 			return true
 		}
 	}

@@ -33,7 +33,7 @@ type protector struct {
 	sites             map[*model.Site]*site
 	protectedServices protectedServices
 	// protectedDrafts has the protected paths of each Service.
-	protectedDrafts map[model.Object][]*parse.Draft
+	protectedDrafts map[model.Object][]protectedDraft
 	budget          pendingBudget
 	// overriding has the namespaces in which an Ingress overrides a default protection.
 	overriding map[string]bool
@@ -53,6 +53,8 @@ type site struct {
 	serverSnippets serverSnippets
 	shadows        shadows
 	overflows      overflows
+	// unmatchable is nil unless closeUnmatchable has visited the site.
+	unmatchable *unmatchable
 }
 
 // Apply restricts and orders the routes of all sites. serviceProtects reports whether a Service denies requests itself.
@@ -69,6 +71,7 @@ func Apply(ingresses []*admit.Ingress, hosts *admit.Hosts, serviceProtects func(
 	p.protectSplits()
 	for _, each := range hosts.Sites() {
 		s := cmp.Or(p.sites[each], &site{Site: each})
+		p.closeCompetitors(s)
 		p.confineChallenges(s) // an ACME route that skips a snippet serves only its exact path
 		for _, r := range s.Routes {
 			p.closeIfCovered(s, r)
@@ -94,7 +97,7 @@ func newProtector(ingresses []*admit.Ingress, hosts *admit.Hosts, serviceProtect
 	}
 	return &protector{
 		ingresses: ingresses, hosts: hosts, problems: problems, serviceProtects: serviceProtects, overriding: overriding,
-		protectedDrafts: map[model.Object][]*parse.Draft{},
+		protectedDrafts: map[model.Object][]protectedDraft{},
 		sites:           map[*model.Site]*site{}, protectedServices: protectedServices{}, budget: pendingBudget{spent: map[account]int{}}, sequence: math.MaxInt / 2,
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"k8s.io/apimachinery/pkg/util/sets"
+
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
@@ -15,44 +17,86 @@ import (
 
 // This file handles the bypasses that involve conditions, replaced prefixes, and the limits of a row.
 
+// unmatchable indexes a table by model.Path.TableKey, because a held route can have thousands of unsupported matches.
+type unmatchable struct {
+	// routed has the path of each route for its namespace, and for all namespaces if it has no conditions.
+	routed sets.Set[scopedPath]
+	// drafts has one unsupported match for each path, preferably an uncertain one.
+	drafts map[scopedPath]*parse.Draft
+}
+
+func (s *site) indexUnmatchable() *unmatchable {
+	if s.unmatchable == nil {
+		s.unmatchable = &unmatchable{routed: sets.New[scopedPath](), drafts: map[scopedPath]*parse.Draft{}}
+		for _, r := range s.Routes {
+			s.unmatchable.routed.Insert(scopedPath{r.From.Namespace, r.Path.TableKey()})
+			if r.Path.Conditions == nil {
+				s.unmatchable.routed.Insert(scopedPath{path: r.Path.TableKey()})
+			}
+		}
+	}
+	return s.unmatchable
+}
+
 // closeUnmatchable closes the requests that a draft may have been meant for, as far as its own namespace would get them.
 // For example, the expression /api/v[12] closes /api/v. The expression /(a|b) does not close another namespace's /.
 func (c closer) closeUnmatchable(s *site, draft *parse.Draft) {
-	key := draft.Path.TableKey()
-	isOwn := func(r *model.Route) bool { return r.From.Namespace == c.revision.Namespace }
+	key := scopedPath{c.revision.Namespace, draft.Path.TableKey()}
+	if drafts := s.indexUnmatchable().drafts; drafts[key] == nil || !drafts[key].Path.Uncertain {
+		drafts[key] = draft
+	}
 
-	// receiver is the unconditional route that would get the requests instead.
-	var receiver *model.Route
-	for _, each := range append([]*model.Site{s.Site}, c.hosts.Broader(s.Host)...) {
-		var enclosing []*model.Route
-		for _, r := range each.Routes {
-			if strings.HasPrefix(key, r.Path.TableKey()) && (r.Path.Conditions == nil || isOwn(r)) {
-				enclosing = append(enclosing, r)
+	path := model.Path{Kind: draft.Path.Kind, Value: draft.Path.Value}
+	if s.byKey[model.Key{Host: s.Host, Kind: path.Kind, Value: path.Value}] != nil || c.fallsToStranger(s, key.path) {
+		return
+	}
+	before := len(s.Routes)
+	c.closePath(s, draft.From, path)
+	for _, added := range s.Routes[before:] {
+		added.Action.Status = http.StatusInternalServerError
+	}
+}
+
+// fallsToStranger reports whether another namespace gets all requests for a path before a route of the revision's can.
+func (c closer) fallsToStranger(s *site, key string) bool {
+	for _, table := range append([]*model.Site{s.Site}, c.hosts.Broader(s.Host)...) {
+		routed := c.siteFor(table.Host).indexUnmatchable().routed
+		for prefix := key; prefix != ""; prefix = prefix[:strings.LastIndex(prefix[:len(prefix)-1], "/")+1] {
+			if routed.Has(scopedPath{c.revision.Namespace, prefix}) {
+				return false
+			}
+			if routed.Has(scopedPath{path: prefix}) {
+				return true
 			}
 		}
-		if receiver == nil && len(enclosing) > 0 {
-			receiver = slices.MinFunc(enclosing, model.ByPrecedence)
-		}
 	}
-	if receiver == nil || isOwn(receiver) {
-		before := len(s.Routes)
-		if path := (model.Path{Kind: draft.Path.Kind, Value: draft.Path.Value}); s.byKey[model.Key{Host: s.Host, Kind: path.Kind, Value: path.Value}] == nil {
-			c.closePath(s, draft.From, path)
-		}
-		for _, added := range s.Routes[before:] {
-			added.Action.Status = http.StatusInternalServerError
-		}
-	}
+	return false
+}
 
+// closeCompetitors closes the routes that could get the requests for an unsupported match of their namespace.
+func (p *protector) closeCompetitors(s *site) {
+	if s.unmatchable == nil {
+		return
+	}
 	for _, r := range s.Routes {
-		competes := r.Path.TableKey() == key || draft.Path.Uncertain && strings.HasPrefix(r.Path.TableKey(), key)
-		if competes && isOwn(r) && !r.IsClosed() && !r.ServesChallenges() && !c.budget.isDryRun {
-			c.problems.Report(r.From, model.ReasonPathTaken, "host %s, path %s: requests get 500, because an unsupported match of %s may be meant for them; correct that match",
-				model.HostOf(s.Host), model.Quote(r.Path.Declared), c.revision.Object)
-			closeRoute(r)
-			r.Action.Status = http.StatusInternalServerError
+		key := r.Path.TableKey()
+		for prefix := key; prefix != "" && !r.IsClosed(); prefix = prefix[:len(prefix)-1] {
+			draft := s.unmatchable.drafts[scopedPath{r.From.Namespace, prefix}]
+			competes := draft != nil && (prefix == key || draft.Path.Uncertain)
+			if competes && !r.ServesChallenges() {
+				p.problems.Report(r.From, model.ReasonPathTaken, "host %s, path %s: requests get 500, because an unsupported match of %s may be meant for them; correct that match",
+					model.HostOf(s.Host), model.Quote(r.Path.Declared), draft.From.Object)
+				closeRoute(r)
+				r.Action.Status = http.StatusInternalServerError
+			}
 		}
 	}
+}
+
+// protectedDraft has the result of receivedPath.
+type protectedDraft struct {
+	*parse.Draft
+	received model.Path
 }
 
 // closeDetours closes the paths that a replaced prefix would turn into a protected path of the same host and Service.
@@ -75,7 +119,8 @@ func (p *protector) closeDetours(s *site) {
 			p.sequence++
 			path.Conditions = r.Path.Conditions
 			closed := &model.Route{From: r.From, Host: s.Host, Path: path, Action: model.Action{Kind: model.Close, Status: http.StatusForbidden}, Rank: r.Rank, Sequence: p.sequence}
-			if !slices.ContainsFunc(s.Routes, func(other *model.Route) bool { return other.Path.Value == path.Value && other.Key() == closed.Key() }) {
+			if byKey := p.siteFor(s.Host).byKey; byKey[closed.Key()] == nil {
+				byKey[closed.Key()] = closed
 				s.Routes = append(s.Routes, closed)
 			}
 		}
@@ -87,11 +132,19 @@ func (p *protector) detoursOf(r *model.Route) (detours []model.Path) {
 	host := model.HostOf(r.Host)
 	replacement := urlpath.Normalize(r.Traffic.NewPath.Value + "/")
 	for _, draft := range p.protectedDrafts[r.Service()] {
+		target := &draft.received
+		rest, isBelow := strings.CutPrefix(target.Value, replacement)
+		isClosedBy := func(detour model.Path) bool {
+			closed := detour.Value[len(r.Path.Value):]
+			return strings.HasPrefix(rest, closed) && (detour.Kind != model.Exact || target.Kind == model.Exact && rest == closed)
+		}
+		if !isBelow || rest == "" || slices.ContainsFunc(detours, isClosedBy) {
+			continue
+		}
+
 		other := model.HostOf(draft.Host)
 		hasSameChecks := draft.From.Object == r.From.Object && !draft.IsClosed()
-		target := receivedPath(draft)
-		rest, isBelow := strings.CutPrefix(target.Value, replacement)
-		if !isBelow || rest == "" || hasSameChecks || !model.Covers(host, other) && !model.Covers(other, host) {
+		if hasSameChecks || !model.Covers(host, other) && !model.Covers(other, host) {
 			continue
 		}
 
@@ -100,12 +153,10 @@ func (p *protector) detoursOf(r *model.Route) (detours []model.Path) {
 		if plain := urlpath.CommonPrefix(append(urlpath.Respellings(rest), rest[:min(len(rest), model.MaxDetourBytes)])); plain != rest {
 			path = model.Prefix(r.Path.Value + plain)
 		}
-		if path.Value == r.Path.Value {
+		if path.Value == r.Path.Value || len(detours) == model.MaxDetours {
 			return make([]model.Path, model.MaxDetours+1)
 		}
-		if len(detours) <= model.MaxDetours && !slices.Contains(detours, path) {
-			detours = append(detours, path)
-		}
+		detours = append(detours, path)
 	}
 	return detours
 }
@@ -135,8 +186,10 @@ func (p *protector) fitRows(s *site) {
 	loads := map[*model.Route]load{}
 	keys := slices.Sorted(maps.Keys(table))
 	for _, key := range keys {
-		for loser := excessOf(table.Row(key), loads); loser != nil; loser = excessOf(table.Row(key), loads) {
-			p.evict(table, loser)
+		for excess := excessOf(table.Row(key), loads); len(excess) > 0; excess = excessOf(table.Row(key), loads) {
+			for _, path := range slices.Sorted(maps.Keys(excess)) {
+				table[path] = p.evict(table[path], sets.New(excess[path]...))
+			}
 		}
 	}
 
@@ -155,50 +208,69 @@ func (l load) plus(other load) load {
 }
 func (l load) fraction() float64 { return max(l.bytes, l.conditions) }
 
-// excessOf returns nil if a row fits, and otherwise the newest route of the namespace that takes most of it.
-func excessOf(row []rows.Candidate, cache map[*model.Route]load) *model.Route {
+// excessOf returns the routes without which a row fits, by model.Path.TableKey. Each is the newest remaining route of the
+// namespace that then takes most of the row.
+func excessOf(row []rows.Candidate, loads map[*model.Route]load) map[string][]*model.Route {
 	var total load
 	var removable []*model.Route
 	byNamespace := map[string]load{}
 	for _, c := range row {
 		r := c[0]
-		if _, known := cache[r]; !known {
+		if _, known := loads[r]; !known {
 			bytes, conditions := c.Load()
-			cache[r] = load{bytes, conditions}
+			loads[r] = load{bytes, conditions}
 		}
-		total = total.plus(cache[r])
-		byNamespace[r.From.Namespace] = byNamespace[r.From.Namespace].plus(cache[r])
 		// Removing a plain route would not shorten the row, because a closed one takes its place.
 		if r.Path.Conditions != nil || len(c) > 1 {
 			removable = append(removable, r)
+		} else {
+			total = loads[r]
+			byNamespace[r.From.Namespace] = total
 		}
 	}
-	if total.fraction() <= 1 || len(removable) == 0 {
-		return nil
+
+	// share is the part of the row that a route takes together with the older ones of its namespace.
+	share := make(map[*model.Route]float64, len(removable))
+	slices.SortFunc(removable, model.ByAge)
+	for _, r := range removable {
+		byNamespace[r.From.Namespace] = byNamespace[r.From.Namespace].plus(loads[r])
+		share[r] = byNamespace[r.From.Namespace].fraction()
 	}
-	return slices.MaxFunc(removable, func(a, b *model.Route) int {
-		return cmp.Or(cmp.Compare(byNamespace[a.From.Namespace].fraction(), byNamespace[b.From.Namespace].fraction()), model.ByAge(a, b))
-	})
+	slices.SortStableFunc(removable, func(a, b *model.Route) int { return cmp.Compare(share[a], share[b]) })
+
+	excess := map[string][]*model.Route{}
+	for _, r := range removable {
+		total = total.plus(loads[r])
+		if key := r.Path.TableKey(); total.fraction() > 1 {
+			excess[key] = append(excess[key], r)
+		}
+	}
+	return excess
 }
 
-// evict removes a candidate. Unless it is an open route with conditions, its requests must not fall to a broader rule,
-// so one closed route then replaces the namespace's remaining candidates for that path.
-func (p *protector) evict(table rows.Table, loser *model.Route) {
-	key := loser.Path.TableKey()
-	mustClose := p.isProtected(loser) || loser.Path.Conditions == nil
-	table[key] = slices.DeleteFunc(table[key], func(c rows.Candidate) bool {
+// evict removes some candidates of one path. Unless a loser is an open route with conditions, its requests must not fall to a
+// broader rule, so one closed route then replaces the namespace's remaining candidates.
+func (p *protector) evict(candidates []rows.Candidate, losers sets.Set[*model.Route]) (kept []rows.Candidate) {
+	var closed *model.Route
+	closedNamespaces := sets.New[string]()
+	for _, c := range candidates {
 		r := c[0]
-		isEvicted := r == loser || mustClose && r.From.Namespace == loser.From.Namespace && model.ByPrecedence(loser, r) < 0
-		if isEvicted {
-			p.problems.Report(r.From, model.ReasonCapacityExceeded, "host %s, path %s: the rules for this path have too many conditions or backends together; use fewer, or spread them over several paths",
-				model.HostOf(r.Host), model.Quote(r.Path.Declared))
+		if !losers.Has(r) && !closedNamespaces.Has(r.From.Namespace) {
+			kept = append(kept, c)
+			continue
 		}
-		return isEvicted
-	})
 
-	if mustClose && !slices.ContainsFunc(table[key], func(c rows.Candidate) bool { return c[0].Path.Conditions == nil }) {
-		closed := &model.Route{From: loser.From, Host: loser.Host, Path: loser.Path, Action: model.Action{Kind: model.Close}, Rank: loser.Rank, Sequence: loser.Sequence}
-		closed.Path.Conditions = nil
-		table[key] = append(table[key], rows.Candidate{closed})
+		p.problems.Report(r.From, model.ReasonCapacityExceeded, "host %s, path %s: the rules for this path have too many conditions or backends together; use fewer, or spread them over several paths",
+			model.HostOf(r.Host), model.Quote(r.Path.Declared))
+		if p.isProtected(r) || r.Path.Conditions == nil {
+			closedNamespaces.Insert(r.From.Namespace)
+			closed = cmp.Or(closed, &model.Route{From: r.From, Host: r.Host, Path: r.Path, Action: model.Action{Kind: model.Close}, Rank: r.Rank, Sequence: r.Sequence})
+		}
 	}
+
+	if closed != nil && !slices.ContainsFunc(kept, func(c rows.Candidate) bool { return c[0].Path.Conditions == nil }) {
+		closed.Path.Conditions = nil
+		kept = append(kept, rows.Candidate{closed})
+	}
+	return kept
 }
