@@ -5,7 +5,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 
 	corev1 "k8s.io/api/core/v1"
@@ -194,11 +193,6 @@ func BenchmarkDecide(b *testing.B) {
 
 	d := Decider{Options: optionsOf(b, "class: holdfast")}
 	result := d.Decide(in)
-	cpu := func() int64 {
-		var usage syscall.Rusage
-		_ = syscall.Getrusage(syscall.RUSAGE_SELF, &usage) // the arguments are valid
-		return usage.Utime.Nano() + usage.Stime.Nano()
-	}
 
 	changes := Changes{Changed: sets.New(parse.ObjectOf(in.Ingresses[0]))}
 	for name, work := range map[string]func(){
@@ -207,11 +201,11 @@ func BenchmarkDecide(b *testing.B) {
 		"Admit":  func() { d.Admit(in, changes, 2*admit.DefaultStoredBytes) },
 	} {
 		b.Run(name, func(b *testing.B) {
-			start := cpu()
+			start := cpuTime()
 			for b.Loop() {
 				work()
 			}
-			b.ReportMetric(float64(cpu()-start)/1e6/float64(b.N), "cpu-ms/op")
+			b.ReportMetric(float64(cpuTime()-start)/1e6/float64(b.N), "cpu-ms/op")
 		})
 	}
 }

@@ -125,7 +125,11 @@ func (l *Ledger) isRenewal(i *parse.Declaration) bool {
 	}
 
 	for _, host := range i.Cost.Challenges {
-		if !usedHosts.HasAny(host, model.WildcardOf(host)) {
+		names := []string{host, model.WildcardOf(host)}
+		if i.Kind != model.KindIngress {
+			names = model.Covering(host) // for example, the listener for the certificate has no hostname
+		}
+		if !usedHosts.HasAny(names...) {
 			return false
 		}
 	}

@@ -43,13 +43,19 @@ type meter struct {
 	pathsAndBareHosts int
 	// routeValueBytes bounds the value of a route's row, without the name of its Service.
 	routeValueBytes int
+
+	// tableCopies is 2 if the fleet has assigned hosts, for which a route can be written once more.
+	tableCopies int
+	// filters identifies the settings for which addFilters has charged.
+	filters  sets.Set[string]
+	defaults *Defaults
 }
 
 // sizeOf returns the size of an Ingress if it had only the given rules. It adds up the bytes for its annotations, paths,
 // backends and hosts, and then derives Routes from the paths, the Secrets or the bytes, whichever gives the most.
 // secrets affect only Routes, because admit.Ledger charges their bytes once for each namespace.
 func sizeOf(i *Declaration, rules []Rule, secrets []SecretUse, options *Options) Size {
-	m := meter{Size: Size{StoredBytes: len(i.Name)}}
+	m := meter{Size: Size{StoredBytes: len(i.Name)}, tableCopies: 1 + min(1, len(options.HostOwners)), filters: sets.New[string](), defaults: &options.Defaults}
 	m.addAnnotations(i)
 	m.addDefaults(i, &options.Defaults)
 	hosts := sets.New[string]()

@@ -1,6 +1,7 @@
 package parse
 
 import (
+	"encoding/json"
 	"fmt"
 
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -23,15 +24,18 @@ func (m *meter) addTable(rule Rule) {
 	for at := range rule.Drafts {
 		c := &rule.Drafts[at]
 		m.addFilters(c)
-		if c.Path.Conditions == nil {
+		sharesMatch := at > 0 && c.SharesMatchWith(&rule.Drafts[at-1].Route)
+		switch {
+		case sharesMatch, c.Unmatchable: // an unsupported match need not get a row
+		case c.Path.Conditions == nil:
 			unconditional.Insert(c.Path.TableKey())
-			continue
+		default:
+			conditional.Insert(c.Path.TableKey())
+			m.StoredBytes += c.Path.Conditions.Bytes() / 2
+			m.PlanBytes += 2 * c.Path.Conditions.Bytes()
 		}
-		conditional.Insert(c.Path.TableKey())
-		m.StoredBytes += c.Path.Conditions.Bytes() / 2
-		m.PlanBytes += 2 * c.Path.Conditions.Bytes()
 	}
-	m.addRows(len(conditional.Difference(unconditional)), model.MaxRowBytes)
+	m.addRows(m.tableCopies*len(conditional.Difference(unconditional)), model.MaxRowBytes)
 }
 
 // addFilters charges for the settings of one rule, and for the closed paths that its rewrite may need.
@@ -42,17 +46,31 @@ func (m *meter) addFilters(c *Draft) {
 		return
 	}
 
-	m.addPathSettingRow(flagBytes)
+	var text string
 	if c.hasFilters() {
-		textBytes := len(fmt.Sprint(t.Headers, t.CORS, t.NewPath, t.Host, c.Action.Location, c.Path.Value))
-		m.StoredBytes += 3 * textBytes / 2
-		m.PlanBytes += escapedBytes*textBytes + 4*m.routeValueBytes
+		text = fmt.Sprint(t.Headers, t.CORS, t.NewPath, t.Host, c.Action.Location)
+	}
+	if t.NewPath != nil && t.NewPath.KeepsRest {
+		text += c.Path.Value
+	}
+
+	// Drafts with equal settings share their rows.
+	m.addRows(1, 2*flagBytes)
+	identity, _ := json.Marshal([]any{text, t, c.Action.Location, m.defaults.ExemptionOf(&c.Route)}) // these types always encode
+	if !m.filters.Has(string(identity)) {
+		m.filters.Insert(string(identity))
+		m.addPathSettingRow(flagBytes)
+		m.StoredBytes += 3 * len(text) / 2
+		m.PlanBytes += escapedBytes * len(text)
+		if c.hasFilters() {
+			m.PlanBytes += 4 * m.routeValueBytes
+		}
 	}
 
 	if t.NewPath != nil && t.NewPath.KeepsRest && c.To != nil {
-		m.addRows(model.MaxDetours, len(c.Host)+len(c.Path.Value)+model.MaxDetourBytes+m.routeValueBytes)
+		m.addRows(m.tableCopies*model.MaxDetours, len(c.Host)+len(c.Path.Value)+model.MaxDetourBytes+m.routeValueBytes)
 		if c.Path.Conditions != nil {
-			m.addRows(model.MaxDetours, model.MaxRowBytes)
+			m.addRows(m.tableCopies*model.MaxDetours, model.MaxRowBytes)
 		}
 	}
 }

@@ -98,7 +98,10 @@ func encodeConditions(c *model.Conditions) (text string) {
 		return ""
 	}
 
-	add := func(condition string) { text += url.PathEscape(condition) + conditionEnd }
+	add := func(condition string) {
+		// In a plan's JSON, "&" takes six bytes, so a full row of them would exceed its cost.
+		text += condition[:1] + strings.ReplaceAll(url.PathEscape(condition[1:]), "&", "%26") + conditionEnd
+	}
 	if c.Method != "" {
 		add("@:method: " + c.Method)
 	}

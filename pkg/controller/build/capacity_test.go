@@ -1,12 +1,14 @@
 package build
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"crypto/x509"
 	"encoding/base64"
 	"flag"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"testing"
 	"testing/cryptotest"
@@ -54,6 +56,9 @@ func libraryTemplate() *v1alpha1.HAProxyTemplateConfig {
 func newFiller(t testing.TB, limit int, options ...string) *filler {
 	f := &filler{TB: t, attempt: Attempt{Objects: render.Snapshot{}, Served: &Served{}}, authority: testcerts.NewAuthority(t, "authority")}
 	template := libraryTemplate()
+	if slices.Contains(options, withGatewayAPI) {
+		template.Spec = *must(library.Expand(&v1alpha1.HAProxyTemplateConfigSpec{Ingress: &v1alpha1.IngressConfig{GatewayAPI: &v1alpha1.GatewayAPI{}}}, "edge"))
+	}
 	template.Spec.Controller.ConfigPublishing.CompressionThreshold = new(int64(4 << 10))
 	rendertest.SetSettings(template, append(options, `limits.namespaces: {"*": {}}`)...)
 	f.template = template
@@ -83,20 +88,61 @@ type application struct {
 	hosts, paths, services            []string
 	annotations                       map[string]string
 	uid                               types.UID
+	// rules make it an HTTPRoute instead. Each is the content of a YAML map.
+	rules            []string
+	serviceNamespace string
+}
+
+func (a application) ofServices() application {
+	a.namespace = cmp.Or(a.serviceNamespace, a.namespace)
+	return a
+}
+
+func (a application) nginxAnnotations() map[string]string {
+	all := map[string]string{}
+	for key, value := range a.annotations {
+		all["nginx.ingress.kubernetes.io/"+key] = value
+	}
+	return all
+}
+
+func (f *filler) put(a application, resource, apiVersion, kind, name string, content fields) *unstructured.Unstructured {
+	o := &unstructured.Unstructured{Object: content}
+	o.SetAPIVersion(apiVersion)
+	o.SetKind(kind)
+	o.SetNamespace(a.namespace)
+	o.SetName(name)
+	o.SetUID(a.uid)
+	f.attempt.Objects[resource] = render.Kind{Objects: append(f.attempt.Objects[resource].Objects, o)}
+	f.attempt.Changes = append(f.attempt.Changes, render.ObjectChange{Key: render.KeyOf(resource, o), New: o})
+	return o
+}
+
+func (f *filler) addSecret(a application) {
+	certificate, key := f.authority.Issue("site", func(c *x509.Certificate) {
+		c.DNSNames = a.hosts
+		c.SerialNumber.SetInt64(1)
+		c.NotBefore = time.Unix(0, 0)
+		c.NotAfter = c.NotBefore.AddDate(200, 0, 0)
+	})
+	encode := base64.StdEncoding.EncodeToString
+	f.put(a, "certificates", "v1", "Secret", a.secret, fields{"data": fields{
+		"tls.crt": encode(certificate), "tls.key": encode(key), "ca.crt": encode(f.authority.PEM), "auth": encode([]byte("ann:$apr1$abcdefgh$h9FWgUz3n9YxylKLlR5SQ/")),
+	}})
 }
 
 func (f *filler) add(a application) {
-	put := func(resource, apiVersion, kind, name string, content fields) *unstructured.Unstructured {
-		o := &unstructured.Unstructured{Object: content}
-		o.SetAPIVersion(apiVersion)
-		o.SetKind(kind)
-		o.SetNamespace(a.namespace)
-		o.SetName(name)
-		o.SetUID(a.uid)
-		f.attempt.Objects[resource] = render.Kind{Objects: append(f.attempt.Objects[resource].Objects, o)}
-		f.attempt.Changes = append(f.attempt.Changes, render.ObjectChange{Key: render.KeyOf(resource, o), New: o})
-		return o
+	for _, name := range a.services {
+		f.put(a.ofServices(), "services", "v1", "Service", name, fields{"spec": fields{"ports": []any{fields{"name": a.portName, "port": int64(80)}}}})
 	}
+	if a.secret != "" {
+		f.addSecret(a)
+	}
+	if a.rules != nil {
+		f.addRoute(a)
+		return
+	}
+
 	port := fields{"number": int64(80)}
 	if a.portName != "" {
 		port = fields{"name": a.portName}
@@ -108,27 +154,12 @@ func (f *filler) add(a application) {
 	for _, host := range a.hosts {
 		rules = append(rules, fields{"host": host, "http": fields{"paths": paths}})
 	}
-	for _, name := range a.services {
-		put("services", "v1", "Service", name, fields{"spec": fields{"ports": []any{fields{"name": a.portName, "port": int64(80)}}}})
-	}
 	if a.secret != "" {
-		certificate, key := f.authority.Issue("site", func(c *x509.Certificate) {
-			c.DNSNames = a.hosts
-			c.SerialNumber.SetInt64(1)
-			c.NotBefore = time.Unix(0, 0)
-			c.NotAfter = c.NotBefore.AddDate(200, 0, 0)
-		})
-		encode := base64.StdEncoding.EncodeToString
-		put("certificates", "v1", "Secret", a.secret, fields{"data": fields{
-			"tls.crt": encode(certificate), "tls.key": encode(key), "ca.crt": encode(f.authority.PEM), "auth": encode([]byte("ann:$apr1$abcdefgh$h9FWgUz3n9YxylKLlR5SQ/")),
-		}})
 		tls = []any{fields{"secretName": a.secret}}
 	}
-	annotations := map[string]string{"kubernetes.io/ingress.class": "holdfast"}
-	for key, value := range a.annotations {
-		annotations["nginx.ingress.kubernetes.io/"+key] = value
-	}
-	put("ingresses", "networking.k8s.io/v1", "Ingress", a.name, fields{"spec": fields{"rules": rules, "tls": tls}}).SetAnnotations(annotations)
+	annotations := a.nginxAnnotations()
+	annotations["kubernetes.io/ingress.class"] = "holdfast"
+	f.put(a, "ingresses", "networking.k8s.io/v1", "Ingress", a.name, fields{"spec": fields{"rules": rules, "tls": tls}}).SetAnnotations(annotations)
 	if a.annotations["canary-by-header"] != "" && a.annotations["canary"] == "" {
 		a.name = "c" + a.name
 		a.secret = ""
@@ -146,20 +177,16 @@ func (f *filler) fill(next func(n int) application) (*BuiltOutput, Usage) {
 			f.add(next(n))
 		}
 		refused = f.renderer.Admit(f.attempt.Objects, f.attempt.Changes, nil, f.builder.Limit)
-	}
-	var kind render.Kind
-	for _, o := range f.attempt.Objects["ingresses"].Objects {
-		if refused[render.KeyOf("ingresses", o)].Message == "" {
-			kind.Objects = append(kind.Objects, o)
-		} else {
-			kind.Held = append(kind.Held, o)
+		if len(refused) == 0 {
+			// Gateways are refused together, so the admitted ones must join the base.
+			f.attempt.Changes = slices.DeleteFunc(f.attempt.Changes, func(c render.ObjectChange) bool { return c.New.GetKind() == "Gateway" })
 		}
 	}
-	// The reserve for held Ingresses does not shrink with the limit.
-	if f.builder.Limit < publish.MaxCheckpointBytes {
-		kind.Held = nil
+	// While a Gateway is refused, no route is judged.
+	for len(refused) > 0 {
+		f.hold(refused)
+		refused = f.renderer.Admit(f.attempt.Objects, f.attempt.Changes, nil, f.builder.Limit)
 	}
-	f.attempt.Objects["ingresses"] = kind
 	result := f.builder.Render(f.Context(), f.renderer, f.attempt)
 	if result.Failure != nil {
 		f.Fatalf("the admitted Ingresses fail: %s", result.Failure.Message)
@@ -167,6 +194,20 @@ func (f *filler) fill(next func(n int) application) (*BuiltOutput, Usage) {
 	usage, err := f.builder.Usage(result.Output)
 	f.must(err)
 	return result.Output, usage
+}
+
+func (f *filler) hold(refused map[render.ObjectKey]render.Refusal) {
+	for resource, all := range f.attempt.Objects {
+		kind := render.Kind{Held: all.Held}
+		for _, o := range all.Objects {
+			if refused[render.KeyOf(resource, o)].Message == "" {
+				kind.Objects = append(kind.Objects, o)
+			} else if f.builder.Limit == publish.MaxCheckpointBytes { // the reserve for held objects does not shrink with the limit
+				kind.Held = append(kind.Held, o)
+			}
+		}
+		f.attempt.Objects[resource] = kind
+	}
 }
 
 // hostileApplications returns applications with random text. The seed chooses one shape for all, because a
@@ -249,10 +290,13 @@ func hostileApplications(seed uint64) func(int) application {
 // FuzzCapacity checks that whatever the count admits fits into a checkpoint and into the agent's limits.
 func FuzzCapacity(f *testing.F) {
 	for _, seed := range effort.Sample([]uint64{1, 2, 3, 4, 7, 9, 11, 12, 19, 23, 26, 28, 30, 31, 36, 39, 43, 46, 50, 55, 56, 57, 77, 170, 187, 1680}) {
-		f.Add(seed, false)
-		f.Add(seed, true)
+		f.Add(seed, false, false)
+		f.Add(seed, true, false)
 	}
-	f.Fuzz(func(t *testing.T, seed uint64, strict bool) {
+	for _, seed := range effort.Sample([]uint64{2, 5, 9, 11, 12, 13, 21, 27, 30, 36, 38, 42, 44, 57}) {
+		f.Add(seed, seed%3 == 0, true)
+	}
+	f.Fuzz(func(t *testing.T, seed uint64, strict, gatewayAPI bool) {
 		// The digests of certificates change how well a checkpoint compresses, so the seed must decide them too.
 		cryptotest.SetGlobalRandom(t, seed)
 		limit := 128 << 10
@@ -264,8 +308,14 @@ func FuzzCapacity(f *testing.F) {
 			defaults = `defaults: {"annotations":{"denylist-source-range":"::1","auth-url":"https://login.example/","limit-rps":1,"enable-cors":true,"affinity":"cookie"}}`
 		}
 		fleet := newFiller(t, limit, defaults)
+		next := hostileApplications(seed)
+		if gatewayAPI {
+			fleet = newFiller(t, limit, defaults, withGatewayAPI)
+			fleet.addGateway([]string{httpsListener, httpListener, httpListener + httpsListener}[seed/10%3])
+			next = hostileRoutes(seed)
+		}
 		fleet.setStrict(strict)
-		output, usage := fleet.fill(hostileApplications(seed))
+		output, usage := fleet.fill(next)
 		counted := output.Ingresses.Usage
 		if usage.Measured > counted.Fullness(limit) {
 			t.Errorf("the output takes %.2f of the fleet, but %.2f was counted", usage.Measured, counted.Fullness(limit))

@@ -1,0 +1,165 @@
+package build
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"testing"
+
+	utilyaml "k8s.io/apimachinery/pkg/util/yaml"
+
+	"github.com/holdfast-project/holdfast/pkg/controller/publish"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
+)
+
+const (
+	withGatewayAPI = "gatewayAPI: {}"
+	httpListener   = "{name: http, protocol: HTTP, port: 80, allowedRoutes: {namespaces: {from: All}}}, "
+	httpsListener  = "{name: https, protocol: HTTPS, port: 443, hostname: '*.example', allowedRoutes: {namespaces: {from: All}}, tls: {certificateRefs: [{name: tls}]}}, "
+)
+
+// putSpec adds an object of the Gateway API. spec is the content of a YAML map.
+func (f *filler) putSpec(a application, kind, spec string) {
+	var content fields
+	f.must(utilyaml.Unmarshal([]byte("spec: {"+spec+"}"), &content))
+	o := f.put(a, "holdfast."+strings.ToLower(kind)+"s", "gateway.networking.k8s.io/v1", kind, a.name, content)
+	o.SetAnnotations(a.nginxAnnotations())
+}
+
+// addGateway adds edge/public and its certificate to the base.
+func (f *filler) addGateway(listeners string) {
+	edge := application{namespace: "edge", name: "public", secret: "tls", hosts: []string{"*.example"}}
+	f.addSecret(edge)
+	f.putSpec(edge, "Gateway", "gatewayClassName: holdfast, listeners: ["+listeners+"]")
+	f.attempt.Changes = nil
+}
+
+// addRoute adds an HTTPRoute of edge/public. If the application has a Secret, it also gets a Gateway for its hosts.
+func (f *filler) addRoute(a application) {
+	parents := "{namespace: edge, name: public}"
+	if a.secret != "" {
+		var listeners string
+		for at, host := range a.hosts {
+			listeners += fmt.Sprintf("{name: l%d, protocol: HTTPS, port: 443, hostname: %s, tls: {certificateRefs: [{name: %s}]}}, ", at, host, a.secret)
+		}
+		f.putSpec(application{namespace: a.namespace, name: a.name}, "Gateway", "gatewayClassName: holdfast, listeners: ["+listeners+"]")
+		parents = "{name: " + a.name + "}"
+	}
+	if a.serviceNamespace != "" {
+		f.putSpec(application{namespace: a.serviceNamespace, name: a.name}, "ReferenceGrant",
+			"from: [{group: gateway.networking.k8s.io, kind: HTTPRoute, namespace: "+a.namespace+"}], to: [{group: '', kind: Service}]")
+	}
+	f.putSpec(a, "HTTPRoute", fmt.Sprintf("parentRefs: [%s], hostnames: [%s], rules: [{%s}]", parents, strings.Join(a.hosts, ", "), strings.Join(a.rules, "}, {")))
+}
+
+// hostileRoutes is like hostileApplications, for the Gateway API.
+func hostileRoutes(seed uint64) func(int) application {
+	const lower = "abcdefghijklmnopqrstuvwxyz0123456789"
+	const mixed = lower + "ABCDEFGHIJKLMNOPQRSTUVWXYZ-_~"
+	random := rand.New(rand.NewPCG(seed, 1))
+	text := func(alphabet string, length int) string {
+		letters := []rune(alphabet)
+		out := make([]rune, length)
+		for at := range out {
+			out[at] = letters[random.IntN(len(letters))]
+		}
+		return string(out)
+	}
+	return func(n int) application {
+		shape := rand.New(rand.NewPCG(seed, 2))
+		oneOf := func(values ...int) int { return values[shape.IntN(len(values))] }
+		names := func(count int, suffix string) (out []string) {
+			length := oneOf(4, 4, 45, 62)
+			for range count {
+				out = append(out, "a"+text(lower, length)+suffix)
+			}
+			return out
+		}
+		a := application{namespace: names(1, "")[0], name: names(1, "")[0], hosts: names(oneOf(1, 1, 3), ".example"), services: names(oneOf(1, 1, 1, 4), "")}
+		if oneOf(0, 1) == 1 {
+			a.namespace = "a"
+		}
+		if oneOf(0, 0, 0, 1) == 1 {
+			a.annotations = map[string]string{"allowlist-source-range": "::1", "proxy-read-timeout": "7200"}
+		}
+
+		alphabet := []string{mixed, mixed + `!"#%&'()*+,/:;<=>?@[\]^{|}`, "&&&&&&&a"}[oneOf(0, 1, 2)]
+		length := oneOf(2, 60, 900)
+		pathAlphabet := []string{mixed, mixed + "!$&'()*+,=:@"}[oneOf(0, 1)]
+		pathLength := oneOf(3, 3, 60, 400)
+		for range oneOf(1, 4) {
+			path := "/" + text(pathAlphabet, pathLength)
+			value := text(alphabet, length)
+			var conditions, more string
+			switch seed % 10 {
+			case 1:
+				conditions = fmt.Sprintf("headers: [{name: a, value: %q}], queryParams: [{name: a, value: %q}]", value, text(alphabet, length))
+			case 2: // all paths repeat the long condition of the first route
+				a.hosts = nil
+				conditions = "method: GET"
+				if n == 0 {
+					path = "/"
+					conditions = fmt.Sprintf("headers: [{name: a, value: %q}]", text("&", 2000))
+				}
+			case 3:
+				more = fmt.Sprintf("filters: [{type: ResponseHeaderModifier, responseHeaderModifier: {set: [{name: a, value: %q}]}}]", value)
+			case 4:
+				more = fmt.Sprintf("filters: [{type: RequestRedirect, requestRedirect: {hostname: %s, path: {type: ReplaceFullPath, replaceFullPath: %q}}}]", names(1, "")[0], value)
+			case 5: // each rewrite leads to the closed paths of the first route
+				a.namespace = "a"
+				a.services = []string{"web"}
+				more = "filters: [{type: URLRewrite, urlRewrite: {path: {type: ReplacePrefixMatch, replacePrefixMatch: /}}}]"
+				if n == 0 {
+					a.hosts = nil
+					more = "retry: {}"
+				}
+			case 6:
+				more = fmt.Sprintf("timeouts: {request: %ds}, filters: [{type: CORS, cors: {allowOrigins: ['https://%s'], allowHeaders: [a%s]}}]", random.IntN(9999), names(1, "")[0], text(lower, length))
+			case 7:
+				a.secret = names(1, "")[0]
+			case 8:
+				a.serviceNamespace = a.name
+			case 9: // most routes find no room in the row
+				a.hosts = nil
+				path = "/"
+				conditions = fmt.Sprintf("headers: [{name: a, value: %q}]", value)
+			}
+
+			var backends string
+			for _, name := range a.services {
+				backends += fmt.Sprintf("{namespace: %s, name: %s, port: 80, weight: %d}, ", a.ofServices().namespace, name, 1+random.IntN(1_000_000))
+			}
+			a.rules = append(a.rules, fmt.Sprintf("matches: [{path: {value: %q}, %s}], backendRefs: [%s], %s", path, conditions, backends, more))
+		}
+		return a
+	}
+}
+
+func TestCapacity_HoldsOrdinaryRoutesOnOneListener(t *testing.T) {
+	effort.SkipIfShort(t)
+	f := newFiller(t, publish.MaxCheckpointBytes, withGatewayAPI)
+	f.addGateway(httpsListener)
+	output, usage := f.fill(func(n int) application {
+		a := ordinaryApplication(n)
+		a.secret = ""
+		a.rules = []string{"matches: [{path: {value: /}}, {path: {value: /api/v1}}], backendRefs: [{name: " + a.name + ", port: 80}]"}
+		return a
+	})
+
+	got := len(f.attempt.Objects["holdfast.httproutes"].Objects)
+	t.Logf("%d routes: %+v, counted as %+v", got, usage, output.Ingresses.Usage.Size)
+	if got < 2500 || usage.Measured > output.Ingresses.Usage.Fullness(publish.MaxCheckpointBytes) {
+		t.Error("want at least 2,500 routes, and no more usage than was counted")
+	}
+}
+
+func TestCapacity_ReserveHoldsTheLibrary(t *testing.T) {
+	f := newFiller(t, publish.MaxCheckpointBytes, withGatewayAPI, "listeners.trustedProxies: [192.0.2.1]", "defaults: {annotations: {limit-rps: 1}}")
+	output := f.builder.Render(t.Context(), f.renderer, f.attempt).Output
+	stored := must(f.builder.StoredSize(output.Prepared.Output, 0))
+	t.Logf("the library takes %d bytes", stored)
+	// If the limit is the library's size, the reserve must exceed it by the 5% for pending revisions.
+	if got := output.Ingresses.Usage.Fullness(stored); got < 1.05 {
+		t.Errorf("the reserve is %.2f times the library", got)
+	}
+}
