@@ -50,6 +50,9 @@ func hostileObjects(seed uint64, against *victim) (out []*unstructured.Unstructu
 		if against.servedFirst {
 			out = append(out, h.revisions(h.rival())...)
 		}
+		if against.gatewayAPI {
+			out = append(out, h.gatewayObjects()...)
+		}
 		for at, o := range slices.Concat(against.objects, out) {
 			if o.GetKind() == "Ingress" && slices.Contains([]string{victimNamespace, h.namespace}, o.GetNamespace()) && h.IntN(5) == 0 {
 				out = append(out, toUnstructured(h.canary(fmt.Sprint("canary", at), must(render.ToTyped(o)).(*networkingv1.Ingress))))

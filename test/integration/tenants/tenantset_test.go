@@ -14,7 +14,6 @@ import (
 	"github.com/google/go-cmp/cmp"
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-	"sigs.k8s.io/yaml"
 
 	"github.com/holdfast-project/holdfast/internal/haproxy/check"
 	"github.com/holdfast-project/holdfast/internal/render"
@@ -48,8 +47,12 @@ func serve(t *testing.T, sets []*tenantSet) {
 				continue
 			}
 			// Requests for a hostile tenant must leave nothing behind, such as the counter of a rate limit.
-			s.hostileResponses = proxy.responses([]string{"site.b-tenant.example"})
+			s.hostileResponses = proxy.responses([]string{"site.b-tenant.example", "routes.b-tenant.example"})
 			s.responses = proxy.responses(slices.Concat(requestHosts, hostSpellings))
+			if s.victim.gatewayAPI {
+				maps.Copy(s.responses, proxy.responses(routeHosts))
+				s.checkRuntimeUpdate(t)
+			}
 			proxy.stop()
 			return
 		}
@@ -227,7 +230,7 @@ func (s *tenantSet) String() string {
 	for _, o := range s.hostileObjects {
 		o = o.DeepCopy()
 		delete(o.Object, "data")
-		fmt.Fprintf(&out, "---\n%s", must(yaml.Marshal(o.Object)))
+		fmt.Fprintf(&out, "---\n%s", must(o.MarshalJSON())) // the YAML encoder refuses some hostile keys
 	}
 	return out.String()
 }

@@ -3,6 +3,7 @@ package tenants
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -14,6 +15,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routes"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	library "github.com/holdfast-project/holdfast/library/ingress"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
@@ -37,6 +40,8 @@ type victimOptions struct {
 	servedFirst bool
 	// defaultCertificate sets the operator's default certificate.
 	defaultCertificate bool
+	// gatewayAPI adds routeHosts, and gives the hostile tenants Gateways, routes and grants.
+	gatewayAPI bool
 }
 
 // hasDefaults selects the variants whose fleet has defaults. Its locked source list refuses the client, so only the victim's
@@ -103,6 +108,9 @@ func newVictim(t *testing.T, options victimOptions) *victim {
 	for i, name := range []string{"web", "api", "fallback"} {
 		v.objects = append(v.objects, toUnstructured(serviceObject(victimNamespace, name)), toUnstructured(slice(victimNamespace, name, fmt.Sprintf("10.1.0.%d", i+1))))
 	}
+	if options.gatewayAPI {
+		v.addRoutes()
+	}
 	return v
 }
 
@@ -110,8 +118,8 @@ func newVictim(t *testing.T, options victimOptions) *victim {
 func newVictims(t *testing.T) []*victim {
 	var victims []*victim
 	var alone []*tenantSet
-	for bits := range 16 {
-		v := newVictim(t, victimOptions{tls: bits&1 > 0, fallback: bits&2 > 0, pinned: bits&4 > 0, defaultCertificate: bits&8 > 0})
+	for bits := range 32 {
+		v := newVictim(t, victimOptions{gatewayAPI: bits&1 > 0, tls: bits&2 > 0, pinned: bits&4 > 0, fallback: bits&8 > 0, defaultCertificate: bits&16 > 0})
 		victims = append(victims, v)
 		alone = append(alone, &tenantSet{victim: v})
 	}
@@ -124,6 +132,9 @@ func newVictims(t *testing.T) []*victim {
 		if s.failure != "" || !strings.HasPrefix(s.responses["http://app.victim.example/app"], plain) ||
 			s.victim.tls && !strings.HasPrefix(s.responses["https://shop.victim.example/rewritten/x"], "200 m-victim_web_80.features /new ") {
 			t.Fatalf("the victim is not served even without other tenants: %s%v", s.failure, s.responses)
+		}
+		if got := s.responses["https://route.victim.example/rewritten/x"]; s.victim.gatewayAPI && !strings.HasPrefix(got, "200 m-victim_web_80.features /new/x ") {
+			t.Fatalf("the victim's route is not served even without other tenants: %s", got)
 		}
 		victims[i].responses = s.responses
 		victims[i].backends = s.output.Backends
@@ -141,6 +152,10 @@ func newVictims(t *testing.T) []*victim {
 // compileLibrary compiles the Ingress library with the victim's options.
 func compileLibrary(t *testing.T, variant victimOptions) *render.Renderer {
 	template := rendertest.ReadTemplate(t, "../../../manifests/examples/ingress.yaml")
+	if variant.gatewayAPI {
+		spec := &v1alpha1.HAProxyTemplateConfigSpec{Ingress: &v1alpha1.IngressConfig{GatewayAPI: &v1alpha1.GatewayAPI{}}}
+		template.Spec = *must(library.Expand(spec, template.Namespace))
+	}
 	set := func(path string, value any) {
 		rendertest.SetSettings(template, path+": "+string(must(json.Marshal(value))))
 	}
@@ -155,11 +170,15 @@ func compileLibrary(t *testing.T, variant victimOptions) *render.Renderer {
 				list: map[bool]string{true: "192.0.2.1", false: "10.0.0.0/8"}[variant.pinned], "proxy-body-size": "1m", "enable-cors": true, "limit-rps": 1000,
 			},
 			"locked": []string{list}, "responseHeaders": map[string]string{"X-Fleet": "$host"},
-			"exemptPaths": []string{victimHosts[0] + "/", victimHosts[1] + "/", victimHosts[2] + "/"},
+			"exemptPaths": []string{victimHosts[0] + "/", victimHosts[1] + "/", victimHosts[2] + "/", routeHosts[0] + "/", routeHosts[1] + "/"},
 		})
 	}
 	if variant.pinned {
-		set("tenants.hostOwners", map[string]string{victimHosts[0]: victimNamespace, victimHosts[1]: victimNamespace, victimHosts[2]: victimNamespace})
+		owners := map[string]string{}
+		for _, host := range slices.Concat(victimHosts, routeHosts) {
+			owners[host] = victimNamespace
+		}
+		set("tenants.hostOwners", owners)
 	}
 	if variant.defaultCertificate {
 		set("tls.defaultCertificate", map[string]string{"namespace": operatorNamespace, "name": "default-certificate"})
