@@ -34,12 +34,11 @@ rules:
 - apiGroups: [apiextensions.k8s.io]
   resources: [customresourcedefinitions]
   resourceNames:
-  - gatewayclasses.gateway.networking.k8s.io
   - gateways.gateway.networking.k8s.io
   - httproutes.gateway.networking.k8s.io
   - grpcroutes.gateway.networking.k8s.io
   - referencegrants.gateway.networking.k8s.io
-  verbs: [get, list, watch]
+  verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

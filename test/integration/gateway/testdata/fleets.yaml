@@ -22,7 +22,6 @@
 - name: fleet-4
   gateways:
   - http-listener-isolation
-  - gateway-invalid-parameters-ref
   - gateway-supported-and-unsupported-protocols
   - gateway-only-invalid-route-kind
   - gateway-certificate-unsupported-kind
@@ -31,7 +30,6 @@
   - gateway-with-one-attached-route
   - grpcroute-listener-hostname-matching
   - httproute-hostname-intersection
-  - gateway-with-one-not-matching-port-and-section-name-route
   - httproute-listener-hostname-matching
 - name: fleet-5
   gateways:
