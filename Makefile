@@ -195,7 +195,7 @@ QUICK_OUTAGES := TypoAndRestarts|BadObjectsAmongMany|RejectedRenewal|HTTPResourc
 OUTAGES = cd test/integration/outages && HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -count=1 $(GOTESTFLAGS) -timeout 90m -v
 
 .PHONY: outages
-outages: $(if $(CONTEXT),kubectl-retained,build-all $(if $(QUICK),,etcd-tools)) ## Cause outages under traffic and print one row for each. [CONTEXT=name]
+outages: $(if $(CONTEXT),kubectl-retained,build-all $(if $(QUICK),,etcd-tools definitions)) ## Cause outages under traffic and print one row for each. [CONTEXT=name]
 	$(OUTAGES) -run '^TestOutages_/($(if $(QUICK),$(QUICK_OUTAGES),$(RUN)))' -context='$(CONTEXT)'
 
 # TestAllAcceptanceParallel repeats the tests that ADR-0033 names, on one cluster.

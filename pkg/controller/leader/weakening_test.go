@@ -32,6 +32,23 @@ func TestWeakenings_LeaderWithoutReadableCheckpointReportsAGap(t *testing.T) {
 	}
 }
 
+func TestWeakenings_NameTheAuthorOfTheRightKind(t *testing.T) {
+	var changes []render.ObjectChange
+	for _, kind := range []string{"Ingress", "HTTPRoute", "GRPCRoute", "Gateway"} {
+		metadata := map[string]any{"namespace": "shop", "name": "web", "fieldManager": kind}
+		o := &unstructured.Unstructured{Object: map[string]any{"apiVersion": "gateway.networking.k8s.io/v1", "kind": kind, "metadata": metadata}}
+		changes = append(changes, render.ObjectChange{Key: render.KeyOf(kind, o), New: o})
+	}
+
+	for name, want := range map[string]string{"web": "Ingress", "httproute:web": "HTTPRoute", "grpcroute:web": "GRPCRoute"} {
+		a := &access.Access{Namespace: "shop", Ingress: name}
+		entries := describe.Weakenings(access.Difference{Weakened: []access.Weakening{{Before: a, After: a}}}, changes)
+		if got := entries[0].Ingresses[0].FieldManager; got != want {
+			t.Errorf("author of %s = %q, want %q", name, got, want)
+		}
+	}
+}
+
 func TestWeakenings_DefaultsHaveOneEntryAndHideNoEdit(t *testing.T) {
 	var d access.Difference
 	for n := range 100 {

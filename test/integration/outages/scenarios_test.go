@@ -106,6 +106,10 @@ var scenarios = []namedScenario{
 	{"AuthFrozen", authFrozen, fleetReady},
 	{"ProxiesScaledToZero", proxiesScaledToZero, noReadyProxy},
 	{"ProxiesCannotStart", proxiesCannotStart, noReadyProxy},
+	{"GatewayWeightsShifted", gatewayWeightsShifted, fleetReady},
+	{"GatewayTakesOverHost", gatewayTakesOverHost, fleetReady},
+	{"GatewayWithoutControllers", gatewayWithoutControllers, fleetReady},
+	{"GatewayCRDsDeleted", gatewayCRDsDeleted, fleetFrozen},
 	{"EtcdRestored", etcdRestored, fleetReady},
 }
 

@@ -1,0 +1,225 @@
+//go:build integration
+
+package outages
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
+)
+
+// busyInterval is the pause between the requests that look for a brief gap.
+const busyInterval = 2 * time.Millisecond
+
+var (
+	gateways   = schema.GroupVersionResource{Group: "gateway.networking.k8s.io", Version: "v1", Resource: "gateways"}
+	httpRoutes = gateways.GroupVersion().WithResource("httproutes")
+)
+
+// All controllers are killed. A new proxy must serve the routes from the checkpoint, with live endpoints.
+func gatewayWithoutControllers(s *scenario) (repair func()) {
+	s.enableGatewayAPI()
+	sites := []*site{s.newHTTPSSite(tenant, "shop"), s.newSite(tenant, "blog")}
+	s.putRoutes(sites...)
+	s.keepServing(sites...)
+	s.awaitRecoverable()
+
+	controllers, err := s.readyPods(s.t.Context(), controllerSelector)
+	must(s.t, err)
+	s.killWithoutReplacement(controllers)
+	s.restartControllers(func() {
+		s.rollOut(sites[0])
+		s.addProxyWithoutLeader()
+		s.rollOut(sites[1])
+	})
+	return func() {}
+}
+
+// Uninstalling another controller deletes the CRDs. The controllers restart midway, and the CRDs return empty.
+func gatewayCRDsDeleted(s *scenario) (repair func()) {
+	s.enableGatewayAPI()
+	sites := []*site{s.newHTTPSSite(tenant, "shop"), s.newSite(tenant, "blog"), s.newSite(tenant, "wiki")}
+	s.putRoutes(sites...)
+	s.keepServing(sites...)
+	s.awaitRecoverable()
+
+	// A finalizer on one route keeps the CRD terminating.
+	setFinalizers := func(list string) {
+		kubectl(s.t, "", "-n", tenant, "patch", "httproute", "wiki", "--type=merge", "-p", `{"metadata":{"finalizers":`+list+`}}`)
+	}
+	crd := httpRoutes.GroupResource().String()
+	setFinalizers(`["outages.example/keep"]`)
+	kubectl(s.t, "", "delete", "crd", crd, "--wait=false")
+	s.awaitCondition(v1alpha1.ConditionReady, metav1.ConditionFalse, crd)
+	s.restartControllers(nil)
+	s.awaitCondition(v1alpha1.ConditionReady, metav1.ConditionFalse, crd)
+
+	setFinalizers("null")
+	kubectl(s.t, "", "delete", "--ignore-not-found", "-f", gatewayCRDs())
+	s.addProxy()
+	s.rollOut(sites[0])
+
+	s.installGatewayAPI()
+	s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionFalse, "reinstalled")
+	s.putGateway(sites...)
+	s.putRoute(sites[0], sites[0].app.backendRef(1))
+	s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionFalse, crd, "wiki")
+	return func() { s.putRoutes(sites...) }
+}
+
+// A route's traffic moves to another Service in steps, without a reload.
+func gatewayWeightsShifted(s *scenario) (repair func()) {
+	s.enableGatewayAPI()
+	blue := s.newSite(tenant, "shop")
+	green := &site{name: blue.name, app: s.newApplication(s.t, tenant, "green")}
+	shift := func(percent int) { s.putRoute(blue, blue.app.backendRef(100-percent), green.app.backendRef(percent)) }
+	s.putGateway(blue)
+	shift(0)
+	s.await("the first Service responds", s.served(blue))
+	s.awaitRecoverable()
+	before := s.proxyReloads()
+
+	stop := s.requestEveryProxy(busyInterval, func(ctx context.Context, proxy *corev1.Pod) error {
+		got, err := s.client.get(ctx, proxy, blue, "/")
+		if err == nil && got.status != http.StatusOK {
+			err = fmt.Errorf("status %d, want 200", got.status)
+		}
+		s.traffic.record(err)
+		return nil
+	})
+	for percent := 10; percent <= 100; percent += 10 {
+		shift(percent)
+		time.Sleep(2 * trafficInterval)
+	}
+	s.awaitRecoverable()
+	s.keepServing(green)
+	stop()
+
+	if reloads := s.proxyReloads() - before; reloads != 0 {
+		s.t.Errorf("%.0f reloads, want none", reloads)
+	}
+	return func() {}
+}
+
+// A host with TLS and a password moves from an Ingress to an HTTPRoute and back. It is never open, and never down.
+func gatewayTakesOverHost(s *scenario) (repair func()) {
+	s.enableGatewayAPI()
+	s.put(secrets, object{
+		"apiVersion": "v1", "kind": "Secret", "metadata": object{"namespace": tenant, "name": "credentials"}, "data": object{"auth": []byte(passwordFile)},
+	}.String())
+	admin := s.newHTTPSSite(tenant, "admin")
+	admin.annotations = map[string]string{"nginx.ingress.kubernetes.io/auth-type": "basic", "nginx.ingress.kubernetes.io/auth-secret": "credentials"}
+	checks := []protectionCheck{{site: admin, status: http.StatusUnauthorized}, {site: admin, password: "secret", status: http.StatusOK}}
+
+	// The Gateway has no HTTP listener, so a plain request shows which kind has the host.
+	awaitPlainStatus := func(status int) {
+		s.await("HTTP gives "+strconv.Itoa(status), s.enforces([]protectionCheck{{site: &site{name: admin.name}, status: status}}))
+		time.Sleep(4 * trafficInterval)
+	}
+	s.put(ingresses, admin.manifest())
+	s.await("the site is protected", s.enforces(checks))
+	awaitPlainStatus(http.StatusPermanentRedirect)
+
+	stop := s.requestEveryProxy(busyInterval, func(ctx context.Context, proxy *corev1.Pod) error {
+		for _, check := range checks {
+			s.traffic.record(s.client.checkProtection(ctx, proxy, check))
+		}
+		return nil
+	})
+	defer stop()
+	for range 3 {
+		s.putRoutes(admin)
+		awaitPlainStatus(http.StatusPermanentRedirect)
+		s.remove(ingresses, tenant, admin.name)
+		awaitPlainStatus(http.StatusNotFound)
+
+		s.put(ingresses, admin.manifest())
+		awaitPlainStatus(http.StatusNotFound)
+		s.remove(httpRoutes, tenant, admin.name)
+		awaitPlainStatus(http.StatusPermanentRedirect)
+	}
+	return func() {}
+}
+
+func gatewayCRDs() string { return owncluster.Binary("definitions/gateway-api") }
+
+func (s *scenario) installGatewayAPI() {
+	s.t.Helper()
+	const component = "../../../manifests/components/gateway-api/"
+	kubectl(s.t, "", "apply", "--server-side", "-f", gatewayCRDs())
+	kubectl(s.t, "", "wait", "--for=condition=Established", "-f", gatewayCRDs())
+	kubectl(s.t, "", "apply", "--server-side", "-f", component+"rbac.yaml", "-f", component+"class.yaml")
+}
+
+// enableGatewayAPI turns the Gateway API on until the scenario ends.
+func (s *scenario) enableGatewayAPI() {
+	s.t.Helper()
+	s.requireDevCluster("installs and deletes CRDs")
+	s.installGatewayAPI()
+	s.t.Cleanup(func() {
+		s.stopTraffic()
+		kubectl(s.t, "", "-n", tenant, "delete", "gateways,httproutes", "--all", "--wait=false")
+	})
+
+	s.editTemplate(func(spec *v1alpha1.HAProxyTemplateConfigSpec) { spec.Ingress.GatewayAPI = &v1alpha1.GatewayAPI{} })
+	s.awaitNormal("the Gateway API is turned on")
+}
+
+// putGateway applies the tenant's Gateway, with one listener for each site.
+func (s *scenario) putGateway(sites ...*site) {
+	s.t.Helper()
+	var listeners []string
+	for _, site := range sites {
+		protocol := "protocol: HTTP, port: 80"
+		if site.https {
+			protocol = "protocol: HTTPS, port: 443, tls: {certificateRefs: [{name: " + site.secret + "}]}"
+		}
+		listeners = append(listeners, fmt.Sprintf("{name: %s, hostname: %s, %s}", site.name, site.host(), protocol))
+	}
+	s.put(gateways, fmt.Sprintf("{apiVersion: %s, kind: Gateway, metadata: {namespace: %s, name: public}, spec: {gatewayClassName: holdfast, listeners: [%s]}}",
+		gateways.GroupVersion(), tenant, strings.Join(listeners, ", ")))
+}
+
+// putRoutes applies the Gateway, and an HTTPRoute for each site.
+func (s *scenario) putRoutes(sites ...*site) {
+	s.t.Helper()
+	s.putGateway(sites...)
+	for _, site := range sites {
+		s.putRoute(site, site.app.backendRef(1))
+	}
+}
+
+func (s *scenario) putRoute(site *site, backends ...object) {
+	s.t.Helper()
+	s.put(httpRoutes, object{
+		"apiVersion": httpRoutes.GroupVersion().String(), "kind": "HTTPRoute",
+		"metadata": object{"namespace": tenant, "name": site.name, "annotations": site.annotations},
+		"spec":     object{"parentRefs": []object{{"name": "public"}}, "hostnames": []string{site.host()}, "rules": []object{{"backendRefs": backends}}},
+	}.String())
+}
+
+func (a *application) backendRef(weight int) object {
+	return object{"name": a.name, "port": servicePort, "weight": weight}
+}
+
+func (s *scenario) proxyReloads() float64 {
+	s.t.Helper()
+	ctx := s.t.Context()
+	sums := map[string]float64{}
+	must(s.t, s.client.everyProxy(ctx, func(proxy *corev1.Pod) error { return s.client.addAgentMetrics(ctx, sums, proxy) }))
+	count, ok := sums["holdfast_agent_reloads_total"]
+	if !ok {
+		s.t.Fatal("the agents do not report their reloads")
+	}
+	return count
+}
