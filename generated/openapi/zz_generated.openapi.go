@@ -63,6 +63,10 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		v1alpha1.RetainedCheckpointStatus{}.OpenAPIModelName():        schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref),
 		v1alpha1.Routing{}.OpenAPIModelName():                         schema_pkg_apis_retained_v1alpha1_Routing(ref),
 		v1alpha1.RoutingDiff{}.OpenAPIModelName():                     schema_pkg_apis_retained_v1alpha1_RoutingDiff(ref),
+		v1alpha1.ServedGRPCRoute{}.OpenAPIModelName():                 schema_pkg_apis_retained_v1alpha1_ServedGRPCRoute(ref),
+		v1alpha1.ServedGRPCRouteList{}.OpenAPIModelName():             schema_pkg_apis_retained_v1alpha1_ServedGRPCRouteList(ref),
+		v1alpha1.ServedHTTPRoute{}.OpenAPIModelName():                 schema_pkg_apis_retained_v1alpha1_ServedHTTPRoute(ref),
+		v1alpha1.ServedHTTPRouteList{}.OpenAPIModelName():             schema_pkg_apis_retained_v1alpha1_ServedHTTPRouteList(ref),
 		v1alpha1.ServedIngress{}.OpenAPIModelName():                   schema_pkg_apis_retained_v1alpha1_ServedIngress(ref),
 		v1alpha1.ServedIngressList{}.OpenAPIModelName():               schema_pkg_apis_retained_v1alpha1_ServedIngressList(ref),
 		v1alpha1.ServedIngressStatus{}.OpenAPIModelName():             schema_pkg_apis_retained_v1alpha1_ServedIngressStatus(ref),
@@ -1748,9 +1752,16 @@ func schema_pkg_apis_retained_v1alpha1_IngressRoute(ref common.ReferenceCallback
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "IngressRoute describes what happens to the requests for one host and path.",
+				Description: "IngressRoute describes what happens to the requests for one host and path. An HTTPRoute or a GRPCRoute has one for each scheme, match and backend.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
+					"scheme": {
+						SchemaProps: spec.SchemaProps{
+							Description: "scheme is that of the Gateway's listener: http or https. It is absent for an Ingress.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
 					"host": {
 						SchemaProps: spec.SchemaProps{
 							Description: "host is the host name or wildcard. It is absent if the route matches all hosts.",
@@ -1773,6 +1784,46 @@ func schema_pkg_apis_retained_v1alpha1_IngressRoute(ref common.ReferenceCallback
 							Enum:        []interface{}{"DefaultBackend", "Exact", "Prefix", "RegularExpression", "StringPrefix"},
 						},
 					},
+					"matches": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "matches names the further conditions that a request must meet, such as \"method\" or \"header x-beta\". Their values are never shown, because they can be credentials. They do not count as protections.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Type:   []string{"string"},
+										Format: "",
+									},
+								},
+							},
+						},
+					},
+					"weight": {
+						SchemaProps: spec.SchemaProps{
+							Description: "weight is this backend's part of totalWeight. Both are absent unless a rule has several backends.",
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+					"totalWeight": {
+						SchemaProps: spec.SchemaProps{
+							Description: "totalWeight is the sum of the weights of the rule's backends.",
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+					"rewrite": {
+						SchemaProps: spec.SchemaProps{
+							Description: "rewrite is the path that the Service gets after a URLRewrite filter. A final {rest} stands for the part of the request's path after the matched prefix.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
 					"action": {
 						SchemaProps: spec.SchemaProps{
 							Description: "action is what the proxies do with a request.\n\nPossible enum values:\n - `\"Close\"` refuses the request.\n - `\"Forward\"` sends the request to a Service.\n - `\"NotServed\"` means that the path has no route. Another route may take its requests.\n - `\"Redirect\"` responds with a redirect.\n - `\"Respond\"` responds with a fixed text.",
@@ -1784,7 +1835,7 @@ func schema_pkg_apis_retained_v1alpha1_IngressRoute(ref common.ReferenceCallback
 					},
 					"service": {
 						SchemaProps: spec.SchemaProps{
-							Description: "service is the Service and port that receive the requests.",
+							Description: "service is the Service and port that receive the requests. A Service in another namespace is written as namespace/name.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -3063,6 +3114,192 @@ func schema_pkg_apis_retained_v1alpha1_RoutingDiff(ref common.ReferenceCallback)
 		},
 		Dependencies: []string{
 			v1alpha1.ChangeCounts{}.OpenAPIModelName()},
+	}
+}
+
+func schema_pkg_apis_retained_v1alpha1_ServedGRPCRoute(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "ServedGRPCRoute is a read-only view of what the fleets serve for a GRPCRoute, and of who can reach it. It never has the value of a condition or of a header.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"kind": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Kind is a string value representing the REST resource this object represents. Servers may infer this from the endpoint the client submits requests to. Cannot be updated. In CamelCase. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"apiVersion": {
+						SchemaProps: spec.SchemaProps{
+							Description: "APIVersion defines the versioned schema of this representation of an object. Servers should convert recognized schemas to the latest internal value, and may reject unrecognized values. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"metadata": {
+						SchemaProps: spec.SchemaProps{
+							Description: "metadata has the name and the namespace of the GRPCRoute.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(v1.ObjectMeta{}.OpenAPIModelName()),
+						},
+					},
+					"status": {
+						SchemaProps: spec.SchemaProps{
+							Description: "status is computed by the server. In the descriptions of its fields, \"Ingress\" stands for the GRPCRoute.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(v1alpha1.ServedIngressStatus{}.OpenAPIModelName()),
+						},
+					},
+				},
+			},
+		},
+		Dependencies: []string{
+			v1alpha1.ServedIngressStatus{}.OpenAPIModelName(), v1.ObjectMeta{}.OpenAPIModelName()},
+	}
+}
+
+func schema_pkg_apis_retained_v1alpha1_ServedGRPCRouteList(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "ServedGRPCRouteList is a list of ServedGRPCRoutes.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"kind": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Kind is a string value representing the REST resource this object represents. Servers may infer this from the endpoint the client submits requests to. Cannot be updated. In CamelCase. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"apiVersion": {
+						SchemaProps: spec.SchemaProps{
+							Description: "APIVersion defines the versioned schema of this representation of an object. Servers should convert recognized schemas to the latest internal value, and may reject unrecognized values. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"metadata": {
+						SchemaProps: spec.SchemaProps{
+							Description: "metadata is the standard list metadata.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(v1.ListMeta{}.OpenAPIModelName()),
+						},
+					},
+					"items": {
+						SchemaProps: spec.SchemaProps{
+							Description: "items are the ServedGRPCRoutes, sorted by namespace and name.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.ServedGRPCRoute{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+				},
+				Required: []string{"items"},
+			},
+		},
+		Dependencies: []string{
+			v1alpha1.ServedGRPCRoute{}.OpenAPIModelName(), v1.ListMeta{}.OpenAPIModelName()},
+	}
+}
+
+func schema_pkg_apis_retained_v1alpha1_ServedHTTPRoute(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "ServedHTTPRoute is a read-only view of what the fleets serve for an HTTPRoute, and of who can reach it. It never has the value of a condition or of a header.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"kind": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Kind is a string value representing the REST resource this object represents. Servers may infer this from the endpoint the client submits requests to. Cannot be updated. In CamelCase. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"apiVersion": {
+						SchemaProps: spec.SchemaProps{
+							Description: "APIVersion defines the versioned schema of this representation of an object. Servers should convert recognized schemas to the latest internal value, and may reject unrecognized values. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"metadata": {
+						SchemaProps: spec.SchemaProps{
+							Description: "metadata has the name and the namespace of the HTTPRoute.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(v1.ObjectMeta{}.OpenAPIModelName()),
+						},
+					},
+					"status": {
+						SchemaProps: spec.SchemaProps{
+							Description: "status is computed by the server. In the descriptions of its fields, \"Ingress\" stands for the HTTPRoute.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(v1alpha1.ServedIngressStatus{}.OpenAPIModelName()),
+						},
+					},
+				},
+			},
+		},
+		Dependencies: []string{
+			v1alpha1.ServedIngressStatus{}.OpenAPIModelName(), v1.ObjectMeta{}.OpenAPIModelName()},
+	}
+}
+
+func schema_pkg_apis_retained_v1alpha1_ServedHTTPRouteList(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "ServedHTTPRouteList is a list of ServedHTTPRoutes.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"kind": {
+						SchemaProps: spec.SchemaProps{
+							Description: "Kind is a string value representing the REST resource this object represents. Servers may infer this from the endpoint the client submits requests to. Cannot be updated. In CamelCase. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"apiVersion": {
+						SchemaProps: spec.SchemaProps{
+							Description: "APIVersion defines the versioned schema of this representation of an object. Servers should convert recognized schemas to the latest internal value, and may reject unrecognized values. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"metadata": {
+						SchemaProps: spec.SchemaProps{
+							Description: "metadata is the standard list metadata.",
+							Default:     map[string]interface{}{},
+							Ref:         ref(v1.ListMeta{}.OpenAPIModelName()),
+						},
+					},
+					"items": {
+						SchemaProps: spec.SchemaProps{
+							Description: "items are the ServedHTTPRoutes, sorted by namespace and name.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.ServedHTTPRoute{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+				},
+				Required: []string{"items"},
+			},
+		},
+		Dependencies: []string{
+			v1alpha1.ServedHTTPRoute{}.OpenAPIModelName(), v1.ListMeta{}.OpenAPIModelName()},
 	}
 }
 

@@ -117,9 +117,9 @@ func TestGateway_AccessByHostAndScheme(t *testing.T) {
 		}
 	}
 
-	view := loadView(t, out)
-	late := view.Entries(liveAfter(out, out))[0].Status
-	if got := fmt.Sprintln(late.State, late.Reason, late.Access, view.HasGatewayRoutes); got != "Closed HostTaken Restricted true\n" {
+	entries := loadView(t, out).Entries(liveAfter(out, out))
+	late := entries[len(entries)-1].Status
+	if got := fmt.Sprintln(late.State, late.Reason, late.Access); got != "Closed HostTaken Restricted\n" {
 		t.Errorf("the Ingress on the Gateways' host: got %s", got)
 	}
 	for _, a := range out.Artifacts {

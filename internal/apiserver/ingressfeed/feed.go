@@ -140,15 +140,13 @@ func (f *Feed) Check() error {
 }
 
 // Unread returns the namespaces of the fleets that have deployed an output, but of which no checkpoint has been read.
-// The views of their Ingresses may be missing. The fleets with routes of Gateways are listed too, with a remark.
+// The views of their Ingresses may be missing.
 func (f *Feed) Unread() (namespaces []string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, fl := range f.fleets {
 		if fl.unread {
 			namespaces = append(namespaces, fl.Namespace)
-		} else if fl.content != nil && fl.content.HasGatewayRoutes {
-			namespaces = append(namespaces, fl.Namespace+" (its HTTPRoutes and GRPCRoutes are not evaluated)")
 		}
 	}
 	return namespaces

@@ -87,9 +87,6 @@ func entriesOf(r *cli.Report, intent *views.DeploymentIntent) ([]served.Entry, e
 	if changed, known := live.Intent.AccessChangedSince(v.Status.Checksum); !known || len(changed) > 0 {
 		return entries, errors.New("the proxies may serve Ingresses that no checkpoint has yet; if this lasts, run the status command")
 	}
-	if loaded.HasGatewayRoutes {
-		return entries, errors.Join(served.ErrGatewayRoutes, checkDeploying(r, intent))
-	}
 	return entries, checkDeploying(r, intent)
 }
 

@@ -40,6 +40,18 @@ func (t *Table) Judge(namespace string, row rows.Row) (open *Access, deciding []
 	return mostOpen(routes), deciding
 }
 
+// NewPath is rows.CheckReader.NewPath within the budget of the route's namespace. Beyond that, it returns "".
+func (t *Table) NewPath(route rows.Route) string {
+	if t.budget.isExceeded(route.Namespace) {
+		return ""
+	}
+
+	stepsBefore := t.checks.Steps
+	path := t.checks.NewPath(route)
+	t.budget.spend(route.Namespace, t.checks.Steps-stepsBefore)
+	return path
+}
+
 // routesReceiving returns the routes that can receive the requests of a declared path, starting with its own.
 func (t *Table) routesReceiving(s *rows.Site, row rows.Row) []possibleRoute {
 	if row.Route == "" {

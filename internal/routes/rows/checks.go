@@ -137,6 +137,18 @@ func (r *CheckReader) RedirectsToHTTPS(route Route) bool {
 	return strings.HasPrefix(location, "https://")
 }
 
+// NewPath is the inverse of addNewPath. It returns a text such as /new or /new{rest}, or "" if the route keeps the path.
+func (r *CheckReader) NewPath(route Route) string {
+	switch {
+	case route.hasFlag("new-prefix"):
+		_, prefix, _ := strings.Cut(r.setting(route.PathID, "new-prefix"), "|")
+		return prefix + "{rest}"
+	case route.hasFlag("new-path"):
+		return r.setting(route.PathID, "new-path")
+	}
+	return ""
+}
+
 func (r Route) hasFlag(flag string) bool { return strings.Contains(r.flags, ","+flag+",") }
 
 // redirectsBeforeAuth reports whether the route redirects before the result of authentication is applied.

@@ -1,4 +1,5 @@
 // Package served computes the content of ServedIngresses. It is pure, and the API server and the plugin share it.
+// It treats an HTTPRoute or a GRPCRoute as an Ingress whose name includes its kind.
 package served
 
 import (
@@ -33,6 +34,8 @@ const (
 	// maxDependencies bounds loadedEntry.dependencies. An entry with more dependencies gets dependsOnAll.
 	maxDependencies = 16
 	maxClasses      = 64
+	// maxMatches is the Gateway API's limit for one match: a method, 16 headers and 16 query parameters.
+	maxMatches = 33
 	// maxNamespaces is the limit of spec.ingress.watch.namespaces. A longer list counts as all namespaces.
 	maxNamespaces = 256
 	// maxTextBytes bounds a message or a path, and maxNameBytes any other string.
@@ -42,11 +45,9 @@ const (
 // ErrNoIngresses means that the output's template does not call the function "ingress".
 var ErrNoIngresses = errors.New("the output does not describe Ingresses")
 
-// ErrGatewayRoutes says why the entries of a checkpoint with HasGatewayRoutes are incomplete.
-var ErrGatewayRoutes = errors.New("its HTTPRoutes and GRPCRoutes are not evaluated")
-
 // Entry is what one fleet serves for one Ingress. Its slices are shared, and must not be modified.
 type Entry struct {
+	// Name is a model.Object.RowName, such as shop or httproute:shop.
 	Namespace, Name, UID string
 	// Digest is the parse.Digest of the served revision, or empty if none is served.
 	Digest  string
@@ -54,6 +55,9 @@ type Entry struct {
 	// Status is complete except for the fleet's namespace and name, which the caller sets.
 	Status views.IngressFleet
 }
+
+// Object returns the kind, the namespace and the plain name.
+func (e *Entry) Object() model.Object { return model.ParseRowName(e.Namespace, e.Name) }
 
 // loadedEntry is an Entry as the checkpoint alone describes it, with the data that Entries needs to adjust it.
 type loadedEntry struct {
@@ -77,12 +81,10 @@ type Checkpoint struct {
 	// Classes lists the IngressClasses that the template serves.
 	Classes []string
 	// Namespaces lists those in which the template watches Ingresses. It is empty for all namespaces.
-	Namespaces []string
-	// HasGatewayRoutes means that the output has routes for which there are no entries.
-	HasGatewayRoutes bool
-	checksum         string
-	libraryModified  bool
-	entries          []loadedEntry
+	Namespaces      []string
+	checksum        string
+	libraryModified bool
+	entries         []loadedEntry
 }
 
 // Reads reports whether Load needs a file. path is its runtime path, the one that it has on the proxies.
@@ -113,7 +115,6 @@ func Load(checksum string, files map[string][]byte, certificates []views.Certifi
 	l.proxyProtocol = template.ProxyProtocol
 	paths := l.pathsByIngress()
 	c := &Checkpoint{checksum: checksum, libraryModified: template.Modified || !maps.AreOfLibrary(), entries: make([]loadedEntry, 0, len(stored))}
-	c.HasGatewayRoutes = len(maps[rows.TablesMap].Entries) > 0
 	for _, class := range template.Classes[:min(len(template.Classes), maxClasses)] {
 		c.Classes = append(c.Classes, clean(class, maxNameBytes))
 	}
@@ -160,7 +161,8 @@ func parseMaps(files map[string][]byte) (rows.Maps, error) {
 	return maps, nil
 }
 
-func isValidName(namespace, name string) bool {
+func isValidName(namespace, rowName string) bool {
+	name := model.ParseRowName(namespace, rowName).Name
 	return len(validation.IsDNS1123Label(namespace)) == 0 && len(validation.IsDNS1123Subdomain(name)) == 0
 }
 
@@ -203,7 +205,7 @@ func (l *loader) loadEntry(outcome *routes.StoredIngress, paths []rows.Row) load
 
 	// 2. Describe each path. An unserved path gets a row whose Route is empty. It affects the access of the Ingress,
 	// because another route may take its requests.
-	for _, key := range outcome.Unserved {
+	for _, key := range slices.Compact(outcome.Unserved) { // each weighted backend repeats its path
 		paths = append(paths, rows.Row{Key: key})
 	}
 	routes, withoutRedirects := l.describeRoutes(&entry, paths)
@@ -232,11 +234,12 @@ func copyOutcome(status *views.IngressFleet, outcome *routes.StoredIngress) {
 	default:
 		status.State = views.IngressServed
 	}
+	kind := model.ParseRowName(outcome.Namespace, outcome.Name).Kind
 	status.OmittedProblems = max(0, outcome.Omitted)
 	for _, p := range slices.Backward(outcome.Problems[:min(len(outcome.Problems), routes.MaxStoredProblems)]) {
 		prependProblem(status, views.IngressProblem{
 			Reason: cleanReason(p.Reason), Field: clean(p.Field, maxNameBytes), Fix: clean(p.Fix, maxTextBytes),
-			Message: cmp.Or(clean(p.Message, maxTextBytes), "this namespace has too many problems to describe; see the events of the Ingress"),
+			Message: cmp.Or(clean(p.Message, maxTextBytes), "this namespace has too many problems to describe; see the events of the "+kind),
 		})
 	}
 }
@@ -268,7 +271,7 @@ func (l *loader) describeRoutes(entry *loadedEntry, paths []rows.Row) ([]views.I
 		if route.Certificate != nil && (status.CertificateNotAfter == nil || route.Certificate.NotAfter.Before(status.CertificateNotAfter)) {
 			status.CertificateNotAfter = &route.Certificate.NotAfter
 		}
-		if route.Service != "" {
+		if route.Service != "" && !row.IsIdle() {
 			entry.addForward(backends, forward{backend: rows.ReadRoute(row.Route).Backend, service: route.Service})
 		}
 	}
@@ -310,10 +313,7 @@ var pathTypes = map[model.PathKind]views.PathType{
 // describeRoute describes one path, and adds the Ingresses that decide its access to e. It also returns the routes
 // that can take the requests, beginning with the path's own if it is served.
 func (l *loader) describeRoute(e *loadedEntry, row rows.Row) (views.IngressRoute, []*access.Access) {
-	r := views.IngressRoute{Path: clean(row.Value, maxTextBytes), PathType: pathTypes[row.Kind], Access: views.AccessUnknown}
-	if row.Host != model.AnyHost {
-		r.Host = clean(row.Host, maxNameBytes)
-	}
+	r := describeMatch(row)
 	switch route := rows.ReadRoute(row.Route); {
 	case row.Route == "":
 		r.Action = views.ActionNotServed
@@ -326,13 +326,14 @@ func (l *loader) describeRoute(e *loadedEntry, row rows.Row) (views.IngressRoute
 	default:
 		r.Action = views.ActionForward
 		r.Service = clean(route.ServicePort(), maxNameBytes)
+		r.Rewrite = clean(l.table.NewPath(route), maxTextBytes)
 		for _, split := range l.splits[route.PathID] {
 			r.Splits = append(r.Splits, describeSplit(split))
 		}
 	}
-	if row.Route != "" {
-		r.Exempt = rows.ReadRoute(row.Route).IsExempt()
-		r.Certificate = l.certificates.lookup(row.Host)
+	r.Exempt = rows.ReadRoute(row.Route).IsExempt()
+	if row.Route != "" && r.Scheme != model.HTTP {
+		r.Certificate = l.certificates.lookup(model.HostOf(row.Host))
 	}
 
 	mostOpen, deciding := l.table.Judge(e.Namespace, row)
@@ -347,6 +348,26 @@ func (l *loader) describeRoute(e *loadedEntry, row rows.Row) (views.IngressRoute
 	}
 	e.addDependencies(deciding)
 	return r, deciding
+}
+
+// describeMatch returns a route that says only which requests a row gets.
+func describeMatch(row rows.Row) views.IngressRoute {
+	r := views.IngressRoute{
+		Scheme: clean(model.SchemeOf(row.Host), maxNameBytes), Path: clean(row.Value, maxTextBytes), PathType: pathTypes[row.Kind], Access: views.AccessUnknown,
+	}
+	if host := model.HostOf(row.Host); host != model.AnyHost {
+		r.Host = clean(host, maxNameBytes)
+	}
+
+	names := row.When.Names()
+	for _, name := range names[:min(len(names), maxMatches)] {
+		r.Matches = append(r.Matches, clean(name, maxNameBytes))
+	}
+	if row.Total > 0 {
+		r.Weight = new(int32(row.Weight))
+		r.TotalWeight = int32(row.Total)
+	}
+	return r
 }
 
 // addDependencies adds the other Ingresses whose routes can take the requests for one of the entry's paths.

@@ -39,7 +39,7 @@ func whyReachable(f *views.IngressFleet, access views.Access) string {
 	}
 	switch {
 	case f.Access != access:
-		return "another fleet serves the Ingress"
+		return "another fleet serves it"
 	case has(views.ActionForward):
 		return "that applies as soon as its Service can be reached"
 	case has(views.ActionRedirect):

@@ -11,8 +11,15 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-// heldIngressPrefix precedes NAMESPACE/NAME in the input of a held or waiting change.
-const heldIngressPrefix = "ingresses "
+// inputKinds has the kinds of the Ingress library's watched resources.
+var inputKinds = map[string]string{"ingresses": model.KindIngress, "holdfast.httproutes": model.KindHTTPRoute, "holdfast.grpcroutes": model.KindGRPCRoute}
+
+// parseInput reads the input of a held or waiting change, such as "ingresses shop/web". The kind is empty if it has no views.
+func parseInput(input string) model.Object {
+	resource, key, _ := strings.Cut(input, " ")
+	namespace, name, _ := strings.Cut(key, "/")
+	return model.Object{Kind: inputKinds[resource], Namespace: namespace, Name: name}
+}
 
 // MarkPending marks the Ingresses that the leader reports as held or waiting, and adds those without an entry. It is
 // for callers that cannot read the Ingresses themselves.
@@ -25,10 +32,11 @@ func (l Live) MarkPending(entries []Entry) []Entry {
 		inputs.Insert(held.Input)
 	}
 	for _, input := range sets.List(inputs) {
-		key, isIngress := strings.CutPrefix(input, heldIngressPrefix)
-		key, isDeleted := strings.CutSuffix(key, " (deleted)")
-		namespace, name, _ := strings.Cut(key, "/")
-		if !isIngress || !isValidName(namespace, name) {
+		key, isDeleted := strings.CutSuffix(input, " (deleted)")
+		object := parseInput(key)
+		namespace := object.Namespace
+		name := object.RowName()
+		if object.Kind == "" || !isValidName(namespace, name) {
 			continue
 		}
 		at := slices.IndexFunc(entries, func(e Entry) bool { return e.Namespace == namespace && e.Name == name })
@@ -48,23 +56,23 @@ func (l Live) MarkPending(entries []Entry) []Entry {
 
 // WhyPending says why the newest revision of an Ingress is not served. It quotes no error, because a rendering error may
 // name other tenants.
-func (l Live) WhyPending(namespace, name string) views.IngressProblem {
+func (l Live) WhyPending(namespace, rowName string) views.IngressProblem {
+	object := model.ParseRowName(namespace, rowName)
 	if l.Pinned {
 		return views.IngressProblem{Reason: ReasonPinned, Message: "the fleet is pinned to a checkpoint", Fix: askToResume}
 	}
 	if l.Report != nil {
-		input := heldIngressPrefix + namespace + "/" + name
-		at := slices.IndexFunc(l.Report.Held, func(h fleetstatus.HeldChange) bool { return h.Input == input })
+		at := slices.IndexFunc(l.Report.Held, func(h fleetstatus.HeldChange) bool { return parseInput(h.Input) == object })
 		switch {
 		case at >= 0 && l.Report.Held[at].Reason == string(model.ReasonCapacityExceeded):
 			return views.IngressProblem{
 				Reason: l.Report.Held[at].Reason, Message: "the namespace or the fleet has no room for this revision", Fix: "remove routes, or ask the fleet's operator for more",
 			}
 		case at >= 0:
-			return views.IngressProblem{Reason: "ChangeHeld", Message: "this revision is held with the reason " + cleanReason(l.Report.Held[at].Reason), Fix: "see the ChangeHeld event of the Ingress"}
+			return views.IngressProblem{Reason: "ChangeHeld", Message: "this revision is held with the reason " + cleanReason(l.Report.Held[at].Reason), Fix: "see the ChangeHeld event of the " + object.Kind}
 		case l.isBlocked():
 			return views.IngressProblem{Reason: ReasonFleetBlocked, Message: "the fleet does not deploy changes", Fix: askOperator}
 		}
 	}
-	return views.IngressProblem{Reason: "Progressing", Message: "no verified checkpoint has this change yet", Fix: "if this lasts, see the events of the Ingress"}
+	return views.IngressProblem{Reason: "Progressing", Message: "no verified checkpoint has this change yet", Fix: "if this lasts, see the events of the " + object.Kind}
 }

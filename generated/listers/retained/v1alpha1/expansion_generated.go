@@ -28,6 +28,22 @@ type RetainedCheckpointListerExpansion interface{}
 // RetainedCheckpointNamespaceLister.
 type RetainedCheckpointNamespaceListerExpansion interface{}
 
+// ServedGRPCRouteListerExpansion allows custom methods to be added to
+// ServedGRPCRouteLister.
+type ServedGRPCRouteListerExpansion interface{}
+
+// ServedGRPCRouteNamespaceListerExpansion allows custom methods to be added to
+// ServedGRPCRouteNamespaceLister.
+type ServedGRPCRouteNamespaceListerExpansion interface{}
+
+// ServedHTTPRouteListerExpansion allows custom methods to be added to
+// ServedHTTPRouteLister.
+type ServedHTTPRouteListerExpansion interface{}
+
+// ServedHTTPRouteNamespaceListerExpansion allows custom methods to be added to
+// ServedHTTPRouteNamespaceLister.
+type ServedHTTPRouteNamespaceListerExpansion interface{}
+
 // ServedIngressListerExpansion allows custom methods to be added to
 // ServedIngressLister.
 type ServedIngressListerExpansion interface{}

@@ -1,5 +1,5 @@
-// Package v1alpha1 defines the read-only kinds RetainedCheckpoint, DeploymentIntent, ServedIngress and ChangeRecord. These
-// views are computed from stored objects and Leases and are never stored themselves. They contain
+// Package v1alpha1 defines the read-only kinds RetainedCheckpoint, DeploymentIntent, ChangeRecord, ServedIngress,
+// ServedHTTPRoute and ServedGRPCRoute. These views are computed from stored objects and Leases and are never stored themselves. They contain
 // no file content or private keys.
 //
 // +k8s:deepcopy-gen=package

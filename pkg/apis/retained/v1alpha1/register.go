@@ -28,6 +28,8 @@ func AddToScheme(scheme *runtime.Scheme) error {
 		&DeploymentIntent{}, &DeploymentIntentList{},
 		&ChangeRecord{}, &ChangeRecordList{},
 		&ServedIngress{}, &ServedIngressList{},
+		&ServedHTTPRoute{}, &ServedHTTPRouteList{},
+		&ServedGRPCRoute{}, &ServedGRPCRouteList{},
 		&RetainedCheckpointConfigOptions{},
 	)
 	metav1.AddToGroupVersion(scheme, SchemeGroupVersion)

@@ -32,6 +32,14 @@ type fieldValidators map[string]func(value string) error
 
 var validateStatus = oneOf(metav1.ConditionTrue, metav1.ConditionFalse, metav1.ConditionUnknown)
 
+var servedFields = fieldValidators{
+	"metadata.name":      validateName,
+	"metadata.namespace": validateName,
+	FieldState:           oneOf(IngressServed, IngressDegraded, IngressClosed, IngressPending, IngressRemoving, IngressUnknown),
+	FieldAccess:          oneOf(AccessPublic, AccessUnknown, AccessRestricted, AccessAuthenticated, AccessNone),
+	FieldPublic:          validateStatus,
+}
+
 // selectableFields lists the selectable fields of each kind.
 var selectableFields = map[string]fieldValidators{
 	"RetainedCheckpoint": {
@@ -44,13 +52,9 @@ var selectableFields = map[string]fieldValidators{
 		FieldVerified:        validateStatus,
 		FieldRecoverable:     validateStatus,
 	},
-	"ServedIngress": {
-		"metadata.name":      validateName,
-		"metadata.namespace": validateName,
-		FieldState:           oneOf(IngressServed, IngressDegraded, IngressClosed, IngressPending, IngressRemoving, IngressUnknown),
-		FieldAccess:          oneOf(AccessPublic, AccessUnknown, AccessRestricted, AccessAuthenticated, AccessNone),
-		FieldPublic:          validateStatus,
-	},
+	"ServedIngress":   servedFields,
+	"ServedHTTPRoute": servedFields,
+	"ServedGRPCRoute": servedFields,
 	"ChangeRecord": {
 		"metadata.name":      validateName,
 		"metadata.namespace": validateName,

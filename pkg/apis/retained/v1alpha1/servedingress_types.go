@@ -159,8 +159,12 @@ type IngressFleet struct {
 	OmittedProblems int32 `json:"omittedProblems,omitempty"`
 }
 
-// IngressRoute describes what happens to the requests for one host and path.
+// IngressRoute describes what happens to the requests for one host and path. An HTTPRoute or a GRPCRoute has one
+// for each scheme, match and backend.
 type IngressRoute struct {
+	// scheme is that of the Gateway's listener: http or https. It is absent for an Ingress.
+	// +optional
+	Scheme string `json:"scheme,omitempty"`
 	// host is the host name or wildcard. It is absent if the route matches all hosts.
 	// +optional
 	Host string `json:"host,omitempty"`
@@ -170,9 +174,24 @@ type IngressRoute struct {
 	// pathType says how the path is matched.
 	// +optional
 	PathType PathType `json:"pathType,omitempty"`
+	// matches names the further conditions that a request must meet, such as "method" or "header x-beta". Their values are
+	// never shown, because they can be credentials. They do not count as protections.
+	// +optional
+	// +listType=atomic
+	Matches []string `json:"matches,omitempty"`
+	// weight is this backend's part of totalWeight. Both are absent unless a rule has several backends.
+	// +optional
+	Weight *int32 `json:"weight,omitempty"`
+	// totalWeight is the sum of the weights of the rule's backends.
+	// +optional
+	TotalWeight int32 `json:"totalWeight,omitempty"`
+	// rewrite is the path that the Service gets after a URLRewrite filter. A final {rest} stands for the part of the
+	// request's path after the matched prefix.
+	// +optional
+	Rewrite string `json:"rewrite,omitempty"`
 	// action is what the proxies do with a request.
 	Action RouteAction `json:"action"`
-	// service is the Service and port that receive the requests.
+	// service is the Service and port that receive the requests. A Service in another namespace is written as namespace/name.
 	// +optional
 	Service string `json:"service,omitempty"`
 	// access says who can reach the path. An unserved path has the access of the route that takes its requests.

@@ -233,6 +233,26 @@ func (in RoutingDiff) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in ServedGRPCRoute) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.ServedGRPCRoute"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in ServedGRPCRouteList) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.ServedGRPCRouteList"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in ServedHTTPRoute) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.ServedHTTPRoute"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in ServedHTTPRouteList) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.ServedHTTPRouteList"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in ServedIngress) OpenAPIModelName() string {
 	return "org.haproxy-haptic.retained.v1alpha1.ServedIngress"
 }

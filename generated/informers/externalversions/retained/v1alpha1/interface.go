@@ -16,6 +16,10 @@ type Interface interface {
 	DeploymentIntents() TypedDeploymentIntentInformer
 	// RetainedCheckpoints returns a RetainedCheckpointInformer.
 	RetainedCheckpoints() TypedRetainedCheckpointInformer
+	// ServedGRPCRoutes returns a ServedGRPCRouteInformer.
+	ServedGRPCRoutes() TypedServedGRPCRouteInformer
+	// ServedHTTPRoutes returns a ServedHTTPRouteInformer.
+	ServedHTTPRoutes() TypedServedHTTPRouteInformer
 	// ServedIngresses returns a ServedIngressInformer.
 	ServedIngresses() TypedServedIngressInformer
 }
@@ -44,6 +48,16 @@ func (v *version) DeploymentIntents() TypedDeploymentIntentInformer {
 // RetainedCheckpoints returns a TypedRetainedCheckpointInformer.
 func (v *version) RetainedCheckpoints() TypedRetainedCheckpointInformer {
 	return &retainedCheckpointInformer{factory: v.factory, namespace: v.namespace, tweakListOptions: v.tweakListOptions}
+}
+
+// ServedGRPCRoutes returns a TypedServedGRPCRouteInformer.
+func (v *version) ServedGRPCRoutes() TypedServedGRPCRouteInformer {
+	return &servedGRPCRouteInformer{factory: v.factory, namespace: v.namespace, tweakListOptions: v.tweakListOptions}
+}
+
+// ServedHTTPRoutes returns a TypedServedHTTPRouteInformer.
+func (v *version) ServedHTTPRoutes() TypedServedHTTPRouteInformer {
+	return &servedHTTPRouteInformer{factory: v.factory, namespace: v.namespace, tweakListOptions: v.tweakListOptions}
 }
 
 // ServedIngresses returns a TypedServedIngressInformer.

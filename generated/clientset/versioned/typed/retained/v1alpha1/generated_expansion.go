@@ -10,4 +10,8 @@ type DeploymentIntentExpansion interface{}
 
 type RetainedCheckpointExpansion interface{}
 
+type ServedGRPCRouteExpansion interface{}
+
+type ServedHTTPRouteExpansion interface{}
+
 type ServedIngressExpansion interface{}

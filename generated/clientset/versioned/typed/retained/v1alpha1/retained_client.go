@@ -17,6 +17,8 @@ type RetainedV1alpha1Interface interface {
 	ChangeRecordsGetter
 	DeploymentIntentsGetter
 	RetainedCheckpointsGetter
+	ServedGRPCRoutesGetter
+	ServedHTTPRoutesGetter
 	ServedIngressesGetter
 }
 
@@ -35,6 +37,14 @@ func (c *RetainedV1alpha1Client) DeploymentIntents(namespace string) DeploymentI
 
 func (c *RetainedV1alpha1Client) RetainedCheckpoints(namespace string) RetainedCheckpointInterface {
 	return newRetainedCheckpoints(c, namespace)
+}
+
+func (c *RetainedV1alpha1Client) ServedGRPCRoutes(namespace string) ServedGRPCRouteInterface {
+	return newServedGRPCRoutes(c, namespace)
+}
+
+func (c *RetainedV1alpha1Client) ServedHTTPRoutes(namespace string) ServedHTTPRouteInterface {
+	return newServedHTTPRoutes(c, namespace)
 }
 
 func (c *RetainedV1alpha1Client) ServedIngresses(namespace string) ServedIngressInterface {
