@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
 )
 
 // Listeners returns the served listeners of the fleet's Gateways.
@@ -26,6 +27,28 @@ func (h *Hosts) mayClaim(namespace, site string) bool {
 	}
 	listener, _ := h.listeners.For(model.SchemeOf(site), host)
 	return h.listeners[listener] == namespace
+}
+
+// mayOwn is like mayClaim, but a Gateway's namespace cannot take a host from the Ingresses of its assigned owner.
+func (h *Hosts) mayOwn(namespace, site string) bool {
+	host := model.HostOf(site)
+	assigned := h.assignedOwner(host)
+	isGuest := model.IsTable(site) && assigned != "" && assigned != namespace
+	if isGuest && h.withAssignedIngress.HasAny(host, model.WildcardOf(host)) {
+		return false
+	}
+	return h.mayClaim(namespace, site)
+}
+
+func (h *Hosts) findAssignedIngresses(rendered []*parse.Declaration) {
+	h.withAssignedIngress = sets.New[string]()
+	for _, i := range rendered {
+		for _, rule := range i.Rules {
+			if !model.IsTable(rule.Host) && h.assignedOwner(rule.Host) == i.Namespace {
+				h.withAssignedIngress.Insert(rule.Host)
+			}
+		}
+	}
 }
 
 // mayUseTable is MayUse for a table, whose listener has admitted the namespace. The table of a wildcard stays in use
@@ -117,7 +140,9 @@ func (h *Hosts) newGatewayHost(name string, problems model.Problems) model.Gatew
 			continue
 		}
 
-		applies := func(r *model.Route) bool { return host.Admits(r, h.listeners[listener]) }
+		applies := func(r *model.Route) bool {
+			return host.Admits(r, h.listeners[listener]) || host.Blocks(r, h.listeners[listener])
+		}
 		host.Tables[scheme] = []string{}
 		for _, table := range h.tablesFor(scheme, name) {
 			switch first := slices.IndexFunc(table.Routes, applies); {

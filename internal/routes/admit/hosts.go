@@ -22,6 +22,8 @@ type Hosts struct {
 	listeners model.Listeners
 	// kept has the hosts that stay with their owner in the served output, because it still has a rule for them.
 	kept model.Owners
+	// withAssignedIngress has the assigned hosts for which their namespace has an Ingress.
+	withAssignedIngress sets.Set[string]
 	// oldest has the oldest Ingress with a rule for each host. For a kept host, only the owner's Ingresses count.
 	oldest  map[string]claimant
 	sites   map[string]*model.Site
@@ -48,6 +50,7 @@ func AssignHosts(ingresses []*Ingress, rendered []*parse.Declaration, served mod
 		below: map[string][]string{}, belowByOwner: map[string]map[string][]string{}, reserved: reserveHosts(ingresses),
 		kept: make(model.Owners, len(served)),
 	}
+	h.findAssignedIngresses(rendered)
 	h.keepOwners(ingresses, rendered, served)
 
 	h.addSite(model.AnyHost)
@@ -114,7 +117,7 @@ func (h *Hosts) recordOldest(i *Ingress, rule parse.Rule) {
 	host := rule.Claim()
 	tenant := model.TenantOf(i.Namespace, rule.Host)
 	isKeptByOther := h.kept[host] != "" && !model.SameOwner(h.kept[host], tenant)
-	if host == "" || isKeptByOther || h.oldest[host].Ingress != nil || !h.mayClaim(i.Namespace, rule.Host) {
+	if host == "" || isKeptByOther || h.oldest[host].Ingress != nil || !h.mayOwn(i.Namespace, rule.Host) {
 		return
 	}
 

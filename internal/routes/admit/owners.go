@@ -72,7 +72,7 @@ func (h *Hosts) isContestable(namespace string, rule parse.Rule) bool {
 	case rule.Claim() == "":
 		return false
 	case model.IsTable(rule.Host):
-		return h.mayClaim(namespace, rule.Host)
+		return h.mayOwn(namespace, rule.Host)
 	default:
 		return assigned == "" || assigned == namespace && len(h.listeners) > 0
 	}

@@ -3,6 +3,7 @@ package model
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 )
 
@@ -120,6 +121,12 @@ type GatewayHost struct {
 // Admits reports whether a route of one of the tables applies to the host.
 func (h *GatewayHost) Admits(r *Route, gatewayNamespace string) bool {
 	return h.AssignedTo == "" || r.From.Namespace == h.AssignedTo || r.From.Namespace == gatewayNamespace
+}
+
+// Blocks reports whether the requests for a route that the host does not admit get 404. They would otherwise fall to a
+// broader rule, although an admitted namespace protects them.
+func (h *GatewayHost) Blocks(r *Route, gatewayNamespace string) bool {
+	return !h.Admits(r, gatewayNamespace) && (slices.Contains(r.Displaces, h.AssignedTo) || slices.Contains(r.Displaces, gatewayNamespace))
 }
 
 // gatewayTenant cannot start the name of a namespace.

@@ -22,6 +22,8 @@ type Route struct {
 	ServiceNamespace string `json:"-"`
 	// Weight is set if several routes with the same origin and path divide its requests among their backends.
 	Weight *int `json:",omitempty"`
+	// Displaces has the other namespaces whose protected routes have lost their path in a table to this one.
+	Displaces []string `json:"-"`
 	// HasSnippets is true if a snippet's directives apply to the path. It is also set for an ACME challenge, which skips them.
 	HasSnippets bool `json:"-"`
 	// Rank is the position of the route's Ingress among all Ingresses, oldest first. Sequence orders the routes of one Ingress.

@@ -147,8 +147,7 @@ func (w *writer) addGatewayHosts(f *model.Fleet) {
 				key := variant{site, host.AssignedTo}
 				if tables[key].name == "" {
 					listener, _ := f.Listeners.For(scheme, host.Host)
-					isExcluded := func(r *model.Route) bool { return !host.Admits(r, f.Listeners[listener]) }
-					tables[key] = w.encodeTable(site, slices.DeleteFunc(slices.Clone(f.Site(site).Routes), isExcluded))
+					tables[key] = w.encodeTable(site, w.routesFor(&host, f.Site(site), f.Listeners[listener]))
 				}
 				value += "|" + tables[key].name
 			}
@@ -177,6 +176,21 @@ func (w *writer) addGatewayHosts(f *model.Fleet) {
 			w.add("gateway-listeners", reversedKey(l.Host), l.Host)
 		}
 	}
+}
+
+// routesFor returns the routes of a table that a host needs.
+func (w *writer) routesFor(host *model.GatewayHost, table *model.Site, gatewayNamespace string) (routes []*model.Route) {
+	for _, r := range table.Routes {
+		switch {
+		case host.Admits(r, gatewayNamespace):
+			routes = append(routes, r)
+		case host.Blocks(r, gatewayNamespace):
+			blocked := new(*r)
+			w.values[blocked] = NoRoute + "|"
+			routes = append(routes, blocked)
+		}
+	}
+	return routes
 }
 
 func (w *writer) encodeTable(site string, routes []*model.Route) writtenTable {
