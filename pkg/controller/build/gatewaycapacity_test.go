@@ -79,6 +79,10 @@ func hostileRoutes(seed uint64) func(int) application {
 		if oneOf(0, 1) == 1 {
 			a.namespace = "a"
 		}
+		if n == 0 { // it must be admitted, so it sorts first
+			a.namespace = "a"
+			a.name = "a"
+		}
 		if oneOf(0, 0, 0, 1) == 1 {
 			a.annotations = map[string]string{"allowlist-source-range": "::1", "proxy-read-timeout": "7200"}
 		}
@@ -99,7 +103,7 @@ func hostileRoutes(seed uint64) func(int) application {
 				conditions = "method: GET"
 				if n == 0 {
 					path = "/"
-					conditions = fmt.Sprintf("headers: [{name: a, value: %q}]", text("&", 2000))
+					conditions = fmt.Sprintf("headers: [{name: a, value: %q}]", text("&", []int{4000, 1500}[seed/10%2]))
 				}
 			case 3:
 				more = fmt.Sprintf("filters: [{type: ResponseHeaderModifier, responseHeaderModifier: {set: [{name: a, value: %q}]}}]", value)
