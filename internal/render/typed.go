@@ -10,7 +10,6 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
-	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/holdfast-project/holdfast/internal/routes"
 	"github.com/holdfast-project/holdfast/internal/routes/gateway"
@@ -104,7 +103,7 @@ func addObjects(in *routes.Objects, values ...any) {
 // ToTyped converts an object to the type that package routes expects. It returns nil for kinds
 // that affect neither routes nor servers.
 func ToTyped(o *unstructured.Unstructured) (any, error) {
-	if o.GroupVersionKind().Group == gatewayv1.GroupName {
+	if IsGatewayAPI(o.GetAPIVersion()) {
 		return gateway.Decode(o.Object)
 	}
 

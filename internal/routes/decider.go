@@ -123,7 +123,8 @@ func (d *Decider) Decide(in *Input) *Result {
 	report.Addresses, report.ClusterIPs = d.addresses(in.Services, problems)
 	fleet.Outcomes = append(canaryOutcomes(canaries, problems), outcomes(fleet, ingresses, &tls.Listener, problems)...)
 	report.Owners = hosts.Owners(ingresses)
-	report.DependsOnServed = tls.DependsOnServed || hosts.DependsOnServed(report.Owners, slices.Concat(rendered, waiting, held))
+	maps.Copy(report.Owners, graph.Addresses)
+	report.DependsOnServed = tls.DependsOnServed || graph.DependsOnServed || hosts.DependsOnServed(report.Owners, slices.Concat(rendered, waiting, held))
 	report.Problems = fleet.Problems()
 	report.GatewayAPI = graph.Status(gateway.Outcome{Problems: report.Problems, Secrets: objects.Secrets, Resolves: objects.Resolves})
 	return &Result{
@@ -135,7 +136,7 @@ func (d *Decider) Decide(in *Input) *Result {
 func (d *Decider) newGraph(in *Input) *gateway.Graph {
 	addresses, clusterIPs := d.addresses(in.Services, model.Problems{})
 	return gateway.New(gateway.Input{
-		Rendered: in.GatewayAPI, Waiting: in.Waiting.GatewayAPI, Held: in.Held.GatewayAPI,
+		Rendered: in.GatewayAPI, Waiting: in.Waiting.GatewayAPI, Held: in.Held.GatewayAPI, Owners: in.Owners,
 		Namespaces: in.Namespaces, HeldNamespaces: in.Held.Namespaces, Addresses: slices.Concat(addresses, clusterIPs), Options: &d.Options,
 	})
 }

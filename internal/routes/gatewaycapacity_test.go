@@ -181,3 +181,16 @@ func TestDecide_BoundsWorkForRoutes(t *testing.T) {
 		}
 	}
 }
+
+// The Gateway's own admission ignores the limits of the routes' namespaces.
+func TestAdmit_ChargesRouteBeforeItsGatewayIsMerged(t *testing.T) {
+	d := &Decider{Options: optionsOf(t, "class: holdfast, gatewayAPI: {class: holdfast}, limits: {namespaces: {small: {routes: 1}}}")}
+	parent := Objects{GatewayAPI: gatewayObjectsOf(t, gatewayLine(plainListener))}
+	route := Objects{GatewayAPI: gatewayObjectsOf(t, routeLine("small/large", "a.org, b.org, c.org", webBackend))}
+	changes := Changes{Changed: sets.New(route.GatewayAPI.Routes[0].Object())}
+	for state, in := range map[string]*Input{"waiting": {Objects: route, Waiting: parent}, "held": {Objects: route, Held: parent}} {
+		if refused := d.Admit(in, changes, 1<<20); len(refused) != 1 {
+			t.Errorf("%s Gateway: refused = %v, want the route", state, refused)
+		}
+	}
+}

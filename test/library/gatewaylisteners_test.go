@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
@@ -146,6 +147,59 @@ func TestGateway_ListenerKeepsLastGoodCertificate(t *testing.T) {
 			if got := meta.FindStatusCondition(status.Listeners[at].Conditions, "ResolvedRefs").Reason; got != want {
 				t.Errorf("listener %d: reason = %s, want %s", at, got, want)
 			}
+		}
+	}
+}
+
+func TestGateway_ListenerWithSeveralCertificates(t *testing.T) {
+	objects := gatewayYAML(strings.Replace(httpsListener, "{name: tls}", "{name: one}, {name: two}", 1)) +
+		httpRouteYAML(1, "shop/a", hostA, toWeb) + httpRouteYAML(1, "shop/b", "b.y.org", toWeb) + httpRouteYAML(1, "shop/c", "default", toWeb)
+	p, out := serveGateway(t, objects, edgeSecret(t, "one", "*.x.org"), edgeSecret(t, "two", "*.y.org"))
+	p.expectResponses(t, map[string]string{"https://a.x.org/": "app *.x.org", "https://b.y.org/": "app *.y.org", "https://default/": "app default"})
+	if problems := fmt.Sprint(out.Problems); strings.Contains(problems, ".org") {
+		t.Errorf("problems = %s, want none for the hosts that have a certificate", problems)
+	}
+}
+
+func TestGateway_WildcardCertificateIsOverwritten(t *testing.T) {
+	for _, overwritten := range []string{"tls", "default"} {
+		t.Run(overwritten, func(t *testing.T) {
+			template := loadTemplate(t, ingressTemplate)
+			withGatewayAPI(t, "tls.defaultCertificate: {name: default}")(template)
+			snapshot := readObjects(t, []byte(gatewayYAML(httpsListener)+httpRouteYAML(1, "shop/a", hostA, toWeb)+startApp(t, respondOK)), template)
+			secrets := map[string]*unstructured.Unstructured{"tls": edgeSecret(t, "tls", "*.x.org"), "default": edgeSecret(t, "default", "default", hostA, "shop.example")}
+			snapshot["certificates"] = render.Kind{Objects: []*unstructured.Unstructured{secrets["default"], secrets["tls"]}}
+			checkpoint := mustRenderOnce(t, template, snapshot)
+
+			*secrets[overwritten] = *edgeSecret(t, overwritten, "other.org", "shop.example")
+			out := mustRender(t, mustCompile(t, template), snapshot, render.Options{Certificates: render.CertificatesOf(checkpoint)})
+			startProxy(t, out.Output, string(out.Configuration)).expectResponses(t, map[string]string{"https://a.x.org/": "*.x.org"})
+			if out.DependsOnServed {
+				t.Error("a new leader would wait for the checkpoints, although every host has a certificate")
+			}
+		})
+	}
+}
+
+func TestGateway_KeepsItsRequestedAddressWhileTheFleetHasNone(t *testing.T) {
+	withAddress := func(address string) string {
+		return strings.Replace(gatewayYAML(httpListener), "spec: {", "spec: {addresses: [{value: "+address+"}], ", 1)
+	}
+	var owners model.Owners
+	for at, step := range []struct {
+		published, requested string
+		isServed             bool
+	}{
+		{"", "192.0.2.1", false}, {"192.0.2.1", "192.0.2.1", true}, {"", "192.0.2.1", true}, {"", "192.0.2.1", true}, {"", "10.0.0.1", false},
+		{"192.0.2.1", "192.0.2.1", true}, {"192.0.2.2", "192.0.2.1", false},
+	} {
+		template := loadTemplate(t, ingressTemplate)
+		withGatewayAPI(t, "publish: {addresses: ["+step.published+"]}")(template)
+		snapshot := readObjects(t, []byte(withAddress(step.requested)+httpRouteYAML(1, "shop/a", hostA, toWeb)), template)
+		out := mustRender(t, mustCompile(t, template), snapshot, render.Options{Owners: owners})
+		owners = out.Owners
+		if isServed := owners[hostA] != ""; isServed != step.isServed || out.DependsOnServed != (step.published == "") {
+			t.Errorf("step %d, %+v: served = %t, DependsOnServed = %t", at, step, isServed, out.DependsOnServed)
 		}
 	}
 }

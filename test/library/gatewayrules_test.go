@@ -214,3 +214,20 @@ func TestGateway_ReportsMatchesOnRemovedHeaders(t *testing.T) {
 		p.expect(authCase{name: name, host: hostA, path: fmt.Sprint("/", at), send: []string{name + ": 127.0.0.1"}, status: want})
 	}
 }
+
+func TestGateway_RewriteIsNotExemptFromDefaults(t *testing.T) {
+	const challenge = "/.well-known/acme-challenge/token"
+	p, base := startGatewayPod(t, "defaults: {exemptPaths: [/open, "+hostB+"/], locked: [allowlist-source-range], annotations: {"+officeOnly+"}}")
+	p.deploy(base + httpRouteYAML(2, "shop/a", hostA, forPath("/open")+toWeb, forPath("/open/all")+replacePrefix("/")+toWeb, forPath(challenge)+replacePrefix("/admin")+toWeb,
+		forPath("/open/old")+"filters: [{type: RequestRedirect, requestRedirect: {path: {type: ReplaceFullPath, replaceFullPath: /open}}}]"))
+	p.expectStatuses(map[string]int{"/open": 200, "/open/all/admin": 403, challenge: 403, "/open/old": 302})
+}
+
+func TestGateway_RedirectToHTTPSAsksForNoPassword(t *testing.T) {
+	p, base := startGatewayPod(t, "defaults: {locked: [auth-type], annotations: {auth-type: basic, auth-secret: shop/users}}")
+	elsewhere := httpRouteYAML(2, "shop/a", hostA, forPath("/away")+"filters: [{type: RequestRedirect, requestRedirect: {scheme: https, hostname: y.org}}]")
+	p.deploy(base+redirectToHTTPS+elsewhere, passwordSecret("users", "auth", "ann:"+apr1Hash))
+	p.expect(
+		authCase{name: "same URL", host: hostA, path: "/a?b", status: 308, has: []string{"https://a.x.org/a?b"}},
+		authCase{name: "other URL", host: hostA, path: "/away", status: 401})
+}

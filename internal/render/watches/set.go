@@ -150,9 +150,7 @@ func (s *Set) start(name string, resource v1alpha1.WatchedResource) *watch {
 func (s *Set) SetAccepted(objects []*unstructured.Unstructured) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.accepted = slices.DeleteFunc(slices.Clone(objects), func(o *unstructured.Unstructured) bool {
-		return o == nil || render.TraitsOf(o).Role == render.RoleOther
-	})
+	s.accepted = slices.DeleteFunc(slices.Clone(objects), func(o *unstructured.Unstructured) bool { return o == nil || !isReferrer(o) })
 }
 
 // Accepted returns the earlier revisions that are served in place of held Ingresses, routes, Gateways and grants.

@@ -17,7 +17,7 @@ func (d *chooser) keepDefault() {
 	var onCurrentDefault []string
 	for _, site := range d.Hosts.Sites() {
 		host := site.Host
-		if host == model.AnyHost {
+		if host == model.AnyHost || model.IsTable(host) || d.usesListenerWildcard(host) {
 			continue
 		}
 		best := d.best[host]

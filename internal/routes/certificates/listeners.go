@@ -19,24 +19,50 @@ func (d *chooser) addListeners(gateways []*admit.Ingress) {
 		}
 	}
 
-	// A certificate for other names is better than none, because some clients and CDNs do not check the name.
-	mismatched := map[string]choice{}
+	var mismatches []mismatch
 	for _, gateway := range gateways {
 		for _, entry := range gateway.TLS {
 			secret := d.secretOf(entry)
 			hostname := entry.Names[0].Host
 			for _, host := range d.namesOf(hostname, claimed[hostname], secret) {
-				if own := d.offerForListener(entry, host, secret); !own.covers(host) && !mismatched[host].exists() {
-					mismatched[host] = own
+				if own := d.offerForListener(entry, host, secret); own.exists() && !own.covers(host) {
+					mismatches = append(mismatches, mismatch{choice: own, from: entry.From, host: host})
 				}
 			}
 		}
 	}
-	for host, own := range mismatched {
-		if own.exists() && !d.best[host].exists() {
-			d.best[host] = own
+
+	for _, m := range mismatches {
+		if d.best[m.host].exists() || d.usesListenerWildcard(m.host) {
+			continue // another Secret of the listener serves the host
+		}
+
+		// A certificate for other names is better than none, because some clients and CDNs do not check the name.
+		d.report(m.from, model.ReasonCertificateInvalid, "the certificate of %s is not valid for host %s", m.secret, m.host)
+		d.best[m.host] = m.choice
+		if fallback := d.defaultFor(m.host); fallback.covers(m.host) {
+			d.best[m.host] = fallback
 		}
 	}
+}
+
+// mismatch is a certificate of a listener that does not cover one of its hosts.
+type mismatch struct {
+	choice
+	from model.Origin
+	host string
+}
+
+// usesListenerWildcard reports whether a host needs no TLS name, because its listener serves a certificate for its wildcard.
+func (d *chooser) usesListenerWildcard(host string) bool {
+	if !model.IsGatewayTenant(d.Hosts.OwnerOf(host)) {
+		return false
+	}
+
+	wildcard := model.WildcardOf(host)
+	listener, _ := d.Hosts.Listeners().For(model.HTTPS, host)
+	isOfListener := listener.Host != host && !d.asksForTLS.Has(wildcard) && !d.best[wildcard].isDefault
+	return isOfListener && d.best[wildcard].covers(host)
 }
 
 // namesOf returns the TLS names that a listener needs for a Secret, which may be nil: its hostname, the names in the
@@ -58,8 +84,12 @@ func (d *chooser) namesOf(hostname string, claimed []string, secret *secrets.Sec
 		add(name)
 	}
 	for _, host := range claimed {
+		wildcard := model.WildcardOf(host)
+		if !ownContent(secret).covers(host) && d.provides(secret, wildcard) {
+			add(wildcard) // the Secret has lost this name, and its earlier certificate is kept
+		}
 		// Most hosts need no name of their own, so a new route changes no certificate.
-		if wildcard := model.WildcardOf(host); !names.Has(wildcard) || !d.provides(secret, wildcard) {
+		if !names.Has(wildcard) || !d.provides(secret, wildcard) {
 			add(host)
 		}
 	}
@@ -94,9 +124,7 @@ func (d *chooser) offerForListener(entry parse.TLSEntry, host string, secret *se
 	switch {
 	case own.covers(host):
 		d.rank(host, own)
-	case own.exists():
-		d.report(entry.From, model.ReasonCertificateInvalid, "the certificate of %s is not valid for host %s", secret, host)
-	case secret != nil:
+	case secret != nil && !own.exists():
 		d.unusable.Insert(host)
 	}
 	if own.exists() && own.isOutdated(d.Secrets.Held) {

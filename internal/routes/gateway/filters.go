@@ -104,6 +104,7 @@ func applyRedirect(c *parse.Draft, f *v1.HTTPRequestRedirectFilter) error {
 	location.Parts = append(location.Parts, model.LocationPart{Variable: "request_uri"})
 
 	c.Action.Location = location
+	c.Action.UpgradesScheme = location.Start == "https://" && port == "" && f.Path == nil
 	return cmp.Or(validateHostname(f.Hostname), replacePath(c, f.Path))
 }
 

@@ -21,7 +21,9 @@ type Input struct {
 	Namespaces, HeldNamespaces []*corev1.Namespace
 	// Addresses are those of the fleet.
 	Addresses []networkingv1.IngressLoadBalancerIngress
-	Options   *parse.Options
+	// Owners are those of the served output, which include its Graph.Addresses.
+	Owners  model.Owners
+	Options *parse.Options
 }
 
 // Graph has the listeners of a fleet's Gateways, and the permissions with which routes attach to them.
@@ -29,10 +31,16 @@ type Graph struct {
 	in Input
 	// Listeners are those that are served.
 	Listeners model.Listeners
+	// Addresses has those of the fleet's addresses that Gateways ask for, to be stored with the owners of the hosts.
+	Addresses model.Owners
+	// DependsOnServed means that Input.Owners was needed.
+	DependsOnServed bool
 
 	// gateways is sorted oldest first.
 	gateways []*gateway
 	byName   map[model.Object]*gateway
+	// pending has the selected Gateways that have a waiting or a held revision.
+	pending sets.Set[model.Object]
 	// grants has the rendered grants that name each reference. A grant for all objects of a kind has no name in its key.
 	grants     map[reference][]*Grant
 	heldGrants map[model.Object]*Grant
@@ -47,12 +55,18 @@ func New(in Input) *Graph {
 	g := &Graph{
 		in: in, Listeners: model.Listeners{}, byName: map[model.Object]*gateway{}, grants: map[reference][]*Grant{},
 		heldGrants: byObject(in.Held.Grants), namespaces: map[string][]*corev1.Namespace{}, attachments: map[*Route]*attachment{},
+		Addresses: model.Owners{}, pending: sets.New[model.Object](),
 	}
 	for _, grant := range in.Rendered.Grants {
 		g.addGrant(grant)
 	}
 	for _, n := range slices.Concat(in.Namespaces, in.HeldNamespaces) {
 		g.namespaces[n.Name] = append(g.namespaces[n.Name], n)
+	}
+	for _, source := range slices.Concat(in.Waiting.Gateways, in.Held.Gateways) {
+		if source.IsSelected(in.Options) {
+			g.pending.Insert(source.Object())
+		}
 	}
 
 	held := byObject(in.Held.Gateways)
@@ -155,7 +169,11 @@ type parent struct {
 }
 
 // Has reports whether a route names one of the fleet's Gateways, and its namespace is not being deleted.
-func (g *Graph) Has(r *Route) bool { return len(g.attach(r).parents) > 0 }
+// A Gateway counts before it is merged, or else its routes could enter the base regardless of their namespaces' limits.
+func (g *Graph) Has(r *Route) bool {
+	isPending := func(ref v1.ParentReference) bool { return g.pending.Has(ParentOf(r.Namespace, ref)) }
+	return len(g.attach(r).parents) > 0 || slices.ContainsFunc(r.ParentRefs, isPending) && !g.isTerminating(r.Namespace)
+}
 
 func (g *Graph) attach(r *Route) *attachment {
 	if a := g.attachments[r]; a != nil {

@@ -48,7 +48,7 @@ type listener struct {
 var schemes = map[v1.ProtocolType]string{v1.HTTPProtocolType: model.HTTP, v1.HTTPSProtocolType: model.HTTPS}
 
 func (g *Graph) newGateway(source *Gateway) *gateway {
-	gw := &gateway{Gateway: source, declaration: source.Declaration(), refusal: source.checkInfrastructure(g.in.Addresses)}
+	gw := &gateway{Gateway: source, declaration: source.Declaration(), refusal: g.checkInfrastructure(source)}
 	for at := range source.Spec.Listeners {
 		spec := &source.Spec.Listeners[at]
 		l := &listener{spec: spec, from: gw.declaration.At(fmt.Sprintf("spec.listeners[%d]", at)), closed: source.closureOf(at)}
@@ -67,26 +67,39 @@ func (g *Graph) newGateway(source *Gateway) *gateway {
 	return gw
 }
 
-func (g *Gateway) checkInfrastructure(ours []networkingv1.IngressLoadBalancerIngress) fault {
+func (g *Graph) checkInfrastructure(source *Gateway) fault {
 	const fix = "; remove it, or give the Gateway a fleet of its own"
-	infrastructure := ptr.Deref(g.Spec.Infrastructure, v1.GatewayInfrastructure{})
+	infrastructure := ptr.Deref(source.Spec.Infrastructure, v1.GatewayInfrastructure{})
 	if infrastructure.ParametersRef != nil || len(infrastructure.Annotations) > 0 {
 		return newFault(v1.GatewayReasonInvalidParameters, "all Gateways share the fleet's load balancer, so spec.infrastructure cannot have parametersRef or annotations"+fix)
 	}
 
-	for at, address := range g.Spec.Addresses {
+	for at, address := range source.Spec.Addresses {
 		kind := ptr.Deref(address.Type, v1.IPAddressType)
-		isOurs := slices.ContainsFunc(ours, func(a networkingv1.IngressLoadBalancerIngress) bool {
-			return a.IP == address.Value || a.Hostname == address.Value
-		})
 		switch {
 		case kind != v1.IPAddressType && kind != v1.HostnameAddressType:
 			return newFault(v1.GatewayReasonUnsupportedAddress, "the type of spec.addresses[%d] is not supported"+fix, at)
-		case address.Value != "" && !isOurs:
+		case address.Value != "" && !g.claimAddress(address.Value):
 			return newFault(v1.GatewayReasonAddressNotUsable, "spec.addresses[%d] is not an address of the fleet"+fix, at)
 		}
 	}
 	return fault{}
+}
+
+// claimAddress records an address in g.Addresses if it is the fleet's, and reports whether it is. While the fleet has no
+// address, those of the served output count. For example, recreating the load balancer's Service must remove no route.
+func (g *Graph) claimAddress(address string) bool {
+	key := "address:" + address // no host has a colon
+	isOurs := slices.ContainsFunc(g.in.Addresses, func(a networkingv1.IngressLoadBalancerIngress) bool { return a.IP == address || a.Hostname == address })
+	if len(g.in.Addresses) == 0 {
+		g.DependsOnServed = true
+		isOurs = g.in.Owners[key] != ""
+	}
+
+	if isOurs {
+		g.Addresses[key] = model.KindGateway
+	}
+	return isOurs
 }
 
 // closureOf says why the routes of a listener must refuse all requests, or returns "".

@@ -58,7 +58,11 @@ func (r *resolver) applyDefaults(route *model.Route, inherited parse.Inheritance
 	access.Defaults.Deny = inherited.Kinds.Has(parse.DenyList)
 	access.Limits = cmp.Or(inherited.Limits, access.Limits)
 
-	return r.inheritAuthentication(access, inherited)
+	err := r.inheritAuthentication(access, inherited)
+	if access.Defaults.AuthFirst && route.Action.UpgradesScheme {
+		route.Traffic.HTTPSOnly = true // otherwise browsers would send the password over plain HTTP to get the redirect
+	}
+	return err
 }
 
 // inheritAuthentication adds the default authentication to a route's access, and decides how it combines with the allow list.

@@ -200,6 +200,8 @@ type Action struct {
 	// Status is the response of a route that is closed although nothing is wrong: by a snippet, or because it would lead
 	// around a protection. The Gateway API also demands a status for invalid rules. Other closed routes respond with 403.
 	Status int `json:",omitempty"`
+	// UpgradesScheme marks a redirect filter that only replaces HTTP with HTTPS.
+	UpgradesScheme bool `json:"-"`
 	// Suspended marks a route that is closed only until its protections can be enforced, for example until its password
 	// Secret exists. Revision is the Access.Revision with which it will then be served.
 	Suspended bool   `json:"-"`

@@ -188,7 +188,8 @@ func (d *Defaults) ExemptionOf(r *model.Route) model.Exemption {
 	if d.set == 0 {
 		return ""
 	}
-	isLiteral := r.Path.Kind != model.Expression && r.Traffic.Rewrite == nil
+	rewrites := r.Traffic.Rewrite != nil || r.Traffic.NewPath != nil && r.Action.Location == nil
+	isLiteral := r.Path.Kind != model.Expression && !rewrites
 	path := r.Path.Value
 	if r.Path.Kind == model.Exact {
 		path += "/"
