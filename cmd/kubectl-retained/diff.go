@@ -16,10 +16,11 @@ import (
 
 const diffHelp = `Show what manifests would change, or compare two moments or checkpoints.
 
-Without FROM and TO, -f names manifests: Ingresses, Services, a template, or the
+Without FROM and TO, -f names manifests: Ingresses, Gateways, HTTPRoutes,
+GRPCRoutes, ReferenceGrants, Namespaces, Services, a template, or the
 output of helm template. The command renders the inputs of the fleet in the
 namespace with and without them. It prints refusals, warnings, and the changes
-of each Ingress and of the fleet's settings. It writes nothing,
+of each Ingress or route and of the fleet's settings. It writes nothing,
 reads no Secret and fetches no URL. It runs haproxy -c if HAProxy is installed.
 It needs the retained-previewer role, and permission to list what else a custom
 template watches, except Secrets. With --local, it needs no cluster.
@@ -27,7 +28,8 @@ template watches, except Secrets. With --local, it needs no cluster.
 With FROM and TO, it compares two moments in the change log, or two checkpoints,
 and -f names a backup to read them from. The output begins with the same
 list of changes, followed by a unified diff of the configuration and
-files. Certificates and CA bundles are never printed.
+files. Certificates, CA bundles, and the values of a route's matches and header
+filters are never printed.
 
 Specify a moment by a time or by the name of a ChangeRecord.
 ` + timeHelp + `
@@ -44,7 +46,7 @@ Exit codes:
   1  there are differences
   2  the manifests could not be checked completely
   3  invalid usage, or the content is missing or cannot be verified
-  4  the manifests would be refused, or an Ingress would not be served`
+  4  the manifests would be refused, or an object would not be served`
 
 const diffExamples = `  # Show what applying a file would change
   %[1]s diff -n edge -f ingresses.yaml

@@ -22,9 +22,11 @@ Secrets in which the log is stored.
 
 ` + timeHelp + `
 
---ingress keeps the records that name the Ingress or the template, and the gaps.
+--ingress keeps the gaps, and the records that name the Ingress or route, its
+Namespace, a Gateway, a ReferenceGrant or the template. To select one kind of
+route, write web/httproute:shop or web/grpcroute:shop.
 Other records with unlisted causes are counted in a table, and kept in JSON.
-It omits changes of the Ingress's Services and Secrets.
+It omits changes of Services and Secrets.
 
 With --verify, the command checks every signature and link, and prints the head
 of the log. Pass that head to the next audit, to detect that the newest records
@@ -80,7 +82,7 @@ func newHistoryCommand(o *options) *cobra.Command {
 	flags := cmd.Flags()
 	flags.BoolVarP(&h.patch, "patch", "p", false, "Show the changes in each output as a diff.")
 	flags.BoolVar(&h.weakened, "weakened", false, "Show only the losses of protection, and the gaps that could hide one.")
-	flags.StringVar(&h.ingress, "ingress", "", "Show only the records about this Ingress, given as NAMESPACE/NAME.")
+	flags.StringVar(&h.ingress, "ingress", "", "Show only the records about this Ingress or route, given as NAMESPACE/NAME.")
 	flags.StringVar(&h.since, "since", "", "Omit records before this time.")
 	flags.StringVar(&h.until, "until", "", "Omit records after this time.")
 	flags.BoolVar(&h.verify, "verify", false, "Verify the whole log instead of printing it.")

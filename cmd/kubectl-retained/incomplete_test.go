@@ -113,8 +113,13 @@ func TestCommands_AnswerCompletelyOrSaySo(t *testing.T) {
 		e.Leader.Spec.LeaseDurationSeconds = new(int32(15))
 		e.Reported = e.Leader.Spec.RenewTime.Time
 	})
+	viewerOfAll := withRouteViews(withIngressViews(viewer), http.StatusOK)
+	older := func(next http.Handler) http.Handler {
+		return withRouteViews(withIngressViews(next), http.StatusNotFound)
+	}
+	const notEvaluated = "HTTPRoutes and GRPCRoutes are not evaluated"
 	const unseen = "shows what is served, and waiting changes cannot be seen"
-	const none = "No Ingresses found"
+	const none = "No Ingresses or routes found"
 	for _, tc := range []struct {
 		name           string
 		server         http.Handler
@@ -122,30 +127,39 @@ func TestCommands_AnswerCompletelyOrSaySo(t *testing.T) {
 		code           int
 		want, unwanted string
 	}{
-		{"auditor sees what expires", auditor, "ingresses -n edge --expires-within 720h", 0, "admin edge/web Served Restricted 3d", "big"},
-		{"nothing expires", auditor, "ingresses -n edge --expires-within 24h", 0, none, "admin"},
-		{"auditor sees what is public", auditor, "ingresses -n edge --public", 0, "blog edge/web Served Public", "admin"},
-		{"held Ingress", auditor, "ingresses big -n edge", 0, "Pending Unknown CapacityExceeded", "blog"},
-		{"deleted Ingress", auditor, "ingresses old -n edge", 0, "Removing", "blog"},
-		{"unknown Ingress", auditor, "ingresses typo -n edge", 2, "check its class", none},
-		{"pinned fleet", pinned, "ingresses -n edge --public", 2, "blog edge/web Served Public", "admin"},
-		{"new Ingress of a pinned fleet", pinned, "ingresses new -n edge", 2, unseen, "check its class"},
-		{"blocked fleet", blocked, "ingresses -n edge", 2, unseen, none},
-		{"fleet without a leader", leaderless, "ingresses -n edge", 2, unseen, none},
+		{"auditor sees what expires", auditor, "routes -n edge --expires-within 720h", 0, "admin edge/web Served Restricted 3d", "big"},
+		{"nothing expires", auditor, "routes -n edge --expires-within 24h", 0, none, "admin"},
+		{"auditor sees what is public", auditor, "routes -n edge --public", 0, "blog edge/web Served Public", "admin"},
+		{"held Ingress", auditor, "routes big -n edge", 0, "Pending Unknown CapacityExceeded", "blog"},
+		{"deleted Ingress", auditor, "routes old -n edge", 0, "Removing", "blog"},
+		{"unknown Ingress", auditor, "routes typo -n edge", 2, "check its class", none},
+		{"pinned fleet", pinned, "routes -n edge --public", 2, "blog edge/web Served Public", "admin"},
+		{"new Ingress of a pinned fleet", pinned, "routes new -n edge", 2, unseen, "check its class"},
+		{"blocked fleet", blocked, "routes -n edge", 2, unseen, none},
+		{"fleet without a leader", leaderless, "routes -n edge", 2, unseen, none},
 		{"report of a pinned fleet", pinned, "report -n edge -o -", 0, unseen, ""},
 		{"auditor's report", auditor, "report -n edge -o -", 0, "shop/admin", "CertificateUnread"},
-		{"auditor's report counts what expires", auditor, "report -n edge -o -", 0, "ssl/shop_example.pem</small></th><td>shop/admin", "Ingresses may be missing"},
+		{"auditor's report counts what expires", auditor, "report -n edge -o -", 0, "ssl/shop_example.pem</small></th><td>shop/admin", "Routes may be missing"},
 		{"report of an unrecorded opening", auditor, "report -n edge -o -", 0, "not in the change log yet: 1", ""},
-		{"report of a new fleet", boundInNamespace(empty, clitest.DeniedToAuditor), "report -n edge -o -", 0, "Public Ingresses</b> <strong>0", "describes no"},
-		{"viewer's report", viewer, "report -n edge -o -", 0, "Public Ingresses</b> <strong>Unknown", "shop/admin"},
-		{"auditor of one namespace", auditor, "ingresses -A", exitError, "pass -n", none},
-		{"viewer", viewer, "ingresses -n edge", 2, "retained-auditor", none},
-		{"viewer of all namespaces", withIngressViews(viewer), "ingresses -n edge", 0, "of-edge", "of-other"},
-		{"tenant", withIngressViews(tenant), "ingresses -n shop", 0, "of-other", "Warning"},
-		{"wrong namespace", tenant, "ingresses -n shop", 2, "pass -n", none},
-		{"template without the library", clitest.New(t).WithAPI(t), "ingresses -n edge", 2, "does not describe Ingresses", none},
-		{"checkpoint of a later release", newer, "ingresses -n edge --public", 2, "later release", none},
-		{"omitted Ingresses", partial, "ingresses -A", 2, "incomplete", none},
+		{"report of a new fleet", boundInNamespace(empty, clitest.DeniedToAuditor), "report -n edge -o -", 0, "Public routes</b> <strong>0", "describes no"},
+		{"viewer's report", viewer, "report -n edge -o -", 0, "Public routes</b> <strong>Unknown", "shop/admin"},
+		{"auditor of one namespace", auditor, "routes -A", exitError, "pass -n", none},
+		{"viewer", viewer, "routes -n edge", 2, "retained-auditor", none},
+		{"viewer of all namespaces", viewerOfAll, "routes -n edge", 0, "of-edge", "of-other"},
+		{"earlier name", viewerOfAll, "ingresses -n edge", 0, "of-edge", "of-other"},
+		{"public routes", viewerOfAll, "routes site -n edge --public", 0, "shop httproute:site", "of-edge"},
+		{"one kind", viewerOfAll, "routes grpcroute:site -A -o name", 0, "servedgrpcroute.retained.haproxy-haptic.org/site", "httproute"},
+		{"report of routes", viewerOfAll, "report -n edge -o -", 0, "shop/httproute:site", "may be missing"},
+		{"auditor with an older API server", older(auditor), "routes -n edge", 0, "admin", notEvaluated},
+		{"viewer with an older API server", older(viewer), "routes -n edge", 2, notEvaluated, "UNKNOWN"},
+		{"tenant with an older API server", older(tenant), "routes -n shop", 2, notEvaluated, "UNKNOWN"},
+		{"viewer with an older role", withIngressViews(viewer), "routes -n edge", 2, notEvaluated, "UNKNOWN"},
+		{"report with an older API server", older(viewer), "report -n edge -o -", 0, notEvaluated, ""},
+		{"tenant", withIngressViews(tenant), "routes -n shop", 0, "of-other", "Warning"},
+		{"wrong namespace", tenant, "routes -n shop", 2, "pass -n", none},
+		{"template without the library", clitest.New(t).WithAPI(t), "routes -n edge", 2, "does not describe Ingresses", none},
+		{"checkpoint of a later release", newer, "routes -n edge --public", 2, "later release", none},
+		{"omitted Ingresses", partial, "routes -A", 2, "incomplete", none},
 		{"omitted checkpoints", partial, "list -A", 2, "incomplete", ""},
 		{"omitted records", partial, "history -A --weakened", 2, "incomplete", ""},
 		{"omitted logs", partial, "history -A --verify", 2, "incomplete", ""},

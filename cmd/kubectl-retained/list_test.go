@@ -88,7 +88,7 @@ func TestHelp_HasExamplesAndExitCodes(t *testing.T) {
 			}
 		}
 	}
-	want := []string{"check", "config", "diff", "drill", "expand", "export", "history", "ingresses", "list", "pause", "preview", "public-key", "report", "resume", "rollback", "status", "verify"}
+	want := []string{"check", "config", "diff", "drill", "expand", "export", "history", "list", "pause", "preview", "public-key", "report", "resume", "rollback", "routes", "status", "verify"}
 	slices.Sort(names)
 	if diff := cmp.Diff(want, names); diff != "" {
 		t.Errorf("commands (-want +got):\n%s", diff)

@@ -74,7 +74,7 @@ func newCommand(name string, streams genericiooptions.IOStreams, code *int) *cob
 			cmd.AddCommand(c)
 		}
 	}
-	addGroup("Inspect a fleet", newStatusCommand, newListCommand, newIngressesCommand, newHistoryCommand, newConfigCommand, newExpandCommand, newCheckCommand)
+	addGroup("Inspect a fleet", newStatusCommand, newListCommand, newRoutesCommand, newHistoryCommand, newConfigCommand, newExpandCommand, newCheckCommand)
 	addGroup("Stop or undo a change", newPauseCommand, newRollbackCommand, newResumeCommand)
 	addGroup("Check a change", newDiffCommand, newPreviewCommand, newDrillCommand)
 	addGroup("Audit a fleet", newVerifyCommand, newExportCommand, newReportCommand, newPublicKeyCommand)

@@ -32,10 +32,10 @@ Streamed endpoints stay current, and new proxies start.` + pinHelp
 
 const rollbackHelp = `Return a fleet to an earlier checkpoint, and pin it there until you resume.
 Without CHECKPOINT or --before, list the checkpoints, when each was replaced,
-and the Ingresses that differ from the next one.
+and the Ingresses and routes that differ from the next one.
 
 Specify a checkpoint by its ID, such as 4e61de13, or its name. The command shows
-the affected Ingresses, after warnings of reopened paths, returning credentials,
+the affected routes, after warnings of reopened paths, returning credentials,
 missing Services and held inputs. It then asks, and waits for the proxies.
 It also works if only the recovery controller runs.
 
@@ -43,7 +43,7 @@ A rollback restores the proxies' configuration, not the cluster's objects.` + pi
 
 const resumeHelp = `Remove the pin of a pause or a rollback, and wait until the fleet is Ready.
 The controller deploys the cluster as it is now, so repair the cause first.
-Before it asks, the command shows the affected Ingresses and the gate's verdict.` + pinHelp
+Before it asks, the command shows the affected routes and the gate's verdict.` + pinHelp
 
 const pauseExamples = `  # Stop deploying changes
   %[1]s pause -n edge --reason=INC-4711`

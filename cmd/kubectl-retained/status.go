@@ -156,15 +156,15 @@ func readStatus(ctx context.Context, o *options, query func(context.Context, *cl
 }
 
 const reportHelp = `Generate an HTML report for an audit or after an incident. It begins with the
-numbers of public Ingresses, of openings (losses of protection), and of
+numbers of public routes, of openings (losses of protection), and of
 certificates that expire within 30 days. If its data is incomplete, a number is
 shown as "At least" or "Unknown". The report also has a timeline of checkpoints
 and pins, the status, the change log, and the verdict on each checkpoint.
 
 The report is a single file with no scripts or external resources. It includes
-the names of Ingresses, hosts, files, backends and pods, but no configuration
+the names of routes, hosts, files, backends and pods, but no configuration
 text, private keys or digests of individual files. Requires the same permissions
-as status. The retained-auditor role adds the Ingresses and Kubernetes Events.
+as status. The retained-auditor role adds the routes and Kubernetes Events.
 
 Exit codes:
   0  the report was written, regardless of the status

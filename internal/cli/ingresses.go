@@ -9,6 +9,7 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -31,11 +32,39 @@ func (c *Cluster) Ingresses(ctx context.Context) (*Report, error) {
 	if apierrors.IsForbidden(err) {
 		return nil, fmt.Errorf("%w; with the retained-auditor role, pass -n with the fleet's namespace instead", err)
 	}
-	report.IngressesError = c.Omitted()
-	if c.Namespace != "" && len(report.Ingresses) == 0 {
-		report.IngressesError = fmt.Errorf("namespace %s has no ServedIngresses, and no fleet that you can see; pass -n with the fleet's namespace", c.Namespace)
+	if err != nil {
+		return c.fallBackToStored(ctx, nil, err)
 	}
-	return c.fallBackToStored(ctx, report, err)
+
+	report.Ingresses, err = c.withRoutes(ctx, report.Ingresses)
+	report.IngressesError = errors.Join(c.Omitted(), err)
+	if c.Namespace != "" && len(report.Ingresses) == 0 && err == nil {
+		report.IngressesError = fmt.Errorf("namespace %s has no served Ingresses or routes, and no fleet that you can see; pass -n with the fleet's namespace", c.Namespace)
+	}
+	return report, nil
+}
+
+// errRouteViews occurs, for example, with the API server or the roles of an earlier release.
+var errRouteViews = errors.New("HTTPRoutes and GRPCRoutes are not evaluated")
+
+// withRoutes adds the views of routes as ServedIngresses, with names such as httproute:shop. It also returns the views with an error.
+func (c *Cluster) withRoutes(ctx context.Context, all []*views.ServedIngress) ([]*views.ServedIngress, error) {
+	resources := map[string]string{model.KindHTTPRoute: HTTPRouteViews, model.KindGRPCRoute: GRPCRouteViews}
+	for _, kind := range KeysOf(resources, nil) {
+		found, err := listViews[views.ServedIngress](ctx, c, resources[kind])
+		if err != nil {
+			return all, fmt.Errorf("%w: %w", errRouteViews, err)
+		}
+		for _, v := range found {
+			v.Name = model.Object{Kind: kind, Name: v.Name}.RowName()
+		}
+		all = append(all, found...)
+	}
+
+	slices.SortFunc(all, func(a, b *views.ServedIngress) int {
+		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
+	})
+	return all, nil
 }
 
 // hasFleet reports whether one namespace is selected, and the user can see a template in it.
@@ -65,7 +94,7 @@ func (c *Cluster) addFleetIngresses(ctx context.Context, report *Report) {
 		return
 	}
 	stored, err := c.VerifyWithoutSecrets(ctx, c.Namespace)
-	if apierrors.IsForbidden(viewErr) && apierrors.IsForbidden(err) {
+	if apierrors.IsForbidden(viewErr) && apierrors.IsForbidden(err) && !errors.Is(viewErr, errRouteViews) {
 		report.IngressesError = fmt.Errorf("a fleet's Ingresses require the retained-auditor role in its namespace, or the retained-viewer role in all namespaces: %w", errors.Unwrap(viewErr))
 		return
 	}
@@ -81,6 +110,10 @@ func (c *Cluster) addFleetIngresses(ctx context.Context, report *Report) {
 func (c *Cluster) listFleetIngresses(ctx context.Context) (found []*views.ServedIngress, err error) {
 	everywhere := &Cluster{client: c.client}
 	all, err := listViews[views.ServedIngress](ctx, everywhere, IngressViews)
+	if err == nil {
+		all, err = everywhere.withRoutes(ctx, all)
+	}
+
 	isSelected := func(f views.IngressFleet) bool { return c.Namespace == "" || f.Namespace == c.Namespace }
 	for _, v := range all {
 		if slices.ContainsFunc(v.Status.Fleets, isSelected) {
@@ -91,7 +124,7 @@ func (c *Cluster) listFleetIngresses(ctx context.Context) (found []*views.Served
 		}
 	}
 	if err == nil && len(found) == 0 {
-		err = errors.New("no ServedIngress names the fleet, which either has no Ingresses or does not report them")
+		err = errors.New("no view names the fleet, which either has no routes or does not report them")
 	}
 	return found, cmp.Or(everywhere.Omitted(), err)
 }

@@ -53,6 +53,8 @@ const (
 	CheckpointViews = "retainedcheckpoints"
 	IntentViews     = "deploymentintents"
 	IngressViews    = "servedingresses"
+	HTTPRouteViews  = "servedhttproutes"
+	GRPCRouteViews  = "servedgrpcroutes"
 	RecordViews     = "changerecords"
 )
 

@@ -107,9 +107,9 @@ func (r *Renderer) ingressInput(s Snapshot) (*routes.Input, error) {
 	kinds, err := r.convert(s)
 	in := &routes.Input{}
 	for _, kind := range kinds {
-		addObjects(&in.Objects, kind.objects...)
-		addObjects(&in.Waiting, kind.waiting...)
-		addObjects(&in.Held, kind.held...)
+		AddObjects(&in.Objects, kind.objects...)
+		AddObjects(&in.Waiting, kind.waiting...)
+		AddObjects(&in.Held, kind.held...)
 	}
 	return in, err
 }
@@ -137,7 +137,7 @@ func (r *Renderer) Admit(s Snapshot, changes []ObjectChange, served *routing.Tab
 		keys[name] = append(keys[name], c.Key)
 		if c.Old != nil {
 			before, _ := ToTyped(c.Old) // cannot fail, because an earlier render has converted it
-			addObjects(&counted.Before, before)
+			AddObjects(&counted.Before, before)
 		}
 	}
 	in, err := r.ingressInput(s)

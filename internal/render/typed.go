@@ -77,7 +77,8 @@ func convertKind(kind Kind, previous *typedKind) (*typedKind, error) {
 	}, nil
 }
 
-func addObjects(in *routes.Objects, values ...any) {
+// AddObjects adds results of ToTyped to a group.
+func AddObjects(in *routes.Objects, values ...any) {
 	for _, value := range values {
 		switch o := value.(type) {
 		case *networkingv1.Ingress:

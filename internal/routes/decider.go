@@ -133,6 +133,12 @@ func (d *Decider) Decide(in *Input) *Result {
 	}
 }
 
+// GraphOf returns the graph that a decision about the objects would build.
+func GraphOf(objects Objects, options *parse.Options) *gateway.Graph {
+	d := Decider{Options: *options}
+	return d.newGraph(&Input{Objects: objects})
+}
+
 func (d *Decider) newGraph(in *Input) *gateway.Graph {
 	addresses, clusterIPs := d.addresses(in.Services, model.Problems{})
 	return gateway.New(gateway.Input{

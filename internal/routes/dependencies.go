@@ -85,40 +85,46 @@ func Dependencies(ingresses []*networkingv1.Ingress, options *parse.Options) []D
 		}
 	}
 	for _, source := range ingresses {
-		i := parse.NewIngress(source, options)
-		for c := range i.Drafts {
-			if c.To != nil {
-				out = append(out, Dependency{Ingress: i.Object, Object: c.Target(), Port: c.To.Port})
-			}
-		}
+		out = append(out, DependenciesOf(parse.NewIngress(source, options), options)...)
+	}
+	return slices.DeleteFunc(out, hasInvalidName)
+}
 
-		// Standby is the Service of the default-backend annotation. Requests go to its first port, whatever the number,
-		// so 80 is only a placeholder.
-		out = append(out, Dependency{Ingress: i.Object, Object: i.Sibling("Service", i.Standby), Port: networkingv1.ServiceBackendPort{Number: 80}})
-
-		for _, entry := range i.TLS {
-			d := Dependency{Ingress: i.Object, Object: i.Sibling("Secret", entry.Secret), UnlistedHosts: i.UnlistedHosts}
-			for _, name := range entry.Names {
-				d.Hosts = append(d.Hosts, name.Host)
-			}
-			out = append(out, d)
-		}
-
-		if a := i.Auth; a != nil && a.URL != nil {
-			if service, ok := a.URL.Service(i.Namespace, options); ok {
-				out = append(out, Dependency{Ingress: i.Object, Object: service, Port: a.URL.Backend(service).Port})
-			}
-		}
-
-		if a := i.Auth; a != nil && options.MayUsePasswords(i.Namespace, a.Passwords) {
-			out = append(out, passwordsOf(i.Object, a))
-		}
-
-		if a := i.Client; a != nil && options.MayUseCA(i.Namespace, a.CA) {
-			out = append(out, Dependency{Ingress: i.Object, Object: a.CA})
+// DependenciesOf returns the Services and Secrets of one Ingress or route.
+func DependenciesOf(i *parse.Declaration, options *parse.Options) (out []Dependency) {
+	for c := range i.Drafts {
+		if c.To != nil {
+			out = append(out, Dependency{Ingress: i.Object, Object: c.Target(), Port: c.To.Port})
 		}
 	}
 
-	// This also drops the references that are not set, because their names are empty.
-	return slices.DeleteFunc(out, func(d Dependency) bool { return !parse.IsValidName(d.Object) })
+	// Standby is the Service of the default-backend annotation. Requests go to its first port, whatever the number,
+	// so 80 is only a placeholder.
+	out = append(out, Dependency{Ingress: i.Object, Object: i.Sibling("Service", i.Standby), Port: networkingv1.ServiceBackendPort{Number: 80}})
+
+	for _, entry := range i.TLS {
+		d := Dependency{Ingress: i.Object, Object: i.Sibling("Secret", entry.Secret), UnlistedHosts: i.UnlistedHosts}
+		for _, name := range entry.Names {
+			d.Hosts = append(d.Hosts, name.Host)
+		}
+		out = append(out, d)
+	}
+
+	if a := i.Auth; a != nil && a.URL != nil {
+		if service, ok := a.URL.Service(i.Namespace, options); ok {
+			out = append(out, Dependency{Ingress: i.Object, Object: service, Port: a.URL.Backend(service).Port})
+		}
+	}
+
+	if a := i.Auth; a != nil && options.MayUsePasswords(i.Namespace, a.Passwords) {
+		out = append(out, passwordsOf(i.Object, a))
+	}
+
+	if a := i.Client; a != nil && options.MayUseCA(i.Namespace, a.CA) {
+		out = append(out, Dependency{Ingress: i.Object, Object: a.CA})
+	}
+	return slices.DeleteFunc(out, hasInvalidName)
 }
+
+// hasInvalidName is also true for a reference that is not set, because its name is empty.
+func hasInvalidName(d Dependency) bool { return !parse.IsValidName(d.Object) }

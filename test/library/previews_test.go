@@ -165,7 +165,7 @@ func TestPreviews_DescribeEdits(t *testing.T) {
 		"long preview":      {plain, many, "rollback,resume", "\n  * hosts that change namespace (1)\n"},
 		"lost host":         {plain, replaced("shop.example", "new.example"), all, "WARNING: hosts that are no longer served (1)"},
 		"deleted port":      {plain, replaced(": 80}", ": 81}"), "rollback", "Service shop/web:80: Ingress shop/shop"},
-		"returning key":     {withKey("a: b"), withKey("a: b"), "rollback", "revoked (1):\n  * Secret shop/tls of Ingress shop/app, shop/shop"},
+		"returning key":     {withKey("a: b"), withKey("a: b"), "rollback", "revoked (1):\n  * Secret shop/tls of Ingress shop/app, Ingress shop/shop"},
 		"renewal":           {withKey("a: b"), withKey("a: b"), "diff,rollback", "Ingress shop/app:\n  * Secret shop/tls: changed, fingerprint "},
 		"unread Secret":     {withKey("a: b"), withKey("a: b"), "diff -f,resume", "Nothing changes.\nThe tenants' Secrets were not read"},
 		"new owner":         {plain, replaced("namespace: shop", "namespace: blog"), all, "WARNING: hosts that change namespace (1):\n  * shop.example: "},

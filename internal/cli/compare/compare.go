@@ -1,4 +1,5 @@
 // Package compare describes the difference between two outputs in terms of Ingresses, for diff, rollback and resume.
+// An HTTPRoute or a GRPCRoute counts as an Ingress with a name such as "shop/httproute:web".
 //
 // Each row, backend, file and line of an output belongs to the Ingresses that depend on it, or else to the fleet. A
 // difference that the package does not understand is therefore reported as a change of the fleet's settings.
@@ -57,7 +58,7 @@ func changesBetween(from, to *Side) *Comparison {
 	c.from = newIndex(from, withoutSecrets)
 	c.to = newIndex(to, withoutSecrets)
 	c.compareRoutes()
-	c.compareSettings(fleet, "", c.from.Fleet, c.to.Fleet)
+	c.compareFleet()
 	c.compareSecretFiles()
 	c.compareTexts()
 	c.compareBackends()
@@ -67,6 +68,17 @@ func changesBetween(from, to *Side) *Comparison {
 		c.compareBytes()
 	}
 	return c
+}
+
+// compareFleet ignores a TLS name that only gains its first route or loses its last, as that of a listener can.
+func (c *Comparison) compareFleet() {
+	for name, value := range c.from.tlsNames {
+		if c.to.tlsNames[name] == value {
+			delete(c.from.Fleet, name)
+			delete(c.to.Fleet, name)
+		}
+	}
+	c.compareSettings(fleet, "", c.from.Fleet, c.to.Fleet)
 }
 
 // compareBytes ensures that different outputs are never reported as equal.
@@ -173,7 +185,7 @@ func (c *Comparison) compareSecretFiles() {
 			c.Skip("%s: may have changed (its Secret was not read)", c.Describe(name))
 		case isFromSecret:
 			for user := range users {
-				c.add(user, "", secretOf(name)+": changed"+c.fingerprints(name))
+				c.add(user, "", SecretOf(name)+": changed"+c.fingerprints(name))
 			}
 		default:
 			c.add(fleet, "", name+": changed"+c.fingerprints(name))
@@ -301,10 +313,16 @@ func (c *Comparison) compareAccess() {
 	for _, w := range d.Weakened {
 		subject := w.Subject()
 		weakening := Weakening{Ingress: subject.Namespace + "/" + subject.Name, Before: w.Before.String(), After: w.After.String(), Reason: w.Reason}
-		if !slices.Contains(c.Weakened, weakening) {
-			c.Weakened = append(c.Weakened, weakening)
-			c.Warn("paths that reopen or lose protection", fmt.Sprintf("Ingress %s: %s -> %s: %s", weakening.Ingress, w.Before, w.After, w.Reason))
+		if slices.Contains(c.Weakened, weakening) {
+			continue
 		}
+
+		line := fmt.Sprintf("%s: %s -> %s: %s", objectOf(weakening.Ingress), w.Before, w.After, w.Reason)
+		if successor := w.After.Object(); successor != w.Before.Object() && successor.Name != "" {
+			line += ", through " + successor.String()
+		}
+		c.Weakened = append(c.Weakened, weakening)
+		c.Warn("paths that reopen or lose protection", line)
 	}
 	for _, namespace := range d.Skipped {
 		c.Skip("the access to the routes of namespace %s, because they are too many to compare", namespace)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
 
@@ -22,7 +23,8 @@ type Comparison struct {
 	Weakened []Weakening         `json:"weakened"`
 	// NotChecked names everything that could not be compared, except the tenants' Secrets.
 	NotChecked []string `json:"notChecked"`
-	// Ingresses is keyed by "namespace/name". Fleet has the changes that belong to no Ingress, and can affect all.
+	// Ingresses is keyed by "namespace/name", where the name of a route includes its kind.
+	// Fleet has the changes that belong to no Ingress, and can affect all.
 	Ingresses map[string][]*Change `json:"ingresses"`
 	Fleet     []*Change            `json:"fleet"`
 	// FleetUncertain means that an input was missing, so the changes in Fleet may not happen.
@@ -93,16 +95,16 @@ func (c *Comparison) Skip(format string, args ...any) {
 // UsersOf returns a text such as "Ingress shop/web" for a backend or a secret file of the second output, or "" if no Ingress uses it.
 func (c *Comparison) UsersOf(part string) string {
 	users := sets.List(c.to.users[part].Clone().Delete(fleet))
-	if len(users) == 0 {
-		return ""
+	for i, name := range users {
+		users[i] = objectOf(name).String()
 	}
-	return "Ingress " + strings.Join(users, ", ")
+	return strings.Join(users, ", ")
 }
 
 // Describe names a secret file of the second output by its Secret and its Ingresses, if those are known.
 func (c *Comparison) Describe(file string) string {
 	if users := c.UsersOf(file); users != "" {
-		return secretOf(file) + " of " + users
+		return SecretOf(file) + " of " + users
 	}
 	return file
 }
@@ -122,7 +124,7 @@ func (c *Comparison) Text(limit int) string {
 	WriteSection(&text, "WARNING: not checked", c.NotChecked, 0)
 	text.WriteString(c.summary() + "\n")
 	for _, name := range cli.KeysOf(c.Ingresses, nil) {
-		WriteSection(&text, "Ingress "+name, c.Ingresses[name], limit)
+		WriteSection(&text, objectOf(name).String(), c.Ingresses[name], limit)
 	}
 	WriteSection(&text, "The fleet's settings", c.Fleet, limit)
 	text.WriteString("The tenants' Secrets were not read, so their current content was not checked.\n")
@@ -151,10 +153,19 @@ func (c *Comparison) summary() string {
 		return "Nothing changes."
 	}
 	namespaces := sets.New[string]()
+	counts := map[string]int{}
 	for name := range c.Ingresses {
-		namespaces.Insert(namespaceOf(name))
+		namespaces.Insert(objectOf(name).Namespace)
+		counts[objectOf(name).Kind]++
 	}
-	text := fmt.Sprintf("Affected Ingresses: %d, namespaces: %d.", len(c.Ingresses), len(namespaces))
+
+	text := fmt.Sprint("Affected Ingresses: ", counts[model.KindIngress])
+	for _, kind := range []string{model.KindHTTPRoute, model.KindGRPCRoute} {
+		if counts[kind] > 0 {
+			text += fmt.Sprintf(", %ss: %d", kind, counts[kind])
+		}
+	}
+	text += fmt.Sprintf(", namespaces: %d.", len(namespaces))
 	if len(c.Ingresses) == 0 && (c.to == nil || !c.to.maps.AreOfLibrary()) {
 		text = "Affected Ingresses: unknown."
 	}

@@ -34,6 +34,8 @@ type index struct {
 	users map[string]sets.Set[string]
 	// backends has the lines of the backends with users, and texts has the rest of each file.
 	backends, texts map[string]string
+	// tlsNames has the settings of all TLS names. Fleet has only those of the names without routes.
+	tlsNames rows.Values
 	// shown caches the results of show.
 	shown map[string]string
 }
@@ -45,7 +47,7 @@ var secretDigest = regexp.MustCompile(`(?:_trust)?_[0-9a-f]{16,32}\b`)
 func newIndex(o *Side, withoutSecrets bool) *index {
 	x := &index{
 		Side: o, maps: rows.Maps{}, routes: map[string]*rows.DescribedRoute{}, byHost: map[string][]*rows.DescribedRoute{},
-		users: map[string]sets.Set[string]{}, backends: map[string]string{}, texts: map[string]string{}, shown: map[string]string{},
+		users: map[string]sets.Set[string]{}, backends: map[string]string{}, texts: map[string]string{}, shown: map[string]string{}, tlsNames: rows.Values{},
 	}
 	for name, text := range o.Files {
 		x.texts[name] = string(text)
@@ -100,6 +102,7 @@ func (x *index) addLibrary(withoutSecrets bool) {
 	}
 	// set gives a setting to the routes that a TLS name can reach, or else to the fleet.
 	set := func(host, name string, value rows.Value, files []string, skip func(host string) bool) {
+		x.tlsNames.Add(name+" for "+host, value.Shown, value.Exact)
 		routes := x.byHost[host]
 		if strings.HasPrefix(host, "*.") {
 			routes = slices.DeleteFunc(slices.Clone(covered[host]), func(r *rows.DescribedRoute) bool { return r.Host != host && skip(r.Host) })
@@ -145,11 +148,11 @@ func readCertificate(file, line string, withoutSecrets bool) (rows.Value, []stri
 	if withoutSecrets {
 		exact, _, _ = strings.Cut(secretDigest.ReplaceAllString(exact, ""), " crl-file ")
 	}
-	return rows.Value{Shown: secretOf(file), Exact: exact}, files
+	return rows.Value{Shown: SecretOf(file), Exact: exact}, files
 }
 
-// secretOf returns "Secret shop/tls" for the library's file ssl/shop_tls.pem.
-func secretOf(file string) string {
+// SecretOf returns "Secret shop/tls" for the library's file ssl/shop_tls.pem.
+func SecretOf(file string) string {
 	stem := secretDigest.ReplaceAllString(strings.TrimSuffix(path.Base(file), path.Ext(file)), "")
 	if namespace, name, found := strings.Cut(stem, "_"); found && namespace != "" {
 		return "Secret " + namespace + "/" + name
@@ -204,12 +207,13 @@ func (x *index) rivalsOf(r *rows.DescribedRoute) (rivals []*rows.DescribedRoute)
 func (x *index) namespacesOf(host string) []string {
 	namespaces := sets.New[string]()
 	for _, r := range x.byHost[host] {
-		namespaces.Insert(namespaceOf(r.Ingress))
+		namespaces.Insert(objectOf(r.Ingress).Namespace)
 	}
 	return sets.List(namespaces.Delete(fleet))
 }
 
-func namespaceOf(ingress string) string {
-	namespace, _, _ := strings.Cut(ingress, "/")
-	return namespace
+// objectOf reads a name such as "shop/web" or "shop/httproute:web".
+func objectOf(name string) model.Object {
+	namespace, rowName, _ := strings.Cut(name, "/")
+	return model.ParseRowName(namespace, rowName)
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/compare"
 	"github.com/holdfast-project/holdfast/internal/cli/content"
+	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
@@ -19,7 +20,7 @@ import (
 func Checkpoints(from, to *content.Restored) string {
 	var patch strings.Builder
 	addPatch := func(path string, was, is []byte) {
-		patch.WriteString(udiff.Unified(from.ShortChecksum+":"+path, to.ShortChecksum+":"+path, string(was), string(is)))
+		patch.WriteString(udiff.Unified(from.ShortChecksum+":"+path, to.ShortChecksum+":"+path, rows.WithoutValues(path, was), rows.WithoutValues(path, is)))
 	}
 	addPatch(from.Output.ConfigurationPath, from.Output.Configuration, to.Output.Configuration)
 	before := artifactsOf(from)

@@ -8,6 +8,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/labels"
 	utiljson "k8s.io/apimachinery/pkg/util/json"
 	"k8s.io/apimachinery/pkg/util/sets"
 
@@ -58,6 +59,9 @@ func applied(manifest, base, live *object, now time.Time) *object {
 	}
 	if spec, ok := o.Object["spec"].(map[string]any); ok && o.GroupVersionKind() == serviceKind {
 		setServiceDefaults(spec, live)
+	}
+	if o.GroupVersionKind() == namespaceKind {
+		o.SetLabels(labels.Merge(o.GetLabels(), labels.Set{corev1.LabelMetadataName: o.GetName()}))
 	}
 	return o
 }

@@ -154,6 +154,8 @@ func (r *rendering) maxRemovedPercent() int {
 	return int(ptr.Deref(r.template.Spec.Rollout.MaxRemovedPercent, v1alpha1.DefaultMaxRemovedPercent))
 }
 
+var servedKinds = []string{model.KindIngress, model.KindGateway, model.KindHTTPRoute, model.KindGRPCRoute}
+
 // compareProblems reports the new problems. A problem that only moves to another field is not new.
 func (r *run) compareProblems(before, after []model.Problem) {
 	known := sets.New[string]()
@@ -166,7 +168,7 @@ func (r *run) compareProblems(before, after []model.Problem) {
 			continue
 		}
 		r.report.Problems = append(r.report.Problems, Problem{Object: p.Object.String(), Reason: string(p.Reason), Message: p.Text()})
-		if p.Kind == "Ingress" && p.Effect >= model.Closed {
+		if slices.Contains(servedKinds, p.Kind) && p.Effect >= model.Closed {
 			unserved.Insert(p.Object.String())
 		}
 	}
@@ -175,19 +177,22 @@ func (r *run) compareProblems(before, after []model.Problem) {
 	}
 }
 
-// noteOtherIngresses names the Ingresses in the files that the fleet ignores, for example because of a misspelled class.
-func (r *run) noteOtherIngresses(after *rendering) {
+// noteOtherFleets names the Ingresses, Gateways and routes in the files that the fleet ignores, for example because of a misspelled class.
+func (r *run) noteOtherFleets(after *rendering) {
 	others := sets.New[string]()
 	for _, o := range r.Files.Objects {
-		if o.GetKind() == "Ingress" {
+		if slices.Contains(servedKinds, o.GetKind()) {
 			others.Insert(idOf(o).String())
 		}
 	}
 	for _, i := range after.Served {
 		others.Delete(parse.ObjectOf(i).String())
 	}
+	for _, o := range after.OtherKinds {
+		others.Delete(model.Object{Kind: o.Kind, Namespace: o.Namespace, Name: o.Name}.String())
+	}
 	if len(others) > 0 && render.IngressOptions(expandedSpec(after.template), after.template.Namespace).Class != "" {
-		r.report.assume("Because of their class or namespace, these are not meant for this fleet: %s.", textutil.List(sets.List(others), maxListed))
+		r.report.assume("Because of their class, parents or namespace, these are not meant for this fleet: %s.", textutil.List(sets.List(others), maxListed))
 	}
 }
 

@@ -135,9 +135,12 @@ func (r *run) predict(ctx context.Context, current, proposed inputs) {
 	if before.template != nil {
 		r.compareFields("spec", fieldsOf(before.template), fieldsOf(after.template))
 	}
-	r.compareProblems(before.Problems, after.Problems)
+	if after.GatewayAPI != nil {
+		r.checkAttachment(before, after)
+	}
+	r.compareProblems(before.allProblems(), after.allProblems())
 	r.noteUnservedInputs(before)
-	r.noteOtherIngresses(after)
+	r.noteOtherFleets(after)
 }
 
 // compare adds the differences to the report.

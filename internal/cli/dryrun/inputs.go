@@ -31,7 +31,9 @@ type objectID struct {
 	namespace, name string
 }
 
-func idOf(o *object) objectID { return objectID{o.GroupVersionKind(), o.GetNamespace(), o.GetName()} }
+func idOf(o *object) objectID {
+	return objectID{canonicalKind(o.GroupVersionKind()), o.GetNamespace(), o.GetName()}
+}
 
 func (id objectID) String() string {
 	return model.Object{Kind: id.Kind, Namespace: id.namespace, Name: id.name}.String()
@@ -174,7 +176,7 @@ func (r *run) setNamespaces() {
 			o.SetNamespace("")
 		case o.GetNamespace() == "":
 			o.SetNamespace(namespace)
-			if r.DefaultNamespace == "" && o.GetKind() == "Ingress" {
+			if r.DefaultNamespace == "" && render.TraitsOf(o).Role != render.RoleOther {
 				r.report.assume("Manifests without a namespace belong to %s. Set --default-namespace if they do not.", namespace)
 			}
 		}
@@ -221,7 +223,7 @@ func defaultSecretsOf(template *v1alpha1.HAProxyTemplateConfig) [2]model.Object 
 func (r *run) noteIgnoredFiles(template objectID) {
 	versions := map[string][]string{} // the watched apiVersions, by kind
 	for resource, described := range r.resources {
-		versions[described.Kind] = append(versions[described.Kind], resource.GroupVersion().String())
+		versions[described.Kind] = append(versions[described.Kind], canonicalKind(resource.GroupVersion().WithKind(described.Kind)).GroupVersion().String())
 	}
 	for _, o := range r.Files.Objects {
 		id := idOf(o)
@@ -230,7 +232,8 @@ func (r *run) noteIgnoredFiles(template objectID) {
 		case id.Kind == templateKind.Kind && id != template:
 			r.report.Skip("%s, because it is not this fleet's template", id)
 		case id.GroupVersionKind == secretKind: // every preview says that Secrets are not checked
-		case len(watched) > 0 && !slices.Contains(watched, o.GetAPIVersion()):
+		case id.Kind == model.KindGateway && id.Group == "networking.istio.io": // another kind with the same name
+		case len(watched) > 0 && !slices.Contains(watched, id.GroupVersion().String()):
 			r.report.Skip("%s, because its apiVersion is not %s", id, slices.Min(watched))
 		}
 	}

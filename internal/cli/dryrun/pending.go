@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routes"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/preview"
 	"github.com/holdfast-project/holdfast/internal/routes/routing"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
@@ -51,9 +52,10 @@ func PrintPending(ctx context.Context, out io.Writer, cluster *cli.Cluster, name
 	}
 	r.noteDefaultCertificate(ctx, pending)
 	r.report.assume("HAProxy accepts the configuration. This preview does not run haproxy -c.")
-	for _, p := range pending.Problems {
-		if p.Kind == "Ingress" && r.report.Ingresses[p.Namespace+"/"+p.Name] != nil {
-			r.report.Warn("problems of the affected Ingresses", fmt.Sprintf("%s: %s: %s", p.Object, p.Reason, p.Text()))
+	for _, p := range pending.allProblems() {
+		isAffected := slices.Contains(servedKinds, p.Kind) && r.report.Ingresses[p.Namespace+"/"+p.RowName()] != nil
+		if isAffected || p.Kind == model.KindGateway {
+			r.report.Warn("problems of the affected objects", fmt.Sprintf("%s: %s: %s", p.Object, p.Reason, p.Text()))
 		}
 	}
 	if !r.servedIsIntended {

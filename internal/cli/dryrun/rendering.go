@@ -7,9 +7,9 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
-	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/holdfast-project/holdfast/internal/cli/compare"
@@ -77,13 +77,17 @@ func (r *run) render(ctx context.Context, in inputs) (*rendering, error) {
 	return &rendering{output: output.Output, StatusReport: output.StatusReport, inputs: in, renderer: renderer, snapshot: snapshot}, nil
 }
 
-// withStandIns returns the objects to render. A dry run reads no Secrets, so each Secret that an Ingress or a setting
+// withStandIns returns the objects to render. A dry run reads no Secrets, so each Secret that an object or a setting
 // names gets a stand-in: a generated object that is valid for its uses. Without a cluster, missing Services get one too.
 func (r *run) withStandIns(in inputs) (map[objectID]*object, error) {
 	objects := maps.Clone(in.objects)
 	maps.DeleteFunc(objects, func(id objectID, _ *object) bool { return id.GroupVersionKind == secretKind })
 	options := render.IngressOptions(expandedSpec(in.template), in.template.Namespace)
-	for name, uses := range dependenciesOf(objects, &options) {
+	if options.GatewayAPI != nil {
+		r.addNamespaces(objects)
+	}
+
+	for name, uses := range r.dependenciesOf(typedObjects(slices.Collect(maps.Values(objects))), &options) {
 		id := objectID{corev1.SchemeGroupVersion.WithKind(name.Kind), name.Namespace, name.Name}
 		if name.Name == "" || objects[id] != nil || in.isDeleted(id) {
 			continue
@@ -115,17 +119,32 @@ func (r *run) withStandIns(in inputs) (map[objectID]*object, error) {
 	return objects, nil
 }
 
-// dependenciesOf returns the uses of each Service and Secret. An unset option has an entry without a name.
-func dependenciesOf(objects map[objectID]*object, options *parse.Options) map[model.Object][]routes.Dependency {
-	var ingresses []*networkingv1.Ingress
-	defaultCertificate := routes.Dependency{Object: options.DefaultCertificate}
+// typedObjects decodes objects, which it sorts by name.
+func typedObjects(objects []*object) (all routes.Objects) {
+	slices.SortFunc(objects, func(a, b *object) int { return strings.Compare(idOf(a).String(), idOf(b).String()) })
 	for _, o := range objects {
 		typed, err := render.ToTyped(o)
-		i, isIngress := typed.(*networkingv1.Ingress)
-		if err != nil || !isIngress {
+		if err != nil {
 			continue // the render reports a malformed object
 		}
-		ingresses = append(ingresses, i)
+		render.AddObjects(&all, typed)
+	}
+	return all
+}
+
+func (r *rendering) watchedObjects() routes.Objects {
+	var objects []*object
+	for _, kind := range r.snapshot {
+		objects = append(objects, kind.Objects...)
+	}
+	return typedObjects(objects)
+}
+
+// dependenciesOf returns the uses of each Service and Secret. An unset option has an entry without a name.
+func (r *run) dependenciesOf(objects routes.Objects, options *parse.Options) map[model.Object][]routes.Dependency {
+	ingresses := objects.Ingresses
+	defaultCertificate := routes.Dependency{Object: options.DefaultCertificate}
+	for _, i := range ingresses {
 		for _, entry := range i.Spec.TLS {
 			if entry.SecretName == "" {
 				defaultCertificate.Hosts = append(defaultCertificate.Hosts, entry.Hosts...)
@@ -135,7 +154,7 @@ func dependenciesOf(objects map[objectID]*object, options *parse.Options) map[mo
 	slices.SortFunc(ingresses, parse.ByAge)
 	ofOptions := []routes.Dependency{defaultCertificate, {Object: options.FallbackCertificate}, {Object: options.PublishService}}
 	uses := map[model.Object][]routes.Dependency{}
-	for _, d := range slices.Concat(routes.Dependencies(ingresses, options), ofOptions) {
+	for _, d := range slices.Concat(routes.Dependencies(ingresses, options), r.gatewayDependencies(objects, options), ofOptions) {
 		uses[d.Object] = append(uses[d.Object], d)
 	}
 	return uses

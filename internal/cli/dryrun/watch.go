@@ -77,7 +77,7 @@ func (w watch) filter(objects map[objectID]*object, kind string) (selected []*ob
 	}
 	for id, o := range objects {
 		inNamespace := id.namespace == "" || w.hasNamespace(id.namespace)
-		if id.GroupVersionKind != w.resource.GroupVersion().WithKind(kind) || !inNamespace {
+		if id.GroupVersionKind != canonicalKind(w.resource.GroupVersion().WithKind(kind)) || !inNamespace {
 			continue
 		}
 		if byLabel.Matches(labels.Set(o.GetLabels())) && matchesFields(o, byField) {
@@ -117,7 +117,7 @@ func (r *run) isNamespaced(kind schema.GroupVersionKind) bool {
 
 // guessResources finds the kinds of the watched resources that were not discovered, by their English plurals.
 func (r *run) guessResources(template *v1alpha1.HAProxyTemplateConfig) {
-	kinds := map[string]string{"services": serviceKind.Kind}
+	kinds := map[string]string{"services": serviceKind.Kind, "namespaces": namespaceKind.Kind}
 	for _, o := range slices.Concat(r.Base.Objects, r.Files.Objects) {
 		singular := strings.ToLower(o.GetKind())
 		for _, plural := range []string{singular, singular + "s", singular + "es", strings.TrimSuffix(singular, "y") + "ies"} {

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/routes/gateway"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
@@ -56,7 +58,7 @@ func isResume(s *views.ChangeRecordStatus, earlier []*views.ChangeRecord) bool {
 	return false
 }
 
-// mayConcern reports whether a record names an Ingress, given as NAMESPACE/NAME, or can affect all of them.
+// mayConcern reports whether a record names an Ingress or a route, given as NAMESPACE/NAME, or an object that can affect it.
 func mayConcern(s *views.ChangeRecordStatus, ingress string) bool {
 	if s.Type == views.ChangeGap || s.Type == views.ChangeUnverified {
 		return true
@@ -65,11 +67,19 @@ func mayConcern(s *views.ChangeRecordStatus, ingress string) bool {
 	if r == nil {
 		return false
 	}
+
+	namespace, name, _ := strings.Cut(ingress, "/")
+	isWanted := func(o model.Object) bool { return o.Namespace == namespace && (o.Name == name || o.RowName() == name) }
 	isCause := slices.ContainsFunc(r.Causes, func(o views.ChangedObject) bool {
-		affectsAll := o.Kind == v1alpha1.KindTemplateConfig || o.Kind == fencing.KindRelease // an edit, a rollback, a resume or an upgrade
-		return affectsAll || o.Kind == "Ingress" && o.Namespace+"/"+o.Name == ingress
+		switch o.Kind {
+		case v1alpha1.KindTemplateConfig, fencing.KindRelease, model.KindGateway, gateway.KindGrant:
+			return true
+		case model.KindIngress, model.KindHTTPRoute, model.KindGRPCRoute:
+			return isWanted(model.Object{Kind: o.Kind, Namespace: o.Namespace, Name: o.Name})
+		}
+		return o.Kind == "Namespace" && o.Name == namespace
 	})
-	isWeakened := slices.ContainsFunc(r.Weakened, func(w views.WeakenedIngress) bool { return r.Namespace+"/"+w.Name == ingress })
+	isWeakened := slices.ContainsFunc(r.Weakened, func(w views.WeakenedIngress) bool { return isWanted(model.ParseRowName(r.Namespace, w.Name)) })
 	return isCause || isWeakened
 }
 
@@ -109,7 +119,7 @@ func reportedDetails(s *views.ChangeRecordStatus, earlier []*views.ChangeRecord)
 		lines.add("namespace: ", r.Namespace)
 	}
 	for _, w := range r.Weakened {
-		lines.add("", fmt.Sprintf("Ingress %s/%s (%s): %s", r.Namespace, w.Name, cmp.Or(w.FieldManager, unknownAuthor), w.Reason))
+		lines.add("", fmt.Sprintf("%s (%s): %s", model.ParseRowName(r.Namespace, w.Name), cmp.Or(w.FieldManager, unknownAuthor), w.Reason))
 		lines.add("", w.Before+" -> "+w.After)
 	}
 	causes := r.Causes
@@ -131,7 +141,7 @@ func reportedDetails(s *views.ChangeRecordStatus, earlier []*views.ChangeRecord)
 		lines.add("cause: ", textutil.AndMore(int(r.OmittedCauses))+" objects")
 	}
 	if r.Incomplete && s.Type == views.ChangeWeakened {
-		lines.add("", "further Ingresses are not listed")
+		lines.add("", "further Ingresses or routes are not listed")
 	} else if r.Incomplete {
 		lines.add("", "the controller may not know all causes")
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli/compare"
 	"github.com/holdfast-project/holdfast/internal/cli/diff"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/internal/views/changelog"
@@ -221,7 +222,9 @@ func DiffRevisions(from, to *Revision) string {
 	is := to.content
 	var out strings.Builder
 	for _, path := range cli.KeysOf(was.Files, is.Files) {
-		out.WriteString(udiff.Unified(checkpoint.ShortID(was.Checksum)+":"+path, checkpoint.ShortID(is.Checksum)+":"+path, string(was.Files[path]), string(is.Files[path])))
+		before := rows.WithoutValues(path, was.Files[path])
+		after := rows.WithoutValues(path, is.Files[path])
+		out.WriteString(udiff.Unified(checkpoint.ShortID(was.Checksum)+":"+path, checkpoint.ShortID(is.Checksum)+":"+path, before, after))
 	}
 	return diff.WithPatch(compare.Outputs(from.output(), to.output()), out.String())
 }

@@ -1,4 +1,5 @@
-// Package ingresses computes and prints ServedIngresses, for the ingresses command.
+// Package ingresses computes and prints ServedIngresses, for the routes command. Until it is printed, the view of an
+// HTTPRoute or a GRPCRoute is a ServedIngress with a name such as httproute:shop.
 package ingresses
 
 import (
@@ -16,6 +17,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
@@ -150,7 +152,7 @@ func MayExpireBy(v *views.ServedIngress, t time.Time) bool {
 // Print prints ServedIngresses in one of display.TableFormats. The table is that of the aggregated API, but always shows the hosts.
 func Print(out io.Writer, all []*views.ServedIngress, format string, now time.Time) error {
 	if len(all) == 0 && display.IsTable(format) {
-		_, err := fmt.Fprintln(out, "No Ingresses found.")
+		_, err := fmt.Fprintln(out, "No Ingresses or routes found.")
 		return err
 	}
 	table := &metav1.Table{ColumnDefinitions: slices.Clone(columns.Definitions)}
@@ -160,7 +162,19 @@ func Print(out io.Writer, all []*views.ServedIngress, format string, now time.Ti
 		}
 	}
 	for _, v := range all {
-		table.Rows = append(table.Rows, metav1.TableRow{Object: runtime.RawExtension{Object: v}, Cells: columns.Cells(v, now)})
+		table.Rows = append(table.Rows, metav1.TableRow{Object: runtime.RawExtension{Object: withOwnKind(*v)}, Cells: columns.Cells(v, now)})
 	}
 	return display.PrintTable(out, table, format, true)
+}
+
+func withOwnKind(v views.ServedIngress) runtime.Object {
+	source := model.ParseRowName(v.Namespace, v.Name)
+	v.Name = source.Name
+	switch source.Kind {
+	case model.KindHTTPRoute:
+		return (*views.ServedHTTPRoute)(&v)
+	case model.KindGRPCRoute:
+		return (*views.ServedGRPCRoute)(&v)
+	}
+	return &v
 }

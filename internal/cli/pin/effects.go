@@ -102,6 +102,11 @@ func (c *Command) planRollback(ctx context.Context, ref string) (f *fleet, _ *ef
 		e.Warn("earlier passwords and CA bundles that return", e.Describe(path))
 	}
 	e.warnOfKeys(before, after, to)
+	if len(to.Maps[rows.TablesMap].Entries) > 0 {
+		e.Warn("the Gateway API's objects and their status are not rolled back",
+			"a rollback restores access that a ReferenceGrant, a Gateway or a Namespace's labels have revoked since",
+			"it does not restore deleted DNS records; repair the objects and resume, so that their routes are Accepted again")
+	}
 	held, known := f.heldInputs()
 	e.Warn(heldWarning, withConsequences(held)...)
 	if !known {

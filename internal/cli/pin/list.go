@@ -78,5 +78,5 @@ func describeDifference(older, newer *content.Restored) string {
 	if fleetDiffers {
 		names = slices.Insert(names, 0, "fleet settings or files")
 	}
-	return cmp.Or(textutil.List(names, maxNamedIngresses), "no Ingress")
+	return cmp.Or(textutil.List(names, maxNamedIngresses), "no route")
 }

@@ -86,12 +86,12 @@ func auditIngresses(intent *views.DeploymentIntent, all []*views.ServedIngress, 
 	}
 	a.Count.Found = len(a.Public)
 	if omitted != nil {
-		a.Count.addCaveat("Ingresses may be missing: %v", omitted)
+		a.Count.addCaveat("Routes may be missing: %v", omitted)
 	} else if a.Total == 0 && fromViews {
-		a.Count.addCaveat("The fleet describes no Ingresses. Other routes of its template are not evaluated.")
+		a.Count.addCaveat("The fleet describes no Ingresses, HTTPRoutes or GRPCRoutes. Other routes of its template are not evaluated.")
 	}
 	if len(a.Unknown) > 0 {
-		a.Count.addCaveat("Ingresses with unknown access, which may be public: %d.", len(a.Unknown))
+		a.Count.addCaveat("Routes with unknown access, which may be public: %d.", len(a.Unknown))
 	}
 	if intent.Status.Checkpoint == "" {
 		a.Count.addCaveat(noIntendedCheckpoint)

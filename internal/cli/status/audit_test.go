@@ -120,7 +120,7 @@ func TestWriteHTML_CountsAreBareNumbersOnlyIfComplete(t *testing.T) {
 		{"Ingress of another fleet", func(a *audited) {
 			a.addIngress("shop", "web", views.AccessPublic, 80*day)
 			a.Ingresses[1].Status.Fleets[0].Name = "other"
-		}, "0", "0", "0", "Public Ingresses 0 of 1"},
+		}, "0", "0", "0", "Public routes 0 of 1"},
 		{"forbidden", func(a *audited) {
 			a.addIngress("shop", "web", views.AccessPublic, 3*day)
 			a.Ingresses = nil
@@ -173,7 +173,7 @@ func TestWriteHTML_CountsAreBareNumbersOnlyIfComplete(t *testing.T) {
 			a := newAudited(t)
 			tc.edit(a)
 			page, text := pageOf(t, New(a.Report))
-			clitest.WantText(t, text, "Public Ingresses "+tc.public, "Openings "+tc.openings, "30 days "+tc.certificates, tc.text)
+			clitest.WantText(t, text, "Public routes "+tc.public, "Openings "+tc.openings, "30 days "+tc.certificates, tc.text)
 			if got, want := strings.Count(page, `clean" href`), strings.Count(tc.public+tc.openings+tc.certificates, "0"); got != want {
 				t.Errorf("%d numbers are green, want %d", got, want)
 			}
@@ -247,7 +247,7 @@ func TestWriteHTML_SampleFleets(t *testing.T) {
 	for _, size := range []int{3, 3000} {
 		page, text := pageOf(t, New(sampleFleet(t, size).Report))
 		savePage(t, fmt.Sprint(size), page)
-		clitest.WantText(t, text, fmt.Sprintf("Public Ingresses %d of %d", size/3, size), "3s later", "Verified Pinned",
+		clitest.WantText(t, text, fmt.Sprintf("Public routes %d of %d", size/3, size), "3s later", "Verified Pinned",
 			"Pinned from 2026-02-27 19:00:00 UTC to 2026-02-27 21:00:00 UTC", "Pinned from 2026-03-01 05:00:00 UTC, with no removal")
 		if rows := strings.Count(page, "<td>Served</td>"); rows != size {
 			t.Errorf("the page lists %d of %d Ingresses", rows, size)

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"iter"
 	"net/url"
+	"path"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -114,6 +116,26 @@ func (c Conditions) Names() (names []string) {
 
 // String returns only the names.
 func (c Conditions) String() string { return strings.Join(c.Names(), ", ") }
+
+var (
+	// conditionsInMap matches all conditions of one candidate, which follow the row's key or a lineBreak.
+	conditionsInMap = regexp.MustCompile(`( |` + lineBreak + `)((?:[@&]\S*?` + conditionEnd + `)+)`)
+	headerFilterRow = regexp.MustCompile(`(?m)^(\S+/=\w+\|headers) .*`)
+)
+
+// WithoutValues returns the text of a file without the values of the Gateway API's matches and header filters.
+func WithoutValues(file string, text []byte) string {
+	switch path.Base(file) {
+	case path.Base(TablesMap):
+		return conditionsInMap.ReplaceAllStringFunc(string(text), func(match string) string {
+			parts := conditionsInMap.FindStringSubmatch(match)
+			return fmt.Sprintf("%s(%s)", parts[1], Conditions(parts[2]))
+		})
+	case path.Base(SettingsMap):
+		return headerFilterRow.ReplaceAllString(string(text), "$1 "+Hidden)
+	}
+	return string(text)
+}
 
 // Implies reports whether each request that meets c also meets other.
 func (c Conditions) Implies(other Conditions) bool {

@@ -81,14 +81,17 @@ func rowNameOf(c render.ObjectChange) string {
 }
 
 // authorOf returns the field manager whose edit weakened a route. Different Ingresses may serve the route before and
-// after. The result is "" unless exactly one of them has changed.
+// after, and a grant may open its Service to another namespace. The result is "" unless exactly one of those objects has changed.
 func authorOf(w access.Weakening, changes []render.ObjectChange) string {
 	var authors []string
 	for _, c := range changes {
 		name := rowNameOf(c)
 		isIngressOf := func(a *access.Access) bool { return name == a.Ingress && c.Key.Namespace == a.Namespace }
-		involved := isIngressOf(w.Before) || isIngressOf(w.After)
-		if name == "" || !involved || IsRoutine(c) {
+		servesRoute := name != "" && (isIngressOf(w.Before) || isIngressOf(w.After))
+		isGrant := c.New != nil && render.TraitsOf(c.New).Role == render.RoleGrants
+		opensService := isGrant && c.Key.Namespace == w.Before.Namespace && c.Key.Namespace != w.After.Namespace
+		involved := servesRoute || opensService
+		if !involved || IsRoutine(c) {
 			continue
 		}
 		authors = append(authors, Cause(c).FieldManager)

@@ -9,6 +9,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
@@ -40,7 +41,8 @@ func causeOf(c *views.Change) string {
 		return c.Object.FieldManager
 	}
 	if r := c.Reported; r != nil && len(r.Weakened) > 0 {
-		return fmt.Sprintf("ingress %s/%s (%s)", r.Namespace, r.Weakened[0].Name, cmp.Or(r.Weakened[0].FieldManager, "author unknown"))
+		first := model.ParseRowName(r.Namespace, r.Weakened[0].Name)
+		return fmt.Sprintf("%s %s/%s (%s)", strings.ToLower(first.Kind), first.Namespace, first.Name, cmp.Or(r.Weakened[0].FieldManager, "author unknown"))
 	}
 	if c.Reported == nil || len(c.Reported.Causes) == 0 {
 		return ""

@@ -60,8 +60,8 @@ func TestServedIngress_AnswersDevelopersAndAuditors(t *testing.T) {
 		t.Errorf("a restricted Ingress is listed as public: %s", out)
 	}
 	fleetAuditor := bindRole(t, auditorRole, fleet)
-	expectAs(fleetAuditor, fleet, "retained ingresses --public", "blog.open edge Served Public", `shop edge Served Public \d+`)
-	expectAs(fleetAuditor, fleet, "retained ingresses idle -o yaml", "NoEndpoints")
+	expectAs(fleetAuditor, fleet, "retained routes --public", "blog.open edge Served Public", `shop edge Served Public \d+`)
+	expectAs(fleetAuditor, fleet, "retained routes idle -o yaml", "NoEndpoints")
 	kube(t, "-n", web, "create", "service", "clusterip", "late", "--tcp=80")
 	expect("get servedingress late", "NoEndpoints")
 

@@ -11,17 +11,19 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/cli/ingresses"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-const ingressesHelp = `List what is served for each Ingress, who can reach it, and when its first
-certificate expires.
+const routesHelp = `List what is served for each Ingress, HTTPRoute and GRPCRoute, who can reach it,
+and when its first certificate expires. The table shows the HTTPRoute shop as
+httproute:shop. NAME can have that form too, and otherwise selects all kinds.
 
-With the namespace of a fleet, the command lists all Ingresses of that fleet.
+With the namespace of a fleet, the command lists all routes of that fleet.
 This requires the retained-auditor role there, or the retained-viewer role in
-all namespaces. With any other namespace, it lists the Ingresses in it.
+all namespaces. With any other namespace, it lists the routes in it.
 
-The command reads the ServedIngresses of the aggregated API. If it cannot, or
+The command reads the views of the aggregated API. If it cannot, or
 with -f for a backup or an export, it computes them from the checkpoints. Then
 an edit is shown as Pending only if the leader reports it as held or waiting.
 While the fleet is pinned, blocked or without a leader, such a list shows what
@@ -32,23 +34,24 @@ Exit codes:
   2  the list may be incomplete, and a warning says why
   3  invalid usage, or the input cannot be read`
 
-const ingressesExamples = `  # List the Ingresses whose certificates expire within 30 days
-  %[1]s ingresses -n edge --expires-within 720h
+const routesExamples = `  # List the routes whose certificates expire within 30 days
+  %[1]s routes -n edge --expires-within 720h
 
   # List what may be public in all fleets
-  %[1]s ingresses -A --public
+  %[1]s routes -A --public
 
   # Show the routes and problems that a backup contains
-  %[1]s ingresses -f edge.yaml -o yaml`
+  %[1]s routes -f edge.yaml -o yaml`
 
-func newIngressesCommand(o *options) *cobra.Command {
+func newRoutesCommand(o *options) *cobra.Command {
 	var within time.Duration
 	var public bool
 	cmd := &cobra.Command{
-		Use:     "ingresses [NAME] [-f FILE|DIR|-]...",
-		Short:   "List the state, access and certificate of each Ingress",
-		Long:    ingressesHelp,
-		Example: ingressesExamples,
+		Use:     "routes [NAME] [-f FILE|DIR|-]...",
+		Aliases: []string{"ingresses"},
+		Short:   "List the state, access and certificate of each Ingress and route",
+		Long:    routesHelp,
+		Example: routesExamples,
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			report, err := o.readViews(cmd.Context(), (*cli.Cluster).Ingresses)
@@ -57,9 +60,11 @@ func newIngressesCommand(o *options) *cobra.Command {
 			}
 			all, incompleteErr := ingresses.Of(report)
 			if len(args) > 0 {
-				all = slices.DeleteFunc(all, func(v *views.ServedIngress) bool { return v.Name != args[0] })
+				all = slices.DeleteFunc(all, func(v *views.ServedIngress) bool {
+					return v.Name != args[0] && model.ParseRowName(v.Namespace, v.Name).Name != args[0]
+				})
 				if len(all) == 0 {
-					incompleteErr = cmp.Or(incompleteErr, fmt.Errorf("no fleet reports an Ingress named %q; check its class, and run the status command to see whether changes wait", args[0]))
+					incompleteErr = cmp.Or(incompleteErr, fmt.Errorf("no fleet reports an Ingress or a route named %q; check its class or parents, and run the status command to see whether changes wait", args[0]))
 				}
 			}
 			if public {
@@ -78,8 +83,8 @@ func newIngressesCommand(o *options) *cobra.Command {
 			return err
 		},
 	}
-	cmd.Flags().DurationVar(&within, "expires-within", 0, "List only Ingresses with a certificate that expires within this time, or whose expiry is unknown.")
-	cmd.Flags().BoolVar(&public, "public", false, "List only Ingresses whose access is Public or Unknown.")
+	cmd.Flags().DurationVar(&within, "expires-within", 0, "List only routes with a certificate that expires within this time, or whose expiry is unknown.")
+	cmd.Flags().BoolVar(&public, "public", false, "List only routes whose access is Public or Unknown.")
 	o.addFlags(cmd, "List", display.TableFormats...)
 	return cmd
 }

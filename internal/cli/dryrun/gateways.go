@@ -1,0 +1,135 @@
+package dryrun
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/cli/compare"
+	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/routes"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
+	"github.com/holdfast-project/holdfast/internal/routes/routing"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
+)
+
+// canonicalKind treats the Gateway API's v1beta1 as v1, because the API server serves each object in both.
+func canonicalKind(kind schema.GroupVersionKind) schema.GroupVersionKind {
+	if kind.Version == "v1beta1" && render.IsGatewayAPI(kind.GroupVersion().String()) {
+		kind.Version = "v1"
+	}
+	return kind
+}
+
+// addNamespaces adds the missing Namespaces of the Gateway API's objects, so that listeners can select them by name.
+func (r *run) addNamespaces(objects map[objectID]*object) {
+	for _, o := range slices.Collect(maps.Values(objects)) {
+		id := objectID{GroupVersionKind: namespaceKind, name: o.GetNamespace()}
+		if !render.IsGatewayAPI(o.GetAPIVersion()) || id.name == "" || objects[id] != nil {
+			continue
+		}
+
+		namespace := &object{}
+		namespace.SetGroupVersionKind(namespaceKind)
+		namespace.SetName(id.name)
+		objects[id] = applied(namespace, nil, nil, r.Now)
+		r.report.assume("The Namespaces that were not read have no labels except their names.")
+	}
+}
+
+// gatewayDependencies returns the Services and Secrets of the Gateways and their routes. A listener takes TLS names from
+// its certificate, so a stand-in gets those that are served from its Secret, and then the hosts that they do not cover.
+func (r *run) gatewayDependencies(objects routes.Objects, options *parse.Options) (all []routes.Dependency) {
+	graph := routes.GraphOf(objects, options)
+	hostsByListener := map[string][]string{}
+	for _, route := range objects.GatewayAPI.Routes {
+		declared := graph.Declare(route)
+		all = append(all, routes.DependenciesOf(declared, options)...)
+		for _, rule := range declared.Rules {
+			listener, _ := graph.Listeners.For(model.HTTPS, model.HostOf(rule.Host))
+			hostsByListener[listener.Host] = append(hostsByListener[listener.Host], model.HostOf(rule.Host))
+		}
+	}
+
+	servedNames := map[string][]string{}
+	if r.served != nil {
+		for _, entry := range routing.ParseCRTList(string(redacted(r.served, nil).Files[compare.CRTListPath])) {
+			secret := compare.SecretOf(entry.Cert)
+			servedNames[secret] = append(servedNames[secret], entry.SNIFilters...)
+		}
+	}
+
+	for _, gateway := range graph.Gateways() {
+		for _, entry := range gateway.TLS {
+			hostname := entry.Names[0].Host
+			names := sets.New(servedNames[entry.Object().String()]...).Insert(hostname)
+			for _, host := range hostsByListener[hostname] {
+				if !names.Has(model.WildcardOf(host)) {
+					names.Insert(host)
+				}
+			}
+			all = append(all, routes.Dependency{Object: entry.Object(), Hosts: sets.List(names)})
+		}
+	}
+	return all
+}
+
+// checkAttachment lists the routes that would lose a listener. It attaches the proposed routes to both the current and the
+// proposed Gateways, so that their own edits do not count.
+func (r *run) checkAttachment(before, after *rendering) {
+	options := render.IngressOptions(expandedSpec(after.template), after.template.Namespace)
+	proposed := after.watchedObjects()
+	graphBefore := routes.GraphOf(before.watchedObjects(), &options)
+	graphAfter := routes.GraphOf(proposed, &options)
+
+	for _, route := range proposed.GatewayAPI.Routes {
+		remaining := graphAfter.Declare(route).Rules
+		lost := sets.New[string]()
+		for _, was := range graphBefore.Declare(route).Rules {
+			scheme := model.SchemeOf(was.Host)
+			host := model.HostOf(was.Host)
+			isKept := slices.ContainsFunc(remaining, func(is parse.Rule) bool {
+				return model.SchemeOf(is.Host) == scheme && model.Covers(model.HostOf(is.Host), host)
+			})
+			if !isKept {
+				lost.Insert(scheme + "://" + host)
+			}
+		}
+		if len(lost) == 0 {
+			continue
+		}
+
+		r.report.Warn("routes that are detached from a listener", fmt.Sprintf("%s: %s", route.Object(), textutil.List(sets.List(lost), maxListed)))
+		if !graphAfter.Has(route) { // otherwise it has a problem, unless it keeps a listener
+			r.fail(route.Object().String() + " would not be served, because the fleet would have none of its Gateways")
+		}
+	}
+}
+
+// allProblems adds the faults of listeners, which the controller reports only in their status.
+func (r *rendering) allProblems() []model.Problem {
+	if r.GatewayAPI == nil {
+		return r.Problems
+	}
+
+	all := slices.Clone(r.Problems)
+	for _, name := range slices.SortedFunc(maps.Keys(r.GatewayAPI.Objects), model.Object.Compare) {
+		if name.Kind != model.KindGateway {
+			continue
+		}
+		for _, listener := range r.GatewayAPI.Objects[name].Gateway.Listeners {
+			// A listener that is not served has no stand-in for its Secret, so the other conditions can mislead.
+			c := meta.FindStatusCondition(listener.Conditions, "Programmed")
+			if c.Status == metav1.ConditionFalse {
+				all = append(all, model.NewProblem(model.Origin{Object: name}, model.Reason(c.Reason), "listener %s: %s", listener.Name, c.Message))
+			}
+		}
+	}
+	return all
+}
