@@ -148,6 +148,7 @@ func TestIngressLibrary_Weakenings(t *testing.T) {
 	const verify = "auth-tls-secret: shop/ca"
 	admin := func(annotations string) string { return accessYAML("admin", "shop.example", "/admin", annotations) }
 	alone := func(annotations string) string { return accessYAML("alone", "alone.example", "/", annotations) }
+	below := accessYAML("below", "alone.example", "/a", unprotected)
 	pattern := func(annotations string) string { return accessYAML("api", "shop.example", "/(a|b)/x", annotations) }
 	ca, _ := certificates.NewAuthority(t, "ca").Issue("ca", nil)
 	certificate, key := rendertest.KeyPair(t, "alone.example")
@@ -162,6 +163,8 @@ func TestIngressLibrary_Weakenings(t *testing.T) {
 		"joined networks":      {"", admin("allowlist-source-range: '127.0.0.2,127.0.0.3'"), admin(fromOffice + "/31")},
 		"second method":        {"", admin(byLogin), admin(byLogin + ";" + byPassword)},
 		"new and deleted host": {"", "", alone(fromOffice), ""},
+		"below a deleted path": {"SourcesWidened: Restricted (AllowList) -> Public", alone(fromOffice), "", below},
+		"public path returns":  {"", alone(fromOffice) + below, below, "", below},
 		"removed location":     {"Opened: None -> Public", alone(`server-snippet: "location ~ php$ { deny all\x3b }"`), alone(unprotected)},
 		"added location":       {"", admin(byLogin), admin(byLogin + `;server-snippet: "location /x { deny all\x3b } location /y { return 301 /\x3b }"`)},
 		"wider list":           {"SourcesWidened: Restricted (AllowList) -> Restricted (AllowList)", admin(fromOffice), admin(fromOffice + "/31")},

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"unicode"
 
+	"k8s.io/apimachinery/pkg/util/sets"
+
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 )
@@ -19,6 +21,8 @@ import (
 const (
 	// maxRemoved bounds Difference.Removed for each namespace, and maxAllRemoved in total. The oldest paths are forgotten.
 	maxRemoved, maxAllRemoved = 300, 3000
+	// maxLonger bounds Removed.longer. Further paths count as protected like the shorter one.
+	maxLonger = 64
 )
 
 // Weakening is a change that may admit a request that used to be refused.
@@ -47,6 +51,8 @@ type Removed struct {
 	scheme string
 	// routes are the routes that a request for the path was matched against, in order. access belongs to the last of them.
 	routes []possibleRoute
+	// longer has the paths below path that had routes of their own, to which access did not apply.
+	longer []string
 }
 
 func (r Removed) isPath() bool { return r.object == model.Object{} }
@@ -75,13 +81,18 @@ type comparison struct {
 	// lostRedirects has the pairs that compareRedirect has reported, and owners the results of ownerOf.
 	lostRedirects map[[2]*Access]bool
 	owners        map[*rows.Site]string
+	// addedPaths caches the results of pathsAddedTo.
+	addedPaths map[string][]string
 	// stepsLeft is the work that the current host or removed path may still cause.
 	stepsLeft int
 	budget    budget
 }
 
 func newComparison(before, after *Table) *comparison {
-	return &comparison{before: before, after: after, compared: map[[2]*Access]bool{}, lostRedirects: map[[2]*Access]bool{}, owners: map[*rows.Site]string{}}
+	return &comparison{
+		before: before, after: after, compared: map[[2]*Access]bool{}, lostRedirects: map[[2]*Access]bool{}, owners: map[*rows.Site]string{},
+		addedPaths: map[string][]string{},
+	}
 }
 
 // Compare finds the paths, Ingresses and Services whose access is weaker in after than in before, or than in removed.
@@ -106,6 +117,7 @@ func Compare(before, after rows.Maps, removed []Removed) Difference {
 	for _, r := range removed {
 		if r.isPath() {
 			c.compareRemoved(r)
+			c.compareBelow(r, changed)
 		}
 	}
 
@@ -204,10 +216,11 @@ func (c *comparison) compareHost(host string) bool {
 	}
 
 	for _, start := range paths {
+		longer := pathsBelow(start, paths)
 		for _, path := range []string{cmp.Or(strings.TrimSuffix(start, "/"), "/"), start, start + unroutedSuffix} {
 			c.takeSteps(expressions)
 			for _, scheme := range schemesOf(before, after) {
-				c.comparePath(scheme, host, path)
+				c.comparePath(scheme, host, path, longer)
 			}
 		}
 		if c.isOutOfSteps() {
@@ -219,13 +232,13 @@ func (c *comparison) compareHost(host string) bool {
 
 // comparePath compares each pair of routes that one request can take before and after. An expression that is in both outputs
 // matches the request in both or in neither.
-func (c *comparison) comparePath(scheme, host, path string) {
+func (c *comparison) comparePath(scheme, host, path string, longer []string) {
 	before := c.earlierRoutes(scheme, host, path)
 	after := c.after.routesByScheme(scheme, host, path)
 	unmatched := map[string]bool{}
 	for at, was := range before {
 		// The route is not known to be removed yet. compareSuccessors decides whether to keep this value.
-		c.compareSuccessors(Removed{access: was.Access, scheme: scheme, host: host, path: path, routes: before[:at+1]}, after, unmatched)
+		c.compareSuccessors(Removed{access: was.Access, scheme: scheme, host: host, path: path, routes: before[:at+1], longer: longer}, after, unmatched)
 		unmatched[was.pattern] = true
 	}
 }
@@ -251,6 +264,45 @@ func (c *comparison) compareRemoved(r Removed) {
 	}
 	c.stepsLeft = maxSteps
 	c.compareSuccessors(r, after, unmatched)
+}
+
+// compareBelow compares a removed prefix with the new paths below it. For example, a protected HTTPRoute for / is deleted,
+// and a public Ingress for /admin follows.
+func (c *comparison) compareBelow(r Removed, changed map[string]bool) {
+	prefix, isPrefix := strings.CutSuffix(r.path, unroutedSuffix)
+	isHostChanged := slices.ContainsFunc(rows.SitesFor(r.host), func(key string) bool { return changed[key] })
+	if !isPrefix || !isHostChanged {
+		return
+	}
+
+	for _, path := range pathsBelow(prefix, c.pathsAddedTo(r.host)) {
+		if c.budget.isExceeded(r.access.Namespace) {
+			c.skip(r.access.Namespace)
+			return
+		}
+
+		hadOwnRoute := slices.ContainsFunc(r.longer, func(own string) bool { return strings.HasPrefix(path+"/", strings.TrimSuffix(own, "/")+"/") })
+		if !hadOwnRoute {
+			r.path = path
+			c.compareRemoved(r)
+			c.budget.spend(r.access.Namespace, maxSteps-c.stepsLeft)
+		}
+	}
+}
+
+func (c *comparison) pathsAddedTo(host string) []string {
+	if _, known := c.addedPaths[host]; !known {
+		earlier := sets.New(startsOf(c.before.withTables(c.before.site(host))...)...)
+		c.addedPaths[host] = slices.DeleteFunc(startsOf(c.after.withTables(c.after.site(host))...), earlier.Has)
+	}
+	return c.addedPaths[host]
+}
+
+// pathsBelow returns the part of a sorted list that starts with prefix and is longer.
+func pathsBelow(prefix string, sorted []string) []string {
+	from, _ := slices.BinarySearch(sorted, prefix+"\x00")
+	to, _ := slices.BinarySearch(sorted, prefix+"\xff")
+	return sorted[from:to]
 }
 
 // compareSuccessors compares the earlier route was with each route in after that can take its requests. unmatched has the
@@ -282,6 +334,10 @@ func (c *comparison) compareSuccessors(was Removed, after []possibleRoute, unmat
 	if isUndecided && !isWeakened {
 		was.host = strings.Clone(was.host)
 		was.path = strings.Clone(was.path)
+		was.longer = slices.Clone(was.longer[:min(len(was.longer), maxLonger)])
+		for i, path := range was.longer {
+			was.longer[i] = strings.Clone(path)
+		}
 		c.Removed = append(c.Removed, was)
 	}
 }
