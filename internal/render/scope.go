@@ -154,6 +154,9 @@ type Group struct {
 	references string
 }
 
+// anyPolicy stands for all of gateway.PolicyKinds in a Group.
+const anyPolicy = "Policy"
+
 // GroupOf returns the group of an object.
 func GroupOf(o *unstructured.Unstructured) Group {
 	kind := o.GetKind()
@@ -162,6 +165,8 @@ func GroupOf(o *unstructured.Unstructured) Group {
 		return Group{kind: kind, class: ClassOf(o)}
 	case kind == "Service", kind == "Secret":
 		return Group{kind: kind, namespace: o.GetNamespace()}
+	case gateway.IsPolicy(o.GroupVersionKind()):
+		return Group{kind: anyPolicy, namespace: o.GetNamespace()}
 	case kind == "Namespace":
 		return Group{kind: kind, namespace: o.GetName()}
 	case role == RoleGateways:
@@ -210,7 +215,7 @@ func (f *ChangeFilter) Includes(g Group) bool {
 		return f.gatewayAPI == nil || f.scope.HasNamespace(g.namespace)
 	case "Service":
 		return f.strict || f.scope.HasNamespace(g.namespace)
-	case "Secret":
+	case "Secret", anyPolicy:
 		return f.scope.HasNamespace(g.namespace)
 	}
 	return true

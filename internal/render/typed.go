@@ -93,6 +93,8 @@ func AddObjects(in *routes.Objects, values ...any) {
 			in.GatewayAPI.Gateways = append(in.GatewayAPI.Gateways, o)
 		case *gateway.Route:
 			in.GatewayAPI.Routes = append(in.GatewayAPI.Routes, o)
+		case *gateway.Policy:
+			in.GatewayAPI.Policies = append(in.GatewayAPI.Policies, o)
 		case *gateway.Grant:
 			in.GatewayAPI.Grants = append(in.GatewayAPI.Grants, o)
 		case *secrets.Secret:
@@ -104,6 +106,9 @@ func AddObjects(in *routes.Objects, values ...any) {
 // ToTyped converts an object to the type that package routes expects. It returns nil for kinds
 // that affect neither routes nor servers.
 func ToTyped(o *unstructured.Unstructured) (any, error) {
+	if gateway.IsPolicy(o.GroupVersionKind()) {
+		return gateway.DecodePolicy(o.Object), nil
+	}
 	if IsGatewayAPI(o.GetAPIVersion()) {
 		return gateway.Decode(o.Object)
 	}

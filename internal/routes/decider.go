@@ -143,7 +143,8 @@ func (d *Decider) newGraph(in *Input) *gateway.Graph {
 	addresses, clusterIPs := d.addresses(in.Services, model.Problems{})
 	return gateway.New(gateway.Input{
 		Rendered: in.GatewayAPI, Waiting: in.Waiting.GatewayAPI, Held: in.Held.GatewayAPI, Owners: in.Owners,
-		Namespaces: in.Namespaces, HeldNamespaces: in.Held.Namespaces, Addresses: slices.Concat(addresses, clusterIPs), Options: &d.Options,
+		Namespaces: in.Namespaces, HeldNamespaces: in.Held.Namespaces, Services: slices.Concat(in.Services, in.Held.Services),
+		Addresses: slices.Concat(addresses, clusterIPs), Options: &d.Options,
 	})
 }
 

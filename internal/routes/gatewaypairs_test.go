@@ -61,7 +61,14 @@ func TestDecide_CachedRoutesFollowOtherObjects(t *testing.T) {
 }
 
 func addGatewayObject(t *testing.T, group *gateway.Objects, document string, created metav1.Time) {
-	object, err := gateway.Decode(*decode[map[string]any](t, document))
+	fields := *decode[map[string]any](t, document)
+	if _, isPolicy := gateway.PolicyKinds[fields["kind"].(string)]; isPolicy {
+		gateway.TrimPolicy(fields)
+		group.Policies = append(group.Policies, gateway.DecodePolicy(fields))
+		return
+	}
+
+	object, err := gateway.Decode(fields)
 	if err != nil {
 		t.Fatal(err)
 	}

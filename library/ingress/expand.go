@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/holdfast-project/holdfast/internal/routes/gateway"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
@@ -160,6 +161,9 @@ func watches(watch v1alpha1.IngressWatch, options *parse.Options, namespace stri
 	resources["holdfast.namespaces"] = v1alpha1.WatchedResource{APIVersion: "v1", Resources: "namespaces"}
 	for name, version := range map[string]string{"gateways": "v1", "httproutes": "v1", "grpcroutes": "v1", "referencegrants": "v1beta1"} {
 		resources["holdfast."+name] = v1alpha1.WatchedResource{APIVersion: "gateway.networking.k8s.io/" + version, Resources: name, Namespaces: namespacesFor("")}
+	}
+	for _, policy := range gateway.PolicyKinds {
+		resources[gateway.PolicyWatchPrefix+policy.Resource] = v1alpha1.WatchedResource{APIVersion: policy.GroupVersion().String(), Resources: policy.Resource, Namespaces: namespacesFor("")}
 	}
 	return resources
 }

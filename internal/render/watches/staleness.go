@@ -45,6 +45,13 @@ func (t watchFailure) isReported(now time.Time) bool {
 
 // recordResult records the result of the latest request in a namespace. A nil error means success.
 func (w *watch) recordResult(namespace string, err error) {
+	if isAbsent := apierrors.IsNotFound(err); w.readsPolicies() && (isAbsent || err == nil) {
+		err = nil
+		if w.absent.Swap(isAbsent) != isAbsent {
+			w.config.Changed()
+		}
+	}
+
 	now := time.Now()
 	w.mu.Lock()
 	before := w.failures[namespace]

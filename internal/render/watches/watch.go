@@ -9,6 +9,7 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -26,6 +27,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/routes/gateway"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/internal/util/watcherrors"
@@ -65,12 +67,16 @@ type watch struct {
 
 	// deleted is true if objects were deleted since the last call of checkStillServed.
 	deleted atomic.Bool
+	// absent means that the CRD of a policy is not installed, so there are no such objects.
+	absent atomic.Bool
 }
 
 // servesGatewayAPI reports whether the setting gatewayAPI has added the watch, for one of that API's kinds.
 func (w *watch) servesGatewayAPI() bool {
-	return v1alpha1.IsReservedName(w.name) && render.IsGatewayAPI(w.resource.APIVersion)
+	return v1alpha1.IsReservedName(w.name) && render.IsGatewayAPI(w.resource.APIVersion) && !w.readsPolicies()
 }
+
+func (w *watch) readsPolicies() bool { return strings.HasPrefix(w.name, gateway.PolicyWatchPrefix) }
 
 // run waits until discovery finds the resource, then runs its informers until ctx is canceled.
 func (w *watch) run(ctx context.Context) {
@@ -100,7 +106,7 @@ func (w *watch) run(ctx context.Context) {
 	}
 	w.mu.Lock()
 	w.informers = informers
-	w.creatable = slices.Contains(served.Verbs, "create")
+	w.creatable = slices.Contains(served.Verbs, "create") && !w.readsPolicies()
 	w.mu.Unlock()
 	for _, informer := range informers {
 		wg.Go(func() { informer.RunWithContext(ctx) })
@@ -171,6 +177,10 @@ func (w *watch) toEntry(object any) (any, error) {
 	if !ok {
 		return object, nil
 	}
+	if w.readsPolicies() {
+		gateway.TrimPolicy(o.Object)
+	}
+
 	e := &entry{namespace: o.GetNamespace(), name: o.GetName(), resourceVersion: o.GetResourceVersion()}
 	if !w.standby {
 		stripManagedFields(o)
@@ -178,7 +188,7 @@ func (w *watch) toEntry(object any) (any, error) {
 		e.holdsStoredInputs = holdsStoredInputs(o)
 		e.object = o
 	}
-	if !w.standby && w.servesGatewayAPI() {
+	if !w.standby && (w.servesGatewayAPI() || w.readsPolicies()) {
 		w.reuseRevision(e)
 	}
 	return e, nil
@@ -277,7 +287,7 @@ func fallsBackToList(options metav1.ListOptions, err error) bool {
 
 // isStatusUpdate reports whether an update needs no render.
 func (w *watch) isStatusUpdate(old, updated *unstructured.Unstructured) bool {
-	if w.servesGatewayAPI() {
+	if w.servesGatewayAPI() || w.readsPolicies() {
 		return differOnlyInStatus(old, updated)
 	}
 	return isIngressStatusUpdate(old, updated)
@@ -344,6 +354,9 @@ func (w *watch) objects(ctx context.Context, filter *render.ChangeFilter) ([]*un
 	w.mu.Unlock()
 	if problem != nil && isPermanentError(problem) {
 		return nil, problem
+	}
+	if w.absent.Load() {
+		return nil, nil
 	}
 	notSynced := ErrNotSynced
 	if problem != nil {

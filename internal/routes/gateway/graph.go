@@ -19,6 +19,8 @@ import (
 type Input struct {
 	Rendered, Waiting, Held    Objects
 	Namespaces, HeldNamespaces []*corev1.Namespace
+	// Services has the rendered and the held revisions.
+	Services []*corev1.Service
 	// Addresses are those of the fleet.
 	Addresses []networkingv1.IngressLoadBalancerIngress
 	// Owners are those of the served output, which include its Graph.Addresses.
@@ -46,6 +48,9 @@ type Graph struct {
 	heldGrants map[model.Object]*Grant
 	// namespaces has the rendered and the held revision of each namespace.
 	namespaces map[string][]*corev1.Namespace
+	// policies is keyed by namespace. closedServices has the results of closureByPolicy.
+	policies       map[string][]*Policy
+	closedServices map[model.Object]string
 	// attachments caches the results of attach.
 	attachments map[*Route]*attachment
 }
@@ -68,6 +73,8 @@ func New(in Input) *Graph {
 			g.pending.Insert(source.Object())
 		}
 	}
+
+	g.addPolicies()
 
 	held := byObject(in.Held.Gateways)
 	for _, source := range in.Rendered.Gateways {
@@ -156,6 +163,8 @@ type placement struct {
 	charged sets.Set[string]
 	// forbidden has the Services that the route may not use.
 	forbidden []model.Object
+	// closedByPolicy says which policy of the route or of its Services closes it, or is empty.
+	closedByPolicy string
 }
 
 // parent is an element of parentRefs that names one of the fleet's Gateways.
@@ -186,8 +195,11 @@ func (g *Graph) attach(r *Route) *attachment {
 			a.parents = append(a.parents, g.attachTo(gw, r, ref, &a.placement))
 		}
 	}
+	a.closedByPolicy = g.closureByPolicy(r.Kind, &r.ObjectMeta, "")
 	for _, service := range r.Services() {
-		if !g.permits(r.Object(), service) {
+		if g.permits(r.Object(), service) {
+			a.closedByPolicy = cmp.Or(a.closedByPolicy, g.closedServices[service])
+		} else {
 			a.forbidden = append(a.forbidden, service)
 		}
 	}

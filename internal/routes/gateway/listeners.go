@@ -51,7 +51,8 @@ func (g *Graph) newGateway(source *Gateway) *gateway {
 	gw := &gateway{Gateway: source, declaration: source.Declaration(), refusal: g.checkInfrastructure(source)}
 	for at := range source.Spec.Listeners {
 		spec := &source.Spec.Listeners[at]
-		l := &listener{spec: spec, from: gw.declaration.At(fmt.Sprintf("spec.listeners[%d]", at)), closed: source.closureOf(at)}
+		l := &listener{spec: spec, from: gw.declaration.At(fmt.Sprintf("spec.listeners[%d]", at))}
+		l.closed = cmp.Or(source.closureOf(at), g.closureByPolicy(source.Kind, &source.ObjectMeta, string(spec.Name)))
 		l.Listener = model.Listener{Scheme: schemes[spec.Protocol], Host: parse.RuleHost(string(ptr.Deref(spec.Hostname, "")))}
 		switch {
 		case l.Scheme == "":

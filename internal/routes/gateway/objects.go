@@ -28,6 +28,7 @@ type Objects struct {
 	Gateways []*Gateway
 	Routes   []*Route
 	Grants   []*Grant
+	Policies []*Policy
 }
 
 // Revision is the part that all decoded objects have in common.

@@ -52,13 +52,18 @@ func (g *Graph) Declare(r *Route) *parse.Declaration {
 		charged = declare(r, worstCase, g.in.Options)
 	}
 	d.Cost = parse.CostOf(charged, g.in.Options)
+
+	if a.closedByPolicy != "" {
+		d.Closed = true
+		d.Problems = append(d.Problems, model.NewProblem(d.Origin, model.ReasonPolicyUnsupported, "requests get 403 because %s", a.closedByPolicy))
+	}
 	return d
 }
 
 // Fingerprint changes whenever a listener, a grant or a namespace changes the declaration of a route.
 func (g *Graph) Fingerprint(r *Route) string {
 	a := g.attach(r)
-	parts := sets.List(a.charged)
+	parts := append(sets.List(a.charged), a.closedByPolicy)
 	for _, p := range a.parents {
 		parts = append(parts, p.gateway.Name, p.unserved().message)
 		for _, table := range p.tables {

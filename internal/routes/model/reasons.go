@@ -54,8 +54,11 @@ const (
 	// served listener has that name, admits the route and matches its hostnames.
 	ReasonNotAttached Reason = "NotAttached"
 	// ReasonListenerClosed means that a route responds with 403 on a listener, because the Gateway has
-	// a field or an annotation that cannot be enforced.
+	// a field, an annotation or a policy that cannot be enforced.
 	ReasonListenerClosed Reason = "ListenerClosed"
+	// ReasonPolicyUnsupported means that a route responds with 403, because a policy that Holdfast does
+	// not enforce targets it or one of its Services.
+	ReasonPolicyUnsupported Reason = "PolicyUnsupported"
 	// ReasonCanaryIgnored means that a path of a canary Ingress gets no requests. Its main Ingress is not affected.
 	ReasonCanaryIgnored Reason = "CanaryIgnored"
 	// ReasonAccessRuleRejected means that routes are closed because a revision that is not served removes a path,

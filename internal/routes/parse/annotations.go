@@ -70,7 +70,7 @@ func parseAnnotations(all map[string]string, i *networkingv1.Ingress) (a annotat
 	for _, key := range slices.Sorted(maps.Keys(all)) {
 		group := annotationsByKey[key]
 		isUnrelated := group == nil && !hasVendorPrefix(key)
-		if isUnrelated || key == AnnotationWaiver {
+		if isUnrelated || key == AnnotationWaiver || key == AnnotationPolicyWaiver {
 			continue
 		}
 		value := strings.TrimSpace(all[key])

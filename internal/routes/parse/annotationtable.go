@@ -13,6 +13,15 @@ import (
 // are treated as absent.
 const AnnotationWaiver = haptic + "ignore-annotations"
 
+// AnnotationPolicyWaiver lists, as KIND/NAME and separated by commas, the policies of other implementations without
+// which a route, a Gateway or a Service is served.
+const AnnotationPolicyWaiver = haptic + "ignore-policies"
+
+// WaivesPolicy reports whether AnnotationPolicyWaiver has an entry.
+func WaivesPolicy(annotations map[string]string, entry string) bool {
+	return slices.Contains(splitList(annotations[AnnotationPolicyWaiver]), entry)
+}
+
 // Annotation prefixes that annotationTable refers to.
 const (
 	ingressNginx   = "nginx.ingress.kubernetes.io/"

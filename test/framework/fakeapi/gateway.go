@@ -16,6 +16,9 @@ const gatewayGroup = "gateway.networking.k8s.io"
 
 var crdResource = apiextensionsv1.SchemeGroupVersion.WithResource("customresourcedefinitions")
 
+// policyResource is served while a CRD with its name exists.
+var policyResource = schema.GroupVersionResource{Group: "gateway.envoyproxy.io", Version: "v1alpha1", Resource: "securitypolicies"}
+
 // schemalessKinds returns the kinds of the Gateway API, and CustomResourceDefinition.
 func schemalessKinds() (all []*kind, err error) {
 	v1 := schema.GroupVersion{Group: gatewayGroup, Version: "v1"}
@@ -31,6 +34,7 @@ func schemalessKinds() (all []*kind, err error) {
 		{"HTTPRoute", v1.WithResource("httproutes"), apiextensionsv1.NamespaceScoped},
 		{"GRPCRoute", v1.WithResource("grpcroutes"), apiextensionsv1.NamespaceScoped},
 		{"ReferenceGrant", v1beta1.WithResource("referencegrants"), apiextensionsv1.NamespaceScoped},
+		{"SecurityPolicy", policyResource, apiextensionsv1.NamespaceScoped},
 	} {
 		anything := apiextensionsv1.JSONSchemaProps{Type: "object", XPreserveUnknownFields: new(true)}
 		version := apiextensionsv1.CustomResourceDefinitionVersion{
@@ -72,7 +76,8 @@ func (s *Server) InstallGatewayAPI() error {
 
 // isInstalled reports whether a kind is served. The caller must hold the server's lock.
 func (s *Server) isInstalled(k *kind) bool {
-	return k.gvr.Group != gatewayGroup || s.tables[s.kinds.byGVR[crdResource]].objects[objectKey{name: k.gvr.GroupResource().String()}] != nil
+	needsCRD := k.gvr.Group == gatewayGroup || k.gvr == policyResource
+	return !needsCRD || s.tables[s.kinds.byGVR[crdResource]].objects[objectKey{name: k.gvr.GroupResource().String()}] != nil
 }
 
 // uninstall drops the objects and ends the watches of the kinds whose CRD is gone.
