@@ -171,8 +171,7 @@ linters:
           allow:
           - github.com/holdfast-project/holdfast/generated/
           - github.com/holdfast-project/holdfast/internal/apiserver
-          - github.com/holdfast-project/holdfast/internal/routes/parse
-          - github.com/holdfast-project/holdfast/internal/routes/routing
+          - github.com/holdfast-project/holdfast/internal/routes
           - github.com/holdfast-project/holdfast/internal/stored/
           - github.com/holdfast-project/holdfast/internal/util/
           - github.com/holdfast-project/holdfast/internal/views/

@@ -14,5 +14,5 @@
 // (see package active) and the change log (see package recorder).
 //
 // This group holds the I/O around the views: watches, caches and the change log's storage. It may import views,
-// stored, routes/routing, routes/parse, the API packages and util, but no code that renders or deploys.
+// stored, routes, the API packages and util, but no code that renders or deploys.
 package apiserver
