@@ -10,7 +10,7 @@ cd "$(dirname "${BASH_SOURCE[0]}")/.."
 readonly bin=$PWD/bin
 readonly cluster=$bin/devcluster
 readonly fleet=edge system=holdfast-system web=web
-readonly hosts=(shop.example blog.example)
+readonly hosts=(shop.example blog.example) route_host=news.example
 readonly api=v1alpha1.retained.haproxy-haptic.org
 readonly context=${CONTEXT:-} mark=app.kubernetes.io/part-of=holdfast-demo
 if [[ -n $context ]]; then
@@ -77,9 +77,18 @@ certificate() {
 		--from-file=ca.crt="$dir/hosts.crt" --dry-run=client -o yaml | kube apply -f - >/dev/null
 }
 
+# apply_gateway_crds takes the Gateway API's CRDs from the Go module that Holdfast is built with.
+apply_gateway_crds() {
+	local module
+	module=$(go list -m -f '{{.Dir}}' sigs.k8s.io/gateway-api)
+	kube apply --server-side --force-conflicts \
+		--filename="$module"/config/crd/standard/gateway.networking.k8s.io_{gatewayclasses,gateways,httproutes,grpcroutes,referencegrants}.yaml >/dev/null
+}
+
 install() {
 	say "applying CRDs"
 	apply manifests/base/crd
+	[[ -n $context ]] || apply_gateway_crds
 	kube wait --for=condition=Established --timeout=30s crd --all >/dev/null
 	# Apply the template's inputs first, so that the first output is complete.
 	say "applying two web applications with their Ingresses"
@@ -164,10 +173,13 @@ show() {
 		kube -n "$web" get secret web-tls -o jsonpath='{.data.ca\.crt}' | base64 -d |
 			"$cluster" exec -- curl -sS --fail --max-time 5 --cacert /dev/stdin --resolve "$host:8443:$pod_ip" "https://$host:8443/"
 	done
+	printf '\n$ curl http://%s:8080/   (an HTTPRoute)\n' "$route_host"
+	"$cluster" exec -- curl -sS --fail --max-time 5 --resolve "$route_host:8080:$pod_ip" "http://$route_host:8080/"
 	cat <<TEXT
 
 Look around:
   eval "\$(make -s demo-env)"           # this demo's kubectl and KUBECONFIG
+  kubectl get servedhttproutes -A
   kubectl describe rckpt -n $fleet
   kubectl retained verify -n $fleet        # verify the checkpoints without the API server
   kubectl explain retainedcheckpoints.status --api-version=retained.haproxy-haptic.org/v1alpha1

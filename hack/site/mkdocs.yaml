@@ -75,6 +75,8 @@ nav:
     - docs/tasks/rewrite.md
     - docs/tasks/grpc.md
     - docs/tasks/split-traffic.md
+    - docs/tasks/gateway-api.md
+    - docs/tasks/move-to-gateway-api.md
   - Operate it:
     - docs/tasks/roll-back.md
     - docs/tasks/kubectl-plugin.md
@@ -112,6 +114,7 @@ nav:
   - docs/reference/metrics.md
   - docs/reference/chart-values.md
   - docs/reference/annotations.md
+  - docs/reference/gateway-api.md
   - docs/reference/regular-expressions.md
   - docs/reference/snippets.md
   - docs/reference/http.md

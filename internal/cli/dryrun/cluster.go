@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"strings"
 
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
@@ -16,6 +18,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli/content"
 	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
 	"github.com/holdfast-project/holdfast/internal/routes"
+	"github.com/holdfast-project/holdfast/internal/routes/gateway"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
@@ -62,6 +65,10 @@ func (r *run) installedTemplate(ctx context.Context) (*object, error) {
 
 func (r *run) readWatch(ctx context.Context, w watch, into map[objectID]*object) error {
 	described, err := r.Cluster.Discover(ctx, w.resource)
+	isAbsentPolicy := apierrors.IsNotFound(err) && strings.HasPrefix(w.name, gateway.PolicyWatchPrefix)
+	if isAbsentPolicy {
+		return nil
+	}
 	if err != nil {
 		return fmt.Errorf("API discovery: %w", err)
 	}

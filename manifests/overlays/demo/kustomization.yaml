@@ -6,9 +6,11 @@ resources:
 - ../../base/apiserver
 - blocklist
 - fleet
+- gateway.yaml
 - web
 components:
 - ../../components/change-log
+- ../../components/gateway-api
 - ../../components/served-ingresses
 - ../../components/issuer/apiserver
 patches:

@@ -7,6 +7,8 @@ metadata:
   namespace: edge
 spec:
   ingress:
+    gatewayAPI:
+      gateways: [web/public, examples/*]
     listeners:
       # All pods in the development cluster share one network namespace, so each must bind its own
       # address.
