@@ -56,6 +56,7 @@ const (
 	invariantSearch     = "invariant 11 (a refused input delays others by bounded checks)"
 	invariantCanary     = "invariant 12 (a new template passes a canary first)"
 	invariantLibrary    = "library (a new library passes a canary first)"
+	invariantGrants     = "grants (a revoked grant is not served)"
 	invariantLiveness   = "liveness"
 	invariantLatch      = "latch (no publication while blocked)"
 	invariantRetention  = "retention"
@@ -81,6 +82,7 @@ func newCheckers(w *world) []checker {
 		leases,
 		w.pins,
 		w.losses,
+		&grantChecker{w: w, pods: map[string]obeyedGrants{}},
 		w.stored,
 		&fleetChecker{w: w, leases: leases},
 		pointers,

@@ -28,6 +28,8 @@ type Coverage struct {
 	Rebuilt int
 	// Upgrades counts the intents that replaced the library.
 	Upgrades int
+	// Revocations counts the loads with which a pod obeyed the revocation of a grant.
+	Revocations int
 	// ExitTakeovers and FalseTakeovers count the Leases that were acquired early after a true and a false report of
 	// their holder's exit. LateExits counts the exits that were reported late.
 	ExitTakeovers, FalseTakeovers, LateExits int
@@ -49,6 +51,7 @@ func (c *Coverage) Add(o Coverage) {
 	c.Rollbacks += o.Rollbacks
 	c.Rebuilt += o.Rebuilt
 	c.Upgrades += o.Upgrades
+	c.Revocations += o.Revocations
 	c.ExitTakeovers += o.ExitTakeovers
 	c.FalseTakeovers += o.FalseTakeovers
 	c.LateExits += o.LateExits

@@ -29,7 +29,8 @@
 // namespace is deleted. A quarter of these schedules also have an Ingress whose certificate is renewed.
 // One schedule in five sets and removes pins, and -pins selects those. Three in eleven use spec.ingress with a
 // stand-in for the Ingress library, and change the release of some or all controllers. In four of thirteen, the
-// controllers have pods that report their exits, sometimes late or falsely.
+// controllers have pods that report their exits, sometimes late or falsely. Three in seventeen of those without tenants
+// edit and delete a Gateway, an HTTPRoute and a ReferenceGrant, and -gateways selects those.
 //
 // A scenario is a handwritten sequence of steps in testdata. It runs under the same checks.
 //
@@ -91,6 +92,8 @@
 //   - stored inputs: the Secrets with the proven inputs and the delta exist before an intent references
 //     them and for as long as it does, and a claim preserves the references. Once a leader has reported
 //     the deletion of a Secret, no new output has its certificate.
+//   - grants: a pod that has obeyed the revocation of a ReferenceGrant never reaches that Service again, except after a
+//     rollback. Once faults stop, a leader that is not blocked deploys every revocation, even if its edit is held.
 //   - pin: a term records a checkpoint only if a pin has named it since the term's claim, and then without
 //     stored inputs. A pinned term renders nothing, and deploys only the output that its intent names. After
 //     a rollback, rules 8 and 9 may start from the pinned output, which needs no canary. Once faults stop,
@@ -126,4 +129,5 @@
 // expired Lease. Pausing a process stops only its network traffic; its timers keep running.
 // Pods are not compared with their earlier outputs after a restore of the store, which takes all
 // inputs back, and the verdict is not checked either. The template has no HTTP resources, and is never recreated.
+// The CRDs of the Gateway API are never deleted, and rule 9 does not cover its routes.
 package simulation

@@ -34,6 +34,7 @@ const (
 	changeInputs     = "change inputs"
 	loseFile         = "lose file"
 	renewCertificate = "renew certificate"
+	runUndisturbed   = "run"
 )
 
 // fault is an event that a schedule can inject. Traces and scenarios refer to it by name.
@@ -97,7 +98,7 @@ func faults() []fault {
 		{name: "change between leaders", weight: 4, subjects: always, inject: (*schedule).changeBetweenLeaders},
 		// Let the controllers run undisturbed for a while. Finding an invalid object takes more
 		// requests than a schedule could release one by one.
-		{name: "run", weight: 16, subjects: always, inject: func(s *schedule, _ string) error { s.deliver(restTime, never); return nil }},
+		{name: runUndisturbed, weight: 16, subjects: always, inject: func(s *schedule, _ string) error { s.deliver(restTime, never); return nil }},
 	} {
 		f.needsTenants = true
 		all = append(all, f)
@@ -106,7 +107,7 @@ func faults() []fault {
 }
 
 func (s *schedule) chooseFault() (Decision, bool) {
-	all := slices.Concat(faults(), pinFaults(), libraryFaults(), exitFaults())
+	all := slices.Concat(faults(), pinFaults(), libraryFaults(), exitFaults(), gatewayFaults())
 	total := 0
 	for _, f := range all {
 		total += f.weight * s.profile.faults[f.name]
@@ -127,7 +128,7 @@ func (s *schedule) chooseFault() (Decision, bool) {
 
 // inject injects the fault that the decision names.
 func (s *schedule) inject(d Decision) error {
-	for _, f := range slices.Concat(faults(), pinFaults(), libraryFaults(), exitFaults()) {
+	for _, f := range slices.Concat(faults(), pinFaults(), libraryFaults(), exitFaults(), gatewayFaults()) {
 		if f.name == d.Do {
 			if !slices.Contains(f.subjects(s), d.What) {
 				return fmt.Errorf("%w at decision %d: %s", errDiverged, len(s.trace.Decisions), d)

@@ -152,6 +152,9 @@ func (i inputs) spec(p profile, strict bool) v1alpha1.HAProxyTemplateConfigSpec 
 	if p.certificates {
 		i.addCertificates(&spec)
 	}
+	if p.gateways {
+		addGateways(&spec)
+	}
 	spec.SSLCertificates = map[string]v1alpha1.Template{"site.pem": template("certificate %d\n", i.version%2)}
 	spec.Dataplane.ConfigPublishInterval = &metav1.Duration{Duration: p.publishInterval}
 	spec.Controller.ConfigPublishing.EarlierCheckpoints = new(p.earlierCheckpoints)

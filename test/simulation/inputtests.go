@@ -20,6 +20,9 @@ const (
 // was violated.
 func (s *schedule) testInputs() bool {
 	rng := s.livenessRNG
+	if s.profile.gateways {
+		return s.testRevokedGrant([]string{deleted, routeBad}[rng.IntN(2)])
+	}
 	if !s.profile.tenants {
 		return (rng.IntN(8) > 0 || s.testRestart()) && (rng.IntN(6) > 0 || s.testCanary())
 	}

@@ -30,6 +30,7 @@ type output struct {
 	endpoint int
 	// certificates is keyed by TLS name.
 	certificates map[string]certificate
+	gatewayRoute gatewayRoute
 	text         string
 }
 
@@ -40,6 +41,9 @@ func (o *output) String() string {
 	text := fmt.Sprintf("{template %v, tenants %v, %d routes, servers %v", o.template, o.tenants, len(o.routes), o.servers)
 	if len(o.certificates) > 0 {
 		text += fmt.Sprint(", certificates ", o.certificates)
+	}
+	if o.gatewayRoute.attached {
+		text += fmt.Sprint(", HTTPRoute to Service ", o.gatewayRoute.service)
 	}
 	if o.release != "" {
 		text += ", release " + string(o.release)
@@ -84,6 +88,8 @@ func parseOutput(files map[string][]byte) *output {
 					o.routes[f[0]] = true
 				}
 			}
+		case gatewayMap:
+			o.gatewayRoute = parseGatewayRoute(string(content))
 		case certificateList:
 			o.certificates = parseCertificates(string(content), files)
 		}

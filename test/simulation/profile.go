@@ -33,6 +33,8 @@ type profile struct {
 	tenants bool
 	// certificates adds an Ingress and its TLS Secret to the tenants.
 	certificates bool
+	// gateways adds a Gateway, an HTTPRoute and a ReferenceGrant. It excludes tenants.
+	gateways bool
 	// streamed adds a backend that names a Service, outside strict mode.
 	streamed bool
 	// controllerPods gives the controllers pods, whose status reports their exits.

@@ -84,6 +84,14 @@ func Run(t testing.TB, o Options) *Result {
 			w.profile.faults[f.name] = 1
 		}
 	}
+	if HasGateways(o.Seed) {
+		w.profile.gateways = true
+		w.profile.warmStart = true // a revocation needs a route that is served
+		w.profile.faults[runUndisturbed] = 2
+		for _, f := range gatewayFaults() {
+			w.profile.faults[f.name] = 1
+		}
+	}
 	defer s.tearDown()
 	s.setUp()
 	err := s.runSafetyPhase()
@@ -128,6 +136,9 @@ func (s *schedule) setUp() {
 	}
 	if s.profile.tenants {
 		s.createTenants()
+	}
+	if s.profile.gateways {
+		s.createGateways()
 	}
 	s.setInputs(inputs{version: s.rng.IntN(s.profile.versions), state: inputsGood})
 	for range 1 + s.rng.IntN(3) {

@@ -34,6 +34,7 @@ var (
 	until     = flag.Int("until", 0, "maximum number of schedules for TestSchedulesInOneProcess")
 	tenants   = flag.Bool("tenants", false, "skip the seeds whose schedules have no watched objects")
 	pins      = flag.Bool("pins", false, "skip the seeds whose schedules set no pins")
+	gateways  = flag.Bool("gateways", false, "skip the seeds whose schedules have no Gateways")
 	failures  = flag.Int("failures", 10, "number of failed schedules after which a worker process stops")
 	repeats   = flag.Int("repeats", 0, "number of seeds that TestSeeds_RepeatTheirDecisions runs twice")
 )
@@ -68,7 +69,7 @@ func runOne(t *testing.T, o Options) (result *Result) {
 func seeds() func() uint64 {
 	next := *firstSeed
 	return func() uint64 {
-		for (*tenants && !HasTenants(next)) || (*pins && !HasPins(next)) {
+		for (*tenants && !HasTenants(next)) || (*pins && !HasPins(next)) || (*gateways && !HasGateways(next)) {
 			next += *stride
 		}
 		next += *stride
@@ -81,6 +82,9 @@ func seeds() func() uint64 {
 func TestSchedules(t *testing.T) {
 	if *replay != "" || *repeats > 0 {
 		t.Skip("-replay or -repeats is set")
+	}
+	if *tenants && *gateways {
+		t.Fatal("no schedule has both tenants and Gateways")
 	}
 	began := time.Now()
 	outcomes := make([]workerResult, *workers)
@@ -104,6 +108,9 @@ func TestSchedules(t *testing.T) {
 	}
 	if *schedules >= minSchedulesForCoverage && coverage.Upgrades == 0 {
 		t.Error("no release replaced the library")
+	}
+	if *schedules >= minSchedulesForCoverage && !*tenants && coverage.Revocations == 0 {
+		t.Error("no pod obeyed the revocation of a grant")
 	}
 	if *schedules >= minSchedulesForCoverage && min(coverage.ExitTakeovers, coverage.FalseTakeovers, coverage.LateExits) == 0 {
 		t.Error("want takeovers after true and false reports of an exit, and a late report")
@@ -134,7 +141,8 @@ func runWorker(n int) workerResult {
 	command := exec.Command(os.Args[0], "-test.run=^TestWorker$", "-test.timeout=0",
 		"-schedules", strconv.Itoa(share), "-seed", strconv.FormatUint(*firstSeed+uint64(n), 10),
 		"-stride", strconv.Itoa(*workers), "-traces", *traces, "-history="+strconv.FormatBool(*verbose),
-		"-tenants="+strconv.FormatBool(*tenants), "-pins="+strconv.FormatBool(*pins), "-failures", strconv.Itoa(*failures))
+		"-tenants="+strconv.FormatBool(*tenants), "-pins="+strconv.FormatBool(*pins), "-gateways="+strconv.FormatBool(*gateways),
+		"-failures", strconv.Itoa(*failures))
 	// A schedule uses one thread at a time. Its goroutines are short-lived, so shrinking their
 	// stacks only makes them grow again.
 	command.Env = append(os.Environ(), workerVariable+"=1", "GOMAXPROCS=1", "GODEBUG=gcshrinkstackoff=1")
