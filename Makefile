@@ -216,7 +216,7 @@ API_TESTS := ./test/integration/conformance ./test/integration/aggregation
 
 # QUICK=1 skips the tests that install and uninstall Holdfast many times, apply heavy load, or wait for a minute.
 .PHONY: conformance
-conformance: build-all $(if $(QUICK),,helm) ## Compare the API server with a built-in resource and test it behind the aggregator.
+conformance: build-all $(if $(QUICK),,helm definitions) ## Compare the API server with a built-in resource and test it behind the aggregator.
 	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -p 1 -count=1 $(GOTESTFLAGS) -v -run '$(RUN)' $(API_TESTS) \
 		$(if $(QUICK),-skip '^Test(Helm|ReleaseManifests|Uninstall|Memory|ManyNamespaces|Partition|$(VIEWS_KUBECTL))_')
 

@@ -361,9 +361,10 @@ apiserver:
     # The namespace of the log and its signing key. Use it for nothing else. It outlives the release.
     namespace: holdfast-log
   servedIngresses:
-    # In full mode, serve a ServedIngress for each Ingress. See `docs/tasks/inspect-ingresses.md`.
+    # In full mode, serve a ServedIngress for each Ingress, and the like for routes. See `docs/tasks/inspect-ingresses.md`.
     enabled: true
-    # Allow the API server to read all Ingresses. If false, it cannot tell whether an edit is pending.
+    # Allow the API server to read all Ingresses, and with `gatewayAPI.enabled` all Gateways and routes.
+    # If false, it cannot tell whether an edit is pending.
     watchIngresses: true
     # Maps a fleet's namespace to the namespaces on which it may report, or to `["*"]` for all. By
     # default, the fleets of this release report on all, and those of `extraNamespaces` on none.

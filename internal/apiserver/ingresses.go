@@ -4,11 +4,15 @@ import (
 	"cmp"
 	"fmt"
 
+	"k8s.io/apiserver/pkg/registry/rest"
+	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/kubernetes"
 	restclient "k8s.io/client-go/rest"
 
 	"github.com/holdfast-project/holdfast/internal/apiserver/ingressfeed"
+	"github.com/holdfast-project/holdfast/internal/apiserver/viewcache"
 	"github.com/holdfast-project/holdfast/internal/apiserver/viewfeed"
+	"github.com/holdfast-project/holdfast/internal/views/served"
 	"github.com/holdfast-project/holdfast/pkg/registry"
 	"github.com/holdfast-project/holdfast/pkg/registry/servedingress"
 )
@@ -27,14 +31,18 @@ func (o *Options) newIngressFeed(cluster *restclient.Config, caches *viewfeed.Vi
 	if err != nil {
 		return nil, fmt.Errorf("creating the client for Ingresses: %w", err)
 	}
-	return ingressfeed.New(client, grants, caches.Ingresses), nil
+	dynamicClient, err := dynamic.NewForConfig(cluster)
+	if err != nil {
+		return nil, fmt.Errorf("creating the client for the Gateway API: %w", err)
+	}
+	return ingressfeed.New(client, dynamicClient, grants, caches), nil
 }
 
-// ingressStorage returns the storage of ServedIngresses. A view is in a tenant's namespace, but any fleet may
+// servedStorage returns the storage for the views of Ingresses or routes. A view is in a tenant's namespace, but any fleet may
 // contribute to it, so the checks ignore the requested namespace.
-func (s *server) ingressStorage() *servedingress.Storage {
-	return servedingress.NewStorage(s.views.Ingresses, registry.Coverage{
-		CheckFresh:      func(string) error { return cmp.Or(s.feed.CheckFresh(""), s.ingresses.Check()) },
+func servedStorage[V served.View, P viewcache.View[V]](s *server, kind servedingress.Kind[V], cache *viewcache.Cache[V, P]) rest.Storage {
+	return servedingress.NewStorage(kind, cache, registry.Coverage{
+		CheckFresh:      func(string) error { return cmp.Or(s.feed.CheckFresh(""), s.ingresses.Check(kind.Source)) },
 		CheckVerified:   func(string) error { return s.feed.CheckVerified("") },
 		OmitUnavailable: func() []string { return append(s.ingresses.Unread(), s.feed.OmitUnavailable()...) },
 	}, s.ingresses.CatchUp)

@@ -106,7 +106,7 @@ func (o *Options) AddFlags(fs *pflag.FlagSet) {
 	fs.BoolVar(&o.WithoutSecrets, "without-secrets", o.WithoutSecrets,
 		"Do not read Secrets. Certificates and CA bundles are reported as Unknown; all other files are still verified.")
 	fs.StringSliceVar(&o.IngressFleets, "ingress-fleets", o.IngressFleets,
-		"Comma-separated list of the fleets that may report on Ingresses: FLEET_NAMESPACE for all namespaces, or FLEET_NAMESPACE=NAMESPACE for one. If empty, no ServedIngresses are served.")
+		"Comma-separated list of the fleets that may report on Ingresses and routes: FLEET_NAMESPACE for all namespaces, or FLEET_NAMESPACE=NAMESPACE for one. If empty, no ServedIngresses, ServedHTTPRoutes or ServedGRPCRoutes are served.")
 	o.Active.AddFlags(fs)
 	o.ChangeLog.addFlags(fs)
 	fs.DurationVar(&o.ShutdownDelay, "shutdown-delay-duration", o.ShutdownDelay,

@@ -33,6 +33,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/registry/changerecord"
 	"github.com/holdfast-project/holdfast/pkg/registry/deploymentintent"
 	"github.com/holdfast-project/holdfast/pkg/registry/retainedcheckpoint"
+	"github.com/holdfast-project/holdfast/pkg/registry/servedingress"
 )
 
 // feed keeps the views up to date. It is implemented by viewfeed.Feed.
@@ -100,7 +101,9 @@ func (s *server) install() (*genericapiserver.GenericAPIServer, error) {
 		maps.Copy(resources, changerecord.NewStorage(s.views.Records, s.namespaces, s.recorder).Resources(complete))
 	}
 	if s.ingresses != nil {
-		resources["servedingresses"] = s.ingressStorage()
+		resources["servedingresses"] = servedStorage(s, servedingress.Ingresses, s.views.Ingresses)
+		resources["servedhttproutes"] = servedStorage(s, servedingress.HTTPRoutes, s.views.HTTPRoutes)
+		resources["servedgrpcroutes"] = servedStorage(s, servedingress.GRPCRoutes, s.views.GRPCRoutes)
 	}
 	group.VersionedResourcesStorageMap[views.SchemeGroupVersion.Version] = resources
 	if err := generic.InstallAPIGroup(&group); err != nil {

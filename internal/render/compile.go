@@ -81,6 +81,7 @@ func Compile(template *v1alpha1.HAProxyTemplateConfig) (*Renderer, error) {
 
 	r.ingress.Strict = spec.Recovery.Strict
 	r.stored.Classes = r.ingress.Options.Classes()
+	r.stored.GatewayAPI = r.ingress.Options.GatewayAPI
 	r.stored.Namespaces = ingressNamespaces(template)
 	r.stored.ProxyProtocol = r.ingress.Options.Listeners.ProxyProtocol
 	r.stored.Modified = spec.Ingress == nil

@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
 const (
@@ -48,6 +49,8 @@ type StoredTemplate struct {
 	Modified, Extended bool `json:",omitempty"`
 	// ProxyProtocol means that the fleet takes the client's address from the PROXY protocol header.
 	ProxyProtocol bool `json:",omitempty"`
+	// GatewayAPI selects the fleet's Gateways. It may be nil.
+	GatewayAPI *v1alpha1.GatewayAPI `json:",omitempty"`
 }
 
 // StoredIngress is one line after the header of the file plan.OutcomesPath: "NAMESPACE NAME UID DIGEST CREATED",

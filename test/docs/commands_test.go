@@ -196,7 +196,7 @@ func resourceNames(t *testing.T) map[string]bool {
 			found[match[1]+match[2]] = true
 		}
 	}
-	served := regexp.MustCompile(`(?:views\.Resource\(|SingularName: +|ShortNames: +\[\]string\{)"([a-z]+)"`)
+	served := regexp.MustCompile(`(?:views\.Resource\(|[Ss]ingularName: +|[Ss]hortNames: +\[\]string\{)"([a-z]+)"`)
 	files, err = filepath.Glob("../../pkg/registry/*/storage.go")
 	if err != nil || len(files) == 0 {
 		t.Fatal("found no Go files in pkg/registry", err)

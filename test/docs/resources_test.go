@@ -37,7 +37,9 @@ func TestReference_Resources(t *testing.T) {
 	resources := append([]resourceInfo{
 		viewInfo(t, retainedcheckpoint.NewStorage(nil, registry.Coverage{}), "config", "files", "attestation"),
 		viewInfo(t, deploymentintent.NewStorage(nil, registry.Coverage{}), "publickey"),
-		viewInfo(t, servedingress.NewStorage(nil, registry.Coverage{}, nil)),
+		viewInfo(t, servedingress.NewStorage(servedingress.Ingresses, nil, registry.Coverage{}, nil)),
+		viewInfo(t, servedingress.NewStorage(servedingress.HTTPRoutes, nil, registry.Coverage{}, nil)),
+		viewInfo(t, servedingress.NewStorage(servedingress.GRPCRoutes, nil, registry.Coverage{}, nil)),
 		viewInfo(t, changerecord.NewStorage(nil, nil, nil), "config", "content"),
 	}, crdInfos(t)...)
 

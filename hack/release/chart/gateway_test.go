@@ -29,6 +29,9 @@ func TestChart_GatewayAPI(t *testing.T) {
 			"GatewayClass//holdfast-b spec.controllerName":           "github.com/holdfast-project/holdfast/holdfast-b",
 			binding + " subjects.1.namespace":                        "b",
 		}},
+		{"routes are withheld from the API server", enabled + "apiserver: {servedIngresses: {watchIngresses: false}}", map[string]string{
+			"ClusterRole//holdfast-apiserver-gateway-api": "null",
+		}},
 		{"shared class", "gatewayAPI: {enabled: true, createClass: false}", map[string]string{
 			"GatewayClass//holdfast":          "null",
 			binding + " subjects.0.namespace": "edge",

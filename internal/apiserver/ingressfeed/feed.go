@@ -1,5 +1,8 @@
 // Package ingressfeed keeps the ServedIngress views up to date. It joins the checkpoint of each permitted fleet (fleet.go) with
 // the Ingresses, IngressClasses and namespaces of the cluster (watch.go) into one view for each Ingress (view.go).
+//
+// An HTTPRoute or a GRPCRoute is treated as an Ingress whose key has a name such as httproute:shop. Its Gateways take the
+// place of the class (gateways.go), and its view goes to the cache of its kind (caches.go).
 package ingressfeed
 
 import (
@@ -13,9 +16,11 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/validation"
+	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/kubernetes"
 
-	"github.com/holdfast-project/holdfast/internal/apiserver/viewcache"
+	"github.com/holdfast-project/holdfast/internal/apiserver/viewfeed"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
@@ -50,18 +55,21 @@ type Store interface {
 	Content(ctx context.Context, namespace, kind, object string, size int64) ([]byte, error)
 }
 
-// Feed is the only writer of the cache of ServedIngresses.
+// Feed is the only writer of the caches of ServedIngresses, ServedHTTPRoutes and ServedGRPCRoutes.
 type Feed struct {
-	client kubernetes.Interface
-	grants Grants
-	cache  *viewcache.Cache[views.ServedIngress, *views.ServedIngress]
+	client  kubernetes.Interface
+	dynamic dynamic.Interface
+	grants  Grants
+	caches  caches
 	// inbox has the newest *inventory.Observation of each fleet until it is applied.
 	inbox  sync.Map
 	wakeup wakeup.Signal
 
-	mu                             sync.Mutex
-	fleets                         map[key]*fleet
-	ingresses, classes, namespaces watchStore
+	mu     sync.Mutex
+	fleets map[key]*fleet
+	// sources has the objects that get views, by kind.
+	sources                                       map[string]*watchStore
+	classes, gateways, gatewayClasses, namespaces *watchStore
 	// viewKeys has the key of every view in the cache.
 	viewKeys sets.Set[key]
 	// oldestDeleted maps a namespace to the earliest creation time among its deleted views. If the namespace is newer than
@@ -70,14 +78,30 @@ type Feed struct {
 }
 
 // New returns a Feed. Call Run to start it.
-func New(client kubernetes.Interface, grants Grants, cache *viewcache.Cache[views.ServedIngress, *views.ServedIngress]) *Feed {
+func New(client kubernetes.Interface, dynamicClient dynamic.Interface, grants Grants, all *viewfeed.Views) *Feed {
 	f := &Feed{
-		client: client, grants: grants, cache: cache, wakeup: wakeup.New(),
+		client: client, dynamic: dynamicClient, grants: grants, wakeup: wakeup.New(),
 		fleets: map[key]*fleet{}, viewKeys: sets.Set[key]{}, oldestDeleted: map[string]time.Time{},
 	}
-	f.ingresses = watchStore{feed: f, err: errNotListed, changed: f.sync}
-	f.classes = watchStore{feed: f, err: errNotListed, changed: func(key) { f.syncAll("") }}
-	f.namespaces = watchStore{feed: f, err: errNotListed, changed: func(k key) { f.syncAll(k.Name) }}
+	f.caches = caches{
+		model.KindIngress:   all.Ingresses,
+		model.KindHTTPRoute: routeCache[*views.ServedHTTPRoute]{all.HTTPRoutes},
+		model.KindGRPCRoute: routeCache[*views.ServedGRPCRoute]{all.GRPCRoutes},
+	}
+
+	newStore := func(resource string, changed func(key)) *watchStore {
+		return &watchStore{feed: f, resource: resource, err: errNotListed, changed: changed}
+	}
+	syncAll := func(key) { f.syncAll("") }
+	f.sources = map[string]*watchStore{
+		model.KindIngress:   newStore("ingresses", f.sync),
+		model.KindHTTPRoute: newStore("httproutes", f.sync),
+		model.KindGRPCRoute: newStore("grpcroutes", f.sync),
+	}
+	f.classes = newStore("ingressclasses", syncAll)
+	f.gateways = newStore("gateways", syncAll)
+	f.gatewayClasses = newStore("gatewayclasses", syncAll)
+	f.namespaces = newStore("namespaces", func(k key) { f.syncAll(k.Name) })
 	return f
 }
 
@@ -93,9 +117,13 @@ func (f *Feed) Observe(namespace, template string, o *inventory.Observation) {
 func (f *Feed) Run(ctx context.Context, store Store) {
 	var running sync.WaitGroup
 	defer running.Wait()
-	running.Go(func() { runWatch(ctx, &f.ingresses, "ingresses", f.client.NetworkingV1().Ingresses("")) })
-	running.Go(func() { runWatch(ctx, &f.classes, "ingressclasses", f.client.NetworkingV1().IngressClasses()) })
-	running.Go(func() { runWatch(ctx, &f.namespaces, "namespaces", f.client.CoreV1().Namespaces()) })
+	running.Go(func() { runWatch(ctx, f.sources[model.KindIngress], f.client.NetworkingV1().Ingresses("")) })
+	running.Go(func() { runWatch(ctx, f.classes, f.client.NetworkingV1().IngressClasses()) })
+	running.Go(func() { runWatch(ctx, f.namespaces, f.client.CoreV1().Namespaces()) })
+	for _, w := range []*watchStore{f.sources[model.KindHTTPRoute], f.sources[model.KindGRPCRoute], f.gateways, f.gatewayClasses} {
+		w.ofGatewayAPI = true
+		running.Go(func() { runWatch(ctx, w, w.gatewayClient()) })
+	}
 
 	// Each fleet namespace reads its checkpoints in its own goroutine. A slow read then delays neither other namespaces nor
 	// applyObservations, which stops the views from reporting access that may be outdated.
@@ -125,16 +153,23 @@ func repeat(ctx context.Context, signal wakeup.Signal, do func()) {
 	}
 }
 
-// Check returns an error if the views must not be served. Otherwise they reflect all earlier calls of Observe.
-func (f *Feed) Check() error {
+// Check returns an error if the views for a kind of object must not be served. Otherwise they reflect all earlier calls of Observe.
+func (f *Feed) Check(kind string) error {
 	f.applyObservations()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	switch {
-	case f.namespaces.err != nil:
+	if f.namespaces.err != nil {
 		return fmt.Errorf("watching namespaces: %w", f.namespaces.err)
-	case errors.Is(f.ingresses.err, errNotListed), errors.Is(f.classes.err, errNotListed):
-		return fmt.Errorf("watching Ingresses: %w", errNotListed)
+	}
+
+	needed := []*watchStore{f.sources[kind], f.classes}
+	if kind != model.KindIngress {
+		needed = []*watchStore{f.sources[kind], f.gateways, f.gatewayClasses}
+	}
+	for _, w := range needed {
+		if errors.Is(w.err, errNotListed) {
+			return fmt.Errorf("watching %s: %w", w.resource, w.err)
+		}
 	}
 	return nil
 }

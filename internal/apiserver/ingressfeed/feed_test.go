@@ -25,6 +25,7 @@ import (
 	"k8s.io/client-go/kubernetes/fake"
 	clienttesting "k8s.io/client-go/testing"
 
+	"github.com/holdfast-project/holdfast/internal/apiserver/viewcache"
 	"github.com/holdfast-project/holdfast/internal/apiserver/viewfeed"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
@@ -45,9 +46,14 @@ type world struct {
 	*testing.T
 	*Feed
 	cluster *fake.Clientset
+	crds    *gatewayCluster
+	all     *viewfeed.Views
+	cache   *viewcache.Cache[views.ServedIngress, *views.ServedIngress]
 	files   sync.Map
 	stale   atomic.Bool
 }
+
+func (w *world) check() error { return w.Check(model.KindIngress) }
 
 func (w *world) CheckFresh(string) error {
 	if w.stale.Load() {
@@ -78,8 +84,11 @@ func run(t *testing.T, forbidden string, test func(w *world)) {
 		})
 		grants, err := ParseGrants([]string{"edge", "partner=shared"})
 		w.must(err)
-		w.Feed = New(w.cluster, grants, viewfeed.NewViews(time.Now(), viewfeed.NewMetrics(nil)).Ingresses)
-		defer w.cache.Close()
+		w.crds = newGatewayCluster()
+		w.all = viewfeed.NewViews(time.Now(), viewfeed.NewMetrics(nil))
+		w.cache = w.all.Ingresses
+		w.Feed = New(w.cluster, w.crds, grants, w.all)
+		defer w.all.Close()
 		go w.Feed.Run(t.Context(), w)
 		synctest.Wait()
 		test(w)
@@ -164,7 +173,7 @@ func row(v *views.ServedIngress) string {
 // expect checks the rows that match a field selector, and returns the resource version of the list.
 func (w *world) expect(selector string, want ...string) string {
 	w.Helper()
-	w.must(w.Check())
+	w.must(w.check())
 	items, list, err := w.cache.List("", &internalversion.ListOptions{FieldSelector: fields.ParseSelectorOrDie(selector)})
 	w.must(err)
 	var got []string
@@ -179,7 +188,7 @@ func (w *world) expect(selector string, want ...string) string {
 
 func (w *world) expectEvents(version string, want ...string) {
 	w.Helper()
-	watcher, err := w.cache.Watch(w.Context(), "", &internalversion.ListOptions{ResourceVersion: version}, w.Check)
+	watcher, err := w.cache.Watch(w.Context(), "", &internalversion.ListOptions{ResourceVersion: version}, w.check)
 	w.must(err)
 	time.AfterFunc(time.Second, watcher.Stop)
 	var got []string
@@ -404,7 +413,7 @@ func TestFeed_WithheldPermissions(t *testing.T) {
 		}
 	})
 	run(t, "namespaces", func(w *world) {
-		if w.Check() == nil {
+		if w.check() == nil {
 			w.Error("views are served although the owners of the namespaces are unknown")
 		}
 	})
@@ -415,11 +424,11 @@ func TestCatchUp_WaitsForTheWatch(t *testing.T) {
 		edited := w.apply("web/pay", "edge", "")
 		edited.ResourceVersion = "1000"
 		w.cluster.PrependReactor("get", "ingresses", func(clienttesting.Action) (bool, runtime.Object, error) { return true, edited, nil })
-		if w.CatchUp(w.Context(), "web", "pay") == nil {
+		if w.CatchUp(w.Context(), model.KindIngress, "web", "pay") == nil {
 			w.Error("the watch lags, but there is no error")
 		}
-		time.AfterFunc(time.Second, func() { _ = w.ingresses.Update(edited) })
-		w.must(w.CatchUp(w.Context(), "web", "pay"))
+		time.AfterFunc(time.Second, func() { _ = w.sources[model.KindIngress].Update(edited) })
+		w.must(w.CatchUp(w.Context(), model.KindIngress, "web", "pay"))
 	})
 }
 
@@ -482,7 +491,7 @@ func TestSetConditions_WarningDoesNotHideLaggingProxies(t *testing.T) {
 		IngressSummary: views.IngressSummary{State: views.IngressServed, Reason: "CertificateUnread"},
 		Fleets:         []views.IngressFleet{{Problems: []views.IngressProblem{{Reason: "CertificateUnread"}, {Reason: "AccessChanging"}}}},
 	}
-	setConditions(status, true)
+	setConditions(status, &watchStore{})
 	if got := status.Conditions[0]; got.Status != metav1.ConditionUnknown || got.Reason != "AccessChanging" {
 		t.Errorf("got %v, want Unknown because of AccessChanging", got)
 	}

@@ -16,6 +16,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/internal/views/served"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -51,6 +52,7 @@ type fleet struct {
 	entries    map[key]*served.Entry
 	classes    []string
 	namespaces []string
+	gatewayAPI *v1alpha1.GatewayAPI
 	unread     bool
 }
 
@@ -91,14 +93,16 @@ func (fl *fleet) currentLive() served.Live {
 	return live
 }
 
-// computeEntries replaces entries, classes and namespaces.
+// computeEntries replaces entries, classes, namespaces and gatewayAPI.
 func (fl *fleet) computeEntries() {
 	fl.entries = make(map[key]*served.Entry, len(fl.entries))
 	fl.classes = nil
 	fl.namespaces = nil
+	fl.gatewayAPI = nil
 	if fl.content != nil {
 		fl.classes = fl.content.Classes
 		fl.namespaces = fl.content.Namespaces
+		fl.gatewayAPI = fl.content.GatewayAPI
 		for _, e := range fl.content.Entries(fl.live) {
 			if fl.live.UnverifiedReason != "" {
 				e.Status.State = views.IngressUnknown
@@ -146,7 +150,8 @@ func (f *Feed) refresh(fl *fleet, newContent bool) {
 	}
 
 	// These fields also affect the views of Ingresses that have no entry in this fleet.
-	if fl.unread != before.unread || !slices.Equal(fl.classes, before.classes) || !slices.Equal(fl.namespaces, before.namespaces) {
+	sameSelection := slices.Equal(fl.classes, before.classes) && slices.Equal(fl.namespaces, before.namespaces) && reflect.DeepEqual(fl.gatewayAPI, before.gatewayAPI)
+	if fl.unread != before.unread || !sameSelection {
 		f.syncAll("")
 		return
 	}
@@ -162,7 +167,7 @@ func (f *Feed) syncChangedEntries(fl *fleet, before map[key]*served.Entry) {
 	}
 	for k := range f.viewKeys {
 		// Update a waiting view even if its entry is unchanged, because its reason comes from the leader's report.
-		if isWaiting(f.cache.Peek(k.Namespace, k.Name).Status.State) || !reflect.DeepEqual(fl.entries[k], before[k]) {
+		if isWaiting(f.caches.peek(k).Status.State) || !reflect.DeepEqual(fl.entries[k], before[k]) {
 			f.sync(k)
 		}
 	}

@@ -37,7 +37,10 @@ const deletedSuffix = ".deleted"
 
 // syncAll updates the views of a namespace, or of all namespaces if it is empty.
 func (f *Feed) syncAll(namespace string) {
-	keys := f.viewKeys.Union(sets.KeySet(f.ingresses.objects))
+	keys := f.viewKeys.Clone()
+	for _, source := range f.sources {
+		keys.Insert(slices.Collect(maps.Keys(source.objects))...)
+	}
 	for _, fl := range f.fleets {
 		keys.Insert(slices.Collect(maps.Keys(fl.entries))...)
 	}
@@ -50,7 +53,7 @@ func (f *Feed) syncAll(namespace string) {
 	// A watch from an earlier resource version must not replay the views of a namespace's previous owner.
 	for name, created := range f.oldestDeleted {
 		if f.predatesNamespace(name, metav1.NewTime(created)) || len(f.oldestDeleted) > maxTrackedNamespaces {
-			f.cache.DropHistory()
+			f.caches.dropHistory()
 			clear(f.oldestDeleted)
 		}
 	}
@@ -78,7 +81,7 @@ func (f *Feed) sync(k key) {
 // syncView creates, updates or deletes one view. A view whose UID changes is deleted first.
 func (f *Feed) syncView(k key) {
 	v := f.view(k)
-	before := f.cache.Peek(k.Namespace, k.Name)
+	before := f.caches.peek(k)
 	sameObject := before != nil && v != nil && v.UID == before.UID
 	if sameObject {
 		v.Status.Conditions = slices.Clone(before.Status.Conditions)
@@ -89,9 +92,11 @@ func (f *Feed) syncView(k key) {
 		f.viewKeys.Delete(k)
 		return
 	}
-	setConditions(&v.Status, f.ingresses.err == nil)
+
+	kind := objectOf(k).Kind
+	setConditions(&v.Status, f.sources[kind])
 	served.OmitRepeats(&v.Status)
-	f.cache.Set(v)
+	f.caches[kind].Set(v)
 	f.viewKeys.Insert(k)
 }
 
@@ -100,9 +105,10 @@ func (f *Feed) deleteView(k key, created metav1.Time) {
 	if earliest, found := f.oldestDeleted[k.Namespace]; !found || earliest.After(created.Time) {
 		f.oldestDeleted[k.Namespace] = created.Time
 	}
-	f.cache.Delete(k.Namespace, k.Name)
+	o := objectOf(k)
+	f.caches[o.Kind].Delete(o.Namespace, o.Name)
 	if f.predatesNamespace(k.Namespace, created) { // the watch of Ingresses was behind that of namespaces
-		f.cache.DropHistory()
+		f.caches.dropHistory()
 	}
 }
 
@@ -110,6 +116,7 @@ func (f *Feed) deleteView(k key, created metav1.Time) {
 func (f *Feed) view(viewKey key) *views.ServedIngress {
 	namespace, forDeletedNamespace := strings.CutSuffix(viewKey.Namespace, deletedSuffix)
 	k := key{Namespace: namespace, Name: viewKey.Name}
+	kind := objectOf(k).Kind
 	current := f.currentIngress(k)
 	ingress := current
 	if forDeletedNamespace {
@@ -118,7 +125,7 @@ func (f *Feed) view(viewKey key) *views.ServedIngress {
 	// identity provides the view's metadata. Without an Ingress, it comes from the entry with the lowest UID.
 	identity := ingress
 	classes := f.classesOf(ingress)
-	ingressOutdated := f.ingresses.err != nil && !forDeletedNamespace
+	ingressOutdated := f.sources[kind].err != nil && !forDeletedNamespace
 
 	// 1. Collect the fleets that serve the Ingress, or that should.
 	var fleets []views.IngressFleet
@@ -132,8 +139,8 @@ func (f *Feed) view(viewKey key) *views.ServedIngress {
 		if f.isOrphan(entry, current) != forDeletedNamespace {
 			entry = nil // the entry belongs to the other view of this name
 		}
-		// A nil ingress has no classes, so after this check at least one of entry and ingress is set.
-		if entry == nil && !classes.HasAny(fl.classes...) {
+		// A nil ingress has no classes or parents, so after this check at least one of entry and ingress is set.
+		if entry == nil && !classes.HasAny(fl.classes...) && !f.selectsParent(fl, ingress) {
 			continue
 		}
 		if entry == nil && !fl.watches(k.Namespace) {
@@ -173,18 +180,19 @@ func (f *Feed) view(viewKey key) *views.ServedIngress {
 	if hasUnreadFleet && status.Access != views.AccessPublic {
 		status.SetAccess(views.AccessUnknown)
 		status.Reason = cmp.Or(status.Reason, served.ReasonFleetUnknown)
-		status.Message = cmp.Or(status.Message, "another fleet may serve this Ingress too, but has no readable checkpoint")
+		status.Message = cmp.Or(status.Message, "another fleet may serve this "+kind+" too, but has no readable checkpoint")
 	}
 	return &views.ServedIngress{Status: status, ObjectMeta: metav1.ObjectMeta{
-		Namespace: viewKey.Namespace, Name: k.Name, Labels: identity.Labels, CreationTimestamp: identity.CreationTimestamp,
+		Namespace: viewKey.Namespace, Name: objectOf(k).Name, Labels: identity.Labels, CreationTimestamp: identity.CreationTimestamp,
 		UID: types.UID(uuid.NewSHA1(uuid.NameSpaceURL, []byte("servedingresses/"+identity.UID)).String()),
 	}}
 }
 
 // currentIngress returns an Ingress as the watch last delivered it, or nil if it does not exist.
 func (f *Feed) currentIngress(k key) *object {
-	ingress := f.ingresses.objects[k]
-	if ingress != nil && f.ingresses.err != nil && f.predatesNamespace(k.Namespace, ingress.CreationTimestamp) {
+	source := f.sources[objectOf(k).Kind]
+	ingress := source.objects[k]
+	if ingress != nil && source.err != nil && f.predatesNamespace(k.Namespace, ingress.CreationTimestamp) {
 		return nil // the failing watch has missed its deletion
 	}
 	return ingress
@@ -223,7 +231,7 @@ func (fl *fleet) compareRevisions(k key, entry *served.Entry, ingress *object, i
 // classesOf returns the class of an Ingress, or the cluster's default classes if it names none. ingress may be nil.
 func (f *Feed) classesOf(ingress *object) sets.Set[string] {
 	switch {
-	case ingress == nil:
+	case ingress == nil || ingress.isRoute():
 		return nil
 	case ingress.class != "":
 		return sets.New(ingress.class)
@@ -240,6 +248,10 @@ func (f *Feed) classesOf(ingress *object) sets.Set[string] {
 // explainMissingFleet describes an Ingress on which no fleet reports. The result is empty if the Ingress may
 // belong to another controller.
 func (f *Feed) explainMissingFleet(ingress *object, classes sets.Set[string]) views.IngressSummary {
+	if ingress.isRoute() {
+		return f.explainMissingParent(ingress)
+	}
+
 	mayBeForeign := f.classes.objects == nil // IngressClasses are unreadable, so the class may be another controller's
 	for name := range classes {
 		class := f.classes.objects[key{Name: name}]
@@ -278,7 +290,7 @@ func (fl *fleet) markWaiting(k key, status views.IngressFleet, state views.Ingre
 	isFrozen := why.Reason == served.ReasonFleetBlocked || why.Reason == served.ReasonPinned
 	// If the intent is ahead of the checkpoint, the proxies may have the change already, so the checksums must match.
 	if isFrozen && wasServed && fl.loaded.Status.Checksum == fl.live.Intent.Checksum {
-		why.Message += ", and still serves the earlier revision of this Ingress"
+		why.Message += ", and still serves the earlier revision of this " + objectOf(k).Kind
 	}
 	status.State = state
 	status.Reason = why.Reason
@@ -286,13 +298,13 @@ func (fl *fleet) markWaiting(k key, status views.IngressFleet, state views.Ingre
 	return status
 }
 
-// setConditions derives the conditions from the state. watched is false while Ingresses cannot be watched.
-func setConditions(s *views.ServedIngressStatus, watched bool) {
+// setConditions derives the conditions from the state. source watches the view's object.
+func setConditions(s *views.ServedIngressStatus, source *watchStore) {
 	isServed := metav1.Condition{Status: metav1.ConditionFalse, Reason: cmp.Or(s.Reason, string(s.State)), Message: s.Message}
 	pending := metav1.Condition{Status: metav1.ConditionFalse, Reason: "AsExpected"}
 	switch lag := findProxyLag(s.Fleets); {
-	case !watched:
-		pending = metav1.Condition{Status: metav1.ConditionUnknown, Reason: "WatchesFailing", Message: "holdfast-apiserver cannot watch Ingresses"}
+	case source.err != nil:
+		pending = metav1.Condition{Status: metav1.ConditionUnknown, Reason: "WatchesFailing", Message: "holdfast-apiserver cannot watch " + source.resource}
 		isServed = pending
 	case isWaiting(s.State):
 		pending = metav1.Condition{Status: metav1.ConditionTrue, Reason: isServed.Reason}

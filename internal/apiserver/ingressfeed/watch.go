@@ -3,11 +3,13 @@ package ingressfeed
 import (
 	"context"
 	"errors"
+	"reflect"
 	"time"
 
 	networkingv1 "k8s.io/api/networking/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/resourceversion"
 	"k8s.io/apimachinery/pkg/util/wait"
@@ -16,6 +18,7 @@ import (
 	"k8s.io/klog/v2"
 	"k8s.io/utils/ptr"
 
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
@@ -33,16 +36,20 @@ var (
 	watchBackoff = backoff.Exponential{Initial: time.Second, Max: time.Minute}
 )
 
-// object holds the fields of an Ingress, an IngressClass or a namespace that the views need.
+// object holds the fields of a watched object that the views need.
 type object struct {
 	metav1.ObjectMeta
-	// class and digest describe an Ingress.
+	// class is that of an Ingress or a Gateway, and digest that of an Ingress or a route.
 	class, digest string
-	// isDefault and isForeign describe an IngressClass. A foreign class belongs to another controller.
+	// parents are the Gateways that a route names.
+	parents []key
+	// isDefault and isForeign describe a class. A foreign class belongs to another controller.
 	isDefault, isForeign bool
 }
 
 func (o *object) key() key { return key{Namespace: o.Namespace, Name: o.Name} }
+
+func (o *object) isRoute() bool { return objectOf(o.key()).Kind != model.KindIngress }
 
 // reduce converts a watched object. It returns an *object unchanged.
 func reduce(obj any) *object {
@@ -63,13 +70,17 @@ func reduce(obj any) *object {
 	case *networkingv1.IngressClass:
 		o.isDefault = obj.Annotations[networkingv1.AnnotationIsDefaultIngressClass] == "true"
 		o.isForeign = obj.Spec.Controller != controllerName
+	case *unstructured.Unstructured:
+		o.readGatewayAPI(obj)
 	}
 	return o
 }
 
 // watchStore is the store of one reflector. Feed.mu guards it.
 type watchStore struct {
-	feed *Feed
+	feed         *Feed
+	resource     string
+	ofGatewayAPI bool
 	// changed updates the views that depend on an object.
 	changed func(key)
 	objects map[key]*object
@@ -86,27 +97,41 @@ type listWatcher[L runtime.Object] interface {
 
 // runWatch fills w until ctx is done. It logs only the first of consecutive failures, because they never end
 // if the administrator has chosen not to grant the permission.
-func runWatch[L runtime.Object](ctx context.Context, w *watchStore, resource string, client listWatcher[L]) {
+func runWatch[L runtime.Object](ctx context.Context, w *watchStore, client listWatcher[L]) {
 	lw := cache.ToListWatcherWithWatchListSemantics(&cache.ListWatch{
 		ListWithContextFunc: func(ctx context.Context, opts metav1.ListOptions) (runtime.Object, error) {
 			return client.List(ctx, opts)
 		},
 		WatchFuncWithContext: client.Watch,
 	}, w.feed.client)
-	reflector := cache.NewReflectorWithOptions(lw, nil, w, cache.ReflectorOptions{Name: "ingressfeed", TypeDescription: resource})
+	reflector := cache.NewReflectorWithOptions(lw, nil, w, cache.ReflectorOptions{Name: "ingressfeed", TypeDescription: w.resource})
 	for failures := 1; ctx.Err() == nil; failures++ {
-		switch err := reflector.ListAndWatchWithContext(ctx); {
+		err := reflector.ListAndWatchWithContext(ctx)
+		switch {
 		case err == nil || ctx.Err() != nil:
 			failures = 1
+		case w.ofGatewayAPI && apierrors.IsNotFound(err):
+			w.markAbsent()
 		case w.fail(err):
 			failures = 1
-			klog.FromContext(ctx).Info("Watch for ServedIngresses failed, will retry", "resource", resource, "err", err)
+			klog.FromContext(ctx).Info("Watch for ServedIngresses failed, will retry", "resource", w.resource, "err", err)
 		}
 		if backoff.Sleep(ctx, watchBackoff.Delay(failures)) != nil {
 			return
 		}
+
+		// An installation without the Gateway API must not fill the audit log with refused requests.
+		isRefused := apierrors.IsNotFound(err) || apierrors.IsForbidden(err)
+		for w.ofGatewayAPI && isRefused && !w.feed.mayServeGateways() {
+			if backoff.Sleep(ctx, watchBackoff.Initial) != nil {
+				return
+			}
+		}
 	}
 }
+
+// markAbsent records that the CRD is not installed, so that no object exists.
+func (w *watchStore) markAbsent() { _ = w.Replace(nil, "") }
 
 // fail marks the objects as outdated. It returns true for the first of consecutive failures.
 func (w *watchStore) fail(err error) bool {
@@ -134,6 +159,13 @@ func (w *watchStore) Update(obj any) error {
 	o := reduce(obj)
 	w.feed.mu.Lock()
 	defer w.feed.mu.Unlock()
+	if before := w.objects[o.key()]; before != nil {
+		before.ResourceVersion = o.ResourceVersion
+		if reflect.DeepEqual(before, o) {
+			return nil // for example, a Gateway's status changes with each new route
+		}
+	}
+
 	w.objects[o.key()] = o
 	w.changed(o.key())
 	return nil
@@ -167,21 +199,31 @@ func (w *watchStore) Replace(list []any, _ string) error {
 // Resync implements cache.ReflectorStore.
 func (w *watchStore) Resync() error { return nil }
 
-// CatchUp waits until the watch has delivered the current revision of an Ingress, so that a client that has just edited
-// it never gets the verdict of an earlier one. It does not wait if the Ingress cannot be read.
-func (f *Feed) CatchUp(ctx context.Context, namespace, name string) error {
+// CatchUp waits until the watch has delivered the current revision of an object, so that a client that has just edited
+// it never gets the verdict of an earlier one. It does not wait if the object cannot be read.
+func (f *Feed) CatchUp(ctx context.Context, kind, namespace, name string) error {
 	readCtx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
-	current, err := f.client.NetworkingV1().Ingresses(namespace).Get(readCtx, name, metav1.GetOptions{})
+	current, err := f.get(readCtx, kind, namespace, name)
 	if err != nil {
 		return nil
 	}
+
+	source := f.sources[kind]
+	k := key{Namespace: namespace, Name: model.Object{Kind: kind, Name: name}.RowName()}
 	return wait.PollUntilContextTimeout(ctx, 10*time.Millisecond, catchUpTimeout, true, func(context.Context) (bool, error) {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		seen := ptr.Deref(f.ingresses.objects[key{Namespace: namespace, Name: name}], object{})
-		order, err := resourceversion.CompareResourceVersion(seen.ResourceVersion, current.ResourceVersion)
+		seen := ptr.Deref(source.objects[k], object{})
+		order, err := resourceversion.CompareResourceVersion(seen.ResourceVersion, current.GetResourceVersion())
 		caughtUp := err == nil && order >= 0
-		return caughtUp || f.ingresses.err != nil, nil
+		return caughtUp || source.err != nil, nil
 	})
+}
+
+func (f *Feed) get(ctx context.Context, kind, namespace, name string) (metav1.Object, error) {
+	if kind == model.KindIngress {
+		return f.client.NetworkingV1().Ingresses(namespace).Get(ctx, name, metav1.GetOptions{})
+	}
+	return f.sources[kind].gatewayClient().Namespace(namespace).Get(ctx, name, metav1.GetOptions{})
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/apiserver/viewcache"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
+	"github.com/holdfast-project/holdfast/internal/views/served"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -115,8 +116,10 @@ type Views struct {
 	Intents     *viewcache.Cache[views.DeploymentIntent, *views.DeploymentIntent]
 	// Records is filled by the recorder.
 	Records *viewcache.Cache[views.ChangeRecord, *views.ChangeRecord]
-	// Ingresses is filled by package ingressfeed.
-	Ingresses *viewcache.Cache[views.ServedIngress, *views.ServedIngress]
+	// Ingresses, HTTPRoutes and GRPCRoutes are filled by package ingressfeed.
+	Ingresses  *viewcache.Cache[views.ServedIngress, *views.ServedIngress]
+	HTTPRoutes *viewcache.Cache[views.ServedHTTPRoute, *views.ServedHTTPRoute]
+	GRPCRoutes *viewcache.Cache[views.ServedGRPCRoute, *views.ServedGRPCRoute]
 }
 
 // NewViews returns empty caches. Their resource versions are higher than those of any process that
@@ -130,17 +133,22 @@ func NewViews(start time.Time, metrics *Metrics) *Views {
 		Intents: viewcache.New[views.DeploymentIntent](viewcache.Options[views.DeploymentIntent]{
 			Versions: versions, Fields: inventory.IntentFields, OnSlowWatcher: metrics.SlowWatchers.Inc,
 		}),
-		Ingresses: viewcache.New[views.ServedIngress](viewcache.Options[views.ServedIngress]{
-			Versions: versions, Fields: ingressFields, OnSlowWatcher: metrics.SlowWatchers.Inc,
-		}),
+		Ingresses:  newServedCache[views.ServedIngress](versions, metrics),
+		HTTPRoutes: newServedCache[views.ServedHTTPRoute](versions, metrics),
+		GRPCRoutes: newServedCache[views.ServedGRPCRoute](versions, metrics),
 		Records: viewcache.New[views.ChangeRecord](viewcache.Options[views.ChangeRecord]{
 			Versions: versions, Fields: recordFields, OnSlowWatcher: metrics.SlowWatchers.Inc,
 		}),
 	}
 }
 
-func ingressFields(v *views.ServedIngress) fields.Set {
-	return fields.Set{views.FieldState: string(v.Status.State), views.FieldAccess: string(v.Status.Access), views.FieldPublic: string(v.Status.Public)}
+func newServedCache[V served.View, P viewcache.View[V]](versions *viewcache.Versions, metrics *Metrics) *viewcache.Cache[V, P] {
+	return viewcache.New[V, P](viewcache.Options[V]{Versions: versions, Fields: servedFields[V], OnSlowWatcher: metrics.SlowWatchers.Inc})
+}
+
+func servedFields[V served.View](v *V) fields.Set {
+	s := views.ServedIngress(*v).Status
+	return fields.Set{views.FieldState: string(s.State), views.FieldAccess: string(s.Access), views.FieldPublic: string(s.Public)}
 }
 
 func recordFields(v *views.ChangeRecord) fields.Set {
@@ -152,6 +160,8 @@ func (v *Views) Restart(versions *viewcache.Versions) {
 	v.Checkpoints.Restart(versions)
 	v.Intents.Restart(versions)
 	v.Ingresses.Restart(versions)
+	v.HTTPRoutes.Restart(versions)
+	v.GRPCRoutes.Restart(versions)
 	v.Records.Restart(versions)
 }
 
@@ -160,5 +170,7 @@ func (v *Views) Close() {
 	v.Checkpoints.Close()
 	v.Intents.Close()
 	v.Ingresses.Close()
+	v.HTTPRoutes.Close()
+	v.GRPCRoutes.Close()
 	v.Records.Close()
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -38,6 +39,8 @@ const (
 	maxMatches = 33
 	// maxNamespaces is the limit of spec.ingress.watch.namespaces. A longer list counts as all namespaces.
 	maxNamespaces = 256
+	// maxGateways is the limit of spec.ingress.gatewayAPI.gateways. A longer list counts as all Gateways.
+	maxGateways = 256
 	// maxTextBytes bounds a message or a path, and maxNameBytes any other string.
 	maxTextBytes, maxNameBytes = 1024, 253
 )
@@ -81,7 +84,9 @@ type Checkpoint struct {
 	// Classes lists the IngressClasses that the template serves.
 	Classes []string
 	// Namespaces lists those in which the template watches Ingresses. It is empty for all namespaces.
-	Namespaces      []string
+	Namespaces []string
+	// GatewayAPI selects the Gateways whose routes the template serves. It may be nil.
+	GatewayAPI      *v1alpha1.GatewayAPI
 	checksum        string
 	libraryModified bool
 	entries         []loadedEntry
@@ -122,6 +127,10 @@ func Load(checksum string, files map[string][]byte, certificates []views.Certifi
 		for _, namespace := range template.Namespaces {
 			c.Namespaces = append(c.Namespaces, clean(namespace, maxNameBytes))
 		}
+	}
+	c.GatewayAPI = template.GatewayAPI
+	if c.GatewayAPI != nil && len(c.GatewayAPI.Gateways) > maxGateways {
+		c.GatewayAPI.Gateways = nil
 	}
 
 	byName := func(a, b routes.StoredIngress) int {

@@ -9,6 +9,11 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
+// View lists the kinds of views that convert to each other.
+type View interface {
+	views.ServedIngress | views.ServedHTTPRoute | views.ServedGRPCRoute
+}
+
 var (
 	worstStateFirst = []views.IngressState{
 		views.IngressRemoving, views.IngressPending, views.IngressUnknown, views.IngressClosed, views.IngressDegraded, views.IngressServed,

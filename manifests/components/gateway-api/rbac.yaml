@@ -44,3 +44,29 @@ subjects:
 - kind: ServiceAccount
   name: holdfast-controller
   namespace: edge
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: holdfast-apiserver-gateway-api
+rules:
+# Without these rules, the views cannot tell whether a new or edited route is pending.
+- apiGroups: [gateway.networking.k8s.io]
+  resources: [httproutes, grpcroutes]
+  verbs: [get, list, watch]
+- apiGroups: [gateway.networking.k8s.io]
+  resources: [gatewayclasses, gateways]
+  verbs: [list, watch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: holdfast-apiserver-gateway-api
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: holdfast-apiserver-gateway-api
+subjects:
+- kind: ServiceAccount
+  name: holdfast-apiserver
+  namespace: holdfast-system

@@ -42,7 +42,7 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: Ingress {{ $labels.ingress_namespace }}/{{ $labels.ingress }} responds with 5xx
+        summary: '{{ if match ":" $labels.ingress }}Route{{ else }}Ingress{{ end }} {{ $labels.ingress_namespace }}/{{ $labels.ingress }} responds with 5xx'
         description: '{{ $value | humanizePercentage }} of its requests through the fleet in {{ $labels.namespace }} fail.'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyingressfailing
     # max_over_time bridges the first minute of new proxies, which have not yet read their routes.
@@ -52,8 +52,8 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: Ingress {{ $labels.ingress_namespace }}/{{ $labels.ingress }} is closed
-        description: 'The fleet in {{ $labels.namespace }} responds with 403 for some or all of its paths. For the cause, run: kubectl describe servedingress -n {{ $labels.ingress_namespace }} {{ $labels.ingress }}'
+        summary: '{{ if match ":" $labels.ingress }}Route{{ else }}Ingress{{ end }} {{ $labels.ingress_namespace }}/{{ $labels.ingress }} is closed'
+        description: 'The fleet in {{ $labels.namespace }} refuses requests for some or all of its paths. For the cause, run: kubectl describe served{{ or (reReplaceAll ":?[^:]*$" "" $labels.ingress) "ingress" }} -n {{ $labels.ingress_namespace }} {{ reReplaceAll ".*:" "" $labels.ingress }}'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyingressclosed
     # A proxy has as many request slots as connections, and either can run out.
     - alert: HAProxyNearlyFull

@@ -720,9 +720,23 @@ tests:
     - exp_labels: {severity: warning, namespace: edge, ingress_namespace: shop, ingress: site}
       exp_annotations:
         summary: Ingress shop/site is closed
-        description: 'The fleet in edge responds with 403 for some or all of its paths. For the cause, run: kubectl describe servedingress -n shop site'
+        description: 'The fleet in edge refuses requests for some or all of its paths. For the cause, run: kubectl describe servedingress -n shop site'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyingressclosed
   - {eval_time: 12m, alertname: HAProxyIngressClosed, exp_alerts: []}
+- name: an HTTPRoute is closed
+  interval: 1m
+  input_series:
+  - series: holdfast_agent_ingress_closed{namespace="edge",pod="a",ingress_namespace="shop",ingress="httproute:site"}
+    values: 1x6
+  alert_rule_test:
+  - eval_time: 6m
+    alertname: HAProxyIngressClosed
+    exp_alerts:
+    - exp_labels: {severity: warning, namespace: edge, ingress_namespace: shop, ingress: 'httproute:site'}
+      exp_annotations:
+        summary: Route shop/httproute:site is closed
+        description: 'The fleet in edge refuses requests for some or all of its paths. For the cause, run: kubectl describe servedhttproute -n shop site'
+        runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyingressclosed
 - name: a fleet keeps changing, and then stops storing checkpoints
   interval: 1m
   input_series:

@@ -47,4 +47,34 @@ subjects:
 - kind: ServiceAccount
   name: holdfast-apiserver
   namespace: {{ .Release.Namespace | quote }}
+{{- if and (.Values.gatewayAPI).enabled .Values.apiserver.servedIngresses.watchIngresses }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: holdfast-apiserver-gateway-api
+  {{- include "holdfast.labels" (list $) }}
+rules:
+# Without these rules, the views cannot tell whether a new or edited route is pending.
+- apiGroups: [gateway.networking.k8s.io]
+  resources: [httproutes, grpcroutes]
+  verbs: [get, list, watch]
+- apiGroups: [gateway.networking.k8s.io]
+  resources: [gatewayclasses, gateways]
+  verbs: [list, watch]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata:
+  name: holdfast-apiserver-gateway-api
+  {{- include "holdfast.labels" (list $) }}
+roleRef:
+  apiGroup: rbac.authorization.k8s.io
+  kind: ClusterRole
+  name: holdfast-apiserver-gateway-api
+subjects:
+- kind: ServiceAccount
+  name: holdfast-apiserver
+  namespace: {{ .Release.Namespace | quote }}
+{{- end }}
 {{- end }}

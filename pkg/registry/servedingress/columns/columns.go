@@ -19,7 +19,7 @@ const maxHosts = 3
 
 // Definitions are the table columns of ServedIngresses.
 var Definitions = []metav1.TableColumnDefinition{
-	{Name: "Name", Type: "string", Format: "name", Description: "Name of the Ingress."},
+	{Name: "Name", Type: "string", Format: "name", Description: "Name of the Ingress or the route."},
 	{Name: "Fleet", Type: "string", Description: "Namespace of each fleet, and the name of its template if that differs."},
 	{Name: "State", Type: "string", Description: "Served, Degraded, Closed, Pending, Removing or Unknown."},
 	{Name: "Access", Type: "string", Description: "Access of the most open path: Public, Unknown, Restricted, Authenticated or None."},
