@@ -65,6 +65,19 @@ func (h *Hosts) keepOwners(ingresses []*Ingress, rendered []*parse.Declaration, 
 	}
 }
 
+// keepDetachedHosts lets routes keep the hosts that keepOwners has given to nobody. Otherwise a mistyped listener would
+// give them to a stranger's Ingresses, and its repair would not bring them back.
+func (h *Hosts) keepDetachedHosts(rendered []*parse.Declaration, previous model.Owners) {
+	for _, route := range rendered {
+		for _, host := range route.DetachedHosts {
+			wasOwner := model.IsGatewayTenant(previous[host]) && model.NamespaceOf(previous[host]) == route.Namespace
+			if wasOwner && h.kept[host] == "" && h.assignedOwner(host) == "" {
+				h.kept[host] = previous[host]
+			}
+		}
+	}
+}
+
 // isContestable reports whether the previous output and the age of a rule decide if it gets its host. For an assigned
 // host, they decide only between Ingresses and routes.
 func (h *Hosts) isContestable(namespace string, rule parse.Rule) bool {

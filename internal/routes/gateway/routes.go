@@ -43,6 +43,7 @@ func (g *Graph) Declare(r *Route) *parse.Declaration {
 	if len(tables) == 0 {
 		anyListener := listener{Listener: model.Listener{Scheme: model.HTTP, Host: model.AnyHost}}
 		tables = anyListener.tablesOf(r)
+		d.DetachedHosts = r.hostnames
 	}
 	for _, table := range tables {
 		worstCase.tables[table] = ""

@@ -29,6 +29,8 @@ type Declaration struct {
 	Digest string
 	Rules  []Rule
 	TLS    []TLSEntry
+	// DetachedHosts are the hostnames of a route that lacks a matching listener. It can keep them, but not claim them.
+	DetachedHosts []string
 	// UnlistedHosts ask for TLS only because of Options.TLS.IncludeUnlistedHosts.
 	UnlistedHosts []string
 	Protections
