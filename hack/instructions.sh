@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
 # Prints the instructions that HAProxy needs for one request, with the Ingress library of each given commit.
-# It needs valgrind, h2load and openssl. Usage: [WITHOUT=regexp] [ROUTES=plain] hack/instructions.sh COMMIT...
+# It needs valgrind, h2load and openssl. Usage: [WITHOUT=regexp] [ROUTES=plain] [GATEWAY=1] hack/instructions.sh COMMIT...
 # WITHOUT deletes the matching lines of the configuration, which shows what they cost.
+# GATEWAY turns gatewayAPI on, and adds the route "httproute", which is like "plain".
 # The route "ordinary" has a long host, two paths, proxy-body-size and proxy-read-timeout, and gets a browser's
 # headers over HTTP/2 and TLS. The others get only a user agent, over plain HTTP/1.1.
 set -euo pipefail
@@ -18,6 +19,7 @@ openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj "/CN=
 # send ROUTE COUNT sends requests on one connection, and fails unless all succeed.
 send() {
 	local arguments=(-B "unix:$work/web" --h1 "http://test/$1/1") header
+	[[ $1 != httproute ]] || arguments[-1]=http://gate/plain/1
 	if [[ $1 == ordinary ]]; then
 		arguments=(-B "unix:$work/tls" "https://$host/static/small")
 		while read -r header; do
@@ -33,6 +35,10 @@ send() {
 
 for commit; do
 	git archive "$commit:test/library/testdata/ingress" | tar -xC "$work"
+	if [[ -n ${GATEWAY:-} ]]; then
+		git archive "$commit:test/library/testdata/gateway" | tar -xC "$work"
+		sed -i 's/ blog_blog_80|blog|httproute:a|blog/ a|n|httproute:a|s/' "$work/maps/holdfast.gateway-paths.map"
+	fi
 	sed -i -e "s|bind \"0.0.0.0:8080\".*|bind $work/web|; s|bind \"0.0.0.0:\(840.\)\".*|bind $work/\1|; /bind \"/d" \
 		-e "s|/var/lib/holdfast/run|$work|; s|hard-stop-after.*|nbthread 1\nwarn-blocked-traffic-after 1s|" "$work/haproxy.cfg"
 	[[ -z ${WITHOUT:-} ]] || sed -i -E "/$WITHOUT/d" "$work/haproxy.cfg"
@@ -57,7 +63,7 @@ for commit; do
 		sleep 1
 	done
 	dump=0
-	for route in ${ROUTES:-plain timeout allowlist ordinary}; do
+	for route in ${ROUTES:-plain timeout allowlist ordinary ${GATEWAY:+httproute}}; do
 		send "$route" 50
 		callgrind_control -z $! >/dev/null 2>&1
 		send "$route" 1000

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
 // withGatewayAPI returns an edit that turns the Gateway API on, and then applies settings as withSetting does.
@@ -59,6 +60,28 @@ func annotate(object string, annotations ...string) string {
 
 // forPath returns the matches of a rule for a prefix, followed by a comma.
 func forPath(prefix string) string { return "matches: [{path: {value: '" + prefix + "'}}], " }
+
+// hack/instructions.sh adds these files to those of the Ingress library.
+func TestGateway_MatchesGoldenFiles(t *testing.T) {
+	template := loadStreamedLibrary(t)
+	withGatewayAPI(t)(template)
+	snapshot := ingressSnapshot(t, template)
+	objects := gatewayYAML(httpListener) + httpRouteYAML(1, "blog/a", "gate", "backendRefs: [{name: blog, port: 80}]")
+	for name, kind := range readObjects(t, []byte(objects), template) {
+		if len(snapshot[name].Objects) == 0 {
+			snapshot[name] = kind
+		}
+	}
+
+	out := mustRenderOnce(t, template, snapshot)
+	files := map[string][]byte{"haproxy.cfg": out.Configuration}
+	for _, a := range out.Artifacts {
+		if a.RuntimePath == "maps/hosts.map" || strings.Contains(a.RuntimePath, "gateway") {
+			files[a.RuntimePath] = a.Content
+		}
+	}
+	rendertest.CheckGolden(t, "gateway", files)
+}
 
 func TestGateway_ServesRoutesBesideIngresses(t *testing.T) {
 	p := startAuthPod(t)
