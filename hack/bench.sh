@@ -4,6 +4,7 @@
 #	hack/bench.sh -only lists,memory   # arguments go to test/bench
 #	hack/bench.sh demo                 # measures the views of 3,000 Ingresses
 #	hack/bench.sh peers -window 30s    # compares Holdfast with Traefik
+#	hack/bench.sh peers -kind=Ingress  # or HTTPRoute: measures one side of the comparison of these kinds
 #	hack/bench.sh scale -fleets 3      # measures many proxies and many fleets
 #	hack/bench.sh ordinary -rows cpu   # measures a busy fleet of ordinary applications
 #	hack/bench.sh platform             # measures 10,000 of them on four fleets
@@ -64,6 +65,10 @@ quietly() {
 start() {
 	quietly "$cluster" up --bin "$1"
 	quietly "$cluster" kubectl apply --server-side -k "$checkout/manifests/base/crd"
+	if [[ $2 == */gateway-manifests ]]; then
+		hack/definitions.sh "$bin/definitions"
+		quietly "$cluster" kubectl apply --server-side -f "$bin/definitions/gateway-api"
+	fi
 	quietly "$cluster" kubectl wait --for=condition=Established --timeout=60s crd --all
 	quietly "$cluster" kubectl apply --server-side -k "$2"
 }
@@ -97,9 +102,11 @@ elif [[ ${1:-} == peers || ${1:-} == scale ]]; then
 	! grep -qwE 'sha_ni|sha2' /proc/cpuinfo || sha=with
 	environment="HAProxy $(haproxy -v | sed -nE '1s/.*version ([0-9.]+).*/\1/p')$peer, $(nproc) cores $sha SHA instructions, at commit $commit"
 	say "$environment"
-	set -- -only "$1" -environment "$environment" -results "$PWD/_output/bench" -manifests "$work/manifests.yaml" "${@:2}"
-	start "$bin" test/bench/peers-manifests
-	"$cluster" kubectl kustomize test/bench/peers-manifests >"$work/manifests.yaml"
+	set -- -only "$1" -plugin "$bin/kubectl-retained" -environment "$environment" -results "$PWD/_output/bench" -manifests "$work/manifests.yaml" "${@:2}"
+	manifests=test/bench/peers-manifests
+	[[ $* != *-kind?HTTPRoute* ]] || manifests=test/bench/gateway-manifests
+	start "$bin" "$manifests"
+	"$cluster" kubectl kustomize "$manifests" >"$work/manifests.yaml"
 else
 	start "$bin" test/bench/manifests
 	"$cluster" kubectl apply --server-side -f internal/issuer/apiservice.yaml >/dev/null

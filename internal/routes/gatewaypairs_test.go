@@ -60,7 +60,7 @@ func TestDecide_CachedRoutesFollowOtherObjects(t *testing.T) {
 	}
 }
 
-func addGatewayObject(t *testing.T, group *gateway.Objects, document string, created metav1.Time) {
+func addGatewayObject(t testing.TB, group *gateway.Objects, document string, created metav1.Time) {
 	fields := *decode[map[string]any](t, document)
 	if _, isPolicy := gateway.PolicyKinds[fields["kind"].(string)]; isPolicy {
 		gateway.TrimPolicy(fields)

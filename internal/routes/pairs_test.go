@@ -106,7 +106,7 @@ func readInput(t *testing.T, file string) (in *Input, options parse.Options) {
 	return in, options
 }
 
-func decode[T any](t *testing.T, document string) (out *T) {
+func decode[T any](t testing.TB, document string) (out *T) {
 	if err := yaml.Unmarshal([]byte(document), &out); err != nil {
 		t.Fatal(err)
 	}

@@ -10,6 +10,7 @@
 // controller.
 //
 // The peers benchmark is different. It compares a full installation with Traefik, and prints tables.
+// With -kind, it takes the measurements that compare HTTPRoutes with Ingresses.
 // The scale benchmark adds proxies and fleets to such an installation. Both save their results as
 // JSON, from which "-only docs" generates the chart and the tables of the documentation.
 // The ordinary benchmark grows one fleet with the shipped settings, and keeps changing its applications.

@@ -28,6 +28,7 @@ type settings struct {
 	applications         []int
 	baseline             int
 	changes, routes      int
+	kind                 string
 	withTraefik          bool
 	window, idle         time.Duration
 	fleets               int
@@ -56,6 +57,7 @@ func main() {
 	flag.IntVar(&s.routes, "routes", 3000, "number of routes that the peers benchmark adds one by one")
 	flag.IntVar(&s.changes, "changes", 3, "number of changes of each kind whose median the peers and ordinary benchmarks report")
 	flag.BoolVar(&s.withTraefik, "traefik", true, "also measure Traefik in the peers benchmark")
+	flag.StringVar(&s.kind, "kind", "", "Ingress or HTTPRoute: the peers benchmark instead takes the measurements that compare these kinds, at the smallest size")
 	flag.IntVar(&s.fleets, "fleets", 10, "number of fleets in the scale benchmark")
 	s.proxies = []int{1, 10, 50}
 	flag.Func("proxies", "comma-separated numbers of proxies in the scale benchmark (default 1,10,50)", sizesFlag(&s.proxies, 1))

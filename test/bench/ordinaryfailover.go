@@ -121,12 +121,17 @@ func (r *ordinaryRun) measureRecovery(ctx context.Context) error {
 
 // addProxyWhileControllersCrash kills all controllers just after a change, and returns the time until a new proxy is
 // Ready. That proxy must serve the change. Afterwards, the fleet has no controllers.
-func (r *ordinaryRun) addProxyWhileControllersCrash(ctx context.Context) (took time.Duration, err error) {
-	controllers, err := r.listControllers(ctx)
-	if err != nil {
+func (r *ordinaryRun) addProxyWhileControllersCrash(ctx context.Context) (time.Duration, error) {
+	if err := errors.Join(r.apps.add(ctx), r.awaitLastChange(ctx)); err != nil {
 		return 0, err
 	}
-	if err := errors.Join(r.apps.add(ctx), r.awaitLastChange(ctx)); err != nil {
+	return r.addProxyDuringCrashes(ctx, r.apps.last)
+}
+
+// addProxyDuringCrashes is like addProxyWhileControllersCrash, for a change that the caller has made.
+func (r *ordinaryRun) addProxyDuringCrashes(ctx context.Context, want expectation) (took time.Duration, err error) {
+	controllers, err := r.listControllers(ctx)
+	if err != nil {
 		return 0, err
 	}
 	crashed := time.Now()
@@ -137,7 +142,7 @@ func (r *ordinaryRun) addProxyWhileControllersCrash(ctx context.Context) (took t
 		}
 		took = time.Since(crashed)
 		logf("    a new proxy is Ready %.1f s after the crash", took.Seconds())
-		if err := r.onEveryProxy(ctx, r.apps.last, expectation.checkOnce); err != nil {
+		if err := r.onEveryProxy(ctx, want, expectation.checkOnce); err != nil {
 			return err
 		}
 		_, err := r.scaleDuringCrashes(ctx, controllerApp, controllerApp, 0)

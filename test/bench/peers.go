@@ -41,6 +41,10 @@ func measurePeers(ctx context.Context, c *cluster, s settings, r *report) error 
 		return err
 	}
 	defer backend.Close()
+	if s.kind != "" {
+		return (&trial{cluster: c, report: r}).measureKind(ctx)
+	}
+
 	apps, err := c.newApplications(ctx, applicationNamespace, firstClass)
 	if err != nil {
 		return err
@@ -49,20 +53,17 @@ func measurePeers(ctx context.Context, c *cluster, s settings, r *report) error 
 		s.environment, s.changes, s.idle.Seconds(), s.window.Seconds(), s.window.Seconds()/traefikChurnDivisor)}
 	products := []product{c.holdfast()}
 	if s.withTraefik {
-		products = append(products, newTraefik())
+		products = append(products, newTraefik("--entrypoints.websecure.http.tls=true", "--providers.kubernetesingress.ingressclass=holdfast"))
 	}
 	t := &trial{cluster: c, apps: apps, report: r, saved: saved}
 	for _, size := range s.applications {
 		if err := apps.grow(ctx, size-apps.next, true); err != nil {
 			return err
 		}
-		t.results = newComparison(size)
-		r.addComparison(t.results)
-		saved.Comparisons = append(saved.Comparisons, t.results)
+		t.startComparison(size)
 		for _, p := range products {
-			logf("  %s with %d applications", p.name, size)
 			t.product = p
-			t.note(t.run(ctx))
+			t.note(t.run(ctx, t.measure))
 		}
 	}
 	if s.routes > 0 {
@@ -84,6 +85,12 @@ type trial struct {
 	// address is the HTTPS address of the product's proxy.
 	address  string
 	failures error
+}
+
+func (t *trial) startComparison(size int) {
+	t.results = newComparison(size)
+	t.report.addComparison(t.results)
+	t.saved.Comparisons = append(t.saved.Comparisons, t.results)
 }
 
 // note reports a failed measurement. The others still run.
@@ -111,7 +118,8 @@ func (t *trial) recordParts(q quantity, valueOf func(part string) float64) {
 }
 
 // run starts the product, measures it and stops it. The peak memory includes that of the start.
-func (t *trial) run(ctx context.Context) error {
+func (t *trial) run(ctx context.Context, measure func(context.Context) error) error {
+	logf("  %s with %d applications", t.name, t.results.Size)
 	sampling, stopSampling := context.WithCancel(ctx)
 	defer stopSampling()
 	peaks := make(chan memoryPeaks, 1)
@@ -122,7 +130,7 @@ func (t *trial) run(ctx context.Context) error {
 		return err
 	}
 	t.address = net.JoinHostPort(ip, "8443")
-	err = t.measure(ctx)
+	err = measure(ctx)
 	stopSampling()
 	t.recordPeaks(<-peaks)
 	return errors.Join(err, stop())

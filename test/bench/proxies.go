@@ -57,8 +57,10 @@ func localProduct(name, program string, args ...string) product {
 
 // newTraefik returns Traefik with its default settings, except that it sends no requests to its
 // vendor.
-func newTraefik() product {
-	return localProduct(traefik, "traefik", "--global.checknewversion=false", "--global.sendanonymoususage=false",
-		"--entrypoints.web.address=127.0.0.1:8080", "--entrypoints.websecure.address=127.0.0.1:8443", "--entrypoints.websecure.http.tls=true",
-		"--providers.kubernetesingress.ingressclass=holdfast")
+func newTraefik(provider ...string) product {
+	args := []string{
+		"--global.checknewversion=false", "--global.sendanonymoususage=false",
+		"--entrypoints.web.address=127.0.0.1:8080", "--entrypoints.websecure.address=127.0.0.1:8443",
+	}
+	return localProduct(traefik, "traefik", append(args, provider...)...)
 }

@@ -1,0 +1,7 @@
+# The installation that hack/bench.sh peers -kind=HTTPRoute measures.
+apiVersion: kustomize.config.k8s.io/v1beta1
+kind: Kustomization
+resources:
+- ../peers-manifests
+components:
+- ../../../manifests/components/gateway-api
