@@ -70,3 +70,16 @@ subjects:
 - kind: ServiceAccount
   name: holdfast-apiserver
   namespace: holdfast-system
+---
+# Bind this role together with retained-previewer.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: retained-previewer-gateway-api
+rules:
+- apiGroups: [gateway.networking.k8s.io]
+  resources: [gateways, httproutes, grpcroutes, referencegrants, backendtlspolicies]
+  verbs: [list]
+- apiGroups: [gateway.envoyproxy.io, security.istio.io, gateway.kgateway.dev]
+  resources: [securitypolicies, authorizationpolicies, requestauthentications, trafficpolicies]
+  verbs: [list]

@@ -82,12 +82,6 @@ rules:
 - apiGroups: [networking.k8s.io]
   resources: [ingresses, ingressclasses]
   verbs: [get, list]
-- apiGroups: [gateway.networking.k8s.io]
-  resources: [gateways, httproutes, grpcroutes, referencegrants, backendtlspolicies]
-  verbs: [list]
-- apiGroups: [gateway.envoyproxy.io, security.istio.io, gateway.kgateway.dev]
-  resources: [securitypolicies, authorizationpolicies, requestauthentications, trafficpolicies]
-  verbs: [list]
 - apiGroups: [""]
   resources: [services, namespaces]
   verbs: [get, list]
@@ -95,4 +89,20 @@ rules:
 - apiGroups: [discovery.k8s.io]
   resources: [endpointslices]
   verbs: [list]
+{{- if ($.Values.gatewayAPI).enabled }}
+---
+# Bind this role together with retained-previewer.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: retained-previewer-gateway-api
+  {{- include "holdfast.labels" (list $) }}
+rules:
+- apiGroups: [gateway.networking.k8s.io]
+  resources: [gateways, httproutes, grpcroutes, referencegrants, backendtlspolicies]
+  verbs: [list]
+- apiGroups: [gateway.envoyproxy.io, security.istio.io, gateway.kgateway.dev]
+  resources: [securitypolicies, authorizationpolicies, requestauthentications, trafficpolicies]
+  verbs: [list]
+{{- end }}
 {{- end }}
