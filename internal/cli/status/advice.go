@@ -1,12 +1,14 @@
 package status
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"regexp"
 
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
@@ -51,6 +53,23 @@ var remedies = map[checkpoint.Reason]string{
 	fleetstatus.ReasonConfigInvalid:           "Fix the template. Until then, a controller that restarts may be unable to load it.",
 	fleetstatus.ReasonLoadGateFailed:          "Fix the template. Until then, do not restart a running controller.",
 	fleetstatus.ReasonHAProxyValidationFailed: "Fix the cause that status.validationErrors of the template names.",
+}
+
+// canaryRemedies holds the advice for each reason for which a canary is rejected.
+var canaryRemedies = map[fencing.CanaryReason]string{
+	fencing.CanaryProbeFailed:    "Undo the edit or the upgrade. If you meant to move a port or a path, change its probe too.",
+	fencing.CanaryTrafficRefused: "Undo the edit or the upgrade that locks visitors out.",
+	fencing.CanaryLoadFailed:     "Read the logs of that pod, and fix what HAProxy reports. A port may be in use.",
+	fencing.CanaryNoResult:       "Check that pod for restarts. Then edit the template to start a new canary.",
+}
+
+// remedyFor returns the advice for a reason, or "". canary may be nil.
+func remedyFor(reason checkpoint.Reason, canary *views.Canary) string {
+	remedy := cmp.Or(remedies[reason], checkpoint.Remedy(reason))
+	if reason == fleetstatus.ReasonCanaryFailed && canary != nil {
+		return cmp.Or(canaryRemedies[fencing.CanaryReason(canary.Reason)], remedy)
+	}
+	return remedy
 }
 
 var (

@@ -165,7 +165,7 @@ func (s *screen) addProblem(label, reason, message string) {
 	if cause == fleetstatus.ReasonNotVerified && s.checkpoint != nil {
 		cause = checkpoint.Reason(cli.ConditionOf(s.checkpoint, views.ConditionVerified).Reason)
 	}
-	if remedy := cmp.Or(remedies[cause], checkpoint.Remedy(cause)); remedy != "" {
+	if remedy := remedyFor(cause, s.intent.Status.Canary); remedy != "" {
 		s.add("do", "%s", remedy)
 	}
 }

@@ -273,7 +273,7 @@ func TestStatus_IsTheSameForEveryRoleAndSource(t *testing.T) {
 		}, Healthy, []string{"held and 1497 more"}},
 		{"the template is newer than the report", func(e *fleet) { e.Template.Generation++ }, HealthUnknown, []string{"Ready Unknown", "Progressing"}},
 		{"traffic is ignored", func(e *fleet) { e.Template.Spec.Rollout.IgnoreTraffic = true }, Healthy, []string{"spec.rollout.ignoreTraffic is set"}},
-		{"the canary failed", func(e *fleet) { e.rejectCanary() }, Unhealthy, []string{"Rendering True", rejection, "override annotation to 2-abc"}},
+		{"the canary failed", func(e *fleet) { e.rejectCanary() }, Unhealthy, []string{"Rendering True", rejection, "change its probe too", "override annotation to 2-abc"}},
 		{"the report is stale", func(e *fleet) { e.Reported = fleetTime.Add(-time.Minute) }, HealthUnknown, []string{"Ready Unknown", "ReportMissing"}},
 		{"the leader cannot renew its Lease", func(e *fleet) {
 			e.Leader.Spec.RenewTime.Time = clitest.Created.Time
