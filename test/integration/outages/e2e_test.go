@@ -14,6 +14,7 @@ var (
 		{"HelmUpgrade", helmUpgrade, fleetReady},
 		{"HelmLockout", helmLockout, templateRejected},
 		{"HelmKeepsPin", helmKeepsPin, fleetPinned},
+		{"HelmGatewayAPI", helmGatewayAPI, fleetReady},
 		{"RollingRestart", rollingRestart, fleetReady},
 		{"WrongImageTag", wrongImageTag, fleetReady},
 		{"DaemonSetWithHostPort", daemonSetWithHostPort, fleetReady},

@@ -153,25 +153,37 @@ func gatewayTakesOverHost(s *scenario) (repair func()) {
 
 func gatewayCRDs() string { return owncluster.Binary("definitions/gateway-api") }
 
+func (s *scenario) installGatewayCRDs() {
+	s.t.Helper()
+	kubectl(s.t, "", "apply", "--server-side", "-f", gatewayCRDs())
+	kubectl(s.t, "", "wait", "--for=condition=Established", "-f", gatewayCRDs())
+}
+
 func (s *scenario) installGatewayAPI() {
 	s.t.Helper()
 	const component = "../../../manifests/components/gateway-api/"
-	kubectl(s.t, "", "apply", "--server-side", "-f", gatewayCRDs())
-	kubectl(s.t, "", "wait", "--for=condition=Established", "-f", gatewayCRDs())
+	s.installGatewayCRDs()
 	kubectl(s.t, "", "apply", "--server-side", "-f", component+"rbac.yaml", "-f", component+"class.yaml")
 }
 
-// enableGatewayAPI turns the Gateway API on until the scenario ends.
-func (s *scenario) enableGatewayAPI() {
+// enableGatewayAPI adds the Gateway API and the edits to the baseline until the scenario ends.
+func (s *scenario) enableGatewayAPI(edits ...templateEdit) {
 	s.t.Helper()
 	s.requireDevCluster("installs and deletes CRDs")
 	s.installGatewayAPI()
+	previous := s.baseline
 	s.t.Cleanup(func() {
+		s.baseline = previous
 		s.stopTraffic()
-		kubectl(s.t, "", "-n", tenant, "delete", "gateways,httproutes", "--all", "--wait=false")
+		kubectl(s.t, "", "delete", "httproutes,gateways", "--all", "--all-namespaces", "--wait=false")
 	})
 
-	s.editTemplate(func(spec *v1alpha1.HAProxyTemplateConfigSpec) { spec.Ingress.GatewayAPI = &v1alpha1.GatewayAPI{} })
+	s.baseline = previous.DeepCopy()
+	s.baseline.Ingress.GatewayAPI = &v1alpha1.GatewayAPI{}
+	for _, edit := range edits {
+		edit(s.baseline)
+	}
+	s.restoreTemplate()
 	s.awaitNormal("the Gateway API is turned on")
 }
 
@@ -184,7 +196,7 @@ func (s *scenario) putGateway(sites ...*site) {
 		if site.https {
 			protocol = "protocol: HTTPS, port: 443, tls: {certificateRefs: [{name: " + site.secret + "}]}"
 		}
-		listeners = append(listeners, fmt.Sprintf("{name: %s, hostname: %s, %s}", site.name, site.host(), protocol))
+		listeners = append(listeners, fmt.Sprintf("{name: %s, hostname: %s, %s, allowedRoutes: {namespaces: {from: All}}}", site.name, site.host(), protocol))
 	}
 	s.put(gateways, fmt.Sprintf("{apiVersion: %s, kind: Gateway, metadata: {namespace: %s, name: public}, spec: {gatewayClassName: holdfast, listeners: [%s]}}",
 		gateways.GroupVersion(), tenant, strings.Join(listeners, ", ")))
@@ -203,8 +215,8 @@ func (s *scenario) putRoute(site *site, backends ...object) {
 	s.t.Helper()
 	s.put(httpRoutes, object{
 		"apiVersion": httpRoutes.GroupVersion().String(), "kind": "HTTPRoute",
-		"metadata": object{"namespace": tenant, "name": site.name, "annotations": site.annotations},
-		"spec":     object{"parentRefs": []object{{"name": "public"}}, "hostnames": []string{site.host()}, "rules": []object{{"backendRefs": backends}}},
+		"metadata": object{"namespace": site.app.namespace, "name": site.name, "annotations": site.annotations},
+		"spec":     object{"parentRefs": []object{{"namespace": tenant, "name": "public"}}, "hostnames": []string{site.host()}, "rules": []object{{"backendRefs": backends}}},
 	}.String())
 }
 

@@ -109,6 +109,10 @@ var scenarios = []namedScenario{
 	{"GatewayWeightsShifted", gatewayWeightsShifted, fleetReady},
 	{"GatewayTakesOverHost", gatewayTakesOverHost, fleetReady},
 	{"GatewayWithoutControllers", gatewayWithoutControllers, fleetReady},
+	{"GatewayDeleted", gatewayDeleted, fleetPinned},
+	{"GatewayListenerMistyped", gatewayListenerMistyped, fleetPinned},
+	{"GatewayHarmfulTemplates", gatewayHarmfulTemplates, templateRejected},
+	{"GatewayRouteEditHeld", gatewayRouteEditHeld, fleetReady},
 	{"GatewayCRDsDeleted", gatewayCRDsDeleted, fleetFrozen},
 	{"EtcdRestored", etcdRestored, fleetReady},
 }
