@@ -150,6 +150,19 @@ func TestGatewayPreviews_DiffAndResumeHideValues(t *testing.T) {
 	})
 }
 
+func TestGatewayPreviews_NameListeners(t *testing.T) {
+	effort.SkipIfShort(t)
+	runGateways(t, func(t *testing.T, s *tenants) {
+		s.restart()
+
+		const secure = "{name: https, protocol: HTTPS, port: 443, hostname: shop.example, tls: {certificateRefs: [{name: tls}]}}"
+		edited := manifestOf("Gateway", "edge/public", "", "gatewayClassName: holdfast, listeners: ["+tenantListener+", "+secure+"]")
+		var text strings.Builder
+		s.must(s.dryRunOn(s.gatewayCluster(), edited, "").Print(&text))
+		expectPreview(t, text.String(), "HTTPS listener for shop.example", "!redacted")
+	})
+}
+
 func TestGatewayPreviews_TurningOnReadsNothingNew(t *testing.T) {
 	effort.SkipIfShort(t)
 	runGateways(t, func(t *testing.T, s *tenants) {
