@@ -66,7 +66,8 @@ devcluster: # The development cluster and kubectl.
 	@hack/devcluster.sh
 
 # Measurements must be comparable between machines. The longer levels compare the fake API server with the same release of Kubernetes.
-ci-extra test-all nightly bench bench-peers bench-scale soak soak-views: export CONTROL_PLANE := source
+# The neighbors need a MutatingAdmissionPolicy, which the prebuilt release does not serve.
+ci-extra test-all nightly test-neighbors bench bench-peers bench-scale soak soak-views: export CONTROL_PLANE := source
 
 .PHONY: generate
 generate: ## Regenerate code, CRDs and the reference pages.
@@ -437,7 +438,7 @@ test-neighbors: build-all helm definitions # Test the chart beside cert-manager,
 	@hack/install-deps.sh neighbors
 	$(GO) -C hack/certmanager build -p $(JOBS) -ldflags='-s -w' -o $(BIN)/certmanager .
 	$(GO) -C hack/flagger build -p $(JOBS) -ldflags='-s -w' -o $(BIN)/flagger github.com/fluxcd/flagger/cmd/flagger
-	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -count=1 $(GOTESTFLAGS) -v -run '^TestNeighbors$$/($(RUN))' ./test/integration/neighbors \
+	HOLDFAST_BIN=$(BIN) $(GO) test -tags=integration -count=1 $(GOTESTFLAGS) -timeout 30m -v -run '^TestNeighbors$$/($(RUN))' ./test/integration/neighbors \
 		-cert-manager-source "$$($(GO) -C hack/certmanager list -m -f '{{.Dir}}' github.com/cert-manager/cert-manager)" \
 		-flagger-source "$$($(GO) -C hack/flagger list -m -f '{{.Dir}}' github.com/fluxcd/flagger)"
 
