@@ -1,6 +1,6 @@
 // Command certmanager runs cert-manager's controllers and its CA injector in one process, for the
 // tests in test/integration/neighbors. cert-manager's own commands are not part of its Go module.
-// There is no admission webhook.
+// There is no admission webhook. The Gateway API's CRDs must be installed.
 //
 //	certmanager controllers NAMESERVER   # uses KUBECONFIG; NAMESERVER resolves the hosts of challenges
 //	certmanager solver FLAGS             # the container of an HTTP-01 solver pod; uses POD_IP
@@ -31,6 +31,7 @@ import (
 	// These packages register controllers and issuers.
 	_ "github.com/cert-manager/cert-manager/pkg/controller/acmechallenges"
 	_ "github.com/cert-manager/cert-manager/pkg/controller/acmeorders"
+	_ "github.com/cert-manager/cert-manager/pkg/controller/certificate-shim/gateways"
 	_ "github.com/cert-manager/cert-manager/pkg/controller/certificate-shim/ingresses"
 	_ "github.com/cert-manager/cert-manager/pkg/controller/certificaterequests/acme"
 	_ "github.com/cert-manager/cert-manager/pkg/controller/certificaterequests/approver"
@@ -69,7 +70,8 @@ func main() {
 func runControllers(ctx context.Context, nameserver string) error {
 	group, ctx := errgroup.WithContext(ctx)
 	factory, err := controller.NewContextFactory(ctx, controller.ContextOptions{
-		Kubeconfig: os.Getenv("KUBECONFIG"),
+		Kubeconfig:    os.Getenv("KUBECONFIG"),
+		ConfigOptions: controller.ConfigOptions{EnableGatewayAPI: true},
 		ACMEOptions: controller.ACMEOptions{
 			HTTP01SolverImage:       "acmesolver",
 			HTTP01SolverNameservers: []string{nameserver},
@@ -98,6 +100,7 @@ func runControllers(ctx context.Context, nameserver string) error {
 	}
 	shared.SharedInformerFactory.Start(ctx.Done())
 	shared.KubeSharedInformerFactory.Start(ctx.Done())
+	shared.GWShared.Start(ctx.Done())
 	shared.HTTP01ResourceMetadataInformersFactory.Start(ctx.Done())
 	group.Go(func() error { return runInjector(ctx, shared.RESTConfig) })
 	return group.Wait()

@@ -1,5 +1,5 @@
 # Flagger checks that read Holdfast's traffic metrics. Set both addresses to that of your Prometheus.
-# See docs/tasks/flagger.md.
+# They work with a canary Ingress and with an HTTPRoute. See docs/tasks/flagger.md.
 #
 # The percentage of the new version's requests that did not get a 5xx response.
 apiVersion: flagger.app/v1beta1
@@ -13,11 +13,11 @@ spec:
   query: |
     100 * (1 -
       sum(rate(holdfast_agent_ingress_requests_total{
-        ingress_namespace="{{ namespace }}", ingress="{{ ingress }}-canary", ingress_service="{{ service }}-canary", status_class="5xx"
+        ingress_namespace="{{ namespace }}", ingress=~"{{ ingress }}-canary|httproute:{{ service }}", ingress_service="{{ service }}-canary", status_class="5xx"
       }[{{ interval }}]))
       /
       sum(rate(holdfast_agent_ingress_requests_total{
-        ingress_namespace="{{ namespace }}", ingress="{{ ingress }}-canary", ingress_service="{{ service }}-canary"
+        ingress_namespace="{{ namespace }}", ingress=~"{{ ingress }}-canary|httproute:{{ service }}", ingress_service="{{ service }}-canary"
       }[{{ interval }}]))
     )
 ---
@@ -33,6 +33,6 @@ spec:
   query: |
     1000 * histogram_quantile(0.99,
       sum by (le) (rate(holdfast_agent_ingress_latency_seconds_bucket{
-        ingress_namespace="{{ namespace }}", ingress="{{ ingress }}-canary", ingress_service="{{ service }}-canary"
+        ingress_namespace="{{ namespace }}", ingress=~"{{ ingress }}-canary|httproute:{{ service }}", ingress_service="{{ service }}-canary"
       }[{{ interval }}]))
     )

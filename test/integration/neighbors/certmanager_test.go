@@ -70,7 +70,7 @@ func (c cluster) testACME(t *testing.T) {
 	startLoadBalancer(t, stranger.proxies)
 	kube(t, "create", "-f", "testdata/issuer.yaml")
 	t.Cleanup(func() { kube(t, "delete", "-f", "testdata/issuer.yaml") })
-	await(t, web, "condition=Ready", "issuer/pebble")
+	await(t, web, "condition=Ready", "issuer/pebble", "issuer/pebble-gateway")
 
 	t.Run("Annotations", func(t *testing.T) {
 		c.issueAndRenew(t, stranger,
@@ -80,18 +80,73 @@ func (c cluster) testACME(t *testing.T) {
 			site{"password-in-place.example", http.StatusUnauthorized, []string{basicAuth, users, inPlace}})
 	})
 	t.Run("FleetDefault", func(t *testing.T) {
-		const patch = `{"spec": {"ingress": {"defaults": %s}}}`
-		const defaults = `{"annotations": {"allowlist-source-range": "` + memberIP + `/32", "force-ssl-redirect": "true"}, "locked": ["allowlist-source-range"]}`
-		patchTemplate(t, fmt.Sprintf(patch, defaults), fmt.Sprintf(patch, "null"))
+		protectFleet(t)
 		c.issueAndRenew(t, stranger,
 			site{"default.example", http.StatusForbidden, nil},
 			site{"default-in-place.example", http.StatusForbidden, []string{inPlace}})
 	})
+	t.Run("HTTPRoute", func(t *testing.T) { c.testRouteSolver(t, stranger) })
 	t.Run("BrokenTemplate", func(t *testing.T) {
 		patchTemplate(t, typo, noTypo)
 		await(t, edge, "condition=Validated=False", template)
 		c.issueAndRenew(t, stranger, site{"typo.example", http.StatusForbidden, []string{allowList}})
 	})
+}
+
+// testRouteSolver issues the certificates of a Gateway's listeners, and renews them under traffic.
+func (c cluster) testRouteSolver(t *testing.T, stranger visitor) {
+	const (
+		redirected  = "redirected.example"
+		bothSchemes = "both-schemes.example"
+		noRoutes    = "no-routes.example"
+	)
+	member := stranger
+	member.member = true
+	plainStranger := stranger
+	plainStranger.plain = true
+
+	t.Cleanup(func() {
+		kube(t, "-n", web, "delete", "--ignore-not-found", "certificates,secrets", redirected, bothSchemes, noRoutes)
+	})
+	apply(t, "", "testdata/acme-gateway.yaml")
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Log(kube(t, "get", "-A", "challenges,gateways,httproutes", "-o", "yaml"))
+		}
+	})
+
+	t.Run("RedirectAndPassword", func(t *testing.T) {
+		plainStranger.awaitAndKeep(t, redirected, http.StatusMovedPermanently)
+		plainStranger.awaitAndKeep(t, noRoutes, http.StatusMovedPermanently)
+		plainStranger.awaitAndKeep(t, bothSchemes, http.StatusUnauthorized)
+
+		kube(t, "-n", web, "annotate", "gateway/sites", "cert-manager.io/issuer=pebble-gateway")
+		member.awaitAndKeep(t, noRoutes, http.StatusNotFound)
+		for _, host := range []string{redirected, bothSchemes} {
+			member.awaitAndKeep(t, host, http.StatusOK)
+			stranger.keepExpecting(t, host, http.StatusUnauthorized)
+		}
+
+		c.renewSites(t, redirected, bothSchemes, noRoutes)
+	})
+	if t.Failed() {
+		return
+	}
+
+	t.Run("FleetDefault", func(t *testing.T) {
+		protectFleet(t)
+		member.keepExpecting(t, redirected, http.StatusOK)
+		stranger.awaitAndKeep(t, redirected, http.StatusForbidden)
+		c.renewSites(t, redirected, bothSchemes, noRoutes)
+	})
+}
+
+// protectFleet gives all sites an allow list and a redirect to HTTPS, until the test ends.
+func protectFleet(t *testing.T) {
+	t.Helper()
+	const patch = `{"spec": {"ingress": {"defaults": %s}}}`
+	const defaults = `{"annotations": {"allowlist-source-range": "` + memberIP + `/32", "force-ssl-redirect": "true"}, "locked": ["allowlist-source-range"]}`
+	patchTemplate(t, fmt.Sprintf(patch, defaults), fmt.Sprintf(patch, "null"))
 }
 
 // issueAndRenew creates the sites and renews their first certificates under traffic. During the
@@ -116,12 +171,15 @@ func (c cluster) issueAndRenew(t *testing.T, stranger visitor, sites ...site) {
 		kube(t, append([]string{"-n", web, "delete", "--ignore-not-found", "ingresses,certificates,secrets"}, hosts...)...)
 	})
 	for _, s := range sites {
-		owncluster.Eventually(t, s.host+" has a trusted certificate", *waitLimit, func(ctx context.Context) error {
-			return member.expect(ctx, s.host, http.StatusOK)
-		})
-		member.keepExpecting(t, s.host, http.StatusOK)
+		member.awaitAndKeep(t, s.host, http.StatusOK)
 		stranger.keepExpecting(t, s.host, s.strangerStatus)
 	}
+	c.renewSites(t, hosts...)
+}
+
+// renewSites renews the certificates of hosts, and waits until the proxies present them.
+func (c cluster) renewSites(t *testing.T, hosts ...string) {
+	t.Helper()
 	c.renew(t, web, hosts...)
 	for _, host := range hosts {
 		c.awaitPresented(t, "holdfast-proxy", "8443", host, c.secret(t, web, host))

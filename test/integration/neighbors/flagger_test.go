@@ -4,7 +4,6 @@ package neighbors
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/http/cookiejar"
@@ -20,26 +19,41 @@ import (
 )
 
 const (
-	storeHost = "store.example"
+	prometheusURL = "http://" + prometheusAddress
+	storeHost     = "store.example"
 	// brokenVersion of the store is ready, but responds with 500.
 	brokenVersion = "broken"
 )
 
 func (c cluster) testFlagger(t *testing.T) {
-	const (
-		prometheusURL   = "http://" + prometheusAddress
-		metricTemplates = root + "manifests/examples/flagger/metric-templates.yaml"
-	)
 	c.startPrometheus(t)
-	kube(t, "-n", web, "apply", "-f", metricTemplates, "-f", "testdata/store.yaml")
-	t.Cleanup(func() {
-		kube(t, "-n", web, "delete", "--ignore-not-found", "-f", "testdata/canary.yaml", "-f", "testdata/store.yaml", "-f", metricTemplates)
-	})
-	kube(t, "-n", web, "patch", "-f", metricTemplates, "--type=merge", "-p", `{"spec": {"provider": {"address": "`+prometheusURL+`"}}}`)
 	// Flagger listens on all addresses, and the proxies use its default port.
 	start(t, owncluster.Binary("flagger"), "-kubeconfig="+os.Getenv("KUBECONFIG"), "-port=18080", "-metrics-server="+prometheusURL,
 		"-control-loop-interval=1s", "-zap-encoding=console")
 	client := visitor{proxies: c.podIPs(t, "holdfast-proxy"), roots: pool(c.secret(t, web, "web-tls")["tls.crt"])}
+
+	t.Run("Ingress", func(t *testing.T) {
+		t.Parallel()
+		c.testIngressCanary(t, client)
+	})
+	t.Run("HTTPRoute", func(t *testing.T) {
+		t.Parallel()
+		c.testRouteCanary(t, client)
+	})
+}
+
+// installStore installs the application, the MetricTemplates and a file that exposes the application, until the test ends.
+func installStore(t *testing.T, namespace, exposure string) {
+	t.Helper()
+	const metricTemplates = root + "manifests/examples/flagger/metric-templates.yaml"
+	apply(t, namespace, metricTemplates, "testdata/store.yaml")
+	apply(t, "", exposure)
+	kube(t, "-n", namespace, "patch", "-f", metricTemplates, "--type=merge", "-p", `{"spec": {"provider": {"address": "`+prometheusURL+`"}}}`)
+	t.Cleanup(func() { kube(t, "-n", namespace, "delete", "--ignore-not-found", "canary/store") })
+}
+
+func (c cluster) testIngressCanary(t *testing.T, client visitor) {
+	installStore(t, web, "testdata/store-ingress.yaml")
 	owncluster.Eventually(t, "the store is served", *waitLimit, func(ctx context.Context) error {
 		return client.expect(ctx, storeHost, http.StatusOK)
 	})
@@ -60,9 +74,14 @@ func (c cluster) testFlagger(t *testing.T) {
 		phase:    "Failed",
 		sessions: [][]string{{"v2"}, {brokenVersion, "v2"}},
 	})
-	// A query without data would also have failed the rollout.
+	expectAbortedForErrors(t, web)
+}
+
+// expectAbortedForErrors checks why a rollout failed, because a query without data would also have failed it.
+func expectAbortedForErrors(t *testing.T, namespace string) {
+	t.Helper()
 	const cause = "success-rate 0.00 < 99"
-	if events := kube(t, "-n", web, "get", "events", "--field-selector=involvedObject.kind=Canary"); !strings.Contains(events, cause) {
+	if events := kube(t, "-n", namespace, "get", "events", "--field-selector=involvedObject.kind=Canary"); !strings.Contains(events, cause) {
 		t.Errorf("no event says %q:\n%s", cause, events)
 	}
 }
@@ -100,7 +119,7 @@ func (c cluster) followRollout(t *testing.T, client visitor, r rollout) {
 	visit()
 	kube(t, r.command...)
 	owncluster.Eventually(t, "the Canary's phase is "+r.phase, *waitLimit, func(ctx context.Context) error {
-		err := c.checkRolloutEnded(ctx, r.phase)
+		err := c.checkRolloutEnded(ctx, web, r.phase)
 		visit()
 		return err
 	})
@@ -117,19 +136,15 @@ func (c cluster) followRollout(t *testing.T, client visitor, r rollout) {
 }
 
 // checkRolloutEnded returns an error unless the Canary has the phase and only Flagger's copy of the Deployment has pods.
-func (c cluster) checkRolloutEnded(ctx context.Context, phase string) error {
-	body, err := c.RESTClient().Get().AbsPath("/apis/flagger.app/v1beta1/namespaces", web, "canaries/store").DoRaw(ctx)
-	if err != nil {
-		return err
-	}
+func (c cluster) checkRolloutEnded(ctx context.Context, namespace, phase string) error {
 	var canary struct{ Status struct{ Phase string } }
-	if err := json.Unmarshal(body, &canary); err != nil {
+	if err := c.read(ctx, &canary, "/apis/flagger.app/v1beta1/namespaces", namespace, "canaries/store"); err != nil {
 		return err
 	}
 	if canary.Status.Phase != phase {
 		return fmt.Errorf("it is %q", canary.Status.Phase)
 	}
-	pods, err := c.Pods(web).List(ctx, metav1.ListOptions{LabelSelector: "app=store"})
+	pods, err := c.Pods(namespace).List(ctx, metav1.ListOptions{LabelSelector: "app=store"})
 	if err == nil && len(pods.Items) > 0 {
 		return fmt.Errorf("pod %s still exists", pods.Items[0].Name)
 	}

@@ -31,6 +31,8 @@ const (
 	system = "holdfast-system"
 	edge   = "edge"
 	web    = "web"
+	// team has routes that attach to the Gateways in web.
+	team = "team"
 
 	template = "haproxytemplateconfig/edge"
 	// typo is a patch of the template that HAProxy rejects, and noTypo reverts it.
@@ -60,6 +62,7 @@ func TestNeighbors(t *testing.T) {
 	kube(t, "apply", "--server-side", "-f", strings.Join(owncluster.ThirdPartyCRDs(t), ","))
 	kube(t, "apply", "--server-side", "-f", filepath.Join(*certManagerSource, "deploy/crds"))
 	kube(t, "apply", "--server-side", "-f", filepath.Join(*flaggerSource, "artifacts/flagger/crd.yaml"))
+	kube(t, "apply", "--server-side", "-f", owncluster.Binary("definitions/gateway-api"))
 	await(t, "", "condition=Established", "crd", "--all")
 	start(t, owncluster.Binary("certmanager"), "controllers", nameserver)
 	kube(t, "apply", "-k", root+"manifests/overlays/demo/web")
@@ -85,6 +88,14 @@ var (
 func await(t *testing.T, namespace, state string, objects ...string) {
 	t.Helper()
 	kube(t, append([]string{"wait", "--namespace=" + namespace, "--for=" + state, "--timeout=" + waitLimit.String()}, objects...)...)
+}
+
+// apply applies files, and deletes their objects when the test ends. If namespace is empty, the objects name their own.
+func apply(t *testing.T, namespace string, files ...string) {
+	t.Helper()
+	list := strings.Join(files, ",")
+	kube(t, "apply", "--namespace="+namespace, "-f", list)
+	t.Cleanup(func() { kube(t, "delete", "--namespace="+namespace, "--ignore-not-found", "-f", list) })
 }
 
 // patchTemplate applies a merge patch, and another when the test ends.
@@ -145,6 +156,15 @@ func (c cluster) secret(t *testing.T, namespace, name string) map[string][]byte 
 	secret, err := c.Secrets(namespace).Get(t.Context(), name, metav1.GetOptions{})
 	must(t, err)
 	return secret.Data
+}
+
+// read decodes a custom resource.
+func (c cluster) read(ctx context.Context, into any, path ...string) error {
+	body, err := c.RESTClient().Get().AbsPath(path...).DoRaw(ctx)
+	if err != nil {
+		return err
+	}
+	return json.Unmarshal(body, into)
 }
 
 // podIPs returns the addresses of a component's running pods. There must be at least one.

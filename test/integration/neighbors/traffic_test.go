@@ -12,18 +12,22 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 // memberIP is the only address on the tests' allow lists.
 const memberIP = "127.0.0.2"
 
-// visitor sends HTTPS requests, each on a new connection.
+// visitor sends requests, each on a new connection.
 type visitor struct {
 	proxies []string
 	roots   *x509.CertPool
 	cookies http.CookieJar // optional
 	// A member has the allowed address and the password.
 	member bool
+	// plain selects HTTP instead of HTTPS.
+	plain bool
 }
 
 func pool(pem []byte) *x509.CertPool {
@@ -34,7 +38,11 @@ func pool(pem []byte) *x509.CertPool {
 
 // get sends one request through a proxy. The body of the response is closed.
 func (v visitor) get(ctx context.Context, proxy, host string) (*http.Response, error) {
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "https://"+net.JoinHostPort(proxy, "8443"), nil)
+	url := "https://" + net.JoinHostPort(proxy, "8443")
+	if v.plain {
+		url = "http://" + net.JoinHostPort(proxy, "8080")
+	}
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -47,6 +55,7 @@ func (v visitor) get(ctx context.Context, proxy, host string) (*http.Response, e
 	client := http.Client{Timeout: 30 * time.Second, Jar: v.cookies, Transport: &http.Transport{
 		DialContext: dialer.DialContext, DisableKeepAlives: true, TLSClientConfig: &tls.Config{ServerName: host, RootCAs: v.roots},
 	}}
+	client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	response, err := client.Do(request)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", host, err)
@@ -67,6 +76,15 @@ func (v visitor) expect(ctx context.Context, host string, status int) error {
 		}
 	}
 	return nil
+}
+
+// awaitAndKeep waits for a status, which must then stay until the test ends.
+func (v visitor) awaitAndKeep(t *testing.T, host string, status int) {
+	t.Helper()
+	owncluster.Eventually(t, fmt.Sprint(host, " responds with ", status), *waitLimit, func(ctx context.Context) error {
+		return v.expect(ctx, host, status)
+	})
+	v.keepExpecting(t, host, status)
 }
 
 // keepExpecting repeats expect until the test ends. One error fails the test.

@@ -33,11 +33,21 @@ metadata: {name: web-tls, namespace: web}
 spec:
   secretName: web-tls
   commonName: shop.example
-  dnsNames: [shop.example, blog.example, store.example]
+  dnsNames: [shop.example, blog.example, store.example, team-store.example]
   issuerRef: {name: selfsigned}
 ---
 apiVersion: v1
 kind: Secret
 metadata: {name: users, namespace: web}
+stringData:
+  auth: "ann:{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ=" # the password is "secret"
+---
+apiVersion: v1
+kind: Namespace
+metadata: {name: team}
+---
+apiVersion: v1
+kind: Secret
+metadata: {name: users, namespace: team}
 stringData:
   auth: "ann:{SHA}5en6G6MezRroT3XKqkdPOmY/BfQ=" # the password is "secret"

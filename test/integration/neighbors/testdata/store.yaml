@@ -1,18 +1,18 @@
-# The application that Flagger rolls out. Its responses name its version.
+# The application that Flagger rolls out. Its responses name its version and its pod.
 apiVersion: v1
 kind: ConfigMap
-metadata: {name: store, namespace: web}
+metadata: {name: store}
 data:
   haproxy.cfg: |
     frontend page
         mode http
         timeout client 1m
         bind "${POD_IP}:8000"
-        http-request return status "${STATUS}" content-type text/plain string store hdr version "${VERSION}"
+        http-request return status "${STATUS}" content-type text/plain string store hdr version "${VERSION}" hdr pod "${POD_NAME}"
 ---
 apiVersion: apps/v1
 kind: Deployment
-metadata: {name: store, namespace: web}
+metadata: {name: store}
 spec:
   selector:
     matchLabels: {app: store}
@@ -27,6 +27,9 @@ spec:
         env:
         - {name: VERSION, value: v1}
         - {name: STATUS, value: "200"}
+        - name: POD_NAME
+          valueFrom:
+            fieldRef: {fieldPath: metadata.name}
         - name: POD_IP
           valueFrom:
             fieldRef: {fieldPath: status.podIP}
@@ -44,28 +47,8 @@ spec:
 ---
 apiVersion: v1
 kind: Service
-metadata: {name: store, namespace: web}
+metadata: {name: store}
 spec:
   selector: {app: store}
   ports:
   - {name: http, port: 80, targetPort: 8000}
----
-apiVersion: networking.k8s.io/v1
-kind: Ingress
-metadata:
-  name: storefront
-  namespace: web
-  annotations:
-    nginx.ingress.kubernetes.io/affinity: cookie
-spec:
-  ingressClassName: holdfast
-  tls:
-  - {hosts: [store.example], secretName: web-tls}
-  rules:
-  - host: store.example
-    http:
-      paths:
-      - path: /
-        pathType: Prefix
-        backend:
-          service: {name: store, port: {number: 80}}

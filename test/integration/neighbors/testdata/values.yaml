@@ -1,4 +1,5 @@
 certificates: cert-manager
+gatewayAPI: {enabled: true}
 monitoring: {enabled: true}
 apiserver: {replicaCount: 1}
 proxy: {preStopSleepSeconds: 1}
