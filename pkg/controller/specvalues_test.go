@@ -75,7 +75,7 @@ var samples = jsonObject{
 	"addresses[0]": "::", "statusAddresses[0]": "::", "metricsAddresses[0]": "::", "trustedProxies[0]": "::/0",
 	"allowedNetworks[0]": "::/0", "deniedNetworks[0]": "::/0", "authURLs[0]": "http://auth.example/", "exemptPaths[0]": "/",
 	"sharedAuthSecrets[0]": "a/b", "sharedClientCAs[0]": "a/b", "compressedTypes[0]": "text/", "versions[0]": "TLSv1.3",
-	"format": "json", "hsts": "max-age=0", "healthPath": "/",
+	"format": "json", "hsts": "max-age=0", "healthPath": "/", "gateways[0]": "a/b",
 }
 
 func limitsOf(s *structural.Structural) structural.ValueValidation {
