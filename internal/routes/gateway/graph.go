@@ -241,7 +241,7 @@ func (g *Graph) attachTo(gw *gateway, r *Route, ref v1.ParentReference, place *p
 	case !isAdmitted:
 		p.refusal = newFault(v1.RouteReasonNotAllowedByListeners, "no listener admits this kind of route from this namespace; ask the Gateway's owner to change allowedRoutes")
 	case len(p.listeners) == 0:
-		p.refusal = newFault(v1.RouteReasonNoMatchingListenerHostname, "no listener that admits the route matches its hostnames; correct them")
+		p.refusal = newFault(v1.RouteReasonNoMatchingListenerHostname, "no listener that admits the route matches its hostnames; correct them, or the listener's hostname")
 	}
 	return p
 }

@@ -80,7 +80,7 @@ var userNames = map[string]string{
 // shownSettings are printed as they are stored. A setting that describer.add does not know is hidden.
 var shownSettings = []string{
 	"body-size", "vhost", "forwarded-prefix", "error-pages", "cors", "cookie-name", "cookie-domain", "cookie-attributes",
-	"redirect", "location", "external", "new-path", "new-prefix", "cors-filter",
+	"external", "new-path", "new-prefix", "cors-filter",
 }
 
 // impliedFlags follow from other flags and settings.
@@ -349,6 +349,8 @@ func (d *describer) add(r *DescribedRoute, row plan.MapEntry) {
 		id, options, _ := strings.Cut(rest, "|")
 		shown = strings.Trim(options, ",")
 		d.addReferenced(r, id)
+	case "redirect", "location":
+		shown = describeLocation(row.Value)
 	case canarySetting, standbySetting:
 		shown = d.addSplit(r, name, row.Value)
 	}
@@ -356,6 +358,21 @@ func (d *describer) add(r *DescribedRoute, row plan.MapEntry) {
 		shown, _, _ = strings.Cut(strings.ReplaceAll(row.Value, "|", " "), "?") // a query can have a token
 	}
 	r.Settings.Add(userName(name), shown, argument+row.Value)
+}
+
+// describeLocation turns a result of encodeLocation into text such as "301 https://$host/new". It omits the query,
+// which can have a token.
+func describeLocation(encoded string) string {
+	code, rest, _ := strings.Cut(encoded, "|")
+	fields := strings.SplitN(rest, "|", 1+len(model.LocationVariables))
+	for at, field := range fields[1:] {
+		if text, isUsed := strings.CutPrefix(field, "+"); isUsed {
+			fields[1+at] = "$" + model.LocationVariables[at] + text
+		}
+	}
+
+	target, _, _ := strings.Cut(strings.Join(fields, ""), "?")
+	return code + " " + target
 }
 
 // addSplit lists a split of r as a route of its own Ingress, and returns a summary. They share their settings.
