@@ -95,6 +95,11 @@ func stableError(err error) error {
 func (w *watch) problem(now time.Time) string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+	// A watch that has not started has nothing stale. Its error holds the template that needs it, or blocks the fleet.
+	if len(w.informers) == 0 {
+		return ""
+	}
+
 	var oldest watchFailure
 	where := ""
 	for _, namespace := range slices.Sorted(maps.Keys(w.failures)) {
