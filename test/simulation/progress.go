@@ -41,6 +41,9 @@ func (s *schedule) staleInput(plan string) string {
 		case current == was:
 		case current.route == routeUnloadable && s.heldReason(key) == core.ReasonLoadFailed:
 			// It is not retried, so the deletion of an earlier object with its name can stay held too.
+		case current.route == routeUnloadable && slices.Contains(s.leases.report.Waiting, "tenants "+key):
+			// Only an earlier revision is held. This one passes the check, so it will still be recorded.
+			return fmt.Sprintf("the change of %s still waits", key)
 		case isUsed && !slices.Contains(s.objects.sinceCreation(key), was) && s.isValidWith(o, key, revision{}):
 			return fmt.Sprintf("the deleted object %s is in %v", key, o)
 		case s.isValidWith(o, key, current):
