@@ -179,6 +179,15 @@ func parseGatewayRoute(rows string) gatewayRoute {
 	return route
 }
 
+// hasRouteLeft reports whether the HTTPRoute is detached by a change that cannot wait for an upgrade: it has left the
+// scope, or its Gateway was deleted. An edit of the Gateway can wait.
+func (w *world) hasRouteLeft() bool {
+	if w.objects.current(httpRouteKey).route != attached {
+		return true
+	}
+	return w.objects.current(gatewayKey).route != attached && slices.ContainsFunc(w.objects[gatewayKey], isDeletion)
+}
+
 // staleGatewayRoute describes how an output differs from the newest Gateway, route and grant, or returns "".
 func (w *world) staleGatewayRoute(o *output) string {
 	grant := w.objects.current(grantKey).route

@@ -119,6 +119,9 @@ func (s *schedule) baseMayFail() bool {
 // mustUpgrade reports whether the inputs of an output of another release must pass with the current library. Unlike a base,
 // they are a new template, which may leave out no object and needs a canary.
 func (s *schedule) mustUpgrade(o *output) bool {
+	if o.gatewayRoute.attached && s.hasRouteLeft() {
+		return false // The gate counts deletions against a new release, and this is the Gateways' only route.
+	}
 	return s.isValid(o.template, s.objects.existing()) && s.rendersEndpoints(o.template) && !s.isRejected(o.template)
 }
 

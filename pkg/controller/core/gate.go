@@ -71,7 +71,9 @@ func (m *Machine) onCompared(tables Compared) {
 	// Skip refuseRemovals if refuseOmissions has refused, so that the operator need not override the same loss twice.
 	// The refusal of a new template may name only the omitted objects and not the loss, so both rules apply to it.
 	if m.limitsRemovals(ev) && (len(refusals) == 0 || m.changesKnownTemplate(ev)) {
-		refusals = append(refusals, refuseRemovals(tables, ev.output.Ingresses.NamesWithoutCertificate, policy.MaxRemovedPercent)...)
+		for _, r := range refuseRemovals(tables, ev.output.Ingresses.NamesWithoutCertificate, policy.MaxRemovedPercent) {
+			refusals = append(refusals, m.explainDeletions(r))
+		}
 	}
 	if m.limitsRemovals(ev) && m.changesKnownTemplate(ev) {
 		refusals = append(refusals, refuseLostDefault(ev.output.Ingresses.LostDefaultCertificate)...)
@@ -121,6 +123,15 @@ func refuseRemovals(tables Compared, unusable []string, percent int) []refusal {
 		return nil
 	}
 	return []refusal{{subject: excess.Subject, message: excess.Message}}
+}
+
+// explainDeletions says that deleted objects count against a new release. They must, because a release that fails to
+// watch an object sees it as deleted too.
+func (m *Machine) explainDeletions(r refusal) refusal {
+	if m.otherRelease && len(m.deleted) > 0 {
+		r.message += ". Objects that were deleted during the upgrade count too, so use the override if they explain this loss"
+	}
+	return r
 }
 
 // refuseLostDefault catches a misspelled name of the default certificate, whose hosts need not be among the TLS names.
