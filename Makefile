@@ -328,16 +328,20 @@ bench-docs: # Put the last results of bench-requests, bench-peers, bench-scale a
 
 ##@ Release
 
+# The oldest Go that may build a release. Raise it when Go publishes a security fix.
+RELEASE_GO ?= go1.26.12
+WITH_RELEASE_GO = $(if $(UNRELEASED),,hack/with-go.sh $(RELEASE_GO))
+
 .PHONY: release
 release: check-push helm ## Build images, chart and install files into _output/release. VERSION=v0.1.0 [REGISTRY=...] [PULL_SECRET=name] [HAPROXY_IMAGE=...]
-	@ARCHS="$(ARCHS)" REGISTRY=$(REGISTRY) hack/release.sh $(VERSION) $(CURDIR)/_output/release
+	@ARCHS="$(ARCHS)" REGISTRY=$(REGISTRY) $(WITH_RELEASE_GO) hack/release.sh $(VERSION) $(CURDIR)/_output/release
 
 # Compiling GoReleaser takes minutes. To use an installed one, set GORELEASER=goreleaser.
 GORELEASER ?= $(GO) run github.com/goreleaser/goreleaser/v2@v2.11.2
 
 .PHONY: plugin
 plugin: man ## Build the plugin's archives and Krew manifest into _output/plugin. VERSION=v0.1.0
-	GORELEASER_CURRENT_TAG=$(VERSION) $(GORELEASER) release --clean --parallelism 1 --snapshot $(if $(COSIGN_KEY),,--skip=sign)
+	GORELEASER_CURRENT_TAG=$(VERSION) $(WITH_RELEASE_GO) $(GORELEASER) release --clean --parallelism 1 --snapshot $(if $(COSIGN_KEY),,--skip=sign)
 
 .PHONY: registry-login
 registry-login: helm ## Log in to a registry, without Docker. REGISTRY=host
@@ -350,11 +354,11 @@ publish: ## Push and sign the images and the chart of the tag VERSION to REGISTR
 	@git tag --points-at HEAD | grep -qxF '$(VERSION)' && [[ -z $$(git status --porcelain) ]] || { echo "publish: needs a clean checkout of the tag $(VERSION)" >&2; exit 1; }
 	rm -rf _output/release
 	$(MAKE) --no-print-directory check-push man release
-	GORELEASER_CURRENT_TAG=$(VERSION) $(GORELEASER) release --clean --parallelism 1
+	GORELEASER_CURRENT_TAG=$(VERSION) $(WITH_RELEASE_GO) $(GORELEASER) release --clean --parallelism 1
 
 .PHONY: images
 images: # Build images and SBOMs into _output/images, without Docker. Set REGISTRY to push them.
-	@ARCHS="$(ARCHS)" REGISTRY=$(REGISTRY) hack/images.sh $(VERSION) $(CURDIR)/_output/images
+	@ARCHS="$(ARCHS)" REGISTRY=$(REGISTRY) $(WITH_RELEASE_GO) hack/images.sh $(VERSION) $(CURDIR)/_output/images
 
 .PHONY: man
 man: # Generate the plugin's man pages into bin/man.
@@ -373,7 +377,7 @@ GOVULNCHECK ?= $(GO) run golang.org/x/vuln/cmd/govulncheck@v1.11.0
 
 .PHONY: vulncheck
 vulncheck: # Report known vulnerabilities in the Go code that the released binaries call.
-	$(GOVULNCHECK) ./cmd/...
+	$(WITH_RELEASE_GO) $(GOVULNCHECK) ./cmd/...
 
 .PHONY: scan-images
 scan-images: images # Build the images and scan them for known vulnerabilities. It needs grype.
