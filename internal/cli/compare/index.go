@@ -19,9 +19,6 @@ import (
 // CRTListPath and tlsMapPath are the files in which the Ingress library lists its certificates and the hosts that ask for TLS.
 const CRTListPath, tlsMapPath = "files/certificates.txt", "maps/tls.map"
 
-// listenersMapPath has the hostnames of the Gateways' HTTPS listeners as its values.
-const listenersMapPath = "maps/holdfast.gateway-listeners.map"
-
 // fleet takes the place of an Ingress's name for everything that belongs to no Ingress.
 const fleet = ""
 
@@ -126,7 +123,7 @@ func (x *index) addLibrary(withoutSecrets bool) {
 		secure.Insert(row.Key)
 		set(row.Key, "spec.tls", rows.Value{Shown: "on", Exact: row.Value}, nil, secure.Has)
 	}
-	for _, row := range x.maps[listenersMapPath].Entries {
+	for _, row := range x.maps[rows.ListenersMap].Entries {
 		x.Fleet.Add("HTTPS listener for "+row.Value, "on", "")
 	}
 	for line := range strings.Lines(x.texts[CRTListPath]) {
@@ -141,7 +138,7 @@ func (x *index) addLibrary(withoutSecrets bool) {
 		}
 	}
 	maps.DeleteFunc(x.texts, func(name, _ string) bool {
-		return rows.IsLibraryMap(name) || name == CRTListPath || name == tlsMapPath || name == listenersMapPath
+		return rows.IsLibraryMap(name) || name == CRTListPath || name == tlsMapPath || name == rows.ListenersMap
 	})
 }
 

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -65,7 +64,7 @@ func (r *run) installedTemplate(ctx context.Context) (*object, error) {
 
 func (r *run) readWatch(ctx context.Context, w watch, into map[objectID]*object) error {
 	described, err := r.Cluster.Discover(ctx, w.resource)
-	isAbsentPolicy := apierrors.IsNotFound(err) && strings.HasPrefix(w.name, gateway.PolicyWatchPrefix)
+	isAbsentPolicy := apierrors.IsNotFound(err) && gateway.IsPolicyWatch(w.name)
 	if isAbsentPolicy {
 		return nil
 	}

@@ -9,7 +9,6 @@ import (
 	"maps"
 	"reflect"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -76,7 +75,7 @@ func (w *watch) servesGatewayAPI() bool {
 	return v1alpha1.IsReservedName(w.name) && render.IsGatewayAPI(w.resource.APIVersion) && !w.readsPolicies()
 }
 
-func (w *watch) readsPolicies() bool { return strings.HasPrefix(w.name, gateway.PolicyWatchPrefix) }
+func (w *watch) readsPolicies() bool { return gateway.IsPolicyWatch(w.name) }
 
 // run waits until discovery finds the resource, then runs its informers until ctx is canceled.
 func (w *watch) run(ctx context.Context) {

@@ -27,8 +27,11 @@ var PolicyKinds = map[string]schema.GroupVersionResource{
 	"TrafficPolicy":         {Group: "gateway.kgateway.dev", Version: "v1alpha1", Resource: "trafficpolicies"},
 }
 
-// PolicyWatchPrefix starts the names under which the Ingress library watches PolicyKinds. Their CRDs may be absent.
+// PolicyWatchPrefix starts the names under which the Ingress library watches PolicyKinds.
 const PolicyWatchPrefix = "holdfast.policy-"
+
+// IsPolicyWatch reports whether a name in watchedResources is that of a policy, whose CRD may be absent.
+func IsPolicyWatch(name string) bool { return strings.HasPrefix(name, PolicyWatchPrefix) }
 
 // IsPolicy reports whether a kind is one of PolicyKinds.
 func IsPolicy(kind schema.GroupVersionKind) bool {

@@ -22,6 +22,8 @@ import (
 const (
 	// TablesMap has the rows of all tables.
 	TablesMap = "maps/holdfast.gateway-paths.map"
+	// ListenersMap has the hostnames of the HTTPS listeners as its values.
+	ListenersMap = "maps/holdfast.gateway-listeners.map"
 
 	gatewayMark = "gateway;"
 	// lineBreak separates candidates. Those after the line copiedRoute belong to shorter paths.
