@@ -15,6 +15,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/routing"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
@@ -198,7 +199,9 @@ func TestGateway_KeepsItsRequestedAddressWhileTheFleetHasNone(t *testing.T) {
 		snapshot := readObjects(t, []byte(withAddress(step.requested)+httpRouteYAML(1, "shop/a", hostA, toWeb)), template)
 		out := mustRender(t, mustCompile(t, template), snapshot, render.Options{Owners: owners})
 		owners = out.Owners
-		if isServed := owners[hostA] != ""; isServed != step.isServed || out.DependsOnServed != (step.published == "") {
+		isServed := routing.Of(out.Output, nil).Counts().Routes > 0
+		needsOwners := step.published == "" || !step.isServed // a refused Gateway keeps its hosts
+		if isServed != step.isServed || out.DependsOnServed != needsOwners {
 			t.Errorf("step %d, %+v: served = %t, DependsOnServed = %t", at, step, isServed, out.DependsOnServed)
 		}
 	}

@@ -62,6 +62,9 @@ func (h *Hosts) Taken(from model.Origin, host string) model.Problem {
 	owner := h.OwnerOf(host)
 	p := model.NewProblem(from, model.ReasonHostTaken, "host %s belongs to namespace %s, so this %s is ignored for that host", host, cmp.Or(h.assignedOwner(host), owner), from.Kind)
 	switch isIngress := from.Kind == model.KindIngress; {
+	case isIngress && model.IsGatewayTenant(owner) && !h.hasListener(host):
+		p.Message = "host " + host + " is kept for routes that have lost their listener, so this Ingress is ignored for that host"
+		p.Fix = "ask the operator to assign it in spec.ingress.tenants.hostOwners"
 	case isIngress && model.IsGatewayTenant(owner):
 		p.Message = "host " + host + " belongs to the fleet's Gateways, so this Ingress is ignored for that host"
 		p.Fix = "delete the host's routes to move it, or use a route, also for cert-manager's solver"

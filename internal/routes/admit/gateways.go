@@ -15,6 +15,13 @@ import (
 // Listeners returns the served listeners of the fleet's Gateways.
 func (h *Hosts) Listeners() model.Listeners { return h.listeners }
 
+// hasListener reports whether a served listener covers a host.
+func (h *Hosts) hasListener(host string) bool {
+	_, hasHTTP := h.listeners.For(model.HTTP, host)
+	_, hasHTTPS := h.listeners.For(model.HTTPS, host)
+	return hasHTTP || hasHTTPS
+}
+
 // mayClaim reports whether tenants.hostOwners lets a namespace have routes in a site. It also admits the Gateway's
 // namespace, where cert-manager creates the routes of its solvers.
 func (h *Hosts) mayClaim(namespace, site string) bool {

@@ -53,6 +53,7 @@ func AssignHosts(ingresses []*Ingress, rendered []*parse.Declaration, served mod
 	h.findAssignedIngresses(rendered)
 	h.keepOwners(ingresses, rendered, served)
 	h.keepDetachedHosts(rendered, served)
+	h.keepHostsWithoutListener(rendered, served)
 
 	h.addSite(model.AnyHost)
 	for _, host := range slices.Sorted(maps.Keys(options.HostOwners)) {

@@ -3,6 +3,7 @@ package admit
 import (
 	"cmp"
 	"maps"
+	"slices"
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
@@ -78,6 +79,35 @@ func (h *Hosts) keepDetachedHosts(rendered []*parse.Declaration, previous model.
 	}
 }
 
+// keepHostsWithoutListener keeps the hosts of a deleted Gateway, so that its routes get them back when it returns. Those
+// routes are no inputs meanwhile, so it is unknown whether they still exist.
+//
+// The stored owners must not grow with every Gateway that comes and goes. While the fleet has other listeners, it
+// therefore keeps only the hosts that an Ingress is waiting for.
+func (h *Hosts) keepHostsWithoutListener(rendered []*parse.Declaration, previous model.Owners) {
+	if h.options.GatewayAPI == nil {
+		return
+	}
+
+	keep := func(host string) {
+		isLost := model.IsGatewayTenant(previous[host]) && h.kept[host] == ""
+		if isLost && !h.hasListener(host) && h.assignedOwner(host) == "" {
+			h.kept[host] = previous[host]
+		}
+	}
+
+	if len(h.listeners) == 0 {
+		for host := range previous {
+			keep(host)
+		}
+	}
+	for _, i := range rendered {
+		for _, rule := range i.Rules {
+			keep(rule.Claim())
+		}
+	}
+}
+
 // isContestable reports whether the previous output and the age of a rule decide if it gets its host. For an assigned
 // host, they decide only between Ingresses and routes.
 func (h *Hosts) isContestable(namespace string, rule parse.Rule) bool {
@@ -110,9 +140,13 @@ func (h *Hosts) Owners(ingresses []*Ingress) model.Owners {
 	return owners
 }
 
-// DependsOnServed reports whether the owners in the previous output can affect this decision. They can only if a
-// namespace has a rule for a host that it did not get, and that the operator has not assigned. owners is the result of Owners.
+// DependsOnServed reports whether the owners in the previous output can affect this decision. Among Ingresses, they can only
+// if a namespace has a rule for a host that it did not get, and that the operator has not assigned. owners is the result of Owners.
 func (h *Hosts) DependsOnServed(owners model.Owners, revisions []*parse.Declaration) bool {
+	if h.mayKeepHostsWithoutRule(revisions) {
+		return true
+	}
+
 	for _, i := range revisions {
 		for _, rule := range i.Rules {
 			lacksHost := !model.SameOwner(owners[rule.Claim()], model.TenantOf(i.Namespace, rule.Host))
@@ -122,4 +156,16 @@ func (h *Hosts) DependsOnServed(owners model.Owners, revisions []*parse.Declarat
 		}
 	}
 	return false
+}
+
+// mayKeepHostsWithoutRule reports whether keepDetachedHosts or keepHostsWithoutListener could keep a host.
+func (h *Hosts) mayKeepHostsWithoutRule(revisions []*parse.Declaration) bool {
+	if h.options.GatewayAPI == nil {
+		return false
+	}
+
+	lacksListener := func(rule parse.Rule) bool { return rule.Claim() != "" && !h.hasListener(rule.Claim()) }
+	return len(h.listeners) == 0 || slices.ContainsFunc(revisions, func(i *parse.Declaration) bool {
+		return len(i.DetachedHosts) > 0 || slices.ContainsFunc(i.Rules, lacksListener)
+	})
 }

@@ -22,6 +22,28 @@ func gatewayDeleted(s *scenario) (repair func()) {
 	return s.rollBackGateway(func() { s.remove(gateways, tenant, "public") }, s.newHTTPSSite(tenant, "shop"), s.newSite(tenant, "blog"))
 }
 
+// Another namespace's Ingress waits for a route's host. It must not get it while the Gateway is missing, even from a new leader.
+func gatewayRecreated(s *scenario) (repair func()) {
+	s.enableGatewayAPI()
+	shop := s.newSite(tenant, "shop")
+	s.putRoutes(shop)
+	s.await("the route is served", s.served(shop))
+	stranger := &site{name: shop.name, app: s.background.app}
+	s.put(ingresses, stranger.manifest())
+
+	s.remove(gateways, tenant, "public")
+	s.awaitStatus(shop, http.StatusNotFound)
+	s.restartControllers(nil)
+	s.serve(s.newSite(tenant, "blog")) // shows that the new leader has deployed an output
+	s.awaitStatus(shop, http.StatusNotFound)
+
+	return func() {
+		s.putGateway(shop)
+		s.keepServing(shop)
+		s.remove(ingresses, suiteNamespace, stranger.name)
+	}
+}
+
 // A listener's hostname is valid but wrong.
 func gatewayListenerMistyped(s *scenario) (repair func()) {
 	s.enableGatewayAPI()

@@ -110,6 +110,7 @@ var scenarios = []namedScenario{
 	{"GatewayTakesOverHost", gatewayTakesOverHost, fleetReady},
 	{"GatewayWithoutControllers", gatewayWithoutControllers, fleetReady},
 	{"GatewayDeleted", gatewayDeleted, fleetPinned},
+	{"GatewayRecreated", gatewayRecreated, fleetReady},
 	{"GatewayListenerMistyped", gatewayListenerMistyped, fleetPinned},
 	{"GatewayHarmfulTemplates", gatewayHarmfulTemplates, templateRejected},
 	{"GatewayRouteEditHeld", gatewayRouteEditHeld, fleetReady},
