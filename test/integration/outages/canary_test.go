@@ -107,7 +107,7 @@ func httpsPortMoved(s *scenario) (repair func()) {
 	s.put(ingresses, shop.manifest())
 	s.await(shop.host()+" is served", s.served(shop))
 	time.Sleep(trafficInterval) // see keepServing
-	s.rejectByCanary(shop, harmfulEdit{from: `":" $.httpsPort`, to: `":8444"`, probe: "https", breaks: func(ctx context.Context, proxy *corev1.Pod) error {
+	s.rejectByCanary(shop, harmfulEdit{from: `":" $.ingress.listeners.httpsPort`, to: `":8444"`, probe: "https", breaks: func(ctx context.Context, proxy *corev1.Pod) error {
 		return s.client.check(ctx, proxy, shop, 0)
 	}})
 	return s.restoreTemplate
