@@ -361,7 +361,7 @@ apiserver:
     # The namespace of the log and its signing key. Use it for nothing else. It outlives the release.
     namespace: holdfast-log
   servedIngresses:
-    # In full mode, serve a ServedIngress for each Ingress, and the like for routes. See `docs/tasks/inspect-ingresses.md`.
+    # In full mode, serve a ServedIngress for each Ingress, and a ServedHTTPRoute or ServedGRPCRoute for each route. See `docs/tasks/inspect-ingresses.md`.
     enabled: true
     # Allow the API server to read all Ingresses, and with `gatewayAPI.enabled` all Gateways and routes.
     # If false, it cannot tell whether an edit is pending.
