@@ -93,6 +93,33 @@ func TestDiffManifests_Results(t *testing.T) {
 	}
 }
 
+func TestDiffManifests_PredictsGateForDefaultCertificate(t *testing.T) {
+	template := func(name string) string {
+		return libraryTemplate(t) + "    tls: {defaultCertificate: {namespace: a, name: " + name + "}}\n"
+	}
+	const (
+		secret = "---\n{apiVersion: v1, kind: Secret, type: kubernetes.io/tls, metadata: {namespace: a, name: new}}\n"
+		strict = "  recovery: {strict: true}\n"
+	)
+	for _, tc := range []struct {
+		name, base, files string
+		code              int
+		text              string
+	}{
+		{"unknown Secret", template("old"), template("typo"), 2, "whether Secret a/typo exists"},
+		{"Secret in the files", template("old"), template("new") + secret, 1, "names another Secret"},
+		{"deleted Secret", template("old") + secret, template("new"), 4, "the gate would refuse it: the new default certificate, Secret a/new, is deleted"},
+		{"first default certificate", libraryTemplate(t), template("new"), 1, "names another Secret"},
+		{"removed setting", template("old"), libraryTemplate(t), 1, "names another Secret"},
+		{"same Secret", template("old"), template("old") + "    limits: {maxConnections: 4000}\n", 1, "maxConnections"},
+		{"strict mode", template("old") + strict, template("typo") + strict, 1, "names another Secret"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			expectLocalDiff(t, tc.base, tc.files, tc.code, tc.text)
+		})
+	}
+}
+
 const hiddenIngress = `{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {namespace: a, name: hidden}, spec: {ingressClassName: nginx, ` +
 	`rules: [{host: hidden.example, http: {paths: [{path: /, pathType: Prefix, backend: {service: {name: web, port: {number: 80}}}}]}}]}}`
 

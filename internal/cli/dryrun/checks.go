@@ -138,6 +138,8 @@ func (r *run) checkGate(ctx context.Context, before, after *rendering) {
 		return
 	}
 	r.report.assume("Every Service has endpoints, and the template passes its canary.")
+	r.checkDefaultCertificate(before, after)
+
 	withOldTemplate := after.inputs
 	withOldTemplate.template = before.template
 	reference, err := r.render(ctx, withOldTemplate)
@@ -147,6 +149,25 @@ func (r *run) checkGate(ctx context.Context, before, after *rendering) {
 	served := routing.Of(reference.output, nil)
 	if excess := routing.ExcessRemovals(served, routing.Of(after.output, served), after.NamesWithoutCertificate, after.maxRemovedPercent()); excess != nil {
 		r.fail("the gate would refuse it: " + excess.Message)
+	}
+}
+
+// checkDefaultCertificate applies the gate's rule that a default certificate may be replaced only by a usable one.
+// A dry run reads no Secrets, so only the manifests can show whether the new one exists.
+func (r *run) checkDefaultCertificate(before, after *rendering) {
+	previous := optionsOf(before.template).DefaultCertificate
+	secret := optionsOf(after.template).DefaultCertificate
+	isReplaced := previous.Name != "" && secret.Name != "" && secret != previous
+	if !isReplaced {
+		return
+	}
+
+	id := objectID{secretKind, secret.Namespace, secret.Name}
+	switch {
+	case after.isDeleted(id):
+		r.fail(fmt.Sprintf("the gate would refuse it: the new default certificate, %s, is deleted", secret))
+	case after.objects[id] == nil:
+		r.report.Skip("whether %s exists and has a usable certificate; otherwise the gate refuses the template, so check spec.ingress.tls.defaultCertificate", secret)
 	}
 }
 
@@ -191,7 +212,7 @@ func (r *run) noteOtherFleets(after *rendering) {
 	for _, o := range after.OtherKinds {
 		others.Delete(model.Object{Kind: o.Kind, Namespace: o.Namespace, Name: o.Name}.String())
 	}
-	if len(others) > 0 && render.IngressOptions(expandedSpec(after.template), after.template.Namespace).Class != "" {
+	if len(others) > 0 && optionsOf(after.template).Class != "" {
 		r.report.assume("Because of their class, parents or namespace, these are not meant for this fleet: %s.", textutil.List(sets.List(others), maxListed))
 	}
 }

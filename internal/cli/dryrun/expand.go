@@ -9,6 +9,8 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
 	library "github.com/holdfast-project/holdfast/library/ingress"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
@@ -66,6 +68,11 @@ func expandedSpec(template *v1alpha1.HAProxyTemplateConfig) *v1alpha1.HAProxyTem
 		return &template.Spec
 	}
 	return spec
+}
+
+// optionsOf returns a template's settings for Ingresses and routes, with their defaults.
+func optionsOf(template *v1alpha1.HAProxyTemplateConfig) parse.Options {
+	return render.IngressOptions(expandedSpec(template), template.Namespace)
 }
 
 // noteOtherLibrary reports if the fleet's leader expands the installed template differently than this plugin.

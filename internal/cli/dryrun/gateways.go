@@ -83,7 +83,7 @@ func (r *run) gatewayDependencies(objects routes.Objects, options *parse.Options
 // checkAttachment lists the routes that would lose a listener. It attaches the proposed routes to both the current and the
 // proposed Gateways, so that their own edits do not count.
 func (r *run) checkAttachment(before, after *rendering) {
-	options := render.IngressOptions(expandedSpec(after.template), after.template.Namespace)
+	options := optionsOf(after.template)
 	proposed := after.watchedObjects()
 	graphBefore := routes.GraphOf(before.watchedObjects(), &options)
 	graphAfter := routes.GraphOf(proposed, &options)

@@ -206,7 +206,7 @@ func (r *run) noteUnrenderedSettings(current, proposed *v1alpha1.HAProxyTemplate
 		r.report.Skip("the annotation %s, which would pause or roll back the fleet; use the pause or rollback command instead", v1alpha1.AnnotationPin)
 	}
 	if current != nil && defaultSecretsOf(current) != defaultSecretsOf(proposed) {
-		r.report.Warn("the default certificate", "the template names another Secret for it, which a preview cannot read; the gate refuses a default certificate that is missing or unusable")
+		r.report.Warn("the default certificate", "the template names another Secret for it")
 	}
 	if current != nil && !equality.Semantic.DeepEqual(current.Spec.PodSelector, proposed.Spec.PodSelector) {
 		r.report.Skip("the new spec.podSelector, which decides which pods get the configuration and its keys")
@@ -215,7 +215,7 @@ func (r *run) noteUnrenderedSettings(current, proposed *v1alpha1.HAProxyTemplate
 
 // defaultSecretsOf returns the Secrets whose names are not part of the output.
 func defaultSecretsOf(template *v1alpha1.HAProxyTemplateConfig) [2]model.Object {
-	options := render.IngressOptions(expandedSpec(template), template.Namespace)
+	options := optionsOf(template)
 	return [2]model.Object{options.DefaultCertificate, options.FallbackCertificate}
 }
 

@@ -13,7 +13,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/compare"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
-	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routes"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/preview"
@@ -72,8 +71,8 @@ const defaultCertificatePath = "ssl/_default.pem"
 
 // noteDefaultCertificate reports that the default certificate may change, unless it is and stays the fallback certificate.
 func (r *run) noteDefaultCertificate(ctx context.Context, pending *rendering) {
-	if secret := render.IngressOptions(expandedSpec(pending.template), pending.template.Namespace).DefaultCertificate; secret.Name != "" {
-		r.report.Skip("whether the checkpoint's default certificate is from %s", secret)
+	if secret := optionsOf(pending.template).DefaultCertificate; secret.Name != "" {
+		r.report.Skip("whether the checkpoint's default certificate is from %s; after a pause, the gate refuses another Secret that is missing or unusable", secret)
 	} else if _, exists := redacted(r.served, nil).Versions[defaultCertificatePath]; exists && !r.servesFallback(ctx) {
 		r.report.Skip("the checkpoint's default certificate, which the fallback certificate may replace, because the template has no spec.ingress.tls.defaultCertificate")
 	}

@@ -82,7 +82,7 @@ func (r *run) render(ctx context.Context, in inputs) (*rendering, error) {
 func (r *run) withStandIns(in inputs) (map[objectID]*object, error) {
 	objects := maps.Clone(in.objects)
 	maps.DeleteFunc(objects, func(id objectID, _ *object) bool { return id.GroupVersionKind == secretKind })
-	options := render.IngressOptions(expandedSpec(in.template), in.template.Namespace)
+	options := optionsOf(in.template)
 	if options.GatewayAPI != nil {
 		r.addNamespaces(objects)
 	}
