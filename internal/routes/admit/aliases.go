@@ -23,13 +23,17 @@ func (h *Hosts) AddAliases(ingresses []*Ingress, problems model.Problems) {
 			if alias == "" || h.OwnerOf(rule.Host) != i.Namespace {
 				continue
 			}
+
+			// A name that is kept for the namespace's own routes is free while none of them serves it.
+			isKeptForOwnRoutes := model.NamespaceOf(h.kept[alias]) == i.Namespace && h.sites[alias] == nil
 			switch owner := h.OwnerOf(alias); {
-			case owner != "" && owner != i.Namespace:
+			case owner != "" && owner != i.Namespace && !isKeptForOwnRoutes:
 				problems.Report(from, model.ReasonAnnotationNotApplied, "from-to-www-redirect has no effect for %s, which belongs to namespace %s", alias, model.NamespaceOf(owner))
 			case h.oldest[alias].Ingress == nil:
 				i.Aliases[rule.Host] = alias
 				h.oldest[alias] = claimant{Ingress: i, tenant: i.Namespace}
 				site := h.addSite(alias)
+				site.Owner = i.Namespace
 				site.Routes = append(site.Routes, &model.Route{
 					From: from, Host: alias, Path: model.Path{Kind: model.Fallback, Value: "/"}, Rank: i.Rank,
 					Action: model.Action{Kind: model.Redirect, Backend: rows.RedirectBackend(i.Namespace), ToHost: rule.Host},
