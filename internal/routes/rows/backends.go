@@ -45,7 +45,7 @@ func profileOf(r *model.Route, useLightProfile bool) string {
 }
 
 var closedBackend = &model.Backend{Name: ClosedBackend, Profile: closedProfile, Options: []string{
-	`http-request return status 403 content-type text/plain string "this route is closed; see the events of its Ingress\n"`,
+	`http-request return status 403 content-type text/plain string "this route is closed; its Kubernetes events say why\n"`,
 }}
 
 // NegotiatedHTTPS is the protocol for "appProtocol: https", which uses HTTP/2 if the pod offers it. The annotation's
