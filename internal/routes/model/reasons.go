@@ -21,7 +21,8 @@ const (
 	// has no paths and the Ingress has no defaultBackend.
 	ReasonPathUnsupported Reason = "PathUnsupported"
 	// ReasonBackendUnsupported means that a backend is not a Service, has an invalid name, or is
-	// an ExternalName Service that is not allowed or not valid.
+	// an ExternalName Service that is not allowed or not valid. For a route of the Gateway API, it can also
+	// lack a ReferenceGrant or a weight.
 	ReasonBackendUnsupported Reason = "BackendUnsupported"
 	// ReasonServiceNotFound means that a Service does not exist, is omitted because it is invalid,
 	// or has no such TCP port.
