@@ -7,7 +7,7 @@
 # REGISTRY. If pulling needs a login, PULL_CREDENTIALS is the absolute path of a Docker config.json.
 # Otherwise the script creates a private registry and three nodes of version K8S, and deletes them
 # when it ends.
-# HELM3 is the path of a Helm 3 binary. By default, micromamba downloads one.
+# HELM3 is the path of a Helm 3 binary. By default, micromamba downloads 3.14, the oldest supported version.
 # HAPROXY_IMAGE=haproxy:3.4 tests the official base image instead of a stand-in; see hack/images.sh.
 # UPGRADE_FROM is the commit or tag that the scenario PreviousRelease starts with. Without it, that scenario is skipped.
 # With --if-possible, it succeeds without testing if this machine cannot run nodes.
@@ -28,9 +28,9 @@ die() {
 # find_helm3 sets HELM3. Without it and without micromamba, the scenario for Helm 3 is skipped.
 find_helm3() {
 	[[ -z ${HELM3:-} ]] && command -v micromamba >/dev/null || return 0
-	local prefix=$HOME/.cache/holdfast/helm3
+	local prefix=$HOME/.cache/holdfast/helm3.14
 	HELM3=$prefix/bin/helm
-	[[ -x $HELM3 ]] || micromamba create -qy -p "$prefix" --override-channels -c conda-forge kubernetes-helm=3
+	[[ -x $HELM3 ]] || micromamba create -qy -p "$prefix" --override-channels -c conda-forge kubernetes-helm=3.14
 }
 
 # build_old ARCHITECTURES REGISTRY builds the release of UPGRADE_FROM with that commit's own scripts.
