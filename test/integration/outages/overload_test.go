@@ -16,7 +16,7 @@ import (
 
 // startLocalApplication serves on s.backendIP until the scenario ends, and returns the port.
 func (s *scenario) startLocalApplication(handler http.HandlerFunc) int {
-	s.requireDevCluster("an application runs in the test's process")
+	s.requireDevCluster("runs an application in the test's process")
 	listener, err := net.Listen("tcp", net.JoinHostPort(s.backendIP, "0"))
 	must(s.t, err)
 	server := &http.Server{Handler: handler}
