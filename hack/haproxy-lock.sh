@@ -5,7 +5,6 @@
 #	hack/haproxy-lock.sh 3.4 [FILE]   # the default is hack/release/haproxy-3.4.lock
 #
 # Builds run this script when the mirror no longer has a pinned package.
-# The lock includes libjemalloc2, because the previous release's stand-in image is built from it too.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
