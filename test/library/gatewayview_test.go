@@ -1,10 +1,14 @@
 package library
 
 import (
+	"context"
+	"crypto/tls"
 	"encoding/json"
 	"fmt"
 	"math/rand/v2"
+	"net"
 	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
@@ -17,6 +21,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/views/served"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
+	"github.com/holdfast-project/holdfast/test/framework/freeport"
 )
 
 // hiddenValue is part of each value of a match or a header.
@@ -221,6 +226,85 @@ func TestView_RoutesAgreeWithRequests(t *testing.T) {
 	}
 	if len(confirmed) < 3*2 {
 		t.Errorf("not every level was confirmed in every situation: %v", confirmed)
+	}
+}
+
+// callOverTLS sends an HTTP/2 request with gRPC's content type, and reports whether it has reached the pod.
+func callOverTLS(t *testing.T, source string, port int, url string) bool {
+	t.Helper()
+	transport := &http.Transport{ForceAttemptHTTP2: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}
+	connection := dialTCP(t, source, fmt.Sprint("127.0.0.1:", port))
+	defer connection.Close()
+	transport.DialContext = func(context.Context, string, string) (net.Conn, error) { return connection, nil }
+
+	response, err := (&http.Client{Transport: transport}).Post(url, "application/grpc", nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+	return response.Header.Get("Pod") != ""
+}
+
+func TestView_HTTPSAndGRPCRoutesAgreeWithRequests(t *testing.T) {
+	effort.SkipIfShort(t)
+	app := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Pod", "web") }))
+	app.Config.Protocols = &http.Protocols{}
+	app.Config.Protocols.SetHTTP1(true)
+	app.Config.Protocols.SetUnencryptedHTTP2(true)
+	app.Start()
+	t.Cleanup(app.Close)
+
+	const path = "/shop.Cart/Add"
+	matches := map[string]string{"HTTPRoute": forPath(path), "GRPCRoute": "matches: [{method: {service: shop.Cart, method: Add}}], "}
+	protections := map[views.Access]string{
+		views.AccessPublic: unprotected, views.AccessRestricted: fromOffice, views.AccessAuthenticated: byPassword,
+		views.AccessNone: "allowlist-source-range: invalid",
+	}
+	objects := gatewayYAML(httpListener, httpsListener) + servingYAML(portOf(t, app), "{addresses: [127.0.0.1]}")
+	want := map[string]views.Access{}
+	for kind, match := range matches {
+		for access, protection := range protections {
+			name := strings.ToLower(kind + "-" + string(access))
+			route := onSection("https", httpRouteYAML(1, "shop/"+name, name+".x.org", match+toWeb))
+			objects += annotate(strings.Replace(route, "HTTPRoute", kind, 1), strings.Split(protection, ";")...)
+			want[name+".x.org"] = access
+		}
+	}
+
+	p := startAuthPod(t)
+	port := freeport.Reserve(t)
+	p.edit = withGatewayAPI(t, fmt.Sprint("listeners.httpsPort: ", port))
+	out := p.render(objects, passwordSecret("users", "auth", "ann:"+apr1Hash), edgeSecret(t, "tls", "*.x.org"))
+	p.Deploy(out.Output)
+
+	observed := map[string]views.Access{}
+	for host := range want {
+		p.expect(authCase{name: host + " over HTTP", host: host, path: path, status: http.StatusNotFound})
+		switch {
+		case callOverTLS(t, "127.0.0.1", port, "https://"+host+path):
+			observed[host] = views.AccessPublic
+		case callOverTLS(t, "127.0.0.2", port, "https://"+host+path):
+			observed[host] = views.AccessRestricted
+		case callOverTLS(t, "127.0.0.1", port, "https://ann:secret@"+host+path):
+			observed[host] = views.AccessAuthenticated
+		default:
+			observed[host] = views.AccessNone
+		}
+	}
+	if diff := cmp.Diff(want, observed); diff != "" {
+		t.Errorf("access of the requests (-want +got):\n%s", diff)
+	}
+
+	viewed := map[string]views.Access{}
+	for _, e := range loadView(t, out, `"Modified":true`, `"Modified":false`).Entries(liveAfter(out, out)) {
+		for _, r := range e.Status.Routes {
+			if r.Scheme == "https" {
+				viewed[r.Host] = r.Access
+			}
+		}
+	}
+	if diff := cmp.Diff(want, viewed); diff != "" {
+		t.Errorf("access in the views (-want +got):\n%s", diff)
 	}
 }
 
