@@ -88,7 +88,7 @@ func (d *Decider) Decide(in *Input) *Result {
 
 	// 2. Pair the revisions of each Ingress, and give each host an owner. AssignHosts stores the admitted drafts in ingresses.
 	ingresses := admit.Revisions(rendered, waiting, held, inFleet, problems)
-	hosts := admit.AssignHosts(ingresses, rendered, in.Owners, graph.Listeners, options, problems)
+	hosts := admit.AssignHosts(ingresses, rendered, in.Owners, admit.Gateways{Listeners: graph.Listeners, IDs: graph.GatewayIDs}, options, problems)
 
 	// 3. Resolve the admitted drafts into routes, and add one route for each path to hosts.
 	objects := lookup.Input{
@@ -124,7 +124,7 @@ func (d *Decider) Decide(in *Input) *Result {
 	fleet.Outcomes = append(canaryOutcomes(canaries, problems), outcomes(fleet, ingresses, &tls.Listener, problems)...)
 	report.Owners = hosts.Owners(ingresses)
 	maps.Copy(report.Owners, graph.Addresses)
-	report.DependsOnServed = tls.DependsOnServed || graph.DependsOnServed || hosts.DependsOnServed(report.Owners, slices.Concat(rendered, waiting, held))
+	report.DependsOnServed = tls.DependsOnServed || hosts.DependsOnServed(report.Owners, slices.Concat(rendered, waiting, held))
 	report.Problems = fleet.Problems()
 	report.GatewayAPI = graph.Status(gateway.Outcome{Problems: report.Problems, Secrets: objects.Secrets, Resolves: objects.Resolves})
 	return &Result{

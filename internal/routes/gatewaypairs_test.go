@@ -104,6 +104,7 @@ func TestDecide_DeletedGatewayKeepsHostsFromStrangers(t *testing.T) {
 func TestDecide_NewLeaderNeedsOwnersOfDetachedRoutes(t *testing.T) {
 	for name, edit := range map[string]func(*Input){
 		"detached route":           func(in *Input) { in.Ingresses = nil },
+		"only a Gateway":           func(in *Input) { in.Objects = Objects{GatewayAPI: gateway.Objects{Gateways: in.GatewayAPI.Gateways}} },
 		"no listener":              func(in *Input) { in.Objects = Objects{} },
 		"Ingress beside listeners": func(in *Input) { in.GatewayAPI.Routes = nil },
 	} {

@@ -175,9 +175,6 @@ func TestGateway_WildcardCertificateIsOverwritten(t *testing.T) {
 			*secrets[overwritten] = *edgeSecret(t, overwritten, "other.org", "shop.example")
 			out := mustRender(t, mustCompile(t, template), snapshot, render.Options{Certificates: render.CertificatesOf(checkpoint)})
 			startProxy(t, out.Output, string(out.Configuration)).expectResponses(t, map[string]string{"https://a.x.org/": "*.x.org"})
-			if out.DependsOnServed {
-				t.Error("a new leader would wait for the checkpoints, although every host has a certificate")
-			}
 		})
 	}
 }
@@ -200,8 +197,7 @@ func TestGateway_KeepsItsRequestedAddressWhileTheFleetHasNone(t *testing.T) {
 		out := mustRender(t, mustCompile(t, template), snapshot, render.Options{Owners: owners})
 		owners = out.Owners
 		isServed := routing.Of(out.Output, nil).Counts().Routes > 0
-		needsOwners := step.published == "" || !step.isServed // a refused Gateway keeps its hosts
-		if isServed != step.isServed || out.DependsOnServed != needsOwners {
+		if isServed != step.isServed || !out.DependsOnServed {
 			t.Errorf("step %d, %+v: served = %t, DependsOnServed = %t", at, step, isServed, out.DependsOnServed)
 		}
 	}

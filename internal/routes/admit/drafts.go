@@ -61,8 +61,9 @@ func (h *Hosts) IsReserved(namespace, host, path string) bool {
 func (h *Hosts) Taken(from model.Origin, host string) model.Problem {
 	owner := h.OwnerOf(host)
 	p := model.NewProblem(from, model.ReasonHostTaken, "host %s belongs to namespace %s, so this %s is ignored for that host", host, cmp.Or(h.assignedOwner(host), owner), from.Kind)
+	isKeptWithoutRule := h.kept[host] != "" && h.oldest[host].Ingress == nil
 	switch isIngress := from.Kind == model.KindIngress; {
-	case isIngress && model.IsGatewayTenant(owner) && !h.hasListener(host):
+	case isIngress && model.IsGatewayTenant(owner) && isKeptWithoutRule:
 		p.Message = "host " + host + " is kept for routes that have lost their listener, so this Ingress is ignored for that host"
 		p.Fix = "ask the operator to assign it in spec.ingress.tenants.hostOwners"
 	case isIngress && model.IsGatewayTenant(owner):

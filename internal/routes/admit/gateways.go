@@ -12,6 +12,21 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 )
 
+// Gateways describes the served listeners of the fleet's Gateways. IDs identifies the Gateway of each listener.
+type Gateways struct {
+	Listeners model.Listeners
+	IDs       map[model.Listener]string
+}
+
+// gatewayOf returns the ID of the Gateway that serves a table, or "" for another site.
+func (h *Hosts) gatewayOf(site string) string {
+	if !model.IsTable(site) {
+		return ""
+	}
+	listener, _ := h.listeners.For(model.SchemeOf(site), model.HostOf(site))
+	return h.gatewayIDs[listener]
+}
+
 // Listeners returns the served listeners of the fleet's Gateways.
 func (h *Hosts) Listeners() model.Listeners { return h.listeners }
 

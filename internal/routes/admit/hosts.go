@@ -18,8 +18,11 @@ import (
 // rules without a host. A pending revision of an Ingress (one that waits in the queue or is held) serves nothing, but can
 // reserve a host: the host gets a site, so that its requests no longer fall through.
 type Hosts struct {
-	options   *parse.Options
-	listeners model.Listeners
+	options    *parse.Options
+	listeners  model.Listeners
+	gatewayIDs map[model.Listener]string
+	// previous has the owners of the served output, including the IDs of their Gateways.
+	previous model.Owners
 	// kept has the hosts that stay with their owner in the served output, because it still has a rule for them.
 	kept model.Owners
 	// withAssignedIngress has the assigned hosts for which their namespace has an Ingress.
@@ -44,16 +47,17 @@ type claimant struct {
 
 // AssignHosts gives each host an owner, and sets the admitted drafts of each served Ingress. Unlike ingresses, rendered
 // includes the canary Ingresses. served has the owners of the served output, and may be nil.
-func AssignHosts(ingresses []*Ingress, rendered []*parse.Declaration, served model.Owners, listeners model.Listeners, options *parse.Options, problems model.Problems) *Hosts {
+func AssignHosts(ingresses []*Ingress, rendered []*parse.Declaration, served model.Owners, gateways Gateways, options *parse.Options, problems model.Problems) *Hosts {
 	h := &Hosts{
-		options: options, listeners: listeners, oldest: make(map[string]claimant, len(ingresses)), sites: make(map[string]*model.Site, len(ingresses)),
+		options: options, listeners: gateways.Listeners, gatewayIDs: gateways.IDs, previous: served,
+		oldest: make(map[string]claimant, len(ingresses)), sites: make(map[string]*model.Site, len(ingresses)),
 		below: map[string][]string{}, belowByOwner: map[string]map[string][]string{}, reserved: reserveHosts(ingresses),
 		kept: make(model.Owners, len(served)),
 	}
 	h.findAssignedIngresses(rendered)
-	h.keepOwners(ingresses, rendered, served)
-	h.keepDetachedHosts(rendered, served)
-	h.keepHostsWithoutListener(rendered, served)
+	h.keepOwners(ingresses, rendered)
+	h.keepDetachedHosts(rendered)
+	h.keepOrphanedHosts(rendered)
 
 	h.addSite(model.AnyHost)
 	for _, host := range slices.Sorted(maps.Keys(options.HostOwners)) {

@@ -5,6 +5,8 @@ import (
 	"maps"
 	"slices"
 
+	"k8s.io/apimachinery/pkg/util/sets"
+
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 )
@@ -26,18 +28,18 @@ import (
 //
 // If the owner has no such rule, the other routes on a Gateway's host come next, and then the owner's objects of the
 // other kind. A site can therefore move from an Ingress to a route although a stranger's Ingress is older.
-func (h *Hosts) keepOwners(ingresses []*Ingress, rendered []*parse.Declaration, previous model.Owners) {
+func (h *Hosts) keepOwners(ingresses []*Ingress, rendered []*parse.Declaration) {
 	otherRoutes := model.Owners{}
 	otherKind := model.Owners{}
 	keep := func(namespace string, rule parse.Rule) {
 		host := rule.Claim()
 		switch tenant := model.TenantOf(namespace, rule.Host); {
 		case !h.isContestable(namespace, rule):
-		case tenant == previous[host]:
+		case tenant == h.previousTenant(host):
 			h.kept[host] = tenant
-		case model.SameOwner(tenant, previous[host]):
+		case model.SameOwner(tenant, h.previousTenant(host)):
 			otherRoutes[host] = cmp.Or(otherRoutes[host], tenant)
-		case namespace == model.NamespaceOf(previous[host]):
+		case namespace == model.NamespaceOf(h.previousTenant(host)):
 			otherKind[host] = tenant
 		}
 	}
@@ -57,7 +59,7 @@ func (h *Hosts) keepOwners(ingresses []*Ingress, rendered []*parse.Declaration, 
 
 	for host, tenant := range otherKind {
 		if otherRoutes[host] != "" {
-			tenant = previous[host] // the namespace keeps its turn until those routes are gone too
+			tenant = h.previousTenant(host) // the namespace keeps its turn until those routes are gone too
 		}
 		h.kept[host] = cmp.Or(h.kept[host], tenant)
 	}
@@ -68,44 +70,64 @@ func (h *Hosts) keepOwners(ingresses []*Ingress, rendered []*parse.Declaration, 
 
 // keepDetachedHosts lets routes keep the hosts that keepOwners has given to nobody. Otherwise a mistyped listener would
 // give them to a stranger's Ingresses, and its repair would not bring them back.
-func (h *Hosts) keepDetachedHosts(rendered []*parse.Declaration, previous model.Owners) {
+func (h *Hosts) keepDetachedHosts(rendered []*parse.Declaration) {
 	for _, route := range rendered {
 		for _, host := range route.DetachedHosts {
-			wasOwner := model.IsGatewayTenant(previous[host]) && model.NamespaceOf(previous[host]) == route.Namespace
-			if wasOwner && h.kept[host] == "" && h.assignedOwner(host) == "" {
-				h.kept[host] = previous[host]
+			if h.isLostByRoutes(host) && model.NamespaceOf(h.previousTenant(host)) == route.Namespace {
+				h.kept[host] = h.previousTenant(host)
 			}
 		}
 	}
 }
 
-// keepHostsWithoutListener keeps the hosts of a deleted Gateway, so that its routes get them back when it returns. Those
-// routes are no inputs meanwhile, so it is unknown whether they still exist.
+// keepOrphanedHosts keeps the hosts of a deleted Gateway, so that its routes get them back when it returns. Those routes
+// are not inputs meanwhile, so it is unknown whether they still exist.
 //
-// The stored owners must not grow with every Gateway that comes and goes. While the fleet has other listeners, it
-// therefore keeps only the hosts that an Ingress is waiting for.
-func (h *Hosts) keepHostsWithoutListener(rendered []*parse.Declaration, previous model.Owners) {
+// The stored owners must not grow with every Gateway that comes and goes. While the fleet has other listeners, the hosts
+// for which no Ingress is waiting are therefore limited by fitHosts.
+func (h *Hosts) keepOrphanedHosts(rendered []*parse.Declaration) {
 	if h.options.GatewayAPI == nil {
 		return
 	}
 
-	keep := func(host string) {
-		isLost := model.IsGatewayTenant(previous[host]) && h.kept[host] == ""
-		if isLost && !h.hasListener(host) && h.assignedOwner(host) == "" {
-			h.kept[host] = previous[host]
-		}
-	}
-
-	if len(h.listeners) == 0 {
-		for host := range previous {
-			keep(host)
-		}
+	servedGateways := sets.New(slices.Collect(maps.Values(h.gatewayIDs))...)
+	lacksGateway := func(host string) bool {
+		_, id := model.SplitGateway(h.previous[host])
+		return id != "" && !servedGateways.Has(id)
 	}
 	for _, i := range rendered {
 		for _, rule := range i.Rules {
-			keep(rule.Claim())
+			if host := rule.Claim(); h.isLostByRoutes(host) && (lacksGateway(host) || !h.hasListener(host)) {
+				h.kept[host] = h.previousTenant(host)
+			}
 		}
 	}
+
+	var uncontested []model.NamespaceHost
+	for host := range h.previous {
+		if !h.isLostByRoutes(host) {
+			continue
+		}
+		if len(h.listeners) == 0 {
+			h.kept[host] = h.previousTenant(host)
+		} else if lacksGateway(host) {
+			uncontested = append(uncontested, model.NamespaceHost{Namespace: model.NamespaceOf(h.previousTenant(host)), Host: host})
+		}
+	}
+	slices.SortFunc(uncontested, func(a, b model.NamespaceHost) int { return cmp.Compare(a.Host, b.Host) })
+	for _, fitting := range fitHosts(uncontested) {
+		h.kept[fitting.Host] = h.previousTenant(fitting.Host)
+	}
+}
+
+// isLostByRoutes reports whether routes had a host in the served output, and it is neither kept nor assigned.
+func (h *Hosts) isLostByRoutes(host string) bool {
+	return model.IsGatewayTenant(h.previous[host]) && h.kept[host] == "" && h.assignedOwner(host) == ""
+}
+
+func (h *Hosts) previousTenant(host string) string {
+	tenant, _ := model.SplitGateway(h.previous[host])
+	return tenant
 }
 
 // isContestable reports whether the previous output and the age of a rule decide if it gets its host. For an assigned
@@ -126,14 +148,20 @@ func (h *Hosts) isContestable(namespace string, rule parse.Rule) bool {
 // or a redirect from "www.".
 func (h *Hosts) Owners(ingresses []*Ingress) model.Owners {
 	owners := make(model.Owners, len(h.sites))
-	maps.Copy(owners, h.kept)
+	for host, tenant := range h.kept {
+		owners[host] = tenant
+		if tenant == h.previousTenant(host) {
+			owners[host] = h.previous[host] // its Gateway may be missing
+		}
+	}
+
 	for _, i := range ingresses {
 		if !i.Served {
 			continue // it has only a pending revision
 		}
 		for _, rule := range i.Rules {
 			if host := rule.Claim(); host != "" && model.SameOwner(h.OwnerOf(host), model.TenantOf(i.Namespace, rule.Host)) {
-				owners[host] = h.OwnerOf(host)
+				owners[host] = model.WithGateway(h.OwnerOf(host), h.gatewayOf(rule.Host))
 			}
 		}
 	}
@@ -143,8 +171,8 @@ func (h *Hosts) Owners(ingresses []*Ingress) model.Owners {
 // DependsOnServed reports whether the owners in the previous output can affect this decision. Among Ingresses, they can only
 // if a namespace has a rule for a host that it did not get, and that the operator has not assigned. owners is the result of Owners.
 func (h *Hosts) DependsOnServed(owners model.Owners, revisions []*parse.Declaration) bool {
-	if h.mayKeepHostsWithoutRule(revisions) {
-		return true
+	if h.options.GatewayAPI != nil {
+		return true // only the previous output knows the hosts of a deleted Gateway, and the fleet's last addresses
 	}
 
 	for _, i := range revisions {
@@ -156,16 +184,4 @@ func (h *Hosts) DependsOnServed(owners model.Owners, revisions []*parse.Declarat
 		}
 	}
 	return false
-}
-
-// mayKeepHostsWithoutRule reports whether keepDetachedHosts or keepHostsWithoutListener could keep a host.
-func (h *Hosts) mayKeepHostsWithoutRule(revisions []*parse.Declaration) bool {
-	if h.options.GatewayAPI == nil {
-		return false
-	}
-
-	lacksListener := func(rule parse.Rule) bool { return rule.Claim() != "" && !h.hasListener(rule.Claim()) }
-	return len(h.listeners) == 0 || slices.ContainsFunc(revisions, func(i *parse.Declaration) bool {
-		return len(i.DetachedHosts) > 0 || slices.ContainsFunc(i.Rules, lacksListener)
-	})
 }

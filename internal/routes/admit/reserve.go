@@ -11,7 +11,7 @@ import (
 
 // These limits bound the hosts that appear only in pending revisions, which are held or queued. Such a revision may have
 // been refused for its size, so it must not fill the fleet. A host beyond the byte limits keeps its owner, but
-// is routed as if no Ingress named it.
+// is routed as if no Ingress named it. The byte limits also apply, separately, to the hosts of deleted Gateways.
 const (
 	maxPendingRules              = 1000
 	maxPendingHostBytes          = 16 << 10
@@ -29,9 +29,15 @@ func reserveHosts(ingresses []*Ingress) sets.Set[model.NamespaceHost] {
 	}
 	reserved := servedHosts(ingresses) // these need no further room
 	urgent, others := pendingHosts(ingresses, reserved)
+	return reserved.Insert(fitHosts(urgent, others)...)
+}
+
+// fitHosts returns the hosts that fit into the byte limits. Earlier groups come first, and namespaces take turns.
+func fitHosts(groups ...[]model.NamespaceHost) (fitting []model.NamespaceHost) {
 	queue := hostQueue{queued: sets.New[model.NamespaceHost](), bytesByNamespace: map[string]int{}}
-	queue.addGroup(urgent)
-	queue.addGroup(others)
+	for _, group := range groups {
+		queue.addGroup(group)
+	}
 
 	totalBytes := 0
 	for _, entry := range queue.entries {
@@ -39,9 +45,9 @@ func reserveHosts(ingresses []*Ingress) sets.Set[model.NamespaceHost] {
 		if totalBytes > maxPendingHostBytes {
 			break
 		}
-		reserved.Insert(entry.NamespaceHost)
+		fitting = append(fitting, entry.NamespaceHost)
 	}
-	return reserved
+	return fitting
 }
 
 func servedHosts(ingresses []*Ingress) sets.Set[model.NamespaceHost] {

@@ -33,10 +33,10 @@ type Graph struct {
 	in Input
 	// Listeners are those that are served.
 	Listeners model.Listeners
+	// GatewayIDs identifies the Gateway of each served listener by a digest of its namespace and name.
+	GatewayIDs map[model.Listener]string
 	// Addresses has those of the fleet's addresses that Gateways ask for, to be stored with the owners of the hosts.
 	Addresses model.Owners
-	// DependsOnServed means that Input.Owners was needed.
-	DependsOnServed bool
 
 	// gateways is sorted oldest first.
 	gateways []*gateway
@@ -60,7 +60,7 @@ func New(in Input) *Graph {
 	g := &Graph{
 		in: in, Listeners: model.Listeners{}, byName: map[model.Object]*gateway{}, grants: map[reference][]*Grant{},
 		heldGrants: byObject(in.Held.Grants), namespaces: map[string][]*corev1.Namespace{}, attachments: map[*Route]*attachment{},
-		Addresses: model.Owners{}, pending: sets.New[model.Object](),
+		GatewayIDs: map[model.Listener]string{}, Addresses: model.Owners{}, pending: sets.New[model.Object](),
 	}
 	for _, grant := range in.Rendered.Grants {
 		g.addGrant(grant)

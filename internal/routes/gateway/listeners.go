@@ -93,7 +93,6 @@ func (g *Graph) claimAddress(address string) bool {
 	key := "address:" + address // no host has a colon
 	isOurs := slices.ContainsFunc(g.in.Addresses, func(a networkingv1.IngressLoadBalancerIngress) bool { return a.IP == address || a.Hostname == address })
 	if len(g.in.Addresses) == 0 {
-		g.DependsOnServed = true
 		isOurs = g.in.Owners[key] != ""
 	}
 
@@ -209,6 +208,7 @@ func (g *Graph) merge(gw *gateway) {
 		default:
 			l.isServed = true
 			g.Listeners[l.Listener] = gw.Namespace
+			g.GatewayIDs[l.Listener] = model.Digest(gw.Namespace, gw.Name)
 		}
 	}
 }

@@ -141,6 +141,21 @@ func TenantOf(namespace, site string) string {
 	return namespace
 }
 
+// WithGateway adds the ID of the Gateway that serves a host to its tenant, as in "gateway:shop@5e0c2b7a91d4f368".
+// The ID is empty for a host of Ingresses.
+func WithGateway(tenant, gatewayID string) string {
+	if gatewayID == "" {
+		return tenant
+	}
+	return tenant + "@" + gatewayID
+}
+
+// SplitGateway is the inverse of WithGateway.
+func SplitGateway(owner string) (tenant, gatewayID string) {
+	tenant, gatewayID, _ = strings.Cut(owner, "@")
+	return tenant, gatewayID
+}
+
 // IsGatewayTenant reports whether an owner stands for the Gateways.
 func IsGatewayTenant(owner string) bool { return strings.HasPrefix(owner, gatewayTenant) }
 

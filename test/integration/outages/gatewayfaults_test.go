@@ -22,19 +22,24 @@ func gatewayDeleted(s *scenario) (repair func()) {
 	return s.rollBackGateway(func() { s.remove(gateways, tenant, "public") }, s.newHTTPSSite(tenant, "shop"), s.newSite(tenant, "blog"))
 }
 
-// Another namespace's Ingress waits for a route's host. It must not get it while the Gateway is missing, even from a new leader.
+// Another namespace's Ingress names a route's host while its Gateway is missing. It must not get the host, even from a new
+// leader, and although a second Gateway's listener covers it.
 func gatewayRecreated(s *scenario) (repair func()) {
 	s.enableGatewayAPI()
+	s.put(gateways, fmt.Sprintf("{apiVersion: %s, kind: Gateway, metadata: {namespace: %s, name: second}, "+
+		"spec: {gatewayClassName: holdfast, listeners: [{name: http, protocol: HTTP, port: 80}]}}", gateways.GroupVersion(), tenant))
 	shop := s.newSite(tenant, "shop")
 	s.putRoutes(shop)
 	s.await("the route is served", s.served(shop))
-	stranger := &site{name: shop.name, app: s.background.app}
-	s.put(ingresses, stranger.manifest())
 
 	s.remove(gateways, tenant, "public")
 	s.awaitStatus(shop, http.StatusNotFound)
 	s.restartControllers(nil)
-	s.serve(s.newSite(tenant, "blog")) // shows that the new leader has deployed an output
+	s.serve(s.newSite(tenant, "wiki")) // the new leader deploys an output before the stranger appears
+
+	stranger := &site{name: shop.name, app: s.background.app}
+	s.put(ingresses, stranger.manifest())
+	s.serve(s.newSite(tenant, "blog")) // shows that the stranger's Ingress has been rendered
 	s.awaitStatus(shop, http.StatusNotFound)
 
 	return func() {

@@ -1,0 +1,129 @@
+package routes
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	networkingv1 "k8s.io/api/networking/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+// ownerHistory passes the owners from one decision to the next through the stored outcomes, as a new leader gets them.
+type ownerHistory struct {
+	t      *testing.T
+	owners model.Owners
+}
+
+// decide takes YAML documents, oldest first.
+func (h *ownerHistory) decide(documents ...string) *Result {
+	h.t.Helper()
+	in := &Input{Owners: h.owners}
+	for at, document := range documents {
+		if strings.Contains(document, "kind: Ingress") {
+			in.Ingresses = append(in.Ingresses, decode[networkingv1.Ingress](h.t, document))
+		} else {
+			addGatewayObject(h.t, &in.GatewayAPI, document, metav1.Unix(int64(at), 0))
+		}
+	}
+
+	result := decide(h.t, in, parse.Options{IngressConfig: v1alpha1.IngressConfig{GatewayAPI: &v1alpha1.GatewayAPI{Class: "holdfast"}}})
+	h.owners = recordedOwners(EncodeOutcomes(result, StoredTemplate{}))
+	return result
+}
+
+func (h *ownerHistory) expect(when, host, want string) {
+	h.t.Helper()
+	if got, _, _ := strings.Cut(h.owners[host], "@"); got != want {
+		h.t.Errorf("%s: the owner of %s is %q, want %q", when, host, got, want)
+	}
+}
+
+func gatewayFor(namespace, hostname string) string {
+	return fmt.Sprintf("{kind: Gateway, metadata: {namespace: %s, name: public}, spec: {gatewayClassName: holdfast, "+
+		"listeners: [{name: http, protocol: HTTP, port: 80, hostname: '%s'}]}}", namespace, hostname)
+}
+
+func routeFor(namespace string, hosts ...string) string {
+	return fmt.Sprintf("{kind: HTTPRoute, metadata: {namespace: %s, name: site}, spec: {parentRefs: [{name: public}], "+
+		"hostnames: [%s], rules: [{backendRefs: [{name: web, port: 80}]}]}}", namespace, strings.Join(hosts, ", "))
+}
+
+func ingressFor(namespace, host string) string {
+	return fmt.Sprintf("{kind: Ingress, metadata: {namespace: %s, name: site}, spec: {ingressClassName: holdfast, "+
+		"defaultBackend: {service: {name: web, port: {number: 80}}}, rules: [{host: %s}]}}", namespace, host)
+}
+
+func TestDecide_DeletedGatewayKeepsHostsBesideAnother(t *testing.T) {
+	const host, routes = "shop.x.org", "gateway:shop"
+	own := gatewayFor("shop", "*.x.org")
+	route := routeFor("shop", host)
+	stranger := ingressFor("stranger", host)
+
+	for name, hostname := range map[string]string{"another domain": "*.y.org", "a broader listener": "*.org", "an equal listener": "*.x.org"} {
+		t.Run(name, func(t *testing.T) {
+			other := gatewayFor("blog", hostname)
+			h := &ownerHistory{t: t}
+			h.decide(own, other, route)
+			h.decide(other)
+			h.decide(other)
+
+			problems := h.decide(other, stranger).Problems
+			h.expect("without its Gateway", host, routes)
+			if !slices.ContainsFunc(problems, func(p model.Problem) bool { return strings.Contains(p.Fix, "hostOwners") }) {
+				t.Errorf("no problem says how to release the host: %+v", problems)
+			}
+
+			h.decide(own, other, route, stranger)
+			h.expect("after the repair", host, routes)
+
+			h.decide(own, other, stranger)
+			h.expect("after the route's deletion", host, "stranger")
+		})
+	}
+}
+
+func TestDecide_DeletedGatewayLetsOwnerMoveToIngress(t *testing.T) {
+	const host = "shop.x.org"
+	other := gatewayFor("blog", "*.org")
+	h := &ownerHistory{t: t}
+	h.decide(other, gatewayFor("shop", host), routeFor("shop"))
+	h.decide(other)
+
+	h.decide(other, ingressFor("a-stranger", host), ingressFor("shop", host))
+	h.expect("with the owner's Ingress", host, "shop")
+
+	h.decide(other)
+	h.expect("after that Ingress's deletion", host, "")
+}
+
+func TestDecide_HostsOfDeletedGatewaysAreBounded(t *testing.T) {
+	const host, maxBytes = "shop.x.org", 16 << 10
+	other := gatewayFor("blog", "*.y.org")
+	h := &ownerHistory{t: t}
+	h.decide(other, gatewayFor("shop", host), routeFor("shop"))
+
+	for preview := range 40 {
+		namespace := fmt.Sprint("preview-", preview)
+		var hosts []string
+		for n := range 16 {
+			hosts = append(hosts, fmt.Sprintf("checkout-identity-web-%d.%s.x.org", n, namespace))
+		}
+		h.decide(other, gatewayFor(namespace, "*.x.org"), routeFor(namespace, hosts...))
+	}
+	h.decide(other)
+
+	h.expect("after other namespaces' deletions", host, "gateway:shop")
+	storedBytes := 0
+	for kept := range h.owners {
+		storedBytes += len(kept)
+	}
+	if storedBytes > maxBytes {
+		t.Errorf("the kept hosts have %d bytes, want at most %d", storedBytes, maxBytes)
+	}
+}
