@@ -49,7 +49,8 @@ func measurePeers(ctx context.Context, c *cluster, s settings, r *report) error 
 	if err != nil {
 		return err
 	}
-	saved := &peerResults{Conditions: fmt.Sprintf("%s. Latencies are medians of %d changes. Idling lasted %.0f s, and churn %.0f s (%.0f s for Traefik).",
+	saved := &peerResults{Conditions: fmt.Sprintf("%s. Latencies are medians of %d changes. "+
+		"CPU usage was measured for %.0f s without changes, and for %.0f s while endpoints changed (%.0f s for Traefik).",
 		s.environment, s.changes, s.idle.Seconds(), s.window.Seconds(), s.window.Seconds()/traefikChurnDivisor)}
 	products := []product{c.holdfast()}
 	if s.withTraefik {
