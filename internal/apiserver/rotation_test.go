@@ -12,10 +12,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
-
-// configMapOutage is how long the authentication ConfigMap stays deleted.
-const configMapOutage = 30 * time.Second
 
 // The server must accept a rotated front-proxy CA without a restart. See
 // kubernetes-sigs/metrics-server #314 and kubernetes/kubernetes PR #90360.
@@ -98,8 +96,9 @@ func TestAuthentication_KeepsConfigWhileConfigMapIsDeleted(t *testing.T) {
 	byTwo := proxiedAs(two.Pair(frontProxyName, nil), "ann")
 	d.waitForCode("the trusted CA", byOne, 200)
 	d.deleteAuthConfig()
+	outage := effort.Choose(30*time.Second, 2*time.Second)
 	pace := time.Tick(500 * time.Millisecond)
-	for began := time.Now(); time.Since(began) < configMapOutage; <-pace {
+	for began := time.Now(); time.Since(began) < outage; <-pace {
 		for _, tc := range []struct {
 			who  string
 			by   testRequest

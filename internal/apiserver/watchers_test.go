@@ -15,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/watch"
 
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 const (
@@ -48,6 +49,7 @@ func (s *testServer) stalledWatch() io.Reader {
 
 // Events for a stalled client must not accumulate in the server beyond the send timeout.
 func TestWatch_ClosesStalledClientWithoutDelayingOthers(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	s := startServer(t, "127.0.0.1:0")
 	lagging := s.stalledWatch()

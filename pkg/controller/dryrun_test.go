@@ -150,6 +150,7 @@ func randomManifest(random *rand.Rand) (kind, key, text string) {
 }
 
 func TestDryRun_PredictsServedRoutes(t *testing.T) {
+	effort.SkipIfShort(t)
 	runTenants(t, func(t *testing.T, s *tenants) {
 		for _, site := range []string{"shop", "blog"} {
 			s.enableTLS(site)

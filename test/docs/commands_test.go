@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // command is a kubectl command and the document that contains it.
@@ -125,7 +127,7 @@ func TestDocumentedCommands_Parse(t *testing.T) {
 	binary := kubectl(t)
 	tried := 0
 	seen := map[string]bool{}
-	for _, c := range commands(t) {
+	for _, c := range effort.Sample(commands(t)) {
 		if line := strings.Join(c.args, " "); plugins[c.args[0]] || seen[line] {
 			continue
 		} else {

@@ -69,7 +69,8 @@ var (
 
 // Each round edits one Ingress of every domain, and then sends anonymous requests from three addresses.
 func TestIngressLibrary_AccessAgreesWithRequests(t *testing.T) {
-	const domains, rounds = 12, 8
+	domains := effort.Choose(12, 4)
+	rounds := effort.Choose(8, 4)
 	protections := accessProtections
 	routes := accessRoutes
 	// The last rounds have defaults, each for two rounds.

@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/test/framework/echo"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // mapClient returns a client that runs the map operations for an output on the pod's worker, bypassing the agent.
@@ -42,6 +43,7 @@ func (p *protocolPod) mapClient(output *checkpoint.Output) *runtimeapi.Client {
 
 // An update can stop after any operation, so the route for / must not serve /admin after any of them.
 func TestIngressLibrary_AppendedRootNeverServesAdmin(t *testing.T) {
+	effort.SkipIfShort(t)
 	route := func(day int, name, path string) string {
 		return ingressYAML(day, "shop", name, "app.example", pathToWeb(path)+"}")
 	}

@@ -93,6 +93,7 @@ func (p *authPod) sendSized(s authSizes) int {
 }
 
 func TestIngressLibrary_AuthenticationRespondsToEverySize(t *testing.T) {
+	effort.SkipIfShort(t)
 	for _, limit := range effort.Sample([]int{24576, 8192, 131072}) {
 		t.Run(fmt.Sprint("maxHeaderBytes=", limit), func(t *testing.T) {
 			p := startSizedAuth(t, withSetting(fmt.Sprint(`limits.maxHeaderBytes: `, limit)))

@@ -67,12 +67,12 @@ func TestIngressLibrary_ExternalNameChecksEveryAddress(t *testing.T) {
 	defer app.Close()
 	const never = "127.0.0.1 127.9.9.9 0.0.0.0 169.254.169.254 100.100.100.200 224.0.0.1 ::1 :: ::ffff:127.0.0.1 ::ffff:169.254.169.254 ::127.0.0.1 " +
 		"64:ff9b::a9fe:a9fe 2002:7f00:1:: fe80::1 fd00:ec2::254 "
-	for name, tc := range map[string]struct{ options, allowed, denied string }{
+	for name, tc := range effort.Cases(map[string]struct{ options, allowed, denied string }{
 		"public": {`"namespaces":["shop"],"deniedNetworks":["203.0.113.0/24"]`, "192.0.2.1 2001:db8::1", never + "10.96.0.1 ::ffff:10.96.0.1 fd12::1 203.0.113.9 absent"},
 		"listed": {`"namespaces":["*"],"allowedNetworks":["0.0.0.0/1","169.254.169.254","::1","fc00::/7"]`, "10.96.0.1 fd12::1", never + "192.0.2.1 2001:db8::1"},
 		"others": {`"namespaces":["blog"]`, "", "192.0.2.1"},
 		"off":    {"", "", "192.0.2.1"},
-	} {
+	}) {
 		t.Run(name, func(t *testing.T) {
 			var records sync.Map
 			var objects string

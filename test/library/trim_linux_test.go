@@ -8,10 +8,12 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/server"
 	"github.com/holdfast-project/holdfast/test/framework/echo"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // The memory guard relies on two side effects that HAProxy does not promise.
 func TestWorker_ReturnsFreeMemory(t *testing.T) {
+	effort.SkipIfShort(t)
 	for name, cause := range map[string]func(*overloadPod, *haproxy.Client, int64){
 		"on reload":     func(p *overloadPod, _ *haproxy.Client, _ int64) { p.reload() },
 		"on TrimMemory": func(p *overloadPod, client *haproxy.Client, worker int64) { p.must(client.TrimMemory(p.load, worker)) },

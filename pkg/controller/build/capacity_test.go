@@ -427,6 +427,7 @@ func TestCapacity_HoldsThreeThousandOrdinaryApplications(t *testing.T) {
 
 // In a fleet of the real size, the copies of a name are far apart, so compression finds fewer of them than in FuzzCapacity.
 func TestCapacity_RandomNamesFit(t *testing.T) {
+	effort.SkipIfShort(t)
 	for name, shape := range effort.Cases(map[string]struct{ services, serviceBytes, hostLabels, secretBytes int }{
 		"many Services": {20, 4, 0, 0}, "long Services": {10, 63, 0, 0}, "long hosts": {1, 4, 4, 4}, "long Secrets": {1, 4, 0, 90},
 	}) {
@@ -463,6 +464,7 @@ func TestCapacity_RandomNamesFit(t *testing.T) {
 
 // A renewal needs no room, so the files must fit even if every certificate grows to its size limit.
 func TestCapacity_LargestCertificatesFit(t *testing.T) {
+	effort.SkipIfShort(t)
 	output, _ := newFiller(t, publish.MaxCheckpointBytes).fill(numberedApplications("a", 1, true))
 	total := int64(output.Ingresses.CertificateFiles) * 12 << 10
 	for _, file := range output.Prepared.Output.Stored().Plan.Files {

@@ -33,6 +33,7 @@ func unreachableAddress(t *testing.T) netip.AddrPort {
 }
 
 func TestEndpoints_UnreachablePodIsAvoided(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	library, err := os.ReadFile("../../../../test/library/testdata/ingress/haproxy.cfg")
 	must(t, err)

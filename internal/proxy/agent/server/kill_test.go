@@ -19,6 +19,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/client"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
 // These environment variables make the test binary run as an agent that kills itself. They hold
@@ -118,6 +119,7 @@ func (d *agentProcess) where() string {
 // disk and must load exactly the old or the new set, and the next agent must report which. See
 // jcmoraisjr/haproxy-ingress #127.
 func TestApply_SurvivesKillAtEveryWrite(t *testing.T) {
+	effort.SkipIfShort(t)
 	t.Parallel()
 	for name, pace := range map[string]time.Duration{"an apply that reloads at once": 0, "an apply that is scheduled": 400 * time.Millisecond} {
 		t.Run(name, func(t *testing.T) {
