@@ -20,15 +20,22 @@ type ownerHistory struct {
 	owners model.Owners
 }
 
+// waitingMarker precedes a document that waits in the queue.
+const waitingMarker = "# waiting\n"
+
 // decide takes YAML documents, oldest first.
 func (h *ownerHistory) decide(documents ...string) *Result {
 	h.t.Helper()
 	in := &Input{Owners: h.owners}
 	for at, document := range documents {
+		group := &in.Objects
+		if strings.HasPrefix(document, waitingMarker) {
+			group = &in.Waiting
+		}
 		if strings.Contains(document, "kind: Ingress") {
-			in.Ingresses = append(in.Ingresses, decode[networkingv1.Ingress](h.t, document))
+			group.Ingresses = append(group.Ingresses, decode[networkingv1.Ingress](h.t, document))
 		} else {
-			addGatewayObject(h.t, &in.GatewayAPI, document, metav1.Unix(int64(at), 0))
+			addGatewayObject(h.t, &group.GatewayAPI, document, metav1.Unix(int64(at), 0))
 		}
 	}
 
@@ -79,8 +86,11 @@ func TestDecide_DeletedGatewayKeepsHostsBesideAnother(t *testing.T) {
 				t.Errorf("no problem says how to release the host: %+v", problems)
 			}
 
+			h.decide(other, route, stranger, own) // it is now the newer Gateway, and loses a conflict between listeners
+			h.expect("after the Gateway's return", host, routes)
+
 			h.decide(own, other, route, stranger)
-			h.expect("after the repair", host, routes)
+			h.expect("with its listener", host, routes)
 
 			h.decide(own, other, stranger)
 			h.expect("after the route's deletion", host, "stranger")
@@ -100,6 +110,60 @@ func TestDecide_DeletedGatewayLetsOwnerMoveToIngress(t *testing.T) {
 
 	h.decide(other)
 	h.expect("after that Ingress's deletion", host, "")
+}
+
+func TestDecide_TemporaryRouteDoesNotReleaseKeptHost(t *testing.T) {
+	const host = "shop.x.org"
+	other := gatewayFor("stranger", "*.org")
+	for name, marker := range map[string]string{"served": "", "waiting": waitingMarker} {
+		h := &ownerHistory{t: t}
+		h.decide(other, gatewayFor("shop", host), routeFor("shop"))
+		h.decide(other, marker+routeFor("stranger", host))
+		h.decide(other, ingressFor("stranger", host))
+		h.expect("after a "+name+" route", host, "gateway:shop")
+	}
+}
+
+func TestDecide_RouteMovesToAnotherGateway(t *testing.T) {
+	const host = "shop.x.org"
+	renamed := strings.NewReplacer("public", "renamed").Replace
+	h := &ownerHistory{t: t}
+	h.decide(gatewayFor("shop", host), routeFor("shop"))
+	h.decide(renamed(gatewayFor("shop", host)), renamed(routeFor("shop")))
+	h.decide(renamed(gatewayFor("shop", host)))
+	h.expect("after the route's deletion", host, "")
+}
+
+func TestDecide_KeptHostWorksWithOwnersWildcardIngress(t *testing.T) {
+	const host = "shop.x.org"
+	other := gatewayFor("blog", host)
+	wildcard := strings.Replace(ingressFor("shop", "'*.x.org'"), "rules:", "tls: [{hosts: ["+host+"], secretName: tls}], rules:", 1)
+	h := &ownerHistory{t: t}
+	h.decide(gatewayFor("shop", host), other, routeFor("shop"))
+
+	result := h.decide(other, wildcard)
+	if len(result.Fleet.GatewayHosts) > 0 || slices.ContainsFunc(result.Problems, func(p model.Problem) bool { return p.Reason == model.ReasonHostTaken }) {
+		t.Errorf("the wildcard does not get the host: %+v, %v", result.Fleet.GatewayHosts, result.Problems)
+	}
+
+	h.decide(other, wildcard, ingressFor("stranger", host))
+	h.expect("with a stranger's Ingress", host, "gateway:shop")
+}
+
+// The routes have more hosts than pending revisions may reserve.
+func TestDecide_WaitingRoutesKeepContestedHost(t *testing.T) {
+	var hosts []string
+	for n := range 200 {
+		hosts = append(hosts, fmt.Sprintf("customer-%03d.production.x.org", n))
+	}
+	contested := hosts[len(hosts)-1]
+	own := gatewayFor("shop", "*.x.org")
+
+	h := &ownerHistory{t: t}
+	h.decide(own, routeFor("shop", hosts...))
+	h.decide(ingressFor("stranger", contested))
+	h.decide(ingressFor("stranger", contested), own, waitingMarker+routeFor("shop", hosts...))
+	h.expect("while the route waits", contested, "gateway:shop")
 }
 
 func TestDecide_HostsOfDeletedGatewaysAreBounded(t *testing.T) {

@@ -21,10 +21,13 @@ type Hosts struct {
 	options    *parse.Options
 	listeners  model.Listeners
 	gatewayIDs map[model.Listener]string
+	// servedGateways has the values of gatewayIDs.
+	servedGateways sets.Set[string]
 	// previous has the owners of the served output, including the IDs of their Gateways.
 	previous model.Owners
-	// kept has the hosts that stay with their owner in the served output, because it still has a rule for them.
-	kept model.Owners
+	// kept has the hosts that stay with their owner in the served output. orphaned has those of deleted Gateways.
+	kept     model.Owners
+	orphaned sets.Set[string]
 	// withAssignedIngress has the assigned hosts for which their namespace has an Ingress.
 	withAssignedIngress sets.Set[string]
 	// oldest has the oldest Ingress with a rule for each host. For a kept host, only the owner's Ingresses count.
@@ -52,7 +55,7 @@ func AssignHosts(ingresses []*Ingress, rendered []*parse.Declaration, served mod
 		options: options, listeners: gateways.Listeners, gatewayIDs: gateways.IDs, previous: served,
 		oldest: make(map[string]claimant, len(ingresses)), sites: make(map[string]*model.Site, len(ingresses)),
 		below: map[string][]string{}, belowByOwner: map[string]map[string][]string{}, reserved: reserveHosts(ingresses),
-		kept: make(model.Owners, len(served)),
+		kept: make(model.Owners, len(served)), orphaned: sets.New[string](), servedGateways: sets.New(slices.Collect(maps.Values(gateways.IDs))...),
 	}
 	h.findAssignedIngresses(rendered)
 	h.keepOwners(ingresses, rendered)
@@ -178,6 +181,10 @@ func (h *Hosts) decideOwner(host string) string {
 	if owner == "" && h.options.HostOwners[host] == "" {
 		owner = h.ownerByRule(model.WildcardOf(host))
 	}
+	if h.orphaned.Has(host) && h.ownerByRule(model.WildcardOf(host)) == model.NamespaceOf(owner) {
+		owner = model.NamespaceOf(owner) // its own wildcard Ingress serves the host meanwhile
+	}
+
 	// The operator assigns a host to a namespace, but the rules decide which kind serves it.
 	if model.IsGatewayTenant(owner) {
 		return owner

@@ -2,7 +2,6 @@ package admit
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -15,6 +14,7 @@ import (
 //
 //  1. The assigned owner, which the operator names in Options.HostOwners.
 //  2. The kept owner, which owns the host in the previous output (the one being served), and still has a rule for it.
+//     Routes also keep a host while their listener or their Gateway is missing.
 //  3. The namespace of the oldest Ingress with a rule for the host.
 //
 // This file carries the owners from one output to the next, for the second case.
@@ -23,8 +23,8 @@ import (
 // Ingress in staging that gains a rule for production's host does not get it.
 //
 // A rule of a pending (waiting or held) revision counts too, so that a host can move between two Ingresses. Its host must
-// be in h.reserved, which takes only a limited number of pending hosts. Pending revisions are not charged for capacity, so
-// they could otherwise grow the stored owners without a bound.
+// be in h.reserved, which takes only a limited number of pending hosts, or in a rendered rule of any namespace. Pending
+// revisions are not charged for capacity, so they could otherwise grow the stored owners without a bound.
 //
 // If the owner has no such rule, the other routes on a Gateway's host come next, and then the owner's objects of the
 // other kind. A site can therefore move from an Ingress to a route although a stranger's Ingress is older.
@@ -44,14 +44,16 @@ func (h *Hosts) keepOwners(ingresses []*Ingress, rendered []*parse.Declaration) 
 		}
 	}
 
+	renderedHosts := make(sets.Set[string], len(rendered))
 	for _, i := range rendered {
 		for _, rule := range i.Rules {
+			renderedHosts.Insert(rule.Claim())
 			keep(i.Namespace, rule)
 		}
 	}
 	for _, i := range ingresses {
 		for _, rule := range i.pendingRules() {
-			if h.reserved.Has(model.NamespaceHost{Namespace: i.Namespace, Host: rule.Host}) {
+			if renderedHosts.Has(rule.Claim()) || h.reserved.Has(model.NamespaceHost{Namespace: i.Namespace, Host: rule.Host}) {
 				keep(i.Namespace, rule)
 			}
 		}
@@ -64,6 +66,9 @@ func (h *Hosts) keepOwners(ingresses []*Ingress, rendered []*parse.Declaration) 
 		h.kept[host] = cmp.Or(h.kept[host], tenant)
 	}
 	for host, tenant := range otherRoutes {
+		if h.lacksGateway(host) {
+			tenant = h.previousTenant(host) // otherwise a stranger could release the host by adding and deleting a route
+		}
 		h.kept[host] = cmp.Or(h.kept[host], tenant)
 	}
 }
@@ -84,21 +89,20 @@ func (h *Hosts) keepDetachedHosts(rendered []*parse.Declaration) {
 // are not inputs meanwhile, so it is unknown whether they still exist.
 //
 // The stored owners must not grow with every Gateway that comes and goes. While the fleet has other listeners, the hosts
-// for which no Ingress is waiting are therefore limited by fitHosts.
+// that no Ingress names are therefore limited by fitHosts.
 func (h *Hosts) keepOrphanedHosts(rendered []*parse.Declaration) {
 	if h.options.GatewayAPI == nil {
 		return
 	}
 
-	servedGateways := sets.New(slices.Collect(maps.Values(h.gatewayIDs))...)
-	lacksGateway := func(host string) bool {
-		_, id := model.SplitGateway(h.previous[host])
-		return id != "" && !servedGateways.Has(id)
+	keep := func(host string) {
+		h.kept[host] = h.previousTenant(host)
+		h.orphaned.Insert(host)
 	}
 	for _, i := range rendered {
 		for _, rule := range i.Rules {
-			if host := rule.Claim(); h.isLostByRoutes(host) && (lacksGateway(host) || !h.hasListener(host)) {
-				h.kept[host] = h.previousTenant(host)
+			if host := rule.Claim(); h.isLostByRoutes(host) && (h.lacksGateway(host) || !h.hasListener(host)) {
+				keep(host)
 			}
 		}
 	}
@@ -109,20 +113,26 @@ func (h *Hosts) keepOrphanedHosts(rendered []*parse.Declaration) {
 			continue
 		}
 		if len(h.listeners) == 0 {
-			h.kept[host] = h.previousTenant(host)
-		} else if lacksGateway(host) {
+			keep(host)
+		} else if h.lacksGateway(host) {
 			uncontested = append(uncontested, model.NamespaceHost{Namespace: model.NamespaceOf(h.previousTenant(host)), Host: host})
 		}
 	}
 	slices.SortFunc(uncontested, func(a, b model.NamespaceHost) int { return cmp.Compare(a.Host, b.Host) })
 	for _, fitting := range fitHosts(uncontested) {
-		h.kept[fitting.Host] = h.previousTenant(fitting.Host)
+		keep(fitting.Host)
 	}
 }
 
 // isLostByRoutes reports whether routes had a host in the served output, and it is neither kept nor assigned.
 func (h *Hosts) isLostByRoutes(host string) bool {
 	return model.IsGatewayTenant(h.previous[host]) && h.kept[host] == "" && h.assignedOwner(host) == ""
+}
+
+// lacksGateway reports whether the Gateway that had a host in the served output has no served listener now.
+func (h *Hosts) lacksGateway(host string) bool {
+	_, id := model.SplitGateway(h.previous[host])
+	return id != "" && !h.servedGateways.Has(id)
 }
 
 func (h *Hosts) previousTenant(host string) string {
@@ -160,8 +170,12 @@ func (h *Hosts) Owners(ingresses []*Ingress) model.Owners {
 			continue // it has only a pending revision
 		}
 		for _, rule := range i.Rules {
-			if host := rule.Claim(); host != "" && model.SameOwner(h.OwnerOf(host), model.TenantOf(i.Namespace, rule.Host)) {
-				owners[host] = model.WithGateway(h.OwnerOf(host), h.gatewayOf(rule.Host))
+			host := rule.Claim()
+			owner := h.OwnerOf(host)
+			tenant := model.TenantOf(i.Namespace, rule.Host)
+			isKeptForOther := tenant != owner && h.lacksGateway(host)
+			if host != "" && model.SameOwner(owner, tenant) && !isKeptForOther {
+				owners[host] = model.WithGateway(owner, h.gatewayOf(rule.Host))
 			}
 		}
 	}

@@ -11,7 +11,7 @@ import (
 
 // These limits bound the hosts that appear only in pending revisions, which are held or queued. Such a revision may have
 // been refused for its size, so it must not fill the fleet. A host beyond the byte limits keeps its owner, but
-// is routed as if no Ingress named it. The byte limits also apply, separately, to the hosts of deleted Gateways.
+// is routed as if no Ingress named it.
 const (
 	maxPendingRules              = 1000
 	maxPendingHostBytes          = 16 << 10
