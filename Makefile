@@ -414,7 +414,7 @@ CONCURRENT := ./pkg/controller/... ./internal/proxy/agent/client ./internal/prox
 
 # -cpu 1 avoids a crash in Go 1.26: under testing/synctest, timers that fire on two threads at once share one context
 # of the race detector. It still finds races, because it compares the order of operations and not their timing.
-# pkg/controller takes 80 minutes on a core of its own, and longer beside the other lanes of test-all.
+# pkg/controller takes 40 to 80 minutes on a core of its own, and longer beside the other lanes of test-all.
 .PHONY: test-race
 test-race: haproxy # Run the unit tests of concurrent packages with the race detector.
 	$(GO) test $(GOTESTFLAGS) -run '^TestSimulation_' ./internal/apiserver/viewfeed -viewfeed.seeds 1000
