@@ -6,11 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	networkingv1 "k8s.io/api/networking/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-
 	"github.com/holdfast-project/holdfast/internal/routes/model"
-	"github.com/holdfast-project/holdfast/internal/routes/parse"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -20,35 +16,28 @@ type ownerHistory struct {
 	owners model.Owners
 }
 
-// waitingMarker precedes a document that waits in the queue.
-const waitingMarker = "# waiting\n"
-
 // decide takes YAML documents, oldest first.
 func (h *ownerHistory) decide(documents ...string) *Result {
 	h.t.Helper()
-	in := &Input{Owners: h.owners}
-	for at, document := range documents {
-		group := &in.Objects
-		if strings.HasPrefix(document, waitingMarker) {
-			group = &in.Waiting
-		}
-		if strings.Contains(document, "kind: Ingress") {
-			group.Ingresses = append(group.Ingresses, decode[networkingv1.Ingress](h.t, document))
-		} else {
-			addGatewayObject(h.t, &group.GatewayAPI, document, metav1.Unix(int64(at), 0))
-		}
-	}
+	in, options := decodeInput(h.t, documents)
+	in.Owners = h.owners
+	options.GatewayAPI = &v1alpha1.GatewayAPI{Class: "holdfast"}
 
-	result := decide(h.t, in, parse.Options{IngressConfig: v1alpha1.IngressConfig{GatewayAPI: &v1alpha1.GatewayAPI{Class: "holdfast"}}})
+	result := decide(h.t, in, options)
 	h.owners = recordedOwners(EncodeOutcomes(result, StoredTemplate{}))
 	return result
 }
 
 func (h *ownerHistory) expect(when, host, want string) {
 	h.t.Helper()
-	if got, _, _ := strings.Cut(h.owners[host], "@"); got != want {
+	if got, _ := model.SplitGateway(h.owners[host]); got != want {
 		h.t.Errorf("%s: the owner of %s is %q, want %q", when, host, got, want)
 	}
+}
+
+// asWaiting marks an object as waiting in the queue.
+func asWaiting(document string) string {
+	return strings.Replace(document, "metadata: {", "metadata: {labels: {state: waiting}, ", 1)
 }
 
 func gatewayFor(namespace, hostname string) string {
@@ -115,10 +104,11 @@ func TestDecide_DeletedGatewayLetsOwnerMoveToIngress(t *testing.T) {
 func TestDecide_TemporaryRouteDoesNotReleaseKeptHost(t *testing.T) {
 	const host = "shop.x.org"
 	other := gatewayFor("stranger", "*.org")
-	for name, marker := range map[string]string{"served": "", "waiting": waitingMarker} {
+	temporary := routeFor("stranger", host)
+	for name, route := range map[string]string{"served": temporary, "waiting": asWaiting(temporary)} {
 		h := &ownerHistory{t: t}
 		h.decide(other, gatewayFor("shop", host), routeFor("shop"))
-		h.decide(other, marker+routeFor("stranger", host))
+		h.decide(other, route)
 		h.decide(other, ingressFor("stranger", host))
 		h.expect("after a "+name+" route", host, "gateway:shop")
 	}
@@ -150,7 +140,8 @@ func TestDecide_KeptHostWorksWithOwnersWildcardIngress(t *testing.T) {
 	h.expect("with a stranger's Ingress", host, "gateway:shop")
 }
 
-// The routes have more hosts than pending revisions may reserve.
+// A namespace's queued routes can reserve only 4 KiB of hostnames. Another namespace's Ingress must not get a host
+// beyond that limit either.
 func TestDecide_WaitingRoutesKeepContestedHost(t *testing.T) {
 	var hosts []string
 	for n := range 200 {
@@ -162,7 +153,7 @@ func TestDecide_WaitingRoutesKeepContestedHost(t *testing.T) {
 	h := &ownerHistory{t: t}
 	h.decide(own, routeFor("shop", hosts...))
 	h.decide(ingressFor("stranger", contested))
-	h.decide(ingressFor("stranger", contested), own, waitingMarker+routeFor("shop", hosts...))
+	h.decide(ingressFor("stranger", contested), own, asWaiting(routeFor("shop", hosts...)))
 	h.expect("while the route waits", contested, "gateway:shop")
 }
 

@@ -63,13 +63,18 @@ func TestPairs(t *testing.T) {
 	}
 }
 
-func readInput(t *testing.T, file string) (in *Input, options parse.Options) {
+func readInput(t *testing.T, file string) (*Input, parse.Options) {
 	text, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
+	return decodeInput(t, strings.Split(string(text), "\n---\n"))
+}
+
+// decodeInput takes YAML documents, oldest first.
+func decodeInput(t *testing.T, documents []string) (in *Input, options parse.Options) {
 	in = &Input{Now: time.Date(2026, 6, 1, 0, 0, 0, 0, time.UTC)}
-	for at, document := range strings.Split(string(text), "\n---\n") {
+	for at, document := range documents {
 		meta := decode[metav1.PartialObjectMetadata](t, document)
 		group := map[string]*Objects{"": &in.Objects, "waiting": &in.Waiting, "held": &in.Held}[meta.Labels["state"]]
 		switch meta.Kind {

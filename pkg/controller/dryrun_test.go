@@ -162,9 +162,6 @@ func TestDryRun_PredictsServedRoutes(t *testing.T) {
 		applied := map[string]string{}
 		seen := sets.New[string]()
 		for step := range 40 {
-			if testing.Short() && len(seen) == 3 {
-				break // each kind of change has been predicted
-			}
 			kind, key, text := randomManifest(random)
 			base := applied[kind+key]
 			if base != "" && random.IntN(4) == 0 {

@@ -94,7 +94,7 @@ func (p *authPod) sendSized(s authSizes) int {
 
 func TestIngressLibrary_AuthenticationRespondsToEverySize(t *testing.T) {
 	effort.SkipIfShort(t)
-	for _, limit := range effort.Sample([]int{24576, 8192, 131072}) {
+	for _, limit := range []int{24576, 8192, 131072} {
 		t.Run(fmt.Sprint("maxHeaderBytes=", limit), func(t *testing.T) {
 			p := startSizedAuth(t, withSetting(fmt.Sprint(`limits.maxHeaderBytes: `, limit)))
 			cases := []authSizes{{path: "/signin", verdict: 401, query: 12000}, {path: "/plain", verdict: 200, cookie: 33000}}

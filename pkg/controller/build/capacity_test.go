@@ -428,9 +428,9 @@ func TestCapacity_HoldsThreeThousandOrdinaryApplications(t *testing.T) {
 // In a fleet of the real size, the copies of a name are far apart, so compression finds fewer of them than in FuzzCapacity.
 func TestCapacity_RandomNamesFit(t *testing.T) {
 	effort.SkipIfShort(t)
-	for name, shape := range effort.Cases(map[string]struct{ services, serviceBytes, hostLabels, secretBytes int }{
+	for name, shape := range map[string]struct{ services, serviceBytes, hostLabels, secretBytes int }{
 		"many Services": {20, 4, 0, 0}, "long Services": {10, 63, 0, 0}, "long hosts": {1, 4, 4, 4}, "long Secrets": {1, 4, 0, 90},
-	}) {
+	} {
 		t.Run(name, func(t *testing.T) {
 			random := rand.New(rand.NewPCG(1, 1))
 			text := func(length int) string {
