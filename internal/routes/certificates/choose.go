@@ -74,6 +74,11 @@ type chooser struct {
 	// certificate that they had kept. If no other certificate covers such a host, it is listed in
 	// Result.NamesWithoutCertificate, so that the gate does not refuse the output for losing it.
 	unusable sets.Set[string]
+	// wildcardEntries has the entries of spec.tls that ask for each wildcard.
+	wildcardEntries map[string][]model.Origin
+	// tenantSecrets has the listener of each Secret that is outside its Gateway's namespace, and competes with the Secrets
+	// of other namespaces.
+	tenantSecrets map[*secrets.Secret]model.Origin
 }
 
 // Choose gives each TLS name the best certificate that its owner offers, and possibly one of another key type.
@@ -83,7 +88,8 @@ type chooser struct {
 //  2. keepDefault does the same for the hosts that rely on the default certificate.
 //  3. The default certificate takes the place of invalid and missing ones.
 //  4. addSecondCertificates pairs RSA with ECDSA certificates.
-//  5. groupByCertificate turns the choices into files and crt-list lines.
+//  5. dropOverreachingWildcards removes the certificates that HAProxy would prefer to those of other hosts.
+//  6. groupByCertificate turns the choices into files and crt-list lines.
 //
 // With Options.Listeners.TLSAtLoadBalancer, the result has only the hosts that ask for TLS, and no problem is reported.
 func Choose(in Input, problems model.Problems) Result {
@@ -100,6 +106,7 @@ func choose(in Input, problems model.Problems) Result {
 	d := &chooser{
 		Input: in, problems: problems, result: Result{KeptCertificates: map[model.Object]string{}}, unusable: sets.New[string](),
 		best: make(map[string]choice, len(in.Ingresses)), runnersUp: map[string][]choice{}, asksForTLS: make(sets.Set[string], len(in.Ingresses)),
+		wildcardEntries: map[string][]model.Origin{}, tenantSecrets: map[*secrets.Secret]model.Origin{},
 	}
 
 	if name := in.Options.DefaultCertificate; name.Name != "" {
@@ -116,6 +123,9 @@ func choose(in Input, problems model.Problems) Result {
 	d.useGeneratedDefault()
 	d.addClientCAHosts()
 
+	chosen := d.addSecondCertificates()
+	d.dropOverreachingWildcards(chosen)
+
 	d.result.Secure = sets.List(d.asksForTLS)
 	d.result.HasDefaultCertificate = d.defaultCert.exists()
 	for _, host := range sets.List(d.unusable) {
@@ -124,7 +134,6 @@ func choose(in Input, problems model.Problems) Result {
 		}
 	}
 
-	chosen := d.addSecondCertificates()
 	d.groupByCertificate(chosen, d.defaultCert)
 	if len(d.Secrets.Held)+len(d.result.KeptCertificates) > 0 {
 		d.reportHeldRenewals(chosen)

@@ -74,11 +74,13 @@ func (d *chooser) sniFilter(host string, c choice, chosen map[string][]choice) s
 	if len(d.Hosts.Below(host)) == 0 {
 		return host
 	}
-	excluded := d.excludedHosts(host, c, chosen)
-	d.interleaveOwners(excluded)
+	urgent, foreign := d.excludedHosts(host, c, chosen)
+	d.interleaveOwners(urgent)
+	d.interleaveOwners(foreign)
+
 	var out strings.Builder
 	out.WriteString(host)
-	for _, below := range excluded {
+	for _, below := range slices.Concat(urgent, foreign) {
 		if out.Len()+len(" !")+len(below) <= maxFilterBytes {
 			out.WriteString(" !" + below)
 		}
@@ -86,11 +88,10 @@ func (d *chooser) sniFilter(host string, c choice, chosen map[string][]choice) s
 	return out.String()
 }
 
-// excludedHosts returns the hosts below a wildcard that must not get its certificate c, the urgent ones first.
-func (d *chooser) excludedHosts(wildcard string, c choice, chosen map[string][]choice) []string {
-	// urgent hosts would get the wildcard's certificate instead of their own, or would get its client CA. foreign hosts
-	// only belong to another namespace. A listener's wildcard is for all of the Gateways' hosts.
-	var urgent, foreign []string
+// excludedHosts returns the hosts below a wildcard that must not get its certificate c. Urgent hosts would get it instead of
+// their own, or would get its client CA. Foreign hosts only belong to another namespace. A listener's wildcard is for all of
+// the Gateways' hosts.
+func (d *chooser) excludedHosts(wildcard string, c choice, chosen map[string][]choice) (urgent, foreign []string) {
 	for _, below := range d.Hosts.Below(wildcard) {
 		// HAProxy looks for each key type separately, so a wildcard's ECDSA certificate beats an exact RSA one.
 		hasSameKeyType := slices.ContainsFunc(chosen[below], func(own choice) bool { return own.pair.Algorithm == c.pair.Algorithm })
@@ -100,7 +101,7 @@ func (d *chooser) excludedHosts(wildcard string, c choice, chosen map[string][]c
 			foreign = append(foreign, below)
 		}
 	}
-	return slices.Concat(urgent, foreign)
+	return urgent, foreign
 }
 
 // interleaveOwners reorders hosts so that their namespaces take turns. For example, a1 a2 b1 becomes a1 b1 a2.

@@ -111,6 +111,10 @@ func (d *chooser) provides(secret *secrets.Secret, host string) bool {
 func (d *chooser) offer(name parse.TLSName, secret *secrets.Secret) {
 	host := name.Host
 	d.asksForTLS.Insert(host)
+	if strings.HasPrefix(host, "*.") {
+		d.wildcardEntries[host] = append(d.wildcardEntries[host], name.From)
+	}
+
 	own := d.currentOrKept(ownContent(secret), host)
 	switch {
 	case !own.exists():
