@@ -286,7 +286,7 @@ act_two() {
 act_three() {
 	local checkpoint rollback_at
 	printf '\nAct 3: a change that is valid, but wrong\n\n'
-	checkpoint=$(field deploymentintent "$template" '{.status.intent.checksum}')
+	checkpoint=$(field deploymentintent "$template" '{.status.checkpoint}')
 	deleted_ingress=$(kube -n "$web" get ingress shop -o json --show-managed-fields)
 	say "deleting the Ingress of $host"
 	kube -n "$web" delete ingress shop >/dev/null
@@ -295,7 +295,7 @@ act_three() {
 	await "the deletion to have a checkpoint" has_checkpoint
 	retained rollback
 	rollback_at=$(now)
-	retained rollback "${checkpoint:0:8}" --yes
+	retained rollback "$checkpoint" --yes
 	echo
 	await "the site to be served" site_is_served
 	say "the site is back, $(elapsed "$rollback_at") s after the command"

@@ -146,7 +146,10 @@ wait_ready() {
 # routes_of_newest prints the name of the HAProxyMapFile that holds the newest checkpoint's
 # routes.
 routes_of_newest() {
-	kube -n "$fleet" get retainedcheckpoints -o jsonpath='{.items[?(@.status.position=="Newest")].status.storedFiles[?(@.name=="maps/prefix.map")].object.name}'
+	local newest
+	newest=$(kube -n "$fleet" get retainedcheckpoints -o jsonpath='{.items[?(@.status.position=="Newest")].metadata.name}')
+	kube get --raw "/apis/retained.haproxy-haptic.org/v1alpha1/namespaces/$fleet/retainedcheckpoints/$newest/files" |
+		sed -n 's|.*"name":"maps/prefix.map"[^{]*{"kind":"HAProxyMapFile","name":"\([^"]*\)".*|\1|p'
 }
 
 show() {

@@ -16,7 +16,7 @@ import (
 
 // schemaDigests has the digest of each CRD's spec, by revision. Never change the entry of a released revision.
 var schemaDigests = map[string]map[string]string{
-	"haproxycfgs.haproxy-haptic.org":            {"1": "edcfdb0504d6aeaa"},
+	"haproxycfgs.haproxy-haptic.org":            {"1": "edcfdb0504d6aeaa", "2": "a444d4eb79db36c1"},
 	"haproxycrtlistfiles.haproxy-haptic.org":    {"1": "7ce8bafb309cbac9"},
 	"haproxygeneralfiles.haproxy-haptic.org":    {"1": "012583f4cbb2b245"},
 	"haproxymapfiles.haproxy-haptic.org":        {"1": "86594c69a1d6c669"},

@@ -168,7 +168,7 @@ func TestOnCall_OneID(t *testing.T) {
 	c := newOnCall(t)
 	id := c.Predecessor.Spec.Checksum[:8]
 	name := checkpointNames(t)[0]
-	c.expect("list", " "+id+" ")
+	c.expect("list", name)
 	for _, command := range []string{"rollback", "rollback " + id + unattended, "pause", "status", "verify", "resume" + unattended} {
 		c.expect(command, id, "!"+name, "!"+c.Predecessor.Spec.Checksum)
 	}

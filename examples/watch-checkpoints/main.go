@@ -83,7 +83,7 @@ func describe(lister listers.RetainedCheckpointNamespaceLister) (string, error) 
 	var lines []string
 	for _, checkpoint := range checkpoints {
 		status := checkpoint.Status
-		lines = append(lines, fmt.Sprintf("%.8s is %s, routes: %d\n", status.Checksum, status.State, status.Routes))
+		lines = append(lines, fmt.Sprintf("%s is %s, routes: %d\n", checkpoint.Name, status.State, status.Routes))
 	}
 	slices.Sort(lines)
 	return strings.Join(lines, ""), nil

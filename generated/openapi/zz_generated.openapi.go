@@ -2785,16 +2785,16 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref common.Refer
 				Properties: map[string]spec.Schema{
 					"state": {
 						SchemaProps: spec.SchemaProps{
-							Description: "state summarizes the conditions: Recoverable, Superseded, Unrecoverable, Damaged or Unknown.\n\nPossible enum values:\n - `\"Damaged\"` means that stored data was modified or is missing.\n - `\"Recoverable\"` means that recovery would start replacement pods from the checkpoint.\n - `\"Superseded\"` means that the checkpoint is intact, but the fleet should run another output.\n - `\"Unknown\"` means that data needed for a verdict could not be read.\n - `\"Unrecoverable\"` means that no damage was found, but recovery could not use the checkpoint.",
+							Description: "state summarizes the conditions: Recoverable, Superseded, Pending, Unrecoverable, Damaged or Unknown.\n\nPossible enum values:\n - `\"Damaged\"` means that stored data was modified or is missing.\n - `\"Pending\"` means that the checkpoint is new, and is still being stored or verified. That may take the publish interval plus ten seconds.\n - `\"Recoverable\"` means that recovery would start replacement pods from the checkpoint.\n - `\"Superseded\"` means that the checkpoint is intact, but the fleet should run another output.\n - `\"Unknown\"` means that data needed for a verdict could not be read.\n - `\"Unrecoverable\"` means that no damage was found, but recovery could not use the checkpoint.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
-							Enum:        []interface{}{"Damaged", "Recoverable", "Superseded", "Unknown", "Unrecoverable"},
+							Enum:        []interface{}{"Damaged", "Pending", "Recoverable", "Superseded", "Unknown", "Unrecoverable"},
 						},
 					},
 					"reason": {
 						SchemaProps: spec.SchemaProps{
-							Description: "reason is a machine-readable code that explains the state. It is empty if the state is Recoverable or Superseded. The condition with the same reason has the details.",
+							Description: "reason is a machine-readable code that explains the state. It is empty if the state is Recoverable, Superseded or Pending. The condition with the same reason has the details.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -2854,7 +2854,7 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref common.Refer
 					},
 					"loadedBy": {
 						SchemaProps: spec.SchemaProps{
-							Description: "loadedBy lists the HAPTIC releases that can load the checkpoint. A release only loads checkpoints whose set ID (the digest of the auxiliary files) has that release's format.",
+							Description: "loadedBy lists the HAPTIC releases that can load the checkpoint. A release only loads checkpoints whose set ID (the digest of the auxiliary files) has that release's format. It is empty if Holdfast wrote the checkpoint.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -2887,6 +2887,13 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref common.Refer
 							Enum:        []interface{}{"Newest", "Predecessor", "Retained", "Unpromoted"},
 						},
 					},
+					"change": {
+						SchemaProps: spec.SchemaProps{
+							Description: "change names what changed since the checkpoint that this one replaced, such as \"web/shop and 2 more\". The leader reports it, and it is not verified. It is empty in strict mode and for HAPTIC.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
 					"replacedAt": {
 						SchemaProps: spec.SchemaProps{
 							Description: "replacedAt is when another checkpoint became the newest. It is absent for the newest one, and if the controller does not record the time.",
@@ -2915,7 +2922,7 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref common.Refer
 					},
 					"certificates": {
 						SchemaProps: spec.SchemaProps{
-							Description: "certificates counts the certificates and lists those that expire first. It is absent if the stored plan cannot be read.",
+							Description: "certificates counts the certificates and lists the three that expire first. The files subresource lists all. It is absent if the stored plan cannot be read.",
 							Ref:         ref(v1alpha1.Certificates{}.OpenAPIModelName()),
 						},
 					},
@@ -2926,7 +2933,7 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref common.Refer
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "storedFiles are the auxiliary files, such as maps and certificates, in the order in which the checkpoint lists them. A long list is cut, and the files subresource has all entries.",
+							Description: "storedFiles are the auxiliary files, such as maps and certificates, that are not verified: at most five, damaged ones first. The files subresource lists all files, in the checkpoint's order.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{

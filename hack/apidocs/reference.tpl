@@ -25,8 +25,8 @@ The aggregated API server responds with 400 Bad Request to a value that can neve
 
 ## The files subresource
 
-A RetainedCheckpoint lists the ten certificates that expire first. If its stored files exceed 24 KiB of JSON, it lists only the damaged ones and then those
-that `config` returns, up to that size, and counts the rest. The `files` subresource returns the same object with complete lists, always as JSON.
+A RetainedCheckpoint lists the three certificates that expire first and at most five files that are not verified, damaged ones first, and counts the rest.
+The `files` subresource returns the same object with complete lists, always as JSON.
 The `retained-viewer` role grants it.
 
 ```text
@@ -44,7 +44,7 @@ The `config` subresource of a RetainedCheckpoint returns one file as plain text.
 GET /apis/retained.haproxy-haptic.org/v1alpha1/namespaces/NAMESPACE/retainedcheckpoints/NAME/config?path=PATH
 ```
 
-`path` defaults to the configuration, `haproxy.cfg`. It can also be a path from `status.storedFiles`, but certificates and CA bundles
+`path` defaults to the configuration, `haproxy.cfg`. It can also be a path that the `files` subresource lists, but certificates and CA bundles
 are never returned. The `--subresource` flag of kubectl cannot print plain text, so use its `--raw` flag or
 [`kubectl retained config`](cli.md#kubectl-retained-config).
 

@@ -139,10 +139,10 @@ func TestAPI_IsReadOnly(t *testing.T) {
 		got[r.Name] = fmt.Sprintf("%s %q %v %v %v %v", r.Kind, r.SingularName, r.ShortNames, r.Verbs, r.Categories, r.Namespaced)
 	}
 	want := map[string]string{
-		"retainedcheckpoints":        `RetainedCheckpoint "retainedcheckpoint" [rckpt] [get list watch] [] true`,
+		"retainedcheckpoints":        `RetainedCheckpoint "retainedcheckpoint" [rckpt] [get list watch] [holdfast] true`,
 		"retainedcheckpoints/config": `RetainedCheckpoint "" [] [get] [] true`,
 		"retainedcheckpoints/files":  `RetainedCheckpoint "" [] [get] [] true`,
-		"deploymentintents":          `DeploymentIntent "deploymentintent" [dintent] [get list watch] [] true`,
+		"deploymentintents":          `DeploymentIntent "deploymentintent" [dintent] [get list watch] [holdfast] true`,
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("discovery (-want +got):\n%s", diff)

@@ -125,6 +125,7 @@ func TestTable_ColumnsAndCells(t *testing.T) {
 	v.Status.Routes = 14
 	v.Status.ReplacedAt = new(metav1.NewTime(time.Now().Add(-5 * time.Hour)))
 	v.Status.Pinned = true
+	v.Status.Change = "web/shop"
 	s.views.Checkpoints.Set(v)
 	_, _, list := s.get("tester", checkpointsPath, table)
 	var parsed metav1.Table
@@ -136,18 +137,21 @@ func TestTable_ColumnsAndCells(t *testing.T) {
 		columns = append(columns, fmt.Sprintf("%s/%d", column.Name, column.Priority))
 	}
 	want := []string{
-		"Name/0", "State/0", "ID/0", "Routes/0", "Replaced/0", "Pinned/0", "Reason/0", "Age/0",
-		"Files/1", "Template/1", "Position/1", "Plan/1", "Stored Name/1",
+		"Name/0", "State/0", "Routes/0", "Change/0", "Replaced/0", "Reason/0", "Age/0",
+		"Files/1", "Template/1", "Position/1", "Checksum/1", "Plan/1", "Stored Name/1",
 	}
 	if diff := cmp.Diff(want, columns); diff != "" {
 		t.Errorf("columns (-want +got):\n%s", diff)
 	}
 	cells := parsed.Rows[0].Cells
-	if age := cells[7]; age == "<unknown>" || age == "" {
+	if age := cells[6]; age == "<unknown>" || age == "" {
 		t.Errorf("age = %v", age)
 	}
-	cells[7] = "AGE"
-	wantCells := []any{"x", "Recoverable", "01234567", "14", "5h", "True", "", "AGE", "2/3", "web", "Newest", "fedcba9876543210", "stored-x"}
+	cells[6] = "AGE"
+	wantCells := []any{
+		"x", "Recoverable,Pinned", "14", "web/shop", "5h", "", "AGE",
+		"2/3", "web", "Newest", "0123456789abcdef", "fedcba9876543210", "stored-x",
+	}
 	if diff := cmp.Diff(wantCells, cells); diff != "" {
 		t.Errorf("cells (-want +got):\n%s", diff)
 	}
@@ -157,6 +161,19 @@ func TestTable_ColumnsAndCells(t *testing.T) {
 	mustContain(t, beta, `"apiVersion":"meta.k8s.io/v1beta1"`)
 	_, _, intents := s.get("tester", groupPath+"/deploymentintents", table)
 	mustContain(t, intents, `"name":"Ready"`, `"name":"Proxies"`, `"name":"Recovery"`)
+}
+
+func TestTable_OnlyRowsAreSortedLikeAHistory(t *testing.T) {
+	s := startServer(t, "127.0.0.1:0")
+	older := newCheckpoint("a", metav1.ConditionTrue)
+	older.Status.Position = views.PositionPredecessor
+	s.views.Checkpoints.Set(older)
+	s.views.Checkpoints.Set(newCheckpoint("b", metav1.ConditionTrue))
+
+	_, _, table := s.get("tester", checkpointsPath, "application/json;as=Table;v=v1;g=meta.k8s.io")
+	mustContain(t, table, `"rows":[{"cells":["b",`)
+	_, _, list := s.get("tester", checkpointsPath, "application/json")
+	mustContain(t, list, `"items":[{"metadata":{"name":"a",`)
 }
 
 func TestList_PartialObjectMetadata(t *testing.T) {

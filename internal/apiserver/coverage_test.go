@@ -84,7 +84,7 @@ func TestFieldSelector_RejectsValuesThatCanNeverMatch(t *testing.T) {
 	for _, tc := range []struct{ resource, selector, want string }{
 		{"retainedcheckpoints", "status.verified=false", "valid values are True, False, Unknown"},
 		{"retainedcheckpoints", "status.recoverable!=true", "valid values are True, False, Unknown"},
-		{"retainedcheckpoints", "status.state=", "Recoverable, Superseded, Unrecoverable, Damaged, Unknown"},
+		{"retainedcheckpoints", "status.state=", "Recoverable, Superseded, Pending, Unrecoverable, Damaged, Unknown"},
 		{"retainedcheckpoints", "status.checksum=01234567", "16 lowercase hex digits"},
 		{"retainedcheckpoints", "status.storedName=HAProxyCfg/x", "object names"},
 		{"retainedcheckpoints", "metadata.name=web-haproxycfg-retained-0123", "status.storedName"},

@@ -99,7 +99,7 @@ func TestEventWriter_StoresWarningOnceDespiteAPIErrors(t *testing.T) {
 		}
 		pass(5 * time.Minute)
 		notes := in.warnings(selection.EventActive)
-		if len(notes) != 1 || !lost || !strings.HasPrefix(notes[0], "Checkpoint "+in.intent().Checksum+" ") ||
+		if len(notes) != 1 || !lost || !strings.HasPrefix(notes[0], "Checkpoint with checksum "+in.intent().Checksum+" ") ||
 			len(notes[0]) > fleet.MaxNoteBytes || !utf8.ValidString(notes[0]) {
 			t.Errorf("events %s: %q, want one of at most %d bytes that begins with the checksum", selection.EventActive, notes, fleet.MaxNoteBytes)
 		}

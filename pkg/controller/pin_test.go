@@ -119,7 +119,7 @@ func TestPin_RestoresDeletedIngressesAfterBurst(t *testing.T) {
 		pass(5 * time.Second)
 		s.expectServed(certificate)
 		s.expectPin(s.leader, fleetstatus.PinApplied)
-		s.expectCondition(v1alpha1.ConditionReady, "True Pinned", good.Checksum[:8], "untested")
+		s.expectCondition(v1alpha1.ConditionReady, "True Pinned", name, "untested")
 		s.expectNewPodRuns(good.PlanID)
 		if got := s.firstCheckpoint(); got != name {
 			t.Errorf("the first pointer names %s, want %s", got, name)

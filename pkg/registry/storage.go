@@ -22,6 +22,10 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
+// Category is the category that "kubectl get holdfast" lists. No resource is in the category "all", so that
+// "kubectl get all" never depends on this server.
+const Category = "holdfast"
+
 // Resource describes an API resource whose objects have the type V.
 type Resource[V any] struct {
 	// GroupResource is the API group and the plural name.
@@ -30,6 +34,8 @@ type Resource[V any] struct {
 	SingularName string
 	// ShortNames are the abbreviations that kubectl accepts.
 	ShortNames []string
+	// Categories is empty or holds Category.
+	Categories []string
 	// NewList returns a list object with the given items and metadata.
 	NewList func(items []V, metadata metav1.ListMeta) runtime.Object
 	// Columns are the table columns that "kubectl get" shows.
@@ -37,6 +43,8 @@ type Resource[V any] struct {
 	// Cells returns a table row in the order of Columns. It must accept an empty view,
 	// because watch bookmarks are converted to rows too.
 	Cells func(view *V, age string) []any
+	// CompareRows orders the rows of each page of a table. If it is nil, they are sorted by name, as lists always are.
+	CompareRows func(a, b *V) int
 }
 
 // Coverage tells which views the server has, and whether they are current.
@@ -101,12 +109,12 @@ func NewStorage[V any, P viewcache.View[V]](resource Resource[V], cache *viewcac
 type anyView = metav1.PartialObjectMetadata
 
 // The library derives the supported verbs from these interfaces, so the resources are read-only.
-// Storage deliberately has no categories, so that "kubectl get all" never depends on this server.
 var (
 	_ rest.Storage              = (*Storage[anyView, *anyView])(nil)
 	_ rest.Scoper               = (*Storage[anyView, *anyView])(nil)
 	_ rest.SingularNameProvider = (*Storage[anyView, *anyView])(nil)
 	_ rest.ShortNamesProvider   = (*Storage[anyView, *anyView])(nil)
+	_ rest.CategoriesProvider   = (*Storage[anyView, *anyView])(nil)
 	_ rest.Getter               = (*Storage[anyView, *anyView])(nil)
 	_ rest.Lister               = (*Storage[anyView, *anyView])(nil)
 	_ rest.Watcher              = (*Storage[anyView, *anyView])(nil)
@@ -130,6 +138,9 @@ func (s *Storage[V, P]) GetSingularName() string { return s.resource.SingularNam
 
 // ShortNames implements rest.ShortNamesProvider.
 func (s *Storage[V, P]) ShortNames() []string { return s.resource.ShortNames }
+
+// Categories implements rest.CategoriesProvider.
+func (s *Storage[V, P]) Categories() []string { return s.resource.Categories }
 
 // Get implements rest.Getter.
 func (s *Storage[V, P]) Get(ctx context.Context, name string, opts *metav1.GetOptions) (runtime.Object, error) {
@@ -185,6 +196,10 @@ func (s *Storage[V, P]) ConvertToTable(_ context.Context, object, tableOptions r
 	if err != nil {
 		return nil, err
 	}
+	if compare := s.resource.CompareRows; compare != nil {
+		slices.SortFunc(rows, func(a, b metav1.TableRow) int { return compare(a.Object.Object.(P), b.Object.Object.(P)) })
+	}
+
 	table := &metav1.Table{Rows: rows}
 	if common, err := meta.CommonAccessor(object); err == nil {
 		table.ResourceVersion = common.GetResourceVersion()

@@ -130,8 +130,15 @@ func timestampEvents(ctx context.Context, w watch.Interface) <-chan arrival {
 
 // mapOf returns the object name and content of a checkpoint's first map.
 func (t *tampering) mapOf(ctx context.Context, v *views.RetainedCheckpoint) (name, content string, err error) {
-	for i := range v.Status.StoredFiles {
-		a := &v.Status.StoredFiles[i]
+	complete := &views.RetainedCheckpoint{}
+	err = t.c.stored.RetainedV1alpha1().RESTClient().Get().
+		Namespace(v.Namespace).Resource("retainedcheckpoints").Name(v.Name).SubResource("files").Do(ctx).Into(complete)
+	if err != nil {
+		return "", "", fmt.Errorf("listing the files of checkpoint %s: %w", v.Name, err)
+	}
+
+	for i := range complete.Status.StoredFiles {
+		a := &complete.Status.StoredFiles[i]
 		if a.Object == nil || a.Object.Kind != stored.KindMapFile {
 			continue
 		}

@@ -7,7 +7,6 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/views/changelog"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
@@ -85,7 +84,7 @@ func (h health) observePin(now time.Time, o *inventory.Observation) []views.Chan
 	change := newChange(views.ChangeHealth, now, string(fleetstatus.ReasonAsExpected), "the pin was removed")
 	if o.Status.Pin != nil {
 		status = metav1.ConditionTrue
-		change = newChange(views.ChangeHealth, now, string(fleetstatus.ReasonPinned), "the pin was set to "+describePin(o))
+		change = newChange(views.ChangeHealth, now, string(fleetstatus.ReasonPinned), "the pin was set to "+o.Status.Pin.Value)
 	}
 	if h[changelog.ConditionPinned].recorded == status {
 		return nil
@@ -93,16 +92,6 @@ func (h health) observePin(now time.Time, o *inventory.Observation) []views.Chan
 	h[changelog.ConditionPinned].recorded = status
 	change.Condition = &views.ChangedCondition{Type: changelog.ConditionPinned, Status: status}
 	return []views.Change{change}
-}
-
-// describePin returns the ID of the checkpoint that the pin names, or else the pin's value.
-func describePin(o *inventory.Observation) string {
-	for _, v := range o.Checkpoints {
-		if v.Name == o.Status.Pin.Value {
-			return checkpoint.ShortID(v.Status.Checksum)
-		}
-	}
-	return o.Status.Pin.Value
 }
 
 // fallbackOf returns the Fallback condition, or the zero value if it is not known. It is True during a recovery from

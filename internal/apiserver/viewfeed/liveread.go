@@ -8,6 +8,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
@@ -34,13 +35,20 @@ const (
 // task is an item of the work queue: a live read or a timer. Its kind determines the work:
 //   - HAProxyCfg: compute the content checksum of a checkpoint. Without a name, compute the namespace's next batch.
 //   - Template: end the wait for a file of its ordinary output.
-//   - DeploymentIntent: evaluate the view again at its deadline.
+//   - DeploymentIntent: evaluate the template's views again at their deadline.
+//   - RetainedCheckpoint: check that a checkpoint still exists.
 //   - Lease: check whether it has expired.
 //   - Any other kind: fetch one file object.
 type task struct {
 	namespace string
 	inventory.File
 }
+
+// Kinds of tasks that are not the kind of a stored object.
+const (
+	kindIntent     = "DeploymentIntent"
+	kindCheckpoint = "RetainedCheckpoint"
+)
 
 // processTask runs a task and requeues it if it failed or must be repeated.
 func (f *Feed) processTask(ctx context.Context, t task) {
@@ -94,6 +102,8 @@ func (f *Feed) runTask(ctx context.Context, t task) error {
 			}
 		})
 		return nil
+	case kindCheckpoint:
+		return f.recordOutcome("checkpoint", f.confirmExists(ctx, t))
 	case inventory.KindLease:
 		return f.recordOutcome("lease", f.checkLeaseExpiry(ctx, t))
 	}
@@ -195,6 +205,21 @@ func (f *Feed) readChild(ctx context.Context, t task) error {
 		return err
 	}
 	f.withInventory(o.Namespace, func(stored *inventory.Namespace) { stored.PutFetched(o) })
+	return nil
+}
+
+// confirmExists fetches a checkpoint that may have been pruned. If it was, its stream will report the deletion.
+func (f *Feed) confirmExists(ctx context.Context, t task) error {
+	obj, err := f.config.Client.Get(ctx, v1alpha1.KindCfg, t.namespace, t.Name)
+	if err != nil {
+		return err
+	}
+	found, err := meta.Accessor(obj)
+	if err != nil {
+		return fmt.Errorf("reading the metadata of checkpoint %s: %w", t.Name, err)
+	}
+
+	f.withInventory(t.namespace, func(stored *inventory.Namespace) { stored.ConfirmExists(t.Name, string(found.GetUID())) })
 	return nil
 }
 

@@ -43,7 +43,7 @@ func TestFeed_FetchesUnlabeledSecret(t *testing.T) {
 		c.put(f.unlabeledCertificate())
 	}, func(p *pipeline) {
 		v := p.checkpoint()
-		if got := v.Status.StoredFiles[2]; got.Checksum == "" {
+		if got := p.feed.CompleteView(namespace, v.Name).Status.StoredFiles[2]; got.Checksum == "" {
 			t.Errorf("the Secret was not read: %+v", got)
 		}
 		p.put(p.fixture.certificate)

@@ -198,6 +198,11 @@ func (f *Feed) flush(namespace string) {
 // its verification.
 // It returns the complete view for the inventory to keep, or nil if the checkpoint was removed.
 func (f *Feed) setCheckpoint(namespace string, result *inventory.Evaluation) *views.RetainedCheckpoint {
+	if result.MayBePruned {
+		f.enqueue(task{namespace, inventory.File{Kind: kindCheckpoint, Name: result.Name}})
+		return result.View
+	}
+
 	served := f.config.Views.Checkpoints
 	counts := f.config.Metrics.Checkpoints
 	name := checkpoint.ViewName(result.Name)
@@ -265,10 +270,7 @@ func (f *Feed) setIntent(namespace, template string, v *views.DeploymentIntent) 
 	f.config.Views.Intents.Set(v)
 }
 
-// kindIntent is the kind of the task that evaluates a DeploymentIntent again at its deadline.
-const kindIntent = "DeploymentIntent"
-
-// trackDeadline schedules a kindIntent task if the template's view has a deadline. The caller must hold f.mu.
+// trackDeadline schedules a kindIntent task if one of the template's views has a deadline. The caller must hold f.mu.
 func (f *Feed) trackDeadline(namespace, template string) {
 	if deadline, found := f.inventories[namespace].Deadline(template); found {
 		f.tasks.AddAfter(task{namespace, inventory.File{Kind: kindIntent, Name: template}}, time.Until(deadline))

@@ -63,7 +63,7 @@ func TestPrintList_Formats(t *testing.T) {
 		format          string
 		wantText, lacks []string
 	}{
-		{"table", []string{"NAMESPACE   NAME ", newest, "Recoverable", "Superseded", "ROUTES   REPLACED   PINNED"}, []string{"STORED NAME"}},
+		{"table", []string{"NAMESPACE   NAME ", newest, "Recoverable", "Superseded", "ROUTES   CHANGE   REPLACED"}, []string{"STORED NAME"}},
 		{"wide", []string{"7/7", "NAMESPACE   NAME ", newest, "POSITION", "STORED NAME"}, nil},
 		{"name", []string{"retainedcheckpoint.retained.haproxy-haptic.org/" + newest + "\n"}, []string{"deploymentintent"}},
 		{"json", []string{`"kind": "RetainedCheckpoint"`}, []string{"DeploymentIntent"}},

@@ -138,9 +138,14 @@ type Pointer struct {
 	// ReplacedAt is when the pointer left the first place of the list, in UTC and whole seconds. It is zero for the
 	// first pointer, and if the time was not recorded.
 	ReplacedAt time.Time
+	// Change tells users what changed since the checkpoint that this one replaced. No decision depends on it.
+	Change string
 }
 
-// SameTarget reports whether two pointers name the same checkpoint. Unlike ==, it ignores ReplacedAt.
+// MaxChangeBytes limits Pointer.Change.
+const MaxChangeBytes = 100
+
+// SameTarget reports whether two pointers name the same checkpoint. Unlike ==, it ignores ReplacedAt and Change.
 func (p Pointer) SameTarget(other Pointer) bool {
 	return p.Name == other.Name && p.UID == other.UID && p.Checksum == other.Checksum
 }

@@ -53,7 +53,7 @@ func Checkpoint(cfg *v1alpha1.HAProxyCfg) *checkpoint.StoredCheckpoint {
 func PointersAndPods(cfg *v1alpha1.HAProxyCfg) ([]checkpoint.Pointer, []checkpoint.PodEntry) {
 	pointers := make([]checkpoint.Pointer, 0, len(cfg.Status.RetainedConfigs))
 	for _, p := range cfg.Status.RetainedConfigs {
-		pointer := checkpoint.Pointer{Name: p.Name, UID: string(p.UID), Checksum: p.Checksum}
+		pointer := checkpoint.Pointer{Name: p.Name, UID: string(p.UID), Checksum: p.Checksum, Change: p.Change}
 		if p.ReplacedAt != nil {
 			pointer.ReplacedAt = p.ReplacedAt.UTC()
 		}

@@ -1,7 +1,5 @@
 package fleetstatus
 
-import "github.com/holdfast-project/holdfast/internal/stored/checkpoint"
-
 // PinState says how far a pin has been applied.
 type PinState string
 
@@ -34,7 +32,8 @@ func (p Pin) Verdicts() (rendering, inUse Verdict) {
 	rendering = False(ReasonPinned, "the fleet is pinned, so no change is deployed; run `kubectl retained resume` to remove the pin")
 	switch p.State {
 	case PinApplied:
-		return rendering, True(ReasonPinned, "the proxies run the pinned checkpoint %s; the template is untested, and no change is deployed", checkpoint.ShortID(p.Checksum))
+		const format = "the proxies run the pinned checkpoint %s; the template is untested, and no change is deployed"
+		return rendering, True(ReasonPinned, format, p.Checkpoint)
 	case PinUnusable:
 		return False(ReasonPinUnusable, "%s", p.Message), Unknown(ReasonPinUnusable, "%s", p.Message)
 	}

@@ -67,7 +67,7 @@ func findUsable(t checkpoint.TemplateRef, s Snapshot, want checkpoint.OutputID) 
 		intended := pointer.Checksum == want.Checksum
 		verdict, output := verify(t, s, pointer, intended)
 		if !intended && verdict.State == checkpoint.Damaged {
-			choice.Damaged = append(choice.Damaged, fmt.Sprintf("%s (%s)", pointer.Name, verdict.Reason))
+			choice.Damaged = append(choice.Damaged, fmt.Sprintf("%s (%s)", checkpoint.ViewName(pointer.Name), verdict.Reason))
 		}
 		// A checkpoint with an unreadable plan is not skipped, so that its damage is reported.
 		hasOtherPlan := verdict.PlanID != want.PlanID && verdict.PlanID != ""

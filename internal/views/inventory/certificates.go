@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// maxListedCertificates bounds the size of a served view.
-	maxListedCertificates = 10
+	// maxFleetCertificates bounds the size of a DeploymentIntent.
+	maxFleetCertificates = 10
 	// maxCertificateNames bounds the memory that the inventory keeps for each certificate.
 	maxCertificateNames = 5
 	// maxCertificateFileBytes is the size limit of a Secret. A compressed file can be much larger, and
@@ -140,14 +140,14 @@ func (n *Namespace) verifiedCertificates(a *checkpoint.ArtifactVerdict) fileCert
 	return ptr.Deref(n.files[key].child.certificates, fileCertificates{})
 }
 
-// firstCertificates limits a checkpoint's list to maxListedCertificates.
-func firstCertificates(all *views.Certificates) *views.Certificates {
-	if all == nil || len(all.ExpiringFirst) <= maxListedCertificates {
+// firstCertificates cuts a checkpoint's list after limit entries.
+func firstCertificates(all *views.Certificates, limit int) *views.Certificates {
+	if all == nil || len(all.ExpiringFirst) <= limit {
 		return all
 	}
 	first := *all
-	first.ExpiringFirst = slices.Clone(all.ExpiringFirst[:maxListedCertificates])
-	first.OmittedCertificates = int32(len(all.ExpiringFirst) - maxListedCertificates)
+	first.ExpiringFirst = slices.Clone(all.ExpiringFirst[:limit])
+	first.OmittedCertificates = int32(len(all.ExpiringFirst) - limit)
 	return &first
 }
 
@@ -168,7 +168,7 @@ func fleetCertificates(checkpoints []*views.RetainedCheckpoint, intendedName str
 		if i < 0 || checkpoints[i].Status.Certificates == nil {
 			continue
 		}
-		found := firstCertificates(checkpoints[i].Status.Certificates)
+		found := firstCertificates(checkpoints[i].Status.Certificates, maxFleetCertificates)
 		mayStillBeLoading := found.Unreadable != 0 && StateOf(checkpoints[i]) == checkpoint.Unknown
 		if !mayStillBeLoading {
 			return found

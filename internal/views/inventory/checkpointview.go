@@ -36,6 +36,8 @@ type checkpointInput struct {
 	OutputAbsence checkpoint.Presence
 	// Load is the input of the Loadable condition, which says whether HAPTIC would accept the checkpoint's format.
 	Load loadInput
+	// Now is the time of the evaluation. It is zero if that is not known.
+	Now time.Time
 }
 
 // view computes the RetainedCheckpoint.
@@ -57,6 +59,7 @@ func (in *checkpointInput) view() *views.RetainedCheckpoint {
 			Evidence:    in.Verdict.Evidence,
 			Blobs:       in.Verdict.Blobs,
 			Position:    in.position(),
+			Change:      in.change(),
 			ReplacedAt:  in.replacedAt(),
 			Pinned:      in.isPinned(),
 			Routes:      int32(in.routes),
@@ -74,14 +77,20 @@ func (in *checkpointInput) view() *views.RetainedCheckpoint {
 			Pod: receipt.PodName, PodUID: receipt.PodUID, RuntimeID: receipt.PodRuntimeID, Mode: views.ApplyMode(receipt.Mode),
 		}
 	}
-	if form := in.Verdict.SetIDForm; form != 0 {
+	if form := in.Verdict.SetIDForm; form != 0 && !in.Load.writtenByHoldfast {
 		v.Status.LoadedBy = form.Releases()
 	}
 	v.Status.Conditions = in.conditions()
 	v.Status.Verified = statusOf(v.Status.Conditions, views.ConditionVerified)
 	v.Status.Recoverable = statusOf(v.Status.Conditions, views.ConditionRecoverable)
-	v.Status.State, v.Status.Reason = checkpointState(v.Status.Conditions)
+	v.Status.State, v.Status.Reason = checkpointState(v.Status.Conditions, in.isNew())
 	return v
+}
+
+// isNew reports whether the leader may still be storing the checkpoint. A creation time far in the future does not count,
+// so that a wrong clock cannot hide an interrupted publication.
+func (in *checkpointInput) isNew() bool {
+	return !in.Now.IsZero() && in.Now.Sub(in.Meta.Created).Abs() < in.publishTimeout()
 }
 
 // conditions computes the conditions. Recoverable combines the others with further requirements, and reports the first
@@ -109,7 +118,7 @@ func (in *checkpointInput) conditions() []metav1.Condition {
 		{in.hasLeader(in.Meta.Created), fleetstatus.ReasonNoLeader, "no leader"},
 		in.startRequirement(),
 		in.rehearsalRequirement(),
-	}, fleetstatus.ReasonRecoverable, "promoted, verified, acknowledged and named by the effective intent"+in.caveats(&loadable))
+	}, fleetstatus.ReasonRecoverable, "replacement pods can start from this checkpoint"+in.caveats(&loadable))
 	conditions := []metav1.Condition{
 		newCondition(views.ConditionVerified, verified),
 		newCondition(views.ConditionPromoted, promoted),
@@ -191,6 +200,15 @@ func (in *checkpointInput) replacedAt() *metav1.Time {
 	return new(metav1.NewTime(pointer.ReplacedAt))
 }
 
+// change returns the text in the pointer, which anyone who may write the ordinary HAProxyCfg can choose.
+func (in *checkpointInput) change() string {
+	pointer := in.Output.pointerTo(in.Meta.Name, in.Meta.UID, in.Verdict.Checksum)
+	if pointer == nil {
+		return ""
+	}
+	return textutil.Printable(textutil.Truncate(pointer.Change, checkpoint.MaxChangeBytes))
+}
+
 func (in *checkpointInput) isPinned() bool {
 	if in.pin() == "" || in.Output == nil {
 		return false
@@ -241,8 +259,7 @@ func (in *checkpointInput) verified() fleetstatus.Verdict {
 	verdict := &in.Verdict
 	switch verdict.State {
 	case checkpoint.Verified:
-		message := fmt.Sprintf("the configuration, plan and %d files match their names and checksums", len(verdict.Artifacts))
-		return conditionTrue(verdict.Reason, message, in.Modified)
+		return conditionTrue(verdict.Reason, "the configuration and its files match their checksums", in.Modified)
 	case checkpoint.Damaged:
 		return conditionFalse(verdict.Reason, verdictMessage(verdict), in.Modified)
 	}
@@ -278,25 +295,32 @@ func verdictMessage(verdict *checkpoint.Verification) string {
 func (in *checkpointInput) promoted() fleetstatus.Verdict {
 	switch {
 	case in.Output == nil && in.OutputAbsence != checkpoint.Missing:
-		return unknownFromPresence(in.OutputAbsence, "the ordinary HAProxyCfg with the checkpoint pointers", in.Modified)
+		return unknownFromPresence(in.OutputAbsence, "the HAProxyCfg that lists the checkpoints", in.Modified)
 	case in.Output == nil:
-		return conditionFalse(checkpoint.ReasonObjectMissing, fmt.Sprintf("template %s has no ordinary HAProxyCfg, so there are no checkpoint pointers", in.templateName), in.Modified)
+		message := fmt.Sprintf("template %s has no HAProxyCfg that lists its checkpoints", in.templateName)
+		return conditionFalse(checkpoint.ReasonObjectMissing, message, in.Modified)
 	case in.position() == views.PositionUnpromoted:
-		return conditionFalse(fleetstatus.ReasonNotPromoted, "no pointer references the checkpoint: publishing is in progress or was interrupted, or the checkpoint awaits garbage collection", in.Modified)
+		const message = "the controller has not finished storing the checkpoint, or is about to delete it"
+		return conditionFalse(fleetstatus.ReasonNotPromoted, message, in.Modified)
 	}
-	return conditionTrue(fleetstatus.ReasonAsExpected, fmt.Sprintf("the ordinary HAProxyCfg references the checkpoint at position %s", in.position()), in.Meta.Created)
+
+	purpose := "recovery"
+	if in.Load.writtenByHoldfast && in.Template != nil && !in.Template.Strict {
+		purpose = "rollbacks"
+	}
+	return conditionTrue(fleetstatus.ReasonAsExpected, "the checkpoint is complete, and kept for "+purpose, in.Meta.Created)
 }
 
 func (in *checkpointInput) acknowledged() fleetstatus.Verdict {
 	switch {
 	case in.Verdict.Acknowledged:
-		return conditionTrue(fleetstatus.ReasonAsExpected, fmt.Sprintf("pod %s ran the output", in.Verdict.Receipt.PodName), in.Meta.Created)
+		return conditionTrue(fleetstatus.ReasonAsExpected, "pod "+in.Verdict.Receipt.PodName+" ran this configuration", in.Meta.Created)
 	case in.Verdict.PlanID == "":
 		return conditionUnknown(fleetstatus.ReasonNotVerified, "the plan cannot be read, so receipts cannot be checked", in.Modified)
 	case in.References == nil:
-		return conditionUnknown(checkpoint.ReasonUncommitted, "the checkpoint's status has no file references, which are written before receipts", in.Modified)
+		return conditionUnknown(checkpoint.ReasonUncommitted, "the controller has not finished storing the checkpoint", in.Modified)
 	}
-	return conditionFalse(checkpoint.ReasonReceiptMissing, "no stored receipt proves that a worker ran the output", in.Modified)
+	return conditionFalse(checkpoint.ReasonReceiptMissing, "no stored receipt proves that a pod ran this configuration", in.Modified)
 }
 
 func (in *checkpointInput) intended() fleetstatus.Verdict {
@@ -307,13 +331,15 @@ func (in *checkpointInput) intended() fleetstatus.Verdict {
 	case in.Intent.Source == fencing.SourceNone && in.Intent.Problem != nil:
 		return conditionUnknown(fleetstatus.ReasonLeaseInvalid, in.Intent.Problem.Error(), in.Modified)
 	case !intent.HasPlan():
-		return conditionFalse(fleetstatus.ReasonNoIntent, "no output was recorded as intent for the template", in.Modified)
+		return conditionFalse(fleetstatus.ReasonNoIntent, "the fleet has no intended configuration yet", in.Modified)
 	case in.Verdict.PlanID == "" && in.Verdict.Checksum == intent.Checksum:
 		return conditionUnknown(fleetstatus.ReasonNotVerified, "the checksum matches the intent, but the checkpoint's plan cannot be read", in.Modified)
 	case !intent.Matches(in.Verdict.PlanID, in.Verdict.Checksum):
-		return conditionFalse(fleetstatus.ReasonNotIntended, fmt.Sprintf("the intent names plan %s with checksum %s", intent.PlanID, intent.Checksum), in.Modified)
+		// The message does not quote the intent, so that a deployment does not change the views of older checkpoints.
+		return conditionFalse(fleetstatus.ReasonNotIntended, "the fleet should run another configuration", in.Modified)
 	}
-	return conditionTrue(fleetstatus.ReasonAsExpected, "the checkpoint matches the intent", timeutil.Latest(in.Meta.Created, in.recordedAt()))
+	since := timeutil.Latest(in.Meta.Created, in.recordedAt())
+	return conditionTrue(fleetstatus.ReasonAsExpected, "the fleet should run this configuration", since)
 }
 
 // templateExists requires the template to exist, because recovery only uses objects that are owned
@@ -335,7 +361,7 @@ func (in *checkpointInput) notTerminating() fleetstatus.Verdict {
 	case in.Meta.Terminating:
 		return conditionFalse(checkpoint.ReasonTerminating, "the checkpoint is being deleted", in.Modified)
 	case in.Output != nil && in.Output.Terminating:
-		return conditionFalse(checkpoint.ReasonTerminating, "the ordinary HAProxyCfg that references the checkpoint is being deleted", in.Modified)
+		return conditionFalse(checkpoint.ReasonTerminating, "the HAProxyCfg that lists the checkpoints is being deleted", in.Modified)
 	}
 	return conditionTrue("", "", in.Meta.Created)
 }

@@ -44,6 +44,10 @@ type Evaluation struct {
 	// PendingChecksum is set if the content checksum is not yet known. The caller should call its
 	// Compute method and pass the result to SetContentChecksum.
 	PendingChecksum *ChecksumRequest
+	// MayBePruned means that an unpromoted checkpoint has lost a file. Watches are not ordered, so the checkpoint may have
+	// been deleted first. The caller should fetch it, and call ConfirmExists if it exists. View is the previous view, and
+	// no other field but Name is set.
+	MayBePruned bool
 }
 
 // Update evaluates everything that changed since the last call, and passes the results to the
@@ -76,6 +80,12 @@ func (n *Namespace) updateCheckpoint(name string, setCheckpoint func(*Evaluation
 	}
 	n.staleTemplates.Insert(entry.templateName)
 	result := n.evaluate(entry)
+	lostFile := len(entry.missingFiles) > 0 && !entry.outlivedFiles
+	if lostFile && entry.view != nil && result.View.Status.Position == views.PositionUnpromoted {
+		setCheckpoint(&Evaluation{Name: name, View: entry.view, MayBePruned: true})
+		return
+	}
+
 	entry.view = setCheckpoint(result)
 	v := &result.Verdict
 	if summary := (verdictSummary{v.State, v.SetIDForm, v.SetIDs, v.Acknowledged}); !reflect.DeepEqual(summary, entry.summary) {
@@ -91,7 +101,7 @@ func (n *Namespace) evaluate(entry *checkpointEntry) *Evaluation {
 	result := &Evaluation{Name: entry.Name}
 
 	// 1. Find the template, and its pointer to the checkpoint.
-	in := checkpointInput{storedCheckpoint: entry.storedCheckpoint, leadership: n.leadershipOf(entry.templateName)}
+	in := checkpointInput{storedCheckpoint: entry.storedCheckpoint, leadership: n.leadershipOf(entry.templateName), Now: n.now}
 	template := checkpoint.TemplateRef{Namespace: n.name, Name: entry.templateName, UID: entry.templateUID}
 	if in.Template != nil {
 		template.UID = in.Template.UID
@@ -117,6 +127,10 @@ func (n *Namespace) evaluate(entry *checkpointEntry) *Evaluation {
 	result.View.Status.Certificates = v.certificates
 	if entry.view != nil {
 		keepTransitionTimes(result.View.Status.Conditions, entry.view.Status.Conditions, n.now)
+	}
+	delete(n.newUntil, entry.Name)
+	if in.isNew() {
+		n.newUntil[entry.Name] = in.Meta.Created.Add(in.publishTimeout())
 	}
 
 	// 4. Share memory with the previous view, and shorten the lists.

@@ -61,10 +61,22 @@ func (n *Namespace) removeChild(key File) {
 		return
 	}
 	for _, name := range f.referencedBy {
-		n.checkpoints[name].missingFiles[f.File] = true
+		entry := n.checkpoints[name]
+		if len(entry.missingFiles) == 0 {
+			entry.outlivedFiles = false
+		}
+		entry.missingFiles[f.File] = true
 	}
 	n.markForVerification(f.referencedBy...)
 	n.clearFile(f)
+}
+
+// ConfirmExists reports that a live read has found a checkpoint whose Evaluation had MayBePruned.
+func (n *Namespace) ConfirmExists(name, uid string) {
+	if entry := n.checkpoints[name]; entry != nil && entry.UID == uid {
+		entry.outlivedFiles = true
+		n.staleCheckpoints.Insert(name)
+	}
 }
 
 // IsReferenced reports whether a checkpoint references a file.

@@ -181,7 +181,8 @@ func (in *intentInput) missingCheckpoint() fleetstatus.Verdict {
 		if v.Status.PlanID != "" || v.Status.Checksum != in.Intent.Value.Checksum {
 			continue
 		}
-		found := conditionUnknown(fleetstatus.ReasonNotVerified, fmt.Sprintf("checkpoint %s has the intended checksum, but its plan cannot be read", checkpoint.ShortID(v.Status.Checksum)), in.lastChanged())
+		message := fmt.Sprintf("checkpoint %s has the intended checksum, but its plan cannot be read", v.Name)
+		found := conditionUnknown(fleetstatus.ReasonNotVerified, message, in.lastChanged())
 		if StateOf(v) == checkpoint.Damaged {
 			found.Status = metav1.ConditionFalse
 		}
@@ -215,10 +216,10 @@ func (in *intentInput) recoverable(intended *views.RetainedCheckpoint) fleetstat
 		return combineRequirements([]requirement{{missing, fleetstatus.ReasonNoCheckpoint, "there is no checkpoint to recover from"}}, "", "")
 	}
 	condition := meta.FindStatusCondition(intended.Status.Conditions, views.ConditionRecoverable)
-	message := fmt.Sprintf("checkpoint %s: %s", checkpoint.ShortID(intended.Status.Checksum), condition.Message)
+	message := fmt.Sprintf("checkpoint %s: %s", intended.Name, condition.Message)
 	retained := FindCondition(in.Template.Conditions, v1alpha1.ConditionRetained)
 	if condition.Reason == string(fleetstatus.ReasonNotPromoted) && retained.Status == metav1.ConditionFalse {
-		message = fmt.Sprintf("checkpoint %s is not promoted: %s", checkpoint.ShortID(intended.Status.Checksum), retained.Message)
+		message = fmt.Sprintf("checkpoint %s is not promoted: %s", intended.Name, retained.Message)
 	}
 	return fleetstatus.Verdict{Status: condition.Status, Reason: checkpoint.Reason(condition.Reason), Message: message, Since: condition.LastTransitionTime.Time}
 }

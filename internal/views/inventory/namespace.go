@@ -35,6 +35,8 @@ type Namespace struct {
 	intents map[string]intentEntry
 	// deltaProblems holds the arguments of SetDeltaProblem.
 	deltaProblems map[string]*fleetstatus.Verdict
+	// newUntil holds, for each new checkpoint, the time after which it can no longer be Pending.
+	newUntil map[string]time.Time
 	// now is the time from SetTime.
 	now time.Time
 	// staleCheckpoints and staleTemplates hold the names that the next Update evaluates.
@@ -62,6 +64,7 @@ func New(name string, absence AbsenceFunc) *Namespace {
 		checkpoints:           map[string]*checkpointEntry{},
 		checkpointsByTemplate: map[string]sets.Set[string]{},
 		publications:          map[string]*publication{},
+		newUntil:              map[string]time.Time{},
 		staleCheckpoints:      sets.Set[string]{},
 		staleTemplates:        sets.Set[string]{},
 	}
@@ -86,12 +89,23 @@ func (n *Namespace) SetTime(now time.Time) {
 			n.staleTemplates.Insert(name)
 		}
 	}
+	for name, deadline := range n.newUntil {
+		if !now.Before(deadline) {
+			n.staleCheckpoints.Insert(name)
+		}
+	}
 }
 
-// Deadline returns when a template's view changes even if no object does. The caller should then call SetTime and
-// Update.
+// Deadline returns when the view of a template, or of one of its checkpoints, changes even if no object does. The
+// caller should then call SetTime and Update.
 func (n *Namespace) Deadline(template string) (deadline time.Time, found bool) {
 	deadline = n.intents[template].deadline
+	for name, until := range n.newUntil {
+		isEarlier := deadline.IsZero() || until.Before(deadline)
+		if isEarlier && n.checkpointsByTemplate[template].Has(name) {
+			deadline = until
+		}
+	}
 	return deadline, !deadline.IsZero()
 }
 
@@ -104,6 +118,8 @@ type checkpointEntry struct {
 	*storedCheckpoint
 	// missingFiles are referenced files that are known not to exist.
 	missingFiles map[File]bool
+	// outlivedFiles means that the checkpoint was seen to exist after the first of missingFiles was deleted.
+	outlivedFiles bool
 	// checksums caches the most recently computed content checksums, oldest first.
 	checksums []checksumEntry
 	// pendingChecksum is set while the content checksum needs to be computed.
@@ -268,6 +284,7 @@ func (n *Namespace) putCheckpoint(name string, fact *storedCheckpoint) {
 		r.summary = before.summary
 		if slices.Equal(before.references(), fact.references()) {
 			r.missingFiles = before.missingFiles
+			r.outlivedFiles = before.outlivedFiles
 		}
 	}
 	n.deduplicate(fact)
@@ -313,6 +330,7 @@ func (n *Namespace) removeCheckpoint(name string) {
 		return
 	}
 	delete(n.checkpoints, name)
+	delete(n.newUntil, name)
 	n.staleCheckpoints.Insert(name)
 	n.staleTemplates.Insert(before.templateName)
 	for _, ref := range before.references() {

@@ -1,15 +1,14 @@
 package inventory
 
 import (
-	"encoding/json"
-	"slices"
-
-	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-// maxListedFileBytes bounds the JSON encoding of the files in a served view. That is about 50 files.
-const maxListedFileBytes = 24 << 10
+// These limits keep "kubectl describe" of a checkpoint at about 100 lines.
+const (
+	maxListedFiles        = 5
+	maxListedCertificates = 3
+)
 
 // shortLists holds the lists of a served view. They are computed once for each verification.
 type shortLists struct {
@@ -24,45 +23,21 @@ func newShortLists(complete *views.RetainedCheckpointStatus) *shortLists {
 	return &shortLists{
 		files:             listed,
 		omitted:           int32(len(all) - len(listed)),
-		omittedUnverified: int32(countUnverified(all) - countUnverified(listed)),
-		certificates:      firstCertificates(complete.Certificates),
+		omittedUnverified: int32(countUnverified(all) - len(listed)),
+		certificates:      firstCertificates(complete.Certificates, maxListedCertificates),
 	}
 }
 
-// listedFiles returns all files if they fit into a served view. Otherwise it selects the damaged and then the viewable
-// files that fit, and keeps their order.
+// listedFiles returns the first files that are not verified, starting with the damaged ones.
 func listedFiles(all []views.ArtifactStatus) (listed []views.ArtifactStatus) {
-	var every, damaged, viewable []int
-	for i := range all {
-		every = append(every, i)
-		if all[i].Verdict == views.FileDamaged {
-			damaged = append(damaged, i)
-		} else if checkpoint.IsContentViewable(string(all[i].Family)) {
-			viewable = append(viewable, i)
+	for _, verdict := range []views.FileVerdict{views.FileDamaged, views.FileUnknown} {
+		for i := range all {
+			if all[i].Verdict == verdict && len(listed) < maxListedFiles {
+				listed = append(listed, all[i])
+			}
 		}
-	}
-	if len(fittingPrefix(all, every)) == len(all) {
-		return all
-	}
-	selected := fittingPrefix(all, slices.Concat(damaged, viewable))
-	slices.Sort(selected)
-	for _, i := range selected {
-		listed = append(listed, all[i])
 	}
 	return listed
-}
-
-// fittingPrefix returns the longest prefix of indexes whose files fit into maxListedFileBytes.
-func fittingPrefix(all []views.ArtifactStatus, indexes []int) []int {
-	size := 0
-	for count, i := range indexes {
-		encoded, _ := json.Marshal(&all[i]) // the type has no field that can fail
-		size += len(encoded)
-		if size > maxListedFileBytes {
-			return indexes[:count]
-		}
-	}
-	return indexes
 }
 
 // apply returns a shallow copy of a complete view with the short lists, or the view itself if they omit nothing.

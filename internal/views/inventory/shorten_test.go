@@ -29,7 +29,7 @@ func largeView(state checkpoint.State) *views.RetainedCheckpoint {
 }
 
 func TestShorten_BoundsTheSizeAndKeepsTheCounts(t *testing.T) {
-	const maxBytes = 42_000 // leaves 8 KB of 50 for the conditions and pods
+	const maxBytes = 8000
 	for _, state := range []checkpoint.State{checkpoint.Verified, checkpoint.Unknown, checkpoint.Damaged} {
 		t.Run(string(state), func(t *testing.T) {
 			complete := largeView(state)
@@ -37,16 +37,18 @@ func TestShorten_BoundsTheSizeAndKeepsTheCounts(t *testing.T) {
 			if encoded, err := json.Marshal(short); err != nil || len(encoded) > maxBytes {
 				t.Errorf("the view has %d bytes, want at most %d: %v", len(encoded), maxBytes, err)
 			}
-			if CountFiles(short) != 3002 || CountUnverified(short) != CountUnverified(complete) || short.Status.Certificates.OmittedCertificates != 2990 {
+			if CountFiles(short) != 3002 || CountUnverified(short) != CountUnverified(complete) || short.Status.Certificates.OmittedCertificates != 2997 {
 				t.Errorf("%d files, %d unverified, %d omitted certificates", CountFiles(short), CountUnverified(short), short.Status.Certificates.OmittedCertificates)
 			}
 			if IsComplete(short) || !IsComplete(complete) {
 				t.Error("only the copy must be cut")
 			}
-			want := complete.Status.StoredFiles[3000:]
-			if state == checkpoint.Damaged {
-				want = complete.Status.StoredFiles[:max(len(short.Status.StoredFiles), 1)]
-			}
+			files := complete.Status.StoredFiles
+			want := map[checkpoint.State][]views.ArtifactStatus{
+				checkpoint.Verified: files[3001:],
+				checkpoint.Unknown:  slices.Concat(files[3001:], files[:4]),
+				checkpoint.Damaged:  files[:5],
+			}[state]
 			if !slices.Equal(want, short.Status.StoredFiles) {
 				t.Errorf("the view lists %v", short.Status.StoredFiles)
 			}

@@ -11,12 +11,19 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-// checkpointState summarizes the conditions of a RetainedCheckpoint.
-func checkpointState(conditions []metav1.Condition) (state views.CheckpointState, reason string) {
+// checkpointState summarizes the conditions of a RetainedCheckpoint. isNew means that its publication is not overdue.
+func checkpointState(conditions []metav1.Condition, isNew bool) (state views.CheckpointState, reason string) {
 	verified := FindCondition(conditions, views.ConditionVerified)
 	recoverable := FindCondition(conditions, views.ConditionRecoverable)
 	acknowledged := FindCondition(conditions, views.ConditionAcknowledged)
 	superseded := FindCondition(conditions, views.ConditionIntended).Reason == string(fleetstatus.ReasonNotIntended)
+
+	isVerifying := verified.Reason == string(checkpoint.ReasonVerifying) || verified.Reason == string(checkpoint.ReasonUncommitted)
+	isUnreadable := verified.Status == metav1.ConditionUnknown && !isVerifying
+	// A rehearsal that found no checkpoint stands until the next one, which follows the promotion.
+	awaitsRehearsal := recoverable.Reason == string(fleetstatus.ReasonNoCheckpoint)
+	inProgress := isVerifying || meta.IsStatusConditionFalse(conditions, views.ConditionPromoted) || awaitsRehearsal
+
 	switch {
 	case verified.Status == metav1.ConditionFalse:
 		return views.CheckpointDamaged, verified.Reason
@@ -28,6 +35,10 @@ func checkpointState(conditions []metav1.Condition) (state views.CheckpointState
 		return views.CheckpointUnrecoverable, acknowledged.Reason
 	case superseded && verified.Status == metav1.ConditionTrue:
 		return views.CheckpointSuperseded, ""
+	case isNew && inProgress && isUnreadable:
+		return views.CheckpointUnknown, verified.Reason
+	case isNew && inProgress:
+		return views.CheckpointPending, ""
 	case superseded:
 		return views.CheckpointUnknown, verified.Reason
 	case recoverable.Status == metav1.ConditionFalse:

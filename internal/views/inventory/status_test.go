@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
@@ -25,6 +26,17 @@ func TestViews_State(t *testing.T) {
 		noReceipt  = func(in *checkpointInput) { in.Verdict.Acknowledged = false }
 		unpromoted = func(in *checkpointInput) { in.Output.Pointers = nil }
 		expired    = func(in *checkpointInput) { in.Leases.Expired = recorded }
+		isNew      = func(in *checkpointInput) { in.Now = created.Add(19 * time.Second) }
+		overdue    = func(in *checkpointInput) { in.Now = created.Add(20 * time.Second) }
+		slow       = func(in *checkpointInput) { in.Template.PublishInterval = time.Minute }
+		wrongClock = func(in *checkpointInput) { in.Now = created.Add(-time.Hour) }
+		verifying  = func(in *checkpointInput) {
+			in.Verdict.State = checkpoint.Unknown
+			in.Verdict.Reason = checkpoint.ReasonVerifying
+		}
+		foundNone = func(in *checkpointInput) {
+			in.Leases.Report.Rehearsal = &fencing.Rehearsal{Answer: fencing.RehearsalFalse, Reason: "NoCheckpoint"}
+		}
 		recovering = func(in *checkpointInput) { in.Intent.Value.Active = &fencing.ActiveRecovery{} }
 	)
 	tests := []struct {
@@ -38,6 +50,17 @@ func TestViews_State(t *testing.T) {
 		{"damaged during a recovery", []change{damaged, recovering}, "Damaged ContentModified", "Unrecoverable NotVerified"},
 		{"not readable", []change{forbidden}, "Unknown NotPermitted", "Unknown NotPermitted"},
 		{"not promoted", []change{unpromoted}, "Unrecoverable NotPromoted", "Unrecoverable NotPromoted"},
+		{"new and not promoted", []change{isNew, unpromoted}, "Pending", "Unrecoverable NotPromoted"},
+		{"new and not verified", []change{isNew, verifying}, "Pending", "Unknown Verifying"},
+		{"new and already superseded", []change{isNew, verifying, superseded}, "Pending", "Unrecoverable NoCheckpoint"},
+		{"new and not rehearsed again", []change{isNew, foundNone}, "Pending", "Unrecoverable NoCheckpoint"},
+		{"new and damaged", []change{isNew, unpromoted, damaged}, "Damaged ContentModified", "Unrecoverable NotPromoted"},
+		{"new and not readable", []change{isNew, unpromoted, forbidden}, "Unknown NotPermitted", "Unrecoverable NotPromoted"},
+		{"new without a leader", []change{isNew, expired}, "Unrecoverable NoLeader", "Unrecoverable NoLeader"},
+		{"promotion is overdue", []change{overdue, unpromoted}, "Unrecoverable NotPromoted", "Unrecoverable NotPromoted"},
+		{"verification is overdue", []change{overdue, verifying}, "Unknown Verifying", "Unknown Verifying"},
+		{"a long publish interval", []change{overdue, slow, unpromoted}, "Pending", "Unrecoverable NotPromoted"},
+		{"created in the future", []change{wrongClock, unpromoted}, "Unrecoverable NotPromoted", "Unrecoverable NotPromoted"},
 		{"no leader", []change{expired}, "Unrecoverable NoLeader", "Unrecoverable NoLeader"},
 		{"superseded", []change{superseded}, "Superseded", "Unrecoverable NoCheckpoint"},
 		{"superseded and awaiting deletion", []change{superseded, unpromoted}, "Superseded", "Unrecoverable NoCheckpoint"},

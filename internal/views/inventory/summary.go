@@ -75,7 +75,15 @@ func (in *intentInput) checkpointDueAt() time.Time {
 			}
 		}
 	}
-	return start.Add(cmp.Or(in.Template.PublishInterval, defaultPublishInterval) + publishGrace)
+	return start.Add(in.publishTimeout())
+}
+
+// publishTimeout returns how long a working leader may take to store and promote a checkpoint.
+func (in *leadership) publishTimeout() time.Duration {
+	if in.Template == nil {
+		return defaultPublishInterval + publishGrace
+	}
+	return cmp.Or(in.Template.PublishInterval, defaultPublishInterval) + publishGrace
 }
 
 // warningConditions are the conditions of a template that become warnings if they are False, most severe first.

@@ -165,6 +165,25 @@ func TestCheckpointView_Position(t *testing.T) {
 	}
 }
 
+func TestCheckpointView_ChangeIsSafeToPrint(t *testing.T) {
+	in := validInput()
+	in.Output.Pointers[1].Change = "\x1b[2J" + strings.Repeat("x", 200)
+	if got, want := in.view().Status.Change, "?[2J"+strings.Repeat("x", 93)+"…"; got != want {
+		t.Errorf("change = %q, want %q", got, want)
+	}
+}
+
+func TestCheckpointView_NamesReleasesOnlyForHAPTIC(t *testing.T) {
+	for _, writtenByHoldfast := range []bool{true, false} {
+		in := validInput()
+		in.Verdict.SetIDForm = checkpoint.SevenLists
+		in.Load.writtenByHoldfast = writtenByHoldfast
+		if got := in.view().Status.LoadedBy; (got == "") != writtenByHoldfast {
+			t.Errorf("written by Holdfast: %t, loadedBy = %q", writtenByHoldfast, got)
+		}
+	}
+}
+
 func transitions(conditions []metav1.Condition) map[string]time.Time {
 	times := map[string]time.Time{}
 	for _, c := range conditions {

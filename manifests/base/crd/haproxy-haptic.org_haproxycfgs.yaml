@@ -4,7 +4,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     controller-gen.kubebuilder.io/version: v0.23.0
-    haproxy-haptic.org/schema-revision: "1"
+    haproxy-haptic.org/schema-revision: "2"
   name: haproxycfgs.haproxy-haptic.org
 spec:
   group: haproxy-haptic.org
@@ -382,6 +382,11 @@ spec:
                 items:
                   description: RetainedConfigReference references a checkpoint.
                   properties:
+                    change:
+                      description: |-
+                        change names what changed since the checkpoint that this one replaced, in at most 100 bytes.
+                        It is only displayed, and is not recorded in strict mode.
+                      type: string
                     checksum:
                       description: checksum is the expected spec.checksum of the checkpoint.
                       type: string

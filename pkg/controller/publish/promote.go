@@ -41,10 +41,16 @@ func (p *Publisher) promote(ctx context.Context, pub *checkpointPublication) (ch
 	}
 	pointer, others := takePointer(dated, cfg)
 	p.mu.Lock()
-	all := slices.Insert(others, p.receipts.position(others, pub.receipt.sequence), pointer)
+	position := p.receipts.position(others, pub.receipt.sequence)
 	// settled means that this checkpoint has been the newest one for retiredSecretGrace.
-	settled := all[0] == pointer && p.receipts.newest == pub.receipt.key && time.Since(p.promotedAt) >= retiredSecretGrace
+	settled := position == 0 && p.receipts.newest == pub.receipt.key && time.Since(p.promotedAt) >= retiredSecretGrace
 	p.mu.Unlock()
+
+	replacesNewest := position == 0 && len(previous) > 0 && previous[0].Name != pointer.Name
+	if replacesNewest && !p.clients.Strict() {
+		pointer.Change = intent.History.DescribePromotion(previous[0], pointer)
+	}
+	all := slices.Insert(others, position, pointer)
 
 	// 2. Apply the retention policy, and write the list if it has changed.
 	policy.DropPredecessor = settled && p.hasRetiredSecrets(pub)
@@ -85,14 +91,15 @@ func (p *Publisher) retentionPolicy(intent fencing.Intent, entries []checkpoint.
 }
 
 // takePointer returns the pointer to cfg, and the pointers with other names. A pointer that is already listed keeps its
-// ReplacedAt. It modifies the list.
+// ReplacedAt and Change, even if a repair has recreated the checkpoint. It modifies the list.
 func takePointer(list []checkpoint.Pointer, cfg *v1alpha1.HAProxyCfg) (pointer checkpoint.Pointer, others []checkpoint.Pointer) {
+	hasName := func(p checkpoint.Pointer) bool { return p.Name == cfg.Name }
 	pointer = checkpoint.Pointer{Name: cfg.Name, UID: string(cfg.UID), Checksum: cfg.Spec.Checksum}
-	if i := slices.IndexFunc(list, pointer.SameTarget); i >= 0 {
-		pointer = list[i]
+	if i := slices.IndexFunc(list, hasName); i >= 0 {
+		pointer.ReplacedAt = list[i].ReplacedAt
+		pointer.Change = list[i].Change
 	}
-	others = slices.DeleteFunc(list, func(other checkpoint.Pointer) bool { return other.Name == pointer.Name })
-	return pointer, others
+	return pointer, slices.DeleteFunc(list, hasName)
 }
 
 // notePromoted updates the Publisher's state after the promotion of a receipt's checkpoint. kept is the stored pointer list.
@@ -142,7 +149,9 @@ func (p *Publisher) writePointers(ctx context.Context, ordinary *v1alpha1.HAProx
 	changed := ordinary.DeepCopy()
 	changed.Status.RetainedConfigs = make([]v1alpha1.RetainedConfigReference, 0, len(kept))
 	for _, pointer := range kept {
-		reference := v1alpha1.RetainedConfigReference{Name: pointer.Name, UID: types.UID(pointer.UID), Checksum: pointer.Checksum}
+		reference := v1alpha1.RetainedConfigReference{
+			Name: pointer.Name, UID: types.UID(pointer.UID), Checksum: pointer.Checksum, Change: pointer.Change,
+		}
 		if !pointer.ReplacedAt.IsZero() {
 			reference.ReplacedAt = &metav1.Time{Time: pointer.ReplacedAt}
 		}
@@ -155,7 +164,7 @@ func (p *Publisher) writePointers(ctx context.Context, ordinary *v1alpha1.HAProx
 	if err != nil {
 		return wrapWriteError(err, "write the pointers of output %s", ordinary.Name)
 	}
-	// An outdated CRD prunes replacedAt. That only shortens the history of earlier checkpoints, so the comparison ignores it.
+	// An outdated CRD prunes replacedAt and change. Recovery needs neither, so the comparison ignores them.
 	stored, _ := convert.PointersAndPods(c.haproxyCfg())
 	if !slices.EqualFunc(stored, kept, checkpoint.Pointer.SameTarget) {
 		return fmt.Errorf("%w: HAProxyCfg/%s: the API server did not store status.retainedConfigs as written; check that the HAProxyCfg CRD has this field", errNotVerified, ordinary.Name)

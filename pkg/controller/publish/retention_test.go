@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -71,16 +72,63 @@ func TestRetention_StrictModeKeepsNoEarlierCheckpoints(t *testing.T) {
 	})
 }
 
-// replacedAtPruner renames replacedAt in requests, so that the API server prunes it.
-type replacedAtPruner struct{ next http.RoundTripper }
+// recordEdit records an output as the intent, with one object as its cause.
+func (f *fakeFence) recordEdit(o *checkpoint.Output, kind, name string) {
+	f.set(func(f *fakeFence) {
+		f.intent.Record(fencing.IntentUpdate{
+			PlanID: o.PlanID(), Checksum: o.Checksum(), Previous: f.intent.Checksum, Time: time.Now(),
+			Change: &fencing.Change{Causes: []fencing.ChangeCause{{Kind: kind, Namespace: "web", Name: name}}},
+		})
+	})
+}
 
-func (p replacedAtPruner) RoundTrip(req *http.Request) (*http.Response, error) {
+func TestPromotion_PointerNamesTheChange(t *testing.T) {
+	t.Parallel()
+	api := newAPI(t)
+	fence := &fakeFence{}
+	p := newPublisher(api, fence)
+	withHistory(p)
+	deploy := func(version, kind string) {
+		fence.recordEdit(sampleOutput(t, version), kind, version)
+		must(t, p.checkpointNow(t, sampleOutput(t, version)))
+	}
+	wantChanges := func(when string, want ...string) {
+		t.Helper()
+		var got []string
+		for _, pointer := range read[v1alpha1.HAProxyCfg](api, ordinaryKey).Status.RetainedConfigs {
+			got = append(got, pointer.Change)
+		}
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Errorf("changes %s (-want +got):\n%s", when, diff)
+		}
+	}
+
+	deploy("a", "Ingress")
+	deploy("b", "Ingress")
+	fence.recordEdit(sampleOutput(t, "skipped"), "Secret", "tls")
+	deploy("c", "Ingress")
+	wantChanges("after three checkpoints", "secret web/tls and 1 more", "web/b", "")
+
+	deploy("b", fencing.KindPinned)
+	wantChanges("after a rollback", "web/b", "secret web/tls and 1 more", "")
+
+	api.strict.Store(true)
+	deploy("d", "Ingress")
+	wantChanges("in strict mode", "", "web/b")
+}
+
+// pointerPruner renames replacedAt and change in requests, so that the API server prunes them.
+type pointerPruner struct{ next http.RoundTripper }
+
+func (p pointerPruner) RoundTrip(req *http.Request) (*http.Response, error) {
 	if req.Method == http.MethodPut {
 		body, err := io.ReadAll(req.Body)
 		if err != nil {
 			return nil, err
 		}
-		req.Body = io.NopCloser(bytes.NewReader(bytes.ReplaceAll(body, []byte("replacedAt"), []byte("notInTheCR"))))
+		body = bytes.ReplaceAll(body, []byte("replacedAt"), []byte("notInTheCR"))
+		body = bytes.ReplaceAll(body, []byte(`"change"`), []byte(`"pruned"`))
+		req.Body = io.NopCloser(bytes.NewReader(body))
 	}
 	return p.next.RoundTrip(req)
 }
@@ -88,12 +136,14 @@ func (p replacedAtPruner) RoundTrip(req *http.Request) (*http.Response, error) {
 func TestRetention_OutdatedCRDDoesNotBlockPromotion(t *testing.T) {
 	t.Parallel()
 	api := newAPI(t)
-	p := newPublisher(api, &fakeFence{})
+	fence := &fakeFence{}
+	p := newPublisher(api, fence)
 	withHistory(p)
 	config := api.Config("controller")
-	config.Wrap(func(next http.RoundTripper) http.RoundTripper { return replacedAtPruner{next} })
+	config.Wrap(func(next http.RoundTripper) http.RoundTripper { return pointerPruner{next} })
 	p.clients.outputs.client = versioned.NewForConfigOrDie(config).HapticV1alpha1().RESTClient()
 	for _, version := range []string{"a", "b", "c"} {
+		fence.recordEdit(sampleOutput(t, version), "Ingress", version)
 		must(t, p.checkpointNow(t, sampleOutput(t, version)))
 	}
 	wantPointers(t, api, "c", "b")

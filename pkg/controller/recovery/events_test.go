@@ -22,7 +22,7 @@ func TestEventNotes_KeepEssentialsWhenTruncated(t *testing.T) {
 		{
 			name: "a checkpoint in use",
 			note: activeNote(checkpointInUse{checksum: one.Checksum()}, activation{reason: "RenderFailed", message: "line 3"}, excluded),
-			start: "Checkpoint " + one.Checksum() +
+			start: "Checkpoint with checksum " + one.Checksum() +
 				" is used to start new pods because rendering failed: RenderFailed: line 3",
 			mentions: []string{"old-1 (has ended), old-2 (past its deletion grace)"},
 		},
@@ -30,26 +30,26 @@ func TestEventNotes_KeepEssentialsWhenTruncated(t *testing.T) {
 			name: "a checkpoint in use, with a long render error and damage elsewhere",
 			note: activeNote(checkpointInUse{checksum: one.Checksum(), damaged: []string{"web-x (ContentModified)"}},
 				activation{reason: "RenderFailed", message: long}, excluded),
-			start:    "Checkpoint " + one.Checksum() + " is used to start new pods because rendering failed: RenderFailed: ä€",
+			start:    "Checkpoint with checksum " + one.Checksum() + " is used to start new pods because rendering failed: RenderFailed: ä€",
 			mentions: []string{"web-x (ContentModified)", "old-1 (has ended)"},
 		},
 		{
 			name: "a refusal with long texts everywhere",
 			note: unavailableNote(&selection.Refusal{Cause: selection.CausePodUnreachable, Checksum: "0123456789abcdef", Message: "pod a: silent",
 				Remedy: "Delete it", OtherPods: []string{long}}, activation{reason: "RenderFailed", message: long}, excluded),
-			start:    "Checkpoint 0123456789abcdef: PodUnreachable: pod a: silent. Delete it",
+			start:    "Checkpoint with checksum 0123456789abcdef: PodUnreachable: pod a: silent. Delete it",
 			mentions: []string{"old-1 (has ended)", "Render error: RenderFailed: ä€"},
 		},
 		{
 			name: "a refusal whose own message is too long",
 			note: unavailableNote(&selection.Refusal{Cause: selection.CauseCheckFailed, Checksum: "0123456789abcdef", Message: long},
 				activation{reason: "x"}, nil),
-			start: "Checkpoint 0123456789abcdef: CheckFailed: ä€",
+			start: "Checkpoint with checksum 0123456789abcdef: CheckFailed: ä€",
 		},
 		{
 			name:  "a refusal without a checkpoint",
 			note:  unavailableNote(&selection.Refusal{Cause: selection.CauseNoIntent, Message: "no intent"}, activation{reason: "x"}, nil),
-			start: "Checkpoint none: NoIntent: no intent",
+			start: "NoIntent: no intent",
 		},
 	}
 	for _, tc := range tests {

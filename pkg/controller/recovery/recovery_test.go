@@ -43,7 +43,7 @@ func TestRecovery_StartsOnlyBootstrapPodsFromIntendedCheckpoint(t *testing.T) {
 			if c.State.RunningPlanID != two.Plan.ID {
 				t.Errorf("runs plan %s, want %s", c.State.RunningPlanID, two.Plan.ID)
 			}
-			want := []string{"RetainedConfigActive: Checkpoint " + two.Checksum() +
+			want := []string{"RetainedConfigActive: Checkpoint with checksum " + two.Checksum() +
 				" is used to start new pods because rendering failed: RenderFailed: line 3: missing key. Ignored pods: job (has ended)"}
 			if diff := cmp.Diff(want, env.recordedEvents()); diff != "" {
 				t.Errorf("events (-want +got):\n%s", diff)
@@ -357,7 +357,7 @@ func (e *testEnv) wantActive(t *testing.T, running *runningFleet, checksum strin
 		}
 	})
 	events := strings.Join(e.recordedEvents(), "\n")
-	if onLease != checksum || (running.gauge() == 1) != want || strings.Contains(events, selection.EventActive+": Checkpoint "+checksum) != want {
+	if onLease != checksum || (running.gauge() == 1) != want || strings.Contains(events, selection.EventActive+": Checkpoint with checksum "+checksum) != want {
 		t.Errorf("gauge %v, Lease %q, events %q, want a recovery from %q", running.gauge(), onLease, events, checksum)
 	}
 }

@@ -1,7 +1,6 @@
 package recovery
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -123,7 +122,7 @@ func (r *Recovery) activeMessage() string {
 	if r.active == nil {
 		return ""
 	}
-	return fmt.Sprintf("bootstrap pods are started from checkpoint %s until rendering succeeds", r.active.Checksum)
+	return fmt.Sprintf("bootstrap pods are started from the checkpoint with checksum %s until rendering succeeds", r.active.Checksum)
 }
 
 // setHealth updates the health message. Once recovery has been stopped, it can only clear it.
@@ -149,7 +148,7 @@ const (
 // first, because long notes are truncated. It omits the started pods, because each new pod would
 // then produce a distinct event.
 func activeNote(c checkpointInUse, cause activation, excluded []string) string {
-	text := fmt.Sprintf("Checkpoint %s is used to start new pods because rendering failed: %s: %s",
+	text := fmt.Sprintf("Checkpoint with checksum %s is used to start new pods because rendering failed: %s: %s",
 		c.checksum, cause.reason, textutil.Truncate(cause.message, fleet.MaxNoteBytes/2))
 	if len(c.damaged) > 0 {
 		text += ". Damaged checkpoints that are not needed now: " + strings.Join(c.damaged, ", ")
@@ -160,8 +159,11 @@ func activeNote(c checkpointInUse, cause activation, excluded []string) string {
 // unavailableNote returns the note for a RetainedConfigUnavailable event. The checksum and reason
 // come first, because long notes are truncated.
 func unavailableNote(refusal *selection.Refusal, cause activation, excluded []string) string {
-	text := fmt.Sprintf("Checkpoint %s: %s%s. Render error: %s: %s",
-		cmp.Or(refusal.Checksum, "none"), refusal.Error(), textutil.Truncate(formatExcluded(excluded), maxExcludedBytes), cause.reason, textutil.Truncate(cause.message, maxCauseBytes))
+	text := fmt.Sprintf("%s%s. Render error: %s: %s", refusal.Error(), textutil.Truncate(formatExcluded(excluded), maxExcludedBytes),
+		cause.reason, textutil.Truncate(cause.message, maxCauseBytes))
+	if refusal.Checksum != "" {
+		text = "Checkpoint with checksum " + refusal.Checksum + ": " + text
+	}
 	return textutil.Truncate(text+formatOtherRefusals(refusal), fleet.MaxNoteBytes)
 }
 

@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/stored/selection"
 	"github.com/holdfast-project/holdfast/test/framework/fleettest"
@@ -27,7 +28,7 @@ func TestRecovery_DamagedPredecessorBlocksOnlyInStrictMode(t *testing.T) {
 				if refused := strings.Contains(events, string(fleetstatus.ReasonCheckpointDamaged)); refused != strict || (fresh.applyCount() == 0) != strict {
 					t.Errorf("strict = %t: %d applies, events:\n%s", strict, fresh.applyCount(), events)
 				}
-				if !strings.Contains(events, old.checkpoint.Name+" (ContentModified)") {
+				if !strings.Contains(events, checkpoint.ViewName(old.checkpoint.Name)+" (ContentModified)") {
 					t.Errorf("strict = %t: no event names the checkpoint and its damage:\n%s", strict, events)
 				}
 			})
@@ -58,7 +59,7 @@ func TestRecovery_StrictModeWarnsOnceWithoutBootstrapPod(t *testing.T) {
 				env.add("a", fleettest.ConfiguredState(t, running))
 				env.runBlocked(t, func(*runningFleet) {
 					env.advanceTime(3 * eventRepeatInterval)
-					want := selection.EventUnavailable + ": Checkpoint " + env.intent.Checksum + ": " + string(fleetstatus.ReasonNoCheckpoint)
+					want := selection.EventUnavailable + ": Checkpoint with checksum " + env.intent.Checksum + ": " + string(fleetstatus.ReasonNoCheckpoint)
 					if events := env.recordedEvents(); len(events) != tc.events || tc.events > 0 && !strings.HasPrefix(events[0], want) {
 						t.Errorf("events = %q, want %d with the prefix %q", events, tc.events, want)
 					}

@@ -10,7 +10,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
-	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -26,14 +25,17 @@ var columns = []metav1.TableColumnDefinition{
 	{Name: "Summary", Type: "string", Description: "Description of the change."},
 	{Name: "Cause", Type: "string", Description: "First object that the controller reported, and the field manager that last wrote it."},
 	{Name: "Reason", Type: "string", Priority: wide, Description: "Machine-readable code for the change."},
-	{Name: "Output", Type: "string", Priority: wide, Description: "ID of the output, and of its checkpoint."},
+	{Name: "Checksum", Type: "string", Priority: wide, Description: "Content checksum of the output."},
 	{Name: "Outcome", Type: "string", Priority: wide, Description: "How far the deployment had got when it was recorded."},
 }
 
 // cells returns a table row in the order of columns.
 func cells(v *views.ChangeRecord, _ string) []any {
 	s := &v.Status
-	return []any{v.Name, s.Time.UTC().Format(time.RFC3339), string(s.Type), s.Summary, cmp.Or(causeOf(&s.Change), "<none>"), s.Reason, checkpoint.ShortID(s.Checksum), string(s.Outcome)}
+	return []any{
+		v.Name, s.Time.UTC().Format(time.RFC3339), string(s.Type), s.Summary, cmp.Or(causeOf(&s.Change), "<none>"),
+		s.Reason, s.Checksum, string(s.Outcome),
+	}
 }
 
 func causeOf(c *views.Change) string {

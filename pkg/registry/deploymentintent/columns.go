@@ -9,7 +9,6 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/utils/ptr"
 
-	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -26,8 +25,8 @@ var columns = []metav1.TableColumnDefinition{
 	{Name: "Age", Type: "string", Description: "Time since the template was created."},
 	{Name: "Routes", Type: "string", Priority: wide, Description: "Number of routes."},
 	{Name: "Backends", Type: "string", Priority: wide, Description: "Number of backends that have endpoints, and of all backends."},
-	{Name: "Output", Type: "string", Priority: wide, Description: "ID of the intended output."},
-	{Name: "Checkpoint", Type: "string", Priority: wide, Description: "ID of the checkpoint that matches the intent."},
+	{Name: "Checksum", Type: "string", Priority: wide, Description: "Content checksum of the intended output."},
+	{Name: "Checkpoint", Type: "string", Priority: wide, Description: "Name of the checkpoint that matches the intent."},
 	{Name: "Leader", Type: "string", Priority: wide, Description: "Identity of the leading controller."},
 	{Name: "Canary", Type: "string", Priority: wide, Description: "Running or Rejected, if the newest template revision has not passed its canary."},
 }
@@ -53,13 +52,9 @@ func cells(v *views.DeploymentIntent, age string) []any {
 	if s.Pin != nil {
 		reason = strings.TrimPrefix(reason+",Pinned", ",")
 	}
-	output := checkpoint.ShortID(ptr.Deref(s.Intent, views.Intent{}).Checksum)
-	checkpoint := ""
-	if s.Checkpoint != "" {
-		checkpoint = output
-	}
+	checksum := ptr.Deref(s.Intent, views.Intent{}).Checksum
 	return []any{
 		v.Name, string(ready.Status), proxies, string(s.Recovery), reason, age,
-		routes, backends, output, checkpoint, s.Leader, string(ptr.Deref(s.Canary, views.Canary{}).State),
+		routes, backends, checksum, s.Checkpoint, s.Leader, string(ptr.Deref(s.Canary, views.Canary{}).State),
 	}
 }

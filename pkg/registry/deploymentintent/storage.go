@@ -19,6 +19,7 @@ func NewStorage(cache *viewcache.Cache[views.DeploymentIntent, *views.Deployment
 		GroupResource: views.Resource("deploymentintents"),
 		SingularName:  "deploymentintent",
 		ShortNames:    []string{"dintent"},
+		Categories:    []string{registry.Category},
 		NewList: func(items []views.DeploymentIntent, metadata metav1.ListMeta) runtime.Object {
 			return &views.DeploymentIntentList{ListMeta: metadata, Items: items}
 		},

@@ -102,7 +102,8 @@ func (s *ConfigStorage) Get(ctx context.Context, name string, options runtime.Ob
 		return s.configuration(view)
 	}
 	notFound := apierrors.NewNotFound(configResource, view.Name)
-	notFound.ErrStatus.Message = fmt.Sprintf("file %q not found in checkpoint %s; use %s or a path from status.storedFiles", path, view.Name, plan.ConfigPath)
+	notFound.ErrStatus.Message = fmt.Sprintf("file %q not found in checkpoint %s; use %s or a path from the files subresource",
+		path, view.Name, plan.ConfigPath)
 	return nil, notFound
 }
 

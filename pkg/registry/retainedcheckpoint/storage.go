@@ -21,10 +21,12 @@ func NewStorage(cache *viewcache.Cache[views.RetainedCheckpoint, *views.Retained
 		GroupResource: views.Resource("retainedcheckpoints"),
 		SingularName:  "retainedcheckpoint",
 		ShortNames:    []string{"rckpt"},
+		Categories:    []string{registry.Category},
 		NewList: func(items []views.RetainedCheckpoint, metadata metav1.ListMeta) runtime.Object {
 			return &views.RetainedCheckpointList{ListMeta: metadata, Items: items}
 		},
-		Columns: columns.Definitions,
-		Cells:   columns.Cells,
+		Columns:     columns.Definitions,
+		Cells:       columns.Cells,
+		CompareRows: columns.Compare,
 	}, cache, coverage)
 }

@@ -19,7 +19,7 @@ import (
 )
 
 // TestDiscovery_NamesDoNotCollide checks that our resource names and short names shadow no other
-// resource. Our resources must also have no category, so that "kubectl get all" does not depend on
+// resource. Our resources must also be in no category but ours, so that "kubectl get all" does not depend on
 // our server.
 func TestDiscovery_NamesDoNotCollide(t *testing.T) {
 	serve(t, "")
@@ -41,8 +41,8 @@ func TestDiscovery_NamesDoNotCollide(t *testing.T) {
 					others[name] = list.GroupVersion + " " + r.Name
 				}
 			}
-			if list.GroupVersion == group+"/v1alpha1" && len(r.Categories) > 0 {
-				t.Errorf("%s has the categories %v, want none", r.Name, r.Categories)
+			if list.GroupVersion == group+"/v1alpha1" && len(r.Categories) > 0 && !slices.Equal(r.Categories, []string{"holdfast"}) {
+				t.Errorf("%s has the categories %v, want only holdfast", r.Name, r.Categories)
 			}
 		}
 	}

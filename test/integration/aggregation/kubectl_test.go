@@ -24,11 +24,15 @@ import (
 
 var update = flag.Bool("update", false, "rewrite the golden files in testdata")
 
+// pendingTimeout is how long an unpromoted checkpoint is Pending with the default publish interval.
+const pendingTimeout = 20 * time.Second
+
 // kubectlCommands maps the name of a golden file to the kubectl arguments that produce it.
 var kubectlCommands = map[string]string{
 	"get":                "get rckpt -n edge",
 	"get-wide":           "get rckpt -n edge -o wide",
 	"get-all":            "get rckpt -A",
+	"get-category":       "get holdfast -n edge",
 	"get-sorted":         "get rckpt -n edge --sort-by=.metadata.creationTimestamp",
 	"get-labelled":       "get rckpt -n edge -l haproxy-haptic.org/template-config=web",
 	"get-labels":         "get rckpt -n edge --show-labels",
@@ -61,6 +65,13 @@ func TestKubectl_Output(t *testing.T) {
 	damaged, damagedMap := storeCheckpoint(t, "damaged")
 	tamper(t, damagedMap, "tampered 1\n")
 	eventually(t, "both checkpoints have a verdict", settleTimeout, verdicts(map[string]string{sound: "Verified", damaged: "ContentModified"}))
+	eventually(t, "the unpromoted checkpoint is overdue", pendingTimeout+settleTimeout, func(ctx context.Context) error {
+		pending, err := tryKube(ctx, "get", "rckpt", "-n", edge, "--field-selector=status.state=Pending", "-o", "name")
+		if err == nil && pending != "" {
+			err = fmt.Errorf("still Pending: %s", pending)
+		}
+		return err
+	})
 	eventually(t, "the OpenAPI schema is served", openAPITimeout, func(ctx context.Context) error {
 		_, err := tryKube(ctx, "explain", "rckpt")
 		return err
@@ -198,7 +209,7 @@ func checkWatchOutput(t *testing.T, name, file string) {
 	tamper(t, file, "tampered 1\n")
 	awaitLast("ContentModified")
 	lines := completeLines()
-	const emptyCells = 2 // The checkpoint is neither replaced nor pinned.
+	const emptyCells = 2 // The checkpoint has neither a change nor a time of replacement.
 	columns := len(strings.Fields(strings.Replace(lines[0], "STORED NAME", "STORED-NAME", 1))) - emptyCells
 	for i, line := range lines {
 		if i > 0 && len(strings.Fields(line)) != columns || (i == 0) != strings.HasPrefix(line, "NAME ") {

@@ -126,8 +126,8 @@ func hapticView(ctx context.Context, resource, name string, into any) error {
 }
 
 func (w wantedView) check(ctx context.Context) error {
-	var found views.RetainedCheckpoint
-	if err := hapticView(ctx, "retainedcheckpoints", w.checkpoint, &found); err != nil {
+	found, err := completeCheckpoint(ctx, hapticNamespace, w.checkpoint)
+	if err != nil {
 		return err
 	}
 	var problems []error
@@ -169,11 +169,11 @@ func (w wantedView) checkIntent(ctx context.Context) error {
 // the read-only server is really working.
 func checkDamageDetected(t *testing.T, w wantedView) {
 	t.Helper()
-	var found views.RetainedCheckpoint
-	if err := hapticView(t.Context(), "retainedcheckpoints", w.checkpoint, &found); err != nil {
+	found, err := completeCheckpoint(t.Context(), hapticNamespace, w.checkpoint)
+	if err != nil {
 		t.Fatal(err)
 	}
-	name := artifactOf(t, &found, "Map").Object.Name
+	name := artifactOf(t, found, "Map").Object.Name
 	raw := kube(t, "-n", hapticNamespace, "get", "haproxymapfile", name, "-o", "jsonpath={.spec.entries}")
 	patch := func(entries string) {
 		text, err := json.Marshal(map[string]any{"spec": map[string]any{"entries": entries}})

@@ -143,7 +143,7 @@ func awaitNewestPrinted(t *testing.T, output string) {
 		}
 		tables := strings.Split(strings.TrimSpace(string(printed)), "\n\n")
 		last := tables[len(tables)-1] + "\n"
-		want := fmt.Sprintf("%.8s is Recoverable, routes: %d\n", found.Status.Checksum, found.Status.Routes)
+		want := fmt.Sprintf("%s is Recoverable, routes: %d\n", found.Name, found.Status.Routes)
 		if !strings.Contains(last, want) {
 			return fmt.Errorf("the program printed %q, want the line %q", last, want)
 		}

@@ -64,7 +64,7 @@ func exportMatchingAPI(t *testing.T) string {
 		if err := export(ctx, file); err != nil {
 			return err
 		}
-		served, err := tryKube(ctx, "get", "retainedcheckpoints,deploymentintents", "-n", fleet, "-o", "json")
+		served, err := completeViews(ctx, fleet)
 		if err != nil {
 			return err
 		}

@@ -53,6 +53,51 @@ func eventually(t *testing.T, what string, check func(ctx context.Context) error
 	owncluster.Eventually(t, what, settleTimeout, check)
 }
 
+// filesOf returns the JSON of a checkpoint with all its files and certificates.
+func filesOf(ctx context.Context, namespace, name string) (string, error) {
+	path := "/apis/" + views.SchemeGroupVersion.String() + "/namespaces/" + namespace + "/retainedcheckpoints/" + name + "/files"
+	return tryKube(ctx, "get", "--raw", path)
+}
+
+// completeCheckpoint returns a checkpoint with all its files and certificates.
+func completeCheckpoint(ctx context.Context, namespace, name string) (*views.RetainedCheckpoint, error) {
+	out, err := filesOf(ctx, namespace, name)
+	if err != nil {
+		return nil, err
+	}
+	complete := &views.RetainedCheckpoint{}
+	return complete, json.Unmarshal([]byte(out), complete)
+}
+
+// completeViews returns a JSON List of the intents and the complete checkpoints of a namespace.
+func completeViews(ctx context.Context, namespace string) (string, error) {
+	out, err := tryKube(ctx, "-n", namespace, "get", "retainedcheckpoints,deploymentintents", "-o", "json")
+	if err != nil {
+		return "", err
+	}
+	var list struct{ Items []json.RawMessage }
+	if err := json.Unmarshal([]byte(out), &list); err != nil {
+		return "", fmt.Errorf("decoding views: %w", err)
+	}
+
+	for i, item := range list.Items {
+		var view metav1.PartialObjectMetadata
+		if err := json.Unmarshal(item, &view); err != nil {
+			return "", fmt.Errorf("decoding a view: %w", err)
+		}
+		if view.Kind != "RetainedCheckpoint" {
+			continue
+		}
+		complete, err := filesOf(ctx, namespace, view.Name)
+		if err != nil {
+			return "", err
+		}
+		list.Items[i] = json.RawMessage(complete)
+	}
+	encoded, err := json.Marshal(list)
+	return string(encoded), err
+}
+
 func checkpoints(ctx context.Context) ([]views.RetainedCheckpoint, error) {
 	out, err := tryKube(ctx, "-n", fleet, "get", "retainedcheckpoints", "-o", "json")
 	if err != nil {
@@ -72,7 +117,7 @@ func newest(ctx context.Context) (*views.RetainedCheckpoint, error) {
 	}
 	for i := range items {
 		if items[i].Status.Position == views.PositionNewest {
-			return &items[i], nil
+			return completeCheckpoint(ctx, fleet, items[i].Name)
 		}
 	}
 	return nil, fmt.Errorf("none of %d checkpoints is the newest", len(items))

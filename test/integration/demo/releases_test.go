@@ -76,7 +76,7 @@ func TestHAPTICReleases_APIMatchesPlugin(t *testing.T) {
 				t.Fatalf("writing the export to etcd: %v: %s", err, out)
 			}
 			eventually(t, "the API's views match the plugin's", func(ctx context.Context) error {
-				out, err := tryKube(ctx, "-n", hapticNamespace, "get", "retainedcheckpoints,deploymentintents", "-o", "json")
+				out, err := completeViews(ctx, hapticNamespace)
 				if err != nil {
 					return err
 				}

@@ -60,12 +60,17 @@ func TestRoundTrip_EveryFileFamilyVerifies(t *testing.T) {
 		}
 		return fmt.Errorf("none of %d checkpoints belongs to template %s", len(items), roundTrip)
 	})
+	complete, err := completeCheckpoint(t.Context(), fleet, found.Name)
+	if err != nil {
+		t.Fatal(err)
+	}
+
 	want := map[string]string{}
 	got := map[string]string{}
 	for _, a := range o.Artifacts {
 		want[a.Path] = a.Family.String() + " " + checkpoint.FileChecksum(a.Content)
 	}
-	for _, a := range found.Status.StoredFiles {
+	for _, a := range complete.Status.StoredFiles {
 		got[a.Path] = string(a.Family) + " " + a.Checksum
 	}
 	if diff := cmp.Diff(want, got); diff != "" {

@@ -15,7 +15,7 @@ import (
 // +kubebuilder:object:root=true
 // +kubebuilder:subresource:status
 // +kubebuilder:resource:shortName=hpcfg,scope=Namespaced
-// +kubebuilder:metadata:annotations="haproxy-haptic.org/schema-revision=1"
+// +kubebuilder:metadata:annotations="haproxy-haptic.org/schema-revision=2"
 // +kubebuilder:printcolumn:name="Checksum",type=string,JSONPath=`.spec.checksum`
 // +kubebuilder:printcolumn:name="Age",type=date,JSONPath=`.metadata.creationTimestamp`
 // +kubebuilder:pruning:PreserveUnknownFields
@@ -98,6 +98,10 @@ type RetainedConfigReference struct {
 	// It is not recorded in strict mode.
 	// +optional
 	ReplacedAt *metav1.Time `json:"replacedAt,omitempty"`
+	// change names what changed since the checkpoint that this one replaced, in at most 100 bytes.
+	// It is only displayed, and is not recorded in strict mode.
+	// +optional
+	Change string `json:"change,omitempty"`
 }
 
 // AuxiliaryFileReferences references the committed set of auxiliary files of an HAProxyCfg. Each

@@ -54,6 +54,9 @@ const (
 	// CheckpointSuperseded means that the checkpoint is intact, but the fleet should run another
 	// output.
 	CheckpointSuperseded CheckpointState = "Superseded"
+	// CheckpointPending means that the checkpoint is new, and is still being stored or verified. That may
+	// take the publish interval plus ten seconds.
+	CheckpointPending CheckpointState = "Pending"
 	// CheckpointUnrecoverable means that no damage was found, but recovery could not use the
 	// checkpoint.
 	CheckpointUnrecoverable CheckpointState = "Unrecoverable"
@@ -80,10 +83,10 @@ const (
 
 // RetainedCheckpointStatus describes the content and the verification result of a checkpoint.
 type RetainedCheckpointStatus struct {
-	// state summarizes the conditions: Recoverable, Superseded, Unrecoverable, Damaged or Unknown.
+	// state summarizes the conditions: Recoverable, Superseded, Pending, Unrecoverable, Damaged or Unknown.
 	State CheckpointState `json:"state"`
 	// reason is a machine-readable code that explains the state. It is empty if the state is
-	// Recoverable or Superseded. The condition with the same reason has the details.
+	// Recoverable, Superseded or Pending. The condition with the same reason has the details.
 	// +optional
 	Reason string `json:"reason,omitempty"`
 	// verified is the status of the Verified condition, for field selectors: True, False or Unknown.
@@ -105,7 +108,8 @@ type RetainedCheckpointStatus struct {
 	// +optional
 	Evidence string `json:"evidence,omitempty"`
 	// loadedBy lists the HAPTIC releases that can load the checkpoint. A release only loads
-	// checkpoints whose set ID (the digest of the auxiliary files) has that release's format.
+	// checkpoints whose set ID (the digest of the auxiliary files) has that release's format. It is empty if
+	// Holdfast wrote the checkpoint.
 	// +optional
 	LoadedBy string `json:"loadedBy,omitempty"`
 	// blobs are the SHA-256 digests of content that the output needs but that is not stored in
@@ -117,6 +121,10 @@ type RetainedCheckpointStatus struct {
 	// position is the place of the checkpoint in the template's list of checkpoint pointers:
 	// Newest, Predecessor, Retained or Unpromoted.
 	Position Position `json:"position"`
+	// change names what changed since the checkpoint that this one replaced, such as "web/shop and 2 more".
+	// The leader reports it, and it is not verified. It is empty in strict mode and for HAPTIC.
+	// +optional
+	Change string `json:"change,omitempty"`
 	// replacedAt is when another checkpoint became the newest. It is absent for the newest one, and
 	// if the controller does not record the time.
 	// +optional
@@ -130,16 +138,16 @@ type RetainedCheckpointStatus struct {
 	// configuration describes the main configuration file.
 	// +optional
 	Configuration *ConfigurationSummary `json:"configuration,omitempty"`
-	// certificates counts the certificates and lists those that expire first. It is absent if the
-	// stored plan cannot be read.
+	// certificates counts the certificates and lists the three that expire first. The files subresource
+	// lists all. It is absent if the stored plan cannot be read.
 	// +optional
 	Certificates *Certificates `json:"certificates,omitempty"`
 
 	// "kubectl describe" sorts fields by name, so the name of this long list must sort after
 	// "conditions" and "state".
 
-	// storedFiles are the auxiliary files, such as maps and certificates, in the order in which the
-	// checkpoint lists them. A long list is cut, and the files subresource has all entries.
+	// storedFiles are the auxiliary files, such as maps and certificates, that are not verified: at most
+	// five, damaged ones first. The files subresource lists all files, in the checkpoint's order.
 	// +optional
 	// +listType=atomic
 	StoredFiles []ArtifactStatus `json:"storedFiles,omitempty"`

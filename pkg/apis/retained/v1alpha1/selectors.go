@@ -32,6 +32,10 @@ type fieldValidators map[string]func(value string) error
 
 var validateStatus = oneOf(metav1.ConditionTrue, metav1.ConditionFalse, metav1.ConditionUnknown)
 
+var validateCheckpointState = oneOf(
+	CheckpointRecoverable, CheckpointSuperseded, CheckpointPending, CheckpointUnrecoverable, CheckpointDamaged, CheckpointUnknown,
+)
+
 var servedFields = fieldValidators{
 	"metadata.name":      validateName,
 	"metadata.namespace": validateName,
@@ -45,7 +49,7 @@ var selectableFields = map[string]fieldValidators{
 	"RetainedCheckpoint": {
 		"metadata.name":      validateCheckpointName,
 		"metadata.namespace": validateName,
-		FieldState:           oneOf(CheckpointRecoverable, CheckpointSuperseded, CheckpointUnrecoverable, CheckpointDamaged, CheckpointUnknown),
+		FieldState:           validateCheckpointState,
 		FieldStoredName:      validateName,
 		FieldTemplateName:    validateName,
 		FieldChecksum:        validateChecksum,
