@@ -52,7 +52,8 @@ func (e *HistoryEntry) hasOutput(checksum string) bool {
 
 // summarizeCauses names the oldest cause, and counts the other objects. Every entry must have a Change.
 func (h History) summarizeCauses() string {
-	var names []string
+	first := ""
+	isDeleted := map[string]bool{} // has the last state of each object
 	omitted := 0
 	for _, e := range slices.Backward(h) {
 		if e.Change.isRollback() {
@@ -60,20 +61,23 @@ func (h History) summarizeCauses() string {
 		}
 		omitted += e.Change.OmittedCauses
 		for _, cause := range e.Change.Causes {
-			if name := cause.displayName(); !slices.Contains(names, name) {
-				names = append(names, name)
-			}
+			name := cause.displayName()
+			first = cmp.Or(first, name)
+			isDeleted[name] = cause.Deleted
 		}
 	}
-	if len(names) == 0 {
+	if first == "" {
 		return ""
 	}
 
-	count := ""
-	if others := len(names) - 1 + omitted; others > 0 {
-		count = " " + textutil.AndMore(others)
+	suffix := ""
+	if isDeleted[first] {
+		suffix = " (deleted)"
 	}
-	return textutil.Truncate(names[0], checkpoint.MaxChangeBytes-len(count)) + count
+	if others := len(isDeleted) - 1 + omitted; others > 0 {
+		suffix += " " + textutil.AndMore(others)
+	}
+	return textutil.Truncate(first, checkpoint.MaxChangeBytes-len(suffix)) + suffix
 }
 
 // displayName returns a short name, such as "secret web/tls". Most causes are Ingresses, so their kind is omitted.
