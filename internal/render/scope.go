@@ -9,6 +9,7 @@ import (
 	"text/template/parse"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/util/sets"
 
@@ -34,10 +35,11 @@ type ChangeFilter struct {
 	// strict is true in strict mode. A backend may then list the endpoints of any Service, so all Services and
 	// EndpointSlices are in scope.
 	strict bool
-	// gatewayAPI may be nil. gateways has the NAMESPACE/NAME of the Gateways that it selects now. The routes of a deleted
-	// Gateway use no capacity, so they must leave the scope, and be admitted again if it returns.
+	// gatewayAPI may be nil.
 	gatewayAPI *v1alpha1.GatewayAPI
-	gateways   sets.Set[string]
+	// foreign has the NAMESPACE/NAME of the Gateways that exist, but are not the fleet's. watched has the namespaces in
+	// which that is known.
+	foreign, watched sets.Set[string]
 	// extended has the objects of the last call of Extend for each role, and previous is the last result of Apply.
 	extended [RoleOther][]*unstructured.Unstructured
 	previous Snapshot
@@ -114,13 +116,6 @@ func (f *ChangeFilter) Extend(role Role, s Snapshot, accepted []*unstructured.Un
 
 	hasRole := func(o *unstructured.Unstructured) bool { return TraitsOf(o).Role == role }
 	objects := s.ObjectsOfKinds(hasRole)
-	if role == RoleGateways {
-		f.gateways = sets.New[string]()
-		for _, o := range objects {
-			f.gateways.Insert(o.GetNamespace() + "/" + o.GetName())
-		}
-	}
-
 	accepted, _ = sliceutil.Partition(accepted, hasRole)
 	objects = append(objects, accepted...)
 	_, added := sliceutil.Diff(f.extended[role], objects)
@@ -133,7 +128,27 @@ func (f *ChangeFilter) Extend(role Role, s Snapshot, accepted []*unstructured.Un
 	}
 }
 
-// mayHaveBeenInput is like isInScope, but allows for a route that has left the scope with its Gateway.
+// SetGateways records the Gateways of all classes in the watched namespaces, which may be metav1.NamespaceAll. It must be
+// called before the routes are read.
+func (f *ChangeFilter) SetGateways(all []Group, watched []string) {
+	f.watched = sets.New(watched...)
+	f.foreign = sets.New[string]()
+	for _, g := range all {
+		if g.kind == model.KindGateway && !f.Includes(g) {
+			f.foreign.Insert(g.namespace + "/" + g.name)
+		}
+	}
+}
+
+// isParentOfFleet reports whether the routes of the Gateway NAMESPACE/NAME are inputs. They are even while it is missing,
+// so that they keep their hosts until it returns.
+func (f *ChangeFilter) isParentOfFleet(parent string) bool {
+	namespace, name, _ := strings.Cut(parent, "/")
+	isWatched := f.watched == nil || f.watched.HasAny(metav1.NamespaceAll, namespace)
+	return f.gatewayAPI != nil && f.gatewayAPI.Selects(namespace, name) && isWatched && !f.foreign.Has(parent)
+}
+
+// mayHaveBeenInput is like isInScope, but allows for a route whose Gateway has moved to another class.
 func (f *ChangeFilter) mayHaveBeenInput(o *unstructured.Unstructured) bool {
 	return TraitsOf(o).ofGatewayAPI || f.isInScope(o)
 }
@@ -188,11 +203,14 @@ func referencesIn(o *unstructured.Unstructured, field string) string {
 	for _, item := range items {
 		fields, _ := item.(map[string]any)
 		namespace, _ := fields["namespace"].(string)
-		reference := cmp.Or(namespace, o.GetNamespace())
-		if name, hasName := fields["name"].(string); hasName {
-			reference += "/" + name
+		namespace = cmp.Or(namespace, o.GetNamespace())
+		kind, _ := fields["kind"].(string)
+		switch name, isParent := fields["name"].(string); {
+		case !isParent:
+			references = append(references, namespace)
+		case kind == "" || kind == model.KindGateway: // a mesh's routes have a Service as their parent
+			references = append(references, namespace+"/"+name)
 		}
-		references = append(references, reference)
 	}
 	return strings.Join(references, " ")
 }
@@ -208,7 +226,7 @@ func (f *ChangeFilter) Includes(g Group) bool {
 	case model.KindGateway:
 		return f.gatewayAPI != nil && f.gatewayAPI.Class == g.class && f.gatewayAPI.Selects(g.namespace, g.name)
 	case model.KindHTTPRoute, model.KindGRPCRoute:
-		return f.gateways.HasAny(strings.Fields(g.references)...)
+		return slices.ContainsFunc(strings.Fields(g.references), f.isParentOfFleet)
 	case gateway.KindGrant:
 		return slices.ContainsFunc(strings.Fields(g.references), f.scope.HasGrantee)
 	case "Namespace":

@@ -88,7 +88,7 @@ func (d *Decider) Decide(in *Input) *Result {
 
 	// 2. Pair the revisions of each Ingress, and give each host an owner. AssignHosts stores the admitted drafts in ingresses.
 	ingresses := admit.Revisions(rendered, waiting, held, inFleet, problems)
-	hosts := admit.AssignHosts(ingresses, rendered, in.Owners, admit.Gateways{Listeners: graph.Listeners, IDs: graph.GatewayIDs}, options, problems)
+	hosts := admit.AssignHosts(ingresses, rendered, in.Owners, admit.Gateways{Listeners: graph.Listeners, Shares: graph.Shares}, options, problems)
 
 	// 3. Resolve the admitted drafts into routes, and add one route for each path to hosts.
 	objects := lookup.Input{
@@ -121,7 +121,7 @@ func (d *Decider) Decide(in *Input) *Result {
 	fleet.GatewayHosts = hosts.GatewayHosts(problems)
 	report := d.newReport(in, rendered, canaries, objects, &tls)
 	report.Addresses, report.ClusterIPs = d.addresses(in.Services, problems)
-	fleet.Outcomes = append(canaryOutcomes(canaries, problems), outcomes(fleet, ingresses, &tls.Listener, problems)...)
+	fleet.Outcomes = append(canaryOutcomes(canaries, problems), outcomes(fleet, ingresses, hosts, &tls.Listener, problems)...)
 	report.Owners = hosts.Owners(ingresses)
 	maps.Copy(report.Owners, graph.Addresses)
 	report.DependsOnServed = tls.DependsOnServed || hosts.DependsOnServed(report.Owners, slices.Concat(rendered, waiting, held))

@@ -30,7 +30,7 @@ func (h *ownerHistory) decide(documents ...string) *Result {
 
 func (h *ownerHistory) expect(when, host, want string) {
 	h.t.Helper()
-	if got, _ := model.SplitGateway(h.owners[host]); got != want {
+	if got := h.owners[host]; got != want {
 		h.t.Errorf("%s: the owner of %s is %q, want %q", when, host, got, want)
 	}
 }
@@ -40,14 +40,26 @@ func asWaiting(document string) string {
 	return strings.Replace(document, "metadata: {", "metadata: {labels: {state: waiting}, ", 1)
 }
 
-func gatewayFor(namespace, hostname string) string {
+const fromAll = "allowedRoutes: {namespaces: {from: All}}"
+
+// gatewayFor returns the Gateway NAMESPACE/public. allowed is a field of its only listener, or empty.
+func gatewayFor(namespace, hostname, allowed string) string {
 	return fmt.Sprintf("{kind: Gateway, metadata: {namespace: %s, name: public}, spec: {gatewayClassName: holdfast, "+
-		"listeners: [{name: http, protocol: HTTP, port: 80, hostname: '%s'}]}}", namespace, hostname)
+		"listeners: [{name: http, protocol: HTTP, port: 80, hostname: '%s', %s}]}}", namespace, hostname, allowed)
 }
 
+// routeFor returns a route of the Gateway edge/public.
 func routeFor(namespace string, hosts ...string) string {
-	return fmt.Sprintf("{kind: HTTPRoute, metadata: {namespace: %s, name: site}, spec: {parentRefs: [{name: public}], "+
+	return fmt.Sprintf("{kind: HTTPRoute, metadata: {namespace: %s, name: site}, spec: {parentRefs: [{namespace: edge, name: public}], "+
 		"hostnames: [%s], rules: [{backendRefs: [{name: web, port: 80}]}]}}", namespace, strings.Join(hosts, ", "))
+}
+
+func asRedirect(route string) string {
+	return strings.Replace(route, "backendRefs: [{name: web, port: 80}]", "filters: [{type: RequestRedirect, requestRedirect: {scheme: https}}]", 1)
+}
+
+func asSolver(route string) string {
+	return strings.Replace(route, "backendRefs:", "matches: [{path: {type: Exact, value: /.well-known/acme-challenge/token}}], backendRefs:", 1)
 }
 
 func ingressFor(namespace, host string) string {
@@ -55,89 +67,127 @@ func ingressFor(namespace, host string) string {
 		"defaultBackend: {service: {name: web, port: {number: 80}}}, rules: [{host: %s}]}}", namespace, host)
 }
 
-func TestDecide_DeletedGatewayKeepsHostsBesideAnother(t *testing.T) {
-	const host, routes = "shop.x.org", "gateway:shop"
-	own := gatewayFor("shop", "*.x.org")
-	route := routeFor("shop", host)
-	stranger := ingressFor("stranger", host)
+func TestDecide_RouteKeepsHostWhileListenerIsMissing(t *testing.T) {
+	const host = "shop.x.org"
+	own := gatewayFor("edge", host, fromAll)
+	outages := map[string][]string{
+		"deleted Gateway":              nil,
+		"deleted beside a broader one": {gatewayFor("blog", "*.org", fromAll)},
+		"mistyped hostname":            {gatewayFor("edge", "shop.x.ogr", fromAll)},
+		"refused port":                 {strings.Replace(own, "port: 80", "port: 81", 1)},
+		"Conflicted listener":          {gatewayFor("blog", host, fromAll), own},
+		"waiting Gateway":              {asWaiting(own)},
+	}
+	routes := map[string]string{"exact": routeFor("shop", host), "wildcard": routeFor("shop", "'*.x.org'"), "hostless": routeFor("shop")}
+	strangers := map[string]string{"Ingress": ingressFor("stranger", host), "route": routeFor("stranger", host)}
 
-	for name, hostname := range map[string]string{"another domain": "*.y.org", "a broader listener": "*.org", "an equal listener": "*.x.org"} {
-		t.Run(name, func(t *testing.T) {
-			other := gatewayFor("blog", hostname)
-			h := &ownerHistory{t: t}
-			h.decide(own, other, route)
-			h.decide(other)
-			h.decide(other)
+	for outage, gateways := range outages {
+		for hostnames, route := range routes {
+			for kind, stranger := range strangers {
+				if outage == "mistyped hostname" && hostnames == "hostless" {
+					continue // the route serves the mistyped host instead
+				}
+				t.Run(fmt.Sprint(outage, ",", hostnames, ",", kind), func(t *testing.T) {
+					h := &ownerHistory{t: t}
+					h.decide(own, route)
+					for range 2 {
+						h.decide(append([]string{stranger, route}, gateways...)...)
+						h.expect("during the outage", host, "gateway:shop")
+					}
 
-			problems := h.decide(other, stranger).Problems
-			h.expect("without its Gateway", host, routes)
-			if !slices.ContainsFunc(problems, func(p model.Problem) bool { return strings.Contains(p.Fix, "hostOwners") }) {
-				t.Errorf("no problem says how to release the host: %+v", problems)
+					h.decide(stranger, route, own)
+					h.expect("after the repair", host, "gateway:shop")
+
+					h.decide(stranger, own)
+					if got := model.NamespaceOf(h.owners[host]); got != "stranger" {
+						t.Errorf("after the route's deletion, the owner is %q", got)
+					}
+				})
 			}
-
-			h.decide(other, route, stranger, own) // it is now the newer Gateway, and loses a conflict between listeners
-			h.expect("after the Gateway's return", host, routes)
-
-			h.decide(own, other, route, stranger)
-			h.expect("with its listener", host, routes)
-
-			h.decide(own, other, stranger)
-			h.expect("after the route's deletion", host, "stranger")
-		})
+		}
 	}
 }
 
-func TestDecide_DeletedGatewayLetsOwnerMoveToIngress(t *testing.T) {
+func TestDecide_DetachedRouteReleasesHost(t *testing.T) {
 	const host = "shop.x.org"
-	other := gatewayFor("blog", "*.org")
-	h := &ownerHistory{t: t}
-	h.decide(other, gatewayFor("shop", host), routeFor("shop"))
-	h.decide(other)
-
-	h.decide(other, ingressFor("a-stranger", host), ingressFor("shop", host))
-	h.expect("with the owner's Ingress", host, "shop")
-
-	h.decide(other)
-	h.expect("after that Ingress's deletion", host, "")
-}
-
-func TestDecide_TemporaryRouteDoesNotReleaseKeptHost(t *testing.T) {
-	const host = "shop.x.org"
-	other := gatewayFor("stranger", "*.org")
-	temporary := routeFor("stranger", host)
-	for name, route := range map[string]string{"served": temporary, "waiting": asWaiting(temporary)} {
+	route := routeFor("shop", host)
+	const terminating = "{kind: Namespace, metadata: {name: shop, deletionTimestamp: '2026-01-05T00:00:00Z'}}"
+	for name, documents := range map[string][]string{
+		"allowedRoutes refuses it":            {route, gatewayFor("edge", host, "")},
+		"it also names a missing Gateway":     {strings.Replace(route, "parentRefs: [", "parentRefs: [{name: other}, ", 1), gatewayFor("edge", host, "")},
+		"its Gateway has another class":       {route, strings.Replace(gatewayFor("edge", host, fromAll), "holdfast", "other", 1)},
+		"it is deleted with its Gateway":      nil,
+		"its namespace is being deleted":      {route, terminating},
+		"it names another host":               {routeFor("shop", "other.x.org")},
+		"only an attached route has no hosts": {routeFor("shop"), gatewayFor("edge", "", fromAll)},
+	} {
 		h := &ownerHistory{t: t}
-		h.decide(other, gatewayFor("shop", host), routeFor("shop"))
-		h.decide(other, route)
-		h.decide(other, ingressFor("stranger", host))
-		h.expect("after a "+name+" route", host, "gateway:shop")
+		h.decide(gatewayFor("edge", host, fromAll), route)
+		h.decide(append(documents, ingressFor("stranger", host))...)
+		h.expect(name, host, "stranger")
 	}
 }
 
-func TestDecide_RouteMovesToAnotherGateway(t *testing.T) {
-	const host = "shop.x.org"
-	renamed := strings.NewReplacer("public", "renamed").Replace
+func TestDecide_DetachedRouteGainsNoHost(t *testing.T) {
 	h := &ownerHistory{t: t}
-	h.decide(gatewayFor("shop", host), routeFor("shop"))
-	h.decide(renamed(gatewayFor("shop", host)), renamed(routeFor("shop")))
-	h.decide(renamed(gatewayFor("shop", host)))
-	h.expect("after the route's deletion", host, "")
+	result := h.decide(routeFor("shop", "a.x.org", "b.x.org"), ingressFor("blog", "a.x.org"))
+	h.expect("with an Ingress", "a.x.org", "blog")
+	h.expect("without an Ingress", "b.x.org", "")
+
+	isNotAttached := func(p model.Problem) bool { return p.Reason == model.ReasonNotAttached }
+	if !slices.ContainsFunc(result.Problems, isNotAttached) || result.Usage.Namespaces["shop"].Routes == 0 {
+		t.Errorf("the route must be reported and charged: %v, %+v", result.Problems, result.Usage.Namespaces)
+	}
 }
 
-func TestDecide_KeptHostWorksWithOwnersWildcardIngress(t *testing.T) {
-	const host = "shop.x.org"
-	other := gatewayFor("blog", host)
-	wildcard := strings.Replace(ingressFor("shop", "'*.x.org'"), "rules:", "tls: [{hosts: ["+host+"], secretName: tls}], rules:", 1)
+// Otherwise a tenant could fill the checkpoint by creating and deleting routes beside one that has no hostnames.
+func TestDecide_HostlessDetachedRouteKeepsOnlyContestedHosts(t *testing.T) {
 	h := &ownerHistory{t: t}
-	h.decide(gatewayFor("shop", host), other, routeFor("shop"))
+	h.decide(gatewayFor("edge", "", fromAll), routeFor("shop", "a.x.org", "b.x.org"))
+	h.decide(routeFor("shop"), ingressFor("stranger", "a.x.org"))
+	h.expect("contested", "a.x.org", "gateway:shop")
+	h.expect("uncontested", "b.x.org", "")
+}
 
-	result := h.decide(other, wildcard)
-	if len(result.Fleet.GatewayHosts) > 0 || slices.ContainsFunc(result.Problems, func(p model.Problem) bool { return p.Reason == model.ReasonHostTaken }) {
-		t.Errorf("the wildcard does not get the host: %+v, %v", result.Fleet.GatewayHosts, result.Problems)
+func TestDecide_DetachedRouteGivesWayToOwnIngress(t *testing.T) {
+	const host = "shop.x.org"
+	h := &ownerHistory{t: t}
+	h.decide(gatewayFor("edge", host, fromAll), routeFor("shop", host))
+	h.decide(ingressFor("a-stranger", host), routeFor("shop", host), ingressFor("shop", host))
+	h.expect("with the owner's Ingress", host, "shop")
+}
+
+func TestDecide_RedirectsAndSolversOfGatewayKeepNoRouteOut(t *testing.T) {
+	const host = "shop.x.org"
+	gateway := gatewayFor("edge", "*.x.org", fromAll)
+	for name, tc := range map[string]struct{ first, want string }{
+		"redirect":            {asRedirect(routeFor("edge", host)), "gateway:shop"},
+		"solver":              {asSolver(routeFor("edge", host)), "gateway:shop"},
+		"site":                {routeFor("edge", host), "gateway:edge"},
+		"a tenant's redirect": {asRedirect(routeFor("blog", host)), "gateway:blog"},
+	} {
+		h := &ownerHistory{t: t}
+		h.decide(gateway, tc.first)
+		h.decide(gateway, ingressFor("stranger", host), tc.first, routeFor("shop", host))
+		h.expect("after a "+name, host, tc.want)
+
+		h.decide(gateway, routeFor("older", host), tc.first, routeFor("shop", host))
+		h.expect("with an older route after a "+name, host, tc.want)
+	}
+}
+
+func TestDecide_GuestKeepsHostWhenOwnerLeaves(t *testing.T) {
+	const host = "shop.x.org"
+	gateway := gatewayFor("edge", host, "allowedRoutes: {namespaces: {from: Selector, selector: {matchLabels: {team: web}}}}")
+	base := []string{gateway}
+	for _, namespace := range []string{"shop", "blog"} {
+		base = append(base, "{kind: Namespace, metadata: {name: "+namespace+", labels: {team: web}}}")
 	}
 
-	h.decide(other, wildcard, ingressFor("stranger", host))
-	h.expect("with a stranger's Ingress", host, "gateway:shop")
+	h := &ownerHistory{t: t}
+	h.decide(append(base, routeFor("shop", host), routeFor("blog", host))...)
+	h.decide(append(base, ingressFor("stranger", host), routeFor("blog", host))...)
+	h.expect("without shop's route", host, "gateway:blog")
 }
 
 // A namespace's queued routes can reserve only 4 KiB of hostnames. Another namespace's Ingress must not get a host
@@ -148,37 +198,19 @@ func TestDecide_WaitingRoutesKeepContestedHost(t *testing.T) {
 		hosts = append(hosts, fmt.Sprintf("customer-%03d.production.x.org", n))
 	}
 	contested := hosts[len(hosts)-1]
-	own := gatewayFor("shop", "*.x.org")
+	own := gatewayFor("edge", "*.x.org", fromAll)
 
 	h := &ownerHistory{t: t}
 	h.decide(own, routeFor("shop", hosts...))
-	h.decide(ingressFor("stranger", contested))
-	h.decide(ingressFor("stranger", contested), own, asWaiting(routeFor("shop", hosts...)))
-	h.expect("while the route waits", contested, "gateway:shop")
+	for _, gateway := range []string{own, asWaiting(own)} {
+		h.decide(ingressFor("stranger", contested), gateway, asWaiting(routeFor("shop", hosts...)))
+		h.expect("while the route waits", contested, "gateway:shop")
+	}
 }
 
-func TestDecide_HostsOfDeletedGatewaysAreBounded(t *testing.T) {
-	const host, maxBytes = "shop.x.org", 16 << 10
-	other := gatewayFor("blog", "*.y.org")
-	h := &ownerHistory{t: t}
-	h.decide(other, gatewayFor("shop", host), routeFor("shop"))
-
-	for preview := range 40 {
-		namespace := fmt.Sprint("preview-", preview)
-		var hosts []string
-		for n := range 16 {
-			hosts = append(hosts, fmt.Sprintf("checkout-identity-web-%d.%s.x.org", n, namespace))
-		}
-		h.decide(other, gatewayFor(namespace, "*.x.org"), routeFor(namespace, hosts...))
-	}
-	h.decide(other)
-
-	h.expect("after other namespaces' deletions", host, "gateway:shop")
-	storedBytes := 0
-	for kept := range h.owners {
-		storedBytes += len(kept)
-	}
-	if storedBytes > maxBytes {
-		t.Errorf("the kept hosts have %d bytes, want at most %d", storedBytes, maxBytes)
+func TestRecordedOwners_IgnoresGatewayIDOfOlderCheckpoints(t *testing.T) {
+	stored := EncodeOutcomes(&Result{Fleet: &model.Fleet{}, StatusReport: StatusReport{Owners: model.Owners{"a.x.org": "gateway:shop@5e0c2b7a91d4f368"}}}, StoredTemplate{})
+	if got := recordedOwners(stored)["a.x.org"]; got != "gateway:shop" {
+		t.Errorf("the owner is %q, want gateway:shop", got)
 	}
 }

@@ -11,7 +11,6 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	v1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/holdfast-project/holdfast/internal/routes/gateway"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
@@ -58,46 +57,6 @@ func TestDecide_CachedRoutesFollowOtherObjects(t *testing.T) {
 		if diff := cmp.Diff(summarizeGateways(decide(t, in, options)), summarizeGateways(cached.Decide(in))); diff != "" {
 			t.Errorf("step %d (-new +cached):\n%s", step, diff)
 		}
-	}
-}
-
-func TestDecide_DeletedGatewayKeepsHostsFromStrangers(t *testing.T) {
-	const routes, stranger = "gateway:shop", "stranger"
-	for name, tc := range map[string]struct {
-		// listener is the hostname of another Gateway's listener, if there is one.
-		listener  v1.Hostname
-		turnedOff bool
-		// contested and uncontested are the owners of a host with and without a stranger's Ingress.
-		contested, uncontested string
-	}{
-		"no listener is left":       {contested: routes, uncontested: routes},
-		"another domain is left":    {listener: "*.y.org", contested: routes},
-		"only the route is deleted": {listener: "*.x.org", contested: stranger},
-		"the feature is turned off": {turnedOff: true, contested: stranger},
-	} {
-		t.Run(name, func(t *testing.T) {
-			in, options := readInput(t, "testdata/gateway/detached.in.yaml")
-			in.Owners["uncontested.x.org"] = routes
-			in.GatewayAPI.Routes = nil
-			in.GatewayAPI.Gateways[0].Spec.Listeners[0].Hostname = &tc.listener
-			if tc.listener == "" {
-				in.GatewayAPI.Gateways = nil
-			}
-			if tc.turnedOff {
-				options.GatewayAPI = nil
-			}
-
-			want := model.Owners{"kept.x.org": tc.contested, "back.x.org": "shop", "assigned.x.org": stranger, "never.x.org": stranger}
-			if tc.uncontested != "" {
-				want["uncontested.x.org"] = tc.uncontested
-			}
-			for decision := range 2 {
-				in.Owners = decide(t, in, options).Owners
-				if diff := cmp.Diff(want, in.Owners); diff != "" {
-					t.Errorf("owners of decision %d (-want +got):\n%s", decision, diff)
-				}
-			}
-		})
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 
 // outcomes returns an outcome for each path and TLS name of the served Ingresses, and for each other field with problems.
 // It moves each problem out of problems and into its outcome.
-func outcomes(f *model.Fleet, ingresses []*admit.Ingress, tls *certificates.Listener, problems model.Problems) []model.Outcome {
+func outcomes(f *model.Fleet, ingresses []*admit.Ingress, hosts *admit.Hosts, tls *certificates.Listener, problems model.Problems) []model.Outcome {
 	routes := make(map[model.Key]*model.Route, len(ingresses))
 	for r := range f.Routes {
 		if !r.Path.Shadow {
@@ -23,7 +23,7 @@ func outcomes(f *model.Fleet, ingresses []*admit.Ingress, tls *certificates.List
 	out := make([]model.Outcome, 0, len(routes)+len(tls.Secure))
 	for _, i := range ingresses {
 		if i.Served {
-			out = appendDeclared(out, i, f, routes, problems)
+			out = appendDeclared(out, i, hosts, routes, problems)
 		}
 
 		out = append(out, problems.TakeRest(i.Origin)...)
@@ -37,13 +37,11 @@ func outcomes(f *model.Fleet, ingresses []*admit.Ingress, tls *certificates.List
 }
 
 // appendDeclared appends the outcomes for the paths and TLS names of one Ingress. routes has the winner of each path.
-func appendDeclared(out []model.Outcome, i *admit.Ingress, f *model.Fleet, routes map[model.Key]*model.Route, problems model.Problems) []model.Outcome {
-	ownedByOtherNamespace := func(host string) bool {
-		site := f.Site(model.HostOf(host))
-		if site == nil || site.Shared {
-			return false
-		}
-		return site.Owner != "" && !model.SameOwner(site.Owner, model.TenantOf(i.Namespace, host))
+func appendDeclared(out []model.Outcome, i *admit.Ingress, hosts *admit.Hosts, routes map[model.Key]*model.Route, problems model.Problems) []model.Outcome {
+	ownedByOtherNamespace := func(site string) bool {
+		host := model.HostOf(site)
+		hasOwnSite := hosts.SiteFor(host).Host == host
+		return hasOwnSite && hosts.OwnerOf(host) != "" && !hosts.MayUse(i.Namespace, site)
 	}
 
 	for c := range i.Drafts {

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"slices"
+	"strings"
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
@@ -60,9 +61,10 @@ func recordedOwners(outcomes []byte) model.Owners {
 		return nil
 	}
 	owners := model.Owners{}
-	for namespace, hosts := range header.Hosts {
+	for stored, hosts := range header.Hosts {
+		owner, _, _ := strings.Cut(stored, "@") // older checkpoints append the ID of a Gateway
 		for _, host := range hosts {
-			owners[host] = namespace
+			owners[host] = owner
 		}
 	}
 	return owners

@@ -305,7 +305,12 @@ func (r *referenceWatch) readSources() (classes []*networkingv1.IngressClass, pr
 // referrersToFollow returns the fleet's referrers in the watched namespaces that name a Secret which is not present.
 func (r *referenceWatch) referrersToFollow(classes []*networkingv1.IngressClass, present sets.Set[cache.ObjectName]) (served []*referrer) {
 	namespaces, _ := r.parent.namespaces(true) // it fails only for cluster-scoped resources
-	gateways := r.resolveGateways()
+	foreign := r.resolveGateways()
+	// The routes of a missing Gateway are inputs too, so that their Secrets are there when it returns.
+	isOfFleet := func(parent model.Object) bool {
+		config := r.options.GatewayAPI
+		return config != nil && parent.Name != "" && config.Selects(parent.Namespace, parent.Name) && !foreign.Has(parent)
+	}
 	for _, i := range r.referrers {
 		inScope := namespaces[0] == "" || slices.Contains(namespaces, i.header.Namespace)
 		needsWatch := !present.HasAll(i.annotated...) || !present.HasAll(i.tls...)
@@ -314,7 +319,7 @@ func (r *referenceWatch) referrersToFollow(classes []*networkingv1.IngressClass,
 		}
 
 		hasClass := i.object.GetKind() == model.KindIngress && parse.HasClass(i.header, r.classes, classes)
-		if hasClass || r.isSelectedGateway(i) || gateways.HasAny(i.parents...) {
+		if hasClass || r.isSelectedGateway(i) || slices.ContainsFunc(i.parents, isOfFleet) {
 			served = append(served, i)
 		}
 	}
@@ -325,22 +330,24 @@ func (r *referenceWatch) isSelectedGateway(i *referrer) bool {
 	return i.gateway != nil && i.gateway.IsSelected(&r.options)
 }
 
-// resolveGateways returns the fleet's Gateways, and sets their field tls to the Secrets that they may use.
-func (r *referenceWatch) resolveGateways() sets.Set[model.Object] {
+// resolveGateways sets the field tls of the fleet's Gateways to the Secrets that they may use, and returns the other Gateways.
+func (r *referenceWatch) resolveGateways() (foreign sets.Set[model.Object]) {
+	foreign = sets.New[model.Object]()
 	var selected []*referrer
 	grants := map[string][]*gateway.Grant{}
 	for _, i := range r.referrers {
-		if i.grant != nil {
+		switch {
+		case i.grant != nil:
 			grants[i.grant.Namespace] = append(grants[i.grant.Namespace], i.grant)
-		} else if r.isSelectedGateway(i) {
+		case r.isSelectedGateway(i):
 			selected = append(selected, i)
+		case i.gateway != nil:
+			foreign.Insert(i.gateway.Object())
 		}
 	}
 
-	names := sets.New[model.Object]()
 	for _, i := range selected {
 		from := i.gateway.Object()
-		names.Insert(from)
 		i.tls = nil
 		for _, secret := range i.gateway.Secrets() {
 			isGranted := slices.ContainsFunc(grants[secret.Namespace], func(g *gateway.Grant) bool { return g.Permits(from, secret) })
@@ -349,7 +356,7 @@ func (r *referenceWatch) resolveGateways() sets.Set[model.Object] {
 			}
 		}
 	}
-	return names
+	return foreign
 }
 
 // wantedSecrets returns up to lookup.MaxSecrets names per namespace. Annotations go before spec.tls, and

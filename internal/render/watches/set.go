@@ -197,6 +197,10 @@ func (s *Set) Snapshot(ctx context.Context, resources map[string]v1alpha1.Watche
 				return nil, inputUnavailable(w.name, w.resource, err)
 			}
 			out[w.name] = render.Kind{Objects: objects}
+			if render.Role(role) == render.RoleGateways && render.IsGatewayAPI(w.resource.APIVersion) {
+				namespaces, _ := w.namespaces(true) // it fails only for cluster-scoped resources
+				filter.SetGateways(w.groups(), namespaces)
+			}
 			if w.crd != nil {
 				out[w.name+render.CRDSuffix] = render.Kind{Objects: []*unstructured.Unstructured{w.crd.identity}}
 			}

@@ -403,6 +403,13 @@ func (w *watch) list(filter *render.ChangeFilter) (objects []*unstructured.Unstr
 	return slices.Clip(objects)
 }
 
+// groups returns the groups of the objects that the last call of list has seen, whether or not it included them.
+func (w *watch) groups() []render.Group {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.Collect(maps.Keys(w.wanted))
+}
+
 // readEntries fills w.entries from the informers, and forgets the groups that have become empty. w.mu must be held.
 func (w *watch) readEntries() {
 	wanted := make(map[render.Group]bool, len(w.wanted))

@@ -24,11 +24,9 @@ func (h *Hosts) AddAliases(ingresses []*Ingress, problems model.Problems) {
 				continue
 			}
 
-			// A name that is kept for the namespace's own routes is free while none of them serves it.
-			isKeptForOwnRoutes := model.NamespaceOf(h.kept[alias]) == i.Namespace && h.sites[alias] == nil
 			switch owner := h.OwnerOf(alias); {
-			case owner != "" && owner != i.Namespace && !isKeptForOwnRoutes:
-				problems.Report(from, model.ReasonAnnotationNotApplied, "from-to-www-redirect has no effect for %s, which belongs to namespace %s", alias, model.NamespaceOf(owner))
+			case owner != "" && owner != i.Namespace:
+				problems.Report(from, model.ReasonAnnotationNotApplied, "from-to-www-redirect has no effect for %s, which belongs to %s", alias, describe(owner))
 			case h.oldest[alias].Ingress == nil:
 				i.Aliases[rule.Host] = alias
 				h.oldest[alias] = claimant{Ingress: i, tenant: i.Namespace}

@@ -30,8 +30,8 @@ func (h *Hosts) admitDrafts(i *Ingress, problems model.Problems) {
 			}
 		case rule.Host == model.AnyHost:
 			problems.Report(rule.From, model.ReasonHostMissing, "rules without a host are not allowed in namespace %s; set a host, or add the namespace to spec.ingress.tenants.hostlessNamespaces", i.Namespace)
-		case !rule.ClaimsNothing:
-			problems.Add(h.Taken(rule.From, rule.Claim()))
+		case !rule.ClaimsNothing || !h.BelongsToIngresses(model.HostOf(rule.Host)):
+			problems.Add(h.Taken(rule.From, model.HostOf(rule.Host)))
 		}
 	}
 }
@@ -45,36 +45,58 @@ func (h *Hosts) admitDraft(i *Ingress, c *parse.Draft, problems model.Problems) 
 		problems.Report(c.From, model.ReasonPathUnsupported, "host %s, path %s: %v", c.Host, model.Quote(c.Path.Declared), c.Err)
 	case c.Path.Kind != model.Expression && h.IsReserved(i.Namespace, c.Host, c.Path.Value):
 		problems.Report(c.From, model.ReasonHostTaken, "host %s, path %s: ACME challenge paths are reserved for namespace %s, which owns the shared host",
-			c.Host, model.Quote(c.Path.Declared), h.OwnerOf(c.Host))
+			model.HostOf(c.Host), model.Quote(c.Path.Declared), model.NamespaceOf(h.OwnerOf(model.HostOf(c.Host))))
 	default:
 		i.Admitted = append(i.Admitted, c)
 	}
 }
 
-// IsReserved reports whether a path is for ACME challenges, and the host belongs to another namespace. It is
+// IsReserved reports whether a path is for ACME challenges, and the site's host belongs to another namespace. It is
 // unrelated to the hosts that pending revisions reserve.
-func (h *Hosts) IsReserved(namespace, host, path string) bool {
-	return strings.HasPrefix(path, urlpath.ACME) && host != model.AnyHost && !model.IsTable(host) && h.OwnerOf(host) != namespace
+func (h *Hosts) IsReserved(namespace, site, path string) bool {
+	if !strings.HasPrefix(path, urlpath.ACME) || site == model.AnyHost {
+		return false
+	}
+	if !model.IsTable(site) {
+		return h.OwnerOf(site) != namespace
+	}
+
+	// The namespaces that a listener's selector admits are trusted with its host.
+	host := model.HostOf(site)
+	return h.options.IsShared(host) && h.routesOwnerOf(host) != namespace && h.gatewayNamespaceOf(site) != namespace
 }
 
-// Taken returns the problem of a field that names another namespace's host.
+// Taken returns the problem of a field that names a host of another namespace, or of the other kind.
 func (h *Hosts) Taken(from model.Origin, host string) model.Problem {
 	owner := h.OwnerOf(host)
-	p := model.NewProblem(from, model.ReasonHostTaken, "host %s belongs to namespace %s, so this %s is ignored for that host", host, cmp.Or(h.assignedOwner(host), owner), from.Kind)
-	isKeptWithoutRule := h.kept[host] != "" && h.oldest[host].Ingress == nil
-	switch isIngress := from.Kind == model.KindIngress; {
-	case isIngress && model.IsGatewayTenant(owner) && isKeptWithoutRule:
-		p.Message = "host " + host + " is kept for routes that have lost their listener, so this Ingress is ignored for that host"
-		p.Fix = "ask the operator to assign it in spec.ingress.tenants.hostOwners"
+	namespace := cmp.Or(h.assignedOwner(host), model.NamespaceOf(owner))
+	p := model.NewProblem(from, model.ReasonHostTaken, "host %s belongs to namespace %s, so this %s is ignored for that host", host, namespace, from.Kind)
+	p.Host = host
+
+	isIngress := from.Kind == model.KindIngress
+	isAssignedToOther := h.assignedOwner(host) != "" && namespace != from.Namespace && !h.options.IsShared(host)
+	switch {
+	case isAssignedToOther:
 	case isIngress && model.IsGatewayTenant(owner):
-		p.Message = "host " + host + " belongs to the fleet's Gateways, so this Ingress is ignored for that host"
+		p.Message = "host " + host + " belongs to " + describe(owner) + ", so this Ingress is ignored for that host"
 		p.Fix = "delete the host's routes to move it, or use a route, also for cert-manager's solver"
-	case !isIngress && cmp.Or(h.assignedOwner(host), from.Namespace) != from.Namespace:
-		p.Fix = "ask the operator to change spec.ingress.tenants.hostOwners"
-	case !isIngress:
+	case !isIngress && !model.IsGatewayTenant(owner):
 		p.Message = "host " + host + " belongs to the Ingresses of namespace " + owner + ", so this route is ignored for that host"
 		p.Fix = "delete the host's Ingresses to move it, or use an Ingress, also for cert-manager's solver"
+	case !isIngress:
+		p.Fix = "ask the operator to assign the host with spec.ingress.tenants.hostOwners, or to share it: either in " +
+			"spec.ingress.tenants.sharedHosts, or with a listener for exactly this hostname whose allowedRoutes has a selector"
 	}
-	p.Host = host
 	return p
+}
+
+// describe returns an owner as the object of "belongs to".
+func describe(owner string) string {
+	switch {
+	case owner == model.AnyRoutes:
+		return "the routes of a Gateway"
+	case model.IsGatewayTenant(owner):
+		return "the routes of namespace " + model.NamespaceOf(owner)
+	}
+	return "namespace " + owner
 }

@@ -11,23 +11,16 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 )
 
-// Hosts records the owner of each host. Options.HostOwners decides first, then the served output, and then the oldest
-// Ingress that has a rule for the host. A host without a rule belongs to the owner of its wildcard.
+// Hosts records the owner of each host. owners.go has the rules.
 //
 // A site holds the routes of one host. Requests for a host without a site fall through to its wildcard, or else to the
 // rules without a host. A pending revision of an Ingress (one that waits in the queue or is held) serves nothing, but can
 // reserve a host: the host gets a site, so that its requests no longer fall through.
 type Hosts struct {
-	options    *parse.Options
-	listeners  model.Listeners
-	gatewayIDs map[model.Listener]string
-	// servedGateways has the values of gatewayIDs.
-	servedGateways sets.Set[string]
-	// previous has the owners of the served output, including the IDs of their Gateways.
-	previous model.Owners
-	// kept has the hosts that stay with their owner in the served output. orphaned has those of deleted Gateways.
-	kept     model.Owners
-	orphaned sets.Set[string]
+	options  *parse.Options
+	gateways Gateways
+	// previous has the owners of the served output, and kept those that stay.
+	previous, kept model.Owners
 	// withAssignedIngress has the assigned hosts for which their namespace has an Ingress.
 	withAssignedIngress sets.Set[string]
 	// oldest has the oldest Ingress with a rule for each host. For a kept host, only the owner's Ingresses count.
@@ -52,15 +45,18 @@ type claimant struct {
 // includes the canary Ingresses. served has the owners of the served output, and may be nil.
 func AssignHosts(ingresses []*Ingress, rendered []*parse.Declaration, served model.Owners, gateways Gateways, options *parse.Options, problems model.Problems) *Hosts {
 	h := &Hosts{
-		options: options, listeners: gateways.Listeners, gatewayIDs: gateways.IDs, previous: served,
-		oldest: make(map[string]claimant, len(ingresses)), sites: make(map[string]*model.Site, len(ingresses)),
-		below: map[string][]string{}, belowByOwner: map[string]map[string][]string{}, reserved: reserveHosts(ingresses),
-		kept: make(model.Owners, len(served)), orphaned: sets.New[string](), servedGateways: sets.New(slices.Collect(maps.Values(gateways.IDs))...),
+		options:      options,
+		gateways:     gateways,
+		previous:     served,
+		kept:         make(model.Owners, len(served)),
+		oldest:       make(map[string]claimant, len(ingresses)),
+		sites:        make(map[string]*model.Site, len(ingresses)),
+		below:        map[string][]string{},
+		belowByOwner: map[string]map[string][]string{},
+		reserved:     reserveHosts(ingresses),
 	}
 	h.findAssignedIngresses(rendered)
-	h.keepOwners(ingresses, rendered)
-	h.keepDetachedHosts(rendered)
-	h.keepOrphanedHosts(rendered)
+	detached := h.keepOwners(ingresses, rendered)
 
 	h.addSite(model.AnyHost)
 	for _, host := range slices.Sorted(maps.Keys(options.HostOwners)) {
@@ -79,6 +75,10 @@ func AssignHosts(ingresses []*Ingress, rendered []*parse.Declaration, served mod
 			h.addPendingHosts(i)
 		}
 	}
+	// While its Gateway is missing, a host must not fall through to another namespace's wildcard.
+	for _, host := range detached {
+		h.addSite(host)
+	}
 
 	for _, i := range ingresses {
 		if i.Served {
@@ -91,7 +91,7 @@ func AssignHosts(ingresses []*Ingress, rendered []*parse.Declaration, served mod
 
 func (h *Hosts) addServedHosts(i *Ingress) {
 	for _, rule := range i.Rules {
-		h.recordOldest(i, rule)
+		h.recordOldest(i, i.Declaration, rule)
 		h.addSitesOf(i, rule)
 	}
 }
@@ -102,7 +102,7 @@ func (h *Hosts) addPendingHosts(i *Ingress) {
 			continue
 		}
 
-		h.recordOldest(i, rule)
+		h.recordOldest(i, i.Pending, rule)
 		if h.reserved.Has(model.NamespaceHost{Namespace: i.Namespace, Host: rule.Host}) {
 			h.addSitesOf(i, rule)
 		}
@@ -122,17 +122,21 @@ func (h *Hosts) addSitesOf(i *Ingress, rule parse.Rule) {
 	}
 }
 
-func (h *Hosts) recordOldest(i *Ingress, rule parse.Rule) {
+func (h *Hosts) recordOldest(i *Ingress, revision *parse.Declaration, rule parse.Rule) {
 	host := rule.Claim()
-	tenant := model.TenantOf(i.Namespace, rule.Host)
-	isKeptByOther := h.kept[host] != "" && !model.SameOwner(h.kept[host], tenant)
-	if host == "" || isKeptByOther || h.oldest[host].Ingress != nil || !h.mayOwn(i.Namespace, rule.Host) {
+	if host == "" || !h.mayOwn(i.Namespace, rule.Host) {
+		return
+	}
+
+	tenant := h.tenantOf(revision, rule)
+	isKeptByOther := h.kept[host] != tenant && !givesWay(h.kept[host], tenant)
+	if isKeptByOther || !givesWay(h.oldest[host].tenant, tenant) {
 		return
 	}
 
 	h.oldest[host] = claimant{Ingress: i, tenant: tenant}
-	if assigned := h.sites[host]; assigned != nil {
-		assigned.Owner = h.decideOwner(host)
+	if site := h.sites[host]; site != nil {
+		h.setOwner(site)
 	}
 }
 
@@ -141,7 +145,7 @@ func (h *Hosts) recordOldest(i *Ingress, rule parse.Rule) {
 // while an edit that adds this host waits, unless the edit also protects it.
 func (h *Hosts) editMayReserve(edit *parse.Declaration, rule parse.Rule) bool {
 	host := rule.Claim()
-	if h.OwnerOf(host) == "" || h.kept[host] == model.TenantOf(edit.Namespace, rule.Host) {
+	if h.OwnerOf(host) == "" || h.kept[host] == h.tenantOf(edit, rule) {
 		return true
 	}
 	return edit.Protects() && h.MayUse(edit.Namespace, rule.Host)
@@ -155,17 +159,22 @@ func (h *Hosts) addSite(host string) *model.Site {
 	h.sites[host] = site
 	h.ordered = append(h.ordered, site)
 	if model.IsTable(host) {
+		site.Shared = h.options.IsShared(model.HostOf(host))
 		return site
 	}
 
-	site.Owner = h.decideOwner(host)
-	site.Shared = h.options.IsShared(host) && !model.IsGatewayTenant(site.Owner)
+	h.setOwner(site)
 	if wildcard := model.WildcardOf(host); wildcard != host {
 		h.below[wildcard] = append(h.below[wildcard], host)
 		delete(h.belowByOwner, wildcard)
 	}
 
 	return site
+}
+
+func (h *Hosts) setOwner(site *model.Site) {
+	site.Owner = h.decideOwner(site.Host)
+	site.Shared = h.options.IsShared(site.Host) && !model.IsGatewayTenant(site.Owner)
 }
 
 // OwnerOf returns the owner of a host (see model.TenantOf), or "".
@@ -178,11 +187,8 @@ func (h *Hosts) OwnerOf(host string) string {
 
 func (h *Hosts) decideOwner(host string) string {
 	owner := h.ownerByRule(host)
-	if owner == "" && h.options.HostOwners[host] == "" {
-		owner = h.ownerByRule(model.WildcardOf(host))
-	}
-	if h.orphaned.Has(host) && h.ownerByRule(model.WildcardOf(host)) == model.NamespaceOf(owner) {
-		owner = model.NamespaceOf(owner) // its own wildcard Ingress serves the host meanwhile
+	if owner == "" {
+		owner = h.ownerByWildcard(host)
 	}
 
 	// The operator assigns a host to a namespace, but the rules decide which kind serves it.
@@ -192,17 +198,38 @@ func (h *Hosts) decideOwner(host string) string {
 	return cmp.Or(h.assignedOwner(host), owner)
 }
 
-// assignedOwner returns the namespace to which the operator has assigned a host or its wildcard, or "".
+// assignedOwner returns the namespace in the most specific entry of Options.HostOwners that covers a host, or "".
+// A wildcard covers any depth.
 func (h *Hosts) assignedOwner(host string) string {
 	if len(h.options.HostOwners) == 0 {
-		return "" // avoids building the wildcard
+		return "" // avoids building the wildcards
 	}
-	return cmp.Or(h.options.HostOwners[host], h.options.HostOwners[model.WildcardOf(host)])
+	for _, name := range model.Covering(host) {
+		if namespace := h.options.HostOwners[name]; namespace != "" {
+			return namespace
+		}
+	}
+	return ""
 }
 
-// ownerByRule returns the namespace that wins among those with a rule for exactly this host, or "".
+// ownerByRule returns the owner that wins among those with a rule for exactly this host, or "".
 func (h *Hosts) ownerByRule(host string) string {
-	return cmp.Or(h.kept[host], h.oldest[host].tenant)
+	return cmp.Or(h.oldest[host].tenant, h.kept[host])
+}
+
+// ownerByWildcard returns the owner of the wildcard that gets the requests for a host without a rule, or "". An Ingress's
+// wildcard matches one label, and a route's matches several.
+func (h *Hosts) ownerByWildcard(host string) string {
+	for _, name := range model.Covering(host) {
+		owner := h.ownerByRule(name)
+		if model.IsGatewayTenant(owner) || owner != "" && name == model.WildcardOf(host) {
+			return owner
+		}
+		if h.options.HostOwners[name] != "" {
+			break // an assigned host never falls through
+		}
+	}
+	return ""
 }
 
 // MayUse reports whether a namespace may have paths on a host.

@@ -2,6 +2,7 @@ package admit
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -10,36 +11,62 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 )
 
-// A host's owner is, in order of precedence:
+// A host belongs to one namespace, which serves it either with Ingresses or with routes. In order of precedence, that is:
 //
 //  1. The assigned owner, which the operator names in Options.HostOwners.
-//  2. The kept owner, which owns the host in the previous output (the one being served), and still has a rule for it.
-//     Routes also keep a host while their listener or their Gateway is missing.
-//  3. The namespace of the oldest Ingress with a rule for the host.
+//  2. The kept owner, which owns the host in the previous output (the one being served), and still names it.
+//  3. The namespace of the oldest Ingress or route with a rule for the host.
 //
-// This file carries the owners from one output to the next, for the second case.
+// A host without a rule belongs to the owner of its wildcard. Other namespaces can be guests: on a shared host, or if they
+// have the Gateway. This file carries the owners from one output to the next, for the second case.
 
-// keepOwners fills h.kept with the previous owners that still have a rule for exactly their host. For example, an older
-// Ingress in staging that gains a rule for production's host does not get it.
+// tenantOf returns the owner that a host gets if a rule wins it. On an assigned host, guests act for the assigned owner.
+func (h *Hosts) tenantOf(revision *parse.Declaration, rule parse.Rule) string {
+	if assigned := h.assignedOwner(rule.Claim()); assigned != "" {
+		return model.TenantOf(assigned, rule.Host)
+	}
+	if revision.Auxiliary && h.gatewayNamespaceOf(rule.Host) == revision.Namespace {
+		return model.AnyRoutes
+	}
+	return model.TenantOf(revision.Namespace, rule.Host)
+}
+
+// givesWay reports whether the current owner of a host, which may be empty, lets a later claimant have it.
+func givesWay(owner, claimant string) bool {
+	return owner == "" || owner == model.AnyRoutes && claimant != owner && model.IsGatewayTenant(claimant)
+}
+
+// keepOwners fills h.kept with the previous owners that still name their host. For example, an older Ingress in staging
+// that gains a rule for production's host does not get it. It returns the hosts that are kept only by detached routes.
+//
+// In order of precedence, a host is kept by:
+//
+//  1. The owner's objects of the kind that serves it.
+//  2. Its objects of the other kind. A site can therefore move from an Ingress to a route although a stranger's Ingress is older.
+//  3. Its detached routes, whose Gateway or listener is missing.
+//  4. The oldest guest among the routes, so that a stranger's Ingress cannot displace them when the owner leaves.
 //
 // A rule of a pending (waiting or held) revision counts too, so that a host can move between two Ingresses. Its host must
 // be in h.reserved, which takes only a limited number of pending hosts, or in a rendered rule of any namespace. Pending
 // revisions are not charged for capacity, so they could otherwise grow the stored owners without a bound.
-//
-// If the owner has no such rule, the other routes on a Gateway's host come next, and then the owner's objects of the
-// other kind. A site can therefore move from an Ingress to a route although a stranger's Ingress is older.
-func (h *Hosts) keepOwners(ingresses []*Ingress, rendered []*parse.Declaration) {
-	otherRoutes := model.Owners{}
+func (h *Hosts) keepOwners(ingresses []*Ingress, rendered []*parse.Declaration) (detached []string) {
 	otherKind := model.Owners{}
-	keep := func(namespace string, rule parse.Rule) {
+	guests := model.Owners{}
+	keep := func(revision *parse.Declaration, rule parse.Rule) {
 		host := rule.Claim()
-		switch tenant := model.TenantOf(namespace, rule.Host); {
-		case !h.isContestable(namespace, rule):
-		case tenant == h.previousTenant(host):
+		previous := h.previous[host]
+		if previous == "" || !h.isContestable(revision.Namespace, rule) {
+			return
+		}
+
+		switch tenant := h.tenantOf(revision, rule); {
+		case tenant == previous:
 			h.kept[host] = tenant
-		case model.SameOwner(tenant, h.previousTenant(host)):
-			otherRoutes[host] = cmp.Or(otherRoutes[host], tenant)
-		case namespace == model.NamespaceOf(h.previousTenant(host)):
+		case model.IsGatewayTenant(tenant) && model.IsGatewayTenant(previous):
+			if h.isGuest(revision.Namespace, rule.Host) && givesWay(guests[host], tenant) {
+				guests[host] = tenant
+			}
+		case revision.Namespace == model.NamespaceOf(previous) && givesWay(otherKind[host], tenant):
 			otherKind[host] = tenant
 		}
 	}
@@ -48,109 +75,75 @@ func (h *Hosts) keepOwners(ingresses []*Ingress, rendered []*parse.Declaration) 
 	for _, i := range rendered {
 		for _, rule := range i.Rules {
 			renderedHosts.Insert(rule.Claim())
-			keep(i.Namespace, rule)
+			keep(i, rule)
 		}
 	}
 	for _, i := range ingresses {
 		for _, rule := range i.pendingRules() {
 			if renderedHosts.Has(rule.Claim()) || h.reserved.Has(model.NamespaceHost{Namespace: i.Namespace, Host: rule.Host}) {
-				keep(i.Namespace, rule)
+				keep(i.Pending, rule)
 			}
 		}
 	}
 
 	for host, tenant := range otherKind {
-		if otherRoutes[host] != "" {
-			tenant = h.previousTenant(host) // the namespace keeps its turn until those routes are gone too
-		}
 		h.kept[host] = cmp.Or(h.kept[host], tenant)
 	}
-	for host, tenant := range otherRoutes {
-		if h.lacksGateway(host) {
-			tenant = h.previousTenant(host) // otherwise a stranger could release the host by adding and deleting a route
-		}
+	detached = h.keepDetachedHosts(ingresses, renderedHosts)
+	for host, tenant := range guests {
 		h.kept[host] = cmp.Or(h.kept[host], tenant)
 	}
+	return detached
 }
 
-// keepDetachedHosts lets routes keep the hosts that keepOwners has given to nobody. Otherwise a mistyped listener would
-// give them to a stranger's Ingresses, and its repair would not bring them back.
-func (h *Hosts) keepDetachedHosts(rendered []*parse.Declaration) {
-	for _, route := range rendered {
-		for _, host := range route.DetachedHosts {
-			if h.isLostByRoutes(host) && model.NamespaceOf(h.previousTenant(host)) == route.Namespace {
-				h.kept[host] = h.previousTenant(host)
-			}
-		}
-	}
-}
-
-// keepOrphanedHosts keeps the hosts of a deleted Gateway, so that its routes get them back when it returns. Those routes
-// are not inputs meanwhile, so it is unknown whether they still exist.
+// keepDetachedHosts lets routes keep their hosts while their Gateway or listener is missing, and returns those hosts, sorted.
+// Otherwise a stranger's Ingress would get them, and the repair would not bring them back.
 //
-// The stored owners must not grow with every Gateway that comes and goes. While the fleet has other listeners, the hosts
-// that no Ingress names are therefore limited by fitHosts.
-func (h *Hosts) keepOrphanedHosts(rendered []*parse.Declaration) {
-	if h.options.GatewayAPI == nil {
-		return
-	}
-
-	keep := func(host string) {
-		h.kept[host] = h.previousTenant(host)
-		h.orphaned.Insert(host)
-	}
-	for _, i := range rendered {
-		for _, rule := range i.Rules {
-			if host := rule.Claim(); h.isLostByRoutes(host) && (h.lacksGateway(host) || !h.hasListener(host)) {
-				keep(host)
+// A route without hostnames does not say which hosts were its own. It keeps those of its namespace that a rendered object
+// names, and so does a wildcard or a pending revision. The stored owners therefore never outgrow the fleet's capacity.
+func (h *Hosts) keepDetachedHosts(ingresses []*Ingress, renderedHosts sets.Set[string]) (kept []string) {
+	type claim struct{ owner, hostname string }
+	detached := sets.New[claim]()
+	add := func(route *parse.Declaration) {
+		for _, hostname := range route.DetachedHosts {
+			detached.Insert(claim{model.RoutesOf(route.Namespace), hostname})
+			if route.Auxiliary {
+				detached.Insert(claim{model.AnyRoutes, hostname})
 			}
 		}
 	}
-
-	var uncontested []model.NamespaceHost
-	for host := range h.previous {
-		if !h.isLostByRoutes(host) {
-			continue
+	for _, i := range ingresses {
+		if i.Served {
+			add(i.Declaration)
+			renderedHosts.Insert(i.DetachedHosts...)
 		}
-		if len(h.listeners) == 0 {
-			keep(host)
-		} else if h.lacksGateway(host) {
-			uncontested = append(uncontested, model.NamespaceHost{Namespace: model.NamespaceOf(h.previousTenant(host)), Host: host})
+		if i.Pending != nil {
+			add(i.Pending)
 		}
 	}
-	slices.SortFunc(uncontested, func(a, b model.NamespaceHost) int { return cmp.Compare(a.Host, b.Host) })
-	for _, fitting := range fitHosts(uncontested) {
-		keep(fitting.Host)
+	if len(detached) == 0 {
+		return nil
 	}
-}
 
-// isLostByRoutes reports whether routes had a host in the served output, and it is neither kept nor assigned.
-func (h *Hosts) isLostByRoutes(host string) bool {
-	return model.IsGatewayTenant(h.previous[host]) && h.kept[host] == "" && h.assignedOwner(host) == ""
-}
-
-// lacksGateway reports whether the Gateway that had a host in the served output has no served listener now.
-func (h *Hosts) lacksGateway(host string) bool {
-	_, id := model.SplitGateway(h.previous[host])
-	return id != "" && !h.servedGateways.Has(id)
-}
-
-func (h *Hosts) previousTenant(host string) string {
-	tenant, _ := model.SplitGateway(h.previous[host])
-	return tenant
+	for host, owner := range h.previous {
+		isLost := h.kept[host] == "" && h.assignedOwner(host) == ""
+		isNamedByOwner := func(hostname string) bool { return detached.Has(claim{owner, hostname}) }
+		if isLost && renderedHosts.Has(host) && slices.ContainsFunc(model.Covering(host), isNamedByOwner) {
+			h.kept[host] = owner
+			kept = append(kept, host)
+		}
+	}
+	slices.Sort(kept)
+	return kept
 }
 
 // isContestable reports whether the previous output and the age of a rule decide if it gets its host. For an assigned
 // host, they decide only between Ingresses and routes.
 func (h *Hosts) isContestable(namespace string, rule parse.Rule) bool {
-	switch assigned := h.assignedOwner(rule.Claim()); {
-	case rule.Claim() == "":
+	if rule.Claim() == "" || !h.mayOwn(namespace, rule.Host) {
 		return false
-	case model.IsTable(rule.Host):
-		return h.mayOwn(namespace, rule.Host)
-	default:
-		return assigned == "" || assigned == namespace && len(h.listeners) > 0
 	}
+	return h.assignedOwner(rule.Claim()) == "" || len(h.gateways.Listeners) > 0
 }
 
 // Owners returns the owner of each host, to be stored with the output and passed to the next decision. A namespace
@@ -158,12 +151,7 @@ func (h *Hosts) isContestable(namespace string, rule parse.Rule) bool {
 // or a redirect from "www.".
 func (h *Hosts) Owners(ingresses []*Ingress) model.Owners {
 	owners := make(model.Owners, len(h.sites))
-	for host, tenant := range h.kept {
-		owners[host] = tenant
-		if tenant == h.previousTenant(host) {
-			owners[host] = h.previous[host] // its Gateway may be missing
-		}
-	}
+	maps.Copy(owners, h.kept)
 
 	for _, i := range ingresses {
 		if !i.Served {
@@ -171,11 +159,11 @@ func (h *Hosts) Owners(ingresses []*Ingress) model.Owners {
 		}
 		for _, rule := range i.Rules {
 			host := rule.Claim()
-			owner := h.OwnerOf(host)
-			tenant := model.TenantOf(i.Namespace, rule.Host)
-			isKeptForOther := tenant != owner && h.lacksGateway(host)
-			if host != "" && model.SameOwner(owner, tenant) && !isKeptForOther {
-				owners[host] = model.WithGateway(owner, h.gatewayOf(rule.Host))
+			if host == "" || !h.mayOwn(i.Namespace, rule.Host) {
+				continue
+			}
+			if owner := h.OwnerOf(host); owner == h.tenantOf(i.Declaration, rule) {
+				owners[host] = owner
 			}
 		}
 	}
@@ -186,13 +174,12 @@ func (h *Hosts) Owners(ingresses []*Ingress) model.Owners {
 // if a namespace has a rule for a host that it did not get, and that the operator has not assigned. owners is the result of Owners.
 func (h *Hosts) DependsOnServed(owners model.Owners, revisions []*parse.Declaration) bool {
 	if h.options.GatewayAPI != nil {
-		return true // only the previous output knows the hosts of a deleted Gateway, and the fleet's last addresses
+		return true // only the previous output knows the hosts of detached routes, and the fleet's last addresses
 	}
 
 	for _, i := range revisions {
 		for _, rule := range i.Rules {
-			lacksHost := !model.SameOwner(owners[rule.Claim()], model.TenantOf(i.Namespace, rule.Host))
-			if lacksHost && h.isContestable(i.Namespace, rule) {
+			if owners[rule.Claim()] != i.Namespace && h.isContestable(i.Namespace, rule) {
 				return true
 			}
 		}

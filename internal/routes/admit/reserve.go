@@ -29,15 +29,10 @@ func reserveHosts(ingresses []*Ingress) sets.Set[model.NamespaceHost] {
 	}
 	reserved := servedHosts(ingresses) // these need no further room
 	urgent, others := pendingHosts(ingresses, reserved)
-	return reserved.Insert(fitHosts(urgent, others)...)
-}
 
-// fitHosts returns the hosts that fit into the byte limits. Earlier groups come first, and namespaces take turns.
-func fitHosts(groups ...[]model.NamespaceHost) (fitting []model.NamespaceHost) {
 	queue := hostQueue{queued: sets.New[model.NamespaceHost](), bytesByNamespace: map[string]int{}}
-	for _, group := range groups {
-		queue.addGroup(group)
-	}
+	queue.addGroup(urgent)
+	queue.addGroup(others)
 
 	totalBytes := 0
 	for _, entry := range queue.entries {
@@ -45,9 +40,9 @@ func fitHosts(groups ...[]model.NamespaceHost) (fitting []model.NamespaceHost) {
 		if totalBytes > maxPendingHostBytes {
 			break
 		}
-		fitting = append(fitting, entry.NamespaceHost)
+		reserved.Insert(entry.NamespaceHost)
 	}
-	return fitting
+	return reserved
 }
 
 func servedHosts(ingresses []*Ingress) sets.Set[model.NamespaceHost] {

@@ -13,6 +13,7 @@ import (
 // A route that stands for a directive of an nginx snippet goes to Site.Snippets instead, and is closed if it has no action.
 func (h *Hosts) PlaceRoutes(routes []*model.Route, problems model.Problems) {
 	placed := make(map[model.Key]*model.Route, len(routes))
+	hostless := map[model.Key]*model.Route{}
 	steps := stepBudget{}
 	for _, r := range routes {
 		site := h.sites[r.Host]
@@ -41,6 +42,16 @@ func (h *Hosts) PlaceRoutes(routes []*model.Route, problems model.Problems) {
 			problems.Report(r.From, model.ReasonPathUnsupported, "host %s, path %s: the regular expressions of this host take too long to match; use fewer or simpler ones",
 				r.Host, model.Quote(r.Path.Declared))
 			continue
+		}
+
+		if model.IsHostlessTable(r.Host) {
+			// The loser stays in the table, because it still serves its namespace's hosts.
+			key := r.Key()
+			key.Namespace = ""
+			hostless[key] = cmp.Or(hostless[key], r)
+			if hostless[key] != r {
+				problems.Add(PathTaken(r, hostless[key]))
+			}
 		}
 
 		placed[r.Key()] = r

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
 )
 
 // Below returns the hosts that match a wildcard and have a site, in the order of Sites.
@@ -28,18 +29,27 @@ func (h *Hosts) OwnedBelow(namespace, wildcard string) []string {
 func (h *Hosts) ReportWildcardExceptions(problems model.Problems) {
 	for _, wildcard := range slices.Sorted(maps.Keys(h.below)) {
 		i := h.oldest[wildcard]
-		if i.Ingress == nil || !i.Served || h.options.HostOwners[wildcard] != "" {
+		if i.Ingress == nil || !i.Served || h.assignedOwner(wildcard) != "" {
 			continue
 		}
 		for _, host := range slices.Backward(h.below[wildcard]) {
 			site := h.sites[host]
-			arrangedByOperator := h.options.HostOwners[host] != "" || site.Shared
+			arrangedByOperator := h.options.HostOwners[host] != "" || h.options.IsShared(host)
 			owner := model.NamespaceOf(site.Owner)
-			if owner != i.Namespace && !model.SameOwner(site.Owner, i.tenant) && !arrangedByOperator {
+			if owner != i.Namespace && !arrangedByOperator && !h.reaches(i, site) {
 				problems.Add(model.NewProblem(i.At("spec.rules"), model.ReasonHostTaken,
-					"host %s does not get the requests for %s, which belongs to namespace %s; to reserve the domain, ask the operator to add the wildcard to spec.ingress.tenants.hostOwners",
-					wildcard, host, owner).AsDifference())
+					"host %s does not get the requests for %s, which belongs to %s; to reserve the domain, ask the operator to add the wildcard to spec.ingress.tenants.hostOwners",
+					wildcard, host, describe(site.Owner)).AsDifference())
 			}
 		}
 	}
+}
+
+// reaches reports whether a wildcard of routes still gets the requests that a host below it does not match.
+func (h *Hosts) reaches(wildcard claimant, below *model.Site) bool {
+	if !model.IsGatewayTenant(wildcard.tenant) || !model.IsGatewayTenant(below.Owner) {
+		return false
+	}
+	isOfGateway := func(rule parse.Rule) bool { return h.gatewayNamespaceOf(rule.Host) == wildcard.Namespace }
+	return below.Owner == model.AnyRoutes || slices.ContainsFunc(wildcard.Rules, isOfGateway)
 }

@@ -33,16 +33,15 @@ type Graph struct {
 	in Input
 	// Listeners are those that are served.
 	Listeners model.Listeners
-	// GatewayIDs identifies the Gateway of each served listener by a digest of its namespace and name.
-	GatewayIDs map[model.Listener]string
 	// Addresses has those of the fleet's addresses that Gateways ask for, to be stored with the owners of the hosts.
 	Addresses model.Owners
 
 	// gateways is sorted oldest first.
 	gateways []*gateway
 	byName   map[model.Object]*gateway
-	// pending has the selected Gateways that have a waiting or a held revision.
-	pending sets.Set[model.Object]
+	served   map[model.Listener]*listener
+	// foreign has the Gateways of the input that do not belong to the fleet.
+	foreign sets.Set[model.Object]
 	// grants has the rendered grants that name each reference. A grant for all objects of a kind has no name in its key.
 	grants     map[reference][]*Grant
 	heldGrants map[model.Object]*Grant
@@ -60,7 +59,7 @@ func New(in Input) *Graph {
 	g := &Graph{
 		in: in, Listeners: model.Listeners{}, byName: map[model.Object]*gateway{}, grants: map[reference][]*Grant{},
 		heldGrants: byObject(in.Held.Grants), namespaces: map[string][]*corev1.Namespace{}, attachments: map[*Route]*attachment{},
-		GatewayIDs: map[model.Listener]string{}, Addresses: model.Owners{}, pending: sets.New[model.Object](),
+		served: map[model.Listener]*listener{}, Addresses: model.Owners{}, foreign: sets.New[model.Object](),
 	}
 	for _, grant := range in.Rendered.Grants {
 		g.addGrant(grant)
@@ -68,9 +67,13 @@ func New(in Input) *Graph {
 	for _, n := range slices.Concat(in.Namespaces, in.HeldNamespaces) {
 		g.namespaces[n.Name] = append(g.namespaces[n.Name], n)
 	}
-	for _, source := range slices.Concat(in.Waiting.Gateways, in.Held.Gateways) {
+	for _, source := range in.Rendered.Gateways {
+		g.foreign.Insert(source.Object())
+	}
+	// A Gateway counts before it is merged, or else its routes could enter the base regardless of their namespaces' limits.
+	for _, source := range slices.Concat(in.Rendered.Gateways, in.Waiting.Gateways, in.Held.Gateways) {
 		if source.IsSelected(in.Options) {
-			g.pending.Insert(source.Object())
+			g.foreign.Delete(source.Object())
 		}
 	}
 
@@ -152,6 +155,8 @@ func (g *Graph) permits(from, to model.Object) bool {
 // attachment is the relation of one revision of a route to the fleet's Gateways.
 type attachment struct {
 	parents []parent
+	// detached has the hostnames for parse.Declaration.DetachedHosts.
+	detached []string
 	placement
 }
 
@@ -177,11 +182,28 @@ type parent struct {
 	tables    []string
 }
 
-// Has reports whether a route names one of the fleet's Gateways, and its namespace is not being deleted.
-// A Gateway counts before it is merged, or else its routes could enter the base regardless of their namespaces' limits.
+// Has reports whether a route names one of the fleet's Gateways, even a missing one, and its namespace is not being deleted.
 func (g *Graph) Has(r *Route) bool {
-	isPending := func(ref v1.ParentReference) bool { return g.pending.Has(ParentOf(r.Namespace, ref)) }
-	return len(g.attach(r).parents) > 0 || slices.ContainsFunc(r.ParentRefs, isPending) && !g.isTerminating(r.Namespace)
+	isOfFleet := func(ref v1.ParentReference) bool { return g.isOfFleet(ParentOf(r.Namespace, ref)) }
+	return slices.ContainsFunc(r.ParentRefs, isOfFleet) && !g.isTerminating(r.Namespace)
+}
+
+// isOfFleet reports whether the options select a Gateway by its name, and it either has the fleet's class or is missing.
+func (g *Graph) isOfFleet(name model.Object) bool {
+	config := g.in.Options.GatewayAPI
+	return config != nil && name.Name != "" && config.Selects(name.Namespace, name.Name) && !g.foreign.Has(name)
+}
+
+// Shares reports whether a served listener for exactly this host admits a namespace with a selector. Its author has then
+// chosen the teams for that host, whereas "from: All" says nothing about a particular host.
+func (g *Graph) Shares(namespace, host string) bool {
+	for _, scheme := range []string{model.HTTP, model.HTTPS} {
+		l := g.served[model.Listener{Scheme: scheme, Host: host}]
+		if l != nil && l.selects(g.namespaces[namespace]) && (l.held == nil || l.held.selects(g.namespaces[namespace])) {
+			return true
+		}
+	}
+	return false
 }
 
 func (g *Graph) attach(r *Route) *attachment {
@@ -195,6 +217,12 @@ func (g *Graph) attach(r *Route) *attachment {
 			a.parents = append(a.parents, g.attachTo(gw, r, ref, &a.placement))
 		}
 	}
+	for _, hostname := range r.hostnames {
+		if g.isDetached(r, hostname) {
+			a.detached = append(a.detached, hostname)
+		}
+	}
+
 	a.closedByPolicy = g.closureByPolicy(r.Kind, &r.ObjectMeta, "")
 	for _, service := range r.Services() {
 		if g.permits(r.Object(), service) {
@@ -207,12 +235,42 @@ func (g *Graph) attach(r *Route) *attachment {
 	return a
 }
 
+// isDetached reports whether one of a route's parents has no served listener for a hostname: the Gateway or the listener
+// is missing, or the listener is refused or Conflicted. It is false if allowedRoutes refuses the route, because that is a
+// decision of the Gateway's owner, and not an outage.
+func (g *Graph) isDetached(r *Route, hostname string) (isDetached bool) {
+	for _, ref := range r.ParentRefs {
+		name := ParentOf(r.Namespace, ref)
+		if !g.isOfFleet(name) {
+			continue
+		}
+
+		var isRefused, isAdmitted, lacksListener bool
+		for _, l := range cmp.Or(g.byName[name], &gateway{}).listeners {
+			switch {
+			case !l.isNamedBy(ref) || l.Scheme == "" || model.TableName(l.Listener, hostname) == "":
+			case l.admits(r, g.namespaces[r.Namespace]):
+				isAdmitted = true
+				lacksListener = lacksListener || !l.isServed
+			default:
+				isRefused = true
+			}
+		}
+
+		if isRefused && !isAdmitted {
+			return false
+		}
+		isDetached = isDetached || lacksListener || !isAdmitted
+	}
+	return isDetached
+}
+
 // attachTo attaches a route to the listeners that one reference names, and adds their tables to place.
 func (g *Graph) attachTo(gw *gateway, r *Route, ref v1.ParentReference, place *placement) parent {
 	p := parent{ref: ref, gateway: gw}
 	var isNamed, isAdmitted bool
 	for _, l := range gw.listeners {
-		if ptr.Deref(ref.SectionName, l.spec.Name) != l.spec.Name || ptr.Deref(ref.Port, l.spec.Port) != l.spec.Port {
+		if !l.isNamedBy(ref) {
 			continue
 		}
 		isNamed = true

@@ -167,11 +167,18 @@ func (l *listener) admits(r *Route, namespace []*corev1.Namespace) bool {
 		return true
 	case v1.NamespacesFromSame:
 		return r.Namespace == l.from.Namespace
-	case v1.NamespacesFromSelector:
-		isExcluded := func(n *corev1.Namespace) bool { return !l.selector.Matches(labels.Set(n.Labels)) }
-		return len(namespace) > 0 && !slices.ContainsFunc(namespace, isExcluded)
 	}
-	return false
+	return l.selects(namespace)
+}
+
+// selects reports whether the listener has a selector that matches all revisions of a Namespace.
+func (l *listener) selects(namespace []*corev1.Namespace) bool {
+	isExcluded := func(n *corev1.Namespace) bool { return !l.selector.Matches(labels.Set(n.Labels)) }
+	return l.namespaces == v1.NamespacesFromSelector && len(namespace) > 0 && !slices.ContainsFunc(namespace, isExcluded)
+}
+
+func (l *listener) isNamedBy(ref v1.ParentReference) bool {
+	return ptr.Deref(ref.SectionName, l.spec.Name) == l.spec.Name && ptr.Deref(ref.Port, l.spec.Port) == l.spec.Port
 }
 
 // tablesOf returns a table for each hostname of a route that intersects the listener's.
@@ -208,7 +215,7 @@ func (g *Graph) merge(gw *gateway) {
 		default:
 			l.isServed = true
 			g.Listeners[l.Listener] = gw.Namespace
-			g.GatewayIDs[l.Listener] = model.Digest(gw.Namespace, gw.Name)
+			g.served[l.Listener] = l
 		}
 	}
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
+	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
 )
 
 const (
@@ -30,6 +31,11 @@ const (
 func (g *Graph) Declare(r *Route) *parse.Declaration {
 	a := g.attach(r)
 	d := declare(r, a.placement, g.in.Options)
+	d.DetachedHosts = a.detached
+	if len(a.parents) == 0 {
+		d.Problems = append(d.Problems, model.NewProblem(d.At("spec.parentRefs"), model.ReasonNotAttached,
+			"the route's Gateway does not exist or is not served yet; create it, or correct the name and the namespace in spec.parentRefs"))
+	}
 	for _, p := range a.parents {
 		if cause := p.unserved(); cause.exists() {
 			d.Problems = append(d.Problems, model.NewProblem(d.At("spec.parentRefs"), model.ReasonNotAttached, "Gateway %s: %s", p.ref.Name, cause.message))
@@ -43,7 +49,6 @@ func (g *Graph) Declare(r *Route) *parse.Declaration {
 	if len(tables) == 0 {
 		anyListener := listener{Listener: model.Listener{Scheme: model.HTTP, Host: model.AnyHost}}
 		tables = anyListener.tablesOf(r)
-		d.DetachedHosts = r.hostnames
 	}
 	for _, table := range tables {
 		worstCase.tables[table] = ""
@@ -64,7 +69,7 @@ func (g *Graph) Declare(r *Route) *parse.Declaration {
 // Fingerprint changes whenever a listener, a grant or a namespace changes the declaration of a route.
 func (g *Graph) Fingerprint(r *Route) string {
 	a := g.attach(r)
-	parts := append(sets.List(a.charged), a.closedByPolicy)
+	parts := slices.Concat(sets.List(a.charged), []string{a.closedByPolicy}, a.detached)
 	for _, p := range a.parents {
 		parts = append(parts, p.gateway.Name, p.unserved().message)
 		for _, table := range p.tables {
@@ -103,10 +108,12 @@ type declarer struct {
 func declare(r *Route, place placement, options *parse.Options) *parse.Declaration {
 	onlyChallenges := true
 	hasBackend := false
+	isAuxiliary := true
 	drafts := 0
 	for _, rule := range r.rules {
 		onlyChallenges = onlyChallenges && len(rule.Filters) == 0 && !slices.ContainsFunc(rule.Matches, func(m match) bool { return m.path.Challenge() == "" })
 		hasBackend = hasBackend || len(rule.BackendRefs) > 0
+		isAuxiliary = isAuxiliary && (len(rule.BackendRefs) == 0 || !slices.ContainsFunc(rule.Matches, isOutsideACME))
 		drafts += countDrafts(&rule)
 	}
 	rules := r.rules
@@ -117,6 +124,7 @@ func declare(r *Route, place placement, options *parse.Options) *parse.Declarati
 	}
 
 	d := declarer{Route: r, placement: place, out: r.Declaration(), options: options, reported: sets.New[model.Problem]()}
+	d.out.Auxiliary = isAuxiliary
 	d.builder = parse.NewBuilder(d.out, onlyChallenges, options)
 	for _, table := range slices.Sorted(maps.Keys(place.tables)) {
 		out := parse.Rule{From: d.out.At("spec.hostnames"), Host: table, ClaimsNothing: !hasBackend && r.hostnames[0] == model.AnyHost}
@@ -133,6 +141,8 @@ func declare(r *Route, place placement, options *parse.Options) *parse.Declarati
 	}
 	return d.out
 }
+
+func isOutsideACME(m match) bool { return !urlpath.InACME(m.path.Value) }
 
 // countDrafts returns the part of maxDrafts that a rule takes in each table.
 func countDrafts(rule *rule[match]) (drafts int) {

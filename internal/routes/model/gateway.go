@@ -3,7 +3,6 @@ package model
 import (
 	"cmp"
 	"fmt"
-	"slices"
 	"strings"
 )
 
@@ -58,6 +57,9 @@ func TableName(listener Listener, hostname string) string {
 // IsTable reports whether the Host of a site is a result of TableName.
 func IsTable(site string) bool { return strings.Contains(site, "@") }
 
+// IsHostlessTable reports whether a site has the routes for which neither the route nor its listener has a hostname.
+func IsHostlessTable(site string) bool { return strings.HasPrefix(site, AnyHost+"@") }
+
 // HostOf returns the host or wildcard of a site, which may be a table.
 func HostOf(site string) string {
 	host, _, _ := strings.Cut(site, "@")
@@ -111,58 +113,44 @@ const MaxTables = 4
 // GatewayHost is a host or wildcard whose requests the Gateways get.
 type GatewayHost struct {
 	Host string
-	// Tables has the names of the tables that are tried in turn, for each scheme that has a listener.
-	Tables map[string][]string
-	// AssignedTo is the host's entry in tenants.hostOwners. If it is set, only the routes of that namespace and of the
-	// Gateway's namespace apply.
-	AssignedTo string `json:",omitempty"`
+	// Tables are tried in turn, for each scheme that has a listener.
+	Tables map[string][]*TableCopy
 }
 
-// Admits reports whether a route of one of the tables applies to the host.
-func (h *GatewayHost) Admits(r *Route, gatewayNamespace string) bool {
-	return h.AssignedTo == "" || r.From.Namespace == h.AssignedTo || r.From.Namespace == gatewayNamespace
+// TableCopy has those routes of a table that apply to some hosts. Hosts that need the same routes share one copy.
+type TableCopy struct {
+	Name   string
+	Routes []*Route
 }
 
-// Blocks reports whether the requests for a route that the host does not admit get 404. They would otherwise fall to a
-// broader rule, although an admitted namespace protects them.
-func (h *GatewayHost) Blocks(r *Route, gatewayNamespace string) bool {
-	return !h.Admits(r, gatewayNamespace) && (slices.Contains(r.Displaces, h.AssignedTo) || slices.Contains(r.Displaces, gatewayNamespace))
-}
+func (t *TableCopy) String() string { return t.Name }
+
+// MarshalText returns the name of the table.
+func (t *TableCopy) MarshalText() ([]byte, error) { return []byte(t.Name), nil }
 
 // gatewayTenant cannot start the name of a namespace.
 const gatewayTenant = "gateway:"
 
 // TenantOf returns the name under which a namespace owns the host of a site: "shop" for its Ingresses, and
-// "gateway:shop" for its routes. In the second case, the host is open to all routes that its listeners admit.
+// "gateway:shop" for its routes.
 func TenantOf(namespace, site string) string {
 	if IsTable(site) {
-		return gatewayTenant + namespace
+		return RoutesOf(namespace)
 	}
 	return namespace
 }
 
-// WithGateway adds the ID of the Gateway that serves a host to its tenant, as in "gateway:shop@5e0c2b7a91d4f368".
-// The ID is empty for a host of Ingresses.
-func WithGateway(tenant, gatewayID string) string {
-	if gatewayID == "" {
-		return tenant
-	}
-	return tenant + "@" + gatewayID
-}
+// RoutesOf returns the owner that stands for the routes of a namespace.
+func RoutesOf(namespace string) string { return gatewayTenant + namespace }
 
-// SplitGateway is the inverse of WithGateway.
-func SplitGateway(owner string) (tenant, gatewayID string) {
-	tenant, gatewayID, _ = strings.Cut(owner, "@")
-	return tenant, gatewayID
-}
+// AnyRoutes is the owner of a host for which the Gateway's namespace only redirects or answers ACME challenges. It keeps
+// Ingresses out, but gives way to the route of any namespace.
+const AnyRoutes = gatewayTenant
 
-// IsGatewayTenant reports whether an owner stands for the Gateways.
+// IsGatewayTenant reports whether an owner serves its host with routes.
 func IsGatewayTenant(owner string) bool { return strings.HasPrefix(owner, gatewayTenant) }
 
-// SameOwner reports whether two owners are equal, or both stand for the Gateways.
-func SameOwner(a, b string) bool { return a == b || IsGatewayTenant(a) && IsGatewayTenant(b) }
-
-// NamespaceOf returns the namespace of an owner.
+// NamespaceOf returns the namespace of an owner. It is empty for AnyRoutes.
 func NamespaceOf(owner string) string { return strings.TrimPrefix(owner, gatewayTenant) }
 
 // Conditions select among the requests for a path. All must hold. The values can be credentials.

@@ -6,9 +6,9 @@ type Reason string
 const (
 	// ReasonHostInvalid means that a host is not a valid DNS name.
 	ReasonHostInvalid Reason = "HostInvalid"
-	// ReasonHostTaken means that a host belongs to another namespace. On a shared host, only the
-	// owner can set the certificate and ACME challenge paths. The owner of a wildcard gets this
-	// reason for the hosts below it that other namespaces serve.
+	// ReasonHostTaken means that a host belongs to another namespace, or that Ingresses and routes both
+	// name it. On a shared host, only the owner can set the certificate and ACME challenge paths. The
+	// owner of a wildcard gets this reason for the hosts below it that other namespaces serve.
 	ReasonHostTaken Reason = "HostTaken"
 	// ReasonHostMissing means that a rule has no host and the namespace is not in
 	// spec.ingress.tenants.hostlessNamespaces, or that a TLS entry matches no rule's host.

@@ -22,8 +22,6 @@ type Route struct {
 	ServiceNamespace string `json:"-"`
 	// Weight is set if several routes with the same origin and path divide its requests among their backends.
 	Weight *int `json:",omitempty"`
-	// Displaces has the other namespaces whose protected routes have lost their path in a table to this one.
-	Displaces []string `json:"-"`
 	// HasSnippets is true if a snippet's directives apply to the path. It is also set for an ACME challenge, which skips them.
 	HasSnippets bool `json:"-"`
 	// Rank is the position of the route's Ingress among all Ingresses, oldest first. Sequence orders the routes of one Ingress.
@@ -41,6 +39,8 @@ type Key struct {
 	Value string
 	// Conditions is empty if the path has none. It can contain credentials.
 	Conditions string `json:"-"`
+	// Namespace is set only in a hostless table. All namespaces share that table, but each host gets only its owner's routes.
+	Namespace string `json:"-"`
 }
 
 // Key returns the key of the route.
@@ -48,7 +48,12 @@ func (r *Route) Key() Key {
 	if r.Path.Kind == Expression {
 		return Key{Host: r.Host, Kind: Expression, Value: r.Path.Expression.Pattern}
 	}
-	return Key{Host: r.Host, Kind: r.Path.Kind, Value: r.Path.Value, Conditions: r.Path.Conditions.key()}
+
+	key := Key{Host: r.Host, Kind: r.Path.Kind, Value: r.Path.Value, Conditions: r.Path.Conditions.key()}
+	if IsHostlessTable(r.Host) {
+		key.Namespace = r.From.Namespace
+	}
+	return key
 }
 
 // SharesMatchWith reports whether two routes of one path are weighted backends of the same match.

@@ -29,8 +29,11 @@ type Declaration struct {
 	Digest string
 	Rules  []Rule
 	TLS    []TLSEntry
-	// DetachedHosts are the hostnames of a route that lacks a matching listener. It can keep them, but not claim them.
+	// DetachedHosts are those hostnames of a route whose Gateway or listener is missing or not served. The route can keep
+	// their hosts, but not claim them.
 	DetachedHosts []string
+	// Auxiliary marks a route that only redirects or answers ACME challenges.
+	Auxiliary bool
 	// UnlistedHosts ask for TLS only because of Options.TLS.IncludeUnlistedHosts.
 	UnlistedHosts []string
 	Protections

@@ -44,8 +44,6 @@ type meter struct {
 	// routeValueBytes bounds the value of a route's row, without the name of its Service.
 	routeValueBytes int
 
-	// tableCopies is 2 if the fleet has assigned hosts, for which a route can be written once more.
-	tableCopies int
 	// filters identifies the settings for which addFilters has charged.
 	filters  sets.Set[string]
 	defaults *Defaults
@@ -55,7 +53,7 @@ type meter struct {
 // backends and hosts, and then derives Routes from the paths, the Secrets or the bytes, whichever gives the most.
 // secrets affect only Routes, because admit.Ledger charges their bytes once for each namespace.
 func sizeOf(i *Declaration, rules []Rule, secrets []SecretUse, options *Options) Size {
-	m := meter{Size: Size{StoredBytes: len(i.Name)}, tableCopies: 1 + min(1, len(options.HostOwners)), filters: sets.New[string](), defaults: &options.Defaults}
+	m := meter{Size: Size{StoredBytes: len(i.Name)}, filters: sets.New[string](), defaults: &options.Defaults}
 	m.addAnnotations(i)
 	m.addDefaults(i, &options.Defaults)
 	hosts := sets.New[string]()

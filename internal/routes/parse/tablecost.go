@@ -3,6 +3,7 @@ package parse
 import (
 	"encoding/json"
 	"fmt"
+	"strings"
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
@@ -35,7 +36,16 @@ func (m *meter) addTable(rule Rule) {
 			m.PlanBytes += 2 * c.Path.Conditions.Bytes()
 		}
 	}
-	m.addRows(m.tableCopies*len(conditional.Difference(unconditional)), model.MaxRowBytes)
+	m.addRows(copiesOf(rule.Host)*len(conditional.Difference(unconditional)), model.MaxRowBytes)
+}
+
+// copiesOf returns how often a tenant's route is written. The table of a wildcard can be written once more for the
+// tenant's own hosts, without the routes of other namespaces.
+func copiesOf(table string) int {
+	if strings.HasPrefix(table, "*") {
+		return 2
+	}
+	return 1
 }
 
 // addFilters charges for the settings of one rule, and for the closed paths that its rewrite may need.
@@ -68,9 +78,9 @@ func (m *meter) addFilters(c *Draft) {
 	}
 
 	if t.NewPath != nil && t.NewPath.KeepsRest && c.To != nil {
-		m.addRows(m.tableCopies*model.MaxDetours, len(c.Host)+len(c.Path.Value)+model.MaxDetourBytes+m.routeValueBytes)
+		m.addRows(copiesOf(c.Host)*model.MaxDetours, len(c.Host)+len(c.Path.Value)+model.MaxDetourBytes+m.routeValueBytes)
 		if c.Path.Conditions != nil {
-			m.addRows(m.tableCopies*model.MaxDetours, model.MaxRowBytes)
+			m.addRows(copiesOf(c.Host)*model.MaxDetours, model.MaxRowBytes)
 		}
 	}
 }

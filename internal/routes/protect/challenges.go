@@ -37,22 +37,28 @@ func (p *protector) closeExceptChallenge(s *site, r *model.Route) []*model.Route
 }
 
 // reserveChallenges closes the ACME directory of a shared host if a guest's prefix, such as /, would get its requests.
-// A guest is a namespace other than the host's owner, and could otherwise obtain a certificate for the host.
+// A guest is a namespace other than the host's owner and the Gateway's, and could otherwise obtain a certificate for the host.
 // The owner's routes below the directory still apply.
 func (p *protector) reserveChallenges(s *site) {
 	if !s.Shared {
 		return
 	}
 	directory := model.Prefix(urlpath.ACME + "/")
-	var longest *model.Route
+	// These are the lengths of the longest prefixes that cover the directory. Conditions can let a request pass the owner's.
+	var ofGuests, ofOwner int
 	for _, r := range s.Routes {
 		isPrefix := r.Path.Kind == model.Segments || r.Path.Kind == model.StringPrefix
-		coversDirectory := isPrefix && strings.HasPrefix(directory.Value, r.Path.Value)
-		if coversDirectory && (longest == nil || len(r.Path.Value) > len(longest.Path.Value)) {
-			longest = r
+		if !isPrefix || !strings.HasPrefix(directory.Value, r.Path.Value) {
+			continue
+		}
+
+		if !r.IsClosed() && p.hosts.IsReserved(r.From.Namespace, s.Host, directory.Value) {
+			ofGuests = max(ofGuests, len(r.Path.Value))
+		} else if r.Path.Conditions == nil {
+			ofOwner = max(ofOwner, len(r.Path.Value))
 		}
 	}
-	if longest == nil || longest.IsClosed() || !p.hosts.IsReserved(longest.From.Namespace, s.Host, directory.Value) {
+	if ofGuests == 0 || ofGuests < ofOwner {
 		return
 	}
 

@@ -3,7 +3,6 @@ package protect
 import (
 	"math"
 	"net/http"
-	"slices"
 	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/routes/admit"
@@ -172,10 +171,6 @@ func (c closer) closePath(s *site, from model.Origin, path model.Path) bool {
 	closed.Action.Suspended = c.isPending && !c.revision.Closed
 	closed.Action.Revision = c.revision.AccessRevision()
 	if c.hasOwnOrOlderRoute(s, closed.Key()) {
-		winner := s.byKey[closed.Key()]
-		if model.IsTable(s.Host) && winner.From.Namespace != from.Namespace && !slices.Contains(winner.Displaces, from.Namespace) {
-			winner.Displaces = append(winner.Displaces, from.Namespace)
-		}
 		return true
 	}
 	if c.hosts.IsReserved(from.Namespace, s.Host, path.Value) || !c.reserveRow(s, path, len(urlpath.QuoteLiteral(path.Value))) {

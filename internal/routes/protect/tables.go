@@ -47,7 +47,8 @@ func (c closer) closeUnmatchable(s *site, draft *parse.Draft) {
 	}
 
 	path := model.Path{Kind: draft.Path.Kind, Value: draft.Path.Value}
-	if s.byKey[model.Key{Host: s.Host, Kind: path.Kind, Value: path.Value}] != nil || c.fallsToStranger(s, key.path) {
+	samePath := model.Route{From: draft.From, Host: s.Host, Path: path}
+	if s.byKey[samePath.Key()] != nil || c.fallsToStranger(s, key.path) {
 		return
 	}
 	before := len(s.Routes)
@@ -57,20 +58,19 @@ func (c closer) closeUnmatchable(s *site, draft *parse.Draft) {
 	}
 }
 
-// fallsToStranger reports whether another namespace gets all requests for a path before a route of the revision's can.
-func (c closer) fallsToStranger(s *site, key string) bool {
+// fallsToStranger reports whether another namespace has a route for all requests for a path, and the revision's has none.
+// An own route counts even if it comes later, because a host does not get the broader routes of strangers.
+func (c closer) fallsToStranger(s *site, key string) (hasStranger bool) {
 	for _, table := range append([]*model.Site{s.Site}, c.hosts.Broader(s.Host)...) {
 		routed := c.siteFor(table.Host).indexUnmatchable().routed
 		for prefix := key; prefix != ""; prefix = prefix[:strings.LastIndex(prefix[:len(prefix)-1], "/")+1] {
 			if routed.Has(scopedPath{c.revision.Namespace, prefix}) {
 				return false
 			}
-			if routed.Has(scopedPath{path: prefix}) {
-				return true
-			}
+			hasStranger = hasStranger || routed.Has(scopedPath{path: prefix})
 		}
 	}
-	return false
+	return hasStranger
 }
 
 // closeCompetitors closes the routes that could get the requests for an unsupported match of their namespace.

@@ -137,21 +137,18 @@ type writtenTable struct {
 
 // addGatewayHosts writes the rows of the Gateways' hosts, and the tables and listeners that they need.
 func (w *writer) addGatewayHosts(f *model.Fleet) {
-	type variant struct{ site, assignedTo string }
-	tables := map[variant]writtenTable{}
+	tables := map[*model.TableCopy]writtenTable{}
 	for _, host := range f.GatewayHosts {
 		value := gatewayMark + host.Host
 		for _, scheme := range []string{model.HTTP, model.HTTPS} {
 			if scheme == model.HTTP || host.Tables[scheme] != nil {
 				value += ";" + scheme
 			}
-			for _, site := range host.Tables[scheme] {
-				key := variant{site, host.AssignedTo}
-				if tables[key].name == "" {
-					listener, _ := f.Listeners.For(scheme, host.Host)
-					tables[key] = w.encodeTable(site, w.routesFor(&host, f.Site(site), f.Listeners[listener]))
+			for _, table := range host.Tables[scheme] {
+				if tables[table].name == "" {
+					tables[table] = w.encodeTable(table.Name, table.Routes)
 				}
-				value += "|" + tables[key].name
+				value += "|" + tables[table].name
 			}
 		}
 
@@ -178,21 +175,6 @@ func (w *writer) addGatewayHosts(f *model.Fleet) {
 			w.add("gateway-listeners", reversedKey(l.Host), l.Host)
 		}
 	}
-}
-
-// routesFor returns the routes of a table that a host needs.
-func (w *writer) routesFor(host *model.GatewayHost, table *model.Site, gatewayNamespace string) (routes []*model.Route) {
-	for _, r := range table.Routes {
-		switch {
-		case host.Admits(r, gatewayNamespace):
-			routes = append(routes, r)
-		case host.Blocks(r, gatewayNamespace):
-			blocked := new(*r)
-			w.values[blocked] = NoRoute + "|"
-			routes = append(routes, blocked)
-		}
-	}
-	return routes
 }
 
 func (w *writer) encodeTable(site string, routes []*model.Route) writtenTable {

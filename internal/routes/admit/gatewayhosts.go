@@ -1,0 +1,156 @@
+package admit
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+)
+
+// GatewayHosts returns the sorted hosts and wildcards whose requests the Gateways get. It must be called when all sites
+// have their routes.
+//
+// Those are the hosts that routes claim. The hostname of a listener or an assigned wildcard is added if no Ingress gets its
+// requests, and it either has routes or must be isolated from broader ones.
+func (h *Hosts) GatewayHosts(problems model.Problems) []model.GatewayHost {
+	if len(h.gateways.Listeners) == 0 {
+		return nil
+	}
+
+	isIngress := func(r *model.Route) bool { return r.From.Kind == model.KindIngress }
+	hasHostlessIngress := slices.ContainsFunc(h.sites[model.AnyHost].Routes, isIngress)
+	copies := tableCopies{copies: map[copyKey]*model.TableCopy{}, namespaces: map[*model.Site]sets.Set[string]{}}
+
+	hosts := map[string]model.GatewayHost{}
+	broadestFirst := func(a, b string) int { return cmp.Or(len(a)-len(b), strings.Compare(a, b)) }
+	for _, name := range slices.SortedFunc(maps.Keys(h.gatewayHostnames()), broadestFirst) {
+		// An Ingress's wildcard is looked up first, so that of the Gateways gets only the deeper names.
+		if !strings.HasPrefix(name, "*") && h.BelongsToIngresses(name) {
+			continue
+		}
+
+		host := h.newGatewayHost(name, copies, problems)
+		isClaimed := model.IsGatewayTenant(h.OwnerOf(name))
+		servesUnclaimed := !hasHostlessIngress && len(host.Tables[model.HTTP])+len(host.Tables[model.HTTPS]) > 0
+		hasBroader := slices.ContainsFunc(model.Covering(name), func(broader string) bool { return hosts[broader].Host != "" })
+		if isClaimed || servesUnclaimed || hasBroader {
+			hosts[name] = host
+		}
+		if name == model.AnyHost && hasHostlessIngress {
+			reportHostlessIngress(host, problems)
+		}
+	}
+	return slices.SortedFunc(maps.Values(hosts), func(a, b model.GatewayHost) int { return strings.Compare(a.Host, b.Host) })
+}
+
+// gatewayHostnames returns the hosts and wildcards that may need tables of their own.
+func (h *Hosts) gatewayHostnames() sets.Set[string] {
+	names := sets.New[string]()
+	for listener := range h.gateways.Listeners {
+		names.Insert(listener.Host)
+	}
+	for _, site := range h.ordered {
+		isOwnedWildcard := strings.HasPrefix(site.Host, "*.") && h.routesOwnerOf(site.Host) != ""
+		if model.IsTable(site.Host) || isOwnedWildcard {
+			names.Insert(model.HostOf(site.Host))
+		}
+	}
+	return names
+}
+
+// newGatewayHost chooses the routes of a host. For example, if shop owns a.x.org, that host gets the whole table of a.x.org,
+// but from the table of *.x.org only the routes of shop and of the Gateway's namespace.
+func (h *Hosts) newGatewayHost(name string, copies tableCopies, problems model.Problems) model.GatewayHost {
+	// A host without an owner of its own, such as one with only a redirect, is treated like its nearest owned wildcard.
+	var owned, owner string
+	for _, owned = range model.Covering(name) {
+		owner = h.routesOwnerOf(owned)
+		if owner != "" {
+			break
+		}
+	}
+
+	host := model.GatewayHost{Host: name, Tables: map[string][]*model.TableCopy{}}
+	for _, scheme := range []string{model.HTTP, model.HTTPS} {
+		listener, found := h.gateways.Listeners.For(scheme, name)
+		if !found {
+			continue
+		}
+
+		tables := []*model.TableCopy{}
+		for _, site := range h.tablesFor(scheme, name) {
+			key := copyKey{site: site}
+			if isBroader := !model.Covers(owned, model.HostOf(site.Host)); isBroader {
+				key.gatewayNamespace = h.gateways.Listeners[listener]
+				key.owner = owner
+			}
+
+			switch table := copies.get(key); {
+			case len(table.Routes) == 0:
+			case len(tables) < model.MaxTables:
+				tables = append(tables, table)
+			default:
+				problem := model.NewProblem(table.Routes[0].From.At("spec.hostnames"), model.ReasonHostTaken,
+					"some hosts do not reach this route, because routes with %d more specific hostnames come first; name those hosts", model.MaxTables)
+				problems.Add(problem.AsDifference())
+			}
+		}
+		host.Tables[scheme] = tables
+	}
+	return host
+}
+
+// copyKey selects the routes of two namespaces from a table, or all routes if both are empty.
+type copyKey struct {
+	site                    *model.Site
+	gatewayNamespace, owner string
+}
+
+// tableCopies caches the copies of tables, and the namespaces that have routes in each table.
+type tableCopies struct {
+	copies     map[copyKey]*model.TableCopy
+	namespaces map[*model.Site]sets.Set[string]
+}
+
+func (c tableCopies) get(key copyKey) *model.TableCopy {
+	if key.owner != "" && !c.namespacesIn(key.site).Has(key.owner) {
+		key.owner = key.gatewayNamespace // all such hosts share one copy
+	}
+	if table := c.copies[key]; table != nil {
+		return table
+	}
+
+	table := &model.TableCopy{Name: key.site.Host}
+	for _, r := range key.site.Routes {
+		if key.owner == "" || r.From.Namespace == key.owner || r.From.Namespace == key.gatewayNamespace {
+			table.Routes = append(table.Routes, r)
+		}
+	}
+	c.copies[key] = table
+	return table
+}
+
+func (c tableCopies) namespacesIn(site *model.Site) sets.Set[string] {
+	if c.namespaces[site] == nil {
+		c.namespaces[site] = sets.New[string]()
+		for _, r := range site.Routes {
+			c.namespaces[site].Insert(r.From.Namespace)
+		}
+	}
+	return c.namespaces[site]
+}
+
+func reportHostlessIngress(anyHost model.GatewayHost, problems model.Problems) {
+	const message = "an Ingress without a host gets the requests for the hosts that no route names; set hostnames"
+	for _, table := range slices.Concat(anyHost.Tables[model.HTTP], anyHost.Tables[model.HTTPS]) {
+		for _, r := range table.Routes {
+			if r.Action.Kind == model.Forward {
+				problems.Add(model.NewProblem(r.From.At("spec.hostnames"), model.ReasonHostTaken, message).AsDifference())
+			}
+		}
+	}
+}
