@@ -56,7 +56,8 @@ func TestDiffManifests_GatewayAPI(t *testing.T) {
 		"no listener left":  {site, edited("from: Selector", "from: Same"), 4, "HTTPRoute a/site: NotAttached"},
 		"wrong port":        {site, edited("port: 443", "port: 8443"), 4, "listener https: the fleet serves HTTPS only on port 443"},
 		"missing grant":     {site, edited("{name: web,", "{namespace: b, name: web,"), 4, "no ReferenceGrant permits"},
-		"mistyped parent":   {site, edited("name: public}]", "name: typo}]"), 1, "not meant for this fleet: HTTPRoute a/site."},
+		"mistyped parent":   {site, edited("name: public}]", "name: typo}]"), 4, "the route's Gateway does not exist"},
+		"parent of a mesh":  {site, edited("name: public}]", "name: public, kind: Service}]"), 1, "not meant for this fleet: HTTPRoute a/site."},
 		"Gateway of Istio":  {site, site + "---\n{apiVersion: networking.istio.io/v1, kind: Gateway, metadata: {name: mesh}}", 0, "NoChange"},
 	} {
 		t.Run(name, func(t *testing.T) { expectLocalDiff(t, tc.base, tc.files, tc.code, tc.text) })

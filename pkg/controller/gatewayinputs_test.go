@@ -126,6 +126,7 @@ func TestGatewayInputs_Scope(t *testing.T) {
 			s.addApplication("foreign")
 			s.putYAML("Gateway", "foreign/own", "spec: {gatewayClassName: other}")
 			s.putYAML("GRPCRoute", "foreign/web", "spec: {parentRefs: [{name: own}], rules: [{backendRefs: [{name: web, port: 80}]}]}")
+			s.putYAML("HTTPRoute", "foreign/mesh", "spec: {parentRefs: [{group: '', kind: Service, name: web}]}")
 			s.putYAML("ReferenceGrant", "api/foreign", "spec: {from: [{namespace: foreign}]}")
 		})
 		if s.stores("foreign") || s.stores(`"resource":"services","namespace":"api"`) {
@@ -140,8 +141,14 @@ func TestGatewayInputs_Scope(t *testing.T) {
 		s.remove("Gateway", "foreign/own")
 		s.expectUnreachable(promptly, "foreign")
 		pass(time.Minute)
+		if !s.stores(`"resource":"holdfast.grpcroutes"`) {
+			t.Error("the route has left the scope, although its Gateway is only missing")
+		}
+
+		s.putYAML("Gateway", "foreign/own", "spec: {gatewayClassName: other}")
+		pass(time.Minute)
 		if s.stores(`"resource":"holdfast.grpcroutes"`) {
-			t.Error("the route has not left the scope with its Gateway")
+			t.Error("the route is still an input, although its Gateway has another class")
 		}
 	})
 }

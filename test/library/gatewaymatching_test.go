@@ -219,6 +219,7 @@ func TestGateway_LargeRequestsGetTheirRouteOr431(t *testing.T) {
 			r.Header.Set("A", text[8000:])
 		},
 	} {
+		p.transport.CloseIdleConnections() // HAProxy closes a connection after it has refused a request
 		var got []string
 		for size := 16 << 10; size < 48<<10 && len(got) < 2; size += 64 {
 			r := p.newRequest("http", "a.x.org", "/?z=z")
@@ -235,14 +236,14 @@ func TestGateway_LargeRequestsGetTheirRouteOr431(t *testing.T) {
 	}
 }
 
-func TestGateway_StrangerCannotOpenPathOfAssignedHost(t *testing.T) {
+func TestGateway_StrangerCannotOpenPathOfOwnedHost(t *testing.T) {
 	effort.SkipIfShort(t)
-	p, base := startGatewayPod(t, "tenants.hostOwners: {a.x.org: shop}")
+	p, base := startGatewayPod(t)
 	const redirect = "filters: [{type: RequestRedirect, requestRedirect: {}}]"
 	const matches = "matches: [{path: {value: /admin}}, {path: {value: /get}, method: GET}], "
 	p.deploy(base + httpRouteYAML(1, "other/old", "", matches+redirect, forPath("/other")+redirect) +
 		httpRouteYAML(2, "shop/a", hostA, forPath("/own")+toWeb) + httpRouteYAML(2, "shop/root", "", toWeb) +
 		annotate(httpRouteYAML(2, "shop/admin", "", matches+toWeb), "allowlist-source-range: 127.0.0.2") +
 		annotate(httpRouteYAML(2, "third/admin", "", forPath("/other")+toWeb), "allowlist-source-range: 127.0.0.2"))
-	p.expectStatuses(map[string]int{"/": 200, "/admin": 404, "/get": 404, "/other": 200})
+	p.expectStatuses(map[string]int{"/": 200, "/admin": 403, "/get": 403, "/other": 200})
 }

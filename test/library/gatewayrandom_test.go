@@ -13,7 +13,7 @@ import (
 type refGenerator struct{ *rand.Rand }
 
 var (
-	refNamespaces = []string{"shop", "team"}
+	refNamespaces = []string{gatewayNamespace, "team", "blog"}
 	refHostnames  = []string{"", "", "*.x.org", "*.x.org", "*.b.x.org", "a.x.org", "a.x.org", "b.x.org", "a.b.x.org"}
 	refHosts      = []string{"a.x.org", "a.x.org", "b.x.org", "c.x.org", "a.b.x.org", "c.b.x.org", "c.a.x.org", "x.org", "ax.org"}
 	refPaths      = []string{"/", "/", "/", "/a", "/a", "/a/", "/ab", "/a/b", "/b/b"}

@@ -99,40 +99,82 @@ func (c refCluster) listenerOf(route refRoute, scheme, host string) (best refLis
 	return best, isAttached
 }
 
-// claimant returns the oldest object that claims exactly this host or wildcard, or the zero value.
-func (c refCluster) claimant(name string) refRoute {
-	for _, route := range c.routes {
-		if route.kind == "Ingress" && route.hostnames[0] == name {
-			return route
-		}
+// gatewayNamespace has the Gateways, so it may add routes to any host.
+const gatewayNamespace = "shop"
 
-		hasBackend := slices.ContainsFunc(route.rules, func(r refRule) bool { return r.service != "" })
-		for _, scheme := range []string{"http", "https"} {
-			l, isAttached := c.listenerOf(route, scheme, name)
-			for _, hostname := range route.hostnames {
-				isIntersection := hostname == name || l.hostname == name && hostnameMatches(hostname, name)
-				if name != "" && isAttached && isIntersection && (hostname != "" || hasBackend) {
-					return route
-				}
+func (route refRoute) hasBackend() bool {
+	return slices.ContainsFunc(route.rules, func(r refRule) bool { return r.service != "" })
+}
+
+// givesWay reports whether the route keeps no other namespace's route out.
+func (route refRoute) givesWay() bool {
+	return route.kind != "Ingress" && route.namespace == gatewayNamespace && !route.hasBackend()
+}
+
+// claimant returns the oldest object that claims exactly this host or wildcard, or the zero value.
+func (c refCluster) claimant(name string) (winner refRoute) {
+	for _, route := range c.routes {
+		isFirst := winner.kind == ""
+		if c.claims(route, name) && (isFirst || winner.givesWay() && route.kind != "Ingress") {
+			winner = route
+		}
+	}
+	return winner
+}
+
+func (c refCluster) claims(route refRoute, name string) bool {
+	if route.kind == "Ingress" {
+		return route.hostnames[0] == name
+	}
+
+	for _, scheme := range []string{"http", "https"} {
+		l, isAttached := c.listenerOf(route, scheme, name)
+		for _, hostname := range route.hostnames {
+			isIntersection := hostname == name || l.hostname == name && hostnameMatches(hostname, name)
+			if name != "" && isAttached && isIntersection && (hostname != "" || route.hasBackend()) {
+				return true
 			}
 		}
 	}
-	return refRoute{}
+	return false
+}
+
+// namesOf returns a host and its wildcards, the most specific first.
+func namesOf(host string) []string {
+	names := []string{host}
+	for labels := strings.Split(host, "."); len(labels) > 1; labels = labels[1:] {
+		names = append(names, "*."+strings.Join(labels[1:], "."))
+	}
+	return names
 }
 
 // owner returns the object whose claim decides a host. An Ingress's wildcard matches only one label.
 func (c refCluster) owner(host string) refRoute {
-	labels := strings.Split(host, ".")
-	for replaced := range labels {
-		name := host
-		if replaced > 0 {
-			name = "*." + strings.Join(labels[replaced:], ".")
-		}
+	for replaced, name := range namesOf(host) {
 		if o := c.claimant(name); o.kind != "" && (o.kind != "Ingress" || replaced <= 1) {
 			return o
 		}
 	}
 	return c.claimant("")
+}
+
+// mayServe reports whether a namespace's route for a hostname gets requests for a host. The namespace must own the
+// hostname if that has an owner, and also the most specific owned name between the two.
+func (c refCluster) mayServe(namespace, hostname, host string) bool {
+	ownerOf := func(name string) string {
+		if o := c.claimant(name); o.kind != "Ingress" && !o.givesWay() {
+			return o.namespace
+		}
+		return ""
+	}
+
+	nearest := ""
+	for _, name := range namesOf(host) {
+		if specificity(name) >= specificity(hostname) {
+			nearest = cmp.Or(nearest, ownerOf(name))
+		}
+	}
+	return namespace == gatewayNamespace || cmp.Or(nearest, namespace) == namespace && cmp.Or(ownerOf(hostname), namespace) == namespace
 }
 
 // respond returns the expected result of matchingPod.send.
@@ -141,13 +183,17 @@ func (c refCluster) respond(r *http.Request) string {
 	response := "404"
 	var best []int
 	for _, route := range c.routes {
-		_, applies := c.listenerOf(route, r.URL.Scheme, r.Host)
+		listener, applies := c.listenerOf(route, r.URL.Scheme, r.Host)
 		if owner.kind == "Ingress" {
 			host := owner.hostnames[0]
 			applies = route.kind == "Ingress" && route.hostnames[0] == host && (host == "" || route.namespace == owner.namespace)
 		}
 
 		for _, hostname := range route.hostnames {
+			narrower := slices.MaxFunc([]string{hostname, listener.hostname}, func(a, b string) int { return specificity(a) - specificity(b) })
+			if owner.kind != "Ingress" && !c.mayServe(route.namespace, narrower, r.Host) {
+				continue
+			}
 			for _, rule := range route.rules {
 				for _, m := range rule.matches {
 					if applies && hostnameMatches(hostname, r.Host) && m.holds(r) && slices.Compare(m.rank(hostname), best) > 0 {

@@ -83,9 +83,9 @@ func TestGateway_UnsupportedRuleNeverFallsThrough(t *testing.T) {
 
 func TestGateway_UnmatchableRuleClosesOnlyItsNamespace(t *testing.T) {
 	const anyPath = "matches: [{path: {type: RegularExpression, value: '/(a|b)'}}], " + toWeb
-	p, base := startGatewayPod(t)
-	for _, victim := range []string{hostA, "*.x.org"} {
-		p.deploy(base + httpRouteYAML(1, "other/old", hostA, anyPath, forPath("/other")+"filters: [{type: RequestRedirect, requestRedirect: {}}]") + httpRouteYAML(2, "shop/a", victim, toWeb))
+	p, base := startGatewayPod(t, "tenants.sharedHosts: ['*.x.org']")
+	for _, shared := range []string{hostA, "*.x.org", ""} {
+		p.deploy(base + httpRouteYAML(1, "other/old", shared, anyPath, forPath("/other")+"filters: [{type: RequestRedirect, requestRedirect: {}}]") + httpRouteYAML(2, "shop/a", shared, toWeb))
 		p.expectStatuses(map[string]int{"/": 200, "/a": 200, "/other": 500})
 	}
 }
@@ -172,7 +172,7 @@ func TestGateway_FullRowClosesProtectedPath(t *testing.T) {
 		}
 		return "matches: [" + strings.Join(all, ", ") + "], "
 	}
-	p, base := startGatewayPod(t)
+	p, base := startGatewayPod(t, "tenants.sharedHosts: [a.x.org]")
 	base += httpRouteYAML(1, "shop/a", hostA, toWeb, matches(63, "old")+toWeb) +
 		httpRouteYAML(3, "other/small", hostA, matches(1, "other")+"filters: [{type: RequestRedirect, requestRedirect: {}}]")
 	p.deploy(base + annotate(httpRouteYAML(2, "shop/admin", hostA, matches(1, "admin")+toWeb), officeOnly))

@@ -43,9 +43,9 @@ func (v *victim) addRoutes() {
 	gateway.SetCreationTimestamp(metav1.NewTime(victimCreated.AddDate(-1, 0, 0)))
 	v.objects = append(v.objects, gateway, toUnstructured(secret(operatorNamespace, "tls", certificate{names: routeHosts, year: 2030}.pair())))
 
-	// Routes with broader hostnames get the requests that match nothing, unless the host is assigned.
+	// Some victims leave paths unmatched, which a stranger's broader route must not get either.
 	root := "/"
-	if v.pinned {
+	if v.pinned || v.servedFirst {
 		root = "/app"
 	}
 	for _, rule := range []struct{ name, match, filter string }{
@@ -164,12 +164,8 @@ var (
 	}
 )
 
-// routeSpec names one of routeHosts only if it is assigned, because all admitted namespaces may otherwise add paths to it.
 func (h hostile) routeSpec(matches []string) string {
-	hostnames := []string{"[]", h.several(3, func() string { return "'" + h.hostname() + "'" })}
-	if h.victim.pinned {
-		hostnames = append(hostnames, h.someOf(3, slices.Concat(routeHosts, requestHosts)...))
-	}
+	hostnames := []string{"[]", h.several(3, func() string { return "'" + h.hostname() + "'" }), h.someOf(3, slices.Concat(routeHosts, requestHosts)...)}
 	parents := h.someOf(3, "{namespace: operator, name: public}", "{namespace: operator, name: public}", "{name: public}",
 		"{group: "+gatewayGroup+", kind: Gateway, namespace: operator, name: public, sectionName: https2, port: 443}")
 

@@ -311,14 +311,14 @@ type IngressAccessLog struct {
 
 // IngressTenants assigns hosts to namespaces, and extends what namespaces may do.
 type IngressTenants struct {
-	// hostOwners maps hosts to the namespaces that may serve them. A wildcard assigns all hosts that it
-	// matches, except those with an entry of their own. Defaults to none, so a host stays with the namespace
-	// that serves it, and a new host goes to the namespace of its oldest Ingress.
+	// hostOwners maps hosts to the namespaces that may serve them. A wildcard covers names of any depth,
+	// and the most specific entry wins. Defaults to none, so a host stays with the namespace that serves it,
+	// and a new host goes to the namespace of its oldest Ingress or route.
 	// +optional
 	// +kubebuilder:validation:MaxProperties=10000
 	HostOwners map[string]NamespaceName `json:"hostOwners,omitempty"`
-	// sharedHosts are the hosts on which every namespace may have paths. Only the owner gets their ACME
-	// challenges, so also set hostOwners. Defaults to none.
+	// sharedHosts are the hosts on which every namespace may have paths. Only the owner and the Gateway's
+	// namespace get their ACME challenges, so also set hostOwners. Defaults to none.
 	// +optional
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=4096
