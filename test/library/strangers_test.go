@@ -193,14 +193,16 @@ func TestTenants_StrangerCannotChangeVictimsSites(t *testing.T) {
 			for _, isRSA := range []bool{false, true} {
 				s.secrets = append(s.secrets, certificateOf(t, "evil", "stranger", isRSA, 2*time.Hour, slices.Concat(victimHosts, strangerWildcards)...))
 			}
+			// Random edits rarely combine the large domain's wildcard with an ECDSA key, which HAProxy prefers.
 			s.secret = s.secrets[0]
+			s.objects["ingress0"] = ingressYAML(9, "evil", "ingress0", "*.apps.test", rootToWeb+", tls: [{hosts: ['*.apps.test'], secretName: tls}]}")
 
-			for step := range effort.Choose(24, 3) {
-				s.edit()
+			for step := range effort.Choose(24, 2) {
 				f.deployWith(f.parse(s.yaml(), s.secret))
 				if diff := cmp.Diff(want, f.observe()); diff != "" {
 					t.Fatalf("step %d changed the victim's sites (-before +after):\n%s\n%s", step, diff, s.yaml())
 				}
+				s.edit()
 			}
 		})
 	}
