@@ -818,9 +818,9 @@ spec:
                           - message: must be the name of one namespace, such as shop
                             rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
                         description: |-
-                          hostOwners maps hosts to the namespaces that may serve them. A wildcard assigns all hosts that it
-                          matches, except those with an entry of their own. Defaults to none, so a host stays with the namespace
-                          that serves it, and a new host goes to the namespace of its oldest Ingress.
+                          hostOwners maps hosts to the namespaces that may serve them. A wildcard covers names of any depth,
+                          and the most specific entry wins. Defaults to none, so a host stays with the namespace that serves it,
+                          and a new host goes to the namespace of its oldest Ingress or route.
                         maxProperties: 10000
                         type: object
                       hostlessNamespaces:
@@ -894,8 +894,8 @@ spec:
                         x-kubernetes-list-type: atomic
                       sharedHosts:
                         description: |-
-                          sharedHosts are the hosts on which every namespace may have paths. Only the owner gets their ACME
-                          challenges, so also set hostOwners. Defaults to none.
+                          sharedHosts are the hosts on which every namespace may have paths. Only the owner and the Gateway's
+                          namespace get their ACME challenges, so also set hostOwners. Defaults to none.
                         items:
                           maxLength: 254
                           type: string
