@@ -14,6 +14,7 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/apiserver/viewcache"
+	"github.com/holdfast-project/holdfast/internal/util/logging"
 	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 )
 
@@ -153,7 +154,7 @@ func (r *Replica) currentRole() role {
 func (r *Replica) campaign(ctx context.Context) {
 	_ = wait.PollUntilContextCancel(ctx, pollInterval, true, func(context.Context) (bool, error) { return r.Ready() == nil, nil })
 	for ctx.Err() == nil {
-		r.elector.Run(ctx)
+		r.elector.Run(logging.ForElector(ctx))
 		r.stopLeading(ctx)
 	}
 }

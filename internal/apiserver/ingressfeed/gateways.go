@@ -50,11 +50,14 @@ func (o *object) readGatewayAPI(source *unstructured.Unstructured) {
 }
 
 // mayServeGateways reports whether a fleet has the setting gatewayAPI, or unknown settings.
-func (f *Feed) mayServeGateways() bool {
+func (f *Feed) mayServeGateways() bool { return len(f.Unread()) > 0 || f.servesGateways() }
+
+// servesGateways reports whether a fleet has the setting gatewayAPI.
+func (f *Feed) servesGateways() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, fl := range f.fleets {
-		if fl.gatewayAPI != nil || fl.unread {
+		if fl.gatewayAPI != nil {
 			return true
 		}
 	}

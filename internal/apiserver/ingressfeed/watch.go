@@ -105,6 +105,7 @@ func runWatch[L runtime.Object](ctx context.Context, w *watchStore, client listW
 		WatchFuncWithContext: client.Watch,
 	}, w.feed.client)
 	reflector := cache.NewReflectorWithOptions(lw, nil, w, cache.ReflectorOptions{Name: "ingressfeed", TypeDescription: w.resource})
+	var isLogged bool
 	for failures := 1; ctx.Err() == nil; failures++ {
 		err := reflector.ListAndWatchWithContext(ctx)
 		switch {
@@ -112,9 +113,16 @@ func runWatch[L runtime.Object](ctx context.Context, w *watchStore, client listW
 			failures = 1
 		case w.ofGatewayAPI && apierrors.IsNotFound(err):
 			w.markAbsent()
-		case w.fail(err):
-			failures = 1
-			klog.FromContext(ctx).Info("Watch for ServedIngresses failed, will retry", "resource", w.resource, "err", err)
+		default:
+			if w.fail(err) {
+				failures = 1
+				isLogged = false
+			}
+			isUnneeded := w.ofGatewayAPI && apierrors.IsForbidden(err) && !w.feed.servesGateways()
+			if !isLogged && !isUnneeded {
+				klog.FromContext(ctx).Info("Watch for ServedIngresses failed, will retry", "resource", w.resource, "err", err)
+				isLogged = true
+			}
 		}
 		if backoff.Sleep(ctx, watchBackoff.Delay(failures)) != nil {
 			return

@@ -14,9 +14,11 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/leaderelection"
 	"k8s.io/client-go/tools/leaderelection/resourcelock"
+	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/internal/util/logging"
 )
 
 // candidate is the resource lock for one run of the client-go elector, from the start of leader
@@ -260,7 +262,7 @@ func (e *Election) campaign(ctx context.Context) (led bool, err error) {
 		return false, fmt.Errorf("creating the leader elector: %w", err)
 	}
 	var running sync.WaitGroup
-	running.Go(func() { elector.Run(electorCtx) })
+	running.Go(func() { elector.Run(logging.ForElector(electorCtx)) })
 	stopElector := func() { stop(); running.Wait() }
 
 	select {
@@ -277,6 +279,7 @@ func (e *Election) campaign(ctx context.Context) (led bool, err error) {
 		stopElector()
 		return false, context.Cause(e.leases.restored)
 	case leading := <-won:
+		leading = klog.NewContext(leading, klog.FromContext(ctx)) // the term must not inherit the elector's logger
 		return c.lead(ctx, leading, stopElector)
 	}
 }
