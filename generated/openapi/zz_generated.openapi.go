@@ -1603,11 +1603,11 @@ func schema_pkg_apis_retained_v1alpha1_IngressFleet(ref common.ReferenceCallback
 					},
 					"state": {
 						SchemaProps: spec.SchemaProps{
-							Description: "state is Served, Degraded, Closed, Pending, Removing or Unknown.\n\nPossible enum values:\n - `\"Closed\"` means that no request reaches its Services.\n - `\"Degraded\"` means that it is served only in part, or not entirely as declared.\n - `\"Pending\"` means that its current revision is not served yet. The routes are those of the served revision.\n - `\"Removing\"` means that it was deleted, but a fleet still has its routes.\n - `\"Served\"` means that it works as declared.\n - `\"Unknown\"` means that no verified checkpoint says what is served.",
+							Description: "state is Served, Degraded, Unavailable, Closed, Pending, Removing or Unknown.\n\nPossible enum values:\n - `\"Closed\"` means that no request reaches its Services, for a cause other than that of Unavailable.\n - `\"Degraded\"` means that it is served only in part, or not entirely as declared.\n - `\"Pending\"` means that its current revision is not served yet. The routes are those of the served revision.\n - `\"Removing\"` means that it was deleted, but a fleet still has its routes.\n - `\"Served\"` means that it works as declared.\n - `\"Unavailable\"` means that every path responds with 503, because its Service or port does not exist.\n - `\"Unknown\"` means that no verified checkpoint says what is served.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
-							Enum:        []interface{}{"Closed", "Degraded", "Pending", "Removing", "Served", "Unknown"},
+							Enum:        []interface{}{"Closed", "Degraded", "Pending", "Removing", "Served", "Unavailable", "Unknown"},
 						},
 					},
 					"access": {
@@ -1963,11 +1963,11 @@ func schema_pkg_apis_retained_v1alpha1_IngressSummary(ref common.ReferenceCallba
 				Properties: map[string]spec.Schema{
 					"state": {
 						SchemaProps: spec.SchemaProps{
-							Description: "state is Served, Degraded, Closed, Pending, Removing or Unknown.\n\nPossible enum values:\n - `\"Closed\"` means that no request reaches its Services.\n - `\"Degraded\"` means that it is served only in part, or not entirely as declared.\n - `\"Pending\"` means that its current revision is not served yet. The routes are those of the served revision.\n - `\"Removing\"` means that it was deleted, but a fleet still has its routes.\n - `\"Served\"` means that it works as declared.\n - `\"Unknown\"` means that no verified checkpoint says what is served.",
+							Description: "state is Served, Degraded, Unavailable, Closed, Pending, Removing or Unknown.\n\nPossible enum values:\n - `\"Closed\"` means that no request reaches its Services, for a cause other than that of Unavailable.\n - `\"Degraded\"` means that it is served only in part, or not entirely as declared.\n - `\"Pending\"` means that its current revision is not served yet. The routes are those of the served revision.\n - `\"Removing\"` means that it was deleted, but a fleet still has its routes.\n - `\"Served\"` means that it works as declared.\n - `\"Unavailable\"` means that every path responds with 503, because its Service or port does not exist.\n - `\"Unknown\"` means that no verified checkpoint says what is served.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
-							Enum:        []interface{}{"Closed", "Degraded", "Pending", "Removing", "Served", "Unknown"},
+							Enum:        []interface{}{"Closed", "Degraded", "Pending", "Removing", "Served", "Unavailable", "Unknown"},
 						},
 					},
 					"access": {
@@ -3412,11 +3412,11 @@ func schema_pkg_apis_retained_v1alpha1_ServedIngressStatus(ref common.ReferenceC
 				Properties: map[string]spec.Schema{
 					"state": {
 						SchemaProps: spec.SchemaProps{
-							Description: "state is Served, Degraded, Closed, Pending, Removing or Unknown.\n\nPossible enum values:\n - `\"Closed\"` means that no request reaches its Services.\n - `\"Degraded\"` means that it is served only in part, or not entirely as declared.\n - `\"Pending\"` means that its current revision is not served yet. The routes are those of the served revision.\n - `\"Removing\"` means that it was deleted, but a fleet still has its routes.\n - `\"Served\"` means that it works as declared.\n - `\"Unknown\"` means that no verified checkpoint says what is served.",
+							Description: "state is Served, Degraded, Unavailable, Closed, Pending, Removing or Unknown.\n\nPossible enum values:\n - `\"Closed\"` means that no request reaches its Services, for a cause other than that of Unavailable.\n - `\"Degraded\"` means that it is served only in part, or not entirely as declared.\n - `\"Pending\"` means that its current revision is not served yet. The routes are those of the served revision.\n - `\"Removing\"` means that it was deleted, but a fleet still has its routes.\n - `\"Served\"` means that it works as declared.\n - `\"Unavailable\"` means that every path responds with 503, because its Service or port does not exist.\n - `\"Unknown\"` means that no verified checkpoint says what is served.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
-							Enum:        []interface{}{"Closed", "Degraded", "Pending", "Removing", "Served", "Unknown"},
+							Enum:        []interface{}{"Closed", "Degraded", "Pending", "Removing", "Served", "Unavailable", "Unknown"},
 						},
 					},
 					"access": {

@@ -81,7 +81,7 @@ func TestView_DescribesIngresses(t *testing.T) {
 		"bad Closed None AnnotationInvalid bad.example/ Close  [] false\n",
 		"shop Served Public  shop.example/ Forward web:80 [] true\n",
 		"late Closed Restricted HostTaken shop.example/admin/ NotServed  [AllowList] false\n",
-		"wild Closed Public ServiceNotFound *.example/admin/ Forward gone:80 [] false\n",
+		"wild Unavailable Public ServiceNotFound *.example/admin/ Forward gone:80 [] false\n",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("entries (-want +got):\n%s", diff)
@@ -164,6 +164,9 @@ func TestView_NotesProxyProtocol(t *testing.T) {
 func TestView_NamesEachCause(t *testing.T) {
 	effort.SkipIfShort(t)
 	site := func(annotations string) string { return accessYAML("a", "a.example", "/", annotations) }
+	withoutService := func(annotations string) string {
+		return strings.ReplaceAll(site(annotations), "name: web", "name: gone")
+	}
 	for _, tc := range []struct {
 		name, ingress string
 		state         views.IngressState
@@ -173,7 +176,10 @@ func TestView_NamesEachCause(t *testing.T) {
 		{"typo in the prefix", strings.ReplaceAll(site(fromOffice), "ingress.kubernetes", "ingress.kubernets"), views.IngressClosed, "kubernets.io/allowlist-source-range; correct their prefix"},
 		{"variant of the prefix", strings.ReplaceAll(site(byLogin), "ingress.kubernetes", "ingress.k8s"), views.IngressClosed, "correct their prefix"},
 		{"typo without a protection", strings.ReplaceAll(site(unprotected), "ingress.kubernetes", "ingress.kubernets"), views.IngressServed, "kubernets.io/proxy-read-timeout"},
-		{"missing Service", strings.ReplaceAll(site(unprotected), "name: web", "name: gone"), views.IngressClosed, "Access is Public because that applies as soon as"},
+		{"missing Service", withoutService(unprotected), views.IngressUnavailable, "Access is Public because that applies as soon as"},
+		{"missing port", strings.ReplaceAll(site(unprotected), "number: 80", "number: 81"), views.IngressUnavailable, "has no TCP port 81"},
+		{"missing Service with a protection", withoutService(fromOffice), views.IngressUnavailable, "Access is Restricted"},
+		{"missing Service and a typo", strings.ReplaceAll(withoutService(fromOffice), "kubernetes", "k8s"), views.IngressClosed, ""},
 		{"taken path", ingressYAML(28, "shop", "a", "shop.example", pathToWeb("/")+"}"), views.IngressClosed, "Access is Public because another route"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

@@ -223,6 +223,9 @@ func (l *loader) loadEntry(outcome *routes.StoredIngress, paths []rows.Row) load
 	slices.SortStableFunc(routes, func(a, b views.IngressRoute) int {
 		return slices.Index(mostOpenFirst, a.Access) - slices.Index(mostOpenFirst, b.Access)
 	})
+	if outcome.Closed && lacksOnlyServices(outcome, routes) {
+		status.State = views.IngressUnavailable
+	}
 	status.Access = summarizeAccess(routes, withoutRedirects)
 	if status.Access == views.AccessUnknown {
 		prependProblem(status, views.IngressProblem{Reason: ReasonAccessNotComputed, Message: "the routes of this namespace take too long to evaluate", Fix: "use fewer regular expressions"})
@@ -251,6 +254,14 @@ func copyOutcome(status *views.IngressFleet, outcome *routes.StoredIngress) {
 			Message: cmp.Or(clean(p.Message, maxTextBytes), "this namespace has too many problems to describe; see the events of the "+kind),
 		})
 	}
+}
+
+// lacksOnlyServices reports whether every path of a closed outcome responds with 503 for a missing Service or port. That is
+// the case if each route forwards its requests, and none has a canary or a default-backend that could take them.
+func lacksOnlyServices(outcome *routes.StoredIngress, described []views.IngressRoute) bool {
+	isMissingService := func(p routes.StoredProblem) bool { return p.Reason == string(model.ReasonServiceNotFound) }
+	respondsOtherwise := func(r views.IngressRoute) bool { return r.Action != views.ActionForward || len(r.Splits) > 0 }
+	return len(described) > 0 && slices.ContainsFunc(outcome.Problems, isMissingService) && !slices.ContainsFunc(described, respondsOtherwise)
 }
 
 // describeRoutes returns a route for each path, and the most open level of access apart from redirects. It adds the

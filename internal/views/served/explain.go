@@ -9,20 +9,24 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-// explain returns a fleet's message with its fix. If the Ingress is closed but still has an access level such as
+// explain returns a fleet's message with its fix. If the Ingress reaches no Service but still has an access level such as
 // Public, it also says why. access is the most open level that the Ingress has in any fleet.
 func explain(f *views.IngressFleet, access views.Access) string {
 	text := f.Message
 	if len(f.Problems) > 0 && f.Problems[0].Message == text {
 		text = withFix(f.Problems[0])
 	}
-	if f.State != views.IngressClosed || access == views.AccessNone || access == views.AccessUnknown {
+	if !reachesNoService(f.State) || access == views.AccessNone || access == views.AccessUnknown {
 		return text
 	}
 	if text != "" {
 		text += ". "
 	}
 	return text + "Access is " + string(access) + " because " + whyReachable(f, access)
+}
+
+func reachesNoService(state views.IngressState) bool {
+	return state == views.IngressClosed || state == views.IngressUnavailable
 }
 
 func withFix(p views.IngressProblem) string {
@@ -32,7 +36,7 @@ func withFix(p views.IngressProblem) string {
 	return p.Message + "; " + p.Fix
 }
 
-// whyReachable says where the access of a closed Ingress comes from.
+// whyReachable says where the access of a closed or unavailable Ingress comes from.
 func whyReachable(f *views.IngressFleet, access views.Access) string {
 	has := func(action views.RouteAction) bool {
 		return slices.ContainsFunc(f.Routes, func(r views.IngressRoute) bool { return r.Access == access && r.Action == action })

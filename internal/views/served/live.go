@@ -66,7 +66,7 @@ func (c *Checkpoint) Entries(live Live) []Entry {
 // reportEmptyBackend marks s as Degraded if one of the entry's backends is among those without endpoints.
 func (e *loadedEntry) reportEmptyBackend(s *views.IngressFleet, empty sets.Set[string]) {
 	at := slices.IndexFunc(e.forwards, func(f forward) bool { return empty.Has(f.backend) })
-	hasWorseProblem := s.State == views.IngressClosed || s.Reason == string(model.ReasonServiceNotFound)
+	hasWorseProblem := reachesNoService(s.State) || s.Reason == string(model.ReasonServiceNotFound)
 	if at >= 0 && !hasWorseProblem {
 		s.State = views.IngressDegraded
 		prependProblem(s, e.forwards[at].noEndpoints())

@@ -16,7 +16,8 @@ type View interface {
 
 var (
 	worstStateFirst = []views.IngressState{
-		views.IngressRemoving, views.IngressPending, views.IngressUnknown, views.IngressClosed, views.IngressDegraded, views.IngressServed,
+		views.IngressRemoving, views.IngressPending, views.IngressUnknown,
+		views.IngressClosed, views.IngressUnavailable, views.IngressDegraded, views.IngressServed,
 	}
 	mostOpenFirst = []views.Access{views.AccessPublic, views.AccessUnknown, views.AccessRestricted, views.AccessAuthenticated, views.AccessNone}
 )

@@ -52,8 +52,8 @@ func TestServedIngress_AnswersDevelopersAndAuditors(t *testing.T) {
 	}
 
 	// 1. Each problem has its cause, until it is repaired.
-	expect("get servedingresses", "blog.typo Closed Unknown ClassNotFound", "idle edge Degraded Public NoEndpoints", `late edge \w+ \w+ ServiceNotFound`,
-		"blog.office edge Served Restricted", `shop edge Served Public \d+`)
+	expect("get servedingresses", "blog.typo Closed Unknown ClassNotFound", "idle edge Degraded Public NoEndpoints",
+		"late edge Unavailable Public ServiceNotFound", "blog.office edge Served Restricted", `shop edge Served Public \d+`)
 	t.Log("\n" + kube(t, "get", "servedingresses", "-A", "-o", "wide", "--sort-by=.status.certificateNotAfter"))
 	expect("get servedingresses -A", "Forbidden")
 	if out := expect(public, "blog.open edge Served Public"); strings.Contains(out, "Restricted") {

@@ -39,9 +39,11 @@ var validateCheckpointState = oneOf(
 var servedFields = fieldValidators{
 	"metadata.name":      validateName,
 	"metadata.namespace": validateName,
-	FieldState:           oneOf(IngressServed, IngressDegraded, IngressClosed, IngressPending, IngressRemoving, IngressUnknown),
-	FieldAccess:          oneOf(AccessPublic, AccessUnknown, AccessRestricted, AccessAuthenticated, AccessNone),
-	FieldPublic:          validateStatus,
+	FieldState: oneOf(
+		IngressServed, IngressDegraded, IngressUnavailable, IngressClosed, IngressPending, IngressRemoving, IngressUnknown,
+	),
+	FieldAccess: oneOf(AccessPublic, AccessUnknown, AccessRestricted, AccessAuthenticated, AccessNone),
+	FieldPublic: validateStatus,
 }
 
 // selectableFields lists the selectable fields of each kind.

@@ -40,7 +40,9 @@ const (
 	IngressServed IngressState = "Served"
 	// IngressDegraded means that it is served only in part, or not entirely as declared.
 	IngressDegraded IngressState = "Degraded"
-	// IngressClosed means that no request reaches its Services.
+	// IngressUnavailable means that every path responds with 503, because its Service or port does not exist.
+	IngressUnavailable IngressState = "Unavailable"
+	// IngressClosed means that no request reaches its Services, for a cause other than that of Unavailable.
 	IngressClosed IngressState = "Closed"
 	// IngressPending means that its current revision is not served yet. The routes are those of the served revision.
 	IngressPending IngressState = "Pending"
@@ -116,7 +118,7 @@ func (s *ServedIngressStatus) Explanation() string {
 
 // IngressSummary has the table columns of an Ingress.
 type IngressSummary struct {
-	// state is Served, Degraded, Closed, Pending, Removing or Unknown.
+	// state is Served, Degraded, Unavailable, Closed, Pending, Removing or Unknown.
 	State IngressState `json:"state"`
 	// access is that of the most open path: Public, Unknown, Restricted, Authenticated or None, in that order.
 	// Redirects count only if the Ingress has no route to a Service.

@@ -21,7 +21,7 @@ const maxHosts = 3
 var Definitions = []metav1.TableColumnDefinition{
 	{Name: "Name", Type: "string", Format: "name", Description: "Name of the Ingress or the route."},
 	{Name: "Fleet", Type: "string", Description: "Namespace of each fleet, and the name of its template if that differs."},
-	{Name: "State", Type: "string", Description: "Served, Degraded, Closed, Pending, Removing or Unknown."},
+	{Name: "State", Type: "string", Description: "Served, Degraded, Unavailable, Closed, Pending, Removing or Unknown."},
 	{Name: "Access", Type: "string", Description: "Access of the most open path: Public, Unknown, Restricted, Authenticated or None."},
 	{Name: "Certificate", Type: "string", Description: "Time until the first certificate expires."},
 	{Name: "Reason", Type: "string", Description: "Reason of the worst problem."},
