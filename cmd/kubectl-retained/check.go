@@ -14,9 +14,9 @@ import (
 )
 
 const checkHelp = `Check that the aggregated API is installed, reachable and up to date, that it
-serves the namespace, and that you have permission to list checkpoints. Each
-problem is printed on one line with a suggested fix. This command requires no
-RBAC permissions.
+serves the namespace and its fleet's Ingresses, and that you have permission to
+list checkpoints. Each problem is printed on one line with a suggested fix. This
+command requires no RBAC permissions.
 
 Exit codes:
   0  all checks passed

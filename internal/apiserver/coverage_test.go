@@ -18,7 +18,7 @@ import (
 
 func TestAPI_WarnsAboutNamespacesThatAreNotServed(t *testing.T) {
 	const (
-		notServed = `namespace \"other\" is not served by holdfast-apiserver; `
+		notServed = `namespace \"other\" is not served by holdfast-apiserver; pass -n with the fleet's namespace or, if a fleet runs here`
 		onlyThese = `holdfast-apiserver serves only these namespaces: edge, shop"`
 	)
 	check := func(s *testServer, path, want string) {

@@ -45,5 +45,6 @@ func servedStorage[V served.View, P viewcache.View[V]](s *server, kind serveding
 		CheckFresh:      func(string) error { return cmp.Or(s.feed.CheckFresh(""), s.ingresses.Check(kind.Source)) },
 		CheckVerified:   func(string) error { return s.feed.CheckVerified("") },
 		OmitUnavailable: func() []string { return append(s.ingresses.Unread(), s.feed.OmitUnavailable()...) },
+		UnlistedFleets:  s.ingresses.Unlisted,
 	}, s.ingresses.CatchUp)
 }

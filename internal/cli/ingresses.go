@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/client-go/rest"
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -147,4 +149,24 @@ func (c *Cluster) addServedCertificates(ctx context.Context, stored *Report) err
 		v.Status.Certificates = served.Status.Certificates
 	}
 	return errors.Join(failures...)
+}
+
+// UnlistedFleets returns the aggregated API's warning that a selected fleet may not report on its Ingresses. It returns ""
+// if there is none, and also if ServedIngresses are disabled or forbidden.
+func (c *Cluster) UnlistedFleets(ctx context.Context) (string, error) {
+	ctx, cancel := context.WithTimeout(ctx, AggregatedTimeout)
+	defer cancel()
+	request := c.request(views.SchemeGroupVersion, c.Namespace, IngressViews).Param("limit", "1").MaxRetries(AggregatedRetries)
+	result := request.WarningHandlerWithContext(rest.NoWarnings{}).Do(ctx)
+	for _, warning := range result.Warnings() {
+		if strings.HasPrefix(warning.Text, views.UnlistedFleetsWarning) {
+			return warning.Text, nil
+		}
+	}
+
+	_, err := BodyOf(result)
+	if apierrors.IsNotFound(err) || apierrors.IsForbidden(err) {
+		return "", nil
+	}
+	return "", err
 }

@@ -38,8 +38,15 @@ func (c *Cluster) IsPermitted(ctx context.Context, p Permission) (bool, error) {
 	return review.Status.Allowed, nil
 }
 
-// ServeNamespaceFix is the fix for ErrNotServed.
-const ServeNamespaceFix = "ask an administrator to add the namespace to --namespaces of holdfast-apiserver (the chart value namespaces)"
+// NotServedFix returns the fix for ErrNotServed.
+func (c *Cluster) NotServedFix() string {
+	const serve = "if a fleet runs here, ask an administrator to add the namespace to --namespaces of holdfast-apiserver " +
+		"(the chart value namespaces)"
+	if c.NamespaceFromKubeconfig {
+		return c.NamespaceFix(serve)
+	}
+	return "pass -n with the fleet's namespace or, " + serve
+}
 
 // NamespaceFix returns the fix for a problem with the selected namespace. If the user did not
 // choose the namespace, it is probably the wrong one, so -n is suggested first.

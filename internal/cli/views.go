@@ -154,7 +154,7 @@ func (c *Cluster) Fleets(ctx context.Context, acceptable func(*Report) bool) (*R
 		return report, nil
 	case apierrors.IsForbidden(err) && errors.Is(apiErr, ErrNotServed):
 		report = &Report{Input: NewInput(true), TemplatesUnknown: true}
-		report.AddNotice("", checkpoint.Unknown, ReasonNotServed, "%v; fix: %s", bothFailed(apiErr, err), c.NamespaceFix(ServeNamespaceFix))
+		report.AddNotice("", checkpoint.Unknown, ReasonNotServed, "%v; fix: %s", bothFailed(apiErr, err), c.NotServedFix())
 		return report, nil
 	case apierrors.IsForbidden(err) && apierrors.IsForbidden(apiErr):
 		return nil, fmt.Errorf("%w; fix: %s", apiErr, c.NamespaceFix("ask an administrator to bind that role"))

@@ -63,6 +63,9 @@ type Coverage struct {
 	// Responses then carry a warning, because a field selector such as status.state=Damaged omits
 	// the checkpoints that have no verdict yet.
 	CheckVerified func(namespace string) error
+	// UnlistedFleets returns the namespaces of the fleets that serve Ingresses, but are not in --ingress-fleets. Requests
+	// for such a namespace, or for all namespaces, carry a warning. It may be nil.
+	UnlistedFleets func() []string
 }
 
 // verifyingWarning is the Warning header during the initial verification.
@@ -90,7 +93,22 @@ func (c Coverage) warning(namespace string) string {
 		return views.CoverageWarning + ": " + formatNamespaces(c.Namespaces)
 	}
 	// Do not name the other namespaces, because the client may not be allowed to see them.
-	return fmt.Sprintf("namespace %q %s; add it to --namespaces to see its checkpoints", namespace, views.NotServedWarning)
+	return fmt.Sprintf("namespace %q %s; pass -n with the fleet's namespace or, if a fleet runs here, add it to --namespaces",
+		namespace, views.NotServedWarning)
+}
+
+// unlistedWarning returns the Warning header for a request that includes the namespace of an unlisted fleet, or "".
+func (c Coverage) unlistedWarning(namespace string) string {
+	if c.UnlistedFleets == nil {
+		return ""
+	}
+
+	// The client may not be allowed to see other namespaces.
+	unlisted := slices.DeleteFunc(c.UnlistedFleets(), func(fleet string) bool { return namespace != "" && fleet != namespace })
+	if len(unlisted) == 0 {
+		return ""
+	}
+	return views.UnlistedFleetsWarning + ": " + formatNamespaces(unlisted)
 }
 
 // Storage serves get, list and watch requests for one resource from a view cache.
@@ -219,6 +237,9 @@ func (s *Storage[V, P]) ConvertToTable(_ context.Context, object, tableOptions r
 func (s *Storage[V, P]) checkAvailable(ctx context.Context) error {
 	namespace := genericapirequest.NamespaceValue(ctx)
 	if text := s.coverage.warning(namespace); text != "" {
+		warning.AddWarning(ctx, "", text)
+	}
+	if text := s.coverage.unlistedWarning(namespace); text != "" {
 		warning.AddWarning(ctx, "", text)
 	}
 	omitted, err := s.checkFresh(namespace)

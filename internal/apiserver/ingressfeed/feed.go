@@ -9,6 +9,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -21,6 +22,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/apiserver/viewfeed"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
@@ -64,6 +66,8 @@ type Feed struct {
 	// inbox has the newest *inventory.Observation of each fleet until it is applied.
 	inbox  sync.Map
 	wakeup wakeup.Signal
+	// unlisted has the key of each fleet that serves Ingresses, but has no grant.
+	unlisted sync.Map
 
 	mu     sync.Mutex
 	fleets map[key]*fleet
@@ -107,10 +111,28 @@ func New(client kubernetes.Interface, dynamicClient dynamic.Interface, grants Gr
 
 // Observe receives the state of a fleet, or nil if its template does not exist. It does not block.
 func (f *Feed) Observe(namespace, template string, o *inventory.Observation) {
-	if f.grants[namespace] != nil {
-		f.inbox.Store(key{Namespace: namespace, Name: template}, o)
+	k := key{Namespace: namespace, Name: template}
+	switch {
+	case f.grants[namespace] != nil:
+		f.inbox.Store(k, o)
 		f.wakeup.Raise()
+	case o != nil && slices.ContainsFunc(o.Checkpoints, describesIngresses):
+		f.unlisted.Store(k, nil)
+	default:
+		f.unlisted.Delete(k)
 	}
+}
+
+func describesIngresses(v *views.RetainedCheckpoint) bool {
+	return slices.ContainsFunc(v.Status.StoredFiles, func(file views.ArtifactStatus) bool { return file.Path == plan.OutcomesPath })
+}
+
+// Unlisted returns the namespaces of the fleets that serve Ingresses, but may not report on any.
+func (f *Feed) Unlisted() (namespaces []string) {
+	for k := range f.unlisted.Range {
+		namespaces = append(namespaces, k.(key).Namespace)
+	}
+	return namespaces
 }
 
 // Run updates the views until ctx is done, and then waits for its goroutines to exit.

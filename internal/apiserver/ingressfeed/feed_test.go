@@ -259,6 +259,24 @@ func TestFeed_ExplainsUnservedIngresses(t *testing.T) {
 	})
 }
 
+func TestFeed_NamesFleetsWithoutAGrant(t *testing.T) {
+	run(t, "", func(w *world) {
+		withoutIngresses := w.store("custom", "1")
+		withoutIngresses.Checkpoints[0].Status.StoredFiles = nil
+		w.observe("custom", withoutIngresses)
+		w.observe("edge", w.store("edge", "2"))
+		w.observe("ingress", w.store("ingress", "3"))
+		if diff := cmp.Diff([]string{"ingress"}, w.Unlisted()); diff != "" {
+			w.Errorf("Unlisted() (-want +got):\n%s", diff)
+		}
+
+		w.Observe("ingress", "ingress", nil)
+		if got := w.Unlisted(); len(got) > 0 {
+			w.Errorf("Unlisted() = %q after the template was deleted, want none", got)
+		}
+	})
+}
+
 func TestFeed_ExplainsUnwatchedNamespace(t *testing.T) {
 	const onlyWeb = `{"Classes":["edge"],"Namespaces":["web"]}`
 	run(t, "", func(w *world) {

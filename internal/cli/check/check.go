@@ -36,8 +36,9 @@ var (
 )
 
 // Run verifies that the aggregated API is installed, reachable, permitted for this user and up
-// to date, and that it serves the namespace. It returns one line for each problem, with a suggested
-// fix. It requires no RBAC permissions, but gives more detail to users who can read the APIService.
+// to date, and that it serves the namespace and its fleet's Ingresses.
+// It returns one line for each problem, with a suggested fix.
+// It requires no RBAC permissions, but gives more detail to users who can read the APIService.
 // It returns an error if the cluster cannot be queried.
 //
 // A problem has the form "not installed: WHY; fix: FIX".
@@ -76,15 +77,24 @@ func Run(ctx context.Context, c *cli.Cluster) (problems []string, err error) {
 		add("not permitted", "you cannot list "+cli.CheckpointViews+" in "+where,
 			c.NamespaceFix("ask an administrator to run kubectl create "+binding+" --clusterrole=retained-viewer --user=NAME"))
 	}
-	if reachable && permitted {
-		switch err := c.ProbeAggregatedAPI(ctx); {
-		case errors.Is(err, cli.ErrNotServed):
-			add("not served", err.Error(), c.NamespaceFix(cli.ServeNamespaceFix))
-		case errors.Is(err, cli.ErrVerifying):
-			add("not current", err.Error(), "wait, for example with --wait")
-		case err != nil:
-			add("not current", err.Error(), advise(ctx, c, apiServerLogs))
-		}
+	if !reachable || !permitted {
+		return problems, nil
+	}
+
+	var unlisted string
+	err = c.ProbeAggregatedAPI(ctx)
+	if err == nil {
+		unlisted, err = c.UnlistedFleets(ctx)
+	}
+	switch {
+	case errors.Is(err, cli.ErrNotServed):
+		add("not served", err.Error(), c.NotServedFix())
+	case errors.Is(err, cli.ErrVerifying):
+		add("not current", err.Error(), "wait, for example with --wait")
+	case err != nil:
+		add("not current", err.Error(), advise(ctx, c, apiServerLogs))
+	case unlisted != "":
+		add("not served", unlisted, "ask an administrator to add them to that flag (the chart value apiserver.servedIngresses.fleets)")
 	}
 	return problems, nil
 }

@@ -22,6 +22,8 @@ func TestCheck_ReportsProblems(t *testing.T) {
 		readsAPIService bool
 		forbidden       bool
 		warning         string
+		ingresses       int // the status code for ServedIngresses, or 0 for Forbidden
+		ingressWarning  string
 		want            []string
 	}{
 		{name: "healthy", kinds: 200, list: 200},
@@ -31,6 +33,17 @@ func TestCheck_ReportsProblems(t *testing.T) {
 		{name: "user has no list permission", kinds: 200, list: 403, forbidden: true, want: []string{"not permitted: you cannot list retainedcheckpoints in namespace edge; fix: "}},
 		{name: "API server is down and the user has no list permission", kinds: 503, list: 503, forbidden: true, want: []string{"not reachable: injected error; fix: ask an administrator to check the pods", "not permitted: "}},
 		{name: "API server is still verifying", kinds: 200, list: 200, warning: "holdfast-apiserver is still verifying checkpoints", want: []string{"not current: the API server has just started"}},
+		{name: "fleet reports its Ingresses", kinds: 200, list: 200, ingresses: 200},
+		{name: "ServedIngresses are disabled", kinds: 200, list: 200, ingresses: 404},
+		{name: "ServedIngresses are stale", kinds: 200, list: 200, ingresses: 503, want: []string{"not current: injected error; fix: "}},
+		{
+			name: "fleet is not in --ingress-fleets", kinds: 200, list: 200, ingresses: 200, ingressWarning: views.UnlistedFleetsWarning + ": edge",
+			want: []string{"not served: " + views.UnlistedFleetsWarning + ": edge; fix: "},
+		},
+		{
+			name: "namespace is not in --namespaces", kinds: 200, list: 200, warning: views.NotServedWarning,
+			want: []string{"not served: the aggregated API does not serve namespace edge; fix: pass -n with the fleet's namespace or, if"},
+		},
 		{name: "API server has stale data", kinds: 200, list: 503, want: []string{"not current: injected error; fix: "}},
 	}
 	for _, tc := range tests {
@@ -50,6 +63,9 @@ func TestCheck_ReportsProblems(t *testing.T) {
 				case strings.HasSuffix(r.URL.Path, cli.CheckpointViews):
 					code = tc.list
 					w.Header().Set("Warning", fmt.Sprintf("299 - %q", tc.warning))
+				case strings.HasSuffix(r.URL.Path, cli.IngressViews) && tc.ingresses != 0:
+					code = tc.ingresses
+					w.Header().Set("Warning", fmt.Sprintf("299 - %q", tc.ingressWarning))
 				}
 				if code >= http.StatusBadRequest {
 					body = fmt.Sprintf(`{"kind":"Status","apiVersion":"v1","status":"Failure","message":"injected error","code":%d,"reason":%q}`,
