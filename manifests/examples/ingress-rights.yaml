@@ -36,4 +36,4 @@ roleRef:
 subjects:
 - kind: ServiceAccount
   name: holdfast-controller
-  namespace: edge
+  # kustomization.yaml adds the namespace of the template.

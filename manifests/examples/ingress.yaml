@@ -4,7 +4,7 @@ apiVersion: haproxy-haptic.org/v1alpha1
 kind: HAProxyTemplateConfig
 metadata:
   name: edge
-  namespace: edge
+  namespace: edge # kubectl apply -k takes it from components/fleet-namespace
 spec:
   ingress:
     class: holdfast

@@ -6,3 +6,11 @@ resources:
 - ingress-class.yaml
 - ingress-rights.yaml
 - ingress.yaml
+replacements:
+- source: {kind: HAProxyTemplateConfig, fieldPath: metadata.namespace}
+  targets:
+  - select: {kind: ClusterRoleBinding, name: holdfast-controller-ingress}
+    fieldPaths: [subjects.0.namespace]
+    options: {create: true}
+components:
+- ../components/fleet-namespace

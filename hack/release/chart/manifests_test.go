@@ -46,7 +46,7 @@ func TestChart_MatchesKustomize(t *testing.T) {
 		{
 			name: "full with the Gateway API", overlay: "full",
 			values: "gatewayAPI: {enabled: true}",
-			edits:  []string{"- ingress.yaml\n", "- ingress.yaml\ncomponents: [../components/gateway-api]\n"},
+			edits:  []string{"- ../components/fleet-namespace\n", "- ../components/fleet-namespace\n- ../components/gateway-api\n"},
 		},
 		{
 			name: "full with cert-manager and one API server", overlay: "full",

@@ -1,5 +1,5 @@
 # Serves the Gateways of the class holdfast. Install the Gateway API's standard CRDs first. Then add this
-# component to the kustomization that has the template, such as manifests/examples.
+# component to the kustomization that has the template, such as manifests/examples, after fleet-namespace.
 # Delete those Gateways before you remove it, because the fleet needs the RBAC while it serves their routes.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
@@ -7,11 +7,18 @@ resources:
 - class.yaml
 - rbac.yaml
 patches:
-# Without a target, the build fails if the kustomization lacks the template.
-- patch: |-
+- target: {kind: HAProxyTemplateConfig}
+  patch: |-
     apiVersion: haproxy-haptic.org/v1alpha1
     kind: HAProxyTemplateConfig
-    metadata: {name: edge, namespace: edge}
+    metadata: {name: any}
     spec:
       ingress:
         gatewayAPI: {class: holdfast}
+# This also makes the build fail unless the kustomization has exactly one template.
+replacements:
+- source: {kind: HAProxyTemplateConfig, fieldPath: metadata.namespace}
+  targets:
+  - select: {kind: ClusterRoleBinding, name: holdfast-controller-gateway-api}
+    fieldPaths: [subjects.0.namespace]
+    options: {create: true}

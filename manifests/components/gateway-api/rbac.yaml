@@ -43,7 +43,7 @@ roleRef:
 subjects:
 - kind: ServiceAccount
   name: holdfast-controller
-  namespace: edge
+  # kustomization.yaml adds the namespace of the template.
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole

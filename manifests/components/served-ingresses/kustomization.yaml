@@ -1,4 +1,5 @@
-# Serves ServedIngresses, and lets the fleet in "edge" report on all namespaces. See docs/tasks/inspect-ingresses.md.
+# Serves ServedIngresses, and lets the kustomization's fleet report on all namespaces. For another fleet,
+# add a second --ingress-fleets argument. See docs/tasks/inspect-ingresses.md.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:
@@ -6,4 +7,10 @@ resources:
 patches:
 - target: {kind: Deployment, name: holdfast-apiserver}
   patch: |-
-    - {op: add, path: /spec/template/spec/containers/0/args/-, value: --ingress-fleets=edge}
+    - {op: add, path: /spec/template/spec/containers/0/args/-, value: --ingress-fleets=FLEET_NAMESPACE}
+replacements:
+- source: {kind: Deployment, name: holdfast-controller, fieldPath: metadata.namespace}
+  targets:
+  - select: {kind: Deployment, name: holdfast-apiserver}
+    fieldPaths: ["spec.template.spec.containers.0.args.[=--ingress-fleets=FLEET_NAMESPACE$]"]
+    options: {delimiter: "=", index: 1}

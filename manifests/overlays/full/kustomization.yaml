@@ -1,5 +1,5 @@
-# Full mode, for a cluster without HAPTIC: the CRDs, the API server, and one fleet in the
-# namespace "edge". Apply a template afterwards, for example manifests/examples.
+# Full mode, for a cluster without HAPTIC: the CRDs, the API server, and one fleet, whose namespace
+# is set in components/fleet-namespace. Apply a template afterwards, for example manifests/examples.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
@@ -16,10 +16,17 @@ components:
 # - ../../components/cert-manager/apiserver
 - ../../components/network-policies/apiserver
 patches:
+# To serve another namespace too, add a second --namespaces argument.
 - target:
     kind: Deployment
     name: holdfast-apiserver
   patch: |-
     - op: add
       path: /spec/template/spec/containers/0/args/-
-      value: --namespaces=edge
+      value: --namespaces=FLEET_NAMESPACE
+replacements:
+- source: {kind: Deployment, name: holdfast-controller, fieldPath: metadata.namespace}
+  targets:
+  - select: {kind: Deployment, name: holdfast-apiserver}
+    fieldPaths: ["spec.template.spec.containers.0.args.[=--namespaces=FLEET_NAMESPACE$]"]
+    options: {delimiter: "=", index: 1}

@@ -161,9 +161,8 @@ func (s *scenario) installGatewayCRDs() {
 
 func (s *scenario) installGatewayAPI() {
 	s.t.Helper()
-	const component = "../../../manifests/components/gateway-api/"
 	s.installGatewayCRDs()
-	kubectl(s.t, "", "apply", "--server-side", "-f", component+"rbac.yaml", "-f", component+"class.yaml")
+	kubectl(s.t, "", "apply", "--server-side", "-k", "testdata/gateway-api")
 }
 
 // enableGatewayAPI adds the Gateway API and the edits to the baseline until the scenario ends.

@@ -22,3 +22,7 @@ patches:
     - op: replace
       path: /spec/template/spec/containers/0/lifecycle/preStop/sleep/seconds
       value: 5
+# The demo stays in its own namespace, whatever components/fleet-namespace says.
+- target: {kind: ClusterRoleBinding, name: holdfast-controller-ingress}
+  patch: |-
+    - {op: replace, path: /subjects/0/namespace, value: edge}

@@ -1,6 +1,5 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
-namespace: edge
 resources:
 - namespace.yaml
 - ../../../base/controller
@@ -13,3 +12,5 @@ components:
 # To use cert-manager, replace the component above with:
 # - ../../../components/cert-manager/fleet
 - ../../../components/network-policies/fleet
+# This component must be last, because it does not affect the objects of later ones.
+- ../../../components/fleet-namespace

@@ -1,4 +1,4 @@
 apiVersion: v1
 kind: Namespace
 metadata:
-  name: edge
+  name: FLEET_NAMESPACE # set by components/fleet-namespace
