@@ -67,14 +67,33 @@ func ownerOf(s *rows.Site) (owner string) {
 	return cmp.Or(owner, rows.ReadRoute(s.Fallback).Namespace)
 }
 
-// payerFor returns the namespace that is charged for comparing a host. For a Gateway's host, that is the owner of its
-// largest table, so that one tenant's routes without hostnames do not use up the budgets of the others.
-func (c *comparison) payerFor(sites []*rows.Site) string {
-	largest := slices.MaxFunc(sites, func(a, b *rows.Site) int { return len(a.Exact) + len(a.Prefixes) - len(b.Exact) - len(b.Prefixes) })
-	if _, known := c.owners[largest]; !known {
-		c.owners[largest] = ownerOf(largest)
+// payerFor returns the namespace that is charged for comparing a host. Of the owners of its changed tables, that is the one with
+// the most steps left. A tenant that edits a table of many hosts therefore hides no other tenant's change.
+func (c *comparison) payerFor(host string, changed map[string]bool) string {
+	before := c.before.site(host)
+	after := c.after.site(host)
+	var sites []*rows.Site
+	if own := c.before.sites[host]; own != nil && !own.IsGatewayHost() {
+		sites = append(sites, own)
 	}
-	return c.owners[largest]
+	for _, name := range slices.Concat(before.TableNames(), after.TableNames()) {
+		isInBoth := slices.Contains(before.TableNames(), name) && slices.Contains(after.TableNames(), name)
+		if changed[name] || !isInBoth {
+			sites = append(sites, cmp.Or(c.before.sites[name], c.after.sites[name], noSite))
+		}
+	}
+	if len(sites) == 0 {
+		sites = append(sites, after)
+	}
+
+	var owners []string
+	for _, s := range sites {
+		if _, known := c.owners[s]; !known {
+			c.owners[s] = ownerOf(s)
+		}
+		owners = append(owners, c.owners[s])
+	}
+	return slices.MaxFunc(owners, func(a, b string) int { return cmp.Compare(c.budget.remaining(a), c.budget.remaining(b)) })
 }
 
 // compareWithinBudget compares a host, and charges the work to the namespace owner. It returns false if the budget

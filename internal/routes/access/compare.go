@@ -165,11 +165,7 @@ func (c *comparison) compareBothWays(from, to *Table, changed map[string]bool) {
 			continue // it is compared as a part of its hosts
 		}
 
-		sites := to.withTables(to.site(host))
-		if s := from.sites[host]; s != nil {
-			sites = append(from.withTables(s), sites[1:]...)
-		}
-		owner := c.payerFor(sites)
+		owner := c.payerFor(host, changed)
 		complete := c.compareWithinBudget(owner, host)
 		if !complete {
 			c.skip(owner)

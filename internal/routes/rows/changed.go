@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 
+	"k8s.io/apimachinery/pkg/util/sets"
+
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
@@ -68,6 +70,10 @@ func (c settingChanges) affect(host string, route Route) bool {
 
 // changedRows returns the rows that were added, removed or moved. After a large insertion, it also returns unchanged rows.
 func changedRows(before, after Maps, file string) (changed []plan.MapEntry) {
+	if file == TablesMap { // the order of its rows has no meaning
+		return sets.New(before[file].Entries...).SymmetricDifference(sets.New(after[file].Entries...)).UnsortedList()
+	}
+
 	// lookahead is the largest insertion after which the comparison finds the common rows again.
 	const lookahead = 64
 	rest := after[file].Entries
