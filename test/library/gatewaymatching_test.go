@@ -211,8 +211,11 @@ func TestGateway_LargeRequestsGetTheirRouteOr431(t *testing.T) {
 				r.Header.Add("A", string(part))
 			}
 		},
-		"query": func(r *http.Request, text string) { r.URL.RawQuery = text + "&z=z" },
-		"path":  func(r *http.Request, text string) { r.URL.Path = "/a/" + text },
+		"query": func(r *http.Request, text string) {
+			r.URL.RawQuery = text[:8000] + "&z=z"
+			r.Header.Set("A", text[8000:])
+		},
+		"path": func(r *http.Request, text string) { r.URL.Path = "/a/" + text },
 		// The proxy copies this header, so the request grows after it was accepted.
 		"host": func(r *http.Request, text string) {
 			r.Host += ":" + strings.Repeat("0", 4000)
@@ -232,6 +235,23 @@ func TestGateway_LargeRequestsGetTheirRouteOr431(t *testing.T) {
 		// HAProxy's own parser can refuse a long URL first.
 		if text := strings.Join(got, ", "); text != "200 shop/s1, 431" && text != "200 shop/s1, 414" {
 			t.Errorf("%s: growing requests got %q, want their route and then 431", name, got)
+		}
+	}
+}
+
+func TestGateway_LongQueryGets414OnlyWhereRoutesMatchParameters(t *testing.T) {
+	p, base := startGatewayPod(t)
+	p.deploy(base + httpRouteYAML(1, "shop/site", hostA,
+		"matches: [{path: {value: /header}, headers: [{name: z, value: z}]}], "+toWeb, forPath("/plain")+toWeb,
+		"matches: [{path: {value: /query}, method: GET, queryParams: [{name: z, value: z}]}], "+toWeb,
+	) + httpRouteYAML(1, "shop/all", "", "matches: [{path: {value: /broader}, queryParams: [{name: z, value: z}]}], "+toWeb))
+
+	for path, wantBeyond := range map[string]int{"/plain": 200, "/header": 200, "/query": 414, "/broader": 414} {
+		for size, want := range map[int]int{8192: 200, 8193: wantBeyond} {
+			query := strings.Repeat("a", size-len("&z=z")) + "&z=z"
+			if got := p.request("GET", hostA, path+"?"+query, "Z: z").status; got != want {
+				t.Errorf("%s with a query of %d bytes got %d, want %d", path, size, got, want)
+			}
 		}
 	}
 }
