@@ -47,6 +47,7 @@ func TestGateway_Weakenings(t *testing.T) {
 	}
 	site := open("site", host, "")
 	admin := locked(host, forPath("/admin"))
+	openAdmin := open("site", host, forPath("/admin"))
 	redirect := hostlessRedirectYAML()
 	secure := onSection("https", site) + onSection("https", admin)
 	ingress := strings.Replace(accessYAML("site", host, "/", "proxy-body-size: 1m"), "rules:", "tls: [{hosts: [a.x.org], secretName: tls}], rules:", 1)
@@ -75,7 +76,8 @@ func TestGateway_Weakenings(t *testing.T) {
 		"new site":                {[]string{redirect, site + redirect}, ""},
 		"one scheme":              {[]string{site + admin, site + onSection("https", admin)}, lostPassword},
 		"falls to a wildcard":     {[]string{wildcard + admin, wildcard}, lostPassword},
-		"hides a broader table":   {[]string{wildcard + locked("*.org", forPath("/admin")), wildcard + locked("*.org", forPath("/admin")) + site}, lostPassword},
+		"hides a broader table":   {[]string{wildcard + locked("*.org", forPath("/admin")), wildcard + locked("*.org", forPath("/admin")) + openAdmin}, lostPassword},
+		"hidden path is closed":   {[]string{wildcard + locked("*.org", forPath("/admin")), wildcard + locked("*.org", forPath("/admin")) + site, wildcard + locked("*.org', '"+host, forPath("/admin")) + site}, ""},
 		"edit of a wildcard":      {[]string{wildcard + locked("*.org", forPath("/admin")), wildcard}, lostPassword},
 		"narrower condition":      {[]string{site + locked(host, posts), site + locked(host, betaPosts)}, lostPassword},
 		"broader condition":       {[]string{site + locked(host, betaPosts), site + locked(host, posts)}, ""},

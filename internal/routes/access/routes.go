@@ -14,7 +14,7 @@ import (
 const unroutedSuffix = "\x00"
 
 // Judge determines who can reach a path that an Ingress declares. row.Value is the path or expression, and row.Route is its
-// route, or empty if the path is not served. Each match and backend of a Gateway's route is judged alone, whatever its weight.
+// route, or empty if the path is not served. A Gateway's route is judged for each match and backend, whatever its weight.
 //
 // deciding has the access of each route that can receive the path's requests, and open is the most open access that they
 // give. For a literal path such as /app, routes with longer paths such as /app/admin are ignored. Both results are nil if
@@ -60,6 +60,8 @@ func (t *Table) routesReceiving(s *rows.Site, row rows.Row) []possibleRoute {
 	own := []possibleRoute{{Access: t.access(s, row.Route)}}
 	siteHasExpressions := len(s.Scan) > 0
 	switch {
+	case model.IsTable(row.Host) && own[0].Level != Public:
+		return append(own, t.routesHiding(row)...)
 	case row.Kind == model.Expression:
 		return append(own, t.routesTriedBefore(s, row.Value)...)
 	case row.Kind == model.Fallback || siteHasExpressions:

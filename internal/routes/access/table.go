@@ -23,6 +23,8 @@ type Table struct {
 	defaults         clients
 	defaultsRevision string
 	budget           budget
+	// byService is the index of sitesLeadingTo, which builds it on first use.
+	byService map[serviceBelow][]*rows.Site
 }
 
 type hostRoute struct {

@@ -121,6 +121,9 @@ func (c closer) protectPath(s *site, draft *parse.Draft) {
 		c.closeVariant(s, draft.From, model.Prefix(strings.TrimSuffix(path.Value, "/")))
 	}
 
+	if draft.To != nil {
+		c.recordHideable(s, draft.From, path, draft.Target())
+	}
 	if c.closePath(s, draft.From, path) {
 		c.recordProtectedTarget(s, draft, path.Start())
 	}

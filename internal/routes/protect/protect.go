@@ -12,7 +12,7 @@
 //   - A longer regular expression, such as /(.*)(/|$), is tried first. order.go moves /admin before it.
 //
 // snippets.go, snippetorder.go, splits.go and challenges.go handle the bypasses that involve snippets, traffic splits and ACME challenges.
-// tables.go handles those that involve conditions and replaced prefixes.
+// tables.go handles those that involve conditions and replaced prefixes, and hidden.go those that involve hostnames.
 package protect
 
 import (
@@ -35,6 +35,8 @@ type protector struct {
 	// protectedDrafts has the protected paths of each Service.
 	protectedDrafts map[model.Object][]protectedDraft
 	budget          pendingBudget
+	// hiddenBytes has the size of the rows that closeHidden has added, by namespace.
+	hiddenBytes map[string]int
 	// overriding has the namespaces in which an Ingress overrides a default protection.
 	overriding map[string]bool
 	// sequence numbers the added routes. It starts high, so that they sort after the declared routes of their Ingress.
@@ -53,6 +55,8 @@ type site struct {
 	serverSnippets serverSnippets
 	shadows        shadows
 	overflows      overflows
+	// hideable has the protected paths of a table, by namespace.
+	hideable map[string][]hideablePath
 	// unmatchable is nil unless closeUnmatchable has visited the site.
 	unmatchable *unmatchable
 }
@@ -79,6 +83,7 @@ func Apply(ingresses []*admit.Ingress, hosts *admit.Hosts, serviceProtects func(
 			p.guard(s, r)
 		}
 
+		p.closeHidden(s)
 		p.closeDetours(s)
 		p.narrow(s)            // /app must not match a protected /apple
 		p.reserveChallenges(s) // on a shared host, another namespace's / must not get the owner's ACME challenges
@@ -97,8 +102,9 @@ func newProtector(ingresses []*admit.Ingress, hosts *admit.Hosts, serviceProtect
 	}
 	return &protector{
 		ingresses: ingresses, hosts: hosts, problems: problems, serviceProtects: serviceProtects, overriding: overriding,
-		protectedDrafts: map[model.Object][]protectedDraft{},
-		sites:           map[*model.Site]*site{}, protectedServices: protectedServices{}, budget: pendingBudget{spent: map[account]int{}}, sequence: math.MaxInt / 2,
+		protectedDrafts: map[model.Object][]protectedDraft{}, hiddenBytes: map[string]int{},
+		sites: map[*model.Site]*site{}, protectedServices: protectedServices{},
+		budget: pendingBudget{spent: map[account]int{}}, sequence: math.MaxInt / 2,
 	}
 }
 
@@ -109,7 +115,7 @@ func (p *protector) siteFor(host string) *site {
 		s := &site{
 			Site: found, wasEmpty: len(found.Routes) == 0, byKey: map[model.Key]*model.Route{},
 			protected: newProtectedPaths(), rewrites: newRewrites(found), serverSnippets: newServerSnippets(),
-			shadows: newShadows(), overflows: overflows{},
+			shadows: newShadows(), overflows: overflows{}, hideable: map[string][]hideablePath{},
 		}
 		for _, r := range found.Routes {
 			s.byKey[r.Key()] = r

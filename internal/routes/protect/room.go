@@ -74,16 +74,22 @@ func (c closer) reserveRow(s *site, path model.Path, bytes int) bool {
 	if c.budget.isDryRun {
 		room = maxPendingBytes
 	}
-	bytes += rowBytes + len(s.Host) + len(a.namespace) + len(c.revision.Name)
-	if path.Conditions != nil {
-		bytes += conditionalRowBytes + path.Conditions.Bytes()
-	}
+	bytes += rowSize(s, c.revision.Object, path)
 	if c.budget.spent[a]+bytes > room {
 		c.recordOverflow(s, path)
 		return false
 	}
 	c.budget.spent[a] += bytes
 	return true
+}
+
+// rowSize returns the bytes that are counted for the row of a closed route, besides its path.
+func rowSize(s *site, from model.Object, path model.Path) int {
+	bytes := rowBytes + len(s.Host) + len(from.Namespace) + len(from.Name)
+	if path.Conditions != nil {
+		bytes += conditionalRowBytes + path.Conditions.Bytes()
+	}
+	return bytes
 }
 
 // overflows has, by namespace, the common start of a site's protected paths for whose rows there was no room.

@@ -147,6 +147,18 @@ func (c Conditions) Implies(other Conditions) bool {
 	return true
 }
 
+// MayMeet reports whether a request that has only the conditions c can meet other. Every request has some method.
+func (c Conditions) MayMeet(other Conditions) bool {
+	for name, wanted := range other.all {
+		value, found := c.valueOf(name)
+		isAnyMethod := !found && strings.HasPrefix(name, "@:")
+		if value != wanted && !isAnyMethod {
+			return false
+		}
+	}
+	return true
+}
+
 // Excludes reports whether no request meets both. Of repeated headers or parameters, only the first counts.
 func (c Conditions) Excludes(other Conditions) bool {
 	for name, wanted := range other.all {

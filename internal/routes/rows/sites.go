@@ -20,12 +20,23 @@ const (
 // SitesFor returns the keys of the sites that can get the requests for a host, in order of precedence.
 func SitesFor(host string) []string {
 	keys := []string{host, model.WildcardOf(host)}
-	for _, name := range model.Covering(host[max(0, len(host)-maxHostBytes):]) {
+	for _, name := range Covering(host) {
 		if strings.HasPrefix(name, "*.") {
-			keys = append(keys, deepWildcard+name)
+			keys = append(keys, GatewaySite(name))
 		}
 	}
 	return append(keys, model.AnyHost)
+}
+
+// Covering is model.Covering for the host of a row, which can be too long.
+func Covering(host string) []string { return model.Covering(host[max(0, len(host)-maxHostBytes):]) }
+
+// GatewaySite returns the key of the site that a host or wildcard has if the Gateways serve it.
+func GatewaySite(host string) string {
+	if strings.HasPrefix(host, "*.") {
+		return deepWildcard + host
+	}
+	return host
 }
 
 // Site has the rows of one host or table, as values for Choices.

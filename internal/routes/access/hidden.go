@@ -1,0 +1,110 @@
+package access
+
+import (
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/rows"
+)
+
+// serviceBelow is a Service, and a hostname that covers a site with a route to it.
+type serviceBelow struct {
+	service  model.Object
+	hostname string
+}
+
+// routesHiding returns the routes that can get the requests for exactly the path, the scheme and the conditions of a
+// Gateway's route: the one that gets them on the route's own host, and those that lead to its Service on any host that it covers.
+// For example, an open / with the hostname a.x.org hides a protected /admin with the hostname *.x.org.
+func (t *Table) routesHiding(row rows.Row) (found []possibleRoute) {
+	host := model.HostOf(row.Host)
+	scheme := model.SchemeOf(row.Host)
+	for _, r := range t.routesByScheme(scheme, rows.GatewaySite(host), samplePath(row)) {
+		if row.When.Implies(r.when) {
+			if r.reachesPods() {
+				found = append(found, r)
+			}
+			break
+		}
+	}
+
+	paths := []string{samplePath(row)}
+	if row.Kind != model.Exact {
+		paths = append(paths, row.Value, strings.TrimSuffix(row.Value, "/"))
+	}
+	service := rows.ReadRoute(row.Route).ServiceObject()
+	limit := t.checks.Steps + maxSteps
+	for _, s := range t.sitesLeadingTo(serviceBelow{service: service, hostname: host}) {
+		t.checks.Steps++
+		hasOtherScheme := model.IsTable(s.Host) && model.SchemeOf(s.Host) != scheme
+		if hasOtherScheme || isTriedAfter(s.Host, row.Host) || t.checks.Steps > limit { // Judge discards the result after maxSteps
+			continue
+		}
+		for _, path := range paths {
+			found = append(found, t.routesToService(s, path, row.When, service)...)
+		}
+	}
+	return found
+}
+
+// isTriedAfter reports whether a site is a table for the same hosts as another, but of routes with a broader hostname.
+func isTriedAfter(site, table string) bool {
+	hostnameOf := func(name string) string {
+		if parts := strings.Split(name, "@"); len(parts) > 2 {
+			return parts[2]
+		}
+		return model.HostOf(name)
+	}
+
+	isForSameHosts := model.IsTable(site) && model.HostOf(site) == model.HostOf(table)
+	return isForSameHosts && site != table && model.Covers(hostnameOf(site), hostnameOf(table))
+}
+
+// routesToService returns the routes of a site that can take a request to a Service, if it has only the given conditions.
+func (t *Table) routesToService(s *rows.Site, path string, when rows.Conditions, service model.Object) (found []possibleRoute) {
+	if len(s.Scan) > 0 {
+		return t.possibleRoutes(s, path) // their Services are not known
+	}
+
+	value := literalRoute(s, path)
+	t.checks.Steps += prefixLookupSteps(path) + len(value)/conditionBytesPerStep
+	isDecided := false
+	for c := range rows.Choices(value) {
+		if isDecided && c.Share == 0 {
+			break
+		}
+		if when.MayMeet(c.When) && rows.ReadRoute(c.Route).ServiceObject() == service {
+			found = append(found, possibleRoute{Access: t.access(s, c.Route)})
+		}
+		isDecided = when.Implies(c.When)
+	}
+	return found
+}
+
+// sitesLeadingTo returns the sites and tables that a hostname covers, and that have a route to a Service.
+func (t *Table) sitesLeadingTo(key serviceBelow) []*rows.Site {
+	if t.byService != nil {
+		return t.byService[key]
+	}
+
+	t.byService = map[serviceBelow][]*rows.Site{}
+	for _, name := range slices.Sorted(maps.Keys(t.sites)) {
+		s := t.sites[name]
+		isListed := map[model.Object]bool{}
+		for _, row := range s.Rows() {
+			service := rows.ReadRoute(row.Route).ServiceObject()
+			if service.Name == "" || isListed[service] {
+				continue
+			}
+
+			isListed[service] = true
+			for _, hostname := range rows.Covering(model.HostOf(s.Host)) {
+				below := serviceBelow{service: service, hostname: hostname}
+				t.byService[below] = append(t.byService[below], s)
+			}
+		}
+	}
+	return t.byService[key]
+}
