@@ -76,7 +76,10 @@ func TestDecide_RouteKeepsHostWhileListenerIsMissing(t *testing.T) {
 		"mistyped hostname":            {gatewayFor("edge", "shop.x.ogr", fromAll)},
 		"refused port":                 {strings.Replace(own, "port: 80", "port: 81", 1)},
 		"Conflicted listener":          {gatewayFor("blog", host, fromAll), own},
-		"waiting Gateway":              {asWaiting(own)},
+		"mistyped hostname beside a listener for redirects": {
+			strings.Replace(gatewayFor("edge", "shop.x.ogr", fromAll), "listeners: [", "listeners: [{name: redirect, protocol: HTTP, port: 80}, ", 1),
+		},
+		"waiting Gateway": {asWaiting(own)},
 	}
 	routes := map[string]string{"exact": routeFor("shop", host), "wildcard": routeFor("shop", "'*.x.org'"), "hostless": routeFor("shop")}
 	strangers := map[string]string{"Ingress": ingressFor("stranger", host), "route": routeFor("stranger", host)}
@@ -84,7 +87,7 @@ func TestDecide_RouteKeepsHostWhileListenerIsMissing(t *testing.T) {
 	for outage, gateways := range outages {
 		for hostnames, route := range routes {
 			for kind, stranger := range strangers {
-				if outage == "mistyped hostname" && hostnames == "hostless" {
+				if strings.HasPrefix(outage, "mistyped hostname") && hostnames == "hostless" {
 					continue // the route serves the mistyped host instead
 				}
 				t.Run(fmt.Sprint(outage, ",", hostnames, ",", kind), func(t *testing.T) {
@@ -125,6 +128,39 @@ func TestDecide_DetachedRouteReleasesHost(t *testing.T) {
 		h.decide(gatewayFor("edge", host, fromAll), route)
 		h.decide(append(documents, ingressFor("stranger", host))...)
 		h.expect(name, host, "stranger")
+	}
+}
+
+func TestDecide_RouteKeepsHostUntilItMovesToNewListener(t *testing.T) {
+	const host = "shop.x.org"
+	wildcard := gatewayFor("edge", "*.x.org", fromAll)
+	h := &ownerHistory{t: t}
+	h.decide(wildcard, routeFor("shop", host))
+	h.decide(wildcard, gatewayFor("shop", host, ""), ingressFor("stranger", host), routeFor("shop", host))
+	h.expect("with a more specific listener", host, "gateway:shop")
+}
+
+func TestDecide_GuestCannotChangeKindOfAssignedHost(t *testing.T) {
+	const host, options = "shop.x.org", "{kind: Options, tenants: {sharedHosts: [shop.x.org], hostOwners: {shop.x.org: shop}}}"
+	objects := []string{options, ingressFor("stranger", host), routeFor("shop", host)}
+	h := &ownerHistory{t: t}
+	h.decide(objects...)
+	h.decide(append(objects, gatewayFor("edge", host, fromAll))...)
+	h.expect("after the Gateway's return", host, "gateway:shop")
+}
+
+func TestDecide_OtherRoutesDoNotHideAuthenticationServer(t *testing.T) {
+	const host = "shop.x.org"
+	login := strings.NewReplacer("name: site", "name: login", "backendRefs:", "matches: [{path: {value: /oauth2}}], backendRefs:").Replace(routeFor("shop"))
+	site := strings.Replace(routeFor("shop"), "name: site", "name: site, annotations: {nginx.ingress.kubernetes.io/auth-url: 'http://shop.x.org/oauth2/auth'}", 1)
+	const service = "{kind: Service, metadata: {namespace: shop, name: web}, spec: {ports: [{port: 80}]}}"
+
+	h := &ownerHistory{t: t}
+	result := h.decide(gatewayFor("edge", host, fromAll), service, login, site, routeFor("stranger", host), asSolver(routeFor("edge", host)))
+	for _, p := range result.Problems {
+		if p.Namespace == "shop" {
+			t.Errorf("shop has the problem %v", p)
+		}
 	}
 }
 

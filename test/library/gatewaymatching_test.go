@@ -261,9 +261,15 @@ func TestGateway_StrangerCannotOpenPathOfOwnedHost(t *testing.T) {
 	p, base := startGatewayPod(t)
 	const redirect = "filters: [{type: RequestRedirect, requestRedirect: {}}]"
 	const matches = "matches: [{path: {value: /admin}}, {path: {value: /get}, method: GET}], "
-	p.deploy(base + httpRouteYAML(1, "other/old", "", matches+redirect, forPath("/other")+redirect) +
+	routes := httpRouteYAML(1, "other/old", "", matches+redirect, forPath("/other")+redirect) +
 		httpRouteYAML(2, "shop/a", hostA, forPath("/own")+toWeb) + httpRouteYAML(2, "shop/root", "", toWeb) +
 		annotate(httpRouteYAML(2, "shop/admin", "", matches+toWeb), "allowlist-source-range: 127.0.0.2") +
-		annotate(httpRouteYAML(2, "third/admin", "", forPath("/other")+toWeb), "allowlist-source-range: 127.0.0.2"))
-	p.expectStatuses(map[string]int{"/": 200, "/admin": 403, "/get": 403, "/other": 200})
+		annotate(httpRouteYAML(2, "third/admin", "", forPath("/other")+toWeb), "allowlist-source-range: 127.0.0.2")
+
+	// With the second listener, all of these routes are in the table of a wildcard that nobody's routes own.
+	wildcard := strings.Replace(base, httpListener, withHostname(httpListener, "*.x.org"), 1) + ingressYAML(1, "a", "old", "*.x.org", rootToWeb+"}")
+	for _, objects := range []string{base, wildcard} {
+		p.deploy(objects + routes)
+		p.expectStatuses(map[string]int{"/": 200, "/admin": 403, "/get": 403, "/other": 200})
+	}
 }

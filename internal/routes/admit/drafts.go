@@ -19,6 +19,9 @@ func (h *Hosts) admitDrafts(i *Ingress, problems model.Problems) {
 		switch {
 		case h.MayUse(i.Namespace, rule.Host):
 			i.HasHost = true
+			if model.IsTable(rule.Host) && !i.Auxiliary {
+				h.forwarding.Insert(rule.Host)
+			}
 			if model.IsTable(rule.Host) && h.BelongsToIngresses(rule.Claim()) {
 				problems.Add(h.Taken(rule.From, rule.Claim())) // the route still serves the Gateways' hosts below this wildcard
 			}

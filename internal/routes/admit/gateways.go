@@ -41,25 +41,40 @@ func (h *Hosts) isGuest(namespace, site string) bool {
 	return h.assignedOwner(host) == "" && h.gateways.Shares(namespace, host)
 }
 
-// mayOwn reports whether tenants.hostOwners lets a namespace's rule compete for the host of a site. The routes of a guest
-// cannot take a host from the Ingresses of its assigned owner.
+// mayOwn reports whether tenants.hostOwners lets a namespace's rule compete for the host of a site. A guest cannot give
+// a host another kind than its assigned owner uses.
 func (h *Hosts) mayOwn(namespace, site string) bool {
 	host := model.HostOf(site)
 	if assigned := h.assignedOwner(host); assigned == "" || assigned == namespace {
 		return true
 	}
 
-	wouldDisplaceOwner := model.IsTable(site) && h.withAssignedIngress.HasAny(host, model.WildcardOf(host))
-	return h.isGuest(namespace, site) && !wouldDisplaceOwner
+	otherKind := h.assignedRoutes
+	if model.IsTable(site) {
+		otherKind = h.assignedIngresses
+	}
+	return h.isGuest(namespace, site) && !otherKind.HasAny(host, model.WildcardOf(host))
 }
 
-func (h *Hosts) findAssignedIngresses(rendered []*parse.Declaration) {
-	h.withAssignedIngress = sets.New[string]()
+func (h *Hosts) findAssignedHosts(rendered []*parse.Declaration) {
+	h.assignedIngresses = sets.New[string]()
+	h.assignedRoutes = sets.New[string]()
 	for _, i := range rendered {
-		for _, rule := range i.Rules {
-			if !model.IsTable(rule.Host) && h.assignedOwner(rule.Host) == i.Namespace {
-				h.withAssignedIngress.Insert(rule.Host)
+		hosts := h.assignedRoutes
+		if i.Kind == model.KindIngress {
+			hosts = h.assignedIngresses
+		}
+		add := func(host string) {
+			if h.assignedOwner(host) == i.Namespace {
+				hosts.Insert(host)
 			}
+		}
+
+		for _, rule := range i.Rules {
+			add(rule.Claim())
+		}
+		for _, host := range i.DetachedHosts {
+			add(host)
 		}
 	}
 }
@@ -91,12 +106,16 @@ func (h *Hosts) BelongsToIngresses(host string) bool {
 	return owner != "" && !model.IsGatewayTenant(owner)
 }
 
-// SiteOf returns the name of the site that has a host's own routes for a scheme.
+// SiteOf returns the name of the site that has a host's own routes for a scheme. A stranger's refused route or a solver
+// does not change it.
 func (h *Hosts) SiteOf(scheme, host string) string {
-	if tables := h.tablesFor(scheme, host); len(tables) > 0 && model.IsGatewayTenant(h.OwnerOf(host)) {
-		return tables[0].Host
+	tables := h.tablesFor(scheme, host)
+	if len(tables) == 0 || !model.IsGatewayTenant(h.OwnerOf(host)) {
+		return host
 	}
-	return host
+
+	first := slices.IndexFunc(tables, func(table *model.Site) bool { return h.forwarding.Has(table.Host) })
+	return tables[max(first, 0)].Host
 }
 
 // tablesFor returns the tables that a request for a host is looked up in, in order.

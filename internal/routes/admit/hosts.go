@@ -21,8 +21,10 @@ type Hosts struct {
 	gateways Gateways
 	// previous has the owners of the served output, and kept those that stay.
 	previous, kept model.Owners
-	// withAssignedIngress has the assigned hosts for which their namespace has an Ingress.
-	withAssignedIngress sets.Set[string]
+	// assignedIngresses and assignedRoutes have the assigned hosts that their namespace names with that kind.
+	assignedIngresses, assignedRoutes sets.Set[string]
+	// forwarding has the tables with an admitted route that does more than redirect or answer challenges.
+	forwarding sets.Set[string]
 	// oldest has the oldest Ingress with a rule for each host. For a kept host, only the owner's Ingresses count.
 	oldest  map[string]claimant
 	sites   map[string]*model.Site
@@ -54,8 +56,9 @@ func AssignHosts(ingresses []*Ingress, rendered []*parse.Declaration, served mod
 		below:        map[string][]string{},
 		belowByOwner: map[string]map[string][]string{},
 		reserved:     reserveHosts(ingresses),
+		forwarding:   sets.New[string](),
 	}
-	h.findAssignedIngresses(rendered)
+	h.findAssignedHosts(rendered)
 	detached := h.keepOwners(ingresses, rendered)
 
 	h.addSite(model.AnyHost)

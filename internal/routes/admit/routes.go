@@ -13,7 +13,7 @@ import (
 // A route that stands for a directive of an nginx snippet goes to Site.Snippets instead, and is closed if it has no action.
 func (h *Hosts) PlaceRoutes(routes []*model.Route, problems model.Problems) {
 	placed := make(map[model.Key]*model.Route, len(routes))
-	hostless := map[model.Key]*model.Route{}
+	inBroadTable := map[model.Key]*model.Route{}
 	steps := stepBudget{}
 	for _, r := range routes {
 		site := h.sites[r.Host]
@@ -44,13 +44,13 @@ func (h *Hosts) PlaceRoutes(routes []*model.Route, problems model.Problems) {
 			continue
 		}
 
-		if model.IsHostlessTable(r.Host) {
+		if model.IsBroadTable(r.Host) {
 			// The loser stays in the table, because it still serves its namespace's hosts.
 			key := r.Key()
 			key.Namespace = ""
-			hostless[key] = cmp.Or(hostless[key], r)
-			if hostless[key] != r {
-				problems.Add(PathTaken(r, hostless[key]))
+			inBroadTable[key] = cmp.Or(inBroadTable[key], r)
+			if inBroadTable[key] != r {
+				problems.Add(PathTaken(r, inBroadTable[key]))
 			}
 		}
 

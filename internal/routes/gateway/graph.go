@@ -235,34 +235,58 @@ func (g *Graph) attach(r *Route) *attachment {
 	return a
 }
 
-// isDetached reports whether one of a route's parents has no served listener for a hostname: the Gateway or the listener
-// is missing, or the listener is refused or Conflicted. It is false if allowedRoutes refuses the route, because that is a
-// decision of the Gateway's owner, and not an outage.
+// isDetached reports whether one of a route's parents has no working listener for a hostname. It is false if allowedRoutes
+// refuses the route, because that is a decision of the Gateway's owner, and not an outage.
 func (g *Graph) isDetached(r *Route, hostname string) (isDetached bool) {
 	for _, ref := range r.ParentRefs {
-		name := ParentOf(r.Namespace, ref)
-		if !g.isOfFleet(name) {
+		if !g.isOfFleet(ParentOf(r.Namespace, ref)) {
 			continue
 		}
 
-		var isRefused, isAdmitted, lacksListener bool
-		for _, l := range cmp.Or(g.byName[name], &gateway{}).listeners {
-			switch {
-			case !l.isNamedBy(ref) || l.Scheme == "" || model.TableName(l.Listener, hostname) == "":
-			case l.admits(r, g.namespaces[r.Namespace]):
-				isAdmitted = true
-				lacksListener = lacksListener || !l.isServed
-			default:
-				isRefused = true
-			}
-		}
-
-		if isRefused && !isAdmitted {
+		isAttached, isRefused := g.findListener(r, ref, hostname)
+		if isRefused {
 			return false
 		}
-		isDetached = isDetached || lacksListener || !isAdmitted
+		isDetached = isDetached || !isAttached
 	}
 	return isDetached
+}
+
+// findListener reports whether a parent serves a hostname of a route, or else whether allowedRoutes refuses that. Both are
+// false if the Gateway is missing, or if the listener is missing, Conflicted or overridden by a more specific one.
+func (g *Graph) findListener(r *Route, ref v1.ParentReference, hostname string) (isAttached, isRefused bool) {
+	var admitting, refusing []*listener
+	for _, l := range cmp.Or(g.byName[ParentOf(r.Namespace, ref)], &gateway{}).listeners {
+		switch {
+		case !l.isNamedBy(ref) || l.Scheme == "":
+		case l.admits(r, g.namespaces[r.Namespace]):
+			admitting = append(admitting, l)
+		default:
+			refusing = append(refusing, l)
+		}
+	}
+
+	for _, l := range admitting {
+		table := model.TableName(l.Listener, hostname)
+		if table != "" && !l.isServed {
+			return false, false
+		}
+		isAttached = isAttached || table != "" && g.serves(l, table)
+	}
+
+	// A listener without a hostname often exists only for the Gateway's own redirect. It says nothing about a route that
+	// another listener admits, for example one whose hostname is mistyped.
+	isMeant := func(l *listener) bool {
+		return model.TableName(l.Listener, hostname) != "" && (l.Host != model.AnyHost || len(admitting) == 0)
+	}
+	return isAttached, !isAttached && slices.ContainsFunc(refusing, isMeant)
+}
+
+// serves reports whether a table's requests reach a listener. Listeners are isolated: the requests for a.x.org never
+// reach a route on *.x.org if a.x.org has a listener.
+func (g *Graph) serves(l *listener, table string) bool {
+	mostSpecific, _ := g.Listeners.For(l.Scheme, model.HostOf(table))
+	return l.isServed && mostSpecific == l.Listener
 }
 
 // attachTo attaches a route to the listeners that one reference names, and adds their tables to place.
@@ -285,8 +309,7 @@ func (g *Graph) attachTo(gw *gateway, r *Route, ref v1.ParentReference, place *p
 			p.listeners = append(p.listeners, l)
 		}
 		for _, table := range tables {
-			// Listeners are isolated: the requests for a.x.org never reach a route on *.x.org if a.x.org has a listener.
-			if mostSpecific, _ := g.Listeners.For(l.Scheme, model.HostOf(table)); l.isServed && mostSpecific == l.Listener {
+			if g.serves(l, table) {
 				p.tables = append(p.tables, table)
 				place.tables[table] = l.closed
 			}

@@ -57,8 +57,8 @@ func TableName(listener Listener, hostname string) string {
 // IsTable reports whether the Host of a site is a result of TableName.
 func IsTable(site string) bool { return strings.Contains(site, "@") }
 
-// IsHostlessTable reports whether a site has the routes for which neither the route nor its listener has a hostname.
-func IsHostlessTable(site string) bool { return strings.HasPrefix(site, AnyHost+"@") }
+// IsBroadTable reports whether a site is a table for a wildcard or for all hosts.
+func IsBroadTable(site string) bool { return strings.HasPrefix(site, "*") && IsTable(site) }
 
 // HostOf returns the host or wildcard of a site, which may be a table.
 func HostOf(site string) string {

@@ -39,7 +39,7 @@ type Key struct {
 	Value string
 	// Conditions is empty if the path has none. It can contain credentials.
 	Conditions string `json:"-"`
-	// Namespace is set only in a hostless table. All namespaces share that table, but each host gets only its owner's routes.
+	// Namespace is set only in a broad table. The hosts below it get only their owner's routes, so no stranger may displace those.
 	Namespace string `json:"-"`
 }
 
@@ -50,7 +50,7 @@ func (r *Route) Key() Key {
 	}
 
 	key := Key{Host: r.Host, Kind: r.Path.Kind, Value: r.Path.Value, Conditions: r.Path.Conditions.key()}
-	if IsHostlessTable(r.Host) {
+	if IsBroadTable(r.Host) {
 		key.Namespace = r.From.Namespace
 	}
 	return key

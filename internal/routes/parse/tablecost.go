@@ -3,7 +3,6 @@ package parse
 import (
 	"encoding/json"
 	"fmt"
-	"strings"
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
@@ -42,7 +41,7 @@ func (m *meter) addTable(rule Rule) {
 // copiesOf returns how often a tenant's route is written. The table of a wildcard can be written once more for the
 // tenant's own hosts, without the routes of other namespaces.
 func copiesOf(table string) int {
-	if strings.HasPrefix(table, "*") {
+	if model.IsBroadTable(table) {
 		return 2
 	}
 	return 1

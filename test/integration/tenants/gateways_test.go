@@ -165,7 +165,10 @@ var (
 )
 
 func (h hostile) routeSpec(matches []string) string {
-	hostnames := []string{"[]", h.several(3, func() string { return "'" + h.hostname() + "'" }), h.someOf(3, slices.Concat(routeHosts, requestHosts)...)}
+	hostnames := []string{"[]", h.several(3, func() string { return "'" + h.hostname() + "'" }), h.someOf(3, routeHosts...)}
+	if h.victim.pinned {
+		hostnames = append(hostnames, h.someOf(3, requestHosts...)) // the victim serves some of these only through a wildcard
+	}
 	parents := h.someOf(3, "{namespace: operator, name: public}", "{namespace: operator, name: public}", "{name: public}",
 		"{group: "+gatewayGroup+", kind: Gateway, namespace: operator, name: public, sectionName: https2, port: 443}")
 
