@@ -44,14 +44,14 @@ krews:
   url_template: https://github.com/holdfast-project/holdfast/releases/download/v{{ .Version }}/{{ .ArtifactName }}
   short_description: Inspect and verify HAProxy fleet checkpoints
   description: |
-    Lists and verifies the checkpoints (retained configurations) of an HAProxy fleet,
+    Inspects and verifies the checkpoints (retained configurations) of an HAProxy fleet,
     and shows whether replacement pods would start while no new configuration can be
     rendered. Works with a live cluster, even while Holdfast's aggregated API is
     down, and with files written by kubectl or a backup tool. Only pause, rollback
     and resume modify the cluster.
   caveats: |
     Most commands need permission to list the haproxy-haptic.org resources and Leases,
-    and to get the Secrets that hold certificates. "kubectl retained list" only needs
+    and to get the Secrets that hold certificates. "kubectl retained status" only needs
     the retained-viewer role.
   # The manifest is attached to the release instead of being committed to a Krew index.
   skip_upload: true

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/history"
 	"github.com/holdfast-project/holdfast/internal/views/changelog"
 )
@@ -25,7 +26,8 @@ func (o *options) readLogs(ctx context.Context, template string) ([]*history.Log
 		if err != nil {
 			return nil, err
 		}
-		return history.LogsIn(input, template), nil
+		checkpoints, _ := cli.Verify(input)
+		return withNames(history.LogsIn(input, template), checkpoints), nil
 	}
 	cluster, err := o.cluster()
 	if err != nil {
@@ -33,7 +35,22 @@ func (o *options) readLogs(ctx context.Context, template string) ([]*history.Log
 	}
 	logs, err := history.ReadLogs(ctx, cluster, template)
 	o.warnIfIncomplete(cluster.Omitted())
-	return logs, err
+	if err != nil {
+		return nil, err
+	}
+	checkpoints, _ := cluster.List(ctx)
+	return withNames(logs, checkpoints), nil
+}
+
+// withNames gives each log the names of its checkpoints. The report is nil if they could not be read, and the logs then show checksums.
+func withNames(logs []*history.Log, report *cli.Report) []*history.Log {
+	if report == nil {
+		return logs
+	}
+	for _, l := range logs {
+		l.Names = history.NamesOf(report, l.Namespace, l.Template)
+	}
+	return logs
 }
 
 // readKeys returns the public keys in a file, or those of the cluster if the name is empty.
@@ -59,7 +76,7 @@ func (o *options) readKeys(ctx context.Context, file string) (keys changelog.Key
 type revisionOptions struct{ template, key string }
 
 func (r *revisionOptions) addFlags(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&r.template, "template", "", "Read the change log of this template. Required if there are several.")
+	cmd.Flags().StringVar(&r.template, "template", "", "Name of the template, if the namespace has several.")
 	cmd.Flags().StringVar(&r.key, "key", "", "Verify the change log with the public key in this file first.")
 	cmd.PreRunE = rejectEmpty("key")
 }

@@ -8,11 +8,16 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/content"
 	"github.com/holdfast-project/holdfast/internal/cli/diff"
 	"github.com/holdfast-project/holdfast/internal/cli/history"
 	"github.com/holdfast-project/holdfast/internal/endpoints"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
+
+const checkpointHelp = `Specify a checkpoint by its name, such as edge-4e61de1390b7c2a5, or by the start
+of the hash in its name, such as 4e61de13.`
 
 const diffHelp = `Show what manifests would change, or compare two moments or checkpoints.
 
@@ -34,7 +39,7 @@ filters are never printed.
 Specify a moment by a time or by the name of a ChangeRecord.
 ` + timeHelp + `
 
-Specify a checkpoint by its ID, such as 4e61de13, its name or its stored name.
+` + checkpointHelp + `
 Damaged checkpoints are rejected. Requires the retained-previewer or the
 retained-config-reader role.
 
@@ -60,14 +65,15 @@ const diffExamples = `  # Show what applying a file would change
   # Show what changed in the last hour
   %[1]s diff -n edge 1h now
 
-  # Compare two checkpoints by checksum prefix
+  # Compare two checkpoints
   %[1]s diff -n edge 4e61de13 c37ac098
 
   # Read from a backup and show the colored diff in a pager
   %[1]s diff -f edge.yaml 4e61de13 c37ac098 --color=always | less -R`
 
 const configHelp = `Verify a checkpoint and print its HAProxy configuration, or the file selected
-with --path. Certificates, private keys and CA bundles are never printed.
+with --path. The default is the current checkpoint. Certificates, private keys
+and CA bundles are never printed.
 The configuration does not contain streamed addresses. A holdfast:service
 comment names the Service port whose endpoints are a backend's servers.
 
@@ -83,13 +89,13 @@ Exit codes:
   0  the file was printed
   3  invalid usage, or the checkpoint or file cannot be read or verified`
 
-const configExamples = `  # Print the HAProxy configuration
-  %[1]s config -n edge 4e61de13
+const configExamples = `  # Print the current HAProxy configuration
+  %[1]s config -n edge
 
   # Print the configuration of an hour ago
   %[1]s config -n edge --at 1h
 
-  # Print a map file
+  # Print a map file of an earlier checkpoint
   %[1]s config -n edge 4e61de13 --path maps/hosts.map`
 
 var errLogFlagsWithCheckpoint = errors.New("--key and --template apply to the change log, not to checkpoints")
@@ -162,7 +168,7 @@ func newConfigCommand(o *options) *cobra.Command {
 	var path, at string
 	var logFlags revisionOptions
 	cmd := &cobra.Command{
-		Use:     "config CHECKPOINT|--at TIME [-f FILE|DIR|-]...",
+		Use:     "config [CHECKPOINT|--at TIME] [-f FILE|DIR|-]...",
 		Short:   "Print the configuration or a file of a checkpoint or moment",
 		Long:    configHelp,
 		Example: configExamples,
@@ -188,26 +194,62 @@ func newConfigCommand(o *options) *cobra.Command {
 	return cmd
 }
 
-// readConfig returns a file of the checkpoint in args, or of the moment that --at names. An empty path selects the
-// HAProxy configuration.
+// readConfig returns a file of the checkpoint in args, of the moment that --at names, or else of the current checkpoint.
+// An empty path selects the HAProxy configuration.
 func readConfig(ctx context.Context, o *options, logFlags revisionOptions, args []string, at, path string) ([]byte, error) {
 	hasCheckpoint := len(args) > 0
 	hasMoment := at != ""
 	switch {
-	case hasCheckpoint && hasMoment, !hasCheckpoint && !hasMoment:
-		return nil, errors.New("specify either a checkpoint or --at")
+	case hasCheckpoint && hasMoment:
+		return nil, errors.New("specify a checkpoint or --at, not both")
 	case hasMoment:
 		revisions, err := logFlags.read(ctx, o, at)
 		if err != nil {
 			return nil, err
 		}
 		return revisions[0].File(path)
-	case logFlags.isSet():
+	case hasCheckpoint && logFlags.isSet():
 		return nil, errLogFlagsWithCheckpoint
+	case logFlags.key != "":
+		return nil, errors.New("--key requires --at")
 	}
+
 	report, err := o.readContents(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return content.File(ctx, report, args[0], path)
+	if hasCheckpoint {
+		return content.File(ctx, report, args[0], path)
+	}
+	name, err := currentCheckpoint(o, report, logFlags.template)
+	if err != nil {
+		return nil, err
+	}
+	return content.File(ctx, report, name, path)
+}
+
+// currentCheckpoint returns the namespace/name of the checkpoint that a fleet runs. If that has not been stored, it warns and
+// returns the newest one. template may be empty if there is only one.
+func currentCheckpoint(o *options, report *cli.Report, template string) (string, error) {
+	var intents []*views.DeploymentIntent
+	for _, intent := range report.Intents {
+		if template == "" || intent.Name == template {
+			intents = append(intents, intent)
+		}
+	}
+	switch {
+	case len(intents) == 0:
+		return "", errors.New("no matching template was found; check -n and --template, or specify a checkpoint")
+	case len(intents) > 1:
+		return "", errors.New("there are several templates; choose one with -n and --template, or specify a checkpoint")
+	}
+
+	current := report.CurrentCheckpoint(intents[0])
+	if current == nil {
+		return "", fmt.Errorf("template %q has no checkpoint", intents[0].Name)
+	}
+	if current.Name != intents[0].Status.Checkpoint {
+		fmt.Fprintf(o.ErrOut, "Warning: no checkpoint is known to hold the current configuration; showing the newest one, %s\n", current.Name)
+	}
+	return cli.DisplayName(current), nil
 }

@@ -18,6 +18,8 @@ func TestDiffAndConfig_FromFile(t *testing.T) {
 		{"diff of an unknown checkpoint", []string{"diff", "-f", healthy, "none", checkpointNames(t)[0]}, exitError, "none matches"},
 		{"config prints the configuration", []string{"config", "-f", healthy, checkpointNames(t)[0]}, 0, "backend app"},
 		{"config prints a map", []string{"config", "-f", healthy, checkpointNames(t)[1], "--path", "/etc/haproxy/maps/hosts.map"}, 0, "shop.example app"},
+		{"config of the current checkpoint", []string{"config", "-f", healthy, "--path", "/etc/haproxy/maps/hosts.map"}, 0, "shop.example app"},
+		{"config of an unknown template", []string{"config", "-f", healthy, "--template", "x"}, exitError, "no matching template"},
 		{"config of an unknown path", []string{"config", "-f", healthy, checkpointNames(t)[1], "--path", "x"}, exitError, "has no file x"},
 	}
 	for _, tc := range tests {
@@ -36,10 +38,12 @@ func TestDiffAndConfig_FromFile(t *testing.T) {
 // checkpointNames returns the names of the two checkpoints in the test data, oldest first.
 func checkpointNames(t *testing.T) []string {
 	t.Helper()
-	_, out, _ := runPlugin(t, "", "kubectl-retained", "list", "-f", testdataDir+"healthy.yaml", "-o", "name")
+	_, out, _ := runPlugin(t, "", "kubectl-retained", "verify", "-f", testdataDir+"healthy.yaml", "-o", "name")
 	var names []string
 	for name := range strings.FieldsSeq(out) {
-		names = append(names, name[strings.Index(name, "/")+1:])
+		if kind, name, _ := strings.Cut(name, "/"); strings.HasPrefix(kind, "retainedcheckpoint.") {
+			names = append(names, name)
+		}
 	}
 	if len(names) != 2 {
 		t.Fatalf("got checkpoints %v, want two", names)

@@ -68,7 +68,7 @@ func TestDocumentedCommands_Run(t *testing.T) {
 			for _, command := range pluginCommands(text) {
 				args := append([]string{"kubectl-retained"}, strings.Fields(exampleTime.ReplaceAllString(known.Replace(command), "now"))...)
 				readsCluster := !slices.Contains(args, "-f") || args[1] == "diff"
-				if readsCluster && args[1] != "completion" {
+				if readsCluster && args[1] != "completion" && args[1] != "version" {
 					args = append(args, "--server", server)
 				}
 				if slices.Contains([]string{"pause", "rollback", "resume"}, args[1]) {

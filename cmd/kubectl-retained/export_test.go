@@ -98,6 +98,7 @@ func TestVerifyKey_ComparesExportWithWhatTheServerSaw(t *testing.T) {
 		want string
 	}{
 		{nil, 0, "unchanged"},
+		{nil, 0, "is Verified."},
 		{func(a *changelog.Attestation) { a.Time = a.Time.Add(time.Hour) }, 1, "is dated"},
 		{func(a *changelog.Attestation) { a.Created = a.Created.Add(time.Hour) }, 1, "creation time"},
 		{func(a *changelog.Attestation) { a.PlanID = "other" }, 1, "identity"},

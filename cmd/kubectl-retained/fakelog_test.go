@@ -8,6 +8,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -42,10 +43,11 @@ func newFakeLog(t *testing.T) *fakeLog {
 	t.Helper()
 	l := &fakeLog{t: t, signer: changelog.NewSigner([32]byte{1}), contents: map[string][]byte{}, keyFile: filepath.Join(t.TempDir(), "key")}
 	write(t, l.keyFile, string(l.signer.Keys().PEM()))
-	_, list, _ := runPlugin(t, "", "kubectl-retained", "list", "-f", testdataDir+"healthy.yaml", "-o", "json")
+	_, list, _ := runPlugin(t, "", "kubectl-retained", "verify", "-f", testdataDir+"healthy.yaml", "-o", "json")
 	if err := json.Unmarshal([]byte(list), &l.checkpoints); err != nil {
 		t.Fatal(err)
 	}
+	l.checkpoints.Items = slices.DeleteFunc(l.checkpoints.Items, func(v views.RetainedCheckpoint) bool { return v.Kind != "RetainedCheckpoint" })
 	l.deploy(0, "shop", true)
 	l.deploy(10, "blog", true)
 	l.deploy(20, "brief", false)

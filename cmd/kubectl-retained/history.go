@@ -18,7 +18,8 @@ const historyHelp = `Show the change log of each fleet, newest first: deployment
 tampering and repairs, changes of health, and gaps in the log. Endpoint changes
 are not recorded. Requires the retained-viewer role, and with -p the
 retained-config-reader role. With -f, it reads saved ChangeRecords, or the
-Secrets in which the log is stored.
+Secrets in which the log is stored. A record shows the name of its checkpoint
+while that exists, and otherwise the checksum of the configuration.
 
 ` + timeHelp + `
 
@@ -122,8 +123,10 @@ func (h *historyOptions) runPrint(ctx context.Context, template string) error {
 	if len(logs) == 0 {
 		h.warnIfIncomplete(errors.New("there is no change log; check that -n names the fleet's namespace"))
 	}
+
+	selection := history.Options{Since: since, Until: until, Patch: h.patch, Weakened: h.weakened, Ingress: h.ingress, Format: h.output}
 	var text strings.Builder
-	if err := history.Print(ctx, &text, logs, history.Options{Since: since, Until: until, Patch: h.patch, Weakened: h.weakened, Ingress: h.ingress, Format: h.output}); err != nil {
+	if err := history.Print(ctx, &text, logs, selection); err != nil {
 		return err
 	}
 	_, err = io.WriteString(h.Out, h.color.formatDiff(text.String(), h.Out))

@@ -41,6 +41,16 @@ func TestHistory_Output(t *testing.T) {
 	l.expect("history -p", exitError, "-n edge --clusterrole=retained-config-reader")
 }
 
+func TestHistory_NamesExistingCheckpoints(t *testing.T) {
+	l := newFakeLog(t)
+	existing := l.checkpoints.Items[0]
+	l.append(51, views.Change{Type: views.ChangeDeployed, Summary: "kept", Checksum: existing.Status.Checksum})
+	l.append(52, views.Change{Type: views.ChangeDeployed, Summary: "pruned", Checksum: "0123456789abcdef"})
+
+	l.expect("history", 0, "Deployed "+existing.Name+" kept")
+	l.expect("history", 0, "Deployed checksum 01234567 pruned")
+}
+
 func TestHistory_Weakened(t *testing.T) {
 	l := newFakeLog(t)
 	l.append(55, views.Change{Type: views.ChangeWeakened, Reported: &views.ReportedChange{

@@ -55,6 +55,14 @@ func displayName(program string) string {
 	return program
 }
 
+// flagSections edits cobra's usage template, so that a command's own flags come first. addClusterFlags declares the
+// connection flags as persistent, which is what separates them.
+var flagSections = strings.NewReplacer("{{.LocalFlags.FlagUsages | trimTrailingWhitespaces}}",
+	`{{.LocalNonPersistentFlags.FlagUsagesWrapped 80 | trimTrailingWhitespaces}}{{if .HasAvailablePersistentFlags}}
+
+Connection flags, as in kubectl:
+{{.PersistentFlags.FlagUsagesWrapped 80 | trimTrailingWhitespaces}}{{end}}`)
+
 func newCommand(name string, streams genericiooptions.IOStreams, code *int) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:           "kubectl-retained",
@@ -64,7 +72,8 @@ func newCommand(name string, streams genericiooptions.IOStreams, code *int) *cob
 		SilenceErrors: true,
 		SilenceUsage:  true,
 	}
-	cmd.SetUsageTemplate(strings.ReplaceAll(cmd.UsageTemplate(), ".FlagUsages", ".FlagUsagesWrapped 80"))
+	cmd.SetUsageTemplate(flagSections.Replace(cmd.UsageTemplate()))
+
 	addGroup := func(title string, constructors ...func(*options) *cobra.Command) {
 		cmd.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
 		for _, create := range constructors {
@@ -74,9 +83,35 @@ func newCommand(name string, streams genericiooptions.IOStreams, code *int) *cob
 			cmd.AddCommand(c)
 		}
 	}
-	addGroup("Inspect a fleet", newStatusCommand, newListCommand, newRoutesCommand, newHistoryCommand, newConfigCommand, newExpandCommand, newCheckCommand)
+	addGroup("Inspect a fleet", newStatusCommand, newRoutesCommand, newHistoryCommand, newConfigCommand, newExpandCommand, newCheckCommand)
 	addGroup("Stop or undo a change", newPauseCommand, newRollbackCommand, newResumeCommand)
-	addGroup("Check a change", newDiffCommand, newPreviewCommand, newDrillCommand)
+	addGroup("Check a change", newDiffCommand, newPreviewCommand)
 	addGroup("Audit a fleet", newVerifyCommand, newExportCommand, newReportCommand, newPublicKeyCommand)
+	addGroup("Other commands", newVersionCommand)
+	cmd.SetHelpCommandGroupID("Other commands")
+	cmd.SetCompletionCommandGroupID("Other commands")
 	return cmd
+}
+
+const versionHelp = `Print the version of the plugin. It does not connect to a cluster.
+
+Exit codes:
+  0  the version was printed
+  3  invalid usage`
+
+const versionExamples = `  # Print the version
+  %[1]s version`
+
+func newVersionCommand(o *options) *cobra.Command {
+	return &cobra.Command{
+		Use:     "version",
+		Short:   "Print the version of the plugin",
+		Long:    versionHelp,
+		Example: versionExamples,
+		Args:    cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			_, err := fmt.Fprintln(o.Out, cmd.Root().DisplayName(), "version", cmd.Root().Version)
+			return err
+		},
+	}
 }

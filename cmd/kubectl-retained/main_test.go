@@ -73,15 +73,15 @@ func TestExitCodes(t *testing.T) {
 		{name: "conflicting copies of objects", args: []string{"verify", "-f", testdataDir + "healthy.yaml", "-f", testdataDir + "damaged.yaml"}, want: 3, wantText: "appears twice"},
 		{name: "unreachable cluster", args: []string{"verify", "--request-timeout=1s", "--server=http://127.0.0.1:1"}, want: 3, wantText: "listing haproxycfgs"},
 		{name: "an unknown flag", args: []string{"verify", "--none"}, want: 3, wantText: "See 'kubectl retained verify --help'"},
-		{name: "an unexpected argument", args: []string{"verify", "edge.yaml"}, want: 3, wantText: "unknown command"},
+		{name: "an unexpected argument", args: []string{"verify", "a", "b"}, want: 3, wantText: "at most 1 arg"},
 		{name: "an unknown command", args: []string{"frobnicate"}, want: 3, wantText: "unknown command"},
-		{name: "an unknown format", stdin: healthy, args: []string{"verify", "-f", "-", "-o", "wide"}, want: 3, wantText: `"wide" is invalid: must be one of table, json, yaml, name`},
+		{name: "an unknown format", stdin: healthy, args: []string{"verify", "-f", "-", "-o", "xml"}, want: 3, wantText: `"xml" is invalid: must be one of table, wide, json, yaml, name`},
 		{name: "both -A and -n", stdin: healthy, args: []string{"verify", "-f", "-", "-A", "-n", "edge"}, want: 3, wantText: "cannot be used together"},
 		{name: "log level that would leak keys", stdin: healthy, args: []string{"verify", "-f", "-", "-v=8"}, want: 3, wantText: "-v must be at most 7"},
 		{name: "help", args: []string{"verify", "--help"}, want: 0},
-		{name: "drill of an unknown checkpoint", stdin: healthy, args: []string{"drill", "none", "-f", "-"}, want: 3, wantText: "none matches name or checksum"},
-		{name: "drill at a log level that would leak keys", stdin: healthy, args: []string{"drill", "-f", "-", "-v=8"}, want: 3, wantText: "-v must be at most 7"},
-		{name: "drill with an unreachable cluster", args: []string{"drill", "--request-timeout=1s", "--server=http://127.0.0.1:1"}, want: 3, wantText: "listing haproxycfgs"},
+		{name: "an unknown checkpoint", stdin: healthy, args: []string{"verify", "none", "-f", "-"}, want: 3, wantText: "none matches"},
+		{name: "an empty --haproxy", args: []string{"verify", "--haproxy="}, want: 3, wantText: "must not be empty"},
+		{name: "HAProxy's option alone", args: []string{"verify", "--allow-unsafe-directives"}, want: 3, wantText: "requires --haproxy"},
 		{name: "no command", want: 0},
 	}
 	for _, tc := range tests {
@@ -99,9 +99,9 @@ func TestExitCodes(t *testing.T) {
 
 func TestUsage_FollowsProgramName(t *testing.T) {
 	tests := []struct{ path, want string }{
-		{path: "/usr/local/bin/kubectl-retained", want: "kubectl retained verify [-f FILE|DIR|-]... [flags]"},
-		{path: `kubectl-retained.exe`, want: "kubectl retained verify [-f FILE|DIR|-]... [flags]"},
-		{path: "./retained", want: "retained verify [-f FILE|DIR|-]... [flags]"},
+		{path: "/usr/local/bin/kubectl-retained", want: "kubectl retained verify [CHECKPOINT] [-f FILE|DIR|-]... [flags]"},
+		{path: `kubectl-retained.exe`, want: "kubectl retained verify [CHECKPOINT] [-f FILE|DIR|-]... [flags]"},
+		{path: "./retained", want: "retained verify [CHECKPOINT] [-f FILE|DIR|-]... [flags]"},
 	}
 	for _, tc := range tests {
 		_, out, _ := runPlugin(t, "", tc.path, "verify", "--help")
@@ -121,14 +121,14 @@ func TestCompletion(t *testing.T) {
 		args []string
 		want string
 	}{
-		{name: "commands", args: []string{"kubectl_complete-retained", "ver"}, want: "verify\tVerify checkpoints in a cluster or in files\n:4\n"},
-		{name: "formats", args: []string{"kubectl_complete-retained", "verify", "-o", ""}, want: "table\njson\nyaml\nname\n:4\n"},
+		{name: "commands", args: []string{"kubectl_complete-retained", "veri"}, want: "verify\tVerify checkpoints in a cluster or in files\n:4\n"},
+		{name: "formats", args: []string{"kubectl_complete-retained", "verify", "-o", ""}, want: "table\nwide\njson\nyaml\nname\n:4\n"},
 		{name: "files", args: []string{"kubectl_complete-retained", "verify", "-f", ""}, want: ":0\n"},
 		{name: "a template of the cluster", args: []string{"kubectl_complete-retained", "history", "--server", server, "-n", "edge", ""}, want: "web\n:4\n"},
-		{name: "a namespace with templates", args: []string{"kubectl_complete-retained", "list", "--server", server, "-n", ""}, want: "edge\n:4\n"},
+		{name: "a namespace with templates", args: []string{"kubectl_complete-retained", "status", "--server", server, "-n", ""}, want: "edge\n:4\n"},
 		{name: "an unreachable cluster", args: []string{"kubectl_complete-retained", "config", "--server", "http://127.0.0.1:1", ""}, want: ":1\n"},
 		{name: "no third checkpoint", args: []string{"kubectl_complete-retained", "diff", "-f", testdataDir + "healthy.yaml", sums[0], sums[1], ""}, want: ":4\n"},
-		{name: "as a standalone program", args: []string{"retained", "__complete", "verify", "-o", "t"}, want: "table\njson\nyaml\nname\n:4\n"},
+		{name: "as a standalone program", args: []string{"retained", "__complete", "verify", "-o", "t"}, want: "table\nwide\njson\nyaml\nname\n:4\n"},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
@@ -151,7 +151,7 @@ func TestSignal_InterruptsReadingStdin(t *testing.T) {
 		os.Args = strings.Fields(args)
 		main()
 	}
-	for _, command := range []string{"status", "drill", "export a -o b"} {
+	for _, command := range []string{"status", "verify --haproxy haproxy", "export a -o b"} {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
 		plugin := exec.CommandContext(ctx, os.Args[0], "-test.run="+t.Name())

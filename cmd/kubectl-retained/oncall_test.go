@@ -17,6 +17,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
 
+	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	ingresslibrary "github.com/holdfast-project/holdfast/library/ingress"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -136,8 +137,8 @@ const unattended = " --yes --timeout=0"
 
 func TestOnCall_RoleAllowsAllPreviews(t *testing.T) {
 	c := newOnCall(t)
-	earlier := c.Predecessor.Spec.Checksum[:8]
-	c.expect("diff "+earlier+" "+c.Newest.Spec.Checksum[:8], "+shop.example")
+	earlier := checkpoint.ViewName(c.Predecessor.Name)
+	c.expect("diff "+earlier+" "+c.Newest.Name, "+shop.example")
 	c.expect("diff -f -", "x.example")
 	c.expect("history", "No change records")
 	c.expect("rollback "+earlier+unattended, "Set the pin")
@@ -164,13 +165,70 @@ func TestOnCall_OtherLibrary(t *testing.T) {
 	c.expect("resume"+unattended, "WARNING: another Ingress library", "v0.9.0", "Removed the pin")
 }
 
-func TestOnCall_OneID(t *testing.T) {
+func TestOnCall_NameIsTheOnlyIdentifier(t *testing.T) {
 	c := newOnCall(t)
-	id := c.Predecessor.Spec.Checksum[:8]
-	name := checkpointNames(t)[0]
-	c.expect("list", name)
-	for _, command := range []string{"rollback", "rollback " + id + unattended, "pause", "status", "verify", "resume" + unattended} {
-		c.expect(command, id, "!"+name, "!"+c.Predecessor.Spec.Checksum)
+	name := checkpoint.ViewName(c.Predecessor.Name)
+	checksum := c.Predecessor.Spec.Checksum[:8]
+	hash := strings.TrimPrefix(name, "web-")[:8]
+
+	c.expect("rollback "+checksum, "none matches")
+	c.expect("diff "+hash+" "+c.Newest.Name, "--- "+name+":")
+	for _, command := range []string{"rollback", "rollback " + hash + unattended, "pause", "status", "verify", "resume" + unattended} {
+		c.expect(command, name, "!"+checksum)
+	}
+}
+
+func TestOnCall_PauseNamesCheckpoint(t *testing.T) {
+	c := newOnCall(t)
+	name := checkpoint.ViewName(c.Newest.Name)
+	c.expect("pause"+unattended, "Set the pin")
+
+	c.expect("status", "pinned to "+name)
+	c.expect("rollback", ",Pinned", "Superseded")
+}
+
+func TestOnCall_ResumeKeepsFetchedFiles(t *testing.T) {
+	c := newOnCall(t)
+	spec := c.Template.Spec
+	spec.HTTPResources = map[string]v1alpha1.HTTPResource{"blocklist": {URL: "https://lists.example"}}
+	spec.Maps = map[string]v1alpha1.Template{"denied.map": {Template: `{{ range addresses "blocklist" }}{{ . }} denied{{ end }}`}}
+	files := []checkpoint.Artifact{clitest.Artifact(checkpoint.Map, "maps/denied.map", "192.0.2.1 denied\n")}
+	c.Fixture = clitest.New(t, files...)
+	c.Template.Spec = spec
+
+	c.expect("pause"+unattended, "Set the pin")
+	c.expect("resume --dry-run", "maps/denied.map does not change", "!maps/denied.map: removed", "!uncertain", "!HTTP resources")
+}
+
+func TestOnCall_RollbackWarnsOnlyOfChangedGateways(t *testing.T) {
+	mapsOf := func(ingressHost, gatewayHost, listener, service string) (files []checkpoint.Artifact) {
+		for path, text := range map[string]string{
+			"maps/exact.map": "", rows.SettingsMap: "", rows.SourcesMap: "",
+			"maps/prefix.map": ingressHost + "/ app|a|web|web\n",
+			"maps/hosts.map":  gatewayHost + " gateway;" + gatewayHost + ";http;c8e8~g.example@http\n",
+			rows.ListenersMap: listener + " " + listener + "\n",
+			rows.TablesMap:    "c8e8~g.example@http/ app|b|httproute:site|" + service + "\n",
+		} {
+			files = append(files, clitest.Artifact(checkpoint.Map, path, text))
+		}
+		return files
+	}
+
+	const warning = "Gateway API's objects"
+	for name, tc := range map[string]struct {
+		newer []checkpoint.Artifact
+		want  string
+	}{
+		"Ingress":  {mapsOf("new.example", "g.example", "l.example", "web"), "!" + warning},
+		"host":     {mapsOf("a.example", "new.example", "l.example", "web"), warning},
+		"listener": {mapsOf("a.example", "g.example", "new.example", "web"), warning},
+		"route":    {mapsOf("a.example", "g.example", "l.example", "new"), warning},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newOnCall(t)
+			c.Fixture = clitest.WithFiles(t, mapsOf("a.example", "g.example", "l.example", "web"), tc.newer)
+			c.expect("rollback --dry-run "+c.Predecessor.Name, "Rolling back", tc.want)
+		})
 	}
 }
 
@@ -188,7 +246,7 @@ func TestOnCall_ListNamesIngressesThatDiffer(t *testing.T) {
 	c.Fixture = clitest.WithFiles(t, mapsFor("old"), mapsFor("new"))
 	c.expect("rollback", "b/bad, c/busy", "!a/same", "!settings")
 	c.Newest.Spec.Content += "#"
-	c.expect("rollback", "Earlier - not compared")
+	c.expect("rollback", "Damaged", "Superseded 2 - - not compared")
 }
 
 func TestOnCall_Hints(t *testing.T) {
@@ -202,7 +260,7 @@ func TestOnCall_Hints(t *testing.T) {
 
 func TestOnCall_Reason(t *testing.T) {
 	c := newOnCall(t)
-	rollback := "rollback " + c.Predecessor.Spec.Checksum + unattended
+	rollback := "rollback " + c.Predecessor.Name + unattended
 	c.expect("pause --reason=INC-1\x1b"+unattended, "Set the pin")
 	c.expect("pause --reason=other"+unattended, "INC-1?", "not recorded")
 	c.expect(rollback, "Set the pin")
@@ -231,7 +289,7 @@ func TestOnCall_RollbackBefore(t *testing.T) {
 	c.Predecessor.CreationTimestamp = ago(320)
 	c.Ordinary.Status.RetainedConfigs[1].ReplacedAt = new(ago(20))
 	c.Newest.CreationTimestamp = ago(10)
-	toEarlier := "to " + c.Predecessor.Spec.Checksum[:8]
+	toEarlier := "to " + checkpoint.ViewName(c.Predecessor.Name)
 	const command = "rollback --dry-run --before="
 	c.expect(command+"15m", toEarlier, "It is 5h", "already been replaced")
 	c.expect(command+ago(30).Format("15:04"), toEarlier, "!already been replaced")

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"k8s.io/cli-runtime/pkg/genericclioptions"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 	"k8s.io/client-go/rest"
@@ -61,10 +62,18 @@ func (o *options) addFlags(cmd *cobra.Command, verb string, formats ...string) {
 	}
 }
 
-// addClusterFlags adds the standard kubectl flags.
+// addClusterFlags adds the standard kubectl flags. The help lists persistent flags apart (see flagSections).
 func (o *options) addClusterFlags(cmd *cobra.Command) {
-	o.config.AddFlags(cmd.Flags())
-	logflags.Add(cmd.Flags(), "v")
+	standard := pflag.NewFlagSet("kubectl", pflag.ContinueOnError)
+	o.config.AddFlags(standard)
+	logflags.Add(standard, "v")
+	standard.VisitAll(func(flag *pflag.Flag) {
+		if flag.Name == "namespace" {
+			cmd.Flags().AddFlag(flag)
+		} else {
+			cmd.PersistentFlags().AddFlag(flag)
+		}
+	})
 	registerCompletion(cmd, "namespace", o.completeNamespaces)
 }
 
@@ -232,7 +241,7 @@ const completionTimeout = 3 * time.Second
 func (o *options) completeCheckpoints(maxArgs int) cobra.CompletionFunc {
 	return o.completeFromReport(maxArgs, (*cli.Cluster).List, func(r *cli.Report) (names []string) {
 		for _, c := range r.Checkpoints {
-			names = append(names, cobra.CompletionWithDesc(r.ID(c.View.Name), string(c.View.Status.State)))
+			names = append(names, cobra.CompletionWithDesc(c.View.Name, string(c.View.Status.State)))
 		}
 		return names
 	})

@@ -34,10 +34,11 @@ const rollbackHelp = `Return a fleet to an earlier checkpoint, and pin it there 
 Without CHECKPOINT or --before, list the checkpoints, when each was replaced,
 and the Ingresses and routes that differ from the next one.
 
-Specify a checkpoint by its ID, such as 4e61de13, or its name. The command shows
-the affected routes, after warnings of reopened paths, returning credentials,
-missing Services and held inputs. It then asks, and waits for the proxies.
-It also works if only the recovery controller runs.
+` + checkpointHelp + `
+
+The command shows the affected routes, after warnings of reopened paths,
+returning credentials, missing Services and held inputs. It then asks, and waits
+for the proxies. It also works if only the recovery controller runs.
 
 A rollback restores the proxies' configuration, not the cluster's objects.` + pinHelp
 

@@ -29,6 +29,6 @@ func TestReference_Commands(t *testing.T) {
 		details += reference.Command(2, cmd, shared)
 	}
 	text := reference.Table([]string{"Command", "Purpose"}, index) + details +
-		"## Common flags\n\nEvery command accepts these standard kubectl flags.\n\n" + reference.Flags(shared)
+		"## Common flags\n\nEvery command that reads a cluster accepts these standard kubectl flags.\n\n" + reference.Flags(shared)
 	reference.Check(t, "../../docs/reference/cli.md", "commands", text)
 }

@@ -48,7 +48,6 @@ func newRoutesCommand(o *options) *cobra.Command {
 	var public bool
 	cmd := &cobra.Command{
 		Use:     "routes [NAME] [-f FILE|DIR|-]...",
-		Aliases: []string{"ingresses"},
 		Short:   "List the state, access and certificate of each Ingress and route",
 		Long:    routesHelp,
 		Example: routesExamples,

@@ -2,17 +2,20 @@ package main
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/spf13/cobra"
 
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/cli/export"
-	"github.com/holdfast-project/holdfast/internal/cli/list"
 	"github.com/holdfast-project/holdfast/internal/cli/verify"
+	"github.com/holdfast-project/holdfast/internal/haproxy/check"
 )
 
-const verifyHelp = `Verify the name, checksums, plan, files, owners and receipt of every checkpoint.
+const verifyHelp = `Verify the name, checksums, plan, files, owners and receipt of every checkpoint,
+or only of CHECKPOINT. The command prints the table of kubectl get
+retainedcheckpoints and its findings, but does not use the aggregated API.
 
 By default, the command reads from the cluster and requires the retained-auditor
 role. Objects that you cannot read are reported as Unknown, not as damaged. That
@@ -24,10 +27,17 @@ With --key, the command checks one export against its attestation, which also
 covers the certificates that the export omits. An export that was modified or
 has no attestation counts as damaged. The whole export is checked, even with -n.
 
+With --haproxy, a local HAProxy binary also validates CHECKPOINT, or else the
+current checkpoint of each template. Do this before you change the proxy image:
+recovery fails if the new HAProxy rejects the checkpoint. The files, including
+private keys, are written to a temporary directory that only you can read. If
+you cannot read Secrets, a generated certificate stands in for the real ones.
+Text that HAProxy quotes is redacted; the config command shows the line.
+
 Exit codes:
   0  every promoted checkpoint is verified and acknowledged
-  1  at least one object is damaged
-  2  no damage was found, but verification was incomplete
+  1  at least one object is damaged, or HAProxy rejects a checkpoint
+  2  no damage was found, but verification or validation was incomplete
   3  invalid usage, or the input cannot be read`
 
 const verifyExamples = `  # Verify the checkpoints in a namespace of the current cluster
@@ -41,29 +51,54 @@ const verifyExamples = `  # Verify the checkpoints in a namespace of the current
   # Verify a backup directory in a script
   %[1]s verify -f backup/ -o name && echo verified
 
-  # Show the result for each file, in the format of the aggregated API
-  %[1]s verify -f edge.yaml -o yaml`
+  # Check that another version of HAProxy accepts the current checkpoint
+  %[1]s verify -n edge --haproxy /usr/local/sbin/haproxy`
 
 func newVerifyCommand(o *options) *cobra.Command {
 	var key string
+	var haproxy haproxyOptions
 	cmd := &cobra.Command{
-		Use:     "verify [-f FILE|DIR|-]...",
+		Use:     "verify [CHECKPOINT] [-f FILE|DIR|-]...",
 		Short:   "Verify checkpoints in a cluster or in files",
 		Long:    verifyHelp,
 		Example: verifyExamples,
-		Args:    cobra.NoArgs,
-		PreRunE: rejectEmpty("key"),
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		Args:    cobra.MaximumNArgs(1),
+		PreRunE: rejectEmpty("key", "haproxy"),
+
+		ValidArgsFunction: o.completeCheckpoints(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if haproxy.allowUnsafe && haproxy.binary == "" {
+				return fmt.Errorf("--%s requires --haproxy", check.AllowUnsafeFlag)
+			}
+
 			report, err := readVerified(cmd.Context(), o, key)
 			if err != nil {
 				return err
 			}
-			*o.exitCode = int(report.Result())
-			return verify.Print(o.Out, o.ErrOut, report, o.output)
+			var selected *cli.Checkpoint
+			if len(args) > 0 {
+				selected, err = report.Find(args[0])
+				if err != nil {
+					return err
+				}
+				report.Checkpoints = []cli.Checkpoint{*selected}
+			}
+
+			o.addResult(report.Result())
+			if key != "" && display.IsTable(o.output) {
+				err = verify.PrintAttested(o.Out, report)
+			} else {
+				err = verify.Print(o.Out, o.ErrOut, report, o.output, o.allNamespaces)
+			}
+			if err != nil || haproxy.binary == "" {
+				return err
+			}
+			return haproxy.run(cmd.Context(), o, report, selected)
 		},
 	}
 	cmd.Flags().StringVar(&key, "key", "", "Verify an export's attestation with the public key in this file.")
-	o.addFlags(cmd, "Verify", verify.Formats...)
+	haproxy.addFlags(cmd)
+	o.addFlags(cmd, "Verify", display.TableFormats...)
 	return cmd
 }
 
@@ -76,48 +111,4 @@ func readVerified(ctx context.Context, o *options, key string) (*cli.Report, err
 		return nil, err
 	}
 	return export.VerifyAttested(&cli.Files{Paths: o.files, Stdin: o.In}, keys)
-}
-
-const listHelp = `List checkpoints and their verification results.
-
-The command uses the aggregated API. If that is unavailable or does not serve
-the namespace, it prints a warning and verifies the stored objects itself, which
-requires the same permissions as verify. With -f, it reads files written by
-kubectl, a backup tool or the export command.
-
-Exit codes:
-  0  the list was printed, even if checkpoints are damaged
-  2  the list omits a namespace that the aggregated API cannot read
-  3  invalid usage, or the input cannot be read`
-
-const listExamples = `  # List the checkpoints in a namespace
-  %[1]s list -n edge
-
-  # List all namespaces, with additional columns
-  %[1]s list -A -o wide
-
-  # List only the names of the checkpoints in a file
-  %[1]s list -f edge.yaml -o name`
-
-func newListCommand(o *options) *cobra.Command {
-	cmd := &cobra.Command{
-		Use:     "list [-f FILE|DIR|-]...",
-		Aliases: []string{"ls"},
-		Short:   "List checkpoints and their verification results",
-		Long:    listHelp,
-		Example: listExamples,
-		Args:    cobra.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			report, err := o.readViews(cmd.Context(), (*cli.Cluster).List)
-			if err != nil {
-				return err
-			}
-			if report.ViewSource != nil {
-				o.warnIfIncomplete(report.ViewSource.Omitted())
-			}
-			return list.Print(o.Out, o.ErrOut, report, o.output, o.allNamespaces || o.fromFiles())
-		},
-	}
-	o.addFlags(cmd, "List", display.TableFormats...)
-	return cmd
 }

@@ -445,7 +445,7 @@ func TestTerminalText_KeepsDifferentValuesApart(t *testing.T) {
 	digest := "sha256:" + strings.Repeat("a", 63)
 	for expected, found := range map[string]string{stored.StoredName: "copy", digest + "1": digest + "2"} {
 		finding := fmt.Sprintf(": expected %q, found %q", expected, found)
-		if diff := cmp.Diff(stored.Checksum[:8]+finding, report.TerminalText()(stored.StoredName+finding)); diff != "" {
+		if diff := cmp.Diff(report.Checkpoints[0].View.Name+finding, report.TerminalText()(stored.StoredName+finding)); diff != "" {
 			t.Errorf("text (-want +got):\n%s", diff)
 		}
 	}

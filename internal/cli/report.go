@@ -144,9 +144,17 @@ func ConditionOf(v *views.RetainedCheckpoint, conditionType string) metav1.Condi
 	return inventory.FindCondition(v.Status.Conditions, conditionType)
 }
 
-// DisplayName identifies a checkpoint in messages, for example "edge/web 2df82c0a".
+// DisplayName identifies a checkpoint in messages, for example "edge/web-b262894118af1367".
 func DisplayName(v *views.RetainedCheckpoint) string {
-	return fmt.Sprintf("%s/%s %s", v.Namespace, v.Status.Template.Name, checkpoint.ShortID(v.Status.Checksum))
+	return v.Namespace + "/" + v.Name
+}
+
+// DescribePin returns the checkpoint that a pin's value names, for a text such as "pinned to ...".
+func DescribePin(value string, intent *views.DeploymentIntent) string {
+	if value == v1alpha1.PinCurrent {
+		return cmp.Or(intent.Status.Checkpoint, "its current checkpoint")
+	}
+	return value
 }
 
 // StoredAs returns the checkpoint that is stored under the given key, or nil.
@@ -163,43 +171,35 @@ func (r *Report) StoredAs(id ObjectKey) *Checkpoint {
 // ErrNoUniqueCheckpoint is returned when no checkpoint, or more than one, matches a request.
 var ErrNoUniqueCheckpoint = errors.New("cannot select a checkpoint")
 
-// Find returns the only checkpoint that matches ref, which is the name of a view, a stored name, or
-// a checksum prefix. Names may be preceded by "namespace/". The three are tried in that order,
-// because the author of a forged object can choose its stored name and checksum.
+// HasHashPrefix reports whether prefix is the start of the hash in a checkpoint's name, as b2628941 is in edge-b262894118af1367.
+func HasHashPrefix(name, prefix string) bool {
+	hash := name[strings.LastIndex(name, "-")+1:]
+	return prefix != "" && strings.HasPrefix(hash, prefix)
+}
+
+// Find returns the only checkpoint that matches ref, which is its name, the start of the hash in its name, or its stored
+// name. Names may be preceded by "namespace/". The name is tried first, because the author of a forged object can
+// choose its stored name.
 func (r *Report) Find(ref string) (*Checkpoint, error) {
 	isName := func(namespace, name string) bool { return ref == name || ref == namespace+"/"+name }
 	found := r.matching(func(v *views.RetainedCheckpoint) bool { return isName(v.Namespace, v.Name) })
 	if len(found) == 0 {
-		found = r.matching(func(v *views.RetainedCheckpoint) bool { return isName(v.Namespace, v.Status.StoredName) })
+		found = r.matching(func(v *views.RetainedCheckpoint) bool {
+			return HasHashPrefix(v.Name, ref) || isName(v.Namespace, v.Status.StoredName)
+		})
 	}
-	if len(found) == 0 && ref != "" {
-		found = r.matching(func(v *views.RetainedCheckpoint) bool { return strings.HasPrefix(v.Status.Checksum, ref) })
-	}
+
 	switch len(found) {
 	case 0:
-		return nil, fmt.Errorf("%w: none matches name or checksum %q", ErrNoUniqueCheckpoint, ref)
+		return nil, fmt.Errorf("%w: none matches %q; pass a name, or the start of its hash", ErrNoUniqueCheckpoint, ref)
 	case 1:
 		return found[0], nil
 	}
 	var names []string
 	for _, c := range found {
-		names = append(names, c.View.Namespace+"/"+c.View.Name)
+		names = append(names, DisplayName(c.View))
 	}
 	return nil, fmt.Errorf("%w: %q is ambiguous and matches %s", ErrNoUniqueCheckpoint, ref, strings.Join(names, ", "))
-}
-
-// ID returns the short ID of the checkpoint with a name, such as "4e61de13": the first eight digits of its checksum.
-// It returns the name if Find would not select that checkpoint by the ID, for example because another has the same checksum.
-func (r *Report) ID(name string) string {
-	named, err := r.Find(name)
-	if err != nil {
-		return name
-	}
-	id := checkpoint.ShortID(named.View.Status.Checksum)
-	if found, _ := r.Find(id); found != named {
-		return name
-	}
-	return display.Printable(id)
 }
 
 func (r *Report) matching(matches func(*views.RetainedCheckpoint) bool) (found []*Checkpoint) {
@@ -209,21 +209,6 @@ func (r *Report) matching(matches func(*views.RetainedCheckpoint) bool) (found [
 		}
 	}
 	return found
-}
-
-// IntendedCheckpoints returns the namespace/name of the checkpoint that each intent refers to. It
-// returns ErrNoUniqueCheckpoint if there are none.
-func (r *Report) IntendedCheckpoints() ([]string, error) {
-	var names []string
-	for _, intent := range r.Intents {
-		if intent.Status.Checkpoint != "" {
-			names = append(names, intent.Namespace+"/"+intent.Status.Checkpoint)
-		}
-	}
-	if len(names) == 0 {
-		return nil, fmt.Errorf("%w: no intent refers to a stored checkpoint", ErrNoUniqueCheckpoint)
-	}
-	return names, nil
 }
 
 // positions lists the checkpoint positions from newest to oldest, with unpromoted checkpoints
@@ -281,7 +266,7 @@ func (r *Report) PrintNotices(out io.Writer) error {
 var comparison = regexp.MustCompile(`expected ("[^"]*")(?: from the annotation)?, found ("[^"]*")`)
 
 // Shorten returns a function that abbreviates a message:
-//   - The name or checksum of a checkpoint becomes the first eight digits of the checksum.
+//   - The stored name of a checkpoint becomes its name.
 //   - The name of an object that stores a file becomes the file's path.
 //   - Other digests become digestReplacement, a regexp template for display.LongDigest. For example, "$2…" keeps eight digits.
 //
@@ -310,13 +295,10 @@ func (r *Report) nameShortener() *strings.Replacer {
 	var names []string
 	for i := range r.Checkpoints {
 		v := r.Checkpoints[i].View
-		checksum := checkpoint.ShortID(v.Status.Checksum)
 		// Each pair is a long name and its replacement.
 		names = append(names,
-			v1alpha1.KindCfg+"/"+v.Status.StoredName, "checkpoint "+checksum,
-			v.Status.StoredName, checksum,
-			v.Name, checksum,
-			cmp.Or(v.Status.Checksum, v.Name), checksum)
+			v1alpha1.KindCfg+"/"+v.Status.StoredName, "checkpoint "+v.Name,
+			v.Status.StoredName, v.Name)
 		for _, file := range v.Status.StoredFiles {
 			if file.Object != nil {
 				object := file.Object.Kind + "/" + file.Object.Name

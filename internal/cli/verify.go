@@ -210,7 +210,7 @@ func (r *Report) checkPointers(cfg *v1alpha1.HAProxyCfg, absence inventory.Absen
 // explainAbsentCheckpoint judges a pointer whose checkpoint is not in the input. That is damage, unless the input is
 // an export or an incomplete backup. hasOthers is true if the input has any checkpoint in the namespace.
 func (in *Input) explainAbsentCheckpoint(namespace, name string, hasOthers bool, absence inventory.AbsenceFunc) (checkpoint.State, checkpoint.Reason, string) {
-	subject := "checkpoint " + display.Quoted(name)
+	subject := "checkpoint " + checkpoint.ViewName(name)
 	// The empty Meta marks the checkpoint as referenced. Otherwise it could never count as missing from a backup.
 	presence := absence(v1alpha1.KindCfg, name, &checkpoint.Meta{})
 	switch {

@@ -3,6 +3,7 @@ package compare
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -107,6 +108,16 @@ func (c *Comparison) Describe(file string) string {
 		return SecretOf(file) + " of " + users
 	}
 	return file
+}
+
+// AffectsGateways reports whether the listeners, hosts or routes of the Gateway API differ.
+func (c *Comparison) AffectsGateways() bool {
+	for name := range c.Ingresses {
+		if objectOf(name).Kind != model.KindIngress {
+			return true
+		}
+	}
+	return !slices.Equal(c.from.maps.GatewayRows(), c.to.maps.GatewayRows())
 }
 
 // IsEmpty reports whether everything was compared, and nothing differs.

@@ -1,4 +1,4 @@
-// Package content reads the files of verified checkpoints, for the config, diff and drill commands.
+// Package content reads the files of verified checkpoints, for the config, diff and verify commands.
 package content
 
 import (
@@ -22,19 +22,17 @@ import (
 
 // Restored is the content of a verified checkpoint.
 type Restored struct {
-	// DisplayName is the template's namespace and name, followed by the short checksum.
-	DisplayName string
-	Output      *checkpoint.Output
+	// Name is the name of the RetainedCheckpoint.
+	Name   string
+	Output *checkpoint.Output
 	// unread holds the paths of the files in Secrets that the user has no permission to read. In
 	// Output, their content is a placeholder that is only useful for comparison.
 	unread []string
-	// ShortChecksum is the first eight digits of the checkpoint's checksum.
-	ShortChecksum string
 	// Fingerprints has those of the certificates that could be read, by path.
 	Fingerprints map[string]string
 }
 
-// Restore returns the content of the checkpoint with the given name or checksum prefix. It returns
+// Restore returns the content of the checkpoint that r.Find selects. It returns
 // an error for a damaged checkpoint, whose content differs from what was published.
 //
 // What the result has for certificates and other secret files depends on the report's source:
@@ -46,7 +44,7 @@ func Restore(ctx context.Context, r *cli.Report, ref string) (*Restored, error) 
 	if err != nil {
 		return nil, err
 	}
-	restored := &Restored{DisplayName: cli.DisplayName(c.View), ShortChecksum: checkpoint.ShortID(c.View.Status.Checksum)}
+	restored := &Restored{Name: c.View.Name}
 	switch {
 	case r.ViewSource != nil:
 		restored.Output, err = fetchOutput(ctx, r.ViewSource, c.View)
@@ -185,11 +183,11 @@ func File(ctx context.Context, r *cli.Report, ref, path string) ([]byte, error) 
 			continue
 		}
 		if IsSensitive(a) {
-			return nil, sensitiveFileError(path, restored.DisplayName, a.Family.String())
+			return nil, sensitiveFileError(path, restored.Name, a.Family.String())
 		}
 		return a.Content, nil
 	}
-	return nil, fmt.Errorf("checkpoint %s has no file %s", restored.DisplayName, path)
+	return nil, fmt.Errorf("checkpoint %s has no file %s", restored.Name, path)
 }
 
 // sensitiveFileError rejects a request for a certificate or CA bundle. No RBAC role grants access
@@ -269,7 +267,7 @@ func (r *Restored) SubstituteCertificates() (int, error) {
 				a.Content = []byte{} // HAProxy does not read the file
 			}
 			if a.Content == nil {
-				return 0, fmt.Errorf("checkpoint %s needs the secret file %s, and you have no permission to read Secrets", r.DisplayName, display.Printable(a.Path))
+				return 0, fmt.Errorf("checkpoint %s needs the secret file %s, and you have no permission to read Secrets", r.Name, display.Printable(a.Path))
 			}
 		}
 	}

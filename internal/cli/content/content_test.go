@@ -28,10 +28,10 @@ func restored(t *testing.T, report *cli.Report, ref string) *content.Restored {
 func TestDiff_ShowsTextAndHidesCertificates(t *testing.T) {
 	e := clitest.New(t)
 	report := e.Report(t)
-	older := restored(t, report, e.Predecessor.Spec.Checksum[:12])
+	older := restored(t, report, e.Predecessor.Name)
 	newer := restored(t, report, e.Newest.Name)
 	patch := diff.Checkpoints(older, newer)
-	for _, want := range []string{"-old.example app", "+shop.example app", e.Newest.Spec.Checksum[:8] + ":/etc/haproxy/maps/hosts.map"} {
+	for _, want := range []string{"-old.example app", "+shop.example app", checkpoint.ViewName(e.Newest.Name) + ":/etc/haproxy/maps/hosts.map"} {
 		if !strings.Contains(patch, want) {
 			t.Errorf("the diff lacks %q:\n%s", want, patch)
 		}
@@ -98,7 +98,7 @@ func TestFileContent_UsesSubresourceAndNamesRequiredRole(t *testing.T) {
 	if text, err := text("maps/x"); err != nil || string(text) != "text of maps/x" {
 		t.Errorf("%q, %v", text, err)
 	}
-	was := restored(t, report, e.Newest.Spec.Checksum[:8])
+	was := restored(t, report, e.Newest.Name)
 	is := restored(t, report, e.Newest.Name)
 	is.Output.Configuration = []byte("another text")
 	if patch := diff.Checkpoints(was, is); !strings.Contains(patch, "-text of \n") || !strings.Contains(patch, "+another text") {
@@ -129,8 +129,8 @@ func TestRestore_WorksWithoutSecretsAndWithoutAPI(t *testing.T) {
 	var diffs []string
 	var newest *content.Restored
 	for _, denied := range [][]string{nil, clitest.DeniedToAuditor} {
-		from, fromErr := restore(denied, e.Predecessor.Spec.Checksum)
-		to, err := restore(denied, e.Newest.Spec.Checksum)
+		from, fromErr := restore(denied, e.Predecessor.Name)
+		to, err := restore(denied, e.Newest.Name)
 		if err := errors.Join(fromErr, err); err != nil {
 			t.Fatal(err)
 		}
@@ -153,7 +153,7 @@ func TestRestore_WorksWithoutSecretsAndWithoutAPI(t *testing.T) {
 	for _, m := range e.Maps {
 		m.Spec.Entries += "x"
 	}
-	if _, err := restore(clitest.DeniedToAuditor, e.Newest.Spec.Checksum); err == nil {
+	if _, err := restore(clitest.DeniedToAuditor, e.Newest.Name); err == nil {
 		t.Error("a damaged checkpoint was restored")
 	}
 }
@@ -163,14 +163,19 @@ func TestFind_AcceptsBothNamesAndIgnoresForgedOnes(t *testing.T) {
 	report := e.Report(t)
 	stored := e.Newest.Name
 	name := checkpoint.ViewName(e.Newest.Name)
+	hash := strings.TrimPrefix(name, "web-")[:8]
 	forged := report.Checkpoints[0].View.DeepCopy()
 	forged.Name = checkpoint.ViewName(name)
 	forged.Status.StoredName = name
-	forged.Status.Checksum = stored
 	report.Checkpoints = append(report.Checkpoints, cli.Checkpoint{View: forged})
-	for _, ref := range []string{name, stored, clitest.Namespace + "/" + name, clitest.Namespace + "/" + stored, e.Newest.Spec.Checksum[:8]} {
+	for _, ref := range []string{name, stored, clitest.Namespace + "/" + name, clitest.Namespace + "/" + stored, hash} {
 		if c, err := report.Find(ref); err != nil || c.View.Status.StoredName != stored {
 			t.Errorf("find(%s) = %+v, %v; want checkpoint %s", ref, c, err, name)
 		}
+	}
+
+	forged.Status.StoredName = hash
+	if c, err := report.Find(hash); err == nil {
+		t.Errorf("find(%s) = %s, want an error, because a stored name imitates the hash", hash, c.View.Name)
 	}
 }

@@ -20,7 +20,7 @@ import (
 func Checkpoints(from, to *content.Restored) string {
 	var patch strings.Builder
 	addPatch := func(path string, was, is []byte) {
-		patch.WriteString(udiff.Unified(from.ShortChecksum+":"+path, to.ShortChecksum+":"+path, rows.WithoutValues(path, was), rows.WithoutValues(path, is)))
+		patch.WriteString(udiff.Unified(from.Name+":"+path, to.Name+":"+path, rows.WithoutValues(path, was), rows.WithoutValues(path, is)))
 	}
 	addPatch(from.Output.ConfigurationPath, from.Output.Configuration, to.Output.Configuration)
 	before := artifactsOf(from)

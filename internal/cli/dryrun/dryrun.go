@@ -100,6 +100,9 @@ func (r *run) validateManifests() error {
 
 func (r *run) predict(ctx context.Context, current, proposed inputs) {
 	r.noteUnreadInputs(current.template, proposed.template)
+	if len(proposed.template.Spec.HTTPResources) > 0 {
+		r.report.assume("The HTTP resources are empty.")
+	}
 
 	// 1. Render the inputs as they are. If even a cluster's current inputs fail, a failure in step 2 cannot be
 	// blamed on the manifests.

@@ -37,8 +37,10 @@ func PrintPending(ctx context.Context, out io.Writer, cluster *cli.Cluster, name
 	if err != nil {
 		return fmt.Errorf("rendering the cluster's inputs: %s", display.Printable(err.Error()))
 	}
+
+	isCertain := r.keepFetchedFiles(pending)
 	r.compare(redacted(r.served, current.template), pending)
-	if len(current.template.Spec.HTTPResources) > 0 {
+	if !isCertain {
 		r.report.Skip("the content of the HTTP resources, because nothing is fetched")
 		r.report.FleetUncertain = true
 		for _, change := range r.report.Fleet {

@@ -172,7 +172,6 @@ func (r *run) noteUnreadInputs(current, proposed *v1alpha1.HAProxyTemplateConfig
 		if current != nil && current.Spec.HTTPResources[name].URL != proposed.Spec.HTTPResources[name].URL {
 			r.report.Skip("the new URL of HTTP resource %q, because nothing is fetched", name)
 		}
-		r.report.assume("The HTTP resources are empty.")
 	}
 	if readsSecrets(proposed) {
 		r.report.Skip("the parts of the template that read Secrets")

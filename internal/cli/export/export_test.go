@@ -81,7 +81,7 @@ func TestExport_OmitsSecretsByDefault(t *testing.T) {
 	e := clitest.New(t)
 	e.Secrets[0].Annotations[lastApplied] = `{"data":"` + clitest.KeyBytes + `"}`
 	e.Secrets[0].Annotations["backup.example/copy"] = clitest.KeyBytes
-	x := exportOf(t, e, e.Newest.Spec.Checksum[:10], false)
+	x := exportOf(t, e, e.Newest.Name, false)
 	contents := contentsOf(t, writeExport(t, x, "checkpoint"))
 	for name, text := range contents {
 		for _, secret := range []string{clitest.KeyBytes, "PRIVATE KEY", "Z2VuZXJhbA", "Y2xpZW50cw", string(e.Secrets[0].Data["certificate"])} {

@@ -18,6 +18,8 @@ import (
 
 const (
 	noRecordsText = "No change records were found.\n"
+	// rowFormat takes the time, the type, the width of the checkpoint, the checkpoint and the summary.
+	rowFormat = "  %-20s  %-8s  %-*s  %s\n"
 	// detailsIndent is the column in which the details of a record start.
 	detailsIndent = 24
 )
@@ -70,7 +72,8 @@ func Print(ctx context.Context, out io.Writer, logs []*Log, o Options) error {
 	var selected []*views.ChangeRecord
 	undecided := 0
 	for _, l := range logs {
-		fmt.Fprintf(&text, "%s\n  %-20s  %-8s  %-8s  %s\n", l, "TIME", "TYPE", "OUTPUT", "SUMMARY")
+		fmt.Fprintf(&text, "%s\n"+rowFormat, l, "TIME", "TYPE", l.Names.width(), "CHECKPOINT", "SUMMARY")
+
 		patches := patchReader{log: l}
 		for i, r := range slices.Backward(l.Records) {
 			if !o.includes(r) {
@@ -81,7 +84,7 @@ func Print(ctx context.Context, out io.Writer, logs []*Log, o Options) error {
 				continue
 			}
 			selected = append(selected, r)
-			printRecord(&text, &r.Status, l.Records[:i])
+			printRecord(&text, &r.Status, l.Records[:i], l.Names)
 			if !o.Patch || r.Status.Content == nil {
 				continue
 			}
@@ -108,9 +111,10 @@ func Print(ctx context.Context, out io.Writer, logs []*Log, o Options) error {
 	return err
 }
 
-func printRecord(text *strings.Builder, s *views.ChangeRecordStatus, earlier []*views.ChangeRecord) {
-	fmt.Fprintf(text, "  %-20s  %-8s  %-8.8s  %s\n", display.FormatTime(s.Time.Time), display.Printable(string(s.Type)), display.Printable(s.Checksum), display.Printable(s.Summary))
-	for _, line := range RecordDetails(s, earlier) {
+func printRecord(text *strings.Builder, s *views.ChangeRecordStatus, earlier []*views.ChangeRecord, names CheckpointNames) {
+	fmt.Fprintf(text, rowFormat, display.FormatTime(s.Time.Time), display.Printable(string(s.Type)),
+		names.width(), display.Printable(names.describe(s.Checksum)), display.Printable(s.Summary))
+	for _, line := range RecordDetails(s, earlier, names) {
 		display.WrapAt(text, detailsIndent, "", display.Printable(display.LongDigest.ReplaceAllString(line, "$2…")))
 	}
 }

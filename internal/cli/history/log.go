@@ -27,6 +27,8 @@ type Log struct {
 	changelog.Fleet
 	// Records are sorted from oldest to newest.
 	Records []*views.ChangeRecord
+	// Names has the checkpoints that still exist. It may be nil.
+	Names CheckpointNames
 	// source serves the content of the records. It is nil for files.
 	source *cli.Cluster
 }

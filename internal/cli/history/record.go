@@ -11,7 +11,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/routes/gateway"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
-	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -89,10 +88,10 @@ func omitsCauses(s *views.ChangeRecordStatus) bool {
 }
 
 // RecordDetails returns what a record states beyond its summary. earlier has the records before it, oldest first.
-func RecordDetails(s *views.ChangeRecordStatus, earlier []*views.ChangeRecord) []string {
+func RecordDetails(s *views.ChangeRecordStatus, earlier []*views.ChangeRecord, names CheckpointNames) []string {
 	var lines detailLines
 	if s.Reported != nil {
-		lines = reportedDetails(s, earlier)
+		lines = reportedDetails(s, earlier, names)
 	}
 	if s.Object != nil {
 		lines.add("object: ", describeObject(s.Object))
@@ -110,7 +109,7 @@ func RecordDetails(s *views.ChangeRecordStatus, earlier []*views.ChangeRecord) [
 }
 
 // reportedDetails describes s.Reported, which is what the controller says about a change.
-func reportedDetails(s *views.ChangeRecordStatus, earlier []*views.ChangeRecord) (lines detailLines) {
+func reportedDetails(s *views.ChangeRecordStatus, earlier []*views.ChangeRecord, names CheckpointNames) (lines detailLines) {
 	r := s.Reported
 	if isLate(s) {
 		lines.add("reported time: ", display.FormatTime(r.Time.Time))
@@ -132,7 +131,7 @@ func reportedDetails(s *views.ChangeRecordStatus, earlier []*views.ChangeRecord)
 			cause.FieldManager = cmp.Or(cause.FieldManager, unknownAuthor)
 		}
 		if cause.Kind == fencing.KindPinned {
-			lines.add("cause: ", "rollback to "+checkpoint.ShortID(s.Checksum))
+			lines.add("cause: ", "rollback to "+names.describe(s.Checksum))
 			continue
 		}
 		lines.add("cause: ", describeObject(&cause))

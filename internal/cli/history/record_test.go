@@ -22,8 +22,8 @@ func TestRecordDetails_RollbackAndResume(t *testing.T) {
 		incomplete     bool
 		want           string
 	}{
-		"rollback":                           {template, rollback, false, "rollback to 01234567"},
-		"second rollback":                    {rollback, rollback, true, "rollback to 01234567"},
+		"rollback":                           {template, rollback, false, "rollback to checksum 01234567"},
+		"second rollback":                    {rollback, rollback, true, "rollback to checksum 01234567"},
 		"resume":                             {rollback, template, true, "resume after a rollback (author unknown)"},
 		"resume after an upgrade":            {rollback, upgrade, true, "resume after a rollback (author unknown)"},
 		"release that resumes":               {rollback, upgrade, true, "Release v2"},
@@ -32,7 +32,7 @@ func TestRecordDetails_RollbackAndResume(t *testing.T) {
 	} {
 		previous := deployed(views.ReportedChange{Number: 1, Causes: tc.previous})
 		next := deployed(views.ReportedChange{Number: 2, Causes: tc.next, Incomplete: tc.incomplete})
-		if got := RecordDetails(&next.Status, []*views.ChangeRecord{previous}); !slices.Contains(got, "cause: "+tc.want) {
+		if got := RecordDetails(&next.Status, []*views.ChangeRecord{previous}, nil); !slices.Contains(got, "cause: "+tc.want) {
 			t.Errorf("%s: got %q, want %q", name, got, tc.want)
 		}
 	}

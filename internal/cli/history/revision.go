@@ -203,7 +203,7 @@ func deploymentsAround(l *Log, at time.Time) (current, next *views.ChangeRecord,
 }
 
 func (r *Revision) String() string {
-	return display.Printable(fmt.Sprintf("record %s, checkpoint %s", r.Record.Name, checkpoint.ShortID(r.content.Checksum)))
+	return display.Printable(fmt.Sprintf("record %s, checksum %s", r.Record.Name, checkpoint.ShortID(r.content.Checksum)))
 }
 
 // File returns the file at path, or the configuration if path is empty.
@@ -224,7 +224,7 @@ func DiffRevisions(from, to *Revision) string {
 	for _, path := range cli.KeysOf(was.Files, is.Files) {
 		before := rows.WithoutValues(path, was.Files[path])
 		after := rows.WithoutValues(path, is.Files[path])
-		out.WriteString(udiff.Unified(checkpoint.ShortID(was.Checksum)+":"+path, checkpoint.ShortID(is.Checksum)+":"+path, before, after))
+		out.WriteString(udiff.Unified(display.Printable(from.Record.Name)+":"+path, display.Printable(to.Record.Name)+":"+path, before, after))
 	}
 	return diff.WithPatch(compare.Outputs(from.output(), to.output()), out.String())
 }

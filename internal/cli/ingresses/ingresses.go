@@ -95,7 +95,7 @@ func entriesOf(r *cli.Report, intent *views.DeploymentIntent) ([]served.Entry, e
 // readIngressFiles returns the files of a checkpoint that describe its Ingresses, by path. They must all be verified.
 func readIngressFiles(r *cli.Report, v *views.RetainedCheckpoint) (map[string][]byte, error) {
 	c := r.StoredAs(cli.ObjectKey{Kind: checkpoint.KindCfg, Namespace: v.Namespace, Name: v.Status.StoredName})
-	unverified := fmt.Errorf("checkpoint %s is not verified; run the verify command for details", checkpoint.ShortID(display.Printable(v.Status.Checksum)))
+	unverified := fmt.Errorf("checkpoint %s is not verified; run the verify command for details", display.Printable(v.Name))
 	if c.Verdict.State == checkpoint.Damaged || c.Verdict.PlanID == "" {
 		return nil, unverified
 	}

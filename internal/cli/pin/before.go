@@ -32,7 +32,8 @@ func (c *Command) RollbackBefore(ctx context.Context, when string) error {
 	if v == nil {
 		return fmt.Errorf("%s has no usable checkpoint from before %s; omit --before to list the checkpoints", f, moment)
 	}
-	c.printf("%s is the newest usable checkpoint from before %s. It is %s older than that.", f.report.ID(v.Name), moment, duration.HumanDuration(at.Sub(since)))
+	age := duration.HumanDuration(at.Sub(since))
+	c.printf("%s is the newest usable checkpoint from before %s. It is %s older than that.", v.Name, moment, age)
 	if f.isIntended(v) {
 		c.printf("It is the current checkpoint, so this undoes nothing. You may need an earlier time.")
 	} else if replaced := v.Status.ReplacedAt; replaced != nil && replaced.Time.Before(at) {

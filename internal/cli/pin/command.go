@@ -19,8 +19,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/compare"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
-	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/stored/selection"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
@@ -54,7 +52,7 @@ func (c *Command) Pause(ctx context.Context) error {
 		return err
 	}
 	if f.pin() != "" {
-		c.printf("%s is already pinned to %s (%s).", f, f.report.ID(f.pin()), f.intent.Status.Pin.State)
+		c.printf("%s is already pinned to %s (%s).", f, cli.DescribePin(f.pin(), f.intent), f.intent.Status.Pin.State)
 		c.printReason(f)
 		if c.Reason != "" {
 			c.printf("Your reason was not recorded.")
@@ -76,17 +74,17 @@ func (c *Command) Pause(ctx context.Context) error {
 
 const whilePinned = "Until you resume, all changes wait, including revocations and renewals. Streamed endpoints stay current."
 
-// Rollback pins the fleet to the checkpoint with an ID or a name.
+// Rollback pins the fleet to the checkpoint that cli.Report.Find selects.
 func (c *Command) Rollback(ctx context.Context, ref string) error {
 	f, shown, err := c.planRollback(ctx, ref)
 	if err != nil {
 		return err
 	}
-	c.printf("Rolling back %s to %s.", f, f.report.ID(shown.target))
+	c.printf("Rolling back %s to %s.", f, shown.target)
 	c.printReason(f)
 	fmt.Fprint(c.Out, shown.WithReminder(shown.Text(c.lineLimit())))
 	if shown.running != "" && shown.running != shown.target {
-		c.printf("To see the lines that differ, run: kubectl retained diff -n %s %s %s", f.intent.Namespace, f.report.ID(shown.running), f.report.ID(shown.target))
+		c.printf("To see the lines that differ, run: kubectl retained diff -n %s %s %s", f.intent.Namespace, shown.running, shown.target)
 	}
 	c.printf(whilePinned)
 	if proceed, err := c.approve(ctx, f, shown.target, "Roll back"); !proceed {
@@ -118,7 +116,8 @@ func (c *Command) Resume(ctx context.Context, preview func(ctx context.Context, 
 	if inventory.IsStrict(f.template) {
 		return c.removeIgnoredPin(ctx, f)
 	}
-	c.printf("%s is pinned to %s. Resuming deploys the cluster as it is now, so an unrepaired cause returns.", f, c.pinID(ctx, f))
+	target := cli.DescribePin(f.pin(), f.intent)
+	c.printf("%s is pinned to %s. Resuming deploys the cluster as it is now, so an unrepaired cause returns.", f, target)
 	c.printReason(f)
 	if f.intent.Status.Leader == "" {
 		c.printf("No controller leads, so nothing is deployed until one does.")
@@ -139,22 +138,12 @@ func (c *Command) Resume(ctx context.Context, preview func(ctx context.Context, 
 
 // removeIgnoredPin resumes a fleet in strict mode, where that deploys nothing.
 func (c *Command) removeIgnoredPin(ctx context.Context, f *fleet) error {
-	c.printf("%s is pinned to %s, which strict mode ignores. Removing the pin deploys nothing.", f, c.pinID(ctx, f))
+	c.printf("%s is pinned to %s, which strict mode ignores. Removing the pin deploys nothing.", f, cli.DescribePin(f.pin(), f.intent))
 	c.printReason(f)
 	if proceed, err := c.approve(ctx, f, "", "Resume"); !proceed {
 		return err
 	}
 	return c.apply(ctx, f, "")
-}
-
-// pinID returns the ID of the pinned checkpoint. It returns the pin's value if the checkpoints cannot be read, which must not prevent a resume.
-func (c *Command) pinID(ctx context.Context, f *fleet) string {
-	pointers, _ := c.Cluster.Pointers(ctx, f.report.Input, f.intent.Name)
-	pointer, err := selection.ResolvePin(f.pin(), pointers, "")
-	if err != nil {
-		return f.pin()
-	}
-	return checkpoint.ShortID(pointer.Checksum)
 }
 
 func (c *Command) printReason(f *fleet) {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/compare"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
@@ -112,7 +113,7 @@ func TestRollback(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
 			tc.prepare(w)
-			err := w.Rollback(t.Context(), w.Predecessor.Spec.Checksum[:8])
+			err := w.Rollback(t.Context(), earlierHash(w))
 			clitest.WantText(t, fmt.Sprint(w.out.String(), err), tc.want)
 			if w.writes != tc.writes {
 				t.Errorf("%d writes, want %d; error: %v", w.writes, tc.writes, err)
@@ -134,7 +135,7 @@ func TestRollback_ReadsCheckpointsAgainOnlyAfterChange(t *testing.T) {
 			w := newWorld(t)
 			w.setPin("")
 			w.whileAsking(func() { tc.change(w) })
-			err := w.Rollback(t.Context(), w.Predecessor.Spec.Checksum[:8])
+			err := w.Rollback(t.Context(), earlierHash(w))
 			if got := w.server.Count("list secrets"); got != tc.reads {
 				t.Errorf("the files were read %d times, want %d; error: %v", got, tc.reads, err)
 			}
@@ -155,7 +156,7 @@ func TestPauseListAndResume(t *testing.T) {
 		t.Errorf("%d writes, want 2; error: %v", w.writes, err)
 	}
 	clitest.WantText(t, strings.Join(strings.Fields(w.out.String()), " "),
-		"already pinned to current", " 1 Pinned -", " 1 Earlier 12:00:00Z", "could not be previewed: forbidden", "is not pinned")
+		"already pinned to web-", ",Pinned 1 -", " Superseded 1 12:00:00Z", "could not be previewed: forbidden", "is not pinned")
 
 	slices.Reverse(w.Ordinary.Status.RetainedConfigs)
 	clitest.WantText(t, fmt.Sprint(w.Pause(ctx)), "cannot be paused")
@@ -233,13 +234,9 @@ func TestRisks(t *testing.T) {
 	}
 }
 
-func TestID_IsNameIfChecksumIsAmbiguous(t *testing.T) {
-	report := clitest.New(t).Report(t)
-	v := report.Checkpoints[0].View
-	report.Checkpoints[1].View.Status.Checksum = v.Status.Checksum
-	if got := report.ID(v.Name); got != v.Name {
-		t.Errorf("got %s, want %s", got, v.Name)
-	}
+// earlierHash returns the start of the hash in the name of the earlier checkpoint.
+func earlierHash(w *world) string {
+	return strings.TrimPrefix(checkpoint.ViewName(w.Predecessor.Name), "web-")[:8]
 }
 
 func TestHeldInputs_AreNamedWhilePinned(t *testing.T) {

@@ -59,11 +59,11 @@ func (c *Command) planRollback(ctx context.Context, ref string) (f *fleet, _ *ef
 	}
 	found, err := f.report.Find(ref)
 	if err != nil {
-		return nil, nil, fmt.Errorf("%w; a missing checkpoint may have been pruned; omit the ID to list the checkpoints", err)
+		return nil, nil, fmt.Errorf("%w; a missing checkpoint may have been pruned; omit the name to list the checkpoints", err)
 	}
 	target := found.View
 	if target.Status.Template.UID != f.template.GetUID() || found.Terminating {
-		return nil, nil, fmt.Errorf("checkpoint %s does not belong to %s, or is being deleted", f.report.ID(target.Name), f)
+		return nil, nil, fmt.Errorf("checkpoint %s does not belong to %s, or is being deleted", target.Name, f)
 	}
 	if err := checkUsable(target); err != nil {
 		return nil, nil, err
@@ -74,7 +74,7 @@ func (c *Command) planRollback(ctx context.Context, ref string) (f *fleet, _ *ef
 	}
 	to, err := content.Plan(f.report.Input, target)
 	if err != nil {
-		return nil, nil, fmt.Errorf("reading checkpoint %s: %w", f.report.ID(target.Name), err)
+		return nil, nil, fmt.Errorf("reading checkpoint %s: %w", target.Name, err)
 	}
 	from, running, unchecked := runningPlan(f)
 	f.report.CertificateSource = c.Cluster
@@ -102,7 +102,7 @@ func (c *Command) planRollback(ctx context.Context, ref string) (f *fleet, _ *ef
 		e.Warn("earlier passwords and CA bundles that return", e.Describe(path))
 	}
 	e.warnOfKeys(before, after, to)
-	if len(to.Maps[rows.TablesMap].Entries) > 0 {
+	if len(to.Maps[rows.TablesMap].Entries) > 0 && e.AffectsGateways() {
 		e.Warn("the Gateway API's objects and their status are not rolled back",
 			"a rollback restores access that a ReferenceGrant, a Gateway or a Namespace's labels have revoked since",
 			"it does not restore deleted DNS records; repair the objects and resume, so that their routes are Accepted again")
@@ -257,7 +257,7 @@ func runningPlan(f *fleet) (p *plan.Plan, name string, unchecked []string) {
 			continue
 		}
 		if !f.isIntended(v) {
-			unchecked = append(unchecked, fmt.Sprintf("the changes since %s, which have no usable checkpoint; any protection that they added is lost", f.report.ID(v.Name)))
+			unchecked = append(unchecked, fmt.Sprintf("the changes since %s, which have no usable checkpoint; any protection that they added is lost", v.Name))
 		}
 		return p, v.Name, unchecked
 	}

@@ -69,7 +69,8 @@ func (c *Command) readSelected(ctx context.Context, ref string) *fleet {
 	}
 	var selected []checkpoint.Pointer
 	for i, p := range pointers {
-		isTarget := ref == p.Name || ref == checkpoint.ViewName(p.Name) || strings.HasPrefix(p.Checksum, ref)
+		name := checkpoint.ViewName(p.Name)
+		isTarget := ref == name || ref == p.Name || cli.HasHashPrefix(name, ref)
 		if i == 0 || isTarget || p.Checksum == f.intended().Checksum {
 			selected = append(selected, p)
 		}
@@ -168,7 +169,7 @@ func checkUsable(v *views.RetainedCheckpoint) error {
 	for _, conditionType := range []string{views.ConditionPromoted, views.ConditionVerified, views.ConditionAcknowledged} {
 		c := cli.ConditionOf(v, conditionType)
 		if c.Status != metav1.ConditionTrue && c.Reason != string(checkpoint.ReasonNotPermitted) {
-			return fmt.Errorf("checkpoint %s is unusable: %s: %s", checkpoint.ShortID(display.Printable(v.Status.Checksum)), c.Reason, display.Printable(c.Message))
+			return fmt.Errorf("checkpoint %s is unusable: %s: %s", v.Name, c.Reason, display.Printable(c.Message))
 		}
 	}
 	return nil

@@ -14,7 +14,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli/content"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
-	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/registry/retainedcheckpoint/columns"
 )
 
 // List prints the checkpoints to which the fleet can return, newest first.
@@ -28,11 +28,14 @@ func (c *Command) List(ctx context.Context) error {
 		c.printf("%s has no checkpoints.", f)
 		return nil
 	}
-	if c.Cluster.ProbeAggregatedAPI(ctx) == nil { // otherwise each row would wait for a timeout
+
+	hasAPI := c.Cluster.ProbeAggregatedAPI(ctx) == nil // otherwise each row would wait for a timeout
+	if hasAPI {
 		f.report.CertificateSource = c.Cluster
 	}
+
 	table := tabwriter.NewWriter(c.Out, 0, 0, 3, ' ', 0)
-	fmt.Fprintln(table, "ID\tROUTES\tSTATE\tREPLACED\tNEXT CHANGE")
+	fmt.Fprintln(table, "NAME\tSTATE\tROUTES\tREPLACED\tREASON\tNEXT CHANGE")
 	var newer *content.Restored
 	for i, v := range all {
 		replaced := "-"
@@ -48,22 +51,17 @@ func (c *Command) List(ctx context.Context) error {
 			next = describeDifference(restored, newer)
 		}
 		newer = restored
-		fmt.Fprintf(table, "%s\t%d\t%s\t%s\t%s\n", f.report.ID(v.Name), v.Status.Routes, stateOf(f, v), replaced, display.Printable(next))
-	}
-	fmt.Fprintf(table, "\nAdd the ID of the checkpoint that was replaced when the problem began, or pass that time as --before.\n")
-	return table.Flush()
-}
 
-func stateOf(f *fleet, v *views.RetainedCheckpoint) string {
-	switch {
-	case checkUsable(v) != nil:
-		return "Unusable"
-	case v.Status.Pinned:
-		return "Pinned"
-	case f.isIntended(v):
-		return "Current"
+		if hasAPI {
+			v = c.withSecretsVerified(ctx, v)
+		}
+		state := display.Printable(columns.State(v))
+		reason := display.Printable(v.Status.Reason)
+		fmt.Fprintf(table, "%s\t%s\t%d\t%s\t%s\t%s\n", v.Name, state, v.Status.Routes, replaced, reason, display.Printable(next))
 	}
-	return "Earlier"
+
+	fmt.Fprintf(table, "\nPass the name of the checkpoint that was replaced when the problem began, or that time as --before.\n")
+	return table.Flush()
 }
 
 // maxNamedIngresses bounds a row, because a change of the fleet's defaults can affect every Ingress.

@@ -295,7 +295,7 @@ func auditCertificates(intent *views.DeploymentIntent, v *views.RetainedCheckpoi
 	}
 	all := v.Status.Certificates
 	if all == nil || inventory.StateOf(v) != checkpoint.Verified {
-		a.Count.addCaveat("Checkpoint %s is not verified.", checkpoint.ShortID(v.Status.Checksum))
+		a.Count.addCaveat("Checkpoint %s is not verified.", v.Name)
 	}
 	if all == nil {
 		return a

@@ -200,7 +200,7 @@ func TestWriteHTML_HostileNames(t *testing.T) {
 	}
 }
 
-// sampleFleet returns a fleet with ten checkpoints, which was rolled back after an opening.
+// sampleFleet returns a fleet with twelve checkpoints, which was rolled back after an opening.
 func sampleFleet(t *testing.T, size int) *audited {
 	t.Helper()
 	a := newAudited(t)
@@ -215,12 +215,13 @@ func sampleFleet(t *testing.T, size int) *audited {
 	}
 	a.intended.CreationTimestamp.Time = fleetTime.Add(-20 * time.Hour)
 	a.Checkpoints = []cli.Checkpoint{{View: a.intended}}
-	for i, seconds := range []time.Duration{259000, 221507, 221504, 221498, 160321, 118040, 32400, 32398, 32391} {
+	for i, seconds := range []time.Duration{290000, 271000, 259000, 221507, 221504, 221498, 160321, 118040, 32400, 32398, 32391} {
 		v := a.intended.DeepCopy()
-		v.Name = fmt.Sprint("checkpoint-", i)
+		v.Name = "web-" + plan.DigestString(fmt.Sprint(i))
 		v.CreationTimestamp.Time = fleetTime.Add(-seconds * time.Second)
 		v.Status.Checksum = plan.DigestString(v.Name)
 		v.Status.Position = views.PositionRetained
+		v.Status.State = views.CheckpointSuperseded
 		a.Checkpoints = append(a.Checkpoints, cli.Checkpoint{View: v})
 	}
 	a.record(views.ChainEvents, views.ChangeTampered, 15*day, "pod proxy-0 differed from its output")
@@ -228,7 +229,7 @@ func sampleFleet(t *testing.T, size int) *audited {
 		a.record(views.ChainDeployments, views.ChangeDeployed, 10*day-time.Duration(i)*time.Minute, "1 route added")
 	}
 	a.open("checkout", "back-office", "argocd-controller")
-	pin := a.intended.Status.Checksum[:8]
+	pin := a.intended.Name
 	a.recordPin(42*time.Hour, metav1.ConditionTrue, "the pin was set to current")
 	a.recordPin(40*time.Hour, metav1.ConditionFalse, "the pin was removed")
 	a.recordPin(8*time.Hour, metav1.ConditionTrue, "the pin was set to "+pin)
@@ -247,8 +248,12 @@ func TestWriteHTML_SampleFleets(t *testing.T) {
 	for _, size := range []int{3, 3000} {
 		page, text := pageOf(t, New(sampleFleet(t, size).Report))
 		savePage(t, fmt.Sprint(size), page)
-		clitest.WantText(t, text, fmt.Sprintf("Public routes %d of %d", size/3, size), "3s later", "Verified Pinned",
+		clitest.WantText(t, text, fmt.Sprintf("Public routes %d of %d", size/3, size), "3s later", "Recoverable Pinned",
+			"Recoverable,Pinned", "All Ready proxies run it.",
 			"Pinned from 2026-02-27 19:00:00 UTC to 2026-02-27 21:00:00 UTC", "Pinned from 2026-03-01 05:00:00 UTC, with no removal")
+		if rows := strings.Count(page, "<svg"); rows != 1 {
+			t.Errorf("the timeline has %d rows, want 1", rows)
+		}
 		if rows := strings.Count(page, "<td>Served</td>"); rows != size {
 			t.Errorf("the page lists %d of %d Ingresses", rows, size)
 		}
@@ -262,18 +267,15 @@ func TestWriteHTML_SampleFleets(t *testing.T) {
 
 func TestDrawTimeline_SeparatesLabelsAndClipsPins(t *testing.T) {
 	const labelWidth = 86
-	checkpoints := slices.Repeat([]pageCheckpoint{{Stored: fleetTime}}, maxAxisMarks+2)
+	checkpoints := slices.Repeat([]pageCheckpoint{{View: &views.RetainedCheckpoint{}, Stored: fleetTime}}, 20)
 	at := func(hours time.Duration) time.Time { return fleetTime.Add(hours * time.Hour) }
-	axes := drawTimeline(checkpoints, []pinPeriod{{at(-9), at(-8)}, {at(-1), at(1)}, {at(2), at(2)}, {From: at(3)}}, at(4))
-	if len(axes) != 2 {
-		t.Fatalf("got %d axes, want 2", len(axes))
-	}
-	for i, m := range axes[0].Marks[1:] {
-		if m.LabelX-axes[0].Marks[i].LabelX < labelWidth {
+	a := drawTimeline(checkpoints, []pinPeriod{{at(-9), at(-8)}, {at(-1), at(1)}, {at(2), at(2)}, {From: at(3)}}, at(4))
+	for i, m := range a.Marks[1:] {
+		if m.LabelX-a.Marks[i].LabelX < labelWidth {
 			t.Errorf("label %d overlaps the next one", i)
 		}
 	}
-	if diff := cmp.Diff([]band{{0, 250}, {500, minBandWidth}, {750, 250}}, axes[1].Pins); diff != "" {
+	if diff := cmp.Diff([]band{{0, 450}, {900, minBandWidth}, {1350, 450}}, a.Pins); diff != "" {
 		t.Errorf("pins (-want +got):\n%s", diff)
 	}
 }
@@ -282,6 +284,7 @@ func TestWriteHTML_PinAndPublicIngressesPrecedeDetails(t *testing.T) {
 	a := newAudited(t)
 	a.Intents[0].Status.Pin = &views.Pin{Value: "current", State: "Applied"}
 	page, text := pageOf(t, New(a.Report))
+	clitest.WantText(t, text, "The fleet is pinned to "+a.intended.Name+". All Ready proxies run it.")
 	clitest.WantText(t, text, "Status: Pinned", "including certificate renewals and revocations")
 	if strings.Index(page, `id="t0-public"`) > strings.Index(page, `id="t0-status"`) {
 		t.Error("the public Ingresses follow the status")

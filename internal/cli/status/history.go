@@ -11,7 +11,6 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/history"
-	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/views/changelog"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -75,7 +74,8 @@ func canariesOf(intent *views.DeploymentIntent) []views.Canary {
 
 // historyOf returns the history of a fleet, newest first. It combines the change records with the
 // False conditions, the canaries, and Events, which a cluster keeps for an hour.
-func historyOf(in *cli.Input, intent *views.DeploymentIntent, records []*views.ChangeRecord, checkpoints []*views.RetainedCheckpoint) []historyEntry {
+func historyOf(report *cli.Report, intent *views.DeploymentIntent, records []*views.ChangeRecord) []historyEntry {
+	names := history.NamesOf(report, intent.Namespace, intent.Name)
 	var found []historyEntry
 	add := func(at time.Time, level severity, what, format string, args ...any) {
 		found = append(found, historyEntry{Time: at, What: what, Text: fmt.Sprintf(format, args...), Severity: level})
@@ -89,11 +89,12 @@ func historyOf(in *cli.Input, intent *views.DeploymentIntent, records []*views.C
 		if s.Content != nil {
 			recorded[s.Content.Checksum] = true
 		}
-		add(s.Time.Time, severityOf(s), string(s.Type), "%s", strings.Join(append([]string{s.Summary}, history.RecordDetails(s, records[:i])...), "; "))
+		details := history.RecordDetails(s, records[:i], names)
+		add(s.Time.Time, severityOf(s), string(s.Type), "%s", strings.Join(append([]string{s.Summary}, details...), "; "))
 	}
-	for _, v := range checkpoints {
+	for _, v := range report.CheckpointsOf(intent) {
 		if !recorded[v.Status.Checksum] {
-			add(v.CreationTimestamp.Time, routine, "Checkpoint", "%s was stored", checkpoint.ShortID(v.Status.Checksum))
+			add(v.CreationTimestamp.Time, routine, "Checkpoint", "%s was stored", v.Name)
 		}
 	}
 	for _, conditionType := range shownConditions {
@@ -101,7 +102,7 @@ func historyOf(in *cli.Input, intent *views.DeploymentIntent, records []*views.C
 			add(c.LastTransitionTime.Time, problem, c.Reason, "%s", c.Message)
 		}
 	}
-	for _, e := range cli.ObjectsOf[*corev1.Event](in, intent.Namespace) {
+	for _, e := range cli.ObjectsOf[*corev1.Event](report.Input, intent.Namespace) {
 		if e.InvolvedObject.Kind == v1alpha1.KindTemplateConfig && e.InvolvedObject.Name == intent.Name {
 			level := routine
 			if e.Type == corev1.EventTypeWarning {

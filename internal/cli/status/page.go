@@ -19,6 +19,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/registry/retainedcheckpoint/columns"
 )
 
 //go:embed page.html
@@ -60,9 +61,11 @@ type pageTemplate struct {
 	Ingresses    ingressAudit
 	Openings     openingAudit
 	Certificates certificateAudit
-	Timeline     []axis
+	Timeline     *axis
 	Pin          *views.Pin
-	Pins         []pinPeriod
+	// PinnedTo is the checkpoint that Pin names.
+	PinnedTo string
+	Pins     []pinPeriod
 	// Records is the size of the change log.
 	Records int
 	// Notable and Routine are the history, newest first. Only Routine is limited.
@@ -85,16 +88,19 @@ type pageCheckpoint struct {
 	Index      int
 	Stored     time.Time
 	Intended   bool
-	State      checkpoint.State
+	Verified   bool
 	Files      int
 	Unverified int
-	// Before is the checksum of the older checkpoint that Changes is relative to, if any.
+	// Before is the name of the older checkpoint that Changes is relative to, if any.
 	Before         string
 	Changes        []diff.Change
 	OmittedChanges int
 	// Unknown explains why the changes could not be computed.
 	Unknown error
 }
+
+// State returns the checkpoint's state, as in the table of kubectl get.
+func (c pageCheckpoint) State() string { return columns.State(c.View) }
 
 // WriteHTML writes the audit, the status, the history and the checkpoints of each fleet as a single HTML page. The page
 // loads no external resources and contains no file content.
@@ -119,7 +125,7 @@ func (s *Status) WriteHTML(out io.Writer, now time.Time) error {
 	// short secret.
 	shorten := s.Report.Shorten("…", func(string) string { return "does not have the expected value" })
 	plain := func(text string) string { return shorten(withoutCommands(text)) }
-	parsed, err := template.New("page").Funcs(template.FuncMap{"plain": plain, "shortID": checkpoint.ShortID, "about": func(path, text string) string {
+	parsed, err := template.New("page").Funcs(template.FuncMap{"plain": plain, "about": func(path, text string) string {
 		return strings.TrimPrefix(plain(text), path+": ")
 	}}).Parse(pageText)
 	if err != nil {
@@ -162,6 +168,9 @@ func newPageTemplate(s *Status, intent *views.DeploymentIntent, access ingressAu
 		Pins:         pinPeriods(records),
 		Records:      len(records),
 	}
+	if t.Pin != nil {
+		t.PinnedTo = cli.DescribePin(t.Pin.Value, intent)
+	}
 	t.Openings.checkAgainstLease(s.Report.Leases[intent].Intent, records)
 	for i, v := range checkpoints {
 		c := newPageCheckpoint(in, v, checkpoints[i+1:])
@@ -170,7 +179,7 @@ func newPageTemplate(s *Status, intent *views.DeploymentIntent, access ingressAu
 		t.Checkpoints = append(t.Checkpoints, c)
 	}
 	t.Timeline = drawTimeline(t.Checkpoints, t.Pins, cmp.Or(in.TimeOf(intent.Namespace), now))
-	for _, e := range historyOf(in, intent, records, checkpoints) {
+	for _, e := range historyOf(s.Report, intent, records) {
 		if e.Severity == routine {
 			t.Routine = append(t.Routine, e)
 		} else {
@@ -185,11 +194,12 @@ func newPageTemplate(s *Status, intent *views.DeploymentIntent, access ingressAu
 // newPageCheckpoint returns the page data for a checkpoint, including its changes from the next older
 // one.
 func newPageCheckpoint(in *cli.Input, v *views.RetainedCheckpoint, older []*views.RetainedCheckpoint) pageCheckpoint {
-	shown := pageCheckpoint{View: v, Stored: v.CreationTimestamp.UTC(), State: inventory.StateOf(v), Files: inventory.CountFiles(v), Unverified: inventory.CountUnverified(v)}
+	shown := pageCheckpoint{View: v, Stored: v.CreationTimestamp.UTC(), Files: inventory.CountFiles(v), Unverified: inventory.CountUnverified(v)}
+	shown.Verified = inventory.StateOf(v) == checkpoint.Verified
 	if len(older) == 0 {
 		return shown
 	}
-	shown.Before = older[0].Status.Checksum
+	shown.Before = older[0].Name
 	from, fromErr := content.Plan(in, older[0])
 	to, err := content.Plan(in, v)
 	shown.Unknown = cmp.Or(fromErr, err)

@@ -14,6 +14,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
@@ -68,7 +69,7 @@ func TestWriteHTML_Content(t *testing.T) {
 	}{
 		{"healthy fleet", func(*fleet) {}, []string{
 			"edge/web: fleet report", "Ready: True", "Recoverable: True", "proxies 1 of 1 ready", "2026-03-01 12:00:00 UTC",
-			"Newest: Verified", "Predecessor: Verified", "acknowledged by pod proxy-0", "7 auxiliary files, all verified",
+			": Recoverable", ": Superseded", "acknowledged by pod proxy-0", "7 auxiliary files, all verified",
 			"maps/hosts.map changed, rows added: 1, removed: 1",
 		}},
 		{"rendering fails and the checkpoint is damaged", func(e *fleet) {
@@ -76,7 +77,7 @@ func TestWriteHTML_Content(t *testing.T) {
 			e.damageMaps()
 		}, []string{
 			"Recoverable: False", "Rendering: False for 10m", "2026-03-01 12:50:00 UTC RenderFailed unexpected {{end}}",
-			"Newest: Damaged", "2 not verified", "hosts.map Map Damaged: checksum: does not have the expected value",
+			checkpoint.ViewName(clitest.New(t).Newest.Name) + ": Damaged", "2 not verified", "hosts.map Map Damaged: checksum: does not have the expected value",
 		}},
 		{"an export without Leases", func(e *fleet) {
 			e.Leader = nil
@@ -143,7 +144,7 @@ func TestWriteHTML_History(t *testing.T) {
 		" 2026-03-01 12:50:00 UTC RenderFailed unexpected {{end}}" +
 		" Routine entries: 2 The newest 2 of 2. Time Event Details" +
 		" 2026-03-01 12:40:00 UTC Deployed 1 route changed" +
-		" 2026-03-01 12:00:00 UTC Checkpoint " + e.Predecessor.Spec.Checksum[:8] + " was stored Checkpoints"
+		" 2026-03-01 12:00:00 UTC Checkpoint " + checkpoint.ViewName(e.Predecessor.Name) + " was stored Checkpoints"
 	if !strings.Contains(text, want) {
 		t.Errorf("the page lacks\n%s\nin\n%s", want, text)
 	}
@@ -192,7 +193,7 @@ func TestWriteHTML_FrozenFleetIsNotGreen(t *testing.T) {
 	e.freeze("a typo")
 	page, text := pageOf(t, New(e.Report(t)))
 	clitest.WantText(t, text, "Recoverable: True")
-	clitest.WantText(t, page, `<div class="answer Unhealthy">`, ".Unhealthy, .False, .Damaged { --state: var(--bad); }")
+	clitest.WantText(t, page, `<div class="answer Unhealthy">`, ".Unhealthy, .False, .Damaged, .Unrecoverable { --state: var(--bad); }")
 }
 
 func TestWriteHTML_ListsEachCanaryOnce(t *testing.T) {

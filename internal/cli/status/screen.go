@@ -188,7 +188,8 @@ func (s *screen) addPin() {
 	if pin == nil {
 		return
 	}
-	s.add("pinned", "to %s (%s). Changes, revocations and renewals wait until the fleet is resumed.", pin.Value, pin.State)
+	target := cli.DescribePin(pin.Value, s.intent)
+	s.add("pinned", "to %s (%s). Changes, revocations and renewals wait until the fleet is resumed.", target, pin.State)
 	if pin.Reason != "" {
 		s.add("reason", "%s", pin.Reason)
 	}
@@ -303,9 +304,9 @@ func (s *screen) addFacts() {
 	} else if c := s.checkpoint; c != nil {
 		verified := ""
 		if cli.ConditionOf(c, views.ConditionVerified).Status == metav1.ConditionTrue {
-			verified = ", fully verified"
+			verified = ", verified"
 		}
-		s.add("retained", "checkpoint %s from %s%s", checkpoint.ShortID(c.Status.Checksum), c.CreationTimestamp.UTC().Format(screenTime), verified)
+		s.add("retained", "checkpoint %s from %s%s", c.Name, c.CreationTimestamp.UTC().Format(screenTime), verified)
 	}
 	if r := status.Routing; r != nil {
 		// Prefer the checkpoint's route count. The leader's count can be 15 seconds old, and omits handwritten backends.

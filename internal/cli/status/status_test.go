@@ -245,7 +245,7 @@ func TestStatus_IsTheSameForEveryRoleAndSource(t *testing.T) {
 		texts []string
 	}{
 		{"healthy", func(*fleet) {}, Healthy, []string{
-			"Ready True Rendering True Serving True Recoverable True", "start from a fresh render", "leader controller-1", "fully verified",
+			"Ready True Rendering True Serving True Recoverable True", "start from a fresh render", "leader controller-1", "Z, verified",
 			"routes: 1, backends: 4", "1 of 1 ready", "as of 2026-03-01 13:00Z", "!why", "!not asked",
 		}},
 		{"frozen while a Secret is held", func(e *fleet) {
@@ -325,7 +325,7 @@ func TestStatus_IsTheSameForEveryRoleAndSource(t *testing.T) {
 			r := e.LeaderReport
 			r.Pin = fleetstatus.Pin{Value: "current", State: fleetstatus.PinApplied, Checksum: e.Newest.Spec.Checksum}
 			r.Rendering, r.InUse = r.Pin.Verdicts()
-		}, Healthy, []string{"Ready True", "pinned to current (Applied)", "can resume", "!why", "!rollback"}},
+		}, Healthy, []string{"Ready True", "pinned to web-7d35da28603faf62 (Applied)", "can resume", "!why", "!rollback"}},
 		{"the fleet is rolled back", func(e *fleet) {
 			name := e.Report(t).Intents[0].Status.Checkpoint
 			e.Template.Annotations = map[string]string{v1alpha1.AnnotationPin: name}

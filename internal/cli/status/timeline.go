@@ -2,29 +2,33 @@ package status
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/duration"
 
+	"github.com/holdfast-project/holdfast/internal/util/timeutil"
 	"github.com/holdfast-project/holdfast/internal/views/changelog"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
 // The geometry of the timeline, in the units of the SVG viewBox in page.html.
 const (
-	axisWidth = 1000
-	// maxAxisMarks is the number of labels that fit below one axis. Further checkpoints get another axis.
-	maxAxisMarks = 11
+	minAxisWidth = 1000
+	// slotWidth is the room for one label. An axis with many labels is wider than minAxisWidth.
+	slotWidth = 90
 	// minBandWidth keeps a brief pin visible.
 	minBandWidth = 4
 )
 
-// axis is one row of the timeline. Its dots are drawn to scale. Their labels are spaced evenly,
+// axis is the timeline. Its dots are drawn to scale. Their labels are spaced evenly,
 // because checkpoints can be seconds or weeks apart.
 type axis struct {
 	From, To time.Time
+	Width    int
 	Marks    []mark
 	Pins     []band
 }
@@ -33,6 +37,8 @@ type axis struct {
 type mark struct {
 	pageCheckpoint
 	X, LabelX int
+	// Stem and Hash are the start of the checkpoint's name, such as "edge-" and "b2628941".
+	Stem, Hash string
 	// Elapsed is the time since the previous checkpoint, if there is one.
 	Elapsed string
 }
@@ -62,33 +68,28 @@ func pinPeriods(records []*views.ChangeRecord) (periods []pinPeriod) {
 }
 
 // drawTimeline lays out the period from the oldest checkpoint until end. The checkpoints are given newest first.
-func drawTimeline(checkpoints []pageCheckpoint, pins []pinPeriod, end time.Time) []axis {
+// It returns nil if there are none.
+func drawTimeline(checkpoints []pageCheckpoint, pins []pinPeriod, end time.Time) *axis {
 	marks := marksOf(checkpoints)
-	for _, m := range marks {
-		if m.Stored.After(end) {
-			end = m.Stored // the local clock is behind
-		}
+	if len(marks) == 0 {
+		return nil
 	}
-	var axes []axis
-	for row := range slices.Chunk(marks, maxAxisMarks) {
-		a := axis{From: row[0].Stored, To: end, Marks: row}
-		if next := (len(axes) + 1) * maxAxisMarks; next < len(marks) {
-			a.To = marks[next].Stored // it ends where the next axis begins
-		}
-		a.placeMarks()
-		for _, pin := range pins {
-			a.addPin(pin.From, cmp.Or(pin.To, end))
-		}
-		axes = append(axes, a)
+
+	end = timeutil.Latest(end, marks[len(marks)-1].Stored) // the local clock may be behind
+	a := &axis{From: marks[0].Stored, To: end, Width: max(minAxisWidth, len(marks)*slotWidth), Marks: marks}
+	a.placeMarks()
+	for _, pin := range pins {
+		a.addPin(pin.From, cmp.Or(pin.To, end))
 	}
-	return axes
+	return a
 }
 
 // marksOf returns the marks from oldest to newest, without coordinates.
 func marksOf(checkpoints []pageCheckpoint) []mark {
 	var marks []mark
 	for _, c := range slices.Backward(checkpoints) {
-		marks = append(marks, mark{pageCheckpoint: c})
+		hashStart := strings.LastIndex(c.View.Name, "-") + 1
+		marks = append(marks, mark{pageCheckpoint: c, Stem: c.View.Name[:hashStart], Hash: fmt.Sprintf("%.8s", c.View.Name[hashStart:])})
 	}
 	slices.SortStableFunc(marks, func(a, b mark) int { return a.Stored.Compare(b.Stored) })
 	for i := 1; i < len(marks); i++ {
@@ -98,7 +99,7 @@ func marksOf(checkpoints []pageCheckpoint) []mark {
 }
 
 func (a *axis) placeMarks() {
-	slot := axisWidth / len(a.Marks)
+	slot := a.Width / len(a.Marks)
 	for i := range a.Marks {
 		a.Marks[i].X = a.position(a.Marks[i].Stored)
 		a.Marks[i].LabelX = i*slot + slot/2
@@ -117,5 +118,5 @@ func (a *axis) addPin(from, to time.Time) {
 // position returns the coordinate of a time, limited to the axis.
 func (a *axis) position(t time.Time) int {
 	share := t.Sub(a.From).Seconds() / max(1, a.To.Sub(a.From).Seconds())
-	return int(axisWidth * min(max(share, 0), 1))
+	return int(float64(a.Width) * min(max(share, 0), 1))
 }

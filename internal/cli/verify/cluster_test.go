@@ -211,7 +211,7 @@ func TestClusterVerify_ExplainsUnknownCertificates(t *testing.T) {
 		t.Fatal(err)
 	}
 	var out strings.Builder
-	if err := printVerdicts(&out, report); err != nil || report.Result() != cli.ResultUnknown {
+	if err := Print(&out, &out, report, "table", false); err != nil || report.Result() != cli.ResultUnknown {
 		t.Errorf("Result() = %d, error %v; want Unknown", report.Result(), err)
 	}
 	clitest.WantText(t, strings.Join(strings.Fields(out.String()), " "), "not verified because you have no permission to read secrets")

@@ -10,6 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/test/framework/clitest"
 )
 
@@ -152,8 +153,8 @@ func TestVerify_DetectsEveryTamperedField(t *testing.T) {
 func mustNotLeak(t *testing.T, report *cli.Report) {
 	t.Helper()
 	var out bytes.Buffer
-	for _, format := range Formats {
-		if err := Print(&out, &out, report, format); err != nil {
+	for _, format := range display.TableFormats {
+		if err := Print(&out, &out, report, format, false); err != nil {
 			t.Fatal(err)
 		}
 	}

@@ -7,10 +7,13 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/test/framework/clitest"
 )
 
@@ -43,12 +46,15 @@ func TestPrint_Golden(t *testing.T) {
 	golden(t, "damaged.yaml", damaged.YAML(t))
 	for name, e := range map[string]*clitest.Fixture{"healthy": healthy, "damaged": damaged} {
 		report := e.Report(t)
-		for _, format := range Formats {
+		for _, format := range display.TableFormats {
 			t.Run(name+" as "+format, func(t *testing.T) {
 				var out, errOut bytes.Buffer
-				if err := Print(&out, &errOut, report, format); err != nil {
-					t.Fatal(err)
-				}
+				synctest.Test(t, func(t *testing.T) {
+					time.Sleep(time.Until(clitest.Created.Add(time.Hour))) // the table shows ages
+					if err := Print(&out, &errOut, report, format, false); err != nil {
+						t.Fatal(err)
+					}
+				})
 				golden(t, name+"."+format+".golden", append(out.Bytes(), errOut.Bytes()...))
 			})
 		}
@@ -74,8 +80,8 @@ func FuzzReadObjects(f *testing.F) {
 		if err != nil {
 			return
 		}
-		for _, format := range Formats {
-			if err := Print(io.Discard, io.Discard, report, format); err != nil {
+		for _, format := range display.TableFormats {
+			if err := Print(io.Discard, io.Discard, report, format, false); err != nil {
 				t.Errorf("printing as %s: %v", format, err)
 			}
 		}

@@ -9,7 +9,7 @@ import (
 )
 
 // HAProxy runs only on Unix systems. These definitions let the kubectl plugin build for
-// Windows, where every command except drill works.
+// Windows, where everything except verify --haproxy works.
 
 func killGroupOnCancel(*exec.Cmd) {}
 

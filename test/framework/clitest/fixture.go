@@ -4,6 +4,7 @@ package clitest
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -98,6 +99,9 @@ func output(t testing.TB, hosts string, extra ...checkpoint.Artifact) *checkpoin
 			Artifact(checkpoint.CA, "ssl/clients.pem", "-----BEGIN CERTIFICATE-----\nY2xpZW50cw==\n-----END CERTIFICATE-----\n"),
 			Artifact(checkpoint.CRTList, "ssl/list.txt", "ssl/shop_example.pem [alpn h2] shop.example\n"+strings.Repeat("# filler\n", 300)),
 		},
+	}
+	for _, a := range extra {
+		o.Artifacts = slices.DeleteFunc(o.Artifacts, func(replaced checkpoint.Artifact) bool { return replaced.Path == a.Path })
 	}
 	o.Artifacts = append(o.Artifacts, extra...)
 	o.SortArtifacts()

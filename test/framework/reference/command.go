@@ -24,9 +24,6 @@ func Command(level int, cmd *cobra.Command, shared *pflag.FlagSet) string {
 		text += helpText(cmd.Long)
 	}
 	text += "Usage: " + Code(cmd.UseLine()) + "\n\n"
-	if len(cmd.Aliases) > 0 {
-		text += "Aliases: " + Code(cmd.Aliases...) + "\n\n"
-	}
 	if cmd.Example != "" {
 		text += codeBlock("shell", cmd.Example)
 	}

@@ -41,7 +41,7 @@ const certificate = "ssl/site.pem"
 // single ClusterRole, and compares the output with a cluster administrator's.
 func TestPlugin_AuditorRolesSeeSameOutputAsAdmin(t *testing.T) {
 	serveWithLog(t)
-	o := retain(t)
+	retain(t)
 	awaitRecords(t, views.ChangeDeployed, 1)
 	admin := os.Getenv("KUBECONFIG")
 	viewer := serviceAccountKubeconfig(t, "retained-viewer")
@@ -83,16 +83,14 @@ func TestPlugin_AuditorRolesSeeSameOutputAsAdmin(t *testing.T) {
 		if diff := cmp.Diff(pages[0], pages[1]); diff != "" {
 			t.Errorf("report differs (-administrator +viewer):\n%s", diff)
 		}
-		checkSameAsAdmin(viewer, "list", "-o", "wide")
-		checkSameAsAdmin(viewer, "list", "-o", "yaml")
 		checkSameAsAdmin(viewer, "history")
 	}
 	checkViewerOutput("Recoverable")
-	checkSameAsAdmin(reader, "config", o.Checksum()[:8])
-	checkSameAsAdmin(reader, "config", o.Checksum()[:8], "--path", hostsMap)
+	checkSameAsAdmin(reader, "config")
+	checkSameAsAdmin(reader, "config", "--path", hostsMap)
 	checkSameAsAdmin(reader, "history", "-p")
-	checkSameAsAdmin(reader, "diff", o.Checksum()[:8], o.Checksum()[:8])
-	checkSameAsAdmin(auditor, "list", "-o", "wide")
+	name := kube(t, "get", "dintent", template, "-n", edge, "-o", "jsonpath={.status.checkpoint}")
+	checkSameAsAdmin(reader, "diff", name, name)
 	checkVerifyAsAuditor := func(wantCode int, want string) {
 		t.Helper()
 		if output, code := runPlugin(t, auditor, "verify"); code != wantCode || !strings.Contains(output, want) {
@@ -108,7 +106,7 @@ func TestPlugin_AuditorRolesSeeSameOutputAsAdmin(t *testing.T) {
 			{reader, certificate, "are never served"},
 			{admin, certificate, "are never served"},
 		} {
-			output, code := runPlugin(t, tc.user, "config", o.Checksum()[:8], "--path", tc.path)
+			output, code := runPlugin(t, tc.user, "config", "--path", tc.path)
 			if code != 3 || !strings.Contains(output, tc.want) || tc.path == certificate && strings.Contains(output, "role") {
 				t.Errorf("config --path %q as %s exited with %d, want %q:\n%s", tc.path, filepath.Base(tc.user), code, tc.want, output)
 			}

@@ -17,6 +17,7 @@ import (
 	"k8s.io/client-go/discovery"
 	"k8s.io/client-go/discovery/cached/disk"
 
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
@@ -37,7 +38,7 @@ func TestOutage_FailsFastAndUnblocksNamespaceDeletion(t *testing.T) {
 	s := serve(t, "")
 	namespaces := core(t).CoreV1().Namespaces()
 	output := newOutput(t, "outage")
-	storeOutput(t, edge, output)
+	name, _ := storeOutput(t, edge, output)
 	const temporary = "passing"
 	if _, err := namespaces.Create(t.Context(), &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: temporary}}, metav1.CreateOptions{}); err != nil {
 		t.Fatal(err)
@@ -51,7 +52,7 @@ func TestOutage_FailsFastAndUnblocksNamespaceDeletion(t *testing.T) {
 		t.Fatal(err)
 	}
 	found := checkOtherGroupsDiscovered(t)
-	checkPluginFallback(t, "list", output.Checksum()[:8], "so the stored objects were read")
+	checkPluginFallback(t, "verify", checkpoint.ViewName(name), "")
 	checkPluginFallback(t, "check", "not reachable: ", "")
 	checkPluginFallback(t, "status", "  Recoverable  ", "the aggregated API is unavailable")
 	eventually(t, "the namespace reports the discovery failure", settleTimeout, func(ctx context.Context) error {

@@ -56,8 +56,10 @@ func TestChangeLog_AnswersAnAuditor(t *testing.T) {
 	kube(t, "-n", web, "create", "ingress", "pay", "--class=holdfast", "--rule=pay.example/*=legacy:80", "--field-manager=first")
 	first := a.await("the first change has content", func(s *views.ChangeRecordStatus) bool { return causedBy(s, "first") && s.Content != nil })
 	moment := time.Now().UTC().Format(time.RFC3339Nano)
-	wantConfig := a.run("kubectl retained config -n edge " + first.Status.Content.Checksum)
-	wantMap := a.run("kubectl retained config -n edge --path maps/prefix.map " + first.Status.Content.Checksum)
+	name := kube(t, "-n", fleet, "get", "rckpt", "--field-selector=status.checksum="+first.Status.Content.Checksum,
+		"-o", "jsonpath={.items[0].metadata.name}")
+	wantConfig := a.run("kubectl retained config -n edge " + name)
+	wantMap := a.run("kubectl retained config -n edge --path maps/prefix.map " + name)
 	for i := range 49 {
 		a.route("deployer", "pipeline", fmt.Sprintf("pay%d.example", i), "shop")
 	}

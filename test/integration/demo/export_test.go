@@ -130,8 +130,8 @@ func TestExport_ReportsTamperedFile(t *testing.T) {
 			if got.code != 1 {
 				t.Errorf("exit code %d, want 1: %s", got.code, got.stderr)
 			}
-			if !strings.Contains(got.stdout, " "+artifact.Path+": ") || !strings.Contains(got.stdout, found.Status.Checksum[:8]) {
-				t.Errorf("the table does not name both %s and checkpoint %.8s:\n%s", artifact.Path, found.Status.Checksum, got.stdout)
+			if !strings.Contains(got.stdout, " "+artifact.Path+": ") || !strings.Contains(got.stdout, found.Name+":") {
+				t.Errorf("the table does not name both %s and checkpoint %s:\n%s", artifact.Path, found.Name, got.stdout)
 			}
 			if got = verifyFile(t, changed, "json"); !strings.Contains(got.stdout, artifact.Object.Name) || !strings.Contains(got.stdout, found.Name) {
 				t.Errorf("the views do not name both %s and %s:\n%s", artifact.Object.Name, found.Name, got.stdout)

@@ -160,7 +160,7 @@ func exampleReplacer(t *testing.T) *strings.Replacer {
 	t.Helper()
 	stored := mustNewest(t)
 	return strings.NewReplacer(
-		"4e61de13", stored.Status.Checksum, "c37ac098", stored.Status.Checksum, "maps/hosts.map", artifactOf(t, stored, "Map").Path,
+		"4e61de13", stored.Name, "c37ac098", stored.Name, "maps/hosts.map", artifactOf(t, stored, "Map").Path,
 		"-n haptic", "-n "+fleet, "--context production", "", "/usr/sbin/haproxy", os.Getenv(owncluster.BinVariable)+"/haproxy")
 }
 

@@ -76,7 +76,7 @@ func runAs(t *testing.T, user, namespace, command string) (code int, output stri
 	}
 	cmd := exec.CommandContext(t.Context(), args[0], args[1:]...)
 	cmd.Env = append(os.Environ(), "KUBECONFIG="+filepath.Join(owncluster.StateDir(), "kubeconfig"))
-	cmd.Env = append(cmd.Env, "PATH="+os.Getenv(owncluster.BinVariable)+":"+os.Getenv("PATH")) // drill needs HAProxy
+	cmd.Env = append(cmd.Env, "PATH="+os.Getenv(owncluster.BinVariable)+":"+os.Getenv("PATH")) // for verify --haproxy
 	out, err := cmd.CombinedOutput()
 	if exit := (*exec.ExitError)(nil); err != nil && !errors.As(err, &exit) {
 		t.Fatal(err)
@@ -174,21 +174,20 @@ func roleCommands(t *testing.T) []roleCommand {
 
 		{"retained check", viewerRole, 0, "permitted and current"},
 		{"retained status", viewerRole, 0, "2 of 2 ready"},
-		{"retained list -o yaml", viewerRole, 0, sum},
 		{"retained history", viewerRole, 0, "Deployed"},
 		{"retained history --verify", viewerRole, verifyCode, "head deployments:"},
 		{"retained public-key", viewerRole, 0, "PUBLIC KEY"},
 		{"retained config --at now", configReaderRole, 0, "frontend"},
 		{"retained report -o OUT", viewerRole, 0, "2 of 2 ready"},
 		{"retained history -p", configReaderRole, 0, "Deployed"},
-		{"retained config " + sum, configReaderRole, 0, "frontend"},
-		{"retained diff " + sum + " " + sum, configReaderRole, 0, ""},
-		{"retained config " + sum + " --path " + certificate.Path, viewerRole, 3, "never served"},
+		{"retained config " + view.Name, configReaderRole, 0, "frontend"},
+		{"retained diff " + view.Name + " " + view.Name, configReaderRole, 0, ""},
+		{"retained config " + view.Name + " --path " + certificate.Path, viewerRole, 3, "never served"},
 		{"get --raw /apis/" + views.SchemeGroupVersion.String() + "/namespaces/NAMESPACE/retainedcheckpoints/" + view.Name + "/config?path=" + pack.RecordsPath, configReaderRole, 0, certificate.Path},
 		{"retained verify", auditorRole, 2, "no permission to read secrets"},
-		{"retained drill", auditorRole, 2, "HAProxy accepts the configuration"},
-		{"retained export " + sum + " -o OUT --with-log", auditorRole, 0, "frontend"},
-		{"retained export " + sum + " -o OUT --with-secrets", auditorRole, 3, "no permission to read Secret"},
+		{"retained verify --haproxy haproxy", auditorRole, 2, "HAProxy accepts the configuration"},
+		{"retained export " + view.Name + " -o OUT --with-log", auditorRole, 0, "frontend"},
+		{"retained export " + view.Name + " -o OUT --with-secrets", auditorRole, 3, "no permission to read Secret"},
 	}
 }
 
@@ -274,7 +273,6 @@ func TestPlugin_UnservedNamespaceIsUnknown(t *testing.T) {
 	}{
 		{viewer, "retained status", 2, "UNKNOWN"},
 		{viewer, "retained check", 1, "not served: "},
-		{viewer, "retained list", 3, "does not serve namespace " + web},
 		{auditor, "retained status", 2, "the stored objects were read instead"},
 	} {
 		code, output := runAs(t, tc.user, web, tc.command)

@@ -11,13 +11,15 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
+	"k8s.io/component-base/version"
 
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/clitest"
 )
 
 // The fallback gives the same verdicts, but needs more permissions and causes more load, so the
 // user is told.
-func TestCommands_WarnWhenAggregatedAPIIsDown(t *testing.T) {
+func TestStatus_WarnsWhenAggregatedAPIIsDown(t *testing.T) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if strings.Contains(r.URL.Path, views.GroupName) {
 			http.Error(w, "service unavailable", http.StatusServiceUnavailable)
@@ -27,12 +29,7 @@ func TestCommands_WarnWhenAggregatedAPIIsDown(t *testing.T) {
 		_, _ = w.Write([]byte(`{"kind":"List","apiVersion":"v1","items":[]}`))
 	}))
 	t.Cleanup(server.Close)
-	code, out, errOut := runPlugin(t, "", "kubectl-retained", "list", "-n", "edge", "--server", server.URL)
-	if code != 0 || out != "" || !strings.Contains(errOut, "the aggregated API is unavailable, so the stored objects were read instead: ") ||
-		!strings.Contains(errOut, "No checkpoints found.") {
-		t.Errorf("exit code %d\n%s%s", code, out, errOut)
-	}
-	code, out, errOut = runPlugin(t, "", "kubectl-retained", "status", "-n", "edge", "--server", server.URL)
+	code, out, errOut := runPlugin(t, "", "kubectl-retained", "status", "-n", "edge", "--server", server.URL)
 	if code != 2 || !strings.Contains(out, "No HAProxyTemplateConfig") || !strings.Contains(errOut, "the aggregated API is unavailable, so the stored objects were read") {
 		t.Errorf("status: exit code %d\n%s%s", code, out, errOut)
 	}
@@ -50,9 +47,9 @@ func TestExportCommand(t *testing.T) {
 		code     int
 		wantText string
 	}{
-		{"to a directory", []string{"export", newest, "-f", healthy, "-o", directory, "--with-secrets"}, 0, "exported edge/web 2df82c0a to "},
+		{"to a directory", []string{"export", newest, "-f", healthy, "-o", directory, "--with-secrets"}, 0, "exported edge/" + newest + " to "},
 		{"destination exists", []string{"export", newest, "-f", healthy, "-o", directory}, exitError, "refusing to overwrite"},
-		{"verify the export", []string{"verify", "-f", directory}, 0, "edge/web 2df82c0a    Newest: Verified"},
+		{"verify the export", []string{"verify", "-f", directory}, 0, newest},
 		{"to an archive", []string{"export", newest, "-f", healthy, "-o", archive}, 0, "left out   "},
 		{"no destination", []string{"export", newest, "-f", healthy}, exitError, "-o is required"},
 		{"no such directory", []string{"export", newest, "-f", healthy, "-o", filepath.Join(dir, "none/x")}, exitError, "no such file"},
@@ -81,6 +78,9 @@ func TestHelp_HasExamplesAndExitCodes(t *testing.T) {
 		if !strings.Contains(cmd.Example, "kubectl retained "+cmd.Name()) || len(cmd.Long) < 100 || !strings.Contains(cmd.Long, "\n  3  ") {
 			t.Errorf("%s has help without examples or exit codes", cmd.Name())
 		}
+		if len(cmd.Aliases) > 0 {
+			t.Errorf("%s has the aliases %v", cmd.Name(), cmd.Aliases)
+		}
 		_, help, _ := runPlugin(t, "", "kubectl-retained", cmd.Name(), "--help")
 		for line := range strings.Lines(help) {
 			if len(line) > 81 {
@@ -88,9 +88,28 @@ func TestHelp_HasExamplesAndExitCodes(t *testing.T) {
 			}
 		}
 	}
-	want := []string{"check", "config", "diff", "drill", "expand", "export", "history", "list", "pause", "preview", "public-key", "report", "resume", "rollback", "routes", "status", "verify"}
+	want := []string{"check", "config", "diff", "expand", "export", "history", "pause", "preview", "public-key", "report", "resume", "rollback", "routes", "status", "verify", "version"}
 	slices.Sort(names)
 	if diff := cmp.Diff(want, names); diff != "" {
 		t.Errorf("commands (-want +got):\n%s", diff)
+	}
+}
+
+func TestHelp_ListsConnectionFlagsApart(t *testing.T) {
+	_, help, _ := runPlugin(t, "", "kubectl-retained", "rollback", "--help")
+	_, flags, _ := strings.Cut(help, "\nFlags:\n")
+	own, connection, _ := strings.Cut(flags, "\nConnection flags")
+
+	clitest.WantText(t, own, "--before", "--namespace")
+	clitest.WantText(t, connection, "--kubeconfig", "--as-group")
+	if strings.Contains(own, "--kubeconfig") || strings.Contains(connection, "--before") {
+		t.Errorf("the flags are mixed:\n%s", flags)
+	}
+}
+
+func TestVersion(t *testing.T) {
+	_, out, _ := runPlugin(t, "", "kubectl-retained", "version")
+	if diff := cmp.Diff("kubectl retained version "+version.Get().GitVersion+"\n", out); diff != "" {
+		t.Errorf("output (-want +got):\n%s", diff)
 	}
 }

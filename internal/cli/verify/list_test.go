@@ -1,8 +1,6 @@
-package list
+package verify
 
 import (
-	"bytes"
-	"encoding/json"
 	"io"
 	"net/http"
 	"os"
@@ -56,40 +54,8 @@ func TestList_FallsBackToStoredObjects(t *testing.T) {
 	}
 }
 
-func TestPrintList_Formats(t *testing.T) {
-	report := clitest.New(t).Report(t)
-	newest := report.Checkpoints[1].View.Name
-	tests := []struct {
-		format          string
-		wantText, lacks []string
-	}{
-		{"table", []string{"NAMESPACE   NAME ", newest, "Recoverable", "Superseded", "ROUTES   CHANGE   REPLACED"}, []string{"STORED NAME"}},
-		{"wide", []string{"7/7", "NAMESPACE   NAME ", newest, "POSITION", "STORED NAME"}, nil},
-		{"name", []string{"retainedcheckpoint.retained.haproxy-haptic.org/" + newest + "\n"}, []string{"deploymentintent"}},
-		{"json", []string{`"kind": "RetainedCheckpoint"`}, []string{"DeploymentIntent"}},
-		{"yaml", []string{"kind: RetainedCheckpoint"}, []string{"DeploymentIntent"}},
-	}
-	for _, tc := range tests {
-		t.Run(tc.format, func(t *testing.T) {
-			var out, errOut bytes.Buffer
-			if err := Print(&out, &errOut, report, tc.format, true); err != nil {
-				t.Fatal(err)
-			}
-			clitest.WantText(t, out.String(), tc.wantText...)
-			for _, no := range tc.lacks {
-				if strings.Contains(out.String(), no) {
-					t.Errorf("output unexpectedly contains %q:\n%s", no, out.String())
-				}
-			}
-			if tc.format == "json" && !json.Valid(out.Bytes()) {
-				t.Error("output is not valid JSON")
-			}
-		})
-	}
-}
-
 // A write can fail because the disk is full or the pipe is closed.
-func TestPrintList_ReturnsWriteErrors(t *testing.T) {
+func TestPrint_ReturnsWriteErrors(t *testing.T) {
 	full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)
 	if err != nil {
 		t.Skip(err)

@@ -9,8 +9,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli"
 )
 
-// The drill reports HAProxy's result and always removes its temporary directory.
-func TestDrill_RemovesTemporaryDirectory(t *testing.T) {
+// The command reports HAProxy's result and always removes its temporary directory.
+func TestVerifyWithHAProxy_RemovesTemporaryDirectory(t *testing.T) {
 	dir := t.TempDir()
 	t.Setenv("TMPDIR", dir)
 	tests := []struct {
@@ -27,7 +27,7 @@ func TestDrill_RemovesTemporaryDirectory(t *testing.T) {
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			code, out, errOut := runPlugin(t, "", "kubectl-retained", "drill", "-f", testdataDir+"healthy.yaml", "--haproxy", tc.haproxy)
+			code, out, errOut := runPlugin(t, "", "kubectl-retained", "verify", "-f", testdataDir+"healthy.yaml", "--haproxy", tc.haproxy)
 			if code != tc.code {
 				t.Errorf("exit code %d, want %d:\n%s%s", code, tc.code, out, errOut)
 			}
@@ -37,17 +37,17 @@ func TestDrill_RemovesTemporaryDirectory(t *testing.T) {
 				}
 			}
 			if left, _ := os.ReadDir(dir); len(left) > 0 {
-				t.Errorf("the drill left %v behind", left)
+				t.Errorf("the command left %v behind", left)
 			}
 		})
 	}
 }
 
-func TestDrill_RedactsQuotedCredentials(t *testing.T) {
+func TestVerifyWithHAProxy_RedactsQuotedCredentials(t *testing.T) {
 	for severity, code := range map[string]string{"ALERT": "1", "WARNING": "0"} {
 		t.Run(severity, func(t *testing.T) {
 			haproxy := fakeHAProxy(t, `echo "[`+severity+`] (1) : config : parsing [haproxy.cfg:7] : unexpected 'Bearer Zq7-t0ken'" >&2; exit `+code)
-			_, out, errOut := runPlugin(t, "", "kubectl-retained", "drill", "-f", testdataDir+"healthy.yaml", "--haproxy", haproxy)
+			_, out, errOut := runPlugin(t, "", "kubectl-retained", "verify", "-f", testdataDir+"healthy.yaml", "--haproxy", haproxy)
 			const want = "[haproxy.cfg:7] : unexpected '[redacted]'"
 			if !strings.Contains(out, want) || strings.Contains(out+errOut, "Zq7") {
 				t.Errorf("want %q and no token, got:\n%s%s", want, out, errOut)
@@ -68,7 +68,7 @@ func fakeHAProxy(t *testing.T, body string) string {
 	return path
 }
 
-func TestDrill_RejectionOutranksUnknown(t *testing.T) {
+func TestVerifyWithHAProxy_RejectionOutranksUnknown(t *testing.T) {
 	for _, tc := range []struct{ a, b, want int }{{0, 0, 0}, {0, 2, 2}, {2, 0, 2}, {1, 2, 1}, {2, 1, 1}} {
 		got := tc.a
 		o := &options{exitCode: &got}
@@ -76,5 +76,31 @@ func TestDrill_RejectionOutranksUnknown(t *testing.T) {
 		if got != tc.want {
 			t.Errorf("exit code after results %d and %d = %d, want %d", tc.a, tc.b, got, tc.want)
 		}
+	}
+}
+
+func TestVerify_SelectsCheckpoints(t *testing.T) {
+	names := checkpointNames(t)
+	accepts := " --haproxy " + fakeHAProxy(t, "")
+	healthy := " -f " + testdataDir + "healthy.yaml"
+	damaged := " -f " + testdataDir + "damaged.yaml"
+	for name, tc := range map[string]struct {
+		args           string
+		code           int
+		want, unwanted string
+	}{
+		"one checkpoint":            {names[0] + healthy, 0, names[0], names[1]},
+		"HAProxy gets the current":  {healthy + accepts, 0, names[1] + ": valid", names[0] + ": valid"},
+		"HAProxy gets the selected": {names[0] + healthy + accepts, 0, names[0] + ": valid", names[1]},
+		"HAProxy gets no damage":    {names[0] + damaged + accepts, 1, "ContentModified", ": valid"},
+		"other damage still counts": {damaged + accepts, 1, "ContentModified", names[0] + ": valid"},
+		"JSON stays parsable":       {"-o json" + healthy + accepts, 0, names[1], ": valid"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			code, out, errOut := runPlugin(t, "", strings.Fields("kubectl-retained verify "+tc.args)...)
+			if code != tc.code || !strings.Contains(out, tc.want) || strings.Contains(out, tc.unwanted) {
+				t.Errorf("exit code %d, want %d with %q and without %q:\n%s%s", code, tc.code, tc.want, tc.unwanted, out, errOut)
+			}
+		})
 	}
 }
