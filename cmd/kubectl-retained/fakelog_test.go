@@ -47,7 +47,8 @@ func newFakeLog(t *testing.T) *fakeLog {
 	if err := json.Unmarshal([]byte(list), &l.checkpoints); err != nil {
 		t.Fatal(err)
 	}
-	l.checkpoints.Items = slices.DeleteFunc(l.checkpoints.Items, func(v views.RetainedCheckpoint) bool { return v.Kind != "RetainedCheckpoint" })
+	isIntent := func(v views.RetainedCheckpoint) bool { return v.Kind == "DeploymentIntent" }
+	l.checkpoints.Items = slices.DeleteFunc(l.checkpoints.Items, isIntent)
 	l.deploy(0, "shop", true)
 	l.deploy(10, "blog", true)
 	l.deploy(20, "brief", false)

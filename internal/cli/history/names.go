@@ -2,9 +2,9 @@ package history
 
 import (
 	"cmp"
+	"fmt"
 
 	"github.com/holdfast-project/holdfast/internal/cli"
-	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -33,7 +33,7 @@ func (n CheckpointNames) describe(checksum string) string {
 	if checksum == "" {
 		return ""
 	}
-	return cmp.Or(n[checksum], "checksum "+checkpoint.ShortID(checksum))
+	return cmp.Or(n[checksum], fmt.Sprintf("checksum %.8s", checksum))
 }
 
 // width returns the length of the longest result of describe.

@@ -16,7 +16,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli/diff"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
-	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/internal/views/changelog"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
@@ -203,7 +202,7 @@ func deploymentsAround(l *Log, at time.Time) (current, next *views.ChangeRecord,
 }
 
 func (r *Revision) String() string {
-	return display.Printable(fmt.Sprintf("record %s, checksum %s", r.Record.Name, checkpoint.ShortID(r.content.Checksum)))
+	return display.Printable(fmt.Sprintf("record %s, checksum %.8s", r.Record.Name, r.content.Checksum))
 }
 
 // File returns the file at path, or the configuration if path is empty.

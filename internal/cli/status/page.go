@@ -194,7 +194,9 @@ func newPageTemplate(s *Status, intent *views.DeploymentIntent, access ingressAu
 // newPageCheckpoint returns the page data for a checkpoint, including its changes from the next older
 // one.
 func newPageCheckpoint(in *cli.Input, v *views.RetainedCheckpoint, older []*views.RetainedCheckpoint) pageCheckpoint {
-	shown := pageCheckpoint{View: v, Stored: v.CreationTimestamp.UTC(), Files: inventory.CountFiles(v), Unverified: inventory.CountUnverified(v)}
+	shown := pageCheckpoint{View: v, Stored: v.CreationTimestamp.UTC()}
+	shown.Files = inventory.CountFiles(v)
+	shown.Unverified = inventory.CountUnverified(v)
 	shown.Verified = inventory.StateOf(v) == checkpoint.Verified
 	if len(older) == 0 {
 		return shown

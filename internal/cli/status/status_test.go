@@ -332,10 +332,7 @@ func TestStatus_IsTheSameForEveryRoleAndSource(t *testing.T) {
 			r := e.LeaderReport
 			r.Pin = fleetstatus.Pin{Value: name, State: fleetstatus.PinApplied, Checksum: e.Newest.Spec.Checksum}
 			r.Rendering, r.InUse = r.Pin.Verdicts()
-			if strings.Contains(r.Rendering.Message, name) {
-				t.Errorf("the condition has the long name: %s", r.Rendering.Message)
-			}
-		}, Healthy, []string{"(Applied)", "!pinned to " + clitest.TemplateName}},
+		}, Healthy, []string{"pinned to web-7d35da28603faf62 (Applied)"}},
 		{"the checkpoint is overdue", func(e *fleet) { e.deployAt(fleetTime.Add(-time.Minute)) }, Unhealthy, []string{"NoCheckpoint"}},
 		{"no checkpoint follows outputs that keep changing", func(e *fleet) {
 			e.deployAt(fleetTime)

@@ -97,9 +97,6 @@ func (s contentHasher) checksum() string {
 	return hex.EncodeToString(sum[:8])
 }
 
-// ShortID returns the ID by which users know a checkpoint: the first eight characters of its content checksum.
-func ShortID(checksum string) string { return fmt.Sprintf("%.8s", checksum) }
-
 // checksumGroup returns the position of a family in the content checksum. General and GeneralCA
 // form one group, which comes first.
 func checksumGroup(f Family) int {

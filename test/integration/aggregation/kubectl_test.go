@@ -98,11 +98,20 @@ func TestKubectl_Output(t *testing.T) {
 			t.Errorf("%v: %s", err, out)
 		}
 	})
-	t.Run("the plugin lists the same names from a file", func(t *testing.T) {
-		file := owncluster.TempFile(t, "edge.yaml", []byte(kube(t, "get", "htplcfg,hpcfg,hpmap", "-n", edge, "-o", "yaml")))
-		offline, err := owncluster.Command(t.Context(), "kubectl-retained", "list", "-f", file, "-o", "name").Output()
-		if diff := cmp.Diff(strings.Fields(kube(t, "get", "rckpt", "-n", edge, "-o", "name")), strings.Fields(string(offline))); err != nil || diff != "" {
-			t.Errorf("%v; names (-server +plugin):\n%s", err, diff)
+	t.Run("the plugin prints the same rows from a file", func(t *testing.T) {
+		file := owncluster.TempFile(t, "edge.yaml", []byte(kube(t, "get", "htplcfg,hpcfg,hpmap,leases", "-n", edge, "-o", "yaml")))
+		offline, err := owncluster.Command(t.Context(), "kubectl-retained", "verify", "-f", file).Output() // it finds the damage
+		headerAndNames := func(output string) []string {
+			table, _, _ := strings.Cut(output, "\n\n")
+			header, rows, _ := strings.Cut(table, "\n")
+			cells := strings.Fields(header)
+			for row := range strings.Lines(rows) {
+				cells = append(cells, strings.Fields(row)[0])
+			}
+			return cells
+		}
+		if diff := cmp.Diff(headerAndNames(kube(t, "get", "rckpt", "-n", edge)), headerAndNames(string(offline))); diff != "" {
+			t.Errorf("%v; table (-server +plugin):\n%s", err, diff)
 		}
 	})
 	t.Run("the config subresource explains how to read it", func(t *testing.T) {
