@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/holdfast-project/holdfast/pkg/registry"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
@@ -183,7 +184,7 @@ func TestDocumentedCommands_ResourcesAndFilesExist(t *testing.T) {
 // resourceNames returns the plural, singular and short names of our CRDs and aggregated resources.
 func resourceNames(t *testing.T) map[string]bool {
 	t.Helper()
-	found := map[string]bool{}
+	found := map[string]bool{registry.Category: true}
 	files, err := filepath.Glob("../../manifests/base/crd/*_*.yaml")
 	if err != nil || len(files) == 0 {
 		t.Fatal("found no CRD manifests", err)

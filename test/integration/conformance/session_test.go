@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -100,14 +101,16 @@ func (s *session) describe(a httpResult) string {
 	}
 	text := fmt.Sprintf("%d %s", a.code, s.normalize(l.Kind))
 	if l.Items != nil {
-		text += " " + names(l.Items)
+		text += fmt.Sprintf(" %s", names(l.Items))
 	}
 	if l.Kind == "Table" {
 		var objects []json.RawMessage
 		for _, row := range l.Rows {
 			objects = append(objects, row.Object)
 		}
-		text += fmt.Sprintf(" columns:%v rows:%d %s", len(l.ColumnDefinitions) > 0, len(l.Rows), names(objects))
+		// Unlike a list, the table of checkpoints is sorted like a history.
+		rows := slices.Sorted(slices.Values(names(objects)))
+		text += fmt.Sprintf(" columns:%v rows:%d %s", len(l.ColumnDefinitions) > 0, len(l.Rows), rows)
 	}
 	if l.Metadata["continue"] != nil {
 		text += " continued"
@@ -118,14 +121,14 @@ func (s *session) describe(a httpResult) string {
 	return text
 }
 
-func names(items []json.RawMessage) string {
+func names(items []json.RawMessage) []string {
 	found := []string{}
 	for _, item := range items {
 		var o object
 		_ = json.Unmarshal(item, &o)
 		found = append(found, o.String())
 	}
-	return fmt.Sprint(found)
+	return found
 }
 
 func validVersion(version string) bool {
