@@ -24,7 +24,7 @@ const wide = 1
 // Definitions are the table columns of RetainedCheckpoints.
 var Definitions = []metav1.TableColumnDefinition{
 	{Name: "Name", Type: "string", Format: "name", Description: "Name of the object. kubectl retained also accepts the start of its hash."},
-	{Name: "State", Type: "string", Description: "Recoverable, Superseded, Pending, Unrecoverable, Damaged or Unknown, and Pinned if it is."},
+	{Name: "State", Type: "string", Description: "Recoverable, Superseded, Pending, Unrecoverable, Damaged or Unknown, and maybe Pinned."},
 	{Name: "Routes", Type: "string", Description: "Number of routes."},
 	{Name: "Change", Type: "string", Description: "What changed since the checkpoint that this one replaced."},
 	{Name: "Replaced", Type: "string", Description: "Time since another checkpoint became the newest."},
