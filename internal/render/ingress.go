@@ -48,6 +48,10 @@ func (r *renderState) validateRouteSettings() error {
 	if _, declared := r.files[rows.TablesMap]; r.ingress.Options.GatewayAPI != nil && !declared {
 		return templateInvalid(configTemplate, "the template lacks the rules for gatewayAPI; set that field in spec.ingress, and run kubectl retained expand again")
 	}
+	if _, declared := r.files[rows.TableScansMap]; r.routes.HasTableScans() && !declared {
+		return &Error{Reason: ReasonTemplateOutdated, Template: configTemplate,
+			Err: errors.New("the template lacks the rules for the regular expressions of routes; update it with kubectl retained expand")}
+	}
 	if !r.hasRouteSettings() {
 		if object, needed := r.routes.NeedsRules(); needed {
 			return &Error{Reason: ReasonTemplateOutdated, Template: configTemplate, Objects: []ObjectRef{object},

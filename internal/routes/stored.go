@@ -98,6 +98,9 @@ func EncodeOutcomes(r *Result, template StoredTemplate) []byte {
 	header := storedHeader{StoredTemplate: template, Hosts: hostsByNamespace(r.Owners)}
 	header.MinReaderVersion = versionWithoutGateways
 	if len(r.Fleet.GatewayHosts) > 0 {
+		header.MinReaderVersion = versionWithoutExpressions
+	}
+	if r.HasTableScans() {
 		header.MinReaderVersion = readerVersion
 	}
 	out, _ := json.Marshal(header) // these types always encode

@@ -12,10 +12,13 @@ import (
 
 // readerVersion is the version of the outcomes and map rows that this release writes and understands. Raise it whenever
 // the previous release would misjudge them. For example, it would call a route Public that a new flag protects.
-const readerVersion = 2
+const readerVersion = 3
 
-// versionWithoutGateways can read the outputs in which the Gateways have no host.
-const versionWithoutGateways = 1
+// These versions can read the outputs in which the Gateways have no host, and those in which their routes have no expression.
+const (
+	versionWithoutGateways    = 1
+	versionWithoutExpressions = 2
+)
 
 // ErrNewerFormat means that only a later release can tell what an output serves, and to whom.
 var ErrNewerFormat = errors.New("the routes were written by a later release of Holdfast; upgrade this program to read them")

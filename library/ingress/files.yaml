@@ -19,8 +19,9 @@ maps:
   regex-5.map: {template: "{{ (ingress).Map `regex-5` }}\n"}
   regex-6.map: {template: "{{ (ingress).Map `regex-6` }}\n"}
   regex-7.map: {template: "{{ (ingress).Map `regex-7` }}\n"}
-  # The paths and the HTTPS listeners of the Gateways. These two exist only with gatewayAPI.
+  # The paths, the regular expressions and the HTTPS listeners of the Gateways. These exist only with gatewayAPI.
   holdfast.gateway-paths.map: {template: "{{ (ingress).Map `gateway-paths` }}\n"}
+  holdfast.gateway-expressions.map: {template: "{{ (ingress).Map `gateway-expressions` }}\n"}
   holdfast.gateway-listeners.map: {template: "{{ (ingress).Map `gateway-listeners` }}\n"}
   # The values of annotations, and the networks of source lists.
   settings.map:

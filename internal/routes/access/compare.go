@@ -199,8 +199,12 @@ func (c *comparison) compareHost(host string) bool {
 	if !mayLoseRedirect && !slices.ContainsFunc(sites, c.before.hasProtection) {
 		return true
 	}
-	paths := startsOf(append(sites, c.after.withTables(after)...)...)
-	expressions := len(before.Scan) + len(after.Scan)
+	sites = append(sites, c.after.withTables(after)...)
+	paths := startsOf(sites...)
+	expressions := 0
+	for _, s := range sites {
+		expressions += len(s.Scan)
+	}
 	if expressions > 0 {
 		if !c.takeSteps(len(paths) * len(paths)) {
 			return false

@@ -6,6 +6,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
+	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
 )
 
 // conditionBytesPerStep is how many bytes of a row or of conditions count as one step.
@@ -56,7 +57,7 @@ func (t *Table) routesByScheme(scheme, host, path string) (found []possibleRoute
 
 	for _, name := range s.Tables[scheme] {
 		table := cmp.Or(t.sites[name], noSite)
-		for _, r := range t.candidates(table, literalRoute(table, path)) {
+		for _, r := range t.candidates(table, path) {
 			if r.redirectsToHTTPS && scheme == model.HTTPS {
 				r = t.afterProxy(r)
 			}
@@ -78,10 +79,51 @@ func (t *Table) afterProxy(r possibleRoute) possibleRoute {
 	return r
 }
 
-// candidates returns the most open backend of each candidate in a table's row.
-func (t *Table) candidates(table *rows.Site, value string) (found []possibleRoute) {
+// choicesFor returns the backends that a request for a path may take in a table, in order. It evaluates no regular
+// expression, so a possible match becomes a further condition. Beyond maxSteps, the result is incomplete, and callers discard it.
+func (t *Table) choicesFor(table *rows.Site, path string) (found []rows.Choice) {
+	literal := literalRoute(table, path)
+	decoded := urlpath.Decode(path)
+	limit := t.checks.Steps + maxSteps
+	for _, row := range table.Scan {
+		t.checks.Steps++
+		possible, certain := row.Match(decoded)
+		if !possible || t.checks.Steps > limit {
+			continue
+		}
+
+		when := row.When
+		if !certain {
+			when = when.And(row.Matches())
+		}
+		found = append(found, t.choicesIf(when, cmp.Or(row.Value, literal))...)
+		if when == "" {
+			return found
+		}
+	}
+	return append(found, t.choicesIf("", literal)...)
+}
+
+// choicesIf returns the backends of a row that a request with some conditions may take. They include those conditions.
+func (t *Table) choicesIf(when rows.Conditions, value string) (found []rows.Choice) {
 	t.checks.Steps += len(value) / conditionBytesPerStep
+	isDecided := false
 	for c := range rows.Choices(value) {
+		if isDecided && c.Share == 0 {
+			break
+		}
+		isDecided = when.Implies(c.When)
+		if !when.Excludes(c.When) {
+			c.When = when.And(c.When)
+			found = append(found, c)
+		}
+	}
+	return found
+}
+
+// candidates returns the most open backend of each candidate that a request for a path may take in a table.
+func (t *Table) candidates(table *rows.Site, path string) (found []possibleRoute) {
+	for _, c := range t.choicesFor(table, path) {
 		r := possibleRoute{pattern: string(c.When), when: c.When, Access: t.access(table, c.Route)}
 		if c.IsIdle() || r.isUnserved() {
 			continue

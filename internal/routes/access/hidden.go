@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -21,21 +22,16 @@ type serviceBelow struct {
 func (t *Table) routesHiding(row rows.Row) (found []possibleRoute) {
 	host := model.HostOf(row.Host)
 	scheme := model.SchemeOf(row.Host)
-	for _, r := range t.routesByScheme(scheme, rows.GatewaySite(host), samplePath(row)) {
-		if row.When.Implies(r.when) {
-			if r.reachesPods() {
-				found = append(found, r)
-			}
-			break
+	limit := t.checks.Steps + maxSteps
+	paths, when := t.samplesOf(row)
+	for at, path := range paths {
+		isVariant := at > 0 && row.Kind != model.Expression
+		if !isVariant && t.checks.Steps <= limit {
+			found = append(found, firstRoutes(t.routesByScheme(scheme, rows.GatewaySite(host), path), when)...)
 		}
 	}
 
-	paths := []string{samplePath(row)}
-	if row.Kind != model.Exact {
-		paths = append(paths, row.Value, strings.TrimSuffix(row.Value, "/"))
-	}
 	service := rows.ReadRoute(row.Route).ServiceObject()
-	limit := t.checks.Steps + maxSteps
 	for _, s := range t.sitesLeadingTo(serviceBelow{service: service, hostname: host}) {
 		t.checks.Steps++
 		hasOtherScheme := model.IsTable(s.Host) && model.SchemeOf(s.Host) != scheme
@@ -43,7 +39,53 @@ func (t *Table) routesHiding(row rows.Row) (found []possibleRoute) {
 			continue
 		}
 		for _, path := range paths {
-			found = append(found, t.routesToService(s, path, row.When, service)...)
+			if t.checks.Steps <= limit {
+				found = append(found, t.routesToService(s, path, when, service)...)
+			}
+		}
+	}
+	return found
+}
+
+// samplesOf returns paths that a row of a table matches or may match, and the conditions that its requests meet.
+func (t *Table) samplesOf(row rows.Row) (paths []string, when rows.Conditions) {
+	if row.Kind == model.Exact {
+		return []string{row.Value}, row.When
+	}
+	if row.Kind != model.Expression {
+		return []string{samplePath(row), row.Value, strings.TrimSuffix(row.Value, "/")}, row.When
+	}
+
+	own := rows.PatternRow(row.Value)
+	starts := []string{cmp.Or(own.Start, "/")}
+	if _, isCertain := own.Match(starts[0] + unroutedSuffix); !isCertain {
+		for _, table := range t.withTables(t.site(rows.GatewaySite(model.HostOf(row.Host)))) {
+			t.checks.Steps += len(table.Scan)
+			starts = append(starts, withLongerStarts(starts[0], table.Scan)...)
+		}
+	}
+
+	slices.Sort(starts)
+	for _, start := range slices.Compact(starts) {
+		for _, path := range []string{start + unroutedSuffix, start + "/" + unroutedSuffix, start} {
+			if possible, _ := own.Match(path); possible {
+				paths = append(paths, encodePath(path))
+				break
+			}
+		}
+	}
+	return paths, row.When.And(own.Matches())
+}
+
+// firstRoutes returns the route that a request with only the given conditions takes, and the expressions that may precede it.
+// It omits those that reach no pod.
+func firstRoutes(routes []possibleRoute, when rows.Conditions) (found []possibleRoute) {
+	for _, r := range routes {
+		if when.Implies(r.when.WithoutExpressions()) && r.reachesPods() {
+			found = append(found, r)
+		}
+		if when.Implies(r.when) {
+			break
 		}
 	}
 	return found
@@ -64,14 +106,13 @@ func isTriedAfter(site, table string) bool {
 
 // routesToService returns the routes of a site that can take a request to a Service, if it has only the given conditions.
 func (t *Table) routesToService(s *rows.Site, path string, when rows.Conditions, service model.Object) (found []possibleRoute) {
-	if len(s.Scan) > 0 {
+	if len(s.Scan) > 0 && !model.IsTable(s.Host) {
 		return t.possibleRoutes(s, path) // their Services are not known
 	}
 
-	value := literalRoute(s, path)
-	t.checks.Steps += prefixLookupSteps(path) + len(value)/conditionBytesPerStep
+	t.checks.Steps += prefixLookupSteps(path)
 	isDecided := false
-	for c := range rows.Choices(value) {
+	for _, c := range t.choicesFor(s, path) {
 		if isDecided && c.Share == 0 {
 			break
 		}

@@ -181,16 +181,23 @@ func (t *Table) access(s *rows.Site, value string) *Access {
 }
 
 func (t *Table) hasProtection(s *rows.Site) bool {
+	isProtected := func(value string) bool {
+		for c := range rows.Choices(value) {
+			a := t.access(s, c.Route)
+			mayRedirect := model.SchemeOf(s.Host) == model.HTTP && (a.httpsOnly || a.Redirects)
+			if a.isProtected() || mayRedirect {
+				return true
+			}
+		}
+		return false
+	}
+
 	for _, values := range []map[string]string{s.Exact, s.Prefixes} {
 		for _, value := range values {
-			for c := range rows.Choices(value) {
-				a := t.access(s, c.Route)
-				mayRedirect := model.SchemeOf(s.Host) == model.HTTP && (a.httpsOnly || a.Redirects)
-				if a.isProtected() || mayRedirect {
-					return true
-				}
+			if isProtected(value) {
+				return true
 			}
 		}
 	}
-	return t.access(s, s.Fallback).isProtected() || slices.ContainsFunc(s.Scan, func(row rows.ScanRow) bool { return t.access(s, row.Value).isProtected() })
+	return t.access(s, s.Fallback).isProtected() || slices.ContainsFunc(s.Scan, func(row rows.ScanRow) bool { return isProtected(row.Value) })
 }

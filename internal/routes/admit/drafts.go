@@ -66,7 +66,7 @@ func (h *Hosts) IsReserved(namespace, site, path string) bool {
 
 	// The namespaces that a listener's selector admits are trusted with its host.
 	host := model.HostOf(site)
-	return h.options.IsShared(host) && h.routesOwnerOf(host) != namespace && h.gatewayNamespaceOf(site) != namespace
+	return h.options.IsShared(host) && h.routesOwnerOf(host) != namespace && h.GatewayNamespaceOf(site) != namespace
 }
 
 // Taken returns the problem of a field that names a host of another namespace, or of the other kind.

@@ -124,7 +124,7 @@ func (c tableCopies) get(key copyKey) *model.TableCopy {
 		return table
 	}
 
-	table := &model.TableCopy{Name: key.site.Host}
+	table := &model.TableCopy{Name: key.site.Host, Shared: key.site.Shared}
 	for _, r := range key.site.Routes {
 		if key.owner == "" || r.From.Namespace == key.owner || r.From.Namespace == key.gatewayNamespace {
 			table.Routes = append(table.Routes, r)

@@ -20,8 +20,8 @@ type Gateways struct {
 // Listeners returns the served listeners of the fleet's Gateways.
 func (h *Hosts) Listeners() model.Listeners { return h.gateways.Listeners }
 
-// gatewayNamespaceOf returns the namespace of the Gateway that serves a table, or "" for another site.
-func (h *Hosts) gatewayNamespaceOf(site string) string {
+// GatewayNamespaceOf returns the namespace of the Gateway that serves a table, or "" for another site.
+func (h *Hosts) GatewayNamespaceOf(site string) string {
 	listener, _ := h.gateways.Listeners.For(model.SchemeOf(site), model.HostOf(site))
 	return h.gateways.Listeners[listener]
 }
@@ -35,7 +35,7 @@ func (h *Hosts) isGuest(namespace, site string) bool {
 		return true
 	case !model.IsTable(site):
 		return false
-	case h.gatewayNamespaceOf(site) == namespace:
+	case h.GatewayNamespaceOf(site) == namespace:
 		return true
 	}
 	return h.assignedOwner(host) == "" && h.gateways.Shares(namespace, host)

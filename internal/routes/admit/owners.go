@@ -25,7 +25,7 @@ func (h *Hosts) tenantOf(revision *parse.Declaration, rule parse.Rule) string {
 	if assigned := h.assignedOwner(rule.Claim()); assigned != "" {
 		return model.TenantOf(assigned, rule.Host)
 	}
-	if revision.Auxiliary && h.gatewayNamespaceOf(rule.Host) == revision.Namespace {
+	if revision.Auxiliary && h.GatewayNamespaceOf(rule.Host) == revision.Namespace {
 		return model.AnyRoutes
 	}
 	return model.TenantOf(revision.Namespace, rule.Host)

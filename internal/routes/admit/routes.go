@@ -14,7 +14,7 @@ import (
 func (h *Hosts) PlaceRoutes(routes []*model.Route, problems model.Problems) {
 	placed := make(map[model.Key]*model.Route, len(routes))
 	inBroadTable := map[model.Key]*model.Route{}
-	steps := stepBudget{}
+	steps := stepBudget{spent: map[stepAccount]int{}, mostOfOneHost: map[stepAccount]int{}}
 	for _, r := range routes {
 		site := h.sites[r.Host]
 		if r.Path.Snippet != nil {
@@ -40,7 +40,7 @@ func (h *Hosts) PlaceRoutes(routes []*model.Route, problems model.Problems) {
 		}
 		if r.Path.Expression != nil && !steps.spend(r) {
 			problems.Report(r.From, model.ReasonPathUnsupported, "host %s, path %s: the regular expressions of this host take too long to match; use fewer or simpler ones",
-				r.Host, model.Quote(r.Path.Declared))
+				model.HostOf(r.Host), model.Quote(r.Path.Declared))
 			continue
 		}
 
@@ -48,8 +48,9 @@ func (h *Hosts) PlaceRoutes(routes []*model.Route, problems model.Problems) {
 			// The loser stays in the table, because it still serves its namespace's hosts.
 			key := r.Key()
 			key.Namespace = ""
+			key.GRPC = false
 			inBroadTable[key] = cmp.Or(inBroadTable[key], r)
-			if inBroadTable[key] != r {
+			if inBroadTable[key].From.Namespace != r.From.Namespace {
 				problems.Add(PathTaken(r, inBroadTable[key]))
 			}
 		}
@@ -81,27 +82,56 @@ func PathTaken(loser, winner *model.Route) model.Problem {
 		return model.NewProblem(loser.From, model.ReasonPathTaken, "host %s: defaultBackend is ignored because the host already has one or belongs to another namespace", loser.Host)
 	}
 
-	return model.NewProblem(loser.From, model.ReasonPathTaken, "host %s, path %s: already used by %s", model.HostOf(loser.Host), model.Quote(loser.Path.Declared), winner.From.Object)
+	p := model.NewProblem(loser.From, model.ReasonPathTaken, "host %s, path %s: already used by %s", model.HostOf(loser.Host), model.Quote(loser.Path.Declared), winner.From.Object)
+	if model.IsTable(loser.Host) {
+		p.Fix = "give the two routes different matches"
+	}
+	return p
 }
 
-// maxHostSteps bounds the backtracking for one request among the expressions of one namespace on one host. Each
-// expression counts as at least minExpressionSteps, which bounds their number.
+// maxHostSteps bounds the backtracking for one request among the expressions of one namespace. Each expression counts as
+// at least minExpressionSteps, which bounds their number. The search for a header or a query parameter adds conditionSteps.
 const (
 	maxHostSteps       = 1_000_000
 	minExpressionSteps = 2000
+	conditionSteps     = 15_000
 )
 
-// stepBudget has the backtracking steps that each namespace has spent on each host.
-type stepBudget map[model.NamespaceHost]int
+// stepAccount is a host of one namespace. A scheme is set for tables, and model.AnyHost then stands for all broad tables.
+type stepAccount struct{ namespace, scheme, host string }
+
+// stepBudget has the backtracking steps that each namespace has spent. A request is looked up in the tables of its host and
+// in broad tables, so those count for all hosts of the namespace.
+type stepBudget struct {
+	spent map[stepAccount]int
+	// mostOfOneHost is keyed by the account of the broad tables.
+	mostOfOneHost map[stepAccount]int
+}
 
 // spend counts the expression of a route if it fits, and reports whether it does.
 func (b stepBudget) spend(r *model.Route) bool {
-	key := model.NamespaceHost{Namespace: r.From.Namespace, Host: r.Host}
-	total := b[key] + max(r.Path.Expression.Steps, minExpressionSteps)
-	if total > maxHostSteps {
+	steps := max(r.Path.Expression.Steps, minExpressionSteps)
+	if c := r.Path.Conditions; c != nil {
+		steps += conditionSteps * (len(c.Headers) + len(c.Query))
+	}
+
+	own := stepAccount{r.From.Namespace, model.SchemeOf(r.Host), model.HostOf(r.Host)}
+	broad := stepAccount{own.namespace, own.scheme, model.AnyHost}
+	others := 0
+	if model.IsBroadTable(r.Host) {
+		own = broad
+		others = b.mostOfOneHost[broad]
+	} else if model.IsTable(r.Host) {
+		others = b.spent[broad]
+	}
+	if b.spent[own]+others+steps > maxHostSteps {
 		return false
 	}
-	b[key] = total
+
+	b.spent[own] += steps
+	if own != broad {
+		b.mostOfOneHost[broad] = max(b.mostOfOneHost[broad], b.spent[own])
+	}
 	return true
 }
 

@@ -50,6 +50,6 @@ func (h *Hosts) reaches(wildcard claimant, below *model.Site) bool {
 	if !model.IsGatewayTenant(wildcard.tenant) || !model.IsGatewayTenant(below.Owner) {
 		return false
 	}
-	isOfGateway := func(rule parse.Rule) bool { return h.gatewayNamespaceOf(rule.Host) == wildcard.Namespace }
+	isOfGateway := func(rule parse.Rule) bool { return h.GatewayNamespaceOf(rule.Host) == wildcard.Namespace }
 	return below.Owner == model.AnyRoutes || slices.ContainsFunc(wildcard.Rules, isOfGateway)
 }

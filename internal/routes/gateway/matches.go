@@ -29,7 +29,7 @@ const maxPathBytes = 1024
 // validPath is the CRDs' rule for a literal path.
 var validPath = regexp.MustCompile(`^/(?:[-A-Za-z0-9/._~!$&'()*+,;=:@]|%[0-9a-fA-F]{2})*$`)
 
-var errExpression = errors.New("regular expressions are not supported")
+var errExpression = errors.New("regular expressions are supported only for paths")
 
 func httpMatch(given v1.HTTPRouteMatch) match {
 	path := ptr.Deref(given.Path, v1.HTTPPathMatch{})
@@ -57,7 +57,7 @@ func grpcMatch(given v1.GRPCRouteMatch) match {
 	var conditions model.Conditions
 	switch {
 	case ptr.Deref(method.Type, v1.GRPCMethodMatchExact) != v1.GRPCMethodMatchExact:
-		m = pathMatch("/"+service, v1.PathMatchRegularExpression)
+		m = match{path: uncertainPath("/" + service), err: errExpression}
 	case service != "" && name != "":
 		m = pathMatch("/"+service+"/"+name, v1.PathMatchExact)
 	default:
@@ -76,8 +76,11 @@ func grpcMatch(given v1.GRPCRouteMatch) match {
 func pathMatch(declared string, kind v1.PathMatchType) (m match) {
 	value := urlpath.Normalize(urlpath.Escape(declared))
 	switch {
+	case kind == v1.PathMatchRegularExpression:
+		m.path = model.Path{Kind: model.Expression, Value: uncertainPath(declared).Value}
+		m.path.Expression, m.err = urlpath.ParseWholePath(strings.TrimPrefix(declared, model.IgnoreCase))
 	case kind != v1.PathMatchExact && kind != v1.PathMatchPathPrefix:
-		m.err = errExpression
+		m.err = errors.New("the type of the path is not supported")
 	case !validPath.MatchString(declared) || len(declared) > 2*(maxPathBytes+1):
 		m.err = errors.New("the path is invalid")
 	case kind == v1.PathMatchExact:
@@ -87,11 +90,18 @@ func pathMatch(declared string, kind v1.PathMatchType) (m match) {
 	}
 
 	if m.err != nil {
-		m.path = model.Prefix(urlpath.LiteralPrefix(declared))
-		m.path.Uncertain = true
+		m.path = uncertainPath(declared)
 	}
 	m.path.Declared = declared
 	return m
+}
+
+// uncertainPath returns a prefix of all paths that an expression or an invalid path could mean.
+func uncertainPath(declared string) model.Path {
+	path := model.Prefix(urlpath.LiteralPrefix(strings.TrimPrefix(declared, model.IgnoreCase)))
+	path.Uncertain = true
+	path.Declared = declared
+	return path
 }
 
 func (m *match) requireExact(kind *string) {

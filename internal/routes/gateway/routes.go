@@ -3,6 +3,7 @@ package gateway
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -118,7 +119,7 @@ func declare(r *Route, place placement, options *parse.Options) *parse.Declarati
 	}
 	rules := r.rules
 	if drafts*max(len(place.charged), len(place.tables)) > maxDrafts {
-		everything := pathMatch("/", v1.PathMatchRegularExpression)
+		everything := match{path: uncertainPath("/")}
 		everything.err = fmt.Errorf("the route has more than %d combinations of a listener, a hostname, a match and a backend, where long matches and filters count several times", maxDrafts)
 		rules = []rule[match]{{Matches: []match{everything}}}
 	}
@@ -187,6 +188,9 @@ func (d *declarer) draftsOf(table string, index int, rule *rule[match]) (drafts 
 		base := d.builder.Draft(fmt.Sprintf("%s.matches[%d]", field, at), m.path)
 		base.Host = table
 		base.Unmatchable = m.err != nil || slices.ContainsFunc(unsupported, func(f string) bool { return strings.HasPrefix(f, base.From.Field) })
+		if base.Unmatchable && m.path.Kind == model.Expression {
+			base.Path = uncertainPath(m.path.Declared)
+		}
 		if name := m.removedHeader(); name != "" {
 			d.report(model.NewProblem(base.From, model.ReasonFieldUnsupported, "the header %s is removed before routing, unless a trusted proxy sends it; match another header", name).AsDifference())
 		}
@@ -219,6 +223,15 @@ func (d *declarer) applyRule(c *parse.Draft, rule *rule[match], backend *v1.HTTP
 	filters := slices.Concat(rule.Filters, backend.Filters)
 	c.Indirect = c.Indirect || len(filters) > 0
 	err := cmp.Or(applyFilters(c, filters), applyTimeouts(&c.Traffic, rule.Timeouts))
+
+	// Some tools copy the groups of rewrite-target into the new path, but the Gateway API has no such references.
+	if path := c.Traffic.NewPath; err == nil && path != nil && model.GroupReference.MatchString(path.Value) {
+		const cause = "the new path cannot refer to groups such as $1; use a PathPrefix match with ReplacePrefixMatch"
+		if c.Path.Kind == model.Expression {
+			return errors.New(cause)
+		}
+		d.report(model.NewProblem(c.From, model.ReasonFieldUnsupported, cause).AsDifference())
+	}
 
 	if name := restoreLocked(&c.Traffic, &before, d.options.Defaults.Locked); name != "" {
 		d.report(model.NewProblem(c.From, model.ReasonFieldUnsupported, "the fleet's locked default %s applies instead of a filter or a timeout; remove that", name).AsDifference())

@@ -111,15 +111,19 @@ func (r *Route) programming(p *parent, edit *Route, problems []model.Problem) []
 		}
 	}
 	dropped := sets.New[string]()
+	isInvalid := false
 	for _, problem := range problems {
 		cause = cmp.Or(cause, faultOf(problem))
-		if problem.Reason == model.ReasonFieldUnsupported {
-			dropped.Insert(listItem.FindString(problem.Field))
-		}
+		dropped.Insert(listItem.FindString(problem.Field))
+		isInvalid = isInvalid || problem.Reason == model.ReasonFieldUnsupported || problem.Reason == model.ReasonPathUnsupported
+	}
+	dropped.Delete("")
+	if len(dropped) > 1 {
+		cause.message += "; these rules are affected: " + strings.Join(sets.List(dropped), ", ")
 	}
 
 	conditions := []metav1.Condition{r.unless(programmed, cause)}
-	if len(dropped) > 0 && len(dropped) < len(r.rules) {
+	if isInvalid && len(dropped) > 0 && len(dropped) < len(r.rules) {
 		drop := newFault(v1.RouteReasonUnsupportedValue, "Dropped Rule: %s; see the route's events", strings.Join(sets.List(dropped), ", "))
 		conditions = append(conditions, r.because(partiallyInvalid, drop))
 	}

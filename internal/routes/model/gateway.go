@@ -3,6 +3,8 @@ package model
 import (
 	"cmp"
 	"fmt"
+	"net/url"
+	"slices"
 	"strings"
 )
 
@@ -119,8 +121,11 @@ type GatewayHost struct {
 
 // TableCopy has those routes of a table that apply to some hosts. Hosts that need the same routes share one copy.
 type TableCopy struct {
-	Name   string
+	Name string
+	// Routes have the order of Site.Routes.
 	Routes []*Route
+	// Shared is that of the site.
+	Shared bool
 }
 
 func (t *TableCopy) String() string { return t.Name }
@@ -159,9 +164,11 @@ type Conditions struct {
 	Method, RPC string `json:",omitempty"`
 	// Headers have lower-case names, and Query is percent-encoded. Both are sorted by name.
 	Headers, Query []Header `json:",omitempty"`
+	// GRPC asks for gRPC's content type. It is not declared, so it is no part of a route's Key.
+	GRPC bool `json:",omitempty"`
 }
 
-// Count returns the number of conditions. c may be nil.
+// Count returns the number of declared conditions. c may be nil.
 func (c *Conditions) Count() int {
 	if c == nil {
 		return 0
@@ -175,28 +182,70 @@ func (c *Conditions) methods() int { return min(1, len(c.Method)+len(c.RPC)) }
 func (c *Conditions) Bytes() int { return 3 * len(c.key()) }
 
 func (c *Conditions) key() string {
-	if c == nil {
+	if c.Count() == 0 {
 		return ""
 	}
-	return fmt.Sprintf("%q", *c)
+	return fmt.Sprintf("{%q %q %q %q}", c.Method, c.RPC, c.Headers, c.Query)
 }
 
 // ByPrecedence orders the routes of a table as the Gateway API's HTTPRouteRule.Matches demands: an exact path, the
 // longest prefix, a method, the most headers, the most query parameters, and then the oldest route and its first rule.
+// Expressions are ordered by their length too. Package protect decides where they go among the literal paths.
 func ByPrecedence(a, b *Route) int {
 	x := cmp.Or(a.Path.Conditions, &Conditions{})
 	y := cmp.Or(b.Path.Conditions, &Conditions{})
-	return cmp.Or(len(b.Path.TableKey())-len(a.Path.TableKey()), y.methods()-x.methods(), len(y.Headers)-len(x.Headers), len(y.Query)-len(x.Query), ByAge(a, b))
+	byMatch := cmp.Or(b.Path.length()-a.Path.length(), y.methods()-x.methods(), len(y.Headers)-len(x.Headers), len(y.Query)-len(x.Query))
+	switch {
+	case byMatch != 0:
+		return byMatch
+	case x.GRPC == y.GRPC:
+		return ByAge(a, b)
+	case x.GRPC:
+		return -1
+	}
+	return 1
 }
 
-// ExactSuffix follows a request's path when it is looked up in a table. No path contains a question mark.
-const ExactSuffix = "/?"
+// Scanned returns the routes of a table up to its last expression. HAProxy compares a request with each of them in turn.
+func Scanned(routes []*Route) []*Route {
+	for at, r := range slices.Backward(routes) {
+		if r.Path.Kind == Expression {
+			return routes[:at+1]
+		}
+	}
+	return nil
+}
+
+func (p Path) length() int {
+	if p.Kind == Expression {
+		return len(strings.TrimPrefix(p.Declared, IgnoreCase))
+	}
+	return len(p.TableKey())
+}
+
+const (
+	// ExactSuffix follows a request's path when it is looked up in a table. No path contains a question mark.
+	ExactSuffix = "/?"
+	// ExpressionMark starts the key of an expression, which no request finds by its own path.
+	ExpressionMark = "/?"
+	// IgnoreCase is the flag with which an expression may start. It changes nothing.
+	IgnoreCase = "(?i)"
+	// maxPatternInKey is how many bytes of an expression its key spells out.
+	maxPatternInKey = 200
+)
 
 // TableKey returns a text with which the lookups of all matching requests start. That of an exact path is longer than
 // that of any prefix that matches too.
 func (p Path) TableKey() string {
-	if p.Kind == Exact {
+	switch p.Kind {
+	case Exact:
 		return p.Value + ExactSuffix
+	case Expression:
+		pattern := p.Expression.Pattern
+		if len(pattern) > maxPatternInKey {
+			pattern = pattern[:maxPatternInKey] + "..." + Digest(pattern)
+		}
+		return ExpressionMark + url.PathEscape(pattern) + "/"
 	}
 	return p.Value
 }

@@ -41,15 +41,16 @@ type Key struct {
 	Conditions string `json:"-"`
 	// Namespace is set only in a broad table. The hosts below it get only their owner's routes, so no stranger may displace those.
 	Namespace string `json:"-"`
+	// GRPC lets a GRPCRoute and an HTTPRoute have the same match. Package protect divides its requests.
+	GRPC bool `json:"-"`
 }
 
 // Key returns the key of the route.
 func (r *Route) Key() Key {
+	key := Key{Host: r.Host, Kind: r.Path.Kind, Value: r.Path.Value, Conditions: r.Path.Conditions.key(), GRPC: r.From.Kind == KindGRPCRoute}
 	if r.Path.Kind == Expression {
-		return Key{Host: r.Host, Kind: Expression, Value: r.Path.Expression.Pattern}
+		key.Value = r.Path.Expression.Pattern
 	}
-
-	key := Key{Host: r.Host, Kind: r.Path.Kind, Value: r.Path.Value, Conditions: r.Path.Conditions.key()}
 	if IsBroadTable(r.Host) {
 		key.Namespace = r.From.Namespace
 	}
@@ -132,6 +133,8 @@ type Path struct {
 	// Widening says when a Segments path that was declared as /app should match /apple too. Widened is true if it does.
 	Widening Widening `json:"-"`
 	Widened  bool     `json:",omitempty"`
+	// IgnoresCase marks a protected literal path of a table. It also gets the other spellings that an expression would match.
+	IgnoresCase bool `json:",omitempty"`
 	// Unscanned marks a closed path that is left out of the map of regular expressions, which HAProxy scans row by row.
 	// That map sees decoded paths, so it needs no row for /%40 as another spelling of a protected /@.
 	Unscanned bool `json:",omitempty"`

@@ -155,7 +155,7 @@ func (c closer) shadowUnservedPath(s *site, draft *parse.Draft, literalPrefix st
 	for _, prefix := range draft.Targets {
 		c.recordProtectedTarget(s, draft, prefix)
 	}
-	c.problems.Report(draft.From, model.ReasonPathUnsupported, "host %s: requests that could match the protected path %s get 403", s.Host, model.Quote(draft.Path.Declared))
+	c.problems.Report(draft.From, model.ReasonPathUnsupported, "host %s: requests that could match the protected path %s get 403", model.HostOf(s.Host), model.Quote(draft.Path.Declared))
 }
 
 // closeVariant closes another spelling of a protected path. That is no fault, unless it replaces a route.

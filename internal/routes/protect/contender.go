@@ -85,7 +85,9 @@ func byNginxOrder(a, b contender) int {
 // encloses reports whether the route is an expression of another Ingress that is less specific than other.
 // For example, /app/(.*) encloses /app/admin.
 func (r *contender) encloses(other *contender) bool {
-	if r.expression == nil || r.route.Rank == other.route.Rank {
+	// The rules of one route have the same protections, unless one is closed because it cannot be enforced.
+	isClosedRule := model.IsTable(other.route.Host) && other.route.IsClosed()
+	if r.expression == nil || r.route.Rank == other.route.Rank && !isClosedRule {
 		return false
 	}
 	return len(r.prefix) < len(other.prefix) && strings.HasPrefix(other.prefix, r.prefix)

@@ -61,15 +61,23 @@ func (p *protector) closeHidden(s *site) {
 // routeHiding returns an open route with a shorter path that takes requests of a protected path to its Service, or nil.
 // routes must be sorted by precedence.
 func (p *protector) routeHiding(path hideablePath, routes []*model.Route) *model.Route {
+	isOpenWayThere := func(r *model.Route) bool {
+		return r.Service() == path.service && r.Traffic.NewPath == nil && r.From.Namespace == path.closed.From.Namespace && !p.isProtected(r)
+	}
+	for _, r := range routes {
+		mayMatch := r.Path.Kind == model.Expression && strings.HasPrefix(path.closed.Path.Start(), r.Path.Start())
+		if mayMatch && isOpenWayThere(r) && !excludeEachOther(r.Path.Conditions, path.closed.Path.Conditions) {
+			return r
+		}
+	}
+
 	key := path.closed.Path.TableKey()
 	for at, r := range routes {
 		if !strings.HasPrefix(key, r.Path.TableKey()) || excludeEachOther(r.Path.Conditions, path.closed.Path.Conditions) {
 			continue
 		}
 
-		isShorter := r.Path.TableKey() != key
-		leadsToPath := r.Service() == path.service && r.Traffic.NewPath == nil
-		if isShorter && leadsToPath && r.From.Namespace == path.closed.From.Namespace && !p.isProtected(r) {
+		if isShorter := r.Path.TableKey() != key; isShorter && isOpenWayThere(r) {
 			return r
 		}
 		hasMoreBackends := at+1 < len(routes) && r.SharesMatchWith(routes[at+1])

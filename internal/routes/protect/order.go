@@ -13,7 +13,9 @@ func (p *protector) order(s *site) {
 	firstMatchWins := s.HasExpressions() || (s.isOpenToSeveralNamespaces() && len(s.Snippets) > 0)
 	switch {
 	case model.IsTable(s.Host):
+		p.divideByContentType(s)
 		p.fitRows(s)
+		p.orderExpressions(s)
 	case firstMatchWins:
 		p.orderForFirstMatch(s)
 	default:
@@ -78,7 +80,7 @@ func (p *protector) closeOvertakers(all []contender) {
 		if !r.ServesChallenges() && slices.ContainsFunc(protectedSoFar[r.From.Namespace], func(other *contender) bool { return other.mustPrecede(c) }) {
 			closeRoute(r)
 			p.problems.Report(r.From, model.ReasonPathTaken,
-				"host %s, path %s: requests get 403, because a longer regular expression may protect them; start that expression with a more specific prefix", r.Host, model.Quote(c.prefix))
+				"host %s, path %s: requests get 403, because a longer regular expression may protect them; start that expression with a more specific prefix", model.HostOf(r.Host), model.Quote(c.prefix))
 		}
 	}
 }

@@ -12,7 +12,8 @@
 //   - A longer regular expression, such as /(.*)(/|$), is tried first. order.go moves /admin before it.
 //
 // snippets.go, snippetorder.go, splits.go and challenges.go handle the bypasses that involve snippets, traffic splits and ACME challenges.
-// tables.go handles those that involve conditions and replaced prefixes, and hidden.go those that involve hostnames.
+// tables.go handles those that involve conditions and replaced prefixes, hidden.go those that involve hostnames, and
+// tableorder.go those that involve the expressions of routes and gRPC.
 package protect
 
 import (

@@ -73,7 +73,7 @@ func (p *protector) closeIfCovered(s *site, r *model.Route) {
 		isCovered := length <= each.maxLength && hasPrefixFold(path, each.prefix)
 		if isCovered && each.rank != r.Rank && r.Path.Kind != model.Fallback {
 			p.problems.Report(r.From, model.ReasonPathTaken, "host %s, path %s: requests get 403, because %s protects them with a regular expression or an annotation for the whole host",
-				s.Host, model.Quote(path), p.ingresses[each.rank].Object)
+				model.HostOf(s.Host), model.Quote(path), p.ingresses[each.rank].Object)
 			closeRoute(r)
 			return
 		}

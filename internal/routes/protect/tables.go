@@ -29,6 +29,10 @@ func (s *site) indexUnmatchable() *unmatchable {
 	if s.unmatchable == nil {
 		s.unmatchable = &unmatchable{routed: sets.New[scopedPath](), drafts: map[scopedPath]*parse.Draft{}}
 		for _, r := range s.Routes {
+			if r.Path.Kind == model.Expression {
+				s.unmatchable.routed.Insert(scopedPath{r.From.Namespace, "/"}) // it may match any path
+				continue
+			}
 			s.unmatchable.routed.Insert(scopedPath{r.From.Namespace, r.Path.TableKey()})
 			if r.Path.Conditions == nil {
 				s.unmatchable.routed.Insert(scopedPath{path: r.Path.TableKey()})
@@ -80,6 +84,9 @@ func (p *protector) closeCompetitors(s *site) {
 	}
 	for _, r := range s.Routes {
 		key := r.Path.TableKey()
+		if r.Path.Kind == model.Expression {
+			key = r.Path.Value
+		}
 		for prefix := key; prefix != "" && !r.IsClosed(); prefix = prefix[:len(prefix)-1] {
 			draft := s.unmatchable.drafts[scopedPath{r.From.Namespace, prefix}]
 			competes := draft != nil && (prefix == key || draft.Path.Uncertain)
@@ -164,7 +171,7 @@ func (p *protector) detoursOf(r *model.Route) (detours []model.Path) {
 // receivedPath returns the paths that the Service of a draft receives.
 func receivedPath(draft *parse.Draft) model.Path {
 	switch replaced := draft.Traffic.NewPath; {
-	case draft.Path.Kind == model.Expression:
+	case replaced == nil && draft.Path.Kind == model.Expression:
 		return model.Prefix(draft.Path.Value)
 	case replaced == nil:
 		return draft.Path

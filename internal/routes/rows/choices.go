@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"path"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -103,7 +104,7 @@ func (c Conditions) all(yield func(name, value string) bool) {
 	}
 }
 
-var conditionKinds = strings.NewReplacer("@:method", "method", "@:rpc", "gRPC method", "@", "header ", "&", "query ")
+var conditionKinds = strings.NewReplacer("@:method", "method", "@:rpc", "gRPC method", "@:grpc", "gRPC content type", "@", "header ", "&", "query ")
 
 // Names returns texts such as "method", "header x-beta" and "query debug". They are not validated.
 func (c Conditions) Names() (names []string) {
@@ -120,7 +121,9 @@ func (c Conditions) String() string { return strings.Join(c.Names(), ", ") }
 var (
 	// conditionsInMap matches all conditions of one candidate, which follow the row's key or a lineBreak.
 	conditionsInMap = regexp.MustCompile(`( |` + lineBreak + `)((?:[@&]\S*?` + conditionEnd + `)+)`)
-	headerFilterRow = regexp.MustCompile(`(?m)^(\S+/=\w+\|headers) .*`)
+	// conditionsInScan matches the conditions in the key of a row of TableScansMap, its target, and the conditions after that.
+	conditionsInScan = regexp.MustCompile(`(\(\?#\))\S* ([^|\s]*)\S*`)
+	headerFilterRow  = regexp.MustCompile(`(?m)^(\S+/=\w+\|headers) .*`)
 )
 
 // WithoutValues returns the text of a file without the values of the Gateway API's matches and header filters.
@@ -131,6 +134,8 @@ func WithoutValues(file string, text []byte) string {
 			parts := conditionsInMap.FindStringSubmatch(match)
 			return fmt.Sprintf("%s(%s)", parts[1], Conditions(parts[2]))
 		})
+	case path.Base(TableScansMap):
+		return conditionsInScan.ReplaceAllString(string(text), "$1 $2")
 	case path.Base(SettingsMap):
 		return headerFilterRow.ReplaceAllString(string(text), "$1 "+Hidden)
 	}
@@ -159,6 +164,24 @@ func (c Conditions) MayMeet(other Conditions) bool {
 	return true
 }
 
+// And returns the conditions of both.
+func (c Conditions) And(other Conditions) Conditions {
+	switch {
+	case c.Implies(other):
+		return c
+	case c == "":
+		return other
+	}
+	return c + conditionEnd + other
+}
+
+// WithoutExpressions removes the results of ScanRow.Matches.
+func (c Conditions) WithoutExpressions() Conditions {
+	all := strings.Split(string(c), conditionEnd)
+	all = slices.DeleteFunc(all, func(condition string) bool { return strings.HasPrefix(condition, expressionCondition) })
+	return Conditions(strings.Join(all, conditionEnd))
+}
+
 // Excludes reports whether no request meets both. Of repeated headers or parameters, only the first counts.
 func (c Conditions) Excludes(other Conditions) bool {
 	for name, wanted := range other.all {
@@ -183,7 +206,7 @@ func (c Conditions) valueOf(wanted string) (value string, found bool) {
 //
 //	a.x.org@https/shop/ (header beta; shop/httproute:site #1) (backend 2)
 //
-// The variants of a table for tenants.hostOwners repeat their routes under the same names.
+// The copies of a table repeat their routes under the same names.
 func NamedChoices(file string, row plan.MapEntry) iter.Seq2[string, Choice] {
 	return func(yield func(string, Choice) bool) {
 		if file != TablesMap {
@@ -222,11 +245,20 @@ func nameOfTableRow(key string) string {
 	name := withoutDigest(key)
 	if path, isExact := strings.CutSuffix(name, model.ExactSuffix); isExact {
 		name = path + " (Exact)"
+	} else if table, pattern, isExpression := cutExpression(name); isExpression {
+		name = table + "/" + strings.TrimPrefix(readablePattern.Replace(pattern), "/") + " (regex)"
 	}
 	if len(name) > maxNameBytes {
 		return name[:maxNameBytes] + "..." + model.Digest(name)
 	}
 	return name
+}
+
+// cutExpression splits the key of an expression's row in TablesMap. A long pattern is shortened.
+func cutExpression(key string) (table, pattern string, found bool) {
+	table, escaped, found := strings.Cut(key, model.ExpressionMark)
+	pattern, _ = url.PathUnescape(strings.TrimSuffix(escaped, "/")) // a malformed pattern stays empty
+	return table, pattern, found
 }
 
 // withoutDigest removes the digest from the name of a table, or from a key of TablesMap.

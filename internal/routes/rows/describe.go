@@ -153,6 +153,9 @@ func (d *describer) addTables(entries []plan.MapEntry) {
 			if exact, isExact := strings.CutSuffix(path, model.ExactSuffix); isExact {
 				r.Start = exact
 				r.Kind = model.Exact
+			} else if _, pattern, isExpression := cutExpression(path); isExpression {
+				r.Start = PatternRow(pattern).Start
+				r.Kind = model.Expression
 			}
 			if c.When != "" {
 				r.Settings.Add("match", Hidden, string(c.When))

@@ -42,7 +42,7 @@ type Maps map[string]plan.Map
 
 // IsLibraryMap reports whether path is one of the Ingress library's maps that are read through Maps.
 func IsLibraryMap(path string) bool {
-	return slices.Contains(routeMaps, path) || path == SettingsMap || path == SourcesMap || path == subjectsMap
+	return slices.Contains(routeMaps, path) || path == SettingsMap || path == SourcesMap || path == subjectsMap || path == TableScansMap
 }
 
 // GatewayRows returns the rows of the Gateways' listeners, tables and hosts.

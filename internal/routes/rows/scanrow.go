@@ -15,6 +15,8 @@ type ScanRow struct {
 	// Key is the pattern without the host, and Value is the route.
 	// Value is empty if a match keeps the route that the maps of exact paths and prefixes have chosen.
 	Key, Value string
+	// When has the conditions that a table's row tests too.
+	When Conditions
 	// repeatsLiteralRoute means that the route also has a row in the map of exact paths or of prefixes.
 	repeatsLiteralRoute bool
 	pathPattern

@@ -48,6 +48,8 @@ type Site struct {
 	Exact, Prefixes map[string]string
 	// Scan has the rows of the regex maps. They are tried in order, and a match can override the other routes.
 	Scan []ScanRow
+	// expressions has the rows of a table's expressions by their keys.
+	expressions map[string]string
 	// Tables has the keys of the sites that are tried in turn, by scheme. Only a Gateway's host has them, and it has no rows.
 	Tables map[string][]string
 }
@@ -60,7 +62,9 @@ func readHost(host, value string) *Site {
 	}
 
 	// Without an HTTPS listener, the tables of HTTP get the requests whose TLS a trusted proxy has ended.
-	names := func(field string) []string { return strings.SplitN(field, "|", 1+model.MaxTables)[1:] }
+	names := func(field string) []string {
+		return strings.SplitN(strings.ReplaceAll(field, scannedMark, ""), "|", 1+model.MaxTables)[1:]
+	}
 	return &Site{Host: host, Tables: map[string][]string{model.HTTP: names(fields[2]), model.HTTPS: names(fields[len(fields)-1])}}
 }
 
@@ -101,7 +105,16 @@ func (m Maps) Sites(wanted func(host string) bool) map[string]*Site {
 			}
 		}
 	}
+	readTableScans(m[TableScansMap].Entries, sites)
 	return sites
+}
+
+// rowFor returns the row of a table that has exactly this model.Path.TableKey, or "".
+func (s *Site) rowFor(key string) string {
+	if exact, isExact := strings.CutSuffix(key, model.ExactSuffix); isExact {
+		return s.Exact[exact]
+	}
+	return cmp.Or(s.expressions[key], s.Prefixes[key])
 }
 
 func (s *Site) addRow(file, path string, row plan.MapEntry) {
@@ -113,6 +126,11 @@ func (s *Site) addRow(file, path string, row plan.MapEntry) {
 	case TablesMap:
 		if exact, isExact := strings.CutSuffix(path, model.ExactSuffix); isExact {
 			setFirst(s.Exact, exact, route)
+		} else if strings.HasPrefix(path, model.ExpressionMark) {
+			if s.expressions == nil {
+				s.expressions = map[string]string{}
+			}
+			setFirst(s.expressions, path, route)
 		} else {
 			setFirst(s.Prefixes, path, route)
 		}
@@ -154,8 +172,11 @@ func (s *Site) Rows() (all []Row) {
 			add(model.Prefix(path).Kind, path, value)
 		}
 	}
+	// A table's expression has a row for each of its candidates, and each leads to all of them.
+	isListed := map[string]bool{}
 	for _, row := range s.Scan {
-		if !row.repeatsLiteralRoute {
+		if !row.repeatsLiteralRoute && !isListed[ReadKey(row.Key)] {
+			isListed[ReadKey(row.Key)] = model.IsTable(s.Host)
 			add(model.Expression, ReadKey(row.Key), row.Value)
 		}
 	}

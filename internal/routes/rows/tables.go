@@ -66,6 +66,9 @@ func (t Table) Row(key string) (row []Candidate) {
 				return row
 			}
 		}
+		if strings.HasPrefix(key, model.ExpressionMark) {
+			break // an expression has no shorter paths
+		}
 	}
 	return row
 }
@@ -96,27 +99,41 @@ func (c Candidate) encode(valueOf func(*model.Route) string) string {
 }
 
 func encodeConditions(c *model.Conditions) (text string) {
-	if c == nil {
-		return ""
-	}
-
-	add := func(condition string) {
+	for _, each := range conditionsOf(c) {
 		// In a plan's JSON, "&" takes six bytes, so a full row of them would exceed its cost.
-		text += condition[:1] + strings.ReplaceAll(url.PathEscape(condition[1:]), "&", "%26") + conditionEnd
-	}
-	if c.Method != "" {
-		add("@:method: " + c.Method)
-	}
-	if c.RPC != "" {
-		add("@:rpc: " + c.RPC)
-	}
-	for _, h := range c.Headers {
-		add("@" + h.Name + ": " + h.Value)
-	}
-	for _, q := range c.Query {
-		add("&" + q.Name + "=" + q.Value)
+		text += each.mark + strings.ReplaceAll(url.PathEscape(each.name+each.value), "&", "%26") + conditionEnd
 	}
 	return text
+}
+
+// condition is a text that must occur in the description of a request. The name ends with its separator.
+type condition struct{ mark, name, value string }
+
+// These marks tell the conditions for headers from those for query parameters.
+const headerMark, queryMark = "@", "&"
+
+// conditionsOf lists conditions, which may be nil. The description of a request has its method and more as pseudo-headers.
+func conditionsOf(c *model.Conditions) (all []condition) {
+	if c == nil {
+		return nil
+	}
+
+	if c.Method != "" {
+		all = append(all, condition{headerMark, ":method: ", c.Method})
+	}
+	if c.RPC != "" {
+		all = append(all, condition{headerMark, ":rpc: ", c.RPC})
+	}
+	if c.GRPC {
+		all = append(all, condition{headerMark, ":grpc: ", "application/grpc"})
+	}
+	for _, h := range c.Headers {
+		all = append(all, condition{headerMark, h.Name + ": ", h.Value})
+	}
+	for _, q := range c.Query {
+		all = append(all, condition{queryMark, q.Name + "=", q.Value})
+	}
+	return all
 }
 
 // isServedByTables reports whether addGatewayHosts writes the rows of a site.
@@ -130,8 +147,10 @@ func isServedByTables(f *model.Fleet, site *model.Site) bool {
 
 // writtenTable has the rows of a table, and the name that starts their keys.
 type writtenTable struct {
-	name   string
-	rows   []plan.MapEntry
+	name string
+	rows []plan.MapEntry
+	// scan is empty unless the table has expressions.
+	scan   []tableScanRow
 	oldest *model.Route
 }
 
@@ -146,9 +165,9 @@ func (w *writer) addGatewayHosts(f *model.Fleet) {
 			}
 			for _, table := range host.Tables[scheme] {
 				if tables[table].name == "" {
-					tables[table] = w.encodeTable(table.Name, table.Routes)
+					tables[table] = w.encodeTable(table)
 				}
-				value += "|" + tables[table].name
+				value += "|" + tables[table].reference()
 			}
 		}
 
@@ -164,7 +183,9 @@ func (w *writer) addGatewayHosts(f *model.Fleet) {
 		return cmp.Or(model.ByAge(a.oldest, b.oldest), strings.Compare(a.name, b.name))
 	}
 	sorted := slices.SortedFunc(maps.Values(tables), byAge)
-	for _, table := range slices.CompactFunc(sorted, func(a, b writtenTable) bool { return a.name == b.name }) {
+	sorted = slices.CompactFunc(sorted, func(a, b writtenTable) bool { return a.name == b.name })
+	w.addTableScans(sorted)
+	for _, table := range sorted {
 		for _, row := range table.rows {
 			w.add("gateway-paths", table.name+row.Key, row.Value)
 		}
@@ -177,10 +198,14 @@ func (w *writer) addGatewayHosts(f *model.Fleet) {
 	}
 }
 
-func (w *writer) encodeTable(site string, routes []*model.Route) writtenTable {
-	out := writtenTable{oldest: slices.MinFunc(routes, model.ByAge)}
-	table := NewTable(routes)
+func (w *writer) encodeTable(source *model.TableCopy) writtenTable {
+	out := writtenTable{oldest: slices.MinFunc(source.Routes, model.ByAge), scan: scanOf(source)}
 	var content []string
+	if len(out.scan) > 0 {
+		content = append(content, fmt.Sprint(out.scan))
+	}
+
+	table := NewTable(slices.SortedStableFunc(slices.Values(source.Routes), model.ByPrecedence))
 	for _, key := range slices.Backward(slices.Sorted(maps.Keys(table))) {
 		var lines []string
 		for at, c := range table.Row(key) {
@@ -198,7 +223,7 @@ func (w *writer) encodeTable(site string, routes []*model.Route) writtenTable {
 		out.rows = append(out.rows, plan.MapEntry{Key: key, Value: value})
 		content = append(content, key, value)
 	}
-	out.name = model.Digest(content...) + "~" + site
+	out.name = model.Digest(content...) + "~" + source.Name
 	return out
 }
 

@@ -55,6 +55,60 @@ var catchAllSource = regexp.MustCompile(`^\^?[\w/.~(-]*(?:/\|\$\)|\$\|/\)|[()/?]
 // The source is never copied to HAProxy. It is parsed with Go's parser, and the syntax tree is then walked three ways:
 // expressionPrinter prints it for PCRE, startsOf finds its literal prefixes, and worstCaseSteps estimates its cost.
 func ParseExpression(source string, exact bool) (*Expression, error) {
+	tree, err := parseTree(source)
+	if err != nil {
+		return nil, err
+	}
+	return newExpression(source, tree, exact)
+}
+
+// ParseWholePath is ParseExpression for an expression that must match the whole path. Its Pattern matches a newline only
+// with a dot or a negated class.
+//
+// A final .* replaces the end anchor. It matches the same paths, but the matcher need not backtrack to reach the end.
+func ParseWholePath(source string) (*Expression, error) {
+	tree, err := parseTree(source)
+	if err != nil {
+		return nil, err
+	}
+	if !removeNewlines(tree) {
+		return nil, errors.New("the regular expression has a newline, which no path has; remove it")
+	}
+
+	if last := len(tree.Sub) - 1; tree.Op == syntax.OpConcat && tree.Sub[last].Op == syntax.OpEndText {
+		tree.Sub = tree.Sub[:last]
+	}
+	return newExpression(source, tree, !endsWithAnything(tree))
+}
+
+func endsWithAnything(re *syntax.Regexp) bool {
+	if re.Op == syntax.OpConcat || re.Op == syntax.OpCapture && re.Name != lookaheadName {
+		return endsWithAnything(re.Sub[len(re.Sub)-1])
+	}
+	return re.Op == syntax.OpStar && re.Sub[0].Op == syntax.OpAnyChar
+}
+
+// removeNewlines removes the newline from classes such as \s. It returns false if a literal has one.
+func removeNewlines(re *syntax.Regexp) bool {
+	isNegated := len(re.Rune) > 0 && re.Rune[len(re.Rune)-1] == unicode.MaxRune
+	if re.Op == syntax.OpCharClass && !isNegated {
+		var ranges []rune
+		for pair := range slices.Chunk(re.Rune, 2) {
+			if pair[0] < '\n' {
+				ranges = append(ranges, pair[0], min(pair[1], '\n'-1))
+			}
+			if pair[1] > '\n' {
+				ranges = append(ranges, max(pair[0], '\n'+1), pair[1])
+			}
+		}
+		re.Rune = ranges
+	}
+
+	hasNewline := re.Op == syntax.OpLiteral && slices.Contains(re.Rune, '\n')
+	return !hasNewline && !slices.ContainsFunc(re.Sub, func(sub *syntax.Regexp) bool { return !removeNewlines(sub) })
+}
+
+func parseTree(source string) (*syntax.Regexp, error) {
 	if len(source) > maxExpressionBytes {
 		return nil, fmt.Errorf("the regular expression is longer than %d bytes; split it into several paths", maxExpressionBytes)
 	}
@@ -64,6 +118,10 @@ func ParseExpression(source string, exact bool) (*Expression, error) {
 	if err != nil || strings.Count(strings.Join(tree.CapNames(), " "), lookaheadName) != strings.Count(source, "(?!") {
 		return nil, errors.New("the regular expression is invalid or unsupported; use RE2 syntax")
 	}
+	return tree, nil
+}
+
+func newExpression(source string, tree *syntax.Regexp, exact bool) (*Expression, error) {
 	if exact {
 		tree = &syntax.Regexp{Op: syntax.OpConcat, Sub: []*syntax.Regexp{tree, {Op: syntax.OpEndText}}}
 	}

@@ -1,0 +1,176 @@
+package rows
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
+)
+
+// A host's row marks a table that has expressions with "^". HAProxy matches "^TABLE|PATH", followed by the description of
+// the request, against the rows of TableScansMap. The first match replaces the table's name, and so selects a row of TablesMap:
+//
+//	^TABLE|/admin          TABLE/admin/          a literal path that precedes the expressions
+//	^TABLE|/api/v[12]$     TABLE/?%2Fapi...      an expression
+//	^TABLE|                TABLE                 the end: look the request's own path up
+//
+// A row also tests the conditions of its route, so that a request that does not meet them continues with the next row.
+const (
+	// TableScansMap has the expressions of all tables.
+	TableScansMap = "maps/holdfast.gateway-expressions.map"
+
+	scannedMark = "^"
+	// In a key, the path's pattern is between these two texts. The description follows the path after a newline.
+	patternStart, patternEnd = `\|(?=(?m)`, `)(?#)`
+	// maxQueryBytes is the longest query that the description has in full.
+	maxQueryBytes = 8192
+)
+
+// tableScanRow is a row of TableScansMap without the name of its table.
+type tableScanRow struct {
+	caseFlag, pattern string
+	// conditionsPattern tests the conditions. when has them for the readers of the row.
+	conditionsPattern, when string
+	// target is a model.Path.TableKey or pathTooLong. If it is empty, the request's own path is looked up.
+	target string
+}
+
+// reference returns the text by which a host's row names the table.
+func (t writtenTable) reference() string {
+	if len(t.scan) > 0 {
+		return scannedMark + t.name
+	}
+	return t.name
+}
+
+func scanOf(table *model.TableCopy) (scan []tableScanRow) {
+	routes := model.Scanned(table.Routes)
+	if len(routes) == 0 {
+		return nil
+	}
+
+	isWritten := map[[3]string]bool{}
+	add := func(row tableScanRow) {
+		if key := [3]string{row.caseFlag, row.pattern, row.when}; !isWritten[key] {
+			isWritten[key] = true
+			scan = append(scan, row)
+		}
+	}
+
+	if table.Shared {
+		add(tableScanRow{pattern: urlpath.QuoteLiteral(urlpath.ACME)}) // no guest's expression gets a challenge
+	}
+	for _, r := range routes {
+		e := ExpressionOf(r.Path)
+		if e.MaxPathBytes > 0 {
+			tooLong := fmt.Sprintf("(?=%s).{%d}", urlpath.QuoteLiteral(e.Prefix), e.MaxPathBytes+1)
+			add(tableScanRow{caseFlag: ignoreCase, pattern: tooLong, target: pathTooLong})
+		}
+
+		row := tableScanRow{
+			pattern:           withinLine.Replace(e.Pattern),
+			conditionsPattern: patternOf(r.Path.Conditions),
+			when:              encodeConditions(r.Path.Conditions),
+			target:            r.Path.TableKey(),
+		}
+		guardMatchesCase := r.Access.Guard != nil && r.Access.Guard.MatchCase
+		if (r.Path.Kind == model.Expression || r.Path.IgnoresCase) && !guardMatchesCase {
+			row.caseFlag = ignoreCase
+		}
+		add(row)
+	}
+	add(tableScanRow{pattern: anyPath})
+	return scan
+}
+
+// withinLine keeps a pattern from matching beyond the path. Literal text is quoted, so it contains neither of these texts.
+var withinLine = strings.NewReplacer(`[^`, `[^\n`, `\z`, `$`)
+
+// patternOf returns a lookahead for each condition. As in a row of TablesMap, only the first occurrence of a name counts.
+func patternOf(conditions *model.Conditions) (pattern string) {
+	for _, c := range conditionsOf(conditions) {
+		name := urlpath.QuoteLiteral(c.name)
+		value := urlpath.QuoteLiteral(c.value)
+		if c.mark == headerMark {
+			pattern += fmt.Sprintf(`(?=(?:(?!%[1]s).*+\n)*+%[1]s%[2]s\r)`, name, value)
+		} else {
+			// A query that was cut also selects the row, which then refuses it.
+			pattern += fmt.Sprintf(`(?=.*+\n.*+\n\r(?:(?:&++(?!%[1]s)[^&\n]*+)*+&*+%[1]s%[2]s&|&.{%[3]d}&))`, name, value, maxQueryBytes+1)
+		}
+	}
+	return pattern
+}
+
+// addTableScans writes TableScansMap. Smaller tables come first, so that larger ones do not slow them.
+func (w *writer) addTableScans(tables []writtenTable) {
+	tables = slices.DeleteFunc(slices.Clone(tables), func(t writtenTable) bool { return len(t.scan) == 0 })
+	if len(tables) == 0 {
+		return
+	}
+	slices.SortStableFunc(tables, func(a, b writtenTable) int { return len(a.scan) - len(b.scan) })
+
+	w.add("gateway-expressions", `\A([^^|]+)\|`, `\1`) // a table without expressions keeps its name
+	for _, table := range tables {
+		for _, row := range table.scan {
+			value := table.name + row.target + "|" + row.when
+			if row.target == pathTooLong {
+				value = pathTooLong
+			}
+			pattern := patternStart + row.caseFlag + row.pattern + patternEnd + row.conditionsPattern
+			w.add("gateway-expressions", `(*LF)\A`+urlpath.QuoteLiteral(table.reference())+pattern, value)
+		}
+	}
+}
+
+// HasTableScans reports whether a route of the Gateway API has an expression.
+func (t *Tables) HasTableScans() bool { return len(t.maps["gateway-expressions"]) > 0 }
+
+// readTableScans adds the rows of TableScansMap to the tables among some sites.
+func readTableScans(entries []plan.MapEntry, sites map[string]*Site) {
+	for _, entry := range entries {
+		target, when, _ := strings.Cut(entry.Value, "|")
+		name, key := splitKey(target)
+		table := sites[name]
+		_, pattern, _ := strings.Cut(entry.Key, patternStart)
+		pattern, _, isRow := strings.Cut(pattern, patternEnd)
+		if table == nil || table.IsGatewayHost() || !isRow || pattern == anyPath {
+			continue
+		}
+
+		row := PatternRow(strings.ReplaceAll(pattern, `[^\n`, `[^`))
+		row.When = Conditions(strings.TrimSuffix(when, conditionEnd))
+		row.repeatsLiteralRoute = !strings.HasPrefix(key, model.ExpressionMark)
+		row.Value = table.rowFor(key)
+		table.Scan = append(table.Scan, row)
+	}
+}
+
+// These match the usual endings of an expression that ScanRow.Match can evaluate, such as that of /app(/|$)(.*).
+var (
+	anyRest      = regexp.MustCompile(`^(\(\.\*\)|\.\*)+$`)
+	segmentsRest = regexp.MustCompile(`^\((\?:)?/\|\$\)(\(\.\*\)|\.\*)*$`)
+)
+
+// PatternRow returns a row without a route for the pattern of a table's path, which may start with the flag that ignores case.
+func PatternRow(pattern string) ScanRow {
+	row := readScanRow(pattern, ReadKey(pattern), keepRoute)
+	switch {
+	case anyRest.MatchString(row.rest):
+		row.rest = ""
+	case segmentsRest.MatchString(row.rest):
+		row.rest = `(?:/|\z)`
+	}
+	return row
+}
+
+// Matches returns a condition that stands for a match of the row's pattern. It lets a reader treat an expression that it
+// cannot evaluate like a header that a request may have.
+func (r *ScanRow) Matches() Conditions {
+	return Conditions(expressionCondition + model.Digest(ReadKey(r.Key)) + ":%20yes")
+}
+
+const expressionCondition = headerMark + ":path-"
