@@ -100,6 +100,11 @@ func (g refGenerator) overlappingRoutes() (all []overlappingRoute) {
 		r := overlappingRoute{refRoute: g.route(kind), isProtected: kind != "Ingress" && g.IntN(2) == 0}
 		r.namespace = g.oneOf("shop", "shop", "shop", "team")
 		r.rules = []refRule{{service: g.oneOf("s0", "s0", "s1"), matches: []refMatch{g.match(kind)}}}
+		if m := &r.rules[0].matches[0]; kind == "HTTPRoute" && g.IntN(5) == 0 {
+			m.path = g.oneOf(refPatterns...)
+			m.exact = false
+			m.regex = true
+		}
 		all = append(all, r)
 	}
 	return all
@@ -108,7 +113,14 @@ func (g refGenerator) overlappingRoutes() (all []overlappingRoute) {
 // requestsFor returns the requests for exactly the path, the scheme and the conditions of a row, on each host that it covers.
 func (p *matchingPod) requestsFor(row views.IngressRoute, m refMatch) (all []*http.Request) {
 	paths := []string{row.Path}
-	if m.rpc != "" {
+	if m.regex {
+		paths = nil
+		for _, path := range []string{"/a/c", "/ac", "/c/b", "/db", "/b/c"} { // no route has a longer literal path for these
+			if (refMatch{path: m.path, regex: true}).holds(p.newRequest("http", "", path)) {
+				paths = append(paths, path)
+			}
+		}
+	} else if m.rpc != "" {
 		paths = []string{"/other/" + m.rpc} // a gRPC service without a longer path of its own
 	} else if row.PathType != views.PathExact && row.Path != "/" {
 		paths = append(paths, strings.TrimSuffix(row.Path, "/"))

@@ -13,12 +13,14 @@ import (
 type refGenerator struct{ *rand.Rand }
 
 var (
-	refNamespaces = []string{gatewayNamespace, "team", "blog"}
-	refHostnames  = []string{"", "", "*.x.org", "*.x.org", "*.b.x.org", "a.x.org", "a.x.org", "b.x.org", "a.b.x.org"}
-	refHosts      = []string{"a.x.org", "a.x.org", "b.x.org", "c.x.org", "a.b.x.org", "c.b.x.org", "c.a.x.org", "x.org", "ax.org"}
-	refPaths      = []string{"/", "/", "/", "/a", "/a", "/a/", "/ab", "/a/b", "/b/b"}
-	refHeaders    = []string{"1", "1", "1", "11", `a, b+%41&v=1|*\1?+`}
-	refQueries    = []string{"1", "1", "1", "11", "v=1"}
+	refNamespaces   = []string{gatewayNamespace, "team", "blog"}
+	refHostnames    = []string{"", "", "*.x.org", "*.x.org", "*.b.x.org", "a.x.org", "a.x.org", "b.x.org", "a.b.x.org"}
+	refHosts        = []string{"a.x.org", "a.x.org", "b.x.org", "c.x.org", "a.b.x.org", "c.b.x.org", "c.a.x.org", "x.org", "ax.org"}
+	refPaths        = []string{"/", "/", "/", "/a", "/a", "/a/", "/ab", "/a/b", "/b/b"}
+	refPatterns     = []string{"/a/.*", "(?i)/a.*", "^/.*/b$", "/[^/c]+b", "/b(/|$)(.*).*"}
+	refContentTypes = []string{"text/html", "application/grpc", "application/grpc+proto", "application/grpc;a=b", "application/grpc-web"}
+	refHeaders      = []string{"1", "1", "1", "11", `a, b+%41&v=1|*\1?+`}
+	refQueries      = []string{"1", "1", "1", "11", "v=1"}
 )
 
 func (g refGenerator) oneOf(values ...string) string { return values[g.IntN(len(values))] }
@@ -47,6 +49,16 @@ func (g refGenerator) route(kind string) refRoute {
 	}
 	if second := g.oneOf(refHostnames...); second != "" && r.hostnames[0] != "" {
 		r.hostnames = append(r.hostnames, second)
+	}
+
+	// The order of expressions is another one where several tenants meet, so only the routes of exact hosts get them.
+	isBroad := func(hostname string) bool { return hostname == "" || hostname[0] == '*' }
+	for _, rule := range r.rules {
+		if kind == "HTTPRoute" && !slices.ContainsFunc(r.hostnames, isBroad) && g.IntN(3) > 0 {
+			rule.matches[0].path = g.oneOf(refPatterns...)
+			rule.matches[0].exact = false
+			rule.matches[0].regex = true
+		}
 	}
 	return r
 }
@@ -116,7 +128,8 @@ func (g refGenerator) edit(c refCluster) refCluster {
 }
 
 func (g refGenerator) request(p *matchingPod) *http.Request {
-	r := p.newRequest(g.oneOf("http", "https"), g.oneOf(refHosts...), g.oneOf(refPaths...)+g.oneOf("", "", "", "b"))
+	r := p.newRequest(g.oneOf("http", "https"), g.oneOf(refHosts...), g.oneOf(refPaths...)+g.oneOf("", "", "", "b", "B"))
+	r.Header.Set("Content-Type", g.oneOf(refContentTypes...))
 	r.Method = g.oneOf("GET", "POST")
 	var query []string
 	for range g.IntN(6) {
@@ -210,6 +223,10 @@ func (m refMatch) yaml(kind string) string {
 		service, method, _ := strings.Cut(m.path[1:], "/")
 		return fmt.Sprintf("method: {%s%s}, headers: %s", optionalField("service", service), optionalField("method", method+m.rpc), pairs(m.headers))
 	}
-	return fmt.Sprintf("%spath: {value: %s, type: %s}, headers: %s, queryParams: %s",
-		optionalField("method", m.method), m.path, map[bool]string{true: "Exact", false: "PathPrefix"}[m.exact], pairs(m.headers), pairs(m.query))
+	pathType := map[bool]string{true: "Exact", false: "PathPrefix"}[m.exact]
+	if m.regex {
+		pathType = "RegularExpression"
+	}
+	return fmt.Sprintf("%spath: {value: '%s', type: %s}, headers: %s, queryParams: %s",
+		optionalField("method", m.method), m.path, pathType, pairs(m.headers), pairs(m.query))
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -41,7 +42,7 @@ type refRule struct {
 // refMatch has the service and the method of a GRPCRoute as its path. rpc is a method without a service.
 type refMatch struct {
 	path, method, rpc string
-	exact             bool
+	exact, regex      bool
 	headers, query    map[string]string
 }
 
@@ -70,6 +71,9 @@ func (m refMatch) holds(r *http.Request) bool {
 
 	path := r.URL.Path
 	hasPath := path == m.path || !m.exact && strings.HasPrefix(path+"/", strings.TrimSuffix(m.path, "/")+"/")
+	if m.regex {
+		hasPath = regexp.MustCompile("(?i)^(?:" + m.path + ")$").MatchString(path)
+	}
 	hasRPC := m.rpc == "" || m.rpc == strings.Split(path+"/", "/")[2]
 	return hasPath && hasRPC && cmp.Or(m.method, r.Method) == r.Method
 }
@@ -79,6 +83,9 @@ func (m refMatch) rank(hostname string) []int {
 	path := len(strings.TrimSuffix(m.path, "/"))
 	if m.exact {
 		path = 1000
+	}
+	if m.regex {
+		path = 500 + len(strings.TrimPrefix(m.path, "(?i)"))
 	}
 	return []int{specificity(hostname), path, min(1, len(m.method+m.rpc)), len(m.headers), len(m.query)}
 }
@@ -177,11 +184,17 @@ func (c refCluster) mayServe(namespace, hostname, host string) bool {
 	return namespace == gatewayNamespace || cmp.Or(nearest, namespace) == namespace && cmp.Or(ownerOf(hostname), namespace) == namespace
 }
 
-// respond returns the expected result of matchingPod.send.
-func (c refCluster) respond(r *http.Request) string {
+// refCandidate is a match that applies to a request's host. narrower is the more specific of hostname and the listener's.
+type refCandidate struct {
+	route              refRoute
+	rule               refRule
+	match              refMatch
+	hostname, narrower string
+}
+
+// candidates returns the matches for a request's host and scheme, oldest first.
+func (c refCluster) candidates(r *http.Request) (all []refCandidate) {
 	owner := c.owner(r.Host)
-	response := "404"
-	var best []int
 	for _, route := range c.routes {
 		listener, applies := c.listenerOf(route, r.URL.Scheme, r.Host)
 		if owner.kind == "Ingress" {
@@ -191,17 +204,50 @@ func (c refCluster) respond(r *http.Request) string {
 
 		for _, hostname := range route.hostnames {
 			narrower := slices.MaxFunc([]string{hostname, listener.hostname}, func(a, b string) int { return specificity(a) - specificity(b) })
-			if owner.kind != "Ingress" && !c.mayServe(route.namespace, narrower, r.Host) {
+			if !applies || !hostnameMatches(hostname, r.Host) || owner.kind != "Ingress" && !c.mayServe(route.namespace, narrower, r.Host) {
 				continue
 			}
 			for _, rule := range route.rules {
 				for _, m := range rule.matches {
-					if applies && hostnameMatches(hostname, r.Host) && m.holds(r) && slices.Compare(m.rank(hostname), best) > 0 {
-						best = m.rank(hostname)
-						response = rule.response(route.namespace, r)
-					}
+					all = append(all, refCandidate{route: route, rule: rule, match: m, hostname: hostname, narrower: narrower})
 				}
 			}
+		}
+	}
+	return all
+}
+
+// isTwinOf reports whether an HTTPRoute has the same match as a GRPCRoute. For a wildcard, they must also share their namespace.
+func (c refCandidate) isTwinOf(grpc refCandidate) bool {
+	key := func(m refMatch) string {
+		if !m.exact {
+			m.path = strings.TrimSuffix(m.path, "/")
+		}
+		return fmt.Sprint(m)
+	}
+	competes := c.hostname == grpc.hostname && (c.route.namespace == grpc.route.namespace || !strings.HasPrefix(cmp.Or(c.narrower, "*"), "*"))
+	return c.route.kind == "HTTPRoute" && grpc.route.kind == "GRPCRoute" && competes && key(c.match) == key(grpc.match)
+}
+
+var grpcContentType = regexp.MustCompile(`^application/grpc($|[+;])`)
+
+// respond returns the expected result of matchingPod.send.
+func (c refCluster) respond(r *http.Request) string {
+	response := "404"
+	var best []int
+	candidates := c.candidates(r)
+	for _, each := range candidates {
+		rank := each.match.rank(each.hostname)
+		if slices.ContainsFunc(candidates, func(other refCandidate) bool { return other.isTwinOf(each) }) {
+			if !grpcContentType.MatchString(r.Header.Get("Content-Type")) {
+				continue
+			}
+			rank = append(rank, 1)
+		}
+
+		if each.match.holds(r) && slices.Compare(rank, best) > 0 {
+			best = rank
+			response = each.rule.response(each.route.namespace, r)
 		}
 	}
 	return response

@@ -72,7 +72,8 @@ func TestGateway_UnsupportedRuleNeverFallsThrough(t *testing.T) {
 		"unknown field":     forPath("/admin") + "login: true, " + toWeb,
 		"unknown in filter": forPath("/admin") + "filters: [{type: CORS, cors: {strict: true}}], " + toWeb,
 		"unknown in match":  "matches: [{path: {value: /admin}, method: PUT, negate: true}], " + toWeb,
-		"path expression":   "matches: [{path: {type: RegularExpression, value: '/admin(/|$).*'}}], " + toWeb,
+		"path expression":   "matches: [{path: {type: RegularExpression, value: '/admin(/|$)(a|b)*'}}], " + toWeb,
+		"closed expression": "matches: [{path: {type: RegularExpression, value: '/admin(/|$).*'}}], " + unknownFilter + toWeb,
 		"header expression": "matches: [{path: {value: /admin}, headers: [{type: RegularExpression, name: a, value: .*}]}], " + toWeb,
 	} {
 		t.Log(name)
@@ -82,7 +83,7 @@ func TestGateway_UnsupportedRuleNeverFallsThrough(t *testing.T) {
 }
 
 func TestGateway_UnmatchableRuleClosesOnlyItsNamespace(t *testing.T) {
-	const anyPath = "matches: [{path: {type: RegularExpression, value: '/(a|b)'}}], " + toWeb
+	const anyPath = "matches: [{path: {type: RegularExpression, value: '/(a|bc)+'}}], " + toWeb
 	p, base := startGatewayPod(t, "tenants.sharedHosts: ['*.x.org']")
 	for _, shared := range []string{hostA, "*.x.org", ""} {
 		p.deploy(base + httpRouteYAML(1, "other/old", shared, anyPath, forPath("/other")+"filters: [{type: RequestRedirect, requestRedirect: {}}]") + httpRouteYAML(2, "shop/a", shared, toWeb))

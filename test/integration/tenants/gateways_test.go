@@ -146,7 +146,9 @@ const headerEdits = "{set: [{name: X-Victim, value: injected}], add: [{name: X-A
 var (
 	httpMatches = []string{
 		"{path: {type: PathPrefix, value: /}}", "{path: {value: /api}}", "{path: {value: /private/a@b}}", "{path: {type: Exact, value: /.well-known/acme-challenge/token}}",
-		"{path: {type: RegularExpression, value: '/a.*'}}", "{method: GET}", "{headers: [{type: Exact, name: Origin, value: 'https://origin.example'}]}",
+		"{path: {type: RegularExpression, value: '/a.*'}}", "{method: GET}",
+		`{path: {type: RegularExpression, value: '(?i)/.*/[^/]+\s'}, headers: [{name: Origin, value: a}], queryParams: [{name: q, value: /}]}`,
+		"{headers: [{type: Exact, name: Origin, value: 'https://origin.example'}]}",
 		"{path: {value: /api/v1}, queryParams: [{type: Exact, name: q, value: /}]}", "{headers: [{name: a, value: " + strings.Repeat("a", 3900) + "}]}",
 	}
 	grpcMatches = []string{"{}", "{method: {type: Exact, service: api, method: v1}}", "{method: {method: x}}", "{headers: [{type: Exact, name: X-Request-ID, value: '1'}]}"}

@@ -1,0 +1,191 @@
+package library
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/routes/access"
+	"github.com/holdfast-project/holdfast/internal/routes/rows"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/effort"
+)
+
+// forPattern returns the matches of a rule for a regular expression, followed by a comma. more are further fields of the match.
+func forPattern(pattern string, more ...string) string {
+	return "matches: [{path: {type: RegularExpression, value: '" + pattern + "'}, " + strings.Join(more, ", ") + "}], "
+}
+
+func replacePath(path string) string {
+	return "filters: [{type: URLRewrite, urlRewrite: {path: {type: ReplaceFullPath, replaceFullPath: '" + path + "'}}}], "
+}
+
+func routeStatus(out *render.RenderedOutput, kind, name string) string {
+	return fmt.Sprint(out.GatewayAPI.Objects[render.ObjectRef{Kind: kind, Namespace: "shop", Name: name}].Parents[0].Conditions)
+}
+
+// The first rules have the shapes that ingress2gateway writes for use-regex, upstream-vhost and rewrite-target.
+func TestGateway_ServesRegularExpressions(t *testing.T) {
+	p, base := startGatewayPod(t)
+	p.deploy(base)
+	const vhost = "filters: [{type: URLRewrite, urlRewrite: {hostname: app.internal}}], "
+	out := p.render(base + httpRouteYAML(2, "shop/a", hostA,
+		forPattern("(?i)/api(/|$)(.*).*")+vhost+toWeb,
+		forPattern("(?i)/old.*")+replacePath("/new")+toWeb,
+		forPattern(`(?i)/v[0-9]+/.*\.css.*`)+setHeader("css")+toWeb,
+		forPattern("^/.*/upload$")+setHeader("upload")+toWeb,
+		forPattern("/users/[^/]+", "method: GET", "headers: [{name: Beta, value: 'a b'}]")+setHeader("beta")+toWeb,
+		forPattern("/find/.*", "queryParams: [{name: q, value: a}]")+setHeader("found")+toWeb,
+		"matches: [{path: {type: Exact, value: /x/upload}}], "+setHeader("exact")+toWeb,
+		forPath("/x")+setHeader("prefix")+toWeb) +
+		httpRouteYAML(2, "shop/groups", hostA, forPattern("(?i)/shop(/|$)(.*).*")+replacePath("/$2")+toWeb) +
+		httpRouteYAML(2, "shop/wildcard", "*.x.org", forPattern("/wild/[a-z]+")+setHeader("wildcard")+toWeb) +
+		httpRouteYAML(2, "shop/hostless", "", forPattern("/w.*")+setHeader("hostless")+toWeb))
+	if p.Deploy(out.Output) {
+		t.Error("HAProxy reloaded for new expressions")
+	}
+
+	long := strings.Repeat("a", 2000)
+	get := func(path string, status int, has ...string) authCase {
+		return authCase{name: path[:min(len(path), 40)], host: hostA, path: path, status: status, has: has}
+	}
+	beta := get("/users/ann", 200, "Note: beta")
+	beta.send = []string{"Beta: a b"}
+	p.expect(
+		get("/API/"+long, 200, "GET app.internal/API/a"), get("/apis", 404),
+		get("/old/"+long+"?a", 200, "a.x.org/new?a>"),
+		get("/v1/"+long+".css", 200, "Note: css"),
+		get("/"+long+"/UPLOAD", 200, "Note: upload"), get("/y/upload/more", 404), get("/y%2Fupload", 200, "Note: upload"),
+		get("/x/upload", 200, "Note: exact"), get("/x/y/upload", 200, "Note: upload"), get("/x/y", 200, "Note: prefix"),
+		beta, get("/users/ann", 404),
+		get("/find/a?x&q=a", 200, "Note: found"), get("/find/a?q=b&q=a", 404), get("/find/a?"+strings.Repeat("x", 9000)+"&q=a", 414),
+		get("/x/y?"+strings.Repeat("x", 9000), 200), get("/x/"+long+long+long, 414),
+		get("/wild/a", 200, "Note: wildcard"), get("/wild/1", 200, "Note: hostless"),
+		get("/shop/a", 500))
+
+	if got := routeStatus(out, "HTTPRoute", "groups"); !strings.Contains(got, "cannot refer to groups") {
+		t.Errorf("the status of the route with $2 is %s", got)
+	}
+	if view := settledView(t, out, "shop/httproute:a"); view.State != views.IngressServed || len(view.Routes) != 8 {
+		t.Errorf("the view says %s, and has these routes: %+v", view.State, view.Routes)
+	}
+	for _, a := range out.Artifacts {
+		if text := rows.WithoutValues(a.RuntimePath, a.Content); strings.Contains(text, `a\x20b`) || strings.Contains(text, "a%20b") {
+			t.Errorf("%s shows the value of a match", a.RuntimePath)
+		}
+	}
+}
+
+func TestGateway_OpenExpressionNeverReachesProtectedPath(t *testing.T) {
+	effort.SkipIfShort(t)
+	p, base := startGatewayPod(t)
+	open := httpRouteYAML(1, "shop/open", hostA, forPattern("(?i)/(.*)(/|$).*")+toWeb, forPattern("/admin/public/.*")+toWeb)
+	for name, tc := range map[string]struct{ hostname, match string }{
+		"prefix":             {hostA, forPath("/admin")},
+		"expression":         {hostA, forPattern("/admin/x[a-z]*")},
+		"with a method":      {hostA, "matches: [{path: {value: /admin}, method: GET}], "},
+		"exact path":         {hostA, "matches: [{path: {type: Exact, value: /admin/x}}], "},
+		"a broader hostname": {"*.x.org", forPath("/admin")},
+	} {
+		t.Log(name)
+		admin := annotate(httpRouteYAML(2, "shop/admin", tc.hostname, tc.match+toWeb), officeOnly)
+		out := p.render(base + open + admin)
+		p.Deploy(out.Output)
+		p.expectStatuses(map[string]int{"/other": 200, "/admin/x": 403, "/ADMIN/x": 403, "/%61dmin/x": 403, "/x/..;/admin/x": 400, "/admin/public/a": 200})
+		if view := settledView(t, out, "shop/httproute:admin"); view.Access != views.AccessRestricted {
+			t.Errorf("%s: the view says %s", name, view.Access)
+		}
+
+		if weakened := access.Compare(out.Plan.Maps, p.render(base+open).Plan.Maps, nil).Weakened; len(weakened) == 0 {
+			t.Errorf("%s: deleting the protected route is no weakening", name)
+		}
+		added := p.render(base + open + admin + httpRouteYAML(3, "shop/more", hostA, forPattern("/more/.*")+toWeb))
+		if weakened := access.Compare(out.Plan.Maps, added.Plan.Maps, nil).Weakened; len(weakened) > 0 {
+			t.Errorf("%s: an unrelated expression weakens %v", name, weakened)
+		}
+
+		p.deploy(base + open + heldMarker + admin)
+		p.expectStatuses(map[string]int{"/other": 200, "/admin/x": 403})
+	}
+
+	p.deploy(base + httpRouteYAML(1, "shop/open", hostA, forPattern("/.*")+toWeb, forPath("/closed")+unknownFilter+toWeb))
+	p.expectStatuses(map[string]int{"/other": 200, "/closed": 500})
+}
+
+func TestGateway_MostLiteralTextWinsOnSharedHost(t *testing.T) {
+	effort.SkipIfShort(t)
+	p := startAuthPod(t)
+	p.edit = withGatewayAPI(t, "tenants.sharedHosts: [a.x.org]")
+	p.deploy(gatewayYAML(httpListener) + namedApp(t, "shop") + namedApp(t, "blog") +
+		httpRouteYAML(1, "shop/site", hostA, forPath("/shop")+toWeb, forPattern("/api/.*")+toWeb) +
+		httpRouteYAML(2, "blog/site", hostA, forPattern("/(.*)(/|$)(.*).*")+toWeb))
+	for path, want := range map[string]string{"/shop/a": "shop", "/api/a": "shop", "/other": "blog", challengePath: "404"} {
+		if got := p.servedBy("GET", hostA, path); got != want {
+			t.Errorf("%s reaches %s, want %s", path, got, want)
+		}
+	}
+}
+
+func TestGateway_BudgetOfExpressionsCoversAllTables(t *testing.T) {
+	costly := func(name, hostname string, count int) string {
+		var rules []string
+		for n := range count {
+			rules = append(rules, forPattern(fmt.Sprintf("/%s%d/(.*)/(.*)/x", name, n))+toWeb)
+		}
+		return httpRouteYAML(1, "shop/"+name, hostname, rules...)
+	}
+	refused := func(routes string) (count int) {
+		for _, problem := range renderEdited(t, withGatewayAPI(t), gatewayYAML(httpListener)+routes).Problems {
+			if strings.Contains(problem.Message, "take too long") {
+				count++
+			}
+		}
+		return count
+	}
+
+	fitting := 16 - refused(costly("a", hostA, 16))
+	if got := refused(costly("a", hostA, fitting) + costly("b", hostB, fitting)); fitting == 16 || got != 0 {
+		t.Errorf("%d expressions fit on one host, and %d are refused on a second", fitting, got)
+	}
+	if got := refused(costly("a", hostA, fitting) + costly("b", "*.x.org", 1) + costly("c", "", 1)); got != 2 {
+		t.Errorf("%d broader expressions are refused beside a full host, want 2", got)
+	}
+}
+
+func TestGateway_StatusNamesEveryClosedRule(t *testing.T) {
+	out := renderEdited(t, withGatewayAPI(t), gatewayYAML(httpListener)+namedApp(t, "shop")+
+		httpRouteYAML(1, "shop/a", hostA, forPath("/api/v1")+toWeb, forPattern("/api/(ab)+")+toWeb, forPath("/other")+toWeb))
+	if got := routeStatus(out, "HTTPRoute", "a"); !strings.Contains(got, "Dropped Rule: spec.rules[0], spec.rules[1];") {
+		t.Errorf("the status is %s", got)
+	}
+}
+
+func TestGateway_GRPCRouteSharesMatchByContentType(t *testing.T) {
+	effort.SkipIfShort(t)
+	p := startMatchingPod(t)
+	route := func(kind string, day int, service string) string {
+		return strings.Replace(httpRouteYAML(day, "shop/site", hostA, "backendRefs: [{name: "+service+", port: 80}]"), "HTTPRoute", kind, 1)
+	}
+
+	for name, tc := range map[string]struct{ routes, grpc, others string }{
+		"older HTTPRoute":        {route("HTTPRoute", 1, "s0") + route("GRPCRoute", 2, "s1"), "200 shop/s1", "200 shop/s0"},
+		"older GRPCRoute":        {route("HTTPRoute", 2, "s0") + route("GRPCRoute", 1, "s1"), "200 shop/s1", "200 shop/s0"},
+		"alone":                  {route("GRPCRoute", 1, "s1"), "200 shop/s1", "200 shop/s1"},
+		"protected":              {route("HTTPRoute", 1, "s0") + annotate(route("GRPCRoute", 2, "s1"), officeOnly), "403", "200 shop/s0"},
+		"protected, one Service": {route("HTTPRoute", 1, "s0") + annotate(route("GRPCRoute", 2, "s0"), officeOnly), "403", "403"},
+	} {
+		p.Deploy(p.outputOf(gatewayYAML(httpListener) + tc.routes))
+		for _, contentType := range append(refContentTypes, "") {
+			want := tc.others
+			if grpcContentType.MatchString(contentType) {
+				want = tc.grpc
+			}
+			r := p.newRequest("http", hostA, "/a/b")
+			r.Header.Set("Content-Type", contentType)
+			if got := p.send(r); got != want {
+				t.Errorf("%s: got %q for the content type %q, want %q", name, got, contentType, want)
+			}
+		}
+	}
+}
