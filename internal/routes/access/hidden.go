@@ -70,7 +70,6 @@ func (t *Table) samplesOf(row rows.Row) (paths []string, when rows.Conditions) {
 		for _, path := range []string{start + unroutedSuffix, start + "/" + unroutedSuffix, start} {
 			if possible, _ := own.Match(path); possible {
 				paths = append(paths, encodePath(path))
-				break
 			}
 		}
 	}
