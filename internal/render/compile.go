@@ -162,7 +162,9 @@ func (r *Renderer) parse() error {
 		}
 		parsed, err := template.New(name).Funcs(mentionedIn(r.sources[name], declarations)).Parse(r.sources[name])
 		if err != nil {
-			return templateError(ReasonTemplateInvalid, name, err)
+			problem := templateError(ReasonTemplateInvalid, name, err)
+			r.useUserLocation(problem)
+			return problem
 		}
 		for _, t := range parsed.Templates() {
 			if other, ok := definedIn[t.Name()]; ok {

@@ -19,15 +19,20 @@ import (
 //	\x02global:7\x03maxconn \x02global:7\x031000
 var locationMark = regexp.MustCompile("\x02([^\x02\x03:]+):(\\d+)\x03")
 
-// Location is a line of a template.
+// Location is a line of a template or of a setting. Line is zero for a whole setting.
 type Location struct {
 	Template string
 	Line     int
 }
 
-func (p Location) String() string { return fmt.Sprintf("%s line %d", p.Template, p.Line) }
+func (p Location) String() string {
+	if p.Line == 0 {
+		return p.Template
+	}
+	return fmt.Sprintf("%s line %d", p.Template, p.Line)
+}
 
-// Locate returns the template line that produced a line of the rendered configuration. It renders
+// Locate returns the template line or the setting that produced a line of the rendered configuration. It renders
 // the snapshot again with location marks. It returns false if the result, without the marks,
 // differs from configuration, so it never reports a wrong location.
 func (r *Renderer) Locate(ctx context.Context, snapshot Snapshot, configuration []byte, line int, options Options) (Location, bool) {
@@ -42,8 +47,13 @@ func (r *Renderer) Locate(ctx context.Context, snapshot Snapshot, configuration 
 		includeWithMarks: state.include,
 		"include": func(name string, data ...any) (string, error) {
 			text, err := state.include(name, data...)
-			return locationMark.ReplaceAllString(text, ""), err
+			plain := locationMark.ReplaceAllString(text, "")
+			if name == rulesSnippet && plain != "" {
+				return text, err // the library prints the rules unchanged
+			}
+			return plain, err
 		},
+		"checkRules": func(rules string) string { return rules }, // they have passed without their marks
 	})
 	state.inMainConfig = true
 	text, err := state.renderFile(configTemplate)
@@ -54,7 +64,9 @@ func (r *Renderer) Locate(ctx context.Context, snapshot Snapshot, configuration 
 	if err != nil || line < 1 || !bytes.Equal(assembled.text.Bytes(), configuration) {
 		return Location{}, false
 	}
-	return locationOfLine(text, line, state.backends)
+
+	location, ok := locationOfLine(text, line, state.backends)
+	return r.userLocation(location), ok
 }
 
 // locationOfLine finds a line of the final configuration in text, which still has its marks and backend placeholders.

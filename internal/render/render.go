@@ -53,6 +53,8 @@ func (r *Renderer) Render(ctx context.Context, snapshot Snapshot, options Option
 	if e, ok := errors.AsType[*Error](err); ok {
 		redacted = *e
 	}
+	r.useUserLocation(&redacted)
+
 	filter := r.errorFilter(snapshot)
 	redacted.unredacted = redacted.Error()
 	if !redacted.isExpression {

@@ -13,7 +13,7 @@ func checkRules(rules string) (string, error) {
 	// The library starts the text with a line break that the user did not write.
 	for at, line := range strings.Split(strings.TrimPrefix(rules, "\n"), "\n") {
 		if err := checkRule(line); err != nil {
-			return "", &Error{Reason: ReasonRenderFailed, Template: "requestRules", Line: at + 1, Output: true, Err: err}
+			return "", &Error{Reason: ReasonRenderFailed, Template: rulesSnippet, Line: at + 1, Output: true, Err: err}
 		}
 	}
 	return rules, nil

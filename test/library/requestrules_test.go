@@ -202,7 +202,7 @@ func TestRequestRules_MustNotSkipTheLibrary(t *testing.T) {
 		switch message := fmt.Sprint(err); {
 		case want == "" && err != nil:
 			t.Errorf("%s: %v", rule, err)
-		case want != "" && !(strings.HasPrefix(message, "requestRules: rendered line 2: ") && strings.Contains(message, want)):
+		case want != "" && !(strings.HasPrefix(message, "spec.ingress.requestRules: rendered line 2: ") && strings.Contains(message, want)):
 			t.Errorf("%s: error = %v, want one with the line and %q", rule, err, want)
 		}
 	}
