@@ -65,26 +65,25 @@ func (v Values) Add(name, shown, exact string) {
 var userNames = map[string]string{
 	"allow": "allowlist-source-range", "allowlist": "allowlist-source-range", "deny": "denylist-source-range", "denylist": "denylist-source-range",
 	"default-allow": "default allowlist-source-range", "default-deny": "default denylist-source-range", "": "listeners.trustedProxies",
-	"auth-basic": "auth-secret", "auth-any": "satisfy: any", "auth-cookies": "auth-always-set-cookie", "revision": "defaults",
+	"auth-basic": "auth-secret", "auth-any": "satisfy", "auth-cookies": "auth-always-set-cookie", "revision": "defaults",
 	"limits": "limit-rps, limit-rpm or limit-connections", "unlimited": "limit-allowlist",
 	"client-cert": "auth-tls-*", "client-error-page": "auth-tls-error-page",
-	"https-only": "force-ssl-redirect", "allow-http": "ssl-redirect: false", "add-www": "from-to-www-redirect", "remove-www": "from-to-www-redirect",
-	"stream-body": "proxy-request-buffering: off", "buffer-body": "proxy-request-buffering", "body-size": "proxy-body-size",
+	"https-only": "force-ssl-redirect", "allow-http": "ssl-redirect", "add-www": "from-to-www-redirect", "remove-www": "from-to-www-redirect",
+	"stream-body": "proxy-request-buffering", "buffer-body": "proxy-request-buffering", "body-size": "proxy-body-size",
 	"timeout": "proxy-read-timeout or proxy-send-timeout", "vhost": "upstream-vhost", "forwarded-prefix": "x-forwarded-prefix",
-	"rewrite": "rewrite-target", "error-pages": "custom-http-errors", "cors": "enable-cors and cors-*", "origin": "cors-allow-origin",
+	"rewrite": "rewrite-target", "error-pages": "custom-http-errors", "cors": "enable-cors", "origin": "cors-allow-origin",
 	"cookie-name": "session-cookie-name", "cookie-domain": "session-cookie-domain", "cookie-attributes": "session-cookie-*",
 	"hash": "upstream-hash-by", "redirect": "permanent-redirect or temporal-redirect", "location": "redirect of app-root or a snippet",
-	"external": "externalName", "text": "response text of a snippet",
+	"external": "externalName", "cors-filter": "allowOrigins", "text": "response text of a snippet",
 }
 
 // shownSettings are printed as they are stored. A setting that describer.add does not know is hidden.
 var shownSettings = []string{
-	"body-size", "vhost", "forwarded-prefix", "error-pages", "cors", "cookie-name", "cookie-domain", "cookie-attributes",
-	"external", "new-path", "new-prefix", "cors-filter",
+	"vhost", "forwarded-prefix", "error-pages", "cookie-name", "cookie-attributes", "new-path", "new-prefix",
 }
 
 // impliedFlags follow from other flags and settings.
-var impliedFlags = []string{"", "403", "client", "auth", "client-timeout", "tunnel-timeout", "query-groups", splitFlag}
+var impliedFlags = []string{"", "403", "client", "auth", "client-timeout", "tunnel-timeout", "query-groups", "limits", splitFlag}
 
 func userName(name string) string { return cmp.Or(userNames[name], name) }
 
@@ -237,7 +236,7 @@ func (d *describer) locate(file string, row plan.MapEntry) *DescribedRoute {
 		r.Kind = model.Expression
 		r.Start = scan.LongestStart()
 		r.Name = host + readablePattern.Replace(path) + " (regex)"
-		r.Settings.Add("use-regex", "on", row.Key)
+		r.Settings.Add("use-regex", "true", row.Key)
 		d.Scans[host] = append(d.Scans[host], path)
 	}
 	return r
@@ -272,7 +271,7 @@ func (d *describer) addRoute(r *DescribedRoute, value string) {
 	for flag := range strings.SplitSeq(route.flags, ",") {
 		_, hasValue := r.Settings[userName(flag)]
 		if !hasValue && !slices.Contains(impliedFlags, flag) && !strings.HasPrefix(flag, "_") {
-			r.Settings.Add(userName(flag), "on", flag)
+			r.Settings.Add(userName(flag), cmp.Or(flagValues[flag], "on"), flag)
 		}
 	}
 }
@@ -298,7 +297,7 @@ func (d *describer) addTarget(r *DescribedRoute, route Route) {
 		if protocol := strings.ToUpper(suffix); protocolOptions[protocol] != nil {
 			r.Settings.Add("backend-protocol", protocol, "")
 		} else if suffix == "cluster-ip" {
-			r.Settings.Add("service-upstream", "on", "")
+			r.Settings.Add("service-upstream", "true", "")
 		}
 	}
 }
@@ -342,10 +341,22 @@ func (d *describer) add(r *DescribedRoute, row plan.MapEntry) {
 	case "origin":
 		shown = argument
 	case "timeout":
-		shown = row.Value + "ms"
+		shown = r.describeTimeout(row.Value)
+	case "body-size":
+		shown = describeSize(row.Value)
+	case "cookie-domain":
+		shown = strings.TrimPrefix(row.Value, "; Domain=")
+	case "external":
+		_, shown, _ = strings.Cut(row.Value, ":")
+	case "cors-filter":
+		shown = strings.Trim(row.Value, ",")
+	case "cors":
+		if r.addCORS(row.Value) {
+			return
+		}
 	case "limits":
-		if f := strings.Split(row.Value, ":"); len(f) == 7 {
-			shown = strings.TrimSuffix(fmt.Sprintf("%s/s, %s/min, %s connections", f[1], f[4], f[6]), fmt.Sprintf(", %d connections", model.MaxRateLimit))
+		if r.addLimits(row.Value) {
+			return
 		}
 	case "client-cert":
 		_, rest, _ := strings.Cut(row.Value, "|")
