@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/compare"
 	"github.com/holdfast-project/holdfast/internal/cli/content"
 	"github.com/holdfast-project/holdfast/internal/cli/diff"
 	"github.com/holdfast-project/holdfast/internal/cli/history"
@@ -34,7 +35,8 @@ With FROM and TO, it compares two moments in the change log, or two checkpoints,
 and -f names a backup to read them from. The output begins with the same
 list of changes, followed by a unified diff of the configuration and
 files. Certificates, CA bundles, and the values of a route's matches and header
-filters are never printed.
+filters are never printed. With --ingress, it lists only the changes of that
+Ingress or route and of the fleet's settings, and prints no unified diff.
 
 Specify a moment by a time or by the name of a ChangeRecord.
 ` + timeHelp + `
@@ -64,6 +66,9 @@ const diffExamples = `  # Show what applying a file would change
 
   # Show what changed in the last hour
   %[1]s diff -n edge 1h now
+
+  # Show what changed for one Ingress
+  %[1]s diff -n edge 1h now --ingress web/shop
 
   # Compare two checkpoints
   %[1]s diff -n edge 4e61de13 c37ac098
@@ -103,6 +108,7 @@ var errLogFlagsWithCheckpoint = errors.New("--key and --template apply to the ch
 func newDiffCommand(o *options) *cobra.Command {
 	var logFlags revisionOptions
 	var manifests manifestOptions
+	var ingress string
 	cmd := &cobra.Command{
 		Use:     "diff [FROM TO] [-f FILE|DIR|-]...",
 		Short:   "Show what manifests would change, or compare two checkpoints",
@@ -115,7 +121,7 @@ func newDiffCommand(o *options) *cobra.Command {
 			if len(args) == 0 {
 				return manifests.run(cmd.Context(), o, logFlags.template)
 			}
-			text, err := readDiff(cmd.Context(), o, logFlags, args[0], args[1])
+			text, err := readDiff(cmd.Context(), o, logFlags, ingress, args[0], args[1])
 			if err != nil {
 				return err
 			}
@@ -130,20 +136,29 @@ func newDiffCommand(o *options) *cobra.Command {
 	o.color.addFlag(cmd)
 	o.addFlags(cmd, "Search", "table", "json")
 	manifests.addFlags(cmd)
+	cmd.Flags().StringVar(&ingress, "ingress", "", "With FROM and TO, show only this Ingress or route, given as NAMESPACE/NAME.")
 	cmd.Flag("template").Usage = "Use this template, or its change log. Required if there are several."
 	cmd.Flag("all-namespaces").Usage = "Search all namespaces for FROM and TO. With -f, this is the default unless -n is set."
-	cmd.PreRunE = rejectEmpty("key", "haproxy", "default-namespace")
+	cmd.PreRunE = rejectEmpty("key", "ingress", "haproxy", "default-namespace")
 	return cmd
 }
 
 // readDiff compares two moments of the change log, such as "1h" and "now", or two checkpoints, such as "4e61de13" and
 // "c37ac098". If one reference is a moment, the other must be one too. It returns "" if there is no difference.
-func readDiff(ctx context.Context, o *options, logFlags revisionOptions, fromRef, toRef string) (string, error) {
+func readDiff(ctx context.Context, o *options, logFlags revisionOptions, ingress, fromRef, toRef string) (string, error) {
+	selector, err := compare.ParseSelector(ingress)
+	if err != nil {
+		return "", err
+	}
+
 	switch {
 	case history.IsRevision(fromRef) || history.IsRevision(toRef):
 		revisions, err := logFlags.read(ctx, o, fromRef, toRef)
 		if err != nil {
 			return "", err
+		}
+		if ingress != "" {
+			return diff.Selected(revisions[0].Output(), revisions[1].Output(), selector), nil
 		}
 		return history.DiffRevisions(revisions[0], revisions[1]), nil
 	case logFlags.isSet():
@@ -160,6 +175,9 @@ func readDiff(ctx context.Context, o *options, logFlags revisionOptions, fromRef
 	to, err := content.Restore(ctx, report, toRef)
 	if err != nil {
 		return "", err
+	}
+	if ingress != "" {
+		return diff.Selected(compare.Of(from), compare.Of(to), selector), nil
 	}
 	return diff.Checkpoints(from, to), nil
 }

@@ -93,6 +93,41 @@ func TestDiffManifests_Results(t *testing.T) {
 	}
 }
 
+func TestDiffManifests_ErrorsNameSettings(t *testing.T) {
+	library := libraryTemplate(t)
+	for setting, want := range map[string]string{
+		`requestRules: timeout sever 5s`:                    "(from spec.ingress.requestRules line 1)",
+		`requestRules: "# a\n\ntimeout sever 5s\n# b\n"`:    "(from spec.ingress.requestRules line 3)",
+		`requestRules: "# a\n{{ if }}"`:                     "spec.ingress.requestRules: line 2: missing value",
+		`requestRules: "{{ .typo }}"`:                       "spec.ingress.requestRules: line 1: at <.typo>",
+		`requestRules: setenv A b`:                          "spec.ingress.requestRules: line 1: at <setenv>",
+		`accessLog: {format: "%[typo]"}`:                    "(from spec.ingress.accessLog.format)",
+		`tls: {ciphers: TYPO}`:                              "or spec.ingress.tls)",
+		`tls: {ciphers: ECDHE+AESGCM, versions: [TLSv1.0]}`: "spec.ingress.tls.ciphers: error calling fail",
+		`listeners: {addresses: ["${TYPO}"]}`:               "spec.ingress.listeners or",
+	} {
+		t.Run(setting, func(t *testing.T) {
+			expectLocalDiff(t, library, library+"    "+setting+"\n", 4, want, "--haproxy", requires.HAProxy(t))
+		})
+	}
+}
+
+func TestDiffManifests_ShowsValuesAsWritten(t *testing.T) {
+	// The first annotation of each case is the one that must be shown.
+	for _, annotations := range [][]string{
+		{"proxy-body-size: 50m"}, {"proxy-body-size: 1536k"}, {"proxy-body-size: '1000'"}, {"proxy-send-timeout: '120'"},
+		{"limit-rps: '10'"}, {"limit-rpm: '30'"}, {"limit-connections: '7'"}, {"limit-burst-multiplier: '2'", "limit-rpm: '30'"},
+		{"enable-cors: 'true'"}, {"cors-max-age: '60'", "enable-cors: 'true'"}, {"cors-allow-origin: '*'", "enable-cors: 'true'"},
+		{"ssl-redirect: 'false'"}, {"force-ssl-redirect: 'true'"},
+		{"affinity: cookie"}, {"session-cookie-domain: x.example", "affinity: cookie"},
+	} {
+		t.Run(annotations[0], func(t *testing.T) {
+			want := strings.NewReplacer(": ", ": (none) -> ", "'", "").Replace(annotations[0]) + ", on x.example/"
+			expectLocalDiff(t, plainIngress, libraryTemplate(t)+nginxIngress("a/a", "x.example/", annotations...), 1, want)
+		})
+	}
+}
+
 func TestDiffManifests_PredictsGateForDefaultCertificate(t *testing.T) {
 	template := func(name string) string {
 		return libraryTemplate(t) + "    tls: {defaultCertificate: {namespace: a, name: " + name + "}}\n"

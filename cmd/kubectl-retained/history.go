@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/holdfast-project/holdfast/internal/cli/compare"
 	"github.com/holdfast-project/holdfast/internal/cli/history"
 	"github.com/holdfast-project/holdfast/internal/views/changelog"
 )
@@ -104,9 +105,8 @@ func (h *historyOptions) runPrint(ctx context.Context, template string) error {
 	if h.patch && h.output == "json" {
 		return errors.New("--patch cannot be used with -o json")
 	}
-	namespace, name, _ := strings.Cut(h.ingress, "/")
-	if h.ingress != "" && (namespace == "" || name == "") {
-		return errors.New("--ingress must have the form NAMESPACE/NAME")
+	if _, err := compare.ParseSelector(h.ingress); err != nil {
+		return err
 	}
 	since, sinceErr := optionalTime(h.since)
 	until, untilErr := optionalTime(h.until)

@@ -249,6 +249,55 @@ func TestOnCall_ListNamesIngressesThatDiffer(t *testing.T) {
 	c.expect("rollback", "Damaged", "Superseded 2 - - not compared")
 }
 
+func TestOnCall_DiffOfOneIngress(t *testing.T) {
+	c := newOnCall(t)
+	mapsFor := func(routes, size, sources string) []checkpoint.Artifact {
+		routes += "a.example/ app|a|same|web\nb.example/ app|b|bad|web|b/bad|,body-size,\n"
+		return []checkpoint.Artifact{
+			clitest.Artifact(checkpoint.Map, "maps/prefix.map", routes),
+			clitest.Artifact(checkpoint.Map, "maps/hosts.map", "c.example not-found\n"),
+			clitest.Artifact(checkpoint.Map, "maps/exact.map", ""),
+			clitest.Artifact(checkpoint.Map, rows.SettingsMap, "b/bad|body-size "+size+"\n"),
+			clitest.Artifact(checkpoint.Map, rows.SourcesMap, sources),
+		}
+	}
+	before := mapsFor("c.example/ app|c|busy|web|c/busy|,allowlist,\nd.example/ app|d|httproute:gone|web\n", "52428800",
+		"c/busy|allow|4:00001010 pass\n")
+	c.Fixture = clitest.WithFiles(t, before, mapsFor("c.example/ app|c|busy|web\n", "1024", ""))
+	diff := "diff " + c.Predecessor.Name + " " + c.Newest.Name
+
+	c.expect(diff, "b/bad", "c/busy", "lose protection", "no longer served", "---")
+	c.expect(diff+" --ingress b/bad", "Ingress b/bad: * proxy-body-size: 50m -> 1k", "!c/busy", "!WARNING", "!---")
+	c.expect(diff+" --ingress c/busy", "lose protection", "!b/bad", "!no longer served")
+	c.expect(diff+" --ingress d/gone", "HTTPRoute d/gone", "no longer served", "!lose protection")
+	c.expect(diff+" --ingress a/same", "!Affected")
+	c.expect(diff+" --ingress a/typo", "a/typo, which has no routes")
+	c.expect(diff+" --ingress bad", "NAMESPACE/NAME")
+	c.expect("diff -f - --ingress b/bad", "cannot be used without FROM and TO")
+}
+
+func TestDiff_OfOneIngressReadsChangeLog(t *testing.T) {
+	out := newFakeLog(t).expect("diff 2025-03-01T12:05:00Z 2025-03-01T12:15:00Z --ingress web/typo", 1, "web/typo, which has no routes")
+	if strings.Contains(out, "+++") {
+		t.Errorf("the output has a patch:\n%s", out)
+	}
+}
+
+// The user may read no Secrets, and the test's certificates last for an hour.
+func TestOnCall_PinNamesExpiringCertificates(t *testing.T) {
+	c := newOnCall(t)
+	spec := c.Template.Spec
+	certificates := clitest.Certificates(t, 2)
+	c.Fixture = clitest.Of(t, clitest.Packed(t, "old.example", certificates[:1]), clitest.Packed(t, "shop.example", certificates))
+	c.Template.Spec = spec
+	const first, second = "site-0.example: expires at", "site-1.example: expires at"
+
+	c.expect("status", "!"+first)
+	c.expect("rollback --dry-run "+c.Predecessor.Name, "expire within a week", first, "!"+second)
+	c.expect("pause"+unattended, "expire within a week", first, second)
+	c.expect("status", first, second)
+}
+
 func TestOnCall_Hints(t *testing.T) {
 	c := newOnCall(t)
 	c.expect("pause", "Pausing would keep", "not a terminal")

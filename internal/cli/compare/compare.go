@@ -9,6 +9,7 @@ import (
 	"bytes"
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -29,10 +30,22 @@ import (
 const maxChangedLines, maxRedactedLines = 200, 400
 
 // Outputs compares two outputs.
-func Outputs(from, to *Side) *Comparison {
+func Outputs(from, to *Side) *Comparison { return OutputsFor(from, to, Selector{}) }
+
+// OutputsFor is like Outputs, but omits the changes and warnings of the Ingresses that are not selected. It keeps those of the
+// fleet, which can affect every Ingress.
+func OutputsFor(from, to *Side, selector Selector) *Comparison {
 	c := changesBetween(from, to)
-	c.compareAccess()
+	maps.DeleteFunc(c.Ingresses, func(name string, _ []*Change) bool { return !selector.Matches(objectOf(name)) })
+	if selector != (Selector{}) && !selector.matchesAny(c.from.Routes) && !selector.matchesAny(c.to.Routes) {
+		c.Skip("%s/%s, which has no routes in either configuration; check its name", selector.Namespace, selector.Name)
+	}
+
+	c.compareAccess(selector)
 	for _, host := range cli.KeysOf(c.from.byHost, nil) {
+		if !selector.matchesAny(c.from.byHost[host]) && !selector.matchesAny(c.to.byHost[host]) {
+			continue
+		}
 		was := c.from.namespacesOf(host)
 		is := c.to.namespacesOf(host)
 		if len(was) > 0 && len(is) == 0 {
@@ -303,7 +316,7 @@ func (c *Comparison) changedLines(was, is string) (lines []string) {
 	return lines
 }
 
-func (c *Comparison) compareAccess() {
+func (c *Comparison) compareAccess(selector Selector) {
 	if err := cmp.Or(routes.CheckVersion(c.from.Files[plan.OutcomesPath]), routes.CheckVersion(c.to.Files[plan.OutcomesPath])); err != nil {
 		c.Skip("the access to routes: %v", err)
 		return
@@ -312,6 +325,10 @@ func (c *Comparison) compareAccess() {
 	d := access.Compare(c.from.maps, c.to.maps, nil)
 	for _, w := range d.Weakened {
 		subject := w.Subject()
+		if !w.ByDefaults && !selector.Matches(w.Before.Object()) && !selector.Matches(w.After.Object()) {
+			continue
+		}
+
 		weakening := Weakening{Ingress: subject.Namespace + "/" + subject.Name, Before: w.Before.String(), After: w.After.String(), Reason: w.Reason}
 		if slices.Contains(c.Weakened, weakening) {
 			continue

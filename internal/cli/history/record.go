@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holdfast-project/holdfast/internal/cli/compare"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/routes/gateway"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
@@ -68,7 +69,7 @@ func mayConcern(s *views.ChangeRecordStatus, ingress string) bool {
 	}
 
 	namespace, name, _ := strings.Cut(ingress, "/")
-	isWanted := func(o model.Object) bool { return o.Namespace == namespace && (o.Name == name || o.RowName() == name) }
+	isWanted := compare.Selector{Namespace: namespace, Name: name}.Matches
 	isCause := slices.ContainsFunc(r.Causes, func(o views.ChangedObject) bool {
 		switch o.Kind {
 		case v1alpha1.KindTemplateConfig, fencing.KindRelease, model.KindGateway, gateway.KindGrant:

@@ -225,9 +225,10 @@ func DiffRevisions(from, to *Revision) string {
 		after := rows.WithoutValues(path, is.Files[path])
 		out.WriteString(udiff.Unified(display.Printable(from.Record.Name)+":"+path, display.Printable(to.Record.Name)+":"+path, before, after))
 	}
-	return diff.WithPatch(compare.Outputs(from.output(), to.output()), out.String())
+	return diff.WithPatch(compare.Outputs(from.Output(), to.Output()), out.String())
 }
 
-func (r *Revision) output() *compare.Side {
+// Output returns the revision as one side of a comparison.
+func (r *Revision) Output() *compare.Side {
 	return &compare.Side{Files: r.content.Files, Versions: r.content.Versions, Fingerprints: r.content.Certificates}
 }

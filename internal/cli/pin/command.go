@@ -65,11 +65,26 @@ func (c *Command) Pause(ctx context.Context) error {
 	c.printf("Pausing would keep %s on its current configuration.", f)
 	held, _ := f.heldInputs()
 	compare.WriteSection(c.Out, "WARNING: if you go on to roll back, repair these held inputs before you resume", withConsequences(held), 0)
+	c.warnOfExpiry(ctx, f)
 	c.printf(whilePinned)
 	if proceed, err := c.approve(ctx, f, v1alpha1.PinCurrent, "Pause"); !proceed {
 		return err
 	}
 	return c.apply(ctx, f, v1alpha1.PinCurrent)
+}
+
+// warnOfExpiry names the certificates of the newest checkpoint that could expire during a pause.
+func (c *Command) warnOfExpiry(ctx context.Context, f *fleet) {
+	promoted := f.promoted()
+	if len(promoted) == 0 {
+		return
+	}
+
+	certificates := c.withSecretsVerified(ctx, promoted[0]).Status.Certificates
+	compare.WriteSection(c.Out, "WARNING: "+expiryWarning, cli.ExpiringCertificates(certificates, f.now()), c.lineLimit())
+	if certificates != nil && certificates.Unreadable > 0 {
+		c.printf("Not checked: the expiry of %d certificates that could not be read.", certificates.Unreadable)
+	}
 }
 
 const whilePinned = "Until you resume, all changes wait, including revocations and renewals. Streamed endpoints stay current."

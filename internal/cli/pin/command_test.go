@@ -218,13 +218,19 @@ func TestRisks(t *testing.T) {
 	from := build(",allowlist,", "new", "192.0.2.2")
 	to := build(",", "old", "192.0.2.1")
 	now := clitest.Created.Add(time.Second)
-	certificates := []views.Certificate{{Path: "old", NotAfter: clitest.Created}, {Path: "valid", NotAfter: metav1.NewTime(now.Add(time.Hour))}}
+	certificates := &views.Certificates{OmittedCertificates: 1, ExpiringFirst: []views.Certificate{
+		{Path: "old", NotAfter: clitest.Created},
+		{Path: "soon", NotAfter: metav1.NewTime(clitest.Created.AddDate(0, 0, 7))},
+		{Path: "valid", NotAfter: metav1.NewTime(clitest.Created.AddDate(0, 0, 8))},
+	}}
 	unreadable := &fleet{report: &cli.Report{}, template: &unstructured.Unstructured{}} // so only the plans are compared
 	before, _ := unreadable.outputOf(t.Context(), "a", from)
 	after, _ := unreadable.outputOf(t.Context(), "b", to)
 	all := &effects{Comparison: compare.Outputs(before, after)}
-	got := slices.Concat(all.Warnings["paths that reopen or lose protection"], all.NotChecked, returningCredentials(from, to), expiredCertificates(certificates, now), returningServers(from, to))
-	want := []string{"Ingress shop/admin: Restricted (AllowList) -> Public: SourcesWidened", "users", "old: expired at 2026-03-01T12:00:00Z", "backend app: 192.0.2.1 port 80"}
+	got := slices.Concat(all.Warnings["paths that reopen or lose protection"], all.NotChecked, returningCredentials(from, to),
+		cli.ExpiringCertificates(certificates, now), returningServers(from, to))
+	want := []string{"Ingress shop/admin: Restricted (AllowList) -> Public: SourcesWidened", "users",
+		"old: expired at 2026-03-01T12:00:00Z", "soon: expires at 2026-03-08T12:00:00Z", "backend app: 192.0.2.1 port 80"}
 	if !slices.Equal(want, got) {
 		t.Errorf("got %q, want %q", got, want)
 	}

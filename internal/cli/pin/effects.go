@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -17,7 +16,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/compare"
 	"github.com/holdfast-project/holdfast/internal/cli/content"
-	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/endpoints"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
@@ -112,7 +110,7 @@ func (c *Command) planRollback(ctx context.Context, ref string) (f *fleet, _ *ef
 	if !known {
 		e.Skip(heldUnknown)
 	}
-	e.Warn("expired certificates", expiredCertificates(inventory.CertificatesOf(served), f.now())...)
+	e.Warn(expiryWarning, cli.ExpiringCertificates(served.Status.Certificates, f.now())...)
 	e.Warn("listed servers that return, whose addresses may have new owners", returningServers(from, to)...)
 	if err := e.warnOfMissingServices(ctx, c.Cluster, after); err != nil {
 		e.Skip("whether the checkpoint's Services still exist: %v", err)
@@ -165,6 +163,8 @@ func (e *effects) warnOfKeys(before, after *compare.Side, target *plan.Plan) {
 		}
 	}
 }
+
+const expiryWarning = "certificates that expire within a week or have expired; renewals wait until you resume"
 
 const heldWarning = "held inputs, whose working revisions a rollback discards; repair them before you resume"
 
@@ -288,15 +288,6 @@ func returningCredentials(from, to *plan.Plan) (paths []string) {
 		}
 	}
 	return paths
-}
-
-func expiredCertificates(all []views.Certificate, now time.Time) (lines []string) {
-	for _, c := range all {
-		if now.After(c.NotAfter.Time) {
-			lines = append(lines, fmt.Sprintf("%s: expired at %s", cmp.Or(strings.Join(c.Names, ", "), c.Path), display.FormatTime(c.NotAfter.Time)))
-		}
-	}
-	return lines
 }
 
 // returningServers describes the server addresses that are enabled in a backend of to, but not in that backend of from.

@@ -196,6 +196,9 @@ func (s *screen) addPin() {
 	if pin.Message != "" && !s.hasShown(pin.Message) {
 		s.add("why", "%s", pin.Message)
 	}
+	for _, line := range cli.ExpiringCertificates(s.intent.Status.Certificates, s.now) {
+		s.add("expiry", "%s", line)
+	}
 	s.suggest(pinCommand(s.intent, "resume", "resume the fleet once the cause is repaired"))
 }
 
