@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/routes"
 	"github.com/holdfast-project/holdfast/internal/routes/certificates"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 	"github.com/holdfast-project/holdfast/internal/routes/routing"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
@@ -49,8 +50,12 @@ func (r *renderState) validateRouteSettings() error {
 		return templateInvalid(configTemplate, "the template lacks the rules for gatewayAPI; set that field in spec.ingress, and run kubectl retained expand again")
 	}
 	if _, declared := r.files[rows.TableScansMap]; r.routes.HasTableScans() && !declared {
-		return &Error{Reason: ReasonTemplateOutdated, Template: configTemplate,
-			Err: errors.New("the template lacks the rules for the regular expressions of routes; update it with kubectl retained expand")}
+		for route := range r.routes.Fleet.Routes {
+			if route.Path.Kind == model.Expression && model.IsTable(route.Host) {
+				return &Error{Reason: ReasonTemplateOutdated, Template: configTemplate, Objects: []ObjectRef{route.From.Object},
+					Err: errors.New("the template lacks the rules for the regular expressions of routes; update it with kubectl retained expand")}
+			}
+		}
 	}
 	if !r.hasRouteSettings() {
 		if object, needed := r.routes.NeedsRules(); needed {

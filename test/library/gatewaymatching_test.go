@@ -123,7 +123,7 @@ func TestGateway_AgreesWithReferenceDuringEdits(t *testing.T) {
 			r := random.request(p)
 			got := p.send(r)
 			statuses[got[:3]]++
-			if slices.ContainsFunc(states, func(c refCluster) bool { return c.respond(r) == got }) {
+			if slices.ContainsFunc(states, func(c refCluster) bool { return slices.Contains([]string{got, anyResponse}, c.respond(r)) }) {
 				continue
 			}
 			for _, c := range states {

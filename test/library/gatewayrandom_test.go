@@ -51,10 +51,10 @@ func (g refGenerator) route(kind string) refRoute {
 		r.hostnames = append(r.hostnames, second)
 	}
 
-	// The order of expressions is another one where several tenants meet, so only the routes of exact hosts get them.
-	isBroad := func(hostname string) bool { return hostname == "" || hostname[0] == '*' }
 	for _, rule := range r.rules {
-		if kind == "HTTPRoute" && !slices.ContainsFunc(r.hostnames, isBroad) && g.IntN(3) > 0 {
+		// The owner of a host does not see which strangers share a broader table, so only exact hosts get expressions.
+		isExact := !slices.ContainsFunc(r.hostnames, func(hostname string) bool { return hostname == "" || hostname[0] == '*' })
+		if kind == "HTTPRoute" && isExact && g.IntN(3) > 0 {
 			rule.matches[0].path = g.oneOf(refPatterns...)
 			rule.matches[0].exact = false
 			rule.matches[0].regex = true

@@ -229,6 +229,20 @@ func (c refCandidate) isTwinOf(grpc refCandidate) bool {
 	return c.route.kind == "HTTPRoute" && grpc.route.kind == "GRPCRoute" && competes && key(c.match) == key(grpc.match)
 }
 
+// anyResponse is expected if several namespaces compete with expressions. Other tests check that order.
+const anyResponse = "any"
+
+// isShared reports whether a second namespace has a match for the same hostname.
+func (c refCandidate) isShared(all []refCandidate) bool {
+	namespaces := map[string]bool{}
+	for _, other := range all {
+		if other.hostname == c.hostname && !other.route.givesWay() {
+			namespaces[other.route.namespace] = true
+		}
+	}
+	return len(namespaces) > 1
+}
+
 var grpcContentType = regexp.MustCompile(`^application/grpc($|[+;])`)
 
 // respond returns the expected result of matchingPod.send.
@@ -236,6 +250,9 @@ func (c refCluster) respond(r *http.Request) string {
 	response := "404"
 	var best []int
 	candidates := c.candidates(r)
+	if slices.ContainsFunc(candidates, func(each refCandidate) bool { return each.match.regex && each.isShared(candidates) }) {
+		return anyResponse
+	}
 	for _, each := range candidates {
 		rank := each.match.rank(each.hostname)
 		if slices.ContainsFunc(candidates, func(other refCandidate) bool { return other.isTwinOf(each) }) {

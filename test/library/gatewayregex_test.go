@@ -2,6 +2,7 @@ package library
 
 import (
 	"fmt"
+	"net/http"
 	"strings"
 	"testing"
 
@@ -82,11 +83,12 @@ func TestGateway_OpenExpressionNeverReachesProtectedPath(t *testing.T) {
 	p, base := startGatewayPod(t)
 	open := httpRouteYAML(1, "shop/open", hostA, forPattern("(?i)/(.*)(/|$).*")+toWeb, forPattern("/admin/public/.*")+toWeb)
 	for name, tc := range map[string]struct{ hostname, match string }{
-		"prefix":             {hostA, forPath("/admin")},
-		"expression":         {hostA, forPattern("/admin/x[a-z]*")},
-		"with a method":      {hostA, "matches: [{path: {value: /admin}, method: GET}], "},
-		"exact path":         {hostA, "matches: [{path: {type: Exact, value: /admin/x}}], "},
-		"a broader hostname": {"*.x.org", forPath("/admin")},
+		"prefix":               {hostA, forPath("/admin")},
+		"expression":           {hostA, forPattern("/admin/x[a-z]*")},
+		"with a method":        {hostA, "matches: [{path: {value: /admin}, method: GET}], "},
+		"exact path":           {hostA, "matches: [{path: {type: Exact, value: /admin/x}}], "},
+		"a broader hostname":   {"*.x.org", forPath("/admin")},
+		"a broader expression": {"*.x.org", forPattern("(?i)/Admin.*")},
 	} {
 		t.Log(name)
 		admin := annotate(httpRouteYAML(2, "shop/admin", tc.hostname, tc.match+toWeb), officeOnly)
@@ -111,6 +113,60 @@ func TestGateway_OpenExpressionNeverReachesProtectedPath(t *testing.T) {
 
 	p.deploy(base + httpRouteYAML(1, "shop/open", hostA, forPattern("/.*")+toWeb, forPath("/closed")+unknownFilter+toWeb))
 	p.expectStatuses(map[string]int{"/other": 200, "/closed": 500})
+}
+
+func TestGateway_ExpressionsKeepTheirProtections(t *testing.T) {
+	effort.SkipIfShort(t)
+	p, base := startGatewayPod(t, "tenants.sharedHosts: [shared.x.org]")
+	base += loginYAML("shop", startLogin(t, func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusUnauthorized) }))
+	open := func(rules ...string) string { return httpRouteYAML(1, "shop/open", hostA, rules...) }
+	admin := func(hostname, match, annotation string) string {
+		return annotate(httpRouteYAML(2, "shop/admin", hostname, match+toWeb), annotation)
+	}
+	signIn := admin(hostA, forPath("/admin"), "auth-url: 'https://$host/api/auth'")
+	const toLogin = "backendRefs: [{name: login, port: 80}]"
+	rewrite := open(forPath("/public") + replacePrefix("/") + toWeb)
+
+	for name, tc := range map[string]struct {
+		routes, path string
+		status       int
+	}{
+		"auth-url":               {signIn + open(forPath("/api")+toWeb, forPattern("(?i)/api/auth.*")+toLogin, forPattern("/.*")+toWeb), "/admin", 401},
+		"an uncertain auth-url":  {signIn + open(forPath("/api")+toWeb, forPattern("/.*/auth")+toLogin), "/admin", 403},
+		"an open / on the host":  {open(toWeb) + admin("", forPattern("/admin/.*"), officeOnly), "/admin/x", 403},
+		"rewritten alternatives": {rewrite + admin(hostA, forPattern("/(admin|ops)/.*"), officeOnly), "/public/ops/x", 403},
+		"rewritten capitals":     {rewrite + admin(hostA, forPattern("/Admin.*"), officeOnly), "/public/admin/x", 403},
+		"held capitals":          {open(toWeb) + heldMarker + admin(hostA, forPattern("/Admin.*"), officeOnly), "/admin/x", 403},
+		"a weaker, shorter expression": {
+			annotate(open(forPattern(`/.*\.php`)+toWeb), "allowlist-source-range: 127.0.0.0/8") + admin(hostA, forPath("/admin/console"), officeOnly),
+			"/admin/console/x.php", 403,
+		},
+	} {
+		p.deploy(base + tc.routes)
+		p.expect(authCase{name: name, host: hostA, path: tc.path, status: tc.status})
+	}
+
+	p.deploy(base + httpRouteYAML(1, "shop/docs", "shared.x.org", forPath("/docs")+toWeb) +
+		httpRouteYAML(2, "shop/php", "shared.x.org", forPattern(`/.*\.php`)+"backendRefs: [{name: absent, port: 80}]"))
+	p.expect(authCase{name: "beside a missing Service", host: "shared.x.org", path: "/docs/a", status: 200})
+
+	names := strings.Repeat("!", 240)
+	long := fmt.Sprintf("matches: [{path: {type: Exact, value: '/%s'}, queryParams: [{name: '%[2]sa', value: a}, {name: '%[2]sb', value: a}, "+
+		"{name: '%[2]sc', value: a}, {name: '%[2]sd', value: a}]}], ", strings.Repeat("!", 1000), names)
+	if p.deploy(base + open(long+toWeb, forPattern("/.*")+toWeb)) {
+		t.Error("HAProxy reloaded for a long match")
+	}
+}
+
+func TestGateway_ExpressionLeavesPathsOfGatewaysNamespace(t *testing.T) {
+	effort.SkipIfShort(t)
+	p := startAuthPod(t)
+	p.edit = withGatewayAPI(t)
+	p.deploy(gatewayYAML(httpListener) + namedApp(t, "edge") + namedApp(t, "blog") +
+		httpRouteYAML(1, "edge/site", "", forPath("/login")+toWeb) + httpRouteYAML(2, "blog/site", "", forPattern("/.*")+toWeb))
+	if got := p.servedBy("GET", hostA, "/login"); got != "edge" {
+		t.Errorf("/login reaches %s", got)
+	}
 }
 
 func TestGateway_MostLiteralTextWinsOnSharedHost(t *testing.T) {
@@ -173,6 +229,7 @@ func TestGateway_GRPCRouteSharesMatchByContentType(t *testing.T) {
 		"older GRPCRoute":        {route("HTTPRoute", 2, "s0") + route("GRPCRoute", 1, "s1"), "200 shop/s1", "200 shop/s0"},
 		"alone":                  {route("GRPCRoute", 1, "s1"), "200 shop/s1", "200 shop/s1"},
 		"protected":              {route("HTTPRoute", 1, "s0") + annotate(route("GRPCRoute", 2, "s1"), officeOnly), "403", "200 shop/s0"},
+		"beside a rate limit":    {annotate(route("HTTPRoute", 1, "s0"), "limit-rps: '100'") + annotate(route("GRPCRoute", 2, "s0"), officeOnly), "403", "403"},
 		"protected, one Service": {route("HTTPRoute", 1, "s0") + annotate(route("GRPCRoute", 2, "s0"), officeOnly), "403", "403"},
 	} {
 		p.Deploy(p.outputOf(gatewayYAML(httpListener) + tc.routes))

@@ -2,10 +2,13 @@ package lookup
 
 import (
 	"cmp"
+	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
+	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
 )
 
 // An auth-url such as https://$host/oauth2/auth leads to the Service that an Ingress has for that path. The routes do not
@@ -15,6 +18,8 @@ import (
 type declaredPaths struct {
 	// literal has the paths, read as plain text and not as regular expressions. The host in its keys is empty.
 	literal map[model.Key]declaredPath
+	// expressions has those of routes, which are never read as plain text. It omits catch-alls such as /.*.
+	expressions []declaredPath
 	// isIncomplete is true if literal lacks a path, such as /(a|b), that is invalid as plain text.
 	isIncomplete bool
 	// mayUseExpressions is false only if every path is certain to be served as plain text.
@@ -49,6 +54,48 @@ func (p declaredPaths) match(u *parse.AuthURL) declaredPath {
 	if found, ok := p.literal[model.Key{Kind: model.Exact, Value: path}]; ok && !hasVariable {
 		return found
 	}
+
+	prefix := p.longestPrefix(path)
+	var matching []declaredPath
+	for _, each := range p.expressions {
+		switch possible, certain := mayMatch(each.Path.Expression, path, hasVariable); {
+		case possible && !certain:
+			return declaredPath{}
+		case possible:
+			matching = append(matching, each)
+		}
+	}
+	if len(matching) == 0 {
+		return prefix
+	}
+
+	// The order of several matches depends on their protections, which are not known yet.
+	first := matching[0]
+	isOther := func(other declaredPath) bool { return other.Key() != first.Key() }
+	hasLongerPrefix := prefix.Draft != nil && len(prefix.Path.Start()) > len(first.Path.Start())
+	if hasLongerPrefix || slices.ContainsFunc(matching, isOther) {
+		return declaredPath{}
+	}
+	return first
+}
+
+// mayMatch reports whether an expression may match a path, which a variable may follow, and whether that is certain.
+func mayMatch(e *urlpath.Expression, path string, hasVariable bool) (possible, certain bool) {
+	start := urlpath.Lower(urlpath.Decode(path))
+	if !strings.HasPrefix(start+"/", e.Prefix) {
+		return hasVariable && strings.HasPrefix(e.Prefix, start), false
+	}
+
+	compiled, err := regexp.Compile("(?i)^(?:" + e.Pattern + ")") // this fails for a lookahead
+	if err != nil {
+		return true, false
+	}
+	matches := compiled.MatchString(start)
+	return matches || hasVariable, matches && (!hasVariable || e.IsCatchAll)
+}
+
+// longestPrefix returns the longest prefix that matches a path, or no path if that is uncertain.
+func (p declaredPaths) longestPrefix(path string) declaredPath {
 	for end := len(path); end > 1; end-- {
 		prefix := path[:end] + "/"
 		declared, ok := p.literal[model.Key{Kind: model.Segments, Value: prefix}]
@@ -133,6 +180,13 @@ func addDeclaredPaths(hosts map[string]*declaredPaths, revision *parse.Declarati
 			hosts[c.Host] = &declaredPaths{literal: map[model.Key]declaredPath{}}
 		}
 		paths := hosts[c.Host]
+		if e := c.Path.Expression; e != nil && model.IsTable(c.Host) {
+			if !e.IsCatchAll || e.Prefix != "/" {
+				paths.expressions = append(paths.expressions, declaredPath{Draft: c, revisionState: state})
+			}
+			continue
+		}
+
 		isPlainText := c.Literal.Kind != ""
 		if !isPlainText {
 			paths.isIncomplete = true

@@ -50,7 +50,9 @@ func (c closer) closeBypasses() {
 			service := draft.Target()
 			if c.isProtectedRevision && draft.To != nil {
 				c.protectedServices.raise(service, c.guardLevel(), c.revision.Object)
-				c.protectedDrafts[service] = append(c.protectedDrafts[service], protectedDraft{Draft: draft, received: receivedPath(draft)})
+				for _, received := range receivedPaths(draft) {
+					c.protectedDrafts[service] = append(c.protectedDrafts[service], protectedDraft{Draft: draft, received: received})
+				}
 			}
 			if mayUseHost && (c.isProtectedRevision || c.serviceProtects(service)) {
 				c.protectDraft(rule, draft)
@@ -110,6 +112,7 @@ func (c closer) protectPath(s *site, draft *parse.Draft) {
 	isExpression := draft.Path.Expression != nil
 	if isExpression && c.hasOwnOrOlderRoute(s, draft.Key()) {
 		c.recordServedExpression(s, draft)
+		c.recordHideable(s, draft.From, draft.Path, draft.Target())
 		return
 	}
 
@@ -117,6 +120,9 @@ func (c closer) protectPath(s *site, draft *parse.Draft) {
 	if isExpression || draft.Err != nil {
 		path = model.Prefix(path.Value)
 		c.shadowUnservedPath(s, draft, path.Value)
+		if lower := lowerCase(path.Value); model.IsTable(s.Host) && lower != path.Value {
+			c.closeVariant(s, draft.From, model.Prefix(lower)) // the expression ignores case, but a table's prefix does not
+		}
 	} else if draft.Loose {
 		c.closeVariant(s, draft.From, model.Prefix(strings.TrimSuffix(path.Value, "/")))
 	}
@@ -206,3 +212,6 @@ func (c closer) markCounted(s *site, closed *model.Route) {
 	}
 	s.byKey[closed.Key()] = closed
 }
+
+// lowerCase converts a canonical path to lower case, apart from its escapes.
+func lowerCase(path string) string { return urlpath.Normalize(urlpath.Lower(path)) }

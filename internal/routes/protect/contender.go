@@ -97,7 +97,8 @@ func (r *contender) encloses(other *contender) bool {
 // case if the requests that both match would otherwise lose a protection.
 // For example, a rate limit or a deny list on /api must not lift the password on /(api|web)/admin.
 func (r *contender) mustPrecede(other *contender) bool {
-	if !r.encloses(other) || other.route.IsClosed() {
+	// Only in a table can a shorter expression be sorted first, as /.*\.php is before /admin/console.
+	if !r.encloses(other) || other.route.IsClosed() || r.length < other.length {
 		return false
 	}
 	if !other.protected {

@@ -1,6 +1,7 @@
 package protect
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -72,6 +73,9 @@ func (p *protector) routeHiding(path hideablePath, routes []*model.Route) *model
 	}
 
 	key := path.closed.Path.TableKey()
+	if path.closed.Path.Kind == model.Expression {
+		key = path.closed.Path.Value + "*" // longer than a prefix with the same text
+	}
 	for at, r := range routes {
 		if !strings.HasPrefix(key, r.Path.TableKey()) || excludeEachOther(r.Path.Conditions, path.closed.Path.Conditions) {
 			continue
@@ -97,7 +101,7 @@ func (p *protector) closeHiddenPath(s *site, closed model.Route, open *model.Rou
 
 	host := model.HostOf(s.Host)
 	namespace := closed.From.Namespace
-	p.hiddenBytes[namespace] += rowSize(s, closed.From.Object, closed.Path) + len(closed.Path.Value)
+	p.hiddenBytes[namespace] += rowSize(s, closed.From.Object, closed.Path) + len(closed.Path.TableKey())
 	if p.hiddenBytes[namespace] > maxHiddenBytes {
 		p.problems.Report(open.From, model.ReasonPathTaken,
 			"host %s, path %s: requests get 403, because this route hides protected paths of %s; add the host to that route's hostnames",
@@ -109,7 +113,7 @@ func (p *protector) closeHiddenPath(s *site, closed model.Route, open *model.Rou
 	p.problems.Report(closed.From.At("spec.hostnames"), model.ReasonPathTaken,
 		"host %s, path %s: requests get 403, because %s has a more specific hostname and would serve them without protection; "+
 			"add the host to hostnames",
-		host, model.Quote(closed.Path.Value), open.From.Object)
+		host, model.Quote(cmp.Or(closed.Path.Declared, closed.Path.Value)), open.From.Object)
 
 	p.sequence++
 	closed.Sequence = p.sequence

@@ -74,7 +74,9 @@ func (p *protector) closeOvertakers(all []contender) {
 	for i := range all {
 		c := &all[i]
 		r := c.route
-		if c.protected {
+		// In a table, a route is also closed while its Service is missing.
+		isClosedByFault := model.IsTable(r.Host) && !p.protects(p.ingresses[r.Rank].Declaration)
+		if c.protected && !isClosedByFault {
 			protectedSoFar[r.From.Namespace] = append(protectedSoFar[r.From.Namespace], c)
 		}
 		if !r.ServesChallenges() && slices.ContainsFunc(protectedSoFar[r.From.Namespace], func(other *contender) bool { return other.mustPrecede(c) }) {

@@ -8,11 +8,8 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/routes/admit"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/rows"
 )
-
-// maxScannedConditionBytes bounds model.Conditions.Bytes for a route that is compared with expressions, so that its row fits
-// into one command of HAProxy's runtime API.
-const maxScannedConditionBytes = 3 << 10
 
 // divideByContentType gives a GRPCRoute only the requests with gRPC's content type, if an HTTPRoute has the same match.
 // If only the GRPCRoute protects their common Service, it keeps all requests. Another content type would otherwise bypass it.
@@ -38,7 +35,8 @@ func (p *protector) divideByContentType(s *site) {
 
 		bypasses := func(twin *model.Route) bool {
 			isOfGRPC := func(draft protectedDraft) bool { return draft.From.Object == grpc.From.Object }
-			return !p.isProtected(twin) && slices.ContainsFunc(p.protectedDrafts[twin.Service()], isOfGRPC)
+			isWeaker := !p.isProtected(twin) || p.newContender(grpc).selectsClients && !p.newContender(twin).selectsClients
+			return isWeaker && slices.ContainsFunc(p.protectedDrafts[twin.Service()], isOfGRPC)
 		}
 		if slices.ContainsFunc(twins, bypasses) {
 			p.problems.Add(admit.PathTaken(twins[0], grpc))
@@ -62,22 +60,25 @@ func (p *protector) orderExpressions(s *site) {
 
 	var all []contender
 	var unscanned []*model.Route
-	tenants := sets.New[string]()
+	namespaces := sets.New[string]()
+	gatewayNamespace := p.hosts.GatewayNamespaceOf(s.Host)
 	for _, r := range s.Routes {
 		if r.Path.Unscanned {
 			unscanned = append(unscanned, r)
 			continue
 		}
 		all = append(all, p.newContender(r))
-		tenants.Insert(r.From.Namespace)
+
+		// A redirect or a solver in the Gateway's namespace must not change the order of a tenant's routes.
+		if r.From.Namespace != gatewayNamespace || !p.ingresses[r.Rank].Auxiliary {
+			namespaces.Insert(r.From.Namespace)
+		}
 	}
 
 	slices.SortStableFunc(all, func(a, b contender) int {
 		return cmp.Or(trueFirst(a.exact, b.exact), trueFirst(a.route.ServesChallenges(), b.route.ServesChallenges()), kindFirst(model.Expression, a.route, b.route))
 	})
-	// A solver in the Gateway's namespace must not change the order while it exists.
-	tenants.Delete(p.hosts.GatewayNamespaceOf(s.Host))
-	if s.Shared || len(tenants) > 1 {
+	if s.Shared || len(namespaces) > 1 {
 		p.orderShared(all)
 	} else {
 		moveProtectedForward(all)
@@ -91,7 +92,7 @@ func (p *protector) orderExpressions(s *site) {
 	s.Routes = append(s.Routes, unscanned...)
 
 	for _, r := range model.Scanned(s.Routes) {
-		if r.Path.Conditions.Bytes() > maxScannedConditionBytes {
+		if r.Path.Conditions != nil && !rows.FitsScan(r.Path) {
 			p.problems.Report(r.From, model.ReasonPathUnsupported,
 				"host %s, path %s: requests get 403, because the conditions are too long for a host with regular expressions; shorten them",
 				model.HostOf(s.Host), model.Quote(r.Path.Declared))

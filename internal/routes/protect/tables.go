@@ -100,7 +100,7 @@ func (p *protector) closeCompetitors(s *site) {
 	}
 }
 
-// protectedDraft has the result of receivedPath.
+// protectedDraft has one result of receivedPaths.
 type protectedDraft struct {
 	*parse.Draft
 	received model.Path
@@ -168,18 +168,24 @@ func (p *protector) detoursOf(r *model.Route) (detours []model.Path) {
 	return detours
 }
 
-// receivedPath returns the paths that the Service of a draft receives.
-func receivedPath(draft *parse.Draft) model.Path {
+// receivedPaths returns the paths that the Service of a draft receives. For an expression, those are its literal starts.
+func receivedPaths(draft *parse.Draft) []model.Path {
 	switch replaced := draft.Traffic.NewPath; {
-	case replaced == nil && draft.Path.Kind == model.Expression:
-		return model.Prefix(draft.Path.Value)
-	case replaced == nil:
-		return draft.Path
-	case replaced.KeepsRest:
-		return model.Prefix(urlpath.Normalize(replaced.Value + "/"))
-	default:
-		return model.Path{Kind: model.Exact, Value: urlpath.Normalize(replaced.Value)}
+	case replaced != nil && replaced.KeepsRest:
+		return []model.Path{model.Prefix(urlpath.Normalize(replaced.Value + "/"))}
+	case replaced != nil:
+		return []model.Path{{Kind: model.Exact, Value: urlpath.Normalize(replaced.Value)}}
+	case draft.Path.Kind != model.Expression:
+		return []model.Path{draft.Path}
 	}
+
+	paths := []model.Path{model.Prefix(draft.Path.Value)}
+	if model.IsTable(draft.Host) {
+		for _, start := range draft.Targets {
+			paths = append(paths, model.Prefix(urlpath.Normalize(urlpath.Escape(start))))
+		}
+	}
+	return paths
 }
 
 // fitRows sorts the routes of a table, and removes some until each row is within its limits.

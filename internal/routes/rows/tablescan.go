@@ -87,6 +87,12 @@ func scanOf(table *model.TableCopy) (scan []tableScanRow) {
 	return scan
 }
 
+// FitsScan reports whether a path's row in TableScansMap fits into one command of HAProxy's runtime API.
+func FitsScan(p model.Path) bool {
+	key := ExpressionOf(p).Pattern + patternOf(p.Conditions)
+	return len(key)+len(p.TableKey())+len(encodeConditions(p.Conditions)) <= model.MaxRowBytes/2
+}
+
 // withinLine keeps a pattern from matching beyond the path. Literal text is quoted, so it contains neither of these texts.
 var withinLine = strings.NewReplacer(`[^`, `[^\n`, `\z`, `$`)
 
