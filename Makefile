@@ -223,13 +223,13 @@ conformance: build-all $(if $(QUICK),,helm definitions) ## Compare the API serve
 
 GATEWAY_GO = $(GO) -C test/integration/gateway
 
-# RUN selects among the three tests below, and each gets a cluster of its own. QUICK=1 runs only the suite's core profiles.
+# RUN selects among the four tests below, and each gets a cluster of its own. QUICK=1 runs only the suite's core profiles.
 .PHONY: gateway-conformance
 gateway-conformance: build-all helm definitions ## Run the Gateway API's conformance suite, and write its report to _output/gateway-conformance.
 	@hack/install-deps.sh gateway
 	@install hack/own-network.sh $(BIN)/own-network
 	$(GATEWAY_GO) build -p $(JOBS) -ldflags='-s -w' -o $(BIN)/ tool
-	names=$$(printf '%s\n' TestConformance $(if $(QUICK),,TestHelm TestKustomize) | grep -E '$(RUN)'); for name in $$names; do \
+	names=$$(printf '%s\n' TestConformance $(if $(QUICK),,TestHelm TestKustomize TestInternalGateway) | grep -E '$(RUN)'); for name in $$names; do \
 		HOLDFAST_BIN=$(BIN) $(GATEWAY_GO) test -tags=integration -count=1 $(GOTESTFLAGS) -v -run "^$$name$$" -version $(VERSION) $(if $(QUICK),-core-only) \
 			-gateway-api-source "$$($(GATEWAY_GO) list -m -f '{{.Dir}}' sigs.k8s.io/gateway-api)"; \
 	done

@@ -14,14 +14,12 @@ get() {
 	marker=$target/.${module//\//_}-$#
 	[[ -e $marker ]] && return
 	# Download outside the repository, so that go.mod does not change.
-	found=$(cd / && GO111MODULE=on GOFLAGS=-modcacherw go mod download -json "$module") || {
-		echo "definitions: cannot download $module: $found" >&2
-		exit 1
-	}
-	dir=$(sed -n 's/.*"Dir": "\(.*\)".*/\1/p' <<<"$found")
+	# The command fails for a module that needs a newer Go, but only after it has extracted the files.
+	found=$(cd / && GO111MODULE=on GOTOOLCHAIN=local GOFLAGS=-modcacherw go mod download -json "$module") || true
+	dir=$(go env GOMODCACHE)/$module
 	got=$(sed -n 's/.*"Sum": "\(.*\)".*/\1/p' <<<"$found")
 	if [[ $got != "$sum" ]]; then
-		echo "definitions: $module has checksum $got, expected $sum" >&2
+		echo "definitions: cannot download $module with the checksum $sum: $found" >&2
 		exit 1
 	fi
 	mkdir -p "$target"
@@ -40,3 +38,6 @@ get github.com/prometheus-operator/prometheus-operator@v0.93.0 h1:AohlYJT+En8TmN
 target+=/gateway-api
 get sigs.k8s.io/gateway-api@v1.6.3 h1:lKpJa5bGlraC/QeACvCpsHLdmO6y0iKfzVl6gzaFEYc= \
 	config/crd/standard/gateway.networking.k8s.io_{backendtlspolicies,gatewayclasses,gateways,listenersets,referencegrants,{grpc,http,tcp,tls,udp}routes}.yaml
+target+=-v1.7
+get sigs.k8s.io/gateway-api@v1.7.1 h1:x+WlsLk2TOmma3KpSeZqqkGXgxLsgD4CWiEiRFdIXS0= \
+	config/crd/standard/gateway.networking.k8s.io_{backendtlspolicies,gatewayclasses,gateways,referencegrants,{grpc,http}routes}.yaml

@@ -58,10 +58,11 @@ ingress:
 
 gatewayAPI:
   # Set `spec.ingress.gatewayAPI`, and add its RBAC and GatewayClass. The Gateway API's CRDs must be
-  # installed. The class has the name of the fleet's IngressClass, unless you set `spec.ingress.gatewayAPI.class`.
+  # installed, and you must list the Gateways that share the fleet's address in `spec.ingress.gatewayAPI.gateways`.
+  # The class has the name of the fleet's IngressClass, unless you set `spec.ingress.gatewayAPI.class`.
   enabled: false
-  # Create the GatewayClass. If several releases share a class, only one may create it, and each must
-  # select its own Gateways with `spec.ingress.gatewayAPI.gateways`.
+  # Create the GatewayClass. If several releases share a class, only one may create it, and no two may
+  # select the same Gateway.
   createClass: true
 
 proxy:

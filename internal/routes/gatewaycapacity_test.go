@@ -155,7 +155,7 @@ func TestDecide_BoundsWorkForRoutes(t *testing.T) {
 	matches := func(count int, format string) string { return "matches: [" + numbered(count, format, ",") + "], " }
 	many := func(count int, rule string) string { return numbered(count, routeLine("a/r%[1]d", "", rule), "") }
 	const (
-		refusal  = "retry: {}, "
+		refusal  = "future: {}, "
 		rewrite  = "filters: [{type: URLRewrite, urlRewrite: {path: {type: ReplacePrefixMatch, replacePrefixMatch: /}}}], "
 		ownPath  = "matches: [{path: {value: '/p%[1]d'}}], "
 		ownValue = "matches: [{path: {value: /p}, headers: [{name: a, value: 'v%[1]d'}]}], "

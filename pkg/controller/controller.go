@@ -23,6 +23,7 @@ import (
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/informers"
 	"k8s.io/client-go/kubernetes"
+	"k8s.io/client-go/metadata"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/cache"
 	release "k8s.io/component-base/version"
@@ -117,6 +118,7 @@ type Controller struct {
 	agents    Agents
 	transport http.RoundTripper
 	dynamic   dynamic.Interface
+	metadata  metadata.Interface
 	discovery discovery.DiscoveryInterfaceWithContext
 	registry  *prometheus.Registry
 
@@ -173,7 +175,8 @@ func Assemble(options Options, parts Parts, registry *prometheus.Registry) (*Con
 	core, coreErr := kubernetes.NewForConfig(parts.Config)
 	haptic, hapticErr := versioned.NewForConfig(parts.Config)
 	dynamicClient, dynamicErr := dynamic.NewForConfig(parts.Config)
-	if err := errors.Join(coreErr, hapticErr, dynamicErr); err != nil {
+	metadataClient, metadataErr := metadata.NewForConfig(parts.Config)
+	if err := errors.Join(coreErr, hapticErr, dynamicErr, metadataErr); err != nil {
 		return nil, fmt.Errorf("creating API clients: %w", err)
 	}
 	electionRegistry := registry
@@ -186,7 +189,7 @@ func Assemble(options Options, parts Parts, registry *prometheus.Registry) (*Con
 	builtIn := &leader.Library{Release: leader.ReleaseOf(release.Get()), Expand: library.Expand}
 	c := &Controller{
 		options: options, agents: parts.Agents, transport: parts.Documents, registry: registry,
-		dynamic: dynamicClient, discovery: discovery.ToDiscoveryInterfaceWithContext(core.Discovery()),
+		dynamic: dynamicClient, metadata: metadataClient, discovery: discovery.ToDiscoveryInterfaceWithContext(core.Discovery()),
 		rendering: &leader.Rendering{Library: *cmp.Or(parts.Library, builtIn), InputsChanged: wakeup.New(), SizeLimit: publish.MaxCheckpointBytes},
 		replica: &replica.Replica{
 			Identity: election.NewIdentity(holder), PodName: options.Identity, Namespace: options.Namespace,
@@ -271,7 +274,8 @@ func (c *Controller) serve(ctx, processCtx context.Context, background *sync.Wai
 // ends. The resources that the template watches or fetches are read only after Inputs.Open.
 func (c *Controller) startWatches(ctx, processCtx context.Context, background *sync.WaitGroup, podsSynced cache.InformerSynced) error {
 	watched := watches.New(processCtx, watches.Config{
-		Client: c.dynamic, Discovery: c.discovery, Namespace: c.options.Namespace, Changed: c.rendering.InputsChanged.Raise, Standby: true,
+		Client: c.dynamic, Metadata: c.metadata, Discovery: c.discovery,
+		Namespace: c.options.Namespace, Changed: c.rendering.InputsChanged.Raise, Standby: true,
 	})
 	documents := httpsource.New(processCtx, httpsource.Config{
 		Changed: c.rendering.InputsChanged.Raise, Metrics: httpsource.NewMetrics(c.registry), Transport: c.transport,

@@ -407,3 +407,48 @@ func TestGatewayInputs_SecretsAreWatchedByName(t *testing.T) {
 		s.expectServed(certificate, "second:")
 	})
 }
+
+func TestGatewayInputs_DefaultOfNewerCRDIsNoEdit(t *testing.T) {
+	runGateways(t, func(_ *testing.T, s *tenants) {
+		// The fake API server applies no defaults.
+		setRoute := func(site, future string) {
+			s.putYAML("HTTPRoute", site+"/web", `spec: {parentRefs: [{namespace: edge, name: public}], hostnames: [`+site+`.example],
+				rules: [{future: `+future+`, backendRefs: [{name: web, port: 80}]}]}`)
+		}
+		s.restart()
+		s.keepReaching("shop")
+
+		s.putYAML(kindCRD, "/"+routeCRD, `spec: {versions: [{name: v1, schema: {openAPIV3Schema:
+			{properties: {spec: {properties: {rules: {items: {properties: {future: {default: lax}}}}}}}}}}]}`)
+		s.failRequests(apierrors.NewServiceUnavailable("overloaded"), func(c fakeapi.Call) bool { return c.Name == routeCRD && !c.MetadataOnly })
+		setRoute("shop", "lax")
+		setRoute("blog", "lax")
+		pass(2 * time.Minute)
+		s.expectCondition(v1alpha1.ConditionValidated, "True")
+
+		s.server.Hooks(fakeapi.Hooks{})
+		pass(time.Minute)
+		s.restart()
+		s.addRouteSites("wiki")
+		setRoute("wiki", "lax")
+		pass(10 * time.Second)
+		s.within(0, "a new route is served", reaches("wiki"))
+
+		setRoute("blog", "strict")
+		s.expectUnreachable(promptly, "blog")
+	})
+}
+
+func TestGatewayInputs_DeletionNeedsOnlyMetadataOfCRD(t *testing.T) {
+	runGateways(t, func(_ *testing.T, s *tenants) {
+		s.restart()
+		slow := apierrors.NewTimeoutError("slow", 0)
+		s.failRequests(slow, func(c fakeapi.Call) bool { return c.Name == routeCRD })
+		s.remove("HTTPRoute", "shop/web")
+		pass(10 * time.Second)
+		s.within(0, "the deletion waits", reaches("shop"))
+
+		s.failRequests(slow, func(c fakeapi.Call) bool { return c.Name == routeCRD && !c.MetadataOnly })
+		s.expectUnreachable(5*time.Second, "shop")
+	})
+}

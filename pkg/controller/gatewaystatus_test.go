@@ -335,3 +335,30 @@ func TestGatewayStatus_Classes(t *testing.T) {
 		s.expectWrites()
 	})
 }
+
+func TestGatewayStatus_UnselectedGatewayGetsEvent(t *testing.T) {
+	runStatusScenario(t, func(t *testing.T, s *statusScenario) {
+		warned := func() (names []string) {
+			for _, stored := range s.server.Objects("events") {
+				if event := decode[corev1.Event](t, stored); event.Reason == "GatewayNotSelected" {
+					names = append(names, event.InvolvedObject.Name)
+				}
+			}
+			return names
+		}
+		s.editSpec("Gateway", "shop/forgotten", "gatewayClassName: holdfast")
+		s.editSpec("Gateway", "shop/foreign", "gatewayClassName: other")
+		s.editSpec("Gateway", "shop/second", "gatewayClassName: holdfast")
+		pass(55 * time.Second)
+		s.editStatus("Gateway", "second", "conditions: [{type: Accepted, status: 'True', observedGeneration: 1}]")
+		if got := warned(); len(got) > 0 {
+			t.Errorf("%v got events within a minute", got)
+		}
+
+		pass(5 * time.Minute)
+		if diff := cmp.Diff([]string{"forgotten"}, warned()); diff != "" {
+			t.Errorf("events (-want +got):\n%s", diff)
+		}
+		s.expectWrites()
+	})
+}

@@ -65,7 +65,7 @@ Only this file may use lookup: the cluster's state may refuse an operation, but 
 {{- $live := lookup "haproxy-haptic.org/v1alpha1" "HAProxyTemplateConfig" $namespace "edge" | dig "spec" "ingress" "gatewayAPI" dict }}
 {{- range (lookup "gateway.networking.k8s.io/v1" "Gateway" "" "").items }}
 {{- $name := printf "%s/%s" .metadata.namespace .metadata.name }}
-{{- $isSelected := or (not $live.gateways) (has $name $live.gateways) (has (print .metadata.namespace "/*") $live.gateways) }}
+{{- $isSelected := or (not $live.gateways) (has "*" $live.gateways) (has $name $live.gateways) (has (print .metadata.namespace "/*") $live.gateways) }}
 {{- if and $isSelected (eq .spec.gatewayClassName (get $live "class")) }}
 {{- fail (printf "gatewayAPI.enabled: the fleet in namespace %s still serves the Gateway %s; keep the value true, or first delete that Gateway or change its class" $namespace $name) }}
 {{- end }}

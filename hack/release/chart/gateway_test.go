@@ -9,6 +9,7 @@ import (
 func TestChart_GatewayAPI(t *testing.T) {
 	const (
 		enabled = "gatewayAPI: {enabled: true}\n"
+		all     = "spec: {ingress: {gatewayAPI: {gateways: ['*']}}}\n"
 		binding = "ClusterRoleBinding//holdfast-controller-gateway-api"
 	)
 	for _, tc := range []struct {
@@ -18,21 +19,21 @@ func TestChart_GatewayAPI(t *testing.T) {
 		{"settings are merged", enabled + "spec: {ingress: {gatewayAPI: {gateways: [a/*], exclusive: true}}}", map[string]string{
 			template + settings + "gatewayAPI": "{class: holdfast, gateways: [a/*], exclusive: true}",
 		}},
-		{"own class", enabled + "spec: {ingress: {gatewayAPI: {class: web}}}", map[string]string{
-			template + settings + "gatewayAPI":      "{class: web}",
+		{"own class", enabled + "spec: {ingress: {gatewayAPI: {class: web, gateways: [a/b]}}}", map[string]string{
+			template + settings + "gatewayAPI":      "{class: web, gateways: [a/b]}",
 			"GatewayClass//web spec.controllerName": "github.com/holdfast-project/holdfast/web",
 			"GatewayClass//holdfast":                "null",
 		}},
-		{"each fleet has its own class", enabled + "namespaces: [a, b]", map[string]string{
-			"HAProxyTemplateConfig/a/edge" + settings + "gatewayAPI": "{class: holdfast}",
-			"HAProxyTemplateConfig/b/edge" + settings + "gatewayAPI": "{class: holdfast-b}",
+		{"each fleet has its own class", enabled + all + "namespaces: [a, b]", map[string]string{
+			"HAProxyTemplateConfig/a/edge" + settings + "gatewayAPI": "{class: holdfast, gateways: ['*']}",
+			"HAProxyTemplateConfig/b/edge" + settings + "gatewayAPI": "{class: holdfast-b, gateways: ['*']}",
 			"GatewayClass//holdfast-b spec.controllerName":           "github.com/holdfast-project/holdfast/holdfast-b",
 			binding + " subjects.1.namespace":                        "b",
 		}},
-		{"routes are withheld from the API server", enabled + "apiserver: {servedIngresses: {watchIngresses: false}}", map[string]string{
+		{"routes are withheld from the API server", enabled + all + "apiserver: {servedIngresses: {watchIngresses: false}}", map[string]string{
 			"ClusterRole//holdfast-apiserver-gateway-api": "null",
 		}},
-		{"shared class", "gatewayAPI: {enabled: true, createClass: false}", map[string]string{
+		{"shared class", all + "gatewayAPI: {enabled: true, createClass: false}", map[string]string{
 			"GatewayClass//holdfast":          "null",
 			binding + " subjects.0.namespace": "edge",
 		}},
@@ -61,10 +62,11 @@ func TestChart_GatewayAPIIsOffByDefault(t *testing.T) {
 
 func TestChart_GatewayAPIRejectsInconsistentValues(t *testing.T) {
 	for values, want := range map[string]string{
-		"spec: {ingress: {gatewayAPI: {}}}":                                                              "set gatewayAPI.enabled=true",
-		"{gatewayAPI: {enabled: true}, mode: audit}":                                                     "needs mode=full",
-		"{gatewayAPI: {enabled: true}, ingress: {enabled: false}}":                                       "gatewayAPI.exclusive",
-		"{gatewayAPI: {enabled: true}, namespaces: [a, b], spec: {ingress: {gatewayAPI: {class: web}}}}": "the same Gateways",
+		"spec: {ingress: {gatewayAPI: {}}}":                        "set gatewayAPI.enabled=true",
+		"{gatewayAPI: {enabled: true}, mode: audit}":               "needs mode=full",
+		"{gatewayAPI: {enabled: true}, ingress: {enabled: false}}": "gatewayAPI.exclusive",
+		"{gatewayAPI: {enabled: true}, namespaces: [a, b], spec: {ingress: {gatewayAPI: {class: web, gateways: [a/b]}}}}": "the same Gateways",
+		"gatewayAPI: {enabled: true}": "needs spec.ingress.gatewayAPI.gateways",
 	} {
 		t.Run(values, func(t *testing.T) {
 			t.Parallel()

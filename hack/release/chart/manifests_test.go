@@ -45,7 +45,7 @@ func TestChart_MatchesKustomize(t *testing.T) {
 		},
 		{
 			name: "full with the Gateway API", overlay: "full",
-			values: "gatewayAPI: {enabled: true}",
+			values: "{gatewayAPI: {enabled: true}, spec: {ingress: {gatewayAPI: {gateways: [examples/*]}}}}",
 			edits:  []string{"- ../components/fleet-namespace\n", "- ../components/fleet-namespace\n- ../components/gateway-api\n"},
 		},
 		{

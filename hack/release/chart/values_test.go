@@ -230,7 +230,7 @@ func TestChart_ValuesTakeEffect(t *testing.T) {
 
 // A second release must not touch the first one's objects, even when it is uninstalled.
 func TestChart_SecondFleetSharesNoObject(t *testing.T) {
-	const common = "mode: full\nmonitoring: {enabled: true}\ngatewayAPI: {enabled: true}\n"
+	const common = "mode: full\nmonitoring: {enabled: true}\ngatewayAPI: {enabled: true}\nspec: {ingress: {gatewayAPI: {gateways: [a/b]}}}\n"
 	for _, certificates := range []string{"certificates: issuer\n", "certificates: cert-manager\n"} {
 		first := render(t, common+certificates)
 		second := render(t, common+certificates+"namespaces: [b]\ningress: {className: b}\napiserver: {enabled: false, existingNamespace: first}")

@@ -5,14 +5,21 @@ import (
 	"errors"
 	"fmt"
 	"sync/atomic"
+	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/tools/cache"
+
+	"github.com/holdfast-project/holdfast/internal/routes/gateway"
 )
+
+// schemaTimeout limits the read of a whole CRD.
+const schemaTimeout = time.Minute
 
 var (
 	crdResource = schema.GroupVersionResource{Group: "apiextensions.k8s.io", Version: "v1", Resource: "customresourcedefinitions"}
@@ -32,11 +39,11 @@ type crdGuard struct {
 	cached sets.Set[cache.ObjectName]
 }
 
-// read returns the identity of the CRD.
+// read returns the identity of the CRD. It reads only the metadata, because the schemas are large.
 func (g *crdGuard) read(ctx context.Context) (*unstructured.Unstructured, error) {
 	ctx, cancel := context.WithTimeout(ctx, discoveryRetry)
 	defer cancel()
-	crd, err := g.config.Client.Resource(crdResource).Get(ctx, g.name, metav1.GetOptions{})
+	crd, err := g.config.Metadata.Resource(crdResource).Get(ctx, g.name, metav1.GetOptions{})
 	isTerminating := err == nil && crd.GetDeletionTimestamp() != nil
 	if isTerminating || apierrors.IsNotFound(err) {
 		err = errCRDGone
@@ -46,7 +53,7 @@ func (g *crdGuard) read(ctx context.Context) (*unstructured.Unstructured, error)
 	}
 
 	identity := &unstructured.Unstructured{}
-	identity.SetKind(crd.GetKind())
+	identity.SetKind("CustomResourceDefinition")
 	identity.SetName(g.name)
 	identity.SetUID(crd.GetUID())
 	return identity, nil
@@ -75,4 +82,44 @@ func (g *crdGuard) mayLackObjects(entries []*entry) bool {
 		g.cached.Insert(cache.NewObjectName(e.namespace, e.name))
 	}
 	return before == nil || !g.cached.IsSuperset(before)
+}
+
+// readSchema returns the OpenAPI schema of one version.
+func (g *crdGuard) readSchema(ctx context.Context, version string) (map[string]any, error) {
+	ctx, cancel := context.WithTimeout(ctx, schemaTimeout)
+	defer cancel()
+	crd, err := g.config.Client.Resource(crdResource).Get(ctx, g.name, metav1.GetOptions{})
+	if err != nil {
+		return nil, fmt.Errorf("reading the defaults of CRD %s: %w", g.name, stableError(err))
+	}
+
+	versions, _, _ := unstructured.NestedSlice(crd.Object, "spec", "versions")
+	for _, each := range versions {
+		if fields, _ := each.(map[string]any); fields["name"] == version {
+			found, _, err := unstructured.NestedMap(fields, "schema", "openAPIV3Schema")
+			return found, err
+		}
+	}
+	return map[string]any{}, nil // without defaults, unknown fields close their rules
+}
+
+// defaultsRemover returns a function that applies gateway.RemoveDefaults to the objects of one list or watch request.
+// It reads the schema at most once, because the API server ends the watches of a CRD whose schema changes. If that read
+// fails, so does the request, and the cache keeps the earlier revisions.
+func (w *watch) defaultsRemover(ctx context.Context) func(runtime.Object) error {
+	var openAPI map[string]any
+	return func(object runtime.Object) (err error) {
+		o, ok := object.(*unstructured.Unstructured)
+		if !ok || w.crd == nil || w.standby || len(gateway.UnknownFields(o.Object)) == 0 {
+			return nil
+		}
+
+		if openAPI == nil {
+			openAPI, err = w.crd.readSchema(ctx, o.GroupVersionKind().Version)
+		}
+		if err == nil {
+			gateway.RemoveDefaults(o.Object, openAPI)
+		}
+		return err
+	}
 }

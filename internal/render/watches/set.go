@@ -16,6 +16,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/client-go/dynamic"
+	"k8s.io/client-go/metadata"
 	"k8s.io/client-go/tools/cache"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
@@ -36,6 +37,8 @@ type Discovery interface {
 type Config struct {
 	Client    dynamic.Interface
 	Discovery Discovery
+	// Metadata reads the CRDs of the Gateway API.
+	Metadata metadata.Interface
 	// Namespace is watched for resources whose namespaces field is empty.
 	Namespace string
 	// Changed is called whenever the next snapshot might differ, which can be often. It must not

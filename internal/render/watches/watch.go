@@ -247,6 +247,9 @@ func (w *watch) listWatch(namespace string) *cache.ListWatch {
 	return &cache.ListWatch{
 		ListWithContextFunc: func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
 			list, err := client.List(ctx, selected(options))
+			if err == nil {
+				err = list.EachListItem(w.defaultsRemover(ctx))
+			}
 			w.recordRequest(ctx, namespace, err)
 			listed.Store(err == nil)
 			return list, err
@@ -269,7 +272,7 @@ func (w *watch) listWatch(namespace string) *cache.ListWatch {
 			if err != nil {
 				return nil, err
 			}
-			return watcherrors.Observe(stream, record), nil
+			return watcherrors.ObserveAndEdit(stream, w.defaultsRemover(ctx), record), nil
 		},
 	}
 }

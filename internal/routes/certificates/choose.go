@@ -64,8 +64,10 @@ type chooser struct {
 	Input
 	result   Result
 	problems model.Problems
-	// defaultCert is from Options.DefaultCertificate or, after useGeneratedDefault, from Options.FallbackCertificate.
+	// defaultCert is from Options.DefaultCertificate, until useFallbackDefault has run.
 	defaultCert choice
+	// hostlessSecrets are those of the HTTPS listener without a hostname.
+	hostlessSecrets []listenerSecret
 	// best has the preferred certificate of each host, and runnersUp its other usable ones.
 	best       map[string]choice
 	runnersUp  map[string][]choice
@@ -120,7 +122,7 @@ func choose(in Input, problems model.Problems) Result {
 	d.addListeners(gateways)
 	d.keepDefault()
 	d.replaceInvalid()
-	d.useGeneratedDefault()
+	d.useFallbackDefault()
 	d.addClientCAHosts()
 
 	chosen := d.addSecondCertificates()

@@ -32,6 +32,7 @@ func (d *chooser) addListeners(gateways []*admit.Ingress) {
 		}
 	}
 
+	d.hostlessSecrets = byHostname[model.AnyHost]
 	for _, hostname := range slices.Sorted(maps.Keys(byHostname)) {
 		d.addListener(hostname, byHostname[hostname], claimed[hostname])
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
+	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 )
 
 // ports has the port of each scheme's listeners, which is also the default port of its URLs.
@@ -29,7 +30,9 @@ func applyFilters(c *parse.Draft, filters []v1.HTTPRouteFilter) error {
 		var err error
 		switch {
 		case f.Type == v1.HTTPRouteFilterRequestHeaderModifier && f.RequestHeaderModifier != nil:
-			editHeaders(&headers.RemoveRequest, &headers.AddRequest, f.RequestHeaderModifier)
+			edits := *f.RequestHeaderModifier
+			edits.Set, err = setHost(&c.Traffic, edits.Set)
+			editHeaders(&headers.RemoveRequest, &headers.AddRequest, &edits)
 			c.Traffic.Headers = &headers
 		case f.Type == v1.HTTPRouteFilterResponseHeaderModifier && f.ResponseHeaderModifier != nil:
 			editHeaders(&headers.RemoveResponse, &headers.AddResponse, f.ResponseHeaderModifier)
@@ -42,6 +45,7 @@ func applyFilters(c *parse.Draft, filters []v1.HTTPRouteFilter) error {
 		case f.Type == v1.HTTPRouteFilterCORS && f.CORS != nil:
 			c.Traffic.CORS = corsOf(f.CORS)
 			err = parse.ValidateCORS(c.Traffic.CORS)
+		case isMirror(f): // see ignoredFields
 		default:
 			err = fmt.Errorf("the filter %s is not supported", model.Quote(string(f.Type)))
 		}
@@ -50,6 +54,38 @@ func applyFilters(c *parse.Draft, filters []v1.HTTPRouteFilter) error {
 		}
 	}
 	return parse.ValidateHeaders(&headers)
+}
+
+func isMirror(f v1.HTTPRouteFilter) bool { return f.Type == v1.HTTPRouteFilterRequestMirror }
+
+// ignoredFields lists the parts of a rule that are not implemented, and restrict no request.
+func ignoredFields(rule *v1.HTTPRouteRule) (names []string) {
+	if rule.Retry != nil {
+		names = append(names, "retry")
+	}
+	if rule.SessionPersistence != nil {
+		names = append(names, "sessionPersistence")
+	}
+
+	hasMirror := func(b v1.HTTPBackendRef) bool { return slices.ContainsFunc(b.Filters, isMirror) }
+	if slices.ContainsFunc(rule.Filters, isMirror) || slices.ContainsFunc(rule.BackendRefs, hasMirror) {
+		names = append(names, "the filter RequestMirror")
+	}
+	return names
+}
+
+// setHost treats the header Host like the hostname of a URLRewrite filter. It returns the other headers.
+func setHost(t *model.Traffic, set []v1.HTTPHeader) ([]v1.HTTPHeader, error) {
+	hosts, others := sliceutil.Partition(set, func(h v1.HTTPHeader) bool { return strings.EqualFold(string(h.Name), "host") })
+	if len(hosts) == 0 {
+		return others, nil
+	}
+
+	if !parse.IsHostHeader(hosts[0].Value) {
+		return others, errors.New("a filter sets the header Host to an invalid value; use a host name and an optional port")
+	}
+	t.Host = hosts[0].Value
+	return others, nil
 }
 
 // editHeaders combines a filter with earlier ones. HAProxy first removes headers, and then adds them.

@@ -36,7 +36,7 @@ type Graph struct {
 	// Addresses has those of the fleet's addresses that Gateways ask for, to be stored with the owners of the hosts.
 	Addresses model.Owners
 
-	// gateways is sorted oldest first.
+	// gateways is sorted by precedence.
 	gateways []*gateway
 	byName   map[model.Object]*gateway
 	served   map[model.Listener]*listener
@@ -85,7 +85,7 @@ func New(in Input) *Graph {
 			g.gateways = append(g.gateways, g.newGateway(source))
 		}
 	}
-	slices.SortFunc(g.gateways, func(a, b *gateway) int { return parse.ByAge(a.declaration.Source, b.declaration.Source) })
+	slices.SortFunc(g.gateways, g.byPrecedence)
 	for _, gw := range g.gateways {
 		g.byName[gw.Object()] = gw
 		if edit := held[gw.Object()]; edit != nil {
@@ -95,6 +95,13 @@ func New(in Input) *Graph {
 		g.declareCertificates(gw)
 	}
 	return g
+}
+
+// byPrecedence prefers the order of the operator's list to the age, which changes when Gateways are restored.
+func (g *Graph) byPrecedence(a, b *gateway) int {
+	config := g.in.Options.GatewayAPI
+	byPosition := cmp.Compare(config.Position(a.Namespace, a.Name), config.Position(b.Namespace, b.Name))
+	return cmp.Or(byPosition, parse.ByAge(a.declaration.Source, b.declaration.Source))
 }
 
 func byObject[T interface{ Object() model.Object }](objects []T) map[model.Object]T {

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
-	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/utils/ptr"
@@ -54,9 +53,17 @@ func (g *Graph) newGateway(source *Gateway) *gateway {
 		l := &listener{spec: spec, from: gw.declaration.At(fmt.Sprintf("spec.listeners[%d]", at))}
 		l.closed = cmp.Or(source.closureOf(at), g.closureByPolicy(source.Kind, &source.ObjectMeta, string(spec.Name)))
 		l.Listener = model.Listener{Scheme: schemes[spec.Protocol], Host: parse.RuleHost(string(ptr.Deref(spec.Hostname, "")))}
+		isDecrypted := spec.Protocol == v1.HTTPProtocolType && spec.Port == ports[model.HTTPS]
+		if isDecrypted && g.in.Options.Listeners.TLSAtLoadBalancer {
+			l.Scheme = model.HTTPS
+		}
+
 		switch {
 		case l.Scheme == "":
 			l.refusal = newFault(v1.ListenerReasonUnsupportedProtocol, "the protocol is not supported; use HTTP or HTTPS")
+		case isDecrypted && l.Scheme == model.HTTP:
+			l.refusal = newFault(v1.ListenerReasonPortUnavailable, "the fleet expects TLS on port 443; use the protocol HTTPS or, "+
+				"if a load balancer ends TLS, ask the operator to set spec.ingress.listeners.tlsAtLoadBalancer")
 		case spec.Port != ports[l.Scheme]:
 			l.refusal = newFault(v1.ListenerReasonPortUnavailable, "the fleet serves %s only on port %d; use that port", spec.Protocol, ports[l.Scheme])
 		case l.Host == "":
@@ -66,40 +73,6 @@ func (g *Graph) newGateway(source *Gateway) *gateway {
 		gw.listeners = append(gw.listeners, l)
 	}
 	return gw
-}
-
-func (g *Graph) checkInfrastructure(source *Gateway) fault {
-	const fix = "; remove it, or give the Gateway a fleet of its own"
-	infrastructure := ptr.Deref(source.Spec.Infrastructure, v1.GatewayInfrastructure{})
-	if infrastructure.ParametersRef != nil || len(infrastructure.Annotations) > 0 {
-		return newFault(v1.GatewayReasonInvalidParameters, "all Gateways share the fleet's load balancer, so spec.infrastructure cannot have parametersRef or annotations"+fix)
-	}
-
-	for at, address := range source.Spec.Addresses {
-		kind := ptr.Deref(address.Type, v1.IPAddressType)
-		switch {
-		case kind != v1.IPAddressType && kind != v1.HostnameAddressType:
-			return newFault(v1.GatewayReasonUnsupportedAddress, "the type of spec.addresses[%d] is not supported"+fix, at)
-		case address.Value != "" && !g.claimAddress(address.Value):
-			return newFault(v1.GatewayReasonAddressNotUsable, "spec.addresses[%d] is not an address of the fleet"+fix, at)
-		}
-	}
-	return fault{}
-}
-
-// claimAddress records an address in g.Addresses if it is the fleet's, and reports whether it is. While the fleet has no
-// address, those of the served output count. For example, recreating the load balancer's Service must remove no route.
-func (g *Graph) claimAddress(address string) bool {
-	key := "address:" + address // no host has a colon
-	isOurs := slices.ContainsFunc(g.in.Addresses, func(a networkingv1.IngressLoadBalancerIngress) bool { return a.IP == address || a.Hostname == address })
-	if len(g.in.Addresses) == 0 {
-		isOurs = g.in.Owners[key] != ""
-	}
-
-	if isOurs {
-		g.Addresses[key] = model.KindGateway
-	}
-	return isOurs
 }
 
 // closureOf says why the routes of a listener must refuse all requests, or returns "".
@@ -123,7 +96,8 @@ func (g *Gateway) closureOf(index int) string {
 
 	for _, field := range fields {
 		if spec.Protocol == v1.HTTPSProtocolType || !strings.HasPrefix(field, "spec.tls.frontend") {
-			return "the Gateway's field " + field + " is not supported; remove it"
+			return "the Gateway's field " + field + " is not supported; if it protects the routes, first give them " +
+				"annotations such as auth-url, or use Ingresses with auth-tls-secret for client certificates, and only then remove it"
 		}
 	}
 	return ""
@@ -205,13 +179,14 @@ func (gw *gateway) restrictTo(edit *gateway, isSelected bool) {
 	}
 }
 
-// merge serves the listeners of a Gateway, unless an older Gateway has an equal one.
+// merge serves the listeners of a Gateway, unless an equal one is already served.
 func (g *Graph) merge(gw *gateway) {
 	for _, l := range gw.listeners {
 		switch {
 		case gw.refusal.exists(), l.refusal.exists():
 		case g.Listeners[l.Listener] != "":
-			l.refusal = newFault(v1.ListenerReasonHostnameConflict, "an older Gateway of the fleet has a listener with this port and hostname; change the hostname, or use that Gateway")
+			l.refusal = newFault(v1.ListenerReasonHostnameConflict, "another listener of the fleet has this port and hostname, "+
+				"and takes precedence; change the hostname, or give this Gateway a second fleet, which has its own address")
 		default:
 			l.isServed = true
 			g.Listeners[l.Listener] = gw.Namespace
@@ -227,7 +202,7 @@ func (g *Graph) declareCertificates(gw *gateway) {
 	charged := *d
 	for _, l := range gw.listeners {
 		charged.Rules = append(charged.Rules, parse.Rule{Host: model.TableName(l.Listener, l.Host)})
-		if l.Scheme != model.HTTPS {
+		if l.spec.Protocol != v1.HTTPSProtocolType {
 			continue
 		}
 

@@ -100,6 +100,10 @@ func Decode(object map[string]any) (any, error) {
 // maxUnknownFields is the number of unknown fields after which the decoder stops listing them.
 const maxUnknownFields = 100
 
+// belowIgnoredField matches the contents of the fields that ignoredFields lists.
+var belowIgnoredField = regexp.MustCompile(
+	`^spec\.rules\[\d+\]\.(retry|sessionPersistence|(backendRefs\[\d+\]\.)?filters\[\d+\]\.requestMirror)\.`)
+
 func (r *Revision) decode(object map[string]any, spec any) error {
 	r.Kind, _ = object["kind"].(string)
 	metadata, _ := json.Marshal(object["metadata"]) // the object was decoded from JSON
@@ -114,7 +118,9 @@ func (r *Revision) decode(object map[string]any, spec any) error {
 		return fmt.Errorf("decoding spec: %w", err)
 	}
 	for _, each := range unknown {
-		r.unknown = append(r.unknown, "spec."+each.(kjson.FieldError).FieldPath())
+		if field := "spec." + each.(kjson.FieldError).FieldPath(); !belowIgnoredField.MatchString(field) {
+			r.unknown = append(r.unknown, field)
+		}
 	}
 	if len(unknown) >= maxUnknownFields {
 		r.unknown = append(r.unknown, "spec")

@@ -45,6 +45,15 @@ func (s *Status) Patch(stored *unstructured.Unstructured, now time.Time) map[str
 	return nil
 }
 
+// IsUnclaimed reports whether a stored Gateway has the fleet's class but is not selected, and no controller has written
+// the status for its current spec.
+func (s *Status) IsUnclaimed(stored *unstructured.Unstructured) bool {
+	gw := fromTree[v1.Gateway](stored.Object)
+	isCurrent := func(c metav1.Condition) bool { return c.Type == accepted && c.ObservedGeneration == gw.Generation }
+	hasClass := string(gw.Spec.GatewayClassName) == s.Config.Class
+	return hasClass && !s.Config.Selects(gw.Namespace, gw.Name) && !slices.ContainsFunc(gw.Status.Conditions, isCurrent)
+}
+
 // ReleasePatch is like Status.Patch, for a Gateway that has left the fleet. o is its last status. The patch is empty if
 // another controller or fleet has already taken over.
 func (o *ObjectStatus) ReleasePatch(stored *unstructured.Unstructured, now time.Time) map[string]any {

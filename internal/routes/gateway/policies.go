@@ -15,7 +15,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 )
 
-const kindBackendTLSPolicy = "BackendTLSPolicy"
+// These kinds protect the requests from a Gateway to a Service.
+const kindBackendTLSPolicy, kindGCPBackendPolicy = "BackendTLSPolicy", "GCPBackendPolicy"
 
 // PolicyKinds are the kinds with which other implementations protect a route from outside. None is enforced, so each
 // closes its targets. Otherwise, changing the class of a Gateway would silently remove authentication.
@@ -25,6 +26,16 @@ var PolicyKinds = map[string]schema.GroupVersionResource{
 	"AuthorizationPolicy":   {Group: "security.istio.io", Version: "v1beta1", Resource: "authorizationpolicies"},
 	"RequestAuthentication": {Group: "security.istio.io", Version: "v1beta1", Resource: "requestauthentications"},
 	"TrafficPolicy":         {Group: "gateway.kgateway.dev", Version: "v1alpha1", Resource: "trafficpolicies"},
+
+	// These can have a web application firewall, or ask for client certificates.
+	"EnvoyExtensionPolicy":         {Group: "gateway.envoyproxy.io", Version: "v1alpha1", Resource: "envoyextensionpolicies"},
+	"ClientTrafficPolicy":          {Group: "gateway.envoyproxy.io", Version: "v1alpha1", Resource: "clienttrafficpolicies"},
+	"WasmPlugin":                   {Group: "extensions.istio.io", Version: "v1alpha1", Resource: "wasmplugins"},
+	"ListenerPolicy":               {Group: "gateway.kgateway.dev", Version: "v1alpha1", Resource: "listenerpolicies"},
+	"WAFPolicy":                    {Group: "gateway.nginx.org", Version: "v1alpha1", Resource: "wafpolicies"},
+	"WebApplicationFirewallPolicy": {Group: "alb.networking.azure.io", Version: "v1", Resource: "webapplicationfirewallpolicy"},
+	"FrontendTLSPolicy":            {Group: "alb.networking.azure.io", Version: "v1", Resource: "frontendtlspolicies"},
+	kindGCPBackendPolicy:           {Group: "networking.gke.io", Version: "v1", Resource: "gcpbackendpolicies"},
 }
 
 // PolicyWatchPrefix starts the names under which the Ingress library watches PolicyKinds.
@@ -122,7 +133,7 @@ func (g *Graph) addPolicies() {
 func (g *Graph) closureByPolicy(kind string, meta *metav1.ObjectMeta, listener string) string {
 	for _, p := range g.policies[meta.Namespace] {
 		// A service mesh still enforces its own policies for a Service.
-		isEnforcedElsewhere := kind == "Service" && p.Kind != kindBackendTLSPolicy
+		isEnforcedElsewhere := kind == "Service" && p.Kind != kindBackendTLSPolicy && p.Kind != kindGCPBackendPolicy
 		if isEnforcedElsewhere || !slices.ContainsFunc(p.targets, func(t policyTarget) bool { return t.selects(kind, meta, listener) }) {
 			continue
 		}

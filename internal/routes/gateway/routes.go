@@ -167,9 +167,11 @@ func (d *declarer) report(p model.Problem) {
 func (d *declarer) draftsOf(table string, index int, rule *rule[match]) (drafts []parse.Draft) {
 	field := fmt.Sprintf("spec.rules[%d]", index)
 	unsupported := d.unknownFor(index)
-	if rule.Retry != nil || rule.SessionPersistence != nil {
-		unsupported = append(unsupported, field+".retry or sessionPersistence")
+	if names := ignoredFields(&rule.HTTPRouteRule); len(names) > 0 {
+		d.report(model.NewProblem(d.out.At(field), model.ReasonFieldIgnored,
+			"requests are served without %s, which Holdfast does not implement", strings.Join(names, " and ")))
 	}
+
 	var ruleErr error
 	switch {
 	case len(unsupported) > 0:

@@ -80,7 +80,7 @@ func (g *Graph) unresolved(r *Route, outcome Outcome) fault {
 		filters = append(filters, r.rules[i].Filters...)
 	}
 	if slices.ContainsFunc(filters, func(f v1.HTTPRouteFilter) bool { return f.Type == v1.HTTPRouteFilterExtensionRef }) {
-		return newFault(v1.RouteReasonInvalidKind, "no kind of ExtensionRef is supported; remove the filter")
+		return newFault(v1.RouteReasonInvalidKind, "no kind of ExtensionRef is supported; %s", model.FixReplaceProtection)
 	}
 	return fault{}
 }

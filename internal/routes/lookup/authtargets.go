@@ -213,7 +213,8 @@ func (f *targetFinder) byService(from model.Origin, to *networkingv1.IngressServ
 	route := &model.Route{From: from, Traffic: model.Traffic{Protocol: protocol}}
 	f.forward(route, to)
 	if route.IsClosed() {
-		return policy.Target{}, fmt.Errorf("%s has unsupported annotations; remove them", name)
+		return policy.Target{}, fmt.Errorf("%s has unsupported annotations; "+
+			"first replace any protection that they give, and then remove them", name)
 	}
 	backend := route.Action.Backend
 	f.backends = append(f.backends, backend)

@@ -146,7 +146,7 @@ func (r *resolver) addSplit(route *model.Route, split model.Split, to *networkin
 	case findPort(service, to.Port) == nil:
 		refuse("has no such TCP port; use one of " + formatTCPPorts(service))
 	case r.Services.annotations[name].Closed:
-		refuse("has unsupported annotations; remove them")
+		refuse("has unsupported annotations; first replace any protection that they give, and then remove them")
 	default:
 		// Derive the split's backend from a copy of the route, so that it gets the route's settings.
 		other := *route

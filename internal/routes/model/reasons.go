@@ -51,6 +51,12 @@ const (
 	// ReasonFieldUnsupported means that a field of a Gateway, an HTTPRoute or a GRPCRoute is unknown,
 	// not implemented or invalid. If it could restrict requests, its rule responds with 500.
 	ReasonFieldUnsupported Reason = "FieldUnsupported"
+	// ReasonFieldIgnored means that a rule of a route is served without its retry, sessionPersistence or mirror,
+	// which restrict no request.
+	ReasonFieldIgnored Reason = "FieldIgnored"
+	// ReasonGatewayNotSelected means that a Gateway has a fleet's class, but the fleet does not select it, and nobody
+	// has written its status for a minute.
+	ReasonGatewayNotSelected Reason = "GatewayNotSelected"
 	// ReasonNotAttached means that a route gets no requests through one of its parents, because no
 	// served listener has that name, admits the route and matches its hostnames.
 	ReasonNotAttached Reason = "NotAttached"
@@ -72,13 +78,17 @@ const (
 	ReasonEndpointsLimited Reason = "EndpointsLimited"
 )
 
+// FixReplaceProtection is the advice for something that Holdfast cannot enforce. Removing it alone could open a route.
+const FixReplaceProtection = "if it protects the route, first replace it with annotations such as auth-url or allowlist-source-range, " +
+	"and only then remove it"
+
 // generalFixes are for the problems that have no specific fix.
 var generalFixes = map[Reason]string{
 	ReasonHostTaken:            "ask the operator to assign the host with spec.ingress.tenants.hostOwners, or to add it to spec.ingress.tenants.sharedHosts",
 	ReasonHostMissing:          "add a rule for the host",
 	ReasonHostInvalid:          "correct the host",
 	ReasonPathTaken:            "remove the path from one of the Ingresses, or correct the other Ingress",
-	ReasonFieldUnsupported:     "correct or remove the field",
+	ReasonFieldUnsupported:     "correct it if possible, or else, " + FixReplaceProtection,
 	ReasonPathUnsupported:      "correct the path",
 	ReasonBackendUnsupported:   "correct the backend",
 	ReasonServiceNotFound:      "create the Service, or correct the backend",

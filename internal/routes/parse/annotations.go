@@ -114,11 +114,12 @@ func (a *annotations) problems(subject model.Origin, source model.Object) (out [
 		if slices.ContainsFunc(misspelled, hasMisspelledPrefix) {
 			fix = "correct their prefix to " + ingressNginx
 		}
-		add(model.ReasonAnnotationUnsupported, "requests get 403 because %s has annotations that look like a protection, although ingress-nginx ignores them: %s; %s, or remove them",
+		add(model.ReasonAnnotationUnsupported, "requests get 403 because %s has annotations that look like a protection, although ingress-nginx ignores them: %s; %s",
 			source, formatKeys(misspelled), fix)
 	}
 	if others := slices.DeleteFunc(slices.Clone(a.unsupported), isUndefined); len(others) > 0 {
-		add(model.ReasonAnnotationUnsupported, "requests get 403 because %s has unsupported annotations: %s; remove them, or list them in its annotation %s to serve requests without them",
+		add(model.ReasonAnnotationUnsupported, "requests get 403 because %s has unsupported annotations: %s; "+
+			"first replace any protection that they give, and then remove them, or list them in its annotation %s",
 			source, formatKeys(others), AnnotationWaiver)
 	}
 	for _, err := range a.invalid {

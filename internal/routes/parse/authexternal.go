@@ -186,7 +186,7 @@ func (e *externalAuth) signInTemplate() policy.Template {
 
 func (e *externalAuth) result() (*policy.External, error) {
 	if e.url == nil {
-		return nil, AuthURLError(errors.New("it is missing; set it, or remove auth-signin"))
+		return nil, AuthURLError(errors.New("it is missing; set it, because auth-signin alone protects nothing"))
 	}
 	p := &policy.External{
 		Host: policy.Template(e.url.authority), Path: policy.Template(e.url.Path), Query: policy.Template(e.url.query), Method: e.method,

@@ -62,7 +62,8 @@ func (p *parser) ownOrDisabledKinds(d *Defaults, own ownAnnotations) Kinds {
 		ownOrDisabled |= kindOf(name)
 		// Two source lists can both apply, but a route has only one method of each kind.
 		if d.Locks(kindOf(name) & anyAuth) {
-			p.invalid = append(p.invalid, errors.New("annotation "+ingressNginx+name+" conflicts with a locked default of the fleet; remove it"))
+			p.invalid = append(p.invalid, errors.New("annotation "+ingressNginx+name+" conflicts with a locked default of the fleet; "+
+				"ask the operator to unlock it, unless that default alone is enough protection"))
 		}
 	}
 	if p.auth.optsOut {

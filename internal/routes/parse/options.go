@@ -111,8 +111,8 @@ func (o *Options) validateGatewayAPI() error {
 		if name == "*" {
 			name = "any"
 		}
-		if !IsValidName(model.Object{Namespace: namespace, Name: name}) {
-			return fmt.Errorf("gatewayAPI.gateways: %q: expected namespace/name or namespace/*", entry)
+		if entry != "*" && !IsValidName(model.Object{Namespace: namespace, Name: name}) {
+			return fmt.Errorf("gatewayAPI.gateways: %q: expected namespace/name, namespace/* or *", entry)
 		}
 	}
 	return nil

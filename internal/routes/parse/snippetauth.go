@@ -38,7 +38,7 @@ func (p *parser) completeAuthHeaders() error {
 		return nil
 	}
 	if e.url == nil {
-		return errors.New("a snippet has auth_request_set, but the Ingress has no auth-url of its own; set that annotation, or remove the directive")
+		return errors.New("a snippet has auth_request_set, but the Ingress has no auth-url of its own; set that annotation")
 	}
 	maps.Copy(snippet.aliases, e.aliases)
 	e.aliases = snippet.aliases

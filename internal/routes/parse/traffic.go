@@ -46,6 +46,11 @@ func parseProtocol(t *model.Traffic, value string) (err error) {
 
 var upstreamVhostPattern = regexp.MustCompile(`^(?:[A-Za-z0-9_.-]|\$(?:service_name|namespace|ingress_name)\b)+(?::(?:[0-9]{1,5}|\$service_port))?$`)
 
+// IsHostHeader reports whether a value is a host name with an optional port.
+func IsHostHeader(value string) bool {
+	return len(value) <= validation.DNS1123SubdomainMaxLength && !strings.Contains(value, "$") && upstreamVhostPattern.MatchString(value)
+}
+
 func parseUpstreamVhost(t *model.Traffic, value string) error {
 	if slices.Contains([]string{"", "$host", "$http_host", "$best_http_host"}, value) {
 		return nil // the pods get the request's own Host header

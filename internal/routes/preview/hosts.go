@@ -96,7 +96,7 @@ func (p *preview) compareHostWide(host string, locations []location) {
 		for _, l := range locations {
 			if !inheritsInHoldfast(l.owner, source, name) && annotation(l.owner, name) != annotation(source, name) {
 				p.resultOf(l.owner).add(Finding{Differs, findingHostWide, fmt.Sprintf("host %s: ingress-nginx applies the %s of %s to this Ingress too", host, name, objectOf(source)),
-					"keep the Ingresses of the host in one namespace and give them the same annotation, or remove it"})
+					"keep the Ingresses of the host in one namespace and give them the same annotation"})
 			}
 		}
 	}

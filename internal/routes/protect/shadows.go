@@ -64,7 +64,7 @@ func (p *protector) closeIfCovered(s *site, r *model.Route) {
 	}
 	if s.overflows.covers(r) {
 		p.problems.Report(r.From, model.ReasonAccessRuleRejected, "host %s: requests get 403, because the held or waiting Ingresses of this namespace "+
-			"have too many protected paths to close them individually; correct or delete those Ingresses", s.Host)
+			"have too many protected paths to close them individually; correct those Ingresses", s.Host)
 		closeRoute(r)
 		return
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/watch"
 )
 
@@ -22,6 +23,12 @@ var ErrEndedImmediately = errors.New("the watch ended immediately")
 // event, or with ErrEndedImmediately, before the receiver can see the failure. The caller must stop
 // the returned watch.
 func Observe(source watch.Interface, onError func(error)) watch.Interface {
+	return ObserveAndEdit(source, func(runtime.Object) error { return nil }, onError)
+}
+
+// ObserveAndEdit is like Observe, but first passes the object of each event to edit. If that fails, an error event takes
+// the event's place, so a reflector lists again.
+func ObserveAndEdit(source watch.Interface, edit func(runtime.Object) error, onError func(error)) watch.Interface {
 	events := make(chan watch.Event)
 	observed := watch.NewProxyWatcher(events)
 	go func() {
@@ -41,6 +48,9 @@ func Observe(source watch.Interface, onError func(error)) watch.Interface {
 					return
 				}
 				empty = false
+				if err := edit(event.Object); err != nil {
+					event = watch.Event{Type: watch.Error, Object: &apierrors.NewInternalError(err).ErrStatus}
+				}
 				if event.Type == watch.Error {
 					onError(apierrors.FromObject(event.Object))
 				}

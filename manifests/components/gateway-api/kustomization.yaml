@@ -14,7 +14,11 @@ patches:
     metadata: {name: any}
     spec:
       ingress:
-        gatewayAPI: {class: holdfast}
+        gatewayAPI:
+          class: holdfast
+          # Replace this with the Gateways that may share the fleet's address. Never list an internal one in a
+          # public fleet. Whoever can write a listed Gateway can take the host of any route.
+          gateways: ["examples/*"]
 # This also makes the build fail unless the kustomization has exactly one template.
 replacements:
 - source: {kind: HAProxyTemplateConfig, fieldPath: metadata.namespace}

@@ -22,3 +22,7 @@ patches:
     - op: add
       path: /spec/template/spec/containers/0/args/-
       value: --namespaces=edge
+# The demo's own Gateway, and those of the examples.
+- target: {kind: HAProxyTemplateConfig}
+  patch: |-
+    - {op: replace, path: /spec/ingress/gatewayAPI/gateways, value: [web/public, "examples/*"]}

@@ -115,7 +115,7 @@ func hostileRoutes(seed uint64) func(int) application {
 				more = "filters: [{type: URLRewrite, urlRewrite: {path: {type: ReplacePrefixMatch, replacePrefixMatch: /}}}]"
 				if n == 0 {
 					a.hosts = nil
-					more = "retry: {}"
+					more = "future: {}"
 				}
 			case 6:
 				more = fmt.Sprintf("timeouts: {request: %ds}, filters: [{type: CORS, cors: {allowOrigins: ['https://%s'], allowHeaders: [a%s]}}]", random.IntN(9999), names(1, "")[0], text(lower, length))

@@ -98,7 +98,7 @@ func NewTerm(ctx context.Context, r *replica.Replica, rendering *Rendering, temp
 			Template: template, Events: r.Events, Cached: rendering.Inputs.watches.Ingress, Get: r.GetIngress, Patch: r.PatchIngressStatus, CheckTerm: term.Check,
 		}),
 	})
-	t.gatewayWriter = status.NewGatewayWriter(rendering.Inputs.watches, term.Check)
+	t.gatewayWriter = status.NewGatewayWriter(rendering.Inputs.watches, r.Events, term.Check)
 
 	observer := newObserver(t.reporter)
 	clients := r.NewPublishClients(template)

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -35,6 +36,7 @@ func resourceOf(kind string) schema.GroupVersionResource {
 // GatewayWriter writes the status of GatewayClasses, Gateways and routes, for one term.
 type GatewayWriter struct {
 	watches *watches.Set
+	events  EventRecorder
 	patcher patcher
 	wake    wakeup.Signal
 
@@ -52,9 +54,9 @@ type GatewayWriter struct {
 }
 
 // NewGatewayWriter returns a writer that sends no request until it has a status. checkTerm fails if the term has ended.
-func NewGatewayWriter(watches *watches.Set, checkTerm func(context.Context) error) *GatewayWriter {
+func NewGatewayWriter(watches *watches.Set, events EventRecorder, checkTerm func(context.Context) error) *GatewayWriter {
 	return &GatewayWriter{
-		watches: watches, patcher: patcher{check: checkTerm}, wake: wakeup.New(),
+		watches: watches, events: events, patcher: patcher{check: checkTerm}, wake: wakeup.New(),
 		gateways: map[model.Object]*gateway.ObjectStatus{}, replaced: map[model.Object]string{},
 	}
 }
@@ -103,6 +105,7 @@ func (w *GatewayWriter) write(ctx context.Context) {
 	resync := time.NewTicker(resyncInterval)
 	defer resync.Stop()
 	last := &gateway.Status{}
+	var unclaimed map[types.UID]time.Time
 	for next := w.current(); next != nil && ctx.Err() == nil; next = w.current() {
 		w.queueChanges(last, next)
 		last = next
@@ -111,8 +114,31 @@ func (w *GatewayWriter) write(ctx context.Context) {
 		case <-w.wake:
 		case <-resync.C:
 			w.resync()
+			unclaimed = w.reportUnclaimed(next, unclaimed)
 		}
 	}
+}
+
+// reportUnclaimed warns about the Gateways that were already unclaimed at the previous resync. It writes no status, because
+// another fleet may select them. before and the result have the time of each one's last event, which may be zero.
+func (w *GatewayWriter) reportUnclaimed(desired *gateway.Status, before map[types.UID]time.Time) map[types.UID]time.Time {
+	unclaimed := map[types.UID]time.Time{}
+	for _, name := range w.watches.Names(resourceOf(model.KindGateway)) {
+		stored := w.watches.Cached(resourceOf(model.KindGateway), name)
+		if stored == nil || !desired.IsUnclaimed(stored) {
+			continue
+		}
+
+		sent, wasUnclaimed := before[stored.GetUID()]
+		if wasUnclaimed && time.Since(sent) >= problemRepeatInterval {
+			sent = time.Now()
+			w.events.Event(stored, corev1.EventTypeWarning, string(model.ReasonGatewayNotSelected),
+				"no fleet serves this Gateway; if it may share a fleet's address, ask the operator to add "+name.String()+
+					" to spec.ingress.gatewayAPI.gateways, but give an internal Gateway a fleet of its own")
+		}
+		unclaimed[stored.GetUID()] = sent
+	}
+	return unclaimed
 }
 
 // newClassInformer ignores updates of a status. Otherwise fleets of different releases would overwrite each other's

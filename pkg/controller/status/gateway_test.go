@@ -32,7 +32,7 @@ func TestGatewayWriter_ChecksTerm(t *testing.T) {
 			results := make(chan error, 1)
 			results <- firstError
 			close(results)
-			w := NewGatewayWriter(watches.New(t.Context(), watches.Config{Client: client}), func(context.Context) error { return <-results })
+			w := NewGatewayWriter(watches.New(t.Context(), watches.Config{Client: client}), nil, func(context.Context) error { return <-results })
 			w.Set(&gateway.Status{Config: config})
 			ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 			defer cancel()

@@ -5,3 +5,7 @@ resources:
 - ../peers-manifests
 components:
 - ../../../manifests/components/gateway-api
+patches:
+- target: {kind: HAProxyTemplateConfig}
+  patch: |-
+    - {op: replace, path: /spec/ingress/gatewayAPI/gateways, value: [bench-apps/public]}

@@ -31,6 +31,11 @@ func (s *Server) get(r *request) (apiResponse, error) {
 	if o == nil {
 		return apiResponse{}, notFound(r)
 	}
+	if r.MetadataOnly {
+		var body bytes.Buffer
+		writeMetadata(&body, o.encoded)
+		return apiResponse{code: http.StatusOK, contentType: jsonType, body: body.Bytes()}, nil
+	}
 	return objectResponse(http.StatusOK, o), nil
 }
 

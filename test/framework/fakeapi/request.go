@@ -77,7 +77,7 @@ func (s *Server) parseRequest(client string, req *http.Request) (*request, error
 		r.tooLarge = len(body) > maxRequestBytes
 	}
 	s.route(r, req.Method, req.URL.Path)
-	r.MetadataOnly = r.Verb == "list" && strings.Contains(r.accept, jsonType+";as=PartialObjectMetadataList")
+	r.MetadataOnly = (r.Verb == "list" || r.Verb == "get") && strings.Contains(r.accept, jsonType+";as=PartialObjectMetadata")
 	return r, nil
 }
 

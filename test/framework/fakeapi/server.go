@@ -39,7 +39,7 @@ type Call struct {
 	Namespace, Name              string
 	// Object is the request body. It must not be modified.
 	Object []byte
-	// MetadataOnly is true for a list that asks for a PartialObjectMetadataList.
+	// MetadataOnly is true for a get or a list that asks for PartialObjectMetadata.
 	MetadataOnly bool
 }
 

@@ -48,7 +48,8 @@ func TestHelm_TenantReadsServedRoutes(t *testing.T) {
 
 	kube(t, "apply", "--server-side", "-f", crds)
 	kube(t, "wait", "--for=condition=Established", "-f", crds)
-	helm(t, "upgrade", "holdfast", chart, "--namespace", system, noValidation, "--reset-then-reuse-values", "--set=gatewayAPI.enabled=true")
+	helm(t, "upgrade", "holdfast", chart, "--namespace", system, noValidation, "--reset-then-reuse-values",
+		"--set=gatewayAPI.enabled=true,spec.ingress.gatewayAPI.gateways={web/public}")
 	kube(t, "-n", "web", "apply", "-f", owncluster.TempFile(t, "routes.yaml", []byte(gatewayWithRoutes)))
 	for _, view := range []string{route, "servedgrpcroute/shop"} {
 		awaitField(t, "web", view, `.status.conditions[?(@.type=="Served")].status`, "True")

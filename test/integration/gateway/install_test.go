@@ -17,7 +17,7 @@ import (
 
 // TestHelm turns the Gateway API on and off in a running fleet. Helm fails unless the template becomes Ready.
 func TestHelm(t *testing.T) {
-	const on, off = "gatewayAPI.enabled=true", "gatewayAPI.enabled=false"
+	const on, off = "gatewayAPI.enabled=true,spec.ingress.gatewayAPI.gateways={*}", "gatewayAPI.enabled=false"
 	expectRefusal := func(value, want string) {
 		t.Helper()
 		if err := helm(t, "edge", value); err == nil || !strings.Contains(err.Error(), want) {

@@ -166,7 +166,8 @@ func helmGatewayAPI(s *scenario) (repair func()) {
 	s.requireOwnNodes() // another cluster may have its own CRDs
 	s.installGatewayCRDs()
 	s.t.Cleanup(func() { kubectl(s.t, "", "delete", "-f", gatewayCRDs()) })
-	builtHelm().run(s.t, "upgrade", "holdfast", *chart, "--reuse-values", "--set=gatewayAPI.enabled=true")
+	builtHelm().run(s.t, "upgrade", "holdfast", *chart, "--reuse-values",
+		"--set=gatewayAPI.enabled=true,spec.ingress.gatewayAPI.gateways={"+tenant+"/public}")
 
 	shop := s.newHTTPSSite(tenant, "shop")
 	restoreGateway := s.rollBackGateway(func() { s.remove(gateways, tenant, "public") }, shop)

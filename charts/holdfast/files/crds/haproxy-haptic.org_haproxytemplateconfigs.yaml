@@ -4,7 +4,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     controller-gen.kubebuilder.io/version: v0.23.0
-    haproxy-haptic.org/schema-revision: "2"
+    haproxy-haptic.org/schema-revision: "3"
   name: haproxytemplateconfigs.haproxy-haptic.org
 spec:
   group: haproxy-haptic.org
@@ -486,11 +486,12 @@ spec:
                         type: boolean
                       gateways:
                         description: |-
-                          gateways limits the fleet to these Gateways of the class, each as namespace/name or namespace/*. Whoever can
-                          write such a Gateway can take the hosts of the others. Defaults to all Gateways of the class.
+                          gateways are the Gateways of the class that share the fleet's address, each as namespace/name, namespace/* or *.
+                          Never select an internal Gateway in a public fleet. Whoever can write a selected Gateway can take the host of any
+                          route. Of two equal listeners, that of the earlier entry is served. The chart requires this field. Defaults to *.
                         items:
                           maxLength: 317
-                          pattern: ^[-a-z0-9]+/([*]|[-a-z0-9.]+)$
+                          pattern: ^([*]|[-a-z0-9]+/([*]|[-a-z0-9.]+))$
                           type: string
                         maxItems: 256
                         type: array

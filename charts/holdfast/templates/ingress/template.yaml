@@ -15,6 +15,9 @@
 {{- $_ := set $ingress "additionalClasses" (append ($ingress.additionalClasses | default list) $class | uniq) }}
 {{- end }}
 {{- if ($values.gatewayAPI).enabled }}
+{{- if not ($ingress.gatewayAPI).gateways }}
+{{- fail "gatewayAPI.enabled needs spec.ingress.gatewayAPI.gateways; list the Gateways that may share the fleet's address, each as namespace/name, namespace/* or *, and no internal ones in a public fleet" }}
+{{- end }}
 {{- $_ := set $ingress "gatewayAPI" (set ($ingress.gatewayAPI | default dict) "class" (include "holdfast.gatewayClass" .)) }}
 {{- else if hasKey $ingress "gatewayAPI" }}
 {{- fail "spec.ingress.gatewayAPI is set, but the controllers would lack its RBAC; set gatewayAPI.enabled=true, or remove the field" }}

@@ -34,8 +34,8 @@ spec:
   hostnames: [a.org]
   rules:
   - {matches: [{path: {value: /ok}}], backendRefs: [{namespace: shop, name: web, port: 80}]}
-  - {matches: [{path: {value: /mirror}}], backendRefs: [{namespace: shop, name: web, port: 80}], filters: [{type: RequestMirror}]}
-  - {matches: [{path: {value: /mirror2}}], backendRefs: [{namespace: shop, name: web, port: 80}], filters: [{type: RequestMirror}]}
+  - {matches: [{path: {value: /login}}], backendRefs: [{namespace: shop, name: web, port: 80}], filters: [{type: ExtensionRef}]}
+  - {matches: [{path: {value: /auth}}], backendRefs: [{namespace: shop, name: web, port: 80}], filters: [{type: ExternalAuth}]}
   - {matches: [{path: {value: /none}}]}
 ---
 kind: GRPCRoute

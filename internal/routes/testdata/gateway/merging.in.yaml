@@ -11,6 +11,7 @@ spec:
   listeners:
   - {name: a, protocol: HTTP, port: 80, hostname: 'a.org', allowedRoutes: {namespaces: {from: All}}}
   - {name: tcp, protocol: TCP, port: 22, allowedRoutes: {namespaces: {from: All}}}
+  - {name: decrypted, protocol: HTTP, port: 443}
   - {name: high, protocol: HTTP, port: 8080, allowedRoutes: {namespaces: {from: All}}}
 ---
 kind: Gateway

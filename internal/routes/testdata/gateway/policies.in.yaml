@@ -39,6 +39,26 @@ kind: HTTPRoute
 metadata: {namespace: shop, name: tls}
 spec: {parentRefs: [{name: public}], hostnames: [tls.org], rules: [{backendRefs: [{name: tls, port: 80}]}]}
 ---
+kind: HTTPRoute
+metadata: {namespace: shop, name: firewall}
+spec: {parentRefs: [{name: public}], hostnames: [firewall.org], rules: [{backendRefs: [{name: web, port: 80}]}]}
+---
+kind: EnvoyExtensionPolicy
+metadata: {namespace: shop, name: coraza}
+spec: {targetRefs: [{kind: HTTPRoute, name: firewall}]}
+---
+kind: HTTPRoute
+metadata: {namespace: shop, name: armor}
+spec: {parentRefs: [{name: public}], hostnames: [armor.org], rules: [{backendRefs: [{name: armor, port: 80}]}]}
+---
+kind: GCPBackendPolicy
+metadata: {namespace: shop, name: armor}
+spec: {targetRef: {kind: Service, name: armor}}
+---
+kind: Service
+metadata: {namespace: shop, name: armor}
+spec: {ports: [{port: 80}]}
+---
 kind: Service
 metadata: {namespace: shop, name: web}
 spec: {ports: [{port: 80}]}

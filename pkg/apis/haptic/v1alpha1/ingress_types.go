@@ -68,13 +68,14 @@ type GatewayAPI struct {
 	// +kubebuilder:validation:MaxLength=200
 	// +kubebuilder:validation:Pattern=`^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$`
 	Class string `json:"class,omitempty"`
-	// gateways limits the fleet to these Gateways of the class, each as namespace/name or namespace/*. Whoever can
-	// write such a Gateway can take the hosts of the others. Defaults to all Gateways of the class.
+	// gateways are the Gateways of the class that share the fleet's address, each as namespace/name, namespace/* or *.
+	// Never select an internal Gateway in a public fleet. Whoever can write a selected Gateway can take the host of any
+	// route. Of two equal listeners, that of the earlier entry is served. The chart requires this field. Defaults to *.
 	// +optional
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=256
 	// +kubebuilder:validation:items:MaxLength=317
-	// +kubebuilder:validation:items:Pattern=`^[-a-z0-9]+/([*]|[-a-z0-9.]+)$`
+	// +kubebuilder:validation:items:Pattern=`^([*]|[-a-z0-9]+/([*]|[-a-z0-9.]+))$`
 	Gateways []string `json:"gateways,omitempty"`
 	// exclusive serves no Ingresses, which would be a way around the listeners' allowedRoutes. Defaults to false.
 	// +optional
@@ -87,8 +88,21 @@ func (g *GatewayAPI) ControllerName() string {
 }
 
 // Selects reports whether the field gateways includes a Gateway. It ignores the class.
-func (g *GatewayAPI) Selects(namespace, name string) bool {
-	return len(g.Gateways) == 0 || slices.Contains(g.Gateways, namespace+"/"+name) || slices.Contains(g.Gateways, namespace+"/*")
+func (g *GatewayAPI) Selects(namespace, name string) bool { return g.Position(namespace, name) >= 0 }
+
+// Position returns the index of the first entry of gateways that includes a Gateway, or -1.
+func (g *GatewayAPI) Position(namespace, name string) int {
+	if len(g.Gateways) == 0 {
+		return 0
+	}
+	return slices.IndexFunc(g.Gateways, func(entry string) bool {
+		return entry == "*" || entry == namespace+"/*" || entry == namespace+"/"+name
+	})
+}
+
+// Names reports whether the field gateways includes a Gateway without a wildcard.
+func (g *GatewayAPI) Names(namespace, name string) bool {
+	return slices.Contains(g.Gateways, namespace+"/"+name)
 }
 
 // IngressWatch restricts the objects that the controller reads.

@@ -10,3 +10,4 @@ patches:
 - target: {kind: HAProxyTemplateConfig}
   patch: |-
     - {op: add, path: /spec/ingress/listeners, value: {addresses: ["${POD_IP}"]}}
+    - {op: replace, path: /spec/ingress/gatewayAPI/gateways, value: ["default/*"]}

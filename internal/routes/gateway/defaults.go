@@ -1,0 +1,84 @@
+package gateway
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+
+	"k8s.io/apimachinery/pkg/runtime"
+)
+
+// When a newer CRD adds a field with a default, the API server adds that field to every object. Nobody has asked for
+// it, so it must not close anything.
+
+// UnknownFields returns the paths of the fields of an unstructured object that this release does not know.
+func UnknownFields(object map[string]any) []string {
+	decoded, err := Decode(object)
+	revision, ok := decoded.(interface{ unknownFields() []string })
+	if err != nil || !ok {
+		return nil // the render reports a malformed object
+	}
+	return revision.unknownFields()
+}
+
+func (r *Revision) unknownFields() []string { return r.unknown }
+
+// RemoveDefaults removes the unknown fields of an unstructured object that equal their default in its OpenAPI schema.
+func RemoveDefaults(object, schema map[string]any) {
+	// Repeat, because one pass finds at most maxUnknownFields.
+	for removed := true; removed; {
+		removed = removeDefaults(object["spec"], propertiesOf(schema)["spec"], "spec", UnknownFields(object))
+	}
+}
+
+// removeDefaults visits a value with its schema and its path, and reports whether it has removed a field.
+func removeDefaults(value, schema any, path string, unknown []string) (removed bool) {
+	switch value := value.(type) {
+	case []any:
+		for at, item := range value {
+			removed = removeDefaults(item, fieldOf(schema, "items"), fmt.Sprintf("%s[%d]", path, at), unknown) || removed
+		}
+	case tree:
+		for name, field := range value {
+			property := propertiesOf(schema)[name]
+			if !slices.Contains(unknown, path+"."+name) {
+				removed = removeDefaults(field, property, path+"."+name, unknown) || removed
+			} else if reflect.DeepEqual(field, withDefaults(nil, property)) {
+				delete(value, name)
+				removed = true
+			}
+		}
+	}
+	return removed
+}
+
+// withDefaults completes a value as the API server does. A missing value is nil. It may modify the value.
+func withDefaults(value, schema any) any {
+	if value == nil {
+		value = runtime.DeepCopyJSONValue(fieldOf(schema, "default"))
+	}
+
+	switch value := value.(type) {
+	case []any:
+		for at := range value {
+			value[at] = withDefaults(value[at], fieldOf(schema, "items"))
+		}
+	case tree:
+		for name, property := range propertiesOf(schema) {
+			if field := withDefaults(value[name], property); field != nil {
+				value[name] = field
+			}
+		}
+	}
+	return value
+}
+
+func propertiesOf(schema any) tree {
+	properties, _ := fieldOf(schema, "properties").(tree)
+	return properties
+}
+
+func fieldOf(object any, name string) any {
+	fields, _ := object.(tree)
+	return fields[name]
+}
