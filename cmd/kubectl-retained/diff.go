@@ -1,10 +1,12 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -32,7 +34,8 @@ It needs the retained-previewer role, and permission to list what else a custom
 template watches, except Secrets. With --local, it needs no cluster.
 
 With FROM and TO, it compares two moments in the change log, or two checkpoints,
-and -f names a backup to read them from. The output begins with the same
+and -f names a backup to read them from. In a cluster, TO defaults to what runs
+now. The output begins with the same
 list of changes, followed by a unified diff of the configuration and
 files. Certificates, CA bundles, and the values of a route's matches and header
 filters are never printed. With --ingress, it lists only the changes of that
@@ -69,6 +72,9 @@ const diffExamples = `  # Show what applying a file would change
 
   # Show what changed for one Ingress
   %[1]s diff -n edge 1h now --ingress web/shop
+
+  # Show what has changed since a checkpoint
+  %[1]s diff -n edge 4e61de13
 
   # Compare two checkpoints
   %[1]s diff -n edge 4e61de13 c37ac098
@@ -110,7 +116,7 @@ func newDiffCommand(o *options) *cobra.Command {
 	var manifests manifestOptions
 	var ingress string
 	cmd := &cobra.Command{
-		Use:     "diff [FROM TO] [-f FILE|DIR|-]...",
+		Use:     "diff [FROM [TO]] [-f FILE|DIR|-]...",
 		Short:   "Show what manifests would change, or compare two checkpoints",
 		Long:    diffHelp,
 		Example: diffExamples,
@@ -121,7 +127,7 @@ func newDiffCommand(o *options) *cobra.Command {
 			if len(args) == 0 {
 				return manifests.run(cmd.Context(), o, logFlags.template)
 			}
-			text, err := readDiff(cmd.Context(), o, logFlags, ingress, args[0], args[1])
+			text, err := readDiff(cmd.Context(), o, logFlags, ingress, args)
 			if err != nil {
 				return err
 			}
@@ -144,16 +150,23 @@ func newDiffCommand(o *options) *cobra.Command {
 }
 
 // readDiff compares two moments of the change log, such as "1h" and "now", or two checkpoints, such as "4e61de13" and
-// "c37ac098". If one reference is a moment, the other must be one too. It returns "" if there is no difference.
-func readDiff(ctx context.Context, o *options, logFlags revisionOptions, ingress, fromRef, toRef string) (string, error) {
+// "c37ac098". If one reference is a moment, the other must be one too. A single one is compared with what runs now. It returns ""
+// if there is no difference.
+func readDiff(ctx context.Context, o *options, logFlags revisionOptions, ingress string, refs []string) (string, error) {
 	selector, err := compare.ParseSelector(ingress)
 	if err != nil {
 		return "", err
 	}
 
+	fromRef := refs[0]
+	toRef := ""
+	if len(refs) > 1 {
+		toRef = refs[1]
+	}
+
 	switch {
-	case history.IsRevision(fromRef) || history.IsRevision(toRef):
-		revisions, err := logFlags.read(ctx, o, fromRef, toRef)
+	case slices.ContainsFunc(refs, history.IsRevision):
+		revisions, err := logFlags.read(ctx, o, fromRef, cmp.Or(toRef, "now"))
 		if err != nil {
 			return "", err
 		}
@@ -171,6 +184,12 @@ func readDiff(ctx context.Context, o *options, logFlags revisionOptions, ingress
 	from, err := content.Restore(ctx, report, fromRef)
 	if err != nil {
 		return "", err
+	}
+	if len(refs) == 1 {
+		toRef, err = currentCheckpoint(o, report, "")
+		if err != nil {
+			return "", err
+		}
 	}
 	to, err := content.Restore(ctx, report, toRef)
 	if err != nil {

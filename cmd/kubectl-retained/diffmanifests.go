@@ -48,8 +48,10 @@ func validateDiffArgs(cmd *cobra.Command, args []string) error {
 		}
 		return nil
 	}
+	// With -f, a single argument is more likely a second manifest than a checkpoint in a backup.
+	hasOnlyFrom := len(args) == 1 && !cmd.Flags().Changed("filename")
 	switch {
-	case len(args) == 2:
+	case len(args) == 2, hasOnlyFrom:
 		return reject("with", "base", "local", "haproxy", "default-namespace", "output")
 	case len(args) != 0 || !cmd.Flags().Changed("filename"):
 		return errors.New("specify FROM and TO, or manifests with one -f for each file or directory")

@@ -103,7 +103,7 @@ func TestHistory_VerifiesOverlappingFiles(t *testing.T) {
 func TestConfigAt_SelectsTheRecordOfThatMoment(t *testing.T) {
 	l := newFakeLog(t)
 	const at = "config --at 2025-03-01T"
-	l.expect(at+"11:59:59Z", exitError, "no deployment at or before")
+	l.expect(at+"11:59:59Z", exitError, "; the first is at")
 	l.expect(at+"12:10:00.4Z", 0, "backend shop")
 	l.expect(at+"12:10:00Z --key KEY", 0, "backend blog")
 	l.expect(at+"13:15:00+01:00 --path maps/prefix.map", 0, "pay.example/ blog")

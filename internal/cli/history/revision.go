@@ -195,6 +195,9 @@ func deploymentsAround(l *Log, at time.Time) (current, next *views.ChangeRecord,
 		return nil, nil, fmt.Errorf("the change log of %s is damaged around %s; run history --verify for details", l, display.FormatTime(at))
 	case current == nil && len(chain) > 0 && chain[len(chain)-1].Status.Link.Pruned > 0:
 		return nil, nil, fmt.Errorf("the deployments of %s before %s were pruned from the change log", l, display.FormatTime(cmp.Or(next, chain[0]).Status.Time.Time))
+	case current == nil && next != nil:
+		return nil, nil, fmt.Errorf("the change log of %s has no deployment at or before %s; the first is at %s",
+			l, display.FormatTime(at), display.FormatTime(next.Status.Time.Time))
 	case current == nil:
 		return nil, nil, fmt.Errorf("the change log of %s has no deployment at or before %s", l, display.FormatTime(at))
 	}

@@ -91,6 +91,7 @@ func TestPlugin_AuditorRolesSeeSameOutputAsAdmin(t *testing.T) {
 	checkSameAsAdmin(reader, "history", "-p")
 	name := kube(t, "get", "dintent", template, "-n", edge, "-o", "jsonpath={.status.checkpoint}")
 	checkSameAsAdmin(reader, "diff", name, name)
+	checkSameAsAdmin(reader, "diff", name)
 	checkVerifyAsAuditor := func(wantCode int, want string) {
 		t.Helper()
 		if output, code := runPlugin(t, auditor, "verify"); code != wantCode || !strings.Contains(output, want) {
