@@ -128,6 +128,23 @@ func TestDiffManifests_ShowsValuesAsWritten(t *testing.T) {
 	}
 }
 
+func TestDiffManifests_ReportsHeldEditOnce(t *testing.T) {
+	base := libraryTemplate(t) + webService("ports: [{port: 80}]")
+	for cause, edit := range map[string]string{
+		"proxy-read-timeout is invalid": nginxIngress("a/a", "x.example/", "proxy-read-timeout: 6O"),
+		"has no usable port 81":         strings.Replace(plainIngress, "number: 80", "number: 81", 1),
+	} {
+		baseFile := filepath.Join(t.TempDir(), "base.yaml")
+		write(t, baseFile, base+plainIngress)
+
+		code, out, errOut := runPlugin(t, base+edit, "kubectl-retained", "diff", "--local", "--base", baseFile, "-f", "-")
+		t.Log(out, errOut)
+		if code != 4 || strings.Count(out, cause) != 1 || !strings.Contains(out, "would be held") || strings.Contains(out, "Affected") {
+			t.Errorf("got exit code %d, want 4 and one hold because of %q", code, cause)
+		}
+	}
+}
+
 func TestDiffManifests_PredictsGateForDefaultCertificate(t *testing.T) {
 	template := func(name string) string {
 		return libraryTemplate(t) + "    tls: {defaultCertificate: {namespace: a, name: " + name + "}}\n"

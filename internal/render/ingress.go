@@ -123,13 +123,14 @@ func (r *Renderer) ingressInput(s Snapshot) (*routes.Input, error) {
 	return in, err
 }
 
-// Refusal explains why there is no room for a change. See routes.Refusal for Expendable.
+// Refusal explains why a change must be held. See routes.Refusal for Expendable.
 type Refusal struct {
+	Reason     model.Reason
 	Message    string
 	Expendable bool
 }
 
-// Admit returns a refusal for each of the changes in a snapshot for which the fleet has no room. It renders nothing,
+// Admit returns a refusal for each of the changes in a snapshot that routes.Decider.Admit refuses. It renders nothing,
 // and applies only to a template that sets an Ingress class. served may be nil, and storedLimit is in bytes.
 func (r *Renderer) Admit(s Snapshot, changes []ObjectChange, served *routing.Table, storedLimit int) map[ObjectKey]Refusal {
 	if r.ingress.Options.Class == "" {
@@ -159,8 +160,10 @@ func (r *Renderer) Admit(s Snapshot, changes []ObjectChange, served *routing.Tab
 	refused := map[ObjectKey]Refusal{}
 	for _, outcome := range r.ingress.Admit(in, counted, storedLimit) {
 		for _, key := range keys[outcome.From.Object] {
+			problem := outcome.Problems[0]
 			// Unless the served routes name their Ingresses, any Ingress may be serving traffic, so none is expendable.
-			refused[key] = Refusal{Message: outcome.Problems[0].Text(), Expendable: outcome.Expendable && served.NamesIngresses()}
+			expendable := outcome.Expendable && served.NamesIngresses()
+			refused[key] = Refusal{Reason: problem.Reason, Message: problem.Text(), Expendable: expendable}
 		}
 	}
 	return refused

@@ -27,7 +27,7 @@ type Changes struct {
 	ServedTLSNames sets.Set[string]
 }
 
-// Refusal is the outcome of a change for which there is no room.
+// Refusal is the outcome of a change that must be held.
 type Refusal struct {
 	model.Outcome
 	// Expendable means that an Ingress may be left out even if its earlier revision is lost. Either nothing of it is
@@ -35,8 +35,8 @@ type Refusal struct {
 	Expendable bool
 }
 
-// Admit returns a refusal for each change for which there is no room. It renders nothing. storedLimit is the size limit
-// of a checkpoint in bytes.
+// Admit returns a refusal for each edit that would take a path offline (see admit.Breakage), and for each other change for
+// which there is no room. It renders nothing. storedLimit is the size limit of a checkpoint in bytes.
 //
 //  1. Count the base in a ledger: the unchanged objects, and the earlier revisions of the changed ones.
 //     The Gateways count with their new revisions. If that overfills the fleet, only their changes are refused.
@@ -48,6 +48,7 @@ type Refusal struct {
 // lenient limits.
 func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []Refusal) {
 	base, changed := d.separateChanges(in, changes)
+	breaking, changed := d.refuseBreakage(in, changed)
 
 	a := admission{ledger: admit.NewLedger(base, baseSecretSizes(in, changes), d.Strict), options: &d.Options, storedLimit: storedLimit, changes: changes}
 	a.outgrown = d.outgrownNamespaces(changed, changes.ServedRoutes)
@@ -55,6 +56,7 @@ func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []
 	if len(refused) == 0 {
 		refused = append(a.addSecrets(in.Secrets), a.addIngresses(changed)...)
 	}
+	refused = append(refused, breaking...)
 
 	if len(refused) > 0 {
 		// Decide normally prunes this cache, but it does not run after a refusal.

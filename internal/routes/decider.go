@@ -98,6 +98,7 @@ func (d *Decider) Decide(in *Input) *Result {
 	}
 	resolved := lookup.Routes(objects, problems)
 	hosts.PlaceRoutes(resolved.Routes, problems)
+	reportBreakage(&objects, problems)
 
 	// 4. Modify those routes: add the Services of canary Ingresses and those that stand in for a Service without
 	// endpoints, and rename the affinity cookies that collide.

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 
@@ -67,27 +66,18 @@ func (i inputs) addCertificates(spec *v1alpha1.HAProxyTemplateConfigSpec) {
 	all := []string{"*"}
 	spec.WatchedResources["ingresses"] = v1alpha1.WatchedResource{APIVersion: "networking.k8s.io/v1", Resources: resourceIngresses, Namespaces: all}
 	spec.WatchedResources["secrets"] = v1alpha1.WatchedResource{APIVersion: "v1", Resources: resourceSecrets, Namespaces: all, LabelSelector: "site=yes"}
+	spec.WatchedResources["services"] = v1alpha1.WatchedResource{APIVersion: "v1", Resources: "services", Namespaces: all}
 	spec.TemplatingSettings.ExtraContext = &runtime.RawExtension{Raw: fmt.Appendf(nil, `{"ingress":{"class":%q}}`, class)}
 	spec.Files[certificateList] = v1alpha1.Template{Template: `{{ (ingress).Certificates | join "\n" }}` + "\n"}
-	spec.HAProxyConfig.Template += `frontend secure{{ certificates (ingress).Certificates }}
+	spec.HAProxyConfig.Template += siteTemplate + `frontend secure{{ certificates (ingress).Certificates }}
 {{ if (ingress).Certificates }}  bind :8443 ssl crt-list {{ filePath "` + certificateList + `" }} strict-sni
 {{ end }}`
 }
 
-// createSite creates the Ingress and its Secret.
+// createSite creates the Ingress, its Service and its Secret.
 func (s *schedule) createSite() {
-	site := &networkingv1.Ingress{
-		ObjectMeta: metav1.ObjectMeta{Name: "site", Namespace: siteNamespace},
-		Spec: networkingv1.IngressSpec{
-			IngressClassName: new(ingressClass),
-			TLS:              []networkingv1.IngressTLS{{Hosts: tlsNames, SecretName: secretName}},
-		},
-	}
-	for _, name := range tlsNames {
-		site.Spec.Rules = append(site.Spec.Rules, networkingv1.IngressRule{Host: name})
-	}
-	_, err := s.core.NetworkingV1().Ingresses(siteNamespace).Create(s.t.Context(), site, metav1.CreateOptions{})
-	s.must(err)
+	s.must(s.createSiteService(siteName))
+	s.must(s.setSite(siteValid))
 	s.must(s.renew(renewalValid))
 }
 

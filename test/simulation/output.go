@@ -30,6 +30,8 @@ type output struct {
 	endpoint int
 	// certificates is keyed by TLS name.
 	certificates map[string]certificate
+	// site is the revision of the Ingress.
+	site         revision
 	gatewayRoute gatewayRoute
 	text         string
 }
@@ -72,6 +74,8 @@ func parseOutput(files map[string][]byte) *output {
 			o.release = release(f[1])
 		case len(f) == 5 && f[1] == "tenant":
 			o.tenants[f[2]] = revision{number(f[3]), f[4]}
+		case len(f) == 4 && f[0] == "#" && f[1] == "site":
+			o.site = revision{number(f[2]), f[3]}
 		case len(f) == 2 && f[0] == "backend":
 			backends = append(backends, f[1])
 		case len(f) >= 3 && f[0] == "server":

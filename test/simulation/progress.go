@@ -52,7 +52,7 @@ func (s *schedule) staleInput(plan string) string {
 			return fmt.Sprintf("the change of %s is neither merged nor reported as held", key)
 		}
 	}
-	return cmp.Or(s.staleEndpoints(o), s.staleCertificate(o), s.staleGatewayRoute(o))
+	return cmp.Or(s.staleEndpoints(o), s.staleCertificate(o), s.staleSite(o), s.staleGatewayRoute(o))
 }
 
 // isValidWith reports whether an output stays valid if one object gets another revision.

@@ -139,7 +139,8 @@ func (s *schedule) createTenants() {
 }
 
 // tenantChanges returns the subjects of the "change tenant" fault, as "key route".
-func tenantChanges(*schedule) (out []string) {
+func tenantChanges(s *schedule) []string {
+	out := s.siteChanges()
 	for _, key := range tenantKeys {
 		for _, route := range append([]string{routeBad, routeBad, routeLeft, routeRight, routeDormant, routeUnloadable, routeSlow, deleted}, validRoutes...) {
 			out = append(out, key+" "+route)
@@ -150,6 +151,12 @@ func tenantChanges(*schedule) (out []string) {
 
 func (s *schedule) changeTenant(subject string) error {
 	key, route, _ := strings.Cut(subject, " ")
+	switch key {
+	case ingressKey:
+		return s.setSite(route)
+	case nextServiceKey:
+		return s.setNextService(route)
+	}
 	return s.setRoute(key, route)
 }
 

@@ -285,7 +285,7 @@ func isWaiting(state views.IngressState) bool {
 // markWaiting returns the status of the checkpoint's revision with a new state, and with the reason why the fleet has not
 // applied the edit or the deletion.
 func (fl *fleet) markWaiting(k key, status views.IngressFleet, state views.IngressState) views.IngressFleet {
-	why := fl.live.WhyPending(k.Namespace, k.Name)
+	why := fl.live.WhyPending(k.Namespace, k.Name, status.Problems)
 	wasServed := status.State == views.IngressServed || status.State == views.IngressDegraded
 	isFrozen := why.Reason == served.ReasonFleetBlocked || why.Reason == served.ReasonPinned
 	// If the intent is ahead of the checkpoint, the proxies may have the change already, so the checksums must match.

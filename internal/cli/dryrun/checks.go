@@ -7,6 +7,7 @@ import (
 	"maps"
 	"slices"
 
+	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/utils/ptr"
@@ -115,15 +116,41 @@ func (r *run) validate(ctx context.Context, rendered *rendering) check.Validatio
 	return verdict
 }
 
-func (r *run) checkCapacity(before, after *rendering) {
-	for _, message := range after.refusals(before.snapshot, nil) {
+// checkHolds reports the changes that would be held. It returns what would be served: after, with the earlier revisions of
+// the Ingresses whose edit would break a path.
+func (r *run) checkHolds(ctx context.Context, before, after *rendering) *rendering {
+	refused := after.refusals(before.snapshot, nil)
+	for _, message := range describeRefusals(refused) {
 		r.fail(message)
 	}
+
+	earlier := map[objectID]*object{}
+	for key, refusal := range refused {
+		if refusal.Reason == model.ReasonWouldBreakPath {
+			id := objectID{networkingv1.SchemeGroupVersion.WithKind(model.KindIngress), key.Namespace, key.Name}
+			earlier[id] = before.objects[id]
+		}
+	}
+	if len(earlier) == 0 {
+		return after
+	}
+
+	kept := after.inputs
+	kept.objects = maps.Clone(after.objects)
+	maps.Copy(kept.objects, earlier)
+	served, err := r.render(ctx, kept)
+	if err != nil {
+		return after // the holds already make the run fail
+	}
+	return served
 }
 
-// refusals describes the changes since base for which there is no room. Both arguments may be nil.
-func (r *rendering) refusals(base render.Snapshot, served *routing.Table) (messages []string) {
-	refused := r.renderer.Admit(r.snapshot, r.snapshot.Diff(base), served, admit.DefaultStoredBytes)
+// refusals returns the changes since base that would be held. Both arguments may be nil.
+func (r *rendering) refusals(base render.Snapshot, served *routing.Table) map[render.ObjectKey]render.Refusal {
+	return r.renderer.Admit(r.snapshot, r.snapshot.Diff(base), served, admit.DefaultStoredBytes)
+}
+
+func describeRefusals(refused map[render.ObjectKey]render.Refusal) (messages []string) {
 	for _, key := range slices.SortedFunc(maps.Keys(refused), render.ObjectKey.Compare) {
 		messages = append(messages, fmt.Sprintf("%s would be held: %s", key, refused[key].Message))
 	}

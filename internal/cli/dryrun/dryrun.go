@@ -132,7 +132,7 @@ func (r *run) predict(ctx context.Context, current, proposed inputs) {
 	if before.template != nil && changesTemplate(before.template, after.template) {
 		r.report.assume("The template's own rules weaken no access. Only annotations and defaults are compared.")
 	}
-	r.checkCapacity(before, after)
+	after = r.checkHolds(ctx, before, after)
 	r.checkGate(ctx, before, after)
 	r.compare(before.forComparison(), after)
 	if before.template != nil {

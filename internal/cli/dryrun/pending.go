@@ -62,7 +62,8 @@ func PrintPending(ctx context.Context, out io.Writer, cluster *cli.Cluster, name
 	if !r.servedIsIntended {
 		r.report.Skip("the running configuration, which has no checkpoint; the newest checkpoint was compared instead")
 	}
-	r.report.Warn("no room; after a rollback, these can lose their routes", pending.refusals(nil, routing.Of(r.served, nil))...)
+	refused := pending.refusals(nil, routing.Of(r.served, nil))
+	r.report.Warn("no room; after a rollback, these can lose their routes", describeRefusals(refused)...)
 	r.warnOfGate(pending)
 	_, err = io.WriteString(out, r.report.WithReminder(r.report.text()))
 	return err

@@ -17,6 +17,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli/compare"
 	"github.com/holdfast-project/holdfast/internal/cli/content"
 	"github.com/holdfast-project/holdfast/internal/endpoints"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/pack"
@@ -190,8 +191,11 @@ func (f *fleet) heldInputs() (names []string, known bool) {
 func withConsequences(held []string) (lines []string) {
 	for _, name := range held {
 		effect := "it is not served after you resume, or the gate blocks all changes"
-		if strings.HasPrefix(name, "template (") {
+		switch {
+		case strings.HasPrefix(name, "template ("):
 			effect = "all changes are blocked after you resume"
+		case strings.HasSuffix(name, "("+string(model.ReasonWouldBreakPath)+")"):
+			effect = "its edit is deployed when you resume, and its paths then get 403 or 503"
 		}
 		lines = append(lines, name+": "+effect)
 	}

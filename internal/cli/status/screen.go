@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
@@ -241,6 +242,9 @@ func (s *screen) addHeld() {
 		effect := "it is omitted"
 		if h.EarlierRevision {
 			effect = "an earlier revision is used"
+		}
+		if string(h.Reason) == string(model.ReasonWouldBreakPath) {
+			effect += ", and its ServedIngress names the mistake"
 		}
 		s.add("held", "%s%s (%s); %s", h.Input, s.lasting(h.Since), h.Reason, effect)
 	}

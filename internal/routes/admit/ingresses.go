@@ -21,7 +21,7 @@ type Ingress struct {
 	Pending *parse.Declaration
 	Held    bool
 	// Withdrawn closes the served revision, because a held edit removes a path, changes a protection or leaves the fleet.
-	// For example, an edit that adds an allow list and a typo must not leave the site public.
+	// For example, an edit that adds an allow list and exceeds the capacity must not leave the site public.
 	Withdrawn bool
 	// Rank is the index among all Ingresses, oldest first.
 	Rank int
@@ -83,6 +83,7 @@ type pendingRevision struct {
 }
 
 func (i *Ingress) addEdit(edit pendingRevision, problems model.Problems) {
+	edit.Declaration = edit.WithoutTypo() // a typo closes paths only once it is deployed
 	if edit.inFleet {
 		i.Pending = edit.Declaration
 	}

@@ -58,7 +58,7 @@ func NewProblem(from Origin, reason Reason, format string, args ...any) Problem 
 	message, fix, _ := strings.Cut(fmt.Sprintf(format, args...), "; ")
 	p := Problem{Object: from.Object, Field: from.Field, Reason: reason, Effect: Closed, Message: message, Fix: cmp.Or(fix, generalFixes[reason])}
 	switch reason {
-	case ReasonAnnotationIgnored, ReasonFieldIgnored:
+	case ReasonAnnotationIgnored, ReasonFieldIgnored, ReasonWouldBreakPath:
 		p.Effect = Served
 	case ReasonAnnotationNotApplied:
 		p.Effect = Differs

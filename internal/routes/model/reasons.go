@@ -73,6 +73,9 @@ const (
 	ReasonAccessRuleRejected Reason = "AccessRuleRejected"
 	// ReasonCapacityExceeded means that an object is valid, but that its namespace or the fleet has no room for it.
 	ReasonCapacityExceeded Reason = "CapacityExceeded"
+	// ReasonWouldBreakPath means that the earlier revision of an Ingress is served, because its edit has an invalid
+	// annotation, or names a Service or port that does not exist.
+	ReasonWouldBreakPath Reason = "WouldBreakPath"
 	// ReasonEndpointsLimited means that some endpoints of a Service get no requests, because its
 	// namespace exceeds its limit.
 	ReasonEndpointsLimited Reason = "EndpointsLimited"
@@ -95,5 +98,6 @@ var generalFixes = map[Reason]string{
 	ReasonSecretNotFound:       "create the Secret, correct its name, or set the fleet's spec.ingress.tls.defaultCertificate",
 	ReasonCertificateInvalid:   "issue a valid certificate for the host",
 	ReasonAnnotationInvalid:    "correct the annotation, or the object that it names",
+	ReasonWouldBreakPath:       "correct the annotation",
 	ReasonAnnotationNotApplied: "remove the annotation",
 }

@@ -40,6 +40,8 @@ type annotations struct {
 	overruled []string
 	// invalid has an error for each implemented annotation with an invalid value.
 	invalid []error
+	// typos are those elements of invalid whose annotation cannot deny a request, such as a timeout.
+	typos []error
 	// invalidForHost is true if other controllers apply one of the invalid annotations to the whole host.
 	invalidForHost bool
 	// accessDigest covers the annotations that can deny requests. It is empty if there are none.
@@ -91,12 +93,45 @@ func parseAnnotations(all map[string]string, i *networkingv1.Ingress) (a annotat
 				a.accessDigest = model.Digest(a.accessDigest, key, value)
 			}
 			if err := group.parse(&a.settings, value); err != nil {
-				a.invalid = append(a.invalid, fmt.Errorf("annotation %s is invalid: %w", key, err))
-				a.invalidForHost = a.invalidForHost || appliesToHost(key)
+				a.addInvalid(key, err)
 			}
 		}
 	}
 	return a
+}
+
+func (a *annotations) addInvalid(key string, cause error) {
+	err := fmt.Errorf("annotation %s is invalid: %w", key, cause)
+	a.invalid = append(a.invalid, err)
+	a.invalidForHost = a.invalidForHost || appliesToHost(key)
+	if !affectsAccess(key) {
+		a.typos = append(a.typos, err)
+	}
+}
+
+// affectsAccess reports whether a key is a protection, a snippet or the waiver, which can turn those off.
+func affectsAccess(key string) bool {
+	group := annotationsByKey[key]
+	isProtection := group != nil && group.restrictsAccess
+	isSnippet := group != nil && strings.HasSuffix(key, "-snippet")
+	return isProtection || isSnippet || key == AnnotationWaiver
+}
+
+// HaveSameAccessAnnotations reports whether two Ingresses have the same protections, snippets and waivers, as written.
+func HaveSameAccessAnnotations(a, b *networkingv1.Ingress) bool {
+	for key := range sets.KeySet(a.Annotations).Union(sets.KeySet(b.Annotations)) {
+		inA, isInA := a.Annotations[key]
+		inB, isInB := b.Annotations[key]
+		if affectsAccess(key) && (inA != inB || isInA != isInB) {
+			return false
+		}
+	}
+	return true
+}
+
+// hasOnlyTypos reports whether the routes are closed, but would be open without the typos.
+func (a *annotations) hasOnlyTypos() bool {
+	return len(a.typos) > 0 && len(a.typos) == len(a.invalid) && len(a.unsupported) == 0
 }
 
 // closes reports whether all requests must be denied.
@@ -169,7 +204,8 @@ func splitList(value string) []string { return strings.Fields(strings.ReplaceAll
 
 // complete derives the traffic settings that depend on several annotations.
 func (a *annotations) complete(i *networkingv1.Ingress) {
-	if a.closes() || len(i.Annotations) == 0 {
+	// A typo must not hide an error in a snippet.
+	if a.closes() && !a.hasOnlyTypos() || len(i.Annotations) == 0 {
 		return
 	}
 	a.traffic.MaxBodyBytes = a.bodySize.bytes

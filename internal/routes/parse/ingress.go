@@ -41,6 +41,8 @@ type Declaration struct {
 	// Closed is true if an annotation is unsupported or invalid. ClosesHosts is true if other controllers apply that
 	// annotation to all Ingresses of a host.
 	Closed, ClosesHosts bool
+	// Typo is set if only invalid annotations that cannot deny a request close the Ingress. It describes the first of them.
+	Typo *model.Problem
 	// HostSources is a digest of the allow and deny directives of server-snippet, if they exclude a client.
 	// Package protect closes the namespace's other routes on the host if their Ingress has a different digest.
 	HostSources string
@@ -143,6 +145,16 @@ func (c *Draft) Target() model.Object {
 
 // Protects reports whether the Ingress denies some or all requests.
 func (i *Declaration) Protects() bool { return i.Closed || i.Protections != Protections{} }
+
+// WithoutTypo returns the declaration as if no typo had closed it. It keeps Typo and Problems.
+func (i *Declaration) WithoutTypo() *Declaration {
+	if i.Typo == nil {
+		return i
+	}
+	open := *i
+	open.Closed = false
+	return &open
+}
 
 // AccessRevision returns the model.Access.Revision that all drafts share.
 func (i *Declaration) AccessRevision() string {
@@ -255,6 +267,10 @@ func newIngress(source *networkingv1.Ingress, options *Options) *Declaration {
 	i.Standby = p.standby
 	i.RedirectsWWW = p.redirects.www
 	i.Problems = p.problems(i.At(AnnotationsField), i.Object)
+	if p.hasOnlyTypos() {
+		i.Typo = new(model.NewProblem(i.At(AnnotationsField), model.ReasonWouldBreakPath, "%v", p.typos[0]))
+		i.Typo.Value = valueOf(p.typos[0])
+	}
 
 	if options.TLS.IncludeUnlistedHosts && len(source.Spec.TLS) > 0 {
 		i.UnlistedHosts = unlistedHosts(source)

@@ -36,8 +36,29 @@ func TestWhyPending_QuotesNoError(t *testing.T) {
 		{Input: "ingresses a/held", Reason: "RenderFailed"}, {Input: "ingresses a/large", Reason: "CapacityExceeded"}, {Input: "services a/web"},
 	}}}
 	for name, want := range map[string]string{"held": "ChangeHeld", "large": "CapacityExceeded", "web": "FleetBlocked"} {
-		if got := live.WhyPending("a", name); got.Reason != want || strings.Contains(got.Message, "secret") {
+		if got := live.WhyPending("a", name, nil); got.Reason != want || strings.Contains(got.Message, "secret") {
 			t.Errorf("%s: got %v, want %s", name, got, want)
+		}
+	}
+}
+
+func TestWhyPending_NamesTheStoredMistakeWhileItIsHeld(t *testing.T) {
+	mistake := views.IngressProblem{Reason: "WouldBreakPath", Message: "a typo"}
+	heldFor := func(reason string) *fleetstatus.LeaderReport {
+		return &fleetstatus.LeaderReport{Held: []fleetstatus.HeldChange{{Input: "ingresses a/web", Reason: reason}}}
+	}
+	for name, tc := range map[string]struct {
+		report *fleetstatus.LeaderReport
+		want   bool
+	}{
+		"held":            {heldFor(mistake.Reason), true},
+		"not listed":      {&fleetstatus.LeaderReport{OmittedHeld: 1}, true},
+		"no leader":       {nil, true},
+		"corrected":       {&fleetstatus.LeaderReport{}, false},
+		"another failure": {heldFor("CheckFailed"), false},
+	} {
+		if got := (Live{Report: tc.report}).WhyPending("a", "web", []views.IngressProblem{mistake}); (got == mistake) != tc.want {
+			t.Errorf("%s: got %v", name, got)
 		}
 	}
 }

@@ -49,18 +49,27 @@ func (l Live) MarkPending(entries []Entry) []Entry {
 		if isDeleted {
 			entries[at].Status.State = views.IngressRemoving
 		}
-		prependProblem(&entries[at].Status, l.WhyPending(namespace, name))
+		status := &entries[at].Status
+		why := l.WhyPending(namespace, name, status.Problems)
+		status.Problems = slices.DeleteFunc(slices.Clone(status.Problems), func(p views.IngressProblem) bool { return p == why })
+		prependProblem(status, why)
 	}
 	return entries
 }
 
 // WhyPending says why the newest revision of an Ingress is not served. It quotes no error, because a rendering error may
-// name other tenants.
-func (l Live) WhyPending(namespace, rowName string) views.IngressProblem {
+// name other tenants. stored are the problems of the Ingress in the checkpoint.
+func (l Live) WhyPending(namespace, rowName string, stored []views.IngressProblem) views.IngressProblem {
 	object := model.ParseRowName(namespace, rowName)
 	if l.Pinned {
 		return views.IngressProblem{Reason: ReasonPinned, Message: "the fleet is pinned to a checkpoint", Fix: askToResume}
 	}
+
+	mistake := slices.IndexFunc(stored, func(p views.IngressProblem) bool { return p.Reason == string(model.ReasonWouldBreakPath) })
+	if mistake >= 0 && l.mayHoldBreakage(object) {
+		return stored[mistake]
+	}
+
 	if l.Report != nil {
 		at := slices.IndexFunc(l.Report.Held, func(h fleetstatus.HeldChange) bool { return parseInput(h.Input) == object })
 		switch {
@@ -75,4 +84,17 @@ func (l Live) WhyPending(namespace, rowName string) views.IngressProblem {
 		}
 	}
 	return views.IngressProblem{Reason: "Progressing", Message: "no verified checkpoint has this change yet", Fix: "if this lasts, see the events of the " + object.Kind}
+}
+
+// mayHoldBreakage is false if the leader's report shows that an edit is not held for breaking a path, or no longer is.
+func (l Live) mayHoldBreakage(object model.Object) bool {
+	if l.Report == nil {
+		return true
+	}
+	for _, held := range l.Report.Held {
+		if parseInput(held.Input) == object {
+			return held.Reason == string(model.ReasonWouldBreakPath)
+		}
+	}
+	return l.Report.OmittedHeld > 0
 }

@@ -10,7 +10,6 @@ import (
 	"sync"
 
 	"github.com/holdfast-project/holdfast/internal/render"
-	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/routing"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/pack"
@@ -26,7 +25,7 @@ func (b Builder) renderWithinCapacity(ctx context.Context, renderer *render.Rend
 		if attempt.Served == nil {
 			return Result{NeedsServed: true} // Admit needs the served routes to tell them from new ones
 		}
-		return Result{Failure: noRoom(refused)}
+		return Result{Failure: failureOfRefusals(refused)}
 	}
 	rendered, err := renderer.Render(ctx, attempt.Objects, attempt.options())
 	if err != nil {
@@ -88,13 +87,13 @@ func prepare(renderer *render.Renderer, output *checkpoint.Output, previous *fle
 	return fleet.Prepare(output, 0, previous, renderer.Redactor(output))
 }
 
-// noRoom returns one failure for all refused objects.
-func noRoom(refused map[render.ObjectKey]render.Refusal) *Failure {
-	const reason = string(model.ReasonCapacityExceeded)
+// failureOfRefusals returns one failure for all refused objects.
+func failureOfRefusals(refused map[render.ObjectKey]render.Refusal) *Failure {
 	keys := slices.SortedFunc(maps.Keys(refused), render.ObjectKey.Compare)
-	failure := &Failure{Reason: reason, Message: refused[keys[0]].Message, Suspects: keys, NoRoom: map[render.ObjectKey]*Failure{}}
+	first := refused[keys[0]]
+	failure := &Failure{Reason: string(first.Reason), Message: first.Message, Suspects: keys, Refused: map[render.ObjectKey]*Failure{}}
 	for key, refusal := range refused {
-		failure.NoRoom[key] = &Failure{Reason: reason, Message: refusal.Message, Expendable: refusal.Expendable}
+		failure.Refused[key] = &Failure{Reason: string(refusal.Reason), Message: refusal.Message, Expendable: refusal.Expendable}
 	}
 	return failure
 }

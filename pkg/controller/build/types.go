@@ -47,10 +47,10 @@ type Failure struct {
 	Reason, Message string
 	// Suspects are the inputs that the error names. They are a hint and may be wrong.
 	Suspects []render.ObjectKey
-	// NoRoom has a failure for each of Attempt.Changes that is valid, but needs capacity
-	// that its namespace does not have left.
-	NoRoom map[render.ObjectKey]*Failure
-	// Expendable is set in an element of NoRoom if the object may be left out without the gate. See routes.Refusal.
+	// Refused has a failure for each of Attempt.Changes that renders, but needs capacity that its namespace does not have
+	// left, or would take a working path offline.
+	Refused map[render.ObjectKey]*Failure
+	// Expendable is set in an element of Refused if the object may be left out without the gate. See routes.Refusal.
 	Expendable bool
 	// Override is the value of the override annotation that lifts this failure, if there is one.
 	Override string

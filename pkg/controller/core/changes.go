@@ -35,6 +35,9 @@ func (c *change) update(next render.ObjectChange) {
 	if replacesFailed && ContentHash(next.New) != c.failedHash {
 		c.edit()
 	}
+	if c.hold.breaksPath() && next.Old != c.Old {
+		c.hold.wake() // the revision that the hold keeps is no longer in the base
+	}
 	c.ObjectChange = next
 }
 
@@ -87,6 +90,10 @@ func (m *Machine) syncChanges() {
 		case d.Old != nil || d.New != nil:
 			changes[d.Key] = cmp.Or(known, &change{since: m.now})
 			changes[d.Key].update(d)
+			if c := changes[d.Key]; c.hold.breaksPath() && c.isUntried() {
+				// A correction is a new change. If it counted as held and removed a path, it would close the served revision.
+				changes[d.Key] = &change{ObjectChange: d, since: m.now}
+			}
 		}
 	}
 	m.changes = changes

@@ -179,8 +179,8 @@ func (m *Machine) dropFallback(b batch, failure *build.Failure) {
 // omit takes the objects that a failure is about out of the proposal. It returns false if it may take out none.
 func (m *Machine) omit(ev *evaluation, failure *build.Failure) bool {
 	switch {
-	case len(failure.NoRoom) > 0:
-		return m.omitRefused(ev, failure.NoRoom)
+	case len(failure.Refused) > 0:
+		return m.omitRefused(ev, failure.Refused)
 	// Leaving out the Ingresses that an outdated template cannot protect would close their routes.
 	case failure.Undecided, failure.Reason == string(render.ReasonTemplateOutdated):
 		return false
@@ -193,7 +193,7 @@ func (m *Machine) omit(ev *evaluation, failure *build.Failure) bool {
 	return false
 }
 
-// omitRefused takes out all changes that the capacity check has refused. It reports whether any of them was still in.
+// omitRefused takes out all changes that were refused before the render. It reports whether any of them was still in.
 //
 // A refused change is normally reverted. If the base's objects are lost (nil), there is no revision to revert to, so
 // the object is left out. The gate must then agree, unless the capacity check has marked the object as Expendable.

@@ -41,6 +41,7 @@ const (
 //	slow, hangs   the check of an output with it takes 3 s, or times out
 //	padded        only its hash is stored
 //	huge          there is no room for it, and an output with it is too large
+//	to=NS/NAME    an edit is refused if this Service is missing, and the earlier one exists
 //	unloadable    the pod cannot load an output with it
 //	dormant=NS/NAME it has no effect while that object exists, and is rejected without it
 //
@@ -446,6 +447,9 @@ func (h *harness) build(attempt build.Attempt) (modelOutput, build.Result) {
 	if inherits || (!output.has("slow") && !output.has("hangs")) {
 		built.Check = &build.Check{Version: "3.2.7"}
 	}
+	if failure := checkServices(attempt, output); failure != nil {
+		return output, build.Result{Failure: failure}
+	}
 	if failure := h.checkRoom(attempt, len(output.values)); failure != nil {
 		return output, build.Result{Failure: failure}
 	}
@@ -455,16 +459,34 @@ func (h *harness) build(attempt build.Attempt) (modelOutput, build.Result) {
 	return output, build.Result{Output: built}
 }
 
-// checkRoom refuses huge changes, and the last new objects that exceed h.room.
-func (h *harness) checkRoom(attempt build.Attempt, objects int) *build.Failure {
-	failure := &build.Failure{Reason: string(model.ReasonCapacityExceeded), Message: "no room", NoRoom: map[Key]*build.Failure{}}
-	for _, c := range slices.Backward(attempt.Changes) {
-		isHuge := c.New != nil && c.New.Object["value"] == "huge"
-		if isHuge || (h.room > 0 && c.Old == nil && objects-len(failure.NoRoom) > h.room) {
-			failure.NoRoom[c.Key] = &build.Failure{Reason: failure.Reason, Message: failure.Message}
+// checkServices refuses the edits that move a route from a Service that exists to one that does not.
+func checkServices(attempt build.Attempt, output modelOutput) *build.Failure {
+	lacksService := func(o *Object) bool {
+		service, namesService := strings.CutPrefix(o.Object["value"].(string), "to=")
+		return namesService && output.values[service] == ""
+	}
+	failure := &build.Failure{Reason: string(model.ReasonWouldBreakPath), Message: "no Service", Refused: map[Key]*build.Failure{}}
+	for _, c := range attempt.Changes {
+		if c.Old != nil && c.New != nil && lacksService(c.New) && !lacksService(c.Old) {
+			failure.Refused[c.Key] = &build.Failure{Reason: failure.Reason, Message: failure.Message}
 		}
 	}
-	if len(failure.NoRoom) == 0 {
+	if len(failure.Refused) == 0 {
+		return nil
+	}
+	return failure
+}
+
+// checkRoom refuses huge changes, and the last new objects that exceed h.room.
+func (h *harness) checkRoom(attempt build.Attempt, objects int) *build.Failure {
+	failure := &build.Failure{Reason: string(model.ReasonCapacityExceeded), Message: "no room", Refused: map[Key]*build.Failure{}}
+	for _, c := range slices.Backward(attempt.Changes) {
+		isHuge := c.New != nil && c.New.Object["value"] == "huge"
+		if isHuge || (h.room > 0 && c.Old == nil && objects-len(failure.Refused) > h.room) {
+			failure.Refused[c.Key] = &build.Failure{Reason: failure.Reason, Message: failure.Message}
+		}
+	}
+	if len(failure.Refused) == 0 {
 		return nil
 	}
 	return failure

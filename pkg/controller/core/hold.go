@@ -54,6 +54,10 @@ func (h *hold) hasReason(reason string) bool { return h != nil && h.failure.Reas
 // lacksRoom reports whether the capacity check has refused the change.
 func (h *hold) lacksRoom() bool { return h.hasReason(string(model.ReasonCapacityExceeded)) }
 
+// breaksPath reports whether the change is an edit of an Ingress that would take a working path offline.
+// Only another change can end such a hold, so it has no timer. See Machine.scheduleChanges.
+func (h *hold) breaksPath() bool { return h.hasReason(string(model.ReasonWouldBreakPath)) }
+
 func (h *hold) wake() {
 	if h != nil {
 		h.woken = true
@@ -90,7 +94,7 @@ func (h *hold) isExpired() bool { return h != nil && h.failures == 0 }
 func (h *hold) dueAt() time.Time {
 	pace := slowBackoff
 	switch {
-	case h == nil:
+	case h == nil, h.breaksPath():
 		return never
 	case h.woken && h.isCheap():
 		pace = quickBackoff

@@ -729,3 +729,35 @@ func TestMachine_RendersWaitingAndHeldRevisionsApart(t *testing.T) {
 	h.settle()
 	want(0, 0)
 }
+
+func TestBreakingEdits_CauseNoRenderWhileIdle(t *testing.T) {
+	const tenants = 30
+	h := newHarness(t)
+	for n := range tenants {
+		h.set(fmt.Sprintf("n%d/service:1", n), fmt.Sprintf("n%[1]d/route:to=n%[1]d/service", n))
+	}
+	h.wait(0)
+	for n := range tenants {
+		h.set(fmt.Sprintf("n%[1]d/route:to=n%[1]d/missing", n))
+	}
+	h.wait(0)
+
+	before := h.attempts
+	h.wait(time.Hour)
+	if held := len(h.machine.Report().Held); held != tenants || h.attempts != before {
+		t.Errorf("%d holds caused %d renders, want %d and none", held, h.attempts-before, tenants)
+	}
+}
+
+func TestBreakingEdit_CorrectionIsNotHeld(t *testing.T) {
+	h := newHarness(t, "a/service:1", "a/route:to=a/service")
+	h.wait(0)
+	h.set("a/route:to=a/missing")
+	h.wait(0)
+
+	h.set("a/route:corrected")
+	h.observe()
+	if held := h.machine.Report().Held; len(held) > 0 {
+		t.Errorf("the untried correction is held: %v", held)
+	}
+}

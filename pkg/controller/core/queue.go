@@ -141,6 +141,9 @@ func (m *Machine) enqueue(owner string, first ...batch) {
 //  3. Otherwise, they wait for a later call.
 //
 // Changes that are held for lack of capacity do not count as held here. Those of all namespaces are retried together.
+//
+// An edit that would break a path does not count as held either. It joins the new edits of its namespace, which may repair
+// it. For example, it is deployed together with the Service that it names, or with the deletion of the earlier Service.
 func (m *Machine) scheduleChanges() (main []Key) {
 	queued := sets.New[Key]()
 	for _, b := range m.queue {
@@ -150,18 +153,23 @@ func (m *Machine) scheduleChanges() (main []Key) {
 	}
 	busy := namespacesOf(queued.UnsortedList())
 	deleting := m.namespacesWithDeletions()
+	editing := namespacesOf(m.keysWhere(func(c *change) bool { return c.hold == nil && isEdit(c.ObjectChange) }))
 	byNamespace := map[string][]Key{}
 	var noRoom []Key
 	for _, key := range m.keysWhere(func(c *change) bool { return !queued.Has(c.Key) }) {
-		if m.changes[key].hold.lacksRoom() {
+		h := m.changes[key].hold
+		staysHeld := h.breaksPath() && !editing.Has(key.Namespace) && !h.woken && !h.isExpired()
+		switch {
+		case h.lacksRoom():
 			noRoom = append(noRoom, key)
-		} else {
+		case !staysHeld:
 			byNamespace[key.Namespace] = append(byNamespace[key.Namespace], key)
 		}
 	}
 
+	hasOwnRetry := func(key Key) bool { return m.changes[key].hold != nil && !m.changes[key].hold.breaksPath() }
 	for _, namespace := range slices.Sorted(maps.Keys(byNamespace)) {
-		held, fresh := sliceutil.Partition(byNamespace[namespace], func(key Key) bool { return m.changes[key].hold != nil })
+		held, fresh := sliceutil.Partition(byNamespace[namespace], hasOwnRetry)
 		isHealthy := len(held) == 0 && !busy.Has(namespace)
 		switch {
 		case isHealthy, deleting.Has(namespace):
@@ -210,7 +218,7 @@ func (m *Machine) queueTemplate() {
 	if m.templateHold != nil && !m.hasReached(m.templateHold.dueAt()) {
 		return // it is held, and its retry is not due
 	}
-	keys := m.keysWhere(func(c *change) bool { return c.hold.isCheap() && !c.hold.lacksRoom() })
+	keys := m.keysWhere(func(c *change) bool { return c.hold.isCheap() && !c.hold.lacksRoom() && !c.hold.breaksPath() })
 	m.queue = append(m.queue, batch{template: m.latest.Newest.Template, keys: keys})
 }
 

@@ -174,6 +174,8 @@ func (m *Machine) wakeHeld(ev *evaluation) {
 		mayBeFixed := edited.HasAny(key.Namespace, "")
 		mayHaveRoom := len(edited) > 0 && c.hold.lacksRoom()
 		switch {
+		case ev.hasTemplate() && c.hold.breaksPath():
+			c.hold.wake()
 		case ev.hasTemplate():
 			c.edit() // a new template may fix any change, so retry it as if it had been edited
 		case mayBeFixed, mayHaveRoom:

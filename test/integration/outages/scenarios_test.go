@@ -85,6 +85,7 @@ var scenarios = []namedScenario{
 	{"HAProxyRestartsWithoutSender", haproxyRestartsWithoutSender, fleetReady},
 	{"AgentRestartsWithoutSender", agentRestartsWithoutSender, fleetReady},
 	{"AuthServerMoved", authServerMoved, fleetFrozen},
+	{"TenantMistakes", tenantMistakes, fleetReady},
 	{"ServiceSwitched", serviceSwitched, fleetReady},
 	{"ServiceSwitchedWithOldWorkers", serviceSwitchedWithOldWorkers, fleetReady},
 	{"AdminPortsAsEndpoints", adminPortsAsEndpoints, fleetReady},

@@ -5,6 +5,7 @@ resources:
 - ../../../../../manifests/base/apiserver
 - fleet
 components:
+- ../../../../../manifests/components/served-ingresses
 - ../../../../../manifests/components/issuer/apiserver
 patches:
 - target:
