@@ -294,7 +294,7 @@ spec:
         severity: warning
       annotations:
         summary: '{{ $value }} {{ $labels.resource }} are held by the fleet in {{ $labels.namespace }}'
-        description: 'A template or HAProxy refuses them; everything else is served. kubectl retained status -n {{ $labels.namespace }} names them, and an event ChangeHeld on each one has the cause.'
+        description: 'They would take a working path offline, exceed the capacity, or fail in the template or HAProxy. Other changes are deployed. kubectl retained status -n {{ $labels.namespace }} names them, and an event ChangeHeld on each one has the cause.'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxychangesheld
     - alert: HAProxyInputsNotStored
       expr: max by (namespace) (holdfast_controller_inputs_not_stored) > 0

@@ -583,7 +583,7 @@ tests:
     - exp_labels: {severity: warning, namespace: edge, resource: ingresses}
       exp_annotations:
         summary: '2 ingresses are held by the fleet in edge'
-        description: 'A template or HAProxy refuses them; everything else is served. kubectl retained status -n edge names them, and an event ChangeHeld on each one has the cause.'
+        description: 'They would take a working path offline, exceed the capacity, or fail in the template or HAProxy. Other changes are deployed. kubectl retained status -n edge names them, and an event ChangeHeld on each one has the cause.'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxychangesheld
 - name: one fleet is nearly full and omits endpoints, and another has room
   interval: 1m
