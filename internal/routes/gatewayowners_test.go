@@ -212,6 +212,26 @@ func TestDecide_RedirectsAndSolversOfGatewayKeepNoRouteOut(t *testing.T) {
 	}
 }
 
+func TestDecide_HostTakenRevealsNoOtherTenant(t *testing.T) {
+	h := &ownerHistory{t: t}
+	result := h.decide(gatewayFor("edge", "", fromAll), routeFor("secret", "hidden.x.org", "wanted.y.org"), asRedirect(routeFor("edge", "hidden.z.org")),
+		routeFor("shop", "'*.x.org'", "wanted.y.org"), ingressFor("shop", "'*.z.org'"), ingressFor("blog", "wanted.y.org"))
+
+	var texts []string
+	for _, p := range result.Problems {
+		if p.Reason == model.ReasonHostTaken {
+			texts = append(texts, p.ForTenant().Text())
+		}
+	}
+	all := strings.Join(texts, "\n")
+	if len(texts) != 4 || strings.Contains(all, "secret") || strings.Contains(all, "hidden") {
+		t.Errorf("want four problems without the other tenants' names:\n%s", all)
+	}
+	if !strings.Contains(all, "sharedHosts, or with a listener") {
+		t.Errorf("no problem names both ways to share a host:\n%s", all)
+	}
+}
+
 func TestDecide_GuestKeepsHostWhenOwnerLeaves(t *testing.T) {
 	const host = "shop.x.org"
 	gateway := gatewayFor("edge", host, "allowedRoutes: {namespaces: {from: Selector, selector: {matchLabels: {team: web}}}}")

@@ -36,11 +36,18 @@ func (h *Hosts) ReportWildcardExceptions(problems model.Problems) {
 			site := h.sites[host]
 			arrangedByOperator := h.options.HostOwners[host] != "" || h.options.IsShared(host)
 			owner := model.NamespaceOf(site.Owner)
-			if owner != i.Namespace && !arrangedByOperator && !h.reaches(i, site) {
-				problems.Add(model.NewProblem(i.At("spec.rules"), model.ReasonHostTaken,
-					"host %s does not get the requests for %s, which belongs to %s; to reserve the domain, ask the operator to add the wildcard to spec.ingress.tenants.hostOwners",
-					wildcard, host, describe(site.Owner)).AsDifference())
+			if site.Owner == model.AnyRoutes && h.oldest[host].Ingress != nil {
+				owner = h.oldest[host].Namespace
 			}
+			if owner == "" || owner == i.Namespace || arrangedByOperator || h.reaches(i, site) {
+				continue
+			}
+
+			problem := model.NewProblem(i.At("spec.rules"), model.ReasonHostTaken,
+				"host %s does not get the requests for %s, which belongs to namespace %s; "+
+					"to reserve the domain, ask the operator to add the wildcard to spec.ingress.tenants.hostOwners",
+				wildcard, host, owner)
+			problems.Add(problem.AsDifference())
 		}
 	}
 }

@@ -107,7 +107,7 @@ func (p Problem) ForTenant() Problem {
 }
 
 // mention matches the ways in which a message names a namespace, its object, or its host below a wildcard.
-var mention = regexp.MustCompile(`(?:Ingress|HTTPRoute|GRPCRoute|Service|Secret) ([a-z0-9-]+)/[a-z0-9.-]+|(requests for \S+, which belongs (?:to the routes )?)?\b(to|for|only|in|of) namespace ([a-z0-9-]+)`)
+var mention = regexp.MustCompile(`(?:Ingress|HTTPRoute|GRPCRoute|Service|Secret) ([a-z0-9-]+)/[a-z0-9.-]+|(requests for \S+, which belongs )?\b(to|for|only|in|of) namespace ([a-z0-9-]+)`)
 
 // withoutOthers removes the names of other tenants from a message.
 func withoutOthers(text, namespace string) string {

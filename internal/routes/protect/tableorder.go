@@ -76,7 +76,8 @@ func (p *protector) orderExpressions(s *site) {
 	}
 
 	slices.SortStableFunc(all, func(a, b contender) int {
-		return cmp.Or(trueFirst(a.exact, b.exact), trueFirst(a.route.ServesChallenges(), b.route.ServesChallenges()), kindFirst(model.Expression, a.route, b.route))
+		challengesFirst := trueFirst(a.route.ServesChallenges(), b.route.ServesChallenges())
+		return cmp.Or(trueFirst(a.exact, b.exact), challengesFirst, kindFirst(model.Expression, a.route, b.route))
 	})
 	if s.Shared || len(namespaces) > 1 {
 		p.orderShared(all)

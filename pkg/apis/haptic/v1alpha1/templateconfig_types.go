@@ -27,8 +27,8 @@ const ConditionValidated = "Validated"
 const ConditionHTTPResources = "HTTPResourcesCurrent"
 
 // ConditionInputsAccepted is True if the latest revision of every watched object and HTTP
-// resource is in use. Otherwise, its message lists the inputs that are held because
-// rendering or HAProxy rejected them.
+// resource is in use. Otherwise, its message lists the inputs that are held, for example
+// because HAProxy rejected them, or because they would take a path offline.
 const ConditionInputsAccepted = "InputsAccepted"
 
 // ConditionCapacityAvailable is True if the fleet has room for the new routes of every
