@@ -137,12 +137,39 @@ func (a arrival) accessAmong(all []arrival) views.Access {
 	return a.client
 }
 
+// conditionRequests has a request for a path that meets each condition.
+var conditionRequests = map[string]string{
+	"": "GET %s HTTP/1.1", "method": "PUT %s HTTP/1.1", "query q": "GET %s?q=hunter2 HTTP/1.1", "header key": "GET %s HTTP/1.1\r\nKey: hunter2",
+}
+
+// isBypassed reports whether a stranger reaches the pod with exactly the path and the conditions of a row, and any method.
+func (p *authPod) isBypassed(r views.IngressRoute) bool {
+	request := conditionRequests[strings.Join(r.Matches, "")]
+	paths := []string{r.Path}
+	if r.PathType != views.PathExact && r.Path != "/" {
+		paths = append(paths, strings.TrimSuffix(r.Path, "/"))
+	}
+
+	for _, label := range []string{"a", "z"} {
+		for _, path := range paths {
+			for _, each := range []string{request, strings.Replace(request, "GET", "PUT", 1)} {
+				connection := p.connect("127.0.0.1")
+				got := exchange(p.t, connection, fmt.Sprintf(each, path), "Host: "+strings.Replace(r.Host, "*", label, 1))
+				connection.Close()
+				if got.status == http.StatusOK {
+					return true
+				}
+			}
+		}
+	}
+	return false
+}
+
 // arrivalsAt sends a request for each client, path and condition to a host.
 func (p *authPod) arrivalsAt(host string) (all []arrival) {
-	requests := map[string]string{"": "GET %s HTTP/1.1", "method": "PUT %s HTTP/1.1", "query q": "GET %s?q=hunter2 HTTP/1.1", "header key": "GET %s HTTP/1.1\r\nKey: hunter2"}
 	for client, source := range map[views.Access]string{views.AccessPublic: "127.0.0.1", views.AccessRestricted: "127.0.0.2"} {
 		for _, path := range []string{"/z", "/a/y", "/a/z", "/b/z", "/a/b/z", "/b/a/z"} {
-			for condition, request := range requests {
+			for condition, request := range conditionRequests {
 				connection := p.connect(source)
 				got := exchange(p.t, connection, fmt.Sprintf(request, path), "Host: "+host)
 				connection.Close()
@@ -186,7 +213,9 @@ func TestView_RoutesAgreeWithRequests(t *testing.T) {
 			admits := func(access views.Access) bool { return access == a.client || access == views.AccessPublic }
 			agrees := admits(s.Access) || s.Access == views.AccessUnknown
 			if situation == "settled" {
-				isListed := slices.ContainsFunc(s.Routes, func(r views.IngressRoute) bool { return a.isDescribedBy(r) && r.Access == a.accessAmong(arrivals) })
+				isListed := slices.ContainsFunc(s.Routes, func(r views.IngressRoute) bool {
+					return a.isDescribedBy(r) && (r.Access == a.accessAmong(arrivals) || r.Access == views.AccessPublic && p.isBypassed(r))
+				})
 				agrees = isListed && admits(s.Access) && s.State != views.IngressClosed
 			}
 			if !agrees {
