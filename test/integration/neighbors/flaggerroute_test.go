@@ -30,7 +30,7 @@ func (c cluster) testRouteCanary(t *testing.T, stranger visitor) {
 
 	// Flagger takes over the existing route. The stranger then leaves, because its 401 responses would count as successes.
 	t.Run("Takeover", func(t *testing.T) {
-		stranger.keepExpecting(t, routeHost, http.StatusUnauthorized)
+		stranger.awaitAndKeep(t, routeHost, http.StatusUnauthorized) // the default allow list of an earlier test may still apply
 		kube(t, "create", "-f", "testdata/route-canary.yaml")
 		c.followWeights(t, member, routeRollout{phase: "Initialized", weights: []int32{0}, version: "v1"})
 	})
