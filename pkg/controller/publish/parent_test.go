@@ -30,3 +30,24 @@ func TestParent_IsKeptWithoutHistory(t *testing.T) {
 		wantPointers(t, api, "d", "c")
 	}
 }
+
+// The intent keeps its delta after a switch to strict mode, until the next intent is recorded. A switch back needs the parent.
+func TestParent_IsKeptAfterSwitchToStrictMode(t *testing.T) {
+	t.Parallel()
+	api := newAPI(t)
+	fence := &fakeFence{}
+	p := newPublisher(api, fence)
+	must(t, p.checkpointNow(t, sampleOutput(t, "a")))
+	fence.intent.Origin = fencing.Origin{Parent: p.HoldParent().ID, Delta: "delta"}
+
+	p.clients.Strict = func() bool { return true }
+	for _, version := range []string{"b", "c", "d"} {
+		must(t, p.checkpointNow(t, sampleOutput(t, version)))
+	}
+	wantPointers(t, api, "d", "c", "a")
+
+	fence.intent.Origin = fencing.Origin{}
+	p.ReleaseParents(checkpoint.OutputID{})
+	must(t, p.checkpointNow(t, sampleOutput(t, "d")))
+	wantPointers(t, api, "d", "c")
+}

@@ -80,10 +80,14 @@ func (p *Publisher) promote(ctx context.Context, pub *checkpointPublication) (ch
 }
 
 func (p *Publisher) retentionPolicy(intent fencing.Intent, entries []checkpoint.PodEntry) checkpoint.RetentionPolicy {
-	policy := checkpoint.RetentionPolicy{IntendedChecksum: intent.Checksum, Reported: p.reportedChecksums(entries)}
+	policy := checkpoint.RetentionPolicy{
+		IntendedChecksum: intent.Checksum,
+		Reported:         p.reportedChecksums(entries),
+		// Strict mode records no deltas, but the intent can still have one from before the mode changed.
+		Parents: p.parentChecksums(intent),
+	}
 	if !p.clients.Strict() {
 		policy.Pinned = p.clients.Pinned
-		policy.Parents = p.parentChecksums(intent)
 		policy.History = p.settings.History
 		policy.Now = time.Now().UTC().Truncate(time.Second)
 	}
