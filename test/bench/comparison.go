@@ -35,6 +35,7 @@ var (
 	totalMemory                  = quantity{Title: "Peak memory of all processes, MiB", Peer: traefik}
 	partMemory                   = quantity{Title: "Peak memory, MiB"}
 	idleMemory                   = quantity{Title: "Memory when idle, MiB", Peer: traefik}
+	idlePrivateMemory            = quantity{Title: "Private memory when idle, MiB", Peer: traefik}
 )
 
 // comparison holds the results of all products for one number of applications.

@@ -244,6 +244,8 @@ func (t *trial) measureIdle(ctx context.Context) (cpuUsage, error) {
 	}
 	t.record(idleMemory, found.residentMiB())
 	t.recordParts(idleMemory, func(part string) float64 { return found.byPart()[part].residentMiB() })
+	t.record(idlePrivateMemory, found.privateMiB())
+	t.recordParts(idlePrivateMemory, func(part string) float64 { return found.byPart()[part].privateMiB() })
 	return idle, nil
 }
 

@@ -156,6 +156,23 @@ func (ps processes) residentMiB() (total float64) {
 	return total
 }
 
+// privateMiB returns the processes' anonymous resident memory. Unlike the pages of program files, the kernel can
+// neither drop it nor share it with other pods.
+func (ps processes) privateMiB() (total float64) {
+	for _, stat := range ps {
+		p, err := procfs.NewProc(stat.PID)
+		if err != nil {
+			continue // the process has exited
+		}
+
+		status, err := p.NewStatus()
+		if err == nil {
+			total += float64(status.RssAnon) / (1 << 20)
+		}
+	}
+	return total
+}
+
 // newestWorker returns the PID of the most recently started HAProxy worker, or 0 if there is none.
 // A worker is an HAProxy process whose parent is one, too.
 func (ps processes) newestWorker() (pid int) {
