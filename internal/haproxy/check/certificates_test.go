@@ -320,3 +320,38 @@ func TestCheck_SkipsCertificatesOnlyForRenderedOutputs(t *testing.T) {
 		}
 	}
 }
+
+func TestCheck_BatchesLoadEveryCertificate(t *testing.T) {
+	key := curveKey(t, elliptic.P256())
+	good := certificate(t, key) + privateKey(t, key)
+	valid := newSite(good, good, good)
+	tests := []struct {
+		name string
+		site site
+		want Validity
+		file string
+	}{
+		{name: "valid", site: valid, want: Valid},
+		{name: "first batch", site: valid.with("ssl/a.pem", "x"), want: Refused, file: "ssl/a.pem"},
+		{name: "second batch", site: valid.with("ssl/b.pem", "x"), want: Refused, file: "ssl/b.pem"},
+		{name: "last batch", site: valid.with("ssl/c.pem", "x"), want: Refused, file: "ssl/c.pem"},
+		{name: "a backend", site: valid.add(plan.ConfigPath, "backend d\n  balance wrong\n"), want: Refused, file: plan.ConfigPath},
+	}
+	for _, tc := range tests {
+		t.Run(tc.name, func(t *testing.T) {
+			for _, priority := range []Priority{NewOutput, PeriodicRehearsal} {
+				checker := New(requires.HAProxy(t), "")
+				checker.batchSize = 1
+				got, err := checker.Check(t.Context(), tc.site.output(), priority)
+				if err != nil || got.Outcome != tc.want || got.File != tc.file {
+					t.Errorf("priority %d: Check() = %+v, %v, want %s at %q", priority, got, err, tc.want, tc.file)
+				}
+
+				_, ranWhole := checker.cache.Get(fingerprint(got.Version, tc.site.output()))
+				if wantWhole := tc.want == Refused; ranWhole != wantWhole {
+					t.Errorf("priority %d: loaded all certificates in one run: %t, want %t", priority, ranWhole, wantWhole)
+				}
+			}
+		})
+	}
+}

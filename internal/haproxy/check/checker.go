@@ -74,6 +74,12 @@ type Validation struct {
 	Rejected map[[sha256.Size]byte]string
 }
 
+// isValidAsBefore reports whether the output is valid, and has no warning that an earlier one lacked.
+func (v *Validation) isValidAsBefore(earlier Validation) bool {
+	isNew := func(warning string) bool { return !slices.Contains(earlier.Warnings, warning) }
+	return v.Outcome == Valid && !slices.ContainsFunc(v.Warnings, isNew)
+}
+
 // Checker validates outputs with HAProxy, one at a time. It is safe for concurrent use.
 //
 // It saves work in two ways. runCached reuses the verdict for identical content. checkDifference omits the parts that
@@ -87,6 +93,7 @@ type Checker struct {
 	// temporary directories.
 	binary, dir string
 	timeout     time.Duration
+	batchSize   int
 	queue       queue
 
 	// cache holds recent verdicts by fingerprint.
@@ -117,16 +124,16 @@ const maxCachedVerdicts = 64
 // instead of a startup failure.
 func New(binary, dir string) *Checker {
 	return &Checker{
-		binary: binary, dir: cmp.Or(dir, os.TempDir()), timeout: checkTimeout,
+		binary: binary, dir: cmp.Or(dir, os.TempDir()), timeout: checkTimeout, batchSize: defaultBatchSize,
 		cache: lru.New(maxCachedVerdicts),
 	}
 }
 
 // Check waits for its turn and validates output, using a cached verdict if possible. A check times
 // out after 30 seconds. NewOutput and Isolation checks skip the certificates that HAProxy has already
-// accepted with the same settings. Recovery and Rehearsal checks load every certificate.
+// accepted with the same settings. All other checks load every certificate.
 //
-// It returns an error only if ctx is canceled or if a Rehearsal check is preempted by a more
+// It returns an error only if ctx is canceled or if a rehearsal is preempted by a more
 // urgent check. Every other failure is reported as an Unknown verdict.
 func (c *Checker) Check(ctx context.Context, output *checkpoint.Output, priority Priority) (Validation, error) {
 	ctx, release, err := c.queue.acquire(ctx, priority, output.PlanID())
@@ -163,6 +170,14 @@ func (c *Checker) check(ctx context.Context, output *checkpoint.Output, priority
 			return c.checkChangedCertificates(ctx, version, lists)
 		}
 	}
+
+	if priority == PeriodicRehearsal {
+		if lists, ok := parseCRTLists(output, nil); ok {
+			if verdict, valid := c.checkInBatches(ctx, version, lists); valid {
+				return verdict, nil
+			}
+		}
+	}
 	return c.runCached(ctx, version, output)
 }
 
@@ -193,9 +208,7 @@ func (c *Checker) checkDifference(ctx context.Context, version string, base acce
 	// and map rows). Omitting the routes can itself cause a warning, so any new warning leads to step 2.
 	if plan.InheritsValidation(&base.rest, base.output.Configuration, &lists.rest, lists.output.Configuration) {
 		verdict, err := c.runCached(ctx, version, lists.withoutRoutes(reduced))
-		isNew := func(warning string) bool { return !slices.Contains(base.verdict.Warnings, warning) }
-		validAsBefore := verdict.Outcome == Valid && !slices.ContainsFunc(verdict.Warnings, isNew)
-		if err != nil || validAsBefore {
+		if err != nil || verdict.isValidAsBefore(base.verdict) {
 			verdict.Warnings = base.verdict.Warnings
 			verdict.Skipped = skipped
 			verdict.SkippedRoutes = true
@@ -204,6 +217,11 @@ func (c *Checker) checkDifference(ctx context.Context, version string, base acce
 	}
 
 	// 2. Otherwise check with the whole configuration and all maps.
+	if skipped == 0 {
+		if verdict, valid := c.checkInBatches(ctx, version, lists); valid {
+			return verdict, nil
+		}
+	}
 	verdict, err := c.runCached(ctx, version, reduced)
 	verdict.Skipped = skipped
 	if err != nil || verdict.Outcome != Refused {

@@ -19,6 +19,9 @@ const (
 	Isolation
 	// Rehearsal is for a dry run of recovery.
 	Rehearsal
+	// PeriodicRehearsal is for the occasional complete check while a leader deploys. It loads certificates in batches,
+	// which takes less memory, but leaves no verdict in the cache for a recovery.
+	PeriodicRehearsal
 )
 
 // queue runs one check at a time. A running check is normally not interrupted, because it has a
@@ -54,10 +57,10 @@ func (q *queue) acquire(ctx context.Context, priority Priority, planID string) (
 	}
 	q.slots = slices.Insert(q.slots, at, s)
 	first := q.slots[0]
-	needsVerdictOfFirst := priority == Recovery && planID == first.planID
+	needsVerdictOfFirst := priority == Recovery && first.priority == Rehearsal && planID == first.planID
 	if at == 0 {
 		close(s.ready)
-	} else if first.priority == Rehearsal && priority < Rehearsal && !needsVerdictOfFirst {
+	} else if first.priority >= Rehearsal && priority < Rehearsal && !needsVerdictOfFirst {
 		first.cancel()
 	}
 	q.mu.Unlock()
