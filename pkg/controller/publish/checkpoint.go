@@ -255,12 +255,35 @@ func (p *Publisher) verify(ctx context.Context, r *checkpointPublication) (err e
 	}
 	cfg := r.checkpoint
 	pointer := checkpoint.Pointer{Name: cfg.Name, UID: string(cfg.UID), Checksum: cfg.Spec.Checksum}
-	verdict, output := p.clients.Verify(checkpoint.Bundle{Template: p.settings.Template, Checkpoint: convert.Checkpoint(cfg), Children: filesOf(r.files), Pointer: &pointer})
-	if verdict.State != checkpoint.Verified || !verdict.Acknowledged || output == nil {
+	bundle := checkpoint.Bundle{Template: p.settings.Template, Checkpoint: convert.Checkpoint(cfg), Children: filesOf(r.files), Pointer: &pointer}
+	verdict := p.verifyBundle(bundle, r)
+	partlyUnread := verdict.Evidence == ""
+	if verdict.State != checkpoint.Verified || !verdict.Acknowledged || partlyUnread {
 		r.recordVerifyFailure(&verdict)
 		return fmt.Errorf("%w: %s", errNotVerified, r.cause)
 	}
 	return nil
+}
+
+// verifyBundle unpacks the term's first checkpoint, to prove that this program can restore what it writes. It also
+// unpacks a checkpoint with another program's payload.
+func (p *Publisher) verifyBundle(b checkpoint.Bundle, r *checkpointPublication) checkpoint.Verification {
+	hasOwnPayload := r.checkpoint.Spec.RetainedPlan == r.encoded.payload
+	if !hasOwnPayload || !p.hasUnpacked {
+		verdict, output := p.clients.Verify(b)
+		if !hasOwnPayload || output == nil {
+			return verdict
+		}
+		p.hasUnpacked = true
+	}
+
+	var source *checkpoint.Output
+	p.mu.Lock()
+	if p.accepted != nil && p.accepted.key == r.receipt.key {
+		source = p.accepted.unpacked
+	}
+	p.mu.Unlock()
+	return p.clients.verifyWithoutUnpacking(b, source)
 }
 
 // syncCheckpoints publishes the checkpoints of the queued receipts in render order, so that each

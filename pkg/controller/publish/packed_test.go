@@ -74,3 +74,36 @@ func TestPacked_IsPublishedRepairedAndRestored(t *testing.T) {
 		}
 	})
 }
+
+func TestPacked_ReadersShareThePublishedOutput(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		r := startPublisher(t, newAPI(t), &fakeFence{})
+		defer r.stop()
+		for i, version := range []string{"a", "b"} {
+			published := packed(t, outputWithKeys(t, 20, version))
+			r.deploy(published, uint64(i+1))
+			pass(20 * time.Second)
+
+			cfg := read[v1alpha1.HAProxyCfg](r.api, checkpointKey(t, r.api, 0))
+			bundle := checkpoint.Bundle{
+				Template:   r.api.web,
+				Checkpoint: convert.Checkpoint(cfg),
+				Children:   r.api.children(),
+				Pointer:    &checkpoint.Pointer{Name: cfg.Name, UID: string(cfg.UID), Checksum: cfg.Spec.Checksum, Change: "web/shop"},
+			}
+			if verdict, got := r.clients.Verify(bundle); got != published {
+				t.Errorf("version %s: got a second copy of the output, with the verdict %s", version, verdict.State)
+			}
+
+			bundle.Checkpoint = convert.Checkpoint(cfg)
+			bundle.Children = nil
+			if verdict := r.clients.verifyWithoutUnpacking(bundle, published); verdict.State != checkpoint.Damaged {
+				t.Errorf("version %s: without its files, the checkpoint is %s", version, verdict.State)
+			}
+			if _, got := r.clients.Verify(bundle); got != nil {
+				t.Errorf("version %s: got an output for a damaged checkpoint", version)
+			}
+		}
+	})
+}

@@ -87,12 +87,15 @@ type Publisher struct {
 	gcPending bool
 	// damage is the damage that was last reported. A repair clears it.
 	damage damage
+	// hasUnpacked is true once a checkpoint of this term was read back and unpacked.
+	hasUnpacked bool
 }
 
 type acceptedOutput struct {
-	output   *checkpoint.Output
-	key      checkpoint.OutputID
-	sequence uint64
+	// output is the stored form of unpacked.
+	output, unpacked *checkpoint.Output
+	key              checkpoint.OutputID
+	sequence         uint64
 	// receiptDeadline is when the wait for a receipt ends (see receiptWait). Outputs that are accepted in
 	// quick succession inherit it from the first one.
 	receiptDeadline time.Time
@@ -137,7 +140,7 @@ func (p *Publisher) EnqueueOutput(o *checkpoint.Output, key checkpoint.OutputID,
 			if last := p.accepted; last != nil && time.Now().Before(last.receiptDeadline) {
 				deadline = last.receiptDeadline // A burst of outputs must not extend the wait.
 			}
-			p.accepted = &acceptedOutput{output: o.Stored(), key: key, sequence: sequence, receiptDeadline: deadline}
+			p.accepted = &acceptedOutput{output: o.Stored(), unpacked: o, key: key, sequence: sequence, receiptDeadline: deadline}
 			p.receipts.intended = key
 		}
 	})
