@@ -336,6 +336,10 @@ func (l *loop) startCheck(untilDrain context.Context, effect core.Check) {
 		if err != nil {
 			verdict = check.Validation{Outcome: check.Unknown, Message: err.Error()}
 		}
+		if verdict.Outcome == check.Valid {
+			l.recovery.OnValidated(verdict)
+		}
+
 		select {
 		case l.checks.done <- checkResult{Check: effect, verdict: verdict}:
 		case <-ctx.Done():

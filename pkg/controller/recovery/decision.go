@@ -67,9 +67,8 @@ func (r *Recovery) selectCheckpoint(ctx context.Context, observed []observation,
 	validate := r.config.Check
 	if priority == check.Rehearsal && !r.config.Strict() {
 		// Rehearsals repeat, so they reuse earlier results. A real recovery reads everything again, and postpones no check.
-		cache = r.config.Cache
+		cache, validate = r.rehearsalMethod()
 		prepare = r.rehearsed.prepare
-		validate = r.checkAtBoundedRate
 		otherCheckpoints = 0 // they cannot change the decision, and only a recovery reports their damage
 	}
 	authentic := r.authenticate(ctx, intent)

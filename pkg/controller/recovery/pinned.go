@@ -55,5 +55,6 @@ func (r *Recovery) CheckPinned(ctx context.Context, p *Pinned, priority check.Pr
 	if refusal := haproxyRefusal(p.choice, p.Prepared, verdict, err); refusal != nil {
 		return refusal
 	}
+	r.OnValidated(verdict)
 	return nil
 }

@@ -119,6 +119,8 @@ type Recovery struct {
 	changed wakeup.Signal
 	// blocked is true while the leader cannot render.
 	blocked atomic.Bool
+	// termVerdict is the last argument of OnValidated, or nil.
+	termVerdict atomic.Pointer[check.Validation]
 
 	mu sync.Mutex
 	// activation and endpointsProblem are the last arguments of Activate and SetEndpointsProblem.
@@ -145,7 +147,9 @@ type Recovery struct {
 // New returns a Recovery that starts no pod until Activate is called.
 func New(f *fleet.Fleet, config Config, metrics *Metrics) *Recovery {
 	config.DriftInterval = cmp.Or(config.DriftInterval, fleet.DefaultDriftInterval)
-	return &Recovery{fleet: f, config: config, metrics: metrics, changed: f.PodsChanged, strict: config.Strict()}
+	r := &Recovery{fleet: f, config: config, metrics: metrics, changed: f.PodsChanged, strict: config.Strict()}
+	r.rehearsed.completeDue = time.Now().Add(completeRehearsalInterval)
+	return r
 }
 
 // Run runs the Fleet, with a step of recovery after each discovery, until ctx is canceled at the end of the term.

@@ -18,6 +18,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
+	"github.com/holdfast-project/holdfast/internal/stored/pack"
 	"github.com/holdfast-project/holdfast/internal/stored/selection"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/internal/util/wakeup"
@@ -39,10 +40,9 @@ const (
 	// checkpointGrace is the time that pods and the publisher may normally take from a deployment
 	// to its checkpoint, in addition to Config.PublishInterval.
 	checkpointGrace = 10 * time.Second
-	// An HAProxy check of thousands of certificates takes seconds, so rehearsals space their checks by checkDelayFactor
-	// times that duration, up to maxCheckDelay. For example, a check of 1s is repeated after 200s.
-	checkDelayFactor = 200
-	maxCheckDelay    = 15 * time.Minute
+	// completeRehearsalInterval is the time between the rehearsals of a deploying term that unpack the stored checkpoint
+	// and check all of it with HAProxy. With thousands of certificates, that takes seconds.
+	completeRehearsalInterval = 15 * time.Minute
 )
 
 // rehearsed holds the results that a rehearsal passes to the next one.
@@ -50,9 +50,8 @@ type rehearsed struct {
 	target *fleet.Prepared
 	// rebuilt means that the last output that was restored came from a delta.
 	rebuilt bool
-	// verdict is that of the last check that was not preempted.
-	verdict   check.Validation
-	nextCheck time.Time
+	// completeDue is when a deploying term rehearses completely. It stays in the past until that has succeeded.
+	completeDue time.Time
 }
 
 // prepare is like prepareCheckpoint, but reuses the result of the last rehearsal.
@@ -63,22 +62,55 @@ func (s *rehearsed) prepare(output *checkpoint.Output) (_ *fleet.Prepared, err e
 	return s.target, err
 }
 
-// checkAtBoundedRate is like Config.Check, but repeats a Valid verdict until the next check is due. It does so only
-// while this term renders and deploys, because the term has then validated the intended output with the same HAProxy.
-func (r *Recovery) checkAtBoundedRate(ctx context.Context, output *checkpoint.Output, priority check.Priority) (check.Validation, error) {
-	last := &r.rehearsed
-	deployedAt, _ := r.fleet.LastDeployment()
-	deploys := !deployedAt.IsZero() && !r.blocked.Load()
-	began := time.Now()
-	if deploys && last.verdict.Outcome == check.Valid && began.Before(last.nextCheck) {
-		return last.verdict, nil
+// validateFunc is the type of Config.Check.
+type validateFunc = func(context.Context, *checkpoint.Output, check.Priority) (check.Validation, error)
+
+// OnValidated tells the Recovery that HAProxy has accepted an output of this term.
+func (r *Recovery) OnValidated(verdict check.Validation) { r.termVerdict.Store(&verdict) }
+
+// rehearsalMethod returns how the next rehearsal reads and validates its checkpoint, outside strict mode. A term that
+// deploys has validated the intended output with the same HAProxy, so most of its rehearsals repeat that verdict.
+func (r *Recovery) rehearsalMethod() (Cache, validateFunc) {
+	termVerdict := r.termVerdict.Load()
+	deploys := termVerdict != nil && r.fleet.Deployed() != nil && !r.blocked.Load()
+	if !deploys {
+		return r.config.Cache, r.checkAndReschedule
 	}
+
+	if time.Now().Before(r.rehearsed.completeDue) {
+		return r.config.Cache, func(context.Context, *checkpoint.Output, check.Priority) (check.Validation, error) {
+			return *termVerdict, nil
+		}
+	}
+
+	cache := r.config.Cache
+	if cache != nil {
+		cache = unpackingCache{cache}
+	}
+	return cache, func(ctx context.Context, output *checkpoint.Output, _ check.Priority) (check.Validation, error) {
+		return r.checkAndReschedule(ctx, output, check.PeriodicRehearsal)
+	}
+}
+
+// checkAndReschedule is like Config.Check, and sets the time of the next complete rehearsal.
+func (r *Recovery) checkAndReschedule(ctx context.Context, output *checkpoint.Output, priority check.Priority) (check.Validation, error) {
 	verdict, err := r.config.Check(ctx, output, priority)
-	if err == nil {
-		last.nextCheck = began.Add(min(checkDelayFactor*time.Since(began), maxCheckDelay))
-		last.verdict = verdict
+	if err != nil {
+		return verdict, err
 	}
-	return verdict, err
+
+	r.rehearsed.completeDue = time.Now()
+	if verdict.Outcome == check.Valid {
+		r.rehearsed.completeDue = time.Now().Add(completeRehearsalInterval)
+	}
+	return verdict, nil
+}
+
+// unpackingCache reads through a Cache, but verifies and unpacks every checkpoint again.
+type unpackingCache struct{ Cache }
+
+func (unpackingCache) Verify(b checkpoint.Bundle) (checkpoint.Verification, *checkpoint.Output) {
+	return pack.Restore(b)
 }
 
 // Rehearse runs dry runs of recovery until ctx is canceled at the end of the term. Each one

@@ -212,39 +212,58 @@ func TestSelectCheckpoint_RecoveryAndStrictModeReadNoCache(t *testing.T) {
 	}
 }
 
-func TestRehearsal_BoundsRateOfHAProxyChecks(t *testing.T) {
+func TestRehearsal_ReusesVerdictOfDeployingTerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		running := newTestEnv(t).startFleet()
 		defer running.stop()
+
+		type method struct {
+			Checks  []check.Priority
+			Unpacks bool
+			Outcome check.Validity
+		}
+		var got method
 		outcome := check.Valid
 		var preempted error
-		r := &Recovery{fleet: running.Fleet}
-		r.config.Check = func(context.Context, *checkpoint.Output, check.Priority) (check.Validation, error) {
-			time.Sleep(time.Second)
+		r := New(running.Fleet, Config{Cache: failingCache{}, Strict: func() bool { return false }}, nil)
+		r.config.Check = func(_ context.Context, _ *checkpoint.Output, priority check.Priority) (check.Validation, error) {
+			got.Checks = append(got.Checks, priority)
 			return check.Validation{Outcome: outcome}, preempted
 		}
-		wantCheck := func(when string, want bool) {
+		rehearse := func(when string, want method) {
 			t.Helper()
-			began := time.Now()
-			verdict, _ := r.checkAtBoundedRate(t.Context(), nil, check.Rehearsal)
-			if got := time.Since(began) > 0; got != want || verdict.Outcome != outcome {
-				t.Errorf("%s: checked = %t with outcome %s, want %t with %s", when, got, verdict.Outcome, want, outcome)
+			got = method{}
+			cache, validate := r.rehearsalMethod()
+			verdict, _ := validate(t.Context(), nil, check.Rehearsal)
+			got.Outcome = verdict.Outcome
+			_, got.Unpacks = cache.(unpackingCache)
+			if diff := cmp.Diff(want, got); diff != "" {
+				t.Errorf("%s (-want +got):\n%s", when, diff)
 			}
 		}
-		wantCheck("at first", true)
-		wantCheck("before a deployment", true)
+		reused := method{Outcome: check.Valid}
+		complete := method{Checks: []check.Priority{check.PeriodicRehearsal}, Unpacks: true, Outcome: check.Valid}
+
+		r.OnValidated(check.Validation{Outcome: check.Valid})
 		running.Deploy(prepared(t, fleettest.SiteOutput(t, "one"), 1))
-		wantCheck("after a deployment", false)
+		rehearse("after the first deployment", reused)
+
 		r.blocked.Store(true)
-		wantCheck("while blocked", true)
+		rehearse("while blocked", method{Checks: []check.Priority{check.Rehearsal}, Outcome: check.Valid})
 		r.blocked.Store(false)
-		time.Sleep(checkDelayFactor * time.Second)
+
+		time.Sleep(completeRehearsalInterval)
 		preempted = context.Canceled
-		wantCheck("after the delay", true)
+		rehearse("after the interval", complete)
 		preempted = nil
+		rehearse("after a preempted check", complete)
+		rehearse("after a complete check", reused)
+
+		time.Sleep(completeRehearsalInterval)
 		outcome = check.Refused
-		wantCheck("after a preempted check", true)
-		wantCheck("after a refusal", true)
+		complete.Outcome = check.Refused
+		rehearse("when HAProxy rejects the checkpoint", complete)
+		rehearse("after a rejection", complete)
 	})
 }
 

@@ -46,10 +46,11 @@ func (r *Recovery) readSnapshot(ctx context.Context, intent fencing.Intent, othe
 	ctx, cancel := context.WithTimeout(ctx, 3*callTimeout)
 	defer cancel()
 	getOutput := r.getHAProxyCfg
+	s.Verify = r.verify
 	if cache != nil {
 		getOutput = cache.GetOutput
+		s.Verify = cache.Verify
 	}
-	s.Verify = r.verify
 	s.Before, err = getOutput(ctx, ordinary)
 	if err != nil || selection.ValidateOrdinaryOutput(r.config.Template, s.Before) != nil {
 		return s, err
