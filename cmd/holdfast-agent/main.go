@@ -20,6 +20,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/server"
+	"github.com/holdfast-project/holdfast/internal/util/idlememory"
 	"github.com/holdfast-project/holdfast/internal/util/logging"
 	"github.com/holdfast-project/holdfast/internal/util/probes"
 )
@@ -73,6 +74,9 @@ func newRun(config *server.Config) *cobra.Command {
 			if err != nil {
 				return err
 			}
+
+			stopReleasing := idlememory.Start()
+			defer stopReleasing()
 			return agent.Run(command.Context())
 		},
 	}

@@ -15,6 +15,7 @@ import (
 	"k8s.io/component-base/version"
 
 	"github.com/holdfast-project/holdfast/internal/apiserver"
+	"github.com/holdfast-project/holdfast/internal/util/idlememory"
 )
 
 func main() {
@@ -35,6 +36,9 @@ func newCommand() *cobra.Command {
 			if err := logsapi.ValidateAndApply(logging, nil); err != nil {
 				return err
 			}
+
+			stopReleasing := idlememory.Start()
+			defer stopReleasing()
 			return apiserver.Run(genericapiserver.SetupSignalContext(), options)
 		},
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 	"k8s.io/component-base/version"
 
+	"github.com/holdfast-project/holdfast/internal/util/idlememory"
 	"github.com/holdfast-project/holdfast/internal/util/logging"
 	"github.com/holdfast-project/holdfast/internal/util/probes"
 	"github.com/holdfast-project/holdfast/pkg/controller"
@@ -48,6 +49,9 @@ func newCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
+
+			stopReleasing := idlememory.Start()
+			defer stopReleasing()
 			return c.Run(command.Context())
 		},
 	}

@@ -189,9 +189,13 @@ func decodingError(err error, limit int64) error {
 	return fmt.Errorf("decoding zstd: %w", err)
 }
 
-// encoder is shared by the whole process because it holds a window of several MiB. It serializes
-// concurrent calls.
-var encoder = sync.OnceValue(func() *zstd.Encoder { return newEncoder(zstd.WithLowerEncoderMem(true)) })
+// encoderWindow is an eighth of the default, because the encoder keeps its window in memory for the life of the process.
+const encoderWindow = 1 << 20
+
+// encoder is shared by the whole process. It serializes concurrent calls.
+var encoder = sync.OnceValue(func() *zstd.Encoder {
+	return newEncoder(zstd.WithLowerEncoderMem(true), zstd.WithWindowSize(encoderWindow))
+})
 
 func newEncoder(options ...zstd.EOption) *zstd.Encoder {
 	e, err := zstd.NewWriter(nil, append(options, zstd.WithEncoderConcurrency(1))...)

@@ -1,0 +1,78 @@
+// Package idlememory returns unused memory to the operating system after a program has finished a piece of work.
+//
+// Go keeps up to twice its live heap, and collects garbage only when it allocates, or every two minutes. A program that
+// renders or verifies a large configuration now and then would therefore stay near its peak.
+package idlememory
+
+import (
+	"context"
+	"runtime/debug"
+	"runtime/metrics"
+	"sync"
+	"time"
+)
+
+const (
+	sampleInterval = 2 * time.Second
+	// workBytes is the least allocation between two samples that counts as work. Rendering, deploying or verifying a
+	// large configuration exceeds it. Renewing a Lease or forwarding endpoints does not.
+	workBytes = 4 << 20
+	// idleDelay is the time from the last work until memory is released.
+	idleDelay = 10 * time.Second
+	// minInterval limits the cost of the additional garbage collections.
+	minInterval = time.Minute
+)
+
+// Start begins to release memory ten seconds after the process's last work, and at most once a minute. The returned
+// function stops that, and waits for a release that is in progress.
+func Start() (stop func()) {
+	ctx, cancel := context.WithCancel(context.Background())
+	var running sync.WaitGroup
+	running.Go(func() { run(ctx) })
+
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
+
+func run(ctx context.Context) {
+	ticker := time.NewTicker(sampleInterval)
+	defer ticker.Stop()
+
+	var s schedule
+	allocated := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case now := <-ticker.C:
+			metrics.Read(allocated)
+			if s.observe(now, allocated[0].Value.Uint64()) {
+				debug.FreeOSMemory()
+			}
+		}
+	}
+}
+
+// schedule decides when to release memory.
+type schedule struct {
+	allocated            uint64
+	workedAt, releasedAt time.Time
+}
+
+// observe takes the bytes that the process has allocated since its start, and reports whether to release memory now.
+func (s *schedule) observe(now time.Time, allocated uint64) (release bool) {
+	if allocated-s.allocated >= workBytes {
+		s.workedAt = now
+	}
+	s.allocated = allocated
+
+	hasWorked := s.workedAt.After(s.releasedAt)
+	isIdle := now.Sub(s.workedAt) >= idleDelay
+	release = hasWorked && isIdle && now.Sub(s.releasedAt) >= minInterval
+	if release {
+		s.releasedAt = now
+	}
+	return release
+}
