@@ -21,8 +21,9 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/client-go/discovery"
 	"k8s.io/client-go/dynamic"
-	"k8s.io/client-go/informers"
+	coreinformers "k8s.io/client-go/informers/core/v1"
 	"k8s.io/client-go/kubernetes"
+	corelisters "k8s.io/client-go/listers/core/v1"
 	"k8s.io/client-go/metadata"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/cache"
@@ -275,7 +276,7 @@ func (c *Controller) serve(ctx, processCtx context.Context, background *sync.Wai
 func (c *Controller) startWatches(ctx, processCtx context.Context, background *sync.WaitGroup, podsSynced cache.InformerSynced) error {
 	watched := watches.New(processCtx, watches.Config{
 		Client: c.dynamic, Metadata: c.metadata, Discovery: c.discovery,
-		Namespace: c.options.Namespace, Changed: c.rendering.InputsChanged.Raise, Standby: true,
+		Namespace: c.options.Namespace, Changed: c.rendering.InputsChanged.Raise, AddressCleared: c.restoreAddresses, Standby: true,
 	})
 	documents := httpsource.New(processCtx, httpsource.Config{
 		Changed: c.rendering.InputsChanged.Raise, Metrics: httpsource.NewMetrics(c.registry), Transport: c.transport,
@@ -297,12 +298,16 @@ func (c *Controller) startWatches(ctx, processCtx context.Context, background *s
 
 // startSender runs the pod informer and the sender until ctx ends. Neither waits for the CRDs or the template.
 func (c *Controller) startSender(ctx context.Context, background *sync.WaitGroup) (podsSynced cache.InformerSynced, _ error) {
-	pods := informers.NewSharedInformerFactoryWithOptions(c.replica.Kubernetes, 0,
-		informers.WithNamespace(c.options.Namespace), informers.WithTransform(fleet.TrimPod),
-	).Core().V1().Pods()
-	c.replica.Pods = &fleet.Discovery{Lister: pods.Lister().Pods(c.options.Namespace), Template: c.replica.Templates.Current, Port: c.options.AgentPort}
+	// An informer factory would link the informers of all built-in kinds into the program.
+	byNamespace := cache.Indexers{cache.NamespaceIndex: cache.MetaNamespaceIndexFunc}
+	informer := coreinformers.NewPodInformer(c.replica.Kubernetes, c.options.Namespace, 0, byNamespace)
+	if err := informer.SetTransform(fleet.TrimPod); err != nil {
+		return nil, err
+	}
+
+	pods := corelisters.NewPodLister(informer.GetIndexer()).Pods(c.options.Namespace)
+	c.replica.Pods = &fleet.Discovery{Lister: pods, Template: c.replica.Templates.Current, Port: c.options.AgentPort}
 	c.replica.Exits = election.NewExits(c.replica.Pods.Lister, c.replica.PodName)
-	informer := pods.Informer()
 	_, err := informer.AddEventHandler(cache.ResourceEventHandlerFuncs{
 		AddFunc: func(pod any) {
 			c.replica.Exits.Observe(pod.(*corev1.Pod))
@@ -354,6 +359,12 @@ func (c *Controller) wakeFleet() {
 	c.replica.Sender.PodsChanged()
 	if t := c.term.Load(); t != nil {
 		t.PodsChanged()
+	}
+}
+
+func (c *Controller) restoreAddresses(ingress cache.ObjectName) {
+	if t := c.term.Load(); t != nil {
+		t.Reporter().Ingresses.RestoreAddresses(ingress)
 	}
 }
 

@@ -11,7 +11,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus/testutil"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/holdfast-project/holdfast/internal/haproxy/check"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/leader"
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
@@ -53,6 +56,58 @@ func TestStatus_IngressGetsPublishedAddress(t *testing.T) {
 		s.restart()
 		if !patched.Load() {
 			t.Error("the address was not written")
+		}
+	})
+}
+
+func TestStatus_AddressIsWrittenAndRestoredWithoutRender(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.objects = nil // the watches must see the controller's writes
+		s.useIngressLibrary("publish: {addresses: [192.0.2.1]}", "[]")
+		s.restart()
+		ingresses := s.clientFor("Ingress", "shop")
+		expectAddress := func(when string) {
+			t.Helper()
+			ingress, err := ingresses.Get(t.Context(), "blog", metav1.GetOptions{})
+			s.must(err)
+			if got := fmt.Sprint(ingress.Object["status"]); !strings.Contains(got, "192.0.2.1") {
+				t.Errorf("status %s = %s, want the fleet's address", when, got)
+			}
+		}
+
+		before := s.renders()
+		s.putYAML("Ingress", "shop/blog", `spec: {ingressClassName: holdfast, rules: [{host: blog.example, http: {paths: [
+			{path: /, pathType: Prefix, backend: {service: {name: web, port: {number: 80}}}}]}}]}`)
+		pass(20 * time.Second)
+		expectAddress("of a new Ingress")
+
+		cleared := []byte(`{"status": {"loadBalancer": {"ingress": null}}}`)
+		_, err := ingresses.Patch(t.Context(), "blog", types.MergePatchType, cleared, metav1.PatchOptions{}, "status")
+		s.must(err)
+		pass(time.Second)
+		expectAddress("a second after it was cleared")
+
+		pass(2 * time.Minute)
+		if got := s.renders() - before; got != 1 {
+			t.Errorf("got %d renders, want 1", got)
+		}
+	})
+}
+
+func TestRehearsal_CompleteCheckReportsRejectedCheckpoint(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.restart()
+		s.haproxy.verdict.Store(&check.Validation{Outcome: check.Refused, Version: "3.0", Message: "unknown keyword"})
+		pass(10 * time.Minute)
+		if got := s.report().Rehearsal; got.Answer != fencing.RehearsalTrue {
+			t.Errorf("rehearsal before the complete check = %+v, want the term's verdict", got)
+		}
+
+		for _, wait := range []time.Duration{7 * time.Minute, 2 * time.Minute} {
+			pass(wait)
+			if got := s.report().Rehearsal; got.Answer != fencing.RehearsalFalse || got.Reason != "CheckFailed" {
+				t.Errorf("rehearsal after the complete check = %+v, want CheckFailed", got)
+			}
 		}
 	})
 }

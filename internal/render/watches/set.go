@@ -44,6 +44,9 @@ type Config struct {
 	// Changed is called whenever the next snapshot might differ, which can be often. It must not
 	// block.
 	Changed func()
+	// AddressCleared, if set, is called when an Ingress loses all addresses in its status. It must not block. Another
+	// ingress controller may clear them when it shuts down, which also removes DNS records.
+	AddressCleared func(cache.ObjectName)
 	// Standby keeps only the names of numerous objects, such as Ingresses, until the first call of Relist. A follower needs
 	// no more, because it lists all objects again when it becomes the leader.
 	Standby bool

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	networkingv1 "k8s.io/api/networking/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -27,7 +28,6 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routes/gateway"
-	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/internal/util/watcherrors"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -76,6 +76,15 @@ func (w *watch) servesGatewayAPI() bool {
 }
 
 func (w *watch) readsPolicies() bool { return gateway.IsPolicyWatch(w.name) }
+
+// ignoresStatus reports whether the status of the watched objects is a result of rendering, and no input.
+func (w *watch) ignoresStatus() bool {
+	return w.readsIngresses() || w.servesGatewayAPI() || w.readsPolicies()
+}
+
+func (w *watch) readsIngresses() bool {
+	return w.resource.Resources == "ingresses" && w.resource.APIVersion == networkingv1.SchemeGroupVersion.String()
+}
 
 // run waits until discovery finds the resource, then runs its informers until ctx is canceled.
 func (w *watch) run(ctx context.Context) {
@@ -187,7 +196,7 @@ func (w *watch) toEntry(object any) (any, error) {
 		e.holdsStoredInputs = holdsStoredInputs(o)
 		e.object = o
 	}
-	if !w.standby && (w.servesGatewayAPI() || w.readsPolicies()) {
+	if !w.standby && w.ignoresStatus() {
 		w.reuseRevision(e)
 	}
 	return e, nil
@@ -211,11 +220,21 @@ func (w *watch) onChange(before, after any) {
 	old := w.packUnlessInput(before)
 	updated := w.packUnlessInput(after)
 	w.mu.Unlock()
+
 	isForeign := old == nil && updated == nil
-	isStatusUpdate := old != nil && updated != nil && w.isStatusUpdate(old, updated)
+	isUpdate := old != nil && updated != nil
+	isStatusUpdate := isUpdate && w.ignoresStatus() && differOnlyInStatus(old, updated)
 	if !isForeign && !isStatusUpdate {
 		w.config.Changed()
 	}
+	if isUpdate && w.readsIngresses() && hasAddress(old) && !hasAddress(updated) && w.config.AddressCleared != nil {
+		w.config.AddressCleared(cache.MetaObjectToName(updated))
+	}
+}
+
+func hasAddress(ingress *unstructured.Unstructured) bool {
+	addresses, _, _ := unstructured.NestedSlice(ingress.Object, "status", "loadBalancer", "ingress")
+	return len(addresses) > 0
 }
 
 // packUnlessInput packs an entry that is known not to be an input, and returns nil. Otherwise it returns the object. A
@@ -285,28 +304,6 @@ func fallsBackToList(options metav1.ListOptions, err error) bool {
 		return false
 	}
 	return !utilnet.IsConnectionRefused(err) && !apierrors.IsTooManyRequests(err)
-}
-
-// isStatusUpdate reports whether an update needs no render.
-func (w *watch) isStatusUpdate(old, updated *unstructured.Unstructured) bool {
-	if w.servesGatewayAPI() || w.readsPolicies() {
-		return differOnlyInStatus(old, updated)
-	}
-	return isIngressStatusUpdate(old, updated)
-}
-
-// isIngressStatusUpdate reports whether only the status of an Ingress changed, and it has an address. The controller
-// writes the status of every new Ingress, and that must not trigger another render.
-func isIngressStatusUpdate(old, updated *unstructured.Unstructured) bool {
-	if updated.GetKind() != model.KindIngress {
-		return false
-	}
-	// Another ingress controller may clear the addresses when it shuts down, which also removes
-	// DNS records. Render again to restore them.
-	if addresses, _, _ := unstructured.NestedSlice(updated.Object, "status", "loadBalancer", "ingress"); len(addresses) == 0 {
-		return false
-	}
-	return differOnlyInStatus(old, updated)
 }
 
 func differOnlyInStatus(a, b *unstructured.Unstructured) bool {

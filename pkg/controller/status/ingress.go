@@ -65,6 +65,9 @@ func (w *IngressWriter) Report(r routes.StatusReport) {
 	w.newest <- r
 }
 
+// RestoreAddresses compares the addresses of one Ingress with the newest report, and corrects them. It does not block.
+func (w *IngressWriter) RestoreAddresses(name cache.ObjectName) { w.addresses.queue.Add(name) }
+
 // Run acts on the newest report until ctx ends.
 func (w *IngressWriter) Run(ctx context.Context) {
 	var workers sync.WaitGroup

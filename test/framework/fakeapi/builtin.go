@@ -125,7 +125,7 @@ func builtInKinds() ([]*kind, error) {
 		},
 		{
 			kind: "Ingress", gvr: networkingv1.SchemeGroupVersion.WithResource("ingresses"), singular: "ingress", shortNames: []string{"ing"},
-			rules: rules{validate: validateMeta}, unconditional: true,
+			rules: ingressRules, status: &ingressStatusRules, unconditional: true,
 		},
 		{
 			kind: "IngressClass", gvr: networkingv1.SchemeGroupVersion.WithResource("ingressclasses"), singular: "ingressclass",

@@ -3,6 +3,7 @@ package fakeapi
 import (
 	coordinationv1 "k8s.io/api/coordination/v1"
 	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
 	apiequality "k8s.io/apimachinery/pkg/api/equality"
 	apivalidation "k8s.io/apimachinery/pkg/api/validation"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -197,6 +198,20 @@ var podStatusRules = rules{
 		pod.Status.QOSClass = before.Status.QOSClass
 	},
 	validate: validatePod,
+}
+
+var ingressRules = rules{
+	prepareUpdate: func(object, old runtime.Object) {
+		object.(*networkingv1.Ingress).Status = old.(*networkingv1.Ingress).Status
+	},
+	validate: validateMeta,
+}
+
+var ingressStatusRules = rules{
+	prepareUpdate: func(object, old runtime.Object) {
+		object.(*networkingv1.Ingress).Spec = old.(*networkingv1.Ingress).Spec
+	},
+	validate: validateMeta,
 }
 
 func validatePod(object runtime.Object) field.ErrorList {
