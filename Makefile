@@ -499,7 +499,7 @@ test-library-upgrade: build-all helm # Upgrade with Helm, under traffic, to harm
 test-upgrade: build-all helm # Test an upgrade under traffic: make test-upgrade FROM=built-checkout.
 	$(if $(FROM),,$(error set FROM to a checkout of the previous release in which you have run make build))
 	rm -rf $(BIN)/previous && mkdir $(BIN)/previous
-	cp '$(FROM)'/bin/holdfast-* $(BIN)/previous
+	cp '$(FROM)'/bin/holdfast-* '$(FROM)'/bin/kubectl-retained $(BIN)/previous
 	hack/haproxy.sh "$$(sed -n 's/.*image: haproxy://p' '$(FROM)/manifests/base/proxy/deployment.yaml')" $(BIN)/previous-haproxy
 	cp $(BIN)/containers/previous-haproxy $(BIN)/previous/haproxy
 	$(OUTAGES) -run '^TestUpgrade_' -wait 2m -upgrade-from '$(abspath $(FROM))'

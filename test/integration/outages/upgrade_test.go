@@ -18,6 +18,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 
 // previousPrograms is where containers find the binaries and the HAProxy that "make test-upgrade" provides.
@@ -66,6 +67,32 @@ func TestUpgrade_AdjacentReleasesWorkTogether(t *testing.T) {
 		s.awaitLibraryServed(shop)
 		s.useWorkloads(previous.controlPlane + previous.proxies)
 		return func() { s.serve(s.newSite(bystander, "new")) }
+	})
+
+	suite.run(t, "RollbackAndDowngrade", func(s *scenario) (repair func()) {
+		shop := s.newHTTPSSite(bystander, "shop")
+		s.serve(shop)
+		beforeUpgrade := s.currentCheckpoint()
+
+		s.useWorkloads(current.controlPlane + current.proxies)
+		s.awaitAPIServerRolledOut()
+		later := &site{app: shop.app, name: "later"}
+		s.put(ingresses, later.manifest())
+		s.await("a change is served after the upgrade", s.served(later))
+		s.currentCheckpoint()
+
+		s.rollBack(beforeUpgrade, s.served(shop))
+		s.awaitNotServed(later)
+		s.resume()
+		s.keepServing(later)
+		s.currentCheckpoint()
+
+		s.useWorkloads(previous.controlPlane + previous.proxies)
+		s.awaitAPIServerRolledOut()
+		s.serve(s.newSite(bystander, "downgraded"))
+		s.currentCheckpoint()
+		s.expectPreviousReleaseFindsNoDamage()
+		return func() {}
 	})
 
 	// Helm replaces all workloads at once. These scenarios pause in each state that the rollouts can pass through.
@@ -176,6 +203,22 @@ func (s *scenario) servePasswordSite(name string) {
 	})
 }
 
+// expectPreviousReleaseFindsNoDamage asks the running API server and the previous release's plugin. Either may be unable to
+// read a newer checkpoint, which is Unknown.
+func (s *scenario) expectPreviousReleaseFindsNoDamage() {
+	s.t.Helper()
+	table := kubectl(s.t, "", "get", "retainedcheckpoints", "--namespace="+fleetNamespace)
+
+	verify := owncluster.Command(s.t.Context(), "previous/kubectl-retained", "verify", "--namespace="+fleetNamespace)
+	verified, _ := verify.CombinedOutput() // it also fails for Unknown
+	for _, output := range []string{table, string(verified)} {
+		s.t.Log(output)
+		if strings.Contains(output, "Damaged") || !strings.Contains(output, templateName+"-") {
+			s.t.Error("want a list of checkpoints, none of which is Damaged")
+		}
+	}
+}
+
 // intendedPlan returns the plan ID of the intent.
 func (s *scenario) intendedPlan() (id string) {
 	s.t.Helper()
@@ -225,4 +268,9 @@ func (s *scenario) awaitLibraryServed(changing *site) {
 	s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionTrue)
 	s.awaitCondition(v1alpha1.ConditionReady, metav1.ConditionTrue)
 	s.rollOut(changing)
+}
+
+func (s *scenario) awaitAPIServerRolledOut() {
+	s.t.Helper()
+	kubectl(s.t, "", "rollout", "status", "--namespace="+systemNamespace, "deployment/"+apiServerWorkload.deployment)
 }
