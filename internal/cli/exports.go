@@ -151,7 +151,8 @@ func unpackFile(stored VerifiedFile) (files []VerifiedFile) {
 
 // omittedCertificates lists the packed certificates that are not among the files of an export.
 func (in *Input) omittedCertificates(c *Checkpoint, files []VerifiedFile, secrets bool) (left []LeftOut) {
-	records, _ := in.ReadRecords(c.View) // an unverified records file is itself listed as omitted
+	// An unpacked checkpoint has no records file, and an unverified one is itself listed as omitted.
+	records, _ := in.ReadVerified(c.View, pack.RecordsPath, checkpoint.NewBudget())
 	omitted := sets.New(pack.CertificatePaths(records)...)
 	for _, f := range files {
 		omitted.Delete(f.Path)

@@ -163,28 +163,28 @@ func (in *Input) ReadFile(id ObjectKey, budget *checkpoint.Budget) ([]byte, erro
 	return checkpoint.DecodeContent(stored.Text, stored.Compressed, budget)
 }
 
-// ReadRecords returns the verified records file of a checkpoint, or nil if the checkpoint is not packed.
-// That file is part of the packed format (see package pack), and is unrelated to change records.
-func (in *Input) ReadRecords(v *views.RetainedCheckpoint) ([]byte, error) {
-	f := inventory.RecordsFile(v)
-	if f == nil {
-		return nil, nil
+// ReadVerified returns the content of a file in a complete view, if it still has the checksum that was verified.
+func (in *Input) ReadVerified(v *views.RetainedCheckpoint, path string, budget *checkpoint.Budget) ([]byte, error) {
+	i := slices.IndexFunc(v.Status.StoredFiles, func(f views.ArtifactStatus) bool { return f.Path == path })
+	if i < 0 {
+		return nil, fmt.Errorf("the checkpoint has no file %s", path)
 	}
-	if f.Verdict != views.FileVerified || f.Object == nil || f.Size == nil {
+	f := &v.Status.StoredFiles[i]
+	if f.Verdict != views.FileVerified || f.Object == nil {
 		return nil, fmt.Errorf("file %s is not verified: %s", f.Path, f.Reason)
 	}
 	id := ObjectKey{f.Object.Kind, v.Namespace, f.Object.Name}
 	if in.objects[id] == nil {
 		return nil, fmt.Errorf("reading file %s: %s", f.Path, in.MissingReason(id))
 	}
-	records, err := in.ReadFile(id, checkpoint.NewBudgetWithLimit(*f.Size))
-	if err == nil && checkpoint.FileChecksum(records) != f.Checksum {
+	content, err := in.ReadFile(id, budget)
+	if err == nil && checkpoint.FileChecksum(content) != f.Checksum {
 		err = inventory.ErrChanged
 	}
 	if err != nil {
 		return nil, fmt.Errorf("reading file %s: %w", f.Path, err)
 	}
-	return records, nil
+	return content, nil
 }
 
 // TimeOf returns the time as of which a namespace is judged. For files, that is the newest timestamp in

@@ -165,7 +165,7 @@ func (c *Cluster) Fleets(ctx context.Context, acceptable func(*Report) bool) (*R
 // AddDetails adds the change log, the Ingresses, the Events, the plans and the complete lists of files to a report from
 // the aggregated API, if the user has permission. They do not affect the verdicts.
 func (c *Cluster) AddDetails(ctx context.Context, report *Report) (err error) {
-	for _, kind := range []string{v1alpha1.KindCfg, v1alpha1.KindGeneralFile, inventory.KindEvent} {
+	for _, kind := range []string{v1alpha1.KindCfg, v1alpha1.KindGeneralFile, v1alpha1.KindMapFile, inventory.KindEvent} {
 		err := c.readAll(ctx, report.Input, ResourceOf(kind))
 		if err != nil && !apierrors.IsForbidden(err) && !apierrors.IsNotFound(err) {
 			return fmt.Errorf("listing %s: %w", ResourceOf(kind).Resource, err)

@@ -204,7 +204,7 @@ func TestErrorPages_AreRestoredFromStoredOutput(t *testing.T) {
 	if verdict, found := check.FindUnsafe(first); found {
 		t.Fatal(verdict.Message)
 	}
-	packed, err := pack.Pack(first, nil)
+	packed, err := pack.Pack(first, 0, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

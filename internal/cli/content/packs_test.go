@@ -20,6 +20,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/clitest"
+	"github.com/holdfast-project/holdfast/test/framework/fleettest"
 )
 
 // certificateCount exceeds the number of buckets, so some packs have several certificates.
@@ -85,6 +86,48 @@ func TestPacks_PackingIsNoChange(t *testing.T) {
 	ignoreStorage := cmpopts.IgnoreFields(views.ArtifactStatus{}, "Size", "Object", "Shared", "Reason", "Message")
 	if patch := cmp.Diff(describe(find(t, report, e.Predecessor)), describe(find(t, report, e.Newest)), ignoreStorage); patch != "" {
 		t.Errorf("checkpoint (-unpacked +packed):\n%s", patch)
+	}
+}
+
+func TestPacks_BothVersionsHaveTheSameRoutes(t *testing.T) {
+	full := clitest.Unpacked(t, "shop.example", clitest.Certificates(t, 1))
+	o, err := pack.Pack(full, 1, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	e := clitest.Of(t, fleettest.AsVersion1(t, o).Stored(), o.Stored())
+	clitest.WantHealthy(t, e.Report(t))
+
+	for _, denied := range [][]string{nil, clitest.DeniedToAuditor} {
+		report := contentsAs(t, e.WithoutAPI(t), denied)
+		for _, cfg := range []*v1alpha1.HAProxyCfg{e.Predecessor, e.Newest} {
+			view := find(t, report, cfg).View
+			if view.Status.Routes != 1 {
+				t.Errorf("without %v, %s has %d routes, want 1", denied, view.Name, view.Status.Routes)
+			}
+			if patch := cmp.Diff(full.Plan.Maps, restored(t, report, cfg.Name).Output.Plan.Maps); patch != "" {
+				t.Errorf("without %v, the maps of %s (-want +got):\n%s", denied, view.Name, patch)
+			}
+		}
+		if changes := planChanges(t, e, report); changes != nil {
+			t.Errorf("without %v, the plans differ: %v", denied, changes)
+		}
+	}
+}
+
+func TestPacks_PlanNeedsVerifiedMaps(t *testing.T) {
+	for name, change := range map[string]func(*clitest.Fixture){
+		"missing": func(e *clitest.Fixture) { e.Maps = nil },
+		"changed": func(e *clitest.Fixture) { e.Maps[len(e.Maps)-1].Spec.Entries = "evil.example app\n" },
+	} {
+		t.Run(name, func(t *testing.T) {
+			e := renewal(t)
+			change(e)
+			report := e.Report(t)
+			if _, err := content.Plan(report.Input, find(t, report, e.Newest).View); err == nil || !strings.Contains(err.Error(), "hosts.map") {
+				t.Errorf("Plan() error = %v, want one that names the map", err)
+			}
+		})
 	}
 }
 

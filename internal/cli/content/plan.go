@@ -35,8 +35,8 @@ var (
 	errIncomplete = errors.New("the complete list of files could not be read")
 )
 
-// Plan returns the plan of a checkpoint with all its backends and files, without reading Secrets. The digests of its
-// certificates are only useful for comparison with another result of Plan.
+// Plan returns the plan of a checkpoint with all its backends, map entries and files, without reading Secrets. The digests
+// of its certificates are only useful for comparison with another result of Plan.
 func Plan(in *cli.Input, v *views.RetainedCheckpoint) (*plan.Plan, error) {
 	p, _, err := unpackedPlan(in, v)
 	return p, err
@@ -54,11 +54,8 @@ func unpackedPlan(in *cli.Input, v *views.RetainedCheckpoint) (p *plan.Plan, pac
 	if !inventory.IsComplete(v) {
 		return nil, nil, errIncomplete
 	}
-	records, err := in.ReadRecords(v)
-	if err != nil {
-		return nil, nil, err
-	}
-	p, certificates, err := inventory.UnpackedPlan(cfg, records)
+	budget := checkpoint.NewBudget()
+	p, certificates, err := inventory.UnpackedPlan(cfg, func(path string) ([]byte, error) { return in.ReadVerified(v, path, budget) })
 	if err != nil {
 		return nil, nil, err
 	}

@@ -13,13 +13,12 @@ import (
 // This file estimates how many bytes an Ingress adds to a packed checkpoint (see package pack). Three parts of such a
 // checkpoint grow with the fleet, and all have the same size limit:
 //
-//   - the HAProxyCfg, which takes its unpacked size minus recordBytes
+//   - the HAProxyCfg and the maps, which are counted together as the unpacked HAProxyCfg minus recordBytes
 //   - the outcomes file (outcomeBytes)
 //   - the file of backend records, counted together with the crt-list (listBytes)
 //
 // An Ingress is charged the largest of the three amounts. If the sum of all charges is within the limit, then so is each
-// part. The maps are not counted separately, because the plan in the HAProxyCfg repeats them. Names count with their
-// length, because a byte of a random name takes about one byte after compression and base64.
+// part. Names count with their length, because a byte of a random name takes about one byte after compression and base64.
 
 const (
 	// PackReferenceBytes is the space that one pack takes in the HAProxyCfg.

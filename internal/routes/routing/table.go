@@ -169,11 +169,14 @@ func (t *Table) gatewayRoutes() *routeMap {
 // Counts returns the size of the table. Unknown TLS names are not counted.
 func (t *Table) Counts() Counts { return t.orEmpty().counts }
 
-// CountRoutes counts the routes of a stored plan, which may be nil. A packed plan has no backends, so their names are taken
-// from the configuration.
+// CountRoutes counts the routes of a stored plan, which may be nil. A packed plan has either that number, or map entries but
+// no backends, so the backends' names are taken from the configuration.
 func CountRoutes(p *plan.Plan, configuration []byte) (count int) {
 	if p == nil {
 		return 0
+	}
+	if p.OmitsMapEntries() {
+		return *p.Routes
 	}
 	for _, m := range storedRoutes(p.Maps, configuration).maps {
 		count += len(m.backends)

@@ -54,14 +54,14 @@ func decodePayload(retainedPlan string) (*payload, error) {
 	return p, nil
 }
 
-// DecodePlan returns the plan in a checkpoint's spec.retainedPlan. It does not verify the plan
-// against the configuration or the files.
-func DecodePlan(retainedPlan string) (*plan.Plan, error) {
+// DecodePlan returns the plan and the artifacts that a checkpoint's spec.retainedPlan declares. It does not verify them
+// against the configuration or the files. The plan of a packed checkpoint is incomplete; see package pack.
+func DecodePlan(retainedPlan string) (*plan.Plan, []Descriptor, error) {
 	p, err := decodePayload(retainedPlan)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	return p.decoded.Plan, nil
+	return p.decoded.Plan, p.outer.Artifacts, nil
 }
 
 func (p *payload) noteUnknown(prefix, field string) {

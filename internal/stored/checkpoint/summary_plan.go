@@ -69,7 +69,7 @@ func (c *CheckpointSummary) checkPlanFiles(p *plan.Plan) {
 		file := &p.Files[i]
 		artifact := artifacts[file.Path] // the first artifact, if several have this path
 		kept := newPlanFile(file, artifact)
-		if m, ok := p.Maps[file.Path]; ok && !seen[file.Path] {
+		if m, ok := p.Maps[file.Path]; ok && !seen[file.Path] && !p.OmitsMapEntries() {
 			kept.entries = entriesDigest(slices.Values(m.Entries))
 		}
 		c.files = append(c.files, kept)

@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/pack"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/test/framework/fleettest"
 )
 
 func packed(t testing.TB, configuration string, files map[string]string) *checkpoint.Output {
@@ -30,7 +31,7 @@ func packed(t testing.TB, configuration string, files map[string]string) *checkp
 	}
 	_, err := o.Plan.AssignID()
 	if err == nil {
-		o, err = pack.Pack(o, nil)
+		o, err = pack.Pack(o, 0, nil)
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -64,6 +65,27 @@ func TestRebuild_RestoresOutputFromSmallDelta(t *testing.T) {
 	}
 	if diff := cmp.Diff([]any{output.Configuration, output.Artifacts, output.Plan}, []any{got.Configuration, got.Artifacts, got.Plan}); diff != "" {
 		t.Errorf("output (-want +got):\n%s", diff)
+	}
+}
+
+func TestRebuild_KeepsTheVersionOfThePackedForm(t *testing.T) {
+	forms := func(version string) []*checkpoint.Output {
+		o, err := pack.Pack(fleettest.SiteOutput(t, version), 1, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return []*checkpoint.Output{fleettest.AsVersion1(t, o), o}
+	}
+	for _, parent := range forms("one") {
+		for _, output := range forms("two") {
+			got, err := Rebuild(parent, mustEncode(t, parent, output), output.ID())
+			if err != nil {
+				t.Fatalf("from version %d to %d: %v", parent.Packed.Plan.SchemaVersion, output.Packed.Plan.SchemaVersion, err)
+			}
+			if diff := cmp.Diff([]any{output.ID(), output.Plan}, []any{got.ID(), got.Plan}); diff != "" {
+				t.Errorf("output (-want +got):\n%s", diff)
+			}
+		}
 	}
 }
 

@@ -1,12 +1,14 @@
 // Package pack converts an output to the light form in which it is stored, and back. It is pure.
 //
 // The packed form is itself a valid output, so package checkpoint publishes and verifies it like any other. It has the
-// same configuration and maps, and differs in two ways:
+// same configuration and maps, and differs in three ways:
 //
 //   - Certificates with a private key are combined into packs. A pack is a secret file, so other objects have only its
 //     seal. A hash of the path selects one of 64 buckets, so renewing a certificate normally rewrites one pack.
 //   - The plan's sections, backends and profiles are in the general file RecordsPath, without their digests. That file
 //     also has the paths of the packed certificates. It does not change when a certificate is renewed.
+//   - The plan does not repeat the entries of the map files, and has the number of routes instead. It has its own schema
+//     version, because other readers would take that for damage. Unpack also accepts version 1, which has the entries.
 //
 // The packed plan has one section, whose name contains the ID of the full plan. Unpack recomputes all digests and
 // compares that ID, so it returns either the original output or an error.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
@@ -13,12 +14,14 @@ import (
 // sectionPrefix and the ID of the full plan form the name of the only section of a packed plan.
 const sectionPrefix = "holdfast-packed-v1:"
 
-// Pack returns a copy of a rendered output with Packed set. The result depends only on o. previous is an earlier
-// result, or nil. Its unchanged packs are reused, which saves memory and hashing.
+// Pack returns a copy of a rendered output with Packed set. The result depends only on o and its number of routes. That
+// number is part of the stored plan ID, so the caller must derive it from o alone. previous is an earlier result, or nil.
+// Its unchanged packs are reused, which saves memory and hashing.
 //
-// An output that is already packed is returned as it is. Pack returns an error if the plan does not list the
-// configuration and then the artifacts in canonical order, or if the packed form exceeds a limit of a checkpoint.
-func Pack(o, previous *checkpoint.Output) (*checkpoint.Output, error) {
+// An output that is already packed is returned as it is, so a restored checkpoint keeps its form and its identity. Pack
+// returns an error if the plan does not list the configuration and then the artifacts in canonical order, if its map
+// entries are not those of the files, or if the packed form exceeds a limit of a checkpoint.
+func Pack(o *checkpoint.Output, routes int, previous *checkpoint.Output) (*checkpoint.Output, error) {
 	if o.Packed != nil {
 		return o, nil
 	}
@@ -32,6 +35,8 @@ func Pack(o, previous *checkpoint.Output) (*checkpoint.Output, error) {
 		switch {
 		case IsInternal(a.Path):
 			return nil, fmt.Errorf("the path %s is reserved; rename the file", a.Path)
+		case a.Family == checkpoint.Map && !slices.Equal(o.Plan.Maps[a.RuntimePath].Entries, plan.MapEntries(a.Content)):
+			return nil, fmt.Errorf("the plan does not have the entries of %s", a.Path)
 		case isPackable(a):
 			certificates = append(certificates, a)
 		default:
@@ -51,7 +56,7 @@ func Pack(o, previous *checkpoint.Output) (*checkpoint.Output, error) {
 	packed.Artifacts = append(packed.Artifacts, encodePacks(certificates, previousFiles)...)
 	packed.SortArtifacts()
 
-	packed.Plan = packedPlan(o.Plan, packed.PlanFiles())
+	packed.Plan = packedPlan(o.Plan, packed.PlanFiles(), routes)
 	if err := checkLimits(packed.Plan.Files); err != nil {
 		return nil, err
 	}
@@ -83,16 +88,23 @@ func internalFiles(o *checkpoint.Output) map[string]checkpoint.Artifact {
 
 // packedPlan returns the plan of the packed form, in which one section covers the whole configuration. The full plan's
 // sections, backends and profiles are stored in the records file instead.
-func packedPlan(full *plan.Plan, files []plan.File) *plan.Plan {
+func packedPlan(full *plan.Plan, files []plan.File, routes int) *plan.Plan {
+	withoutEntries := maps.Clone(full.Maps) // nil must stay nil, because the full plan's ID depends on that
+	for path, m := range withoutEntries {
+		m.Entries = nil
+		withoutEntries[path] = m
+	}
+
 	configuration := files[0]
 	return &plan.Plan{
-		SchemaVersion: full.SchemaVersion,
+		SchemaVersion: plan.PackedSchemaVersion,
 		Sections:      []plan.Section{{Kind: plan.SectionCore, Name: sectionPrefix + full.ID, TextDigest: configuration.Digest, Length: configuration.Size}},
 		Backends:      map[string]plan.Backend{},
 		Profiles:      map[string]plan.Profile{},
-		Maps:          full.Maps,
+		Maps:          withoutEntries,
 		CRTLists:      full.CRTLists,
 		Files:         files,
+		Routes:        &routes,
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/test/framework/fleettest"
 )
 
 const key = "-----BEGIN PRIVATE KEY-----\nMIIEvQIBADANBg\n"
@@ -71,7 +72,7 @@ func newOutput(t testing.TB, line string, files ...checkpoint.Artifact) *checkpo
 
 func mustPack(t testing.TB, o, previous *checkpoint.Output) *checkpoint.Output {
 	t.Helper()
-	packed, err := Pack(o, previous)
+	packed, err := Pack(o, 1, previous)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -148,6 +149,67 @@ func TestPack_RenewalChangesOnePack(t *testing.T) {
 	}
 }
 
+func TestPack_OmitsMapEntries(t *testing.T) {
+	o := newOutput(t, "retries 1")
+	stored := checkInverse(t, o)
+	for _, want := range []string{`{"schemaVersion":2,`, `"maps":{"maps/hosts.map":{"path":"maps/hosts.map","ordered":false}}`, `"holdfastRoutes":1}`} {
+		if !bytes.Contains(stored.PlanJSON, []byte(want)) {
+			t.Errorf("the packed plan lacks %s: %s", want, stored.PlanJSON)
+		}
+	}
+	if diff := cmp.Diff(newOutput(t, "retries 1"), o, compareBytes); diff != "" {
+		t.Errorf("Pack modified its argument (-want +got):\n%s", diff)
+	}
+}
+
+func TestPack_RejectsEntriesThatAreNotInTheFile(t *testing.T) {
+	o := newOutput(t, "retries 1")
+	o.Plan.Maps["maps/hosts.map"].Entries[0].Value = "other"
+	if _, err := Pack(o, 1, nil); !strings.Contains(fmt.Sprint(err), "entries of maps/hosts.map") {
+		t.Errorf("Pack() error = %v, want one that names the map", err)
+	}
+}
+
+func TestUnpack_ReadsVersion1(t *testing.T) {
+	want := fleettest.AsVersion1(t, mustPack(t, newOutput(t, "retries 1", certificate("a", key)), nil))
+	// The last build that wrote version 1 computed these IDs.
+	if id := (checkpoint.OutputID{PlanID: "041d5ba91deb789d", Checksum: "6255eef661031b18"}); want.ID() != id || want.Plan.ID != "d98a041cafbbc940" {
+		t.Fatalf("the output has the ID %v, and the full plan %s", want.ID(), want.Plan.ID)
+	}
+
+	got, err := Unpack(want.Packed)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff(want, mustPack(t, got, nil), compareBytes); diff != "" {
+		t.Errorf("unpacked and packed again (-want +got):\n%s", diff)
+	}
+}
+
+func TestUnpackRecords_NeverReturnsIncompleteMaps(t *testing.T) {
+	const mapIndex = 0
+	tests := []struct {
+		name   string
+		change func(stored *checkpoint.Output)
+		want   string
+	}{
+		{"a missing map", func(o *checkpoint.Output) { o.Artifacts = o.Artifacts[mapIndex+1:] }, `"maps/hosts.map" is missing`},
+		{"no records", func(o *checkpoint.Output) { o.Artifacts, o.Plan.Files = o.Artifacts[:1], o.Plan.Files[:2] }, "do not cover"},
+		{"too many rows", func(o *checkpoint.Output) {
+			o.Artifacts[mapIndex].Content = bytes.Repeat([]byte("a\n"), plan.MaxMapEntries+1)
+		}, "map entries"},
+	}
+	for _, tc := range tests {
+		t.Run(tc.name, func(t *testing.T) {
+			stored := mustPack(t, newOutput(t, "retries 1"), nil).Packed
+			tc.change(stored)
+			if _, _, err := UnpackRecords(stored); !strings.Contains(fmt.Sprint(err), tc.want) {
+				t.Errorf("UnpackRecords() error = %v, want %q", err, tc.want)
+			}
+		})
+	}
+}
+
 func TestUnpack_KeepsUnpackedOutput(t *testing.T) {
 	o := newOutput(t, "retries 1", certificate("a", key))
 	if got, err := Unpack(o); got != o || err != nil {
@@ -158,6 +220,7 @@ func TestUnpack_KeepsUnpackedOutput(t *testing.T) {
 func TestUnpack_RejectsAnotherOutput(t *testing.T) {
 	tests := []struct{ name, from, to, want string }{
 		{"a changed key", "MIIE", "MIIF", "recorded ID"},
+		{"a changed map row", "shop.example", "shoq.example", "recorded ID"},
 		{"a changed server", "10.0.0.1", "10.0.0.2", "recorded ID"},
 		{"a changed body", "retries 1", "retries 2", "recorded ID"},
 		{"a missing certificate", `"ssl/a.pem"`, `"ssl/b.pem"`, "no pack has"},

@@ -3,6 +3,7 @@ package pack
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -27,7 +28,7 @@ func Restore(b checkpoint.Bundle) (checkpoint.Verification, *checkpoint.Output) 
 // Unpack reverses Pack for the stored form of an output. The result has stored as its Packed, and shares its memory. A
 // stored form that is not packed is returned as it is. An error never quotes a pack.
 func Unpack(stored *checkpoint.Output) (*checkpoint.Output, error) {
-	if !isPacked(stored) {
+	if !IsPacked(stored.Plan) {
 		return stored, nil
 	}
 	o, paths, err := UnpackRecords(stored)
@@ -61,11 +62,11 @@ func Unpack(stored *checkpoint.Output) (*checkpoint.Output, error) {
 	return o, nil
 }
 
-// UnpackRecords is like Unpack, for readers without access to Secrets. Of the artifacts' contents, it needs only the
-// records file. The packed certificates are missing from the result's artifacts and plan, and their paths are returned
-// instead. The result must not be deployed.
+// UnpackRecords is like Unpack, for readers without access to Secrets. It needs only the artifacts for which IsPartOfPlan is
+// true. The packed certificates are missing from the result's artifacts and plan, and their paths are returned instead.
+// The result must not be deployed.
 func UnpackRecords(stored *checkpoint.Output) (o *checkpoint.Output, certificates []string, err error) {
-	if !isPacked(stored) {
+	if !IsPacked(stored.Plan) {
 		return stored, nil, nil
 	}
 	// A packed plan has a single section, whose name is sectionPrefix followed by the ID of the unpacked plan.
@@ -80,14 +81,17 @@ func UnpackRecords(stored *checkpoint.Output) (o *checkpoint.Output, certificate
 		Artifacts:         slices.DeleteFunc(slices.Clone(stored.Artifacts), func(a checkpoint.Artifact) bool { return IsInternal(a.Path) }),
 		Packed:            stored,
 		Plan: &plan.Plan{
-			SchemaVersion: stored.Plan.SchemaVersion,
+			SchemaVersion: plan.SchemaVersion,
 			ID:            strings.TrimPrefix(sections[0].Name, sectionPrefix),
 			Backends:      map[string]plan.Backend{},
 			Profiles:      map[string]plan.Profile{},
-			Maps:          stored.Plan.Maps,
 			CRTLists:      stored.Plan.CRTLists,
 			Files:         slices.DeleteFunc(slices.Clone(stored.Plan.Files), func(f plan.File) bool { return IsInternal(f.Path) }),
 		},
+	}
+	o.Plan.Maps, err = mapsWithEntries(stored)
+	if err != nil {
+		return nil, nil, err
 	}
 	certificates, err = decodeRecords(internalFiles(stored)[RecordsPath].Content, o)
 	if err != nil {
@@ -96,8 +100,47 @@ func UnpackRecords(stored *checkpoint.Output) (o *checkpoint.Output, certificate
 	return o, certificates, nil
 }
 
-func isPacked(stored *checkpoint.Output) bool {
-	return slices.ContainsFunc(stored.Plan.Files, func(f plan.File) bool { return f.Path == RecordsPath })
+// IsPacked reports whether a stored plan is that of a packed form.
+func IsPacked(stored *plan.Plan) bool {
+	return stored.OmitsMapEntries() || slices.ContainsFunc(stored.Files, func(f plan.File) bool { return f.Path == RecordsPath })
+}
+
+// IsPartOfPlan reports whether a file has content that a packed plan omits. No such file is stored in a Secret.
+func IsPartOfPlan(stored *plan.Plan, file checkpoint.Descriptor) bool {
+	return file.Path == RecordsPath || (file.Family == checkpoint.Map && stored.OmitsMapEntries())
+}
+
+// mapsWithEntries returns the maps of the full plan.
+func mapsWithEntries(stored *checkpoint.Output) (map[string]plan.Map, error) {
+	if !stored.Plan.OmitsMapEntries() {
+		return stored.Plan.Maps, nil
+	}
+
+	contents := map[string][]byte{}
+	for _, a := range stored.Artifacts {
+		if a.Family == checkpoint.Map {
+			contents[a.RuntimePath] = a.Content
+		}
+	}
+
+	full := maps.Clone(stored.Plan.Maps)
+	count := 0
+	for _, path := range slices.Sorted(maps.Keys(full)) {
+		content, found := contents[path]
+		if !found {
+			return nil, fmt.Errorf("the map file %q is missing", path)
+		}
+		m := plan.Map{Path: full[path].Path, Ordered: full[path].Ordered}
+		for entry := range plan.MapLines(string(content)) {
+			count++
+			if count > plan.MaxMapEntries {
+				return nil, &plan.LimitError{What: "map entries", Limit: plan.MaxMapEntries}
+			}
+			m.Entries = append(m.Entries, entry)
+		}
+		full[path] = m
+	}
+	return full, nil
 }
 
 // packedContents returns the files of all packs by path. It returns an error if there are more than limit.

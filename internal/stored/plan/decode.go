@@ -32,7 +32,7 @@ func Decode(text []byte) (*Decoded, error) {
 	if err != nil {
 		return nil, preferSchemaError(text, err)
 	}
-	if p.SchemaVersion != SchemaVersion {
+	if p.SchemaVersion != SchemaVersion && !p.OmitsMapEntries() {
 		return nil, &SchemaError{Version: p.SchemaVersion}
 	}
 	d := &Decoded{Plan: p, UnknownField: unknown, text: text}

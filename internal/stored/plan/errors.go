@@ -20,6 +20,8 @@ const (
 	// Each JSON value counts as one, except that an object or a null counts as three. The controller deploys no plan
 	// that has more values.
 	MaxValues = 1_300_000
+	// MaxMapEntries follows from MaxValues, because each entry counts as four values.
+	MaxMapEntries = MaxValues / 4
 	// maxHAPTICPlanBytes is the size of the largest plan that HAPTIC deploys.
 	maxHAPTICPlanBytes = 8 << 20
 	// maxFieldNameBytes limits the length of field names in documents larger than maxHAPTICPlanBytes. It also limits

@@ -1,8 +1,12 @@
 package plan
 
-// SchemaVersion is the only plan format that this package reads and writes. Plans with another
-// version are rejected, never partially decoded.
-const SchemaVersion = 1
+// Values of Plan.SchemaVersion. Plans with another version are rejected, never partially decoded.
+const (
+	// SchemaVersion is HAPTIC's format, and that of every plan that pods receive.
+	SchemaVersion = 1
+	// PackedSchemaVersion is used only for storage. See Plan.OmitsMapEntries.
+	PackedSchemaVersion = 2
+)
 
 // MaxPathBytes limits the length of a runtime path.
 const MaxPathBytes = 255
@@ -50,6 +54,14 @@ type Plan struct {
 	Maps          map[string]Map     `json:"maps"`
 	CRTLists      map[string]CRTList `json:"crtLists,omitempty"`
 	Files         []File             `json:"files"`
+	// Routes is the number of routes in the omitted map entries. Only a plan with PackedSchemaVersion has it.
+	Routes *int `json:"holdfastRoutes,omitempty"`
+}
+
+// OmitsMapEntries reports whether p is the plan of a packed checkpoint, whose map entries are only in the map files.
+// Package pack restores them. HAPTIC may use the same version for another format, so the version alone is not enough.
+func (p *Plan) OmitsMapEntries() bool {
+	return p.SchemaVersion == PackedSchemaVersion && p.Routes != nil
 }
 
 // Section describes a contiguous part of the configuration. Concatenating all sections in order
@@ -108,7 +120,7 @@ type Profile struct {
 	HasRules   bool   `json:"hasRules,omitempty"`
 }
 
-// Map holds the entries of one map file.
+// Map holds the entries of one map file, unless its plan omits them.
 type Map struct {
 	Path    string     `json:"path"`
 	Ordered bool       `json:"ordered"`

@@ -64,19 +64,31 @@ func VersionOf(f *views.ArtifactStatus) string {
 	return f.Checksum
 }
 
-// UnpackedPlan returns the plan of a checkpoint with its backends. records is the verified content of RecordsFile, or
-// nil if there is none. The plan lacks the packed certificates, whose paths are returned instead.
-func UnpackedPlan(cfg *v1alpha1.HAProxyCfg, records []byte) (p *plan.Plan, certificates []string, err error) {
-	p, err = checkpoint.DecodePlan(cfg.Spec.RetainedPlan)
-	if err != nil || records == nil {
+// UnpackedPlan returns the plan of a checkpoint with its backends and map entries. read returns the verified content of a
+// file, and is never called for one in a Secret. The plan lacks the packed certificates, whose paths are returned instead.
+func UnpackedPlan(cfg *v1alpha1.HAProxyCfg, read func(path string) ([]byte, error)) (p *plan.Plan, certificates []string, err error) {
+	p, files, err := checkpoint.DecodePlan(cfg.Spec.RetainedPlan)
+	if err != nil || !pack.IsPacked(p) {
 		return p, nil, err
 	}
-	configuration, err := checkpoint.DecodeContent(cfg.Spec.Content, cfg.Spec.Compressed, nil)
+
+	stored := &checkpoint.Output{Plan: p}
+	stored.Configuration, err = checkpoint.DecodeContent(cfg.Spec.Content, cfg.Spec.Compressed, nil)
 	if err != nil {
 		return nil, nil, fmt.Errorf("decoding the configuration: %w", err)
 	}
-	file := checkpoint.Artifact{Descriptor: checkpoint.Descriptor{Path: pack.RecordsPath}, Content: records}
-	output, certificates, err := pack.UnpackRecords(&checkpoint.Output{Configuration: configuration, Plan: p, Artifacts: []checkpoint.Artifact{file}})
+	for _, file := range files {
+		if !pack.IsPartOfPlan(p, file) {
+			continue
+		}
+		content, err := read(file.Path)
+		if err != nil {
+			return nil, nil, err
+		}
+		stored.Artifacts = append(stored.Artifacts, checkpoint.Artifact{Descriptor: file, Content: content})
+	}
+
+	output, certificates, err := pack.UnpackRecords(stored)
 	if err != nil {
 		return nil, nil, err
 	}

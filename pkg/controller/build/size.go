@@ -79,7 +79,7 @@ func prepare(renderer *render.Renderer, output *checkpoint.Output, previous *fle
 		previousOutput = previous.Output
 	}
 	if !renderer.IsStrict() {
-		output, err = pack.Pack(output, previousOutput)
+		output, err = pack.Pack(output, routing.CountRoutes(output.Plan, output.Configuration), previousOutput)
 		if err != nil {
 			return nil, err
 		}

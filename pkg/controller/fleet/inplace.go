@@ -120,6 +120,9 @@ func (f *Fleet) fetchPlan(ctx context.Context, target client.Target, current *ap
 	if decoded.Plan.ID != decoded.ComputedID || decoded.UnknownField != "" {
 		return nil, fmt.Errorf("plan %s has unknown fields or does not match its ID", current.AppliedPlanID)
 	}
+	if decoded.Plan.OmitsMapEntries() {
+		return nil, fmt.Errorf("plan %s has no map entries", current.AppliedPlanID)
+	}
 	f.plans.Add(current.AppliedPlanProof, decoded.Plan)
 	return decoded.Plan, nil
 }

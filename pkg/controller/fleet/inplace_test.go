@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/pack"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/test/framework/fleettest"
 )
 
 // outputWithMap returns a prepared output with the given configuration and map rows.
@@ -35,7 +36,7 @@ func outputWithMap(t *testing.T, sequence uint64, config, rows string) *Prepared
 // supportOps makes the agent advertise the given runtime operations.
 func packedOutput(t *testing.T, o *Prepared) *Prepared {
 	t.Helper()
-	packed, err := pack.Pack(o.Output, nil)
+	packed, err := pack.Pack(o.Output, 0, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -295,5 +296,23 @@ func TestPatch_IsComputedOnceForAllPods(t *testing.T) {
 	}
 	if next.patchFor(state, outputWithMap(t, 1, "one", "a d\n")) != nil {
 		t.Error("got a patch from an output that the pod does not have")
+	}
+}
+
+func TestDeploy_NewPackedFormGetsReceiptWithoutReload(t *testing.T) {
+	f := newEnvWithPods(t, "a")
+	f.agent("a").supportOps(plan.OpMapSet)
+	current := packedOutput(t, outputWithMap(t, 2, "one", "a b\n"))
+	for _, o := range []*Prepared{prepared(t, fleettest.AsVersion1(t, current.Output), 1), current} {
+		inTerm(t, f, func(t *testing.T, d *Fleet) {
+			d.Deploy(o)
+			synctest.Wait()
+			if entry := f.lastReport().Entry; !entry.Confirms(o.Checksum(), o.PlanID()) {
+				t.Errorf("the entry is not a receipt: %+v", entry)
+			}
+		})
+	}
+	if diff := cmp.Diff(map[string]string{"a": "runtime receipt"}, f.entries()); diff != "" {
+		t.Errorf("reports (-want +got):\n%s", diff)
 	}
 }

@@ -285,13 +285,13 @@ func (e *encodedOutput) measure(namespace string) error {
 
 // largestContributor returns the path of the file that contributes most to the checkpoint's
 // HAProxyCfg. That object contains the main configuration and the plan, which repeats the entries
-// of maps and crt-lists.
+// of crt-lists, and in strict mode those of maps.
 func (e *encodedOutput) largestContributor() string {
 	path := e.output.ConfigurationPath
 	size := len(e.text)
 	for i := range e.files {
 		f := &e.files[i]
-		repeatedInPlan := f.Family == checkpoint.Map || f.Family == checkpoint.CRTList
+		repeatedInPlan := f.Family == checkpoint.CRTList || (f.Family == checkpoint.Map && !e.output.Plan.OmitsMapEntries())
 		if repeatedInPlan && len(e.payload) > size && len(f.content) > size {
 			path = f.Path
 			size = len(f.content)

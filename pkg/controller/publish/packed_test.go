@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/internal/stored/pack"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/fleettest"
 )
 
 // outputWithKeys returns an output with n certificates. Only the first depends on version.
@@ -31,7 +32,7 @@ func packed(t testing.TB, o *checkpoint.Output) *checkpoint.Output {
 	o.Plan.Files = o.PlanFiles()
 	o.PlanJSON, err = o.Plan.AssignID()
 	must(t, err)
-	o, err = pack.Pack(o, nil)
+	o, err = pack.Pack(o, 0, nil)
 	must(t, err)
 	return o
 }
@@ -103,6 +104,36 @@ func TestPacked_ReadersShareThePublishedOutput(t *testing.T) {
 			}
 			if _, got := r.clients.Verify(bundle); got != nil {
 				t.Errorf("version %s: got an output for a damaged checkpoint", version)
+			}
+		}
+	})
+}
+
+// Both forms have the same checksum and files, and differ in their plan IDs.
+func TestPacked_NewLeaderStoresTheSameOutputInAnotherForm(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		api := newAPI(t)
+		current := packed(t, outputWithKeys(t, 3, "a"))
+		earlier := fleettest.AsVersion1(t, current)
+		for term, o := range []*checkpoint.Output{earlier, current, earlier} {
+			r := startPublisher(t, api, &fakeFence{})
+			r.deploy(o, 1)
+			pass(2 * verifyInterval)
+			api.takeRequests()
+			pass(3 * verifyInterval)
+			wantNoWrites(t, api)
+			if reports := r.takeReports(); len(reports) > 0 {
+				t.Errorf("term %d: reports = %q, want none", term, reports)
+			}
+			r.stop()
+
+			if got, want := len(verifiedPointers(t, api)), min(term+1, 2); got != want {
+				t.Errorf("term %d: %d pointers, want %d", term, got, want)
+			}
+			newest := convert.Checkpoint(read[v1alpha1.HAProxyCfg](api, checkpointKey(t, api, 0)))
+			if got := checkpoint.SummarizeCheckpoint(newest).PlanID; got != o.PlanID() {
+				t.Errorf("term %d: the newest checkpoint has the plan %s, want %s", term, got, o.PlanID())
 			}
 		}
 	})

@@ -72,6 +72,15 @@ func publish(t testing.TB, o *checkpoint.Output) *storedCheckpoint {
 			s.children = append(s.children, &corev1.Secret{ObjectMeta: meta, Type: corev1.SecretTypeOpaque, Data: map[string][]byte{
 				v1alpha1.SecretKeyCertificate: a.Content, v1alpha1.SecretKeyPath: []byte(a.Path),
 			}})
+		case checkpoint.SecretFile:
+			refs.SecretFiles = append(refs.SecretFiles, ref)
+			meta.Labels[v1alpha1.LabelType] = v1alpha1.SecretTypeFile
+			meta.Annotations = map[string]string{
+				v1alpha1.AnnotationAuxiliaryPath: a.Path, v1alpha1.AnnotationChecksum: a.IdentityChecksum(sum), v1alpha1.AnnotationCompressed: "false",
+			}
+			s.children = append(s.children, &corev1.Secret{ObjectMeta: meta, Type: corev1.SecretTypeOpaque, Data: map[string][]byte{
+				v1alpha1.SecretKeyFile: a.Content, v1alpha1.SecretKeyPath: []byte(a.Path), v1alpha1.SecretKeyChecksum: []byte(sum),
+			}})
 		default:
 			refs.GeneralFiles = append(refs.GeneralFiles, ref)
 			s.children = append(s.children, &v1alpha1.HAProxyGeneralFile{ObjectMeta: meta, Spec: v1alpha1.HAProxyGeneralFileSpec{

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/holdfast-project/holdfast/internal/routes/routing"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/pack"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
@@ -40,7 +41,8 @@ func Unpacked(t testing.TB, host string, files []checkpoint.Artifact) *checkpoin
 // Packed returns the packed form of the result of Unpacked.
 func Packed(t testing.TB, host string, files []checkpoint.Artifact) *checkpoint.Output {
 	t.Helper()
-	o, err := pack.Pack(Unpacked(t, host, files), nil)
+	o := Unpacked(t, host, files)
+	o, err := pack.Pack(o, routing.CountRoutes(o.Plan, o.Configuration), nil)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -209,7 +209,7 @@ func TestRoles_AllowOnlyTheirReadsAndRevealNoKeys(t *testing.T) {
 		t.Fatalf("found %d checkpoints: %v", len(cfgs.Items), err)
 	}
 	for _, cfg := range cfgs.Items {
-		if plan, err := checkpoint.DecodePlan(cfg.Spec.RetainedPlan); err != nil || hasKey(fmt.Sprintf("%+v", plan)) {
+		if plan, _, err := checkpoint.DecodePlan(cfg.Spec.RetainedPlan); err != nil || hasKey(fmt.Sprintf("%+v", plan)) {
 			t.Errorf("the plan of %s contains a private key or cannot be decoded: %v", cfg.Name, err)
 		}
 		if text, err := checkpoint.DecodeContent(cfg.Spec.Content, cfg.Spec.Compressed, nil); err != nil || hasKey(string(text)) {
