@@ -3,7 +3,6 @@ package routes
 import (
 	"fmt"
 	"maps"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -25,17 +24,7 @@ func TestGatewayPairs(t *testing.T) {
 		name := strings.TrimSuffix(input, ".in.yaml")
 		t.Run(filepath.Base(name), func(t *testing.T) {
 			in, options := readInput(t, input)
-			got := summarizeGateways(decide(t, in, options))
-			if *update {
-				if err := os.WriteFile(name+".out.txt", []byte(got), 0o644); err != nil {
-					t.Fatal(err)
-				}
-			}
-
-			want, err := os.ReadFile(name + ".out.txt")
-			if diff := cmp.Diff(string(want), got); diff != "" {
-				t.Errorf("run with -update to accept (-want +got), %v:\n%s", err, diff)
-			}
+			compareWithGolden(t, name+".out.txt", summarizeGateways(decide(t, in, options)))
 		})
 	}
 }

@@ -21,12 +21,10 @@ import (
 	testcerts "github.com/holdfast-project/holdfast/test/framework/certificates"
 )
 
-var update = flag.Bool("update", false, "rewrite testdata/*.out.yaml")
+var update = flag.Bool("update", false, "rewrite the outputs in testdata")
 
 // TestPairs compares the model and the rows for each testdata/NAME.in.yaml with NAME.out.yaml.
-//
-// An input has Ingresses, Services, Secrets, and a document of the kind Options. The label "state" can be waiting or
-// held. A Secret with the label "certificate" gets a key pair for that host, and a CA.
+// testdata/README.md describes the inputs.
 func TestPairs(t *testing.T) {
 	inputs, _ := filepath.Glob("testdata/*.in.yaml") // the pattern is well-formed
 	for _, input := range inputs {
@@ -49,41 +47,63 @@ func TestPairs(t *testing.T) {
 			if leak := regexp.MustCompile(`PRIVATE KEY|apr1|LS0tLS1|I3NlY3JldC1pZ`).Find(got); leak != nil {
 				t.Fatalf("the model prints secret content: %s", leak)
 			}
-			if *update {
-				if err := os.WriteFile(name+".out.yaml", got, 0o644); err != nil {
-					t.Fatal(err)
-				}
-			}
-
-			want, err := os.ReadFile(name + ".out.yaml")
-			if diff := cmp.Diff(string(want), string(got)); diff != "" {
-				t.Errorf("run with -update to accept (-want +got), %v:\n%s", err, diff)
-			}
+			compareWithGolden(t, name+".out.yaml", string(got))
 		})
 	}
 }
 
+func compareWithGolden(t *testing.T, file, got string) {
+	t.Helper()
+	if *update {
+		if err := os.WriteFile(file, []byte(got), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+
+	want, err := os.ReadFile(file)
+	if diff := cmp.Diff(string(want), got); diff != "" {
+		t.Errorf("run with -update to accept (-want +got), %v:\n%s", err, diff)
+	}
+}
+
 func readInput(t *testing.T, file string) (*Input, parse.Options) {
+	return decodeInput(t, readDocuments(t, file))
+}
+
+func readDocuments(t *testing.T, file string) []string {
 	text, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return decodeInput(t, strings.Split(string(text), "\n---\n"))
+	return strings.Split(string(text), "\n---\n")
 }
 
 // decodeInput takes YAML documents, oldest first.
 func decodeInput(t *testing.T, documents []string) (in *Input, options parse.Options) {
 	in = &Input{Now: time.Date(2026, 6, 1, 0, 0, 0, 0, time.UTC)}
+	creationTimes := map[string]metav1.Time{}
 	for at, document := range documents {
 		meta := decode[metav1.PartialObjectMetadata](t, document)
 		group := map[string]*Objects{"": &in.Objects, "waiting": &in.Waiting, "held": &in.Held}[meta.Labels["state"]]
+
+		// All revisions of an object have the same age.
+		object := meta.Kind + " " + meta.Namespace + "/" + meta.Name
+		if !meta.CreationTimestamp.IsZero() {
+			creationTimes[object] = meta.CreationTimestamp
+		} else if _, isKnown := creationTimes[object]; !isKnown {
+			creationTimes[object] = metav1.Date(2026, 1, 1, 0, at, 0, 0, time.UTC)
+		}
+		created := creationTimes[object]
+
 		switch meta.Kind {
 		case "Options":
 			options = parse.Options{IngressConfig: *decode[v1alpha1.IngressConfig](t, document)}
 		case "Ingress":
 			i := decode[networkingv1.Ingress](t, document)
-			i.CreationTimestamp = metav1.Unix(int64(at), 0)
-			i.Spec.IngressClassName = new("holdfast")
+			i.CreationTimestamp = created
+			if i.Spec.IngressClassName == nil {
+				i.Spec.IngressClassName = new("holdfast")
+			}
 			group.Ingresses = append(group.Ingresses, i)
 		case "Service":
 			group.Services = append(group.Services, decode[corev1.Service](t, document))
@@ -97,6 +117,12 @@ func decodeInput(t *testing.T, documents []string) (in *Input, options parse.Opt
 				s.Data["tls.crt"], s.Data["tls.key"] = keyPair(t, 2027, host, host)
 				s.Data["ca.crt"] = testcerts.NewAuthority(t, "root").PEM
 			}
+			switch s.Labels["ca"] {
+			case "root":
+				s.Data["ca.crt"] = testcerts.NewAuthority(t, "root").PEM
+			case "intermediate":
+				s.Data["ca.crt"] = testcerts.NewAuthority(t, "root").Intermediate("intermediate").PEM
+			}
 
 			group.Secrets = append(group.Secrets, secrets.Parse(s))
 		case "Namespace":
@@ -104,7 +130,7 @@ func decodeInput(t *testing.T, documents []string) (in *Input, options parse.Opt
 		case "Owners":
 			in.Owners = decode[struct{ Hosts map[string]string }](t, document).Hosts
 		default:
-			addGatewayObject(t, &group.GatewayAPI, document, metav1.Unix(int64(at), 0))
+			addGatewayObject(t, &group.GatewayAPI, document, created)
 		}
 	}
 

@@ -1,0 +1,87 @@
+# A namespace keeps a host while its route names it. That also holds for a site in the Gateway's namespace, and for a
+# tenant's route that only redirects.
+kind: Options
+gatewayAPI: {class: holdfast}
+---
+kind: Gateway
+metadata: {namespace: edge, name: public}
+spec:
+  gatewayClassName: holdfast
+  listeners:
+  - {name: http, protocol: HTTP, port: 80, hostname: '*.x.org', allowedRoutes: {namespaces: {from: All}}}
+---
+kind: Case
+name: a site in the Gateway's namespace
+---
+kind: HTTPRoute
+metadata: {namespace: edge, name: site}
+spec:
+  parentRefs: [{namespace: edge, name: public}]
+  hostnames: [shop.x.org]
+  rules: [{backendRefs: [{name: web, port: 80}]}]
+---
+kind: Step
+name: shop's route and an older Ingress name the host
+---
+kind: Ingress
+metadata: {namespace: stranger, name: site, creationTimestamp: '2020-01-01T00:00:00Z'}
+spec:
+  defaultBackend: {service: {name: web, port: {number: 80}}}
+  rules:
+  - {host: shop.x.org}
+---
+kind: HTTPRoute
+metadata: {namespace: shop, name: site}
+spec:
+  parentRefs: [{namespace: edge, name: public}]
+  hostnames: [shop.x.org]
+  rules: [{backendRefs: [{name: web, port: 80}]}]
+---
+kind: Step
+name: an older route replaces that Ingress
+delete: [Ingress stranger/site]
+---
+kind: HTTPRoute
+metadata: {namespace: older, name: site, creationTimestamp: '2020-01-01T00:00:00Z'}
+spec:
+  parentRefs: [{namespace: edge, name: public}]
+  hostnames: [shop.x.org]
+  rules: [{backendRefs: [{name: web, port: 80}]}]
+---
+kind: Case
+name: a tenant's redirect
+---
+kind: HTTPRoute
+metadata: {namespace: blog, name: redirect}
+spec:
+  parentRefs: [{namespace: edge, name: public}]
+  hostnames: [shop.x.org]
+  rules: [{filters: [{type: RequestRedirect, requestRedirect: {scheme: https}}]}]
+---
+kind: Step
+name: shop's route and an older Ingress name the host
+---
+kind: Ingress
+metadata: {namespace: stranger, name: site, creationTimestamp: '2020-01-01T00:00:00Z'}
+spec:
+  defaultBackend: {service: {name: web, port: {number: 80}}}
+  rules:
+  - {host: shop.x.org}
+---
+kind: HTTPRoute
+metadata: {namespace: shop, name: site}
+spec:
+  parentRefs: [{namespace: edge, name: public}]
+  hostnames: [shop.x.org]
+  rules: [{backendRefs: [{name: web, port: 80}]}]
+---
+kind: Step
+name: an older route replaces that Ingress
+delete: [Ingress stranger/site]
+---
+kind: HTTPRoute
+metadata: {namespace: older, name: site, creationTimestamp: '2020-01-01T00:00:00Z'}
+spec:
+  parentRefs: [{namespace: edge, name: public}]
+  hostnames: [shop.x.org]
+  rules: [{backendRefs: [{name: web, port: 80}]}]

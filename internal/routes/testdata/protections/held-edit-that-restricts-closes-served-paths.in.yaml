@@ -1,0 +1,98 @@
+# If a held edit removes or narrows a path, or restricts it in another way, the whole served revision responds with 403
+# and keeps its hosts. Other Ingresses keep working.
+kind: Ingress
+metadata: {namespace: a, name: site}
+spec:
+  defaultBackend: {service: {name: web, port: {number: 80}}}
+  rules:
+  - {host: x.example, http: {paths: [{path: /a, pathType: ImplementationSpecific}, {path: /b}]}}
+---
+kind: Ingress
+metadata: {namespace: b, name: site}
+spec:
+  rules:
+  - {host: y.example, http: {paths: [{path: /}]}}
+---
+kind: Case
+name: a path is removed
+---
+kind: Ingress
+metadata: {namespace: a, name: site, labels: {state: held}}
+spec:
+  defaultBackend: {service: {name: web, port: {number: 80}}}
+  rules:
+  - {host: x.example, http: {paths: [{path: /a, pathType: ImplementationSpecific}]}}
+---
+kind: Case
+name: the default backend is removed
+---
+kind: Ingress
+metadata: {namespace: a, name: site, labels: {state: held}}
+spec:
+  rules:
+  - {host: x.example, http: {paths: [{path: /a, pathType: ImplementationSpecific}, {path: /b}]}}
+---
+kind: Case
+name: a string prefix becomes a Prefix
+---
+kind: Ingress
+metadata: {namespace: a, name: site, labels: {state: held}}
+spec:
+  defaultBackend: {service: {name: web, port: {number: 80}}}
+  rules:
+  - {host: x.example, http: {paths: [{path: /a}, {path: /b}]}}
+---
+kind: Case
+name: a Prefix becomes Exact
+---
+kind: Ingress
+metadata: {namespace: a, name: site, labels: {state: held}}
+spec:
+  defaultBackend: {service: {name: web, port: {number: 80}}}
+  rules:
+  - {host: x.example, http: {paths: [{path: /a, pathType: ImplementationSpecific}, {path: /b, pathType: Exact}]}}
+---
+kind: Case
+name: a rate limit is added
+---
+kind: Ingress
+metadata:
+  namespace: a
+  name: site
+  labels: {state: held}
+  annotations:
+    nginx.ingress.kubernetes.io/limit-rps: '1'
+spec:
+  defaultBackend: {service: {name: web, port: {number: 80}}}
+  rules:
+  - {host: x.example, http: {paths: [{path: /a, pathType: ImplementationSpecific}, {path: /b}]}}
+---
+kind: Case
+name: client certificates are added
+---
+kind: Ingress
+metadata:
+  namespace: a
+  name: site
+  labels: {state: held}
+  annotations:
+    nginx.ingress.kubernetes.io/auth-tls-secret: ca
+spec:
+  defaultBackend: {service: {name: web, port: {number: 80}}}
+  rules:
+  - {host: x.example, http: {paths: [{path: /a, pathType: ImplementationSpecific}, {path: /b}]}}
+---
+kind: Case
+name: the Ingress moves to another class
+---
+kind: Ingress
+metadata:
+  namespace: a
+  name: site
+  labels: {state: held}
+  annotations:
+    kubernetes.io/ingress.class: other
+spec:
+  defaultBackend: {service: {name: web, port: {number: 80}}}
+  rules:
+  - {host: x.example, http: {paths: [{path: /a, pathType: ImplementationSpecific}, {path: /b}]}}
