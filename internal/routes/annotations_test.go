@@ -7,9 +7,6 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-	corev1 "k8s.io/api/core/v1"
-	networkingv1 "k8s.io/api/networking/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
@@ -120,38 +117,6 @@ func TestDecide_ClassifiesAnnotations(t *testing.T) {
 	}
 }
 
-func TestDecide_ProtectedPathsDoNotFallThrough(t *testing.T) {
-	const auth, allow = "auth-url=x", "allowlist-source-range=10.0.0.0/8"
-	tests := []struct {
-		// ingresses follows an open Ingress for x.example/. The annotations are those of its first entry.
-		name, ingresses, annotations string
-		want                         []string
-	}{
-		{"paths and default backend", "2 a/b x.example/admin =x.example/key default", auth, []string{"x.example/key", "x.example/admin/", "x.example else"}},
-		{"regular expression", "2 a/b ~x.example/admin(/|$)(.*)", auth, []string{"x.example/admin/"}},
-		{"regular expression with a source list", "2 a/b ~x.example/v[0-9]/admin", allow, []string{"x.example/v"}},
-		{"regular expression that can match anything", "2 a/b ~x.example/(admin|metrics)", allow, []string{"x.example/"}},
-		{"regular expression that can match below other paths", "2 a/b ~x.example/a[a-z]+/key; 3 a/c x.example/app x.example/a/longer/path x.example/b", allow, []string{"x.example/a", "x.example/app/"}},
-		{"ImplementationSpecific", "2 a/b ~x.example/admin ~x.example/dir/", allow, []string{"x.example/admin"}},
-		{"reserved characters", "2 a/b x.example/@me/a%3Ab", allow, []string{"x.example/%40", "x.example/@me/a:"}},
-		{"annotation for the whole host", "2 a/b x.example/b; 3 a/c x.example/c y.example/ x.example/.well-known/acme-challenge/t", "auth-tls-secret=x", []string{"x.example/", "x.example/b/", "x.example/c/"}},
-		{"unprotected regular expression", "2 a/b ~x.example/(admin|metrics)", "", nil},
-		{"another namespace", "2 b/b ~x.example/(admin|metrics) x.example/a", auth, nil},
-		{"canary for an older path", "2 a/b x.example/", "canary=true", nil},
-		{"omitted", "held 2 a/b x.example/admin", allow, []string{"x.example/admin/"}},
-		{"omitted and unprotected", "held 2 a/b x.example/admin", "", nil},
-	}
-	for _, tc := range tests {
-		t.Run(tc.name, func(t *testing.T) {
-			in := inputOf(t, "1 a/a x.example/; "+tc.ingresses)
-			slices.Concat(in.Ingresses, in.Held.Ingresses)[1].Annotations = annotationsOf(tc.annotations)
-			if diff := cmp.Diff(tc.want, closedRoutes(decide(t, in, parse.Options{}))); diff != "" {
-				t.Errorf("closed routes (-want +got):\n%s", diff)
-			}
-		})
-	}
-}
-
 func closedRoutes(r *Result) (out []string) {
 	for item := range strings.SplitSeq(summary(r), "; ") {
 		if match, ok := strings.CutSuffix(item, " "+rows.ClosedBackend); ok {
@@ -159,57 +124,6 @@ func closedRoutes(r *Result) (out []string) {
 		}
 	}
 	return out
-}
-
-func TestDecide_HeldRevisionClosesOnlyChangedAccess(t *testing.T) {
-	const allow = "allowlist-source-range=10.0.0.0/8"
-	both := []string{"x.example/", "x.example/new/"}
-	added := []string{"x.example/new/"}
-	tests := []struct {
-		name, accepted, rejected string
-		want                     []string
-	}{
-		{"no access rule", "", "proxy-read-timeout=5", nil},
-		{"added", "", allow, both},
-		{"changed", allow, allow + ",192.0.2.1", both},
-		{"deny list added", allow, allow + " & denylist-source-range=10.0.0.1", both},
-		{"unsupported annotation added", "", "auth-url=x", both},
-		{"waiver removed", "auth-url=x & " + parse.AnnotationWaiver + "=" + ingressNginx + "auth-url", "auth-url=x", both},
-		{"respelled", allow, "whitelist-source-range= 10.1.2.3/8,", added},
-		{"removed", allow, "", nil},
-	}
-	for _, tc := range tests {
-		t.Run(tc.name, func(t *testing.T) {
-			in := inputOf(t, "1 a/a x.example/")
-			in.Held.Ingresses = []*networkingv1.Ingress{parseIngress(t, "1 a/a x.example/ x.example/new")}
-			in.Ingresses[0].Annotations = annotationsOf(tc.accepted)
-			in.Held.Ingresses[0].Annotations = annotationsOf(tc.rejected)
-			if diff := cmp.Diff(tc.want, closedRoutes(decide(t, in, parse.Options{}))); diff != "" {
-				t.Errorf("closed routes (-want +got):\n%s", diff)
-			}
-		})
-	}
-}
-
-func TestDecide_HeldServiceRevisionClosesRoutes(t *testing.T) {
-	in := inputOf(t, "1 a/a x.example/")
-	in.Held.Services = []*corev1.Service{in.Services[0].DeepCopy()}
-	in.Held.Services[0].Annotations = annotationsOf("haproxy.org/auth-type=basic-auth")
-	if got := closedRoutes(decide(t, in, parse.Options{})); len(got) != 1 {
-		t.Errorf("closed routes = %q, want x.example/", got)
-	}
-}
-
-func TestDecide_TerminatingNamespaceReleasesHosts(t *testing.T) {
-	in := inputOf(t, "1 a/a x.example/; held 1 a/held *.example/; 2 b/b x.example/")
-	decider := Decider{Options: optionsOf(t, "class: holdfast")}
-	decider.Decide(in)
-	next := *in
-	next.Namespaces = []*corev1.Namespace{{ObjectMeta: metav1.ObjectMeta{Name: "a", DeletionTimestamp: &metav1.Time{}}}, {ObjectMeta: metav1.ObjectMeta{Name: "b"}}}
-	r := decider.Decide(&next)
-	if got := summary(r); got != "x.example/ b_web_80" || len(r.Served) != 1 || len(r.Unserved) != 2 {
-		t.Errorf("result = %q with %d served and %d unserved Ingresses, want only b/b served", got, len(r.Served), len(r.Unserved))
-	}
 }
 
 func TestDecide_BoundsSourceListsPerNamespace(t *testing.T) {
@@ -222,41 +136,6 @@ func TestDecide_BoundsSourceListsPerNamespace(t *testing.T) {
 		i.Annotations = annotationsOf("allowlist-source-range=" + strings.Join(networks, ","))
 	}
 	if diff := cmp.Diff([]string{"x.example/b/"}, closedRoutes(decide(t, in, parse.Options{}))); diff != "" {
-		t.Errorf("closed routes (-want +got):\n%s", diff)
-	}
-}
-
-func TestDecide_CanaryOwnsNothing(t *testing.T) {
-	const site = "x.example/ a_web_80"
-	const reported = site + "; CanaryIgnored a/canary"
-	tests := []struct{ name, canary, annotations, want string }{
-		{"older", "1 a/canary x.example/", "canary=true & canary-weight=0", site},
-		{"other spelling", "1 a/canary x.example/", "canary=True", site},
-		{"other paths", "3 a/canary =x.example/ x.example/api ~x.example/(a|b) default", "canary=true & use-regex=true", site + strings.Repeat("; CanaryIgnored a/canary", 4)},
-		{"annotations for the host", "1 a/canary x.example/ tls:s", "canary=true & auth-tls-secret=x & server-snippet=x", site + "; AnnotationNotApplied a/canary"},
-		{"waived", "1 a/canary x.example/api", "canary=true & " + parse.AnnotationWaiver + "=" + ingressNginx + "canary", reported},
-		{"other namespace", "1 b/canary x.example/", "canary=true", site + "; CanaryIgnored b/canary"},
-		{"omitted", "held 1 a/canary x.example/", "canary=true", site},
-		{"no canary", "1 a/canary x.example/api", "canary=false", site + "; x.example/api/ a_web_80"},
-	}
-	for _, tc := range tests {
-		t.Run(tc.name, func(t *testing.T) {
-			in := inputOf(t, "2 a/main x.example/; "+tc.canary)
-			slices.Concat(in.Ingresses, in.Held.Ingresses)[1].Annotations = annotationsOf(tc.annotations)
-			if diff := cmp.Diff(tc.want, summary(decide(t, in, parse.Options{}))); diff != "" {
-				t.Errorf("result (-want +got):\n%s", diff)
-			}
-		})
-	}
-}
-
-func TestDecide_HeldPromotionOfCanaryClosesProtectedPaths(t *testing.T) {
-	in := inputOf(t, "1 a/main x.example/; 2 a/canary x.example/admin")
-	in.Ingresses[1].Annotations = annotationsOf("canary=true")
-	promoted := in.Ingresses[1].DeepCopy()
-	promoted.Annotations = annotationsOf("allowlist-source-range=10.0.0.0/8")
-	in.Held.Ingresses = append(in.Held.Ingresses, promoted)
-	if diff := cmp.Diff([]string{"x.example/admin/"}, closedRoutes(decide(t, in, parse.Options{}))); diff != "" {
 		t.Errorf("closed routes (-want +got):\n%s", diff)
 	}
 }
@@ -295,17 +174,6 @@ func TestSnippets_AnythingElseClosesRoute(t *testing.T) {
 		in.Ingresses[0].Annotations = map[string]string{ingressNginx + "configuration-snippet": snippet}
 		if r := decide(t, in, parse.Options{}); len(closedRoutes(r)) != 1 || strings.Contains(fmt.Sprint(r.Problems), "hunter2") {
 			t.Errorf("%.60q: result = %s with %v, want a closed route and no quotation", snippet, summary(r), r.Problems)
-		}
-	}
-}
-
-func TestSnippets_OtherServerSnippetsCloseHost(t *testing.T) {
-	both := []string{"x.example/", "x.example/b/"}
-	for snippet, want := range map[string][]string{"add_header A b;": nil, "deny all;": both[:1], "rewrite ^ /b break;": both, "more_clear_input_headers X-User;": both} {
-		in := inputOf(t, "1 a/a x.example/; 2 a/b x.example/b")
-		in.Ingresses[1].Annotations = annotationsOf("server-snippet=" + snippet)
-		if diff := cmp.Diff(want, closedRoutes(decide(t, in, parse.Options{}))); diff != "" {
-			t.Errorf("%s: closed routes (-want +got):\n%s", snippet, diff)
 		}
 	}
 }
@@ -387,20 +255,4 @@ func FuzzSnippets(f *testing.F) {
 			t.Errorf("row = %q, want nine fields without separators", row)
 		}
 	})
-}
-
-func TestSnippets_UnservedRevisionRefusesForHost(t *testing.T) {
-	in := inputOf(t, "1 a/a x.example/; held 2 a/b x.example/b; held 3 b/c x.example/c")
-	for _, i := range in.Held.Ingresses {
-		i.Annotations = annotationsOf("server-snippet=location /from-" + i.Name + " { deny all; } rewrite ^/a /b redirect;")
-	}
-	var got []string
-	for r := range decide(t, in, parse.Options{}).Fleet.Routes {
-		if r.Path.Snippet != nil {
-			got = append(got, fmt.Sprintf("%s %s", r.Action.Kind, r.Path.Declared))
-		}
-	}
-	if diff := cmp.Diff([]string{"Close /from-b"}, got); diff != "" {
-		t.Errorf("routes of snippets (-want +got):\n%s", diff)
-	}
 }

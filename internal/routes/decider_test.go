@@ -152,76 +152,6 @@ func decide(t *testing.T, in *Input, options parse.Options) *Result {
 	return (&Decider{Options: options}).Decide(in)
 }
 
-func TestDecide_HostOwnership(t *testing.T) {
-	tests := []struct {
-		name, ingresses string
-		options         parse.Options
-		want            string
-	}{
-		{name: "a host belongs to the namespace whose Ingress is older", ingresses: "2 b/two x.example/; 1 a/one x.example/",
-			want: "x.example/ a_web_80; HostTaken b/two"},
-		{name: "namespace names break a tie in age", ingresses: "1 b/one x.example/; 1 a/two x.example/",
-			want: "x.example/ a_web_80; HostTaken b/one"},
-		{name: "another namespace cannot add a path to an owned host", ingresses: "1 a/one x.example/shop; 2 b/two x.example/.well-known/acme-challenge/",
-			want: "x.example/shop/ a_web_80; HostTaken b/two"},
-		{name: "an owner may spread a host over several Ingresses", ingresses: "1 a/one x.example/; 3 a/two x.example/api",
-			want: "x.example/ a_web_80; x.example/api/ a_web_80"},
-		{name: "hosts are compared in canonical form", ingresses: "1 a/one X.example./; 2 b/two x.EXAMPLE/b",
-			want: "x.example/ a_web_80; HostTaken b/two"},
-		{name: "an exact host beats an older wildcard, whose owner is told", ingresses: "1 a/one *.x.example/; 2 b/two b.x.example/",
-			want: "*.x.example/ a_web_80; b.x.example/ b_web_80; HostTaken a/one"},
-		{name: "the owner of a wildcard cannot take an exact host back", ingresses: "1 a/one *.x.example/; 2 b/two b.x.example/; 3 a/three b.x.example/api default",
-			want: "*.x.example/ a_web_80; b.x.example/ b_web_80; HostTaken a/one; HostTaken a/three"},
-		{name: "hostOwners reserves the hosts below a wildcard", ingresses: "1 a/one *.x.example/; 2 b/two b.x.example/ c.x.example/",
-			options: optionsOf(t, "tenants: {hostOwners: {'*.x.example': a, c.x.example: b}}"), want: "*.x.example/ a_web_80; c.x.example/ b_web_80; HostTaken b/two"},
-		{name: "a newer wildcard does not take over older hosts", ingresses: "1 b/one b.x.example/api; 2 a/two *.x.example/",
-			want: "*.x.example/ a_web_80; b.x.example/api/ b_web_80; HostTaken a/two"},
-		{name: "a wildcard covers one label", ingresses: "1 a/one *.x.example/; 2 b/two c.b.x.example/; 2 b/three x.example/",
-			want: "*.x.example/ a_web_80; c.b.x.example/ b_web_80; x.example/ b_web_80"},
-		{name: "an Ingress that is omitted keeps its hosts", ingresses: "held 1 a/one x.example/; 2 b/two x.example/; 3 b/three *.example/",
-			want: "*.example/ b_web_80; HostTaken b/three; HostTaken b/two"},
-		{name: "the next oldest Ingress takes over when the owner's is deleted", ingresses: "2 b/two x.example/; 3 c/three x.example/",
-			want: "x.example/ b_web_80; HostTaken c/three"},
-		{name: "hostOwners overrides age", ingresses: "1 a/one x.example/; 2 b/two x.example/",
-			options: optionsOf(t, "tenants: {hostOwners: {X.example: b}}"), want: "x.example/ b_web_80; HostTaken a/one"},
-		{name: "a wildcard in hostOwners overrides older hosts", ingresses: "1 a/one a.x.example/; 2 b/two b.x.example/",
-			options: optionsOf(t, "tenants: {hostOwners: {'*.x.example': b}}"), want: "b.x.example/ b_web_80; HostTaken a/one"},
-		{name: "sharedHosts allows paths from other namespaces", ingresses: "1 a/one x.example/; 2 b/two x.example/b x.example/",
-			options: optionsOf(t, "tenants: {sharedHosts: [x.example]}"), want: "x.example/ a_web_80; x.example/b/ b_web_80; PathTaken b/two"},
-		{name: "the ACME challenge path of a shared host is reserved for its owner", ingresses: "1 a/one x.example/; 2 b/two x.example/.well-known/acme-challenge/t",
-			options: optionsOf(t, "tenants: {sharedHosts: [x.example]}"), want: "x.example/ a_web_80; HostTaken b/two"},
-		{name: "a guest's prefix does not get the ACME challenges", ingresses: "1 a/one x.example/; 2 b/two x.example/.well-known",
-			options: optionsOf(t, "tenants: {sharedHosts: [x.example]}"), want: "x.example/ a_web_80; x.example/.well-known/ b_web_80; x.example/.well-known/acme-challenge/ closed_route"},
-		{name: "the owner's longer prefix keeps the ACME challenges", ingresses: "1 a/one x.example/.well-known; 2 b/two x.example/",
-			options: optionsOf(t, "tenants: {sharedHosts: [x.example]}"), want: "x.example/ b_web_80; x.example/.well-known/ a_web_80"},
-		{name: "only the owner sets the default backend of a shared host", ingresses: "1 a/one x.example/; 2 b/two x.example/b default",
-			options: optionsOf(t, "tenants: {sharedHosts: ['*.example']}"), want: "x.example/ a_web_80; x.example/b/ b_web_80; PathTaken b/two"},
-		{name: "a wildcard in sharedHosts shares the matching hosts", ingresses: "1 a/one *.x.example/; 2 b/two b.x.example/",
-			options: optionsOf(t, "tenants: {sharedHosts: ['*.x.example']}"), want: "*.x.example/ a_web_80; b.x.example/ b_web_80"},
-		{name: "a default backend applies only to the hosts of its Ingress", ingresses: "1 a/one a.example/app default; 2 b/two b.example/api",
-			want: "a.example/app/ a_web_80; b.example/api/ b_web_80; a.example else a_fallback_80"},
-		{name: "a rule without paths leads to the default backend", ingresses: "1 a/one a.example default",
-			want: "a.example else a_fallback_80"},
-		{name: "rules without a host are rejected by default", ingresses: "1 a/one /x; 1 b/two default",
-			want: "HostMissing a/one; HostMissing b/two"},
-		{name: "hostlessNamespaces allows rules without a host", ingresses: "1 a/one /x; 1 a/two default",
-			options: optionsOf(t, "tenants: {hostlessNamespaces: [a]}"), want: "*/x/ a_web_80; * else a_fallback_80"},
-		{name: "the defaultBackend option overrides Ingresses without a host", ingresses: "1 a/two default",
-			options: optionsOf(t, "tenants: {hostlessNamespaces: [a]}, traffic: {defaultBackend: {namespace: a, service: web}}"), want: "* else a_web_0; PathTaken a/two; ServiceNotFound a/web"},
-		{name: "an invalid host is skipped", ingresses: "1 a/one x.example:80/ *.*.example/ a_b/ ./ ok.example/",
-			want: "ok.example/ a_web_80; HostInvalid a/one; HostInvalid a/one; HostInvalid a/one; HostInvalid a/one"},
-		{name: "an internationalized host is converted to Punycode", ingresses: "1 a/one Bücher.example/",
-			want: "xn--bcher-kva.example/ a_web_80"},
-	}
-	for _, tc := range tests {
-		t.Run(tc.name, func(t *testing.T) {
-			if diff := cmp.Diff(tc.want, summary(decide(t, inputOf(t, tc.ingresses), tc.options))); diff != "" {
-				t.Errorf("Decide() (-want +got):\n%s", diff)
-			}
-		})
-	}
-}
-
 func TestDecide_Paths(t *testing.T) {
 	tests := []struct{ name, ingresses, want string }{
 		{"an exact path and a prefix do not conflict", "1 a/one =x.example/a x.example/a", "x.example/a a_web_80; x.example/a/ a_web_80"},
@@ -350,17 +280,6 @@ func TestDecide_ListsServedIngresses(t *testing.T) {
 	}
 	if diff := cmp.Diff("b/early a/late ", got); diff != "" {
 		t.Errorf("served (-want +got):\n%s", diff)
-	}
-}
-
-func TestDecide_ListsIngressesWithoutHostAsUnserved(t *testing.T) {
-	in := inputOf(t, "1 a/owner x.example/; 2 b/taken x.example/; 3 b/partly x.example/ y.example/; held 4 c/held c.example/")
-	got := ""
-	for _, i := range decide(t, in, parse.Options{}).Unserved {
-		got += fmt.Sprintf("%s/%s ", i.Namespace, i.Name)
-	}
-	if diff := cmp.Diff("b/taken c/held ", got); diff != "" {
-		t.Errorf("unserved (-want +got):\n%s", diff)
 	}
 }
 

@@ -2,7 +2,6 @@ package routes
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 
@@ -54,19 +53,13 @@ func routeFor(namespace string, hosts ...string) string {
 		"hostnames: [%s], rules: [{backendRefs: [{name: web, port: 80}]}]}}", namespace, strings.Join(hosts, ", "))
 }
 
-func asRedirect(route string) string {
-	return strings.Replace(route, "backendRefs: [{name: web, port: 80}]", "filters: [{type: RequestRedirect, requestRedirect: {scheme: https}}]", 1)
-}
-
-func asSolver(route string) string {
-	return strings.Replace(route, "backendRefs:", "matches: [{path: {type: Exact, value: /.well-known/acme-challenge/token}}], backendRefs:", 1)
-}
-
 func ingressFor(namespace, host string) string {
 	return fmt.Sprintf("{kind: Ingress, metadata: {namespace: %s, name: site}, spec: {ingressClassName: holdfast, "+
 		"defaultBackend: {service: {name: web, port: {number: 80}}}, rules: [{host: %s}]}}", namespace, host)
 }
 
+// This test combines each outage with each form of hostnames and each kind of stranger. For single examples, see
+// testdata/owners/route-keeps-host-without-listener.in.yaml.
 func TestDecide_RouteKeepsHostWhileListenerIsMissing(t *testing.T) {
 	const host = "shop.x.org"
 	own := gatewayFor("edge", host, fromAll)
@@ -111,139 +104,11 @@ func TestDecide_RouteKeepsHostWhileListenerIsMissing(t *testing.T) {
 	}
 }
 
-func TestDecide_DetachedRouteReleasesHost(t *testing.T) {
-	const host = "shop.x.org"
-	route := routeFor("shop", host)
-	const terminating = "{kind: Namespace, metadata: {name: shop, deletionTimestamp: '2026-01-05T00:00:00Z'}}"
-	for name, documents := range map[string][]string{
-		"allowedRoutes refuses it":            {route, gatewayFor("edge", host, "")},
-		"it also names a missing Gateway":     {strings.Replace(route, "parentRefs: [", "parentRefs: [{name: other}, ", 1), gatewayFor("edge", host, "")},
-		"its Gateway has another class":       {route, strings.Replace(gatewayFor("edge", host, fromAll), "holdfast", "other", 1)},
-		"it is deleted with its Gateway":      nil,
-		"its namespace is being deleted":      {route, terminating},
-		"it names another host":               {routeFor("shop", "other.x.org")},
-		"only an attached route has no hosts": {routeFor("shop"), gatewayFor("edge", "", fromAll)},
-	} {
-		h := &ownerHistory{t: t}
-		h.decide(gatewayFor("edge", host, fromAll), route)
-		h.decide(append(documents, ingressFor("stranger", host))...)
-		h.expect(name, host, "stranger")
+func TestDecide_ChargesDetachedRoute(t *testing.T) {
+	in, options := readInput(t, "testdata/owners/detached-route-gains-no-host.in.yaml")
+	if usage := decide(t, in, options).Usage.Namespaces["shop"]; usage.Routes == 0 {
+		t.Errorf("the usage of shop is %+v, want its route", usage)
 	}
-}
-
-func TestDecide_RouteKeepsHostUntilItMovesToNewListener(t *testing.T) {
-	const host = "shop.x.org"
-	wildcard := gatewayFor("edge", "*.x.org", fromAll)
-	h := &ownerHistory{t: t}
-	h.decide(wildcard, routeFor("shop", host))
-	h.decide(wildcard, gatewayFor("shop", host, ""), ingressFor("stranger", host), routeFor("shop", host))
-	h.expect("with a more specific listener", host, "gateway:shop")
-}
-
-func TestDecide_GuestCannotChangeKindOfAssignedHost(t *testing.T) {
-	const host, options = "shop.x.org", "{kind: Options, tenants: {sharedHosts: [shop.x.org], hostOwners: {shop.x.org: shop}}}"
-	objects := []string{options, ingressFor("stranger", host), routeFor("shop", host)}
-	h := &ownerHistory{t: t}
-	h.decide(objects...)
-	h.decide(append(objects, gatewayFor("edge", host, fromAll))...)
-	h.expect("after the Gateway's return", host, "gateway:shop")
-}
-
-func TestDecide_OtherRoutesDoNotHideAuthenticationServer(t *testing.T) {
-	const host = "shop.x.org"
-	login := strings.NewReplacer("name: site", "name: login", "backendRefs:", "matches: [{path: {value: /oauth2}}], backendRefs:").Replace(routeFor("shop"))
-	site := strings.Replace(routeFor("shop"), "name: site", "name: site, annotations: {nginx.ingress.kubernetes.io/auth-url: 'http://shop.x.org/oauth2/auth'}", 1)
-	const service = "{kind: Service, metadata: {namespace: shop, name: web}, spec: {ports: [{port: 80}]}}"
-
-	h := &ownerHistory{t: t}
-	result := h.decide(gatewayFor("edge", host, fromAll), service, login, site, routeFor("stranger", host), asSolver(routeFor("edge", host)))
-	for _, p := range result.Problems {
-		if p.Namespace == "shop" {
-			t.Errorf("shop has the problem %v", p)
-		}
-	}
-}
-
-func TestDecide_DetachedRouteGainsNoHost(t *testing.T) {
-	h := &ownerHistory{t: t}
-	result := h.decide(routeFor("shop", "a.x.org", "b.x.org"), ingressFor("blog", "a.x.org"))
-	h.expect("with an Ingress", "a.x.org", "blog")
-	h.expect("without an Ingress", "b.x.org", "")
-
-	isNotAttached := func(p model.Problem) bool { return p.Reason == model.ReasonNotAttached }
-	if !slices.ContainsFunc(result.Problems, isNotAttached) || result.Usage.Namespaces["shop"].Routes == 0 {
-		t.Errorf("the route must be reported and charged: %v, %+v", result.Problems, result.Usage.Namespaces)
-	}
-}
-
-// Otherwise a tenant could fill the checkpoint by creating and deleting routes beside one that has no hostnames.
-func TestDecide_HostlessDetachedRouteKeepsOnlyContestedHosts(t *testing.T) {
-	h := &ownerHistory{t: t}
-	h.decide(gatewayFor("edge", "", fromAll), routeFor("shop", "a.x.org", "b.x.org"))
-	h.decide(routeFor("shop"), ingressFor("stranger", "a.x.org"))
-	h.expect("contested", "a.x.org", "gateway:shop")
-	h.expect("uncontested", "b.x.org", "")
-}
-
-func TestDecide_DetachedRouteGivesWayToOwnIngress(t *testing.T) {
-	const host = "shop.x.org"
-	h := &ownerHistory{t: t}
-	h.decide(gatewayFor("edge", host, fromAll), routeFor("shop", host))
-	h.decide(ingressFor("a-stranger", host), routeFor("shop", host), ingressFor("shop", host))
-	h.expect("with the owner's Ingress", host, "shop")
-}
-
-func TestDecide_RedirectsAndSolversOfGatewayKeepNoRouteOut(t *testing.T) {
-	const host = "shop.x.org"
-	gateway := gatewayFor("edge", "*.x.org", fromAll)
-	for name, tc := range map[string]struct{ first, want string }{
-		"redirect":            {asRedirect(routeFor("edge", host)), "gateway:shop"},
-		"solver":              {asSolver(routeFor("edge", host)), "gateway:shop"},
-		"site":                {routeFor("edge", host), "gateway:edge"},
-		"a tenant's redirect": {asRedirect(routeFor("blog", host)), "gateway:blog"},
-	} {
-		h := &ownerHistory{t: t}
-		h.decide(gateway, tc.first)
-		h.decide(gateway, ingressFor("stranger", host), tc.first, routeFor("shop", host))
-		h.expect("after a "+name, host, tc.want)
-
-		h.decide(gateway, routeFor("older", host), tc.first, routeFor("shop", host))
-		h.expect("with an older route after a "+name, host, tc.want)
-	}
-}
-
-func TestDecide_HostTakenRevealsNoOtherTenant(t *testing.T) {
-	h := &ownerHistory{t: t}
-	result := h.decide(gatewayFor("edge", "", fromAll), routeFor("secret", "hidden.x.org", "wanted.y.org"), asRedirect(routeFor("edge", "hidden.z.org")),
-		routeFor("shop", "'*.x.org'", "wanted.y.org"), ingressFor("shop", "'*.z.org'"), ingressFor("blog", "wanted.y.org"))
-
-	var texts []string
-	for _, p := range result.Problems {
-		if p.Reason == model.ReasonHostTaken {
-			texts = append(texts, p.ForTenant().Text())
-		}
-	}
-	all := strings.Join(texts, "\n")
-	if len(texts) != 4 || strings.Contains(all, "secret") || strings.Contains(all, "hidden") {
-		t.Errorf("want four problems without the other tenants' names:\n%s", all)
-	}
-	if !strings.Contains(all, "sharedHosts, or with a listener") {
-		t.Errorf("no problem names both ways to share a host:\n%s", all)
-	}
-}
-
-func TestDecide_GuestKeepsHostWhenOwnerLeaves(t *testing.T) {
-	const host = "shop.x.org"
-	gateway := gatewayFor("edge", host, "allowedRoutes: {namespaces: {from: Selector, selector: {matchLabels: {team: web}}}}")
-	base := []string{gateway}
-	for _, namespace := range []string{"shop", "blog"} {
-		base = append(base, "{kind: Namespace, metadata: {name: "+namespace+", labels: {team: web}}}")
-	}
-
-	h := &ownerHistory{t: t}
-	h.decide(append(base, routeFor("shop", host), routeFor("blog", host))...)
-	h.decide(append(base, ingressFor("stranger", host), routeFor("blog", host))...)
-	h.expect("without shop's route", host, "gateway:blog")
 }
 
 // A namespace's queued routes can reserve only 4 KiB of hostnames. Another namespace's Ingress must not get a host

@@ -4,65 +4,12 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
-	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
-	"github.com/holdfast-project/holdfast/internal/routes/parse"
 	"github.com/holdfast-project/holdfast/internal/routes/secrets"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
-
-func TestDecide_ServedHostKeepsOwner(t *testing.T) {
-	const host, older = "x.example", "1 staging/web x.example/; "
-	tests := []struct {
-		name, ingresses string
-		options         parse.Options
-		edit            func(*Input)
-		want            string
-	}{
-		{name: "older Ingress", ingresses: older + "2 prod/web x.example/", want: "prod"},
-		{name: "older held Ingress", ingresses: "held " + older + "2 prod/web x.example/", want: "prod"},
-		{name: "rule without paths", ingresses: older + "2 prod/web x.example", want: "prod"},
-		{name: "owner is held", ingresses: older + "held 2 prod/web x.example/", want: "prod"},
-		{name: "host moves to a held edit", ingresses: older + "2 prod/web y.example/; held 2 prod/web x.example/", want: "prod"},
-		{name: "shared host", ingresses: older + "2 prod/web x.example/a", options: optionsOf(t, "tenants: {sharedHosts: ["+host+"]}"), want: "prod"},
-		{name: "only a canary Ingress is left", ingresses: older + "2 prod/web x.example/", want: "prod", edit: func(in *Input) {
-			in.Ingresses[1].Annotations = map[string]string{"nginx.ingress.kubernetes.io/canary": "true"}
-		}},
-		{name: "only a wildcard and a TLS name are left", ingresses: older + "2 prod/web *.example/ tls:s:x.example", want: "staging"},
-		{name: "hostOwners", ingresses: older + "2 prod/web x.example/", options: optionsOf(t, "tenants: {hostOwners: {'*.example': staging}}"), want: "staging"},
-		{name: "another class", ingresses: older + "2 prod/web x.example/", want: "staging", edit: func(in *Input) {
-			in.Ingresses[1].Spec.IngressClassName = new("other")
-		}},
-		{name: "namespace is being deleted", ingresses: older + "2 prod/web x.example/", want: "staging", edit: func(in *Input) {
-			in.Namespaces = []*corev1.Namespace{{ObjectMeta: metav1.ObjectMeta{Name: "prod", DeletionTimestamp: &metav1.Time{}}}}
-		}},
-	}
-	for _, tc := range tests {
-		t.Run(tc.name, func(t *testing.T) {
-			in := inputOf(t, tc.ingresses)
-			if tc.edit != nil {
-				tc.edit(in)
-			}
-			if tc.want == "prod" && !decide(t, in, tc.options).DependsOnServed {
-				t.Error("DependsOnServed = false, so a new leader would decide by age")
-			}
-			in.Owners = model.Owners{host: "prod"}
-			r := decide(t, in, tc.options)
-			if got := r.Owners[host]; got != tc.want {
-				t.Errorf("owner = %q, want %q", got, tc.want)
-			}
-			if site := r.Fleet.Site(host); site != nil && site.Owner != tc.want {
-				t.Errorf("the site belongs to %q, want %q", site.Owner, tc.want)
-			}
-			if diff := cmp.Diff(r.Owners, OwnersOf(outputOf(t, r, EncodeOutcomes(r, StoredTemplate{})))); diff != "" {
-				t.Errorf("OwnersOf() (-want +got):\n%s", diff)
-			}
-		})
-	}
-}
 
 func outputOf(t testing.TB, r *Result, outcomes []byte) *checkpoint.Output {
 	t.Helper()

@@ -49,20 +49,6 @@ func TestDecide_RuleWithoutPathsReopensNoOverflowedPath(t *testing.T) {
 	}
 }
 
-func TestDecide_HeldRemovalOfAnAlternativeClosesRoutes(t *testing.T) {
-	const auth, allow = " & auth-url=http://web/", " & allowlist-source-range=10.0.0.0/8"
-	for satisfy, want := range map[string]int{"satisfy=any": 1, "satisfy=all": 0} {
-		for _, remaining := range []string{auth, allow} {
-			in := inputOf(t, "1 a/a x.example/; held 1 a/a x.example/")
-			in.Ingresses[0].Annotations = annotationsOf(satisfy + auth + allow)
-			in.Held.Ingresses[0].Annotations = annotationsOf(satisfy + remaining)
-			if closed := closedRoutes(decide(t, in, parse.Options{})); len(closed) != want {
-				t.Errorf("%s: closed routes = %q, want %d", satisfy+remaining, closed, want)
-			}
-		}
-	}
-}
-
 func TestDecide_ManyPendingExpressionsCloseOnlyTheirPrefixes(t *testing.T) {
 	in := protectedHeld(t, "1 a/site x.example/;"+numbered(100, "held 2 a/i%[1]d ~x.example/app%[1]d(/|$)(.*)", ";"))
 	if closed := closedRoutes(decide(t, in, parse.Options{})); len(closed) != 100 || slices.Contains(closed, "x.example/") {

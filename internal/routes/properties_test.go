@@ -188,30 +188,3 @@ func TestProtect_OnlyRestricts(t *testing.T) {
 		}
 	}
 }
-
-func TestDecide_OnlyAHeldEditClosesTheServedRevision(t *testing.T) {
-	for _, tc := range []struct {
-		edit, annotations string
-		closes            bool
-	}{
-		{"~x.example/a x.example/b default x.example/c y.example/ z.y.example/", "proxy-read-timeout=5", false},
-		{"~x.example/a ~x.example/b default", "", false},
-		{"~x.example/a default", "", true},
-		{"~x.example/a x.example/b", "", true},
-		{"x.example/a x.example/b default", "", true},
-		{"~x.example/a =x.example/b default", "", true},
-		{"~x.example/a x.example/b default", "limit-rps=1", true},
-		{"~x.example/a x.example/b default", "auth-tls-secret=ca", true},
-		{"~x.example/a x.example/b default", "kubernetes.io/ingress.class=other", true},
-	} {
-		in := inputOf(t, "1 a/a ~x.example/a x.example/b default; 2 b/b y.example/ *.y.example/")
-		edit := Objects{Ingresses: []*networkingv1.Ingress{parseIngress(t, "1 a/a "+tc.edit)}}
-		edit.Ingresses[0].Annotations = annotationsOf(tc.annotations)
-		for isHeld, each := range map[bool]*Input{true: {Objects: in.Objects, Held: edit}, false: {Objects: in.Objects, Waiting: edit}} {
-			got := summary(decide(t, each, parse.Options{}))
-			if strings.Contains(got, "x.example/a/ a_web_80") == (isHeld && tc.closes) || !strings.Contains(got, "y.example/ b_web_80") || strings.Contains(got, "/c/") || strings.Contains(got, "HostTaken") {
-				t.Errorf("%+v, held = %t: %s", tc, isHeld, got)
-			}
-		}
-	}
-}
