@@ -11,8 +11,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/cli/ingresses"
-	"github.com/holdfast-project/holdfast/internal/routes/model"
-	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
 const routesHelp = `List what is served for each Ingress, HTTPRoute and GRPCRoute, who can reach it,
@@ -59,19 +57,17 @@ func newRoutesCommand(o *options) *cobra.Command {
 			}
 			all, incompleteErr := ingresses.Of(report)
 			if len(args) > 0 {
-				all = slices.DeleteFunc(all, func(v *views.ServedIngress) bool {
-					return v.Name != args[0] && model.ParseRowName(v.Namespace, v.Name).Name != args[0]
-				})
+				all = slices.DeleteFunc(all, func(s cli.ServedObject) bool { return !s.Object.HasName(args[0]) })
 				if len(all) == 0 {
 					incompleteErr = cmp.Or(incompleteErr, fmt.Errorf("no fleet reports an Ingress or a route named %q; check its class or parents, and run the status command to see whether changes wait", args[0]))
 				}
 			}
 			if public {
-				all = slices.DeleteFunc(all, func(v *views.ServedIngress) bool { return !ingresses.MayBePublic(v) })
+				all = slices.DeleteFunc(all, func(s cli.ServedObject) bool { return !ingresses.MayBePublic(s.View) })
 			}
 			now := time.Now()
 			if cmd.Flag("expires-within").Changed {
-				all = slices.DeleteFunc(all, func(v *views.ServedIngress) bool { return !ingresses.MayExpireBy(v, now.Add(within)) })
+				all = slices.DeleteFunc(all, func(s cli.ServedObject) bool { return !ingresses.MayExpireBy(s.View, now.Add(within)) })
 			}
 			if len(all) == 0 && incompleteErr != nil && display.IsTable(o.output) {
 				_, err = fmt.Fprintln(o.Out, "The result is UNKNOWN.")

@@ -16,6 +16,12 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
+// ServedObject is the view of an Ingress, an HTTPRoute or a GRPCRoute. The views of all three kinds have the same fields.
+type ServedObject struct {
+	Object model.Object
+	View   *views.ServedIngress
+}
+
 // Ingresses returns a report for package ingresses. In the namespace of a fleet, it covers all Ingresses that the fleet
 // serves. In any other namespace, it covers the Ingresses of that namespace. Like List, it reads the stored objects if
 // the aggregated API is unavailable.
@@ -30,7 +36,7 @@ func (c *Cluster) Ingresses(ctx context.Context) (*Report, error) {
 		return report, nil
 	}
 
-	report.Ingresses, err = listViews[views.ServedIngress](ctx, c, IngressViews)
+	report.Ingresses, err = c.listServed(ctx, model.KindIngress, IngressViews)
 	if apierrors.IsForbidden(err) {
 		return nil, fmt.Errorf("%w; with the retained-auditor role, pass -n with the fleet's namespace instead", err)
 	}
@@ -49,23 +55,27 @@ func (c *Cluster) Ingresses(ctx context.Context) (*Report, error) {
 // errRouteViews occurs, for example, with the API server or the roles of an earlier release.
 var errRouteViews = errors.New("HTTPRoutes and GRPCRoutes are not evaluated")
 
-// withRoutes adds the views of routes as ServedIngresses, with names such as httproute:shop. It also returns the views with an error.
-func (c *Cluster) withRoutes(ctx context.Context, all []*views.ServedIngress) ([]*views.ServedIngress, error) {
+// listServed lists the views of one kind of object.
+func (c *Cluster) listServed(ctx context.Context, kind, resource string) (all []ServedObject, err error) {
+	found, err := listViews[views.ServedIngress](ctx, c, resource)
+	for _, v := range found {
+		all = append(all, ServedObject{Object: model.Object{Kind: kind, Namespace: v.Namespace, Name: v.Name}, View: v})
+	}
+	return all, err
+}
+
+// withRoutes adds the views of routes. It also returns the views with an error.
+func (c *Cluster) withRoutes(ctx context.Context, all []ServedObject) ([]ServedObject, error) {
 	resources := map[string]string{model.KindHTTPRoute: HTTPRouteViews, model.KindGRPCRoute: GRPCRouteViews}
 	for _, kind := range KeysOf(resources, nil) {
-		found, err := listViews[views.ServedIngress](ctx, c, resources[kind])
+		found, err := c.listServed(ctx, kind, resources[kind])
 		if err != nil {
 			return all, fmt.Errorf("%w: %w", errRouteViews, err)
-		}
-		for _, v := range found {
-			v.Name = model.Object{Kind: kind, Name: v.Name}.RowName()
 		}
 		all = append(all, found...)
 	}
 
-	slices.SortFunc(all, func(a, b *views.ServedIngress) int {
-		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
-	})
+	slices.SortFunc(all, func(a, b ServedObject) int { return model.ByRowName(a.Object, b.Object) })
 	return all, nil
 }
 
@@ -109,19 +119,20 @@ func (c *Cluster) addFleetIngresses(ctx context.Context, report *Report) {
 }
 
 // listFleetIngresses returns the ServedIngresses of the selected fleets. The error says why some may be missing.
-func (c *Cluster) listFleetIngresses(ctx context.Context) (found []*views.ServedIngress, err error) {
+func (c *Cluster) listFleetIngresses(ctx context.Context) (found []ServedObject, err error) {
 	everywhere := &Cluster{client: c.client}
-	all, err := listViews[views.ServedIngress](ctx, everywhere, IngressViews)
+	all, err := everywhere.listServed(ctx, model.KindIngress, IngressViews)
 	if err == nil {
 		all, err = everywhere.withRoutes(ctx, all)
 	}
 
 	isSelected := func(f views.IngressFleet) bool { return c.Namespace == "" || f.Namespace == c.Namespace }
-	for _, v := range all {
-		if slices.ContainsFunc(v.Status.Fleets, isSelected) {
-			found = append(found, v)
+	for _, o := range all {
+		status := &o.View.Status
+		if slices.ContainsFunc(status.Fleets, isSelected) {
+			found = append(found, o)
 		}
-		if len(v.Status.Fleets) == 0 && v.Status.State == views.IngressUnknown {
+		if len(status.Fleets) == 0 && status.State == views.IngressUnknown {
 			err = errors.New("the aggregated API does not know the fleet of some Ingresses; check its flag --ingress-fleets")
 		}
 	}

@@ -44,7 +44,7 @@ type Report struct {
 	// Ingresses and IngressesError are from the aggregated API. If the stored objects were read instead, Leases
 	// holds the current state of each fleet, from which package ingresses computes the Ingresses.
 	// For a report from the aggregated API, AddDetails adds only the intents to Leases.
-	Ingresses      []*views.ServedIngress
+	Ingresses      []ServedObject
 	IngressesError error
 	Leases         map[*views.DeploymentIntent]served.Live
 	// AwaitsCheckpoint has the intents whose checkpoint a working leader is still storing. It is only set if the stored objects were read.

@@ -8,6 +8,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/certificates"
 	"github.com/holdfast-project/holdfast/internal/routes/lookup"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
 )
 
 // outcomes returns an outcome for each path and TLS name of the served Ingresses, and for each other field with problems.
@@ -57,7 +58,7 @@ func appendDeclared(out []model.Outcome, i *admit.Ingress, hosts *admit.Hosts, r
 			state = model.Closed
 		}
 
-		out = append(out, problems.Take(c.From, state))
+		out = append(out, draftOutcome(c, state, problems))
 	}
 
 	for _, entry := range i.TLS {
@@ -88,7 +89,13 @@ func canaryOutcomes(paths []lookup.CanaryPath, problems model.Problems) (out []m
 		} else if len(c.Main) > 0 {
 			problems.Report(c.From, model.ReasonCanaryIgnored, "host %s, path %s: the path of the main Ingress is closed; see its events", c.Host, model.Quote(c.Path.Declared))
 		}
-		out = append(out, problems.Take(c.From, state))
+		out = append(out, draftOutcome(c.Draft, state, problems))
 	}
 	return out
+}
+
+func draftOutcome(c *parse.Draft, state model.State, problems model.Problems) model.Outcome {
+	outcome := problems.Take(c.From, state)
+	outcome.IsPath = c.Listed || c.IsDefaultBackend
+	return outcome
 }

@@ -80,7 +80,7 @@ func ownersOfRoutes(routeMaps rows.Maps) model.Owners {
 
 		namespaces := sets.New[string]()
 		for _, row := range site.Rows() {
-			if route := rows.ReadRoute(row.Route); route.Ingress != "" { // the operator's default backend has no Ingress
+			if route := rows.ReadRoute(row.Route); route.RowName != "" { // the operator's default backend has no Ingress
 				namespaces.Insert(route.Namespace)
 			}
 		}

@@ -138,13 +138,13 @@ func TestDecide_LeavingOutAnIngressOpensNoProtectedPath(t *testing.T) {
 			}
 
 			for request, got := range routeRequests(d.Decide(&without)) {
-				if full[request].Ingress != i.Name || full[request].Service == "" {
+				if full[request].RowName != i.Name || full[request].Service == "" {
 					continue
 				}
 				checked++
 				// Another namespace cannot route to the protected Service.
 				if got.Service != "" && got.Namespace == i.Namespace {
-					t.Errorf("seed %d: without %s, %s goes to %s", seed, i.Name, request, got.Ingress)
+					t.Errorf("seed %d: without %s, %s goes to %s", seed, i.Name, request, got.RowName)
 				}
 			}
 		}

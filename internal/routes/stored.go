@@ -57,9 +57,10 @@ type StoredTemplate struct {
 // followed by the other fields as JSON if the Ingress has any. Views show it to tenants, so it contains neither the values of
 // annotations nor names from other namespaces.
 type StoredIngress struct {
+	Object model.Object `json:"-"`
 	// Digest is the parse.Digest of the served revision. It is empty if the Ingress only closes paths.
-	Namespace, Name, UID, Digest string    `json:"-"`
-	Created                      time.Time `json:"-"`
+	UID, Digest string    `json:"-"`
+	Created     time.Time `json:"-"`
 	// Differs means that a field does not work as declared. Closed means that no path reaches its Service.
 	Differs, Closed bool `json:",omitempty"`
 	// Unserved are the declared paths that have no row of this Ingress. An expression is reduced to its literal start.
@@ -145,8 +146,7 @@ func (r *Result) markDiffering(details map[model.Object]*StoredIngress) {
 		}
 	}
 	for _, o := range r.Fleet.Outcomes {
-		isRoute := strings.Contains(o.From.Field, ".paths[") || strings.Contains(o.From.Field, ".matches[") || o.From.Field == "spec.defaultBackend"
-		reachesService := isRoute && (o.State == model.Served || o.State == model.Differs)
+		reachesService := o.IsPath && (o.State == model.Served || o.State == model.Differs)
 		if d := details[o.From.Object]; d != nil && reachesService {
 			d.Closed = false
 		}
@@ -220,8 +220,7 @@ func DecodeOutcomes(text string) (template StoredTemplate, all []StoredIngress, 
 		}
 		// A time that is not a number becomes 1970, so readers treat the Ingress as one of an earlier, deleted namespace.
 		created, _ := strconv.ParseUint(fields[4], 10, createdBits)
-		i.Namespace = fields[0]
-		i.Name = fields[1]
+		i.Object = model.ParseRowName(fields[0], fields[1])
 		i.UID = fields[2]
 		i.Digest = fields[3]
 		i.Created = time.Unix(int64(created), 0).UTC()

@@ -122,7 +122,7 @@ func (f files) targetsByRoute() map[string]string {
 	}
 	routes := map[string]string{}
 	for _, route := range all.Describe().Routes {
-		routes[route.Ingress+" "+route.Name] = route.Target
+		routes[route.Object.QualifiedName()+" "+route.Name] = route.Target
 	}
 	return routes
 }
@@ -169,7 +169,8 @@ func TestDryRun_PredictsServedRoutes(t *testing.T) {
 			}
 			report := s.dryRun(text, base)
 			want := s.pod.current().targetsByRoute()
-			for name, changes := range report.Ingresses {
+			for object, changes := range report.Ingresses {
+				name := object.QualifiedName()
 				for _, change := range changes {
 					if found := routeChange.FindStringSubmatch(change.Text); found != nil {
 						seen.Insert(found[1])

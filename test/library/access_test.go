@@ -110,7 +110,7 @@ func TestIngressLibrary_AccessAgreesWithRequests(t *testing.T) {
 		connections := map[string]net.Conn{}
 		for i := range 2 * domains {
 			host := fmt.Sprintf("%c.d%d.example", "ab"[i%2], i/2)
-			reported := slices.ContainsFunc(weakened, func(w access.Weakening) bool { return strings.HasPrefix(w.Before.Ingress, fmt.Sprintf("d%d-", i/2)) })
+			reported := slices.ContainsFunc(weakened, func(w access.Weakening) bool { return strings.HasPrefix(w.Before.Name, fmt.Sprintf("d%d-", i/2)) })
 			for _, path := range []string{"/", "/a", "/ab", "/a/b", "/a/B", "/a/b/c", "/a/c"} {
 				observed := access.None
 				for source, level := range map[string]access.Level{"127.0.0.1": access.Public, "127.0.0.2": access.Restricted, "127.0.0.3": access.Restricted} {
@@ -134,7 +134,7 @@ func TestIngressLibrary_AccessAgreesWithRequests(t *testing.T) {
 				}
 				// Only a host with expressions may be judged more open than it is.
 				if got := table.Lookup(host, path); got.Level > observed || got.Level < observed && host[0] == 'a' {
-					t.Errorf("round %d: %s%s is %s by Ingress %s, but requests show %s", round, host, path, got, got.Ingress, observed)
+					t.Errorf("round %d: %s%s is %s by Ingress %s, but requests show %s", round, host, path, got, got.Name, observed)
 				}
 			}
 		}

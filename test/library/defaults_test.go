@@ -203,7 +203,7 @@ func TestDefaults_ViewListsExemptPaths(t *testing.T) {
 	out := renderEdited(t, withDefaults(t, "annotations: {"+fromOffice+"}, exemptPaths: [/free]"), servingYAML(80, "")+annotatedYAML("/free", unprotected))
 	got := ""
 	for _, e := range loadView(t, out).Entries(liveAfter(out, out)) {
-		got += fmt.Sprintln(e.Name, e.Status.Access, e.Status.Routes[0].Exempt)
+		got += fmt.Sprintln(e.Object.Name, e.Status.Access, e.Status.Routes[0].Exempt)
 	}
 	if want := "free Public true\nshop Restricted false\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)

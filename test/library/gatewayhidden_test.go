@@ -169,7 +169,7 @@ func TestGatewayView_NeverOverstatesProtection(t *testing.T) {
 		p.Deploy(out.Output)
 
 		for _, e := range loadView(t, out, `"Modified":true`, `"Modified":false`).Entries(liveAfter(out, out)) {
-			rule, isProtected := protected[e.Object().Name]
+			rule, isProtected := protected[e.Object.Name]
 			if !isProtected {
 				continue
 			}
@@ -183,8 +183,8 @@ func TestGatewayView_NeverOverstatesProtection(t *testing.T) {
 					continue
 				}
 				for _, r := range p.requestsFor(row, rule.matches[0]) {
-					if p.send(r) == "200 "+e.Namespace+"/"+rule.service {
-						t.Fatalf("%s has the row %+v, but anyone can %s %s on %s:\n%s", e.Name, row, r.Method, r.URL, r.Host, objects)
+					if p.send(r) == "200 "+e.Object.Namespace+"/"+rule.service {
+						t.Fatalf("%s has the row %+v, but anyone can %s %s on %s:\n%s", e.Object, row, r.Method, r.URL, r.Host, objects)
 					}
 				}
 			}
@@ -244,7 +244,7 @@ func TestGateway_EditOfHostlessRoutesHidesNoWeakening(t *testing.T) {
 	before := renderWith("a", officeOnly)
 	for name, lastAdmin := range map[string]string{"deleted": "", "widened": "allowlist-source-range: 0.0.0.0/1"} {
 		d := access.Compare(before.Plan.Maps, renderWith("b", lastAdmin).Plan.Maps, nil)
-		isRecorded := slices.ContainsFunc(d.Weakened, func(w access.Weakening) bool { return w.Before.Ingress == "httproute:admin299" })
+		isRecorded := slices.ContainsFunc(d.Weakened, func(w access.Weakening) bool { return w.Before.RowName() == "httproute:admin299" })
 		if !isRecorded || !slices.Equal(d.Skipped, []string{"edge"}) {
 			t.Errorf("%s: the weakening is recorded: %t, and the namespaces %q are skipped", name, isRecorded, d.Skipped)
 		}

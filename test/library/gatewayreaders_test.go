@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/routing"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/pkg/controller/describe"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
@@ -142,7 +143,7 @@ func TestGateway_ReadersOfWeightsAndMatches(t *testing.T) {
 	if !plan.InheritsValidation(before.Plan, before.Configuration, after.Plan, after.Configuration) {
 		t.Errorf("new weights and a new route need validation:\n%s", cmp.Diff(before.Plan.Files, after.Plan.Files))
 	}
-	if diff := cmp.Diff(map[string][]string{"shop": {"httproute:new"}}, access.Compare(before.Plan.Maps, after.Plan.Maps, nil).Changed); diff != "" {
+	if diff := cmp.Diff(map[string][]string{"shop": {"httproute:new"}}, describe.AccessChanged(access.Compare(before.Plan.Maps, after.Plan.Maps, nil))); diff != "" {
 		t.Errorf("changed access (-want +got):\n%s", diff)
 	}
 

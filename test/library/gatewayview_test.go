@@ -58,7 +58,7 @@ func TestView_DescribesRoutes(t *testing.T) {
 	add := func(fields ...any) { got = append(got, strings.Join(strings.Fields(fmt.Sprintln(fields...)), " ")) }
 	for _, e := range loadView(t, out).Entries(live) {
 		checkHidesValues(t, e)
-		add(e.Name, e.Status.State, e.Status.Access, e.Status.Reason)
+		add(e.Object.RowName(), e.Status.State, e.Status.Access, e.Status.Reason)
 		for _, r := range e.Status.Routes {
 			add("-", r.Scheme, r.Host+r.Path, r.Matches, r.Action, r.Service, ptr.Deref(r.Weight, 0), "of", r.TotalWeight, r.Rewrite, r.Certificate != nil)
 		}
@@ -205,7 +205,7 @@ func TestView_RoutesAgreeWithRequests(t *testing.T) {
 		statuses := map[string]views.IngressFleet{}
 		for _, e := range loadView(t, stored, `"Modified":true`, `"Modified":false`).Entries(live) {
 			checkHidesValues(t, e)
-			statuses[e.Name] = e.Status
+			statuses[e.Object.RowName()] = e.Status
 		}
 
 		for _, a := range arrivals {

@@ -84,7 +84,7 @@ func TestPreview_AgreesWithRenderAndTraffic(t *testing.T) {
 					}
 					reaches = slices.ContainsFunc(out.Plan.Maps[rows.SettingsMap].Entries, func(row plan.MapEntry) bool {
 						split, _ := rows.ReadSplit(row.Key, row.Value)
-						return split.Ingress == result.Name
+						return split.RowName == result.Name
 					})
 				}
 				overlaps := slices.ContainsFunc(result.Findings, func(f preview.Finding) bool { return strings.Contains(f.Message, "only one of them") })

@@ -198,7 +198,7 @@ func TestView_ShowsSplits(t *testing.T) {
 	const want = "Served Restricted 1 [{app next:80 all while the route's Service has no endpoints} {canary-app next:80 header X-Try, 30 of 100}]\n"
 	for _, e := range loadView(t, out).Entries(liveAfter(out, out))[:2] {
 		if got := fmt.Sprintln(e.Status.State, e.Status.Access, len(e.Status.Routes), e.Status.Routes[0].Splits); got != want {
-			t.Errorf("%s: got %s, want %s", e.Name, got, want)
+			t.Errorf("%s: got %s, want %s", e.Object.Name, got, want)
 		}
 	}
 	if len(out.Unserved) > 0 {

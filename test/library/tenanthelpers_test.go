@@ -31,7 +31,7 @@ func namedApp(t *testing.T, namespace string) string {
 func settledView(t *testing.T, out *render.RenderedOutput, id string) views.IngressFleet {
 	t.Helper()
 	for _, e := range loadView(t, out, `"Modified":true`, `"Modified":false`).Entries(liveAfter(out, out)) {
-		if e.Namespace+"/"+e.Name == id {
+		if e.Object.QualifiedName() == id {
 			return e.Status
 		}
 	}

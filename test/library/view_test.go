@@ -23,6 +23,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/views/served"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/controller/describe"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/freeport"
@@ -52,7 +53,7 @@ func liveAfter(running *render.RenderedOutput, outputs ...*render.RenderedOutput
 	pod := fleetstatus.Pod{Ready: true, Progress: fleetstatus.Progress{State: fleetstatus.PodCurrent, Checksum: running.Checksum()}}
 	live := served.Live{Intent: fencing.Intent{Checksum: outputs[0].Checksum()}, Report: &fleetstatus.LeaderReport{Pods: []fleetstatus.Pod{pod}}}
 	for i, next := range outputs[1:] {
-		changed := access.Compare(outputs[i].Plan.Maps, next.Plan.Maps, nil).Changed
+		changed := describe.AccessChanged(access.Compare(outputs[i].Plan.Maps, next.Plan.Maps, nil))
 		live.Intent.Record(fencing.IntentUpdate{Checksum: next.Checksum(), Previous: live.Intent.Checksum, AccessChanged: changed})
 	}
 	return live
@@ -71,9 +72,9 @@ func TestView_DescribesIngresses(t *testing.T) {
 	for _, e := range loadView(t, out).Entries(live) {
 		s := e.Status
 		r := s.Routes[0]
-		got = append(got, fmt.Sprintln(e.Name, s.State, s.Access, s.Reason, r.Host+r.Path, r.Action, r.Service, r.Protections, s.CertificateNotAfter != nil))
-		if text := fmt.Sprint(s.Problems); strings.Contains(text, "hunter2") || e.Namespace == "team" && (strings.Contains(text, "namespace shop") || strings.Contains(text, "bad.example")) {
-			t.Errorf("%s reveals a value or another tenant: %s", e.Name, text)
+		got = append(got, fmt.Sprintln(e.Object.Name, s.State, s.Access, s.Reason, r.Host+r.Path, r.Action, r.Service, r.Protections, s.CertificateNotAfter != nil))
+		if text := fmt.Sprint(s.Problems); strings.Contains(text, "hunter2") || e.Object.Namespace == "team" && (strings.Contains(text, "namespace shop") || strings.Contains(text, "bad.example")) {
+			t.Errorf("%s reveals a value or another tenant: %s", e.Object.Name, text)
 		}
 	}
 	want := []string{
@@ -297,7 +298,7 @@ func TestView_AgreesWithRequests(t *testing.T) {
 					claimed = max(claimed, slices.Index(order, e.Status.Access))
 				}
 				if claimed > level || (situation == "settled" && r.Access == views.AccessUnknown) {
-					t.Errorf("%s: Ingress %s is %s with %+v, but requests show %s", situation, e.Name, e.Status.Access, r, order[level])
+					t.Errorf("%s: Ingress %s is %s with %+v, but requests show %s", situation, e.Object.Name, e.Status.Access, r, order[level])
 				}
 				if r.Access == order[level] {
 					confirmed[fmt.Sprint(situation, " ", r.Access)]++

@@ -68,7 +68,7 @@ func weakeningsOf(outputs []rows.Maps, sameLeader bool) (found []string) {
 			removed = d.Removed
 		}
 		for _, w := range d.Weakened {
-			found = append(found, fmt.Sprintf("step %d: %s %s", at, w.Subject().Name, w.Reason))
+			found = append(found, fmt.Sprintf("step %d: %s %s", at, w.Subject().RowName(), w.Reason))
 		}
 		if d.Incomplete || len(d.Skipped) > 0 {
 			found = append(found, fmt.Sprintf("step %d: not compared", at))

@@ -1,45 +1,37 @@
 package ingressfeed
 
 import (
-	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/apiserver/viewcache"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-// viewCache is the part of a viewcache.Cache that the feed uses.
-type viewCache[P any] interface {
-	Peek(namespace, name string) P
-	Set(view P)
+// viewCache holds the views of one kind of object.
+//
+// ServedHTTPRoute and ServedGRPCRoute have the same fields as ServedIngress. The feed therefore computes every view as a
+// ServedIngress, and httpRouteCache and grpcRouteCache convert it.
+type viewCache interface {
+	Peek(namespace, name string) *views.ServedIngress
+	Set(view *views.ServedIngress)
 	Delete(namespace, name string)
 	DropHistory()
 }
 
-// routeCache lets the feed treat the views of routes as ServedIngresses.
-type routeCache[P routeView] struct{ viewCache[P] }
-
-type routeView interface {
-	*views.ServedHTTPRoute | *views.ServedGRPCRoute
+type httpRouteCache struct {
+	*viewcache.Cache[views.ServedHTTPRoute, *views.ServedHTTPRoute]
 }
 
-// Peek implements viewCache.
-func (c routeCache[P]) Peek(namespace, name string) *views.ServedIngress {
-	return (*views.ServedIngress)(c.viewCache.Peek(namespace, name))
+func (c httpRouteCache) Peek(namespace, name string) *views.ServedIngress {
+	return (*views.ServedIngress)(c.Cache.Peek(namespace, name))
 }
 
-// Set implements viewCache.
-func (c routeCache[P]) Set(view *views.ServedIngress) { c.viewCache.Set(P(view)) }
+func (c httpRouteCache) Set(view *views.ServedIngress) { c.Cache.Set((*views.ServedHTTPRoute)(view)) }
 
-// caches has the cache of views for each kind of object.
-type caches map[string]viewCache[*views.ServedIngress]
-
-func objectOf(k key) model.Object { return model.ParseRowName(k.Namespace, k.Name) }
-
-func (c caches) peek(k key) *views.ServedIngress {
-	o := objectOf(k)
-	return c[o.Kind].Peek(o.Namespace, o.Name)
+type grpcRouteCache struct {
+	*viewcache.Cache[views.ServedGRPCRoute, *views.ServedGRPCRoute]
 }
 
-func (c caches) dropHistory() {
-	for _, cache := range c {
-		cache.DropHistory()
-	}
+func (c grpcRouteCache) Peek(namespace, name string) *views.ServedIngress {
+	return (*views.ServedIngress)(c.Cache.Peek(namespace, name))
 }
+
+func (c grpcRouteCache) Set(view *views.ServedIngress) { c.Cache.Set((*views.ServedGRPCRoute)(view)) }

@@ -1,8 +1,6 @@
-// Package ingressfeed keeps the ServedIngress views up to date. It joins the checkpoint of each permitted fleet (fleet.go) with
-// the Ingresses, IngressClasses and namespaces of the cluster (watch.go) into one view for each Ingress (view.go).
-//
-// An HTTPRoute or a GRPCRoute is treated as an Ingress whose key has a name such as httproute:shop. Its Gateways take the
-// place of the class (gateways.go), and its view goes to the cache of its kind (caches.go).
+// Package ingressfeed keeps the views of Ingresses, HTTPRoutes and GRPCRoutes up to date. It joins the checkpoint of each
+// permitted fleet (fleet.go) with the objects, classes and namespaces of the cluster (watch.go) into one view for each
+// object (view.go). A fleet selects an Ingress by its class, and a route by its Gateways (gateways.go).
 package ingressfeed
 
 import (
@@ -21,6 +19,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 
 	"github.com/holdfast-project/holdfast/internal/apiserver/viewfeed"
+	"github.com/holdfast-project/holdfast/internal/routes/gateway"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/internal/util/wakeup"
@@ -31,9 +30,7 @@ import (
 // recheckInterval is how often failed reads are retried, and the fleets' watches are checked.
 const recheckInterval = 5 * time.Second
 
-type key = types.NamespacedName
-
-// Grants maps the namespace of a fleet to the namespaces on which it may report. An empty name in the set means all namespaces.
+// Grants maps the namespace of a fleet to the namespaces on which it may report. The set can have metav1.NamespaceAll.
 type Grants map[string]sets.Set[string]
 
 // ParseGrants parses entries of the form FLEET_NAMESPACE or FLEET_NAMESPACE=NAMESPACE.
@@ -62,20 +59,21 @@ type Feed struct {
 	client  kubernetes.Interface
 	dynamic dynamic.Interface
 	grants  Grants
-	caches  caches
+	// caches has the views by the kind of their object.
+	caches map[string]viewCache
 	// inbox has the newest *inventory.Observation of each fleet until it is applied.
 	inbox  sync.Map
 	wakeup wakeup.Signal
-	// unlisted has the key of each fleet that serves Ingresses, but has no grant.
-	unlisted sync.Map
+	// withoutGrant has the name of each fleet that uses the Ingress library, but has no grant.
+	withoutGrant sync.Map
 
 	mu     sync.Mutex
-	fleets map[key]*fleet
+	fleets map[types.NamespacedName]*fleet
 	// sources has the objects that get views, by kind.
 	sources                                       map[string]*watchStore
 	classes, gateways, gatewayClasses, namespaces *watchStore
-	// viewKeys has the key of every view in the cache.
-	viewKeys sets.Set[key]
+	// viewKeys has the key of every view in the caches.
+	viewKeys sets.Set[viewKey]
 	// oldestDeleted maps a namespace to the earliest creation time among its deleted views. If the namespace is newer than
 	// that, the cache's history has views from a deleted namespace of the same name, and must be dropped.
 	oldestDeleted map[string]time.Time
@@ -85,52 +83,52 @@ type Feed struct {
 func New(client kubernetes.Interface, dynamicClient dynamic.Interface, grants Grants, all *viewfeed.Views) *Feed {
 	f := &Feed{
 		client: client, dynamic: dynamicClient, grants: grants, wakeup: wakeup.New(),
-		fleets: map[key]*fleet{}, viewKeys: sets.Set[key]{}, oldestDeleted: map[string]time.Time{},
+		fleets: map[types.NamespacedName]*fleet{}, viewKeys: sets.New[viewKey](), oldestDeleted: map[string]time.Time{},
 	}
-	f.caches = caches{
+	f.caches = map[string]viewCache{
 		model.KindIngress:   all.Ingresses,
-		model.KindHTTPRoute: routeCache[*views.ServedHTTPRoute]{all.HTTPRoutes},
-		model.KindGRPCRoute: routeCache[*views.ServedGRPCRoute]{all.GRPCRoutes},
+		model.KindHTTPRoute: httpRouteCache{all.HTTPRoutes},
+		model.KindGRPCRoute: grpcRouteCache{all.GRPCRoutes},
 	}
 
-	newStore := func(resource string, changed func(key)) *watchStore {
-		return &watchStore{feed: f, resource: resource, err: errNotListed, changed: changed}
+	newStore := func(kind, resource string, changed func(model.Object)) *watchStore {
+		return &watchStore{feed: f, kind: kind, resource: resource, err: errNotListed, changed: changed}
 	}
-	syncAll := func(key) { f.syncAll("") }
+	syncAll := func(model.Object) { f.syncAll() }
 	f.sources = map[string]*watchStore{
-		model.KindIngress:   newStore("ingresses", f.sync),
-		model.KindHTTPRoute: newStore("httproutes", f.sync),
-		model.KindGRPCRoute: newStore("grpcroutes", f.sync),
+		model.KindIngress:   newStore(model.KindIngress, "ingresses", f.sync),
+		model.KindHTTPRoute: newStore(model.KindHTTPRoute, "httproutes", f.sync),
+		model.KindGRPCRoute: newStore(model.KindGRPCRoute, "grpcroutes", f.sync),
 	}
-	f.classes = newStore("ingressclasses", syncAll)
-	f.gateways = newStore("gateways", syncAll)
-	f.gatewayClasses = newStore("gatewayclasses", syncAll)
-	f.namespaces = newStore("namespaces", func(k key) { f.syncAll(k.Name) })
+	f.classes = newStore("IngressClass", "ingressclasses", syncAll)
+	f.gateways = newStore(model.KindGateway, "gateways", syncAll)
+	f.gatewayClasses = newStore(gateway.KindClass, "gatewayclasses", syncAll)
+	f.namespaces = newStore("Namespace", "namespaces", func(namespace model.Object) { f.syncNamespace(namespace.Name) })
 	return f
 }
 
 // Observe receives the state of a fleet, or nil if its template does not exist. It does not block.
 func (f *Feed) Observe(namespace, template string, o *inventory.Observation) {
-	k := key{Namespace: namespace, Name: template}
+	k := types.NamespacedName{Namespace: namespace, Name: template}
 	switch {
 	case f.grants[namespace] != nil:
 		f.inbox.Store(k, o)
 		f.wakeup.Raise()
-	case o != nil && slices.ContainsFunc(o.Checkpoints, describesIngresses):
-		f.unlisted.Store(k, nil)
+	case o != nil && slices.ContainsFunc(o.Checkpoints, hasOutcomes):
+		f.withoutGrant.Store(k, nil)
 	default:
-		f.unlisted.Delete(k)
+		f.withoutGrant.Delete(k)
 	}
 }
 
-func describesIngresses(v *views.RetainedCheckpoint) bool {
+func hasOutcomes(v *views.RetainedCheckpoint) bool {
 	return slices.ContainsFunc(v.Status.StoredFiles, func(file views.ArtifactStatus) bool { return file.Path == plan.OutcomesPath })
 }
 
-// Unlisted returns the namespaces of the fleets that serve Ingresses, but may not report on any.
+// Unlisted returns the namespaces of the fleets that use the Ingress library, but have no grant.
 func (f *Feed) Unlisted() (namespaces []string) {
-	for k := range f.unlisted.Range {
-		namespaces = append(namespaces, k.(key).Namespace)
+	for k := range f.withoutGrant.Range {
+		namespaces = append(namespaces, k.(types.NamespacedName).Namespace)
 	}
 	return namespaces
 }
@@ -197,7 +195,7 @@ func (f *Feed) Check(kind string) error {
 }
 
 // Unread returns the namespaces of the fleets that have deployed an output, but of which no checkpoint has been read.
-// The views of their Ingresses may be missing.
+// The views of their objects may be missing.
 func (f *Feed) Unread() (namespaces []string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()

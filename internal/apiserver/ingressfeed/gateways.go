@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/dynamic"
@@ -24,7 +25,7 @@ func (w *watchStore) gatewayClient() dynamic.NamespaceableResourceInterface {
 }
 
 // readGatewayAPI sets the fields that describe a GatewayClass, a Gateway or a route.
-func (o *object) readGatewayAPI(source *unstructured.Unstructured) {
+func (o *watchedObject) readGatewayAPI(source *unstructured.Unstructured) {
 	switch source.GetKind() {
 	case gateway.KindClass:
 		controller, _, _ := unstructured.NestedString(source.Object, "spec", "controllerName")
@@ -32,7 +33,6 @@ func (o *object) readGatewayAPI(source *unstructured.Unstructured) {
 	case model.KindGateway:
 		o.class, _, _ = unstructured.NestedString(source.Object, "spec", "gatewayClassName")
 	case model.KindHTTPRoute, model.KindGRPCRoute:
-		o.Name = model.Object{Kind: source.GetKind(), Name: o.Name}.RowName()
 		o.Labels = inventory.ViewLabels(source.GetLabels())
 		decoded, err := gateway.Decode(source.Object)
 		if err != nil {
@@ -43,7 +43,7 @@ func (o *object) readGatewayAPI(source *unstructured.Unstructured) {
 		o.digest = route.Declaration().Digest
 		for _, ref := range route.ParentRefs {
 			if parent := gateway.ParentOf(o.Namespace, ref); parent.Name != "" {
-				o.parents = append(o.parents, key{Namespace: parent.Namespace, Name: parent.Name})
+				o.parents = append(o.parents, parent)
 			}
 		}
 	}
@@ -57,47 +57,49 @@ func (f *Feed) servesGateways() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, fl := range f.fleets {
-		if fl.gatewayAPI != nil {
+		if fl.scope.gatewayAPI != nil {
 			return true
 		}
 	}
 	return false
 }
 
-// selectsParent reports whether a fleet serves one of the Gateways of a route, which may be nil. The caller must hold f.mu.
-func (f *Feed) selectsParent(fl *fleet, route *object) bool {
-	if route == nil || fl.gatewayAPI == nil {
+// selectsParent reports whether a fleet serves one of the Gateways of a route. The caller must hold f.mu.
+func (f *Feed) selectsParent(fl *fleet, route *watchedObject) bool {
+	if fl.scope.gatewayAPI == nil {
 		return false
 	}
 
-	return slices.ContainsFunc(route.parents, func(k key) bool {
-		parent := f.gateways.objects[k]
-		hasClass := parent != nil && parent.class == fl.gatewayAPI.Class
-		return hasClass && fl.watches(k.Namespace) && fl.gatewayAPI.Selects(k.Namespace, k.Name)
+	return slices.ContainsFunc(route.parents, func(k model.Object) bool {
+		parent := f.gateways.get(k.Namespace, k.Name)
+		hasClass := parent != nil && parent.class == fl.scope.gatewayAPI.Class
+		return hasClass && fl.watches(k.Namespace) && fl.scope.gatewayAPI.Selects(k.Namespace, k.Name)
 	})
 }
 
 // explainMissingParent is explainMissingFleet for a route. The caller must hold f.mu.
-func (f *Feed) explainMissingParent(route *object) views.IngressSummary {
-	mayBeForeign := len(route.parents) == 0 || f.gateways.objects == nil || f.gatewayClasses.objects == nil
+func (f *Feed) explainMissingParent(route *watchedObject) (_ views.IngressSummary, mayBeForeign bool) {
+	mayBeForeign = len(route.parents) == 0 || !f.gateways.isReadable() || !f.gatewayClasses.isReadable()
 	for _, k := range route.parents {
-		var class *object
-		if parent := f.gateways.objects[k]; parent != nil {
-			class = f.gatewayClasses.objects[key{Name: parent.class}]
+		parent := f.gateways.get(k.Namespace, k.Name)
+		if parent == nil {
+			continue
 		}
-		if class != nil && !class.isForeign {
+		class := f.gatewayClasses.get(metav1.NamespaceNone, parent.class)
+		if class == nil {
+			continue
+		}
+		if !class.isForeign {
 			return views.IngressSummary{
 				State: views.IngressUnknown, Reason: served.ReasonFleetUnknown,
 				Message: "no fleet selects the Gateway, has a readable checkpoint and may report on this namespace; ask the operator to check spec.ingress.gatewayAPI and --ingress-fleets",
-			}
+			}, false
 		}
-		mayBeForeign = mayBeForeign || class != nil
+		mayBeForeign = true
 	}
 
-	if mayBeForeign {
-		return views.IngressSummary{}
-	}
 	return views.IngressSummary{
-		State: views.IngressClosed, Reason: string(model.ReasonNotAttached), Message: "the Gateway or its GatewayClass does not exist; check the name and the namespace in spec.parentRefs",
-	}
+		State: views.IngressClosed, Reason: string(model.ReasonNotAttached),
+		Message: "the Gateway or its GatewayClass does not exist; check the name and the namespace in spec.parentRefs",
+	}, mayBeForeign
 }

@@ -93,7 +93,7 @@ func (w *world) put(kind, name, spec string) string {
 		err = w.crds.Tracker().Update(resource, o, o.GetNamespace())
 	}
 	w.must(err)
-	return fmt.Sprint("web ", reduce(o).Name, " ", o.GetUID(), " ", reduce(o).digest, " ", time.Now().Unix())
+	return fmt.Sprint("web ", model.Object{Kind: kind, Name: name}.RowName(), " ", o.GetUID(), " ", reduce(o).digest, " ", time.Now().Unix())
 }
 
 // expectRoutes checks the rows of the ServedHTTPRoutes, each followed by the status of its Served condition.

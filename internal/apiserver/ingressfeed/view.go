@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
+	"time"
 
 	"github.com/google/uuid"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -13,17 +13,18 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/views/served"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-// A view compares an Ingress in the cluster with its entry in each fleet's checkpoint:
+// A view compares an Ingress or a route in the cluster with its entry in each fleet's checkpoint:
 //   - If both have the same UID and digest, the view shows the entry's state.
-//   - If they differ, or a fleet of the Ingress's class watches its namespace but has no entry yet, the state is Pending.
+//   - If they differ, or a fleet selects the object and watches its namespace but has no entry yet, the state is Pending.
 //   - If only the entry exists, the state is Removing.
 //
-// A fleet can still serve an Ingress after its namespace was deleted, and another tenant may then get a namespace with
-// the same name. That tenant must not see the old Ingress. Each name therefore has up to two views: "shop/web" for the
+// A fleet can still serve an object after its namespace was deleted, and another tenant may then get a namespace with
+// the same name. That tenant must not see the old object. Each name therefore has up to two views: "shop/web" for the
 // current namespace, and "shop.deleted/web" for the entries of an earlier one.
 
 // The callers of the methods in this file must hold f.mu.
@@ -35,207 +36,253 @@ const maxTrackedNamespaces = 10_000
 // readers of all namespaces see them.
 const deletedSuffix = ".deleted"
 
-// syncAll updates the views of a namespace, or of all namespaces if it is empty.
-func (f *Feed) syncAll(namespace string) {
-	keys := f.viewKeys.Clone()
+// viewKey identifies one of the two views of an object's name.
+type viewKey struct {
+	object             model.Object
+	ofDeletedNamespace bool
+}
+
+// namespace returns the namespace in the view's metadata.
+func (k viewKey) namespace() string {
+	if k.ofDeletedNamespace {
+		return k.object.Namespace + deletedSuffix
+	}
+	return k.object.Namespace
+}
+
+// cachedView returns a view, or nil.
+func (f *Feed) cachedView(k viewKey) *views.ServedIngress {
+	return f.caches[k.object.Kind].Peek(k.namespace(), k.object.Name)
+}
+
+func (f *Feed) dropHistory() {
+	for _, cache := range f.caches {
+		cache.DropHistory()
+	}
+}
+
+func (f *Feed) syncAll() { f.syncNamespace(metav1.NamespaceAll) }
+
+// syncNamespace updates the views of a namespace.
+func (f *Feed) syncNamespace(namespace string) {
+	objects := sets.New[model.Object]()
+	for k := range f.viewKeys {
+		objects.Insert(k.object)
+	}
 	for _, source := range f.sources {
-		keys.Insert(slices.Collect(maps.Keys(source.objects))...)
+		objects.Insert(slices.Collect(maps.Keys(source.objects))...)
 	}
 	for _, fl := range f.fleets {
-		keys.Insert(slices.Collect(maps.Keys(fl.entries))...)
+		objects.Insert(slices.Collect(maps.Keys(fl.entries))...)
 	}
-	for k := range keys {
-		if namespace == "" || k.Namespace == namespace {
-			f.sync(k)
+	for o := range objects {
+		if namespace == metav1.NamespaceAll || o.Namespace == namespace {
+			f.sync(o)
 		}
 	}
 
 	// A watch from an earlier resource version must not replay the views of a namespace's previous owner.
 	for name, created := range f.oldestDeleted {
-		if f.predatesNamespace(name, metav1.NewTime(created)) || len(f.oldestDeleted) > maxTrackedNamespaces {
-			f.caches.dropHistory()
+		if f.predatesNamespace(name, created) || len(f.oldestDeleted) > maxTrackedNamespaces {
+			f.dropHistory()
 			clear(f.oldestDeleted)
 		}
 	}
 }
 
-// predatesNamespace reports whether an Ingress belonged to an earlier namespace with the same name.
-func (f *Feed) predatesNamespace(name string, created metav1.Time) bool {
-	namespace := f.namespaces.objects[key{Name: name}]
-	return namespace != nil && created.Before(&namespace.CreationTimestamp)
+// predatesNamespace reports whether an object belonged to an earlier namespace with the same name.
+func (f *Feed) predatesNamespace(name string, created time.Time) bool {
+	namespace := f.namespaces.get(metav1.NamespaceNone, name)
+	return namespace != nil && created.Before(namespace.CreationTimestamp.Time)
 }
 
-// outlivesNamespace reports whether the namespace of an entry has been deleted, even if its name is in use again.
-func (f *Feed) outlivesNamespace(e *served.Entry) bool {
-	isMissing := f.namespaces.err == nil && f.namespaces.objects[key{Name: e.Namespace}] == nil
-	return isMissing || f.predatesNamespace(e.Namespace, metav1.NewTime(e.Created))
-}
-
-// sync updates the views of one name, for the namespace's current and previous owners.
-func (f *Feed) sync(k key) {
-	k.Namespace = strings.TrimSuffix(k.Namespace, deletedSuffix)
-	f.syncView(key{Namespace: k.Namespace + deletedSuffix, Name: k.Name})
-	f.syncView(k)
+// sync updates both views of an object's name.
+func (f *Feed) sync(o model.Object) {
+	f.syncView(viewKey{object: o, ofDeletedNamespace: true})
+	f.syncView(viewKey{object: o})
 }
 
 // syncView creates, updates or deletes one view. A view whose UID changes is deleted first.
-func (f *Feed) syncView(k key) {
-	v := f.view(k)
-	before := f.caches.peek(k)
+func (f *Feed) syncView(k viewKey) {
+	v := f.computeView(k)
+	before := f.cachedView(k)
 	sameObject := before != nil && v != nil && v.UID == before.UID
 	if sameObject {
 		v.Status.Conditions = slices.Clone(before.Status.Conditions)
 	} else if before != nil {
-		f.deleteView(k, before.CreationTimestamp)
+		f.deleteView(k, before.CreationTimestamp.Time)
 	}
 	if v == nil {
 		f.viewKeys.Delete(k)
 		return
 	}
 
-	kind := objectOf(k).Kind
-	setConditions(&v.Status, f.sources[kind])
+	setConditions(&v.Status, f.sources[k.object.Kind])
 	served.OmitRepeats(&v.Status)
-	f.caches[kind].Set(v)
+	f.caches[k.object.Kind].Set(v)
 	f.viewKeys.Insert(k)
 }
 
-// deleteView removes a view from the cache. It stays in the history of watch events, so deleteView notes its age for syncAll.
-func (f *Feed) deleteView(k key, created metav1.Time) {
-	if earliest, found := f.oldestDeleted[k.Namespace]; !found || earliest.After(created.Time) {
-		f.oldestDeleted[k.Namespace] = created.Time
+// deleteView removes a view from the cache. It stays in the history of watch events, so deleteView notes its age for syncNamespace.
+func (f *Feed) deleteView(k viewKey, created time.Time) {
+	namespace := k.namespace()
+	if earliest, found := f.oldestDeleted[namespace]; !found || earliest.After(created) {
+		f.oldestDeleted[namespace] = created
 	}
-	o := objectOf(k)
-	f.caches[o.Kind].Delete(o.Namespace, o.Name)
-	if f.predatesNamespace(k.Namespace, created) { // the watch of Ingresses was behind that of namespaces
-		f.caches.dropHistory()
+	f.caches[k.object.Kind].Delete(namespace, k.object.Name)
+	if f.predatesNamespace(namespace, created) { // the watch of the object was behind that of namespaces
+		f.dropHistory()
 	}
 }
 
-// view returns the view of an Ingress without conditions, or nil if it has none.
-func (f *Feed) view(viewKey key) *views.ServedIngress {
-	namespace, forDeletedNamespace := strings.CutSuffix(viewKey.Namespace, deletedSuffix)
-	k := key{Namespace: namespace, Name: viewKey.Name}
-	kind := objectOf(k).Kind
-	current := f.currentIngress(k)
-	ingress := current
-	if forDeletedNamespace {
-		ingress = nil // an existing Ingress belongs to the namespace's current owner
+// computeView returns a view without conditions, or nil if there must be none.
+func (f *Feed) computeView(k viewKey) *views.ServedIngress {
+	// 1. Collect the fleets that serve the object, or that should.
+	var current *watchedObject
+	if !k.ofDeletedNamespace { // an existing object belongs to the namespace's current owner
+		current = f.currentObject(k.object)
 	}
-	// identity provides the view's metadata. Without an Ingress, it comes from the entry with the lowest UID.
-	identity := ingress
-	classes := f.classesOf(ingress)
-	ingressOutdated := f.sources[kind].err != nil && !forDeletedNamespace
+	fleets := f.collectFleets(k, current)
 
-	// 1. Collect the fleets that serve the Ingress, or that should.
-	var fleets []views.IngressFleet
-	var hasUnreadFleet, isUnwatched bool
-	for _, fl := range f.fleets {
-		if !fl.mayReportOn(k.Namespace) {
-			continue
-		}
-		hasUnreadFleet = hasUnreadFleet || fl.unread
-		entry := fl.entries[k]
-		if f.isOrphan(entry, current) != forDeletedNamespace {
-			entry = nil // the entry belongs to the other view of this name
-		}
-		// A nil ingress has no classes or parents, so after this check at least one of entry and ingress is set.
-		if entry == nil && !classes.HasAny(fl.classes...) && !f.selectsParent(fl, ingress) {
-			continue
-		}
-		if entry == nil && !fl.watches(k.Namespace) {
-			isUnwatched = true // another fleet of the class may still serve it
-			continue
-		}
-		status := fl.compareRevisions(k, entry, ingress, ingressOutdated)
-		status.Namespace = fl.Namespace
-		status.Name = fl.Name
-		fleets = append(fleets, status)
-		if ingress == nil && (identity == nil || entry.UID < string(identity.UID)) {
-			identity = &object{ObjectMeta: metav1.ObjectMeta{UID: types.UID(entry.UID), CreationTimestamp: metav1.NewTime(entry.Created)}}
-		}
-	}
-	if identity == nil {
+	// 2. Choose the source of the view's metadata.
+	var source metav1.ObjectMeta
+	switch {
+	case current != nil:
+		source = current.ObjectMeta
+	case fleets.firstEntry != nil:
+		source.UID = types.UID(fleets.firstEntry.UID)
+		source.CreationTimestamp = metav1.NewTime(fleets.firstEntry.Created)
+	default:
 		return nil
 	}
 
-	// 2. Merge them, or explain why there are none.
-	status := views.ServedIngressStatus{IngressUID: identity.UID}
+	// 3. Merge the fleets, or explain why there are none.
+	status := views.ServedIngressStatus{IngressUID: source.UID}
 	switch {
-	case len(fleets) > 0:
-		status = served.Merge(identity.UID, fleets)
-	case isUnwatched && !hasUnreadFleet:
+	case len(fleets.statuses) > 0:
+		status = served.Merge(source.UID, fleets.statuses)
+	case fleets.anyIgnoresNamespace && !fleets.anyUnread:
 		status.State = views.IngressClosed
 		status.Reason = served.ReasonNamespaceNotWatched
 		status.Message = "no fleet of this class watches this namespace; ask the operator to add it to spec.ingress.watch.namespaces"
 		status.SetAccess(views.AccessUnknown) // it may be served before a checkpoint shows that
 	default:
-		status.IngressSummary = f.explainMissingFleet(ingress, classes)
+		summary, mayBeForeign := f.explainMissingFleet(k.object.Kind, current)
+		if mayBeForeign {
+			return nil
+		}
+		status.IngressSummary = summary
 		status.SetAccess(views.AccessUnknown) // it is not None, because a controller needs no IngressClass to serve an Ingress
 	}
-	if status.State == "" {
-		return nil
-	}
-	// A fleet without a readable checkpoint may serve the Ingress with less protection, so only Public is certain.
-	if hasUnreadFleet && status.Access != views.AccessPublic {
+
+	// A fleet without a readable checkpoint may serve the object with less protection, so only Public is certain.
+	if fleets.anyUnread && status.Access != views.AccessPublic {
 		status.SetAccess(views.AccessUnknown)
 		status.Reason = cmp.Or(status.Reason, served.ReasonFleetUnknown)
-		status.Message = cmp.Or(status.Message, "another fleet may serve this "+kind+" too, but has no readable checkpoint")
+		status.Message = cmp.Or(status.Message, "another fleet may serve this "+k.object.Kind+" too, but has no readable checkpoint")
 	}
 	return &views.ServedIngress{Status: status, ObjectMeta: metav1.ObjectMeta{
-		Namespace: viewKey.Namespace, Name: objectOf(k).Name, Labels: identity.Labels, CreationTimestamp: identity.CreationTimestamp,
-		UID: types.UID(uuid.NewSHA1(uuid.NameSpaceURL, []byte("servedingresses/"+identity.UID)).String()),
+		Namespace: k.namespace(), Name: k.object.Name, Labels: source.Labels, CreationTimestamp: source.CreationTimestamp,
+		UID: types.UID(uuid.NewSHA1(uuid.NameSpaceURL, []byte("servedingresses/"+source.UID)).String()),
 	}}
 }
 
-// currentIngress returns an Ingress as the watch last delivered it, or nil if it does not exist.
-func (f *Feed) currentIngress(k key) *object {
-	source := f.sources[objectOf(k).Kind]
-	ingress := source.objects[k]
-	if ingress != nil && source.err != nil && f.predatesNamespace(k.Namespace, ingress.CreationTimestamp) {
+// viewFleets is what the fleets that may report on a namespace contribute to one view.
+type viewFleets struct {
+	statuses []views.IngressFleet
+	// firstEntry is the entry with the lowest UID, or nil.
+	firstEntry *served.Entry
+	// anyIgnoresNamespace means that a fleet selects the object, but does not watch its namespace.
+	anyIgnoresNamespace bool
+	anyUnread           bool
+}
+
+// collectFleets compares the object in the cluster, which may be nil, with its entry in each fleet.
+func (f *Feed) collectFleets(k viewKey, current *watchedObject) (out viewFleets) {
+	o := k.object
+	isWatchFailing := f.sources[o.Kind].err != nil && !k.ofDeletedNamespace
+	for _, fl := range f.fleets {
+		if !fl.mayReportOn(o.Namespace) {
+			continue
+		}
+		out.anyUnread = out.anyUnread || fl.unread
+
+		var status views.IngressFleet
+		entry := fl.entries[o]
+		belongsToView := entry != nil && f.isOrphan(entry) == k.ofDeletedNamespace
+		switch {
+		case belongsToView:
+			status = entry.Status
+			if !isWatchFailing {
+				status = fl.compareRevisions(entry, current)
+			}
+			if out.firstEntry == nil || entry.UID < out.firstEntry.UID {
+				out.firstEntry = entry
+			}
+		case current == nil || !f.selects(fl, o.Kind, current):
+			continue
+		case !fl.watches(o.Namespace):
+			out.anyIgnoresNamespace = true // another fleet of the class may still serve it
+			continue
+		default:
+			status.Access = views.AccessUnknown // it may be served before a checkpoint shows that
+			status = fl.markWaiting(o, status, views.IngressPending)
+		}
+
+		status.Namespace = fl.Namespace
+		status.Name = fl.Name
+		out.statuses = append(out.statuses, status)
+	}
+	return out
+}
+
+// currentObject returns an object as the watch last delivered it, or nil if it does not exist.
+func (f *Feed) currentObject(o model.Object) *watchedObject {
+	source := f.sources[o.Kind]
+	current := source.objects[o]
+	if current != nil && source.err != nil && f.predatesNamespace(o.Namespace, current.CreationTimestamp.Time) {
 		return nil // the failing watch has missed its deletion
 	}
-	return ingress
+	return current
 }
 
-// isOrphan reports whether an entry is left over from a deleted namespace. current is the Ingress that now has the
-// entry's name. Both may be nil.
-func (f *Feed) isOrphan(entry *served.Entry, current *object) bool {
-	if entry == nil {
+// isOrphan reports whether an entry is left over from a deleted namespace, even if the name of that is in use again.
+func (f *Feed) isOrphan(entry *served.Entry) bool {
+	if current := f.currentObject(entry.Object); current != nil && entry.UID == string(current.UID) {
 		return false
 	}
-	stillExists := current != nil && entry.UID == string(current.UID)
-	return !stillExists && f.outlivesNamespace(entry)
+
+	namespace := entry.Object.Namespace
+	isMissing := f.namespaces.err == nil && f.namespaces.get(metav1.NamespaceNone, namespace) == nil
+	return isMissing || f.predatesNamespace(namespace, entry.Created)
 }
 
-// compareRevisions returns the fleet's status for an Ingress. entry is the served revision, and ingress is the one in the
-// cluster. One of them may be nil. ingressOutdated means that the watch fails, so the two cannot be compared.
-func (fl *fleet) compareRevisions(k key, entry *served.Entry, ingress *object, ingressOutdated bool) views.IngressFleet {
-	if entry == nil {
-		var status views.IngressFleet
-		status.Access = views.AccessUnknown // it may be served before a checkpoint shows that
-		return fl.markWaiting(k, status, views.IngressPending)
+// compareRevisions returns the fleet's status for an object. entry is the served revision, and current is the one in the
+// cluster, or nil.
+func (fl *fleet) compareRevisions(entry *served.Entry, current *watchedObject) views.IngressFleet {
+	if current == nil {
+		return fl.markWaiting(entry.Object, entry.Status, views.IngressRemoving)
 	}
-	if ingressOutdated {
-		return entry.Status
-	}
-	if ingress == nil {
-		return fl.markWaiting(k, entry.Status, views.IngressRemoving)
-	}
-	if entry.UID != string(ingress.UID) || entry.Digest != ingress.digest {
-		return fl.markWaiting(k, entry.Status, views.IngressPending)
+	if entry.UID != string(current.UID) || entry.Digest != current.digest {
+		return fl.markWaiting(entry.Object, entry.Status, views.IngressPending)
 	}
 	return entry.Status
 }
 
-// classesOf returns the class of an Ingress, or the cluster's default classes if it names none. ingress may be nil.
-func (f *Feed) classesOf(ingress *object) sets.Set[string] {
-	switch {
-	case ingress == nil || ingress.isRoute():
-		return nil
-	case ingress.class != "":
+// selects reports whether a fleet serves the class of an Ingress, or one of the Gateways of a route.
+func (f *Feed) selects(fl *fleet, kind string, o *watchedObject) bool {
+	if kind == model.KindIngress {
+		return f.classesOf(o).HasAny(fl.scope.classes...)
+	}
+	return f.selectsParent(fl, o)
+}
+
+// classesOf returns the class of an Ingress, or the cluster's default classes if it names none.
+func (f *Feed) classesOf(ingress *watchedObject) sets.Set[string] {
+	if ingress.class != "" {
 		return sets.New(ingress.class)
 	}
+
 	defaults := sets.New[string]()
 	for _, class := range f.classes.objects {
 		if class.isDefault {
@@ -245,16 +292,19 @@ func (f *Feed) classesOf(ingress *object) sets.Set[string] {
 	return defaults
 }
 
-// explainMissingFleet describes an Ingress on which no fleet reports. The result is empty if the Ingress may
-// belong to another controller.
-func (f *Feed) explainMissingFleet(ingress *object, classes sets.Set[string]) views.IngressSummary {
-	if ingress.isRoute() {
-		return f.explainMissingParent(ingress)
+// explainMissingFleet describes an object on which no fleet reports. If the object may belong to another controller, the
+// summary must not be shown.
+func (f *Feed) explainMissingFleet(kind string, o *watchedObject) (_ views.IngressSummary, mayBeForeign bool) {
+	if kind == model.KindIngress {
+		return f.explainMissingClass(o)
 	}
+	return f.explainMissingParent(o)
+}
 
-	mayBeForeign := f.classes.objects == nil // IngressClasses are unreadable, so the class may be another controller's
-	for name := range classes {
-		class := f.classes.objects[key{Name: name}]
+func (f *Feed) explainMissingClass(ingress *watchedObject) (_ views.IngressSummary, mayBeForeign bool) {
+	mayBeForeign = !f.classes.isReadable()
+	for name := range f.classesOf(ingress) {
+		class := f.classes.get(metav1.NamespaceNone, name)
 		if class == nil {
 			continue
 		}
@@ -262,20 +312,18 @@ func (f *Feed) explainMissingFleet(ingress *object, classes sets.Set[string]) vi
 			return views.IngressSummary{
 				State: views.IngressUnknown, Reason: served.ReasonFleetUnknown,
 				Message: "no fleet of this class has a readable checkpoint and may report on this namespace; ask the operator to check the fleet and --ingress-fleets",
-			}
+			}, false
 		}
 		mayBeForeign = true
 	}
-	if mayBeForeign {
-		return views.IngressSummary{}
-	}
+
 	cause := fmt.Sprintf("IngressClass %.253q does not exist", ingress.class)
 	if ingress.class == "" {
 		cause = "the Ingress has no class, and there is no default"
 	}
 	return views.IngressSummary{
 		State: views.IngressClosed, Reason: served.ReasonClassNotFound, Message: cause + "; set spec.ingressClassName to an existing class",
-	}
+	}, mayBeForeign
 }
 
 func isWaiting(state views.IngressState) bool {
@@ -284,13 +332,13 @@ func isWaiting(state views.IngressState) bool {
 
 // markWaiting returns the status of the checkpoint's revision with a new state, and with the reason why the fleet has not
 // applied the edit or the deletion.
-func (fl *fleet) markWaiting(k key, status views.IngressFleet, state views.IngressState) views.IngressFleet {
-	why := fl.live.WhyPending(k.Namespace, k.Name, status.Problems)
+func (fl *fleet) markWaiting(o model.Object, status views.IngressFleet, state views.IngressState) views.IngressFleet {
+	why := fl.live.WhyPending(o, status.Problems)
 	wasServed := status.State == views.IngressServed || status.State == views.IngressDegraded
 	isFrozen := why.Reason == served.ReasonFleetBlocked || why.Reason == served.ReasonPinned
 	// If the intent is ahead of the checkpoint, the proxies may have the change already, so the checksums must match.
 	if isFrozen && wasServed && fl.loaded.Status.Checksum == fl.live.Intent.Checksum {
-		why.Message += ", and still serves the earlier revision of this " + objectOf(k).Kind
+		why.Message += ", and still serves the earlier revision of this " + o.Kind
 	}
 	status.State = state
 	status.Reason = why.Reason
@@ -302,7 +350,8 @@ func (fl *fleet) markWaiting(k key, status views.IngressFleet, state views.Ingre
 func setConditions(s *views.ServedIngressStatus, source *watchStore) {
 	isServed := metav1.Condition{Status: metav1.ConditionFalse, Reason: cmp.Or(s.Reason, string(s.State)), Message: s.Message}
 	pending := metav1.Condition{Status: metav1.ConditionFalse, Reason: "AsExpected"}
-	switch lag := findProxyLag(s.Fleets); {
+	lag := findProxyLag(s.Fleets)
+	switch {
 	case source.err != nil:
 		pending = metav1.Condition{Status: metav1.ConditionUnknown, Reason: "WatchesFailing", Message: "holdfast-apiserver cannot watch " + source.resource}
 		isServed = pending

@@ -36,29 +36,25 @@ var (
 	watchBackoff = backoff.Exponential{Initial: time.Second, Max: time.Minute}
 )
 
-// object holds the fields of a watched object that the views need.
-type object struct {
+// watchedObject holds the fields of a watched object that the views need.
+type watchedObject struct {
 	metav1.ObjectMeta
 	// class is that of an Ingress or a Gateway, and digest that of an Ingress or a route.
 	class, digest string
 	// parents are the Gateways that a route names.
-	parents []key
+	parents []model.Object
 	// isDefault and isForeign describe a class. A foreign class belongs to another controller.
 	isDefault, isForeign bool
 }
 
-func (o *object) key() key { return key{Namespace: o.Namespace, Name: o.Name} }
-
-func (o *object) isRoute() bool { return objectOf(o.key()).Kind != model.KindIngress }
-
-// reduce converts a watched object. It returns an *object unchanged.
-func reduce(obj any) *object {
+// reduce converts a watched object. It returns a *watchedObject unchanged.
+func reduce(obj any) *watchedObject {
 	m := obj.(metav1.Object)
-	o := &object{ObjectMeta: metav1.ObjectMeta{
+	o := &watchedObject{ObjectMeta: metav1.ObjectMeta{
 		Namespace: m.GetNamespace(), Name: m.GetName(), UID: m.GetUID(), ResourceVersion: m.GetResourceVersion(), CreationTimestamp: m.GetCreationTimestamp(),
 	}}
 	switch obj := obj.(type) {
-	case *object:
+	case *watchedObject:
 		return obj
 	case *networkingv1.Ingress:
 		o.Labels = inventory.ViewLabels(obj.Labels)
@@ -78,17 +74,29 @@ func reduce(obj any) *object {
 
 // watchStore is the store of one reflector. Feed.mu guards it.
 type watchStore struct {
-	feed         *Feed
-	resource     string
-	ofGatewayAPI bool
+	feed           *Feed
+	kind, resource string
+	ofGatewayAPI   bool
 	// changed updates the views that depend on an object.
-	changed func(key)
-	objects map[key]*object
+	changed func(model.Object)
+	// objects is nil before the first list, and while the feed is forbidden to read them.
+	objects map[model.Object]*watchedObject
 	// err is nil while objects is current.
 	err error
 }
 
 var _ cache.TransformingStore = (*watchStore)(nil)
+
+func (w *watchStore) keyOf(namespace, name string) model.Object {
+	return model.Object{Kind: w.kind, Namespace: namespace, Name: name}
+}
+
+// get returns an object, or nil.
+func (w *watchStore) get(namespace, name string) *watchedObject {
+	return w.objects[w.keyOf(namespace, name)]
+}
+
+func (w *watchStore) isReadable() bool { return w.objects != nil }
 
 type listWatcher[L runtime.Object] interface {
 	List(context.Context, metav1.ListOptions) (L, error)
@@ -150,7 +158,7 @@ func (w *watchStore) fail(err error) bool {
 	if apierrors.IsForbidden(err) {
 		w.objects = nil
 	}
-	w.feed.syncAll(metav1.NamespaceAll)
+	w.feed.syncAll()
 	return first
 }
 
@@ -165,23 +173,25 @@ func (w *watchStore) Add(obj any) error { return w.Update(obj) }
 // Update implements cache.ReflectorStore.
 func (w *watchStore) Update(obj any) error {
 	o := reduce(obj)
+	k := w.keyOf(o.Namespace, o.Name)
 	w.feed.mu.Lock()
 	defer w.feed.mu.Unlock()
-	if before := w.objects[o.key()]; before != nil {
+	if before := w.objects[k]; before != nil {
 		before.ResourceVersion = o.ResourceVersion
 		if reflect.DeepEqual(before, o) {
 			return nil // for example, a Gateway's status changes with each new route
 		}
 	}
 
-	w.objects[o.key()] = o
-	w.changed(o.key())
+	w.objects[k] = o
+	w.changed(k)
 	return nil
 }
 
 // Delete implements cache.ReflectorStore.
 func (w *watchStore) Delete(obj any) error {
-	k := reduce(obj).key()
+	o := reduce(obj)
+	k := w.keyOf(o.Namespace, o.Name)
 	w.feed.mu.Lock()
 	defer w.feed.mu.Unlock()
 	delete(w.objects, k)
@@ -191,16 +201,16 @@ func (w *watchStore) Delete(obj any) error {
 
 // Replace implements cache.ReflectorStore.
 func (w *watchStore) Replace(list []any, _ string) error {
-	objects := make(map[key]*object, len(list))
+	objects := make(map[model.Object]*watchedObject, len(list))
 	for _, obj := range list {
 		o := reduce(obj)
-		objects[o.key()] = o
+		objects[w.keyOf(o.Namespace, o.Name)] = o
 	}
 	w.feed.mu.Lock()
 	defer w.feed.mu.Unlock()
 	w.objects = objects
 	w.err = nil
-	w.feed.syncAll(metav1.NamespaceAll)
+	w.feed.syncAll()
 	return nil
 }
 
@@ -212,24 +222,23 @@ func (w *watchStore) Resync() error { return nil }
 func (f *Feed) CatchUp(ctx context.Context, kind, namespace, name string) error {
 	readCtx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
-	current, err := f.get(readCtx, kind, namespace, name)
+	current, err := f.fetch(readCtx, kind, namespace, name)
 	if err != nil {
 		return nil
 	}
 
 	source := f.sources[kind]
-	k := key{Namespace: namespace, Name: model.Object{Kind: kind, Name: name}.RowName()}
 	return wait.PollUntilContextTimeout(ctx, 10*time.Millisecond, catchUpTimeout, true, func(context.Context) (bool, error) {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		seen := ptr.Deref(source.objects[k], object{})
+		seen := ptr.Deref(source.get(namespace, name), watchedObject{})
 		order, err := resourceversion.CompareResourceVersion(seen.ResourceVersion, current.GetResourceVersion())
 		caughtUp := err == nil && order >= 0
 		return caughtUp || source.err != nil, nil
 	})
 }
 
-func (f *Feed) get(ctx context.Context, kind, namespace, name string) (metav1.Object, error) {
+func (f *Feed) fetch(ctx context.Context, kind, namespace, name string) (metav1.Object, error) {
 	if kind == model.KindIngress {
 		return f.client.NetworkingV1().Ingresses(namespace).Get(ctx, name, metav1.GetOptions{})
 	}

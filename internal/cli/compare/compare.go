@@ -1,5 +1,4 @@
 // Package compare describes the difference between two outputs in terms of Ingresses, for diff, rollback and resume.
-// An HTTPRoute or a GRPCRoute counts as an Ingress with a name such as "shop/httproute:web".
 //
 // Each row, backend, file and line of an output belongs to the Ingresses that depend on it, or else to the fleet. A
 // difference that the package does not understand is therefore reported as a change of the fleet's settings.
@@ -36,7 +35,7 @@ func Outputs(from, to *Side) *Comparison { return OutputsFor(from, to, Selector{
 // fleet, which can affect every Ingress.
 func OutputsFor(from, to *Side, selector Selector) *Comparison {
 	c := changesBetween(from, to)
-	maps.DeleteFunc(c.Ingresses, func(name string, _ []*Change) bool { return !selector.Matches(objectOf(name)) })
+	maps.DeleteFunc(c.Ingresses, func(o model.Object, _ []*Change) bool { return !selector.Matches(o) })
 	if selector != (Selector{}) && !selector.matchesAny(c.from.Routes) && !selector.matchesAny(c.to.Routes) {
 		c.Skip("%s/%s, which has no routes in either configuration; check its name", selector.Namespace, selector.Name)
 	}
@@ -62,7 +61,10 @@ func OutputsFor(from, to *Side, selector Selector) *Comparison {
 // may differ. It is cheaper than Outputs, because it does not judge access.
 func Ingresses(from, to *Side) (names []string, fleetDiffers bool) {
 	c := changesBetween(from, to)
-	return cli.KeysOf(c.Ingresses, nil), len(c.Fleet)+len(c.NotChecked) > 0
+	for _, o := range sortedKeys(c.Ingresses) {
+		names = append(names, o.QualifiedName())
+	}
+	return names, len(c.Fleet)+len(c.NotChecked) > 0
 }
 
 func changesBetween(from, to *Side) *Comparison {
@@ -115,17 +117,17 @@ func (c *Comparison) compareRoutes() {
 		switch {
 		case c.followsHost(cmp.Or(was, is)):
 		case is == nil:
-			c.add(was.Ingress, "", fmt.Sprintf("removed %s -> %s", was.Name, was.Target))
+			c.add(was.Object, "", fmt.Sprintf("removed %s -> %s", was.Name, was.Target))
 			c.addRivals(was, c.to, "may get the requests for ")
 		case was == nil:
-			c.add(is.Ingress, "", fmt.Sprintf("added   %s -> %s", is.Name, is.Target))
-			c.compareSettings(is.Ingress, is.Name, nil, is.Settings)
+			c.add(is.Object, "", fmt.Sprintf("added   %s -> %s", is.Name, is.Target))
+			c.compareSettings(is.Object, is.Name, nil, is.Settings)
 			c.addRivals(is, c.from, "may lose the requests for ")
 		default:
 			if was.Target != is.Target {
-				c.add(is.Ingress, "", fmt.Sprintf("%s: %s -> %s", is.Name, was.Target, is.Target))
+				c.add(is.Object, "", fmt.Sprintf("%s: %s -> %s", is.Name, was.Target, is.Target))
 			}
-			c.compareSettings(is.Ingress, is.Name, was.Settings, is.Settings)
+			c.compareSettings(is.Object, is.Name, was.Settings, is.Settings)
 			if was.Settings[rows.AlsoMatches] != is.Settings[rows.AlsoMatches] {
 				c.addRivals(is, c.to, "may get or lose requests that resemble ")
 			}
@@ -136,7 +138,7 @@ func (c *Comparison) compareRoutes() {
 		is := c.to.Scans[host]
 		if !slices.Equal(common(was, is), common(is, was)) {
 			for _, route := range c.to.byHost[host] {
-				c.add(route.Ingress, "", "the paths of "+host+" are tried in another order")
+				c.add(route.Object, "", "the paths of "+host+" are tried in another order")
 			}
 		}
 	}
@@ -145,7 +147,7 @@ func (c *Comparison) compareRoutes() {
 // followsHost reports whether a route is the fleet's default backend on a host that an Ingress adds or removes.
 func (c *Comparison) followsHost(route *rows.DescribedRoute) bool {
 	isInOneOutput := c.from.Scans[route.Host] == nil || c.to.Scans[route.Host] == nil
-	if route.Ingress != fleet || route.Kind != model.Fallback || !isInOneOutput {
+	if route.Object != fleet || route.Kind != model.Fallback || !isInOneOutput {
 		return false
 	}
 	return len(c.from.namespacesOf(route.Host))+len(c.to.namespacesOf(route.Host)) > 0
@@ -160,13 +162,13 @@ func common(items, others []string) []string {
 // addRivals names the other Ingresses that a route affects. For example, a new path /api takes requests from the path /.
 func (c *Comparison) addRivals(route *rows.DescribedRoute, other *index, effect string) {
 	for _, rival := range other.rivalsOf(route) {
-		if rival.Ingress != route.Ingress && rival.Ingress != fleet {
-			c.add(rival.Ingress, "", effect+route.Name)
+		if rival.Object != route.Object && rival.Object != fleet {
+			c.add(rival.Object, "", effect+route.Name)
 		}
 	}
 }
 
-func (c *Comparison) compareSettings(owner, route string, from, to rows.Values) {
+func (c *Comparison) compareSettings(owner model.Object, route string, from, to rows.Values) {
 	for _, name := range cli.KeysOf(from, to) {
 		if from[name] != to[name] {
 			c.add(owner, route, name+": "+transition(from[name].Shown, to[name].Shown))
@@ -214,7 +216,7 @@ func (c *Comparison) compareSecretFiles() {
 			c.add(fleet, "", "certificate for "+host+": changed"+change)
 		}
 		for _, route := range c.to.byHost[host] {
-			c.add(route.Ingress, "", "certificate for "+host+": changed"+change)
+			c.add(route.Object, "", "certificate for "+host+": changed"+change)
 		}
 	}
 }
@@ -232,15 +234,15 @@ func (c *Comparison) fingerprints(name string) string {
 // compareRevisions names the edited Ingresses whose change the stand-ins for Secrets can hide. For example,
 // auth-tls-verify-depth changes only the CA file.
 func (c *Comparison) compareRevisions() {
-	digests := func(x *index) map[string]string {
-		found := map[string]string{}
+	digests := func(x *index) map[model.Object]string {
+		found := map[model.Object]string{}
 		text, exists := x.Files[plan.OutcomesPath]
 		_, all, err := routes.DecodeOutcomes(string(text))
 		if err != nil && exists {
 			c.Skip("the revisions of the Ingresses: %v", err)
 		}
 		for _, i := range all {
-			found[i.Namespace+"/"+i.Name] = i.Digest
+			found[i.Object] = i.Digest
 		}
 		return found
 	}
@@ -324,18 +326,17 @@ func (c *Comparison) compareAccess(selector Selector) {
 
 	d := access.Compare(c.from.maps, c.to.maps, nil)
 	for _, w := range d.Weakened {
-		subject := w.Subject()
-		if !w.ByDefaults && !selector.Matches(w.Before.Object()) && !selector.Matches(w.After.Object()) {
+		if !w.ByDefaults && !selector.Matches(w.Before.Object) && !selector.Matches(w.After.Object) {
 			continue
 		}
 
-		weakening := Weakening{Ingress: subject.Namespace + "/" + subject.Name, Before: w.Before.String(), After: w.After.String(), Reason: w.Reason}
+		weakening := Weakening{Ingress: w.Subject().QualifiedName(), Before: w.Before.String(), After: w.After.String(), Reason: w.Reason}
 		if slices.Contains(c.Weakened, weakening) {
 			continue
 		}
 
-		line := fmt.Sprintf("%s: %s -> %s: %s", objectOf(weakening.Ingress), w.Before, w.After, w.Reason)
-		if successor := w.After.Object(); successor != w.Before.Object() && successor.Name != "" {
+		line := fmt.Sprintf("%s: %s -> %s: %s", w.Subject(), w.Before, w.After, w.Reason)
+		if successor := w.After.Object; successor != w.Before.Object && successor.Name != "" {
 			line += ", through " + successor.String()
 		}
 		c.Weakened = append(c.Weakened, weakening)
@@ -354,9 +355,9 @@ func (c *Comparison) MarkClosed(served *Side) {
 	routes := newIndex(served, false).routes
 	for _, key := range cli.KeysOf(routes, nil) {
 		is := c.to.routes[key]
-		seemsOpen := is != nil && is.Target != rows.ClosedTarget && c.Ingresses[is.Ingress] != nil
+		seemsOpen := is != nil && is.Target != rows.ClosedTarget && c.Ingresses[is.Object] != nil
 		if seemsOpen && routes[key].Target == rows.ClosedTarget {
-			c.add(is.Ingress, is.Name, "uncertain: it stays closed if it needs a Secret that is missing or invalid")
+			c.add(is.Object, is.Name, "uncertain: it stays closed if it needs a Secret that is missing or invalid")
 		}
 	}
 }

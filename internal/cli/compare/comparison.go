@@ -1,8 +1,10 @@
 package compare
 
 import (
+	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strings"
 
@@ -24,16 +26,36 @@ type Comparison struct {
 	Weakened []Weakening         `json:"weakened"`
 	// NotChecked names everything that could not be compared, except the tenants' Secrets.
 	NotChecked []string `json:"notChecked"`
-	// Ingresses is keyed by "namespace/name", where the name of a route includes its kind.
 	// Fleet has the changes that belong to no Ingress, and can affect all.
-	Ingresses map[string][]*Change `json:"ingresses"`
-	Fleet     []*Change            `json:"fleet"`
+	Ingresses ChangesByObject `json:"ingresses"`
+	Fleet     []*Change       `json:"fleet"`
 	// FleetUncertain means that an input was missing, so the changes in Fleet may not happen.
 	FleetUncertain bool `json:"-"`
 
 	from, to *index
-	// known has the changes by Ingress and text.
-	known map[[2]string]*Change
+	known    map[changeKey]*Change
+}
+
+type changeKey struct {
+	owner model.Object
+	text  string
+}
+
+// ChangesByObject has the changes of each Ingress and route.
+type ChangesByObject map[model.Object][]*Change
+
+// MarshalJSON uses the qualified names as keys.
+func (all ChangesByObject) MarshalJSON() ([]byte, error) {
+	byName := make(map[string][]*Change, len(all))
+	for o, changes := range all {
+		byName[o.QualifiedName()] = changes
+	}
+	return json.Marshal(byName)
+}
+
+// sortedKeys returns the objects in the order of their qualified names.
+func sortedKeys[V any](m map[model.Object]V) []model.Object {
+	return slices.SortedFunc(maps.Keys(m), func(a, b model.Object) int { return strings.Compare(a.QualifiedName(), b.QualifiedName()) })
 }
 
 // Change is one difference. For a setting, Paths are the hosts and paths to which it applies.
@@ -61,13 +83,13 @@ type Weakening struct {
 func New() *Comparison {
 	return &Comparison{
 		Warnings: map[string][]string{}, Weakened: []Weakening{}, NotChecked: []string{},
-		Ingresses: map[string][]*Change{}, Fleet: []*Change{}, known: map[[2]string]*Change{},
+		Ingresses: ChangesByObject{}, Fleet: []*Change{}, known: map[changeKey]*Change{},
 	}
 }
 
 // add records a change of an Ingress or of the fleet. route may be empty.
-func (c *Comparison) add(owner, route, text string) {
-	key := [2]string{owner, text}
+func (c *Comparison) add(owner model.Object, route, text string) {
+	key := changeKey{owner, text}
 	if c.known[key] == nil {
 		c.known[key] = &Change{Text: text}
 		if owner == fleet {
@@ -95,9 +117,9 @@ func (c *Comparison) Skip(format string, args ...any) {
 
 // UsersOf returns a text such as "Ingress shop/web" for a backend or a secret file of the second output, or "" if no Ingress uses it.
 func (c *Comparison) UsersOf(part string) string {
-	users := sets.List(c.to.users[part].Clone().Delete(fleet))
-	for i, name := range users {
-		users[i] = objectOf(name).String()
+	var users []string
+	for _, o := range sortedKeys(c.to.users[part].Clone().Delete(fleet)) {
+		users = append(users, o.String())
 	}
 	return strings.Join(users, ", ")
 }
@@ -112,8 +134,8 @@ func (c *Comparison) Describe(file string) string {
 
 // AffectsGateways reports whether the listeners, hosts or routes of the Gateway API differ.
 func (c *Comparison) AffectsGateways() bool {
-	for name := range c.Ingresses {
-		if objectOf(name).Kind != model.KindIngress {
+	for o := range c.Ingresses {
+		if o.Kind != model.KindIngress {
 			return true
 		}
 	}
@@ -134,8 +156,8 @@ func (c *Comparison) Text(limit int) string {
 	}
 	WriteSection(&text, "WARNING: not checked", c.NotChecked, 0)
 	text.WriteString(c.summary() + "\n")
-	for _, name := range cli.KeysOf(c.Ingresses, nil) {
-		WriteSection(&text, objectOf(name).String(), c.Ingresses[name], limit)
+	for _, o := range sortedKeys(c.Ingresses) {
+		WriteSection(&text, o.String(), c.Ingresses[o], limit)
 	}
 	WriteSection(&text, "The fleet's settings", c.Fleet, limit)
 	text.WriteString("The tenants' Secrets were not read, so their current content was not checked.\n")
@@ -165,9 +187,9 @@ func (c *Comparison) summary() string {
 	}
 	namespaces := sets.New[string]()
 	counts := map[string]int{}
-	for name := range c.Ingresses {
-		namespaces.Insert(objectOf(name).Namespace)
-		counts[objectOf(name).Kind]++
+	for o := range c.Ingresses {
+		namespaces.Insert(o.Namespace)
+		counts[o.Kind]++
 	}
 
 	text := fmt.Sprint("Affected Ingresses: ", counts[model.KindIngress])

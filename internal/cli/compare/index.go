@@ -19,8 +19,8 @@ import (
 // CRTListPath and tlsMapPath are the files in which the Ingress library lists its certificates and the hosts that ask for TLS.
 const CRTListPath, tlsMapPath = "files/certificates.txt", "maps/tls.map"
 
-// fleet takes the place of an Ingress's name for everything that belongs to no Ingress.
-const fleet = ""
+// fleet is the owner of everything that belongs to no object.
+var fleet = model.Object{}
 
 // index divides an output among its Ingresses. Whatever it does not recognize stays in texts, and belongs to the fleet.
 type index struct {
@@ -31,7 +31,7 @@ type index struct {
 	routes map[string]*rows.DescribedRoute
 	byHost map[string][]*rows.DescribedRoute
 	// users has the Ingresses that depend on a backend or a secret file.
-	users map[string]sets.Set[string]
+	users map[string]sets.Set[model.Object]
 	// backends has the lines of the backends with users, and texts has the rest of each file.
 	backends, texts map[string]string
 	// tlsNames has the settings of all TLS names. Fleet has only those of the names without routes.
@@ -47,7 +47,8 @@ var secretDigest = regexp.MustCompile(`(?:_trust)?_[0-9a-f]{16,32}\b`)
 func newIndex(o *Side, withoutSecrets bool) *index {
 	x := &index{
 		Side: o, maps: rows.Maps{}, routes: map[string]*rows.DescribedRoute{}, byHost: map[string][]*rows.DescribedRoute{},
-		users: map[string]sets.Set[string]{}, backends: map[string]string{}, texts: map[string]string{}, shown: map[string]string{}, tlsNames: rows.Values{},
+		users: map[string]sets.Set[model.Object]{}, backends: map[string]string{}, texts: map[string]string{},
+		shown: map[string]string{}, tlsNames: rows.Values{},
 	}
 	for name, text := range o.Files {
 		x.texts[name] = string(text)
@@ -68,23 +69,23 @@ func newIndex(o *Side, withoutSecrets bool) *index {
 		x.Routes = append(x.Routes, &rows.DescribedRoute{Name: "route " + r.Key + " in " + r.Map, Target: r.Backend})
 	}
 	for _, r := range x.Routes {
-		key := r.Ingress + " " + r.Name
+		key := r.Object.QualifiedName() + " " + r.Name
 		for x.routes[key] != nil {
 			key += " " // two patterns can have the same readable form
 		}
 		x.routes[key] = r
-		x.use(r.Ingress, slices.Concat(r.Backends, r.Files))
+		x.use(r.Object, slices.Concat(r.Backends, r.Files))
 	}
 	x.splitConfiguration()
 	return x
 }
 
-func (x *index) use(ingress string, parts []string) {
+func (x *index) use(user model.Object, parts []string) {
 	for _, part := range parts {
 		if x.users[part] == nil {
-			x.users[part] = sets.New[string]()
+			x.users[part] = sets.New[model.Object]()
 		}
-		x.users[part].Insert(ingress)
+		x.users[part].Insert(user)
 	}
 }
 
@@ -115,7 +116,7 @@ func (x *index) addLibrary(withoutSecrets bool) {
 			if r.Settings[name] != value {
 				r.Settings.Add(name, value.Shown, value.Exact)
 			}
-			x.use(r.Ingress, files)
+			x.use(r.Object, files)
 		}
 	}
 	secure := sets.New[string]()
@@ -210,13 +211,7 @@ func (x *index) rivalsOf(r *rows.DescribedRoute) (rivals []*rows.DescribedRoute)
 func (x *index) namespacesOf(host string) []string {
 	namespaces := sets.New[string]()
 	for _, r := range x.byHost[host] {
-		namespaces.Insert(objectOf(r.Ingress).Namespace)
+		namespaces.Insert(r.Object.Namespace)
 	}
-	return sets.List(namespaces.Delete(fleet))
-}
-
-// objectOf reads a name such as "shop/web" or "shop/httproute:web".
-func objectOf(name string) model.Object {
-	namespace, rowName, _ := strings.Cut(name, "/")
-	return model.ParseRowName(namespace, rowName)
+	return sets.List(namespaces.Delete(fleet.Namespace))
 }

@@ -9,8 +9,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 )
 
-// Selector is the value of the flag --ingress. Name matches all kinds, unless it has a prefix such as "httproute:".
-// The zero value matches every object.
+// Selector is the value of the flag --ingress. See model.Object.HasName for Name. The zero value matches every object.
 type Selector struct{ Namespace, Name string }
 
 // ParseSelector parses NAMESPACE/NAME. It returns the zero value for "".
@@ -24,9 +23,9 @@ func ParseSelector(text string) (Selector, error) {
 
 // Matches reports whether an Ingress or a route is selected.
 func (s Selector) Matches(o model.Object) bool {
-	return s == Selector{} || o.Namespace == s.Namespace && (o.Name == s.Name || o.RowName() == s.Name)
+	return s == Selector{} || o.Namespace == s.Namespace && o.HasName(s.Name)
 }
 
 func (s Selector) matchesAny(routes []*rows.DescribedRoute) bool {
-	return slices.ContainsFunc(routes, func(r *rows.DescribedRoute) bool { return s.Matches(objectOf(r.Ingress)) })
+	return slices.ContainsFunc(routes, func(r *rows.DescribedRoute) bool { return s.Matches(r.Object) })
 }

@@ -1,5 +1,4 @@
-// Package ingresses computes and prints ServedIngresses, for the routes command. Until it is printed, the view of an
-// HTTPRoute or a GRPCRoute is a ServedIngress with a name such as httproute:shop.
+// Package ingresses computes and prints the views of Ingresses and routes, for the routes command.
 package ingresses
 
 import (
@@ -28,7 +27,7 @@ import (
 
 // Of returns the ServedIngresses of a report, sorted by namespace and name. Unless the report is from the aggregated API, they
 // are computed from one checkpoint of each fleet. The error says why the result may be incomplete.
-func Of(r *cli.Report) (all []*views.ServedIngress, omitted error) {
+func Of(r *cli.Report) (all []cli.ServedObject, omitted error) {
 	// IngressSource has stored objects to use instead of r.Ingresses, if that list is incomplete.
 	if r.IngressSource != nil {
 		all, omitted = Of(r.IngressSource)
@@ -44,8 +43,8 @@ func Of(r *cli.Report) (all []*views.ServedIngress, omitted error) {
 }
 
 // fromCheckpoints computes the ServedIngresses of all fleets. An Ingress that several fleets serve gets one merged view.
-func fromCheckpoints(r *cli.Report) (all []*views.ServedIngress, omitted error) {
-	byName := map[string]*views.ServedIngress{}
+func fromCheckpoints(r *cli.Report) (all []cli.ServedObject, omitted error) {
+	byObject := map[model.Object]*views.ServedIngress{}
 	for _, intent := range r.Intents {
 		entries, err := entriesOf(r, intent)
 		if err != nil {
@@ -54,14 +53,15 @@ func fromCheckpoints(r *cli.Report) (all []*views.ServedIngress, omitted error) 
 		for _, e := range entries {
 			e.Status.Namespace = intent.Namespace
 			e.Status.Name = intent.Name
-			key := e.Namespace + " " + e.Name // with a space, the keys sort by namespace first
-			v := cmp.Or(byName[key], &views.ServedIngress{ObjectMeta: metav1.ObjectMeta{Namespace: e.Namespace, Name: e.Name}})
+			v := cmp.Or(byObject[e.Object], &views.ServedIngress{})
+			v.Namespace = e.Object.Namespace
+			v.Name = e.Object.Name
 			v.Status = served.Merge(types.UID(e.UID), append(v.Status.Fleets, e.Status))
-			byName[key] = v
+			byObject[e.Object] = v
 		}
 	}
-	for _, key := range slices.Sorted(maps.Keys(byName)) {
-		all = append(all, byName[key])
+	for _, o := range slices.SortedFunc(maps.Keys(byObject), model.ByRowName) {
+		all = append(all, cli.ServedObject{Object: o, View: byObject[o]})
 	}
 	return all, omitted
 }
@@ -150,7 +150,7 @@ func MayExpireBy(v *views.ServedIngress, t time.Time) bool {
 }
 
 // Print prints ServedIngresses in one of display.TableFormats. The table is that of the aggregated API, but always shows the hosts.
-func Print(out io.Writer, all []*views.ServedIngress, format string, now time.Time) error {
+func Print(out io.Writer, all []cli.ServedObject, format string, now time.Time) error {
 	if len(all) == 0 && display.IsTable(format) {
 		_, err := fmt.Fprintln(out, "No Ingresses or routes found.")
 		return err
@@ -161,16 +161,17 @@ func Print(out io.Writer, all []*views.ServedIngress, format string, now time.Ti
 			table.ColumnDefinitions[i].Priority = 0
 		}
 	}
-	for _, v := range all {
-		table.Rows = append(table.Rows, metav1.TableRow{Object: runtime.RawExtension{Object: withOwnKind(*v)}, Cells: columns.Cells(v, now)})
+	for _, o := range all {
+		shown := *o.View
+		shown.Name = o.Object.RowName()
+		row := metav1.TableRow{Object: runtime.RawExtension{Object: withOwnKind(*o.View, o.Object.Kind)}, Cells: columns.Cells(&shown, now)}
+		table.Rows = append(table.Rows, row)
 	}
 	return display.PrintTable(out, table, format, true)
 }
 
-func withOwnKind(v views.ServedIngress) runtime.Object {
-	source := model.ParseRowName(v.Namespace, v.Name)
-	v.Name = source.Name
-	switch source.Kind {
+func withOwnKind(v views.ServedIngress, kind string) runtime.Object {
+	switch kind {
 	case model.KindHTTPRoute:
 		return (*views.ServedHTTPRoute)(&v)
 	case model.KindGRPCRoute:

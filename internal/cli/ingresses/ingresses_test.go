@@ -32,7 +32,7 @@ func TestIngresses_FromFiles(t *testing.T) {
 	}
 	for name, report := range map[string]*cli.Report{"backup": e.Report(t), "export": clitest.VerifyPath(t, exported)} {
 		all, err := ingresses.Of(report)
-		if err != nil || len(all) != 1 || !ingresses.MayExpireBy(all[0], clitest.Created.Time) {
+		if err != nil || len(all) != 1 || !ingresses.MayExpireBy(all[0].View, clitest.Created.Time) {
 			t.Fatalf("%s: got %v and %v, want one Ingress whose certificate may expire", name, all, err)
 		}
 		var table, page strings.Builder
@@ -59,7 +59,7 @@ func TestPrint_AbbreviatesHosts(t *testing.T) {
 		v := &views.ServedIngress{}
 		v.Status.Fleets = []views.IngressFleet{fleet}
 		var table strings.Builder
-		if err := ingresses.Print(&table, []*views.ServedIngress{v}, "table", clitest.Created.Time); err != nil {
+		if err := ingresses.Print(&table, []cli.ServedObject{{View: v}}, "table", clitest.Created.Time); err != nil {
 			t.Fatal(err)
 		}
 		clitest.WantText(t, table.String(), want)
@@ -68,7 +68,7 @@ func TestPrint_AbbreviatesHosts(t *testing.T) {
 
 func TestPrint_WideTableHasHostsOnce(t *testing.T) {
 	var table strings.Builder
-	if err := ingresses.Print(&table, []*views.ServedIngress{{}}, "wide", clitest.Created.Time); err != nil || strings.Count(table.String(), "HOSTS") != 1 {
+	if err := ingresses.Print(&table, []cli.ServedObject{{View: &views.ServedIngress{}}}, "wide", clitest.Created.Time); err != nil || strings.Count(table.String(), "HOSTS") != 1 {
 		t.Errorf("got the table %q and %v, want one column of hosts", table.String(), err)
 	}
 }

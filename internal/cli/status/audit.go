@@ -11,6 +11,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/history"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
@@ -75,13 +76,12 @@ type ingressRow struct {
 // auditIngresses counts the public Ingresses of a fleet. omitted says why the list may be incomplete.
 // fromViews means that the list is from the aggregated API. An empty list then gets a caveat, because only a
 // checkpoint can show that a fleet has no Ingresses.
-func auditIngresses(intent *views.DeploymentIntent, all []*views.ServedIngress, omitted error, fromViews bool) ingressAudit {
+func auditIngresses(intent *views.DeploymentIntent, all []cli.ServedObject, omitted error, fromViews bool) ingressAudit {
 	a := ingressAudit{byCertificate: map[string][]string{}}
 	isThisFleet := func(f views.IngressFleet) bool { return f.Namespace == intent.Namespace && f.Name == intent.Name }
-	for _, v := range all {
-		name := v.Namespace + "/" + v.Name
-		if at := slices.IndexFunc(v.Status.Fleets, isThisFleet); at >= 0 {
-			a.add(name, &v.Status.Fleets[at])
+	for _, o := range all {
+		if at := slices.IndexFunc(o.View.Status.Fleets, isThisFleet); at >= 0 {
+			a.add(o.Object.QualifiedName(), &o.View.Status.Fleets[at])
 		}
 	}
 	a.Count.Found = len(a.Public)

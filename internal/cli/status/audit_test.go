@@ -16,6 +16,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/internal/views/changelog"
@@ -70,7 +71,7 @@ func (a *audited) addIngress(namespace, name string, access views.Access, lifeti
 		IngressSummary: views.IngressSummary{State: views.IngressServed, Access: access, CertificateNotAfter: &expiry},
 		Routes:         []views.IngressRoute{{Host: host, Access: access, Certificate: &views.IngressCertificate{Fingerprint: host}}},
 	}}
-	a.Ingresses = append(a.Ingresses, v)
+	a.Ingresses = append(a.Ingresses, cli.ServedObject{Object: model.Object{Kind: model.KindIngress, Namespace: namespace, Name: name}, View: v})
 	c := views.Certificate{Path: "ssl/" + namespace + "_" + name + ".pem", Names: []string{host}, NotAfter: expiry, Fingerprint: host}
 	at, _ := slices.BinarySearchFunc(a.certificates.ExpiringFirst, expiry.Time, func(c views.Certificate, t time.Time) int { return c.NotAfter.Compare(t) })
 	a.certificates.ExpiringFirst = slices.Insert(a.certificates.ExpiringFirst, at, c)
@@ -119,7 +120,7 @@ func TestWriteHTML_CountsAreBareNumbersOnlyIfComplete(t *testing.T) {
 		}, "1", "1", "2", "Expired web.shop.example.com ssl/shop_web.pem shop/web"},
 		{"Ingress of another fleet", func(a *audited) {
 			a.addIngress("shop", "web", views.AccessPublic, 80*day)
-			a.Ingresses[1].Status.Fleets[0].Name = "other"
+			a.Ingresses[1].View.Status.Fleets[0].Name = "other"
 		}, "0", "0", "0", "Public routes 0 of 1"},
 		{"forbidden", func(a *audited) {
 			a.addIngress("shop", "web", views.AccessPublic, 3*day)

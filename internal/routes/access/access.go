@@ -36,10 +36,9 @@ var clientModes = []string{"", "optional_no_ca", "optional", "on"}
 
 // Access is the effective access of a route. It shares no memory with the output.
 type Access struct {
-	// Namespace is empty if there is no route. Ingress is also empty for the operator's default backend.
-	// Otherwise it is a model.Object.RowName.
-	Namespace, Ingress string
-	Level              Level
+	// Object declares the route. Its namespace is empty if there is no route, and its name also for the operator's default backend.
+	model.Object
+	Level Level
 	// Kinds lists the protections that have an effect.
 	Kinds []string
 	// AllowListSkipsAuth is true if some clients need neither the route's password nor its authentication server.
@@ -96,7 +95,7 @@ func (a *Access) String() string {
 
 // newAccess combines a route's checks with the fleet's default source lists.
 func newAccess(host string, route rows.Route, c rows.Checks, defaults clients) *Access {
-	a := &Access{Namespace: strings.Clone(route.Namespace), Ingress: strings.Clone(route.Ingress), Level: None, listedNetworks: len(c.Allow) + len(c.Deny)}
+	a := &Access{Object: route.Object().Clone(), Level: None, listedNetworks: len(c.Allow) + len(c.Deny)}
 	a.revision = strings.Clone(route.Revision())
 	a.suspended = route.IsSuspended()
 	a.awaitsBackend = route.AwaitsBackend()
@@ -211,11 +210,8 @@ func (a *Access) isProtected() bool {
 
 func (a *Access) reachesPods() bool { return a.Level != None && !a.Redirects }
 
-// Object returns the Ingress, HTTPRoute or GRPCRoute.
-func (a *Access) Object() model.Object { return model.ParseRowName(a.Namespace, a.Ingress) }
-
 func (a *Access) declaresSameAs(other *Access) bool {
-	return a.Object() == other.Object() && a.revision == other.revision
+	return a.Object == other.Object && a.revision == other.revision
 }
 
 // isClosedLike reports whether a is closed in the same way as another closed route: both have the same Ingress and

@@ -17,9 +17,9 @@ func (c *comparison) noteCanaries(before, after map[string][]rows.Split) {
 	for _, direction := range []struct{ from, to map[string][]rows.Split }{{before, after}, {after, before}} {
 		for _, id := range slices.Sorted(maps.Keys(direction.from)) {
 			for _, split := range direction.from[id] {
-				sameIngress := func(other rows.Split) bool { return other.Ingress == split.Ingress }
+				sameIngress := func(other rows.Split) bool { return other.Object().Name == split.Object().Name }
 				if split.IsCanary() && !slices.ContainsFunc(direction.to[id], sameIngress) {
-					c.noteChanged(split.Namespace, split.Ingress)
+					c.Changed.Insert(split.Object())
 				}
 			}
 		}
@@ -31,9 +31,10 @@ func (c *comparison) noteCanaries(before, after map[string][]rows.Split) {
 func (c *comparison) noteRows(before, after *Table, changed, skipped map[string]bool) {
 	type rowAccess struct {
 		model.Key
-		namespace, ingress, access string
-		when                       rows.Conditions
-		redirects                  bool
+		object    model.Object
+		access    string
+		when      rows.Conditions
+		redirects bool
 	}
 	// sides has one bit for each table that has the row.
 	const inBoth = 0b11
@@ -42,25 +43,19 @@ func (c *comparison) noteRows(before, after *Table, changed, skipped map[string]
 		for host := range changed {
 			s := cmp.Or(t.sites[host], noSite)
 			for _, row := range s.Rows() {
-				route := rows.ReadRoute(row.Route)
+				object := rows.ReadRoute(row.Route).Object()
 				if skipped[host] {
-					c.noteChanged(route.Namespace, route.Ingress)
+					c.Changed.Insert(object)
 				} else {
 					a := t.access(s, row.Route)
-					sides[rowAccess{row.Key, route.Namespace, route.Ingress, a.String(), row.When, a.Redirects}] |= 1 << side
+					sides[rowAccess{row.Key, object, a.String(), row.When, a.Redirects}] |= 1 << side
 				}
 			}
 		}
 	}
 	for row, found := range sides {
 		if found != inBoth {
-			c.noteChanged(row.namespace, row.ingress)
+			c.Changed.Insert(row.object)
 		}
-	}
-}
-
-func (c *comparison) noteChanged(namespace, ingress string) {
-	if at, found := slices.BinarySearch(c.Changed[namespace], ingress); !found {
-		c.Changed[namespace] = slices.Insert(c.Changed[namespace], at, ingress)
 	}
 }

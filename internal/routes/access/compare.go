@@ -36,9 +36,9 @@ type Weakening struct {
 // Subject returns the Ingress that had the protection. For the defaults, its namespace and name are "*".
 func (w Weakening) Subject() model.Object {
 	if w.ByDefaults {
-		return model.Object{Namespace: "*", Name: "*"}
+		return model.Object{Kind: model.KindIngress, Namespace: "*", Name: "*"}
 	}
-	return model.Object{Namespace: w.Before.Namespace, Name: w.Before.Ingress}
+	return w.Before.Object
 }
 
 // Removed is the last known protection of a path, an Ingress or a Service that is not served now.
@@ -63,9 +63,9 @@ type Difference struct {
 	Weakened []Weakening
 	// Removed must be passed to the next comparison, which then detects an Ingress that is recreated or reopened with less protection.
 	Removed []Removed
-	// Changed lists, by namespace, the Ingresses whose access may be weaker or stronger. Nil stands for all Ingresses.
-	// The map is nil if the newer output is not from the Ingress library.
-	Changed map[string][]string
+	// Changed has the objects whose access may be weaker or stronger. It is nil if that is unknown, because the newer output
+	// is not from the Ingress library.
+	Changed sets.Set[model.Object]
 	// Skipped are the namespaces whose comparison exceeded maxSteps.
 	Skipped []string
 	// Incomplete means that nothing was compared, although one of the outputs is from the Ingress library.
@@ -106,7 +106,7 @@ func Compare(before, after rows.Maps, removed []Removed) Difference {
 	}
 	changed := rows.ChangedHosts(before, after)
 	if len(changed) == 0 {
-		return Difference{Removed: removed, Changed: map[string][]string{}}
+		return Difference{Removed: removed, Changed: sets.New[model.Object]()}
 	}
 	isWanted := relevantHosts(changed, removed)
 	from := newTable(before, isWanted)
@@ -122,7 +122,7 @@ func Compare(before, after rows.Maps, removed []Removed) Difference {
 	}
 
 	// 2. Compare the paths of each changed host, and list the Ingresses whose access has changed either way.
-	c.Changed = map[string][]string{}
+	c.Changed = sets.New[model.Object]()
 	c.noteCanaries(from.splits(), to.splits())
 	c.compareBothWays(from, to, changed)
 
@@ -180,7 +180,7 @@ func (c *comparison) compareBothWays(from, to *Table, changed map[string]bool) {
 
 	c.noteRows(from, to, changed, skipped)
 	for _, w := range slices.Concat(c.Weakened, reverse.Weakened) {
-		c.noteChanged(w.Before.Namespace, w.Before.Ingress)
+		c.Changed.Insert(w.Before.Object)
 	}
 }
 
@@ -357,7 +357,7 @@ func (c *comparison) compareRoutes(was, is *Access) bool {
 }
 
 func (c *comparison) report(was, is *Access, reason string) {
-	ingressUnchanged := was.Object() == is.Object() && (was.revision == is.revision || was.Level == None)
+	ingressUnchanged := was.Object == is.Object && (was.revision == is.revision || was.Level == None)
 	byDefaults := ingressUnchanged && c.before.defaultsRevision != c.after.defaultsRevision
 	c.Weakened = append(c.Weakened, Weakening{Before: was, After: is, Reason: reason, ByDefaults: byDefaults})
 }

@@ -3,6 +3,7 @@ package access
 import (
 	"fmt"
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 
@@ -63,7 +64,8 @@ func TestCompare_BoundsTheWorkOfEachNamespace(t *testing.T) {
 		}
 	}
 	got := Compare(before, restrictedSites(1, 0), nil)
-	if len(got.Skipped) != 1 || len(got.Changed[got.Skipped[0]]) == 0 || len(got.Weakened) != 1 {
+	isSkipped := func(o model.Object) bool { return slices.Contains(got.Skipped, o.Namespace) }
+	if len(got.Skipped) != 1 || !slices.ContainsFunc(got.Changed.UnsortedList(), isSkipped) || len(got.Weakened) != 1 {
 		t.Errorf("got skipped %q and %v, want one namespace and the other namespace's site", got.Skipped, got.Weakened)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
@@ -46,7 +45,7 @@ func (c *comparison) compareExposure(changed map[string]bool, removed []Removed)
 	}
 	reported := map[result]bool{}
 	for _, w := range c.Weakened {
-		reported[result{ingress: w.After.Object(), level: w.After.Level}] = true
+		reported[result{ingress: w.After.Object, level: w.After.Level}] = true
 	}
 	for _, baseline := range baselinesOf(before, removed) {
 		was := baseline.access
@@ -61,7 +60,7 @@ func (c *comparison) compareExposure(changed map[string]bool, removed []Removed)
 			}
 			continue
 		}
-		key := result{ingress: is.Object(), level: is.Level}
+		key := result{ingress: is.Object, level: is.Level}
 		if reason := exposureReason(baseline.object, was, is); reason != "" && !reported[key] {
 			reported[key] = true
 			c.report(was, is, reason)
@@ -139,15 +138,14 @@ func baselinesOf(before exposure, removed []Removed) []Removed {
 	// Ingresses come first, because their reasons say more than those of Services.
 	byKind := func(a, b model.Object) int { return cmp.Or(cmp.Compare(a.Kind, b.Kind), a.Compare(b)) }
 	for _, o := range slices.SortedFunc(maps.Keys(before), byKind) {
-		object := model.Object{Kind: o.Kind, Namespace: strings.Clone(o.Namespace), Name: strings.Clone(o.Name)}
-		baselines = append(baselines, Removed{object: object, access: before[o]})
+		baselines = append(baselines, Removed{object: o.Clone(), access: before[o]})
 	}
 	return baselines
 }
 
 // mustRemember reports whether the next comparison needs was, the earlier access of an object that is not served now.
 func mustRemember(was *Access, before, after exposure) bool {
-	ingress := was.Object()
+	ingress := was.Object
 	is := after[ingress]
 	if is == nil {
 		ingressIsGone := before[ingress] != nil // otherwise it has no route on a changed host

@@ -8,30 +8,6 @@ import (
 	"strings"
 )
 
-// The kinds of the objects that declare routes or TLS names.
-const (
-	KindIngress   = "Ingress"
-	KindGateway   = "Gateway"
-	KindHTTPRoute = "HTTPRoute"
-	KindGRPCRoute = "GRPCRoute"
-)
-
-// rowPrefixes precede the names of objects in map rows, logs and metrics. The name of an Ingress has no prefix.
-var rowPrefixes = map[string]string{KindHTTPRoute: "httproute:", KindGRPCRoute: "grpcroute:"}
-
-// RowName returns a name that includes the kind, such as httproute:shop.
-func (o Object) RowName() string { return rowPrefixes[o.Kind] + o.Name }
-
-// ParseRowName is the inverse of RowName.
-func ParseRowName(namespace, rowName string) Object {
-	for kind, prefix := range rowPrefixes {
-		if name, found := strings.CutPrefix(rowName, prefix); found {
-			return Object{Kind: kind, Namespace: namespace, Name: name}
-		}
-	}
-	return Object{Kind: KindIngress, Namespace: namespace, Name: rowName}
-}
-
 // The schemes of listeners.
 const (
 	HTTP  = "http"

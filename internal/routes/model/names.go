@@ -1,31 +1,12 @@
 package model
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"fmt"
 	"strconv"
 	"strings"
 )
-
-// Object identifies a Kubernetes object.
-type Object struct{ Kind, Namespace, Name string }
-
-func (o Object) String() string {
-	if o.Namespace == "" {
-		return o.Kind + " " + o.Name
-	}
-	return o.Kind + " " + o.Namespace + "/" + o.Name
-}
-
-// Compare orders objects by kind, namespace and name.
-func (o Object) Compare(other Object) int {
-	return cmp.Or(cmp.Compare(o.Kind, other.Kind), cmp.Compare(o.Namespace, other.Namespace), cmp.Compare(o.Name, other.Name))
-}
-
-// Sibling returns another object in the same namespace.
-func (o Object) Sibling(kind, name string) Object { return Object{kind, o.Namespace, name} }
 
 // Origin is a field of one revision of an object. Field is empty for the whole object.
 type Origin struct {

@@ -32,7 +32,9 @@ func (s State) MarshalText() ([]byte, error) {
 
 // Outcome is the result for a declared path, for a TLS name, or for another field that has problems.
 type Outcome struct {
-	From     Origin
+	From Origin
+	// IsPath is true for a path or a default backend.
+	IsPath   bool `json:"-"`
 	State    State
 	Problems []Problem `json:",omitempty"`
 }

@@ -106,8 +106,8 @@ type Draft struct {
 	Err error
 	// Literal is the path when read literally instead of as an expression. Its Kind is empty if that reading is invalid.
 	Literal model.Path
-	// Listed is true for an element of http.paths.
-	Listed bool
+	// Listed is true for an element of http.paths or of a route's matches, and IsDefaultBackend for spec.defaultBackend.
+	Listed, IsDefaultBackend bool
 	// Loose is true if other controllers match a path such as /admin against /admin.php too. Closing the path
 	// then closes those requests as well.
 	Loose bool
@@ -332,6 +332,7 @@ func (p *parser) fallback(rule model.Origin, host string) Draft {
 	c := p.draft(rule, host, model.Path{Kind: model.Fallback, Value: "/"})
 	if backend := p.out.Source.Spec.DefaultBackend; backend != nil {
 		c.From = p.out.At("spec.defaultBackend")
+		c.IsDefaultBackend = true
 		c.To = backend.Service
 		c.ValidNames = HasValidNames(c.To)
 	}

@@ -224,8 +224,7 @@ func NamedChoices(file string, row plan.MapEntry) iter.Seq2[string, Choice] {
 			}
 			name := key
 			if c.When != "" {
-				route := ReadRoute(c.Route)
-				match := fmt.Sprintf("%s; %s/%s", c.When, route.Namespace, route.Ingress)
+				match := fmt.Sprintf("%s; %s", c.When, ReadRoute(c.Route).Object().QualifiedName())
 				if c.Share == 0 {
 					matches[match]++
 				}

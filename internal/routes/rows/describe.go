@@ -25,8 +25,8 @@ type Description struct {
 
 // DescribedRoute is a route, or a split of one, with all rows that it refers to.
 type DescribedRoute struct {
-	// Ingress is "namespace/name". It is empty for the fleet's default backend.
-	Ingress string
+	// Object is the zero value for the fleet's default backend.
+	Object model.Object
 	// Name is a text such as "shop.example/app (Exact)", and Target one such as "Service web:80".
 	Name, Target string
 	// Start begins every path that the route matches on Host.
@@ -280,15 +280,15 @@ func (d *describer) addRoute(r *DescribedRoute, value string) {
 func (d *describer) addTarget(r *DescribedRoute, route Route) {
 	d.Routes = append(d.Routes, r)
 	r.Backends = append(r.Backends, route.Backend)
-	if route.Ingress != "" {
-		r.Ingress = route.Namespace + "/" + route.Ingress
+	if route.RowName != "" {
+		r.Object = route.Object()
 	}
 	switch {
 	case route.Backend == ClosedBackend:
 		r.Target = ClosedTarget
 	case RespondsItself(route.Backend):
 		r.Target = "redirect or fixed response"
-	case route.Ingress == "" || route.ServicePort() == route.Service:
+	case route.RowName == "" || route.ServicePort() == route.Service:
 		r.Target = "backend " + route.Backend // only its name identifies the namespace and the port
 	default:
 		r.Target = "Service " + route.ServicePort()

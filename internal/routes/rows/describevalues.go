@@ -41,7 +41,7 @@ func (r *DescribedRoute) describeTimeout(stored string) string {
 	}
 
 	seconds := fmt.Sprint(int64(timeout.Seconds()))
-	if namespace, name, _ := strings.Cut(r.Ingress, "/"); model.ParseRowName(namespace, name).Kind != model.KindIngress {
+	if r.Object.Kind == model.KindHTTPRoute || r.Object.Kind == model.KindGRPCRoute {
 		return seconds + "s"
 	}
 	return seconds

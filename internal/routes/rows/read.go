@@ -14,11 +14,12 @@ const (
 	SourcesMap  = "maps/sources.map"
 )
 
-// Route is the value of a route's row: "backend|namespace|ingress|service|ID|flags|path ID". Missing fields are
+// Route is the value of a route's row: "backend|namespace|row name|service|ID|flags|path ID". Missing fields are
 // empty. A field for the guard and a rewrite may follow in the row. Route omits both.
 type Route struct {
-	// Ingress is a model.Object.RowName. Service is "namespace/name" if it is in another namespace.
-	Backend, Namespace, Ingress, Service string
+	// RowName is the stored form of the object's kind and name, which Object decodes.
+	// Service is "namespace/name" if it is in another namespace.
+	Backend, Namespace, RowName, Service string
 	// ID starts the keys of the settings of the Ingress, and PathID those of this route alone.
 	ID, PathID string
 	flags      string
@@ -31,7 +32,10 @@ func ReadRoute(value string) Route {
 	for i := range fields {
 		fields[i], value, _ = strings.Cut(value, "|")
 	}
-	return Route{Backend: fields[0], Namespace: fields[1], Ingress: fields[2], Service: fields[3], ID: fields[4], flags: fields[5], PathID: fields[6]}
+	return Route{
+		Backend: fields[0], Namespace: fields[1], RowName: fields[2], Service: fields[3],
+		ID: fields[4], flags: fields[5], PathID: fields[6],
+	}
 }
 
 // IsSuspended reports whether the route is closed only until its protections can be enforced. See model.Action.Suspended.
@@ -48,8 +52,8 @@ func (r Route) IsClosedByFault() bool {
 // AwaitsBackend reports whether the route is suspended until its Service exists, or until a grant permits it.
 func (r Route) AwaitsBackend() bool { return r.IsSuspended() && (r.hasFlag("500") || r.hasFlag("503")) }
 
-// Object returns the Ingress, HTTPRoute or GRPCRoute.
-func (r Route) Object() model.Object { return model.ParseRowName(r.Namespace, r.Ingress) }
+// Object returns the Ingress, HTTPRoute or GRPCRoute. Its name is empty for the operator's default backend.
+func (r Route) Object() model.Object { return model.ParseRowName(r.Namespace, r.RowName) }
 
 // ServiceObject returns the Service, whose name is empty if the route has none.
 func (r Route) ServiceObject() model.Object {

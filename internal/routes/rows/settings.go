@@ -112,7 +112,7 @@ func sourceID(o model.Object) string {
 		return o.Namespace + "/_" + model.Digest(o.RowName())
 	}
 
-	return o.Namespace + "/" + o.RowName()
+	return o.QualifiedName()
 }
 
 // id returns the ID that starts the keys of the route's settings. For a protected Ingress it includes a digest of the

@@ -88,7 +88,7 @@ func ReadSplit(key, value string) (s Split, ok bool) {
 	s.PathID = id
 	s.Backend = nextField()
 	s.Namespace = nextField()
-	s.Ingress = nextField()
+	s.RowName = nextField()
 	s.Service = nextField()
 	s.Weight = nextField()
 	s.Total = nextField()

@@ -219,7 +219,7 @@ func (w *writer) addRoute(r *model.Route) {
 
 // routeValue is the value of a route's row, which ReadRoute reads.
 type routeValue struct {
-	backend, namespace, ingress, service string
+	backend, namespace, rowName, service string
 	// id starts the keys of the Ingress's rows in the settings map, and pathID those of this path alone.
 	id, pathID string
 	flags      []string
@@ -228,12 +228,14 @@ type routeValue struct {
 
 // valueOf returns the value of a route's row. Only that of an open route refers to the settings s.
 func valueOf(r *model.Route, s *settings) routeValue {
-	v := routeValue{backend: BackendOf(r), namespace: r.From.Namespace, ingress: r.From.RowName(), service: r.Service().Name, guard: r.Access.Guard}
+	v := routeValue{
+		backend: BackendOf(r), namespace: r.From.Namespace, rowName: r.From.RowName(), service: r.Service().Name, guard: r.Access.Guard,
+	}
 	if r.ServiceNamespace != "" && v.service != "" {
 		v.service = r.ServiceNamespace + "/" + v.service
 	}
 	if r.From.Kind == "Service" {
-		v.ingress = "" // the operator's default backend
+		v.rowName = "" // the operator's default backend
 	}
 	if status := r.Action.Status; status != 0 && (!r.Action.Suspended || status != http.StatusForbidden) {
 		v.flags = []string{strconv.Itoa(status)}
@@ -252,7 +254,7 @@ func valueOf(r *model.Route, s *settings) routeValue {
 
 // String returns the following text. It omits empty fields at the end, but never the first four.
 //
-//	backend|namespace|ingress|service|id|,flag,flag,|pathID|guard
+//	backend|namespace|rowName|service|id|,flag,flag,|pathID|guard
 //
 // guard is the number of literal leading segments, after a + if separators must be literal too.
 func (v routeValue) String() string {
@@ -267,7 +269,7 @@ func (v routeValue) String() string {
 		}
 	}
 	optional := "|" + v.id + "|" + flags + "|" + v.pathID + "|" + guard
-	return v.backend + "|" + v.namespace + "|" + v.ingress + "|" + v.service + strings.TrimRight(optional, "|")
+	return v.backend + "|" + v.namespace + "|" + v.rowName + "|" + v.service + strings.TrimRight(optional, "|")
 }
 
 // addNetworks adds the rows of a list unless they exist. HAProxy can match an address against only a whole file, so

@@ -1,5 +1,5 @@
-// Package served computes the content of ServedIngresses. It is pure, and the API server and the plugin share it.
-// It treats an HTTPRoute or a GRPCRoute as an Ingress whose name includes its kind.
+// Package served computes the content of ServedIngresses, ServedHTTPRoutes and ServedGRPCRoutes. It is pure, and the API server
+// and the plugin share it.
 package served
 
 import (
@@ -12,7 +12,6 @@ import (
 	"time"
 	"unicode"
 
-	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/validation"
 
@@ -50,8 +49,8 @@ var ErrNoIngresses = errors.New("the output does not describe Ingresses")
 
 // Entry is what one fleet serves for one Ingress. Its slices are shared, and must not be modified.
 type Entry struct {
-	// Name is a model.Object.RowName, such as shop or httproute:shop.
-	Namespace, Name, UID string
+	Object model.Object
+	UID    string
 	// Digest is the parse.Digest of the served revision, or empty if none is served.
 	Digest  string
 	Created time.Time
@@ -59,15 +58,12 @@ type Entry struct {
 	Status views.IngressFleet
 }
 
-// Object returns the kind, the namespace and the plain name.
-func (e *Entry) Object() model.Object { return model.ParseRowName(e.Namespace, e.Name) }
-
 // loadedEntry is an Entry as the checkpoint alone describes it, with the data that Entries needs to adjust it.
 type loadedEntry struct {
 	Entry
 	// dependencies are the other Ingresses that can receive requests for this one's paths, and so affect its access.
 	// If dependsOnAll is set, the list is incomplete, and every Ingress counts as a dependency.
-	dependencies []string
+	dependencies []model.Object
 	dependsOnAll bool
 	forwards     []forward
 }
@@ -133,13 +129,10 @@ func Load(checksum string, files map[string][]byte, certificates []views.Certifi
 		c.GatewayAPI.Gateways = nil
 	}
 
-	byName := func(a, b routes.StoredIngress) int {
-		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
-	}
-	slices.SortStableFunc(stored, byName)
-	for _, i := range slices.CompactFunc(stored, func(a, b routes.StoredIngress) bool { return byName(a, b) == 0 }) {
-		if isValidName(i.Namespace, i.Name) {
-			e := l.loadEntry(&i, paths[types.NamespacedName{Namespace: i.Namespace, Name: i.Name}])
+	slices.SortStableFunc(stored, func(a, b routes.StoredIngress) int { return model.ByRowName(a.Object, b.Object) })
+	for _, outcome := range slices.CompactFunc(stored, func(a, b routes.StoredIngress) bool { return a.Object == b.Object }) {
+		if hasValidName(outcome.Object) {
+			e := l.loadEntry(&outcome, paths[outcome.Object])
 			e.Status.Snippets = template.Extended
 			c.entries = append(c.entries, e)
 		}
@@ -170,9 +163,8 @@ func parseMaps(files map[string][]byte) (rows.Maps, error) {
 	return maps, nil
 }
 
-func isValidName(namespace, rowName string) bool {
-	name := model.ParseRowName(namespace, rowName).Name
-	return len(validation.IsDNS1123Label(namespace)) == 0 && len(validation.IsDNS1123Subdomain(name)) == 0
+func hasValidName(o model.Object) bool {
+	return len(validation.IsDNS1123Label(o.Namespace)) == 0 && len(validation.IsDNS1123Subdomain(o.Name)) == 0
 }
 
 // loader holds the indexes that Load builds once for all Ingresses.
@@ -186,16 +178,15 @@ type loader struct {
 }
 
 // pathsByIngress groups the served paths by Ingress. A canary Ingress gets the paths whose traffic it splits.
-func (l *loader) pathsByIngress() map[types.NamespacedName][]rows.Row {
-	paths := map[types.NamespacedName][]rows.Row{}
+func (l *loader) pathsByIngress() map[model.Object][]rows.Row {
+	paths := map[model.Object][]rows.Row{}
 	for row := range l.table.Rows {
 		route := rows.ReadRoute(row.Route)
-		name := types.NamespacedName{Namespace: route.Namespace, Name: route.Ingress}
-		paths[name] = append(paths[name], row)
+		paths[route.Object()] = append(paths[route.Object()], row)
 		for _, split := range l.splits[route.PathID] {
 			if split.IsCanary() {
-				name.Name = split.Ingress
-				paths[name] = append(paths[name], row)
+				canary := route.Object().Sibling(model.KindIngress, split.Object().Name)
+				paths[canary] = append(paths[canary], row)
 			}
 		}
 	}
@@ -205,8 +196,8 @@ func (l *loader) pathsByIngress() map[types.NamespacedName][]rows.Row {
 // loadEntry builds the entry of one Ingress from its stored outcome and its served paths.
 func (l *loader) loadEntry(outcome *routes.StoredIngress, paths []rows.Row) loadedEntry {
 	entry := loadedEntry{Entry: Entry{
-		Namespace: strings.Clone(outcome.Namespace), Name: strings.Clone(outcome.Name),
-		UID: clean(outcome.UID, maxNameBytes), Digest: clean(outcome.Digest, maxNameBytes), Created: outcome.Created,
+		Object: outcome.Object.Clone(),
+		UID:    clean(outcome.UID, maxNameBytes), Digest: clean(outcome.Digest, maxNameBytes), Created: outcome.Created,
 	}}
 	// 1. Copy the state and the problems.
 	status := &entry.Status
@@ -246,7 +237,7 @@ func copyOutcome(status *views.IngressFleet, outcome *routes.StoredIngress) {
 	default:
 		status.State = views.IngressServed
 	}
-	kind := model.ParseRowName(outcome.Namespace, outcome.Name).Kind
+	kind := outcome.Object.Kind
 	status.OmittedProblems = max(0, outcome.Omitted)
 	for _, p := range slices.Backward(outcome.Problems[:min(len(outcome.Problems), routes.MaxStoredProblems)]) {
 		prependProblem(status, views.IngressProblem{
@@ -281,7 +272,7 @@ func (l *loader) describeRoutes(entry *loadedEntry, paths []rows.Row) ([]views.I
 		isServed := row.Route != ""
 		if isServed && len(deciding) > 0 {
 			backend := deciding[0].AuthBackend // of the path's own route
-			entry.addForward(backends, forward{backend: backend, service: clean(rows.ServicePortIn(entry.Namespace, backend), maxNameBytes), authenticates: true})
+			entry.addForward(backends, forward{backend: backend, service: clean(rows.ServicePortIn(entry.Object.Namespace, backend), maxNameBytes), authenticates: true})
 		}
 		if route.Certificate == unreadCertificate {
 			route.Certificate = nil
@@ -356,13 +347,13 @@ func (l *loader) describeRoute(e *loadedEntry, row rows.Row) (views.IngressRoute
 		r.Certificate = l.certificates.lookup(model.HostOf(row.Host))
 	}
 
-	mostOpen, deciding := l.table.Judge(e.Namespace, row)
+	mostOpen, deciding := l.table.Judge(e.Object.Namespace, row)
 	if mostOpen != nil {
 		r.Access = views.Access(mostOpen.Level.String())
 		for _, kind := range mostOpen.Kinds {
 			r.Protections = append(r.Protections, views.Protection(kind))
 		}
-		if mostOpen.Namespace == e.Namespace {
+		if mostOpen.Namespace == e.Object.Namespace {
 			r.AccessNote = l.accessNote(mostOpen)
 		}
 	}
@@ -393,16 +384,14 @@ func describeMatch(row rows.Row) views.IngressRoute {
 // addDependencies adds the other Ingresses whose routes can take the requests for one of the entry's paths.
 func (e *loadedEntry) addDependencies(deciding []*access.Access) {
 	for _, a := range deciding {
-		name := a.Namespace + "/" + a.Ingress
-		isSelf := a.Namespace == e.Namespace && a.Ingress == e.Name
-		if isSelf || slices.Contains(e.dependencies, name) {
+		if a.Object == e.Object || slices.Contains(e.dependencies, a.Object) {
 			continue
 		}
-		exceedsLimits := len(e.dependencies) == maxDependencies || len(name) > 2*maxNameBytes
+		exceedsLimits := len(e.dependencies) == maxDependencies || len(a.Namespace)+len(a.Name) > 2*maxNameBytes
 		if a.Namespace == "" || exceedsLimits {
 			e.dependsOnAll = true
 		} else {
-			e.dependencies = append(e.dependencies, name)
+			e.dependencies = append(e.dependencies, a.Object)
 		}
 	}
 }
@@ -434,7 +423,7 @@ func describeSplit(s rows.Split) views.IngressSplit {
 	if s.Header != "" {
 		requests = "header " + s.Header + ", " + requests
 	}
-	return views.IngressSplit{Ingress: clean(s.Ingress, maxNameBytes), Service: clean(s.ServicePort(), maxNameBytes), Requests: clean(requests, maxNameBytes)}
+	return views.IngressSplit{Ingress: clean(s.RowName, maxNameBytes), Service: clean(s.ServicePort(), maxNameBytes), Requests: clean(requests, maxNameBytes)}
 }
 
 // prependProblem puts a problem first. It does not modify the previous list.

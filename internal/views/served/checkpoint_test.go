@@ -6,6 +6,7 @@ import (
 	"testing"
 	"unicode"
 
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
@@ -24,7 +25,7 @@ func FuzzLoad(f *testing.F) {
 			return
 		}
 		for _, e := range c.Entries(Live{}) {
-			if text := fmt.Sprint(e); strings.ContainsFunc(text, unicode.IsControl) || strings.Contains(e.Namespace, "/") || len(e.Status.Routes) > maxRoutes {
+			if text := fmt.Sprint(e); strings.ContainsFunc(text, unicode.IsControl) || strings.Contains(e.Object.Namespace, "/") || len(e.Status.Routes) > maxRoutes {
 				t.Errorf("unsafe entry %q", text)
 			}
 		}
@@ -36,7 +37,7 @@ func TestWhyPending_QuotesNoError(t *testing.T) {
 		{Input: "ingresses a/held", Reason: "RenderFailed"}, {Input: "ingresses a/large", Reason: "CapacityExceeded"}, {Input: "services a/web"},
 	}}}
 	for name, want := range map[string]string{"held": "ChangeHeld", "large": "CapacityExceeded", "web": "FleetBlocked"} {
-		if got := live.WhyPending("a", name, nil); got.Reason != want || strings.Contains(got.Message, "secret") {
+		if got := live.WhyPending(model.ParseRowName("a", name), nil); got.Reason != want || strings.Contains(got.Message, "secret") {
 			t.Errorf("%s: got %v, want %s", name, got, want)
 		}
 	}
@@ -57,7 +58,7 @@ func TestWhyPending_NamesTheStoredMistakeWhileItIsHeld(t *testing.T) {
 		"corrected":       {&fleetstatus.LeaderReport{}, false},
 		"another failure": {heldFor("CheckFailed"), false},
 	} {
-		if got := (Live{Report: tc.report}).WhyPending("a", "web", []views.IngressProblem{mistake}); (got == mistake) != tc.want {
+		if got := (Live{Report: tc.report}).WhyPending(model.ParseRowName("a", "web"), []views.IngressProblem{mistake}); (got == mistake) != tc.want {
 			t.Errorf("%s: got %v", name, got)
 		}
 	}
@@ -84,7 +85,7 @@ func TestLoad_LimitsCountItemsButNotTheTextOfTenants(t *testing.T) {
 
 func TestEntries_ReportsUnverifiedProtectionOfPublicIngress(t *testing.T) {
 	for _, route := range []views.IngressRoute{{Access: views.AccessRestricted}, {Access: views.AccessPublic, Protections: []views.Protection{"DenyList"}}} {
-		e := Entry{Namespace: "a", Name: "b"}
+		e := Entry{Object: model.ParseRowName("a", "b")}
 		e.Status.Access = views.AccessPublic
 		e.Status.Routes = []views.IngressRoute{{Access: views.AccessPublic}, route}
 		c := Checkpoint{checksum: "1", entries: []loadedEntry{{Entry: e}}}

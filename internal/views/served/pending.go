@@ -34,15 +34,13 @@ func (l Live) MarkPending(entries []Entry) []Entry {
 	for _, input := range sets.List(inputs) {
 		key, isDeleted := strings.CutSuffix(input, " (deleted)")
 		object := parseInput(key)
-		namespace := object.Namespace
-		name := object.RowName()
-		if object.Kind == "" || !isValidName(namespace, name) {
+		if object.Kind == "" || !hasValidName(object) {
 			continue
 		}
-		at := slices.IndexFunc(entries, func(e Entry) bool { return e.Namespace == namespace && e.Name == name })
+		at := slices.IndexFunc(entries, func(e Entry) bool { return e.Object == object })
 		if at < 0 {
 			at = len(entries)
-			entries = append(entries, Entry{Namespace: namespace, Name: name})
+			entries = append(entries, Entry{Object: object})
 			entries[at].Status.Access = views.AccessUnknown
 		}
 		entries[at].Status.State = views.IngressPending
@@ -50,7 +48,7 @@ func (l Live) MarkPending(entries []Entry) []Entry {
 			entries[at].Status.State = views.IngressRemoving
 		}
 		status := &entries[at].Status
-		why := l.WhyPending(namespace, name, status.Problems)
+		why := l.WhyPending(object, status.Problems)
 		status.Problems = slices.DeleteFunc(slices.Clone(status.Problems), func(p views.IngressProblem) bool { return p == why })
 		prependProblem(status, why)
 	}
@@ -59,8 +57,7 @@ func (l Live) MarkPending(entries []Entry) []Entry {
 
 // WhyPending says why the newest revision of an Ingress is not served. It quotes no error, because a rendering error may
 // name other tenants. stored are the problems of the Ingress in the checkpoint.
-func (l Live) WhyPending(namespace, rowName string, stored []views.IngressProblem) views.IngressProblem {
-	object := model.ParseRowName(namespace, rowName)
+func (l Live) WhyPending(object model.Object, stored []views.IngressProblem) views.IngressProblem {
 	if l.Pinned {
 		return views.IngressProblem{Reason: ReasonPinned, Message: "the fleet is pinned to a checkpoint", Fix: askToResume}
 	}

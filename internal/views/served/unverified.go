@@ -2,10 +2,10 @@ package served
 
 import (
 	"slices"
-	"strings"
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -22,8 +22,9 @@ import (
 type unverifiedAccess struct {
 	// fleetReason and fleetCause are set if that applies to the whole fleet.
 	fleetReason, fleetCause string
-	// changed has names of the form "NAMESPACE/NAME", and "NAMESPACE/" for a whole namespace.
-	changed sets.Set[string]
+	// changedNamespaces are those in which every object counts as changed.
+	changed           sets.Set[model.Object]
+	changedNamespaces sets.Set[string]
 }
 
 func unverifiedFleet(reason, cause string) unverifiedAccess {
@@ -49,19 +50,32 @@ func (c *Checkpoint) findUnverifiedAccess(live *Live) unverifiedAccess {
 	case slices.ContainsFunc(live.Report.Drift, func(d fleetstatus.Drift) bool { return d.Repaired.IsZero() }):
 		return unverifiedFleet("ProxiesUnverified", "a proxy differs from its configuration")
 	}
-	changed := sets.New(names...)
+	u := unverifiedAccess{changed: sets.New[model.Object](), changedNamespaces: sets.New[string]()}
+	u.addChanged(names)
 	for checksum := range live.possibleOutputs(evidence) {
 		names, known = live.Intent.AccessChangedSince(checksum)
 		if !known {
 			return unverifiedFleet("ProxiesUnverified", "a proxy may not run the intended configuration")
 		}
-		changed.Insert(names...)
+		u.addChanged(names)
 	}
-	return unverifiedAccess{changed: changed}
+	return u
+}
+
+// addChanged decodes the names of a fencing.AccessTrail.
+func (u unverifiedAccess) addChanged(names []string) {
+	for _, name := range names {
+		if o := model.ParseQualifiedName(name); o.Name != "" {
+			u.changed.Insert(o)
+		} else {
+			u.changedNamespaces.Insert(o.Namespace)
+		}
+	}
 }
 
 func (u unverifiedAccess) equal(other unverifiedAccess) bool {
-	return u.fleetReason == other.fleetReason && u.fleetCause == other.fleetCause && u.changed.Equal(other.changed)
+	sameChanges := u.changed.Equal(other.changed) && u.changedNamespaces.Equal(other.changedNamespaces)
+	return u.fleetReason == other.fleetReason && u.fleetCause == other.fleetCause && sameChanges
 }
 
 var accessChanging = views.IngressProblem{Reason: ReasonAccessChanging, Message: "a change of access is not yet verified for all proxies", Fix: askOperator}
@@ -82,15 +96,14 @@ func (u unverifiedAccess) withdrawFrom(s *views.IngressFleet, e *loadedEntry) {
 }
 
 func (u unverifiedAccess) changeAffects(e *loadedEntry) bool {
-	if len(u.changed) == 0 {
+	if len(u.changed) == 0 && len(u.changedNamespaces) == 0 {
 		return false
 	}
-	return e.dependsOnAll || u.hasChanged(e.Namespace+"/"+e.Name) || slices.ContainsFunc(e.dependencies, u.hasChanged)
+	return e.dependsOnAll || u.hasChanged(e.Object) || slices.ContainsFunc(e.dependencies, u.hasChanged)
 }
 
-func (u unverifiedAccess) hasChanged(name string) bool {
-	wholeNamespace := name[:strings.IndexByte(name, '/')+1]
-	return u.changed.Has(name) || u.changed.Has(wholeNamespace)
+func (u unverifiedAccess) hasChanged(o model.Object) bool {
+	return u.changed.Has(o) || u.changedNamespaces.Has(o.Namespace)
 }
 
 func isProtected(r views.IngressRoute) bool {

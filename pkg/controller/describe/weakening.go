@@ -29,8 +29,8 @@ func Weakenings(d access.Difference, changes []render.ObjectChange) (entries []f
 			continue
 		}
 		next := fencing.WeakenedIngress{
-			Name: textutil.Truncate(w.Subject().Name, maxChangeNameBytes), Before: w.Before.String(), After: w.After.String(), Reason: w.Reason,
-			FieldManager: authorOf(w, changes),
+			Name: textutil.Truncate(w.Subject().RowName(), maxChangeNameBytes), Before: w.Before.String(), After: w.After.String(),
+			Reason: w.Reason, FieldManager: authorOf(w, changes),
 		}
 		if slices.Contains(entry.Ingresses, next) {
 			continue
@@ -57,27 +57,26 @@ func attributeEdits(all []access.Weakening, changes []render.ObjectChange) []acc
 	if !slices.ContainsFunc(all, func(w access.Weakening) bool { return w.ByDefaults }) {
 		return all
 	}
-	edited := map[[2]string]bool{}
+	edited := map[model.Object]bool{}
 	for _, c := range changes {
-		if c.New != nil && rowNameOf(c) != "" && !IsRoutine(c) {
-			edited[[2]string{c.Key.Namespace, rowNameOf(c)}] = true
+		if c.New != nil && declaresRoutes(c) && !IsRoutine(c) {
+			edited[objectOf(c)] = true
 		}
 	}
 	all = slices.Clone(all)
 	for at, w := range all {
-		all[at].ByDefaults = w.ByDefaults && !edited[[2]string{w.Before.Namespace, w.Before.Ingress}]
+		all[at].ByDefaults = w.ByDefaults && !edited[w.Before.Object]
 	}
 	slices.SortStableFunc(all, func(a, b access.Weakening) int { return strings.Compare(a.Subject().Namespace, b.Subject().Namespace) })
 	return all
 }
 
-// rowNameOf returns the name that map rows have for a changed Ingress or route, or "" for other kinds.
-func rowNameOf(c render.ObjectChange) string {
-	o := cmp.Or(c.New, c.Old)
-	if render.TraitsOf(o).Role != render.RoleRoutes {
-		return ""
-	}
-	return model.Object{Kind: o.GetKind(), Name: c.Key.Name}.RowName()
+func declaresRoutes(c render.ObjectChange) bool {
+	return render.TraitsOf(cmp.Or(c.New, c.Old)).Role == render.RoleRoutes
+}
+
+func objectOf(c render.ObjectChange) model.Object {
+	return model.Object{Kind: cmp.Or(c.New, c.Old).GetKind(), Namespace: c.Key.Namespace, Name: c.Key.Name}
 }
 
 // authorOf returns the field manager whose edit weakened a route. Different Ingresses may serve the route before and
@@ -85,9 +84,7 @@ func rowNameOf(c render.ObjectChange) string {
 func authorOf(w access.Weakening, changes []render.ObjectChange) string {
 	var authors []string
 	for _, c := range changes {
-		name := rowNameOf(c)
-		isIngressOf := func(a *access.Access) bool { return name == a.Ingress && c.Key.Namespace == a.Namespace }
-		servesRoute := name != "" && (isIngressOf(w.Before) || isIngressOf(w.After))
+		servesRoute := declaresRoutes(c) && (objectOf(c) == w.Before.Object || objectOf(c) == w.After.Object)
 		isGrant := c.New != nil && render.TraitsOf(c.New).Role == render.RoleGrants
 		opensService := isGrant && c.Key.Namespace == w.Before.Namespace && c.Key.Namespace != w.After.Namespace
 		involved := servesRoute || opensService
@@ -100,4 +97,17 @@ func authorOf(w access.Weakening, changes []render.ObjectChange) string {
 		return ""
 	}
 	return authors[0]
+}
+
+// AccessChanged encodes d.Changed for fencing.IntentUpdate.
+func AccessChanged(d access.Difference) map[string][]string {
+	if d.Changed == nil {
+		return nil
+	}
+
+	byNamespace := map[string][]string{}
+	for o := range d.Changed {
+		byNamespace[o.Namespace] = append(byNamespace[o.Namespace], o.RowName())
+	}
+	return byNamespace
 }

@@ -142,7 +142,7 @@ func (w *intentWriter) addChangeLog(described *fencing.IntentUpdate, record core
 	described.Change = withServices(described.Change, services)
 	described.Weakenings = describe.Weakenings(difference, changes)
 	if w.last.template == record.Template { // another template can give the same map rows another meaning
-		described.AccessChanged = difference.Changed
+		described.AccessChanged = describe.AccessChanged(difference)
 	}
 	return difference.Removed
 }

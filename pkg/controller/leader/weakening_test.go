@@ -9,6 +9,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routes/access"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
@@ -41,7 +42,7 @@ func TestWeakenings_NameTheAuthorOfTheRightKind(t *testing.T) {
 	}
 
 	for name, want := range map[string]string{"web": "Ingress", "httproute:web": "HTTPRoute", "grpcroute:web": "GRPCRoute"} {
-		a := &access.Access{Namespace: "shop", Ingress: name}
+		a := &access.Access{Object: model.ParseRowName("shop", name)}
 		entries := describe.Weakenings(access.Difference{Weakened: []access.Weakening{{Before: a, After: a}}}, changes)
 		if got := entries[0].Ingresses[0].FieldManager; got != want {
 			t.Errorf("author of %s = %q, want %q", name, got, want)
@@ -52,7 +53,7 @@ func TestWeakenings_NameTheAuthorOfTheRightKind(t *testing.T) {
 func TestWeakenings_DefaultsHaveOneEntryAndHideNoEdit(t *testing.T) {
 	var d access.Difference
 	for n := range 100 {
-		a := &access.Access{Namespace: fmt.Sprint("team-", n), Ingress: "web"}
+		a := &access.Access{Object: model.ParseRowName(fmt.Sprint("team-", n), "web")}
 		d.Weakened = append(d.Weakened, access.Weakening{Before: a, After: a, ByDefaults: true})
 	}
 	edited := &unstructured.Unstructured{Object: map[string]any{"apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": map[string]any{"namespace": "team-7", "name": "web"}}}

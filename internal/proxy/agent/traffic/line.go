@@ -34,7 +34,7 @@ const (
 // owner has the labels of a route. They are empty for a request that matched no route.
 type owner struct{ namespace, ingress, service string }
 
-func ownerOf(r rows.Route) owner { return owner{r.Namespace, r.Ingress, r.Service} }
+func ownerOf(r rows.Route) owner { return owner{r.Namespace, r.RowName, r.Service} }
 
 // response describes one response at the time when its headers were sent.
 type response struct {
