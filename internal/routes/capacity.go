@@ -201,7 +201,7 @@ func (a *admission) addSecrets(all []*secrets.Secret) (refused []Refusal) {
 // addIngresses sorts and counts the changed Ingresses, and returns a refusal for each that does not fit.
 func (a *admission) addIngresses(changed []changedIngress) (refused []Refusal) {
 	slices.SortFunc(changed, func(x, y changedIngress) int {
-		return cmp.Or(cmp.Compare(a.priorityOf(x), a.priorityOf(y)), parse.ByAge(x.Source, y.Source))
+		return cmp.Or(cmp.Compare(a.priorityOf(x), a.priorityOf(y)), parse.ByAge(x.Declaration, y.Declaration))
 	})
 	// An Ingress without served routes may still provide a served certificate, if it has only spec.tls. The Ingresses with
 	// served routes come earlier in the order, and remove their TLS names from namesWithoutSource. A later Ingress that lists a

@@ -155,7 +155,7 @@ func (d *Decider) parseInput(in *Input, graph *gateway.Graph) (rendered, waiting
 	d.decisions++
 	isMember := d.membership(in)
 	rendered = append(d.parseMembers(&in.Objects, isMember, graph), graph.Gateways()...)
-	slices.SortFunc(rendered, func(a, b *parse.Declaration) int { return parse.ByAge(a.Source, b.Source) })
+	slices.SortFunc(rendered, parse.ByAge)
 
 	members := sets.New(d.parseMembers(&in.Waiting, isMember, graph)...).Insert(d.parseMembers(&in.Held, isMember, graph)...)
 	waiting = d.parseAll(in.Waiting.Ingresses, in.Waiting.GatewayAPI.Routes, graph)

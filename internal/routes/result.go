@@ -7,6 +7,7 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/internal/routes/admit"
 	"github.com/holdfast-project/holdfast/internal/routes/certificates"
@@ -43,8 +44,8 @@ type StatusReport struct {
 	// Served are the Ingresses of the served class that are rendered and not in a terminating
 	// namespace, oldest first.
 	Served []*networkingv1.Ingress
-	// OtherKinds stand in for the rendered Gateways and routes. They have only the type and the metadata.
-	OtherKinds []*networkingv1.Ingress `json:"-"`
+	// OtherKinds are the rendered Gateways and routes.
+	OtherKinds []*metav1.PartialObjectMetadata `json:"-"`
 	// Unserved are the Ingresses of the served class that must not have an address: those that are
 	// not in Served, and those in Served that may use none of their hosts.
 	Unserved []*networkingv1.Ingress `json:"-"`
@@ -122,9 +123,9 @@ func (d *Decider) newReport(in *Input, rendered []*parse.Declaration, canaries [
 	}
 	for _, i := range rendered {
 		if i.Kind == model.KindIngress {
-			r.Served = append(r.Served, i.Source)
+			r.Served = append(r.Served, i.AsIngress)
 		} else {
-			r.OtherKinds = append(r.OtherKinds, i.Source)
+			r.OtherKinds = append(r.OtherKinds, gateway.MetadataOf(i))
 		}
 	}
 	for _, i := range slices.Concat(in.Ingresses, in.Held.Ingresses) {
@@ -133,8 +134,8 @@ func (d *Decider) newReport(in *Input, rendered []*parse.Declaration, canaries [
 		}
 	}
 	// An Ingress with a held edit can be in both lists, so remove duplicates.
-	slices.SortStableFunc(r.Unserved, parse.ByAge)
-	r.Unserved = slices.CompactFunc(r.Unserved, func(a, b *networkingv1.Ingress) bool { return parse.ByAge(a, b) == 0 })
+	slices.SortStableFunc(r.Unserved, parse.IngressesByAge)
+	r.Unserved = slices.CompactFunc(r.Unserved, func(a, b *networkingv1.Ingress) bool { return parse.IngressesByAge(a, b) == 0 })
 	return r
 }
 

@@ -160,10 +160,10 @@ func (r *Result) markDiffering(details map[model.Object]*StoredIngress) {
 }
 
 func appendLine(out []byte, i *parse.Declaration, digest string, details *StoredIngress) []byte {
-	for _, field := range []string{i.Namespace, i.RowName(), string(i.Source.UID), digest} {
+	for _, field := range []string{i.Namespace, i.RowName(), string(i.Meta.UID), digest} {
 		out = append(append(out, field...), ' ')
 	}
-	out = strconv.AppendInt(out, max(0, i.Source.CreationTimestamp.Unix()), 10)
+	out = strconv.AppendInt(out, max(0, i.Meta.CreationTimestamp.Unix()), 10)
 	if details != nil {
 		text, _ := json.Marshal(details) // these types always encode
 		out = append(append(out, ' '), text...)

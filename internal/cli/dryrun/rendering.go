@@ -151,7 +151,7 @@ func (r *run) dependenciesOf(objects routes.Objects, options *parse.Options) map
 			}
 		}
 	}
-	slices.SortFunc(ingresses, parse.ByAge)
+	slices.SortFunc(ingresses, parse.IngressesByAge)
 	ofOptions := []routes.Dependency{defaultCertificate, {Object: options.FallbackCertificate}, {Object: options.PublishService}}
 	uses := map[model.Object][]routes.Dependency{}
 	for _, d := range slices.Concat(routes.Dependencies(ingresses, options), r.gatewayDependencies(objects, options), ofOptions) {

@@ -38,12 +38,12 @@ func Breakage(before, after *parse.Declaration, backendErr func(*parse.Draft) er
 // mayKeep reports whether an open Ingress may be served in place of its edit. It may not if the edit could deny a request.
 // Even removing a protection can do that, for example if the client certificate policy of another Ingress then applies.
 func mayKeep(before, after *parse.Declaration) bool {
-	isEdit := before != nil && before.Kind == model.KindIngress && before.Source.UID == after.Source.UID
+	isEdit := before != nil && before.Kind == model.KindIngress && before.Meta.UID == after.Meta.UID
 	if !isEdit || before.Closed || before.Canary || after.Canary {
 		return false
 	}
 
-	mayDeny := changesProtection(before, after.WithoutTypo()) || !parse.HaveSameAccessAnnotations(before.Source, after.Source)
+	mayDeny := changesProtection(before, after.WithoutTypo()) || !parse.HaveSameAccessAnnotations(before.AsIngress, after.AsIngress)
 	return !mayDeny && !removesPath(before, after) && !addsExpression(before, after) && !startsHTTPSRedirect(before, after)
 }
 

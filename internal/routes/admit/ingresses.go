@@ -69,7 +69,7 @@ func Revisions(rendered, waiting, held []*parse.Declaration, inFleet func(*parse
 		addPending(pendingRevision{Declaration: i})
 	}
 
-	slices.SortFunc(all, func(a, b *Ingress) int { return parse.ByAge(a.Source, b.Source) })
+	slices.SortFunc(all, func(a, b *Ingress) int { return parse.ByAge(a.Declaration, b.Declaration) })
 	for rank, i := range all {
 		i.Rank = rank
 	}

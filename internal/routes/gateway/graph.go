@@ -101,7 +101,7 @@ func New(in Input) *Graph {
 func (g *Graph) byPrecedence(a, b *gateway) int {
 	config := g.in.Options.GatewayAPI
 	byPosition := cmp.Compare(config.Position(a.Namespace, a.Name), config.Position(b.Namespace, b.Name))
-	return cmp.Or(byPosition, parse.ByAge(a.declaration.Source, b.declaration.Source))
+	return cmp.Or(byPosition, parse.ByAge(a.declaration, b.declaration))
 }
 
 func byObject[T interface{ Object() model.Object }](objects []T) map[model.Object]T {

@@ -47,10 +47,15 @@ func (r *Revision) Object() model.Object {
 
 // Declaration returns a new declaration that has only the object's identity, digest and metadata.
 func (r *Revision) Declaration() *parse.Declaration {
-	d := parse.NewDeclaration(r.Kind, &r.ObjectMeta, r.specDigest)
-	d.Source.APIVersion = v1.GroupVersion.String() // for events
-	return d
+	return parse.NewDeclaration(r.Kind, &r.ObjectMeta, r.specDigest)
 }
+
+// MetadataOf returns the type and the metadata of a declared Gateway or route.
+func MetadataOf(d *parse.Declaration) *metav1.PartialObjectMetadata {
+	return &metav1.PartialObjectMetadata{TypeMeta: metav1.TypeMeta{APIVersion: apiVersion, Kind: d.Kind}, ObjectMeta: *d.Meta}
+}
+
+var apiVersion = v1.GroupVersion.String()
 
 // Gateway is one revision of a Gateway.
 type Gateway struct {

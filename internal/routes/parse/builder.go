@@ -26,10 +26,10 @@ func isPortable(key string) bool {
 // NewDeclaration returns a declaration without rules for an object of another front end. spec identifies the
 // revision of everything but the annotations.
 func NewDeclaration(kind string, meta *metav1.ObjectMeta, spec string) *Declaration {
-	source := &networkingv1.Ingress{TypeMeta: metav1.TypeMeta{Kind: kind}, ObjectMeta: *meta}
 	return &Declaration{
 		Origin: model.Origin{Object: model.Object{Kind: kind, Namespace: meta.Namespace, Name: meta.Name}, Generation: meta.Generation},
-		Source: source, Digest: model.Digest(Digest(source), spec),
+		Meta:   meta,
+		Digest: model.Digest(digestOf(struct{}{}, meta.Annotations), spec),
 	}
 }
 
@@ -39,7 +39,8 @@ type Builder struct{ parser parser }
 // NewBuilder parses the annotations into a result of NewDeclaration. onlyChallenges means that all its paths are ACME
 // challenges.
 func NewBuilder(d *Declaration, onlyChallenges bool, options *Options) *Builder {
-	source := *d.Source
+	// The annotations mean the same as on an Ingress without rules.
+	source := networkingv1.Ingress{ObjectMeta: *d.Meta}
 	source.Annotations = maps.Clone(source.Annotations)
 	waived := splitList(source.Annotations[AnnotationWaiver])
 	var refused []string

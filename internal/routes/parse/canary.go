@@ -65,8 +65,7 @@ func newCanary(source *networkingv1.Ingress) *Declaration {
 
 	// The cost does not depend on the weight, so a full fleet refuses no step of a rollout.
 	i.Cost = CostOf(i, &Options{})
-	i.Source = source
-	i.Digest = Digest(source)
+	i.setIngress(source)
 	return i
 }
 
@@ -138,9 +137,9 @@ func headerPattern(value string) string {
 // Overridden lists the annotations of a canary whose values differ from those of its main Ingress, or returns "".
 func (i *Declaration) Overridden(main *Declaration) string {
 	var differing []string
-	for key, value := range i.Source.Annotations {
+	for key, value := range i.Meta.Annotations {
 		isTakenFromMain := hasVendorPrefix(key) && !slices.Contains(canaryKeys, key)
-		if isTakenFromMain && value != main.Source.Annotations[key] {
+		if isTakenFromMain && value != main.Meta.Annotations[key] {
 			differing = append(differing, key)
 		}
 	}

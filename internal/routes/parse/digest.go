@@ -11,12 +11,14 @@ import (
 )
 
 // Digest identifies a revision of an Ingress. It omits labels and unrelated annotations, so editing them changes no output.
-func Digest(i *networkingv1.Ingress) string {
-	parts := []any{&i.Spec}
-	for _, key := range slices.Sorted(maps.Keys(i.Annotations)) {
+func Digest(i *networkingv1.Ingress) string { return digestOf(&i.Spec, i.Annotations) }
+
+func digestOf(spec any, annotations map[string]string) string {
+	parts := []any{spec}
+	for _, key := range slices.Sorted(maps.Keys(annotations)) {
 		isKnown := key == ClassAnnotation || key == AnnotationWaiver || annotationsByKey[key] != nil
 		if isKnown || hasVendorPrefix(key) {
-			parts = append(parts, key, i.Annotations[key])
+			parts = append(parts, key, annotations[key])
 		}
 	}
 	text, _ := json.Marshal(parts) // these types always encode

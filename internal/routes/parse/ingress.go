@@ -13,6 +13,7 @@ import (
 	"strings"
 
 	networkingv1 "k8s.io/api/networking/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/utils/ptr"
 
@@ -23,8 +24,9 @@ import (
 // Declaration is one parsed revision of an Ingress, a route or a Gateway. It is never modified.
 type Declaration struct {
 	model.Origin
-	// Source has only the kind and the metadata, unless the object is an Ingress.
-	Source *networkingv1.Ingress
+	Meta *metav1.ObjectMeta
+	// AsIngress is nil for the other kinds.
+	AsIngress *networkingv1.Ingress
 	// Digest identifies the revision.
 	Digest string
 	Rules  []Rule
@@ -189,15 +191,19 @@ func ObjectOf(i *networkingv1.Ingress) model.Object {
 	return model.Object{Kind: model.KindIngress, Namespace: i.Namespace, Name: i.Name}
 }
 
-// ByAge orders Ingresses oldest first.
-func ByAge(a, b *networkingv1.Ingress) int {
+// ByAge orders declarations oldest first.
+func ByAge(a, b *Declaration) int {
+	return cmp.Or(compareAge(a.Meta, b.Meta), strings.Compare(a.Kind, b.Kind))
+}
+
+// IngressesByAge orders Ingresses oldest first.
+func IngressesByAge(a, b *networkingv1.Ingress) int { return compareAge(&a.ObjectMeta, &b.ObjectMeta) }
+
+func compareAge(a, b *metav1.ObjectMeta) int {
 	if order := a.CreationTimestamp.Compare(b.CreationTimestamp.Time); order != 0 {
 		return order
 	}
-	if order := strings.Compare(a.Namespace, b.Namespace); order != 0 {
-		return order
-	}
-	return cmp.Or(strings.Compare(a.Name, b.Name), strings.Compare(a.Kind, b.Kind))
+	return cmp.Or(strings.Compare(a.Namespace, b.Namespace), strings.Compare(a.Name, b.Name))
 }
 
 // AnnotationsField is the field of the problems with annotations. Their messages name the keys.
@@ -244,9 +250,15 @@ func newUnparsable(source *networkingv1.Ingress) *Declaration {
 	i.Problems = append(i.Problems, model.NewProblem(i.At(AnnotationsField), model.ReasonAnnotationInvalid,
 		"no request reaches this Ingress because of an internal error in the parser; undo its last edit, and report the manifest as a bug"))
 	i.Cost = CostOf(i, &Options{})
-	i.Source = source
-	i.Digest = Digest(source)
+	i.setIngress(source)
 	return i
+}
+
+// setIngress records the revision that the declaration stands for.
+func (i *Declaration) setIngress(source *networkingv1.Ingress) {
+	i.Meta = &source.ObjectMeta
+	i.AsIngress = source
+	i.Digest = Digest(source)
 }
 
 func isCanary(source *networkingv1.Ingress) bool {
@@ -258,8 +270,8 @@ func newIngress(source *networkingv1.Ingress, options *Options) *Declaration {
 	if isCanary(source) {
 		return newCanary(source)
 	}
-	i := &Declaration{Source: source, Digest: Digest(source)}
-	i.Origin = model.Origin{Object: ObjectOf(source), Generation: source.Generation}
+	i := &Declaration{Origin: model.Origin{Object: ObjectOf(source), Generation: source.Generation}}
+	i.setIngress(source)
 	p := parser{out: i, hasTLS: tlsMatcher(source)}
 	p.parseWithDefaults(source, hasOnlyChallenges(source), options)
 	i.Closed = p.closes()
@@ -314,7 +326,7 @@ func (p *parser) addRule(given *networkingv1.IngressRule, from model.Origin) {
 	}
 
 	redirectsHost := given.HTTP == nil && (p.redirect().isRedirect() || p.rewrite.to.isRedirect())
-	if p.out.Source.Spec.DefaultBackend != nil || redirectsHost {
+	if p.out.AsIngress.Spec.DefaultBackend != nil || redirectsHost {
 		c := p.fallback(from, rule.Host)
 		if redirectsHost && c.Action.Location == nil {
 			c.Action.Location = p.rewrite.hostRedirect()
@@ -330,7 +342,7 @@ func (p *parser) addRule(given *networkingv1.IngressRule, from model.Origin) {
 // fallback returns the draft for the requests that match no path of a rule's host.
 func (p *parser) fallback(rule model.Origin, host string) Draft {
 	c := p.draft(rule, host, model.Path{Kind: model.Fallback, Value: "/"})
-	if backend := p.out.Source.Spec.DefaultBackend; backend != nil {
+	if backend := p.out.AsIngress.Spec.DefaultBackend; backend != nil {
 		c.From = p.out.At("spec.defaultBackend")
 		c.IsDefaultBackend = true
 		c.To = backend.Service
@@ -361,7 +373,7 @@ func (p *parser) listedPath(from model.Origin, host string, given *networkingv1.
 	isBelowRoot := path.Kind == model.Segments && path.Value != "/"
 	endsWithSlash := strings.HasSuffix(strings.TrimSuffix(given.Path, "*"), "/")
 	c.Loose = isBelowRoot && !endsWithSlash && ptr.Deref(given.PathType, "") != networkingv1.PathTypePrefix
-	all := p.out.Source.Annotations
+	all := p.out.Meta.Annotations
 	rewritesPath := cmp.Or(all[ingressNginx+"rewrite-target"], given.Path) != given.Path
 	c.Indirect = rewritesPath || slices.ContainsFunc(indirectAnnotations, func(key string) bool { return all[key] != "" })
 	return c

@@ -115,7 +115,7 @@ func (m *meter) addAnnotations(i *Declaration) {
 	const escapedBytes = 7
 	idBytes := len(i.Namespace) + len(i.RowName())
 	m.routeValueBytes = fixedBytes + len(i.Namespace) + 3*idBytes
-	for key, value := range i.Source.Annotations {
+	for key, value := range i.Meta.Annotations {
 		if group := annotationsByKey[key]; group != nil && group.support == implemented {
 			words := len(splitList(value))
 			m.StoredBytes += len(value) + len(urlpath.Escape(value)) + words*wordBytes
@@ -141,7 +141,7 @@ func (m *meter) addDefaults(i *Declaration, d *Defaults) {
 			break
 		}
 	}
-	hasCORS := slices.ContainsFunc(slices.Collect(maps.Keys(i.Source.Annotations)), func(key string) bool { return strings.Contains(key, "cors") })
+	hasCORS := slices.ContainsFunc(slices.Collect(maps.Keys(i.Meta.Annotations)), func(key string) bool { return strings.Contains(key, "cors") })
 	copied := ClientCertificates
 	if i.Protects() || i.Inherited.Satisfy != "" {
 		copied |= BasicAuth | ExternalAuth
@@ -311,9 +311,16 @@ func (m *meter) addHost(i *Declaration, host string) {
 	}
 }
 
+func (i *Declaration) specTLS() []networkingv1.IngressTLS {
+	if i.AsIngress == nil {
+		return nil
+	}
+	return i.AsIngress.Spec.TLS
+}
+
 // addTLSOnlyHosts charges for the hosts in spec.tls that have no rule.
 func (m *meter) addTLSOnlyHosts(i *Declaration, ruleHosts sets.Set[string]) {
-	for _, entry := range i.Source.Spec.TLS {
+	for _, entry := range i.specTLS() {
 		for _, host := range entry.Hosts {
 			if !ruleHosts.Has(host) {
 				m.pathsAndBareHosts++
@@ -330,7 +337,7 @@ func (m *meter) routeUnits(i *Declaration, secrets []SecretUse) int {
 	for _, use := range secrets {
 		total = total.Add(use.Size(0))
 	}
-	annotated, tls := SecretNames(i.Source)
+	annotated, tls := secretNames(i.Meta, i.specTLS())
 	bySecrets := sets.New(annotated...).Insert(tls...).Len()
 	byStoredBytes := 1 + max(total.StoredBytes, total.PackedBytes)/routeStoredBytes
 	byPlanBytes := 1 + total.PlanBytes/routePlanBytes

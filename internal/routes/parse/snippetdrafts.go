@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 
+	networkingv1 "k8s.io/api/networking/v1"
+
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
 )
@@ -19,13 +21,13 @@ const maxSnippetRoutes = 2000
 
 // completeSnippets checks the snippets against the rest of the Ingress, and adds their allow and deny directives to its
 // source lists. Snippets that fail the check are dropped, and count as an invalid annotation, which closes the routes.
-func (p *parser) completeSnippets(options *Options) {
+func (p *parser) completeSnippets(source *networkingv1.Ingress, options *Options) {
 	server := &p.snippets.server
 	configuration := &p.snippets.configuration
 	if server.text == "" && configuration.text == "" {
 		return
 	}
-	if err := p.validateSnippets(options); err != nil {
+	if err := p.validateSnippets(source, options); err != nil {
 		p.invalid = append(p.invalid, err)
 		// In nginx, the rules and the source list of a server-snippet also cover the other Ingresses of the host.
 		p.invalidForHost = p.invalidForHost || len(server.orderedRules()) > 0 || server.restricts()
@@ -48,10 +50,10 @@ func (p *parser) completeSnippets(options *Options) {
 }
 
 // validateSnippets returns an error if the snippets cannot be enforced with the hosts, paths and annotations of the Ingress.
-func (p *parser) validateSnippets(options *Options) error {
+func (p *parser) validateSnippets(source *networkingv1.Ingress, options *Options) error {
 	server := &p.snippets.server
 	configuration := &p.snippets.configuration
-	ingressRules := p.out.Source.Spec.Rules
+	ingressRules := source.Spec.Rules
 	usesSharedHost := len(ingressRules) == 0 // the Ingress has only a defaultBackend, which names no host
 	routes := 0
 	for _, ingressRule := range ingressRules {

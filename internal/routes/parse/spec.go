@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/net/idna"
 	networkingv1 "k8s.io/api/networking/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/utils/ptr"
@@ -172,13 +173,17 @@ func ServiceNames(i *networkingv1.Ingress) []string {
 
 // SecretNames returns the Secrets of its own namespace that an Ingress names in annotations and in spec.tls.
 func SecretNames(i *networkingv1.Ingress) (annotated, tls []string) {
+	return secretNames(&i.ObjectMeta, i.Spec.TLS)
+}
+
+func secretNames(meta *metav1.ObjectMeta, entries []networkingv1.IngressTLS) (annotated, tls []string) {
 	for _, key := range []string{ingressNginx + "auth-secret", ingressNginx + "auth-tls-secret"} {
-		if secret := secretName(i.Namespace, i.Annotations[key]); secret.Name != "" && secret.Namespace == i.Namespace {
+		if secret := secretName(meta.Namespace, meta.Annotations[key]); secret.Name != "" && secret.Namespace == meta.Namespace {
 			annotated = append(annotated, secret.Name)
 		}
 	}
 
-	for _, entry := range i.Spec.TLS {
+	for _, entry := range entries {
 		if len(validation.IsDNS1123Subdomain(entry.SecretName)) == 0 {
 			tls = append(tls, entry.SecretName)
 		}

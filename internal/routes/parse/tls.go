@@ -89,12 +89,12 @@ func (i *Declaration) parseTLS() {
 		i.Problems = append(i.Problems, model.NewProblem(from, reason, format, args...).AsDifference())
 	}
 
-	names, complete := tlsNamesOf(&i.Source.Spec)
+	names, complete := tlsNamesOf(&i.AsIngress.Spec)
 	if !complete {
 		report(i.At("spec.tls"), model.ReasonCertificateInvalid, "spec.tls has more than %d Secrets for one host, and the others are ignored; list the hosts of each Secret", MaxSecretsPerName)
 	}
 
-	for at, given := range i.Source.Spec.TLS {
+	for at, given := range i.AsIngress.Spec.TLS {
 		entry := TLSEntry{From: i.At(fmt.Sprintf("spec.tls[%d]", at)), Secret: given.SecretName}
 		for _, name := range names[at] {
 			switch host, err := canonicalHost(name); {

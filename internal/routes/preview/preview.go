@@ -185,7 +185,7 @@ func (in *Input) Select(r *Request) []*networkingv1.Ingress {
 	classes := in.classesFor(r)
 	options, _ := r.Options() // Run reports the error
 	selected := slices.DeleteFunc(slices.Clone(in.Ingresses), func(i *networkingv1.Ingress) bool { return !parse.HasClass(i, options.Classes(), classes) })
-	slices.SortFunc(selected, parse.ByAge)
+	slices.SortFunc(selected, parse.IngressesByAge)
 	return selected
 }
 

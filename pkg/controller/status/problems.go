@@ -1,18 +1,18 @@
 package status
 
 import (
-	"cmp"
 	"reflect"
-	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holdfast-project/holdfast/internal/routes"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -62,9 +62,15 @@ func (k problemKey) reasonOnly() problemKey {
 	return problemKey{k.uid, model.Problem{Reason: k.Reason}}
 }
 
+// eventSubject is an object that can get events.
+type eventSubject interface {
+	runtime.Object
+	metav1.Object
+}
+
 // problemState tracks the events about one problem.
 type problemState struct {
-	object runtime.Object
+	object eventSubject
 	since  time.Time
 	sent   time.Time // zero before the first event
 }
@@ -75,9 +81,12 @@ func (o *problemReporter) update(r routes.StatusReport) {
 	if len(r.Problems) == 0 && len(o.problems) == 0 {
 		return
 	}
-	served := make(map[model.Object]*networkingv1.Ingress, len(r.Served))
-	for _, i := range slices.Concat(r.Served, r.OtherKinds) {
-		served[model.Object{Kind: cmp.Or(i.Kind, model.KindIngress), Namespace: i.Namespace, Name: i.Name}] = i
+	served := make(map[model.Object]eventSubject, len(r.Served)+len(r.OtherKinds))
+	for _, i := range r.Served {
+		served[parse.ObjectOf(i)] = i
+	}
+	for _, other := range r.OtherKinds {
+		served[model.Object{Kind: other.Kind, Namespace: other.Namespace, Name: other.Name}] = other
 	}
 	problems := make(map[problemKey]*problemState, len(r.Problems))
 	// stillPresent has the hostOnly and reasonOnly keys of the current problems.
@@ -87,9 +96,9 @@ func (o *problemReporter) update(r routes.StatusReport) {
 		// the default certificate, so report it on the template.
 		key := problemKey{o.template.UID, p}
 		state := &problemState{object: o.template, since: time.Now()}
-		if i := served[p.Object]; i != nil {
-			key = problemKey{i.UID, p.ForTenant()}
-			state.object = i
+		if subject := served[p.Object]; subject != nil {
+			key = problemKey{subject.GetUID(), p.ForTenant()}
+			state.object = subject
 		}
 		if known := o.problems[key]; known != nil {
 			state = known
@@ -103,16 +112,15 @@ func (o *problemReporter) update(r routes.StatusReport) {
 }
 
 // reportEnded emits the events about those of o.problems that have ended. It modifies stillPresent.
-func (o *problemReporter) reportEnded(served map[model.Object]*networkingv1.Ingress, stillPresent map[problemKey]bool) {
+func (o *problemReporter) reportEnded(served map[model.Object]eventSubject, stillPresent map[problemKey]bool) {
 	for key, before := range o.problems {
 		current := served[key.Object]
-		wasWarned := current != nil && current.UID == key.uid && !before.sent.IsZero()
+		wasWarned := current != nil && current.GetUID() == key.uid && !before.sent.IsZero()
 		if !wasWarned {
 			continue
 		}
-		i, isIngress := before.object.(*networkingv1.Ingress)
 		hostIsFree := key.Host != "" && !stillPresent[key.hostOnly()]
-		if hostIsFree && isIngress && hasSameSpec(current, i) {
+		if hostIsFree && hasSameSpec(current, before.object) {
 			o.events.Event(current, corev1.EventTypeNormal, eventHostServed, "host "+key.Host+" is now served for this "+key.Kind+" because no other namespace claims it")
 		}
 		reason := key.reasonOnly()
@@ -123,9 +131,14 @@ func (o *problemReporter) reportEnded(served map[model.Object]*networkingv1.Ingr
 	}
 }
 
-// hasSameSpec also compares the generations, because the stand-in for another kind has no spec.
-func hasSameSpec(a, b *networkingv1.Ingress) bool {
-	return a.Generation == b.Generation && reflect.DeepEqual(a.Spec, b.Spec)
+// hasSameSpec compares two revisions of an object. Only the spec of an Ingress is known here.
+func hasSameSpec(a, b eventSubject) bool {
+	first, isIngress := a.(*networkingv1.Ingress)
+	second, _ := b.(*networkingv1.Ingress)
+	if isIngress && second != nil && !reflect.DeepEqual(first.Spec, second.Spec) {
+		return false
+	}
+	return a.GetGeneration() == b.GetGeneration()
 }
 
 // emitNextEvent emits at most one event. The returned channel fires when it should be called
