@@ -20,7 +20,7 @@ func outputWithService(t *testing.T) *checkpoint.Output {
 
 func TestRecovery_MissingEndpointsAreReportedAndRetried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		env := newTestEnv(t, publish(t, fleettest.SiteOutput(t, "one")))
+		env := newTestEnv(t, fleettest.Publish(t, fleettest.SiteOutput(t, "one")))
 		fresh := env.add("new", fleettest.BootstrapState())
 		env.withoutSender.Store(true)
 		env.runBlocked(t, func(*runningFleet) {
@@ -40,7 +40,7 @@ func TestRecovery_MissingEndpointsAreReportedAndRetried(t *testing.T) {
 func TestAgentWithoutStreams_IsNeverSentReferences(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		output := outputWithService(t)
-		env := newTestEnv(t, publish(t, output))
+		env := newTestEnv(t, fleettest.Publish(t, output))
 		old := env.add("old", fleettest.BootstrapState())
 		env.runBlocked(t, func(running *runningFleet) {
 			env.advanceTime(time.Minute)
@@ -64,7 +64,7 @@ func TestAgentWithoutStreams_IsNeverSentReferences(t *testing.T) {
 func TestRehearsal_NeedsSenderOnlyIfOutputNamesServices(t *testing.T) {
 	for want, output := range map[string]*checkpoint.Output{"EndpointsUnavailable": outputWithService(t), "Recoverable": fleettest.SiteOutput(t, "one")} {
 		synctest.Test(t, func(t *testing.T) {
-			env := newTestEnv(t, publish(t, output))
+			env := newTestEnv(t, fleettest.Publish(t, output))
 			env.runRehearsing(t, func(running *runningFleet) {
 				expect := func(problem error, reason string) {
 					running.SetEndpointsProblem(problem)

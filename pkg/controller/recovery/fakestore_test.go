@@ -15,6 +15,7 @@ import (
 	hapticfake "github.com/holdfast-project/holdfast/generated/clientset/versioned/fake"
 	"github.com/holdfast-project/holdfast/internal/haproxy/check"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/fleettest"
 )
 
 // hookedStore wraps fake clientsets with hooks for observing and failing requests.
@@ -49,16 +50,16 @@ func newHookedStore(outputs, secrets []runtime.Object) *hookedStore {
 
 // newTestEnv returns an environment without pods in which the given checkpoints are promoted,
 // newest first. The intent matches the newest.
-func newTestEnv(t *testing.T, promoted ...*storedCheckpoint) *testEnv {
+func newTestEnv(t *testing.T, promoted ...*fleettest.StoredCheckpoint) *testEnv {
 	t.Helper()
 	env := &testEnv{t: t, agents: map[string]*fakeAgent{}, epoch: 5, verdict: check.Validation{Outcome: check.Valid, Version: "2.6.12"}}
 	env.Client = env.agentAt
-	objects := []runtime.Object{ordinary(promoted...)}
+	objects := []runtime.Object{fleettest.Ordinary(promoted...)}
 	secrets := []runtime.Object{}
 	seen := map[string]bool{}
 	for _, s := range promoted {
-		objects = append(objects, s.checkpoint)
-		for _, child := range s.children {
+		objects = append(objects, s.Checkpoint)
+		for _, child := range s.Children {
 			if secret, ok := child.(*corev1.Secret); ok {
 				if !seen[secret.Name] {
 					secrets = append(secrets, secret)
@@ -74,15 +75,15 @@ func newTestEnv(t *testing.T, promoted ...*storedCheckpoint) *testEnv {
 	}
 	env.store = newHookedStore(objects, secrets)
 	if len(promoted) > 0 {
-		env.intent = intentFor(promoted[0].output)
+		env.intent = intentFor(promoted[0].Output)
 	}
 	return env
 }
 
 // promote stores a checkpoint and makes it the newest.
-func (h *hookedStore) promote(t *testing.T, s *storedCheckpoint) {
+func (h *hookedStore) promote(t *testing.T, s *fleettest.StoredCheckpoint) {
 	t.Helper()
-	for _, child := range append(s.children, s.checkpoint) {
+	for _, child := range append(s.Children, s.Checkpoint) {
 		tracker := h.haptic.Tracker()
 		if _, secret := child.(*corev1.Secret); secret {
 			tracker = h.core.Tracker()
@@ -91,7 +92,8 @@ func (h *hookedStore) promote(t *testing.T, s *storedCheckpoint) {
 			t.Fatal(err)
 		}
 	}
-	if _, err := h.haptic.HapticV1alpha1().HAProxyCfgs(web.Namespace).UpdateStatus(t.Context(), ordinary(s), metav1.UpdateOptions{}); err != nil {
+	configs := h.haptic.HapticV1alpha1().HAProxyCfgs(web.Namespace)
+	if _, err := configs.UpdateStatus(t.Context(), fleettest.Ordinary(s), metav1.UpdateOptions{}); err != nil {
 		t.Fatal(err)
 	}
 }

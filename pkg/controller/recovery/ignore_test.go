@@ -113,7 +113,7 @@ func TestAgreement_IgnoresOnlyHarmlessPods(t *testing.T) {
 		for _, strict := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, strict %t", tc.name, strict), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					env := newTestEnv(t, publish(t, intended))
+					env := newTestEnv(t, fleettest.Publish(t, intended))
 					env.strict.Store(strict)
 					env.intent.Recorded = fencing.Position{Epoch: 3, Sequence: 10}
 					fresh := env.add("new", fleettest.BootstrapState())
@@ -151,7 +151,7 @@ func TestRecovery_ContinuesWhenLostPodHasBeenNotReadyLongEnough(t *testing.T) {
 	for _, hang := range []bool{false, true} {
 		for marked := range 15 {
 			synctest.Test(t, func(t *testing.T) {
-				env := newTestEnv(t, publish(t, fleettest.SiteOutput(t, "one")))
+				env := newTestEnv(t, fleettest.Publish(t, fleettest.SiteOutput(t, "one")))
 				fresh := env.add("new", fleettest.BootstrapState())
 				lost := env.addSilent("lost", fleet.PodStatus{})
 				lost.Hang = hang
@@ -180,7 +180,7 @@ func TestRecovery_ContinuesWhenLostPodHasBeenNotReadyLongEnough(t *testing.T) {
 
 func TestRecovery_WaitsOnceForIgnoredPod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		env := newTestEnv(t, publish(t, fleettest.SiteOutput(t, "one")))
+		env := newTestEnv(t, fleettest.Publish(t, fleettest.SiteOutput(t, "one")))
 		fresh := env.add("new", fleettest.BootstrapState())
 		env.addSilent("lost", fleet.PodStatus{NotReady: true, NotReadySince: time.Now().Add(-time.Minute)})
 		env.runBlocked(t, func(*runningFleet) {
@@ -200,7 +200,7 @@ func TestRecovery_RechecksIgnoredPod(t *testing.T) {
 	for name, change := range changes {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				env := newTestEnv(t, publish(t, fleettest.SiteOutput(t, "one")))
+				env := newTestEnv(t, fleettest.Publish(t, fleettest.SiteOutput(t, "one")))
 				fresh := env.add("new", fleettest.BootstrapState())
 				env.addSilent("lost", fleet.PodStatus{NotReady: true, NotReadySince: time.Now().Add(-time.Minute)})
 				env.duringCheck = func() { change(env) }
@@ -217,7 +217,7 @@ func TestRecovery_RechecksIgnoredPod(t *testing.T) {
 
 func TestRecovery_StartsIgnoredPodOnceItResponds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		env := newTestEnv(t, publish(t, fleettest.SiteOutput(t, "one")))
+		env := newTestEnv(t, fleettest.Publish(t, fleettest.SiteOutput(t, "one")))
 		late := env.add("late", fleettest.BootstrapState())
 		late.Down = errors.New("connection refused")
 		late.pod.Status = fleet.PodStatus{NotReady: true, NeverStarted: true}
@@ -235,7 +235,7 @@ func TestRecovery_StartsIgnoredPodOnceItResponds(t *testing.T) {
 func TestRehearsal_FollowsReadinessAndMode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		one := fleettest.SiteOutput(t, "one")
-		env := newTestEnv(t, publish(t, one))
+		env := newTestEnv(t, fleettest.Publish(t, one))
 		env.add("healthy", fleettest.ConfiguredState(t, one))
 		lost := env.addSilent("lost", fleet.PodStatus{})
 		refused := "False PodUnreachable " + one.Checksum() + " [lost]"
@@ -259,7 +259,7 @@ func TestRehearsal_IsUnknownIfNoPodIsReachable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const cause = "x509: certificate has expired"
 		one := fleettest.SiteOutput(t, "one")
-		env := newTestEnv(t, publish(t, one))
+		env := newTestEnv(t, fleettest.Publish(t, one))
 		for _, name := range []string{"a", "b"} {
 			agent := env.add(name, fleettest.BootstrapState())
 			agent.Down = errors.New(cause)

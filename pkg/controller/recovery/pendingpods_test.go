@@ -33,7 +33,7 @@ func TestRehearsal_ReportsUnschedulablePod(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				one := fleettest.SiteOutput(t, "one")
-				env := newTestEnv(t, publish(t, one))
+				env := newTestEnv(t, fleettest.Publish(t, one))
 				pending := &corev1.Pod{ObjectMeta: meta("b", "ReplicaSet", "web-1"), Status: corev1.PodStatus{Phase: corev1.PodPending, Conditions: []corev1.PodCondition{{
 					Type: corev1.PodScheduled, Status: corev1.ConditionFalse, Reason: corev1.PodReasonUnschedulable, Message: "0/3 nodes are available: 3 Insufficient memory.",
 				}}}}
@@ -73,7 +73,7 @@ func TestRehearsal_ReportsUnschedulablePod(t *testing.T) {
 func TestRehearsal_ReportsReplicaFailureWithoutPods(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		one := fleettest.SiteOutput(t, "one")
-		env := newTestEnv(t, publish(t, one))
+		env := newTestEnv(t, fleettest.Publish(t, one))
 		set := &appsv1.ReplicaSet{ObjectMeta: meta("web-1", "", ""), Status: appsv1.ReplicaSetStatus{Conditions: []appsv1.ReplicaSetCondition{{
 			Type: appsv1.ReplicaSetReplicaFailure, Status: corev1.ConditionTrue, Message: "failed quota: team",
 		}}}}
@@ -94,7 +94,7 @@ func TestRehearsal_ReportsDaemonSetThatCannotCreatePods(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				one := fleettest.SiteOutput(t, "one")
-				env := newTestEnv(t, publish(t, one))
+				env := newTestEnv(t, fleettest.Publish(t, one))
 				set := &appsv1.DaemonSet{ObjectMeta: meta("web", "", ""), Status: appsv1.DaemonSetStatus{DesiredNumberScheduled: 2, CurrentNumberScheduled: running}}
 				set.Spec.Template.Labels = map[string]string{"app": "proxy"}
 				objects := []runtime.Object{set}

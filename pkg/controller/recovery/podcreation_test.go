@@ -89,7 +89,7 @@ func TestRehearsal_DetectsPodCreationFailures(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				one := fleettest.SiteOutput(t, "one")
-				env := newTestEnv(t, publish(t, one))
+				env := newTestEnv(t, fleettest.Publish(t, one))
 				env.add("a", fleettest.ConfiguredState(t, one))
 				pod := &corev1.Pod{ObjectMeta: meta("a", "ReplicaSet", "web-1"), Spec: corev1.PodSpec{Containers: []corev1.Container{{Name: "haproxy", Resources: sized}}}}
 				if tc.bare {

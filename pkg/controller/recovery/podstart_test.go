@@ -56,7 +56,7 @@ func TestStartPod(t *testing.T) {
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				env := newTestEnv(t, publish(t, fleettest.SiteOutput(t, "one")))
+				env := newTestEnv(t, fleettest.Publish(t, fleettest.SiteOutput(t, "one")))
 				env.t = t
 				a := env.add("a", fleettest.BootstrapState())
 				if tc.setup != nil {
@@ -91,7 +91,7 @@ func TestStartPod(t *testing.T) {
 func TestStartPod_RequiresBootstrapState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		one := fleettest.SiteOutput(t, "one")
-		env := newTestEnv(t, publish(t, one))
+		env := newTestEnv(t, fleettest.Publish(t, one))
 		a := env.add("a", fleettest.BootstrapState())
 		env.runBlocked(t, func(*runningFleet) {
 			env.advanceTime(time.Second)

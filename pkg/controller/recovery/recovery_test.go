@@ -26,7 +26,7 @@ func TestRecovery_StartsOnlyBootstrapPodsFromIntendedCheckpoint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		one := fleettest.SiteOutput(t, "one")
 		two := fleettest.SiteOutput(t, "two")
-		env := newTestEnv(t, publish(t, two), publish(t, one))
+		env := newTestEnv(t, fleettest.Publish(t, two), fleettest.Publish(t, one))
 		env.excluded = []string{"job (has ended)"}
 		a := env.add("a", fleettest.ConfiguredState(t, two))
 		b := env.add("b", fleettest.ConfiguredState(t, two))
@@ -71,7 +71,7 @@ func TestRecovery_StartsOnlyBootstrapPodsFromIntendedCheckpoint(t *testing.T) {
 func TestRecovery_ReadsNoObjectsWithoutBootstrapPod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		one := fleettest.SiteOutput(t, "one")
-		env := newTestEnv(t, publish(t, one))
+		env := newTestEnv(t, fleettest.Publish(t, one))
 		env.add("a", fleettest.ConfiguredState(t, one))
 		env.runBlocked(t, func(running *runningFleet) {
 			env.advanceTime(5 * time.Minute)
@@ -90,7 +90,7 @@ func TestRecovery_ReadsNoObjectsWithoutBootstrapPod(t *testing.T) {
 
 func TestRecovery_StartsFleetOfOnlyBootstrapPods(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		env := newTestEnv(t, publish(t, fleettest.SiteOutput(t, "one")))
+		env := newTestEnv(t, fleettest.Publish(t, fleettest.SiteOutput(t, "one")))
 		for i := range 100 {
 			env.add(fmt.Sprintf("pod-%d", i), fleettest.BootstrapState()).Delay = time.Second
 		}
@@ -115,7 +115,7 @@ func TestRecovery_StartsFleetOfOnlyBootstrapPods(t *testing.T) {
 func TestRecovery_ReportsRejectionAndDelaysRetry(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		one := fleettest.SiteOutput(t, "one")
-		env := newTestEnv(t, publish(t, one))
+		env := newTestEnv(t, fleettest.Publish(t, one))
 		bad := env.add("bad", fleettest.BootstrapState())
 		good := env.add("good", fleettest.BootstrapState())
 		bad.Rejects = fakeagent.RejectAll("cannot bind socket, password hunter22")
@@ -152,7 +152,7 @@ func TestRecovery_ReportsRejectionAndDelaysRetry(t *testing.T) {
 
 func TestRecovery_ReportsUnresolvedApplyWithoutRepeatingIt(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		env := newTestEnv(t, publish(t, fleettest.SiteOutput(t, "one")))
+		env := newTestEnv(t, fleettest.Publish(t, fleettest.SiteOutput(t, "one")))
 		fresh := env.add("new", fleettest.BootstrapState())
 		fresh.DropResponse = true
 		fresh.FailReads = 1 << 20
@@ -188,7 +188,7 @@ func TestRecovery_RaisesEpochAbovePodFloor(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				one := fleettest.SiteOutput(t, "one")
-				env := newTestEnv(t, publish(t, one))
+				env := newTestEnv(t, fleettest.Publish(t, one))
 				pods := []*fakeAgent{env.add("new", fleettest.BootstrapState())}
 				for i := range tc.floors[1:] {
 					pods = append(pods, env.add(fmt.Sprintf("old-%d", i), fleettest.ConfiguredState(t, one)))
@@ -220,7 +220,7 @@ func TestRecovery_RaisesEpochAbovePodFloor(t *testing.T) {
 func TestRecovery_StartsNewPodDuringSlowStart(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		one := fleettest.SiteOutput(t, "one")
-		env := newTestEnv(t, publish(t, one))
+		env := newTestEnv(t, fleettest.Publish(t, one))
 		slow := env.add("slow", fleettest.BootstrapState())
 		slow.Delay = 8 * time.Second
 		env.runBlocked(t, func(running *runningFleet) {
@@ -255,7 +255,7 @@ func TestRecovery_StartsNewPodDuringSlowStart(t *testing.T) {
 
 func TestRecovery_WaitsForStartingAgent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		env := newTestEnv(t, publish(t, fleettest.SiteOutput(t, "one")))
+		env := newTestEnv(t, fleettest.Publish(t, fleettest.SiteOutput(t, "one")))
 		fresh := env.add("fresh", fleettest.BootstrapState())
 		late := env.add("late", fleettest.BootstrapState())
 		late.Down = errors.New("connection refused")
@@ -278,7 +278,7 @@ func TestRecovery_ResumesInNextTerm(t *testing.T) {
 	for at := range 40 {
 		synctest.Test(t, func(t *testing.T) {
 			one := fleettest.SiteOutput(t, "one")
-			env := newTestEnv(t, publish(t, one))
+			env := newTestEnv(t, fleettest.Publish(t, one))
 			a := env.add("a", fleettest.ConfiguredState(t, one))
 			b := env.add("b", fleettest.BootstrapState())
 			c := env.add("c", fleettest.BootstrapState())
@@ -306,7 +306,7 @@ func TestRecovery_ResumesInNextTerm(t *testing.T) {
 func TestRecovery_RetriesFailedLeaseWrite(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		one := fleettest.SiteOutput(t, "one")
-		env := newTestEnv(t, publish(t, one))
+		env := newTestEnv(t, fleettest.Publish(t, one))
 		a := env.add("a", fleettest.BootstrapState())
 		env.activateErr = errors.New("the API server is unreachable")
 		env.runBlocked(t, func(running *runningFleet) {
@@ -330,7 +330,7 @@ func TestRecovery_RetriesFailedLeaseWrite(t *testing.T) {
 func TestRecovery_ReportsActiveOnceForMultiplePods(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		one := fleettest.SiteOutput(t, "one")
-		env := newTestEnv(t, publish(t, one))
+		env := newTestEnv(t, fleettest.Publish(t, one))
 		env.add("a", fleettest.BootstrapState())
 		env.runBlocked(t, func(running *runningFleet) {
 			env.advanceTime(time.Minute)
@@ -372,7 +372,7 @@ func TestRecovery_IsNotActiveIfRecheckStartsNoPod(t *testing.T) {
 	for name, change := range changes {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				env := newTestEnv(t, publish(t, one))
+				env := newTestEnv(t, fleettest.Publish(t, one))
 				env.add("new", fleettest.BootstrapState())
 				env.duringCheck = func() { change(env) }
 				env.runBlocked(t, func(running *runningFleet) {
@@ -405,7 +405,7 @@ func TestRecovery_StaysActiveAfterLeaderChange(t *testing.T) {
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				env := newTestEnv(t, publish(t, one))
+				env := newTestEnv(t, fleettest.Publish(t, one))
 				env.add("a", fleettest.ConfiguredState(t, one))
 				env.add("new", fleettest.BootstrapState())
 				env.runBlocked(t, func(*runningFleet) { env.advanceTime(time.Second) })

@@ -87,7 +87,7 @@ func TestRecovery_StartsNoPod(t *testing.T) {
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				env := newTestEnv(t, publish(t, one))
+				env := newTestEnv(t, fleettest.Publish(t, one))
 				env.t = t
 				env.add("a", fleettest.ConfiguredState(t, one))
 				fresh := env.add("new", fleettest.BootstrapState())
@@ -160,9 +160,9 @@ func TestRecovery_RetriesAfterPointerChange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		one := fleettest.SiteOutput(t, "one")
 		two := fleettest.SiteOutput(t, "two")
-		env := newTestEnv(t, publish(t, one))
+		env := newTestEnv(t, fleettest.Publish(t, one))
 		fresh := env.add("new", fleettest.BootstrapState())
-		moved := ordinary(publish(t, two), publish(t, one))
+		moved := fleettest.Ordinary(fleettest.Publish(t, two), fleettest.Publish(t, one))
 		env.store.onChildren = func() {
 			if moved == nil {
 				return
@@ -187,7 +187,7 @@ func TestRecovery_RetriesAfterPointerChange(t *testing.T) {
 
 func TestRecovery_FencedTermStartsNoPod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		env := newTestEnv(t, publish(t, fleettest.SiteOutput(t, "one")))
+		env := newTestEnv(t, fleettest.Publish(t, fleettest.SiteOutput(t, "one")))
 		fresh := env.add("new", fleettest.BootstrapState())
 		env.duringCheck = func() { env.with(func() { env.fenced = true }) }
 		env.runBlocked(t, func(running *runningFleet) {
@@ -203,7 +203,7 @@ func TestRecovery_RechecksFleetAfterConflict(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		one := fleettest.SiteOutput(t, "one")
 		two := fleettest.SiteOutput(t, "two")
-		env := newTestEnv(t, publish(t, one))
+		env := newTestEnv(t, fleettest.Publish(t, one))
 		fresh := env.add("new", fleettest.BootstrapState())
 		fresh.Conflicts = 1
 		// The fleet changes between the first apply and its retry.
@@ -220,7 +220,7 @@ func TestRecovery_RechecksFleetAfterConflict(t *testing.T) {
 
 func TestRecovery_EmitsEventForEachRenderErrorReason(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		env := newTestEnv(t, publish(t, fleettest.SiteOutput(t, "one")))
+		env := newTestEnv(t, fleettest.Publish(t, fleettest.SiteOutput(t, "one")))
 		env.intent = fencing.Intent{UID: web.UID}
 		env.add("new", fleettest.BootstrapState())
 		env.runBlocked(t, func(running *runningFleet) {

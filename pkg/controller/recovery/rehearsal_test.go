@@ -65,7 +65,7 @@ func TestRehearsal_KeepsResultWhileCheckpointIsPending(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				env := newTestEnv(t, publish(t, one))
+				env := newTestEnv(t, fleettest.Publish(t, one))
 				env.add("a", fleettest.BootstrapState())
 				yes := "True Recoverable " + one.Checksum() + " []"
 				env.runRehearsing(t, func(running *runningFleet) {
@@ -75,7 +75,7 @@ func TestRehearsal_KeepsResultWhileCheckpointIsPending(t *testing.T) {
 					running.Deploy(next)
 					env.advanceTime(checkpointGrace / 2)
 					if inTime {
-						env.store.promote(t, publish(t, next.Output))
+						env.store.promote(t, fleettest.Publish(t, next.Output))
 						env.promoted <- struct{}{}
 						env.advanceTime(minRehearsalInterval)
 						env.wantRehearsals(t, "after the promotion", yes, "True Recoverable "+next.Checksum()+" []")
@@ -95,7 +95,7 @@ func TestRehearsal_KeepsResultWhileCheckpointIsPending(t *testing.T) {
 func TestRehearsal_RunsOnPodChangesAndEveryDriftInterval(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		one := fleettest.SiteOutput(t, "one")
-		env := newTestEnv(t, publish(t, one))
+		env := newTestEnv(t, fleettest.Publish(t, one))
 		env.add("a", fleettest.ConfiguredState(t, one))
 		yes := "True Recoverable " + one.Checksum() + " []"
 		env.runRehearsing(t, func(running *runningFleet) {
@@ -133,7 +133,7 @@ func TestRehearsal_RunsOnPodChangesAndEveryDriftInterval(t *testing.T) {
 func TestRehearsal_ChecksHAProxyAtLowestPriority(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		one := fleettest.SiteOutput(t, "one")
-		env := newTestEnv(t, publish(t, one))
+		env := newTestEnv(t, fleettest.Publish(t, one))
 		env.add("a", fleettest.ConfiguredState(t, one))
 		env.verdict = check.Validation{Outcome: check.Refused, Version: "3.4.1", Message: "unknown keyword 'nbproc'"}
 		env.runRehearsing(t, func(*runningFleet) {
@@ -153,7 +153,7 @@ func TestRehearsal_ChecksHAProxyAtLowestPriority(t *testing.T) {
 func TestRehearsal_ReportsHAProxyVersionMismatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		one := fleettest.SiteOutput(t, "one")
-		env := newTestEnv(t, publish(t, one))
+		env := newTestEnv(t, fleettest.Publish(t, one))
 		for name, version := range map[string]string{"a": "3.2.4", "b": "3.0.11", "c": ""} {
 			env.add(name, modifiedState(fleettest.ConfiguredState(t, one), func(s *api.State) { s.HAProxy.Version = version }))
 		}
@@ -192,7 +192,7 @@ func (failingCache) GetOutput(context.Context, string) (*v1alpha1.HAProxyCfg, er
 }
 
 func TestSelectCheckpoint_RecoveryAndStrictModeReadNoCache(t *testing.T) {
-	env := newTestEnv(t, publish(t, fleettest.SiteOutput(t, "one")))
+	env := newTestEnv(t, fleettest.Publish(t, fleettest.SiteOutput(t, "one")))
 	r := newReadOnlyRecovery(env.store.haptic, env.store.core)
 	r.config.Term = env
 	r.config.Check = env.checkOutput
@@ -269,7 +269,7 @@ func TestRehearsal_ReusesVerdictOfDeployingTerm(t *testing.T) {
 
 func TestRehearsal_ReadsOnlyIntendedCheckpoint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		env := newTestEnv(t, publish(t, fleettest.SiteOutput(t, "two")), publish(t, fleettest.SiteOutput(t, "one")))
+		env := newTestEnv(t, fleettest.Publish(t, fleettest.SiteOutput(t, "two")), fleettest.Publish(t, fleettest.SiteOutput(t, "one")))
 		env.runRehearsing(t, func(*runningFleet) { advanceTime(minRehearsalInterval + time.Second) })
 		if env.store.reads != 3 {
 			t.Errorf("%d HAProxyCfgs were read, want one checkpoint and twice the pointers", env.store.reads)
@@ -280,7 +280,7 @@ func TestRehearsal_ReadsOnlyIntendedCheckpoint(t *testing.T) {
 func TestRehearsal_AdvisesToFixRenderingOnlyIfItFails(t *testing.T) {
 	for _, blocked := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			env := newTestEnv(t, publish(t, fleettest.SiteOutput(t, "one")))
+			env := newTestEnv(t, fleettest.Publish(t, fleettest.SiteOutput(t, "one")))
 			env.intent = intentFor(fleettest.SiteOutput(t, "two"))
 			env.runRehearsing(t, func(running *runningFleet) {
 				running.SetBlocked(blocked)

@@ -15,9 +15,9 @@ import (
 
 func TestServed(t *testing.T) {
 	// Version N of the site has the map row "host-N".
-	first := publish(t, fleettest.SiteOutput(t, "1"))
-	second := publish(t, fleettest.SiteOutput(t, "2"))
-	damaged := &storedCheckpoint{output: first.output, checkpoint: first.checkpoint} // its files are missing
+	first := fleettest.Publish(t, fleettest.SiteOutput(t, "1"))
+	second := fleettest.Publish(t, fleettest.SiteOutput(t, "2"))
+	damaged := &fleettest.StoredCheckpoint{Output: first.Output, Checkpoint: first.Checkpoint} // its files are missing
 	running := func(version string, sequence uint64) *api.State {
 		output := fleettest.SiteOutput(t, version)
 		state := fleettest.ConfiguredState(t, output)
@@ -31,12 +31,12 @@ func TestServed(t *testing.T) {
 	}
 	planLost := modifiedState(running("4", 9), func(s *api.State) { s.AppliedPlanStored = false })
 	disowned := modifiedState(fleettest.BootstrapState(), func(s *api.State) { s.Phase = api.PhaseDisowned })
-	type checkpoints = []*storedCheckpoint
+	type checkpoints = []*fleettest.StoredCheckpoint
 	type pods = []*api.State
 	tests := []struct {
 		name        string
 		checkpoints checkpoints
-		intended    *storedCheckpoint
+		intended    *fleettest.StoredCheckpoint
 		pods        pods
 		// canary makes the first pod run a canary. recreated gives the template a new UID.
 		canary, recreated, apiDown bool
@@ -82,7 +82,7 @@ func TestServed(t *testing.T) {
 					a.pod.Status.NotReady = tc.extra == "not ready"
 				}
 				if tc.intended != nil {
-					env.intent = intentFor(tc.intended.output)
+					env.intent = intentFor(tc.intended.Output)
 				}
 				if tc.recreated {
 					template.UID = "new-uid"

@@ -12,7 +12,7 @@ import (
 
 func TestStopRecovery_WaitsForInFlightApply(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		env := newTestEnv(t, publish(t, fleettest.SiteOutput(t, "one")))
+		env := newTestEnv(t, fleettest.Publish(t, fleettest.SiteOutput(t, "one")))
 		slow := env.add("slow", fleettest.BootstrapState())
 		slow.Delay = 30 * time.Second
 		env.runBlocked(t, func(running *runningFleet) {
@@ -42,7 +42,7 @@ func TestStopRecovery_WaitsForInFlightApply(t *testing.T) {
 
 func TestStopRecovery_DoesNotWaitForRemovedPod(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		env := newTestEnv(t, publish(t, fleettest.SiteOutput(t, "one")))
+		env := newTestEnv(t, fleettest.Publish(t, fleettest.SiteOutput(t, "one")))
 		lost := env.add("lost", fleettest.BootstrapState())
 		lost.DropResponse = true
 		lost.FailReads = 1 << 20
@@ -81,7 +81,7 @@ func TestStopRecovery_PreventsPendingStart(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				env := newTestEnv(t, publish(t, one))
+				env := newTestEnv(t, fleettest.Publish(t, one))
 				env.add("a", fleettest.ConfiguredState(t, one))
 				fresh := env.add("new", fleettest.BootstrapState())
 				running := env.startFleet()
@@ -109,7 +109,7 @@ func TestStopRecovery_PreventsPendingStart(t *testing.T) {
 func TestRecovery_StaysActiveUntilNewOutputConverges(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		one := fleettest.SiteOutput(t, "one")
-		env := newTestEnv(t, publish(t, one))
+		env := newTestEnv(t, fleettest.Publish(t, one))
 		env.add("new", fleettest.BootstrapState())
 		env.runBlocked(t, func(running *runningFleet) {
 			env.advanceTime(time.Second)

@@ -24,11 +24,11 @@ func newReadOnlyRecovery(haptic *hapticfake.Clientset, core *corefake.Clientset)
 }
 
 func TestListChildren_ListsEachKindOnce(t *testing.T) {
-	one := publish(t, fleettest.SiteOutput(t, "one"))
+	one := fleettest.Publish(t, fleettest.SiteOutput(t, "one"))
 	haptic := hapticfake.NewSimpleClientset()
 	core := corefake.NewSimpleClientset(
-		secretOf(one), &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: web.Namespace, Name: "another-owners"}})
-	for _, child := range one.children {
+		one.Secret(), &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: web.Namespace, Name: "another-owners"}})
+	for _, child := range one.Children {
 		if _, isSecret := child.(*corev1.Secret); !isSecret {
 			if err := haptic.Tracker().Add(child); err != nil {
 				t.Fatal(err)
@@ -86,12 +86,12 @@ func TestGetHAProxyCfg_NotFoundIsNotAnError(t *testing.T) {
 }
 
 func TestReadSnapshot_SkipsEarlierCheckpoints(t *testing.T) {
-	newest := publish(t, fleettest.SiteOutput(t, "three"))
-	earlier := publish(t, fleettest.SiteOutput(t, "one"))
-	all := []*storedCheckpoint{newest, publish(t, fleettest.SiteOutput(t, "two")), earlier}
+	newest := fleettest.Publish(t, fleettest.SiteOutput(t, "three"))
+	earlier := fleettest.Publish(t, fleettest.SiteOutput(t, "one"))
+	all := []*fleettest.StoredCheckpoint{newest, fleettest.Publish(t, fleettest.SiteOutput(t, "two")), earlier}
 	for _, strict := range []bool{false, true} {
 		env := newTestEnv(t, all...)
-		dated := ordinary(all...)
+		dated := fleettest.Ordinary(all...)
 		dated.Status.RetainedConfigs[2].ReplacedAt = new(metav1.Unix(1, 0))
 		if err := replaceOrdinary(env, dated); err != nil {
 			t.Fatal(err)
@@ -102,7 +102,7 @@ func TestReadSnapshot_SkipsEarlierCheckpoints(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if _, read := snapshot.Checkpoints[earlier.checkpoint.Name]; read != strict {
+		if _, read := snapshot.Checkpoints[earlier.Checkpoint.Name]; read != strict {
 			t.Errorf("strict = %t, but the earlier checkpoint was read = %t", strict, read)
 		}
 		for _, action := range env.store.core.Actions() {
@@ -110,7 +110,7 @@ func TestReadSnapshot_SkipsEarlierCheckpoints(t *testing.T) {
 				t.Errorf("strict = %t, but Secrets were listed with the field selector %q", strict, selector)
 			}
 		}
-		if _, err := r.LoadCheckpoint(t.Context(), intentFor(earlier.output)); err != nil {
+		if _, err := r.LoadCheckpoint(t.Context(), intentFor(earlier.Output)); err != nil {
 			t.Errorf("strict = %t: loading the earlier checkpoint: %v", strict, err)
 		}
 	}

@@ -15,10 +15,10 @@ import (
 func TestRecovery_DamagedPredecessorBlocksOnlyInStrictMode(t *testing.T) {
 	for _, strict := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			old := publish(t, fleettest.SiteOutput(t, "one"))
+			old := fleettest.Publish(t, fleettest.SiteOutput(t, "one"))
 			newest := fleettest.SiteOutput(t, "two")
-			old.checkpoint.Spec.Content += "# more"
-			env := newTestEnv(t, publish(t, newest), old)
+			old.Checkpoint.Spec.Content += "# more"
+			env := newTestEnv(t, fleettest.Publish(t, newest), old)
 			env.intent = intentFor(newest)
 			env.strict.Store(strict)
 			fresh := env.add("new", fleettest.BootstrapState())
@@ -28,7 +28,7 @@ func TestRecovery_DamagedPredecessorBlocksOnlyInStrictMode(t *testing.T) {
 				if refused := strings.Contains(events, string(fleetstatus.ReasonCheckpointDamaged)); refused != strict || (fresh.applyCount() == 0) != strict {
 					t.Errorf("strict = %t: %d applies, events:\n%s", strict, fresh.applyCount(), events)
 				}
-				if !strings.Contains(events, checkpoint.ViewName(old.checkpoint.Name)+" (ContentModified)") {
+				if !strings.Contains(events, checkpoint.ViewName(old.Checkpoint.Name)+" (ContentModified)") {
 					t.Errorf("strict = %t: no event names the checkpoint and its damage:\n%s", strict, events)
 				}
 			})
@@ -50,7 +50,7 @@ func TestRecovery_StrictModeWarnsOnceWithoutBootstrapPod(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				running := fleettest.SiteOutput(t, "one")
-				env := newTestEnv(t, publish(t, running))
+				env := newTestEnv(t, fleettest.Publish(t, running))
 				if tc.outrun {
 					running = fleettest.SiteOutput(t, "two")
 				}

@@ -30,7 +30,7 @@ func (e *testEnv) addForeign(templateName string, o *checkpoint.Output, floor ui
 func TestTakeover_NeverByRecovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		output := fleettest.SiteOutput(t, "1")
-		env := newTestEnv(t, publish(t, output))
+		env := newTestEnv(t, fleettest.Publish(t, output))
 		a := env.addForeign(web.Name, output, 3)
 		b := env.add("b", fleettest.BootstrapState())
 		env.runBlocked(t, func(*runningFleet) {

@@ -1,4 +1,4 @@
-// Package fleettest has the outputs and agent states that the tests of deployment and recovery share.
+// Package fleettest has the outputs, checkpoints and agent states that the tests of deployment, selection and recovery share.
 package fleettest
 
 import (

@@ -1,4 +1,4 @@
-package recovery
+package selection
 
 import (
 	"bytes"
@@ -11,7 +11,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/internal/stored/pack"
-	"github.com/holdfast-project/holdfast/internal/stored/selection"
 	"github.com/holdfast-project/holdfast/test/framework/fleettest"
 )
 
@@ -28,12 +27,12 @@ func TestChoose_TellsPackedFormsOfOneOutputApart(t *testing.T) {
 	current := packedSite(t)
 	earlier := fleettest.AsVersion1(t, current)
 	for _, want := range []*checkpoint.Output{earlier, current} {
-		s := snapshot(t, publish(t, current.Packed), publish(t, earlier.Packed))
-		recovered, refusal := selection.Choose(web, s, want.ID())
+		s := snapshotOf(fleettest.Publish(t, current.Packed), fleettest.Publish(t, earlier.Packed))
+		recovered, refusal := Choose(fleettest.Template, s, want.ID())
 		if refusal != nil {
 			t.Fatal(refusal)
 		}
-		pinned, refusal := selection.ChoosePinned(web, s, publish(t, want.Packed).checkpoint.Name, current.ID())
+		pinned, refusal := ChoosePinned(fleettest.Template, s, fleettest.Publish(t, want.Packed).Checkpoint.Name, current.ID())
 		if refusal != nil {
 			t.Fatal(refusal)
 		}
@@ -78,16 +77,16 @@ func withPlan(t *testing.T, payload, from, to string) string {
 
 func TestChoose_RefusesPackedCheckpointWithAnyChangedByte(t *testing.T) {
 	o := packedSite(t)
-	wantDamaged := func(s selection.Snapshot, part string, i int) {
+	wantDamaged := func(s Snapshot, part string, i int) {
 		t.Helper()
-		if _, refusal := selection.Choose(web, s, o.ID()); refusal == nil || refusal.Cause != selection.CauseCheckpointDamaged {
+		if _, refusal := Choose(fleettest.Template, s, o.ID()); refusal == nil || refusal.Cause != CauseCheckpointDamaged {
 			t.Errorf("byte %d of %s: refusal = %v, want damage", i, part, refusal)
 		}
 	}
 
 	for file, a := range o.Packed.Artifacts {
 		for i := range a.Content {
-			s := snapshot(t, publish(t, o.Packed))
+			s := snapshotOf(fleettest.Publish(t, o.Packed))
 			s.Children[file].Text = withChangedByte(s.Children[file].Text, i)
 			wantDamaged(s, a.Path, i)
 
@@ -97,23 +96,23 @@ func TestChoose_RefusesPackedCheckpointWithAnyChangedByte(t *testing.T) {
 	}
 
 	for i := range o.Configuration {
-		stored := publish(t, o.Packed)
-		stored.checkpoint.Spec.Content = withChangedByte(stored.checkpoint.Spec.Content, i)
-		wantDamaged(snapshot(t, stored), "the configuration", i)
+		published := fleettest.Publish(t, o.Packed)
+		published.Checkpoint.Spec.Content = withChangedByte(published.Checkpoint.Spec.Content, i)
+		wantDamaged(snapshotOf(published), "the configuration", i)
 	}
 
 	original := string(o.Packed.PlanJSON)
 	// In renamed, the checkpoint and its pointer also have the name that belongs to the new payload.
-	forge := func(plan string) (edited, renamed selection.Snapshot) {
-		stored := publish(t, o.Packed)
-		stored.checkpoint.Spec.RetainedPlan = withPlan(t, stored.checkpoint.Spec.RetainedPlan, original, plan)
-		edited = snapshot(t, stored)
-		stored.checkpoint = stored.checkpoint.DeepCopy()
-		stored.checkpoint.Name = checkpoint.CheckpointName(web.Name, o.Checksum(), stored.checkpoint.Spec.RetainedPlan)
-		return edited, snapshot(t, stored)
+	forge := func(plan string) (edited, renamed Snapshot) {
+		published := fleettest.Publish(t, o.Packed)
+		published.Checkpoint.Spec.RetainedPlan = withPlan(t, published.Checkpoint.Spec.RetainedPlan, original, plan)
+		edited = snapshotOf(published)
+		published.Checkpoint = published.Checkpoint.DeepCopy()
+		published.Checkpoint.Name = checkpoint.CheckpointName(fleettest.Template.Name, o.Checksum(), published.Checkpoint.Spec.RetainedPlan)
+		return edited, snapshotOf(published)
 	}
 	_, unchanged := forge(original)
-	if _, refusal := selection.Choose(web, unchanged, o.ID()); refusal != nil {
+	if _, refusal := Choose(fleettest.Template, unchanged, o.ID()); refusal != nil {
 		t.Fatalf("the unchanged plan is refused: %v", refusal)
 	}
 	for i := range len(original) {
@@ -121,8 +120,8 @@ func TestChoose_RefusesPackedCheckpointWithAnyChangedByte(t *testing.T) {
 		if verdict := verdictOf(edited); verdict.State != checkpoint.Damaged {
 			t.Errorf("byte %d of the plan: the checkpoint is %s", i, verdict.State)
 		}
-		for _, s := range []selection.Snapshot{edited, renamed} {
-			if _, refusal := selection.Choose(web, s, o.ID()); refusal == nil {
+		for _, s := range []Snapshot{edited, renamed} {
+			if _, refusal := Choose(fleettest.Template, s, o.ID()); refusal == nil {
 				t.Errorf("byte %d of the plan: the checkpoint was chosen", i)
 			}
 		}
@@ -130,7 +129,7 @@ func TestChoose_RefusesPackedCheckpointWithAnyChangedByte(t *testing.T) {
 }
 
 // verdictOf verifies the newest checkpoint of a snapshot.
-func verdictOf(s selection.Snapshot) checkpoint.Verification {
+func verdictOf(s Snapshot) checkpoint.Verification {
 	cfg := s.Checkpoints[s.Before.Status.RetainedConfigs[0].Name]
-	return checkpoint.Bundle{Template: web, Checkpoint: convert.Checkpoint(cfg), Children: s.Children}.VerifyOnly()
+	return checkpoint.Bundle{Template: fleettest.Template, Checkpoint: convert.Checkpoint(cfg), Children: s.Children}.VerifyOnly()
 }
