@@ -29,7 +29,8 @@ func describeResult(t *testing.T, in *Input, r *Result) string {
 			fmt.Fprintln(&out, "route", describeRoute(site.Host, route))
 		}
 		for _, target := range site.ProtectedTargets {
-			fmt.Fprintf(&out, "rewrites on %s must not reach %s of %s, which %s protects\n", site.Host, target.Prefix, target.Service, target.Ingress)
+			fmt.Fprintf(&out, "rewrites on %s must not reach %s of %s, which %s protects\n",
+				site.Host, target.Prefix, target.Service, target.Ingress)
 		}
 	}
 	for _, host := range r.Fleet.GatewayHosts {
