@@ -149,7 +149,10 @@ func decide(t *testing.T, in *Input, options parse.Options) *Result {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return (&Decider{Options: options}).Decide(in)
+
+	result := (&Decider{Options: options}).Decide(in)
+	checkRedaction(t, in, result)
+	return result
 }
 
 func TestDecide_Paths(t *testing.T) {
