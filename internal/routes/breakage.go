@@ -1,7 +1,6 @@
 package routes
 
 import (
-	"fmt"
 	"sync"
 
 	"github.com/holdfast-project/holdfast/internal/routes/admit"
@@ -46,7 +45,7 @@ func backendErr(objects *lookup.Input, c *parse.Draft) error {
 	case objects.Resolves(c.Target(), c.To.Port):
 		return nil
 	case objects.Services.Get(c.Target()) == nil:
-		return fmt.Errorf("%s does not exist", c.Target())
+		return model.Errorf("%s does not exist", c.Target())
 	}
-	return fmt.Errorf("%s has no usable port %s", c.Target(), parse.PortName(c.To.Port))
+	return model.Errorf("%s has no usable port %s", c.Target(), parse.PortName(c.To.Port))
 }

@@ -93,7 +93,7 @@ func TestForTenant_HidesSharedObjects(t *testing.T) {
 			"{kind: Options, tenants: {authURLs: ['http://sso.vault.svc/']}}", ingress("auth-url: 'http://sso.vault.svc/'"),
 		},
 		"default authentication": {
-			"{kind: Options, defaults: {annotations: {nginx.ingress.kubernetes.io/auth-url: 'http://sso.vault.svc/'}}}", ingress(""),
+			"{kind: Options, defaults: {annotations: {auth-url: 'http://sso.vault.svc/'}}}", ingress(""),
 		},
 		"missing Service and Secret": {gateway, route, grant},
 		"annotations of a Service":   {gateway, route, grant, closedService},

@@ -32,7 +32,9 @@ func (h *Hosts) admitDrafts(i *Ingress, problems model.Problems) {
 				h.admitDraft(i, &rule.Snippets[at], problems)
 			}
 		case rule.Host == model.AnyHost:
-			problems.Report(rule.From, model.ReasonHostMissing, "rules without a host are not allowed in namespace %s; set a host, or add the namespace to spec.ingress.tenants.hostlessNamespaces", i.Namespace)
+			problems.Report(rule.From, model.ReasonHostMissing,
+				"rules without a host are not allowed in %s; set a host, or add the namespace to spec.ingress.tenants.hostlessNamespaces",
+				model.Namespace(i.Namespace))
 		case !rule.ClaimsNothing || !h.BelongsToIngresses(model.HostOf(rule.Host)):
 			problems.Add(h.Taken(rule.From, model.HostOf(rule.Host)))
 		}
@@ -47,8 +49,8 @@ func (h *Hosts) admitDraft(i *Ingress, c *parse.Draft, problems model.Problems) 
 	case c.Err != nil:
 		problems.Report(c.From, model.ReasonPathUnsupported, "host %s, path %s: %v", c.Host, model.Quote(c.Path.Declared), c.Err)
 	case c.Path.Kind != model.Expression && h.IsReserved(i.Namespace, c.Host, c.Path.Value):
-		problems.Report(c.From, model.ReasonHostTaken, "host %s, path %s: ACME challenge paths are reserved for namespace %s, which owns the shared host",
-			model.HostOf(c.Host), model.Quote(c.Path.Declared), model.NamespaceOf(h.OwnerOf(model.HostOf(c.Host))))
+		problems.Report(c.From, model.ReasonHostTaken, "host %s, path %s: ACME challenge paths are reserved for %s, which owns the shared host",
+			model.HostOf(c.Host), model.Quote(c.Path.Declared), model.Namespace(model.NamespaceOf(h.OwnerOf(model.HostOf(c.Host)))))
 	default:
 		i.Admitted = append(i.Admitted, c)
 	}
@@ -73,33 +75,38 @@ func (h *Hosts) IsReserved(namespace, site, path string) bool {
 func (h *Hosts) Taken(from model.Origin, host string) model.Problem {
 	owner := h.OwnerOf(host)
 	namespace := cmp.Or(h.assignedOwner(host), model.NamespaceOf(owner))
-	p := model.NewProblem(from, model.ReasonHostTaken, "host %s belongs to namespace %s, so this %s is ignored for that host", host, namespace, from.Kind)
-	p.Host = host
-
 	isIngress := from.Kind == model.KindIngress
 	isAssignedToOther := h.assignedOwner(host) != "" && namespace != from.Namespace && !h.options.IsShared(host)
+
+	const generic = "host %s belongs to %s, so this %s is ignored for that host"
+	p := model.NewProblem(from, model.ReasonHostTaken, generic, host, model.Namespace(namespace), from.Kind)
 	switch {
 	case isAssignedToOther:
 	case isIngress && model.IsGatewayTenant(owner):
-		p.Message = "host " + host + " belongs to " + describe(owner) + ", so this Ingress is ignored for that host"
+		p = model.NewProblem(from, model.ReasonHostTaken, generic, host, describe(owner), from.Kind)
 		p.Fix = "delete the host's routes to move it, or use a route, also for cert-manager's solver"
 	case !isIngress && !model.IsGatewayTenant(owner):
-		p.Message = "host " + host + " belongs to the Ingresses of namespace " + owner + ", so this route is ignored for that host"
+		p = model.NewProblem(from, model.ReasonHostTaken,
+			"host %s belongs to the Ingresses of %s, so this route is ignored for that host", host, model.Namespace(owner))
 		p.Fix = "delete the host's Ingresses to move it, or use an Ingress, also for cert-manager's solver"
 	case !isIngress:
 		p.Fix = "ask the operator to assign the host with spec.ingress.tenants.hostOwners, or to share it: either in " +
 			"spec.ingress.tenants.sharedHosts, or with a listener for exactly this hostname whose allowedRoutes has a selector"
 	}
+
+	p.Host = host
 	return p
 }
 
 // describe returns an owner as the object of "belongs to".
-func describe(owner string) string {
+func describe(owner string) model.Private {
+	name := model.Namespace(model.NamespaceOf(owner))
 	switch {
 	case owner == model.AnyRoutes:
-		return "the routes of a Gateway"
+		name.Text = "the routes of a Gateway"
 	case model.IsGatewayTenant(owner):
-		return "the routes of namespace " + model.NamespaceOf(owner)
+		name.Text = "the routes of " + name.Text
+		name.Substitute = "the routes of " + name.Substitute
 	}
-	return "namespace " + owner
+	return name
 }

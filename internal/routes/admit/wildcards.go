@@ -43,10 +43,15 @@ func (h *Hosts) ReportWildcardExceptions(problems model.Problems) {
 				continue
 			}
 
+			lost := model.Private{
+				Namespace:  owner,
+				Text:       host + ", which belongs to namespace " + owner,
+				Substitute: "a host of another namespace",
+			}
 			problem := model.NewProblem(i.At("spec.rules"), model.ReasonHostTaken,
-				"host %s does not get the requests for %s, which belongs to namespace %s; "+
+				"host %s does not get the requests for %s; "+
 					"to reserve the domain, ask the operator to add the wildcard to spec.ingress.tenants.hostOwners",
-				wildcard, host, owner)
+				wildcard, lost)
 			problems.Add(problem.AsDifference())
 		}
 	}

@@ -93,7 +93,7 @@ func (d *chooser) preferredFor(host string, all []listenerSecret) (preferred []c
 			continue
 		}
 		if own.isOutdated(d.Secrets.Held) {
-			d.reportHeldRenewal(s.from, s.String(), own.pair)
+			d.reportHeldRenewal(s.from, s.Object, own.pair)
 		}
 
 		covering = append(covering, own)

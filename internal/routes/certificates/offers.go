@@ -88,7 +88,7 @@ func (d *chooser) ownedNames(entry parse.TLSEntry) (out []parse.TLSName) {
 		case owner == "" && !strings.HasPrefix(name.Host, "*."):
 			d.report(name.From, model.ReasonHostMissing, "%s.hosts: host %s appears in no rule, so no certificate is served for it", entry.From.Field, name.Host)
 		case d.Hosts.BelongsToIngresses(name.Host) && d.Options.IsShared(name.Host):
-			d.report(name.From, model.ReasonHostTaken, "host %s is shared, but only namespace %s can set its certificate", name.Host, owner)
+			d.report(name.From, model.ReasonHostTaken, "host %s is shared, but only %s can set its certificate", name.Host, model.Namespace(owner))
 		case owner != "":
 			d.problems.Add(d.Hosts.Taken(name.From, name.Host).AsDifference())
 		}

@@ -40,13 +40,13 @@ func (d *chooser) reportKept(c choice, host string) {
 // chosen has the certificates of each host. The default certificate is also reported on its own Secret.
 func (d *chooser) reportHeldRenewals(chosen map[string][]choice) {
 	if c := d.defaultCert; c.exists() && c.isOutdated(d.Secrets.Held) {
-		d.reportHeldRenewal(model.Origin{Object: c.secret.Object}, c.secret.String(), c.pair)
+		d.reportHeldRenewal(model.Origin{Object: c.secret.Object}, c.secret.Object, c.pair)
 	}
 	for _, site := range d.Hosts.Sites() {
 		// A host can keep a certificate although it does not ask for TLS. There is then no entry of spec.tls
 		// to report on, so report on the Secret, which reaches the operator.
 		if c := d.best[site.Host]; c.kept != nil && !d.asksForTLS.Has(site.Host) {
-			d.reportHeldRenewal(model.Origin{Object: c.secret.Object}, c.secret.String(), c.pair)
+			d.reportHeldRenewal(model.Origin{Object: c.secret.Object}, c.secret.Object, c.pair)
 		}
 	}
 	for _, i := range d.Ingresses {
@@ -62,7 +62,7 @@ func (d *chooser) reportHeldRenewals(chosen map[string][]choice) {
 				if c.isDefault {
 					d.reportHeldRenewal(name.From, "the default certificate", c.pair)
 				} else {
-					d.reportHeldRenewal(name.From, c.secret.String(), c.pair)
+					d.reportHeldRenewal(name.From, c.secret.Object, c.pair)
 				}
 			}
 		}
@@ -79,8 +79,8 @@ func (c choice) isOutdated(held map[model.Object]*secrets.Secret) bool {
 }
 
 // reportHeldRenewal reports that an earlier certificate is still served. The message stays true after that certificate
-// expires, because there might be no render to update it.
-func (d *chooser) reportHeldRenewal(subject model.Origin, source string, served *secrets.KeyPair) {
+// expires, because there might be no render to update it. source is the Secret, or a description of it.
+func (d *chooser) reportHeldRenewal(subject model.Origin, source any, served *secrets.KeyPair) {
 	d.report(subject, model.ReasonRenewalHeld, "the newest content of %s is not in use; an earlier certificate with the expiry time %s is still served",
 		source, served.NotAfter.UTC().Format(time.RFC3339))
 }

@@ -3,7 +3,6 @@ package lookup
 import (
 	"cmp"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -122,7 +121,7 @@ func (f *targetFinder) targetsByHost() (map[string]policy.Target, error) {
 	var failures []error
 	for _, host := range sets.List(hosts) {
 		if target, err := f.byRoute(host); err != nil {
-			failures = append(failures, fmt.Errorf("host %s: %w", host, err))
+			failures = append(failures, model.Errorf("host %s: %w", host, err))
 		} else {
 			targets[model.HostOf(host)] = target
 		}
@@ -203,17 +202,17 @@ func (f *targetFinder) byService(from model.Origin, to *networkingv1.IngressServ
 	name := from.Sibling("Service", to.Name)
 	switch service := f.Services.Get(name); {
 	case service == nil:
-		return policy.Target{}, fmt.Errorf("%s does not exist; create it", name)
+		return policy.Target{}, model.Errorf("%s does not exist; create it", name)
 	case service.Spec.Type == corev1.ServiceTypeExternalName:
-		return policy.Target{}, fmt.Errorf("%s is of type ExternalName; name the server itself, and ask the operator to add it to spec.ingress.tenants.authURLs", name)
+		return policy.Target{}, model.Errorf("%s is of type ExternalName; name the server itself, and ask the operator to add it to spec.ingress.tenants.authURLs", name)
 	case findPort(service, to.Port) == nil:
-		return policy.Target{}, fmt.Errorf("%s has no such port; use one of %s", name, formatTCPPorts(service))
+		return policy.Target{}, model.Errorf("%s has no such port; use one of %s", name, formatTCPPorts(service))
 	}
 
 	route := &model.Route{From: from, Traffic: model.Traffic{Protocol: protocol}}
 	f.forward(route, to)
 	if route.IsClosed() {
-		return policy.Target{}, fmt.Errorf("%s has unsupported annotations; "+
+		return policy.Target{}, model.Errorf("%s has unsupported annotations; "+
 			"first replace any protection that they give, and then remove them", name)
 	}
 	backend := route.Action.Backend
@@ -243,11 +242,11 @@ func (f *targetFinder) byRoute(host string) (policy.Target, error) {
 	case f.namesOtherPort():
 		return policy.Target{}, errAuthURLForbidden // Another server may listen on that port.
 	case !matched.served:
-		return policy.Target{}, fmt.Errorf("it leads to %s, which is not served; see its events", matched.From.Object)
+		return policy.Target{}, model.Errorf("it leads to %s, which is not served; see its events", matched.From.Object)
 	case matched.Action.Location != nil:
-		return policy.Target{}, fmt.Errorf("it leads to %s, which redirects; name the authentication server itself", matched.From.Object)
+		return policy.Target{}, model.Errorf("it leads to %s, which redirects; name the authentication server itself", matched.From.Object)
 	case matched.Indirect, matched.closed:
-		return policy.Target{}, fmt.Errorf("it leads to %s, which is closed, rewrites paths or requires authentication itself; name the Service instead", matched.From.Object)
+		return policy.Target{}, model.Errorf("it leads to %s, which is closed, rewrites paths or requires authentication itself; name the Service instead", matched.From.Object)
 	}
 
 	protocol := matched.Traffic.Protocol

@@ -2,7 +2,6 @@ package lookup
 
 import (
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/holdfast-project/holdfast/internal/routes/admit"
@@ -105,7 +104,7 @@ func (r *resolver) assignClientPolicy(i *parse.Declaration) error {
 			r.clientCerts.policies[key] = p
 			isUsed = true
 		case older.access != p.access:
-			err = fmt.Errorf("the older %s has other auth-tls annotations for host %s; make them equal", older.From.Object, key.Host)
+			err = model.Errorf("the older %s has other auth-tls annotations for host %s; make them equal", older.From.Object, key.Host)
 		}
 	}
 
@@ -142,7 +141,7 @@ func (c *clientCerts) reserveDepth(use secretUse, depth int) error {
 		return nil
 	}
 	if len(c.depths[use]) == maxVerifyDepths {
-		return fmt.Errorf("%s is used with more than %d values of auth-tls-verify-depth; use fewer", use.secret, maxVerifyDepths)
+		return model.Errorf("%s is used with more than %d values of auth-tls-verify-depth; use fewer", use.secret, maxVerifyDepths)
 	}
 	c.depths[use] = append(c.depths[use], depth)
 	return nil
@@ -185,7 +184,7 @@ func (r *resolver) applyClientPolicy(route *model.Route) error {
 	}
 	route.Access.ClientPolicy = &p.ClientPolicy
 	if !p.isEnforceable() && !urlpath.InACME(route.Path.Value) {
-		return fmt.Errorf("%s requires client certificates on host %s, but they cannot be verified; see its events", p.From.Object, route.Host)
+		return model.Errorf("%s requires client certificates on host %s, but they cannot be verified; see its events", p.From.Object, route.Host)
 	}
 
 	return nil

@@ -2,8 +2,6 @@ package lookup
 
 import (
 	"cmp"
-	"fmt"
-	"strings"
 
 	"k8s.io/utils/ptr"
 
@@ -31,9 +29,8 @@ func (r *resolver) resolveDefaults() error {
 		err = rows.Validate(&model.Route{Access: model.Access{Authentication: &a.Authentication}})
 	}
 	if err != nil {
-		// Messages have the form "cause; remedy". Replace the remedy, because a tenant cannot change the defaults.
-		cause, _, _ := strings.Cut(err.Error(), "; ")
-		return fmt.Errorf("the fleet's default %s; ask the operator to correct it", cause)
+		// Replace the fix, because a tenant cannot change the defaults.
+		return model.Errorf("the fleet's default %s; ask the operator to correct it", model.WithoutFix(err))
 	}
 	r.out.Defaults.Route.Access.Authentication = &a.Authentication
 	r.out.AuthBackends = append(r.out.AuthBackends, a.backends...)
@@ -52,7 +49,7 @@ func (r *resolver) applyDefaults(route *model.Route, inherited parse.Inheritance
 	case access.Defaults.Exempt != "":
 		return nil
 	case inherited.Kinds.Has(parse.ClientCertificates) && urlpath.InACME(route.Path.Value):
-		return fmt.Errorf("the fleet requires client certificates, and %s is not one ACME challenge; use another path", model.Quote(route.Path.Declared))
+		return model.Errorf("the fleet requires client certificates, and %s is not one ACME challenge; use another path", model.Quote(route.Path.Declared))
 	}
 	access.Defaults.Allow = inherited.Kinds.Has(parse.AllowList)
 	access.Defaults.Deny = inherited.Kinds.Has(parse.DenyList)

@@ -109,6 +109,9 @@ func (r *resolver) forward(route *model.Route, to *networkingv1.IngressServiceBa
 	for _, p := range annotations.Problems {
 		p.Object = from.Object
 		p.Field = from.Field
+		if name.Namespace == from.Namespace {
+			p.Redacted = model.Redacted{} // the tenant may see the name of its own Service
+		}
 		r.problems.Add(p)
 	}
 

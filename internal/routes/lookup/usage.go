@@ -1,7 +1,6 @@
 package lookup
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 
@@ -25,7 +24,7 @@ func (r *resolver) reserveNetworks(namespace string, count int) error {
 	used := r.usageByNamespace[namespace]
 	used.networks += count
 	if used.networks > maxNamespaceNetworks {
-		return fmt.Errorf("the source lists of this namespace have more than %d entries", maxNamespaceNetworks)
+		return model.Errorf("the source lists of this namespace have more than %d entries", maxNamespaceNetworks)
 	}
 	r.usageByNamespace[namespace] = used
 	return nil
@@ -40,21 +39,21 @@ func (r *resolver) secret(name model.Object) (*secrets.Secret, error) {
 		secret := r.Secrets.Current[name]
 		switch held := r.Secrets.Held[name]; {
 		case used.secrets > MaxSecrets:
-			return nil, fmt.Errorf("the annotations in namespace %s name more than %d Secrets", name.Namespace, MaxSecrets)
+			return nil, model.Errorf("the annotations in %s name more than %d Secrets", model.Namespace(name.Namespace), MaxSecrets)
 		case secret == nil:
-			return nil, fmt.Errorf("%s does not exist", name)
+			return nil, model.Errorf("%s does not exist", name)
 		case held != nil && (secret.Data == nil || !maps.EqualFunc(held.Data, secret.Data, slices.Equal)):
 			// The held revision may revoke a password or a CA, so an earlier one cannot stand in for it.
-			return nil, fmt.Errorf("%s is held; see its ChangeHeld event", name)
+			return nil, model.Errorf("%s is held; see its ChangeHeld event", name)
 		case secret.Data == nil:
-			return nil, fmt.Errorf("%s %s", name, secret.InvalidReason)
+			return nil, model.Errorf("%s %s", name, secret.InvalidReason)
 		}
 
 		for key, value := range secret.Data {
 			used.secretBytes += len(key) + len(value)
 		}
 		if used.secretBytes > maxSecretBytes {
-			return nil, fmt.Errorf("with %s, the Secrets that annotations name in its namespace exceed %d bytes", name, maxSecretBytes)
+			return nil, model.Errorf("with %s, the Secrets that annotations name in its namespace exceed %d bytes", name, maxSecretBytes)
 		}
 		r.usageByNamespace[name.Namespace] = used
 		return secret, nil

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 )
@@ -45,8 +44,9 @@ type Problem struct {
 	Field  string `json:"-"`
 	Reason Reason
 	// Effect is the best state that the field can have with this problem.
-	Effect       State  `json:"-"`
-	Message, Fix string `json:",omitempty"`
+	Effect       State    `json:"-"`
+	Message, Fix string   `json:",omitempty"`
+	Redacted     Redacted `json:"-"`
 	// Value is the offending part of an annotation, if it is safe to show. Message and Fix are complete without it.
 	Value string `json:",omitempty"`
 	// Host is the contested host if the Ingress is not served there because another namespace owns it.
@@ -55,10 +55,19 @@ type Problem struct {
 	Annotation string `json:"-"`
 }
 
+// Redacted has the texts of a Problem as its tenant sees them. Each is empty unless the full text names another namespace.
+type Redacted struct{ Message, Fix string }
+
 // NewProblem returns a problem with the usual effect of its reason. The text has the form "cause" or "cause; fix".
+// Arguments that name a namespace must have one of the types in redact.go.
 func NewProblem(from Origin, reason Reason, format string, args ...any) Problem {
-	message, fix, _ := strings.Cut(fmt.Sprintf(format, args...), "; ")
+	message, fix := cutFix(fmt.Sprintf(format, args...))
 	p := Problem{Object: from.Object, Field: from.Field, Reason: reason, Effect: Closed, Message: message, Fix: cmp.Or(fix, generalFixes[reason])}
+	p.Redacted.Message, p.Redacted.Fix = cutFix(redact(from.Namespace, format, args))
+	if p.Redacted.Fix == fix {
+		p.Redacted.Fix = "" // the caller may still replace the fix
+	}
+
 	switch reason {
 	case ReasonAnnotationIgnored, ReasonFieldIgnored, ReasonWouldBreakPath:
 		p.Effect = Served
@@ -103,35 +112,10 @@ func (p Problem) String() string { return p.Object.String() + ": " + p.advice() 
 // ForTenant returns the problem without names from other namespaces. Events and views must use it, because tenants can
 // read them.
 func (p Problem) ForTenant() Problem {
-	p.Message = withoutOthers(p.Message, p.Namespace)
-	p.Fix = withoutOthers(p.Fix, p.Namespace)
+	p.Message = cmp.Or(p.Redacted.Message, p.Message)
+	p.Fix = cmp.Or(p.Redacted.Fix, p.Fix)
+	p.Redacted = Redacted{}
 	return p
-}
-
-// mention matches the ways in which a message names a namespace, its object, or its host below a wildcard.
-var mention = regexp.MustCompile(`(?:Ingress|HTTPRoute|GRPCRoute|Service|Secret) ([a-z0-9-]+)/[a-z0-9.-]+|(requests for \S+, which belongs )?\b(to|for|only|in|of) namespace ([a-z0-9-]+)`)
-
-// withoutOthers removes the names of other tenants from a message.
-func withoutOthers(text, namespace string) string {
-	// The expression is slow, and most messages name only the Ingress's own objects.
-	isOwn := func(kind string) bool { return strings.Count(text, kind) == strings.Count(text, kind+namespace+"/") }
-	namesOnlyOwnObjects := isOwn("Ingress ") && isOwn("Route ") && isOwn("Service ") && isOwn("Secret ")
-	if namesOnlyOwnObjects && !strings.Contains(text, "namespace ") {
-		return text
-	}
-	return mention.ReplaceAllStringFunc(text, func(match string) string {
-		const objectNamespace, hostClause, preposition, namedNamespace = 1, 2, 3, 4 // the groups of mention
-		switch found := mention.FindStringSubmatch(match); {
-		case found[objectNamespace]+found[namedNamespace] == namespace: // only one of them is set
-			return match
-		case found[objectNamespace] != "":
-			return "another namespace's " + strings.Fields(match)[0]
-		case found[hostClause] != "":
-			return "requests for a host of another namespace"
-		default:
-			return found[preposition] + " another namespace"
-		}
-	})
 }
 
 // MaxProblems bounds the distinct messages for each object and reason. Each becomes an event.

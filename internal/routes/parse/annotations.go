@@ -223,6 +223,7 @@ type Service struct {
 	// Closed is true if the routes to the Service must respond with 403.
 	Closed bool
 	// Problems have no object, because they are reported on each Ingress that uses the Service.
+	// They are redacted as for a tenant of another namespace.
 	Problems []model.Problem
 }
 

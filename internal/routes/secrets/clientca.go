@@ -12,6 +12,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 )
 
 // maxClientCAs bounds the certificates in ca.crt. A handshake names all of them in one message.
@@ -101,9 +103,9 @@ func parseClientCA(secret *Secret, depth int) (*ClientCA, error) {
 	})
 	switch {
 	case err != nil || count > maxClientCAs:
-		return nil, fmt.Errorf("ca.crt of %s is invalid; store 1 to %d PEM certificates of up to %d bytes in it", secret, maxClientCAs, maxClientCABytes)
+		return nil, model.Errorf("ca.crt of %s is invalid; store 1 to %d PEM certificates of up to %d bytes in it", secret, maxClientCAs, maxClientCABytes)
 	case !hasRoot:
-		return nil, fmt.Errorf("ca.crt of %s has no root certificate; add the whole chain", secret)
+		return nil, model.Errorf("ca.crt of %s has no root certificate; add the whole chain", secret)
 	}
 	if list := secret.Data["ca.crl"]; len(list) > 0 {
 		ca.revocations, err = convertPEM(list, "X509 CRL", func(der []byte) ([]byte, error) {
@@ -111,7 +113,7 @@ func parseClientCA(secret *Secret, depth int) (*ClientCA, error) {
 			return der, err
 		})
 		if err != nil {
-			return nil, fmt.Errorf("ca.crl of %s is invalid; store PEM revocation lists in it", secret)
+			return nil, model.Errorf("ca.crl of %s is invalid; store PEM revocation lists in it", secret)
 		}
 	}
 	sum := sha256.Sum256(slices.Concat([]byte(secret.ID), ca.certificates, ca.revocations))

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"unicode"
 
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/policy"
 )
 
@@ -34,7 +35,7 @@ func (s *Secret) Passwords(byKey bool) (Passwords, error) {
 
 	content, skipped, err := formatPasswords(entries)
 	if err != nil {
-		return Passwords{}, fmt.Errorf("%s %w", s.Object, err)
+		return Passwords{}, model.Errorf("%s %w", s.Object, err)
 	}
 	return Passwords{Path: Dir + s.FileStem() + extension, Content: append([]byte(IDPrefix+s.ID+"\n"), content...), Skipped: skipped}, nil
 }
@@ -62,7 +63,7 @@ func formatPasswords(entries []string) (content []byte, skipped int, err error) 
 	}
 	switch {
 	case len(content) > policy.MaxPasswordFileBytes:
-		return nil, 0, fmt.Errorf("has more than %d bytes of users; use external authentication", policy.MaxPasswordFileBytes)
+		return nil, 0, model.Errorf("has more than %d bytes of users; use external authentication", policy.MaxPasswordFileBytes)
 	case len(content) > 0:
 		return content, skipped, nil
 	case skipped > 0:

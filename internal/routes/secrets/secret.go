@@ -139,9 +139,9 @@ func (x *Index) ClientCA(secret *Secret, depth int) (*ClientCA, error) {
 	case err != nil:
 		return nil, err
 	case x.exceedsPEMLimit(secret.Object, ca.revocations):
-		return nil, fmt.Errorf("ca.crl of %s has %s", secret, tooLargeAdvice)
+		return nil, model.Errorf("ca.crl of %s has %s", secret, tooLargeAdvice)
 	case x.rejected.reason(ca.certificates) != "", x.rejected.reason(ca.revocations) != "":
-		return nil, fmt.Errorf("HAProxy rejects ca.crt or ca.crl of %s: %s; issue them again", secret, cmp.Or(x.rejected.reason(ca.certificates), x.rejected.reason(ca.revocations)))
+		return nil, model.Errorf("HAProxy rejects ca.crt or ca.crl of %s: %s; issue them again", secret, cmp.Or(x.rejected.reason(ca.certificates), x.rejected.reason(ca.revocations)))
 	}
 
 	return ca, nil

@@ -183,9 +183,13 @@ func TestIngressWriter_EmitsOneEventPerProblem(t *testing.T) {
 
 func TestIngressWriter_EventsNameNoOtherTenant(t *testing.T) {
 	withIngressWriter(t, func(t *testing.T, s *fakeIngressAPI) {
+		lostTo := func(namespace string) model.Problem {
+			p := problem("shop", model.ReasonHostTaken, "host *.example does not get the requests for a host of namespace "+namespace)
+			p.Redacted.Message = "host *.example does not get the requests for a host of another namespace"
+			return p
+		}
 		s.writer.Report(routes.StatusReport{Served: []*networkingv1.Ingress{served("shop", "u", "1", "")}, Problems: []model.Problem{
-			problem("shop", model.ReasonHostTaken, "host *.example does not get the requests for a.example, which belongs to namespace a"),
-			problem("shop", model.ReasonHostTaken, "host *.example does not get the requests for b.example, which belongs to namespace b"),
+			lostTo("a"), lostTo("b"),
 		}})
 		time.Sleep(time.Minute)
 		s.expect(t, "two hosts below a wildcard", "u HostTaken: host *.example does not get the requests for a host of another namespace")
