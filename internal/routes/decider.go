@@ -123,9 +123,8 @@ func (d *Decider) Decide(in *Input) *Result {
 	report := d.newReport(in, rendered, canaries, objects, &tls)
 	report.Addresses, report.ClusterIPs = d.addresses(in.Services, problems)
 	fleet.Outcomes = append(canaryOutcomes(canaries, problems), outcomes(fleet, ingresses, hosts, &tls.Listener, problems)...)
-	report.Owners = hosts.Owners(ingresses)
-	maps.Copy(report.Owners, graph.Addresses)
-	report.DependsOnServed = tls.DependsOnServed || hosts.DependsOnServed(report.Owners, slices.Concat(rendered, waiting, held))
+	report.Owners = model.Owners{Hosts: hosts.Owners(ingresses), Addresses: graph.Addresses}
+	report.DependsOnServed = tls.DependsOnServed || hosts.DependsOnServed(report.Owners.Hosts, slices.Concat(rendered, waiting, held))
 	report.Problems = fleet.Problems()
 	report.GatewayAPI = graph.Status(gateway.Outcome{Problems: report.Problems, Secrets: objects.Secrets, Resolves: objects.Resolves})
 	return &Result{
@@ -143,7 +142,7 @@ func GraphOf(objects Objects, options *parse.Options) *gateway.Graph {
 func (d *Decider) newGraph(in *Input) *gateway.Graph {
 	addresses, clusterIPs := d.addresses(in.Services, model.Problems{})
 	return gateway.New(gateway.Input{
-		Rendered: in.GatewayAPI, Waiting: in.Waiting.GatewayAPI, Held: in.Held.GatewayAPI, Owners: in.Owners,
+		Rendered: in.GatewayAPI, Waiting: in.Waiting.GatewayAPI, Held: in.Held.GatewayAPI, ServedAddresses: in.Owners.Addresses,
 		Namespaces: in.Namespaces, HeldNamespaces: in.Held.Namespaces, Services: slices.Concat(in.Services, in.Held.Services),
 		Addresses: slices.Concat(addresses, clusterIPs), Options: &d.Options,
 	})

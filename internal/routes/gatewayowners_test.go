@@ -23,13 +23,13 @@ func (h *ownerHistory) decide(documents ...string) *Result {
 	options.GatewayAPI = &v1alpha1.GatewayAPI{Class: "holdfast"}
 
 	result := decide(h.t, in, options)
-	h.owners = recordedOwners(EncodeOutcomes(result, StoredTemplate{}))
+	h.owners, _ = recordedOwners(EncodeOutcomes(result, StoredTemplate{}))
 	return result
 }
 
 func (h *ownerHistory) expect(when, host, want string) {
 	h.t.Helper()
-	if got := h.owners[host]; got != want {
+	if got := h.owners.Hosts[host].Encode(); got != want {
 		h.t.Errorf("%s: the owner of %s is %q, want %q", when, host, got, want)
 	}
 }
@@ -95,7 +95,7 @@ func TestDecide_RouteKeepsHostWhileListenerIsMissing(t *testing.T) {
 					h.expect("after the repair", host, "gateway:shop")
 
 					h.decide(stranger, own)
-					if got := model.NamespaceOf(h.owners[host]); got != "stranger" {
+					if got := h.owners.Hosts[host].Namespace; got != "stranger" {
 						t.Errorf("after the route's deletion, the owner is %q", got)
 					}
 				})
@@ -130,8 +130,8 @@ func TestDecide_WaitingRoutesKeepContestedHost(t *testing.T) {
 }
 
 func TestRecordedOwners_IgnoresGatewayIDOfOlderCheckpoints(t *testing.T) {
-	stored := EncodeOutcomes(&Result{Fleet: &model.Fleet{}, StatusReport: StatusReport{Owners: model.Owners{"a.x.org": "gateway:shop@5e0c2b7a91d4f368"}}}, StoredTemplate{})
-	if got := recordedOwners(stored)["a.x.org"]; got != "gateway:shop" {
-		t.Errorf("the owner is %q, want gateway:shop", got)
+	owners, _ := recordedOwners([]byte(`{"Hosts":{"gateway:shop@5e0c2b7a91d4f368":["a.x.org"]}}`))
+	if got := owners.Hosts["a.x.org"]; got != model.RoutesOf("shop") {
+		t.Errorf("the owner is %q, want the routes of shop", got)
 	}
 }

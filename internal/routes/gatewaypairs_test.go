@@ -57,7 +57,7 @@ func TestDecide_NewLeaderNeedsOwnersOfDetachedRoutes(t *testing.T) {
 		"Ingress beside listeners": func(in *Input) { in.GatewayAPI.Routes = nil },
 	} {
 		in, options := readInput(t, "testdata/gateway/detached.in.yaml")
-		in.Owners = nil
+		in.Owners = model.Owners{}
 		in.Ingresses = in.Ingresses[:1] // the stranger's, which then has no visible rival
 		edit(in)
 		if !decide(t, in, options).DependsOnServed {
@@ -104,9 +104,15 @@ func summarizeGateways(r *Result) string {
 		}
 	}
 
-	for _, host := range slices.Sorted(maps.Keys(r.Owners)) {
-		fmt.Fprintln(&out, "owner", host, r.Owners[host])
+	var owners []string
+	for owner, hosts := range encodeOwners(r.Owners) {
+		for _, host := range hosts {
+			owners = append(owners, fmt.Sprintln("owner", host, owner))
+		}
 	}
+	slices.Sort(owners)
+	out.WriteString(strings.Join(owners, ""))
+
 	for _, host := range r.Fleet.GatewayHosts {
 		fmt.Fprintln(&out, "host", host.Host, host.Tables[model.HTTP], host.Tables[model.HTTPS])
 	}

@@ -42,7 +42,7 @@ func appendDeclared(out []model.Outcome, i *admit.Ingress, hosts *admit.Hosts, r
 	ownedByOtherNamespace := func(site string) bool {
 		host := model.HostOf(site)
 		hasOwnSite := hosts.SiteFor(host).Host == host
-		return hasOwnSite && hosts.OwnerOf(host) != "" && !hosts.MayUse(i.Namespace, site)
+		return hasOwnSite && !hosts.OwnerOf(host).IsZero() && !hosts.MayUse(i.Namespace, site)
 	}
 
 	for c := range i.Drafts {

@@ -15,17 +15,17 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
-// OwnersOf returns the namespace that owns each host of a stored output, which may be nil. It reads no file that is
+// OwnersOf returns the owner of each host of a stored output, which may be nil. It reads no file that is
 // stored in a Secret. If the output records no owners, they are derived from its routes.
 func OwnersOf(o *checkpoint.Output) model.Owners {
 	if o == nil {
-		return nil
+		return model.Owners{}
 	}
 	for _, a := range o.Artifacts {
 		if a.RuntimePath != plan.OutcomesPath {
 			continue
 		}
-		if owners := recordedOwners(a.Content); owners != nil {
+		if owners, isRecorded := recordedOwners(a.Content); isRecorded {
 			return owners
 		}
 	}
@@ -35,44 +35,63 @@ func OwnersOf(o *checkpoint.Output) model.Owners {
 			routeMaps[a.RuntimePath] = plan.Map{Path: a.RuntimePath, Entries: plan.MapEntries(a.Content)}
 		}
 	}
-	return ownersOfRoutes(routeMaps)
+	return model.Owners{Hosts: ownersOfRoutes(routeMaps)}
 }
 
-func hostsByNamespace(owners model.Owners) map[string][]string {
-	byNamespace := map[string][]string{}
-	for host, namespace := range owners {
-		byNamespace[namespace] = append(byNamespace[namespace], host)
+// The fleet's addresses are stored like the hosts of an owner. No namespace has a capital letter, and no host has a colon.
+const (
+	addressesKey  = "Gateway"
+	addressPrefix = "address:"
+)
+
+// encodeOwners returns the sorted hosts of each owner.
+func encodeOwners(owners model.Owners) map[string][]string {
+	stored := map[string][]string{}
+	for host, owner := range owners.Hosts {
+		key := owner.Encode()
+		stored[key] = append(stored[key], host)
 	}
-	for _, hosts := range byNamespace {
+	for address := range owners.Addresses {
+		stored[addressesKey] = append(stored[addressesKey], addressPrefix+address)
+	}
+
+	for _, hosts := range stored {
 		slices.Sort(hosts)
 	}
-	return byNamespace
+	return stored
 }
 
-// recordedOwners reads the owners from the first line of the file plan.OutcomesPath. It returns nil if that line has
-// no owners, is malformed or is too large.
-func recordedOwners(outcomes []byte) model.Owners {
-	line, _, _ := bytes.Cut(outcomes, []byte("\n"))
-	if countSeparators(string(line)) > maxObjects {
-		return nil
-	}
-	var header storedHeader
-	if err := json.Unmarshal(line, &header); err != nil || header.Hosts == nil {
-		return nil
-	}
-	owners := model.Owners{}
-	for stored, hosts := range header.Hosts {
-		owner, _, _ := strings.Cut(stored, "@") // older checkpoints append the ID of a Gateway
+func decodeOwners(stored map[string][]string) model.Owners {
+	owners := model.Owners{Hosts: map[string]model.Owner{}, Addresses: sets.New[string]()}
+	for owner, hosts := range stored {
 		for _, host := range hosts {
-			owners[host] = owner
+			if address, isAddress := strings.CutPrefix(host, addressPrefix); isAddress {
+				owners.Addresses.Insert(address)
+			} else {
+				owners.Hosts[host] = model.DecodeOwner(owner)
+			}
 		}
 	}
 	return owners
 }
 
+// recordedOwners reads the owners from the first line of the file plan.OutcomesPath. It returns false if that line has
+// no owners, is malformed or is too large.
+func recordedOwners(outcomes []byte) (model.Owners, bool) {
+	line, _, _ := bytes.Cut(outcomes, []byte("\n"))
+	if countSeparators(string(line)) > maxObjects {
+		return model.Owners{}, false
+	}
+	var header storedHeader
+	if err := json.Unmarshal(line, &header); err != nil || header.Hosts == nil {
+		return model.Owners{}, false
+	}
+	return decodeOwners(header.Hosts), true
+}
+
 // ownersOfRoutes returns the hosts whose routes are all from one namespace. The rows do not show who owns a shared host.
-func ownersOfRoutes(routeMaps rows.Maps) model.Owners {
-	owners := model.Owners{}
+func ownersOfRoutes(routeMaps rows.Maps) map[string]model.Owner {
+	owners := map[string]model.Owner{}
 	for host, site := range routeMaps.Sites(func(host string) bool { return host != model.AnyHost }) {
 		if model.IsTable(host) {
 			continue // outputs with tables record their owners
@@ -88,7 +107,8 @@ func ownersOfRoutes(routeMaps rows.Maps) model.Owners {
 		// directory if a guest's route would serve it, so the only namespace here need not be the owner.
 		hasGuest := rows.ReadRoute(site.Prefixes[urlpath.ACME+"/"]).Backend == rows.ClosedBackend
 		if len(namespaces) == 1 && !hasGuest {
-			owners[host], _ = namespaces.PopAny()
+			namespace, _ := namespaces.PopAny()
+			owners[host] = model.IngressesOf(namespace)
 		}
 	}
 	return owners

@@ -33,7 +33,7 @@ func outputOf(t testing.TB, r *Result, outcomes []byte) *checkpoint.Output {
 func TestOwnersOf_DerivesUnrecordedOwnersFromRoutes(t *testing.T) {
 	in := inputOf(t, "1 a/web x.example/ shared.example/a lent.example; 2 b/web =*.y.example/b x.example/b shared.example/b lent.example/")
 	r := decide(t, in, optionsOf(t, "tenants: {sharedHosts: [shared.example, lent.example]}"))
-	want := model.Owners{"x.example": "a", "*.y.example": "b"}
+	want := model.Owners{Hosts: map[string]model.Owner{"x.example": model.IngressesOf("a"), "*.y.example": model.IngressesOf("b")}}
 	for _, header := range []string{`{"Classes":["holdfast"]}`, `{"Hosts":1}`, ""} {
 		if diff := cmp.Diff(want, OwnersOf(outputOf(t, r, []byte(header)))); diff != "" {
 			t.Errorf("OwnersOf() with the header %q (-want +got):\n%s", header, diff)

@@ -128,7 +128,11 @@ func decodeInput(t *testing.T, documents []string) (in *Input, options parse.Opt
 		case "Namespace":
 			group.Namespaces = append(group.Namespaces, decode[corev1.Namespace](t, document))
 		case "Owners":
-			in.Owners = decode[struct{ Hosts map[string]string }](t, document).Hosts
+			stored := map[string][]string{}
+			for host, owner := range decode[struct{ Hosts map[string]string }](t, document).Hosts {
+				stored[owner] = append(stored[owner], host)
+			}
+			in.Owners = decodeOwners(stored)
 		default:
 			addGatewayObject(t, &group.GatewayAPI, document, created)
 		}

@@ -162,7 +162,7 @@ func TestProtect_OnlyRestricts(t *testing.T) {
 		problems := model.Problems{}
 		all := d.parseAll(in.Ingresses, nil, nil)
 		ingresses := admit.Revisions(all[1:5], all[:1], all[5:], func(*parse.Declaration) bool { return true }, problems)
-		hosts := admit.AssignHosts(ingresses, nil, nil, admit.Gateways{}, &options, problems)
+		hosts := admit.AssignHosts(ingresses, nil, model.Owners{}, admit.Gateways{}, &options, problems)
 		services := lookup.NewServices(in.Services, nil, nil)
 		hosts.PlaceRoutes(lookup.Routes(lookup.Input{Ingresses: ingresses, Hosts: hosts, Services: services, Secrets: &secrets.Index{}, Options: &options}, problems).Routes, problems)
 		f := &model.Fleet{Sites: hosts.Sites()}

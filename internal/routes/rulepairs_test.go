@@ -1,7 +1,6 @@
 package routes
 
 import (
-	"maps"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -128,10 +127,10 @@ func (c *cluster) decide(t *testing.T, heading string) string {
 	in.Owners = c.owners
 	result := decide(t, in, options)
 
-	if !maps.Equal(withoutOwners.Owners, result.Owners) && !withoutOwners.DependsOnServed {
+	if !cmp.Equal(withoutOwners.Owners, result.Owners) && !withoutOwners.DependsOnServed {
 		t.Errorf("%s: DependsOnServed = false, so a new leader would decide by age", heading)
 	}
-	for host, owner := range result.Owners {
+	for host, owner := range result.Owners.Hosts {
 		if site := result.Fleet.Site(host); site != nil && site.Owner != owner {
 			t.Errorf("%s: the site %s belongs to %v, want %v", heading, host, site.Owner, owner)
 		}

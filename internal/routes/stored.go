@@ -36,7 +36,7 @@ const (
 type storedHeader struct {
 	storedVersion
 	StoredTemplate
-	// Hosts has the sorted hosts of each namespace. It is nil if the release that wrote the file recorded no owners.
+	// Hosts is a result of encodeOwners. It is nil if the release that wrote the file recorded no owners.
 	Hosts map[string][]string
 }
 
@@ -96,7 +96,7 @@ func EncodeOutcomes(r *Result, template StoredTemplate) []byte {
 	}
 
 	// 3. Write the header, the rendered Ingresses, and then the unserved Ingresses that only close paths.
-	header := storedHeader{StoredTemplate: template, Hosts: hostsByNamespace(r.Owners)}
+	header := storedHeader{StoredTemplate: template, Hosts: encodeOwners(r.Owners)}
 	header.MinReaderVersion = versionWithoutGateways
 	if len(r.Fleet.GatewayHosts) > 0 {
 		header.MinReaderVersion = versionWithoutExpressions

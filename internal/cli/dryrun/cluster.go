@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -135,20 +134,18 @@ func (r *run) readServed(ctx context.Context, template *v1alpha1.HAProxyTemplate
 			r.report.Skip("the owners of the hosts that a rollback has removed: %v", err)
 			r.lacksInputs = true
 		}
-		r.owners = model.Owners{}
-		maps.Copy(r.owners, undone)
-		maps.Copy(r.owners, routes.OwnersOf(r.served))
+		r.owners = undone.With(routes.OwnersOf(r.served))
 		return nil
 	}
 	return errors.New("the fleet has no checkpoint")
 }
 
-// undoneOwners returns the host owners of the newest checkpoint that a rollback has undone, or nil if there is none.
+// undoneOwners returns the host owners of the newest checkpoint that a rollback has undone, if there is one.
 // The controller lets them keep their hosts on resuming.
 func undoneOwners(ctx context.Context, stored *cli.Report, view *views.DeploymentIntent, pinned bool) (model.Owners, error) {
 	intent := stored.Leases[view].Intent
 	if pinned && !intent.HasPlan() {
-		return nil, errors.New("the intent cannot be read (requires permission to list leases)")
+		return model.Owners{}, errors.New("the intent cannot be read (requires permission to list leases)")
 	}
 	for _, entry := range intent.Undone() {
 		for _, c := range stored.CheckpointsOf(view) {
@@ -157,12 +154,12 @@ func undoneOwners(ctx context.Context, stored *cli.Report, view *views.Deploymen
 			}
 			restored, err := content.Restore(ctx, stored, c.Name)
 			if err != nil {
-				return nil, err
+				return model.Owners{}, err
 			}
 			return routes.OwnersOf(restored.Output), nil
 		}
 	}
-	return nil, nil
+	return model.Owners{}, nil
 }
 
 // noteStatus reports if the fleet does not run its installed template.

@@ -17,21 +17,23 @@ func (h *Hosts) AddAliases(ingresses []*Ingress, problems model.Problems) {
 			continue
 		}
 		i.Aliases = map[string]string{}
+		own := model.IngressesOf(i.Namespace)
 		from := i.At(parse.AnnotationsField)
 		for _, rule := range i.Rules {
 			alias := wwwAliasOf(rule.Host)
-			if alias == "" || h.OwnerOf(rule.Host) != i.Namespace {
+			if alias == "" || h.OwnerOf(rule.Host) != own {
 				continue
 			}
 
 			switch owner := h.OwnerOf(alias); {
-			case owner != "" && owner != i.Namespace:
-				problems.Report(from, model.ReasonAnnotationNotApplied, "from-to-www-redirect has no effect for %s, which belongs to %s", alias, describe(owner))
+			case !owner.IsZero() && owner != own:
+				problems.Report(from, model.ReasonAnnotationNotApplied,
+					"from-to-www-redirect has no effect for %s, which belongs to %s", alias, owner)
 			case h.oldest[alias].Ingress == nil:
 				i.Aliases[rule.Host] = alias
-				h.oldest[alias] = claimant{Ingress: i, tenant: i.Namespace}
+				h.oldest[alias] = claimant{Ingress: i, owner: own}
 				site := h.addSite(alias)
-				site.Owner = i.Namespace
+				site.Owner = own
 				site.Routes = append(site.Routes, &model.Route{
 					From: from, Host: alias, Path: model.Path{Kind: model.Fallback, Value: "/"}, Rank: i.Rank,
 					Action: model.Action{Kind: model.Redirect, Backend: rows.RedirectBackend(i.Namespace), ToHost: rule.Host},

@@ -50,7 +50,7 @@ func (h *Hosts) admitDraft(i *Ingress, c *parse.Draft, problems model.Problems) 
 		problems.Report(c.From, model.ReasonPathUnsupported, "host %s, path %s: %v", c.Host, model.Quote(c.Path.Declared), c.Err)
 	case c.Path.Kind != model.Expression && h.IsReserved(i.Namespace, c.Host, c.Path.Value):
 		problems.Report(c.From, model.ReasonHostTaken, "host %s, path %s: ACME challenge paths are reserved for %s, which owns the shared host",
-			model.HostOf(c.Host), model.Quote(c.Path.Declared), model.Namespace(model.NamespaceOf(h.OwnerOf(model.HostOf(c.Host)))))
+			model.HostOf(c.Host), model.Quote(c.Path.Declared), model.Namespace(h.OwnerOf(model.HostOf(c.Host)).Namespace))
 	default:
 		i.Admitted = append(i.Admitted, c)
 	}
@@ -63,7 +63,7 @@ func (h *Hosts) IsReserved(namespace, site, path string) bool {
 		return false
 	}
 	if !model.IsTable(site) {
-		return h.OwnerOf(site) != namespace
+		return h.OwnerOf(site) != model.IngressesOf(namespace)
 	}
 
 	// The namespaces that a listener's selector admits are trusted with its host.
@@ -74,7 +74,7 @@ func (h *Hosts) IsReserved(namespace, site, path string) bool {
 // Taken returns the problem of a field that names a host of another namespace, or of the other kind.
 func (h *Hosts) Taken(from model.Origin, host string) model.Problem {
 	owner := h.OwnerOf(host)
-	namespace := cmp.Or(h.assignedOwner(host), model.NamespaceOf(owner))
+	namespace := cmp.Or(h.assignedOwner(host), owner.Namespace)
 	isIngress := from.Kind == model.KindIngress
 	isAssignedToOther := h.assignedOwner(host) != "" && namespace != from.Namespace && !h.options.IsShared(host)
 
@@ -82,12 +82,12 @@ func (h *Hosts) Taken(from model.Origin, host string) model.Problem {
 	p := model.NewProblem(from, model.ReasonHostTaken, generic, host, model.Namespace(namespace), from.Kind)
 	switch {
 	case isAssignedToOther:
-	case isIngress && model.IsGatewayTenant(owner):
-		p = model.NewProblem(from, model.ReasonHostTaken, generic, host, describe(owner), from.Kind)
+	case isIngress && owner.ByRoutes:
+		p = model.NewProblem(from, model.ReasonHostTaken, generic, host, owner, from.Kind)
 		p.Fix = "delete the host's routes to move it, or use a route, also for cert-manager's solver"
-	case !isIngress && !model.IsGatewayTenant(owner):
+	case !isIngress && !owner.ByRoutes:
 		p = model.NewProblem(from, model.ReasonHostTaken,
-			"host %s belongs to the Ingresses of %s, so this route is ignored for that host", host, model.Namespace(owner))
+			"host %s belongs to the Ingresses of %s, so this route is ignored for that host", host, model.Namespace(owner.Namespace))
 		p.Fix = "delete the host's Ingresses to move it, or use an Ingress, also for cert-manager's solver"
 	case !isIngress:
 		p.Fix = "ask the operator to assign the host with spec.ingress.tenants.hostOwners, or to share it: either in " +
@@ -96,17 +96,4 @@ func (h *Hosts) Taken(from model.Origin, host string) model.Problem {
 
 	p.Host = host
 	return p
-}
-
-// describe returns an owner as the object of "belongs to".
-func describe(owner string) model.Private {
-	name := model.Namespace(model.NamespaceOf(owner))
-	switch {
-	case owner == model.AnyRoutes:
-		name.Text = "the routes of a Gateway"
-	case model.IsGatewayTenant(owner):
-		name.Text = "the routes of " + name.Text
-		name.Substitute = "the routes of " + name.Substitute
-	}
-	return name
 }

@@ -34,7 +34,7 @@ func (h *Hosts) GatewayHosts(problems model.Problems) []model.GatewayHost {
 		}
 
 		host := h.newGatewayHost(name, copies, problems)
-		isClaimed := model.IsGatewayTenant(h.OwnerOf(name))
+		isClaimed := h.OwnerOf(name).ByRoutes
 		servesUnclaimed := !hasHostlessIngress && len(host.Tables[model.HTTP])+len(host.Tables[model.HTTPS]) > 0
 		hasBroader := slices.ContainsFunc(model.Covering(name), func(broader string) bool { return hosts[broader].Host != "" })
 		if isClaimed || servesUnclaimed || hasBroader {

@@ -94,8 +94,8 @@ func (h *Hosts) mayUseTable(namespace, table string) bool {
 // routesOwnerOf returns the namespace whose routes own exactly this host, or to which it is assigned. It may be empty.
 func (h *Hosts) routesOwnerOf(host string) string {
 	owner := h.ownerByRule(host)
-	if model.IsGatewayTenant(owner) {
-		return model.NamespaceOf(owner)
+	if owner.ByRoutes {
+		return owner.Namespace
 	}
 	return h.assignedOwner(host)
 }
@@ -103,14 +103,14 @@ func (h *Hosts) routesOwnerOf(host string) string {
 // BelongsToIngresses reports whether a host has an owner that does not serve it with routes.
 func (h *Hosts) BelongsToIngresses(host string) bool {
 	owner := h.OwnerOf(host)
-	return owner != "" && !model.IsGatewayTenant(owner)
+	return !owner.IsZero() && !owner.ByRoutes
 }
 
 // SiteOf returns the name of the site that has a host's own routes for a scheme. A stranger's refused route or a solver
 // does not change it.
 func (h *Hosts) SiteOf(scheme, host string) string {
 	tables := h.tablesFor(scheme, host)
-	if len(tables) == 0 || !model.IsGatewayTenant(h.OwnerOf(host)) {
+	if len(tables) == 0 || !h.OwnerOf(host).ByRoutes {
 		return host
 	}
 

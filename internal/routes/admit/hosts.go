@@ -20,7 +20,7 @@ type Hosts struct {
 	options  *parse.Options
 	gateways Gateways
 	// previous has the owners of the served output, and kept those that stay.
-	previous, kept model.Owners
+	previous, kept map[string]model.Owner
 	// assignedIngresses and assignedRoutes have the assigned hosts that their namespace names with that kind.
 	assignedIngresses, assignedRoutes sets.Set[string]
 	// forwarding has the tables with an admitted route that does more than redirect or answer challenges.
@@ -32,29 +32,29 @@ type Hosts struct {
 	// below lists the sites that match each wildcard. Those in Options.HostOwners come first, and the rest oldest first.
 	below map[string][]string
 	// belowByOwner is the cache of OwnedBelow.
-	belowByOwner map[string]map[string][]string
+	belowByOwner map[string]map[model.Owner][]string
 	// reserved has the hosts that pending revisions may reserve. See reserveHosts.
 	reserved sets.Set[model.NamespaceHost]
 }
 
-// claimant is an object with a rule for a host. tenant is a result of model.TenantOf.
+// claimant is an object with a rule for a host, and the owner that the host gets if that rule wins.
 type claimant struct {
 	*Ingress
-	tenant string
+	owner model.Owner
 }
 
 // AssignHosts gives each host an owner, and sets the admitted drafts of each served Ingress. Unlike ingresses, rendered
-// includes the canary Ingresses. served has the owners of the served output, and may be nil.
+// includes the canary Ingresses. served has the owners of the served output.
 func AssignHosts(ingresses []*Ingress, rendered []*parse.Declaration, served model.Owners, gateways Gateways, options *parse.Options, problems model.Problems) *Hosts {
 	h := &Hosts{
 		options:      options,
 		gateways:     gateways,
-		previous:     served,
-		kept:         make(model.Owners, len(served)),
+		previous:     served.Hosts,
+		kept:         make(map[string]model.Owner, len(served.Hosts)),
 		oldest:       make(map[string]claimant, len(ingresses)),
 		sites:        make(map[string]*model.Site, len(ingresses)),
 		below:        map[string][]string{},
-		belowByOwner: map[string]map[string][]string{},
+		belowByOwner: map[string]map[model.Owner][]string{},
 		reserved:     reserveHosts(ingresses),
 		forwarding:   sets.New[string](),
 	}
@@ -118,7 +118,7 @@ func (h *Hosts) addSitesOf(i *Ingress, rule parse.Rule) {
 	mayUse := h.MayUse(i.Namespace, rule.Host)
 	if model.IsTable(rule.Host) {
 		h.addSite(rule.Host)
-		mayUse = mayUse && model.IsGatewayTenant(h.OwnerOf(host))
+		mayUse = mayUse && h.OwnerOf(host).ByRoutes
 	}
 	if host != "" && mayUse {
 		h.addSite(host)
@@ -131,13 +131,13 @@ func (h *Hosts) recordOldest(i *Ingress, revision *parse.Declaration, rule parse
 		return
 	}
 
-	tenant := h.tenantOf(revision, rule)
-	isKeptByOther := h.kept[host] != tenant && !givesWay(h.kept[host], tenant)
-	if isKeptByOther || !givesWay(h.oldest[host].tenant, tenant) {
+	candidate := h.candidateOf(revision, rule)
+	isKeptByOther := h.kept[host] != candidate && !givesWay(h.kept[host], candidate)
+	if isKeptByOther || !givesWay(h.oldest[host].owner, candidate) {
 		return
 	}
 
-	h.oldest[host] = claimant{Ingress: i, tenant: tenant}
+	h.oldest[host] = claimant{Ingress: i, owner: candidate}
 	if site := h.sites[host]; site != nil {
 		h.setOwner(site)
 	}
@@ -148,7 +148,7 @@ func (h *Hosts) recordOldest(i *Ingress, revision *parse.Declaration, rule parse
 // while an edit that adds this host waits, unless the edit also protects it.
 func (h *Hosts) editMayReserve(edit *parse.Declaration, rule parse.Rule) bool {
 	host := rule.Claim()
-	if h.OwnerOf(host) == "" || h.kept[host] == h.tenantOf(edit, rule) {
+	if h.OwnerOf(host).IsZero() || h.kept[host] == h.candidateOf(edit, rule) {
 		return true
 	}
 	return edit.Protects() && h.MayUse(edit.Namespace, rule.Host)
@@ -177,28 +177,28 @@ func (h *Hosts) addSite(host string) *model.Site {
 
 func (h *Hosts) setOwner(site *model.Site) {
 	site.Owner = h.decideOwner(site.Host)
-	site.Shared = h.options.IsShared(site.Host) && !model.IsGatewayTenant(site.Owner)
+	site.Shared = h.options.IsShared(site.Host) && !site.Owner.ByRoutes
 }
 
-// OwnerOf returns the owner of a host (see model.TenantOf), or "".
-func (h *Hosts) OwnerOf(host string) string {
+// OwnerOf returns the owner of a host, which may be nobody.
+func (h *Hosts) OwnerOf(host string) model.Owner {
 	if site := h.sites[host]; site != nil {
 		return site.Owner
 	}
 	return h.decideOwner(host)
 }
 
-func (h *Hosts) decideOwner(host string) string {
+func (h *Hosts) decideOwner(host string) model.Owner {
 	owner := h.ownerByRule(host)
-	if owner == "" {
+	if owner.IsZero() {
 		owner = h.ownerByWildcard(host)
 	}
 
 	// The operator assigns a host to a namespace, but the rules decide which kind serves it.
-	if model.IsGatewayTenant(owner) {
+	if owner.ByRoutes {
 		return owner
 	}
-	return cmp.Or(h.assignedOwner(host), owner)
+	return cmp.Or(model.IngressesOf(h.assignedOwner(host)), owner)
 }
 
 // assignedOwner returns the namespace in the most specific entry of Options.HostOwners that covers a host, or "".
@@ -215,24 +215,25 @@ func (h *Hosts) assignedOwner(host string) string {
 	return ""
 }
 
-// ownerByRule returns the owner that wins among those with a rule for exactly this host, or "".
-func (h *Hosts) ownerByRule(host string) string {
-	return cmp.Or(h.oldest[host].tenant, h.kept[host])
+// ownerByRule returns the owner that wins among those with a rule for exactly this host.
+func (h *Hosts) ownerByRule(host string) model.Owner {
+	return cmp.Or(h.oldest[host].owner, h.kept[host])
 }
 
-// ownerByWildcard returns the owner of the wildcard that gets the requests for a host without a rule, or "". An Ingress's
+// ownerByWildcard returns the owner of the wildcard that gets the requests for a host without a rule. An Ingress's
 // wildcard matches one label, and a route's matches several.
-func (h *Hosts) ownerByWildcard(host string) string {
+func (h *Hosts) ownerByWildcard(host string) model.Owner {
 	for _, name := range model.Covering(host) {
 		owner := h.ownerByRule(name)
-		if model.IsGatewayTenant(owner) || owner != "" && name == model.WildcardOf(host) {
+		isIngressWildcard := !owner.IsZero() && name == model.WildcardOf(host)
+		if owner.ByRoutes || isIngressWildcard {
 			return owner
 		}
 		if h.options.HostOwners[name] != "" {
 			break // an assigned host never falls through
 		}
 	}
-	return ""
+	return model.Owner{}
 }
 
 // MayUse reports whether a namespace may have paths on a host.
@@ -245,7 +246,8 @@ func (h *Hosts) MayUse(namespace, host string) bool {
 	}
 
 	owner := h.OwnerOf(host)
-	return owner == namespace || h.options.IsShared(host) && !model.IsGatewayTenant(owner)
+	isSharedByIngresses := h.options.IsShared(host) && !owner.ByRoutes
+	return owner == model.IngressesOf(namespace) || isSharedByIngresses
 }
 
 // SiteFor returns the site that gets the requests for a host.

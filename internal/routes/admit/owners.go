@@ -20,20 +20,21 @@ import (
 // A host without a rule belongs to the owner of its wildcard. Other namespaces can be guests: on a shared host, or if they
 // have the Gateway. This file carries the owners from one output to the next, for the second case.
 
-// tenantOf returns the owner that a host gets if a rule wins it. On an assigned host, guests act for the assigned owner.
-func (h *Hosts) tenantOf(revision *parse.Declaration, rule parse.Rule) string {
-	if assigned := h.assignedOwner(rule.Claim()); assigned != "" {
-		return model.TenantOf(assigned, rule.Host)
-	}
-	if revision.Auxiliary && h.GatewayNamespaceOf(rule.Host) == revision.Namespace {
+// candidateOf returns the owner that a host gets if a rule wins it. On an assigned host, guests act for the assigned owner.
+func (h *Hosts) candidateOf(revision *parse.Declaration, rule parse.Rule) model.Owner {
+	assigned := h.assignedOwner(rule.Claim())
+	if assigned == "" && revision.Auxiliary && h.GatewayNamespaceOf(rule.Host) == revision.Namespace {
 		return model.AnyRoutes
 	}
-	return model.TenantOf(revision.Namespace, rule.Host)
+	return model.Owner{Namespace: cmp.Or(assigned, revision.Namespace), ByRoutes: model.IsTable(rule.Host)}
 }
 
-// givesWay reports whether the current owner of a host, which may be empty, lets a later claimant have it.
-func givesWay(owner, claimant string) bool {
-	return owner == "" || owner == model.AnyRoutes && claimant != owner && model.IsGatewayTenant(claimant)
+// givesWay reports whether the current owner of a host, which may be nobody, lets a later candidate have it.
+func givesWay(current, candidate model.Owner) bool {
+	if current == model.AnyRoutes {
+		return candidate.ByRoutes && candidate != model.AnyRoutes
+	}
+	return current.IsZero()
 }
 
 // keepOwners fills h.kept with the previous owners that still name their host. For example, an older Ingress in staging
@@ -50,24 +51,24 @@ func givesWay(owner, claimant string) bool {
 // be in h.reserved, which takes only a limited number of pending hosts, or in a rendered rule of any namespace. Pending
 // revisions are not charged for capacity, so they could otherwise grow the stored owners without a bound.
 func (h *Hosts) keepOwners(ingresses []*Ingress, rendered []*parse.Declaration) (detached []string) {
-	otherKind := model.Owners{}
-	guests := model.Owners{}
+	otherKind := map[string]model.Owner{}
+	guests := map[string]model.Owner{}
 	keep := func(revision *parse.Declaration, rule parse.Rule) {
 		host := rule.Claim()
 		previous := h.previous[host]
-		if previous == "" || !h.isContestable(revision.Namespace, rule) {
+		if previous.IsZero() || !h.isContestable(revision.Namespace, rule) {
 			return
 		}
 
-		switch tenant := h.tenantOf(revision, rule); {
-		case tenant == previous:
-			h.kept[host] = tenant
-		case model.IsGatewayTenant(tenant) && model.IsGatewayTenant(previous):
-			if h.isGuest(revision.Namespace, rule.Host) && givesWay(guests[host], tenant) {
-				guests[host] = tenant
+		switch candidate := h.candidateOf(revision, rule); {
+		case candidate == previous:
+			h.kept[host] = candidate
+		case candidate.ByRoutes && previous.ByRoutes:
+			if h.isGuest(revision.Namespace, rule.Host) && givesWay(guests[host], candidate) {
+				guests[host] = candidate
 			}
-		case revision.Namespace == model.NamespaceOf(previous) && givesWay(otherKind[host], tenant):
-			otherKind[host] = tenant
+		case revision.Namespace == previous.Namespace && givesWay(otherKind[host], candidate):
+			otherKind[host] = candidate
 		}
 	}
 
@@ -86,12 +87,12 @@ func (h *Hosts) keepOwners(ingresses []*Ingress, rendered []*parse.Declaration) 
 		}
 	}
 
-	for host, tenant := range otherKind {
-		h.kept[host] = cmp.Or(h.kept[host], tenant)
+	for host, candidate := range otherKind {
+		h.kept[host] = cmp.Or(h.kept[host], candidate)
 	}
 	detached = h.keepDetachedHosts(ingresses, renderedHosts)
-	for host, tenant := range guests {
-		h.kept[host] = cmp.Or(h.kept[host], tenant)
+	for host, candidate := range guests {
+		h.kept[host] = cmp.Or(h.kept[host], candidate)
 	}
 	return detached
 }
@@ -102,7 +103,10 @@ func (h *Hosts) keepOwners(ingresses []*Ingress, rendered []*parse.Declaration) 
 // A route without hostnames does not say which hosts were its own. It keeps those of its namespace that a rendered object
 // names, and so does a wildcard or a pending revision. The stored owners therefore never outgrow the fleet's capacity.
 func (h *Hosts) keepDetachedHosts(ingresses []*Ingress, renderedHosts sets.Set[string]) (kept []string) {
-	type claim struct{ owner, hostname string }
+	type claim struct {
+		owner    model.Owner
+		hostname string
+	}
 	detached := sets.New[claim]()
 	add := func(route *parse.Declaration) {
 		for _, hostname := range route.DetachedHosts {
@@ -126,7 +130,7 @@ func (h *Hosts) keepDetachedHosts(ingresses []*Ingress, renderedHosts sets.Set[s
 	}
 
 	for host, owner := range h.previous {
-		isLost := h.kept[host] == "" && h.assignedOwner(host) == ""
+		isLost := h.kept[host].IsZero() && h.assignedOwner(host) == ""
 		isNamedByOwner := func(hostname string) bool { return detached.Has(claim{owner, hostname}) }
 		if isLost && renderedHosts.Has(host) && slices.ContainsFunc(model.Covering(host), isNamedByOwner) {
 			h.kept[host] = owner
@@ -149,8 +153,8 @@ func (h *Hosts) isContestable(namespace string, rule parse.Rule) bool {
 // Owners returns the owner of each host, to be stored with the output and passed to the next decision. A namespace
 // becomes an owner only through a rule that is rendered into this output: not through a pending revision, a canary Ingress
 // or a redirect from "www.".
-func (h *Hosts) Owners(ingresses []*Ingress) model.Owners {
-	owners := make(model.Owners, len(h.sites))
+func (h *Hosts) Owners(ingresses []*Ingress) map[string]model.Owner {
+	owners := make(map[string]model.Owner, len(h.sites))
 	maps.Copy(owners, h.kept)
 
 	for _, i := range ingresses {
@@ -162,7 +166,7 @@ func (h *Hosts) Owners(ingresses []*Ingress) model.Owners {
 			if host == "" || !h.mayOwn(i.Namespace, rule.Host) {
 				continue
 			}
-			if owner := h.OwnerOf(host); owner == h.tenantOf(i.Declaration, rule) {
+			if owner := h.OwnerOf(host); owner == h.candidateOf(i.Declaration, rule) {
 				owners[host] = owner
 			}
 		}
@@ -172,14 +176,14 @@ func (h *Hosts) Owners(ingresses []*Ingress) model.Owners {
 
 // DependsOnServed reports whether the owners in the previous output can affect this decision. Among Ingresses, they can only
 // if a namespace has a rule for a host that it did not get, and that the operator has not assigned. owners is the result of Owners.
-func (h *Hosts) DependsOnServed(owners model.Owners, revisions []*parse.Declaration) bool {
+func (h *Hosts) DependsOnServed(owners map[string]model.Owner, revisions []*parse.Declaration) bool {
 	if h.options.GatewayAPI != nil {
 		return true // only the previous output knows the hosts of detached routes, and the fleet's last addresses
 	}
 
 	for _, i := range revisions {
 		for _, rule := range i.Rules {
-			if owners[rule.Claim()] != i.Namespace && h.isContestable(i.Namespace, rule) {
+			if owners[rule.Claim()] != model.IngressesOf(i.Namespace) && h.isContestable(i.Namespace, rule) {
 				return true
 			}
 		}

@@ -28,7 +28,8 @@ func (h *Hosts) PlaceRoutes(routes []*model.Route, problems model.Problems) {
 			continue
 		}
 
-		isDefaultBackendOfNonOwner := r.Path.Kind == model.Fallback && r.Host != model.AnyHost && site.Owner != r.From.Namespace
+		isOfOwner := site.Owner == model.IngressesOf(r.From.Namespace)
+		isDefaultBackendOfNonOwner := r.Path.Kind == model.Fallback && r.Host != model.AnyHost && !isOfOwner
 		isTaken := first != nil && conflict(first, r)
 		if isDefaultBackendOfNonOwner || isTaken {
 			problems.Add(PathTaken(r, first))

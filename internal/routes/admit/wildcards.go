@@ -11,17 +11,17 @@ import (
 // Below returns the hosts that match a wildcard and have a site, in the order of Sites.
 func (h *Hosts) Below(wildcard string) []string { return h.below[wildcard] }
 
-// OwnedBelow is Below for the hosts of one namespace.
+// OwnedBelow is Below for the hosts that one namespace serves with Ingresses.
 func (h *Hosts) OwnedBelow(namespace, wildcard string) []string {
 	if len(h.below[wildcard]) > 0 && h.belowByOwner[wildcard] == nil {
-		byOwner := map[string][]string{}
+		byOwner := map[model.Owner][]string{}
 		for _, host := range h.below[wildcard] {
 			owner := h.sites[host].Owner
 			byOwner[owner] = append(byOwner[owner], host)
 		}
 		h.belowByOwner[wildcard] = byOwner
 	}
-	return h.belowByOwner[wildcard][namespace]
+	return h.belowByOwner[wildcard][model.IngressesOf(namespace)]
 }
 
 // ReportWildcardExceptions tells the owner of a wildcard that other namespaces have taken hosts below it, unless the
@@ -35,7 +35,7 @@ func (h *Hosts) ReportWildcardExceptions(problems model.Problems) {
 		for _, host := range slices.Backward(h.below[wildcard]) {
 			site := h.sites[host]
 			arrangedByOperator := h.options.HostOwners[host] != "" || h.options.IsShared(host)
-			owner := model.NamespaceOf(site.Owner)
+			owner := site.Owner.Namespace
 			if site.Owner == model.AnyRoutes && h.oldest[host].Ingress != nil {
 				owner = h.oldest[host].Namespace
 			}
@@ -59,7 +59,7 @@ func (h *Hosts) ReportWildcardExceptions(problems model.Problems) {
 
 // reaches reports whether a wildcard of routes still gets the requests that a host below it does not match.
 func (h *Hosts) reaches(wildcard claimant, below *model.Site) bool {
-	if !model.IsGatewayTenant(wildcard.tenant) || !model.IsGatewayTenant(below.Owner) {
+	if !wildcard.owner.ByRoutes || !below.Owner.ByRoutes {
 		return false
 	}
 	isOfGateway := func(rule parse.Rule) bool { return h.GatewayNamespaceOf(rule.Host) == wildcard.Namespace }

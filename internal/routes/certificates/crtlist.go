@@ -108,7 +108,7 @@ func (d *chooser) excludedHosts(wildcard string, c choice, chosen map[string][]c
 func (d *chooser) interleaveOwners(hosts []string) {
 	// offset is the position of a host's filter among those of its namespace, in bytes.
 	offset := map[string]int{}
-	used := map[string]int{}
+	used := map[model.Owner]int{}
 	for _, host := range hosts {
 		owner := d.Hosts.OwnerOf(host)
 		offset[host] = used[owner]

@@ -16,7 +16,7 @@ import (
 func (d *chooser) addListeners(gateways []*admit.Ingress) {
 	claimed := map[string][]string{}
 	for _, site := range d.Hosts.Sites() {
-		if model.IsGatewayTenant(site.Owner) {
+		if site.Owner.ByRoutes {
 			listener, _ := d.Hosts.Listeners().For(model.HTTPS, site.Host)
 			claimed[listener.Host] = append(claimed[listener.Host], site.Host)
 		}
@@ -117,7 +117,7 @@ func (d *chooser) preferredFor(host string, all []listenerSecret) (preferred []c
 // precedence ranks a certificate of a listener for a host. A tenant whose Secret the listener names can put any host into
 // it, so the Secrets of the host's owner come first, and then the Gateway's.
 func (d *chooser) precedence(host string, s listenerSecret, pair *secrets.KeyPair) (precedence int) {
-	isOfOwner := s.Namespace == model.NamespaceOf(d.Hosts.OwnerOf(host))
+	isOfOwner := s.Namespace == d.Hosts.OwnerOf(host).Namespace
 	isOfGateway := s.Namespace == s.from.Namespace
 	_, namesHost := slices.BinarySearch(pair.Names(), host)
 
@@ -153,7 +153,7 @@ func (d *chooser) serveMismatch(host string, all []listenerSecret) {
 
 // usesListenerWildcard reports whether a host needs no TLS name, because its listener serves a certificate for its wildcard.
 func (d *chooser) usesListenerWildcard(host string) bool {
-	if !model.IsGatewayTenant(d.Hosts.OwnerOf(host)) {
+	if !d.Hosts.OwnerOf(host).ByRoutes {
 		return false
 	}
 
@@ -167,7 +167,7 @@ func (d *chooser) usesListenerWildcard(host string) bool {
 func (d *chooser) isNameOfListener(name, hostname string) bool {
 	listener, _ := d.Hosts.Listeners().For(model.HTTPS, name)
 	// A namespace with hostless rules can have TLS for names without an owner.
-	isForHostlessIngress := d.Hosts.OwnerOf(name) == "" && d.asksForTLS.HasAny(name, model.WildcardOf(name))
+	isForHostlessIngress := d.Hosts.OwnerOf(name).IsZero() && d.asksForTLS.HasAny(name, model.WildcardOf(name))
 	isValid := name != model.AnyHost && parse.RuleHost(name) == name
 	return isValid && listener.Host == hostname && !d.Hosts.BelongsToIngresses(name) && !isForHostlessIngress
 }

@@ -40,7 +40,7 @@ func (d *chooser) addOffers(i *admit.Ingress) {
 // unlistedNames returns the owned hosts of an Ingress that get TLS only because of the option tls.includeUnlistedHosts.
 func (d *chooser) unlistedNames(i *admit.Ingress) (out []parse.TLSName) {
 	for _, host := range i.UnlistedHosts {
-		if d.Hosts.OwnerOf(host) == i.Namespace {
+		if d.Hosts.OwnerOf(host) == model.IngressesOf(i.Namespace) {
 			out = append(out, parse.TLSName{From: i.At("spec.tls"), Host: host})
 		}
 	}
@@ -83,13 +83,13 @@ func (d *chooser) ownedNames(entry parse.TLSEntry) (out []parse.TLSName) {
 	namespace := entry.From.Namespace
 	for _, name := range entry.Names {
 		switch owner := d.Hosts.OwnerOf(name.Host); {
-		case owner == namespace, owner == "" && d.Options.Tenants.HostlessNamespaces.Has(namespace):
+		case owner == model.IngressesOf(namespace), owner.IsZero() && d.Options.Tenants.HostlessNamespaces.Has(namespace):
 			out = append(out, name)
-		case owner == "" && !strings.HasPrefix(name.Host, "*."):
+		case owner.IsZero() && !strings.HasPrefix(name.Host, "*."):
 			d.report(name.From, model.ReasonHostMissing, "%s.hosts: host %s appears in no rule, so no certificate is served for it", entry.From.Field, name.Host)
 		case d.Hosts.BelongsToIngresses(name.Host) && d.Options.IsShared(name.Host):
-			d.report(name.From, model.ReasonHostTaken, "host %s is shared, but only %s can set its certificate", name.Host, model.Namespace(owner))
-		case owner != "":
+			d.report(name.From, model.ReasonHostTaken, "host %s is shared, but only %s can set its certificate", name.Host, owner)
+		case !owner.IsZero():
 			d.problems.Add(d.Hosts.Taken(name.From, name.Host).AsDifference())
 		}
 

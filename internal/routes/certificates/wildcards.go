@@ -54,7 +54,7 @@ func (d *chooser) isOperatorsChoice(wildcard string, c choice) bool {
 	}
 
 	_, isOfTenant := d.tenantSecrets[c.secret]
-	return !isOfTenant || isAssigned && c.secret.Namespace == model.NamespaceOf(d.Hosts.OwnerOf(wildcard))
+	return !isOfTenant || isAssigned && c.secret.Namespace == d.Hosts.OwnerOf(wildcard).Namespace
 }
 
 // overreaches reports whether HAProxy prefers c to the certificates of some hosts, and the filters do not fit into one line.

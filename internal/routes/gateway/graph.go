@@ -23,9 +23,9 @@ type Input struct {
 	Services []*corev1.Service
 	// Addresses are those of the fleet.
 	Addresses []networkingv1.IngressLoadBalancerIngress
-	// Owners are those of the served output, which include its Graph.Addresses.
-	Owners  model.Owners
-	Options *parse.Options
+	// ServedAddresses are the Graph.Addresses of the served output.
+	ServedAddresses sets.Set[string]
+	Options         *parse.Options
 }
 
 // Graph has the listeners of a fleet's Gateways, and the permissions with which routes attach to them.
@@ -34,7 +34,7 @@ type Graph struct {
 	// Listeners are those that are served.
 	Listeners model.Listeners
 	// Addresses has those of the fleet's addresses that Gateways ask for, to be stored with the owners of the hosts.
-	Addresses model.Owners
+	Addresses sets.Set[string]
 
 	// gateways is sorted by precedence.
 	gateways []*gateway
@@ -59,7 +59,7 @@ func New(in Input) *Graph {
 	g := &Graph{
 		in: in, Listeners: model.Listeners{}, byName: map[model.Object]*gateway{}, grants: map[reference][]*Grant{},
 		heldGrants: byObject(in.Held.Grants), namespaces: map[string][]*corev1.Namespace{}, attachments: map[*Route]*attachment{},
-		served: map[model.Listener]*listener{}, Addresses: model.Owners{}, foreign: sets.New[model.Object](),
+		served: map[model.Listener]*listener{}, Addresses: sets.New[string](), foreign: sets.New[model.Object](),
 	}
 	for _, grant := range in.Rendered.Grants {
 		g.addGrant(grant)

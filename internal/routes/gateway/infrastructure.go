@@ -9,8 +9,6 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/utils/ptr"
 	v1 "sigs.k8s.io/gateway-api/apis/v1"
-
-	"github.com/holdfast-project/holdfast/internal/routes/model"
 )
 
 // anyValue stands for every value of an annotation except "false".
@@ -88,16 +86,15 @@ func (g *Graph) checkInfrastructure(source *Gateway) fault {
 // claimAddress records an address in g.Addresses if it is the fleet's, and reports whether it is. While the fleet has no
 // address, those of the served output count. For example, recreating the load balancer's Service must remove no route.
 func (g *Graph) claimAddress(address string) bool {
-	key := "address:" + address // no host has a colon
 	isOurs := slices.ContainsFunc(g.in.Addresses, func(a networkingv1.IngressLoadBalancerIngress) bool {
 		return a.IP == address || a.Hostname == address
 	})
 	if len(g.in.Addresses) == 0 {
-		isOurs = g.in.Owners[key] != ""
+		isOurs = g.in.ServedAddresses.Has(address)
 	}
 
 	if isOurs {
-		g.Addresses[key] = model.KindGateway
+		g.Addresses.Insert(address)
 	}
 	return isOurs
 }

@@ -233,7 +233,7 @@ func (f *targetFinder) byRoute(host string) (policy.Target, error) {
 	}
 	// The prefix "/" is certain to lead to the authentication server only if that server has the host to itself. If the
 	// protected Ingress has a rule for the same host, "/" may be the application.
-	ownsHost := !f.Options.IsShared(host) && f.Hosts.OwnerOf(host) == i.Namespace
+	ownsHost := !f.Options.IsShared(host) && f.Hosts.OwnerOf(host) == model.IngressesOf(i.Namespace)
 	hasHostToItself := ownsHost && !paths.isIncomplete && !i.Names(host)
 	switch {
 	case matched.Draft == nil, matched.isCatchAll() && !hasHostToItself:

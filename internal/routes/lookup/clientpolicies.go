@@ -97,7 +97,7 @@ func (r *resolver) assignClientPolicy(i *parse.Declaration) error {
 	isUsed := false
 	for _, key := range r.policyHosts(i) {
 		switch older := r.clientCerts.policies[key]; {
-		case r.Hosts.OwnerOf(key.Host) != i.Namespace:
+		case r.Hosts.OwnerOf(key.Host) != model.IngressesOf(i.Namespace):
 			r.clientCerts.policies[key] = unenforceablePolicy(i)
 			err = errors.New("client certificates need a host that the namespace owns; set such a host in every rule")
 		case older == nil:

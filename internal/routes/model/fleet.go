@@ -32,10 +32,10 @@ type Fleet struct {
 // Site has the routes of a host name, of a single-label wildcard, or of a table (see TableName).
 type Site struct {
 	Host string
-	// Owner is a result of TenantOf. Others can have routes only if the site is Shared or AnyHost.
+	// Namespaces other than the Owner can have routes only if the site is Shared or AnyHost.
 	// A table has no owner. It is Shared if its host is in tenants.sharedHosts.
-	Owner  string `json:",omitempty"`
-	Shared bool   `json:",omitempty"`
+	Owner  Owner `json:",omitzero"`
+	Shared bool  `json:",omitempty"`
 	// TLS is nil unless the owner asks for TLS.
 	TLS *TLS `json:",omitempty"`
 	// Routes are sorted by precedence once package protect has run.

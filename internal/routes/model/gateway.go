@@ -109,31 +109,6 @@ func (t *TableCopy) String() string { return t.Name }
 // MarshalText returns the name of the table.
 func (t *TableCopy) MarshalText() ([]byte, error) { return []byte(t.Name), nil }
 
-// gatewayTenant cannot start the name of a namespace.
-const gatewayTenant = "gateway:"
-
-// TenantOf returns the name under which a namespace owns the host of a site: "shop" for its Ingresses, and
-// "gateway:shop" for its routes.
-func TenantOf(namespace, site string) string {
-	if IsTable(site) {
-		return RoutesOf(namespace)
-	}
-	return namespace
-}
-
-// RoutesOf returns the owner that stands for the routes of a namespace.
-func RoutesOf(namespace string) string { return gatewayTenant + namespace }
-
-// AnyRoutes is the owner of a host for which the Gateway's namespace only redirects or answers ACME challenges. It keeps
-// Ingresses out, but gives way to the route of any namespace.
-const AnyRoutes = gatewayTenant
-
-// IsGatewayTenant reports whether an owner serves its host with routes.
-func IsGatewayTenant(owner string) bool { return strings.HasPrefix(owner, gatewayTenant) }
-
-// NamespaceOf returns the namespace of an owner. It is empty for AnyRoutes.
-func NamespaceOf(owner string) string { return strings.TrimPrefix(owner, gatewayTenant) }
-
 // Conditions select among the requests for a path. All must hold. The values can be credentials.
 type Conditions struct {
 	// Method is an HTTP method. RPC is the name of a gRPC method of any service.

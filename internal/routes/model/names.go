@@ -26,9 +26,6 @@ func (o Origin) MarshalText() ([]byte, error) {
 // NamespaceHost identifies the routes of one namespace on one host.
 type NamespaceHost struct{ Namespace, Host string }
 
-// Owners maps hosts to their owners (see TenantOf). The entry for *.example.org is not an entry for a.example.org.
-type Owners map[string]string
-
 // WildcardOf returns the wildcard that matches host, such as *.example.org for a.example.org. A
 // wildcard or a single label is returned unchanged.
 func WildcardOf(host string) string {

@@ -71,7 +71,7 @@ func (c closer) closeHost(rule parse.Rule) {
 
 	c.addShadow(s, "/", math.MaxInt)
 	// Only the owner can have a default backend, which this route hides.
-	if s.Owner == c.revision.Namespace {
+	if s.Owner == model.IngressesOf(c.revision.Namespace) {
 		c.closePath(s, rule.From, model.Prefix("/"))
 	}
 }
@@ -97,7 +97,7 @@ func (c closer) protectDraft(rule parse.Rule, draft *parse.Draft) {
 		if c.isProtectedRevision && !rule.Implicit {
 			c.recordProtectedPrefix(s, draft, "/")
 		}
-		if c.isPending && (s.Owner == c.revision.Namespace || s.Host == model.AnyHost) {
+		if c.isPending && (s.Owner == model.IngressesOf(c.revision.Namespace) || s.Host == model.AnyHost) {
 			c.closePath(s, draft.From, draft.Path)
 		}
 	}

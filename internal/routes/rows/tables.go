@@ -138,7 +138,7 @@ func conditionsOf(c *model.Conditions) (all []condition) {
 
 // isServedByTables reports whether addGatewayHosts writes the rows of a site.
 func isServedByTables(f *model.Fleet, site *model.Site) bool {
-	if site.Host != model.AnyHost && !model.IsGatewayTenant(site.Owner) {
+	if site.Host != model.AnyHost && !site.Owner.ByRoutes {
 		return model.IsTable(site.Host)
 	}
 	_, found := slices.BinarySearchFunc(f.GatewayHosts, site.Host, func(h model.GatewayHost, host string) int { return strings.Compare(h.Host, host) })

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -101,12 +100,9 @@ func (l *loop) withUndoneOwners(ctx context.Context, served model.Owners) (model
 			continue // this output has no usable checkpoint; CauseSnapshotChanged only means that the read raced with a write
 		}
 		if err != nil {
-			return nil, fmt.Errorf("reading the checkpoint from before the rollback: %w", err)
+			return model.Owners{}, fmt.Errorf("reading the checkpoint from before the rollback: %w", err)
 		}
-		owners := model.Owners{}
-		maps.Copy(owners, routes.OwnersOf(output))
-		maps.Copy(owners, served)
-		return owners, nil
+		return routes.OwnersOf(output).With(served), nil
 	}
 	return served, nil
 }

@@ -1,0 +1,85 @@
+package model
+
+import (
+	"maps"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+)
+
+// Owner is the namespace that has a host, and the kind of object with which it serves the host. The zero value is nobody.
+type Owner struct {
+	Namespace string
+	// ByRoutes is true for routes of the Gateway API, and false for Ingresses.
+	ByRoutes bool
+}
+
+// IngressesOf returns the owner of the hosts that a namespace serves with Ingresses.
+func IngressesOf(namespace string) Owner { return Owner{Namespace: namespace} }
+
+// RoutesOf returns the owner of the hosts that a namespace serves with routes.
+func RoutesOf(namespace string) Owner { return Owner{Namespace: namespace, ByRoutes: true} }
+
+// AnyRoutes is the owner of a host that Gateways serve, but that no namespace has taken yet.
+//
+// For example, the Gateway's namespace has a route that only redirects shop.example.org to HTTPS, or only answers its ACME
+// challenges. That route must not keep the shop from using its host, so the first namespace with a real route becomes the
+// owner. Until then, no Ingress can have the host, because only one kind serves a host.
+var AnyRoutes = Owner{ByRoutes: true}
+
+// IsZero reports whether nobody has the host.
+func (o Owner) IsZero() bool { return o == Owner{} }
+
+// String names the owner in a message, as in "the host belongs to namespace shop".
+func (o Owner) String() string { return o.inMessage().Text }
+
+func (o Owner) substituteFor(tenant string) string { return o.inMessage().substituteFor(tenant) }
+
+func (o Owner) inMessage() Private {
+	name := Namespace(o.Namespace)
+	switch {
+	case o == AnyRoutes:
+		name.Text = "the routes of a Gateway"
+	case o.ByRoutes:
+		name.Text = "the routes of " + name.Text
+		name.Substitute = "the routes of " + name.Substitute
+	}
+	return name
+}
+
+// routesPrefix cannot start the name of a namespace.
+const routesPrefix = "gateway:"
+
+// Encode returns the stored form: "shop" for Ingresses, and "gateway:shop" for routes.
+func (o Owner) Encode() string {
+	if o.ByRoutes {
+		return routesPrefix + o.Namespace
+	}
+	return o.Namespace
+}
+
+// MarshalText returns the stored form.
+func (o Owner) MarshalText() ([]byte, error) { return []byte(o.Encode()), nil }
+
+// DecodeOwner is the inverse of Owner.Encode.
+func DecodeOwner(stored string) Owner {
+	stored, _, _ = strings.Cut(stored, "@") // older checkpoints append the ID of a Gateway
+	namespace, byRoutes := strings.CutPrefix(stored, routesPrefix)
+	return Owner{Namespace: namespace, ByRoutes: byRoutes}
+}
+
+// Owners is what one decision about Ingresses and Gateways passes on to the next.
+type Owners struct {
+	// Hosts has the owner of each host. The entry for *.example.org is not an entry for a.example.org.
+	Hosts map[string]Owner
+	// Addresses are those of the fleet's addresses that Gateways ask for.
+	Addresses sets.Set[string]
+}
+
+// With returns the entries of both. If both have a host, other wins.
+func (o Owners) With(other Owners) Owners {
+	hosts := map[string]Owner{}
+	maps.Copy(hosts, o.Hosts)
+	maps.Copy(hosts, other.Hosts)
+	return Owners{Hosts: hosts, Addresses: o.Addresses.Union(other.Addresses)}
+}
