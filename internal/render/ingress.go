@@ -51,7 +51,7 @@ func (r *renderState) validateRouteSettings() error {
 	}
 	if _, declared := r.files[rows.TableScansMap]; r.routes.HasTableScans() && !declared {
 		for route := range r.routes.Fleet.Routes {
-			if route.Path.Kind == model.Expression && model.IsTable(route.Host) {
+			if route.Path.Kind == model.Expression && route.Site.IsTable() {
 				return &Error{Reason: ReasonTemplateOutdated, Template: configTemplate, Objects: []ObjectRef{route.From.Object},
 					Err: errors.New("the template lacks the rules for the regular expressions of routes; update it with kubectl retained expand")}
 			}

@@ -122,7 +122,7 @@ func accessOf(r *Result, request string, row rows.Route) (access model.Access, i
 	host, _, _ := strings.Cut(request, "/")
 	for _, site := range []string{host, model.WildcardOf(host), model.AnyHost} {
 		for route := range r.Fleet.Routes {
-			if row.Service != "" && route.Host == site && route.From.Object == row.Object() && route.Action.Kind == model.Forward {
+			if row.Service != "" && route.Site == model.HostSite(site) && route.From.Object == row.Object() && route.Action.Kind == model.Forward {
 				return route.Access, true
 			}
 		}

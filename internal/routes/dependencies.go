@@ -28,9 +28,9 @@ func (r *Result) MissingEntries(namespace string) map[string][]string {
 			continue
 		}
 		for c := range i.Drafts {
-			isRefused := c.Host != "" && !r.objects.Hosts.MayUse(i.Namespace, c.Host)
-			addIf(isRefused && c.Host == model.AnyHost, "tenants.hostlessNamespaces", i.Namespace)
-			addIf(isRefused && c.Host != model.AnyHost, "tenants.sharedHosts", c.Host)
+			isRefused := !c.Site.IsZero() && !r.objects.Hosts.MayUse(i.Namespace, c.Site)
+			addIf(isRefused && c.Site == model.AnySite, "tenants.hostlessNamespaces", i.Namespace)
+			addIf(isRefused && c.Site != model.AnySite, "tenants.sharedHosts", c.Site.String())
 			addIf(c.Traffic.ClusterIP && !options.Tenants.ServiceUpstreamNamespaces.Has(i.Namespace), "tenants.serviceUpstreamNamespaces", i.Namespace)
 			if s := r.objects.Services.Get(c.Target()); s != nil {
 				addIf(s.Spec.Type == corev1.ServiceTypeExternalName && !options.Tenants.ExternalNames.Namespaces.Has(i.Namespace), "tenants.externalNames.namespaces", i.Namespace)

@@ -22,15 +22,15 @@ func describeResult(t *testing.T, in *Input, r *Result) string {
 	}
 
 	for _, site := range r.Fleet.Sites {
-		if model.IsTable(site.Host) {
+		if site.Name.IsTable() {
 			continue // its routes are listed for each host that gets them
 		}
 		for _, route := range site.Routes {
-			fmt.Fprintln(&out, "route", describeRoute(site.Host, route))
+			fmt.Fprintln(&out, "route", describeRoute(site.Name.Host, route))
 		}
 		for _, target := range site.ProtectedTargets {
 			fmt.Fprintf(&out, "rewrites on %s must not reach %s of %s, which %s protects\n",
-				site.Host, target.Prefix, target.Service, target.Ingress)
+				site.Name.Host, target.Prefix, target.Service, target.Ingress)
 		}
 	}
 	for _, host := range r.Fleet.GatewayHosts {

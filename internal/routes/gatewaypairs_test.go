@@ -117,7 +117,7 @@ func summarizeGateways(r *Result) string {
 		fmt.Fprintln(&out, "host", host.Host, host.Tables[model.HTTP], host.Tables[model.HTTPS])
 	}
 	for route := range r.Fleet.Routes {
-		fmt.Fprintln(&out, "route", route.Host+route.Path.Value, route.From.Object, strings.TrimSuffix(fmt.Sprint(rows.BackendOf(route), " ", route.Action.Status), " 0"))
+		fmt.Fprintln(&out, "route", route.Site.String()+route.Path.Value, route.From.Object, strings.TrimSuffix(fmt.Sprint(rows.BackendOf(route), " ", route.Action.Status), " 0"))
 	}
 	for _, c := range r.Certificates {
 		fmt.Fprintln(&out, "certificate", c)

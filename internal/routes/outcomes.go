@@ -39,10 +39,9 @@ func outcomes(f *model.Fleet, ingresses []*admit.Ingress, hosts *admit.Hosts, tl
 
 // appendDeclared appends the outcomes for the paths and TLS names of one Ingress. routes has the winner of each path.
 func appendDeclared(out []model.Outcome, i *admit.Ingress, hosts *admit.Hosts, routes map[model.Key]*model.Route, problems model.Problems) []model.Outcome {
-	ownedByOtherNamespace := func(site string) bool {
-		host := model.HostOf(site)
-		hasOwnSite := hosts.SiteFor(host).Host == host
-		return hasOwnSite && !hosts.OwnerOf(host).IsZero() && !hosts.MayUse(i.Namespace, site)
+	ownedByOtherNamespace := func(site model.SiteName) bool {
+		ofHost := hosts.Site(model.HostSite(site.Host))
+		return ofHost != nil && !ofHost.Owner.IsZero() && !hosts.MayUse(i.Namespace, site)
 	}
 
 	for c := range i.Drafts {
@@ -52,7 +51,7 @@ func appendDeclared(out []model.Outcome, i *admit.Ingress, hosts *admit.Hosts, r
 		switch {
 		case c.Err != nil, c.Unmatchable:
 			state = model.Closed
-		case r == nil && ownedByOtherNamespace(c.Host), lostToOtherIngress:
+		case r == nil && ownedByOtherNamespace(c.Site), lostToOtherIngress:
 			state = model.Taken
 		case r == nil, r.IsClosed():
 			state = model.Closed
@@ -70,7 +69,7 @@ func appendDeclared(out []model.Outcome, i *admit.Ingress, hosts *admit.Hosts, r
 		for _, name := range entry.Names {
 			outcome := problems.Take(name.From, secret.State)
 			// A name on another namespace's host counts as taken only if a problem was reported for that name.
-			if len(outcome.Problems) > 0 && ownedByOtherNamespace(name.Host) {
+			if len(outcome.Problems) > 0 && ownedByOtherNamespace(model.HostSite(name.Host)) {
 				outcome.State = model.Taken
 			}
 			out = append(out, outcome)
@@ -87,7 +86,7 @@ func canaryOutcomes(paths []lookup.CanaryPath, problems model.Problems) (out []m
 		if slices.ContainsFunc(c.Main, func(r *model.Route) bool { return !r.IsClosed() }) {
 			state = model.Served
 		} else if len(c.Main) > 0 {
-			problems.Report(c.From, model.ReasonCanaryIgnored, "host %s, path %s: the path of the main Ingress is closed; see its events", c.Host, model.Quote(c.Path.Declared))
+			problems.Report(c.From, model.ReasonCanaryIgnored, "host %s, path %s: the path of the main Ingress is closed; see its events", c.Site, model.Quote(c.Path.Declared))
 		}
 		out = append(out, draftOutcome(c.Draft, state, problems))
 	}

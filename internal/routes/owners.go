@@ -93,7 +93,7 @@ func recordedOwners(outcomes []byte) (model.Owners, bool) {
 func ownersOfRoutes(routeMaps rows.Maps) map[string]model.Owner {
 	owners := map[string]model.Owner{}
 	for host, site := range routeMaps.Sites(func(host string) bool { return host != model.AnyHost }) {
-		if model.IsTable(host) {
+		if site.Name.IsTable() {
 			continue // outputs with tables record their owners
 		}
 

@@ -86,18 +86,18 @@ type StatusReport struct {
 // a TLS host, and not on a wildcard site that gets its requests.
 func newFleet(hosts *admit.Hosts, resolved *lookup.Result, tls *certificates.Listener, options *parse.Options) *model.Fleet {
 	f := &model.Fleet{Sites: slices.Clone(hosts.Sites()), AuthBackends: resolved.AuthBackends, ClientPolicies: resolved.ClientPolicies, Defaults: resolved.Defaults}
-	slices.SortFunc(f.Sites, func(a, b *model.Site) int { return strings.Compare(a.Host, b.Host) })
+	slices.SortFunc(f.Sites, func(a, b *model.Site) int { return a.Name.Compare(b.Name) })
 	f.TrustedProxies = options.TrustedProxies
 	f.Listeners = hosts.Listeners()
 	for _, host := range tls.Secure {
-		if site := hosts.SiteFor(host); site.Host == host {
+		if site := hosts.Site(model.HostSite(host)); site != nil {
 			site.TLS = &model.TLS{}
 		}
 	}
 
 	for _, c := range tls.Certificates {
 		for _, host := range c.Hosts {
-			if site := hosts.SiteFor(host); site.Host == host && site.TLS != nil {
+			if site := hosts.Site(model.HostSite(host)); site != nil && site.TLS != nil {
 				site.TLS.Secrets = append(site.TLS.Secrets, c.Secret)
 			}
 		}

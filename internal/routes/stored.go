@@ -114,10 +114,10 @@ func EncodeOutcomes(r *Result, template StoredTemplate) []byte {
 		for c := range i.Drafts {
 			winner := winners[c.Key()]
 			hasRow := winner != nil && winner.From.Object == i.Object
-			isValid := c.Host != "" && c.Path.Kind != ""
+			isValid := !c.Site.IsZero() && c.Path.Kind != ""
 			if isValid && !hasRow && !isCanaryPath[c.From] {
 				d := detailsOf(details, i.Object)
-				d.Unserved = append(d.Unserved, model.Key{Host: c.Host, Kind: c.Path.Kind, Value: c.Path.Value})
+				d.Unserved = append(d.Unserved, model.Key{Site: c.Site, Kind: c.Path.Kind, Value: c.Path.Value})
 			}
 		}
 		out = appendLine(out, i, i.Digest, details[i.Object])

@@ -133,13 +133,13 @@ func (w *world) storeWithHeader(header, checksum string, ingresses ...*networkin
 	files := map[string]string{plan.OutcomesPath: header + "\n"}
 	var sites model.Fleet
 	for _, i := range ingresses {
-		r := &model.Route{Host: i.Name + ".example", Path: model.Path{Kind: model.Segments, Value: "/"}}
+		r := &model.Route{Site: model.HostSite(i.Name + ".example"), Path: model.Path{Kind: model.Segments, Value: "/"}}
 		r.From.Object = model.Object{Kind: "Ingress", Namespace: i.Namespace, Name: i.Name}
 		r.Action = model.Action{Kind: model.Forward, Backend: &model.Backend{Name: "app"}}
 		if sources := i.Annotations[allowList]; sources != "" {
 			r.Access.Sources = &model.Sources{Allow: []netip.Prefix{netip.MustParsePrefix(sources)}}
 		}
-		sites.Sites = append(sites.Sites, &model.Site{Host: r.Host, Routes: []*model.Route{r}})
+		sites.Sites = append(sites.Sites, &model.Site{Name: r.Site, Routes: []*model.Route{r}})
 		files[plan.OutcomesPath] += fmt.Sprintln(i.Namespace, i.Name, i.UID, parse.Digest(i), i.CreationTimestamp.Unix())
 	}
 	tables := rows.Write(&sites)

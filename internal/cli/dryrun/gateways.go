@@ -52,8 +52,8 @@ func (r *run) gatewayDependencies(objects routes.Objects, options *parse.Options
 		declared := graph.Declare(route)
 		all = append(all, routes.DependenciesOf(declared, options)...)
 		for _, rule := range declared.Rules {
-			listener, _ := graph.Listeners.For(model.HTTPS, model.HostOf(rule.Host))
-			hostsByListener[listener.Host] = append(hostsByListener[listener.Host], model.HostOf(rule.Host))
+			listener, _ := graph.Listeners.For(model.HTTPS, rule.Site.Host)
+			hostsByListener[listener.Host] = append(hostsByListener[listener.Host], rule.Site.Host)
 		}
 	}
 
@@ -92,10 +92,10 @@ func (r *run) checkAttachment(before, after *rendering) {
 		remaining := graphAfter.Declare(route).Rules
 		lost := sets.New[string]()
 		for _, was := range graphBefore.Declare(route).Rules {
-			scheme := model.SchemeOf(was.Host)
-			host := model.HostOf(was.Host)
+			scheme := was.Site.Scheme
+			host := was.Site.Host
 			isKept := slices.ContainsFunc(remaining, func(is parse.Rule) bool {
-				return model.SchemeOf(is.Host) == scheme && model.Covers(model.HostOf(is.Host), host)
+				return is.Site.Scheme == scheme && model.Covers(is.Site.Host, host)
 			})
 			if !isKept {
 				lost.Insert(scheme + "://" + host)

@@ -161,7 +161,7 @@ func (c *comparison) compareBothWays(from, to *Table, changed map[string]bool) {
 	reverse := newComparison(to, from)
 	skipped := map[string]bool{}
 	for _, host := range slices.Sorted(maps.Keys(changed)) {
-		if model.IsTable(host) {
+		if model.ParseSiteName(host).IsTable() {
 			continue // it is compared as a part of its hosts
 		}
 

@@ -16,13 +16,13 @@ import (
 func restrictedSites(count, open int, proxies ...netip.Prefix) rows.Maps {
 	f := &model.Fleet{TrustedProxies: proxies}
 	for i := range count {
-		r := &model.Route{Host: fmt.Sprintf("app%d.example", i), Path: model.Path{Kind: model.Segments, Value: "/"}}
-		r.From.Object = model.Object{Kind: "Ingress", Namespace: "web", Name: r.Host}
+		r := &model.Route{Site: model.HostSite(fmt.Sprintf("app%d.example", i)), Path: model.Path{Kind: model.Segments, Value: "/"}}
+		r.From.Object = model.Object{Kind: "Ingress", Namespace: "web", Name: r.Site.Host}
 		r.Action = model.Action{Kind: model.Forward, Backend: &model.Backend{Name: "app"}}
 		if i != open {
 			r.Access.Sources = &model.Sources{Allow: []netip.Prefix{netip.MustParsePrefix("10.0.0.0/8")}}
 		}
-		f.Sites = append(f.Sites, &model.Site{Host: r.Host, Routes: []*model.Route{r}})
+		f.Sites = append(f.Sites, &model.Site{Name: r.Site, Routes: []*model.Route{r}})
 	}
 	tables := rows.Write(f)
 	maps := rows.Maps{}
@@ -86,7 +86,7 @@ func TestJudge_ExpressionHasAccessOfRoutesBeforeIt(t *testing.T) {
 		maps["maps/regex-0.map"] = plan.Map{Entries: []plan.MapEntry{
 			{Key: host + tc.public, Value: "app|web|public"}, {Key: host + tc.closed, Value: rows.ClosedBackend + "|web|closed"},
 		}}
-		row := rows.Row{Key: model.Key{Host: "app0.example", Kind: model.Expression, Value: tc.closed}, Choice: rows.Choice{Route: rows.ClosedBackend + "|web|closed"}}
+		row := rows.Row{Key: model.Key{Site: model.HostSite("app0.example"), Kind: model.Expression, Value: tc.closed}, Choice: rows.Choice{Route: rows.ClosedBackend + "|web|closed"}}
 		if got, _ := New(maps).Judge("web", row); got.Level != tc.want {
 			t.Errorf("%s after %s: got %s, want %s", tc.closed, tc.public, got, tc.want)
 		}

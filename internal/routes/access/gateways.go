@@ -30,12 +30,12 @@ func (t *Table) withTables(s *rows.Site) []*rows.Site {
 	return all
 }
 
-// routesFor returns the routes that a request may take. The site is a host, or a host with a scheme such as a.x.org@https.
-// In the first case, redirects to HTTPS are left out.
-func (t *Table) routesFor(site, path string) (found []possibleRoute) {
-	host := model.HostOf(site)
-	if model.IsTable(site) {
-		return t.routesByScheme(model.SchemeOf(site), host, path)
+// routesFor returns the routes that a request may take. If the site has no scheme, it returns those of both
+// schemes, without the redirects to HTTPS.
+func (t *Table) routesFor(site model.SiteName, path string) (found []possibleRoute) {
+	host := site.Host
+	if site.IsTable() {
+		return t.routesByScheme(site.Scheme, host, path)
 	}
 
 	for _, scheme := range schemesOf(t.site(host)) {
@@ -128,7 +128,7 @@ func (t *Table) candidates(table *rows.Site, path string) (found []possibleRoute
 		if c.IsIdle() || r.isUnserved() {
 			continue
 		}
-		r.redirectsToHTTPS = model.SchemeOf(table.Host) == model.HTTP && (r.httpsOnly || t.checks.RedirectsToHTTPS(rows.ReadRoute(c.Route)))
+		r.redirectsToHTTPS = table.Name.Scheme == model.HTTP && (r.httpsOnly || t.checks.RedirectsToHTTPS(rows.ReadRoute(c.Route)))
 
 		switch last := len(found) - 1; {
 		case last < 0 || found[last].when != c.When:

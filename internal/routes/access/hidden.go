@@ -20,8 +20,8 @@ type serviceBelow struct {
 // Gateway's route: the one that gets them on the route's own host, and those that lead to its Service on any host that it covers.
 // For example, an open / with the hostname a.x.org hides a protected /admin with the hostname *.x.org.
 func (t *Table) routesHiding(row rows.Row) (found []possibleRoute) {
-	host := model.HostOf(row.Host)
-	scheme := model.SchemeOf(row.Host)
+	host := row.Site.Host
+	scheme := row.Site.Scheme
 	limit := t.checks.Steps + maxSteps
 	paths, when := t.samplesOf(row)
 	for at, path := range paths {
@@ -34,8 +34,8 @@ func (t *Table) routesHiding(row rows.Row) (found []possibleRoute) {
 	service := rows.ReadRoute(row.Route).ServiceObject()
 	for _, s := range t.sitesLeadingTo(serviceBelow{service: service, hostname: host}) {
 		t.checks.Steps++
-		hasOtherScheme := model.IsTable(s.Host) && model.SchemeOf(s.Host) != scheme
-		if hasOtherScheme || isTriedAfter(s.Host, row.Host) || t.checks.Steps > limit { // Judge discards the result after maxSteps
+		hasOtherScheme := s.Name.IsTable() && s.Name.Scheme != scheme
+		if hasOtherScheme || isTriedAfter(s.Name, row.Site) || t.checks.Steps > limit { // Judge discards the result after maxSteps
 			continue
 		}
 		for _, path := range paths {
@@ -59,7 +59,7 @@ func (t *Table) samplesOf(row rows.Row) (paths []string, when rows.Conditions) {
 	own := rows.PatternRow(row.Value)
 	starts := []string{cmp.Or(own.Start, "/")}
 	if _, isCertain := own.Match(starts[0] + unroutedSuffix); !isCertain {
-		for _, table := range t.withTables(t.site(rows.GatewaySite(model.HostOf(row.Host)))) {
+		for _, table := range t.withTables(t.site(rows.GatewaySite(row.Site.Host))) {
 			t.checks.Steps += len(table.Scan)
 			starts = append(starts, withLongerStarts(starts[0], table.Scan)...)
 		}
@@ -91,21 +91,14 @@ func firstRoutes(routes []possibleRoute, when rows.Conditions) (found []possible
 }
 
 // isTriedAfter reports whether a site is a table for the same hosts as another, but of routes with a broader hostname.
-func isTriedAfter(site, table string) bool {
-	hostnameOf := func(name string) string {
-		if parts := strings.Split(name, "@"); len(parts) > 2 {
-			return parts[2]
-		}
-		return model.HostOf(name)
-	}
-
-	isForSameHosts := model.IsTable(site) && model.HostOf(site) == model.HostOf(table)
-	return isForSameHosts && site != table && model.Covers(hostnameOf(site), hostnameOf(table))
+func isTriedAfter(site, table model.SiteName) bool {
+	isForSameHosts := site.IsTable() && site.Host == table.Host
+	return isForSameHosts && site != table && model.Covers(site.Hostname, table.Hostname)
 }
 
 // routesToService returns the routes of a site that can take a request to a Service, if it has only the given conditions.
 func (t *Table) routesToService(s *rows.Site, path string, when rows.Conditions, service model.Object) (found []possibleRoute) {
-	if len(s.Scan) > 0 && !model.IsTable(s.Host) {
+	if len(s.Scan) > 0 && !s.Name.IsTable() {
 		return t.possibleRoutes(s, path) // their Services are not known
 	}
 
@@ -140,7 +133,7 @@ func (t *Table) sitesLeadingTo(key serviceBelow) []*rows.Site {
 			}
 
 			isListed[service] = true
-			for _, hostname := range rows.Covering(model.HostOf(s.Host)) {
+			for _, hostname := range rows.Covering(s.Name.Host) {
 				below := serviceBelow{service: service, hostname: hostname}
 				t.byService[below] = append(t.byService[below], s)
 			}

@@ -24,9 +24,9 @@ func (t *Table) Judge(namespace string, row rows.Row) (open *Access, deciding []
 	if t.budget.isExceeded(namespace) {
 		return nil, nil
 	}
-	s := t.site(model.HostOf(row.Host))
-	if model.IsTable(row.Host) && row.Route != "" {
-		s = &rows.Site{Host: row.Host}
+	s := t.site(row.Site.Host)
+	if row.Site.IsTable() && row.Route != "" {
+		s = &rows.Site{Name: row.Site}
 	}
 	stepsBefore := t.checks.Steps
 	routes := t.routesReceiving(s, row)
@@ -55,12 +55,12 @@ func (t *Table) NewPath(route rows.Route) string {
 // routesReceiving returns the routes that can receive the requests of a declared path, starting with its own.
 func (t *Table) routesReceiving(s *rows.Site, row rows.Row) []possibleRoute {
 	if row.Route == "" {
-		return t.routesFor(row.Host, samplePath(row))
+		return t.routesFor(row.Site, samplePath(row))
 	}
 	own := []possibleRoute{{Access: t.access(s, row.Route)}}
 	siteHasExpressions := len(s.Scan) > 0
 	switch {
-	case model.IsTable(row.Host) && own[0].Level != Public:
+	case row.Site.IsTable() && own[0].Level != Public:
 		return append(own, t.routesHiding(row)...)
 	case row.Kind == model.Expression:
 		return append(own, t.routesTriedBefore(s, row.Value)...)

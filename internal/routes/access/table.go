@@ -81,7 +81,7 @@ func (t *Table) Rows(yield func(rows.Row) bool) {
 			if listed[row] {
 				continue
 			}
-			if model.IsTable(key) {
+			if row.Site.IsTable() {
 				listed[row] = true
 			}
 			if !yield(row) {
@@ -94,14 +94,14 @@ func (t *Table) Rows(yield func(rows.Row) bool) {
 // sortedByHost sorts the keys of sites, so that the digests of tables do not decide their order.
 func (t *Table) sortedByHost(keys iter.Seq[string]) []string {
 	return slices.SortedFunc(keys, func(a, b string) int {
-		return cmp.Or(cmp.Compare(cmp.Or(t.sites[a], noSite).Host, cmp.Or(t.sites[b], noSite).Host), cmp.Compare(a, b))
+		return cmp.Or(cmp.Or(t.sites[a], noSite).Name.Compare(cmp.Or(t.sites[b], noSite).Name), cmp.Compare(a, b))
 	})
 }
 
 // Lookup returns the access of a host and a normalized path. If it is uncertain which expression or condition matches, it
 // combines the possible routes with mostOpen. It also combines the schemes, unless host has one, as in a.x.org@https.
 func (t *Table) Lookup(host, path string) *Access {
-	return mostOpen(t.routesFor(host, path))
+	return mostOpen(t.routesFor(model.ParseSiteName(host), path))
 }
 
 // mostOpen returns the access of the most open route, with only those kinds of protection that all reachable routes
@@ -171,7 +171,7 @@ func worstCaseAccess() *Access {
 
 // access returns the access of the route in a map value. Routes of a host that differ only in PathID share a cache entry.
 func (t *Table) access(s *rows.Site, value string) *Access {
-	key := hostRoute{model.HostOf(s.Host), rows.ReadRoute(value)}
+	key := hostRoute{s.Name.Host, rows.ReadRoute(value)}
 	key.route.PathID = ""
 	if t.cache[key] == nil {
 		t.checks.Steps += (len(t.defaults.allow) + len(t.defaults.deny)) / defaultNetworksPerStep
@@ -184,7 +184,7 @@ func (t *Table) hasProtection(s *rows.Site) bool {
 	isProtected := func(value string) bool {
 		for c := range rows.Choices(value) {
 			a := t.access(s, c.Route)
-			mayRedirect := model.SchemeOf(s.Host) == model.HTTP && (a.httpsOnly || a.Redirects)
+			mayRedirect := s.Name.Scheme == model.HTTP && (a.httpsOnly || a.Redirects)
 			if a.isProtected() || mayRedirect {
 				return true
 			}

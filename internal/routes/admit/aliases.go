@@ -20,8 +20,8 @@ func (h *Hosts) AddAliases(ingresses []*Ingress, problems model.Problems) {
 		own := model.IngressesOf(i.Namespace)
 		from := i.At(parse.AnnotationsField)
 		for _, rule := range i.Rules {
-			alias := wwwAliasOf(rule.Host)
-			if alias == "" || h.OwnerOf(rule.Host) != own {
+			alias := wwwAliasOf(rule.Site.Host)
+			if alias == "" || h.OwnerOf(rule.Site.Host) != own {
 				continue
 			}
 
@@ -30,13 +30,13 @@ func (h *Hosts) AddAliases(ingresses []*Ingress, problems model.Problems) {
 				problems.Report(from, model.ReasonAnnotationNotApplied,
 					"from-to-www-redirect has no effect for %s, which belongs to %s", alias, owner)
 			case h.oldest[alias].Ingress == nil:
-				i.Aliases[rule.Host] = alias
+				i.Aliases[rule.Site.Host] = alias
 				h.oldest[alias] = claimant{Ingress: i, owner: own}
 				site := h.addSite(alias)
 				site.Owner = own
 				site.Routes = append(site.Routes, &model.Route{
-					From: from, Host: alias, Path: model.Path{Kind: model.Fallback, Value: "/"}, Rank: i.Rank,
-					Action: model.Action{Kind: model.Redirect, Backend: rows.RedirectBackend(i.Namespace), ToHost: rule.Host},
+					From: from, Site: site.Name, Path: model.Path{Kind: model.Fallback, Value: "/"}, Rank: i.Rank,
+					Action: model.Action{Kind: model.Redirect, Backend: rows.RedirectBackend(i.Namespace), ToHost: rule.Site.Host},
 				})
 			}
 		}

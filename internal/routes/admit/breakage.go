@@ -29,7 +29,7 @@ func Breakage(before, after *parse.Declaration, backendErr func(*parse.Draft) er
 		}
 		if err := backendErr(c); err != nil {
 			return new(model.NewProblem(c.From, model.ReasonWouldBreakPath,
-				"host %s, path %s would get 503: %v; correct the backend or the Service", c.Host, model.Quote(c.Path.Declared), err))
+				"host %s, path %s would get 503: %v; correct the backend or the Service", c.Site, model.Quote(c.Path.Declared), err))
 		}
 	}
 	return nil

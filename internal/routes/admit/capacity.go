@@ -113,7 +113,7 @@ func (l *Ledger) isRenewal(i *parse.Declaration) bool {
 	for _, other := range l.ingresses[i.Namespace] {
 		for c := range other.Drafts {
 			if !c.IsChallenge() {
-				usedHosts.Insert(model.HostOf(c.Host))
+				usedHosts.Insert(c.Site.Host)
 			}
 		}
 

@@ -12,17 +12,17 @@ import (
 func (h *Hosts) admitDrafts(i *Ingress, problems model.Problems) {
 	for _, rule := range i.Rules {
 		isEmpty := rule.Implicit && len(rule.Drafts) == 0
-		hasInvalidHost := rule.Host == "" // a rule without a host has model.AnyHost
+		hasInvalidHost := rule.Site.IsZero() // a rule without a host has model.AnySite
 		if hasInvalidHost || isEmpty {
 			continue
 		}
 		switch {
-		case h.MayUse(i.Namespace, rule.Host):
+		case h.MayUse(i.Namespace, rule.Site):
 			i.HasHost = true
-			if model.IsTable(rule.Host) && !i.Auxiliary {
-				h.forwarding.Insert(rule.Host)
+			if rule.Site.IsTable() && !i.Auxiliary {
+				h.forwarding.Insert(rule.Site)
 			}
-			if model.IsTable(rule.Host) && h.BelongsToIngresses(rule.Claim()) {
+			if rule.Site.IsTable() && h.BelongsToIngresses(rule.Claim()) {
 				problems.Add(h.Taken(rule.From, rule.Claim())) // the route still serves the Gateways' hosts below this wildcard
 			}
 			for at := range rule.Drafts {
@@ -31,12 +31,12 @@ func (h *Hosts) admitDrafts(i *Ingress, problems model.Problems) {
 			for at := range rule.Snippets {
 				h.admitDraft(i, &rule.Snippets[at], problems)
 			}
-		case rule.Host == model.AnyHost:
+		case rule.Site == model.AnySite:
 			problems.Report(rule.From, model.ReasonHostMissing,
 				"rules without a host are not allowed in %s; set a host, or add the namespace to spec.ingress.tenants.hostlessNamespaces",
 				model.Namespace(i.Namespace))
-		case !rule.ClaimsNothing || !h.BelongsToIngresses(model.HostOf(rule.Host)):
-			problems.Add(h.Taken(rule.From, model.HostOf(rule.Host)))
+		case !rule.ClaimsNothing || !h.BelongsToIngresses(rule.Site.Host):
+			problems.Add(h.Taken(rule.From, rule.Site.Host))
 		}
 	}
 }
@@ -45,12 +45,12 @@ func (h *Hosts) admitDraft(i *Ingress, c *parse.Draft, problems model.Problems) 
 	switch {
 	case c.Unmatchable: // package protect closes its requests
 	case c.Err != nil && !c.Listed:
-		problems.Report(c.From, model.ReasonPathUnsupported, "host %s: %v", c.Host, c.Err)
+		problems.Report(c.From, model.ReasonPathUnsupported, "host %s: %v", c.Site, c.Err)
 	case c.Err != nil:
-		problems.Report(c.From, model.ReasonPathUnsupported, "host %s, path %s: %v", c.Host, model.Quote(c.Path.Declared), c.Err)
-	case c.Path.Kind != model.Expression && h.IsReserved(i.Namespace, c.Host, c.Path.Value):
+		problems.Report(c.From, model.ReasonPathUnsupported, "host %s, path %s: %v", c.Site, model.Quote(c.Path.Declared), c.Err)
+	case c.Path.Kind != model.Expression && h.IsReserved(i.Namespace, c.Site, c.Path.Value):
 		problems.Report(c.From, model.ReasonHostTaken, "host %s, path %s: ACME challenge paths are reserved for %s, which owns the shared host",
-			model.HostOf(c.Host), model.Quote(c.Path.Declared), model.Namespace(h.OwnerOf(model.HostOf(c.Host)).Namespace))
+			c.Site.Host, model.Quote(c.Path.Declared), model.Namespace(h.OwnerOf(c.Site.Host).Namespace))
 	default:
 		i.Admitted = append(i.Admitted, c)
 	}
@@ -58,16 +58,16 @@ func (h *Hosts) admitDraft(i *Ingress, c *parse.Draft, problems model.Problems) 
 
 // IsReserved reports whether a path is for ACME challenges, and the site's host belongs to another namespace. It is
 // unrelated to the hosts that pending revisions reserve.
-func (h *Hosts) IsReserved(namespace, site, path string) bool {
-	if !strings.HasPrefix(path, urlpath.ACME) || site == model.AnyHost {
+func (h *Hosts) IsReserved(namespace string, site model.SiteName, path string) bool {
+	if !strings.HasPrefix(path, urlpath.ACME) || site == model.AnySite {
 		return false
 	}
-	if !model.IsTable(site) {
-		return h.OwnerOf(site) != model.IngressesOf(namespace)
+	if !site.IsTable() {
+		return h.OwnerOf(site.Host) != model.IngressesOf(namespace)
 	}
 
 	// The namespaces that a listener's selector admits are trusted with its host.
-	host := model.HostOf(site)
+	host := site.Host
 	return h.options.IsShared(host) && h.routesOwnerOf(host) != namespace && h.GatewayNamespaceOf(site) != namespace
 }
 

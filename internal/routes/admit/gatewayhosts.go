@@ -54,9 +54,9 @@ func (h *Hosts) gatewayHostnames() sets.Set[string] {
 		names.Insert(listener.Host)
 	}
 	for _, site := range h.ordered {
-		isOwnedWildcard := strings.HasPrefix(site.Host, "*.") && h.routesOwnerOf(site.Host) != ""
-		if model.IsTable(site.Host) || isOwnedWildcard {
-			names.Insert(model.HostOf(site.Host))
+		isOwnedWildcard := strings.HasPrefix(site.Name.Host, "*.") && h.routesOwnerOf(site.Name.Host) != ""
+		if site.Name.IsTable() || isOwnedWildcard {
+			names.Insert(site.Name.Host)
 		}
 	}
 	return names
@@ -84,7 +84,7 @@ func (h *Hosts) newGatewayHost(name string, copies tableCopies, problems model.P
 		tables := []*model.TableCopy{}
 		for _, site := range h.tablesFor(scheme, name) {
 			key := copyKey{site: site}
-			if isBroader := !model.Covers(owned, model.HostOf(site.Host)); isBroader {
+			if isBroader := !model.Covers(owned, site.Name.Host); isBroader {
 				key.gatewayNamespace = h.gateways.Listeners[listener]
 				key.owner = owner
 			}
@@ -124,7 +124,7 @@ func (c tableCopies) get(key copyKey) *model.TableCopy {
 		return table
 	}
 
-	table := &model.TableCopy{Name: key.site.Host, Shared: key.site.Shared}
+	table := &model.TableCopy{Name: key.site.Name, Shared: key.site.Shared}
 	for _, r := range key.site.Routes {
 		if key.owner == "" || r.From.Namespace == key.owner || r.From.Namespace == key.gatewayNamespace {
 			table.Routes = append(table.Routes, r)

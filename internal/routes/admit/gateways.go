@@ -21,19 +21,19 @@ type Gateways struct {
 func (h *Hosts) Listeners() model.Listeners { return h.gateways.Listeners }
 
 // GatewayNamespaceOf returns the namespace of the Gateway that serves a table, or "" for another site.
-func (h *Hosts) GatewayNamespaceOf(site string) string {
-	listener, _ := h.gateways.Listeners.For(model.SchemeOf(site), model.HostOf(site))
+func (h *Hosts) GatewayNamespaceOf(site model.SiteName) string {
+	listener, _ := h.gateways.Listeners.For(site.Scheme, site.Host)
 	return h.gateways.Listeners[listener]
 }
 
 // isGuest reports whether a namespace may have routes in a site whose host it does not own. That includes the Gateway's
 // namespace, where cert-manager creates the routes of its solvers.
-func (h *Hosts) isGuest(namespace, site string) bool {
-	host := model.HostOf(site)
+func (h *Hosts) isGuest(namespace string, site model.SiteName) bool {
+	host := site.Host
 	switch {
 	case h.options.IsShared(host):
 		return true
-	case !model.IsTable(site):
+	case !site.IsTable():
 		return false
 	case h.GatewayNamespaceOf(site) == namespace:
 		return true
@@ -43,14 +43,14 @@ func (h *Hosts) isGuest(namespace, site string) bool {
 
 // mayOwn reports whether tenants.hostOwners lets a namespace's rule compete for the host of a site. A guest cannot give
 // a host another kind than its assigned owner uses.
-func (h *Hosts) mayOwn(namespace, site string) bool {
-	host := model.HostOf(site)
+func (h *Hosts) mayOwn(namespace string, site model.SiteName) bool {
+	host := site.Host
 	if assigned := h.assignedOwner(host); assigned == "" || assigned == namespace {
 		return true
 	}
 
 	otherKind := h.assignedRoutes
-	if model.IsTable(site) {
+	if site.IsTable() {
 		otherKind = h.assignedIngresses
 	}
 	return h.isGuest(namespace, site) && !otherKind.HasAny(host, model.WildcardOf(host))
@@ -81,8 +81,8 @@ func (h *Hosts) findAssignedHosts(rendered []*parse.Declaration) {
 
 // mayUseTable is MayUse for a table, whose listener has admitted the namespace. The table of a wildcard stays in use
 // if an Ingress has that wildcard, because it also serves the Gateways' hosts below it.
-func (h *Hosts) mayUseTable(namespace, table string) bool {
-	host := model.HostOf(table)
+func (h *Hosts) mayUseTable(namespace string, table model.SiteName) bool {
+	host := table.Host
 	if !strings.HasPrefix(host, "*") && h.BelongsToIngresses(host) {
 		return false
 	}
@@ -108,14 +108,14 @@ func (h *Hosts) BelongsToIngresses(host string) bool {
 
 // SiteOf returns the name of the site that has a host's own routes for a scheme. A stranger's refused route or a solver
 // does not change it.
-func (h *Hosts) SiteOf(scheme, host string) string {
+func (h *Hosts) SiteOf(scheme, host string) model.SiteName {
 	tables := h.tablesFor(scheme, host)
 	if len(tables) == 0 || !h.OwnerOf(host).ByRoutes {
-		return host
+		return model.HostSite(host)
 	}
 
-	first := slices.IndexFunc(tables, func(table *model.Site) bool { return h.forwarding.Has(table.Host) })
-	return tables[max(first, 0)].Host
+	first := slices.IndexFunc(tables, func(table *model.Site) bool { return h.forwarding.Has(table.Name) })
+	return tables[max(first, 0)].Name
 }
 
 // tablesFor returns the tables that a request for a host is looked up in, in order.
@@ -125,7 +125,7 @@ func (h *Hosts) tablesFor(scheme, host string) (tables []*model.Site) {
 		return nil
 	}
 	for _, hostname := range model.Covering(host) {
-		if table := h.sites[model.TableName(listener, hostname)]; table != nil {
+		if table := h.tables[listener.Table(hostname)]; table != nil {
 			tables = append(tables, table)
 		}
 	}
@@ -133,10 +133,10 @@ func (h *Hosts) tablesFor(scheme, host string) (tables []*model.Site) {
 }
 
 // Broader returns the sites that get the requests for which a site has no route. Only tables have such sites.
-func (h *Hosts) Broader(site string) []*model.Site {
-	if !model.IsTable(site) {
+func (h *Hosts) Broader(site model.SiteName) []*model.Site {
+	if !site.IsTable() {
 		return nil
 	}
-	tables := h.tablesFor(model.SchemeOf(site), model.HostOf(site))
-	return tables[slices.Index(tables, h.sites[site])+1:]
+	tables := h.tablesFor(site.Scheme, site.Host)
+	return tables[slices.Index(tables, h.tables[site])+1:]
 }

@@ -24,17 +24,19 @@ type Hosts struct {
 	// assignedIngresses and assignedRoutes have the assigned hosts that their namespace names with that kind.
 	assignedIngresses, assignedRoutes sets.Set[string]
 	// forwarding has the tables with an admitted route that does more than redirect or answer challenges.
-	forwarding sets.Set[string]
+	forwarding sets.Set[model.SiteName]
 	// oldest has the oldest Ingress with a rule for each host. For a kept host, only the owner's Ingresses count.
-	oldest  map[string]claimant
+	oldest map[string]claimant
+	// sites has the sites of hosts and wildcards, and tables those of routes. ordered has both.
 	sites   map[string]*model.Site
+	tables  map[model.SiteName]*model.Site
 	ordered []*model.Site
 	// below lists the sites that match each wildcard. Those in Options.HostOwners come first, and the rest oldest first.
 	below map[string][]string
 	// belowByOwner is the cache of OwnedBelow.
 	belowByOwner map[string]map[model.Owner][]string
 	// reserved has the hosts that pending revisions may reserve. See reserveHosts.
-	reserved sets.Set[model.NamespaceHost]
+	reserved sets.Set[model.NamespaceSite]
 }
 
 // claimant is an object with a rule for a host, and the owner that the host gets if that rule wins.
@@ -53,10 +55,11 @@ func AssignHosts(ingresses []*Ingress, rendered []*parse.Declaration, served mod
 		kept:         make(map[string]model.Owner, len(served.Hosts)),
 		oldest:       make(map[string]claimant, len(ingresses)),
 		sites:        make(map[string]*model.Site, len(ingresses)),
+		tables:       map[model.SiteName]*model.Site{},
 		below:        map[string][]string{},
 		belowByOwner: map[string]map[model.Owner][]string{},
 		reserved:     reserveHosts(ingresses),
-		forwarding:   sets.New[string](),
+		forwarding:   sets.New[model.SiteName](),
 	}
 	h.findAssignedHosts(rendered)
 	detached := h.keepOwners(ingresses, rendered)
@@ -106,7 +109,7 @@ func (h *Hosts) addPendingHosts(i *Ingress) {
 		}
 
 		h.recordOldest(i, i.Pending, rule)
-		if h.reserved.Has(model.NamespaceHost{Namespace: i.Namespace, Host: rule.Host}) {
+		if h.reserved.Has(model.NamespaceSite{Namespace: i.Namespace, Site: rule.Site}) {
 			h.addSitesOf(i, rule)
 		}
 	}
@@ -115,9 +118,9 @@ func (h *Hosts) addPendingHosts(i *Ingress) {
 // addSitesOf adds the site of a rule's host, and its table if it has one. The site of a Gateway's host stays empty.
 func (h *Hosts) addSitesOf(i *Ingress, rule parse.Rule) {
 	host := rule.Claim()
-	mayUse := h.MayUse(i.Namespace, rule.Host)
-	if model.IsTable(rule.Host) {
-		h.addSite(rule.Host)
+	mayUse := h.MayUse(i.Namespace, rule.Site)
+	if rule.Site.IsTable() {
+		h.addTable(rule.Site)
 		mayUse = mayUse && h.OwnerOf(host).ByRoutes
 	}
 	if host != "" && mayUse {
@@ -127,7 +130,7 @@ func (h *Hosts) addSitesOf(i *Ingress, rule parse.Rule) {
 
 func (h *Hosts) recordOldest(i *Ingress, revision *parse.Declaration, rule parse.Rule) {
 	host := rule.Claim()
-	if host == "" || !h.mayOwn(i.Namespace, rule.Host) {
+	if host == "" || !h.mayOwn(i.Namespace, rule.Site) {
 		return
 	}
 
@@ -151,20 +154,23 @@ func (h *Hosts) editMayReserve(edit *parse.Declaration, rule parse.Rule) bool {
 	if h.OwnerOf(host).IsZero() || h.kept[host] == h.candidateOf(edit, rule) {
 		return true
 	}
-	return edit.Protects() && h.MayUse(edit.Namespace, rule.Host)
+	return edit.Protects() && h.MayUse(edit.Namespace, rule.Site)
+}
+
+func (h *Hosts) addTable(name model.SiteName) {
+	if h.tables[name] == nil {
+		h.tables[name] = &model.Site{Name: name, Shared: h.options.IsShared(name.Host)}
+		h.ordered = append(h.ordered, h.tables[name])
+	}
 }
 
 func (h *Hosts) addSite(host string) *model.Site {
 	if site := h.sites[host]; site != nil {
 		return site
 	}
-	site := &model.Site{Host: host}
+	site := &model.Site{Name: model.HostSite(host)}
 	h.sites[host] = site
 	h.ordered = append(h.ordered, site)
-	if model.IsTable(host) {
-		site.Shared = h.options.IsShared(model.HostOf(host))
-		return site
-	}
 
 	h.setOwner(site)
 	if wildcard := model.WildcardOf(host); wildcard != host {
@@ -176,8 +182,8 @@ func (h *Hosts) addSite(host string) *model.Site {
 }
 
 func (h *Hosts) setOwner(site *model.Site) {
-	site.Owner = h.decideOwner(site.Host)
-	site.Shared = h.options.IsShared(site.Host) && !site.Owner.ByRoutes
+	site.Owner = h.decideOwner(site.Name.Host)
+	site.Shared = h.options.IsShared(site.Name.Host) && !site.Owner.ByRoutes
 }
 
 // OwnerOf returns the owner of a host, which may be nobody.
@@ -236,30 +242,38 @@ func (h *Hosts) ownerByWildcard(host string) model.Owner {
 	return model.Owner{}
 }
 
-// MayUse reports whether a namespace may have paths on a host.
-func (h *Hosts) MayUse(namespace, host string) bool {
-	if host == model.AnyHost {
+// MayUse reports whether a namespace may have paths in a site.
+func (h *Hosts) MayUse(namespace string, site model.SiteName) bool {
+	if site == model.AnySite {
 		return h.options.Tenants.HostlessNamespaces.Has(namespace)
 	}
-	if model.IsTable(host) {
-		return h.mayUseTable(namespace, host)
+	if site.IsTable() {
+		return h.mayUseTable(namespace, site)
 	}
 
-	owner := h.OwnerOf(host)
-	isSharedByIngresses := h.options.IsShared(host) && !owner.ByRoutes
+	owner := h.OwnerOf(site.Host)
+	isSharedByIngresses := h.options.IsShared(site.Host) && !owner.ByRoutes
 	return owner == model.IngressesOf(namespace) || isSharedByIngresses
 }
 
-// SiteFor returns the site that gets the requests for a host.
-func (h *Hosts) SiteFor(host string) *model.Site {
-	if site := h.sites[host]; site != nil {
+// Site returns the site with exactly this name, or nil.
+func (h *Hosts) Site(name model.SiteName) *model.Site {
+	if name.IsTable() {
+		return h.tables[name]
+	}
+	return h.sites[name.Host]
+}
+
+// SiteFor is like Site, but if that site does not exist, it returns the one that gets its requests.
+func (h *Hosts) SiteFor(name model.SiteName) *model.Site {
+	if site := h.Site(name); site != nil {
 		return site
 	}
-	if model.IsTable(host) {
+	if name.IsTable() {
 		// A request never falls from a table to an Ingress. Nobody may use the empty site.
-		return append(h.Broader(host), &model.Site{})[0]
+		return append(h.Broader(name), &model.Site{})[0]
 	}
-	return cmp.Or(h.sites[model.WildcardOf(host)], h.sites[model.AnyHost])
+	return cmp.Or(h.sites[model.WildcardOf(name.Host)], h.sites[model.AnyHost])
 }
 
 // Sites returns all sites: model.AnyHost, those in Options.HostOwners, and then the rest, oldest first.

@@ -23,10 +23,10 @@ import (
 // candidateOf returns the owner that a host gets if a rule wins it. On an assigned host, guests act for the assigned owner.
 func (h *Hosts) candidateOf(revision *parse.Declaration, rule parse.Rule) model.Owner {
 	assigned := h.assignedOwner(rule.Claim())
-	if assigned == "" && revision.Auxiliary && h.GatewayNamespaceOf(rule.Host) == revision.Namespace {
+	if assigned == "" && revision.Auxiliary && h.GatewayNamespaceOf(rule.Site) == revision.Namespace {
 		return model.AnyRoutes
 	}
-	return model.Owner{Namespace: cmp.Or(assigned, revision.Namespace), ByRoutes: model.IsTable(rule.Host)}
+	return model.Owner{Namespace: cmp.Or(assigned, revision.Namespace), ByRoutes: rule.Site.IsTable()}
 }
 
 // givesWay reports whether the current owner of a host, which may be nobody, lets a later candidate have it.
@@ -64,7 +64,7 @@ func (h *Hosts) keepOwners(ingresses []*Ingress, rendered []*parse.Declaration) 
 		case candidate == previous:
 			h.kept[host] = candidate
 		case candidate.ByRoutes && previous.ByRoutes:
-			if h.isGuest(revision.Namespace, rule.Host) && givesWay(guests[host], candidate) {
+			if h.isGuest(revision.Namespace, rule.Site) && givesWay(guests[host], candidate) {
 				guests[host] = candidate
 			}
 		case revision.Namespace == previous.Namespace && givesWay(otherKind[host], candidate):
@@ -81,7 +81,7 @@ func (h *Hosts) keepOwners(ingresses []*Ingress, rendered []*parse.Declaration) 
 	}
 	for _, i := range ingresses {
 		for _, rule := range i.pendingRules() {
-			if renderedHosts.Has(rule.Claim()) || h.reserved.Has(model.NamespaceHost{Namespace: i.Namespace, Host: rule.Host}) {
+			if renderedHosts.Has(rule.Claim()) || h.reserved.Has(model.NamespaceSite{Namespace: i.Namespace, Site: rule.Site}) {
 				keep(i.Pending, rule)
 			}
 		}
@@ -144,7 +144,7 @@ func (h *Hosts) keepDetachedHosts(ingresses []*Ingress, renderedHosts sets.Set[s
 // isContestable reports whether the previous output and the age of a rule decide if it gets its host. For an assigned
 // host, they decide only between Ingresses and routes.
 func (h *Hosts) isContestable(namespace string, rule parse.Rule) bool {
-	if rule.Claim() == "" || !h.mayOwn(namespace, rule.Host) {
+	if rule.Claim() == "" || !h.mayOwn(namespace, rule.Site) {
 		return false
 	}
 	return h.assignedOwner(rule.Claim()) == "" || len(h.gateways.Listeners) > 0
@@ -163,7 +163,7 @@ func (h *Hosts) Owners(ingresses []*Ingress) map[string]model.Owner {
 		}
 		for _, rule := range i.Rules {
 			host := rule.Claim()
-			if host == "" || !h.mayOwn(i.Namespace, rule.Host) {
+			if host == "" || !h.mayOwn(i.Namespace, rule.Site) {
 				continue
 			}
 			if owner := h.OwnerOf(host); owner == h.candidateOf(i.Declaration, rule) {

@@ -23,36 +23,36 @@ const (
 // The requests for a host without a site fall through to a wildcard or a hostless rule. For example, those for a held
 // admin.example.org with a password would reach *.example.org, whose routes would then have to be closed. Such hosts are
 // urgent, and are reserved before all others. Within each group, the namespaces take turns.
-func reserveHosts(ingresses []*Ingress) sets.Set[model.NamespaceHost] {
+func reserveHosts(ingresses []*Ingress) sets.Set[model.NamespaceSite] {
 	if !slices.ContainsFunc(ingresses, func(i *Ingress) bool { return i.Pending != nil }) {
 		return nil
 	}
 	reserved := servedHosts(ingresses) // these need no further room
 	urgent, others := pendingHosts(ingresses, reserved)
 
-	queue := hostQueue{queued: sets.New[model.NamespaceHost](), bytesByNamespace: map[string]int{}}
+	queue := hostQueue{queued: sets.New[model.NamespaceSite](), bytesByNamespace: map[string]int{}}
 	queue.addGroup(urgent)
 	queue.addGroup(others)
 
 	totalBytes := 0
 	for _, entry := range queue.entries {
-		totalBytes += len(entry.Host)
+		totalBytes += len(entry.Site.String())
 		if totalBytes > maxPendingHostBytes {
 			break
 		}
-		reserved.Insert(entry.NamespaceHost)
+		reserved.Insert(entry.NamespaceSite)
 	}
 	return reserved
 }
 
-func servedHosts(ingresses []*Ingress) sets.Set[model.NamespaceHost] {
-	hosts := sets.New[model.NamespaceHost]()
+func servedHosts(ingresses []*Ingress) sets.Set[model.NamespaceSite] {
+	hosts := sets.New[model.NamespaceSite]()
 	for _, i := range ingresses {
 		if !i.Served {
 			continue
 		}
 		for _, rule := range i.Rules {
-			hosts.Insert(model.NamespaceHost{Namespace: i.Namespace, Host: rule.Host})
+			hosts.Insert(model.NamespaceSite{Namespace: i.Namespace, Site: rule.Site})
 		}
 	}
 	return hosts
@@ -60,21 +60,24 @@ func servedHosts(ingresses []*Ingress) sets.Set[model.NamespaceHost] {
 
 // pendingHosts returns the unserved hosts in two groups. urgent has the protected hosts whose requests would fall through
 // to a wildcard or a hostless rule of their namespace.
-func pendingHosts(ingresses []*Ingress, served sets.Set[model.NamespaceHost]) (urgent, others []model.NamespaceHost) {
+func pendingHosts(ingresses []*Ingress, served sets.Set[model.NamespaceSite]) (urgent, others []model.NamespaceSite) {
 	for _, i := range ingresses {
 		if i.Pending == nil {
 			continue
 		}
-		own := func(host string) model.NamespaceHost { return model.NamespaceHost{Namespace: i.Namespace, Host: host} }
+		own := func(site model.SiteName) model.NamespaceSite {
+			return model.NamespaceSite{Namespace: i.Namespace, Site: site}
+		}
 		for _, rule := range i.pendingRules() {
-			if served.Has(own(rule.Host)) {
+			if served.Has(own(rule.Site)) {
 				continue
 			}
-			fallsThrough := served.HasAny(own(model.WildcardOf(rule.Host)), own(model.AnyHost)) || model.IsTable(rule.Host)
+			wildcard := model.HostSite(model.WildcardOf(rule.Site.Host))
+			fallsThrough := rule.Site.IsTable() || served.HasAny(own(wildcard), own(model.AnySite))
 			if fallsThrough && i.Pending.Protects() {
-				urgent = append(urgent, own(rule.Host))
+				urgent = append(urgent, own(rule.Site))
 			} else {
-				others = append(others, own(rule.Host))
+				others = append(others, own(rule.Site))
 			}
 		}
 	}
@@ -91,27 +94,27 @@ func (i *Ingress) pendingRules() []parse.Rule {
 // hostQueue has the pending hosts in the order in which they get room.
 type hostQueue struct {
 	entries          []queuedHost
-	queued           sets.Set[model.NamespaceHost]
+	queued           sets.Set[model.NamespaceSite]
 	bytesByNamespace map[string]int
 }
 
 type queuedHost struct {
-	model.NamespaceHost
+	model.NamespaceSite
 	// namespaceBytes is the length of this host and of its namespace's earlier hosts.
 	namespaceBytes int
 }
 
 // addGroup appends hosts so that their namespaces take turns. For example, a1 a2 a3 b1 becomes a1 b1 a2 a3.
-func (q *hostQueue) addGroup(hosts []model.NamespaceHost) {
+func (q *hostQueue) addGroup(hosts []model.NamespaceSite) {
 	groupStart := len(q.entries)
 	for _, key := range hosts {
-		namespaceBytes := q.bytesByNamespace[key.Namespace] + len(key.Host)
+		namespaceBytes := q.bytesByNamespace[key.Namespace] + len(key.Site.String())
 		if q.queued.Has(key) || namespaceBytes > maxNamespacePendingHostBytes {
 			continue
 		}
 		q.queued.Insert(key)
 		q.bytesByNamespace[key.Namespace] = namespaceBytes
-		q.entries = append(q.entries, queuedHost{NamespaceHost: key, namespaceBytes: namespaceBytes})
+		q.entries = append(q.entries, queuedHost{NamespaceSite: key, namespaceBytes: namespaceBytes})
 	}
 	slices.SortStableFunc(q.entries[groupStart:], func(a, b queuedHost) int { return a.namespaceBytes - b.namespaceBytes })
 }

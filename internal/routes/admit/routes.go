@@ -16,7 +16,7 @@ func (h *Hosts) PlaceRoutes(routes []*model.Route, problems model.Problems) {
 	inBroadTable := map[model.Key]*model.Route{}
 	steps := stepBudget{spent: map[stepAccount]int{}, mostOfOneHost: map[stepAccount]int{}}
 	for _, r := range routes {
-		site := h.sites[r.Host]
+		site := h.Site(r.Site)
 		if r.Path.Snippet != nil {
 			r.Action.Kind = cmp.Or(r.Action.Kind, model.Close)
 			site.Snippets = append(site.Snippets, r)
@@ -29,7 +29,7 @@ func (h *Hosts) PlaceRoutes(routes []*model.Route, problems model.Problems) {
 		}
 
 		isOfOwner := site.Owner == model.IngressesOf(r.From.Namespace)
-		isDefaultBackendOfNonOwner := r.Path.Kind == model.Fallback && r.Host != model.AnyHost && !isOfOwner
+		isDefaultBackendOfNonOwner := r.Path.Kind == model.Fallback && r.Site != model.AnySite && !isOfOwner
 		isTaken := first != nil && conflict(first, r)
 		if isDefaultBackendOfNonOwner || isTaken {
 			problems.Add(PathTaken(r, first))
@@ -41,11 +41,11 @@ func (h *Hosts) PlaceRoutes(routes []*model.Route, problems model.Problems) {
 		}
 		if r.Path.Expression != nil && !steps.spend(r) {
 			problems.Report(r.From, model.ReasonPathUnsupported, "host %s, path %s: the regular expressions of this host take too long to match; use fewer or simpler ones",
-				model.HostOf(r.Host), model.Quote(r.Path.Declared))
+				r.Site.Host, model.Quote(r.Path.Declared))
 			continue
 		}
 
-		if model.IsBroadTable(r.Host) {
+		if r.Site.IsBroadTable() {
 			// The loser stays in the table, because it still serves its namespace's hosts.
 			key := r.Key()
 			key.Namespace = ""
@@ -80,11 +80,11 @@ func conflict(a, b *model.Route) bool {
 // PathTaken returns the problem of a route that loses to another one. winner may be nil if the loser is a defaultBackend.
 func PathTaken(loser, winner *model.Route) model.Problem {
 	if loser.Path.Kind == model.Fallback {
-		return model.NewProblem(loser.From, model.ReasonPathTaken, "host %s: defaultBackend is ignored because the host already has one or belongs to another namespace", loser.Host)
+		return model.NewProblem(loser.From, model.ReasonPathTaken, "host %s: defaultBackend is ignored because the host already has one or belongs to another namespace", loser.Site)
 	}
 
-	p := model.NewProblem(loser.From, model.ReasonPathTaken, "host %s, path %s: already used by %s", model.HostOf(loser.Host), model.Quote(loser.Path.Declared), winner.From.Object)
-	if model.IsTable(loser.Host) {
+	p := model.NewProblem(loser.From, model.ReasonPathTaken, "host %s, path %s: already used by %s", loser.Site.Host, model.Quote(loser.Path.Declared), winner.From.Object)
+	if loser.Site.IsTable() {
 		p.Fix = "give the two routes different matches"
 	}
 	return p
@@ -116,13 +116,13 @@ func (b stepBudget) spend(r *model.Route) bool {
 		steps += conditionSteps * (len(c.Headers) + len(c.Query))
 	}
 
-	own := stepAccount{r.From.Namespace, model.SchemeOf(r.Host), model.HostOf(r.Host)}
+	own := stepAccount{r.From.Namespace, r.Site.Scheme, r.Site.Host}
 	broad := stepAccount{own.namespace, own.scheme, model.AnyHost}
 	others := 0
-	if model.IsBroadTable(r.Host) {
+	if r.Site.IsBroadTable() {
 		own = broad
 		others = b.mostOfOneHost[broad]
-	} else if model.IsTable(r.Host) {
+	} else if r.Site.IsTable() {
 		others = b.spent[broad]
 	}
 	if b.spent[own]+others+steps > maxHostSteps {
@@ -139,7 +139,7 @@ func (b stepBudget) spend(r *model.Route) bool {
 // widen lets paths match as string prefixes, unless they could take requests from another namespace. For example, on a
 // shared host, /app must not get the requests for another tenant's /apple.
 func widen(site *model.Site) {
-	if site.Shared || site.Host == model.AnyHost {
+	if site.Shared || site.Name == model.AnySite {
 		return
 	}
 	// As in ingress-nginx, some paths are always string prefixes, and others only on a host with regular expressions.

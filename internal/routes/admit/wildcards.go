@@ -62,6 +62,6 @@ func (h *Hosts) reaches(wildcard claimant, below *model.Site) bool {
 	if !wildcard.owner.ByRoutes || !below.Owner.ByRoutes {
 		return false
 	}
-	isOfGateway := func(rule parse.Rule) bool { return h.GatewayNamespaceOf(rule.Host) == wildcard.Namespace }
+	isOfGateway := func(rule parse.Rule) bool { return h.GatewayNamespaceOf(rule.Site) == wildcard.Namespace }
 	return below.Owner == model.AnyRoutes || slices.ContainsFunc(wildcard.Rules, isOfGateway)
 }

@@ -16,8 +16,8 @@ func (d *chooser) keepDefault() {
 	}
 	var onCurrentDefault []string
 	for _, site := range d.Hosts.Sites() {
-		host := site.Host
-		if host == model.AnyHost || model.IsTable(host) || d.usesListenerWildcard(host) {
+		host := site.Name.Host
+		if host == model.AnyHost || site.Name.IsTable() || d.usesListenerWildcard(host) {
 			continue
 		}
 		best := d.best[host]

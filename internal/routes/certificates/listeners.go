@@ -17,8 +17,8 @@ func (d *chooser) addListeners(gateways []*admit.Ingress) {
 	claimed := map[string][]string{}
 	for _, site := range d.Hosts.Sites() {
 		if site.Owner.ByRoutes {
-			listener, _ := d.Hosts.Listeners().For(model.HTTPS, site.Host)
-			claimed[listener.Host] = append(claimed[listener.Host], site.Host)
+			listener, _ := d.Hosts.Listeners().For(model.HTTPS, site.Name.Host)
+			claimed[listener.Host] = append(claimed[listener.Host], site.Name.Host)
 		}
 	}
 

@@ -45,7 +45,8 @@ func (d *chooser) reportHeldRenewals(chosen map[string][]choice) {
 	for _, site := range d.Hosts.Sites() {
 		// A host can keep a certificate although it does not ask for TLS. There is then no entry of spec.tls
 		// to report on, so report on the Secret, which reaches the operator.
-		if c := d.best[site.Host]; c.kept != nil && !d.asksForTLS.Has(site.Host) {
+		host := site.Name.Host
+		if c := d.best[host]; c.kept != nil && !site.Name.IsTable() && !d.asksForTLS.Has(host) {
 			d.reportHeldRenewal(model.Origin{Object: c.secret.Object}, c.secret.Object, c.pair)
 		}
 	}

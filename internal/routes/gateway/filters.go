@@ -115,7 +115,7 @@ func firstOfEachName(given []v1.HTTPHeader) (headers []model.Header) {
 
 func applyRedirect(c *parse.Draft, f *v1.HTTPRequestRedirectFilter) error {
 	location := &model.Location{Code: ptr.Deref(f.StatusCode, http.StatusFound)}
-	scheme := ptr.Deref(f.Scheme, model.SchemeOf(c.Host))
+	scheme := ptr.Deref(f.Scheme, c.Site.Scheme)
 	if ports[scheme] == 0 || !slices.Contains([]int{301, 302, 303, 307, 308}, location.Code) {
 		return errors.New("the scheme or the status of the redirect is not supported")
 	}

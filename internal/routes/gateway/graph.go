@@ -170,9 +170,9 @@ type attachment struct {
 // placement is everything outside a route on which its declaration depends.
 type placement struct {
 	// tables has the tables that get the route's rules. The value says why the table's listener is closed, or is empty.
-	tables map[string]string
+	tables map[model.SiteName]string
 	// charged has the tables that would get them with all permissions, and without other listeners.
-	charged sets.Set[string]
+	charged sets.Set[model.SiteName]
 	// forbidden has the Services that the route may not use.
 	forbidden []model.Object
 	// closedByPolicy says which policy of the route or of its Services closes it, or is empty.
@@ -186,7 +186,7 @@ type parent struct {
 	// listeners admit the route, and intersect its hostnames. refusal says why there are none.
 	listeners []*listener
 	refusal   fault
-	tables    []string
+	tables    []model.SiteName
 }
 
 // Has reports whether a route names one of the fleet's Gateways, even a missing one, and its namespace is not being deleted.
@@ -218,7 +218,7 @@ func (g *Graph) attach(r *Route) *attachment {
 		return a
 	}
 
-	a := &attachment{placement: placement{tables: map[string]string{}, charged: sets.New[string]()}}
+	a := &attachment{placement: placement{tables: map[model.SiteName]string{}, charged: sets.New[model.SiteName]()}}
 	for _, ref := range r.ParentRefs {
 		if gw := g.byName[ParentOf(r.Namespace, ref)]; gw != nil && !g.isTerminating(r.Namespace) {
 			a.parents = append(a.parents, g.attachTo(gw, r, ref, &a.placement))
@@ -274,25 +274,28 @@ func (g *Graph) findListener(r *Route, ref v1.ParentReference, hostname string) 
 	}
 
 	for _, l := range admitting {
-		table := model.TableName(l.Listener, hostname)
-		if table != "" && !l.isServed {
+		table := l.Table(hostname)
+		if table.IsZero() {
+			continue
+		}
+		if !l.isServed {
 			return false, false
 		}
-		isAttached = isAttached || table != "" && g.serves(l, table)
+		isAttached = isAttached || g.serves(l, table)
 	}
 
 	// A listener without a hostname often exists only for the Gateway's own redirect. It says nothing about a route that
 	// another listener admits, for example one whose hostname is mistyped.
 	isMeant := func(l *listener) bool {
-		return model.TableName(l.Listener, hostname) != "" && (l.Host != model.AnyHost || len(admitting) == 0)
+		return !l.Table(hostname).IsZero() && (l.Host != model.AnyHost || len(admitting) == 0)
 	}
 	return isAttached, !isAttached && slices.ContainsFunc(refusing, isMeant)
 }
 
 // serves reports whether a table's requests reach a listener. Listeners are isolated: the requests for a.x.org never
 // reach a route on *.x.org if a.x.org has a listener.
-func (g *Graph) serves(l *listener, table string) bool {
-	mostSpecific, _ := g.Listeners.For(l.Scheme, model.HostOf(table))
+func (g *Graph) serves(l *listener, table model.SiteName) bool {
+	mostSpecific, _ := g.Listeners.For(l.Scheme, table.Host)
 	return l.isServed && mostSpecific == l.Listener
 }
 

@@ -156,9 +156,9 @@ func (l *listener) isNamedBy(ref v1.ParentReference) bool {
 }
 
 // tablesOf returns a table for each hostname of a route that intersects the listener's.
-func (l *listener) tablesOf(r *Route) (tables []string) {
+func (l *listener) tablesOf(r *Route) (tables []model.SiteName) {
 	for _, hostname := range r.hostnames {
-		if table := model.TableName(l.Listener, hostname); table != "" && l.Scheme != "" {
+		if table := l.Table(hostname); !table.IsZero() && l.Scheme != "" {
 			tables = append(tables, table)
 		}
 	}
@@ -201,7 +201,7 @@ func (g *Graph) declareCertificates(gw *gateway) {
 	d := gw.declaration
 	charged := *d
 	for _, l := range gw.listeners {
-		charged.Rules = append(charged.Rules, parse.Rule{Host: model.TableName(l.Listener, l.Host)})
+		charged.Rules = append(charged.Rules, parse.Rule{Site: l.Table(l.Host)})
 		if l.spec.Protocol != v1.HTTPSProtocolType {
 			continue
 		}

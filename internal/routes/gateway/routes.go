@@ -45,8 +45,8 @@ func (g *Graph) Declare(r *Route) *parse.Declaration {
 
 	// A permission can be given at any time, so charge as if the route had all. A route that attaches nowhere is charged
 	// too, or else its namespace could prepare any number of them for a future listener.
-	worstCase := placement{tables: map[string]string{}, charged: a.charged}
-	tables := sets.List(a.charged)
+	worstCase := placement{tables: map[model.SiteName]string{}, charged: a.charged}
+	tables := a.charged.UnsortedList()
 	if len(tables) == 0 {
 		anyListener := listener{Listener: model.Listener{Scheme: model.HTTP, Host: model.AnyHost}}
 		tables = anyListener.tablesOf(r)
@@ -70,11 +70,17 @@ func (g *Graph) Declare(r *Route) *parse.Declaration {
 // Fingerprint changes whenever a listener, a grant or a namespace changes the declaration of a route.
 func (g *Graph) Fingerprint(r *Route) string {
 	a := g.attach(r)
-	parts := slices.Concat(sets.List(a.charged), []string{a.closedByPolicy}, a.detached)
+	var parts []string
+	for table := range a.charged {
+		parts = append(parts, table.String())
+	}
+	slices.Sort(parts)
+
+	parts = slices.Concat(parts, []string{a.closedByPolicy}, a.detached)
 	for _, p := range a.parents {
 		parts = append(parts, p.gateway.Name, p.unserved().message)
 		for _, table := range p.tables {
-			parts = append(parts, table, a.tables[table])
+			parts = append(parts, table.String(), a.tables[table])
 		}
 	}
 	for _, service := range a.forbidden {
@@ -127,8 +133,8 @@ func declare(r *Route, place placement, options *parse.Options) *parse.Declarati
 	d := declarer{Route: r, placement: place, out: r.Declaration(), options: options, reported: sets.New[model.Problem]()}
 	d.out.Auxiliary = isAuxiliary
 	d.builder = parse.NewBuilder(d.out, onlyChallenges, options)
-	for _, table := range slices.Sorted(maps.Keys(place.tables)) {
-		out := parse.Rule{From: d.out.At("spec.hostnames"), Host: table, ClaimsNothing: !hasBackend && r.hostnames[0] == model.AnyHost}
+	for _, table := range slices.SortedFunc(maps.Keys(place.tables), model.SiteName.Compare) {
+		out := parse.Rule{From: d.out.At("spec.hostnames"), Site: table, ClaimsNothing: !hasBackend && r.hostnames[0] == model.AnyHost}
 		for index := range rules {
 			out.Drafts = append(out.Drafts, d.draftsOf(table, index, &rules[index])...)
 		}
@@ -164,7 +170,7 @@ func (d *declarer) report(p model.Problem) {
 }
 
 // draftsOf returns a draft for each match and backend of a rule, so that the later stages see every Service.
-func (d *declarer) draftsOf(table string, index int, rule *rule[match]) (drafts []parse.Draft) {
+func (d *declarer) draftsOf(table model.SiteName, index int, rule *rule[match]) (drafts []parse.Draft) {
 	field := fmt.Sprintf("spec.rules[%d]", index)
 	unsupported := d.unknownFor(index)
 	if names := ignoredFields(&rule.HTTPRouteRule); len(names) > 0 {
@@ -188,7 +194,7 @@ func (d *declarer) draftsOf(table string, index int, rule *rule[match]) (drafts 
 
 	for at, m := range rule.Matches {
 		base := d.builder.Draft(fmt.Sprintf("%s.matches[%d]", field, at), m.path)
-		base.Host = table
+		base.Site = table
 		base.Unmatchable = m.err != nil || slices.ContainsFunc(unsupported, func(f string) bool { return strings.HasPrefix(f, base.From.Field) })
 		if base.Unmatchable && m.path.Kind == model.Expression {
 			base.Path = uncertainPath(m.path.Declared)

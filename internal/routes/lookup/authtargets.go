@@ -45,7 +45,7 @@ func MissingAuthURLs(in Input, i *admit.Ingress) (entries []string) {
 	if i.Auth == nil || i.Auth.URL == nil {
 		return nil
 	}
-	r := &resolver{Input: in, problems: model.Problems{}, declared: map[string]map[string]*declaredPaths{}}
+	r := &resolver{Input: in, problems: model.Problems{}, declared: map[string]map[model.SiteName]*declaredPaths{}}
 	f := &targetFinder{resolver: r, ingress: i, url: i.Auth.URL}
 	if f.url.Host != "" {
 		if _, err := f.byName(f.url); errors.Is(err, errAuthURLForbidden) {
@@ -54,8 +54,8 @@ func MissingAuthURLs(in Input, i *admit.Ingress) (entries []string) {
 		return nil
 	}
 	for _, rule := range i.Rules {
-		if _, err := f.byRoute(rule.Host); err != nil && !i.Auth.SetsHost {
-			entries = append(entries, f.entriesForRoute(rule.Host)...)
+		if _, err := f.byRoute(rule.Site); err != nil && !i.Auth.SetsHost {
+			entries = append(entries, f.entriesForRoute(rule.Site)...)
 		}
 	}
 	return entries
@@ -63,12 +63,12 @@ func MissingAuthURLs(in Input, i *admit.Ingress) (entries []string) {
 
 // entriesForRoute finds the oldest Ingress of another namespace that routes the URL, and returns the entry of
 // Options.Tenants.AuthURLs that would allow its Service.
-func (f *targetFinder) entriesForRoute(host string) []string {
+func (f *targetFinder) entriesForRoute(site model.SiteName) []string {
 	for _, other := range f.Ingresses {
-		if other.Namespace == f.ingress.Namespace || !other.Names(host) {
+		if other.Namespace == f.ingress.Namespace || !other.Names(site) {
 			continue
 		}
-		matched := f.declaredPathsOn(other.Namespace, host).match(f.url)
+		matched := f.declaredPathsOn(other.Namespace, site).match(f.url)
 		if matched.isCatchAll() || !matched.isDirect() {
 			continue
 		}
@@ -110,20 +110,20 @@ func (f *targetFinder) defaultTargets() (_ map[string]policy.Target, err error) 
 
 // targetsByHost implements targets for a URL with $host, which can lead to another Service on each host.
 func (f *targetFinder) targetsByHost() (map[string]policy.Target, error) {
-	hosts := sets.New[string]()
+	sites := sets.New[model.SiteName]()
 	for _, rule := range f.ingress.Rules {
-		if !rule.Implicit && rule.Host != "" {
-			hosts.Insert(rule.Host)
+		if !rule.Implicit && !rule.Site.IsZero() {
+			sites.Insert(rule.Site)
 		}
 	}
 
 	targets := map[string]policy.Target{}
 	var failures []error
-	for _, host := range sets.List(hosts) {
-		if target, err := f.byRoute(host); err != nil {
-			failures = append(failures, model.Errorf("host %s: %w", host, err))
+	for _, site := range slices.SortedFunc(maps.Keys(sites), model.SiteName.Compare) {
+		if target, err := f.byRoute(site); err != nil {
+			failures = append(failures, model.Errorf("host %s: %w", site, err))
 		} else {
-			targets[model.HostOf(host)] = target
+			targets[site.Host] = target
 		}
 	}
 
@@ -168,19 +168,19 @@ func (f *targetFinder) namesOtherPort() bool {
 	return f.url.Host != "" && f.url.Port != 80 && f.url.Port != 443
 }
 
-// trustedRoute looks for a Service in Options.Tenants.AuthURLs whose own namespace routes the URL's path to it on host. It returns
+// trustedRoute looks for a Service in Options.Tenants.AuthURLs whose own namespace routes the URL's path to it in a site. It returns
 // the URL for that Service, or nil. It ignores the routes of other namespaces, so that they cannot capture the requests.
-func (f *targetFinder) trustedRoute(host string) *parse.AuthURL {
+func (f *targetFinder) trustedRoute(site model.SiteName) *parse.AuthURL {
 	if f.ingress.Auth.SetsHost || f.namesOtherPort() {
 		return nil
 	}
 	for _, u := range f.Options.TrustedForms(f.url) {
 		name, _ := u.Service("", f.Options)
 		service := f.Services.Get(name)
-		if service == nil || !f.Hosts.MayUse(name.Namespace, host) {
+		if service == nil || !f.Hosts.MayUse(name.Namespace, site) {
 			continue
 		}
-		matched := f.declaredPathsOn(name.Namespace, host).match(f.url)
+		matched := f.declaredPathsOn(name.Namespace, site).match(f.url)
 		if matched.isCatchAll() || !matched.served || !matched.isDirect() {
 			continue
 		}
@@ -222,19 +222,19 @@ func (f *targetFinder) byService(from model.Origin, to *networkingv1.IngressServ
 
 // byRoute returns the Service to which an Ingress of the same namespace routes the URL. It returns an error if the route
 // is uncertain: many applications answer every path with 200, so calling the wrong Service would admit everyone.
-func (f *targetFinder) byRoute(host string) (policy.Target, error) {
+func (f *targetFinder) byRoute(site model.SiteName) (policy.Target, error) {
 	i := f.ingress
-	paths := f.declaredPathsOn(i.Namespace, host)
+	paths := f.declaredPathsOn(i.Namespace, site)
 	matched := paths.match(f.url)
 	if matched.Draft == nil || matched.isCatchAll() {
-		if u := f.trustedRoute(host); u != nil {
+		if u := f.trustedRoute(site); u != nil {
 			return f.byName(u)
 		}
 	}
 	// The prefix "/" is certain to lead to the authentication server only if that server has the host to itself. If the
 	// protected Ingress has a rule for the same host, "/" may be the application.
-	ownsHost := !f.Options.IsShared(host) && f.Hosts.OwnerOf(host) == model.IngressesOf(i.Namespace)
-	hasHostToItself := ownsHost && !paths.isIncomplete && !i.Names(host)
+	ownsHost := !site.IsTable() && !f.Options.IsShared(site.Host) && f.Hosts.OwnerOf(site.Host) == model.IngressesOf(i.Namespace)
+	hasHostToItself := ownsHost && !paths.isIncomplete && !i.Names(site)
 	switch {
 	case matched.Draft == nil, matched.isCatchAll() && !hasHostToItself:
 		return policy.Target{}, errors.New("no Ingress of this namespace has a literal path for it; add an Ingress for a path such as /oauth2, name the Service or, " +

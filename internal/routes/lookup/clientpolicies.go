@@ -22,7 +22,7 @@ const maxVerifyDepths = 4
 // clientCerts holds the chosen client policies and their CAs.
 type clientCerts struct {
 	// policies is keyed by namespace too, because a tenant of a shared host must not lock out another's clients.
-	policies map[model.NamespaceHost]*clientPolicy
+	policies map[model.NamespaceSite]*clientPolicy
 	// depths has the values of auth-tls-verify-depth, up to maxVerifyDepths.
 	depths  map[secretUse][]int
 	caCache cache[caKey, *secrets.ClientCA]
@@ -39,7 +39,7 @@ type caKey struct {
 }
 
 func newClientCerts() clientCerts {
-	return clientCerts{policies: map[model.NamespaceHost]*clientPolicy{}, depths: map[secretUse][]int{}}
+	return clientCerts{policies: map[model.NamespaceSite]*clientPolicy{}, depths: map[secretUse][]int{}}
 }
 
 type clientPolicy struct {
@@ -82,7 +82,7 @@ func (r *resolver) chooseClientPolicies() map[*admit.Ingress]error {
 
 	for key, p := range r.clientCerts.policies {
 		if p.isEnforceable() {
-			r.out.ClientCAs[key.Host] = p.ca
+			r.out.ClientCAs[key.Site.Host] = p.ca
 		}
 	}
 
@@ -97,14 +97,14 @@ func (r *resolver) assignClientPolicy(i *parse.Declaration) error {
 	isUsed := false
 	for _, key := range r.policyHosts(i) {
 		switch older := r.clientCerts.policies[key]; {
-		case r.Hosts.OwnerOf(key.Host) != model.IngressesOf(i.Namespace):
+		case key.Site.IsTable(), r.Hosts.OwnerOf(key.Site.Host) != model.IngressesOf(i.Namespace):
 			r.clientCerts.policies[key] = unenforceablePolicy(i)
 			err = errors.New("client certificates need a host that the namespace owns; set such a host in every rule")
 		case older == nil:
 			r.clientCerts.policies[key] = p
 			isUsed = true
 		case older.access != p.access:
-			err = model.Errorf("the older %s has other auth-tls annotations for host %s; make them equal", older.From.Object, key.Host)
+			err = model.Errorf("the older %s has other auth-tls annotations for host %s; make them equal", older.From.Object, key.Site)
 		}
 	}
 
@@ -148,10 +148,10 @@ func (c *clientCerts) reserveDepth(use secretUse, depth int) error {
 }
 
 // policyHosts returns the hosts in an Ingress's rules that its namespace may use.
-func (r *resolver) policyHosts(i *parse.Declaration) (out []model.NamespaceHost) {
+func (r *resolver) policyHosts(i *parse.Declaration) (out []model.NamespaceSite) {
 	for _, rule := range i.Rules {
-		if r.Hosts.MayUse(i.Namespace, rule.Host) {
-			out = append(out, model.NamespaceHost{Namespace: i.Namespace, Host: rule.Host})
+		if r.Hosts.MayUse(i.Namespace, rule.Site) {
+			out = append(out, model.NamespaceSite{Namespace: i.Namespace, Site: rule.Site})
 		}
 	}
 
@@ -165,7 +165,7 @@ func (r *resolver) closePendingHosts(i *admit.Ingress) {
 	wanted := i.Pending.Client
 	isWaitingEdit := i.Served && !i.Held
 	for _, key := range r.policyHosts(i.Pending) {
-		if isWaitingEdit && i.Names(key.Host) {
+		if isWaitingEdit && i.Names(key.Site) {
 			continue
 		}
 		current := r.clientCerts.policies[key]
@@ -178,13 +178,13 @@ func (r *resolver) closePendingHosts(i *admit.Ingress) {
 
 // applyClientPolicy gives a route the policy of its host. An error closes the route.
 func (r *resolver) applyClientPolicy(route *model.Route) error {
-	p := r.clientCerts.policies[model.NamespaceHost{Namespace: route.From.Namespace, Host: route.Host}]
+	p := r.clientCerts.policies[model.NamespaceSite{Namespace: route.From.Namespace, Site: route.Site}]
 	if p == nil {
 		return nil
 	}
 	route.Access.ClientPolicy = &p.ClientPolicy
 	if !p.isEnforceable() && !urlpath.InACME(route.Path.Value) {
-		return model.Errorf("%s requires client certificates on host %s, but they cannot be verified; see its events", p.From.Object, route.Host)
+		return model.Errorf("%s requires client certificates on host %s, but they cannot be verified; see its events", p.From.Object, route.Site)
 	}
 
 	return nil

@@ -57,8 +57,8 @@ func SeparateCookies(in Input) {
 // widestScope returns the widest of domains whose cookie a browser sends to a route, or else the scope of the route's host.
 func widestScope(route *model.Route, domains sets.Set[cookieScope]) cookieScope {
 	cookie := route.Traffic.Affinity
-	scope := cookieScope{name: cookie.Name, path: cookie.Path, domain: model.HostOf(route.Host)}
-	for domain := model.HostOf(route.Host); domain != ""; _, domain, _ = strings.Cut(domain, ".") {
+	scope := cookieScope{name: cookie.Name, path: cookie.Path, domain: route.Site.Host}
+	for domain := route.Site.Host; domain != ""; _, domain, _ = strings.Cut(domain, ".") {
 		if wider := (cookieScope{cookie.Name, cookie.Path, domain, route.From.Namespace}); domains.Has(wider) {
 			scope = wider
 		}

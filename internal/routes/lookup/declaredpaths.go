@@ -14,7 +14,7 @@ import (
 // An auth-url such as https://$host/oauth2/auth leads to the Service that an Ingress has for that path. The routes do not
 // exist yet when the URL is resolved, so this file predicts the match from the paths that the Ingresses declare.
 
-// declaredPaths are the paths that the Ingresses of one namespace declare for one host.
+// declaredPaths are the paths that the Ingresses of one namespace declare for one site.
 type declaredPaths struct {
 	// literal has the paths, read as plain text and not as regular expressions. The host in its keys is empty.
 	literal map[model.Key]declaredPath
@@ -140,47 +140,47 @@ func (p declaredPath) isCatchAll() bool {
 // isDirect reports whether the path exists and is open, and does not redirect, rewrite or authenticate its requests.
 func (p declaredPath) isDirect() bool { return p.Draft != nil && !p.closed && !p.Indirect }
 
-// declaredPathsOf returns the paths of a namespace by host. Those of pending revisions are included, so that a shorter
+// declaredPathsOf returns the paths of a namespace by site. Those of pending revisions are included, so that a shorter
 // path is not mistaken for an authentication server that is not served yet.
-func (r *resolver) declaredPathsOf(namespace string) map[string]*declaredPaths {
-	if hosts, known := r.declared[namespace]; known {
-		return hosts
+func (r *resolver) declaredPathsOf(namespace string) map[model.SiteName]*declaredPaths {
+	if sites, known := r.declared[namespace]; known {
+		return sites
 	}
-	hosts := map[string]*declaredPaths{}
-	r.declared[namespace] = hosts
+	sites := map[model.SiteName]*declaredPaths{}
+	r.declared[namespace] = sites
 	var edits []*parse.Declaration
 	for _, i := range r.Ingresses {
 		if i.Namespace != namespace {
 			continue
 		}
-		addDeclaredPaths(hosts, i.Declaration, revisionState{served: i.Served, closed: i.Closed || i.Withdrawn})
+		addDeclaredPaths(sites, i.Declaration, revisionState{served: i.Served, closed: i.Closed || i.Withdrawn})
 		if i.Served && i.Pending != nil {
 			edits = append(edits, i.Pending)
 		}
 	}
 
 	for _, edit := range edits {
-		addDeclaredPaths(hosts, edit, revisionState{served: false})
+		addDeclaredPaths(sites, edit, revisionState{served: false})
 	}
-	return hosts
+	return sites
 }
 
-// declaredPathsOn is declaredPathsOf for one host. It never returns nil.
-func (r *resolver) declaredPathsOn(namespace, host string) *declaredPaths {
-	return cmp.Or(r.declaredPathsOf(namespace)[host], &declaredPaths{})
+// declaredPathsOn is declaredPathsOf for one site. It never returns nil.
+func (r *resolver) declaredPathsOn(namespace string, site model.SiteName) *declaredPaths {
+	return cmp.Or(r.declaredPathsOf(namespace)[site], &declaredPaths{})
 }
 
-// addDeclaredPaths adds the paths of a revision to hosts. If a path is declared twice, the first one stays.
-func addDeclaredPaths(hosts map[string]*declaredPaths, revision *parse.Declaration, state revisionState) {
+// addDeclaredPaths adds the paths of a revision to sites. If a path is declared twice, the first one stays.
+func addDeclaredPaths(sites map[model.SiteName]*declaredPaths, revision *parse.Declaration, state revisionState) {
 	for c := range revision.Drafts {
 		if !c.Listed { // not an element of http.paths
 			continue
 		}
-		if hosts[c.Host] == nil {
-			hosts[c.Host] = &declaredPaths{literal: map[model.Key]declaredPath{}}
+		if sites[c.Site] == nil {
+			sites[c.Site] = &declaredPaths{literal: map[model.Key]declaredPath{}}
 		}
-		paths := hosts[c.Host]
-		if e := c.Path.Expression; e != nil && model.IsTable(c.Host) {
+		paths := sites[c.Site]
+		if e := c.Path.Expression; e != nil && c.Site.IsTable() {
 			if !e.IsCatchAll || e.Prefix != "/" {
 				paths.expressions = append(paths.expressions, declaredPath{Draft: c, revisionState: state})
 			}

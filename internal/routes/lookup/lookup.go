@@ -48,14 +48,14 @@ type resolver struct {
 	secretCache   cache[model.Object, *secrets.Secret]
 	passwordCache cache[passwordKey, secrets.Passwords]
 	// declared caches the results of declaredPathsOf, by namespace.
-	declared map[string]map[string]*declaredPaths
+	declared map[string]map[model.SiteName]*declaredPaths
 }
 
 // Routes resolves the operator's default backend, and the admitted drafts of all served Ingresses.
 func Routes(in Input, problems model.Problems) Result {
 	r := &resolver{
 		Input: in, problems: problems, out: Result{ClientCAs: map[string]*secrets.ClientCA{}, PasswordFiles: map[string][]byte{}},
-		usageByNamespace: map[string]usage{}, clientCerts: newClientCerts(), declared: map[string]map[string]*declaredPaths{},
+		usageByNamespace: map[string]usage{}, clientCerts: newClientCerts(), declared: map[string]map[model.SiteName]*declaredPaths{},
 	}
 
 	r.defaultAuthErr = r.resolveDefaults()
@@ -77,7 +77,7 @@ func Routes(in Input, problems model.Problems) Result {
 func (r *resolver) addDefaultBackend() {
 	to := &networkingv1.IngressServiceBackend{Name: r.Options.DefaultBackend.Name, Port: r.Options.DefaultBackendPort}
 	from := model.Origin{Object: r.Options.DefaultBackend, Field: "defaultBackend"}
-	route := &model.Route{From: from, Host: model.AnyHost, Path: model.Path{Kind: model.Fallback, Value: "/"}, Rank: -1}
+	route := &model.Route{From: from, Site: model.AnySite, Path: model.Path{Kind: model.Fallback, Value: "/"}, Rank: -1}
 	err := r.applyDefaults(route, r.Options.Defaults.ForOperator())
 	r.setAction(route, to, parse.HasValidNames(to))
 	if err != nil {
@@ -101,7 +101,7 @@ func (r *resolver) addRoutes(i *admit.Ingress, clientCertErr error) {
 			continue
 		}
 		route := &model.Route{
-			From: draft.From, Host: draft.Host, Path: draft.Path, ServiceNamespace: draft.ServiceNamespace, Weight: draft.Weight,
+			From: draft.From, Site: draft.Site, Path: draft.Path, ServiceNamespace: draft.ServiceNamespace, Weight: draft.Weight,
 			HasSnippets: draft.HasSnippets, Rank: i.Rank, Sequence: len(r.out.Routes),
 		}
 		var routeErr error

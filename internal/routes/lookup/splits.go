@@ -21,14 +21,15 @@ type CanaryPath struct {
 
 // pathName identifies a path as it was declared. It pairs a canary with its main Ingress even if only one has use-regex.
 type pathName struct {
-	namespace, host, path string
-	exact                 bool
+	namespace, path string
+	site            model.SiteName
+	exact           bool
 	// listed is true for an element of http.paths, and false for spec.defaultBackend, for example.
 	listed bool
 }
 
 func nameOf(c *parse.Draft) pathName {
-	return pathName{namespace: c.From.Namespace, host: c.Host, path: c.Path.Declared, exact: c.Literal.Kind == model.Exact, listed: c.Listed}
+	return pathName{namespace: c.From.Namespace, site: c.Site, path: c.Path.Declared, exact: c.Literal.Kind == model.Exact, listed: c.Listed}
 }
 
 // Splits adds standbys and canaries to the winning routes. A standby is the Service in the default-backend annotation,
@@ -48,7 +49,7 @@ func Splits(in Input, rendered []*parse.Declaration, problems model.Problems) (p
 				continue
 			}
 			if name, ok := names[route.From]; ok {
-				name.host = route.Host // spec.defaultBackend is one field for all hosts
+				name.site = route.Site // spec.defaultBackend is one field for all hosts
 				routes[name] = append(routes[name], route)
 			}
 			// Rank is the index of the route's Ingress, or negative if it has none.
@@ -80,7 +81,7 @@ func (r *resolver) attachCanary(i *parse.Declaration, routes map[pathName][]*mod
 		}
 		if i.Selector != nil && len(path.Main) == 0 {
 			r.problems.Report(c.From, model.ReasonCanaryIgnored, "host %s, path %s: no other Ingress of this namespace serves this path; copy the host, path and pathType of the main Ingress",
-				c.Host, model.Quote(c.Path.Declared))
+				c.Site, model.Quote(c.Path.Declared))
 		}
 		paths = append(paths, path)
 	}

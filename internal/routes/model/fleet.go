@@ -6,7 +6,6 @@ package model
 import (
 	"net/netip"
 	"slices"
-	"strings"
 )
 
 // AnyHost stands for all hosts without an owner.
@@ -14,7 +13,7 @@ const AnyHost = "*"
 
 // Fleet is the routing of one fleet.
 type Fleet struct {
-	// Sites are sorted by host. A request goes to the site with its name, or else to its wildcard, or else to AnyHost.
+	// Sites are sorted by name. A request goes to the site with its name, or else to its wildcard, or else to AnyHost.
 	Sites []*Site
 	// GatewayHosts get their routes from the sites that are tables.
 	GatewayHosts []GatewayHost `json:",omitempty"`
@@ -29,9 +28,9 @@ type Fleet struct {
 	Outcomes       []Outcome
 }
 
-// Site has the routes of a host name, of a single-label wildcard, or of a table (see TableName).
+// Site has the routes of a host name, of a single-label wildcard, or of a table (see SiteName).
 type Site struct {
-	Host string
+	Name SiteName `json:"Host"`
 	// Namespaces other than the Owner can have routes only if the site is Shared or AnyHost.
 	// A table has no owner. It is Shared if its host is in tenants.sharedHosts.
 	Owner  Owner `json:",omitzero"`
@@ -64,9 +63,9 @@ type ProtectedTarget struct {
 	Prefix           string
 }
 
-// Site returns the site with exactly this host, or nil.
+// Site returns the site of Ingresses with exactly this host, or nil.
 func (f *Fleet) Site(host string) *Site {
-	at, found := slices.BinarySearchFunc(f.Sites, host, func(s *Site, host string) int { return strings.Compare(s.Host, host) })
+	at, found := slices.BinarySearchFunc(f.Sites, HostSite(host), func(s *Site, name SiteName) int { return s.Name.Compare(name) })
 	if !found {
 		return nil
 	}

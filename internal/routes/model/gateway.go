@@ -14,43 +14,6 @@ const (
 	HTTPS = "https"
 )
 
-// TableName returns the Host of a table. A table is a Site with the routes that name one hostname on one listener.
-// Its name starts with the hosts that it can serve, and ends with the routes' hostname if that is broader:
-//
-//	listener   route     table
-//	*.x.org    a.x.org   a.x.org@https
-//	*.x.org    *         *.x.org@https@*
-//
-// It returns "" if the two hostnames do not intersect.
-func TableName(listener Listener, hostname string) string {
-	switch {
-	case Covers(listener.Host, hostname):
-		return hostname + "@" + listener.Scheme
-	case Covers(hostname, listener.Host):
-		return listener.Host + "@" + listener.Scheme + "@" + hostname
-	}
-	return ""
-}
-
-// IsTable reports whether the Host of a site is a result of TableName.
-func IsTable(site string) bool { return strings.Contains(site, "@") }
-
-// IsBroadTable reports whether a site is a table for a wildcard or for all hosts.
-func IsBroadTable(site string) bool { return strings.HasPrefix(site, "*") && IsTable(site) }
-
-// HostOf returns the host or wildcard of a site, which may be a table.
-func HostOf(site string) string {
-	host, _, _ := strings.Cut(site, "@")
-	return host
-}
-
-// SchemeOf returns the scheme of a table, or "" for another site.
-func SchemeOf(site string) string {
-	_, rest, _ := strings.Cut(site, "@")
-	scheme, _, _ := strings.Cut(rest, "@")
-	return scheme
-}
-
 // Covers reports whether a hostname of the Gateway API matches every host that name does. Unlike an Ingress's wildcard,
 // *.x.org also covers a.b.x.org.
 func Covers(hostname, name string) bool {
@@ -97,17 +60,17 @@ type GatewayHost struct {
 
 // TableCopy has those routes of a table that apply to some hosts. Hosts that need the same routes share one copy.
 type TableCopy struct {
-	Name string
+	Name SiteName
 	// Routes have the order of Site.Routes.
 	Routes []*Route
 	// Shared is that of the site.
 	Shared bool
 }
 
-func (t *TableCopy) String() string { return t.Name }
+func (t *TableCopy) String() string { return t.Name.String() }
 
 // MarshalText returns the name of the table.
-func (t *TableCopy) MarshalText() ([]byte, error) { return []byte(t.Name), nil }
+func (t *TableCopy) MarshalText() ([]byte, error) { return t.Name.MarshalText() }
 
 // Conditions select among the requests for a path. All must hold. The values can be credentials.
 type Conditions struct {

@@ -23,9 +23,6 @@ func (o Origin) MarshalText() ([]byte, error) {
 	return []byte(strings.TrimSpace(o.String() + " " + o.Field)), nil
 }
 
-// NamespaceHost identifies the routes of one namespace on one host.
-type NamespaceHost struct{ Namespace, Host string }
-
 // WildcardOf returns the wildcard that matches host, such as *.example.org for a.example.org. A
 // wildcard or a single label is returned unchanged.
 func WildcardOf(host string) string {

@@ -13,7 +13,7 @@ import (
 // must not be modified.
 type Route struct {
 	From    Origin
-	Host    string `json:"-"`
+	Site    SiteName `json:"-"`
 	Path    Path
 	Access  Access  `json:",omitzero"`
 	Traffic Traffic `json:",omitzero"`
@@ -34,7 +34,7 @@ func ByAge(a, b *Route) int { return cmp.Or(a.Rank-b.Rank, a.Sequence-b.Sequence
 
 // Key is equal for routes that compete for the same requests.
 type Key struct {
-	Host  string
+	Site  SiteName `json:"Host"`
 	Kind  PathKind
 	Value string
 	// Conditions is empty if the path has none. It can contain credentials.
@@ -47,11 +47,11 @@ type Key struct {
 
 // Key returns the key of the route.
 func (r *Route) Key() Key {
-	key := Key{Host: r.Host, Kind: r.Path.Kind, Value: r.Path.Value, Conditions: r.Path.Conditions.key(), GRPC: r.From.Kind == KindGRPCRoute}
+	key := Key{Site: r.Site, Kind: r.Path.Kind, Value: r.Path.Value, Conditions: r.Path.Conditions.key(), GRPC: r.From.Kind == KindGRPCRoute}
 	if r.Path.Kind == Expression {
 		key.Value = r.Path.Expression.Pattern
 	}
-	if IsBroadTable(r.Host) {
+	if r.Site.IsBroadTable() {
 		key.Namespace = r.From.Namespace
 	}
 	return key

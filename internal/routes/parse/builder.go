@@ -61,7 +61,7 @@ func NewBuilder(d *Declaration, onlyChallenges bool, options *Options) *Builder 
 
 // Draft returns a draft for a literal path, without a host or a backend.
 func (b *Builder) Draft(field string, path model.Path) Draft {
-	c := b.parser.draft(b.parser.out.At(field), "", path)
+	c := b.parser.draft(b.parser.out.At(field), model.SiteName{}, path)
 	c.Listed = true
 	c.Literal = path
 	c.Indirect = b.parser.out.Auth != nil

@@ -117,26 +117,25 @@ func CostOf(i *Declaration, options *Options) Cost {
 
 // separateChallenges returns the rules without their ACME challenges, and the site of each challenge. cert-manager either
 // adds a challenge to an existing Ingress, or creates an Ingress that has nothing else.
-func separateChallenges(rules []Rule) (lastingRules []Rule, challenges []string) {
+func separateChallenges(rules []Rule) (lastingRules []Rule, challenges []model.SiteName) {
 	for _, rule := range rules {
 		others := slices.DeleteFunc(slices.Clone(rule.Drafts), func(c Draft) bool { return c.IsChallenge() })
-		challenges = append(challenges, slices.Repeat([]string{rule.Host}, len(rule.Drafts)-len(others))...)
+		challenges = append(challenges, slices.Repeat([]model.SiteName{rule.Site}, len(rule.Drafts)-len(others))...)
 		onlyChallenges := len(rule.Drafts) > 0 && len(others) == 0 && len(rule.Snippets) == 0
 		if !onlyChallenges {
-			lastingRules = append(lastingRules, Rule{Host: rule.Host, Drafts: others, Snippets: rule.Snippets})
+			lastingRules = append(lastingRules, Rule{Site: rule.Site, Drafts: others, Snippets: rule.Snippets})
 		}
 	}
 	return lastingRules, challenges
 }
 
 // challengeHosts returns the host of each site. A challenge that is served for both schemes counts once.
-func challengeHosts(sites []string) (hosts []string) {
+func challengeHosts(sites []model.SiteName) (hosts []string) {
 	all := sets.New(sites...)
 	for _, site := range sites {
-		host := model.HostOf(site)
-		plain := model.TableName(model.Listener{Scheme: model.HTTP, Host: host}, host)
-		if model.SchemeOf(site) != model.HTTPS || !all.Has(plain) {
-			hosts = append(hosts, host)
+		plain := model.SiteName{Host: site.Host, Scheme: model.HTTP, Hostname: site.Host}
+		if site.Scheme != model.HTTPS || !all.Has(plain) {
+			hosts = append(hosts, site.Host)
 		}
 	}
 	return hosts

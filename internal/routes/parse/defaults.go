@@ -199,7 +199,7 @@ func (d *Defaults) ExemptionOf(r *model.Route) model.Exemption {
 	}
 	for _, entry := range d.ExemptPaths {
 		host, prefix, _ := strings.Cut(strings.TrimSuffix(entry, "/")+"/", "/")
-		coversHost := host == "" || host == model.HostOf(r.Host)
+		coversHost := host == "" || host == r.Site.Host
 		coversPath := prefix == "" || (isLiteral && strings.HasPrefix(path, "/"+prefix))
 		if coversHost && coversPath {
 			return model.ExemptPath

@@ -72,8 +72,8 @@ type Protections struct {
 // Rule has the drafts for one host.
 type Rule struct {
 	From model.Origin
-	// Host is the canonical host name, or a model.TableName. It is model.AnyHost if the rule has no host, and empty if the host is invalid.
-	Host   string
+	// Site has the canonical host name. It is model.AnySite if the rule has no host, and zero if the host is invalid.
+	Site   model.SiteName
 	Drafts []Draft
 	// Snippets has the drafts for the directives of snippets, in order.
 	Snippets []Draft
@@ -85,7 +85,7 @@ type Rule struct {
 
 // Claim returns the host or wildcard that the rule asks to own, or "".
 func (r Rule) Claim() string {
-	if host := model.HostOf(r.Host); host != model.AnyHost && !r.ClaimsNothing {
+	if host := r.Site.Host; host != model.AnyHost && !r.ClaimsNothing {
 		return host
 	}
 	return ""
@@ -170,9 +170,9 @@ func (i *Declaration) AccessRevision() string {
 // nobody, and client certificates apply to the whole host.
 func (i *Declaration) SelectsClients() bool { return i.Sources != nil || i.Auth != nil }
 
-// Names reports whether the Ingress has a rule for the host.
-func (i *Declaration) Names(host string) bool {
-	return slices.ContainsFunc(i.Rules, func(r Rule) bool { return r.Host == host })
+// Names reports whether the Ingress has a rule for the site.
+func (i *Declaration) Names(site model.SiteName) bool {
+	return slices.ContainsFunc(i.Rules, func(r Rule) bool { return r.Site == site })
 }
 
 // Drafts yields the drafts of all rules.
@@ -293,9 +293,9 @@ func newIngress(source *networkingv1.Ingress, options *Options) *Declaration {
 		p.addRule(&source.Spec.Rules[at], i.At(fmt.Sprintf("spec.rules[%d]", at)))
 	}
 	if len(source.Spec.Rules) == 0 {
-		i.Rules = []Rule{{From: i.At("spec.defaultBackend"), Host: model.AnyHost, Implicit: true}}
+		i.Rules = []Rule{{From: i.At("spec.defaultBackend"), Site: model.AnySite, Implicit: true}}
 		if source.Spec.DefaultBackend != nil {
-			i.Rules[0].Drafts = []Draft{p.fallback(i.Rules[0].From, model.AnyHost)}
+			i.Rules[0].Drafts = []Draft{p.fallback(i.Rules[0].From, model.AnySite)}
 		}
 	}
 
@@ -311,37 +311,37 @@ func newIngress(source *networkingv1.Ingress, options *Options) *Declaration {
 // addRule adds a rule with a draft for each listed path, a draft for "/" if app-root is set, and a fallback draft if the
 // Ingress has a default backend or redirects the whole host.
 func (p *parser) addRule(given *networkingv1.IngressRule, from model.Origin) {
-	rule := Rule{From: from, Host: RuleHost(given.Host)}
-	if rule.Host == "" {
+	rule := Rule{From: from, Site: model.HostSite(RuleHost(given.Host))}
+	if rule.Site.IsZero() {
 		_, err := canonicalHost(given.Host)
 		p.out.Problems = append(p.out.Problems, model.NewProblem(from, model.ReasonHostInvalid, "%s.host: %v", from.Field, err))
 	}
 
 	for at, path := range pathsOf(given) {
-		rule.Drafts = append(rule.Drafts, p.listedPath(from.At(fmt.Sprintf("%s.http.paths[%d]", from.Field, at)), rule.Host, &path))
+		rule.Drafts = append(rule.Drafts, p.listedPath(from.At(fmt.Sprintf("%s.http.paths[%d]", from.Field, at)), rule.Site, &path))
 	}
 
 	if p.redirects.appRoot != nil {
-		rule.Drafts = append(rule.Drafts, p.draft(from.At(AnnotationsField), rule.Host, model.Path{Kind: model.Exact, Value: "/", Declared: "/"}))
+		rule.Drafts = append(rule.Drafts, p.draft(from.At(AnnotationsField), rule.Site, model.Path{Kind: model.Exact, Value: "/", Declared: "/"}))
 	}
 
 	redirectsHost := given.HTTP == nil && (p.redirect().isRedirect() || p.rewrite.to.isRedirect())
 	if p.out.AsIngress.Spec.DefaultBackend != nil || redirectsHost {
-		c := p.fallback(from, rule.Host)
+		c := p.fallback(from, rule.Site)
 		if redirectsHost && c.Action.Location == nil {
 			c.Action.Location = p.rewrite.hostRedirect()
 		}
 		rule.Drafts = append(rule.Drafts, c)
 	} else if given.HTTP == nil && p.redirects.appRoot == nil && len(p.snippets.server.orderedRules()) == 0 {
-		rule.Drafts = append(rule.Drafts, Draft{Route: model.Route{From: from, Host: rule.Host}, Err: errors.New("the rule has no paths and the Ingress has no defaultBackend")})
+		rule.Drafts = append(rule.Drafts, Draft{Route: model.Route{From: from, Site: rule.Site}, Err: errors.New("the rule has no paths and the Ingress has no defaultBackend")})
 	}
 
 	p.out.Rules = append(p.out.Rules, rule)
 }
 
 // fallback returns the draft for the requests that match no path of a rule's host.
-func (p *parser) fallback(rule model.Origin, host string) Draft {
-	c := p.draft(rule, host, model.Path{Kind: model.Fallback, Value: "/"})
+func (p *parser) fallback(rule model.Origin, site model.SiteName) Draft {
+	c := p.draft(rule, site, model.Path{Kind: model.Fallback, Value: "/"})
 	if backend := p.out.AsIngress.Spec.DefaultBackend; backend != nil {
 		c.From = p.out.At("spec.defaultBackend")
 		c.IsDefaultBackend = true
@@ -353,7 +353,7 @@ func (p *parser) fallback(rule model.Origin, host string) Draft {
 
 // listedPath returns the draft for an element of http.paths. An invalid path also gets a draft, with Err set, so that
 // later stages can report it, and close it if it is protected.
-func (p *parser) listedPath(from model.Origin, host string, given *networkingv1.HTTPIngressPath) Draft {
+func (p *parser) listedPath(from model.Origin, site model.SiteName, given *networkingv1.HTTPIngressPath) Draft {
 	literal, err := literalPath(given)
 	path := literal
 	if p.rewrite.isExpression(cmp.Or(given.Path, "/")) {
@@ -364,7 +364,7 @@ func (p *parser) listedPath(from model.Origin, host string, given *networkingv1.
 	}
 	path.Declared = given.Path
 
-	c := p.draft(from, host, path)
+	c := p.draft(from, site, path)
 	c.To = given.Backend.Service
 	c.ValidNames = HasValidNames(c.To)
 	c.Err = err
@@ -391,14 +391,14 @@ func (p *parser) expressionPath(given *networkingv1.HTTPIngressPath) (model.Path
 }
 
 // draft applies the annotations to one path.
-func (p *parser) draft(from model.Origin, host string, path model.Path) Draft {
-	c := Draft{Route: model.Route{From: from, Host: host, Path: path, Traffic: p.traffic}}
+func (p *parser) draft(from model.Origin, site model.SiteName, path model.Path) Draft {
+	c := Draft{Route: model.Route{From: from, Site: site, Path: path, Traffic: p.traffic}}
 	if p.out.Protections != (Protections{}) {
 		c.Access = model.Access{Sources: p.out.Sources, Limits: p.out.Limits, Revision: p.accessDigest}
 	}
 
 	c.Traffic.Affinity = p.affinity.cookieFor(path.Value)
-	wantsHTTPS := p.redirects.forceHTTPS || (p.redirects.redirectTLSHosts && p.hasTLS(host))
+	wantsHTTPS := p.redirects.forceHTTPS || (p.redirects.redirectTLSHosts && p.hasTLS(site.Host))
 	// A host needs plain HTTP for ACME challenges to obtain its first certificate.
 	c.Traffic.HTTPSOnly = wantsHTTPS && !c.ServesChallenges()
 	c.Traffic.AllowHTTP = p.redirects.allowHTTP && !c.Traffic.HTTPSOnly

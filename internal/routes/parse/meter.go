@@ -56,15 +56,15 @@ func sizeOf(i *Declaration, rules []Rule, secrets []SecretUse, options *Options)
 	m := meter{Size: Size{StoredBytes: len(i.Name)}, filters: sets.New[string](), defaults: &options.Defaults}
 	m.addAnnotations(i)
 	m.addDefaults(i, &options.Defaults)
-	hosts := sets.New[string]()
+	sites := sets.New[model.SiteName]()
 	backends := sets.New[networkingv1.IngressServiceBackend]()
 	for _, rule := range rules {
-		hosts.Insert(rule.Host)
+		sites.Insert(rule.Site)
 		m.addRule(i, rule)
 		for at := range rule.Drafts {
 			backends.Insert(chargedBackend(&rule.Drafts[at]))
 		}
-		if model.IsTable(rule.Host) {
+		if rule.Site.IsTable() {
 			m.addTable(rule)
 		}
 	}
@@ -74,13 +74,13 @@ func sizeOf(i *Declaration, rules []Rule, secrets []SecretUse, options *Options)
 		m.addBackend(i, b)
 	}
 
-	for host := range hosts {
-		m.addHost(i, host)
-		if options.IsShared(host) {
-			m.addRows(1, len(host)+len(urlpath.ACME)+m.routeValueBytes) // the route that closes the ACME directory
+	for site := range sites {
+		m.addHost(i, site.String())
+		if !site.IsTable() && options.IsShared(site.Host) {
+			m.addRows(1, len(site.Host)+len(urlpath.ACME)+m.routeValueBytes) // the route that closes the ACME directory
 		}
 	}
-	m.addTLSOnlyHosts(i, hosts)
+	m.addTLSOnlyHosts(i, sites)
 
 	// A packed checkpoint is spread over several objects. Charge for the one that grows most: the HAProxyCfg, the
 	// outcomes, or the backend records with the crt-list.
@@ -92,7 +92,7 @@ func sizeOf(i *Declaration, rules []Rule, secrets []SecretUse, options *Options)
 // chargedBackend returns a value that differs for drafts that need different backends, and has the length of their names.
 func chargedBackend(c *Draft) networkingv1.IngressServiceBackend {
 	b := ptr.Deref(c.To, networkingv1.IngressServiceBackend{})
-	if !model.IsTable(c.Host) {
+	if !c.Site.IsTable() {
 		return b
 	}
 
@@ -188,7 +188,7 @@ func (m *meter) addDraft(c *Draft, protected bool) {
 	}
 	service := chargedBackend(c).Name
 	m.StoredBytes += 2*pathBytes + (len(pattern)+c.enclosingPatternBytes)/2
-	keyBytes := len(c.Host) + c.enclosingPatternBytes + len(pattern) + strings.Count(pattern, `\`)
+	keyBytes := len(c.Site.String()) + c.enclosingPatternBytes + len(pattern) + strings.Count(pattern, `\`)
 	m.addRows(maxRouteRows(c, protected), keyBytes+m.routeValueBytes+2*len(service))
 	m.addPathSettings(c)
 }
@@ -319,10 +319,10 @@ func (i *Declaration) specTLS() []networkingv1.IngressTLS {
 }
 
 // addTLSOnlyHosts charges for the hosts in spec.tls that have no rule.
-func (m *meter) addTLSOnlyHosts(i *Declaration, ruleHosts sets.Set[string]) {
+func (m *meter) addTLSOnlyHosts(i *Declaration, ruleSites sets.Set[model.SiteName]) {
 	for _, entry := range i.specTLS() {
 		for _, host := range entry.Hosts {
-			if !ruleHosts.Has(host) {
+			if !ruleSites.Has(model.HostSite(host)) {
 				m.pathsAndBareHosts++
 				m.StoredBytes += 2 * len(host)
 				m.addRows(1, len(host))

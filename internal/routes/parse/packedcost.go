@@ -50,7 +50,7 @@ func outcomeBytes(i *Declaration, rules []Rule) int {
 	const lineBytes = 64
 	bytes := lineBytes + len(i.Name)
 	for _, rule := range rules {
-		bytes += len(rule.Host)
+		bytes += len(rule.Site.String())
 		for at := range rule.Drafts {
 			bytes += rowSize.StoredBytes + len(urlpath.Escape(rule.Drafts[at].Path.Declared))
 		}

@@ -91,7 +91,7 @@ func (s *snippets) redirect() destination {
 func (p *parser) addSnippets(host *Rule) {
 	for _, rule := range p.snippets.server.orderedRules() {
 		rule.WholeHost = true
-		allPaths := p.draft(p.out.At(AnnotationsField), host.Host, model.Prefix("/"))
+		allPaths := p.draft(p.out.At(AnnotationsField), host.Site, model.Prefix("/"))
 		host.Snippets = append(host.Snippets, p.snippetDraft(allPaths, rule))
 	}
 	p.addConfigurationSnippet(host)

@@ -12,11 +12,11 @@ import (
 // storedDigestBytes is the space that a digest and its repetitions take in a checkpoint.
 const storedDigestBytes = 24
 
-// addTable charges for what the routes of a table need beyond those of an Ingress. See model.TableName.
+// addTable charges for what the routes of a table need beyond those of an Ingress. See model.SiteName.
 func (m *meter) addTable(rule Rule) {
 	// The host's row can name the most tables for both schemes. Each name has a digest and up to two hostnames.
 	m.StoredBytes += storedDigestBytes
-	m.PlanBytes += 2 * model.MaxTables * (storedDigestBytes + 2*len(rule.Host))
+	m.PlanBytes += 2 * model.MaxTables * (storedDigestBytes + 2*len(rule.Site.String()))
 
 	// A path without an unconditional route repeats the routes of shorter paths, which any object can add.
 	conditional := sets.New[string]()
@@ -35,13 +35,13 @@ func (m *meter) addTable(rule Rule) {
 			m.PlanBytes += 2 * c.Path.Conditions.Bytes()
 		}
 	}
-	m.addRows(copiesOf(rule.Host)*len(conditional.Difference(unconditional)), model.MaxRowBytes)
+	m.addRows(copiesOf(rule.Site)*len(conditional.Difference(unconditional)), model.MaxRowBytes)
 }
 
 // copiesOf returns how often a tenant's route is written. The table of a wildcard can be written once more for the
 // tenant's own hosts, without the routes of other namespaces.
-func copiesOf(table string) int {
-	if model.IsBroadTable(table) {
+func copiesOf(table model.SiteName) int {
+	if table.IsBroadTable() {
 		return 2
 	}
 	return 1
@@ -77,9 +77,9 @@ func (m *meter) addFilters(c *Draft) {
 	}
 
 	if t.NewPath != nil && t.NewPath.KeepsRest && c.To != nil {
-		m.addRows(copiesOf(c.Host)*model.MaxDetours, len(c.Host)+len(c.Path.Value)+model.MaxDetourBytes+m.routeValueBytes)
+		m.addRows(copiesOf(c.Site)*model.MaxDetours, len(c.Site.String())+len(c.Path.Value)+model.MaxDetourBytes+m.routeValueBytes)
 		if c.Path.Conditions != nil {
-			m.addRows(copiesOf(c.Host)*model.MaxDetours, model.MaxRowBytes)
+			m.addRows(copiesOf(c.Site)*model.MaxDetours, model.MaxRowBytes)
 		}
 	}
 }

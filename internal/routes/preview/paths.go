@@ -20,7 +20,7 @@ func (p *preview) noteGuards() {
 		if result := p.results[r.From.Object]; result != nil && r.Access.Guard != nil && !r.IsClosed() {
 			result.add(Finding{Works, findingPathMatching, "ambiguous paths such as //api/x or /a/../b get 400, because they could lead around a protection", ""})
 			if r.Access.Guard.LiteralSeparators {
-				result.add(Finding{Differs, findingPathMatching, "host " + r.Host + ": paths with a semicolon, %2F or // get 400, because they could lead around a snippet's refusal or a protected expression",
+				result.add(Finding{Differs, findingPathMatching, "host " + r.Site.Host + ": paths with a semicolon, %2F or // get 400, because they could lead around a snippet's refusal or a protected expression",
 					"if the application uses such paths, protect a literal prefix instead, as in location /metrics"})
 			}
 		}

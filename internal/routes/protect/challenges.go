@@ -30,7 +30,7 @@ func (p *protector) closeExceptChallenge(s *site, r *model.Route) []*model.Route
 		return nil // r names no challenge, or was closed before this call
 	}
 	r.Action.Status = http.StatusForbidden
-	if p.siteFor(s.Host).byKey[exact.Key()] != nil {
+	if p.siteFor(s.Name).byKey[exact.Key()] != nil {
 		return nil
 	}
 	return []*model.Route{&exact}
@@ -52,7 +52,7 @@ func (p *protector) reserveChallenges(s *site) {
 			continue
 		}
 
-		if !r.IsClosed() && p.hosts.IsReserved(r.From.Namespace, s.Host, directory.Value) {
+		if !r.IsClosed() && p.hosts.IsReserved(r.From.Namespace, s.Name, directory.Value) {
 			ofGuests = max(ofGuests, len(r.Path.Value))
 		} else if r.Path.Conditions == nil {
 			ofOwner = max(ofOwner, len(r.Path.Value))
@@ -65,5 +65,5 @@ func (p *protector) reserveChallenges(s *site) {
 	directory.Unscanned = true // expressions never get these requests
 	p.sequence++
 	// The route belongs to no Ingress. Otherwise, each challenge of the owner would count as a weakening of that Ingress.
-	s.Routes = append(s.Routes, &model.Route{Host: s.Host, Path: directory, Action: model.Action{Kind: model.Close}, Rank: -1, Sequence: p.sequence})
+	s.Routes = append(s.Routes, &model.Route{Site: s.Name, Path: directory, Action: model.Action{Kind: model.Close}, Rank: -1, Sequence: p.sequence})
 }

@@ -38,7 +38,7 @@ func (p *protector) closeBypassesOf(i *admit.Ingress) {
 // For example, while a new Ingress with a password for /admin is held, an open route for / must not serve /admin.
 func (c closer) closeBypasses() {
 	for _, rule := range c.revision.Rules {
-		mayUseHost := rule.Host != "" && c.hosts.MayUse(c.revision.Namespace, c.hosts.SiteFor(rule.Host).Host)
+		mayUseHost := !rule.Site.IsZero() && c.hosts.MayUse(c.revision.Namespace, c.hosts.SiteFor(rule.Site).Name)
 		if mayUseHost && c.revision.ClosesHosts && !rule.Implicit {
 			c.closeHost(rule)
 		}
@@ -63,8 +63,8 @@ func (c closer) closeBypasses() {
 
 // closeHost closes the namespace's routes on a host, because an annotation for the whole host cannot be enforced.
 func (c closer) closeHost(rule parse.Rule) {
-	s := c.siteFor(rule.Host)
-	if s.standsInFor(rule.Host) {
+	s := c.siteFor(rule.Site)
+	if s.standsInFor(rule.Site) {
 		c.recordOverflow(s, model.Prefix("/"))
 		return
 	}
@@ -86,8 +86,8 @@ func (c closer) guardLevel() protectionLevel {
 
 // protectDraft closes the bypasses of one path.
 func (c closer) protectDraft(rule parse.Rule, draft *parse.Draft) {
-	switch s := c.siteFor(rule.Host); {
-	case s.standsInFor(rule.Host):
+	switch s := c.siteFor(rule.Site); {
+	case s.standsInFor(rule.Site):
 		c.recordOverflow(s, draft.Path) // there was no room to reserve the host
 	case draft.Unmatchable:
 		c.closeUnmatchable(s, draft)
@@ -97,7 +97,7 @@ func (c closer) protectDraft(rule parse.Rule, draft *parse.Draft) {
 		if c.isProtectedRevision && !rule.Implicit {
 			c.recordProtectedPrefix(s, draft, "/")
 		}
-		if c.isPending && (s.Owner == model.IngressesOf(c.revision.Namespace) || s.Host == model.AnyHost) {
+		if c.isPending && (s.Owner == model.IngressesOf(c.revision.Namespace) || s.Name == model.AnySite) {
 			c.closePath(s, draft.From, draft.Path)
 		}
 	}
@@ -120,7 +120,7 @@ func (c closer) protectPath(s *site, draft *parse.Draft) {
 	if isExpression || draft.Err != nil {
 		path = model.Prefix(path.Value)
 		c.shadowUnservedPath(s, draft, path.Value)
-		if lower := lowerCase(path.Value); model.IsTable(s.Host) && lower != path.Value {
+		if lower := lowerCase(path.Value); s.Name.IsTable() && lower != path.Value {
 			c.closeVariant(s, draft.From, model.Prefix(lower)) // the expression ignores case, but a table's prefix does not
 		}
 	} else if draft.Loose {
@@ -161,7 +161,7 @@ func (c closer) shadowUnservedPath(s *site, draft *parse.Draft, literalPrefix st
 	for _, prefix := range draft.Targets {
 		c.recordProtectedTarget(s, draft, prefix)
 	}
-	c.problems.Report(draft.From, model.ReasonPathUnsupported, "host %s: requests that could match the protected path %s get 403", model.HostOf(s.Host), model.Quote(draft.Path.Declared))
+	c.problems.Report(draft.From, model.ReasonPathUnsupported, "host %s: requests that could match the protected path %s get 403", s.Name.Host, model.Quote(draft.Path.Declared))
 }
 
 // closeVariant closes another spelling of a protected path. That is no fault, unless it replaces a route.
@@ -176,13 +176,13 @@ func (c closer) closeVariant(s *site, from model.Origin, path model.Path) {
 // closePath adds a closed route, which replaces that of a newer Ingress. It reports whether the path is now routed.
 func (c closer) closePath(s *site, from model.Origin, path model.Path) bool {
 	c.sequence++
-	closed := &model.Route{From: from, Host: s.Host, Path: path, Action: model.Action{Kind: model.Close}, Rank: c.rank, Sequence: c.sequence}
+	closed := &model.Route{From: from, Site: s.Name, Path: path, Action: model.Action{Kind: model.Close}, Rank: c.rank, Sequence: c.sequence}
 	closed.Action.Suspended = c.isPending && !c.revision.Closed
 	closed.Action.Revision = c.revision.AccessRevision()
 	if c.hasOwnOrOlderRoute(s, closed.Key()) {
 		return true
 	}
-	if c.hosts.IsReserved(from.Namespace, s.Host, path.Value) || !c.reserveRow(s, path, len(urlpath.QuoteLiteral(path.Value))) {
+	if c.hosts.IsReserved(from.Namespace, s.Name, path.Value) || !c.reserveRow(s, path, len(urlpath.QuoteLiteral(path.Value))) {
 		return false
 	}
 	if c.budget.isDryRun {

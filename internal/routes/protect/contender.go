@@ -69,7 +69,7 @@ func (p *protector) shadowContenders(s *site, namespace string) (out []contender
 		if each.prefix == "/" {
 			continue
 		}
-		r := &model.Route{From: p.ingresses[each.rank].Origin, Host: s.Host, Path: model.Prefix(each.prefix), Action: model.Action{Kind: model.Close}, Rank: each.rank}
+		r := &model.Route{From: p.ingresses[each.rank].Origin, Site: s.Name, Path: model.Prefix(each.prefix), Action: model.Action{Kind: model.Close}, Rank: each.rank}
 		r.Path.Shadow = true
 		out = append(out, p.newContender(r))
 	}
@@ -86,7 +86,7 @@ func byNginxOrder(a, b contender) int {
 // For example, /app/(.*) encloses /app/admin.
 func (r *contender) encloses(other *contender) bool {
 	// The rules of one route have the same protections, unless one is closed because it cannot be enforced.
-	isClosedRule := model.IsTable(other.route.Host) && other.route.IsClosed()
+	isClosedRule := other.route.Site.IsTable() && other.route.IsClosed()
 	if r.expression == nil || r.route.Rank == other.route.Rank && !isClosedRule {
 		return false
 	}

@@ -95,9 +95,9 @@ func (p *protector) guard(s *site, r *model.Route) {
 
 	path = strings.ToLower(path)
 	isException := s.isBelowOthersProtection(r.From.Object, "", path)
-	for _, broader := range p.hosts.Broader(s.Host) {
+	for _, broader := range p.hosts.Broader(s.Name) {
 		// A stranger's route without hostnames leads to other pods, and must not affect this site.
-		isException = isException || p.siteFor(broader.Host).isBelowOthersProtection(r.From.Object, r.Service().Namespace, path)
+		isException = isException || p.siteFor(broader.Name).isBelowOthersProtection(r.From.Object, r.Service().Namespace, path)
 	}
 	if isExempt || isException {
 		g.LiteralSegments = segments

@@ -20,7 +20,7 @@ type hideablePath struct {
 }
 
 func (c closer) recordHideable(s *site, from model.Origin, path model.Path, service model.Object) {
-	if !model.IsTable(s.Host) || !c.protects(c.revision) {
+	if !s.Name.IsTable() || !c.protects(c.revision) {
 		return
 	}
 
@@ -32,7 +32,7 @@ func (c closer) recordHideable(s *site, from model.Origin, path model.Path, serv
 // closeHidden closes the protected paths of broader tables whose requests an open route of this table would send to the same
 // Service. For example, / names the host a.x.org, and so comes before a protected /admin that has no hostnames.
 func (p *protector) closeHidden(s *site) {
-	if !model.IsTable(s.Host) {
+	if !s.Name.IsTable() {
 		return
 	}
 
@@ -41,9 +41,9 @@ func (p *protector) closeHidden(s *site) {
 		namespaces.Insert(r.From.Namespace)
 	}
 	var hideable []hideablePath
-	for _, broader := range p.hosts.Broader(s.Host) {
+	for _, broader := range p.hosts.Broader(s.Name) {
 		for _, namespace := range sets.List(namespaces) {
-			hideable = append(hideable, p.siteFor(broader.Host).hideable[namespace]...)
+			hideable = append(hideable, p.siteFor(broader.Name).hideable[namespace]...)
 		}
 	}
 	if len(hideable) == 0 {
@@ -54,7 +54,7 @@ func (p *protector) closeHidden(s *site) {
 	declared := s.Routes
 	for _, path := range hideable {
 		if open := p.routeHiding(path, declared); open != nil {
-			p.closeHiddenPath(p.siteFor(s.Host), path.closed, open)
+			p.closeHiddenPath(p.siteFor(s.Name), path.closed, open)
 		}
 	}
 }
@@ -94,12 +94,12 @@ func (p *protector) routeHiding(path hideablePath, routes []*model.Route) *model
 
 // closeHiddenPath adds a closed route to a table. If its namespace has no room left, it closes the open route instead.
 func (p *protector) closeHiddenPath(s *site, closed model.Route, open *model.Route) {
-	closed.Host = s.Host
+	closed.Site = s.Name
 	if s.byKey[closed.Key()] != nil {
 		return
 	}
 
-	host := model.HostOf(s.Host)
+	host := s.Name.Host
 	namespace := closed.From.Namespace
 	p.hiddenBytes[namespace] += rowSize(s, closed.From.Object, closed.Path) + len(closed.Path.TableKey())
 	if p.hiddenBytes[namespace] > maxHiddenBytes {

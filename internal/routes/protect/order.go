@@ -12,7 +12,7 @@ import (
 func (p *protector) order(s *site) {
 	firstMatchWins := s.HasExpressions() || (s.isOpenToSeveralNamespaces() && len(s.Snippets) > 0)
 	switch {
-	case model.IsTable(s.Host):
+	case s.Name.IsTable():
 		p.divideByContentType(s)
 		p.fitRows(s)
 		p.orderExpressions(s)
@@ -75,14 +75,14 @@ func (p *protector) closeOvertakers(all []contender) {
 		c := &all[i]
 		r := c.route
 		// In a table, a route is also closed while its Service is missing.
-		isClosedByFault := model.IsTable(r.Host) && !p.protects(p.ingresses[r.Rank].Declaration)
+		isClosedByFault := r.Site.IsTable() && !p.protects(p.ingresses[r.Rank].Declaration)
 		if c.protected && !isClosedByFault {
 			protectedSoFar[r.From.Namespace] = append(protectedSoFar[r.From.Namespace], c)
 		}
 		if !r.ServesChallenges() && slices.ContainsFunc(protectedSoFar[r.From.Namespace], func(other *contender) bool { return other.mustPrecede(c) }) {
 			closeRoute(r)
 			p.problems.Report(r.From, model.ReasonPathTaken,
-				"host %s, path %s: requests get 403, because a longer regular expression may protect them; start that expression with a more specific prefix", model.HostOf(r.Host), model.Quote(c.prefix))
+				"host %s, path %s: requests get 403, because a longer regular expression may protect them; start that expression with a more specific prefix", r.Site.Host, model.Quote(c.prefix))
 		}
 	}
 }

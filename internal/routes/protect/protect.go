@@ -110,8 +110,8 @@ func newProtector(ingresses []*admit.Ingress, hosts *admit.Hosts, serviceProtect
 }
 
 // siteFor returns the site that gets the requests for a host.
-func (p *protector) siteFor(host string) *site {
-	found := p.hosts.SiteFor(host)
+func (p *protector) siteFor(name model.SiteName) *site {
+	found := p.hosts.SiteFor(name)
 	if p.sites[found] == nil {
 		s := &site{
 			Site: found, wasEmpty: len(found.Routes) == 0, byKey: map[model.Key]*model.Route{},
@@ -128,9 +128,9 @@ func (p *protector) siteFor(host string) *site {
 }
 
 // standsInFor reports whether s, the result of siteFor, gets the requests for a host that has no site of its own.
-func (s *site) standsInFor(host string) bool { return s.Host != host }
+func (s *site) standsInFor(name model.SiteName) bool { return s.Name != name }
 
-func (s *site) isOpenToSeveralNamespaces() bool { return s.Shared || s.Host == model.AnyHost }
+func (s *site) isOpenToSeveralNamespaces() bool { return s.Shared || s.Name == model.AnySite }
 
 // protects reports whether a revision needs guards. A default protection counts only if another route of the namespace may
 // lack it. For example, if the Ingress for /public turns off the default password, it must not open a way to /admin.

@@ -85,7 +85,7 @@ func (c closer) reserveRow(s *site, path model.Path, bytes int) bool {
 
 // rowSize returns the bytes that are counted for the row of a closed route, besides its path.
 func rowSize(s *site, from model.Object, path model.Path) int {
-	bytes := rowBytes + len(s.Host) + len(from.Namespace) + len(from.Name)
+	bytes := rowBytes + len(s.Name.String()) + len(from.Namespace) + len(from.Name)
 	if path.Conditions != nil {
 		bytes += conditionalRowBytes + path.Conditions.Bytes()
 	}
@@ -106,8 +106,8 @@ func (c closer) recordOverflow(s *site, path model.Path) {
 	}
 	s.overflows[c.revision.Namespace] = start
 
-	if broader := c.hosts.Broader(s.Host); len(broader) > 0 {
-		c.recordOverflow(c.siteFor(broader[0].Host), path)
+	if broader := c.hosts.Broader(s.Name); len(broader) > 0 {
+		c.recordOverflow(c.siteFor(broader[0].Name), path)
 	}
 }
 

@@ -64,7 +64,7 @@ func (p *protector) closeIfCovered(s *site, r *model.Route) {
 	}
 	if s.overflows.covers(r) {
 		p.problems.Report(r.From, model.ReasonAccessRuleRejected, "host %s: requests get 403, because the held or waiting Ingresses of this namespace "+
-			"have too many protected paths to close them individually; correct those Ingresses", s.Host)
+			"have too many protected paths to close them individually; correct those Ingresses", s.Name)
 		closeRoute(r)
 		return
 	}
@@ -73,7 +73,7 @@ func (p *protector) closeIfCovered(s *site, r *model.Route) {
 		isCovered := length <= each.maxLength && hasPrefixFold(path, each.prefix)
 		if isCovered && each.rank != r.Rank && r.Path.Kind != model.Fallback {
 			p.problems.Report(r.From, model.ReasonPathTaken, "host %s, path %s: requests get 403, because %s protects them with a regular expression or an annotation for the whole host",
-				model.HostOf(s.Host), model.Quote(path), p.ingresses[each.rank].Object)
+				s.Name.Host, model.Quote(path), p.ingresses[each.rank].Object)
 			closeRoute(r)
 			return
 		}

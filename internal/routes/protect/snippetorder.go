@@ -114,7 +114,7 @@ func (o *snippetOrder) place(r *model.Route) (fits bool) {
 	}
 	total := o.stepsByNamespace[r.From.Namespace] + max(r.Path.Expression.Steps, minSnippetSteps)
 	if total > maxSnippetSteps || len(r.Path.Expression.Pattern) > rows.MaxScannedPathBytes {
-		o.problems.Report(r.From, model.ReasonPathUnsupported, "host %s: requests get 403, because its snippets take too long to match; use fewer or simpler location and rewrite directives", o.site.Host)
+		o.problems.Report(r.From, model.ReasonPathUnsupported, "host %s: requests get 403, because its snippets take too long to match; use fewer or simpler location and rewrite directives", o.site.Name)
 		return false
 	}
 	o.stepsByNamespace[r.From.Namespace] = total

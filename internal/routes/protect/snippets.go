@@ -31,8 +31,8 @@ func (c closer) protectSnippets(rule parse.Rule) {
 	if len(rule.Snippets) == 0 && c.revision.HostSources == "" {
 		return
 	}
-	s := c.siteFor(rule.Host)
-	if s.standsInFor(rule.Host) {
+	s := c.siteFor(rule.Site)
+	if s.standsInFor(rule.Site) {
 		if c.isProtectedRevision {
 			c.recordOverflow(s, model.Prefix("/"))
 		}
@@ -50,7 +50,7 @@ func (c closer) protectSnippets(rule parse.Rule) {
 // unless the served revision already enforces them. orderSnippets later places them among the site's routes. For
 // example, while an edit that adds "location /admin { deny all; }" is held, requests for /admin are already refused.
 func (c closer) protectDirectives(s *site, rule parse.Rule) {
-	isEnforced := c.areRefusalsServed(rule.Host)
+	isEnforced := c.areRefusalsServed(rule.Site)
 	for at := range rule.Snippets {
 		draft := &rule.Snippets[at]
 		for _, prefix := range draft.Targets {
@@ -63,16 +63,16 @@ func (c closer) protectDirectives(s *site, rule parse.Rule) {
 	}
 }
 
-// areRefusalsServed reports whether the Ingress's served revision has the same refusals on a host as c.revision.
-func (c closer) areRefusalsServed(host string) bool {
+// areRefusalsServed reports whether the Ingress's served revision has the same refusals in a site as c.revision.
+func (c closer) areRefusalsServed(name model.SiteName) bool {
 	current := c.ingresses[c.rank]
-	return current.Served && current.Refusals == c.revision.Refusals && current.Names(host)
+	return current.Served && current.Refusals == c.revision.Refusals && current.Names(name)
 }
 
 func (c closer) addPendingRefusal(s *site, draft *parse.Draft) {
 	if c.reserveRow(s, draft.Path, 2*len(draft.Path.Expression.Pattern)) {
 		c.sequence++
-		refusal := &model.Route{From: draft.From, Host: s.Host, Path: draft.Path, Action: draft.Action, Rank: c.rank, Sequence: c.sequence}
+		refusal := &model.Route{From: draft.From, Site: s.Name, Path: draft.Path, Action: draft.Action, Rank: c.rank, Sequence: c.sequence}
 		s.serverSnippets.pendingRefusals = append(s.serverSnippets.pendingRefusals, refusal)
 	}
 }
@@ -84,7 +84,7 @@ func (p *protector) closeIfLacksHostSources(s *site, r *model.Route) {
 	}
 	source := s.serverSnippets.sources[r.From.Namespace]
 	p.problems.Report(r.From, model.ReasonPathTaken,
-		"host %s: requests get 403, because the server-snippet of %s has allow or deny for the whole host; copy those directives to the server-snippet of this Ingress", s.Host, source.Object)
+		"host %s: requests get 403, because the server-snippet of %s has allow or deny for the whole host; copy those directives to the server-snippet of this Ingress", s.Name, source.Object)
 	closeRoute(r)
 }
 

@@ -61,7 +61,7 @@ func (p *protector) orderExpressions(s *site) {
 	var all []contender
 	var unscanned []*model.Route
 	namespaces := sets.New[string]()
-	gatewayNamespace := p.hosts.GatewayNamespaceOf(s.Host)
+	gatewayNamespace := p.hosts.GatewayNamespaceOf(s.Name)
 	for _, r := range s.Routes {
 		if r.Path.Unscanned {
 			unscanned = append(unscanned, r)
@@ -96,7 +96,7 @@ func (p *protector) orderExpressions(s *site) {
 		if r.Path.Conditions != nil && !rows.FitsScan(r.Path) {
 			p.problems.Report(r.From, model.ReasonPathUnsupported,
 				"host %s, path %s: requests get 403, because the conditions are too long for a host with regular expressions; shorten them",
-				model.HostOf(s.Host), model.Quote(r.Path.Declared))
+				s.Name.Host, model.Quote(r.Path.Declared))
 			closeRoute(r)
 			r.Path.Conditions = nil
 			r.Weight = nil

@@ -51,7 +51,7 @@ func (c closer) closeUnmatchable(s *site, draft *parse.Draft) {
 	}
 
 	path := model.Path{Kind: draft.Path.Kind, Value: draft.Path.Value}
-	samePath := model.Route{From: draft.From, Host: s.Host, Path: path}
+	samePath := model.Route{From: draft.From, Site: s.Name, Path: path}
 	if s.byKey[samePath.Key()] != nil || c.fallsToStranger(s, key.path) {
 		return
 	}
@@ -65,8 +65,8 @@ func (c closer) closeUnmatchable(s *site, draft *parse.Draft) {
 // fallsToStranger reports whether another namespace has a route for all requests for a path, and the revision's has none.
 // An own route counts even if it comes later, because a host does not get the broader routes of strangers.
 func (c closer) fallsToStranger(s *site, key string) (hasStranger bool) {
-	for _, table := range append([]*model.Site{s.Site}, c.hosts.Broader(s.Host)...) {
-		routed := c.siteFor(table.Host).indexUnmatchable().routed
+	for _, table := range append([]*model.Site{s.Site}, c.hosts.Broader(s.Name)...) {
+		routed := c.siteFor(table.Name).indexUnmatchable().routed
 		for prefix := key; prefix != ""; prefix = prefix[:strings.LastIndex(prefix[:len(prefix)-1], "/")+1] {
 			if routed.Has(scopedPath{c.revision.Namespace, prefix}) {
 				return false
@@ -92,7 +92,7 @@ func (p *protector) closeCompetitors(s *site) {
 			competes := draft != nil && (prefix == key || draft.Path.Uncertain)
 			if competes && !r.ServesChallenges() {
 				p.problems.Report(r.From, model.ReasonPathTaken, "host %s, path %s: requests get 500, because an unsupported match of %s may be meant for them; correct that match",
-					model.HostOf(s.Host), model.Quote(r.Path.Declared), draft.From.Object)
+					s.Name.Host, model.Quote(r.Path.Declared), draft.From.Object)
 				closeRoute(r)
 				r.Action.Status = http.StatusInternalServerError
 			}
@@ -125,8 +125,8 @@ func (p *protector) closeDetours(s *site) {
 		for _, path := range detours {
 			p.sequence++
 			path.Conditions = r.Path.Conditions
-			closed := &model.Route{From: r.From, Host: s.Host, Path: path, Action: model.Action{Kind: model.Close, Status: http.StatusForbidden}, Rank: r.Rank, Sequence: p.sequence}
-			if byKey := p.siteFor(s.Host).byKey; byKey[closed.Key()] == nil {
+			closed := &model.Route{From: r.From, Site: s.Name, Path: path, Action: model.Action{Kind: model.Close, Status: http.StatusForbidden}, Rank: r.Rank, Sequence: p.sequence}
+			if byKey := p.siteFor(s.Name).byKey; byKey[closed.Key()] == nil {
 				byKey[closed.Key()] = closed
 				s.Routes = append(s.Routes, closed)
 			}
@@ -136,7 +136,7 @@ func (p *protector) closeDetours(s *site) {
 
 // detoursOf returns the paths that closeDetours must close for a route, but at most one more than model.MaxDetours.
 func (p *protector) detoursOf(r *model.Route) (detours []model.Path) {
-	host := model.HostOf(r.Host)
+	host := r.Site.Host
 	replacement := urlpath.Normalize(r.Traffic.NewPath.Value + "/")
 	for _, draft := range p.protectedDrafts[r.Service()] {
 		target := &draft.received
@@ -149,7 +149,7 @@ func (p *protector) detoursOf(r *model.Route) (detours []model.Path) {
 			continue
 		}
 
-		other := model.HostOf(draft.Host)
+		other := draft.Site.Host
 		hasSameChecks := draft.From.Object == r.From.Object && !draft.IsClosed()
 		if hasSameChecks || !model.Covers(host, other) && !model.Covers(other, host) {
 			continue
@@ -180,7 +180,7 @@ func receivedPaths(draft *parse.Draft) []model.Path {
 	}
 
 	paths := []model.Path{model.Prefix(draft.Path.Value)}
-	if model.IsTable(draft.Host) {
+	if draft.Site.IsTable() {
 		for _, start := range draft.Targets {
 			paths = append(paths, model.Prefix(urlpath.Normalize(urlpath.Escape(start))))
 		}
@@ -274,10 +274,10 @@ func (p *protector) evict(candidates []rows.Candidate, losers sets.Set[*model.Ro
 		}
 
 		p.problems.Report(r.From, model.ReasonCapacityExceeded, "host %s, path %s: the rules for this path have too many conditions or backends together; use fewer, or spread them over several paths",
-			model.HostOf(r.Host), model.Quote(r.Path.Declared))
+			r.Site.Host, model.Quote(r.Path.Declared))
 		if p.isProtected(r) || r.Path.Conditions == nil {
 			closedNamespaces.Insert(r.From.Namespace)
-			closed = cmp.Or(closed, &model.Route{From: r.From, Host: r.Host, Path: r.Path, Action: model.Action{Kind: model.Close}, Rank: r.Rank, Sequence: r.Sequence})
+			closed = cmp.Or(closed, &model.Route{From: r.From, Site: r.Site, Path: r.Path, Action: model.Action{Kind: model.Close}, Rank: r.Rank, Sequence: r.Sequence})
 		}
 	}
 

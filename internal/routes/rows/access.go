@@ -91,7 +91,7 @@ func (s *settings) addClientPolicy(p *model.ClientPolicy) {
 	if p.PassCertificate {
 		options += "pass,"
 	}
-	s.addRow(s.route.Host, "client-cert", p.CA+"|"+clientPolicyID(p)+"|"+options)
+	s.addRow(s.route.Site.String(), "client-cert", p.CA+"|"+clientPolicyID(p)+"|"+options)
 	if p.ErrorPage != "" {
 		s.addRow(clientPolicyID(p), "client-error-page", p.ErrorPage)
 	}

@@ -125,7 +125,7 @@ func (r *CheckReader) AsksForTLS(s *Site, host string) bool {
 			r.secure[row.Key] = row.Value != "no"
 		}
 	}
-	return r.secure[host] || r.secure[s.Host] || s.Host == model.AnyHost && r.secure[model.WildcardOf(host)]
+	return r.secure[host] || r.secure[s.Name.Host] || s.Name == model.AnySite && r.secure[model.WildcardOf(host)]
 }
 
 // RedirectsToHTTPS reports whether a table's route responds with a redirect to an HTTPS URL.

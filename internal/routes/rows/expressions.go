@@ -54,11 +54,11 @@ func (w *writer) addExpressions(sites []*model.Site) {
 
 	// The scan for a request stops at the last row of its site. Smaller sites come first, so that larger ones do not slow them.
 	bySize := func(a, b *model.Site) int {
-		return cmp.Or(len(scanned[a])-len(scanned[b]), cmp.Compare(a.Host, b.Host))
+		return cmp.Or(len(scanned[a])-len(scanned[b]), a.Name.Compare(b.Name))
 	}
 	for _, site := range slices.SortedFunc(maps.Keys(scanned), bySize) {
-		number := strconv.Itoa(int(crc32.ChecksumIEEE([]byte(site.Host)) % regexMaps))
-		w.add("settings", site.Host+"|regex", number)
+		number := strconv.Itoa(int(crc32.ChecksumIEEE([]byte(site.Name.String())) % regexMaps))
+		w.add("settings", site.Name.String()+"|regex", number)
 		w.addScan("regex-"+number, site, scanned[site])
 	}
 }
@@ -71,7 +71,7 @@ func (w *writer) addExpressions(sites []*model.Site) {
 //	(?i)(?s)^example\.org\|/app(?:/|\z)   =ROUTE   a literal path, at its place in the order
 //	(?s)^example\.org\|                   -        the end: keep the route that was chosen
 func (w *writer) addScan(name string, site *model.Site, routes []*model.Route) {
-	scan := scanWriter{out: w, mapName: name, host: site.Host, writtenKeys: map[string]bool{}}
+	scan := scanWriter{out: w, mapName: name, host: site.Name.String(), writtenKeys: map[string]bool{}}
 	scan.reserveChallenges(site, routes)
 	uses := expressionUseByNamespace(routes)
 	for _, r := range routes {

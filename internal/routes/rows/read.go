@@ -83,7 +83,7 @@ func ReadKey(key string) string { return strings.TrimPrefix(key, ignoreCase) }
 // HostOfName returns the host or wildcard in a name from NamedChoices.
 func HostOfName(name string) string {
 	site, _ := splitKey(name)
-	return model.HostOf(site)
+	return model.ParseSiteName(site).Host
 }
 
 // ReadID returns the ID with which the key of a setting starts.
@@ -100,7 +100,7 @@ func IsSetting(file, key string) bool {
 
 // BelongsTo reports whether the row with a key was written for a route, or for the settings of its Ingress.
 func BelongsTo(key string, r *model.Route) bool {
-	isInTableRow := model.IsTable(r.Host) && withoutDigest(key) == r.Host+r.Path.TableKey()
+	isInTableRow := r.Site.IsTable() && withoutDigest(key) == r.Site.String()+r.Path.TableKey()
 	if isInTableRow || Key(r) == ReadKey(key) {
 		return true
 	}

@@ -149,7 +149,7 @@ func (s *settings) enable(name, value string) {
 
 // set adds a setting whose value is the same for all routes of the Ingress.
 func (s *settings) set(name, value string) {
-	if base, _, _ := strings.Cut(name, ":"); model.IsTable(s.route.Host) && slices.Contains(filterSettings, base) {
+	if base, _, _ := strings.Cut(name, ":"); s.route.Site.IsTable() && slices.Contains(filterSettings, base) {
 		s.setForPath(name, value)
 		return
 	}
@@ -158,7 +158,7 @@ func (s *settings) set(name, value string) {
 
 // setForPath adds a setting for this route only.
 func (s *settings) setForPath(name, value string) {
-	if model.IsTable(s.route.Host) {
+	if s.route.Site.IsTable() {
 		s.filters = append(s.filters, plan.MapEntry{Key: name, Value: value})
 		return
 	}

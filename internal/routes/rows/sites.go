@@ -41,8 +41,9 @@ func GatewaySite(host string) string {
 
 // Site has the rows of one host or table, as values for Choices.
 type Site struct {
+	Name model.SiteName
 	// Fallback is the route for the requests that match no path.
-	Host, Fallback string
+	Fallback string
 	// Exact and Prefixes are keyed by path. A prefix is compared with the request's path plus a slash, so the key
 	// /app/ matches /app and /app/x, whereas the key /app also matches /apple.
 	Exact, Prefixes map[string]string
@@ -56,16 +57,17 @@ type Site struct {
 
 // readHost reads the value of a row in the hosts map.
 func readHost(host, value string) *Site {
+	name := model.ParseSiteName(host)
 	fields := strings.SplitN(value, ";", 4)
 	if !strings.HasPrefix(value, gatewayMark) || len(fields) < 3 {
-		return &Site{Host: host, Fallback: strings.TrimPrefix(value, copiedRoute), Exact: map[string]string{}, Prefixes: map[string]string{}}
+		return &Site{Name: name, Fallback: strings.TrimPrefix(value, copiedRoute), Exact: map[string]string{}, Prefixes: map[string]string{}}
 	}
 
 	// Without an HTTPS listener, the tables of HTTP get the requests whose TLS a trusted proxy has ended.
 	names := func(field string) []string {
 		return strings.SplitN(strings.ReplaceAll(field, scannedMark, ""), "|", 1+model.MaxTables)[1:]
 	}
-	return &Site{Host: host, Tables: map[string][]string{model.HTTP: names(fields[2]), model.HTTPS: names(fields[len(fields)-1])}}
+	return &Site{Name: name, Tables: map[string][]string{model.HTTP: names(fields[2]), model.HTTPS: names(fields[len(fields)-1])}}
 }
 
 // IsGatewayHost reports whether the site passes its requests to tables.
@@ -76,7 +78,7 @@ func (s *Site) TableNames() []string {
 	return slices.Concat(s.Tables[model.HTTPS], s.Tables[model.HTTP])
 }
 
-// Row is a path and one of its routes. The Host of a Gateway's route is a model.TableName.
+// Row is a path and one of its routes.
 type Row struct {
 	model.Key
 	Choice
@@ -155,7 +157,7 @@ func (s *Site) Rows() (all []Row) {
 	add := func(kind model.PathKind, path, value string) {
 		for c := range Choices(value) {
 			if !c.IsCopy && ReadRoute(c.Route).Namespace != "" {
-				all = append(all, Row{model.Key{Host: s.Host, Kind: kind, Value: path}, c})
+				all = append(all, Row{model.Key{Site: s.Name, Kind: kind, Value: path}, c})
 			}
 		}
 	}
@@ -176,7 +178,7 @@ func (s *Site) Rows() (all []Row) {
 	isListed := map[string]bool{}
 	for _, row := range s.Scan {
 		if !row.repeatsLiteralRoute && !isListed[ReadKey(row.Key)] {
-			isListed[ReadKey(row.Key)] = model.IsTable(s.Host)
+			isListed[ReadKey(row.Key)] = s.Name.IsTable()
 			add(model.Expression, ReadKey(row.Key), row.Value)
 		}
 	}
@@ -187,7 +189,7 @@ func (s *Site) Rows() (all []Row) {
 // WithoutChallenges returns a copy of the site that lacks the rows of each literal path that names one ACME challenge.
 func (s *Site) WithoutChallenges() *Site {
 	isChallenge := func(path string) bool { return urlpath.IsChallenge(strings.TrimSuffix(path, "/")) }
-	other := &Site{Host: s.Host, Fallback: s.Fallback, Exact: maps.Clone(s.Exact), Prefixes: maps.Clone(s.Prefixes), Tables: s.Tables}
+	other := &Site{Name: s.Name, Fallback: s.Fallback, Exact: maps.Clone(s.Exact), Prefixes: maps.Clone(s.Prefixes), Tables: s.Tables}
 	maps.DeleteFunc(other.Exact, func(path, _ string) bool { return urlpath.IsChallenge(path) })
 	maps.DeleteFunc(other.Prefixes, func(path, _ string) bool { return isChallenge(path) })
 	other.Scan = slices.DeleteFunc(slices.Clone(s.Scan), func(row ScanRow) bool {

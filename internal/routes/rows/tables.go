@@ -138,10 +138,11 @@ func conditionsOf(c *model.Conditions) (all []condition) {
 
 // isServedByTables reports whether addGatewayHosts writes the rows of a site.
 func isServedByTables(f *model.Fleet, site *model.Site) bool {
-	if site.Host != model.AnyHost && !site.Owner.ByRoutes {
-		return model.IsTable(site.Host)
+	if site.Name != model.AnySite && !site.Owner.ByRoutes {
+		return site.Name.IsTable()
 	}
-	_, found := slices.BinarySearchFunc(f.GatewayHosts, site.Host, func(h model.GatewayHost, host string) int { return strings.Compare(h.Host, host) })
+	byHost := func(h model.GatewayHost, host string) int { return strings.Compare(h.Host, host) }
+	_, found := slices.BinarySearchFunc(f.GatewayHosts, site.Name.Host, byHost)
 	return found
 }
 
@@ -223,7 +224,7 @@ func (w *writer) encodeTable(source *model.TableCopy) writtenTable {
 		out.rows = append(out.rows, plan.MapEntry{Key: key, Value: value})
 		content = append(content, key, value)
 	}
-	out.name = model.Digest(content...) + "~" + source.Name
+	out.name = model.Digest(content...) + "~" + source.Name.String()
 	return out
 }
 

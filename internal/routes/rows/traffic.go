@@ -126,7 +126,7 @@ func (s *settings) addHeaders(h *model.Headers) {
 		s.enable("headers", strings.Join(fields, "|"))
 	}
 	// As in nginx, a snippet also drops all headers with "_". A filter must not, because gRPC metadata has such names.
-	s.flagIf(len(h.RemoveRequest) > 0 && !model.IsTable(s.route.Host), "request-headers")
+	s.flagIf(len(h.RemoveRequest) > 0 && !s.route.Site.IsTable(), "request-headers")
 	s.flagIf(h.PassAuthorization, "pass-authorization")
 	s.flagIf(hasVariables, "header-variables")
 }
@@ -202,8 +202,8 @@ func (s *settings) addRedirects(a *model.Action) {
 		s.enable("redirect", encodeLocation(a.Location))
 	}
 	if a.ToHost != "" {
-		s.flagIf(len(a.ToHost) > len(s.route.Host), "add-www")
-		s.flagIf(len(a.ToHost) < len(s.route.Host), "remove-www")
+		s.flagIf(len(a.ToHost) > len(s.route.Site.Host), "add-www")
+		s.flagIf(len(a.ToHost) < len(s.route.Site.Host), "remove-www")
 	}
 }
 

@@ -86,7 +86,7 @@ func Write(f *model.Fleet) Tables {
 			continue
 		}
 
-		host := Host{Name: site.Host}
+		host := Host{Name: site.Name.Host}
 		value := NoRoute
 		if at := slices.IndexFunc(site.Routes, func(r *model.Route) bool { return r.Path.Kind == model.Fallback }); at >= 0 {
 			host.Backend = BackendOf(site.Routes[at])
@@ -94,7 +94,7 @@ func Write(f *model.Fleet) Tables {
 		}
 
 		w.Hosts = append(w.Hosts, host)
-		w.add("hosts", site.Host, value)
+		w.add("hosts", host.Name, value)
 	}
 
 	w.addGatewayHosts(f)
@@ -149,12 +149,12 @@ func (w *writer) add(name, key, value string) {
 func Key(r *model.Route) string {
 	switch r.Path.Kind {
 	case model.Fallback:
-		return r.Host
+		return r.Site.String()
 	case model.Expression:
-		return expressionKey(r.Host, r.Path.Expression.Pattern)
+		return expressionKey(r.Site.String(), r.Path.Expression.Pattern)
 	}
 
-	return r.Host + r.Path.Value
+	return r.Site.String() + r.Path.Value
 }
 
 func (w *writer) addSettings(s *settings) {
@@ -198,7 +198,7 @@ func (w *writer) addRoute(r *model.Route) {
 	value := valueOf(r, &s).String()
 	w.values[r] = value
 	isLiteral := r.Path.Kind != model.Expression && r.Path.Kind != model.Fallback
-	if model.IsTable(r.Host) {
+	if r.Site.IsTable() {
 		return // see addGatewayHosts
 	}
 	if !isLiteral || r.Path.Shadow {

@@ -344,7 +344,7 @@ func (l *loader) describeRoute(e *loadedEntry, row rows.Row) (views.IngressRoute
 	}
 	r.Exempt = rows.ReadRoute(row.Route).IsExempt()
 	if row.Route != "" && r.Scheme != model.HTTP {
-		r.Certificate = l.certificates.lookup(model.HostOf(row.Host))
+		r.Certificate = l.certificates.lookup(row.Site.Host)
 	}
 
 	mostOpen, deciding := l.table.Judge(e.Object.Namespace, row)
@@ -364,9 +364,9 @@ func (l *loader) describeRoute(e *loadedEntry, row rows.Row) (views.IngressRoute
 // describeMatch returns a route that says only which requests a row gets.
 func describeMatch(row rows.Row) views.IngressRoute {
 	r := views.IngressRoute{
-		Scheme: clean(model.SchemeOf(row.Host), maxNameBytes), Path: clean(row.Value, maxTextBytes), PathType: pathTypes[row.Kind], Access: views.AccessUnknown,
+		Scheme: clean(row.Site.Scheme, maxNameBytes), Path: clean(row.Value, maxTextBytes), PathType: pathTypes[row.Kind], Access: views.AccessUnknown,
 	}
-	if host := model.HostOf(row.Host); host != model.AnyHost {
+	if host := row.Site.Host; host != model.AnyHost {
 		r.Host = clean(host, maxNameBytes)
 	}
 
