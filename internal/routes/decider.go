@@ -106,7 +106,7 @@ func (d *Decider) Decide(in *Input) *Result {
 	lookup.SeparateCookies(objects)
 
 	// 5. Close, guard and order the routes in hosts, so that no request reaches a protected path through an open route.
-	protect.Apply(ingresses, hosts, objects.Services.Protects, problems)
+	protect.Apply(ingresses, hosts, objects.Services.IsClosed, problems)
 
 	// 6. Add the redirects from or to "www." to hosts, for the names that are still free.
 	hosts.AddAliases(ingresses, problems)

@@ -171,7 +171,7 @@ func TestProtect_OnlyRestricts(t *testing.T) {
 			before[r.Key()] = *r
 		}
 
-		protect.Apply(ingresses, hosts, services.Protects, problems)
+		protect.Apply(ingresses, hosts, services.IsClosed, problems)
 		missing := sets.KeySet(before)
 		for r := range f.Routes {
 			missing.Delete(r.Key())

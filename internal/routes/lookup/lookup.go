@@ -77,7 +77,7 @@ func Routes(in Input, problems model.Problems) Result {
 func (r *resolver) addDefaultBackend() {
 	to := &networkingv1.IngressServiceBackend{Name: r.Options.DefaultBackend.Name, Port: r.Options.DefaultBackendPort}
 	from := model.Origin{Object: r.Options.DefaultBackend, Field: "defaultBackend"}
-	route := &model.Route{From: from, Site: model.AnySite, Path: model.Path{Kind: model.Fallback, Value: "/"}, Rank: -1}
+	route := &model.Route{From: from, Site: model.AnySite, Path: model.Path{Kind: model.Fallback, Value: "/"}, Rank: model.NoRank}
 	err := r.applyDefaults(route, r.Options.Defaults.ForOperator())
 	r.setAction(route, to, parse.HasValidNames(to))
 	if err != nil {

@@ -28,7 +28,7 @@ type Services struct {
 	// annotations decides whether forward closes a route. It combines the rendered and the held revision, so a
 	// held edit can close routes but cannot open them. A waiting revision does not count.
 	annotations map[model.Object]parse.Service
-	// closing is like Closed in annotations, but also counts a waiting revision. Package protect reads it through Protects.
+	// closing is like Closed in annotations, but also counts a waiting revision. Package protect reads it through IsClosed.
 	closing map[model.Object]bool
 }
 
@@ -63,8 +63,8 @@ func NewServices(rendered, waiting, held []*corev1.Service) *Services {
 // Get returns the rendered revision, or nil.
 func (x *Services) Get(name model.Object) *corev1.Service { return x.rendered[name] }
 
-// Protects reports whether the annotations of any revision, even a waiting one, close the routes to a Service.
-func (x *Services) Protects(name model.Object) bool { return x.closing[name] }
+// IsClosed reports whether the annotations of any revision, even a waiting one, close the routes to a Service.
+func (x *Services) IsClosed(name model.Object) bool { return x.closing[name] }
 
 // setAction completes the action of a route. Action.Kind stays empty if the backend is not a valid reference to a Service.
 func (r *resolver) setAction(route *model.Route, to *networkingv1.IngressServiceBackend, validNames bool) {

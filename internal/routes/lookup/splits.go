@@ -52,8 +52,7 @@ func Splits(in Input, rendered []*parse.Declaration, problems model.Problems) (p
 				name.site = route.Site // spec.defaultBackend is one field for all hosts
 				routes[name] = append(routes[name], route)
 			}
-			// Rank is the index of the route's Ingress, or negative if it has none.
-			if route.Rank >= 0 && in.Ingresses[route.Rank].Standby != "" {
+			if route.Rank != model.NoRank && in.Ingresses[route.Rank].Standby != "" {
 				r.addStandby(route, in.Ingresses[route.Rank].Standby)
 			}
 		}

@@ -25,9 +25,11 @@ type Route struct {
 	// HasSnippets is true if a snippet's directives apply to the path. It is also set for an ACME challenge, which skips them.
 	HasSnippets bool `json:"-"`
 	// Rank is the position of the route's Ingress among all Ingresses, oldest first. Sequence orders the routes of one Ingress.
-	// Rank is -1 for a route without an Ingress, such as the operator's default backend.
 	Rank, Sequence int `json:"-"`
 }
+
+// NoRank is the Rank of a route that no tenant has declared, such as the operator's default backend.
+const NoRank = -1
 
 // ByAge orders routes by Rank and Sequence.
 func ByAge(a, b *Route) int { return cmp.Or(a.Rank-b.Rank, a.Sequence-b.Sequence) }

@@ -63,7 +63,7 @@ func (p *protector) reserveChallenges(s *site) {
 	}
 
 	directory.Unscanned = true // expressions never get these requests
-	p.sequence++
 	// The route belongs to no Ingress. Otherwise, each challenge of the owner would count as a weakening of that Ingress.
-	s.Routes = append(s.Routes, &model.Route{Site: s.Name, Path: directory, Action: model.Action{Kind: model.Close}, Rank: -1, Sequence: p.sequence})
+	action := model.Action{Kind: model.Close}
+	s.Routes = append(s.Routes, &model.Route{Site: s.Name, Path: directory, Action: action, Rank: model.NoRank, Sequence: p.nextSequence()})
 }

@@ -1,7 +1,6 @@
 package protect
 
 import (
-	"math"
 	"net/http"
 	"strings"
 
@@ -17,19 +16,19 @@ type closer struct {
 	revision  *parse.Declaration
 	rank      int
 	isPending bool
-	// isProtectedRevision is false if only the Services of the revision can deny requests.
-	isProtectedRevision bool
+	// protectsAllPaths is false if only the paths that lead to a closed Service count as protected.
+	protectsAllPaths bool
 }
 
 // closeBypassesOf handles both the served and the pending revision, so that a new protection closes its paths even while
 // it is held. A Withdrawn revision, which a held edit has closed, counts as protected.
 func (p *protector) closeBypassesOf(i *admit.Ingress) {
 	if i.Served {
-		c := closer{protector: p, revision: i.Declaration, rank: i.Rank, isProtectedRevision: p.protects(i.Declaration) || i.Withdrawn}
+		c := closer{protector: p, revision: i.Declaration, rank: i.Rank, protectsAllPaths: p.isProtected(i.Declaration) || i.Withdrawn}
 		c.closeBypasses()
 	}
 	if i.Pending != nil {
-		c := closer{protector: p, revision: i.Pending, rank: i.Rank, isPending: true, isProtectedRevision: p.protects(i.Pending)}
+		c := closer{protector: p, revision: i.Pending, rank: i.Rank, isPending: true, protectsAllPaths: p.isProtected(i.Pending)}
 		c.closeBypasses()
 	}
 }
@@ -38,25 +37,38 @@ func (p *protector) closeBypassesOf(i *admit.Ingress) {
 // For example, while a new Ingress with a password for /admin is held, an open route for / must not serve /admin.
 func (c closer) closeBypasses() {
 	for _, rule := range c.revision.Rules {
-		mayUseHost := !rule.Site.IsZero() && c.hosts.MayUse(c.revision.Namespace, c.hosts.SiteFor(rule.Site).Name)
-		if mayUseHost && c.revision.ClosesHosts && !rule.Implicit {
+		if c.protectsAllPaths {
+			c.recordServices(rule)
+		}
+
+		mayUseSite := !rule.Site.IsZero() && c.hosts.MayUse(c.revision.Namespace, c.hosts.SiteFor(rule.Site).Name)
+		if !mayUseSite {
+			continue
+		}
+
+		if c.revision.ClosesHosts && !rule.Implicit {
 			c.closeHost(rule)
 		}
-		if mayUseHost {
-			c.protectSnippets(rule)
-		}
+		c.protectSnippets(rule)
 		for at := range rule.Drafts {
 			draft := &rule.Drafts[at]
-			service := draft.Target()
-			if c.isProtectedRevision && draft.To != nil {
-				c.protectedServices.raise(service, c.guardLevel(), c.revision.Object)
-				for _, received := range receivedPaths(draft) {
-					c.protectedDrafts[service] = append(c.protectedDrafts[service], protectedDraft{Draft: draft, received: received})
-				}
-			}
-			if mayUseHost && (c.isProtectedRevision || c.serviceProtects(service)) {
+			if c.protectsAllPaths || c.isServiceClosed(draft.Target()) {
 				c.protectDraft(rule, draft)
 			}
+		}
+	}
+}
+
+// recordServices records that the Services of a rule are protected, so that the other routes to them get guards.
+func (c closer) recordServices(rule parse.Rule) {
+	level := guardOptional
+	if !c.isPending && c.revision.Protects() {
+		level = guardRequired
+	}
+
+	for at := range rule.Drafts {
+		if draft := &rule.Drafts[at]; draft.To != nil {
+			c.protectedServices.addDraft(draft, level, c.revision.Object)
 		}
 	}
 }
@@ -69,19 +81,11 @@ func (c closer) closeHost(rule parse.Rule) {
 		return
 	}
 
-	c.addShadow(s, "/", math.MaxInt)
+	c.addShadow(s, "/", anyLength)
 	// Only the owner can have a default backend, which this route hides.
 	if s.Owner == model.IngressesOf(c.revision.Namespace) {
 		c.closePath(s, rule.From, model.Prefix("/"))
 	}
-}
-
-// guardLevel returns the level that a protected revision gives to its Services.
-func (c closer) guardLevel() protectionLevel {
-	if !c.isPending && c.revision.Protects() {
-		return guardRequired
-	}
-	return guardOptional
 }
 
 // protectDraft closes the bypasses of one path.
@@ -94,10 +98,11 @@ func (c closer) protectDraft(rule parse.Rule, draft *parse.Draft) {
 	case draft.Listed: // an element of http.paths
 		c.protectPath(s, draft)
 	case draft.Path.Kind == model.Fallback: // a default backend
-		if c.isProtectedRevision && !rule.Implicit {
+		if c.protectsAllPaths && !rule.Implicit {
 			c.recordProtectedPrefix(s, draft, "/")
 		}
-		if c.isPending && (s.Owner == model.IngressesOf(c.revision.Namespace) || s.Name == model.AnySite) {
+		mayHaveDefaultBackend := s.Owner == model.IngressesOf(c.revision.Namespace) || s.Name == model.AnySite
+		if c.isPending && mayHaveDefaultBackend {
 			c.closePath(s, draft.From, draft.Path)
 		}
 	}
@@ -130,7 +135,7 @@ func (c closer) protectPath(s *site, draft *parse.Draft) {
 	if draft.To != nil {
 		c.recordHideable(s, draft.From, path, draft.Target())
 	}
-	if c.closePath(s, draft.From, path) {
+	if _, isRouted := c.closePath(s, draft.From, path); isRouted {
 		c.recordProtectedTarget(s, draft, path.Start())
 	}
 	if path.Kind != model.Exact {
@@ -147,7 +152,7 @@ func (c closer) protectPath(s *site, draft *parse.Draft) {
 func (c closer) recordServedExpression(s *site, draft *parse.Draft) {
 	e := draft.Path.Expression
 	if e.MaxPathBytes > 0 && draft.To != nil {
-		s.protected.patterns[draft.Target()] = append(s.protected.patterns[draft.Target()], c.revision.Object)
+		s.protectedPatterns[draft.Target()] = append(s.protectedPatterns[draft.Target()], c.revision.Object)
 	}
 	c.recordProtectedPrefix(s, draft, urlpath.Escape(urlpath.CleanPrefix(e.Prefix+"/")))
 	for _, prefix := range draft.Targets {
@@ -161,43 +166,44 @@ func (c closer) shadowUnservedPath(s *site, draft *parse.Draft, literalPrefix st
 	for _, prefix := range draft.Targets {
 		c.recordProtectedTarget(s, draft, prefix)
 	}
-	c.problems.Report(draft.From, model.ReasonPathUnsupported, "host %s: requests that could match the protected path %s get 403", s.Name.Host, model.Quote(draft.Path.Declared))
+	c.problems.Report(draft.From, model.ReasonPathUnsupported,
+		"host %s: requests that could match the protected path %s get 403", s.Name.Host, model.Quote(draft.Path.Declared))
 }
 
-// closeVariant closes another spelling of a protected path. That is no fault, unless it replaces a route.
+// closeVariant closes another spelling of a protected path. A route that it adds gets a Status, which tells the views that
+// nothing is wrong. A route that it replaces gets none, because that is a conflict between two Ingresses.
 func (c closer) closeVariant(s *site, from model.Origin, path model.Path) {
-	before := len(s.Routes)
-	c.closePath(s, from, path)
-	for _, added := range s.Routes[before:] {
+	if added, _ := c.closePath(s, from, path); added != nil {
 		added.Action.Status = http.StatusForbidden
 	}
 }
 
-// closePath adds a closed route, which replaces that of a newer Ingress. It reports whether the path is now routed.
-func (c closer) closePath(s *site, from model.Origin, path model.Path) bool {
-	c.sequence++
-	closed := &model.Route{From: from, Site: s.Name, Path: path, Action: model.Action{Kind: model.Close}, Rank: c.rank, Sequence: c.sequence}
-	closed.Action.Suspended = c.isPending && !c.revision.Closed
-	closed.Action.Revision = c.revision.AccessRevision()
+// closePath adds a closed route, or puts it in the place of a newer Ingress's route. added is nil unless the site has grown.
+// isRouted is false if the path still has no route of this Ingress or of an older one.
+func (c closer) closePath(s *site, from model.Origin, path model.Path) (added *model.Route, isRouted bool) {
+	action := model.Action{Kind: model.Close, Suspended: c.isPending && !c.revision.Closed, Revision: c.revision.AccessRevision()}
+	closed := &model.Route{From: from, Site: s.Name, Path: path, Action: action, Rank: c.rank, Sequence: c.nextSequence()}
 	if c.hasOwnOrOlderRoute(s, closed.Key()) {
-		return true
+		return nil, true
 	}
-	if c.hosts.IsReserved(from.Namespace, s.Name, path.Value) || !c.reserveRow(s, path, len(urlpath.QuoteLiteral(path.Value))) {
-		return false
+	if c.hosts.IsReserved(from.Namespace, s.Name, path.Value) {
+		return nil, false
 	}
-	if c.budget.isDryRun {
+	if fits := c.reserveRow(s, path, len(urlpath.QuoteLiteral(path.Value))); !fits {
+		return nil, false
+	}
+
+	if c.pendingBudget.isDryRun {
 		c.markCounted(s, closed)
-		return true
+		return nil, true
 	}
 	if newer := s.byKey[closed.Key()]; newer != nil {
 		c.problems.Add(admit.PathTaken(newer, closed))
 		*newer = *closed
-		return true
+		return nil, true
 	}
-
-	s.byKey[closed.Key()] = closed
-	s.Routes = append(s.Routes, closed)
-	return true
+	s.add(closed)
+	return closed, true
 }
 
 func (c closer) hasOwnOrOlderRoute(s *site, key model.Key) bool {

@@ -16,11 +16,11 @@ type contender struct {
 	// prefix is the decoded, lower-case start of all paths that the route matches.
 	prefix string
 	// length and name order the routes. name is in lower case, and ends with a slash if it covers whole segments.
-	length           int
-	name             string
-	exact, protected bool
-	// selectsClients is true if the route is closed, or has a source list or authentication.
-	selectsClients bool
+	length int
+	name   string
+	exact  bool
+	// These are the results of the protector's methods with the same names.
+	mayDeny, selectsClients bool
 }
 
 // contenders returns the routes and the shadows that compete in the map of expressions. last has the other routes.
@@ -43,8 +43,13 @@ func (p *protector) contenders(s *site) (all []contender, last []*model.Route) {
 
 func (p *protector) newContender(r *model.Route) contender {
 	c := contender{
-		route: r, expression: r.Path.Expression, prefix: r.Path.Start(), name: urlpath.Lower(urlpath.Decode(r.Path.Value)), exact: r.Path.Kind == model.Exact,
-		protected: p.isProtected(r), selectsClients: r.IsClosed() || p.ingresses[r.Rank].SelectsClients(),
+		route:          r,
+		expression:     r.Path.Expression,
+		prefix:         r.Path.Start(),
+		name:           urlpath.Lower(urlpath.Decode(r.Path.Value)),
+		exact:          r.Path.Kind == model.Exact,
+		mayDeny:        p.mayDeny(r),
+		selectsClients: p.selectsClients(r),
 	}
 
 	switch {
@@ -62,6 +67,11 @@ func (p *protector) newContender(r *model.Route) contender {
 	return c
 }
 
+// selectsClients reports whether a route is closed, or has a source list or authentication. A rate limit is not enough.
+func (p *protector) selectsClients(r *model.Route) bool {
+	return r.IsClosed() || p.ingresses[r.Rank].SelectsClients()
+}
+
 // shadowContenders returns closed routes for the shadows of a namespace, so that an unprotected expression with a
 // shorter prefix does not serve their paths.
 func (p *protector) shadowContenders(s *site, namespace string) (out []contender) {
@@ -69,7 +79,8 @@ func (p *protector) shadowContenders(s *site, namespace string) (out []contender
 		if each.prefix == "/" {
 			continue
 		}
-		r := &model.Route{From: p.ingresses[each.rank].Origin, Site: s.Name, Path: model.Prefix(each.prefix), Action: model.Action{Kind: model.Close}, Rank: each.rank}
+		from := p.ingresses[each.rank].Origin
+		r := &model.Route{From: from, Site: s.Name, Path: model.Prefix(each.prefix), Action: model.Action{Kind: model.Close}, Rank: each.rank}
 		r.Path.Shadow = true
 		out = append(out, p.newContender(r))
 	}
@@ -79,7 +90,7 @@ func (p *protector) shadowContenders(s *site, namespace string) (out []contender
 
 // byNginxOrder is the order of ingress-nginx: longer paths first, and then in reverse alphabetical order.
 func byNginxOrder(a, b contender) int {
-	return cmp.Or(b.length-a.length, trueFirst(a.exact, b.exact), cmp.Compare(b.name, a.name), trueFirst(a.protected, b.protected))
+	return cmp.Or(b.length-a.length, trueFirst(a.exact, b.exact), cmp.Compare(b.name, a.name), trueFirst(a.mayDeny, b.mayDeny))
 }
 
 // encloses reports whether the route is an expression of another Ingress that is less specific than other.
@@ -87,7 +98,8 @@ func byNginxOrder(a, b contender) int {
 func (r *contender) encloses(other *contender) bool {
 	// The rules of one route have the same protections, unless one is closed because it cannot be enforced.
 	isClosedRule := other.route.Site.IsTable() && other.route.IsClosed()
-	if r.expression == nil || r.route.Rank == other.route.Rank && !isClosedRule {
+	hasSameProtections := r.route.Rank == other.route.Rank && !isClosedRule
+	if r.expression == nil || hasSameProtections {
 		return false
 	}
 	return len(r.prefix) < len(other.prefix) && strings.HasPrefix(other.prefix, r.prefix)
@@ -101,8 +113,8 @@ func (r *contender) mustPrecede(other *contender) bool {
 	if !r.encloses(other) || other.route.IsClosed() || r.length < other.length {
 		return false
 	}
-	if !other.protected {
-		return r.protected
+	if !other.mayDeny {
+		return r.mayDeny
 	}
 	// Both are protected. A catch-all such as /app/(.*) yields to a path below it that selects its own clients.
 	if other.selectsClients && r.expression.IsCatchAll {

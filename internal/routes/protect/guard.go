@@ -25,39 +25,50 @@ type protectedServices map[model.Object]protection
 
 type protection struct {
 	level protectionLevel
-	// onlyBy is the Ingress that protects the Service. It is the zero value if there are several, or a traffic split does.
-	onlyBy model.Object
+	// first is the oldest Ingress that protects the Service. hasOthers is true if another one or a traffic split does too.
+	first     model.Object
+	hasOthers bool
+	drafts    []protectedDraft
 }
 
-func (s protectedServices) raise(service model.Object, level protectionLevel, by model.Object) {
-	earlier, found := s[service]
-	if found && earlier.onlyBy != by {
-		by = model.Object{}
+// protectedDraft is a protected path with one result of receivedPaths.
+type protectedDraft struct {
+	*parse.Draft
+	received model.Path
+}
+
+// addDraft records that the Ingress source protects a path of a Service.
+func (s protectedServices) addDraft(draft *parse.Draft, level protectionLevel, source model.Object) {
+	p := s[draft.Target()]
+	p.level = max(p.level, level)
+	p.first = cmp.Or(p.first, source)
+	p.hasOthers = p.hasOthers || p.first != source
+	for _, received := range receivedPaths(draft) {
+		p.drafts = append(p.drafts, protectedDraft{Draft: draft, received: received})
 	}
-	s[service] = protection{level: max(earlier.level, level), onlyBy: by}
+	s[draft.Target()] = p
 }
 
-// scopedPath is a path that concerns one namespace, or all if that is empty.
+// addSplit records that a traffic split connects a Service with a protected route.
+func (s protectedServices) addSplit(service model.Object) {
+	p := s[service]
+	p.level = guardRequired
+	p.hasOthers = true
+	s[service] = p
+}
+
+func (p protection) isOnlyBy(source model.Object) bool { return p.first == source && !p.hasOthers }
+
+// scopedPath is a path that concerns one namespace, or allNamespaces.
 type scopedPath struct{ namespace, path string }
 
-// protectedPaths has the paths of a site that make the guards of other Ingresses stricter.
-type protectedPaths struct {
-	// prefixes has the oldest Ingress that protects each lower-case prefix, of any Service and of those in each namespace.
-	prefixes map[scopedPath]model.Object
-	// patterns has, by Service, the Ingresses that protect an expression with variable text before its end, such as
-	// /users/[^/]+/edit.
-	patterns map[model.Object][]model.Object
-}
-
-func newProtectedPaths() protectedPaths {
-	return protectedPaths{prefixes: map[scopedPath]model.Object{}, patterns: map[model.Object][]model.Object{}}
-}
+const allNamespaces = ""
 
 // recordProtectedPrefix lets guard recognize the routes of other Ingresses below a protected prefix.
 func (c closer) recordProtectedPrefix(s *site, draft *parse.Draft, prefix string) {
-	for _, namespace := range []string{"", cmp.Or(draft.ServiceNamespace, c.revision.Namespace)} {
+	for _, namespace := range []string{allNamespaces, cmp.Or(draft.ServiceNamespace, c.revision.Namespace)} {
 		key := scopedPath{namespace, strings.ToLower(prefix)}
-		s.protected.prefixes[key] = cmp.Or(s.protected.prefixes[key], c.revision.Object)
+		s.protectedPrefixes[key] = cmp.Or(s.protectedPrefixes[key], c.revision.Object)
 	}
 }
 
@@ -79,44 +90,53 @@ func (p *protector) guard(s *site, r *model.Route) {
 
 	// Many servers match /users/;a/edit and /users/a%2Fb/edit against /users/[^/]+/edit, but the router does not.
 	// Reject such separators if another Ingress protects an expression like that for the same Service.
-	g.LiteralSeparators = slices.ContainsFunc(s.protected.patterns[r.Service()], func(o model.Object) bool { return o != r.From.Object })
+	g.LiteralSeparators = slices.ContainsFunc(s.protectedPatterns[r.Service()], func(o model.Object) bool { return o != r.From.Object })
 
 	// An application that does not recognize /healthz;x or /HEALTHZ would pass them to its protected handler for /.
 	// A route that is an exception to a protection therefore requires its own segments to be spelled literally.
-	path := r.Path.Value
+	path, segments := literalStart(r)
+	if isExempt || p.isException(s, r, path) {
+		g.LiteralSegments = segments
+		// Keep the route case-sensitive even on a site with expressions, unless its own protections cover the other spellings.
+		hasOwnProtections := hasIngress(r) && p.ingresses[r.Rank].Protects()
+		g.MatchCase = isExempt || !hasOwnProtections
+	}
+}
+
+// literalStart returns the literal start of a route's path in lower case, and the number of its segments.
+func literalStart(r *model.Route) (path string, segments int) {
+	if e := r.Path.Expression; e != nil {
+		return strings.ToLower(urlpath.Escape(e.Prefix)), max(1, strings.Count(strings.TrimSuffix(e.Prefix, "/"), "/"))
+	}
+
+	path = r.Path.Value
 	if r.Path.Kind != model.Exact {
 		path = strings.TrimSuffix(path, "/")
 	}
-	segments := strings.Count(path, "/")
-	if e := r.Path.Expression; e != nil {
-		path = urlpath.Escape(e.Prefix)
-		segments = max(1, strings.Count(strings.TrimSuffix(e.Prefix, "/"), "/"))
-	}
+	return strings.ToLower(path), strings.Count(path, "/")
+}
 
-	path = strings.ToLower(path)
-	isException := s.isBelowOthersProtection(r.From.Object, "", path)
-	for _, broader := range p.hosts.Broader(s.Name) {
-		// A stranger's route without hostnames leads to other pods, and must not affect this site.
-		isException = isException || p.siteFor(broader.Name).isBelowOthersProtection(r.From.Object, r.Service().Namespace, path)
+// isException reports whether the path of a route is below a prefix that another Ingress protects, here or in a broader table.
+func (p *protector) isException(s *site, r *model.Route, path string) bool {
+	if s.isBelowOthersProtection(r.From.Object, allNamespaces, path) {
+		return true
 	}
-	if isExempt || isException {
-		g.LiteralSegments = segments
-		// Keep the route case-sensitive even on a site with expressions, unless it is not exempt and its own Ingress has
-		// protections.
-		g.MatchCase = isExempt || !hasIngress(r) || !p.ingresses[r.Rank].Protects()
-	}
+	// A stranger's route without hostnames leads to other pods, and must not affect this site.
+	return slices.ContainsFunc(p.hosts.Broader(s.Name), func(broader *model.Site) bool {
+		return p.siteFor(broader.Name).isBelowOthersProtection(r.From.Object, r.Service().Namespace, path)
+	})
 }
 
 // enforcesAllProtections reports whether a request on the route passes the same checks however the application reads
 // its path. For example, if the only Ingress of a Service has / and a rate limit, //api/x bypasses nothing.
 func (p *protector) enforcesAllProtections(s *site, r *model.Route) bool {
 	forwardsAllPaths := r.Path.Kind == model.Segments && r.Path.Value == "/" && r.Traffic.Rewrite == nil && !r.HasSnippets
-	isOnlyProtector := p.protectedServices[r.Service()].onlyBy == r.From.Object
+	isOnlyProtector := p.protectedServices[r.Service()].isOnlyBy(r.From.Object)
 	// An authentication server may decide by the path.
 	asksServer := r.Access.Authentication != nil && r.Access.Authentication.Policy.External != nil
 	// Routes of other namespaces lead to other pods, and must not affect this one.
 	mayBeStricter := func(other *model.Route) bool {
-		hasOtherChecks := other.IsClosed() || (other.From.Object != r.From.Object && p.isProtected(other))
+		hasOtherChecks := other.IsClosed() || (other.From.Object != r.From.Object && p.mayDeny(other))
 		return hasOtherChecks && other.From.Namespace == r.From.Namespace
 	}
 	return forwardsAllPaths && isOnlyProtector && !asksServer && !slices.ContainsFunc(s.Routes, mayBeStricter)
@@ -128,7 +148,7 @@ func (s *site) isBelowOthersProtection(source model.Object, namespace, path stri
 		if path[at] != '/' {
 			continue
 		}
-		if owner, ok := s.protected.prefixes[scopedPath{namespace, path[:at+1]}]; ok && owner != source {
+		if by, ok := s.protectedPrefixes[scopedPath{namespace, path[:at+1]}]; ok && by != source {
 			return true
 		}
 	}
@@ -141,7 +161,7 @@ func (s *site) isBelowOthersProtection(source model.Object, namespace, path stri
 func (p *protector) narrow(s *site) {
 	var protectedStarts []string
 	for _, r := range s.Routes {
-		if !p.isProtected(r) {
+		if !p.mayDeny(r) {
 			continue
 		}
 		if r.Path.Kind == model.Exact {

@@ -20,7 +20,7 @@ type hideablePath struct {
 }
 
 func (c closer) recordHideable(s *site, from model.Origin, path model.Path, service model.Object) {
-	if !s.Name.IsTable() || !c.protects(c.revision) {
+	if !s.Name.IsTable() || !c.isProtected(c.revision) {
 		return
 	}
 
@@ -63,7 +63,8 @@ func (p *protector) closeHidden(s *site) {
 // routes must be sorted by precedence.
 func (p *protector) routeHiding(path hideablePath, routes []*model.Route) *model.Route {
 	isOpenWayThere := func(r *model.Route) bool {
-		return r.Service() == path.service && r.Traffic.NewPath == nil && r.From.Namespace == path.closed.From.Namespace && !p.isProtected(r)
+		deliversSamePath := r.Service() == path.service && r.Traffic.NewPath == nil
+		return deliversSamePath && r.From.Namespace == path.closed.From.Namespace && !p.mayDeny(r)
 	}
 	for _, r := range routes {
 		mayMatch := r.Path.Kind == model.Expression && strings.HasPrefix(path.closed.Path.Start(), r.Path.Start())
@@ -115,10 +116,8 @@ func (p *protector) closeHiddenPath(s *site, closed model.Route, open *model.Rou
 			"add the host to hostnames",
 		host, model.Quote(cmp.Or(closed.Path.Declared, closed.Path.Value)), open.From.Object)
 
-	p.sequence++
-	closed.Sequence = p.sequence
-	s.byKey[closed.Key()] = &closed
-	s.Routes = append(s.Routes, &closed)
+	closed.Sequence = p.nextSequence()
+	s.add(&closed)
 }
 
 // excludeEachOther reports whether no request meets both conditions. Either may be nil.

@@ -75,14 +75,18 @@ func (p *protector) closeOvertakers(all []contender) {
 		c := &all[i]
 		r := c.route
 		// In a table, a route is also closed while its Service is missing.
-		isClosedByFault := r.Site.IsTable() && !p.protects(p.ingresses[r.Rank].Declaration)
-		if c.protected && !isClosedByFault {
+		isClosedByFault := r.Site.IsTable() && !p.isProtected(p.ingresses[r.Rank].Declaration)
+		if c.mayDeny && !isClosedByFault {
 			protectedSoFar[r.From.Namespace] = append(protectedSoFar[r.From.Namespace], c)
 		}
-		if !r.ServesChallenges() && slices.ContainsFunc(protectedSoFar[r.From.Namespace], func(other *contender) bool { return other.mustPrecede(c) }) {
+
+		mustComeFirst := func(other *contender) bool { return other.mustPrecede(c) }
+		if !r.ServesChallenges() && slices.ContainsFunc(protectedSoFar[r.From.Namespace], mustComeFirst) {
 			closeRoute(r)
 			p.problems.Report(r.From, model.ReasonPathTaken,
-				"host %s, path %s: requests get 403, because a longer regular expression may protect them; start that expression with a more specific prefix", r.Site.Host, model.Quote(c.prefix))
+				"host %s, path %s: requests get 403, because a longer regular expression may protect them; "+
+					"start that expression with a more specific prefix",
+				r.Site.Host, model.Quote(c.prefix))
 		}
 	}
 }
@@ -91,7 +95,7 @@ func (p *protector) closeOvertakers(all []contender) {
 // ingress-nginx, /app(/|$)(.*) hides a protected /app/admin only because it is longer.
 func moveProtectedForward(all []contender) {
 	for i := range all {
-		if all[i].protected {
+		if all[i].mayDeny {
 			moveLastForward(all[:i+1])
 		}
 	}

@@ -4,6 +4,10 @@
 // It only restricts. It adds closed routes, closes or guards existing ones, and orders the routes of each site. It
 // never opens a path, and never changes where a route leads.
 //
+// A protection is a check that can deny a request, such as a password or a source list. A closed route refuses all
+// requests. A guarded route refuses the ambiguous spellings of a path, such as /x/..;/admin. A pending revision waits in
+// the queue or is held, and so has no working routes.
+//
 // Suppose that one Ingress protects /admin, and another serves / from the same Service. These are the bypasses:
 //   - The protected Ingress is not served, so / gets its requests. close.go adds a closed route for /admin, and room.go
 //     limits the space for such routes. Where one route is not enough, shadows.go closes the overlapping routes.
@@ -11,143 +15,198 @@
 //     and rewrites.go records the paths that rewrites must not produce.
 //   - A longer regular expression, such as /(.*)(/|$), is tried first. order.go moves /admin before it.
 //
-// snippets.go, snippetorder.go, splits.go and challenges.go handle the bypasses that involve snippets, traffic splits and ACME challenges.
-// tables.go handles those that involve conditions and replaced prefixes, hidden.go those that involve hostnames, and
-// tableorder.go those that involve the expressions of routes and gRPC.
+// The other files each handle the bypasses of one feature:
+//   - snippets.go and snippetorder.go: nginx snippets.
+//   - splits.go: canaries and standby Services.
+//   - challenges.go: ACME challenges.
+//   - tables.go: the conditions and replaced prefixes of the Gateway API.
+//   - hidden.go: its hostnames.
+//   - tableorder.go: its regular expressions, and gRPC.
 package protect
 
 import (
-	"cmp"
 	"math"
+
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/routes/admit"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 )
 
+// protector is the state of one call of Apply.
 type protector struct {
-	ingresses       []*admit.Ingress
-	hosts           *admit.Hosts
-	problems        model.Problems
-	serviceProtects func(model.Object) bool
+	ingresses []*admit.Ingress
+	hosts     *admit.Hosts
+	problems  model.Problems
+	// isServiceClosed reports whether the annotations of a Service close the routes to it.
+	isServiceClosed func(model.Object) bool
+	// overridingNamespaces has the namespaces in which an Ingress overrides one of the fleet's default protections.
+	overridingNamespaces sets.Set[string]
 
+	// sites has the results of siteFor. Most sites have no protection, and get no entry.
 	sites             map[*model.Site]*site
 	protectedServices protectedServices
-	// protectedDrafts has the protected paths of each Service.
-	protectedDrafts map[model.Object][]protectedDraft
-	budget          pendingBudget
+	pendingBudget     pendingBudget
 	// hiddenBytes has the size of the rows that closeHidden has added, by namespace.
 	hiddenBytes map[string]int
-	// overriding has the namespaces in which an Ingress overrides a default protection.
-	overriding map[string]bool
-	// sequence numbers the added routes. It starts high, so that they sort after the declared routes of their Ingress.
-	sequence int
+	addedRoutes int
 }
 
-// site adds the protected paths to a model.Site.
+// site is a model.Site with the protections that closeBypassesOf has found in it. The file that uses a field explains it.
 type site struct {
 	*model.Site
 	byKey map[model.Key]*model.Route
 	// wasEmpty is true if the site had no routes before this stage.
 	wasEmpty bool
 
-	protected      protectedPaths
+	// protectedPrefixes has the oldest Ingress that protects each lower-case prefix. Each prefix is listed both under
+	// the namespace of its Service and under allNamespaces.
+	protectedPrefixes map[scopedPath]model.Object
+	// protectedPatterns has, by Service, the Ingresses that protect an expression with variable text before its end, such
+	// as /users/[^/]+/edit.
+	protectedPatterns map[model.Object][]model.Object
+
 	rewrites       rewrites
 	serverSnippets serverSnippets
 	shadows        shadows
 	overflows      overflows
 	// hideable has the protected paths of a table, by namespace.
 	hideable map[string][]hideablePath
-	// unmatchable is nil unless closeUnmatchable has visited the site.
+	// unmatchable is nil until indexUnmatchable builds it.
 	unmatchable *unmatchable
 }
 
-// Apply restricts and orders the routes of all sites. serviceProtects reports whether a Service denies requests itself.
-func Apply(ingresses []*admit.Ingress, hosts *admit.Hosts, serviceProtects func(model.Object) bool, problems model.Problems) {
-	p := newProtector(ingresses, hosts, serviceProtects, problems)
-	p.budget.room = p.divideRoom()
+// Apply restricts and orders the routes of all sites. isServiceClosed reports whether the annotations of a Service close
+// the routes to it. Those routes then count as protected.
+func Apply(ingresses []*admit.Ingress, hosts *admit.Hosts, isServiceClosed func(model.Object) bool, problems model.Problems) {
+	p := newProtector(ingresses, hosts, isServiceClosed, problems)
+	p.pendingBudget.room = p.divideRoom()
 
-	// 1. Close the protected paths that no route of their own covers.
+	// 1. Record the protected paths and Services, and close the protected paths that have no route of their own.
 	for _, i := range ingresses {
 		p.closeBypassesOf(i)
 	}
-
-	// 2. Restrict the other routes of each site.
 	p.protectSplits()
-	for _, each := range hosts.Sites() {
-		s := cmp.Or(p.sites[each], &site{Site: each})
-		p.closeCompetitors(s)
-		p.confineChallenges(s) // an ACME route that skips a snippet serves only its exact path
-		for _, r := range s.Routes {
-			p.closeIfCovered(s, r)
-			p.closeIfLacksHostSources(s, r)
-			p.guard(s, r)
-		}
 
-		p.closeHidden(s)
-		p.closeDetours(s)
-		p.narrow(s)            // /app must not match a protected /apple
-		p.reserveChallenges(s) // on a shared host, another namespace's / must not get the owner's ACME challenges
-		s.listTargets()
-		p.order(s)
-		p.orderSnippets(s)
+	// 2. Restrict the other routes, now that all protections are known.
+	for _, each := range hosts.Sites() {
+		s := p.sites[each]
+		if s == nil {
+			s = &site{Site: each} // step 1 has recorded nothing, but a Service may be protected in another site
+		}
+		p.restrict(s)
 	}
 }
 
-func newProtector(ingresses []*admit.Ingress, hosts *admit.Hosts, serviceProtects func(model.Object) bool, problems model.Problems) *protector {
-	overriding := map[string]bool{}
+// restrict closes, guards and orders the routes of one site.
+func (p *protector) restrict(s *site) {
+	// 1. Close or guard the routes that could get the requests for a protected path.
+	p.closeCompetitors(s)
+	p.confineChallenges(s) // an ACME route that skips a snippet serves only its exact path
+	for _, r := range s.Routes {
+		p.closeIfCovered(s, r)
+		p.closeIfLacksHostSources(s, r)
+		p.guard(s, r)
+	}
+
+	// 2. Take single paths away from the routes that stay open.
+	p.closeHidden(s)       // a more specific hostname must not hide a protected path
+	p.closeDetours(s)      // a replaced prefix must not lead to a protected path
+	p.narrow(s)            // /app must not match a protected /apple
+	p.reserveChallenges(s) // on a shared host, another namespace's / must not get the owner's ACME challenges
+	s.listTargets()        // a rewrite must not produce a protected path
+
+	// 3. Order the routes, so that no open one is tried before a protected one that it overlaps.
+	p.order(s)
+	p.orderSnippets(s)
+}
+
+func newProtector(ingresses []*admit.Ingress, hosts *admit.Hosts, isClosed func(model.Object) bool, problems model.Problems) *protector {
+	overriding := sets.New[string]()
 	for _, i := range ingresses {
 		if i.Served && i.Inherited.Deviates {
-			overriding[i.Namespace] = true
+			overriding.Insert(i.Namespace)
 		}
 	}
+
 	return &protector{
-		ingresses: ingresses, hosts: hosts, problems: problems, serviceProtects: serviceProtects, overriding: overriding,
-		protectedDrafts: map[model.Object][]protectedDraft{}, hiddenBytes: map[string]int{},
-		sites: map[*model.Site]*site{}, protectedServices: protectedServices{},
-		budget: pendingBudget{spent: map[account]int{}}, sequence: math.MaxInt / 2,
+		ingresses:            ingresses,
+		hosts:                hosts,
+		problems:             problems,
+		isServiceClosed:      isClosed,
+		overridingNamespaces: overriding,
+		sites:                map[*model.Site]*site{},
+		protectedServices:    protectedServices{},
+		pendingBudget:        pendingBudget{spent: map[account]int{}},
+		hiddenBytes:          map[string]int{},
 	}
 }
 
-// siteFor returns the site that gets the requests for a host.
+// siteFor returns the site that gets the requests for a name. That is a broader site, such as a wildcard, if the name has
+// no site of its own.
 func (p *protector) siteFor(name model.SiteName) *site {
 	found := p.hosts.SiteFor(name)
 	if p.sites[found] == nil {
-		s := &site{
-			Site: found, wasEmpty: len(found.Routes) == 0, byKey: map[model.Key]*model.Route{},
-			protected: newProtectedPaths(), rewrites: newRewrites(found), serverSnippets: newServerSnippets(),
-			shadows: newShadows(), overflows: overflows{}, hideable: map[string][]hideablePath{},
-		}
-		for _, r := range found.Routes {
-			s.byKey[r.Key()] = r
-		}
-		p.sites[found] = s
+		p.sites[found] = newSite(found)
 	}
-
 	return p.sites[found]
 }
 
-// standsInFor reports whether s, the result of siteFor, gets the requests for a host that has no site of its own.
+func newSite(source *model.Site) *site {
+	s := &site{
+		Site:              source,
+		byKey:             map[model.Key]*model.Route{},
+		wasEmpty:          len(source.Routes) == 0,
+		protectedPrefixes: map[scopedPath]model.Object{},
+		protectedPatterns: map[model.Object][]model.Object{},
+		rewrites:          newRewrites(source),
+		serverSnippets:    newServerSnippets(),
+		shadows:           newShadows(),
+		overflows:         overflows{},
+		hideable:          map[string][]hideablePath{},
+	}
+	for _, r := range source.Routes {
+		s.byKey[r.Key()] = r
+	}
+	return s
+}
+
+// standsInFor reports whether s, the result of siteFor, gets the requests for a name that has no site of its own.
 func (s *site) standsInFor(name model.SiteName) bool { return s.Name != name }
 
 func (s *site) isOpenToSeveralNamespaces() bool { return s.Shared || s.Name == model.AnySite }
 
-// protects reports whether a revision needs guards. A default protection counts only if another route of the namespace may
-// lack it. For example, if the Ingress for /public turns off the default password, it must not open a way to /admin.
-func (p *protector) protects(i *parse.Declaration) bool {
-	defaultCanBeBypassed := i.Inherited.Kinds != 0 && p.overriding[i.Namespace]
-	return i.Protects() || defaultCanBeBypassed
+// add appends a route that this package has made.
+func (s *site) add(r *model.Route) {
+	s.byKey[r.Key()] = r
+	s.Routes = append(s.Routes, r)
 }
 
-func (p *protector) isProtected(r *model.Route) bool {
+// nextSequence returns the model.Route.Sequence for an added route. It sorts after the declared routes of its Ingress.
+func (p *protector) nextSequence() int {
+	p.addedRoutes++
+	return math.MaxInt/2 + p.addedRoutes
+}
+
+// isProtected reports whether a revision has a protection that another route could bypass. A default protection counts
+// only if another route of the namespace may lack it. For example, if the Ingress for /public turns off the default
+// password, it must not open a way to /admin.
+func (p *protector) isProtected(revision *parse.Declaration) bool {
+	defaultCanBeBypassed := revision.Inherited.Kinds != 0 && p.overridingNamespaces.Has(revision.Namespace)
+	return revision.Protects() || defaultCanBeBypassed
+}
+
+// mayDeny reports whether a route is closed or belongs to a protected revision. No open route may take its requests.
+func (p *protector) mayDeny(r *model.Route) bool {
 	if r.IsClosed() {
 		return true
 	}
-	return hasIngress(r) && p.protects(p.ingresses[r.Rank].Declaration)
+	return hasIngress(r) && p.isProtected(p.ingresses[r.Rank].Declaration)
 }
 
 // hasIngress reports whether r.Rank is an index into protector.ingresses. The fleet's default backend has no Ingress.
-func hasIngress(r *model.Route) bool { return r.Rank >= 0 }
+func hasIngress(r *model.Route) bool { return r.Rank != model.NoRank }
 
 // closeRoute makes a route respond with 403. Its backend and its rows in the settings map stay in the output, unused, so
 // that closing and reopening change only the route's own row.

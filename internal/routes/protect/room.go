@@ -40,22 +40,26 @@ type pendingBudget struct {
 // do not need. Sites without routes get the rest.
 func (p *protector) divideRoom() map[account]int {
 	// Measure what each account needs, by closing the paths in a protector that is then discarded.
-	dryRun := newProtector(p.ingresses, p.hosts, p.serviceProtects, model.Problems{})
-	dryRun.budget.isDryRun = true
+	dryRun := newProtector(p.ingresses, p.hosts, p.isServiceClosed, model.Problems{})
+	dryRun.pendingBudget.isDryRun = true
 	for _, i := range p.ingresses {
 		if i.Pending != nil {
 			dryRun.closeBypassesOf(i)
 		}
 	}
 
-	// room starts as each account's need. The smallest needs are met first, each up to an equal part of what is left.
-	room := dryRun.budget.spent
-	byNeed := slices.SortedFunc(maps.Keys(room), func(a, b account) int { return cmp.Or(room[a]-room[b], cmp.Compare(a.namespace, b.namespace)) })
+	// The smallest needs are met first, each up to an equal part of what is left.
+	needs := dryRun.pendingBudget.spent
+	byNeed := slices.SortedFunc(maps.Keys(needs), func(a, b account) int {
+		return cmp.Or(needs[a]-needs[b], cmp.Compare(a.namespace, b.namespace))
+	})
+
+	room := make(map[account]int, len(needs))
 	left := maxPendingBytes
 	for _, emptySite := range []bool{false, true} {
 		group := slices.DeleteFunc(slices.Clone(byNeed), func(a account) bool { return a.emptySite != emptySite })
 		for at, a := range group {
-			room[a] = min(room[a], left/(len(group)-at))
+			room[a] = min(needs[a], left/(len(group)-at))
 			left -= room[a]
 		}
 	}
@@ -70,16 +74,16 @@ func (c closer) reserveRow(s *site, path model.Path, bytes int) bool {
 		return true
 	}
 	a := account{namespace: c.revision.Namespace, emptySite: s.wasEmpty}
-	room := c.budget.room[a]
-	if c.budget.isDryRun {
+	room := c.pendingBudget.room[a]
+	if c.pendingBudget.isDryRun {
 		room = maxPendingBytes
 	}
 	bytes += rowSize(s, c.revision.Object, path)
-	if c.budget.spent[a]+bytes > room {
+	if c.pendingBudget.spent[a]+bytes > room {
 		c.recordOverflow(s, path)
 		return false
 	}
-	c.budget.spent[a] += bytes
+	c.pendingBudget.spent[a] += bytes
 	return true
 }
 

@@ -22,6 +22,9 @@ type shadow struct {
 	maxLength int
 }
 
+// anyLength is the maxLength of a shadow that covers all paths with its prefix.
+const anyLength = math.MaxInt
+
 // shadows has the shadows of one site.
 type shadows struct {
 	byNamespace map[string][]shadow
@@ -48,7 +51,7 @@ func (c closer) addShadow(s *site, prefix string, maxLength int) {
 		return
 	}
 
-	wholeHost := shadow{rank: c.rank, prefix: "/", maxLength: math.MaxInt}
+	wholeHost := shadow{rank: c.rank, prefix: "/", maxLength: anyLength}
 	if !slices.Contains(existing, wholeHost) {
 		s.shadows.byNamespace[namespace] = append(existing, wholeHost)
 	}
@@ -72,7 +75,8 @@ func (p *protector) closeIfCovered(s *site, r *model.Route) {
 	for _, each := range s.shadows.byNamespace[r.From.Namespace] {
 		isCovered := length <= each.maxLength && hasPrefixFold(path, each.prefix)
 		if isCovered && each.rank != r.Rank && r.Path.Kind != model.Fallback {
-			p.problems.Report(r.From, model.ReasonPathTaken, "host %s, path %s: requests get 403, because %s protects them with a regular expression or an annotation for the whole host",
+			p.problems.Report(r.From, model.ReasonPathTaken,
+				"host %s, path %s: requests get 403, because %s protects them with a regular expression or an annotation for the whole host",
 				s.Name.Host, model.Quote(path), p.ingresses[each.rank].Object)
 			closeRoute(r)
 			return

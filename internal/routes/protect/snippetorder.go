@@ -78,10 +78,13 @@ func (o *snippetOrder) placeAllForHost() { o.placeForHost(0) }
 func (o *snippetOrder) placeForHost(minPrefixBytes int) {
 	remaining := o.unplacedForHost[:0]
 	for _, r := range o.unplacedForHost {
-		if length := r.Path.Snippet.PrefixBytes; length > 0 && length < minPrefixBytes {
+		length := r.Path.Snippet.PrefixBytes
+		isShorterPrefix := length > 0 && length < minPrefixBytes
+		if isShorterPrefix {
 			remaining = append(remaining, r)
 		} else if !o.closesLaterPaths {
-			o.closesLaterPaths = !o.place(r)
+			fits := o.place(r)
+			o.closesLaterPaths = !fits
 		}
 	}
 	o.unplacedForHost = remaining
@@ -114,7 +117,9 @@ func (o *snippetOrder) place(r *model.Route) (fits bool) {
 	}
 	total := o.stepsByNamespace[r.From.Namespace] + max(r.Path.Expression.Steps, minSnippetSteps)
 	if total > maxSnippetSteps || len(r.Path.Expression.Pattern) > rows.MaxScannedPathBytes {
-		o.problems.Report(r.From, model.ReasonPathUnsupported, "host %s: requests get 403, because its snippets take too long to match; use fewer or simpler location and rewrite directives", o.site.Name)
+		o.problems.Report(r.From, model.ReasonPathUnsupported,
+			"host %s: requests get 403, because its snippets take too long to match; use fewer or simpler location and rewrite directives",
+			o.site.Name)
 		return false
 	}
 	o.stepsByNamespace[r.From.Namespace] = total

@@ -33,7 +33,7 @@ func (c closer) protectSnippets(rule parse.Rule) {
 	}
 	s := c.siteFor(rule.Site)
 	if s.standsInFor(rule.Site) {
-		if c.isProtectedRevision {
+		if c.protectsAllPaths {
 			c.recordOverflow(s, model.Prefix("/"))
 		}
 		return
@@ -41,7 +41,7 @@ func (c closer) protectSnippets(rule parse.Rule) {
 	if namespace := c.revision.Namespace; c.revision.HostSources != "" && !rule.Implicit {
 		s.serverSnippets.sources[namespace] = cmp.Or(s.serverSnippets.sources[namespace], c.revision)
 	}
-	if c.isProtectedRevision {
+	if c.protectsAllPaths {
 		c.protectDirectives(s, rule)
 	}
 }
@@ -71,8 +71,7 @@ func (c closer) areRefusalsServed(name model.SiteName) bool {
 
 func (c closer) addPendingRefusal(s *site, draft *parse.Draft) {
 	if c.reserveRow(s, draft.Path, 2*len(draft.Path.Expression.Pattern)) {
-		c.sequence++
-		refusal := &model.Route{From: draft.From, Site: s.Name, Path: draft.Path, Action: draft.Action, Rank: c.rank, Sequence: c.sequence}
+		refusal := &model.Route{From: draft.From, Site: s.Name, Path: draft.Path, Action: draft.Action, Rank: c.rank, Sequence: c.nextSequence()}
 		s.serverSnippets.pendingRefusals = append(s.serverSnippets.pendingRefusals, refusal)
 	}
 }
@@ -84,7 +83,8 @@ func (p *protector) closeIfLacksHostSources(s *site, r *model.Route) {
 	}
 	source := s.serverSnippets.sources[r.From.Namespace]
 	p.problems.Report(r.From, model.ReasonPathTaken,
-		"host %s: requests get 403, because the server-snippet of %s has allow or deny for the whole host; copy those directives to the server-snippet of this Ingress", s.Name, source.Object)
+		"host %s: requests get 403, because the server-snippet of %s has allow or deny for the whole host; "+
+			"copy those directives to the server-snippet of this Ingress", s.Name, source.Object)
 	closeRoute(r)
 }
 

@@ -23,11 +23,12 @@ func (p *protector) protectSplits() {
 			r.Action.Splits = slices.DeleteFunc(r.Action.Splits, func(split model.Split) bool {
 				reachesProtected := mains.hasOtherThan(split.Backend.Service, r.Service())
 				if p.isUnguardableSplit(host, r, split.Backend.Service, reachesProtected) {
-					p.problems.Add(split.Ignored("a rewrite or a regular expression could lead around a protection of its Service; give it a Service of its own"))
+					p.problems.Add(split.Ignored("a rewrite or a regular expression could lead around a protection of its Service; " +
+						"give it a Service of its own"))
 					return true
 				}
 				if reachesProtected {
-					p.protectedServices.raise(r.Service(), guardRequired, model.Object{})
+					p.protectedServices.addSplit(r.Service())
 				}
 				return false
 			})
@@ -45,9 +46,9 @@ func (p *protector) protectSplitServices() mainServices {
 	fleet := model.Fleet{Sites: p.hosts.Sites()}
 	for r := range fleet.Routes {
 		for _, split := range r.Action.Splits {
-			if p.isProtected(r) {
+			if p.mayDeny(r) {
 				mains.add(split.Backend.Service, r.Service())
-				p.protectedServices.raise(split.Backend.Service, guardRequired, model.Object{})
+				p.protectedServices.addSplit(split.Backend.Service)
 			}
 		}
 	}
@@ -73,7 +74,7 @@ func (m mainServices) hasOtherThan(service, main model.Object) bool {
 func (p *protector) isUnguardableSplit(host *model.Site, r *model.Route, splitService model.Object, reachesProtected bool) bool {
 	// Without rewrites and protected expressions, guards are enough.
 	s := p.sites[host]
-	if s == nil || len(s.rewrites.services)+len(s.protected.patterns) == 0 {
+	if s == nil || len(s.rewrites.services)+len(s.protectedPatterns) == 0 {
 		return false
 	}
 	return slices.ContainsFunc(s.WithSnippets(), func(other *model.Route) bool {
@@ -90,5 +91,5 @@ func (p *protector) isUnguardableSplit(host *model.Site, r *model.Route, splitSe
 // canBypassGuard reports whether requests on the route from could reach the protected paths of the route to, despite a guard.
 func (p *protector) canBypassGuard(s *site, from, to *model.Route) bool {
 	rewritesPaths := from.Traffic.Rewrite != nil
-	return p.isProtected(to) && (rewritesPaths || len(s.protected.patterns[to.Service()]) > 0)
+	return p.mayDeny(to) && (rewritesPaths || len(s.protectedPatterns[to.Service()]) > 0)
 }

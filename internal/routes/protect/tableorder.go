@@ -35,8 +35,9 @@ func (p *protector) divideByContentType(s *site) {
 
 		bypasses := func(twin *model.Route) bool {
 			isOfGRPC := func(draft protectedDraft) bool { return draft.From.Object == grpc.From.Object }
-			isWeaker := !p.isProtected(twin) || p.newContender(grpc).selectsClients && !p.newContender(twin).selectsClients
-			return isWeaker && slices.ContainsFunc(p.protectedDrafts[twin.Service()], isOfGRPC)
+			admitsMoreClients := p.selectsClients(grpc) && !p.selectsClients(twin)
+			isWeaker := !p.mayDeny(twin) || admitsMoreClients
+			return isWeaker && slices.ContainsFunc(p.protectedServices[twin.Service()].drafts, isOfGRPC)
 		}
 		if slices.ContainsFunc(twins, bypasses) {
 			p.problems.Add(admit.PathTaken(twins[0], grpc))
@@ -87,7 +88,7 @@ func (p *protector) orderExpressions(s *site) {
 
 	s.Routes = nil
 	for _, c := range all {
-		c.route.Path.IgnoresCase = c.protected && c.expression == nil
+		c.route.Path.IgnoresCase = c.mayDeny && c.expression == nil
 		s.Routes = append(s.Routes, c.route)
 	}
 	s.Routes = append(s.Routes, unscanned...)

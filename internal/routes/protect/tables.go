@@ -35,7 +35,7 @@ func (s *site) indexUnmatchable() *unmatchable {
 			}
 			s.unmatchable.routed.Insert(scopedPath{r.From.Namespace, r.Path.TableKey()})
 			if r.Path.Conditions == nil {
-				s.unmatchable.routed.Insert(scopedPath{path: r.Path.TableKey()})
+				s.unmatchable.routed.Insert(scopedPath{allNamespaces, r.Path.TableKey()})
 			}
 		}
 	}
@@ -55,9 +55,7 @@ func (c closer) closeUnmatchable(s *site, draft *parse.Draft) {
 	if s.byKey[samePath.Key()] != nil || c.fallsToStranger(s, key.path) {
 		return
 	}
-	before := len(s.Routes)
-	c.closePath(s, draft.From, path)
-	for _, added := range s.Routes[before:] {
+	if added, _ := c.closePath(s, draft.From, path); added != nil {
 		added.Action.Status = http.StatusInternalServerError
 	}
 }
@@ -67,15 +65,18 @@ func (c closer) closeUnmatchable(s *site, draft *parse.Draft) {
 func (c closer) fallsToStranger(s *site, key string) (hasStranger bool) {
 	for _, table := range append([]*model.Site{s.Site}, c.hosts.Broader(s.Name)...) {
 		routed := c.siteFor(table.Name).indexUnmatchable().routed
-		for prefix := key; prefix != ""; prefix = prefix[:strings.LastIndex(prefix[:len(prefix)-1], "/")+1] {
+		for prefix := key; prefix != ""; prefix = parentOf(prefix) {
 			if routed.Has(scopedPath{c.revision.Namespace, prefix}) {
 				return false
 			}
-			hasStranger = hasStranger || routed.Has(scopedPath{path: prefix})
+			hasStranger = hasStranger || routed.Has(scopedPath{allNamespaces, prefix})
 		}
 	}
 	return hasStranger
 }
+
+// parentOf removes the last segment of a path. For example, /a/b/ becomes /a/, and / becomes "".
+func parentOf(path string) string { return path[:strings.LastIndex(path[:len(path)-1], "/")+1] }
 
 // closeCompetitors closes the routes that could get the requests for an unsupported match of their namespace.
 func (p *protector) closeCompetitors(s *site) {
@@ -91,19 +92,14 @@ func (p *protector) closeCompetitors(s *site) {
 			draft := s.unmatchable.drafts[scopedPath{r.From.Namespace, prefix}]
 			competes := draft != nil && (prefix == key || draft.Path.Uncertain)
 			if competes && !r.ServesChallenges() {
-				p.problems.Report(r.From, model.ReasonPathTaken, "host %s, path %s: requests get 500, because an unsupported match of %s may be meant for them; correct that match",
+				p.problems.Report(r.From, model.ReasonPathTaken,
+					"host %s, path %s: requests get 500, because an unsupported match of %s may be meant for them; correct that match",
 					s.Name.Host, model.Quote(r.Path.Declared), draft.From.Object)
 				closeRoute(r)
 				r.Action.Status = http.StatusInternalServerError
 			}
 		}
 	}
-}
-
-// protectedDraft has one result of receivedPaths.
-type protectedDraft struct {
-	*parse.Draft
-	received model.Path
 }
 
 // closeDetours closes the paths that a replaced prefix would turn into a protected path of the same host and Service.
@@ -115,35 +111,39 @@ func (p *protector) closeDetours(s *site) {
 			continue
 		}
 
-		detours := p.detoursOf(r)
-		if len(detours) > model.MaxDetours {
-			p.problems.Report(r.From, model.ReasonPathTaken, "path %s: requests get 403, because its rewrite leads to more than %d protected paths; replace the prefix with a longer one",
+		detours, canBeClosed := p.detoursOf(r)
+		if !canBeClosed {
+			p.problems.Report(r.From, model.ReasonPathTaken,
+				"path %s: requests get 403, because its rewrite leads to more than %d protected paths; replace the prefix with a longer one",
 				model.Quote(r.Path.Declared), model.MaxDetours)
 			closeRoute(r)
 			continue
 		}
 		for _, path := range detours {
-			p.sequence++
 			path.Conditions = r.Path.Conditions
-			closed := &model.Route{From: r.From, Site: s.Name, Path: path, Action: model.Action{Kind: model.Close, Status: http.StatusForbidden}, Rank: r.Rank, Sequence: p.sequence}
-			if byKey := p.siteFor(s.Name).byKey; byKey[closed.Key()] == nil {
-				byKey[closed.Key()] = closed
-				s.Routes = append(s.Routes, closed)
+			action := model.Action{Kind: model.Close, Status: http.StatusForbidden}
+			closed := &model.Route{From: r.From, Site: s.Name, Path: path, Action: action, Rank: r.Rank, Sequence: p.nextSequence()}
+			if indexed := p.siteFor(s.Name); indexed.byKey[closed.Key()] == nil {
+				indexed.add(closed)
 			}
 		}
 	}
 }
 
-// detoursOf returns the paths that closeDetours must close for a route, but at most one more than model.MaxDetours.
-func (p *protector) detoursOf(r *model.Route) (detours []model.Path) {
+// detoursOf returns the paths that closeDetours must close for a route. canBeClosed is false if there are more than
+// model.MaxDetours, or if one is the route's own path.
+func (p *protector) detoursOf(r *model.Route) (detours []model.Path, canBeClosed bool) {
 	host := r.Site.Host
 	replacement := urlpath.Normalize(r.Traffic.NewPath.Value + "/")
-	for _, draft := range p.protectedDrafts[r.Service()] {
+	for _, draft := range p.protectedServices[r.Service()].drafts {
 		target := &draft.received
 		rest, isBelow := strings.CutPrefix(target.Value, replacement)
 		isClosedBy := func(detour model.Path) bool {
 			closed := detour.Value[len(r.Path.Value):]
-			return strings.HasPrefix(rest, closed) && (detour.Kind != model.Exact || target.Kind == model.Exact && rest == closed)
+			if detour.Kind == model.Exact {
+				return target.Kind == model.Exact && rest == closed
+			}
+			return strings.HasPrefix(rest, closed)
 		}
 		if !isBelow || rest == "" || slices.ContainsFunc(detours, isClosedBy) {
 			continue
@@ -151,21 +151,23 @@ func (p *protector) detoursOf(r *model.Route) (detours []model.Path) {
 
 		other := draft.Site.Host
 		hasSameChecks := draft.From.Object == r.From.Object && !draft.IsClosed()
-		if hasSameChecks || !model.Covers(host, other) && !model.Covers(other, host) {
+		hostsOverlap := model.Covers(host, other) || model.Covers(other, host)
+		if hasSameChecks || !hostsOverlap {
 			continue
 		}
 
 		// A shorter prefix covers all spellings of the reserved characters.
 		path := model.Path{Kind: target.Kind, Value: r.Path.Value + rest}
-		if plain := urlpath.CommonPrefix(append(urlpath.Respellings(rest), rest[:min(len(rest), model.MaxDetourBytes)])); plain != rest {
+		spellings := append(urlpath.Respellings(rest), rest[:min(len(rest), model.MaxDetourBytes)])
+		if plain := urlpath.CommonPrefix(spellings); plain != rest {
 			path = model.Prefix(r.Path.Value + plain)
 		}
 		if path.Value == r.Path.Value || len(detours) == model.MaxDetours {
-			return make([]model.Path, model.MaxDetours+1)
+			return nil, false
 		}
 		detours = append(detours, path)
 	}
-	return detours
+	return detours, true
 }
 
 // receivedPaths returns the paths that the Service of a draft receives. For an expression, those are its literal starts.
@@ -273,11 +275,14 @@ func (p *protector) evict(candidates []rows.Candidate, losers sets.Set[*model.Ro
 			continue
 		}
 
-		p.problems.Report(r.From, model.ReasonCapacityExceeded, "host %s, path %s: the rules for this path have too many conditions or backends together; use fewer, or spread them over several paths",
+		p.problems.Report(r.From, model.ReasonCapacityExceeded,
+			"host %s, path %s: the rules for this path have too many conditions or backends together; "+
+				"use fewer, or spread them over several paths",
 			r.Site.Host, model.Quote(r.Path.Declared))
-		if p.isProtected(r) || r.Path.Conditions == nil {
+		if p.mayDeny(r) || r.Path.Conditions == nil {
 			closedNamespaces.Insert(r.From.Namespace)
-			closed = cmp.Or(closed, &model.Route{From: r.From, Site: r.Site, Path: r.Path, Action: model.Action{Kind: model.Close}, Rank: r.Rank, Sequence: r.Sequence})
+			action := model.Action{Kind: model.Close}
+			closed = cmp.Or(closed, &model.Route{From: r.From, Site: r.Site, Path: r.Path, Action: action, Rank: r.Rank, Sequence: r.Sequence})
 		}
 	}
 

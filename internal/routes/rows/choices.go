@@ -201,12 +201,16 @@ func (c Conditions) valueOf(wanted string) (value string, found bool) {
 	return "", false
 }
 
-// NamedChoices yields the choices of a row in any map, except for copies. Their names survive edits of other routes, of
-// weights and of the values of conditions. Outside TablesMap, the name is the row's key. Otherwise it is a text such as
+// NamedChoices yields each route that a row of a map declares, with a name for it. Diffs and the gate match the routes of two
+// outputs by these names, so a name stays the same if another route, a weight or the value of a condition is edited.
+// Routes that the row only repeats from another row are skipped.
+//
+// The row of an Ingress has one route, whose name is the row's key. A row in TablesMap has one for each match and backend.
+// For example, this is the second backend of the first match on /shop for which the HTTPRoute shop/site tests the header beta:
 //
 //	a.x.org@https/shop/ (header beta; shop/httproute:site #1) (backend 2)
 //
-// The copies of a table repeat their routes under the same names.
+// A name omits the digest of its table, so several copies of a table yield the same names.
 func NamedChoices(file string, row plan.MapEntry) iter.Seq2[string, Choice] {
 	return func(yield func(string, Choice) bool) {
 		if file != TablesMap {
