@@ -85,7 +85,10 @@ func parseCertificate(path string, content []byte) *views.Certificate {
 	}
 	expiry := min(max(leaf.NotAfter.Unix(), 0), maxExpiry)
 	c := &views.Certificate{
-		Path: path, NotAfter: metav1.NewTime(time.Unix(expiry, 0).UTC()), Fingerprint: leaf.Fingerprint, Checksum: checkpoint.FileChecksum(content),
+		Path:        path,
+		NotAfter:    metav1.NewTime(time.Unix(expiry, 0).UTC()),
+		Fingerprint: leaf.Fingerprint,
+		Checksum:    checkpoint.FileChecksum(content),
 	}
 	for _, name := range names {
 		if len(c.Names) < maxCertificateNames && isPrintableName(name) {
@@ -137,7 +140,7 @@ func (n *Namespace) verifiedCertificates(a *checkpoint.ArtifactVerdict) fileCert
 	if a.State != checkpoint.Verified || !n.IsKnown(key) {
 		return fileCertificates{}
 	}
-	return ptr.Deref(n.files[key].child.certificates, fileCertificates{})
+	return ptr.Deref(n.files[key].stored.certificates, fileCertificates{})
 }
 
 // firstCertificates cuts a checkpoint's list after limit entries.

@@ -69,7 +69,7 @@ func TestCheckpointCertificates_ListsThoseThatExpireFirst(t *testing.T) {
 			c.Path = name
 			found.parsed = []views.Certificate{*c}
 		}
-		n.ensureFile(File{checkpoint.KindSecret, name}).child = &storedFile{certificates: found}
+		n.ensureFile(File{checkpoint.KindSecret, name}).stored = &storedFile{certificates: found}
 		verdict.Artifacts = append(verdict.Artifacts, checkpoint.ArtifactVerdict{
 			Descriptor: checkpoint.Descriptor{Family: family, Path: name}, Kind: checkpoint.KindSecret, Object: name, State: state,
 		})

@@ -28,12 +28,10 @@ type checkpointInput struct {
 	// StoredFiles is Verdict.Artifacts in the form that the view shows.
 	StoredFiles []views.ArtifactStatus
 	leadership
-	// TemplateAbsence explains why Template is nil. It is unset otherwise.
-	TemplateAbsence checkpoint.Presence
-	// Output is the template's ordinary (non-checkpoint) HAProxyCfg. If it is nil, OutputAbsence
-	// explains why.
-	Output        *OrdinaryCfg
-	OutputAbsence checkpoint.Presence
+	// Output is the template's ordinary (non-checkpoint) HAProxyCfg, or nil.
+	Output *OrdinaryCfg
+	// TemplateAbsence and OutputAbsence explain why Template or Output is nil.
+	TemplateAbsence, OutputAbsence checkpoint.Presence
 	// Load is the input of the Loadable condition, which says whether HAPTIC would accept the checkpoint's format.
 	Load loadInput
 	// Now is the time of the evaluation. It is zero if that is not known.
@@ -115,7 +113,7 @@ func (in *checkpointInput) conditions() []metav1.Condition {
 		{acknowledged, checkpoint.ReasonReceiptMissing, "not acknowledged"},
 		{intended, fleetstatus.ReasonNotIntended, "not intended"},
 		{unknownAsTrue(loadable), fleetstatus.ReasonNotLoadable, "not loadable"},
-		{in.hasLeader(in.Meta.Created), fleetstatus.ReasonNoLeader, "no leader"},
+		in.leaderRequirement(in.Meta.Created),
 		in.startRequirement(),
 		in.rehearsalRequirement(),
 	}, fleetstatus.ReasonRecoverable, "replacement pods can start from this checkpoint"+in.caveats(&loadable))
@@ -131,12 +129,11 @@ func (in *checkpointInput) conditions() []metav1.Condition {
 	return append(conditions, newCondition(views.ConditionRecoverable, recoverable))
 }
 
-// rehearsalRequirement requires that the leader's recovery rehearsal did not fail. If there is no
-// current result, as in a fleet that HAPTIC manages, the requirement is met and the stored objects
-// alone decide.
+// rehearsalRequirement requires that the leader's recovery rehearsal did not fail. If no rehearsal applies, as in a
+// fleet that HAPTIC manages, the requirement is met.
 func (in *checkpointInput) rehearsalRequirement() requirement {
-	rehearsed, current := in.rehearsed(in.Modified)
-	if !current {
+	rehearsed, isBinding := in.rehearsed(in.Modified)
+	if !isBinding {
 		rehearsed = conditionTrue("", "", in.Meta.Created)
 	}
 	return requirement{rehearsed, rehearsed.Reason, "the leader cannot start replacement pods"}
@@ -163,14 +160,15 @@ func (in *checkpointInput) caveats(loadable *fleetstatus.Verdict) string {
 	}
 	text += in.leaderCaveat()
 	if len(in.Verdict.Blobs) > 0 {
-		text += fmt.Sprintf(CaveatSeparator+"only while a running pod or the original source has the blobs that are not stored in Kubernetes (%d in total)", len(in.Verdict.Blobs))
+		const caveat = "only while a running pod or the original source has the blobs that are not stored in Kubernetes (%d in total)"
+		text += CaveatSeparator + fmt.Sprintf(caveat, len(in.Verdict.Blobs))
 	}
 	return text
 }
 
-// leaderCaveat returns a caveat if no controller of either kind is known to start pods, and otherwise "".
+// leaderCaveat returns a caveat if neither a leader nor the recovery controller would start pods, and otherwise "".
 func (in *leadership) leaderCaveat() string {
-	if in.Leases.readable() && in.leaderless() && in.recoveryRehearsal() == nil {
+	if in.Leases.Unreadable == nil && in.leaderless() && in.recoveryRehearsal() == nil {
 		return CaveatSeparator + "only a leader can start pods, and no controller holds the Lease"
 	}
 	return ""
@@ -295,7 +293,7 @@ func verdictMessage(verdict *checkpoint.Verification) string {
 func (in *checkpointInput) promoted() fleetstatus.Verdict {
 	switch {
 	case in.Output == nil && in.OutputAbsence != checkpoint.Missing:
-		return unknownFromPresence(in.OutputAbsence, "the HAProxyCfg that lists the checkpoints", in.Modified)
+		return unreadable(in.OutputAbsence, "the HAProxyCfg that lists the checkpoints").At(in.Modified)
 	case in.Output == nil:
 		message := fmt.Sprintf("template %s has no HAProxyCfg that lists its checkpoints", in.templateName)
 		return conditionFalse(checkpoint.ReasonObjectMissing, message, in.Modified)
@@ -326,14 +324,15 @@ func (in *checkpointInput) acknowledged() fleetstatus.Verdict {
 func (in *checkpointInput) intended() fleetstatus.Verdict {
 	intent := &in.Intent.Value
 	switch {
-	case !in.Leases.readable():
-		return unknownFromPresence(in.Leases.Absence, "Leases", in.Modified)
+	case in.Leases.Unreadable != nil:
+		return in.Leases.Unreadable.At(in.Modified)
 	case in.Intent.Source == fencing.SourceNone && in.Intent.Problem != nil:
 		return conditionUnknown(fleetstatus.ReasonLeaseInvalid, in.Intent.Problem.Error(), in.Modified)
 	case !intent.HasPlan():
 		return conditionFalse(fleetstatus.ReasonNoIntent, "the fleet has no intended configuration yet", in.Modified)
 	case in.Verdict.PlanID == "" && in.Verdict.Checksum == intent.Checksum:
-		return conditionUnknown(fleetstatus.ReasonNotVerified, "the checksum matches the intent, but the checkpoint's plan cannot be read", in.Modified)
+		const message = "the checksum matches the intent, but the checkpoint's plan cannot be read"
+		return conditionUnknown(fleetstatus.ReasonNotVerified, message, in.Modified)
 	case !intent.Matches(in.Verdict.PlanID, in.Verdict.Checksum):
 		// The message does not quote the intent, so that a deployment does not change the views of older checkpoints.
 		return conditionFalse(fleetstatus.ReasonNotIntended, "the fleet should run another configuration", in.Modified)
@@ -346,7 +345,7 @@ func (in *checkpointInput) intended() fleetstatus.Verdict {
 // by the template's UID.
 func (in *checkpointInput) templateExists() fleetstatus.Verdict {
 	if in.Template == nil && in.TemplateAbsence != checkpoint.Missing {
-		return unknownFromPresence(in.TemplateAbsence, "the checkpoint's template", in.Modified)
+		return unreadable(in.TemplateAbsence, "the checkpoint's template").At(in.Modified)
 	}
 	if in.Template == nil {
 		return conditionFalse(fleetstatus.ReasonTemplateMissing, fmt.Sprintf("template %s does not exist", in.templateName), in.Modified)

@@ -33,20 +33,26 @@ func conditionUnknown(reason checkpoint.Reason, message string, since time.Time)
 	return fleetstatus.Verdict{Status: metav1.ConditionUnknown, Reason: reason, Message: message, Since: since}
 }
 
-// unknownFromPresence returns an Unknown state that explains why an object is unavailable. The
-// argument what names the object in the message.
-func unknownFromPresence(absence checkpoint.Presence, what string, since time.Time) fleetstatus.Verdict {
+// unreadable returns an Unknown verdict that explains why the inventory lacks an object, or nil if the object does not
+// exist. what names the object in the message.
+func unreadable(absence checkpoint.Presence, what string) *fleetstatus.Verdict {
+	if absence == checkpoint.Missing {
+		return nil
+	}
 	reason, message := absence.Reason()
-	return conditionUnknown(reason, what+": "+message, since)
+	return new(fleetstatus.Unknown(reason, "%s: %s", what, message))
 }
 
-// unknownAsTrue maps Unknown to True. It is used for requirements that block only when they are
-// known to be False.
-func unknownAsTrue(f fleetstatus.Verdict) fleetstatus.Verdict {
-	if f.Status == metav1.ConditionUnknown {
-		f.Status = metav1.ConditionTrue
+func verdictOf(c metav1.Condition) fleetstatus.Verdict {
+	return fleetstatus.Verdict{Status: c.Status, Reason: checkpoint.Reason(c.Reason), Message: c.Message, Since: c.LastTransitionTime.Time}
+}
+
+// unknownAsTrue is for requirements that block only when they are known to be False.
+func unknownAsTrue(v fleetstatus.Verdict) fleetstatus.Verdict {
+	if v.Status == metav1.ConditionUnknown {
+		v.Status = metav1.ConditionTrue
 	}
-	return f
+	return v
 }
 
 func newCondition(conditionType string, v fleetstatus.Verdict) metav1.Condition {

@@ -8,22 +8,23 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-// Deltas live too briefly to be watched, so the inventory verifies only their parents. It learns about the delta itself
-// from rehearsals, and from a caller that has read it.
+// Until the intended output has a checkpoint, a recovery rebuilds it from an earlier checkpoint (the parent) and a delta.
+// The inventory verifies only the parent, because the delta's Secret exists for seconds and is not watched. A damaged
+// delta shows up as a failed rehearsal, or is reported by a caller that has read it (SetDeltaProblem).
 
 // Delta describes the delta from which a recovery would rebuild the intended output.
 type Delta struct {
-	// Reference is the SHA-256 of the delta, and Output the intended output.
+	// Reference is the SHA-256 of the delta. Applying the delta to Parent yields Output.
 	Reference string
 	Output    checkpoint.OutputID
 	Parent    *views.RetainedCheckpoint
 }
 
-// NeededDelta returns the delta on which a template's last view relies, or nil.
+// NeededDelta returns the delta that a recovery of the template's fleet needs, as of the last Update, or nil.
 func (n *Namespace) NeededDelta(template string) *Delta { return n.intents[template].neededDelta }
 
-// SetDeltaProblem reports that the result of NeededDelta is damaged (False) or could not be read (Unknown). It is meant
-// for an inventory whose objects no longer change.
+// SetDeltaProblem records that the result of NeededDelta is damaged (False) or could not be read (Unknown). The problem
+// is never cleared, so use it only if the objects no longer change, as in a backup.
 func (n *Namespace) SetDeltaProblem(template string, problem fleetstatus.Verdict) {
 	n.deltaProblems[template] = &problem
 	n.staleTemplates.Insert(template)
@@ -37,9 +38,11 @@ func (n *Namespace) AwaitsCheckpoint(template string) bool {
 // neededDelta returns nil unless the intent has a signed delta with a promoted parent, and no checkpoint of its own.
 func (in *intentInput) neededDelta() *Delta {
 	intent := &in.Intent.Value
-	hasDelta := intent.Origin.Delta != "" && intent.Origin.HMAC != "" && !in.Template.Strict
-	hasPointers := in.Output != nil && !in.Output.Terminating
-	if !hasDelta || !hasPointers || !in.Leases.readable() || slices.ContainsFunc(in.Output.Pointers, in.supersedesDelta) {
+	hasSignedDelta := intent.Origin.Delta != "" && intent.Origin.HMAC != ""
+	if !hasSignedDelta || in.Template.Strict || in.Leases.Unreadable != nil {
+		return nil
+	}
+	if in.Output == nil || in.Output.Terminating || slices.ContainsFunc(in.Output.Pointers, in.supersedesDelta) {
 		return nil
 	}
 	for _, v := range in.Checkpoints {
@@ -51,8 +54,8 @@ func (in *intentInput) neededDelta() *Delta {
 	return nil
 }
 
-// supersedesDelta reports whether a pointer's checkpoint decides the verdict, as it does even if it is damaged or missing.
-// The delta still counts while that checkpoint is being verified.
+// supersedesDelta reports whether p points to the checkpoint of the intended output. A recovery then ignores the delta,
+// even if that checkpoint is damaged or missing. Until its verification has ended, the view still relies on the delta.
 func (in *intentInput) supersedesDelta(p checkpoint.Pointer) bool {
 	if p.Checksum != in.Intent.Value.Checksum {
 		return false
@@ -71,8 +74,7 @@ func (in *intentInput) supersedesDelta(p checkpoint.Pointer) bool {
 func (in *intentInput) recoverableFromDelta(d *Delta) fleetstatus.Verdict {
 	since := in.recordedAt()
 	ofParent := func(conditionType string) fleetstatus.Verdict {
-		c := FindCondition(d.Parent.Status.Conditions, conditionType)
-		return fleetstatus.Verdict{Status: c.Status, Reason: checkpoint.Reason(c.Reason), Message: c.Message, Since: c.LastTransitionTime.Time}
+		return verdictOf(FindCondition(d.Parent.Status.Conditions, conditionType))
 	}
 	parent := "checkpoint " + d.Parent.Name + ", the parent of the delta"
 	requirements := []requirement{
@@ -83,8 +85,9 @@ func (in *intentInput) recoverableFromDelta(d *Delta) fleetstatus.Verdict {
 	if in.DeltaProblem != nil {
 		requirements = append(requirements, requirement{in.DeltaProblem.At(since), fleetstatus.ReasonNotVerified, onlyDelta})
 	}
-	requirements = append(requirements, requirement{in.hasLeader(since), fleetstatus.ReasonNoLeader, "no leader"})
-	if rehearsed, current := in.rehearsed(since); current || !in.isBeforeCheckpointDue() {
+	requirements = append(requirements, in.leaderRequirement(since))
+	// A delta may lack a rehearsal only until its checkpoint is due.
+	if rehearsed, isBinding := in.rehearsed(since); isBinding || !in.isBeforeCheckpointDue() {
 		requirements = append(requirements, requirement{rehearsed, rehearsed.Reason, onlyDelta})
 	}
 	message := "the intended output would be rebuilt from checkpoint " + d.Parent.Name + " and a delta"

@@ -57,7 +57,9 @@ type Evaluation struct {
 //
 // setCheckpoint returns the complete view that the inventory should keep. setIntent receives a nil
 // view if the template does not exist.
-func (n *Namespace) Update(setCheckpoint func(*Evaluation) *views.RetainedCheckpoint, setIntent func(template string, view *views.DeploymentIntent)) {
+func (n *Namespace) Update(
+	setCheckpoint func(*Evaluation) *views.RetainedCheckpoint, setIntent func(template string, view *views.DeploymentIntent),
+) {
 	for len(n.staleCheckpoints) > 0 {
 		stale := n.staleCheckpoints
 		n.staleCheckpoints = sets.Set[string]{}
@@ -80,20 +82,20 @@ func (n *Namespace) updateCheckpoint(name string, setCheckpoint func(*Evaluation
 	}
 	n.staleTemplates.Insert(entry.templateName)
 	result := n.evaluate(entry)
-	lostFile := len(entry.missingFiles) > 0 && !entry.outlivedFiles
-	if lostFile && entry.view != nil && result.View.Status.Position == views.PositionUnpromoted {
+	mayBeDeleted := len(entry.missingFiles) > 0 && !entry.confirmedToExist
+	if mayBeDeleted && entry.view != nil && result.View.Status.Position == views.PositionUnpromoted {
 		setCheckpoint(&Evaluation{Name: name, View: entry.view, MayBePruned: true})
 		return
 	}
 
 	entry.view = setCheckpoint(result)
 	v := &result.Verdict
-	if summary := (verdictSummary{v.State, v.SetIDForm, v.SetIDs, v.Acknowledged}); !reflect.DeepEqual(summary, entry.summary) {
-		entry.summary = summary
-		if writtenByHAPTIC := entry.StoredEvidence == ""; writtenByHAPTIC {
-			maps.Copy(n.staleCheckpoints, n.checkpointsByTemplate[entry.templateName])
-		}
+	summary := verdictSummary{v.State, v.SetIDForm, v.SetIDs, v.Acknowledged}
+	writtenByHAPTIC := entry.StoredEvidence == ""
+	if writtenByHAPTIC && !reflect.DeepEqual(summary, entry.summary) {
+		maps.Copy(n.staleCheckpoints, n.checkpointsByTemplate[entry.templateName])
 	}
+	entry.summary = summary
 }
 
 // evaluate computes the verdict and view of one checkpoint.
@@ -167,7 +169,9 @@ type verification struct {
 //
 // Every write of a Lease evaluates the checkpoints again, and a checkpoint can have thousands of files. A complete
 // verification is therefore kept until one of its inputs changes. For unpromoted checkpoints, see maxKeptUnpromoted.
-func (n *Namespace) verify(entry *checkpointEntry, template checkpoint.TemplateRef, pointer *checkpoint.Pointer, result *Evaluation) *verification {
+func (n *Namespace) verify(
+	entry *checkpointEntry, template checkpoint.TemplateRef, pointer *checkpoint.Pointer, result *Evaluation,
+) *verification {
 	v := &verification{template: template, modified: entry.modified}
 	pendingEvidence := "" // the evidence digest, if its content checksum is not yet known
 	v.verdict = checkpoint.VerifySummary(checkpoint.VerifyInput{
@@ -175,10 +179,10 @@ func (n *Namespace) verify(entry *checkpointEntry, template checkpoint.TemplateR
 		Checkpoint: entry.CheckpointSummary,
 		Pointer:    pointer,
 		Child: func(kind, name string) (*checkpoint.ChildSummary, checkpoint.Presence) {
-			child, presence := n.child(entry, File{kind, name})
-			if child != nil {
-				v.modified = timeutil.Latest(v.modified, child.modified)
-				return &child.ChildSummary, presence
+			file, presence := n.lookUpFile(entry, File{kind, name})
+			if file != nil {
+				v.modified = timeutil.Latest(v.modified, file.modified)
+				return &file.ChildSummary, presence
 			}
 			if presence == checkpoint.Pending {
 				// The watch for this kind may be lagging, or its selector may exclude the object.
@@ -187,7 +191,8 @@ func (n *Namespace) verify(entry *checkpointEntry, template checkpoint.TemplateR
 			return nil, presence
 		},
 		ContentChecksum: func(evidence string) (checksum string, known bool) {
-			if checksum, known = entry.checksumOf(evidence); !known {
+			checksum, known = entry.checksumOf(evidence)
+			if !known {
 				pendingEvidence = evidence
 			}
 			return checksum, known
@@ -202,7 +207,11 @@ func (n *Namespace) verify(entry *checkpointEntry, template checkpoint.TemplateR
 	}
 	switch {
 	case pendingEvidence != "":
-		entry.pendingChecksum = &ChecksumRequest{facts: entry.CheckpointSummary, artifacts: v.verdict.Artifacts, evidence: pendingEvidence}
+		entry.pendingChecksum = &ChecksumRequest{
+			summary:   entry.CheckpointSummary,
+			artifacts: v.verdict.Artifacts,
+			evidence:  pendingEvidence,
+		}
 	case pointer != nil:
 		entry.verification = v
 		v.pointer = new(*pointer)
@@ -213,23 +222,22 @@ func (n *Namespace) verify(entry *checkpointEntry, template checkpoint.TemplateR
 	return v
 }
 
-// child looks up a file that a checkpoint references. A file that has not been seen is Pending until it is known
+// lookUpFile returns a file that a checkpoint references. A file that has not been seen is Pending until it is known
 // to be missing or unreadable.
-func (n *Namespace) child(r *checkpointEntry, key File) (*storedFile, checkpoint.Presence) {
-	if f := n.files[key]; f != nil && f.child != nil {
-		return f.child, checkpoint.Present
+func (n *Namespace) lookUpFile(entry *checkpointEntry, key File) (*storedFile, checkpoint.Presence) {
+	if f := n.files[key]; f != nil && f.stored != nil {
+		return f.stored, checkpoint.Present
 	}
-	presence := n.absence(key.Kind, key.Name, &r.Meta)
-	if presence == checkpoint.Pending && r.missingFiles[key] {
+	presence := n.absence(key.Kind, key.Name, &entry.Meta)
+	if presence == checkpoint.Pending && entry.missingFiles[key] {
 		presence = checkpoint.Missing
 	}
 	return nil, presence
 }
 
-// loadInput collects the verdicts of all promoted checkpoints of r's template, which decide
-// whether HAPTIC would load r.
-func (n *Namespace) loadInput(r *checkpointEntry, t checkpoint.TemplateRef, acquired time.Time) loadInput {
-	in := loadInput{writtenByHoldfast: r.StoredEvidence != ""}
+// loadInput collects the verdicts of all promoted checkpoints of the template, which decide whether HAPTIC would load entry.
+func (n *Namespace) loadInput(entry *checkpointEntry, t checkpoint.TemplateRef, acquired time.Time) loadInput {
+	in := loadInput{writtenByHoldfast: entry.StoredEvidence != ""}
 	output := n.outputs[checkpoint.OrdinaryName(t.Name)]
 	if in.writtenByHoldfast || output == nil {
 		return in
@@ -277,24 +285,24 @@ func (n *Namespace) leadershipOf(template string) leadership {
 			l.RecoveryEvent = n.currentRecoveryEvent(t, output)
 		}
 	}
-	l.Leases.Absence = n.absence(KindLease, "", nil)
+	l.Leases.Unreadable = unreadable(n.absence(KindLease, "", nil), "Leases")
 	return l
 }
 
-// intent computes the DeploymentIntent of a template. It returns nil if the template does not
-// exist.
+// intent computes the DeploymentIntent of a template. It returns nil if the template does not exist.
 func (n *Namespace) intent(name string) *views.DeploymentIntent {
 	t := n.templates[name]
 	if t == nil {
 		return nil
 	}
-	in := intentInput{leadership: n.leadershipOf(name), Absence: n.absence(v1alpha1.KindCfg, checkpoint.OrdinaryName(name), nil), Now: n.now}
-	for each := range n.checkpointsByTemplate[name] {
-		v := n.checkpoints[each].view
+	in := intentInput{leadership: n.leadershipOf(name), Now: n.now}
+	in.CheckpointsUnreadable = unreadable(n.absence(v1alpha1.KindCfg, checkpoint.OrdinaryName(name), nil), "checkpoints")
+	for storedName := range n.checkpointsByTemplate[name] {
+		v := n.checkpoints[storedName].view
 		if v == nil {
 			continue
 		}
-		in.Absence = checkpoint.Missing // HAProxyCfgs are evidently readable, so an absent one does not exist
+		in.CheckpointsUnreadable = nil // this one has been read
 		// The intent is evaluated at every event, so pass on only the checkpoints that are promoted or intended.
 		if v.Status.Position != views.PositionUnpromoted || v.Status.Checksum == in.Intent.Value.Checksum {
 			in.Checkpoints = append(in.Checkpoints, v)
@@ -315,7 +323,7 @@ func (n *Namespace) intent(name string) *views.DeploymentIntent {
 	entry := intentEntry{templateUID: t.UID, conditions: v.Status.Conditions, neededDelta: in.neededDelta()}
 	isPending := v.Status.Recovery == views.IntentPending
 	hasRecentDelta := entry.neededDelta != nil && in.isBeforeCheckpointDue()
-	entry.awaitsCheckpoint = isPending || (hasRecentDelta && in.expectsCheckpoint())
+	entry.awaitsCheckpoint = isPending || (hasRecentDelta && in.isLeaderOnSchedule())
 	if isPending || hasRecentDelta {
 		entry.deadline = in.checkpointDueAt()
 	}
@@ -327,7 +335,7 @@ func (n *Namespace) intent(name string) *views.DeploymentIntent {
 // the bytes of all files, which the inventory does not keep. The request holds the digests that
 // those bytes must match.
 type ChecksumRequest struct {
-	facts     *checkpoint.CheckpointSummary
+	summary   *checkpoint.CheckpointSummary
 	artifacts []checkpoint.ArtifactVerdict
 	evidence  string
 }
@@ -355,7 +363,7 @@ func (r *ChecksumRequest) Compute(load func(File) ([]byte, error)) (string, erro
 	for i := range r.artifacts {
 		stored[r.artifacts[i].Descriptor] = &r.artifacts[i]
 	}
-	return checkpoint.StreamContentChecksum(r.facts, func(d checkpoint.Descriptor) ([]byte, error) {
+	return checkpoint.StreamContentChecksum(r.summary, func(d checkpoint.Descriptor) ([]byte, error) {
 		artifact := stored[d]
 		content, err := load(File{artifact.Kind, artifact.Object})
 		if err == nil && checkpoint.FileChecksum(content) != artifact.Checksum {
@@ -370,8 +378,8 @@ func (r *ChecksumRequest) Compute(load func(File) ([]byte, error)) (string, erro
 
 // PendingChecksum returns the open ChecksumRequest of a checkpoint, or nil if there is none.
 func (n *Namespace) PendingChecksum(name string) *ChecksumRequest {
-	if r := n.checkpoints[name]; r != nil {
-		return r.pendingChecksum
+	if entry := n.checkpoints[name]; entry != nil {
+		return entry.pendingChecksum
 	}
 	return nil
 }
@@ -379,14 +387,14 @@ func (n *Namespace) PendingChecksum(name string) *ChecksumRequest {
 // SetContentChecksum caches the result of request.Compute. The result is keyed by the evidence
 // digest of the content, so it remains valid even if objects changed in the meantime.
 func (n *Namespace) SetContentChecksum(name string, request *ChecksumRequest, checksum string) {
-	r := n.checkpoints[name]
-	if r == nil || r.UID != request.facts.UID {
+	entry := n.checkpoints[name]
+	if entry == nil || entry.UID != request.summary.UID {
 		return
 	}
-	if _, known := r.checksumOf(request.evidence); !known {
-		kept := r.checksums[max(0, len(r.checksums)+1-maxCachedChecksums):]
+	if _, known := entry.checksumOf(request.evidence); !known {
+		kept := entry.checksums[max(0, len(entry.checksums)+1-maxCachedChecksums):]
 		// Append to a copy. The backing array may be shared with the checkpoint's previous entry.
-		r.checksums = append(slices.Clip(kept), checksumEntry{request.evidence, checksum})
+		entry.checksums = append(slices.Clip(kept), checksumEntry{request.evidence, checksum})
 	}
 	n.markForVerification(name)
 }

@@ -53,10 +53,9 @@ func (n *Namespace) proxiesOf(in *leadership, output *OrdinaryCfg) *proxies {
 			pods = append(pods, withReportedProgress(stored.Pod, report))
 		}
 	}
-	// An absent pod counts as Missing only if pods are readable.
-	hasAllPods := in.allPodsLabeled(len(pods)) && n.absence(KindPod, "", nil) == checkpoint.Missing
+	podsAreReadable := n.absence(KindPod, "", nil) == checkpoint.Missing // only then does an absent pod not exist
 	switch {
-	case hasAllPods:
+	case podsAreReadable && in.allPodsLabeled(len(pods)):
 		fleetstatus.SortPods(pods)
 		ready, total := fleetstatus.Count(pods)
 		return &proxies{pods: pods, ready: ready, total: total}
@@ -146,31 +145,36 @@ func (in *leadership) unreported() fleetstatus.Verdict {
 	l := &in.Leases
 	switch {
 	case in.controller() == views.ControllerHAPTIC:
-		return conditionUnknown(fleetstatus.ReasonNotReported, "HAPTIC has stored no failure, but it does not report whether its changes are deployed in time", in.Template.Created)
-	case !l.readable():
-		return unknownFromPresence(l.Absence, "Leases", in.Template.Created)
+		const message = "HAPTIC has stored no failure, but it does not report whether its changes are deployed in time"
+		return conditionUnknown(fleetstatus.ReasonNotReported, message, in.Template.Created)
+	case l.Unreadable != nil:
+		return l.Unreadable.At(in.Template.Created)
 	}
-	message := fmt.Sprintf("no leader has written the Lease %s in the last %s", checkpoint.ReportLeaseName(in.Template.Name), fleetstatus.MaxAge)
+	name := checkpoint.ReportLeaseName(in.Template.Name)
+	message := fmt.Sprintf("no leader has written the Lease %s in the last %s", name, fleetstatus.MaxAge)
 	return conditionUnknown(fleetstatus.ReasonReportMissing, message, timeutil.Latest(in.Template.Created, l.ReportExpired))
 }
 
 // rendering says whether a leader turns changes into deployments.
 func (in *leadership) rendering() fleetstatus.Verdict {
 	l := &in.Leases
-	if refusal, refused := in.termRefusal(); refused {
-		return refusal
+	if failure := in.electionFailure(); failure.IsFalse() {
+		return failure
 	}
 	switch report := in.freshReport(); {
 	case !l.Expired.IsZero():
-		return conditionFalse(fleetstatus.ReasonNoLeader, fmt.Sprintf("no controller renews the Lease %s, so routes are not updated", l.ElectionName), l.Expired)
+		message := fmt.Sprintf("no controller renews the Lease %s, so routes are not updated", l.ElectionName)
+		return conditionFalse(fleetstatus.ReasonNoLeader, message, l.Expired)
 	case in.controller() == views.ControllerHAPTIC:
 		return in.hapticRendering()
-	case in.lastLedByRecovery(), report == nil && l.readable() && in.leaderless():
-		return conditionFalse(fleetstatus.ReasonNoLeader, fmt.Sprintf("no controller holds the Lease %s, so routes are not updated", l.ElectionName), in.lastChanged())
+	case in.lastLedByRecovery(), report == nil && l.Unreadable == nil && in.leaderless():
+		message := fmt.Sprintf("no controller holds the Lease %s, so routes are not updated", l.ElectionName)
+		return conditionFalse(fleetstatus.ReasonNoLeader, message, in.lastChanged())
 	case report == nil:
 		return in.unreported()
 	case report.Rendering.IsTrue() && !in.Template.Standalone && report.Holder != l.Election.Holder:
-		return conditionUnknown(fleetstatus.ReasonProgressing, "the last report is from a controller that no longer leads", in.lastChanged())
+		const message = "the last report is from a controller that no longer leads"
+		return conditionUnknown(fleetstatus.ReasonProgressing, message, in.lastChanged())
 	default:
 		return report.Rendering
 	}
@@ -204,9 +208,11 @@ func (in *leadership) inUse() fleetstatus.Verdict {
 	case report == nil:
 		return in.unreported()
 	case report.Generation < in.Template.Generation:
-		return conditionUnknown(fleetstatus.ReasonProgressing, fmt.Sprintf("the leader has not reported on generation %d yet", in.Template.Generation), report.InUse.Since)
+		message := fmt.Sprintf("the leader has not reported on generation %d yet", in.Template.Generation)
+		return conditionUnknown(fleetstatus.ReasonProgressing, message, report.InUse.Since)
 	case report.Pin.Value != in.pin():
-		return conditionUnknown(fleetstatus.ReasonProgressing, "the leader has not reported on the change of the pin yet", report.InUse.Since)
+		const message = "the leader has not reported on the change of the pin yet"
+		return conditionUnknown(fleetstatus.ReasonProgressing, message, report.InUse.Since)
 	default:
 		return in.Template.withError(report.InUse)
 	}

@@ -48,7 +48,8 @@ func (t *Template) hapticFailure() fleetstatus.Verdict {
 	if hapticFailures[reason] == "" {
 		reason = fleetstatus.ReasonConfigInvalid // a later release of HAPTIC may have more reasons
 	}
-	return conditionFalse(reason, hapticFailures[reason]+". The template's Validated condition has the error", timeutil.Latest(t.Created, c.LastTransitionTime.Time))
+	message := hapticFailures[reason] + ". The template's Validated condition has the error"
+	return conditionFalse(reason, message, timeutil.Latest(t.Created, c.LastTransitionTime.Time))
 }
 
 // recoveryEvent is an event about a recovery. HAPTIC emits those only while rendering fails.
@@ -123,7 +124,8 @@ func withHAPTICProgress(pod fleetstatus.Pod, output *OrdinaryCfg, intent *fencin
 
 func (in *leadership) hapticRendering() fleetstatus.Verdict {
 	if e := in.RecoveryEvent; e != nil {
-		return conditionFalse(e.reason, "HAPTIC could not render, and has stored no checkpoint since. The template's events have the error", e.lastSeen)
+		const message = "HAPTIC could not render, and has stored no checkpoint since. The template's events have the error"
+		return conditionFalse(e.reason, message, e.lastSeen)
 	}
 	if failure := in.Template.hapticFailure(); failure.Reason == fleetstatus.ReasonHAProxyValidationFailed {
 		return failure

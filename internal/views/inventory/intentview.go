@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
@@ -21,10 +20,10 @@ import (
 // intentInput holds the data from which a DeploymentIntent is computed.
 type intentInput struct {
 	leadership
-	// Checkpoints are the views of the template's promoted or intended checkpoints. If there are none, Absence tells
-	// whether they are missing or unavailable.
+	// Checkpoints are the views of the template's promoted or intended checkpoints.
 	Checkpoints []*views.RetainedCheckpoint
-	Absence     checkpoint.Presence
+	// CheckpointsUnreadable is an Unknown verdict that says why checkpoints cannot be read, or nil if they can.
+	CheckpointsUnreadable *fleetstatus.Verdict
 	// Output is the ordinary HAProxyCfg, and DeltaProblem the argument of SetDeltaProblem. Either may be nil.
 	Output       *OrdinaryCfg
 	DeltaProblem *fleetstatus.Verdict
@@ -54,7 +53,7 @@ func (in *intentInput) view() *views.DeploymentIntent {
 			IgnoreTraffic: in.Template.IgnoreTraffic,
 		},
 	}
-	in.describe(&v.Status)
+	in.describeIntent(&v.Status)
 	intended := in.intendedCheckpoint()
 	if intended != nil {
 		v.Status.Checkpoint = intended.Name
@@ -69,7 +68,7 @@ func (in *intentInput) view() *views.DeploymentIntent {
 		newCondition(views.ConditionRendering, rendering),
 		newCondition(views.ConditionServing, serving),
 		newCondition(views.ConditionRecoverable, recoverable),
-		newCondition(views.ConditionRehearsed, in.ifLeasesKnown(rehearsed)),
+		newCondition(views.ConditionRehearsed, in.ifLeasesReadable(rehearsed)),
 		newCondition(views.ConditionPublished, in.Published),
 	}
 	// "kubectl wait" ignores a condition that is older than the object's generation, and falls back to
@@ -79,15 +78,15 @@ func (in *intentInput) view() *views.DeploymentIntent {
 	}
 	v.Status.Ready = statusOf(v.Status.Conditions, views.ConditionReady)
 	v.Status.Recoverable = statusOf(v.Status.Conditions, views.ConditionRecoverable)
-	v.Status.Recovery = in.state(recoverable)
+	v.Status.Recovery = in.recoveryState(recoverable)
 	v.Status.StartFrom = outputSources[in.startFrom(recoverable)]
 	v.Status.Warnings = in.warnings(&v.Status)
 	v.Status.Reason = worstReason(&v.Status)
 	return v
 }
 
-// describe fills in the fields that come from the stored intent: its Lease, its output, the canaries and an active recovery.
-func (in *intentInput) describe(status *views.DeploymentIntentStatus) {
+// describeIntent fills in the fields that come from the stored intent: its Lease, its output, the canaries and an active recovery.
+func (in *intentInput) describeIntent(status *views.DeploymentIntentStatus) {
 	if in.Intent.Source == fencing.SourceNone {
 		return
 	}
@@ -159,13 +158,12 @@ func recoveryRank(v *views.RetainedCheckpoint) int {
 	return 0
 }
 
-// ifLeasesKnown returns state, which was computed from the Leases. If the Leases are unavailable,
-// it returns Unknown instead.
-func (in *intentInput) ifLeasesKnown(state fleetstatus.Verdict) fleetstatus.Verdict {
-	if !in.Leases.readable() {
-		return unknownFromPresence(in.Leases.Absence, "Leases", in.Template.Created)
+// ifLeasesReadable returns a verdict that was computed from the Leases, or Unknown if they cannot be read.
+func (in *intentInput) ifLeasesReadable(v fleetstatus.Verdict) fleetstatus.Verdict {
+	if in.Leases.Unreadable != nil {
+		return in.Leases.Unreadable.At(in.Template.Created)
 	}
-	return state
+	return v
 }
 
 // missingCheckpoint explains why no checkpoint holds the intended output.
@@ -188,38 +186,39 @@ func (in *intentInput) missingCheckpoint() fleetstatus.Verdict {
 		}
 		return found
 	}
-	if len(in.Checkpoints) == 0 && in.Absence != checkpoint.Missing {
-		return unknownFromPresence(in.Absence, "checkpoints", in.lastChanged())
+	if in.CheckpointsUnreadable != nil {
+		return in.CheckpointsUnreadable.At(in.lastChanged())
 	}
-	return conditionFalse(fleetstatus.ReasonNoCheckpoint, fmt.Sprintf("no checkpoint holds plan %s with checksum %s. This is normal for one publish interval after a deployment. "+
-		"If it persists, recovery rejects all older checkpoints until a new output is rendered and deployed",
-		in.Intent.Value.PlanID, in.Intent.Value.Checksum), in.lastChanged())
+	const format = "no checkpoint holds plan %s with checksum %s. This is normal for one publish interval after a deployment. " +
+		"If it persists, recovery rejects all older checkpoints until a new output is rendered and deployed"
+	return fleetstatus.False(fleetstatus.ReasonNoCheckpoint, format, in.Intent.Value.PlanID, in.Intent.Value.Checksum).At(in.lastChanged())
 }
 
-// recoverable reports False if no term or no pod can start, or if the leader's
-// rehearsal failed. Otherwise it judges the delta, or copies the Recoverable condition of the intended checkpoint.
+// recoverable reports False if no term or no pod can start, or if the leader's rehearsal failed. Otherwise the verdict
+// is that of the delta, or of the intended checkpoint.
 func (in *intentInput) recoverable(intended *views.RetainedCheckpoint) fleetstatus.Verdict {
-	if refusal, refused := in.termRefusal(); refused {
-		return refusal
+	if failure := in.electionFailure(); failure.IsFalse() {
+		return failure
 	}
 	if obstacle, _ := in.startObstacle(); obstacle.IsFalse() {
 		return obstacle
 	}
-	if r, _ := in.rehearsed(in.lastChanged()); r.Status == metav1.ConditionFalse {
+	if r, _ := in.rehearsed(in.lastChanged()); r.IsFalse() {
 		return conditionFalse(r.Reason, "the leader cannot start replacement pods: "+r.Message, r.Since)
 	}
 	if d := in.neededDelta(); d != nil {
 		return in.recoverableFromDelta(d)
 	}
 	if intended == nil {
-		missing := in.ifLeasesKnown(in.missingCheckpoint())
-		return combineRequirements([]requirement{{missing, fleetstatus.ReasonNoCheckpoint, "there is no checkpoint to recover from"}}, "", "")
+		missing := in.ifLeasesReadable(in.missingCheckpoint())
+		hasCheckpoint := requirement{missing, fleetstatus.ReasonNoCheckpoint, "there is no checkpoint to recover from"}
+		return combineRequirements([]requirement{hasCheckpoint}, "", "")
 	}
-	condition := meta.FindStatusCondition(intended.Status.Conditions, views.ConditionRecoverable)
-	message := fmt.Sprintf("checkpoint %s: %s", intended.Name, condition.Message)
+	verdict := verdictOf(FindCondition(intended.Status.Conditions, views.ConditionRecoverable))
+	verdict.Message = fmt.Sprintf("checkpoint %s: %s", intended.Name, verdict.Message)
 	retained := FindCondition(in.Template.Conditions, v1alpha1.ConditionRetained)
-	if condition.Reason == string(fleetstatus.ReasonNotPromoted) && retained.Status == metav1.ConditionFalse {
-		message = fmt.Sprintf("checkpoint %s is not promoted: %s", intended.Name, retained.Message)
+	if verdict.Reason == fleetstatus.ReasonNotPromoted && retained.Status == metav1.ConditionFalse {
+		verdict.Message = fmt.Sprintf("checkpoint %s is not promoted: %s", intended.Name, retained.Message)
 	}
-	return fleetstatus.Verdict{Status: condition.Status, Reason: checkpoint.Reason(condition.Reason), Message: message, Since: condition.LastTransitionTime.Time}
+	return verdict
 }

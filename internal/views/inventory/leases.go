@@ -3,6 +3,7 @@ package inventory
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -29,8 +30,8 @@ const (
 	hapticElectionName = "haptic-leader"
 )
 
-// Lease is a stored Lease, parsed as a leader-election Lease, a retained-state Lease and a report Lease.
-// Its actual role depends on the templates, which may not be known yet.
+// Lease is a stored Lease, parsed in every role that it could have. Its actual role depends on the templates, which may
+// not be known yet.
 type Lease struct {
 	Election fencing.ElectionLease
 	Retained fencing.RetainedLease
@@ -46,16 +47,15 @@ type Lease struct {
 
 // Leases holds the data of a template's Leases.
 type Leases struct {
-	// Absence tells why a Lease would not be in the inventory. Any value other than Missing means
-	// that Leases are unavailable.
-	Absence                    checkpoint.Presence
+	// Unreadable is an Unknown verdict that says why Leases cannot be read, or nil if they can.
+	Unreadable                 *fleetstatus.Verdict
 	ElectionName, RetainedName string
 	// Lease combines the fields of the leader-election, retained-state and report Leases.
 	Lease
 	// ReportExpired is when the report became too old. It is zero while the report is fresh.
 	ReportExpired time.Time
-	// Recovery is the rehearsal in the recovery controller's report. It is nil if that report is missing or too old.
-	Recovery *fencing.Rehearsal
+	// RecoveryRehearsal is from the recovery controller's report. It is nil if that report is missing or too old.
+	RecoveryRehearsal *fencing.Rehearsal
 	// RecoveryPin is the result of the pin in the same report.
 	RecoveryPin fleetstatus.Pin
 }
@@ -69,8 +69,7 @@ func (t *Template) electionNames() []string {
 	return []string{t.Name + electionSuffix, hapticElectionName}
 }
 
-// leasesOf finds the Leases of a template. Standalone templates have no
-// leader-election Lease.
+// leasesOf finds the Leases of a template. Standalone templates have no leader-election Lease.
 func leasesOf(t *Template, stored map[string]*Lease) Leases {
 	leases := Leases{RetainedName: checkpoint.RetainedStateLeaseName(t.Name)}
 	if r := stored[leases.RetainedName]; r != nil {
@@ -83,7 +82,7 @@ func leasesOf(t *Template, stored map[string]*Lease) Leases {
 		leases.ReportExpired = r.Expired
 	}
 	if r := stored[checkpoint.RecoveryLeaseName(t.Name)]; reportsOnTemplate(r) && r.Expired.IsZero() {
-		leases.Recovery = r.Report.Rehearsal
+		leases.RecoveryRehearsal = r.Report.Rehearsal
 		leases.RecoveryPin = r.Report.Pin
 	}
 	candidates := t.electionNames()
@@ -109,11 +108,11 @@ func LeaseNames(template *unstructured.Unstructured) []string {
 }
 
 func (t *Template) leaseNames() []string {
-	return append(t.electionNames(), checkpoint.RetainedStateLeaseName(t.Name), checkpoint.ReportLeaseName(t.Name), checkpoint.RecoveryLeaseName(t.Name))
+	return append(t.electionNames(),
+		checkpoint.RetainedStateLeaseName(t.Name), checkpoint.ReportLeaseName(t.Name), checkpoint.RecoveryLeaseName(t.Name))
 }
 
-// leadership holds a template, its Leases, its effective intent and its pods. Both kinds of view depend on
-// it.
+// leadership holds a template, its Leases, its effective intent and its pods. Both kinds of view depend on it.
 type leadership struct {
 	// Template is nil only for a checkpoint whose template is not in the inventory.
 	Template *Template
@@ -130,19 +129,12 @@ type leadership struct {
 func (in *leadership) recordedAt() time.Time {
 	intent := &in.Intent.Value
 	// The history is newest first. Only its first entry that is not a recovery can describe the intent.
-	for _, e := range intent.History {
-		if e.Outcome != fencing.OutcomeRecovery {
-			if e.PlanID == intent.PlanID && e.Checksum == intent.Checksum {
-				return e.Last
-			}
-			break
-		}
+	i := slices.IndexFunc(intent.History, func(e fencing.HistoryEntry) bool { return e.Outcome != fencing.OutcomeRecovery })
+	if i >= 0 && intent.History[i].PlanID == intent.PlanID && intent.History[i].Checksum == intent.Checksum {
+		return intent.History[i].Last
 	}
 	return in.Leases.lastChanged()
 }
-
-// readable reports whether the inventory has all Leases, so that one that it lacks does not exist.
-func (l *Leases) readable() bool { return l.Absence == checkpoint.Missing }
 
 // lastChanged returns when the leader-election or the retained-state Lease last changed, ignoring renewals.
 func (l *Leases) lastChanged() time.Time { return timeutil.Latest(l.Acquired, l.Recorded) }
@@ -151,51 +143,52 @@ func (in *leadership) lastChanged() time.Time {
 	return timeutil.Latest(in.Template.Created, in.Leases.lastChanged())
 }
 
-// leaderHasClaimed reports whether the intent was written in the term of the current leader.
-func (in *leadership) leaderHasClaimed() bool {
-	l := &in.Leases.Election
-	intent := &in.Intent.Value
-	leads := l.Holder != "" && !in.lastLedByRecovery() && in.Leases.Expired.IsZero() && l.EpochErr == nil
-	sameTerm := l.Epoch == intent.Epoch && (intent.Holder == "" || intent.Holder == l.Holder)
-	claimedByElected := leads && sameTerm
-	return in.Intent.Source != fencing.SourceNone && (in.Template.Standalone || claimedByElected)
-}
-
-// termRefusal reports whether no controller can start a term, and the reason from the template's
-// LeaderElected condition. One replica may report an election failure while another one leads, so
-// the condition counts only if the Leases show no working leader.
-func (in *leadership) termRefusal() (why fleetstatus.Verdict, refused bool) {
-	if in.Template == nil || !in.Leases.readable() {
-		return fleetstatus.Verdict{}, false
-	}
-	c := FindCondition(in.Template.Conditions, v1alpha1.ConditionLeaderElected)
-	refused = c.Status == metav1.ConditionFalse && !in.leaderHasClaimed()
-	return conditionFalse(fleetstatus.ReasonNoLeader, c.Message, c.LastTransitionTime.Time), refused
-}
-
-// hasLeader is False if the leader-election Lease has expired or no controller can start a term.
-// Recovery needs a leader to configure pods. An expired Lease is no obstacle if the recovery controller would acquire it.
-func (in *leadership) hasLeader(since time.Time) fleetstatus.Verdict {
-	if refusal, refused := in.termRefusal(); refused {
-		return refusal
-	}
-	if l := &in.Leases; !l.Expired.IsZero() && in.recoveryRehearsal() == nil {
-		return conditionFalse(fleetstatus.ReasonNoLeader, fmt.Sprintf("Lease %s expired at %s, and only a leader can start pods",
-			l.ElectionName, l.Expired.UTC().Format(time.RFC3339)), l.Expired)
-	}
-	return conditionTrue("", "", since)
-}
-
-// leaderless reports whether the Leases or the template show that no controller leads right now.
-// Unlike hasLeader, it also counts a Lease that was released for a handover, or that the recovery controller holds.
+// leaderless reports whether no controller leads right now. That includes a Lease that was released for a handover, or
+// that the recovery controller holds.
 func (in *leadership) leaderless() bool {
 	if in.Template == nil {
 		return true
 	}
-	_, refused := in.termRefusal()
 	released := !in.Template.Standalone && in.Leases.Election.Holder == ""
-	vacant := released || !in.Leases.Expired.IsZero()
-	return refused || vacant || in.lastLedByRecovery()
+	expired := !in.Leases.Expired.IsZero()
+	return released || expired || in.lastLedByRecovery() || in.electionFailure().IsFalse()
+}
+
+// leaderRequirement requires that some controller could start pods. A handover does not fail it, and neither does an
+// expired Lease that the recovery controller would acquire.
+func (in *leadership) leaderRequirement(since time.Time) requirement {
+	verdict := conditionTrue("", "", since)
+	if failure := in.electionFailure(); failure.IsFalse() {
+		verdict = failure
+	} else if l := &in.Leases; !l.Expired.IsZero() && in.recoveryRehearsal() == nil {
+		expiredAt := l.Expired.UTC().Format(time.RFC3339)
+		message := fmt.Sprintf("Lease %s expired at %s, and only a leader can start pods", l.ElectionName, expiredAt)
+		verdict = conditionFalse(fleetstatus.ReasonNoLeader, message, l.Expired)
+	}
+	return requirement{verdict, fleetstatus.ReasonNoLeader, "no leader"}
+}
+
+// electionFailure returns a False verdict if the template's LeaderElected condition says that no controller can start a
+// term, and otherwise the zero value. One replica may report that while another one leads, so the Leases can overrule it.
+func (in *leadership) electionFailure() fleetstatus.Verdict {
+	if in.Template == nil || in.Leases.Unreadable != nil {
+		return fleetstatus.Verdict{}
+	}
+	elected := FindCondition(in.Template.Conditions, v1alpha1.ConditionLeaderElected)
+	if elected.Status != metav1.ConditionFalse || in.isIntentFromCurrentTerm() {
+		return fleetstatus.Verdict{}
+	}
+	return conditionFalse(fleetstatus.ReasonNoLeader, elected.Message, elected.LastTransitionTime.Time)
+}
+
+// isIntentFromCurrentTerm reports whether the controller that holds the leader-election Lease has written the intent.
+func (in *leadership) isIntentFromCurrentTerm() bool {
+	election := &in.Leases.Election
+	intent := &in.Intent.Value
+	heldByController := election.Holder != "" && !in.lastLedByRecovery() && in.Leases.Expired.IsZero()
+	sameEpoch := election.EpochErr == nil && election.Epoch == intent.Epoch
+	sameHolder := intent.Holder == "" || intent.Holder == election.Holder
+	return in.Intent.Source != fencing.SourceNone && (in.Template.Standalone || heldByController && sameEpoch && sameHolder)
 }
 
 // lastLedByRecovery reports whether the recovery controller holds the leader-election Lease, or was the last to release it.
@@ -206,7 +199,7 @@ func (in *leadership) lastLedByRecovery() bool {
 // recoveryRehearsal returns the recovery controller's rehearsal if that controller is responsible for new pods now, and
 // nil otherwise. A success only applies to the checkpoint that it tested.
 func (in *leadership) recoveryRehearsal() *fencing.Rehearsal {
-	r := in.Leases.Recovery
+	r := in.Leases.RecoveryRehearsal
 	if r == nil || !in.leaderless() {
 		return nil
 	}
@@ -216,15 +209,13 @@ func (in *leadership) recoveryRehearsal() *fencing.Rehearsal {
 	return r
 }
 
-// rehearsed returns the result of the leader's recovery rehearsal, a dry run that checks whether a
-// replacement pod would start. If no recorded result applies, current is false and the state is
-// Unknown.
+// rehearsed returns the result of the recovery rehearsal, a dry run that checks whether a replacement pod would start.
+// A success only applies to the checkpoint and the term that it tested. A failure stands until the next rehearsal,
+// because most causes, such as a quota, outlast an output.
 //
-// A success only applies to the checkpoint and the term that it tested. A failure stands until the next
-// rehearsal, because most causes, such as a quota, outlast an output.
-//
-// If the report with the result has expired, the state is Unknown but current is true, so that no checkpoint is Recoverable.
-func (in *leadership) rehearsed(since time.Time) (state fleetstatus.Verdict, current bool) {
+// isBinding means that nothing is Recoverable unless the verdict is True. It is false if no rehearsal applies yet, and
+// true if the leader has rehearsed but no longer reports.
+func (in *leadership) rehearsed(since time.Time) (_ fleetstatus.Verdict, isBinding bool) {
 	if r := in.recoveryRehearsal(); r != nil {
 		return fleetstatus.RehearsalVerdict(r), true
 	}
@@ -237,11 +228,13 @@ func (in *leadership) rehearsed(since time.Time) (state fleetstatus.Verdict, cur
 	case r == nil:
 		return conditionUnknown(fleetstatus.ReasonNotRehearsed, "no leader has recorded a recovery rehearsal", since), false
 	case in.leaderless():
-		return conditionUnknown(fleetstatus.ReasonNoLeader, "no controller leads, so the last rehearsal may be out of date", timeutil.Latest(since, in.Leases.Expired)), false
+		const message = "no controller leads, so the last rehearsal may be out of date"
+		return conditionUnknown(fleetstatus.ReasonNoLeader, message, timeutil.Latest(since, in.Leases.Expired)), false
 	case in.freshReport() == nil:
 		return in.unreported(), true
 	case r.Answer == fencing.RehearsalTrue && r.Checksum != intent.Checksum:
-		return conditionUnknown(fleetstatus.ReasonNotRehearsed, "the leader has not rehearsed a recovery of the intended output yet", since), false
+		const message = "the leader has not rehearsed a recovery of the intended output yet"
+		return conditionUnknown(fleetstatus.ReasonNotRehearsed, message, since), false
 	case r.Answer == fencing.RehearsalTrue && r.Epoch < max(intent.Epoch, in.Leases.Election.Epoch):
 		return conditionUnknown(fleetstatus.ReasonNotRehearsed, "the current leader has not rehearsed a recovery yet", since), false
 	}

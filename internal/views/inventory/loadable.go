@@ -2,7 +2,6 @@ package inventory
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -78,7 +77,8 @@ func (in *loadInput) loadable(since time.Time) fleetstatus.Verdict {
 			p.form = checkpoint.SevenListsEarly
 		}
 		if p.rejectedByHAPTIC() {
-			return conditionFalse(fleetstatus.ReasonNotLoadable, "HAPTIC rejects all checkpoints while any promoted checkpoint is damaged or has no receipt", since)
+			const message = "HAPTIC rejects all checkpoints while any promoted checkpoint is damaged or has no receipt"
+			return conditionFalse(fleetstatus.ReasonNotLoadable, message, since)
 		}
 		// If set IDs were computed but form is zero, an unknown release wrote the checkpoint. That
 		// counts as a format of its own.
@@ -91,13 +91,14 @@ func (in *loadInput) loadable(since time.Time) fleetstatus.Verdict {
 	isUncertain := func(p verdictSummary) bool { return p.form == 0 || p.state != checkpoint.Verified }
 	switch {
 	case len(forms) > 1:
-		return conditionFalse(fleetstatus.ReasonNotLoadable, fmt.Sprintf("the promoted checkpoints were written by HAPTIC %s and HAPTIC %s, and no release loads both"+resolutionHint,
-			forms[0].Releases(), forms[1].Releases()), since)
+		const format = "the promoted checkpoints were written by HAPTIC %s and HAPTIC %s, and no release loads both" + resolutionHint
+		return fleetstatus.False(fleetstatus.ReasonNotLoadable, format, forms[0].Releases(), forms[1].Releases()).At(since)
 	case running != 0 && hasOneKnownForm && forms[0] != running:
-		return conditionFalse(fleetstatus.ReasonNotLoadable, fmt.Sprintf("the checkpoint was written by HAPTIC %s, and the running HAPTIC %s rejects it"+resolutionHint,
-			forms[0].Releases(), running.Releases()), since)
+		const format = "the checkpoint was written by HAPTIC %s, and the running HAPTIC %s rejects it" + resolutionHint
+		return fleetstatus.False(fleetstatus.ReasonNotLoadable, format, forms[0].Releases(), running.Releases()).At(since)
 	case running != 0 && in.setIDFromLeader && !slices.ContainsFunc(in.pointers, isUncertain):
-		return conditionTrue(fleetstatus.ReasonAsExpected, fmt.Sprintf("the running HAPTIC uses the same set ID format (%s)", running.Releases()), since)
+		const format = "the running HAPTIC uses the same set ID format (%s)"
+		return fleetstatus.True(fleetstatus.ReasonAsExpected, format, running.Releases()).At(since)
 	}
 	message := "the current HAPTIC leader has not written an output yet, so its release is unknown"
 	if slices.ContainsFunc(in.pointers, func(p verdictSummary) bool { return p.state == checkpoint.Unknown }) {

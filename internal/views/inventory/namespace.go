@@ -25,7 +25,7 @@ type Namespace struct {
 	leases      map[string]*Lease
 	pods        map[string]*storedPod
 	events      map[string]*recoveryEvent
-	files       map[File]*file
+	files       map[File]*fileEntry
 	checkpoints map[string]*checkpointEntry
 	// checkpointsByTemplate maps a template name to the names of its checkpoints.
 	checkpointsByTemplate map[string]sets.Set[string]
@@ -35,7 +35,7 @@ type Namespace struct {
 	intents map[string]intentEntry
 	// deltaProblems holds the arguments of SetDeltaProblem.
 	deltaProblems map[string]*fleetstatus.Verdict
-	// newUntil holds, for each new checkpoint, the time after which it can no longer be Pending.
+	// newUntil holds, for each checkpoint that may still be Pending, the time at which its publication is overdue.
 	newUntil map[string]time.Time
 	// now is the time from SetTime.
 	now time.Time
@@ -60,7 +60,7 @@ func New(name string, absence AbsenceFunc) *Namespace {
 		events:                map[string]*recoveryEvent{},
 		intents:               map[string]intentEntry{},
 		deltaProblems:         map[string]*fleetstatus.Verdict{},
-		files:                 map[File]*file{},
+		files:                 map[File]*fileEntry{},
 		checkpoints:           map[string]*checkpointEntry{},
 		checkpointsByTemplate: map[string]sets.Set[string]{},
 		publications:          map[string]*publication{},
@@ -76,7 +76,7 @@ type intentEntry struct {
 	conditions  []metav1.Condition
 	// deadline is when the view changes even if no object does. It is zero if there is no such time.
 	deadline time.Time
-	// neededDelta and awaitsCheckpoint are the results of the methods of the same names.
+	// neededDelta and awaitsCheckpoint are the results of Namespace.NeededDelta and Namespace.AwaitsCheckpoint.
 	neededDelta      *Delta
 	awaitsCheckpoint bool
 }
@@ -118,8 +118,8 @@ type checkpointEntry struct {
 	*storedCheckpoint
 	// missingFiles are referenced files that are known not to exist.
 	missingFiles map[File]bool
-	// outlivedFiles means that the checkpoint was seen to exist after the first of missingFiles was deleted.
-	outlivedFiles bool
+	// confirmedToExist means that ConfirmExists was called after the first of missingFiles was deleted.
+	confirmedToExist bool
 	// checksums caches the most recently computed content checksums, oldest first.
 	checksums []checksumEntry
 	// pendingChecksum is set while the content checksum needs to be computed.
@@ -138,8 +138,8 @@ type checksumEntry struct{ evidence, checksum string }
 
 // checksumOf returns the cached content checksum of the output whose checkpoint.Evidence digest is
 // evidence.
-func (r *checkpointEntry) checksumOf(evidence string) (checksum string, known bool) {
-	for _, c := range r.checksums {
+func (entry *checkpointEntry) checksumOf(evidence string) (checksum string, known bool) {
+	for _, c := range entry.checksums {
 		if c.evidence == evidence {
 			return c.checksum, true
 		}
@@ -191,7 +191,7 @@ func (n *Namespace) Put(o *Object) {
 		n.removeOutput(o.Name)
 		n.putCheckpoint(o.Name, fact)
 	case *storedFile:
-		n.putChild(fact, false)
+		n.putFile(fact, false)
 	case *Lease:
 		if before := n.leases[o.Name]; before != nil && reflect.DeepEqual(before, fact) {
 			return // the Lease was only renewed
@@ -224,7 +224,7 @@ func (n *Namespace) Remove(kind, name string) {
 	case KindEvent:
 		n.setEvent(name, nil)
 	default:
-		n.removeChild(File{kind, name})
+		n.removeFile(File{kind, name})
 	}
 }
 
@@ -232,7 +232,7 @@ func (n *Namespace) Remove(kind, name string) {
 // a file as missing, so the file is requested again once its kind is readable.
 func (n *Namespace) RemoveUnreadable(kind, name string) {
 	f := n.files[File{kind, name}]
-	if f == nil || f.child == nil {
+	if f == nil || f.stored == nil {
 		n.Remove(kind, name)
 		return
 	}
@@ -273,22 +273,22 @@ func (n *Namespace) removeOutput(name string) {
 }
 
 func (n *Namespace) putCheckpoint(name string, fact *storedCheckpoint) {
-	r := &checkpointEntry{storedCheckpoint: fact, missingFiles: map[File]bool{}}
+	entry := &checkpointEntry{storedCheckpoint: fact, missingFiles: map[File]bool{}}
 	before := n.checkpoints[name]
 	n.removeCheckpoint(name) // the previous version may belong to another template
 	if before != nil && before.UID == fact.UID {
 		// Cached checksums are keyed by content and stay valid. The set of missing files is reset
 		// if the references changed, because the files may have been created since.
-		r.checksums = before.checksums
-		r.view = before.view
-		r.summary = before.summary
+		entry.checksums = before.checksums
+		entry.view = before.view
+		entry.summary = before.summary
 		if slices.Equal(before.references(), fact.references()) {
-			r.missingFiles = before.missingFiles
-			r.outlivedFiles = before.outlivedFiles
+			entry.missingFiles = before.missingFiles
+			entry.confirmedToExist = before.confirmedToExist
 		}
 	}
 	n.deduplicate(fact)
-	n.checkpoints[name] = r
+	n.checkpoints[name] = entry
 	for i, ref := range fact.references() {
 		f := n.ensureFile(File{ref.Kind, ref.Name})
 		fact.References.Lists[i].Name = f.Name // an equal string, shared to save memory

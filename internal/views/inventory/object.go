@@ -171,7 +171,8 @@ func ReadUpdate(obj any, previous Previous) (*Object, error) {
 		return read, nil
 	case *corev1.Pod:
 		pod, running := fleetstatus.PodOf(o)
-		return &Object{Kind: KindPod, Namespace: o.Namespace, Name: o.Name, fact: &storedPod{Pod: pod, labels: o.Labels, terminated: !running}}, nil
+		fact := &storedPod{Pod: pod, labels: o.Labels, terminated: !running}
+		return &Object{Kind: KindPod, Namespace: o.Namespace, Name: o.Name, fact: fact}, nil
 	case *corev1.Event:
 		return &Object{Kind: KindEvent, Namespace: o.Namespace, Name: o.Name, fact: readEvent(o)}, nil
 	}
@@ -180,14 +181,16 @@ func ReadUpdate(obj any, previous Previous) (*Object, error) {
 		return nil, fmt.Errorf("unsupported object type %T", obj)
 	}
 	summary := checkpoint.SummarizeChild(stored)
-	return &Object{
-		Kind: stored.Kind, Namespace: meta.Namespace, Name: meta.Name,
-		fact: &storedFile{
-			ChildSummary: *summary, modified: convert.ModifiedAt(meta, false), published: checkpoint.SummarizePublishedChild(stored, summary),
-			size: storedSize(obj, meta, stored), retained: stored.RetainedFor != "", certificates: readCertificates(stored, summary),
-			writers: writersOf(meta),
-		},
-	}, nil
+	fact := &storedFile{
+		ChildSummary: *summary,
+		modified:     convert.ModifiedAt(meta, false),
+		writers:      writersOf(meta),
+		published:    checkpoint.SummarizePublishedChild(stored, summary),
+		size:         storedSize(obj, meta, stored),
+		retained:     stored.RetainedFor != "",
+		certificates: readCertificates(stored, summary),
+	}
+	return &Object{Kind: stored.Kind, Namespace: meta.Namespace, Name: meta.Name, fact: fact}, nil
 }
 
 func writersOf(meta *metav1.ObjectMeta) string {
@@ -233,12 +236,22 @@ func readTemplate(o *unstructured.Unstructured) *Template {
 		override = "" // a backup has not passed the CRD's validation, and the value is printed in a shell command
 	}
 	return &Template{
-		Namespace: o.GetNamespace(), Name: o.GetName(), UID: string(o.GetUID()),
-		Created: o.GetCreationTimestamp().Time, Labels: ViewLabels(o.GetLabels()),
-		Standalone: err == nil && stated && !enabled, ElectionName: leaseName,
-		Generation: o.GetGeneration(), PodSelector: selector, PublishInterval: interval, Override: override, Conditions: StoredConditions(o),
-		Pin: readAnnotation(o, v1alpha1.AnnotationPin), PinReason: readAnnotation(o, v1alpha1.AnnotationPinReason),
-		Strict: IsStrict(o), IgnoreTraffic: ignoreTraffic,
+		Namespace:       o.GetNamespace(),
+		Name:            o.GetName(),
+		UID:             string(o.GetUID()),
+		Created:         o.GetCreationTimestamp().Time,
+		Labels:          ViewLabels(o.GetLabels()),
+		Standalone:      err == nil && stated && !enabled,
+		ElectionName:    leaseName,
+		Generation:      o.GetGeneration(),
+		PodSelector:     selector,
+		PublishInterval: interval,
+		Strict:          IsStrict(o),
+		IgnoreTraffic:   ignoreTraffic,
+		Pin:             readAnnotation(o, v1alpha1.AnnotationPin),
+		PinReason:       readAnnotation(o, v1alpha1.AnnotationPinReason),
+		Override:        override,
+		Conditions:      StoredConditions(o),
 	}
 }
 

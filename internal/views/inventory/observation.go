@@ -73,12 +73,12 @@ func (n *Namespace) Observe(v *views.DeploymentIntent) *Observation {
 		output = &OrdinaryCfg{}
 	}
 	o := &Observation{Status: &v.Status, Created: t.Created, Intact: map[string]bool{}}
+	o.Report = leases.Report
 	if leases.Report != nil {
 		o.Drift = leases.Report.Drift
 	}
 	intent := fencing.Effective(leases.Election, leases.Retained, t.UID).Value
 	o.Intent = intent
-	o.Report = leases.Report
 	o.Weakenings = intent.Weakenings[max(0, len(intent.Weakenings)-fencing.MaxWeakenings):]
 	o.Changes = changesOf(intent.History, output.Pods)
 	for _, pointer := range slices.Backward(output.Pointers) {
@@ -106,15 +106,16 @@ func changesOf(history []fencing.HistoryEntry, pods []checkpoint.PodEntry) (chan
 func (n *Namespace) observeCheckpoint(o *Observation, name string) {
 	self := File{v1alpha1.KindCfg, name}
 	o.Intact[name] = false
-	r := n.checkpoints[name]
-	if r == nil || r.view == nil {
-		o.Damage = append(o.Damage, n.damage(self, name, string(checkpoint.ReasonObjectMissing), "a pointer references the checkpoint, but it does not exist"))
+	entry := n.checkpoints[name]
+	if entry == nil || entry.view == nil {
+		const message = "a pointer references the checkpoint, but it does not exist"
+		o.Damage = append(o.Damage, n.damage(self, name, string(checkpoint.ReasonObjectMissing), message))
 		return
 	}
 	before := len(o.Damage)
-	readable := r.view.Status.Configuration != nil
-	for i := range r.view.Status.StoredFiles {
-		f := &r.view.Status.StoredFiles[i]
+	readable := entry.view.Status.Configuration != nil
+	for i := range entry.view.Status.StoredFiles {
+		f := &entry.view.Status.StoredFiles[i]
 		if f.Verdict == views.FileVerified {
 			continue
 		}
@@ -127,14 +128,14 @@ func (n *Namespace) observeCheckpoint(o *Observation, name string) {
 			o.Damage = append(o.Damage, d)
 		}
 	}
-	verified := FindCondition(r.view.Status.Conditions, views.ConditionVerified)
+	verified := FindCondition(entry.view.Status.Conditions, views.ConditionVerified)
 	hasDamagedFile := len(o.Damage) > before
 	if verified.Status == metav1.ConditionFalse && !hasDamagedFile {
 		o.Damage = append(o.Damage, n.damage(self, name, verified.Reason, verified.Message))
 	}
 	if readable && isIntact(verified) {
 		o.Intact[name] = true
-		o.Checkpoints = append(o.Checkpoints, r.view)
+		o.Checkpoints = append(o.Checkpoints, entry.view)
 	}
 }
 
@@ -169,7 +170,7 @@ func (n *Namespace) damage(object File, within, reason, message string) Damage {
 	d := Damage{Object: object, Within: within, Reason: reason, Message: message}
 	switch isCfg := object.Kind == v1alpha1.KindCfg; {
 	case n.IsKnown(object):
-		d.Writers = n.files[object].child.writers
+		d.Writers = n.files[object].stored.writers
 	case isCfg && n.checkpoints[object.Name] != nil:
 		d.Writers = n.checkpoints[object.Name].writers
 	case isCfg && n.outputs[object.Name] != nil:

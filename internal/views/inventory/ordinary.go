@@ -30,23 +30,26 @@ func readOrdinaryContent(o *v1alpha1.HAProxyCfg) ordinaryContent {
 }
 
 // verifyOrdinaryContent compares the configuration of the ordinary output with that of a checkpoint that has the same
-// checksum. Computing the checksum itself would read every file again. found is false if no damage is known.
-func (n *Namespace) verifyOrdinaryContent(t *Template, output *OrdinaryCfg) (_ fleetstatus.Verdict, found bool) {
+// checksum. Computing the checksum itself would read every file again. It returns the zero value if no damage is known.
+func (n *Namespace) verifyOrdinaryContent(t *Template, output *OrdinaryCfg) fleetstatus.Verdict {
 	if output.content.omitted {
-		return fleetstatus.Verdict{}, false
+		return fleetstatus.Verdict{}
 	}
 	name := checkpoint.OrdinaryName(t.Name)
 	if output.content.digest == "" {
-		return fleetstatus.False(checkpoint.ReasonContentModified, "HAProxyCfg/%s: spec.content cannot be decoded", name).At(output.written), true
+		return fleetstatus.False(checkpoint.ReasonContentModified, "HAProxyCfg/%s: spec.content cannot be decoded", name)
 	}
 	for _, pointer := range output.Pointers {
 		stored := n.checkpoints[pointer.Name]
 		if stored == nil || stored.view == nil || StateOf(stored.view) == checkpoint.Damaged {
 			continue
 		}
-		if s := &stored.view.Status; s.Checksum == output.content.checksum && s.Configuration != nil && s.Configuration.SHA256 != output.content.digest {
-			return fleetstatus.False(checkpoint.ReasonContentModified, "HAProxyCfg/%s: spec.content does not match spec.checksum %s", name, s.Checksum).At(output.written), true
+		s := &stored.view.Status
+		hasOtherContent := s.Configuration != nil && s.Configuration.SHA256 != output.content.digest
+		if s.Checksum == output.content.checksum && hasOtherContent {
+			const format = "HAProxyCfg/%s: spec.content does not match spec.checksum %s"
+			return fleetstatus.False(checkpoint.ReasonContentModified, format, name, s.Checksum)
 		}
 	}
-	return fleetstatus.Verdict{}, false
+	return fleetstatus.Verdict{}
 }

@@ -24,7 +24,7 @@ func TestOrdinaryContent_IsComparedWithItsCheckpoint(t *testing.T) {
 		"no checkpoint yet": {v1alpha1.HAProxyCfgSpec{Checksum: "newer", Content: "other"}, ""},
 	} {
 		in.Output.content = readOrdinaryContent(&v1alpha1.HAProxyCfg{Spec: tc.spec})
-		if got, _ := n.verifyOrdinaryContent(in.Template, in.Output); got.Reason != tc.want {
+		if got := n.verifyOrdinaryContent(in.Template, in.Output); got.Reason != tc.want {
 			t.Errorf("%s: reason = %q, want %q", name, got.Reason, tc.want)
 		}
 	}

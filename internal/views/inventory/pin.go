@@ -33,7 +33,8 @@ func (in *leadership) pinView() *views.Pin {
 	if in.pin() == "" {
 		return nil
 	}
-	v := &views.Pin{Value: in.pin(), Reason: in.Template.PinReason, State: views.PinPending, Message: "the leader has not reported on the pin yet"}
+	v := &views.Pin{Value: in.pin(), Reason: in.Template.PinReason, State: views.PinPending}
+	v.Message = "the leader has not reported on the pin yet"
 	var result fleetstatus.Pin
 	if in.leaderless() {
 		result = in.Leases.RecoveryPin

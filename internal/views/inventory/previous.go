@@ -24,7 +24,7 @@ type Previous struct {
 // Previous returns the last version of an object.
 func (n *Namespace) Previous(kind, name string) Previous {
 	if f := n.files[File{kind, name}]; f.listed() {
-		return Previous{kind: kind, uid: f.child.UID, resourceVersion: f.child.ResourceVersion, fact: f.child}
+		return Previous{kind: kind, uid: f.stored.UID, resourceVersion: f.stored.ResourceVersion, fact: f.stored}
 	}
 	if kind != v1alpha1.KindCfg {
 		return Previous{}
@@ -41,7 +41,8 @@ func (n *Namespace) Previous(kind, name string) Previous {
 // isUnchanged reports whether o is certain to be unchanged. A custom resource never is, because a modified CRD can prune
 // its fields without a new resourceVersion.
 func (p Previous) isUnchanged(o metav1.Object) bool {
-	return p.kind == v1alpha1.KindSecret && p.resourceVersion != "" && p.resourceVersion == o.GetResourceVersion() && p.uid == string(o.GetUID())
+	sameVersion := p.resourceVersion != "" && p.resourceVersion == o.GetResourceVersion()
+	return p.kind == v1alpha1.KindSecret && p.uid == string(o.GetUID()) && sameVersion
 }
 
 // specHash is a hash of the spec of a HAProxyCfg, before decompression. If an update has the same hash, the spec need not

@@ -103,18 +103,20 @@ func (n *Namespace) verifyPublished(t *Template, p *publication, children *publi
 	// It is normal to have no set of files until the first publication is committed.
 	switch {
 	case output == nil && presence != checkpoint.Missing:
-		return unknownFromPresence(presence, "HAProxyCfg/"+name, t.Created)
+		return unreadable(presence, "HAProxyCfg/"+name).At(t.Created)
 	case output == nil && p.complete == nil:
 		return conditionUnknown(checkpoint.ReasonObjectMissing, "the template has no ordinary HAProxyCfg", t.Created)
 	case output == nil:
 		return conditionFalse(checkpoint.ReasonObjectMissing, "the template no longer has an ordinary HAProxyCfg", t.Created)
 	case output.set == nil && p.complete == nil:
-		return conditionUnknown(checkpoint.ReasonUncommitted, fmt.Sprintf("HAProxyCfg/%s: status.auxiliaryFiles is not committed yet", name), t.Created)
+		message := fmt.Sprintf("HAProxyCfg/%s: status.auxiliaryFiles is not committed yet", name)
+		return conditionUnknown(checkpoint.ReasonUncommitted, message, t.Created)
 	case output.set == nil:
-		return conditionFalse(checkpoint.ReasonObjectMissing, fmt.Sprintf("HAProxyCfg/%s: status.auxiliaryFiles is no longer present", name), output.written)
+		message := fmt.Sprintf("HAProxyCfg/%s: status.auxiliaryFiles is no longer present", name)
+		return conditionFalse(checkpoint.ReasonObjectMissing, message, output.written)
 	}
-	if damage, found := n.verifyOrdinaryContent(t, output); found {
-		return damage
+	if damage := n.verifyOrdinaryContent(t, output); damage.IsFalse() {
+		return damage.At(output.written)
 	}
 	if p.verified != nil {
 		return *p.verified
@@ -127,9 +129,13 @@ func (n *Namespace) verifyPublished(t *Template, p *publication, children *publi
 		return conditionUnknown(found.Reason, found.Message, children.modified)
 	}
 	p.complete = &views.PublishedSet{
-		Name: name, SetID: output.set.SetID, Format: views.SetFormat(checkpoint.FormatOf(output.set.SetID).String()), Files: int32(len(output.set.Lists)),
+		Name:   name,
+		SetID:  output.set.SetID,
+		Format: views.SetFormat(checkpoint.FormatOf(output.set.SetID).String()),
+		Files:  int32(len(output.set.Lists)),
 	}
-	p.verified = new(conditionTrue(checkpoint.ReasonVerified, "all files of the ordinary HAProxyCfg match its committed references", children.modified))
+	const message = "all files of the ordinary HAProxyCfg match its committed references"
+	p.verified = new(conditionTrue(checkpoint.ReasonVerified, message, children.modified))
 	return *p.verified
 }
 
@@ -159,8 +165,8 @@ func (c *publishedChildren) Child(kind, name string) *checkpoint.PublishedChild 
 	if !f.listed() {
 		return nil
 	}
-	c.modified = timeutil.Latest(c.modified, f.child.modified)
-	return f.child.asPublished()
+	c.modified = timeutil.Latest(c.modified, f.stored.modified)
+	return f.stored.asPublished()
 }
 
 // Absence implements checkpoint.ChildReader.

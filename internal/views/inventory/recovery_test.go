@@ -49,7 +49,7 @@ func TestIntentView_RecoveryControllerStartsPodsButIsNoLeader(t *testing.T) {
 			for _, change := range tc.changes {
 				change(f, lease)
 			}
-			f.Leases.Recovery = leasesOf(f.Template, map[string]*Lease{checkpoint.RecoveryLeaseName(f.Template.Name): lease}).Recovery
+			f.Leases.RecoveryRehearsal = leasesOf(f.Template, map[string]*Lease{checkpoint.RecoveryLeaseName(f.Template.Name): lease}).RecoveryRehearsal
 			s := f.status()
 			got := fmt.Sprintf("Rendering=%s Recoverable=%s from=%s leader=%s", statusOf(s.Conditions, "Rendering"), statusOf(s.Conditions, "Recoverable"), s.StartFrom, s.Leader)
 			if got != tc.want {

@@ -66,8 +66,8 @@ func IsComplete(v *views.RetainedCheckpoint) bool {
 
 // CompleteView returns the last complete view of a stored checkpoint, or nil. The caller must not modify it.
 func (n *Namespace) CompleteView(storedName string) *views.RetainedCheckpoint {
-	if r := n.checkpoints[storedName]; r != nil {
-		return r.view
+	if entry := n.checkpoints[storedName]; entry != nil {
+		return entry.view
 	}
 	return nil
 }

@@ -26,12 +26,13 @@ const (
 	publishGrace = 10 * time.Second
 )
 
-// state summarizes whether the fleet can be recovered.
-func (in *intentInput) state(recoverable fleetstatus.Verdict) views.RecoveryState {
+// recoveryState summarizes whether the fleet can be recovered.
+func (in *intentInput) recoveryState(recoverable fleetstatus.Verdict) views.RecoveryState {
 	reportedByEvent := in.RecoveryEvent != nil && in.RecoveryEvent.reason == selection.EventActive
 	recovering := in.Intent.Value.Active != nil || reportedByEvent
+	lacksCheckpoint := recoverable.Reason == fleetstatus.ReasonNoCheckpoint || recoverable.Reason == fleetstatus.ReasonNotPromoted
 	switch {
-	case recoverable.IsFalse() && in.awaitsCheckpoint(recoverable):
+	case recoverable.IsFalse() && lacksCheckpoint && in.isLeaderOnSchedule():
 		return views.IntentPending
 	case recoverable.IsFalse():
 		return views.IntentUnrecoverable
@@ -43,14 +44,8 @@ func (in *intentInput) state(recoverable fleetstatus.Verdict) views.RecoveryStat
 	return views.IntentUnknown
 }
 
-// awaitsCheckpoint reports whether the only obstacle to a recovery is a checkpoint that is not due yet.
-func (in *intentInput) awaitsCheckpoint(recoverable fleetstatus.Verdict) bool {
-	missing := recoverable.Reason == fleetstatus.ReasonNoCheckpoint || recoverable.Reason == fleetstatus.ReasonNotPromoted
-	return missing && in.expectsCheckpoint()
-}
-
-// expectsCheckpoint reports whether a working leader still has time to store the intended checkpoint.
-func (in *intentInput) expectsCheckpoint() bool {
+// isLeaderOnSchedule reports whether a working leader still has time to store the intended checkpoint.
+func (in *intentInput) isLeaderOnSchedule() bool {
 	storeFails := FindCondition(in.Template.Conditions, v1alpha1.ConditionRetained).Status == metav1.ConditionFalse
 	working := !in.leaderless() && !in.rendering().IsFalse() && !in.serving().IsFalse() && !storeFails
 	return working && in.Intent.Value.HasPlan() && in.isBeforeCheckpointDue()
@@ -95,42 +90,50 @@ var warningConditions = []string{
 // warnings lists the problems that the conditions in status do not mention.
 func (in *intentInput) warnings(status *views.DeploymentIntentStatus) (warnings []views.Warning) {
 	add := func(reason checkpoint.Reason, message string) {
-		mentioned := message != "" && slices.ContainsFunc(status.Conditions, func(c metav1.Condition) bool { return strings.Contains(c.Message, message) })
-		if !mentioned {
-			warnings = append(warnings, views.Warning{Reason: sanitizeName(string(reason), maxReasonBytes), Message: textutil.Truncate(message, maxMessageBytes)})
+		mentions := func(c metav1.Condition) bool { return strings.Contains(c.Message, message) }
+		if message == "" || !slices.ContainsFunc(status.Conditions, mentions) {
+			warnings = append(warnings, views.Warning{
+				Reason:  sanitizeName(string(reason), maxReasonBytes),
+				Message: textutil.Truncate(message, maxMessageBytes),
+			})
 		}
 	}
 	if r := status.Routing; r != nil && r.BackendsWithoutEndpoints > r.Backends/2 {
-		add(fleetstatus.ReasonMostBackendsEmpty, fmt.Sprintf("%d of %d backends have no ready endpoints, so their routes respond with 503", r.BackendsWithoutEndpoints, r.Backends))
+		const format = "%d of %d backends have no ready endpoints, so their routes respond with 503"
+		add(fleetstatus.ReasonMostBackendsEmpty, fmt.Sprintf(format, r.BackendsWithoutEndpoints, r.Backends))
 	}
 	report := in.freshReport()
 	if report != nil && len(report.UnknownNamespaces) > 0 {
-		add(fleetstatus.ReasonEndpointsUnavailable, "the endpoints of these namespaces cannot be read, so their servers are not updated: "+listNamespaces(report.UnknownNamespaces))
+		const prefix = "the endpoints of these namespaces cannot be read, so their servers are not updated: "
+		add(fleetstatus.ReasonEndpointsUnavailable, prefix+listNamespaces(report.UnknownNamespaces))
 	}
 	if inUse := in.inUse(); inUse.IsFalse() {
 		add(inUse.Reason, inUse.Message)
 	}
 	// The Recoverable condition names only the first obstacle, so warn of a damaged checkpoint if it names another one.
-	if intended := in.intendedCheckpoint(); intended != nil && StateOf(intended) == checkpoint.Damaged &&
-		FindCondition(status.Conditions, views.ConditionRecoverable).Reason != string(fleetstatus.ReasonNotVerified) {
+	namesDamage := FindCondition(status.Conditions, views.ConditionRecoverable).Reason == string(fleetstatus.ReasonNotVerified)
+	if intended := in.intendedCheckpoint(); intended != nil && StateOf(intended) == checkpoint.Damaged && !namesDamage {
 		add(fleetstatus.ReasonNotVerified, FindCondition(intended.Status.Conditions, views.ConditionVerified).Message)
 	}
 	if report != nil && len(report.LimitedNamespaces) > 0 {
-		add(fleetstatus.ReasonEndpointsLimited, "these namespaces exceed their limit on endpoints, so some pods get no requests: "+listNamespaces(report.LimitedNamespaces))
+		const prefix = "these namespaces exceed their limit on endpoints, so some pods get no requests: "
+		add(fleetstatus.ReasonEndpointsLimited, prefix+listNamespaces(report.LimitedNamespaces))
 	}
+	isHAPTIC := status.Controller == views.ControllerHAPTIC
 	for _, conditionType := range warningConditions {
-		if c := FindCondition(in.Template.Conditions, conditionType); c.Status == metav1.ConditionFalse && status.Controller != views.ControllerHAPTIC {
+		if c := FindCondition(in.Template.Conditions, conditionType); c.Status == metav1.ConditionFalse && !isHAPTIC {
 			add(checkpoint.Reason(c.Reason), c.Message)
 		}
 	}
-	if t := in.Template; t.Strict && t.Pin != "" && status.Controller != views.ControllerHAPTIC {
-		message := fmt.Sprintf("the template is pinned to %.253q, which strict mode ignores; turning strict mode off would freeze the fleet", t.Pin)
+	if t := in.Template; t.Strict && t.Pin != "" && !isHAPTIC {
+		const format = "the template is pinned to %.253q, which strict mode ignores; turning strict mode off would freeze the fleet"
+		message := fmt.Sprintf(format, t.Pin)
 		if t.PinReason != "" {
 			message += fmt.Sprintf(" (reason for the pin: %q)", t.PinReason)
 		}
 		add(fleetstatus.ReasonPinIgnored, message)
 	}
-	if restarts := in.freshReport().AuthRestarts(); restarts != "" {
+	if restarts := report.AuthRestarts(); restarts != "" {
 		add(fleetstatus.ReasonAuthRestarted, restarts)
 	}
 	if err := in.Leases.Election.EpochErr; err != nil {

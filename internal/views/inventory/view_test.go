@@ -140,7 +140,7 @@ func TestCheckpointView_Conditions(t *testing.T) {
 			map[string]string{"Intended": "False NoIntent", "Recoverable": "False NotIntended"}},
 		{"intent unreadable", func(in *checkpointInput) { in.Intent = fencing.EffectiveIntent{Problem: errors.New("broken")} },
 			map[string]string{"Intended": "Unknown LeaseInvalid", "Recoverable": "Unknown LeaseInvalid"}},
-		{"no permission to read Leases", func(in *checkpointInput) { in.Leases.Absence = checkpoint.Forbidden },
+		{"no permission to read Leases", func(in *checkpointInput) { in.Leases.Unreadable = unreadable(checkpoint.Forbidden, "Leases") },
 			map[string]string{"Intended": "Unknown NotPermitted", "Recoverable": "Unknown NotPermitted"}},
 	}
 	for _, tc := range tests {
@@ -339,7 +339,7 @@ func TestIntentView_Conditions(t *testing.T) {
 			"Rehearsed": "False NoCheckpoint", "Recoverable": "False NoCheckpoint",
 		}},
 		{"no permission to read Leases", func(in *intentInput) {
-			in.Leases = Leases{Absence: checkpoint.Forbidden}
+			in.Leases = Leases{Unreadable: unreadable(checkpoint.Forbidden, "Leases")}
 			in.Intent = fencing.EffectiveIntent{}
 		}, map[string]string{
 			"Rehearsed": "Unknown NotPermitted",
