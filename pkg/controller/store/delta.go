@@ -12,7 +12,7 @@ import (
 func (s *Store) SavedDelta() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.last.stored.Has(s.desired.deltaReference) {
+	if !s.lastSave.stored.Has(s.desired.deltaReference) {
 		return ""
 	}
 	return s.desired.deltaReference
@@ -26,8 +26,8 @@ func (s *Store) ReleaseDelta() {
 	if s.state.Delta == nil {
 		return
 	}
-	s.pinned.Delete(s.desired.deltaReference)
-	s.last.stored.Delete(s.desired.deltaReference)
+	s.referenced.Delete(s.desired.deltaReference)
+	s.lastSave.stored.Delete(s.desired.deltaReference)
 	s.state.Delta = nil
 	s.desired = encodeParts(s.state, s.desired)
 	s.wake.Raise()
@@ -45,7 +45,7 @@ func (s *Store) DeleteDelta(ctx context.Context, reference string) error {
 		err = s.term.Check(ctx)
 	}
 	if err == nil {
-		err = s.secrets.Delete(ctx, name, unchanged(secret))
+		err = s.secrets.Delete(ctx, name, ifUnchanged(secret))
 	}
 	if err != nil && !apierrors.IsNotFound(err) {
 		return fmt.Errorf("deleting Secret %s: %w", name, err)

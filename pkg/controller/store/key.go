@@ -107,7 +107,7 @@ func (s *Store) writeKeys(ctx context.Context, secret *corev1.Secret, keys fenci
 		return err
 	}
 	if secret != nil && !canHoldKeys(secret) {
-		if err := s.secrets.Delete(ctx, KeySecretName, unchanged(secret)); err != nil {
+		if err := s.secrets.Delete(ctx, KeySecretName, ifUnchanged(secret)); err != nil {
 			return fmt.Errorf("deleting Secret %s, which is immutable or not of type Opaque: %w", KeySecretName, err)
 		}
 		secret = nil

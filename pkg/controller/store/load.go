@@ -21,9 +21,6 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/core"
 )
 
-// The intent references the stored inputs as parts, each in its own Secret. A part holds the template, an HTTP resource,
-// a piece (a group of watched objects), or the index that lists the pieces.
-
 // Inherited is what a term takes over from the previous leader.
 type Inherited struct {
 	// Intent is that leader's intent. If it is not authentic, it has no input references and no canary.
@@ -46,12 +43,12 @@ func (s *Store) Load(ctx context.Context, intent fencing.Intent) (Inherited, err
 	l := &loader{store: s, intact: map[string][]byte{}}
 	intent, err = intent.Authenticate(keys)
 	if err != nil {
-		l.problems = append(l.problems, fmt.Sprintf("ignoring the stored inputs and the canary: %v; check who can write Leases and Secret %s in namespace %s",
-			err, KeySecretName, s.template.Namespace))
+		const format = "ignoring the stored inputs and the canary: %v; check who can write Leases and Secret %s in namespace %s"
+		l.problems = append(l.problems, fmt.Sprintf(format, err, KeySecretName, s.template.Namespace))
 	}
 
 	// 2. Read the parts.
-	state := l.state(ctx, intent.Inputs)
+	state := l.readState(ctx, intent.Inputs)
 	if intent.Origin.Delta != "" {
 		state.Delta, _ = l.read(ctx, "the delta", intent.Origin.Delta)
 	}
@@ -118,7 +115,7 @@ type loader struct {
 	err      error
 }
 
-func (l *loader) state(ctx context.Context, refs fencing.InputRefs) State {
+func (l *loader) readState(ctx context.Context, refs fencing.InputRefs) State {
 	state := State{InputContent: InputContent{HTTPResources: map[string]string{}, Override: refs.Override, PlanID: refs.PlanID}}
 	var spec v1alpha1.HAProxyTemplateConfigSpec
 	if refs.Template != "" && l.decode(ctx, "the template", refs.Template, &spec) {
@@ -130,31 +127,31 @@ func (l *loader) state(ctx context.Context, refs fencing.InputRefs) State {
 		}
 	}
 	if refs.Index != "" {
-		state.Objects, state.Held = l.objects(ctx, refs.Index)
+		state.Objects, state.Held = l.readObjects(ctx, refs.Index)
 	}
 	if refs.Proven != nil {
-		if proven := l.state(ctx, *refs.Proven); proven.Template != nil && proven.Objects != nil {
+		if proven := l.readState(ctx, *refs.Proven); proven.Template != nil && proven.Objects != nil {
 			state.Proven = &proven.InputContent
 		}
 	}
 	return state
 }
 
-// read returns the verified content of a part. what names it in messages. A lost part is added to l.problems. Any
-// other error is stored in l.err, and stops further requests.
+// read returns the verified content of a part. what names it in messages. A missing or damaged part is added to l.problems.
+// Any other error is stored in l.err, and stops further requests.
 func (l *loader) read(ctx context.Context, what, reference string) (content []byte, ok bool) {
-	if content, ok = l.intact[reference]; ok || l.err != nil {
+	content, ok = l.intact[reference]
+	if ok || l.err != nil {
 		return content, ok
 	}
 	name := secretName(l.store.template, reference)
 	content, err := l.fetch(ctx, reference)
-	if err == nil {
+	switch {
+	case err == nil:
 		l.intact[reference] = content
-	}
-	isLost := errors.Is(err, convert.ErrInputDamaged) || apierrors.IsNotFound(err)
-	if isLost {
+	case errors.Is(err, convert.ErrInputDamaged), apierrors.IsNotFound(err):
 		l.problems = append(l.problems, fmt.Sprintf("cannot restore %s from Secret %s: %v", what, name, err))
-	} else if err != nil {
+	default:
 		l.err = fmt.Errorf("reading %s from Secret %s: %w", what, name, err)
 	}
 	return content, err == nil
@@ -210,8 +207,8 @@ func (l *loader) unmarshal(what string, content []byte, into any) bool {
 	return true
 }
 
-// objects reads an index with its pieces. It returns nil if any is missing, because its objects would look new.
-func (l *loader) objects(ctx context.Context, index string) (_ render.Snapshot, held []core.Held) {
+// readObjects reads an index with its pieces. It returns nil if any piece is missing, because its objects would look new.
+func (l *loader) readObjects(ctx context.Context, index string) (_ render.Snapshot, held []core.Held) {
 	const what = "the objects"
 	var references []string
 	if !l.decode(ctx, what, index, &references) {

@@ -32,9 +32,9 @@ func newPart(what string, content []byte) part {
 type parts struct {
 	encoding
 	all []part
-	// refs is what the intent records if all parts are stored. A reference is the SHA-256 of a part's content. indexes
-	// maps the reference of each index to those of the pieces that it lists.
-	refs    fencing.InputRefs
+	// refs is what the intent records if all parts are stored.
+	refs fencing.InputRefs
+	// indexes maps the reference of each index to those of the pieces that it lists.
 	indexes map[string][]string
 	// deltaReference is empty if the State has no delta.
 	deltaReference string
@@ -59,7 +59,8 @@ func encodeParts(state State, previous *parts) *parts {
 
 // addInputs adds the parts for one set of inputs, and returns their references. known is the previous State's encoding.
 func (p *parts) addInputs(in InputContent, held []core.Held, known *encoding) fencing.InputRefs {
-	refs := fencing.InputRefs{Template: p.add(newPart("the template", in.Template.content)), HTTPResources: map[string]string{}, Override: in.Override}
+	refs := fencing.InputRefs{HTTPResources: map[string]string{}, Override: in.Override}
+	refs.Template = p.add(newPart("the template", in.Template.content))
 	for i, url := range slices.Sorted(maps.Keys(in.HTTPResources)) {
 		if i == maxHTTPResources {
 			p.addProblem("cannot store more than %d HTTP resources", maxHTTPResources)
@@ -71,12 +72,12 @@ func (p *parts) addInputs(in InputContent, held []core.Held, known *encoding) fe
 	for _, piece := range p.piecesOf(in.Objects, held, known) {
 		index = append(index, p.add(piece.part))
 		for _, namespace := range piece.unlisted {
-			p.addProblem("cannot store the objects of namespace %s: their names and hashes exceed %d KiB; delete its unused objects, and limit them with a ResourceQuota",
-				namespace, maxPieceBytes>>10)
+			p.addProblem("cannot store the objects of namespace %s: their names and hashes exceed %d KiB; "+
+				"delete its unused objects, and limit them with a ResourceQuota", namespace, maxPieceBytes>>10)
 		}
 		if len(piece.unstored) > 0 {
-			p.addProblem("cannot store the proven revision of %d objects with a held change, such as %s: their namespace does not fit into %d KiB",
-				len(piece.unstored), piece.unstored[0], maxPieceBytes>>10)
+			p.addProblem("cannot store the proven revision of %d objects with a held change, such as %s: "+
+				"their namespace does not fit into %d KiB", len(piece.unstored), piece.unstored[0], maxPieceBytes>>10)
 		}
 	}
 	refs.Index = p.add(newPart("the objects", encode(index)))
@@ -97,8 +98,8 @@ func (p *parts) add(next part) (reference string) {
 	return next.reference
 }
 
-// references returns refs without the parts that are not stored.
-func (p *parts) references(refs fencing.InputRefs, stored sets.Set[string]) fencing.InputRefs {
+// storedRefs returns refs without the parts that are not stored.
+func (p *parts) storedRefs(refs fencing.InputRefs, stored sets.Set[string]) fencing.InputRefs {
 	if !stored.Has(refs.Template) {
 		refs.Template = ""
 	}
@@ -109,7 +110,7 @@ func (p *parts) references(refs fencing.InputRefs, stored sets.Set[string]) fenc
 		refs.Index = ""
 	}
 	if refs.Proven != nil {
-		refs.Proven = new(p.references(*refs.Proven, stored))
+		refs.Proven = new(p.storedRefs(*refs.Proven, stored))
 	}
 	return refs
 }

@@ -28,8 +28,8 @@ import (
 const (
 	// buckets is the number of groups among which namespaces are divided. With shards, it bounds the Secrets and the index.
 	buckets = 32
-	// A bucket with more than maxBucketEntries is divided by object name, into as many pieces as shards says.
-	// A change in a large namespace then does not rewrite all of its objects.
+	// A bucket with more than maxBucketEntries is divided into shards by object name, so that a change in a large
+	// namespace does not rewrite all of its objects.
 	maxBucketEntries = 1024
 	shards           = 16
 	// maxPieceBytes bounds the compressed size of a piece, and maxPieceJSONBytes the work to compress it.
@@ -167,7 +167,8 @@ func withHold(e entry, h core.Held) *entry {
 // entryOf returns the entry for a revision, from the cache if possible.
 func (c *encoding) entryOf(key revisionKey, previous *encoding) *entry {
 	e := cmp.Or(c.entries[key], previous.entries[key])
-	if o := key.object; e == nil {
+	if e == nil {
+		o := key.object
 		e = &entry{Resource: key.resource, Namespace: o.GetNamespace(), Name: o.GetName(), Kind: o.GetKind(), UID: o.GetUID()}
 		// Secrets are confidential, and endpoints change too often.
 		storesContent := e.Kind != "Secret" && !build.IsEndpointChange(render.ObjectChange{New: o})
@@ -266,18 +267,18 @@ func largestNamespace(stored []entry, compressed bool) (largest string) {
 // halveContent reduces the largest objects of a namespace to hashes. Those with a held change go last, because the
 // cluster no longer has them. It returns false if the namespace has only hashes.
 func (p *piece) halveContent(stored []entry, namespace string) bool {
-	var own []*entry // the namespace's entries that still have content
+	var withContent []*entry
 	total := 0
 	for i, e := range stored {
 		if e.Namespace == namespace && e.Object != "" {
-			own = append(own, &stored[i])
+			withContent = append(withContent, &stored[i])
 			total += len(e.Object)
 		}
 	}
 	// Held is empty without a held change, so those entries sort first. Then drop content until half of it is gone.
-	slices.SortStableFunc(own, func(a, b *entry) int { return cmp.Or(cmp.Compare(a.Held, b.Held), len(b.Object)-len(a.Object)) })
+	slices.SortStableFunc(withContent, func(a, b *entry) int { return cmp.Or(cmp.Compare(a.Held, b.Held), len(b.Object)-len(a.Object)) })
 	freed := 0
-	for _, e := range own {
+	for _, e := range withContent {
 		if 2*freed >= total {
 			break
 		}

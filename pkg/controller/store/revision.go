@@ -7,35 +7,37 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
-// Revision is a revision of the template as it is stored. It is never modified.
+// Revision is one version of the template, in the form in which it is stored. It is never modified.
 type Revision struct {
-	// Spec has the fields of the user's spec that affect the output (see RenderSpec). It does not contain the Ingress library.
+	// Spec has the fields of the user's spec that affect the output (see RenderSpec). spec.ingress is not expanded.
 	Spec *v1alpha1.HAProxyTemplateConfigSpec
-	// Hash identifies Spec together with the digest of its expansion, and the release that renders it.
+	// Hash identifies the revision. With spec.ingress, it also changes with the Ingress library and the release.
 	Hash string
-	// content is the stored JSON. Encoding Spec again could give other bytes, if another release wrote it.
+	// content is the stored JSON. If another release wrote it, it may have fields that Spec lacks.
 	content []byte
 }
 
-// storedRevision is the encoding of a Revision. That of a custom template is just its spec.
+// storedRevision is the JSON form of a Revision.
 type storedRevision struct {
 	v1alpha1.HAProxyTemplateConfigSpec
-	// LibraryDigest also has the release. A field of its own would fail CheckFields after a downgrade.
-	LibraryDigest string `json:"libraryDigest,omitempty"`
+	// LibraryAndRelease is "DIGEST RELEASE", and is omitted for a custom template. The two share a field, because
+	// an earlier release would find a new field with CheckFields, and refuse the revision after a downgrade.
+	LibraryAndRelease string `json:"libraryDigest,omitempty"`
 }
 
-// NewRevision returns the revision of a result of RenderSpec. libraryDigest is a result of library.Digest, or empty if the spec has no expansion.
-// The release is part of an expanded revision, because Go code writes the rows that the library's rules read.
+// NewRevision returns the revision of a spec from RenderSpec. libraryDigest is the library.Digest of the expanded
+// spec.ingress, or empty if nothing was expanded. The same library can route differently in another release, whose Go
+// code writes the map rows, so the release counts too.
 func NewRevision(spec *v1alpha1.HAProxyTemplateConfigSpec, libraryDigest, release string) *Revision {
 	if libraryDigest == "" {
 		return &Revision{Spec: spec, Hash: SpecHash(spec), content: encode(spec)}
 	}
 
-	content := encode(storedRevision{HAProxyTemplateConfigSpec: *spec, LibraryDigest: libraryDigest + " " + release})
+	content := encode(storedRevision{HAProxyTemplateConfigSpec: *spec, LibraryAndRelease: libraryDigest + " " + release})
 	return &Revision{Spec: spec, Hash: digest(content), content: content}
 }
 
-// CheckFields returns an error if Spec lacks a stored field, because only another release knows it.
+// CheckFields returns an error if the stored JSON has a field that this release does not know.
 func (r *Revision) CheckFields() error {
 	decoder := json.NewDecoder(bytes.NewReader(r.content))
 	decoder.DisallowUnknownFields()

@@ -21,10 +21,6 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
-// The inputs are stored in parts, one per Secret. A part's reference is the SHA-256 of its content. Run makes the
-// Secrets match the parts that Save has asked for (Store.desired). It keeps those that the intent may still reference
-// (Store.pinned, which is unrelated to the template's pin), and deletes the rest.
-//
 // A Secret that exists (Store.listed) is not yet safe to reference, because a request to delete it may be in flight.
 // A part counts as stored (Store.stored) once its Secret is safe from such a request; see createOrClaim.
 
@@ -98,7 +94,7 @@ func (s *Store) update(change func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	change()
-	if s.desired != nil && !s.currentResult().equal(s.last) {
+	if s.desired != nil && !s.currentResult().equal(s.lastSave) {
 		s.changed.Raise()
 	}
 }
@@ -150,7 +146,9 @@ func (s *Store) syncInputs(ctx context.Context) error {
 
 // writeParts writes the desired parts, except those that are known to be stored. After a fresh list, it verifies those
 // too, and repairs them. alreadyStored and both results identify parts by reference.
-func (s *Store) writeParts(ctx context.Context, desired *parts, alreadyStored sets.Set[string], hasFreshList bool) (written sets.Set[string], failures map[string]error) {
+func (s *Store) writeParts(
+	ctx context.Context, desired *parts, alreadyStored sets.Set[string], hasFreshList bool,
+) (written sets.Set[string], failures map[string]error) {
 	checkTerm := sync.OnceValue(func() error { return s.term.Check(ctx) })
 	written = sets.New[string]()
 	failures = map[string]error{}
@@ -182,21 +180,20 @@ func (s *Store) list(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("listing Secrets: %w", err)
 	}
+	listed := make(map[string]*corev1.Secret, len(list.Items))
 	intact := sets.New[string]()
 	for i := range list.Items {
 		current := &list.Items[i]
+		listed[current.Name] = current
 		previous := s.listed[current.Name]
 		isUnchanged := previous != nil && previous.UID == current.UID && previous.ResourceVersion == current.ResourceVersion
 		if isUnchanged && s.intact.Has(current.Name) {
 			intact.Insert(current.Name)
 		}
 	}
-	s.intact = intact
-	clear(s.listed)
+	s.listed = listed
 	s.listedAt = time.Now()
-	for i := range list.Items {
-		s.listed[list.Items[i].Name] = &list.Items[i]
-	}
+	s.intact = intact
 	return nil
 }
 
@@ -252,7 +249,7 @@ func (s *Store) createOrClaim(ctx context.Context, existing *corev1.Secret, p pa
 		return nil, err
 	}
 	if existing != nil {
-		if err := s.secrets.Delete(ctx, existing.Name, unchanged(existing)); err != nil {
+		if err := s.secrets.Delete(ctx, existing.Name, ifUnchanged(existing)); err != nil {
 			return nil, err
 		}
 	}
@@ -263,7 +260,7 @@ func (s *Store) createOrClaim(ctx context.Context, existing *corev1.Secret, p pa
 // If the successor claimed the Secret before the list, the term check fails. If it did so afterwards, the deletion
 // fails its precondition.
 func (s *Store) collect(ctx context.Context) error {
-	unneeded := s.release()
+	unneeded := s.forgetUnneeded()
 	if len(unneeded) == 0 {
 		return nil
 	}
@@ -271,7 +268,7 @@ func (s *Store) collect(ctx context.Context) error {
 		return err
 	}
 	for _, name := range unneeded {
-		err := s.secrets.Delete(ctx, name, unchanged(s.listed[name]))
+		err := s.secrets.Delete(ctx, name, ifUnchanged(s.listed[name]))
 		if err != nil && !apierrors.IsNotFound(err) && !apierrors.IsConflict(err) {
 			return fmt.Errorf("deleting Secret %s: %w", name, err)
 		}
@@ -280,15 +277,15 @@ func (s *Store) collect(ctx context.Context) error {
 	return nil
 }
 
-// release returns the names of the listed Secrets that are neither desired nor pinned. They no
+// forgetUnneeded returns the names of the listed Secrets that are neither desired nor referenced. They no
 // longer count as stored, so Save references none of them until it has been claimed again.
-func (s *Store) release() []string {
+func (s *Store) forgetUnneeded() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.pinned == nil {
+	if s.referenced == nil {
 		return nil // until Recorded is called, the intent may reference any Secret
 	}
-	needed := s.pinned.Clone()
+	needed := s.referenced.Clone()
 	for _, p := range s.desired.all {
 		needed.Insert(p.reference)
 	}

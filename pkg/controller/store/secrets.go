@@ -54,8 +54,8 @@ func newSecret(template *v1alpha1.HAProxyTemplateConfig, content []byte) (*corev
 	}, nil
 }
 
-// unchanged returns the options for deleting exactly this revision of a Secret.
-func unchanged(secret *corev1.Secret) metav1.DeleteOptions {
+// ifUnchanged returns the options for deleting exactly this revision of a Secret.
+func ifUnchanged(secret *corev1.Secret) metav1.DeleteOptions {
 	return metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &secret.UID, ResourceVersion: &secret.ResourceVersion}}
 }
 

@@ -72,7 +72,7 @@ func RenderSpec(spec *v1alpha1.HAProxyTemplateConfigSpec) (_ *v1alpha1.HAProxyTe
 	return spec, SpecHash(spec)
 }
 
-// SpecHash returns the hash of a result of RenderSpec.
+// SpecHash returns the hash of a spec that RenderSpec has returned.
 func SpecHash(spec *v1alpha1.HAProxyTemplateConfigSpec) string {
 	// Problems are not encoded. Without them, a spec with a misspelled field would be the same revision as the valid one.
 	return digest(append(encode(spec), strings.Join(spec.Problems, "\n")...))

@@ -43,8 +43,8 @@ type Term interface {
 //
 //  1. desired: Save has asked for it.
 //  2. stored: Run has written or verified its Secret. Only now does Save return the reference.
-//  3. pinned: the intent may contain the reference, so Run must not delete the Secret. Recorded releases the parts of
-//     earlier intents. This is unrelated to the template's pin.
+//  3. referenced: the intent may contain the reference, so Run must not delete the Secret. Recorded releases the parts
+//     of earlier intents.
 type Store struct {
 	secrets  corev1client.SecretInterface
 	template *v1alpha1.HAProxyTemplateConfig
@@ -77,11 +77,11 @@ type Store struct {
 	// failures has the error for each desired reference that could not be stored.
 	stored   sets.Set[string]
 	failures map[string]error
-	// last is what the caller learned from the last Save.
-	last result
-	// pinned has the references that the stored intent may contain. It is nil until the first call
+	// lastSave is what the caller learned from the last Save.
+	lastSave result
+	// referenced has the references that the stored intent may contain. It is nil until the first call
 	// of Recorded, and nothing is deleted until then.
-	pinned sets.Set[string]
+	referenced sets.Set[string]
 }
 
 // result is the part of a Store's state that the caller records or reports.
@@ -98,8 +98,14 @@ func (r result) equal(other result) bool {
 // New returns a store for the Secrets of template.
 func New(secrets corev1client.SecretInterface, template *v1alpha1.HAProxyTemplateConfig, term Term) *Store {
 	return &Store{
-		secrets: secrets, template: template, term: term, stored: sets.New[string](), listed: map[string]*corev1.Secret{},
-		loaded: make(chan struct{}), wake: wakeup.New(), changed: wakeup.New(),
+		secrets:  secrets,
+		template: template,
+		term:     term,
+		loaded:   make(chan struct{}),
+		wake:     wakeup.New(),
+		changed:  wakeup.New(),
+		listed:   map[string]*corev1.Secret{},
+		stored:   sets.New[string](),
 	}
 }
 
@@ -133,16 +139,16 @@ func (s *Store) Save(ctx context.Context, state State) (refs fencing.InputRefs, 
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.slow = s.slow || timedOut
-	s.last = s.currentResult()
-	if s.pinned != nil {
+	s.lastSave = s.currentResult()
+	if s.referenced != nil {
 		// The caller's write of the intent can succeed even if it returns an error, so keep the old and the new parts.
-		s.pinned = s.pinned.Union(s.last.stored)
+		s.referenced = s.referenced.Union(s.lastSave.stored)
 	}
 	select {
 	case <-s.changed: // the result includes that change
 	default:
 	}
-	return s.desired.references(s.desired.refs, s.last.stored), s.last.problems
+	return s.desired.storedRefs(s.desired.refs, s.lastSave.stored), s.lastSave.problems
 }
 
 // setDesired returns the channel that Save must wait for, or nil.
@@ -188,8 +194,8 @@ func (s *Store) currentResult() result {
 func (s *Store) Recorded() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.pinned == nil || !s.last.stored.IsSuperset(s.pinned) {
+	if s.referenced == nil || !s.lastSave.stored.IsSuperset(s.referenced) {
 		s.wake.Raise()
 	}
-	s.pinned = s.last.stored
+	s.referenced = s.lastSave.stored
 }
