@@ -137,7 +137,8 @@ func (o *Prepared) applyMode(s *api.State) api.Outcome {
 // checkpoints.
 func (o *Prepared) verifyReceipt(entry checkpoint.PodEntry) (applyResult, error) {
 	if !entry.Confirms(entry.Checksum, o.PlanID()) {
-		return applyResult{}, fmt.Errorf("the response from pod %s does not prove that it runs plan %s: applied plan %q, running plan %q, worker %q",
+		return applyResult{}, fmt.Errorf("the response from pod %s does not prove that it runs plan %s: "+
+			"applied plan %q, running plan %q, worker %q",
 			entry.PodName, o.PlanID(), entry.AppliedPlanID, entry.RunningPlanID, entry.PodRuntimeID)
 	}
 	return applyResult{entry: entry}, nil

@@ -29,7 +29,7 @@ import (
 const canaryStateTimeout = 3 * time.Second
 
 // firstResponseWait limits how long the choice of a canary's pod waits for the Ready pods to respond to a new leader.
-// It is short, because the leader's loop is blocked meanwhile. The wait polls, because Fleet.progress allows only one reader.
+// It is short, because the leader's loop is blocked meanwhile. The wait polls, because Fleet.podSynced allows only one reader.
 const (
 	firstResponseWait = time.Second
 	firstResponsePoll = 10 * time.Millisecond
@@ -51,18 +51,18 @@ type Canary struct {
 	Earlier fencing.Lockout
 }
 
-// canaryRun is a Canary that has been handed to its pod's worker. Fleet.mu guards observed, interrupt and result.
+// canaryRun is a Canary that has been handed to its pod's worker. Fleet.mu guards observationEnded, interrupt and result.
 type canaryRun struct {
 	Canary
-	// afterReceipt means that the leader's loop already knew of a receipt in this term when it started the canary. See isOvertaken.
-	afterReceipt bool
-	// afterSchedule means that the pod had a scheduled reload when the canary was sent. Only the pod's worker accesses it.
-	afterSchedule bool
+	// leaderKnewReceipt means that the leader's loop knew of a receipt in this term when it started the canary. See isOvertaken.
+	leaderKnewReceipt bool
+	// reloadWasPending means that the pod had a scheduled reload when the canary was sent. Only the pod's worker accesses it.
+	reloadWasPending bool
 	// reverted means that the pod has rejected the output and is intact. Only the pod's worker accesses it.
 	reverted bool
-	// observed is closed when an apply that observes traffic has ended, and interrupt ends it. Both are nil without one.
-	observed  <-chan struct{}
-	interrupt context.CancelFunc
+	// observationEnded is closed when an apply that observes traffic has ended, and interrupt ends it. Both are nil without one.
+	observationEnded <-chan struct{}
+	interrupt        context.CancelFunc
 	// result is nil until the canary has ended.
 	result *fencing.CanaryResult
 }
@@ -127,9 +127,10 @@ func (f *Fleet) rankCanaryPods() (ranked []rankedPod, deployed bool) {
 		if m == nil {
 			m = &member{}
 		}
-		ready := !pod.Status.NotReady
-		if deployed && m.responded || !deployed && ready {
-			ranked = append(ranked, rankedPod{pod: pod, failing: m.failures > 0 || m.lastGood == nil, inconclusive: m.inconclusiveCanaries})
+		qualifies := deployed && m.responded || !deployed && !pod.Status.NotReady
+		if qualifies {
+			failing := m.failures > 0 || m.lastReceipt == nil
+			ranked = append(ranked, rankedPod{pod: pod, failing: failing, inconclusive: m.inconclusiveCanaries})
 		}
 	}
 	slices.SortStableFunc(ranked, rankedPod.compare)
@@ -188,7 +189,7 @@ func (f *Fleet) StartCanary(c Canary) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.endCanary()
-	f.canary = &canaryRun{Canary: c, afterReceipt: f.receiptReported}
+	f.canary = &canaryRun{Canary: c, leaderKnewReceipt: f.receiptReported}
 	m := f.members[c.Pod.UID]
 	if m == nil || f.draining {
 		f.finishCanary(f.canary, notStarted(errNoCanaryPod))
@@ -240,7 +241,7 @@ func (f *Fleet) endCanary() {
 // output may then lack routes or certificates that are served now. For example, a slow pod loads the first output
 // just after the leader has decided to try a smaller one. state is that of the canary pod.
 func (f *Fleet) isOvertaken(run *canaryRun, w *podWorker, state *api.State) bool {
-	if run.afterReceipt {
+	if run.leaderKnewReceipt {
 		return false
 	}
 	f.noteEarlierResults(w, run.Output, state)
@@ -271,25 +272,25 @@ func (f *Fleet) takeCanary(m *member) *canaryRun {
 		return nil
 	}
 	m.wake.Raise() // the worker needs another pass: for the postponed canary, or to sync the pod after the canary
-	deploymentPending := f.deployed != nil && f.deployed != m.output
+	deploymentPending := f.deployed != nil && f.deployed != m.attempted
 	if deploymentPending && f.deployed.Sequence < run.Output.Sequence {
 		return nil
 	}
 	m.pendingCanary = nil
 	// Forget what the pod runs, so that it is synced again after the canary.
-	m.output = nil
+	m.attempted = nil
 	m.confirmed = false
 	m.scheduled = false
-	m.progress.testedAt = cmp.Or(m.progress.testedAt, time.Now())
+	m.progress.canaryBeganAt = cmp.Or(m.progress.canaryBeganAt, time.Now())
 	return run
 }
 
 // runCanary applies a canary and stores its result. Only the pod's worker calls it, so the pod has no
 // other apply of this term in flight. rejected is the deployed output if the pod has just rejected it, and otherwise nil.
 func (f *Fleet) runCanary(ctx context.Context, w *podWorker, pod Pod, run *canaryRun, rejected *Prepared) {
-	w.lastState = nil
+	w.predictedState = nil
 	result := f.applyCanary(ctx, w, pod, run)
-	if result.Outcome == fencing.CanaryNotStarted && run.afterSchedule {
+	if result.Outcome == fencing.CanaryNotStarted && run.reloadWasPending {
 		// The agent runs a scheduled reload before a canary. If that reload fails, the pod's state changes, and it refuses
 		// the canary. Try again now, because the next sync would schedule the same reload again.
 		result = f.applyCanary(ctx, w, pod, run)
@@ -300,7 +301,7 @@ func (f *Fleet) runCanary(ctx context.Context, w *podWorker, pod Pod, run *canar
 	result.PodDeleted = ctx.Err() != nil || w.member.pod.Terminating
 	// A canary of the deployed output is a control experiment. If the pod rejects it, the pod itself is at fault.
 	failedControl := result.Outcome == fencing.CanaryRejected && f.deployed != nil && f.deployed.OutputID() == run.Output.OutputID()
-	wasObserved := run.observed != nil
+	wasObserved := run.observationEnded != nil
 	switch {
 	case wasObserved && f.canary != run: // an interruption is not the pod's fault
 	case wasObserved && (result.Outcome == fencing.CanaryPassed || !result.Lockout.IsZero()):
@@ -309,9 +310,9 @@ func (f *Fleet) runCanary(ctx context.Context, w *podWorker, pod Pod, run *canar
 		w.member.inconclusiveCanaries++
 	}
 	if result.Outcome == fencing.CanaryNotStarted || run.reverted {
-		// takeCanary has cleared the output of the last attempt. The pod has not changed, so restore that output if the
-		// pod had rejected it. It then waits for its retry instead of being sent again at once.
-		w.member.output = rejected
+		// The pod is unchanged. If it had rejected the deployed output, remember that attempt, which takeCanary has
+		// cleared. The output then waits for its retry instead of being sent again at once.
+		w.member.attempted = rejected
 	}
 	f.finishCanary(run, result)
 }
@@ -341,7 +342,7 @@ func (f *Fleet) applyCanary(ctx context.Context, w *podWorker, pod Pod, run *can
 	}
 	request := f.newApplyRequest(o, state, f.CurrentEpoch(applyCtx))
 	request.Manifest.Canary = instructions
-	run.afterSchedule = state.ReloadPendingAt != nil
+	run.reloadWasPending = state.ReloadPendingAt != nil
 	w.version = state.HAProxy.Version
 	// The agent refuses older tokens, so the apply that later resets the pod needs a higher sequence.
 	w.minSequence = o.Sequence + 1
@@ -369,7 +370,9 @@ func (f *Fleet) applyCanary(ctx context.Context, w *podWorker, pod Pod, run *can
 
 // canaryResultFromState reads the pod to learn the result of a canary whose request ended with applyErr. token is that
 // of the request, and before is the pod's state before it.
-func (f *Fleet) canaryResultFromState(ctx context.Context, pod Pod, run *canaryRun, token api.Token, before *api.State, applyErr error) (_ fencing.CanaryResult, known bool) {
+func (f *Fleet) canaryResultFromState(
+	ctx context.Context, pod Pod, run *canaryRun, token api.Token, before *api.State, applyErr error,
+) (_ fencing.CanaryResult, known bool) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	after, err := f.deps.Agents.State(ctx, f.target(pod), verifiedState)

@@ -23,8 +23,7 @@ import (
 //   - Scheduled: the pod will reload later. It is polled until it has.
 //   - Failed: the attempt is repeated after the delay that countFailure chooses.
 //
-// Every apply carries a token: the term's epoch and the output's sequence number. A pod's floor is the highest epoch that
-// it has accepted. It refuses a lower epoch, and reports the floor in its response.
+// Every apply carries a token: the term's epoch and the output's sequence number. epoch.go explains a pod's floor.
 
 const (
 	// maxAttempts limits the immediate attempts when a pod's state keeps changing between the read
@@ -71,18 +70,16 @@ type podWorker struct {
 	unconfirmed []*Prepared
 	// version is the HAProxy version in the pod's last state.
 	version string
-	// lastState is the pod's predicted state after the last apply, or nil if the state must be
-	// read.
-	lastState *api.State
+	// predictedState is the pod's expected state after the last apply, or nil if the state must be read.
+	predictedState *api.State
 	// verifiedAt is when the agent last verified all files. Runtime operations verify only the files
 	// that they change, so they do not postpone the next drift check.
 	verifiedAt time.Time
 	// check is the drift check whose result has not been used yet, or nil.
 	check *driftCheck
-	// repairAttempted is true if the output was applied again because the pod reported an
-	// invariant violation.
+	// repairAttempted is true if the output was applied again because the pod reported an invariant violation.
 	repairAttempted bool
-	// minSequence is the lowest render sequence that the pod still accepts after a canary.
+	// minSequence is the lowest sequence that the pod still accepts after a canary. It is zero before the first one.
 	minSequence uint64
 	// needsApply forces an apply even if the pod runs the output. The apply raises the pod's token above that of a
 	// canary request that got no response, so the pod rejects that request if it arrives late.
@@ -111,45 +108,44 @@ func (f *Fleet) syncPod(ctx context.Context, w *podWorker) time.Duration {
 
 	// 1. Announce the epoch before any apply, so that the pod rejects requests from earlier terms.
 	//    This is best effort, because an apply carries the epoch too.
-	pod, changed := f.refreshPod(w)
+	pod, agentChanged := f.refreshPod(w)
 	untilAnnouncement := f.ensureAnnounced(ctx, w, pod)
 
 	// 2. Run a canary that is due. Otherwise use the latest deployed output and skip any earlier ones.
 	f.mu.Lock()
 	o := f.deployed
 	wait := time.Until(m.nextSync)
-	outdated := changed || m.output != o // the last attempt was for another output, or the pod has changed since
-	// rejected tells runCanary that the pod has rejected the deployed output.
+	alreadyAttempted := m.attempted == o && !agentChanged
 	var rejected *Prepared
-	if !outdated && m.hasRejectedOutput() {
+	if alreadyAttempted && m.hasRejectedOutput() {
 		rejected = o
 	}
 	run := f.takeCanary(m)
-	keepsCanary := f.holdsCanary(pod)
-	hasValidReceipt := m.confirmed && !changed && !w.needsApply
+	holdsCanary := f.holdsCanary(pod)
+	hasValidReceipt := m.confirmed && !agentChanged && !w.needsApply
 	f.mu.Unlock()
 	if run != nil {
 		w.cancelDriftCheck()
 		f.runCanary(ctx, w, pod, run, rejected)
 		return untilAnnouncement
 	}
-	if o == nil || keepsCanary {
+	if o == nil || holdsCanary {
 		return untilAnnouncement
 	}
 
 	// 3. Check a pod that has a receipt for drift, in the background. Any other pod is read again when its retry is due.
-	var checked *driftCheck
+	var finishedCheck *driftCheck
 	if hasValidReceipt {
-		checked, wait = f.syncDriftCheck(ctx, w, pod)
+		finishedCheck, wait = f.syncDriftCheck(ctx, w, pod)
 	} else {
 		w.cancelDriftCheck()
 	}
-	if !outdated && wait > 0 {
+	if alreadyAttempted && wait > 0 {
 		return min(untilAnnouncement, wait)
 	}
 
 	// 4. Apply the output if the pod does not run it.
-	result, err := f.applyOutput(ctx, w, pod, o, checked)
+	result, err := f.applyOutput(ctx, w, pod, o, finishedCheck)
 	if errors.Is(err, errDrained) || errors.Is(err, errWithdrawn) {
 		return f.settings.DriftInterval // not a failure of the pod, so there is nothing to report
 	}
@@ -159,20 +155,20 @@ func (f *Fleet) syncPod(ctx context.Context, w *podWorker) time.Duration {
 	return min(untilAnnouncement, wait)
 }
 
-// refreshPod returns the pod as it was last discovered. changed means that it has restarted or has a new address since
-// the last call. The worker then discards its announcement, predicted state and drift check.
-func (f *Fleet) refreshPod(w *podWorker) (pod Pod, changed bool) {
+// refreshPod returns the pod as it was last discovered. agentChanged means that it has restarted or has a new address
+// since the last call. The worker then discards its announcement, predicted state and drift check.
+func (f *Fleet) refreshPod(w *podWorker) (pod Pod, agentChanged bool) {
 	f.mu.Lock()
 	pod = w.member.pod
-	changed = w.member.changed
-	w.member.changed = false
+	agentChanged = w.member.agentChanged
+	w.member.agentChanged = false
 	f.mu.Unlock()
-	if changed {
+	if agentChanged {
 		w.announcement = announcement{}
-		w.lastState = nil
+		w.predictedState = nil
 		w.cancelDriftCheck()
 	}
-	return pod, changed
+	return pod, agentChanged
 }
 
 // reportAttempt records and reports the results of applyOutput, and returns the time until the next sync.
@@ -191,9 +187,8 @@ func (f *Fleet) reportAttempt(ctx context.Context, w *podWorker, report ApplyRep
 	return wait
 }
 
-// ensureAnnounced announces the epoch unless the pod has already accepted it. If the pod reports a
-// floor, it raises the term's epoch. It returns the time until the next announcement may be
-// needed.
+// ensureAnnounced announces the epoch unless the pod has already accepted it. If the pod reports a floor, it raises the
+// term's epoch. It returns the time until the next announcement may be needed.
 func (f *Fleet) ensureAnnounced(ctx context.Context, w *podWorker, pod Pod) time.Duration {
 	a := &w.announcement
 	for range maxAttempts {
@@ -213,8 +208,8 @@ func (f *Fleet) ensureAnnounced(ctx context.Context, w *podWorker, pod Pod) time
 		if floor == 0 {
 			break // the failure is not about the epoch
 		}
-		// Raise the epoch if the pod refused it although it equals the floor, or if the floor is still above the term's epoch.
-		// Otherwise another pod's worker has already raised it far enough, and the next iteration announces the new one.
+		// If the term's epoch has passed the floor in the meantime, another pod's worker has raised it, and the next
+		// iteration announces it. A floor that equals the refused epoch is from another term; see floorFromError.
 		outranked := floor == epoch || floor > f.deps.Term.Epoch()
 		if outranked && !f.raiseEpoch(ctx, floor) {
 			break
@@ -226,25 +221,21 @@ func (f *Fleet) ensureAnnounced(ctx context.Context, w *podWorker, pod Pod) time
 	return delay
 }
 
-// applyOutput makes one pod run the output. The result holds either a receipt or the time of a
-// scheduled reload. checked is a drift check that has just read the pod, or nil.
-//
-// Each attempt first looks at the pod's state, and sends nothing in these cases:
-//
-//   - The pod runs the output or has scheduled it, and needs neither a new owner nor a higher token.
-//   - The pod runs the output but violates an invariant, and one repair has already been attempted.
-//   - The pod has rejected the output after a scheduled reload or an earlier attempt.
-//   - The output has been withdrawn.
-func (f *Fleet) applyOutput(ctx context.Context, w *podWorker, pod Pod, o *Prepared, checked *driftCheck) (applyResult, error) {
+// applyOutput makes one pod run the output. The result holds either a receipt or the time of a scheduled reload.
+// finishedCheck is a drift check that has just read the pod, or nil.
+func (f *Fleet) applyOutput(ctx context.Context, w *podWorker, pod Pod, o *Prepared, finishedCheck *driftCheck) (applyResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, f.settings.Timeout)
 	defer cancel()
 	target := f.target(pod)
+
 	f.mu.Lock()
-	previous := w.member.output
+	previous := w.member.attempted
 	awaitsReload := previous == o && w.member.scheduled
 	f.mu.Unlock()
-	isFirstAttempt := previous == nil && w.minSequence == 0 // a canary also clears the previous output
-	state, err := w.takeKnownState(checked, previous == o)
+
+	hadCanary := w.minSequence > 0
+	isFirstAttempt := previous == nil && !hadCanary
+	state, err := w.takeKnownState(finishedCheck, previous == o)
 	if inherited := f.inherited.Load(); inherited != nil && isFirstAttempt {
 		previous = inherited
 		state, err = f.readInheritedState(ctx, w, target, inherited)
@@ -252,47 +243,53 @@ func (f *Fleet) applyOutput(ctx context.Context, w *podWorker, pod Pod, o *Prepa
 	if err != nil {
 		return applyResult{}, err
 	}
+
 	var lastErr error
 	var earlierResult *api.Result // the pod's last apply result before the previous attempt
 	for range maxAttempts {
-		// 1. The pod may already have the output, from an earlier term or from an apply whose
-		//    response was lost.
 		if state == nil {
-			if state, err = f.readVerifiedState(ctx, w, target, o); err != nil {
+			state, err = f.readVerifiedState(ctx, w, target, o)
+			if err != nil {
 				return applyResult{}, errors.Join(lastErr, err)
 			}
 		}
 		w.noteUnconfirmed(o)
+
+		// 1. Send nothing if the pod already has the output, from an earlier term or from an apply whose response was
+		//    lost. If it violates an invariant, repair it once.
 		applied, found, err := o.resultFromState(pod, state)
-		// Only an apply changes a pod's owner or token, even if the pod already runs the output.
-		isStale := (isTakeover(state, target) || o.missedReplaced(state)) && !applied.isScheduled()
-		hasOutput := found && !w.needsApply && !isStale
-		violated := hasOutput && !applied.isScheduled() && state.InvariantViolation != ""
-		if hasOutput && !violated {
+		hasOutput := found && !w.needsApply
+		if hasOutput && applied.isScheduled() {
 			w.repairAttempted = false
-			hasReceipt := err == nil && !applied.isScheduled()
-			if hasReceipt && !areMany(state.OldWorkers) {
-				// This saves a request before the next output. A high count of old workers must be read again
-				// instead, because they may have exited by then.
-				w.lastState = state
+			return applied, err
+		}
+		needsNewOwnerOrToken := isTakeover(state, target) || o.missedReplaced(state) // only an apply changes these
+		isCurrent := hasOutput && !needsNewOwnerOrToken
+		if isCurrent && state.InvariantViolation == "" {
+			w.repairAttempted = false
+			// Keeping the state saves a request before the next output. A high count of old workers must be read
+			// again instead, because they may have exited by then.
+			if err == nil && !hasManyOldWorkers(state) {
+				w.predictedState = state
 			}
 			return applied, err
 		}
-		if violated && w.repairAttempted {
+		isRepair := isCurrent && state.InvariantViolation != ""
+		if isRepair && w.repairAttempted {
 			return applyResult{}, fmt.Errorf("%w %q", errInvariantViolated, state.InvariantViolation)
 		}
-		if awaitsReload || lastErr != nil {
-			// The output was sent before, and HAProxy may have rejected it since.
-			if refusal := o.rejectionFromState(state, earlierResult); refusal != nil {
-				return applyResult{}, refusal
-			}
+
+		// 2. Send nothing if HAProxy has rejected the output since it was last sent, or if it has been withdrawn.
+		wasSent := awaitsReload || lastErr != nil
+		if rejection := o.rejectionFromState(state, earlierResult); wasSent && rejection != nil {
+			return applyResult{}, rejection
 		}
 		if f.isWithdrawn(o) {
 			return applyResult{}, errWithdrawn
 		}
-		w.repairAttempted = w.repairAttempted || violated
+		w.repairAttempted = w.repairAttempted || isRepair
 
-		// 2. Apply the output. The agent treats the request as a compare-and-swap on its state.
+		// 3. Apply the output. The agent treats the request as a compare-and-swap on its state.
 		request, err := f.prepareApply(ctx, w, target, state, previous, o)
 		if err != nil {
 			return applyResult{}, err
@@ -305,7 +302,7 @@ func (f *Fleet) applyOutput(ctx context.Context, w *podWorker, pod Pod, o *Prepa
 			return w.noteApplied(pod, target, o, state, response)
 		}
 
-		// 3. If the pod's state changed in the meantime, read it again and retry.
+		// 4. If the pod's state changed in the meantime, read it again and retry.
 		if !f.shouldRetryApply(ctx, err, request.Manifest.Token.LeaderEpoch) {
 			return applyResult{}, err
 		}
@@ -319,7 +316,9 @@ func (f *Fleet) applyOutput(ctx context.Context, w *podWorker, pod Pod, o *Prepa
 
 // prepareApply checks that the pod may receive o, and builds the request. It adds a patch and runtime operations if
 // the pod can use them. previous is the output of the last attempt for this pod, or nil.
-func (f *Fleet) prepareApply(ctx context.Context, w *podWorker, target client.Target, state *api.State, previous, o *Prepared) (client.ApplyRequest, error) {
+func (f *Fleet) prepareApply(
+	ctx context.Context, w *podWorker, target client.Target, state *api.State, previous, o *Prepared,
+) (client.ApplyRequest, error) {
 	if err := o.checkStreams(state); err != nil {
 		return client.ApplyRequest{}, err
 	}
@@ -335,16 +334,16 @@ func (f *Fleet) prepareApply(ctx context.Context, w *podWorker, target client.Ta
 
 // takeKnownState returns the pod's state from a drift check or from the last sync, which saves a request. It returns
 // nil if the state must be read. A retry of the same output never uses the state from the last sync.
-func (w *podWorker) takeKnownState(checked *driftCheck, isRetry bool) (*api.State, error) {
-	state := w.lastState
-	w.lastState = nil
-	if checked != nil {
-		return checked.state, checked.err
+func (w *podWorker) takeKnownState(finishedCheck *driftCheck, isRetry bool) (*api.State, error) {
+	predicted := w.predictedState
+	w.predictedState = nil
+	switch {
+	case finishedCheck != nil:
+		return finishedCheck.state, finishedCheck.err
+	case isRetry:
+		return nil, nil
 	}
-	if isRetry {
-		state = nil
-	}
-	return state, nil
+	return predicted, nil
 }
 
 // readVerifiedState reads and records the pod's state. The agent verifies everything, so this replaces a drift check.
@@ -360,8 +359,8 @@ func (f *Fleet) readVerifiedState(ctx context.Context, w *podWorker, target clie
 	return state, nil
 }
 
-// readInheritedState relies on the previous term's last drift check. It returns nil unless the pod runs the inherited
-// output. It does not set w.verifiedAt, so this term's first drift check follows the attempt at once.
+// readInheritedState returns the pod's state if it runs the inherited output, and otherwise nil. To save time, the agent
+// may reuse the previous term's last drift check. w.verifiedAt stays zero, so this term's first check follows at once.
 func (f *Fleet) readInheritedState(ctx context.Context, w *podWorker, target client.Target, inherited *Prepared) (*api.State, error) {
 	options := verifiedState
 	options.MaxAge = f.settings.DriftInterval + callTimeout
@@ -381,8 +380,8 @@ func (w *podWorker) noteApplied(pod Pod, target client.Target, o *Prepared, stat
 	}
 	applied, err := o.parseResponse(pod, response)
 	if err == nil && !applied.isScheduled() {
-		w.lastState = o.stateAfter(state, response)
-		w.lastState.TemplateUID = target.TemplateUID
+		w.predictedState = o.stateAfter(state, response)
+		w.predictedState.TemplateUID = target.TemplateUID
 		if response.Mode == api.OutcomeReload {
 			w.predictOldWorker()
 		}
@@ -395,9 +394,8 @@ func isTakeover(state *api.State, target client.Target) bool {
 	return state.TemplateUID != "" && state.TemplateUID != target.TemplateUID
 }
 
-// verifyTakeover checks the Leases before an apply that takes a pod over. The epochs of two
-// templates are unrelated, so this term could belong to the deleted one and still be above the pod's
-// floor.
+// verifyTakeover checks the Leases before an apply that takes a pod over. The pod's floor cannot show that this term is
+// outdated, because the epochs of two templates are unrelated.
 func (f *Fleet) verifyTakeover(ctx context.Context, state *api.State, target client.Target) error {
 	if !isTakeover(state, target) {
 		return nil
@@ -456,12 +454,12 @@ func (f *Fleet) shouldRetryApply(ctx context.Context, err error, epoch uint64) b
 // until the next sync. The caller must hold f.mu.
 func (f *Fleet) recordResult(w *podWorker, report ApplyReport, result applyResult, err error) (ApplyReport, time.Duration) {
 	m := w.member
-	isRetry := m.output == report.Output
-	m.output = report.Output
+	isRetry := m.attempted == report.Output
+	m.attempted = report.Output
 	m.confirmed = err == nil && !result.isScheduled()
 	m.scheduled = err == nil && result.isScheduled()
 	if m.confirmed {
-		m.progress.testedAt = time.Time{} // the pod is no longer on a canary
+		m.progress.canaryBeganAt = time.Time{} // the pod is no longer on a canary
 	}
 	report.Entry = result.entry
 	report.Receipt = m.confirmed
@@ -475,7 +473,7 @@ func (f *Fleet) recordResult(w *podWorker, report ApplyReport, result applyResul
 	switch {
 	case m.confirmed:
 		m.failures = 0
-		m.lastGood = &report.Entry
+		m.lastReceipt = &report.Entry
 		f.endDrift(report.Pod.UID)
 		delay = f.untilDriftCheck(w)
 	case m.scheduled:
@@ -496,8 +494,8 @@ func (f *Fleet) recordResult(w *podWorker, report ApplyReport, result applyResul
 // entryAfterFailure returns the pod's last receipt, if it has one, with the error added. The caller must hold Fleet.mu.
 func (m *member) entryAfterFailure(report ApplyReport, err error) checkpoint.PodEntry {
 	entry := checkpoint.PodEntry{PodName: report.Pod.Name, PodUID: report.Pod.UID}
-	if m.lastGood != nil {
-		entry = *m.lastGood
+	if m.lastReceipt != nil {
+		entry = *m.lastReceipt
 	} else if report.Rejected {
 		entry.Mode = string(api.OutcomeRejected)
 	}
@@ -507,14 +505,14 @@ func (m *member) entryAfterFailure(report ApplyReport, err error) checkpoint.Pod
 
 // countFailure updates the pod's failures, and returns the time until the next attempt. The caller must hold f.mu.
 func (f *Fleet) countFailure(m *member, err error, isRetry bool) time.Duration {
-	// Every new output causes an immediate attempt. A burst of them counts once, so that a
-	// pod that is just starting does not look broken.
-	counts := isRetry || time.Since(m.failedAt) >= initialRetryDelay
+	// Every new output causes an immediate attempt. A burst of them counts as one failure, so that a pod that is just
+	// starting does not look broken.
+	isNewFailure := isRetry || time.Since(m.failedAt) >= initialRetryDelay
 	if lacksEndpoints(err) {
-		// Each new count is written to the pod's status, so counting backs off although the attempts do not.
-		counts = time.Since(m.failedAt) >= f.retryDelay(m.failures)
+		// The attempts do not back off in this case. The count must, because each change of it writes the pod's status.
+		isNewFailure = time.Since(m.failedAt) >= f.retryDelay(m.failures)
 	}
-	if counts || m.failures == 0 {
+	if isNewFailure || m.failures == 0 {
 		m.failures++
 		m.failedAt = time.Now()
 	}
@@ -529,8 +527,7 @@ func (f *Fleet) countFailure(m *member, err error, isRetry bool) time.Duration {
 	return f.retryDelay(m.failures)
 }
 
-// nextFollowUp returns how long to wait before polling a pod whose reload is due after the given
-// duration.
+// nextFollowUp returns how long to wait before polling a pod whose reload is due after the given duration.
 func nextFollowUp(due time.Duration) time.Duration {
 	if due <= 0 {
 		return minFollowUp

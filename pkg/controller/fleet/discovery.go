@@ -136,7 +136,8 @@ const haproxyContainer = "haproxy"
 
 // imageErrors are the reasons for which a kubelet keeps a container waiting for its image.
 var imageErrors = []string{
-	"ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName", "ImageInspectError", "RegistryUnavailable", "SignatureValidationFailed",
+	"ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName",
+	"ImageInspectError", "RegistryUnavailable", "SignatureValidationFailed",
 }
 
 func statusOf(pod *corev1.Pod) (s PodStatus) {

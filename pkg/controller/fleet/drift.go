@@ -29,10 +29,17 @@ func (f *Fleet) noteDrift(m *member, state *api.State) {
 	outdated := repaired && m.driftFoundAt.IsZero() && m.discoveredAt.Sub(foundAt) > driftReportedFor
 	if foundAt.After(m.driftFoundAt) && !outdated {
 		m.driftFoundAt = foundAt
-		finding := fleetstatus.Drift{Pod: m.pod.Name, PodUID: m.pod.UID, Reason: TruncateDetail(last.Invariant), Detail: TruncateDetail(last.Detail), Found: foundAt}
+		finding := fleetstatus.Drift{
+			Pod:    m.pod.Name,
+			PodUID: m.pod.UID,
+			Reason: TruncateDetail(last.Invariant),
+			Detail: TruncateDetail(last.Detail),
+			Found:  foundAt,
+		}
 		excess := max(0, len(f.drift)+1-fleetstatus.MaxListed)
 		f.drift = append(f.drift[excess:], finding)
-		f.deps.Sink.Event(eventDrift, fmt.Sprintf("At %s, pod %s differed from its output (%s): %s", foundAt.Format(time.RFC3339), finding.Pod, finding.Reason, finding.Detail))
+		const format = "At %s, pod %s differed from its output (%s): %s"
+		f.deps.Sink.Event(eventDrift, fmt.Sprintf(format, foundAt.Format(time.RFC3339), finding.Pod, finding.Reason, finding.Detail))
 	}
 	if repaired && !foundAt.Before(m.driftFoundAt) {
 		f.endDrift(m.pod.UID)

@@ -44,11 +44,11 @@ func (f *Fleet) syncDriftCheck(ctx context.Context, w *podWorker, pod Pod) (*dri
 		switch {
 		case !check.overlapped && check.err != nil:
 			return check, 0
-		case !check.overlapped, check.sawLastApply(w.lastState):
+		case !check.overlapped, check.sawLastApply(w.predictedState):
 			f.noteState(w, check.state)
 			return check, 0
-		case !check.passed() || w.lastState == nil:
-			w.lastState = nil // An apply may have repaired the pod since, so read it again.
+		case !check.passed() || w.predictedState == nil:
+			w.predictedState = nil // An apply may have repaired the pod since, so read it again.
 			return nil, 0
 		}
 		// The check passed, but its state is older than the last receipt.

@@ -50,9 +50,9 @@ func TestDriftCheck_OvertakenByApply(t *testing.T) {
 			Phase: api.PhaseConfigured, WorkerStatus: api.WorkerOwned, InvariantViolation: violation, AppliedToken: api.Token{LeaderEpoch: 1, RenderSeq: 1},
 		}}
 		close(check.done)
-		w := &podWorker{member: &member{}, check: check, lastState: &api.State{AppliedToken: api.Token{LeaderEpoch: 1, RenderSeq: 2}}}
+		w := &podWorker{member: &member{}, check: check, predictedState: &api.State{AppliedToken: api.Token{LeaderEpoch: 1, RenderSeq: 2}}}
 		usable, wait := f.syncDriftCheck(t.Context(), w, Pod{})
-		if read := wait == 0 && w.lastState == nil; usable != nil || read != wantRead {
+		if read := wait == 0 && w.predictedState == nil; usable != nil || read != wantRead {
 			t.Errorf("violation %q: state is used: %t, pod is read again: %t", violation, usable != nil, read)
 		}
 	}

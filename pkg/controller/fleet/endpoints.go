@@ -15,7 +15,7 @@ import (
 // fleet when a sender is back.
 const EndpointsRetryDelay = 2 * time.Second
 
-// eventCanaryPostponed means that a canary is tried again later, because its pod cannot get the endpoints of the output, or cannot observe traffic.
+// eventCanaryPostponed means that a canary is retried later, because its pod lacks endpoints or cannot observe traffic.
 const eventCanaryPostponed = "CanaryPostponed"
 
 // RemedyEndpoints is the advice for pods that get no endpoints.

@@ -65,7 +65,12 @@ func announce(ctx context.Context, agents Agents, target client.Target, epoch ui
 
 func targetOf(pod Pod, term Term, template checkpoint.TemplateRef) client.Target {
 	return client.Target{
-		PodName: pod.Name, PodUID: pod.UID, TemplateUID: template.UID, TemplateName: template.Name, Term: term.Claim(), Address: pod.Address,
+		PodName:      pod.Name,
+		PodUID:       pod.UID,
+		TemplateUID:  template.UID,
+		TemplateName: template.Name,
+		Term:         term.Claim(),
+		Address:      pod.Address,
 	}
 }
 
@@ -100,7 +105,8 @@ func (f *Fleet) raiseEpoch(ctx context.Context, floor uint64) bool {
 			return term.Reclaim(ctx, floor)
 		})
 		if err != nil {
-			klog.FromContext(ctx).Error(err, "Could not raise the epoch above the floors reported by agents", "epoch", epoch, "floors", floors)
+			klog.FromContext(ctx).Error(err, "Could not raise the epoch above the floors reported by agents",
+				"epoch", epoch, "floors", floors)
 			break
 		}
 		pods, _ := f.deps.Pods()

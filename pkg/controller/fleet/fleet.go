@@ -53,8 +53,8 @@ type Fleet struct {
 	inherited atomic.Pointer[Prepared]
 	// wake triggers pod discovery and recovery.
 	wake wakeup.Signal
-	// progress wakes Drain whenever a pod was synced or removed.
-	progress wakeup.Signal
+	// podSynced wakes Drain whenever a pod was synced or removed.
+	podSynced wakeup.Signal
 	// epochLock is held while the epoch is being raised and announced.
 	epochLock *semaphore.Weighted
 	// applies counts in-flight applies. Acquiring the semaphore's full weight waits for them to finish. They are
@@ -81,8 +81,8 @@ type Fleet struct {
 	receiptReported bool
 	// deployedAt is the time of the last deployment.
 	deployedAt time.Time
-	// minSequence is the lowest sequence of an output that may still be applied. Withdraw raises it.
-	minSequence uint64
+	// withdrawnBelow is the lowest sequence of an output that may still be applied. Withdraw raises it.
+	withdrawnBelow uint64
 	// canary is the last canary that was started. It is nil after EndCanary.
 	canary *canaryRun
 	// draining makes Deploy ignore further outputs (ADR-0033).
@@ -100,21 +100,20 @@ type member struct {
 	discoveredAt time.Time
 
 	pod Pod
-	// changed is true if the pod restarted or got a new address, which invalidates everything known about it.
-	changed bool
+	// agentChanged is true if the pod restarted or got a new address, which invalidates everything known about it.
+	agentChanged bool
 	// statusSeenAt is when this term first saw pod.Status.
 	statusSeenAt time.Time
-	// output is the output of the last attempt.
-	output *Prepared
-	// confirmed is true if the pod returned a receipt for output. scheduled is true if it has
-	// accepted output and will load it later.
+	// attempted is the output of the last attempt. It is nil before the first one, and after a canary.
+	attempted *Prepared
+	// confirmed is true if the pod returned a receipt for that output, and scheduled if it will load it later.
 	confirmed, scheduled bool
 	// responded is true if the agent processed the last attempt, even if it rejected the output.
 	responded bool
 	result    PodResult
-	// failedApplies counts toward maxFailedApplies.
-	failedApplies int
-	progress      progress
+	// unanswered counts the attempts since the pod last loaded or rejected an output. See maxUnanswered.
+	unanswered int
+	progress   progress
 	// driftFoundAt identifies the last drift of the pod that was reported.
 	driftFoundAt time.Time
 	// evictedAt is when the agent last closed an old HAProxy worker to stay within its limit. It prevents duplicate events.
@@ -123,15 +122,15 @@ type member struct {
 	// that gave no verdict about their output.
 	pendingCanary        *canaryRun
 	inconclusiveCanaries int
-	// failures counts the failed attempts since the last receipt, across outputs. failedAt is the
-	// time of the last one that was counted.
+	// failures counts the failed attempts since the last receipt, across outputs, and sets the backoff. failedAt is the
+	// time of the last one that countFailure has counted.
 	failures int
 	failedAt time.Time
 	// nextSync is when the pod should be read again.
 	nextSync time.Time
 	start    podStart
-	// lastGood is the pod's last receipt, or nil.
-	lastGood *checkpoint.PodEntry
+	// lastReceipt is the pod's last receipt, or nil.
+	lastReceipt *checkpoint.PodEntry
 }
 
 // notReadyFor returns how long the pod has been marked not Ready. The term's own observation is a
@@ -153,9 +152,18 @@ func New(settings Settings, deps Dependencies) *Fleet {
 	settings.DriftInterval = cmp.Or(settings.DriftInterval, DefaultDriftInterval)
 	settings.Timeout = cmp.Or(settings.Timeout, DefaultTimeout)
 	f := &Fleet{
-		settings: settings, deps: deps, plans: lru.New(maxCachedPlans), planFetchLock: semaphore.NewWeighted(1),
-		wake: wakeup.New(), PodsChanged: wakeup.New(), progress: wakeup.New(), CanaryEnded: wakeup.New(), ResultsChanged: wakeup.New(),
-		epochLock: semaphore.NewWeighted(1), applies: semaphore.NewWeighted(maxParallel), members: map[string]*member{},
+		CanaryEnded:    wakeup.New(),
+		ResultsChanged: wakeup.New(),
+		PodsChanged:    wakeup.New(),
+		settings:       settings,
+		deps:           deps,
+		plans:          lru.New(maxCachedPlans),
+		planFetchLock:  semaphore.NewWeighted(1),
+		wake:           wakeup.New(),
+		podSynced:      wakeup.New(),
+		epochLock:      semaphore.NewWeighted(1),
+		applies:        semaphore.NewWeighted(maxParallel),
+		members:        map[string]*member{},
 	}
 	f.recoveryCtx, f.cancelRecovery = context.WithCancel(context.Background())
 	return f
@@ -166,7 +174,8 @@ func New(settings Settings, deps Dependencies) *Fleet {
 func (f *Fleet) Run(ctx context.Context, step func() time.Duration) {
 	defer f.workers.Wait()
 	f.SyncMembers(ctx)
-	for delay := time.Minute; ; delay = step() {
+	delay := time.Minute
+	for {
 		select {
 		case <-ctx.Done():
 			return
@@ -174,6 +183,7 @@ func (f *Fleet) Run(ctx context.Context, step func() time.Duration) {
 		case <-time.After(delay):
 		}
 		f.SyncMembers(ctx)
+		delay = step()
 	}
 }
 
@@ -243,7 +253,7 @@ func (f *Fleet) Withdraw() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.deployed != nil {
-		f.minSequence = f.deployed.Sequence + 1
+		f.withdrawnBelow = f.deployed.Sequence + 1
 	}
 	f.endCanary()
 }
@@ -251,7 +261,7 @@ func (f *Fleet) Withdraw() {
 func (f *Fleet) isWithdrawn(o *Prepared) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return o.Sequence < f.minSequence
+	return o.Sequence < f.withdrawnBelow
 }
 
 // Drain stops recovery and waits until an attempt to apply the deployed output has finished for
@@ -273,7 +283,7 @@ func (f *Fleet) Drain(ctx context.Context) error {
 			return f.waitForApplies(ctx, "in-flight deployments")
 		}
 		select {
-		case <-f.progress:
+		case <-f.podSynced:
 		case <-ctx.Done():
 			return fmt.Errorf("waiting for %d pods to load the latest output: %w", waiting, ctx.Err())
 		}
@@ -297,11 +307,10 @@ func (f *Fleet) isAwaited(m *member) bool {
 	if f.deployed == nil {
 		return false
 	}
-	if m.output == f.deployed {
+	if m.attempted == f.deployed {
 		return m.scheduled
 	}
-	withdrawn := f.deployed.Sequence < f.minSequence
-	return !withdrawn
+	return f.deployed.Sequence >= f.withdrawnBelow
 }
 
 // SyncMembers starts and stops podWorkers to match the discovered pods. It returns the pods that
@@ -363,7 +372,7 @@ func (f *Fleet) addMember(ctx context.Context, pod Pod) {
 // updatePod records a change of the pod, and wakes its podWorker if necessary. Fleet.mu must be held.
 func (m *member) updatePod(pod Pod) {
 	if !m.pod.sameAgent(pod) {
-		m.changed = true
+		m.agentChanged = true
 		m.start.retryAfter = time.Time{}
 		m.wake.Raise()
 	}
@@ -383,13 +392,13 @@ func (m *member) updatePod(pod Pod) {
 // updateProgress wakes Drain and detects when all pods first run the deployed output. The caller
 // must hold f.mu.
 func (f *Fleet) updateProgress() {
-	f.progress.Raise()
+	f.podSynced.Raise()
 	o := f.deployed
 	if o == nil || o == f.converged || len(f.members) == 0 {
 		return
 	}
 	for _, m := range f.members {
-		if m.output != o || !m.confirmed {
+		if m.attempted != o || !m.confirmed {
 			return
 		}
 	}

@@ -47,8 +47,10 @@ func (f *Fleet) addInPlaceOps(ctx context.Context, target client.Target, current
 	}
 	if from == nil {
 		var err error
-		if from, err = f.fetchPlan(ctx, target, current); err != nil {
-			klog.FromContext(ctx).V(2).Info("Could not fetch the pod's current plan, falling back to a reload", "pod", target.PodName, "err", err)
+		from, err = f.fetchPlan(ctx, target, current)
+		if err != nil {
+			klog.FromContext(ctx).V(2).Info("Could not fetch the pod's current plan, falling back to a reload",
+				"pod", target.PodName, "err", err)
 			return
 		}
 	}

@@ -112,7 +112,14 @@ func hasPort(c *corev1.Container, port int32) bool {
 // trimContainers keeps only the fields that kubeletProbes reads.
 func trimContainers(containers []corev1.Container) []corev1.Container {
 	for i, c := range containers {
-		containers[i] = corev1.Container{Name: c.Name, Image: c.Image, Ports: c.Ports, ReadinessProbe: c.ReadinessProbe, LivenessProbe: c.LivenessProbe, StartupProbe: c.StartupProbe}
+		containers[i] = corev1.Container{
+			Name:           c.Name,
+			Image:          c.Image,
+			Ports:          c.Ports,
+			ReadinessProbe: c.ReadinessProbe,
+			LivenessProbe:  c.LivenessProbe,
+			StartupProbe:   c.StartupProbe,
+		}
 	}
 	return containers
 }

@@ -32,7 +32,7 @@ var errCannotObserve = errors.New("the pod's agent is too old to observe traffic
 // PreferBusyPod returns the pod for a canary that should observe traffic. best is the result of ChooseCanaryPod, and
 // earlier is the template's failed trial, or zero. observes is false if the pod is not expected to have enough traffic.
 //
-// A repeat goes to another busy pod if there is one, and otherwise to the same pod.
+// A second trial goes to another busy pod if there is one, and otherwise to the same pod.
 func (f *Fleet) PreferBusyPod(ctx context.Context, best Pod, earlier fencing.Lockout) (_ Pod, observes bool) {
 	ranked, _ := f.rankCanaryPods()
 	pods := substitutesFor(best, ranked)
@@ -144,7 +144,7 @@ func (o *Prepared) ChangesProxyProtocol(before *Prepared) bool {
 	return before != nil && proxyProtocolBind.Match(o.Configuration) != proxyProtocolBind.Match(before.Configuration)
 }
 
-// instructions returns the canary for the manifest. A repeat is observed even if the pod is no longer busy, because the
+// instructions returns the canary for the manifest. A second trial is observed even if the pod is no longer busy, because the
 // first trial may have driven its clients away.
 func (c *Canary) instructions(state *api.State) (*api.Canary, error) {
 	instructions := &api.Canary{Probes: c.Probes}
@@ -170,7 +170,7 @@ func (f *Fleet) canaryContext(ctx context.Context, run *canaryRun, observes bool
 	ctx, cancel := context.WithTimeout(ctx, f.settings.Timeout+api.ControlTime+api.ObservationTime)
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	run.observed = ctx.Done()
+	run.observationEnded = ctx.Done()
 	run.interrupt = cancel
 	if f.canary != run {
 		cancel()
@@ -181,17 +181,17 @@ func (f *Fleet) canaryContext(ctx context.Context, run *canaryRun, observes bool
 // AwaitObservation returns when the pod is not observing traffic for this term, or when ctx ends. Its agent does not
 // verify its state during that time, so ReadState could time out.
 func (f *Fleet) AwaitObservation(ctx context.Context, pod Pod) {
-	var observed <-chan struct{}
+	var ended <-chan struct{}
 	f.mu.Lock()
 	if f.canary != nil && f.canary.Pod.UID == pod.UID {
-		observed = f.canary.observed
+		ended = f.canary.observationEnded
 	}
 	f.mu.Unlock()
-	if observed == nil {
+	if ended == nil {
 		return
 	}
 	select {
-	case <-observed:
+	case <-ended:
 	case <-ctx.Done():
 	}
 }
@@ -199,11 +199,14 @@ func (f *Fleet) AwaitObservation(ctx context.Context, pod Pod) {
 // passed returns the result of a canary that the agent has committed. seen is nil if it has not observed traffic.
 func (c *Canary) passed(seen *api.Observation) fencing.CanaryResult {
 	slow := fmt.Sprintf("; responses that take longer than %s are not observed", api.MaxObservedLatency)
-	result := fencing.CanaryResult{Outcome: fencing.CanaryPassed, Detail: "no requests were observed, because the pod has reported too little traffic" + slow}
-	if seen != nil {
+	result := fencing.CanaryResult{Outcome: fencing.CanaryPassed}
+	switch {
+	case seen != nil:
 		result.Detail = fmt.Sprintf("%d requests were observed", seen.Requests) + slow
-	} else if c.Unobserved != "" {
+	case c.Unobserved != "":
 		result.Detail = "no requests were observed, because " + c.Unobserved
+	default:
+		result.Detail = "no requests were observed, because the pod has reported too little traffic" + slow
 	}
 	return result
 }

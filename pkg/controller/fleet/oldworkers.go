@@ -18,21 +18,23 @@ func (f *Fleet) noteOldWorkers(m *member, state *api.State) {
 		return
 	}
 	m.evictedAt = last.At
-	f.deps.Sink.Event(eventOldWorkerClosed, fmt.Sprintf("At %s, pod %s reached its limit on old HAProxy workers, and closed one that had %d open requests or tunnels; "+
-		"reload less often, or raise the agent's --max-old-workers", last.At.UTC().Format(time.RFC3339), m.pod.Name, last.Sessions))
+	const format = "At %s, pod %s reached its limit on old HAProxy workers, and closed one that had %d open requests or tunnels; " +
+		"reload less often, or raise the agent's --max-old-workers"
+	f.deps.Sink.Event(eventOldWorkerClosed, fmt.Sprintf(format, last.At.UTC().Format(time.RFC3339), m.pod.Name, last.Sessions))
 }
 
-// areMany reports whether a pod has reached half of its limit on old workers, which finish their connections after a
-// reload.
-func areMany(old *api.OldWorkers) bool { return old != nil && 2*old.Count >= old.Limit }
+// hasManyOldWorkers reports whether a pod has reached half of its limit on workers that finish their connections after a reload.
+func hasManyOldWorkers(s *api.State) bool {
+	return s.OldWorkers != nil && 2*s.OldWorkers.Count >= s.OldWorkers.Limit
+}
 
 // predictOldWorker adds the worker that a reload has replaced to the pod's predicted state. That worker may
 // have exited, so a high count discards the prediction, and the next apply reads the real state.
 func (w *podWorker) predictOldWorker() {
-	if old := w.lastState.OldWorkers; old != nil {
-		w.lastState.OldWorkers = &api.OldWorkers{Count: old.Count + 1, Limit: old.Limit}
+	if old := w.predictedState.OldWorkers; old != nil {
+		w.predictedState.OldWorkers = &api.OldWorkers{Count: old.Count + 1, Limit: old.Limit}
 	}
-	if areMany(w.lastState.OldWorkers) {
-		w.lastState = nil
+	if hasManyOldWorkers(w.predictedState) {
+		w.predictedState = nil
 	}
 }

@@ -73,7 +73,13 @@ func (f *Fleet) Members() map[string]Member {
 	defer f.mu.Unlock()
 	all := make(map[string]Member, len(f.members))
 	for uid, m := range f.members {
-		all[uid] = Member{Pod: m.pod, Age: time.Since(m.discoveredAt), NotReadyFor: m.notReadyFor(), StartBegan: m.start.began, RetryAfter: m.start.retryAfter}
+		all[uid] = Member{
+			Pod:         m.pod,
+			Age:         time.Since(m.discoveredAt),
+			NotReadyFor: m.notReadyFor(),
+			StartBegan:  m.start.began,
+			RetryAfter:  m.start.retryAfter,
+		}
 	}
 	return all
 }
@@ -220,11 +226,13 @@ func (f *Fleet) handleStartResult(ctx context.Context, s Start, err error) *sele
 		refusal.Cause = selection.CauseEndpointsUnavailable
 		refusal.Remedy = RemedyEndpoints
 	case outranked:
-		refusal = pod.NewRefusal(selection.CauseEpochOutranked, "The controller retries with a higher epoch. If that does not help, delete the pod",
+		const remedy = "The controller retries with a higher epoch. If that does not help, delete the pod"
+		refusal = pod.NewRefusal(selection.CauseEpochOutranked, remedy,
 			"expected an epoch of at most %d, found %d", f.deps.Term.Epoch(), floor)
 		refusal.Transient = f.raiseEpoch(ctx, floor)
 	case errors.Is(err, errStateChanged), errors.As(err, &conflict):
-		refusal = pod.NewRefusal(selection.CausePodMoved, "The controller reads its state again and retries automatically", "its state changed before the checkpoint was applied")
+		refusal = pod.NewRefusal(selection.CausePodMoved, "The controller reads its state again and retries automatically",
+			"its state changed before the checkpoint was applied")
 		refusal.Transient = true
 	case errors.As(err, &unanswered):
 		refusal = pod.NewRefusal(selection.CausePodNotStarted, pod.ForceDeleteAdvice(),
@@ -241,8 +249,9 @@ func (f *Fleet) handleStartResult(ctx context.Context, s Start, err error) *sele
 
 // rejectionRefusal returns the refusal for a pod whose HAProxy rejected the checkpoint.
 func (o *Prepared) rejectionRefusal(pod Pod, rejected *rejectedError) *selection.Refusal {
-	r := pod.NewRefusal(selection.CausePodRejected, "Check the HAProxy log in the pod. The pod stays NotReady and is retried after a minute, or when it restarts",
-		"HAProxy rejected the checkpoint: %s", textutil.Truncate(o.redact(selection.SummarizeAlerts(rejected.detail.Message)), MaxVerdictBytes))
+	const remedy = "Check the HAProxy log in the pod. The pod stays NotReady and is retried after a minute, or when it restarts"
+	alerts := textutil.Truncate(o.redact(selection.SummarizeAlerts(rejected.detail.Message)), MaxVerdictBytes)
+	r := pod.NewRefusal(selection.CausePodRejected, remedy, "HAProxy rejected the checkpoint: %s", alerts)
 	r.Checksum = o.Checksum()
 	r.Pods = []string{pod.Name}
 	return r

@@ -67,10 +67,18 @@ func Prepare(output *checkpoint.Output, sequence uint64, before *Prepared, redac
 		return nil, fmt.Errorf("hashing the output: %w", err)
 	}
 	o := &Prepared{
-		Output: output, Sequence: sequence, digests: digests, redact: redact,
-		blob: blob, planProof: digests.Plan.FileChecksum(), files: make([]api.File, 0, len(output.Plan.Files)),
-		parts: make(map[string][]byte, len(output.Plan.Files)), states: make(map[string]api.FileState, len(output.Plan.Files)),
-		operations: &perBase[operations]{}, patches: &perBase[*api.Patch]{}, namesServices: endpoints.HasReferences(output.Configuration),
+		Output:        output,
+		Sequence:      sequence,
+		digests:       digests,
+		redact:        redact,
+		blob:          blob,
+		planProof:     digests.Plan.FileChecksum(),
+		files:         make([]api.File, 0, len(output.Plan.Files)),
+		states:        make(map[string]api.FileState, len(output.Plan.Files)),
+		parts:         make(map[string][]byte, len(output.Plan.Files)),
+		namesServices: endpoints.HasReferences(output.Configuration),
+		operations:    &perBase[operations]{},
+		patches:       &perBase[*api.Patch]{},
 	}
 	o.parts[api.ConfigPath] = output.Configuration
 	for _, a := range output.Artifacts {
@@ -102,9 +110,9 @@ func (o *Prepared) WithSequence(sequence uint64) *Prepared {
 	return &renumbered
 }
 
-// missedReplaced reports whether a pod has applied nothing since the output that o replaces was recorded. For example,
-// that output was rolled back before it reached the pod. If its intent were replayed, the pod would count as behind, and
-// would not block a recovery.
+// missedReplaced reports whether a pod's token is older than the output that o has replaced. For example, output 5 is
+// rolled back before it reaches a pod that runs output 4. The pod still needs a newer token: if someone replayed the
+// intent of output 5, the pod would count as behind, and would not block its recovery.
 func (o *Prepared) missedReplaced(state *api.State) bool {
 	return state.AppliedToken.Before(api.Token{LeaderEpoch: o.Replaces.Epoch, RenderSeq: o.Replaces.Sequence})
 }
@@ -229,7 +237,8 @@ func (o *Prepared) fileDifference(podFiles map[string]api.FileState) string {
 		case !present:
 			return fmt.Sprintf("file %q is missing, expected digest %s (%d bytes)", path, want.Digest, want.Size)
 		case want != have:
-			return fmt.Sprintf("file %q: expected digest %s (%d bytes), found %s (%d bytes)", path, want.Digest, want.Size, have.Digest, have.Size)
+			return fmt.Sprintf("file %q: expected digest %s (%d bytes), found %s (%d bytes)",
+				path, want.Digest, want.Size, have.Digest, have.Size)
 		}
 	}
 	return ""

@@ -26,8 +26,8 @@ type progress struct {
 	unmet []unmetDeployment
 	// running is the last output that the pod was seen to load in this term.
 	running checkpoint.OutputID
-	// testedAt is when the pod began a canary. It is zero once the pod has been seen to run another output.
-	testedAt time.Time
+	// canaryBeganAt is when the pod began a canary. It is zero once the pod has been seen to run another output.
+	canaryBeganAt time.Time
 	// excusedAt is when the pod's last canary ended. The pod is not overdue for the time before.
 	excusedAt time.Time
 	lastError string
@@ -63,10 +63,10 @@ func (p *progress) meet(o *Prepared) {
 // behind returns since when the pod has not run the deployed output: the time of its oldest unmet deployment or of
 // its canary, whichever is earlier. It is zero if there is neither.
 func (p *progress) behind() time.Time {
-	if len(p.unmet) > 0 && (p.testedAt.IsZero() || p.unmet[0].at.Before(p.testedAt)) {
+	if len(p.unmet) > 0 && (p.canaryBeganAt.IsZero() || p.unmet[0].at.Before(p.canaryBeganAt)) {
 		return p.unmet[0].at
 	}
-	return p.testedAt
+	return p.canaryBeganAt
 }
 
 // PodProgress is what the term knows about the output of one pod.
@@ -166,7 +166,7 @@ func (f *Fleet) noteObserved(uid string, state *api.State) {
 	}
 	// Without a deployment or a canary, observedPlan decides the pod's state, so an earlier canary no longer counts.
 	if f.deployed == nil && f.canary == nil {
-		m.progress.testedAt = time.Time{}
+		m.progress.canaryBeganAt = time.Time{}
 	}
 	f.noteDrift(m, state)
 	f.noteOldWorkers(m, state)

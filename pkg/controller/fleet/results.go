@@ -39,9 +39,9 @@ func (f *Fleet) Results() []PodResult {
 	return append(results, PodResult{Loaded: f.lastLoaded})
 }
 
-// maxFailedApplies is the number of consecutive failures, other than rejections and timeouts, after which the
-// verdict on an output no longer waits for a pod. After one lost request, the pod may still load the output.
-const maxFailedApplies = 3
+// maxUnanswered is the number of consecutive failures, other than rejections, after which the verdict on an output no
+// longer waits for a pod. One lost request is not enough, because the pod may still load the output.
+const maxUnanswered = 3
 
 // noteResult updates the pod's PodResult after it has loaded an output, or has failed to with err. The
 // caller must hold f.mu.
@@ -53,14 +53,14 @@ func (f *Fleet) noteResult(w *podWorker, o *Prepared, err error) {
 	m := w.member
 	before := m.result
 	rejected, isRejection := errors.AsType[*rejectedError](err)
-	responded := err == nil || isRejection
-	m.failedApplies++
-	if responded {
-		m.failedApplies = 0
+	answered := err == nil || isRejection
+	m.unanswered++
+	if answered {
+		m.unanswered = 0
 		w.unconfirmed = slices.DeleteFunc(w.unconfirmed, func(sent *Prepared) bool { return sent == o })
 	}
-	stopWaiting := m.failedApplies >= maxFailedApplies || errors.Is(err, context.DeadlineExceeded)
-	if responded || stopWaiting {
+	stopWaiting := m.unanswered >= maxUnanswered || errors.Is(err, context.DeadlineExceeded)
+	if answered || stopWaiting {
 		m.result.Answered = max(m.result.Answered, o.Sequence)
 	}
 	if err == nil {
@@ -81,7 +81,7 @@ func (f *Fleet) noteResult(w *podWorker, o *Prepared, err error) {
 // hasRejectedOutput reports whether the pod has rejected the output of its last attempt. The caller must hold Fleet.mu.
 func (m *member) hasRejectedOutput() bool {
 	accepted := m.confirmed || m.scheduled
-	return m.output != nil && !accepted && m.result.Rejected == m.output.Sequence
+	return m.attempted != nil && !accepted && m.result.Rejected == m.attempted.Sequence
 }
 
 // maxUnconfirmed bounds podWorker.unconfirmed. A few are enough, because the pod's state is read before each is added.
@@ -105,9 +105,9 @@ func (f *Fleet) noteEarlierResults(w *podWorker, next *Prepared, state *api.Stat
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	m := w.member
-	if m.scheduled && m.output != nil && m.output != next {
-		if err := m.output.rejectionFromState(state, nil); err != nil {
-			f.noteResult(w, m.output, err)
+	if m.scheduled && m.attempted != nil && m.attempted != next {
+		if err := m.attempted.rejectionFromState(state, nil); err != nil {
+			f.noteResult(w, m.attempted, err)
 		}
 	}
 	for _, o := range slices.Backward(w.unconfirmed) {
