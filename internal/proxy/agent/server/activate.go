@@ -22,8 +22,7 @@ func (a *agent) isStopping() bool {
 	return a.observed.Info.Stopping != 0 || hasExited
 }
 
-// activation is a staged file set that is about to become current, and the apply that delivered
-// it.
+// activation is a staged file set that is about to become current, and the apply that delivered it.
 type activation struct {
 	staged  *filestore.Set
 	pending pendingApply
@@ -64,7 +63,7 @@ func (a *agent) activate(ctx context.Context, act *activation) (*api.Result, err
 	}
 	result.OpResults = act.ops
 	if act.canary != nil {
-		result.Observation = act.canary.seen
+		result.Observation = act.canary.trialResult
 	}
 	a.metrics.applies.WithLabelValues(string(result.Mode)).Inc()
 	a.finishApply(ctx, result)
@@ -93,8 +92,7 @@ func (a *agent) load(ctx context.Context, staged *filestore.Set) haproxy.ReloadR
 	return a.reload(ctx, staged.Nonce())
 }
 
-// reload makes HAProxy load the current set. Failed reloads also count toward the minimum reload
-// interval.
+// reload makes HAProxy load the current set. Failed reloads also count toward the minimum reload interval.
 func (a *agent) reload(ctx context.Context, nonce string) haproxy.ReloadResult {
 	a.trackOutputs(ctx)
 	if nonce == a.nonce() {
@@ -127,7 +125,8 @@ func (a *agent) finishApply(ctx context.Context, result *api.Result) {
 		a.removeTempFiles(ctx)
 	}
 	if result.OK {
-		logger.Info("Applied output", "outcome", result.Mode, "plan", result.PlanID, "token", result.AppliedToken, "worker", result.HAProxy.WorkerPID)
+		logger.Info("Applied output", "outcome", result.Mode, "plan", result.PlanID, "token", result.AppliedToken,
+			"worker", result.HAProxy.WorkerPID)
 		return
 	}
 	logger.Info("Rejected output", "plan", result.PlanID, "stage", result.Error.Stage, "worker", result.HAProxy.WorkerPID)
@@ -237,14 +236,14 @@ func (a *agent) commit(verified *filestore.Set, pending *pendingApply) {
 	a.filesErr = nil
 }
 
-// rejectReload restores the previous set and returns a result that explains why the new set was
-// rejected.
+// rejectReload restores the previous set and returns a result that explains why the new set was rejected.
 func (a *agent) rejectReload(ctx context.Context, staged *filestore.Set, outcome haproxy.ReloadResult) *api.Result {
 	detail := &api.ErrorDetail{Stage: api.StageReload}
 	switch {
 	case outcome.Result == api.StageUnresolved:
 		detail.Stage = api.StageUnresolved
-		detail.Message = sanitizeMessage(fmt.Sprintf("could not determine within %s whether HAProxy loaded or rejected the output: %v", a.haproxy.ReloadTimeout, outcome.Err))
+		const format = "could not determine within %s whether HAProxy loaded or rejected the output: %v"
+		detail.Message = sanitizeMessage(fmt.Sprintf(format, a.haproxy.ReloadTimeout, outcome.Err))
 	case outcome.Log != "":
 		detail.Message = extractAlerts(outcome.Log)
 	default:

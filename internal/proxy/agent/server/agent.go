@@ -59,10 +59,10 @@ type agent struct {
 	lock *semaphore.Weighted
 
 	// What is on disk. A set is a directory with the files of one output. It is committed once a worker is verified to run it.
-	journal  *journal
-	dirty    bool           // the journal has changes that are not on disk yet
-	current  *filestore.Set // the committed set; nil if its metadata is unreadable
-	filesErr error          // why the files do not match the committed set
+	journal      *journal
+	journalDirty bool           // the journal has changes that are not on disk yet
+	current      *filestore.Set // the committed set; nil if its metadata is unreadable
+	filesErr     error          // why the files do not match the committed set
 
 	// What HAProxy last reported.
 	observed   haproxy.Observation
@@ -99,18 +99,28 @@ type agent struct {
 	published atomic.Pointer[snapshot]
 }
 
-func newAgent(config Config, l filestore.Layout, d *filestore.Disk) *agent {
+func newAgent(config Config, layout filestore.Layout, disk *filestore.Disk) *agent {
 	a := &agent{
-		config: config, layout: l, disk: d, slots: filestore.NewSlotPool(d, l),
-		haproxy: &haproxy.Client{MasterSocket: l.MasterSocket(), WorkerSocket: l.WorkerSocket(), ReloadTimeout: haproxy.ReloadTimeout},
-		metrics: newMetrics(config.Registry), probeTimeout: probeTimeout, maxDraining: maxDraining, routingWait: runtimeapi.DefaultRoutingWait,
-		lock: semaphore.NewWeighted(1), wake: wakeup.New(), traffic: traffic.NewMetrics(config.Registry),
-		outputs: map[string]*streamed.ParsedOutput{}, filled: map[string]filledConfig{},
+		config: config,
+		layout: layout,
+		disk:   disk,
+		slots:  filestore.NewSlotPool(disk, layout),
+		haproxy: &haproxy.Client{
+			MasterSocket:  layout.MasterSocket(),
+			WorkerSocket:  layout.WorkerSocket(),
+			ReloadTimeout: haproxy.ReloadTimeout,
+		},
+		metrics:      newMetrics(config.Registry),
+		traffic:      traffic.NewMetrics(config.Registry),
+		probeTimeout: probeTimeout,
+		maxDraining:  maxDraining,
+		routingWait:  runtimeapi.DefaultRoutingWait,
+		lock:         semaphore.NewWeighted(1),
+		wake:         wakeup.New(),
+		outputs:      map[string]*streamed.ParsedOutput{},
+		filled:       map[string]filledConfig{},
 	}
-	a.endpoints = streamed.New(streamed.Config{
-		Files: endpointfiles.In(l.Dir), HAProxy: a.haproxy,
-		MaxDraining: maxDraining,
-	})
+	a.endpoints = streamed.New(streamed.Config{Files: endpointfiles.In(layout.Dir), HAProxy: a.haproxy, MaxDraining: maxDraining})
 	registerEndpointsStatus(config.Registry, a.endpoints.Status)
 	return a
 }
@@ -163,7 +173,7 @@ func (a *agent) refresh(ctx context.Context) {
 		}
 	}
 	a.sweepDraining(ctx)
-	if a.dirty {
+	if a.journalDirty {
 		if err := a.persistJournal(); err != nil {
 			klog.FromContext(ctx).Error(err, "Failed to write the journal, will retry")
 		}
@@ -185,18 +195,18 @@ type masterState struct {
 }
 
 // restarted reports whether the master has restarted since before was observed.
-func (l masterState) restarted(before masterState) bool {
+func (s masterState) restarted(before masterState) bool {
 	if before.MasterPID == 0 {
 		return false
 	}
-	changedWithoutReload := l.Reloads == before.Reloads && l != before
-	return l.MasterPID != before.MasterPID || l.Reloads < before.Reloads || changedWithoutReload
+	changedWithoutReload := s.Reloads == before.Reloads && s != before
+	return s.MasterPID != before.MasterPID || s.Reloads < before.Reloads || changedWithoutReload
 }
 
 // recordObservation stores a result of haproxy.Client.Observe, and reports what has changed in logs and metrics.
 func (a *agent) recordObservation(ctx context.Context, seen haproxy.Observation, err error) {
 	before := a.workerStatus()
-	pid := a.observed.Info.PID
+	previousPID := a.observed.Info.PID
 	a.observed = seen
 	a.observeErr = err
 	after := a.workerStatus()
@@ -215,7 +225,7 @@ func (a *agent) recordObservation(ctx context.Context, seen haproxy.Observation,
 		logger.Info("Worker is not running the committed file set", "worker", seen.Info.PID, "set", a.journal.Current)
 	case before != after && after == api.WorkerAbsent:
 		logger.Info("No HAProxy worker is responding", "masterStatus", seen.Master, "reason", err)
-	case after == api.WorkerOwned && pid != seen.Info.PID:
+	case after == api.WorkerOwned && previousPID != seen.Info.PID:
 		logger.Info("Worker is running the committed file set", "worker", seen.Info.PID, "set", a.journal.Current)
 	}
 }
@@ -241,14 +251,17 @@ func (a *agent) nonce() string {
 	return a.current.Nonce()
 }
 
+// workerAwaitsRepair reports whether the worker may hold parts of a rejected set, even if it has the right nonce. After a
+// restore, only journal.RestoreWorker is trusted until repairWorker has run.
+func (a *agent) workerAwaitsRepair() bool {
+	return a.journal.RestoreWorker != nil && a.observed.WorkerID() != *a.journal.RestoreWorker
+}
+
 func (a *agent) workerStatus() api.WorkerStatus {
-	// After a restore, a worker with the right nonce may still hold parts of the rejected set. Only
-	// journal.RestoreWorker is trusted until repairWorker has run.
-	awaitsRepair := a.journal.RestoreWorker != nil && a.observed.WorkerID() != *a.journal.RestoreWorker
 	switch {
 	case a.observeErr != nil || a.observed.Info.PID == 0:
 		return api.WorkerAbsent
-	case a.observed.Info.Description != a.nonce(), awaitsRepair:
+	case a.observed.Info.Description != a.nonce(), a.workerAwaitsRepair():
 		return api.WorkerForeign
 	}
 	return api.WorkerOwned
@@ -283,14 +296,13 @@ func (a *agent) appliedPlan() filestore.PlanRef {
 	return a.committedPlan()
 }
 
-// persistJournal writes the journal. On failure the journal stays dirty, and the watch loop
-// retries.
+// persistJournal writes the journal. On failure the journal stays dirty, and the watch loop retries.
 func (a *agent) persistJournal() error {
-	a.dirty = true
+	a.journalDirty = true
 	if err := saveJournal(a.disk, a.layout, a.journal); err != nil {
 		return err
 	}
-	a.dirty = false
+	a.journalDirty = false
 	return nil
 }
 

@@ -29,7 +29,7 @@ type upload struct {
 	staging *filestore.Staging
 	// reloadInterval is the minimum time between the previous reload and a reload for this apply.
 	reloadInterval time.Duration
-	// base is the output that the pod had accepted when the request arrived, or an empty set. It is read without
+	// base is the pod's applied output from when the request arrived, or an empty set. It is read without
 	// the lock, so its files may disappear. Everything that is derived from it is verified against the manifest.
 	base *filestore.Set
 	// patched means that the request is encoded relative to base.
@@ -69,7 +69,7 @@ func (a *agent) apply(ctx context.Context, up *upload) (*api.Result, error) {
 		return result, nil
 	}
 	a.repairWorker(ctx) // Runtime operations may already have changed the worker.
-	if a.dirty {
+	if a.journalDirty {
 		// A rejected apply can still raise the fence. Persist that before responding.
 		err = cmp.Or(a.persistJournal(), err)
 	}
@@ -92,7 +92,8 @@ func (a *agent) applyLocked(ctx context.Context, up *upload) (*api.Result, error
 	// checkTemplate accepts another UID only from a template that was deleted and recreated under the same name.
 	takeover := a.journal.TemplateUID != "" && a.journal.TemplateUID != up.template.uid
 	if takeover && m.ExpectedPhase == api.PhaseBootstrap {
-		return nil, newConflict(api.ReasonWrongTemplate, "this pod belongs to template %s, and a recovery cannot take it over", a.journal.TemplateUID)
+		const format = "this pod belongs to template %s, and a recovery cannot take it over"
+		return nil, newConflict(api.ReasonWrongTemplate, format, a.journal.TemplateUID)
 	}
 	if c := checkFence(a.journal, m, up.term); c != nil {
 		return nil, c
@@ -109,7 +110,7 @@ func (a *agent) applyLocked(ctx context.Context, up *upload) (*api.Result, error
 	if j.TemplateUID == "" {
 		j.TemplateUID = up.template.uid
 		j.TemplateName = up.template.name
-		a.dirty = true
+		a.journalDirty = true
 	}
 	pending := pendingApply{Token: m.Token, Manifest: up.manifestHash}
 	if takeover {
@@ -133,7 +134,7 @@ func (a *agent) raiseFence(m *api.Manifest, term string) {
 	j.Fence = m.Token
 	j.FencePlan = planOf(m)
 	j.FenceTerm = term
-	a.dirty = true
+	a.journalDirty = true
 }
 
 // isRetry reports whether this exact manifest was the last successful apply and is still in
@@ -166,7 +167,7 @@ func (a *agent) chooseMethod(ctx context.Context, m *api.Manifest) applyMethod {
 	fileOnly := m.Mode == api.ModeAuto && !same && a.isFileOnlyChange(m.Files)
 	// Before leaving the worker as it is, check that it and the files still match the committed set. If they do not,
 	// only a reload helps, because an in-place update trusts unchanged files.
-	if (same || fileOnly) && !a.isInSync(ctx) {
+	if (same || fileOnly) && !a.canKeepWorker(ctx) {
 		return methodReload
 	}
 	switch {
@@ -240,11 +241,11 @@ func (a *agent) applyByReload(ctx context.Context, act *activation, up *upload) 
 	return a.reloadOrSchedule(ctx, act)
 }
 
-// isInSync reports whether the files and the worker match the committed output, apart from
-// differences that a reload would not fix.
-func (a *agent) isInSync(ctx context.Context) bool {
-	return a.scheduled == nil && a.phase() == api.PhaseConfigured && a.workerStatus() == api.WorkerOwned &&
-		a.checkFiles() == nil && a.compareCurrent(ctx, false) == nil && !a.reloadMayFixDrift()
+// canKeepWorker hashes the files and compares the worker with them. It reports whether both match the committed output,
+// apart from differences that a reload would not fix.
+func (a *agent) canKeepWorker(ctx context.Context) bool {
+	runsCommittedSet := a.scheduled == nil && a.phase() == api.PhaseConfigured && a.workerStatus() == api.WorkerOwned
+	return runsCommittedSet && a.checkFiles() == nil && a.compareCurrent(ctx, false) == nil && !a.reloadMayFixDrift()
 }
 
 // completeSet adds the files that the request omitted to a set that HAProxy may have to load. When it succeeds, every
@@ -303,8 +304,12 @@ func (a *agent) noop(ctx context.Context, up *upload, p pendingApply) (*api.Resu
 // recordResult builds a result from the pod's current state and stores it as the last apply.
 func (a *agent) recordResult(planID string, mode api.Outcome) *api.Result {
 	a.journal.LastApply = &api.Result{
-		PlanID: planID, OK: mode != api.OutcomeRejected, Mode: mode,
-		Plans: a.plans(), AppliedToken: a.journal.token(), HAProxy: a.workerIdentity(),
+		PlanID:             planID,
+		OK:                 mode != api.OutcomeRejected,
+		Mode:               mode,
+		Plans:              a.plans(),
+		AppliedToken:       a.journal.token(),
+		HAProxy:            a.workerIdentity(),
 		InvariantViolation: a.violation(),
 		At:                 time.Now().UTC(),
 	}
@@ -325,11 +330,11 @@ func (a *agent) announce(ctx context.Context, epoch uint64, term string) (api.Fl
 		a.journal.Fence = api.Token{LeaderEpoch: epoch}
 		a.journal.FencePlan = filestore.PlanRef{}
 		a.journal.FenceTerm = term
-		a.dirty = true
+		a.journalDirty = true
 		a.cancelFencedReload(ctx)
 		klog.FromContext(ctx).V(2).Info("Raised the epoch floor", "epoch", epoch)
 	}
-	if a.dirty {
+	if a.journalDirty {
 		// Persist the floor before responding, or a restart would lose it.
 		if err := a.persistJournal(); err != nil {
 			return api.Floor{}, err

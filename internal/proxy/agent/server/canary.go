@@ -29,9 +29,9 @@ type canary struct {
 	probes []api.Probe
 	// handoverTimeout limits the wait for the previous worker to close its listeners.
 	handoverTimeout time.Duration
-	// observation is nil if only the probes decide. seen is its result.
-	observation *observation
-	seen        *api.Observation
+	// trial is nil if only the probes decide.
+	trial       *trafficTrial
+	trialResult *api.Observation
 }
 
 // canaryFailure says why a canary is not committed. probe is empty unless a probe has failed.
@@ -68,7 +68,8 @@ func (a *agent) applyCanary(ctx context.Context, up *upload, p pendingApply) (*a
 			return nil, err
 		}
 		probe := m.Canary.Probes[i]
-		result := a.rejectCanary(m.PlanID, &canaryFailure{probe: probe.Name, err: fmt.Errorf("port %d belongs to the agent, not to HAProxy", probe.Port)})
+		failure := &canaryFailure{probe: probe.Name, err: fmt.Errorf("port %d belongs to the agent, not to HAProxy", probe.Port)}
+		result := a.rejectCanary(m.PlanID, failure)
 		a.metrics.applies.WithLabelValues(string(result.Mode)).Inc()
 		a.finishApply(ctx, result)
 		return result, nil
@@ -98,7 +99,7 @@ func (a *agent) applyCanary(ctx context.Context, up *upload, p pendingApply) (*a
 
 	// 4. Find the usual traffic.
 	before := a.traffic.History.LastMinute()
-	observation, err := a.newObservation(ctx, up, before)
+	trial, err := a.newTrafficTrial(ctx, up, before)
 	if err != nil {
 		return nil, err
 	}
@@ -109,7 +110,7 @@ func (a *agent) applyCanary(ctx context.Context, up *upload, p pendingApply) (*a
 		return nil, err
 	}
 	p.Canary = true
-	c.observation = observation
+	c.trial = trial
 	result, err := a.activate(ctx, &activation{staged: staged, pending: p, canary: c})
 	if err == nil && !result.OK {
 		a.traffic.History.Rewind(before)
@@ -130,7 +131,7 @@ func (a *agent) probeBaseline(ctx context.Context, p probeClient, probes []api.P
 	if a.workerStatus() == api.WorkerAbsent {
 		return nil, errCanaryNotStarted("no HAProxy worker is responding")
 	}
-	if trusted := a.journal.RestoreWorker; trusted != nil && a.observed.WorkerID() != *trusted {
+	if a.workerAwaitsRepair() {
 		// The current worker may still run the output of a rejected canary. Probes that this output breaks would fail
 		// in the baseline and be ignored, so a second canary of the same output would pass.
 		return nil, errCanaryNotStarted("HAProxy has not loaded the restored configuration yet")
@@ -184,10 +185,10 @@ func (a *agent) testCanary(ctx context.Context, c *canary, loaded haproxy.Reload
 		return &canaryFailure{probe: c.probes[failed].Name, err: errs[failed]}
 	case err != nil || seen.WorkerID() != loaded.After.WorkerID():
 		return &canaryFailure{err: errors.New("the new worker stopped while it was probed")}
-	case c.observation == nil:
+	case c.trial == nil:
 		return nil
 	}
-	c.seen, err = a.observeTraffic(ctx, c.observation, loaded.After)
+	c.trialResult, err = a.observeTraffic(ctx, c.trial, loaded.After)
 	if err != nil {
 		return &canaryFailure{err: err}
 	}

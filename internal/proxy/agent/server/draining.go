@@ -49,7 +49,7 @@ func (a *agent) sweepDraining(ctx context.Context) {
 	a.lastSweep = began
 	objects := a.drainingObjects()
 	if runtimeapi.Sweep(ctx, &a.haproxy.CLI, a.haproxy.WorkerSocket, objects, a.maxDraining) {
-		a.dirty = true
+		a.journalDirty = true
 	}
 	a.recordDraining(objects)
 }

@@ -49,7 +49,8 @@ func (a *agent) compareCurrent(ctx context.Context, justLoaded bool) error {
 	}
 	if drift != nil && a.drift == nil {
 		a.metrics.violations.WithLabelValues(drift.Invariant).Inc()
-		klog.FromContext(ctx).Error(drift, "Worker state does not match its files", "invariant", drift.Invariant, "worker", a.observed.Info.PID)
+		klog.FromContext(ctx).Error(drift, "Worker state does not match its files",
+			"invariant", drift.Invariant, "worker", a.observed.Info.PID)
 	}
 	isNewDrift := drift != nil && (a.drift == nil || *a.drift != *drift)
 	if isNewDrift && !justLoaded {

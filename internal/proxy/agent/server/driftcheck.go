@@ -138,7 +138,10 @@ func (d *driftCheck) verifyGroup(ctx context.Context, c *runtimeapi.Client, grou
 		return err
 	}
 	// If an apply has added a file since the worker's files were listed, list them again.
-	isNew := func(file api.File) bool { return d.listedFor[file.Path].Path == "" }
+	isNew := func(file api.File) bool {
+		_, listed := d.listedFor[file.Path]
+		return !listed
+	}
 	if slices.ContainsFunc(files, isNew) {
 		if err := d.listLoadedFiles(ctx, c); err != nil {
 			return err
@@ -197,7 +200,7 @@ func spreadOver(duration time.Duration, hurry <-chan struct{}) func(context.Cont
 	}
 }
 
-// isIntact reports whether the worker and the files match the committed set, as far as the agent knows.
+// isIntact reports whether the worker and the files match the committed set, as of the last checks. It reads nothing.
 func (a *agent) isIntact() bool {
 	return a.current != nil && a.workerStatus() == api.WorkerOwned && a.violation() == ""
 }

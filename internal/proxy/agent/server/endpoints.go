@@ -9,6 +9,7 @@ import (
 	"os"
 	"time"
 
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
@@ -66,7 +67,7 @@ func (a *agent) parseOutput(s *filestore.Set) error {
 // inherited the committed set's nonce, its references apply to the running worker.
 func (a *agent) trackOutputs(ctx context.Context) {
 	tracked := map[string]*streamed.ParsedOutput{}
-	proofs := map[string]bool{}
+	proofs := sets.New[string]()
 	for _, s := range []*filestore.Set{a.current, a.scheduled, a.incoming} {
 		if s == nil {
 			continue
@@ -75,7 +76,7 @@ func (a *agent) trackOutputs(ctx context.Context) {
 			// Tracking an unreadable set as one without references would discard the stored endpoints, which a repair needs.
 			continue
 		}
-		proofs[configProof(s)] = true
+		proofs.Insert(configProof(s))
 		tracked[s.Nonce()] = a.outputOf(s)
 		// An incoming set with the same nonce overwrites that entry. A second one, under a key that no worker reports,
 		// keeps this set's subscriptions in case it is restored.
@@ -86,7 +87,7 @@ func (a *agent) trackOutputs(ctx context.Context) {
 	}
 	a.tracked = tracked
 	a.endpoints.Track(ctx, tracked)
-	maps.DeleteFunc(a.outputs, func(proof string, _ *streamed.ParsedOutput) bool { return !proofs[proof] })
+	maps.DeleteFunc(a.outputs, func(proof string, _ *streamed.ParsedOutput) bool { return !proofs.Has(proof) })
 	maps.DeleteFunc(a.filled, func(id string, _ filledConfig) bool { return tracked[id] == nil })
 }
 

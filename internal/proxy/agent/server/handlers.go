@@ -43,7 +43,8 @@ var (
 	// errBusy rejects an upload before its body is parsed.
 	errBusy = &requestError{http.StatusServiceUnavailable, api.StageBusy, errors.New("too many concurrent uploads")}
 	// errStopping rejects an apply that would change a stopping HAProxy.
-	errStopping = &requestError{http.StatusServiceUnavailable, api.StageStopping, errors.New("HAProxy is shutting down and cannot load a new configuration")}
+	errStopping = &requestError{http.StatusServiceUnavailable, api.StageStopping,
+		errors.New("HAProxy is shutting down and cannot load a new configuration")}
 )
 
 // routeFunc handles a request and returns the response body, to be encoded as JSON.
@@ -100,14 +101,15 @@ func (s *Server) state(_ http.ResponseWriter, r *http.Request) (any, error) {
 	}
 	verify, err := boolParam(r, api.QueryVerify, false)
 	withPlan, planErr := boolParam(r, api.QueryPlan, true)
-	if err = errors.Join(err, planErr); err == nil && verify {
+	err = errors.Join(err, planErr)
+	if err == nil && verify {
 		published, err = s.verify(r)
 	}
 	if err != nil {
 		return nil, err
 	}
 	state := published.state
-	state.Files = published.accepted.FileStates()
+	state.Files = published.applied.FileStates()
 	state.Endpoints = new(s.agent.endpoints.Status())
 	state.Busy = new(s.agent.traffic.History.LastMinute().IsBusy())
 	state.Verified = verify

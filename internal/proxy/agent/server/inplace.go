@@ -41,9 +41,9 @@ func (a *agent) canUpdateInPlace(m *api.Manifest) bool {
 	return m.InPlaceOps && a.scheduled == nil && a.drift == nil && a.workerStatus() == api.WorkerOwned && a.opsCoverChanges(m)
 }
 
-// loadedPlan returns the plan that the current worker loaded at its start. The worker must have
+// runningPlan returns the plan that the current worker loaded at its start. The worker must have
 // the status api.WorkerOwned. After an in-place update, the result is older than the committed plan.
-func (a *agent) loadedPlan() filestore.PlanRef {
+func (a *agent) runningPlan() filestore.PlanRef {
 	committed := a.committedPlan()
 	if committed != (filestore.PlanRef{}) && a.current.UpdatedWorker.Is(a.observed) {
 		return a.current.UpdatedWorker.Loaded
@@ -102,7 +102,8 @@ func (a *agent) updateInPlace(ctx context.Context, act *activation, up *upload) 
 		a.noteDrift(drift) // all operations succeeded, so someone else has changed the map
 	}
 	if updateErr != nil {
-		klog.FromContext(ctx).Info("In-place update failed, falling back to a reload", "plan", staged.PlanID, "operations", len(up.manifest.Ops), "reason", updateErr)
+		klog.FromContext(ctx).Info("In-place update failed, falling back to a reload",
+			"plan", staged.PlanID, "operations", len(up.manifest.Ops), "reason", updateErr)
 		a.abandonSwitch(staged)
 		return nil, errNeedsReload
 	}
@@ -116,7 +117,7 @@ func (a *agent) prepareInPlace(up *upload, staged *filestore.Set) error {
 	}
 	// Write the metadata first, to detect a full disk before the worker is changed.
 	staged.Inherit(a.current, a.observed)
-	staged.UpdatedWorker = &filestore.UpdatedWorker{WorkerID: a.observed.WorkerID(), Loaded: a.loadedPlan()}
+	staged.UpdatedWorker = &filestore.UpdatedWorker{WorkerID: a.observed.WorkerID(), Loaded: a.runningPlan()}
 	if err := up.staging.WriteMetadata(staged); err != nil {
 		return err
 	}
@@ -129,7 +130,7 @@ func (a *agent) prepareInPlace(up *upload, staged *filestore.Set) error {
 // abandonSwitch undoes prepareSwitch in memory. The journal is written once the set is reloaded or discarded.
 func (a *agent) abandonSwitch(staged *filestore.Set) {
 	a.journal.Pending = nil
-	a.dirty = true
+	a.journalDirty = true
 	a.slots.MarkStaged(staged.ID)
 }
 
@@ -143,7 +144,8 @@ func (a *agent) finishInPlace(ctx context.Context, act *activation) (*api.Result
 	// set, and its nonce would not tell which, because the new set inherits the old one's. The worker socket always
 	// leads to the newest worker. If that is unchanged, it received all operations and the comparison.
 	if err := a.verifySameWorker(ctx, staged.UpdatedWorker); err != nil {
-		klog.FromContext(ctx).Info("Worker was replaced during the in-place update, falling back to a reload", "plan", staged.PlanID, "reason", err)
+		klog.FromContext(ctx).Info("Worker was replaced during the in-place update, falling back to a reload",
+			"plan", staged.PlanID, "reason", err)
 		a.slots.MarkStaged(staged.ID)
 		if err := a.switchBack(); err != nil {
 			return nil, err

@@ -15,7 +15,9 @@ import (
 // runOps runs the operations of an in-place update in an order in which no route leads to an unprepared backend:
 // backends, endpoints, routes, removals. The operations do not mention streamed servers, so ops may be empty if a
 // backend only names another Service port.
-func (a *agent) runOps(ctx context.Context, worker *runtimeapi.Client, staged *filestore.Set, ops []plan.Operation) ([]api.OpResult, error) {
+func (a *agent) runOps(
+	ctx context.Context, worker *runtimeapi.Client, staged *filestore.Set, ops []plan.Operation,
+) ([]api.OpResult, error) {
 	// before and after say which backends name a Service port, and so get their servers from the endpoint stream. They
 	// are equal if the configuration is unchanged, or if neither set has such a backend (both are then nil).
 	before := a.outputOf(a.current)

@@ -114,8 +114,8 @@ func decodeJournal(raw []byte) (*journal, error) {
 	return &j, nil
 }
 
-func loadJournal(l filestore.Layout) (*journal, error) {
-	raw, err := bounded.ReadFile(l.Journal(), maxJournalBytes)
+func loadJournal(layout filestore.Layout) (*journal, error) {
+	raw, err := bounded.ReadFile(layout.Journal(), maxJournalBytes)
 	if err != nil {
 		return nil, fmt.Errorf("reading journal: %w", err)
 	}
@@ -126,13 +126,13 @@ func loadJournal(l filestore.Layout) (*journal, error) {
 	return j, nil
 }
 
-func saveJournal(d *filestore.Disk, l filestore.Layout, j *journal) error {
+func saveJournal(disk *filestore.Disk, layout filestore.Layout, j *journal) error {
 	j.Version = journalVersion
 	raw, err := json.MarshalIndent(j, "", "  ")
 	if err != nil {
 		return fmt.Errorf("encoding journal: %w", err)
 	}
-	if err := d.Replace(l.Journal(), append(raw, '\n')); err != nil {
+	if err := disk.Replace(layout.Journal(), append(raw, '\n')); err != nil {
 		return fmt.Errorf("writing journal: %w", err)
 	}
 	return nil

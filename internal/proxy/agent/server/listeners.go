@@ -49,7 +49,8 @@ func (a *agent) checkNewListeners(staged *filestore.Set) error {
 		}
 		// HAProxy would get these errors too. Others are left to it, because its container may have a capability that the agent lacks.
 		switch {
-		case errors.Is(err, unix.EADDRINUSE), errors.Is(err, unix.EADDRNOTAVAIL), errors.Is(err, unix.EAFNOSUPPORT), errors.Is(err, unix.EINVAL):
+		case errors.Is(err, unix.EADDRINUSE), errors.Is(err, unix.EADDRNOTAVAIL),
+			errors.Is(err, unix.EAFNOSUPPORT), errors.Is(err, unix.EINVAL):
 			return fmt.Errorf("%s:%d: cannot bind %s: %w", api.ConfigPath, l.Line, l.Address, err)
 		}
 	}
@@ -122,7 +123,8 @@ func parseBindAddress(address string) []netip.AddrPort {
 	ip := netip.IPv4Unspecified()
 	if host := strings.Trim(address[:colon], "[]"); host != "" && host != "*" {
 		var err error
-		if ip, err = netip.ParseAddr(host); err != nil || ip.Zone() != "" {
+		ip, err = netip.ParseAddr(host)
+		if err != nil || ip.Zone() != "" {
 			return nil
 		}
 	}

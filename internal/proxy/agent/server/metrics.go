@@ -37,11 +37,14 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 	in := promauto.With(reg)
 	m := &metrics{
 		applies: in.NewCounterVec(counter("apply_total",
-			"Number of requests to apply an output, by how the output was applied: reload, scheduled, runtime, file_only, noop or rejected."), []string{"mode"}),
+			"Number of requests to apply an output, by how the output was applied: reload, scheduled, runtime, file_only, noop or rejected."),
+			[]string{"mode"}),
 		rejections: in.NewCounterVec(counter("apply_rejected_total",
-			"Number of rejected applies, by stage: reload, probe, unresolved, conflict, missing, or the stage of a request error."), []string{"stage"}),
+			"Number of rejected applies, by stage: reload, probe, unresolved, conflict, missing, or the stage of a request error."),
+			[]string{"stage"}),
 		violations: in.NewCounterVec(counter("invariant_violations_total",
-			"Number of failed consistency checks of HAProxy's worker and files and of the agent's own state, by the name of the check."), []string{"name"}),
+			"Number of failed consistency checks of HAProxy's worker and files and of the agent's own state, by the name of the check."),
+			[]string{"name"}),
 		reloads: in.NewCounterVec(counter("reloads_total",
 			"Number of HAProxy reloads requested, by result: reload, rejected or unresolved."), []string{"result"}),
 		restores: in.NewCounter(counter("restores_total",
@@ -57,7 +60,9 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 	}
 	// Export these series as zero from the start. Otherwise increase() would miss their first
 	// event.
-	for _, name := range []string{violationForeignWorker, violationFiles, runtimeapi.ViolationMaps, runtimeapi.ViolationCertificates, runtimeapi.ViolationServers} {
+	for _, name := range []string{
+		violationForeignWorker, violationFiles, runtimeapi.ViolationMaps, runtimeapi.ViolationCertificates, runtimeapi.ViolationServers,
+	} {
 		m.violations.WithLabelValues(name)
 	}
 	for _, stage := range []string{api.StageReload, api.StageUnresolved} {

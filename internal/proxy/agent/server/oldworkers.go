@@ -60,7 +60,8 @@ func (a *agent) stopOldWorker(ctx context.Context, old []haproxy.OldWorker) {
 		open := len(sessions[a.lastStoppedPID])
 		a.lastEviction = &api.Eviction{At: time.Now(), Sessions: open}
 		a.metrics.oldWorkersStopped.Inc()
-		logger.Info("Closing an old worker's connections because the limit on old workers is reached", "worker", a.lastStoppedPID, "sessions", open, "limit", a.config.MaxOldWorkers)
+		logger.Info("Closing an old worker's connections because the limit on old workers is reached",
+			"worker", a.lastStoppedPID, "sessions", open, "limit", a.config.MaxOldWorkers)
 	} else if time.Since(a.lastStoppedAt) < closeSessionsInterval {
 		return
 	}

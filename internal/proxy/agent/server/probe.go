@@ -104,7 +104,8 @@ func (p probeClient) attempt(ctx context.Context, probe api.Probe) error {
 // getStatus sends a GET request and returns the status code of the final response. Manifest
 // validation ensures that host and path contain no whitespace or control characters.
 func getStatus(stream io.ReadWriter, host, path string) (int, error) {
-	if _, err := fmt.Fprintf(stream, "GET %s HTTP/1.1\r\nHost: %s\r\nUser-Agent: holdfast-probe\r\nConnection: close\r\n\r\n", path, host); err != nil {
+	const request = "GET %s HTTP/1.1\r\nHost: %s\r\nUser-Agent: holdfast-probe\r\nConnection: close\r\n\r\n"
+	if _, err := fmt.Fprintf(stream, request, path, host); err != nil {
 		return 0, err
 	}
 	reader := bufio.NewReader(io.LimitReader(stream, maxProbeResponseBytes))

@@ -17,7 +17,7 @@ import (
 // distrustWorker makes repairWorker replace the current worker.
 func (a *agent) distrustWorker() {
 	a.journal.RestoreWorker = &haproxy.WorkerID{} // No worker has the zero ID.
-	a.dirty = true
+	a.journalDirty = true
 }
 
 // repairWorker reloads HAProxy after a restore if the worker may not match the committed set.
@@ -31,16 +31,16 @@ func (a *agent) distrustWorker() {
 //   - The current worker's ID: it predates the switch, so it needs no reload.
 //   - Any other ID, including zero: reload.
 func (a *agent) repairWorker(ctx context.Context) {
-	trusted := a.journal.RestoreWorker
-	if trusted == nil || a.observeErr != nil || a.isStopping() {
+	if a.journal.RestoreWorker == nil || a.observeErr != nil || a.isStopping() {
 		return
 	}
-	if a.observed.WorkerID() != *trusted {
+	if a.workerAwaitsRepair() {
 		if time.Since(a.lastRepair) < watchInterval {
 			return // Rate-limit retries after a failed reload.
 		}
 		a.lastRepair = time.Now()
-		klog.FromContext(ctx).Info("Reloading because the worker may be running parts of a rejected file set", "worker", a.observed.Info.PID, "set", a.journal.Current)
+		klog.FromContext(ctx).Info("Reloading because the worker may be running parts of a rejected file set",
+			"worker", a.observed.Info.PID, "set", a.journal.Current)
 		outcome := a.reload(context.WithoutCancel(ctx), a.nonce())
 		if outcome.Result != api.OutcomeReload {
 			a.recordObservation(ctx, outcome.After, outcome.Err)
@@ -53,6 +53,6 @@ func (a *agent) repairWorker(ctx context.Context) {
 		return // The worker lacks the committed set's nonce, so it did not run that set even before the switch.
 	}
 	a.journal.RestoreWorker = nil
-	a.dirty = true
+	a.journalDirty = true
 	a.recordObservation(ctx, a.observed, nil)
 }

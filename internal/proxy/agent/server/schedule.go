@@ -57,7 +57,12 @@ func (a *agent) reloadOrSchedule(ctx context.Context, act *activation) (*api.Res
 	before := *a.journal
 	due := act.due.UTC().Truncate(time.Millisecond)
 	j.Scheduled = &scheduledApply{
-		Set: staged.ID, Plan: staged.Ref(), Token: act.pending.Token, Manifest: act.pending.Manifest, NewTemplateUID: act.pending.NewTemplateUID, Due: due,
+		Set:            staged.ID,
+		Plan:           staged.Ref(),
+		Token:          act.pending.Token,
+		Manifest:       act.pending.Manifest,
+		NewTemplateUID: act.pending.NewTemplateUID,
+		Due:            due,
 		WorkerModified: len(act.ops) > 0 || j.workerModified(),
 	}
 	result := a.recordResult(staged.PlanID, api.OutcomeScheduled)
@@ -110,8 +115,9 @@ func (a *agent) cancelFencedReload(ctx context.Context) bool {
 	if s == nil || s.Token.LeaderEpoch >= a.journal.Fence.LeaderEpoch {
 		return false
 	}
-	a.cancelScheduledReload(ctx, &api.ErrorDetail{Stage: api.StageFenced,
-		Message: fmt.Sprintf("epoch %d started before the scheduled reload from epoch %d was due", a.journal.Fence.LeaderEpoch, s.Token.LeaderEpoch)})
+	const format = "epoch %d started before the scheduled reload from epoch %d was due"
+	message := fmt.Sprintf(format, a.journal.Fence.LeaderEpoch, s.Token.LeaderEpoch)
+	a.cancelScheduledReload(ctx, &api.ErrorDetail{Stage: api.StageFenced, Message: message})
 	return true
 }
 

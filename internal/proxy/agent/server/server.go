@@ -65,13 +65,18 @@ type Config struct {
 func (c *Config) AddFlags(flags *pflag.FlagSet, env func(string) string) {
 	c.PodIP = env("POD_IP")
 	flags.StringVar(&c.PodName, "pod-name", env("POD_NAME"), "name of this pod (default from $POD_NAME)")
-	flags.StringVar(&c.PodUID, "pod-uid", env("POD_UID"), "UID of this pod; requests for any other UID are rejected (default from $POD_UID)")
-	flags.StringVar(&c.ListenAddress, "listen", net.JoinHostPort(c.PodIP, defaultPort), "listen address of the controller API, which requires TLS 1.3 and a client certificate (default host from $POD_IP)")
-	flags.StringVar(&c.HealthAddress, "health-listen", net.JoinHostPort(c.PodIP, defaultHealth), "listen address for /healthz, /readyz and /metrics (default host from $POD_IP)")
-	flags.StringVar(&c.CertDir, "tls-dir", defaultCertDir, "directory with tls.crt, tls.key and ca.crt; changes are picked up without a restart")
+	flags.StringVar(&c.PodUID, "pod-uid", env("POD_UID"),
+		"UID of this pod; requests for any other UID are rejected (default from $POD_UID)")
+	flags.StringVar(&c.ListenAddress, "listen", net.JoinHostPort(c.PodIP, defaultPort),
+		"listen address of the controller API, which requires TLS 1.3 and a client certificate (default host from $POD_IP)")
+	flags.StringVar(&c.HealthAddress, "health-listen", net.JoinHostPort(c.PodIP, defaultHealth),
+		"listen address for /healthz, /readyz and /metrics (default host from $POD_IP)")
+	flags.StringVar(&c.CertDir, "tls-dir", defaultCertDir,
+		"directory with tls.crt, tls.key and ca.crt; changes are picked up without a restart")
 	flags.DurationVar(&c.PreviousTrust, "previous-trust", mtls.MaxPreviousTrust,
 		"how long the previous CA remains trusted after ca.crt changes, at most 24h; 0 revokes it immediately")
-	flags.DurationVar(&c.MinReloadInterval, "min-reload-interval", defaultInterval, "minimum time between reloads, at most 1m; an earlier reload is deferred until the interval has passed")
+	flags.DurationVar(&c.MinReloadInterval, "min-reload-interval", defaultInterval,
+		"minimum time between reloads, at most 1m; an earlier reload is deferred until the interval has passed")
 	flags.IntVar(&c.MaxOldWorkers, "max-old-workers", defaultMaxOldWorkers,
 		"maximum number of old HAProxy workers; at the limit, one old worker's connections are closed before the next reload")
 	memoryLimit, _ := strconv.ParseInt(env("HAPROXY_MEMORY_LIMIT"), 10, 64) // The downward API writes a number, or the variable is unset.
@@ -132,7 +137,7 @@ func New(config Config) (*Server, error) {
 	if err := config.validate(); err != nil {
 		return nil, fmt.Errorf("agent configuration: %w", err)
 	}
-	l, err := filestore.NewLayout(config.Dir)
+	layout, err := filestore.NewLayout(config.Dir)
 	if err != nil {
 		return nil, err
 	}
@@ -141,7 +146,7 @@ func New(config Config) (*Server, error) {
 		return nil, err
 	}
 	certs.RegisterExpiryMetric(config.Registry, "agent")
-	a := newAgent(config, l, &filestore.Disk{})
+	a := newAgent(config, layout, &filestore.Disk{})
 	registerOverloadGauges(config.Registry, a.haproxy, a.endpoints)
 	return &Server{
 		agent: a, certs: certs,
@@ -164,7 +169,8 @@ func (s *Server) Run(ctx context.Context) error {
 	}
 	// The health listener serves the kubelet and Prometheus without TLS.
 	health := s.probes()
-	health.Handle("GET /metrics", promhttp.HandlerFor(s.agent.config.Registry, promhttp.HandlerOpts{MaxRequestsInFlight: 2, Timeout: bodyTimeout}))
+	limits := promhttp.HandlerOpts{MaxRequestsInFlight: 2, Timeout: bodyTimeout}
+	health.Handle("GET /metrics", promhttp.HandlerFor(s.agent.config.Registry, limits))
 	// The local socket serves read-only routes to the pod's own containers.
 	local := s.probes()
 	local.HandleFunc("GET "+api.RouteState, s.handle(api.StageState, s.state))
@@ -172,17 +178,18 @@ func (s *Server) Run(ctx context.Context) error {
 	group, ctx := errgroup.WithContext(ctx)
 	s.stopping = ctx.Done()
 	defer s.streams.Wait()
-	for _, e := range []endpoint{
-		{name: "api", network: "tcp", address: s.agent.config.ListenAddress, handler: s.apiHandler(s.controllerOnly), tlsConfig: s.certs.Server()},
+	controllerAPI := s.apiHandler(s.controllerOnly)
+	for _, h := range []httpService{
+		{name: "api", network: "tcp", address: s.agent.config.ListenAddress, handler: controllerAPI, tlsConfig: s.certs.Server()},
 		{name: "health", network: "tcp", address: s.agent.config.HealthAddress, handler: health},
 		{name: "local", network: "unix", address: socket, handler: local},
 	} {
-		listener, err := e.listen(ctx)
+		listener, err := h.listen(ctx)
 		if err != nil {
 			group.Go(func() error { return err }) // Stops the listeners that already started.
 			return group.Wait()
 		}
-		group.Go(func() error { return e.serve(ctx, listener) })
+		group.Go(func() error { return h.serve(ctx, listener) })
 	}
 	group.Go(func() error {
 		s.agent.endpoints.Run(ctx)
@@ -211,34 +218,34 @@ func (s *Server) Run(ctx context.Context) error {
 	return group.Wait()
 }
 
-// endpoint is a listen address and its handler.
-type endpoint struct {
+// httpService is a listen address and its handler.
+type httpService struct {
 	name, network, address string
 	handler                http.Handler
 	tlsConfig              *tls.Config // nil for plain HTTP
 }
 
-func (e endpoint) listen(ctx context.Context) (net.Listener, error) {
-	listener, err := (&net.ListenConfig{}).Listen(ctx, e.network, e.address)
-	if err == nil && e.network == "unix" {
+func (h httpService) listen(ctx context.Context) (net.Listener, error) {
+	listener, err := (&net.ListenConfig{}).Listen(ctx, h.network, h.address)
+	if err == nil && h.network == "unix" {
 		// Defense in depth: the directory is already restricted to its owner.
-		err = os.Chmod(e.address, 0o600)
+		err = os.Chmod(h.address, 0o600)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("listening for %s: %w", e.name, err)
+		return nil, fmt.Errorf("listening for %s: %w", h.name, err)
 	}
-	if e.tlsConfig != nil {
-		listener = tls.NewListener(listener, e.tlsConfig)
+	if h.tlsConfig != nil {
+		listener = tls.NewListener(listener, h.tlsConfig)
 	}
 	return listener, nil
 }
 
-func (e endpoint) serve(ctx context.Context, listener net.Listener) error {
-	logger := klog.LoggerWithValues(klog.FromContext(ctx), "listener", e.name)
+func (h httpService) serve(ctx context.Context, listener net.Listener) error {
+	logger := klog.LoggerWithValues(klog.FromContext(ctx), "listener", h.name)
 	// Requests in progress may continue for shutdownTimeout after ctx ends.
 	requests := klog.NewContext(context.WithoutCancel(ctx), logger)
 	server := &http.Server{
-		Handler: e.handler, ReadHeaderTimeout: headerTimeout, ReadTimeout: bodyTimeout,
+		Handler: h.handler, ReadHeaderTimeout: headerTimeout, ReadTimeout: bodyTimeout,
 		WriteTimeout: responseTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeader,
 		BaseContext: func(net.Listener) context.Context { return requests },
 		// Log at debug level, because any client can cause TLS handshake errors.
@@ -251,10 +258,10 @@ func (e endpoint) serve(ctx context.Context, listener net.Listener) error {
 		stopped <- server.Shutdown(ending)
 	})()
 	if err := server.Serve(probes.LimitUnauthenticated(server, listener)); !errors.Is(err, http.ErrServerClosed) {
-		return fmt.Errorf("serving %s: %w", e.name, err)
+		return fmt.Errorf("serving %s: %w", h.name, err)
 	}
 	if err := <-stopped; err != nil {
-		return errors.Join(fmt.Errorf("stopping %s: %w", e.name, err), server.Close())
+		return errors.Join(fmt.Errorf("stopping %s: %w", h.name, err), server.Close())
 	}
 	return nil
 }

@@ -75,14 +75,14 @@ func (a *agent) restoreState(ctx context.Context) {
 	opsSetID, markerErr := os.Readlink(a.layout.OpsMarker())
 	opsInterrupted := markerErr == nil && opsSetID != j.Current
 	if opsInterrupted && j.Pending == nil && !j.Disowned {
-		// The previous process may have left the worker partly updated. The zero ID makes repairWorker reload it.
-		j.RestoreWorker = &haproxy.WorkerID{}
+		a.distrustWorker() // The previous process may have left it partly updated.
 	}
 	a.current, err = filestore.LoadSet(a.layout, j.Current)
 	if err != nil {
 		klog.FromContext(ctx).Error(err, "Failed to load the committed file set")
 	} else if a.current.IsOutput() && len(a.current.Plan) == 0 {
-		klog.FromContext(ctx).Info("Plan of the committed file set is missing or corrupt; the next change will need a reload", "set", j.Current, "plan", a.current.PlanID)
+		klog.FromContext(ctx).Info("Plan of the committed file set is missing or corrupt; the next change will need a reload",
+			"set", j.Current, "plan", a.current.PlanID)
 	}
 	a.loadScheduled(ctx)
 	if err := a.persistJournal(); err != nil {

@@ -10,51 +10,71 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
+// The state distinguishes three outputs, which are the same after a reload:
+//
+//   - applied: the last one that the agent has accepted, even if its reload is only scheduled.
+//   - committed: the one that the worker is verified to serve. The state has it as WorkerOpsPlanID.
+//   - running: the one that the worker loaded at its start, before any runtime operations.
+
 // snapshot is an immutable copy of the agent's state and of the journal that it was built from.
 type snapshot struct {
 	state   api.State
 	journal journal
-	// accepted is the last accepted output, or an empty set. state.Files is derived from it on request.
-	accepted *filestore.Set
+	// applied is the set of the applied output, or an empty set. state.Files is derived from it on request.
+	applied *filestore.Set
 }
 
 // publishState stores a new snapshot, which readers can use without the lock.
 func (a *agent) publishState() {
 	j := a.journal
-	next := &snapshot{journal: *j, accepted: &filestore.Set{}, state: api.State{
-		APIVersion: api.Version, AgentVersion: a.config.Version, PlanSchemaVersion: api.PlanSchemaVersion,
-		AgentOps: supportedOps(),
-		PodName:  a.config.PodName, PodUID: a.config.PodUID, TemplateUID: j.TemplateUID, TemplateName: j.TemplateName,
-		Phase: a.phase(), WorkerStatus: a.workerStatus(), HAProxy: a.workerIdentity(), Generation: j.Generation,
-		MasterStatus: a.observed.Master,
-		Plans:        a.plans(), AppliedToken: j.token(), EpochFloor: j.Fence.LeaderEpoch,
-		LastApply: j.LastApply, LastDrift: a.lastDrift, LastEviction: a.lastEviction, InvariantViolation: a.violation(),
-	}}
-	if a.drift != nil && next.state.InvariantViolation == a.drift.Invariant {
-		next.state.ViolationDetail = a.drift.Detail
+	state := api.State{
+		APIVersion:         api.Version,
+		AgentVersion:       a.config.Version,
+		PlanSchemaVersion:  api.PlanSchemaVersion,
+		AgentOps:           supportedOps(),
+		PodName:            a.config.PodName,
+		PodUID:             a.config.PodUID,
+		TemplateUID:        j.TemplateUID,
+		TemplateName:       j.TemplateName,
+		Phase:              a.phase(),
+		WorkerStatus:       a.workerStatus(),
+		MasterStatus:       a.observed.Master,
+		HAProxy:            a.workerIdentity(),
+		Generation:         j.Generation,
+		Plans:              a.plans(),
+		AppliedToken:       j.token(),
+		EpochFloor:         j.Fence.LeaderEpoch,
+		LastApply:          j.LastApply,
+		LastDrift:          a.lastDrift,
+		LastEviction:       a.lastEviction,
+		InvariantViolation: a.violation(),
 	}
-	// Report the files even if they may not match the journal (j.Disowned), so that the client can skip sending them.
-	// This is safe because such a pod needs a reload, before which every file is hashed.
-	accepted := a.current
+	if a.drift != nil && state.InvariantViolation == a.drift.Invariant {
+		state.ViolationDetail = a.drift.Detail
+	}
+	if masterResponded := a.observed.MasterPID != 0; masterResponded {
+		state.OldWorkers = &api.OldWorkers{Count: len(a.observed.Old), Limit: a.config.MaxOldWorkers}
+	}
+
+	applied := a.current
 	if j.Scheduled != nil {
-		accepted = a.scheduled
-		next.state.ReloadPendingAt = &j.Scheduled.Due
+		applied = a.scheduled
+		state.ReloadPendingAt = &j.Scheduled.Due
 	}
-	if accepted != nil && accepted.IsOutput() {
-		next.accepted = accepted
+	if state.AppliedPlanID != "" {
+		state.AppliedPlan = applied.Plan
+		state.AppliedPlanStored = len(applied.Plan) > 0
 	}
-	if next.state.AppliedPlanID != "" {
-		next.state.AppliedPlan = accepted.Plan
-		next.state.AppliedPlanStored = len(accepted.Plan) > 0
+
+	// A disowned pod reports no applied plan, but it does report its files, so that the client can skip sending them.
+	// They may have been modified, but such a pod needs a reload, before which every file is hashed.
+	if applied == nil || !applied.IsOutput() {
+		applied = &filestore.Set{}
 	}
-	if a.observed.MasterPID != 0 {
-		next.state.OldWorkers = &api.OldWorkers{Count: len(a.observed.Old), Limit: a.config.MaxOldWorkers}
-	}
-	a.published.Store(next)
+	a.published.Store(&snapshot{state: state, journal: *j, applied: applied})
 }
 
-// workerIdentity returns the HAProxy version and the current worker, or the zero value if no
-// worker responded.
+// workerIdentity returns the HAProxy version and the current worker, or the zero value if no worker responded.
 func (a *agent) workerIdentity() api.HAProxy {
 	if a.workerStatus() == api.WorkerAbsent {
 		return api.HAProxy{}
@@ -67,13 +87,13 @@ func (a *agent) workerIdentity() api.HAProxy {
 	}
 }
 
-// plans returns the applied, the running and the last known good (LKG) plan. The running plan is the one that the worker
-// loaded at its start. If runtime operations have since updated the worker, WorkerOpsPlanID names their result.
+// plans returns the plans of the three outputs, and the last known good (LKG) one, which outlasts a disowned state. The
+// committed plan is reported only if it differs from the running one.
 func (a *agent) plans() api.Plans {
 	applied := a.appliedPlan()
 	plans := api.Plans{AppliedPlanID: applied.ID, AppliedPlanProof: applied.Proof}
 	if a.workerStatus() == api.WorkerOwned {
-		running := a.loadedPlan()
+		running := a.runningPlan()
 		committed := a.committedPlan()
 		plans.RunningPlanID = running.ID
 		plans.RunningPlanProof = running.Proof
@@ -123,7 +143,7 @@ func (a *agent) verifiedState(ctx context.Context) (*snapshot, error) {
 		return nil, err
 	}
 	if err := a.auditEndpoints(ctx); err != nil {
-		// A receipt does not cover streamed servers. The age of the endpoints reports a worker that cannot be updated.
+		// The state is valid anyway, because it does not cover streamed servers. Their failures show in state.Endpoints.
 		klog.FromContext(ctx).Error(err, "Failed to compare the worker's servers with the endpoints")
 	}
 	a.noteVerified()
@@ -133,14 +153,14 @@ func (a *agent) verifiedState(ctx context.Context) (*snapshot, error) {
 
 // addPodState adds the pod's published state to a conflict.
 func (a *agent) addPodState(c *api.Conflict) *api.Conflict {
-	at := a.published.Load().state
-	c.Plans = at.Plans
-	c.AppliedToken = at.AppliedToken
-	c.EpochFloor = at.EpochFloor
-	c.Phase = at.Phase
-	c.PodUID = at.PodUID
-	c.TemplateUID = at.TemplateUID
-	c.TemplateName = at.TemplateName
+	state := a.published.Load().state
+	c.Plans = state.Plans
+	c.AppliedToken = state.AppliedToken
+	c.EpochFloor = state.EpochFloor
+	c.Phase = state.Phase
+	c.PodUID = state.PodUID
+	c.TemplateUID = state.TemplateUID
+	c.TemplateName = state.TemplateName
 	return c
 }
 

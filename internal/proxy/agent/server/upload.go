@@ -35,7 +35,7 @@ const maxParts = plan.MaxFiles + 2
 // discarded.
 func (a *agent) receive(form *multipart.Reader, up *upload) error {
 	published := a.published.Load()
-	up.base = published.accepted
+	up.base = published.applied
 	if err := up.readManifest(form); err != nil {
 		return err
 	}

@@ -50,7 +50,7 @@ func FuzzUpload(f *testing.F) {
 		f.Fatal(err)
 	}
 	a := newAgent(Config{Registry: prometheus.NewRegistry()}, l, &filestore.Disk{})
-	a.published.Store(&snapshot{accepted: &filestore.Set{Files: good.Manifest.Files, Plan: good.Plan}})
+	a.published.Store(&snapshot{applied: &filestore.Set{Files: good.Manifest.Files, Plan: good.Plan}})
 	f.Fuzz(func(t *testing.T, raw []byte) {
 		up := &upload{}
 		err := a.receive(multipart.NewReader(bytes.NewReader(raw), "x"), up)
