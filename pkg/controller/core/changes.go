@@ -30,10 +30,14 @@ func (c *change) edit() {
 }
 
 // update replaces the revisions of a change. A failed change counts as edited only if its content differs.
-func (c *change) update(next render.ObjectChange) {
+func (c *change) update(next render.ObjectChange, now time.Time) {
 	replacesFailed := next != c.ObjectChange && !c.isUntried()
 	if replacesFailed && ContentHash(next.New) != c.failedHash {
 		c.edit()
+	}
+	if c.hold.breaksPath() && c.isUntried() {
+		// A correction is a new change. If it counted as held and removed a path, it would close the served revision.
+		*c = change{since: now}
 	}
 	if c.hold.breaksPath() && next.Old != c.Old {
 		c.hold.wake() // the revision that the hold keeps is no longer in the base
@@ -89,11 +93,7 @@ func (m *Machine) syncChanges() {
 			m.unverified = append(m.unverified, d.Key)
 		case d.Old != nil || d.New != nil:
 			changes[d.Key] = cmp.Or(known, &change{since: m.now})
-			changes[d.Key].update(d)
-			if c := changes[d.Key]; c.hold.breaksPath() && c.isUntried() {
-				// A correction is a new change. If it counted as held and removed a path, it would close the served revision.
-				changes[d.Key] = &change{ObjectChange: d, since: m.now}
-			}
+			changes[d.Key].update(d, m.now)
 		}
 	}
 	m.changes = changes
