@@ -147,12 +147,17 @@ func (p *pipeline) pruneWithLaggingWatch(f *fixture) {
 	synctest.Wait()
 }
 
+// storeUnpromoted records an output as the intent, and stores its checkpoint without promoting it.
+func (p *pipeline) storeUnpromoted(f *fixture) {
+	p.put(f.retained)
+	p.store(f)
+	p.finishReads()
+}
+
 func TestFeed_CheckpointThatIsNeverPromotedBecomesUnrecoverable(t *testing.T) {
 	next := nextFixture(t, 1)
 	withFeed(t, nil, func(p *pipeline) {
-		p.put(next.retained)
-		p.store(next)
-		p.finishReads()
+		p.storeUnpromoted(next)
 		advance(publishTimeout - time.Second)
 		p.expectState(next, views.CheckpointPending)
 		// The alerts use this series.
@@ -168,9 +173,7 @@ func TestFeed_CheckpointThatIsNeverPromotedBecomesUnrecoverable(t *testing.T) {
 func TestFeed_NewCheckpointShowsDamage(t *testing.T) {
 	next := nextFixture(t, 1)
 	withFeed(t, nil, func(p *pipeline) {
-		p.put(next.retained)
-		p.store(next)
-		p.finishReads()
+		p.storeUnpromoted(next)
 		p.put(next.tampered())
 		p.expectState(next, views.CheckpointDamaged)
 
