@@ -33,13 +33,12 @@ func (t *Table) withTables(s *rows.Site) []*rows.Site {
 // routesFor returns the routes that a request may take. If the site has no scheme, it returns those of both
 // schemes, without the redirects to HTTPS.
 func (t *Table) routesFor(site model.SiteName, path string) (found []possibleRoute) {
-	host := site.Host
 	if site.IsTable() {
-		return t.routesByScheme(site.Scheme, host, path)
+		return t.routesByScheme(site.Scheme, site.Host, path)
 	}
 
-	for _, scheme := range schemesOf(t.site(host)) {
-		found = append(found, t.routesByScheme(scheme, host, path)...)
+	for _, scheme := range schemesOf(t.site(site.Host)) {
+		found = append(found, t.routesByScheme(scheme, site.Host, path)...)
 	}
 	return slices.DeleteFunc(found, func(r possibleRoute) bool { return r.redirectsToHTTPS })
 }

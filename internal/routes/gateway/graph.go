@@ -169,14 +169,28 @@ type attachment struct {
 
 // placement is everything outside a route on which its declaration depends.
 type placement struct {
-	// tables has the tables that get the route's rules. The value says why the table's listener is closed, or is empty.
-	tables map[model.SiteName]string
+	// tables get the route's rules. Both lists are sorted by name, and have no duplicates.
+	tables []placedTable
 	// charged has the tables that would get them with all permissions, and without other listeners.
-	charged sets.Set[model.SiteName]
+	charged []model.SiteName
 	// forbidden has the Services that the route may not use.
 	forbidden []model.Object
 	// closedByPolicy says which policy of the route or of its Services closes it, or is empty.
 	closedByPolicy string
+}
+
+type placedTable struct {
+	name model.SiteName
+	// closed says why the table's listener is closed, or is empty.
+	closed string
+}
+
+// sort sorts the tables, and removes those that several parents have added.
+func (p *placement) sort() {
+	slices.SortFunc(p.tables, func(a, b placedTable) int { return a.name.Compare(b.name) })
+	p.tables = slices.Compact(p.tables)
+	slices.SortFunc(p.charged, model.SiteName.Compare)
+	p.charged = slices.Compact(p.charged)
 }
 
 // parent is an element of parentRefs that names one of the fleet's Gateways.
@@ -186,7 +200,7 @@ type parent struct {
 	// listeners admit the route, and intersect its hostnames. refusal says why there are none.
 	listeners []*listener
 	refusal   fault
-	tables    []model.SiteName
+	tables    []placedTable
 }
 
 // Has reports whether a route names one of the fleet's Gateways, even a missing one, and its namespace is not being deleted.
@@ -218,12 +232,14 @@ func (g *Graph) attach(r *Route) *attachment {
 		return a
 	}
 
-	a := &attachment{placement: placement{tables: map[model.SiteName]string{}, charged: sets.New[model.SiteName]()}}
+	a := &attachment{}
 	for _, ref := range r.ParentRefs {
 		if gw := g.byName[ParentOf(r.Namespace, ref)]; gw != nil && !g.isTerminating(r.Namespace) {
 			a.parents = append(a.parents, g.attachTo(gw, r, ref, &a.placement))
 		}
 	}
+	a.sort()
+
 	for _, hostname := range r.hostnames {
 		if g.isDetached(r, hostname) {
 			a.detached = append(a.detached, hostname)
@@ -309,7 +325,7 @@ func (g *Graph) attachTo(gw *gateway, r *Route, ref v1.ParentReference, place *p
 		}
 		isNamed = true
 		tables := l.tablesOf(r)
-		place.charged.Insert(tables...)
+		place.charged = append(place.charged, tables...)
 		if !l.admits(r, g.namespaces[r.Namespace]) {
 			continue
 		}
@@ -320,11 +336,11 @@ func (g *Graph) attachTo(gw *gateway, r *Route, ref v1.ParentReference, place *p
 		}
 		for _, table := range tables {
 			if g.serves(l, table) {
-				p.tables = append(p.tables, table)
-				place.tables[table] = l.closed
+				p.tables = append(p.tables, placedTable{name: table, closed: l.closed})
 			}
 		}
 	}
+	place.tables = append(place.tables, p.tables...)
 
 	switch {
 	case !isNamed:

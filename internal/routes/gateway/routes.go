@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -45,17 +44,19 @@ func (g *Graph) Declare(r *Route) *parse.Declaration {
 
 	// A permission can be given at any time, so charge as if the route had all. A route that attaches nowhere is charged
 	// too, or else its namespace could prepare any number of them for a future listener.
-	worstCase := placement{tables: map[model.SiteName]string{}, charged: a.charged}
-	tables := a.charged.UnsortedList()
+	worstCase := placement{charged: a.charged}
+	tables := a.charged
 	if len(tables) == 0 {
 		anyListener := listener{Listener: model.Listener{Scheme: model.HTTP, Host: model.AnyHost}}
 		tables = anyListener.tablesOf(r)
 	}
 	for _, table := range tables {
-		worstCase.tables[table] = ""
+		worstCase.tables = append(worstCase.tables, placedTable{name: table})
 	}
+	worstCase.sort()
+
 	charged := d
-	if len(a.forbidden) > 0 || !maps.Equal(a.tables, worstCase.tables) {
+	if len(a.forbidden) > 0 || !slices.Equal(a.tables, worstCase.tables) {
 		charged = declare(r, worstCase, g.in.Options)
 	}
 	d.Cost = parse.CostOf(charged, g.in.Options)
@@ -71,16 +72,14 @@ func (g *Graph) Declare(r *Route) *parse.Declaration {
 func (g *Graph) Fingerprint(r *Route) string {
 	a := g.attach(r)
 	var parts []string
-	for table := range a.charged {
+	for _, table := range a.charged {
 		parts = append(parts, table.String())
 	}
-	slices.Sort(parts)
-
 	parts = slices.Concat(parts, []string{a.closedByPolicy}, a.detached)
 	for _, p := range a.parents {
 		parts = append(parts, p.gateway.Name, p.unserved().message)
 		for _, table := range p.tables {
-			parts = append(parts, table.String(), a.tables[table])
+			parts = append(parts, table.name.String(), table.closed)
 		}
 	}
 	for _, service := range a.forbidden {
@@ -133,13 +132,13 @@ func declare(r *Route, place placement, options *parse.Options) *parse.Declarati
 	d := declarer{Route: r, placement: place, out: r.Declaration(), options: options, reported: sets.New[model.Problem]()}
 	d.out.Auxiliary = isAuxiliary
 	d.builder = parse.NewBuilder(d.out, onlyChallenges, options)
-	for _, table := range slices.SortedFunc(maps.Keys(place.tables), model.SiteName.Compare) {
-		out := parse.Rule{From: d.out.At("spec.hostnames"), Site: table, ClaimsNothing: !hasBackend && r.hostnames[0] == model.AnyHost}
+	for _, table := range place.tables {
+		out := parse.Rule{From: d.out.At("spec.hostnames"), Site: table.name, ClaimsNothing: !hasBackend && r.hostnames[0] == model.AnyHost}
 		for index := range rules {
-			out.Drafts = append(out.Drafts, d.draftsOf(table, index, &rules[index])...)
+			out.Drafts = append(out.Drafts, d.draftsOf(table.name, index, &rules[index])...)
 		}
-		if why := place.tables[table]; why != "" {
-			d.report(model.NewProblem(d.out.At("spec.parentRefs"), model.ReasonListenerClosed, "requests get 403 because %s", why))
+		if table.closed != "" {
+			d.report(model.NewProblem(d.out.At("spec.parentRefs"), model.ReasonListenerClosed, "requests get 403 because %s", table.closed))
 			for at := range out.Drafts {
 				closeDraft(&out.Drafts[at], 0)
 			}

@@ -23,7 +23,8 @@ func Covers(hostname, name string) bool {
 
 // Covering returns all hostnames that cover a name, the most specific first: a.x.org, *.x.org, *.org and AnyHost.
 func Covering(name string) []string {
-	all := []string{name}
+	all := make([]string, 0, strings.Count(name, ".")+2)
+	all = append(all, name)
 	for name != AnyHost {
 		_, domain, _ := strings.Cut(strings.TrimPrefix(name, "*."), ".")
 		name = strings.TrimSuffix("*."+domain, ".")
