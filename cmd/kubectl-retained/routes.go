@@ -51,7 +51,7 @@ func newRoutesCommand(o *options) *cobra.Command {
 		Example: routesExamples,
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
-			report, err := o.readViews(cmd.Context(), (*cli.Cluster).Ingresses)
+			report, err := o.readViews(cmd.Context(), (*cli.Cluster).Served)
 			if err != nil {
 				return err
 			}

@@ -51,7 +51,7 @@ func ResourceOf(kind string) *inventory.Resource {
 //
 // A command calls one query, which returns a Report. The main queries differ in the source that they prefer:
 //   - Verify and Progress read only the stored objects.
-//   - List, Intents, Fleets and Ingresses ask the aggregated API, and fall back to the stored objects.
+//   - List, Intents, Fleets and Served ask the aggregated API, and fall back to the stored objects.
 //   - Contents reads the stored objects, and falls back to the aggregated API.
 type Cluster struct {
 	// NamespaceFromKubeconfig is true if the user passed neither -n nor -A. It only affects hints.

@@ -22,21 +22,21 @@ type ServedObject struct {
 	View   *views.ServedIngress
 }
 
-// Ingresses returns a report for package ingresses. In the namespace of a fleet, it covers all Ingresses that the fleet
-// serves. In any other namespace, it covers the Ingresses of that namespace. Like List, it reads the stored objects if
+// Served returns a report for package ingresses. In the namespace of a fleet, it covers all Ingresses and routes that
+// the fleet serves. In any other namespace, it covers those of that namespace. Like List, it reads the stored objects if
 // the aggregated API is unavailable.
-func (c *Cluster) Ingresses(ctx context.Context) (*Report, error) {
+func (c *Cluster) Served(ctx context.Context) (*Report, error) {
 	report := c.reportFromViews(nil, nil)
 	hasFleet, err := c.hasFleet(ctx)
 	if err != nil {
 		return c.fallBackToStored(ctx, nil, err)
 	}
 	if hasFleet {
-		c.addFleetIngresses(ctx, report)
+		c.addFleetServed(ctx, report)
 		return report, nil
 	}
 
-	report.Ingresses, err = c.listServed(ctx, model.KindIngress, IngressViews)
+	report.Served, err = c.listServed(ctx, model.KindIngress, IngressViews)
 	if apierrors.IsForbidden(err) {
 		return nil, fmt.Errorf("%w; with the retained-auditor role, pass -n with the fleet's namespace instead", err)
 	}
@@ -44,10 +44,10 @@ func (c *Cluster) Ingresses(ctx context.Context) (*Report, error) {
 		return c.fallBackToStored(ctx, nil, err)
 	}
 
-	report.Ingresses, err = c.withRoutes(ctx, report.Ingresses)
-	report.IngressesError = errors.Join(c.Omitted(), err)
-	if c.Namespace != "" && len(report.Ingresses) == 0 && err == nil {
-		report.IngressesError = fmt.Errorf("namespace %s has no served Ingresses or routes, and no fleet that you can see; pass -n with the fleet's namespace", c.Namespace)
+	report.Served, err = c.withRoutes(ctx, report.Served)
+	report.ServedError = errors.Join(c.Omitted(), err)
+	if c.Namespace != "" && len(report.Served) == 0 && err == nil {
+		report.ServedError = fmt.Errorf("namespace %s has no served Ingresses or routes, and no fleet that you can see; pass -n with the fleet's namespace", c.Namespace)
 	}
 	return report, nil
 }
@@ -97,29 +97,29 @@ func (c *Cluster) hasFleet(ctx context.Context) (bool, error) {
 	return len(templates) > 0, err
 }
 
-// addFleetIngresses adds the Ingresses of the selected fleets to a report. Their views are in the tenants' namespaces,
+// addServedByFleets adds the objects that the selected fleets serve to a report. Their views are in the tenants' namespaces,
 // which a fleet's auditor cannot read. Unless the list of views is complete, it reads the fleets' checkpoints instead.
-func (c *Cluster) addFleetIngresses(ctx context.Context, report *Report) {
-	found, viewErr := c.listFleetIngresses(ctx)
-	report.Ingresses = found
+func (c *Cluster) addFleetServed(ctx context.Context, report *Report) {
+	found, viewErr := c.listFleetServed(ctx)
+	report.Served = found
 	if viewErr == nil {
 		return
 	}
 	stored, err := c.VerifyWithoutSecrets(ctx, c.Namespace)
 	if apierrors.IsForbidden(viewErr) && apierrors.IsForbidden(err) && !errors.Is(viewErr, errRouteViews) {
-		report.IngressesError = fmt.Errorf("a fleet's Ingresses require the retained-auditor role in its namespace, or the retained-viewer role in all namespaces: %w", errors.Unwrap(viewErr))
+		report.ServedError = fmt.Errorf("a fleet's Ingresses require the retained-auditor role in its namespace, or the retained-viewer role in all namespaces: %w", errors.Unwrap(viewErr))
 		return
 	}
 	if err != nil {
-		report.IngressesError = bothFailed(viewErr, err)
+		report.ServedError = bothFailed(viewErr, err)
 		return
 	}
-	report.IngressSource = stored
-	report.IngressesError = c.addServedCertificates(ctx, stored)
+	report.ServedSource = stored
+	report.ServedError = c.addServedCertificates(ctx, stored)
 }
 
-// listFleetIngresses returns the ServedIngresses of the selected fleets. The error says why some may be missing.
-func (c *Cluster) listFleetIngresses(ctx context.Context) (found []ServedObject, err error) {
+// listServedByFleets returns the ServedIngresses of the selected fleets. The error says why some may be missing.
+func (c *Cluster) listFleetServed(ctx context.Context) (found []ServedObject, err error) {
 	everywhere := &Cluster{client: c.client}
 	all, err := everywhere.listServed(ctx, model.KindIngress, IngressViews)
 	if err == nil {
@@ -162,7 +162,7 @@ func (c *Cluster) addServedCertificates(ctx context.Context, stored *Report) err
 	return errors.Join(failures...)
 }
 
-// UnlistedFleets returns the aggregated API's warning that a selected fleet may not report on its Ingresses. It returns ""
+// UnlistedFleets returns the aggregated API's warning that a selected fleet may not report on its objects. It returns ""
 // if there is none, and also if ServedIngresses are disabled or forbidden.
 func (c *Cluster) UnlistedFleets(ctx context.Context) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, AggregatedTimeout)

@@ -41,16 +41,16 @@ type Report struct {
 	CertificateSource *Cluster
 	// TemplatesUnknown is true if templates may exist that the report does not include.
 	TemplatesUnknown bool
-	// Ingresses and IngressesError are from the aggregated API. If the stored objects were read instead, Leases
-	// holds the current state of each fleet, from which package ingresses computes the Ingresses.
+	// Served and ServedError are from the aggregated API. If the stored objects were read instead, Leases
+	// holds the current state of each fleet, from which package ingresses computes the views.
 	// For a report from the aggregated API, AddDetails adds only the intents to Leases.
-	Ingresses      []ServedObject
-	IngressesError error
-	Leases         map[*views.DeploymentIntent]served.Live
+	Served      []ServedObject
+	ServedError error
+	Leases      map[*views.DeploymentIntent]served.Live
 	// AwaitsCheckpoint has the intents whose checkpoint a working leader is still storing. It is only set if the stored objects were read.
 	AwaitsCheckpoint map[*views.DeploymentIntent]bool
-	// IngressSource, if set, has stored objects that replace an incomplete list in Ingresses.
-	IngressSource *Report
+	// ServedSource, if set, has stored objects that replace an incomplete list in Served.
+	ServedSource *Report
 }
 
 // Checkpoint is the verification result for one stored checkpoint.

@@ -162,7 +162,7 @@ func (c *Cluster) Fleets(ctx context.Context, acceptable func(*Report) bool) (*R
 	return nil, bothFailed(apiErr, err)
 }
 
-// AddDetails adds the change log, the Ingresses, the Events, the plans and the complete lists of files to a report from
+// AddDetails adds the change log, the served objects, the Events, the plans and the complete lists of files to a report from
 // the aggregated API, if the user has permission. They do not affect the verdicts.
 func (c *Cluster) AddDetails(ctx context.Context, report *Report) (err error) {
 	for _, kind := range []string{v1alpha1.KindCfg, v1alpha1.KindGeneralFile, v1alpha1.KindMapFile, inventory.KindEvent} {
@@ -181,7 +181,7 @@ func (c *Cluster) AddDetails(ctx context.Context, report *Report) (err error) {
 	if err := c.addStoredIntents(ctx, report); err != nil && !apierrors.IsForbidden(err) {
 		return fmt.Errorf("listing leases: %w", err)
 	}
-	c.addFleetIngresses(ctx, report)
+	c.addFleetServed(ctx, report)
 	report.Input.Records, err = c.Records(ctx, "")
 	if err != nil {
 		report.AddNotice("", checkpoint.Note, checkpoint.ReasonNotGiven, "the change log is not shown: %v", err)

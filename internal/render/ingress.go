@@ -155,14 +155,14 @@ func (r *Renderer) Admit(s Snapshot, changes []ObjectChange, served *routing.Tab
 		return nil // no change needs room, or Render will report the error
 	}
 	counted.Changed = sets.KeySet(keys)
-	counted.ServedRoutes = served.Ingresses()
+	counted.ServedRoutes = served.RoutesByObject()
 	counted.ServedTLSNames = sets.KeySet(maps.Collect(served.TLSNames()))
 	refused := map[ObjectKey]Refusal{}
 	for _, outcome := range r.ingress.Admit(in, counted, storedLimit) {
 		for _, key := range keys[outcome.From.Object] {
 			problem := outcome.Problems[0]
-			// Unless the served routes name their Ingresses, any Ingress may be serving traffic, so none is expendable.
-			expendable := outcome.Expendable && served.NamesIngresses()
+			// Unless the served routes name their objects, any object may be serving traffic, so none is expendable.
+			expendable := outcome.Expendable && served.NamesObjects()
 			refused[key] = Refusal{Reason: problem.Reason, Message: problem.Text(), Expendable: expendable}
 		}
 	}

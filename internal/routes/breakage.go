@@ -10,7 +10,7 @@ import (
 )
 
 // refuseBreakage refuses the edits that would take a working path offline, and returns the other changes.
-func (d *Decider) refuseBreakage(in *Input, changed []changedIngress) (refused []Refusal, others []changedIngress) {
+func (d *Decider) refuseBreakage(in *Input, changed []changedMember) (refused []Refusal, others []changedMember) {
 	objects := sync.OnceValue(func() *lookup.Input {
 		return &lookup.Input{Services: lookup.NewServices(in.Services, nil, nil), Options: &d.Options}
 	})
@@ -27,11 +27,11 @@ func (d *Decider) refuseBreakage(in *Input, changed []changedIngress) (refused [
 
 // reportBreakage adds the cause of each such hold to the problems, which are stored with the output and so outlast events.
 func reportBreakage(objects *lookup.Input, problems model.Problems) {
-	for _, i := range objects.Ingresses {
-		if !i.Served || !i.Held || i.Pending == nil {
+	for _, m := range objects.Members {
+		if !m.Served || !m.Held || m.Pending == nil {
 			continue
 		}
-		if found := admit.Breakage(i.Declaration, i.Pending, func(c *parse.Draft) error { return backendErr(objects, c) }); found != nil {
+		if found := admit.Breakage(m.Declaration, m.Pending, func(c *parse.Draft) error { return backendErr(objects, c) }); found != nil {
 			problem := *found
 			problem.Message = "the earlier revision is still served, because " + problem.Message
 			problems.Add(problem)

@@ -21,8 +21,8 @@ type Changes struct {
 	// Changed names the Ingresses, routes, Gateways and Secrets that were created or edited. Before has their revisions in the base.
 	Changed sets.Set[model.Object]
 	Before  Objects
-	// ServedRoutes and ServedTLSNames describe what the fleet serves, for Ingresses that the base lacks.
-	// ServedRoutes counts the open routes of each Ingress. Both may be nil.
+	// ServedRoutes and ServedTLSNames describe what the fleet serves, for objects that the base lacks.
+	// ServedRoutes counts the open routes of each object. Both may be nil.
 	ServedRoutes   map[model.Object]int
 	ServedTLSNames sets.Set[string]
 }
@@ -30,7 +30,7 @@ type Changes struct {
 // Refusal is the outcome of a change that must be held.
 type Refusal struct {
 	model.Outcome
-	// Expendable means that an Ingress may be left out even if its earlier revision is lost. Either nothing of it is
+	// Expendable means that an object may be left out even if its earlier revision is lost. Either nothing of it is
 	// served, or its namespace has outgrown its own limit.
 	Expendable bool
 }
@@ -41,9 +41,9 @@ type Refusal struct {
 //  1. Count the base in a ledger: the unchanged objects, and the earlier revisions of the changed ones.
 //     The Gateways count with their new revisions. If that overfills the fleet, only their changes are refused.
 //  2. Add the changed Secrets, smallest first.
-//  3. Add the changed Ingresses, by priority and then by age. A refused change leaves the ledger as it was.
+//  3. Add the changed Ingresses and routes, by priority and then by age. A refused change leaves the ledger as it was.
 //
-// An Ingress can be served although the base lacks it, for example if a new leader could not restore the stored inputs.
+// An object can be served although the base lacks it, for example if a new leader could not restore the stored inputs.
 // Its served revision is then unknown, and refusing it would remove live routes, so it gets a higher priority and more
 // lenient limits.
 func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []Refusal) {
@@ -54,7 +54,7 @@ func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []
 	a.outgrown = d.outgrownNamespaces(changed, changes.ServedRoutes)
 	refused = d.checkGateways(&a, in)
 	if len(refused) == 0 {
-		refused = append(a.addSecrets(in.Secrets), a.addIngresses(changed)...)
+		refused = append(a.addSecrets(in.Secrets), a.addMembers(changed)...)
 	}
 	refused = append(refused, breaking...)
 
@@ -66,15 +66,15 @@ func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []
 	return refused
 }
 
-// changedIngress is the new revision of an Ingress that was created or edited.
-type changedIngress struct {
+// changedMember is the new revision of an Ingress or a route that was created or edited.
+type changedMember struct {
 	*parse.Declaration
-	// inBase is the earlier revision, or nil if the base lacks the Ingress.
+	// inBase is the earlier revision, or nil if the base lacks the object.
 	inBase *parse.Declaration
 }
 
-func (i changedIngress) pathCount() (paths int) {
-	for c := range i.Drafts {
+func (m changedMember) pathCount() (paths int) {
+	for c := range m.Drafts {
 		if c.Listed {
 			paths++
 		}
@@ -82,8 +82,8 @@ func (i changedIngress) pathCount() (paths int) {
 	return paths
 }
 
-func (i changedIngress) tlsNames() (hosts []string) {
-	for _, entry := range i.TLS {
+func (m changedMember) tlsNames() (hosts []string) {
+	for _, entry := range m.TLS {
 		for _, name := range entry.Names {
 			hosts = append(hosts, name.Host)
 		}
@@ -91,8 +91,8 @@ func (i changedIngress) tlsNames() (hosts []string) {
 	return hosts
 }
 
-// separateChanges returns the fleet's Ingresses as they were without the changes, and the changed ones.
-func (d *Decider) separateChanges(in *Input, changes Changes) (base []*parse.Declaration, changed []changedIngress) {
+// separateChanges returns the fleet's declarations as they were without the changes, and the changed ones.
+func (d *Decider) separateChanges(in *Input, changes Changes) (base []*parse.Declaration, changed []changedMember) {
 	isMember := d.membership(in)
 	graph := d.newGraph(in)
 	before := map[model.Object]*parse.Declaration{}
@@ -108,7 +108,7 @@ func (d *Decider) separateChanges(in *Input, changes Changes) (base []*parse.Dec
 		}
 
 		inBase := before[i.Object]
-		changed = append(changed, changedIngress{Declaration: i, inBase: inBase})
+		changed = append(changed, changedMember{Declaration: i, inBase: inBase})
 		if inBase != nil {
 			base = append(base, inBase)
 		}
@@ -153,18 +153,18 @@ func secretSizes(all []*secrets.Secret) map[model.Object]int {
 	return sizes
 }
 
-// outgrownNamespaces returns the namespaces whose served routes are within their limit, but whose served Ingresses now
+// outgrownNamespaces returns the namespaces whose served routes are within their limit, but whose served objects now
 // declare more. If the served routes exceed the limit too, the operator has lowered it, which must remove no route.
 // It counts paths and not their cost, because the cost of the served revision is unknown.
-func (d *Decider) outgrownNamespaces(ingresses []changedIngress, servedRoutes map[model.Object]int) sets.Set[string] {
+func (d *Decider) outgrownNamespaces(members []changedMember, servedRoutes map[model.Object]int) sets.Set[string] {
 	type pathCounts struct{ served, declared int }
 	byNamespace := map[string]pathCounts{}
-	for _, i := range ingresses {
-		if routes := servedRoutes[i.Object]; routes > 0 && !i.IsACMEChallenge() {
-			paths := byNamespace[i.Namespace]
+	for _, m := range members {
+		if routes := servedRoutes[m.Object]; routes > 0 && !m.IsACMEChallenge() {
+			paths := byNamespace[m.Namespace]
 			paths.served += routes
-			paths.declared += i.pathCount()
-			byNamespace[i.Namespace] = paths
+			paths.declared += m.pathCount()
+			byNamespace[m.Namespace] = paths
 		}
 	}
 	outgrown := sets.New[string]()
@@ -198,9 +198,9 @@ func (a *admission) addSecrets(all []*secrets.Secret) (refused []Refusal) {
 	return refused
 }
 
-// addIngresses sorts and counts the changed Ingresses, and returns a refusal for each that does not fit.
-func (a *admission) addIngresses(changed []changedIngress) (refused []Refusal) {
-	slices.SortFunc(changed, func(x, y changedIngress) int {
+// addMembers sorts and counts the changed members, and returns a refusal for each that does not fit.
+func (a *admission) addMembers(changed []changedMember) (refused []Refusal) {
+	slices.SortFunc(changed, func(x, y changedMember) int {
 		return cmp.Or(cmp.Compare(a.priorityOf(x), a.priorityOf(y)), parse.ByAge(x.Declaration, y.Declaration))
 	})
 	// An Ingress without served routes may still provide a served certificate, if it has only spec.tls. The Ingresses with
@@ -216,7 +216,7 @@ func (a *admission) addIngresses(changed []changedIngress) (refused []Refusal) {
 			err = a.ledger.AdmitServed(i.Declaration, a.roomFor(i.Namespace))
 		} else {
 			expendable = !namesWithoutSource.HasAny(i.tlsNames()...)
-			err = a.ledger.AdmitIngress(i.inBase, i.Declaration, a.roomFor(i.Namespace))
+			err = a.ledger.AdmitRevision(i.inBase, i.Declaration, a.roomFor(i.Namespace))
 		}
 		if err != nil {
 			refused = append(refused, Refusal{Outcome: overCapacity(i.Origin, err), Expendable: expendable})
@@ -225,13 +225,13 @@ func (a *admission) addIngresses(changed []changedIngress) (refused []Refusal) {
 	return refused
 }
 
-// priority is the order in which changed Ingresses are admitted.
+// priority is the order in which changed members are admitted.
 type priority int
 
 const (
 	// priorityShrinking is for edits that free capacity.
 	priorityShrinking priority = iota
-	// priorityServed is for Ingresses that are served, although the base lacks them.
+	// priorityServed is for objects that are served, although the base lacks them.
 	priorityServed
 	// priorityOutgrown replaces priorityServed in a namespace that has outgrown its limit. It must not take the room of
 	// the routes that other namespaces serve.
@@ -241,16 +241,16 @@ const (
 	priorityChallenge
 )
 
-func (a *admission) priorityOf(i changedIngress) priority {
+func (a *admission) priorityOf(m changedMember) priority {
 	switch {
-	case i.inBase != nil && i.Cost.Routes < i.inBase.Cost.Routes:
+	case m.inBase != nil && m.Cost.Routes < m.inBase.Cost.Routes:
 		return priorityShrinking
-	case i.inBase == nil && a.changes.ServedRoutes[i.Object] > 0:
-		if a.outgrown.Has(i.Namespace) {
+	case m.inBase == nil && a.changes.ServedRoutes[m.Object] > 0:
+		if a.outgrown.Has(m.Namespace) {
 			return priorityOutgrown
 		}
 		return priorityServed
-	case i.IsACMEChallenge():
+	case m.IsACMEChallenge():
 		return priorityChallenge
 	}
 	return priorityNormal

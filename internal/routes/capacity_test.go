@@ -52,7 +52,7 @@ func TestDecide_BoundsWorkForTLSLists(t *testing.T) {
 		decider := Decider{Options: optionsOf(t, "class: holdfast")}
 		result := decider.Decide(inputOf(t, "1 a/a "+numbered(hosts, "h%d.x.example/", " ")+" "+entries))
 		visits := 0
-		for _, entry := range result.objects.Ingresses[0].TLS {
+		for _, entry := range result.objects.Members[0].TLS {
 			for _, name := range entry.Names {
 				visits += max(1, len(result.objects.Hosts.Below(name.Host)))
 			}

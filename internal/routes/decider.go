@@ -37,10 +37,10 @@ type Input struct {
 	// Objects are the revisions from which the output is built.
 	Objects
 	// Waiting and Held are revisions that get no working routes: the queue has yet to try them, or they have failed.
-	// Objects may have earlier revisions of the same objects. Such an Ingress still has these effects:
+	// Objects may have earlier revisions of the same objects. Such a revision still has these effects:
 	//   - It reserves its hosts.
 	//   - Its protected paths respond with 403 if they are not served yet.
-	//   - If it is held, it can close the paths of its earlier revision (see admit.Ingress.Withdrawn).
+	//   - If it is held, it can close the paths of its earlier revision (see admit.Member.Withdrawn).
 	Waiting, Held Objects
 	// Served are the certificates that hosts keep if the content of their Secret is unusable.
 	Served certificates.Served
@@ -52,8 +52,8 @@ type Input struct {
 	Now time.Time
 }
 
-// Decider makes each decision from scratch, but parses each revision of an Ingress only once. A caller must therefore
-// replace a changed Ingress rather than modify it. It is not safe for concurrent use.
+// Decider makes each decision from scratch, but parses each revision of an Ingress or a route only once. A caller must therefore
+// replace a changed object rather than modify it. It is not safe for concurrent use.
 type Decider struct {
 	// Options are a result of parse.NewOptions, and must not change afterwards.
 	Options parse.Options
@@ -72,7 +72,7 @@ type revision struct {
 	fingerprint string
 }
 
-// Decide computes the routes, backends and certificates of all Ingresses. Errors in objects become problems.
+// Decide computes the routes, backends and certificates of a fleet. Errors in objects become problems.
 //
 // A revision is "rendered" if it is in Input.Objects and belongs to this fleet. It makes a draft for each of its paths,
 // which is "admitted" if the namespace may use the host. The "served output" is the one that the proxies have now.
@@ -86,13 +86,13 @@ func (d *Decider) Decide(in *Input) *Result {
 	graph := d.newGraph(in)
 	rendered, waiting, held, inFleet := d.parseInput(in, graph)
 
-	// 2. Pair the revisions of each Ingress, and give each host an owner. AssignHosts stores the admitted drafts in ingresses.
-	ingresses := admit.Revisions(rendered, waiting, held, inFleet, problems)
-	hosts := admit.AssignHosts(ingresses, rendered, in.Owners, admit.Gateways{Listeners: graph.Listeners, Shares: graph.Shares}, options, problems)
+	// 2. Pair the revisions of each object, and give each host an owner. AssignHosts stores the admitted drafts in members.
+	members := admit.Revisions(rendered, waiting, held, inFleet, problems)
+	hosts := admit.AssignHosts(members, rendered, in.Owners, admit.Gateways{Listeners: graph.Listeners, Shares: graph.Shares}, options, problems)
 
 	// 3. Resolve the admitted drafts into routes, and add one route for each path to hosts.
 	objects := lookup.Input{
-		Ingresses: ingresses, Hosts: hosts, Options: options,
+		Members: members, Hosts: hosts, Options: options,
 		Services: lookup.NewServices(in.Services, in.Waiting.Services, in.Held.Services),
 		Secrets:  secrets.NewIndex(in.Secrets, in.Waiting.Secrets, in.Held.Secrets, in.Rejected, options),
 	}
@@ -106,15 +106,15 @@ func (d *Decider) Decide(in *Input) *Result {
 	lookup.SeparateCookies(objects)
 
 	// 5. Close, guard and order the routes in hosts, so that no request reaches a protected path through an open route.
-	protect.Apply(ingresses, hosts, objects.Services.IsClosed, problems)
+	protect.Apply(members, hosts, objects.Services.IsClosed, problems)
 
 	// 6. Add the redirects from or to "www." to hosts, for the names that are still free.
-	hosts.AddAliases(ingresses, problems)
+	hosts.AddAliases(members, problems)
 	hosts.ReportWildcardExceptions(problems)
 
 	// 7. Choose the certificates.
 	tls := certificates.Choose(certificates.Input{
-		Ingresses: ingresses, Hosts: hosts, Secrets: objects.Secrets, ClientCAs: resolved.ClientCAs, Served: in.Served, Options: options, Now: in.Now,
+		Members: members, Hosts: hosts, Secrets: objects.Secrets, ClientCAs: resolved.ClientCAs, Served: in.Served, Options: options, Now: in.Now,
 	}, problems)
 
 	// 8. Write the rows, and report.
@@ -122,8 +122,8 @@ func (d *Decider) Decide(in *Input) *Result {
 	fleet.GatewayHosts = hosts.GatewayHosts(problems)
 	report := d.newReport(in, rendered, canaries, objects, &tls)
 	report.Addresses, report.ClusterIPs = d.addresses(in.Services, problems)
-	fleet.Outcomes = append(canaryOutcomes(canaries, problems), outcomes(fleet, ingresses, hosts, &tls.Listener, problems)...)
-	report.Owners = model.Owners{Hosts: hosts.Owners(ingresses), Addresses: graph.Addresses}
+	fleet.Outcomes = append(canaryOutcomes(canaries, problems), outcomes(fleet, members, hosts, &tls.Listener, problems)...)
+	report.Owners = model.Owners{Hosts: hosts.Owners(members), Addresses: graph.Addresses}
 	report.DependsOnServed = tls.DependsOnServed || hosts.DependsOnServed(report.Owners.Hosts, slices.Concat(rendered, waiting, held))
 	report.Problems = fleet.Problems()
 	report.GatewayAPI = graph.Status(gateway.Outcome{Problems: report.Problems, Secrets: objects.Secrets, Resolves: objects.Resolves})

@@ -12,8 +12,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 )
 
-// MissingEntries returns, by the path of a list in spec.ingress, the entries that the operator would have to add for the
-// Ingresses of a namespace, or of all namespaces if it is empty.
+// MissingEntries returns, by the path of a list in spec.user, the entries that the operator would have to add for the
+// objects of a namespace, or of all namespaces if it is empty.
 func (r *Result) MissingEntries(namespace string) map[string][]string {
 	missing := map[string][]string{}
 	addIf := func(condition bool, option, entry string) {
@@ -23,27 +23,27 @@ func (r *Result) MissingEntries(namespace string) map[string][]string {
 	}
 
 	options := r.objects.Options
-	for _, i := range r.objects.Ingresses {
-		if namespace != "" && i.Namespace != namespace {
+	for _, m := range r.objects.Members {
+		if namespace != "" && m.Namespace != namespace {
 			continue
 		}
-		for c := range i.Drafts {
-			isRefused := !c.Site.IsZero() && !r.objects.Hosts.MayUse(i.Namespace, c.Site)
-			addIf(isRefused && c.Site == model.AnySite, "tenants.hostlessNamespaces", i.Namespace)
+		for c := range m.Drafts {
+			isRefused := !c.Site.IsZero() && !r.objects.Hosts.MayUse(m.Namespace, c.Site)
+			addIf(isRefused && c.Site == model.AnySite, "tenants.hostlessNamespaces", m.Namespace)
 			addIf(isRefused && c.Site != model.AnySite, "tenants.sharedHosts", c.Site.String())
-			addIf(c.Traffic.ClusterIP && !options.Tenants.ServiceUpstreamNamespaces.Has(i.Namespace), "tenants.serviceUpstreamNamespaces", i.Namespace)
+			addIf(c.Traffic.ClusterIP && !options.Tenants.ServiceUpstreamNamespaces.Has(m.Namespace), "tenants.serviceUpstreamNamespaces", m.Namespace)
 			if s := r.objects.Services.Get(c.Target()); s != nil {
-				addIf(s.Spec.Type == corev1.ServiceTypeExternalName && !options.Tenants.ExternalNames.Namespaces.Has(i.Namespace), "tenants.externalNames.namespaces", i.Namespace)
+				addIf(s.Spec.Type == corev1.ServiceTypeExternalName && !options.Tenants.ExternalNames.Namespaces.Has(m.Namespace), "tenants.externalNames.namespaces", m.Namespace)
 			}
 		}
 
-		if a := i.Client; a != nil {
-			addIf(a.CA.Name != "" && !options.MayUseCA(i.Namespace, a.CA), "tenants.sharedClientCAs", a.CA.Namespace+"/"+a.CA.Name)
+		if a := m.Client; a != nil {
+			addIf(a.CA.Name != "" && !options.MayUseCA(m.Namespace, a.CA), "tenants.sharedClientCAs", a.CA.Namespace+"/"+a.CA.Name)
 		}
-		if a := i.Auth; a != nil {
-			addIf(a.Passwords.Name != "" && !options.MayUsePasswords(i.Namespace, a.Passwords), "tenants.sharedAuthSecrets", a.Passwords.Namespace+"/"+a.Passwords.Name)
+		if a := m.Auth; a != nil {
+			addIf(a.Passwords.Name != "" && !options.MayUsePasswords(m.Namespace, a.Passwords), "tenants.sharedAuthSecrets", a.Passwords.Namespace+"/"+a.Passwords.Name)
 		}
-		for _, entry := range lookup.MissingAuthURLs(r.objects, i) {
+		for _, entry := range lookup.MissingAuthURLs(r.objects, m) {
 			addIf(true, "tenants.authURLs", entry)
 		}
 	}
@@ -57,8 +57,8 @@ func (r *Result) MissingEntries(namespace string) map[string][]string {
 // Dependency is one use of a Service or a Secret.
 type Dependency struct {
 	model.Object
-	// Ingress is empty if the options name the object.
-	Ingress model.Object
+	// User is the Ingress or the route. It is empty if the options name the Service or the Secret.
+	User model.Object
 	// Port is set for a Service, Hosts for a certificate, and PasswordFormat for passwords.
 	Port           networkingv1.ServiceBackendPort
 	Hosts          []string
@@ -67,8 +67,8 @@ type Dependency struct {
 	UnlistedHosts []string
 }
 
-func passwordsOf(ingress model.Object, a *parse.Auth) Dependency {
-	d := Dependency{Ingress: ingress, Object: a.Passwords, PasswordFormat: "auth-file"}
+func passwordsOf(user model.Object, a *parse.Auth) Dependency {
+	d := Dependency{User: user, Object: a.Passwords, PasswordFormat: "auth-file"}
 	if a.PasswordsByKey {
 		d.PasswordFormat = "auth-map"
 	}
@@ -94,16 +94,16 @@ func Dependencies(ingresses []*networkingv1.Ingress, options *parse.Options) []D
 func DependenciesOf(i *parse.Declaration, options *parse.Options) (out []Dependency) {
 	for c := range i.Drafts {
 		if c.To != nil {
-			out = append(out, Dependency{Ingress: i.Object, Object: c.Target(), Port: c.To.Port})
+			out = append(out, Dependency{User: i.Object, Object: c.Target(), Port: c.To.Port})
 		}
 	}
 
 	// Standby is the Service of the default-backend annotation. Requests go to its first port, whatever the number,
 	// so 80 is only a placeholder.
-	out = append(out, Dependency{Ingress: i.Object, Object: i.Sibling("Service", i.Standby), Port: networkingv1.ServiceBackendPort{Number: 80}})
+	out = append(out, Dependency{User: i.Object, Object: i.Sibling("Service", i.Standby), Port: networkingv1.ServiceBackendPort{Number: 80}})
 
 	for _, entry := range i.TLS {
-		d := Dependency{Ingress: i.Object, Object: i.Sibling("Secret", entry.Secret), UnlistedHosts: i.UnlistedHosts}
+		d := Dependency{User: i.Object, Object: i.Sibling("Secret", entry.Secret), UnlistedHosts: i.UnlistedHosts}
 		for _, name := range entry.Names {
 			d.Hosts = append(d.Hosts, name.Host)
 		}
@@ -112,7 +112,7 @@ func DependenciesOf(i *parse.Declaration, options *parse.Options) (out []Depende
 
 	if a := i.Auth; a != nil && a.URL != nil {
 		if service, ok := a.URL.Service(i.Namespace, options); ok {
-			out = append(out, Dependency{Ingress: i.Object, Object: service, Port: a.URL.Backend(service).Port})
+			out = append(out, Dependency{User: i.Object, Object: service, Port: a.URL.Backend(service).Port})
 		}
 	}
 
@@ -121,7 +121,7 @@ func DependenciesOf(i *parse.Declaration, options *parse.Options) (out []Depende
 	}
 
 	if a := i.Client; a != nil && options.MayUseCA(i.Namespace, a.CA) {
-		out = append(out, Dependency{Ingress: i.Object, Object: a.CA})
+		out = append(out, Dependency{User: i.Object, Object: a.CA})
 	}
 	return slices.DeleteFunc(out, hasInvalidName)
 }

@@ -30,7 +30,7 @@ func describeResult(t *testing.T, in *Input, r *Result) string {
 		}
 		for _, target := range site.ProtectedTargets {
 			fmt.Fprintf(&out, "rewrites on %s must not reach %s of %s, which %s protects\n",
-				site.Name.Host, target.Prefix, target.Service, target.Ingress)
+				site.Name.Host, target.Prefix, target.Service, target.ProtectedBy)
 		}
 	}
 	for _, host := range r.Fleet.GatewayHosts {

@@ -11,10 +11,10 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 )
 
-// outcomes returns an outcome for each path and TLS name of the served Ingresses, and for each other field with problems.
+// outcomes returns an outcome for each path and TLS name of the served objects, and for each other field with problems.
 // It moves each problem out of problems and into its outcome.
-func outcomes(f *model.Fleet, ingresses []*admit.Ingress, hosts *admit.Hosts, tls *certificates.Listener, problems model.Problems) []model.Outcome {
-	routes := make(map[model.Key]*model.Route, len(ingresses))
+func outcomes(f *model.Fleet, members []*admit.Member, hosts *admit.Hosts, tls *certificates.Listener, problems model.Problems) []model.Outcome {
+	routes := make(map[model.Key]*model.Route, len(members))
 	for r := range f.Routes {
 		if !r.Path.Shadow {
 			routes[r.Key()] = r
@@ -22,36 +22,36 @@ func outcomes(f *model.Fleet, ingresses []*admit.Ingress, hosts *admit.Hosts, tl
 	}
 
 	out := make([]model.Outcome, 0, len(routes)+len(tls.Secure))
-	for _, i := range ingresses {
-		if i.Served {
-			out = appendDeclared(out, i, hosts, routes, problems)
+	for _, m := range members {
+		if m.Served {
+			out = appendDeclared(out, m, hosts, routes, problems)
 		}
 
-		out = append(out, problems.TakeRest(i.Origin)...)
+		out = append(out, problems.TakeRest(m.Origin)...)
 	}
 
-	// The remaining problems belong to objects that are not in ingresses. Sorting makes the result deterministic.
+	// The remaining problems belong to objects that are not in members. Sorting makes the result deterministic.
 	for _, o := range slices.SortedFunc(maps.Keys(problems), model.Object.Compare) {
 		out = append(out, problems.TakeRest(model.Origin{Object: o})...)
 	}
 	return out
 }
 
-// appendDeclared appends the outcomes for the paths and TLS names of one Ingress. routes has the winner of each path.
-func appendDeclared(out []model.Outcome, i *admit.Ingress, hosts *admit.Hosts, routes map[model.Key]*model.Route, problems model.Problems) []model.Outcome {
+// appendDeclared appends the outcomes for the paths and TLS names of one object. routes has the winner of each path.
+func appendDeclared(out []model.Outcome, m *admit.Member, hosts *admit.Hosts, routes map[model.Key]*model.Route, problems model.Problems) []model.Outcome {
 	ownedByOtherNamespace := func(site model.SiteName) bool {
 		ofHost := hosts.Site(model.HostSite(site.Host))
-		return ofHost != nil && !ofHost.Owner.IsZero() && !hosts.MayUse(i.Namespace, site)
+		return ofHost != nil && !ofHost.Owner.IsZero() && !hosts.MayUse(m.Namespace, site)
 	}
 
-	for c := range i.Drafts {
+	for c := range m.Drafts {
 		state := model.Served
 		r := routes[c.Key()]
-		lostToOtherIngress := r != nil && r.Rank != i.Rank
+		lostToOtherMember := r != nil && r.Rank != m.Rank
 		switch {
 		case c.Err != nil, c.Unmatchable:
 			state = model.Closed
-		case r == nil && ownedByOtherNamespace(c.Site), lostToOtherIngress:
+		case r == nil && ownedByOtherNamespace(c.Site), lostToOtherMember:
 			state = model.Taken
 		case r == nil, r.IsClosed():
 			state = model.Closed
@@ -60,7 +60,7 @@ func appendDeclared(out []model.Outcome, i *admit.Ingress, hosts *admit.Hosts, r
 		out = append(out, draftOutcome(c, state, problems))
 	}
 
-	for _, entry := range i.TLS {
+	for _, entry := range m.TLS {
 		// The problems of the Secret concern all of its names. They are reported once, and each name inherits their state.
 		secret := problems.Take(entry.From, model.Served)
 		if len(secret.Problems) > 0 {

@@ -99,7 +99,7 @@ func ownersOfRoutes(routeMaps rows.Maps) map[string]model.Owner {
 
 		namespaces := sets.New[string]()
 		for _, row := range site.Rows() {
-			if route := rows.ReadRoute(row.Route); route.RowName != "" { // the operator's default backend has no Ingress
+			if route := rows.ReadRoute(row.Route); route.RowName != "" { // the operator's default backend has no name
 				namespaces.Insert(route.Namespace)
 			}
 		}

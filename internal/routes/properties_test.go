@@ -164,7 +164,7 @@ func TestProtect_OnlyRestricts(t *testing.T) {
 		ingresses := admit.Revisions(all[1:5], all[:1], all[5:], func(*parse.Declaration) bool { return true }, problems)
 		hosts := admit.AssignHosts(ingresses, nil, model.Owners{}, admit.Gateways{}, &options, problems)
 		services := lookup.NewServices(in.Services, nil, nil)
-		hosts.PlaceRoutes(lookup.Routes(lookup.Input{Ingresses: ingresses, Hosts: hosts, Services: services, Secrets: &secrets.Index{}, Options: &options}, problems).Routes, problems)
+		hosts.PlaceRoutes(lookup.Routes(lookup.Input{Members: ingresses, Hosts: hosts, Services: services, Secrets: &secrets.Index{}, Options: &options}, problems).Routes, problems)
 		f := &model.Fleet{Sites: hosts.Sites()}
 		before := map[model.Key]model.Route{}
 		for r := range f.Routes {

@@ -17,7 +17,7 @@ import (
 func checkRedaction(t *testing.T, in *Input, r *Result) {
 	t.Helper()
 	namespaces := sets.New[string]()
-	for _, i := range r.objects.Ingresses {
+	for _, i := range r.objects.Members {
 		namespaces.Insert(i.Namespace)
 	}
 	for _, s := range in.Services {

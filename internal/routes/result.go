@@ -114,8 +114,8 @@ func (d *Decider) newReport(in *Input, rendered []*parse.Declaration, canaries [
 	}
 
 	hasHost := make(map[model.Object]bool, len(rendered))
-	for _, i := range objects.Ingresses {
-		hasHost[i.Object] = i.HasHost
+	for _, m := range objects.Members {
+		hasHost[m.Object] = m.HasHost
 	}
 	// A canary Ingress counts as having a host if one of its paths is paired with a route of a main Ingress.
 	for _, c := range canaries {

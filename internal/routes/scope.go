@@ -21,7 +21,7 @@ type Scope struct {
 	namespaces sets.Set[string]
 	// grantees are the namespaces of the Gateways and their routes.
 	grantees sets.Set[string]
-	// referenced has the Services and Secrets that the options or an Ingress have named.
+	// referenced has the Services and Secrets that the options or an added object have named.
 	referenced sets.Set[model.Object]
 }
 
@@ -84,7 +84,7 @@ func (s *Scope) reference(o model.Object) {
 	}
 }
 
-// MayBeReferenced returns false for a Service or Secret that neither the options nor an Ingress have named.
+// MayBeReferenced returns false for a Service or Secret that neither the options nor an added object have named.
 func (s *Scope) MayBeReferenced(o model.Object) bool {
 	return s.includesAllNamespaces() || len(s.referenced) >= maxScopeSize || s.referenced.Has(o)
 }
@@ -103,7 +103,7 @@ func (s *Scope) HasGrantee(namespace string) bool {
 }
 
 // HasNamespace reports whether the Services and Secrets of a namespace are in scope. That includes unused ones, so
-// that they are already in the base when an Ingress switches to them.
+// that they are already in the base when a route switches to them.
 func (s *Scope) HasNamespace(namespace string) bool {
 	return s.includesAllNamespaces() || s.namespaces.Has(namespace)
 }

@@ -16,17 +16,17 @@ import (
 )
 
 const (
-	// MaxStoredProblems bounds the problems of one Ingress.
+	// MaxStoredProblems bounds the problems of one object.
 	MaxStoredProblems = 10
-	// maxProblemBytes is divided among the namespaces with problems. Once a namespace has used its part, each of its Ingresses
-	// stores only one reason. The rest of a line is part of the Ingress's parse.Cost.
+	// maxProblemBytes is divided among the namespaces with problems. Once a namespace has used its part, each of its objects
+	// stores only one reason. The rest of a line is part of the object's parse.Cost.
 	maxProblemBytes = 384 << 10
-	// maxStoredIngresses exceeds the capacity of a fleet.
-	maxStoredIngresses = 20_000
+	// maxStoredLines exceeds the capacity of a fleet.
+	maxStoredLines = 20_000
 	// maxObjects bounds the JSON values that are decoded, as estimated by countSeparators. A limit on bytes would not
 	// bound the memory well, because the encoding of a path or a problem can be as short as "{}".
 	maxObjects = 500_000
-	// requiredFields is the number of fields of a StoredIngress line before the optional JSON.
+	// requiredFields is the number of fields of a StoredObject line before the optional JSON.
 	requiredFields = 5
 	// createdBits caps a creation time in Unix seconds at the year 4147, so that it can always be printed as RFC 3339.
 	createdBits = 36
@@ -53,17 +53,17 @@ type StoredTemplate struct {
 	GatewayAPI *v1alpha1.GatewayAPI `json:",omitempty"`
 }
 
-// StoredIngress is one line after the header of the file plan.OutcomesPath: "NAMESPACE NAME UID DIGEST CREATED",
-// followed by the other fields as JSON if the Ingress has any. Views show it to tenants, so it contains neither the values of
+// StoredObject is the line of an Ingress or a route in the file plan.OutcomesPath: "NAMESPACE ROW_NAME UID DIGEST CREATED",
+// followed by the other fields as JSON if it has any. Views show it to tenants, so it contains neither the values of
 // annotations nor names from other namespaces.
-type StoredIngress struct {
+type StoredObject struct {
 	Object model.Object `json:"-"`
-	// Digest is the parse.Digest of the served revision. It is empty if the Ingress only closes paths.
+	// Digest is the parse.Digest of the served revision. It is empty if the object only closes paths.
 	UID, Digest string    `json:"-"`
 	Created     time.Time `json:"-"`
 	// Differs means that a field does not work as declared. Closed means that no path reaches its Service.
 	Differs, Closed bool `json:",omitempty"`
-	// Unserved are the declared paths that have no row of this Ingress. An expression is reduced to its literal start.
+	// Unserved are the declared paths that have no row of this object. An expression is reduced to its literal start.
 	Unserved []model.Key `json:",omitempty"`
 	// Problems has the worst first. Omitted counts the others.
 	Problems []StoredProblem `json:",omitempty"`
@@ -77,11 +77,11 @@ type StoredProblem struct {
 
 // EncodeOutcomes returns the file plan.OutcomesPath. docs/design/stored-format.md describes it.
 func EncodeOutcomes(r *Result, template StoredTemplate) []byte {
-	// 1. Find out which Ingresses have problems, differ or are closed.
+	// 1. Find out which objects have problems, differ or are closed.
 	details := r.storedProblems()
 	r.markDiffering(details)
 
-	// 2. Find out which Ingress has the map row of each path. The path of a canary Ingress is served without a row of its own.
+	// 2. Find out which object has the map row of each path. The path of a canary Ingress is served without a row of its own.
 	winners := make(map[model.Key]*model.Route, len(r.rendered))
 	hasRows := make(map[model.Object]bool, len(r.rendered))
 	isCanaryPath := map[model.Origin]bool{}
@@ -95,7 +95,7 @@ func EncodeOutcomes(r *Result, template StoredTemplate) []byte {
 		}
 	}
 
-	// 3. Write the header, the rendered Ingresses, and then the unserved Ingresses that only close paths.
+	// 3. Write the header, the rendered objects, and then the unserved objects that only close paths.
 	header := storedHeader{StoredTemplate: template, Hosts: encodeOwners(r.Owners)}
 	header.MinReaderVersion = versionWithoutGateways
 	if len(r.Fleet.GatewayHosts) > 0 {
@@ -122,23 +122,23 @@ func EncodeOutcomes(r *Result, template StoredTemplate) []byte {
 		}
 		out = appendLine(out, i, i.Digest, details[i.Object])
 	}
-	for _, i := range r.objects.Ingresses {
-		if !i.Served && hasRows[i.Object] {
-			out = appendLine(out, i.Declaration, "", &StoredIngress{Closed: true})
+	for _, m := range r.objects.Members {
+		if !m.Served && hasRows[m.Object] {
+			out = appendLine(out, m.Declaration, "", &StoredObject{Closed: true})
 		}
 	}
 	return out
 }
 
-// detailsOf returns the entry of an Ingress, which it adds if necessary.
-func detailsOf(details map[model.Object]*StoredIngress, o model.Object) *StoredIngress {
-	details[o] = cmp.Or(details[o], &StoredIngress{})
+// detailsOf returns the entry of an object, which it adds if necessary.
+func detailsOf(details map[model.Object]*StoredObject, o model.Object) *StoredObject {
+	details[o] = cmp.Or(details[o], &StoredObject{})
 	return details[o]
 }
 
-// markDiffering sets Differs for each Ingress with an outcome other than Served. It also sets Closed, unless one of
-// the Ingress's routes works.
-func (r *Result) markDiffering(details map[model.Object]*StoredIngress) {
+// markDiffering sets Differs for each object with an outcome other than Served. It also sets Closed, unless one of
+// the object's routes works.
+func (r *Result) markDiffering(details map[model.Object]*StoredObject) {
 	for _, o := range r.Fleet.Outcomes {
 		if o.State != model.Served {
 			detailsOf(details, o.From.Object).Differs = true
@@ -159,7 +159,7 @@ func (r *Result) markDiffering(details map[model.Object]*StoredIngress) {
 	}
 }
 
-func appendLine(out []byte, i *parse.Declaration, digest string, details *StoredIngress) []byte {
+func appendLine(out []byte, i *parse.Declaration, digest string, details *StoredObject) []byte {
 	for _, field := range []string{i.Namespace, i.RowName(), string(i.Meta.UID), digest} {
 		out = append(append(out, field...), ' ')
 	}
@@ -171,16 +171,16 @@ func appendLine(out []byte, i *parse.Declaration, digest string, details *Stored
 	return append(out, '\n')
 }
 
-// storedProblems groups the problems by Ingress, worst first, within MaxStoredProblems and maxProblemBytes.
-func (r *Result) storedProblems() map[model.Object]*StoredIngress {
+// storedProblems groups the problems by object, worst first, within MaxStoredProblems and maxProblemBytes.
+func (r *Result) storedProblems() map[model.Object]*StoredObject {
 	// spent has the bytes used by each namespace. All keys are added first, because their number determines the quota.
 	spent := map[string]int{}
 	for _, p := range r.Problems {
 		spent[p.Namespace] = 0
 	}
-	details := map[model.Object]*StoredIngress{}
+	details := map[model.Object]*StoredObject{}
 	for _, p := range slices.SortedStableFunc(slices.Values(r.Problems), func(a, b model.Problem) int { return cmp.Compare(b.Effect, a.Effect) }) {
-		d := cmp.Or(details[p.Object], &StoredIngress{})
+		d := cmp.Or(details[p.Object], &StoredObject{})
 		details[p.Object] = d
 		switch total := spent[p.Namespace] + len(p.Field) + len(p.Message) + len(p.Fix); {
 		case len(d.Problems) < MaxStoredProblems && total <= maxProblemBytes/len(spent):
@@ -197,18 +197,18 @@ func (r *Result) storedProblems() map[model.Object]*StoredIngress {
 }
 
 // DecodeOutcomes reads a result of EncodeOutcomes. The result shares memory with text, and its strings are not validated.
-func DecodeOutcomes(text string) (template StoredTemplate, all []StoredIngress, _ error) {
+func DecodeOutcomes(text string) (template StoredTemplate, all []StoredObject, _ error) {
 	header, rest, _ := strings.Cut(text, "\n")
 	if err := CheckVersion([]byte(header)); err != nil {
 		return template, nil, err
 	}
 
 	items := countSeparators(header)
-	if strings.Count(rest, "\n") > maxStoredIngresses || items > maxObjects || json.Unmarshal([]byte(header), &template) != nil {
+	if strings.Count(rest, "\n") > maxStoredLines || items > maxObjects || json.Unmarshal([]byte(header), &template) != nil {
 		return template, nil, errors.New("the outcomes are malformed or too large")
 	}
 	for line := range strings.Lines(rest) {
-		var i StoredIngress
+		var i StoredObject
 		fields := strings.SplitN(strings.TrimSuffix(line, "\n"), " ", requiredFields+1)
 		details := "{}"
 		if len(fields) > requiredFields {
@@ -218,7 +218,7 @@ func DecodeOutcomes(text string) (template StoredTemplate, all []StoredIngress, 
 		if len(fields) < requiredFields || items > maxObjects || json.Unmarshal([]byte(details), &i) != nil {
 			return template, nil, fmt.Errorf("line %d of the outcomes is malformed or too large", len(all)+2)
 		}
-		// A time that is not a number becomes 1970, so readers treat the Ingress as one of an earlier, deleted namespace.
+		// A time that is not a number becomes 1970, so readers treat the object as one of an earlier, deleted namespace.
 		created, _ := strconv.ParseUint(fields[4], 10, createdBits)
 		i.Object = model.ParseRowName(fields[0], fields[1])
 		i.UID = fields[2]

@@ -169,7 +169,7 @@ func TestDryRun_PredictsServedRoutes(t *testing.T) {
 			}
 			report := s.dryRun(text, base)
 			want := s.pod.current().targetsByRoute()
-			for object, changes := range report.Ingresses {
+			for object, changes := range report.Objects {
 				name := object.QualifiedName()
 				for _, change := range changes {
 					if found := routeChange.FindStringSubmatch(change.Text); found != nil {

@@ -47,7 +47,7 @@ func (s *tenants) expectWeakenings(want ...string) {
 	pass(15 * time.Second)
 	var got []string
 	for _, entry := range s.intent().Weakenings {
-		for _, w := range entry.Ingresses {
+		for _, w := range entry.Objects {
 			got = append(got, fmt.Sprintf("%s/%s: %s (%s)", entry.Namespace, w.Name, w.Reason, w.FieldManager))
 		}
 	}

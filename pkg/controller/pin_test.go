@@ -400,7 +400,7 @@ func TestPin_RollbackIsLoggedWithItsWeakenings(t *testing.T) {
 		if diff := cmp.Diff(fencing.ChangeCause{Kind: fencing.KindPinned, Namespace: namespace, Name: name}, intent.History[0].Change.Causes[0]); diff != "" {
 			t.Errorf("cause (-want +got):\n%s", diff)
 		}
-		if w := intent.Weakenings; len(w) != 1 || len(w[0].Ingresses) != 1 || w[0].Ingresses[0].After != "Public" {
+		if w := intent.Weakenings; len(w) != 1 || len(w[0].Objects) != 1 || w[0].Objects[0].After != "Public" {
 			t.Errorf("weakenings = %+v, want one Ingress that became public", w)
 		}
 		if _, known := intent.AccessChangedSince(closed); known {

@@ -36,11 +36,11 @@ func TestIntent_ListsWeakenings(t *testing.T) {
 		if names, known := s.intent().AccessChangedSince(first); !known || fmt.Sprint(names) != "[shop/admin]" {
 			t.Errorf("changed access = %q (known: %t), want shop/admin", names, known)
 		}
-		var got [][]fencing.WeakenedIngress
+		var got [][]fencing.WeakenedObject
 		for _, w := range s.intent().Weakenings {
-			got = append(got, w.Ingresses)
+			got = append(got, w.Objects)
 		}
-		want := [][]fencing.WeakenedIngress{
+		want := [][]fencing.WeakenedObject{
 			{{Name: "admin", Before: "Restricted (AllowList)", After: "Restricted (AllowList)", Reason: "SourcesWidened", FieldManager: "helm"}},
 			{{Name: "admin", Before: "Restricted (AllowList)", After: "Public", Reason: "SourcesWidened"}},
 		}

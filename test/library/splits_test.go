@@ -175,8 +175,8 @@ func TestIngressLibrary_RoutingTableSeesCanaries(t *testing.T) {
 	site := versionYAML(t, "web") + main
 	canary := versionYAML(t, "next") + canaryOf(main, "canary-weight: '30'")
 	during := table(site + canary)
-	if step := routing.Diff(during, table(site+strings.Replace(canary, "'30'", "'60'", 1))); len(step.Routes.Changed) != 1 || len(during.Ingresses()) != 2 {
-		t.Errorf("a step is %+v for %v, want one changed route and two Ingresses", step, during.Ingresses())
+	if step := routing.Diff(during, table(site+strings.Replace(canary, "'30'", "'60'", 1))); len(step.Routes.Changed) != 1 || len(during.RoutesByObject()) != 2 {
+		t.Errorf("a step is %+v for %v, want one changed route and two Ingresses", step, during.RoutesByObject())
 	}
 	for _, ended := range []*routing.Table{table(site), table(site + withoutEndpoints(canary))} {
 		_, empty := ended.ForwardingBackends()

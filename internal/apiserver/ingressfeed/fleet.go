@@ -192,7 +192,7 @@ func (f *Feed) readCheckpoints(ctx context.Context, store Store, namespace strin
 	for fl, v := range f.dueCheckpoints(namespace, stale) {
 		content, files, err := readCheckpoint(ctx, store, v, fl.files)
 		f.mu.Lock()
-		if err == nil || errors.Is(err, served.ErrNoIngresses) {
+		if err == nil || errors.Is(err, served.ErrNoOutcomes) {
 			fl.loaded = v
 			fl.content = content
 			fl.files = files

@@ -125,7 +125,7 @@ func (w *weakenings) addToPending(now time.Time, t *tenant, entry *fencing.Weake
 		w.noteDropped(reported.Time.Time, now)
 	}
 
-	// Rebuild the record around the merged report. It becomes a Gap record if it names no namespace or no Ingress.
+	// Rebuild the record around the merged report. It becomes a Gap record if it names no namespace or no object.
 	*t.pending = newChange(views.ChangeWeakened, now, "", fmt.Sprintf("access was weakened in namespace %s", reported.Namespace))
 	if reported.Namespace == "" || len(reported.Weakened) == 0 {
 		*t.pending = newGap(gapAccessNotCompared, reported.Time.Time, now)
@@ -134,16 +134,16 @@ func (w *weakenings) addToPending(now time.Time, t *tenant, entry *fencing.Weake
 	t.pending.Reported = reported
 }
 
-// mergeWeakening adds an entry's Ingresses to a pending record, and marks the record as Incomplete if details are lost.
+// mergeWeakening adds an entry's objects to a pending record, and marks the record as Incomplete if details are lost.
 // hasEarlierEntry is false for a new record.
 func mergeWeakening(reported *views.ReportedChange, entry *fencing.Weakening, hasEarlierEntry bool) {
 	reported.Number = int64(entry.Number)
-	// An entry without Ingresses means that access was not compared. One record cannot state both that and a weakening.
-	recordNamesIngresses := len(reported.Weakened) > 0
-	entryNamesIngresses := len(entry.Ingresses) > 0
-	mixesNamedAndUnnamed := hasEarlierEntry && recordNamesIngresses != entryNamesIngresses
+	// An entry without objects means that access was not compared. One record cannot state both that and a weakening.
+	recordNamesObjects := len(reported.Weakened) > 0
+	entryNamesObjects := len(entry.Objects) > 0
+	mixesNamedAndUnnamed := hasEarlierEntry && recordNamesObjects != entryNamesObjects
 	reported.Incomplete = reported.Incomplete || entry.Truncated || mixesNamedAndUnnamed
-	for _, in := range entry.Ingresses {
+	for _, in := range entry.Objects {
 		next := views.WeakenedIngress{Name: clean(in.Name), Before: clean(in.Before), After: clean(in.After), Reason: clean(in.Reason), FieldManager: clean(in.FieldManager)}
 		if !slices.Contains(reported.Weakened, next) {
 			reported.Incomplete = reported.Incomplete || len(reported.Weakened) == fencing.MaxChangeNames

@@ -13,7 +13,7 @@ import (
 // weaken records an output twice, as a leader does after a lost response.
 func (w *world) weaken(tenant string, ingress int) {
 	intent := fencing.Intent{Weakenings: w.state.Weakenings}
-	entry := fencing.Weakening{Namespace: tenant, Ingresses: []fencing.WeakenedIngress{{Name: fmt.Sprint(ingress)}}}
+	entry := fencing.Weakening{Namespace: tenant, Objects: []fencing.WeakenedObject{{Name: fmt.Sprint(ingress)}}}
 	for range 2 {
 		intent.Record(fencing.IntentUpdate{PlanID: "plan", Checksum: checksumOf(tenant, ingress), Time: time.Now(), Weakenings: []fencing.Weakening{entry}})
 	}
@@ -106,7 +106,7 @@ func TestWeakened_EndlessLossesAreBoundedAndAnnounceTheirDelay(t *testing.T) {
 	w := weakenings{tenants: map[string]*tenant{}}
 	var records []views.Change
 	for i := range days * 24 * 60 * 6 {
-		entry := fencing.Weakening{Number: uint64(i + 1), Namespace: "noisy", Ingresses: []fencing.WeakenedIngress{{Name: "web"}}}
+		entry := fencing.Weakening{Number: uint64(i + 1), Namespace: "noisy", Objects: []fencing.WeakenedObject{{Name: "web"}}}
 		records = append(records, w.observe(time.Unix(int64(10*i), 0), []fencing.Weakening{entry})...)
 	}
 	if limit := 100 + days*96; len(records) > limit {

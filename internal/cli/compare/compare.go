@@ -1,6 +1,7 @@
-// Package compare describes the difference between two outputs in terms of Ingresses, for diff, rollback and resume.
+// Package compare describes the difference between two outputs in terms of Ingresses and routes, for diff, rollback
+// and resume.
 //
-// Each row, backend, file and line of an output belongs to the Ingresses that depend on it, or else to the fleet. A
+// Each row, backend, file and line of an output belongs to the objects that depend on it, or else to the fleet. A
 // difference that the package does not understand is therefore reported as a change of the fleet's settings.
 package compare
 
@@ -31,11 +32,11 @@ const maxChangedLines, maxRedactedLines = 200, 400
 // Outputs compares two outputs.
 func Outputs(from, to *Side) *Comparison { return OutputsFor(from, to, Selector{}) }
 
-// OutputsFor is like Outputs, but omits the changes and warnings of the Ingresses that are not selected. It keeps those of the
-// fleet, which can affect every Ingress.
+// OutputsFor is like Outputs, but omits the changes and warnings of the objects that are not selected. It keeps those of the
+// fleet, which can affect every object.
 func OutputsFor(from, to *Side, selector Selector) *Comparison {
 	c := changesBetween(from, to)
-	maps.DeleteFunc(c.Ingresses, func(o model.Object, _ []*Change) bool { return !selector.Matches(o) })
+	maps.DeleteFunc(c.Objects, func(o model.Object, _ []*Change) bool { return !selector.Matches(o) })
 	if selector != (Selector{}) && !selector.matchesAny(c.from.Routes) && !selector.matchesAny(c.to.Routes) {
 		c.Skip("%s/%s, which has no routes in either configuration; check its name", selector.Namespace, selector.Name)
 	}
@@ -57,11 +58,11 @@ func OutputsFor(from, to *Side, selector Selector) *Comparison {
 	return c
 }
 
-// Ingresses returns the sorted names, such as "shop/web", of the Ingresses that differ, and whether the fleet's settings
+// Objects returns the sorted names, such as "shop/web", of the objects that differ, and whether the fleet's settings
 // may differ. It is cheaper than Outputs, because it does not judge access.
-func Ingresses(from, to *Side) (names []string, fleetDiffers bool) {
+func Objects(from, to *Side) (names []string, fleetDiffers bool) {
 	c := changesBetween(from, to)
-	for _, o := range sortedKeys(c.Ingresses) {
+	for _, o := range sortedKeys(c.Objects) {
 		names = append(names, o.QualifiedName())
 	}
 	return names, len(c.Fleet)+len(c.NotChecked) > 0
@@ -144,7 +145,7 @@ func (c *Comparison) compareRoutes() {
 	}
 }
 
-// followsHost reports whether a route is the fleet's default backend on a host that an Ingress adds or removes.
+// followsHost reports whether a route is the fleet's default backend on a host that an object adds or removes.
 func (c *Comparison) followsHost(route *rows.DescribedRoute) bool {
 	isInOneOutput := c.from.Scans[route.Host] == nil || c.to.Scans[route.Host] == nil
 	if route.Object != fleet || route.Kind != model.Fallback || !isInOneOutput {
@@ -159,7 +160,7 @@ func common(items, others []string) []string {
 	return slices.DeleteFunc(slices.Clone(items), func(item string) bool { return !set.Has(item) })
 }
 
-// addRivals names the other Ingresses that a route affects. For example, a new path /api takes requests from the path /.
+// addRivals names the other objects that a route affects. For example, a new path /api takes requests from the path /.
 func (c *Comparison) addRivals(route *rows.DescribedRoute, other *index, effect string) {
 	for _, rival := range other.rivalsOf(route) {
 		if rival.Object != route.Object && rival.Object != fleet {
@@ -231,7 +232,7 @@ func (c *Comparison) fingerprints(name string) string {
 	return fmt.Sprintf(", fingerprint %.16s -> %.16s", was, is)
 }
 
-// compareRevisions names the edited Ingresses whose change the stand-ins for Secrets can hide. For example,
+// compareRevisions names the edited objects whose change the stand-ins for Secrets can hide. For example,
 // auth-tls-verify-depth changes only the CA file.
 func (c *Comparison) compareRevisions() {
 	digests := func(x *index) map[model.Object]string {
@@ -250,7 +251,7 @@ func (c *Comparison) compareRevisions() {
 	is := digests(c.to)
 	for file := range c.to.Versions {
 		for user := range c.to.users[file] {
-			if was[user] != is[user] && c.Ingresses[user] == nil {
+			if was[user] != is[user] && c.Objects[user] == nil {
 				c.add(user, "", "was edited; any effect depends on the content of its Secrets")
 			}
 		}
@@ -330,7 +331,7 @@ func (c *Comparison) compareAccess(selector Selector) {
 			continue
 		}
 
-		weakening := Weakening{Ingress: w.Subject().QualifiedName(), Before: w.Before.String(), After: w.After.String(), Reason: w.Reason}
+		weakening := Weakening{Object: w.Subject().QualifiedName(), Before: w.Before.String(), After: w.After.String(), Reason: w.Reason}
 		if slices.Contains(c.Weakened, weakening) {
 			continue
 		}
@@ -350,12 +351,12 @@ func (c *Comparison) compareAccess(selector Selector) {
 	}
 }
 
-// MarkClosed warns of the changed Ingresses whose routes are closed in served, and may seem open only because of a stand-in.
+// MarkClosed warns of the changed objects whose routes are closed in served, and may seem open only because of a stand-in.
 func (c *Comparison) MarkClosed(served *Side) {
 	routes := newIndex(served, false).routes
 	for _, key := range cli.KeysOf(routes, nil) {
 		is := c.to.routes[key]
-		seemsOpen := is != nil && is.Target != rows.ClosedTarget && c.Ingresses[is.Object] != nil
+		seemsOpen := is != nil && is.Target != rows.ClosedTarget && c.Objects[is.Object] != nil
 		if seemsOpen && routes[key].Target == rows.ClosedTarget {
 			c.add(is.Object, is.Name, "uncertain: it stays closed if it needs a Secret that is missing or invalid")
 		}

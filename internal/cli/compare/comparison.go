@@ -26,9 +26,9 @@ type Comparison struct {
 	Weakened []Weakening         `json:"weakened"`
 	// NotChecked names everything that could not be compared, except the tenants' Secrets.
 	NotChecked []string `json:"notChecked"`
-	// Fleet has the changes that belong to no Ingress, and can affect all.
-	Ingresses ChangesByObject `json:"ingresses"`
-	Fleet     []*Change       `json:"fleet"`
+	// Fleet has the changes that belong to no object, and can affect all.
+	Objects ChangesByObject `json:"ingresses"`
+	Fleet   []*Change       `json:"fleet"`
 	// FleetUncertain means that an input was missing, so the changes in Fleet may not happen.
 	FleetUncertain bool `json:"-"`
 
@@ -71,23 +71,23 @@ func (c *Change) String() string {
 	return c.Text + ", on " + textutil.List(c.Paths, maxListed)
 }
 
-// Weakening is a change that may admit requests that were refused. Ingress is "*/*" for the fleet's defaults.
+// Weakening is a change that may admit requests that were refused. Object is "*/*" for the fleet's defaults.
 type Weakening struct {
-	Ingress string `json:"ingress"`
-	Before  string `json:"before"`
-	After   string `json:"after"`
-	Reason  string `json:"reason"`
+	Object string `json:"ingress"`
+	Before string `json:"before"`
+	After  string `json:"after"`
+	Reason string `json:"reason"`
 }
 
 // New returns a comparison without differences.
 func New() *Comparison {
 	return &Comparison{
 		Warnings: map[string][]string{}, Weakened: []Weakening{}, NotChecked: []string{},
-		Ingresses: ChangesByObject{}, Fleet: []*Change{}, known: map[changeKey]*Change{},
+		Objects: ChangesByObject{}, Fleet: []*Change{}, known: map[changeKey]*Change{},
 	}
 }
 
-// add records a change of an Ingress or of the fleet. route may be empty.
+// add records a change of an object or of the fleet. route may be empty.
 func (c *Comparison) add(owner model.Object, route, text string) {
 	key := changeKey{owner, text}
 	if c.known[key] == nil {
@@ -95,7 +95,7 @@ func (c *Comparison) add(owner model.Object, route, text string) {
 		if owner == fleet {
 			c.Fleet = append(c.Fleet, c.known[key])
 		} else {
-			c.Ingresses[owner] = append(c.Ingresses[owner], c.known[key])
+			c.Objects[owner] = append(c.Objects[owner], c.known[key])
 		}
 	}
 	if route != "" {
@@ -115,7 +115,7 @@ func (c *Comparison) Skip(format string, args ...any) {
 	c.NotChecked = append(c.NotChecked, fmt.Sprintf(format, args...))
 }
 
-// UsersOf returns a text such as "Ingress shop/web" for a backend or a secret file of the second output, or "" if no Ingress uses it.
+// UsersOf returns a text such as "Ingress shop/web" for a backend or a secret file of the second output, or "" if no object uses it.
 func (c *Comparison) UsersOf(part string) string {
 	var users []string
 	for _, o := range sortedKeys(c.to.users[part].Clone().Delete(fleet)) {
@@ -124,7 +124,7 @@ func (c *Comparison) UsersOf(part string) string {
 	return strings.Join(users, ", ")
 }
 
-// Describe names a secret file of the second output by its Secret and its Ingresses, if those are known.
+// Describe names a secret file of the second output by its Secret and its users, if those are known.
 func (c *Comparison) Describe(file string) string {
 	if users := c.UsersOf(file); users != "" {
 		return SecretOf(file) + " of " + users
@@ -134,7 +134,7 @@ func (c *Comparison) Describe(file string) string {
 
 // AffectsGateways reports whether the listeners, hosts or routes of the Gateway API differ.
 func (c *Comparison) AffectsGateways() bool {
-	for o := range c.Ingresses {
+	for o := range c.Objects {
 		if o.Kind != model.KindIngress {
 			return true
 		}
@@ -144,11 +144,11 @@ func (c *Comparison) AffectsGateways() bool {
 
 // IsEmpty reports whether everything was compared, and nothing differs.
 func (c *Comparison) IsEmpty() bool {
-	return len(c.Warnings)+len(c.NotChecked)+len(c.Ingresses)+len(c.Fleet) == 0
+	return len(c.Warnings)+len(c.NotChecked)+len(c.Objects)+len(c.Fleet) == 0
 }
 
 // Text returns the preview. A positive limit bounds the lines under each heading, but every kind of warning, everything that
-// was not checked and every Ingress is named.
+// was not checked and every object is named.
 func (c *Comparison) Text(limit int) string {
 	var text strings.Builder
 	for _, kind := range cli.KeysOf(c.Warnings, nil) {
@@ -156,8 +156,8 @@ func (c *Comparison) Text(limit int) string {
 	}
 	WriteSection(&text, "WARNING: not checked", c.NotChecked, 0)
 	text.WriteString(c.summary() + "\n")
-	for _, o := range sortedKeys(c.Ingresses) {
-		WriteSection(&text, o.String(), c.Ingresses[o], limit)
+	for _, o := range sortedKeys(c.Objects) {
+		WriteSection(&text, o.String(), c.Objects[o], limit)
 	}
 	WriteSection(&text, "The fleet's settings", c.Fleet, limit)
 	text.WriteString("The tenants' Secrets were not read, so their current content was not checked.\n")
@@ -187,7 +187,7 @@ func (c *Comparison) summary() string {
 	}
 	namespaces := sets.New[string]()
 	counts := map[string]int{}
-	for o := range c.Ingresses {
+	for o := range c.Objects {
 		namespaces.Insert(o.Namespace)
 		counts[o.Kind]++
 	}
@@ -199,7 +199,7 @@ func (c *Comparison) summary() string {
 		}
 	}
 	text += fmt.Sprintf(", namespaces: %d.", len(namespaces))
-	if len(c.Ingresses) == 0 && (c.to == nil || !c.to.maps.AreOfLibrary()) {
+	if len(c.Objects) == 0 && (c.to == nil || !c.to.maps.AreOfLibrary()) {
 		text = "Affected Ingresses: unknown."
 	}
 	switch {

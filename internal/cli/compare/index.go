@@ -22,15 +22,16 @@ const CRTListPath, tlsMapPath = "files/certificates.txt", "maps/tls.map"
 // fleet is the owner of everything that belongs to no object.
 var fleet = model.Object{}
 
-// index divides an output among its Ingresses. Whatever it does not recognize stays in texts, and belongs to the fleet.
+// index divides an output among its Ingresses and routes. Whatever it does not recognize stays in texts, and belongs to
+// the fleet.
 type index struct {
 	*Side
 	rows.Description
 	maps rows.Maps
-	// routes is keyed by Ingress and name.
+	// routes is keyed by object and name.
 	routes map[string]*rows.DescribedRoute
 	byHost map[string][]*rows.DescribedRoute
-	// users has the Ingresses that depend on a backend or a secret file.
+	// users has the objects that depend on a backend or a secret file.
 	users map[string]sets.Set[model.Object]
 	// backends has the lines of the backends with users, and texts has the rest of each file.
 	backends, texts map[string]string

@@ -37,7 +37,7 @@ func Checkpoints(from, to *content.Restored) string {
 	return WithPatch(compare.Outputs(compare.Of(from), compare.Of(to)), patch.String())
 }
 
-// Selected returns the comparison for one Ingress, or "" if nothing differs for it. It has no patch, because all tenants share the files.
+// Selected returns the comparison for one object, or "" if nothing differs for it. It has no patch, because all tenants share the files.
 func Selected(from, to *compare.Side, selector compare.Selector) string {
 	return WithPatch(compare.OutputsFor(from, to, selector), "")
 }

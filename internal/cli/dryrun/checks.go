@@ -249,7 +249,7 @@ func (r *run) noteUnservedInputs(current *rendering) {
 	if r.served == nil {
 		return
 	}
-	if names, _ := compare.Ingresses(redacted(r.served, nil), current.forComparison()); len(names) > 0 {
+	if names, _ := compare.Objects(redacted(r.served, nil), current.forComparison()); len(names) > 0 {
 		r.report.assume("The cluster's inputs are served. The checkpoint differs for %s, for example because the fleet is pinned, a change is held or a Secret is missing.", textutil.List(names, maxListed))
 	}
 }

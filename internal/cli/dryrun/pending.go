@@ -54,7 +54,7 @@ func PrintPending(ctx context.Context, out io.Writer, cluster *cli.Cluster, name
 	r.noteDefaultCertificate(ctx, pending)
 	r.report.assume("HAProxy accepts the configuration. This preview does not run haproxy -c.")
 	for _, p := range pending.allProblems() {
-		isAffected := r.report.Ingresses[p.Object] != nil
+		isAffected := r.report.Objects[p.Object] != nil
 		if isAffected || p.Kind == model.KindGateway {
 			r.report.Warn("problems of the affected objects", fmt.Sprintf("%s: %s: %s", p.Object, p.Reason, p.Text()))
 		}

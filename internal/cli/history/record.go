@@ -59,7 +59,7 @@ func isResume(s *views.ChangeRecordStatus, earlier []*views.ChangeRecord) bool {
 }
 
 // mayConcern reports whether a record names an Ingress or a route, given as NAMESPACE/NAME, or an object that can affect it.
-func mayConcern(s *views.ChangeRecordStatus, ingress string) bool {
+func mayConcern(s *views.ChangeRecordStatus, selected string) bool {
 	if s.Type == views.ChangeGap || s.Type == views.ChangeUnverified {
 		return true
 	}
@@ -68,7 +68,7 @@ func mayConcern(s *views.ChangeRecordStatus, ingress string) bool {
 		return false
 	}
 
-	namespace, name, _ := strings.Cut(ingress, "/")
+	namespace, name, _ := strings.Cut(selected, "/")
 	isWanted := compare.Selector{Namespace: namespace, Name: name}.Matches
 	isCause := slices.ContainsFunc(r.Causes, func(o views.ChangedObject) bool {
 		switch o.Kind {

@@ -25,16 +25,16 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/registry/servedingress/columns"
 )
 
-// Of returns the ServedIngresses of a report, sorted by namespace and name. Unless the report is from the aggregated API, they
+// Of returns the views of a report, sorted by namespace and name. Unless the report is from the aggregated API, they
 // are computed from one checkpoint of each fleet. The error says why the result may be incomplete.
 func Of(r *cli.Report) (all []cli.ServedObject, omitted error) {
-	// IngressSource has stored objects to use instead of r.Ingresses, if that list is incomplete.
-	if r.IngressSource != nil {
-		all, omitted = Of(r.IngressSource)
-		return all, errors.Join(omitted, r.IngressesError)
+	// ServedSource has stored objects to use instead of r.Served, if that list is incomplete.
+	if r.ServedSource != nil {
+		all, omitted = Of(r.ServedSource)
+		return all, errors.Join(omitted, r.ServedError)
 	}
 	if r.ViewSource != nil {
-		return r.Ingresses, r.IngressesError
+		return r.Served, r.ServedError
 	}
 	if len(r.Intents) == 0 {
 		return nil, errors.New("the input has no HAProxyTemplateConfig")
@@ -42,7 +42,7 @@ func Of(r *cli.Report) (all []cli.ServedObject, omitted error) {
 	return fromCheckpoints(r)
 }
 
-// fromCheckpoints computes the ServedIngresses of all fleets. An Ingress that several fleets serve gets one merged view.
+// fromCheckpoints computes the views of all fleets. An object that several fleets serve gets one merged view.
 func fromCheckpoints(r *cli.Report) (all []cli.ServedObject, omitted error) {
 	byObject := map[model.Object]*views.ServedIngress{}
 	for _, intent := range r.Intents {
@@ -72,7 +72,7 @@ func entriesOf(r *cli.Report, intent *views.DeploymentIntent) ([]served.Entry, e
 	if v == nil {
 		return nil, errors.New("there is no checkpoint")
 	}
-	files, err := readIngressFiles(r, v)
+	files, err := readServedFiles(r, v)
 	if err != nil {
 		return nil, err
 	}
@@ -92,8 +92,8 @@ func entriesOf(r *cli.Report, intent *views.DeploymentIntent) ([]served.Entry, e
 	return entries, checkDeploying(r, intent)
 }
 
-// readIngressFiles returns the files of a checkpoint that describe its Ingresses, by path. They must all be verified.
-func readIngressFiles(r *cli.Report, v *views.RetainedCheckpoint) (map[string][]byte, error) {
+// readServedFiles returns the files of a checkpoint that served.Load needs, by path. They must all be verified.
+func readServedFiles(r *cli.Report, v *views.RetainedCheckpoint) (map[string][]byte, error) {
 	c := r.StoredAs(cli.ObjectKey{Kind: checkpoint.KindCfg, Namespace: v.Namespace, Name: v.Status.StoredName})
 	unverified := fmt.Errorf("checkpoint %s is not verified; run the verify command for details", display.Printable(v.Name))
 	if c.Verdict.State == checkpoint.Damaged || c.Verdict.PlanID == "" {
@@ -131,12 +131,12 @@ func checkDeploying(r *cli.Report, intent *views.DeploymentIntent) error {
 	return nil
 }
 
-// MayBePublic reports whether the access of an Ingress is Public or Unknown.
+// MayBePublic reports whether the access of an object is Public or Unknown.
 func MayBePublic(v *views.ServedIngress) bool {
 	return v.Status.Access == views.AccessPublic || v.Status.Access == views.AccessUnknown
 }
 
-// MayExpireBy reports whether an Ingress has a certificate that expires by a time, or whose expiry is unknown.
+// MayExpireBy reports whether an object has a certificate that expires by a time, or whose expiry is unknown.
 func MayExpireBy(v *views.ServedIngress, t time.Time) bool {
 	if v.Status.State == views.IngressUnknown {
 		return true

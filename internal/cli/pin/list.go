@@ -64,17 +64,17 @@ func (c *Command) List(ctx context.Context) error {
 	return table.Flush()
 }
 
-// maxNamedIngresses bounds a row, because a change of the fleet's defaults can affect every Ingress.
-const maxNamedIngresses = 10
+// maxNamedObjects bounds a row, because a change of the fleet's defaults can affect every object.
+const maxNamedObjects = 10
 
-// describeDifference names the Ingresses that differ between two checkpoints. A checkpoint that cannot be read is nil.
+// describeDifference names the objects that differ between two checkpoints. A checkpoint that cannot be read is nil.
 func describeDifference(older, newer *content.Restored) string {
 	if older == nil || newer == nil {
 		return "not compared"
 	}
-	names, fleetDiffers := compare.Ingresses(compare.Of(older), compare.Of(newer))
+	names, fleetDiffers := compare.Objects(compare.Of(older), compare.Of(newer))
 	if fleetDiffers {
 		names = slices.Insert(names, 0, "fleet settings or files")
 	}
-	return cmp.Or(textutil.List(names, maxNamedIngresses), "no route")
+	return cmp.Or(textutil.List(names, maxNamedObjects), "no route")
 }

@@ -105,7 +105,7 @@ func readSecrets(ctx context.Context, c *cli.Cluster, request *preview.Request, 
 	lookedUp := sets.New[model.Object]()
 	denied := sets.New[string]()
 	for _, d := range dependencies {
-		forOtherNamespace := request.Namespace != "" && d.Ingress.Name != "" && d.Ingress.Namespace != request.Namespace
+		forOtherNamespace := request.Namespace != "" && d.User.Name != "" && d.User.Namespace != request.Namespace
 		if d.Kind != "Secret" || forOtherNamespace || lookedUp.Has(d.Object) || denied.Has(d.Namespace) {
 			continue
 		}

@@ -22,14 +22,14 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-// This file computes the three numbers with which the HTML report begins, and the table behind each: public Ingresses
-// (auditIngresses), losses of protection (auditOpenings) and expiring certificates (auditCertificates).
+// This file computes the three numbers with which the HTML report begins, and the table behind each: public objects
+// (auditAccess), losses of protection (auditOpenings) and expiring certificates (auditCertificates).
 // Missing evidence adds a caveat to a number, which is then shown as "At least 3" or "Unknown".
 
 const (
 	// expiryDays is how far ahead the report looks for expiring certificates.
 	expiryDays = 30
-	// maxCellNames limits the hosts or Ingresses in one table cell.
+	// maxCellNames limits the hosts or objects in one table cell.
 	maxCellNames = 5
 
 	noIntendedCheckpoint = "The intended output has no checkpoint, so its changes are not included."
@@ -57,27 +57,27 @@ func (c count) Text() string {
 	return fmt.Sprintf("At least %d", c.Found)
 }
 
-// ingressAudit holds the Ingresses of one fleet, grouped by access.
-type ingressAudit struct {
+// accessAudit holds the Ingresses and routes of one fleet, grouped by access.
+type accessAudit struct {
 	Count                      count
 	Total                      int
-	Public, Unknown, Protected []ingressRow
+	Public, Unknown, Protected []accessRow
 	// Snippets is true if the operator has added HAProxy rules, which are not evaluated.
 	Snippets bool
-	// byCertificate holds the names of the Ingresses for each certificate's fingerprint.
+	// byCertificate holds the names of the objects for each certificate's fingerprint.
 	byCertificate map[string][]string
 }
 
-type ingressRow struct {
+type accessRow struct {
 	Name, Hosts string
 	views.IngressSummary
 }
 
-// auditIngresses counts the public Ingresses of a fleet. omitted says why the list may be incomplete.
+// auditAccess counts the public objects of a fleet. omitted says why the list may be incomplete.
 // fromViews means that the list is from the aggregated API. An empty list then gets a caveat, because only a
-// checkpoint can show that a fleet has no Ingresses.
-func auditIngresses(intent *views.DeploymentIntent, all []cli.ServedObject, omitted error, fromViews bool) ingressAudit {
-	a := ingressAudit{byCertificate: map[string][]string{}}
+// checkpoint can show that a fleet serves nothing.
+func auditAccess(intent *views.DeploymentIntent, all []cli.ServedObject, omitted error, fromViews bool) accessAudit {
+	a := accessAudit{byCertificate: map[string][]string{}}
 	isThisFleet := func(f views.IngressFleet) bool { return f.Namespace == intent.Namespace && f.Name == intent.Name }
 	for _, o := range all {
 		if at := slices.IndexFunc(o.View.Status.Fleets, isThisFleet); at >= 0 {
@@ -99,12 +99,12 @@ func auditIngresses(intent *views.DeploymentIntent, all []cli.ServedObject, omit
 	return a
 }
 
-func (a *ingressAudit) add(name string, f *views.IngressFleet) {
+func (a *accessAudit) add(name string, f *views.IngressFleet) {
 	a.Total++
 	a.Snippets = a.Snippets || f.Snippets
 	hosts := sets.New[string]()
 	for _, r := range f.Routes {
-		// For a public Ingress, list only the hosts that make it public.
+		// For a public object, list only the hosts that make it public.
 		if f.Access != views.AccessPublic || r.Access == views.AccessPublic {
 			hosts.Insert(cmp.Or(r.Host, "*"))
 		}
@@ -112,7 +112,7 @@ func (a *ingressAudit) add(name string, f *views.IngressFleet) {
 			a.byCertificate[c.Fingerprint] = append(a.byCertificate[c.Fingerprint], name)
 		}
 	}
-	row := ingressRow{Name: name, Hosts: textutil.List(sets.List(hosts), maxCellNames), IngressSummary: f.IngressSummary}
+	row := accessRow{Name: name, Hosts: textutil.List(sets.List(hosts), maxCellNames), IngressSummary: f.IngressSummary}
 	if f.OmittedRoutes > 0 {
 		row.Hosts += fmt.Sprintf(" (routes not listed: %d)", f.OmittedRoutes)
 	}
@@ -126,7 +126,7 @@ func (a *ingressAudit) add(name string, f *views.IngressFleet) {
 	}
 }
 
-// openingAudit holds the openings in a fleet's change log, newest first. An opening is a change by which an Ingress
+// openingAudit holds the openings in a fleet's change log, newest first. An opening is a change by which an object
 // loses protection.
 type openingAudit struct {
 	Count count
@@ -210,13 +210,13 @@ func (a *openingAudit) checkAgainstLease(intent fencing.Intent, records []*views
 	}
 }
 
-// usesIngressLibrary reports whether a checkpoint, which may be nil, is known to describe Ingresses.
+// usesIngressLibrary reports whether a checkpoint, which may be nil, is known to be from that library.
 func usesIngressLibrary(v *views.RetainedCheckpoint) bool {
 	isOutcomes := func(f views.ArtifactStatus) bool { return f.Path == plan.OutcomesPath }
 	return v != nil && slices.ContainsFunc(v.Status.StoredFiles, isOutcomes)
 }
 
-// listsAllOpenings reports whether s is a Weakened record that names every affected Ingress.
+// listsAllOpenings reports whether s is a Weakened record that names every affected object.
 // A record with a message does not qualify, because the message says that further records are delayed.
 func listsAllOpenings(s *views.ChangeRecordStatus) bool {
 	if s.Type != views.ChangeWeakened || s.Reported == nil {
@@ -276,15 +276,15 @@ type certificateAudit struct {
 }
 
 type certificateRow struct {
-	Names, Path, Ingresses string
-	NotAfter               time.Time
+	Names, Path, UsedBy string
+	NotAfter            time.Time
 	// Left is the remaining lifetime, or empty if the certificate has expired.
 	Left string
 }
 
-// auditCertificates evaluates a fleet's current checkpoint, which may be nil. It does not rely on the Ingresses,
+// auditCertificates evaluates a fleet's current checkpoint, which may be nil. It does not rely on the objects,
 // because the user may be unable to list them, and because a certificate need not belong to one.
-// usedBy is ingressAudit.byCertificate.
+// usedBy is accessAudit.byCertificate.
 func auditCertificates(intent *views.DeploymentIntent, v *views.RetainedCheckpoint, usedBy map[string][]string, now time.Time) certificateAudit {
 	var a certificateAudit
 	if v == nil || v.Name != intent.Status.Checkpoint {
@@ -306,8 +306,8 @@ func auditCertificates(intent *views.DeploymentIntent, v *views.RetainedCheckpoi
 		}
 		row := certificateRow{
 			Path: c.Path, NotAfter: c.NotAfter.Time,
-			Names:     textutil.PartialList(c.Names, maxCellNames, len(c.Names)+int(c.OmittedNames)),
-			Ingresses: textutil.List(sets.List(sets.New(usedBy[c.Fingerprint]...)), maxCellNames),
+			Names:  textutil.PartialList(c.Names, maxCellNames, len(c.Names)+int(c.OmittedNames)),
+			UsedBy: textutil.List(sets.List(sets.New(usedBy[c.Fingerprint]...)), maxCellNames),
 		}
 		if c.NotAfter.After(now) {
 			row.Left = duration.HumanDuration(c.NotAfter.Sub(now))

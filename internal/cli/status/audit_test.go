@@ -71,7 +71,7 @@ func (a *audited) addIngress(namespace, name string, access views.Access, lifeti
 		IngressSummary: views.IngressSummary{State: views.IngressServed, Access: access, CertificateNotAfter: &expiry},
 		Routes:         []views.IngressRoute{{Host: host, Access: access, Certificate: &views.IngressCertificate{Fingerprint: host}}},
 	}}
-	a.Ingresses = append(a.Ingresses, cli.ServedObject{Object: model.Object{Kind: model.KindIngress, Namespace: namespace, Name: name}, View: v})
+	a.Served = append(a.Served, cli.ServedObject{Object: model.Object{Kind: model.KindIngress, Namespace: namespace, Name: name}, View: v})
 	c := views.Certificate{Path: "ssl/" + namespace + "_" + name + ".pem", Names: []string{host}, NotAfter: expiry, Fingerprint: host}
 	at, _ := slices.BinarySearchFunc(a.certificates.ExpiringFirst, expiry.Time, func(c views.Certificate, t time.Time) int { return c.NotAfter.Compare(t) })
 	a.certificates.ExpiringFirst = slices.Insert(a.certificates.ExpiringFirst, at, c)
@@ -120,19 +120,19 @@ func TestWriteHTML_CountsAreBareNumbersOnlyIfComplete(t *testing.T) {
 		}, "1", "1", "2", "Expired web.shop.example.com ssl/shop_web.pem shop/web"},
 		{"Ingress of another fleet", func(a *audited) {
 			a.addIngress("shop", "web", views.AccessPublic, 80*day)
-			a.Ingresses[1].View.Status.Fleets[0].Name = "other"
+			a.Served[1].View.Status.Fleets[0].Name = "other"
 		}, "0", "0", "0", "Public routes 0 of 1"},
 		{"forbidden", func(a *audited) {
 			a.addIngress("shop", "web", views.AccessPublic, 3*day)
-			a.Ingresses = nil
-			a.IngressesError = errors.New("servedingresses is forbidden")
+			a.Served = nil
+			a.ServedError = errors.New("servedingresses is forbidden")
 		}, unknown, "0", "1", "servedingresses is forbidden"},
 		{"unknown access", func(a *audited) {
 			a.addIngress("shop", "web", views.AccessPublic, 80*day)
 			a.addIngress("shop", "admin", views.AccessUnknown, 80*day)
 		}, atLeastOne, "0", "0", "shop/admin Served Unknown"},
 		{"no Ingress library", func(a *audited) {
-			a.Ingresses = nil
+			a.Served = nil
 			a.intended.Status.StoredFiles = nil
 		}, unknown, unknown, "0", "describes no Ingresses"},
 		{"checkpoint is behind", func(a *audited) { a.Intents[0].Status.Checkpoint = "" }, unknown, "0", unknown, "has no checkpoint"},
@@ -188,7 +188,7 @@ func TestWriteHTML_HostileNames(t *testing.T) {
 	a.addIngress("shop", hostile, views.AccessPublic, day)
 	a.open("shop", hostile, hostile)
 	a.record(views.ChainEvents, views.ChangeType(hostile), day, hostile)
-	a.IngressesError = errors.New(hostile)
+	a.ServedError = errors.New(hostile)
 	a.intended.Status.Checksum = "<script>"
 	a.Intents[0].Status.Pin = &views.Pin{Value: hostile}
 	other := a.Intents[0].DeepCopy()
@@ -210,7 +210,7 @@ func sampleFleet(t *testing.T, size int) *audited {
 	teams := []string{"customer-identity", "data-platform", "logistics", "marketing", "payments", "search"}
 	apps := []string{"api", "docs", "kube-prometheus-stack-grafana", "oauth2-proxy", "order-events-webhook-receiver"}
 	levels := []views.Access{views.AccessPublic, views.AccessAuthenticated, views.AccessRestricted}
-	for i := range size - len(a.Ingresses) {
+	for i := range size - len(a.Served) {
 		namespace := fmt.Sprintf("%s-review-%d", teams[i*len(teams)/size], 1000+i/len(apps))
 		a.addIngress(namespace, apps[i%len(apps)], levels[i%len(levels)], time.Duration(30+i%300)*day)
 	}

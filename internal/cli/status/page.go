@@ -58,7 +58,7 @@ type pageTemplate struct {
 	Name         string
 	Health       Health
 	Screen       *screen
-	Ingresses    ingressAudit
+	Access       accessAudit
 	Openings     openingAudit
 	Certificates certificateAudit
 	Timeline     *axis
@@ -113,10 +113,10 @@ func (s *Status) WriteHTML(out io.Writer, now time.Time) error {
 	p.ExpiryDays = expiryDays
 	p.Style = template.CSS(pageStyle)
 	all, incompleteErr := ingresses.Of(s.Report)
-	fromViews := s.Report.ViewSource != nil && s.Report.IngressSource == nil
+	fromViews := s.Report.ViewSource != nil && s.Report.ServedSource == nil
 	var names []string
 	for _, intent := range s.Intents {
-		shown := newPageTemplate(s, intent, auditIngresses(intent, all, incompleteErr, fromViews), now)
+		shown := newPageTemplate(s, intent, auditAccess(intent, all, incompleteErr, fromViews), now)
 		names = append(names, shown.Name)
 		p.Templates = append(p.Templates, shown)
 	}
@@ -148,7 +148,7 @@ func replaceInvisible(r rune) rune {
 	return unicode.ReplacementChar
 }
 
-func newPageTemplate(s *Status, intent *views.DeploymentIntent, access ingressAudit, now time.Time) pageTemplate {
+func newPageTemplate(s *Status, intent *views.DeploymentIntent, access accessAudit, now time.Time) pageTemplate {
 	in := s.Report.Input
 	checkpoints := s.Report.CheckpointsOf(intent)
 	logs := slices.DeleteFunc(history.LogsIn(in, intent.Name), func(l *history.Log) bool { return l.Namespace != intent.Namespace })
@@ -161,7 +161,7 @@ func newPageTemplate(s *Status, intent *views.DeploymentIntent, access ingressAu
 		Name:         intent.Namespace + "/" + intent.Name,
 		Health:       healthOf(intent),
 		Screen:       newScreen(s, intent),
-		Ingresses:    access,
+		Access:       access,
 		Openings:     auditOpenings(logs, usesIngressLibrary(current)),
 		Certificates: auditCertificates(intent, current, access.byCertificate, now),
 		Pin:          intent.Status.Pin,

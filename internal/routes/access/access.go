@@ -51,7 +51,7 @@ type Access struct {
 	// AuthBackend is the backend of the authentication server, if that is a Service.
 	AuthBackend string
 
-	// revision identifies the protections that the Ingress declares.
+	// revision identifies the protections that the object declares.
 	revision string
 	// suspended is true if the route is closed only until its protections can be enforced, for example until its password
 	// Secret exists.
@@ -214,7 +214,7 @@ func (a *Access) declaresSameAs(other *Access) bool {
 	return a.Object == other.Object && a.revision == other.revision
 }
 
-// isClosedLike reports whether a is closed in the same way as another closed route: both have the same Ingress and
+// isClosedLike reports whether a is closed in the same way as another closed route: both have the same object and
 // declared protections, and both or neither are suspended. Later comparisons can then use either route.
 func (a *Access) isClosedLike(closed *Access) bool {
 	return a.Level == None && a.suspended == closed.suspended && a.declaresSameAs(closed)

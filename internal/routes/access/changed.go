@@ -9,7 +9,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 )
 
-// This file fills Difference.Changed, which lists the Ingresses whose access may have become weaker or stronger.
+// This file fills Difference.Changed, which lists the objects whose access may have become weaker or stronger.
 
 // noteCanaries adds the canary Ingresses that have joined or left a route to Changed. A canary gets the protections of
 // that route, so its own access may have changed.
@@ -26,8 +26,8 @@ func (c *comparison) noteCanaries(before, after map[string][]rows.Split) {
 	}
 }
 
-// noteRows adds an Ingress to Changed if one of its rows was added, was removed or has other protections. It adds every
-// Ingress of the skipped sites. It takes all changed sites at once, because an edited table has a new key.
+// noteRows adds an object to Changed if one of its rows was added, was removed or has other protections. It adds every
+// object of the skipped sites. It takes all changed sites at once, because an edited table has a new key.
 func (c *comparison) noteRows(before, after *Table, changed, skipped map[string]bool) {
 	type rowAccess struct {
 		model.Key

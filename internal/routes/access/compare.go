@@ -29,11 +29,11 @@ const (
 type Weakening struct {
 	Before, After *Access
 	Reason        string
-	// ByDefaults means that the fleet's defaults have changed, and that the protections of the Ingress have not.
+	// ByDefaults means that the fleet's defaults have changed, and that the protections of the object have not.
 	ByDefaults bool
 }
 
-// Subject returns the Ingress that had the protection. For the defaults, its namespace and name are "*".
+// Subject returns the object that had the protection. For the defaults, its namespace and name are "*".
 func (w Weakening) Subject() model.Object {
 	if w.ByDefaults {
 		return model.Object{Kind: model.KindIngress, Namespace: "*", Name: "*"}
@@ -41,7 +41,7 @@ func (w Weakening) Subject() model.Object {
 	return w.Before.Object
 }
 
-// Removed is the last known protection of a path, an Ingress or a Service that is not served now.
+// Removed is the last known protection of a path, an Ingress, a route or a Service that is not served now.
 type Removed struct {
 	access *Access
 	// object is zero for a path.
@@ -61,7 +61,7 @@ func (r Removed) isPath() bool { return r.object == model.Object{} }
 type Difference struct {
 	// Weakened is sorted by the namespace of Subject, and then has the most open results first.
 	Weakened []Weakening
-	// Removed must be passed to the next comparison, which then detects an Ingress that is recreated or reopened with less protection.
+	// Removed must be passed to the next comparison, which then detects an object that is recreated or reopened with less protection.
 	Removed []Removed
 	// Changed has the objects whose access may be weaker or stronger. It is nil if that is unknown, because the newer output
 	// is not from the Ingress library.
@@ -95,7 +95,7 @@ func newComparison(before, after *Table) *comparison {
 	}
 }
 
-// Compare finds the paths, Ingresses and Services whose access is weaker in after than in before, or than in removed.
+// Compare finds the paths and objects whose access is weaker in after than in before, or than in removed.
 // For example, a tenant deletes a protected /admin, and later recreates it without the password. It ignores the routes
 // of single ACME challenges.
 //
@@ -121,12 +121,12 @@ func Compare(before, after rows.Maps, removed []Removed) Difference {
 		}
 	}
 
-	// 2. Compare the paths of each changed host, and list the Ingresses whose access has changed either way.
+	// 2. Compare the paths of each changed host, and list the objects whose access has changed either way.
 	c.Changed = sets.New[model.Object]()
 	c.noteCanaries(from.splits(), to.splits())
 	c.compareBothWays(from, to, changed)
 
-	// 3. Compare the most open route of each Ingress and Service, which finds a route that was both moved and weakened.
+	// 3. Compare the most open route of each object (see objectsOf), which finds a route that was both moved and weakened.
 	c.compareExposure(changed, removed)
 
 	c.Removed = limitRemoved(c.Removed)
@@ -156,7 +156,7 @@ func relevantHosts(changed map[string]bool, removed []Removed) func(host string)
 // compareBothWays fills Weakened, Skipped and Changed for the changed hosts. from and to include the ACME challenges.
 //
 // What is weaker in the reverse direction is an added protection. It belongs in Changed, because a lagging pod does
-// not enforce it yet. If either direction runs out of budget, all Ingresses of the host count as changed.
+// not enforce it yet. If either direction runs out of budget, all objects of the host count as changed.
 func (c *comparison) compareBothWays(from, to *Table, changed map[string]bool) {
 	reverse := newComparison(to, from)
 	skipped := map[string]bool{}
@@ -357,8 +357,8 @@ func (c *comparison) compareRoutes(was, is *Access) bool {
 }
 
 func (c *comparison) report(was, is *Access, reason string) {
-	ingressUnchanged := was.Object == is.Object && (was.revision == is.revision || was.Level == None)
-	byDefaults := ingressUnchanged && c.before.defaultsRevision != c.after.defaultsRevision
+	objectUnchanged := was.Object == is.Object && (was.revision == is.revision || was.Level == None)
+	byDefaults := objectUnchanged && c.before.defaultsRevision != c.after.defaultsRevision
 	c.Weakened = append(c.Weakened, Weakening{Before: was, After: is, Reason: reason, ByDefaults: byDefaults})
 }
 

@@ -11,8 +11,8 @@ import (
 
 const kindService = "Service"
 
-// exposure maps each Ingress and Service to the access of its least protected route. The levels are ordered
-// Public < Restricted < Authenticated < None. Closed routes have the level None, and count for an Ingress but not for a Service.
+// exposure maps each result of objectsOf to the access of its least protected route. The levels are ordered
+// Public < Restricted < Authenticated < None. Closed routes have the level None, and do not count for a Service.
 type exposure map[model.Object]*Access
 
 func (e exposure) add(o model.Object, a *Access) {
@@ -38,14 +38,14 @@ func isMoreOpen(a, b *Access) bool {
 func (c *comparison) compareExposure(changed map[string]bool, removed []Removed) {
 	before, after := c.exposures(changed)
 
-	// Report each Ingress at most once for each level to which its protection has dropped.
+	// Report each object at most once for each level to which its protection has dropped.
 	type result struct {
-		ingress model.Object
-		level   Level
+		object model.Object
+		level  Level
 	}
 	reported := map[result]bool{}
 	for _, w := range c.Weakened {
-		reported[result{ingress: w.After.Object, level: w.After.Level}] = true
+		reported[result{object: w.After.Object, level: w.After.Level}] = true
 	}
 	for _, baseline := range baselinesOf(before, removed) {
 		was := baseline.access
@@ -60,7 +60,7 @@ func (c *comparison) compareExposure(changed map[string]bool, removed []Removed)
 			}
 			continue
 		}
-		key := result{ingress: is.Object, level: is.Level}
+		key := result{object: is.Object, level: is.Level}
 		if reason := exposureReason(baseline.object, was, is); reason != "" && !reported[key] {
 			reported[key] = true
 			c.report(was, is, reason)
@@ -119,8 +119,8 @@ func (c *comparison) exposureOn(t *Table, hosts map[string]bool) exposure {
 	return e
 }
 
-// objectsOf returns the Ingress and the Services of a route. A route that HAProxy answers, such as a redirect,
-// exposes nothing.
+// objectsOf returns the object that declares a route, and its Services. A route that HAProxy answers, such as a
+// redirect, exposes nothing.
 func objectsOf(route rows.Route, splits map[string][]rows.Split) (objects []model.Object) {
 	if route.Service == "" && route.Backend != rows.ClosedBackend {
 		return nil
@@ -132,10 +132,10 @@ func objectsOf(route rows.Route, splits map[string][]rows.Split) (objects []mode
 	return slices.DeleteFunc(objects, func(o model.Object) bool { return o.Name == "" })
 }
 
-// baselinesOf returns the earlier access of each Ingress and Service, either remembered or from the previous output.
+// baselinesOf returns the earlier access of each object, either remembered or from the previous output.
 func baselinesOf(before exposure, removed []Removed) []Removed {
 	baselines := slices.DeleteFunc(slices.Clone(removed), Removed.isPath)
-	// Ingresses come first, because their reasons say more than those of Services.
+	// Ingresses and routes come first, because their reasons say more than those of Services.
 	byKind := func(a, b model.Object) int { return cmp.Or(cmp.Compare(a.Kind, b.Kind), a.Compare(b)) }
 	for _, o := range slices.SortedFunc(maps.Keys(before), byKind) {
 		baselines = append(baselines, Removed{object: o.Clone(), access: before[o]})
@@ -145,17 +145,17 @@ func baselinesOf(before exposure, removed []Removed) []Removed {
 
 // mustRemember reports whether the next comparison needs was, the earlier access of an object that is not served now.
 func mustRemember(was *Access, before, after exposure) bool {
-	ingress := was.Object
-	is := after[ingress]
+	object := was.Object
+	is := after[object]
 	if is == nil {
-		ingressIsGone := before[ingress] != nil // otherwise it has no route on a changed host
-		return !ingressIsGone
+		objectIsGone := before[object] != nil // otherwise it has no route on a changed host
+		return !objectIsGone
 	}
-	// A closed Ingress whose rows no longer show the earlier access could reopen with less protection.
+	// A closed object whose rows no longer show the earlier access could reopen with less protection.
 	return is.Level == None && !was.isClosedLike(is)
 }
 
-// exposureReason says why an object's most open route is weaker, or returns "". The routes of different Ingresses
+// exposureReason says why an object's most open route is weaker, or returns "". The routes of different objects
 // normally have different lists and passwords, so only the level counts for a Service.
 func exposureReason(o model.Object, was, is *Access) string {
 	if o.Kind == kindService {

@@ -13,7 +13,7 @@ import (
 // unroutedSuffix is appended to a path to get a sample of the longer paths that have no route of their own.
 const unroutedSuffix = "\x00"
 
-// Judge determines who can reach a path that an Ingress declares. row.Value is the path or expression, and row.Route is its
+// Judge determines who can reach a path that an object declares. row.Value is the path or expression, and row.Route is its
 // route, or empty if the path is not served. A Gateway's route is judged for each match and backend, whatever its weight.
 //
 // deciding has the access of each route that can receive the path's requests, and open is the most open access that they

@@ -11,15 +11,15 @@ import (
 
 // AddAliases adds the sites that redirect from or to "www.". They get only names that no rule has claimed. They have no
 // protections, because a redirect reveals only the name of the host.
-func (h *Hosts) AddAliases(ingresses []*Ingress, problems model.Problems) {
-	for _, i := range ingresses {
-		if !i.Served || !i.RedirectsWWW {
+func (h *Hosts) AddAliases(members []*Member, problems model.Problems) {
+	for _, m := range members {
+		if !m.Served || !m.RedirectsWWW {
 			continue
 		}
-		i.Aliases = map[string]string{}
-		own := model.IngressesOf(i.Namespace)
-		from := i.At(parse.AnnotationsField)
-		for _, rule := range i.Rules {
+		m.Aliases = map[string]string{}
+		own := model.IngressesOf(m.Namespace)
+		from := m.At(parse.AnnotationsField)
+		for _, rule := range m.Rules {
 			alias := wwwAliasOf(rule.Site.Host)
 			if alias == "" || h.OwnerOf(rule.Site.Host) != own {
 				continue
@@ -29,14 +29,14 @@ func (h *Hosts) AddAliases(ingresses []*Ingress, problems model.Problems) {
 			case !owner.IsZero() && owner != own:
 				problems.Report(from, model.ReasonAnnotationNotApplied,
 					"from-to-www-redirect has no effect for %s, which belongs to %s", alias, owner)
-			case h.oldest[alias].Ingress == nil:
-				i.Aliases[rule.Site.Host] = alias
-				h.oldest[alias] = claimant{Ingress: i, owner: own}
+			case h.oldest[alias].Member == nil:
+				m.Aliases[rule.Site.Host] = alias
+				h.oldest[alias] = claimant{Member: m, owner: own}
 				site := h.addSite(alias)
 				site.Owner = own
 				site.Routes = append(site.Routes, &model.Route{
-					From: from, Site: site.Name, Path: model.Path{Kind: model.Fallback, Value: "/"}, Rank: i.Rank,
-					Action: model.Action{Kind: model.Redirect, Backend: rows.RedirectBackend(i.Namespace), ToHost: rule.Site.Host},
+					From: from, Site: site.Name, Path: model.Path{Kind: model.Fallback, Value: "/"}, Rank: m.Rank,
+					Action: model.Action{Kind: model.Redirect, Backend: rows.RedirectBackend(m.Namespace), ToHost: rule.Site.Host},
 				})
 			}
 		}

@@ -11,7 +11,7 @@ import (
 
 // A mark is the fraction of the fleet's capacity up to which a kind of change is admitted. More urgent kinds have higher
 // marks, so that new routes cannot block edits, and edits cannot block certificate renewals. For example, a fleet that is
-// 96% full refuses a new Ingress, but admits an ACME challenge.
+// 96% full refuses a new object, but admits an ACME challenge.
 type mark struct {
 	// changes names the kind of change in messages.
 	changes  string
@@ -53,8 +53,8 @@ func (l *Ledger) AdmitSecret(secret model.Object, bytes int, room Room) error {
 	return err
 }
 
-// AdmitIngress counts a new revision, or explains to its owner why there is no room. before may be nil.
-func (l *Ledger) AdmitIngress(before, after *parse.Declaration, room Room) error {
+// AdmitRevision counts a new revision, or explains to its owner why there is no room. before may be nil.
+func (l *Ledger) AdmitRevision(before, after *parse.Declaration, room Room) error {
 	var costBefore parse.Cost
 	if before != nil {
 		costBefore = before.Cost
@@ -63,7 +63,7 @@ func (l *Ledger) AdmitIngress(before, after *parse.Declaration, room Room) error
 	l.replace(before, after)
 	total := l.Sub(sizeBefore)
 	challenges := after.Cost.ChallengeSize().Sub(costBefore.ChallengeSize())
-	err := l.checkIngress(after, growth{total: total, lasting: total.Sub(challenges)}, room)
+	err := l.checkRevision(after, growth{total: total, lasting: total.Sub(challenges)}, room)
 	if err != nil {
 		l.replace(after, before)
 	}
@@ -87,8 +87,8 @@ type growth struct {
 	lasting parse.Size
 }
 
-// checkIngress checks a revision that is already counted against the mark for its kind of growth.
-func (l *Ledger) checkIngress(i *parse.Declaration, added growth, room Room) error {
+// checkRevision checks a revision that is already counted against the mark for its kind of growth.
+func (l *Ledger) checkRevision(i *parse.Declaration, added growth, room Room) error {
 	switch {
 	case added.lasting.Routes > 0, added.total.Routes > 0 && !l.isRenewal(i):
 		return l.checkNewRoutes(i.Object, i.Cost.Routes, room)
@@ -103,14 +103,14 @@ func (l *Ledger) checkIngress(i *parse.Declaration, added growth, room Room) err
 	}
 }
 
-// isRenewal reports whether the challenges of an Ingress are for hosts that its namespace already uses, in another path or
+// isRenewal reports whether the challenges of an object are for hosts that its namespace already uses, in another path or
 // in spec.tls. It returns false if the namespace has more than maxChallenges.
 func (l *Ledger) isRenewal(i *parse.Declaration) bool {
 	if l.challenges[i.Namespace] > maxChallenges {
 		return false
 	}
 	usedHosts := sets.New[string]()
-	for _, other := range l.ingresses[i.Namespace] {
+	for _, other := range l.declarations[i.Namespace] {
 		for c := range other.Drafts {
 			if !c.IsChallenge() {
 				usedHosts.Insert(c.Site.Host)
@@ -136,9 +136,9 @@ func (l *Ledger) isRenewal(i *parse.Declaration) bool {
 	return true
 }
 
-// AdmitServed admits an Ingress that the fleet already serves in an unknown revision. The lower marks do not apply, and the
-// namespace may exceed its limit, which may have been lowered since. The Ingress is refused only if the fleet would be more
-// than 100% full, or if this Ingress alone has more routes than the namespace's limit.
+// AdmitServed admits an object that the fleet already serves in an unknown revision. The lower marks do not apply, and the
+// namespace may exceed its limit, which may have been lowered since. The object is refused only if the fleet would be more
+// than 100% full, or if this object alone has more routes than the namespace's limit.
 func (l *Ledger) AdmitServed(i *parse.Declaration, room Room) error {
 	l.replace(nil, i)
 	// The routes may have been admitted before strict mode was turned on, so measure them as in the default mode.

@@ -9,50 +9,50 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
 )
 
-func (h *Hosts) admitDrafts(i *Ingress, problems model.Problems) {
-	for _, rule := range i.Rules {
+func (h *Hosts) admitDrafts(m *Member, problems model.Problems) {
+	for _, rule := range m.Rules {
 		isEmpty := rule.Implicit && len(rule.Drafts) == 0
 		hasInvalidHost := rule.Site.IsZero() // a rule without a host has model.AnySite
 		if hasInvalidHost || isEmpty {
 			continue
 		}
 		switch {
-		case h.MayUse(i.Namespace, rule.Site):
-			i.HasHost = true
-			if rule.Site.IsTable() && !i.Auxiliary {
+		case h.MayUse(m.Namespace, rule.Site):
+			m.HasHost = true
+			if rule.Site.IsTable() && !m.Auxiliary {
 				h.forwarding.Insert(rule.Site)
 			}
 			if rule.Site.IsTable() && h.BelongsToIngresses(rule.Claim()) {
 				problems.Add(h.Taken(rule.From, rule.Claim())) // the route still serves the Gateways' hosts below this wildcard
 			}
 			for at := range rule.Drafts {
-				h.admitDraft(i, &rule.Drafts[at], problems)
+				h.admitDraft(m, &rule.Drafts[at], problems)
 			}
 			for at := range rule.Snippets {
-				h.admitDraft(i, &rule.Snippets[at], problems)
+				h.admitDraft(m, &rule.Snippets[at], problems)
 			}
 		case rule.Site == model.AnySite:
 			problems.Report(rule.From, model.ReasonHostMissing,
 				"rules without a host are not allowed in %s; set a host, or add the namespace to spec.ingress.tenants.hostlessNamespaces",
-				model.Namespace(i.Namespace))
+				model.Namespace(m.Namespace))
 		case !rule.ClaimsNothing || !h.BelongsToIngresses(rule.Site.Host):
 			problems.Add(h.Taken(rule.From, rule.Site.Host))
 		}
 	}
 }
 
-func (h *Hosts) admitDraft(i *Ingress, c *parse.Draft, problems model.Problems) {
+func (h *Hosts) admitDraft(m *Member, c *parse.Draft, problems model.Problems) {
 	switch {
 	case c.Unmatchable: // package protect closes its requests
 	case c.Err != nil && !c.Listed:
 		problems.Report(c.From, model.ReasonPathUnsupported, "host %s: %v", c.Site, c.Err)
 	case c.Err != nil:
 		problems.Report(c.From, model.ReasonPathUnsupported, "host %s, path %s: %v", c.Site, model.Quote(c.Path.Declared), c.Err)
-	case c.Path.Kind != model.Expression && h.IsReserved(i.Namespace, c.Site, c.Path.Value):
+	case c.Path.Kind != model.Expression && h.IsReserved(m.Namespace, c.Site, c.Path.Value):
 		problems.Report(c.From, model.ReasonHostTaken, "host %s, path %s: ACME challenge paths are reserved for %s, which owns the shared host",
 			c.Site.Host, model.Quote(c.Path.Declared), model.Namespace(h.OwnerOf(c.Site.Host).Namespace))
 	default:
-		i.Admitted = append(i.Admitted, c)
+		m.Admitted = append(m.Admitted, c)
 	}
 }
 

@@ -14,7 +14,7 @@ import (
 // Hosts records the owner of each host. owners.go has the rules.
 //
 // A site holds the routes of one host. Requests for a host without a site fall through to its wildcard, or else to the
-// rules without a host. A pending revision of an Ingress (one that waits in the queue or is held) serves nothing, but can
+// rules without a host. A pending revision of an object (one that waits in the queue or is held) serves nothing, but can
 // reserve a host: the host gets a site, so that its requests no longer fall through.
 type Hosts struct {
 	options  *parse.Options
@@ -25,7 +25,7 @@ type Hosts struct {
 	assignedIngresses, assignedRoutes sets.Set[string]
 	// forwarding has the tables with an admitted route that does more than redirect or answer challenges.
 	forwarding sets.Set[model.SiteName]
-	// oldest has the oldest Ingress with a rule for each host. For a kept host, only the owner's Ingresses count.
+	// oldest has the oldest object with a rule for each host. For a kept host, only the owner's objects count.
 	oldest map[string]claimant
 	// sites has the sites of hosts and wildcards, and tables those of routes. ordered has both.
 	sites   map[string]*model.Site
@@ -41,44 +41,44 @@ type Hosts struct {
 
 // claimant is an object with a rule for a host, and the owner that the host gets if that rule wins.
 type claimant struct {
-	*Ingress
+	*Member
 	owner model.Owner
 }
 
-// AssignHosts gives each host an owner, and sets the admitted drafts of each served Ingress. Unlike ingresses, rendered
+// AssignHosts gives each host an owner, and sets the admitted drafts of each served object. Unlike members, rendered
 // includes the canary Ingresses. served has the owners of the served output.
-func AssignHosts(ingresses []*Ingress, rendered []*parse.Declaration, served model.Owners, gateways Gateways, options *parse.Options, problems model.Problems) *Hosts {
+func AssignHosts(members []*Member, rendered []*parse.Declaration, served model.Owners, gateways Gateways, options *parse.Options, problems model.Problems) *Hosts {
 	h := &Hosts{
 		options:      options,
 		gateways:     gateways,
 		previous:     served.Hosts,
 		kept:         make(map[string]model.Owner, len(served.Hosts)),
-		oldest:       make(map[string]claimant, len(ingresses)),
-		sites:        make(map[string]*model.Site, len(ingresses)),
+		oldest:       make(map[string]claimant, len(members)),
+		sites:        make(map[string]*model.Site, len(members)),
 		tables:       map[model.SiteName]*model.Site{},
 		below:        map[string][]string{},
 		belowByOwner: map[string]map[model.Owner][]string{},
-		reserved:     reserveHosts(ingresses),
+		reserved:     reserveHosts(members),
 		forwarding:   sets.New[model.SiteName](),
 	}
 	h.findAssignedHosts(rendered)
-	detached := h.keepOwners(ingresses, rendered)
+	detached := h.keepOwners(members, rendered)
 
 	h.addSite(model.AnyHost)
 	for _, host := range slices.Sorted(maps.Keys(options.HostOwners)) {
 		h.addSite(host)
 	}
-	for _, i := range ingresses {
-		if i.Declaration == i.Pending {
-			h.addPendingHosts(i)
+	for _, m := range members {
+		if m.Declaration == m.Pending {
+			h.addPendingHosts(m)
 		} else {
-			h.addServedHosts(i)
+			h.addServedHosts(m)
 		}
 	}
 	// Pending edits come last, so that they take no host that is being served.
-	for _, i := range ingresses {
-		if i.Served && i.Pending != nil {
-			h.addPendingHosts(i)
+	for _, m := range members {
+		if m.Served && m.Pending != nil {
+			h.addPendingHosts(m)
 		}
 	}
 	// While its Gateway is missing, a host must not fall through to another namespace's wildcard.
@@ -86,39 +86,39 @@ func AssignHosts(ingresses []*Ingress, rendered []*parse.Declaration, served mod
 		h.addSite(host)
 	}
 
-	for _, i := range ingresses {
-		if i.Served {
-			h.admitDrafts(i, problems)
+	for _, m := range members {
+		if m.Served {
+			h.admitDrafts(m, problems)
 		}
 	}
 
 	return h
 }
 
-func (h *Hosts) addServedHosts(i *Ingress) {
-	for _, rule := range i.Rules {
-		h.recordOldest(i, i.Declaration, rule)
-		h.addSitesOf(i, rule)
+func (h *Hosts) addServedHosts(m *Member) {
+	for _, rule := range m.Rules {
+		h.recordOldest(m, m.Declaration, rule)
+		h.addSitesOf(m, rule)
 	}
 }
 
-func (h *Hosts) addPendingHosts(i *Ingress) {
-	for _, rule := range i.pendingRules() {
-		if i.Served && !h.editMayReserve(i.Pending, rule) {
+func (h *Hosts) addPendingHosts(m *Member) {
+	for _, rule := range m.pendingRules() {
+		if m.Served && !h.editMayReserve(m.Pending, rule) {
 			continue
 		}
 
-		h.recordOldest(i, i.Pending, rule)
-		if h.reserved.Has(model.NamespaceSite{Namespace: i.Namespace, Site: rule.Site}) {
-			h.addSitesOf(i, rule)
+		h.recordOldest(m, m.Pending, rule)
+		if h.reserved.Has(model.NamespaceSite{Namespace: m.Namespace, Site: rule.Site}) {
+			h.addSitesOf(m, rule)
 		}
 	}
 }
 
 // addSitesOf adds the site of a rule's host, and its table if it has one. The site of a Gateway's host stays empty.
-func (h *Hosts) addSitesOf(i *Ingress, rule parse.Rule) {
+func (h *Hosts) addSitesOf(m *Member, rule parse.Rule) {
 	host := rule.Claim()
-	mayUse := h.MayUse(i.Namespace, rule.Site)
+	mayUse := h.MayUse(m.Namespace, rule.Site)
 	if rule.Site.IsTable() {
 		h.addTable(rule.Site)
 		mayUse = mayUse && h.OwnerOf(host).ByRoutes
@@ -128,9 +128,9 @@ func (h *Hosts) addSitesOf(i *Ingress, rule parse.Rule) {
 	}
 }
 
-func (h *Hosts) recordOldest(i *Ingress, revision *parse.Declaration, rule parse.Rule) {
+func (h *Hosts) recordOldest(m *Member, revision *parse.Declaration, rule parse.Rule) {
 	host := rule.Claim()
-	if host == "" || !h.mayOwn(i.Namespace, rule.Site) {
+	if host == "" || !h.mayOwn(m.Namespace, rule.Site) {
 		return
 	}
 
@@ -140,7 +140,7 @@ func (h *Hosts) recordOldest(i *Ingress, revision *parse.Declaration, rule parse
 		return
 	}
 
-	h.oldest[host] = claimant{Ingress: i, owner: candidate}
+	h.oldest[host] = claimant{Member: m, owner: candidate}
 	if site := h.sites[host]; site != nil {
 		h.setOwner(site)
 	}

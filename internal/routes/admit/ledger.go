@@ -7,15 +7,15 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 )
 
-// Ledger counts what Ingresses and their Secrets can add to an output, and admits changes while there is room.
+// Ledger counts what declarations and their Secrets can add to an output, and admits changes while there is room.
 type Ledger struct {
 	Usage
 	secretBytes map[model.Object]int
-	// uses counts the Ingresses that need each file from a Secret. A namespace is charged only once for each file.
+	// uses counts the declarations that need each file from a Secret. A namespace is charged only once for each file.
 	uses map[fileUse]int
-	// challenges counts the ACME challenge paths of each namespace, and ingresses has its counted revisions.
-	challenges map[string]int
-	ingresses  map[string][]*parse.Declaration
+	// challenges counts the ACME challenge paths of each namespace, and declarations has its counted revisions.
+	challenges   map[string]int
+	declarations map[string][]*parse.Declaration
 }
 
 type fileUse struct {
@@ -23,12 +23,12 @@ type fileUse struct {
 	parse.SecretUse
 }
 
-// NewLedger counts the Ingresses of the base, even if they exceed a limit. secretBytes has the data size of each Secret, and
+// NewLedger counts the declarations of the base, even if they exceed a limit. secretBytes has the data size of each Secret, and
 // may omit Secrets below parse.FileBytes. The Ledger keeps and modifies that map. strict selects the count of strict mode.
 func NewLedger(base []*parse.Declaration, secretBytes map[model.Object]int, strict bool) *Ledger {
 	l := &Ledger{
 		Usage: Usage{Namespaces: map[string]parse.Size{}, strict: strict}, secretBytes: secretBytes,
-		uses: make(map[fileUse]int, len(base)), challenges: map[string]int{}, ingresses: map[string][]*parse.Declaration{},
+		uses: make(map[fileUse]int, len(base)), challenges: map[string]int{}, declarations: map[string][]*parse.Declaration{},
 	}
 
 	for _, i := range base {
@@ -40,13 +40,13 @@ func NewLedger(base []*parse.Declaration, secretBytes map[model.Object]int, stri
 // replace swaps two revisions, either of which may be nil.
 func (l *Ledger) replace(before, after *parse.Declaration) {
 	if before != nil {
-		l.ingresses[before.Namespace] = slices.DeleteFunc(l.ingresses[before.Namespace], func(i *parse.Declaration) bool { return i == before })
+		l.declarations[before.Namespace] = slices.DeleteFunc(l.declarations[before.Namespace], func(i *parse.Declaration) bool { return i == before })
 		l.count(before, subtract)
 	}
 
 	if after != nil {
 		l.count(after, add)
-		l.ingresses[after.Namespace] = append(l.ingresses[after.Namespace], after)
+		l.declarations[after.Namespace] = append(l.declarations[after.Namespace], after)
 	}
 }
 
@@ -56,11 +56,11 @@ const (
 	subtract = -1
 )
 
-// count adds an Ingress to the usage, or subtracts it. l.ingresses must not contain it.
+// count adds a declaration to the usage, or subtracts it. l.declarations must not contain it.
 func (l *Ledger) count(i *parse.Declaration, sign int) {
 	size := i.Cost.Size
-	if len(l.ingresses[i.Namespace]) == 0 {
-		// The only Ingress of a namespace pays for the namespace's name. That is stored in the plan,
+	if len(l.declarations[i.Namespace]) == 0 {
+		// The only declaration of a namespace pays for the namespace's name. That is stored in the plan,
 		// in the configuration and in the list of files. Its repetitions compress.
 		nameBytes := 44 + 4*len(i.Namespace)
 		size.StoredBytes += nameBytes

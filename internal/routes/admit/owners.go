@@ -50,7 +50,7 @@ func givesWay(current, candidate model.Owner) bool {
 // A rule of a pending (waiting or held) revision counts too, so that a host can move between two Ingresses. Its host must
 // be in h.reserved, which takes only a limited number of pending hosts, or in a rendered rule of any namespace. Pending
 // revisions are not charged for capacity, so they could otherwise grow the stored owners without a bound.
-func (h *Hosts) keepOwners(ingresses []*Ingress, rendered []*parse.Declaration) (detached []string) {
+func (h *Hosts) keepOwners(members []*Member, rendered []*parse.Declaration) (detached []string) {
 	otherKind := map[string]model.Owner{}
 	guests := map[string]model.Owner{}
 	keep := func(revision *parse.Declaration, rule parse.Rule) {
@@ -79,10 +79,10 @@ func (h *Hosts) keepOwners(ingresses []*Ingress, rendered []*parse.Declaration) 
 			keep(i, rule)
 		}
 	}
-	for _, i := range ingresses {
-		for _, rule := range i.pendingRules() {
-			if renderedHosts.Has(rule.Claim()) || h.reserved.Has(model.NamespaceSite{Namespace: i.Namespace, Site: rule.Site}) {
-				keep(i.Pending, rule)
+	for _, m := range members {
+		for _, rule := range m.pendingRules() {
+			if renderedHosts.Has(rule.Claim()) || h.reserved.Has(model.NamespaceSite{Namespace: m.Namespace, Site: rule.Site}) {
+				keep(m.Pending, rule)
 			}
 		}
 	}
@@ -90,7 +90,7 @@ func (h *Hosts) keepOwners(ingresses []*Ingress, rendered []*parse.Declaration) 
 	for host, candidate := range otherKind {
 		h.kept[host] = cmp.Or(h.kept[host], candidate)
 	}
-	detached = h.keepDetachedHosts(ingresses, renderedHosts)
+	detached = h.keepDetachedHosts(members, renderedHosts)
 	for host, candidate := range guests {
 		h.kept[host] = cmp.Or(h.kept[host], candidate)
 	}
@@ -102,7 +102,7 @@ func (h *Hosts) keepOwners(ingresses []*Ingress, rendered []*parse.Declaration) 
 //
 // A route without hostnames does not say which hosts were its own. It keeps those of its namespace that a rendered object
 // names, and so does a wildcard or a pending revision. The stored owners therefore never outgrow the fleet's capacity.
-func (h *Hosts) keepDetachedHosts(ingresses []*Ingress, renderedHosts sets.Set[string]) (kept []string) {
+func (h *Hosts) keepDetachedHosts(members []*Member, renderedHosts sets.Set[string]) (kept []string) {
 	type claim struct {
 		owner    model.Owner
 		hostname string
@@ -116,13 +116,13 @@ func (h *Hosts) keepDetachedHosts(ingresses []*Ingress, renderedHosts sets.Set[s
 			}
 		}
 	}
-	for _, i := range ingresses {
-		if i.Served {
-			add(i.Declaration)
-			renderedHosts.Insert(i.DetachedHosts...)
+	for _, m := range members {
+		if m.Served {
+			add(m.Declaration)
+			renderedHosts.Insert(m.DetachedHosts...)
 		}
-		if i.Pending != nil {
-			add(i.Pending)
+		if m.Pending != nil {
+			add(m.Pending)
 		}
 	}
 	if len(detached) == 0 {
@@ -153,20 +153,20 @@ func (h *Hosts) isContestable(namespace string, rule parse.Rule) bool {
 // Owners returns the owner of each host, to be stored with the output and passed to the next decision. A namespace
 // becomes an owner only through a rule that is rendered into this output: not through a pending revision, a canary Ingress
 // or a redirect from "www.".
-func (h *Hosts) Owners(ingresses []*Ingress) map[string]model.Owner {
+func (h *Hosts) Owners(members []*Member) map[string]model.Owner {
 	owners := make(map[string]model.Owner, len(h.sites))
 	maps.Copy(owners, h.kept)
 
-	for _, i := range ingresses {
-		if !i.Served {
+	for _, m := range members {
+		if !m.Served {
 			continue // it has only a pending revision
 		}
-		for _, rule := range i.Rules {
+		for _, rule := range m.Rules {
 			host := rule.Claim()
-			if host == "" || !h.mayOwn(i.Namespace, rule.Site) {
+			if host == "" || !h.mayOwn(m.Namespace, rule.Site) {
 				continue
 			}
-			if owner := h.OwnerOf(host); owner == h.candidateOf(i.Declaration, rule) {
+			if owner := h.OwnerOf(host); owner == h.candidateOf(m.Declaration, rule) {
 				owners[host] = owner
 			}
 		}

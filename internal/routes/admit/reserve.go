@@ -11,7 +11,7 @@ import (
 
 // These limits bound the hosts that appear only in pending revisions, which are held or queued. Such a revision may have
 // been refused for its size, so it must not fill the fleet. A host beyond the byte limits keeps its owner, but
-// is routed as if no Ingress named it.
+// is routed as if no object named it.
 const (
 	maxPendingRules              = 1000
 	maxPendingHostBytes          = 16 << 10
@@ -23,12 +23,12 @@ const (
 // The requests for a host without a site fall through to a wildcard or a hostless rule. For example, those for a held
 // admin.example.org with a password would reach *.example.org, whose routes would then have to be closed. Such hosts are
 // urgent, and are reserved before all others. Within each group, the namespaces take turns.
-func reserveHosts(ingresses []*Ingress) sets.Set[model.NamespaceSite] {
-	if !slices.ContainsFunc(ingresses, func(i *Ingress) bool { return i.Pending != nil }) {
+func reserveHosts(members []*Member) sets.Set[model.NamespaceSite] {
+	if !slices.ContainsFunc(members, func(m *Member) bool { return m.Pending != nil }) {
 		return nil
 	}
-	reserved := servedHosts(ingresses) // these need no further room
-	urgent, others := pendingHosts(ingresses, reserved)
+	reserved := servedHosts(members) // these need no further room
+	urgent, others := pendingHosts(members, reserved)
 
 	queue := hostQueue{queued: sets.New[model.NamespaceSite](), bytesByNamespace: map[string]int{}}
 	queue.addGroup(urgent)
@@ -45,14 +45,14 @@ func reserveHosts(ingresses []*Ingress) sets.Set[model.NamespaceSite] {
 	return reserved
 }
 
-func servedHosts(ingresses []*Ingress) sets.Set[model.NamespaceSite] {
+func servedHosts(members []*Member) sets.Set[model.NamespaceSite] {
 	hosts := sets.New[model.NamespaceSite]()
-	for _, i := range ingresses {
-		if !i.Served {
+	for _, m := range members {
+		if !m.Served {
 			continue
 		}
-		for _, rule := range i.Rules {
-			hosts.Insert(model.NamespaceSite{Namespace: i.Namespace, Site: rule.Site})
+		for _, rule := range m.Rules {
+			hosts.Insert(model.NamespaceSite{Namespace: m.Namespace, Site: rule.Site})
 		}
 	}
 	return hosts
@@ -60,21 +60,21 @@ func servedHosts(ingresses []*Ingress) sets.Set[model.NamespaceSite] {
 
 // pendingHosts returns the unserved hosts in two groups. urgent has the protected hosts whose requests would fall through
 // to a wildcard or a hostless rule of their namespace.
-func pendingHosts(ingresses []*Ingress, served sets.Set[model.NamespaceSite]) (urgent, others []model.NamespaceSite) {
-	for _, i := range ingresses {
-		if i.Pending == nil {
+func pendingHosts(members []*Member, served sets.Set[model.NamespaceSite]) (urgent, others []model.NamespaceSite) {
+	for _, m := range members {
+		if m.Pending == nil {
 			continue
 		}
 		own := func(site model.SiteName) model.NamespaceSite {
-			return model.NamespaceSite{Namespace: i.Namespace, Site: site}
+			return model.NamespaceSite{Namespace: m.Namespace, Site: site}
 		}
-		for _, rule := range i.pendingRules() {
+		for _, rule := range m.pendingRules() {
 			if served.Has(own(rule.Site)) {
 				continue
 			}
 			wildcard := model.HostSite(model.WildcardOf(rule.Site.Host))
 			fallsThrough := rule.Site.IsTable() || served.HasAny(own(wildcard), own(model.AnySite))
-			if fallsThrough && i.Pending.Protects() {
+			if fallsThrough && m.Pending.Protects() {
 				urgent = append(urgent, own(rule.Site))
 			} else {
 				others = append(others, own(rule.Site))
@@ -84,11 +84,11 @@ func pendingHosts(ingresses []*Ingress, served sets.Set[model.NamespaceSite]) (u
 	return urgent, others
 }
 
-func (i *Ingress) pendingRules() []parse.Rule {
-	if i.Pending == nil {
+func (m *Member) pendingRules() []parse.Rule {
+	if m.Pending == nil {
 		return nil
 	}
-	return i.Pending.Rules[:min(len(i.Pending.Rules), maxPendingRules)]
+	return m.Pending.Rules[:min(len(m.Pending.Rules), maxPendingRules)]
 }
 
 // hostQueue has the pending hosts in the order in which they get room.

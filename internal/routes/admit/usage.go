@@ -19,7 +19,7 @@ const (
 	strictFiles     = 4096
 )
 
-// Usage is the capacity that the Ingresses of a fleet use, in total and by namespace.
+// Usage is the capacity that the objects of a fleet use, in total and by namespace.
 //
 // A fleet has several limits, such as stored bytes and the number of files. Its nearest limit is the one of which it uses
 // the largest fraction.

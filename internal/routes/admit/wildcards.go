@@ -29,14 +29,14 @@ func (h *Hosts) OwnedBelow(namespace, wildcard string) []string {
 func (h *Hosts) ReportWildcardExceptions(problems model.Problems) {
 	for _, wildcard := range slices.Sorted(maps.Keys(h.below)) {
 		i := h.oldest[wildcard]
-		if i.Ingress == nil || !i.Served || h.assignedOwner(wildcard) != "" {
+		if i.Member == nil || !i.Served || h.assignedOwner(wildcard) != "" {
 			continue
 		}
 		for _, host := range slices.Backward(h.below[wildcard]) {
 			site := h.sites[host]
 			arrangedByOperator := h.options.HostOwners[host] != "" || h.options.IsShared(host)
 			owner := site.Owner.Namespace
-			if site.Owner == model.AnyRoutes && h.oldest[host].Ingress != nil {
+			if site.Owner == model.AnyRoutes && h.oldest[host].Member != nil {
 				owner = h.oldest[host].Namespace
 			}
 			if owner == "" || owner == i.Namespace || arrangedByOperator || h.reaches(i, site) {

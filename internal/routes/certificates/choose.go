@@ -18,9 +18,9 @@ import (
 
 // Input holds the arguments of Choose.
 type Input struct {
-	Ingresses []*admit.Ingress
-	Hosts     *admit.Hosts
-	Secrets   *secrets.Index
+	Members []*admit.Member
+	Hosts   *admit.Hosts
+	Secrets *secrets.Index
 	// ClientCAs is keyed by host.
 	ClientCAs map[string]*secrets.ClientCA
 	// Served has the certificates of the previous output, which a host can keep.
@@ -102,12 +102,12 @@ func Choose(in Input, problems model.Problems) Result {
 }
 
 func choose(in Input, problems model.Problems) Result {
-	in.Ingresses = slices.DeleteFunc(slices.Clone(in.Ingresses), func(i *admit.Ingress) bool { return !i.Served || len(i.TLS) == 0 })
-	gateways, ingresses := sliceutil.Partition(in.Ingresses, func(i *admit.Ingress) bool { return i.Kind == model.KindGateway })
-	in.Ingresses = ingresses
+	in.Members = slices.DeleteFunc(slices.Clone(in.Members), func(m *admit.Member) bool { return !m.Served || len(m.TLS) == 0 })
+	gateways, ingresses := sliceutil.Partition(in.Members, func(m *admit.Member) bool { return m.Kind == model.KindGateway })
+	in.Members = ingresses
 	d := &chooser{
 		Input: in, problems: problems, result: Result{KeptCertificates: map[model.Object]string{}}, unusable: sets.New[string](),
-		best: make(map[string]choice, len(in.Ingresses)), runnersUp: map[string][]choice{}, asksForTLS: make(sets.Set[string], len(in.Ingresses)),
+		best: make(map[string]choice, len(in.Members)), runnersUp: map[string][]choice{}, asksForTLS: make(sets.Set[string], len(in.Members)),
 		wildcardEntries: map[string][]model.Origin{}, tenantSecrets: map[*secrets.Secret]model.Origin{},
 	}
 
@@ -116,8 +116,8 @@ func choose(in Input, problems model.Problems) Result {
 		d.defaultCert = d.currentOrKept(defaultContent(secret), unknownHost)
 		d.reportLostDefault()
 	}
-	for _, i := range in.Ingresses {
-		d.addOffers(i)
+	for _, m := range in.Members {
+		d.addOffers(m)
 	}
 	d.addListeners(gateways)
 	d.keepDefault()

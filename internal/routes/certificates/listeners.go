@@ -13,7 +13,7 @@ import (
 )
 
 // addListeners considers the Secrets of the Gateways' HTTPS listeners. It must follow the offers of all Ingresses.
-func (d *chooser) addListeners(gateways []*admit.Ingress) {
+func (d *chooser) addListeners(gateways []*admit.Member) {
 	claimed := map[string][]string{}
 	for _, site := range d.Hosts.Sites() {
 		if site.Owner.ByRoutes {

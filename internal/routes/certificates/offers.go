@@ -14,12 +14,12 @@ import (
 )
 
 // addOffers considers each Secret in the spec.tls of an Ingress for the names that its namespace owns.
-func (d *chooser) addOffers(i *admit.Ingress) {
-	unlisted := d.unlistedNames(i)
+func (d *chooser) addOffers(m *admit.Member) {
+	unlisted := d.unlistedNames(m)
 	for _, name := range unlisted {
 		d.asksForTLS.Insert(name.Host)
 	}
-	for at, entry := range i.TLS {
+	for at, entry := range m.TLS {
 		secret := d.secretOf(entry)
 		names := d.ownedNames(entry)
 		if at < parse.MaxSecretsPerName {
@@ -30,7 +30,7 @@ func (d *chooser) addOffers(i *admit.Ingress) {
 
 		for _, name := range names {
 			d.offer(name, secret)
-			if alias := i.Aliases[name.Host]; alias != "" && d.provides(secret, alias) {
+			if alias := m.Aliases[name.Host]; alias != "" && d.provides(secret, alias) {
 				d.offer(parse.TLSName{From: name.From, Host: alias}, secret)
 			}
 		}
@@ -38,10 +38,10 @@ func (d *chooser) addOffers(i *admit.Ingress) {
 }
 
 // unlistedNames returns the owned hosts of an Ingress that get TLS only because of the option tls.includeUnlistedHosts.
-func (d *chooser) unlistedNames(i *admit.Ingress) (out []parse.TLSName) {
-	for _, host := range i.UnlistedHosts {
-		if d.Hosts.OwnerOf(host) == model.IngressesOf(i.Namespace) {
-			out = append(out, parse.TLSName{From: i.At("spec.tls"), Host: host})
+func (d *chooser) unlistedNames(m *admit.Member) (out []parse.TLSName) {
+	for _, host := range m.UnlistedHosts {
+		if d.Hosts.OwnerOf(host) == model.IngressesOf(m.Namespace) {
+			out = append(out, parse.TLSName{From: m.At("spec.tls"), Host: host})
 		}
 	}
 

@@ -50,9 +50,9 @@ func (d *chooser) reportHeldRenewals(chosen map[string][]choice) {
 			d.reportHeldRenewal(model.Origin{Object: c.secret.Object}, c.secret.Object, c.pair)
 		}
 	}
-	for _, i := range d.Ingresses {
-		names := d.unlistedNames(i)
-		for _, entry := range i.TLS {
+	for _, m := range d.Members {
+		names := d.unlistedNames(m)
+		for _, entry := range m.TLS {
 			names = append(names, d.ownedNames(entry)...)
 		}
 		for _, name := range names {

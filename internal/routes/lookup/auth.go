@@ -11,7 +11,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
 )
 
-// authentication is the resolved policy of one Ingress, with the backends of its targets.
+// authentication is the resolved policy of one object, with the backends of its targets.
 type authentication struct {
 	model.Authentication
 	backends []*model.Backend
@@ -22,23 +22,23 @@ type passwordKey struct {
 	byKey  bool // the Secret's keys are the user names
 }
 
-// authentication looks up the password file and the authentication servers of an Ingress. It fills in copies of Basic
-// and External, because the parsed Ingress is cached.
-func (r *resolver) authentication(i *admit.Ingress) (_ *authentication, err error) {
-	if i.Auth.Err != nil {
-		return nil, i.Auth.Err
+// authentication looks up the password file and the authentication servers of an object. It fills in copies of Basic
+// and External, because the parsed object is cached.
+func (r *resolver) authentication(m *admit.Member) (_ *authentication, err error) {
+	if m.Auth.Err != nil {
+		return nil, m.Auth.Err
 	}
-	a := &authentication{Authentication: i.Auth.Authentication}
+	a := &authentication{Authentication: m.Auth.Authentication}
 	if basic := a.Policy.Basic; basic != nil {
 		a.Policy.Basic = new(*basic)
-		a.Policy.Basic.File, err = r.passwordFile(i)
+		a.Policy.Basic.File, err = r.passwordFile(m)
 		if err != nil {
 			return nil, parse.PasswordsError(err)
 		}
 	}
 
 	if external := a.Policy.External; external != nil {
-		finder := targetFinder{resolver: r, ingress: i, url: i.Auth.URL}
+		finder := targetFinder{resolver: r, member: m, url: m.Auth.URL}
 		a.Policy.External = new(*external)
 		a.Policy.External.Targets, err = finder.targets()
 		if err != nil {
@@ -62,26 +62,26 @@ func (r *resolver) applyAuthentication(route *model.Route, a *authentication) {
 	}
 	route.Access.Authentication = &a.Authentication
 	r.out.AuthBackends = append(r.out.AuthBackends, a.backends...)
-	a.backends = nil // the other routes of the Ingress need not add them again
+	a.backends = nil // the other routes of the object need not add them again
 }
 
-// passwordFile adds the file for the Ingress's password Secret to the output, and returns its path.
-func (r *resolver) passwordFile(i *admit.Ingress) (string, error) {
-	if !r.Options.MayUsePasswords(i.Namespace, i.Auth.Passwords) {
+// passwordFile adds the file for the object's password Secret to the output, and returns its path.
+func (r *resolver) passwordFile(m *admit.Member) (string, error) {
+	if !r.Options.MayUsePasswords(m.Namespace, m.Auth.Passwords) {
 		return "", errors.New("expected the name of a Secret in the namespace of the Ingress; copy the Secret, or ask the operator to add it to spec.ingress.tenants.sharedAuthSecrets")
 	}
 
-	secret, err := r.secret(i.Auth.Passwords)
+	secret, err := r.secret(m.Auth.Passwords)
 	if err != nil {
 		return "", err
 	}
-	key := passwordKey{secret, i.Auth.PasswordsByKey}
+	key := passwordKey{secret, m.Auth.PasswordsByKey}
 	file, err := r.passwordCache.get(key, func() (secrets.Passwords, error) { return secret.Passwords(key.byKey) })
 	if err != nil {
 		return "", err
 	}
 	if file.Skipped > 0 {
-		r.problems.Report(i.At(parse.AnnotationsField), model.ReasonAnnotationNotApplied,
+		r.problems.Report(m.At(parse.AnnotationsField), model.ReasonAnnotationNotApplied,
 			"%d of the users in %s cannot sign in, because their hashes are unsupported; %s", file.Skipped, secret.Object, secrets.HashAdvice)
 	}
 

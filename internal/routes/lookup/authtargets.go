@@ -22,50 +22,50 @@ var errAuthURLForbidden = errors.New("it is neither a Service nor a route of thi
 // targetFinder decides which server an authentication URL leads to. A name that a tenant chose is never looked up in DNS,
 // because the tenant could then make the proxy call any address.
 //
-// For an Ingress in the namespace shop, auth-url can be:
+// For an object in the namespace shop, auth-url can be:
 //
 //	http://sso.shop.svc/verify       a Service of shop, or one in Options.Tenants.AuthURLs (byService)
 //	https://sso.example.org/verify   another server in Options.Tenants.AuthURLs, which is called by its name
-//	https://$host/oauth2/auth        a path that an Ingress of shop routes to a Service (byRoute), or that another
+//	https://$host/oauth2/auth        a path that an object of shop routes to a Service (byRoute), or that another
 //	                                 namespace routes to its Service in Options.Tenants.AuthURLs (trustedRoute)
 //
 // The last form also works with a fixed host. Its Service is called directly, so the route must not redirect, rewrite or
 // authenticate requests. Routes do not exist yet at this stage, so declaredPaths.match predicts which path gets the URL.
 type targetFinder struct {
 	*resolver
-	ingress *admit.Ingress
+	member *admit.Member
 	// url is the auth-url of ingress. Its Host is empty if the annotation uses $host.
 	url *parse.AuthURL
 	// backends collects the backends of the Services that were found.
 	backends []*model.Backend
 }
 
-// MissingAuthURLs returns the entries that the operator would have to add to Options.Tenants.AuthURLs for an Ingress.
-func MissingAuthURLs(in Input, i *admit.Ingress) (entries []string) {
-	if i.Auth == nil || i.Auth.URL == nil {
+// MissingAuthURLs returns the entries that the operator would have to add to Options.Tenants.AuthURLs for an object.
+func MissingAuthURLs(in Input, m *admit.Member) (entries []string) {
+	if m.Auth == nil || m.Auth.URL == nil {
 		return nil
 	}
 	r := &resolver{Input: in, problems: model.Problems{}, declared: map[string]map[model.SiteName]*declaredPaths{}}
-	f := &targetFinder{resolver: r, ingress: i, url: i.Auth.URL}
+	f := &targetFinder{resolver: r, member: m, url: m.Auth.URL}
 	if f.url.Host != "" {
 		if _, err := f.byName(f.url); errors.Is(err, errAuthURLForbidden) {
 			return []string{f.url.Entry()}
 		}
 		return nil
 	}
-	for _, rule := range i.Rules {
-		if _, err := f.byRoute(rule.Site); err != nil && !i.Auth.SetsHost {
+	for _, rule := range m.Rules {
+		if _, err := f.byRoute(rule.Site); err != nil && !m.Auth.SetsHost {
 			entries = append(entries, f.entriesForRoute(rule.Site)...)
 		}
 	}
 	return entries
 }
 
-// entriesForRoute finds the oldest Ingress of another namespace that routes the URL, and returns the entry of
+// entriesForRoute finds the oldest object of another namespace that routes the URL, and returns the entry of
 // Options.Tenants.AuthURLs that would allow its Service.
 func (f *targetFinder) entriesForRoute(site model.SiteName) []string {
-	for _, other := range f.Ingresses {
-		if other.Namespace == f.ingress.Namespace || !other.Names(site) {
+	for _, other := range f.Members {
+		if other.Namespace == f.member.Namespace || !other.Names(site) {
 			continue
 		}
 		matched := f.declaredPathsOn(other.Namespace, site).match(f.url)
@@ -82,13 +82,13 @@ func (f *targetFinder) entriesForRoute(site model.SiteName) []string {
 	return nil
 }
 
-// targets returns the server for each host of the Ingress, or a single entry for policy.AllHosts if all have the same.
+// targets returns the server for each host of the object, or a single entry for policy.AllHosts if all have the same.
 // A host without a usable server is left out and reported. It is an error if no host has one.
 func (f *targetFinder) targets() (map[string]policy.Target, error) {
-	if f.ingress.Auth == f.Options.Defaults.Auth {
+	if f.member.Auth == f.Options.Defaults.Auth {
 		return f.defaultTargets()
 	}
-	if f.ingress.Auth.SetsHost && f.Options.AllowsAuthURL(f.url) {
+	if f.member.Auth.SetsHost && f.Options.AllowsAuthURL(f.url) {
 		return nil, errors.New("auth-snippet sets Host, which could select another site of a server in spec.ingress.tenants.authURLs; set X-Forwarded-Host instead")
 	}
 
@@ -111,7 +111,7 @@ func (f *targetFinder) defaultTargets() (_ map[string]policy.Target, err error) 
 // targetsByHost implements targets for a URL with $host, which can lead to another Service on each host.
 func (f *targetFinder) targetsByHost() (map[string]policy.Target, error) {
 	sites := sets.New[model.SiteName]()
-	for _, rule := range f.ingress.Rules {
+	for _, rule := range f.member.Rules {
 		if !rule.Implicit && !rule.Site.IsZero() {
 			sites.Insert(rule.Site)
 		}
@@ -131,7 +131,7 @@ func (f *targetFinder) targetsByHost() (map[string]policy.Target, error) {
 	case len(targets) == 0:
 		return nil, cmp.Or(cmp.Or(failures...), errors.New("$host needs an Ingress with rules; name a Service instead"))
 	case len(failures) > 0:
-		f.problems.Report(f.ingress.At(parse.AnnotationsField), model.ReasonAnnotationInvalid, "requests for %d of the hosts get 403 because auth-url is unusable: %v", len(failures), failures[0])
+		f.problems.Report(f.member.At(parse.AnnotationsField), model.ReasonAnnotationInvalid, "requests for %d of the hosts get 403 because auth-url is unusable: %v", len(failures), failures[0])
 	case len(distinct) == 1:
 		return map[string]policy.Target{policy.AllHosts: distinct[0]}, nil
 	}
@@ -142,8 +142,8 @@ func (f *targetFinder) targetsByHost() (map[string]policy.Target, error) {
 // byName returns the target for a URL with a fixed host. It tries a Service, an entry of authURLs, a route of the
 // same namespace, and a trusted route, in that order.
 func (f *targetFinder) byName(u *parse.AuthURL) (policy.Target, error) {
-	if service, ok := u.Service(f.ingress.Namespace, f.Options); ok {
-		from := f.ingress.At(parse.AnnotationsField)
+	if service, ok := u.Service(f.member.Namespace, f.Options); ok {
+		from := f.member.At(parse.AnnotationsField)
 		if service.Namespace != from.Namespace {
 			from = model.Origin{Object: service}
 		}
@@ -154,7 +154,7 @@ func (f *targetFinder) byName(u *parse.AuthURL) (policy.Target, error) {
 		return policy.Target{Address: u.Address(), TLS: u.Scheme == "https"}, nil
 	}
 	site := f.Hosts.SiteOf(u.Scheme, u.Host)
-	if f.declaredPathsOf(f.ingress.Namespace)[site] != nil {
+	if f.declaredPathsOf(f.member.Namespace)[site] != nil {
 		return f.byRoute(site)
 	}
 	if trusted := f.trustedRoute(site); trusted != nil {
@@ -171,7 +171,7 @@ func (f *targetFinder) namesOtherPort() bool {
 // trustedRoute looks for a Service in Options.Tenants.AuthURLs whose own namespace routes the URL's path to it in a site. It returns
 // the URL for that Service, or nil. It ignores the routes of other namespaces, so that they cannot capture the requests.
 func (f *targetFinder) trustedRoute(site model.SiteName) *parse.AuthURL {
-	if f.ingress.Auth.SetsHost || f.namesOtherPort() {
+	if f.member.Auth.SetsHost || f.namesOtherPort() {
 		return nil
 	}
 	for _, u := range f.Options.TrustedForms(f.url) {
@@ -220,11 +220,11 @@ func (f *targetFinder) byService(from model.Origin, to *networkingv1.IngressServ
 	return policy.Target{Backend: backend.Name, TLS: slices.Contains(backend.ServerOptions, "ssl")}, nil
 }
 
-// byRoute returns the Service to which an Ingress of the same namespace routes the URL. It returns an error if the route
+// byRoute returns the Service to which an object of the same namespace routes the URL. It returns an error if the route
 // is uncertain: many applications answer every path with 200, so calling the wrong Service would admit everyone.
 func (f *targetFinder) byRoute(site model.SiteName) (policy.Target, error) {
-	i := f.ingress
-	paths := f.declaredPathsOn(i.Namespace, site)
+	m := f.member
+	paths := f.declaredPathsOn(m.Namespace, site)
 	matched := paths.match(f.url)
 	if matched.Draft == nil || matched.isCatchAll() {
 		if u := f.trustedRoute(site); u != nil {
@@ -232,9 +232,9 @@ func (f *targetFinder) byRoute(site model.SiteName) (policy.Target, error) {
 		}
 	}
 	// The prefix "/" is certain to lead to the authentication server only if that server has the host to itself. If the
-	// protected Ingress has a rule for the same host, "/" may be the application.
-	ownsHost := !site.IsTable() && !f.Options.IsShared(site.Host) && f.Hosts.OwnerOf(site.Host) == model.IngressesOf(i.Namespace)
-	hasHostToItself := ownsHost && !paths.isIncomplete && !i.Names(site)
+	// protected object has a rule for the same host, "/" may be the application.
+	ownsHost := !site.IsTable() && !f.Options.IsShared(site.Host) && f.Hosts.OwnerOf(site.Host) == model.IngressesOf(m.Namespace)
+	hasHostToItself := ownsHost && !paths.isIncomplete && !m.Names(site)
 	switch {
 	case matched.Draft == nil, matched.isCatchAll() && !hasHostToItself:
 		return policy.Target{}, errors.New("no Ingress of this namespace has a literal path for it; add an Ingress for a path such as /oauth2, name the Service or, " +
@@ -253,5 +253,5 @@ func (f *targetFinder) byRoute(site model.SiteName) (policy.Target, error) {
 	if protocol != "HTTP" && protocol != "HTTPS" {
 		protocol = ""
 	}
-	return f.byService(i.At(parse.AnnotationsField), matched.To, protocol)
+	return f.byService(m.At(parse.AnnotationsField), matched.To, protocol)
 }

@@ -63,20 +63,20 @@ func (p *clientPolicy) isEnforceable() bool { return p.ca != nil }
 
 // chooseClientPolicies gives each host the policy of its oldest Ingress that has one. It returns an error for each
 // Ingress whose own policy is not enforced.
-func (r *resolver) chooseClientPolicies() map[*admit.Ingress]error {
-	failures := map[*admit.Ingress]error{}
-	for _, i := range r.Ingresses {
-		if !i.Served || i.Client == nil {
+func (r *resolver) chooseClientPolicies() map[*admit.Member]error {
+	failures := map[*admit.Member]error{}
+	for _, m := range r.Members {
+		if !m.Served || m.Client == nil {
 			continue
 		}
-		if err := r.assignClientPolicy(i.Declaration); err != nil {
-			failures[i] = parse.ClientCAError(err)
+		if err := r.assignClientPolicy(m.Declaration); err != nil {
+			failures[m] = parse.ClientCAError(err)
 		}
 	}
 
-	for _, i := range r.Ingresses {
-		if i.Pending != nil && i.Pending.Client != nil {
-			r.closePendingHosts(i)
+	for _, m := range r.Members {
+		if m.Pending != nil && m.Pending.Client != nil {
+			r.closePendingHosts(m)
 		}
 	}
 
@@ -158,20 +158,20 @@ func (r *resolver) policyHosts(i *parse.Declaration) (out []model.NamespaceSite)
 	return out
 }
 
-// closePendingHosts closes the hosts whose policy would be added or changed by i.Pending, the newest revision, which is
+// closePendingHosts closes the hosts whose policy would be added or changed by m.Pending, the newest revision, which is
 // not served. If that is an edit that has not failed and only waits for its turn, the hosts of the served revision are
 // left as they are.
-func (r *resolver) closePendingHosts(i *admit.Ingress) {
-	wanted := i.Pending.Client
-	isWaitingEdit := i.Served && !i.Held
-	for _, key := range r.policyHosts(i.Pending) {
-		if isWaitingEdit && i.Names(key.Site) {
+func (r *resolver) closePendingHosts(m *admit.Member) {
+	wanted := m.Pending.Client
+	isWaitingEdit := m.Served && !m.Held
+	for _, key := range r.policyHosts(m.Pending) {
+		if isWaitingEdit && m.Names(key.Site) {
 			continue
 		}
 		current := r.clientCerts.policies[key]
 		changesPolicy := current == nil || wanted.Invalid || current.access != wanted.ClientAccess
 		if changesPolicy {
-			r.clientCerts.policies[key] = unenforceablePolicy(i.Pending)
+			r.clientCerts.policies[key] = unenforceablePolicy(m.Pending)
 		}
 	}
 }

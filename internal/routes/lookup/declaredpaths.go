@@ -11,10 +11,10 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
 )
 
-// An auth-url such as https://$host/oauth2/auth leads to the Service that an Ingress has for that path. The routes do not
-// exist yet when the URL is resolved, so this file predicts the match from the paths that the Ingresses declare.
+// An auth-url such as https://$host/oauth2/auth leads to the Service that an object has for that path. The routes do not
+// exist yet when the URL is resolved, so this file predicts the match from the paths that the objects declare.
 
-// declaredPaths are the paths that the Ingresses of one namespace declare for one site.
+// declaredPaths are the paths that the objects of one namespace declare for one site.
 type declaredPaths struct {
 	// literal has the paths, read as plain text and not as regular expressions. The host in its keys is empty.
 	literal map[model.Key]declaredPath
@@ -26,13 +26,13 @@ type declaredPaths struct {
 	mayUseExpressions bool
 }
 
-// declaredPath is a path with the state of its Ingress revision. Draft is nil if there is no such path.
+// declaredPath is a path with the state of its revision. Draft is nil if there is no such path.
 type declaredPath struct {
 	*parse.Draft
 	revisionState
 }
 
-// revisionState says whether a revision of an Ingress is served, and whether it is closed or withdrawn.
+// revisionState says whether a revision of an object is served, and whether it is closed or withdrawn.
 type revisionState struct{ served, closed bool }
 
 // variableSpellings gives one spelling to each variable that match looks for.
@@ -149,13 +149,13 @@ func (r *resolver) declaredPathsOf(namespace string) map[model.SiteName]*declare
 	sites := map[model.SiteName]*declaredPaths{}
 	r.declared[namespace] = sites
 	var edits []*parse.Declaration
-	for _, i := range r.Ingresses {
-		if i.Namespace != namespace {
+	for _, m := range r.Members {
+		if m.Namespace != namespace {
 			continue
 		}
-		addDeclaredPaths(sites, i.Declaration, revisionState{served: i.Served, closed: i.Closed || i.Withdrawn})
-		if i.Served && i.Pending != nil {
-			edits = append(edits, i.Pending)
+		addDeclaredPaths(sites, m.Declaration, revisionState{served: m.Served, closed: m.Closed || m.Withdrawn})
+		if m.Served && m.Pending != nil {
+			edits = append(edits, m.Pending)
 		}
 	}
 

@@ -13,18 +13,18 @@ import (
 )
 
 // The operator can set default protections for the whole fleet, such as authentication or an allow list.
-// parse.Inheritance says which of them an Ingress gets. An Ingress cannot opt out of a default that is locked.
+// parse.Inheritance says which of them an object gets. An object cannot opt out of a default that is locked.
 
-// resolveDefaults looks up the default authentication once, and without regard to any Ingress.
+// resolveDefaults looks up the default authentication once, and without regard to any object.
 func (r *resolver) resolveDefaults() error {
 	defaults := &r.Options.Defaults
 	r.out.Defaults = defaults.Parsed
 	if defaults.Auth == nil {
 		return nil
 	}
-	// Resolve it like the authentication of an Ingress in the namespace of the default password Secret.
+	// Resolve it like the authentication of an object in the namespace of the default password Secret.
 	owner := &parse.Declaration{Origin: model.Origin{Object: defaults.Auth.Passwords}, Protections: parse.Protections{Auth: defaults.Auth}}
-	a, err := r.authentication(&admit.Ingress{Declaration: owner})
+	a, err := r.authentication(&admit.Member{Declaration: owner})
 	if err == nil {
 		err = rows.Validate(&model.Route{Access: model.Access{Authentication: &a.Authentication}})
 	}
@@ -65,14 +65,14 @@ func (r *resolver) applyDefaults(route *model.Route, inherited parse.Inheritance
 // inheritAuthentication adds the default authentication to a route's access, and decides how it combines with the allow list.
 //
 // Normally a client must pass every check. "satisfy: any" makes the allow list and the authentication methods alternatives:
-//   - The fleet's "any" applies unless the Ingress says "all", or has its own authentication or allow list.
-//   - The Ingress's "any" applies unless the default authentication is locked. It never bypasses a locked allow list.
+//   - The fleet's "any" applies unless the object says "all", or has its own authentication or allow list.
+//   - The object's "any" applies unless the default authentication is locked. It never bypasses a locked allow list.
 func (r *resolver) inheritAuthentication(access *model.Access, inherited parse.Inheritance) error {
 	defaults := &r.Options.Defaults
 	const authMethods = parse.BasicAuth | parse.ExternalAuth
 	ownSources := ptr.Deref(access.Sources, model.Sources{})
 	// The default "satisfy: any" chooses only among the defaults.
-	// For example, a client on the default allow list still needs the password that an Ingress adds.
+	// For example, a client on the default allow list still needs the password that an object adds.
 	inheritsAny := defaults.Auth != nil && defaults.Auth.Policy.Any && inherited.Satisfy != "all"
 	hasOwnChecks := access.Authentication != nil || len(ownSources.Allow) > 0
 	fleetAnyApplies := inheritsAny && !hasOwnChecks
@@ -81,8 +81,8 @@ func (r *resolver) inheritAuthentication(access *model.Access, inherited parse.I
 			return r.defaultAuthErr
 		}
 		merged := r.withDefaultMethods(access.Authentication, inherited.Kinds)
-		ingressAnyApplies := inherited.Satisfy == "any" && !defaults.Locks(authMethods)
-		merged.Policy.Any = fleetAnyApplies || ingressAnyApplies
+		ownAnyApplies := inherited.Satisfy == "any" && !defaults.Locks(authMethods)
+		merged.Policy.Any = fleetAnyApplies || ownAnyApplies
 		access.Authentication = &merged
 		access.Defaults.AuthFirst = defaults.Locks(authMethods | parse.AllowList)
 	}

@@ -15,13 +15,13 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/secrets"
 )
 
-// Input holds the admitted Ingresses and the objects that they can refer to.
+// Input holds the admitted members and the objects that they can refer to.
 type Input struct {
-	Ingresses []*admit.Ingress
-	Hosts     *admit.Hosts
-	Services  *Services
-	Secrets   *secrets.Index
-	Options   *parse.Options
+	Members  []*admit.Member
+	Hosts    *admit.Hosts
+	Services *Services
+	Secrets  *secrets.Index
+	Options  *parse.Options
 }
 
 // Result has the routes, oldest first, with their backends and files. Several routes can still have the same path.
@@ -51,7 +51,7 @@ type resolver struct {
 	declared map[string]map[model.SiteName]*declaredPaths
 }
 
-// Routes resolves the operator's default backend, and the admitted drafts of all served Ingresses.
+// Routes resolves the operator's default backend, and the admitted drafts of all served objects.
 func Routes(in Input, problems model.Problems) Result {
 	r := &resolver{
 		Input: in, problems: problems, out: Result{ClientCAs: map[string]*secrets.ClientCA{}, PasswordFiles: map[string][]byte{}},
@@ -63,11 +63,11 @@ func Routes(in Input, problems model.Problems) Result {
 		r.addDefaultBackend()
 	}
 
-	// Client policies come first, because a newer Ingress also protects the routes of older ones.
+	// Client policies come first, because a newer object also protects the routes of older ones.
 	clientCertErrors := r.chooseClientPolicies()
-	for _, i := range in.Ingresses {
-		if i.Served {
-			r.addRoutes(i, clientCertErrors[i])
+	for _, m := range in.Members {
+		if m.Served {
+			r.addRoutes(m, clientCertErrors[m])
 		}
 	}
 
@@ -87,14 +87,14 @@ func (r *resolver) addDefaultBackend() {
 	r.out.Routes = append(r.out.Routes, route)
 }
 
-// addRoutes turns the admitted drafts of an Ingress into routes. clientCertErr says why its client certificate policy
+// addRoutes turns the admitted drafts of an object into routes. clientCertErr says why its client certificate policy
 // cannot be enforced, or is nil.
-func (r *resolver) addRoutes(i *admit.Ingress, clientCertErr error) {
-	auth, ingressErr := r.resolveProtections(i, clientCertErr)
-	r.reportClosed(i.Origin, ingressErr)
-	isIngressRefused := i.Closed || i.Withdrawn
-	closesAllRoutes := isIngressRefused || ingressErr != nil
-	for _, draft := range i.Admitted {
+func (r *resolver) addRoutes(m *admit.Member, clientCertErr error) {
+	auth, protectionErr := r.resolveProtections(m, clientCertErr)
+	r.reportClosed(m.Origin, protectionErr)
+	isMemberRefused := m.Closed || m.Withdrawn
+	closesAllRoutes := isMemberRefused || protectionErr != nil
+	for _, draft := range m.Admitted {
 		// A draft that comes from the app-root annotation instead of http.paths has no declared path to close.
 		onlyRedirectsToAppRoot := !draft.Listed && draft.Action.AppRoot != nil
 		if closesAllRoutes && onlyRedirectsToAppRoot {
@@ -102,7 +102,7 @@ func (r *resolver) addRoutes(i *admit.Ingress, clientCertErr error) {
 		}
 		route := &model.Route{
 			From: draft.From, Site: draft.Site, Path: draft.Path, ServiceNamespace: draft.ServiceNamespace, Weight: draft.Weight,
-			HasSnippets: draft.HasSnippets, Rank: i.Rank, Sequence: len(r.out.Routes),
+			HasSnippets: draft.HasSnippets, Rank: m.Rank, Sequence: len(r.out.Routes),
 		}
 		var routeErr error
 		if !closesAllRoutes {
@@ -110,7 +110,7 @@ func (r *resolver) addRoutes(i *admit.Ingress, clientCertErr error) {
 			route.Traffic = draft.Traffic
 			route.Action = draft.Action
 			r.applyAuthentication(route, auth)
-			routeErr = cmp.Or(r.applyClientPolicy(route), r.applyDefaults(route, i.Inherited))
+			routeErr = cmp.Or(r.applyClientPolicy(route), r.applyDefaults(route, m.Inherited))
 		}
 
 		// This also reports the problems of a closed route's Service.
@@ -121,32 +121,32 @@ func (r *resolver) addRoutes(i *admit.Ingress, clientCertErr error) {
 		routeErr = cmp.Or(routeErr, rows.Validate(route))
 		r.reportClosed(route.From, routeErr)
 		// If a protected /admin had no route, an open / would get its requests.
-		protectedWithoutBackend := route.Action.Kind == "" && i.Protects()
+		protectedWithoutBackend := route.Action.Kind == "" && m.Protects()
 		if closesAllRoutes || routeErr != nil || protectedWithoutBackend {
-			// Unless the Ingress or the draft itself is refused, the route is only suspended: it is closed until its
+			// Unless the object or the draft itself is refused, the route is only suspended: it is closed until its
 			// protections can be enforced, for example until its password Secret exists.
-			isRefused := isIngressRefused || draft.IsClosed()
+			isRefused := isMemberRefused || draft.IsClosed()
 			route.Action = model.Action{Kind: model.Close, Suspended: !isRefused, Revision: draft.Access.Revision}
 		}
 		r.out.Routes = append(r.out.Routes, route)
 	}
 }
 
-// resolveProtections resolves the authentication of an Ingress, and counts its networks toward its namespace's limit. It
+// resolveProtections resolves the authentication of an object, and counts its networks toward its namespace's limit. It
 // returns an error unless all protections can be enforced.
-func (r *resolver) resolveProtections(i *admit.Ingress, clientCertErr error) (auth *authentication, err error) {
-	if i.Closed {
+func (r *resolver) resolveProtections(m *admit.Member, clientCertErr error) (auth *authentication, err error) {
+	if m.Closed {
 		return nil, nil
 	}
-	if i.Sources != nil {
-		err = r.reserveNetworks(i.Namespace, len(i.Sources.Allow)+len(i.Sources.Deny))
+	if m.Sources != nil {
+		err = r.reserveNetworks(m.Namespace, len(m.Sources.Allow)+len(m.Sources.Deny))
 	}
-	if err == nil && i.Auth != nil {
-		auth, err = r.authentication(i)
+	if err == nil && m.Auth != nil {
+		auth, err = r.authentication(m)
 	}
 	err = cmp.Or(err, clientCertErr)
-	if err == nil && i.Limits != nil {
-		err = r.reserveNetworks(i.Namespace, len(i.Limits.Exempt))
+	if err == nil && m.Limits != nil {
+		err = r.reserveNetworks(m.Namespace, len(m.Limits.Exempt))
 	}
 	return auth, err
 }

@@ -40,7 +40,7 @@ func nameOf(c *parse.Draft) pathName {
 func Splits(in Input, rendered []*parse.Declaration, problems model.Problems) (paths []CanaryPath) {
 	r := &resolver{Input: in, problems: problems}
 	canaries := slices.DeleteFunc(slices.Clone(rendered), func(i *parse.Declaration) bool { return !i.Canary })
-	names := pathNames(in.Ingresses, canaries)
+	names := pathNames(in.Members, canaries)
 	// 1. Add the standbys, and index the routes by the path that a canary Ingress would declare.
 	routes := map[pathName][]*model.Route{}
 	for _, site := range in.Hosts.Sites() {
@@ -52,8 +52,8 @@ func Splits(in Input, rendered []*parse.Declaration, problems model.Problems) (p
 				name.site = route.Site // spec.defaultBackend is one field for all hosts
 				routes[name] = append(routes[name], route)
 			}
-			if route.Rank != model.NoRank && in.Ingresses[route.Rank].Standby != "" {
-				r.addStandby(route, in.Ingresses[route.Rank].Standby)
+			if route.Rank != model.NoRank && in.Members[route.Rank].Standby != "" {
+				r.addStandby(route, in.Members[route.Rank].Standby)
 			}
 		}
 	}
@@ -76,7 +76,7 @@ func (r *resolver) attachCanary(i *parse.Declaration, routes map[pathName][]*mod
 		}
 		for _, route := range path.Main {
 			r.addSplit(route, model.Split{From: c.From, Selector: i.Selector}, c.To)
-			main = r.Ingresses[route.Rank].Declaration
+			main = r.Members[route.Rank].Declaration
 		}
 		if i.Selector != nil && len(path.Main) == 0 {
 			r.problems.Report(c.From, model.ReasonCanaryIgnored, "host %s, path %s: no other Ingress of this namespace serves this path; copy the host, path and pathType of the main Ingress",
@@ -92,17 +92,17 @@ func (r *resolver) attachCanary(i *parse.Declaration, routes map[pathName][]*mod
 }
 
 // pathNames returns the name of each declared path in the namespaces that have canaries.
-func pathNames(ingresses []*admit.Ingress, canaries []*parse.Declaration) map[model.Origin]pathName {
+func pathNames(members []*admit.Member, canaries []*parse.Declaration) map[model.Origin]pathName {
 	hasCanary := map[string]bool{}
 	for _, i := range canaries {
 		hasCanary[i.Namespace] = true
 	}
 	names := map[model.Origin]pathName{}
-	for _, i := range ingresses {
-		if !hasCanary[i.Namespace] {
+	for _, m := range members {
+		if !hasCanary[m.Namespace] {
 			continue
 		}
-		for c := range i.Drafts {
+		for c := range m.Drafts {
 			names[c.From] = nameOf(c)
 		}
 	}

@@ -14,7 +14,7 @@ type Access struct {
 	Limits         *RateLimits     `json:",omitempty"`
 	Guard          *Guard          `json:",omitempty"`
 	Defaults       AppliedDefaults `json:",omitzero"`
-	// Revision is a digest of the Ingress's protections. It is part of the keys of their rows, so that a request never sees a
+	// Revision is a digest of the object's protections. It is part of the keys of their rows, so that a request never sees a
 	// mixture of old and new rows.
 	Revision string `json:"-"`
 }
@@ -66,6 +66,6 @@ type Guard struct {
 	LiteralSeparators bool `json:",omitempty"`
 	// MatchCase keeps the route case-sensitive on a site with expressions.
 	MatchCase bool `json:",omitempty"`
-	// Optional is true if no served revision of an Ingress asks for the guard. A template without guards may then still render.
+	// Optional is true if no served revision of an object asks for the guard. A template without guards may then still render.
 	Optional bool `json:",omitempty"`
 }

@@ -55,15 +55,16 @@ func (s *Site) HasExpressions() bool {
 // TLS names the Secrets whose certificates a site presents. There may be none.
 type TLS struct{ Secrets []Object }
 
-// ProtectedTarget is a path prefix of a Service that one Ingress protects, and that other Ingresses must not expose through
+// ProtectedTarget is a path prefix of a Service that one object protects, and that other objects must not expose through
 // a rewrite. For example, if /admin is protected, a rewrite of /public/(.*) to /$1 must not serve /public/admin. A rewrite
 // to /admin/$1 is allowed: its fixed part covers the whole prefix, so its author chose that path, and not the client.
 type ProtectedTarget struct {
-	Service, Ingress Object
-	Prefix           string
+	Service     Object
+	ProtectedBy Object `json:"Ingress"`
+	Prefix      string
 }
 
-// Site returns the site of Ingresses with exactly this host, or nil.
+// Site returns the site of objects with exactly this host, or nil.
 func (f *Fleet) Site(host string) *Site {
 	at, found := slices.BinarySearchFunc(f.Sites, HostSite(host), func(s *Site, name SiteName) int { return s.Name.Compare(name) })
 	if !found {

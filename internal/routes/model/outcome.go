@@ -18,7 +18,7 @@ const (
 	Differs
 	// Closed means that requests do not reach their Service.
 	Closed
-	// Taken means that another Ingress or namespace has the path or the host.
+	// Taken means that another object or namespace has the path or the host.
 	Taken
 	// OverCapacity means that there is no room for the object.
 	OverCapacity
@@ -49,7 +49,7 @@ type Problem struct {
 	Redacted     Redacted `json:"-"`
 	// Value is the offending part of an annotation, if it is safe to show. Message and Fix are complete without it.
 	Value string `json:",omitempty"`
-	// Host is the contested host if the Ingress is not served there because another namespace owns it.
+	// Host is the contested host if the object is not served there because another namespace owns it.
 	Host string `json:"-"`
 	// Annotation is the key, if ReasonAnnotationNotApplied is about one annotation that was not waived.
 	Annotation string `json:"-"`

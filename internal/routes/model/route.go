@@ -24,7 +24,8 @@ type Route struct {
 	Weight *int `json:",omitempty"`
 	// HasSnippets is true if a snippet's directives apply to the path. It is also set for an ACME challenge, which skips them.
 	HasSnippets bool `json:"-"`
-	// Rank is the position of the route's Ingress among all Ingresses, oldest first. Sequence orders the routes of one Ingress.
+	// Rank is the position of From among the fleet's Ingresses, routes and Gateways, oldest first, or NoRank.
+	// Sequence orders the routes of one object.
 	Rank, Sequence int `json:"-"`
 }
 
@@ -98,7 +99,7 @@ func (p Path) Challenge() string {
 	return path
 }
 
-// OwnLocation returns the route's redirect if that can differ between the routes of one Ingress, and otherwise nil.
+// OwnLocation returns the route's redirect if that can differ between the routes of one object, and otherwise nil.
 func (r *Route) OwnLocation() *Location {
 	if r.Path.Kind == Expression || urlpath.InACME(r.Path.Value) {
 		return r.Action.Location

@@ -163,8 +163,8 @@ func (e *externalAuth) setHeader(name, value string) error {
 	return nil
 }
 
-// isRequested reports whether the Ingress asks for an authentication server. Even auth-signin alone counts, because it
-// suggests that the Ingress relied on global-auth-url.
+// isRequested reports whether the object asks for an authentication server. Even auth-signin alone counts, because it
+// suggests that the object relied on global-auth-url.
 func (e *externalAuth) isRequested() bool { return e.url != nil || e.signIn != "" }
 
 // signInTemplate returns auth-signin with its aliases expanded, and with a parameter for the requested URL.

@@ -10,8 +10,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
 )
 
-// Cost is the most that an Ingress can add to an output. It does not depend on whether the Ingress is served now,
-// because a deletion elsewhere can activate it at any time. For example, the older Ingress that has its host may be deleted.
+// Cost is the most that an object can add to an output. It does not depend on whether the object is served now,
+// because a deletion elsewhere can activate it at any time. For example, the older object that has its host may be deleted.
 type Cost struct {
 	Size
 	// Secrets are charged once for each namespace, whether or not they exist.
@@ -92,7 +92,7 @@ func (u SecretUse) Size(bytes int) Size {
 // IsChallenge reports whether the draft answers one ACME HTTP-01 challenge.
 func (c *Draft) IsChallenge() bool { return urlpath.IsChallenge(c.Path.Declared) }
 
-// CostOf measures an Ingress with and without its ACME challenges, because package admit lets challenges exceed some
+// CostOf measures an object with and without its ACME challenges, because package admit lets challenges exceed some
 // limits. Challenges that cost more than maxChallengeRoutes each get no such privilege, and count as ordinary paths.
 func CostOf(i *Declaration, options *Options) Cost {
 	cost := Cost{Secrets: secretUses(i)}

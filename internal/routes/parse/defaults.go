@@ -17,7 +17,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
-// Defaults apply to all Ingresses of a fleet. See docs/tasks/defaults.md.
+// Defaults apply to all Ingresses and routes of a fleet. See docs/tasks/defaults.md.
 type Defaults struct {
 	v1alpha1.IngressDefaults
 
@@ -26,7 +26,7 @@ type Defaults struct {
 	Auth   *Auth
 
 	client *ClientAuth
-	// set has the protections with a default, and locked those of them that no Ingress can override.
+	// set has the protections with a default, and locked those of them that no object can override.
 	set, locked Kinds
 }
 

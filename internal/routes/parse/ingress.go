@@ -1,7 +1,7 @@
 // Package parse turns one Ingress into draft routes, and reads the operator's options. No other stage reads annotations.
 //
 // It fails closed: an annotation that annotationTable neither implements nor allows to be ignored closes all routes
-// of its Ingress. See docs/reference/annotations.md.
+// of its object. See docs/reference/annotations.md.
 package parse
 
 import (
@@ -59,7 +59,7 @@ type Declaration struct {
 	Cost         Cost
 }
 
-// Protections are the access rules of an Ingress. A field is set only if it can deny a request.
+// Protections are the access rules of an object. A field is set only if it can deny a request.
 type Protections struct {
 	Sources *model.Sources
 	Limits  *model.RateLimits
@@ -91,8 +91,8 @@ func (r Rule) Claim() string {
 	return ""
 }
 
-// Draft is a route that one Ingress asks for, such as "send example.com/api to the Service api". It may never be
-// served, because it has not been checked against other objects yet. Package admit later decides which Ingress gets
+// Draft is a route that one object asks for, such as "send example.com/api to the Service api". It may never be
+// served, because it has not been checked against other objects yet. Package admit later decides which object gets
 // the host and the path, and package lookup finds the Service and the Secrets.
 type Draft struct {
 	model.Route
@@ -115,14 +115,14 @@ type Draft struct {
 	Loose bool
 	// Targets is set for an expression. Every path that the Service receives starts with one of them. See urlpath.CleanPrefix.
 	Targets []string
-	// Indirect is true if the Ingress is meant to redirect, rewrite or authenticate requests, even if that is waived.
+	// Indirect is true if the object is meant to redirect, rewrite or authenticate requests, even if that is waived.
 	// An auth-url that leads to such a path is rejected.
 	Indirect bool
 	// enclosingPatternBytes is set for a snippet's directive. It bounds the length of the pattern of the enclosing path.
 	enclosingPatternBytes int
 }
 
-// IsACMEChallenge reports whether the Ingress has no routes other than ACME challenges, like those of cert-manager.
+// IsACMEChallenge reports whether the object has no routes other than ACME challenges, like those of cert-manager.
 func (i *Declaration) IsACMEChallenge() bool {
 	return i.Cost.Lasting.Routes == 0
 }
@@ -145,7 +145,7 @@ func (c *Draft) Target() model.Object {
 	return c.ServiceNamed(c.To.Name)
 }
 
-// Protects reports whether the Ingress denies some or all requests.
+// Protects reports whether the object denies some or all requests.
 func (i *Declaration) Protects() bool { return i.Closed || i.Protections != Protections{} }
 
 // WithoutTypo returns the declaration as if no typo had closed it. It keeps Typo and Problems.
@@ -170,7 +170,7 @@ func (i *Declaration) AccessRevision() string {
 // nobody, and client certificates apply to the whole host.
 func (i *Declaration) SelectsClients() bool { return i.Sources != nil || i.Auth != nil }
 
-// Names reports whether the Ingress has a rule for the site.
+// Names reports whether the object has a rule for the site.
 func (i *Declaration) Names(site model.SiteName) bool {
 	return slices.ContainsFunc(i.Rules, func(r Rule) bool { return r.Site == site })
 }
@@ -212,7 +212,7 @@ const AnnotationsField = "metadata.annotations"
 // maxExpressions bounds the work for one Ingress, which is parsed even if it is refused for its size.
 const maxExpressions = 2000
 
-// parser holds what the drafts of one Ingress share.
+// parser holds what the drafts of one object share.
 type parser struct {
 	annotations
 	out         *Declaration

@@ -13,14 +13,14 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
 )
 
-// parseWithDefaults parses the annotations of an Ingress, and the defaults for traffic that it inherits.
+// parseWithDefaults parses the annotations of an object, and the defaults for traffic that it inherits.
 //
 // The fleet has two kinds of defaults:
-//   - A traffic default, such as proxy-body-size, is copied into the annotations before they are parsed. The Ingress's own
+//   - A traffic default, such as proxy-body-size, is copied into the annotations before they are parsed. The object's own
 //     value wins unless the default is locked. An own value that loses is reported as overruled.
-//   - A default protection, such as auth-url, is not copied. Ingress.Inherited records it for package lookup.
+//   - A default protection, such as auth-url, is not copied. Declaration.Inherited records it for package lookup.
 //
-// An Ingress that only solves ACME challenges gets no traffic defaults, and overrides no protection.
+// An object that only solves ACME challenges gets no traffic defaults, and overrides no protection.
 func (p *parser) parseWithDefaults(source *networkingv1.Ingress, isACMESolver bool, options *Options) {
 	d := &options.Defaults
 	own := ownAnnotationsOf(source.Annotations)
@@ -59,7 +59,7 @@ func (p *parser) parseWithDefaults(source *networkingv1.Ingress, isACMESolver bo
 	}
 }
 
-// ownAnnotations has the implemented annotations that an Ingress sets and does not waive, by their names without the prefix.
+// ownAnnotations has the implemented annotations that an object sets and does not waive, by their names without the prefix.
 type ownAnnotations map[string]string
 
 func ownAnnotationsOf(all map[string]string) ownAnnotations {

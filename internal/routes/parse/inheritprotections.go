@@ -13,15 +13,15 @@ const (
 	anyAuth     = anyUserAuth | ClientCertificates
 )
 
-// Inheritance says how the fleet's default protections apply to an Ingress. Package lookup adds them to each of its routes.
+// Inheritance says how the fleet's default protections apply to an object. Package lookup adds them to each of its routes.
 type Inheritance struct {
-	// Kinds are the default protections that apply. Overridden are the ones that the Ingress replaces or turns off.
+	// Kinds are the default protections that apply. Overridden are the ones that the object replaces or turns off.
 	Kinds, Overridden Kinds
 	// Limits combines the default with the annotations. It is nil if nothing is limited.
 	Limits *model.RateLimits
-	// Satisfy is the value of the Ingress's satisfy annotation in lower case, such as "any" or "all".
+	// Satisfy is the value of the object's satisfy annotation in lower case, such as "any" or "all".
 	Satisfy string
-	// Deviates is true if the Ingress overrides a protection, or how the protections combine.
+	// Deviates is true if the object overrides a protection, or how the protections combine.
 	Deviates bool
 }
 
@@ -30,9 +30,9 @@ func (d *Defaults) ForOperator() Inheritance {
 	return Inheritance{Kinds: d.set, Limits: d.limitsFor(nil)}
 }
 
-// inheritProtections decides which default protections apply to the Ingress.
+// inheritProtections decides which default protections apply to the object.
 //
-//   - An Ingress overrides an unlocked default by setting its own protection of that kind, or by turning it off.
+//   - An object overrides an unlocked default by setting its own protection of that kind, or by turning it off.
 //   - A locked default always applies. An own source list applies in addition, but an own auth-secret, auth-url or
 //     auth-tls-secret is invalid.
 //   - Annotations that would modify an inherited authentication, such as auth-realm, are reported as overruled.
@@ -42,7 +42,7 @@ func (p *parser) inheritProtections(d *Defaults, own ownAnnotations) {
 	overridden := ownOrDisabled & overridable
 	in := Inheritance{Kinds: d.set &^ overridden, Overridden: overridden, Limits: d.limitsFor(own), Satisfy: strings.ToLower(own["satisfy"])}
 	in.Deviates = overridden != 0 || d.satisfyDeviates(in)
-	// Use the default client certificate policy if the Ingress has none, or has tried to replace a locked one. An Ingress
+	// Use the default client certificate policy if the object has none, or has tried to replace a locked one. An object
 	// with auth-tls annotations but no auth-tls-secret keeps its own policy, which has no CA, so its routes are closed.
 	if in.Kinds.Has(ClientCertificates) && (p.out.Client == nil || ownOrDisabled.Has(ClientCertificates)) {
 		p.out.Client = d.client
@@ -51,7 +51,7 @@ func (p *parser) inheritProtections(d *Defaults, own ownAnnotations) {
 	p.out.Inherited = in
 }
 
-// ownOrDisabledKinds returns the protections that the Ingress sets itself or turns off. It records an error for each
+// ownOrDisabledKinds returns the protections that the object sets itself or turns off. It records an error for each
 // authentication method that conflicts with a locked default.
 func (p *parser) ownOrDisabledKinds(d *Defaults, own ownAnnotations) Kinds {
 	var ownOrDisabled Kinds
@@ -98,7 +98,7 @@ func (p *parser) overruleAuthOptions(d *Defaults, own ownAnnotations, inherited 
 	}
 }
 
-// limitsFor returns the default rate limits as modified by the annotations of an Ingress, or nil if there is no default
+// limitsFor returns the default rate limits as modified by the annotations of an object, or nil if there is no default
 // or nothing is limited. If the default is locked, the annotations can only lower the limits.
 func (d *Defaults) limitsFor(own ownAnnotations) *model.RateLimits {
 	if !d.set.Has(RateLimits) {
@@ -110,7 +110,7 @@ func (d *Defaults) limitsFor(own ownAnnotations) *model.RateLimits {
 	l.Exempt = nil
 	for name, value := range own {
 		if kindOf(name) == RateLimits {
-			_ = annotationsByKey[ingressNginx+name].parse(&s, value) // an invalid value has closed the Ingress
+			_ = annotationsByKey[ingressNginx+name].parse(&s, value) // an invalid value has closed the object
 		}
 	}
 	if l.Exempt == nil || d.Locks(RateLimits) {

@@ -33,7 +33,7 @@ var (
 	certificateCopySize = Size{StoredBytes: 600, PlanBytes: 400, SecretBytes: certificateBytes, Files: 1}
 )
 
-// meter adds up the size of one Ingress.
+// meter adds up the size of one object.
 //
 // An output repeats names, so their lengths are multiplied. For example, 3 * len(host) allows for a host that is in three
 // maps. The factors are estimates. FuzzCapacity in package build checks that real outputs do not exceed the sum.
@@ -49,7 +49,7 @@ type meter struct {
 	defaults *Defaults
 }
 
-// sizeOf returns the size of an Ingress if it had only the given rules. It adds up the bytes for its annotations, paths,
+// sizeOf returns the size of an object if it had only the given rules. It adds up the bytes for its annotations, paths,
 // backends and hosts, and then derives Routes from the paths, the Secrets or the bytes, whichever gives the most.
 // secrets affect only Routes, because admit.Ledger charges their bytes once for each namespace.
 func sizeOf(i *Declaration, rules []Rule, secrets []SecretUse, options *Options) Size {
@@ -132,7 +132,7 @@ func (m *meter) addAnnotations(i *Declaration) {
 }
 
 // addDefaults charges for the fleet's default annotations. Each can add flags to a route's row. Some are also copied into
-// the rows of the Ingress: for example, the CORS defaults are combined with its own CORS annotations.
+// the rows of the object: for example, the CORS defaults are combined with its own CORS annotations.
 func (m *meter) addDefaults(i *Declaration, d *Defaults) {
 	const flagBytes, escapedBytes = 48, 7
 	for c := range i.Drafts {
@@ -212,7 +212,7 @@ func maxRouteRows(c *Draft, protected bool) int {
 	return rows
 }
 
-// addPathSettings charges for the settings that differ between the paths of an Ingress.
+// addPathSettings charges for the settings that differ between the paths of an object.
 func (m *meter) addPathSettings(c *Draft) {
 	const escapedBytes, nameBytes = 6, 253
 	if r := c.Traffic.Rewrite; r != nil {
@@ -331,7 +331,7 @@ func (m *meter) addTLSOnlyHosts(i *Declaration, ruleSites sets.Set[model.SiteNam
 	}
 }
 
-// routeUnits returns how many routes the measured Ingress counts as. The result is the same in strict mode.
+// routeUnits returns how many routes the measured object counts as. The result is the same in strict mode.
 func (m *meter) routeUnits(i *Declaration, secrets []SecretUse) int {
 	total := m.Size
 	for _, use := range secrets {

@@ -10,14 +10,14 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
 )
 
-// This file estimates how many bytes an Ingress adds to a packed checkpoint (see package pack). Three parts of such a
+// This file estimates how many bytes an object adds to a packed checkpoint (see package pack). Three parts of such a
 // checkpoint grow with the fleet, and all have the same size limit:
 //
 //   - the HAProxyCfg and the maps, which are counted together as the unpacked HAProxyCfg minus recordBytes
 //   - the outcomes file (outcomeBytes)
 //   - the file of backend records, counted together with the crt-list (listBytes)
 //
-// An Ingress is charged the largest of the three amounts. If the sum of all charges is within the limit, then so is each
+// An object is charged the largest of the three amounts. If the sum of all charges is within the limit, then so is each
 // part. Names count with their length, because a byte of a random name takes about one byte after compression and base64.
 
 const (
@@ -43,7 +43,7 @@ func recordBytes(i *Declaration, backends sets.Set[networkingv1.IngressServiceBa
 	return bytes
 }
 
-// outcomeBytes returns the space that an Ingress can take in the outcomes file. That file lists each path that is not
+// outcomeBytes returns the space that an object can take in the outcomes file. That file lists each path that is not
 // served, so the worst case counts all paths. It adds half, because a third of the file is reserved for problems.
 func outcomeBytes(i *Declaration, rules []Rule) int {
 	// A line has a UID, a digest and a time.

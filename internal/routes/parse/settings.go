@@ -13,7 +13,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 )
 
-// settings has the values of the implemented annotations of one Ingress.
+// settings has the values of the implemented annotations of one object.
 type settings struct {
 	sources model.Sources
 	limits  model.RateLimits

@@ -1,4 +1,4 @@
-// Package policy defines how the requests of one Ingress are authenticated. The controller writes a Policy into a map
+// Package policy defines how the requests of one object are authenticated. The controller writes a Policy into a map
 // row, and HAProxy passes that row to holdfast-auth with each request. The package is pure.
 package policy
 
@@ -28,7 +28,7 @@ type Basic struct {
 
 // External sends the request's headers to an authentication server.
 type External struct {
-	// Targets has the server for each host of the Ingress. The entry AllHosts applies to hosts without an entry.
+	// Targets has the server for each host of the object. The entry AllHosts applies to hosts without an entry.
 	Targets map[string]Target `json:"targets"`
 	// Host is the value of the Host header. It never decides where a connection goes.
 	Host   Template `json:"host"`

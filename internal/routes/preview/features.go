@@ -143,7 +143,7 @@ func (p *preview) checkExternalNames() {
 	}
 	for _, d := range routes.Dependencies(p.ingresses, &p.options) {
 		name, isExternal := names[d.Object]
-		result := p.results[d.Ingress]
+		result := p.results[d.User]
 		if !isExternal || result == nil {
 			continue
 		}

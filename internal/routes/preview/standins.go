@@ -50,7 +50,7 @@ func (p *preview) withStandIns() (*routes.Input, error) {
 		// If the real certificate does not cover an unlisted host, neither controller uses it for that host.
 		d.Hosts = append(d.Hosts, d.UnlistedHosts...)
 		needed[d.Object] = append(needed[d.Object], d)
-		result := p.results[d.Ingress]
+		result := p.results[d.User]
 		if result == nil || p.shows(result.Namespace) {
 			shown[d.Kind].Insert(d.Object)
 		}

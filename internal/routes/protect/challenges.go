@@ -63,7 +63,7 @@ func (p *protector) reserveChallenges(s *site) {
 	}
 
 	directory.Unscanned = true // expressions never get these requests
-	// The route belongs to no Ingress. Otherwise, each challenge of the owner would count as a weakening of that Ingress.
+	// The route belongs to no object. Otherwise, each challenge of the owner would count as a weakening of that object.
 	action := model.Action{Kind: model.Close}
 	s.Routes = append(s.Routes, &model.Route{Site: s.Name, Path: directory, Action: action, Rank: model.NoRank, Sequence: p.nextSequence()})
 }

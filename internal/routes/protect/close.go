@@ -22,13 +22,13 @@ type closer struct {
 
 // closeBypassesOf handles both the served and the pending revision, so that a new protection closes its paths even while
 // it is held. A Withdrawn revision, which a held edit has closed, counts as protected.
-func (p *protector) closeBypassesOf(i *admit.Ingress) {
-	if i.Served {
-		c := closer{protector: p, revision: i.Declaration, rank: i.Rank, protectsAllPaths: p.isProtected(i.Declaration) || i.Withdrawn}
+func (p *protector) closeBypassesOf(m *admit.Member) {
+	if m.Served {
+		c := closer{protector: p, revision: m.Declaration, rank: m.Rank, protectsAllPaths: p.isProtected(m.Declaration) || m.Withdrawn}
 		c.closeBypasses()
 	}
-	if i.Pending != nil {
-		c := closer{protector: p, revision: i.Pending, rank: i.Rank, isPending: true, protectsAllPaths: p.isProtected(i.Pending)}
+	if m.Pending != nil {
+		c := closer{protector: p, revision: m.Pending, rank: m.Rank, isPending: true, protectsAllPaths: p.isProtected(m.Pending)}
 		c.closeBypasses()
 	}
 }
@@ -109,7 +109,7 @@ func (c closer) protectDraft(rule parse.Rule, draft *parse.Draft) {
 }
 
 // protectPath handles one protected element of http.paths. An expression that has a route is only recorded, for the
-// guards. Otherwise, it closes these paths, unless this Ingress or an older one routes them:
+// guards. Otherwise, it closes these paths, unless this object or an older one routes them:
 //   - the path itself, or the literal prefix of an expression or of an invalid path;
 //   - its string prefix, if other controllers would match /admin against /admin.php too;
 //   - its other spellings, such as /%40 for /@me.
@@ -171,15 +171,15 @@ func (c closer) shadowUnservedPath(s *site, draft *parse.Draft, literalPrefix st
 }
 
 // closeVariant closes another spelling of a protected path. A route that it adds gets a Status, which tells the views that
-// nothing is wrong. A route that it replaces gets none, because that is a conflict between two Ingresses.
+// nothing is wrong. A route that it replaces gets none, because that is a conflict between two objects.
 func (c closer) closeVariant(s *site, from model.Origin, path model.Path) {
 	if added, _ := c.closePath(s, from, path); added != nil {
 		added.Action.Status = http.StatusForbidden
 	}
 }
 
-// closePath adds a closed route, or puts it in the place of a newer Ingress's route. added is nil unless the site has grown.
-// isRouted is false if the path still has no route of this Ingress or of an older one.
+// closePath adds a closed route, or puts it in the place of a newer object's route. added is nil unless the site has grown.
+// isRouted is false if the path still has no route of this object or of an older one.
 func (c closer) closePath(s *site, from model.Origin, path model.Path) (added *model.Route, isRouted bool) {
 	action := model.Action{Kind: model.Close, Suspended: c.isPending && !c.revision.Closed, Revision: c.revision.AccessRevision()}
 	closed := &model.Route{From: from, Site: s.Name, Path: path, Action: action, Rank: c.rank, Sequence: c.nextSequence()}
@@ -210,7 +210,7 @@ func (c closer) hasOwnOrOlderRoute(s *site, key model.Key) bool {
 	return s.byKey[key] != nil && s.byKey[key].Rank <= c.rank
 }
 
-// markCounted keeps later Ingresses in the dry run from counting the row of a closed route again. If the namespace may
+// markCounted keeps later objects in the dry run from counting the row of a closed route again. If the namespace may
 // get no room for the row, the other namespaces on the site must still count it.
 func (c closer) markCounted(s *site, closed *model.Route) {
 	if c.isPending && s.isOpenToSeveralNamespaces() {

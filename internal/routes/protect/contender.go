@@ -69,7 +69,7 @@ func (p *protector) newContender(r *model.Route) contender {
 
 // selectsClients reports whether a route is closed, or has a source list or authentication. A rate limit is not enough.
 func (p *protector) selectsClients(r *model.Route) bool {
-	return r.IsClosed() || p.ingresses[r.Rank].SelectsClients()
+	return r.IsClosed() || p.members[r.Rank].SelectsClients()
 }
 
 // shadowContenders returns closed routes for the shadows of a namespace, so that an unprotected expression with a
@@ -79,7 +79,7 @@ func (p *protector) shadowContenders(s *site, namespace string) (out []contender
 		if each.prefix == "/" {
 			continue
 		}
-		from := p.ingresses[each.rank].Origin
+		from := p.members[each.rank].Origin
 		r := &model.Route{From: from, Site: s.Name, Path: model.Prefix(each.prefix), Action: model.Action{Kind: model.Close}, Rank: each.rank}
 		r.Path.Shadow = true
 		out = append(out, p.newContender(r))
@@ -93,7 +93,7 @@ func byNginxOrder(a, b contender) int {
 	return cmp.Or(b.length-a.length, trueFirst(a.exact, b.exact), cmp.Compare(b.name, a.name), trueFirst(a.mayDeny, b.mayDeny))
 }
 
-// encloses reports whether the route is an expression of another Ingress that is less specific than other.
+// encloses reports whether the route is an expression of another object that is less specific than other.
 // For example, /app/(.*) encloses /app/admin.
 func (r *contender) encloses(other *contender) bool {
 	// The rules of one route have the same protections, unless one is closed because it cannot be enforced.

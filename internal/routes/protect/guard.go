@@ -20,12 +20,12 @@ const (
 	guardRequired
 )
 
-// protectedServices has the Services that protected Ingresses route to.
+// protectedServices has the Services that protected objects route to.
 type protectedServices map[model.Object]protection
 
 type protection struct {
 	level protectionLevel
-	// first is the oldest Ingress that protects the Service. hasOthers is true if another one or a traffic split does too.
+	// first is the oldest object that protects the Service. hasOthers is true if another one or a traffic split does too.
 	first     model.Object
 	hasOthers bool
 	drafts    []protectedDraft
@@ -37,7 +37,7 @@ type protectedDraft struct {
 	received model.Path
 }
 
-// addDraft records that the Ingress source protects a path of a Service.
+// addDraft records that the object source protects a path of a Service.
 func (s protectedServices) addDraft(draft *parse.Draft, level protectionLevel, source model.Object) {
 	p := s[draft.Target()]
 	p.level = max(p.level, level)
@@ -64,7 +64,7 @@ type scopedPath struct{ namespace, path string }
 
 const allNamespaces = ""
 
-// recordProtectedPrefix lets guard recognize the routes of other Ingresses below a protected prefix.
+// recordProtectedPrefix lets guard recognize the routes of other objects below a protected prefix.
 func (c closer) recordProtectedPrefix(s *site, draft *parse.Draft, prefix string) {
 	for _, namespace := range []string{allNamespaces, cmp.Or(draft.ServiceNamespace, c.revision.Namespace)} {
 		key := scopedPath{namespace, strings.ToLower(prefix)}
@@ -89,7 +89,7 @@ func (p *protector) guard(s *site, r *model.Route) {
 	}
 
 	// Many servers match /users/;a/edit and /users/a%2Fb/edit against /users/[^/]+/edit, but the router does not.
-	// Reject such separators if another Ingress protects an expression like that for the same Service.
+	// Reject such separators if another object protects an expression like that for the same Service.
 	g.LiteralSeparators = slices.ContainsFunc(s.protectedPatterns[r.Service()], func(o model.Object) bool { return o != r.From.Object })
 
 	// An application that does not recognize /healthz;x or /HEALTHZ would pass them to its protected handler for /.
@@ -98,7 +98,7 @@ func (p *protector) guard(s *site, r *model.Route) {
 	if isExempt || p.isException(s, r, path) {
 		g.LiteralSegments = segments
 		// Keep the route case-sensitive even on a site with expressions, unless its own protections cover the other spellings.
-		hasOwnProtections := hasIngress(r) && p.ingresses[r.Rank].Protects()
+		hasOwnProtections := hasMember(r) && p.members[r.Rank].Protects()
 		g.MatchCase = isExempt || !hasOwnProtections
 	}
 }
@@ -116,7 +116,7 @@ func literalStart(r *model.Route) (path string, segments int) {
 	return strings.ToLower(path), strings.Count(path, "/")
 }
 
-// isException reports whether the path of a route is below a prefix that another Ingress protects, here or in a broader table.
+// isException reports whether the path of a route is below a prefix that another object protects, here or in a broader table.
 func (p *protector) isException(s *site, r *model.Route, path string) bool {
 	if s.isBelowOthersProtection(r.From.Object, allNamespaces, path) {
 		return true
@@ -142,7 +142,7 @@ func (p *protector) enforcesAllProtections(s *site, r *model.Route) bool {
 	return forwardsAllPaths && isOnlyProtector && !asksServer && !slices.ContainsFunc(s.Routes, mayBeStricter)
 }
 
-// isBelowOthersProtection reports whether a path is below a prefix that another Ingress protects.
+// isBelowOthersProtection reports whether a path is below a prefix that another object protects.
 func (s *site) isBelowOthersProtection(source model.Object, namespace, path string) bool {
 	for at := range len(path) {
 		if path[at] != '/' {

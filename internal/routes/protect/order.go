@@ -75,7 +75,7 @@ func (p *protector) closeOvertakers(all []contender) {
 		c := &all[i]
 		r := c.route
 		// In a table, a route is also closed while its Service is missing.
-		isClosedByFault := r.Site.IsTable() && !p.isProtected(p.ingresses[r.Rank].Declaration)
+		isClosedByFault := r.Site.IsTable() && !p.isProtected(p.members[r.Rank].Declaration)
 		if c.mayDeny && !isClosedByFault {
 			protectedSoFar[r.From.Namespace] = append(protectedSoFar[r.From.Namespace], c)
 		}

@@ -36,12 +36,12 @@ import (
 
 // protector is the state of one call of Apply.
 type protector struct {
-	ingresses []*admit.Ingress
-	hosts     *admit.Hosts
-	problems  model.Problems
+	members  []*admit.Member
+	hosts    *admit.Hosts
+	problems model.Problems
 	// isServiceClosed reports whether the annotations of a Service close the routes to it.
 	isServiceClosed func(model.Object) bool
-	// overridingNamespaces has the namespaces in which an Ingress overrides one of the fleet's default protections.
+	// overridingNamespaces has the namespaces in which an object overrides one of the fleet's default protections.
 	overridingNamespaces sets.Set[string]
 
 	// sites has the results of siteFor. Most sites have no protection, and get no entry.
@@ -60,10 +60,10 @@ type site struct {
 	// wasEmpty is true if the site had no routes before this stage.
 	wasEmpty bool
 
-	// protectedPrefixes has the oldest Ingress that protects each lower-case prefix. Each prefix is listed both under
+	// protectedPrefixes has the oldest object that protects each lower-case prefix. Each prefix is listed both under
 	// the namespace of its Service and under allNamespaces.
 	protectedPrefixes map[scopedPath]model.Object
-	// protectedPatterns has, by Service, the Ingresses that protect an expression with variable text before its end, such
+	// protectedPatterns has, by Service, the objects that protect an expression with variable text before its end, such
 	// as /users/[^/]+/edit.
 	protectedPatterns map[model.Object][]model.Object
 
@@ -79,13 +79,13 @@ type site struct {
 
 // Apply restricts and orders the routes of all sites. isServiceClosed reports whether the annotations of a Service close
 // the routes to it. Those routes then count as protected.
-func Apply(ingresses []*admit.Ingress, hosts *admit.Hosts, isServiceClosed func(model.Object) bool, problems model.Problems) {
-	p := newProtector(ingresses, hosts, isServiceClosed, problems)
+func Apply(members []*admit.Member, hosts *admit.Hosts, isServiceClosed func(model.Object) bool, problems model.Problems) {
+	p := newProtector(members, hosts, isServiceClosed, problems)
 	p.pendingBudget.room = p.divideRoom()
 
 	// 1. Record the protected paths and Services, and close the protected paths that have no route of their own.
-	for _, i := range ingresses {
-		p.closeBypassesOf(i)
+	for _, m := range members {
+		p.closeBypassesOf(m)
 	}
 	p.protectSplits()
 
@@ -122,16 +122,16 @@ func (p *protector) restrict(s *site) {
 	p.orderSnippets(s)
 }
 
-func newProtector(ingresses []*admit.Ingress, hosts *admit.Hosts, isClosed func(model.Object) bool, problems model.Problems) *protector {
+func newProtector(members []*admit.Member, hosts *admit.Hosts, isClosed func(model.Object) bool, problems model.Problems) *protector {
 	overriding := sets.New[string]()
-	for _, i := range ingresses {
-		if i.Served && i.Inherited.Deviates {
-			overriding.Insert(i.Namespace)
+	for _, m := range members {
+		if m.Served && m.Inherited.Deviates {
+			overriding.Insert(m.Namespace)
 		}
 	}
 
 	return &protector{
-		ingresses:            ingresses,
+		members:              members,
 		hosts:                hosts,
 		problems:             problems,
 		isServiceClosed:      isClosed,
@@ -183,7 +183,7 @@ func (s *site) add(r *model.Route) {
 	s.Routes = append(s.Routes, r)
 }
 
-// nextSequence returns the model.Route.Sequence for an added route. It sorts after the declared routes of its Ingress.
+// nextSequence returns the model.Route.Sequence for an added route. It sorts after the declared routes of its object.
 func (p *protector) nextSequence() int {
 	p.addedRoutes++
 	return math.MaxInt/2 + p.addedRoutes
@@ -202,11 +202,11 @@ func (p *protector) mayDeny(r *model.Route) bool {
 	if r.IsClosed() {
 		return true
 	}
-	return hasIngress(r) && p.isProtected(p.ingresses[r.Rank].Declaration)
+	return hasMember(r) && p.isProtected(p.members[r.Rank].Declaration)
 }
 
-// hasIngress reports whether r.Rank is an index into protector.ingresses. The fleet's default backend has no Ingress.
-func hasIngress(r *model.Route) bool { return r.Rank != model.NoRank }
+// hasMember reports whether r.Rank is an index into protector.members. The fleet's default backend has no member.
+func hasMember(r *model.Route) bool { return r.Rank != model.NoRank }
 
 // closeRoute makes a route respond with 403. Its backend and its rows in the settings map stay in the output, unused, so
 // that closing and reopening change only the route's own row.

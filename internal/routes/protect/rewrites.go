@@ -15,7 +15,7 @@ const maxTargetBytes = 64
 type rewrites struct {
 	// services has the Services that get rewritten requests.
 	services map[model.Object]bool
-	// protectedBy has the Ingress that protects each path of those Services; see model.ProtectedTarget.
+	// protectedBy has the object that protects each path of those Services; see model.ProtectedTarget.
 	protectedBy map[target]model.Object
 }
 
@@ -34,7 +34,7 @@ func newRewrites(s *model.Site) rewrites {
 	return rewrites{services: services, protectedBy: map[target]model.Object{}}
 }
 
-// recordProtectedTarget keeps other Ingresses from rewriting requests to a prefix of the draft's Service. For example,
+// recordProtectedTarget keeps other objects from rewriting requests to a prefix of the draft's Service. For example,
 // if /admin has a password, an open route to the same Service must not rewrite /public/admin to /admin.
 func (c closer) recordProtectedTarget(s *site, draft *parse.Draft, prefix string) {
 	key := target{draft.Target(), prefix[:min(len(prefix), maxTargetBytes)]}
@@ -49,7 +49,7 @@ func (c closer) recordProtectedTarget(s *site, draft *parse.Draft, prefix string
 // listTargets copies the protected paths of the Services that get rewritten requests into the model, in sorted order.
 func (s *site) listTargets() {
 	for t, owner := range s.rewrites.protectedBy {
-		s.ProtectedTargets = append(s.ProtectedTargets, model.ProtectedTarget{Service: t.service, Ingress: owner, Prefix: t.prefix})
+		s.ProtectedTargets = append(s.ProtectedTargets, model.ProtectedTarget{Service: t.service, ProtectedBy: owner, Prefix: t.prefix})
 	}
 
 	slices.SortFunc(s.ProtectedTargets, func(a, b model.ProtectedTarget) int {

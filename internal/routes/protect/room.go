@@ -40,11 +40,11 @@ type pendingBudget struct {
 // do not need. Sites without routes get the rest.
 func (p *protector) divideRoom() map[account]int {
 	// Measure what each account needs, by closing the paths in a protector that is then discarded.
-	dryRun := newProtector(p.ingresses, p.hosts, p.isServiceClosed, model.Problems{})
+	dryRun := newProtector(p.members, p.hosts, p.isServiceClosed, model.Problems{})
 	dryRun.pendingBudget.isDryRun = true
-	for _, i := range p.ingresses {
-		if i.Pending != nil {
-			dryRun.closeBypassesOf(i)
+	for _, m := range p.members {
+		if m.Pending != nil {
+			dryRun.closeBypassesOf(m)
 		}
 	}
 

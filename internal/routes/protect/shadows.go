@@ -9,12 +9,12 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
 )
 
-// maxShadows bounds the shadows of a namespace's served revisions on one site. From the limit on, each Ingress gets one
+// maxShadows bounds the shadows of a namespace's served revisions on one site. From the limit on, each object gets one
 // shadow for the whole host. maxPendingBytes bounds the shadows of pending revisions.
 const maxShadows = 64
 
 // shadow stands for a protected expression that is not served, or for a protection of a whole host. It closes the routes
-// of the namespace's other Ingresses that start with prefix and have at most maxLength bytes. Longer paths stay open,
+// of the namespace's other objects that start with prefix and have at most maxLength bytes. Longer paths stay open,
 // because ingress-nginx tries them first. For example, the shadow of /api/v[12] closes /api/v1, but not /api/v1/public.
 type shadow struct {
 	rank      int
@@ -37,7 +37,7 @@ func newShadows() shadows {
 }
 
 // addShadow records a shadow for closeIfCovered. For served revisions, shadows from maxShadows on are widened to the
-// whole host. Each Ingress needs its own, because a shadow spares the routes of its Ingress.
+// whole host. Each object needs its own, because a shadow spares the routes of its object.
 func (c closer) addShadow(s *site, prefix string, maxLength int) {
 	namespace := c.revision.Namespace
 	if !c.isPending {
@@ -77,7 +77,7 @@ func (p *protector) closeIfCovered(s *site, r *model.Route) {
 		if isCovered && each.rank != r.Rank && r.Path.Kind != model.Fallback {
 			p.problems.Report(r.From, model.ReasonPathTaken,
 				"host %s, path %s: requests get 403, because %s protects them with a regular expression or an annotation for the whole host",
-				s.Name.Host, model.Quote(path), p.ingresses[each.rank].Object)
+				s.Name.Host, model.Quote(path), p.members[each.rank].Object)
 			closeRoute(r)
 			return
 		}

@@ -65,7 +65,7 @@ func (c closer) protectDirectives(s *site, rule parse.Rule) {
 
 // areRefusalsServed reports whether the Ingress's served revision has the same refusals in a site as c.revision.
 func (c closer) areRefusalsServed(name model.SiteName) bool {
-	current := c.ingresses[c.rank]
+	current := c.members[c.rank]
 	return current.Served && current.Refusals == c.revision.Refusals && current.Names(name)
 }
 
@@ -92,10 +92,10 @@ func (p *protector) closeIfLacksHostSources(s *site, r *model.Route) {
 // does not repeat.
 func (p *protector) lacksHostSources(s *site, r *model.Route) bool {
 	source := s.serverSnippets.sources[r.From.Namespace]
-	if source == nil || !hasIngress(r) {
+	if source == nil || !hasMember(r) {
 		return false
 	}
-	return source.Object != r.From.Object && source.HostSources != p.ingresses[r.Rank].HostSources
+	return source.Object != r.From.Object && source.HostSources != p.members[r.Rank].HostSources
 }
 
 // guardRefusals adds a guard to every open route of a site that has refusals. The guard rejects the spellings of a path

@@ -78,8 +78,8 @@ func (p *protector) isUnguardableSplit(host *model.Site, r *model.Route, splitSe
 		return false
 	}
 	return slices.ContainsFunc(s.WithSnippets(), func(other *model.Route) bool {
-		isSiblingIngress := other.Rank != r.Rank && other.From.Namespace == r.From.Namespace
-		if !isSiblingIngress || other.Service() == r.Service() {
+		isSibling := other.Rank != r.Rank && other.From.Namespace == r.From.Namespace
+		if !isSibling || other.Service() == r.Service() {
 			return false
 		}
 		splitBypassesOther := reachesProtected && p.canBypassGuard(s, r, other)

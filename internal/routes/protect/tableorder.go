@@ -71,7 +71,7 @@ func (p *protector) orderExpressions(s *site) {
 		all = append(all, p.newContender(r))
 
 		// A redirect or a solver in the Gateway's namespace must not change the order of a tenant's routes.
-		if r.From.Namespace != gatewayNamespace || !p.ingresses[r.Rank].Auxiliary {
+		if r.From.Namespace != gatewayNamespace || !p.members[r.Rank].Auxiliary {
 			namespaces.Insert(r.From.Namespace)
 		}
 	}

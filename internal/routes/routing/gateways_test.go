@@ -41,7 +41,7 @@ func TestTable_ReadsCandidates(t *testing.T) {
 		t.Errorf("routes (-want +got):\n%s", diff)
 	}
 	objects := map[model.Object]int{{Kind: "Ingress", Namespace: "shop", Name: "site"}: 1, {Kind: "HTTPRoute", Namespace: "shop", Name: "site"}: 3}
-	if diff := cmp.Diff(objects, before.Ingresses()); diff != "" {
+	if diff := cmp.Diff(objects, before.RoutesByObject()); diff != "" {
 		t.Errorf("objects (-want +got):\n%s", diff)
 	}
 	for table, want := range map[*Table]string{before: "", after: "next"} {

@@ -219,13 +219,14 @@ func (t *Table) ForwardingBackends() (total int, withoutEndpoints []string) {
 	return t.counts.BackendsWithServers + len(withoutEndpoints), withoutEndpoints
 }
 
-// NamesIngresses reports whether the routes have the layout of the Ingress library, so that Ingresses is complete.
-func (t *Table) NamesIngresses() bool { return rows.Maps(t.orEmpty().plan.Maps).AreOfLibrary() }
+// NamesObjects reports whether the routes have the layout of the Ingress library, so that RoutesByObject is complete.
+func (t *Table) NamesObjects() bool { return rows.Maps(t.orEmpty().plan.Maps).AreOfLibrary() }
 
-// Ingresses returns how many routes each Ingress, HTTPRoute or GRPCRoute serves. A traffic split counts as a route, and a closed route does not.
-// The Ingress library writes the Ingress's name into each map row, but other templates may not; see NamesIngresses.
+// RoutesByObject returns how many routes each Ingress, HTTPRoute or GRPCRoute serves. A traffic split counts as a route,
+// and a closed route does not.
+// The Ingress library writes the object's name into each map row, but other templates may not; see NamesObjects.
 // Each call computes a new map.
-func (t *Table) Ingresses() map[model.Object]int {
+func (t *Table) RoutesByObject() map[model.Object]int {
 	all := map[model.Object]int{}
 	for path, m := range t.orEmpty().maps {
 		for _, choice := range m.choices(path) {

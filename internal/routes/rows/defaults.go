@@ -12,7 +12,7 @@ import (
 const (
 	// DefaultsID starts the keys of the rows that hold the fleet's defaults. It is not a valid namespace.
 	DefaultsID = "_defaults"
-	// exemptSuffix ends the ID of an exempt route, whose settings differ from those of the Ingress's other routes.
+	// exemptSuffix ends the ID of an exempt route, whose settings differ from those of the object's other routes.
 	exemptSuffix = "/exempt"
 )
 
@@ -94,7 +94,7 @@ func (r Route) idForSetting(name string) string {
 // IsExempt reports whether the route skips the fleet's default protections.
 func (r Route) IsExempt() bool { return strings.Contains(r.flags, ",exempt,") }
 
-// Revision identifies the protections that the route's Ingress declares. It is empty if there are none.
+// Revision identifies the protections that the route's object declares. It is empty if there are none.
 func (r Route) Revision() string {
 	// The ID is "namespace/name" or "namespace/name/revision".
 	_, afterNamespace, _ := strings.Cut(strings.TrimSuffix(r.ID, exemptSuffix), "/")

@@ -276,7 +276,7 @@ func (d *describer) addRoute(r *DescribedRoute, value string) {
 	}
 }
 
-// addTarget lists a route, with the Ingress and the Service that its row names.
+// addTarget lists a route, with the object and the Service that its row names.
 func (d *describer) addTarget(r *DescribedRoute, route Route) {
 	d.Routes = append(d.Routes, r)
 	r.Backends = append(r.Backends, route.Backend)
@@ -389,7 +389,7 @@ func describeLocation(encoded string) string {
 	return code + " " + target
 }
 
-// addSplit lists a split of r as a route of its own Ingress, and returns a summary. They share their settings.
+// addSplit lists a split of r as a route of its own object, and returns a summary. They share their settings.
 func (d *describer) addSplit(r *DescribedRoute, name, value string) string {
 	split, _ := ReadSplit("|"+name, value)
 	second := *r

@@ -20,7 +20,7 @@ type Route struct {
 	// RowName is the stored form of the object's kind and name, which Object decodes.
 	// Service is "namespace/name" if it is in another namespace.
 	Backend, Namespace, RowName, Service string
-	// ID starts the keys of the settings of the Ingress, and PathID those of this route alone.
+	// ID starts the keys of the settings of the object, and PathID those of this route alone.
 	ID, PathID string
 	flags      string
 }
@@ -98,7 +98,7 @@ func IsSetting(file, key string) bool {
 	return (file == SettingsMap || file == SourcesMap) && strings.Contains(key, "|")
 }
 
-// BelongsTo reports whether the row with a key was written for a route, or for the settings of its Ingress.
+// BelongsTo reports whether the row with a key was written for a route, or for the settings of its object.
 func BelongsTo(key string, r *model.Route) bool {
 	isInTableRow := r.Site.IsTable() && withoutDigest(key) == r.Site.String()+r.Path.TableKey()
 	if isInTableRow || Key(r) == ReadKey(key) {

@@ -16,9 +16,9 @@ import (
 const (
 	// MaxSettingBytes keeps a row within HAProxy's buffer for the lines of map files.
 	MaxSettingBytes = 8000
-	// maxIDNameBytes is the longest name of an Ingress that is used in its ID, which every row repeats.
+	// maxIDNameBytes is the longest name of an object that is used in its ID, which every row repeats.
 	maxIDNameBytes = 39
-	// accessDigestBytes is the length of the digest in the ID of a protected Ingress.
+	// accessDigestBytes is the length of the digest in the ID of a protected object.
 	accessDigestBytes = 8
 	// suspendedID starts the ID of a suspended route (see model.Action.Suspended). Only a revision follows it, because
 	// such a route has no settings to look up.
@@ -103,7 +103,7 @@ func isValidSetting(value string) bool {
 	return fits && isOneLine && !strings.Contains(value, "<no value>")
 }
 
-// sourceID returns the ID of an Ingress. It survives edits, so a route's row and its settings can be updated separately.
+// sourceID returns the ID of an object. It survives edits, so a route's row and its settings can be updated separately.
 func sourceID(o model.Object) string {
 	switch {
 	case o.Kind == "Service":
@@ -115,7 +115,7 @@ func sourceID(o model.Object) string {
 	return o.QualifiedName()
 }
 
-// id returns the ID that starts the keys of the route's settings. For a protected Ingress it includes a digest of the
+// id returns the ID that starts the keys of the route's settings. For a protected object it includes a digest of the
 // protections, as in shop/site/1a2b3c4d, so that a request never sees a mixture of old and new rows.
 func (s *settings) id() string {
 	if s.isDefault {
@@ -147,7 +147,7 @@ func (s *settings) enable(name, value string) {
 	s.set(name, value)
 }
 
-// set adds a setting whose value is the same for all routes of the Ingress.
+// set adds a setting whose value is the same for all routes of the object.
 func (s *settings) set(name, value string) {
 	if base, _, _ := strings.Cut(name, ":"); s.route.Site.IsTable() && slices.Contains(filterSettings, base) {
 		s.setForPath(name, value)
@@ -172,7 +172,7 @@ func (s *settings) addRow(id, name, value string) {
 	s.rows = append(s.rows, plan.MapEntry{Key: id + "|" + name, Value: value})
 }
 
-// setNetworks adds networks to a list that is the same for all routes of the Ingress. A client gets the value of the
+// setNetworks adds networks to a list that is the same for all routes of the object. A client gets the value of the
 // longest network that contains it. A list must not have a network twice.
 func (s *settings) setNetworks(list string, networks []netip.Prefix, value string) {
 	s.flag("client")

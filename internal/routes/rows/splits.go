@@ -17,7 +17,7 @@ const (
 )
 
 // addSplits writes one row for each Split of a route, so that a step of a rollout is atomic. The row starts with
-// backend|namespace|Ingress|Service, like that of a route.
+// backend|namespace|row name|Service, like that of a route.
 // For a canary, it continues with weight|total|sticky|header|cookie|digest of the header's value|ID of its pattern.
 func (s *settings) addSplits(a *model.Action) {
 	s.flagIf(a.IsSplit, splitFlag) // also selects the profile that names the split in logs and metrics

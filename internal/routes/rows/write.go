@@ -176,8 +176,8 @@ func (w *writer) addRoutes(routes []*model.Route) {
 	start := 0 // the first prefix of the current Ingress
 	for i, r := range routes {
 		w.addRoute(r)
-		isLastOfIngress := i == len(routes)-1 || routes[i+1].Rank != r.Rank
-		if isLastOfIngress {
+		isLastOfObject := i == len(routes)-1 || routes[i+1].Rank != r.Rank
+		if isLastOfObject {
 			prefixes := w.maps["string-prefix"]
 			slices.SortStableFunc(prefixes[start:], func(a, b plan.MapEntry) int { return len(b.Key) - len(a.Key) })
 			start = len(prefixes)

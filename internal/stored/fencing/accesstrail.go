@@ -13,7 +13,7 @@ const (
 )
 
 // AccessTrail says whose access differs between the intended output and recent ones. It has steps that end with ";", oldest
-// first. A step is the checksum of an output, followed by the Ingresses whose access the next output changed. These are
+// first. A step is the checksum of an output, followed by the objects whose access the next output changed. These are
 // written as "NAMESPACE/NAME", or as "NAMESPACE/" for all of a namespace. For example, "c1 shop/web;c2;" means that the
 // access of shop/web has changed since output c1, and that none has changed since c2.
 type AccessTrail string
@@ -71,7 +71,7 @@ func compactSteps(text string) string {
 	return strings.Join(steps, ";")
 }
 
-// AccessChangedSince returns the Ingresses whose access may differ between an output and the intended one, in the notation
+// AccessChangedSince returns the objects whose access may differ between an output and the intended one, in the notation
 // of AccessTrail. known is false if any may differ.
 func (i Intent) AccessChangedSince(checksum string) (names []string, known bool) {
 	if checksum == i.Checksum {

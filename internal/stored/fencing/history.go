@@ -46,7 +46,7 @@ type IntentUpdate struct {
 	Time     time.Time
 	// Weakenings lists where the output weakens access. The caller need not set their Number, Time or Checksum.
 	Weakenings []Weakening
-	// AccessChanged has the Ingresses of each namespace whose access differs from that in Previous. It is nil if that is unknown.
+	// AccessChanged has the objects of each namespace whose access differs from that in Previous. It is nil if that is unknown.
 	AccessChanged map[string][]string
 	// Outcomes holds the outcomes of earlier outputs that the term knows about, by checksum.
 	Outcomes map[string]DeploymentOutcome

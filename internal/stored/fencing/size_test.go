@@ -22,11 +22,11 @@ func largestOutput(n int) IntentUpdate {
 	inputs.Proven = new(inputs)
 	names := slices.Repeat([]string{escaped}, MaxChangeNames)
 	causes := slices.Repeat([]ChangeCause{{Kind: hash, Namespace: hash, Name: name, FieldManager: escaped[:128]}}, MaxChangeNames)
-	weakened := slices.Repeat([]WeakenedIngress{{Name: name, FieldManager: escaped[:128]}}, MaxChangeNames)
+	weakened := slices.Repeat([]WeakenedObject{{Name: name, FieldManager: escaped[:128]}}, MaxChangeNames)
 	return IntentUpdate{
 		PlanID: hash, Checksum: hash, Previous: fmt.Sprintf("%064d", n-1), Inputs: inputs,
 		Change:        &Change{BackendNames: names, Certificates: names, Causes: causes},
-		Weakenings:    []Weakening{{Namespace: hash, Ingresses: weakened}},
+		Weakenings:    []Weakening{{Namespace: hash, Objects: weakened}},
 		AccessChanged: map[string][]string{hash: {hash}},
 		Canary:        &CanaryRecord{Template: hash, PlanID: hash, PodName: name, PodUID: hash, Reason: CanaryProbeFailed, Probe: name, Refusal: hash},
 	}

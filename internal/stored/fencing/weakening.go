@@ -14,7 +14,7 @@ const (
 	weakeningsKeptFor = 24 * time.Hour
 )
 
-// Weakening reports the Ingresses of one namespace whose access an output has weakened. Without Ingresses, it
+// Weakening reports the Ingresses and routes of one namespace whose access an output has weakened. Without Objects, it
 // reports that the namespace could not be compared with the previous output. If Namespace is empty too, nothing could.
 type Weakening struct {
 	// Number is one higher than that of the previous entry, so a reader can tell that entries were dropped.
@@ -22,14 +22,14 @@ type Weakening struct {
 	Time      time.Time `json:"time"`
 	Checksum  string    `json:"checksum"`
 	Namespace string    `json:"namespace,omitempty"`
-	// Ingresses has at most MaxChangeNames elements. Truncated means that there were more.
-	Ingresses []WeakenedIngress `json:"ingresses,omitempty"`
-	Truncated bool              `json:"truncated,omitempty"`
+	// Objects has at most MaxChangeNames elements. Truncated means that there were more.
+	Objects   []WeakenedObject `json:"ingresses,omitempty"`
+	Truncated bool             `json:"truncated,omitempty"`
 }
 
-// WeakenedIngress says how the access of one Ingress has changed.
+// WeakenedObject says how the access of one object has changed.
 // It names levels and kinds of protection, but never their settings, a host or a path.
-type WeakenedIngress struct {
+type WeakenedObject struct {
 	Name   string `json:"name"`
 	Before string `json:"before"`
 	After  string `json:"after"`

@@ -16,7 +16,7 @@ const (
 	tlsMapPath  = "maps/tls.map"
 )
 
-// CertificateUnread is the problem of an Ingress with a served certificate whose Secret could not be read.
+// CertificateUnread is the problem of an object with a served certificate whose Secret could not be read.
 var CertificateUnread = views.IngressProblem{
 	Reason: ReasonCertificateUnread, Message: "the expiry of a certificate is unknown, because the fleet's copy of its Secret was not read",
 }

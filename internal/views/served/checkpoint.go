@@ -29,7 +29,7 @@ const (
 	// The size limit of a plan, 20 MiB, keeps a real fleet below both.
 	MaxBytes = 28 << 20
 	maxItems = 1 << 20
-	// maxRoutes bounds the listed routes of an Ingress, and maxAllRoutes those of a fleet.
+	// maxRoutes bounds the listed routes of an object, and maxAllRoutes those of a fleet.
 	maxRoutes, maxAllRoutes = 50, 50_000
 	// maxDependencies bounds loadedEntry.dependencies. An entry with more dependencies gets dependsOnAll.
 	maxDependencies = 16
@@ -44,10 +44,10 @@ const (
 	maxTextBytes, maxNameBytes = 1024, 253
 )
 
-// ErrNoIngresses means that the output's template does not call the function "ingress".
-var ErrNoIngresses = errors.New("the output does not describe Ingresses")
+// ErrNoOutcomes means that the output's template does not call the function "ingress".
+var ErrNoOutcomes = errors.New("the output does not describe Ingresses")
 
-// Entry is what one fleet serves for one Ingress. Its slices are shared, and must not be modified.
+// Entry is what one fleet serves for one Ingress or route. Its slices are shared, and must not be modified.
 type Entry struct {
 	Object model.Object
 	UID    string
@@ -61,21 +61,21 @@ type Entry struct {
 // loadedEntry is an Entry as the checkpoint alone describes it, with the data that Entries needs to adjust it.
 type loadedEntry struct {
 	Entry
-	// dependencies are the other Ingresses that can receive requests for this one's paths, and so affect its access.
-	// If dependsOnAll is set, the list is incomplete, and every Ingress counts as a dependency.
+	// dependencies are the other objects that can receive requests for this one's paths, and so affect its access.
+	// If dependsOnAll is set, the list is incomplete, and every object counts as a dependency.
 	dependencies []model.Object
 	dependsOnAll bool
 	forwards     []forward
 }
 
-// forward names a HAProxy backend of an Ingress, and its Service and port. Entries reports it if it has no endpoints.
+// forward names a HAProxy backend of an object, and its Service and port. Entries reports it if it has no endpoints.
 type forward struct {
 	backend, service string
-	// authenticates marks the backend of auth-url. Its service is empty unless it is in the Ingress's namespace.
+	// authenticates marks the backend of auth-url. Its service is empty unless it is in the object's namespace.
 	authenticates bool
 }
 
-// Checkpoint has the Ingresses of one output. It is immutable.
+// Checkpoint has the entries of one output. It is immutable.
 type Checkpoint struct {
 	// Classes lists the IngressClasses that the template serves.
 	Classes []string
@@ -95,13 +95,13 @@ func Reads(path string) bool {
 
 // Load evaluates the verified files of an output, by runtime path. The files may be hostile. The result shares no memory with them.
 //
-// It joins three sources into one entry for each Ingress:
-//   - The outcomes file lists the Ingresses with their states, problems and unserved paths.
+// It joins three sources into one entry for each object:
+//   - The outcomes file lists the objects with their states, problems and unserved paths.
 //   - The maps have the served paths, from which package access derives who can reach them.
 //   - The crt-list says which certificate each host gets.
 func Load(checksum string, files map[string][]byte, certificates []views.Certificate) (*Checkpoint, error) {
 	if files[plan.OutcomesPath] == nil {
-		return nil, ErrNoIngresses
+		return nil, ErrNoOutcomes
 	}
 	maps, err := parseMaps(files)
 	if err != nil {
@@ -114,7 +114,7 @@ func Load(checksum string, files map[string][]byte, certificates []views.Certifi
 
 	l := loader{table: access.New(maps), certificates: newCertificateIndex(files, certificates), splits: maps.Splits(), routesLeft: maxAllRoutes}
 	l.proxyProtocol = template.ProxyProtocol
-	paths := l.pathsByIngress()
+	paths := l.pathsByObject()
 	c := &Checkpoint{checksum: checksum, libraryModified: template.Modified || !maps.AreOfLibrary(), entries: make([]loadedEntry, 0, len(stored))}
 	for _, class := range template.Classes[:min(len(template.Classes), maxClasses)] {
 		c.Classes = append(c.Classes, clean(class, maxNameBytes))
@@ -129,8 +129,8 @@ func Load(checksum string, files map[string][]byte, certificates []views.Certifi
 		c.GatewayAPI.Gateways = nil
 	}
 
-	slices.SortStableFunc(stored, func(a, b routes.StoredIngress) int { return model.ByRowName(a.Object, b.Object) })
-	for _, outcome := range slices.CompactFunc(stored, func(a, b routes.StoredIngress) bool { return a.Object == b.Object }) {
+	slices.SortStableFunc(stored, func(a, b routes.StoredObject) int { return model.ByRowName(a.Object, b.Object) })
+	for _, outcome := range slices.CompactFunc(stored, func(a, b routes.StoredObject) bool { return a.Object == b.Object }) {
 		if hasValidName(outcome.Object) {
 			e := l.loadEntry(&outcome, paths[outcome.Object])
 			e.Status.Snippets = template.Extended
@@ -167,7 +167,7 @@ func hasValidName(o model.Object) bool {
 	return len(validation.IsDNS1123Label(o.Namespace)) == 0 && len(validation.IsDNS1123Subdomain(o.Name)) == 0
 }
 
-// loader holds the indexes that Load builds once for all Ingresses.
+// loader holds the indexes that Load builds once for all objects.
 type loader struct {
 	table         *access.Table
 	certificates  certificateIndex
@@ -177,8 +177,8 @@ type loader struct {
 	routesLeft int
 }
 
-// pathsByIngress groups the served paths by Ingress. A canary Ingress gets the paths whose traffic it splits.
-func (l *loader) pathsByIngress() map[model.Object][]rows.Row {
+// pathsByObject groups the served paths by object. A canary Ingress gets the paths whose traffic it splits.
+func (l *loader) pathsByObject() map[model.Object][]rows.Row {
 	paths := map[model.Object][]rows.Row{}
 	for row := range l.table.Rows {
 		route := rows.ReadRoute(row.Route)
@@ -193,8 +193,8 @@ func (l *loader) pathsByIngress() map[model.Object][]rows.Row {
 	return paths
 }
 
-// loadEntry builds the entry of one Ingress from its stored outcome and its served paths.
-func (l *loader) loadEntry(outcome *routes.StoredIngress, paths []rows.Row) loadedEntry {
+// loadEntry builds the entry of one object from its stored outcome and its served paths.
+func (l *loader) loadEntry(outcome *routes.StoredObject, paths []rows.Row) loadedEntry {
 	entry := loadedEntry{Entry: Entry{
 		Object: outcome.Object.Clone(),
 		UID:    clean(outcome.UID, maxNameBytes), Digest: clean(outcome.Digest, maxNameBytes), Created: outcome.Created,
@@ -203,7 +203,7 @@ func (l *loader) loadEntry(outcome *routes.StoredIngress, paths []rows.Row) load
 	status := &entry.Status
 	copyOutcome(status, outcome)
 
-	// 2. Describe each path. An unserved path gets a row whose Route is empty. It affects the access of the Ingress,
+	// 2. Describe each path. An unserved path gets a row whose Route is empty. It affects the access of the object,
 	// because another route may take its requests.
 	for _, key := range slices.Compact(outcome.Unserved) { // each weighted backend repeats its path
 		paths = append(paths, rows.Row{Key: key})
@@ -227,8 +227,8 @@ func (l *loader) loadEntry(outcome *routes.StoredIngress, paths []rows.Row) load
 	return entry
 }
 
-// copyOutcome copies the state and the problems of an Ingress from the outcomes file.
-func copyOutcome(status *views.IngressFleet, outcome *routes.StoredIngress) {
+// copyOutcome copies the state and the problems of an object from the outcomes file.
+func copyOutcome(status *views.IngressFleet, outcome *routes.StoredObject) {
 	switch {
 	case outcome.Closed:
 		status.State = views.IngressClosed
@@ -249,7 +249,7 @@ func copyOutcome(status *views.IngressFleet, outcome *routes.StoredIngress) {
 
 // lacksOnlyServices reports whether every path of a closed outcome responds with 503 for a missing Service or port. That is
 // the case if each route forwards its requests, and none has a canary or a default-backend that could take them.
-func lacksOnlyServices(outcome *routes.StoredIngress, described []views.IngressRoute) bool {
+func lacksOnlyServices(outcome *routes.StoredObject, described []views.IngressRoute) bool {
 	isMissingService := func(p routes.StoredProblem) bool { return p.Reason == string(model.ReasonServiceNotFound) }
 	respondsOtherwise := func(r views.IngressRoute) bool { return r.Action != views.ActionForward || len(r.Splits) > 0 }
 	return len(described) > 0 && slices.ContainsFunc(outcome.Problems, isMissingService) && !slices.ContainsFunc(described, respondsOtherwise)
@@ -298,8 +298,8 @@ func (e *loadedEntry) addForward(added sets.Set[string], f forward) {
 	}
 }
 
-// summarizeAccess returns the access of an Ingress. routes must be sorted with the most open first. A redirect reaches
-// no pod, so it counts only if the Ingress has no route to a Service.
+// summarizeAccess returns the access of an object. routes must be sorted with the most open first. A redirect reaches
+// no pod, so it counts only if the object has no route to a Service.
 func summarizeAccess(routes []views.IngressRoute, withoutRedirects access.Level) views.Access {
 	hasService := slices.ContainsFunc(routes, func(r views.IngressRoute) bool { return r.Action == views.ActionForward })
 	hasUnknown := slices.ContainsFunc(routes, func(r views.IngressRoute) bool { return r.Access == views.AccessUnknown })
@@ -321,7 +321,7 @@ var pathTypes = map[model.PathKind]views.PathType{
 	model.Fallback:     views.PathDefaultBackend,
 }
 
-// describeRoute describes one path, and adds the Ingresses that decide its access to e. It also returns the routes
+// describeRoute describes one path, and adds the objects that decide its access to e. It also returns the routes
 // that can take the requests, beginning with the path's own if it is served.
 func (l *loader) describeRoute(e *loadedEntry, row rows.Row) (views.IngressRoute, []*access.Access) {
 	r := describeMatch(row)
@@ -381,7 +381,7 @@ func describeMatch(row rows.Row) views.IngressRoute {
 	return r
 }
 
-// addDependencies adds the other Ingresses whose routes can take the requests for one of the entry's paths.
+// addDependencies adds the other objects whose routes can take the requests for one of the entry's paths.
 func (e *loadedEntry) addDependencies(deciding []*access.Access) {
 	for _, a := range deciding {
 		if a.Object == e.Object || slices.Contains(e.dependencies, a.Object) {

@@ -9,8 +9,8 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-// explain returns a fleet's message with its fix. If the Ingress reaches no Service but still has an access level such as
-// Public, it also says why. access is the most open level that the Ingress has in any fleet.
+// explain returns a fleet's message with its fix. If the object reaches no Service but still has an access level such as
+// Public, it also says why. access is the most open level that the object has in any fleet.
 func explain(f *views.IngressFleet, access views.Access) string {
 	text := f.Message
 	if len(f.Problems) > 0 && f.Problems[0].Message == text {
@@ -36,7 +36,7 @@ func withFix(p views.IngressProblem) string {
 	return p.Message + "; " + p.Fix
 }
 
-// whyReachable says where the access of a closed or unavailable Ingress comes from.
+// whyReachable says where the access of a closed or unavailable object comes from.
 func whyReachable(f *views.IngressFleet, access views.Access) string {
 	has := func(action views.RouteAction) bool {
 		return slices.ContainsFunc(f.Routes, func(r views.IngressRoute) bool { return r.Access == access && r.Action == action })

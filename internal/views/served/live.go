@@ -41,7 +41,7 @@ func LiveOf(o *inventory.Observation) Live {
 	return live
 }
 
-// Entries returns the Ingresses, sorted by namespace and name. They claim only the protections that the checkpoint, the
+// Entries returns the entries, sorted by model.ByRowName. They claim only the protections that the checkpoint, the
 // intended output and the outputs of the pods have in common.
 func (c *Checkpoint) Entries(live Live) []Entry {
 	unverified := c.findUnverifiedAccess(&live)
@@ -104,7 +104,7 @@ func (l Live) emptyBackends() sets.Set[string] {
 	return sets.New(l.Report.EmptyBackends...)
 }
 
-// dependenciesFrozen applies to every Ingress of a blocked fleet, because the views cannot see changes of tenants' Secrets.
+// dependenciesFrozen applies to every object of a blocked fleet, because the views cannot see changes of tenants' Secrets.
 var dependenciesFrozen = views.IngressProblem{
 	Reason: ReasonFleetBlocked, Message: "the fleet does not deploy changes, so it may still use Secrets that were edited or deleted", Fix: askOperator,
 }

@@ -22,7 +22,7 @@ var (
 	mostOpenFirst = []views.Access{views.AccessPublic, views.AccessUnknown, views.AccessRestricted, views.AccessAuthenticated, views.AccessNone}
 )
 
-// Merge sorts the fleets of an Ingress, of which there must be at least one, and returns its status without conditions.
+// Merge sorts the fleets of an object, of which there must be at least one, and returns its status without conditions.
 // The status has the worst state, the most open access and the first expiry, so no fleet can hide what another one serves.
 func Merge(uid types.UID, fleets []views.IngressFleet) views.ServedIngressStatus {
 	slices.SortFunc(fleets, func(a, b views.IngressFleet) int {

@@ -21,8 +21,8 @@ func parseInput(input string) model.Object {
 	return model.Object{Kind: inputKinds[resource], Namespace: namespace, Name: name}
 }
 
-// MarkPending marks the Ingresses that the leader reports as held or waiting, and adds those without an entry. It is
-// for callers that cannot read the Ingresses themselves.
+// MarkPending marks the objects that the leader reports as held or waiting, and adds those without an entry. It is
+// for callers that cannot read the objects themselves.
 func (l Live) MarkPending(entries []Entry) []Entry {
 	if l.Report == nil {
 		return entries
@@ -55,8 +55,8 @@ func (l Live) MarkPending(entries []Entry) []Entry {
 	return entries
 }
 
-// WhyPending says why the newest revision of an Ingress is not served. It quotes no error, because a rendering error may
-// name other tenants. stored are the problems of the Ingress in the checkpoint.
+// WhyPending says why the newest revision of an object is not served. It quotes no error, because a rendering error may
+// name other tenants. stored are the problems of the object in the checkpoint.
 func (l Live) WhyPending(object model.Object, stored []views.IngressProblem) views.IngressProblem {
 	if l.Pinned {
 		return views.IngressProblem{Reason: ReasonPinned, Message: "the fleet is pinned to a checkpoint", Fix: askToResume}

@@ -14,11 +14,11 @@ import (
 // the password was deployed. A view must never claim a protection that a proxy may lack, so:
 //
 //  1. possibleOutputs lists the outputs that Ready pods may run, starting from the evidence: what the leader last saw them run.
-//  2. findUnverifiedAccess looks up in the intent's fencing.AccessTrail which Ingresses have changed their access since those
+//  2. findUnverifiedAccess looks up in the intent's fencing.AccessTrail which objects have changed their access since those
 //     outputs, or since the checkpoint.
-//  3. withdrawFrom withdraws the protections of those Ingresses, or of all Ingresses if the answer is not known.
+//  3. withdrawFrom withdraws the protections of those objects, or of all objects if the answer is not known.
 
-// unverifiedAccess identifies the Ingresses whose access the checkpoint may not describe.
+// unverifiedAccess identifies the objects whose access the checkpoint may not describe.
 type unverifiedAccess struct {
 	// fleetReason and fleetCause are set if that applies to the whole fleet.
 	fleetReason, fleetCause string

@@ -35,7 +35,7 @@ func (b Builder) Render(ctx context.Context, renderer *render.Renderer, attempt 
 	if output == nil {
 		return result
 	}
-	dependsOnServed := output.Ingresses.DependsOnServed || slices.ContainsFunc(output.Ingresses.Problems, isCertificateProblem)
+	dependsOnServed := output.Routes.DependsOnServed || slices.ContainsFunc(output.Routes.Problems, isCertificateProblem)
 	if attempt.Served == nil && dependsOnServed {
 		return Result{NeedsServed: true} // the checkpoint may have an owner or a certificate to keep
 	}

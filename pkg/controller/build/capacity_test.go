@@ -316,7 +316,7 @@ func FuzzCapacity(f *testing.F) {
 		}
 		fleet.setStrict(strict)
 		output, usage := fleet.fill(next)
-		counted := output.Ingresses.Usage
+		counted := output.Routes.Usage
 		if usage.Measured > counted.Fullness(limit) {
 			t.Errorf("the output takes %.2f of the fleet, but %.2f was counted", usage.Measured, counted.Fullness(limit))
 		}
@@ -360,7 +360,7 @@ func TestCapacity_WorstOutcomesFit(t *testing.T) {
 			}
 			_, all, err := routes.DecodeOutcomes(string(text))
 			t.Logf("%d Ingresses have %d bytes of outcomes: %+v", len(all), len(text), usage)
-			if err != nil || len(text) > plan.MaxPlanBytes || usage.Measured > output.Ingresses.Usage.Fullness(publish.MaxCheckpointBytes) {
+			if err != nil || len(text) > plan.MaxPlanBytes || usage.Measured > output.Routes.Usage.Fullness(publish.MaxCheckpointBytes) {
 				t.Errorf("the outcomes exceed the count, or cannot be read: %v", err)
 			}
 		})
@@ -417,8 +417,8 @@ func TestCapacity_HoldsThreeThousandOrdinaryApplications(t *testing.T) {
 		f := newFiller(t, publish.MaxCheckpointBytes)
 		f.setStrict(strict)
 		output, usage := f.fill(ordinaryApplication)
-		got := len(output.Ingresses.Served)
-		t.Logf("strict = %t: %d applications: %+v, counted as %+v", strict, got, usage, output.Ingresses.Usage.Size)
+		got := len(output.Routes.Served)
+		t.Logf("strict = %t: %d applications: %+v, counted as %+v", strict, got, usage, output.Routes.Usage.Size)
 		if got < want {
 			t.Errorf("strict = %t: %d applications fit, want at least %d", strict, got, want)
 		}
@@ -455,7 +455,7 @@ func TestCapacity_RandomNamesFit(t *testing.T) {
 				return a
 			})
 			t.Logf("%+v", usage)
-			if counted := output.Ingresses.Usage.Fullness(publish.MaxCheckpointBytes); usage.Measured > counted {
+			if counted := output.Routes.Usage.Fullness(publish.MaxCheckpointBytes); usage.Measured > counted {
 				t.Errorf("the output takes %.2f of the fleet, but %.2f was counted", usage.Measured, counted)
 			}
 		})
@@ -466,7 +466,7 @@ func TestCapacity_RandomNamesFit(t *testing.T) {
 func TestCapacity_LargestCertificatesFit(t *testing.T) {
 	effort.SkipIfShort(t)
 	output, _ := newFiller(t, publish.MaxCheckpointBytes).fill(numberedApplications("a", 1, true))
-	total := int64(output.Ingresses.CertificateFiles) * 12 << 10
+	total := int64(output.Routes.CertificateFiles) * 12 << 10
 	for _, file := range output.Prepared.Output.Stored().Plan.Files {
 		if file.Seal == "" {
 			total += file.Size
@@ -490,7 +490,7 @@ func BenchmarkCapacity(b *testing.B) {
 	} {
 		b.Run(name, func(b *testing.B) {
 			output, usage := newFiller(b, publish.MaxCheckpointBytes).fill(next)
-			b.ReportMetric(float64(len(output.Ingresses.Served)), "applications")
+			b.ReportMetric(float64(len(output.Routes.Served)), "applications")
 			b.ReportMetric(100*usage.Measured, "measured-%")
 		})
 	}

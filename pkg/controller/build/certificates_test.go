@@ -67,9 +67,9 @@ func TestJudge_RejectedCertificateFailsOnlyIfItIsServed(t *testing.T) {
 	strong := siteWithKey(2048)
 	weak := siteWithKey(1024)
 	first := build(library, Attempt{Objects: strong}).Output
-	served := first.Ingresses.ServedCertificates
+	served := first.Routes.ServedCertificates
 
-	if got := build(library, Attempt{Objects: weak}); got.Failure != nil || !strings.Contains(fmt.Sprint(got.Output.Ingresses.Problems), "ee key too small") {
+	if got := build(library, Attempt{Objects: weak}); got.Failure != nil || !strings.Contains(fmt.Sprint(got.Output.Routes.Problems), "ee key too small") {
 		t.Errorf("new site with a weak key: %+v, want an output with a problem", got.Failure)
 	}
 	if got := build(library, Attempt{Objects: weak, Certificates: served}); got.Failure != nil || !plan.DifferOnlyInServers(got.Output.Prepared.Plan, first.Prepared.Plan) {

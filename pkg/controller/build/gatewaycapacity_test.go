@@ -151,8 +151,8 @@ func TestCapacity_HoldsOrdinaryRoutesOnOneListener(t *testing.T) {
 	})
 
 	got := len(f.attempt.Objects["holdfast.httproutes"].Objects)
-	t.Logf("%d routes: %+v, counted as %+v", got, usage, output.Ingresses.Usage.Size)
-	if got < 2500 || usage.Measured > output.Ingresses.Usage.Fullness(publish.MaxCheckpointBytes) {
+	t.Logf("%d routes: %+v, counted as %+v", got, usage, output.Routes.Usage.Size)
+	if got < 2500 || usage.Measured > output.Routes.Usage.Fullness(publish.MaxCheckpointBytes) {
 		t.Error("want at least 2,500 routes, and no more usage than was counted")
 	}
 }
@@ -163,7 +163,7 @@ func TestCapacity_ReserveHoldsTheLibrary(t *testing.T) {
 	stored := must(f.builder.StoredSize(output.Prepared.Output, 0))
 	t.Logf("the library takes %d bytes", stored)
 	// If the limit is the library's size, the reserve must exceed it by the 5% for pending revisions.
-	if got := output.Ingresses.Usage.Fullness(stored); got < 1.05 {
+	if got := output.Routes.Usage.Fullness(stored); got < 1.05 {
 		t.Errorf("the reserve is %.2f times the library", got)
 	}
 }

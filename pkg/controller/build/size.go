@@ -43,7 +43,7 @@ func (b Builder) completeOutput(renderer *render.Renderer, attempt Attempt, rend
 	if attempt.Intended != nil {
 		previous = attempt.Intended.Prepared
 	}
-	output := &BuiltOutput{Ingresses: rendered.StatusReport, Services: rendered.Services, Reserved: attempt.Reserved}
+	output := &BuiltOutput{Routes: rendered.StatusReport, Services: rendered.Services, Reserved: attempt.Reserved}
 	// Build the routing table concurrently, because that takes about as long as hashing the output.
 	var table sync.WaitGroup
 	table.Go(func() { output.Table = routing.Of(rendered.Output, attempt.servedTable()) })
@@ -62,9 +62,9 @@ func (b Builder) completeOutput(renderer *render.Renderer, attempt Attempt, rend
 
 // servedBeforeTerm returns the routes that the previous leader left, or nil if they are unknown or this term has an output.
 //
-// The capacity check takes an Ingress that is missing from the base for a new one. But if stored inputs were lost, a new
-// leader's base also lacks Ingresses that are being served. This table identifies them, so that they get room before new
-// ones. Once the term has an output, its base has every served Ingress.
+// The capacity check takes an object that is missing from the base for a new one. But if stored inputs were lost, a new
+// leader's base also lacks objects that are being served. This table identifies them, so that they get room before new
+// ones. Once the term has an output, its base has every served object.
 func (a Attempt) servedBeforeTerm() *routing.Table {
 	if a.Intended != nil {
 		return nil
@@ -155,9 +155,9 @@ func (b Builder) Usage(output *BuiltOutput) (Usage, error) {
 	)
 	u.Fraction = u.Measured
 	var details string
-	if counted := &output.Ingresses.Usage; counted.Routes > 0 {
+	if counted := &output.Routes.Usage; counted.Routes > 0 {
 		u.Fraction = max(u.Fraction, counted.Fullness(b.Limit))
-		details = fmt.Sprintf("; route units: %d, certificates: %d", counted.Routes, output.Ingresses.CertificateFiles)
+		details = fmt.Sprintf("; route units: %d, certificates: %d", counted.Routes, output.Routes.CertificateFiles)
 		if u.Fraction > 0.5 {
 			details += "; largest consumer: namespace " + counted.LargestNamespace(b.Limit)
 		}

@@ -102,8 +102,8 @@ type BuiltOutput struct {
 	Table *routing.Table
 	// Prepared is the output as agents receive it. Its sequence is not set.
 	Prepared *fleet.Prepared
-	// Ingresses is what the output means for the owners of Ingresses.
-	Ingresses routes.StatusReport
+	// Routes is what the output means for the owners of Ingresses, Gateways and routes.
+	Routes routes.StatusReport
 	// Services are the backends that name a Service port. Reserved is copied from Attempt.Reserved.
 	Services render.ServiceBackends
 	Reserved addresses.Reserved

@@ -175,7 +175,7 @@ func (m *Machine) renderAgainAt() time.Time {
 	if m.base.output == nil {
 		return never
 	}
-	return earliest(m.base.output.Ingresses.RenderAgainAt, never)
+	return earliest(m.base.output.Routes.RenderAgainAt, never)
 }
 
 // Superseded returns the revisions that may be rendered although the cluster no longer has them. The Secrets that

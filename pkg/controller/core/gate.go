@@ -71,12 +71,12 @@ func (m *Machine) onCompared(tables Compared) {
 	// Skip refuseRemovals if refuseOmissions has refused, so that the operator need not override the same loss twice.
 	// The refusal of a new template may name only the omitted objects and not the loss, so both rules apply to it.
 	if m.limitsRemovals(ev) && (len(refusals) == 0 || m.changesKnownTemplate(ev)) {
-		for _, r := range refuseRemovals(tables, ev.output.Ingresses.NamesWithoutCertificate, policy.MaxRemovedPercent) {
+		for _, r := range refuseRemovals(tables, ev.output.Routes.NamesWithoutCertificate, policy.MaxRemovedPercent) {
 			refusals = append(refusals, m.explainDeletions(r))
 		}
 	}
 	if m.limitsRemovals(ev) && m.changesKnownTemplate(ev) {
-		refusals = append(refusals, refuseLostDefault(ev.output.Ingresses.LostDefaultCertificate)...)
+		refusals = append(refusals, refuseLostDefault(ev.output.Routes.LostDefaultCertificate)...)
 	}
 	refusals = append(m.refuseReinstalledCRDs(ev), refusals...)
 	for _, r := range refusals {
@@ -103,7 +103,7 @@ func (m *Machine) refuseOmissions(ev *evaluation, tables Compared) []refusal {
 	}
 	// Start with everything that the proposal loses, and subtract the losses that the omission did not cause: TLS names
 	// whose Secret is unusable, and whatever the reference still has (see runGate).
-	loss := routing.Lost(tables.Served, tables.Proposal).Without(routing.Loss{TLSNames: ev.output.Ingresses.NamesWithoutCertificate})
+	loss := routing.Lost(tables.Served, tables.Proposal).Without(routing.Loss{TLSNames: ev.output.Routes.NamesWithoutCertificate})
 	if tables.Reference != nil {
 		loss = loss.Without(loss.KeptBy(tables.Reference))
 	} else {

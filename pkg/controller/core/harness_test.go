@@ -438,7 +438,7 @@ func (h *harness) build(attempt build.Attempt) (modelOutput, build.Result) {
 
 	built := &build.BuiltOutput{ID: checkpoint.OutputID{PlanID: output.describe(true)}, Table: output.table(), Prepared: &fleet.Prepared{Output: &checkpoint.Output{Plan: &plan.Plan{}}}}
 	if slices.Contains(strings.Fields(output.template), "misspelled") {
-		built.Ingresses.LostDefaultCertificate = "Secret edge/typo"
+		built.Routes.LostDefaultCertificate = "Secret edge/typo"
 	}
 	h.outputs[built.ID] = output
 	inherits := slices.ContainsFunc(attempt.Validated, func(other *build.BuiltOutput) bool {

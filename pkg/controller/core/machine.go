@@ -278,7 +278,7 @@ func (m *Machine) intended() *build.BuiltOutput {
 // currentlyServed returns the baseline of the gate, or nil if it has yet to be read.
 func (m *Machine) currentlyServed() *build.Served {
 	if output := m.intended(); output != nil {
-		return &build.Served{Table: output.Table, Certificates: output.Ingresses.ServedCertificates, Owners: output.Ingresses.Owners}
+		return &build.Served{Table: output.Table, Certificates: output.Routes.ServedCertificates, Owners: output.Routes.Owners}
 	}
 	return m.served
 }

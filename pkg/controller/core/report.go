@@ -197,7 +197,7 @@ func (m *Machine) keptCertificates() (held []Held) {
 	if m.base.output == nil {
 		return nil
 	}
-	for secret, message := range m.base.output.Ingresses.KeptCertificates {
+	for secret, message := range m.base.output.Routes.KeptCertificates {
 		for _, key := range build.KeysOf([]render.ObjectRef{secret}, m.base.Objects) {
 			if c := m.changes[key]; c != nil && c.hold != nil {
 				continue

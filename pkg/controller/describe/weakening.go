@@ -12,11 +12,11 @@ import (
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
 
-// Weakenings lists the Ingresses whose routes an output protects less than before. changes are the inputs that changed
+// Weakenings lists the Ingresses and routes that an output protects less than before. changes are the inputs that changed
 // with the output. The entries are, in this order:
 //
-//   - The weakened Ingresses, in one entry for each namespace and one for the fleet's defaults.
-//   - An entry without Ingresses for each namespace that the comparison has skipped.
+//   - The weakened objects, in one entry for each namespace and one for the fleet's defaults.
+//   - An entry without objects for each namespace that the comparison has skipped.
 //   - An empty entry, if the comparison is incomplete.
 func Weakenings(d access.Difference, changes []render.ObjectChange) (entries []fencing.Weakening) {
 	for _, w := range attributeEdits(d.Weakened, changes) {
@@ -28,15 +28,15 @@ func Weakenings(d access.Difference, changes []render.ObjectChange) (entries []f
 		if entry.Truncated {
 			continue
 		}
-		next := fencing.WeakenedIngress{
+		next := fencing.WeakenedObject{
 			Name: textutil.Truncate(w.Subject().RowName(), maxChangeNameBytes), Before: w.Before.String(), After: w.After.String(),
 			Reason: w.Reason, FieldManager: authorOf(w, changes),
 		}
-		if slices.Contains(entry.Ingresses, next) {
+		if slices.Contains(entry.Objects, next) {
 			continue
 		}
-		if len(entry.Ingresses) < fencing.MaxChangeNames {
-			entry.Ingresses = append(entry.Ingresses, next)
+		if len(entry.Objects) < fencing.MaxChangeNames {
+			entry.Objects = append(entry.Objects, next)
 		} else {
 			entry.Truncated = true
 		}
@@ -50,7 +50,7 @@ func Weakenings(d access.Difference, changes []render.ObjectChange) (entries []f
 	return entries
 }
 
-// attributeEdits clears ByDefaults for each Ingress that was edited together with the fleet's defaults, so that it is
+// attributeEdits clears ByDefaults for each object that was edited together with the fleet's defaults, so that it is
 // listed by name. The map rows do not show which of the two edits weakened a route, so the tenant's edit could
 // otherwise hide in the entry for the defaults.
 func attributeEdits(all []access.Weakening, changes []render.ObjectChange) []access.Weakening {
@@ -79,7 +79,7 @@ func objectOf(c render.ObjectChange) model.Object {
 	return model.Object{Kind: cmp.Or(c.New, c.Old).GetKind(), Namespace: c.Key.Namespace, Name: c.Key.Name}
 }
 
-// authorOf returns the field manager whose edit weakened a route. Different Ingresses may serve the route before and
+// authorOf returns the field manager whose edit weakened a route. Different objects may serve the route before and
 // after, and a grant may open its Service to another namespace. The result is "" unless exactly one of those objects has changed.
 func authorOf(w access.Weakening, changes []render.ObjectChange) string {
 	var authors []string

@@ -196,7 +196,7 @@ func (l *loop) deploy(life lifetimes, e core.Record) error {
 		return fmt.Errorf("recording the intent for plan %s: %w", e.Output.ID.PlanID, err)
 	}
 	l.store.Recorded()
-	l.served.storeReport(&e.Output.Ingresses)
+	l.served.storeReport(&e.Output.Routes)
 	l.knowsServed = true
 	l.checkpoints = recovery.Checkpoints{}
 	return nil

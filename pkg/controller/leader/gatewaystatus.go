@@ -50,7 +50,7 @@ func (g *gatewayStatus) advance(recorded *gateway.Status, sequence uint64) *gate
 // gatewayStatusOf returns the status of the intended output, or nil. The repair of a held object is rendered as held
 // until its retry, but it has not failed, so it counts as waiting.
 func gatewayStatusOf(report *core.QueueReport) *gateway.Status {
-	rendered := report.Output.Ingresses.GatewayAPI
+	rendered := report.Output.Routes.GatewayAPI
 	var untried []model.Object
 	for _, h := range report.Held {
 		if h.Hash == "" && h.New != nil {

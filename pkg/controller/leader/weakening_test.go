@@ -44,7 +44,7 @@ func TestWeakenings_NameTheAuthorOfTheRightKind(t *testing.T) {
 	for name, want := range map[string]string{"web": "Ingress", "httproute:web": "HTTPRoute", "grpcroute:web": "GRPCRoute"} {
 		a := &access.Access{Object: model.ParseRowName("shop", name)}
 		entries := describe.Weakenings(access.Difference{Weakened: []access.Weakening{{Before: a, After: a}}}, changes)
-		if got := entries[0].Ingresses[0].FieldManager; got != want {
+		if got := entries[0].Objects[0].FieldManager; got != want {
 			t.Errorf("author of %s = %q, want %q", name, got, want)
 		}
 	}
@@ -59,7 +59,7 @@ func TestWeakenings_DefaultsHaveOneEntryAndHideNoEdit(t *testing.T) {
 	edited := &unstructured.Unstructured{Object: map[string]any{"apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": map[string]any{"namespace": "team-7", "name": "web"}}}
 	var got []string
 	for _, entry := range describe.Weakenings(d, []render.ObjectChange{{Key: render.KeyOf("ingresses", edited), New: edited}}) {
-		for _, i := range entry.Ingresses {
+		for _, i := range entry.Objects {
 			got = append(got, entry.Namespace+"/"+i.Name)
 		}
 	}

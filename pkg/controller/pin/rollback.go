@@ -17,7 +17,7 @@ import (
 // intent. If it is nil, or if only a later release can read either output, the change is marked as incomplete.
 //
 // The result has no stored inputs, so a leader that resumes cannot return to the replaced output. It also does not
-// list the Ingresses whose access has changed (AccessChanged), because the two outputs may come from different templates.
+// list the objects whose access has changed (AccessChanged), because the two outputs may come from different templates.
 func describeRollback(template *v1alpha1.HAProxyTemplateConfig, intent fencing.Intent, replaced *checkpoint.Output, pinned *recovery.Pinned) *fencing.IntentUpdate {
 	o := &fencing.IntentUpdate{
 		PlanID: pinned.PlanID(), Checksum: pinned.Checksum(), Previous: intent.Checksum,

@@ -78,7 +78,7 @@ func (m *Metrics) observeState(s State) {
 	}
 }
 
-func (m *Metrics) observeIngressProblems(report routes.StatusReport) {
+func (m *Metrics) observeProblems(report routes.StatusReport) {
 	m.Problems.Reset()
 	for _, p := range report.Problems {
 		m.Problems.WithLabelValues(string(p.Reason)).Inc()

@@ -25,21 +25,21 @@ const (
 	problemRepeatInterval = 50 * time.Minute
 	// problemEventInterval is the minimum time between two events. Thousands can be due at once.
 	problemEventInterval = 100 * time.Millisecond
-	// eventHostServed means that another namespace has released a host, so this Ingress now serves
+	// eventHostServed means that another namespace has released a host, so this object now serves
 	// it. It ends a HostTaken problem.
 	eventHostServed = "HostServed"
-	// eventProblemResolved means that the Ingress no longer has a problem with the reason of an earlier warning.
+	// eventProblemResolved means that the object no longer has a problem with the reason of an earlier warning.
 	eventProblemResolved = "ProblemResolved"
 )
 
-// problemReporter emits events about the problems of Ingresses, and likewise of Gateways and routes. One goroutine uses it.
+// problemReporter emits events about the problems of Ingresses, Gateways and routes. One goroutine uses it.
 //
 // A problem causes these events:
 //
 //  1. A warning once it has lasted for problemGrace, which is repeated while it lasts.
-//  2. When it ends after a warning about a host: HostServed, unless the Ingress's spec has changed or the host has
+//  2. When it ends after a warning about a host: HostServed, unless the object's spec has changed or the host has
 //     another problem.
-//  3. When it ends after any other warning: ProblemResolved, unless the Ingress has another problem with that reason.
+//  3. When it ends after any other warning: ProblemResolved, unless the object has another problem with that reason.
 type problemReporter struct {
 	template *v1alpha1.HAProxyTemplateConfig
 	events   EventRecorder
@@ -92,7 +92,7 @@ func (o *problemReporter) update(r routes.StatusReport) {
 	// stillPresent has the hostOnly and reasonOnly keys of the current problems.
 	stillPresent := map[problemKey]bool{}
 	for _, p := range r.Problems {
-		// Report a problem on its Ingress. Any other problem concerns an object that the template refers to, such as
+		// Report a problem on its Ingress, Gateway or route. Any other problem concerns an object that the template refers to, such as
 		// the default certificate, so report it on the template.
 		key := problemKey{o.template.UID, p}
 		state := &problemState{object: o.template, since: time.Now()}

@@ -169,7 +169,7 @@ func (r *Reporter) Report(ctx context.Context, s State) {
 	r.Metrics.observeState(s)
 	r.blocked.Store(s.Blocked != nil)
 	if s.Output != nil {
-		r.reportIngresses(s.Output)
+		r.reportRoutes(s.Output)
 	}
 	r.emitWarnings(s)
 	conditions := []metav1.Condition{
@@ -246,9 +246,9 @@ func (r *Reporter) ReportPinned(s State) {
 // minRecountInterval keeps the many steps of one change from each resolving the endpoints of all Services.
 const minRecountInterval = 10 * time.Second
 
-// reportIngresses reports the problems of an output and of its current endpoints, if they have changed. Streamed
+// reportRoutes reports the problems of an output and of its current endpoints, if they have changed. Streamed
 // endpoints do not wake the loop, so their problems can take about a minute to appear.
-func (r *Reporter) reportIngresses(output *build.BuiltOutput) {
+func (r *Reporter) reportRoutes(output *build.BuiltOutput) {
 	if output == r.lastOutput && time.Since(r.endpointsCountedAt) < minRecountInterval {
 		return
 	}
@@ -260,9 +260,9 @@ func (r *Reporter) reportIngresses(output *build.BuiltOutput) {
 	}
 	r.lastOutput = output
 	r.endpointProblems = endpointProblems
-	report := output.Ingresses
+	report := output.Routes
 	report.Problems = slices.Concat(report.Problems, endpointProblems)
-	r.Metrics.observeIngressProblems(report)
+	r.Metrics.observeProblems(report)
 	r.Ingresses.Report(report)
 }
 

@@ -165,14 +165,14 @@ func TestReporter_ReportsHTTPResourceProblems(t *testing.T) {
 func TestMetrics_CountIngressProblemsByReason(t *testing.T) {
 	m := NewMetrics(prometheus.NewRegistry())
 	taken := string(model.ReasonHostTaken)
-	m.observeIngressProblems(routes.StatusReport{Problems: []model.Problem{
+	m.observeProblems(routes.StatusReport{Problems: []model.Problem{
 		problem("shop", model.ReasonHostTaken, "one"), problem("blog", model.ReasonHostTaken, "two"), problem("blog", model.ReasonPathTaken, "three"),
 	}})
 	m.observeState(failedState("RenderFailed", ""))
 	if got := testutil.ToFloat64(m.Problems.WithLabelValues(taken)); got != 2 {
 		t.Errorf("got %v host problems while rendering is blocked, want 2", got)
 	}
-	m.observeIngressProblems(routes.StatusReport{})
+	m.observeProblems(routes.StatusReport{})
 	if got := testutil.CollectAndCount(m.Problems); got != 0 {
 		t.Errorf("got %d reasons after all problems were fixed, want 0", got)
 	}

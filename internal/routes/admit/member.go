@@ -1,6 +1,6 @@
-// Package admit decides between competitors: which revision of an Ingress counts, which namespace owns a host,
-// which Ingress gets a path, and which changes there is room for. A served host keeps its owner. Otherwise the older
-// Ingress wins.
+// Package admit decides between competitors: which revision of an object counts, which namespace owns a host,
+// which object gets a path, and which changes there is room for. A served host keeps its owner. Otherwise the older
+// object wins.
 package admit
 
 import (
@@ -11,8 +11,9 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 )
 
-// Ingress is an Ingress, a route or a Gateway of the fleet. It has a served revision, a pending revision or both, which are never merged.
-type Ingress struct {
+// Member is an Ingress, a route or a Gateway of the fleet. It has a served revision, a pending revision or both, which are
+// never merged.
+type Member struct {
 	// Declaration is the served revision or, if there is none, the same as Pending.
 	*parse.Declaration
 	Served bool
@@ -23,7 +24,7 @@ type Ingress struct {
 	// Withdrawn closes the served revision, because a held edit removes a path, changes a protection or leaves the fleet.
 	// For example, an edit that adds an allow list and exceeds the capacity must not leave the site public.
 	Withdrawn bool
-	// Rank is the index among all Ingresses, oldest first.
+	// Rank is the index among all members, oldest first.
 	Rank int
 	// Admitted are the drafts on hosts that the namespace may use. HasHost is true if there is such a host.
 	Admitted []*parse.Draft
@@ -32,22 +33,22 @@ type Ingress struct {
 	Aliases map[string]string
 }
 
-// Revisions pairs each rendered Ingress with its waiting or held revision, and adds the pending Ingresses for which inFleet
+// Revisions pairs each rendered object with its waiting or held revision, and adds the pending objects for which inFleet
 // is true. The result is sorted oldest first. It omits canary Ingresses, because one that is older than its main Ingress
 // would win its hosts and paths.
-func Revisions(rendered, waiting, held []*parse.Declaration, inFleet func(*parse.Declaration) bool, problems model.Problems) []*Ingress {
-	all := make([]*Ingress, 0, len(rendered))
+func Revisions(rendered, waiting, held []*parse.Declaration, inFleet func(*parse.Declaration) bool, problems model.Problems) []*Member {
+	all := make([]*Member, 0, len(rendered))
 	hasPending := make(map[model.Object]bool, len(held)+len(waiting))
 	for _, i := range slices.Concat(held, waiting) {
 		hasPending[i.Object] = true
 	}
-	edited := map[model.Object]*Ingress{}
+	edited := map[model.Object]*Member{}
 	for _, i := range rendered {
 		problems.Add(i.Problems...)
 		if i.Canary {
 			continue
 		}
-		served := &Ingress{Declaration: i, Served: true}
+		served := &Member{Declaration: i, Served: true}
 		all = append(all, served)
 		if hasPending[i.Object] {
 			edited[i.Object] = served
@@ -59,7 +60,7 @@ func Revisions(rendered, waiting, held []*parse.Declaration, inFleet func(*parse
 		if served := edited[p.Object]; served != nil {
 			served.addEdit(p, problems)
 		} else if p.inFleet {
-			all = append(all, &Ingress{Declaration: p.Declaration, Pending: p.Declaration, Held: p.held})
+			all = append(all, &Member{Declaration: p.Declaration, Pending: p.Declaration, Held: p.held})
 		}
 	}
 	for _, i := range held {
@@ -69,9 +70,9 @@ func Revisions(rendered, waiting, held []*parse.Declaration, inFleet func(*parse
 		addPending(pendingRevision{Declaration: i})
 	}
 
-	slices.SortFunc(all, func(a, b *Ingress) int { return parse.ByAge(a.Declaration, b.Declaration) })
-	for rank, i := range all {
-		i.Rank = rank
+	slices.SortFunc(all, func(a, b *Member) int { return parse.ByAge(a.Declaration, b.Declaration) })
+	for rank, m := range all {
+		m.Rank = rank
 	}
 	return all
 }
@@ -82,17 +83,17 @@ type pendingRevision struct {
 	inFleet bool
 }
 
-func (i *Ingress) addEdit(edit pendingRevision, problems model.Problems) {
+func (m *Member) addEdit(edit pendingRevision, problems model.Problems) {
 	edit.Declaration = edit.WithoutTypo() // a typo closes paths only once it is deployed
 	if edit.inFleet {
-		i.Pending = edit.Declaration
+		m.Pending = edit.Declaration
 	}
-	i.Held = edit.held
+	m.Held = edit.held
 	if edit.held {
-		i.Withdrawn = !edit.inFleet || removesPath(i.Declaration, edit.Declaration) || changesProtection(i.Declaration, edit.Declaration)
+		m.Withdrawn = !edit.inFleet || removesPath(m.Declaration, edit.Declaration) || changesProtection(m.Declaration, edit.Declaration)
 	}
-	if i.Withdrawn {
-		problems.Report(i.Origin, model.ReasonAccessRuleRejected,
+	if m.Withdrawn {
+		problems.Report(m.Origin, model.ReasonAccessRuleRejected,
 			"requests get 403 because the newest revision is held, and removes a path or adds or changes an access rule; see the ChangeHeld event")
 	}
 }
