@@ -78,7 +78,16 @@ func (r *renderState) validateRouteSettings() error {
 // CertificatesOf returns the value of Options.Certificates for an output whose StatusReport is not known, such as a
 // checkpoint. o may be nil.
 func CertificatesOf(o *checkpoint.Output) certificates.Served {
-	return certificates.Of(o)
+	if o == nil {
+		return certificates.Served{}
+	}
+
+	table := routing.Of(o, nil)
+	pathsByName := map[string][]string{}
+	for name := range table.TLSNames() {
+		pathsByName[name] = table.CertificatePaths(name)
+	}
+	return certificates.Of(o, pathsByName)
 }
 
 // maxRejected bounds the remembered files. It is several times the number of certificates that a fleet can serve.

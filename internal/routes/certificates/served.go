@@ -9,7 +9,6 @@ import (
 	"sync"
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
-	"github.com/holdfast-project/holdfast/internal/routes/routing"
 	"github.com/holdfast-project/holdfast/internal/routes/secrets"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 )
@@ -37,11 +36,9 @@ type certificateFile struct {
 	suffixed func() bool
 }
 
-// Of returns the certificates that the template function "ingress" added to an output. o may be nil.
-func Of(o *checkpoint.Output) Served {
-	if o == nil {
-		return Served{}
-	}
+// Of returns the certificates that the template function "ingress" added to an output. pathsByName has the output's
+// certificate files for each TLS name.
+func Of(o *checkpoint.Output, pathsByName map[string][]string) Served {
 	served := &servedCertificates{byHost: map[string][]*certificateFile{}}
 	// The copies of a certificate for different client CAs count as one file.
 	nameOf := func(file string) string { return secrets.TrustSuffix.ReplaceAllString(path.Base(file), ".pem") }
@@ -60,9 +57,8 @@ func Of(o *checkpoint.Output) Served {
 			served.defaultCert = byName[name]
 		}
 	}
-	table := routing.Of(o, nil)
-	for name := range table.TLSNames() {
-		for _, each := range table.CertificatePaths(name) {
+	for name, paths := range pathsByName {
+		for _, each := range paths {
 			if file := byName[nameOf(each)]; file != nil {
 				served.byHost[name] = append(served.byHost[name], file)
 			}
