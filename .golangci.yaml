@@ -58,8 +58,9 @@ linters:
           - "**/internal/views/served/*.go"
           - "**/internal/routes/**"
           - "**/internal/stored/fleetstatus/*.go"
-          - "**/internal/views/changelog/*.go"
-          - "**/pkg/controller/core/*.go"
+          - "**/internal/inspect/**"
+          - "**/internal/changelog/record/*.go"
+          - "**/pkg/controller/queue/*.go"
           - "!$test"
           allow:
           - k8s.io/client-go/util/cert
@@ -70,6 +71,18 @@ linters:
           - {pkg: k8s.io/klog, desc: pure packages must not perform I/O}
           - {pkg: net/http/httputil, desc: pure packages must not perform I/O}
           - {pkg: os/exec, desc: pure packages must not perform I/O}
+        # The prediction of "preview" is pure, although its package also reads and prints.
+        pure-preview:
+          list-mode: lax
+          files:
+          - "**/internal/cli/preview/*.go"
+          - "!**/internal/cli/preview/{cluster,files,print,settings}.go"
+          - "!$test"
+          deny:
+          - {pkg: k8s.io/client-go, desc: the prediction must not perform I/O}
+          - {pkg: k8s.io/klog, desc: the prediction must not perform I/O}
+          - {pkg: os, desc: the prediction must not perform I/O}
+          - {pkg: github.com/holdfast-project/holdfast/internal/cli, desc: the prediction must not perform I/O}
         # The stored format does not depend on Kubernetes libraries.
         stored-format:
           list-mode: lax
@@ -82,7 +95,7 @@ linters:
           - {pkg: k8s.io/, desc: convert Kubernetes objects in internal/stored/convert}
           - {pkg: sigs.k8s.io/, desc: convert Kubernetes objects in internal/stored/convert}
         # One rule for each group in internal. The group's doc.go explains it. A group imports only those before it:
-        # util, stored, endpoints, haproxy, routes, render, proxy, views, apiserver, issuer, cli.
+        # util, stored, endpoints, haproxy, routes, inspect, changelog, render, proxy, views, apiserver, issuer, cli.
         group-stored:
           list-mode: lax
           files: ["**/internal/stored/**", "**/pkg/apis/**", "!$test"]
@@ -124,6 +137,29 @@ linters:
           - github.com/holdfast-project/holdfast/pkg/apis/
           deny:
           - {pkg: github.com/holdfast-project/holdfast/, desc: see internal/routes/doc.go}
+        group-inspect:
+          list-mode: lax
+          files: ["**/internal/inspect/**", "!$test"]
+          allow:
+          - github.com/holdfast-project/holdfast/internal/endpoints$
+          - github.com/holdfast-project/holdfast/internal/haproxy/syntax
+          - github.com/holdfast-project/holdfast/internal/inspect/
+          - github.com/holdfast-project/holdfast/internal/routes/
+          - github.com/holdfast-project/holdfast/internal/stored/
+          - github.com/holdfast-project/holdfast/internal/util/
+          deny:
+          - {pkg: github.com/holdfast-project/holdfast/, desc: see internal/inspect/doc.go}
+        group-changelog:
+          list-mode: lax
+          files: ["**/internal/changelog/**", "!$test"]
+          allow:
+          - github.com/holdfast-project/holdfast/internal/changelog/
+          - github.com/holdfast-project/holdfast/internal/inspect/
+          - github.com/holdfast-project/holdfast/internal/stored/
+          - github.com/holdfast-project/holdfast/internal/util/
+          - github.com/holdfast-project/holdfast/pkg/apis/
+          deny:
+          - {pkg: github.com/holdfast-project/holdfast/, desc: see internal/changelog/doc.go}
         group-render:
           list-mode: lax
           files: ["**/internal/render/**", "!$test"]
@@ -131,6 +167,7 @@ linters:
           - github.com/holdfast-project/holdfast/internal/endpoints$
           - github.com/holdfast-project/holdfast/internal/endpoints/addresses
           - github.com/holdfast-project/holdfast/internal/haproxy/
+          - github.com/holdfast-project/holdfast/internal/inspect/
           - github.com/holdfast-project/holdfast/internal/routes
           - github.com/holdfast-project/holdfast/internal/render
           - github.com/holdfast-project/holdfast/internal/stored/
@@ -158,6 +195,7 @@ linters:
           allow:
           - github.com/holdfast-project/holdfast/internal/endpoints$
           - github.com/holdfast-project/holdfast/internal/haproxy/syntax
+          - github.com/holdfast-project/holdfast/internal/inspect/
           - github.com/holdfast-project/holdfast/internal/routes
           - github.com/holdfast-project/holdfast/internal/stored/
           - github.com/holdfast-project/holdfast/internal/util/
@@ -171,6 +209,8 @@ linters:
           allow:
           - github.com/holdfast-project/holdfast/generated/
           - github.com/holdfast-project/holdfast/internal/apiserver
+          - github.com/holdfast-project/holdfast/internal/changelog/
+          - github.com/holdfast-project/holdfast/internal/inspect/
           - github.com/holdfast-project/holdfast/internal/routes
           - github.com/holdfast-project/holdfast/internal/stored/
           - github.com/holdfast-project/holdfast/internal/util/
@@ -184,10 +224,11 @@ linters:
           files: ["**/internal/cli/**", "!$test", "!**/hack/**"]
           allow:
           - github.com/holdfast-project/holdfast/generated/
-          - github.com/holdfast-project/holdfast/internal/apiserver/logstore
+          - github.com/holdfast-project/holdfast/internal/changelog/
           - github.com/holdfast-project/holdfast/internal/cli
           - github.com/holdfast-project/holdfast/internal/endpoints$
           - github.com/holdfast-project/holdfast/internal/haproxy/
+          - github.com/holdfast-project/holdfast/internal/inspect/
           - github.com/holdfast-project/holdfast/internal/routes
           - github.com/holdfast-project/holdfast/internal/render$
           - github.com/holdfast-project/holdfast/internal/render/httpsource
@@ -253,18 +294,18 @@ linters:
           files: ["**/pkg/controller/replica/*.go", "**/pkg/controller/status/*.go", "**/pkg/controller/pin/*.go", "**/pkg/controller/describe/*.go", "!$test"]
           deny:
           - {pkg: github.com/holdfast-project/holdfast/pkg/controller/leader, desc: pass it in from the term}
-          - {pkg: github.com/holdfast-project/holdfast/pkg/controller/standin, desc: pass it in from the term}
+          - {pkg: github.com/holdfast-project/holdfast/pkg/controller/recoveryonly, desc: pass it in from the term}
           - {pkg: github.com/holdfast-project/holdfast/internal/views, desc: pass it in from the term}
           - {pkg: github.com/holdfast-project/holdfast/internal/apiserver, desc: pass it in from the term}
           - {pkg: github.com/holdfast-project/holdfast/internal/cli, desc: pass it in from the term}
           - {pkg: github.com/holdfast-project/holdfast/internal/proxy/agent/server, desc: pass it in from the term}
-        standin:
+        recoveryonly:
           list-mode: lax
-          files: ["**/pkg/controller/standin/*.go", "!$test"]
+          files: ["**/pkg/controller/recoveryonly/*.go", "!$test"]
           deny:
           - {pkg: github.com/holdfast-project/holdfast/pkg/controller/leader, desc: move shared code to package replica}
           - {pkg: github.com/holdfast-project/holdfast/pkg/controller/build, desc: the recovery controller never renders}
-          - {pkg: github.com/holdfast-project/holdfast/pkg/controller/core, desc: the recovery controller never renders}
+          - {pkg: github.com/holdfast-project/holdfast/pkg/controller/queue, desc: the recovery controller never renders}
           - {pkg: github.com/holdfast-project/holdfast/internal/render, desc: the recovery controller never renders}
         recovery:
           list-mode: lax

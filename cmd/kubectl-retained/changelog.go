@@ -8,9 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/holdfast-project/holdfast/internal/changelog/record"
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/history"
-	"github.com/holdfast-project/holdfast/internal/views/changelog"
 )
 
 const timeHelp = `A time is written as 2026-03-01T12:00:00Z, as a duration before now such as 90m,
@@ -54,7 +54,7 @@ func withNames(logs []*history.Log, report *cli.Report) []*history.Log {
 }
 
 // readKeys returns the public keys in a file, or those of the cluster if the name is empty.
-func (o *options) readKeys(ctx context.Context, file string) (keys changelog.Keys, err error) {
+func (o *options) readKeys(ctx context.Context, file string) (keys record.Keys, err error) {
 	if err := o.validate(ctx); err != nil {
 		return keys, err
 	}
@@ -69,7 +69,7 @@ func (o *options) readKeys(ctx context.Context, file string) (keys changelog.Key
 	if err != nil {
 		return keys, err
 	}
-	return changelog.ParseKeys(raw)
+	return record.ParseKeys(raw)
 }
 
 // revisionOptions holds the flags of the commands that read content from the change log.
@@ -100,7 +100,7 @@ func (r *revisionOptions) read(ctx context.Context, o *options, refs ...string) 
 		if err != nil {
 			return nil, err
 		}
-		if len(changelog.Verify(keys, log.Records, nil).Problems) > 0 {
+		if len(record.Verify(keys, log.Records, nil).Problems) > 0 {
 			return nil, fmt.Errorf("the change log of %s failed verification; run history --verify for details", log)
 		}
 	}

@@ -18,7 +18,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/cli/dryrun"
-	"github.com/holdfast-project/holdfast/internal/cli/previewio"
+	"github.com/holdfast-project/holdfast/internal/cli/preview"
 	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
 )
 
@@ -107,11 +107,11 @@ func (m *manifestOptions) request(o *options, template string) (r dryrun.Request
 	if path, err := exec.LookPath(cmp.Or(m.haproxy, "haproxy")); err == nil {
 		r.HAProxy, _ = filepath.Abs(path) // HAProxy runs in another directory
 	}
-	r.Files, err = previewio.ReadManifests(&cli.Files{Paths: o.files, Stdin: o.In})
+	r.Files, err = preview.ReadManifests(&cli.Files{Paths: o.files, Stdin: o.In})
 	if err != nil {
 		return r, err
 	}
-	r.Base, err = previewio.ReadManifests(&cli.Files{Paths: m.base, Stdin: o.In})
+	r.Base, err = preview.ReadManifests(&cli.Files{Paths: m.base, Stdin: o.In})
 	if err != nil {
 		return r, err
 	}

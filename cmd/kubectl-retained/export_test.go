@@ -12,7 +12,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holdfast-project/holdfast/internal/views/changelog"
+	"github.com/holdfast-project/holdfast/internal/changelog/record"
 )
 
 // export exports a checkpoint as an auditor, and returns the export's path.
@@ -67,7 +67,7 @@ func TestVerifyKey_RejectsAnyModification(t *testing.T) {
 		t.Fatal(err)
 	}
 	l.expect(command, 0, "")
-	write(t, l.keyFile, string(changelog.NewSigner([32]byte{2}).Keys().PEM()))
+	write(t, l.keyFile, string(record.NewSigner([32]byte{2}).Keys().PEM()))
 	l.expect(command, 1, "verifying the attestation")
 }
 
@@ -91,20 +91,20 @@ func TestVerifyKey_RejectsAddedArchiveMembers(t *testing.T) {
 func TestVerifyKey_ComparesExportWithWhatTheServerSaw(t *testing.T) {
 	l := newFakeLog(t)
 	dir := l.export("export", 0)
-	subject := changelog.Digest([]byte(read(t, dir+"/SHA256SUMS")))
+	subject := record.Digest([]byte(read(t, dir+"/SHA256SUMS")))
 	for _, tc := range []struct {
-		edit func(*changelog.Attestation)
+		edit func(*record.Attestation)
 		code int
 		want string
 	}{
 		{nil, 0, "unchanged"},
 		{nil, 0, "is Verified."},
-		{func(a *changelog.Attestation) { a.Time = a.Time.Add(time.Hour) }, 1, "is dated"},
-		{func(a *changelog.Attestation) { a.Created = a.Created.Add(time.Hour) }, 1, "creation time"},
-		{func(a *changelog.Attestation) { a.PlanID = "other" }, 1, "identity"},
-		{func(a *changelog.Attestation) { a.Files[0].Digest = subject }, 1, "differs from the attestation"},
-		{func(a *changelog.Attestation) { a.Verified = metav1.ConditionFalse }, 1, "Damaged"},
-		{func(a *changelog.Attestation) { a.Verified = metav1.ConditionUnknown }, 2, "Unknown"},
+		{func(a *record.Attestation) { a.Time = a.Time.Add(time.Hour) }, 1, "is dated"},
+		{func(a *record.Attestation) { a.Created = a.Created.Add(time.Hour) }, 1, "creation time"},
+		{func(a *record.Attestation) { a.PlanID = "other" }, 1, "identity"},
+		{func(a *record.Attestation) { a.Files[0].Digest = subject }, 1, "differs from the attestation"},
+		{func(a *record.Attestation) { a.Verified = metav1.ConditionFalse }, 1, "Damaged"},
+		{func(a *record.Attestation) { a.Verified = metav1.ConditionUnknown }, 2, "Unknown"},
 	} {
 		l.editAttestation = tc.edit
 		write(t, dir+"/attestation.json", string(l.attest(l.checkpoints.Items[1].Name, subject)))

@@ -15,9 +15,9 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holdfast-project/holdfast/internal/routes/routing"
+	"github.com/holdfast-project/holdfast/internal/changelog/record"
+	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
-	"github.com/holdfast-project/holdfast/internal/views/changelog"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -26,14 +26,14 @@ import (
 type fakeLog struct {
 	t            *testing.T
 	url, keyFile string
-	signer       *changelog.Signer
+	signer       *record.Signer
 	records      []*views.ChangeRecord
 	contents     map[string][]byte
 	checkpoints  views.RetainedCheckpointList
 	// forbidden is the resource or subresource that the user may not read.
 	forbidden string
 	// editAttestation is applied to each attestation before it is signed.
-	editAttestation func(*changelog.Attestation)
+	editAttestation func(*record.Attestation)
 }
 
 // minute returns the time of a record in the fake log.
@@ -41,7 +41,7 @@ func minute(n int) time.Time { return time.Date(2025, 3, 1, 12, n, 0, 5e8, time.
 
 func newFakeLog(t *testing.T) *fakeLog {
 	t.Helper()
-	l := &fakeLog{t: t, signer: changelog.NewSigner([32]byte{1}), contents: map[string][]byte{}, keyFile: filepath.Join(t.TempDir(), "key")}
+	l := &fakeLog{t: t, signer: record.NewSigner([32]byte{1}), contents: map[string][]byte{}, keyFile: filepath.Join(t.TempDir(), "key")}
 	write(t, l.keyFile, string(l.signer.Keys().PEM()))
 	_, list, _ := runPlugin(t, "", "kubectl-retained", "verify", "-f", testdataDir+"healthy.yaml", "-o", "json")
 	if err := json.Unmarshal([]byte(list), &l.checkpoints); err != nil {
@@ -67,18 +67,18 @@ func newFakeLog(t *testing.T) *fakeLog {
 // deploy records that pay.example leads to a backend.
 func (l *fakeLog) deploy(at int, backend string, withContent bool) {
 	change := views.Change{
-		Type: views.ChangeDeployed, Summary: "1 route changed", Checksum: changelog.Digest([]byte(backend)), Outcome: views.OutcomeRetained,
+		Type: views.ChangeDeployed, Summary: "1 route changed", Checksum: record.Digest([]byte(backend)), Outcome: views.OutcomeRetained,
 		Reported: &views.ReportedChange{Time: metav1.NewTime(minute(at)), Causes: []views.ChangedObject{{Kind: "Ingress", Namespace: "web", Name: "pay", FieldManager: "argocd"}}},
 	}
-	content := changelog.Content{
+	content := record.Content{
 		Checksum:     change.Checksum,
 		Files:        map[string][]byte{plan.ConfigPath: []byte("backend " + backend + "\n"), "maps/prefix.map": []byte("pay.example/ " + backend + "\n")},
-		Routes:       []routing.Route{{Map: "maps/prefix.map", Key: "pay.example/", Backend: backend}},
+		Routes:       []contents.Route{{Map: "maps/prefix.map", Key: "pay.example/", Backend: backend}},
 		Certificates: map[string]string{"pay.example": change.Checksum},
 	}
 	raw := content.Encode([16]byte{})
 	if withContent {
-		change.Content = &views.RecordedContent{Checksum: change.Checksum, Digest: changelog.Digest(raw)}
+		change.Content = &views.RecordedContent{Checksum: change.Checksum, Digest: record.Digest(raw)}
 	} else {
 		change.Outcome = views.OutcomeAcknowledged
 		change.NoContent = "it had no checkpoint"
@@ -89,23 +89,23 @@ func (l *fakeLog) deploy(at int, backend string, withContent bool) {
 func (l *fakeLog) append(at int, change views.Change) *views.ChangeRecord {
 	change.Time = metav1.NewMicroTime(minute(at))
 	change.Template.Name = "web"
-	chain := changelog.ChainOf(&change)
+	chain := record.ChainOf(&change)
 	var last *views.ChangeRecord
 	for _, r := range l.records {
 		if r.Status.Link.Chain == chain {
 			last = r
 		}
 	}
-	record, err := l.signer.Sign(change, changelog.NextLink(changelog.Fleet{Namespace: "edge", NamespaceUID: "uid", Template: "web"}, chain, last))
+	signed, err := l.signer.Sign(change, record.NextLink(record.Fleet{Namespace: "edge", NamespaceUID: "uid", Template: "web"}, chain, last))
 	if err != nil {
 		l.t.Fatal(err)
 	}
-	l.records = append(l.records, record)
-	return record
+	l.records = append(l.records, signed)
+	return signed
 }
 
 func (l *fakeLog) head() string {
-	return changelog.Verify(l.signer.Keys(), l.records, nil).Head.String()
+	return record.Verify(l.signer.Keys(), l.records, nil).Head.String()
 }
 
 func (l *fakeLog) serve(w http.ResponseWriter, r *http.Request, stored http.Handler) {
@@ -133,10 +133,10 @@ func (l *fakeLog) serve(w http.ResponseWriter, r *http.Request, stored http.Hand
 }
 
 func (l *fakeLog) attest(name, subject string) []byte {
-	var a *changelog.Attestation
+	var a *record.Attestation
 	for i := range l.checkpoints.Items {
 		if v := &l.checkpoints.Items[i]; v.Name == name {
-			a = changelog.AttestationOf(v, subject, time.Now())
+			a = record.AttestationOf(v, subject, time.Now())
 		}
 	}
 	if l.editAttestation != nil {

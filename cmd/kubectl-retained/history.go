@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/holdfast-project/holdfast/internal/changelog/record"
 	"github.com/holdfast-project/holdfast/internal/cli/compare"
 	"github.com/holdfast-project/holdfast/internal/cli/history"
-	"github.com/holdfast-project/holdfast/internal/views/changelog"
 )
 
 const historyHelp = `Show the change log of each fleet, newest first: deployments and their causes,
@@ -141,9 +141,9 @@ func optionalTime(text string) (time.Time, error) {
 }
 
 func (h *historyOptions) runVerify(ctx context.Context, template string) (err error) {
-	var last changelog.Head
+	var last record.Head
 	if h.head != "" {
-		if last, err = changelog.ParseHead(h.head); err != nil {
+		if last, err = record.ParseHead(h.head); err != nil {
 			return err
 		}
 	}

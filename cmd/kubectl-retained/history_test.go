@@ -8,7 +8,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holdfast-project/holdfast/internal/views/changelog"
+	"github.com/holdfast-project/holdfast/internal/changelog/record"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -77,7 +77,7 @@ func TestHistory_VerifyDetectsTampering(t *testing.T) {
 		"truncated":     func(l *fakeLog) { l.records = l.records[:7] },
 		"erased":        func(l *fakeLog) { l.records = nil },
 		"another key": func(l *fakeLog) {
-			l.signer = changelog.NewSigner([32]byte{2})
+			l.signer = record.NewSigner([32]byte{2})
 			l.deploy(55, "forged", true)
 		},
 	} {
@@ -119,12 +119,12 @@ func TestConfigAt_SelectsTheRecordOfThatMoment(t *testing.T) {
 func TestConfigAt_NeverPrintsOtherContent(t *testing.T) {
 	l := newFakeLog(t)
 	const command = "config --at 2025-03-01T12:15:00Z"
-	record := l.records[1]
-	l.contents[record.Name] = l.contents[l.records[0].Name]
+	signed := l.records[1]
+	l.contents[signed.Name] = l.contents[l.records[0].Name]
 	l.expect(command, exitError, "verifying the content")
-	record.Status.Content = l.records[0].Status.Content
+	signed.Status.Content = l.records[0].Status.Content
 	l.expect(command+" --key KEY", exitError, "failed verification")
-	delete(l.contents, record.Name)
+	delete(l.contents, signed.Name)
 	l.expect(command, exitError, "has no content")
 	l.expect("history -p", 0, "no diff")
 	l.records = slices.Delete(l.records, 1, 2)
@@ -145,8 +145,8 @@ func TestConfigAt_RefusesAnOutputThatWasReplacedDuringAGap(t *testing.T) {
 
 func TestConfigAt_RefusesAPeriodWhoseRecordsWereLost(t *testing.T) {
 	l := newFakeLog(t)
-	gap := l.append(55, views.Change{Type: views.ChangeGap, Reason: changelog.ReasonRecordsLost})
-	gap.Status.Link = changelog.NextLink(changelog.FleetOf(gap), views.ChainDeployments, l.records[7])
+	gap := l.append(55, views.Change{Type: views.ChangeGap, Reason: record.ReasonRecordsLost})
+	gap.Status.Link = record.NextLink(record.FleetOf(gap), views.ChainDeployments, l.records[7])
 	l.expect("config --at now", exitError, "is damaged")
 	l.expect("config --at 2025-03-01T12:15:00Z", 0, "backend blog")
 	l.deploy(56, "next", true)
@@ -156,10 +156,10 @@ func TestConfigAt_RefusesAPeriodWhoseRecordsWereLost(t *testing.T) {
 func TestHistory_VerifyFailsForRecordsLostSinceTheLastAudit(t *testing.T) {
 	l := newFakeLog(t)
 	before := l.head()
-	l.append(55, views.Change{Type: views.ChangeGap, Reason: changelog.ReasonRecordsLost, Gap: &views.Period{To: metav1.NewTime(minute(55))}})
+	l.append(55, views.Change{Type: views.ChangeGap, Reason: record.ReasonRecordsLost, Gap: &views.Period{To: metav1.NewTime(minute(55))}})
 	l.expect("history --verify --key KEY", 1, "head "+l.head())
 	l.expect("history --verify --key KEY --head "+before, 1, "records were removed")
-	l.expect("history --verify --key KEY --head "+l.head(), 0, changelog.ReasonRecordsLost)
+	l.expect("history --verify --key KEY --head "+l.head(), 0, record.ReasonRecordsLost)
 }
 
 func TestConfigAt_WarnsIfNoProxyRanTheOutputYet(t *testing.T) {

@@ -9,8 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/holdfast-project/holdfast/internal/cli"
-	"github.com/holdfast-project/holdfast/internal/cli/previewio"
-	"github.com/holdfast-project/holdfast/internal/routes/preview"
+	"github.com/holdfast-project/holdfast/internal/cli/preview"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -61,7 +60,7 @@ func newPreviewCommand(o *options) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				request.Settings, err = previewio.ParseSettings(cmd.Context(), content)
+				request.Settings, err = preview.ParseSettings(cmd.Context(), content)
 				if err != nil {
 					return fmt.Errorf("reading %s: %w", valuesFile, err)
 				}
@@ -69,7 +68,7 @@ func newPreviewCommand(o *options) *cobra.Command {
 			if !o.allNamespaces {
 				request.Namespace = *o.config.Namespace
 			}
-			request.Validate = func(config *v1alpha1.IngressConfig) error { return previewio.ValidateSettings(cmd.Context(), config) }
+			request.Validate = func(config *v1alpha1.IngressConfig) error { return preview.ValidateSettings(cmd.Context(), config) }
 			request.Now = time.Now()
 			in, err := o.previewInput(cmd.Context(), &request)
 			if err != nil {
@@ -85,7 +84,7 @@ func newPreviewCommand(o *options) *cobra.Command {
 			case report.Incomplete:
 				*o.exitCode = 2
 			}
-			return previewio.Print(o.Out, report, o.output)
+			return preview.Print(o.Out, report, o.output)
 		},
 	}
 	o.addFlags(cmd, "Check", "table", "json", "values")
@@ -99,7 +98,7 @@ func newPreviewCommand(o *options) *cobra.Command {
 
 func (o *options) previewInput(ctx context.Context, request *preview.Request) (*preview.Input, error) {
 	if o.fromFiles() {
-		return previewio.ReadFiles(&cli.Files{Paths: o.files, Stdin: o.In, Namespace: *o.config.Namespace})
+		return preview.ReadFiles(&cli.Files{Paths: o.files, Stdin: o.In, Namespace: *o.config.Namespace})
 	}
 	cluster, err := o.cluster()
 	if err != nil {
@@ -107,5 +106,5 @@ func (o *options) previewInput(ctx context.Context, request *preview.Request) (*
 	}
 	ctx, stop := signalContext(ctx)
 	defer stop()
-	return previewio.ReadCluster(ctx, cluster, request)
+	return preview.ReadCluster(ctx, cluster, request)
 }

@@ -14,8 +14,8 @@ import (
 
 	"sigs.k8s.io/yaml"
 
+	"github.com/holdfast-project/holdfast/internal/cli/preview"
 	"github.com/holdfast-project/holdfast/internal/routes"
-	"github.com/holdfast-project/holdfast/internal/routes/preview"
 )
 
 // nginxIngress returns an Ingress for "namespace/name" that routes "host/path" to the Service web.

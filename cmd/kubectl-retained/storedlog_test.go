@@ -8,8 +8,8 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 
-	"github.com/holdfast-project/holdfast/internal/apiserver/logstore"
-	"github.com/holdfast-project/holdfast/internal/views/changelog"
+	"github.com/holdfast-project/holdfast/internal/changelog/record"
+	"github.com/holdfast-project/holdfast/internal/changelog/store"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/fakesecrets"
 )
@@ -17,9 +17,9 @@ import (
 func TestHistory_ReadsAndVerifiesTheLogsSecrets(t *testing.T) {
 	l := newFakeLog(t)
 	secrets := fakesecrets.New()
-	store := logstore.New(logstore.Options{Secrets: secrets, Now: time.Now})
+	stored := store.New(store.Options{Secrets: secrets, Now: time.Now})
 	for _, r := range l.records {
-		if err := store.Append(t.Context(), changelog.FleetOf(r), logstore.Entry{Change: r.Status.Change}); err != nil {
+		if err := stored.Append(t.Context(), record.FleetOf(r), store.Entry{Change: r.Status.Change}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -39,16 +39,16 @@ func TestHistory_ReadsAndVerifiesTheLogsSecrets(t *testing.T) {
 	}
 	l.expect("history -f "+dir, 0, "a map was modified")
 	l.expect("history --verify --key KEY -f "+dir, 1, "unknown key")
-	write(t, l.keyFile, string(store.Keys().PEM()))
-	l.expect("history --verify --key KEY -f "+dir, 0, "head "+store.Head(changelog.FleetOf(l.records[0])).String())
+	write(t, l.keyFile, string(stored.Keys().PEM()))
+	l.expect("history --verify --key KEY -f "+dir, 0, "head "+stored.Head(record.FleetOf(l.records[0])).String())
 }
 
 func TestDiff_ReportsASecretFileBetweenTwoMoments(t *testing.T) {
 	l := newFakeLog(t)
 	for i, version := range []string{"old", "new"} {
-		raw := (&changelog.Content{Versions: map[string]string{"users": version}}).Encode([16]byte{})
-		record := l.append(57+i, views.Change{Type: views.ChangeDeployed, Content: &views.RecordedContent{Digest: changelog.Digest(raw)}})
-		l.contents[record.Name] = raw
+		raw := (&record.Content{Versions: map[string]string{"users": version}}).Encode([16]byte{})
+		signed := l.append(57+i, views.Change{Type: views.ChangeDeployed, Content: &views.RecordedContent{Digest: record.Digest(raw)}})
+		l.contents[signed.Name] = raw
 	}
 	l.expect("diff 2025-03-01T12:57:30Z now", 1, "* users: changed")
 }

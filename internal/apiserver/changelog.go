@@ -13,10 +13,10 @@ import (
 	"k8s.io/client-go/kubernetes"
 	restclient "k8s.io/client-go/rest"
 
-	"github.com/holdfast-project/holdfast/internal/apiserver/logstore"
 	"github.com/holdfast-project/holdfast/internal/apiserver/recorder"
 	"github.com/holdfast-project/holdfast/internal/apiserver/viewfeed"
-	"github.com/holdfast-project/holdfast/internal/views/changelog"
+	"github.com/holdfast-project/holdfast/internal/changelog/record"
+	"github.com/holdfast-project/holdfast/internal/changelog/store"
 )
 
 // ChangeLogOptions configures the change log.
@@ -25,7 +25,7 @@ type ChangeLogOptions struct {
 	Namespace string
 	// KeyFile is the path of the signing key. If it is empty, the key is generated.
 	KeyFile string
-	changelog.Limits
+	record.Limits
 }
 
 func (o *ChangeLogOptions) addFlags(fs *pflag.FlagSet) {
@@ -64,7 +64,7 @@ func (o *Options) newRecorder(cluster *restclient.Config, caches *viewfeed.Views
 	if err != nil {
 		return nil, fmt.Errorf("creating the recorder's client: %w", err)
 	}
-	secrets, err := logstore.NewSecrets(cluster, o.ChangeLog.Namespace)
+	secrets, err := store.NewSecrets(cluster, o.ChangeLog.Namespace)
 	if err != nil {
 		return nil, fmt.Errorf("creating the change log's client: %w", err)
 	}

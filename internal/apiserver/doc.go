@@ -13,6 +13,6 @@
 // Views are computed in memory. The server writes only the objects that select the active replica
 // (see package active) and the change log (see package recorder).
 //
-// This group holds the I/O around the views: watches, caches and the change log's storage. It may import views,
-// stored, routes, the API packages and util, but no code that renders or deploys.
+// This group holds the I/O around the views: watches, caches and the writer of the change log. It may import views,
+// changelog, inspect, stored, routes, the API packages and util, but no code that renders or deploys.
 package apiserver

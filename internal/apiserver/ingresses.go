@@ -9,7 +9,7 @@ import (
 	"k8s.io/client-go/kubernetes"
 	restclient "k8s.io/client-go/rest"
 
-	"github.com/holdfast-project/holdfast/internal/apiserver/ingressfeed"
+	"github.com/holdfast-project/holdfast/internal/apiserver/routefeed"
 	"github.com/holdfast-project/holdfast/internal/apiserver/viewcache"
 	"github.com/holdfast-project/holdfast/internal/apiserver/viewfeed"
 	"github.com/holdfast-project/holdfast/internal/views/served"
@@ -18,11 +18,11 @@ import (
 )
 
 // newIngressFeed returns nil if ServedIngresses are disabled.
-func (o *Options) newIngressFeed(cluster *restclient.Config, caches *viewfeed.Views) (*ingressfeed.Feed, error) {
+func (o *Options) newIngressFeed(cluster *restclient.Config, caches *viewfeed.Views) (*routefeed.Feed, error) {
 	if len(o.IngressFleets) == 0 {
 		return nil, nil
 	}
-	grants, err := ingressfeed.ParseGrants(o.IngressFleets)
+	grants, err := routefeed.ParseGrants(o.IngressFleets)
 	if err != nil {
 		return nil, fmt.Errorf("--ingress-fleets: %w", err)
 	}
@@ -35,7 +35,7 @@ func (o *Options) newIngressFeed(cluster *restclient.Config, caches *viewfeed.Vi
 	if err != nil {
 		return nil, fmt.Errorf("creating the client for the Gateway API: %w", err)
 	}
-	return ingressfeed.New(client, dynamicClient, grants, caches), nil
+	return routefeed.New(client, dynamicClient, grants, caches), nil
 }
 
 // servedStorage returns the storage for the views of Ingresses or routes. A view is in a tenant's namespace, but any fleet may

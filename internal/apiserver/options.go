@@ -17,8 +17,8 @@ import (
 	netutils "k8s.io/utils/net"
 
 	"github.com/holdfast-project/holdfast/internal/apiserver/active"
+	"github.com/holdfast-project/holdfast/internal/changelog/record"
 	"github.com/holdfast-project/holdfast/internal/util/kubeconfig"
-	"github.com/holdfast-project/holdfast/internal/views/changelog"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -85,7 +85,7 @@ func NewOptions() *Options {
 		Authorization:  genericoptions.NewDelegatingAuthorizationOptions().WithAlwaysAllowPaths(discoveryPaths...),
 		Audit:          genericoptions.NewAuditOptions(),
 		Active:         active.NewSettings(),
-		ChangeLog:      ChangeLogOptions{Limits: changelog.DefaultLimits()},
+		ChangeLog:      ChangeLogOptions{Limits: record.DefaultLimits()},
 		ShutdownDelay:  defaultShutdownDelay,
 	}
 }

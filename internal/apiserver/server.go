@@ -24,8 +24,8 @@ import (
 
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned"
 	"github.com/holdfast-project/holdfast/internal/apiserver/active"
-	"github.com/holdfast-project/holdfast/internal/apiserver/ingressfeed"
 	"github.com/holdfast-project/holdfast/internal/apiserver/recorder"
+	"github.com/holdfast-project/holdfast/internal/apiserver/routefeed"
 	"github.com/holdfast-project/holdfast/internal/apiserver/viewfeed"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
@@ -68,7 +68,7 @@ type server struct {
 	// recorder is nil if the change log is disabled.
 	recorder *recorder.Recorder
 	// ingresses is nil if ServedIngresses are disabled.
-	ingresses *ingressfeed.Feed
+	ingresses *routefeed.Feed
 }
 
 // install creates the generic API server and installs the API group.

@@ -15,7 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	kjson "sigs.k8s.io/json"
 
-	"github.com/holdfast-project/holdfast/internal/apiserver/logstore"
+	"github.com/holdfast-project/holdfast/internal/changelog/store"
 	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
@@ -175,7 +175,7 @@ func (in *Input) decode(raw json.RawMessage, known *inventory.Resource, where st
 		return err
 	}
 	if secret, ok := object.(*corev1.Secret); ok {
-		if records := logstore.RecordsIn(secret); records != nil {
+		if records := store.RecordsIn(secret); records != nil {
 			return in.addStoredRecords(records)
 		}
 	}

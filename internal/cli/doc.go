@@ -16,7 +16,7 @@
 //   - Condition timestamps come from managedFields, which kubectl omits by default. Without them,
 //     creation timestamps are used.
 //
-// This group may import views, stored, routes, haproxy, apiserver/logstore, package endpoints, the
+// This group may import views, stored, routes, inspect, haproxy, changelog, package endpoints, the
 // Ingress library, the API packages, the embedded CRD and util, but no code that deploys. Only package dryrun may import the renderer, so
 // that the other commands work whatever a template does.
 package cli

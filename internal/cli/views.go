@@ -17,11 +17,11 @@ import (
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/client-go/rest"
 
+	"github.com/holdfast-project/holdfast/internal/changelog/record"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
-	"github.com/holdfast-project/holdfast/internal/views/changelog"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/internal/views/served"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -362,11 +362,11 @@ func (c *Cluster) Records(ctx context.Context, template string) ([]*views.Change
 
 // PublicKeys returns the keys with which the API server signs, and has signed, records and
 // attestations. All fleets of an installation share them.
-func (c *Cluster) PublicKeys(ctx context.Context) (keys changelog.Keys, err error) {
+func (c *Cluster) PublicKeys(ctx context.Context) (keys record.Keys, err error) {
 	// The namespace is only used for authorization, and the name is ignored.
 	raw, err := BodyOf(c.Subresource(cmp.Or(c.Namespace, metav1.NamespaceDefault), IntentViews, "any", "publickey").Do(ctx))
 	if err != nil {
 		return keys, fmt.Errorf("reading the public key: %w", err)
 	}
-	return changelog.ParseKeys(raw)
+	return record.ParseKeys(raw)
 }

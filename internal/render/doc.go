@@ -17,6 +17,6 @@
 // Limitations: except for certificates, file names are fixed by the HAProxyTemplateConfig. A
 // render fails if it takes longer than Timeout or if its output is larger than the agents accept.
 //
-// This group also holds the sources of a render's inputs (watches, httpsource). It may import routes, stored, haproxy,
+// This group also holds the sources of a render's inputs (watches, httpsource). It may import routes, inspect, stored, haproxy,
 // pkg/apis, util, and the pure packages of endpoints.
 package render

@@ -8,11 +8,11 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/routes"
 	"github.com/holdfast-project/holdfast/internal/routes/certificates"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
-	"github.com/holdfast-project/holdfast/internal/routes/routing"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/internal/routes/secrets"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
@@ -82,7 +82,7 @@ func CertificatesOf(o *checkpoint.Output) certificates.Served {
 		return certificates.Served{}
 	}
 
-	table := routing.Of(o, nil)
+	table := contents.Of(o, nil)
 	pathsByName := map[string][]string{}
 	for name := range table.TLSNames() {
 		pathsByName[name] = table.CertificatePaths(name)
@@ -141,7 +141,7 @@ type Refusal struct {
 
 // Admit returns a refusal for each of the changes in a snapshot that routes.Decider.Admit refuses. It renders nothing,
 // and applies only to a template that sets an Ingress class. served may be nil, and storedLimit is in bytes.
-func (r *Renderer) Admit(s Snapshot, changes []ObjectChange, served *routing.Table, storedLimit int) map[ObjectKey]Refusal {
+func (r *Renderer) Admit(s Snapshot, changes []ObjectChange, served *contents.Table, storedLimit int) map[ObjectKey]Refusal {
 	if r.ingress.Options.Class == "" {
 		return nil
 	}

@@ -4,15 +4,15 @@ import (
 	"sync"
 
 	"github.com/holdfast-project/holdfast/internal/routes/admit"
-	"github.com/holdfast-project/holdfast/internal/routes/lookup"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
+	"github.com/holdfast-project/holdfast/internal/routes/resolve"
 )
 
 // refuseBreakage refuses the edits that would take a working path offline, and returns the other changes.
 func (d *Decider) refuseBreakage(in *Input, changed []changedMember) (refused []Refusal, others []changedMember) {
-	objects := sync.OnceValue(func() *lookup.Input {
-		return &lookup.Input{Services: lookup.NewServices(in.Services, nil, nil), Options: &d.Options}
+	objects := sync.OnceValue(func() *resolve.Input {
+		return &resolve.Input{Services: resolve.NewServices(in.Services, nil, nil), Options: &d.Options}
 	})
 	for _, i := range changed {
 		problem := admit.Breakage(i.inBase, i.Declaration, func(c *parse.Draft) error { return backendErr(objects(), c) })
@@ -26,7 +26,7 @@ func (d *Decider) refuseBreakage(in *Input, changed []changedMember) (refused []
 }
 
 // reportBreakage adds the cause of each such hold to the problems, which are stored with the output and so outlast events.
-func reportBreakage(objects *lookup.Input, problems model.Problems) {
+func reportBreakage(objects *resolve.Input, problems model.Problems) {
 	for _, m := range objects.Members {
 		if !m.Served || !m.Held || m.Pending == nil {
 			continue
@@ -40,7 +40,7 @@ func reportBreakage(objects *lookup.Input, problems model.Problems) {
 }
 
 // backendErr returns an error if the Service port of a draft cannot get requests.
-func backendErr(objects *lookup.Input, c *parse.Draft) error {
+func backendErr(objects *resolve.Input, c *parse.Draft) error {
 	switch {
 	case objects.Resolves(c.Target(), c.To.Port):
 		return nil

@@ -12,10 +12,10 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/admit"
 	"github.com/holdfast-project/holdfast/internal/routes/certificates"
 	"github.com/holdfast-project/holdfast/internal/routes/gateway"
-	"github.com/holdfast-project/holdfast/internal/routes/lookup"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 	"github.com/holdfast-project/holdfast/internal/routes/protect"
+	"github.com/holdfast-project/holdfast/internal/routes/resolve"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/internal/routes/secrets"
 	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
@@ -91,19 +91,19 @@ func (d *Decider) Decide(in *Input) *Result {
 	hosts := admit.AssignHosts(members, rendered, in.Owners, admit.Gateways{Listeners: graph.Listeners, Shares: graph.Shares}, options, problems)
 
 	// 3. Resolve the admitted drafts into routes, and add one route for each path to hosts.
-	objects := lookup.Input{
+	objects := resolve.Input{
 		Members: members, Hosts: hosts, Options: options,
-		Services: lookup.NewServices(in.Services, in.Waiting.Services, in.Held.Services),
+		Services: resolve.NewServices(in.Services, in.Waiting.Services, in.Held.Services),
 		Secrets:  secrets.NewIndex(in.Secrets, in.Waiting.Secrets, in.Held.Secrets, in.Rejected, options),
 	}
-	resolved := lookup.Routes(objects, problems)
+	resolved := resolve.Routes(objects, problems)
 	hosts.PlaceRoutes(resolved.Routes, problems)
 	reportBreakage(&objects, problems)
 
 	// 4. Modify those routes: add the Services of canary Ingresses and those that stand in for a Service without
 	// endpoints, and rename the affinity cookies that collide.
-	canaries := lookup.Splits(objects, rendered, problems)
-	lookup.SeparateCookies(objects)
+	canaries := resolve.Splits(objects, rendered, problems)
+	resolve.SeparateCookies(objects)
 
 	// 5. Close, guard and order the routes in hosts, so that no request reaches a protected path through an open route.
 	protect.Apply(members, hosts, objects.Services.IsClosed, problems)

@@ -7,9 +7,9 @@ import (
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 
-	"github.com/holdfast-project/holdfast/internal/routes/lookup"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
+	"github.com/holdfast-project/holdfast/internal/routes/resolve"
 )
 
 // MissingEntries returns, by the path of a list in spec.user, the entries that the operator would have to add for the
@@ -43,7 +43,7 @@ func (r *Result) MissingEntries(namespace string) map[string][]string {
 		if a := m.Auth; a != nil {
 			addIf(a.Passwords.Name != "" && !options.MayUsePasswords(m.Namespace, a.Passwords), "tenants.sharedAuthSecrets", a.Passwords.Namespace+"/"+a.Passwords.Name)
 		}
-		for _, entry := range lookup.MissingAuthURLs(r.objects, m) {
+		for _, entry := range resolve.MissingAuthURLs(r.objects, m) {
 			addIf(true, "tenants.authURLs", entry)
 		}
 	}

@@ -5,6 +5,6 @@
 // its requests from another namespace's wildcard. A protection that cannot be enforced closes its routes, and so does
 // one whose object is not served. Equal objects produce an equal Result in any order.
 //
-// This group holds everything that decides routes or reads them from an output, and is pure. It may import pkg/apis, stored,
-// haproxy/syntax, util, and the pure packages of endpoints. It imports neither render nor proxy.
+// This group holds everything that decides routes, and is pure. It may import pkg/apis, stored,
+// haproxy/syntax, util, and the pure packages of endpoints. It does not import inspect, render or proxy.
 package routes

@@ -6,9 +6,9 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/routes/admit"
 	"github.com/holdfast-project/holdfast/internal/routes/certificates"
-	"github.com/holdfast-project/holdfast/internal/routes/lookup"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
+	"github.com/holdfast-project/holdfast/internal/routes/resolve"
 )
 
 // outcomes returns an outcome for each path and TLS name of the served objects, and for each other field with problems.
@@ -80,7 +80,7 @@ func appendDeclared(out []model.Outcome, m *admit.Member, hosts *admit.Hosts, ro
 }
 
 // canaryOutcomes returns an outcome for each path of a canary Ingress.
-func canaryOutcomes(paths []lookup.CanaryPath, problems model.Problems) (out []model.Outcome) {
+func canaryOutcomes(paths []resolve.CanaryPath, problems model.Problems) (out []model.Outcome) {
 	for _, c := range paths {
 		state := model.Closed
 		if slices.ContainsFunc(c.Main, func(r *model.Route) bool { return !r.IsClosed() }) {

@@ -15,10 +15,10 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/routes/admit"
-	"github.com/holdfast-project/holdfast/internal/routes/lookup"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 	"github.com/holdfast-project/holdfast/internal/routes/protect"
+	"github.com/holdfast-project/holdfast/internal/routes/resolve"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/internal/routes/secrets"
 )
@@ -163,8 +163,8 @@ func TestProtect_OnlyRestricts(t *testing.T) {
 		all := d.parseAll(in.Ingresses, nil, nil)
 		ingresses := admit.Revisions(all[1:5], all[:1], all[5:], func(*parse.Declaration) bool { return true }, problems)
 		hosts := admit.AssignHosts(ingresses, nil, model.Owners{}, admit.Gateways{}, &options, problems)
-		services := lookup.NewServices(in.Services, nil, nil)
-		hosts.PlaceRoutes(lookup.Routes(lookup.Input{Members: ingresses, Hosts: hosts, Services: services, Secrets: &secrets.Index{}, Options: &options}, problems).Routes, problems)
+		services := resolve.NewServices(in.Services, nil, nil)
+		hosts.PlaceRoutes(resolve.Routes(resolve.Input{Members: ingresses, Hosts: hosts, Services: services, Secrets: &secrets.Index{}, Options: &options}, problems).Routes, problems)
 		f := &model.Fleet{Sites: hosts.Sites()}
 		before := map[model.Key]model.Route{}
 		for r := range f.Routes {

@@ -12,9 +12,9 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/admit"
 	"github.com/holdfast-project/holdfast/internal/routes/certificates"
 	"github.com/holdfast-project/holdfast/internal/routes/gateway"
-	"github.com/holdfast-project/holdfast/internal/routes/lookup"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
+	"github.com/holdfast-project/holdfast/internal/routes/resolve"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 )
 
@@ -33,7 +33,7 @@ type Result struct {
 	// Fleet is the model from which the tables were written. It is not part of the API.
 	Fleet *model.Fleet `json:"-"`
 
-	objects  lookup.Input
+	objects  resolve.Input
 	rendered []*parse.Declaration
 }
 
@@ -84,7 +84,7 @@ type StatusReport struct {
 
 // newFleet combines the results of the stages into a model without outcomes. It sets TLS only on the site of exactly
 // a TLS host, and not on a wildcard site that gets its requests.
-func newFleet(hosts *admit.Hosts, resolved *lookup.Result, tls *certificates.Listener, options *parse.Options) *model.Fleet {
+func newFleet(hosts *admit.Hosts, resolved *resolve.Result, tls *certificates.Listener, options *parse.Options) *model.Fleet {
 	f := &model.Fleet{Sites: slices.Clone(hosts.Sites()), AuthBackends: resolved.AuthBackends, ClientPolicies: resolved.ClientPolicies, Defaults: resolved.Defaults}
 	slices.SortFunc(f.Sites, func(a, b *model.Site) int { return a.Name.Compare(b.Name) })
 	f.TrustedProxies = options.TrustedProxies
@@ -106,7 +106,7 @@ func newFleet(hosts *admit.Hosts, resolved *lookup.Result, tls *certificates.Lis
 	return f
 }
 
-func (d *Decider) newReport(in *Input, rendered []*parse.Declaration, canaries []lookup.CanaryPath, objects lookup.Input, tls *certificates.Result) StatusReport {
+func (d *Decider) newReport(in *Input, rendered []*parse.Declaration, canaries []resolve.CanaryPath, objects resolve.Input, tls *certificates.Result) StatusReport {
 	r := StatusReport{
 		ServedCertificates: tls.ServedCertificates, KeptCertificates: tls.KeptCertificates, NamesWithoutCertificate: tls.NamesWithoutCertificate,
 		LostDefaultCertificate: tls.LostDefaultCertificate, RenderAgainAt: tls.RenderAgainAt, CertificateFiles: len(tls.Certificates),

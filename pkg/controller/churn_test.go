@@ -20,7 +20,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/controller/store"
+	"github.com/holdfast-project/holdfast/pkg/controller/inputstore"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
@@ -106,7 +106,7 @@ func (in *installation) verify() *cli.Report {
 
 func (s *scenario) keySecret() *corev1.Secret {
 	s.t.Helper()
-	secret, err := s.core.CoreV1().Secrets(namespace).Get(s.t.Context(), store.KeySecretName, metav1.GetOptions{})
+	secret, err := s.core.CoreV1().Secrets(namespace).Get(s.t.Context(), inputstore.KeySecretName, metav1.GetOptions{})
 	s.must(err)
 	return secret
 }
@@ -141,7 +141,7 @@ func TestRecovery_NeedsNoKey(t *testing.T) {
 	runChurnScenario(t, false, func(t *testing.T, s *churnScenario) {
 		s.churn(3)
 		s.leader.end() // the drain stores the checkpoint
-		s.failRequests(errors.New("unavailable"), func(c fakeapi.Call) bool { return c.Name == store.KeySecretName })
+		s.failRequests(errors.New("unavailable"), func(c fakeapi.Call) bool { return c.Name == inputstore.KeySecretName })
 		s.expectRecovered(s.recoverPod())
 	})
 }

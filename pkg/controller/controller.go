@@ -48,8 +48,8 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/leader"
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
 	"github.com/holdfast-project/holdfast/pkg/controller/recovery"
+	"github.com/holdfast-project/holdfast/pkg/controller/recoveryonly"
 	"github.com/holdfast-project/holdfast/pkg/controller/replica"
-	"github.com/holdfast-project/holdfast/pkg/controller/standin"
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
 )
 
@@ -265,7 +265,7 @@ func (c *Controller) serve(ctx, processCtx context.Context, background *sync.Wai
 		return err
 	}
 	if c.options.RecoveryOnly {
-		return standin.Run(ctx, c.replica)
+		return recoveryonly.Run(ctx, c.replica)
 	}
 	c.rendering.Inputs.Open(processCtx)
 	return c.runElections(ctx)

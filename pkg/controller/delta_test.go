@@ -26,7 +26,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/controller/store"
+	"github.com/holdfast-project/holdfast/pkg/controller/inputstore"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
@@ -126,7 +126,7 @@ func crashDuringChange(t *testing.T, s *recoveryScenario, updated, requests int)
 	var sent atomic.Int64
 	s.failRequests(errors.New("unavailable"), func(c fakeapi.Call) bool {
 		if c.Client == recoveryName { // as in its Role
-			return c.Resource == "secrets" && c.Verb != "list" && c.Name != store.KeySecretName
+			return c.Resource == "secrets" && c.Verb != "list" && c.Name != inputstore.KeySecretName
 		}
 		return c.Client == leader && sent.Add(1) > int64(requests)
 	})

@@ -11,7 +11,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/controller/store"
+	"github.com/holdfast-project/holdfast/pkg/controller/inputstore"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
@@ -30,7 +30,7 @@ func (s *scenario) failOverWithoutSecrets(prefix string) (allow func()) {
 }
 
 func TestForbiddenSecrets_ProvenTemplateIsRestoredLater(t *testing.T) {
-	for _, prefix := range []string{"", store.KeySecretName, inputSecretPrefix} {
+	for _, prefix := range []string{"", inputstore.KeySecretName, inputSecretPrefix} {
 		for _, denied := range []time.Duration{5 * time.Second, 90 * time.Second} {
 			t.Run(fmt.Sprintf("%s* for %s", prefix, denied), func(t *testing.T) {
 				runScenario(t, func(_ *testing.T, s *scenario) {
@@ -62,7 +62,7 @@ func TestForbiddenSecrets_RejectedTemplateGetsOneCanary(t *testing.T) {
 				if rejectedBefore {
 					s.restart()
 				}
-				allow := s.failOverWithoutSecrets(store.KeySecretName)
+				allow := s.failOverWithoutSecrets(inputstore.KeySecretName)
 				pass(time.Minute)
 				s.expectCanaries(1, s.pod)
 				allow()
@@ -78,7 +78,7 @@ func TestForbiddenSecrets_RejectedTemplateGetsOneCanary(t *testing.T) {
 
 func TestForbiddenSecrets_ValidTemplateProceedsAfterGrace(t *testing.T) {
 	effort.SkipIfShort(t)
-	for _, prefix := range []string{store.KeySecretName, inputSecretPrefix} {
+	for _, prefix := range []string{inputstore.KeySecretName, inputSecretPrefix} {
 		t.Run(prefix, func(t *testing.T) {
 			runScenario(t, func(_ *testing.T, s *scenario) {
 				s.startSites()
@@ -108,7 +108,7 @@ func TestForbiddenSecrets_RollbackDoesNotWait(t *testing.T) {
 		earlier := s.firstCheckpoint()
 		s.setSite("a/site", "a2")
 		pass(2 * throttle)
-		s.failOverWithoutSecrets(store.KeySecretName)
+		s.failOverWithoutSecrets(inputstore.KeySecretName)
 		pass(time.Second)
 		s.setPin(earlier)
 		pass(5 * time.Second)

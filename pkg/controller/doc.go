@@ -7,7 +7,7 @@
 // receipt before it releases the Lease. A change of the template's UID or of its controller
 // or dataplane settings ends the term in the same way.
 //
-// With Options.RecoveryOnly, the process is the recovery controller (package standin). It never renders, and leads only
+// With Options.RecoveryOnly, the process is the recovery controller (package recoveryonly). It never renders, and leads only
 // to start new pods from the checkpoint while no controller does.
 //
 // The process refuses to start with a RefusalError, and writes nothing, if it finds HAPTIC's

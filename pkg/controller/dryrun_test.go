@@ -23,9 +23,8 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/dryrun"
-	"github.com/holdfast-project/holdfast/internal/cli/previewio"
+	"github.com/holdfast-project/holdfast/internal/cli/preview"
 	"github.com/holdfast-project/holdfast/internal/routes"
-	"github.com/holdfast-project/holdfast/internal/routes/preview"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -81,8 +80,8 @@ func (s *scenario) dryRun(manifests, base string) *dryrun.ImpactReport {
 
 func (s *scenario) dryRunOn(cluster *cli.Cluster, manifests, base string) *dryrun.ImpactReport {
 	s.t.Helper()
-	read := func(text string) previewio.Manifests {
-		found, err := previewio.ReadManifests(&cli.Files{Paths: []string{"-"}, Stdin: strings.NewReader(text)})
+	read := func(text string) preview.Manifests {
+		found, err := preview.ReadManifests(&cli.Files{Paths: []string{"-"}, Stdin: strings.NewReader(text)})
 		s.must(err)
 		return found
 	}

@@ -14,9 +14,9 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"sigs.k8s.io/yaml"
 
+	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/render/watches"
-	"github.com/holdfast-project/holdfast/internal/routes/routing"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/pack"
@@ -83,7 +83,7 @@ func (s *tenants) expectColdRender(objects render.Snapshot) {
 	s.must(err)
 	output := cold.Output
 	if !renderer.IsStrict() {
-		output, err = pack.Pack(output, routing.CountRoutes(output.Plan, output.Configuration), nil)
+		output, err = pack.Pack(output, contents.CountRoutes(output.Plan, output.Configuration), nil)
 		s.must(err)
 		output = output.Packed
 	}

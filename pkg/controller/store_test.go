@@ -18,8 +18,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/controller/inputstore"
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
-	"github.com/holdfast-project/holdfast/pkg/controller/store"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
@@ -57,10 +57,10 @@ func (s *scenario) forgeInputs(key []byte) {
 	intent := s.intent()
 	spec := s.spec.DeepCopy()
 	spec.HAProxyConfig.Template = configHead + "# forged\n" + siteTags + siteBackends
-	spec, _ = store.RenderSpec(spec)
+	spec, _ = inputstore.RenderSpec(spec)
 	raw, err := json.Marshal(spec)
 	s.must(err)
-	_, newest := store.RenderSpec(&s.spec)
+	_, newest := inputstore.RenderSpec(&s.spec)
 	intent.Canary = &fencing.CanaryRecord{Template: newest, PlanID: intent.PlanID, Reason: fencing.CanaryLoadFailed}
 	intent.Inputs.Template = s.storeInput(raw)
 	if key != nil {
@@ -290,7 +290,7 @@ func TestSigningKey_RotationEndsForgeryWithStolenKey(t *testing.T) {
 func TestSigningKey_InstalledSecretIsFilledAndOutlivesTemplate(t *testing.T) {
 	effort.SkipIfShort(t)
 	runScenario(t, func(t *testing.T, s *scenario) {
-		s.createSecret(&corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: store.KeySecretName}})
+		s.createSecret(&corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: inputstore.KeySecretName}})
 		installed := s.keySecret().UID
 		s.startSites()
 		key := s.signingKey()

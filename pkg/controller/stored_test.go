@@ -24,9 +24,9 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/controller/core"
 	"github.com/holdfast-project/holdfast/pkg/controller/health"
 	"github.com/holdfast-project/holdfast/pkg/controller/leader"
+	"github.com/holdfast-project/holdfast/pkg/controller/queue"
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
@@ -93,7 +93,7 @@ func TestStoredInputs_EndpointsStayLiveDuringTemplateError(t *testing.T) {
 func TestStoredInputs_HeldTemplateIsReported(t *testing.T) {
 	runScenario(t, func(t *testing.T, s *scenario) {
 		gauge := func() float64 {
-			return testutil.ToFloat64(s.leader.metrics.Held.WithLabelValues(core.TemplateName))
+			return testutil.ToFloat64(s.leader.metrics.Held.WithLabelValues(queue.TemplateName))
 		}
 		s.startSites()
 		s.expectEarlierRevisions()

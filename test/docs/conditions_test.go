@@ -34,7 +34,7 @@ var conditionParts = []conditionPart{
 	{name: "canary reasons", column: "Reason", constants: `^internal/stored/fencing/canary.go`},
 	{name: "verification reasons", column: "Reason", constants: `^internal/stored/checkpoint/reasons.go`, grouped: true},
 	{name: "view reasons", column: "Reason", constants: `^internal/stored/fleetstatus/`, grouped: true},
-	{name: "change log reasons", column: "Reason", constants: `^internal/(views/changelog|apiserver/(recorder|logstore))/`},
+	{name: "change log reasons", column: "Reason", constants: `^internal/(changelog|apiserver/recorder)/`},
 	{name: "plugin reasons", column: "Reason", constants: `^internal/cli/`},
 }
 

@@ -21,7 +21,7 @@ var reasonFiles = []string{
 	"internal/stored/checkpoint/reasons.go", "internal/stored/fleetstatus/reasons.go",
 	"internal/render/errors.go", "internal/routes/model/reasons.go",
 	"pkg/controller/status/reporter.go", "pkg/controller/build/types.go",
-	"pkg/controller/core/canary.go", "pkg/controller/core/gate.go", "pkg/controller/core/pods.go",
+	"pkg/controller/queue/canary.go", "pkg/controller/queue/gate.go", "pkg/controller/queue/pods.go",
 }
 
 // reasons returns the values of the file's constants whose names start with "Reason" or "reason".

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/holdfast-project/holdfast/internal/inspect/access"
 	"github.com/holdfast-project/holdfast/internal/render"
-	"github.com/holdfast-project/holdfast/internal/routes/access"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"

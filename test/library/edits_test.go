@@ -7,8 +7,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/render"
-	"github.com/holdfast-project/holdfast/internal/routes/routing"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
@@ -77,9 +77,9 @@ func TestIngressLibrary_EditsOfSettingsAreChangedRoutes(t *testing.T) {
 	} {
 		before := render(tc.key + ": " + tc.from)
 		after := render(tc.key + ": " + tc.to)
-		table := routing.Of(after.Output, nil)
-		changes := routing.Diff(routing.Of(before.Output, nil), table).Routes
-		if len(changes.Changed) != 1 || len(changes.Added)+len(changes.Removed) != 0 || table.Counts().Routes != routing.Of(before.Output, nil).Counts().Routes {
+		table := contents.Of(after.Output, nil)
+		changes := contents.Diff(contents.Of(before.Output, nil), table).Routes
+		if len(changes.Changed) != 1 || len(changes.Added)+len(changes.Removed) != 0 || table.Counts().Routes != contents.Of(before.Output, nil).Counts().Routes {
 			t.Errorf("%s: changes = %+v, want one changed route", tc.key, changes)
 		}
 		if plan.InheritsValidation(before.Plan, before.Configuration, after.Plan, after.Configuration) == tc.checked {

@@ -11,8 +11,8 @@ import (
 
 	"k8s.io/apimachinery/pkg/api/meta"
 
+	"github.com/holdfast-project/holdfast/internal/inspect/access"
 	"github.com/holdfast-project/holdfast/internal/render"
-	"github.com/holdfast-project/holdfast/internal/routes/access"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/effort"

@@ -13,9 +13,9 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
-	"github.com/holdfast-project/holdfast/internal/routes/routing"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
@@ -196,7 +196,7 @@ func TestGateway_KeepsItsRequestedAddressWhileTheFleetHasNone(t *testing.T) {
 		snapshot := readObjects(t, []byte(withAddress(step.requested)+httpRouteYAML(1, "shop/a", hostA, toWeb)), template)
 		out := mustRender(t, mustCompile(t, template), snapshot, render.Options{Owners: owners})
 		owners = out.Owners
-		isServed := routing.Of(out.Output, nil).Counts().Routes > 0
+		isServed := contents.Of(out.Output, nil).Counts().Routes > 0
 		if isServed != step.isServed || !out.DependsOnServed {
 			t.Errorf("step %d, %+v: served = %t, DependsOnServed = %t", at, step, isServed, out.DependsOnServed)
 		}

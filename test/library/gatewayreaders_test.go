@@ -9,10 +9,10 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/holdfast-project/holdfast/internal/inspect/access"
+	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/traffic"
 	"github.com/holdfast-project/holdfast/internal/render"
-	"github.com/holdfast-project/holdfast/internal/routes/access"
-	"github.com/holdfast-project/holdfast/internal/routes/routing"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/controller/describe"
@@ -147,7 +147,7 @@ func TestGateway_ReadersOfWeightsAndMatches(t *testing.T) {
 		t.Errorf("changed access (-want +got):\n%s", diff)
 	}
 
-	shown := fmt.Sprintln(routing.ListRoutes(after.Plan.Maps, after.Configuration))
+	shown := fmt.Sprintln(contents.ListRoutes(after.Plan.Maps, after.Configuration))
 	description := rows.Maps(after.Plan.Maps).Describe()
 	for _, r := range description.Routes {
 		for name, value := range r.Settings {

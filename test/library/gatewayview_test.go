@@ -16,8 +16,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"k8s.io/utils/ptr"
 
+	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/render"
-	"github.com/holdfast-project/holdfast/internal/routes/routing"
 	"github.com/holdfast-project/holdfast/internal/views/served"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
@@ -82,7 +82,7 @@ func TestView_DescribesRoutes(t *testing.T) {
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("entries (-want +got):\n%s", diff)
 	}
-	if count := routing.CountRoutes(out.Plan, out.Configuration); count != 6 {
+	if count := contents.CountRoutes(out.Plan, out.Configuration); count != 6 {
 		t.Errorf("the checkpoint has %d routes, want 6", count)
 	}
 }

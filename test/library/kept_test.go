@@ -13,8 +13,8 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/render"
-	"github.com/holdfast-project/holdfast/internal/routes/routing"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
@@ -118,7 +118,7 @@ func TestIngressLibrary_NamesKeepServedCertificates(t *testing.T) {
 			if (tc.kept || len(tc.without) > 0) && len(out.Problems) == 0 {
 				t.Error("no problem is reported")
 			}
-			names := maps.Collect(routing.Of(out.Output, nil).TLSNames())
+			names := maps.Collect(contents.Of(out.Output, nil).TLSNames())
 			if got, want := slices.Sorted(maps.Keys(names)), slices.Sorted(maps.Keys(tc.want)); !slices.Equal(got, want) {
 				t.Fatalf("TLS names = %v, want %v", got, want)
 			}

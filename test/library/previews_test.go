@@ -21,7 +21,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli/diff"
 	"github.com/holdfast-project/holdfast/internal/cli/dryrun"
 	"github.com/holdfast-project/holdfast/internal/cli/pin"
-	"github.com/holdfast-project/holdfast/internal/cli/previewio"
+	"github.com/holdfast-project/holdfast/internal/cli/preview"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -122,9 +122,9 @@ func previewsOf(t *testing.T, before, after clusterState, held ...fleetstatus.He
 	rolledBack := clitest.Of(t, newer, older)
 	must(dryrun.PrintPending(ctx, &resume, after.cluster(t, rolledBack), clitest.Namespace, ""))
 
-	read := func(s clusterState) previewio.Manifests {
+	read := func(s clusterState) preview.Manifests {
 		template, encodeErr := json.Marshal(s.template(t))
-		found, err := previewio.ReadManifests(&cli.Files{Paths: []string{"-"}, Stdin: strings.NewReader(s.objects + "---\n" + string(template))})
+		found, err := preview.ReadManifests(&cli.Files{Paths: []string{"-"}, Stdin: strings.NewReader(s.objects + "---\n" + string(template))})
 		must(encodeErr, err)
 		return found
 	}

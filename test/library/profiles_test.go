@@ -7,8 +7,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/render"
-	"github.com/holdfast-project/holdfast/internal/routes/routing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
@@ -96,12 +96,12 @@ func TestLightProfile_GateSeesNoRemoval(t *testing.T) {
 	effort.SkipIfShort(t)
 	objects := servingYAML(8000, "{addresses: [192.0.2.1]}") + annotatedYAML("/app", bodyLimit) + annotatedYAML("/admin", onlyOthers)
 	objects += strings.ReplaceAll(objects, "shop", "blog") // the gate allows a single removal
-	older := routing.Of(renderEdited(t, withoutLightProfile, objects).Output, nil)
-	newer := routing.Of(renderObjects(t, objects).Output, nil)
-	if excess := routing.ExcessRemovals(older, newer, nil, 0); excess != nil {
+	older := contents.Of(renderEdited(t, withoutLightProfile, objects).Output, nil)
+	newer := contents.Of(renderObjects(t, objects).Output, nil)
+	if excess := contents.ExcessRemovals(older, newer, nil, 0); excess != nil {
 		t.Errorf("the upgrade removes %v", excess)
 	}
-	if excess := routing.ExcessRemovals(newer, older, nil, 0); excess != nil {
+	if excess := contents.ExcessRemovals(newer, older, nil, 0); excess != nil {
 		t.Errorf("the downgrade removes %v", excess)
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/holdfast-project/holdfast/internal/routes/routing"
+	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
@@ -170,21 +170,21 @@ func TestIngressLibrary_RolloutFailsNoRequest(t *testing.T) {
 
 func TestIngressLibrary_RoutingTableSeesCanaries(t *testing.T) {
 	effort.SkipIfShort(t)
-	table := func(objects string) *routing.Table { return routing.Of(renderObjects(t, objects).Output, nil) }
+	table := func(objects string) *contents.Table { return contents.Of(renderObjects(t, objects).Output, nil) }
 	main := ingressYAML(1, "shop", "app", "shop.example", rootToWeb+"}")
 	site := versionYAML(t, "web") + main
 	canary := versionYAML(t, "next") + canaryOf(main, "canary-weight: '30'")
 	during := table(site + canary)
-	if step := routing.Diff(during, table(site+strings.Replace(canary, "'30'", "'60'", 1))); len(step.Routes.Changed) != 1 || len(during.RoutesByObject()) != 2 {
+	if step := contents.Diff(during, table(site+strings.Replace(canary, "'30'", "'60'", 1))); len(step.Routes.Changed) != 1 || len(during.RoutesByObject()) != 2 {
 		t.Errorf("a step is %+v for %v, want one changed route and two Ingresses", step, during.RoutesByObject())
 	}
-	for _, ended := range []*routing.Table{table(site), table(site + withoutEndpoints(canary))} {
+	for _, ended := range []*contents.Table{table(site), table(site + withoutEndpoints(canary))} {
 		_, empty := ended.ForwardingBackends()
-		if loss := routing.Lost(during, ended); !loss.IsEmpty() || len(empty) > 0 || routing.MergedBackends(during, ended) != 1 {
+		if loss := contents.Lost(during, ended); !loss.IsEmpty() || len(empty) > 0 || contents.MergedBackends(during, ended) != 1 {
 			t.Errorf("ending the canary loses %s and leaves %d empty backends, want only a merged backend", loss, len(empty))
 		}
 	}
-	if routing.Lost(table(withoutEndpoints(site)+canary), table(withoutEndpoints(site))).IsEmpty() {
+	if contents.Lost(table(withoutEndpoints(site)+canary), table(withoutEndpoints(site))).IsEmpty() {
 		t.Error("ending a canary that has the only servers is no loss")
 	}
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	library "github.com/holdfast-project/holdfast/library/ingress"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/controller/store"
+	"github.com/holdfast-project/holdfast/pkg/controller/inputstore"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -63,8 +63,8 @@ func (r release) expand(spec *v1alpha1.HAProxyTemplateConfigSpec, _ string) (*v1
 func (w *world) templateHash() string {
 	expanded, err := w.release.expand(w.spec, namespace)
 	w.must(err)
-	spec, _ := store.RenderSpec(w.spec)
-	return store.NewRevision(spec, library.Digest(expanded), string(w.release)).Hash
+	spec, _ := inputstore.RenderSpec(w.spec)
+	return inputstore.NewRevision(spec, library.Digest(expanded), string(w.release)).Hash
 }
 
 func libraryFaults() []fault {

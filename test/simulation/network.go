@@ -408,7 +408,7 @@ func componentAt(counter uintptr) string {
 // isSharedCode reports whether a function below pkg/controller connects or serves several components, and so does not
 // identify one.
 func isSharedCode(function string) bool {
-	for _, prefix := range []string{"election.(*", "leader.", "replica.", "standin."} {
+	for _, prefix := range []string{"election.(*", "leader.", "replica.", "recoveryonly."} {
 		if strings.HasPrefix(function, prefix) {
 			return true
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
-	"github.com/holdfast-project/holdfast/pkg/controller/core"
+	"github.com/holdfast-project/holdfast/pkg/controller/queue"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -54,7 +54,7 @@ func (c *latchChecker) onChange(change fakeapi.Change) {
 		return
 	}
 	switch validated.Reason {
-	case string(render.ReasonInputUnavailable), string(fleetstatus.ReasonInputsLoading), build.ReasonCheckUnfinished, core.ReasonLoadFailed, core.ReasonWouldRemoveRoutes:
+	case string(render.ReasonInputUnavailable), string(fleetstatus.ReasonInputsLoading), build.ReasonCheckUnfinished, queue.ReasonLoadFailed, queue.ReasonWouldRemoveRoutes:
 		return // These failures can end while the template stays the same.
 	}
 	if template.Spec.Recovery.Strict {

@@ -10,7 +10,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
-	"github.com/holdfast-project/holdfast/pkg/controller/core"
+	"github.com/holdfast-project/holdfast/pkg/controller/queue"
 )
 
 // staleInput describes an input that is outdated in the plan, or returns "". Every change must be merged, unless it
@@ -32,14 +32,14 @@ func (s *schedule) staleInput(plan string) string {
 		}
 	case s.strict, s.acceptsTemplate(o.tenants) && !s.removesTooMuch(o):
 		return fmt.Sprintf("the template %v is not used in %v", s.inputs, o)
-	case s.heldReason(core.TemplateName) == "":
+	case s.heldReason(queue.TemplateName) == "":
 		return "the template is neither used nor reported as held"
 	}
 	for _, key := range configMapKeys {
 		was, isUsed := o.tenants[key]
 		switch current := s.objects.existing()[key]; {
 		case current == was:
-		case current.route == routeUnloadable && s.heldReason(key) == core.ReasonLoadFailed:
+		case current.route == routeUnloadable && s.heldReason(key) == queue.ReasonLoadFailed:
 			// It is not retried, so the deletion of an earlier object with its name can stay held too.
 		case current.route == routeUnloadable && slices.Contains(s.leases.report.Waiting, "tenants "+key):
 			// Only an earlier revision is held. This one passes the check, so it will still be recorded.
@@ -144,7 +144,7 @@ func (s *schedule) actAsOperator() {
 	// A harmful template renders every route too. Only its canary shows the harm, and the gate comes first.
 	// So does a template whose typo only large backends trigger, while there are none.
 	rendersAll := s.inputs.state == inputsGood || s.inputs.state == inputsHarmful || (s.inputs.state == inputsLargeTypo && !s.large)
-	if rendersAll && string(s.leases.report.Rendering.Reason) == core.ReasonWouldRemoveRoutes && s.baseMayFail() && !s.mayBeBlocked() {
+	if rendersAll && string(s.leases.report.Rendering.Reason) == queue.ReasonWouldRemoveRoutes && s.baseMayFail() && !s.mayBeBlocked() {
 		value := s.offeredOverride()
 		if value != "" && !slices.ContainsFunc(s.overrides, func(o *override) bool { return o.value == value }) {
 			s.must(s.override(""))
@@ -153,7 +153,7 @@ func (s *schedule) actAsOperator() {
 	if s.rejectionsEdited == maxRejectionsEdited {
 		return
 	}
-	isRejected := func(held fleetstatus.HeldChange) bool { return held.Reason == core.ReasonLoadFailed }
+	isRejected := func(held fleetstatus.HeldChange) bool { return held.Reason == queue.ReasonLoadFailed }
 	switch {
 	case s.inputs.state != inputsHarmful && s.inputs.state != inputsUnloadable && s.newestIsRejected():
 		s.rejectionsEdited++

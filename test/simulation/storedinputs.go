@@ -20,7 +20,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/controller/store"
+	"github.com/holdfast-project/holdfast/pkg/controller/inputstore"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
@@ -236,7 +236,7 @@ func (w *world) enforceQuota(_ context.Context, c fakeapi.Call) error {
 // installSigningKey stores a fixed key, so that signatures are the same in every run of a schedule.
 func (w *world) installSigningKey() {
 	client := w.core.CoreV1().Secrets(namespace)
-	secret, err := client.Create(w.t.Context(), &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: store.KeySecretName}}, metav1.CreateOptions{})
+	secret, err := client.Create(w.t.Context(), &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Name: inputstore.KeySecretName}}, metav1.CreateOptions{})
 	if err == nil {
 		secret.Data = map[string][]byte{"secret.uid": []byte(secret.UID), "hmac.key": bytes.Repeat([]byte("k"), 32)}
 		_, err = client.Update(w.t.Context(), secret, metav1.UpdateOptions{})

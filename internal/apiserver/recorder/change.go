@@ -10,9 +10,9 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holdfast-project/holdfast/internal/changelog/record"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
-	"github.com/holdfast-project/holdfast/internal/views/changelog"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -43,16 +43,16 @@ var summaries = map[string]string{
 type gapCause struct{ reason, summary string }
 
 var (
-	gapRecorderStarted   = gapCause{reasonNotRecorded, changelog.GapRecorderStarted}
+	gapRecorderStarted   = gapCause{reasonNotRecorded, record.GapRecorderStarted}
 	gapHistoryIncomplete = gapCause{reasonNotRecorded, "the controller's history does not continue the log"}
-	gapWatchFailed       = gapCause{reasonNotRecorded, changelog.GapWatchFailed}
-	gapCheckpointUnread  = gapCause{reasonNotRecorded, changelog.GapCheckpointUnread}
+	gapWatchFailed       = gapCause{reasonNotRecorded, record.GapWatchFailed}
+	gapCheckpointUnread  = gapCause{reasonNotRecorded, record.GapCheckpointUnread}
 	gapWriteFailed       = gapCause{reasonNotRecorded, "the log could not be written"}
-	gapOverloaded        = gapCause{reasonNotRecorded, changelog.GapOverloaded}
-	gapTooMuchDrift      = gapCause{reasonNotRecorded, changelog.GapTooMuchDrift}
+	gapOverloaded        = gapCause{reasonNotRecorded, record.GapOverloaded}
+	gapTooMuchDrift      = gapCause{reasonNotRecorded, record.GapTooMuchDrift}
 
-	gapAccessNotCompared = gapCause{changelog.ReasonAccessNotCompared, "access could not be compared with the previous output"}
-	gapWeakeningsDropped = gapCause{changelog.ReasonWeakeningsDropped, "some losses of protection have no record"}
+	gapAccessNotCompared = gapCause{record.ReasonAccessNotCompared, "access could not be compared with the previous output"}
+	gapWeakeningsDropped = gapCause{record.ReasonWeakeningsDropped, "some losses of protection have no record"}
 )
 
 // maxTextBytes bounds each text in a record.
@@ -164,8 +164,8 @@ func describeCounts(noun string, c views.ChangeCounts) (parts []string) {
 }
 
 // diffContent counts the routes and certificates that differ.
-func diffContent(before, after *changelog.Content) *views.RoutingDiff {
-	backends := func(c *changelog.Content) map[[2]string]string {
+func diffContent(before, after *record.Content) *views.RoutingDiff {
+	backends := func(c *record.Content) map[[2]string]string {
 		byRow := make(map[[2]string]string, len(c.Routes))
 		for _, r := range c.Routes {
 			byRow[[2]string{r.Map, r.Key}] = r.Backend

@@ -13,10 +13,10 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/utils/ptr"
 
-	"github.com/holdfast-project/holdfast/internal/routes/routing"
+	"github.com/holdfast-project/holdfast/internal/changelog/record"
+	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
-	"github.com/holdfast-project/holdfast/internal/views/changelog"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -28,13 +28,13 @@ const maxContentBytes = 12 << 20
 // view. It takes unchanged files from the result of previous, which may be nil.
 //
 // The result has no Files if the output is too large, or if it has the shape r.knownShape.
-func readContent(ctx context.Context, feed Feed, r *contentRequest, previous func() *changelog.Content) (*changelog.Content, error) {
+func readContent(ctx context.Context, feed Feed, r *contentRequest, previous func() *record.Content) (*record.Content, error) {
 	status := &r.checkpoint.Status
 	// 1. Compute the shape (see shapeOf). If it is already recorded, the files need not be read. The outcomes file only
 	// describes Ingresses, so it is ignored unless the configuration refers to it.
 	all := inventory.UnpackedFiles(r.checkpoint)
 	files := slices.DeleteFunc(slices.Clone(all), func(f views.ArtifactStatus) bool { return f.Path == plan.OutcomesPath })
-	content := &changelog.Content{Checksum: status.Checksum}
+	content := &record.Content{Checksum: status.Checksum}
 	size := status.Configuration.Size
 	if size > maxContentBytes {
 		content.Shape = shapeOf("", files)
@@ -57,7 +57,7 @@ func readContent(ctx context.Context, feed Feed, r *contentRequest, previous fun
 			viewable = append(viewable, f)
 			size += ptr.Deref(f.Size, 0)
 		} else {
-			content.Versions[f.Path] = changelog.Digest([]byte(inventory.VersionOf(&f)))[:16]
+			content.Versions[f.Path] = record.Digest([]byte(inventory.VersionOf(&f)))[:16]
 		}
 	}
 	if content.Shape == r.knownShape || size > maxContentBytes {
@@ -65,7 +65,7 @@ func readContent(ctx context.Context, feed Feed, r *contentRequest, previous fun
 	}
 
 	// 3. Read the files, and derive the routes from them.
-	before := ptr.Deref(previous(), changelog.Content{})
+	before := ptr.Deref(previous(), record.Content{})
 	content.Files = map[string][]byte{}
 	maps := map[string]plan.Map{}
 	for _, f := range viewable {
@@ -82,7 +82,7 @@ func readContent(ctx context.Context, feed Feed, r *contentRequest, previous fun
 	}
 	content.Files[plan.ConfigPath] = configuration
 	content.Certificates = inventory.Fingerprints(r.checkpoint)
-	content.Routes = routing.ListRoutes(maps, configuration)
+	content.Routes = contents.ListRoutes(maps, configuration)
 	return content, nil
 }
 

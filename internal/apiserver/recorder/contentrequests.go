@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/holdfast-project/holdfast/internal/views/changelog"
+	"github.com/holdfast-project/holdfast/internal/changelog/record"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -78,7 +78,7 @@ func (d *deployments) newestShape() string {
 
 // setContent attaches the content that was read for a request to a deployment. If none has asked for it, it is
 // dropped if it has the known shape or is superseded. content has no files if it has the known shape, or is too large.
-func (d *deployments) setContent(now time.Time, request *contentRequest, content *changelog.Content) {
+func (d *deployments) setContent(now time.Time, request *contentRequest, content *record.Content) {
 	// Call isSuperseded before setting newestRead, because it recognizes a start by that field being nil.
 	superseded := !request.matchesIntent && d.isSuperseded(now, request.checkpoint)
 	if request.checkpoint.Status.Position == views.PositionNewest {

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"time"
 
-	"github.com/holdfast-project/holdfast/internal/apiserver/logstore"
+	"github.com/holdfast-project/holdfast/internal/changelog/record"
+	"github.com/holdfast-project/holdfast/internal/changelog/store"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
-	"github.com/holdfast-project/holdfast/internal/views/changelog"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -48,7 +48,7 @@ type deployment struct {
 	// happens when the record is written, or if too much content is waiting.
 	checkpointRead bool
 	shape          string
-	content        *changelog.Content
+	content        *record.Content
 	// written is true once takeDue has released the record. That can happen without checkpointRead, if the wait times out.
 	written bool
 }
@@ -82,7 +82,7 @@ func (dep *deployment) isWaiting(now time.Time) bool {
 	return age < contentTimeout
 }
 
-func (dep *deployment) entry() logstore.Entry {
+func (dep *deployment) entry() store.Entry {
 	c := dep.change
 	switch {
 	case dep.checkpointRead:
@@ -95,7 +95,7 @@ func (dep *deployment) entry() logstore.Entry {
 			c.Outcome = views.OutcomeReplaced
 		}
 	}
-	return logstore.Entry{Change: c, Content: dep.content}
+	return store.Entry{Change: c, Content: dep.content}
 }
 
 // deployments decides the Deployed records of one template.
@@ -162,7 +162,7 @@ func (d *deployments) updateKnown(o *inventory.Observation) (firstNew int) {
 }
 
 // takeDue returns the records that have nothing more to wait for, in order.
-func (d *deployments) takeDue(now time.Time) (due []logstore.Entry) {
+func (d *deployments) takeDue(now time.Time) (due []store.Entry) {
 	for _, dep := range d.tracked {
 		if now.Sub(dep.replacedAt) > publishLag && dep != d.current {
 			dep.checksums = nil

@@ -23,10 +23,10 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 
 	"github.com/holdfast-project/holdfast/internal/apiserver/viewcache"
+	"github.com/holdfast-project/holdfast/internal/changelog/record"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
-	"github.com/holdfast-project/holdfast/internal/views/changelog"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/fakesecrets"
@@ -64,7 +64,7 @@ type replica struct {
 }
 
 func inWorld(t *testing.T, body func(w *world)) {
-	changelog.Pack([]byte("x")) // the shared encoder must not be created inside a bubble
+	record.Pack([]byte("x")) // the shared encoder must not be created inside a bubble
 	synctest.Test(t, func(t *testing.T) {
 		w := &world{T: t, secrets: fakesecrets.New(), seen: map[string]bool{}}
 		w.secrets.Intercept = func(verb, _ string, apply func() error) error {
@@ -86,7 +86,7 @@ func inWorld(t *testing.T, body func(w *world)) {
 func (w *world) start() *replica {
 	r := &replica{}
 	r.Recorder = New(Config{
-		Secrets: w.secrets, Leases: &w.leases, Namespaces: w, Limits: changelog.DefaultLimits(), Output: &r.stdout, Metrics: prometheus.NewRegistry(),
+		Secrets: w.secrets, Leases: &w.leases, Namespaces: w, Limits: record.DefaultLimits(), Output: &r.stdout, Metrics: prometheus.NewRegistry(),
 		Cache: viewcache.New[views.ChangeRecord](viewcache.Options[views.ChangeRecord]{
 			Versions: viewcache.NewVersions(time.Now()), Fields: func(*views.ChangeRecord) fields.Set { return fields.Set{} },
 		}),
@@ -193,7 +193,7 @@ func (w *world) records() (records []*views.ChangeRecord) {
 	for i := range items {
 		records = append(records, &items[i])
 	}
-	if problems := changelog.Verify(r.store.Keys(), records, nil).Problems; len(problems) > 0 {
+	if problems := record.Verify(r.store.Keys(), records, nil).Problems; len(problems) > 0 {
 		w.Fatal(problems)
 	}
 	return records
@@ -211,8 +211,8 @@ var gapNames = map[gapCause]string{
 }
 
 // describe returns a record's type, reason and field manager, and the backend in its recorded map.
-func (w *world) describe(record *views.ChangeRecord) string {
-	s := &record.Status
+func (w *world) describe(signed *views.ChangeRecord) string {
+	s := &signed.Status
 	text := string(s.Type) + " " + s.Reason
 	if name, found := gapNames[gapCause{s.Reason, s.Summary}]; found {
 		text = string(s.Type) + " " + name
@@ -225,11 +225,11 @@ func (w *world) describe(record *views.ChangeRecord) string {
 		text += " " + s.Reported.Causes[0].FieldManager
 	}
 	if s.Content != nil {
-		raw, err := w.replicas[0].Content(w.Context(), record)
+		raw, err := w.replicas[0].Content(w.Context(), signed)
 		if err != nil {
 			w.Fatal(err)
 		}
-		content, err := changelog.DecodeContent(raw, s.Content.Digest)
+		content, err := record.DecodeContent(raw, s.Content.Digest)
 		if err != nil {
 			w.Fatal(err)
 		}
@@ -243,11 +243,11 @@ func (w *world) want(want ...string) (added []*views.ChangeRecordStatus) {
 	w.Helper()
 	w.after(time.Minute)
 	var got []string
-	for _, record := range w.records() {
-		if !w.seen[record.Name] {
-			w.seen[record.Name] = true
-			got = append(got, w.describe(record))
-			added = append(added, &record.Status)
+	for _, signed := range w.records() {
+		if !w.seen[signed.Name] {
+			w.seen[signed.Name] = true
+			got = append(got, w.describe(signed))
+			added = append(added, &signed.Status)
 		}
 	}
 	if diff := cmp.Diff(want, got); diff != "" {

@@ -10,8 +10,8 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/klog/v2"
 
-	"github.com/holdfast-project/holdfast/internal/apiserver/logstore"
-	"github.com/holdfast-project/holdfast/internal/views/changelog"
+	"github.com/holdfast-project/holdfast/internal/changelog/record"
+	"github.com/holdfast-project/holdfast/internal/changelog/store"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -42,7 +42,7 @@ type fleetLog struct {
 	*term
 	inbox *inbox
 	// id has no NamespaceUID until the log has resumed.
-	id changelog.Fleet
+	id record.Fleet
 
 	// These five decide which records to write. Each has a file of the same name.
 	deployments deployments
@@ -56,11 +56,11 @@ type fleetLog struct {
 	closed bool
 
 	// content caches the last recorded content.
-	content       *changelog.Content
+	content       *record.Content
 	contentUsedAt time.Time
 
 	// batch is being appended, and must be retried unchanged. waiting holds the later records.
-	batch, waiting []logstore.Entry
+	batch, waiting []store.Entry
 	// dropped is true if records were discarded because of maxUnwritten, and no Gap record says so yet.
 	dropped bool
 
@@ -126,7 +126,7 @@ func (l *fleetLog) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	l.id = changelog.Fleet{Namespace: in.namespace, NamespaceUID: namespace.UID, Template: in.template.Name}
+	l.id = record.Fleet{Namespace: in.namespace, NamespaceUID: namespace.UID, Template: in.template.Name}
 	lastRecord := l.resume(ctx)
 
 	// The gap begins where the previous recorder's progress ends. If that is unknown, it begins contentTimeout before the
@@ -153,8 +153,8 @@ func (l *fleetLog) resume(ctx context.Context) (newest time.Time) {
 	l.integrity = integrity{}
 	l.health = newHealth()
 	l.content = nil
-	for _, record := range l.store.Records(l.id) {
-		c := &record.Status.Change
+	for _, signed := range l.store.Records(l.id) {
+		c := &signed.Status.Change
 		if c.Template.UID != l.inbox.template.UID {
 			continue
 		}
@@ -174,20 +174,20 @@ func (l *fleetLog) resume(ctx context.Context) (newest time.Time) {
 }
 
 // lastContent returns the last recorded content. It returns nil if there is none, or if it cannot be read.
-func (l *fleetLog) lastContent(ctx context.Context) *changelog.Content {
+func (l *fleetLog) lastContent(ctx context.Context) *record.Content {
 	l.contentUsedAt = time.Now()
 	if l.content != nil {
 		return l.content
 	}
-	for _, record := range slices.Backward(l.store.Records(l.id)) {
-		if record.Status.Content == nil {
+	for _, signed := range slices.Backward(l.store.Records(l.id)) {
+		if signed.Status.Content == nil {
 			continue
 		}
-		raw, err := l.store.Content(ctx, record)
+		raw, err := l.store.Content(ctx, signed)
 		if err == nil {
-			l.content, err = changelog.DecodeContent(raw, record.Status.Content.Digest)
+			l.content, err = record.DecodeContent(raw, signed.Status.Content.Digest)
 		}
-		if err != nil && !errors.Is(err, logstore.ErrNoContent) {
+		if err != nil && !errors.Is(err, store.ErrNoContent) {
 			klog.FromContext(ctx).Error(err, "Reading the last recorded content failed")
 		}
 		break
@@ -231,7 +231,7 @@ func (l *fleetLog) readCheckpoints(ctx context.Context, at time.Time, o *invento
 		if r.checkpoint.Name == l.unreadable && time.Now().Before(l.readAfter) {
 			return
 		}
-		content, err := readContent(ctx, l.feed, r, func() *changelog.Content { return l.lastContent(ctx) })
+		content, err := readContent(ctx, l.feed, r, func() *record.Content { return l.lastContent(ctx) })
 		l.unread.observe(at, r, err)
 		if err != nil {
 			klog.FromContext(ctx).Info("Reading a checkpoint failed, will retry", "checkpoint", r.checkpoint.Name, "err", err)
@@ -259,12 +259,12 @@ func (l *fleetLog) addDeployed(ctx context.Context, now time.Time) {
 
 func (l *fleetLog) add(changes ...views.Change) {
 	for _, c := range changes {
-		l.addEntry(logstore.Entry{Change: c})
+		l.addEntry(store.Entry{Change: c})
 	}
 }
 
 // addEntry queues a record. Beyond the bounds, it drops the oldest content, or the oldest record of the same chain.
-func (l *fleetLog) addEntry(e logstore.Entry) {
+func (l *fleetLog) addEntry(e store.Entry) {
 	e.Change.Template = l.inbox.template
 	l.waiting = append(l.waiting, e)
 	var records, contents int
@@ -277,7 +277,7 @@ func (l *fleetLog) addEntry(e logstore.Entry) {
 				other.Change.NoContent = tooMuchContent
 			}
 		}
-		if changelog.ChainOf(&other.Change) == changelog.ChainOf(&e.Change) {
+		if record.ChainOf(&other.Change) == record.ChainOf(&e.Change) {
 			records++
 		}
 		if records > maxUnwritten {
@@ -310,7 +310,7 @@ func (l *fleetLog) write(ctx context.Context) error {
 			l.waiting = nil
 		}
 		err := l.store.Append(ctx, l.id, l.batch...)
-		for errors.Is(err, logstore.ErrConflict) && ctx.Err() == nil {
+		for errors.Is(err, store.ErrConflict) && ctx.Err() == nil {
 			l.resolveConflict()
 			err = l.store.Append(ctx, l.id, l.batch...)
 		}
@@ -331,13 +331,13 @@ func (l *fleetLog) write(ctx context.Context) error {
 // resolveConflict drops the records that another replica has written. It errs on the side of a duplicate.
 func (l *fleetLog) resolveConflict() {
 	stored := l.store.Records(l.id)
-	l.batch = slices.DeleteFunc(l.batch, func(e logstore.Entry) bool {
-		return slices.ContainsFunc(stored, func(record *views.ChangeRecord) bool { return repeatsDeployment(&e, &record.Status.Change) })
+	l.batch = slices.DeleteFunc(l.batch, func(e store.Entry) bool {
+		return slices.ContainsFunc(stored, func(signed *views.ChangeRecord) bool { return repeatsDeployment(&e, &signed.Status.Change) })
 	})
 }
 
 // repeatsDeployment reports whether an entry describes the same deployment as a stored record, and adds no content to it.
-func repeatsDeployment(e *logstore.Entry, stored *views.Change) bool {
+func repeatsDeployment(e *store.Entry, stored *views.Change) bool {
 	c := &e.Change
 	if c.Type != views.ChangeDeployed || c.Reported == nil || stored.Reported == nil {
 		return false

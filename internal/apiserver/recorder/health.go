@@ -7,8 +7,8 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holdfast-project/holdfast/internal/changelog/record"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
-	"github.com/holdfast-project/holdfast/internal/views/changelog"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -31,11 +31,11 @@ type conditionState struct {
 // newHealth assumes a healthy fleet, which therefore needs no record.
 func newHealth() health {
 	return health{
-		views.ConditionRendering:    {recorded: metav1.ConditionTrue},
-		views.ConditionServing:      {recorded: metav1.ConditionTrue},
-		views.ConditionRecoverable:  {recorded: metav1.ConditionTrue},
-		changelog.ConditionFallback: {recorded: metav1.ConditionFalse},
-		changelog.ConditionPinned:   {recorded: metav1.ConditionFalse},
+		views.ConditionRendering:   {recorded: metav1.ConditionTrue},
+		views.ConditionServing:     {recorded: metav1.ConditionTrue},
+		views.ConditionRecoverable: {recorded: metav1.ConditionTrue},
+		record.ConditionFallback:   {recorded: metav1.ConditionFalse},
+		record.ConditionPinned:     {recorded: metav1.ConditionFalse},
 	}
 }
 
@@ -67,7 +67,7 @@ func (h health) observe(now time.Time, o *inventory.Observation) (changes []view
 		if state.differsSince.IsZero() {
 			state.differsSince = now
 		}
-		if c.Type == changelog.ConditionFallback || now.Sub(state.differsSince) >= settleTime {
+		if c.Type == record.ConditionFallback || now.Sub(state.differsSince) >= settleTime {
 			change := newChange(views.ChangeHealth, state.differsSince, c.Reason, fmt.Sprintf("%s is %s (%s)", c.Type, c.Status, c.Reason))
 			change.Condition = &views.ChangedCondition{Type: c.Type, Status: c.Status}
 			changes = append(changes, change)
@@ -86,11 +86,11 @@ func (h health) observePin(now time.Time, o *inventory.Observation) []views.Chan
 		status = metav1.ConditionTrue
 		change = newChange(views.ChangeHealth, now, string(fleetstatus.ReasonPinned), "the pin was set to "+o.Status.Pin.Value)
 	}
-	if h[changelog.ConditionPinned].recorded == status {
+	if h[record.ConditionPinned].recorded == status {
 		return nil
 	}
-	h[changelog.ConditionPinned].recorded = status
-	change.Condition = &views.ChangedCondition{Type: changelog.ConditionPinned, Status: status}
+	h[record.ConditionPinned].recorded = status
+	change.Condition = &views.ChangedCondition{Type: record.ConditionPinned, Status: status}
 	return []views.Change{change}
 }
 
@@ -101,11 +101,11 @@ func fallbackOf(s *views.DeploymentIntentStatus) metav1.Condition {
 	isTemplate := func(held views.HeldChange) bool { return held.Input.Type == views.InputTemplate }
 	switch source := s.StartFrom; {
 	case s.Active != nil || s.Recovery == views.IntentRecovering:
-		return metav1.Condition{Type: changelog.ConditionFallback, Status: metav1.ConditionTrue, Reason: string(views.SourceCheckpoint)}
+		return metav1.Condition{Type: record.ConditionFallback, Status: metav1.ConditionTrue, Reason: string(views.SourceCheckpoint)}
 	case source == views.SourceProvenInputs && slices.ContainsFunc(s.Held, isTemplate):
-		return metav1.Condition{Type: changelog.ConditionFallback, Status: metav1.ConditionTrue, Reason: string(source)}
+		return metav1.Condition{Type: record.ConditionFallback, Status: metav1.ConditionTrue, Reason: string(source)}
 	case source != views.SourceFreshRender && source != views.SourceProvenInputs:
 		return metav1.Condition{}
 	}
-	return metav1.Condition{Type: changelog.ConditionFallback, Status: metav1.ConditionFalse, Reason: string(views.SourceFreshRender)}
+	return metav1.Condition{Type: record.ConditionFallback, Status: metav1.ConditionFalse, Reason: string(views.SourceFreshRender)}
 }

@@ -10,8 +10,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
-	"github.com/holdfast-project/holdfast/internal/apiserver/logstore"
 	"github.com/holdfast-project/holdfast/internal/apiserver/viewcache"
+	"github.com/holdfast-project/holdfast/internal/changelog/store"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -25,7 +25,7 @@ type NamespaceClient interface {
 // records of the deleted one.
 type owners struct {
 	client NamespaceClient
-	store  *logstore.Store
+	store  *store.Store
 	cache  *viewcache.Cache[views.ChangeRecord, *views.ChangeRecord]
 
 	mu sync.Mutex

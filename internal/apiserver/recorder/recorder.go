@@ -16,10 +16,10 @@ import (
 	"k8s.io/client-go/util/workqueue"
 	"k8s.io/klog/v2"
 
-	"github.com/holdfast-project/holdfast/internal/apiserver/logstore"
 	"github.com/holdfast-project/holdfast/internal/apiserver/viewcache"
+	"github.com/holdfast-project/holdfast/internal/changelog/record"
+	"github.com/holdfast-project/holdfast/internal/changelog/store"
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
-	"github.com/holdfast-project/holdfast/internal/views/changelog"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -47,12 +47,12 @@ type Feed interface {
 // Config configures a Recorder.
 type Config struct {
 	// Secrets and Leases access the log's namespace.
-	Secrets    logstore.Secrets
+	Secrets    store.Secrets
 	Leases     LeaseClient
 	Namespaces NamespaceClient
 	// Served lists the served namespaces. Empty means all namespaces.
 	Served []string
-	Limits changelog.Limits
+	Limits record.Limits
 	// KeyFile is the path of the signing key. If it is empty, the key is generated.
 	KeyFile string
 	// Cache receives the views. The Recorder is its only writer.
@@ -68,7 +68,7 @@ type Config struct {
 // replica, each inbox has a fleetLog, which a worker syncs to turn the observations into records.
 type Recorder struct {
 	config   Config
-	store    *logstore.Store
+	store    *store.Store
 	owners   *owners
 	progress *progress
 	metrics  *metrics
@@ -97,7 +97,7 @@ func New(config Config) *Recorder {
 		owners:   &owners{client: config.Namespaces, cache: config.Cache, uids: map[string]types.UID{}},
 		progress: &progress{until: map[types.UID]int64{}},
 	}
-	r.store = logstore.New(logstore.Options{
+	r.store = store.New(store.Options{
 		Secrets: config.Secrets, KeyFile: config.KeyFile, Limits: config.Limits, Now: time.Now,
 		OnSet: r.owners.onSet, OnDelete: r.owners.onDelete, OnAppend: r.print,
 	})
@@ -105,11 +105,11 @@ func New(config Config) *Recorder {
 	return r
 }
 
-func (r *Recorder) print(record *views.ChangeRecord) {
-	line := *record
+func (r *Recorder) print(signed *views.ChangeRecord) {
+	line := *signed
 	line.SetGroupVersionKind(views.SchemeGroupVersion.WithKind("ChangeRecord"))
 	if err := json.NewEncoder(r.config.Output).Encode(&line); err != nil {
-		klog.Background().Error(err, "Printing a change record failed", "record", klog.KObj(record))
+		klog.Background().Error(err, "Printing a change record failed", "record", klog.KObj(signed))
 	}
 }
 
@@ -240,20 +240,20 @@ func (t *term) maintain(ctx context.Context) (loaded bool) {
 	t.metrics.setFailure(ctx, "progress", t.progress.sync(ctx, t.config.Leases))
 
 	// Decide first, so that the store does not call back into the recorder.
-	gone := sets.New[changelog.Fleet]()
+	gone := sets.New[record.Fleet]()
 	for _, fleet := range t.store.Fleets() {
 		if t.isGone(fleet) {
 			gone.Insert(fleet)
 		}
 	}
-	t.metrics.setFailure(ctx, "prune", t.store.Prune(ctx, func(fleet changelog.Fleet) bool { return !gone.Has(fleet) }))
+	t.metrics.setFailure(ctx, "prune", t.store.Prune(ctx, func(fleet record.Fleet) bool { return !gone.Has(fleet) }))
 	t.metrics.problems.Set(float64(len(t.store.Problems())))
 	return true
 }
 
 // isGone reports whether a fleet is no longer recorded: its namespace was recreated or is not served, or its template
 // was deleted. A missing template proves a deletion only while the watches work.
-func (t *term) isGone(fleet changelog.Fleet) bool {
+func (t *term) isGone(fleet record.Fleet) bool {
 	uid := t.owners.uidOf(fleet.Namespace)
 	namespaceRecreated := uid != "" && uid != fleet.NamespaceUID
 	if namespaceRecreated || !t.serves(fleet.Namespace) {
@@ -272,7 +272,7 @@ func (r *Recorder) serves(namespace string) bool {
 	return len(r.config.Served) == 0 || slices.Contains(r.config.Served, namespace)
 }
 
-func (r *Recorder) hasTemplate(fleet changelog.Fleet) bool {
+func (r *Recorder) hasTemplate(fleet record.Fleet) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.inboxes[types.NamespacedName{Namespace: fleet.Namespace, Name: fleet.Template}] != nil

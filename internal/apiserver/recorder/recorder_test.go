@@ -16,11 +16,11 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/watch"
 
+	"github.com/holdfast-project/holdfast/internal/changelog/record"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/stored/pack"
-	"github.com/holdfast-project/holdfast/internal/views/changelog"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -431,11 +431,11 @@ func TestRecorder_RevealsNoSecretsOrRouteKeys(t *testing.T) {
 		if err := json.Unmarshal(r.stdout.Bytes(), &printed); err != nil || strings.Count(r.stdout.String(), "\n") != 1 {
 			w.Fatalf("the output is not one line of JSON: %v\n%s", err, &r.stdout)
 		}
-		record, err := r.store.Keys().Open(printed.Status.Envelope)
+		signed, err := r.store.Keys().Open(printed.Status.Envelope)
 		if err != nil {
 			w.Fatal(err)
 		}
-		content, err := r.Content(w.Context(), record)
+		content, err := r.Content(w.Context(), signed)
 		if err != nil {
 			w.Fatal(err)
 		}
@@ -456,7 +456,7 @@ func TestRecorder_RevealsNoSecretsOrRouteKeys(t *testing.T) {
 func TestContent_HasAVersionOfEachSecretFile(t *testing.T) {
 	inWorld(t, func(w *world) {
 		read := func() map[string]string {
-			content, err := readContent(w.Context(), w, &contentRequest{checkpoint: w.state.Checkpoints[0]}, func() *changelog.Content { return nil })
+			content, err := readContent(w.Context(), w, &contentRequest{checkpoint: w.state.Checkpoints[0]}, func() *record.Content { return nil })
 			if err != nil {
 				w.Fatal(err)
 			}
@@ -473,8 +473,8 @@ func TestContent_HasAVersionOfEachSecretFile(t *testing.T) {
 
 func TestContent_DoesNotDependOnPacking(t *testing.T) {
 	inWorld(t, func(w *world) {
-		read := func() *changelog.Content {
-			content, err := readContent(w.Context(), w, &contentRequest{checkpoint: w.state.Checkpoints[0]}, func() *changelog.Content { return nil })
+		read := func() *record.Content {
+			content, err := readContent(w.Context(), w, &contentRequest{checkpoint: w.state.Checkpoints[0]}, func() *record.Content { return nil })
 			if err != nil {
 				w.Fatal(err)
 			}

@@ -7,7 +7,7 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
-	"github.com/holdfast-project/holdfast/internal/views/changelog"
+	"github.com/holdfast-project/holdfast/internal/changelog/record"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -43,8 +43,8 @@ func (r *Recorder) Check(ctx context.Context, namespace string) (warning string,
 }
 
 // Content returns the encoded content of a record.
-func (r *Recorder) Content(ctx context.Context, record *views.ChangeRecord) ([]byte, error) {
-	return r.store.Content(ctx, record)
+func (r *Recorder) Content(ctx context.Context, signed *views.ChangeRecord) ([]byte, error) {
+	return r.store.Content(ctx, signed)
 }
 
 // PublicKeys returns the verification keys as PEM, newest first.
@@ -62,8 +62,8 @@ func (r *Recorder) Attest(v *views.RetainedCheckpoint, subject string) (views.En
 	if signer == nil {
 		return views.Envelope{}, fmt.Errorf("getting the key: %w", errNotLoaded)
 	}
-	fleet := changelog.Fleet{Namespace: v.Namespace, NamespaceUID: r.owners.uidOf(v.Namespace), Template: v.Status.Template.Name}
-	a := changelog.AttestationOf(v, subject, time.Now())
+	fleet := record.Fleet{Namespace: v.Namespace, NamespaceUID: r.owners.uidOf(v.Namespace), Template: v.Status.Template.Name}
+	a := record.AttestationOf(v, subject, time.Now())
 	a.Head = r.store.Head(fleet).String()
 	return signer.Attest(a)
 }

@@ -9,8 +9,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/holdfast-project/holdfast/internal/changelog/record"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
-	"github.com/holdfast-project/holdfast/internal/views/changelog"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -59,7 +59,7 @@ func (w *weakenings) tenant(key string) *tenant {
 
 // resume restores a namespace's newest known entry and rate limit from a stored record. Call it in the order of the chain.
 func (w *weakenings) resume(c *views.Change) {
-	if changelog.ChainOf(c) != views.ChainAccess || c.Reported == nil {
+	if record.ChainOf(c) != views.ChainAccess || c.Reported == nil {
 		return
 	}
 	t := w.tenant(c.Reported.Namespace)

@@ -116,7 +116,7 @@ type Views struct {
 	Intents     *viewcache.Cache[views.DeploymentIntent, *views.DeploymentIntent]
 	// Records is filled by the recorder.
 	Records *viewcache.Cache[views.ChangeRecord, *views.ChangeRecord]
-	// Ingresses, HTTPRoutes and GRPCRoutes are filled by package ingressfeed.
+	// Ingresses, HTTPRoutes and GRPCRoutes are filled by package routefeed.
 	Ingresses  *viewcache.Cache[views.ServedIngress, *views.ServedIngress]
 	HTTPRoutes *viewcache.Cache[views.ServedHTTPRoute, *views.ServedHTTPRoute]
 	GRPCRoutes *viewcache.Cache[views.ServedGRPCRoute, *views.ServedGRPCRoute]

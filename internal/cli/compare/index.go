@@ -10,8 +10,8 @@ import (
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
-	"github.com/holdfast-project/holdfast/internal/routes/routing"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
@@ -66,7 +66,7 @@ func newIndex(o *Side, withoutSecrets bool) *index {
 		x.addLibrary(withoutSecrets)
 		maps.DeleteFunc(otherMaps, func(name string, _ plan.Map) bool { return rows.IsLibraryMap(name) })
 	}
-	for _, r := range routing.ListRoutes(otherMaps, o.Files[plan.ConfigPath]) {
+	for _, r := range contents.ListRoutes(otherMaps, o.Files[plan.ConfigPath]) {
 		x.Routes = append(x.Routes, &rows.DescribedRoute{Name: "route " + r.Key + " in " + r.Map, Target: r.Backend})
 	}
 	for _, r := range x.Routes {
@@ -129,7 +129,7 @@ func (x *index) addLibrary(withoutSecrets bool) {
 		x.Fleet.Add("HTTPS listener for "+row.Value, "on", "")
 	}
 	for line := range strings.Lines(x.texts[CRTListPath]) {
-		for _, entry := range routing.ParseCRTList(line) {
+		for _, entry := range contents.ParseCRTList(line) {
 			value, files := readCertificate(entry.Cert, line, withoutSecrets)
 			isExcluded := func(host string) bool { return slices.Contains(entry.SNIFilters, "!"+host) }
 			for host := range strings.FieldsSeq(cmp.Or(strings.Join(entry.SNIFilters, " "), entry.Cert)) {

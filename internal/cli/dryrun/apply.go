@@ -12,7 +12,7 @@ import (
 	utiljson "k8s.io/apimachinery/pkg/util/json"
 	"k8s.io/apimachinery/pkg/util/sets"
 
-	"github.com/holdfast-project/holdfast/internal/routes/preview"
+	"github.com/holdfast-project/holdfast/internal/cli/preview"
 )
 
 // applyFiles returns the objects after applying the new manifests (r.Files), and deleting the objects that only the

@@ -14,11 +14,11 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/cli/compare"
 	"github.com/holdfast-project/holdfast/internal/haproxy/check"
+	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routes/admit"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
-	"github.com/holdfast-project/holdfast/internal/routes/routing"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -146,7 +146,7 @@ func (r *run) checkHolds(ctx context.Context, before, after *rendering) *renderi
 }
 
 // refusals returns the changes since base that would be held. Both arguments may be nil.
-func (r *rendering) refusals(base render.Snapshot, served *routing.Table) map[render.ObjectKey]render.Refusal {
+func (r *rendering) refusals(base render.Snapshot, served *contents.Table) map[render.ObjectKey]render.Refusal {
 	return r.renderer.Admit(r.snapshot, r.snapshot.Diff(base), served, admit.DefaultStoredBytes)
 }
 
@@ -173,8 +173,8 @@ func (r *run) checkGate(ctx context.Context, before, after *rendering) {
 	if err != nil {
 		reference = before // the old template cannot render these objects, so the current output stays
 	}
-	served := routing.Of(reference.output, nil)
-	if excess := routing.ExcessRemovals(served, routing.Of(after.output, served), after.NamesWithoutCertificate, after.maxRemovedPercent()); excess != nil {
+	served := contents.Of(reference.output, nil)
+	if excess := contents.ExcessRemovals(served, contents.Of(after.output, served), after.NamesWithoutCertificate, after.maxRemovedPercent()); excess != nil {
 		r.fail("the gate would refuse it: " + excess.Message)
 	}
 }

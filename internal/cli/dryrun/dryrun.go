@@ -19,7 +19,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/compare"
-	"github.com/holdfast-project/holdfast/internal/cli/previewio"
+	"github.com/holdfast-project/holdfast/internal/cli/preview"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -34,7 +34,7 @@ type Request struct {
 	Namespace, Template string
 	// Files are the proposed manifests, and Base are their previous versions. An object that is only in Base counts as
 	// deleted. Run sets the namespaces of the objects in both.
-	Files, Base previewio.Manifests
+	Files, Base preview.Manifests
 	// DefaultNamespace is for manifests without a namespace. It defaults to Namespace.
 	DefaultNamespace string
 	// HAProxy is the path of the binary, or empty if there is none.

@@ -11,11 +11,11 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/cli/compare"
+	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routes"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
-	"github.com/holdfast-project/holdfast/internal/routes/routing"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
 
@@ -59,7 +59,7 @@ func (r *run) gatewayDependencies(objects routes.Objects, options *parse.Options
 
 	servedNames := map[string][]string{}
 	if r.served != nil {
-		for _, entry := range routing.ParseCRTList(string(redacted(r.served, nil).Files[compare.CRTListPath])) {
+		for _, entry := range contents.ParseCRTList(string(redacted(r.served, nil).Files[compare.CRTListPath])) {
 			secret := compare.SecretOf(entry.Cert)
 			servedNames[secret] = append(servedNames[secret], entry.SNIFilters...)
 		}

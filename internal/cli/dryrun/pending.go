@@ -13,10 +13,10 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/compare"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/cli/preview"
+	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/routes"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
-	"github.com/holdfast-project/holdfast/internal/routes/preview"
-	"github.com/holdfast-project/holdfast/internal/routes/routing"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 )
@@ -62,7 +62,7 @@ func PrintPending(ctx context.Context, out io.Writer, cluster *cli.Cluster, name
 	if !r.servedIsIntended {
 		r.report.Skip("the running configuration, which has no checkpoint; the newest checkpoint was compared instead")
 	}
-	refused := pending.refusals(nil, routing.Of(r.served, nil))
+	refused := pending.refusals(nil, contents.Of(r.served, nil))
 	r.report.Warn("no room; after a rollback, these can lose their routes", describeRefusals(refused)...)
 	r.warnOfGate(pending)
 	_, err = io.WriteString(out, r.report.WithReminder(r.report.text()))
@@ -100,7 +100,7 @@ func (r *run) servesFallback(ctx context.Context) bool {
 // warnOfGate predicts the gate's verdict on resuming. After a pause, only the removals by a new template count. After a
 // rollback all do, because the controller cannot tell them from deleted Ingresses.
 func (r *run) warnOfGate(pending *rendering) {
-	excess := routing.ExcessRemovals(r.tableOf(r.served), r.tableOf(pending.output), pending.NamesWithoutCertificate, pending.maxRemovedPercent())
+	excess := contents.ExcessRemovals(r.tableOf(r.served), r.tableOf(pending.output), pending.NamesWithoutCertificate, pending.maxRemovedPercent())
 	if excess == nil {
 		return
 	}
@@ -112,10 +112,10 @@ func (r *run) warnOfGate(pending *rendering) {
 }
 
 // tableOf returns the table of an output whose certificates were not read. It assumes that each covers its SNI filters.
-func (r *run) tableOf(o *checkpoint.Output) *routing.Table {
+func (r *run) tableOf(o *checkpoint.Output) *contents.Table {
 	files := redacted(o, nil).Files
 	uses := map[string][]routes.Dependency{}
-	for _, entry := range routing.ParseCRTList(string(files[compare.CRTListPath])) {
+	for _, entry := range contents.ParseCRTList(string(files[compare.CRTListPath])) {
 		hosts := slices.DeleteFunc(entry.SNIFilters, func(filter string) bool { return strings.HasSuffix(filter, ".invalid") })
 		uses[entry.Cert] = append(uses[entry.Cert], routes.Dependency{Hosts: hosts})
 	}
@@ -127,5 +127,5 @@ func (r *run) tableOf(o *checkpoint.Output) *routing.Table {
 		}
 		files[path] = secret.Data[corev1.TLSCertKey]
 	}
-	return routing.New(o.Plan, func(path string) []byte { return files[path] }, nil)
+	return contents.New(o.Plan, func(path string) []byte { return files[path] }, nil)
 }

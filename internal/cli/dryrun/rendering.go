@@ -13,12 +13,12 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/holdfast-project/holdfast/internal/cli/compare"
+	"github.com/holdfast-project/holdfast/internal/cli/preview"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/render/httpsource"
 	"github.com/holdfast-project/holdfast/internal/routes"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
-	"github.com/holdfast-project/holdfast/internal/routes/preview"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	library "github.com/holdfast-project/holdfast/library/ingress"

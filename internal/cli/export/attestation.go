@@ -14,12 +14,12 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holdfast-project/holdfast/internal/changelog/record"
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/cli/history"
 	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/views/changelog"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -62,10 +62,10 @@ func (x *Export) Attest(ctx context.Context, c *cli.Cluster) error {
 	defer cancel()
 	var sums []byte
 	for _, name := range slices.Sorted(maps.Keys(x.contents)) {
-		sums = fmt.Appendf(sums, "%s  %s\n", changelog.Digest(x.contents[name]), name)
+		sums = fmt.Appendf(sums, "%s  %s\n", record.Digest(x.contents[name]), name)
 	}
 	v := x.checkpoint.View
-	raw, err := cli.BodyOf(c.Subresource(v.Namespace, cli.CheckpointViews, v.Name, "attestation").Param("subject", changelog.Digest(sums)).MaxRetries(cli.AggregatedRetries).Do(ctx))
+	raw, err := cli.BodyOf(c.Subresource(v.Namespace, cli.CheckpointViews, v.Name, "attestation").Param("subject", record.Digest(sums)).MaxRetries(cli.AggregatedRetries).Do(ctx))
 	if err != nil {
 		return err
 	}
@@ -89,7 +89,7 @@ func (x *Export) Attest(ctx context.Context, c *cli.Cluster) error {
 }
 
 // openAttestation verifies an envelope. It also returns the encoding that an export stores.
-func openAttestation(raw []byte, keys changelog.Keys) (*changelog.Attestation, []byte, error) {
+func openAttestation(raw []byte, keys record.Keys) (*record.Attestation, []byte, error) {
 	var envelope views.Envelope
 	if err := json.Unmarshal(raw, &envelope); err != nil {
 		return nil, nil, fmt.Errorf("decoding the attestation: %w", rawinput.DecodeError(err))
@@ -104,7 +104,7 @@ func openAttestation(raw []byte, keys changelog.Keys) (*changelog.Attestation, [
 
 // compareAttested returns an error unless the API server saw the same checkpoint. The server signs whatever
 // export digest the client sends, so only this check detects content that was modified before it was attested.
-func compareAttested(c *cli.Checkpoint, a *changelog.Attestation) error {
+func compareAttested(c *cli.Checkpoint, a *record.Attestation) error {
 	v := c.View
 	sameName := a.Namespace == v.Namespace && a.StoredName == v.Status.StoredName
 	sameObject := a.UID == v.UID && a.Created.Equal(v.CreationTimestamp.Time)
@@ -119,7 +119,7 @@ func compareAttested(c *cli.Checkpoint, a *changelog.Attestation) error {
 }
 
 // compareAttestedFiles returns an error unless a checkpoint and an attestation have the same paths and digests.
-func compareAttestedFiles(c *cli.Checkpoint, a *changelog.Attestation) error {
+func compareAttestedFiles(c *cli.Checkpoint, a *record.Attestation) error {
 	attested := map[string]string{}
 	for _, f := range a.Files {
 		attested[f.Path] = f.Digest
@@ -144,7 +144,7 @@ func compareAttestedFiles(c *cli.Checkpoint, a *changelog.Attestation) error {
 }
 
 // attestedState combines the local verdict with that of a matching attestation.
-func attestedState(c *cli.Checkpoint, a *changelog.Attestation) checkpoint.State {
+func attestedState(c *cli.Checkpoint, a *record.Attestation) checkpoint.State {
 	switch {
 	case c.Verdict.State == checkpoint.Damaged, a.Verified == metav1.ConditionFalse:
 		return checkpoint.Damaged
@@ -156,7 +156,7 @@ func attestedState(c *cli.Checkpoint, a *changelog.Attestation) checkpoint.State
 
 // VerifyAttested verifies one export against its attestation. The API server's verdict stands in for
 // the secret files that the export omits. Any modification is reported as damage.
-func VerifyAttested(f *cli.Files, keys changelog.Keys) (*cli.Report, error) {
+func VerifyAttested(f *cli.Files, keys record.Keys) (*cli.Report, error) {
 	if len(f.Paths) != 1 {
 		return nil, errors.New("--key requires exactly one export, given with -f")
 	}
@@ -178,7 +178,7 @@ func VerifyAttested(f *cli.Files, keys changelog.Keys) (*cli.Report, error) {
 
 // verifyTree checks that an export's files are the signed ones, verifies its checkpoint, and compares that with the
 // attestation. The caller reports every error except ErrTooLarge as a modified export.
-func verifyTree(in *cli.Input, t *rawinput.Tree, keys changelog.Keys) (*cli.Report, error) {
+func verifyTree(in *cli.Input, t *rawinput.Tree, keys record.Keys) (*cli.Report, error) {
 	a, err := authenticate(t, keys)
 	if err != nil {
 		return nil, err
@@ -208,7 +208,7 @@ func verifyTree(in *cli.Input, t *rawinput.Tree, keys changelog.Keys) (*cli.Repo
 	}
 	r.AddNotice("", severity, reasonAttested, "the export is unchanged since %s, when the API server's verdict was %s", display.FormatTime(a.Time), display.Printable(a.Reason))
 	for _, l := range history.LogsIn(in, "") {
-		for _, p := range changelog.Verify(keys, l.Records, nil).Problems {
+		for _, p := range record.Verify(keys, l.Records, nil).Problems {
 			r.AddNotice("", checkpoint.Damaged, checkpoint.Reason(p.Reason), "change log: %s", display.Printable(p.String()))
 		}
 	}
@@ -216,7 +216,7 @@ func verifyTree(in *cli.Input, t *rawinput.Tree, keys changelog.Keys) (*cli.Repo
 }
 
 // authenticate returns the attestation in a tree, if it covers exactly the tree's other files.
-func authenticate(t *rawinput.Tree, keys changelog.Keys) (*changelog.Attestation, error) {
+func authenticate(t *rawinput.Tree, keys record.Keys) (*record.Attestation, error) {
 	names := t.Names()
 	i := slices.IndexFunc(names, func(name string) bool { return path.Base(name) == exportAttestation })
 	if i < 0 {
@@ -235,7 +235,7 @@ func authenticate(t *rawinput.Tree, keys changelog.Keys) (*changelog.Attestation
 	if err != nil {
 		return nil, err
 	}
-	if changelog.Digest(sums) != a.Subject || !bytes.Equal(raw, canonical) {
+	if record.Digest(sums) != a.Subject || !bytes.Equal(raw, canonical) {
 		return nil, fmt.Errorf("%s or %s was modified", exportSums, exportAttestation)
 	}
 	if err := checkSums(t, names[i], sums); err != nil {
@@ -257,7 +257,7 @@ func checkSums(t *rawinput.Tree, attestationPath string, sums []byte) error {
 		if err != nil {
 			return err
 		}
-		if changelog.Digest(content) != digest {
+		if record.Digest(content) != digest {
 			return fmt.Errorf("%s was modified", name)
 		}
 		signed[path.Join(directory, name)] = true

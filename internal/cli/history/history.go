@@ -10,9 +10,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/holdfast-project/holdfast/internal/changelog/record"
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
-	"github.com/holdfast-project/holdfast/internal/views/changelog"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -162,7 +162,7 @@ func (p *patchReader) load(ctx context.Context, r *views.ChangeRecord) (*Revisio
 
 // VerifyLogs checks the signatures and links of the logs, and prints their heads or problems. A head is the position
 // of the newest record in each chain. last is the head of an earlier verification, or nil. It can be used with only one log.
-func VerifyLogs(out io.Writer, logs []*Log, keys changelog.Keys, last changelog.Head) (cli.Result, error) {
+func VerifyLogs(out io.Writer, logs []*Log, keys record.Keys, last record.Head) (cli.Result, error) {
 	if len(logs) > 1 && last != nil {
 		return cli.ResultUnknown, severalLogsError(logs)
 	}
@@ -184,8 +184,8 @@ func VerifyLogs(out io.Writer, logs []*Log, keys changelog.Keys, last changelog.
 }
 
 // verifyLog writes the findings about one log to text. It returns ResultUnknown if the log cannot be compared with last.
-func verifyLog(l *Log, text *strings.Builder, keys changelog.Keys, last changelog.Head) cli.Result {
-	checked := changelog.Verify(keys, l.Records, last)
+func verifyLog(l *Log, text *strings.Builder, keys record.Keys, last record.Head) cli.Result {
+	checked := record.Verify(keys, l.Records, last)
 	fmt.Fprintln(text, l)
 	for _, p := range checked.Problems {
 		display.Wrap(text, "damaged", display.Printable(p.String()))

@@ -11,9 +11,9 @@ import (
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
+	"github.com/holdfast-project/holdfast/internal/changelog/record"
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
-	"github.com/holdfast-project/holdfast/internal/views/changelog"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -24,7 +24,7 @@ var errNoContent = errors.New("has no content")
 //
 // A log consists of several chains, such as those for deployments and for access. Each numbers and links its own records.
 type Log struct {
-	changelog.Fleet
+	record.Fleet
 	// Records are sorted from oldest to newest.
 	Records []*views.ChangeRecord
 	// Names has the checkpoints that still exist. It may be nil.
@@ -48,9 +48,9 @@ func LogsIn(in *cli.Input, template string) []*Log { return logsOf(in.Records, t
 
 // logsOf groups records by fleet. It drops identical copies, because saved logs overlap.
 func logsOf(records []*views.ChangeRecord, template string, source *cli.Cluster) []*Log {
-	logs := map[changelog.Fleet]*Log{}
+	logs := map[record.Fleet]*Log{}
 	for _, r := range records {
-		fleet := changelog.FleetOf(r)
+		fleet := record.FleetOf(r)
 		if template != "" && fleet.Template != template {
 			continue
 		}
@@ -93,7 +93,7 @@ func severalLogsError(logs []*Log) error {
 }
 
 // Content fetches the content of a record, and checks it against the record's digest.
-func (l *Log) Content(ctx context.Context, r *views.ChangeRecord) (*changelog.Content, error) {
+func (l *Log) Content(ctx context.Context, r *views.ChangeRecord) (*record.Content, error) {
 	missing := func(why string) error {
 		return fmt.Errorf("record %s %w: %s", display.Printable(r.Name), errNoContent, display.Printable(why))
 	}
@@ -110,7 +110,7 @@ func (l *Log) Content(ctx context.Context, r *views.ChangeRecord) (*changelog.Co
 	case err != nil:
 		return nil, cli.WithContentAdvice(err, l.Namespace)
 	}
-	content, err := changelog.DecodeContent(raw, r.Status.Content.Digest)
+	content, err := record.DecodeContent(raw, r.Status.Content.Digest)
 	if err != nil {
 		return nil, fmt.Errorf("verifying the content of record %s: %w", display.Printable(r.Name), err)
 	}

@@ -11,13 +11,13 @@ import (
 
 	"github.com/aymanbagabas/go-udiff"
 
+	"github.com/holdfast-project/holdfast/internal/changelog/record"
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/compare"
 	"github.com/holdfast-project/holdfast/internal/cli/diff"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
-	"github.com/holdfast-project/holdfast/internal/views/changelog"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -29,7 +29,7 @@ type Revision struct {
 	Record *views.ChangeRecord
 	// Warnings say why the fleet may have served something else at the requested time.
 	Warnings []string
-	content  *changelog.Content
+	content  *record.Content
 }
 
 // ParseTime parses an RFC 3339 time, a duration before now, "now", or a time of day. 14:02 is the most recent such
@@ -167,7 +167,7 @@ func isInGap(l *Log, at time.Time) bool {
 
 // reportsLostRecords reports whether a record states that the records before it were lost.
 func reportsLostRecords(r *views.ChangeRecord) bool {
-	return r.Status.Type == views.ChangeGap && r.Status.Reason == changelog.ReasonRecordsLost
+	return r.Status.Type == views.ChangeGap && r.Status.Reason == record.ReasonRecordsLost
 }
 
 // deploymentsAround returns the last Deployed record up to a time, and the next one if there is

@@ -11,13 +11,13 @@ import (
 	"k8s.io/apimachinery/pkg/util/duration"
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/holdfast-project/holdfast/internal/changelog/record"
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/history"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
-	"github.com/holdfast-project/holdfast/internal/views/changelog"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -152,7 +152,7 @@ func auditOpenings(logs []*history.Log, comparesAccess bool) openingAudit {
 		for _, r := range l.Records {
 			switch s := &r.Status; s.Type {
 			case views.ChangeGap:
-				if changelog.MayHideWeakening(&s.Change) {
+				if record.MayHideWeakening(&s.Change) {
 					gaps++
 				}
 			case views.ChangeUnverified:
@@ -257,7 +257,7 @@ func accessChainOf(l *history.Log) (newest, pruned int64, times map[int64]time.T
 	times = map[int64]time.Time{}
 	for _, r := range l.Records {
 		link := r.Status.Link
-		heads, _ := changelog.ParseHead(link.Heads) // fails if the other chains were empty
+		heads, _ := record.ParseHead(link.Heads) // fails if the other chains were empty
 		newest = max(newest, heads[views.ChainAccess].Sequence)
 		if link.Chain == views.ChainAccess {
 			newest = max(newest, link.Sequence)

@@ -15,11 +15,11 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holdfast-project/holdfast/internal/changelog/record"
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
-	"github.com/holdfast-project/holdfast/internal/views/changelog"
 	"github.com/holdfast-project/holdfast/internal/views/served"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
@@ -100,7 +100,7 @@ func (a *audited) reportWeakenings(entries ...fencing.Weakening) {
 }
 
 func (a *audited) recordPin(age time.Duration, status metav1.ConditionStatus, summary string) {
-	a.record(views.ChainEvents, views.ChangeHealth, age, summary).Condition = &views.ChangedCondition{Type: changelog.ConditionPinned, Status: status}
+	a.record(views.ChainEvents, views.ChangeHealth, age, summary).Condition = &views.ChangedCondition{Type: record.ConditionPinned, Status: status}
 }
 
 func TestWriteHTML_CountsAreBareNumbersOnlyIfComplete(t *testing.T) {

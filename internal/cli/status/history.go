@@ -9,10 +9,10 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holdfast-project/holdfast/internal/changelog/record"
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/history"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
-	"github.com/holdfast-project/holdfast/internal/views/changelog"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -58,7 +58,7 @@ func severityOf(s *views.ChangeRecordStatus) severity {
 
 // isNormal reports whether a condition has the status that it has in a healthy fleet.
 func isNormal(c *views.ChangedCondition) bool {
-	if c.Type == changelog.ConditionPinned || c.Type == changelog.ConditionFallback {
+	if c.Type == record.ConditionPinned || c.Type == record.ConditionFallback {
 		return c.Status == metav1.ConditionFalse
 	}
 	return c.Status == metav1.ConditionTrue

@@ -10,8 +10,8 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/duration"
 
+	"github.com/holdfast-project/holdfast/internal/changelog/record"
 	"github.com/holdfast-project/holdfast/internal/util/timeutil"
-	"github.com/holdfast-project/holdfast/internal/views/changelog"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -53,7 +53,7 @@ func pinPeriods(records []*views.ChangeRecord) (periods []pinPeriod) {
 	pinned := false
 	for _, r := range records {
 		c := r.Status.Condition
-		if c == nil || c.Type != changelog.ConditionPinned {
+		if c == nil || c.Type != record.ConditionPinned {
 			continue
 		}
 		wasPinned := pinned

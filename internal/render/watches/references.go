@@ -19,9 +19,9 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routes/gateway"
-	"github.com/holdfast-project/holdfast/internal/routes/lookup"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
+	"github.com/holdfast-project/holdfast/internal/routes/resolve"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -359,7 +359,7 @@ func (r *referenceWatch) resolveGateways() (foreign sets.Set[model.Object]) {
 	return foreign
 }
 
-// wantedSecrets returns up to lookup.MaxSecrets names per namespace. Annotations go before spec.tls, and
+// wantedSecrets returns up to resolve.MaxSecrets names per namespace. Annotations go before spec.tls, and
 // older Ingresses before newer ones.
 func wantedSecrets(served []*referrer, present sets.Set[cache.ObjectName]) sets.Set[cache.ObjectName] {
 	slices.SortFunc(served, func(a, b *referrer) int {
@@ -370,7 +370,7 @@ func wantedSecrets(served []*referrer, present sets.Set[cache.ObjectName]) sets.
 	counts := map[string]int{}
 	add := func(names []cache.ObjectName) {
 		for _, key := range names {
-			if counts[key.Namespace] < lookup.MaxSecrets && !present.Has(key) && !wanted.Has(key) {
+			if counts[key.Namespace] < resolve.MaxSecrets && !present.Has(key) && !wanted.Has(key) {
 				wanted.Insert(key)
 				counts[key.Namespace]++
 			}
@@ -409,7 +409,7 @@ func (r *referenceWatch) stop(name cache.ObjectName) {
 	delete(r.secrets, name)
 }
 
-// stopUnused stops the watches that have been unused for referenceLinger. If a namespace has more than lookup.MaxSecrets
+// stopUnused stops the watches that have been unused for referenceLinger. If a namespace has more than resolve.MaxSecrets
 // unused watches, those that have been unused the longest stop early.
 func (r *referenceWatch) stopUnused(now time.Time) {
 	var unused []cache.ObjectName
@@ -424,7 +424,7 @@ func (r *referenceWatch) stopUnused(now time.Time) {
 	counts := map[string]int{}
 	for _, name := range unused {
 		counts[name.Namespace]++
-		if counts[name.Namespace] > lookup.MaxSecrets || now.Sub(r.secrets[name].unusedSince) >= referenceLinger {
+		if counts[name.Namespace] > resolve.MaxSecrets || now.Sub(r.secrets[name].unusedSince) >= referenceLinger {
 			r.stop(name)
 		}
 	}

@@ -19,7 +19,7 @@ import (
 	clienttesting "k8s.io/client-go/testing"
 
 	"github.com/holdfast-project/holdfast/internal/render"
-	"github.com/holdfast-project/holdfast/internal/routes/lookup"
+	"github.com/holdfast-project/holdfast/internal/routes/resolve"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
@@ -168,7 +168,7 @@ func TestReferences_OnlyTheEditWaitsForItsSecret(t *testing.T) {
 func TestReferences_AreBoundedPerNamespace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var entries []string
-		for i := range 2 * lookup.MaxSecrets {
+		for i := range 2 * resolve.MaxSecrets {
 			entries = append(entries, fmt.Sprintf("{secretName: s%d}", i))
 		}
 		neighbor := referringIngress(t, "neighbor", "", "holdfast, tls: [{secretName: one}]")
@@ -176,12 +176,12 @@ func TestReferences_AreBoundedPerNamespace(t *testing.T) {
 		f := newReferences(t, referringIngress(t, "long", "", "holdfast, tls: ["+strings.Join(entries, ",")+", {secretName: tls}]"),
 			referringIngress(t, "site", "one", "holdfast"), neighbor)
 		f.expect(time.Second, "a/one b/one")
-		for i := range 2 * lookup.MaxSecrets {
+		for i := range 2 * resolve.MaxSecrets {
 			f.edit(fmt.Sprint("edit", i))
 			synctest.Wait()
 			_, _ = f.Snapshot(t.Context(), f.resources, &render.ChangeFilter{})
 		}
-		if got, want := len(f.currentWatches()[1].references.secrets), 2*lookup.MaxSecrets+3; got != want {
+		if got, want := len(f.currentWatches()[1].references.secrets), 2*resolve.MaxSecrets+3; got != want {
 			t.Errorf("%d Secrets are watched, want %d", got, want)
 		}
 	})

@@ -93,7 +93,7 @@ func (r Rule) Claim() string {
 
 // Draft is a route that one object asks for, such as "send example.com/api to the Service api". It may never be
 // served, because it has not been checked against other objects yet. Package admit later decides which object gets
-// the host and the path, and package lookup finds the Service and the Secrets.
+// the host and the path, and package resolve finds the Service and the Secrets.
 type Draft struct {
 	model.Route
 	// To is nil if the backend is not a Service.

@@ -18,7 +18,7 @@ import (
 // The fleet has two kinds of defaults:
 //   - A traffic default, such as proxy-body-size, is copied into the annotations before they are parsed. The object's own
 //     value wins unless the default is locked. An own value that loses is reported as overruled.
-//   - A default protection, such as auth-url, is not copied. Declaration.Inherited records it for package lookup.
+//   - A default protection, such as auth-url, is not copied. Declaration.Inherited records it for package resolve.
 //
 // An object that only solves ACME challenges gets no traffic defaults, and overrides no protection.
 func (p *parser) parseWithDefaults(source *networkingv1.Ingress, isACMESolver bool, options *Options) {

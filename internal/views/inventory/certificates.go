@@ -10,7 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/utils/ptr"
 
-	"github.com/holdfast-project/holdfast/internal/routes/routing"
+	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/pack"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
@@ -79,7 +79,7 @@ func holdsCertificates(family checkpoint.Family, path string) bool {
 
 // parseCertificate returns nil if a file has no certificate that can be parsed.
 func parseCertificate(path string, content []byte) *views.Certificate {
-	leaf, names, ok := routing.ParseCertificate(content)
+	leaf, names, ok := contents.ParseCertificate(content)
 	if !ok {
 		return nil
 	}

@@ -6,7 +6,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holdfast-project/holdfast/internal/routes/routing"
+	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -61,7 +61,7 @@ func (p Previous) reuseOrSummarize(o *v1alpha1.HAProxyCfg, spec specHash) (summa
 		return before.WithStatusOf(convert.Checkpoint(o)), before.routes
 	}
 	summary, storedPlan, configuration := checkpoint.InspectCheckpoint(convert.Checkpoint(o))
-	return summary, routing.CountRoutes(storedPlan, configuration)
+	return summary, contents.CountRoutes(storedPlan, configuration)
 }
 
 func (p Previous) reuseOrReadContent(o *v1alpha1.HAProxyCfg, spec specHash) ordinaryContent {

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"strings"
 
+	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
-	"github.com/holdfast-project/holdfast/internal/routes/routing"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -35,7 +35,7 @@ func newCertificateIndex(files map[string][]byte, all []views.Certificate) certi
 	}
 	index := certificateIndex{}
 	var fallback *views.IngressCertificate
-	for _, line := range routing.ParseCRTList(string(files[crtListPath])) {
+	for _, line := range contents.ParseCRTList(string(files[crtListPath])) {
 		c := cmp.Or(byPath[line.Cert], unreadCertificate)
 		if strings.HasPrefix(line.Cert, "ssl/_default") {
 			fallback = cmp.Or(fallback, c)

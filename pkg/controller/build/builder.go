@@ -10,9 +10,9 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/haproxy/check"
+	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
-	"github.com/holdfast-project/holdfast/internal/routes/routing"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
@@ -54,12 +54,12 @@ func isCertificateProblem(p model.Problem) bool {
 
 // Table returns the routing table of an attempt, whether or not its output fits or is valid. It
 // returns nil if the attempt cannot be rendered.
-func (b Builder) Table(ctx context.Context, renderer *render.Renderer, attempt Attempt) *routing.Table {
+func (b Builder) Table(ctx context.Context, renderer *render.Renderer, attempt Attempt) *contents.Table {
 	rendered, err := renderer.Render(ctx, attempt.Objects, attempt.options())
 	if err != nil {
 		return nil
 	}
-	return routing.Of(rendered.Output, attempt.servedTable())
+	return contents.Of(rendered.Output, attempt.servedTable())
 }
 
 // Judge turns the verdict of `haproxy -c` into a checked output or a failure. If HAProxy has rejected certificates, CAs or
@@ -123,7 +123,7 @@ func (a Attempt) options() render.Options {
 }
 
 // servedTable returns nil if the served table is not known.
-func (a Attempt) servedTable() *routing.Table {
+func (a Attempt) servedTable() *contents.Table {
 	if a.Served == nil {
 		return nil
 	}

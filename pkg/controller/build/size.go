@@ -9,8 +9,8 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/render"
-	"github.com/holdfast-project/holdfast/internal/routes/routing"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/pack"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
@@ -46,7 +46,7 @@ func (b Builder) completeOutput(renderer *render.Renderer, attempt Attempt, rend
 	output := &BuiltOutput{Routes: rendered.StatusReport, Services: rendered.Services, Reserved: attempt.Reserved}
 	// Build the routing table concurrently, because that takes about as long as hashing the output.
 	var table sync.WaitGroup
-	table.Go(func() { output.Table = routing.Of(rendered.Output, attempt.servedTable()) })
+	table.Go(func() { output.Table = contents.Of(rendered.Output, attempt.servedTable()) })
 	defer table.Wait()
 	var err error
 	output.Prepared, err = prepare(renderer, rendered.Output, previous)
@@ -65,7 +65,7 @@ func (b Builder) completeOutput(renderer *render.Renderer, attempt Attempt, rend
 // The capacity check takes an object that is missing from the base for a new one. But if stored inputs were lost, a new
 // leader's base also lacks objects that are being served. This table identifies them, so that they get room before new
 // ones. Once the term has an output, its base has every served object.
-func (a Attempt) servedBeforeTerm() *routing.Table {
+func (a Attempt) servedBeforeTerm() *contents.Table {
 	if a.Intended != nil {
 		return nil
 	}
@@ -79,7 +79,7 @@ func prepare(renderer *render.Renderer, output *checkpoint.Output, previous *fle
 		previousOutput = previous.Output
 	}
 	if !renderer.IsStrict() {
-		output, err = pack.Pack(output, routing.CountRoutes(output.Plan, output.Configuration), previousOutput)
+		output, err = pack.Pack(output, contents.CountRoutes(output.Plan, output.Configuration), previousOutput)
 		if err != nil {
 			return nil, err
 		}

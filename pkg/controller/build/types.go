@@ -7,11 +7,11 @@ package build
 
 import (
 	"github.com/holdfast-project/holdfast/internal/endpoints/addresses"
+	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routes"
 	"github.com/holdfast-project/holdfast/internal/routes/certificates"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
-	"github.com/holdfast-project/holdfast/internal/routes/routing"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 )
@@ -91,7 +91,7 @@ type Attempt struct {
 
 // Served describes what the fleet serves.
 type Served struct {
-	Table        *routing.Table
+	Table        *contents.Table
 	Certificates certificates.Served
 	Owners       model.Owners
 }
@@ -99,7 +99,7 @@ type Served struct {
 // BuiltOutput is a rendered output that fits into the fleet. It is never modified.
 type BuiltOutput struct {
 	ID    checkpoint.OutputID
-	Table *routing.Table
+	Table *contents.Table
 	// Prepared is the output as agents receive it. Its sequence is not set.
 	Prepared *fleet.Prepared
 	// Routes is what the output means for the owners of Ingresses, Gateways and routes.

@@ -10,9 +10,9 @@ import (
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
+	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/render/watches"
-	"github.com/holdfast-project/holdfast/internal/routes/routing"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
@@ -78,7 +78,7 @@ func Cause(c render.ObjectChange) fencing.ChangeCause {
 }
 
 // Difference summarizes a routing difference as counts and the first few names. The caller adds the causes.
-func Difference(d routing.Difference) *fencing.Change {
+func Difference(d contents.Difference) *fencing.Change {
 	var backends []string
 	for _, route := range slices.Concat(d.Routes.Changed, d.Routes.Added, d.Routes.Removed) {
 		backends = append(backends, route.Backend)
@@ -90,7 +90,7 @@ func Difference(d routing.Difference) *fencing.Change {
 	}
 }
 
-func countChanges[T any](c routing.Changes[T]) fencing.ChangeCounts {
+func countChanges[T any](c contents.Changes[T]) fencing.ChangeCounts {
 	return fencing.ChangeCounts{Added: int32(len(c.Added)), Removed: int32(len(c.Removed)), Changed: int32(len(c.Changed))}
 }
 

@@ -7,18 +7,18 @@ import (
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
+	"github.com/holdfast-project/holdfast/internal/inspect/access"
+	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routes"
-	"github.com/holdfast-project/holdfast/internal/routes/access"
-	"github.com/holdfast-project/holdfast/internal/routes/routing"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/controller/core"
 	"github.com/holdfast-project/holdfast/pkg/controller/describe"
+	"github.com/holdfast-project/holdfast/pkg/controller/queue"
 )
 
 // Each intent tells the change log how its output differs from the previous one, and which inputs caused that. For
@@ -36,7 +36,7 @@ type lastRecorded struct {
 	// plan and table are nil if a predecessor recorded the output and left no readable checkpoint. table is a function
 	// because a new leader rarely needs it.
 	plan  *plan.Plan
-	table func() *routing.Table
+	table func() *contents.Table
 	// template is the hash of the template.
 	template string
 	// objects is nil if a predecessor recorded the output and its stored objects are lost.
@@ -45,9 +45,9 @@ type lastRecorded struct {
 
 func (last lastRecorded) exists() bool { return last.id.Checksum != "" }
 
-func recordedFrom(r core.Record) lastRecorded {
+func recordedFrom(r queue.Record) lastRecorded {
 	return lastRecorded{
-		id: r.Output.ID, plan: r.Output.Prepared.Plan, table: func() *routing.Table { return r.Output.Table },
+		id: r.Output.ID, plan: r.Output.Prepared.Plan, table: func() *contents.Table { return r.Output.Table },
 		template: r.Template, objects: r.Objects,
 	}
 }
@@ -55,19 +55,19 @@ func recordedFrom(r core.Record) lastRecorded {
 // inheritedFrom describes a predecessor's output. stored is its checkpoint, or nil.
 func inheritedFrom(intent fencing.Intent, stored *checkpoint.Output, objects render.Snapshot) lastRecorded {
 	last := lastRecorded{id: intent.Output(), template: intent.Inputs.Template, objects: objects}
-	if _, isPartial := objects[core.UnlistedResource]; isPartial {
+	if _, isPartial := objects[queue.UnlistedResource]; isPartial {
 		last.objects = nil // objects that are missing from the snapshot would look new
 	}
 	if stored != nil && !routes.HasNewerFormat(stored) {
 		last.plan = stored.Plan
-		last.table = func() *routing.Table { return routing.Of(stored, nil) }
+		last.table = func() *contents.Table { return contents.Of(stored, nil) }
 	}
 	return last
 }
 
 // changeTo describes the next output. It returns nil if only servers differ. ofTemplate are the causes that
 // apply if the template has changed.
-func (last lastRecorded) changeTo(next core.Record, changes []render.ObjectChange, ofTemplate []fencing.ChangeCause) *fencing.Change {
+func (last lastRecorded) changeTo(next queue.Record, changes []render.ObjectChange, ofTemplate []fencing.ChangeCause) *fencing.Change {
 	if plan.DifferOnlyInServers(last.plan, next.Output.Prepared.Plan) {
 		return nil
 	}
@@ -89,14 +89,14 @@ func (last lastRecorded) changeTo(next core.Record, changes []render.ObjectChang
 }
 
 // differenceTo returns a change without causes.
-func (last lastRecorded) differenceTo(next *routing.Table) *fencing.Change {
+func (last lastRecorded) differenceTo(next *contents.Table) *fencing.Change {
 	if !last.exists() {
-		return describe.Difference(routing.Diff(nil, next))
+		return describe.Difference(contents.Diff(nil, next))
 	}
 	if last.table == nil {
 		return &fencing.Change{Incomplete: true}
 	}
-	c := describe.Difference(routing.Diff(last.table(), next))
+	c := describe.Difference(contents.Diff(last.table(), next))
 	c.Incomplete = last.objects == nil
 	return c
 }
@@ -121,7 +121,7 @@ func (last lastRecorded) changedObjects(objects render.Snapshot) []render.Object
 		if !isInherited {
 			return false
 		}
-		return core.SameContent(c.Old, c.New) || core.ContentHash(c.Old) == ""
+		return queue.SameContent(c.Old, c.New) || queue.ContentHash(c.Old) == ""
 	})
 }
 
@@ -136,7 +136,7 @@ func (r *revisions) withoutScopeChanges(template string, changes []render.Object
 			mayBeCause = filter.IsNeeded(c.New)
 		case c.New == nil:
 			c.New = r.inputs.watches.Excluded(c.Key, filter)
-			mayBeCause = c.New == nil || core.ContentHash(c.New) != core.ContentHash(c.Old)
+			mayBeCause = c.New == nil || queue.ContentHash(c.New) != queue.ContentHash(c.Old)
 		}
 		if mayBeCause {
 			corrected = append(corrected, c)

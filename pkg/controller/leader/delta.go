@@ -11,8 +11,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+	"github.com/holdfast-project/holdfast/pkg/controller/inputstore"
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
-	"github.com/holdfast-project/holdfast/pkg/controller/store"
 )
 
 // deltaGrace is how long a delta outlasts the promotion of its output's checkpoint. Readers need that time to verify
@@ -23,7 +23,7 @@ const deltaGrace = 5 * time.Second
 // Only the term's driver uses it, and Drain once the driver has stopped.
 type deltaKeeper struct {
 	term      *election.Term
-	store     *store.Store
+	store     *inputstore.Store
 	publisher *publish.Publisher
 	// timer fires when isDue should be called.
 	timer *time.Timer
@@ -35,7 +35,7 @@ type deltaKeeper struct {
 	recorded string
 }
 
-func newDeltaKeeper(term *election.Term, s *store.Store, publisher *publish.Publisher) *deltaKeeper {
+func newDeltaKeeper(term *election.Term, s *inputstore.Store, publisher *publish.Publisher) *deltaKeeper {
 	timer := time.NewTimer(deltaGrace)
 	timer.Stop()
 	return &deltaKeeper{term: term, store: s, publisher: publisher, timer: timer}

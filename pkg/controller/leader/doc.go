@@ -1,6 +1,6 @@
 // Package leader runs one leadership term of a controller.
 //
-// The term's loop passes events to the state machine of package core, and runs the effects that it returns:
+// The term's loop passes events to the state machine of package queue, and runs the effects that it returns:
 //
 //  1. Render an output and validate it with HAProxy (package build).
 //  2. Try it on one pod (package fleet).

@@ -10,55 +10,55 @@ import (
 
 	"k8s.io/klog/v2"
 
+	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/render"
-	"github.com/holdfast-project/holdfast/internal/routes/routing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
-	"github.com/holdfast-project/holdfast/pkg/controller/core"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/pkg/controller/health"
+	"github.com/holdfast-project/holdfast/pkg/controller/queue"
 	"github.com/holdfast-project/holdfast/pkg/controller/recovery"
 )
 
-// This file has the parts of the loop that talk to the API server and to the pods. core.Machine asks for that work with
-// an effect, such as core.Record, and the method of the same name returns the answer.
+// This file has the parts of the loop that talk to the API server and to the pods. queue.Machine asks for that work with
+// an effect, such as queue.Record, and the method of the same name returns the answer.
 
 // compare returns the routing tables that the gate compares, all with the same current endpoints.
-func (l *loop) compare(ctx context.Context, e core.Compare) core.Compared {
-	var reference *routing.Table
+func (l *loop) compare(ctx context.Context, e queue.Compare) queue.Compared {
+	var reference *contents.Table
 	if e.Reference != nil {
 		reference = l.builder.Table(ctx, l.revisions.renderer(e.Reference.Template), *e.Reference)
 	}
-	served, others := routing.WithEndpoints(l.endpoints, e.Served, e.Proposal, reference)
-	return core.Compared{Job: e.Job, Served: served, Proposal: others[0], Reference: others[1]}
+	served, others := contents.WithEndpoints(l.endpoints, e.Served, e.Proposal, reference)
+	return queue.Compared{Job: e.Job, Served: served, Proposal: others[0], Reference: others[1]}
 }
 
 // readServed returns the routing table, certificates and host owners that the fleet serves. The certificates and owners
 // come from the checkpoint. A recreated template has no checkpoint, so those that this process remembers are used.
-func (l *loop) readServed(ctx context.Context, e core.ReadServed) core.ServedRead {
+func (l *loop) readServed(ctx context.Context, e queue.ReadServed) queue.ServedRead {
 	if err := l.readCheckpoints(ctx); err != nil {
-		return core.ServedRead{Err: err}
+		return queue.ServedRead{Err: err}
 	}
 	found, err := l.recovery.Served(ctx, e.Canary, l.checkpoints)
 	if err != nil {
-		return core.ServedRead{Err: err}
+		return queue.ServedRead{Err: err}
 	}
 	served := l.served.load()
 	served.Table = found.Table
 	served.Owners, err = l.withUndoneOwners(ctx, served.Owners)
 	if err != nil {
-		return core.ServedRead{Err: err}
+		return queue.ServedRead{Err: err}
 	}
-	return core.ServedRead{Served: served}
+	return queue.ServedRead{Served: served}
 }
 
 // startCanary records a canary in the intent and then hands it to the fleet. It skips an optional canary if no pod
 // serves traffic; the answer then has neither a Canary nor an error.
-func (l *loop) startCanary(life lifetimes, e core.StartCanary) core.CanaryStarted {
+func (l *loop) startCanary(life lifetimes, e queue.StartCanary) queue.CanaryStarted {
 	if l.skipsCanary(life.untilDrain, e) {
-		return core.CanaryStarted{Job: e.Job}
+		return queue.CanaryStarted{Job: e.Job}
 	}
 	record := e.Canary
 	unobserved := l.whyUnobserved(e)
@@ -76,7 +76,7 @@ func (l *loop) startCanary(life lifetimes, e core.StartCanary) core.CanaryStarte
 	}
 	if err != nil {
 		klog.FromContext(life.untilLost).V(2).Info("Could not start a canary, will retry", "err", err)
-		return core.CanaryStarted{Job: e.Job, Err: err}
+		return queue.CanaryStarted{Job: e.Job, Err: err}
 	}
 	canary := fleet.Canary{Pod: pod, Output: e.Output.Prepared.WithSequence(e.Sequence), Unobserved: unobserved, Earlier: record.Lockout}
 	if !record.OfObjects && !record.WithoutProbes {
@@ -87,11 +87,11 @@ func (l *loop) startCanary(life lifetimes, e core.StartCanary) core.CanaryStarte
 	}
 	l.fleet.StartCanary(canary)
 	klog.FromContext(life.untilLost).Info("Started a canary", "generation", record.Generation, "plan", record.PlanID, "pod", record.PodName, "ofObjects", record.OfObjects)
-	return core.CanaryStarted{Job: e.Job, Canary: &record}
+	return queue.CanaryStarted{Job: e.Job, Canary: &record}
 }
 
 // chooseCanaryPod returns the pod for a canary, and whether it is expected to observe traffic.
-func (l *loop) chooseCanaryPod(ctx context.Context, e core.StartCanary, mayObserve bool) (pod fleet.Pod, observes bool, err error) {
+func (l *loop) chooseCanaryPod(ctx context.Context, e queue.StartCanary, mayObserve bool) (pod fleet.Pod, observes bool, err error) {
 	if mayObserve && e.Upgrade {
 		minReady := fleet.TimeToBecomeBusy
 		if l.isReturn(e) {
@@ -107,7 +107,7 @@ func (l *loop) chooseCanaryPod(ctx context.Context, e core.StartCanary, mayObser
 }
 
 // whyUnobserved returns why a canary must not be judged by traffic, or "" if it may be.
-func (l *loop) whyUnobserved(e core.StartCanary) string {
+func (l *loop) whyUnobserved(e queue.StartCanary) string {
 	wasInForce := slices.Contains(l.acceptedTemplates, e.Canary.Template)
 	switch {
 	case e.Canary.OfObjects:
@@ -151,12 +151,12 @@ func (l *loop) finishCanary(life lifetimes) {
 	if running := l.machine.Report().RunningCanary; running != nil {
 		l.reporter.ReportCanaryResult(life.untilLost, running, result)
 	}
-	l.step(life.untilDrain, core.CanaryEnded{Result: result})
+	l.step(life.untilDrain, queue.CanaryEnded{Result: result})
 }
 
 // record records and deploys the output, and updates the canary in the intent. Unless e.HoldsPod is set, it then releases
 // the canary's pod. A write of the intent that has begun is completed during a drain.
-func (l *loop) record(life lifetimes, e core.Record) core.Recorded {
+func (l *loop) record(life lifetimes, e queue.Record) queue.Recorded {
 	err := l.deploy(life, e)
 	if err == nil {
 		err = l.intent.syncCanary(life.untilLost, e.Canary)
@@ -169,18 +169,18 @@ func (l *loop) record(life lifetimes, e core.Record) core.Recorded {
 	if err == nil {
 		l.failures = 0
 		l.report(life.untilLost) // reporting unblocks the publisher, which a drain needs for its last checkpoint
-		return core.Recorded{}
+		return queue.Recorded{}
 	}
 	if life.untilDrain.Err() == nil {
 		klog.FromContext(life.untilLost).Error(err, "Could not record the intent, so the output is not deployed")
 	}
 	l.retryLater()
-	return core.Recorded{Err: err}
+	return queue.Recorded{Err: err}
 }
 
 // deploy brings the stored inputs, the intent and the fleet up to date. The Secrets that store the inputs are written
 // before the intent that references them, and unreferenced ones are deleted only after it.
-func (l *loop) deploy(life lifetimes, e core.Record) error {
+func (l *loop) deploy(life lifetimes, e queue.Record) error {
 	if e.Output == nil {
 		return nil
 	}
@@ -219,7 +219,7 @@ func (l *loop) recoverWhileSearching() {
 func (l *loop) report(ctx context.Context) { l.reportState(ctx, l.machine.Report()) }
 
 // reportState completes the machine's report, and passes it to everything that depends on it.
-func (l *loop) reportState(ctx context.Context, report core.QueueReport) {
+func (l *loop) reportState(ctx context.Context, report queue.QueueReport) {
 	isRecorded := report.Output != nil && l.intent.isCurrent(report.Output)
 	l.updateState(report, isRecorded)
 	l.fleetReporter.SetState(l.state)
@@ -237,7 +237,7 @@ func (l *loop) reportState(ctx context.Context, report core.QueueReport) {
 
 // isConclusive reports whether the state is a result that is worth announcing. Intermediate states are not announced,
 // because each write of the template's status costs three requests.
-func (l *loop) isConclusive(report core.QueueReport, isRecorded bool) bool {
+func (l *loop) isConclusive(report queue.QueueReport, isRecorded bool) bool {
 	if report.BlockedIsOutdated {
 		return false // a repaired generation must not inherit the error of the one before
 	}
@@ -271,7 +271,7 @@ func (l *loop) announceResult(ctx context.Context, blocked *build.Failure) {
 }
 
 // updateState brings l.state up to date. isRecorded means that report.Output is the confirmed intent.
-func (l *loop) updateState(report core.QueueReport, isRecorded bool) {
+func (l *loop) updateState(report queue.QueueReport, isRecorded bool) {
 	s := &l.state
 	s.QueueReport = report
 	s.Template = l.revisions.template
@@ -295,15 +295,15 @@ func (l *loop) updateState(report core.QueueReport, isRecorded bool) {
 }
 
 // heldChanges lists the inputs whose newest revision the intended output does not use.
-func (l *loop) heldChanges(report core.QueueReport) (list []fleetstatus.HeldChange) {
+func (l *loop) heldChanges(report queue.QueueReport) (list []fleetstatus.HeldChange) {
 	if report.TemplateHeld {
-		list = append(list, fleetstatus.HeldChange{Input: core.TemplateName, Reason: report.TemplateFailure.Reason, EarlierRevision: true})
+		list = append(list, fleetstatus.HeldChange{Input: queue.TemplateName, Reason: report.TemplateFailure.Reason, EarlierRevision: true})
 	}
 	if spec := l.revisions.baseSpec(); spec != nil {
 		documents, _ := l.revisions.inputs.documents.Documents(spec.HTTPResources) // an error is reported as Blocked
 		for _, d := range documents {
 			if d.Restored {
-				key := core.Key{Resource: render.DocumentResource, Name: d.Name}
+				key := queue.Key{Resource: render.DocumentResource, Name: d.Name}
 				list = append(list, fleetstatus.HeldChange{Input: key.String(), Reason: string(render.ReasonInputUnavailable), EarlierRevision: true})
 			}
 		}

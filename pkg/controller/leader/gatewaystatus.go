@@ -3,8 +3,8 @@ package leader
 import (
 	"github.com/holdfast-project/holdfast/internal/routes/gateway"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
-	"github.com/holdfast-project/holdfast/pkg/controller/core"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+	"github.com/holdfast-project/holdfast/pkg/controller/queue"
 )
 
 // gatewayStatus holds back the status of an output until the proxies serve it, because clients send requests as soon
@@ -49,7 +49,7 @@ func (g *gatewayStatus) advance(recorded *gateway.Status, sequence uint64) *gate
 
 // gatewayStatusOf returns the status of the intended output, or nil. The repair of a held object is rendered as held
 // until its retry, but it has not failed, so it counts as waiting.
-func gatewayStatusOf(report *core.QueueReport) *gateway.Status {
+func gatewayStatusOf(report *queue.QueueReport) *gateway.Status {
 	rendered := report.Output.Routes.GatewayAPI
 	var untried []model.Object
 	for _, h := range report.Held {

@@ -16,8 +16,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
-	"github.com/holdfast-project/holdfast/pkg/controller/core"
-	"github.com/holdfast-project/holdfast/pkg/controller/store"
+	"github.com/holdfast-project/holdfast/pkg/controller/inputstore"
+	"github.com/holdfast-project/holdfast/pkg/controller/queue"
 )
 
 // SyncGrace is how long the watches and first fetches of a template revision may take
@@ -96,9 +96,9 @@ func (in *InputSources) update(ctx context.Context) {
 // revision is one compiled revision of the template.
 type revision struct {
 	// stored has the user's spec, and spec is its expansion.
-	stored *store.Revision
+	stored *inputstore.Revision
 	spec   *v1alpha1.HAProxyTemplateConfigSpec
-	// hash and specHash are the fields Template and Spec of core.Source.
+	// hash and specHash are the fields Template and Spec of queue.Source.
 	hash, specHash string
 	// expandedFrom is the hash of the user's spec, if this release has expanded it. digest is that of the expansion.
 	expandedFrom, digest string
@@ -113,11 +113,11 @@ type revision struct {
 }
 
 // compile compiles a revision of template.
-func compile(template *v1alpha1.HAProxyTemplateConfig, stored *store.Revision, expanded expansion) *revision {
+func compile(template *v1alpha1.HAProxyTemplateConfig, stored *inputstore.Revision, expanded expansion) *revision {
 	spec := expanded.spec
 	rev := &revision{stored: stored, spec: spec, hash: stored.Hash, digest: expanded.digest, firstSeen: time.Now()}
 	if spec.Ingress != nil {
-		rev.specHash = store.SpecHash(stored.Spec)
+		rev.specHash = inputstore.SpecHash(stored.Spec)
 	}
 	if err := cmp.Or(expanded.err, httpsource.Validate(spec.HTTPResources)); err != nil {
 		rev.err = &render.Error{Reason: render.ReasonTemplateInvalid, Err: err}
@@ -132,8 +132,8 @@ func compile(template *v1alpha1.HAProxyTemplateConfig, stored *store.Revision, e
 
 // load returns everything that a revision is rendered from. If only an HTTP resource is missing, the source
 // still has the watched objects, so that a blocked leader can name the changes that wait.
-func (in *InputSources) load(ctx context.Context, rev *revision) core.Source {
-	source := core.Source{Template: rev.hash, Spec: rev.specHash}
+func (in *InputSources) load(ctx context.Context, rev *revision) queue.Source {
+	source := queue.Source{Template: rev.hash, Spec: rev.specHash}
 	err := rev.err
 	if err == nil {
 		source.Objects, err = in.snapshot(ctx, rev)
@@ -172,7 +172,7 @@ func (in *InputSources) snapshot(ctx context.Context, rev *revision) (render.Sna
 }
 
 // documentObject wraps an HTTP resource as an object, so that the queue can hold its changes like those of a watched object.
-func documentObject(d httpsource.Document) *core.Object {
+func documentObject(d httpsource.Document) *queue.Object {
 	o := render.NewDocument(d.Name, d.Text)
 	if d.Critical {
 		render.MarkCritical(o)
@@ -196,13 +196,13 @@ func mayRetain(newest *v1alpha1.HAProxyTemplateConfigSpec, name, url string) boo
 
 // restoreDocuments hands the stored bodies of spec's HTTP resources to their fetchers and
 // returns them as objects. A body that is not stored, or may not be retained, becomes a stub: a placeholder that is never rendered.
-func (in *InputSources) restoreDocuments(newest, spec *v1alpha1.HAProxyTemplateConfigSpec, stored map[string]string) (accepted []*core.Object) {
+func (in *InputSources) restoreDocuments(newest, spec *v1alpha1.HAProxyTemplateConfigSpec, stored map[string]string) (accepted []*queue.Object) {
 	for name, resource := range spec.HTTPResources {
-		if text, ok := stored[store.URLHash(resource.URL)]; ok && mayRetain(newest, name, resource.URL) {
+		if text, ok := stored[inputstore.URLHash(resource.URL)]; ok && mayRetain(newest, name, resource.URL) {
 			content := in.documents.Restore(name, resource.URL, text)
 			accepted = append(accepted, documentObject(httpsource.Document{Name: name, Critical: resource.Critical, Content: content}))
 		} else {
-			accepted = append(accepted, core.NewStub(core.Key{Name: name}, render.KindDocument, "", ""))
+			accepted = append(accepted, queue.NewStub(queue.Key{Name: name}, render.KindDocument, "", ""))
 		}
 	}
 	return accepted
@@ -217,7 +217,7 @@ func documentsToStore(newest, spec *v1alpha1.HAProxyTemplateConfigSpec, objects 
 		url := spec.HTTPResources[name].URL
 		wasFetched := o.GetResourceVersion() != ""
 		if wasFetched && mayRetain(newest, name, url) {
-			bodies[store.URLHash(url)] = texts[name]
+			bodies[inputstore.URLHash(url)] = texts[name]
 		}
 	}
 	return bodies

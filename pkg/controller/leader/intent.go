@@ -8,16 +8,16 @@ import (
 
 	"k8s.io/klog/v2"
 
+	"github.com/holdfast-project/holdfast/internal/inspect/access"
 	"github.com/holdfast-project/holdfast/internal/render"
-	"github.com/holdfast-project/holdfast/internal/routes/access"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
-	"github.com/holdfast-project/holdfast/pkg/controller/core"
 	"github.com/holdfast-project/holdfast/pkg/controller/describe"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
+	"github.com/holdfast-project/holdfast/pkg/controller/queue"
 )
 
 // intentWriter records outputs as the intent and then hands them to the fleet.
@@ -66,7 +66,7 @@ type intentWriter struct {
 // Only the first case also deploys.
 //
 // During a drain, a write that has begun is completed, and its output is deployed.
-func (w *intentWriter) sync(life lifetimes, record core.Record, inputs fencing.InputRefs, key []byte, strict bool) error {
+func (w *intentWriter) sync(life lifetimes, record queue.Record, inputs fencing.InputRefs, key []byte, strict bool) error {
 	// The same sequence means the same output. Reuse w.current then, so that the pointers can be compared.
 	output := w.current
 	if output == nil || output.Sequence != record.Sequence {
@@ -131,7 +131,7 @@ func (w *intentWriter) deploy(ctx context.Context, output *fleet.Prepared) {
 
 // addChangeLog fills in how the record's output differs from the last one, and which inputs caused that. It returns the
 // value that w.removed must have once the intent is written.
-func (w *intentWriter) addChangeLog(described *fencing.IntentUpdate, record core.Record, next *fleet.Prepared, changes []render.ObjectChange, services []fencing.ChangeCause) []access.Removed {
+func (w *intentWriter) addChangeLog(described *fencing.IntentUpdate, record queue.Record, next *fleet.Prepared, changes []render.ObjectChange, services []fencing.ChangeCause) []access.Removed {
 	described.Previous = w.last.id.Checksum
 	// An unchanged output changes no access, so the removed paths carry over.
 	difference := access.Difference{Removed: w.removed}
@@ -166,7 +166,7 @@ func (w *intentWriter) syncCanary(ctx context.Context, canary *fencing.CanaryRec
 }
 
 // inherit takes over the predecessor's references and canary. intent must come from
-// store.Load, because this term signs what it inherits. stored is the intent's checkpoint, or nil.
+// inputstore.Load, because this term signs what it inherits. stored is the intent's checkpoint, or nil.
 func (w *intentWriter) inherit(intent fencing.Intent, stored *checkpoint.Output, objects render.Snapshot) {
 	w.inputs = intent.Inputs
 	w.canary = intent.Canary

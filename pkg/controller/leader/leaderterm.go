@@ -14,11 +14,11 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+	"github.com/holdfast-project/holdfast/pkg/controller/inputstore"
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
 	"github.com/holdfast-project/holdfast/pkg/controller/recovery"
 	"github.com/holdfast-project/holdfast/pkg/controller/replica"
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
-	"github.com/holdfast-project/holdfast/pkg/controller/store"
 )
 
 // flushReserve is the part of the timeout of Term.Drain that is reserved for publishing receipts, so that one hung pod cannot prevent
@@ -73,7 +73,7 @@ type Term struct {
 	fleet         *fleet.Fleet
 	recovery      *recovery.Recovery
 	publisher     *publish.Publisher
-	store         *store.Store
+	store         *inputstore.Store
 	reporter      *status.Reporter
 	fleetReporter *status.FleetReporter
 	gatewayWriter *status.GatewayWriter
@@ -107,7 +107,7 @@ func NewTerm(ctx context.Context, r *replica.Replica, rendering *Rendering, temp
 	t.publisher = publish.New(settings, clients, term, observer, r.PublishMetrics)
 	observer.publisher = t.publisher
 
-	t.store = store.New(r.Kubernetes.CoreV1().Secrets(template.Namespace), template, term)
+	t.store = inputstore.New(r.Kubernetes.CoreV1().Secrets(template.Namespace), template, term)
 	t.fleet, t.recovery = r.NewFleet(template, term, observer, clients, t.publisher.Promoted)
 	t.deltas = newDeltaKeeper(term, t.store, t.publisher)
 	t.intent = &intentWriter{term: term, fleet: t.fleet, publisher: t.publisher, observer: observer, deltas: t.deltas}

@@ -11,8 +11,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	library "github.com/holdfast-project/holdfast/library/ingress"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/controller/core"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+	"github.com/holdfast-project/holdfast/pkg/controller/queue"
 )
 
 // CheckpointGrace is how long a new library waits for a pod to start from the checkpoint, if no pod serves traffic.
@@ -65,7 +65,7 @@ func (l Library) statusWith(template *v1alpha1.HAProxyTemplateConfig, digest str
 
 // isReturn reports whether a canary is that of a release from which the fleet was upgraded. A return may end an outage, in
 // which no pod is busy, so it does not wait for traffic.
-func (l *loop) isReturn(e core.StartCanary) bool {
+func (l *loop) isReturn(e queue.StartCanary) bool {
 	return e.Upgrade && l.revisions.releaseChange == fencing.FormerRelease
 }
 
@@ -73,7 +73,7 @@ func (l *loop) isReturn(e core.StartCanary) bool {
 //
 // An upgrade may replace all pods at once, so a new library first lets them start from the checkpoint. It does not wait
 // forever, because the fleet may be scaled to zero, or the new HAProxy may reject that checkpoint.
-func (l *loop) skipsCanary(ctx context.Context, e core.StartCanary) bool {
+func (l *loop) skipsCanary(ctx context.Context, e queue.StartCanary) bool {
 	servesNothing := e.Optional && l.fleet.ServesNothing(ctx)
 	if !e.Upgrade || l.isReturn(e) {
 		return servesNothing

@@ -10,19 +10,19 @@ import (
 
 	hapticv1alpha1 "github.com/holdfast-project/holdfast/generated/clientset/versioned/typed/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/internal/haproxy/check"
+	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
-	"github.com/holdfast-project/holdfast/internal/routes/routing"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
 	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
-	"github.com/holdfast-project/holdfast/pkg/controller/core"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+	"github.com/holdfast-project/holdfast/pkg/controller/inputstore"
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
+	"github.com/holdfast-project/holdfast/pkg/controller/queue"
 	"github.com/holdfast-project/holdfast/pkg/controller/recovery"
 	"github.com/holdfast-project/holdfast/pkg/controller/replica"
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
-	"github.com/holdfast-project/holdfast/pkg/controller/store"
 )
 
 // resyncInterval is the longest time between two reads of the inputs.
@@ -32,7 +32,7 @@ const resyncInterval = time.Minute
 var RetryBackoff = backoff.Exponential{Initial: 2 * time.Second, Max: time.Minute}
 
 // loop is the driver of a term that renders. It turns notifications into events, passes them to
-// core.Machine.Step, and runs the effects that come back. The machine chooses what to render and to deploy. The loop
+// queue.Machine.Step, and runs the effects that come back. The machine chooses what to render and to deploy. The loop
 // still decides when inputs are read, stored and reported, and which stored inputs a new leader may return to.
 // One goroutine runs it.
 type loop struct {
@@ -40,13 +40,13 @@ type loop struct {
 	revisions      *revisions
 	builder        build.Builder
 	checker        replica.Checker
-	store          *store.Store
+	store          *inputstore.Store
 	intent         *intentWriter
 	deltas         *deltaKeeper
 	fleet          *fleet.Fleet
 	recovery       *recovery.Recovery
 	pods           *fleet.Discovery
-	endpoints      routing.Lookup
+	endpoints      contents.Lookup
 	publisher      *publish.Publisher
 	reporter       *status.Reporter
 	fleetReporter  *status.FleetReporter
@@ -60,7 +60,7 @@ type loop struct {
 	decided wakeup.Signal
 
 	// machine is nil until the predecessor's state has been restored.
-	machine *core.Machine
+	machine *queue.Machine
 	// denial is set while the stored inputs are needed, but reading them is forbidden.
 	denial *denial
 	// knowsServed means that this term has read the served checkpoint or deployed an output.
@@ -73,11 +73,11 @@ type loop struct {
 	// acceptedTemplates are the hashes of the revisions that were in force before this term.
 	acceptedTemplates []string
 	// blocking is the effect whose answer the machine waits for, or nil.
-	blocking core.Effect
+	blocking queue.Effect
 	checks   checks
 	timer    timer
 	// saved is what the store was last given.
-	saved store.State
+	saved inputstore.State
 	// failures counts consecutive failed API requests.
 	failures int
 	// started is the start of the term, and state what the loop last passed to fleetReporter.
@@ -106,19 +106,19 @@ func newLoop(t *Term, r *replica.Replica, rendering *Rendering, template types.U
 
 // checks are the running validations of outputs with HAProxy. Each has a goroutine that sends its result to done.
 type checks struct {
-	cancel  map[core.JobID]context.CancelFunc
+	cancel  map[queue.JobID]context.CancelFunc
 	done    chan checkResult
 	running sync.WaitGroup
 }
 
 type checkResult struct {
-	core.Check
+	queue.Check
 	verdict check.Validation
 }
 
 // run implements driver.
 func (l *loop) run(life lifetimes) {
-	l.checks = checks{cancel: map[core.JobID]context.CancelFunc{}, done: make(chan checkResult)}
+	l.checks = checks{cancel: map[queue.JobID]context.CancelFunc{}, done: make(chan checkResult)}
 	defer l.checks.running.Wait()
 	var usage sync.WaitGroup
 	defer usage.Wait()
@@ -147,7 +147,7 @@ func (l *loop) run(life lifetimes) {
 			l.blocking = nil
 			l.noteBusy()
 			answer := l.runEffect(life, effect)
-			if _, isRender := effect.(core.Render); isRender {
+			if _, isRender := effect.(queue.Render); isRender {
 				// Searching a failed batch for the change at fault can take many renders. New changes and
 				// receipts must not wait for all of them.
 				l.poll(life)
@@ -189,7 +189,7 @@ func (l *loop) poll(life lifetimes) {
 	}
 	select {
 	case <-l.fleet.ResultsChanged:
-		l.step(life.untilDrain, core.PodsReported{Pods: l.fleet.Results()})
+		l.step(life.untilDrain, queue.PodsReported{Pods: l.fleet.Results()})
 	default:
 	}
 	select {
@@ -220,7 +220,7 @@ func (l *loop) receive(life lifetimes) {
 			l.finishCheck(life.untilDrain, result)
 			return
 		case <-l.fleet.ResultsChanged:
-			l.step(life.untilDrain, core.PodsReported{Pods: l.fleet.Results()})
+			l.step(life.untilDrain, queue.PodsReported{Pods: l.fleet.Results()})
 			return
 		case <-l.fleet.CanaryEnded:
 			l.finishCanary(life)
@@ -230,26 +230,26 @@ func (l *loop) receive(life lifetimes) {
 }
 
 // step passes one event to the machine. It starts the background effects, and keeps the blocking one for run.
-func (l *loop) step(untilDrain context.Context, event core.Event) {
+func (l *loop) step(untilDrain context.Context, event queue.Event) {
 	if l.machine == nil || untilDrain.Err() != nil {
 		return // during a drain, a canceled request would look like a failure
 	}
-	if reported, ok := event.(core.PodsReported); ok {
+	if reported, ok := event.(queue.PodsReported); ok {
 		l.gatewayStatus.onPodsReported(reported.Pods)
 	}
 
 	for _, effect := range l.machine.Step(time.Now(), event) {
 		switch e := effect.(type) {
-		case core.Check:
+		case queue.Check:
 			l.startCheck(untilDrain, e)
-		case core.CancelCheck:
+		case queue.CancelCheck:
 			l.cancelCheck(e.Job)
-		case core.Withdraw:
+		case queue.Withdraw:
 			l.fleet.Withdraw()
 			l.gatewayStatus.awaited = nil
-		case core.Observe:
+		case queue.Observe:
 			l.timer.waitForQuiet(e.Quiet)
-		case core.Decided:
+		case queue.Decided:
 			l.reporter.Metrics.ObserveRender(e.Outcome, e.Took)
 		default:
 			l.blocking = effect
@@ -258,18 +258,18 @@ func (l *loop) step(untilDrain context.Context, event core.Event) {
 }
 
 // runEffect runs a blocking effect and returns its answer.
-func (l *loop) runEffect(life lifetimes, effect core.Effect) core.Event {
+func (l *loop) runEffect(life lifetimes, effect queue.Effect) queue.Event {
 	switch e := effect.(type) {
-	case core.Render:
+	case queue.Render:
 		l.recoverWhileSearching()
-		return core.Rendered{Job: e.Job, Result: l.builder.Render(life.untilDrain, l.revisions.renderer(e.Attempt.Template), e.Attempt)}
-	case core.Compare:
+		return queue.Rendered{Job: e.Job, Result: l.builder.Render(life.untilDrain, l.revisions.renderer(e.Attempt.Template), e.Attempt)}
+	case queue.Compare:
 		return l.compare(life.untilDrain, e)
-	case core.ReadServed:
+	case queue.ReadServed:
 		return l.readServed(life.untilDrain, e)
-	case core.StartCanary:
+	case queue.StartCanary:
 		return l.startCanary(life, e)
-	case core.Record:
+	case queue.Record:
 		return l.record(life, e)
 	}
 	panic("unknown effect")
@@ -295,7 +295,7 @@ func (l *loop) observe(life lifetimes) {
 }
 
 // scheduleNextRead sets the timer for the changes of the inputs that no notification will announce.
-func (l *loop) scheduleNextRead(observed *core.Observed, loadStarted time.Time) {
+func (l *loop) scheduleNextRead(observed *queue.Observed, loadStarted time.Time) {
 	for _, rev := range []*revision{l.revisions.newest, l.revisions.base} {
 		// Wake when the revision's filter releases the objects that it has postponed. If the inputs could not be
 		// loaded, that time may be in the past, and waking for it would cause a busy loop.
@@ -311,7 +311,7 @@ func (l *loop) scheduleNextRead(observed *core.Observed, loadStarted time.Time) 
 
 // isSettled reports whether a source, which may be nil, is neither pending nor Undecided. Those states can end
 // without a notification.
-func isSettled(s *core.Source) bool {
+func isSettled(s *queue.Source) bool {
 	if s == nil {
 		return true
 	}
@@ -324,7 +324,7 @@ func (l *loop) retryLater() {
 	l.timer.wakeAt(time.Now().Add(RetryBackoff.Delay(l.failures)))
 }
 
-func (l *loop) startCheck(untilDrain context.Context, effect core.Check) {
+func (l *loop) startCheck(untilDrain context.Context, effect queue.Check) {
 	priority := check.NewOutput
 	if effect.Attempt.Searching {
 		priority = check.Isolation
@@ -348,7 +348,7 @@ func (l *loop) startCheck(untilDrain context.Context, effect core.Check) {
 }
 
 // cancelCheck cancels a check's context and forgets the check. It returns false if that was already done.
-func (l *loop) cancelCheck(job core.JobID) bool {
+func (l *loop) cancelCheck(job queue.JobID) bool {
 	cancel, running := l.checks.cancel[job]
 	if running {
 		cancel()
@@ -361,6 +361,6 @@ func (l *loop) finishCheck(untilDrain context.Context, c checkResult) {
 	wasRunning := l.cancelCheck(c.Job)
 	if wasRunning {
 		result := l.builder.Judge(untilDrain, l.revisions.renderer(c.Attempt.Template), c.Attempt, c.Output, c.verdict)
-		l.step(untilDrain, core.Checked{Job: c.Job, Result: result})
+		l.step(untilDrain, queue.Checked{Job: c.Job, Result: result})
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"sync"
 
 	"github.com/holdfast-project/holdfast/internal/haproxy/check"
-	"github.com/holdfast-project/holdfast/internal/routes/routing"
+	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -84,7 +84,7 @@ func (d *pinnedDriver) dropInheritedDelta(ctx context.Context) {
 func (d *pinnedDriver) OnPinRecorded(output *fleet.Prepared) {
 	d.publisher.EnqueueOutput(output.Output, output.OutputID(), output.Sequence)
 	d.served.storeCheckpoint(output.Output)
-	d.deployed = &build.BuiltOutput{ID: output.OutputID(), Prepared: output, Table: routing.Of(output.Output, nil)}
+	d.deployed = &build.BuiltOutput{ID: output.OutputID(), Prepared: output, Table: contents.Of(output.Output, nil)}
 	close(d.recorded)
 }
 

@@ -14,9 +14,9 @@ import (
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/controller/core"
+	"github.com/holdfast-project/holdfast/pkg/controller/inputstore"
+	"github.com/holdfast-project/holdfast/pkg/controller/queue"
 	"github.com/holdfast-project/holdfast/pkg/controller/replica"
-	"github.com/holdfast-project/holdfast/pkg/controller/store"
 )
 
 // revisions holds the compiled revisions of the template that a term may render, and reads their inputs.
@@ -62,14 +62,14 @@ func (r *revisions) refresh() bool {
 
 // add expands and compiles a user's spec, unless that has been done.
 func (r *revisions) add(spec *v1alpha1.HAProxyTemplateConfigSpec) *revision {
-	spec, specHash := store.RenderSpec(spec)
+	spec, specHash := inputstore.RenderSpec(spec)
 	for _, rev := range r.byHash {
 		if rev.expandedFrom == specHash {
 			return rev
 		}
 	}
 	expanded := r.inputs.library.expansionOf(spec, r.template.Namespace)
-	stored := store.NewRevision(spec, expanded.digest, r.inputs.library.Release)
+	stored := inputstore.NewRevision(spec, expanded.digest, r.inputs.library.Release)
 	if r.byHash[stored.Hash] == nil {
 		r.byHash[stored.Hash] = compile(r.template, stored, expanded)
 	}
@@ -78,7 +78,7 @@ func (r *revisions) add(spec *v1alpha1.HAProxyTemplateConfigSpec) *revision {
 }
 
 // restore adds a revision that a predecessor has stored, under its stored hash.
-func (r *revisions) restore(stored *store.Revision) {
+func (r *revisions) restore(stored *inputstore.Revision) {
 	if r.byHash[stored.Hash] != nil {
 		return
 	}
@@ -102,7 +102,7 @@ func (r *revisions) restore(stored *store.Revision) {
 }
 
 // follow watches the inputs of the machine's base template, and forgets the revisions that it cannot return to.
-func (r *revisions) follow(ctx context.Context, machine *core.Machine) {
+func (r *revisions) follow(ctx context.Context, machine *queue.Machine) {
 	r.setBase(ctx, machine.Template())
 	keep := append(machine.Templates(), r.newest.hash, r.upgrade.to)
 	maps.DeleteFunc(r.byHash, func(hash string, _ *revision) bool { return !slices.Contains(keep, hash) })
@@ -155,11 +155,11 @@ func (r *revisions) stop(ctx context.Context) {
 
 func (r *revisions) renderer(hash string) *render.Renderer { return r.byHash[hash].renderer }
 
-func (r *revisions) policy() core.Policy { return core.PolicyOf(r.template) }
+func (r *revisions) policy() queue.Policy { return queue.PolicyOf(r.template) }
 
 // load reads the inputs of the newest and the base revision.
-func (r *revisions) load(ctx context.Context) core.Observed {
-	observed := core.Observed{Newest: r.inputs.load(ctx, r.newest), OtherLibrary: r.hasOtherLibrary(), Policy: r.policy()}
+func (r *revisions) load(ctx context.Context) queue.Observed {
+	observed := queue.Observed{Newest: r.inputs.load(ctx, r.newest), OtherLibrary: r.hasOtherLibrary(), Policy: r.policy()}
 	baseIsStrict := r.base != nil && r.base.spec.Recovery.Strict
 	if observed.Policy.Strict || baseIsStrict {
 		observed.Reserved = ptr.Deref(r.reserved.Load(), nil)

@@ -15,12 +15,12 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
-	"github.com/holdfast-project/holdfast/pkg/controller/core"
+	"github.com/holdfast-project/holdfast/pkg/controller/inputstore"
+	"github.com/holdfast-project/holdfast/pkg/controller/queue"
 	"github.com/holdfast-project/holdfast/pkg/controller/replica"
-	"github.com/holdfast-project/holdfast/pkg/controller/store"
 )
 
-// This file passes the state of the queue (core.Machine) from one leader to the next.
+// This file passes the state of the queue (queue.Machine) from one leader to the next.
 
 const (
 	// inheritTimeout bounds how long a new leader waits for the pods' plans.
@@ -50,14 +50,14 @@ func (l *loop) restore(ctx context.Context) bool {
 			if apierrors.IsForbidden(err) {
 				reason = fleetstatus.ReasonInputUnavailable
 			}
-			l.reportState(ctx, core.QueueReport{Blocked: &build.Failure{
+			l.reportState(ctx, queue.QueueReport{Blocked: &build.Failure{
 				Undecided: true, Reason: string(reason), Message: "restoring the stored inputs: " + err.Error(),
 			}})
 		}
 		l.retryLater()
 		return false
 	}
-	l.machine = core.New(l.inherit(ctx, inherited))
+	l.machine = queue.New(l.inherit(ctx, inherited))
 	return true
 }
 
@@ -92,11 +92,11 @@ func (l *loop) restoreAfterDenial(ctx context.Context) {
 // The intent's inputs become the base. The intent may also reference older, proven inputs, to revert to if the pods
 // reject its output. Those are restored only if no checkpoint of the intent can be loaded, and the pods still run the
 // proven plan. Otherwise a pod may have loaded the newer output, and a revert could remove routes that it serves.
-func (l *loop) inherit(ctx context.Context, inherited store.Inherited) core.Stored {
+func (l *loop) inherit(ctx context.Context, inherited inputstore.Inherited) queue.Stored {
 	intent := inherited.Intent
 	state := inherited.State
 	state.PlanID = intent.PlanID
-	stored := core.Stored{
+	stored := queue.Stored{
 		Inputs: l.restoreInputs(ctx, state.InputContent, intent.Inputs.Template), Held: state.Held, Canary: intent.Canary,
 		OtherRelease: intent.Inputs.Release != l.release,
 	}
@@ -120,9 +120,9 @@ func (l *loop) inherit(ctx context.Context, inherited store.Inherited) core.Stor
 
 // restoreInputs compiles a stored template, and hands the stored HTTP resources to their fetchers. The result has
 // no Template if the stored spec is lost and templateHash is not the hash of the newest template.
-func (l *loop) restoreInputs(ctx context.Context, stored store.InputContent, templateHash string) core.Inputs {
+func (l *loop) restoreInputs(ctx context.Context, stored inputstore.InputContent, templateHash string) queue.Inputs {
 	r := l.revisions
-	in := core.Inputs{Objects: stored.Objects, Override: stored.Override, PlanID: stored.PlanID}
+	in := queue.Inputs{Objects: stored.Objects, Override: stored.Override, PlanID: stored.PlanID}
 	spec := r.newest.spec
 	if stored.Template != nil {
 		r.restore(stored.Template)
@@ -153,8 +153,8 @@ func (l *loop) podsRun(ctx context.Context, planID string, canary *fencing.Canar
 }
 
 // save stores the inputs of a Record effect, and returns the references for the intent.
-func (l *loop) save(ctx context.Context, e core.Record) fencing.InputRefs {
-	state := store.State{InputContent: l.inputsToStore(e.Inputs), Held: e.Held}
+func (l *loop) save(ctx context.Context, e queue.Record) fencing.InputRefs {
+	state := inputstore.State{InputContent: l.inputsToStore(e.Inputs), Held: e.Held}
 	if e.Proven != nil && e.Proven.Template != "" {
 		state.Proven = new(l.inputsToStore(*e.Proven))
 	}
@@ -173,22 +173,22 @@ func (l *loop) save(ctx context.Context, e core.Record) fencing.InputRefs {
 	return refs
 }
 
-func (l *loop) inputsToStore(in core.Inputs) store.InputContent {
+func (l *loop) inputsToStore(in queue.Inputs) inputstore.InputContent {
 	rev := l.revisions.byHash[in.Template]
-	return store.InputContent{
+	return inputstore.InputContent{
 		Template: rev.stored, Objects: in.Objects, Override: in.Override, PlanID: in.PlanID,
 		HTTPResources: documentsToStore(&l.revisions.template.Spec, rev.spec, in.Objects),
 	}
 }
 
 // loadInherited reads the previous leader's intent, and the stored inputs that it references.
-func (l *loop) loadInherited(ctx context.Context) (store.Inherited, error) {
+func (l *loop) loadInherited(ctx context.Context) (inputstore.Inherited, error) {
 	if err := l.checkTemplateIsCurrent(ctx); err != nil {
-		return store.Inherited{}, err
+		return inputstore.Inherited{}, err
 	}
 	intent, err := l.intent.term.Intent(ctx)
 	if err != nil {
-		return store.Inherited{}, err
+		return inputstore.Inherited{}, err
 	}
 	inherited, err := l.store.Load(ctx, intent)
 	if apierrors.IsForbidden(err) {
@@ -201,7 +201,7 @@ func (l *loop) loadInherited(ctx context.Context) (store.Inherited, error) {
 }
 
 // handleDenial returns the error forbidden for as long as the leader must wait, and then a state without inputs.
-func (l *loop) handleDenial(ctx context.Context, intent fencing.Intent, forbidden error) (store.Inherited, error) {
+func (l *loop) handleDenial(ctx context.Context, intent fencing.Intent, forbidden error) (inputstore.Inherited, error) {
 	if l.denial == nil {
 		l.denial = &denial{since: time.Now(), intent: intent}
 		klog.FromContext(ctx).Info("Waiting for permission to read the stored inputs", "err", forbidden)
@@ -210,15 +210,15 @@ func (l *loop) handleDenial(ctx context.Context, intent fencing.Intent, forbidde
 	isNewestRejected := intent.Canary.OfRevision(l.revisions.newest.hash, l.revisions.newest.specHash).IsRejected()
 	if isNewestRejected || time.Since(l.denial.since) < denialGrace {
 		l.timer.wakeAt(time.Now().Add(RetryBackoff.Initial))
-		return store.Inherited{}, forbidden
+		return inputstore.Inherited{}, forbidden
 	}
 	authentic, err := l.store.LoadKey(ctx, intent)
 	if err != nil {
-		return store.Inherited{}, err
+		return inputstore.Inherited{}, err
 	}
-	return store.Inherited{
+	return inputstore.Inherited{
 		Intent:   authentic,
-		State:    store.State{InputContent: store.InputContent{Override: authentic.Inputs.Override}},
+		State:    inputstore.State{InputContent: inputstore.InputContent{Override: authentic.Inputs.Override}},
 		Problems: []string{"cannot restore the stored inputs: " + forbidden.Error()},
 	}, nil
 }

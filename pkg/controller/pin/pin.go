@@ -23,9 +23,9 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+	"github.com/holdfast-project/holdfast/pkg/controller/inputstore"
 	"github.com/holdfast-project/holdfast/pkg/controller/recovery"
 	"github.com/holdfast-project/holdfast/pkg/controller/replica"
-	"github.com/holdfast-project/holdfast/pkg/controller/store"
 )
 
 const (
@@ -58,7 +58,7 @@ type Applier struct {
 	Term     *election.Term
 	Fleet    *fleet.Fleet
 	Recovery *recovery.Recovery
-	Store    *store.Store
+	Store    *inputstore.Store
 	Sink     Sink
 	// Wake makes Run report its result again. It may be nil.
 	Wake wakeup.Signal

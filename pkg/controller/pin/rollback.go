@@ -1,9 +1,9 @@
 package pin
 
 import (
+	"github.com/holdfast-project/holdfast/internal/inspect/access"
+	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/routes"
-	"github.com/holdfast-project/holdfast/internal/routes/access"
-	"github.com/holdfast-project/holdfast/internal/routes/routing"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
@@ -30,8 +30,8 @@ func describeRollback(template *v1alpha1.HAProxyTemplateConfig, intent fencing.I
 		o.Change = &fencing.Change{Incomplete: true}
 		o.Weakenings = describe.Weakenings(access.Difference{Incomplete: rows.Maps(pinned.Plan.Maps).AreOfLibrary()}, nil)
 	} else {
-		before := routing.Of(replaced, nil)
-		o.Change = describe.Difference(routing.Diff(before, routing.Of(pinned.Output, before)))
+		before := contents.Of(replaced, nil)
+		o.Change = describe.Difference(contents.Diff(before, contents.Of(pinned.Output, before)))
 		o.Weakenings = describe.Weakenings(access.Compare(replaced.Plan.Maps, pinned.Plan.Maps, nil), nil)
 	}
 	if replaced != nil {

@@ -4,7 +4,7 @@ import (
 	"cmp"
 	"context"
 
-	"github.com/holdfast-project/holdfast/internal/routes/routing"
+	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
@@ -13,7 +13,7 @@ import (
 // Served is what a leader can find out about the fleet before it has deployed anything.
 type Served struct {
 	// Table is nil, which is the empty table, if nothing is served.
-	Table *routing.Table
+	Table *contents.Table
 	// PlanID identifies the output that Table describes, as an intent would.
 	PlanID string
 }
@@ -34,10 +34,10 @@ func (r *Recovery) Served(ctx context.Context, canary *fencing.CanaryRecord, sto
 	case ctx.Err() != nil:
 		return Served{}, ctx.Err()
 	case p != nil && (!isCanary || stored.newest == nil):
-		served.Table = routing.New(p.Plan, nil, routing.Of(stored.Served(), nil))
+		served.Table = contents.New(p.Plan, nil, contents.Of(stored.Served(), nil))
 		served.PlanID = p.ID
 	case stored.newest != nil:
-		served.Table = routing.Of(stored.newest, nil)
+		served.Table = contents.Of(stored.newest, nil)
 		served.PlanID = stored.newest.PlanID()
 	default:
 		return Served{}, podErr

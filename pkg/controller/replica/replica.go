@@ -24,10 +24,10 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/pkg/controller/health"
+	"github.com/holdfast-project/holdfast/pkg/controller/inputstore"
 	"github.com/holdfast-project/holdfast/pkg/controller/publish"
 	"github.com/holdfast-project/holdfast/pkg/controller/recovery"
 	"github.com/holdfast-project/holdfast/pkg/controller/status"
-	"github.com/holdfast-project/holdfast/pkg/controller/store"
 )
 
 // Checker validates outputs with HAProxy. A check.Checker implements it.
@@ -85,7 +85,7 @@ func (r *Replica) NewPublishClients(template *v1alpha1.HAProxyTemplateConfig) pu
 // The Fleet is read-only unless term is an *election.Term.
 func (r *Replica) NewFleet(template *v1alpha1.HAProxyTemplateConfig, term recovery.Term, sink recovery.Sink, clients publish.Clients, promoted <-chan struct{}) (*fleet.Fleet, *recovery.Recovery) {
 	settings := publish.SettingsFor(template)
-	secrets := store.New(r.Kubernetes.CoreV1().Secrets(template.Namespace), template, nil) // only writes need a term
+	secrets := inputstore.New(r.Kubernetes.CoreV1().Secrets(template.Namespace), template, nil) // only writes need a term
 	dataplane := template.Spec.Dataplane
 	_, leads := term.(*election.Term)
 	driftInterval := ptr.Deref(dataplane.DriftPreventionInterval, metav1.Duration{}).Duration

@@ -12,13 +12,13 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/klog/v2"
 
-	"github.com/holdfast-project/holdfast/internal/routes/routing"
+	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
-	"github.com/holdfast-project/holdfast/pkg/controller/core"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
+	"github.com/holdfast-project/holdfast/pkg/controller/queue"
 	"github.com/holdfast-project/holdfast/pkg/controller/recovery"
 )
 
@@ -40,7 +40,7 @@ type FleetConfig struct {
 	Fleet           *fleet.Fleet
 	Recovery        *recovery.Recovery
 	Sender          EndpointSender
-	Endpoints       routing.Lookup
+	Endpoints       contents.Lookup
 	EndpointChanges func() uint64
 	Writer          ReportWriter
 	Status          *TemplateWriter
@@ -114,7 +114,7 @@ func (r *FleetReporter) Run(ctx context.Context) {
 		r.Status.SetReadiness(state.Library, readiness{
 			report: &report, scaledToZero: r.isScaledToZero(ctx, &report), stalled: r.isStalled(&report, &state),
 			libraryMayChange: state.usesLibrary() && r.areControllersRollingOut(),
-			awaitsCanaryPod:  state.CanaryPhase == core.CanaryWaiting && state.TemplateFailure == nil,
+			awaitsCanaryPod:  state.CanaryPhase == queue.CanaryWaiting && state.TemplateFailure == nil,
 		}.conditions()...)
 
 		// The error of a rejected template can quote its text, so it stays out of the Lease.

@@ -15,17 +15,17 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/klog/v2"
 
+	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
-	"github.com/holdfast-project/holdfast/internal/routes/routing"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
-	"github.com/holdfast-project/holdfast/pkg/controller/core"
 	"github.com/holdfast-project/holdfast/pkg/controller/health"
+	"github.com/holdfast-project/holdfast/pkg/controller/queue"
 )
 
 // These messages are constant, so that frequent outputs do not cause status writes.
@@ -102,7 +102,7 @@ type ReporterConfig struct {
 	Health    *health.Health
 	Metrics   *Metrics
 	Ingresses *IngressWriter
-	Endpoints routing.Lookup
+	Endpoints contents.Lookup
 }
 
 // Reporter reports the state of one term through conditions, events, metrics and /healthz.
@@ -112,7 +112,7 @@ type Reporter struct {
 	// Only Report's goroutine uses the following fields. lastEvent has the text of the last event about each
 	// condition. notified has the hash of each held revision for which an event was emitted.
 	lastEvent  map[string]string
-	notified   map[core.Key]string
+	notified   map[queue.Key]string
 	lastOutput *build.BuiltOutput
 	// endpointProblems are the last reported problems about omitted endpoints.
 	endpointProblems   []model.Problem
@@ -199,9 +199,9 @@ func (r *Reporter) emitWarnings(s State) {
 		r.EventWithViews(nil, corev1.EventTypeWarning, EventChangesHeld, text)
 	}
 	// The template gets its own event about a rejection, when its Validated condition changes.
-	if s.CanaryPhase == core.CanaryRejected && r.isNew(core.ReasonCanaryFailed, s.Canary.Describe()) {
+	if s.CanaryPhase == queue.CanaryRejected && r.isNew(queue.ReasonCanaryFailed, s.Canary.Describe()) {
 		view := convert.IntentViewReference(r.Template.Namespace, r.Template.Name, string(r.Template.UID))
-		r.Events.Event(view, corev1.EventTypeWarning, core.ReasonCanaryFailed, s.Canary.Describe())
+		r.Events.Event(view, corev1.EventTypeWarning, queue.ReasonCanaryFailed, s.Canary.Describe())
 	}
 }
 
@@ -317,7 +317,7 @@ func overrideAdvice(s State, failure *build.Failure) string {
 		return "The trial included all waiting changes of Ingresses. Fix the template, or if an Ingress is the cause, override the canary"
 	case s.isLockout(failure):
 		return "If you intend this, set spec.rollout.ignoreTraffic, or override the canary"
-	case failure.Reason == core.ReasonCanaryFailed:
+	case failure.Reason == queue.ReasonCanaryFailed:
 		return "Fix the template or its probes, or repeat the canary without probes"
 	}
 	return "Fix the input, or accept this loss"
@@ -355,7 +355,7 @@ func describeEarlierRevisions(held []fleetstatus.HeldChange) string {
 }
 
 // heldCondition lists the held changes of objects and HTTP resources. Each one gets an event per revision.
-func (r *Reporter) heldCondition(entries []core.Held) metav1.Condition {
+func (r *Reporter) heldCondition(entries []queue.Held) metav1.Condition {
 	r.reportNewlyHeld(entries)
 	if len(entries) == 0 {
 		return NewCondition(v1alpha1.ConditionInputsAccepted, true, ReasonAccepted, "")
@@ -372,8 +372,8 @@ func (r *Reporter) heldCondition(entries []core.Held) metav1.Condition {
 }
 
 // reportNewlyHeld emits an event for each held revision that has not had one.
-func (r *Reporter) reportNewlyHeld(entries []core.Held) {
-	notified := make(map[core.Key]string, len(entries))
+func (r *Reporter) reportNewlyHeld(entries []queue.Held) {
+	notified := make(map[queue.Key]string, len(entries))
 	for _, e := range entries {
 		// Two kinds of entries get no event. One without a message was reported by the previous leader. One without a hash
 		// has a newer revision that is still untried, so it keeps the hash of its last event.
@@ -388,7 +388,7 @@ func (r *Reporter) reportNewlyHeld(entries []core.Held) {
 
 // reportHeld emits the ChangeHeld event. Tenants read the events of their objects, so an error that names an object of
 // another namespace goes to the template.
-func (r *Reporter) reportHeld(held core.Held) {
+func (r *Reporter) reportHeld(held queue.Held) {
 	consequence := "is held and not used: "
 	switch {
 	case held.New == nil:
@@ -398,7 +398,7 @@ func (r *Reporter) reportHeld(held core.Held) {
 	}
 	message := held.Message
 	isDocument := held.Key.Resource == render.DocumentResource
-	isForeign := func(key core.Key) bool { return key.Namespace != "" && key.Namespace != held.Key.Namespace }
+	isForeign := func(key queue.Key) bool { return key.Namespace != "" && key.Namespace != held.Key.Namespace }
 	if isDocument || slices.ContainsFunc(held.Suspects, isForeign) {
 		r.Event(corev1.EventTypeWarning, EventChangeHeld, held.Key.String()+" "+consequence+message)
 		message = "the error involves another namespace; ask the operator to read the ChangeHeld event of the template"

@@ -24,8 +24,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
-	"github.com/holdfast-project/holdfast/pkg/controller/core"
 	"github.com/holdfast-project/holdfast/pkg/controller/health"
+	"github.com/holdfast-project/holdfast/pkg/controller/queue"
 )
 
 // reportedTemplate stores one template and enforces resourceVersions.
@@ -67,11 +67,11 @@ func (s *reportedTemplate) validated() metav1.Condition {
 }
 
 func failedState(reason, message string) State {
-	return State{QueueReport: core.QueueReport{Blocked: &build.Failure{Reason: reason, Message: message}}}
+	return State{QueueReport: queue.QueueReport{Blocked: &build.Failure{Reason: reason, Message: message}}}
 }
 
 func acceptedState() State {
-	return State{QueueReport: core.QueueReport{NewestAccepted: true, Output: &build.BuiltOutput{Check: &build.Check{}}}}
+	return State{QueueReport: queue.QueueReport{NewestAccepted: true, Output: &build.BuiltOutput{Check: &build.Check{}}}}
 }
 
 // withReporter runs a test with a reporter for the template, in virtual time.

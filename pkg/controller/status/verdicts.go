@@ -4,15 +4,15 @@ import (
 	"cmp"
 	"time"
 
+	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/render"
-	"github.com/holdfast-project/holdfast/internal/routes/routing"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
-	"github.com/holdfast-project/holdfast/pkg/controller/core"
+	"github.com/holdfast-project/holdfast/pkg/controller/queue"
 )
 
 // upgradeDeadline replaces fleetstatus.Deadline while a new Ingress library is tested. Its canary may wait a minute for a
@@ -26,7 +26,7 @@ type State struct {
 	//   - Blocked: no proposal passes, so nothing new is deployed.
 	//   - Degraded: outputs are deployed, but lack a change or some endpoints, and no input's owner can fix that.
 	//   - Searching: a proposal has failed, and the loop is looking for the change that caused it.
-	core.QueueReport
+	queue.QueueReport
 	// Pin is zero unless the term is pinned. Such a term sets only Generation, Library, Recorded and Deployed besides it.
 	Pin fleetstatus.Pin
 	// Template is the revision that QueueReport is about. Its generation is also known before the loop's first report.
@@ -121,7 +121,7 @@ func (s *State) templateFailure() *build.Failure {
 	switch {
 	case s.TemplateFailure != nil:
 		return s.TemplateFailure
-	case s.NewestAccepted, s.CanaryPhase != core.CanaryNone:
+	case s.NewestAccepted, s.CanaryPhase != queue.CanaryNone:
 		return nil // the template has an output, which is intended or in its canary
 	case s.BlockedIsOutdated:
 		return nil // Blocked is about an earlier template, or earlier inputs
@@ -131,7 +131,7 @@ func (s *State) templateFailure() *build.Failure {
 
 // isLockout reports whether a failure, which may be nil, is the rejection of the template by its traffic.
 func (s *State) isLockout(failure *build.Failure) bool {
-	byCanary := failure != nil && failure.Reason == core.ReasonCanaryFailed
+	byCanary := failure != nil && failure.Reason == queue.ReasonCanaryFailed
 	return byCanary && s.Canary != nil && s.Canary.Reason == fencing.CanaryTrafficRefused
 }
 
@@ -145,9 +145,9 @@ func (s *State) inUse(loaded uint64) fleetstatus.Verdict {
 		return fleetstatus.False(checkpoint.Reason(failure.Reason), "%s", s.explain(failure))
 	case failure.Outcome() == build.Undecided:
 		return fleetstatus.Unknown(checkpoint.Reason(failure.Reason), "%s", textutil.Truncate(failure.Message, MaxMessageBytes))
-	case s.CanaryPhase == core.CanaryWaiting:
+	case s.CanaryPhase == queue.CanaryWaiting:
 		return fleetstatus.Unknown(fleetstatus.ReasonProgressing, "generation %d is valid, and waits for a proxy pod on which its canary can run", s.Generation)
-	case s.CanaryPhase == core.CanaryRunning:
+	case s.CanaryPhase == queue.CanaryRunning:
 		return fleetstatus.Unknown(fleetstatus.ReasonProgressing, "%s", s.Canary.Describe())
 	case s.TemplateSequence == 0:
 		return fleetstatus.Unknown(fleetstatus.ReasonProgressing, "generation %d is being validated", s.Generation)
@@ -178,11 +178,11 @@ func (s *State) source() fleetstatus.Source {
 }
 
 // routing returns the counts of the deployed output, or nil if there is none, and its backends without endpoints.
-func (s *State) routing(lookup routing.Lookup) (*fleetstatus.Routing, []string) {
+func (s *State) routing(lookup contents.Lookup) (*fleetstatus.Routing, []string) {
 	if s.Deployed == nil {
 		return nil, nil
 	}
-	table, _ := routing.WithEndpoints(lookup, s.Deployed.Table)
+	table, _ := contents.WithEndpoints(lookup, s.Deployed.Table)
 	backends, empty := table.ForwardingBackends()
 	return &fleetstatus.Routing{Routes: int32(table.Counts().Routes), Backends: int32(backends), BackendsWithoutEndpoints: int32(len(empty))}, empty
 }

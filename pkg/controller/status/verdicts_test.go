@@ -7,7 +7,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
-	"github.com/holdfast-project/holdfast/pkg/controller/core"
+	"github.com/holdfast-project/holdfast/pkg/controller/queue"
 )
 
 func TestReadiness_NeedsNoPodIfNoneIsDesired(t *testing.T) {
@@ -31,8 +31,8 @@ func TestReadiness_NeedsNoPodIfNoneIsDesired(t *testing.T) {
 
 // After an upgrade, the controller may be unable to render the template that the proxies still run.
 func TestInUse_CanaryDoesNotInheritFailureOfPreviousTemplate(t *testing.T) {
-	for _, phase := range []core.CanaryPhase{core.CanaryWaiting, core.CanaryRunning} {
-		s := State{QueueReport: core.QueueReport{Blocked: &build.Failure{Reason: "TemplateOutdated"}, CanaryPhase: phase, Canary: &fencing.CanaryRecord{}}}
+	for _, phase := range []queue.CanaryPhase{queue.CanaryWaiting, queue.CanaryRunning} {
+		s := State{QueueReport: queue.QueueReport{Blocked: &build.Failure{Reason: "TemplateOutdated"}, CanaryPhase: phase, Canary: &fencing.CanaryRecord{}}}
 		if got := s.inUse(0); got.Reason != fleetstatus.ReasonProgressing {
 			t.Errorf("phase %d: InUse = %+v, want Progressing", phase, got)
 		}

@@ -15,9 +15,9 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apiserver/pkg/registry/rest"
 
-	"github.com/holdfast-project/holdfast/internal/apiserver/logstore"
+	"github.com/holdfast-project/holdfast/internal/changelog/record"
+	"github.com/holdfast-project/holdfast/internal/changelog/store"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
-	"github.com/holdfast-project/holdfast/internal/views/changelog"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/registry"
 )
@@ -57,10 +57,10 @@ func (s *Storage) content(ctx context.Context, name string, _ url.Values) ([]byt
 		return nil, err
 	}
 	raw, err := s.log.Content(ctx, found.(*views.ChangeRecord))
-	if errors.Is(err, logstore.ErrNoContent) {
+	if errors.Is(err, store.ErrNoContent) {
 		return nil, newNotFound(name, err.Error())
 	}
-	if errors.Is(err, changelog.ErrContentModified) {
+	if errors.Is(err, record.ErrContentModified) {
 		return nil, apierrors.NewConflict(resource, name, err)
 	}
 	if err != nil {
@@ -76,7 +76,7 @@ func (s *Storage) file(ctx context.Context, name string, query url.Values) ([]by
 	if err != nil {
 		return nil, err
 	}
-	content, err := changelog.DecodeContent(raw, changelog.Digest(raw)) // the log has compared it with the signed digest
+	content, err := record.DecodeContent(raw, record.Digest(raw)) // the log has compared it with the signed digest
 	if err != nil {
 		return nil, apierrors.NewInternalError(err)
 	}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/holdfast-project/holdfast/internal/routes/routing"
+	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/pack"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
@@ -42,7 +42,7 @@ func Unpacked(t testing.TB, host string, files []checkpoint.Artifact) *checkpoin
 func Packed(t testing.TB, host string, files []checkpoint.Artifact) *checkpoint.Output {
 	t.Helper()
 	o := Unpacked(t, host, files)
-	o, err := pack.Pack(o, routing.CountRoutes(o.Plan, o.Configuration), nil)
+	o, err := pack.Pack(o, contents.CountRoutes(o.Plan, o.Configuration), nil)
 	if err != nil {
 		t.Fatal(err)
 	}

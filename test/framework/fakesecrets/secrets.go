@@ -19,7 +19,7 @@ import (
 
 var resource = corev1.Resource("secrets")
 
-// Secrets implements logstore.Secrets. It checks preconditions and the size limit.
+// Secrets implements store.Secrets. It checks preconditions and the size limit.
 type Secrets struct {
 	// Intercept, if set, runs in place of each request, and calls apply to perform it.
 	Intercept func(verb, name string, apply func() error) error

@@ -17,8 +17,8 @@ import (
 	"k8s.io/client-go/tools/clientcmd"
 
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned"
+	"github.com/holdfast-project/holdfast/internal/changelog/record"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/views/changelog"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
@@ -111,23 +111,23 @@ func TestChangeLog_RecordsAndServesBehindTheAggregator(t *testing.T) {
 	}
 
 	// 2. Only a reader gets content. A viewer can verify records and attestations.
-	record := "changerecords/" + deployed.Name
-	get(viewer, record+"/content", http.StatusForbidden)
-	get(viewer, record+"/config", http.StatusForbidden)
-	get(reader, record+"/config?path="+certificate, http.StatusNotFound)
-	if got := get(reader, record+"/config", http.StatusOK); string(got) != string(o.Configuration) {
+	recordName := "changerecords/" + deployed.Name
+	get(viewer, recordName+"/content", http.StatusForbidden)
+	get(viewer, recordName+"/config", http.StatusForbidden)
+	get(reader, recordName+"/config?path="+certificate, http.StatusNotFound)
+	if got := get(reader, recordName+"/config", http.StatusOK); string(got) != string(o.Configuration) {
 		t.Errorf("the recorded configuration is %q", got)
 	}
-	if _, err := changelog.DecodeContent(get(reader, record+"/content", http.StatusOK), deployed.Status.Content.Digest); err != nil {
+	if _, err := record.DecodeContent(get(reader, recordName+"/content", http.StatusOK), deployed.Status.Content.Digest); err != nil {
 		t.Error(err)
 	}
-	keys, err := changelog.ParseKeys(get(viewer, "deploymentintents/any/publickey", http.StatusOK))
+	keys, err := record.ParseKeys(get(viewer, "deploymentintents/any/publickey", http.StatusOK))
 	if err != nil {
 		t.Fatal(err)
 	}
 	attestation := "retainedcheckpoints/" + kube(t, "-n", edge, "get", "dintent", template, "-o", "jsonpath={.status.checkpoint}") + "/attestation?subject="
 	get(viewer, attestation+"text", http.StatusBadRequest)
-	subject := changelog.Digest(nil)
+	subject := record.Digest(nil)
 	var envelope views.Envelope
 	if err := json.Unmarshal(get(viewer, attestation+subject, http.StatusOK), &envelope); err != nil {
 		t.Fatal(err)
@@ -153,7 +153,7 @@ func TestChangeLog_RecordsAndServesBehindTheAggregator(t *testing.T) {
 	if err := json.Unmarshal(get(viewer, "changerecords", http.StatusOK), &list); err != nil {
 		t.Fatal(err)
 	}
-	if problems := changelog.Verify(keys, list.Items, nil).Problems; len(problems) > 0 {
+	if problems := record.Verify(keys, list.Items, nil).Problems; len(problems) > 0 {
 		t.Error(problems)
 	}
 	if !strings.Contains(s.log.String(), `"name":"`+deployed.Name+`"`) {

@@ -29,8 +29,8 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
 
+	"github.com/holdfast-project/holdfast/internal/changelog/record"
 	"github.com/holdfast-project/holdfast/internal/endpoints"
-	"github.com/holdfast-project/holdfast/internal/views/changelog"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/docs"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
@@ -112,7 +112,7 @@ func TestChangeLog_AnswersAnAuditor(t *testing.T) {
 	wantIn(t, output["What is public?"], "pay.example")
 	wantIn(t, output["Who made a change?"], "\tmallory\tpatch\tIngress web/pay")
 	wantIn(t, output["Was anything tampered with?"], a.proxy.Name, "kubectl-patch")
-	wantIn(t, output["Verify a record without the plugin"], "Signature Verified Successfully", changelog.Digest(redirection.Status.Envelope.Payload))
+	wantIn(t, output["Verify a record without the plugin"], "Signature Verified Successfully", record.Digest(redirection.Status.Envelope.Payload))
 	wantIn(t, a.run("cat edge.html"), "Ingress web/pay (kubectl-patch)", "Tampered")
 	a.run("tar xf evidence.tar; sed -i 's/\"20[0-9][0-9]-/\"2020-/' evidence/objects.json; kubectl retained verify -f evidence --key holdfast.pub && exit 1; test $? = 1")
 
@@ -208,11 +208,11 @@ func (a *audit) run(line string) string {
 }
 
 // runDocumented returns the output of the documented commands by heading.
-func (a *audit) runDocumented(moment, record string) map[string]string {
+func (a *audit) runDocumented(moment, recordName string) map[string]string {
 	output := map[string]string{}
 	for _, c := range docs.Find(a.t, usesChangeLog) {
 		line := regexp.MustCompile(`\S+T\S+Z`).ReplaceAllString(c.Text, moment)
-		line = regexp.MustCompile(`edge-\d{8}-\S+`).ReplaceAllString(line, record)
+		line = regexp.MustCompile(`edge-\d{8}-\S+`).ReplaceAllString(line, recordName)
 		line = strings.ReplaceAll(line, "4e61de13", `$(kubectl get rckpt -n edge -o jsonpath='{.items[?(@.status.position=="Newest")].metadata.name}')`)
 		output[c.Heading] += a.run(line)
 	}

@@ -1,0 +1,276 @@
+package routefeed
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/klog/v2"
+	"k8s.io/utils/ptr"
+
+	"github.com/holdfast-project/holdfast/internal/routes"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
+	"github.com/holdfast-project/holdfast/internal/views/served"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// An entry describes what a fleet serves for one Ingress or route, and view.go turns the entries into views.
+// Two inputs keep the entries of a fleet current, and both end in syncFleet:
+//   - applyObservations takes the fleet's intent, report and list of checkpoints from the inbox. It makes no request.
+//   - readCheckpoints fetches the files of the checkpoint that checkpointToLoad has chosen. If that fails, the previous
+//     content stays in use, and the state of its entries becomes Unknown.
+
+// readTimeout limits the reading of one checkpoint.
+const readTimeout = 30 * time.Second
+
+// fleet holds the state of one template. Feed.mu guards it.
+type fleet struct {
+	types.NamespacedName
+	// granted has the namespaces on which the fleet may report, or metav1.NamespaceAll.
+	granted  sets.Set[string]
+	observed *inventory.Observation
+	// stale is true while the watches of the fleet's namespace fail.
+	stale bool
+	// loaded is the last checkpoint that was read successfully. content is nil if its template does not use the Ingress library.
+	loaded  *views.RetainedCheckpoint
+	content *served.Checkpoint
+	// files has the maps of that checkpoint by checksum, at most served.MaxBytes. Only
+	// readCheckpoints writes the field, so it may read it without the lock.
+	files map[string][]byte
+	// failedName is the stored name of the checkpoint that could not be read at failedAt.
+	failedName string
+	failedAt   time.Time
+
+	// refreshLive and refreshContent derive the fields below.
+	// unread is true if the fleet has deployed an output, but loaded is nil.
+	live    served.Live
+	entries map[model.Object]*served.Entry
+	scope   scope
+	unread  bool
+}
+
+// scope says which objects a fleet should serve. See served.Checkpoint for the fields.
+type scope struct {
+	classes, namespaces []string
+	gatewayAPI          *v1alpha1.GatewayAPI
+}
+
+func (fl *fleet) mayReportOn(namespace string) bool {
+	return fl.granted.HasAny(metav1.NamespaceAll, namespace)
+}
+
+func (fl *fleet) watches(namespace string) bool {
+	return len(fl.scope.namespaces) == 0 || slices.Contains(fl.scope.namespaces, namespace)
+}
+
+// checkpointToLoad returns the intended checkpoint if it is intact, or else the newest intact one, or nil. If the loaded
+// checkpoint has become damaged, there is no such fallback, because an older checkpoint would lack the newest objects.
+func (fl *fleet) checkpointToLoad() (newest *views.RetainedCheckpoint) {
+	// The list has only intact checkpoints, oldest first.
+	for _, v := range fl.observed.Checkpoints {
+		if v.Name == fl.observed.Status.Checkpoint {
+			return v
+		}
+		newest = v
+	}
+	if fl.loaded != nil {
+		if intact, promoted := fl.observed.Intact[fl.loaded.Status.StoredName]; promoted && !intact {
+			return nil
+		}
+	}
+	return newest
+}
+
+// currentLive returns the state of the fleet apart from its checkpoint's content.
+func (fl *fleet) currentLive() served.Live {
+	o := fl.observed
+	live := served.LiveOf(o)
+	isIntended := func(d inventory.Damage) bool { return checkpoint.ViewName(d.Within) == o.Status.Checkpoint }
+	v := fl.checkpointToLoad()
+	unreadable := v == nil || v.Status.StoredName == fl.failedName
+	if fl.stale || unreadable || slices.ContainsFunc(o.Damage, isIntended) {
+		live.UnverifiedReason = "NotVerified"
+	}
+	return live
+}
+
+// computeEntries replaces entries and scope.
+func (fl *fleet) computeEntries() {
+	fl.entries = make(map[model.Object]*served.Entry, len(fl.entries))
+	if fl.content == nil {
+		fl.scope = scope{}
+		return
+	}
+
+	fl.scope = scope{classes: fl.content.Classes, namespaces: fl.content.Namespaces, gatewayAPI: fl.content.GatewayAPI}
+	for _, e := range fl.content.Entries(fl.live) {
+		if fl.live.UnverifiedReason != "" {
+			e.Status.State = views.IngressUnknown
+		}
+		if fl.mayReportOn(e.Object.Namespace) {
+			fl.entries[e.Object] = &e
+		}
+	}
+}
+
+// applyObservations empties the inbox and updates the views.
+func (f *Feed) applyObservations() {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for name := range f.inbox.Range {
+		value, _ := f.inbox.LoadAndDelete(name)
+		k := name.(types.NamespacedName)
+		switch o := value.(*inventory.Observation); {
+		case o != nil:
+			if f.fleets[k] == nil {
+				f.fleets[k] = &fleet{NamespacedName: k, granted: f.grants[k.Namespace]}
+			}
+			f.fleets[k].observed = o
+			f.refreshLive(f.fleets[k])
+		case f.fleets[k] != nil:
+			delete(f.fleets, k)
+			f.syncAll()
+		}
+	}
+}
+
+// refreshLive applies a change of a fleet's live state. The caller must hold f.mu.
+func (f *Feed) refreshLive(fl *fleet) {
+	before := *fl
+	fl.live = fl.currentLive()
+	if reflect.DeepEqual(fl.live, before.live) {
+		return
+	}
+
+	if fl.content != nil && !fl.content.SameEntries(fl.live, before.live) {
+		fl.computeEntries()
+	}
+	f.syncFleet(fl, &before)
+}
+
+// refreshContent applies the result of reading a checkpoint. The caller must hold f.mu.
+func (f *Feed) refreshContent(fl *fleet) {
+	before := *fl
+	fl.live = fl.currentLive()
+	fl.computeEntries()
+	f.syncFleet(fl, &before)
+}
+
+// syncFleet sets fl.unread, and updates the views that the changes of a fleet affect.
+func (f *Feed) syncFleet(fl, before *fleet) {
+	fl.unread = fl.loaded == nil && fl.observed.Status.Intent != nil
+	if fl.unread != before.unread || !reflect.DeepEqual(fl.scope, before.scope) {
+		f.syncAll() // these fields also affect the objects that have no entry in this fleet
+		return
+	}
+
+	for o := range fl.entries {
+		if !f.viewKeys.Has(viewKey{object: o}) {
+			f.sync(o)
+		}
+	}
+	for k := range f.viewKeys {
+		// Update a waiting view even if its entry is unchanged, because its reason comes from the leader's report.
+		if isWaiting(f.cachedView(k).Status.State) || !reflect.DeepEqual(fl.entries[k.object], before.entries[k.object]) {
+			f.sync(k.object)
+		}
+	}
+}
+
+// readCheckpoints loads the new checkpoints of the fleets in a namespace. It does not hold f.mu during requests.
+func (f *Feed) readCheckpoints(ctx context.Context, store Store, namespace string) {
+	stale := store.CheckFresh(namespace) != nil
+	for fl, v := range f.dueCheckpoints(namespace, stale) {
+		content, files, err := readCheckpoint(ctx, store, v, fl.files)
+		f.mu.Lock()
+		if err == nil || errors.Is(err, served.ErrNoOutcomes) {
+			fl.loaded = v
+			fl.content = content
+			fl.files = files
+			fl.failedName = ""
+		} else {
+			klog.FromContext(ctx).Info("Reading the Ingresses of a checkpoint failed, will retry", "checkpoint", klog.KObj(v), "err", err)
+			fl.failedName = v.Status.StoredName
+			fl.failedAt = time.Now()
+		}
+		if errors.Is(err, routes.ErrNewerFormat) {
+			// No retry will succeed, so the previous content would lack ever more objects. The fleet counts as unread.
+			fl.loaded = nil
+			fl.content = nil
+		}
+		f.refreshContent(fl)
+		f.mu.Unlock()
+	}
+}
+
+// dueCheckpoints records whether a namespace is stale, and returns the checkpoints to read.
+func (f *Feed) dueCheckpoints(namespace string, stale bool) map[*fleet]*views.RetainedCheckpoint {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	due := map[*fleet]*views.RetainedCheckpoint{}
+	for _, fl := range f.fleets {
+		if fl.Namespace != namespace {
+			continue
+		}
+		fl.stale = stale
+		f.refreshLive(fl)
+		if v := fl.checkpointToLoad(); v != nil && !stale && fl.isReadDue(v) {
+			due[fl] = v
+		}
+	}
+	return due
+}
+
+// isReadDue reports whether a checkpoint differs from the loaded one, and is not waiting for a retry.
+func (fl *fleet) isReadDue(v *views.RetainedCheckpoint) bool {
+	failedRecently := v.Status.StoredName == fl.failedName && time.Since(fl.failedAt) < recheckInterval
+	if failedRecently {
+		return false
+	}
+	isLoaded := fl.loaded != nil && v.Status.StoredName == fl.loaded.Status.StoredName
+	return !isLoaded || !reflect.DeepEqual(v.Status.Certificates, fl.loaded.Status.Certificates)
+}
+
+// readCheckpoint fetches the files that served.Load needs, and checks them against their verified digests. known
+// has the files of the previous call by checksum, which are not fetched again. The returned map is for the next call.
+func readCheckpoint(ctx context.Context, store Store, v *views.RetainedCheckpoint, known map[string][]byte) (*served.Checkpoint, map[string][]byte, error) {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	files := map[string][]byte{}
+	byChecksum := map[string][]byte{}
+	var total int64
+	for _, file := range v.Status.StoredFiles {
+		if !served.Reads(file.Path) || file.Object == nil {
+			continue
+		}
+		size := ptr.Deref(file.Size, 0)
+		total += size
+		if total > served.MaxBytes {
+			return nil, nil, fmt.Errorf("the files exceed %d bytes", served.MaxBytes)
+		}
+		text, found := known[file.Checksum]
+		if !found {
+			var err error
+			text, err = store.Content(ctx, v.Namespace, file.Object.Kind, file.Object.Name, size)
+			if err == nil && checkpoint.FileChecksum(text) != file.Checksum {
+				err = inventory.ErrChanged
+			}
+			if err != nil {
+				return nil, nil, fmt.Errorf("reading %s: %w", file.Path, err)
+			}
+		}
+		files[file.Path] = text
+		byChecksum[file.Checksum] = text
+	}
+	content, err := served.Load(v.Status.Checksum, files, inventory.CertificatesOf(v))
+	return content, byChecksum, err
+}

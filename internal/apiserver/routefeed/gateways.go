@@ -1,0 +1,105 @@
+package routefeed
+
+import (
+	"slices"
+	"strings"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/client-go/dynamic"
+
+	"github.com/holdfast-project/holdfast/internal/routes/gateway"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
+	"github.com/holdfast-project/holdfast/internal/views/served"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+var gatewayAPI = schema.GroupVersion{Group: "gateway.networking.k8s.io", Version: "v1"}
+
+// gatewayClient returns the client for a store of the Gateway API. A typed client would drop unknown fields, which are part
+// of a route's digest.
+func (w *watchStore) gatewayClient() dynamic.NamespaceableResourceInterface {
+	return w.feed.dynamic.Resource(gatewayAPI.WithResource(w.resource))
+}
+
+// readGatewayAPI sets the fields that describe a GatewayClass, a Gateway or a route.
+func (o *watchedObject) readGatewayAPI(source *unstructured.Unstructured) {
+	switch source.GetKind() {
+	case gateway.KindClass:
+		controller, _, _ := unstructured.NestedString(source.Object, "spec", "controllerName")
+		o.isForeign = !strings.HasPrefix(controller, controllerName+"/")
+	case model.KindGateway:
+		o.class, _, _ = unstructured.NestedString(source.Object, "spec", "gatewayClassName")
+	case model.KindHTTPRoute, model.KindGRPCRoute:
+		o.Labels = inventory.ViewLabels(source.GetLabels())
+		decoded, err := gateway.Decode(source.Object)
+		if err != nil {
+			return // no fleet serves this revision
+		}
+
+		route := decoded.(*gateway.Route)
+		o.digest = route.Declaration().Digest
+		for _, ref := range route.ParentRefs {
+			if parent := gateway.ParentOf(o.Namespace, ref); parent.Name != "" {
+				o.parents = append(o.parents, parent)
+			}
+		}
+	}
+}
+
+// mayServeGateways reports whether a fleet has the setting gatewayAPI, or unknown settings.
+func (f *Feed) mayServeGateways() bool { return len(f.Unread()) > 0 || f.servesGateways() }
+
+// servesGateways reports whether a fleet has the setting gatewayAPI.
+func (f *Feed) servesGateways() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, fl := range f.fleets {
+		if fl.scope.gatewayAPI != nil {
+			return true
+		}
+	}
+	return false
+}
+
+// selectsParent reports whether a fleet serves one of the Gateways of a route. The caller must hold f.mu.
+func (f *Feed) selectsParent(fl *fleet, route *watchedObject) bool {
+	if fl.scope.gatewayAPI == nil {
+		return false
+	}
+
+	return slices.ContainsFunc(route.parents, func(k model.Object) bool {
+		parent := f.gateways.get(k.Namespace, k.Name)
+		hasClass := parent != nil && parent.class == fl.scope.gatewayAPI.Class
+		return hasClass && fl.watches(k.Namespace) && fl.scope.gatewayAPI.Selects(k.Namespace, k.Name)
+	})
+}
+
+// explainMissingParent is explainMissingFleet for a route. The caller must hold f.mu.
+func (f *Feed) explainMissingParent(route *watchedObject) (_ views.IngressSummary, mayBeForeign bool) {
+	mayBeForeign = len(route.parents) == 0 || !f.gateways.isReadable() || !f.gatewayClasses.isReadable()
+	for _, k := range route.parents {
+		parent := f.gateways.get(k.Namespace, k.Name)
+		if parent == nil {
+			continue
+		}
+		class := f.gatewayClasses.get(metav1.NamespaceNone, parent.class)
+		if class == nil {
+			continue
+		}
+		if !class.isForeign {
+			return views.IngressSummary{
+				State: views.IngressUnknown, Reason: served.ReasonFleetUnknown,
+				Message: "no fleet selects the Gateway, has a readable checkpoint and may report on this namespace; ask the operator to check spec.ingress.gatewayAPI and --ingress-fleets",
+			}, false
+		}
+		mayBeForeign = true
+	}
+
+	return views.IngressSummary{
+		State: views.IngressClosed, Reason: string(model.ReasonNotAttached),
+		Message: "the Gateway or its GatewayClass does not exist; check the name and the namespace in spec.parentRefs",
+	}, mayBeForeign
+}

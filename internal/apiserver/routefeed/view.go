@@ -1,0 +1,388 @@
+package routefeed
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/google/uuid"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/views/served"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// A view compares an Ingress or a route in the cluster with its entry in each fleet's checkpoint:
+//   - If both have the same UID and digest, the view shows the entry's state.
+//   - If they differ, or a fleet selects the object and watches its namespace but has no entry yet, the state is Pending.
+//   - If only the entry exists, the state is Removing.
+//
+// A fleet can still serve an object after its namespace was deleted, and another tenant may then get a namespace with
+// the same name. That tenant must not see the old object. Each name therefore has up to two views: "shop/web" for the
+// current namespace, and "shop.deleted/web" for the entries of an earlier one.
+
+// The callers of the methods in this file must hold f.mu.
+
+// maxTrackedNamespaces bounds Feed.oldestDeleted in a cluster with short-lived namespaces.
+const maxTrackedNamespaces = 10_000
+
+// deletedSuffix follows the namespace in the views of a deleted namespace. No namespace can have such a name, so only
+// readers of all namespaces see them.
+const deletedSuffix = ".deleted"
+
+// viewKey identifies one of the two views of an object's name.
+type viewKey struct {
+	object             model.Object
+	ofDeletedNamespace bool
+}
+
+// namespace returns the namespace in the view's metadata.
+func (k viewKey) namespace() string {
+	if k.ofDeletedNamespace {
+		return k.object.Namespace + deletedSuffix
+	}
+	return k.object.Namespace
+}
+
+// cachedView returns a view, or nil.
+func (f *Feed) cachedView(k viewKey) *views.ServedIngress {
+	return f.caches[k.object.Kind].Peek(k.namespace(), k.object.Name)
+}
+
+func (f *Feed) dropHistory() {
+	for _, cache := range f.caches {
+		cache.DropHistory()
+	}
+}
+
+func (f *Feed) syncAll() { f.syncNamespace(metav1.NamespaceAll) }
+
+// syncNamespace updates the views of a namespace.
+func (f *Feed) syncNamespace(namespace string) {
+	objects := sets.New[model.Object]()
+	for k := range f.viewKeys {
+		objects.Insert(k.object)
+	}
+	for _, source := range f.sources {
+		objects.Insert(slices.Collect(maps.Keys(source.objects))...)
+	}
+	for _, fl := range f.fleets {
+		objects.Insert(slices.Collect(maps.Keys(fl.entries))...)
+	}
+	for o := range objects {
+		if namespace == metav1.NamespaceAll || o.Namespace == namespace {
+			f.sync(o)
+		}
+	}
+
+	// A watch from an earlier resource version must not replay the views of a namespace's previous owner.
+	for name, created := range f.oldestDeleted {
+		if f.predatesNamespace(name, created) || len(f.oldestDeleted) > maxTrackedNamespaces {
+			f.dropHistory()
+			clear(f.oldestDeleted)
+		}
+	}
+}
+
+// predatesNamespace reports whether an object belonged to an earlier namespace with the same name.
+func (f *Feed) predatesNamespace(name string, created time.Time) bool {
+	namespace := f.namespaces.get(metav1.NamespaceNone, name)
+	return namespace != nil && created.Before(namespace.CreationTimestamp.Time)
+}
+
+// sync updates both views of an object's name.
+func (f *Feed) sync(o model.Object) {
+	f.syncView(viewKey{object: o, ofDeletedNamespace: true})
+	f.syncView(viewKey{object: o})
+}
+
+// syncView creates, updates or deletes one view. A view whose UID changes is deleted first.
+func (f *Feed) syncView(k viewKey) {
+	v := f.computeView(k)
+	before := f.cachedView(k)
+	sameObject := before != nil && v != nil && v.UID == before.UID
+	if sameObject {
+		v.Status.Conditions = slices.Clone(before.Status.Conditions)
+	} else if before != nil {
+		f.deleteView(k, before.CreationTimestamp.Time)
+	}
+	if v == nil {
+		f.viewKeys.Delete(k)
+		return
+	}
+
+	setConditions(&v.Status, f.sources[k.object.Kind])
+	served.OmitRepeats(&v.Status)
+	f.caches[k.object.Kind].Set(v)
+	f.viewKeys.Insert(k)
+}
+
+// deleteView removes a view from the cache. It stays in the history of watch events, so deleteView notes its age for syncNamespace.
+func (f *Feed) deleteView(k viewKey, created time.Time) {
+	namespace := k.namespace()
+	if earliest, found := f.oldestDeleted[namespace]; !found || earliest.After(created) {
+		f.oldestDeleted[namespace] = created
+	}
+	f.caches[k.object.Kind].Delete(namespace, k.object.Name)
+	if f.predatesNamespace(namespace, created) { // the watch of the object was behind that of namespaces
+		f.dropHistory()
+	}
+}
+
+// computeView returns a view without conditions, or nil if there must be none.
+func (f *Feed) computeView(k viewKey) *views.ServedIngress {
+	// 1. Collect the fleets that serve the object, or that should.
+	var current *watchedObject
+	if !k.ofDeletedNamespace { // an existing object belongs to the namespace's current owner
+		current = f.currentObject(k.object)
+	}
+	fleets := f.collectFleets(k, current)
+
+	// 2. Choose the source of the view's metadata.
+	var source metav1.ObjectMeta
+	switch {
+	case current != nil:
+		source = current.ObjectMeta
+	case fleets.firstEntry != nil:
+		source.UID = types.UID(fleets.firstEntry.UID)
+		source.CreationTimestamp = metav1.NewTime(fleets.firstEntry.Created)
+	default:
+		return nil
+	}
+
+	// 3. Merge the fleets, or explain why there are none.
+	status := views.ServedIngressStatus{IngressUID: source.UID}
+	switch {
+	case len(fleets.statuses) > 0:
+		status = served.Merge(source.UID, fleets.statuses)
+	case fleets.anyIgnoresNamespace && !fleets.anyUnread:
+		status.State = views.IngressClosed
+		status.Reason = served.ReasonNamespaceNotWatched
+		status.Message = "no fleet of this class watches this namespace; ask the operator to add it to spec.ingress.watch.namespaces"
+		status.SetAccess(views.AccessUnknown) // it may be served before a checkpoint shows that
+	default:
+		summary, mayBeForeign := f.explainMissingFleet(k.object.Kind, current)
+		if mayBeForeign {
+			return nil
+		}
+		status.IngressSummary = summary
+		status.SetAccess(views.AccessUnknown) // it is not None, because a controller needs no IngressClass to serve an Ingress
+	}
+
+	// A fleet without a readable checkpoint may serve the object with less protection, so only Public is certain.
+	if fleets.anyUnread && status.Access != views.AccessPublic {
+		status.SetAccess(views.AccessUnknown)
+		status.Reason = cmp.Or(status.Reason, served.ReasonFleetUnknown)
+		status.Message = cmp.Or(status.Message, "another fleet may serve this "+k.object.Kind+" too, but has no readable checkpoint")
+	}
+	return &views.ServedIngress{Status: status, ObjectMeta: metav1.ObjectMeta{
+		Namespace: k.namespace(), Name: k.object.Name, Labels: source.Labels, CreationTimestamp: source.CreationTimestamp,
+		UID: types.UID(uuid.NewSHA1(uuid.NameSpaceURL, []byte("servedingresses/"+source.UID)).String()),
+	}}
+}
+
+// viewFleets is what the fleets that may report on a namespace contribute to one view.
+type viewFleets struct {
+	statuses []views.IngressFleet
+	// firstEntry is the entry with the lowest UID, or nil.
+	firstEntry *served.Entry
+	// anyIgnoresNamespace means that a fleet selects the object, but does not watch its namespace.
+	anyIgnoresNamespace bool
+	anyUnread           bool
+}
+
+// collectFleets compares the object in the cluster, which may be nil, with its entry in each fleet.
+func (f *Feed) collectFleets(k viewKey, current *watchedObject) (out viewFleets) {
+	o := k.object
+	isWatchFailing := f.sources[o.Kind].err != nil && !k.ofDeletedNamespace
+	for _, fl := range f.fleets {
+		if !fl.mayReportOn(o.Namespace) {
+			continue
+		}
+		out.anyUnread = out.anyUnread || fl.unread
+
+		var status views.IngressFleet
+		entry := fl.entries[o]
+		belongsToView := entry != nil && f.isOrphan(entry) == k.ofDeletedNamespace
+		switch {
+		case belongsToView:
+			status = entry.Status
+			if !isWatchFailing {
+				status = fl.compareRevisions(entry, current)
+			}
+			if out.firstEntry == nil || entry.UID < out.firstEntry.UID {
+				out.firstEntry = entry
+			}
+		case current == nil || !f.selects(fl, o.Kind, current):
+			continue
+		case !fl.watches(o.Namespace):
+			out.anyIgnoresNamespace = true // another fleet of the class may still serve it
+			continue
+		default:
+			status.Access = views.AccessUnknown // it may be served before a checkpoint shows that
+			status = fl.markWaiting(o, status, views.IngressPending)
+		}
+
+		status.Namespace = fl.Namespace
+		status.Name = fl.Name
+		out.statuses = append(out.statuses, status)
+	}
+	return out
+}
+
+// currentObject returns an object as the watch last delivered it, or nil if it does not exist.
+func (f *Feed) currentObject(o model.Object) *watchedObject {
+	source := f.sources[o.Kind]
+	current := source.objects[o]
+	if current != nil && source.err != nil && f.predatesNamespace(o.Namespace, current.CreationTimestamp.Time) {
+		return nil // the failing watch has missed its deletion
+	}
+	return current
+}
+
+// isOrphan reports whether an entry is left over from a deleted namespace, even if the name of that is in use again.
+func (f *Feed) isOrphan(entry *served.Entry) bool {
+	if current := f.currentObject(entry.Object); current != nil && entry.UID == string(current.UID) {
+		return false
+	}
+
+	namespace := entry.Object.Namespace
+	isMissing := f.namespaces.err == nil && f.namespaces.get(metav1.NamespaceNone, namespace) == nil
+	return isMissing || f.predatesNamespace(namespace, entry.Created)
+}
+
+// compareRevisions returns the fleet's status for an object. entry is the served revision, and current is the one in the
+// cluster, or nil.
+func (fl *fleet) compareRevisions(entry *served.Entry, current *watchedObject) views.IngressFleet {
+	if current == nil {
+		return fl.markWaiting(entry.Object, entry.Status, views.IngressRemoving)
+	}
+	if entry.UID != string(current.UID) || entry.Digest != current.digest {
+		return fl.markWaiting(entry.Object, entry.Status, views.IngressPending)
+	}
+	return entry.Status
+}
+
+// selects reports whether a fleet serves the class of an Ingress, or one of the Gateways of a route.
+func (f *Feed) selects(fl *fleet, kind string, o *watchedObject) bool {
+	if kind == model.KindIngress {
+		return f.classesOf(o).HasAny(fl.scope.classes...)
+	}
+	return f.selectsParent(fl, o)
+}
+
+// classesOf returns the class of an Ingress, or the cluster's default classes if it names none.
+func (f *Feed) classesOf(ingress *watchedObject) sets.Set[string] {
+	if ingress.class != "" {
+		return sets.New(ingress.class)
+	}
+
+	defaults := sets.New[string]()
+	for _, class := range f.classes.objects {
+		if class.isDefault {
+			defaults.Insert(class.Name)
+		}
+	}
+	return defaults
+}
+
+// explainMissingFleet describes an object on which no fleet reports. If the object may belong to another controller, the
+// summary must not be shown.
+func (f *Feed) explainMissingFleet(kind string, o *watchedObject) (_ views.IngressSummary, mayBeForeign bool) {
+	if kind == model.KindIngress {
+		return f.explainMissingClass(o)
+	}
+	return f.explainMissingParent(o)
+}
+
+func (f *Feed) explainMissingClass(ingress *watchedObject) (_ views.IngressSummary, mayBeForeign bool) {
+	mayBeForeign = !f.classes.isReadable()
+	for name := range f.classesOf(ingress) {
+		class := f.classes.get(metav1.NamespaceNone, name)
+		if class == nil {
+			continue
+		}
+		if !class.isForeign {
+			return views.IngressSummary{
+				State: views.IngressUnknown, Reason: served.ReasonFleetUnknown,
+				Message: "no fleet of this class has a readable checkpoint and may report on this namespace; ask the operator to check the fleet and --ingress-fleets",
+			}, false
+		}
+		mayBeForeign = true
+	}
+
+	cause := fmt.Sprintf("IngressClass %.253q does not exist", ingress.class)
+	if ingress.class == "" {
+		cause = "the Ingress has no class, and there is no default"
+	}
+	return views.IngressSummary{
+		State: views.IngressClosed, Reason: served.ReasonClassNotFound, Message: cause + "; set spec.ingressClassName to an existing class",
+	}, mayBeForeign
+}
+
+func isWaiting(state views.IngressState) bool {
+	return state == views.IngressPending || state == views.IngressRemoving
+}
+
+// markWaiting returns the status of the checkpoint's revision with a new state, and with the reason why the fleet has not
+// applied the edit or the deletion.
+func (fl *fleet) markWaiting(o model.Object, status views.IngressFleet, state views.IngressState) views.IngressFleet {
+	why := fl.live.WhyPending(o, status.Problems)
+	wasServed := status.State == views.IngressServed || status.State == views.IngressDegraded
+	isFrozen := why.Reason == served.ReasonFleetBlocked || why.Reason == served.ReasonPinned
+	// If the intent is ahead of the checkpoint, the proxies may have the change already, so the checksums must match.
+	if isFrozen && wasServed && fl.loaded.Status.Checksum == fl.live.Intent.Checksum {
+		why.Message += ", and still serves the earlier revision of this " + o.Kind
+	}
+	status.State = state
+	status.Reason = why.Reason
+	status.Message = why.Message + "; " + why.Fix
+	return status
+}
+
+// setConditions derives the conditions from the state. source watches the view's object.
+func setConditions(s *views.ServedIngressStatus, source *watchStore) {
+	isServed := metav1.Condition{Status: metav1.ConditionFalse, Reason: cmp.Or(s.Reason, string(s.State)), Message: s.Message}
+	pending := metav1.Condition{Status: metav1.ConditionFalse, Reason: "AsExpected"}
+	lag := findProxyLag(s.Fleets)
+	switch {
+	case source.err != nil:
+		pending = metav1.Condition{Status: metav1.ConditionUnknown, Reason: "WatchesFailing", Message: "holdfast-apiserver cannot watch " + source.resource}
+		isServed = pending
+	case isWaiting(s.State):
+		pending = metav1.Condition{Status: metav1.ConditionTrue, Reason: isServed.Reason}
+	case s.State == views.IngressUnknown:
+		isServed.Status = metav1.ConditionUnknown
+		pending = metav1.Condition{Status: metav1.ConditionUnknown, Reason: isServed.Reason}
+	case s.State == views.IngressServed && lag != nil:
+		isServed.Status = metav1.ConditionUnknown
+		if lag.Reason != s.Reason {
+			isServed.Reason = lag.Reason
+			isServed.Message = lag.Message
+		}
+	case s.State == views.IngressServed:
+		isServed.Status = metav1.ConditionTrue
+	}
+	isServed.Type = views.ConditionServed
+	pending.Type = views.ConditionPending
+	meta.SetStatusCondition(&s.Conditions, isServed)
+	meta.SetStatusCondition(&s.Conditions, pending)
+}
+
+// findProxyLag returns the first problem that says that a proxy may not enforce the served revision, or nil.
+func findProxyLag(fleets []views.IngressFleet) *views.IngressProblem {
+	for _, f := range fleets {
+		for _, p := range f.Problems {
+			if p.Reason == served.ReasonAccessChanging || p.Reason == "ProxiesUnverified" {
+				return &p
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,246 @@
+package routefeed
+
+import (
+	"context"
+	"errors"
+	"reflect"
+	"time"
+
+	networkingv1 "k8s.io/api/networking/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/util/resourceversion"
+	"k8s.io/apimachinery/pkg/util/wait"
+	"k8s.io/apimachinery/pkg/watch"
+	"k8s.io/client-go/tools/cache"
+	"k8s.io/klog/v2"
+	"k8s.io/utils/ptr"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
+	"github.com/holdfast-project/holdfast/internal/util/backoff"
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
+)
+
+const (
+	// controllerName is spec.controller of the shipped IngressClasses.
+	controllerName = "github.com/holdfast-project/holdfast"
+	// catchUpTimeout limits each of the two steps of CatchUp.
+	catchUpTimeout = 2 * time.Second
+)
+
+var (
+	errNotListed = errors.New("waiting for the initial list")
+	watchBackoff = backoff.Exponential{Initial: time.Second, Max: time.Minute}
+)
+
+// watchedObject holds the fields of a watched object that the views need.
+type watchedObject struct {
+	metav1.ObjectMeta
+	// class is that of an Ingress or a Gateway, and digest that of an Ingress or a route.
+	class, digest string
+	// parents are the Gateways that a route names.
+	parents []model.Object
+	// isDefault and isForeign describe a class. A foreign class belongs to another controller.
+	isDefault, isForeign bool
+}
+
+// reduce converts a watched object. It returns a *watchedObject unchanged.
+func reduce(obj any) *watchedObject {
+	m := obj.(metav1.Object)
+	o := &watchedObject{ObjectMeta: metav1.ObjectMeta{
+		Namespace: m.GetNamespace(), Name: m.GetName(), UID: m.GetUID(), ResourceVersion: m.GetResourceVersion(), CreationTimestamp: m.GetCreationTimestamp(),
+	}}
+	switch obj := obj.(type) {
+	case *watchedObject:
+		return obj
+	case *networkingv1.Ingress:
+		o.Labels = inventory.ViewLabels(obj.Labels)
+		o.digest = parse.Digest(obj)
+		o.class = ptr.Deref(obj.Spec.IngressClassName, "")
+		if class, found := obj.Annotations[parse.ClassAnnotation]; found {
+			o.class = class
+		}
+	case *networkingv1.IngressClass:
+		o.isDefault = obj.Annotations[networkingv1.AnnotationIsDefaultIngressClass] == "true"
+		o.isForeign = obj.Spec.Controller != controllerName
+	case *unstructured.Unstructured:
+		o.readGatewayAPI(obj)
+	}
+	return o
+}
+
+// watchStore is the store of one reflector. Feed.mu guards it.
+type watchStore struct {
+	feed           *Feed
+	kind, resource string
+	ofGatewayAPI   bool
+	// changed updates the views that depend on an object.
+	changed func(model.Object)
+	// objects is nil before the first list, and while the feed is forbidden to read them.
+	objects map[model.Object]*watchedObject
+	// err is nil while objects is current.
+	err error
+}
+
+var _ cache.TransformingStore = (*watchStore)(nil)
+
+func (w *watchStore) keyOf(namespace, name string) model.Object {
+	return model.Object{Kind: w.kind, Namespace: namespace, Name: name}
+}
+
+// get returns an object, or nil.
+func (w *watchStore) get(namespace, name string) *watchedObject {
+	return w.objects[w.keyOf(namespace, name)]
+}
+
+func (w *watchStore) isReadable() bool { return w.objects != nil }
+
+type listWatcher[L runtime.Object] interface {
+	List(context.Context, metav1.ListOptions) (L, error)
+	Watch(context.Context, metav1.ListOptions) (watch.Interface, error)
+}
+
+// runWatch fills w until ctx is done. It logs only the first of consecutive failures, because they never end
+// if the administrator has chosen not to grant the permission.
+func runWatch[L runtime.Object](ctx context.Context, w *watchStore, client listWatcher[L]) {
+	lw := cache.ToListWatcherWithWatchListSemantics(&cache.ListWatch{
+		ListWithContextFunc: func(ctx context.Context, opts metav1.ListOptions) (runtime.Object, error) {
+			return client.List(ctx, opts)
+		},
+		WatchFuncWithContext: client.Watch,
+	}, w.feed.client)
+	reflector := cache.NewReflectorWithOptions(lw, nil, w, cache.ReflectorOptions{Name: "routefeed", TypeDescription: w.resource})
+	var isLogged bool
+	for failures := 1; ctx.Err() == nil; failures++ {
+		err := reflector.ListAndWatchWithContext(ctx)
+		switch {
+		case err == nil || ctx.Err() != nil:
+			failures = 1
+		case w.ofGatewayAPI && apierrors.IsNotFound(err):
+			w.markAbsent()
+		default:
+			if w.fail(err) {
+				failures = 1
+				isLogged = false
+			}
+			isUnneeded := w.ofGatewayAPI && apierrors.IsForbidden(err) && !w.feed.servesGateways()
+			if !isLogged && !isUnneeded {
+				klog.FromContext(ctx).Info("Watch for ServedIngresses failed, will retry", "resource", w.resource, "err", err)
+				isLogged = true
+			}
+		}
+		if backoff.Sleep(ctx, watchBackoff.Delay(failures)) != nil {
+			return
+		}
+
+		// An installation without the Gateway API must not fill the audit log with refused requests.
+		isRefused := apierrors.IsNotFound(err) || apierrors.IsForbidden(err)
+		for w.ofGatewayAPI && isRefused && !w.feed.mayServeGateways() {
+			if backoff.Sleep(ctx, watchBackoff.Initial) != nil {
+				return
+			}
+		}
+	}
+}
+
+// markAbsent records that the CRD is not installed, so that no object exists.
+func (w *watchStore) markAbsent() { _ = w.Replace(nil, "") }
+
+// fail marks the objects as outdated. It returns true for the first of consecutive failures.
+func (w *watchStore) fail(err error) bool {
+	w.feed.mu.Lock()
+	defer w.feed.mu.Unlock()
+	first := w.err == nil || errors.Is(w.err, errNotListed)
+	w.err = err
+	if apierrors.IsForbidden(err) {
+		w.objects = nil
+	}
+	w.feed.syncAll()
+	return first
+}
+
+// Transformer discards content before the reflector buffers the objects.
+func (w *watchStore) Transformer() cache.TransformFunc {
+	return func(obj any) (any, error) { return reduce(obj), nil }
+}
+
+// Add implements cache.ReflectorStore.
+func (w *watchStore) Add(obj any) error { return w.Update(obj) }
+
+// Update implements cache.ReflectorStore.
+func (w *watchStore) Update(obj any) error {
+	o := reduce(obj)
+	k := w.keyOf(o.Namespace, o.Name)
+	w.feed.mu.Lock()
+	defer w.feed.mu.Unlock()
+	if before := w.objects[k]; before != nil {
+		before.ResourceVersion = o.ResourceVersion
+		if reflect.DeepEqual(before, o) {
+			return nil // for example, a Gateway's status changes with each new route
+		}
+	}
+
+	w.objects[k] = o
+	w.changed(k)
+	return nil
+}
+
+// Delete implements cache.ReflectorStore.
+func (w *watchStore) Delete(obj any) error {
+	o := reduce(obj)
+	k := w.keyOf(o.Namespace, o.Name)
+	w.feed.mu.Lock()
+	defer w.feed.mu.Unlock()
+	delete(w.objects, k)
+	w.changed(k)
+	return nil
+}
+
+// Replace implements cache.ReflectorStore.
+func (w *watchStore) Replace(list []any, _ string) error {
+	objects := make(map[model.Object]*watchedObject, len(list))
+	for _, obj := range list {
+		o := reduce(obj)
+		objects[w.keyOf(o.Namespace, o.Name)] = o
+	}
+	w.feed.mu.Lock()
+	defer w.feed.mu.Unlock()
+	w.objects = objects
+	w.err = nil
+	w.feed.syncAll()
+	return nil
+}
+
+// Resync implements cache.ReflectorStore.
+func (w *watchStore) Resync() error { return nil }
+
+// CatchUp waits until the watch has delivered the current revision of an object, so that a client that has just edited
+// it never gets the verdict of an earlier one. It does not wait if the object cannot be read.
+func (f *Feed) CatchUp(ctx context.Context, kind, namespace, name string) error {
+	readCtx, cancel := context.WithTimeout(ctx, catchUpTimeout)
+	defer cancel()
+	current, err := f.fetch(readCtx, kind, namespace, name)
+	if err != nil {
+		return nil
+	}
+
+	source := f.sources[kind]
+	return wait.PollUntilContextTimeout(ctx, 10*time.Millisecond, catchUpTimeout, true, func(context.Context) (bool, error) {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		seen := ptr.Deref(source.get(namespace, name), watchedObject{})
+		order, err := resourceversion.CompareResourceVersion(seen.ResourceVersion, current.GetResourceVersion())
+		caughtUp := err == nil && order >= 0
+		return caughtUp || source.err != nil, nil
+	})
+}
+
+func (f *Feed) fetch(ctx context.Context, kind, namespace, name string) (metav1.Object, error) {
+	if kind == model.KindIngress {
+		return f.client.NetworkingV1().Ingresses(namespace).Get(ctx, name, metav1.GetOptions{})
+	}
+	return f.sources[kind].gatewayClient().Namespace(namespace).Get(ctx, name, metav1.GetOptions{})
+}

@@ -1,0 +1,76 @@
+package record
+
+import (
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/holdfast-project/holdfast/internal/inspect/contents"
+)
+
+var sample = &Content{
+	Checksum: "checksum", Shape: "shape",
+	Files:        map[string][]byte{"haproxy.cfg": []byte("global\n3:\xff\x00"), "empty": {}},
+	Routes:       []contents.Route{{Map: "prefix.map", Key: "pay.example/", Backend: "pay"}},
+	Certificates: map[string]string{"pay.example": "fingerprint"},
+	Versions:     map[string]string{"users": "1"},
+}
+
+func TestContent_IsBoundToASaltedDigest(t *testing.T) {
+	raw := sample.Encode([16]byte{1})
+	if diff := cmp.Diff(sample, must(DecodeContent(raw, Digest(raw)))); diff != "" {
+		t.Error(diff)
+	}
+	if _, err := DecodeContent(sample.Encode([16]byte{2}), Digest(raw)); !errors.Is(err, ErrContentModified) {
+		t.Errorf("another salt: got %v", err)
+	}
+}
+
+func TestCompress_StoresOnlyTheDifference(t *testing.T) {
+	var previous []byte
+	for i := range 3000 {
+		previous = fmt.Appendf(previous, "backend b%d\n    balance roundrobin\n    # %s\n", i, Digest(fmt.Append(nil, i)))
+	}
+	if frame := Compress(previous, bytes.ReplaceAll(previous, []byte("500\n"), []byte("500\n    retries 1\n"))); len(frame) > 300 {
+		t.Errorf("three new lines take %d bytes", len(frame))
+	}
+}
+
+func TestUnpack_EnforcesTheLimit(t *testing.T) {
+	if _, err := Unpack(Pack(make([]byte, 1001)), 1000); err == nil {
+		t.Error("no error")
+	}
+}
+
+func FuzzDecodeContent(f *testing.F) {
+	f.Add(sample.Encode([16]byte{}))
+	f.Fuzz(func(t *testing.T, raw []byte) {
+		if c, err := DecodeContent(raw, Digest(raw)); err == nil {
+			again := c.Encode([16]byte{})
+			if diff := cmp.Diff(c, must(DecodeContent(again, Digest(again)))); diff != "" {
+				t.Error(diff)
+			}
+		}
+	})
+}
+
+func FuzzExtract(f *testing.F) {
+	f.Add([]byte("a line that is long enough\nb\nanother line that is long\n"), []byte("another line that is long\nc\na line that is long enough\nb"))
+	f.Add([]byte{}, Compress(nil, []byte("a")))
+	f.Fuzz(func(t *testing.T, a, b []byte) {
+		group := append(Compress(nil, a), Compress(a, b)...)
+		for i, want := range [][]byte{a, b} {
+			if got, err := Extract(group, i); err != nil || !bytes.Equal(want, got) {
+				t.Errorf("version %d is %q, %v", i, got, err)
+			}
+		}
+		// Use b as a group, and as the steps of a frame.
+		_, _ = Extract(b, 1)
+		packed := Pack(b)
+		_, _ = Extract(append(binary.AppendUvarint(group, uint64(len(packed))), packed...), 2)
+	})
+}

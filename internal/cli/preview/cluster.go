@@ -1,0 +1,153 @@
+package preview
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+
+	appsv1 "k8s.io/api/apps/v1"
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
+	"github.com/holdfast-project/holdfast/internal/routes"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+)
+
+const everywhere = metav1.NamespaceAll
+
+// ReadCluster reads the objects that a preview needs. Only the permission to list Ingresses is required. It reads
+// all namespaces if it may, because they compete for hosts.
+func ReadCluster(ctx context.Context, c *cli.Cluster, request *Request) (*Input, error) {
+	options, err := request.Options()
+	if err != nil {
+		return nil, err
+	}
+	in := &Input{}
+
+	// 1. List the Ingresses, their Services and the workloads that may run ingress-nginx.
+	scope := everywhere
+	err = listInto(ctx, c, scope, networkingv1.SchemeGroupVersion, "ingresses", &in.Ingresses)
+	if apierrors.IsForbidden(err) && request.Namespace != "" {
+		scope = request.Namespace
+		err = errors.Join(skipForbidden(in, err, "the Ingresses of other namespaces, which may own the same hosts"),
+			listInto(ctx, c, scope, networkingv1.SchemeGroupVersion, "ingresses", &in.Ingresses))
+	}
+	if err != nil {
+		return nil, err
+	}
+	servicesErr := listInto(ctx, c, scope, corev1.SchemeGroupVersion, "services", &in.Services)
+	err = errors.Join(
+		skipForbidden(in, servicesErr, "Services"),
+		skipForbidden(in, listInto(ctx, c, everywhere, networkingv1.SchemeGroupVersion, "ingressclasses", &in.Classes), "IngressClasses"),
+		skipForbidden(in, listInto(ctx, c, everywhere, appsv1.SchemeGroupVersion, "deployments", &in.Workloads), "Deployments"),
+		skipForbidden(in, listInto(ctx, c, everywhere, appsv1.SchemeGroupVersion, "daemonsets", &in.Workloads), "DaemonSets"))
+
+	// 2. Read the ConfigMap of ingress-nginx.
+	err = errors.Join(err, readConfigMaps(ctx, c, request, in))
+	if err != nil {
+		return nil, err
+	}
+
+	// 3. Read the referenced Secrets.
+	lookedUp, err := readSecrets(ctx, c, request, routes.Dependencies(in.Select(request), &options), in)
+	if err != nil {
+		return nil, err
+	}
+
+	// 4. An absent Secret or Service is known not to exist only if it was looked for.
+	in.IsUnknown = func(o model.Object) bool {
+		if o.Kind == "Secret" {
+			return !lookedUp.Has(o)
+		}
+		outOfScope := scope != everywhere && o.Namespace != scope
+		return servicesErr != nil || outOfScope
+	}
+	return in, nil
+}
+
+// skipForbidden records a Forbidden error in in.Unread, and returns any other error.
+func skipForbidden(in *Input, err error, subject string) error {
+	if apierrors.IsForbidden(err) {
+		in.Unread = append(in.Unread, subject+", because reading them is forbidden")
+		return nil
+	}
+	return err
+}
+
+// readConfigMaps reads the ConfigMaps of ingress-nginx, or all ConfigMaps if their names are unknown. It then reads
+// the ConfigMaps with headers or TCP and UDP services that it refers to.
+func readConfigMaps(ctx context.Context, c *cli.Cluster, request *Request, in *Input) (err error) {
+	configMaps := in.ConfigMapNames(request)
+	if len(configMaps) == 0 {
+		err = skipForbidden(in, listInto(ctx, c, everywhere, corev1.SchemeGroupVersion, "configmaps", &in.ConfigMaps), "ConfigMaps")
+	}
+	for _, name := range configMaps {
+		err = errors.Join(err, skipForbidden(in, getInto(ctx, c, "configmaps", name, &in.ConfigMaps), "the ConfigMaps of namespace "+name.Namespace))
+	}
+	for _, name := range in.MissingConfigMaps(request) {
+		err = errors.Join(err, skipForbidden(in, getInto(ctx, c, "configmaps", name, &in.ConfigMaps), name.String()))
+	}
+	return err
+}
+
+// readSecrets reads the Secrets among the dependencies. It returns those that it has read or found not to exist.
+// It skips a namespace after one denial, to avoid filling the audit log.
+func readSecrets(ctx context.Context, c *cli.Cluster, request *Request, dependencies []routes.Dependency, in *Input) (sets.Set[model.Object], error) {
+	lookedUp := sets.New[model.Object]()
+	denied := sets.New[string]()
+	for _, d := range dependencies {
+		forOtherNamespace := request.Namespace != "" && d.User.Name != "" && d.User.Namespace != request.Namespace
+		if d.Kind != "Secret" || forOtherNamespace || lookedUp.Has(d.Object) || denied.Has(d.Namespace) {
+			continue
+		}
+		err := getInto(ctx, c, "secrets", d.Object, &in.Secrets)
+		if apierrors.IsForbidden(err) {
+			denied.Insert(d.Namespace)
+		} else {
+			lookedUp.Insert(d.Object)
+		}
+		if err := skipForbidden(in, err, "the Secrets of namespace "+d.Namespace); err != nil {
+			return nil, err
+		}
+	}
+	return lookedUp, nil
+}
+
+func listInto[T any](ctx context.Context, c *cli.Cluster, namespace string, version schema.GroupVersion, resource string, into *[]*T) error {
+	items, err := c.ListRaw(ctx, version, namespace, resource)
+	for i := 0; err == nil && i < len(items); i++ {
+		err = decodeInto(items[i], into)
+	}
+	if err != nil {
+		return fmt.Errorf("listing %s: %w", resource, err)
+	}
+	return nil
+}
+
+// getInto appends an object of the core API group, if it exists.
+func getInto[T any](ctx context.Context, c *cli.Cluster, resource string, name model.Object, into *[]*T) error {
+	raw, err := c.GetRaw(ctx, corev1.SchemeGroupVersion, name.Namespace, resource, name.Name)
+	if err == nil {
+		err = decodeInto(raw, into)
+	}
+	if err != nil && !apierrors.IsNotFound(err) {
+		return fmt.Errorf("reading %s: %w", name, err)
+	}
+	return nil
+}
+
+func decodeInto[T any](raw []byte, into *[]*T) error {
+	object := new(T)
+	if err := json.Unmarshal(raw, object); err != nil {
+		return rawinput.DecodeError(err)
+	}
+	*into = append(*into, object)
+	return nil
+}

@@ -1,0 +1,311 @@
+// Package preview predicts what happens to Ingresses if Holdfast replaces ingress-nginx. It runs the controller's
+// decision from package routes, and adds the cases in which ingress-nginx reads the same objects differently.
+//
+// The prediction is pure. The files cluster.go, files.go and settings.go read its input, and print.go prints its report.
+package preview
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/utils/ptr"
+
+	"github.com/holdfast-project/holdfast/internal/routes"
+	"github.com/holdfast-project/holdfast/internal/routes/admit"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
+	"github.com/holdfast-project/holdfast/internal/routes/secrets"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+// Input has the objects of a cluster or of files.
+type Input struct {
+	Classes    []*networkingv1.IngressClass
+	Ingresses  []*networkingv1.Ingress
+	Services   []*corev1.Service
+	Secrets    []*corev1.Secret
+	ConfigMaps []*corev1.ConfigMap
+	Workloads  []*Workload
+	// IsUnknown reports whether a Service or Secret that is not listed above may exist anyway.
+	IsUnknown func(model.Object) bool
+	// Unread describes the inputs that exist but could not be read.
+	Unread []string
+}
+
+// Request says what to preview.
+type Request struct {
+	// Class is the IngressClass that Holdfast would serve. Settings can name additional ones.
+	Class string
+	// IsDefaultClass makes it the default class, whatever the IngressClasses say.
+	IsDefaultClass bool
+	// Namespace, if set, restricts the report. Ingresses of other namespaces still compete for hosts.
+	Namespace string
+	// Settings are the operator's. They may be nil.
+	Settings *v1alpha1.IngressConfig
+	// Validate checks settings against the CRD before they are suggested. It may be nil.
+	Validate func(*v1alpha1.IngressConfig) error
+	Now      time.Time
+}
+
+// Options returns the options of the decision.
+func (r *Request) Options() (parse.Options, error) {
+	options, err := parse.NewOptions(cmp.Or(r.Settings, &v1alpha1.IngressConfig{}).WithDefaults(""))
+	if err != nil {
+		return options, fmt.Errorf("spec.ingress.%w", err)
+	}
+	options.Class = v1alpha1.ObjectName(r.Class)
+	// These objects exist only after the installation.
+	options.PublishService = model.Object{}
+	options.FallbackCertificate = model.Object{}
+	return options, nil
+}
+
+// isValid reports whether both the controller and the CRD accept some settings.
+func (r *Request) isValid(values *v1alpha1.IngressConfig) bool {
+	_, err := parse.NewOptions(values)
+	return err == nil && (r.Validate == nil || r.Validate(values) == nil)
+}
+
+// preview is the working state from which a MigrationReport is built.
+type preview struct {
+	Request
+	in      *Input
+	options parse.Options
+	// ingresses are the Ingresses of the class, oldest first.
+	ingresses []*networkingv1.Ingress
+	// controllers has the flags of each installation of ingress-nginx.
+	controllers []map[string]string
+	// balancerEndsTLS is true if the settings or the Service of ingress-nginx say that a load balancer terminates TLS.
+	balancerEndsTLS bool
+	// keyPairs has an entry for each Secret that may exist. It is nil if the Secret is unknown or Holdfast cannot use it.
+	keyPairs map[model.Object]*secrets.KeyPair
+	decision *routes.Result
+	results  map[model.Object]*Ingress
+	// suggested has the values for SuggestedSettings that are not validated yet, by their path in spec.ingress.
+	suggested map[string]any
+	report    *MigrationReport
+}
+
+// Run previews the Ingresses of the requested class. It returns an error if the settings are invalid or no Ingress matches.
+func Run(in *Input, request Request) (*MigrationReport, error) {
+	options, err := request.Options()
+	if err != nil {
+		return nil, err
+	}
+	p := &preview{
+		Request: request, in: in, options: options, ingresses: in.Select(&request), results: map[model.Object]*Ingress{},
+		controllers: in.controllers(&request), keyPairs: map[model.Object]*secrets.KeyPair{}, suggested: map[string]any{},
+		report: &MigrationReport{
+			Class: request.Class, Controller: []Finding{}, NotChecked: append([]string{}, in.Unread...), Incomplete: len(in.Unread) > 0,
+			Summary: map[Compatibility]int{Works: 0, Differs: 0, Refused: 0}, SuggestedSettings: &v1alpha1.IngressConfig{}, Values: &v1alpha1.IngressConfig{},
+		},
+	}
+	for _, i := range p.ingresses {
+		p.resultOf(i) // creates the result, so that an Ingress without findings is reported too
+	}
+
+	// 1. Decide as the controller does.
+	objects, err := p.withStandIns()
+	if err != nil {
+		return nil, err
+	}
+	decider := &routes.Decider{Options: options}
+	p.holdExcess(decider, objects)
+	p.decision = decider.Decide(objects)
+	for _, problem := range p.decision.Problems {
+		p.addProblem(problem)
+	}
+
+	// 2. Compare with ingress-nginx.
+	p.checkExternalNames()
+	p.checkTopology()
+	p.checkForwardedFor()
+	p.notePassthrough()
+	p.noteGuards()
+	p.compareHosts()
+	p.compareController()
+
+	// 3. Summarize.
+	return p.summarize()
+}
+
+// summarize completes the report with the suggested settings, and the results of the Ingresses that it covers.
+func (p *preview) summarize() (*MigrationReport, error) {
+	for path, entries := range p.decision.MissingEntries(p.Namespace) {
+		p.suggested[path] = entries
+	}
+	for _, path := range slices.Sorted(maps.Keys(p.suggested)) {
+		if settings := overlay(p.report.SuggestedSettings, p.suggested[path], strings.Split(path, ".")...); p.isValid(settings) {
+			p.report.SuggestedSettings = settings
+		} else {
+			p.report.Omissions = append(p.report.Omissions, "Differs: the input gives no valid value for spec.ingress."+path+"; set it yourself")
+		}
+	}
+	p.report.Values = overlay(p.report.SuggestedSettings, p.report.Values)
+
+	for _, result := range p.results {
+		if p.shows(result.Namespace) {
+			slices.SortStableFunc(result.Findings, func(a, b Finding) int { return b.Verdict.rank() - a.Verdict.rank() })
+			p.report.Ingresses = append(p.report.Ingresses, result)
+			p.report.Summary[result.Verdict]++
+		}
+	}
+	if len(p.report.Ingresses) == 0 {
+		return nil, p.noMatchError()
+	}
+	slices.SortFunc(p.report.Ingresses, func(a, b *Ingress) int {
+		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
+	})
+	return p.report, nil
+}
+
+// overlay returns a copy of base with a value at a path. It replaces lists, and merges groups.
+func overlay(base *v1alpha1.IngressConfig, value any, path ...string) *v1alpha1.IngressConfig {
+	for _, name := range slices.Backward(path) {
+		value = map[string]any{name: value}
+	}
+
+	out := base.DeepCopy()
+	raw, _ := json.Marshal(value) // all values are plain data of their field's type
+	_ = json.Unmarshal(raw, out)
+	return out
+}
+
+// Select returns the Ingresses that a fleet with the requested classes would serve, oldest first.
+func (in *Input) Select(r *Request) []*networkingv1.Ingress {
+	classes := in.classesFor(r)
+	options, _ := r.Options() // Run reports the error
+	selected := slices.DeleteFunc(slices.Clone(in.Ingresses), func(i *networkingv1.Ingress) bool { return !parse.HasClass(i, options.Classes(), classes) })
+	slices.SortFunc(selected, parse.IngressesByAge)
+	return selected
+}
+
+func (in *Input) classesFor(r *Request) []*networkingv1.IngressClass {
+	if !r.IsDefaultClass {
+		return in.Classes
+	}
+	return []*networkingv1.IngressClass{{ObjectMeta: metav1.ObjectMeta{Name: r.Class, Annotations: map[string]string{networkingv1.AnnotationIsDefaultIngressClass: "true"}}}}
+}
+
+// shows reports whether the report covers a namespace.
+func (p *preview) shows(namespace string) bool { return p.Namespace == "" || p.Namespace == namespace }
+
+func objectOf(i *networkingv1.Ingress) model.Object {
+	return model.Object{Kind: "Ingress", Namespace: i.Namespace, Name: i.Name}
+}
+
+// resultOf returns the result for an Ingress, and creates it if necessary.
+func (p *preview) resultOf(i *networkingv1.Ingress) *Ingress {
+	if p.results[objectOf(i)] == nil {
+		p.results[objectOf(i)] = &Ingress{Namespace: i.Namespace, Name: i.Name, Verdict: Works, Findings: []Finding{}}
+	}
+	return p.results[objectOf(i)]
+}
+
+func (p *preview) notChecked(format string, args ...any) {
+	p.report.NotChecked = append(p.report.NotChecked, fmt.Sprintf(format, args...))
+}
+
+func classOf(i *networkingv1.Ingress) string {
+	return cmp.Or(i.Annotations["kubernetes.io/ingress.class"], ptr.Deref(i.Spec.IngressClassName, ""))
+}
+
+func (p *preview) noMatchError() error {
+	counts := map[string]int{}
+	for _, i := range p.in.Ingresses {
+		if p.shows(i.Namespace) {
+			counts[classOf(i)]++
+		}
+	}
+	var text strings.Builder
+	for _, class := range slices.Sorted(maps.Keys(counts)) {
+		if class == "" {
+			fmt.Fprintf(&text, "; found %d without a class, which --default-class includes", counts[class])
+		} else {
+			fmt.Fprintf(&text, "; found %d of class %q", counts[class], class)
+		}
+	}
+	for _, unread := range p.in.Unread {
+		text.WriteString("; not checked: " + unread)
+	}
+	if len(p.in.Unread) > 0 {
+		return fmt.Errorf("none of the readable Ingresses has the class %q%s", p.Class, text.String())
+	}
+	return fmt.Errorf("no Ingress has the class %q%s", p.Class, text.String())
+}
+
+// holdExcess holds the Ingresses for which a new fleet would have no room.
+func (p *preview) holdExcess(decider *routes.Decider, objects *routes.Input) {
+	refused := sets.New[model.Object]()
+	for _, outcome := range decider.Admit(objects, routes.Changes{Changed: sets.KeySet(p.results)}, admit.DefaultStoredBytes) {
+		refused.Insert(outcome.From.Object)
+		p.addProblem(outcome.Problems[0])
+	}
+	objects.Ingresses = nil
+	for _, i := range p.ingresses {
+		if refused.Has(objectOf(i)) {
+			objects.Held.Ingresses = append(objects.Held.Ingresses, i)
+		} else {
+			objects.Ingresses = append(objects.Ingresses, i)
+		}
+	}
+}
+
+// addProblem turns a problem into a finding for its Ingress, or for the fleet if it concerns another object.
+func (p *preview) addProblem(problem model.Problem) {
+	if problem.Annotation == parse.AnnotationBufferSize {
+		return // see compareHeaderSizes
+	}
+	f := Finding{Verdict: p.verdictOf(problem), Reason: string(problem.Reason), Message: problem.Cause()}
+	if f.Verdict != Works || problem.Annotation != "" {
+		f.Fix = problem.Fix
+	}
+	result := p.results[problem.Object]
+	if result == nil {
+		p.report.Controller = append(p.report.Controller, f)
+		return
+	}
+	result.add(f)
+}
+
+// unnoticedByClients are the annotations whose absence changes only logs and traces.
+var unnoticedByClients = []string{"nginx.ingress.kubernetes.io/enable-access-log", "nginx.ingress.kubernetes.io/enable-opentelemetry"}
+
+// verdictOf says how a problem compares with ingress-nginx. The default is Differs. The order of the cases matters:
+// a problem that keeps a route from being served is Refused, so the cases after that one see only problems that close nothing.
+func (p *preview) verdictOf(problem model.Problem) Compatibility {
+	switch {
+	case problem.Reason == model.ReasonAnnotationIgnored:
+		return Works
+	case problem.Reason == model.ReasonAnnotationNotApplied:
+		// ingress-nginx also ignores annotations with other prefixes, so they make no difference.
+		isForeign := problem.Annotation != "" && !strings.HasPrefix(problem.Annotation, "nginx.ingress.kubernetes.io/")
+		if isForeign || slices.Contains(unnoticedByClients, problem.Annotation) {
+			return Works
+		}
+		return Differs
+	case problem.Effect > model.Differs:
+		return Refused
+	case problem.Reason == model.ReasonSecretNotFound && problem.Kind == "Ingress" && p.options.DefaultCertificate.Name != "":
+		return Works // both controllers serve the default certificate
+	case problem.Reason == model.ReasonSecretNotFound, problem.Reason == model.ReasonCertificateInvalid:
+		nginxMayDoBetter := func(i *networkingv1.Ingress) bool { return objectOf(i) == problem.Object && p.nginxMayCertify(i, "") }
+		if problem.Kind == "Ingress" && !slices.ContainsFunc(p.ingresses, nginxMayDoBetter) {
+			return Works // clients get no trusted certificate today either
+		}
+	case problem.Reason == model.ReasonHostMissing:
+		return Works // ingress-nginx serves no certificate for a host without a rule either
+	case problem.Reason == model.ReasonHostTaken:
+		return Works // compareHosts checks that the host has a certificate from its owner
+	}
+	return Differs
+}

@@ -1,0 +1,73 @@
+package preview
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime"
+	utiljson "k8s.io/apimachinery/pkg/util/json"
+	"sigs.k8s.io/yaml"
+
+	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/cli/templateschema"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+// chartNamespace is the namespace of the chart's fleet, unless the values name others.
+const chartNamespace = "edge"
+
+// ParseSettings returns the settings in the values of the Helm chart, or in an HAProxyTemplateConfig.
+func ParseSettings(ctx context.Context, content []byte) (*v1alpha1.IngressConfig, error) {
+	var file struct {
+		Namespaces []string `json:"namespaces"`
+		Metadata   struct {
+			Namespace string `json:"namespace"`
+		} `json:"metadata"`
+		Spec map[string]any `json:"spec"`
+	}
+	data, err := yaml.YAMLToJSON(content)
+	if err != nil || utiljson.Unmarshal(data, &file) != nil {
+		return nil, errors.New("expected the chart's values or an HAProxyTemplateConfig")
+	}
+	custom, _, _ := unstructured.NestedMap(file.Spec, "templatingSettings", "extraContext")
+	if file.Spec["ingress"] == nil && len(custom) == 0 {
+		return nil, errors.New("found no spec.ingress")
+	}
+	if err := templateschema.Validate(ctx, file.Spec, nil); err != nil {
+		return nil, err
+	}
+
+	namespace := cmp.Or(file.Metadata.Namespace, cmp.Or(file.Namespaces...), chartNamespace)
+	fields, isTyped := file.Spec["ingress"].(map[string]any)
+	if !isTyped {
+		options, err := parse.OptionsFrom(custom, namespace)
+		if err != nil {
+			return nil, fmt.Errorf("templatingSettings.extraContext.ingress: %w", err)
+		}
+		return &options.IngressConfig, parse.CheckMisplacedSettings(custom)
+	}
+
+	var config v1alpha1.IngressConfig
+	if err := runtime.DefaultUnstructuredConverter.FromUnstructured(fields, &config); err != nil {
+		return nil, fmt.Errorf("spec.ingress: %s", display.Printable(err.Error()))
+	}
+	return config.WithDefaults(namespace), nil
+}
+
+// ValidateSettings returns an error unless the CRD admits the settings.
+func ValidateSettings(ctx context.Context, config *v1alpha1.IngressConfig) error {
+	fields, err := runtime.DefaultUnstructuredConverter.ToUnstructured(config)
+	if err != nil {
+		return err
+	}
+	return templateschema.Validate(ctx, map[string]any{"ingress": fields}, nil)
+}
+
+// chartValues returns the YAML of the chart's values for the settings.
+func chartValues(config *v1alpha1.IngressConfig) ([]byte, error) {
+	return yaml.Marshal(map[string]any{"spec": map[string]any{"ingress": config}})
+}

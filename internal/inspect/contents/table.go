@@ -1,0 +1,244 @@
+package contents
+
+import (
+	"bytes"
+	"cmp"
+	"slices"
+	"sync"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/endpoints"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/rows"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
+)
+
+// Route is a map row whose value is one of the plan's backends. Further fields may follow, each after a "|".
+// The row of a Gateway has a route for each match and backend. Key is a name from rows.NamedChoices.
+type Route struct{ Map, Key, Backend string }
+
+// Table is the routing table of one output. It is immutable and safe for concurrent use. A nil
+// *Table is the empty table.
+type Table struct {
+	plan *plan.Plan
+	// maps is keyed by path. An unchanged routeMap or tlsTable is shared with the previous table.
+	maps   map[string]*routeMap
+	tls    *tlsTable
+	counts Counts
+	// services has the Service port of each streamed backend. Their endpoints are unknown until WithEndpoints sets answers.
+	services map[string]endpoints.Key
+	answers  map[endpoints.Key]endpoints.Answer
+}
+
+// Counts is the size of a table. Routes includes closed routes.
+type Counts struct{ Routes, Backends, BackendsWithServers, TLSNames int }
+
+// routeMap holds the routes of one map file.
+type routeMap struct {
+	entries []plan.MapEntry
+	// backends maps the key of each route to its backend.
+	backends map[string]string
+	// idle has the keys of the routes with the weight 0.
+	idle sets.Set[string]
+}
+
+// choices returns the first choice for the key of each route. path is that of the map.
+func (m *routeMap) choices(path string) map[string]rows.Choice {
+	all := make(map[string]rows.Choice, len(m.backends))
+	for _, entry := range slices.Backward(m.entries) {
+		for key, choice := range rows.NamedChoices(path, entry) {
+			if m.backends[key] != "" {
+				all[key] = choice
+			}
+		}
+	}
+	return all
+}
+
+var emptyTable = &Table{plan: &plan.Plan{}, tls: &tlsTable{}}
+
+func (t *Table) orEmpty() *Table {
+	if t == nil {
+		return emptyTable
+	}
+	return t
+}
+
+// New returns the table of a plan, which must not be modified afterwards.
+//
+// content returns a file by its path in the plan, including plan.ConfigPath. It may be nil or return
+// nil. The TLS names and Service ports that depend on such a file are then unknown, unless previous has the same file.
+//
+// previous may be nil. Its maps, crt-lists and certificates are not parsed again if they are unchanged.
+func New(p *plan.Plan, content func(path string) []byte, previous *Table) *Table {
+	if p == nil {
+		return nil
+	}
+	if content == nil {
+		content = func(string) []byte { return nil }
+	}
+	previous = previous.orEmpty()
+	configuration := content(plan.ConfigPath)
+	t := &Table{plan: p, maps: make(map[string]*routeMap, len(p.Maps)), tls: newTLSTable(p, configuration, content, previous)}
+	t.services = servicesOf(p, configuration, previous)
+	t.countBackendsWithServers()
+	t.counts.Backends = len(p.Backends)
+	t.counts.TLSNames = len(t.tls.names)
+
+	// A row is a route only if its backend exists, so a map's routes can be reused only if the backends are the same.
+	sameBackends := t.hasSameBackendNames(previous)
+	for path, m := range p.Maps {
+		routes := previous.maps[path]
+		if routes == nil || !sameBackends || !slices.Equal(routes.entries, m.Entries) {
+			routes = t.newRouteMap(path, m.Entries)
+		}
+		t.maps[path] = routes
+		t.counts.Routes += len(routes.backends)
+	}
+	return t
+}
+
+func (t *Table) hasSameBackendNames(other *Table) bool {
+	if len(t.plan.Backends) != len(other.plan.Backends) {
+		return false
+	}
+	for name := range t.plan.Backends {
+		if !other.hasBackend(name) {
+			return false
+		}
+	}
+	return true
+}
+
+// Of returns the table of an output, which may be nil. See New.
+func Of(o *checkpoint.Output, previous *Table) *Table {
+	if o == nil {
+		return nil
+	}
+	files := sync.OnceValue(func() map[string][]byte {
+		byPath := make(map[string][]byte, len(o.Artifacts))
+		for i := range o.Artifacts {
+			byPath[o.Artifacts[i].RuntimePath] = o.Artifacts[i].Content
+		}
+		return byPath
+	})
+	return New(o.Plan, func(path string) []byte {
+		if path == plan.ConfigPath {
+			return o.Configuration
+		}
+		return files()[path]
+	}, previous)
+}
+
+func (t *Table) newRouteMap(path string, entries []plan.MapEntry) *routeMap {
+	m := &routeMap{entries: entries, backends: map[string]string{}, idle: sets.New[string]()}
+	// HAProxy uses the first of several rows with the same key, so iterate backward and let earlier rows overwrite later ones.
+	for _, entry := range slices.Backward(entries) {
+		for key, choice := range rows.NamedChoices(path, entry) {
+			if backend := rows.ReadRoute(choice.Route).Backend; !rows.IsSetting(path, entry.Key) && t.hasBackend(backend) {
+				m.backends[key] = backend
+			}
+			if choice.IsIdle() {
+				m.idle.Insert(key)
+			}
+		}
+	}
+	return m
+}
+
+func (t *Table) hasBackend(name string) bool {
+	_, ok := t.plan.Backends[name]
+	return ok
+}
+
+// backendOf returns the backend of a route, or "" if there is no such route.
+func (t *Table) backendOf(path, key string) string {
+	if m := t.maps[path]; m != nil {
+		return m.backends[key]
+	}
+	return ""
+}
+
+// gatewayRoutes returns the routes of the Gateways.
+func (t *Table) gatewayRoutes() *routeMap {
+	return cmp.Or(t.orEmpty().maps[rows.TablesMap], &routeMap{})
+}
+
+// Counts returns the size of the table. Unknown TLS names are not counted.
+func (t *Table) Counts() Counts { return t.orEmpty().counts }
+
+// CountRoutes counts the routes of a stored plan, which may be nil. A packed plan has either that number, or map entries but
+// no backends, so the backends' names are taken from the configuration.
+func CountRoutes(p *plan.Plan, configuration []byte) (count int) {
+	if p == nil {
+		return 0
+	}
+	if p.OmitsMapEntries() {
+		return *p.Routes
+	}
+	for _, m := range storedRoutes(p.Maps, configuration).maps {
+		count += len(m.backends)
+	}
+	return count
+}
+
+// ListRoutes returns the routes that CountRoutes counts, sorted by map and key.
+func ListRoutes(maps map[string]plan.Map, configuration []byte) []Route {
+	return diffRoutes(emptyTable, storedRoutes(maps, configuration)).Added
+}
+
+// storedRoutes returns a table that has only the names of the configuration's backends, and the routes to them.
+func storedRoutes(maps map[string]plan.Map, configuration []byte) *Table {
+	t := &Table{plan: &plan.Plan{Backends: map[string]plan.Backend{}}, maps: make(map[string]*routeMap, len(maps))}
+	for line := range bytes.Lines(configuration) {
+		if rest, found := bytes.CutPrefix(line, []byte("backend ")); found && len(t.plan.Backends) < plan.MaxSections {
+			name, _, _ := bytes.Cut(bytes.TrimSpace(rest), []byte(" "))
+			t.plan.Backends[string(name)] = plan.Backend{}
+		}
+	}
+	delete(t.plan.Backends, rows.NoRoute) // its rows mark the absence of a route
+	for path, m := range maps {
+		t.maps[path] = t.newRouteMap(path, m.Entries)
+	}
+	return t
+}
+
+// ForwardingBackends counts the backends that pass requests on, and names those of them that have no servers and therefore
+// respond with 503. An empty backend is in neither result if it needs no servers: that of a closed route, of a redirect, or
+// of a traffic split whose route has servers of its own (see spareBackends).
+func (t *Table) ForwardingBackends() (total int, withoutEndpoints []string) {
+	t = t.orEmpty()
+	spare := spareBackends(t, t)
+	for name := range t.plan.Backends {
+		if t.serverCount(name) == 0 && !rows.RespondsItself(name) && !spare.Has(name) {
+			withoutEndpoints = append(withoutEndpoints, name)
+		}
+	}
+	return t.counts.BackendsWithServers + len(withoutEndpoints), withoutEndpoints
+}
+
+// NamesObjects reports whether the routes have the layout of the Ingress library, so that RoutesByObject is complete.
+func (t *Table) NamesObjects() bool { return rows.Maps(t.orEmpty().plan.Maps).AreOfLibrary() }
+
+// RoutesByObject returns how many routes each Ingress, HTTPRoute or GRPCRoute serves. A traffic split counts as a route,
+// and a closed route does not.
+// The Ingress library writes the object's name into each map row, but other templates may not; see NamesObjects.
+// Each call computes a new map.
+func (t *Table) RoutesByObject() map[model.Object]int {
+	all := map[model.Object]int{}
+	for path, m := range t.orEmpty().maps {
+		for _, choice := range m.choices(path) {
+			if route := rows.ReadRoute(choice.Route); route.Backend != rows.ClosedBackend {
+				all[route.Object()]++
+			}
+		}
+	}
+	for _, splits := range rows.Maps(t.orEmpty().plan.Maps).Splits() {
+		for _, split := range splits {
+			all[split.Object()]++
+		}
+	}
+	return all
+}

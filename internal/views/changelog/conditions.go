@@ -1,9 +1,0 @@
-package changelog
-
-// Condition types that exist only in Health records.
-const (
-	// ConditionFallback is True while the fleet runs on a checkpoint or on the proven template.
-	ConditionFallback = "Fallback"
-	// ConditionPinned is True while the template has a pin.
-	ConditionPinned = "Pinned"
-)

@@ -1,0 +1,292 @@
+package inputstore
+
+import (
+	"cmp"
+	"hash/crc32"
+	"maps"
+	"slices"
+
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/pkg/controller/build"
+	"github.com/holdfast-project/holdfast/pkg/controller/queue"
+)
+
+// The watched objects may not fit into one Secret, and one edit should not rewrite them all. They are stored in pieces:
+//
+//  1. Each object becomes an entry, such as
+//     {"resource":"ingresses","namespace":"shop","name":"web","kind":"Ingress","uid":"...","hash":"...","object":{...}}.
+//  2. The hash of its namespace assigns the entry to a bucket. A large bucket is divided into shards.
+//  3. Each bucket or shard becomes a piece, the content of one Secret. An unchanged piece is reused.
+//  4. If a piece is too large, newPiece drops content from its largest namespace.
+//
+// An entry describes the revision in use, which is the one that was rendered. While a change is held, the cluster has
+// another revision, so a new leader can get the content only from here.
+
+const (
+	// buckets is the number of groups among which namespaces are divided. With shards, it bounds the Secrets and the index.
+	buckets = 32
+	// A bucket with more than maxBucketEntries is divided into shards by object name, so that a change in a large
+	// namespace does not rewrite all of its objects.
+	maxBucketEntries = 1024
+	shards           = 16
+	// maxPieceBytes bounds the compressed size of a piece, and maxPieceJSONBytes the work to compress it.
+	maxPieceBytes     = 512 << 10
+	maxPieceJSONBytes = 16 << 20
+)
+
+// entry is the stored form of one input. A piece is a sorted list of them.
+type entry struct {
+	Resource  string `json:"resource"`
+	Namespace string `json:"namespace,omitempty"`
+	Name      string `json:"name"`
+	// Kind, UID and Hash describe the revision in use, if there is one. Object is its content, if that is stored.
+	Kind   string    `json:"kind,omitempty"`
+	UID    types.UID `json:"uid,omitempty"`
+	Hash   string    `json:"hash,omitempty"`
+	Object rawJSON   `json:"object,omitempty"`
+	// Held and HeldHash describe a held change: the reason, and the hash of the revision that failed. See queue.Held.
+	Held     string `json:"held,omitempty"`
+	HeldHash string `json:"heldHash,omitempty"`
+}
+
+func (e *entry) key() queue.Key {
+	return queue.Key{Resource: e.Resource, Namespace: e.Namespace, Name: e.Name}
+}
+
+// rawJSON is like json.RawMessage, but comparable.
+type rawJSON string
+
+func (r rawJSON) MarshalJSON() ([]byte, error) { return []byte(r), nil }
+
+func (r *rawJSON) UnmarshalJSON(raw []byte) error {
+	*r = rawJSON(raw)
+	return nil
+}
+
+// piece is the encoded form of one bucket, or of one of its shards. It is immutable.
+type piece struct {
+	entries []*entry
+	// members holds the same pointers as entries, so that pieceOf can recognize an unchanged piece without sorting.
+	members sets.Set[*entry]
+	// part is the content of the Secret. Unlike entries, it lacks whatever newPiece had to drop.
+	part
+	// unstored are the inputs with a held change whose revision in use did not fit.
+	unstored []queue.Key
+	// unlisted are the namespaces of which not even the hashes fit. Each is stored as one marker entry, from which a new
+	// leader assumes that the namespace's objects are served in an unknown revision.
+	unlisted []string
+}
+
+// revisionKey identifies a revision under one of the names by which the template watches it.
+type revisionKey struct {
+	resource string
+	object   *queue.Object
+}
+
+// encoding remembers the results of encoding one State, so that the next one encodes only what has changed.
+type encoding struct {
+	entries map[revisionKey]*entry
+	pieces  []*piece
+}
+
+// piecesOf encodes objects and their held changes. HTTP resources are stored separately, if they may be retained.
+func (c *encoding) piecesOf(objects render.Snapshot, held []queue.Held, previous *encoding) (pieces []*piece) {
+	for _, bucket := range c.entriesByBucket(objects, held, previous) {
+		for _, entries := range shard(bucket) {
+			if len(entries) > 0 {
+				pieces = append(pieces, c.pieceOf(entries, previous))
+			}
+		}
+	}
+	return pieces
+}
+
+// entriesByBucket returns an entry for each object, which also records its held change. A held change without an
+// object, such as a held creation, gets an entry of its own.
+func (c *encoding) entriesByBucket(objects render.Snapshot, held []queue.Held, previous *encoding) [buckets][]*entry {
+	var byBucket [buckets][]*entry
+	add := func(e *entry) {
+		at := crc32.ChecksumIEEE([]byte(e.Namespace)) % buckets
+		byBucket[at] = append(byBucket[at], e)
+	}
+	unmatched := make(map[queue.Key]queue.Held, len(held))
+	for _, h := range held {
+		unmatched[h.Key] = h
+	}
+	for resource, kind := range objects {
+		if resource == render.DocumentResource {
+			continue
+		}
+		for _, o := range kind.Objects {
+			e := c.entryOf(revisionKey{resource, o}, previous)
+			if h, isHeld := unmatched[e.key()]; isHeld {
+				delete(unmatched, h.Key)
+				e = withHold(*e, h)
+				// The cluster no longer has the revision in use, so store its content even if entryOf omitted it.
+				// A deleted Secret is not stored, because its h.Old is nil.
+				if e.Object == "" && h.Old == o {
+					e.Object = rawJSON(encode(render.Content(o)))
+				}
+			}
+			add(e)
+		}
+	}
+	for key, h := range unmatched {
+		add(withHold(entry{Resource: key.Resource, Namespace: key.Namespace, Name: key.Name}, h))
+	}
+	return byBucket
+}
+
+// shard returns the entries of each piece of a bucket. Objects with the same name share a piece.
+func shard(bucket []*entry) [][]*entry {
+	if len(bucket) <= maxBucketEntries {
+		return [][]*entry{bucket}
+	}
+	byShard := make([][]*entry, shards)
+	size := 0
+	for _, e := range bucket {
+		at := crc32.ChecksumIEEE([]byte(e.Name)) % shards
+		byShard[at] = append(byShard[at], e)
+		size += len(e.Object)
+	}
+	if size > maxPieceJSONBytes {
+		return [][]*entry{bucket} // keep one piece, because each shard could otherwise store up to the limit
+	}
+	return byShard
+}
+
+func withHold(e entry, h queue.Held) *entry {
+	e.Held = h.Reason
+	e.HeldHash = h.Hash
+	return &e
+}
+
+// entryOf returns the entry for a revision, from the cache if possible.
+func (c *encoding) entryOf(key revisionKey, previous *encoding) *entry {
+	e := cmp.Or(c.entries[key], previous.entries[key])
+	if e == nil {
+		o := key.object
+		e = &entry{Resource: key.resource, Namespace: o.GetNamespace(), Name: o.GetName(), Kind: o.GetKind(), UID: o.GetUID()}
+		// Secrets are confidential, and endpoints change too often.
+		storesContent := e.Kind != "Secret" && !build.IsEndpointChange(render.ObjectChange{New: o})
+		if storesContent && !queue.IsStub(o) { // a stub has only a hash
+			content, hash := queue.EncodeContent(o)
+			e.Object = rawJSON(content)
+			e.Hash = hash
+		} else {
+			e.Hash = queue.ContentHash(o)
+		}
+	}
+	c.entries[key] = e
+	return e
+}
+
+// pieceOf returns the piece for a set of entries. It reuses a known piece with the same pointers or with equal
+// values.
+func (c *encoding) pieceOf(entries []*entry, previous *encoding) *piece {
+	known := slices.Concat(c.pieces, previous.pieces)
+	// Most buckets are unchanged, and need no sorting.
+	at := slices.IndexFunc(known, func(p *piece) bool { return len(p.entries) == len(entries) && p.members.HasAll(entries...) })
+	if at < 0 {
+		slices.SortFunc(entries, func(a, b *entry) int { return a.key().Compare(b.key()) })
+		at = slices.IndexFunc(known, func(p *piece) bool {
+			return slices.EqualFunc(p.entries, entries, func(a, b *entry) bool { return a == b || *a == *b })
+		})
+	}
+	var p *piece
+	if at >= 0 {
+		p = known[at]
+	} else {
+		p = newPiece(entries)
+	}
+	c.pieces = append(c.pieces, p)
+	return p
+}
+
+// newPiece encodes sorted entries. While the result is too large, the largest namespace loses half of its content or,
+// if it has only hashes left, its entries.
+func newPiece(entries []*entry) *piece {
+	p := &piece{entries: entries, members: sets.New(entries...)}
+	stored := make([]entry, len(entries))
+	for i, e := range entries {
+		stored[i] = *e
+	}
+	for {
+		p.part = newPart("the objects", encode(stored))
+		if fits(p.content) {
+			return p
+		}
+		byCompressedSize := len(p.content) <= maxPieceJSONBytes // compare the size whose limit is exceeded
+		namespace := largestNamespace(stored, byCompressedSize)
+		if p.halveContent(stored, namespace) {
+			continue
+		}
+		// Cluster-scoped objects affect all namespaces, so they are never unlisted.
+		if namespace == "" || slices.Contains(p.unlisted, namespace) {
+			return p
+		}
+		stored = slices.DeleteFunc(stored, func(e entry) bool { return e.Namespace == namespace })
+		stored = append(stored, entry{Resource: queue.UnlistedResource, Namespace: namespace, Hash: queue.UnknownHash})
+		p.unlisted = append(p.unlisted, namespace)
+	}
+}
+
+func fits(content []byte) bool {
+	if len(content) > maxPieceJSONBytes {
+		return false
+	}
+	return len(content) <= maxPieceBytes || len(compress(content)) <= maxPieceBytes
+}
+
+// largestNamespace returns the namespace whose entries take the most bytes, before or after compression.
+func largestNamespace(stored []entry, compressed bool) (largest string) {
+	byNamespace := map[string][]entry{}
+	for _, e := range stored {
+		byNamespace[e.Namespace] = append(byNamespace[e.Namespace], e)
+	}
+	if len(byNamespace) == 1 {
+		return stored[0].Namespace
+	}
+	most := 0
+	for _, namespace := range slices.Sorted(maps.Keys(byNamespace)) {
+		content := encode(byNamespace[namespace])
+		if compressed {
+			content = compress(content)
+		}
+		if len(content) > most {
+			most = len(content)
+			largest = namespace
+		}
+	}
+	return largest
+}
+
+// halveContent reduces the largest objects of a namespace to hashes. Those with a held change go last, because the
+// cluster no longer has them. It returns false if the namespace has only hashes.
+func (p *piece) halveContent(stored []entry, namespace string) bool {
+	var withContent []*entry
+	total := 0
+	for i, e := range stored {
+		if e.Namespace == namespace && e.Object != "" {
+			withContent = append(withContent, &stored[i])
+			total += len(e.Object)
+		}
+	}
+	// Held is empty without a held change, so those entries sort first. Then drop content until half of it is gone.
+	slices.SortStableFunc(withContent, func(a, b *entry) int { return cmp.Or(cmp.Compare(a.Held, b.Held), len(b.Object)-len(a.Object)) })
+	freed := 0
+	for _, e := range withContent {
+		if 2*freed >= total {
+			break
+		}
+		freed += len(e.Object)
+		e.Object = ""
+		if e.Held != "" {
+			p.unstored = append(p.unstored, e.key())
+		}
+	}
+	return total > 0
+}

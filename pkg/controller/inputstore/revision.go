@@ -1,0 +1,45 @@
+package inputstore
+
+import (
+	"bytes"
+	"encoding/json"
+
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+// Revision is one version of the template, in the form in which it is stored. It is never modified.
+type Revision struct {
+	// Spec has the fields of the user's spec that affect the output (see RenderSpec). spec.ingress is not expanded.
+	Spec *v1alpha1.HAProxyTemplateConfigSpec
+	// Hash identifies the revision. With spec.ingress, it also changes with the Ingress library and the release.
+	Hash string
+	// content is the stored JSON. If another release wrote it, it may have fields that Spec lacks.
+	content []byte
+}
+
+// storedRevision is the JSON form of a Revision.
+type storedRevision struct {
+	v1alpha1.HAProxyTemplateConfigSpec
+	// LibraryAndRelease is "DIGEST RELEASE", and is omitted for a custom template. The two share a field, because
+	// an earlier release would find a new field with CheckFields, and refuse the revision after a downgrade.
+	LibraryAndRelease string `json:"libraryDigest,omitempty"`
+}
+
+// NewRevision returns the revision of a spec from RenderSpec. libraryDigest is the library.Digest of the expanded
+// spec.ingress, or empty if nothing was expanded. The same library can route differently in another release, whose Go
+// code writes the map rows, so the release counts too.
+func NewRevision(spec *v1alpha1.HAProxyTemplateConfigSpec, libraryDigest, release string) *Revision {
+	if libraryDigest == "" {
+		return &Revision{Spec: spec, Hash: SpecHash(spec), content: encode(spec)}
+	}
+
+	content := encode(storedRevision{HAProxyTemplateConfigSpec: *spec, LibraryAndRelease: libraryDigest + " " + release})
+	return &Revision{Spec: spec, Hash: digest(content), content: content}
+}
+
+// CheckFields returns an error if the stored JSON has a field that this release does not know.
+func (r *Revision) CheckFields() error {
+	decoder := json.NewDecoder(bytes.NewReader(r.content))
+	decoder.DisallowUnknownFields()
+	return decoder.Decode(&storedRevision{})
+}

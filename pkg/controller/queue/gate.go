@@ -1,0 +1,211 @@
+package queue
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/holdfast-project/holdfast/internal/inspect/contents"
+	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/pkg/controller/build"
+)
+
+// The gate keeps a valid output from losing routes, backends or TLS names by accident. It has four rules:
+//
+//   - Leaving out an invalid object may remove nothing that is served (refuseOmissions).
+//   - A new template or release may remove at most maxRemovedPercent of what is served (refuseRemovals).
+//   - An edit of the template may not replace the default certificate by an unusable Secret (refuseLostDefault).
+//   - A reinstalled CRD may not lack objects that the base has (refuseReinstalledCRDs).
+//
+// runGate asks the caller for the routing tables, and onCompared applies the rules to them. Each refusal has an ID,
+// with which the operator can accept that loss in the override annotation; see policy.go.
+
+// ReasonWouldRemoveRoutes means that Validated is False, because the output would lose routes, backends or TLS
+// names that no valid edit or deletion removes. The message says what would be lost.
+const ReasonWouldRemoveRoutes = "WouldRemoveRoutes"
+
+// refusal is a loss that the gate does not allow.
+type refusal struct {
+	// subject identifies what would be lost. message describes it without route keys, which can be credentials.
+	subject, message string
+}
+
+// limitsRemovals reports whether the proposal comes from a new template or release, which may remove only a percentage
+// of what is served.
+func (m *Machine) limitsRemovals(ev *evaluation) bool {
+	return m.latest.Policy.limitsRemovals() && (ev.hasTemplate() || m.otherRelease)
+}
+
+// runGate passes a proposal to which no rule applies. Otherwise it asks for the routing tables to compare, after
+// first asking what the fleet serves if that is not known yet.
+func (m *Machine) runGate(ev *evaluation) {
+	omitted := map[Key]*Object{}
+	for _, key := range ev.keysForGate() {
+		omitted[key] = nil // makes Objects.With remove the object
+	}
+	served := m.currentlyServed()
+	switch {
+	case len(omitted) == 0 && !m.limitsRemovals(ev) && len(m.refuseReinstalledCRDs(ev)) == 0:
+		ev.moveTo(stepCanary)
+	case served == nil:
+		m.await(ReadServed{Canary: m.canary})
+	default:
+		compare := Compare{Job: ev.job, Served: served.Table, Proposal: ev.output.Table}
+		if len(omitted) > 0 && m.intended() != nil {
+			// The reference is the base without the omitted objects. If it still has a route that the proposal lacks,
+			// the omission did not cause that loss. For example, the batch also deletes another Ingress.
+			// Without a reference, every loss counts, except that of a renamed backend.
+			compare.Reference = new(m.attempt(m.base.Template, m.base.Objects.With(omitted)))
+		}
+		ev.pending = true
+		m.await(compare)
+	}
+}
+
+func (m *Machine) onCompared(tables Compared) {
+	ev := m.evaluation
+	if !ev.is(tables.Job) {
+		return
+	}
+	policy := m.latest.Policy
+	refusals := m.refuseOmissions(ev, tables)
+	// Skip refuseRemovals if refuseOmissions has refused, so that the operator need not override the same loss twice.
+	// The refusal of a new template may name only the omitted objects and not the loss, so both rules apply to it.
+	if m.limitsRemovals(ev) && (len(refusals) == 0 || m.changesKnownTemplate(ev)) {
+		for _, r := range refuseRemovals(tables, ev.output.Routes.NamesWithoutCertificate, policy.MaxRemovedPercent) {
+			refusals = append(refusals, m.explainDeletions(r))
+		}
+	}
+	if m.limitsRemovals(ev) && m.changesKnownTemplate(ev) {
+		refusals = append(refusals, refuseLostDefault(ev.output.Routes.LostDefaultCertificate)...)
+	}
+	refusals = append(m.refuseReinstalledCRDs(ev), refusals...)
+	for _, r := range refusals {
+		id := policy.refusalID(m.base.Override, ev.attempt.Template, r.subject)
+		if !policy.overrides(id) {
+			m.fail(ev, &build.Failure{Reason: ReasonWouldRemoveRoutes, Message: r.message, Override: policy.overrideFor(id)})
+			return
+		}
+		ev.overridden = true
+	}
+	ev.moveTo(stepCanary)
+}
+
+// refuseOmissions applies the rule that an object that is left out may remove nothing that is served.
+func (m *Machine) refuseOmissions(ev *evaluation, tables Compared) []refusal {
+	keys := ev.keysForGate()
+	switch {
+	case len(keys) == 0:
+		return nil
+	case m.changesKnownTemplate(ev) && m.base.Objects != nil:
+		// The base's template and objects are both known, so the new template is to blame. It is refused even if the
+		// objects serve nothing.
+		return []refusal{refuseForTemplate(keys)}
+	}
+	// Start with everything that the proposal loses, and subtract the losses that the omission did not cause: TLS names
+	// whose Secret is unusable, and whatever the reference still has (see runGate).
+	loss := contents.Lost(tables.Served, tables.Proposal).Without(contents.Loss{TLSNames: ev.output.Routes.NamesWithoutCertificate})
+	if tables.Reference != nil {
+		loss = loss.Without(loss.KeptBy(tables.Reference))
+	} else {
+		loss = loss.Without(contents.Loss{Backends: contents.RenamedBackends(tables.Served, tables.Proposal)})
+	}
+	if loss.IsEmpty() {
+		return nil
+	}
+	message := fmt.Sprintf("leaving out the invalid objects would remove %s; %s is invalid: %s", loss, keys[0], ev.omitted[keys[0]].failure.Message)
+	return []refusal{{subject: loss.Digest(), message: message}}
+}
+
+// refuseRemovals applies maxRemovedPercent. unusable are the TLS names whose Secret has no valid certificate.
+func refuseRemovals(tables Compared, unusable []string, percent int) []refusal {
+	excess := contents.ExcessRemovals(tables.Served, tables.Proposal, unusable, percent)
+	if excess == nil {
+		return nil
+	}
+	return []refusal{{subject: excess.Subject, message: excess.Message}}
+}
+
+// explainDeletions says that deleted objects count against a new release. They must, because a release that fails to
+// watch an object sees it as deleted too.
+func (m *Machine) explainDeletions(r refusal) refusal {
+	if m.otherRelease && len(m.deleted) > 0 {
+		r.message += ". Objects that were deleted during the upgrade count too, so use the override if they explain this loss"
+	}
+	return r
+}
+
+// refuseLostDefault catches a misspelled name of the default certificate, whose hosts need not be among the TLS names.
+func refuseLostDefault(secret string) []refusal {
+	if secret == "" {
+		return nil
+	}
+	message := "the new configuration would remove the default certificate, because " + secret +
+		" is missing or unusable; create it with the type kubernetes.io/tls, or correct spec.ingress.tls.defaultCertificate"
+	return []refusal{{subject: secret, message: message}}
+}
+
+// refuseReinstalledCRDs waits for the objects that were deleted with their CRD. It allows no percentage, because they are
+// applied again one by one. For example, the route for / would otherwise serve /admin until its protected route is back.
+func (m *Machine) refuseReinstalledCRDs(ev *evaluation) []refusal {
+	var crd string
+	var missing []Key
+	for _, c := range ev.attempt.Changes {
+		resource := c.Key.Resource + render.CRDSuffix
+		for _, old := range m.base.Objects[resource].Objects {
+			isReinstalled := isGone(render.ObjectChange{Old: old, New: find(ev.attempt.Objects, render.KeyOf(resource, old))})
+			if isReinstalled && c.New == nil {
+				crd = cmp.Or(crd, old.GetName())
+				missing = append(missing, c.Key)
+			}
+		}
+	}
+	if len(missing) == 0 {
+		return nil
+	}
+
+	message := fmt.Sprintf("the CRD %s was reinstalled, which deleted its objects; apply these again: %s", crd, listKeys(missing))
+	return []refusal{{subject: fmt.Sprint(missing), message: message}}
+}
+
+// refuseForTemplate returns the refusal of a new template that fails on objects.
+func refuseForTemplate(keys []Key) refusal {
+	return refusal{subject: fmt.Sprint(keys), message: "the template would leave out " + listKeys(keys)}
+}
+
+// offerOverride handles a new template whose failure names objects. It adds the value of the override annotation with which
+// the operator can leave those objects out. More objects may fail, but finding them all can take long, so that search
+// starts only once the annotation is set.
+func (m *Machine) offerOverride(ev *evaluation, failure *build.Failure) *build.Failure {
+	policy := m.latest.Policy
+	if !m.changesKnownTemplate(ev) || policy.namesRefusal() {
+		return failure
+	}
+	offer := *failure
+	if named := ev.named(failure); len(named) > 0 {
+		r := refuseForTemplate(named)
+		offer.Message += "; with the override, " + r.message
+		offer.Override = policy.overrideFor(policy.refusalID(m.base.Override, ev.attempt.Template, r.subject))
+	}
+	return &offer
+}
+
+// expireOverride treats the override annotation as used once the fleet has no refusal that it could lift. For example,
+// one operator restores a deleted Secret while another overrides the loss that the deletion would cause. That override
+// must not remove routes when the Secret is deleted again.
+func (m *Machine) expireOverride() {
+	if m.latest.Policy.namesRefusal() && !m.mayHaveRefusal() {
+		m.base.Override = m.latest.Policy.overrideHash()
+	}
+}
+
+// mayHaveRefusal reports whether the base or the newest template is refused, or has no verdict yet.
+func (m *Machine) mayHaveRefusal() bool {
+	if m.intended() == nil || m.blocked != nil {
+		return true
+	}
+	if m.base.Template == m.latest.Newest.Template {
+		return false
+	}
+	failure := m.templateFailure()
+	return failure == nil || failure.Override != "" || failure.Reason == build.ReasonCheckUnfinished
+}
