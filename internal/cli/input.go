@@ -135,7 +135,8 @@ func ReferencesOf(cfg *v1alpha1.HAProxyCfg) []ObjectKey {
 
 // CheckpointIn returns the named checkpoint, or nil if it is not in the input.
 func (in *Input) CheckpointIn(namespace, name string) *v1alpha1.HAProxyCfg {
-	if entry := in.objects[ObjectKey{v1alpha1.KindCfg, namespace, name}]; entry != nil && convert.IsCheckpoint(entry.object.(*v1alpha1.HAProxyCfg)) {
+	entry := in.objects[ObjectKey{v1alpha1.KindCfg, namespace, name}]
+	if entry != nil && convert.IsCheckpoint(entry.object.(*v1alpha1.HAProxyCfg)) {
 		return entry.object.(*v1alpha1.HAProxyCfg)
 	}
 	return nil

@@ -193,7 +193,8 @@ func (r *Report) checkPointers(cfg *v1alpha1.HAProxyCfg, absence inventory.Absen
 	object := v1alpha1.KindCfg + "/" + cfg.Name
 	for _, t := range ObjectsOf[*unstructured.Unstructured](r.Input, cfg.Namespace) {
 		root := checkpoint.TemplateRef{Namespace: cfg.Namespace, Name: t.GetName(), UID: string(t.GetUID())}
-		if problem := root.OwnerProblem(convert.ControllerOwner(&cfg.ObjectMeta), cfg.Namespace); problem != "" && cfg.Name == checkpoint.OrdinaryName(root.Name) {
+		problem := root.OwnerProblem(convert.ControllerOwner(&cfg.ObjectMeta), cfg.Namespace)
+		if problem != "" && cfg.Name == checkpoint.OrdinaryName(root.Name) {
 			r.AddNotice(cfg.Namespace, checkpoint.Damaged, checkpoint.ReasonMetadataModified, "%s: %s", object, problem)
 		}
 	}

@@ -177,7 +177,9 @@ const portName = "https"
 type SliceClient interface {
 	Get(ctx context.Context, name string, opts metav1.GetOptions) (*discoveryv1.EndpointSlice, error)
 	Update(ctx context.Context, slice *discoveryv1.EndpointSlice, opts metav1.UpdateOptions) (*discoveryv1.EndpointSlice, error)
-	Apply(ctx context.Context, slice *applydiscoveryv1.EndpointSliceApplyConfiguration, opts metav1.ApplyOptions) (*discoveryv1.EndpointSlice, error)
+	Apply(
+		ctx context.Context, slice *applydiscoveryv1.EndpointSliceApplyConfiguration, opts metav1.ApplyOptions,
+	) (*discoveryv1.EndpointSlice, error)
 	Delete(ctx context.Context, name string, opts metav1.DeleteOptions) error
 }
 

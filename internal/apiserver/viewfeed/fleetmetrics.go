@@ -74,7 +74,8 @@ func (c *fleetCollector) set(namespace, template string, v *views.DeploymentInte
 
 // Describe implements prometheus.Collector.
 func (*fleetCollector) Describe(to chan<- *prometheus.Desc) {
-	for _, desc := range []*prometheus.Desc{conditionDesc, recoverableDesc, proxiesDesc, routesDesc, backendsDesc, emptyBackendsDesc, heldDesc, recoveringDesc, expirationDesc} {
+	descs := []*prometheus.Desc{conditionDesc, recoverableDesc, proxiesDesc, routesDesc, backendsDesc, emptyBackendsDesc, heldDesc, recoveringDesc, expirationDesc}
+	for _, desc := range descs {
 		to <- desc
 	}
 }

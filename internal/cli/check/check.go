@@ -107,7 +107,8 @@ func unavailableReason(ctx context.Context, c *cli.Cluster, requestErr error) st
 	var service unstructured.Unstructured
 	raw, err := c.GetRaw(ctx, schema.GroupVersion{Group: "apiregistration.k8s.io", Version: "v1"}, "", "apiservices", apiServiceName)
 	if err == nil && json.Unmarshal(raw, &service.Object) == nil {
-		if available := meta.FindStatusCondition(inventory.StoredConditions(&service), "Available"); available != nil && available.Status != metav1.ConditionTrue {
+		available := meta.FindStatusCondition(inventory.StoredConditions(&service), "Available")
+		if available != nil && available.Status != metav1.ConditionTrue {
 			return available.Reason + ": " + available.Message
 		}
 	}

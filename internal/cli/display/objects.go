@@ -65,7 +65,8 @@ func PrintTable(out io.Writer, table *metav1.Table, format string, withNamespace
 		return PrintViews(out, objects, format)
 	}
 	var text bytes.Buffer // the table printer ignores write errors, so buffer its output
-	if err := printers.NewTablePrinter(printers.PrintOptions{WithNamespace: withNamespace, Wide: format == "wide"}).PrintObj(table, &text); err != nil {
+	printer := printers.NewTablePrinter(printers.PrintOptions{WithNamespace: withNamespace, Wide: format == "wide"})
+	if err := printer.PrintObj(table, &text); err != nil {
 		return err
 	}
 	_, err := text.WriteTo(out)

@@ -93,7 +93,8 @@ func (r *run) describeRejection(ctx context.Context, rejected *rendering, verdic
 	}
 	message += rejected.renderer.Redactor(rejected.output)(verdict.Message)
 	if verdict.File == plan.ConfigPath {
-		if location, ok := rejected.renderer.Locate(ctx, rejected.snapshot, rejected.output.Configuration, verdict.Line, render.Options{Owners: r.owners}); ok {
+		location, ok := rejected.renderer.Locate(ctx, rejected.snapshot, rejected.output.Configuration, verdict.Line, render.Options{Owners: r.owners})
+		if ok {
 			message += fmt.Sprintf(" (from %s)", location)
 		}
 	}
@@ -174,7 +175,8 @@ func (r *run) checkGate(ctx context.Context, before, after *rendering) {
 		reference = before // the old template cannot render these objects, so the current output stays
 	}
 	served := contents.Of(reference.output, nil)
-	if excess := contents.ExcessRemovals(served, contents.Of(after.output, served), after.NamesWithoutCertificate, after.maxRemovedPercent()); excess != nil {
+	excess := contents.ExcessRemovals(served, contents.Of(after.output, served), after.NamesWithoutCertificate, after.maxRemovedPercent())
+	if excess != nil {
 		r.fail("the gate would refuse it: " + excess.Message)
 	}
 }

@@ -170,7 +170,10 @@ func (p *preview) compareFlags(flags map[string]string) {
 		{"--udp-services-configmap", onlyHTTP, isEmpty("--udp-services-configmap")},
 		{"--watch-namespace", allNamespaces, false},
 		{"--watch-namespace-selector", allNamespaces, false},
-		{"--annotations-prefix", "rename the annotations, or their protections may be lost", flags["--annotations-prefix"] == "nginx.ingress.kubernetes.io"},
+		{
+			"--annotations-prefix", "rename the annotations, or their protections may be lost",
+			flags["--annotations-prefix"] == "nginx.ingress.kubernetes.io",
+		},
 	} {
 		if flags[flag.name] != "" && !flag.handled {
 			isNoticeable := flag.name != "--watch-namespace" || slices.ContainsFunc(p.ingresses, isUnwatched)

@@ -254,7 +254,8 @@ func decodeYAMLObject(document []byte) (map[string]any, error) {
 	}
 	// Aliases may multiply the size of a document only by a small factor, plus 64 KiB for short documents.
 	const maxExpansion = 8
-	if err := chargeExpanded(&root, &rawinput.Allowance{Limit: maxExpansion*int64(len(document)) + 1<<16, Unit: "bytes after expanding YAML aliases"}, 0); err != nil {
+	expansion := &rawinput.Allowance{Limit: maxExpansion*int64(len(document)) + 1<<16, Unit: "bytes after expanding YAML aliases"}
+	if err := chargeExpanded(&root, expansion, 0); err != nil {
 		return nil, err
 	}
 	var value map[string]any

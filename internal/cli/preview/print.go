@@ -46,7 +46,8 @@ func Print(out io.Writer, r *MigrationReport, format string) error {
 		}
 		fmt.Fprintf(&text, "\nThese chart values would admit more. Most extend what tenants may do, so review them before you add them to --values:\n\n%s", values)
 	}
-	if differences := slices.DeleteFunc(slices.Clone(r.Controller), func(f Finding) bool { return f.Verdict == Works }); len(differences) > 0 {
+	differences := slices.DeleteFunc(slices.Clone(r.Controller), func(f Finding) bool { return f.Verdict == Works })
+	if len(differences) > 0 {
 		fmt.Fprintf(&text, "\nDifferences for the whole fleet: %d (they also affect the Ingresses that work)", len(differences))
 	}
 	fmt.Fprintf(&text, "\nIngresses of class %s: %d (works: %d, differs: %d, refused: %d)\n",

@@ -134,7 +134,8 @@ func (s *session) sendUpdates(ctx context.Context, conn stream.SenderEnd, subscr
 		if len(answers) == 0 && !heartbeatDue && !readinessChanged {
 			continue
 		}
-		if err := conn.Send(ctx, stream.Update{Sender: s.name, Serial: s.serial, Progress: s.catalog.progress(), Answers: answers}); err != nil {
+		update := stream.Update{Sender: s.name, Serial: s.serial, Progress: s.catalog.progress(), Answers: answers}
+		if err := conn.Send(ctx, update); err != nil {
 			return err
 		}
 		heartbeat.Reset(stream.HeartbeatInterval)

@@ -144,7 +144,8 @@ func (a *annotations) problems(subject model.Origin, source model.Object) (out [
 	add := func(reason model.Reason, format string, args ...any) {
 		out = append(out, model.NewProblem(subject, reason, format, args...))
 	}
-	if misspelled := slices.DeleteFunc(slices.Clone(a.unsupported), func(key string) bool { return !isUndefined(key) }); len(misspelled) > 0 {
+	misspelled := slices.DeleteFunc(slices.Clone(a.unsupported), func(key string) bool { return !isUndefined(key) })
+	if len(misspelled) > 0 {
 		fix := "correct their names"
 		if slices.ContainsFunc(misspelled, hasMisspelledPrefix) {
 			fix = "correct their prefix to " + ingressNginx

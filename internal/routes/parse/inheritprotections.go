@@ -55,7 +55,8 @@ func (p *parser) inheritProtections(d *Defaults, own ownAnnotations) {
 // authentication method that conflicts with a locked default.
 func (p *parser) ownOrDisabledKinds(d *Defaults, own ownAnnotations) Kinds {
 	var ownOrDisabled Kinds
-	for _, name := range []string{"allowlist-source-range", "whitelist-source-range", "denylist-source-range", "auth-secret", "auth-url", "auth-tls-secret"} {
+	protections := []string{"allowlist-source-range", "whitelist-source-range", "denylist-source-range", "auth-secret", "auth-url", "auth-tls-secret"}
+	for _, name := range protections {
 		if own[name] == "" {
 			continue
 		}

@@ -103,7 +103,8 @@ func parseLocation(value string) (*model.Location, error) {
 	if value == "" {
 		return nil, nil
 	}
-	if len(value) > maxLocationBytes || !absoluteLocationPattern.MatchString(value) || strings.ContainsFunc(value, func(r rune) bool { return r <= ' ' }) {
+	hasSpaceOrControl := strings.ContainsFunc(value, func(r rune) bool { return r <= ' ' })
+	if len(value) > maxLocationBytes || !absoluteLocationPattern.MatchString(value) || hasSpaceOrControl {
 		return nil, withOrigin(value, fmt.Errorf("expected an http or https URL of up to %d bytes, without white space", maxLocationBytes))
 	}
 	parts := strings.Split(value, "$")

@@ -246,7 +246,8 @@ func (in *Input) externalPort(service *corev1.Service, want networkingv1.Service
 	}
 	name := strings.TrimSuffix(service.Spec.ExternalName, ".")
 	isInvalid := func(label string) bool { return len(validation.IsDNS1123Label(label)) > 0 }
-	if len(name) > validation.DNS1123SubdomainMaxLength || !strings.Contains(name, ".") || slices.ContainsFunc(strings.Split(name, "."), isInvalid) {
+	hasInvalidLabel := slices.ContainsFunc(strings.Split(name, "."), isInvalid)
+	if len(name) > validation.DNS1123SubdomainMaxLength || !strings.Contains(name, ".") || hasInvalidLabel {
 		return nil, errors.New("has an externalName that cannot be resolved; use a fully qualified DNS name")
 	}
 	// Such a Service need not declare its ports.

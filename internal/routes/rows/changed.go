@@ -36,7 +36,8 @@ func ChangedHosts(before, after Maps) map[string]bool {
 
 	for _, row := range after[hostsMap].Entries {
 		host, _ := splitKey(row.Key)
-		if strings.HasPrefix(row.Value, gatewayMark) && slices.ContainsFunc(readHost(host, row.Value).TableNames(), func(table string) bool { return hosts[table] }) {
+		isChanged := func(table string) bool { return hosts[table] }
+		if strings.HasPrefix(row.Value, gatewayMark) && slices.ContainsFunc(readHost(host, row.Value).TableNames(), isChanged) {
 			hosts[host] = true
 		}
 	}

@@ -279,7 +279,8 @@ func (l *loader) describeRoutes(entry *loadedEntry, paths []rows.Row) ([]views.I
 			appendProblem(status, CertificateUnread)
 		}
 		routes = append(routes, route)
-		if route.Certificate != nil && (status.CertificateNotAfter == nil || route.Certificate.NotAfter.Before(status.CertificateNotAfter)) {
+		earliest := status.CertificateNotAfter
+		if route.Certificate != nil && (earliest == nil || route.Certificate.NotAfter.Before(earliest)) {
 			status.CertificateNotAfter = &route.Certificate.NotAfter
 		}
 		if route.Service != "" && !row.IsIdle() {
@@ -455,7 +456,8 @@ func clean(text string, limit int) string {
 // cleanReason returns a reason that is valid in a condition.
 func cleanReason(reason string) string {
 	const maxReasonBytes = 64
-	if reason == "" || len(reason) > maxReasonBytes || strings.ContainsFunc(reason, func(r rune) bool { return r > unicode.MaxASCII || !unicode.IsLetter(r) }) {
+	isNotLetter := func(r rune) bool { return r > unicode.MaxASCII || !unicode.IsLetter(r) }
+	if reason == "" || len(reason) > maxReasonBytes || strings.ContainsFunc(reason, isNotLetter) {
 		return "Unknown"
 	}
 	return reason

@@ -40,7 +40,10 @@ func (b Builder) Render(ctx context.Context, renderer *render.Renderer, attempt 
 		return Result{NeedsServed: true} // the checkpoint may have an owner or a certificate to keep
 	}
 	for _, base := range slices.Compact(slices.Clone(attempt.Validated)) {
-		if base != nil && plan.InheritsValidation(base.Prepared.Plan, base.Prepared.Configuration, output.Prepared.Plan, output.Prepared.Configuration) {
+		if base == nil {
+			continue
+		}
+		if plan.InheritsValidation(base.Prepared.Plan, base.Prepared.Configuration, output.Prepared.Plan, output.Prepared.Configuration) {
 			output.Check = base.Check
 			break
 		}

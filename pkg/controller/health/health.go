@@ -39,7 +39,8 @@ type componentHealth struct {
 // New returns a Health that has no problems and is not ready.
 func New() *Health {
 	h := &Health{components: map[string]componentHealth{}}
-	for _, name := range []string{ComponentRender, ComponentDeploy, ComponentElection, ComponentRecovery, ComponentRetention, ComponentStart} {
+	components := []string{ComponentRender, ComponentDeploy, ComponentElection, ComponentRecovery, ComponentRetention, ComponentStart}
+	for _, name := range components {
 		h.Set(name, "")
 	}
 	return h

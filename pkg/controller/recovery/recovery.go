@@ -375,7 +375,8 @@ func recoveredChecksum(recovered []observation, intent fencing.Intent) string {
 		return intent.Checksum
 	}
 	for _, entry := range intent.History {
-		if entry.PlanID != intent.PlanID && slices.ContainsFunc(recovered, func(o observation) bool { return o.state.AppliedPlanID == entry.PlanID }) {
+		runsEntry := func(o observation) bool { return o.state.AppliedPlanID == entry.PlanID }
+		if entry.PlanID != intent.PlanID && slices.ContainsFunc(recovered, runsEntry) {
 			return entry.Checksum
 		}
 	}

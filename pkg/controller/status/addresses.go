@@ -62,7 +62,8 @@ type addressWriter struct {
 // update replaces the desired state and queues the Ingresses for which it has changed.
 func (w *addressWriter) update(r routes.StatusReport) {
 	clusterIPsChanged := !reflect.DeepEqual(r.ClusterIPs, w.last.ClusterIPs)
-	if !clusterIPsChanged && slices.Equal(r.Served, w.last.Served) && slices.Equal(r.Unserved, w.last.Unserved) && reflect.DeepEqual(r.Addresses, w.last.Addresses) {
+	sameIngresses := slices.Equal(r.Served, w.last.Served) && slices.Equal(r.Unserved, w.last.Unserved)
+	if !clusterIPsChanged && sameIngresses && reflect.DeepEqual(r.Addresses, w.last.Addresses) {
 		return
 	}
 	w.last = r

@@ -30,7 +30,9 @@ const unknownVersion = ""
 // TemplateClient is the part of the generated client that a TemplateWriter uses.
 type TemplateClient interface {
 	Get(ctx context.Context, name string, opts metav1.GetOptions) (*v1alpha1.HAProxyTemplateConfig, error)
-	UpdateStatus(ctx context.Context, template *v1alpha1.HAProxyTemplateConfig, opts metav1.UpdateOptions) (*v1alpha1.HAProxyTemplateConfig, error)
+	UpdateStatus(
+		ctx context.Context, template *v1alpha1.HAProxyTemplateConfig, opts metav1.UpdateOptions,
+	) (*v1alpha1.HAProxyTemplateConfig, error)
 }
 
 // TemplateConfig configures a TemplateWriter.
@@ -216,7 +218,8 @@ func withConditions(stored *v1alpha1.HAProxyTemplateConfig, desired []metav1.Con
 	for _, condition := range desired {
 		// The desired condition may be older than the stored one, so date a transition when it is written.
 		condition.LastTransitionTime = metav1.Now()
-		if before := meta.FindStatusCondition(next.Status.Conditions, condition.Type); before != nil && condition.LastTransitionTime.Before(&before.LastTransitionTime) {
+		before := meta.FindStatusCondition(next.Status.Conditions, condition.Type)
+		if before != nil && condition.LastTransitionTime.Before(&before.LastTransitionTime) {
 			condition.LastTransitionTime = before.LastTransitionTime // the previous leader's clock was ahead
 		}
 		if isRemoval(condition) {

@@ -196,7 +196,8 @@ func LoadSet(l Layout, id string) (*Set, error) {
 	if loaded.ID != id {
 		return nil, fmt.Errorf("slot of set %s contains set %q instead", id, loaded.ID)
 	}
-	if blob, err := bounded.ReadFile(filepath.Join(l.Set(id), PlanFile), plan.MaxPlanBytes); err == nil && api.PlanProof(blob) == loaded.PlanProof {
+	blob, err := bounded.ReadFile(filepath.Join(l.Set(id), PlanFile), plan.MaxPlanBytes)
+	if err == nil && api.PlanProof(blob) == loaded.PlanProof {
 		loaded.Plan = blob
 	}
 	return loaded, nil
