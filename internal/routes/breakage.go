@@ -14,13 +14,13 @@ func (d *Decider) refuseBreakage(in *Input, changed []changedMember) (refused []
 	objects := sync.OnceValue(func() *resolve.Input {
 		return &resolve.Input{Services: resolve.NewServices(in.Services, nil, nil), Options: &d.Options}
 	})
-	for _, i := range changed {
-		problem := admit.Breakage(i.inBase, i.Declaration, func(c *parse.Draft) error { return backendErr(objects(), c) })
+	for _, decl := range changed {
+		problem := admit.Breakage(decl.inBase, decl.Declaration, func(c *parse.Draft) error { return backendErr(objects(), c) })
 		if problem == nil {
-			others = append(others, i)
+			others = append(others, decl)
 			continue
 		}
-		refused = append(refused, Refusal{Outcome: model.Outcome{From: i.Origin, State: model.Closed, Problems: []model.Problem{*problem}}})
+		refused = append(refused, Refusal{Outcome: model.Outcome{From: decl.Origin, State: model.Closed, Problems: []model.Problem{*problem}}})
 	}
 	return refused, others
 }

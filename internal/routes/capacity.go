@@ -96,19 +96,19 @@ func (d *Decider) separateChanges(in *Input, changes Changes) (base []*parse.Dec
 	isMember := d.membership(in)
 	graph := d.newGraph(in)
 	before := map[model.Object]*parse.Declaration{}
-	for _, i := range d.parseMembers(&changes.Before, isMember, graph) {
-		before[i.Object] = i
+	for _, decl := range d.parseMembers(&changes.Before, isMember, graph) {
+		before[decl.Object] = decl
 	}
 
 	base = graph.Gateways()
-	for _, i := range d.parseMembers(&in.Objects, isMember, graph) {
-		if !changes.Changed.Has(i.Object) {
-			base = append(base, i)
+	for _, decl := range d.parseMembers(&in.Objects, isMember, graph) {
+		if !changes.Changed.Has(decl.Object) {
+			base = append(base, decl)
 			continue
 		}
 
-		inBase := before[i.Object]
-		changed = append(changed, changedMember{Declaration: i, inBase: inBase})
+		inBase := before[decl.Object]
+		changed = append(changed, changedMember{Declaration: decl, inBase: inBase})
 		if inBase != nil {
 			base = append(base, inBase)
 		}
@@ -207,19 +207,19 @@ func (a *admission) addMembers(changed []changedMember) (refused []Refusal) {
 	// served routes come earlier in the order, and remove their TLS names from namesWithoutSource. A later Ingress that lists a
 	// remaining name may be its only source, and so is not expendable.
 	namesWithoutSource := a.changes.ServedTLSNames.Clone()
-	for _, i := range changed {
+	for _, d := range changed {
 		var expendable bool
 		var err error
-		if p := a.priorityOf(i); p == priorityServed || p == priorityOutgrown {
-			namesWithoutSource.Delete(i.tlsNames()...)
+		if p := a.priorityOf(d); p == priorityServed || p == priorityOutgrown {
+			namesWithoutSource.Delete(d.tlsNames()...)
 			expendable = p == priorityOutgrown
-			err = a.ledger.AdmitServed(i.Declaration, a.roomFor(i.Namespace))
+			err = a.ledger.AdmitServed(d.Declaration, a.roomFor(d.Namespace))
 		} else {
-			expendable = !namesWithoutSource.HasAny(i.tlsNames()...)
-			err = a.ledger.AdmitRevision(i.inBase, i.Declaration, a.roomFor(i.Namespace))
+			expendable = !namesWithoutSource.HasAny(d.tlsNames()...)
+			err = a.ledger.AdmitRevision(d.inBase, d.Declaration, a.roomFor(d.Namespace))
 		}
 		if err != nil {
-			refused = append(refused, Refusal{Outcome: overCapacity(i.Origin, err), Expendable: expendable})
+			refused = append(refused, Refusal{Outcome: overCapacity(d.Origin, err), Expendable: expendable})
 		}
 	}
 	return refused

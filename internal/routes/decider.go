@@ -185,8 +185,8 @@ func (d *Decider) parseMembers(objects *Objects, isMember func(*networkingv1.Ing
 
 func (d *Decider) parseAll(ingresses []*networkingv1.Ingress, routes []*gateway.Route, graph *gateway.Graph) []*parse.Declaration {
 	out := make([]*parse.Declaration, 0, len(ingresses)+len(routes))
-	for _, i := range ingresses {
-		out = append(out, d.cached(i, "", func() *parse.Declaration { return parse.NewIngress(i, &d.Options) }))
+	for _, ingress := range ingresses {
+		out = append(out, d.cached(ingress, "", func() *parse.Declaration { return parse.NewIngress(ingress, &d.Options) }))
 	}
 	for _, r := range routes {
 		out = append(out, d.cached(r, graph.Fingerprint(r), func() *parse.Declaration { return graph.Declare(r) }))

@@ -91,37 +91,37 @@ func Dependencies(ingresses []*networkingv1.Ingress, options *parse.Options) []D
 }
 
 // DependenciesOf returns the Services and Secrets of one Ingress or route.
-func DependenciesOf(i *parse.Declaration, options *parse.Options) (out []Dependency) {
-	for c := range i.Drafts {
+func DependenciesOf(decl *parse.Declaration, options *parse.Options) (out []Dependency) {
+	for c := range decl.Drafts {
 		if c.To != nil {
-			out = append(out, Dependency{User: i.Object, Object: c.Target(), Port: c.To.Port})
+			out = append(out, Dependency{User: decl.Object, Object: c.Target(), Port: c.To.Port})
 		}
 	}
 
 	// Standby is the Service of the default-backend annotation. Requests go to its first port, whatever the number,
 	// so 80 is only a placeholder.
-	out = append(out, Dependency{User: i.Object, Object: i.Sibling("Service", i.Standby), Port: networkingv1.ServiceBackendPort{Number: 80}})
+	out = append(out, Dependency{User: decl.Object, Object: decl.Sibling("Service", decl.Standby), Port: networkingv1.ServiceBackendPort{Number: 80}})
 
-	for _, entry := range i.TLS {
-		d := Dependency{User: i.Object, Object: i.Sibling("Secret", entry.Secret), UnlistedHosts: i.UnlistedHosts}
+	for _, entry := range decl.TLS {
+		d := Dependency{User: decl.Object, Object: decl.Sibling("Secret", entry.Secret), UnlistedHosts: decl.UnlistedHosts}
 		for _, name := range entry.Names {
 			d.Hosts = append(d.Hosts, name.Host)
 		}
 		out = append(out, d)
 	}
 
-	if a := i.Auth; a != nil && a.URL != nil {
-		if service, ok := a.URL.Service(i.Namespace, options); ok {
-			out = append(out, Dependency{User: i.Object, Object: service, Port: a.URL.Backend(service).Port})
+	if a := decl.Auth; a != nil && a.URL != nil {
+		if service, ok := a.URL.Service(decl.Namespace, options); ok {
+			out = append(out, Dependency{User: decl.Object, Object: service, Port: a.URL.Backend(service).Port})
 		}
 	}
 
-	if a := i.Auth; a != nil && options.MayUsePasswords(i.Namespace, a.Passwords) {
-		out = append(out, passwordsOf(i.Object, a))
+	if a := decl.Auth; a != nil && options.MayUsePasswords(decl.Namespace, a.Passwords) {
+		out = append(out, passwordsOf(decl.Object, a))
 	}
 
-	if a := i.Client; a != nil && options.MayUseCA(i.Namespace, a.CA) {
-		out = append(out, Dependency{User: i.Object, Object: a.CA})
+	if a := decl.Client; a != nil && options.MayUseCA(decl.Namespace, a.CA) {
+		out = append(out, Dependency{User: decl.Object, Object: a.CA})
 	}
 	return slices.DeleteFunc(out, hasInvalidName)
 }

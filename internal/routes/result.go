@@ -121,16 +121,16 @@ func (d *Decider) newReport(in *Input, rendered []*parse.Declaration, canaries [
 	for _, c := range canaries {
 		hasHost[c.From.Object] = hasHost[c.From.Object] || len(c.Main) > 0
 	}
-	for _, i := range rendered {
-		if i.Kind == model.KindIngress {
-			r.Served = append(r.Served, i.AsIngress)
+	for _, decl := range rendered {
+		if decl.Kind == model.KindIngress {
+			r.Served = append(r.Served, decl.AsIngress)
 		} else {
-			r.OtherKinds = append(r.OtherKinds, gateway.MetadataOf(i))
+			r.OtherKinds = append(r.OtherKinds, gateway.MetadataOf(decl))
 		}
 	}
-	for _, i := range slices.Concat(in.Ingresses, in.Held.Ingresses) {
-		if name := parse.ObjectOf(i); !hasHost[name] && parse.HasClass(i, d.Options.Classes(), in.Classes) {
-			r.Unserved = append(r.Unserved, i)
+	for _, ingress := range slices.Concat(in.Ingresses, in.Held.Ingresses) {
+		if name := parse.ObjectOf(ingress); !hasHost[name] && parse.HasClass(ingress, d.Options.Classes(), in.Classes) {
+			r.Unserved = append(r.Unserved, ingress)
 		}
 	}
 	// An Ingress with a held edit can be in both lists, so remove duplicates.

@@ -106,21 +106,21 @@ func EncodeOutcomes(r *Result, template StoredTemplate) []byte {
 	}
 	out, _ := json.Marshal(header) // these types always encode
 	out = append(slices.Grow(out, 100*len(r.rendered)), '\n')
-	for _, i := range r.rendered {
-		if i.Kind == model.KindGateway {
+	for _, decl := range r.rendered {
+		if decl.Kind == model.KindGateway {
 			continue
 		}
 
-		for c := range i.Drafts {
+		for c := range decl.Drafts {
 			winner := winners[c.Key()]
-			hasRow := winner != nil && winner.From.Object == i.Object
+			hasRow := winner != nil && winner.From.Object == decl.Object
 			isValid := !c.Site.IsZero() && c.Path.Kind != ""
 			if isValid && !hasRow && !isCanaryPath[c.From] {
-				d := detailsOf(details, i.Object)
+				d := detailsOf(details, decl.Object)
 				d.Unserved = append(d.Unserved, model.Key{Site: c.Site, Kind: c.Path.Kind, Value: c.Path.Value})
 			}
 		}
-		out = appendLine(out, i, i.Digest, details[i.Object])
+		out = appendLine(out, decl, decl.Digest, details[decl.Object])
 	}
 	for _, m := range r.objects.Members {
 		if !m.Served && hasRows[m.Object] {
@@ -159,11 +159,11 @@ func (r *Result) markDiffering(details map[model.Object]*StoredObject) {
 	}
 }
 
-func appendLine(out []byte, i *parse.Declaration, digest string, details *StoredObject) []byte {
-	for _, field := range []string{i.Namespace, i.RowName(), string(i.Meta.UID), digest} {
+func appendLine(out []byte, d *parse.Declaration, digest string, details *StoredObject) []byte {
+	for _, field := range []string{d.Namespace, d.RowName(), string(d.Meta.UID), digest} {
 		out = append(append(out, field...), ' ')
 	}
-	out = strconv.AppendInt(out, max(0, i.Meta.CreationTimestamp.Unix()), 10)
+	out = strconv.AppendInt(out, max(0, d.Meta.CreationTimestamp.Unix()), 10)
 	if details != nil {
 		text, _ := json.Marshal(details) // these types always encode
 		out = append(append(out, ' '), text...)

@@ -26,15 +26,15 @@ import (
 )
 
 const (
-	// referencedName in the fieldSelector of watched Secrets stands for each name that a served Ingress refers to.
+	// referencedName in the fieldSelector of watched Secrets stands for each Secret that a served referrer names.
 	referencedName = "metadata.name=$referenced"
 	// firstReadWait is how long a snapshot waits for the watches that it starts. That is usually enough, so a new
-	// Ingress gets no event about a missing Secret.
+	// referrer gets no event about a missing Secret.
 	firstReadWait = 100 * time.Millisecond
-	// referenceTimeout is how long the edit of an Ingress waits for the first read of a Secret that it names.
+	// referenceTimeout is how long the edit of a referrer waits for the first read of a Secret that it names.
 	referenceTimeout = 5 * time.Second
 	// referenceLinger is how long a Secret stays in snapshots after its last reference is gone. Its removal counts
-	// as a deletion, which would be deployed before the edit of the Ingress, and close the route until then.
+	// as a deletion, which would be deployed before the edit of the referrer, and close the route until then.
 	referenceLinger = 5 * time.Minute
 )
 
@@ -77,15 +77,15 @@ func selectsReferences(r v1alpha1.WatchedResource) bool {
 	return r.APIVersion == "v1" && r.Resources == "secrets" && slices.Contains(strings.Split(r.FieldSelector, ","), referencedName)
 }
 
-// referenceWatch watches the Secrets that Ingresses name, each with an informer of its own, as the kubelet does for
+// referenceWatch watches the Secrets that referrers name, each with an informer of its own, as the kubelet does for
 // the Secrets of pods. Taking a snapshot starts and stops the informers, so only the leader runs them. Their failures
-// never make the resource stale, because tenants choose the names. Routes and Gateways are treated like Ingresses.
+// never make the resource stale, because tenants choose the names.
 //
 // The watch of a Secret has three stages:
 //
-//  1. Pending, until its first read. An edited Ingress that names it keeps its previous revision for up to
+//  1. Pending, until its first read. An edited referrer that names it keeps its previous revision for up to
 //     referenceTimeout. If the first snapshot needs the Secret, the whole snapshot waits instead.
-//  2. In use, while an Ingress names it.
+//  2. In use, while a referrer names it.
 //  3. Unused. It stops after referenceLinger, unless the Secret is named again.
 //
 // A Secret that another watched resource provides is called present, and needs no watch here.
@@ -106,13 +106,13 @@ type referenceWatch struct {
 	// sources are the objects from which referrers were computed.
 	sources   []*unstructured.Unstructured
 	referrers map[*unstructured.Unstructured]*referrer
-	// waiting are the Ingresses that name a Secret that has not been read yet.
+	// waiting are the referrers that name a Secret that has not been read yet.
 	waiting []*referrer
 	// previous is the last snapshot, or nil before the first one.
 	previous render.Snapshot
 }
 
-// referrer is one revision of an Ingress, a route, a Gateway or a grant.
+// referrer is one revision of an object that can refer to Secrets: an Ingress, a route, a Gateway or a grant.
 type referrer struct {
 	object *unstructured.Unstructured
 	// header has only the metadata and the class.
@@ -170,7 +170,7 @@ type secretWatch struct {
 	startedAt time.Time
 	// initial is true if the first snapshot needs the Secret, which the previous leader may have served.
 	initial bool
-	// unusedSince is zero while an Ingress names the Secret.
+	// unusedSince is zero while a referrer names the Secret.
 	unusedSince time.Time
 }
 
@@ -189,9 +189,9 @@ func newReferenceWatch(ctx context.Context, wg *sync.WaitGroup, parent *watch) *
 	return r
 }
 
-// addTo adds the Secrets that the Ingresses in s and in accepted name, unless s has them already. It returns
-// ErrNotSynced until the Secrets of its first call are read. Later, only the Ingress that names an unread Secret waits.
-// accepted has the earlier revisions of Ingresses that may still be rendered, for example while an edit is held.
+// addTo adds the Secrets that the referrers in s and in accepted name, unless s has them already. It returns
+// ErrNotSynced until the Secrets of its first call are read. Later, only the referrer that names an unread Secret waits.
+// accepted has the earlier revisions of referrers that may still be rendered, for example while an edit is held.
 func (r *referenceWatch) addTo(s render.Snapshot, accepted []*unstructured.Unstructured) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -205,7 +205,7 @@ func (r *referenceWatch) addTo(s render.Snapshot, accepted []*unstructured.Unstr
 	}
 	r.stopUnused(now)
 
-	// 2. Hold back the Ingresses that wait. This precedes step 3, so that no Ingress appears before its Secret.
+	// 2. Hold back the referrers that wait. This precedes step 3, so that no referrer appears before its Secret.
 	r.waiting = slices.DeleteFunc(r.waiting, func(i *referrer) bool { return !r.mustWait(i, now) })
 	r.holdBack(s)
 	r.previous = maps.Clone(s)
@@ -360,7 +360,7 @@ func (r *referenceWatch) resolveGateways() (foreign sets.Set[model.Object]) {
 }
 
 // wantedSecrets returns up to resolve.MaxSecrets names per namespace. Annotations go before spec.tls, and
-// older Ingresses before newer ones.
+// older referrers before newer ones.
 func wantedSecrets(served []*referrer, present sets.Set[cache.ObjectName]) sets.Set[cache.ObjectName] {
 	slices.SortFunc(served, func(a, b *referrer) int {
 		return cmp.Or(a.header.CreationTimestamp.Compare(b.header.CreationTimestamp.Time),
@@ -437,7 +437,7 @@ func (w *secretWatch) isPending() bool {
 	return !w.informers[0].HasSynced() && !isPermanentError(w.worstError())
 }
 
-// mustWait reports whether an Ingress names a pending Secret, other than an initial one, within referenceTimeout.
+// mustWait reports whether a referrer names a pending Secret, other than an initial one, within referenceTimeout.
 func (r *referenceWatch) mustWait(i *referrer, now time.Time) bool {
 	isUnread := func(name cache.ObjectName) bool {
 		w := r.secrets[name]
@@ -449,7 +449,7 @@ func (r *referenceWatch) mustWait(i *referrer, now time.Time) bool {
 	return slices.ContainsFunc(i.annotated, isUnread) || slices.ContainsFunc(i.tls, isUnread)
 }
 
-// holdBack replaces each waiting Ingress with its revision in the previous snapshot. A new Ingress is not held back,
+// holdBack replaces each waiting referrer with its revision in the previous snapshot. A new referrer is not held back,
 // because it must claim its hosts and close its protected paths.
 func (r *referenceWatch) holdBack(s render.Snapshot) {
 	if len(r.waiting) == 0 {

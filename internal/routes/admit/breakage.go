@@ -78,9 +78,9 @@ func startsHTTPSRedirect(before, after *parse.Declaration) bool {
 }
 
 // draftsByPath returns the valid drafts. If a path is declared twice, the first one counts.
-func draftsByPath(i *parse.Declaration) map[model.Key]*parse.Draft {
+func draftsByPath(d *parse.Declaration) map[model.Key]*parse.Draft {
 	drafts := map[model.Key]*parse.Draft{}
-	for c := range i.Drafts {
+	for c := range d.Drafts {
 		if c.Err == nil && drafts[c.Key()] == nil {
 			drafts[c.Key()] = c
 		}

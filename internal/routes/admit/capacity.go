@@ -88,29 +88,29 @@ type growth struct {
 }
 
 // checkRevision checks a revision that is already counted against the mark for its kind of growth.
-func (l *Ledger) checkRevision(i *parse.Declaration, added growth, room Room) error {
+func (l *Ledger) checkRevision(d *parse.Declaration, added growth, room Room) error {
 	switch {
-	case added.lasting.Routes > 0, added.total.Routes > 0 && !l.isRenewal(i):
-		return l.checkNewRoutes(i.Object, i.Cost.Routes, room)
+	case added.lasting.Routes > 0, added.total.Routes > 0 && !l.isRenewal(d):
+		return l.checkNewRoutes(d.Object, d.Cost.Routes, room)
 	case l.fractionOf(added.lasting, room.StoredBytes) > 0: // for example, a longer annotation
-		return l.checkMark(i.Object, editMark, room)
+		return l.checkMark(d.Object, editMark, room)
 	case l.fractionOf(added.total, room.StoredBytes) <= 0:
 		return nil
-	case l.challenges[i.Namespace] > 1:
-		return l.checkMark(i.Object, furtherChallengeMark, room)
+	case l.challenges[d.Namespace] > 1:
+		return l.checkMark(d.Object, furtherChallengeMark, room)
 	default:
-		return l.checkMark(i.Object, firstChallengeMark, room)
+		return l.checkMark(d.Object, firstChallengeMark, room)
 	}
 }
 
 // isRenewal reports whether the challenges of an object are for hosts that its namespace already uses, in another path or
 // in spec.tls. It returns false if the namespace has more than maxChallenges.
-func (l *Ledger) isRenewal(i *parse.Declaration) bool {
-	if l.challenges[i.Namespace] > maxChallenges {
+func (l *Ledger) isRenewal(d *parse.Declaration) bool {
+	if l.challenges[d.Namespace] > maxChallenges {
 		return false
 	}
 	usedHosts := sets.New[string]()
-	for _, other := range l.declarations[i.Namespace] {
+	for _, other := range l.declarations[d.Namespace] {
 		for c := range other.Drafts {
 			if !c.IsChallenge() {
 				usedHosts.Insert(c.Site.Host)
@@ -124,9 +124,9 @@ func (l *Ledger) isRenewal(i *parse.Declaration) bool {
 		}
 	}
 
-	for _, host := range i.Cost.Challenges {
+	for _, host := range d.Cost.Challenges {
 		names := []string{host, model.WildcardOf(host)}
-		if i.Kind != model.KindIngress {
+		if d.Kind != model.KindIngress {
 			names = model.Covering(host) // for example, the listener for the certificate has no hostname
 		}
 		if !usedHosts.HasAny(names...) {
@@ -139,20 +139,20 @@ func (l *Ledger) isRenewal(i *parse.Declaration) bool {
 // AdmitServed admits an object that the fleet already serves in an unknown revision. The lower marks do not apply, and the
 // namespace may exceed its limit, which may have been lowered since. The object is refused only if the fleet would be more
 // than 100% full, or if this object alone has more routes than the namespace's limit.
-func (l *Ledger) AdmitServed(i *parse.Declaration, room Room) error {
-	l.replace(nil, i)
+func (l *Ledger) AdmitServed(d *parse.Declaration, room Room) error {
+	l.replace(nil, d)
 	// The routes may have been admitted before strict mode was turned on, so measure them as in the default mode.
 	packed := l.Usage
 	packed.strict = false
 	var err error
 	if packed.Fullness(room.StoredBytes) > servedMark.fullness {
-		err = l.checkMark(i.Object, servedMark, room)
+		err = l.checkMark(d.Object, servedMark, room)
 	}
-	if room.Routes > 0 && i.Cost.Lasting.Routes > room.Routes {
-		err = l.checkNewRoutes(i.Object, i.Cost.Routes, room)
+	if room.Routes > 0 && d.Cost.Lasting.Routes > room.Routes {
+		err = l.checkNewRoutes(d.Object, d.Cost.Routes, room)
 	}
 	if err != nil {
-		l.replace(i, nil)
+		l.replace(d, nil)
 	}
 	return err
 }

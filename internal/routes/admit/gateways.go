@@ -59,21 +59,21 @@ func (h *Hosts) mayOwn(namespace string, site model.SiteName) bool {
 func (h *Hosts) findAssignedHosts(rendered []*parse.Declaration) {
 	h.assignedIngresses = sets.New[string]()
 	h.assignedRoutes = sets.New[string]()
-	for _, i := range rendered {
+	for _, d := range rendered {
 		hosts := h.assignedRoutes
-		if i.Kind == model.KindIngress {
+		if d.Kind == model.KindIngress {
 			hosts = h.assignedIngresses
 		}
 		add := func(host string) {
-			if h.assignedOwner(host) == i.Namespace {
+			if h.assignedOwner(host) == d.Namespace {
 				hosts.Insert(host)
 			}
 		}
 
-		for _, rule := range i.Rules {
+		for _, rule := range d.Rules {
 			add(rule.Claim())
 		}
-		for _, host := range i.DetachedHosts {
+		for _, host := range d.DetachedHosts {
 			add(host)
 		}
 	}

@@ -31,8 +31,8 @@ func NewLedger(base []*parse.Declaration, secretBytes map[model.Object]int, stri
 		uses: make(map[fileUse]int, len(base)), challenges: map[string]int{}, declarations: map[string][]*parse.Declaration{},
 	}
 
-	for _, i := range base {
-		l.replace(nil, i)
+	for _, d := range base {
+		l.replace(nil, d)
 	}
 	return l
 }
@@ -40,7 +40,7 @@ func NewLedger(base []*parse.Declaration, secretBytes map[model.Object]int, stri
 // replace swaps two revisions, either of which may be nil.
 func (l *Ledger) replace(before, after *parse.Declaration) {
 	if before != nil {
-		l.declarations[before.Namespace] = slices.DeleteFunc(l.declarations[before.Namespace], func(i *parse.Declaration) bool { return i == before })
+		l.declarations[before.Namespace] = slices.DeleteFunc(l.declarations[before.Namespace], func(d *parse.Declaration) bool { return d == before })
 		l.count(before, subtract)
 	}
 
@@ -57,20 +57,20 @@ const (
 )
 
 // count adds a declaration to the usage, or subtracts it. l.declarations must not contain it.
-func (l *Ledger) count(i *parse.Declaration, sign int) {
-	size := i.Cost.Size
-	if len(l.declarations[i.Namespace]) == 0 {
+func (l *Ledger) count(d *parse.Declaration, sign int) {
+	size := d.Cost.Size
+	if len(l.declarations[d.Namespace]) == 0 {
 		// The only declaration of a namespace pays for the namespace's name. That is stored in the plan,
 		// in the configuration and in the list of files. Its repetitions compress.
-		nameBytes := 44 + 4*len(i.Namespace)
+		nameBytes := 44 + 4*len(d.Namespace)
 		size.StoredBytes += nameBytes
 		size.PackedBytes += nameBytes
 	}
-	if len(i.Cost.Challenges) > 0 {
-		l.challenges[i.Namespace] += sign * len(i.Cost.Challenges)
+	if len(d.Cost.Challenges) > 0 {
+		l.challenges[d.Namespace] += sign * len(d.Cost.Challenges)
 	}
-	for _, secret := range i.Cost.Secrets {
-		use := fileUse{i.Namespace, secret}
+	for _, secret := range d.Cost.Secrets {
+		use := fileUse{d.Namespace, secret}
 		users := l.uses[use]
 		l.uses[use] = users + sign
 		isFirstOrLastUser := users == 0 || users+sign == 0
@@ -78,7 +78,7 @@ func (l *Ledger) count(i *parse.Declaration, sign int) {
 			size = size.Add(secret.Size(l.secretBytes[secret.Object]))
 		}
 	}
-	l.charge(i.Namespace, sign, size)
+	l.charge(d.Namespace, sign, size)
 }
 
 // resize records the new size of a Secret, and charges the difference to each namespace that uses it.

@@ -39,19 +39,19 @@ type Member struct {
 func Revisions(rendered, waiting, held []*parse.Declaration, inFleet func(*parse.Declaration) bool, problems model.Problems) []*Member {
 	all := make([]*Member, 0, len(rendered))
 	hasPending := make(map[model.Object]bool, len(held)+len(waiting))
-	for _, i := range slices.Concat(held, waiting) {
-		hasPending[i.Object] = true
+	for _, d := range slices.Concat(held, waiting) {
+		hasPending[d.Object] = true
 	}
 	edited := map[model.Object]*Member{}
-	for _, i := range rendered {
-		problems.Add(i.Problems...)
-		if i.Canary {
+	for _, d := range rendered {
+		problems.Add(d.Problems...)
+		if d.Canary {
 			continue
 		}
-		served := &Member{Declaration: i, Served: true}
+		served := &Member{Declaration: d, Served: true}
 		all = append(all, served)
-		if hasPending[i.Object] {
-			edited[i.Object] = served
+		if hasPending[d.Object] {
+			edited[d.Object] = served
 		}
 	}
 
@@ -63,11 +63,11 @@ func Revisions(rendered, waiting, held []*parse.Declaration, inFleet func(*parse
 			all = append(all, &Member{Declaration: p.Declaration, Pending: p.Declaration, Held: p.held})
 		}
 	}
-	for _, i := range held {
-		addPending(pendingRevision{Declaration: i, held: true})
+	for _, d := range held {
+		addPending(pendingRevision{Declaration: d, held: true})
 	}
-	for _, i := range waiting {
-		addPending(pendingRevision{Declaration: i})
+	for _, d := range waiting {
+		addPending(pendingRevision{Declaration: d})
 	}
 
 	slices.SortFunc(all, func(a, b *Member) int { return parse.ByAge(a.Declaration, b.Declaration) })

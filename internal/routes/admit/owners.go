@@ -73,10 +73,10 @@ func (h *Hosts) keepOwners(members []*Member, rendered []*parse.Declaration) (de
 	}
 
 	renderedHosts := make(sets.Set[string], len(rendered))
-	for _, i := range rendered {
-		for _, rule := range i.Rules {
+	for _, d := range rendered {
+		for _, rule := range d.Rules {
 			renderedHosts.Insert(rule.Claim())
-			keep(i, rule)
+			keep(d, rule)
 		}
 	}
 	for _, m := range members {
@@ -181,9 +181,9 @@ func (h *Hosts) DependsOnServed(owners map[string]model.Owner, revisions []*pars
 		return true // only the previous output knows the hosts of detached routes, and the fleet's last addresses
 	}
 
-	for _, i := range revisions {
-		for _, rule := range i.Rules {
-			if owners[rule.Claim()] != model.IngressesOf(i.Namespace) && h.isContestable(i.Namespace, rule) {
+	for _, d := range revisions {
+		for _, rule := range d.Rules {
+			if owners[rule.Claim()] != model.IngressesOf(d.Namespace) && h.isContestable(d.Namespace, rule) {
 				return true
 			}
 		}

@@ -135,9 +135,9 @@ func headerPattern(value string) string {
 }
 
 // Overridden lists the annotations of a canary whose values differ from those of its main Ingress, or returns "".
-func (i *Declaration) Overridden(main *Declaration) string {
+func (d *Declaration) Overridden(main *Declaration) string {
 	var differing []string
-	for key, value := range i.Meta.Annotations {
+	for key, value := range d.Meta.Annotations {
 		isTakenFromMain := hasVendorPrefix(key) && !slices.Contains(canaryKeys, key)
 		if isTakenFromMain && value != main.Meta.Annotations[key] {
 			differing = append(differing, key)

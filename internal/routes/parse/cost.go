@@ -94,18 +94,18 @@ func (c *Draft) IsChallenge() bool { return urlpath.IsChallenge(c.Path.Declared)
 
 // CostOf measures an object with and without its ACME challenges, because package admit lets challenges exceed some
 // limits. Challenges that cost more than maxChallengeRoutes each get no such privilege, and count as ordinary paths.
-func CostOf(i *Declaration, options *Options) Cost {
-	cost := Cost{Secrets: secretUses(i)}
-	cost.Size = sizeOf(i, i.Rules, cost.Secrets, options)
+func CostOf(d *Declaration, options *Options) Cost {
+	cost := Cost{Secrets: secretUses(d)}
+	cost.Size = sizeOf(d, d.Rules, cost.Secrets, options)
 	cost.Lasting = cost.Size
 
-	lastingRules, challenges := separateChallenges(i.Rules)
+	lastingRules, challenges := separateChallenges(d.Rules)
 	if len(challenges) == 0 {
 		return cost
 	}
 	var lastingSize Size
-	if len(lastingRules)+len(i.TLS)+len(cost.Secrets) > 0 {
-		lastingSize = sizeOf(i, lastingRules, cost.Secrets, options)
+	if len(lastingRules)+len(d.TLS)+len(cost.Secrets) > 0 {
+		lastingSize = sizeOf(d, lastingRules, cost.Secrets, options)
 	}
 	if cost.Routes-lastingSize.Routes <= maxChallengeRoutes*len(challenges) {
 		cost.Challenges = challengeHosts(challenges)
@@ -141,18 +141,18 @@ func challengeHosts(sites []model.SiteName) (hosts []string) {
 	return hosts
 }
 
-func secretUses(i *Declaration) []SecretUse {
+func secretUses(d *Declaration) []SecretUse {
 	uses := sets.New[SecretUse]()
-	for _, entry := range i.TLS {
+	for _, entry := range d.TLS {
 		if entry.Secret != "" {
 			uses.Insert(SecretUse{Object: entry.Object()})
 		}
 	}
 
-	if a := i.Auth; a != nil && a.Passwords.Name != "" {
+	if a := d.Auth; a != nil && a.Passwords.Name != "" {
 		uses.Insert(SecretUse{Object: a.Passwords, Form: fmt.Sprint("passwords ", a.PasswordsByKey)})
 	}
-	if a := i.Client; a != nil && a.CA.Name != "" {
+	if a := d.Client; a != nil && a.CA.Name != "" {
 		uses.Insert(SecretUse{Object: a.CA, Form: fmt.Sprint("CA ", a.Depth)}, SecretUse{Object: a.CA, Form: fmt.Sprint("CRL ", a.Depth)})
 	}
 	return uses.UnsortedList()

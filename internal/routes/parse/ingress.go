@@ -123,8 +123,8 @@ type Draft struct {
 }
 
 // IsACMEChallenge reports whether the object has no routes other than ACME challenges, like those of cert-manager.
-func (i *Declaration) IsACMEChallenge() bool {
-	return i.Cost.Lasting.Routes == 0
+func (d *Declaration) IsACMEChallenge() bool {
+	return d.Cost.Lasting.Routes == 0
 }
 
 // HasValidNames reports whether the Service and port names are safe to print in a configuration. The API server
@@ -146,21 +146,21 @@ func (c *Draft) Target() model.Object {
 }
 
 // Protects reports whether the object denies some or all requests.
-func (i *Declaration) Protects() bool { return i.Closed || i.Protections != Protections{} }
+func (d *Declaration) Protects() bool { return d.Closed || d.Protections != Protections{} }
 
 // WithoutTypo returns the declaration as if no typo had closed it. It keeps Typo and Problems.
-func (i *Declaration) WithoutTypo() *Declaration {
-	if i.Typo == nil {
-		return i
+func (d *Declaration) WithoutTypo() *Declaration {
+	if d.Typo == nil {
+		return d
 	}
-	open := *i
+	open := *d
 	open.Closed = false
 	return &open
 }
 
 // AccessRevision returns the model.Access.Revision that all drafts share.
-func (i *Declaration) AccessRevision() string {
-	for c := range i.Drafts {
+func (d *Declaration) AccessRevision() string {
+	for c := range d.Drafts {
 		return c.Access.Revision
 	}
 	return ""
@@ -168,16 +168,16 @@ func (i *Declaration) AccessRevision() string {
 
 // SelectsClients reports whether the routes exclude clients that other routes of the host admit. Rate limits exclude
 // nobody, and client certificates apply to the whole host.
-func (i *Declaration) SelectsClients() bool { return i.Sources != nil || i.Auth != nil }
+func (d *Declaration) SelectsClients() bool { return d.Sources != nil || d.Auth != nil }
 
 // Names reports whether the object has a rule for the site.
-func (i *Declaration) Names(site model.SiteName) bool {
-	return slices.ContainsFunc(i.Rules, func(r Rule) bool { return r.Site == site })
+func (d *Declaration) Names(site model.SiteName) bool {
+	return slices.ContainsFunc(d.Rules, func(r Rule) bool { return r.Site == site })
 }
 
 // Drafts yields the drafts of all rules.
-func (i *Declaration) Drafts(yield func(*Draft) bool) {
-	for _, rule := range i.Rules {
+func (d *Declaration) Drafts(yield func(*Draft) bool) {
+	for _, rule := range d.Rules {
 		for at := range rule.Drafts {
 			if !yield(&rule.Drafts[at]) {
 				return
@@ -221,10 +221,10 @@ type parser struct {
 }
 
 // NewIngress parses one revision. If the parser panics, the result is closed, so that other Ingresses are still rendered.
-func NewIngress(source *networkingv1.Ingress, options *Options) (i *Declaration) {
+func NewIngress(source *networkingv1.Ingress, options *Options) (d *Declaration) {
 	defer func() {
 		if recover() != nil { // discard the panic's value, because it could quote an annotation
-			i = newUnparsable(source)
+			d = newUnparsable(source)
 		}
 	}()
 	return newIngress(source, options)
@@ -255,10 +255,10 @@ func newUnparsable(source *networkingv1.Ingress) *Declaration {
 }
 
 // setIngress records the revision that the declaration stands for.
-func (i *Declaration) setIngress(source *networkingv1.Ingress) {
-	i.Meta = &source.ObjectMeta
-	i.AsIngress = source
-	i.Digest = Digest(source)
+func (d *Declaration) setIngress(source *networkingv1.Ingress) {
+	d.Meta = &source.ObjectMeta
+	d.AsIngress = source
+	d.Digest = Digest(source)
 }
 
 func isCanary(source *networkingv1.Ingress) bool {
@@ -270,42 +270,42 @@ func newIngress(source *networkingv1.Ingress, options *Options) *Declaration {
 	if isCanary(source) {
 		return newCanary(source)
 	}
-	i := &Declaration{Origin: model.Origin{Object: ObjectOf(source), Generation: source.Generation}}
-	i.setIngress(source)
-	p := parser{out: i, hasTLS: tlsMatcher(source)}
+	d := &Declaration{Origin: model.Origin{Object: ObjectOf(source), Generation: source.Generation}}
+	d.setIngress(source)
+	p := parser{out: d, hasTLS: tlsMatcher(source)}
 	p.parseWithDefaults(source, hasOnlyChallenges(source), options)
-	i.Closed = p.closes()
-	i.ClosesHosts = p.invalidForHost || slices.ContainsFunc(p.unsupported, appliesToHost)
-	i.Standby = p.standby
-	i.RedirectsWWW = p.redirects.www
-	i.Problems = p.problems(i.At(AnnotationsField), i.Object)
+	d.Closed = p.closes()
+	d.ClosesHosts = p.invalidForHost || slices.ContainsFunc(p.unsupported, appliesToHost)
+	d.Standby = p.standby
+	d.RedirectsWWW = p.redirects.www
+	d.Problems = p.problems(d.At(AnnotationsField), d.Object)
 	if p.hasOnlyTypos() {
-		i.Typo = new(model.NewProblem(i.At(AnnotationsField), model.ReasonWouldBreakPath, "%v", p.typos[0]))
-		i.Typo.Value = valueOf(p.typos[0])
+		d.Typo = new(model.NewProblem(d.At(AnnotationsField), model.ReasonWouldBreakPath, "%v", p.typos[0]))
+		d.Typo.Value = valueOf(p.typos[0])
 	}
 
 	if options.TLS.IncludeUnlistedHosts && len(source.Spec.TLS) > 0 {
-		i.UnlistedHosts = unlistedHosts(source)
+		d.UnlistedHosts = unlistedHosts(source)
 		p.hasTLS = func(host string) bool { return host != model.AnyHost }
 	}
 
 	for at := range source.Spec.Rules {
-		p.addRule(&source.Spec.Rules[at], i.At(fmt.Sprintf("spec.rules[%d]", at)))
+		p.addRule(&source.Spec.Rules[at], d.At(fmt.Sprintf("spec.rules[%d]", at)))
 	}
 	if len(source.Spec.Rules) == 0 {
-		i.Rules = []Rule{{From: i.At("spec.defaultBackend"), Site: model.AnySite, Implicit: true}}
+		d.Rules = []Rule{{From: d.At("spec.defaultBackend"), Site: model.AnySite, Implicit: true}}
 		if source.Spec.DefaultBackend != nil {
-			i.Rules[0].Drafts = []Draft{p.fallback(i.Rules[0].From, model.AnySite)}
+			d.Rules[0].Drafts = []Draft{p.fallback(d.Rules[0].From, model.AnySite)}
 		}
 	}
 
-	for at := range i.Rules {
-		p.addSnippets(&i.Rules[at])
+	for at := range d.Rules {
+		p.addSnippets(&d.Rules[at])
 	}
 
-	i.parseTLS()
-	i.Cost = CostOf(i, options)
-	return i
+	d.parseTLS()
+	d.Cost = CostOf(d, options)
+	return d
 }
 
 // addRule adds a rule with a draft for each listed path, a draft for "/" if app-root is set, and a fallback draft if the

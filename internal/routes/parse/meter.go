@@ -52,15 +52,15 @@ type meter struct {
 // sizeOf returns the size of an object if it had only the given rules. It adds up the bytes for its annotations, paths,
 // backends and hosts, and then derives Routes from the paths, the Secrets or the bytes, whichever gives the most.
 // secrets affect only Routes, because admit.Ledger charges their bytes once for each namespace.
-func sizeOf(i *Declaration, rules []Rule, secrets []SecretUse, options *Options) Size {
-	m := meter{Size: Size{StoredBytes: len(i.Name)}, filters: sets.New[string](), defaults: &options.Defaults}
-	m.addAnnotations(i)
-	m.addDefaults(i, &options.Defaults)
+func sizeOf(d *Declaration, rules []Rule, secrets []SecretUse, options *Options) Size {
+	m := meter{Size: Size{StoredBytes: len(d.Name)}, filters: sets.New[string](), defaults: &options.Defaults}
+	m.addAnnotations(d)
+	m.addDefaults(d, &options.Defaults)
 	sites := sets.New[model.SiteName]()
 	backends := sets.New[networkingv1.IngressServiceBackend]()
 	for _, rule := range rules {
 		sites.Insert(rule.Site)
-		m.addRule(i, rule)
+		m.addRule(d, rule)
 		for at := range rule.Drafts {
 			backends.Insert(chargedBackend(&rule.Drafts[at]))
 		}
@@ -69,23 +69,23 @@ func sizeOf(i *Declaration, rules []Rule, secrets []SecretUse, options *Options)
 		}
 	}
 
-	m.addSplits(i, rules)
+	m.addSplits(d, rules)
 	for b := range backends {
-		m.addBackend(i, b)
+		m.addBackend(d, b)
 	}
 
 	for site := range sites {
-		m.addHost(i, site.String())
+		m.addHost(d, site.String())
 		if !site.IsTable() && options.IsShared(site.Host) {
 			m.addRows(1, len(site.Host)+len(urlpath.ACME)+m.routeValueBytes) // the route that closes the ACME directory
 		}
 	}
-	m.addTLSOnlyHosts(i, sites)
+	m.addTLSOnlyHosts(d, sites)
 
 	// A packed checkpoint is spread over several objects. Charge for the one that grows most: the HAProxyCfg, the
 	// outcomes, or the backend records with the crt-list.
-	m.PackedBytes = max(m.StoredBytes-recordBytes(i, backends), outcomeBytes(i, rules), listBytes(i, backends))
-	m.Routes = m.routeUnits(i, secrets)
+	m.PackedBytes = max(m.StoredBytes-recordBytes(d, backends), outcomeBytes(d, rules), listBytes(d, backends))
+	m.Routes = m.routeUnits(d, secrets)
 	return m.Size
 }
 
@@ -108,20 +108,20 @@ func chargedBackend(c *Draft) networkingv1.IngressServiceBackend {
 }
 
 // addAnnotations charges for the implemented annotations. It also sets routeValueBytes, so it must run first.
-func (m *meter) addAnnotations(i *Declaration) {
+func (m *meter) addAnnotations(d *Declaration) {
 	// These bound the fixed text in a route's row, the flags of one annotation, and the bits of a network.
 	const fixedBytes, flagBytes, networkBytes = 60, 24, 100
 	// A byte can be escaped twice on its way into a plan.
 	const escapedBytes = 7
-	idBytes := len(i.Namespace) + len(i.RowName())
-	m.routeValueBytes = fixedBytes + len(i.Namespace) + 3*idBytes
-	for key, value := range i.Meta.Annotations {
+	idBytes := len(d.Namespace) + len(d.RowName())
+	m.routeValueBytes = fixedBytes + len(d.Namespace) + 3*idBytes
+	for key, value := range d.Meta.Annotations {
 		if group := annotationsByKey[key]; group != nil && group.support == implemented {
 			words := len(splitList(value))
 			m.StoredBytes += len(value) + len(urlpath.Escape(value)) + words*wordBytes
 			m.PlanBytes += escapedBytes * len(value)
 			m.addRows(words, idBytes+fixedBytes)
-			mayListSources := i.Sources != nil && strings.HasSuffix(key, "-snippet")
+			mayListSources := d.Sources != nil && strings.HasSuffix(key, "-snippet")
 			if group.restrictsAccess || mayListSources {
 				m.StoredBytes += flagBytes // digests in the keys
 				m.PlanBytes += words * networkBytes
@@ -133,17 +133,17 @@ func (m *meter) addAnnotations(i *Declaration) {
 
 // addDefaults charges for the fleet's default annotations. Each can add flags to a route's row. Some are also copied into
 // the rows of the object: for example, the CORS defaults are combined with its own CORS annotations.
-func (m *meter) addDefaults(i *Declaration, d *Defaults) {
+func (m *meter) addDefaults(decl *Declaration, d *Defaults) {
 	const flagBytes, escapedBytes = 48, 7
-	for c := range i.Drafts {
-		if i.Protects() && d.ExemptionOf(&c.Route) != "" {
-			m.addAnnotations(i) // exempt routes have their own rows
+	for c := range decl.Drafts {
+		if decl.Protects() && d.ExemptionOf(&c.Route) != "" {
+			m.addAnnotations(decl) // exempt routes have their own rows
 			break
 		}
 	}
-	hasCORS := slices.ContainsFunc(slices.Collect(maps.Keys(i.Meta.Annotations)), func(key string) bool { return strings.Contains(key, "cors") })
+	hasCORS := slices.ContainsFunc(slices.Collect(maps.Keys(decl.Meta.Annotations)), func(key string) bool { return strings.Contains(key, "cors") })
 	copied := ClientCertificates
-	if i.Protects() || i.Inherited.Satisfy != "" {
+	if decl.Protects() || decl.Inherited.Satisfy != "" {
 		copied |= BasicAuth | ExternalAuth
 	}
 	for name, value := range d.Annotations {
@@ -162,18 +162,18 @@ func (m *meter) addDefaults(i *Declaration, d *Defaults) {
 }
 
 // addRule charges for the paths of a rule, and for the routes of its snippets.
-func (m *meter) addRule(i *Declaration, rule Rule) {
+func (m *meter) addRule(d *Declaration, rule Rule) {
 	paths := 0
 	for at := range rule.Drafts {
 		c := &rule.Drafts[at]
-		m.addDraft(c, i.Protects() || i.Inherited.Kinds != 0)
+		m.addDraft(c, d.Protects() || d.Inherited.Kinds != 0)
 		if c.Path.Kind != model.Fallback {
 			paths++
 		}
 	}
 
 	for at := range rule.Snippets {
-		m.addDraft(&rule.Snippets[at], i.Protects())
+		m.addDraft(&rule.Snippets[at], d.Protects())
 	}
 	m.pathsAndBareHosts += max(1, paths+len(rule.Snippets))
 }
@@ -249,7 +249,7 @@ func (m *meter) addPathSettingRow(textBytes int) {
 // addSplits charges for the map rows of a canary, or of a standby, which is the Service in default-backend.
 // A canary's cost cannot depend on the snippets of its main Ingress, so
 // every route from a snippet is charged as if it had a canary.
-func (m *meter) addSplits(i *Declaration, rules []Rule) {
+func (m *meter) addSplits(d *Declaration, rules []Rule) {
 	// Each row of a route gains two IDs, which can be those of another Ingress. A split's row has a digest as its key.
 	const (
 		routeRows          = 5
@@ -260,7 +260,7 @@ func (m *meter) addSplits(i *Declaration, rules []Rule) {
 	)
 	addSplitRoutes := func(routes, textBytes int) {
 		m.StoredBytes += routes * storedBytes
-		m.addRows(routes, m.routeValueBytes+splitBytes+textBytes+routeRows*2*(len(i.Namespace)+idBytes))
+		m.addRows(routes, m.routeValueBytes+splitBytes+textBytes+routeRows*2*(len(d.Namespace)+idBytes))
 	}
 	var drafts, snippetRoutes int
 	for _, rule := range rules {
@@ -272,55 +272,55 @@ func (m *meter) addSplits(i *Declaration, rules []Rule) {
 		}
 	}
 	addSplitRoutes(snippetRoutes, longestCanaryBytes)
-	if s := i.Selector; s != nil {
+	if s := d.Selector; s != nil {
 		addSplitRoutes(drafts, len(s.Header)+len(s.Cookie))
 		m.StoredBytes += splitBytes + 2*(len(s.Header)+len(s.Cookie)+len(s.HeaderPattern))
 		m.addRows(1, idBytes+2*len(s.HeaderPattern))
 	}
-	if i.Standby != "" {
-		addSplitRoutes(drafts+snippetRoutes, 2*len(i.Standby))
+	if d.Standby != "" {
+		addSplitRoutes(drafts+snippetRoutes, 2*len(d.Standby))
 		m.Size = m.Add(backendSize)
 	}
 }
 
-func (m *meter) addBackend(i *Declaration, b networkingv1.IngressServiceBackend) {
+func (m *meter) addBackend(d *Declaration, b networkingv1.IngressServiceBackend) {
 	m.Size = m.Add(backendSize)
 	// The usual name of a port compresses as well as a number.
 	m.StoredBytes += 3 * (len(b.Name) + len(strings.TrimPrefix(b.Port.Name, "http")))
-	m.PlanBytes += 4 * (len(i.Namespace) + len(b.Name) + len(b.Port.Name))
+	m.PlanBytes += 4 * (len(d.Namespace) + len(b.Name) + len(b.Port.Name))
 }
 
 // addHost charges for a host's rows in the host map, a path map and the TLS map, and for its per-host features.
 // The TLS map counts even without spec.tls, because a wildcard of another Ingress can put the host there.
-func (m *meter) addHost(i *Declaration, host string) {
+func (m *meter) addHost(d *Declaration, host string) {
 	m.StoredBytes += 3 * len(host)
 	m.addRows(2, len(host)+len(" no_route"))
-	if i.RedirectsWWW {
+	if d.RedirectsWWW {
 		m.pathsAndBareHosts++
 		m.StoredBytes += 2 * len(host)
 		m.addRows(2, len(host)+m.routeValueBytes)
 	}
 
-	if i.Client != nil {
+	if d.Client != nil {
 		m.Size = m.Plus(2, certificateCopySize) // copies of an RSA and an ECDSA certificate
 		m.addRows(1, len(host)+m.routeValueBytes)
 	}
 
-	if i.Auth != nil && i.Auth.URL != nil {
+	if d.Auth != nil && d.Auth.URL != nil {
 		m.Size = m.Add(backendSize)
 	}
 }
 
-func (i *Declaration) specTLS() []networkingv1.IngressTLS {
-	if i.AsIngress == nil {
+func (d *Declaration) specTLS() []networkingv1.IngressTLS {
+	if d.AsIngress == nil {
 		return nil
 	}
-	return i.AsIngress.Spec.TLS
+	return d.AsIngress.Spec.TLS
 }
 
 // addTLSOnlyHosts charges for the hosts in spec.tls that have no rule.
-func (m *meter) addTLSOnlyHosts(i *Declaration, ruleSites sets.Set[model.SiteName]) {
-	for _, entry := range i.specTLS() {
+func (m *meter) addTLSOnlyHosts(d *Declaration, ruleSites sets.Set[model.SiteName]) {
+	for _, entry := range d.specTLS() {
 		for _, host := range entry.Hosts {
 			if !ruleSites.Has(model.HostSite(host)) {
 				m.pathsAndBareHosts++
@@ -332,12 +332,12 @@ func (m *meter) addTLSOnlyHosts(i *Declaration, ruleSites sets.Set[model.SiteNam
 }
 
 // routeUnits returns how many routes the measured object counts as. The result is the same in strict mode.
-func (m *meter) routeUnits(i *Declaration, secrets []SecretUse) int {
+func (m *meter) routeUnits(d *Declaration, secrets []SecretUse) int {
 	total := m.Size
 	for _, use := range secrets {
 		total = total.Add(use.Size(0))
 	}
-	annotated, tls := secretNames(i.Meta, i.specTLS())
+	annotated, tls := secretNames(d.Meta, d.specTLS())
 	bySecrets := sets.New(annotated...).Insert(tls...).Len()
 	byStoredBytes := 1 + max(total.StoredBytes, total.PackedBytes)/routeStoredBytes
 	byPlanBytes := 1 + total.PlanBytes/routePlanBytes

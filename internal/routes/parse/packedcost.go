@@ -32,11 +32,11 @@ const (
 )
 
 // recordBytes returns the space that packing frees in the HAProxyCfg: the record of each backend, with its digests and its name.
-func recordBytes(i *Declaration, backends sets.Set[networkingv1.IngressServiceBackend]) (bytes int) {
+func recordBytes(d *Declaration, backends sets.Set[networkingv1.IngressServiceBackend]) (bytes int) {
 	const fixedBytes, longestPortNumber = 56, "65535"
 	for b := range backends {
 		bytes += fixedBytes + len(b.Name) + len(strings.TrimPrefix(b.Port.Name, "http"))
-		if name := i.Namespace + "_" + b.Name + "_" + b.Port.Name + longestPortNumber; model.Shorten(name) != name {
+		if name := d.Namespace + "_" + b.Name + "_" + b.Port.Name + longestPortNumber; model.Shorten(name) != name {
 			bytes -= 2 * shortenedBytes // not freed: the name's digest stays in the configuration and in the maps
 		}
 	}
@@ -45,10 +45,10 @@ func recordBytes(i *Declaration, backends sets.Set[networkingv1.IngressServiceBa
 
 // outcomeBytes returns the space that an object can take in the outcomes file. That file lists each path that is not
 // served, so the worst case counts all paths. It adds half, because a third of the file is reserved for problems.
-func outcomeBytes(i *Declaration, rules []Rule) int {
+func outcomeBytes(d *Declaration, rules []Rule) int {
 	// A line has a UID, a digest and a time.
 	const lineBytes = 64
-	bytes := lineBytes + len(i.Name)
+	bytes := lineBytes + len(d.Name)
 	for _, rule := range rules {
 		bytes += len(rule.Site.String())
 		for at := range rule.Drafts {
@@ -59,12 +59,12 @@ func outcomeBytes(i *Declaration, rules []Rule) int {
 }
 
 // listBytes returns the space in the records and the crt-list together. They name backends, certificates and TLS hosts.
-func listBytes(i *Declaration, backends sets.Set[networkingv1.IngressServiceBackend]) (bytes int) {
+func listBytes(d *Declaration, backends sets.Set[networkingv1.IngressServiceBackend]) (bytes int) {
 	const lineBytes = 24 + shortenedBytes
 	for b := range backends {
 		bytes += lineBytes + len(b.Name) + len(b.Port.Name)
 	}
-	for _, entry := range i.TLS {
+	for _, entry := range d.TLS {
 		bytes += lineBytes + len(entry.Secret)
 		for _, name := range entry.Names {
 			bytes += len(name.Host)

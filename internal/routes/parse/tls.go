@@ -84,22 +84,22 @@ func tlsNamesOf(spec *networkingv1.IngressSpec) (names [][]string, complete bool
 	return names, !offers.exceededLimit
 }
 
-func (i *Declaration) parseTLS() {
+func (d *Declaration) parseTLS() {
 	report := func(from model.Origin, reason model.Reason, format string, args ...any) {
-		i.Problems = append(i.Problems, model.NewProblem(from, reason, format, args...).AsDifference())
+		d.Problems = append(d.Problems, model.NewProblem(from, reason, format, args...).AsDifference())
 	}
 
-	names, complete := tlsNamesOf(&i.AsIngress.Spec)
+	names, complete := tlsNamesOf(&d.AsIngress.Spec)
 	if !complete {
-		report(i.At("spec.tls"), model.ReasonCertificateInvalid, "spec.tls has more than %d Secrets for one host, and the others are ignored; list the hosts of each Secret", MaxSecretsPerName)
+		report(d.At("spec.tls"), model.ReasonCertificateInvalid, "spec.tls has more than %d Secrets for one host, and the others are ignored; list the hosts of each Secret", MaxSecretsPerName)
 	}
 
-	for at, given := range i.AsIngress.Spec.TLS {
-		entry := TLSEntry{From: i.At(fmt.Sprintf("spec.tls[%d]", at)), Secret: given.SecretName}
+	for at, given := range d.AsIngress.Spec.TLS {
+		entry := TLSEntry{From: d.At(fmt.Sprintf("spec.tls[%d]", at)), Secret: given.SecretName}
 		for _, name := range names[at] {
 			switch host, err := canonicalHost(name); {
 			case host != "":
-				entry.Names = append(entry.Names, TLSName{From: i.At(entry.From.Field + ".hosts[" + host + "]"), Host: host})
+				entry.Names = append(entry.Names, TLSName{From: d.At(entry.From.Field + ".hosts[" + host + "]"), Host: host})
 			case err == nil:
 				report(entry.From, model.ReasonHostMissing, "spec.tls[%d] has no host; a rule without a host can use only the default certificate", at)
 			case len(given.Hosts) > 0: // otherwise the invalid host comes from a rule, and not from this entry
@@ -107,7 +107,7 @@ func (i *Declaration) parseTLS() {
 			}
 		}
 
-		i.TLS = append(i.TLS, entry)
+		d.TLS = append(d.TLS, entry)
 	}
 }
 

@@ -48,16 +48,16 @@ type clientPolicy struct {
 	ca     *secrets.ClientCA
 }
 
-func newClientPolicy(i *parse.Declaration, ca *secrets.ClientCA) *clientPolicy {
-	a := i.Client
-	p := model.ClientPolicy{From: i.Origin, Mode: a.Mode, Subject: a.Subject, ErrorPage: a.ErrorPage, PassCertificate: a.PassCertificate}
+func newClientPolicy(d *parse.Declaration, ca *secrets.ClientCA) *clientPolicy {
+	a := d.Client
+	p := model.ClientPolicy{From: d.Origin, Mode: a.Mode, Subject: a.Subject, ErrorPage: a.ErrorPage, PassCertificate: a.PassCertificate}
 	if ca != nil {
 		p.CA = ca.ID
 	}
 	return &clientPolicy{ClientPolicy: p, access: a.ClientAccess, ca: ca}
 }
 
-func unenforceablePolicy(i *parse.Declaration) *clientPolicy { return newClientPolicy(i, nil) }
+func unenforceablePolicy(d *parse.Declaration) *clientPolicy { return newClientPolicy(d, nil) }
 
 func (p *clientPolicy) isEnforceable() bool { return p.ca != nil }
 
@@ -91,14 +91,14 @@ func (r *resolver) chooseClientPolicies() map[*admit.Member]error {
 
 // assignClientPolicy gives the policy of an Ingress to those of its hosts that have none yet. A policy that cannot be
 // enforced is recorded too, without a CA, so that applyClientPolicy closes the namespace's routes on those hosts.
-func (r *resolver) assignClientPolicy(i *parse.Declaration) error {
-	ca, err := r.clientCA(i.Namespace, i.Client)
-	p := newClientPolicy(i, ca)
+func (r *resolver) assignClientPolicy(d *parse.Declaration) error {
+	ca, err := r.clientCA(d.Namespace, d.Client)
+	p := newClientPolicy(d, ca)
 	isUsed := false
-	for _, key := range r.policyHosts(i) {
+	for _, key := range r.policyHosts(d) {
 		switch older := r.clientCerts.policies[key]; {
-		case key.Site.IsTable(), r.Hosts.OwnerOf(key.Site.Host) != model.IngressesOf(i.Namespace):
-			r.clientCerts.policies[key] = unenforceablePolicy(i)
+		case key.Site.IsTable(), r.Hosts.OwnerOf(key.Site.Host) != model.IngressesOf(d.Namespace):
+			r.clientCerts.policies[key] = unenforceablePolicy(d)
 			err = errors.New("client certificates need a host that the namespace owns; set such a host in every rule")
 		case older == nil:
 			r.clientCerts.policies[key] = p
@@ -148,10 +148,10 @@ func (c *clientCerts) reserveDepth(use secretUse, depth int) error {
 }
 
 // policyHosts returns the hosts in an Ingress's rules that its namespace may use.
-func (r *resolver) policyHosts(i *parse.Declaration) (out []model.NamespaceSite) {
-	for _, rule := range i.Rules {
-		if r.Hosts.MayUse(i.Namespace, rule.Site) {
-			out = append(out, model.NamespaceSite{Namespace: i.Namespace, Site: rule.Site})
+func (r *resolver) policyHosts(d *parse.Declaration) (out []model.NamespaceSite) {
+	for _, rule := range d.Rules {
+		if r.Hosts.MayUse(d.Namespace, rule.Site) {
+			out = append(out, model.NamespaceSite{Namespace: d.Namespace, Site: rule.Site})
 		}
 	}
 

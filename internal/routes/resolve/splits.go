@@ -39,7 +39,7 @@ func nameOf(c *parse.Draft) pathName {
 // The canaries are taken from rendered, which must be sorted oldest first, because the oldest canary of a path wins.
 func Splits(in Input, rendered []*parse.Declaration, problems model.Problems) (paths []CanaryPath) {
 	r := &resolver{Input: in, problems: problems}
-	canaries := slices.DeleteFunc(slices.Clone(rendered), func(i *parse.Declaration) bool { return !i.Canary })
+	canaries := slices.DeleteFunc(slices.Clone(rendered), func(d *parse.Declaration) bool { return !d.Canary })
 	names := pathNames(in.Members, canaries)
 	// 1. Add the standbys, and index the routes by the path that a canary Ingress would declare.
 	routes := map[pathName][]*model.Route{}
@@ -59,34 +59,34 @@ func Splits(in Input, rendered []*parse.Declaration, problems model.Problems) (p
 	}
 
 	// 2. Attach each path of a canary Ingress to the routes with the same declared path.
-	for _, i := range canaries {
-		paths = append(paths, r.attachCanary(i, routes)...)
+	for _, decl := range canaries {
+		paths = append(paths, r.attachCanary(decl, routes)...)
 	}
 	return paths
 }
 
 // attachCanary adds a split to the routes of each path of a canary Ingress, and reports what has no effect.
-// i.Selector is nil if the canary's annotations are invalid, which package parse has already reported.
-func (r *resolver) attachCanary(i *parse.Declaration, routes map[pathName][]*model.Route) (paths []CanaryPath) {
+// d.Selector is nil if the canary's annotations are invalid, which package parse has already reported.
+func (r *resolver) attachCanary(d *parse.Declaration, routes map[pathName][]*model.Route) (paths []CanaryPath) {
 	var main *parse.Declaration
-	for c := range i.Drafts {
+	for c := range d.Drafts {
 		path := CanaryPath{Draft: c}
-		if i.Selector != nil {
+		if d.Selector != nil {
 			path.Main = routes[nameOf(c)]
 		}
 		for _, route := range path.Main {
-			r.addSplit(route, model.Split{From: c.From, Selector: i.Selector}, c.To)
+			r.addSplit(route, model.Split{From: c.From, Selector: d.Selector}, c.To)
 			main = r.Members[route.Rank].Declaration
 		}
-		if i.Selector != nil && len(path.Main) == 0 {
+		if d.Selector != nil && len(path.Main) == 0 {
 			r.problems.Report(c.From, model.ReasonCanaryIgnored, "host %s, path %s: no other Ingress of this namespace serves this path; copy the host, path and pathType of the main Ingress",
 				c.Site, model.Quote(c.Path.Declared))
 		}
 		paths = append(paths, path)
 	}
-	if main != nil && i.Overridden(main) != "" {
-		r.problems.Report(i.At(parse.AnnotationsField), model.ReasonAnnotationNotApplied,
-			"a canary has the protections and settings of %s, so these annotations have no effect: %s; set them there", main.Object, i.Overridden(main))
+	if main != nil && d.Overridden(main) != "" {
+		r.problems.Report(d.At(parse.AnnotationsField), model.ReasonAnnotationNotApplied,
+			"a canary has the protections and settings of %s, so these annotations have no effect: %s; set them there", main.Object, d.Overridden(main))
 	}
 	return paths
 }
@@ -94,8 +94,8 @@ func (r *resolver) attachCanary(i *parse.Declaration, routes map[pathName][]*mod
 // pathNames returns the name of each declared path in the namespaces that have canaries.
 func pathNames(members []*admit.Member, canaries []*parse.Declaration) map[model.Origin]pathName {
 	hasCanary := map[string]bool{}
-	for _, i := range canaries {
-		hasCanary[i.Namespace] = true
+	for _, d := range canaries {
+		hasCanary[d.Namespace] = true
 	}
 	names := map[model.Origin]pathName{}
 	for _, m := range members {
