@@ -68,7 +68,8 @@ func newRegisterCommand() *cobra.Command {
 		},
 	}
 	cluster.AddFlags(command.Flags(), os.Getenv)
-	command.Flags().StringVar(&bundle, "bundle", "/etc/holdfast/serving/ca.crt", "path to the CA bundle that the aggregator uses to verify the API server")
+	command.Flags().StringVar(&bundle, "bundle", "/etc/holdfast/serving/ca.crt",
+		"path to the CA bundle that the aggregator uses to verify the API server")
 	command.Flags().StringVar(&injectFrom, "inject-ca-from", "", "name of the cert-manager Certificate to inject the caBundle from, as NAMESPACE/NAME")
 	return command
 }
@@ -108,7 +109,8 @@ func newWaitCommand() *cobra.Command {
 		RunE:  func(command *cobra.Command, _ []string) error { return issuer.Wait(command.Context(), options) },
 	}
 	command.Flags().StringVar(&options.Kubeconfig, "kubeconfig", "", "path to a kubeconfig file; if empty, the pod's service account is used")
-	command.Flags().StringArrayVar(&options.Templates, "template", nil, "name of a template to wait for, as NAMESPACE/NAME; can be repeated")
+	command.Flags().StringArrayVar(&options.Templates, "template", nil,
+		"name of a template to wait for, as NAMESPACE/NAME; can be repeated")
 	command.Flags().DurationVar(&options.Timeout, "timeout", 4*time.Minute, "how long to wait for all templates")
 	return command
 }

@@ -65,7 +65,13 @@ const resumeExamples = `  # Deploy changes again
   %[1]s resume -n edge`
 
 func newPauseCommand(o *options) *cobra.Command {
-	cmd := &cobra.Command{Use: "pause", Short: "Stop deploying changes to a fleet", Long: pauseHelp, Example: pauseExamples, Args: cobra.NoArgs}
+	cmd := &cobra.Command{
+		Use:     "pause",
+		Short:   "Stop deploying changes to a fleet",
+		Long:    pauseHelp,
+		Example: pauseExamples,
+		Args:    cobra.NoArgs,
+	}
 	reason := addReasonFlag(cmd)
 	return withPinFlags(cmd, o, func(ctx context.Context, c *pin.Command, _ []string) error {
 		c.Reason = *reason
@@ -102,7 +108,13 @@ func newRollbackCommand(o *options) *cobra.Command {
 }
 
 func newResumeCommand(o *options) *cobra.Command {
-	cmd := &cobra.Command{Use: "resume", Short: "Deploy changes again after a pause or a rollback", Long: resumeHelp, Example: resumeExamples, Args: cobra.NoArgs}
+	cmd := &cobra.Command{
+		Use:     "resume",
+		Short:   "Deploy changes again after a pause or a rollback",
+		Long:    resumeHelp,
+		Example: resumeExamples,
+		Args:    cobra.NoArgs,
+	}
 	return withPinFlags(cmd, o, func(ctx context.Context, c *pin.Command, _ []string) error {
 		return c.Resume(ctx, func(ctx context.Context, template string) error {
 			return dryrun.PrintPending(ctx, o.Out, c.Cluster, c.Cluster.Namespace, template)

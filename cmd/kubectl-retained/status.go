@@ -140,7 +140,9 @@ func printStatus(o *options, found *status.Status, watch bool) error {
 }
 
 // readStatus returns the status of the files given with -f, or otherwise the result of query.
-func readStatus(ctx context.Context, o *options, query func(context.Context, *cli.Cluster) (*status.Status, error)) (found *status.Status, err error) {
+func readStatus(
+	ctx context.Context, o *options, query func(context.Context, *cli.Cluster) (*status.Status, error),
+) (found *status.Status, err error) {
 	// readViews calls the function only for a cluster. It passes on only the report, so the function saves the status in found.
 	report, err := o.readViews(ctx, func(c *cli.Cluster, ctx context.Context) (*cli.Report, error) {
 		found, err = query(ctx, c)

@@ -26,7 +26,8 @@ const (
 // which is slower than the implementation used here. The aggregator always requests gzip, so every
 // list pays for that. Replacing both nearly halves the CPU time of a list of 1,000 checkpoints.
 func withBufferedLists(next http.Handler) http.Handler {
-	compressed, err := gzhttp.NewWrapper(gzhttp.MinSize(minCompressedBytes), gzhttp.CompressionLevel(gzip.BestSpeed), gzhttp.EnableZstd(false))
+	compressed, err := gzhttp.NewWrapper(gzhttp.MinSize(minCompressedBytes), gzhttp.CompressionLevel(gzip.BestSpeed),
+		gzhttp.EnableZstd(false))
 	if err != nil {
 		panic(err) // the options are constants
 	}

@@ -65,9 +65,11 @@ func newConfig() *genericapiserver.Config {
 	config.Serializer = withoutProtobuf{viewCodecs}
 	config.EffectiveVersion = compatibility.NewEffectiveVersionFromString(plainVersion(baseversion.Get().GitVersion), "", "")
 
-	config.OpenAPIConfig = genericapiserver.DefaultOpenAPIConfig(generatedopenapi.GetOpenAPIDefinitions, openapi.NewDefinitionNamer(viewScheme))
+	config.OpenAPIConfig = genericapiserver.DefaultOpenAPIConfig(generatedopenapi.GetOpenAPIDefinitions,
+		openapi.NewDefinitionNamer(viewScheme))
 	config.OpenAPIConfig.Info.Title = title
-	config.OpenAPIV3Config = genericapiserver.DefaultOpenAPIV3Config(generatedopenapi.GetOpenAPIDefinitions, openapi.NewDefinitionNamer(viewScheme))
+	config.OpenAPIV3Config = genericapiserver.DefaultOpenAPIV3Config(generatedopenapi.GetOpenAPIDefinitions,
+		openapi.NewDefinitionNamer(viewScheme))
 	config.OpenAPIV3Config.Info.Title = title
 
 	config.BuildHandlerChainFunc = func(handler http.Handler, c *genericapiserver.Config) http.Handler {

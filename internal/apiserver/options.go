@@ -132,7 +132,8 @@ func (o *Options) Complete() error {
 // Validate returns an aggregate of all validation errors, or nil.
 func (o *Options) Validate() error {
 	errs := slices.Concat(o.SecureServing.Validate(), validateTLSVersion(o.SecureServing.MinTLSVersion),
-		o.Authentication.Validate(), o.Authorization.Validate(), o.Audit.Validate(), o.Active.Validate(), o.ChangeLog.validate(o.Namespaces))
+		o.Authentication.Validate(), o.Authorization.Validate(), o.Audit.Validate(), o.Active.Validate(),
+		o.ChangeLog.validate(o.Namespaces))
 	for _, namespace := range o.Namespaces {
 		for _, problem := range validation.IsDNS1123Label(namespace) {
 			errs = append(errs, fmt.Errorf("--namespaces: %q: %s", namespace, problem))

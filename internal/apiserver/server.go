@@ -84,7 +84,12 @@ func (s *server) install() (*genericapiserver.GenericAPIServer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("creating the API server: %w", err)
 	}
-	coverage := registry.Coverage{Namespaces: s.namespaces, CheckFresh: s.feed.CheckFresh, OmitUnavailable: s.feed.OmitUnavailable, CheckVerified: s.feed.CheckVerified}
+	coverage := registry.Coverage{
+		Namespaces:      s.namespaces,
+		CheckFresh:      s.feed.CheckFresh,
+		OmitUnavailable: s.feed.OmitUnavailable,
+		CheckVerified:   s.feed.CheckVerified,
+	}
 	checkpoints := retainedcheckpoint.NewStorage(s.views.Checkpoints, coverage)
 	complete := retainedcheckpoint.NewCompleteGetter(checkpoints, s.feed.CompleteView)
 	group := genericapiserver.NewDefaultAPIGroupInfo(views.GroupName, viewScheme, runtime.NewParameterCodec(viewScheme), viewCodecs)
@@ -223,12 +228,22 @@ func run(ctx context.Context, o *Options, reg prometheus.Registerer) error {
 	if err != nil {
 		return err
 	}
-	s := &server{config: config, views: caches, feed: feed, namespaces: o.Namespaces, replica: replica, recorder: changeRecorder, ingresses: ingresses}
+	s := &server{
+		config:     config,
+		views:      caches,
+		feed:       feed,
+		namespaces: o.Namespaces,
+		replica:    replica,
+		recorder:   changeRecorder,
+		ingresses:  ingresses,
+	}
 	return s.run(ctx)
 }
 
 // newReplica returns nil if active-replica election is disabled.
-func (o *Options) newReplica(cluster *restclient.Config, views *viewfeed.Views, feed feed, reg prometheus.Registerer) (*active.Replica, error) {
+func (o *Options) newReplica(
+	cluster *restclient.Config, views *viewfeed.Views, feed feed, reg prometheus.Registerer,
+) (*active.Replica, error) {
 	if !o.Active.Enabled() {
 		return nil, nil
 	}

@@ -115,7 +115,11 @@ func (c *Cluster) Verify(ctx context.Context) (*Report, error) {
 
 // VerifyWithoutSecrets is like Verify for one namespace, but requests no Secrets, pods or events even if the user may.
 func (c *Cluster) VerifyWithoutSecrets(ctx context.Context, namespace string) (*Report, error) {
-	scope := &Cluster{client: c.client, Namespace: namespace, skipped: []string{v1alpha1.KindSecret, inventory.KindPod, inventory.KindEvent}}
+	scope := &Cluster{
+		client:    c.client,
+		Namespace: namespace,
+		skipped:   []string{v1alpha1.KindSecret, inventory.KindPod, inventory.KindEvent},
+	}
 	scope.now.Store(c.now.Load()) // the client records the time only in c, and without it no Lease expires
 	return scope.Verify(ctx)
 }
@@ -299,7 +303,9 @@ func (c *Cluster) ListRaw(ctx context.Context, version schema.GroupVersion, name
 }
 
 // ListSelected is like ListRaw, with the selectors of options.
-func (c *Cluster) ListSelected(ctx context.Context, version schema.GroupVersion, namespace, resource string, options metav1.ListOptions) ([]json.RawMessage, error) {
+func (c *Cluster) ListSelected(
+	ctx context.Context, version schema.GroupVersion, namespace, resource string, options metav1.ListOptions,
+) ([]json.RawMessage, error) {
 	scope := &Cluster{client: c.client, Namespace: namespace}
 	options.Limit = inputPageSize
 	return scope.list(ctx, version, resource, options)
@@ -324,7 +330,9 @@ func (c *Cluster) Discover(ctx context.Context, resource schema.GroupVersionReso
 }
 
 // list returns all items of a resource, following pagination.
-func (c *Cluster) list(ctx context.Context, version schema.GroupVersion, resource string, options metav1.ListOptions) (items []json.RawMessage, err error) {
+func (c *Cluster) list(
+	ctx context.Context, version schema.GroupVersion, resource string, options metav1.ListOptions,
+) (items []json.RawMessage, err error) {
 	budget := rawinput.NewBudget()
 	for {
 		raw, err := c.listPage(ctx, version, resource, &options)
@@ -360,7 +368,8 @@ func (c *Cluster) list(ctx context.Context, version schema.GroupVersion, resourc
 // listPage returns one page of a list. It returns ErrNotServed if the aggregated API warns that it
 // does not serve the namespace, because the empty list then says nothing about what is stored.
 func (c *Cluster) listPage(ctx context.Context, version schema.GroupVersion, resource string, options *metav1.ListOptions) ([]byte, error) {
-	request := c.request(version, c.Namespace, resource).SpecificallyVersionedParams(options, scheme.ParameterCodec, corev1.SchemeGroupVersion)
+	request := c.request(version, c.Namespace, resource).SpecificallyVersionedParams(options, scheme.ParameterCodec,
+		corev1.SchemeGroupVersion)
 	if version == views.SchemeGroupVersion {
 		request.MaxRetries(AggregatedRetries)
 	}
@@ -457,7 +466,9 @@ func (c *Cluster) findReplacedFiles(ctx context.Context, in *Input) error {
 		if convert.IsCheckpoint(cfg) {
 			continue
 		}
-		absent := slices.DeleteFunc(ReferencesOf(cfg), func(id ObjectKey) bool { return in.objects[id] != nil || in.forbiddenKinds[id.Kind] })
+		absent := slices.DeleteFunc(ReferencesOf(cfg), func(id ObjectKey) bool {
+			return in.objects[id] != nil || in.forbiddenKinds[id.Kind]
+		})
 		if len(absent) == 0 {
 			continue
 		}

@@ -71,7 +71,9 @@ func (r *Report) verifyDelta(inv *inventory.Namespace, intent *views.DeploymentI
 
 // checkDelta rebuilds the intended output. It does not verify the intent's signature, because the plugin never reads the
 // signing key. The message never quotes the delta.
-func (in *Input) checkDelta(template checkpoint.TemplateRef, id ObjectKey, d *inventory.Delta) (checkpoint.State, checkpoint.Reason, string) {
+func (in *Input) checkDelta(
+	template checkpoint.TemplateRef, id ObjectKey, d *inventory.Delta,
+) (checkpoint.State, checkpoint.Reason, string) {
 	entry := in.objects[id]
 	if entry == nil || (!in.Live && isStripped(entry.object)) {
 		return in.explainAbsentDelta(id)

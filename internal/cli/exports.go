@@ -111,7 +111,9 @@ func (in *Input) VerifiedFiles(c *Checkpoint, secrets bool) (files []VerifiedFil
 	if verdict.State == checkpoint.Damaged {
 		left = append(left, LeftOut{"configuration", "the checkpoint failed verification; the stored content is in " + ExportObjectsFile})
 	} else if verdict.Configuration != nil {
-		files = append(files, VerifiedFile{verdict.ConfigurationPath, verdict.Configuration.FileChecksum(), cfg.Spec.Content, cfg.Spec.Compressed})
+		files = append(files, VerifiedFile{
+			verdict.ConfigurationPath, verdict.Configuration.FileChecksum(), cfg.Spec.Content, cfg.Spec.Compressed,
+		})
 	}
 	for _, a := range verdict.Artifacts {
 		if why := in.OmissionReason(&a, cfg.Namespace, secrets); why != "" {
@@ -206,7 +208,8 @@ func (in *Input) readExport(t *rawinput.Tree, directory string) error {
 		return fmt.Errorf("%s: decoding %s: %w", t.Name, path.Join(directory, ExportManifestFile), rawinput.DecodeError(err))
 	}
 	if manifest.Format != ExportFormat {
-		return fmt.Errorf("%s: %s has unsupported format %s, expected %s", t.Name, ExportManifestFile, display.Quoted(manifest.Format), ExportFormat)
+		return fmt.Errorf("%s: %s has unsupported format %s, expected %s", t.Name, ExportManifestFile, display.Quoted(manifest.Format),
+			ExportFormat)
 	}
 	e := &exportedFiles{
 		key:        ObjectKey{Kind: v1alpha1.KindCfg, Namespace: manifest.Namespace, Name: manifest.Checkpoint},
@@ -272,7 +275,8 @@ func (r *Report) checkExportedFiles() {
 			default:
 				problem = "expected checksum " + want + ", found " + found
 			}
-			r.AddNotice(e.key.Namespace, checkpoint.Damaged, checkpoint.ReasonExportAltered, "export of %s: %s: %s", e.key.Name, display.Printable(name), problem)
+			r.AddNotice(e.key.Namespace, checkpoint.Damaged, checkpoint.ReasonExportAltered, "export of %s: %s: %s", e.key.Name,
+				display.Printable(name), problem)
 		}
 	}
 }

@@ -56,7 +56,9 @@ func (in *Input) ReadTree(t *rawinput.Tree) error {
 	}
 	found := len(exports) > 0
 	for _, file := range t.Names() {
-		inExport := slices.ContainsFunc(exports, func(directory string) bool { return directory == "." || strings.HasPrefix(file, directory+"/") })
+		inExport := slices.ContainsFunc(exports, func(directory string) bool {
+			return directory == "." || strings.HasPrefix(file, directory+"/")
+		})
 		isInput := t.Single || rawinput.HasExtension(file, rawinput.Extensions) || rawinput.HasExtension(file, rawinput.Archives)
 		if inExport || !isInput {
 			continue

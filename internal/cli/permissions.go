@@ -89,7 +89,10 @@ var (
 	}
 	// statusOmissions covers the kinds that matter only to the status and the HTML report.
 	statusOmissions = []omission{
-		{inventory.KindPod, "proxy pods are known only from the leader's report", "A Role that allows only listing pods in the fleet's namespace is enough"},
+		{
+			inventory.KindPod, "proxy pods are known only from the leader's report",
+			"A Role that allows only listing pods in the fleet's namespace is enough",
+		},
 		{inventory.KindEvent, "Kubernetes Events are not shown", auditorGrantsIt},
 	}
 )
@@ -108,7 +111,8 @@ func (r *Report) noteUnreadable(omissions []omission) {
 	for _, o := range omissions {
 		if r.Input.isUnreadable(o.kind) {
 			r.TemplatesUnknown = r.TemplatesUnknown || o.kind == v1alpha1.KindTemplateConfig
-			r.AddNotice("", checkpoint.Note, checkpoint.ReasonNotPermitted, "%s because you have no permission to read %s. %s", o.consequence, ResourceOf(o.kind).Resource, o.advice)
+			r.AddNotice("", checkpoint.Note, checkpoint.ReasonNotPermitted, "%s because you have no permission to read %s. %s",
+				o.consequence, ResourceOf(o.kind).Resource, o.advice)
 		}
 	}
 }

@@ -83,7 +83,9 @@ func (r *Report) verifyNamespace(namespace string) error {
 		return cmp.Or(cmp.Compare(a.View.Name, b.View.Name), cmp.Compare(a.Name, b.Name))
 	}
 	for _, result := range slices.SortedFunc(maps.Values(checkpoints), byViewName) {
-		r.Checkpoints = append(r.Checkpoints, Checkpoint{result.View, result.Verdict, r.Input.CheckpointIn(namespace, result.Name).DeletionTimestamp != nil})
+		r.Checkpoints = append(r.Checkpoints, Checkpoint{
+			result.View, result.Verdict, r.Input.CheckpointIn(namespace, result.Name).DeletionTimestamp != nil,
+		})
 	}
 	for _, template := range templates {
 		intent := intents[template.GetName()]
@@ -166,7 +168,8 @@ func (r *Report) checkMissingObjects(namespace string) {
 	for _, name := range slices.Sorted(maps.Keys(absentTemplates)) {
 		if presence := absence(v1alpha1.KindTemplateConfig, name, nil); presence != checkpoint.Missing {
 			reason, message := presence.Reason()
-			r.AddNotice(namespace, checkpoint.Unknown, reason, "%s/%s: %s; its checkpoints are verified against the template UID recorded in them", v1alpha1.KindTemplateConfig, name, message)
+			r.AddNotice(namespace, checkpoint.Unknown, reason,
+				"%s/%s: %s; its checkpoints are verified against the template UID recorded in them", v1alpha1.KindTemplateConfig, name, message)
 		}
 	}
 }
@@ -179,7 +182,8 @@ func (r *Report) checkUnsupportedKinds() {
 		if _, name, _ := strings.Cut(kind, " "); ResourceOf(name) != nil {
 			state = checkpoint.Unknown
 		}
-		r.AddNotice("", state, checkpoint.ReasonUnsupportedFormat, "skipped %d objects of unsupported kind %s", r.Input.unsupportedKinds[kind], display.Quoted(kind))
+		r.AddNotice("", state, checkpoint.ReasonUnsupportedFormat, "skipped %d objects of unsupported kind %s",
+			r.Input.unsupportedKinds[kind], display.Quoted(kind))
 	}
 }
 
@@ -210,7 +214,9 @@ func (r *Report) checkPointers(cfg *v1alpha1.HAProxyCfg, absence inventory.Absen
 
 // explainAbsentCheckpoint judges a pointer whose checkpoint is not in the input. That is damage, unless the input is
 // an export or an incomplete backup. hasOthers is true if the input has any checkpoint in the namespace.
-func (in *Input) explainAbsentCheckpoint(namespace, name string, hasOthers bool, absence inventory.AbsenceFunc) (checkpoint.State, checkpoint.Reason, string) {
+func (in *Input) explainAbsentCheckpoint(
+	namespace, name string, hasOthers bool, absence inventory.AbsenceFunc,
+) (checkpoint.State, checkpoint.Reason, string) {
 	subject := "checkpoint " + checkpoint.ViewName(name)
 	// The empty Meta marks the checkpoint as referenced. Otherwise it could never count as missing from a backup.
 	presence := absence(v1alpha1.KindCfg, name, &checkpoint.Meta{})

@@ -248,7 +248,9 @@ func (r *registrar) apply(ctx context.Context, uid types.UID, bundle []byte, unc
 		return err
 	}
 	service.SetUID(uid)
-	service.SetOwnerReferences([]metav1.OwnerReference{{APIVersion: "rbac.authorization.k8s.io/v1", Kind: "ClusterRoleBinding", Name: ownerName, UID: r.ownerUID}})
+	service.SetOwnerReferences([]metav1.OwnerReference{
+		{APIVersion: "rbac.authorization.k8s.io/v1", Kind: "ClusterRoleBinding", Name: ownerName, UID: r.ownerUID},
+	})
 	annotations := map[string]string{}
 	if r.injectFrom != "" {
 		annotations[injectAnnotation] = r.injectFrom
@@ -272,7 +274,8 @@ func (r *registrar) apply(ctx context.Context, uid types.UID, bundle []byte, unc
 	} else if uid == "" {
 		r.startTrial(stored)
 	}
-	klog.FromContext(ctx).Info("Applied APIService", "apiService", klog.KRef("", apiServiceName), "created", uid == "", "confirmed", !unconfirmed)
+	klog.FromContext(ctx).Info("Applied APIService", "apiService", klog.KRef("", apiServiceName), "created", uid == "",
+		"confirmed", !unconfirmed)
 	return nil
 }
 

@@ -41,7 +41,8 @@ func (o *Options) AddFlags(flags *pflag.FlagSet, env func(string) string) {
 	flags.StringArrayVar(&o.Servers, "server", nil, "server certificate to maintain, as SECRET=NAME[,NAME] where each NAME is a DNS name; can be repeated")
 	flags.StringArrayVar(&o.Clients, "client", nil, "client certificate to maintain, in the same format as --server; can be repeated")
 	flags.BoolVar(&o.APIService, "api-service", false, "create the APIService once the API server in this namespace is available, and keep its spec up to date")
-	flags.StringVar(&o.HealthAddress, "health-address", net.JoinHostPort(env("POD_IP"), defaultHealthPort), "listen address for /livez, /readyz and /metrics (the host defaults to $POD_IP)")
+	flags.StringVar(&o.HealthAddress, "health-address", net.JoinHostPort(env("POD_IP"), defaultHealthPort),
+		"listen address for /livez, /readyz and /metrics (the host defaults to $POD_IP)")
 }
 
 // Validate checks the flags and returns all errors together.

@@ -79,11 +79,16 @@ func (r *reconciler) ensureCA(ctx context.Context) (*keyPair, error) {
 		if signer, err = newCA(now); err != nil {
 			return nil, err
 		}
-		data := map[string][]byte{corev1.TLSCertKey: signer.certificatePEM, corev1.TLSPrivateKeyKey: signer.keyPEM, bundleKey: signer.certificatePEM}
+		data := map[string][]byte{
+			corev1.TLSCertKey:       signer.certificatePEM,
+			corev1.TLSPrivateKeyKey: signer.keyPEM,
+			bundleKey:               signer.certificatePEM,
+		}
 		if err := r.updateSecret(ctx, secret, data); err != nil {
 			return nil, err
 		}
-		klog.FromContext(ctx).Info("Generated CA", "secret", klog.KObj(secret), "notAfter", signer.certificate.NotAfter.Format(time.RFC3339))
+		klog.FromContext(ctx).Info("Generated CA", "secret", klog.KObj(secret),
+			"notAfter", signer.certificate.NotAfter.Format(time.RFC3339))
 	}
 	return signer, nil
 }

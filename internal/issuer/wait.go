@@ -156,7 +156,9 @@ func reportOfUpdatedLeader(ctx context.Context, client dynamic.Interface, templa
 	return report, nil
 }
 
-func getObject[T any](ctx context.Context, client dynamic.Interface, resource schema.GroupVersionResource, namespace, name string) (*T, error) {
+func getObject[T any](
+	ctx context.Context, client dynamic.Interface, resource schema.GroupVersionResource, namespace, name string,
+) (*T, error) {
 	found, err := client.Resource(resource).Namespace(namespace).Get(ctx, name, metav1.GetOptions{})
 	if err != nil {
 		return nil, err

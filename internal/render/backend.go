@@ -78,9 +78,15 @@ func newBackend(data map[string]any) (*backendSection, error) {
 	}
 
 	section := &backendSection{
-		record: plan.Backend{Name: dict.Name, Mode: dict.Mode, Balance: dict.Balance, HashType: dict.HashType, DefaultServer: parseKeywords(dict.DefaultServer)},
-		lines:  checkpoint.BackendText{Body: dict.Options, Comments: dict.Comments},
-		from:   dict.Profile,
+		record: plan.Backend{
+			Name:          dict.Name,
+			Mode:          dict.Mode,
+			Balance:       dict.Balance,
+			HashType:      dict.HashType,
+			DefaultServer: parseKeywords(dict.DefaultServer),
+		},
+		lines: checkpoint.BackendText{Body: dict.Options, Comments: dict.Comments},
+		from:  dict.Profile,
 	}
 
 	if dict.Service != nil {

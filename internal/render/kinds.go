@@ -39,13 +39,44 @@ type Traits struct {
 }
 
 var kindTraits = map[string]Traits{
-	model.KindIngress:   {resource: "ingresses", Role: RoleRoutes, GivesAccess: true, Numerous: true, UsesCapacity: true, IgnoresStatus: true},
-	model.KindHTTPRoute: {resource: "httproutes", Role: RoleRoutes, GivesAccess: true, Numerous: true, UsesCapacity: true, IgnoresStatus: true, ofGatewayAPI: true},
-	model.KindGRPCRoute: {resource: "grpcroutes", Role: RoleRoutes, GivesAccess: true, Numerous: true, UsesCapacity: true, IgnoresStatus: true, ofGatewayAPI: true},
-	model.KindGateway:   {resource: "gateways", Role: RoleGateways, GivesAccess: true, Numerous: true, UsesCapacity: true, IgnoresStatus: true, ofGatewayAPI: true},
-	gateway.KindGrant:   {resource: "referencegrants", Role: RoleGrants, GivesAccess: true, Numerous: true, ofGatewayAPI: true},
-	"Secret":            {resource: "secrets", Role: RoleOther, GivesAccess: true, Numerous: true, UsesCapacity: true},
-	"Service":           {resource: "services", Role: RoleOther, Numerous: true},
+	model.KindIngress: {
+		resource:      "ingresses",
+		Role:          RoleRoutes,
+		GivesAccess:   true,
+		Numerous:      true,
+		UsesCapacity:  true,
+		IgnoresStatus: true,
+	},
+	model.KindHTTPRoute: {
+		resource:      "httproutes",
+		Role:          RoleRoutes,
+		GivesAccess:   true,
+		Numerous:      true,
+		UsesCapacity:  true,
+		IgnoresStatus: true,
+		ofGatewayAPI:  true,
+	},
+	model.KindGRPCRoute: {
+		resource:      "grpcroutes",
+		Role:          RoleRoutes,
+		GivesAccess:   true,
+		Numerous:      true,
+		UsesCapacity:  true,
+		IgnoresStatus: true,
+		ofGatewayAPI:  true,
+	},
+	model.KindGateway: {
+		resource:      "gateways",
+		Role:          RoleGateways,
+		GivesAccess:   true,
+		Numerous:      true,
+		UsesCapacity:  true,
+		IgnoresStatus: true,
+		ofGatewayAPI:  true,
+	},
+	gateway.KindGrant: {resource: "referencegrants", Role: RoleGrants, GivesAccess: true, Numerous: true, ofGatewayAPI: true},
+	"Secret":          {resource: "secrets", Role: RoleOther, GivesAccess: true, Numerous: true, UsesCapacity: true},
+	"Service":         {resource: "services", Role: RoleOther, Numerous: true},
 }
 
 // TraitsOf returns the traits of an object's kind.

@@ -146,7 +146,9 @@ func keepMarksOfSnippet(pipe *parse.PipeNode) {
 
 // withTemplateLocation changes an error's location from a rendered line to the template line that
 // produced it, if Locate finds one.
-func (r *Renderer) withTemplateLocation(ctx context.Context, snapshot Snapshot, configuration []byte, problem *Error, options Options) *Error {
+func (r *Renderer) withTemplateLocation(
+	ctx context.Context, snapshot Snapshot, configuration []byte, problem *Error, options Options,
+) *Error {
 	if location, ok := r.Locate(ctx, snapshot, configuration, problem.Line, options); ok {
 		problem.Err = fmt.Errorf("rendered line %d: %w", problem.Line, problem.Err)
 		problem.Template = location.Template

@@ -25,7 +25,8 @@ func (r *Renderer) Redactor(output *checkpoint.Output) func(string) string {
 
 // errorFilter returns the filter for the errors of rendering a snapshot.
 func (r *Renderer) errorFilter(snapshot Snapshot) *redact.Filter {
-	public := slices.Concat(slices.Collect(maps.Keys(r.sources)), slices.Collect(maps.Values(r.sources)), slices.Collect(maps.Keys(r.values)))
+	public := slices.Concat(slices.Collect(maps.Keys(r.sources)), slices.Collect(maps.Values(r.sources)),
+		slices.Collect(maps.Keys(r.values)))
 	private := slices.Collect(maps.Values(snapshot.Documents()))
 	for _, kind := range snapshot {
 		for _, o := range kind.Objects {

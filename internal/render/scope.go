@@ -52,7 +52,11 @@ func (r *Renderer) NewChangeFilter() *ChangeFilter {
 	if r.readsObjects {
 		return &ChangeFilter{}
 	}
-	return &ChangeFilter{scope: routes.NewScope(&r.ingress.Options), strict: r.spec.Recovery.Strict, gatewayAPI: r.ingress.Options.GatewayAPI}
+	return &ChangeFilter{
+		scope:      routes.NewScope(&r.ingress.Options),
+		strict:     r.spec.Recovery.Strict,
+		gatewayAPI: r.ingress.Options.GatewayAPI,
+	}
 }
 
 // Apply returns a snapshot that renders the same output as newest. accepted are the earlier revisions that stay in

@@ -113,14 +113,23 @@ func (t *sectionBuilder) addSection(kind, name string, piece []byte) {
 func (t *sectionBuilder) addBackend(b *backendSection) error {
 	if b.service.NamesPort() {
 		if err := validateStreamable(&b.record, ptr.Deref(t.defaults[b.from], balancing{})); err != nil {
-			return &Error{Reason: ReasonRenderFailed, Template: configTemplate, Err: fmt.Errorf("backend %s names a Service, but %w, or list servers", b.record.Name, err)}
+			return &Error{
+				Reason:   ReasonRenderFailed,
+				Template: configTemplate,
+				Err:      fmt.Errorf("backend %s names a Service, but %w, or list servers", b.record.Name, err),
+			}
 		}
 	}
 	if err := b.complete(cmp.Or(b.from, t.inherited)); err != nil {
 		return err
 	}
 	t.text.WriteString(b.text)
-	t.sections = append(t.sections, plan.Section{Kind: plan.SectionBackend, Name: b.record.Name, TextDigest: b.record.TextDigest, Length: int64(len(b.text))})
+	t.sections = append(t.sections, plan.Section{
+		Kind:       plan.SectionBackend,
+		Name:       b.record.Name,
+		TextDigest: b.record.TextDigest,
+		Length:     int64(len(b.text)),
+	})
 	return nil
 }
 
@@ -192,12 +201,21 @@ var ruleLine = regexp.MustCompile(`(?m)^[ \t]*(http|tcp)-(request|response|after
 func (r *renderState) assembleSections(text []byte) (*sectionBuilder, error) {
 	if at := bytes.Index(text, []byte(endpoints.Marker)); at >= 0 {
 		line := lineOf(string(text), 1+bytes.Count(text[:at], []byte("\n")))
-		return nil, &Error{Reason: ReasonRenderFailed, Template: configTemplate, Objects: r.snapshot.likelySources(line), Err: errReservedComment}
+		return nil, &Error{
+			Reason:   ReasonRenderFailed,
+			Template: configTemplate,
+			Objects:  r.snapshot.likelySources(line),
+			Err:      errReservedComment,
+		}
 	}
 	if err := r.resolveServices(); err != nil {
 		return nil, err
 	}
-	builder := &sectionBuilder{profiles: map[string]plan.Profile{}, defaults: map[string]*balancing{}, sections: make([]plan.Section, 0, len(r.backends)+8)}
+	builder := &sectionBuilder{
+		profiles: map[string]plan.Profile{},
+		defaults: map[string]*balancing{},
+		sections: make([]plan.Section, 0, len(r.backends)+8),
+	}
 	unprinted := maps.Clone(r.backends)
 	textStart := 0
 	at := 0
@@ -227,7 +245,8 @@ func (r *renderState) assembleSections(text []byte) (*sectionBuilder, error) {
 		return nil, err
 	}
 	if len(unprinted) > 0 {
-		return nil, templateInvalid(configTemplate, "backend %q is not printed on a line of its own", slices.Sorted(maps.Keys(unprinted))[0])
+		return nil, templateInvalid(configTemplate, "backend %q is not printed on a line of its own",
+			slices.Sorted(maps.Keys(unprinted))[0])
 	}
 	return builder, nil
 }

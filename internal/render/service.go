@@ -152,7 +152,12 @@ func (r *renderState) resolveServices() error {
 	for name, b := range r.backends {
 		if key := b.service.Key; b.service.NamesPort() {
 			limit := int(r.ingress.Options.LimitsOf(key.Namespace).Endpoints)
-			r.services = append(r.services, ServiceBackend{Name: name, Key: key, Limit: limit, Subject: cmp.Or(b.service.Subject, serviceOf(key))})
+			r.services = append(r.services, ServiceBackend{
+				Name:    name,
+				Key:     key,
+				Limit:   limit,
+				Subject: cmp.Or(b.service.Subject, serviceOf(key)),
+			})
 		}
 	}
 	slices.SortFunc(r.services, func(a, b ServiceBackend) int { return cmp.Compare(a.Name, b.Name) })
@@ -161,7 +166,11 @@ func (r *renderState) resolveServices() error {
 	}
 	for _, s := range r.services {
 		b := r.backends[s.Name]
-		reference := endpoints.Reference{Key: s.Key, Limit: s.Limit, Settings: strings.TrimSpace(plan.FormatKeywords(b.record.DefaultServer))}
+		reference := endpoints.Reference{
+			Key:      s.Key,
+			Limit:    s.Limit,
+			Settings: strings.TrimSpace(plan.FormatKeywords(b.record.DefaultServer)),
+		}
 		b.lines.Comments = append(b.lines.Comments, reference.Comment())
 	}
 	return nil

@@ -96,7 +96,8 @@ func (k ObjectKey) String() string {
 
 // Compare orders keys by resource, namespace and name.
 func (k ObjectKey) Compare(other ObjectKey) int {
-	return cmp.Or(strings.Compare(k.Resource, other.Resource), strings.Compare(k.Namespace, other.Namespace), strings.Compare(k.Name, other.Name))
+	return cmp.Or(strings.Compare(k.Resource, other.Resource), strings.Compare(k.Namespace, other.Namespace),
+		strings.Compare(k.Name, other.Name))
 }
 
 // ObjectChange is an object that differs between two snapshots.

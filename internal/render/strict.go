@@ -38,7 +38,11 @@ func EndpointWatches(spec *v1alpha1.HAProxyTemplateConfigSpec) map[string]v1alph
 			return watchesEndpointSlices(own) && selectsAll && slices.Equal(own.Namespaces, r.Namespaces)
 		}
 		if watchesServices(r) && !slices.ContainsFunc(slices.Collect(maps.Values(spec.WatchedResources)), covers) {
-			watches[name+endpointsSuffix] = v1alpha1.WatchedResource{APIVersion: discoveryv1.SchemeGroupVersion.String(), Resources: "endpointslices", Namespaces: r.Namespaces}
+			watches[name+endpointsSuffix] = v1alpha1.WatchedResource{
+				APIVersion: discoveryv1.SchemeGroupVersion.String(),
+				Resources:  "endpointslices",
+				Namespaces: r.Namespaces,
+			}
 		}
 	}
 	return watches
@@ -94,7 +98,12 @@ func serversOf(answer endpoints.Answer, hasDefaultServer bool) (servers []plan.S
 	if answer.NoneReady {
 		// Add a marker that gets no requests. HAProxy's rules can test for it, and prefer another backend.
 		at := endpoints.NoneReadyAddress
-		servers = append(servers, plan.Server{Name: endpoints.NoneReadyServer, Address: at.Addr().String(), Port: int64(at.Port()), Weight: new(int64(0))})
+		servers = append(servers, plan.Server{
+			Name:    endpoints.NoneReadyServer,
+			Address: at.Addr().String(),
+			Port:    int64(at.Port()),
+			Weight:  new(int64(0)),
+		})
 	}
 	return servers
 }

@@ -20,7 +20,9 @@ func (d *Decider) refuseBreakage(in *Input, changed []changedMember) (refused []
 			others = append(others, decl)
 			continue
 		}
-		refused = append(refused, Refusal{Outcome: model.Outcome{From: decl.Origin, State: model.Closed, Problems: []model.Problem{*problem}}})
+		refused = append(refused, Refusal{
+			Outcome: model.Outcome{From: decl.Origin, State: model.Closed, Problems: []model.Problem{*problem}},
+		})
 	}
 	return refused, others
 }

@@ -50,7 +50,12 @@ func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []
 	base, changed := d.separateChanges(in, changes)
 	breaking, changed := d.refuseBreakage(in, changed)
 
-	a := admission{ledger: admit.NewLedger(base, baseSecretSizes(in, changes), d.Strict), options: &d.Options, storedLimit: storedLimit, changes: changes}
+	a := admission{
+		ledger:      admit.NewLedger(base, baseSecretSizes(in, changes), d.Strict),
+		options:     &d.Options,
+		storedLimit: storedLimit,
+		changes:     changes,
+	}
 	a.outgrown = d.outgrownNamespaces(changed, changes.ServedRoutes)
 	refused = d.checkGateways(&a, in)
 	if len(refused) == 0 {
@@ -119,7 +124,9 @@ func (d *Decider) separateChanges(in *Input, changes Changes) (base []*parse.Dec
 
 // checkGateways refuses the changes of Gateways if their listeners multiply the routes beyond the fleet's limit.
 func (d *Decider) checkGateways(a *admission, in *Input) (refused []Refusal) {
-	changed, unchanged := sliceutil.Partition(in.GatewayAPI.Gateways, func(g *gateway.Gateway) bool { return a.changes.Changed.Has(g.Object()) })
+	changed, unchanged := sliceutil.Partition(in.GatewayAPI.Gateways, func(g *gateway.Gateway) bool {
+		return a.changes.Changed.Has(g.Object())
+	})
 	sizeBefore := sync.OnceValue(func() parse.Size {
 		earlier := *in
 		earlier.GatewayAPI.Gateways = slices.Concat(unchanged, a.changes.Before.GatewayAPI.Gateways)
@@ -261,5 +268,9 @@ func (a *admission) roomFor(namespace string) admit.Room {
 }
 
 func overCapacity(from model.Origin, err error) model.Outcome {
-	return model.Outcome{From: from, State: model.OverCapacity, Problems: []model.Problem{model.NewProblem(from, model.ReasonCapacityExceeded, "%v", err)}}
+	return model.Outcome{
+		From:     from,
+		State:    model.OverCapacity,
+		Problems: []model.Problem{model.NewProblem(from, model.ReasonCapacityExceeded, "%v", err)},
+	}
 }

@@ -88,7 +88,10 @@ func (d *Decider) Decide(in *Input) *Result {
 
 	// 2. Pair the revisions of each object, and give each host an owner. AssignHosts stores the admitted drafts in members.
 	members := admit.Revisions(rendered, waiting, held, inFleet, problems)
-	hosts := admit.AssignHosts(members, rendered, in.Owners, admit.Gateways{Listeners: graph.Listeners, Shares: graph.Shares}, options, problems)
+	hosts := admit.AssignHosts(members, rendered, in.Owners, admit.Gateways{
+		Listeners: graph.Listeners,
+		Shares:    graph.Shares,
+	}, options, problems)
 
 	// 3. Resolve the admitted drafts into routes, and add one route for each path to hosts.
 	objects := resolve.Input{
@@ -114,7 +117,13 @@ func (d *Decider) Decide(in *Input) *Result {
 
 	// 7. Choose the certificates.
 	tls := certificates.Choose(certificates.Input{
-		Members: members, Hosts: hosts, Secrets: objects.Secrets, ClientCAs: resolved.ClientCAs, Served: in.Served, Options: options, Now: in.Now,
+		Members:   members,
+		Hosts:     hosts,
+		Secrets:   objects.Secrets,
+		ClientCAs: resolved.ClientCAs,
+		Served:    in.Served,
+		Options:   options,
+		Now:       in.Now,
 	}, problems)
 
 	// 8. Write the rows, and report.
@@ -128,8 +137,16 @@ func (d *Decider) Decide(in *Input) *Result {
 	report.Problems = fleet.Problems()
 	report.GatewayAPI = graph.Status(gateway.Outcome{Problems: report.Problems, Secrets: objects.Secrets, Resolves: objects.Resolves})
 	return &Result{
-		Fleet: fleet, Tables: rows.Write(fleet), Listener: tls.Listener, StatusReport: report, Defaults: fleet.Defaults, ErrorPages: options.ErrorPages,
-		ExternalNetworks: options.ExternalNetworks, SecretFiles: resolved.PasswordFiles, objects: objects, rendered: rendered,
+		Fleet:            fleet,
+		Tables:           rows.Write(fleet),
+		Listener:         tls.Listener,
+		StatusReport:     report,
+		Defaults:         fleet.Defaults,
+		ErrorPages:       options.ErrorPages,
+		ExternalNetworks: options.ExternalNetworks,
+		SecretFiles:      resolved.PasswordFiles,
+		objects:          objects,
+		rendered:         rendered,
 	}
 }
 
@@ -150,7 +167,9 @@ func (d *Decider) newGraph(in *Input) *gateway.Graph {
 
 // parseInput parses the revisions of the input, and drops all others from the cache. rendered is sorted oldest first.
 // waiting and held include the revisions that would take an object out of the fleet, for which inFleet is false.
-func (d *Decider) parseInput(in *Input, graph *gateway.Graph) (rendered, waiting, held []*parse.Declaration, inFleet func(*parse.Declaration) bool) {
+func (d *Decider) parseInput(
+	in *Input, graph *gateway.Graph,
+) (rendered, waiting, held []*parse.Declaration, inFleet func(*parse.Declaration) bool) {
 	d.decisions++
 	isMember := d.membership(in)
 	rendered = append(d.parseMembers(&in.Objects, isMember, graph), graph.Gateways()...)

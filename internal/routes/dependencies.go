@@ -31,9 +31,11 @@ func (r *Result) MissingEntries(namespace string) map[string][]string {
 			isRefused := !c.Site.IsZero() && !r.objects.Hosts.MayUse(m.Namespace, c.Site)
 			addIf(isRefused && c.Site == model.AnySite, "tenants.hostlessNamespaces", m.Namespace)
 			addIf(isRefused && c.Site != model.AnySite, "tenants.sharedHosts", c.Site.String())
-			addIf(c.Traffic.ClusterIP && !options.Tenants.ServiceUpstreamNamespaces.Has(m.Namespace), "tenants.serviceUpstreamNamespaces", m.Namespace)
+			addIf(c.Traffic.ClusterIP &&
+				!options.Tenants.ServiceUpstreamNamespaces.Has(m.Namespace), "tenants.serviceUpstreamNamespaces", m.Namespace)
 			if s := r.objects.Services.Get(c.Target()); s != nil {
-				addIf(s.Spec.Type == corev1.ServiceTypeExternalName && !options.Tenants.ExternalNames.Namespaces.Has(m.Namespace), "tenants.externalNames.namespaces", m.Namespace)
+				addIf(s.Spec.Type == corev1.ServiceTypeExternalName &&
+					!options.Tenants.ExternalNames.Namespaces.Has(m.Namespace), "tenants.externalNames.namespaces", m.Namespace)
 			}
 		}
 
@@ -41,7 +43,8 @@ func (r *Result) MissingEntries(namespace string) map[string][]string {
 			addIf(a.CA.Name != "" && !options.MayUseCA(m.Namespace, a.CA), "tenants.sharedClientCAs", a.CA.Namespace+"/"+a.CA.Name)
 		}
 		if a := m.Auth; a != nil {
-			addIf(a.Passwords.Name != "" && !options.MayUsePasswords(m.Namespace, a.Passwords), "tenants.sharedAuthSecrets", a.Passwords.Namespace+"/"+a.Passwords.Name)
+			addIf(a.Passwords.Name != "" &&
+				!options.MayUsePasswords(m.Namespace, a.Passwords), "tenants.sharedAuthSecrets", a.Passwords.Namespace+"/"+a.Passwords.Name)
 		}
 		for _, entry := range resolve.MissingAuthURLs(r.objects, m) {
 			addIf(true, "tenants.authURLs", entry)
@@ -100,7 +103,11 @@ func DependenciesOf(decl *parse.Declaration, options *parse.Options) (out []Depe
 
 	// Standby is the Service of the default-backend annotation. Requests go to its first port, whatever the number,
 	// so 80 is only a placeholder.
-	out = append(out, Dependency{User: decl.Object, Object: decl.Sibling("Service", decl.Standby), Port: networkingv1.ServiceBackendPort{Number: 80}})
+	out = append(out, Dependency{
+		User:   decl.Object,
+		Object: decl.Sibling("Service", decl.Standby),
+		Port:   networkingv1.ServiceBackendPort{Number: 80},
+	})
 
 	for _, entry := range decl.TLS {
 		d := Dependency{User: decl.Object, Object: decl.Sibling("Secret", entry.Secret), UnlistedHosts: decl.UnlistedHosts}

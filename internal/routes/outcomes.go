@@ -13,7 +13,9 @@ import (
 
 // outcomes returns an outcome for each path and TLS name of the served objects, and for each other field with problems.
 // It moves each problem out of problems and into its outcome.
-func outcomes(f *model.Fleet, members []*admit.Member, hosts *admit.Hosts, tls *certificates.Listener, problems model.Problems) []model.Outcome {
+func outcomes(
+	f *model.Fleet, members []*admit.Member, hosts *admit.Hosts, tls *certificates.Listener, problems model.Problems,
+) []model.Outcome {
 	routes := make(map[model.Key]*model.Route, len(members))
 	for r := range f.Routes {
 		if !r.Path.Shadow {
@@ -38,7 +40,9 @@ func outcomes(f *model.Fleet, members []*admit.Member, hosts *admit.Hosts, tls *
 }
 
 // appendDeclared appends the outcomes for the paths and TLS names of one object. routes has the winner of each path.
-func appendDeclared(out []model.Outcome, m *admit.Member, hosts *admit.Hosts, routes map[model.Key]*model.Route, problems model.Problems) []model.Outcome {
+func appendDeclared(
+	out []model.Outcome, m *admit.Member, hosts *admit.Hosts, routes map[model.Key]*model.Route, problems model.Problems,
+) []model.Outcome {
 	ownedByOtherNamespace := func(site model.SiteName) bool {
 		ofHost := hosts.Site(model.HostSite(site.Host))
 		return ofHost != nil && !ofHost.Owner.IsZero() && !hosts.MayUse(m.Namespace, site)
@@ -86,7 +90,8 @@ func canaryOutcomes(paths []resolve.CanaryPath, problems model.Problems) (out []
 		if slices.ContainsFunc(c.Main, func(r *model.Route) bool { return !r.IsClosed() }) {
 			state = model.Served
 		} else if len(c.Main) > 0 {
-			problems.Report(c.From, model.ReasonCanaryIgnored, "host %s, path %s: the path of the main Ingress is closed; see its events", c.Site, model.Quote(c.Path.Declared))
+			problems.Report(c.From, model.ReasonCanaryIgnored, "host %s, path %s: the path of the main Ingress is closed; see its events",
+				c.Site, model.Quote(c.Path.Declared))
 		}
 		out = append(out, draftOutcome(c.Draft, state, problems))
 	}

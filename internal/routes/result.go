@@ -85,7 +85,12 @@ type StatusReport struct {
 // newFleet combines the results of the stages into a model without outcomes. It sets TLS only on the site of exactly
 // a TLS host, and not on a wildcard site that gets its requests.
 func newFleet(hosts *admit.Hosts, resolved *resolve.Result, tls *certificates.Listener, options *parse.Options) *model.Fleet {
-	f := &model.Fleet{Sites: slices.Clone(hosts.Sites()), AuthBackends: resolved.AuthBackends, ClientPolicies: resolved.ClientPolicies, Defaults: resolved.Defaults}
+	f := &model.Fleet{
+		Sites:          slices.Clone(hosts.Sites()),
+		AuthBackends:   resolved.AuthBackends,
+		ClientPolicies: resolved.ClientPolicies,
+		Defaults:       resolved.Defaults,
+	}
 	slices.SortFunc(f.Sites, func(a, b *model.Site) int { return a.Name.Compare(b.Name) })
 	f.TrustedProxies = options.TrustedProxies
 	f.Listeners = hosts.Listeners()
@@ -106,11 +111,17 @@ func newFleet(hosts *admit.Hosts, resolved *resolve.Result, tls *certificates.Li
 	return f
 }
 
-func (d *Decider) newReport(in *Input, rendered []*parse.Declaration, canaries []resolve.CanaryPath, objects resolve.Input, tls *certificates.Result) StatusReport {
+func (d *Decider) newReport(
+	in *Input, rendered []*parse.Declaration, canaries []resolve.CanaryPath, objects resolve.Input, tls *certificates.Result,
+) StatusReport {
 	r := StatusReport{
-		ServedCertificates: tls.ServedCertificates, KeptCertificates: tls.KeptCertificates, NamesWithoutCertificate: tls.NamesWithoutCertificate,
-		LostDefaultCertificate: tls.LostDefaultCertificate, RenderAgainAt: tls.RenderAgainAt, CertificateFiles: len(tls.Certificates),
-		Usage: admit.NewLedger(rendered, secretSizes(in.Secrets), d.Strict).Usage,
+		ServedCertificates:      tls.ServedCertificates,
+		KeptCertificates:        tls.KeptCertificates,
+		NamesWithoutCertificate: tls.NamesWithoutCertificate,
+		LostDefaultCertificate:  tls.LostDefaultCertificate,
+		RenderAgainAt:           tls.RenderAgainAt,
+		CertificateFiles:        len(tls.Certificates),
+		Usage:                   admit.NewLedger(rendered, secretSizes(in.Secrets), d.Strict).Usage,
 	}
 
 	hasHost := make(map[model.Object]bool, len(rendered))
@@ -141,14 +152,17 @@ func (d *Decider) newReport(in *Input, rendered []*parse.Declaration, canaries [
 
 // addresses returns the addresses for the Ingresses' status: publish.addresses if set, otherwise
 // those of publish.service. See StatusReport for the results.
-func (d *Decider) addresses(services []*corev1.Service, problems model.Problems) (out, clusterIPs []networkingv1.IngressLoadBalancerIngress) {
+func (d *Decider) addresses(
+	services []*corev1.Service, problems model.Problems,
+) (out, clusterIPs []networkingv1.IngressLoadBalancerIngress) {
 	name := d.Options.PublishService
 	if name.Name == "" || len(d.Options.Publish.Addresses) > 0 {
 		return addressesOf(d.Options.Publish.Addresses), nil
 	}
 	found := slices.IndexFunc(services, func(s *corev1.Service) bool { return s.Name == name.Name && s.Namespace == name.Namespace })
 	if found < 0 {
-		problems.Report(model.Origin{Object: name}, model.ReasonServiceNotFound, "the published %s does not exist, so Ingresses get no address; create it", name)
+		problems.Report(model.Origin{Object: name}, model.ReasonServiceNotFound,
+			"the published %s does not exist, so Ingresses get no address; create it", name)
 		return nil, nil
 	}
 	service := services[found]

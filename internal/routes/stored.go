@@ -179,7 +179,9 @@ func (r *Result) storedProblems() map[model.Object]*StoredObject {
 		spent[p.Namespace] = 0
 	}
 	details := map[model.Object]*StoredObject{}
-	worstFirst := slices.SortedStableFunc(slices.Values(r.Problems), func(a, b model.Problem) int { return cmp.Compare(b.Effect, a.Effect) })
+	worstFirst := slices.SortedStableFunc(slices.Values(r.Problems), func(a, b model.Problem) int {
+		return cmp.Compare(b.Effect, a.Effect)
+	})
 	for _, p := range worstFirst {
 		d := cmp.Or(details[p.Object], &StoredObject{})
 		details[p.Object] = d

@@ -147,10 +147,20 @@ func watches(watch v1alpha1.IngressWatch, options *parse.Options, namespace stri
 		// A namespace that is being deleted releases its hosts, even if finalizers keep its Ingresses.
 		"terminating": {APIVersion: "v1", Resources: "namespaces", FieldSelector: "status.phase=Terminating"},
 		// Watch only TLS Secrets, because the controller caches every watched object in memory.
-		"certificates": {APIVersion: "v1", Resources: "secrets", Namespaces: namespacesFor("Secret"), FieldSelector: "type=kubernetes.io/tls"},
-		"fallback":     fallback,
+		"certificates": {
+			APIVersion:    "v1",
+			Resources:     "secrets",
+			Namespaces:    namespacesFor("Secret"),
+			FieldSelector: "type=kubernetes.io/tls",
+		},
+		"fallback": fallback,
 		// Other Secrets are watched one by one, and only while a served Ingress or a setting names them.
-		"referenced": {APIVersion: "v1", Resources: "secrets", Namespaces: namespacesFor("Secret"), FieldSelector: "metadata.name=$referenced,type!=kubernetes.io/tls"},
+		"referenced": {
+			APIVersion:    "v1",
+			Resources:     "secrets",
+			Namespaces:    namespacesFor("Secret"),
+			FieldSelector: "metadata.name=$referenced,type!=kubernetes.io/tls",
+		},
 	}
 	if options.GatewayAPI == nil {
 		return resources
@@ -160,10 +170,18 @@ func watches(watch v1alpha1.IngressWatch, options *parse.Options, namespace stri
 	delete(resources, "terminating")
 	resources["holdfast.namespaces"] = v1alpha1.WatchedResource{APIVersion: "v1", Resources: "namespaces"}
 	for name, version := range map[string]string{"gateways": "v1", "httproutes": "v1", "grpcroutes": "v1", "referencegrants": "v1beta1"} {
-		resources["holdfast."+name] = v1alpha1.WatchedResource{APIVersion: "gateway.networking.k8s.io/" + version, Resources: name, Namespaces: namespacesFor("")}
+		resources["holdfast."+name] = v1alpha1.WatchedResource{
+			APIVersion: "gateway.networking.k8s.io/" + version,
+			Resources:  name,
+			Namespaces: namespacesFor(""),
+		}
 	}
 	for _, policy := range gateway.PolicyKinds {
-		resources[gateway.PolicyWatchPrefix+policy.Resource] = v1alpha1.WatchedResource{APIVersion: policy.GroupVersion().String(), Resources: policy.Resource, Namespaces: namespacesFor("")}
+		resources[gateway.PolicyWatchPrefix+policy.Resource] = v1alpha1.WatchedResource{
+			APIVersion: policy.GroupVersion().String(),
+			Resources:  policy.Resource,
+			Namespaces: namespacesFor(""),
+		}
 	}
 	return resources
 }

@@ -74,7 +74,11 @@ func (c *Controller) runElections(ctx context.Context) error {
 				break
 			}
 		}
-		writer := status.NewTemplateWriter(status.TemplateConfig{Client: c.replica.TemplateClient, Template: template, Cached: c.replica.Templates.Current})
+		writer := status.NewTemplateWriter(status.TemplateConfig{
+			Client:   c.replica.TemplateClient,
+			Template: template,
+			Cached:   c.replica.Templates.Current,
+		})
 		cand := &candidate{controller: c, template: template, status: writer}
 		if err := cand.run(ctx); err != nil {
 			return err
@@ -120,7 +124,8 @@ func (cand *candidate) run(ctx context.Context) error {
 	settings := election.SettingsFor(cand.template, c.replica.Identity)
 	settings.HasExpired = c.replica.Exits.HasExpired
 	settings.OnStartFailure = cand.reportStartFailure
-	e := election.New(settings, c.replica.Kubernetes.CoordinationV1().Leases(c.options.Namespace), c.replica.TemplateClient, cand, c.replica.ElectionMetrics)
+	e := election.New(settings, c.replica.Kubernetes.CoordinationV1().Leases(c.options.Namespace), c.replica.TemplateClient, cand,
+		c.replica.ElectionMetrics)
 	cand.reportStartFailure(nil)
 	return e.Run(ctx)
 }

@@ -40,7 +40,8 @@ func (c *Controller) allowExistingFleet(ctx context.Context, err error) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, preflightInterval)
 	defer cancel()
-	lease, readErr := c.replica.Kubernetes.CoordinationV1().Leases(c.options.Namespace).Get(ctx, checkpoint.RetainedStateLeaseName(c.options.Template), metav1.GetOptions{})
+	lease, readErr := c.replica.Kubernetes.CoordinationV1().Leases(c.options.Namespace).Get(ctx,
+		checkpoint.RetainedStateLeaseName(c.options.Template), metav1.GetOptions{})
 	if readErr != nil || !election.IsIdentity(convert.RetainedLease(lease).Intent.Value.Holder) {
 		return err
 	}
@@ -86,7 +87,8 @@ func (m *conflictMonitor) checkCRDs(ctx context.Context) error {
 			URL string `json:"serverRelativeURL"`
 		} `json:"paths"`
 	}
-	raw, err := c.replica.Kubernetes.Discovery().RESTClient().Get().AbsPath("/openapi/v3").SetHeader("Accept", "application/json").DoRaw(indexCtx)
+	raw, err := c.replica.Kubernetes.Discovery().RESTClient().Get().AbsPath("/openapi/v3").SetHeader("Accept",
+		"application/json").DoRaw(indexCtx)
 	if err == nil {
 		err = json.Unmarshal(raw, &index)
 	}

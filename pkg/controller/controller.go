@@ -84,7 +84,8 @@ func (o *Options) AddFlags(flags *pflag.FlagSet, env func(string) string) {
 	flags.StringVar(&o.CheckDir, "check-dir", "", "directory for the temporary files of haproxy -c, which include private keys; defaults to the system's temporary directory")
 	flags.BoolVar(&o.AllowUnsafe, check.AllowUnsafeFlag, false, "allow lua-load and paths outside the output; anyone who can edit the template can then run code in the controller and read its credentials")
 	flags.BoolVar(&o.RecoveryOnly, "recovery-only", false, "run as the recovery controller: send endpoints, and start new pods from the checkpoint while no controller leads, but never render")
-	flags.StringVar(&o.HealthAddress, "health-address", net.JoinHostPort(env("POD_IP"), "8081"), "listen address for /healthz, /readyz, /livez and /metrics (the host defaults to $POD_IP)")
+	flags.StringVar(&o.HealthAddress, "health-address", net.JoinHostPort(env("POD_IP"), "8081"),
+		"listen address for /healthz, /readyz, /livez and /metrics (the host defaults to $POD_IP)")
 }
 
 // Validate returns an error that lists all invalid flags.
@@ -191,7 +192,11 @@ func Assemble(options Options, parts Parts, registry *prometheus.Registry) (*Con
 	c := &Controller{
 		options: options, agents: parts.Agents, transport: parts.Documents, registry: registry,
 		dynamic: dynamicClient, metadata: metadataClient, discovery: discovery.ToDiscoveryInterfaceWithContext(core.Discovery()),
-		rendering: &leader.Rendering{Library: *cmp.Or(parts.Library, builtIn), InputsChanged: wakeup.New(), SizeLimit: publish.MaxCheckpointBytes},
+		rendering: &leader.Rendering{
+			Library:       *cmp.Or(parts.Library, builtIn),
+			InputsChanged: wakeup.New(),
+			SizeLimit:     publish.MaxCheckpointBytes,
+		},
 		replica: &replica.Replica{
 			Identity: election.NewIdentity(holder), PodName: options.Identity, Namespace: options.Namespace,
 			Agents: parts.Agents, Checker: parts.Checker, Kubernetes: core, Haptic: haptic,
@@ -284,7 +289,8 @@ func (c *Controller) startWatches(ctx, processCtx context.Context, background *s
 	c.registry.MustRegister(watched)
 	c.rendering.Inputs = leader.NewInputSources(watched, documents, c.rendering.Library)
 	byName := fields.OneTermEqualSelector("metadata.name", c.options.Template).String()
-	template := typedinformer.New(c.replica.Haptic.HapticV1alpha1().HAProxyTemplateConfigs(c.options.Namespace), &v1alpha1.HAProxyTemplateConfig{}, byName)
+	template := typedinformer.New(c.replica.Haptic.HapticV1alpha1().HAProxyTemplateConfigs(c.options.Namespace),
+		&v1alpha1.HAProxyTemplateConfig{}, byName)
 	if _, err := template.AddEventHandler(c.templateHandler(processCtx)); err != nil {
 		return err
 	}

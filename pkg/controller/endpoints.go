@@ -53,7 +53,9 @@ func (c *Controller) setReserved(reserved addresses.Reserved) {
 }
 
 // controlPlaneNames are the values of the label app.kubernetes.io/name on the fleet's pods other than proxies.
-var controlPlaneNames = []string{"holdfast-controller", "holdfast-recovery", "holdfast-fleet-issuer", "holdfast-issuer", "holdfast-apiserver"}
+var controlPlaneNames = []string{
+	"holdfast-controller", "holdfast-recovery", "holdfast-fleet-issuer", "holdfast-issuer", "holdfast-apiserver",
+}
 
 // streamTargets chooses the pods that get endpoints. A deleted template or a wrong podSelector must not end their
 // streams, so a pod that a template has selected once stays chosen.
@@ -76,7 +78,11 @@ func (t *streamTargets) update(all []*corev1.Pod, selector labels.Selector) ([]s
 		switch {
 		case t.chosen.Has(pod.UID), selectsNothing && pod.Labels[fleetstatus.ProxyLabel] == fleetstatus.ProxyLabelValue:
 			reserved.AddPod(pod)
-			proxies = append(proxies, sender.Pod{Name: pod.Name, UID: string(pod.UID), Address: net.JoinHostPort(pod.Status.PodIP, strconv.Itoa(t.port))})
+			proxies = append(proxies, sender.Pod{
+				Name:    pod.Name,
+				UID:     string(pod.UID),
+				Address: net.JoinHostPort(pod.Status.PodIP, strconv.Itoa(t.port)),
+			})
 		case slices.Contains(controlPlaneNames, pod.Labels["app.kubernetes.io/name"]):
 			reserved.AddPod(pod)
 		}

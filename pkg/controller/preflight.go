@@ -110,30 +110,33 @@ func (c *Controller) checkLeaseHolder(ctx context.Context, template *v1alpha1.HA
 		return nil
 	}
 	var first *coordinationv1.Lease
-	err := wait.PollUntilContextTimeout(ctx, settings.RetryPeriod, settings.LeaseDuration, true, func(ctx context.Context) (done bool, err error) {
-		lease, err := c.replica.Kubernetes.CoordinationV1().Leases(c.options.Namespace).Get(ctx, settings.LeaseName, metav1.GetOptions{})
-		if err != nil {
-			klog.FromContext(ctx).V(2).Info("Starting leader election without knowing the Lease's holder", "lease", settings.LeaseName, "err", err)
-			return true, nil
-		}
-		// HAPTIC uses its pod's name as its identity. A released Lease is free, which is how
-		// Holdfast takes over an installation.
-		if holder := ptr.Deref(lease.Spec.HolderIdentity, ""); holder == "" || election.IsIdentity(holder) {
-			return true, nil
-		}
-		if first == nil {
-			first = lease
-		}
-		if lease.Spec.RenewTime.Equal(first.Spec.RenewTime) {
-			return false, nil
-		}
-		return false, &RefusalError{
-			Found: fmt.Sprintf("the leader election Lease %s is held and renewed by %q, which is not a Holdfast controller",
-				klog.KObj(lease), *lease.Spec.HolderIdentity),
-			Want:   "because Holdfast identities consist of a name, an underscore and a UUID",
-			Remedy: remedyLease,
-		}
-	})
+	err := wait.PollUntilContextTimeout(ctx, settings.RetryPeriod, settings.LeaseDuration, true,
+		func(ctx context.Context) (done bool, err error) {
+			lease, err := c.replica.Kubernetes.CoordinationV1().Leases(c.options.Namespace).Get(ctx, settings.LeaseName,
+				metav1.GetOptions{})
+			if err != nil {
+				klog.FromContext(ctx).V(2).Info("Starting leader election without knowing the Lease's holder", "lease", settings.LeaseName,
+					"err", err)
+				return true, nil
+			}
+			// HAPTIC uses its pod's name as its identity. A released Lease is free, which is how
+			// Holdfast takes over an installation.
+			if holder := ptr.Deref(lease.Spec.HolderIdentity, ""); holder == "" || election.IsIdentity(holder) {
+				return true, nil
+			}
+			if first == nil {
+				first = lease
+			}
+			if lease.Spec.RenewTime.Equal(first.Spec.RenewTime) {
+				return false, nil
+			}
+			return false, &RefusalError{
+				Found: fmt.Sprintf("the leader election Lease %s is held and renewed by %q, which is not a Holdfast controller",
+					klog.KObj(lease), *lease.Spec.HolderIdentity),
+				Want:   "because Holdfast identities consist of a name, an underscore and a UUID",
+				Remedy: remedyLease,
+			}
+		})
 	if wait.Interrupted(err) {
 		return nil
 	}

@@ -84,7 +84,11 @@ func desiredEndpoints(endpoints *legacyEndpoints, slice *discoveryv1.EndpointSli
 	}
 	var ports []corev1.EndpointPort
 	for _, port := range slice.Ports {
-		ports = append(ports, corev1.EndpointPort{Name: ptr.Deref(port.Name, ""), Port: ptr.Deref(port.Port, 0), Protocol: corev1.ProtocolTCP})
+		ports = append(ports, corev1.EndpointPort{
+			Name:     ptr.Deref(port.Name, ""),
+			Port:     ptr.Deref(port.Port, 0),
+			Protocol: corev1.ProtocolTCP,
+		})
 	}
 	desired.Subsets = nil
 	if len(addresses) > 0 {

@@ -215,7 +215,8 @@ func (r *Replica) newSlice() *applydiscoveryv1.EndpointSliceApplyConfiguration {
 		WithAddressType(addressType(r.Address)).
 		WithPorts(applydiscoveryv1.EndpointPort().WithName(portName).WithPort(r.Port).WithProtocol(corev1.ProtocolTCP))
 	if o := r.owner.reference.Load(); o != nil {
-		slice.WithOwnerReferences(applymetav1.OwnerReference().WithAPIVersion(o.APIVersion).WithKind(o.Kind).WithName(o.Name).WithUID(o.UID))
+		slice.WithOwnerReferences(
+			applymetav1.OwnerReference().WithAPIVersion(o.APIVersion).WithKind(o.Kind).WithName(o.Name).WithUID(o.UID))
 	}
 	return slice
 }

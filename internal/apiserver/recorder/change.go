@@ -72,7 +72,12 @@ func reportedTime(t time.Time) metav1.Time {
 }
 
 func newChange(kind views.ChangeType, at time.Time, reason, summary string) views.Change {
-	return views.Change{Type: kind, Time: metav1.NewMicroTime(at.UTC().Truncate(time.Microsecond)), Reason: clean(reason), Summary: clean(summary)}
+	return views.Change{
+		Type:    kind,
+		Time:    metav1.NewMicroTime(at.UTC().Truncate(time.Microsecond)),
+		Reason:  clean(reason),
+		Summary: clean(summary),
+	}
 }
 
 // newGap returns a Gap record. Its period is widened to whole seconds.
@@ -88,7 +93,11 @@ func newGap(cause gapCause, from, to time.Time) views.Change {
 // reportedChange returns the Deployed record for a history entry.
 func reportedChange(now time.Time, e *fencing.HistoryEntry) views.Change {
 	in := e.Change
-	diff := &views.RoutingDiff{Routes: views.ChangeCounts(in.Routes), Backends: views.ChangeCounts(in.Backends), TLSNames: views.ChangeCounts(in.TLSNames)}
+	diff := &views.RoutingDiff{
+		Routes:   views.ChangeCounts(in.Routes),
+		Backends: views.ChangeCounts(in.Backends),
+		TLSNames: views.ChangeCounts(in.TLSNames),
+	}
 	for _, name := range listed(in.BackendNames) {
 		diff.BackendNames = append(diff.BackendNames, clean(name))
 	}
@@ -96,7 +105,8 @@ func reportedChange(now time.Time, e *fencing.HistoryEntry) views.Change {
 		diff.Certificates = append(diff.Certificates, clean(name))
 	}
 	c := newChange(views.ChangeDeployed, now, "", summarize(diff))
-	onlyServices := len(in.Causes) > 0 && !slices.ContainsFunc(in.Causes, func(cause fencing.ChangeCause) bool { return cause.Kind != "Service" })
+	onlyServices := len(in.Causes) > 0 &&
+		!slices.ContainsFunc(in.Causes, func(cause fencing.ChangeCause) bool { return cause.Kind != "Service" })
 	if onlyServices && c.Summary == otherChange {
 		c.Summary = "a Service changed"
 	}
@@ -172,7 +182,10 @@ func diffContent(before, after *record.Content) *views.RoutingDiff {
 		}
 		return byRow
 	}
-	return &views.RoutingDiff{Routes: countChanges(backends(before), backends(after)), TLSNames: countChanges(before.Certificates, after.Certificates)}
+	return &views.RoutingDiff{
+		Routes:   countChanges(backends(before), backends(after)),
+		TLSNames: countChanges(before.Certificates, after.Certificates),
+	}
 }
 
 func countChanges[K comparable](before, after map[K]string) (c views.ChangeCounts) {

@@ -54,7 +54,8 @@ type deployment struct {
 }
 
 func (dep *deployment) isFromEntry(e *fencing.HistoryEntry) bool {
-	return dep.change.Reported != nil && dep.change.Reported.Number == int64(e.Change.Number) && dep.change.Checksum == clean(e.Change.Checksum)
+	return dep.change.Reported != nil && dep.change.Reported.Number == int64(e.Change.Number) &&
+		dep.change.Checksum == clean(e.Change.Checksum)
 }
 
 func (dep *deployment) hasOutput(checksum string) bool {

@@ -180,7 +180,12 @@ func (d *openDamage) tampered() views.Change {
 	}
 	c := newChange(views.ChangeTampered, d.foundAt, d.Reason, d.subject()+verb)
 	c.Message = clean(d.Message)
-	c.Object = &views.ChangedObject{Kind: clean(d.Object.Kind), Name: clean(d.Object.Name), FieldManager: clean(d.Writers), Deleted: d.Deleted}
+	c.Object = &views.ChangedObject{
+		Kind:         clean(d.Object.Kind),
+		Name:         clean(d.Object.Name),
+		FieldManager: clean(d.Writers),
+		Deleted:      d.Deleted,
+	}
 	return c
 }
 

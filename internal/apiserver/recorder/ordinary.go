@@ -76,5 +76,6 @@ func mayBeIntended(checksum string, at time.Time, o *inventory.Observation) bool
 			return true
 		}
 	}
-	return len(o.Changes) == 0 || slices.ContainsFunc(o.Checkpoints, func(c *views.RetainedCheckpoint) bool { return c.Status.Checksum == checksum })
+	return len(o.Changes) == 0 ||
+		slices.ContainsFunc(o.Checkpoints, func(c *views.RetainedCheckpoint) bool { return c.Status.Checksum == checksum })
 }

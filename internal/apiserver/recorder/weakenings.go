@@ -144,7 +144,13 @@ func mergeWeakening(reported *views.ReportedChange, entry *fencing.Weakening, ha
 	mixesNamedAndUnnamed := hasEarlierEntry && recordNamesObjects != entryNamesObjects
 	reported.Incomplete = reported.Incomplete || entry.Truncated || mixesNamedAndUnnamed
 	for _, in := range entry.Objects {
-		next := views.WeakenedIngress{Name: clean(in.Name), Before: clean(in.Before), After: clean(in.After), Reason: clean(in.Reason), FieldManager: clean(in.FieldManager)}
+		next := views.WeakenedIngress{
+			Name:         clean(in.Name),
+			Before:       clean(in.Before),
+			After:        clean(in.After),
+			Reason:       clean(in.Reason),
+			FieldManager: clean(in.FieldManager),
+		}
 		if !slices.Contains(reported.Weakened, next) {
 			reported.Incomplete = reported.Incomplete || len(reported.Weakened) == fencing.MaxChangeNames
 			reported.Weakened = listed(append(reported.Weakened, next))

@@ -242,7 +242,9 @@ func (fl *fleet) isReadDue(v *views.RetainedCheckpoint) bool {
 
 // readCheckpoint fetches the files that served.Load needs, and checks them against their verified digests. known
 // has the files of the previous call by checksum, which are not fetched again. The returned map is for the next call.
-func readCheckpoint(ctx context.Context, store Store, v *views.RetainedCheckpoint, known map[string][]byte) (*served.Checkpoint, map[string][]byte, error) {
+func readCheckpoint(
+	ctx context.Context, store Store, v *views.RetainedCheckpoint, known map[string][]byte,
+) (*served.Checkpoint, map[string][]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
 	files := map[string][]byte{}

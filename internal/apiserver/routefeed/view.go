@@ -353,7 +353,11 @@ func setConditions(s *views.ServedIngressStatus, source *watchStore) {
 	lag := findProxyLag(s.Fleets)
 	switch {
 	case source.err != nil:
-		pending = metav1.Condition{Status: metav1.ConditionUnknown, Reason: "WatchesFailing", Message: "holdfast-apiserver cannot watch " + source.resource}
+		pending = metav1.Condition{
+			Status:  metav1.ConditionUnknown,
+			Reason:  "WatchesFailing",
+			Message: "holdfast-apiserver cannot watch " + source.resource,
+		}
 		isServed = pending
 	case isWaiting(s.State):
 		pending = metav1.Condition{Status: metav1.ConditionTrue, Reason: isServed.Reason}

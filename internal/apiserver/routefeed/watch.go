@@ -51,7 +51,11 @@ type watchedObject struct {
 func reduce(obj any) *watchedObject {
 	m := obj.(metav1.Object)
 	o := &watchedObject{ObjectMeta: metav1.ObjectMeta{
-		Namespace: m.GetNamespace(), Name: m.GetName(), UID: m.GetUID(), ResourceVersion: m.GetResourceVersion(), CreationTimestamp: m.GetCreationTimestamp(),
+		Namespace:         m.GetNamespace(),
+		Name:              m.GetName(),
+		UID:               m.GetUID(),
+		ResourceVersion:   m.GetResourceVersion(),
+		CreationTimestamp: m.GetCreationTimestamp(),
 	}}
 	switch obj := obj.(type) {
 	case *watchedObject:

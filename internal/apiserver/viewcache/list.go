@@ -25,7 +25,11 @@ type selection struct {
 // instead of ignoring them. It also rejects unknown fields, which would otherwise produce a
 // misleading empty result.
 func (c *Cache[V, P]) parseSelection(namespace string, opts *metainternalversion.ListOptions) (selection, error) {
-	s := selection{namespace: namespace, labels: cmp.Or(opts.LabelSelector, labels.Everything()), fields: cmp.Or(opts.FieldSelector, fields.Everything())}
+	s := selection{
+		namespace: namespace,
+		labels:    cmp.Or(opts.LabelSelector, labels.Everything()),
+		fields:    cmp.Or(opts.FieldSelector, fields.Everything()),
+	}
 	if opts.ShardSelector != "" {
 		return s, apierrors.NewBadRequest("shard selectors are not supported")
 	}

@@ -52,7 +52,9 @@ type watcher[V any, P View[V]] struct {
 //
 // check is called periodically unless it is nil. If it fails, the watch ends with an ERROR event.
 // It must return an API status error.
-func (c *Cache[V, P]) Watch(ctx context.Context, namespace string, opts *metainternalversion.ListOptions, check func() error) (watch.Interface, error) {
+func (c *Cache[V, P]) Watch(
+	ctx context.Context, namespace string, opts *metainternalversion.ListOptions, check func() error,
+) (watch.Interface, error) {
 	opts = cmp.Or(opts, &metainternalversion.ListOptions{})
 	selected, err := c.parseSelection(namespace, opts)
 	if err != nil {
@@ -64,8 +66,14 @@ func (c *Cache[V, P]) Watch(ctx context.Context, namespace string, opts *metaint
 		return nil, apierrors.NewServiceUnavailable("the server is shutting down")
 	}
 	w := &watcher[V, P]{
-		cache: c, selected: selected, cursor: c.current, startedAt: c.current, generation: c.generation, bookmarks: opts.AllowWatchBookmarks,
-		result: make(chan watch.Event, resultBuffer), check: check,
+		cache:      c,
+		selected:   selected,
+		cursor:     c.current,
+		startedAt:  c.current,
+		generation: c.generation,
+		bookmarks:  opts.AllowWatchBookmarks,
+		result:     make(chan watch.Event, resultBuffer),
+		check:      check,
 	}
 	err = w.setStart(opts)
 	switch {

@@ -136,7 +136,8 @@ func (r *batchReader) readLists(ctx context.Context, lists []fileList) {
 	defer cancel()
 	for _, list := range lists {
 		if err := r.feed.recordOutcome("list", r.readList(ctx, list)); err != nil {
-			klog.FromContext(ctx).V(2).Info("Listing files failed, fetching them one by one", "kind", list.kind, "namespace", r.namespace, "err", err)
+			klog.FromContext(ctx).V(2).Info("Listing files failed, fetching them one by one", "kind", list.kind, "namespace", r.namespace,
+				"err", err)
 		}
 	}
 }

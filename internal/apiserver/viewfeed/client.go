@@ -30,14 +30,18 @@ func ClusterClient(stored versioned.Interface, core kubernetes.Interface, dynami
 	return &clusterClient{
 		templates: dynamicClient.Resource(v1alpha1.SchemeGroupVersion.WithResource("haproxytemplateconfigs")),
 		others: map[string]resource{
-			v1alpha1.KindCfg:         {haptic, "haproxycfgs", &customTypes{&v1alpha1.HAProxyCfg{}, &v1alpha1.HAProxyCfgList{}}},
-			v1alpha1.KindMapFile:     {haptic, "haproxymapfiles", &customTypes{&v1alpha1.HAProxyMapFile{}, &v1alpha1.HAProxyMapFileList{}}},
-			v1alpha1.KindGeneralFile: {haptic, "haproxygeneralfiles", &customTypes{&v1alpha1.HAProxyGeneralFile{}, &v1alpha1.HAProxyGeneralFileList{}}},
-			v1alpha1.KindCRTListFile: {haptic, "haproxycrtlistfiles", &customTypes{&v1alpha1.HAProxyCRTListFile{}, &v1alpha1.HAProxyCRTListFileList{}}},
-			v1alpha1.KindSecret:      {core.CoreV1().RESTClient(), "secrets", nil},
-			inventory.KindLease:      {core.CoordinationV1().RESTClient(), "leases", nil},
-			inventory.KindPod:        {core.CoreV1().RESTClient(), "pods", nil},
-			inventory.KindEvent:      {core.CoreV1().RESTClient(), "events", nil},
+			v1alpha1.KindCfg:     {haptic, "haproxycfgs", &customTypes{&v1alpha1.HAProxyCfg{}, &v1alpha1.HAProxyCfgList{}}},
+			v1alpha1.KindMapFile: {haptic, "haproxymapfiles", &customTypes{&v1alpha1.HAProxyMapFile{}, &v1alpha1.HAProxyMapFileList{}}},
+			v1alpha1.KindGeneralFile: {
+				haptic, "haproxygeneralfiles", &customTypes{&v1alpha1.HAProxyGeneralFile{}, &v1alpha1.HAProxyGeneralFileList{}},
+			},
+			v1alpha1.KindCRTListFile: {
+				haptic, "haproxycrtlistfiles", &customTypes{&v1alpha1.HAProxyCRTListFile{}, &v1alpha1.HAProxyCRTListFileList{}},
+			},
+			v1alpha1.KindSecret: {core.CoreV1().RESTClient(), "secrets", nil},
+			inventory.KindLease: {core.CoordinationV1().RESTClient(), "leases", nil},
+			inventory.KindPod:   {core.CoreV1().RESTClient(), "pods", nil},
+			inventory.KindEvent: {core.CoreV1().RESTClient(), "events", nil},
 		},
 	}
 }

@@ -152,7 +152,11 @@ func servedFields[V served.View](v *V) fields.Set {
 }
 
 func recordFields(v *views.ChangeRecord) fields.Set {
-	return fields.Set{views.FieldType: string(v.Status.Type), views.FieldTemplateName: v.Status.Template.Name, views.FieldChecksum: v.Status.Checksum}
+	return fields.Set{
+		views.FieldType:         string(v.Status.Type),
+		views.FieldTemplateName: v.Status.Template.Name,
+		views.FieldChecksum:     v.Status.Checksum,
+	}
 }
 
 // Restart switches all caches to another version counter. Open watches end with 410 Expired.

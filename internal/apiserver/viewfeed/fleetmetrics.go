@@ -74,7 +74,9 @@ func (c *fleetCollector) set(namespace, template string, v *views.DeploymentInte
 
 // Describe implements prometheus.Collector.
 func (*fleetCollector) Describe(to chan<- *prometheus.Desc) {
-	descs := []*prometheus.Desc{conditionDesc, recoverableDesc, proxiesDesc, routesDesc, backendsDesc, emptyBackendsDesc, heldDesc, recoveringDesc, expirationDesc}
+	descs := []*prometheus.Desc{
+		conditionDesc, recoverableDesc, proxiesDesc, routesDesc, backendsDesc, emptyBackendsDesc, heldDesc, recoveringDesc, expirationDesc,
+	}
 	for _, desc := range descs {
 		to <- desc
 	}
@@ -89,7 +91,8 @@ func (c *fleetCollector) Collect(to chan<- prometheus.Metric) {
 		series.countUntil(time.Now())
 		// Export all three statuses, so that a ratio exists even if one never occurs.
 		for _, status := range []metav1.ConditionStatus{metav1.ConditionTrue, metav1.ConditionFalse, metav1.ConditionUnknown} {
-			to <- prometheus.MustNewConstMetric(recoverableDesc, prometheus.CounterValue, series.recoverable[status].Seconds(), name.Namespace, name.Name, string(status))
+			to <- prometheus.MustNewConstMetric(recoverableDesc, prometheus.CounterValue, series.recoverable[status].Seconds(),
+				name.Namespace, name.Name, string(status))
 		}
 	}
 }

@@ -43,14 +43,16 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 		reg.MustRegister(fleets)
 	}
 	return &Metrics{
-		fleets:              fleets,
-		Checkpoints:         auto.NewGaugeVec(gauge("checkpoints", "Number of stored checkpoints by verification state: Verified, Damaged or Unknown."), []string{"state"}),
-		Evaluations:         auto.NewCounter(counter("evaluations_total", "Number of checkpoint evaluations, including those that did not change a view.")),
-		LiveReads:           auto.NewCounterVec(counter("live_reads_total", "Number of reads made in addition to the watches, by task (checkpoint, list, child or lease) and outcome (ok, absent, changed or failed)."), []string{"task", "outcome"}),
-		Streams:             auto.NewGaugeVec(gauge("stream_state", "Number of watches on stored objects, by kind and state (waiting, streaming, absent or forbidden)."), []string{"kind", "state"}),
-		Failing:             auto.NewGaugeVec(gauge("stream_failing_since_timestamp_seconds", "Unix time at which a watch on stored objects started failing. Absent while the watch is healthy."), []string{"kind", "stream_namespace"}),
+		fleets:      fleets,
+		Checkpoints: auto.NewGaugeVec(gauge("checkpoints", "Number of stored checkpoints by verification state: Verified, Damaged or Unknown."), []string{"state"}),
+		Evaluations: auto.NewCounter(counter("evaluations_total", "Number of checkpoint evaluations, including those that did not change a view.")),
+		LiveReads:   auto.NewCounterVec(counter("live_reads_total", "Number of reads made in addition to the watches, by task (checkpoint, list, child or lease) and outcome (ok, absent, changed or failed)."), []string{"task", "outcome"}),
+		Streams:     auto.NewGaugeVec(gauge("stream_state", "Number of watches on stored objects, by kind and state (waiting, streaming, absent or forbidden)."), []string{"kind", "state"}),
+		Failing: auto.NewGaugeVec(gauge("stream_failing_since_timestamp_seconds",
+			"Unix time at which a watch on stored objects started failing. Absent while the watch is healthy."), []string{"kind", "stream_namespace"}),
 		Ready:               auto.NewGauge(gauge("ready", "1 once the initial verification of all checkpoints has finished, otherwise 0.")),
 		InitialVerification: auto.NewGauge(gauge("initial_verification_duration_seconds", "Time from the start of the watches to the end of the initial verification of all checkpoints. 0 until then.")),
-		SlowWatchers:        auto.NewCounter(counter("slow_watchers_total", "Number of watches closed because the client stopped reading.")),
+		SlowWatchers: auto.NewCounter(counter("slow_watchers_total",
+			"Number of watches closed because the client stopped reading.")),
 	}
 }

@@ -122,7 +122,8 @@ func (f *Feed) Ready() error {
 		}
 	}
 	slices.Sort(pending)
-	return fmt.Errorf("waiting for %d initial lists, including %s", len(pending), strings.Join(pending[:min(len(pending), len(inventory.Resources))], ", "))
+	return fmt.Errorf("waiting for %d initial lists, including %s", len(pending),
+		strings.Join(pending[:min(len(pending), len(inventory.Resources))], ", "))
 }
 
 // CheckVerified returns nil once the initial verification of a namespace has finished. An empty

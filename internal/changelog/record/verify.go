@@ -64,7 +64,11 @@ func Verify(keys Keys, records []*views.ChangeRecord, last Head) Result {
 	for _, claimed := range slices.SortedStableFunc(slices.Values(records), bySequence) {
 		link := claimed.Status.Link
 		if !slices.Contains(Chains, link.Chain) {
-			result.Problems = append(result.Problems, Problem{Fleet: fleet, Reason: ReasonInvalid, Message: fmt.Sprintf("record %q belongs to no chain", claimed.Name)})
+			result.Problems = append(result.Problems, Problem{
+				Fleet:   fleet,
+				Reason:  ReasonInvalid,
+				Message: fmt.Sprintf("record %q belongs to no chain", claimed.Name),
+			})
 			continue
 		}
 		r := keys.OpenAt(claimed.Status.Envelope, fleet, link.Chain, link.Sequence, claimed.Status.Time.Time)
@@ -82,7 +86,9 @@ func Verify(keys Keys, records []*views.ChangeRecord, last Head) Result {
 			result.Head[chain] = head
 		}
 		if lost := LostHead(chains, chain); lost.Sequence > 0 && len(part.Problems) == 0 {
-			result.Problems = append(result.Problems, Problem{fleet, chain, lost.Sequence, ReasonRecordsLost, "another chain signs this record, but it was removed or replaced"})
+			result.Problems = append(result.Problems, Problem{
+				fleet, chain, lost.Sequence, ReasonRecordsLost, "another chain signs this record, but it was removed or replaced",
+			})
 		}
 	}
 	return result
@@ -121,7 +127,9 @@ func LostHead(chains map[views.Chain][]*views.ChangeRecord, chain views.Chain) P
 
 // hasLost reports whether a sorted chain ends before an earlier head, or has another authentic record in its place.
 func hasLost(records []*views.ChangeRecord, head Position) bool {
-	i, found := slices.BinarySearchFunc(records, head.Sequence, func(r *views.ChangeRecord, n int64) int { return cmp.Compare(r.Status.Link.Sequence, n) })
+	i, found := slices.BinarySearchFunc(records, head.Sequence, func(r *views.ChangeRecord, n int64) int {
+		return cmp.Compare(r.Status.Link.Sequence, n)
+	})
 	removed := i == len(records)
 	replaced := found && records[i].Status.Problem == "" && PositionOf(records[i]) != head
 	return removed || replaced
@@ -137,7 +145,8 @@ func bySequence(a, b *views.ChangeRecord) int {
 }
 
 func sameView(a, b *views.ChangeRecord) bool {
-	return a.Name == b.Name && a.Namespace == b.Namespace && a.Status.Link == b.Status.Link && equality.Semantic.DeepEqual(&a.Status.Change, &b.Status.Change)
+	return a.Name == b.Name && a.Namespace == b.Namespace && a.Status.Link == b.Status.Link &&
+		equality.Semantic.DeepEqual(&a.Status.Change, &b.Status.Change)
 }
 
 // VerifyChain checks that the results of OpenAt form one chain. last is the chain's head at an earlier verification,
@@ -200,7 +209,8 @@ func VerifyChain(fleet Fleet, chain views.Chain, records []*views.ChangeRecord, 
 	case last.Sequence > previous.Sequence:
 		report(last.Sequence, ReasonRecordsLost, "the chain now ends at record %d; it was truncated or restored from a backup", previous.Sequence)
 	case last.Sequence < pruned:
-		result.Unchecked = append(result.Unchecked, fmt.Sprintf("record %d of chain %s cannot be compared, because the records up to %d were pruned", last.Sequence, chain, pruned))
+		result.Unchecked = append(result.Unchecked,
+			fmt.Sprintf("record %d of chain %s cannot be compared, because the records up to %d were pruned", last.Sequence, chain, pruned))
 	case digestAtLast != "" && digestAtLast != last.Digest:
 		report(last.Sequence, ReasonRecordsLost, "it differs from the earlier head; the chain was rewritten or restored from a backup")
 	}

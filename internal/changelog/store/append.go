@@ -132,7 +132,8 @@ func (s *Store) extend(ctx context.Context, id chainID, cut record.Cut, changes 
 		changes = changes[len(added):]
 
 		// 3. Store it.
-		written, err := write(ctx, s.opts.Secrets, newSecret(id.segmentName(next.first), next.revision, id.fleet, partRecords, next.encode()))
+		written, err := write(ctx, s.opts.Secrets,
+			newSecret(id.segmentName(next.first), next.revision, id.fleet, partRecords, next.encode()))
 		if err != nil {
 			// The write may have been applied despite the error. The next load finds out.
 			s.unconfirmed[id] = added

@@ -114,14 +114,20 @@ func (s *Store) attachContent(ctx context.Context, f record.Fleet, change *views
 	}
 	if err := s.writeFrame(ctx, f, g, frame); err != nil {
 		delete(s.groups, f) // it may end in a partial frame
-		refused := apierrors.IsForbidden(err) || apierrors.IsInvalid(err) || apierrors.IsBadRequest(err) || apierrors.IsRequestEntityTooLargeError(err)
+		refused := apierrors.IsForbidden(err) || apierrors.IsInvalid(err) || apierrors.IsBadRequest(err) ||
+			apierrors.IsRequestEntityTooLargeError(err)
 		if !refused {
 			return err
 		}
 		change.NoContent = "a quota or a policy of the log's namespace refused the content"
 		return nil
 	}
-	change.Content = &views.RecordedContent{Checksum: content.Checksum, Digest: record.Digest(version), Group: g.id, Index: int32(len(g.versions))}
+	change.Content = &views.RecordedContent{
+		Checksum: content.Checksum,
+		Digest:   record.Digest(version),
+		Group:    g.id,
+		Index:    int32(len(g.versions)),
+	}
 	g.versions[key] = change.Content
 	g.bytes += len(frame)
 	g.newest = version

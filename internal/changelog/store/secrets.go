@@ -131,7 +131,9 @@ func write(ctx context.Context, secrets Secrets, secret *corev1.Secret) (written
 }
 
 func remove(ctx context.Context, secrets Secrets, name string, r revision) error {
-	err := secrets.Delete(ctx, name, metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &r.uid, ResourceVersion: &r.resourceVersion}})
+	err := secrets.Delete(ctx, name, metav1.DeleteOptions{
+		Preconditions: &metav1.Preconditions{UID: &r.uid, ResourceVersion: &r.resourceVersion},
+	})
 	if err != nil && !apierrors.IsNotFound(err) {
 		return fmt.Errorf("deleting Secret %s: %w", name, err)
 	}

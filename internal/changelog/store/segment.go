@@ -44,7 +44,11 @@ func parseSegment(m *metav1.ObjectMeta) (id chainID, first int64, ok bool) {
 	if len(words) != 4 {
 		return chainID{}, 0, false
 	}
-	id.fleet = record.Fleet{Namespace: m.Labels[labelNamespace], NamespaceUID: types.UID(m.Annotations[annotationNamespaceUID]), Template: m.Annotations[annotationTemplate]}
+	id.fleet = record.Fleet{
+		Namespace:    m.Labels[labelNamespace],
+		NamespaceUID: types.UID(m.Annotations[annotationNamespaceUID]),
+		Template:     m.Annotations[annotationTemplate],
+	}
 	id.name = views.Chain(words[2])
 	first, err := strconv.ParseInt(words[3], 10, 64)
 	return id, first, err == nil && first > 0 && slices.Contains(record.Chains, id.name) && id.segmentName(first) == m.Name
@@ -67,7 +71,8 @@ type storedRecord struct {
 
 func appendLine(text []byte, e views.Envelope) []byte {
 	signature := e.Signatures[0]
-	return fmt.Appendf(text, `{"payload":%s,"keyid":"%s","sig":"%s"}`+"\n", e.Payload, signature.Keyid, base64.StdEncoding.EncodeToString(signature.Sig))
+	return fmt.Appendf(text, `{"payload":%s,"keyid":"%s","sig":"%s"}`+"\n", e.Payload, signature.Keyid,
+		base64.StdEncoding.EncodeToString(signature.Sig))
 }
 
 // parseLine accepts only what appendLine writes, without the newline.

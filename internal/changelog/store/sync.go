@@ -40,7 +40,8 @@ func (s *Store) Sync(ctx context.Context) error {
 		// Without changes, extend writes only a pending Gap record or a change of key. Its error is only logged, because
 		// one chain that cannot be written must not make the others unreadable.
 		if err := s.extend(ctx, id, record.Cut{}); err != nil {
-			klog.FromContext(ctx).Error(err, "Recording a loss of records or a new key of the change log failed, will retry", "template", klog.KRef(id.fleet.Namespace, id.fleet.Template))
+			klog.FromContext(ctx).Error(err, "Recording a loss of records or a new key of the change log failed, will retry",
+				"template", klog.KRef(id.fleet.Namespace, id.fleet.Template))
 		}
 	}
 	return nil
@@ -80,7 +81,9 @@ func (s *Store) load(ctx context.Context) error {
 
 // readSegments returns the segments of each chain, and a problem for each segment that belongs to no chain.
 // It fetches only the Secrets that have changed, or all of them if the keys have.
-func (s *Store) readSegments(ctx context.Context, secrets []metav1.PartialObjectMetadata, keys record.Keys) (map[chainID][]*segment, []record.Problem, error) {
+func (s *Store) readSegments(
+	ctx context.Context, secrets []metav1.PartialObjectMetadata, keys record.Keys,
+) (map[chainID][]*segment, []record.Problem, error) {
 	sameKeys := slices.Equal(keys.IDs(), s.keys.IDs())
 	known := map[revision]*segment{}
 	found := map[chainID][]*segment{}
@@ -98,7 +101,10 @@ func (s *Store) readSegments(ctx context.Context, secrets []metav1.PartialObject
 		}
 		id, first, ok := parseSegment(m)
 		if !ok {
-			strays = append(strays, record.Problem{Reason: record.ReasonInvalid, Message: fmt.Sprintf("the labels and annotations of Secret %s do not match its name", m.Name)})
+			strays = append(strays, record.Problem{
+				Reason:  record.ReasonInvalid,
+				Message: fmt.Sprintf("the labels and annotations of Secret %s do not match its name", m.Name),
+			})
 			continue
 		}
 		segment := known[revisionOf(m)]

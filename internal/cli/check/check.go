@@ -63,7 +63,12 @@ func Run(ctx context.Context, c *cli.Cluster) (problems []string, err error) {
 		add("not reachable", unavailableReason(ctx, c, err), advise(ctx, c, describeAPIServer))
 	}
 
-	permitted, err := c.IsPermitted(ctx, cli.Permission{Verb: "list", Group: views.GroupName, Resource: cli.CheckpointViews, Namespace: c.Namespace})
+	permitted, err := c.IsPermitted(ctx, cli.Permission{
+		Verb:      "list",
+		Group:     views.GroupName,
+		Resource:  cli.CheckpointViews,
+		Namespace: c.Namespace,
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -107,7 +107,9 @@ func (x *index) addLibrary(withoutSecrets bool) {
 		x.tlsNames.Add(name+" for "+host, value.Shown, value.Exact)
 		routes := x.byHost[host]
 		if strings.HasPrefix(host, "*.") {
-			routes = slices.DeleteFunc(slices.Clone(covered[host]), func(r *rows.DescribedRoute) bool { return r.Host != host && skip(r.Host) })
+			routes = slices.DeleteFunc(slices.Clone(covered[host]), func(r *rows.DescribedRoute) bool {
+				return r.Host != host && skip(r.Host)
+			})
 		}
 		if len(routes) == 0 {
 			x.Fleet.Add(name+" for "+host, value.Shown, value.Exact)

@@ -28,7 +28,11 @@ type Side struct {
 
 // Of returns the output of a checkpoint, whose lines are printed as they are.
 func Of(r *content.Restored) *Side {
-	o := &Side{Files: map[string][]byte{plan.ConfigPath: r.Output.Configuration}, Versions: map[string]string{}, Fingerprints: r.Fingerprints}
+	o := &Side{
+		Files:        map[string][]byte{plan.ConfigPath: r.Output.Configuration},
+		Versions:     map[string]string{},
+		Fingerprints: r.Fingerprints,
+	}
 	for _, a := range r.Output.Artifacts {
 		if path := cmp.Or(a.RuntimePath, a.Path); content.IsSensitive(&a) {
 			o.Versions[path] = string(a.Content)

@@ -233,7 +233,9 @@ func fetchOutput(ctx context.Context, c *cli.Cluster, v *views.RetainedCheckpoin
 		output.ConfigurationPath = v.Status.Configuration.Path
 	}
 	for _, a := range inventory.UnpackedFiles(v) {
-		artifact := checkpoint.Artifact{Descriptor: checkpoint.Descriptor{Family: checkpoint.ParseFamily(string(a.Family)), Name: a.Name, Path: a.Path}}
+		artifact := checkpoint.Artifact{
+			Descriptor: checkpoint.Descriptor{Family: checkpoint.ParseFamily(string(a.Family)), Name: a.Name, Path: a.Path},
+		}
 		if checkpoint.IsContentViewable(string(a.Family)) {
 			artifact.Content, err = fetchViewable(ctx, c, v, a.Path)
 		} else {

@@ -93,7 +93,8 @@ func (r *run) describeRejection(ctx context.Context, rejected *rendering, verdic
 	}
 	message += rejected.renderer.Redactor(rejected.output)(verdict.Message)
 	if verdict.File == plan.ConfigPath {
-		location, ok := rejected.renderer.Locate(ctx, rejected.snapshot, rejected.output.Configuration, verdict.Line, render.Options{Owners: r.owners})
+		location, ok := rejected.renderer.Locate(ctx, rejected.snapshot, rejected.output.Configuration, verdict.Line,
+			render.Options{Owners: r.owners})
 		if ok {
 			message += fmt.Sprintf(" (from %s)", location)
 		}

@@ -77,7 +77,10 @@ func (r *run) readWatch(ctx context.Context, w watch, into map[objectID]*object)
 	}
 	kind := w.resource.GroupVersion().WithKind(described.Kind)
 	for _, namespace := range namespaces {
-		objects, err := r.list(ctx, kind, w.Resources, namespace, metav1.ListOptions{LabelSelector: w.LabelSelector, FieldSelector: w.FieldSelector})
+		objects, err := r.list(ctx, kind, w.Resources, namespace, metav1.ListOptions{
+			LabelSelector: w.LabelSelector,
+			FieldSelector: w.FieldSelector,
+		})
 		if err != nil {
 			return err
 		}
@@ -88,7 +91,9 @@ func (r *run) readWatch(ctx context.Context, w watch, into map[objectID]*object)
 	return nil
 }
 
-func (r *run) list(ctx context.Context, kind schema.GroupVersionKind, resource, namespace string, options metav1.ListOptions) ([]*object, error) {
+func (r *run) list(
+	ctx context.Context, kind schema.GroupVersionKind, resource, namespace string, options metav1.ListOptions,
+) ([]*object, error) {
 	items, err := r.Cluster.ListSelected(ctx, kind.GroupVersion(), namespace, resource, options)
 	if err != nil {
 		return nil, fmt.Errorf("listing %s: %w", resource, err)

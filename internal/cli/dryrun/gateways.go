@@ -105,7 +105,8 @@ func (r *run) checkAttachment(before, after *rendering) {
 			continue
 		}
 
-		r.report.Warn("routes that are detached from a listener", fmt.Sprintf("%s: %s", route.Object(), textutil.List(sets.List(lost), maxListed)))
+		r.report.Warn("routes that are detached from a listener",
+			fmt.Sprintf("%s: %s", route.Object(), textutil.List(sets.List(lost), maxListed)))
 		if !graphAfter.Has(route) { // otherwise it has a problem, unless it keeps a listener
 			r.fail(route.Object().String() + " would not be served, because the fleet would have none of its Gateways")
 		}
@@ -127,7 +128,8 @@ func (r *rendering) allProblems() []model.Problem {
 			// A listener that is not served has no stand-in for its Secret, so the other conditions can mislead.
 			c := meta.FindStatusCondition(listener.Conditions, "Programmed")
 			if c.Status == metav1.ConditionFalse {
-				all = append(all, model.NewProblem(model.Origin{Object: name}, model.Reason(c.Reason), "listener %s: %s", listener.Name, c.Message))
+				all = append(all,
+					model.NewProblem(model.Origin{Object: name}, model.Reason(c.Reason), "listener %s: %s", listener.Name, c.Message))
 			}
 		}
 	}

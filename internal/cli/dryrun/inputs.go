@@ -223,7 +223,8 @@ func defaultSecretsOf(template *v1alpha1.HAProxyTemplateConfig) [2]model.Object 
 func (r *run) noteIgnoredFiles(template objectID) {
 	versions := map[string][]string{} // the watched apiVersions, by kind
 	for resource, described := range r.resources {
-		versions[described.Kind] = append(versions[described.Kind], canonicalKind(resource.GroupVersion().WithKind(described.Kind)).GroupVersion().String())
+		versions[described.Kind] = append(versions[described.Kind],
+			canonicalKind(resource.GroupVersion().WithKind(described.Kind)).GroupVersion().String())
 	}
 	for _, o := range r.Files.Objects {
 		id := idOf(o)

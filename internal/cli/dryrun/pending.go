@@ -100,7 +100,8 @@ func (r *run) servesFallback(ctx context.Context) bool {
 // warnOfGate predicts the gate's verdict on resuming. After a pause, only the removals by a new template count. After a
 // rollback all do, because the controller cannot tell them from deleted Ingresses.
 func (r *run) warnOfGate(pending *rendering) {
-	excess := contents.ExcessRemovals(r.tableOf(r.served), r.tableOf(pending.output), pending.NamesWithoutCertificate, pending.maxRemovedPercent())
+	excess := contents.ExcessRemovals(r.tableOf(r.served), r.tableOf(pending.output), pending.NamesWithoutCertificate,
+		pending.maxRemovedPercent())
 	if excess == nil {
 		return
 	}

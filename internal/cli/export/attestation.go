@@ -65,7 +65,8 @@ func (x *Export) Attest(ctx context.Context, c *cli.Cluster) error {
 		sums = fmt.Appendf(sums, "%s  %s\n", record.Digest(x.contents[name]), name)
 	}
 	v := x.checkpoint.View
-	raw, err := cli.BodyOf(c.Subresource(v.Namespace, cli.CheckpointViews, v.Name, "attestation").Param("subject", record.Digest(sums)).MaxRetries(cli.AggregatedRetries).Do(ctx))
+	raw, err := cli.BodyOf(c.Subresource(v.Namespace, cli.CheckpointViews, v.Name, "attestation").Param("subject",
+		record.Digest(sums)).MaxRetries(cli.AggregatedRetries).Do(ctx))
 	if err != nil {
 		return err
 	}
@@ -206,7 +207,8 @@ func verifyTree(in *cli.Input, t *rawinput.Tree, keys record.Keys) (*cli.Report,
 		severity = checkpoint.Note
 		c.Verdict.Findings = slices.DeleteFunc(c.Verdict.Findings, func(f checkpoint.Finding) bool { return f.State == checkpoint.Unknown })
 	}
-	r.AddNotice("", severity, reasonAttested, "the export is unchanged since %s, when the API server's verdict was %s", display.FormatTime(a.Time), display.Printable(a.Reason))
+	r.AddNotice("", severity, reasonAttested, "the export is unchanged since %s, when the API server's verdict was %s",
+		display.FormatTime(a.Time), display.Printable(a.Reason))
 	for _, l := range history.LogsIn(in, "") {
 		for _, p := range record.Verify(keys, l.Records, nil).Problems {
 			r.AddNotice("", checkpoint.Damaged, checkpoint.Reason(p.Reason), "change log: %s", display.Printable(p.String()))

@@ -67,7 +67,11 @@ func New(report *cli.Report, settings Settings) (*Export, error) {
 	name := selected.View.Status.StoredName
 	namespace := selected.View.Namespace
 	x := &Export{
-		state: verdict.State, contents: map[string][]byte{}, report: report, checkpoint: selected, cfg: report.Input.CheckpointIn(namespace, name),
+		state:      verdict.State,
+		contents:   map[string][]byte{},
+		report:     report,
+		checkpoint: selected,
+		cfg:        report.Input.CheckpointIn(namespace, name),
 		Manifest: cli.ExportManifest{
 			Format: cli.ExportFormat, ExportedAt: settings.Now.UTC(), ExportedBy: settings.Version, FromCluster: report.Input.Live,
 			Secrets: settings.Secrets, Namespace: namespace, Checkpoint: name,
@@ -163,7 +167,11 @@ func (x *Export) addObjects() error {
 	}
 	x.leaveOut("other checkpoints of the template", "an export contains only one checkpoint")
 	var err error
-	x.contents[cli.ExportObjectsFile], err = display.MarshalPrintable(map[string]any{"apiVersion": "v1", "kind": "List", "items": items}, "  ")
+	x.contents[cli.ExportObjectsFile], err = display.MarshalPrintable(map[string]any{
+		"apiVersion": "v1",
+		"kind":       "List",
+		"items":      items,
+	}, "  ")
 	return err
 }
 

@@ -151,6 +151,7 @@ func (x *Export) PrintSummary(out, errOut io.Writer, to string) error {
 	if _, err := io.WriteString(errOut, left.String()); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(out, "exported %s to %s: %d files, %s\n", display.Printable(cli.DisplayName(x.checkpoint.View)), display.Printable(to), len(x.contents), x.state)
+	_, err := fmt.Fprintf(out, "exported %s to %s: %d files, %s\n", display.Printable(cli.DisplayName(x.checkpoint.View)),
+		display.Printable(to), len(x.contents), x.state)
 	return err
 }

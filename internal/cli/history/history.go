@@ -200,7 +200,8 @@ func verifyLog(l *Log, text *strings.Builder, keys record.Keys, last record.Head
 			display.Wrap(text, "gap", display.Printable(describeGap(r.Status.Gap)+": "+r.Status.Reason))
 		}
 		if r.Status.Type == views.ChangePruned && r.Status.Reason != "" {
-			display.Wrap(text, "pruned", display.Printable(display.FormatTime(r.Status.Time.Time)+": "+r.Status.Reason+": "+r.Status.Summary))
+			display.Wrap(text, "pruned",
+				display.Printable(display.FormatTime(r.Status.Time.Time)+": "+r.Status.Reason+": "+r.Status.Summary))
 		}
 	}
 	result := cli.ResultVerified
@@ -211,7 +212,9 @@ func verifyLog(l *Log, text *strings.Builder, keys record.Keys, last record.Head
 	// Report the losses of records since the last audit. Print the head anyway, so that the next audit can begin after them.
 	for _, r := range checked.Records {
 		if link := r.Status.Link; reportsLostRecords(r) && link.Sequence > last[link.Chain].Sequence {
-			display.Wrap(text, "damaged", display.Printable(fmt.Sprintf("records were removed from the %s chain before %s", link.Chain, display.FormatTime(r.Status.Time.Time))))
+			display.Wrap(text, "damaged",
+				display.Printable(fmt.Sprintf("records were removed from the %s chain before %s", link.Chain,
+					display.FormatTime(r.Status.Time.Time))))
 			result = cli.ResultDamaged
 		}
 	}

@@ -79,7 +79,9 @@ func mayConcern(s *views.ChangeRecordStatus, selected string) bool {
 		}
 		return o.Kind == "Namespace" && o.Name == namespace
 	})
-	isWeakened := slices.ContainsFunc(r.Weakened, func(w views.WeakenedIngress) bool { return isWanted(model.ParseRowName(r.Namespace, w.Name)) })
+	isWeakened := slices.ContainsFunc(r.Weakened, func(w views.WeakenedIngress) bool {
+		return isWanted(model.ParseRowName(r.Namespace, w.Name))
+	})
 	return isCause || isWeakened
 }
 

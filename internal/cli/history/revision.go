@@ -133,7 +133,8 @@ func revisionAt(l *Log, at, now time.Time) (*Revision, error) {
 	case next.Status.Reported != nil && at.Sub(next.Status.Reported.Time.Time) > time.Second:
 		// The next change was recorded after the requested time, but the controller made it earlier.
 		reported := next.Status.Reported.Time.Time
-		text := fmt.Sprintf("the controller reports that the next change, %s, had already happened at %s", display.Printable(next.Name), display.FormatTime(reported))
+		text := fmt.Sprintf("the controller reports that the next change, %s, had already happened at %s", display.Printable(next.Name),
+			display.FormatTime(reported))
 		if isInGap(l, at) {
 			return nil, fmt.Errorf("the change log of %s has a gap at %s, and %s; select a record by its name", l, display.FormatTime(at), text)
 		}
@@ -173,7 +174,9 @@ func reportsLostRecords(r *views.ChangeRecord) bool {
 // deploymentsAround returns the last Deployed record up to a time, and the next one if there is
 // one. It returns an error if a record between them is missing or has failed verification.
 func deploymentsAround(l *Log, at time.Time) (current, next *views.ChangeRecord, err error) {
-	chain := slices.DeleteFunc(slices.Clone(l.Records), func(r *views.ChangeRecord) bool { return r.Status.Link.Chain != views.ChainDeployments })
+	chain := slices.DeleteFunc(slices.Clone(l.Records), func(r *views.ChangeRecord) bool {
+		return r.Status.Link.Chain != views.ChainDeployments
+	})
 	slices.SortFunc(chain, compareLinks)
 	broken := false // whether the chain is damaged after current
 	for i, r := range chain {
@@ -194,7 +197,8 @@ func deploymentsAround(l *Log, at time.Time) (current, next *views.ChangeRecord,
 	case broken:
 		return nil, nil, fmt.Errorf("the change log of %s is damaged around %s; run history --verify for details", l, display.FormatTime(at))
 	case current == nil && len(chain) > 0 && chain[len(chain)-1].Status.Link.Pruned > 0:
-		return nil, nil, fmt.Errorf("the deployments of %s before %s were pruned from the change log", l, display.FormatTime(cmp.Or(next, chain[0]).Status.Time.Time))
+		return nil, nil, fmt.Errorf("the deployments of %s before %s were pruned from the change log", l,
+			display.FormatTime(cmp.Or(next, chain[0]).Status.Time.Time))
 	case current == nil && next != nil:
 		return nil, nil, fmt.Errorf("the change log of %s has no deployment at or before %s; the first is at %s",
 			l, display.FormatTime(at), display.FormatTime(next.Status.Time.Time))
@@ -226,7 +230,8 @@ func DiffRevisions(from, to *Revision) string {
 	for _, path := range cli.KeysOf(was.Files, is.Files) {
 		before := rows.WithoutValues(path, was.Files[path])
 		after := rows.WithoutValues(path, is.Files[path])
-		out.WriteString(udiff.Unified(display.Printable(from.Record.Name)+":"+path, display.Printable(to.Record.Name)+":"+path, before, after))
+		out.WriteString(udiff.Unified(display.Printable(from.Record.Name)+":"+path, display.Printable(to.Record.Name)+":"+path, before,
+			after))
 	}
 	return diff.WithPatch(compare.Outputs(from.Output(), to.Output()), out.String())
 }

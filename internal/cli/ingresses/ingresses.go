@@ -48,7 +48,8 @@ func fromCheckpoints(r *cli.Report) (all []cli.ServedObject, omitted error) {
 	for _, intent := range r.Intents {
 		entries, err := entriesOf(r, intent)
 		if err != nil {
-			omitted = errors.Join(omitted, fmt.Errorf("fleet %s/%s: %w", display.Printable(intent.Namespace), display.Printable(intent.Name), err))
+			omitted = errors.Join(omitted,
+				fmt.Errorf("fleet %s/%s: %w", display.Printable(intent.Namespace), display.Printable(intent.Name), err))
 		}
 		for _, e := range entries {
 			e.Status.Namespace = intent.Namespace
@@ -145,7 +146,8 @@ func MayExpireBy(v *views.ServedIngress, t time.Time) bool {
 		return true
 	}
 	return slices.ContainsFunc(v.Status.Fleets, func(f views.IngressFleet) bool {
-		return f.State == views.IngressUnknown || slices.ContainsFunc(f.Problems, func(p views.IngressProblem) bool { return p.Reason == served.CertificateUnread.Reason })
+		return f.State == views.IngressUnknown ||
+			slices.ContainsFunc(f.Problems, func(p views.IngressProblem) bool { return p.Reason == served.CertificateUnread.Reason })
 	})
 }
 

@@ -227,7 +227,9 @@ func (c *Command) write(ctx context.Context, seen *fleet, value string, dryRun b
 		if held, known := f.heldInputs(); known && value != "" {
 			annotations[v1alpha1.AnnotationPinHeld] = strings.Join(held, "\n")
 		}
-		patch, err := json.Marshal(map[string]any{"metadata": map[string]any{"resourceVersion": f.template.GetResourceVersion(), "annotations": annotations}})
+		patch, err := json.Marshal(map[string]any{
+			"metadata": map[string]any{"resourceVersion": f.template.GetResourceVersion(), "annotations": annotations},
+		})
 		if err != nil {
 			return fmt.Errorf("encoding the patch: %w", err)
 		}

@@ -228,7 +228,8 @@ func (e *effects) warnOfMissingServices(ctx context.Context, cluster *cli.Cluste
 	for _, backend := range slices.Sorted(maps.Keys(references)) {
 		if r := references[backend]; !existing.Has([3]string{r.Namespace, r.Service, r.Port}) {
 			users := cmp.Or(e.UsersOf(backend), "backend "+backend)
-			e.Warn("routes that get 503 from missing Services or ports", fmt.Sprintf("Service %s/%s:%s: %s", r.Namespace, r.Service, r.Port, users))
+			e.Warn("routes that get 503 from missing Services or ports",
+				fmt.Sprintf("Service %s/%s:%s: %s", r.Namespace, r.Service, r.Port, users))
 		}
 	}
 	return nil

@@ -118,7 +118,8 @@ func (c *Command) selectFleet(ctx context.Context, report *cli.Report) (*fleet, 
 		others := cmp.Or(textutil.List(c.Cluster.TemplatesInAllNamespaces(ctx), maxLines), "none")
 		return nil, fmt.Errorf("namespace %s has no matching HAProxyTemplateConfig; check -n and --template (visible templates: %s)", c.Cluster.Namespace, others)
 	case len(names) > 1:
-		return nil, fmt.Errorf("namespace %s has several templates; choose one with --template: %s", c.Cluster.Namespace, strings.Join(names, ", "))
+		return nil, fmt.Errorf("namespace %s has several templates; choose one with --template: %s", c.Cluster.Namespace,
+			strings.Join(names, ", "))
 	case f.intent.Status.Controller == views.ControllerHAPTIC:
 		return nil, fmt.Errorf("%s is managed by HAPTIC, which ignores pins; undo the change in the cluster instead", f)
 	}
@@ -144,7 +145,9 @@ func (f *fleet) now() time.Time { return f.report.Input.TimeOf(f.intent.Namespac
 
 // promoted returns the checkpoints that have a pointer, newest first.
 func (f *fleet) promoted() []*views.RetainedCheckpoint {
-	return slices.DeleteFunc(f.report.CheckpointsOf(f.intent), func(v *views.RetainedCheckpoint) bool { return v.Status.Position == views.PositionUnpromoted })
+	return slices.DeleteFunc(f.report.CheckpointsOf(f.intent), func(v *views.RetainedCheckpoint) bool {
+		return v.Status.Position == views.PositionUnpromoted
+	})
 }
 
 func (f *fleet) isIntended(v *views.RetainedCheckpoint) bool {

@@ -89,7 +89,8 @@ func readConfigMaps(ctx context.Context, c *cli.Cluster, request *Request, in *I
 		err = skipForbidden(in, listInto(ctx, c, everywhere, corev1.SchemeGroupVersion, "configmaps", &in.ConfigMaps), "ConfigMaps")
 	}
 	for _, name := range configMaps {
-		err = errors.Join(err, skipForbidden(in, getInto(ctx, c, "configmaps", name, &in.ConfigMaps), "the ConfigMaps of namespace "+name.Namespace))
+		err = errors.Join(err,
+			skipForbidden(in, getInto(ctx, c, "configmaps", name, &in.ConfigMaps), "the ConfigMaps of namespace "+name.Namespace))
 	}
 	for _, name := range in.MissingConfigMaps(request) {
 		err = errors.Join(err, skipForbidden(in, getInto(ctx, c, "configmaps", name, &in.ConfigMaps), name.String()))
@@ -99,7 +100,9 @@ func readConfigMaps(ctx context.Context, c *cli.Cluster, request *Request, in *I
 
 // readSecrets reads the Secrets among the dependencies. It returns those that it has read or found not to exist.
 // It skips a namespace after one denial, to avoid filling the audit log.
-func readSecrets(ctx context.Context, c *cli.Cluster, request *Request, dependencies []routes.Dependency, in *Input) (sets.Set[model.Object], error) {
+func readSecrets(
+	ctx context.Context, c *cli.Cluster, request *Request, dependencies []routes.Dependency, in *Input,
+) (sets.Set[model.Object], error) {
 	lookedUp := sets.New[model.Object]()
 	denied := sets.New[string]()
 	for _, d := range dependencies {
@@ -120,7 +123,9 @@ func readSecrets(ctx context.Context, c *cli.Cluster, request *Request, dependen
 	return lookedUp, nil
 }
 
-func listInto[T any](ctx context.Context, c *cli.Cluster, namespace string, version schema.GroupVersion, resource string, into *[]*T) error {
+func listInto[T any](
+	ctx context.Context, c *cli.Cluster, namespace string, version schema.GroupVersion, resource string, into *[]*T,
+) error {
 	items, err := c.ListRaw(ctx, version, namespace, resource)
 	for i := 0; err == nil && i < len(items); i++ {
 		err = decodeInto(items[i], into)

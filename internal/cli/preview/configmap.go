@@ -47,12 +47,23 @@ var globalSettings = []globalSetting{
 		},
 	},
 	{
-		keys: "global-auth-snippet global-auth-response-headers global-auth-method", protects: true, fix: "correct it and global-auth-url, and repeat the preview",
+		keys:     "global-auth-snippet global-auth-response-headers global-auth-method",
+		protects: true,
+		fix:      "correct it and global-auth-url, and repeat the preview",
 	},
 	{keys: "denylist-source-range force-ssl-redirect", harmless: off, protects: true, isOverridden: hasAnnotation, fix: sameAnnotation},
 	{keys: "block-cidrs block-user-agents block-referers", protects: true, fix: "deny these requests in spec.ingress.requestRules"},
-	{keys: "enable-modsecurity enable-owasp-modsecurity-crs", harmless: off, protects: true, fix: "put a web application firewall in front of the fleet"},
-	{keys: "http-snippet server-snippet location-snippet plugins", protects: true, fix: "review it, and move its access rules to spec.ingress.requestRules"},
+	{
+		keys:     "enable-modsecurity enable-owasp-modsecurity-crs",
+		harmless: off,
+		protects: true,
+		fix:      "put a web application firewall in front of the fleet",
+	},
+	{
+		keys:     "http-snippet server-snippet location-snippet plugins",
+		protects: true,
+		fix:      "review it, and move its access rules to spec.ingress.requestRules",
+	},
 	{keys: "proxy-body-size " + keyRequestBuffering, harmless: off, isOverridden: hasAnnotation, fix: sameAnnotation},
 	{keys: "proxy-read-timeout proxy-send-timeout", harmless: []string{"60"}, isOverridden: hasAnnotation, fix: sameAnnotation},
 	{keys: "app-root upstream-hash-by", isOverridden: hasAnnotation, fix: sameAnnotation},
@@ -62,8 +73,16 @@ var globalSettings = []globalSetting{
 	{keys: "ssl-redirect", harmless: []string{"true"}, fix: sameAnnotation},
 	{keys: "hsts hsts-preload", harmless: off, fix: "set spec.ingress.tls.hsts"},
 	{keys: "add-headers proxy-set-headers hide-headers", fix: "include the ConfigMap that it names in the input, or set the supported headers in spec.ingress.defaults, within the limits of a header snippet"},
-	{keys: "ssl-protocols ssl-ciphers ssl-ecdh-curve", harmless: []string{"tlsv1.2 tlsv1.3", "auto"}, fix: "set versions and ciphers in spec.ingress.tls; other TLS options need a custom template"},
-	{keys: "limit-req-status-code limit-conn-status-code", harmless: []string{"503"}, fix: "choose one spec.ingress.traffic.rateLimitStatus"},
+	{
+		keys:     "ssl-protocols ssl-ciphers ssl-ecdh-curve",
+		harmless: []string{"tlsv1.2 tlsv1.3", "auto"},
+		fix:      "set versions and ciphers in spec.ingress.tls; other TLS options need a custom template",
+	},
+	{
+		keys:     "limit-req-status-code limit-conn-status-code",
+		harmless: []string{"503"},
+		fix:      "choose one spec.ingress.traffic.rateLimitStatus",
+	},
 	{keys: keyCustomErrors + " " + keyDisableErrors, harmless: off, fix: sameAnnotation},
 	{keys: "keep-alive", harmless: []string{"65"}, fix: "set spec.ingress.limits.keepAliveSeconds to a number from 1 to 99999"},
 	{keys: headerSizeKeys},
@@ -73,8 +92,17 @@ var globalSettings = []globalSetting{
 	{keys: "use-geoip use-geoip2 enable-opentelemetry main-snippet", harmless: off, unnoticed: true, fix: noSuchSetting},
 	{keys: keyFullChain, harmless: off, fix: readChain + ", and remove the key"},
 	{keys: "global-auth-signin global-auth-signin-redirect-param global-auth-request-redirect", fix: "correct it and global-auth-url, and repeat the preview"},
-	{keys: "no-auth-locations no-tls-redirect-locations", harmless: []string{"/.well-known/acme-challenge"}, fix: "give these paths an Ingress of their own"},
-	{keys: "limit-rate proxy-redirect-from proxy-cookie-domain proxy-cookie-path", harmless: off, isOverridden: hasAnnotation, fix: noSuchSetting},
+	{
+		keys:     "no-auth-locations no-tls-redirect-locations",
+		harmless: []string{"/.well-known/acme-challenge"},
+		fix:      "give these paths an Ingress of their own",
+	},
+	{
+		keys:         "limit-rate proxy-redirect-from proxy-cookie-domain proxy-cookie-path",
+		harmless:     off,
+		isOverridden: hasAnnotation,
+		fix:          noSuchSetting,
+	},
 	{keys: "service-upstream stream-snippet proxy-add-original-uri-header", harmless: off, fix: noSuchSetting},
 }
 
@@ -207,7 +235,9 @@ func (p *preview) noteOmitted(key string, s *globalSetting) {
 // reportSetting reports a key once for the fleet. If annotations can replace a protection, only some Ingresses lose it,
 // so it is also reported on those.
 func (p *preview) reportSetting(c *corev1.ConfigMap, key string, s *globalSetting) {
-	f := Finding{differsIf(!s.unnoticed), findingSetting, fmt.Sprintf("%s sets %s, which the fleet's settings lack", configMapObject(c), key), s.fix}
+	f := Finding{
+		differsIf(!s.unnoticed), findingSetting, fmt.Sprintf("%s sets %s, which the fleet's settings lack", configMapObject(c), key), s.fix,
+	}
 	if s.protects {
 		f.Reason = findingProtection
 		f.Message += ", so any protection in it would be lost"

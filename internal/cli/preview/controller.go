@@ -55,11 +55,14 @@ func (in *Input) controllers(r *Request) (out []map[string]string) {
 	for _, w := range in.Workloads {
 		flags := w.flags()
 		serves := func(class string) bool {
-			at := slices.IndexFunc(in.Classes, func(c *networkingv1.IngressClass) bool { return c.Name == class && c.Spec.Controller != "" })
+			at := slices.IndexFunc(in.Classes, func(c *networkingv1.IngressClass) bool {
+				return c.Name == class && c.Spec.Controller != ""
+			})
 			if at < 0 {
 				return true // the controller of the class is unknown, so it could be any installation
 			}
-			return cmp.Or(flags["--ingress-class"], "nginx") == class || cmp.Or(flags["--controller-class"], "k8s.io/ingress-nginx") == in.Classes[at].Spec.Controller
+			return cmp.Or(flags["--ingress-class"], "nginx") == class ||
+				cmp.Or(flags["--controller-class"], "k8s.io/ingress-nginx") == in.Classes[at].Spec.Controller
 		}
 		if flags != nil && slices.ContainsFunc(options.Classes(), serves) {
 			out = append(out, flags)
@@ -107,7 +110,9 @@ func (p *preview) compareController() {
 		p.compareFlags(flags)
 		p.checkPublishedService(flags)
 	}
-	p.reportClassless(slices.ContainsFunc(p.controllers, func(flags map[string]string) bool { return isTrue(flags["--watch-ingress-without-class"]) }))
+	p.reportClassless(slices.ContainsFunc(p.controllers, func(flags map[string]string) bool {
+		return isTrue(flags["--watch-ingress-without-class"])
+	}))
 
 	configMaps := p.findConfigMaps()
 	p.noteBodyLimits(configMaps)
@@ -119,16 +124,22 @@ func (p *preview) compareController() {
 		p.compareConfigMap(c)
 		bufferSize = cmp.Or(bufferSize, c.Data["proxy-buffer-size"])
 	}
-	p.compareAuthBuffers(bufferSize, slices.ContainsFunc(configMaps, func(c *corev1.ConfigMap) bool { return c.Data["global-auth-url"] != "" }))
+	p.compareAuthBuffers(bufferSize, slices.ContainsFunc(configMaps, func(c *corev1.ConfigMap) bool {
+		return c.Data["global-auth-url"] != ""
+	}))
 }
 
 // findConfigMaps returns the ConfigMaps that the workloads of ingress-nginx name or, failing that, the likely ones.
 // It notes in the report if one is missing.
 func (p *preview) findConfigMaps() []*corev1.ConfigMap {
 	named := p.in.ConfigMapNames(&p.Request)
-	configMaps := slices.DeleteFunc(slices.Clone(p.in.ConfigMaps), func(c *corev1.ConfigMap) bool { return !slices.Contains(named, configMapObject(c)) })
+	configMaps := slices.DeleteFunc(slices.Clone(p.in.ConfigMaps), func(c *corev1.ConfigMap) bool {
+		return !slices.Contains(named, configMapObject(c))
+	})
 	if len(configMaps) == 0 {
-		configMaps = slices.DeleteFunc(slices.Clone(p.in.ConfigMaps), func(c *corev1.ConfigMap) bool { return !mayConfigureIngressNginx(c) })
+		configMaps = slices.DeleteFunc(slices.Clone(p.in.ConfigMaps), func(c *corev1.ConfigMap) bool {
+			return !mayConfigureIngressNginx(c)
+		})
 	}
 	if len(configMaps) < max(1, len(named)) {
 		p.notChecked("the ConfigMap of ingress-nginx, because it was not found; a source list or authentication in it would be lost")
@@ -151,7 +162,11 @@ func (p *preview) compareFlags(flags map[string]string) {
 		p.suggested["tls.defaultCertificate"] = map[string]any{"namespace": namespace, "name": name}
 	}
 	if namespace, name, ok := strings.Cut(flags["--default-backend-service"], "/"); ok && p.options.DefaultBackend.Name == "" {
-		p.suggested["traffic.defaultBackend"] = map[string]any{"namespace": namespace, "service": name, "port": p.firstPort(namespace, name)}
+		p.suggested["traffic.defaultBackend"] = map[string]any{
+			"namespace": namespace,
+			"service":   name,
+			"port":      p.firstPort(namespace, name),
+		}
 	}
 	isEmpty := func(flag string) bool {
 		entries := p.in.entriesOf(flags[flag])
@@ -177,7 +192,10 @@ func (p *preview) compareFlags(flags map[string]string) {
 	} {
 		if flags[flag.name] != "" && !flag.handled {
 			isNoticeable := flag.name != "--watch-namespace" || slices.ContainsFunc(p.ingresses, isUnwatched)
-			p.addGlobal(Finding{differsIf(isNoticeable), findingSetting, fmt.Sprintf("ingress-nginx runs with %s=%s", flag.name, flags[flag.name]), flag.fix})
+			p.addGlobal(Finding{
+				differsIf(isNoticeable), findingSetting, fmt.Sprintf("ingress-nginx runs with %s=%s", flag.name, flags[flag.name]),
+				flag.fix,
+			})
 		}
 	}
 }

@@ -94,7 +94,10 @@ var forwardsChain = regexp.MustCompile(`(?im)^[^#\n]*_set_header[\s"']+x-forward
 func (p *preview) checkForwardedFor() {
 	for _, i := range p.ingresses {
 		if trustsProxies(&p.options) && forwardsChain.MatchString(annotation(i, "configuration-snippet")) {
-			p.resultOf(i).add(Finding{Differs, findingForwardedFor, "configuration-snippet passes on the chain of addresses, like " + keyFullChain, readChain + ", and remove the directive"})
+			p.resultOf(i).add(Finding{
+				Differs, findingForwardedFor, "configuration-snippet passes on the chain of addresses, like " + keyFullChain,
+				readChain + ", and remove the directive",
+			})
 		}
 	}
 }
@@ -153,7 +156,10 @@ func (p *preview) checkExternalNames() {
 		address, _ := netip.ParseAddr(name) // the zero address is not private
 		isPrivate := address.IsPrivate() || privateName.MatchString(name)
 		if strings.HasSuffix(name, ".svc") {
-			result.add(Finding{Refused, findingExternalName, fmt.Sprintf("%s has a name that needs a DNS search domain", d.Object), "append the cluster's domain, such as .cluster.local"})
+			result.add(Finding{
+				Refused, findingExternalName, fmt.Sprintf("%s has a name that needs a DNS search domain", d.Object),
+				"append the cluster's domain, such as .cluster.local",
+			})
 		}
 
 		f := Finding{Works, findingExternalName, fmt.Sprintf("%s must resolve to an address that spec.ingress.tenants.externalNames allows, which was not checked", d.Object), ""}
@@ -181,7 +187,8 @@ func (p *preview) checkTopology() {
 	prefersNearby := map[model.Object]bool{}
 	for _, s := range p.in.Services {
 		mode := cmp.Or(s.Annotations[corev1.DeprecatedAnnotationTopologyAwareHints], s.Annotations[corev1.AnnotationTopologyMode])
-		prefersNearby[model.Object{Kind: "Service", Namespace: s.Namespace, Name: s.Name}] = s.Spec.TrafficDistribution != nil || strings.EqualFold(mode, "auto")
+		prefersNearby[model.Object{Kind: "Service", Namespace: s.Namespace, Name: s.Name}] = s.Spec.TrafficDistribution != nil ||
+			strings.EqualFold(mode, "auto")
 	}
 	for r := range p.decision.Fleet.Routes {
 		primary := model.Split{From: r.From, Backend: r.Action.Backend}

@@ -45,7 +45,11 @@ type manifestReader struct {
 
 // ReadFiles reads the objects that a preview needs. Documents that it must skip are listed in Input.Unread.
 func ReadFiles(f *cli.Files) (*Input, error) {
-	r := &manifestReader{namespace: cmp.Or(f.Namespace, metav1.NamespaceDefault), budget: rawinput.NewBudget(), seen: map[model.Object][]byte{}}
+	r := &manifestReader{
+		namespace: cmp.Or(f.Namespace, metav1.NamespaceDefault),
+		budget:    rawinput.NewBudget(),
+		seen:      map[model.Object][]byte{},
+	}
 	// Files show only a part of a cluster, so any Service or Secret that they lack may still exist.
 	r.in.IsUnknown = func(model.Object) bool { return true }
 	r.add = r.addTyped
@@ -98,7 +102,8 @@ func (r *manifestReader) readEmbedded(configMap *unstructured.Unstructured, wher
 	}
 	for _, value := range data {
 		if text, _ := value.(string); mentionsTemplate.MatchString(text) {
-			r.in.Unread = append(r.in.Unread, fmt.Sprintf("the template inside ConfigMap %s in %s", display.Printable(configMap.GetName()), where))
+			r.in.Unread = append(r.in.Unread,
+				fmt.Sprintf("the template inside ConfigMap %s in %s", display.Printable(configMap.GetName()), where))
 			break
 		}
 	}

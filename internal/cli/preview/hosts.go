@@ -73,7 +73,9 @@ func (p *preview) collectLocations() map[string][]location {
 			}
 			host := parse.RuleHost(rule.Host)
 			if len(rule.HTTP.Paths) == 0 {
-				p.resultOf(i).add(Finding{Refused, string(model.ReasonPathUnsupported), "a rule has an empty list of paths, which the API server rejects", "add a path"})
+				p.resultOf(i).add(Finding{
+					Refused, string(model.ReasonPathUnsupported), "a rule has an empty list of paths, which the API server rejects", "add a path",
+				})
 			}
 			for _, path := range rule.HTTP.Paths {
 				byHost[host] = append(byHost[host], location{path, i})
@@ -87,7 +89,9 @@ func (p *preview) collectLocations() map[string][]location {
 // compareHostWide reports the annotations that ingress-nginx takes from the oldest Ingress for the whole host.
 func (p *preview) compareHostWide(host string, locations []location) {
 	for _, name := range []string{"server-snippet", "ssl-ciphers", "ssl-passthrough", "auth-tls-secret"} {
-		at := slices.IndexFunc(locations, func(l location) bool { return annotation(l.owner, name) != "" && annotation(l.owner, name) != "false" })
+		at := slices.IndexFunc(locations, func(l location) bool {
+			return annotation(l.owner, name) != "" && annotation(l.owner, name) != "false"
+		})
 		hasNoEffect := name == "ssl-passthrough" && !p.mayHaveFlag(flagPassthrough)
 		if at < 0 || hasNoEffect {
 			continue
@@ -95,7 +99,8 @@ func (p *preview) compareHostWide(host string, locations []location) {
 		source := locations[at].owner
 		for _, l := range locations {
 			if !inheritsInHoldfast(l.owner, source, name) && annotation(l.owner, name) != annotation(source, name) {
-				p.resultOf(l.owner).add(Finding{Differs, findingHostWide, fmt.Sprintf("host %s: ingress-nginx applies the %s of %s to this Ingress too", host, name, objectOf(source)),
+				p.resultOf(l.owner).add(Finding{Differs, findingHostWide,
+					fmt.Sprintf("host %s: ingress-nginx applies the %s of %s to this Ingress too", host, name, objectOf(source)),
 					"keep the Ingresses of the host in one namespace and give them the same annotation"})
 			}
 		}
@@ -125,7 +130,9 @@ func (p *preview) reportSnippets(host string, locations []location) {
 	}
 	for _, l := range locations {
 		if count := counts[objectOf(l.owner)]; count > 0 {
-			p.resultOf(l.owner).add(Finding{Works, findingPathMatching, fmt.Sprintf("host %s: the location, return and rewrite directives of the snippets become routes (%d)", host, count), ""})
+			p.resultOf(l.owner).add(Finding{
+				Works, findingPathMatching, fmt.Sprintf("host %s: the location, return and rewrite directives of the snippets become routes (%d)", host, count), "",
+			})
 		}
 	}
 }
@@ -142,9 +149,11 @@ func (p *preview) compareRedirects(host string, locations []location) {
 		if err != nil {
 			nginxRedirects = !p.options.Defaults.Parsed.AllowHTTP
 		}
-		holdfastRedirects := isTrue(cmp.Or(annotation(l.owner, "force-ssl-redirect"), string(p.options.Defaults.Annotations["force-ssl-redirect"])))
+		holdfastRedirects := isTrue(cmp.Or(annotation(l.owner, "force-ssl-redirect"),
+			string(p.options.Defaults.Annotations["force-ssl-redirect"])))
 		if nginxRedirects && !holdfastRedirects && !strings.HasPrefix(l.Path, acmePrefix) {
-			p.resultOf(l.owner).add(Finding{Differs, findingNoRedirect, fmt.Sprintf("host %s: ingress-nginx redirects to HTTPS, but Holdfast serves plain HTTP too", host),
+			p.resultOf(l.owner).add(Finding{Differs, findingNoRedirect,
+				fmt.Sprintf("host %s: ingress-nginx redirects to HTTPS, but Holdfast serves plain HTTP too", host),
 				"list the host in spec.tls of an Ingress in the namespace that owns it, or set force-ssl-redirect"})
 			if p.shows(l.owner.Namespace) && !p.options.TLS.IncludeUnlistedHosts {
 				p.suggested["tls.includeUnlistedHosts"] = true
@@ -175,7 +184,8 @@ func (p *preview) reportNoCertificate(host string, locations []location) {
 			result.add(Finding{differsIf(isLoss), findingNoCertificate, fmt.Sprintf("host %s gets no trusted certificate", host),
 				"list the host in spec.tls of an Ingress in the namespace that owns it, or set spec.ingress.tls.defaultCertificate"})
 		case isTrue(annotation(l.owner, "force-ssl-redirect")) && !trustsProxies(&p.options):
-			result.add(Finding{Differs, findingNoCertificate, fmt.Sprintf("host %s is redirected to HTTPS, but gets no trusted certificate", host),
+			result.add(Finding{Differs, findingNoCertificate,
+				fmt.Sprintf("host %s is redirected to HTTPS, but gets no trusted certificate", host),
 				"set spec.ingress.tls.defaultCertificate or, if a load balancer terminates TLS, listeners.tlsAtLoadBalancer for a network load balancer and listeners.trustedProxies for an HTTP one"})
 		}
 	}

@@ -40,7 +40,10 @@ func (p *preview) comparePaths(host string, locations []location) {
 		switch ptr.Deref(l.PathType, networkingv1.PathTypeImplementationSpecific) {
 		case networkingv1.PathTypePrefix:
 			if strings.HasSuffix(l.Path, "/") {
-				p.resultOf(l.owner).add(Finding{Works, findingPathMatching, fmt.Sprintf("Prefix path %.80q: %s, as the Ingress API specifies", l.Path, lastSlashDifference), ""})
+				p.resultOf(l.owner).add(Finding{
+					Works, findingPathMatching,
+					fmt.Sprintf("Prefix path %.80q: %s, as the Ingress API specifies", l.Path, lastSlashDifference), "",
+				})
 			}
 		case networkingv1.PathTypeImplementationSpecific:
 			p.compareImplementationSpecific(host, l)
@@ -50,7 +53,8 @@ func (p *preview) comparePaths(host string, locations []location) {
 
 func (p *preview) compareImplementationSpecific(host string, l location) {
 	reportDifference := func(message string) {
-		p.resultOf(l.owner).add(Finding{Differs, findingPathMatching, fmt.Sprintf("host %s, ImplementationSpecific path %.80q: %s", host, l.Path, message),
+		p.resultOf(l.owner).add(Finding{Differs, findingPathMatching,
+			fmt.Sprintf("host %s, ImplementationSpecific path %.80q: %s", host, l.Path, message),
 			"use the path type Prefix, or set use-regex"})
 	}
 	switch {
@@ -61,7 +65,9 @@ func (p *preview) compareImplementationSpecific(host string, l location) {
 	case p.isStringPrefix(host, l.Path):
 		return
 	case strings.HasSuffix(l.Path, "/"):
-		p.resultOf(l.owner).add(Finding{Works, findingPathMatching, fmt.Sprintf("ImplementationSpecific path %.80q: %s", l.Path, lastSlashDifference), ""})
+		p.resultOf(l.owner).add(Finding{
+			Works, findingPathMatching, fmt.Sprintf("ImplementationSpecific path %.80q: %s", l.Path, lastSlashDifference), "",
+		})
 	default:
 		reportDifference(fmt.Sprintf("ingress-nginx also matches %.80q, but Holdfast matches whole segments on shared hosts and beside protections", l.Path+"x"))
 	}
@@ -77,7 +83,9 @@ func (p *preview) isStringPrefix(host, path string) bool {
 func (p *preview) compareRegexPaths(host string, locations []location) {
 	for _, l := range locations {
 		if message, fix := p.regexPathDifference(host, l); message != "" {
-			p.resultOf(l.owner).add(Finding{Differs, findingPathMatching, fmt.Sprintf("host %s, path %.80q: %s", host, l.Path, message), fix})
+			p.resultOf(l.owner).add(Finding{
+				Differs, findingPathMatching, fmt.Sprintf("host %s, path %.80q: %s", host, l.Path, message), fix,
+			})
 		}
 		if l.needsRegex() {
 			p.reportOverlaps(host, l, locations)

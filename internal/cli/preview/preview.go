@@ -105,8 +105,13 @@ func Run(in *Input, request Request) (*MigrationReport, error) {
 		Request: request, in: in, options: options, ingresses: in.Select(&request), results: map[model.Object]*Ingress{},
 		controllers: in.controllers(&request), keyPairs: map[model.Object]*secrets.KeyPair{}, suggested: map[string]any{},
 		report: &MigrationReport{
-			Class: request.Class, Controller: []Finding{}, NotChecked: append([]string{}, in.Unread...), Incomplete: len(in.Unread) > 0,
-			Summary: map[Compatibility]int{Works: 0, Differs: 0, Refused: 0}, SuggestedSettings: &v1alpha1.IngressConfig{}, Values: &v1alpha1.IngressConfig{},
+			Class:             request.Class,
+			Controller:        []Finding{},
+			NotChecked:        append([]string{}, in.Unread...),
+			Incomplete:        len(in.Unread) > 0,
+			Summary:           map[Compatibility]int{Works: 0, Differs: 0, Refused: 0},
+			SuggestedSettings: &v1alpha1.IngressConfig{},
+			Values:            &v1alpha1.IngressConfig{},
 		},
 	}
 	for _, i := range p.ingresses {
@@ -147,7 +152,8 @@ func (p *preview) summarize() (*MigrationReport, error) {
 		if settings := overlay(p.report.SuggestedSettings, p.suggested[path], strings.Split(path, ".")...); p.isValid(settings) {
 			p.report.SuggestedSettings = settings
 		} else {
-			p.report.Omissions = append(p.report.Omissions, "Differs: the input gives no valid value for spec.ingress."+path+"; set it yourself")
+			p.report.Omissions = append(p.report.Omissions,
+				"Differs: the input gives no valid value for spec.ingress."+path+"; set it yourself")
 		}
 	}
 	p.report.Values = overlay(p.report.SuggestedSettings, p.report.Values)
@@ -184,7 +190,9 @@ func overlay(base *v1alpha1.IngressConfig, value any, path ...string) *v1alpha1.
 func (in *Input) Select(r *Request) []*networkingv1.Ingress {
 	classes := in.classesFor(r)
 	options, _ := r.Options() // Run reports the error
-	selected := slices.DeleteFunc(slices.Clone(in.Ingresses), func(i *networkingv1.Ingress) bool { return !parse.HasClass(i, options.Classes(), classes) })
+	selected := slices.DeleteFunc(slices.Clone(in.Ingresses), func(i *networkingv1.Ingress) bool {
+		return !parse.HasClass(i, options.Classes(), classes)
+	})
 	slices.SortFunc(selected, parse.IngressesByAge)
 	return selected
 }
@@ -193,7 +201,14 @@ func (in *Input) classesFor(r *Request) []*networkingv1.IngressClass {
 	if !r.IsDefaultClass {
 		return in.Classes
 	}
-	return []*networkingv1.IngressClass{{ObjectMeta: metav1.ObjectMeta{Name: r.Class, Annotations: map[string]string{networkingv1.AnnotationIsDefaultIngressClass: "true"}}}}
+	return []*networkingv1.IngressClass{
+		{
+			ObjectMeta: metav1.ObjectMeta{
+				Name:        r.Class,
+				Annotations: map[string]string{networkingv1.AnnotationIsDefaultIngressClass: "true"},
+			},
+		},
+	}
 }
 
 // shows reports whether the report covers a namespace.

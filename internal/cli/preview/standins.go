@@ -24,7 +24,10 @@ const StandInClusterIP = "192.0.2.1"
 // withStandIns returns the input of the decision. Each Service and Secret that may exist but is not available gets a
 // valid stand-in, so that its absence hides no other finding.
 func (p *preview) withStandIns() (*routes.Input, error) {
-	out := &routes.Input{Objects: routes.Objects{Classes: p.in.classesFor(&p.Request), Ingresses: p.ingresses, Services: slices.Clone(p.in.Services)}, Now: p.Now}
+	out := &routes.Input{
+		Objects: routes.Objects{Classes: p.in.classesFor(&p.Request), Ingresses: p.ingresses, Services: slices.Clone(p.in.Services)},
+		Now:     p.Now,
+	}
 	given := sets.New[model.Object]()
 	for i, s := range p.in.Services {
 		if s.Spec.ClusterIP == "" && s.Spec.Type != corev1.ServiceTypeExternalName {
@@ -82,7 +85,10 @@ func (p *preview) withStandIns() (*routes.Input, error) {
 // StandInService returns a Service with the ports of its uses, of which there must be at least one.
 func StandInService(uses []routes.Dependency) *corev1.Service {
 	meta := metav1.ObjectMeta{Namespace: uses[0].Namespace, Name: uses[0].Name}
-	s := &corev1.Service{ObjectMeta: meta, Spec: corev1.ServiceSpec{ClusterIP: StandInClusterIP, Selector: map[string]string{"app": meta.Name}}}
+	s := &corev1.Service{
+		ObjectMeta: meta,
+		Spec:       corev1.ServiceSpec{ClusterIP: StandInClusterIP, Selector: map[string]string{"app": meta.Name}},
+	}
 	for _, use := range uses {
 		s.Spec.Ports = append(s.Spec.Ports, corev1.ServicePort{Name: use.Port.Name, Port: use.Port.Number})
 	}
@@ -105,8 +111,12 @@ func StandInSecret(uses []routes.Dependency, now time.Time) (*corev1.Secret, err
 		hosts.Insert(use.Hosts...)
 	}
 	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), DNSNames: sets.List(hosts.Delete("", model.AnyHost)), NotBefore: now.Add(-time.Hour), NotAfter: now.Add(time.Hour),
-		IsCA: true, BasicConstraintsValid: true,
+		SerialNumber:          big.NewInt(1),
+		DNSNames:              sets.List(hosts.Delete("", model.AnyHost)),
+		NotBefore:             now.Add(-time.Hour),
+		NotAfter:              now.Add(time.Hour),
+		IsCA:                  true,
+		BasicConstraintsValid: true,
 	}
 	// Ed25519 needs no randomness. The key is never served.
 	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
@@ -120,6 +130,8 @@ func StandInSecret(uses []routes.Dependency, now time.Time) (*corev1.Secret, err
 	}
 	certificate = pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate})
 	return &corev1.Secret{ObjectMeta: meta, Type: corev1.SecretTypeTLS, Data: map[string][]byte{
-		corev1.TLSCertKey: certificate, "ca.crt": certificate, corev1.TLSPrivateKeyKey: pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: encodedKey}),
+		corev1.TLSCertKey:       certificate,
+		"ca.crt":                certificate,
+		corev1.TLSPrivateKeyKey: pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: encodedKey}),
 	}}, nil
 }

@@ -49,7 +49,8 @@ func (in *Input) translate(data map[string]string, key string, c *v1alpha1.Ingre
 	}
 
 	switch key {
-	case "proxy-body-size", keyRequestBuffering, "proxy-read-timeout", "proxy-send-timeout", "upstream-hash-by", "ssl-redirect", "force-ssl-redirect", "whitelist-source-range", "allowlist-source-range",
+	case "proxy-body-size", keyRequestBuffering, "proxy-read-timeout", "proxy-send-timeout", "upstream-hash-by", "ssl-redirect",
+		"force-ssl-redirect", "whitelist-source-range", "allowlist-source-range",
 		"global-auth-method", "global-auth-signin", "global-auth-signin-redirect-param", "global-auth-response-headers",
 		"global-auth-request-redirect", "global-auth-snippet", "global-auth-always-set-cookie", keyCustomErrors, keyDisableErrors:
 		annotate(strings.TrimPrefix(key, "global-"), value)
@@ -68,7 +69,8 @@ func (in *Input) translate(data map[string]string, key string, c *v1alpha1.Ingre
 	case "no-auth-locations":
 		setList(&c.Defaults.ExemptPaths, value)
 		// Exempt paths would skip the source lists too, so the key is translated only if there are none.
-		hasSourceLists := data["whitelist-source-range"]+data["allowlist-source-range"]+data["denylist-source-range"]+data["block-cidrs"] != ""
+		hasSourceLists := data["whitelist-source-range"]+data["allowlist-source-range"]+data["denylist-source-range"]+
+			data["block-cidrs"] != ""
 		return data["global-auth-url"] != "" && !hasSourceLists
 	case "proxy-set-headers":
 		setEntries(&c.Defaults.RequestHeaders, in.entriesOf(value))

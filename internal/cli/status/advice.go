@@ -149,7 +149,13 @@ func pinCommand(intent *views.DeploymentIntent, verb, purpose string) cli.Comman
 }
 
 func patchTemplate(intent *views.DeploymentIntent) cli.Permission {
-	return cli.Permission{Verb: "patch", Group: v1alpha1.GroupName, Resource: "haproxytemplateconfigs", Namespace: intent.Namespace, Name: intent.Name}
+	return cli.Permission{
+		Verb:      "patch",
+		Group:     v1alpha1.GroupName,
+		Resource:  "haproxytemplateconfigs",
+		Namespace: intent.Namespace,
+		Name:      intent.Name,
+	}
 }
 
 // heldEventsCommand covers all namespaces, because each event is in the namespace of the held object.

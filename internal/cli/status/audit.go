@@ -285,7 +285,9 @@ type certificateRow struct {
 // auditCertificates evaluates a fleet's current checkpoint, which may be nil. It does not rely on the objects,
 // because the user may be unable to list them, and because a certificate need not belong to one.
 // usedBy is accessAudit.byCertificate.
-func auditCertificates(intent *views.DeploymentIntent, v *views.RetainedCheckpoint, usedBy map[string][]string, now time.Time) certificateAudit {
+func auditCertificates(
+	intent *views.DeploymentIntent, v *views.RetainedCheckpoint, usedBy map[string][]string, now time.Time,
+) certificateAudit {
 	var a certificateAudit
 	if v == nil || v.Name != intent.Status.Checkpoint {
 		a.Count.addCaveat(noIntendedCheckpoint)

@@ -208,7 +208,8 @@ func (s *screen) addRollbackAdvice(checkpoints []*views.RetainedCheckpoint) {
 	isUsable := func(c *views.RetainedCheckpoint) bool {
 		return c != nil && c.Status.Position != views.PositionUnpromoted && c.Status.State != views.CheckpointDamaged
 	}
-	isStuck := !isUsable(s.checkpoint) && !s.reliesOnDelta() && intentCondition(s.intent, views.ConditionRendering).Status == metav1.ConditionFalse
+	isStuck := !isUsable(s.checkpoint) && !s.reliesOnDelta() &&
+		intentCondition(s.intent, views.ConditionRendering).Status == metav1.ConditionFalse
 	if isStuck && s.intent.Status.Controller == views.ControllerHoldfast && slices.ContainsFunc(checkpoints, isUsable) {
 		s.add("rollback", "Outside strict mode, returning to an earlier checkpoint lets new proxies start.")
 		s.suggest(pinCommand(s.intent, "rollback", "roll the fleet back"))

@@ -48,7 +48,9 @@ type Status struct {
 // New returns the status of the templates in a report.
 func New(report *cli.Report) *Status {
 	status := &Status{Health: Healthy, Intents: []*views.DeploymentIntent{}, Report: report}
-	incomplete := slices.ContainsFunc(report.Notices, func(n cli.Notice) bool { return n.Reason == cli.ReasonNotServed && n.State == checkpoint.Unknown })
+	incomplete := slices.ContainsFunc(report.Notices, func(n cli.Notice) bool {
+		return n.Reason == cli.ReasonNotServed && n.State == checkpoint.Unknown
+	})
 	if len(report.Intents) == 0 || incomplete {
 		status.Health = HealthUnknown
 	}

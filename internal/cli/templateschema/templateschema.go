@@ -35,7 +35,9 @@ var Schema = sync.OnceValue(func() *schema.Structural {
 	var crd apiextensionsv1.CustomResourceDefinition
 	utilruntime.Must(yaml.Unmarshal(manifests.TemplateCRD, &crd))
 	var props apiextensions.JSONSchemaProps
-	utilruntime.Must(apiextensionsv1.Convert_v1_JSONSchemaProps_To_apiextensions_JSONSchemaProps(crd.Spec.Versions[0].Schema.OpenAPIV3Schema, &props, nil))
+	utilruntime.Must(
+		apiextensionsv1.Convert_v1_JSONSchemaProps_To_apiextensions_JSONSchemaProps(crd.Spec.Versions[0].Schema.OpenAPIV3Schema, &props,
+			nil))
 	structural, err := schema.NewStructural(&props)
 	utilruntime.Must(err)
 	return structural

@@ -39,7 +39,9 @@ func Resolve(key endpoints.Key, service *corev1.Service, from []*discoveryv1.End
 }
 
 // resolveSlices returns the usable addresses that the EndpointSlices have for a port.
-func resolveSlices(service *corev1.Service, port *corev1.ServicePort, from []*discoveryv1.EndpointSlice, reserved Reserved) endpoints.Answer {
+func resolveSlices(
+	service *corev1.Service, port *corev1.ServicePort, from []*discoveryv1.EndpointSlice, reserved Reserved,
+) endpoints.Answer {
 	var ready, serving []netip.AddrPort
 	for _, slice := range from {
 		number := targetPort(slice, port.Name)

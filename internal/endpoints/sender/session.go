@@ -77,7 +77,9 @@ func (s *session) run(ctx context.Context, conn stream.SenderEnd, onStatus func(
 }
 
 // receiveRequests passes on the status and the subscription of each request, no faster than s.limits allow.
-func (s *session) receiveRequests(ctx context.Context, conn stream.SenderEnd, onStatus func(endpoints.Status), subscriptions chan<- *stream.Subscription) error {
+func (s *session) receiveRequests(
+	ctx context.Context, conn stream.SenderEnd, onStatus func(endpoints.Status), subscriptions chan<- *stream.Subscription,
+) error {
 	var permitted uint64 // the last Relist that has passed the limiter
 	for s.limits.requests.Wait(ctx) == nil {
 		request, err := conn.Receive(ctx)

@@ -50,7 +50,8 @@ var (
 // backendKeywords start the "ordinary" lines of a backend, which have no effect on the certificates of a bind line.
 var backendKeywords = []string{
 	"acl", "balance", "compression", "cookie", "default-server", "description", "dynamic-cookie-key", "hash-type",
-	"http-after-response", "http-check", "http-request", "http-response", "http-reuse", "mode", "no", "option", "redirect", "retries", "retry-on",
+	"http-after-response", "http-check", "http-request", "http-response", "http-reuse", "mode", "no", "option", "redirect", "retries",
+	"retry-on",
 	"server", "stick", "stick-table", "tcp-check", "tcp-request", "tcp-response", "timeout", "use-server",
 }
 

@@ -45,7 +45,9 @@ func (r reasonsByPath) rejectsFileOf(e crtListEntry) bool {
 
 // findRejected returns Validation.Rejected for an output whose check has failed at failedFile: the reason for each rejected
 // file, by the SHA-256 of its content, or nil if it finds none. It skips the lines for which passedBefore is true.
-func (c *Checker) findRejected(ctx context.Context, lists *crtLists, failedFile string, passedBefore func(crtListEntry) bool) map[[sha256.Size]byte]string {
+func (c *Checker) findRejected(
+	ctx context.Context, lists *crtLists, failedFile string, passedBefore func(crtListEntry) bool,
+) map[[sha256.Size]byte]string {
 	reasons := reasonsByPath{}
 	for list, entries := range lists.entries {
 		c.testLines(ctx, lists, list, suspectLines(entries, failedFile, passedBefore), reasons)
@@ -143,7 +145,10 @@ func (l *crtLists) withBindPerLine(list string, entries []crtListEntry) *checkpo
 			path := fmt.Sprintf("%s.line%d", list, i)
 			needed[e.certificate] = true
 			out.Configuration = append(out.Configuration, strings.Replace(line, list, path, 1)...)
-			out.Artifacts = append(out.Artifacts, checkpoint.Artifact{Descriptor: checkpoint.Descriptor{RuntimePath: path}, Content: []byte(e.line)})
+			out.Artifacts = append(out.Artifacts, checkpoint.Artifact{
+				Descriptor: checkpoint.Descriptor{RuntimePath: path},
+				Content:    []byte(e.line),
+			})
 		}
 	}
 	for _, a := range l.output.Artifacts {

@@ -194,7 +194,8 @@ func methodsOf(p *policy.Policy, host string) (methods []string) {
 	}
 	if e := p.External; e != nil {
 		target := targetOf(e, host)
-		methods = append(methods, model.Digest(fmt.Sprintf("%v %q %q %q %q %q", target, e.Host, e.Path, e.Query, e.Method, e.RequestHeaders)))
+		methods = append(methods,
+			model.Digest(fmt.Sprintf("%v %q %q %q %q %q", target, e.Host, e.Path, e.Query, e.Method, e.RequestHeaders)))
 	}
 	return methods
 }

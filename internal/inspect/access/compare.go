@@ -90,8 +90,12 @@ type comparison struct {
 
 func newComparison(before, after *Table) *comparison {
 	return &comparison{
-		before: before, after: after, compared: map[[2]*Access]bool{}, lostRedirects: map[[2]*Access]bool{}, owners: map[*rows.Site]string{},
-		addedPaths: map[string][]string{},
+		before:        before,
+		after:         after,
+		compared:      map[[2]*Access]bool{},
+		lostRedirects: map[[2]*Access]bool{},
+		owners:        map[*rows.Site]string{},
+		addedPaths:    map[string][]string{},
 	}
 }
 
@@ -238,7 +242,14 @@ func (c *comparison) comparePath(scheme, host, path string, longer []string) {
 	unmatched := map[string]bool{}
 	for at, was := range before {
 		// The route is not known to be removed yet. compareSuccessors decides whether to keep this value.
-		c.compareSuccessors(Removed{access: was.Access, scheme: scheme, host: host, path: path, routes: before[:at+1], longer: longer}, after, unmatched)
+		c.compareSuccessors(Removed{
+			access: was.Access,
+			scheme: scheme,
+			host:   host,
+			path:   path,
+			routes: before[:at+1],
+			longer: longer,
+		}, after, unmatched)
 		unmatched[was.pattern] = true
 	}
 }
@@ -281,7 +292,9 @@ func (c *comparison) compareBelow(r Removed, changed map[string]bool) {
 			return
 		}
 
-		hadOwnRoute := slices.ContainsFunc(r.longer, func(own string) bool { return strings.HasPrefix(path+"/", strings.TrimSuffix(own, "/")+"/") })
+		hadOwnRoute := slices.ContainsFunc(r.longer, func(own string) bool {
+			return strings.HasPrefix(path+"/", strings.TrimSuffix(own, "/")+"/")
+		})
 		if !hadOwnRoute {
 			r.path = path
 			c.compareRemoved(r)

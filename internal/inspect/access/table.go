@@ -56,7 +56,12 @@ var noSite = &rows.Site{}
 func New(maps rows.Maps) *Table { return newTable(maps, func(string) bool { return true }) }
 
 func newTable(maps rows.Maps, wanted func(host string) bool) *Table {
-	t := &Table{sites: maps.Sites(wanted), checks: rows.CheckReader{Maps: maps}, cache: map[hostRoute]*Access{}, splits: sync.OnceValue(maps.Splits)}
+	t := &Table{
+		sites:  maps.Sites(wanted),
+		checks: rows.CheckReader{Maps: maps},
+		cache:  map[hostRoute]*Access{},
+		splits: sync.OnceValue(maps.Splits),
+	}
 	revision, allow, deny := t.checks.Defaults()
 	t.defaultsRevision = revision
 	t.defaults = clients{allow: union(allow), deny: union(deny)}
@@ -199,5 +204,6 @@ func (t *Table) hasProtection(s *rows.Site) bool {
 			}
 		}
 	}
-	return t.access(s, s.Fallback).isProtected() || slices.ContainsFunc(s.Scan, func(row rows.ScanRow) bool { return isProtected(row.Value) })
+	return t.access(s, s.Fallback).isProtected() ||
+		slices.ContainsFunc(s.Scan, func(row rows.ScanRow) bool { return isProtected(row.Value) })
 }

@@ -75,7 +75,9 @@ func (a *Access) credentialsChangedBy(next *Access) bool {
 
 // acceptsUsersOf reports whether every request that passes the authentication of next also passes that of a.
 func (a *Access) acceptsUsersOf(next *Access) bool {
-	sharedMethods := len(slices.DeleteFunc(slices.Clone(a.loginMethods), func(m string) bool { return !slices.Contains(next.loginMethods, m) }))
+	sharedMethods := len(slices.DeleteFunc(slices.Clone(a.loginMethods), func(m string) bool {
+		return !slices.Contains(next.loginMethods, m)
+	}))
 	switch {
 	case next.oneMethodSuffices:
 		return a.oneMethodSuffices && sharedMethods == len(next.loginMethods)

@@ -37,7 +37,11 @@ func Diff(before, after *Table) Difference {
 
 // diffTargets is Diff without the settings of routes.
 func diffTargets(before, after *Table) Difference {
-	return Difference{Routes: diffRoutes(before, after), Backends: diffBackends(before, after), TLSNames: diffTLSNames(before.tls, after.tls)}
+	return Difference{
+		Routes:   diffRoutes(before, after),
+		Backends: diffBackends(before, after),
+		TLSNames: diffTLSNames(before.tls, after.tls),
+	}
 }
 
 func compareRoutes(a, b Route) int {

@@ -53,7 +53,9 @@ func Lost(before, after *Table) Loss {
 	}
 	if len(diff.Backends.Removed) > 0 {
 		closed := closedBackends(before, after, diff.Routes.Changed)
-		gone := filter(diff.Backends.Removed, func(name string) bool { return name != rows.ClosedBackend && !closed.Has(name) && !spare.Has(name) })
+		gone := filter(diff.Backends.Removed, func(name string) bool {
+			return name != rows.ClosedBackend && !closed.Has(name) && !spare.Has(name)
+		})
 		loss.EmptyBackends = filter(gone, func(name string) bool { return before.serverCount(name) == 0 })
 		loss.Backends = append(loss.Backends, gone...)
 		slices.Sort(loss.Backends)

@@ -196,7 +196,9 @@ type fileIndex struct {
 
 func indexFiles(p *plan.Plan) fileIndex {
 	index := fileIndex{
-		byPath: make(map[string]plan.File, len(p.Files)), byName: make(map[string]plan.File, len(p.Files)), byDirectory: map[string][]plan.File{},
+		byPath:      make(map[string]plan.File, len(p.Files)),
+		byName:      make(map[string]plan.File, len(p.Files)),
+		byDirectory: map[string][]plan.File{},
 	}
 	for _, file := range p.Files {
 		if file.Kind == plan.FileConfig || file.Kind == plan.FileMap {

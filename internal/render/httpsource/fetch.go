@@ -116,7 +116,9 @@ func origin(u *url.URL) [3]string {
 
 // fetch sends a conditional GET request. It returns nil Content and no error if the server
 // responds with 304 Not Modified.
-func fetch(ctx context.Context, transport http.RoundTripper, spec v1alpha1.HTTPResource, last validators) (_ *Content, _ validators, err error) {
+func fetch(
+	ctx context.Context, transport http.RoundTripper, spec v1alpha1.HTTPResource, last validators,
+) (_ *Content, _ validators, err error) {
 	ctx, cancel := context.WithTimeout(ctx, spec.Timeout.Duration)
 	defer cancel()
 	defer func() {

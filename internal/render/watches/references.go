@@ -179,7 +179,15 @@ func newReferenceWatch(ctx context.Context, wg *sync.WaitGroup, parent *watch) *
 	rest, gateways, hasGateways := strings.Cut(rest, gatewaySelector)
 	options := strings.Split(rest, sharedSelector)
 	classes, _ := fieldselector.UnescapeValue(options[0]) // Of has escaped it
-	r := &referenceWatch{parent: parent, ctx: ctx, wg: wg, selector: selector, classes: strings.Split(classes, " "), shared: options[1:], secrets: map[cache.ObjectName]*secretWatch{}}
+	r := &referenceWatch{
+		parent:   parent,
+		ctx:      ctx,
+		wg:       wg,
+		selector: selector,
+		classes:  strings.Split(classes, " "),
+		shared:   options[1:],
+		secrets:  map[cache.ObjectName]*secretWatch{},
+	}
 
 	if hasGateways {
 		gateways, _ = fieldselector.UnescapeValue(gateways)
@@ -387,7 +395,13 @@ func wantedSecrets(served []*referrer, present sets.Set[cache.ObjectName]) sets.
 
 func (r *referenceWatch) start(name cache.ObjectName) *watch {
 	ctx, cancel := context.WithCancel(r.ctx)
-	w := &watch{name: r.parent.name, resource: r.parent.resource, config: r.parent.config, cancel: cancel, failures: map[string]watchFailure{}}
+	w := &watch{
+		name:     r.parent.name,
+		resource: r.parent.resource,
+		config:   r.parent.config,
+		cancel:   cancel,
+		failures: map[string]watchFailure{},
+	}
 	w.resource.FieldSelector = strings.ReplaceAll(r.selector, referencedName, "metadata.name="+name.Name)
 	informer := w.informer(name.Namespace)
 	w.informers = []cache.SharedIndexInformer{informer}

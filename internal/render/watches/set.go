@@ -171,7 +171,9 @@ func (s *Set) Accepted() []*unstructured.Unstructured {
 // partial input could render a valid configuration that lacks routes.
 //
 // The snapshot has only the objects that filter includes, after its scope has been extended by the snapshot's objects.
-func (s *Set) Snapshot(ctx context.Context, resources map[string]v1alpha1.WatchedResource, filter *render.ChangeFilter) (render.Snapshot, error) {
+func (s *Set) Snapshot(
+	ctx context.Context, resources map[string]v1alpha1.WatchedResource, filter *render.ChangeFilter,
+) (render.Snapshot, error) {
 	s.restart(func(w *watch) bool { return w.crd != nil && w.crd.gone.Load() })
 
 	out := render.Snapshot{}
@@ -223,7 +225,10 @@ func (s *Set) Snapshot(ctx context.Context, resources map[string]v1alpha1.Watche
 }
 
 func inputUnavailable(name string, resource v1alpha1.WatchedResource, err error) error {
-	return &render.Error{Reason: render.ReasonInputUnavailable, Err: fmt.Errorf("watched resource %q (%s %s): %w", name, resource.APIVersion, resource.Resources, err)}
+	return &render.Error{
+		Reason: render.ReasonInputUnavailable,
+		Err:    fmt.Errorf("watched resource %q (%s %s): %w", name, resource.APIVersion, resource.Resources, err),
+	}
 }
 
 // Ingress returns the newest cached revision of an Ingress, or nil if no watch has it. Unlike a

@@ -47,7 +47,14 @@ type claimant struct {
 
 // AssignHosts gives each host an owner, and sets the admitted drafts of each served object. Unlike members, rendered
 // includes the canary Ingresses. served has the owners of the served output.
-func AssignHosts(members []*Member, rendered []*parse.Declaration, served model.Owners, gateways Gateways, options *parse.Options, problems model.Problems) *Hosts {
+func AssignHosts(
+	members []*Member,
+	rendered []*parse.Declaration,
+	served model.Owners,
+	gateways Gateways,
+	options *parse.Options,
+	problems model.Problems,
+) *Hosts {
 	h := &Hosts{
 		options:      options,
 		gateways:     gateways,

@@ -40,7 +40,9 @@ func NewLedger(base []*parse.Declaration, secretBytes map[model.Object]int, stri
 // replace swaps two revisions, either of which may be nil.
 func (l *Ledger) replace(before, after *parse.Declaration) {
 	if before != nil {
-		l.declarations[before.Namespace] = slices.DeleteFunc(l.declarations[before.Namespace], func(d *parse.Declaration) bool { return d == before })
+		l.declarations[before.Namespace] = slices.DeleteFunc(l.declarations[before.Namespace], func(d *parse.Declaration) bool {
+			return d == before
+		})
 		l.count(before, subtract)
 	}
 

@@ -83,7 +83,8 @@ func PathTaken(loser, winner *model.Route) model.Problem {
 		return model.NewProblem(loser.From, model.ReasonPathTaken, "host %s: defaultBackend is ignored because the host already has one or belongs to another namespace", loser.Site)
 	}
 
-	p := model.NewProblem(loser.From, model.ReasonPathTaken, "host %s, path %s: already used by %s", loser.Site.Host, model.Quote(loser.Path.Declared), winner.From.Object)
+	p := model.NewProblem(loser.From, model.ReasonPathTaken, "host %s, path %s: already used by %s", loser.Site.Host,
+		model.Quote(loser.Path.Declared), winner.From.Object)
 	if loser.Site.IsTable() {
 		p.Fix = "give the two routes different matches"
 	}

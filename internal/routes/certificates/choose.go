@@ -106,9 +106,15 @@ func choose(in Input, problems model.Problems) Result {
 	gateways, ingresses := sliceutil.Partition(in.Members, func(m *admit.Member) bool { return m.Kind == model.KindGateway })
 	in.Members = ingresses
 	d := &chooser{
-		Input: in, problems: problems, result: Result{KeptCertificates: map[model.Object]string{}}, unusable: sets.New[string](),
-		best: make(map[string]choice, len(in.Members)), runnersUp: map[string][]choice{}, asksForTLS: make(sets.Set[string], len(in.Members)),
-		wildcardEntries: map[string][]model.Origin{}, tenantSecrets: map[*secrets.Secret]model.Origin{},
+		Input:           in,
+		problems:        problems,
+		result:          Result{KeptCertificates: map[model.Object]string{}},
+		unusable:        sets.New[string](),
+		best:            make(map[string]choice, len(in.Members)),
+		runnersUp:       map[string][]choice{},
+		asksForTLS:      make(sets.Set[string], len(in.Members)),
+		wildcardEntries: map[string][]model.Origin{},
+		tenantSecrets:   map[*secrets.Secret]model.Origin{},
 	}
 
 	if name := in.Options.DefaultCertificate; name.Name != "" {

@@ -203,7 +203,11 @@ func nameFiles(files fileSet, defaultCert choice, hostCount int) ([]*Certificate
 		if hasSuffix {
 			name = c.fileStem() + fileSuffix(pair.PEM)
 		}
-		file := &certificateFile{pair: func() *secrets.KeyPair { return pair }, isDefault: c.isDefault, suffixed: func() bool { return hasSuffix }}
+		file := &certificateFile{
+			pair:      func() *secrets.KeyPair { return pair },
+			isDefault: c.isDefault,
+			suffixed:  func() bool { return hasSuffix },
+		}
 		if c == defaultCert {
 			served.defaultCert = file
 		}

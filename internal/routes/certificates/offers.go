@@ -71,9 +71,11 @@ func (d *chooser) checkSecret(name model.Object, subject model.Origin, prefix st
 	case secret.Pair == nil:
 		d.report(subject, model.ReasonCertificateInvalid, "%s%s %s", prefix, name, secret.InvalidReason)
 	case d.Now.Before(secret.Pair.NotBefore):
-		d.report(subject, model.ReasonCertificateInvalid, "%sthe certificate of %s is not valid before %s", prefix, name, secret.Pair.NotBefore.UTC().Format(time.RFC3339))
+		d.report(subject, model.ReasonCertificateInvalid, "%sthe certificate of %s is not valid before %s", prefix, name,
+			secret.Pair.NotBefore.UTC().Format(time.RFC3339))
 	case d.Now.After(secret.Pair.NotAfter):
-		d.report(subject, model.ReasonCertificateInvalid, "%sthe certificate of %s expired at %s", prefix, name, secret.Pair.NotAfter.UTC().Format(time.RFC3339))
+		d.report(subject, model.ReasonCertificateInvalid, "%sthe certificate of %s expired at %s", prefix, name,
+			secret.Pair.NotAfter.UTC().Format(time.RFC3339))
 	}
 	return secret
 }
@@ -86,7 +88,8 @@ func (d *chooser) ownedNames(entry parse.TLSEntry) (out []parse.TLSName) {
 		case owner == model.IngressesOf(namespace), owner.IsZero() && d.Options.Tenants.HostlessNamespaces.Has(namespace):
 			out = append(out, name)
 		case owner.IsZero() && !strings.HasPrefix(name.Host, "*."):
-			d.report(name.From, model.ReasonHostMissing, "%s.hosts: host %s appears in no rule, so no certificate is served for it", entry.From.Field, name.Host)
+			d.report(name.From, model.ReasonHostMissing, "%s.hosts: host %s appears in no rule, so no certificate is served for it",
+				entry.From.Field, name.Host)
 		case d.Hosts.BelongsToIngresses(name.Host) && d.Options.IsShared(name.Host):
 			d.report(name.From, model.ReasonHostTaken, "host %s is shared, but only %s can set its certificate", name.Host, owner)
 		case !owner.IsZero():

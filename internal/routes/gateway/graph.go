@@ -125,7 +125,11 @@ func (g *Graph) isTerminating(namespace string) bool {
 // Permits reports whether the grant lets an object of the Gateway API refer to a Service or a Secret. A grant with an
 // unknown field permits nothing, because that field may restrict it.
 func (g *Grant) Permits(from, to model.Object) bool {
-	namesSource := slices.Contains(g.Spec.From, v1.ReferenceGrantFrom{Group: v1.GroupName, Kind: v1.Kind(from.Kind), Namespace: v1.Namespace(from.Namespace)})
+	namesSource := slices.Contains(g.Spec.From, v1.ReferenceGrantFrom{
+		Group:     v1.GroupName,
+		Kind:      v1.Kind(from.Kind),
+		Namespace: v1.Namespace(from.Namespace),
+	})
 	namesTarget := slices.ContainsFunc(g.Spec.To, func(t v1.ReferenceGrantTo) bool {
 		return t.Group == "" && string(t.Kind) == to.Kind && (t.Name == nil || string(*t.Name) == to.Name)
 	})

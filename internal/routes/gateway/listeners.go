@@ -65,7 +65,8 @@ func (g *Graph) newGateway(source *Gateway) *gateway {
 			l.refusal = newFault(v1.ListenerReasonPortUnavailable, "the fleet expects TLS on port 443; use the protocol HTTPS or, "+
 				"if a load balancer ends TLS, ask the operator to set spec.ingress.listeners.tlsAtLoadBalancer")
 		case spec.Port != ports[l.Scheme]:
-			l.refusal = newFault(v1.ListenerReasonPortUnavailable, "the fleet serves %s only on port %d; use that port", spec.Protocol, ports[l.Scheme])
+			l.refusal = newFault(v1.ListenerReasonPortUnavailable, "the fleet serves %s only on port %d; use that port", spec.Protocol,
+				ports[l.Scheme])
 		case l.Host == "":
 			l.refusal = newFault(v1.ListenerReasonUnsupportedValue, "the hostname is invalid; correct it")
 		}
@@ -78,7 +79,8 @@ func (g *Graph) newGateway(source *Gateway) *gateway {
 // closureOf says why the routes of a listener must refuse all requests, or returns "".
 func (g *Gateway) closureOf(index int) string {
 	if keys := parse.UnenforceableAnnotations(g.Annotations); keys != "" {
-		return "the Gateway has annotations that cannot be enforced there: " + keys + "; move them to its routes, or to the fleet's spec.ingress.defaults"
+		return "the Gateway has annotations that cannot be enforced there: " + keys +
+			"; move them to its routes, or to the fleet's spec.ingress.defaults"
 	}
 
 	spec := &g.Spec.Listeners[index]
@@ -208,7 +210,12 @@ func (g *Graph) declareCertificates(gw *gateway) {
 
 		for _, ref := range orZeroValue(ptr.Deref(l.spec.TLS, v1.ListenerTLSConfig{}).CertificateRefs) {
 			secret := gw.reference("Secret", ref)
-			entry := parse.TLSEntry{From: l.from, Secret: secret.Name, SecretNamespace: secret.Namespace, Names: []parse.TLSName{{From: l.from, Host: l.Host}}}
+			entry := parse.TLSEntry{
+				From:            l.from,
+				Secret:          secret.Name,
+				SecretNamespace: secret.Namespace,
+				Names:           []parse.TLSName{{From: l.from, Host: l.Host}},
+			}
 			charged.TLS = append(charged.TLS, entry)
 			switch {
 			case secret.Name == "":

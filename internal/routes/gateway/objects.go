@@ -185,7 +185,11 @@ func ParentOf(namespace string, ref v1.ParentReference) model.Object {
 	if ptr.Deref(ref.Group, v1.GroupName) != v1.GroupName || ptr.Deref(ref.Kind, model.KindGateway) != model.KindGateway {
 		return model.Object{}
 	}
-	return model.Object{Kind: model.KindGateway, Namespace: string(ptr.Deref(ref.Namespace, v1.Namespace(namespace))), Name: string(ref.Name)}
+	return model.Object{
+		Kind:      model.KindGateway,
+		Namespace: string(ptr.Deref(ref.Namespace, v1.Namespace(namespace))),
+		Name:      string(ref.Name),
+	}
 }
 
 // reference returns an object of a core kind, or the zero value if ref has another kind.

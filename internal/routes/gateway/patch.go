@@ -58,7 +58,9 @@ func (s *Status) IsUnclaimed(stored *unstructured.Unstructured) bool {
 // another controller or fleet has already taken over.
 func (o *ObjectStatus) ReleasePatch(stored *unstructured.Unstructured, now time.Time) map[string]any {
 	status := fromTree[v1.GatewayStatus](stored.Object["status"])
-	hasNewWriter := slices.ContainsFunc(status.Conditions, func(c metav1.Condition) bool { return c.Type == accepted && c.ObservedGeneration > o.Generation })
+	hasNewWriter := slices.ContainsFunc(status.Conditions, func(c metav1.Condition) bool {
+		return c.Type == accepted && c.ObservedGeneration > o.Generation
+	})
 	if stored.GetUID() != o.UID || hasNewWriter || !reflect.DeepEqual(status.Addresses, o.Gateway.Addresses) {
 		return nil
 	}
@@ -66,7 +68,10 @@ func (o *ObjectStatus) ReleasePatch(stored *unstructured.Unstructured, now time.
 	var pending v1.GatewayStatus
 	for _, kind := range []string{accepted, programmed} {
 		pending.Conditions = append(pending.Conditions, metav1.Condition{
-			Type: kind, Status: metav1.ConditionUnknown, Reason: string(v1.GatewayReasonPending), Message: "the Gateway has left its fleet, and waits for a controller",
+			Type:    kind,
+			Status:  metav1.ConditionUnknown,
+			Reason:  string(v1.GatewayReasonPending),
+			Message: "the Gateway has left its fleet, and waits for a controller",
 		})
 	}
 	return patcher{stored: stored, now: now}.gateway(&ObjectStatus{Gateway: &pending})
@@ -124,7 +129,9 @@ func (p patcher) route(s *Status, desired *ObjectStatus) tree {
 			return false
 		}
 		isInFleet := s.Objects[parent] != nil || s.Waiting.Has(parent)
-		isNamed := slices.ContainsFunc(items(p.stored.Object["spec"], "parentRefs"), func(ref tree) bool { return reflect.DeepEqual(ref, entry["parentRef"]) })
+		isNamed := slices.ContainsFunc(items(p.stored.Object["spec"], "parentRefs"), func(ref tree) bool {
+			return reflect.DeepEqual(ref, entry["parentRef"])
+		})
 		return desired != nil || !isInFleet || !isNamed
 	}
 

@@ -38,7 +38,8 @@ func (g *Graph) Declare(r *Route) *parse.Declaration {
 	}
 	for _, p := range a.parents {
 		if cause := p.unserved(); cause.exists() {
-			d.Problems = append(d.Problems, model.NewProblem(d.At("spec.parentRefs"), model.ReasonNotAttached, "Gateway %s: %s", p.ref.Name, cause.message))
+			d.Problems = append(d.Problems,
+				model.NewProblem(d.At("spec.parentRefs"), model.ReasonNotAttached, "Gateway %s: %s", p.ref.Name, cause.message))
 		}
 	}
 
@@ -63,7 +64,8 @@ func (g *Graph) Declare(r *Route) *parse.Declaration {
 
 	if a.closedByPolicy != "" {
 		d.Closed = true
-		d.Problems = append(d.Problems, model.NewProblem(d.Origin, model.ReasonPolicyUnsupported, "requests get 403 because %s", a.closedByPolicy))
+		d.Problems = append(d.Problems,
+			model.NewProblem(d.Origin, model.ReasonPolicyUnsupported, "requests get 403 because %s", a.closedByPolicy))
 	}
 	return d
 }
@@ -117,7 +119,8 @@ func declare(r *Route, place placement, options *parse.Options) *parse.Declarati
 	isAuxiliary := true
 	drafts := 0
 	for _, rule := range r.rules {
-		onlyChallenges = onlyChallenges && len(rule.Filters) == 0 && !slices.ContainsFunc(rule.Matches, func(m match) bool { return m.path.Challenge() == "" })
+		onlyChallenges = onlyChallenges && len(rule.Filters) == 0 &&
+			!slices.ContainsFunc(rule.Matches, func(m match) bool { return m.path.Challenge() == "" })
 		hasBackend = hasBackend || len(rule.BackendRefs) > 0
 		isAuxiliary = isAuxiliary && (len(rule.BackendRefs) == 0 || !slices.ContainsFunc(rule.Matches, isOutsideACME))
 		drafts += countDrafts(&rule)
@@ -194,7 +197,8 @@ func (d *declarer) draftsOf(table model.SiteName, index int, rule *rule[match]) 
 	for at, m := range rule.Matches {
 		base := d.builder.Draft(fmt.Sprintf("%s.matches[%d]", field, at), m.path)
 		base.Site = table
-		base.Unmatchable = m.err != nil || slices.ContainsFunc(unsupported, func(f string) bool { return strings.HasPrefix(f, base.From.Field) })
+		base.Unmatchable = m.err != nil ||
+			slices.ContainsFunc(unsupported, func(f string) bool { return strings.HasPrefix(f, base.From.Field) })
 		if base.Unmatchable && m.path.Kind == model.Expression {
 			base.Path = uncertainPath(m.path.Declared)
 		}
@@ -241,7 +245,8 @@ func (d *declarer) applyRule(c *parse.Draft, rule *rule[match], backend *v1.HTTP
 	}
 
 	if name := restoreLocked(&c.Traffic, &before, d.options.Defaults.Locked); name != "" {
-		d.report(model.NewProblem(c.From, model.ReasonFieldUnsupported, "the fleet's locked default %s applies instead of a filter or a timeout; remove that", name).AsDifference())
+		d.report(model.NewProblem(c.From, model.ReasonFieldUnsupported,
+			"the fleet's locked default %s applies instead of a filter or a timeout; remove that", name).AsDifference())
 	}
 	return err
 }
@@ -261,7 +266,8 @@ func (d *declarer) setBackend(c *parse.Draft, ref *v1.HTTPBackendRef) {
 	}
 
 	if ref.Name == "" {
-		d.report(model.NewProblem(c.From, model.ReasonBackendUnsupported, "requests get %d because the rule has no backend with a weight; add one", absentStatus))
+		d.report(model.NewProblem(c.From, model.ReasonBackendUnsupported,
+			"requests get %d because the rule has no backend with a weight; add one", absentStatus))
 		closeDraft(c, absentStatus)
 		return
 	}
@@ -282,7 +288,10 @@ func (d *declarer) setBackend(c *parse.Draft, ref *v1.HTTPBackendRef) {
 }
 
 func backendOf(ref *v1.HTTPBackendRef) *networkingv1.IngressServiceBackend {
-	return &networkingv1.IngressServiceBackend{Name: string(ref.Name), Port: networkingv1.ServiceBackendPort{Number: ptr.Deref(ref.Port, 0)}}
+	return &networkingv1.IngressServiceBackend{
+		Name: string(ref.Name),
+		Port: networkingv1.ServiceBackendPort{Number: ptr.Deref(ref.Port, 0)},
+	}
 }
 
 // checkBackend finds the faults of a reference that do not depend on its Service.
@@ -301,7 +310,8 @@ func (r *Route) checkBackend(ref *v1.HTTPBackendRef, forbidden []model.Object) f
 // refuse closes a draft that has a field that cannot be enforced. That field may be meant as a protection, so the path
 // is guarded like a protected one.
 func (d *declarer) refuse(c *parse.Draft, err error) {
-	d.report(model.NewProblem(c.From, model.ReasonFieldUnsupported, "%s responds with 500 because %v", listItem.FindString(c.From.Field), err))
+	d.report(model.NewProblem(c.From, model.ReasonFieldUnsupported, "%s responds with 500 because %v", listItem.FindString(c.From.Field),
+		err))
 	d.out.Refusals = model.Digest(d.out.Refusals, fmt.Sprint(c.Key()))
 	closeDraft(c, http.StatusInternalServerError)
 }

@@ -74,7 +74,13 @@ func (f fault) exists() bool { return f.reason != "" }
 
 // unless returns a condition that is true unless there is a fault.
 func (r *Revision) unless(kind string, f fault) metav1.Condition {
-	c := metav1.Condition{Type: kind, Status: metav1.ConditionTrue, ObservedGeneration: r.Generation, Reason: cmp.Or(f.reason, kind), Message: f.message}
+	c := metav1.Condition{
+		Type:               kind,
+		Status:             metav1.ConditionTrue,
+		ObservedGeneration: r.Generation,
+		Reason:             cmp.Or(f.reason, kind),
+		Message:            f.message,
+	}
 	if f.exists() {
 		c.Status = metav1.ConditionFalse
 	}
@@ -145,7 +151,10 @@ func (g *Graph) gatewayStatus(gw *gateway, edit *Gateway, attached map[*listener
 	var refused []string
 	for _, l := range gw.listeners {
 		status.Listeners = append(status.Listeners, v1.ListenerStatus{
-			Name: l.spec.Name, SupportedKinds: l.kinds, AttachedRoutes: int32(len(attached[l])), Conditions: g.listenerConditions(gw, l, index),
+			Name:           l.spec.Name,
+			SupportedKinds: l.kinds,
+			AttachedRoutes: int32(len(attached[l])),
+			Conditions:     g.listenerConditions(gw, l, index),
 		})
 		if l.refusal.exists() {
 			refused = append(refused, string(l.spec.Name))
@@ -157,7 +166,8 @@ func (g *Graph) gatewayStatus(gw *gateway, edit *Gateway, attached map[*listener
 	}
 
 	acceptance := gw.unless(accepted, fault{})
-	invalid := newFault(v1.GatewayReasonListenersNotValid, "these listeners are not served: %s; see their conditions", strings.Join(refused, ", "))
+	invalid := newFault(v1.GatewayReasonListenersNotValid, "these listeners are not served: %s; see their conditions",
+		strings.Join(refused, ", "))
 	switch {
 	case gw.refusal.reason == string(v1.GatewayReasonAddressNotUsable): // the standard has this reason only for Programmed
 	case gw.refusal.exists():
@@ -210,7 +220,8 @@ func (g *Graph) listenerConditions(gw *gateway, l *listener, index *secrets.Inde
 		case secret == nil:
 			unresolved = newFault(v1.ListenerReasonInvalidCertificateRef, "%s does not exist; create it", name)
 		case secret.Pair == nil || index.Current[name].Pair == nil:
-			unresolved = newFault(v1.ListenerReasonInvalidCertificateRef, "%s %s", name, cmp.Or(secret.InvalidReason, index.Current[name].InvalidReason))
+			unresolved = newFault(v1.ListenerReasonInvalidCertificateRef, "%s %s", name,
+				cmp.Or(secret.InvalidReason, index.Current[name].InvalidReason))
 		default:
 			hasCertificate = true
 		}
@@ -226,7 +237,9 @@ func (g *Graph) listenerConditions(gw *gateway, l *listener, index *secrets.Inde
 		unprogrammed = newFault(v1.ListenerReasonInvalid, "%s", unresolved.message)
 	}
 
-	conditions := []metav1.Condition{gw.unless(accepted, l.refusal), gw.unless(resolvedRefs, unresolved), gw.unless(programmed, unprogrammed)}
+	conditions := []metav1.Condition{
+		gw.unless(accepted, l.refusal), gw.unless(resolvedRefs, unresolved), gw.unless(programmed, unprogrammed),
+	}
 	if l.refusal.reason == string(v1.ListenerReasonHostnameConflict) {
 		conditions = append(conditions, gw.because(string(v1.ListenerConditionConflicted), l.refusal))
 	}

@@ -62,7 +62,14 @@ type Redacted struct{ Message, Fix string }
 // Arguments that name a namespace must have one of the types in redact.go.
 func NewProblem(from Origin, reason Reason, format string, args ...any) Problem {
 	message, fix := cutFix(fmt.Sprintf(format, args...))
-	p := Problem{Object: from.Object, Field: from.Field, Reason: reason, Effect: Closed, Message: message, Fix: cmp.Or(fix, generalFixes[reason])}
+	p := Problem{
+		Object:  from.Object,
+		Field:   from.Field,
+		Reason:  reason,
+		Effect:  Closed,
+		Message: message,
+		Fix:     cmp.Or(fix, generalFixes[reason]),
+	}
 	p.Redacted.Message, p.Redacted.Fix = cutFix(redact(from.Namespace, format, args))
 	if p.Redacted.Fix == fix {
 		p.Redacted.Fix = "" // the caller may still replace the fix

@@ -50,7 +50,13 @@ type Key struct {
 
 // Key returns the key of the route.
 func (r *Route) Key() Key {
-	key := Key{Site: r.Site, Kind: r.Path.Kind, Value: r.Path.Value, Conditions: r.Path.Conditions.key(), GRPC: r.From.Kind == KindGRPCRoute}
+	key := Key{
+		Site:       r.Site,
+		Kind:       r.Path.Kind,
+		Value:      r.Path.Value,
+		Conditions: r.Path.Conditions.key(),
+		GRPC:       r.From.Kind == KindGRPCRoute,
+	}
 	if r.Path.Kind == Expression {
 		key.Value = r.Path.Expression.Pattern
 	}

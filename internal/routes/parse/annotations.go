@@ -171,7 +171,8 @@ func (a *annotations) problems(subject model.Origin, source model.Object) (out [
 	}
 
 	if len(a.overruled) > 0 && !a.closes() {
-		add(model.ReasonAnnotationNotApplied, "the fleet's defaults apply instead of these annotations: %s; remove them", formatKeys(slices.Sorted(slices.Values(a.overruled))))
+		add(model.ReasonAnnotationNotApplied, "the fleet's defaults apply instead of these annotations: %s; remove them",
+			formatKeys(slices.Sorted(slices.Values(a.overruled))))
 	}
 	if a.snippets.server.refusesAllowedClients || a.snippets.configuration.refusesAllowedClients {
 		add(model.ReasonAnnotationNotApplied, "a snippet's location with allow or deny responds with 403 to all clients, even to the allowed ones; give that path an Ingress with a source list")
@@ -231,5 +232,8 @@ type Service struct {
 // NewService parses the annotations of one revision.
 func NewService(s *corev1.Service) Service {
 	a := parseServiceAnnotations(s)
-	return Service{Closed: a.closes(), Problems: a.problems(model.Origin{}, model.Object{Kind: "Service", Namespace: s.Namespace, Name: s.Name})}
+	return Service{
+		Closed:   a.closes(),
+		Problems: a.problems(model.Origin{}, model.Object{Kind: "Service", Namespace: s.Namespace, Name: s.Name}),
+	}
 }

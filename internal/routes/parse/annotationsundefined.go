@@ -74,7 +74,8 @@ func resemblesProtection(key string) bool {
 	if name == "allowsnippetannotations" {
 		return false // a setting of the ConfigMap that is often misplaced
 	}
-	return protectiveWords.MatchString(name) || slices.ContainsFunc(protectiveNames, func(known string) bool { return isWithinEdits(name, known, maxTypos) })
+	return protectiveWords.MatchString(name) ||
+		slices.ContainsFunc(protectiveNames, func(known string) bool { return isWithinEdits(name, known, maxTypos) })
 }
 
 // isWithinEdits reports whether at most n insertions, deletions and replacements turn a into b.

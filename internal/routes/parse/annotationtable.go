@@ -52,7 +52,13 @@ var vendors = []vendor{
 	{"Traefik", []string{traefik, "traefik.io/", "traefik.frontend.", "traefik.backend."}},
 	{"Older releases of these, and cloud load balancers", []string{legacy}},
 	{"Kong, APISIX, Pomerium and OpenShift", []string{kong, "apisix.apache.org/", "ingress.pomerium.io/", "router.openshift.io/"}},
-	{"Skipper", []string{zalando + "skipper-", zalando + "ratelimit", zalando + "aws-waf-", zalando + "aws-load-balancer-scheme", zalando + "aws-load-balancer-security-group"}},
+	{
+		"Skipper",
+		[]string{
+			zalando + "skipper-", zalando + "ratelimit", zalando + "aws-waf-", zalando + "aws-load-balancer-scheme",
+			zalando + "aws-load-balancer-security-group",
+		},
+	},
 	{"Citrix, Voyager, Higress, ngrok, BunkerWeb, Tyk and IBM Cloud", []string{
 		"ingress.citrix.com/", "ingress.appscode.com/", "higress.io/", "k8s.ngrok.com/", "bunkerweb.io/", "tyk.io/", "ingress.bluemix.net/",
 	}},
@@ -127,20 +133,24 @@ var unsupportedAnnotations = []annotationGroup{
 		support: unsupported, description: "Authentication, including external authentication and client certificates.",
 		keys: slices.Concat(
 			keys(nginx, "basic-auth-secret"),
-			keys("nginx.com/", "jwt-key"), keys(haproxyTech, "auth-type auth-secret"), keys(haproxyIngress, "auth-secret auth-url auth-tls-secret oauth"),
+			keys("nginx.com/", "jwt-key"), keys(haproxyTech, "auth-type auth-secret"),
+			keys(haproxyIngress, "auth-secret auth-url auth-tls-secret oauth"),
 			keys(haptic, "auth-type auth-secret"), keys(legacy, "auth-type auth-secret auth-url")),
 	},
 	{
 		support: unsupported, description: "The source lists of other controllers. Use the implemented annotations instead.",
 		keys: slices.Concat(
-			keys(haproxyTech, "allow-list deny-list whitelist blacklist"), keys(haproxyIngress, "allowlist-source-range denylist-source-range whitelist-source-range"),
-			keys(haptic, "allowlist-source-range denylist-source-range"), keys(traefik, "whitelist-source-range"), keys(legacy, "whitelist-source-range")),
+			keys(haproxyTech, "allow-list deny-list whitelist blacklist"),
+			keys(haproxyIngress, "allowlist-source-range denylist-source-range whitelist-source-range"),
+			keys(haptic, "allowlist-source-range denylist-source-range"), keys(traefik, "whitelist-source-range"),
+			keys(legacy, "whitelist-source-range")),
 	},
 	{
 		support: unsupported, description: "Snippets, middlewares and plugins, which can contain access rules.",
 		keys: slices.Concat(
 			keys(nginx, "location-snippets server-snippets"),
-			keys(haproxyTech, "backend-config-snippet"), keys(haproxyIngress, "config-backend"), keys(traefik, "router.middlewares"), keys(kong, "plugins"),
+			keys(haproxyTech, "backend-config-snippet"), keys(haproxyIngress, "config-backend"), keys(traefik, "router.middlewares"),
+			keys(kong, "plugins"),
 			keys(zalando, "skipper-filter skipper-predicate skipper-routes")),
 	},
 	{

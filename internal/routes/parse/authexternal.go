@@ -172,7 +172,9 @@ func (e *externalAuth) signInTemplate() policy.Template {
 	if e.signIn == "" {
 		return ""
 	}
-	text, _ := policy.Template(e.signIn).Expand(func(name string) (string, bool) { return "${" + cmp.Or(e.aliases[name], name) + "}", true })
+	text, _ := policy.Template(e.signIn).Expand(func(name string) (string, bool) {
+		return "${" + cmp.Or(e.aliases[name], name) + "}", true
+	})
 	parameter := cmp.Or(e.redirectParam, "rd") + "="
 	separator := "?"
 	if _, query, hasQuery := strings.Cut(text, "?"); hasQuery {
@@ -189,8 +191,14 @@ func (e *externalAuth) result() (*policy.External, error) {
 		return nil, AuthURLError(errors.New("it is missing; set it, because auth-signin alone protects nothing"))
 	}
 	p := &policy.External{
-		Host: policy.Template(e.url.authority), Path: policy.Template(e.url.Path), Query: policy.Template(e.url.query), Method: e.method,
-		RequestHeaders: map[string]policy.Template{}, IdentityHeaders: e.identityHeaders, IdentitySources: e.identitySources, SignIn: e.signInTemplate(),
+		Host:            policy.Template(e.url.authority),
+		Path:            policy.Template(e.url.Path),
+		Query:           policy.Template(e.url.query),
+		Method:          e.method,
+		RequestHeaders:  map[string]policy.Template{},
+		IdentityHeaders: e.identityHeaders,
+		IdentitySources: e.identitySources,
+		SignIn:          e.signInTemplate(),
 	}
 
 	if !p.SignIn.Valid() {

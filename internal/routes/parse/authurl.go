@@ -45,7 +45,14 @@ func parseAuthURL(value string) (*AuthURL, error) {
 	if parts == nil {
 		return nil, errors.New("expected an HTTP or HTTPS URL without credentials, whose host is a name, an address or $host")
 	}
-	u := &AuthURL{Scheme: parts[1], authority: parts[2], Host: strings.ToLower(parts[3] + parts[4]), Port: 80, Path: cmp.Or(parts[6], "/"), query: parts[7]}
+	u := &AuthURL{
+		Scheme:    parts[1],
+		authority: parts[2],
+		Host:      strings.ToLower(parts[3] + parts[4]),
+		Port:      80,
+		Path:      cmp.Or(parts[6], "/"),
+		query:     parts[7],
+	}
 	if u.Scheme == "https" {
 		u.Port = 443
 	}

@@ -60,7 +60,9 @@ func newCanary(source *networkingv1.Ingress) *Declaration {
 	var err error
 	i.Selector, err = parseSelector(func(name string) string { return strings.TrimSpace(source.Annotations[ingressNginx+name]) })
 	if err != nil {
-		i.Problems = append(i.Problems, model.NewProblem(i.At(AnnotationsField), model.ReasonCanaryIgnored, "this canary gets no requests because annotation %s%v", ingressNginx, err))
+		i.Problems = append(i.Problems,
+			model.NewProblem(i.At(AnnotationsField), model.ReasonCanaryIgnored, "this canary gets no requests because annotation %s%v",
+				ingressNginx, err))
 	}
 
 	// The cost does not depend on the weight, so a full fleet refuses no step of a rollout.

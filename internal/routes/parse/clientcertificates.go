@@ -75,11 +75,15 @@ var clientAuthAnnotations = []annotation[ClientAuth]{
 }
 
 func clientAnnotation(name, description string, parse func(*ClientAuth, string) error) annotation[ClientAuth] {
-	return annotation[ClientAuth]{keys: keys(ingressNginx, "auth-tls-"+name), description: description, parse: func(a *ClientAuth, value string) error {
-		err := parse(a, value)
-		a.Invalid = a.Invalid || err != nil
-		return err
-	}}
+	return annotation[ClientAuth]{
+		keys:        keys(ingressNginx, "auth-tls-"+name),
+		description: description,
+		parse: func(a *ClientAuth, value string) error {
+			err := parse(a, value)
+			a.Invalid = a.Invalid || err != nil
+			return err
+		},
+	}
 }
 
 // result returns the values with their defaults, or nil if they ask for no certificates. With an invalid value or

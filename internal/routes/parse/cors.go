@@ -117,7 +117,12 @@ func (s *cors) result() *model.CORS {
 		return nil
 	}
 	return &model.CORS{
-		AnyOrigin: !s.onlyListedOrigins, Origins: s.origins, Credentials: !s.omitCredentials, Exposed: s.exposed,
-		Methods: cmp.Or(s.methods, defaultCORSMethods), Headers: cmp.Or(s.headers, defaultCORSHeaders), MaxAge: cmp.Or(s.maxAge, defaultCORSMaxAge),
+		AnyOrigin:   !s.onlyListedOrigins,
+		Origins:     s.origins,
+		Credentials: !s.omitCredentials,
+		Exposed:     s.exposed,
+		Methods:     cmp.Or(s.methods, defaultCORSMethods),
+		Headers:     cmp.Or(s.headers, defaultCORSHeaders),
+		MaxAge:      cmp.Or(s.maxAge, defaultCORSMaxAge),
 	}
 }

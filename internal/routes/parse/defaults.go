@@ -98,7 +98,8 @@ func (d *Defaults) complete(pages ErrorPages) error {
 			d.locked |= d.set & (AllowList | BasicAuth | ExternalAuth)
 		}
 	}
-	return cmp.Or(d.parseHeaders("requestHeaders", d.RequestHeaders, &d.Parsed.RequestHeaders), d.parseHeaders("responseHeaders", d.ResponseHeaders, &d.Parsed.ResponseHeaders))
+	return cmp.Or(d.parseHeaders("requestHeaders", d.RequestHeaders, &d.Parsed.RequestHeaders),
+		d.parseHeaders("responseHeaders", d.ResponseHeaders, &d.Parsed.ResponseHeaders))
 }
 
 func (d *Defaults) parseAnnotations(pages ErrorPages) error {
@@ -123,7 +124,8 @@ func (d *Defaults) parseAnnotations(pages ErrorPages) error {
 	a.completeCustomErrors(pages, false)
 	p := a.protections(source)
 	auth := ptr.Deref(p.Auth, Auth{})
-	switch err := cmp.Or(cmp.Or(a.invalid...), cmp.Or(a.cors.invalid...), cmp.Or(a.delivery.invalid...), a.bodySize.err, a.customErrors.err, auth.Err); {
+	switch err := cmp.Or(cmp.Or(a.invalid...), cmp.Or(a.cors.invalid...), cmp.Or(a.delivery.invalid...), a.bodySize.err,
+		a.customErrors.err, auth.Err); {
 	case err != nil:
 		return err
 	case d.set.Has(BasicAuth) && auth.Passwords.Name == "":

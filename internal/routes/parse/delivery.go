@@ -31,7 +31,8 @@ func parseRequestBuffering(d *delivery, value string) error {
 	case "off", "false":
 		d.streams = true
 	default:
-		d.invalid = append(d.invalid, withValue(value, errors.New("annotation "+ingressNginx+requestBuffering+" has no effect with this value; use on or off")))
+		d.invalid = append(d.invalid,
+			withValue(value, errors.New("annotation "+ingressNginx+requestBuffering+" has no effect with this value; use on or off")))
 	}
 	return nil
 }
@@ -40,7 +41,8 @@ func parseConnectionHeader(d *delivery, value string) error {
 	choice, err := parseChoice(value, "close", "keep-alive", "upgrade")
 	d.closesConnection = choice == "close"
 	if err != nil {
-		d.invalid = append(d.invalid, withValue(value, errors.New("annotation "+ingressNginx+"connection-proxy-header has no effect with this value; use close or keep-alive")))
+		d.invalid = append(d.invalid,
+			withValue(value, errors.New("annotation "+ingressNginx+"connection-proxy-header has no effect with this value; use close or keep-alive")))
 	}
 	return nil
 }

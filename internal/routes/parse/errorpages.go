@@ -74,7 +74,10 @@ func parseStatusList(value string) (list statusList) {
 	for _, status := range slices.Compact(slices.Sorted(slices.Values(splitList(value)))) {
 		switch {
 		case !nginxErrorStatus.MatchString(status):
-			return statusList{err: withValue(value, errors.New("annotation "+AnnotationCustomErrors+" is invalid and has no effect; list status codes, such as 404,503"))}
+			return statusList{
+				err: withValue(value,
+					errors.New("annotation "+AnnotationCustomErrors+" is invalid and has no effect; list status codes, such as 404,503")),
+			}
 		case !errorStatus.MatchString(status), status == "401", status == "407":
 			list.kept = append(list.kept, status)
 		default:
@@ -102,7 +105,8 @@ var customErrorsAnnotations = []annotation[customErrors]{
 		},
 	},
 	{
-		keys: keys(ingressNginx, "disable-proxy-intercept-errors"), description: "`true` turns `custom-http-errors` off, also if it is a default.",
+		keys:        keys(ingressNginx, "disable-proxy-intercept-errors"),
+		description: "`true` turns `custom-http-errors` off, also if it is a default.",
 		parse: func(c *customErrors, value string) error {
 			c.disabled, _ = parseBool(value) // as in ingress-nginx, an invalid value means false
 			return nil
@@ -130,9 +134,11 @@ func (s *settings) completeCustomErrors(pages ErrorPages, isOwn bool) {
 		if len(pages)+len(missing) > MaxErrorPages {
 			fix = fmt.Sprintf("list fewer statuses, because spec.ingress.traffic.errorPages holds at most %d pages", MaxErrorPages)
 		}
-		c.notApplied = append(c.notApplied, fmt.Errorf("annotation %s has no effect on %s, for which the fleet has no page; %s", AnnotationCustomErrors, formatKeys(missing), fix))
+		c.notApplied = append(c.notApplied,
+			fmt.Errorf("annotation %s has no effect on %s, for which the fleet has no page; %s", AnnotationCustomErrors, formatKeys(missing), fix))
 	}
 	if len(c.kept) > 0 {
-		c.notApplied = append(c.notApplied, fmt.Errorf("annotation %s never replaces redirects or authentication challenges; remove %s", AnnotationCustomErrors, formatKeys(c.kept)))
+		c.notApplied = append(c.notApplied,
+			fmt.Errorf("annotation %s never replaces redirects or authentication challenges; remove %s", AnnotationCustomErrors, formatKeys(c.kept)))
 	}
 }

@@ -17,11 +17,14 @@ type ExternalNetworks struct{ Allowed, Denied []netip.Prefix }
 var (
 	unicastNetworks = []v1alpha1.Network{"0.0.0.0/0", "2000::/3"}
 	// privateNetworks are the IPv4 networks that clusters use for their nodes, pods and Services.
-	privateNetworks = []v1alpha1.Network{"10.0.0.0/8", "100.64.0.0/10", "172.16.0.0/12", "192.0.0.0/24", "192.168.0.0/16", "198.18.0.0/15", "240.0.0.0/4"}
+	privateNetworks = []v1alpha1.Network{
+		"10.0.0.0/8", "100.64.0.0/10", "172.16.0.0/12", "192.0.0.0/24", "192.168.0.0/16", "198.18.0.0/15", "240.0.0.0/4",
+	}
 	// neverExternal has the addresses of the proxy itself, link-local and multicast addresses, and IPv6 addresses
 	// that embed an IPv4 address. HAProxy matches IPv4-mapped addresses against the IPv4 networks.
 	neverExternal = []v1alpha1.Network{
-		"0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "224.0.0.0/4", "::/96", "64:ff9b::/32", "2001::/32", "2002::/16", "fe80::/10", "ff00::/8",
+		"0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "224.0.0.0/4", "::/96", "64:ff9b::/32", "2001::/32", "2002::/16", "fe80::/10",
+		"ff00::/8",
 	}
 	mappedNetwork = netip.MustParsePrefix("::ffff:0:0/96")
 )

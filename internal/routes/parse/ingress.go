@@ -322,7 +322,11 @@ func (p *parser) addRule(given *networkingv1.IngressRule, from model.Origin) {
 	}
 
 	if p.redirects.appRoot != nil {
-		rule.Drafts = append(rule.Drafts, p.draft(from.At(AnnotationsField), rule.Site, model.Path{Kind: model.Exact, Value: "/", Declared: "/"}))
+		rule.Drafts = append(rule.Drafts, p.draft(from.At(AnnotationsField), rule.Site, model.Path{
+			Kind:     model.Exact,
+			Value:    "/",
+			Declared: "/",
+		}))
 	}
 
 	redirectsHost := given.HTTP == nil && (p.redirect().isRedirect() || p.rewrite.to.isRedirect())
@@ -333,7 +337,10 @@ func (p *parser) addRule(given *networkingv1.IngressRule, from model.Origin) {
 		}
 		rule.Drafts = append(rule.Drafts, c)
 	} else if given.HTTP == nil && p.redirects.appRoot == nil && len(p.snippets.server.orderedRules()) == 0 {
-		rule.Drafts = append(rule.Drafts, Draft{Route: model.Route{From: from, Site: rule.Site}, Err: errors.New("the rule has no paths and the Ingress has no defaultBackend")})
+		rule.Drafts = append(rule.Drafts, Draft{
+			Route: model.Route{From: from, Site: rule.Site},
+			Err:   errors.New("the rule has no paths and the Ingress has no defaultBackend"),
+		})
 	}
 
 	p.out.Rules = append(p.out.Rules, rule)

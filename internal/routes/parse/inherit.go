@@ -93,7 +93,9 @@ func hasOnlyChallenges(i *networkingv1.Ingress) bool {
 
 // outrankedBy maps an annotation to another that takes precedence, and is therefore locked with it.
 var outrankedBy = map[string]string{
-	"session-cookie-expires": "session-cookie-max-age", "upstream-hash-by": "affinity", "custom-http-errors": "disable-proxy-intercept-errors",
+	"session-cookie-expires": "session-cookie-max-age",
+	"upstream-hash-by":       "affinity",
+	"custom-http-errors":     "disable-proxy-intercept-errors",
 }
 
 // dropOutranking deletes the annotations that would take precedence over a locked default from both maps, and returns

@@ -40,7 +40,12 @@ func (p *parser) inheritProtections(d *Defaults, own ownAnnotations) {
 	ownOrDisabled := p.ownOrDisabledKinds(d, own)
 	overridable := d.set &^ d.locked
 	overridden := ownOrDisabled & overridable
-	in := Inheritance{Kinds: d.set &^ overridden, Overridden: overridden, Limits: d.limitsFor(own), Satisfy: strings.ToLower(own["satisfy"])}
+	in := Inheritance{
+		Kinds:      d.set &^ overridden,
+		Overridden: overridden,
+		Limits:     d.limitsFor(own),
+		Satisfy:    strings.ToLower(own["satisfy"]),
+	}
 	in.Deviates = overridden != 0 || d.satisfyDeviates(in)
 	// Use the default client certificate policy if the object has none, or has tried to replace a locked one. An object
 	// with auth-tls annotations but no auth-tls-secret keeps its own policy, which has no CA, so its routes are closed.
@@ -55,7 +60,9 @@ func (p *parser) inheritProtections(d *Defaults, own ownAnnotations) {
 // authentication method that conflicts with a locked default.
 func (p *parser) ownOrDisabledKinds(d *Defaults, own ownAnnotations) Kinds {
 	var ownOrDisabled Kinds
-	protections := []string{"allowlist-source-range", "whitelist-source-range", "denylist-source-range", "auth-secret", "auth-url", "auth-tls-secret"}
+	protections := []string{
+		"allowlist-source-range", "whitelist-source-range", "denylist-source-range", "auth-secret", "auth-url", "auth-tls-secret",
+	}
 	for _, name := range protections {
 		if own[name] == "" {
 			continue

@@ -141,7 +141,9 @@ func (m *meter) addDefaults(decl *Declaration, d *Defaults) {
 			break
 		}
 	}
-	hasCORS := slices.ContainsFunc(slices.Collect(maps.Keys(decl.Meta.Annotations)), func(key string) bool { return strings.Contains(key, "cors") })
+	hasCORS := slices.ContainsFunc(slices.Collect(maps.Keys(decl.Meta.Annotations)), func(key string) bool {
+		return strings.Contains(key, "cors")
+	})
 	copied := ClientCertificates
 	if decl.Protects() || decl.Inherited.Satisfy != "" {
 		copied |= BasicAuth | ExternalAuth

@@ -59,7 +59,8 @@ func NewOptions(config *v1alpha1.IngressConfig) (Options, error) {
 		sharedClientCAs:     slices.Clone(config.Tenants.SharedClientCAs),
 	}
 
-	err := cmp.Or(o.validate(), o.parseHosts(), o.parseTrustedProxies(), o.parseAuthURLs(), o.parseExternalNames(), o.Defaults.complete(o.ErrorPages), o.validateGatewayAPI())
+	err := cmp.Or(o.validate(), o.parseHosts(), o.parseTrustedProxies(), o.parseAuthURLs(), o.parseExternalNames(),
+		o.Defaults.complete(o.ErrorPages), o.validateGatewayAPI())
 	if c := o.Defaults.client; c != nil {
 		o.sharedClientCAs = append(o.sharedClientCAs, c.CA.Namespace+"/"+c.CA.Name)
 	}
@@ -94,7 +95,8 @@ func (o *Options) validate() error {
 	if err := o.ErrorPages.validate(); err != nil {
 		return fmt.Errorf("traffic.errorPages: %w", err)
 	}
-	return cmp.Or(validateSecretNames("tenants.sharedClientCAs", o.Tenants.SharedClientCAs), validateSecretNames("tenants.sharedAuthSecrets", o.Tenants.SharedAuthSecrets))
+	return cmp.Or(validateSecretNames("tenants.sharedClientCAs", o.Tenants.SharedClientCAs),
+		validateSecretNames("tenants.sharedAuthSecrets", o.Tenants.SharedAuthSecrets))
 }
 
 // validateGatewayAPI needs the completed defaults.

@@ -10,19 +10,23 @@ import (
 
 var rateLimitsAnnotations = []annotation[model.RateLimits]{
 	{
-		keys: keys(ingressNginx, "limit-rps"), parse: func(l *model.RateLimits, value string) error { return parseRateLimit(&l.PerSecond, value) },
+		keys:        keys(ingressNginx, "limit-rps"),
+		parse:       func(l *model.RateLimits, value string) error { return parseRateLimit(&l.PerSecond, value) },
 		description: "The requests per second that each proxy accepts from one client address. Further requests get 503, or `spec.ingress.traffic.rateLimitStatus`. See [Rate limits](#rate-limits).",
 	},
 	{
-		keys: keys(ingressNginx, "limit-rpm"), parse: func(l *model.RateLimits, value string) error { return parseRateLimit(&l.PerMinute, value) },
+		keys:        keys(ingressNginx, "limit-rpm"),
+		parse:       func(l *model.RateLimits, value string) error { return parseRateLimit(&l.PerMinute, value) },
 		description: "Like `limit-rps`, but per minute.",
 	},
 	{
-		keys: keys(ingressNginx, "limit-connections"), parse: func(l *model.RateLimits, value string) error { return parseRateLimit(&l.Connections, value) },
+		keys:        keys(ingressNginx, "limit-connections"),
+		parse:       func(l *model.RateLimits, value string) error { return parseRateLimit(&l.Connections, value) },
 		description: "The concurrent requests and WebSockets that each proxy accepts from one client address.",
 	},
 	{
-		keys: keys(ingressNginx, "limit-burst-multiplier"), parse: func(l *model.RateLimits, value string) error { return parseRateLimit(&l.BurstMultiplier, value) },
+		keys:        keys(ingressNginx, "limit-burst-multiplier"),
+		parse:       func(l *model.RateLimits, value string) error { return parseRateLimit(&l.BurstMultiplier, value) },
 		description: "A client may exceed `limit-rps` or `limit-rpm` by a burst of this many times the limit. The default is 5.",
 	},
 	{

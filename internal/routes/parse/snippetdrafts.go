@@ -122,7 +122,13 @@ func (p *parser) addConfigurationSnippet(host *Rule) {
 func (p *parser) snippetDraft(c Draft, rule snippetRule) Draft {
 	c.enclosingPatternBytes = maxLookaheadBytes(c.Path)
 	rule.Refuses = rule.isRefusal()
-	c.Path = model.Path{Kind: model.Expression, Value: c.Path.Value, Declared: cmp.Or(rule.Declared, c.Path.Declared, "/"), Expression: rule.match, Snippet: &rule.Snippet}
+	c.Path = model.Path{
+		Kind:       model.Expression,
+		Value:      c.Path.Value,
+		Declared:   cmp.Or(rule.Declared, c.Path.Declared, "/"),
+		Expression: rule.match,
+		Snippet:    &rule.Snippet,
+	}
 	c.Action = model.Action{Text: rule.body}
 	c.Targets = nil
 	c.Traffic.Rewrite = nil

@@ -85,7 +85,8 @@ func canonicalPath(p *networkingv1.HTTPIngressPath) (path string, exact bool, er
 	}
 	hasWildcard := regexpChars != "" && strings.Contains(path, ".+")
 	if hasWildcard || strings.ContainsAny(path, regexpChars) {
-		return "", false, errors.New("the path looks like a regular expression; set the annotation " + ingressNginx + "use-regex to true, or use a prefix")
+		return "", false, errors.New("the path looks like a regular expression; set the annotation " + ingressNginx +
+			"use-regex to true, or use a prefix")
 	}
 	if strings.ContainsAny(path, "?#") {
 		return "", false, errors.New("the path must not contain a query (?) or a fragment (#)")

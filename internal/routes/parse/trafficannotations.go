@@ -84,7 +84,8 @@ var ignorableAnnotations = []annotationGroup{
 	{
 		support: ignorable, description: "Debug logs, and the status that other controllers write.",
 		keys: slices.Concat(
-			keys(ingressNginx, "enable-rewrite-log"), keys(nginx, "server-tokens"), keys(haproxyTech, "request-capture request-capture-len"),
+			keys(ingressNginx, "enable-rewrite-log"), keys(nginx, "server-tokens"),
+			keys(haproxyTech, "request-capture request-capture-len"),
 			keys(legacy, "backends url-map forwarding-rule https-forwarding-rule target-proxy https-target-proxy ssl-cert static-ip")),
 	},
 	{
@@ -101,18 +102,23 @@ var ignorableAnnotations = []annotationGroup{
 		support: ignorable, onlyIf: isOneOf("false", "off"), description: "Only with the value `false` or `off`.",
 		keys: slices.Concat(
 			keys(ingressNginx, "ssl-passthrough enable-modsecurity enable-owasp-core-rules proxy-ssl-verify"),
-			keys(haproxyTech, "ssl-passthrough server-ssl"), keys(haproxyIngress, "ssl-passthrough secure-backends hsts"), keys(nginx, "hsts"),
+			keys(haproxyTech, "ssl-passthrough server-ssl"), keys(haproxyIngress, "ssl-passthrough secure-backends hsts"),
+			keys(nginx, "hsts"),
 			keys(legacy, "ssl-passthrough secure-backends"), keys(kong, "strip-path")),
 	},
 	{
 		support: ignorable, onlyIf: isOneOf("http", "h1"), description: "Only with the value `http` or `h1`. For other protocols, set `appProtocol` on the Service.",
-		keys: []string{traefik + "service.serversscheme", haproxyIngress + "backend-protocol", legacy + "protocol", awsALB + "backend-protocol", kong + "protocol"},
+		keys: []string{
+			traefik + "service.serversscheme", haproxyIngress + "backend-protocol", legacy + "protocol", awsALB + "backend-protocol",
+			kong + "protocol",
+		},
 	},
 	{
 		support: ignorable, onlyIf: isFalseOrHasTLS,
 		description: "Only with the value `false`, or if `spec.tls` covers every host of the Ingress, because the Ingress library redirects those hosts by default.",
 		keys: slices.Concat(
-			keys(nginx, "redirect-to-https ssl-redirect"), keys(haproxyTech, "ssl-redirect"), keys(haproxyIngress, "ssl-redirect"), keys(haptic, "https-redirect"),
+			keys(nginx, "redirect-to-https ssl-redirect"), keys(haproxyTech, "ssl-redirect"), keys(haproxyIngress, "ssl-redirect"),
+			keys(haptic, "https-redirect"),
 			keys(traefik, "router.tls"), keys(legacy, "ssl-redirect force-ssl-redirect")),
 	},
 	{
@@ -124,7 +130,10 @@ var ignorableAnnotations = []annotationGroup{
 		description: "Only for the entry points `web`, `http`, `websecure` and `https`, because others may be private. Without one of the first two, `spec.tls` must cover every host.",
 	},
 	{
-		support: ignorable, onlyIf: isOneOf("internet-facing"), keys: keys(awsALB, "scheme"), description: "Only with the value `internet-facing`.",
+		support:     ignorable,
+		onlyIf:      isOneOf("internet-facing"),
+		keys:        keys(awsALB, "scheme"),
+		description: "Only with the value `internet-facing`.",
 	},
 	{
 		support: ignorable, onlyIf: rewritesNothing, keys: keys(haproxyIngress, "rewrite-target"),
@@ -140,7 +149,9 @@ var ignorableAnnotations = []annotationGroup{
 // or their clients see. Each description is also a part of a Problem.
 var noticeableAnnotations = []annotationGroup{
 	{
-		support: noticeable, harmlessIf: fitsDefaultBuffer, keys: []string{AnnotationBufferSize, nginx + "proxy-buffer-size", legacy + "proxy-buffer-size"},
+		support:     noticeable,
+		harmlessIf:  fitsDefaultBuffer,
+		keys:        []string{AnnotationBufferSize, nginx + "proxy-buffer-size", legacy + "proxy-buffer-size"},
 		description: "responses get 502 if their headers exceed the fleet's limit; raise the template's spec.ingress.limits.maxHeaderBytes if they do",
 	},
 	{
@@ -166,13 +177,20 @@ var noticeableAnnotations = []annotationGroup{
 		description: "the Location and Set-Cookie headers of responses are not rewritten; configure the public URL in the application",
 	},
 	{
-		support: noticeable, keys: keys(ingressNginx, "server-alias alias"), description: "the aliases are not served; add a rule for each of them",
+		support:     noticeable,
+		keys:        keys(ingressNginx, "server-alias alias"),
+		description: "the aliases are not served; add a rule for each of them",
 	},
 	{
-		support: noticeable, keys: keys(ingressNginx, "mirror-target"), description: "requests are not mirrored; mirror them behind the proxy",
+		support:     noticeable,
+		keys:        keys(ingressNginx, "mirror-target"),
+		description: "requests are not mirrored; mirror them behind the proxy",
 	},
 	{
-		support: noticeable, harmlessIf: isOneOf("0"), keys: keys(ingressNginx, "limit-rate"), description: "responses are sent at full speed; throttle them in the application",
+		support:     noticeable,
+		harmlessIf:  isOneOf("0"),
+		keys:        keys(ingressNginx, "limit-rate"),
+		description: "responses are sent at full speed; throttle them in the application",
 	},
 	{
 		support: noticeable, harmlessIf: isOneOf("on"), keys: keys(ingressNginx, "proxy-ssl-name proxy-ssl-server-name"),
@@ -196,7 +214,8 @@ var noticeableAnnotations = []annotationGroup{
 	},
 	{
 		support: noticeable, harmlessIf: isOneOf("false"),
-		keys:        slices.Concat(keys(ingressNginx, "use-port-in-redirects relative-redirects"), keys(haproxyTech, "ssl-redirect-code ssl-redirect-port")),
+		keys: slices.Concat(keys(ingressNginx, "use-port-in-redirects relative-redirects"),
+			keys(haproxyTech, "ssl-redirect-code ssl-redirect-port")),
 		description: "redirects to HTTPS have the status 308 and an absolute URL without a port; expose the fleet on port 443",
 	},
 	{
@@ -215,7 +234,9 @@ var noticeableAnnotations = []annotationGroup{
 			keys(kong, "read-timeout write-timeout")),
 	},
 	{
-		support: noticeable, harmlessIf: isOneOf("true"), keys: slices.Concat(keys(traefik, "router.priority priority service.passhostheader"), keys(kong, "preserve-host")),
+		support:     noticeable,
+		harmlessIf:  isOneOf("true"),
+		keys:        slices.Concat(keys(traefik, "router.priority priority service.passhostheader"), keys(kong, "preserve-host")),
 		description: "the longest path wins and the Host header is passed on; check overlapping paths, or set upstream-vhost",
 	},
 }

@@ -101,7 +101,8 @@ var parentSegment = regexp.MustCompile(`(?i)[/\\](?:\.|%2e){2}(?:$|[/\\;%])`)
 // not be copied from one message to another.
 func IsTransportHeader(name string) bool {
 	switch strings.ToLower(name) {
-	case "host", "connection", "proxy-connection", "keep-alive", "upgrade", "te", "trailer", "transfer-encoding", "content-length", "expect":
+	case "host", "connection", "proxy-connection", "keep-alive", "upgrade", "te", "trailer", "transfer-encoding", "content-length",
+		"expect":
 		return true
 	}
 	return false

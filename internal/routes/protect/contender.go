@@ -80,7 +80,13 @@ func (p *protector) shadowContenders(s *site, namespace string) (out []contender
 			continue
 		}
 		from := p.members[each.rank].Origin
-		r := &model.Route{From: from, Site: s.Name, Path: model.Prefix(each.prefix), Action: model.Action{Kind: model.Close}, Rank: each.rank}
+		r := &model.Route{
+			From:   from,
+			Site:   s.Name,
+			Path:   model.Prefix(each.prefix),
+			Action: model.Action{Kind: model.Close},
+			Rank:   each.rank,
+		}
 		r.Path.Shadow = true
 		out = append(out, p.newContender(r))
 	}

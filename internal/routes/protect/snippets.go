@@ -71,7 +71,14 @@ func (c closer) areRefusalsServed(name model.SiteName) bool {
 
 func (c closer) addPendingRefusal(s *site, draft *parse.Draft) {
 	if c.reserveRow(s, draft.Path, 2*len(draft.Path.Expression.Pattern)) {
-		refusal := &model.Route{From: draft.From, Site: s.Name, Path: draft.Path, Action: draft.Action, Rank: c.rank, Sequence: c.nextSequence()}
+		refusal := &model.Route{
+			From:     draft.From,
+			Site:     s.Name,
+			Path:     draft.Path,
+			Action:   draft.Action,
+			Rank:     c.rank,
+			Sequence: c.nextSequence(),
+		}
 		s.serverSnippets.pendingRefusals = append(s.serverSnippets.pendingRefusals, refusal)
 	}
 }

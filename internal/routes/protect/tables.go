@@ -282,7 +282,14 @@ func (p *protector) evict(candidates []rows.Candidate, losers sets.Set[*model.Ro
 		if p.mayDeny(r) || r.Path.Conditions == nil {
 			closedNamespaces.Insert(r.From.Namespace)
 			action := model.Action{Kind: model.Close}
-			closed = cmp.Or(closed, &model.Route{From: r.From, Site: r.Site, Path: r.Path, Action: action, Rank: r.Rank, Sequence: r.Sequence})
+			closed = cmp.Or(closed, &model.Route{
+				From:     r.From,
+				Site:     r.Site,
+				Path:     r.Path,
+				Action:   action,
+				Rank:     r.Rank,
+				Sequence: r.Sequence,
+			})
 		}
 	}
 

@@ -131,7 +131,8 @@ func (f *targetFinder) targetsByHost() (map[string]policy.Target, error) {
 	case len(targets) == 0:
 		return nil, cmp.Or(cmp.Or(failures...), errors.New("$host needs an Ingress with rules; name a Service instead"))
 	case len(failures) > 0:
-		f.problems.Report(f.member.At(parse.AnnotationsField), model.ReasonAnnotationInvalid, "requests for %d of the hosts get 403 because auth-url is unusable: %v", len(failures), failures[0])
+		f.problems.Report(f.member.At(parse.AnnotationsField), model.ReasonAnnotationInvalid,
+			"requests for %d of the hosts get 403 because auth-url is unusable: %v", len(failures), failures[0])
 	case len(distinct) == 1:
 		return map[string]policy.Target{policy.AllHosts: distinct[0]}, nil
 	}

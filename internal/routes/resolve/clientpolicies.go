@@ -133,7 +133,9 @@ func (r *resolver) clientCA(namespace string, a *parse.ClientAuth) (*secrets.Cli
 	if err := r.clientCerts.reserveDepth(secretUse{secret: secret, namespace: namespace}, a.Depth); err != nil {
 		return nil, err
 	}
-	return r.clientCerts.caCache.get(caKey{secret, a.Depth}, func() (*secrets.ClientCA, error) { return r.Secrets.ClientCA(secret, a.Depth) })
+	return r.clientCerts.caCache.get(caKey{secret, a.Depth}, func() (*secrets.ClientCA, error) {
+		return r.Secrets.ClientCA(secret, a.Depth)
+	})
 }
 
 func (c *clientCerts) reserveDepth(use secretUse, depth int) error {

@@ -153,7 +153,8 @@ func (r *resolver) resolveProtections(m *admit.Member, clientCertErr error) (aut
 
 func (r *resolver) reportClosed(from model.Origin, err error) {
 	if err != nil {
-		r.problems.Report(from.At(cmp.Or(from.Field, parse.AnnotationsField)), model.ReasonAnnotationInvalid, "requests get 403 because %v", err)
+		r.problems.Report(from.At(cmp.Or(from.Field, parse.AnnotationsField)), model.ReasonAnnotationInvalid,
+			"requests get 403 because %v", err)
 	}
 }
 

@@ -84,7 +84,8 @@ func (r *resolver) setAction(route *model.Route, to *networkingv1.IngressService
 			r.problems.Report(route.From, model.ReasonBackendUnsupported, "resource backends are not supported; use a Service")
 		}
 	case !validNames:
-		r.problems.Report(route.From, model.ReasonBackendUnsupported, "invalid Service name %s or port %s", model.Quote(to.Name), model.Quote(parse.PortName(to.Port)))
+		r.problems.Report(route.From, model.ReasonBackendUnsupported, "invalid Service name %s or port %s", model.Quote(to.Name),
+			model.Quote(parse.PortName(to.Port)))
 	default:
 		r.forward(route, to)
 	}
@@ -139,12 +140,16 @@ func (r *resolver) forward(route *model.Route, to *networkingv1.IngressServiceBa
 	default:
 		port = addresses.FindPort(service, portName)
 		if port == nil {
-			r.problems.Report(from, model.ReasonServiceNotFound, "%s has no TCP port %s; its TCP ports are %s", name, portName, formatTCPPorts(service))
+			r.problems.Report(from, model.ReasonServiceNotFound, "%s has no TCP port %s; its TCP ports are %s", name, portName,
+				formatTCPPorts(service))
 			break
 		}
 
 		clusterIP := route.Traffic.ClusterIP && r.mayUseClusterIP(from, service)
-		servers = model.Reference{Key: endpoints.Key{Namespace: name.Namespace, Service: name.Name, Port: portName, ClusterIP: clusterIP}, Subject: from.Object}
+		servers = model.Reference{
+			Key:     endpoints.Key{Namespace: name.Namespace, Service: name.Name, Port: portName, ClusterIP: clusterIP},
+			Subject: from.Object,
+		}
 	}
 
 	protocol := route.Traffic.Protocol

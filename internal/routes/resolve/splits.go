@@ -29,7 +29,13 @@ type pathName struct {
 }
 
 func nameOf(c *parse.Draft) pathName {
-	return pathName{namespace: c.From.Namespace, site: c.Site, path: c.Path.Declared, exact: c.Literal.Kind == model.Exact, listed: c.Listed}
+	return pathName{
+		namespace: c.From.Namespace,
+		site:      c.Site,
+		path:      c.Path.Declared,
+		exact:     c.Literal.Kind == model.Exact,
+		listed:    c.Listed,
+	}
 }
 
 // Splits adds standbys and canaries to the winning routes. A standby is the Service in the default-backend annotation,

@@ -100,7 +100,9 @@ func RespondsItself(backend string) bool {
 
 // ServiceBackend returns the backend that runs the rules for a route's settings. HAProxy cannot change the profile or
 // the protocol of a running backend, so they are part of its name, as in shop_web_80.affinity.https.
-func ServiceBackend(r *model.Route, service model.Object, port, protocol string, servers model.Reference, useLightProfile bool) *model.Backend {
+func ServiceBackend(
+	r *model.Route, service model.Object, port, protocol string, servers model.Reference, useLightProfile bool,
+) *model.Backend {
 	b := &model.Backend{
 		Name:    model.Shorten(service.Namespace + "_" + service.Name + "_" + port),
 		Service: service, Profile: profileOf(r, useLightProfile), Reference: servers, ServerOptions: protocolOptions[protocol],

@@ -104,7 +104,8 @@ func (c Conditions) all(yield func(name, value string) bool) {
 	}
 }
 
-var conditionKinds = strings.NewReplacer("@:method", "method", "@:rpc", "gRPC method", "@:grpc", "gRPC content type", "@", "header ", "&", "query ")
+var conditionKinds = strings.NewReplacer("@:method", "method", "@:rpc", "gRPC method", "@:grpc", "gRPC content type", "@", "header ", "&",
+	"query ")
 
 // Names returns texts such as "method", "header x-beta" and "query debug". They are not validated.
 func (c Conditions) Names() (names []string) {

@@ -48,7 +48,9 @@ func (w *writer) addExpressions(sites []*model.Site) {
 	scanned := map[*model.Site][]*model.Route{}
 	for _, site := range sites {
 		if slices.ContainsFunc(site.Routes, func(r *model.Route) bool { return r.Path.Kind == model.Expression }) {
-			scanned[site] = slices.DeleteFunc(slices.Clone(site.Routes), func(r *model.Route) bool { return r.Path.Kind == model.Fallback || r.Path.Unscanned })
+			scanned[site] = slices.DeleteFunc(slices.Clone(site.Routes), func(r *model.Route) bool {
+				return r.Path.Kind == model.Fallback || r.Path.Unscanned
+			})
 		}
 	}
 

@@ -58,7 +58,9 @@ func (m Maps) GatewayRows() []plan.MapEntry {
 
 // AreOfLibrary reports whether the maps have the layout of the Ingress library.
 func (m Maps) AreOfLibrary() bool {
-	return !slices.ContainsFunc([]string{hostsMap, exactMap, prefixMap, SettingsMap, SourcesMap}, func(path string) bool { return m[path].Path == "" })
+	return !slices.ContainsFunc([]string{
+		hostsMap, exactMap, prefixMap, SettingsMap, SourcesMap,
+	}, func(path string) bool { return m[path].Path == "" })
 }
 
 // Routes yields each route, with the key of its site in Sites.

@@ -39,7 +39,8 @@ func (w *writer) addProtectedTargets(sites []*model.Site) {
 	targets := map[string]string{}
 	for _, site := range sites {
 		for _, t := range site.ProtectedTargets {
-			targets[fmt.Sprintf("%s|%s|%s|%X", site.Name, t.Service.Namespace, t.Service.Name, t.Prefix)] = fmt.Sprintf("%d|%s", len(t.Prefix), t.ProtectedBy.Name)
+			targets[fmt.Sprintf("%s|%s|%s|%X", site.Name, t.Service.Namespace, t.Service.Name,
+				t.Prefix)] = fmt.Sprintf("%d|%s", len(t.Prefix), t.ProtectedBy.Name)
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(targets)) {

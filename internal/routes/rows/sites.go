@@ -60,7 +60,12 @@ func readHost(host, value string) *Site {
 	name := model.ParseSiteName(host)
 	fields := strings.SplitN(value, ";", 4)
 	if !strings.HasPrefix(value, gatewayMark) || len(fields) < 3 {
-		return &Site{Name: name, Fallback: strings.TrimPrefix(value, copiedRoute), Exact: map[string]string{}, Prefixes: map[string]string{}}
+		return &Site{
+			Name:     name,
+			Fallback: strings.TrimPrefix(value, copiedRoute),
+			Exact:    map[string]string{},
+			Prefixes: map[string]string{},
+		}
 	}
 
 	// Without an HTTPS listener, the tables of HTTP get the requests whose TLS a trusted proxy has ended.

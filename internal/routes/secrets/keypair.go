@@ -73,8 +73,12 @@ func ParseKeyPair(text string) (*KeyPair, error) {
 	}
 	slices.Sort(names)
 	return &KeyPair{
-		PEM: encoded, names: names, SelfSigned: bytes.Equal(leaf.RawIssuer, leaf.RawSubject), NotBefore: leaf.NotBefore, NotAfter: leaf.NotAfter,
-		Algorithm: leaf.PublicKeyAlgorithm,
+		PEM:        encoded,
+		names:      names,
+		SelfSigned: bytes.Equal(leaf.RawIssuer, leaf.RawSubject),
+		NotBefore:  leaf.NotBefore,
+		NotAfter:   leaf.NotAfter,
+		Algorithm:  leaf.PublicKeyAlgorithm,
 	}, nil
 }
 

@@ -41,7 +41,12 @@ type Secret struct {
 
 // Parse parses a Secret of any type. Invalid content is not an error, but leaves Pair nil.
 func Parse(s *corev1.Secret) *Secret {
-	out := &Secret{Object: model.Object{Kind: "Secret", Namespace: s.Namespace, Name: s.Name}, ID: model.Digest(s.Namespace, s.Name, string(s.UID)), Data: map[string][]byte{}, Bytes: dataBytes(s.Data)}
+	out := &Secret{
+		Object: model.Object{Kind: "Secret", Namespace: s.Namespace, Name: s.Name},
+		ID:     model.Digest(s.Namespace, s.Name, string(s.UID)),
+		Data:   map[string][]byte{},
+		Bytes:  dataBytes(s.Data),
+	}
 	for key, value := range s.Data {
 		if key != corev1.TLSCertKey && key != corev1.TLSPrivateKeyKey {
 			out.Data[key] = value
@@ -99,7 +104,12 @@ type Index struct {
 
 // NewIndex indexes Secrets, and withholds the key pairs that must not be served.
 func NewIndex(rendered, waiting, held []*Secret, rejected Rejected, options *parse.Options) *Index {
-	x := &Index{Current: make(map[model.Object]*Secret, len(rendered)), Held: map[model.Object]*Secret{}, options: options, rejected: rejected}
+	x := &Index{
+		Current:  make(map[model.Object]*Secret, len(rendered)),
+		Held:     map[model.Object]*Secret{},
+		options:  options,
+		rejected: rejected,
+	}
 	for _, s := range waiting {
 		x.Current[s.Object] = &Secret{Object: s.Object, ID: s.ID, InvalidReason: "has not been checked yet; wait for the next output"}
 	}
@@ -111,7 +121,8 @@ func NewIndex(rendered, waiting, held []*Secret, rejected Rejected, options *par
 		if x.exceedsPEMLimit(s.Object, s.Pair.PEM) {
 			x.Current[s.Object] = s.withoutPair("has a certificate chain and key of " + tooLargeAdvice)
 		} else if reason := rejected.reason(s.Pair.PEM); reason != "" {
-			x.Current[s.Object] = s.withoutPair("has a certificate that HAProxy rejects: " + reason + "; issue one with a stronger key and signature")
+			x.Current[s.Object] = s.withoutPair("has a certificate that HAProxy rejects: " + reason +
+				"; issue one with a stronger key and signature")
 		}
 	}
 
@@ -119,7 +130,11 @@ func NewIndex(rendered, waiting, held []*Secret, rejected Rejected, options *par
 		x.Held[s.Object] = s
 		// An earlier revision stands in for a held one, unless the Secret was recreated.
 		if earlier := x.Current[s.Object]; earlier == nil || earlier.ID != s.ID {
-			x.Current[s.Object] = &Secret{Object: s.Object, ID: s.ID, InvalidReason: cmp.Or(s.InvalidReason, "is held; see its ChangeHeld event")}
+			x.Current[s.Object] = &Secret{
+				Object:        s.Object,
+				ID:            s.ID,
+				InvalidReason: cmp.Or(s.InvalidReason, "is held; see its ChangeHeld event"),
+			}
 		}
 	}
 
@@ -141,7 +156,8 @@ func (x *Index) ClientCA(secret *Secret, depth int) (*ClientCA, error) {
 	case x.exceedsPEMLimit(secret.Object, ca.revocations):
 		return nil, model.Errorf("ca.crl of %s has %s", secret, tooLargeAdvice)
 	case x.rejected.reason(ca.certificates) != "", x.rejected.reason(ca.revocations) != "":
-		return nil, model.Errorf("HAProxy rejects ca.crt or ca.crl of %s: %s; issue them again", secret, cmp.Or(x.rejected.reason(ca.certificates), x.rejected.reason(ca.revocations)))
+		return nil, model.Errorf("HAProxy rejects ca.crt or ca.crl of %s: %s; issue them again", secret,
+			cmp.Or(x.rejected.reason(ca.certificates), x.rejected.reason(ca.revocations)))
 	}
 
 	return ca, nil

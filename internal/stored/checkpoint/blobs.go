@@ -80,6 +80,7 @@ func (v *verifier) checkBlobs() {
 	slices.Sort(v.Blobs)
 	v.Blobs = slices.Compact(v.Blobs)
 	if len(v.Blobs) > 0 {
-		v.trailingFindings.note(CauseBlobReferences, "the checkpoint refers to blobs that are not stored in Kubernetes: %s", quote(strings.Join(v.Blobs, " ")))
+		v.trailingFindings.note(CauseBlobReferences, "the checkpoint refers to blobs that are not stored in Kubernetes: %s",
+			quote(strings.Join(v.Blobs, " ")))
 	}
 }

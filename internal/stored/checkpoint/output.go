@@ -52,10 +52,21 @@ func (o *Output) PlanID() string { return o.Stored().Plan.ID }
 // PlanFiles returns the plan's entries for the configuration and the artifacts, in that order.
 func (o *Output) PlanFiles() []plan.File {
 	files := make([]plan.File, 0, 1+len(o.Artifacts))
-	files = append(files, plan.File{Path: plan.ConfigPath, Kind: plan.FileConfig, Digest: plan.Digest(o.Configuration), Size: int64(len(o.Configuration))})
+	files = append(files, plan.File{
+		Path:   plan.ConfigPath,
+		Kind:   plan.FileConfig,
+		Digest: plan.Digest(o.Configuration),
+		Size:   int64(len(o.Configuration)),
+	})
 	for i := range o.Artifacts {
 		a := &o.Artifacts[i]
-		file := plan.File{Path: a.RuntimePath, Kind: a.Family.FileKind(), ReloadOnChange: a.ReloadOnChange, Size: int64(len(a.Content)), Seal: a.Seal}
+		file := plan.File{
+			Path:           a.RuntimePath,
+			Kind:           a.Family.FileKind(),
+			ReloadOnChange: a.ReloadOnChange,
+			Size:           int64(len(a.Content)),
+			Seal:           a.Seal,
+		}
 		if a.Seal == "" {
 			file.Digest = plan.Digest(a.Content)
 		}
@@ -118,5 +129,9 @@ func (o *Output) Digests() (Digests, error) {
 	}
 	hasher := newContentHasher(o.Configuration)
 	configuration := Sum{Size: int64(len(o.Configuration)), SHA256: hasher.digest(), PlanDigest: plan.Digest(o.Configuration)}
-	return Digests{ID: OutputID{PlanID: o.PlanID(), Checksum: hasher.checksumWith(o.Stored().Artifacts)}, Configuration: configuration, Plan: NewSum(planJSON)}, nil
+	return Digests{
+		ID:            OutputID{PlanID: o.PlanID(), Checksum: hasher.checksumWith(o.Stored().Artifacts)},
+		Configuration: configuration,
+		Plan:          NewSum(planJSON),
+	}, nil
 }

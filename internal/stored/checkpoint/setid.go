@@ -113,7 +113,11 @@ func newFileSet(descriptors []Descriptor, checksums []string) *fileSet {
 		case CRTList:
 			document.CRTListFiles = append(document.CRTListFiles, setFile{d.Path})
 		case General:
-			document.GeneralFiles = append(document.GeneralFiles, setGeneralFile{Filename: d.Name, Path: d.Path, ReloadOnPush: &d.ReloadOnChange})
+			document.GeneralFiles = append(document.GeneralFiles, setGeneralFile{
+				Filename:     d.Name,
+				Path:         d.Path,
+				ReloadOnPush: &d.ReloadOnChange,
+			})
 		case GeneralCA:
 			document.GeneralFiles = append(document.GeneralFiles, setGeneralFile{Filename: d.Name, Path: d.Path, IsCaFile: true})
 		case SecretFile:

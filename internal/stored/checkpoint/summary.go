@@ -142,7 +142,12 @@ const maxOwners = 16
 func (m Meta) nonControllerOwners() (owners []Owner) {
 	for _, o := range m.Owners {
 		if !o.Controller && o.Kind == KindCfg && len(owners) < maxOwners {
-			owners = append(owners, Owner{APIVersion: intern.String(o.APIVersion), Kind: KindCfg, Name: intern.String(o.Name), UID: intern.String(o.UID)})
+			owners = append(owners, Owner{
+				APIVersion: intern.String(o.APIVersion),
+				Kind:       KindCfg,
+				Name:       intern.String(o.Name),
+				UID:        intern.String(o.UID),
+			})
 		}
 	}
 	return owners

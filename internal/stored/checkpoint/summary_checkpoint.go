@@ -183,7 +183,8 @@ func (c *CheckpointSummary) checkPlan(p *payload) {
 		c.mismatch(CausePlanIDMismatch, "plan id", c.PlanID, p.decoded.ComputedID)
 	}
 	if len(p.unknownFields) > 0 {
-		c.note(CauseUnknownMembers, "spec.retainedPlan: unknown fields, probably from a newer release: %s", quote(strings.Join(p.unknownFields, ", ")))
+		c.note(CauseUnknownMembers, "spec.retainedPlan: unknown fields, probably from a newer release: %s",
+			quote(strings.Join(p.unknownFields, ", ")))
 	}
 	c.checkBackends(p)
 	c.checkPlanFiles(p.decoded.Plan)

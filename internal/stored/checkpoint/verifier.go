@@ -46,7 +46,12 @@ func VerifySummary(in VerifyInput) Verification {
 // pairs the rows with the declared artifacts, and checkAggregates hashes the pairs.
 func (v *verifier) run() Verification {
 	summary := v.Checkpoint
-	v.Verification = Verification{Checksum: summary.Checksum, ConfigurationPath: summary.Path, Configuration: summary.Configuration, PlanID: summary.PlanID}
+	v.Verification = Verification{
+		Checksum:          summary.Checksum,
+		ConfigurationPath: summary.Path,
+		Configuration:     summary.Configuration,
+		PlanID:            summary.PlanID,
+	}
 	v.leadingFindings = findings{object: summary.object, list: slices.Clone(summary.list)}
 	v.trailingFindings.object = summary.object
 	v.partDamaged = worstState(summary.list) == Damaged
@@ -198,7 +203,8 @@ func (v *verifier) checkIdentity() {
 		v.trailingFindings.damaged(CauseTerminating, "the object is being deleted")
 	}
 	if summary.TemplateLabel != t.Name && summary.TemplateLabel != LabelValue(t.Name) {
-		v.trailingFindings.note(CauseLabelMismatch, "label template-config: expected %s, found %s", quote(t.Name), quote(summary.TemplateLabel))
+		v.trailingFindings.note(CauseLabelMismatch, "label template-config: expected %s, found %s", quote(t.Name),
+			quote(summary.TemplateLabel))
 	}
 	if summary.RetainedFor != t.UID {
 		v.trailingFindings.note(CauseLabelMismatch, "label retained-for: expected %s, found %s", quote(t.UID), quote(summary.RetainedFor))

@@ -84,11 +84,13 @@ func (v *verifier) checkSetIDAnnotation(refs *References) {
 	annotated := v.Checkpoint.SetIDAnnotation
 	switch {
 	case refs.SetID != annotated && v.Pointer == nil:
-		v.leadingFindings.unknown(CauseUncommitted, "status.auxiliaryFiles.setID: expected %s from the annotation, found %s", quote(annotated), quote(refs.SetID))
+		v.leadingFindings.unknown(CauseUncommitted, "status.auxiliaryFiles.setID: expected %s from the annotation, found %s",
+			quote(annotated), quote(refs.SetID))
 	case refs.SetID != annotated:
 		v.leadingFindings.mismatch(CauseSetIDMismatch, "status.auxiliaryFiles.setID compared with the annotation", annotated, refs.SetID)
 	case !strings.HasPrefix(refs.SetID, setIDPrefix):
-		v.leadingFindings.unknown(CauseUnsupportedSetID, "status.auxiliaryFiles.setID: expected prefix %s, found %s", quote(setIDPrefix), quote(refs.SetID))
+		v.leadingFindings.unknown(CauseUnsupportedSetID, "status.auxiliaryFiles.setID: expected prefix %s, found %s", quote(setIDPrefix),
+			quote(refs.SetID))
 	}
 }
 
@@ -156,7 +158,9 @@ func (v *verifier) checkChildOwner(row *artifactRow) {
 	}
 	checkpointLabel := LabelValue(summary.Name)
 	want := expectedOwner{KindCfg, summary.Namespace, summary.Name, summary.UID}
-	ownedByCheckpoint := slices.ContainsFunc(append([]Owner{attrs.owner}, row.child.owners...), func(o Owner) bool { return ownerProblem(o, attrs.namespace, want) == "" })
+	ownedByCheckpoint := slices.ContainsFunc(append([]Owner{attrs.owner}, row.child.owners...), func(o Owner) bool {
+		return ownerProblem(o, attrs.namespace, want) == ""
+	})
 	if ownedByCheckpoint && attrs.runtimeConfig == checkpointLabel {
 		return
 	}

@@ -45,7 +45,8 @@ func ElectionLease(lease *coordinationv1.Lease) fencing.ElectionLease {
 		l.Epoch, err = strconv.ParseUint(text, 10, 64)
 		if err != nil {
 			l.Epoch = 0
-			l.EpochErr = fmt.Errorf("%w: annotation %s is not an unsigned decimal number", fencing.ErrUnreadable, v1alpha1.AnnotationLeaderEpoch)
+			l.EpochErr = fmt.Errorf("%w: annotation %s is not an unsigned decimal number", fencing.ErrUnreadable,
+				v1alpha1.AnnotationLeaderEpoch)
 		}
 	}
 	return l

@@ -19,7 +19,13 @@ func ControllerOwner(m *metav1.ObjectMeta) checkpoint.Owner {
 }
 
 func owner(o *metav1.OwnerReference) checkpoint.Owner {
-	return checkpoint.Owner{APIVersion: o.APIVersion, Kind: o.Kind, Name: o.Name, UID: string(o.UID), Controller: ptr.Deref(o.Controller, false)}
+	return checkpoint.Owner{
+		APIVersion: o.APIVersion,
+		Kind:       o.Kind,
+		Name:       o.Name,
+		UID:        string(o.UID),
+		Controller: ptr.Deref(o.Controller, false),
+	}
 }
 
 // ModifiedAt returns the time of the last write recorded in an object's managedFields, or its

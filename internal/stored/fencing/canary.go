@@ -221,6 +221,8 @@ func (i *Intent) SetCanary(canary *CanaryRecord) {
 // has rejected by their traffic. The intent must be authentic. RejectedCanaries is not signed, but can only shorten the result.
 func (i Intent) AcceptedTemplates() []string {
 	return slices.DeleteFunc(i.Inputs.TemplatesBefore(""), func(hash string) bool {
-		return slices.ContainsFunc(i.RejectedCanaries, func(c CanaryRecord) bool { return c.Template == hash && c.Reason == CanaryTrafficRefused })
+		return slices.ContainsFunc(i.RejectedCanaries, func(c CanaryRecord) bool {
+			return c.Template == hash && c.Reason == CanaryTrafficRefused
+		})
 	})
 }

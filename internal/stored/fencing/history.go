@@ -211,7 +211,14 @@ func (h History) withRecovery(previous, current *ActiveRecovery, epoch uint64, n
 	if current == nil {
 		return h
 	}
-	next := HistoryEntry{Checksum: current.Checksum, First: current.Since, Last: current.Since, Epoch: epoch, Outcome: OutcomeRecovery, Cause: current.Cause}
+	next := HistoryEntry{
+		Checksum: current.Checksum,
+		First:    current.Since,
+		Last:     current.Since,
+		Epoch:    epoch,
+		Outcome:  OutcomeRecovery,
+		Cause:    current.Cause,
+	}
 	if i := slices.IndexFunc(h, func(e HistoryEntry) bool { return e.Checksum == current.Checksum }); i >= 0 {
 		next.PlanID = h[i].PlanID
 		if !current.Rebuilt {

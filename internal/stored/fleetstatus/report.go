@@ -209,11 +209,14 @@ func (r *LeaderReport) Supersedes(stored *LeaderReport) bool {
 	if stored == nil || slices.ContainsFunc(stored.Pods, r.clearsErrorOf) {
 		return true
 	}
-	sameVerdicts := slices.EqualFunc(r.verdicts(), stored.verdicts(), func(a, b *Verdict) bool { return a.Status == b.Status && a.Reason == b.Reason })
+	sameVerdicts := slices.EqualFunc(r.verdicts(), stored.verdicts(), func(a, b *Verdict) bool {
+		return a.Status == b.Status && a.Reason == b.Reason
+	})
 	sameVerdicts = sameVerdicts && r.Pin == stored.Pin
 	sameInputs := slices.EqualFunc(r.Held, stored.Held, func(a, b HeldChange) bool { return a.Input == b.Input && a.Reason == b.Reason })
 	sameInputs = sameInputs && slices.Equal(r.Waiting, stored.Waiting)
-	sameFleet := r.Holder == stored.Holder && r.Generation == stored.Generation && r.Source == stored.Source && r.UnlabeledPods == stored.UnlabeledPods
+	sameFleet := r.Holder == stored.Holder && r.Generation == stored.Generation && r.Source == stored.Source &&
+		r.UnlabeledPods == stored.UnlabeledPods
 	newRehearsal := r.Rehearsal != nil && r.Rehearsal.Supersedes(stored.Rehearsal)
 	return !sameVerdicts || !sameInputs || !sameFleet || newRehearsal || !slices.Equal(r.Drift, stored.Drift)
 }

@@ -28,7 +28,11 @@ func Pack(o *checkpoint.Output, routes int, previous *checkpoint.Output) (*check
 	if !slices.Equal(o.Plan.Files, o.PlanFiles()) {
 		return nil, errors.New("the plan does not list the output's files in canonical order")
 	}
-	packed := &checkpoint.Output{ConfigurationPath: o.ConfigurationPath, Configuration: o.Configuration, Backends: map[string]checkpoint.BackendText{}}
+	packed := &checkpoint.Output{
+		ConfigurationPath: o.ConfigurationPath,
+		Configuration:     o.Configuration,
+		Backends:          map[string]checkpoint.BackendText{},
+	}
 	var certificates []*checkpoint.Artifact
 	for i := range o.Artifacts {
 		a := &o.Artifacts[i]
@@ -98,13 +102,15 @@ func packedPlan(full *plan.Plan, files []plan.File, routes int) *plan.Plan {
 	configuration := files[0]
 	return &plan.Plan{
 		SchemaVersion: plan.PackedSchemaVersion,
-		Sections:      []plan.Section{{Kind: plan.SectionCore, Name: sectionPrefix + full.ID, TextDigest: configuration.Digest, Length: configuration.Size}},
-		Backends:      map[string]plan.Backend{},
-		Profiles:      map[string]plan.Profile{},
-		Maps:          withoutEntries,
-		CRTLists:      full.CRTLists,
-		Files:         files,
-		Routes:        &routes,
+		Sections: []plan.Section{
+			{Kind: plan.SectionCore, Name: sectionPrefix + full.ID, TextDigest: configuration.Digest, Length: configuration.Size},
+		},
+		Backends: map[string]plan.Backend{},
+		Profiles: map[string]plan.Profile{},
+		Maps:     withoutEntries,
+		CRTLists: full.CRTLists,
+		Files:    files,
+		Routes:   &routes,
 	}
 }
 

@@ -20,7 +20,8 @@ func Restore(b checkpoint.Bundle) (checkpoint.Verification, *checkpoint.Output) 
 	}
 	output, err := Unpack(stored)
 	if err != nil {
-		verdict.AddUnsupported(fmt.Sprintf("%s/%s: cannot be unpacked, probably because a newer release wrote it: %v", checkpoint.KindCfg, b.Checkpoint.Name, err))
+		verdict.AddUnsupported(fmt.Sprintf("%s/%s: cannot be unpacked, probably because a newer release wrote it: %v", checkpoint.KindCfg,
+			b.Checkpoint.Name, err))
 	}
 	return verdict, output
 }
@@ -78,8 +79,10 @@ func UnpackRecords(stored *checkpoint.Output) (o *checkpoint.Output, certificate
 		ConfigurationPath: stored.ConfigurationPath,
 		Configuration:     stored.Configuration,
 		Backends:          map[string]checkpoint.BackendText{},
-		Artifacts:         slices.DeleteFunc(slices.Clone(stored.Artifacts), func(a checkpoint.Artifact) bool { return IsInternal(a.Path) }),
-		Packed:            stored,
+		Artifacts: slices.DeleteFunc(slices.Clone(stored.Artifacts), func(a checkpoint.Artifact) bool {
+			return IsInternal(a.Path)
+		}),
+		Packed: stored,
 		Plan: &plan.Plan{
 			SchemaVersion: plan.SchemaVersion,
 			ID:            strings.TrimPrefix(sections[0].Name, sectionPrefix),

@@ -98,7 +98,11 @@ func isTextMap(text []byte, file string) bool {
 //  2. Every other backend must be reusable, and have only settings and server keywords that occur together in before.
 //  3. Nothing may refer to what changed in those backends, or to a removed backend.
 func inheritsBackends(before, after *layout) bool {
-	accepted := acceptedBackends{layout: before, unparsed: slices.Collect(maps.Keys(before.backends)), keywords: map[settingsKey]map[string]bool{}}
+	accepted := acceptedBackends{
+		layout:   before,
+		unparsed: slices.Collect(maps.Keys(before.backends)),
+		keywords: map[settingsKey]map[string]bool{},
+	}
 	changed := changedBackends{}
 	for name, b := range after.backends {
 		old, existed := before.backends[name]

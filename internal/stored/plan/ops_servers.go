@@ -70,7 +70,8 @@ func (d *differ) isProfileOnly(b Backend) bool {
 func onlyServersDiffer(before, after Backend) bool {
 	sameIdentity := before.Name == after.Name && before.Profile == after.Profile && before.GUID == after.GUID
 	sameBalancing := before.Balance == after.Balance && before.HashType == after.HashType
-	sameSettings := before.Mode == after.Mode && before.BodyDigest == after.BodyDigest && sameKeywords(before.DefaultServer, after.DefaultServer)
+	sameSettings := before.Mode == after.Mode && before.BodyDigest == after.BodyDigest &&
+		sameKeywords(before.DefaultServer, after.DefaultServer)
 	if !sameIdentity || !sameBalancing || !sameSettings {
 		return false
 	}
@@ -171,7 +172,13 @@ func changeServer(backend Backend, before, after Server) ([]Operation, bool) {
 		if !isAddress(before) || !isAddress(after) {
 			return nil, false
 		}
-		ops = append(ops, Operation{Kind: OpServerAddress, Backend: backend.Name, Server: after.Name, Address: after.Address, Port: after.Port})
+		ops = append(ops, Operation{
+			Kind:    OpServerAddress,
+			Backend: backend.Name,
+			Server:  after.Name,
+			Address: after.Address,
+			Port:    after.Port,
+		})
 	}
 	if !reflect.DeepEqual(before.Weight, after.Weight) {
 		mayInheritWeight := after.Weight == nil && len(backend.DefaultServer) > 0

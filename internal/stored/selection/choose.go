@@ -113,12 +113,17 @@ func refusalFor(name string, v *checkpoint.Verification) *Refusal {
 
 // verify verifies the checkpoint that a pointer names. It only restores the output if the
 // checkpoint is the intended one, because restoring copies the content.
-func verify(t checkpoint.TemplateRef, s Snapshot, pointer *checkpoint.Pointer, intended bool) (checkpoint.Verification, *checkpoint.Output) {
+func verify(
+	t checkpoint.TemplateRef, s Snapshot, pointer *checkpoint.Pointer, intended bool,
+) (checkpoint.Verification, *checkpoint.Output) {
 	cfg := s.Checkpoints[pointer.Name]
 	if cfg == nil {
 		return checkpoint.Verification{
-			State: checkpoint.Damaged, Reason: checkpoint.ReasonObjectMissing, Cause: checkpoint.CauseChildMissing, Checksum: pointer.Checksum,
-			Message: fmt.Sprintf("%s/%s: expected an object with UID %q, found none", v1alpha1.KindCfg, pointer.Name, pointer.UID),
+			State:    checkpoint.Damaged,
+			Reason:   checkpoint.ReasonObjectMissing,
+			Cause:    checkpoint.CauseChildMissing,
+			Checksum: pointer.Checksum,
+			Message:  fmt.Sprintf("%s/%s: expected an object with UID %q, found none", v1alpha1.KindCfg, pointer.Name, pointer.UID),
 		}, nil
 	}
 	bundle := checkpoint.Bundle{Template: t, Checkpoint: convert.Checkpoint(cfg), Children: s.Children, Pointer: pointer}

@@ -34,7 +34,9 @@ func ResolvePin(pin string, pointers []checkpoint.Pointer, intendedChecksum stri
 var ErrNotCurrent = errors.New("the newest checkpoint does not hold the intended output")
 
 // PinnedPointer resolves a pin against the pointers of the template's ordinary HAProxyCfg, which may be nil.
-func PinnedPointer(t checkpoint.TemplateRef, ordinary *v1alpha1.HAProxyCfg, pin string, intended checkpoint.OutputID) (checkpoint.Pointer, *Refusal) {
+func PinnedPointer(
+	t checkpoint.TemplateRef, ordinary *v1alpha1.HAProxyCfg, pin string, intended checkpoint.OutputID,
+) (checkpoint.Pointer, *Refusal) {
 	if refusal := ValidateOrdinaryOutput(t, ordinary); refusal != nil {
 		return checkpoint.Pointer{}, refusal
 	}

@@ -112,10 +112,19 @@ func Load(checksum string, files map[string][]byte, certificates []views.Certifi
 		return nil, err
 	}
 
-	l := loader{table: access.New(maps), certificates: newCertificateIndex(files, certificates), splits: maps.Splits(), routesLeft: maxAllRoutes}
+	l := loader{
+		table:        access.New(maps),
+		certificates: newCertificateIndex(files, certificates),
+		splits:       maps.Splits(),
+		routesLeft:   maxAllRoutes,
+	}
 	l.proxyProtocol = template.ProxyProtocol
 	paths := l.pathsByObject()
-	c := &Checkpoint{checksum: checksum, libraryModified: template.Modified || !maps.AreOfLibrary(), entries: make([]loadedEntry, 0, len(stored))}
+	c := &Checkpoint{
+		checksum:        checksum,
+		libraryModified: template.Modified || !maps.AreOfLibrary(),
+		entries:         make([]loadedEntry, 0, len(stored)),
+	}
 	for _, class := range template.Classes[:min(len(template.Classes), maxClasses)] {
 		c.Classes = append(c.Classes, clean(class, maxNameBytes))
 	}
@@ -219,7 +228,11 @@ func (l *loader) loadEntry(outcome *routes.StoredObject, paths []rows.Row) loade
 	}
 	status.Access = summarizeAccess(routes, withoutRedirects)
 	if status.Access == views.AccessUnknown {
-		prependProblem(status, views.IngressProblem{Reason: ReasonAccessNotComputed, Message: "the routes of this namespace take too long to evaluate", Fix: "use fewer regular expressions"})
+		prependProblem(status, views.IngressProblem{
+			Reason:  ReasonAccessNotComputed,
+			Message: "the routes of this namespace take too long to evaluate",
+			Fix:     "use fewer regular expressions",
+		})
 	}
 	status.Routes = slices.Clone(routes[:min(len(routes), maxRoutes, l.routesLeft)])
 	status.OmittedRoutes = int32(len(routes) - len(status.Routes))
@@ -252,7 +265,8 @@ func copyOutcome(status *views.IngressFleet, outcome *routes.StoredObject) {
 func lacksOnlyServices(outcome *routes.StoredObject, described []views.IngressRoute) bool {
 	isMissingService := func(p routes.StoredProblem) bool { return p.Reason == string(model.ReasonServiceNotFound) }
 	respondsOtherwise := func(r views.IngressRoute) bool { return r.Action != views.ActionForward || len(r.Splits) > 0 }
-	return len(described) > 0 && slices.ContainsFunc(outcome.Problems, isMissingService) && !slices.ContainsFunc(described, respondsOtherwise)
+	return len(described) > 0 && slices.ContainsFunc(outcome.Problems, isMissingService) &&
+		!slices.ContainsFunc(described, respondsOtherwise)
 }
 
 // describeRoutes returns a route for each path, and the most open level of access apart from redirects. It adds the
@@ -272,7 +286,11 @@ func (l *loader) describeRoutes(entry *loadedEntry, paths []rows.Row) ([]views.I
 		isServed := row.Route != ""
 		if isServed && len(deciding) > 0 {
 			backend := deciding[0].AuthBackend // of the path's own route
-			entry.addForward(backends, forward{backend: backend, service: clean(rows.ServicePortIn(entry.Object.Namespace, backend), maxNameBytes), authenticates: true})
+			entry.addForward(backends, forward{
+				backend:       backend,
+				service:       clean(rows.ServicePortIn(entry.Object.Namespace, backend), maxNameBytes),
+				authenticates: true,
+			})
 		}
 		if route.Certificate == unreadCertificate {
 			route.Certificate = nil
@@ -365,7 +383,10 @@ func (l *loader) describeRoute(e *loadedEntry, row rows.Row) (views.IngressRoute
 // describeMatch returns a route that says only which requests a row gets.
 func describeMatch(row rows.Row) views.IngressRoute {
 	r := views.IngressRoute{
-		Scheme: clean(row.Site.Scheme, maxNameBytes), Path: clean(row.Value, maxTextBytes), PathType: pathTypes[row.Kind], Access: views.AccessUnknown,
+		Scheme:   clean(row.Site.Scheme, maxNameBytes),
+		Path:     clean(row.Value, maxTextBytes),
+		PathType: pathTypes[row.Kind],
+		Access:   views.AccessUnknown,
 	}
 	if host := row.Site.Host; host != model.AnyHost {
 		r.Host = clean(host, maxNameBytes)
@@ -424,7 +445,11 @@ func describeSplit(s rows.Split) views.IngressSplit {
 	if s.Header != "" {
 		requests = "header " + s.Header + ", " + requests
 	}
-	return views.IngressSplit{Ingress: clean(s.RowName, maxNameBytes), Service: clean(s.ServicePort(), maxNameBytes), Requests: clean(requests, maxNameBytes)}
+	return views.IngressSplit{
+		Ingress:  clean(s.RowName, maxNameBytes),
+		Service:  clean(s.ServicePort(), maxNameBytes),
+		Requests: clean(requests, maxNameBytes),
+	}
 }
 
 // prependProblem puts a problem first. It does not modify the previous list.

@@ -19,7 +19,9 @@ var (
 		views.IngressRemoving, views.IngressPending, views.IngressUnknown,
 		views.IngressClosed, views.IngressUnavailable, views.IngressDegraded, views.IngressServed,
 	}
-	mostOpenFirst = []views.Access{views.AccessPublic, views.AccessUnknown, views.AccessRestricted, views.AccessAuthenticated, views.AccessNone}
+	mostOpenFirst = []views.Access{
+		views.AccessPublic, views.AccessUnknown, views.AccessRestricted, views.AccessAuthenticated, views.AccessNone,
+	}
 )
 
 // Merge sorts the fleets of an object, of which there must be at least one, and returns its status without conditions.

@@ -12,7 +12,11 @@ import (
 )
 
 // inputKinds has the kinds of the Ingress library's watched resources.
-var inputKinds = map[string]string{"ingresses": model.KindIngress, "holdfast.httproutes": model.KindHTTPRoute, "holdfast.grpcroutes": model.KindGRPCRoute}
+var inputKinds = map[string]string{
+	"ingresses":           model.KindIngress,
+	"holdfast.httproutes": model.KindHTTPRoute,
+	"holdfast.grpcroutes": model.KindGRPCRoute,
+}
 
 // parseInput reads the input of a held or waiting change, such as "ingresses shop/web". The kind is empty if it has no views.
 func parseInput(input string) model.Object {
@@ -72,15 +76,25 @@ func (l Live) WhyPending(object model.Object, stored []views.IngressProblem) vie
 		switch {
 		case at >= 0 && l.Report.Held[at].Reason == string(model.ReasonCapacityExceeded):
 			return views.IngressProblem{
-				Reason: l.Report.Held[at].Reason, Message: "the namespace or the fleet has no room for this revision", Fix: "remove routes, or ask the fleet's operator for more",
+				Reason:  l.Report.Held[at].Reason,
+				Message: "the namespace or the fleet has no room for this revision",
+				Fix:     "remove routes, or ask the fleet's operator for more",
 			}
 		case at >= 0:
-			return views.IngressProblem{Reason: "ChangeHeld", Message: "this revision is held with the reason " + cleanReason(l.Report.Held[at].Reason), Fix: "see the ChangeHeld event of the " + object.Kind}
+			return views.IngressProblem{
+				Reason:  "ChangeHeld",
+				Message: "this revision is held with the reason " + cleanReason(l.Report.Held[at].Reason),
+				Fix:     "see the ChangeHeld event of the " + object.Kind,
+			}
 		case l.isBlocked():
 			return views.IngressProblem{Reason: ReasonFleetBlocked, Message: "the fleet does not deploy changes", Fix: askOperator}
 		}
 	}
-	return views.IngressProblem{Reason: "Progressing", Message: "no verified checkpoint has this change yet", Fix: "if this lasts, see the events of the " + object.Kind}
+	return views.IngressProblem{
+		Reason:  "Progressing",
+		Message: "no verified checkpoint has this change yet",
+		Fix:     "if this lasts, see the events of the " + object.Kind,
+	}
 }
 
 // mayHoldBreakage is false if the leader's report shows that an edit is not held for breaking a path, or no longer is.

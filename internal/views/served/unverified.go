@@ -78,14 +78,22 @@ func (u unverifiedAccess) equal(other unverifiedAccess) bool {
 	return u.fleetReason == other.fleetReason && u.fleetCause == other.fleetCause && sameChanges
 }
 
-var accessChanging = views.IngressProblem{Reason: ReasonAccessChanging, Message: "a change of access is not yet verified for all proxies", Fix: askOperator}
+var accessChanging = views.IngressProblem{
+	Reason:  ReasonAccessChanging,
+	Message: "a change of access is not yet verified for all proxies",
+	Fix:     askOperator,
+}
 
 // withdrawFrom removes the unverified protections from s, which is a copy of the status of e.
 func (u unverifiedAccess) withdrawFrom(s *views.IngressFleet, e *loadedEntry) {
 	switch {
 	case u.fleetReason != "":
 		withdrawProtections(s, views.AccessUnknown)
-		prependProblem(s, views.IngressProblem{Reason: u.fleetReason, Message: "access is unknown because " + u.fleetCause, Fix: askOperator})
+		prependProblem(s, views.IngressProblem{
+			Reason:  u.fleetReason,
+			Message: "access is unknown because " + u.fleetCause,
+			Fix:     askOperator,
+		})
 	case u.changeAffects(e):
 		mayBeProtected := s.Access != views.AccessPublic || s.OmittedRoutes > 0 || slices.ContainsFunc(s.Routes, isProtected)
 		if mayBeProtected {

@@ -67,7 +67,9 @@ func (b Builder) Table(ctx context.Context, renderer *render.Renderer, attempt A
 
 // Judge turns the verdict of `haproxy -c` into a checked output or a failure. If HAProxy has rejected certificates, CAs or
 // revocation lists that the template can do without, the result is that of another Render, and may need another check.
-func (b Builder) Judge(ctx context.Context, renderer *render.Renderer, attempt Attempt, output *BuiltOutput, verdict check.Validation) Result {
+func (b Builder) Judge(
+	ctx context.Context, renderer *render.Renderer, attempt Attempt, output *BuiltOutput, verdict check.Validation,
+) Result {
 	switch verdict.Outcome {
 	case check.Valid:
 		redact := renderer.Redactor(output.Prepared.Output)
@@ -80,11 +82,15 @@ func (b Builder) Judge(ctx context.Context, renderer *render.Renderer, attempt A
 	case check.Refused:
 		return b.judgeRefusal(ctx, renderer, attempt, output, verdict)
 	default:
-		return Result{Failure: &Failure{Undecided: true, Reason: ReasonCheckUnfinished, Message: "haproxy -c did not finish: " + verdict.Message}}
+		return Result{
+			Failure: &Failure{Undecided: true, Reason: ReasonCheckUnfinished, Message: "haproxy -c did not finish: " + verdict.Message},
+		}
 	}
 }
 
-func (b Builder) judgeRefusal(ctx context.Context, renderer *render.Renderer, attempt Attempt, output *BuiltOutput, verdict check.Validation) Result {
+func (b Builder) judgeRefusal(
+	ctx context.Context, renderer *render.Renderer, attempt Attempt, output *BuiltOutput, verdict check.Validation,
+) Result {
 	redact := renderer.Redactor(output.Prepared.Output) // before another render
 	logUnredacted(ctx, verdict.Message)
 	// If HAProxy has rejected files that were not known to be invalid, render again without them.

@@ -85,8 +85,11 @@ func Difference(d contents.Difference) *fencing.Change {
 	}
 	d.Backends.Changed = nil // only their servers have changed
 	return &fencing.Change{
-		Routes: countChanges(d.Routes), Backends: countChanges(d.Backends), TLSNames: countChanges(d.TLSNames),
-		BackendNames: firstNames(backends), Certificates: firstNames(slices.Concat(d.TLSNames.Changed, d.TLSNames.Added, d.TLSNames.Removed)),
+		Routes:       countChanges(d.Routes),
+		Backends:     countChanges(d.Backends),
+		TLSNames:     countChanges(d.TLSNames),
+		BackendNames: firstNames(backends),
+		Certificates: firstNames(slices.Concat(d.TLSNames.Changed, d.TLSNames.Added, d.TLSNames.Removed)),
 	}
 }
 

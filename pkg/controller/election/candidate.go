@@ -187,7 +187,9 @@ func (c *candidate) Update(ctx context.Context, next resourcelock.LeaderElection
 // mutateLease reads the Lease, calls mutate, and writes the result with the resourceVersion that
 // was read. If mutate returns nil, nothing is written. onWritten runs after a successful write,
 // before the new Lease is checked or visible to the elector.
-func (c *candidate) mutateLease(ctx context.Context, mutate func(*coordinationv1.Lease) (*coordinationv1.Lease, error), onWritten func()) error {
+func (c *candidate) mutateLease(
+	ctx context.Context, mutate func(*coordinationv1.Lease) (*coordinationv1.Lease, error), onWritten func(),
+) error {
 	if err := c.lock(ctx); err != nil {
 		return err
 	}

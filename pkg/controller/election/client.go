@@ -83,7 +83,9 @@ func retryConflicts(ctx context.Context, do func(context.Context) error) error {
 // error. It is used while a term is starting, when waiting is harmless because the term has not
 // done anything yet.
 func (t *Term) retryTransient(ctx context.Context, do func(context.Context) error) error {
-	return retryWithBackoff(ctx, 50*time.Millisecond, 8, func(err error) bool { return !isPermanent(err) }, func(ctx context.Context) error {
+	return retryWithBackoff(ctx, 50*time.Millisecond, 8, func(err error) bool {
+		return !isPermanent(err)
+	}, func(ctx context.Context) error {
 		// An attempt may have to wait for a renewal before it can write.
 		ctx, cancel := context.WithTimeout(ctx, 2*t.settings.requestTimeout())
 		defer cancel()
@@ -91,7 +93,9 @@ func (t *Term) retryTransient(ctx context.Context, do func(context.Context) erro
 	})
 }
 
-func retryWithBackoff(ctx context.Context, initialDelay time.Duration, steps int, retriable func(error) bool, do func(context.Context) error) error {
+func retryWithBackoff(
+	ctx context.Context, initialDelay time.Duration, steps int, retriable func(error) bool, do func(context.Context) error,
+) error {
 	var last error
 	backoff := wait.Backoff{Duration: initialDelay, Factor: 2, Jitter: 0.2, Steps: steps}
 	err := wait.ExponentialBackoffWithContext(ctx, backoff, func(ctx context.Context) (bool, error) {
@@ -148,12 +152,16 @@ func (r *restoreDetector) Get(ctx context.Context, name string, opts metav1.GetO
 }
 
 // Create implements LeaseClient.
-func (r *restoreDetector) Create(ctx context.Context, lease *coordinationv1.Lease, opts metav1.CreateOptions) (*coordinationv1.Lease, error) {
+func (r *restoreDetector) Create(
+	ctx context.Context, lease *coordinationv1.Lease, opts metav1.CreateOptions,
+) (*coordinationv1.Lease, error) {
 	return r.call(lease.Name, func() (*coordinationv1.Lease, error) { return r.LeaseClient.Create(ctx, lease, opts) })
 }
 
 // Update implements LeaseClient.
-func (r *restoreDetector) Update(ctx context.Context, lease *coordinationv1.Lease, opts metav1.UpdateOptions) (*coordinationv1.Lease, error) {
+func (r *restoreDetector) Update(
+	ctx context.Context, lease *coordinationv1.Lease, opts metav1.UpdateOptions,
+) (*coordinationv1.Lease, error) {
 	return r.call(lease.Name, func() (*coordinationv1.Lease, error) { return r.LeaseClient.Update(ctx, lease, opts) })
 }
 
@@ -169,7 +177,8 @@ func (r *restoreDetector) call(name string, do func() (*coordinationv1.Lease, er
 	r.mu.Unlock()
 	lease, err := do()
 	if err == nil && convert.ResourceVersionDecreased(before, lease.ResourceVersion) {
-		r.cancel(fmt.Errorf("%w: the resourceVersion of lease %s went back from %s to %s", errRestored, name, before, lease.ResourceVersion))
+		r.cancel(fmt.Errorf("%w: the resourceVersion of lease %s went back from %s to %s", errRestored, name, before,
+			lease.ResourceVersion))
 	}
 	if restored := context.Cause(r.restored); restored != nil {
 		return nil, restored

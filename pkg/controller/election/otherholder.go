@@ -71,11 +71,15 @@ func (c *candidate) checkOtherHolder() (settled bool, problem error) {
 	if !current.EpochPresent || !IsIdentity(current.Holder) {
 		// Check the identity as well as the epoch: HAPTIC also writes epochs, and Holdfast's epoch
 		// remains on a Lease that another product took over.
-		return true, fmt.Errorf("lease %s/%s is held and renewed by %q, which is not a Holdfast controller", settings.Namespace, settings.LeaseName, current.Holder)
+		return true, fmt.Errorf("lease %s/%s is held and renewed by %q, which is not a Holdfast controller", settings.Namespace,
+			settings.LeaseName, current.Holder)
 	}
 	if current.Template.UID != "" && current.Template.UID != settings.Template.UID {
 		return true, fmt.Errorf("lease %s/%s: %w and is held by %q; stop that controller",
-			settings.Namespace, settings.LeaseName, &fencing.ForeignError{Lease: "leader-election lease", Template: current.Template}, current.Holder)
+			settings.Namespace, settings.LeaseName, &fencing.ForeignError{
+				Lease:    "leader-election lease",
+				Template: current.Template,
+			}, current.Holder)
 	}
 	// A process that keeps acquiring the Lease but cannot renew it is not a healthy leader.
 	renewsSteadily := now.Sub(c.other.resumed) > grace

@@ -86,7 +86,8 @@ func (l *loop) startCanary(life lifetimes, e queue.StartCanary) queue.CanaryStar
 		l.observedUntil = time.Now().Add(api.ObservationTime)
 	}
 	l.fleet.StartCanary(canary)
-	klog.FromContext(life.untilLost).Info("Started a canary", "generation", record.Generation, "plan", record.PlanID, "pod", record.PodName, "ofObjects", record.OfObjects)
+	klog.FromContext(life.untilLost).Info("Started a canary", "generation", record.Generation, "plan", record.PlanID,
+		"pod", record.PodName, "ofObjects", record.OfObjects)
 	return queue.CanaryStarted{Job: e.Job, Canary: &record}
 }
 
@@ -304,7 +305,11 @@ func (l *loop) heldChanges(report queue.QueueReport) (list []fleetstatus.HeldCha
 		for _, d := range documents {
 			if d.Restored {
 				key := queue.Key{Resource: render.DocumentResource, Name: d.Name}
-				list = append(list, fleetstatus.HeldChange{Input: key.String(), Reason: string(render.ReasonInputUnavailable), EarlierRevision: true})
+				list = append(list, fleetstatus.HeldChange{
+					Input:           key.String(),
+					Reason:          string(render.ReasonInputUnavailable),
+					EarlierRevision: true,
+				})
 			}
 		}
 	}

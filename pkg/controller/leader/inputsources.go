@@ -196,7 +196,9 @@ func mayRetain(newest *v1alpha1.HAProxyTemplateConfigSpec, name, url string) boo
 
 // restoreDocuments hands the stored bodies of spec's HTTP resources to their fetchers and
 // returns them as objects. A body that is not stored, or may not be retained, becomes a stub: a placeholder that is never rendered.
-func (in *InputSources) restoreDocuments(newest, spec *v1alpha1.HAProxyTemplateConfigSpec, stored map[string]string) (accepted []*queue.Object) {
+func (in *InputSources) restoreDocuments(
+	newest, spec *v1alpha1.HAProxyTemplateConfigSpec, stored map[string]string,
+) (accepted []*queue.Object) {
 	for name, resource := range spec.HTTPResources {
 		if text, ok := stored[inputstore.URLHash(resource.URL)]; ok && mayRetain(newest, name, resource.URL) {
 			content := in.documents.Restore(name, resource.URL, text)

@@ -131,7 +131,13 @@ func (w *intentWriter) deploy(ctx context.Context, output *fleet.Prepared) {
 
 // addChangeLog fills in how the record's output differs from the last one, and which inputs caused that. It returns the
 // value that w.removed must have once the intent is written.
-func (w *intentWriter) addChangeLog(described *fencing.IntentUpdate, record queue.Record, next *fleet.Prepared, changes []render.ObjectChange, services []fencing.ChangeCause) []access.Removed {
+func (w *intentWriter) addChangeLog(
+	described *fencing.IntentUpdate,
+	record queue.Record,
+	next *fleet.Prepared,
+	changes []render.ObjectChange,
+	services []fencing.ChangeCause,
+) []access.Removed {
 	described.Previous = w.last.id.Checksum
 	// An unchanged output changes no access, so the removed paths carry over.
 	difference := access.Difference{Removed: w.removed}

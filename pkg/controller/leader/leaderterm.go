@@ -88,14 +88,26 @@ type Term struct {
 }
 
 // NewTerm returns a term that renders, or that applies the template's pin. ctx is the term's context.
-func NewTerm(ctx context.Context, r *replica.Replica, rendering *Rendering, template *v1alpha1.HAProxyTemplateConfig, term *election.Term) *Term {
+func NewTerm(
+	ctx context.Context, r *replica.Replica, rendering *Rendering, template *v1alpha1.HAProxyTemplateConfig, term *election.Term,
+) *Term {
 	t := &Term{rendering: rendering, decided: wakeup.New(), driverDone: make(chan struct{})}
 	t.driverCtx, t.stopDriver = context.WithCancel(ctx)
 	t.reporter = status.NewReporter(status.ReporterConfig{
 		Template: template, Events: r.Events, Health: r.Health, Metrics: r.Metrics, Endpoints: r.Sender.Lookup,
-		Status: status.NewTemplateWriter(status.TemplateConfig{Client: r.TemplateClient, Template: template, Cached: r.Templates.Current, CheckTerm: term.Check}),
+		Status: status.NewTemplateWriter(status.TemplateConfig{
+			Client:    r.TemplateClient,
+			Template:  template,
+			Cached:    r.Templates.Current,
+			CheckTerm: term.Check,
+		}),
 		Ingresses: status.NewIngressWriter(status.IngressConfig{
-			Template: template, Events: r.Events, Cached: rendering.Inputs.watches.Ingress, Get: r.GetIngress, Patch: r.PatchIngressStatus, CheckTerm: term.Check,
+			Template:  template,
+			Events:    r.Events,
+			Cached:    rendering.Inputs.watches.Ingress,
+			Get:       r.GetIngress,
+			Patch:     r.PatchIngressStatus,
+			CheckTerm: term.Check,
 		}),
 	})
 	t.gatewayWriter = status.NewGatewayWriter(rendering.Inputs.watches, r.Events, term.Check)
@@ -116,7 +128,11 @@ func NewTerm(ctx context.Context, r *replica.Replica, rendering *Rendering, temp
 	t.fleetReporter = status.NewFleetReporter(status.FleetConfig{
 		Holder: r.Identity, PodName: r.PodName, Pods: r.Pods, Fleet: t.fleet, Recovery: t.recovery,
 		Sender: r.Sender, Endpoints: r.Sender.Lookup, EndpointChanges: r.Sender.Changes, Status: t.reporter.Status,
-		Writer: status.ReportWriter{Leases: r.Kubernetes.CoordinationV1().Leases(template.Namespace), Template: template, CheckTerm: term.Check},
+		Writer: status.ReportWriter{
+			Leases:    r.Kubernetes.CoordinationV1().Leases(template.Namespace),
+			Template:  template,
+			CheckTerm: term.Check,
+		},
 	}, status.State{Generation: newest.Generation, Library: rendering.Library.statusOf(newest)})
 	observer.fleetReporter = t.fleetReporter
 

@@ -95,8 +95,14 @@ func newLoop(t *Term, r *replica.Replica, rendering *Rendering, template types.U
 		store: t.store, intent: t.intent, deltas: t.deltas, fleet: t.fleet, recovery: t.recovery, publisher: t.publisher,
 		reporter: t.reporter, fleetReporter: t.fleetReporter, gatewayWriter: t.gatewayWriter, decided: t.decided,
 		served: &rendering.Served, release: rendering.Library.Release, changed: rendering.InputsChanged, started: time.Now(),
-		revisions: &revisions{uid: template, templates: r.Templates, inputs: rendering.Inputs, reserved: &rendering.Reserved, byHash: map[string]*revision{}},
-		builder:   build.Builder{Limit: rendering.SizeLimit, StoredSize: t.publisher.CheckSize},
+		revisions: &revisions{
+			uid:       template,
+			templates: r.Templates,
+			inputs:    rendering.Inputs,
+			reserved:  &rendering.Reserved,
+			byHash:    map[string]*revision{},
+		},
+		builder: build.Builder{Limit: rendering.SizeLimit, StoredSize: t.publisher.CheckSize},
 	}
 	l.usage = status.NewUsageReporter(l.builder, t.reporter.Status, t.reporter.Metrics)
 	l.intent.templateCauses = l.revisions.causesOf

@@ -35,8 +35,17 @@ type pinnedDriver struct {
 	generation int64
 }
 
-func newPinnedDriver(t *Term, r *replica.Replica, rendering *Rendering, template *v1alpha1.HAProxyTemplateConfig, term *election.Term) *pinnedDriver {
-	d := &pinnedDriver{observer: t.intent.observer, served: &rendering.Served, deltas: t.deltas, library: rendering.Library, decided: t.decided, recorded: make(chan struct{})}
+func newPinnedDriver(
+	t *Term, r *replica.Replica, rendering *Rendering, template *v1alpha1.HAProxyTemplateConfig, term *election.Term,
+) *pinnedDriver {
+	d := &pinnedDriver{
+		observer: t.intent.observer,
+		served:   &rendering.Served,
+		deltas:   t.deltas,
+		library:  rendering.Library,
+		decided:  t.decided,
+		recorded: make(chan struct{}),
+	}
 	d.applier = &pin.Applier{
 		Replica: r, Template: template, Term: term, Fleet: t.fleet, Recovery: t.recovery, Store: t.store,
 		Sink: d, Wake: rendering.InputsChanged, Priority: check.NewOutput, Previous: rendering.handedOver.Swap(nil),
@@ -101,7 +110,13 @@ func (d *pinnedDriver) OnPinResult(result pin.Result) {
 	}
 	d.result = result
 	d.generation = generation
-	state := status.State{Pin: result.Pin, Generation: generation, Library: d.library.statusOf(template), Recorded: result.Intended, Deployed: d.deployed}
+	state := status.State{
+		Pin:        result.Pin,
+		Generation: generation,
+		Library:    d.library.statusOf(template),
+		Recorded:   result.Intended,
+		Deployed:   d.deployed,
+	}
 	d.fleetReporter.SetState(state)
 	d.reporter.ReportPinned(state)
 }

@@ -140,7 +140,8 @@ func (a *Applier) deploy(ctx, driverCtx context.Context) error {
 	}
 	a.Sink.OnPinRecorded(output)
 	a.Fleet.Deploy(output)
-	klog.FromContext(ctx).Info("Deployed the pinned checkpoint", "checkpoint", a.pinned.Name, "plan", output.PlanID(), "rollback", rollback != nil)
+	klog.FromContext(ctx).Info("Deployed the pinned checkpoint", "checkpoint", a.pinned.Name, "plan", output.PlanID(),
+		"rollback", rollback != nil)
 	note := fmt.Sprintf("The fleet is pinned to checkpoint %s. No change is deployed until the pin is removed", a.pinned.Name)
 	a.Sink.Event(string(fleetstatus.ReasonPinned), note)
 	return nil

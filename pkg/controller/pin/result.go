@@ -48,7 +48,11 @@ func Failed(value string, err error) fleetstatus.Pin {
 }
 
 func retrying(value, cause string) fleetstatus.Pin {
-	return fleetstatus.Pin{Value: value, State: fleetstatus.PinPending, Message: "the pin is retried after this error: " + textutil.Truncate(cause, fleet.MaxVerdictBytes)}
+	return fleetstatus.Pin{
+		Value:   value,
+		State:   fleetstatus.PinPending,
+		Message: "the pin is retried after this error: " + textutil.Truncate(cause, fleet.MaxVerdictBytes),
+	}
 }
 
 func unusable(cause string) string {

@@ -18,7 +18,9 @@ import (
 //
 // The result has no stored inputs, so a leader that resumes cannot return to the replaced output. It also does not
 // list the objects whose access has changed (AccessChanged), because the two outputs may come from different templates.
-func describeRollback(template *v1alpha1.HAProxyTemplateConfig, intent fencing.Intent, replaced *checkpoint.Output, pinned *recovery.Pinned) *fencing.IntentUpdate {
+func describeRollback(
+	template *v1alpha1.HAProxyTemplateConfig, intent fencing.Intent, replaced *checkpoint.Output, pinned *recovery.Pinned,
+) *fencing.IntentUpdate {
 	o := &fencing.IntentUpdate{
 		PlanID: pinned.PlanID(), Checksum: pinned.Checksum(), Previous: intent.Checksum,
 		// Remember which override annotation was last used. Otherwise, after resuming, the same annotation would again

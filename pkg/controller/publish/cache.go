@@ -49,7 +49,11 @@ func (s *objectCache) add(object storedObject) {
 		if !isRetained(cfg) {
 			return
 		}
-		object.Object = &v1alpha1.HAProxyCfg{ObjectMeta: cfg.ObjectMeta, Spec: v1alpha1.HAProxyCfgSpec{Checksum: cfg.Spec.Checksum}, Status: cfg.Status}
+		object.Object = &v1alpha1.HAProxyCfg{
+			ObjectMeta: cfg.ObjectMeta,
+			Spec:       v1alpha1.HAProxyCfgSpec{Checksum: cfg.Spec.Checksum},
+			Status:     cfg.Status,
+		}
 		object.entries = nil // It points into cfg, and would keep the payload in memory.
 	}
 	s.mu.Lock()
@@ -112,7 +116,9 @@ func (s *objectCache) prune(selector labels.Selector, found []*storedObject, nee
 // that are not in needed may be returned without their content. A nil map means that all are needed.
 //
 // It also reads all content, in one list, if the cache has expired or if too many of the needed objects are not cached.
-func (k *kindClient) listCached(ctx context.Context, selector string, needed sets.Set[objectKey], readAll bool) (found []*storedObject, err error) {
+func (k *kindClient) listCached(
+	ctx context.Context, selector string, needed sets.Set[objectKey], readAll bool,
+) (found []*storedObject, err error) {
 	parsed, err := labels.Parse(selector)
 	if err != nil {
 		return nil, err
@@ -157,7 +163,10 @@ func (k *kindClient) listByVersion(ctx context.Context, selector string, needed 
 	}
 	for _, name := range unknown {
 		// The recovery controller has the permission to list files, but not to get them.
-		read, err := k.list(ctx, metav1.ListOptions{LabelSelector: selector, FieldSelector: fields.OneTermEqualSelector(metav1.ObjectNameField, name).String()})
+		read, err := k.list(ctx, metav1.ListOptions{
+			LabelSelector: selector,
+			FieldSelector: fields.OneTermEqualSelector(metav1.ObjectNameField, name).String(),
+		})
 		if err != nil {
 			return nil, err
 		}

@@ -135,7 +135,9 @@ func (p *Publisher) readOrdinary(ctx context.Context) (*v1alpha1.HAProxyCfg, err
 // on its compressed payload (spec.retainedPlan), so another compressor may have stored the same output under a
 // different name. If such a checkpoint is promoted, it is returned, and want is changed to use its
 // name and payload.
-func (p *Publisher) findCheckpoint(ctx context.Context, pointers []checkpoint.Pointer, want *v1alpha1.HAProxyCfg) (*v1alpha1.HAProxyCfg, error) {
+func (p *Publisher) findCheckpoint(
+	ctx context.Context, pointers []checkpoint.Pointer, want *v1alpha1.HAProxyCfg,
+) (*v1alpha1.HAProxyCfg, error) {
 	for _, pointer := range pointers {
 		if pointer.Checksum != want.Spec.Checksum || pointer.Name == want.Name {
 			continue
@@ -255,7 +257,12 @@ func (p *Publisher) verify(ctx context.Context, r *checkpointPublication) (err e
 	}
 	cfg := r.checkpoint
 	pointer := checkpoint.Pointer{Name: cfg.Name, UID: string(cfg.UID), Checksum: cfg.Spec.Checksum}
-	bundle := checkpoint.Bundle{Template: p.settings.Template, Checkpoint: convert.Checkpoint(cfg), Children: filesOf(r.files), Pointer: &pointer}
+	bundle := checkpoint.Bundle{
+		Template:   p.settings.Template,
+		Checkpoint: convert.Checkpoint(cfg),
+		Children:   filesOf(r.files),
+		Pointer:    &pointer,
+	}
 	verdict := p.verifyBundle(bundle, r)
 	partlyUnread := verdict.Evidence == ""
 	if verdict.State != checkpoint.Verified || !verdict.Acknowledged || partlyUnread {

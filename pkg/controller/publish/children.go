@@ -72,7 +72,10 @@ func (p *Publisher) ensureChildren(ctx context.Context, e *encodedOutput, set ch
 		*c = desiredObject{
 			key: key, file: f, stored: found[key], committed: set.committed.Has(key),
 			want: buildChild(f, metav1.ObjectMeta{
-				Name: key.name, Namespace: p.settings.Template.Namespace, Labels: set.labels, OwnerReferences: []metav1.OwnerReference{*set.owner},
+				Name:            key.name,
+				Namespace:       p.settings.Template.Namespace,
+				Labels:          set.labels,
+				OwnerReferences: []metav1.OwnerReference{*set.owner},
 			}, set.claim),
 		}
 		write, err := c.needsWrite()
@@ -228,7 +231,8 @@ func (p *Publisher) deleteChild(ctx context.Context, object *storedObject) (gone
 			break
 		}
 		if current.GetUID() != object.GetUID() || current.claim() != object.claim() {
-			klog.FromContext(ctx).V(2).Info("Skipped deleting an object because a publication claimed it again", "kind", object.kind.name, "object", klog.KObj(object))
+			klog.FromContext(ctx).V(2).Info("Skipped deleting an object because a publication claimed it again", "kind", object.kind.name,
+				"object", klog.KObj(object))
 			return false, nil
 		}
 		if err = p.fence.Check(ctx); err == nil {

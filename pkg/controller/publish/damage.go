@@ -41,7 +41,8 @@ func (p *Publisher) reportRepair(ctx context.Context, r *checkpointPublication) 
 	}
 	p.damage = damage{}
 	klog.FromContext(ctx).Info("Repaired a damaged checkpoint", "checkpoint", klog.KObj(r.checkpoint), "checksum", was.checksum)
-	p.sink.OnCheckpointRepaired(r.checkpoint, fmt.Sprintf("Checkpoint with checksum %s was repaired and verified again. The damage was: %s", was.checksum, was.cause))
+	p.sink.OnCheckpointRepaired(r.checkpoint,
+		fmt.Sprintf("Checkpoint with checksum %s was repaired and verified again. The damage was: %s", was.checksum, was.cause))
 }
 
 // detectLostPromotion reports whether the named checkpoint, which is not promoted now, was

@@ -17,7 +17,8 @@ import (
 )
 
 func templateOwner(t checkpoint.TemplateRef) *metav1.OwnerReference {
-	return metav1.NewControllerRef(&metav1.ObjectMeta{Name: t.Name, UID: types.UID(t.UID)}, v1alpha1.SchemeGroupVersion.WithKind(v1alpha1.KindTemplateConfig))
+	return metav1.NewControllerRef(&metav1.ObjectMeta{Name: t.Name, UID: types.UID(t.UID)},
+		v1alpha1.SchemeGroupVersion.WithKind(v1alpha1.KindTemplateConfig))
 }
 
 func outputOwner(cfg *v1alpha1.HAProxyCfg) *metav1.OwnerReference {
@@ -33,7 +34,8 @@ func isControlledBy(object metav1.Object, owner *metav1.OwnerReference) bool {
 // isSameOwner compares two owner references by group, kind, name and UID. It ignores the API
 // version.
 func isSameOwner(a, b *metav1.OwnerReference) bool {
-	return schema.FromAPIVersionAndKind(a.APIVersion, a.Kind).GroupKind() == schema.FromAPIVersionAndKind(b.APIVersion, b.Kind).GroupKind() &&
+	return schema.FromAPIVersionAndKind(a.APIVersion,
+		a.Kind).GroupKind() == schema.FromAPIVersionAndKind(b.APIVersion, b.Kind).GroupKind() &&
 		a.Name == b.Name && a.UID == b.UID
 }
 

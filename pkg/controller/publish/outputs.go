@@ -29,7 +29,9 @@ func (p *Publisher) checkUsable(cfg *v1alpha1.HAProxyCfg) error {
 
 // ensureOutput creates or updates a HAProxyCfg, except for its status. current is the stored
 // object, or nil if there is none. wrote is true if a write was needed, even if it failed.
-func (p *Publisher) ensureOutput(ctx context.Context, current, want *v1alpha1.HAProxyCfg) (stored *v1alpha1.HAProxyCfg, wrote bool, err error) {
+func (p *Publisher) ensureOutput(
+	ctx context.Context, current, want *v1alpha1.HAProxyCfg,
+) (stored *v1alpha1.HAProxyCfg, wrote bool, err error) {
 	c := &desiredObject{key: objectKey{kind: v1alpha1.KindCfg, name: want.Name}, want: want}
 	if current != nil {
 		c.stored = p.clients.outputs.wrap(current)
@@ -69,7 +71,9 @@ func changedField(current, want *v1alpha1.HAProxyCfg) string {
 // updateStatus applies change to a copy of current and writes the status if change returns true.
 // The write carries the resourceVersion of current, so references are never committed to a spec
 // that another writer has replaced.
-func (p *Publisher) updateStatus(ctx context.Context, current *v1alpha1.HAProxyCfg, change func(*v1alpha1.HAProxyCfg) bool) (stored *v1alpha1.HAProxyCfg, wrote bool, err error) {
+func (p *Publisher) updateStatus(
+	ctx context.Context, current *v1alpha1.HAProxyCfg, change func(*v1alpha1.HAProxyCfg) bool,
+) (stored *v1alpha1.HAProxyCfg, wrote bool, err error) {
 	changed := current.DeepCopy()
 	if !change(changed) {
 		return current, false, nil
@@ -147,7 +151,9 @@ func (p *Publisher) publishOrdinary(ctx context.Context, e *encodedOutput) (chan
 
 // commitReferences writes the references of the ordinary output. Each write stores the whole object again, so outside
 // strict mode it also carries the pending entries of status.deployedToPods, unless the API server rejects them.
-func (p *Publisher) commitReferences(ctx context.Context, cfg *v1alpha1.HAProxyCfg, refs *v1alpha1.AuxiliaryFileReferences) (stored *v1alpha1.HAProxyCfg, wrote bool, err error) {
+func (p *Publisher) commitReferences(
+	ctx context.Context, cfg *v1alpha1.HAProxyCfg, refs *v1alpha1.AuxiliaryFileReferences,
+) (stored *v1alpha1.HAProxyCfg, wrote bool, err error) {
 	if !p.clients.Strict() {
 		p.collectEntries(time.Now())
 		stored, wrote, err = p.updateStatus(ctx, cfg, func(c *v1alpha1.HAProxyCfg) bool {

@@ -164,7 +164,9 @@ func (p *Publisher) applyEntries(ctx context.Context, resync bool) error {
 
 // applyOneByOne writes each entry that is due in a request of its own. It returns errApplyLimit if there are more
 // than maxAppliesPerStep.
-func (p *Publisher) applyOneByOne(ctx context.Context, targets []*storedObject, visible []string, ordinary *v1alpha1.HAProxyCfg, resync bool) error {
+func (p *Publisher) applyOneByOne(
+	ctx context.Context, targets []*storedObject, visible []string, ordinary *v1alpha1.HAProxyCfg, resync bool,
+) error {
 	remaining := maxAppliesPerStep
 	for _, target := range targets {
 		for _, pod := range visible {
@@ -213,7 +215,10 @@ func (p *Publisher) readEntryOutput(ctx context.Context) (*v1alpha1.HAProxyCfg, 
 	switch {
 	case err != nil && published.uid != "":
 		p.recordResult(ctx, whatStatus, false, err)
-		return &v1alpha1.HAProxyCfg{ObjectMeta: metav1.ObjectMeta{Name: name, UID: published.uid}, Spec: v1alpha1.HAProxyCfgSpec{Checksum: published.checksum}}, nil
+		return &v1alpha1.HAProxyCfg{
+			ObjectMeta: metav1.ObjectMeta{Name: name, UID: published.uid},
+			Spec:       v1alpha1.HAProxyCfgSpec{Checksum: published.checksum},
+		}, nil
 	case err != nil:
 		return nil, err
 	case ordinary == nil:

@@ -77,7 +77,11 @@ func (s *podStatusTracker) setPublished(e *encodedOutput, uid types.UID, files [
 func (s *podStatusTracker) unreadFiles(kind *kindClient) (files []*storedObject) {
 	for key, file := range s.files {
 		if key.kind == kind.name {
-			files = append(files, &storedObject{Object: &metav1.ObjectMeta{Name: key.name, UID: file.uid}, kind: kind, entries: new([]v1alpha1.PodDeploymentStatus)})
+			files = append(files, &storedObject{
+				Object:  &metav1.ObjectMeta{Name: key.name, UID: file.uid},
+				kind:    kind,
+				entries: new([]v1alpha1.PodDeploymentStatus),
+			})
 		}
 	}
 	slices.SortFunc(files, func(a, b *storedObject) int { return strings.Compare(a.GetName(), b.GetName()) })
@@ -152,7 +156,9 @@ func (s *podStatusTracker) mergedInto(stored []v1alpha1.PodDeploymentStatus, pod
 //
 // A file gets entries only for pods that run the output with outputChecksum. These entries omit the fields that a
 // reload changes, so an unchanged file needs no write.
-func (s *podStatusTracker) entryToApply(target *storedObject, pod, outputChecksum string, resync bool) (entry v1alpha1.PodDeploymentStatus, wanted bool) {
+func (s *podStatusTracker) entryToApply(
+	target *storedObject, pod, outputChecksum string, resync bool,
+) (entry v1alpha1.PodDeploymentStatus, wanted bool) {
 	entry = s.entries[pod]
 	key := target.key()
 	reportedAgain := key.kind == v1alpha1.KindCfg && s.dirty[pod]
@@ -217,7 +223,9 @@ func isGone(entry v1alpha1.PodDeploymentStatus, pods map[string]string) bool {
 }
 
 func managedBy(object metav1.Object, manager string) []metav1.ManagedFieldsEntry {
-	return slices.DeleteFunc(slices.Clone(object.GetManagedFields()), func(e metav1.ManagedFieldsEntry) bool { return e.Manager != manager })
+	return slices.DeleteFunc(slices.Clone(object.GetManagedFields()), func(e metav1.ManagedFieldsEntry) bool {
+		return e.Manager != manager
+	})
 }
 
 const (

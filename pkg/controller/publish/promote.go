@@ -61,7 +61,8 @@ func (p *Publisher) promote(ctx context.Context, pub *checkpointPublication) (ch
 			return false, fmt.Errorf("promote checkpoint %s: %w", cfg.Name, err)
 		}
 		p.metrics.DroppedPointers.Add(float64(len(dropped)))
-		klog.FromContext(ctx).Info("Promoted a checkpoint", "checkpoint", klog.KObj(cfg), "checksum", cfg.Spec.Checksum, "pointers", len(kept))
+		klog.FromContext(ctx).Info("Promoted a checkpoint", "checkpoint", klog.KObj(cfg), "checksum", cfg.Spec.Checksum,
+			"pointers", len(kept))
 		p.gcPending = true
 		p.Promoted.Raise()
 	}
@@ -231,7 +232,9 @@ func (p *Publisher) collectGarbage(ctx context.Context, pointers []checkpoint.Po
 // templateCheckpoints returns the listed checkpoints that are promoted or that the template
 // controls. It adds promoted checkpoints that the list missed because they lost their label, so
 // that their files are not garbage collected.
-func (p *Publisher) templateCheckpoints(ctx context.Context, listed []*v1alpha1.HAProxyCfg, pointers []checkpoint.Pointer) ([]*v1alpha1.HAProxyCfg, error) {
+func (p *Publisher) templateCheckpoints(
+	ctx context.Context, listed []*v1alpha1.HAProxyCfg, pointers []checkpoint.Pointer,
+) ([]*v1alpha1.HAProxyCfg, error) {
 	var all []*v1alpha1.HAProxyCfg
 	known := map[string]bool{}
 	for _, cfg := range listed {

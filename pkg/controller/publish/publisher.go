@@ -122,7 +122,10 @@ func New(settings Settings, clients Clients, fence Fence, sink Sink, metrics *Me
 		cancelPublication: func(error) {}, cancelEntryWrites: func() {},
 		entries: map[string]v1alpha1.PodDeploymentStatus{}, encodings: map[string]*encodedOutput{},
 		statuses: &podStatusTracker{
-			budget: reservedPodEntryBytes, entries: map[string]v1alpha1.PodDeploymentStatus{}, dirty: map[string]bool{}, applied: map[appliedKey]appliedEntry{},
+			budget:  reservedPodEntryBytes,
+			entries: map[string]v1alpha1.PodDeploymentStatus{},
+			dirty:   map[string]bool{},
+			applied: map[appliedKey]appliedEntry{},
 		},
 		// Run garbage collection once at the start, because an earlier term may have left
 		// unreferenced objects.

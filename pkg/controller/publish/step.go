@@ -189,7 +189,9 @@ func (p *Publisher) encodingFor(what string, o *checkpoint.Output) (e *encodedOu
 
 // attempt runs one publication and records its result in logs and metrics. Block can cancel it.
 // After a conflict it restarts, for up to maxConflictAttempts attempts.
-func (p *Publisher) attempt(ctx context.Context, what string, o *checkpoint.Output, do func(context.Context, *encodedOutput) (changed bool, err error)) error {
+func (p *Publisher) attempt(
+	ctx context.Context, what string, o *checkpoint.Output, do func(context.Context, *encodedOutput) (changed bool, err error),
+) error {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	p.mu.Lock()

@@ -49,14 +49,25 @@ func (m *Machine) runCanary(ev *evaluation) {
 	optional := (isNewTemplate || isNewCandidate) && m.intended() == nil
 	ev.pending = true
 	m.sequence += 2 // the second number is for returning the pod to the intended output
-	m.await(StartCanary{Job: ev.job, Canary: record, Output: ev.output, Sequence: m.sequence - 1, Optional: optional, Upgrade: m.isUpgrading()})
+	m.await(StartCanary{
+		Job:      ev.job,
+		Canary:   record,
+		Output:   ev.output,
+		Sequence: m.sequence - 1,
+		Optional: optional,
+		Upgrade:  m.isUpgrading(),
+	})
 }
 
 // newCanaryRecord describes a proposal's canary for the intent, which has room for only one. A canary that tests only
 // objects therefore keeps the template's last canary in Displaced, where OfTemplate finds it. A canary that tests a
 // template continues from that revision's last canary, if there is one. During an upgrade, it displaces the canary of the other candidate.
 func (m *Machine) newCanaryRecord(ev *evaluation, testsTemplate bool) fencing.CanaryRecord {
-	record := fencing.CanaryRecord{Template: ev.attempt.Template, Generation: m.latest.Policy.Generation, Since: m.now.UTC().Truncate(time.Second)}
+	record := fencing.CanaryRecord{
+		Template:   ev.attempt.Template,
+		Generation: m.latest.Policy.Generation,
+		Since:      m.now.UTC().Truncate(time.Second),
+	}
 	record.Displaced = m.canaryOf(m.otherCandidate(record.Template)).Alone()
 	switch last := m.canaryOf(record.Template); {
 	case !testsTemplate:
@@ -149,7 +160,8 @@ func (m *Machine) rejectCanary(result fencing.CanaryResult) {
 	record.Lockout = result.Lockout
 	if !record.WithoutProbes {
 		policy := m.latest.Policy
-		record.Refusal = policy.overrideFor(policy.refusalID(m.base.Override, record.Template, "canary "+string(record.Reason)+" "+record.Probe))
+		record.Refusal = policy.overrideFor(policy.refusalID(m.base.Override, record.Template,
+			"canary "+string(record.Reason)+" "+record.Probe))
 	}
 	m.canary = &record
 	m.canaryDetail = map[string]string{record.Template: result.Detail}

@@ -229,7 +229,13 @@ func (m *Machine) changesKnownTemplate(ev *evaluation) bool {
 
 // attempt adds what the machine knows about the fleet to a set of inputs.
 func (m *Machine) attempt(template string, objects render.Snapshot) build.Attempt {
-	attempt := build.Attempt{Template: template, Objects: objects, Intended: m.intended(), Served: m.currentlyServed(), Reserved: m.latest.Reserved}
+	attempt := build.Attempt{
+		Template: template,
+		Objects:  objects,
+		Intended: m.intended(),
+		Served:   m.currentlyServed(),
+		Reserved: m.latest.Reserved,
+	}
 	if attempt.Served != nil {
 		attempt.Certificates = attempt.Served.Certificates
 	}

@@ -112,7 +112,8 @@ func (m *Machine) refuseOmissions(ev *evaluation, tables Compared) []refusal {
 	if loss.IsEmpty() {
 		return nil
 	}
-	message := fmt.Sprintf("leaving out the invalid objects would remove %s; %s is invalid: %s", loss, keys[0], ev.omitted[keys[0]].failure.Message)
+	message := fmt.Sprintf("leaving out the invalid objects would remove %s; %s is invalid: %s", loss, keys[0],
+		ev.omitted[keys[0]].failure.Message)
 	return []refusal{{subject: loss.Digest(), message: message}}
 }
 

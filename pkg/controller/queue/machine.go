@@ -117,7 +117,12 @@ const (
 
 // New returns a machine that continues from the previous leader's state. Pass the zero value if there is none.
 func New(stored Stored) *Machine {
-	m := &Machine{base: &version{Inputs: stored.Inputs}, changes: map[Key]*change{}, canary: stored.Canary, otherRelease: stored.OtherRelease}
+	m := &Machine{
+		base:         &version{Inputs: stored.Inputs},
+		changes:      map[Key]*change{},
+		canary:       stored.Canary,
+		otherRelease: stored.OtherRelease,
+	}
 	m.proven = m.base
 	if stored.Proven != nil {
 		m.proven = &version{Inputs: *stored.Proven}

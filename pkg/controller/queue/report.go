@@ -80,7 +80,13 @@ type QueueReport struct {
 
 // Report returns the current state.
 func (m *Machine) Report() QueueReport {
-	r := QueueReport{Output: m.intended(), Evaluating: m.evaluation != nil, Upgrading: m.isUpgrading(), Held: m.heldChanges(), Waiting: m.waitingChanges()}
+	r := QueueReport{
+		Output:     m.intended(),
+		Evaluating: m.evaluation != nil,
+		Upgrading:  m.isUpgrading(),
+		Held:       m.heldChanges(),
+		Waiting:    m.waitingChanges(),
+	}
 	r.Canary = cmp.Or(m.canaryOf(m.latest.Newest.Template), m.canary.OfTemplate())
 	if m.evaluation.isCanaryRunning() {
 		r.RunningCanary = m.canaryOf(m.evaluation.template)
@@ -159,7 +165,13 @@ func (m *Machine) canaryPhase() CanaryPhase {
 func (m *Machine) heldChanges() (held []Held) {
 	for _, key := range m.keysWhere(func(c *change) bool { return c.hold != nil }) {
 		c := m.changes[key]
-		h := Held{ObjectChange: c.ObjectChange, Hash: c.failedHash, Reason: c.hold.failure.Reason, Message: c.hold.failure.Message, Suspects: c.hold.failure.Suspects}
+		h := Held{
+			ObjectChange: c.ObjectChange,
+			Hash:         c.failedHash,
+			Reason:       c.hold.failure.Reason,
+			Message:      c.hold.failure.Message,
+			Suspects:     c.hold.failure.Suspects,
+		}
 		h.Key = key
 		held = append(held, h)
 	}
@@ -204,7 +216,12 @@ func (m *Machine) keptCertificates() (held []Held) {
 			}
 			if o := find(m.base.Objects, key); o != nil {
 				kept := render.ObjectChange{Key: key, Old: o, New: o}
-				held = append(held, Held{ObjectChange: kept, Hash: ContentHash(o), Reason: string(model.ReasonCertificateInvalid), Message: message})
+				held = append(held, Held{
+					ObjectChange: kept,
+					Hash:         ContentHash(o),
+					Reason:       string(model.ReasonCertificateInvalid),
+					Message:      message,
+				})
 			}
 		}
 	}

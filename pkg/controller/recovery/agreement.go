@@ -60,12 +60,14 @@ func (o observation) validate(templateUID string) *selection.Refusal {
 		return o.pod.NewRefusal(selection.CausePodViolating, replace,
 			"the agent reports invariant violation %q", fleet.TruncateDetail(st.InvariantViolation))
 	case st.Phase == api.PhaseDisowned:
-		return o.pod.NewRefusal(selection.CausePodDisowned, fmt.Sprintf("Fix rendering, or delete pod %s once the other pods can handle its traffic", o.pod.Name),
+		return o.pod.NewRefusal(selection.CausePodDisowned,
+			fmt.Sprintf("Fix rendering, or delete pod %s once the other pods can handle its traffic", o.pod.Name),
 			"expected phase %q or %q, found %q, so the configuration that its HAProxy worker runs is unknown", api.PhaseBootstrap, api.PhaseConfigured, st.Phase)
 	case st.ReloadPendingAt != nil:
 		return o.pod.NewRefusal(selection.CausePodPending, "Wait for the reload to finish", "it has a pending reload")
 	case st.WorkerStatus != api.WorkerOwned || !st.HAProxy.HasWorker():
-		r := o.pod.NewRefusal(selection.CausePodWorkerUnknown, fmt.Sprintf("Check why HAProxy is not running in pod %s, or delete the pod", o.pod.Name),
+		r := o.pod.NewRefusal(selection.CausePodWorkerUnknown,
+			fmt.Sprintf("Check why HAProxy is not running in pod %s, or delete the pod", o.pod.Name),
 			"expected an identifiable HAProxy worker with status %q, found status %q", api.WorkerOwned, st.WorkerStatus)
 		r.Transient = o.age < startGrace
 		return r
@@ -113,7 +115,9 @@ func (o observation) unreachableRefusal() *selection.Refusal {
 //
 // If there are no configured pods, the checkpoint's receipt alone proves that it works. If target is nil, it only
 // checks that the reported states are reliable.
-func checkAgreement(observed []observation, templateUID string, target *fleet.Prepared) (bootstrap []observation, refusals []*selection.Refusal) {
+func checkAgreement(
+	observed []observation, templateUID string, target *fleet.Prepared,
+) (bootstrap []observation, refusals []*selection.Refusal) {
 	sorted := slices.SortedFunc(slices.Values(observed), func(a, b observation) int { return cmp.Compare(a.pod.Name, b.pod.Name) })
 	for _, o := range sorted {
 		refusal := o.validate(templateUID)
@@ -143,8 +147,10 @@ func checkAgreement(observed []observation, templateUID string, target *fleet.Pr
 // podCauses lists the pod refusal reasons in reporting order. Reasons that leave a pod's
 // configuration unknown come first, then mismatches, then transient conditions.
 var podCauses = []selection.Cause{
-	selection.CausePodUnreachable, selection.CausePodForeign, selection.CausePodUnverified, selection.CausePodViolating, selection.CausePodDisowned,
-	selection.CausePodContradictory, selection.CausePodOnAnotherPlan, selection.CausePodFilesDiffer, selection.CausePodWorkerUnknown, selection.CausePodPending,
+	selection.CausePodUnreachable, selection.CausePodForeign, selection.CausePodUnverified, selection.CausePodViolating,
+	selection.CausePodDisowned,
+	selection.CausePodContradictory, selection.CausePodOnAnotherPlan, selection.CausePodFilesDiffer, selection.CausePodWorkerUnknown,
+	selection.CausePodPending,
 	selection.CausePodStarting,
 }
 

@@ -105,7 +105,9 @@ func (r *Recovery) selectCheckpoint(ctx context.Context, observed []observation,
 
 // chooseStored reads the stored objects, and returns the verified checkpoint that matches the intent. It also checks
 // up to the given number of other checkpoints for damage. cache may be nil.
-func (r *Recovery) chooseStored(ctx context.Context, intent fencing.Intent, others int, cache Cache) (*selection.Choice, *selection.Refusal) {
+func (r *Recovery) chooseStored(
+	ctx context.Context, intent fencing.Intent, others int, cache Cache,
+) (*selection.Choice, *selection.Refusal) {
 	snapshot, err := r.readSnapshot(ctx, intent, others, cache)
 	if err != nil {
 		return nil, readFailure(ctx, selection.Refusal{Cause: selection.CauseStoreUnreadable, Checksum: intent.Checksum,
@@ -191,12 +193,14 @@ func haproxyRefusal(choice *selection.Choice, target *fleet.Prepared, verdict ch
 		return nil
 	case check.Refused:
 		return &selection.Refusal{Cause: selection.CauseCheckFailed, Checksum: target.Checksum(),
-			Message: fmt.Sprintf("%s: HAProxy %s rejected it: %s", object, verdict.Version, textutil.Truncate(redact.ForOutput(choice.Output).Message(verdict.Message), fleet.MaxVerdictBytes)),
-			Remedy:  "Fix rendering, or roll back to the HAProxy version that last ran this checkpoint"}
+			Message: fmt.Sprintf("%s: HAProxy %s rejected it: %s", object, verdict.Version,
+				textutil.Truncate(redact.ForOutput(choice.Output).Message(verdict.Message), fleet.MaxVerdictBytes)),
+			Remedy: "Fix rendering, or roll back to the HAProxy version that last ran this checkpoint"}
 	}
 	return &selection.Refusal{Cause: selection.CauseCheckUnfinished, Checksum: target.Checksum(),
-		Message: fmt.Sprintf("%s: the HAProxy check did not complete: %s", object, textutil.Truncate(verdict.Message, fleet.MaxVerdictBytes)),
-		Remedy:  "Check why HAProxy cannot run in the controller pod", Transient: err != nil}
+		Message: fmt.Sprintf("%s: the HAProxy check did not complete: %s", object,
+			textutil.Truncate(verdict.Message, fleet.MaxVerdictBytes)),
+		Remedy: "Check why HAProxy cannot run in the controller pod", Transient: err != nil}
 }
 
 // observePods reads the verified state of every known pod, and marks the pods that are ignored

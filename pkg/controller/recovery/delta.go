@@ -61,7 +61,9 @@ func (r *Recovery) readDeltaSecret(ctx context.Context, reference string) (*core
 
 // chooseOrRebuild is like chooseStored, but rebuilds the output from its delta if no checkpoint of it is listed. A listed
 // checkpoint that is damaged still refuses the recovery.
-func (r *Recovery) chooseOrRebuild(ctx context.Context, intent intentWithDelta, others int, cache Cache) (*selection.Choice, *selection.Refusal) {
+func (r *Recovery) chooseOrRebuild(
+	ctx context.Context, intent intentWithDelta, others int, cache Cache,
+) (*selection.Choice, *selection.Refusal) {
 	choice, refusal := r.chooseStored(ctx, intent.Intent, others, cache)
 	isUnlisted := refusal != nil && refusal.Cause == selection.CauseIntentOutranCheckpoint
 	if isUnlisted && intent.readErr != nil {
@@ -88,8 +90,13 @@ func (r *Recovery) chooseOrRebuild(ctx context.Context, intent intentWithDelta, 
 func (r *Recovery) rebuild(ctx context.Context, intent intentWithDelta, cache Cache) (*selection.Choice, *selection.Refusal) {
 	origin := intent.Origin
 	damaged := func(err error) *selection.Refusal {
-		return &selection.Refusal{Cause: selection.CauseDeltaDamaged, Unrestorable: true, Remedy: "Fix rendering, or roll back to a checkpoint",
-			Message: fmt.Sprintf("the intended output has no checkpoint, and its delta in Secret/%s is unusable: %v", convert.InputSecretName(r.config.Template.UID, origin.Delta), err)}
+		return &selection.Refusal{
+			Cause:        selection.CauseDeltaDamaged,
+			Unrestorable: true,
+			Remedy:       "Fix rendering, or roll back to a checkpoint",
+			Message: fmt.Sprintf("the intended output has no checkpoint, and its delta in Secret/%s is unusable: %v",
+				convert.InputSecretName(r.config.Template.UID, origin.Delta), err),
+		}
 	}
 	if intent.deltaSecret == nil {
 		return nil, damaged(errors.New("the Secret does not exist"))

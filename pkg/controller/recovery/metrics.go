@@ -20,7 +20,12 @@ type Metrics struct {
 func NewMetrics(reg prometheus.Registerer) *Metrics {
 	factory := promauto.With(reg)
 	counter := func(name, label, help string) *prometheus.CounterVec {
-		return factory.NewCounterVec(prometheus.CounterOpts{Namespace: "holdfast", Subsystem: "recovery", Name: name, Help: help}, []string{label})
+		return factory.NewCounterVec(prometheus.CounterOpts{
+			Namespace: "holdfast",
+			Subsystem: "recovery",
+			Name:      name,
+			Help:      help,
+		}, []string{label})
 	}
 	m := &Metrics{
 		Active: factory.NewGauge(prometheus.GaugeOpts{

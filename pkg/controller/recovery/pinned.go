@@ -44,7 +44,10 @@ func (r *Recovery) LoadPinned(ctx context.Context, pin string, intended checkpoi
 	}
 	prepared, err := prepareCheckpoint(choice.Output, nil)
 	if err != nil {
-		return nil, &selection.Refusal{Cause: selection.CauseCheckpointUnknown, Message: fmt.Sprintf("%s/%s: %v", v1alpha1.KindCfg, choice.Name, err)}
+		return nil, &selection.Refusal{
+			Cause:   selection.CauseCheckpointUnknown,
+			Message: fmt.Sprintf("%s/%s: %v", v1alpha1.KindCfg, choice.Name, err),
+		}
 	}
 	return &Pinned{Prepared: prepared, Name: checkpoint.ViewName(choice.Name), choice: choice}, nil
 }

@@ -137,8 +137,9 @@ func (r *Recovery) checkDaemonSets(ctx context.Context) (*selection.Refusal, err
 	}
 	set := &sets.Items[i]
 	return &selection.Refusal{Cause: selection.CauseReplicaFailure,
-		Message: fmt.Sprintf("DaemonSet/%s has created only %d of %d pods", set.Name, set.Status.CurrentNumberScheduled, set.Status.DesiredNumberScheduled),
-		Remedy:  "Check its events: kubectl describe daemonset -n " + set.Namespace + " " + set.Name}, nil
+		Message: fmt.Sprintf("DaemonSet/%s has created only %d of %d pods", set.Name, set.Status.CurrentNumberScheduled,
+			set.Status.DesiredNumberScheduled),
+		Remedy: "Check its events: kubectl describe daemonset -n " + set.Namespace + " " + set.Name}, nil
 }
 
 // pendingGrace is how long a pod may normally wait for scheduling, volumes and networking.
@@ -250,7 +251,8 @@ func quotaShortage(quota *corev1.ResourceQuota, pod *corev1.Pod) string {
 		case unset != "":
 			return fmt.Sprintf("the quota requires %s on every container, but container %s of pod %s does not set it", name, unset, pod.Name)
 		case need.Sign() > 0 && total.Cmp(hard) > 0:
-			return fmt.Sprintf("another pod would exceed %s: requested %s, used %s, limit %s", name, need.String(), used.String(), hard.String())
+			return fmt.Sprintf("another pod would exceed %s: requested %s, used %s, limit %s", name, need.String(), used.String(),
+				hard.String())
 		}
 	}
 	return ""

@@ -292,7 +292,11 @@ func (r *Recovery) attemptRecovery(ctx, recoveryCtx context.Context, cause activ
 
 	// 5. Report the recovery only now, because the recheck could have refused it.
 	if launched {
-		r.reportRecoveryActive(ctx, checkpointInUse{checksum: d.Checksum(), damaged: d.choice.Damaged, rebuilt: d.choice.Rebuilt}, observed, cause, excluded)
+		r.reportRecoveryActive(ctx, checkpointInUse{
+			checksum: d.Checksum(),
+			damaged:  d.choice.Damaged,
+			rebuilt:  d.choice.Rebuilt,
+		}, observed, cause, excluded)
 	}
 	return "scheduled", recoveryRetryDelay
 }

@@ -215,7 +215,8 @@ func (r *Recovery) recordRehearsal(result fencing.Rehearsal, observed []observat
 	} else if checkedStoredOutput && !r.rehearsed.rebuilt {
 		r.config.Sink.OnStoredOutputChecked("")
 	} else if checkedStoredOutput && r.untilCheckpointDue() <= 0 {
-		r.config.Sink.OnStoredOutputChecked(string(fleetstatus.ReasonNoCheckpoint) + ": the intended output is stored only as a delta. " + selection.RemedyFixRendering)
+		r.config.Sink.OnStoredOutputChecked(string(fleetstatus.ReasonNoCheckpoint) +
+			": the intended output is stored only as a delta. " + selection.RemedyFixRendering)
 	}
 	switch result.Answer {
 	case fencing.RehearsalTrue:
@@ -286,7 +287,12 @@ func (r *Recovery) dryRunRecovery(ctx context.Context, observed []observation) (
 	if unreachable != nil && len(observed) == 0 {
 		return noPodReachable(unreachable, d.Checksum())
 	}
-	result := fencing.Rehearsal{Answer: fencing.RehearsalTrue, Reason: string(fleetstatus.ReasonRecoverable), Checksum: d.Checksum(), Pods: pendingPods}
+	result := fencing.Rehearsal{
+		Answer:   fencing.RehearsalTrue,
+		Reason:   string(fleetstatus.ReasonRecoverable),
+		Checksum: d.Checksum(),
+		Pods:     pendingPods,
+	}
 	result.Message = "Replacement pods would be started from checkpoint " + checkpoint.ViewName(d.choice.Name)
 	if d.choice.Rebuilt {
 		result.Message += " and the intent's delta"
@@ -302,12 +308,15 @@ func (r *Recovery) dryRunRecovery(ctx context.Context, observed []observation) (
 
 // longestUnreachable returns the running pod that has been ignored as unreachable for the longest time, or nil.
 func longestUnreachable(observed []observation) *observation {
-	running := slices.DeleteFunc(slices.Clone(observed), func(o observation) bool { return o.ignored != ignoredUnreachable || o.pod.Terminating })
+	running := slices.DeleteFunc(slices.Clone(observed), func(o observation) bool {
+		return o.ignored != ignoredUnreachable || o.pod.Terminating
+	})
 	if len(running) == 0 {
 		return nil
 	}
 	return new(slices.MaxFunc(running, func(a, b observation) int {
-		return cmp.Or(cmp.Compare(a.notReadyFor.Truncate(time.Second), b.notReadyFor.Truncate(time.Second)), cmp.Compare(a.pod.Name, b.pod.Name))
+		return cmp.Or(cmp.Compare(a.notReadyFor.Truncate(time.Second), b.notReadyFor.Truncate(time.Second)),
+			cmp.Compare(a.pod.Name, b.pod.Name))
 	}))
 }
 
@@ -386,7 +395,8 @@ func (r *Recovery) rehearsalRemedy(refusal *selection.Refusal) string {
 		return refusal.Remedy
 	}
 	switch refusal.Cause {
-	case selection.CauseNoIntent, selection.CauseNoCheckpoint, selection.CauseIntentOutranCheckpoint, selection.CauseCheckpointUnacknowledged:
+	case selection.CauseNoIntent, selection.CauseNoCheckpoint, selection.CauseIntentOutranCheckpoint,
+		selection.CauseCheckpointUnacknowledged:
 		return "The leader stores a checkpoint after a pod has applied the output. If this persists, check that a proxy pod is running, and check the template's Retained condition"
 	case selection.CauseCheckpointDamaged, selection.CauseCheckpointUnknown, selection.CausePointerUntrusted:
 		return "The leader stores the checkpoint again. If this persists, check the template's Retained condition"
@@ -417,5 +427,6 @@ func (r *Recovery) checkSenders(o *fleet.Prepared) *selection.Refusal {
 		return nil
 	}
 	return &selection.Refusal{Cause: selection.CauseEndpointsUnavailable, Checksum: o.Checksum(), Remedy: fleet.RemedyEndpoints,
-		Message: "the output names Services, but no sender can read their endpoints: " + textutil.Truncate(r.endpointsProblem.Error(), fleet.MaxVerdictBytes)}
+		Message: "the output names Services, but no sender can read their endpoints: " +
+			textutil.Truncate(r.endpointsProblem.Error(), fleet.MaxVerdictBytes)}
 }

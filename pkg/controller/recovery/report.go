@@ -28,7 +28,8 @@ func (r *Recovery) reportRefusal(ctx context.Context, refusal *selection.Refusal
 	// differ on every attempt.
 	key := strings.Join(append([]string{cause.reason, string(refusal.Cause), refusal.Checksum}, refusal.Pods...), " ")
 	if r.emitEvent(selection.EventUnavailable, key, unavailableNote(refusal, cause, excluded)) {
-		klog.FromContext(ctx).Info("Refused to start pods from a checkpoint", "reason", refusal.Reason(), "checksum", refusal.Checksum, "err", refusal.Message)
+		klog.FromContext(ctx).Info("Refused to start pods from a checkpoint", "reason", refusal.Reason(), "checksum", refusal.Checksum,
+			"err", refusal.Message)
 	}
 }
 
@@ -43,14 +44,18 @@ type checkpointInUse struct {
 
 // reportRecoveryActive publishes that a verified checkpoint is now in use, through the metric, the
 // Lease, an event and the health message.
-func (r *Recovery) reportRecoveryActive(ctx context.Context, c checkpointInUse, observed []observation, cause activation, excluded []string) {
+func (r *Recovery) reportRecoveryActive(
+	ctx context.Context, c checkpointInUse, observed []observation, cause activation, excluded []string,
+) {
 	checksum := c.checksum
 	r.metrics.Active.Set(1)
 	if r.active == nil || r.active.Checksum != checksum {
 		r.activeDirty = true
 		r.active = &fencing.ActiveRecovery{
-			Checksum: checksum, Since: time.Now().UTC().Truncate(time.Second), Cause: textutil.Truncate(cause.reason+": "+cause.message, maxCauseBytes),
-			Rebuilt: c.rebuilt,
+			Checksum: checksum,
+			Since:    time.Now().UTC().Truncate(time.Second),
+			Cause:    textutil.Truncate(cause.reason+": "+cause.message, maxCauseBytes),
+			Rebuilt:  c.rebuilt,
 		}
 	}
 	// Include the ignored pods in the deduplication key, so that a newly ignored pod causes a new event. Leave out

@@ -92,7 +92,12 @@ func (r *Recovery) ReadCheckpoints(ctx context.Context) (stored Checkpoints, err
 		if err != nil {
 			return stored, err
 		}
-		verdict, output := r.verify(checkpoint.Bundle{Template: template, Checkpoint: convert.Checkpoint(cfg), Children: children, Pointer: &pointer})
+		verdict, output := r.verify(checkpoint.Bundle{
+			Template:   template,
+			Checkpoint: convert.Checkpoint(cfg),
+			Children:   children,
+			Pointer:    &pointer,
+		})
 		if verdict.State != checkpoint.Verified || output == nil {
 			continue
 		}

@@ -130,7 +130,9 @@ func (r *Recovery) getHAProxyCfg(ctx context.Context, name string) (*v1alpha1.HA
 
 // readChildren returns at least the files that the checkpoints reference. If pointers includes checkpoints for rollbacks,
 // it reads Secrets by name, because a list could return every private key a dozen times.
-func (r *Recovery) readChildren(ctx context.Context, pointers []checkpoint.Pointer, checkpoints ...*v1alpha1.HAProxyCfg) ([]*checkpoint.StoredChild, error) {
+func (r *Recovery) readChildren(
+	ctx context.Context, pointers []checkpoint.Pointer, checkpoints ...*v1alpha1.HAProxyCfg,
+) ([]*checkpoint.StoredChild, error) {
 	hasRollbackTargets := false
 	for i := range pointers {
 		hasRollbackTargets = hasRollbackTargets || r.isKeptForRollback(pointers, i)
@@ -212,7 +214,9 @@ func (r *Recovery) listCustomFiles(ctx context.Context) ([]*checkpoint.StoredChi
 	return children, nil
 }
 
-func (r *Recovery) appendSecrets(ctx context.Context, children []*checkpoint.StoredChild, selector fields.Selector) ([]*checkpoint.StoredChild, error) {
+func (r *Recovery) appendSecrets(
+	ctx context.Context, children []*checkpoint.StoredChild, selector fields.Selector,
+) ([]*checkpoint.StoredChild, error) {
 	options := metav1.ListOptions{LabelSelector: v1alpha1.LabelType, FieldSelector: selector.String(), Limit: secretsPerPage}
 	for {
 		secrets, err := r.config.Core.CoreV1().Secrets(r.config.Template.Namespace).List(ctx, options)
@@ -227,7 +231,9 @@ func (r *Recovery) appendSecrets(ctx context.Context, children []*checkpoint.Sto
 	}
 }
 
-func appendConverted[T any](children []*checkpoint.StoredChild, items []T, translate func(*T) *checkpoint.StoredChild) []*checkpoint.StoredChild {
+func appendConverted[T any](
+	children []*checkpoint.StoredChild, items []T, translate func(*T) *checkpoint.StoredChild,
+) []*checkpoint.StoredChild {
 	for i := range items {
 		children = append(children, translate(&items[i]))
 	}

@@ -63,7 +63,9 @@ type standIn struct {
 }
 
 // startStandIn starts a standIn. The caller must stop it.
-func startStandIn(ctx context.Context, process *replica.Replica, template *v1alpha1.HAProxyTemplateConfig, leases election.LeaseClient, clock *leaseClock) *standIn {
+func startStandIn(
+	ctx context.Context, process *replica.Replica, template *v1alpha1.HAProxyTemplateConfig, leases election.LeaseClient, clock *leaseClock,
+) *standIn {
 	klog.FromContext(ctx).Info("No controller leads, so new pods will be started from the checkpoint")
 	s := &standIn{
 		replica: process, template: template, leases: leases, clock: clock,
@@ -159,7 +161,15 @@ func (s *standIn) leadOneTerm(ctx context.Context, settings election.Settings, w
 	defer background.Wait()
 	ctx, cancel := context.WithTimeout(ctx, settings.LeaseDuration+recoveryTermTimeout)
 	defer cancel()
-	term := &recoveryTerm{replica: s.replica, template: s.template, clients: s.clients, pin: &s.pin, active: ctx, end: cancel, applierDone: make(chan struct{})}
+	term := &recoveryTerm{
+		replica:     s.replica,
+		template:    s.template,
+		clients:     s.clients,
+		pin:         &s.pin,
+		active:      ctx,
+		end:         cancel,
+		applierDone: make(chan struct{}),
+	}
 	background.Go(func() {
 		wait.UntilWithContext(ctx, func(ctx context.Context) {
 			waiting = s.waitingPods(ctx, waiting)
@@ -196,7 +206,11 @@ func (s *standIn) readPods(ctx context.Context) ([]fleet.Pod, []*api.State) {
 	for i, pod := range pods {
 		requests.Go(func() {
 			target := client.Target{
-				PodName: pod.Name, PodUID: pod.UID, Address: pod.Address, TemplateName: s.template.Name, TemplateUID: string(s.template.UID),
+				PodName:      pod.Name,
+				PodUID:       pod.UID,
+				Address:      pod.Address,
+				TemplateName: s.template.Name,
+				TemplateUID:  string(s.template.UID),
 			}
 			state, err := s.replica.Agents.State(ctx, target, client.StateOptions{WithoutPlan: true})
 			if err == nil {

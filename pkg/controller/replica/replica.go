@@ -83,7 +83,9 @@ func (r *Replica) NewPublishClients(template *v1alpha1.HAProxyTemplateConfig) pu
 
 // NewFleet returns the Fleet and the Recovery of a term. promoted may be nil if the term publishes no checkpoints.
 // The Fleet is read-only unless term is an *election.Term.
-func (r *Replica) NewFleet(template *v1alpha1.HAProxyTemplateConfig, term recovery.Term, sink recovery.Sink, clients publish.Clients, promoted <-chan struct{}) (*fleet.Fleet, *recovery.Recovery) {
+func (r *Replica) NewFleet(
+	template *v1alpha1.HAProxyTemplateConfig, term recovery.Term, sink recovery.Sink, clients publish.Clients, promoted <-chan struct{},
+) (*fleet.Fleet, *recovery.Recovery) {
 	settings := publish.SettingsFor(template)
 	secrets := inputstore.New(r.Kubernetes.CoreV1().Secrets(template.Namespace), template, nil) // only writes need a term
 	dataplane := template.Spec.Dataplane
@@ -116,6 +118,7 @@ func (r *Replica) GetIngress(ctx context.Context, name cache.ObjectName) (*netwo
 
 // PatchIngressStatus applies a JSON merge patch to the status of an Ingress.
 func (r *Replica) PatchIngressStatus(ctx context.Context, name cache.ObjectName, patch []byte) error {
-	_, err := r.Kubernetes.NetworkingV1().Ingresses(name.Namespace).Patch(ctx, name.Name, types.MergePatchType, patch, metav1.PatchOptions{}, "status")
+	_, err := r.Kubernetes.NetworkingV1().Ingresses(name.Namespace).Patch(ctx, name.Name, types.MergePatchType, patch,
+		metav1.PatchOptions{}, "status")
 	return err
 }

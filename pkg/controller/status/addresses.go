@@ -179,7 +179,9 @@ func (w *addressWriter) desiredAddresses(t target, cached *networkingv1.Ingress)
 
 func withoutAddresses(all, removed addressList) addressList {
 	return slices.DeleteFunc(slices.Clone(all), func(a networkingv1.IngressLoadBalancerIngress) bool {
-		return slices.ContainsFunc(removed, func(b networkingv1.IngressLoadBalancerIngress) bool { return a.IP == b.IP && a.Hostname == b.Hostname })
+		return slices.ContainsFunc(removed, func(b networkingv1.IngressLoadBalancerIngress) bool {
+			return a.IP == b.IP && a.Hostname == b.Hostname
+		})
 	})
 }
 

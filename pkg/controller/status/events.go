@@ -107,7 +107,8 @@ func (w *EventWriter) Event(object runtime.Object, eventType, reason, message st
 	}
 	if len(w.waiting) >= MaxWaitingEvents && !e.hasPriority() {
 		w.dropLog.Do(func() {
-			klog.Background().Info("Dropping events because too many are waiting", "event", reason, "object", klog.KRef(about.Namespace, about.Name))
+			klog.Background().Info("Dropping events because too many are waiting", "event", reason,
+				"object", klog.KRef(about.Namespace, about.Name))
 		})
 		return
 	}

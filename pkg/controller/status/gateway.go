@@ -26,7 +26,10 @@ import (
 const cacheLagDelay = 200 * time.Millisecond
 
 var gatewayResources = map[string]string{
-	gateway.KindClass: "gatewayclasses", model.KindGateway: "gateways", model.KindHTTPRoute: "httproutes", model.KindGRPCRoute: "grpcroutes",
+	gateway.KindClass:   "gatewayclasses",
+	model.KindGateway:   "gateways",
+	model.KindHTTPRoute: "httproutes",
+	model.KindGRPCRoute: "grpcroutes",
 }
 
 func resourceOf(kind string) schema.GroupVersionResource {

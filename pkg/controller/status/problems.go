@@ -121,7 +121,8 @@ func (o *problemReporter) reportEnded(served map[model.Object]eventSubject, stil
 		}
 		hostIsFree := key.Host != "" && !stillPresent[key.hostOnly()]
 		if hostIsFree && hasSameSpec(current, before.object) {
-			o.events.Event(current, corev1.EventTypeNormal, eventHostServed, "host "+key.Host+" is now served for this "+key.Kind+" because no other namespace claims it")
+			o.events.Event(current, corev1.EventTypeNormal, eventHostServed,
+				"host "+key.Host+" is now served for this "+key.Kind+" because no other namespace claims it")
 		}
 		reason := key.reasonOnly()
 		if key.Host == "" && !stillPresent[reason] {

@@ -39,7 +39,9 @@ func newQueue[K comparable]() workqueue.TypedRateLimitingInterface[K] {
 
 // runWorkers calls syncKey for the queued keys until ctx ends or the term is fenced. It retries
 // all other errors, including Forbidden, because permissions and admission policies change.
-func runWorkers[K comparable](ctx context.Context, queue workqueue.TypedRateLimitingInterface[K], workers int, syncKey func(context.Context, K) error) {
+func runWorkers[K comparable](
+	ctx context.Context, queue workqueue.TypedRateLimitingInterface[K], workers int, syncKey func(context.Context, K) error,
+) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	var running sync.WaitGroup

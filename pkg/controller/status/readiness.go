@@ -71,7 +71,13 @@ func (r readiness) ready() fleetstatus.Verdict {
 }
 
 func (r readiness) condition(conditionType string, v fleetstatus.Verdict) metav1.Condition {
-	return metav1.Condition{Type: conditionType, Status: v.Status, Reason: string(v.Reason), Message: v.Message, ObservedGeneration: r.report.Generation}
+	return metav1.Condition{
+		Type:               conditionType,
+		Status:             v.Status,
+		Reason:             string(v.Reason),
+		Message:            v.Message,
+		ObservedGeneration: r.report.Generation,
+	}
 }
 
 // isRollingOut reports whether a workload has pods from more than one pod template.

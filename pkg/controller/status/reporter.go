@@ -367,7 +367,8 @@ func (r *Reporter) heldCondition(entries []queue.Held) metav1.Condition {
 	}
 	names = textutil.Abridge(names, MaxListedInputs, len(entries))
 	first := entries[0]
-	message := fmt.Sprintf("Held: %s. %s: %s", strings.Join(names, "; "), first.Key, textutil.Truncate(cmp.Or(first.Message, first.Reason), MaxMessageBytes))
+	message := fmt.Sprintf("Held: %s. %s: %s", strings.Join(names, "; "), first.Key,
+		textutil.Truncate(cmp.Or(first.Message, first.Reason), MaxMessageBytes))
 	return NewCondition(v1alpha1.ConditionInputsAccepted, false, ReasonHeld, message)
 }
 
@@ -430,9 +431,11 @@ func (r *Reporter) storeCondition(s State) metav1.Condition {
 // ReportCanaryResult counts the result of a template's canary.
 func (r *Reporter) ReportCanaryResult(ctx context.Context, record *fencing.CanaryRecord, result fencing.CanaryResult) {
 	r.Metrics.Canaries.WithLabelValues(string(result.Outcome)).Inc()
-	klog.FromContext(ctx).Info("Canary ended", "generation", record.Generation, "pod", record.PodName, "outcome", result.Outcome, "reason", result.Reason, "detail", result.Detail)
+	klog.FromContext(ctx).Info("Canary ended", "generation", record.Generation, "pod", record.PodName, "outcome", result.Outcome,
+		"reason", result.Reason, "detail", result.Detail)
 	if result.Outcome == fencing.CanaryPassed {
-		r.Event(corev1.EventTypeNormal, EventCanaryPassed, fmt.Sprintf("%s passed its canary on pod %s: %s", record.Subject(), record.PodName, result.Detail))
+		r.Event(corev1.EventTypeNormal, EventCanaryPassed,
+			fmt.Sprintf("%s passed its canary on pod %s: %s", record.Subject(), record.PodName, result.Detail))
 	}
 }
 

@@ -212,7 +212,9 @@ func (w *TemplateWriter) bypassCacheUntil(version string) {
 }
 
 // withConditions returns a copy of stored that has the desired conditions.
-func withConditions(stored *v1alpha1.HAProxyTemplateConfig, desired []metav1.Condition, override string, library v1alpha1.LibraryStatus) (next *v1alpha1.HAProxyTemplateConfig, changed bool) {
+func withConditions(
+	stored *v1alpha1.HAProxyTemplateConfig, desired []metav1.Condition, override string, library v1alpha1.LibraryStatus,
+) (next *v1alpha1.HAProxyTemplateConfig, changed bool) {
 	next = new(*stored) // the spec can be large, and is not modified
 	next.Status = *stored.Status.DeepCopy()
 	for _, condition := range desired {

@@ -184,7 +184,11 @@ func (s *State) routing(lookup contents.Lookup) (*fleetstatus.Routing, []string)
 	}
 	table, _ := contents.WithEndpoints(lookup, s.Deployed.Table)
 	backends, empty := table.ForwardingBackends()
-	return &fleetstatus.Routing{Routes: int32(table.Counts().Routes), Backends: int32(backends), BackendsWithoutEndpoints: int32(len(empty))}, empty
+	return &fleetstatus.Routing{
+		Routes:                   int32(table.Counts().Routes),
+		Backends:                 int32(backends),
+		BackendsWithoutEndpoints: int32(len(empty)),
+	}, empty
 }
 
 // override returns the value that an operator can put in the override annotation to deploy despite a failure, or ""

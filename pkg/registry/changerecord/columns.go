@@ -44,7 +44,8 @@ func causeOf(c *views.Change) string {
 	}
 	if r := c.Reported; r != nil && len(r.Weakened) > 0 {
 		first := model.ParseRowName(r.Namespace, r.Weakened[0].Name)
-		return fmt.Sprintf("%s %s/%s (%s)", strings.ToLower(first.Kind), first.Namespace, first.Name, cmp.Or(r.Weakened[0].FieldManager, "author unknown"))
+		return fmt.Sprintf("%s %s/%s (%s)", strings.ToLower(first.Kind), first.Namespace, first.Name,
+			cmp.Or(r.Weakened[0].FieldManager, "author unknown"))
 	}
 	if c.Reported == nil || len(c.Reported.Causes) == 0 {
 		return ""

@@ -40,7 +40,12 @@ type Storage struct {
 func NewStorage(cache *viewcache.Cache[views.ChangeRecord, *views.ChangeRecord], namespaces []string, log Log) *Storage {
 	// A change record never becomes stale, so it is served even while the watches of the fleets fail.
 	valid := func(string) error { return nil }
-	coverage := registry.Coverage{Namespaces: namespaces, CheckFresh: valid, CheckVerified: valid, OmitUnavailable: func() []string { return nil }}
+	coverage := registry.Coverage{
+		Namespaces:      namespaces,
+		CheckFresh:      valid,
+		CheckVerified:   valid,
+		OmitUnavailable: func() []string { return nil },
+	}
 	return &Storage{log: log, Storage: registry.NewStorage(registry.Resource[views.ChangeRecord]{
 		GroupResource: resource,
 		SingularName:  "changerecord",

@@ -117,8 +117,12 @@ func (s *ConfigStorage) configuration(view *views.RetainedCheckpoint) (runtime.O
 		return nil, newConflict(view.Name, "the checkpoint failed verification: "+message)
 	}
 	return &contentStreamer{
-		storage: s, view: view, description: "the configuration", object: views.ObjectReference{Kind: v1alpha1.KindCfg, Name: view.Status.StoredName},
-		size: view.Status.Configuration.Size, checksum: view.Status.Configuration.SHA256,
+		storage:     s,
+		view:        view,
+		description: "the configuration",
+		object:      views.ObjectReference{Kind: v1alpha1.KindCfg, Name: view.Status.StoredName},
+		size:        view.Status.Configuration.Size,
+		checksum:    view.Status.Configuration.SHA256,
 	}, nil
 }
 
@@ -165,7 +169,9 @@ func (t *contentStreamer) DeepCopyObject() runtime.Object { return t }
 // InputStream fetches the content and returns it as plain text. It returns 406 Not Acceptable if
 // the client only accepts API objects, as "kubectl get --subresource" does, and 429 Too Many
 // Requests if maxBufferedBytes would be exceeded.
-func (t *contentStreamer) InputStream(ctx context.Context, _, accept string) (stream io.ReadCloser, flush bool, contentType string, err error) {
+func (t *contentStreamer) InputStream(
+	ctx context.Context, _, accept string,
+) (stream io.ReadCloser, flush bool, contentType string, err error) {
 	if !acceptsText(accept) {
 		return nil, false, "", &apierrors.StatusError{ErrStatus: metav1.Status{
 			Status: metav1.StatusFailure, Code: http.StatusNotAcceptable, Reason: metav1.StatusReasonNotAcceptable,
@@ -203,7 +209,8 @@ func (t *contentStreamer) load(ctx context.Context) ([]byte, error) {
 		return nil, newConflict(name, t.description+" no longer exists")
 	}
 	if err != nil {
-		return nil, registry.NewUnavailable(configResource, name, fmt.Sprintf("checkpoint %s: %s cannot be read: %v", name, t.description, err))
+		return nil, registry.NewUnavailable(configResource, name,
+			fmt.Sprintf("checkpoint %s: %s cannot be read: %v", name, t.description, err))
 	}
 	if got := checkpoint.FileChecksum(content); got != t.checksum {
 		return nil, newConflict(name, fmt.Sprintf("the stored content changed while it was read: expected %s, found %s", t.checksum, got))

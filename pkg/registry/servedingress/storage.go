@@ -37,13 +37,19 @@ var (
 		},
 	}
 	HTTPRoutes = Kind[views.ServedHTTPRoute]{
-		Source: model.KindHTTPRoute, resource: views.Resource("servedhttproutes"), singularName: "servedhttproute", shortNames: []string{"shttp"},
+		Source:       model.KindHTTPRoute,
+		resource:     views.Resource("servedhttproutes"),
+		singularName: "servedhttproute",
+		shortNames:   []string{"shttp"},
 		newList: func(items []views.ServedHTTPRoute, metadata metav1.ListMeta) runtime.Object {
 			return &views.ServedHTTPRouteList{ListMeta: metadata, Items: items}
 		},
 	}
 	GRPCRoutes = Kind[views.ServedGRPCRoute]{
-		Source: model.KindGRPCRoute, resource: views.Resource("servedgrpcroutes"), singularName: "servedgrpcroute", shortNames: []string{"sgrpc"},
+		Source:       model.KindGRPCRoute,
+		resource:     views.Resource("servedgrpcroutes"),
+		singularName: "servedgrpcroute",
+		shortNames:   []string{"sgrpc"},
 		newList: func(items []views.ServedGRPCRoute, metadata metav1.ListMeta) runtime.Object {
 			return &views.ServedGRPCRouteList{ListMeta: metadata, Items: items}
 		},
@@ -61,7 +67,9 @@ type Storage[V served.View, P viewcache.View[V]] struct {
 }
 
 // NewStorage returns a Storage that serves the views in cache.
-func NewStorage[V served.View, P viewcache.View[V]](kind Kind[V], cache *viewcache.Cache[V, P], coverage registry.Coverage, catchUp CatchUp) *Storage[V, P] {
+func NewStorage[V served.View, P viewcache.View[V]](
+	kind Kind[V], cache *viewcache.Cache[V, P], coverage registry.Coverage, catchUp CatchUp,
+) *Storage[V, P] {
 	return &Storage[V, P]{kind: kind, catchUp: catchUp, Storage: registry.NewStorage(registry.Resource[V]{
 		GroupResource: kind.resource,
 		SingularName:  kind.singularName,
@@ -76,7 +84,8 @@ func NewStorage[V served.View, P viewcache.View[V]](kind Kind[V], cache *viewcac
 // which begins with a get, could succeed on the revision before an edit.
 func (s *Storage[V, P]) Get(ctx context.Context, name string, opts *metav1.GetOptions) (runtime.Object, error) {
 	if err := s.catchUp(ctx, s.kind.Source, genericapirequest.NamespaceValue(ctx), name); err != nil {
-		return nil, registry.NewUnavailable(s.kind.resource, name, "waiting for the current revision of the "+s.kind.Source+": "+err.Error())
+		return nil, registry.NewUnavailable(s.kind.resource, name,
+			"waiting for the current revision of the "+s.kind.Source+": "+err.Error())
 	}
 	return s.Storage.Get(ctx, name, opts)
 }

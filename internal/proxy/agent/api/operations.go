@@ -74,7 +74,14 @@ func checkOp(op plan.Operation, fileKinds map[string]string) string {
 		expected = plan.Operation{Backend: op.Backend, Server: op.Server, Address: op.Address, Port: op.Port}
 		problem = cmp.Or(checkNames(op.Backend, op.Server), checkAddress(op))
 	case plan.OpServerAdd:
-		expected = plan.Operation{Backend: op.Backend, Server: op.Server, Address: op.Address, Port: op.Port, Weight: op.Weight, Disabled: op.Disabled}
+		expected = plan.Operation{
+			Backend:  op.Backend,
+			Server:   op.Server,
+			Address:  op.Address,
+			Port:     op.Port,
+			Weight:   op.Weight,
+			Disabled: op.Disabled,
+		}
 		problem = cmp.Or(checkNames(op.Backend, op.Server), checkAddress(op))
 		if op.Weight != nil {
 			problem = cmp.Or(problem, checkWeight(op))

@@ -65,7 +65,9 @@ func validateFiles(files []File) error {
 			return fieldError(field("proof"), "must be sha256: followed by 64 lower-case hex digits")
 		case f.Size < 0 || f.Size > plan.MaxApplyBytes:
 			return fieldError(field("size"), "must be between 0 and %d", int64(plan.MaxApplyBytes))
-		case !slices.Contains([]string{plan.FileConfig, plan.FileMap, plan.FileCert, plan.FileCA, plan.FileCRTList, plan.FileGeneral}, f.Kind):
+		case !slices.Contains([]string{
+			plan.FileConfig, plan.FileMap, plan.FileCert, plan.FileCA, plan.FileCRTList, plan.FileGeneral,
+		}, f.Kind):
 			return fieldError(field("kind"), "unknown file kind %q", f.Kind)
 		case (f.Kind == plan.FileConfig) != (f.Path == ConfigPath):
 			return fieldError(field("kind"), "%s, and no other file, must have kind %s", ConfigPath, plan.FileConfig)

@@ -57,7 +57,8 @@ func (c *Client) Apply(ctx context.Context, target Target, request ApplyRequest)
 	request.Patch = nil
 	// A request with status 400 had no effect, so it is safe to send it again without the patch.
 	if refusal, ok := errors.AsType[*StatusError](err); ok && patched && refusal.Status == http.StatusBadRequest {
-		klog.FromContext(ctx).V(2).Info("Pod could not use the patch, sending the whole output", "pod", target.PodName, "stage", refusal.Detail.Stage)
+		klog.FromContext(ctx).V(2).Info("Pod could not use the patch, sending the whole output", "pod", target.PodName,
+			"stage", refusal.Detail.Stage)
 		result, err = c.apply(ctx, target, request, notHeld)
 	}
 	missing, ok := errors.AsType[*MissingError](err)
@@ -104,7 +105,11 @@ func (c *Client) encode(request ApplyRequest, shouldSend func(api.File) bool) (o
 		// Skip files whose content the caller did not provide. If the agent lacks them too, it
 		// reports them as missing.
 		if content, ok := request.Parts[f.Path]; ok && shouldSend(f) {
-			body.add(multipart.FileContentDisposition(api.PartFile, f.Path), bodyPart{content: content, proof: f.Proof, diff: patch.Parts[f.Path]})
+			body.add(multipart.FileContentDisposition(api.PartFile, f.Path), bodyPart{
+				content: content,
+				proof:   f.Proof,
+				diff:    patch.Parts[f.Path],
+			})
 		}
 	}
 	return body.finish()

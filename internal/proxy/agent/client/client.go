@@ -140,7 +140,13 @@ func (c *Client) Announce(ctx context.Context, target Target, epoch uint64) (api
 	defer cancel()
 	announced, _ := json.Marshal(api.Announcement{LeaderEpoch: epoch}) // Marshaling a number cannot fail.
 	var floor api.Floor
-	call := call{target: target, method: http.MethodPut, route: api.RouteEpoch, body: net.Buffers{announced}, contentType: "application/json"}
+	call := call{
+		target:      target,
+		method:      http.MethodPut,
+		route:       api.RouteEpoch,
+		body:        net.Buffers{announced},
+		contentType: "application/json",
+	}
 	err := c.do(ctx, call, &floor)
 	return floor, err
 }

@@ -51,7 +51,13 @@ type SlotPool struct {
 
 // NewSlotPool returns a pool in which every slot is free until Reconcile is called.
 func NewSlotPool(d *Disk, l Layout) *SlotPool {
-	return &SlotPool{disk: d, Layout: l, staged: make(map[string]bool), kept: make(map[string]bool), files: make(map[string]map[string]api.File)}
+	return &SlotPool{
+		disk:   d,
+		Layout: l,
+		staged: make(map[string]bool),
+		kept:   make(map[string]bool),
+		files:  make(map[string]map[string]api.File),
+	}
 }
 
 func slotName(i int) string { return fmt.Sprintf("s%d", i) }

@@ -193,7 +193,8 @@ func (g *Guard) endBacklogs(ctx context.Context) (time.Duration, error) {
 		}
 		return idleInterval, errors.Join(errs...) // The listing is costly.
 	}
-	klog.FromContext(ctx).Info("Ending streams because HAProxy is short of memory", "streams", len(chosen), "backend", chosen[0].backend, "usedBytes", used)
+	klog.FromContext(ctx).Info("Ending streams because HAProxy is short of memory", "streams", len(chosen), "backend", chosen[0].backend,
+		"usedBytes", used)
 	byWorker := map[int64][]holder{}
 	for _, stream := range chosen {
 		byWorker[stream.worker] = append(byWorker[stream.worker], stream)

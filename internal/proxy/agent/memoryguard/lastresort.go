@@ -49,7 +49,8 @@ func (g *Guard) endServers(ctx context.Context, currentWorker, occupied int64) e
 			names = append(names, s.backend+"/"+s.name)
 			requests += s.sessions
 		}
-		klog.FromContext(ctx).Info("Ending all requests of servers because HAProxy is running out of memory", "servers", names, "requests", requests, "usedBytes", occupied)
+		klog.FromContext(ctx).Info("Ending all requests of servers because HAProxy is running out of memory", "servers", names,
+			"requests", requests, "usedBytes", occupied)
 		g.editHistory(currentWorker, func(h *history) { h.lastResortAt = time.Now() })
 		if err := g.haproxy.EndServerSessions(ctx, names...); err != nil {
 			return err

@@ -94,7 +94,9 @@ func (c *Client) ComparePatterns(ctx context.Context, kind string) error {
 		if err != nil {
 			return err
 		}
-		err = c.cli.Stream(ctx, c.socket, c.prefix+"show "+kind+" #"+loaded[path], func(worker io.Reader) error { return compareRows(file, worker) })
+		err = c.cli.Stream(ctx, c.socket, c.prefix+"show "+kind+" #"+loaded[path], func(worker io.Reader) error {
+			return compareRows(file, worker)
+		})
 		file.Close()
 		if drift, ok := errors.AsType[*DriftError](err); ok {
 			drift.Detail = path + ": " + drift.Detail

@@ -78,7 +78,9 @@ func dueDraining(objects map[string]DrainingObject, now time.Time) []string {
 // owners (see OwnerOf) that have the most. For example, with a limit of 4, if one owner has five servers and another has one,
 // the first loses its two oldest. Backends do not count, because they can be deleted once their servers are gone.
 func excessDraining(objects map[string]DrainingObject, limit int) []string {
-	servers := slices.DeleteFunc(slices.Sorted(maps.Keys(objects)), func(name string) bool { return !objects[name].busy || !strings.Contains(name, "/") })
+	servers := slices.DeleteFunc(slices.Sorted(maps.Keys(objects)), func(name string) bool {
+		return !objects[name].busy || !strings.Contains(name, "/")
+	})
 	if len(servers) <= limit {
 		return nil
 	}

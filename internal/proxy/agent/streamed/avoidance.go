@@ -160,7 +160,8 @@ func (u *Updater) observe(ctx context.Context, outcomes []traffic.Outcome) (queu
 			if b.avoidance.outliers.isAvoided {
 				klog.FromContext(ctx).Info("Avoiding a server whose requests fail", "backend", b.name, "server", outcome.Server)
 			} else {
-				klog.FromContext(ctx).Info("Suspending outlier detection because a second server fails", "backend", b.name, "server", outcome.Server)
+				klog.FromContext(ctx).Info("Suspending outlier detection because a second server fails", "backend", b.name,
+					"server", outcome.Server)
 			}
 			u.worker.markChanged(b)
 			queued = true

@@ -71,7 +71,8 @@ func (w *worker) deleteRemoved(ctx context.Context, conn *haproxy.Conn, b *backe
 			continue
 		}
 		s.nextAttempt = now.Add(tickInterval / 2)
-		klog.FromContext(ctx).Info("Closing the connections of a removed server because too many are draining", "server", server, "limit", w.config.MaxDraining)
+		klog.FromContext(ctx).Info("Closing the connections of a removed server because too many are draining", "server", server,
+			"limit", w.config.MaxDraining)
 		if _, err := conn.Run("shutdown sessions server " + server); err != nil {
 			return err
 		}

@@ -104,7 +104,8 @@ func (o *ParsedOutput) fill(serversOf func(backend string) endpoints.Answer, cac
 // Derives reports whether filled is this output with nothing but streamed servers added.
 func (o *ParsedOutput) Derives(filled []byte) bool {
 	found := parseFilled(filled)
-	return o != nil && bytes.Equal(filled, o.fill(func(backend string) endpoints.Answer { return found[backend] }, map[string]serverLines{}))
+	return o != nil &&
+		bytes.Equal(filled, o.fill(func(backend string) endpoints.Answer { return found[backend] }, map[string]serverLines{}))
 }
 
 // parseFilled returns the streamed servers of a filled configuration, by backend. The text does not show the state

@@ -125,7 +125,9 @@ func matchesHash(hash, password string) bool {
 	if !policy.IsSupportedHash(hash) {
 		return false
 	}
-	parsers := []htpasswd.PasswdParser{htpasswd.AcceptBcrypt, htpasswd.AcceptMd5, htpasswd.AcceptCryptSha, htpasswd.AcceptSha, htpasswd.AcceptSsha}
+	parsers := []htpasswd.PasswdParser{
+		htpasswd.AcceptBcrypt, htpasswd.AcceptMd5, htpasswd.AcceptCryptSha, htpasswd.AcceptSha, htpasswd.AcceptSsha,
+	}
 	for _, parse := range parsers {
 		if parsed, err := parse(hash); err == nil && parsed != nil {
 			return parsed.MatchesPassword(password)

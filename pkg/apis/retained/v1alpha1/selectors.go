@@ -64,9 +64,10 @@ var selectableFields = map[string]fieldValidators{
 	"ChangeRecord": {
 		"metadata.name":      validateName,
 		"metadata.namespace": validateName,
-		FieldType:            oneOf(ChangeDeployed, ChangeWeakened, ChangeTampered, ChangeRepaired, ChangeHealth, ChangeGap, ChangePruned, ChangeUnverified),
-		FieldTemplateName:    validateName,
-		FieldChecksum:        validateChecksum,
+		FieldType: oneOf(ChangeDeployed, ChangeWeakened, ChangeTampered, ChangeRepaired, ChangeHealth, ChangeGap, ChangePruned,
+			ChangeUnverified),
+		FieldTemplateName: validateName,
+		FieldChecksum:     validateChecksum,
 	},
 	"DeploymentIntent": {
 		"metadata.name":      validateName,
@@ -89,7 +90,8 @@ func SelectableFields(kind string) []string {
 func (v fieldValidators) validate(field, value string) (string, string, error) {
 	validate, ok := v[field]
 	if !ok {
-		return "", "", fmt.Errorf("field label not supported: %s; supported fields are %s", field, strings.Join(slices.Sorted(maps.Keys(v)), ", "))
+		return "", "", fmt.Errorf("field label not supported: %s; supported fields are %s", field,
+			strings.Join(slices.Sorted(maps.Keys(v)), ", "))
 	}
 	if err := validate(value); err != nil {
 		return "", "", fmt.Errorf("invalid value %q for field selector %s: %w", value, field, err)

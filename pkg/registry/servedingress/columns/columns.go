@@ -43,7 +43,9 @@ func Cells(v *views.ServedIngress, now time.Time) []any {
 			certificate = duration.HumanDuration(expiry.Sub(now))
 		}
 	}
-	return []any{v.Name, strings.Join(fleets, ","), string(s.State), string(s.Access), certificate, s.Reason, formatHosts(s.Fleets), s.Explanation()}
+	return []any{
+		v.Name, strings.Join(fleets, ","), string(s.State), string(s.Access), certificate, s.Reason, formatHosts(s.Fleets), s.Explanation(),
+	}
 }
 
 // formatHosts returns the first hosts in alphabetical order, followed by "..." if there may be more.
