@@ -131,10 +131,12 @@ func getLocal(ctx context.Context, dir, route string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	response, err := (&http.Client{Transport: transport}).Do(request)
 	if err != nil {
 		return nil, fmt.Errorf("connecting to the agent: %w", err)
 	}
+
 	defer response.Body.Close()
 	body, err := io.ReadAll(io.LimitReader(response.Body, 64<<10))
 	if err != nil {
@@ -159,6 +161,7 @@ func newDrain(config *server.Config) *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			_, err = command.OutOrStdout().Write(body)
 			return err
 		},

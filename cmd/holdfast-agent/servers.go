@@ -25,17 +25,20 @@ func newServers(config *server.Config) *cobra.Command {
 			if err != nil {
 				return fmt.Errorf("querying HAProxy: %w", err)
 			}
+
 			table := tabwriter.NewWriter(command.OutOrStdout(), 0, 0, 3, ' ', 0)
 			fmt.Fprintln(table, "BACKEND\tADDRESS\tWEIGHT\tSTATE")
 			for _, backend := range slices.Sorted(maps.Keys(servers)) {
 				if len(args) > 0 && !strings.HasPrefix(backend, args[0]) {
 					continue
 				}
+
 				for _, s := range servers[backend] {
 					address := "<none>"
 					if s.Address.IsValid() {
 						address = s.Address.String()
 					}
+
 					fmt.Fprintf(table, "%s\t%s\t%d\t%s\n", backend, address, s.Weight, s.State)
 				}
 			}

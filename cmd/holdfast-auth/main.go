@@ -79,6 +79,7 @@ func run(ctx context.Context, dir, socket string) error {
 	if err != nil {
 		return err
 	}
+
 	var group sync.WaitGroup
 	defer group.Wait()
 	serving, stop := context.WithCancel(context.WithoutCancel(ctx))
@@ -92,6 +93,7 @@ func run(ctx context.Context, dir, socket string) error {
 		if _, err := os.Stat(filepath.Join(dir, api.DrainedFile)); err == nil {
 			return nil
 		}
+
 		time.Sleep(drainPollInterval)
 	}
 }

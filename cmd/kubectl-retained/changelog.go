@@ -26,18 +26,22 @@ func (o *options) readLogs(ctx context.Context, template string) ([]*history.Log
 		if err != nil {
 			return nil, err
 		}
+
 		checkpoints, _ := cli.Verify(input)
 		return withNames(history.LogsIn(input, template), checkpoints), nil
 	}
+
 	cluster, err := o.cluster()
 	if err != nil {
 		return nil, err
 	}
+
 	logs, err := history.ReadLogs(ctx, cluster, template)
 	o.warnIfIncomplete(cluster.Omitted())
 	if err != nil {
 		return nil, err
 	}
+
 	checkpoints, _ := cluster.List(ctx)
 	return withNames(logs, checkpoints), nil
 }
@@ -65,6 +69,7 @@ func (o *options) readKeys(ctx context.Context, file string) (keys record.Keys, 
 		}
 		return cluster.PublicKeys(ctx)
 	}
+
 	raw, err := os.ReadFile(file)
 	if err != nil {
 		return keys, err
@@ -91,6 +96,7 @@ func (r *revisionOptions) read(ctx context.Context, o *options, refs ...string) 
 	if err != nil {
 		return nil, err
 	}
+
 	log, err := history.OnlyLog(logs)
 	if err != nil {
 		return nil, err
@@ -104,16 +110,19 @@ func (r *revisionOptions) read(ctx context.Context, o *options, refs ...string) 
 			return nil, fmt.Errorf("the change log of %s failed verification; run history --verify for details", log)
 		}
 	}
+
 	var revisions []*history.Revision
 	for _, ref := range refs {
 		revision, err := history.ReadRevision(ctx, log, ref, now)
 		if err != nil {
 			return nil, err
 		}
+
 		fmt.Fprintf(o.ErrOut, "Using %s\n", revision)
 		for _, warning := range revision.Warnings {
 			fmt.Fprintf(o.ErrOut, "Warning: %s\n", warning)
 		}
+
 		revisions = append(revisions, revision)
 	}
 	return revisions, nil
@@ -143,6 +152,7 @@ func newPublicKeyCommand(o *options) *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			_, err = o.Out.Write(keys.PEM())
 			return err
 		},

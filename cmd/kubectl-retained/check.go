@@ -43,6 +43,7 @@ func newCheckCommand(o *options) *cobra.Command {
 			if err := o.validate(ctx); err != nil {
 				return err
 			}
+
 			cluster, err := o.cluster()
 			if err != nil {
 				return err
@@ -73,6 +74,7 @@ func (o *options) runChecks(ctx context.Context, attempt func(context.Context) (
 		if len(problems) > 0 {
 			*o.exitCode = 1
 		}
+
 		switch {
 		case checkErr != nil && waitCtx.Err() != nil:
 			return checkErr
@@ -82,11 +84,13 @@ func (o *options) runChecks(ctx context.Context, attempt func(context.Context) (
 		case len(problems) > 0:
 			text = strings.Join(problems, "\n")
 		}
+
 		if text != printed {
 			if _, err := io.WriteString(out, text+"\n"); err != nil {
 				return err
 			}
 		}
+
 		printed = text
 		passed := checkErr == nil && len(problems) == 0
 		if passed || !waitForNextPoll(waitCtx) {

@@ -62,6 +62,7 @@ func colorizeLines(diff string, colors map[string]string) string {
 				end = "\x1b[0m"
 			}
 		}
+
 		out.WriteString(start + text + end + "\n")
 	}
 	return out.String()

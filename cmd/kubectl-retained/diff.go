@@ -127,6 +127,7 @@ func newDiffCommand(o *options) *cobra.Command {
 			if len(args) == 0 {
 				return manifests.run(cmd.Context(), o, logFlags.template)
 			}
+
 			text, err := readDiff(cmd.Context(), o, logFlags, ingress, args)
 			if err != nil {
 				return err
@@ -134,6 +135,7 @@ func newDiffCommand(o *options) *cobra.Command {
 			if text != "" {
 				*o.exitCode = 1
 			}
+
 			_, err = io.WriteString(o.Out, o.color.formatDiff(text, o.Out))
 			return err
 		},
@@ -177,10 +179,12 @@ func readDiff(ctx context.Context, o *options, logFlags revisionOptions, ingress
 	case logFlags.isSet():
 		return "", errLogFlagsWithCheckpoint
 	}
+
 	report, err := o.readContents(ctx)
 	if err != nil {
 		return "", err
 	}
+
 	from, err := content.Restore(ctx, report, fromRef)
 	if err != nil {
 		return "", err
@@ -191,6 +195,7 @@ func readDiff(ctx context.Context, o *options, logFlags revisionOptions, ingress
 			return "", err
 		}
 	}
+
 	to, err := content.Restore(ctx, report, toRef)
 	if err != nil {
 		return "", err
@@ -220,6 +225,7 @@ func newConfigCommand(o *options) *cobra.Command {
 			if endpoints.HasReferences(text) {
 				fmt.Fprintln(o.ErrOut, "Note: the configuration names Service ports, and does not contain their streamed addresses.")
 			}
+
 			_, err = o.Out.Write(text)
 			return err
 		},
@@ -258,6 +264,7 @@ func readConfig(ctx context.Context, o *options, logFlags revisionOptions, args 
 	if hasCheckpoint {
 		return content.File(ctx, report, args[0], path)
 	}
+
 	name, err := currentCheckpoint(o, report, logFlags.template)
 	if err != nil {
 		return nil, err
@@ -274,6 +281,7 @@ func currentCheckpoint(o *options, report *cli.Report, template string) (string,
 			intents = append(intents, intent)
 		}
 	}
+
 	switch {
 	case len(intents) == 0:
 		return "", errors.New("no matching template was found; check -n and --template, or specify a checkpoint")

@@ -48,6 +48,7 @@ func validateDiffArgs(cmd *cobra.Command, args []string) error {
 		}
 		return nil
 	}
+
 	// With -f, a single argument is more likely a second manifest than a checkpoint in a backup.
 	hasOnlyFrom := len(args) == 1 && !cmd.Flags().Changed("filename")
 	switch {
@@ -56,6 +57,7 @@ func validateDiffArgs(cmd *cobra.Command, args []string) error {
 	case len(args) != 0 || !cmd.Flags().Changed("filename"):
 		return errors.New("specify FROM and TO, or manifests with one -f for each file or directory")
 	}
+
 	if base, _ := cmd.Flags().GetStringSlice("base"); cmd.Flags().Changed("base") && len(base) == 0 {
 		return errors.New("--base must not be empty")
 	}
@@ -82,16 +84,19 @@ func (m *manifestOptions) writeReport(ctx context.Context, o *options, template 
 	if err := o.validate(ctx); err != nil {
 		return err
 	}
+
 	request, err := m.request(o, template)
 	if err != nil {
 		return err
 	}
+
 	ctx, stop := signalContext(ctx)
 	defer stop()
 	report, err := dryrun.Run(ctx, request)
 	if err != nil {
 		return err
 	}
+
 	*o.exitCode = diffExitCodes[report.Result]
 	if o.output == "json" {
 		return display.PrintJSON(out, report)
@@ -103,14 +108,17 @@ func (m *manifestOptions) request(o *options, template string) (r dryrun.Request
 	if slices.Contains(o.files, rawinput.StandardInput) && slices.Contains(m.base, rawinput.StandardInput) {
 		return r, errors.New("standard input can be read only once")
 	}
+
 	r = dryrun.Request{Namespace: *o.config.Namespace, Template: template, HAProxy: m.haproxy, Now: time.Now()}
 	if path, err := exec.LookPath(cmp.Or(m.haproxy, "haproxy")); err == nil {
 		r.HAProxy, _ = filepath.Abs(path) // HAProxy runs in another directory
 	}
+
 	r.Files, err = preview.ReadManifests(&cli.Files{Paths: o.files, Stdin: o.In})
 	if err != nil {
 		return r, err
 	}
+
 	r.Base, err = preview.ReadManifests(&cli.Files{Paths: m.base, Stdin: o.In})
 	if err != nil {
 		return r, err
@@ -120,8 +128,10 @@ func (m *manifestOptions) request(o *options, template string) (r dryrun.Request
 		if err != nil {
 			return r, err
 		}
+
 		r.Namespace = r.Cluster.Namespace
 	}
+
 	r.DefaultNamespace = m.defaultNamespace
 	return r, nil
 }

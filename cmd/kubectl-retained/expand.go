@@ -35,6 +35,7 @@ func newExpandCommand(o *options) *cobra.Command {
 			if err := o.validate(cmd.Context()); err != nil {
 				return err
 			}
+
 			manifests := manifestOptions{local: o.fromFiles()}
 			request, err := manifests.request(o, template)
 			if err != nil {

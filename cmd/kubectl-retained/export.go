@@ -60,10 +60,12 @@ func newExportCommand(o *options) *cobra.Command {
 			if to == "" {
 				return errors.New("-o is required: specify a directory or a .tar file")
 			}
+
 			report, err := o.read(cmd.Context(), (*cli.Cluster).Verify)
 			if err != nil {
 				return err
 			}
+
 			// Handle signals so that an interrupted export is cleaned up.
 			ctx, stop := signalContext(cmd.Context())
 			defer stop()
@@ -81,6 +83,7 @@ func newExportCommand(o *options) *cobra.Command {
 			if err := x.Write(ctx, to); err != nil {
 				return err
 			}
+
 			*o.exitCode = int(x.Result())
 			return x.PrintSummary(o.Out, o.ErrOut, to)
 		},

@@ -59,6 +59,7 @@ func (h *haproxyOptions) run(ctx context.Context, o *options, report *cli.Report
 			o.warnIfIncomplete(fmt.Errorf("HAProxy did not validate %s: %w", name, err))
 			continue
 		}
+
 		o.addResult(haproxyResults[verdict.Outcome])
 		if _, err := io.WriteString(out, describeVerdict(name, verdict)); err != nil {
 			return err
@@ -82,6 +83,7 @@ func checkpointsToValidate(report *cli.Report, selected *cli.Checkpoint) (names 
 			skipped = errors.Join(skipped, fmt.Errorf("template %q was not validated, because its intent has no checkpoint", template))
 			continue
 		}
+
 		names = append(names, intent.Namespace+"/"+intent.Status.Checkpoint)
 	}
 	return names, skipped
@@ -94,10 +96,12 @@ func (h *haproxyOptions) validate(ctx context.Context, report *cli.Report, name 
 	if err != nil {
 		return check.Validation{}, err
 	}
+
 	standIns, err := restored.SubstituteCertificates()
 	if err != nil {
 		return check.Validation{}, err
 	}
+
 	restored.Output.Configuration = defaultPathOrigin.ReplaceAll(restored.Output.Configuration, []byte("${1}config"))
 
 	checker := check.New(h.binary, "")

@@ -108,11 +108,13 @@ func (h *historyOptions) runPrint(ctx context.Context, template string) error {
 	if _, err := compare.ParseSelector(h.ingress); err != nil {
 		return err
 	}
+
 	since, sinceErr := optionalTime(h.since)
 	until, untilErr := optionalTime(h.until)
 	if err := errors.Join(sinceErr, untilErr); err != nil {
 		return err
 	}
+
 	logs, err := h.readLogs(ctx, template)
 	if err != nil {
 		return err
@@ -129,6 +131,7 @@ func (h *historyOptions) runPrint(ctx context.Context, template string) error {
 	if err := history.Print(ctx, &text, logs, selection); err != nil {
 		return err
 	}
+
 	_, err = io.WriteString(h.Out, h.color.formatDiff(text.String(), h.Out))
 	return err
 }
@@ -153,14 +156,17 @@ func (h *historyOptions) runVerify(ctx context.Context, template string) (err er
 	if h.key == "" {
 		fmt.Fprintln(h.ErrOut, "Warning: without --key, a log that was replaced together with its key is not detected")
 	}
+
 	keys, err := h.readKeys(ctx, h.key)
 	if err != nil {
 		return err
 	}
+
 	logs, err := h.readLogs(ctx, template)
 	if err != nil {
 		return err
 	}
+
 	result, err := history.VerifyLogs(h.Out, logs, keys, last)
 	h.addResult(result)
 	return err

@@ -34,6 +34,7 @@ func run(ctx context.Context, args []string, streams genericiooptions.IOStreams)
 		// kubectl runs a binary with this name to complete a plugin's arguments.
 		rest = append([]string{cobra.ShellCompRequestCmd}, rest...)
 	}
+
 	cmd.SetArgs(rest)
 	cmd.SetIn(streams.In)
 	cmd.SetOut(streams.Out)

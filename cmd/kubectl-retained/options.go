@@ -131,10 +131,12 @@ func (o *options) read(ctx context.Context, query clusterQuery) (*cli.Report, er
 		}
 		return cli.Verify(input)
 	}
+
 	cluster, err := o.cluster()
 	if err != nil {
 		return nil, err
 	}
+
 	// Handle signals only on this path. A read from standard input cannot be canceled, so there
 	// the default handler must terminate the process.
 	ctx, stop := signalContext(ctx)
@@ -208,15 +210,18 @@ func (o *options) cluster() (*cli.Cluster, error) {
 	if o.allNamespaces {
 		namespace = ""
 	}
+
 	config, err := o.config.ToRESTConfig()
 	if err != nil {
 		return nil, err
 	}
+
 	config.WarningHandler = rest.NewWarningWriter(o.ErrOut, rest.WarningWriterOptions{Deduplicate: true})
 	cluster, err := cli.NewCluster(config, namespace)
 	if err != nil {
 		return nil, err
 	}
+
 	cluster.NamespaceFromKubeconfig = !explicit && !o.allNamespaces
 	return cluster, nil
 }
@@ -276,6 +281,7 @@ func (o *options) completeFromReport(maxArgs int, query clusterQuery, extract fu
 		if len(args) >= maxArgs {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
+
 		ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
 		defer cancel()
 		quiet := *o

@@ -100,6 +100,7 @@ func newRollbackCommand(o *options) *cobra.Command {
 		case len(args) > 0:
 			return c.Rollback(ctx, args[0])
 		}
+
 		if c.Confirm == nil { // --yes was passed; an unset variable in a script must not look like a successful rollback
 			return errors.New("--yes requires a checkpoint or --before")
 		}
@@ -138,6 +139,7 @@ func withPinFlags(cmd *cobra.Command, o *options, run func(context.Context, *pin
 		if err := o.validate(cmd.Context()); err != nil {
 			return err
 		}
+
 		c.Cluster, err = o.cluster()
 		if err != nil {
 			return err
@@ -145,6 +147,7 @@ func withPinFlags(cmd *cobra.Command, o *options, run func(context.Context, *pin
 		if !yes {
 			c.Confirm = o.confirm
 		}
+
 		// Signals keep their default handler, because reading the confirmation cannot be canceled.
 		err = run(cmd.Context(), c, args)
 		switch {
@@ -155,6 +158,7 @@ func withPinFlags(cmd *cobra.Command, o *options, run func(context.Context, *pin
 		default:
 			return err
 		}
+
 		fmt.Fprintf(o.ErrOut, "error: %v\n", err)
 		return nil
 	}

@@ -60,6 +60,7 @@ func newPreviewCommand(o *options) *cobra.Command {
 				if err != nil {
 					return err
 				}
+
 				request.Settings, err = preview.ParseSettings(cmd.Context(), content)
 				if err != nil {
 					return fmt.Errorf("reading %s: %w", valuesFile, err)
@@ -68,16 +69,19 @@ func newPreviewCommand(o *options) *cobra.Command {
 			if !o.allNamespaces {
 				request.Namespace = *o.config.Namespace
 			}
+
 			request.Validate = func(config *v1alpha1.IngressConfig) error { return preview.ValidateSettings(cmd.Context(), config) }
 			request.Now = time.Now()
 			in, err := o.previewInput(cmd.Context(), &request)
 			if err != nil {
 				return err
 			}
+
 			report, err := preview.Run(in, request)
 			if err != nil {
 				return err
 			}
+
 			switch {
 			case !report.AllWork():
 				*o.exitCode = 1

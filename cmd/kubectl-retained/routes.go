@@ -55,6 +55,7 @@ func newRoutesCommand(o *options) *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			all, incompleteErr := ingresses.Of(report)
 			if len(args) > 0 {
 				all = slices.DeleteFunc(all, func(s cli.ServedObject) bool { return !s.Object.HasName(args[0]) })
@@ -65,6 +66,7 @@ func newRoutesCommand(o *options) *cobra.Command {
 			if public {
 				all = slices.DeleteFunc(all, func(s cli.ServedObject) bool { return !ingresses.MayBePublic(s.View) })
 			}
+
 			now := time.Now()
 			if cmd.Flag("expires-within").Changed {
 				all = slices.DeleteFunc(all, func(s cli.ServedObject) bool { return !ingresses.MayExpireBy(s.View, now.Add(within)) })
@@ -74,6 +76,7 @@ func newRoutesCommand(o *options) *cobra.Command {
 			} else {
 				err = ingresses.Print(o.Out, all, o.output, now)
 			}
+
 			o.warnIfIncomplete(incompleteErr)
 			return err
 		},

@@ -83,6 +83,7 @@ func newStatusCommand(o *options) *cobra.Command {
 			if watch {
 				return watchStatus(cmd.Context(), o)
 			}
+
 			found, err := readStatus(cmd.Context(), o, status.Read)
 			if err != nil {
 				return err
@@ -101,6 +102,7 @@ func watchStatus(ctx context.Context, o *options) error {
 	if o.fromFiles() {
 		return errors.New("--watch cannot be used with -f")
 	}
+
 	ctx, stop := signalContext(ctx)
 	defer stop()
 	for {
@@ -127,6 +129,7 @@ func printStatus(o *options, found *status.Status, watch bool) error {
 	if err := found.Print(&screen, o.output); err != nil {
 		return err
 	}
+
 	text := screen.String()
 	if o.output == "table" && o.color.enabled(o.Out) {
 		text = statusHighlighter.Replace(text)
@@ -135,6 +138,7 @@ func printStatus(o *options, found *status.Status, watch bool) error {
 		const clearScreen = "\x1b[H\x1b[2J"
 		text = clearScreen + text
 	}
+
 	_, err := io.WriteString(o.Out, text)
 	return err
 }
@@ -190,10 +194,12 @@ func newReportCommand(o *options) *cobra.Command {
 			if to == "" {
 				return errors.New("-o is required: specify a file, or - for standard output")
 			}
+
 			found, err := readStatus(cmd.Context(), o, status.ReadWithDetails)
 			if err != nil {
 				return err
 			}
+
 			found.Context = o.contextName()
 			found.Version = cmd.Root().Version
 			var page bytes.Buffer
@@ -207,6 +213,7 @@ func newReportCommand(o *options) *cobra.Command {
 			if err := os.WriteFile(to, page.Bytes(), 0o600); err != nil {
 				return err
 			}
+
 			_, err = fmt.Fprintf(o.Out, "Wrote %s\n", to)
 			return err
 		},

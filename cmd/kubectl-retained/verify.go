@@ -75,12 +75,14 @@ func newVerifyCommand(o *options) *cobra.Command {
 			if err != nil {
 				return err
 			}
+
 			var selected *cli.Checkpoint
 			if len(args) > 0 {
 				selected, err = report.Find(args[0])
 				if err != nil {
 					return err
 				}
+
 				report.Checkpoints = []cli.Checkpoint{*selected}
 			}
 

@@ -42,9 +42,11 @@ func (o *ChangeLogOptions) validate(served []string) (errs []error) {
 	if o.Namespace == "" {
 		return nil
 	}
+
 	for _, problem := range validation.IsDNS1123Label(o.Namespace) {
 		errs = append(errs, fmt.Errorf("--change-log-namespace: %s", problem))
 	}
+
 	if slices.Contains(served, o.Namespace) {
 		errs = append(errs, errors.New("--change-log-namespace must not be a served namespace, whose controller could erase the log"))
 	}
@@ -59,11 +61,13 @@ func (o *Options) newRecorder(cluster *restclient.Config, caches *viewfeed.Views
 	if o.ChangeLog.Namespace == "" {
 		return nil, nil
 	}
+
 	// Separate clients keep the log from using up the feed's rate limit.
 	client, err := kubernetes.NewForConfig(cluster)
 	if err != nil {
 		return nil, fmt.Errorf("creating the recorder's client: %w", err)
 	}
+
 	secrets, err := store.NewSecrets(cluster, o.ChangeLog.Namespace)
 	if err != nil {
 		return nil, fmt.Errorf("creating the change log's client: %w", err)

@@ -31,12 +31,14 @@ func withBufferedLists(next http.Handler) http.Handler {
 	if err != nil {
 		panic(err) // the options are constants
 	}
+
 	lists := compressed(withChunkedBody(next))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if info, ok := request.RequestInfoFrom(r.Context()); ok && info.Verb == "list" {
 			serveBuffered(lists, w, w, r) // the compressor writes a few hundred bytes at a time
 			return
 		}
+
 		next.ServeHTTP(w, r)
 	})
 }

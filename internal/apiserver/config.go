@@ -106,6 +106,7 @@ func (o *Options) config() (*genericapiserver.Config, error) {
 	if err := o.Audit.ApplyTo(config); err != nil {
 		return nil, fmt.Errorf("configuring audit logging: %w", err)
 	}
+
 	config.EnableProfiling = o.Profiling
 	return config, nil
 }

@@ -46,6 +46,7 @@ func preventConnectionReuse(config *genericapiserver.Config) {
 			if req.Header.Get("X-Remote-User") == aggregatorUser { // a client that forges this header only delays itself
 				time.Sleep(checkDelay)
 			}
+
 			handler.ServeHTTP(responsewriter.WrapForHTTP1Or2(&headerHookWriter{w, beforeHeader}), req)
 		})
 	}

@@ -22,15 +22,18 @@ func (o *Options) newIngressFeed(cluster *restclient.Config, caches *viewfeed.Vi
 	if len(o.IngressFleets) == 0 {
 		return nil, nil
 	}
+
 	grants, err := routefeed.ParseGrants(o.IngressFleets)
 	if err != nil {
 		return nil, fmt.Errorf("--ingress-fleets: %w", err)
 	}
+
 	// A separate client keeps tenants' requests from using up the rate limit of verification.
 	client, err := kubernetes.NewForConfig(cluster)
 	if err != nil {
 		return nil, fmt.Errorf("creating the client for Ingresses: %w", err)
 	}
+
 	dynamicClient, err := dynamic.NewForConfig(cluster)
 	if err != nil {
 		return nil, fmt.Errorf("creating the client for the Gateway API: %w", err)

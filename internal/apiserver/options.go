@@ -75,6 +75,7 @@ func NewOptions() *Options {
 	serving.BindPort = defaultPort
 	serving.HTTP2MaxStreamsPerConnection = maxStreams
 	serving.MinTLSVersion = "VersionTLS13"
+
 	// If no certificate files are given, generate a certificate in memory. By default the library
 	// writes it to the working directory, which is read-only in the container.
 	serving.ServerCert.CertDirectory = ""
@@ -122,6 +123,7 @@ func (o *Options) Complete() error {
 	if o.Active.Enabled() && o.Active.Address == "" {
 		o.Active.Address = o.SecureServing.BindAddress.String()
 	}
+
 	err := o.SecureServing.MaybeDefaultWithSelfSignedCerts("localhost", nil, []net.IP{netutils.ParseIPSloppy("127.0.0.1")})
 	if err != nil {
 		return fmt.Errorf("generating a self-signed serving certificate: %w", err)
@@ -139,6 +141,7 @@ func (o *Options) Validate() error {
 			errs = append(errs, fmt.Errorf("--namespaces: %q: %s", namespace, problem))
 		}
 	}
+
 	if o.ShutdownDelay < 0 {
 		errs = append(errs, fmt.Errorf("--shutdown-delay-duration must not be negative: %s", o.ShutdownDelay))
 	}

@@ -76,6 +76,7 @@ func (s *server) install() (*genericapiserver.GenericAPIServer, error) {
 	if s.replica != nil {
 		preventConnectionReuse(s.config)
 	}
+
 	restrictAnonymous(s.config)
 	s.config.AddReadyzChecks(
 		healthz.NamedCheck("views", func(*http.Request) error { return s.ready() }),
@@ -84,6 +85,7 @@ func (s *server) install() (*genericapiserver.GenericAPIServer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("creating the API server: %w", err)
 	}
+
 	coverage := registry.Coverage{
 		Namespaces:      s.namespaces,
 		CheckFresh:      s.feed.CheckFresh,
@@ -93,6 +95,7 @@ func (s *server) install() (*genericapiserver.GenericAPIServer, error) {
 	checkpoints := retainedcheckpoint.NewStorage(s.views.Checkpoints, coverage)
 	complete := retainedcheckpoint.NewCompleteGetter(checkpoints, s.feed.CompleteView)
 	group := genericapiserver.NewDefaultAPIGroupInfo(views.GroupName, viewScheme, runtime.NewParameterCodec(viewScheme), viewCodecs)
+
 	// NewDefaultAPIGroupInfo builds its own codec factory, so wrap the serializer
 	// afterwards.
 	group.NegotiatedSerializer = withoutProtobuf{group.NegotiatedSerializer}
@@ -110,6 +113,7 @@ func (s *server) install() (*genericapiserver.GenericAPIServer, error) {
 		resources["servedhttproutes"] = servedStorage(s, servedingress.HTTPRoutes, s.views.HTTPRoutes)
 		resources["servedgrpcroutes"] = servedStorage(s, servedingress.GRPCRoutes, s.views.GRPCRoutes)
 	}
+
 	group.VersionedResourcesStorageMap[views.SchemeGroupVersion.Version] = resources
 	if err := generic.InstallAPIGroup(&group); err != nil {
 		return nil, fmt.Errorf("installing group %s: %w", views.GroupName, err)
@@ -133,6 +137,7 @@ func (s *server) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	feedCtx, stopFeed := context.WithCancel(context.WithoutCancel(ctx))
 	var running sync.WaitGroup
 	running.Go(func() { s.feed.Run(feedCtx) })
@@ -151,6 +156,7 @@ func (s *server) run(ctx context.Context) error {
 			return nil
 		})
 	}
+
 	err = generic.PrepareRun().RunWithContext(ctx)
 	stopFeed()
 	running.Wait()
@@ -177,26 +183,32 @@ func run(ctx context.Context, o *Options, reg prometheus.Registerer) error {
 	if err := o.Validate(); err != nil {
 		return err
 	}
+
 	config, err := o.config()
 	if err != nil {
 		return err
 	}
+
 	clientConfig, err := o.clientConfig()
 	if err != nil {
 		return err
 	}
+
 	core, err := kubernetes.NewForConfig(clientConfig)
 	if err != nil {
 		return fmt.Errorf("creating the Kubernetes client: %w", err)
 	}
+
 	stored, err := versioned.NewForConfig(clientConfig)
 	if err != nil {
 		return fmt.Errorf("creating the Holdfast client: %w", err)
 	}
+
 	dynamicClient, err := dynamic.NewForConfig(clientConfig)
 	if err != nil {
 		return fmt.Errorf("creating the dynamic client: %w", err)
 	}
+
 	certificateOf(config).register(reg)
 	metrics := viewfeed.NewMetrics(reg)
 	caches := viewfeed.NewViews(time.Now(), metrics)
@@ -211,10 +223,12 @@ func run(ctx context.Context, o *Options, reg prometheus.Registerer) error {
 	if err != nil {
 		return err
 	}
+
 	ingresses, err := o.newIngressFeed(clientConfig, caches)
 	if err != nil {
 		return err
 	}
+
 	feedConfig.Observe = func(namespace, template string, observed *inventory.Observation) {
 		if changeRecorder != nil {
 			changeRecorder.Observe(namespace, template, observed)
@@ -228,6 +242,7 @@ func run(ctx context.Context, o *Options, reg prometheus.Registerer) error {
 	if err != nil {
 		return err
 	}
+
 	s := &server{
 		config:     config,
 		views:      caches,
@@ -247,16 +262,19 @@ func (o *Options) newReplica(
 	if !o.Active.Enabled() {
 		return nil, nil
 	}
+
 	// Use a separate client, so that Lease renewals are not throttled behind the reads of the
 	// initial verification. Its timeout keeps a hung request from outlasting the renew deadline.
 	config := restclient.CopyConfig(cluster)
 	config.Timeout = active.RenewDeadline
+
 	// Every request for Endpoints gets a deprecation warning.
 	config.WarningHandlerWithContext = restclient.NoWarnings{}
 	client, err := kubernetes.NewForConfig(config)
 	if err != nil {
 		return nil, fmt.Errorf("creating the Lease client: %w", err)
 	}
+
 	host, err := os.Hostname()
 	if err != nil {
 		return nil, fmt.Errorf("getting the hostname: %w", err)

@@ -49,6 +49,7 @@ func (in *Input) absenceInFiles(namespace string) inventory.AbsenceFunc {
 		if !coversKind[kind] {
 			return checkpoint.NotInInput
 		}
+
 		switch {
 		case kind == inventory.KindPod, kind == inventory.KindEvent:
 			return checkpoint.Missing

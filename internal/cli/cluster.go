@@ -103,6 +103,7 @@ func NewCluster(config *rest.Config, namespace string) (*Cluster, error) {
 	if err != nil {
 		return nil, fmt.Errorf("creating REST client: %w", err)
 	}
+
 	c.client = client
 	return c, nil
 }
@@ -141,10 +142,12 @@ func (c *Cluster) readOutput(ctx context.Context, in *Input, name string) (*v1al
 	if err != nil {
 		return nil, fmt.Errorf("reading %s %s: %w", resource.Resource, name, err)
 	}
+
 	object, err := decodeObject(raw, resource, "the cluster")
 	if err != nil {
 		return nil, err
 	}
+
 	in.objects[ObjectKey{resource.Kind, c.Namespace, name}] = &inputObject{object: object, raw: raw}
 	return object.(*v1alpha1.HAProxyCfg), nil
 }
@@ -158,17 +161,20 @@ func (c *Cluster) VerifySelected(ctx context.Context, in *Input, selected []chec
 	if err != nil && !apierrors.IsForbidden(err) {
 		return nil, fmt.Errorf("listing secrets: %w", err)
 	}
+
 	for _, pointer := range selected {
 		cfg, err := c.readOutput(ctx, in, pointer.Name)
 		if err != nil {
 			return nil, err
 		}
+
 		for _, id := range ReferencesOf(cfg) {
 			if secret := secrets.objects[id]; secret != nil {
 				in.objects[id] = secret
 			}
 		}
 	}
+
 	if err := c.readReferenced(ctx, in); err != nil {
 		return nil, err
 	}
@@ -192,6 +198,7 @@ func (c *Cluster) verifyWithRetry(ctx context.Context, acceptable func(*Report) 
 			break
 		}
 	}
+
 	report.noteUnreadable(storedOmissions)
 	return report, nil
 }
@@ -211,6 +218,7 @@ func (c *Cluster) Progress(ctx context.Context) (*Report, error) {
 			return nil, fmt.Errorf("listing %s: %w", ResourceOf(kind).Resource, err)
 		}
 	}
+
 	if now := c.now.Load(); now != nil {
 		in.now = *now
 	}
@@ -250,11 +258,13 @@ func (c *Cluster) read(ctx context.Context) (*Input, error) {
 			in.forbiddenKinds[resource.Kind] = true
 			continue
 		}
+
 		err := c.readAll(ctx, in, resource)
 		// NotFound means that the CRD is not installed, so there are no objects.
 		if err == nil || apierrors.IsNotFound(err) {
 			continue
 		}
+
 		switch {
 		case apierrors.IsForbidden(err) && resource.Kind != v1alpha1.KindCfg:
 			in.forbiddenKinds[resource.Kind] = true
@@ -264,6 +274,7 @@ func (c *Cluster) read(ctx context.Context) (*Input, error) {
 			return nil, fmt.Errorf("listing %s: %w", resource.Resource, err)
 		}
 	}
+
 	if now := c.now.Load(); now != nil {
 		in.now = *now
 	}
@@ -283,6 +294,7 @@ func (c *Cluster) readAll(ctx context.Context, in *Input, resource *inventory.Re
 	if err != nil {
 		return err
 	}
+
 	itemType := metav1.TypeMeta{APIVersion: resource.GroupVersion().String(), Kind: resource.Kind}
 	for _, item := range items {
 		if err := in.readValue(item, itemType, "the cluster", 0); err != nil {
@@ -317,10 +329,12 @@ func (c *Cluster) Discover(ctx context.Context, resource schema.GroupVersionReso
 	if err != nil {
 		return metav1.APIResource{}, err
 	}
+
 	var list metav1.APIResourceList
 	if err := json.Unmarshal(raw, &list); err != nil {
 		return metav1.APIResource{}, rawinput.DecodeError(err)
 	}
+
 	for _, found := range list.APIResources {
 		if found.Name == resource.Resource {
 			return found, nil
@@ -350,6 +364,7 @@ func (c *Cluster) list(
 		if err != nil {
 			return nil, err
 		}
+
 		var page struct {
 			Metadata metav1.ListMeta   `json:"metadata"`
 			Items    []json.RawMessage `json:"items"`
@@ -357,6 +372,7 @@ func (c *Cluster) list(
 		if err := json.Unmarshal(raw, &page); err != nil {
 			return nil, fmt.Errorf("decoding the list of %s: %w", resource, rawinput.DecodeError(err))
 		}
+
 		items = append(items, page.Items...)
 		options.Continue = page.Metadata.Continue
 		if options.Continue == "" {
@@ -376,6 +392,7 @@ func (c *Cluster) listPage(ctx context.Context, version schema.GroupVersion, res
 	if c.hidesWarnings {
 		request.WarningHandlerWithContext(rest.NoWarnings{})
 	}
+
 	result := request.Do(ctx)
 	for _, warning := range result.Warnings() {
 		switch {
@@ -404,6 +421,7 @@ func (c *Cluster) readReferenced(ctx context.Context, in *Input) error {
 		if !convert.IsCheckpoint(cfg) {
 			continue
 		}
+
 		for _, id := range ReferencesOf(cfg) {
 			scope := ObjectKey{Kind: id.Kind, Namespace: id.Namespace}
 			isDenied := denied[scope] || slices.Contains(c.skipped, id.Kind)
@@ -413,6 +431,7 @@ func (c *Cluster) readReferenced(ctx context.Context, in *Input) error {
 			if err := c.readFile(ctx, in, id); err != nil {
 				return err
 			}
+
 			denied[scope] = denied[scope] || in.forbiddenObjects[id]
 		}
 	}
@@ -427,6 +446,7 @@ func (c *Cluster) readFile(ctx context.Context, in *Input, id ObjectKey) error {
 	if !isValid || alreadyTried {
 		return nil // an invalid reference is reported later, by verification
 	}
+
 	raw, err := c.GetRaw(ctx, resource.GroupVersion(), id.Namespace, resource.Resource, id.Name)
 	switch {
 	case apierrors.IsNotFound(err):
@@ -466,16 +486,19 @@ func (c *Cluster) findReplacedFiles(ctx context.Context, in *Input) error {
 		if convert.IsCheckpoint(cfg) {
 			continue
 		}
+
 		absent := slices.DeleteFunc(ReferencesOf(cfg), func(id ObjectKey) bool {
 			return in.objects[id] != nil || in.forbiddenKinds[id.Kind]
 		})
 		if len(absent) == 0 {
 			continue
 		}
+
 		referenced, err := c.currentReferences(ctx, cfg)
 		if err != nil {
 			return err
 		}
+
 		for _, id := range absent {
 			in.replacedFiles[id] = !slices.Contains(referenced, id)
 		}

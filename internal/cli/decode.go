@@ -40,12 +40,14 @@ func (in *Input) readObjects(stream io.Reader, source string) error {
 		if err := in.Budget.Entries.Charge(1); err != nil {
 			return err
 		}
+
 		raw, err := rawinput.ToJSON(document, &in.Budget)
 		if err != nil {
 			err = fmt.Errorf("%s %w", where, err)
 		} else {
 			err = in.readJSON(raw, where)
 		}
+
 		malformed := err != nil && !errors.Is(err, rawinput.ErrTooLarge)
 		if malformed && in.lenient && rawinput.IsUnrelated(document) {
 			in.Ignored++ // for example a Helm template, a CI pipeline, or another application's encrypted Secret
@@ -79,6 +81,7 @@ func (in *Input) readValue(raw json.RawMessage, implied metav1.TypeMeta, where s
 	if err := in.Budget.Entries.Charge(1); err != nil {
 		return err
 	}
+
 	var head struct {
 		metav1.TypeMeta `json:",inline"`
 		Items           json.RawMessage `json:"items"`
@@ -90,6 +93,7 @@ func (in *Input) readValue(raw json.RawMessage, implied metav1.TypeMeta, where s
 	if head.Kind == "" {
 		head.TypeMeta = implied
 	}
+
 	switch untyped := head.Kind == "" || head.APIVersion == ""; {
 	case in.lenient && (err != nil || untyped):
 		in.Ignored++
@@ -99,10 +103,12 @@ func (in *Input) readValue(raw json.RawMessage, implied metav1.TypeMeta, where s
 	case untyped:
 		return fmt.Errorf("%s contains an object without apiVersion or kind", where)
 	}
+
 	kind, isList := strings.CutSuffix(head.Kind, "List")
 	if !isList {
 		return in.readObject(raw, head.TypeMeta, where)
 	}
+
 	// Only a duplicate items field loses data. Other duplicate fields are harmless.
 	if err := errors.Join(repeated...); err != nil && strings.Contains(err.Error(), `"items"`) {
 		return fmt.Errorf("%s: a List has two items fields; separate concatenated Lists with ---", where)
@@ -113,10 +119,12 @@ func (in *Input) readValue(raw json.RawMessage, implied metav1.TypeMeta, where s
 	if head.Metadata.Continue != "" {
 		in.partialKinds[kind] = true
 	}
+
 	var items []json.RawMessage
 	if len(head.Items) > 0 && json.Unmarshal(head.Items, &items) != nil {
 		return fmt.Errorf("%s: the items field of a List is not an array", where)
 	}
+
 	for _, item := range items {
 		if err := in.readValue(item, metav1.TypeMeta{APIVersion: head.APIVersion, Kind: kind}, where, depth+1); err != nil {
 			return err
@@ -134,6 +142,7 @@ func (in *Input) readObject(raw json.RawMessage, kind metav1.TypeMeta, where str
 	if gv == views.SchemeGroupVersion && kind.Kind == recordKind {
 		return in.readRecord(raw, where)
 	}
+
 	known := ResourceOf(kind.Kind)
 	if known == nil || known.GroupVersion() != gv || isUnrelatedPodOrEvent(kind.Kind, raw) {
 		in.Ignored++
@@ -154,6 +163,7 @@ func isUnrelatedPodOrEvent(kind string, raw json.RawMessage) bool {
 	if kind != inventory.KindPod && kind != inventory.KindEvent {
 		return false
 	}
+
 	var head struct {
 		Metadata       metav1.ObjectMeta      `json:"metadata"`
 		InvolvedObject corev1.ObjectReference `json:"involvedObject"`
@@ -182,6 +192,7 @@ func (in *Input) decode(raw json.RawMessage, known *inventory.Resource, where st
 	if object.GetNamespace() == "" {
 		object.SetNamespace(in.namespace)
 	}
+
 	id := ObjectKey{kind, object.GetNamespace(), object.GetName()}
 	switch {
 	case !isSafeName(id.Name):
@@ -206,6 +217,7 @@ func decodeObject(raw json.RawMessage, known *inventory.Resource, where string) 
 	if template, ok := object.(*unstructured.Unstructured); ok {
 		into = &template.Object
 	}
+
 	repeated, err := kjson.UnmarshalStrict(raw, into, kjson.DisallowDuplicateFields)
 	if secret, ok := object.(*corev1.Secret); ok && errors.As(err, new(base64.CorruptInputError)) && !rawinput.IsUnrelated(raw) {
 		// The API server only stores valid base64, so the data was encrypted or redacted later.
@@ -242,6 +254,7 @@ func (in *Input) readRecord(raw json.RawMessage, where string) error {
 	if err := in.Budget.Consume(len(raw)); err != nil {
 		return err
 	}
+
 	record := &views.ChangeRecord{}
 	repeated, err := kjson.UnmarshalStrict(raw, record, kjson.DisallowDuplicateFields)
 	if err := errors.Join(append(repeated, err)...); err != nil {
@@ -263,6 +276,7 @@ func (in *Input) addStoredRecords(records []*views.ChangeRecord) error {
 		if err := in.Budget.Consume(emptyRecordBytes + len(r.Status.Envelope.Payload)); err != nil {
 			return err
 		}
+
 		in.Records = append(in.Records, r)
 	}
 	return nil

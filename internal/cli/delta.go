@@ -27,6 +27,7 @@ func (c *Cluster) readDeltas(ctx context.Context, in *Input) error {
 		if intent.Origin.Delta == "" {
 			continue
 		}
+
 		id := ObjectKey{v1alpha1.KindSecret, lease.Namespace, convert.InputSecretName(intent.UID, intent.Origin.Delta)}
 		if in.forbiddenKinds[id.Kind] {
 			in.forbiddenObjects[id] = true // a request would only add a denied read of a Secret to the audit log
@@ -37,11 +38,13 @@ func (c *Cluster) readDeltas(ctx context.Context, in *Input) error {
 		if in.objects[id] != nil || in.forbiddenObjects[id] {
 			continue
 		}
+
 		// The delta is missing only if the intent still references it.
 		raw, err := c.GetRaw(ctx, coordinationv1.SchemeGroupVersion, lease.Namespace, "leases", lease.Name)
 		if err != nil && !apierrors.IsNotFound(err) {
 			return fmt.Errorf("reading Lease %s: %w", lease.Name, err)
 		}
+
 		in.replacedFiles[id] = !bytes.Contains(raw, []byte(intent.Origin.Delta))
 	}
 	return nil
@@ -53,6 +56,7 @@ func (r *Report) verifyDelta(inv *inventory.Namespace, intent *views.DeploymentI
 	if d == nil {
 		return
 	}
+
 	template := checkpoint.TemplateRef{Namespace: intent.Namespace, Name: intent.Name, UID: string(intent.Status.Template.UID)}
 	id := ObjectKey{v1alpha1.KindSecret, template.Namespace, convert.InputSecretName(template.UID, d.Reference)}
 	state, reason, message := r.Input.checkDelta(template, id, d)
@@ -60,6 +64,7 @@ func (r *Report) verifyDelta(inv *inventory.Namespace, intent *views.DeploymentI
 	if state == checkpoint.Unknown && len(r.Input.Exports) > 0 {
 		severity = checkpoint.Note // An export never has the delta, and its checkpoint is complete without it.
 	}
+
 	r.AddNotice(template.Namespace, severity, reason, "the delta of template %s in %s: %s", template.Name, id, message)
 	switch state {
 	case checkpoint.Damaged:
@@ -78,10 +83,12 @@ func (in *Input) checkDelta(
 	if entry == nil || (!in.Live && isStripped(entry.object)) {
 		return in.explainAbsentDelta(id)
 	}
+
 	parent := in.restore(template, d.Parent)
 	if parent == nil {
 		return checkpoint.Unknown, fleetstatus.ReasonNotVerified, "unchecked, because its parent is not verified"
 	}
+
 	content, err := convert.InputContent(entry.object.(*corev1.Secret), d.Reference, delta.MaxBytes)
 	if err == nil {
 		_, err = delta.Rebuild(parent, content, d.Output)
@@ -96,6 +103,7 @@ func (in *Input) explainAbsentDelta(id ObjectKey) (checkpoint.State, checkpoint.
 	if in.replacedFiles[id] {
 		return checkpoint.Note, fleetstatus.ReasonRetrying, "unchecked, because the intent changed while it was read"
 	}
+
 	presence := in.absence(id.Namespace)(id.Kind, id.Name, &checkpoint.Meta{})
 	storesInputs := func(other ObjectKey) bool { return strings.HasPrefix(other.Name, convert.InputSecretPrefix) }
 	if !in.Live && !slices.ContainsFunc(in.keysIn(id.Namespace), storesInputs) {
@@ -107,6 +115,7 @@ func (in *Input) explainAbsentDelta(id ObjectKey) (checkpoint.State, checkpoint.
 	if presence == checkpoint.Missing {
 		return checkpoint.Damaged, checkpoint.ReasonObjectMissing, "the Secret does not exist"
 	}
+
 	reason, message := presence.Reason()
 	return checkpoint.Unknown, reason, "unchecked: " + message
 }
@@ -116,6 +125,7 @@ func (in *Input) restore(template checkpoint.TemplateRef, v *views.RetainedCheck
 	if inventory.StateOf(v) != checkpoint.Verified {
 		return nil
 	}
+
 	cfg := in.CheckpointIn(v.Namespace, v.Status.StoredName)
 	bundle := checkpoint.Bundle{Template: template, Checkpoint: convert.Checkpoint(cfg)}
 	for _, id := range ReferencesOf(cfg) {
@@ -124,6 +134,7 @@ func (in *Input) restore(template checkpoint.TemplateRef, v *views.RetainedCheck
 			bundle.Children = append(bundle.Children, child)
 		}
 	}
+
 	_, output := bundle.Verify()
 	return output
 }

@@ -18,6 +18,7 @@ func (in *Input) add(id ObjectKey, entry *inputObject) error {
 		in.objects[id] = entry
 		return nil
 	}
+
 	order, err := resourceversion.CompareResourceVersion(before.object.GetResourceVersion(), entry.object.GetResourceVersion())
 	sameVersion := err == nil && order == 0
 	if sameVersion && before.object.GetUID() == entry.object.GetUID() {
@@ -62,6 +63,7 @@ func mergeValues(a, b any) (merged any, ok bool) {
 	case !leftIsObject || !rightIsObject:
 		return a, reflect.DeepEqual(a, b)
 	}
+
 	for name, value := range right {
 		left[name], ok = mergeValues(left[name], value)
 		if !ok {

@@ -23,13 +23,16 @@ func ExpiringCertificates(all *views.Certificates, now time.Time) (lines []strin
 		if c.NotAfter.After(now.Add(expiryWarningPeriod)) {
 			return lines
 		}
+
 		verb := "expires"
 		if now.After(c.NotAfter.Time) {
 			verb = "expired"
 		}
+
 		name := cmp.Or(strings.Join(c.Names, ", "), c.Path)
 		lines = append(lines, fmt.Sprintf("%s: %s at %s", name, verb, display.FormatTime(c.NotAfter.Time)))
 	}
+
 	if all.OmittedCertificates > 0 {
 		lines = append(lines, fmt.Sprintf("possibly up to %d more", all.OmittedCertificates))
 	}

@@ -115,15 +115,18 @@ func (in *Input) VerifiedFiles(c *Checkpoint, secrets bool) (files []VerifiedFil
 			verdict.ConfigurationPath, verdict.Configuration.FileChecksum(), cfg.Spec.Content, cfg.Spec.Compressed,
 		})
 	}
+
 	for _, a := range verdict.Artifacts {
 		if why := in.OmissionReason(&a, cfg.Namespace, secrets); why != "" {
 			left = append(left, LeftOut{a.Family.String() + " " + a.Path, why})
 			continue
 		}
+
 		_, stored := inventory.Child(in.objects[ObjectKey{a.Kind, cfg.Namespace, a.Object}].object)
 		if a.Family.IsSealed() {
 			a.Checksum = stored.Checksum // for this family the verdict holds a keyed digest (a seal) instead of a checksum
 		}
+
 		files = append(files, unpackFile(VerifiedFile{a.Path, a.Checksum, stored.Text, stored.Compressed})...)
 	}
 	return files, append(left, in.omittedCertificates(c, files, secrets)...)
@@ -140,11 +143,13 @@ func unpackFile(stored VerifiedFile) (files []VerifiedFile) {
 	if !pack.IsPack(stored.Path) {
 		return []VerifiedFile{stored}
 	}
+
 	content, decodeErr := checkpoint.DecodeContent(stored.Text, stored.Compressed, checkpoint.NewBudgetWithLimit(pack.MaxBytes))
 	certificates, unpackErr := pack.Certificates(content)
 	if cmp.Or(decodeErr, unpackErr) != nil {
 		return []VerifiedFile{stored}
 	}
+
 	for _, c := range certificates {
 		files = append(files, VerifiedFile{Path: c.Path, Checksum: checkpoint.FileChecksum(c.Content), Text: string(c.Content)})
 	}
@@ -159,10 +164,12 @@ func (in *Input) omittedCertificates(c *Checkpoint, files []VerifiedFile, secret
 	for _, f := range files {
 		omitted.Delete(f.Path)
 	}
+
 	why := WithoutSecrets
 	if secrets {
 		why = "its pack cannot be read"
 	}
+
 	for _, name := range sets.List(omitted) {
 		left = append(left, LeftOut{checkpoint.Certificate.String() + " " + name, why})
 	}
@@ -199,10 +206,12 @@ func (in *Input) readExport(t *rawinput.Tree, directory string) error {
 	if err := errors.Join(in.Budget.Containers.Charge(1), in.Budget.Entries.Charge(int64(len(t.Files)))); err != nil {
 		return err
 	}
+
 	raw, err := t.Read(path.Join(directory, ExportManifestFile))
 	if err != nil {
 		return err
 	}
+
 	var manifest ExportManifest
 	if err := json.Unmarshal(raw, &manifest); err != nil {
 		return fmt.Errorf("%s: decoding %s: %w", t.Name, path.Join(directory, ExportManifestFile), rawinput.DecodeError(err))
@@ -211,6 +220,7 @@ func (in *Input) readExport(t *rawinput.Tree, directory string) error {
 		return fmt.Errorf("%s: %s has unsupported format %s, expected %s", t.Name, ExportManifestFile, display.Quoted(manifest.Format),
 			ExportFormat)
 	}
+
 	e := &exportedFiles{
 		key:        ObjectKey{Kind: v1alpha1.KindCfg, Namespace: manifest.Namespace, Name: manifest.Checkpoint},
 		secrets:    manifest.Secrets,
@@ -224,12 +234,15 @@ func (in *Input) readExport(t *rawinput.Tree, directory string) error {
 		if !isExtracted {
 			continue
 		}
+
 		raw, err := t.Read(name)
 		if err != nil {
 			return err
 		}
+
 		e.checksums[relative] = checkpoint.FileChecksum(raw)
 	}
+
 	in.Exports = append(in.Exports, e)
 	if log := path.Join(directory, ExportLogFile); t.Files[log] != nil {
 		if err := in.readFrom(t, log); err != nil {
@@ -262,6 +275,7 @@ func (r *Report) checkExportedFiles() {
 				expected[ExportPath(f.Path)] = f.Checksum
 			}
 		}
+
 		delete(expected, "") // files with unsafe paths were not extracted
 		for _, name := range KeysOf(expected, e.checksums) {
 			problem := ""
@@ -275,6 +289,7 @@ func (r *Report) checkExportedFiles() {
 			default:
 				problem = "expected checksum " + want + ", found " + found
 			}
+
 			r.AddNotice(e.key.Namespace, checkpoint.Damaged, checkpoint.ReasonExportAltered, "export of %s: %s: %s", e.key.Name,
 				display.Printable(name), problem)
 		}

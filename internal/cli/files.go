@@ -31,6 +31,7 @@ func (f *Files) Read() (*Input, error) {
 		if path == rawinput.StandardInput && slices.Contains(f.Paths[:i], rawinput.StandardInput) {
 			return nil, errors.New("standard input can be read only once")
 		}
+
 		t, err := rawinput.OpenTree(path, f.Stdin, &in.Budget)
 		if err == nil {
 			err = in.ReadTree(t)
@@ -54,6 +55,7 @@ func (in *Input) ReadTree(t *rawinput.Tree) error {
 			}
 		}
 	}
+
 	found := len(exports) > 0
 	for _, file := range t.Names() {
 		inExport := slices.ContainsFunc(exports, func(directory string) bool {
@@ -63,11 +65,13 @@ func (in *Input) ReadTree(t *rawinput.Tree) error {
 		if inExport || !isInput {
 			continue
 		}
+
 		found = true
 		if err := in.readFrom(t, file); err != nil {
 			return err
 		}
 	}
+
 	if !found {
 		return fmt.Errorf("%s contains no .yaml, .yml or .json file", t.Name)
 	}
@@ -83,18 +87,21 @@ func (in *Input) readFrom(t *rawinput.Tree, file string) error {
 	if t.Single {
 		return errors.Join(in.readObjects(content, t.Name), content.Close())
 	}
+
 	source := path.Join(t.Name, file)
 	if rawinput.HasExtension(file, rawinput.Archives) {
 		nested, err := rawinput.OpenStream(source, content, &in.Budget)
 		if err != nil {
 			return err
 		}
+
 		nested.Depth = t.Depth + 1
 		if nested.Depth > rawinput.MaxArchives {
 			return fmt.Errorf("%w: archives are nested more than %d deep: %s", rawinput.ErrTooLarge, rawinput.MaxArchives, source)
 		}
 		return in.ReadTree(nested)
 	}
+
 	// While lenient is set, readObjects skips unrelated files, such as the indexes that backup tools store next to the objects.
 	in.lenient = true
 	defer func() { in.lenient = false }()

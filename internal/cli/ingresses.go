@@ -72,6 +72,7 @@ func (c *Cluster) withRoutes(ctx context.Context, all []ServedObject) ([]ServedO
 		if err != nil {
 			return all, fmt.Errorf("%w: %w", errRouteViews, err)
 		}
+
 		all = append(all, found...)
 	}
 
@@ -84,12 +85,14 @@ func (c *Cluster) hasFleet(ctx context.Context) (bool, error) {
 	if c.Namespace == "" {
 		return false, nil
 	}
+
 	// The aggregated API serves no intents in a tenant's namespace, and its warning about that would confuse the tenant.
 	quiet := &Cluster{client: c.client, Namespace: c.Namespace, hidesWarnings: true}
 	intents, err := listViews[views.DeploymentIntent](ctx, quiet, IntentViews)
 	if !errors.Is(err, ErrNotServed) && !apierrors.IsForbidden(err) {
 		return len(intents) > 0, err
 	}
+
 	templates, err := c.ListRaw(ctx, v1alpha1.SchemeGroupVersion, c.Namespace, ResourceOf(v1alpha1.KindTemplateConfig).Resource)
 	if apierrors.IsForbidden(err) {
 		return false, nil
@@ -105,6 +108,7 @@ func (c *Cluster) addFleetServed(ctx context.Context, report *Report) {
 	if viewErr == nil {
 		return
 	}
+
 	stored, err := c.VerifyWithoutSecrets(ctx, c.Namespace)
 	if apierrors.IsForbidden(viewErr) && apierrors.IsForbidden(err) && !errors.Is(viewErr, errRouteViews) {
 		report.ServedError = fmt.Errorf("a fleet's Ingresses require the retained-auditor role in its namespace, or the retained-viewer role in all namespaces: %w", errors.Unwrap(viewErr))
@@ -114,6 +118,7 @@ func (c *Cluster) addFleetServed(ctx context.Context, report *Report) {
 		report.ServedError = bothFailed(viewErr, err)
 		return
 	}
+
 	report.ServedSource = stored
 	report.ServedError = c.addServedCertificates(ctx, stored)
 }
@@ -136,6 +141,7 @@ func (c *Cluster) listFleetServed(ctx context.Context) (found []ServedObject, er
 			err = errors.New("the aggregated API does not know the fleet of some Ingresses; check its flag --ingress-fleets")
 		}
 	}
+
 	if err == nil && len(found) == 0 {
 		err = errors.New("no view names the fleet, which either has no routes or does not report them")
 	}
@@ -152,11 +158,13 @@ func (c *Cluster) addServedCertificates(ctx context.Context, stored *Report) err
 		if v == nil {
 			continue
 		}
+
 		served, err := c.FetchComplete(ctx, v)
 		if err != nil {
 			failures = append(failures, fmt.Errorf("the expiry of certificates is unknown: %w", err))
 			continue
 		}
+
 		v.Status.Certificates = served.Status.Certificates
 	}
 	return errors.Join(failures...)

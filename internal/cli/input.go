@@ -110,6 +110,7 @@ func ObjectsOf[T metav1.Object](in *Input, namespace string) []T {
 	if namespace != "" {
 		ids = in.keysIn(namespace)
 	}
+
 	var found []T
 	for _, id := range ids {
 		if o, ok := in.objects[id].object.(T); ok {
@@ -170,14 +171,17 @@ func (in *Input) ReadVerified(v *views.RetainedCheckpoint, path string, budget *
 	if i < 0 {
 		return nil, fmt.Errorf("the checkpoint has no file %s", path)
 	}
+
 	f := &v.Status.StoredFiles[i]
 	if f.Verdict != views.FileVerified || f.Object == nil {
 		return nil, fmt.Errorf("file %s is not verified: %s", f.Path, f.Reason)
 	}
+
 	id := ObjectKey{f.Object.Kind, v.Namespace, f.Object.Name}
 	if in.objects[id] == nil {
 		return nil, fmt.Errorf("reading file %s: %s", f.Path, in.MissingReason(id))
 	}
+
 	content, err := in.ReadFile(id, budget)
 	if err == nil && checkpoint.FileChecksum(content) != f.Checksum {
 		err = inventory.ErrChanged
@@ -194,12 +198,14 @@ func (in *Input) TimeOf(namespace string) time.Time {
 	if in.Live {
 		return in.now
 	}
+
 	times := []time.Time{{}}
 	for _, x := range in.Exports {
 		if x.key.Namespace == namespace {
 			times = append(times, x.ObservedAt)
 		}
 	}
+
 	for _, id := range in.keysIn(namespace) {
 		times = append(times, timestampsOf(in.objects[id].object)...)
 	}
@@ -215,6 +221,7 @@ func timestampsOf(object metav1.Object) []time.Time {
 			times = append(times, entry.Time.Time)
 		}
 	}
+
 	switch o := object.(type) {
 	case *coordinationv1.Lease:
 		times = append(times, convert.RenewedAt(o))

@@ -195,6 +195,7 @@ func (r *Report) Find(ref string) (*Checkpoint, error) {
 	case 1:
 		return found[0], nil
 	}
+
 	var names []string
 	for _, c := range found {
 		names = append(names, DisplayName(c.View))
@@ -223,6 +224,7 @@ func (r *Report) CheckpointsOf(intent *views.DeploymentIntent) []*views.Retained
 			found = append(found, c.View)
 		}
 	}
+
 	slices.SortStableFunc(found, func(a, b *views.RetainedCheckpoint) int {
 		return cmp.Or(cmp.Compare(slices.Index(positions, a.Status.Position), slices.Index(positions, b.Status.Position)),
 			ptr.Deref(b.Status.ReplacedAt, metav1.Time{}).Compare(ptr.Deref(a.Status.ReplacedAt, metav1.Time{}).Time),

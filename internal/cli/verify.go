@@ -27,19 +27,24 @@ func Verify(in *Input) (*Report, error) {
 	for _, id := range in.sortedKeys() {
 		namespaces = append(namespaces, id.Namespace)
 	}
+
 	for _, namespace := range slices.Compact(namespaces) {
 		if err := r.verifyNamespace(namespace); err != nil {
 			return nil, err
 		}
+
 		r.checkMissingObjects(namespace)
 	}
+
 	r.notePublished()
 	r.checkUnsupportedKinds()
 	r.checkExportedFiles()
 	if in.withoutUID > 0 {
 		r.AddNotice("", checkpoint.Unknown, checkpoint.ReasonNotGiven, "%d objects were not verified because they have no metadata.uid, which is typical of manifests and sanitized backups", in.withoutUID)
 	}
+
 	hasOutputs := len(ObjectsOf[*v1alpha1.HAProxyCfg](in, "")) > 0
+
 	// A template without an output is normal in a cluster. In a backup, the output may have been omitted.
 	hasLiveTemplate := in.Live && len(r.Intents) > 0
 	if !hasOutputs && !hasLiveTemplate && r.Result() == ResultVerified {
@@ -69,6 +74,7 @@ func (r *Report) verifyNamespace(namespace string) error {
 	if err := r.Input.supplyChecksums(inv, namespace, checkpoints); err != nil {
 		return err
 	}
+
 	inv.Update(setCheckpoint, setIntent)
 
 	// 3. Verify the deltas, which need the verdicts of their parents.
@@ -76,6 +82,7 @@ func (r *Report) verifyNamespace(namespace string) error {
 	for _, template := range templates {
 		r.verifyDelta(inv, intents[template.GetName()])
 	}
+
 	inv.Update(setCheckpoint, setIntent)
 
 	// 4. Add the results to the report.
@@ -87,6 +94,7 @@ func (r *Report) verifyNamespace(namespace string) error {
 			result.View, result.Verdict, r.Input.CheckpointIn(namespace, result.Name).DeletionTimestamp != nil,
 		})
 	}
+
 	for _, template := range templates {
 		intent := intents[template.GetName()]
 		r.Intents = append(r.Intents, intent)
@@ -106,6 +114,7 @@ func (in *Input) supplyChecksums(inv *inventory.Namespace, namespace string, che
 		if result.PendingChecksum == nil {
 			continue
 		}
+
 		budget := checkpoint.NewBudget()
 		checksum, err := result.PendingChecksum.Compute(func(file inventory.File) ([]byte, error) {
 			return in.ReadFile(ObjectKey{file.Kind, namespace, file.Name}, budget)
@@ -113,6 +122,7 @@ func (in *Input) supplyChecksums(inv *inventory.Namespace, namespace string, che
 		if err != nil {
 			return fmt.Errorf("checkpoint %s/%s: %w", namespace, name, err)
 		}
+
 		inv.SetContentChecksum(name, result.PendingChecksum, checksum)
 	}
 	return nil
@@ -129,14 +139,17 @@ func (in *Input) inventoryOf(namespace string) (*inventory.Namespace, error) {
 		if !in.Live && isStripped(entry.object) {
 			continue
 		}
+
 		object, err := inventory.Read(entry.object)
 		if err != nil {
 			return nil, err
 		}
+
 		// Judge a Lease's expiry by the API server's timestamp if there is one, because its holder's clock may be wrong.
 		if lease, ok := entry.object.(*coordinationv1.Lease); ok && !object.Renewed.IsZero() {
 			object.Renewed = convert.RenewedAt(lease)
 		}
+
 		timesKnown := !now.IsZero() && !object.Renewed.IsZero()
 		if timesKnown && now.Sub(object.Renewed) > object.Duration {
 			object = object.Expired()
@@ -144,6 +157,7 @@ func (in *Input) inventoryOf(namespace string) (*inventory.Namespace, error) {
 		if cfg, ok := entry.object.(*v1alpha1.HAProxyCfg); ok && cfg.Spec.Content == "" && len(in.Exports) > 0 {
 			object.OmitContent() // an export omits the configuration of the ordinary HAProxyCfg
 		}
+
 		inv.Put(object)
 	}
 	return inv, nil
@@ -159,12 +173,14 @@ func (r *Report) checkMissingObjects(namespace string) {
 	if !r.Input.Live && len(outputs) == 0 && slices.ContainsFunc(r.Input.keysIn(namespace), storesFile) {
 		r.AddNotice(namespace, checkpoint.Unknown, checkpoint.ReasonNotGiven, "the input contains stored files but no HAProxyCfg that references them")
 	}
+
 	for _, cfg := range outputs {
 		r.checkPointers(cfg, absence)
 		if name, _ := convert.TemplateOf(cfg); convert.IsCheckpoint(cfg) && r.Input.TemplateIn(namespace, name) == nil {
 			absentTemplates[name] = true
 		}
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(absentTemplates)) {
 		if presence := absence(v1alpha1.KindTemplateConfig, name, nil); presence != checkpoint.Missing {
 			reason, message := presence.Reason()
@@ -194,6 +210,7 @@ func (r *Report) checkPointers(cfg *v1alpha1.HAProxyCfg, absence inventory.Absen
 	if convert.IsCheckpoint(cfg) || len(pointers) == 0 {
 		return
 	}
+
 	object := v1alpha1.KindCfg + "/" + cfg.Name
 	for _, t := range ObjectsOf[*unstructured.Unstructured](r.Input, cfg.Namespace) {
 		root := checkpoint.TemplateRef{Namespace: cfg.Namespace, Name: t.GetName(), UID: string(t.GetUID())}
@@ -202,11 +219,13 @@ func (r *Report) checkPointers(cfg *v1alpha1.HAProxyCfg, absence inventory.Absen
 			r.AddNotice(cfg.Namespace, checkpoint.Damaged, checkpoint.ReasonMetadataModified, "%s: %s", object, problem)
 		}
 	}
+
 	hasCheckpoints := slices.ContainsFunc(ObjectsOf[*v1alpha1.HAProxyCfg](r.Input, cfg.Namespace), convert.IsCheckpoint)
 	for _, p := range pointers {
 		if r.Input.CheckpointIn(cfg.Namespace, p.Name) != nil {
 			continue
 		}
+
 		state, reason, message := r.Input.explainAbsentCheckpoint(cfg.Namespace, p.Name, hasCheckpoints, absence)
 		r.AddNotice(cfg.Namespace, state, reason, "%s: status.retainedConfigs: %s", object, message)
 	}
@@ -218,6 +237,7 @@ func (in *Input) explainAbsentCheckpoint(
 	namespace, name string, hasOthers bool, absence inventory.AbsenceFunc,
 ) (checkpoint.State, checkpoint.Reason, string) {
 	subject := "checkpoint " + checkpoint.ViewName(name)
+
 	// The empty Meta marks the checkpoint as referenced. Otherwise it could never count as missing from a backup.
 	presence := absence(v1alpha1.KindCfg, name, &checkpoint.Meta{})
 	switch {

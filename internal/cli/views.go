@@ -113,6 +113,7 @@ func (c *Cluster) Contents(ctx context.Context) (*Report, error) {
 	if storedErr != nil && !apierrors.IsForbidden(storedErr) {
 		return nil, storedErr
 	}
+
 	isNeededButUnreadable := func(o omission) bool { return o.kind != v1alpha1.KindSecret && stored.Input.isUnreadable(o.kind) }
 	canUseStored := storedErr == nil && !slices.ContainsFunc(storedOmissions, isNeededButUnreadable)
 	if canUseStored {
@@ -124,6 +125,7 @@ func (c *Cluster) Contents(ctx context.Context) (*Report, error) {
 		}
 		return stored, nil
 	}
+
 	served, apiErr := c.readViews(ctx)
 	switch {
 	case apiErr == nil:
@@ -142,10 +144,12 @@ func (c *Cluster) Fleets(ctx context.Context, acceptable func(*Report) bool) (*R
 	if apiErr == nil || ctx.Err() != nil {
 		return report, apiErr
 	}
+
 	// If the API is not installed, no role grants access to it, and most users get Forbidden. So fall back for that error too.
 	if !IsUnavailable(apiErr) && !apierrors.IsForbidden(apiErr) {
 		return report, apiErr
 	}
+
 	report, err := c.verifyWithRetry(ctx, acceptable)
 	switch {
 	case err == nil:
@@ -170,22 +174,27 @@ func (c *Cluster) AddDetails(ctx context.Context, report *Report) (err error) {
 		if err != nil && !apierrors.IsForbidden(err) && !apierrors.IsNotFound(err) {
 			return fmt.Errorf("listing %s: %w", ResourceOf(kind).Resource, err)
 		}
+
 		report.Input.forbiddenKinds[kind] = apierrors.IsForbidden(err)
 	}
+
 	for i := range report.Checkpoints {
 		each := &report.Checkpoints[i]
 		if err := c.Complete(ctx, each); err != nil {
 			report.AddNotice(each.View.Namespace, checkpoint.Note, checkpoint.ReasonNotGiven, "some files are not shown: %v", err)
 		}
 	}
+
 	if err := c.addStoredIntents(ctx, report); err != nil && !apierrors.IsForbidden(err) {
 		return fmt.Errorf("listing leases: %w", err)
 	}
+
 	c.addFleetServed(ctx, report)
 	report.Input.Records, err = c.Records(ctx, "")
 	if err != nil {
 		report.AddNotice("", checkpoint.Note, checkpoint.ReasonNotGiven, "the change log is not shown: %v", err)
 	}
+
 	report.noteUnreadable(statusOmissions)
 	return nil
 }
@@ -195,6 +204,7 @@ func (c *Cluster) addStoredIntents(ctx context.Context, report *Report) error {
 	if err := c.readAll(ctx, report.Input, ResourceOf(inventory.KindLease)); err != nil {
 		return err
 	}
+
 	report.Leases = map[*views.DeploymentIntent]served.Live{}
 	for _, intent := range report.Intents {
 		for _, lease := range ObjectsOf[*coordinationv1.Lease](report.Input, intent.Namespace) {
@@ -224,6 +234,7 @@ func (c *Cluster) FetchComplete(ctx context.Context, v *views.RetainedCheckpoint
 	if err != nil {
 		return nil, fmt.Errorf("listing the files of checkpoint %s: %w", DisplayName(v), err)
 	}
+
 	complete := &views.RetainedCheckpoint{}
 	if err := json.Unmarshal(raw, complete); err != nil {
 		return nil, fmt.Errorf("decoding the files of checkpoint %s: %w", DisplayName(v), rawinput.DecodeError(err))
@@ -240,10 +251,12 @@ func (c *Cluster) readViews(ctx context.Context) (*Report, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	intents, err := listViews[views.DeploymentIntent](ctx, c, IntentViews)
 	if err != nil {
 		return nil, err
 	}
+
 	report := c.reportFromViews(checkpoints, intents)
 	if warning := c.partialListWarning.Load(); warning != nil {
 		report.TemplatesUnknown = true
@@ -251,6 +264,7 @@ func (c *Cluster) readViews(ctx context.Context) (*Report, error) {
 		if c.Omitted() != nil {
 			state = checkpoint.Unknown // the API server should serve these namespaces, so a fleet may be missing
 		}
+
 		report.AddNotice("", state, ReasonNotServed, "%s", display.Printable(*warning))
 	}
 	return report, nil
@@ -318,6 +332,7 @@ func selectViews[T any](ctx context.Context, c *Cluster, resource string, option
 	if err != nil {
 		return nil, fmt.Errorf("listing %s: %w", resource, err)
 	}
+
 	found := make([]*T, len(items))
 	for i, item := range items {
 		if err := json.Unmarshal(item, &found[i]); err != nil {
@@ -350,7 +365,9 @@ func (c *Cluster) Records(ctx context.Context, template string) ([]*views.Change
 	if template != "" {
 		options.FieldSelector = fields.OneTermEqualSelector(views.FieldTemplateName, template).String()
 	}
+
 	records, err := selectViews[views.ChangeRecord](ctx, c, RecordViews, options)
+
 	// Drop the records of other namespaces here. Their signatures are valid too, so verification would accept them.
 	return slices.DeleteFunc(records, func(r *views.ChangeRecord) bool {
 		if r == nil {

@@ -101,6 +101,7 @@ func Quotas(demands []int, limit int) []int {
 	if limit == 0 || sumUpTo(MaxAddresses) <= limit {
 		return demands
 	}
+
 	// Find the highest level that fits. The remainder goes to the first backends that want more, one server each.
 	level := max(1, sort.Search(limit, func(level int) bool { return sumUpTo(level+1) > limit }))
 	spare := limit - sumUpTo(level)

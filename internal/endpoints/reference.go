@@ -37,15 +37,18 @@ func ParseComment(comment string) (Reference, error) {
 	if len(words) < 3 || words[0] != Marker {
 		return Reference{}, errors.New("expected " + Marker + " NAMESPACE/SERVICE:PORT limit=NUMBER")
 	}
+
 	var key Key
 	if err := key.UnmarshalText([]byte(words[1])); err != nil {
 		return Reference{}, err
 	}
+
 	digits, named := strings.CutPrefix(words[2], "limit=")
 	limit, err := strconv.Atoi(digits)
 	if !named || err != nil || limit < 0 {
 		return Reference{}, errors.New("the limit must be a number that is not negative")
 	}
+
 	settings := strings.Join(words[3:], " ")
 	if !plan.AreProtocolKeywords(settings) {
 		return Reference{}, errors.New("the runtime API cannot apply the server settings")
@@ -83,10 +86,12 @@ func Scan(config []byte, visit func(backend string, r Reference, end int)) error
 		if backend == "" || !bytes.HasSuffix(line, []byte("\n")) {
 			return errors.New("a " + Marker + " comment is not at the start of a backend")
 		}
+
 		r, err := ParseComment(string(comment))
 		if err != nil {
 			return fmt.Errorf("backend %q: %w", backend, err)
 		}
+
 		visit(backend, r, end)
 		backend = ""
 	}

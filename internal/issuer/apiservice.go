@@ -104,10 +104,12 @@ func (r *registrar) sync(ctx context.Context, bundle []byte) error {
 	if err := r.readOwner(ctx); err != nil {
 		return err
 	}
+
 	available, err := r.isAPIServerAvailable(ctx)
 	if err != nil {
 		return err
 	}
+
 	retryDue := !r.retryAt.IsZero() && !time.Now().Before(r.retryAt)
 	mayCreate := available && (!r.wasAvailable || retryDue)
 	existing, err := r.apiServices.Get(ctx, apiServiceName, metav1.GetOptions{})
@@ -121,9 +123,11 @@ func (r *registrar) sync(ctx context.Context, bundle []byte) error {
 	default:
 		err = fmt.Errorf("reading the APIService: %w", err)
 	}
+
 	if err != nil {
 		return err
 	}
+
 	r.wasAvailable = available
 	return r.withdrawn
 }
@@ -155,10 +159,12 @@ func (r *registrar) syncExisting(ctx context.Context, existing *unstructured.Uns
 	case time.Since(r.unconfirmedSince) >= confirmTimeout:
 		return r.withdraw(ctx, existing, cause)
 	}
+
 	desired, err := r.desired(bundle)
 	if err != nil {
 		return err
 	}
+
 	becameAvailable := marked && available
 	if becameAvailable || !r.isUpToDate(existing, desired) {
 		return r.apply(ctx, existing.GetUID(), bundle, unconfirmed)
@@ -203,6 +209,7 @@ func (r *registrar) withdraw(ctx context.Context, service *unstructured.Unstruct
 	r.withdrawn = fmt.Errorf("withdrew APIService %s, which would block namespace deletion, because it did not become Available within %s (%s); "+
 		"check that the control plane can reach the API server's port; registration is retried %s after the withdrawal",
 		apiServiceName, confirmTimeout, cause, delay)
+
 	// There is no resourceVersion precondition, because every failed check may change the status.
 	if err := r.apiServices.Delete(ctx, apiServiceName, *metav1.NewPreconditionDeleteOptions(string(service.GetUID()))); err != nil {
 		return fmt.Errorf("withdrawing the APIService: %w", err)
@@ -228,6 +235,7 @@ func (r *registrar) desired(bundle []byte) (*unstructured.Unstructured, error) {
 	if err := yaml.Unmarshal(apiServiceYAML, &service.Object); err != nil {
 		return nil, fmt.Errorf("decoding the embedded APIService: %w", err)
 	}
+
 	err := errors.Join(
 		unstructured.SetNestedField(service.Object, r.namespace, "spec", "service", "namespace"),
 		unstructured.SetNestedField(service.Object, base64.StdEncoding.EncodeToString(bundle), "spec", "caBundle"))
@@ -247,6 +255,7 @@ func (r *registrar) apply(ctx context.Context, uid types.UID, bundle []byte, unc
 	if err != nil {
 		return err
 	}
+
 	service.SetUID(uid)
 	service.SetOwnerReferences([]metav1.OwnerReference{
 		{APIVersion: "rbac.authorization.k8s.io/v1", Kind: "ClusterRoleBinding", Name: ownerName, UID: r.ownerUID},
@@ -258,22 +267,27 @@ func (r *registrar) apply(ctx context.Context, uid types.UID, bundle []byte, unc
 	if unconfirmed {
 		annotations[unconfirmedAnnotation] = "true"
 	}
+
 	service.SetAnnotations(annotations)
+
 	// Set the field explicitly. If it were omitted, server-side apply would keep a value that
 	// another field manager has set.
 	if err := unstructured.SetNestedField(service.Object, false, "spec", "insecureSkipTLSVerify"); err != nil {
 		return fmt.Errorf("setting APIService fields: %w", err)
 	}
+
 	stored, err := r.apiServices.Apply(ctx, apiServiceName, service, metav1.ApplyOptions{FieldManager: fieldManager, Force: true})
 	if err != nil {
 		return fmt.Errorf("applying the APIService: %w", err)
 	}
+
 	r.retryAt = time.Time{}
 	if !unconfirmed {
 		r.unconfirmedUID = ""
 	} else if uid == "" {
 		r.startTrial(stored)
 	}
+
 	klog.FromContext(ctx).Info("Applied APIService", "apiService", klog.KRef("", apiServiceName), "created", uid == "",
 		"confirmed", !unconfirmed)
 	return nil
@@ -322,6 +336,7 @@ func (r *registrar) register(ctx context.Context, bundleFile string) error {
 		if err != nil {
 			return false, fmt.Errorf("reading the CA bundle: %w", err)
 		}
+
 		ctx, cancel := context.WithTimeout(ctx, syncTimeout)
 		defer cancel()
 		// Keep going after an error. A Job that gave up could leave a dead APIService behind.
@@ -330,6 +345,7 @@ func (r *registrar) register(ctx context.Context, bundleFile string) error {
 			lastProblem = err.Error()
 			klog.FromContext(ctx).Error(err, "Failed to register the API server, will retry")
 		}
+
 		awaitsConfirmation := r.unconfirmedUID != ""
 		return err == nil && r.wasAvailable && !awaitsConfirmation, nil
 	})

@@ -85,6 +85,7 @@ func (p *keyPair) renewalReason(data map[string][]byte, spec certificateSpec, no
 	if current == nil {
 		return "no certificate"
 	}
+
 	leaf := current.certificate
 	roots := x509.NewCertPool()
 	roots.AddCert(p.certificate)
@@ -94,6 +95,7 @@ func (p *keyPair) renewalReason(data map[string][]byte, spec certificateSpec, no
 	if !slices.Equal(leaf.DNSNames, spec.dnsNames) {
 		return fmt.Sprintf("DNS names changed from %q", leaf.DNSNames)
 	}
+
 	// Renewing cannot extend a certificate that already expires with its CA.
 	if leaf.NotAfter.Sub(now) < renewBefore && leaf.NotAfter.Before(p.certificate.NotAfter) {
 		return "certificate expires soon"
@@ -131,6 +133,7 @@ func sign(template *x509.Certificate, ca *keyPair, now time.Time) (*keyPair, err
 	if err != nil {
 		return nil, fmt.Errorf("generating a private key: %w", err)
 	}
+
 	template.NotBefore = now.Add(-backdate)
 	parent := template
 	signingKey := crypto.Signer(key)
@@ -138,14 +141,17 @@ func sign(template *x509.Certificate, ca *keyPair, now time.Time) (*keyPair, err
 		parent = ca.certificate
 		signingKey = ca.key
 	}
+
 	raw, err := x509.CreateCertificate(rand.Reader, template, parent, key.Public(), signingKey)
 	if err != nil {
 		return nil, fmt.Errorf("signing a certificate: %w", err)
 	}
+
 	keyPEM, err := keyutil.MarshalPrivateKeyToPEM(key)
 	if err != nil {
 		return nil, fmt.Errorf("encoding the private key: %w", err)
 	}
+
 	certificatePEM := pem.EncodeToMemory(&pem.Block{Type: cert.CertificateBlockType, Bytes: raw})
 	return parseKeyPair(map[string][]byte{corev1.TLSCertKey: certificatePEM, corev1.TLSPrivateKeyKey: keyPEM})
 }

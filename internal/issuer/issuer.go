@@ -35,10 +35,12 @@ func Run(ctx context.Context, options Options, registry *prometheus.Registry) er
 	if err := options.Validate(); err != nil {
 		return err
 	}
+
 	apiRegistrar, err := newRegistrar(options.ClusterOptions)
 	if err != nil {
 		return err
 	}
+
 	certificates, _ := options.certificates() // Validate already checked for errors
 	issuer := &reconciler{
 		secrets: apiRegistrar.kube.CoreV1().Secrets(options.Namespace), caSecret: options.CASecret,
@@ -47,10 +49,12 @@ func Run(ctx context.Context, options Options, registry *prometheus.Registry) er
 	if options.APIService {
 		issuer.registrar = apiRegistrar
 	}
+
 	waitForProbeServer, err := probes.Serve(ctx, options.HealthAddress, issuer.metrics.handler(registry))
 	if err != nil {
 		return err
 	}
+
 	issuer.run(ctx)
 	return waitForProbeServer()
 }
@@ -65,6 +69,7 @@ func (r *reconciler) run(ctx context.Context) {
 		if isIdle && !r.mustUnregister(ctx) {
 			return
 		}
+
 		lastSync = time.Now()
 		r.reconcileAndReport(ctx)
 		awaitsAPIService := r.registrar != nil && !r.registrar.isServing
@@ -101,11 +106,13 @@ func newRegistrar(cluster ClusterOptions) (*registrar, error) {
 	if err != nil {
 		return nil, fmt.Errorf("loading kubeconfig: %w", err)
 	}
+
 	config.UserAgent = fieldManager
 	kube, err := kubernetes.NewForConfig(config)
 	if err != nil {
 		return nil, fmt.Errorf("creating Kubernetes client: %w", err)
 	}
+
 	untyped, err := dynamic.NewForConfig(config)
 	if err != nil {
 		return nil, fmt.Errorf("creating dynamic client: %w", err)
@@ -141,6 +148,7 @@ func (m *metrics) handler(registry prometheus.Gatherer) http.Handler {
 			http.Error(w, problem, http.StatusServiceUnavailable)
 			return
 		}
+
 		fmt.Fprintln(w, "ok")
 	})
 	mux.Handle("GET /metrics", promhttp.HandlerFor(registry, promhttp.HandlerOpts{}))

@@ -74,17 +74,21 @@ func (o *Options) certificates() (found []certificateSpec, problems []error) {
 				problems = append(problems, fmt.Errorf("%s is %q, expected SECRET=NAME[,NAME]", kind.flag, value))
 				continue
 			}
+
 			for _, name := range names {
 				for _, problem := range validation.IsDNS1123Subdomain(name) {
 					problems = append(problems, fmt.Errorf("%s: invalid DNS name %q for Secret %s: %s", kind.flag, name, secret, problem))
 				}
 			}
+
 			if secret == o.CASecret || slices.ContainsFunc(found, func(c certificateSpec) bool { return c.secret == secret }) {
 				problems = append(problems, fmt.Errorf("%s: Secret %s is specified more than once", kind.flag, secret))
 			}
+
 			found = append(found, certificateSpec{secret: secret, dnsNames: names, usage: kind.usage})
 		}
 	}
+
 	if len(found) == 0 && len(problems) == 0 {
 		problems = append(problems, errors.New("at least one --server or --client is required"))
 	}

@@ -37,16 +37,19 @@ func (r *reconciler) reconcile(ctx context.Context) error {
 	if r.mustUnregister(ctx) {
 		return r.registrar.delete(ctx)
 	}
+
 	signer, err := r.ensureCA(ctx)
 	if err != nil {
 		return fmt.Errorf("CA Secret %s: %w", r.caSecret, err)
 	}
+
 	var problems []error
 	for _, c := range r.certificates {
 		if err := r.syncCertificate(ctx, signer, c); err != nil {
 			problems = append(problems, fmt.Errorf("certificate Secret %s: %w", c.secret, err))
 		}
 	}
+
 	if r.registrar != nil {
 		problems = append(problems, r.registrar.sync(ctx, signer.certificatePEM))
 	}
@@ -56,6 +59,7 @@ func (r *reconciler) reconcile(ctx context.Context) error {
 	if err := errors.Join(problems...); err != nil {
 		return err
 	}
+
 	r.metrics.success.Set(float64(r.clock.Now().Unix()))
 	return nil
 }
@@ -67,6 +71,7 @@ func (r *reconciler) ensureCA(ctx context.Context) (*keyPair, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reading%s: %w", missingSecretHint, err)
 	}
+
 	now := r.clock.Now()
 	signer, err := parseKeyPair(secret.Data)
 	if err == nil && signer != nil {
@@ -79,6 +84,7 @@ func (r *reconciler) ensureCA(ctx context.Context) (*keyPair, error) {
 		if signer, err = newCA(now); err != nil {
 			return nil, err
 		}
+
 		data := map[string][]byte{
 			corev1.TLSCertKey:       signer.certificatePEM,
 			corev1.TLSPrivateKeyKey: signer.keyPEM,
@@ -87,6 +93,7 @@ func (r *reconciler) ensureCA(ctx context.Context) (*keyPair, error) {
 		if err := r.updateSecret(ctx, secret, data); err != nil {
 			return nil, err
 		}
+
 		klog.FromContext(ctx).Info("Generated CA", "secret", klog.KObj(secret),
 			"notAfter", signer.certificate.NotAfter.Format(time.RFC3339))
 	}
@@ -99,26 +106,31 @@ func (r *reconciler) syncCertificate(ctx context.Context, signer *keyPair, spec 
 	if err != nil {
 		return fmt.Errorf("reading%s: %w", missingSecretHint, err)
 	}
+
 	now := r.clock.Now()
 	data := maps.Clone(secret.Data)
 	if data == nil {
 		data = map[string][]byte{}
 	}
+
 	reason := signer.renewalReason(data, spec, now)
 	if reason != "" {
 		issued, err := signer.issue(spec, now)
 		if err != nil {
 			return err
 		}
+
 		data[corev1.TLSCertKey] = issued.certificatePEM
 		data[corev1.TLSPrivateKeyKey] = issued.keyPEM
 	}
+
 	// Write the certificate and its CA together, so that readers never see them mismatched.
 	data[bundleKey] = signer.certificatePEM
 	if !maps.EqualFunc(data, secret.Data, bytes.Equal) {
 		if err := r.updateSecret(ctx, secret, data); err != nil {
 			return err
 		}
+
 		klog.FromContext(ctx).Info("Updated certificate Secret", "secret", klog.KObj(secret), "renewalReason", reason)
 	}
 	return nil

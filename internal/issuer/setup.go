@@ -66,20 +66,24 @@ func Setup(ctx context.Context, options SetupOptions) error {
 	if err != nil {
 		return fmt.Errorf("loading kubeconfig: %w", err)
 	}
+
 	client, err := dynamic.NewForConfig(config)
 	if err != nil {
 		return fmt.Errorf("creating dynamic client: %w", err)
 	}
+
 	file, err := os.Open(options.File)
 	if err != nil {
 		return fmt.Errorf("reading --file: %w", err)
 	}
+
 	defer func() { _ = file.Close() }()
 	ctx, cancel := context.WithTimeout(ctx, setupTimeout)
 	defer cancel()
 	if err := applyAll(ctx, client, file); err != nil {
 		return err
 	}
+
 	for _, given := range options.Deployments {
 		name, err := cache.ParseObjectName(given)
 		if err != nil || name.Namespace == "" {
@@ -107,6 +111,7 @@ func applyAll(ctx context.Context, client dynamic.Interface, stream io.Reader) e
 		if object == nil { // an empty document
 			continue
 		}
+
 		switch object.GetKind() {
 		case "CustomResourceDefinition":
 			err = applyCRD(ctx, client, object)
@@ -117,9 +122,11 @@ func applyAll(ctx context.Context, client dynamic.Interface, stream io.Reader) e
 		default:
 			err = errors.New("expected a CustomResourceDefinition, a Namespace or an HAProxyTemplateConfig")
 		}
+
 		if err != nil {
 			return fmt.Errorf("applying %s %s: %w", object.GetKind(), klog.KObj(object), err)
 		}
+
 		klog.FromContext(ctx).Info("Object is up to date", "kind", object.GetKind(), "object", klog.KObj(object))
 	}
 }
@@ -190,10 +197,12 @@ func releaseReplicas(ctx context.Context, client dynamic.ResourceInterface, name
 		if err != nil {
 			return err
 		}
+
 		managers, _, err := unstructured.NestedSlice(deployment.Object, "metadata", "managedFields")
 		if err != nil {
 			return err
 		}
+
 		for _, manager := range managers {
 			entry, _ := manager.(map[string]any)
 			unstructured.RemoveNestedField(entry, "fieldsV1", "f:spec", "f:replicas")
@@ -202,12 +211,14 @@ func releaseReplicas(ctx context.Context, client dynamic.ResourceInterface, name
 				unstructured.RemoveNestedField(entry, "fieldsV1", "f:spec")
 			}
 		}
+
 		patch, err := json.Marshal(map[string]any{
 			"metadata": map[string]any{"resourceVersion": deployment.GetResourceVersion(), "managedFields": managers},
 		})
 		if err != nil {
 			return err
 		}
+
 		_, err = client.Patch(ctx, name, types.MergePatchType, patch, metav1.PatchOptions{FieldManager: setupManager})
 		return err
 	})

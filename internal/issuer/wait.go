@@ -50,10 +50,12 @@ func Wait(ctx context.Context, options WaitOptions) error {
 	if err != nil {
 		return fmt.Errorf("loading kubeconfig: %w", err)
 	}
+
 	client, err := dynamic.NewForConfig(config)
 	if err != nil {
 		return fmt.Errorf("creating dynamic client: %w", err)
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, options.Timeout)
 	defer cancel()
 	for _, given := range options.Templates {
@@ -64,6 +66,7 @@ func Wait(ctx context.Context, options WaitOptions) error {
 		if err := waitForTemplate(ctx, client, name); err != nil {
 			return fmt.Errorf("template %s is not Ready: %w", name, err)
 		}
+
 		klog.FromContext(ctx).Info("Template is Ready", "template", name)
 	}
 	return nil
@@ -100,10 +103,12 @@ func checkTemplate(ctx context.Context, client dynamic.Interface, name cache.Obj
 	if err != nil {
 		return err
 	}
+
 	template, err := getObject[v1alpha1.HAProxyTemplateConfig](ctx, client, templates, name.Namespace, name.Name)
 	if err != nil {
 		return err
 	}
+
 	ready := meta.FindStatusCondition(template.Status.Conditions, v1alpha1.ConditionReady)
 	stalled := meta.FindStatusCondition(template.Status.Conditions, v1alpha1.ConditionStalled)
 	reported := report.TemplateUID == string(template.UID) && report.Generation == template.Generation
@@ -119,6 +124,7 @@ func checkTemplate(ctx context.Context, client dynamic.Interface, name cache.Obj
 	case !report.InUse.IsTrue():
 		return fmt.Errorf("%s: %s", report.InUse.Reason, report.InUse.Message)
 	}
+
 	if report.InUse.Reason == fleetstatus.ReasonPinned {
 		klog.FromContext(ctx).Info("Fleet is pinned, so the template is untested until you run kubectl retained resume", "template", name)
 	}
@@ -135,16 +141,20 @@ func reportOfUpdatedLeader(ctx context.Context, client dynamic.Interface, templa
 	if status := deployment.Status; status.ObservedGeneration != deployment.Generation || status.UpdatedReplicas != status.Replicas {
 		return nil, errors.New("the controllers are being replaced")
 	}
+
 	lease, err := getObject[coordinationv1.Lease](ctx, client, coordinationv1.SchemeGroupVersion.WithResource("leases"),
 		template.Namespace, checkpoint.ReportLeaseName(template.Name))
 	if err != nil {
 		return nil, fmt.Errorf("reading the leader's report: %w", err)
 	}
+
 	report := fleetstatus.ReportOf(lease)
 	if report == nil {
 		return nil, errors.New("the leader's report is malformed")
 	}
+
 	podName, _, _ := strings.Cut(report.Holder, "_") // see election.NewIdentity
+
 	// Any remaining pod of an earlier revision is terminating.
 	leader, err := getObject[corev1.Pod](ctx, client, corev1.SchemeGroupVersion.WithResource("pods"), template.Namespace, podName)
 	if err != nil {

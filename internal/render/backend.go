@@ -93,10 +93,12 @@ func newBackend(data map[string]any) (*backendSection, error) {
 		if len(dict.Servers) > 0 {
 			return nil, fmt.Errorf("backend %q: service and servers exclude each other; remove one of them", dict.Name)
 		}
+
 		reference, err := parseService(dict.Service)
 		if err != nil {
 			return nil, fmt.Errorf("backend %q: service: %w", dict.Name, err)
 		}
+
 		section.service = reference
 		section.record.Servers = reference.External
 	}
@@ -109,12 +111,14 @@ func newBackend(data map[string]any) (*backendSection, error) {
 		if slices.ContainsFunc(section.record.Servers, func(s plan.Server) bool { return s.Name == server.Name }) {
 			return nil, fmt.Errorf("backend %q: duplicate server name %q", dict.Name, server.Name)
 		}
+
 		section.record.Servers = append(section.record.Servers, server)
 	}
 
 	if err := validateOptions(section.lines); err != nil {
 		return nil, fmt.Errorf("backend %q: %w", dict.Name, err)
 	}
+
 	section.generateText()
 	if strings.Contains(section.text, endpoints.Marker) {
 		return nil, fmt.Errorf("backend %q: %w", dict.Name, errReservedComment)
@@ -161,24 +165,30 @@ func (section *backendSection) generateText() {
 	if section.from != "" {
 		text.WriteString(" from " + section.from)
 	}
+
 	text.WriteString("\n")
 	for _, line := range section.lines.Comments {
 		text.WriteString("    # " + line + "\n")
 	}
+
 	for _, setting := range [][2]string{{"mode", record.Mode}, {"balance", record.Balance}, {"hash-type", record.HashType}} {
 		if setting[1] != "" {
 			text.WriteString("    " + setting[0] + " " + setting[1] + "\n")
 		}
 	}
+
 	for _, line := range section.lines.Body {
 		text.WriteString("    " + line + "\n")
 	}
+
 	if len(record.DefaultServer) > 0 {
 		text.WriteString("    default-server" + plan.FormatKeywords(record.DefaultServer) + "\n")
 	}
+
 	for _, s := range record.Servers {
 		text.WriteString(s.Line())
 	}
+
 	section.text = text.String()
 }
 
@@ -193,6 +203,7 @@ func newServer(data any) (plan.Server, error) {
 	if _, err := netip.ParseAddr(dict.Address); err != nil && !hostNamePattern.MatchString(dict.Address) {
 		return plan.Server{}, fmt.Errorf("address %q is neither an IP address nor a host name", dict.Address)
 	}
+
 	port, err := decodeInteger("port", dict.Port, 1, 65535)
 	if err != nil {
 		return plan.Server{}, err
@@ -204,6 +215,7 @@ func newServer(data any) (plan.Server, error) {
 		if err != nil {
 			return plan.Server{}, err
 		}
+
 		server.Weight = &weight
 	}
 	return server, nil

@@ -17,13 +17,16 @@ func (r *renderState) certificate(name string, content any) (string, error) {
 	if !r.inMainConfig {
 		return "", fmt.Errorf("certificate can be called only from %s", configTemplate)
 	}
+
 	path := certsDir + name
+
 	// The file names of the previous output have already been validated.
 	if _, wasValid := r.lastFiles.certificates[path]; !wasValid {
 		if err := validateFileName(path, name); err != nil {
 			return "", err
 		}
 	}
+
 	pair, err := toKeyPair(content)
 	if err != nil {
 		return "", fmt.Errorf("%q: %w", name, err)
@@ -37,10 +40,12 @@ func (r *renderState) certificate(name string, content any) (string, error) {
 		}
 		return path, nil
 	}
+
 	// Count this certificate too, and leave room for the main configuration.
 	if files := len(r.files) + len(r.addedCerts) + 1; files >= plan.MaxFiles {
 		return "", tooLarge("%d files exceed the limit of %d", files+1, plan.MaxFiles)
 	}
+
 	r.addedCerts[path] = pair.PEM
 	return path, nil
 }

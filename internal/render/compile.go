@@ -71,6 +71,7 @@ func Compile(template *v1alpha1.HAProxyTemplateConfig) (*Renderer, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	r.ingress.Options, err = ingressparse.OptionsFrom(r.values, template.Namespace)
 	if err != nil {
 		return nil, templateInvalid("", "templatingSettings.extraContext.ingress: %w", err)
@@ -104,6 +105,7 @@ func ingressNamespaces(template *v1alpha1.HAProxyTemplateConfig) []string {
 		if resource.Resources != "ingresses" {
 			continue
 		}
+
 		namespaces.Insert(resource.Namespaces...)
 		if len(resource.Namespaces) == 0 {
 			namespaces.Insert(template.Namespace)
@@ -133,17 +135,21 @@ func (r *Renderer) collectSources(spec *v1alpha1.HAProxyTemplateConfigSpec) erro
 			if err := validateFileName(path, name); err != nil {
 				return templateInvalid(path, "%w", err)
 			}
+
 			r.sources[path] = group.templates[name].Template
 			r.files[path] = group.family
 		}
 	}
+
 	if len(r.files) >= plan.MaxFiles { // the configuration counts as one more file
 		return tooLarge("%d files exceed the limit of %d", len(r.files)+1, plan.MaxFiles)
 	}
+
 	for name, snippet := range spec.TemplateSnippets {
 		if _, taken := r.sources[name]; taken {
 			return templateInvalid(name, "the snippet name conflicts with the name of a file's template")
 		}
+
 		r.sources[name] = snippet.Template
 	}
 	return nil
@@ -160,12 +166,14 @@ func (r *Renderer) parse() error {
 		if strings.ContainsAny(name, ": \t\n\"") {
 			return templateInvalid("", "the snippet name %q must not contain whitespace, colons or quotes", name)
 		}
+
 		parsed, err := template.New(name).Funcs(mentionedIn(r.sources[name], declarations)).Parse(r.sources[name])
 		if err != nil {
 			problem := templateError(ReasonTemplateInvalid, name, err)
 			r.useUserLocation(problem)
 			return problem
 		}
+
 		for _, t := range parsed.Templates() {
 			if other, ok := definedIn[t.Name()]; ok {
 				return templateInvalid(name, "%q is defined here and in %s", t.Name(), other)
@@ -173,10 +181,12 @@ func (r *Renderer) parse() error {
 			if _, isSource := r.sources[t.Name()]; isSource && t.Name() != name {
 				return templateInvalid(name, "define %q would replace the template of that name", t.Name())
 			}
+
 			isDefine := t.Name() != name
 			if isDefine && r.spec.Ingress != nil && v1alpha1.IsReservedName(t.Name()) {
 				return templateInvalid(name, "the Ingress library reserves the name %q; choose another that does not begin with holdfast", t.Name())
 			}
+
 			definedIn[t.Name()] = name
 			r.readsObjects = r.readsObjects || mayReadObjects(t.Root)
 			instrumentTree(t.Tree)
@@ -212,6 +222,7 @@ func topLevelValues(t *v1alpha1.HAProxyTemplateConfig) (map[string]any, error) {
 	if values == nil { // extraContext was null
 		values = map[string]any{}
 	}
+
 	values[reservedValue] = map[string]any{"name": t.Name, "namespace": t.Namespace, "uid": string(t.UID)}
 	return values, nil
 }

@@ -27,6 +27,7 @@ func decodeDict[T any](data any) (*T, error) {
 		if i < 0 {
 			return nil, fmt.Errorf("unknown key %q; valid keys are %s", key, strings.Join(known, ", "))
 		}
+
 		field := reflect.ValueOf(decoded).Elem().Field(i)
 		if err := decodeValue(key, dict[key], field.Addr().Interface()); err != nil {
 			return nil, err
@@ -48,11 +49,13 @@ func decodeValue(key string, value, into any) (err error) {
 		if !ok && value != nil {
 			return fmt.Errorf("%s must be true or false, got %T", key, value)
 		}
+
 		*into = flag
 	case *any:
 		if value == nil { // it would look like an absent key
 			return fmt.Errorf("%s must not be nil", key)
 		}
+
 		*into = value
 	default:
 		panic(fmt.Sprintf("cannot decode into %T", into))

@@ -62,24 +62,29 @@ func (e *Error) Error() string {
 	if e.Template != "" {
 		fmt.Fprintf(&b, "%s: ", e.Template)
 	}
+
 	switch {
 	case e.Line > 0 && e.Output:
 		fmt.Fprintf(&b, "rendered line %d: ", e.Line)
 	case e.Line > 0:
 		fmt.Fprintf(&b, "line %d: ", e.Line)
 	}
+
 	if value := e.Value; value != "" {
 		if len(value) > maxShownValue {
 			value = strings.ToValidUTF8(value[:maxShownValue], "") + " …"
 		}
+
 		fmt.Fprintf(&b, "at <%s>: ", value)
 	}
+
 	b.WriteString(e.Err.Error())
 	separator := " (see "
 	for _, object := range e.Objects {
 		b.WriteString(separator + object.String())
 		separator = ", "
 	}
+
 	if len(e.Objects) > 0 {
 		b.WriteByte(')')
 	}

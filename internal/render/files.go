@@ -35,6 +35,7 @@ func (r *renderState) renderAuxiliaryFiles(configuration []byte) (*auxiliaryFile
 		if err != nil {
 			return nil, err
 		}
+
 		// Only a map stays valid while it is unchanged. The validity of other files can depend on the configuration.
 		isUnchangedMap := family == checkpoint.Map && bytes.Equal(content, last.declared[path])
 		if !isUnchangedMap {
@@ -46,8 +47,10 @@ func (r *renderState) renderAuxiliaryFiles(configuration []byte) (*auxiliaryFile
 		if family == checkpoint.Certificate {
 			content = []byte(secrets.NormalizePEM(string(content)))
 		}
+
 		declared[path] = content
 	}
+
 	var secretFiles map[string][]byte
 	if r.routes != nil {
 		secretFiles = r.routes.SecretFiles
@@ -57,6 +60,7 @@ func (r *renderState) renderAuxiliaryFiles(configuration []byte) (*auxiliaryFile
 			if _, taken := declared[file]; taken {
 				return nil, templateInvalid(file, "spec.ingress.traffic.errorPages needs this file name; rename the template's file")
 			}
+
 			declared[file] = []byte(r.routes.ErrorPages[status])
 		}
 	}
@@ -72,17 +76,21 @@ func (r *Renderer) describeFiles(declared, certificates, secretFiles map[string]
 	for path, content := range declared {
 		output.Artifacts = append(output.Artifacts, describeFile(path, cmp.Or(r.files[path], checkpoint.General), content))
 	}
+
 	// Sorting the paths is much cheaper than moving thousands of artifacts in SortArtifacts.
 	for _, path := range slices.Sorted(maps.Keys(certificates)) {
 		family := checkpoint.Certificate
 		if strings.HasPrefix(path, secrets.CADir) {
 			family = checkpoint.CA
 		}
+
 		output.Artifacts = append(output.Artifacts, describeFile(path, family, certificates[path]))
 	}
+
 	for path, content := range secretFiles {
 		output.Artifacts = append(output.Artifacts, describeFile(path, checkpoint.SecretFile, content))
 	}
+
 	output.SortArtifacts()
 	files := &auxiliaryFiles{
 		declared: declared, certificates: certificates, artifacts: output.Artifacts,

@@ -50,6 +50,7 @@ func staticFunctions() template.FuncMap {
 	for _, name := range pureSprigFunctions {
 		out[name] = all[name]
 	}
+
 	maps.Copy(out, template.FuncMap{
 		"atoi":         strconv.Atoi,
 		"b32dec":       strictDecoder(base32.StdEncoding.DecodeString),
@@ -149,6 +150,7 @@ func untilStep(start, stop, step int) ([]int, error) {
 		if len(out) == maxListLen {
 			return nil, fmt.Errorf("a list from %d to %d exceeds the limit of %d numbers", start, stop, maxListLen)
 		}
+
 		out = append(out, i)
 	}
 	return out, nil

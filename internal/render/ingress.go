@@ -64,6 +64,7 @@ func (r *renderState) validateRouteSettings() error {
 		}
 		return nil
 	}
+
 	for i := range r.routes.Backends {
 		b := &r.routes.Backends[i]
 		section := r.backends[b.Name]
@@ -145,13 +146,16 @@ func (r *Renderer) Admit(s Snapshot, changes []ObjectChange, served *contents.Ta
 	if r.ingress.Options.Class == "" {
 		return nil
 	}
+
 	var counted routes.Changes
+
 	// An object has one key for each watched resource that selects it.
 	keys := map[ObjectRef][]ObjectKey{}
 	for _, c := range changes {
 		if c.New == nil || !TraitsOf(c.New).UsesCapacity {
 			continue
 		}
+
 		name := ObjectRef{Kind: c.New.GetKind(), Namespace: c.Key.Namespace, Name: c.Key.Name}
 		keys[name] = append(keys[name], c.Key)
 		if c.Old != nil {
@@ -159,10 +163,12 @@ func (r *Renderer) Admit(s Snapshot, changes []ObjectChange, served *contents.Ta
 			AddObjects(&counted.Before, before)
 		}
 	}
+
 	in, err := r.ingressInput(s)
 	if len(keys) == 0 || err != nil {
 		return nil // no change needs room, or Render will report the error
 	}
+
 	counted.Changed = sets.KeySet(keys)
 	counted.ServedRoutes = served.RoutesByObject()
 	counted.ServedTLSNames = sets.KeySet(maps.Collect(served.TLSNames()))

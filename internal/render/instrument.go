@@ -34,10 +34,12 @@ func instrumentTree(tree *parse.Tree) {
 		if n, ok := node.(*parse.TemplateNode); ok {
 			return []parse.Node{newCallNode(tree, n.Pos, n.Line, descendFunction), n, newCallNode(tree, n.Pos, n.Line, ascendFunction)}
 		}
+
 		b := branchOf(node)
 		if b == nil || b.NodeType == parse.NodeIf {
 			return []parse.Node{node}
 		}
+
 		marks++
 		name := fmt.Sprintf("%s#%d", tree.Name, marks)
 		mark := &parse.StringNode{NodeType: parse.NodeString, Pos: b.Pos, Quoted: strconv.Quote(name), Text: name}
@@ -53,14 +55,17 @@ func rewriteNodes(l *parse.ListNode, replace func(parse.Node) []parse.Node) {
 	if l == nil {
 		return
 	}
+
 	var nodes []parse.Node
 	for _, node := range l.Nodes {
 		if b := branchOf(node); b != nil {
 			rewriteNodes(b.List, replace)
 			rewriteNodes(b.ElseList, replace)
 		}
+
 		nodes = append(nodes, replace(node)...)
 	}
+
 	l.Nodes = nodes
 }
 

@@ -42,6 +42,7 @@ func (r *Renderer) Locate(ctx context.Context, snapshot Snapshot, configuration 
 		insertLocationMarks(tree, r.sources[tree.ParseName])
 		template.Must(state.templates.AddParseTree(t.Name(), tree))
 	}
+
 	// A template that trims or splits the text of a snippet must not see its marks.
 	state.templates.Funcs(template.FuncMap{
 		includeWithMarks: state.include,
@@ -60,6 +61,7 @@ func (r *Renderer) Locate(ctx context.Context, snapshot Snapshot, configuration 
 	if err != nil {
 		return Location{}, false
 	}
+
 	assembled, err := state.assembleSections(locationMark.ReplaceAll(text, nil))
 	if err != nil || line < 1 || !bytes.Equal(assembled.text.Bytes(), configuration) {
 		return Location{}, false

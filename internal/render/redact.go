@@ -43,6 +43,7 @@ func secretValues(o *unstructured.Unstructured) (out []string) {
 	if o.GetKind() != "Secret" || o.GroupVersionKind().Group != "" {
 		return nil
 	}
+
 	for _, field := range []string{"data", "stringData"} {
 		values, _ := o.Object[field].(map[string]any)
 		for _, value := range values {

@@ -49,10 +49,12 @@ func (r *Renderer) Render(ctx context.Context, snapshot Snapshot, options Option
 	if err == nil {
 		return output, nil
 	}
+
 	redacted := Error{Reason: ReasonRenderFailed, Err: err}
 	if e, ok := errors.AsType[*Error](err); ok {
 		redacted = *e
 	}
+
 	r.useUserLocation(&redacted)
 
 	filter := r.errorFilter(snapshot)
@@ -60,6 +62,7 @@ func (r *Renderer) Render(ctx context.Context, snapshot Snapshot, options Option
 	if !redacted.isExpression {
 		redacted.Value = filter.Quote(redacted.Value)
 	}
+
 	redacted.Err = errors.New(filter.Message(redacted.Err.Error()))
 	return nil, &redacted
 }
@@ -71,16 +74,19 @@ func (r *Renderer) render(ctx context.Context, snapshot Snapshot, options Option
 	if err != nil {
 		return nil, err
 	}
+
 	state.inMainConfig = false
 	assembled, err := state.assembleSections(text)
 	if err != nil {
 		return nil, err
 	}
+
 	configuration := assembled.text.Bytes()
 	if problem := r.validateConfiguration(configuration); problem != nil {
 		problem.Objects = snapshot.likelySources(problem.Value)
 		return nil, r.withTemplateLocation(ctx, snapshot, configuration, problem, options)
 	}
+
 	files, err := state.renderAuxiliaryFiles(configuration)
 	if err != nil {
 		return nil, err
@@ -91,10 +97,12 @@ func (r *Renderer) render(ctx context.Context, snapshot Snapshot, options Option
 	if total := len(configuration) + files.bytes; total > plan.MaxApplyBytes {
 		return nil, tooLarge("the output has %d bytes, the limit is %d", total, plan.MaxApplyBytes)
 	}
+
 	output, err := state.buildOutput(assembled, files)
 	if err != nil {
 		return nil, err
 	}
+
 	r.lastFiles = files
 	out := &RenderedOutput{Output: output, Services: state.services}
 	if state.routes != nil {
@@ -136,6 +144,7 @@ func (r *renderState) buildOutput(assembled *sectionBuilder, files *auxiliaryFil
 		p.Backends[name] = e.record
 		output.Backends[name] = e.lines
 	}
+
 	var err error
 	output.PlanJSON, err = p.AssignID()
 	if err != nil {

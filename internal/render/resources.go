@@ -46,22 +46,27 @@ func (r *renderState) view(name string) (*resourceView, error) {
 	if found, ok := r.views[name]; ok {
 		return found, nil
 	}
+
 	source, err := r.watched(name)
 	if err != nil {
 		return nil, err
 	}
+
 	view := &resourceView{}
 	for _, o := range source.Objects {
 		view.objects = append(view.objects, &watchedObject{key: KeyOf(name, o), object: o, templateCopy: sync.OnceValue(o.DeepCopy)})
 	}
+
 	slices.SortFunc(view.objects, func(a, b *watchedObject) int { return a.key.Compare(b.key) })
 	for at, path := range r.indexPaths[name] {
 		index, err := view.indexBy(path)
 		if err != nil {
 			return nil, fmt.Errorf("watched resource %q: indexBy %q of %w", name, r.spec.WatchedResources[name].IndexBy[at], err)
 		}
+
 		view.index = append(view.index, index)
 	}
+
 	r.views[name] = view
 	return view, nil
 }
@@ -74,6 +79,7 @@ func (v *resourceView) indexBy(path *jsonpath.JSONPath) (map[string][]int, error
 		if err != nil {
 			return nil, fmt.Errorf("%s/%s: %w", o.key.Namespace, o.key.Name, err)
 		}
+
 		for _, value := range slices.Concat(found...) {
 			if value.IsValid() && value.CanInterface() && value.Interface() != nil {
 				text := fmt.Sprint(value.Interface())
@@ -92,6 +98,7 @@ func parseIndexPaths(name string, paths []string) ([]*jsonpath.JSONPath, error) 
 		if !strings.HasPrefix(expression, "{") {
 			expression = "{." + strings.TrimPrefix(expression, ".") + "}"
 		}
+
 		parsed[at] = jsonpath.New(name).AllowMissingKeys(true)
 		if err := parsed[at].Parse(expression); err != nil {
 			return nil, templateInvalid("", "watched resource %q: indexBy %q: %w", name, path, err)
@@ -136,6 +143,7 @@ func (r *renderState) get(name, namespace, object string) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	key := ObjectKey{Resource: name, Namespace: namespace, Name: object}
 	at, found := slices.BinarySearchFunc(view.objects, key, func(o *watchedObject, key ObjectKey) int { return o.key.Compare(key) })
 	if !found {
@@ -143,6 +151,7 @@ func (r *renderState) get(name, namespace, object string) (any, error) {
 		r.lastRead = ObjectRef{}
 		return nil, nil
 	}
+
 	value := view.objects[at].templateCopy().Object
 	r.lastRead = refOf(value)
 	return value, nil
@@ -158,10 +167,12 @@ func (r *renderState) lookup(name string, values ...any) ([]any, error) {
 	if len(values) == 0 || len(values) > len(view.index) {
 		return nil, fmt.Errorf("lookup of %q takes 1 to %d values (the length of indexBy), got %d", name, len(view.index), len(values))
 	}
+
 	positionLists := make([][]int, len(values))
 	for at, value := range values {
 		positionLists[at] = view.index[at][fmt.Sprint(value)]
 	}
+
 	// Iterate over the shortest position list and binary-search the others, so that a namespace
 	// with thousands of objects is hardly slower than a small one.
 	shortest := slices.MinFunc(positionLists, func(a, b []int) int { return len(a) - len(b) })
@@ -199,6 +210,7 @@ func (r *renderState) addresses(name string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	out := []string{}
 	number := 0
 	for line := range strings.Lines(strings.TrimPrefix(text, "\ufeff")) { // some editors write a byte order mark
@@ -208,17 +220,20 @@ func (r *renderState) addresses(name string) ([]string, error) {
 		if line = strings.TrimSpace(line); line == "" {
 			continue
 		}
+
 		network, prefixErr := netip.ParsePrefix(line)
 		address, addressErr := netip.ParseAddr(line)
 		isAddress := addressErr == nil && address.Zone() == ""
 		if prefixErr != nil && !isAddress {
 			return nil, fmt.Errorf("httpResource %q: line %d: expected an IP address or a CIDR such as 192.0.2.0/24", name, number)
 		}
+
 		// A single address passes this check: network is then invalid, so it contains nothing and Bits returns -1.
 		coversIPv4 := network.Bits() <= ipv4Mapped.Bits() && network.Contains(ipv4Mapped.Addr())
 		if network.Bits() == 0 || coversIPv4 {
 			return nil, fmt.Errorf("httpResource %q: line %d: the network matches all addresses or all IPv4 addresses; use a narrower one", name, number)
 		}
+
 		out = append(out, line)
 	}
 	return out, nil
@@ -247,6 +262,7 @@ func parseResources(resources map[string]v1alpha1.WatchedResource) (map[string][
 		if strings.Contains(r.Resources, "/") {
 			return nil, templateInvalid("", "watched resource %q: subresource %q cannot be watched", name, r.Resources)
 		}
+
 		var err error
 		paths[name], err = parseIndexPaths(name, r.IndexBy)
 		if err != nil {

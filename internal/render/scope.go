@@ -71,14 +71,17 @@ func (f *ChangeFilter) Apply(newest Snapshot, accepted []*unstructured.Unstructu
 	if f.scope == nil {
 		return newest
 	}
+
 	for role := range RoleOther {
 		f.Extend(role, newest, accepted)
 	}
+
 	out := maps.Clone(newest)
 	dueAt := f.dueAt
 	if dueAt.IsZero() {
 		dueAt = now.Add(unreferencedDelay)
 	}
+
 	f.dueAt = time.Time{}
 	for name, previous := range f.previous {
 		removed, added := sliceutil.Diff(previous.Objects, newest[name].Objects)
@@ -92,6 +95,7 @@ func (f *ChangeFilter) Apply(newest Snapshot, accepted []*unstructured.Unstructu
 			f.dueAt = dueAt
 		}
 	}
+
 	f.previous = out
 	return out
 }
@@ -224,6 +228,7 @@ func (f *ChangeFilter) Includes(g Group) bool {
 	if f.scope == nil {
 		return true
 	}
+
 	switch g.kind {
 	case model.KindIngress:
 		return f.scope.HasClass(g.class)

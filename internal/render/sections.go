@@ -123,6 +123,7 @@ func (t *sectionBuilder) addBackend(b *backendSection) error {
 	if err := b.complete(cmp.Or(b.from, t.inherited)); err != nil {
 		return err
 	}
+
 	t.text.WriteString(b.text)
 	t.sections = append(t.sections, plan.Section{
 		Kind:       plan.SectionBackend,
@@ -166,8 +167,10 @@ func (t *sectionBuilder) addText(text []byte, openBackend string) error {
 		} else if defaults != nil {
 			defaults.read(words)
 		}
+
 		offset += len(line)
 	}
+
 	t.addCoreOrProfile(profile, text[start:offset])
 	return nil
 }
@@ -211,6 +214,7 @@ func (r *renderState) assembleSections(text []byte) (*sectionBuilder, error) {
 	if err := r.resolveServices(); err != nil {
 		return nil, err
 	}
+
 	builder := &sectionBuilder{
 		profiles: map[string]plan.Profile{},
 		defaults: map[string]*balancing{},
@@ -227,10 +231,12 @@ func (r *renderState) assembleSections(text []byte) (*sectionBuilder, error) {
 		if name == "" {
 			continue
 		}
+
 		b := unprinted[name]
 		if b == nil {
 			return nil, templateInvalid(configTemplate, "backend %q is printed twice", name)
 		}
+
 		delete(unprinted, name)
 		if err := builder.addText(text[textStart:lineStart], previousBackend); err != nil {
 			return nil, err
@@ -238,9 +244,11 @@ func (r *renderState) assembleSections(text []byte) (*sectionBuilder, error) {
 		if err := builder.addBackend(b); err != nil {
 			return nil, err
 		}
+
 		textStart = at
 		previousBackend = name
 	}
+
 	if err := builder.addText(text[textStart:], previousBackend); err != nil {
 		return nil, err
 	}

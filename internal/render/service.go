@@ -55,6 +55,7 @@ func (b *balancing) read(words []string) {
 	if len(words) < 2 {
 		return
 	}
+
 	switch words[0] {
 	case "balance":
 		b.balance = words[1]
@@ -109,12 +110,14 @@ func (s ServiceBackends) answers(lookup func(endpoints.Key) endpoints.Answer) []
 	for at, b := range s {
 		positions[b.Key.Namespace] = append(positions[b.Key.Namespace], at)
 	}
+
 	answers := make([]endpoints.Answer, len(s))
 	for _, group := range positions {
 		unlimited := make([]endpoints.Answer, len(group))
 		for i, at := range group {
 			unlimited[i] = lookup(s[at].Key)
 		}
+
 		for i, answer := range endpoints.Limit(unlimited, s[group[0]].Limit) {
 			answers[group[i]] = answer
 		}
@@ -128,11 +131,13 @@ func (s ServiceBackends) Omitted(lookup func(endpoints.Key) endpoints.Answer) (c
 		if answer.Omitted == 0 {
 			continue
 		}
+
 		b := s[at]
 		cause := fmt.Sprintf("namespace %s exceeds its limit of %d endpoints; run fewer pods, or ask the operator to raise spec.ingress.limits.namespaces", b.Key.Namespace, b.Limit)
 		if answer.Len() == endpoints.MaxAddresses {
 			cause = fmt.Sprintf("a Service port may have %d endpoints; run fewer pods", endpoints.MaxAddresses)
 		}
+
 		count += answer.Omitted
 		problems = append(problems, model.Problem{
 			Object: b.Subject, Reason: model.ReasonEndpointsLimited,
@@ -160,10 +165,12 @@ func (r *renderState) resolveServices() error {
 			})
 		}
 	}
+
 	slices.SortFunc(r.services, func(a, b ServiceBackend) int { return cmp.Compare(a.Name, b.Name) })
 	if r.spec.Recovery.Strict && len(r.services) > 0 {
 		return r.expandServices()
 	}
+
 	for _, s := range r.services {
 		b := r.backends[s.Name]
 		reference := endpoints.Reference{

@@ -119,17 +119,21 @@ func (s Snapshot) Diff(older Snapshot) []ObjectChange {
 		for _, o := range removed {
 			before[KeyOf(resource, o)] = o
 		}
+
 		for _, o := range added {
 			key := KeyOf(resource, o)
 			if old := before[key]; !SameRevision(old, o) {
 				out = append(out, ObjectChange{Key: key, Old: old, New: o})
 			}
+
 			delete(before, key)
 		}
+
 		for key, old := range before {
 			out = append(out, ObjectChange{Key: key, Old: old})
 		}
 	}
+
 	slices.SortFunc(out, func(a, b ObjectChange) int { return a.Key.Compare(b.Key) })
 	return out
 }
@@ -146,11 +150,13 @@ func (s Snapshot) With(revisions map[ObjectKey]*unstructured.Unstructured) Snaps
 	for key := range revisions {
 		touched.Insert(key.Resource)
 	}
+
 	for resource := range touched {
 		kind, watched := s[resource]
 		if !watched {
 			continue
 		}
+
 		objects := make([]*unstructured.Unstructured, 0, len(kind.Objects))
 		held := slices.Clone(kind.Held)
 		for _, o := range kind.Objects {
@@ -160,10 +166,12 @@ func (s Snapshot) With(revisions map[ObjectKey]*unstructured.Unstructured) Snaps
 				held = append(held, o)
 			}
 		}
+
 		kind.Objects = objects
 		kind.Held = held
 		out[resource] = kind
 	}
+
 	for key, o := range revisions {
 		if kind, watched := out[key.Resource]; watched && o != nil {
 			kind.Objects = append(kind.Objects, o)

@@ -89,6 +89,7 @@ func (r *renderState) include(name string, data ...any) (string, error) {
 	if len(data) > 1 {
 		return "", fmt.Errorf("include takes one value, got %d", len(data))
 	}
+
 	var value any
 	if len(data) == 1 {
 		value = data[0]
@@ -96,6 +97,7 @@ func (r *renderState) include(name string, data ...any) (string, error) {
 	if _, err := r.descend(); err != nil {
 		return "", err
 	}
+
 	defer r.ascend()
 	callerLastRead := r.lastRead
 	r.lastRead = ObjectRef{}
@@ -133,6 +135,7 @@ func (r *renderState) renderShared(name string) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	value, err := fromJSON(text)
 	if err != nil {
 		return nil, fmt.Errorf("snippet %q did not render valid JSON: %w", name, err)

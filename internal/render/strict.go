@@ -31,6 +31,7 @@ func EndpointWatches(spec *v1alpha1.HAProxyTemplateConfigSpec) map[string]v1alph
 	if !spec.Recovery.Strict {
 		return nil
 	}
+
 	watches := map[string]v1alpha1.WatchedResource{}
 	for name, r := range spec.WatchedResources {
 		covers := func(own v1alpha1.WatchedResource) bool {
@@ -53,10 +54,12 @@ func (r *renderState) expandServices() error {
 	if !slices.ContainsFunc(slices.Collect(maps.Values(r.spec.WatchedResources)), watchesServices) {
 		return templateInvalid(configTemplate, "a backend names a Service, which strict mode reads from the watched objects; add services to watchedResources")
 	}
+
 	kinds, err := r.convert(r.snapshot)
 	if err != nil {
 		return err
 	}
+
 	services := map[model.Object]*corev1.Service{}
 	endpointSlices := map[model.Object][]*discoveryv1.EndpointSlice{}
 	for _, kind := range kinds {
@@ -70,6 +73,7 @@ func (r *renderState) expandServices() error {
 			}
 		}
 	}
+
 	answers := r.services.answers(func(key endpoints.Key) endpoints.Answer {
 		return addresses.Resolve(key, services[serviceOf(key)], endpointSlices[serviceOf(key)], r.options.Reserved)
 	})
@@ -93,8 +97,10 @@ func serversOf(answer endpoints.Answer, hasDefaultServer bool) (servers []plan.S
 		} else if hasDefaultServer {
 			server.Weight = new(int64(1))
 		}
+
 		servers = append(servers, server)
 	}
+
 	if answer.NoneReady {
 		// Add a marker that gets no requests. HAProxy's rules can test for it, and prefer another backend.
 		at := endpoints.NoneReadyAddress

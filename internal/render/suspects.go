@@ -41,6 +41,7 @@ func (r *renderState) currentObjects() []ObjectRef {
 			break
 		}
 	}
+
 	if r.lastRead != (ObjectRef{}) && !slices.Contains(out, r.lastRead) {
 		out = append(out, r.lastRead)
 	}
@@ -71,6 +72,7 @@ func textAndNameAt(output *checkpoint.Output, file string, line int) (text, gene
 		text = lineOf(string(output.Configuration), line)
 		generatedName = sectionNameAt(output, line)
 	}
+
 	for _, a := range output.Artifacts {
 		if a.RuntimePath != file {
 			continue
@@ -128,6 +130,7 @@ func (s Snapshot) likelySources(text string) []ObjectRef {
 			lengths[ref] = max(lengths[ref], index.matchedBytes(appendStrings(secretValues(o), o.Object), found))
 		}
 	}
+
 	for name, document := range s.Documents() {
 		ref := ObjectRef{Kind: KindDocument, Name: name}
 		for line := range strings.Lines(document) {
@@ -136,11 +139,13 @@ func (s Snapshot) likelySources(text string) []ObjectRef {
 			}
 		}
 	}
+
 	// Keep the inputs with the highest count. Starting at 1 drops those without any match.
 	most := 1
 	for _, length := range lengths {
 		most = max(most, length)
 	}
+
 	maps.DeleteFunc(lengths, func(_ ObjectRef, length int) bool { return length < most })
 	return slices.SortedFunc(maps.Keys(lengths), func(a, b ObjectRef) int { return strings.Compare(a.String(), b.String()) })
 }
@@ -192,6 +197,7 @@ func (p *substringIndex) matchedBytes(others []string, found []bool) (length int
 	for _, other := range others {
 		p.markMatches(other, found)
 	}
+
 	// Each match covers minMatchBytes from its offset. Bytes in overlapping matches count once.
 	end := 0
 	for at := range found {

@@ -27,9 +27,11 @@ func (r *Renderer) convert(s Snapshot) (kinds []*typedKind, err error) {
 		if err != nil {
 			return nil, err
 		}
+
 		converted[name] = kind
 		kinds = append(kinds, kind)
 	}
+
 	r.typedObjects = converted
 	return kinds, nil
 }
@@ -50,6 +52,7 @@ func convertKind(kind Kind, previous *typedKind) (*typedKind, error) {
 	if kind.equal(previous.source) {
 		return previous, nil
 	}
+
 	all := slices.Concat(kind.Objects, kind.Waiting, kind.Held)
 	values := make([]any, len(all))
 	byObject := make(map[*unstructured.Unstructured]any, len(all))
@@ -66,9 +69,11 @@ func convertKind(kind Kind, previous *typedKind) (*typedKind, error) {
 				continue // a malformed object that is waiting or held must not fail the render
 			}
 		}
+
 		values[i] = value
 		byObject[o] = value
 	}
+
 	// values has the same order as all: rendered, waiting, held.
 	pending := values[len(kind.Objects):]
 	return &typedKind{
@@ -130,6 +135,7 @@ func ToTyped(o *unstructured.Unstructured) (any, error) {
 	default:
 		return nil, nil
 	}
+
 	err := runtime.DefaultUnstructuredConverter.FromUnstructured(o.Object, out)
 	if secret, ok := out.(*corev1.Secret); ok && err == nil {
 		return secrets.Parse(secret), nil

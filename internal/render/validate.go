@@ -52,6 +52,7 @@ func (r *Renderer) validateConfiguration(text []byte) *Error {
 			if words := syntax.Fields(line); len(words) != 2 || words[1] != "config" {
 				return renderFailed(strings.TrimSpace(line), "the only supported value is 'default-path config'")
 			}
+
 			defaultPath = true
 		}
 		if section == "global" && slices.Contains(processDirectives, directive) {
@@ -77,6 +78,7 @@ func (r *Renderer) validateDirective(directive, line string) *Error {
 	if !strings.ContainsAny(line, "/$(") {
 		return nil // fast path: the line has no path and no environment variable
 	}
+
 	var names []string
 	code := syntax.Scan(line, func(text string) (string, int) {
 		names = append(names, envVarName.FindString(strings.TrimPrefix(text[1:], "{")))
@@ -87,14 +89,17 @@ func (r *Renderer) validateDirective(directive, line string) *Error {
 			names = append(names, found[1])
 		}
 	}
+
 	for _, name := range names {
 		if !slices.Contains(AllowedEnvVars, name) && !slices.Contains(builtInEnvVars, name) {
 			return renderFailed(name, "this environment variable is not allowed; use one of %s", strings.Join(AllowedEnvVars, ", "))
 		}
 	}
+
 	if !strings.Contains(code, "/") {
 		return nil
 	}
+
 	for _, found := range absolutePath.FindAllStringSubmatch(code, -1) {
 		if r.isManaged(found[1]) {
 			return renderFailed(found[1], "use mapPath, filePath or certPath instead of an absolute path to a managed file")
@@ -129,6 +134,7 @@ func validateFile(path string, family checkpoint.Family, content, configuration 
 		// quoted in an error.
 		return nil
 	}
+
 	isMap := family == checkpoint.Map
 	isLineBased := sync.OnceValue(func() bool { // true for maps, and for files used with -f or crt-list
 		return isMap || regexp.MustCompile(`\s(?:-f|crt-list)\s+["']?`+regexp.QuoteMeta(path)+`["'\s]`).Match(configuration)
@@ -152,6 +158,7 @@ func validateLines(name string, text []byte, check func(line string) *Error) *Er
 	if !utf8.Valid(text) {
 		return &Error{Reason: ReasonRenderFailed, Template: name, Err: errors.New("the output is not valid UTF-8, so it cannot be stored")}
 	}
+
 	number := 0
 	for line := range strings.SplitSeq(string(text), "\n") {
 		number++

@@ -20,6 +20,7 @@ func (d *Decider) refuseBreakage(in *Input, changed []changedMember) (refused []
 			others = append(others, decl)
 			continue
 		}
+
 		refused = append(refused, Refusal{
 			Outcome: model.Outcome{From: decl.Origin, State: model.Closed, Problems: []model.Problem{*problem}},
 		})

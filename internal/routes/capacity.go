@@ -61,6 +61,7 @@ func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []
 	if len(refused) == 0 {
 		refused = append(a.addSecrets(in.Secrets), a.addMembers(changed)...)
 	}
+
 	refused = append(refused, breaking...)
 
 	if len(refused) > 0 {
@@ -174,6 +175,7 @@ func (d *Decider) outgrownNamespaces(members []changedMember, servedRoutes map[m
 			byNamespace[m.Namespace] = paths
 		}
 	}
+
 	outgrown := sets.New[string]()
 	for namespace, paths := range byNamespace {
 		if limit := int(d.Options.LimitsOf(namespace).Routes); paths.served <= limit && limit < paths.declared {
@@ -210,6 +212,7 @@ func (a *admission) addMembers(changed []changedMember) (refused []Refusal) {
 	slices.SortFunc(changed, func(x, y changedMember) int {
 		return cmp.Or(cmp.Compare(a.priorityOf(x), a.priorityOf(y)), parse.ByAge(x.Declaration, y.Declaration))
 	})
+
 	// An Ingress without served routes may still provide a served certificate, if it has only spec.tls. The Ingresses with
 	// served routes come earlier in the order, and remove their TLS names from namesWithoutSource. A later Ingress that lists a
 	// remaining name may be its only source, and so is not expendable.

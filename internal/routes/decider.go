@@ -223,6 +223,7 @@ func (d *Decider) cached(source any, fingerprint string, declare func() *parse.D
 		r = &revision{Declaration: declare(), fingerprint: fingerprint}
 		d.parsed[source] = r
 	}
+
 	r.lastUse = d.decisions
 	return r.Declaration
 }

@@ -27,6 +27,7 @@ func (r *Result) MissingEntries(namespace string) map[string][]string {
 		if namespace != "" && m.Namespace != namespace {
 			continue
 		}
+
 		for c := range m.Drafts {
 			isRefused := !c.Site.IsZero() && !r.objects.Hosts.MayUse(m.Namespace, c.Site)
 			addIf(isRefused && c.Site == model.AnySite, "tenants.hostlessNamespaces", m.Namespace)
@@ -46,6 +47,7 @@ func (r *Result) MissingEntries(namespace string) map[string][]string {
 			addIf(a.Passwords.Name != "" &&
 				!options.MayUsePasswords(m.Namespace, a.Passwords), "tenants.sharedAuthSecrets", a.Passwords.Namespace+"/"+a.Passwords.Name)
 		}
+
 		for _, entry := range resolve.MissingAuthURLs(r.objects, m) {
 			addIf(true, "tenants.authURLs", entry)
 		}
@@ -87,6 +89,7 @@ func Dependencies(ingresses []*networkingv1.Ingress, options *parse.Options) []D
 			out = append(out, Dependency{Object: service, Port: a.URL.Backend(service).Port})
 		}
 	}
+
 	for _, source := range ingresses {
 		out = append(out, DependenciesOf(parse.NewIngress(source, options), options)...)
 	}
@@ -114,6 +117,7 @@ func DependenciesOf(decl *parse.Declaration, options *parse.Options) (out []Depe
 		for _, name := range entry.Names {
 			d.Hosts = append(d.Hosts, name.Host)
 		}
+
 		out = append(out, d)
 	}
 

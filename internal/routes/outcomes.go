@@ -70,12 +70,14 @@ func appendDeclared(
 		if len(secret.Problems) > 0 {
 			out = append(out, secret)
 		}
+
 		for _, name := range entry.Names {
 			outcome := problems.Take(name.From, secret.State)
 			// A name on another namespace's host counts as taken only if a problem was reported for that name.
 			if len(outcome.Problems) > 0 && ownedByOtherNamespace(model.HostSite(name.Host)) {
 				outcome.State = model.Taken
 			}
+
 			out = append(out, outcome)
 		}
 	}
@@ -93,6 +95,7 @@ func canaryOutcomes(paths []resolve.CanaryPath, problems model.Problems) (out []
 			problems.Report(c.From, model.ReasonCanaryIgnored, "host %s, path %s: the path of the main Ingress is closed; see its events",
 				c.Site, model.Quote(c.Path.Declared))
 		}
+
 		out = append(out, draftOutcome(c.Draft, state, problems))
 	}
 	return out

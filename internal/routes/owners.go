@@ -21,6 +21,7 @@ func OwnersOf(o *checkpoint.Output) model.Owners {
 	if o == nil {
 		return model.Owners{}
 	}
+
 	for _, a := range o.Artifacts {
 		if a.RuntimePath != plan.OutcomesPath {
 			continue
@@ -29,6 +30,7 @@ func OwnersOf(o *checkpoint.Output) model.Owners {
 			return owners
 		}
 	}
+
 	routeMaps := rows.Maps{}
 	for _, a := range o.Artifacts {
 		if rows.IsLibraryMap(a.RuntimePath) {
@@ -51,6 +53,7 @@ func encodeOwners(owners model.Owners) map[string][]string {
 		key := owner.Encode()
 		stored[key] = append(stored[key], host)
 	}
+
 	for address := range owners.Addresses {
 		stored[addressesKey] = append(stored[addressesKey], addressPrefix+address)
 	}
@@ -103,6 +106,7 @@ func ownersOfRoutes(routeMaps rows.Maps) map[string]model.Owner {
 				namespaces.Insert(route.Namespace)
 			}
 		}
+
 		// A guest is a namespace with routes on a shared host that it does not own. Package protect closes the ACME
 		// directory if a guest's route would serve it, so the only namespace here need not be the owner.
 		hasGuest := rows.ReadRoute(site.Prefixes[urlpath.ACME+"/"]).Backend == rows.ClosedBackend

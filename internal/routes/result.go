@@ -128,10 +128,12 @@ func (d *Decider) newReport(
 	for _, m := range objects.Members {
 		hasHost[m.Object] = m.HasHost
 	}
+
 	// A canary Ingress counts as having a host if one of its paths is paired with a route of a main Ingress.
 	for _, c := range canaries {
 		hasHost[c.From.Object] = hasHost[c.From.Object] || len(c.Main) > 0
 	}
+
 	for _, decl := range rendered {
 		if decl.Kind == model.KindIngress {
 			r.Served = append(r.Served, decl.AsIngress)
@@ -139,11 +141,13 @@ func (d *Decider) newReport(
 			r.OtherKinds = append(r.OtherKinds, gateway.MetadataOf(decl))
 		}
 	}
+
 	for _, ingress := range slices.Concat(in.Ingresses, in.Held.Ingresses) {
 		if name := parse.ObjectOf(ingress); !hasHost[name] && parse.HasClass(ingress, d.Options.Classes(), in.Classes) {
 			r.Unserved = append(r.Unserved, ingress)
 		}
 	}
+
 	// An Ingress with a held edit can be in both lists, so remove duplicates.
 	slices.SortStableFunc(r.Unserved, parse.IngressesByAge)
 	r.Unserved = slices.CompactFunc(r.Unserved, func(a, b *networkingv1.Ingress) bool { return parse.IngressesByAge(a, b) == 0 })
@@ -159,16 +163,19 @@ func (d *Decider) addresses(
 	if name.Name == "" || len(d.Options.Publish.Addresses) > 0 {
 		return addressesOf(d.Options.Publish.Addresses), nil
 	}
+
 	found := slices.IndexFunc(services, func(s *corev1.Service) bool { return s.Name == name.Name && s.Namespace == name.Namespace })
 	if found < 0 {
 		problems.Report(model.Origin{Object: name}, model.ReasonServiceNotFound,
 			"the published %s does not exist, so Ingresses get no address; create it", name)
 		return nil, nil
 	}
+
 	service := services[found]
 	for _, at := range service.Status.LoadBalancer.Ingress {
 		out = append(out, networkingv1.IngressLoadBalancerIngress{IP: at.IP, Hostname: at.Hostname})
 	}
+
 	out = append(out, addressesOf(service.Spec.ExternalIPs)...)
 	isHeadless := slices.Contains(service.Spec.ClusterIPs, corev1.ClusterIPNone)
 	if len(out) > 0 || isHeadless || service.Spec.Type == corev1.ServiceTypeLoadBalancer {
@@ -191,6 +198,7 @@ func (r *Result) NeedsRules() (model.Object, bool) {
 		if splits := route.Action.Splits; len(splits) > 0 {
 			return splits[0].From.Object, true
 		}
+
 		needsGuard := route.Access.Guard != nil && !route.Access.Guard.Optional
 		if route.Path.Kind == model.Expression || rows.HasSettings(route) || needsGuard {
 			return route.From.Object, true
@@ -208,11 +216,13 @@ func (r *Result) Origins(word string) (out []model.Object) {
 			out = append(out, route.From.Object)
 		}
 	}
+
 	for i := range r.Backends {
 		if r.Backends[i].Name == word && r.Backends[i].Service.Name != "" {
 			out = append(out, r.Backends[i].Service)
 		}
 	}
+
 	for i := range r.Certificates {
 		if r.Certificates[i].File == word {
 			out = append(out, r.Certificates[i].Secret)

@@ -68,9 +68,11 @@ func (s *Scope) addIngress(i *networkingv1.Ingress) {
 	for _, name := range slices.Concat(annotated, tls) {
 		s.reference(model.Object{Kind: "Secret", Namespace: i.Namespace, Name: name})
 	}
+
 	for _, name := range parse.ServiceNames(i) {
 		s.reference(model.Object{Kind: "Service", Namespace: i.Namespace, Name: name})
 	}
+
 	if u := parse.AuthURLOf(i); u != nil {
 		if service, ok := u.Service(i.Namespace, s.options); ok {
 			s.reference(service)

@@ -89,6 +89,7 @@ func EncodeOutcomes(r *Result, template StoredTemplate) []byte {
 		for _, split := range route.Action.Splits {
 			isCanaryPath[split.From] = split.Selector != nil
 		}
+
 		hasRows[route.From.Object] = true
 		if !route.Path.Shadow {
 			winners[route.Key()] = route
@@ -104,6 +105,7 @@ func EncodeOutcomes(r *Result, template StoredTemplate) []byte {
 	if r.HasTableScans() {
 		header.MinReaderVersion = readerVersion
 	}
+
 	out, _ := json.Marshal(header) // these types always encode
 	out = append(slices.Grow(out, 100*len(r.rendered)), '\n')
 	for _, decl := range r.rendered {
@@ -120,8 +122,10 @@ func EncodeOutcomes(r *Result, template StoredTemplate) []byte {
 				d.Unserved = append(d.Unserved, model.Key{Site: c.Site, Kind: c.Path.Kind, Value: c.Path.Value})
 			}
 		}
+
 		out = appendLine(out, decl, decl.Digest, details[decl.Object])
 	}
+
 	for _, m := range r.objects.Members {
 		if !m.Served && hasRows[m.Object] {
 			out = appendLine(out, m.Declaration, "", &StoredObject{Closed: true})
@@ -145,12 +149,14 @@ func (r *Result) markDiffering(details map[model.Object]*StoredObject) {
 			detailsOf(details, o.From.Object).Closed = true
 		}
 	}
+
 	for _, o := range r.Fleet.Outcomes {
 		reachesService := o.IsPath && (o.State == model.Served || o.State == model.Differs)
 		if d := details[o.From.Object]; d != nil && reachesService {
 			d.Closed = false
 		}
 	}
+
 	for route := range r.Fleet.Routes {
 		redirects := route.Action.Kind == model.Redirect && route.Action.Location != nil
 		if d := details[route.From.Object]; d != nil && (redirects || route.Action.Kind == model.Respond) {
@@ -178,6 +184,7 @@ func (r *Result) storedProblems() map[model.Object]*StoredObject {
 	for _, p := range r.Problems {
 		spent[p.Namespace] = 0
 	}
+
 	details := map[model.Object]*StoredObject{}
 	worstFirst := slices.SortedStableFunc(slices.Values(r.Problems), func(a, b model.Problem) int {
 		return cmp.Compare(b.Effect, a.Effect)
@@ -210,6 +217,7 @@ func DecodeOutcomes(text string) (template StoredTemplate, all []StoredObject, _
 	if strings.Count(rest, "\n") > maxStoredLines || items > maxObjects || json.Unmarshal([]byte(header), &template) != nil {
 		return template, nil, errors.New("the outcomes are malformed or too large")
 	}
+
 	for line := range strings.Lines(rest) {
 		var i StoredObject
 		fields := strings.SplitN(strings.TrimSuffix(line, "\n"), " ", requiredFields+1)
@@ -217,10 +225,12 @@ func DecodeOutcomes(text string) (template StoredTemplate, all []StoredObject, _
 		if len(fields) > requiredFields {
 			details = fields[requiredFields]
 		}
+
 		items += countSeparators(details)
 		if len(fields) < requiredFields || items > maxObjects || json.Unmarshal([]byte(details), &i) != nil {
 			return template, nil, fmt.Errorf("line %d of the outcomes is malformed or too large", len(all)+2)
 		}
+
 		// A time that is not a number becomes 1970, so readers treat the object as one of an earlier, deleted namespace.
 		created, _ := strconv.ParseUint(fields[4], 10, createdBits)
 		i.Object = model.ParseRowName(fields[0], fields[1])

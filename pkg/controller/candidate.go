@@ -63,17 +63,20 @@ func (c *Controller) runElections(ctx context.Context) error {
 			case <-ctx.Done():
 			case <-c.replica.Templates.Changed:
 			}
+
 			continue
 		}
 		if err := c.checkLeaseHolder(ctx, template); err != nil {
 			return err
 		}
+
 		c.replica.Health.Started()
 		if delay := c.electionDelay(previous, template); delay > 0 {
 			if backoff.Sleep(ctx, delay) != nil {
 				break
 			}
 		}
+
 		writer := status.NewTemplateWriter(status.TemplateConfig{
 			Client:   c.replica.TemplateClient,
 			Template: template,
@@ -83,6 +86,7 @@ func (c *Controller) runElections(ctx context.Context) error {
 		if err := cand.run(ctx); err != nil {
 			return err
 		}
+
 		previous = cand
 	}
 	return nil
@@ -119,6 +123,7 @@ func (cand *candidate) run(ctx context.Context) error {
 			case <-c.replica.Templates.Changed:
 			}
 		}
+
 		klog.FromContext(ctx).Info("Restarting leader election because the template was replaced or its pin or settings changed")
 	})
 	settings := election.SettingsFor(cand.template, c.replica.Identity)
@@ -141,10 +146,12 @@ func (cand *candidate) reportStartFailure(cause error) {
 		condition = status.NewCondition(condition.Type, false, reasonNoLeader, textutil.Truncate(text, status.MaxMessageBytes))
 		condition.ObservedGeneration = cand.template.Generation
 	}
+
 	cand.controller.replica.Health.Set(health.ComponentElection, text)
 	if text == cand.startFailure {
 		return
 	}
+
 	cand.startFailure = text
 	cand.status.Set(condition)
 	if text != "" {

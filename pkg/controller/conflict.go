@@ -38,6 +38,7 @@ func (c *Controller) allowExistingFleet(ctx context.Context, err error) error {
 	if !refused {
 		return err
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, preflightInterval)
 	defer cancel()
 	lease, readErr := c.replica.Kubernetes.CoordinationV1().Leases(c.options.Namespace).Get(ctx,
@@ -45,6 +46,7 @@ func (c *Controller) allowExistingFleet(ctx context.Context, err error) error {
 	if readErr != nil || !election.IsIdentity(convert.RetainedLease(lease).Intent.Value.Holder) {
 		return err
 	}
+
 	klog.FromContext(ctx).Info("Starting despite a conflict with HAPTIC, because Holdfast already manages this fleet", "conflict", refusal.Found)
 	return nil
 }
@@ -67,11 +69,13 @@ func (m *conflictMonitor) run(ctx context.Context) {
 		if err := m.checkCRDs(ctx); err != nil {
 			klog.FromContext(ctx).V(2).Info("Could not verify that the CRDs are Holdfast's", "err", err)
 		}
+
 		conflict := m.crds
 		pods, _ := m.controller.replica.Pods.Lister.List(labels.Everything()) // listing an informer's cache cannot fail
 		if found, ok := errors.AsType[*RefusalError](checkNoHAPTICController(pods)); ok {
 			conflict = found
 		}
+
 		m.report(ctx, conflict)
 	}, conflictInterval)
 }
@@ -95,19 +99,23 @@ func (m *conflictMonitor) checkCRDs(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("reading the OpenAPI index: %w", err)
 	}
+
 	url := index.Paths["apis/"+v1alpha1.SchemeGroupVersion.String()].URL
 	if url == m.schemaURL {
 		return nil
 	}
+
 	served, err := c.discoverResources(ctx)
 	if err != nil {
 		return err
 	}
+
 	err = c.verifyCRDs(ctx, served)
 	refusal, refused := errors.AsType[*RefusalError](err)
 	if err != nil && !refused {
 		return err
 	}
+
 	m.schemaURL = url
 	m.crds = refusal
 	return nil
@@ -121,10 +129,12 @@ func (m *conflictMonitor) report(ctx context.Context, conflict *RefusalError) {
 			"Remove HAPTIC and apply Holdfast's CRDs again (docs/troubleshooting/controllers.md)."
 		condition = status.NewCondition(condition.Type, false, reasonHAPTICInstalled, textutil.Truncate(message, status.MaxMessageBytes))
 	}
+
 	m.reporter.Status.Set(condition)
 	if conflict != nil && condition.Message != m.reported {
 		klog.FromContext(ctx).Error(errors.New(conflict.Found), "HAPTIC was installed after Holdfast")
 		m.reporter.Event(corev1.EventTypeWarning, reasonHAPTICInstalled, condition.Message)
 	}
+
 	m.reported = condition.Message
 }

@@ -103,6 +103,7 @@ func (o *Options) Validate() error {
 	if _, _, err := net.SplitHostPort(o.HealthAddress); err != nil {
 		problems = append(problems, fmt.Errorf("--health-address: %w", err))
 	}
+
 	for _, namespace := range o.EndpointNamespaces {
 		if len(validation.IsDNS1123Label(namespace)) > 0 {
 			problems = append(problems, fmt.Errorf("--endpoint-namespaces: %q is not the name of a namespace; omit the flag to watch all", namespace))
@@ -146,19 +147,23 @@ func New(ctx context.Context, options Options, registry *prometheus.Registry) (*
 	if err := options.Validate(); err != nil {
 		return nil, err
 	}
+
 	config, err := kubeconfig.Load(options.Kubeconfig)
 	if err != nil {
 		return nil, fmt.Errorf("loading kubeconfig: %w", err)
 	}
+
 	// Rely on API Priority and Fairness. A client-side rate limit would make an intent write wait
 	// behind the files of the last checkpoint.
 	config.QPS = -1
+
 	// Compressing large responses costs CPU time on both sides, and the controller runs in the cluster.
 	config.DisableCompression = true
 	agents, err := client.New(options.AgentCertDir)
 	if err != nil {
 		return nil, err
 	}
+
 	agents.RegisterMetrics(registry)
 	checks := check.New(options.HAProxy, options.CheckDir)
 	checks.AllowUnsafe = options.AllowUnsafe
@@ -174,6 +179,7 @@ func Assemble(options Options, parts Parts, registry *prometheus.Registry) (*Con
 	if name == "" {
 		return nil, fmt.Errorf("--identity is empty and the host name is unavailable: %w", hostErr)
 	}
+
 	core, coreErr := kubernetes.NewForConfig(parts.Config)
 	haptic, hapticErr := versioned.NewForConfig(parts.Config)
 	dynamicClient, dynamicErr := dynamic.NewForConfig(parts.Config)
@@ -181,12 +187,14 @@ func Assemble(options Options, parts Parts, registry *prometheus.Registry) (*Con
 	if err := errors.Join(coreErr, hapticErr, dynamicErr, metadataErr); err != nil {
 		return nil, fmt.Errorf("creating API clients: %w", err)
 	}
+
 	electionRegistry := registry
 	holder := name
 	if options.RecoveryOnly {
 		holder += fencing.RecoveryHolderSuffix
 		electionRegistry = prometheus.NewRegistry() // not served, because alerts count controllers by these metrics
 	}
+
 	metrics := status.NewMetrics(registry)
 	builtIn := &leader.Library{Release: leader.ReleaseOf(release.Get()), Expand: library.Expand}
 	c := &Controller{
@@ -232,6 +240,7 @@ func (c *Controller) Run(ctx context.Context) error {
 func (c *Controller) Work(ctx context.Context) error {
 	logger := klog.LoggerWithValues(klog.FromContext(ctx), "template", klog.KRef(c.options.Namespace, c.options.Template))
 	ctx = klog.NewContext(ctx, logger)
+
 	// Watches and events must outlive the drain.
 	processCtx, end := context.WithCancel(context.WithoutCancel(ctx))
 	defer end()
@@ -265,6 +274,7 @@ func (c *Controller) serve(ctx, processCtx context.Context, background *sync.Wai
 	if err := c.startWatches(ctx, processCtx, background, podsSynced); err != nil || ctx.Err() != nil {
 		return err
 	}
+
 	pods, _ := c.replica.Pods.Lister.List(labels.Everything()) // listing an informer's cache cannot fail
 	if err := c.allowExistingFleet(ctx, checkNoHAPTICController(pods)); err != nil {
 		return err
@@ -272,6 +282,7 @@ func (c *Controller) serve(ctx, processCtx context.Context, background *sync.Wai
 	if c.options.RecoveryOnly {
 		return recoveryonly.Run(ctx, c.replica)
 	}
+
 	c.rendering.Inputs.Open(processCtx)
 	return c.runElections(ctx)
 }
@@ -294,6 +305,7 @@ func (c *Controller) startWatches(ctx, processCtx context.Context, background *s
 	if _, err := template.AddEventHandler(c.templateHandler(processCtx)); err != nil {
 		return err
 	}
+
 	background.Go(func() { template.RunWithContext(processCtx) })
 	c.replica.Health.Set(health.ComponentStart, "waiting for the template and pod caches to sync")
 	if !cache.WaitForCacheSync(ctx.Done(), template.HasSynced, podsSynced) && ctx.Err() == nil {
@@ -330,11 +342,13 @@ func (c *Controller) startSender(ctx context.Context, background *sync.WaitGroup
 	if err != nil {
 		return nil, err
 	}
+
 	background.Go(func() {
 		// Wait for kube-apiserver here, because the informer's own backoff would delay the start by up to a minute.
 		for ctx.Err() == nil && !c.canListPods(ctx) {
 			wakeup.Sleep(ctx, 2*time.Second, nil)
 		}
+
 		informer.RunWithContext(ctx)
 	})
 	background.Go(func() {
@@ -382,6 +396,7 @@ func (c *Controller) templateHandler(ctx context.Context) cache.ResourceEventHan
 			c.replica.Templates.Set(template)
 			return
 		}
+
 		// Start the watches first, so that the loop never sees a template without them.
 		c.rendering.Inputs.SetNewest(ctx, template)
 		c.replica.Templates.Set(template)

@@ -75,6 +75,7 @@ func (t *streamTargets) update(all []*corev1.Pod, selector labels.Selector) ([]s
 		if finished || pod.Status.PodIP == "" {
 			continue
 		}
+
 		switch {
 		case t.chosen.Has(pod.UID), selectsNothing && pod.Labels[fleetstatus.ProxyLabel] == fleetstatus.ProxyLabelValue:
 			reserved.AddPod(pod)

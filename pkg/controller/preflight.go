@@ -50,6 +50,7 @@ func (c *Controller) preflight(ctx context.Context) error {
 			if _, refused := errors.AsType[*RefusalError](err); err == nil || refused {
 				return true, err
 			}
+
 			schemaAttempts++
 			if schemaAttempts == maxSchemaAttempts || apierrors.IsForbidden(err) {
 				klog.FromContext(ctx).Info("Starting without verifying that the CRDs are Holdfast's", "err", err)
@@ -75,12 +76,14 @@ func (c *Controller) discoverResources(ctx context.Context) ([]metav1.APIResourc
 	if err != nil {
 		return nil, fmt.Errorf("discovering the resources of %s: %w", version, err)
 	}
+
 	var missing []string
 	for _, name := range requiredResources {
 		if !slices.ContainsFunc(list.APIResources, func(r metav1.APIResource) bool { return r.Name == name }) {
 			missing = append(missing, name)
 		}
 	}
+
 	if len(missing) > 0 {
 		return nil, fmt.Errorf("CRDs of %s are not installed: %s", version, strings.Join(missing, ", "))
 	}
@@ -109,6 +112,7 @@ func (c *Controller) checkLeaseHolder(ctx context.Context, template *v1alpha1.HA
 	if settings.Standalone {
 		return nil
 	}
+
 	var first *coordinationv1.Lease
 	err := wait.PollUntilContextTimeout(ctx, settings.RetryPeriod, settings.LeaseDuration, true,
 		func(ctx context.Context) (done bool, err error) {
@@ -119,6 +123,7 @@ func (c *Controller) checkLeaseHolder(ctx context.Context, template *v1alpha1.HA
 					"err", err)
 				return true, nil
 			}
+
 			// HAPTIC uses its pod's name as its identity. A released Lease is free, which is how
 			// Holdfast takes over an installation.
 			if holder := ptr.Deref(lease.Spec.HolderIdentity, ""); holder == "" || election.IsIdentity(holder) {
@@ -187,11 +192,13 @@ func checkCRDSchemas(served []metav1.APIResource, document []byte) error {
 	if err := json.Unmarshal(document, &d); err != nil {
 		return fmt.Errorf("decoding the OpenAPI schemas of the CRDs: %w", err)
 	}
+
 	var missing, pruning []string
 	for _, resource := range served {
 		if strings.Contains(resource.Name, "/") { // a subresource
 			continue
 		}
+
 		name := resource.Name + "." + v1alpha1.GroupName
 		prunes, known := d.prunesLikeHAPTIC(resource.Kind)
 		switch {
@@ -201,6 +208,7 @@ func checkCRDSchemas(served []metav1.APIResource, document []byte) error {
 			pruning = append(pruning, name)
 		}
 	}
+
 	if len(pruning) > 0 {
 		slices.Sort(pruning)
 		return &RefusalError{
@@ -246,6 +254,7 @@ func checkNoHAPTICController(pods []*corev1.Pod) error {
 		if pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed || pod.Labels[labelComponent] != "controller" {
 			continue
 		}
+
 		label := ""
 		switch {
 		case strings.HasPrefix(pod.Labels[labelChart], hapticName+"-"):

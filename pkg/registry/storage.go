@@ -170,6 +170,7 @@ func (s *Storage[V, P]) Get(ctx context.Context, name string, opts *metav1.GetOp
 			return nil, err
 		}
 	}
+
 	found := s.cache.Get(genericapirequest.NamespaceValue(ctx), name)
 	if found == nil {
 		return nil, apierrors.NewNotFound(s.resource.GroupResource, name)
@@ -242,6 +243,7 @@ func (s *Storage[V, P]) checkAvailable(ctx context.Context) error {
 	if text := s.coverage.unlistedWarning(namespace); text != "" {
 		warning.AddWarning(ctx, "", text)
 	}
+
 	omitted, err := s.checkFresh(namespace)
 	if err != nil {
 		return err

@@ -41,10 +41,12 @@ func (r *Replica) syncEndpoints(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("reading the Endpoints: %w", err)
 	}
+
 	slice, err := r.Slices.Get(ctx, r.sliceName(), metav1.GetOptions{})
 	if err != nil {
 		return fmt.Errorf("reading the EndpointSlice: %w", err)
 	}
+
 	desired := desiredEndpoints(endpoints, slice)
 	if equality.Semantic.DeepEqual(endpoints, desired) {
 		return nil
@@ -73,6 +75,7 @@ func (r *Replica) createEndpoints(ctx context.Context) (*legacyEndpoints, error)
 // desiredEndpoints returns a copy of endpoints with the addresses and ports of slice.
 func desiredEndpoints(endpoints *legacyEndpoints, slice *discoveryv1.EndpointSlice) *legacyEndpoints {
 	desired := endpoints.DeepCopy()
+
 	// Without this label, Kubernetes would copy the Endpoints to a second EndpointSlice, which
 	// would keep a dead replica's address while kube-controller-manager is down.
 	metav1.SetMetaDataLabel(&desired.ObjectMeta, discoveryv1.LabelSkipMirror, "true")
@@ -82,6 +85,7 @@ func desiredEndpoints(endpoints *legacyEndpoints, slice *discoveryv1.EndpointSli
 			addresses = append(addresses, corev1.EndpointAddress{IP: address})
 		}
 	}
+
 	var ports []corev1.EndpointPort
 	for _, port := range slice.Ports {
 		ports = append(ports, corev1.EndpointPort{
@@ -90,6 +94,7 @@ func desiredEndpoints(endpoints *legacyEndpoints, slice *discoveryv1.EndpointSli
 			Protocol: corev1.ProtocolTCP,
 		})
 	}
+
 	desired.Subsets = nil
 	if len(addresses) > 0 {
 		desired.Subsets = []corev1.EndpointSubset{{Addresses: addresses, Ports: ports}} //nolint:staticcheck // see legacyEndpoints

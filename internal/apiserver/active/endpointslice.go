@@ -31,6 +31,7 @@ func (r *Replica) runSliceSync(ctx context.Context) {
 				utilruntime.HandleErrorWithContext(ctx, err, "Could not reconcile the EndpointSlice, will retry")
 			}
 		}
+
 		select {
 		case <-ctx.Done():
 		case <-r.wake:
@@ -77,10 +78,12 @@ func (r *Replica) claimSlice(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("reading the EndpointSlice: %w", err)
 	}
+
 	changed := r.desiredSlice(slice)
 	if equality.Semantic.DeepEqual(slice, changed) {
 		return nil
 	}
+
 	lease, err := r.readLease(ctx)
 	if err != nil || holder(lease) != r.lock.identity {
 		return err
@@ -96,6 +99,7 @@ func (r *Replica) claimSlice(ctx context.Context) error {
 	if _, err := r.Slices.Update(ctx, changed, metav1.UpdateOptions{}); err != nil {
 		return fmt.Errorf("updating the EndpointSlice: %w", err)
 	}
+
 	klog.FromContext(ctx).Info("Became the active replica", "address", r.Address, "endpointSlice", klog.KObj(slice))
 	return nil
 }
@@ -126,6 +130,7 @@ func (r *Replica) HandOver(ctx context.Context) {
 	case <-limited.Done():
 		return
 	}
+
 	if r.currentRole() == roleStandby {
 		return
 	}
@@ -133,6 +138,7 @@ func (r *Replica) HandOver(ctx context.Context) {
 		// A successor can still take over when the Lease expires, which is within HandOverLimit.
 		utilruntime.HandleErrorWithContext(ctx, err, "Releasing the Lease failed")
 	}
+
 	began := time.Now()
 	err := wait.PollUntilContextCancel(limited, pollInterval, true, func(ctx context.Context) (bool, error) {
 		pointsHere, err := r.slicePointsHere(ctx)
@@ -143,6 +149,7 @@ func (r *Replica) HandOver(ctx context.Context) {
 		time.Sleep(r.Lag)
 		return
 	}
+
 	klog.FromContext(ctx).Info("No replica took over within the handover limit", "limit", r.HandOverLimit)
 	if err := r.withdraw(ctx); err != nil {
 		utilruntime.HandleErrorWithContext(ctx, err, "Could not remove this replica from the EndpointSlice")
@@ -160,6 +167,7 @@ func (r *Replica) withdraw(ctx context.Context) error {
 	if !r.isTargetOf(slice) {
 		return nil
 	}
+
 	slice.Endpoints = nil
 	if _, err := r.Slices.Update(ctx, slice, metav1.UpdateOptions{}); err != nil {
 		return fmt.Errorf("clearing the EndpointSlice: %w", err)

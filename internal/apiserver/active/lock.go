@@ -120,6 +120,7 @@ func (l *lock) checkHandOver(ctx context.Context) error {
 	if l.leading || holder(l.lease) != "" {
 		return nil // a renewal, or the holder has failed
 	}
+
 	unverified := l.Verified()
 	if unverified == nil {
 		return nil
@@ -131,6 +132,7 @@ func (l *lock) checkHandOver(ctx context.Context) error {
 	if time.Since(l.releasedAt) >= l.HandOverLimit-leaseDuration {
 		return nil
 	}
+
 	slice, err := l.Slices.Get(ctx, l.sliceName(), metav1.GetOptions{})
 	noOtherReplica := err == nil && (len(slice.Endpoints) == 0 || l.isTargetOf(slice))
 	if apierrors.IsNotFound(err) || noOtherReplica {
@@ -146,6 +148,7 @@ func (l *lock) write(ctx context.Context, changed *coordinationv1.Lease, next re
 	if !l.leading {
 		versions = l.versionsForNewTerm(changed, time.Now())
 	}
+
 	changed.Spec = resourcelock.LeaderElectionRecordToLeaseSpec(&next)
 	l.owner.adopt(changed)
 	stamp := l.stampFor(versions)
@@ -154,6 +157,7 @@ func (l *lock) write(ctx context.Context, changed *coordinationv1.Lease, next re
 	if err != nil {
 		return fmt.Errorf("writing the Lease of the active replica: %w", err)
 	}
+
 	l.lease = stored
 	l.confirmed = time.Now()
 	l.versions = versions
@@ -198,6 +202,7 @@ func (l *lock) release(ctx context.Context) error {
 	if holder(lease) != l.identity || l.versions == nil {
 		return nil
 	}
+
 	changed := lease.DeepCopy()
 	changed.Spec.HolderIdentity = nil
 	setStamp(changed, l.stampFor(l.versions))

@@ -95,6 +95,7 @@ func New(config Config) (*Replica, error) {
 			Help: "1 if this replica is the active one, otherwise 0.",
 		}),
 	}
+
 	// The random suffix gives a restarted container a new identity.
 	r.lock = &lock{Config: &r.Config, owner: &r.owner, identity: config.HostName + "_" + uuid.NewString(), onAcquired: r.startLeading}
 	elector, err := leaderelection.NewLeaderElector(leaderelection.LeaderElectionConfig{
@@ -112,6 +113,7 @@ func New(config Config) (*Replica, error) {
 	if err != nil {
 		return nil, fmt.Errorf("creating the leader elector: %w", err)
 	}
+
 	r.elector = elector
 	r.versions = viewcache.NewStandbyVersions()
 	r.Views.Restart(r.versions)
@@ -181,6 +183,7 @@ func (r *Replica) stopLeading(ctx context.Context) {
 	if r.role != roleLeader {
 		return
 	}
+
 	r.role = roleFormerLeader
 	r.lostAt = time.Now()
 	r.replacedAt = time.Time{}
@@ -203,6 +206,7 @@ func (r *Replica) becomeStandby() (becameStandby bool) {
 	if time.Since(r.replacedAt) < r.Lag {
 		return false
 	}
+
 	r.role = roleStandby
 	r.versions = viewcache.NewStandbyVersions()
 	r.Views.Restart(r.versions)

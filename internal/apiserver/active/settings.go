@@ -66,6 +66,7 @@ func (s *Settings) Validate() []error {
 		}
 		return nil
 	}
+
 	var errs []error
 	for _, named := range []struct {
 		flag, value string
@@ -79,6 +80,7 @@ func (s *Settings) Validate() []error {
 			errs = append(errs, fmt.Errorf("%s: %q: %s", named.flag, named.value, problem))
 		}
 	}
+
 	// Kubernetes rejects these addresses in an EndpointSlice, but that error would only appear at
 	// takeover.
 	if address, err := netip.ParseAddr(s.Address); err != nil || address.IsUnspecified() || address.IsLoopback() {

@@ -101,15 +101,18 @@ func reportedChange(now time.Time, e *fencing.HistoryEntry) views.Change {
 	for _, name := range listed(in.BackendNames) {
 		diff.BackendNames = append(diff.BackendNames, clean(name))
 	}
+
 	for _, name := range listed(in.Certificates) {
 		diff.Certificates = append(diff.Certificates, clean(name))
 	}
+
 	c := newChange(views.ChangeDeployed, now, "", summarize(diff))
 	onlyServices := len(in.Causes) > 0 &&
 		!slices.ContainsFunc(in.Causes, func(cause fencing.ChangeCause) bool { return cause.Kind != "Service" })
 	if onlyServices && c.Summary == otherChange {
 		c.Summary = "a Service changed"
 	}
+
 	c.Checksum = clean(in.Checksum)
 	c.Outcome = outcomeOf(e)
 	c.Reported = &views.ReportedChange{
@@ -122,6 +125,7 @@ func reportedChange(now time.Time, e *fencing.HistoryEntry) views.Change {
 			ResourceVersion: clean(cause.ResourceVersion), FieldManager: clean(cause.FieldManager), Deleted: cause.Deleted,
 		})
 	}
+
 	if isRollback(c.Reported) {
 		c.Summary = "rollback: " + c.Summary
 	}

@@ -30,6 +30,7 @@ const maxContentBytes = 12 << 20
 // The result has no Files if the output is too large, or if it has the shape r.knownShape.
 func readContent(ctx context.Context, feed Feed, r *contentRequest, previous func() *record.Content) (*record.Content, error) {
 	status := &r.checkpoint.Status
+
 	// 1. Compute the shape (see shapeOf). If it is already recorded, the files need not be read. The outcomes file only
 	// describes Ingresses, so it is ignored unless the configuration refers to it.
 	all := inventory.UnpackedFiles(r.checkpoint)
@@ -40,6 +41,7 @@ func readContent(ctx context.Context, feed Feed, r *contentRequest, previous fun
 		content.Shape = shapeOf("", files)
 		return content, nil
 	}
+
 	configuration, err := r.readVerified(ctx, feed, checkpoint.KindCfg, status.StoredName, size, status.Configuration.SHA256)
 	if err != nil {
 		return nil, err
@@ -47,6 +49,7 @@ func readContent(ctx context.Context, feed Feed, r *contentRequest, previous fun
 	if bytes.Contains(configuration, []byte(plan.OutcomesPath)) {
 		files = all
 	}
+
 	content.Shape = shapeOf(string(configuration), files)
 
 	// 2. Choose the files to record. Of the others, such as certificates, record only a digest.
@@ -60,6 +63,7 @@ func readContent(ctx context.Context, feed Feed, r *contentRequest, previous fun
 			content.Versions[f.Path] = record.Digest([]byte(inventory.VersionOf(&f)))[:16]
 		}
 	}
+
 	if content.Shape == r.knownShape || size > maxContentBytes {
 		return content, nil
 	}
@@ -75,11 +79,13 @@ func readContent(ctx context.Context, feed Feed, r *contentRequest, previous fun
 				return nil, err
 			}
 		}
+
 		content.Files[f.Path] = text
 		if f.Family == views.FamilyMap {
 			maps[f.Path] = plan.Map{Path: f.Path, Entries: plan.MapEntries(text)}
 		}
 	}
+
 	content.Files[plan.ConfigPath] = configuration
 	content.Certificates = inventory.Fingerprints(r.checkpoint)
 	content.Routes = contents.ListRoutes(maps, configuration)
@@ -100,15 +106,18 @@ func (r *contentRequest) readVerified(ctx context.Context, feed Feed, kind, obje
 func shapeOf(configuration string, files []views.ArtifactStatus) string {
 	hash := sha256.New()
 	settings := sets.New[string]() // the distinct settings of the current run of server lines
+
 	// The added empty line ends a run of server lines at the end of the text.
 	for line := range strings.Lines(configuration + "\n\n") {
 		if rest, isServer := strings.CutPrefix(strings.TrimSpace(line), "server "); isServer {
 			settings.Insert(fixedSettings(rest))
 			continue
 		}
+
 		fmt.Fprintf(hash, "%q%s", sets.List(settings.Delete("")), line)
 		clear(settings)
 	}
+
 	for i := range files {
 		fmt.Fprintf(hash, "%q %q\n", files[i].Path, inventory.VersionOf(&files[i]))
 	}
@@ -121,6 +130,7 @@ func fixedSettings(arguments string) string {
 	var kept []string
 	words := strings.Fields(arguments)
 	quoted := strings.ContainsAny(arguments, "\"'\\") // then "#" may not start a comment
+
 	// Word 0 is the server's name, and word 1 is its address.
 	for i := 1; i < len(words) && (quoted || !strings.HasPrefix(words[i], "#")); i++ {
 		switch word := words[i]; {

@@ -36,6 +36,7 @@ func (d *deployments) requestMissingContent(o *inventory.Observation) *contentRe
 		if dep.checkpointRead || tooLateForContent {
 			continue
 		}
+
 		for _, c := range o.Checkpoints {
 			if dep.hasOutput(c.Status.Checksum) {
 				return &contentRequest{checkpoint: c, deployment: dep}
@@ -51,10 +52,12 @@ func (d *deployments) requestNewCheckpoint(o *inventory.Observation) *contentReq
 	if len(o.Checkpoints) == 0 {
 		return nil
 	}
+
 	newest := o.Checkpoints[len(o.Checkpoints)-1]
 	if newest.Status.Position != views.PositionNewest {
 		return nil
 	}
+
 	matchesIntent := newest.Name == o.Status.Checkpoint
 	if last := d.newestRead; last != nil {
 		// Removing a pointer makes an older checkpoint the newest one, but does not deploy it.
@@ -84,6 +87,7 @@ func (d *deployments) setContent(now time.Time, request *contentRequest, content
 	if request.checkpoint.Status.Position == views.PositionNewest {
 		d.newestRead = request.checkpoint
 	}
+
 	showsNothingNew := content.Shape == request.knownShape || superseded
 	if request.deployment == nil && showsNothingNew {
 		return
@@ -95,6 +99,7 @@ func (d *deployments) setContent(now time.Time, request *contentRequest, content
 		dep.change.NoContent = "the output exceeds the size limit for content"
 		return
 	}
+
 	dep.content = content
 	d.limitWaitingContent()
 }
@@ -113,6 +118,7 @@ func (d *deployments) isSuperseded(now time.Time, c *views.RetainedCheckpoint) b
 		// a checkpoint belongs to one of them, unless it was created at least publishLag after the current output.
 		return c.CreationTimestamp.Sub(d.current.change.Time.Time) < publishLag
 	}
+
 	// An earlier output's checkpoint may simply have been published late. After publishLag, it counts as a real return.
 	return slices.ContainsFunc(d.tracked, func(dep *deployment) bool {
 		return dep.hasOutput(c.Status.Checksum) && now.Sub(dep.replacedAt) < publishLag
@@ -131,7 +137,9 @@ func (d *deployments) assignCheckpoint(now time.Time, request *contentRequest, c
 		}
 		return d.addUnreported(now, reasonNotReported, checksum)
 	}
+
 	dep.checkpointRead = true
+
 	// If the checkpoint arrived before its history entry, it has a pending NotReported record. Withdraw that.
 	d.tracked = slices.DeleteFunc(d.tracked, func(other *deployment) bool {
 		return !other.written && other.change.Reason == reasonNotReported && other.hasOutput(checksum)

@@ -143,6 +143,7 @@ func (d *deployments) observe(now time.Time, o *inventory.Observation) (gaps []v
 		if breaksSequence && gaps == nil {
 			gaps = append(gaps, newGap(gapHistoryIncomplete, last.change.Time.Time, now))
 		}
+
 		d.setCurrent(&deployment{change: reportedChange(now, &e)})
 		d.current.addOutput(e.Checksum)
 	}
@@ -174,6 +175,7 @@ func (d *deployments) takeDue(now time.Time) (due []store.Entry) {
 		if dep.isWaiting(now) {
 			break
 		}
+
 		due = append(due, dep.entry())
 		dep.written = true
 		dep.content = nil
@@ -181,6 +183,7 @@ func (d *deployments) takeDue(now time.Time) (due []store.Entry) {
 			d.writtenShape = dep.shape
 		}
 	}
+
 	d.trim()
 	return due
 }

@@ -89,8 +89,10 @@ func (l *fleetLog) sync(ctx context.Context) {
 		if !q.skippedSince.IsZero() {
 			l.add(newGap(gapOverloaded, q.skippedSince, q.at))
 		}
+
 		l.decide(ctx, q.at, q.Observation)
 	}
+
 	if !l.closed {
 		l.decide(ctx, now, l.last)
 		l.checkWatches(now)
@@ -126,6 +128,7 @@ func (l *fleetLog) start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	l.id = record.Fleet{Namespace: in.namespace, NamespaceUID: namespace.UID, Template: in.template.Name}
 	lastRecord := l.resume(ctx)
 
@@ -139,6 +142,7 @@ func (l *fleetLog) start(ctx context.Context) error {
 	if from.Before(in.created) {
 		from = in.created
 	}
+
 	isNewTemplate := lastRecord.IsZero() && since.Sub(in.created) <= newTemplateAge
 	if !isNewTemplate {
 		l.add(newGap(gapRecorderStarted, from, since))
@@ -158,6 +162,7 @@ func (l *fleetLog) resume(ctx context.Context) (newest time.Time) {
 		if c.Template.UID != l.inbox.template.UID {
 			continue
 		}
+
 		l.deployments.resume(c)
 		l.weakenings.resume(c)
 		l.integrity.resume(c)
@@ -166,9 +171,11 @@ func (l *fleetLog) resume(ctx context.Context) (newest time.Time) {
 			newest = c.Time.Time
 		}
 	}
+
 	if content := l.lastContent(ctx); content != nil {
 		l.deployments.writtenShape = content.Shape
 	}
+
 	l.content = nil // most fleets do not change soon after a start
 	return newest
 }
@@ -179,10 +186,12 @@ func (l *fleetLog) lastContent(ctx context.Context) *record.Content {
 	if l.content != nil {
 		return l.content
 	}
+
 	for _, signed := range slices.Backward(l.store.Records(l.id)) {
 		if signed.Status.Content == nil {
 			continue
 		}
+
 		raw, err := l.store.Content(ctx, signed)
 		if err == nil {
 			l.content, err = record.DecodeContent(raw, signed.Status.Content.Digest)
@@ -190,6 +199,7 @@ func (l *fleetLog) lastContent(ctx context.Context) *record.Content {
 		if err != nil && !errors.Is(err, store.ErrNoContent) {
 			klog.FromContext(ctx).Error(err, "Reading the last recorded content failed")
 		}
+
 		break
 	}
 	return l.content
@@ -204,10 +214,12 @@ func (l *fleetLog) decide(ctx context.Context, at time.Time, o *inventory.Observ
 	if o != l.last {
 		l.add(l.deployments.observe(at, o)...)
 	}
+
 	l.last = o
 	if !l.watchFailedAt.IsZero() {
 		l.integrity.checksums = checksumMonitor{} // the history may be outdated
 	}
+
 	l.add(l.weakenings.observe(at, o.Weakenings)...)
 	l.add(l.integrity.observe(at, o)...)
 	l.add(l.health.observe(at, o)...)
@@ -231,6 +243,7 @@ func (l *fleetLog) readCheckpoints(ctx context.Context, at time.Time, o *invento
 		if r.checkpoint.Name == l.unreadable && time.Now().Before(l.readAfter) {
 			return
 		}
+
 		content, err := readContent(ctx, l.feed, r, func() *record.Content { return l.lastContent(ctx) })
 		l.unread.observe(at, r, err)
 		if err != nil {
@@ -239,6 +252,7 @@ func (l *fleetLog) readCheckpoints(ctx context.Context, at time.Time, o *invento
 			l.readAfter = time.Now().Add(retryDelay)
 			return
 		}
+
 		l.deployments.setContent(at, r, content)
 	}
 }
@@ -309,19 +323,23 @@ func (l *fleetLog) write(ctx context.Context) error {
 			l.batch = l.waiting
 			l.waiting = nil
 		}
+
 		err := l.store.Append(ctx, l.id, l.batch...)
 		for errors.Is(err, store.ErrConflict) && ctx.Err() == nil {
 			l.resolveConflict()
 			err = l.store.Append(ctx, l.id, l.batch...)
 		}
+
 		if err != nil {
 			return fmt.Errorf("appending %d records: %w", len(l.batch), err)
 		}
+
 		l.batch = nil
 		failedForLong := !l.writeFailedAt.IsZero() && time.Since(l.writeFailedAt) >= minGap
 		if l.dropped || failedForLong {
 			l.add(newGap(gapWriteFailed, l.writeFailedAt, time.Now()))
 		}
+
 		l.dropped = false
 		l.writeFailedAt = time.Time{}
 	}

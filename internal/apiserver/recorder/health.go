@@ -55,6 +55,7 @@ func (h health) observe(now time.Time, o *inventory.Observation) (changes []view
 		if state == nil {
 			continue
 		}
+
 		// Recoverable is briefly False after every deployment, until the checkpoint is stored. Do not record that.
 		pending := c.Type == views.ConditionRecoverable && o.Status.Recovery == views.IntentPending
 		if pending && state.recorded != metav1.ConditionTrue {
@@ -89,6 +90,7 @@ func (h health) observePin(now time.Time, o *inventory.Observation) []views.Chan
 	if h[record.ConditionPinned].recorded == status {
 		return nil
 	}
+
 	h[record.ConditionPinned].recorded = status
 	change.Condition = &views.ChangedCondition{Type: record.ConditionPinned, Status: status}
 	return []views.Change{change}

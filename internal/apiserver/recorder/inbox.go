@@ -55,10 +55,12 @@ func (in *inbox) put(o *inventory.Observation) {
 		in.wake()
 		return
 	}
+
 	last := &in.queue[len(in.queue)-1]
 	if last.skippedSince.IsZero() {
 		last.skippedSince = last.at
 	}
+
 	last.Observation = o
 	last.at = time.Now()
 }
@@ -68,6 +70,7 @@ func addedBytes(o, previous *inventory.Observation) int {
 	if o == nil || previous == nil {
 		return memsize.Unshared(o, nil)
 	}
+
 	// Pair the checkpoints by name, because their indexes shift when the oldest one is dropped.
 	aligned := *previous
 	aligned.Checkpoints = make([]*views.RetainedCheckpoint, len(o.Checkpoints))

@@ -63,6 +63,7 @@ func (g *integrity) resume(c *views.Change) {
 	if c.Object == nil {
 		return
 	}
+
 	object := inventory.File{Kind: c.Object.Kind, Name: c.Object.Name}
 	switch isDrift := c.Reported != nil; {
 	case c.Type == views.ChangeTampered && isDrift:
@@ -103,6 +104,7 @@ func (g *integrity) observeDamage(now time.Time, o *inventory.Observation) (chan
 			changes = append(changes, d.tampered())
 			d.written = true
 		}
+
 		ended := !damaged[d.Object] && (intact || d.isOutOfUse(o))
 		if !ended {
 			remaining = append(remaining, d)
@@ -110,6 +112,7 @@ func (g *integrity) observeDamage(now time.Time, o *inventory.Observation) (chan
 			changes = append(changes, d.repaired(now, intact))
 		}
 	}
+
 	g.unrepaired = remaining
 	return changes
 }
@@ -154,6 +157,7 @@ func (d *openDamage) isOutOfUse(o *inventory.Observation) bool {
 	if d.Within != "" {
 		return true
 	}
+
 	for _, intact := range o.Intact {
 		if !intact {
 			return false
@@ -178,6 +182,7 @@ func (d *openDamage) tampered() views.Change {
 	if d.Deleted {
 		verb = " was deleted"
 	}
+
 	c := newChange(views.ChangeTampered, d.foundAt, d.Reason, d.subject()+verb)
 	c.Message = clean(d.Message)
 	c.Object = &views.ChangedObject{
@@ -218,6 +223,7 @@ func (g *integrity) observeDrift(now time.Time, reported []fleetstatus.Drift) (c
 				g.skippedAt = now
 				changes = append(changes, newGap(gapTooMuchDrift, now, now))
 			}
+
 			continue
 		}
 		if isNew {

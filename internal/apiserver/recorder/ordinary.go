@@ -44,6 +44,7 @@ func (d *checksumMonitor) observe(now time.Time, o *inventory.Observation) []inv
 	if d.suspect == nil || now.Sub(d.foundAt) < streamLag {
 		return nil
 	}
+
 	damage := inventory.Damage{
 		Object: d.suspect.Object, Within: d.suspect.Object.Name, Writers: d.suspect.Writers,
 		Reason: reasonNotIntended, Message: fmt.Sprintf("no intent had spec.checksum %.80q", d.suspect.Checksum),
@@ -66,6 +67,7 @@ func mayBeIntended(checksum string, at time.Time, o *inventory.Observation) bool
 		if e.Checksum == checksum || e.Change.Checksum == checksum {
 			return true
 		}
+
 		isSeries := e.Checksum != e.Change.Checksum || e.Last.After(e.First)
 		followsDroppedEntries := i == 0 && e.Change.Number > 1
 		// An output can be published up to publishLag after it was replaced. The oldest entry also stands for the

@@ -53,15 +53,19 @@ func (o *owners) setUID(name string, uid types.UID) {
 	if before == uid {
 		return
 	}
+
 	for _, record := range o.recordsOf(name, before) {
 		o.cache.Delete(name, record.Name)
 	}
+
 	if before != "" {
 		o.cache.DropHistory() // a watch from an earlier resource version would replay the records
 	}
+
 	for _, record := range o.recordsOf(name, uid) {
 		o.cache.Set(record)
 	}
+
 	o.uids[name] = uid
 	if uid == "" {
 		delete(o.uids, name)

@@ -78,6 +78,7 @@ func (p *progress) merge(annotation string, now time.Time) string {
 			p.until[template] = max(p.until[template], until)
 		}
 	}
+
 	maps.DeleteFunc(p.until, func(_ types.UID, until int64) bool { return now.Sub(time.Unix(until, 0)) > progressKeptFor })
 	merged, _ := json.Marshal(p.until) // a map of numbers always encodes
 	return string(merged)

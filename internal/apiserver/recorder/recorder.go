@@ -123,6 +123,7 @@ func (r *Recorder) Observe(namespace, template string, o *inventory.Observation)
 			in.put(o)
 			return
 		}
+
 		// The template was deleted or recreated, so end the inbox of the old one.
 		in.put(nil)
 		delete(r.inboxes, name)
@@ -204,6 +205,7 @@ func (t *term) work(ctx context.Context) {
 		if shutdown || ctx.Err() != nil {
 			return
 		}
+
 		logger := klog.FromContext(ctx).WithValues("template", klog.KRef(l.inbox.namespace, l.inbox.template.Name))
 		syncCtx, cancel := context.WithTimeout(klog.NewContext(ctx, logger), taskTimeout)
 		l.sync(syncCtx)
@@ -211,6 +213,7 @@ func (t *term) work(ctx context.Context) {
 		if !l.closed || l.hasUnwritten() {
 			t.queue.AddAfter(l, tick)
 		}
+
 		t.queue.Done(l)
 	}
 }
@@ -234,9 +237,11 @@ func (t *term) maintain(ctx context.Context) (loaded bool) {
 			unrecorded.Insert(fleet.Namespace)
 		}
 	}
+
 	for namespace := range unrecorded {
 		_, _ = t.owners.refresh(ctx, namespace) // a request for the namespace reports the error
 	}
+
 	t.metrics.setFailure(ctx, "progress", t.progress.sync(ctx, t.config.Leases))
 
 	// Decide first, so that the store does not call back into the recorder.
@@ -246,6 +251,7 @@ func (t *term) maintain(ctx context.Context) (loaded bool) {
 			gone.Insert(fleet)
 		}
 	}
+
 	t.metrics.setFailure(ctx, "prune", t.store.Prune(ctx, func(fleet record.Fleet) bool { return !gone.Has(fleet) }))
 	t.metrics.problems.Set(float64(len(t.store.Problems())))
 	return true

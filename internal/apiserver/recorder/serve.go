@@ -18,6 +18,7 @@ func (r *Recorder) Check(ctx context.Context, namespace string) (warning string,
 	if namespace != "" && !r.serves(namespace) {
 		return "", nil
 	}
+
 	r.mu.Lock()
 	err = r.loadErr
 	r.mu.Unlock()
@@ -33,6 +34,7 @@ func (r *Recorder) Check(ctx context.Context, namespace string) (warning string,
 			return "", err
 		}
 	}
+
 	for _, p := range r.store.Problems() {
 		inNamespace := p.Fleet.Namespace == namespace && p.Fleet.NamespaceUID == r.owners.uidOf(namespace)
 		if namespace == "" || inNamespace {

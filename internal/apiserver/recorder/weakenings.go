@@ -111,6 +111,7 @@ func (w *weakenings) addToPending(now time.Time, t *tenant, entry *fencing.Weake
 	if entry.Number != w.number+1 {
 		w.noteDropped(w.seenAt, now)
 	}
+
 	w.number = entry.Number
 	w.seenAt = now
 	t.newestKnown = weakeningID{number: entry.Number, checksum: clean(entry.Checksum)}
@@ -119,6 +120,7 @@ func (w *weakenings) addToPending(now time.Time, t *tenant, entry *fencing.Weake
 	if !hasEarlierEntry {
 		t.pending = &views.Change{Reported: &views.ReportedChange{Time: reportedTime(entry.Time), Namespace: clean(entry.Namespace)}}
 	}
+
 	reported := t.pending.Reported
 	mergeWeakening(reported, entry, hasEarlierEntry)
 	if reported.Incomplete {
@@ -130,6 +132,7 @@ func (w *weakenings) addToPending(now time.Time, t *tenant, entry *fencing.Weake
 	if reported.Namespace == "" || len(reported.Weakened) == 0 {
 		*t.pending = newGap(gapAccessNotCompared, reported.Time.Time, now)
 	}
+
 	t.pending.Checksum = t.newestKnown.checksum
 	t.pending.Reported = reported
 }
@@ -138,6 +141,7 @@ func (w *weakenings) addToPending(now time.Time, t *tenant, entry *fencing.Weake
 // hasEarlierEntry is false for a new record.
 func mergeWeakening(reported *views.ReportedChange, entry *fencing.Weakening, hasEarlierEntry bool) {
 	reported.Number = int64(entry.Number)
+
 	// An entry without objects means that access was not compared. One record cannot state both that and a weakening.
 	recordNamesObjects := len(reported.Weakened) > 0
 	entryNamesObjects := len(entry.Objects) > 0

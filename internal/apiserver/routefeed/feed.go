@@ -43,6 +43,7 @@ func ParseGrants(entries []string) (Grants, error) {
 		if !validFleet || !validNamespace {
 			return nil, fmt.Errorf("found %q, expected FLEET_NAMESPACE or FLEET_NAMESPACE=NAMESPACE", entry)
 		}
+
 		grants[fleet] = grants[fleet].Union(sets.New(namespace))
 	}
 	return grants, nil
@@ -153,6 +154,7 @@ func (f *Feed) Run(ctx context.Context, store Store) {
 		readers = append(readers, signal)
 		running.Go(func() { repeat(ctx, signal, func() { f.readCheckpoints(ctx, store, namespace) }) })
 	}
+
 	repeat(ctx, f.wakeup, func() {
 		f.applyObservations()
 		for _, signal := range readers {
@@ -186,6 +188,7 @@ func (f *Feed) Check(kind string) error {
 	if kind != model.KindIngress {
 		needed = []*watchStore{f.sources[kind], f.gateways, f.gatewayClasses}
 	}
+
 	for _, w := range needed {
 		if errors.Is(w.err, errNotListed) {
 			return fmt.Errorf("watching %s: %w", w.resource, w.err)

@@ -80,8 +80,10 @@ func (fl *fleet) checkpointToLoad() (newest *views.RetainedCheckpoint) {
 		if v.Name == fl.observed.Status.Checkpoint {
 			return v
 		}
+
 		newest = v
 	}
+
 	if fl.loaded != nil {
 		if intact, promoted := fl.observed.Intact[fl.loaded.Status.StoredName]; promoted && !intact {
 			return nil
@@ -134,6 +136,7 @@ func (f *Feed) applyObservations() {
 			if f.fleets[k] == nil {
 				f.fleets[k] = &fleet{NamespacedName: k, granted: f.grants[k.Namespace]}
 			}
+
 			f.fleets[k].observed = o
 			f.refreshLive(f.fleets[k])
 		case f.fleets[k] != nil:
@@ -178,6 +181,7 @@ func (f *Feed) syncFleet(fl, before *fleet) {
 			f.sync(o)
 		}
 	}
+
 	for k := range f.viewKeys {
 		// Update a waiting view even if its entry is unchanged, because its reason comes from the leader's report.
 		if isWaiting(f.cachedView(k).Status.State) || !reflect.DeepEqual(fl.entries[k.object], before.entries[k.object]) {
@@ -207,6 +211,7 @@ func (f *Feed) readCheckpoints(ctx context.Context, store Store, namespace strin
 			fl.loaded = nil
 			fl.content = nil
 		}
+
 		f.refreshContent(fl)
 		f.mu.Unlock()
 	}
@@ -221,6 +226,7 @@ func (f *Feed) dueCheckpoints(namespace string, stale bool) map[*fleet]*views.Re
 		if fl.Namespace != namespace {
 			continue
 		}
+
 		fl.stale = stale
 		f.refreshLive(fl)
 		if v := fl.checkpointToLoad(); v != nil && !stale && fl.isReadDue(v) {
@@ -254,11 +260,13 @@ func readCheckpoint(
 		if !served.Reads(file.Path) || file.Object == nil {
 			continue
 		}
+
 		size := ptr.Deref(file.Size, 0)
 		total += size
 		if total > served.MaxBytes {
 			return nil, nil, fmt.Errorf("the files exceed %d bytes", served.MaxBytes)
 		}
+
 		text, found := known[file.Checksum]
 		if !found {
 			var err error
@@ -270,9 +278,11 @@ func readCheckpoint(
 				return nil, nil, fmt.Errorf("reading %s: %w", file.Path, err)
 			}
 		}
+
 		files[file.Path] = text
 		byChecksum[file.Checksum] = text
 	}
+
 	content, err := served.Load(v.Status.Checksum, files, inventory.CertificatesOf(v))
 	return content, byChecksum, err
 }

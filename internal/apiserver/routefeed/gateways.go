@@ -85,6 +85,7 @@ func (f *Feed) explainMissingParent(route *watchedObject) (_ views.IngressSummar
 		if parent == nil {
 			continue
 		}
+
 		class := f.gatewayClasses.get(metav1.NamespaceNone, parent.class)
 		if class == nil {
 			continue
@@ -95,6 +96,7 @@ func (f *Feed) explainMissingParent(route *watchedObject) (_ views.IngressSummar
 				Message: "no fleet selects the Gateway, has a readable checkpoint and may report on this namespace; ask the operator to check spec.ingress.gatewayAPI and --ingress-fleets",
 			}, false
 		}
+
 		mayBeForeign = true
 	}
 

@@ -69,12 +69,15 @@ func (f *Feed) syncNamespace(namespace string) {
 	for k := range f.viewKeys {
 		objects.Insert(k.object)
 	}
+
 	for _, source := range f.sources {
 		objects.Insert(slices.Collect(maps.Keys(source.objects))...)
 	}
+
 	for _, fl := range f.fleets {
 		objects.Insert(slices.Collect(maps.Keys(fl.entries))...)
 	}
+
 	for o := range objects {
 		if namespace == metav1.NamespaceAll || o.Namespace == namespace {
 			f.sync(o)
@@ -142,6 +145,7 @@ func (f *Feed) computeView(k viewKey) *views.ServedIngress {
 	if !k.ofDeletedNamespace { // an existing object belongs to the namespace's current owner
 		current = f.currentObject(k.object)
 	}
+
 	fleets := f.collectFleets(k, current)
 
 	// 2. Choose the source of the view's metadata.
@@ -171,6 +175,7 @@ func (f *Feed) computeView(k viewKey) *views.ServedIngress {
 		if mayBeForeign {
 			return nil
 		}
+
 		status.IngressSummary = summary
 		status.SetAccess(views.AccessUnknown) // it is not None, because a controller needs no IngressClass to serve an Ingress
 	}
@@ -205,6 +210,7 @@ func (f *Feed) collectFleets(k viewKey, current *watchedObject) (out viewFleets)
 		if !fl.mayReportOn(o.Namespace) {
 			continue
 		}
+
 		out.anyUnread = out.anyUnread || fl.unread
 
 		var status views.IngressFleet
@@ -314,6 +320,7 @@ func (f *Feed) explainMissingClass(ingress *watchedObject) (_ views.IngressSumma
 				Message: "no fleet of this class has a readable checkpoint and may report on this namespace; ask the operator to check the fleet and --ingress-fleets",
 			}, false
 		}
+
 		mayBeForeign = true
 	}
 
@@ -336,10 +343,12 @@ func (fl *fleet) markWaiting(o model.Object, status views.IngressFleet, state vi
 	why := fl.live.WhyPending(o, status.Problems)
 	wasServed := status.State == views.IngressServed || status.State == views.IngressDegraded
 	isFrozen := why.Reason == served.ReasonFleetBlocked || why.Reason == served.ReasonPinned
+
 	// If the intent is ahead of the checkpoint, the proxies may have the change already, so the checksums must match.
 	if isFrozen && wasServed && fl.loaded.Status.Checksum == fl.live.Intent.Checksum {
 		why.Message += ", and still serves the earlier revision of this " + o.Kind
 	}
+
 	status.State = state
 	status.Reason = why.Reason
 	status.Message = why.Message + "; " + why.Fix
@@ -373,6 +382,7 @@ func setConditions(s *views.ServedIngressStatus, source *watchStore) {
 	case s.State == views.IngressServed:
 		isServed.Status = metav1.ConditionTrue
 	}
+
 	isServed.Type = views.ConditionServed
 	pending.Type = views.ConditionPending
 	meta.SetStatusCondition(&s.Conditions, isServed)

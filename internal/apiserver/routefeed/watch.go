@@ -130,12 +130,14 @@ func runWatch[L runtime.Object](ctx context.Context, w *watchStore, client listW
 				failures = 1
 				isLogged = false
 			}
+
 			isUnneeded := w.ofGatewayAPI && apierrors.IsForbidden(err) && !w.feed.servesGateways()
 			if !isLogged && !isUnneeded {
 				klog.FromContext(ctx).Info("Watch for ServedIngresses failed, will retry", "resource", w.resource, "err", err)
 				isLogged = true
 			}
 		}
+
 		if backoff.Sleep(ctx, watchBackoff.Delay(failures)) != nil {
 			return
 		}
@@ -210,6 +212,7 @@ func (w *watchStore) Replace(list []any, _ string) error {
 		o := reduce(obj)
 		objects[w.keyOf(o.Namespace, o.Name)] = o
 	}
+
 	w.feed.mu.Lock()
 	defer w.feed.mu.Unlock()
 	w.objects = objects

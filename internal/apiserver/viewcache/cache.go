@@ -138,6 +138,7 @@ func (c *Cache[V, P]) Set(obj P) {
 			return
 		}
 	}
+
 	version := c.opts.Versions.next()
 	obj.SetResourceVersion(formatVersion(version))
 	c.objects[k] = obj
@@ -166,6 +167,7 @@ func (c *Cache[V, P]) Omit(namespaces []string) {
 	if changed.Len() == 0 {
 		return
 	}
+
 	c.omitted = omitted
 	for k := range c.objects {
 		if changed.Has(k.namespace) {
@@ -207,6 +209,7 @@ func (c *Cache[V, P]) Restart(versions *Versions) {
 	c.omittedSince = 0
 	c.history = nil
 	c.historyBytes = 0
+
 	// Start at the counter's last version, not at its base. The counter may have been used before,
 	// and watches must not resume from the versions it issued then.
 	c.current = versions.last.Load()
@@ -217,6 +220,7 @@ func (c *Cache[V, P]) Restart(versions *Versions) {
 		renumbered.SetResourceVersion(formatVersion(c.current))
 		c.objects[k] = renumbered
 	}
+
 	c.oldest = c.current
 	c.wakeWatchers()
 }
@@ -228,6 +232,7 @@ func (c *Cache[V, P]) append(step change[V, P]) {
 	c.history = append(c.history, step)
 	c.historyBytes += step.bytes
 	c.current = step.version
+
 	// The newest change stays whatever its size, so that watchers can still send it.
 	for len(c.history) > 1 && c.isHistoryTooLarge() {
 		c.oldest = c.history[0].version
@@ -235,6 +240,7 @@ func (c *Cache[V, P]) append(step change[V, P]) {
 		clear(c.history[:1]) // the backing array must not keep the views alive
 		c.history = c.history[1:]
 	}
+
 	c.wakeWatchers()
 }
 

@@ -33,6 +33,7 @@ func (c *Cache[V, P]) parseSelection(namespace string, opts *metainternalversion
 	if opts.ShardSelector != "" {
 		return s, apierrors.NewBadRequest("shard selectors are not supported")
 	}
+
 	for _, requirement := range s.fields.Requirements() {
 		if !c.selectableFields.Has(requirement.Field) {
 			return s, apierrors.NewBadRequest("field label not supported: " + requirement.Field)
@@ -61,16 +62,19 @@ func (c *Cache[V, P]) List(namespace string, opts *metainternalversion.ListOptio
 	if err != nil {
 		return nil, metav1.ListMeta{}, err
 	}
+
 	c.mu.RLock()
 	defer c.mu.RUnlock()
 	start, err := c.startOf(opts)
 	if err != nil {
 		return nil, metav1.ListMeta{}, err
 	}
+
 	objects, known := c.objectsAt(start.Version)
 	if !known || c.omissionsChanged(selected, start.Version) {
 		return nil, metav1.ListMeta{}, errExpired(start.Version)
 	}
+
 	found := c.snapshot(objects, selected, start)
 
 	meta := metav1.ListMeta{ResourceVersion: formatVersion(start.Version)}
@@ -84,6 +88,7 @@ func (c *Cache[V, P]) List(namespace string, opts *metainternalversion.ListOptio
 			meta.RemainingItemCount = &remaining
 		}
 	}
+
 	items := make([]V, 0, len(found))
 	for _, obj := range found {
 		items = append(items, *obj)
@@ -103,6 +108,7 @@ func (c *Cache[V, P]) startOf(opts *metainternalversion.ListOptions) (position, 
 	if opts.ResourceVersion != "" && opts.ResourceVersion != "0" {
 		return position{}, apierrors.NewBadRequest("a resource version cannot be combined with a continue token")
 	}
+
 	start, err := parseToken(opts.Continue)
 	if err != nil {
 		return position{}, apierrors.NewBadRequest(err.Error())
@@ -120,6 +126,7 @@ func (c *Cache[V, P]) objectsAt(version uint64) (map[key]P, bool) {
 	if len(later) == 0 {
 		return c.objects, known
 	}
+
 	objects := maps.Clone(c.objects)
 	for _, step := range slices.Backward(later) {
 		if step.before == nil {
@@ -148,6 +155,7 @@ func (c *Cache[V, P]) checkVersionLocked(text string) (uint64, error) {
 	if text == "" || text == "0" {
 		return 0, nil
 	}
+
 	version, err := parseVersion(text)
 	switch {
 	case err != nil:

@@ -35,6 +35,7 @@ func (o *sharedObject) CacheEncode(id runtime.Identifier, encode func(runtime.Ob
 		})
 		o.encodings[id] = encoding
 	}
+
 	o.mu.Unlock()
 	encoded, err := encoding()
 	if err == nil {

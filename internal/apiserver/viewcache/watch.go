@@ -60,11 +60,13 @@ func (c *Cache[V, P]) Watch(
 	if err != nil {
 		return nil, err
 	}
+
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.closed {
 		return nil, apierrors.NewServiceUnavailable("the server is shutting down")
 	}
+
 	w := &watcher[V, P]{
 		cache:      c,
 		selected:   selected,
@@ -84,6 +86,7 @@ func (c *Cache[V, P]) Watch(
 		close(w.result)
 		return watch.NewProxyWatcher(w.result), nil
 	}
+
 	// If the client requested a shorter timeout, the HTTP handler enforces it.
 	ctx, w.cancel = context.WithTimeout(ctx, maxWatchDuration)
 	c.watchers.Go(func() { w.run(ctx) })
@@ -94,6 +97,7 @@ func (c *Cache[V, P]) Watch(
 // cache's lock, so that both are consistent.
 func (w *watcher[V, P]) setStart(opts *metainternalversion.ListOptions) error {
 	version, err := w.cache.checkVersionLocked(opts.ResourceVersion)
+
 	// The API server library also sets SendInitialEvents for legacy watches without a resource
 	// version. Only AllowWatchBookmarks distinguishes a streaming list from those.
 	sendInitial := version == 0
@@ -101,6 +105,7 @@ func (w *watcher[V, P]) setStart(opts *metainternalversion.ListOptions) error {
 		sendInitial = *opts.SendInitialEvents
 		w.sendEndBookmark = sendInitial && opts.AllowWatchBookmarks
 	}
+
 	switch {
 	case sendInitial && err == nil:
 		w.initial = w.cache.snapshot(w.cache.objects, w.selected, position{})
@@ -108,6 +113,7 @@ func (w *watcher[V, P]) setStart(opts *metainternalversion.ListOptions) error {
 		if version > w.cache.current || version < w.cache.oldest {
 			return errExpired(version)
 		}
+
 		w.cursor = version
 	}
 	return err
@@ -133,6 +139,7 @@ func (w *watcher[V, P]) run(ctx context.Context) {
 	if !w.sendInitialEvents(ctx) {
 		return
 	}
+
 	// The ticker is not reset after events, because an extra bookmark is harmless.
 	ticker := time.NewTicker(bookmarkInterval)
 	defer ticker.Stop()
@@ -140,6 +147,7 @@ func (w *watcher[V, P]) run(ctx context.Context) {
 	if w.check != nil {
 		checks = time.Tick(checkInterval)
 	}
+
 	for {
 		c := w.cache
 		c.mu.RLock()
@@ -150,6 +158,7 @@ func (w *watcher[V, P]) run(ctx context.Context) {
 		if closed || !w.sendChanges(ctx, current) {
 			return
 		}
+
 		select {
 		case <-ctx.Done():
 			return
@@ -182,6 +191,7 @@ func (w *watcher[V, P]) sendChanges(ctx context.Context, until uint64) bool {
 		if event, relevant := w.event(step); relevant && !w.send(ctx, event) {
 			return false
 		}
+
 		w.cursor = step.version
 	}
 }
@@ -220,6 +230,7 @@ func (w *watcher[V, P]) event(step change[V, P]) (watch.Event, bool) {
 		// Cache.Omit hides the view's namespace from watches across all namespaces.
 		return watch.Event{}, false
 	}
+
 	had := step.before != nil && w.cache.matches(w.selected, step.before)
 	has := step.after != nil && w.cache.matches(w.selected, step.after)
 	switch {
@@ -251,11 +262,13 @@ func (w *watcher[V, P]) send(ctx context.Context, event watch.Event) bool {
 	if ctx.Err() != nil {
 		return false
 	}
+
 	select {
 	case w.result <- event:
 		return true
 	default:
 	}
+
 	select {
 	case w.result <- event:
 		return true

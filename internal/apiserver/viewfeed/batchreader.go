@@ -62,21 +62,26 @@ func planList(stored *inventory.Namespace, resource inventory.Resource, files []
 			onlyRetained = onlyRetained && stored.IsRetained(file)
 		}
 	}
+
 	if wanted.Len() <= maxGets {
 		return fileList{}, false
 	}
+
 	var sizes []int // of every object that the list would return, wanted or not
 	for _, name := range stored.Names(resource.Kind) {
 		if file := (inventory.File{Kind: resource.Kind, Name: name}); !onlyRetained || stored.IsRetained(file) {
 			sizes = append(sizes, stored.StoredSize(file))
 		}
 	}
+
 	limit := pageLimit(sizes)
+
 	// Compare the costs in list items. A GET request never costs more than a whole page.
 	costOfGets := wanted.Len() * min(limit, itemsPerGet)
 	if costOfGets <= len(sizes) {
 		return fileList{}, false
 	}
+
 	options := resource.AddSelectors("", metav1.ListOptions{Limit: int64(limit)})
 	if onlyRetained {
 		options.LabelSelector = strings.TrimPrefix(options.LabelSelector+","+v1alpha1.LabelRetainedFor, ",")
@@ -149,6 +154,7 @@ func (r *batchReader) readList(ctx context.Context, list fileList) error {
 		if err != nil {
 			return err
 		}
+
 		err = meta.EachListItem(page, func(obj runtime.Object) error {
 			if m, child := inventory.Child(obj); child != nil && list.wanted.Has(m.Name) {
 				list.wanted.Delete(m.Name)
@@ -159,10 +165,12 @@ func (r *batchReader) readList(ctx context.Context, list fileList) error {
 		if err != nil {
 			return fmt.Errorf("reading list items: %w", err)
 		}
+
 		pageMeta, err := meta.ListAccessor(page)
 		if err != nil {
 			return fmt.Errorf("reading list metadata: %w", err)
 		}
+
 		list.options.Continue = pageMeta.GetContinue()
 		if list.options.Continue == "" {
 			break

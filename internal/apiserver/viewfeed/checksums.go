@@ -39,6 +39,7 @@ func (f *Feed) computeNextBatch(ctx context.Context, namespace string) {
 			f.retry(ctx, checksumTask(namespace, name), err)
 			continue
 		}
+
 		f.markAttempted(checksumTask(namespace, name))
 	}
 }
@@ -65,9 +66,11 @@ func (f *Feed) takeBatch(namespace string) (names []string) {
 			f.tasks.Add(checksumTask(namespace, ""))
 			return names
 		}
+
 		names = append(names, name)
 		due.Delete(name)
 	}
+
 	delete(f.dueChecksums, namespace)
 	return names
 }
@@ -87,6 +90,7 @@ func (f *Feed) computeChecksums(ctx context.Context, namespace string, names []s
 				files = append(files, request.Files()...)
 			}
 		}
+
 		lists = planLists(stored, files)
 	})
 
@@ -101,6 +105,7 @@ func (f *Feed) computeChecksums(ctx context.Context, namespace string, names []s
 			if err == nil {
 				checksums[name] = checksum
 			}
+
 			failed[name] = f.recordOutcome("checkpoint", err)
 		}
 	}

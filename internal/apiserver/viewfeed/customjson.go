@@ -66,6 +66,7 @@ func (d *eventDecoder) Decode() (watch.EventType, runtime.Object, error) {
 		}
 		return "", nil, err
 	}
+
 	empty := d.empty
 	switch event.Type {
 	case watch.Added, watch.Modified, watch.Deleted, watch.Bookmark:
@@ -74,6 +75,7 @@ func (d *eventDecoder) Decode() (watch.EventType, runtime.Object, error) {
 	default:
 		return "", nil, fmt.Errorf("invalid watch event type %q", event.Type)
 	}
+
 	obj := empty.DeepCopyObject()
 	err := kubejson.Decode(event.Object, obj)
 	return event.Type, obj, err

@@ -91,6 +91,7 @@ func (f *Feed) Run(ctx context.Context) {
 	for _, src := range f.sources {
 		f.startSource(src)
 	}
+
 	f.mu.Unlock()
 	running.Go(func() { f.runStartupTimers(ctx) })
 	for range liveReadWorkers {
@@ -100,10 +101,12 @@ func (f *Feed) Run(ctx context.Context) {
 				if shutdown {
 					return
 				}
+
 				f.processTask(ctx, t)
 			}
 		})
 	}
+
 	klog.FromContext(ctx).Info("Started watching stored objects")
 	<-ctx.Done()
 	f.tasks.ShutDown()

@@ -104,6 +104,7 @@ func collectFleet(to chan<- prometheus.Metric, name types.NamespacedName, status
 	for _, c := range status.Conditions {
 		gauge(conditionDesc, 1, c.Type, string(c.Status), c.Reason)
 	}
+
 	if p := status.Proxies; p != nil {
 		gauge(proxiesDesc, float64(p.Ready), "ready")
 		gauge(proxiesDesc, float64(p.Total-p.Ready), "not_ready")
@@ -117,9 +118,11 @@ func collectFleet(to chan<- prometheus.Metric, name types.NamespacedName, status
 	if c := status.Certificates; c != nil && len(c.ExpiringFirst) > 0 {
 		gauge(expirationDesc, float64(c.ExpiringFirst[0].NotAfter.Unix()))
 	}
+
 	recovering := 0.0
 	if status.Recovery == views.IntentRecovering {
 		recovering = 1
 	}
+
 	gauge(recoveringDesc, recovering)
 }

@@ -56,6 +56,7 @@ func (f *Feed) processTask(ctx context.Context, t task) {
 	if !f.slots.acquire(t) {
 		return // the namespace has too many running tasks; release requeues this one
 	}
+
 	defer f.slots.release(t)
 	ctx, cancel := context.WithTimeout(ctx, readTimeout)
 	defer cancel()
@@ -68,6 +69,7 @@ func (f *Feed) processTask(ctx context.Context, t task) {
 			f.tasks.AddAfter(t, recheckInterval)
 		}
 	}
+
 	f.markAttempted(t)
 }
 
@@ -88,6 +90,7 @@ func (f *Feed) runTask(ctx context.Context, t task) error {
 		if t.Name != "" {
 			return f.computeChecksums(ctx, t.namespace, []string{t.Name})[t.Name]
 		}
+
 		f.computeNextBatch(ctx, t.namespace)
 		return nil // each checkpoint that failed is retried as a task of its own
 	case v1alpha1.KindTemplateConfig:
@@ -127,6 +130,7 @@ func (f *Feed) recordOutcome(label string, err error) error {
 	default:
 		outcome = "failed"
 	}
+
 	f.config.Metrics.LiveReads.WithLabelValues(label, outcome).Inc()
 	return err
 }
@@ -158,10 +162,12 @@ func (f *Feed) Content(ctx context.Context, namespace, kind, object string, size
 	if kind == v1alpha1.KindSecret {
 		return nil, apierrors.NewForbidden(corev1.Resource("secrets"), object, errors.New("content of Secrets is never served"))
 	}
+
 	stored, err := f.fetchStoredText(ctx, task{namespace, inventory.File{Kind: kind, Name: object}})
 	if err != nil {
 		return nil, err
 	}
+
 	content, err := checkpoint.DecodeContent(stored.text, stored.compressed, checkpoint.NewBudgetWithLimit(size))
 	if err != nil {
 		return nil, fmt.Errorf("decoding %s %s: %w", kind, object, err)
@@ -181,6 +187,7 @@ func (f *Feed) fetchObject(ctx context.Context, t task) (*inventory.Object, erro
 	if state == stateForbidden {
 		return nil, errNotWatched
 	}
+
 	obj, err := f.config.Client.Get(ctx, t.Kind, t.namespace, t.Name)
 	if err != nil {
 		return nil, err
@@ -193,6 +200,7 @@ func (f *Feed) readChild(ctx context.Context, t task) error {
 	if wanted, _ := f.needsRead(t); !wanted {
 		return nil
 	}
+
 	o, err := f.fetchObject(ctx, t)
 	if apierrors.IsNotFound(err) {
 		f.withInventory(t.namespace, func(stored *inventory.Namespace) {
@@ -204,6 +212,7 @@ func (f *Feed) readChild(ctx context.Context, t task) error {
 	if err != nil {
 		return err
 	}
+
 	f.withInventory(o.Namespace, func(stored *inventory.Namespace) { stored.PutFetched(o) })
 	return nil
 }
@@ -214,6 +223,7 @@ func (f *Feed) confirmExists(ctx context.Context, t task) error {
 	if err != nil {
 		return err
 	}
+
 	found, err := meta.Accessor(obj)
 	if err != nil {
 		return fmt.Errorf("reading the metadata of checkpoint %s: %w", t.Name, err)
@@ -255,6 +265,7 @@ func (f *Feed) trackRenewal(o *inventory.Object) *inventory.Object {
 	if o.Kind != inventory.KindLease || o.Renewed.IsZero() {
 		return o
 	}
+
 	t := task{o.Namespace, inventory.File{Kind: o.Kind, Name: o.Name}}
 	last := f.renewals[t]
 	if last == nil || !last.at.Equal(o.Renewed) {
@@ -264,6 +275,7 @@ func (f *Feed) trackRenewal(o *inventory.Object) *inventory.Object {
 		if last == nil && !o.Reported.IsZero() {
 			age = max(0, time.Since(o.Reported))
 		}
+
 		timeout := max(o.Duration, minLeaseTimeout)
 		last = &renewal{at: o.Renewed, timeout: timeout, observedAt: time.Now().Add(-age), expired: age >= timeout}
 		f.renewals[t] = last
@@ -288,14 +300,17 @@ func (f *Feed) checkLeaseExpiry(ctx context.Context, t task) error {
 		f.tasks.AddAfter(t, remaining)
 		return nil
 	}
+
 	current, err := f.fetchObject(ctx, t)
 	if err != nil {
 		return err
 	}
+
 	f.withInventory(t.namespace, func(stored *inventory.Namespace) {
 		if f.renewals[t] != last {
 			return // the stream has delivered a renewal or the deletion in the meantime
 		}
+
 		last.expired = last.at.Equal(current.Renewed)
 		stored.Put(f.trackRenewal(current))
 	})

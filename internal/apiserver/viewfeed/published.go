@@ -41,6 +41,7 @@ func (f *Feed) checkAwaitedFile(t task) {
 		if !found {
 			return
 		}
+
 		switch remaining := time.Until(awaited.deadline); {
 		case remaining > 0:
 			f.tasks.AddAfter(t, remaining)

@@ -60,6 +60,7 @@ func (s *readSlots) acquire(t task) bool {
 	if s.postponed[t.namespace] == nil {
 		s.postponed[t.namespace] = sets.Set[task]{}
 	}
+
 	s.postponed[t.namespace].Insert(t)
 	return false
 }

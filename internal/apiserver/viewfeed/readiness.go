@@ -64,14 +64,17 @@ func (f *Feed) CheckFresh(namespace string) error {
 	if err := f.Ready(); err != nil {
 		return err
 	}
+
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if namespace == "" && f.served.Len() > 0 {
 		if slices.ContainsFunc(f.config.Namespaces, func(served string) bool { return f.checkSources(served) == nil }) {
 			return nil
 		}
+
 		namespace = f.config.Namespaces[0] // all of --namespaces are unavailable, so report the first
 	}
+
 	err := f.checkSources(namespace)
 	if err != nil {
 		f.retryForbidden(namespace)
@@ -114,6 +117,7 @@ func (f *Feed) Ready() error {
 	if f.started {
 		return nil
 	}
+
 	f.retryForbidden("")
 	var pending []string
 	for _, src := range f.sources {
@@ -121,6 +125,7 @@ func (f *Feed) Ready() error {
 			pending = append(pending, src.String())
 		}
 	}
+
 	slices.Sort(pending)
 	return fmt.Errorf("waiting for %d initial lists, including %s", len(pending),
 		strings.Join(pending[:min(len(pending), len(inventory.Resources))], ", "))
@@ -132,6 +137,7 @@ func (f *Feed) CheckVerified(namespace string) error {
 	if err := f.Ready(); err != nil {
 		return err
 	}
+
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	verifying := f.initialReads[namespace] != nil

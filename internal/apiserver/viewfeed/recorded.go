@@ -11,6 +11,7 @@ func (f *Feed) FailingSince(namespace string) (since time.Time) {
 			since = src.failingSince
 		}
 	}
+
 	if since.IsZero() && (!f.started || !f.isSynced(namespace)) {
 		return time.Now()
 	}

@@ -35,6 +35,7 @@ func (f *Feed) addInitialSources() {
 		if secrets && f.config.WithoutSecrets {
 			continue
 		}
+
 		restrictedSecrets := secrets && f.served.Len() > 0
 		if f.served.Len() == 1 || restrictedSecrets {
 			f.namespaced = append(f.namespaced, resource)
@@ -42,6 +43,7 @@ func (f *Feed) addInitialSources() {
 			f.addSource(resource, "")
 		}
 	}
+
 	for namespace := range f.served {
 		f.syncSources(namespace)
 	}
@@ -66,6 +68,7 @@ func (f *Feed) split(src *source) {
 			f.dropObjects(src.Kind, namespace)
 		}
 	}
+
 	f.removeSource(src)
 	f.advanceStartup()
 }

@@ -105,8 +105,10 @@ func (s *source) String() string {
 func (s *source) run(ctx context.Context) {
 	logger := klog.FromContext(ctx).WithValues("kind", s.Kind, "namespace", s.namespace)
 	ctx = klog.NewContext(ctx, logger)
+
 	// The numbers of errors since the last successful watch.
 	var missing, denied, failed int
+
 	// Until the first successful watch, a single NotFound or Forbidden response is conclusive.
 	hasWatched := false
 	for ctx.Err() == nil {
@@ -122,6 +124,7 @@ func (s *source) run(ctx context.Context) {
 				failed = 0
 			}
 		}
+
 		var delay time.Duration
 		switch {
 		case ctx.Err() != nil:
@@ -155,6 +158,7 @@ func (s *source) run(ctx context.Context) {
 			s.feed.markFailing(s)
 			logger.V(2).Info("Listing stored objects failed, will retry", "err", err)
 		}
+
 		if woken := s.wait(ctx, delay); woken {
 			denied = 0 // reset the backoff: a user has seen the error, and may be about to grant the permission
 		}
@@ -227,6 +231,7 @@ func (s *source) runReflector(ctx context.Context) (watched bool, err error) {
 			if err != nil {
 				return nil, err
 			}
+
 			s.feed.mu.Lock()
 			defer s.feed.mu.Unlock()
 			s.feed.markHealthy(s)
@@ -294,9 +299,11 @@ func (s *source) Replace(objects []any, _ string) error {
 		if s.feed.serves(reduced.Namespace) {
 			reducedObjects = append(reducedObjects, reduced)
 		}
+
 		// Release each object now, so that its content can be garbage collected.
 		objects[i] = nil
 	}
+
 	s.feed.replace(s, reducedObjects, stateStreaming)
 	return nil
 }

@@ -52,17 +52,20 @@ func (f *Feed) advanceStartup() {
 			stored.MarkAll()
 			f.flush(namespace)
 		}
+
 		// No client has seen the changes made so far, so no watch needs to replay them.
 		f.config.Views.Checkpoints.DropHistory()
 		f.config.Views.Intents.DropHistory()
 	case len(f.initialReads) == 0:
 		return // step 2 has not begun, or is finished
 	}
+
 	for namespace, reads := range f.initialReads {
 		if !f.isWaiting(namespace) || time.Since(f.created) >= maxVerificationWait {
 			reads.Delete(initialSync)
 		}
 	}
+
 	f.updateInitialVerification()
 }
 

@@ -47,6 +47,7 @@ func (f *Feed) explainAbsence(kind, namespace string) checkpoint.Presence {
 	case stateAbsent:
 		return checkpoint.Missing
 	}
+
 	switch kind {
 	case inventory.KindLease, inventory.KindPod, inventory.KindEvent, v1alpha1.KindTemplateConfig, v1alpha1.KindCfg:
 		return checkpoint.Missing
@@ -101,6 +102,7 @@ func (f *Feed) replace(src *source, objects []*inventory.Object, to streamState)
 	if src.removed {
 		return false
 	}
+
 	defer f.advanceStartup()
 	if to == stateForbidden && src.required {
 		return f.setState(src, to)
@@ -111,21 +113,25 @@ func (f *Feed) replace(src *source, objects []*inventory.Object, to streamState)
 			return false
 		}
 	}
+
 	f.removeUnlisted(src, objects, to)
 	for _, o := range objects {
 		f.inventoryFor(o.Namespace).Put(f.trackRenewal(o))
 	}
+
 	// Add sources before the state changes, so that an unavailable namespace stays so until they sync.
 	for namespace := range f.inventories {
 		if src.covers(namespace) {
 			f.syncSources(namespace)
 		}
 	}
+
 	wasForbidden := src.state == stateForbidden
 	stateChanged = f.setState(src, to)
 	if wasForbidden {
 		f.retryForbidden(src.namespace) // one RoleBinding usually grants several kinds
 	}
+
 	f.flushCovered(src, stateChanged)
 	return stateChanged
 }
@@ -151,10 +157,12 @@ func (f *Feed) removeUnlisted(src *source, objects []*inventory.Object, to strea
 	for _, o := range objects {
 		present.Insert(types.NamespacedName{Namespace: o.Namespace, Name: o.Name})
 	}
+
 	for namespace, stored := range f.inventories {
 		if !src.covers(namespace) {
 			continue
 		}
+
 		for _, name := range stored.Names(src.Kind) {
 			if present.Has(types.NamespacedName{Namespace: namespace, Name: name}) {
 				continue
@@ -174,6 +182,7 @@ func (f *Feed) setState(src *source, to streamState) bool {
 	if before != "" {
 		f.config.Metrics.Streams.WithLabelValues(src.Kind, string(before)).Dec()
 	}
+
 	src.state = to
 	f.config.Metrics.Streams.WithLabelValues(src.Kind, string(to)).Inc()
 	lacksRequiredPermission := to == stateForbidden && src.required
@@ -215,25 +224,30 @@ func (f *Feed) setCheckpoint(namespace string, result *inventory.Evaluation) *vi
 		if collides && !isPromoted {
 			return result.View
 		}
+
 		counts.WithLabelValues(string(inventory.StateOf(before))).Dec()
 	}
 	if result.View == nil {
 		served.Delete(namespace, name)
 		return nil
 	}
+
 	counts.WithLabelValues(string(inventory.StateOf(result.View))).Inc()
 	f.config.Metrics.Evaluations.Inc()
 	for _, file := range result.UnreadFiles {
 		f.enqueue(task{namespace, file})
 	}
+
 	if result.PendingChecksum != nil {
 		f.enqueueChecksum(namespace, result.Name)
 	}
+
 	// The cache gets the view with shortened lists. If that omits anything, the inventory keeps the complete view.
 	served.Set(result.ShortView)
 	if !inventory.IsComplete(result.ShortView) {
 		return result.View
 	}
+
 	// Return the cached view, so that the inventory does not keep a second copy.
 	return served.Peek(namespace, name)
 }
@@ -247,10 +261,12 @@ func (f *Feed) CompleteView(namespace, name string) *views.RetainedCheckpoint {
 	if v == nil {
 		return nil
 	}
+
 	complete := f.inventoryFor(namespace).CompleteView(v.Status.StoredName)
 	if complete == nil {
 		return nil
 	}
+
 	v.Status = complete.Status
 	return v
 }
@@ -267,6 +283,7 @@ func (f *Feed) setIntent(namespace, template string, v *views.DeploymentIntent) 
 		f.config.Views.Intents.Delete(namespace, template)
 		return
 	}
+
 	f.config.Views.Intents.Set(v)
 }
 

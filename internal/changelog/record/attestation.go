@@ -53,13 +53,16 @@ func AttestationOf(v *views.RetainedCheckpoint, subject string, now time.Time) *
 	if c := s.Configuration; c != nil {
 		a.Files = append(a.Files, AttestedFile{Path: c.Path, Digest: c.SHA256})
 	}
+
 	for _, f := range s.StoredFiles {
 		attested := AttestedFile{Path: f.Path}
 		if family := checkpoint.ParseFamily(string(f.Family)); family.Valid() && !family.IsSealed() {
 			attested.Digest = f.Checksum
 		}
+
 		a.Files = append(a.Files, attested)
 	}
+
 	if c := meta.FindStatusCondition(s.Conditions, views.ConditionVerified); c != nil {
 		a.Verified = c.Status
 		a.Reason = c.Reason

@@ -56,15 +56,18 @@ func Extract(group []byte, index int) ([]byte, error) {
 		if n <= 0 || size > uint64(len(group)-n) {
 			return nil, errMalformed
 		}
+
 		// A difference can be somewhat larger than the version that it produces.
 		diff, err := Unpack(group[n:][:size], 2*MaxContentBytes)
 		if err != nil {
 			return nil, errMalformed
 		}
+
 		version, err = bytediff.Apply(version, diff)
 		if err != nil || len(version) > MaxContentBytes {
 			return nil, errMalformed
 		}
+
 		group = group[n:][size:]
 	}
 	return version, nil

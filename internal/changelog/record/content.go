@@ -65,16 +65,20 @@ func (c *Content) Encode(salt [16]byte) []byte {
 	for _, file := range c.Files {
 		size += len(file)
 	}
+
 	out := appendRow(make([]byte, 0, size), tagHeader, c.Checksum, c.Shape, salt[:])
 	for _, path := range slices.Sorted(maps.Keys(c.Files)) {
 		out = appendRow(out, tagFile, path, "", c.Files[path])
 	}
+
 	for _, route := range c.Routes {
 		out = appendRow(out, tagRoute, route.Map, route.Key, route.Backend)
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(c.Certificates)) {
 		out = appendRow(out, tagCertificate, name, "", c.Certificates[name])
 	}
+
 	for _, path := range slices.Sorted(maps.Keys(c.Versions)) {
 		out = appendRow(out, tagVersion, path, "", c.Versions[path])
 	}
@@ -86,6 +90,7 @@ func DecodeContent(raw []byte, digest string) (*Content, error) {
 	if len(raw) > MaxContentBytes || Digest(raw) != digest {
 		return nil, ErrContentModified
 	}
+
 	c := &Content{Files: map[string][]byte{}, Certificates: map[string]string{}, Versions: map[string]string{}}
 	for len(raw) > 0 {
 		tag := raw[0]
@@ -97,9 +102,11 @@ func DecodeContent(raw []byte, digest string) (*Content, error) {
 			if err != nil || n < 0 || n >= len(rest) {
 				return nil, errMalformed
 			}
+
 			fields[i] = rest[:n:n]
 			raw = rest[n:]
 		}
+
 		raw = raw[len("\n"):]
 		switch tag {
 		case tagHeader:

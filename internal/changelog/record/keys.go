@@ -36,8 +36,10 @@ func ParseKeys(text []byte) (Keys, error) {
 		if err != nil || !ok {
 			return nil, fmt.Errorf("PEM block %d is not an Ed25519 public key", len(keys)+1)
 		}
+
 		keys = append(keys, key)
 	}
+
 	if len(keys) == 0 {
 		return nil, errors.New("no public key in PEM format found")
 	}
@@ -80,6 +82,7 @@ func (k Keys) verify(e views.Envelope, payloadType string) error {
 	if e.PayloadType != payloadType || len(e.Signatures) != 1 {
 		return fmt.Errorf("not an envelope of type %s with one signature", payloadType)
 	}
+
 	i := slices.Index(k.IDs(), e.Signatures[0].Keyid)
 	if i < 0 {
 		return fmt.Errorf("signed with an unknown key %.16q", e.Signatures[0].Keyid)

@@ -96,6 +96,7 @@ func (l Limits) Cuts(usage []Usage, now time.Time) []Cut {
 	for i, u := range usage {
 		chains[i] = l.limitChain(u, now)
 	}
+
 	l.limitTotalBytes(chains)
 
 	cuts := make([]Cut, len(chains))
@@ -127,6 +128,7 @@ func (l Limits) limitTotalBytes(chains []*pruning) {
 		byNamespace[p.Fleet.Namespace] += p.bytes
 		total += p.bytes
 	}
+
 	candidates := slices.Clone(chains)
 	for total > l.MaxBytes {
 		candidates = slices.DeleteFunc(candidates, func(p *pruning) bool {
@@ -137,6 +139,7 @@ func (l Limits) limitTotalBytes(chains []*pruning) {
 		if len(candidates) == 0 {
 			break
 		}
+
 		p := slices.MaxFunc(candidates, func(a, b *pruning) int {
 			return cmp.Or(cmp.Compare(byNamespace[a.Fleet.Namespace], byNamespace[b.Fleet.Namespace]),
 				cmp.Compare(a.expendability(), b.expendability()), cmp.Compare(a.bytes, b.bytes))
@@ -147,6 +150,7 @@ func (l Limits) limitTotalBytes(chains []*pruning) {
 		} else {
 			p.dropSegment()
 		}
+
 		byNamespace[p.Fleet.Namespace] -= before - p.bytes
 		total -= before - p.bytes
 	}

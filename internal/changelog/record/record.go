@@ -95,6 +95,7 @@ func bounded(c views.Change) views.Change {
 	if len(statement(c)) <= maxChangeBytes {
 		return c
 	}
+
 	short := func(s string) string { return fmt.Sprintf("%.200s", s) }
 	b := views.Change{
 		Type: c.Type, Time: c.Time, Template: c.Template, Outcome: c.Outcome, Content: c.Content, NoContent: c.NoContent, Gap: c.Gap,
@@ -135,6 +136,7 @@ func (k Keys) OpenAt(e views.Envelope, f Fleet, chain views.Chain, sequence int6
 	default:
 		return r
 	}
+
 	status.Link.Sequence = sequence
 	status.Change = views.Change{
 		Type: views.ChangeUnverified, Time: metav1.NewMicroTime(storedAt), Template: views.TemplateReference{Name: f.Template},
@@ -161,10 +163,12 @@ func newView(status views.ChangeRecordStatus) *views.ChangeRecord {
 	if len(prefix) > maxNamePrefix {
 		prefix = prefix[:maxNamePrefix] + Digest([]byte(prefix))[:8]
 	}
+
 	name := fmt.Sprintf("%s-%s-%.1s%06d", prefix, status.Time.UTC().Format("20060102-150405"), status.Link.Chain, status.Link.Sequence)
 	if status.Problem != "" {
 		name += "-unverified" // an authentic record may have the same number
 	}
+
 	uid := uuid.NewSHA1(uuid.NameSpaceOID, append([]byte(status.Link.Namespace+"/"+name), status.Envelope.Payload...))
 	return &views.ChangeRecord{
 		ObjectMeta: metav1.ObjectMeta{

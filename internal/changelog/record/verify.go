@@ -60,6 +60,7 @@ func Verify(keys Keys, records []*views.ChangeRecord, last Head) Result {
 	if len(records) > 0 {
 		fleet = FleetOf(records[0])
 	}
+
 	chains := map[views.Chain][]*views.ChangeRecord{}
 	for _, claimed := range slices.SortedStableFunc(slices.Values(records), bySequence) {
 		link := claimed.Status.Link
@@ -71,12 +72,15 @@ func Verify(keys Keys, records []*views.ChangeRecord, last Head) Result {
 			})
 			continue
 		}
+
 		r := keys.OpenAt(claimed.Status.Envelope, fleet, link.Chain, link.Sequence, claimed.Status.Time.Time)
 		if r.Status.Problem == "" && !sameView(r, claimed) {
 			r.Status.Problem = "the view differs from its signed payload"
 		}
+
 		chains[link.Chain] = append(chains[link.Chain], r)
 	}
+
 	for _, chain := range Chains {
 		part := VerifyChain(fleet, chain, chains[chain], last[chain])
 		result.Records = append(result.Records, part.Records...)
@@ -109,10 +113,12 @@ func LostHead(chains map[views.Chain][]*views.ChangeRecord, chain views.Chain) P
 	if len(own) > 0 {
 		headsAtLastWrite = signedHeads(own[len(own)-1])
 	}
+
 	for _, other := range Chains {
 		if other == chain {
 			continue
 		}
+
 		for _, r := range slices.Backward(chains[other]) {
 			if r.Status.Link.Sequence == headsAtLastWrite[other].Sequence && PositionOf(r) == headsAtLastWrite[other] {
 				break // r and all older records precede the given chain's newest one
@@ -165,6 +171,7 @@ func VerifyChain(fleet Fleet, chain views.Chain, records []*views.ChangeRecord, 
 			report(r.Status.Link.Sequence, ReasonInvalid, "%s", r.Status.Problem)
 			continue
 		}
+
 		pruned = max(pruned, r.Status.Link.Pruned)
 	}
 
@@ -176,6 +183,7 @@ func VerifyChain(fleet Fleet, chain views.Chain, records []*views.ChangeRecord, 
 		if link.Sequence <= pruned {
 			continue // an authentic record declares it pruned, but it has not been deleted yet
 		}
+
 		valid := r.Status.Problem == ""
 		switch {
 		case link.Sequence == previous.Sequence:
@@ -185,16 +193,19 @@ func VerifyChain(fleet Fleet, chain views.Chain, records []*views.ChangeRecord, 
 		case valid && previous.Digest != "" && link.Previous != previous.Digest:
 			report(link.Sequence, ReasonInvalid, "it was written after another record %d than the stored one", previous.Sequence)
 		}
+
 		if !valid {
 			previous = Position{Sequence: link.Sequence}
 			continue
 		}
+
 		id := r.Status.Envelope.Signatures[0].Keyid
 		if i := slices.Index(keyIDs, id); i < 0 {
 			keyIDs = append(keyIDs, id)
 		} else if i < len(keyIDs)-1 {
 			report(link.Sequence, ReasonInvalid, "key %s had already been replaced", id)
 		}
+
 		previous = PositionOf(r)
 		result.Head[chain] = previous
 		result.Records = append(result.Records, r)
@@ -204,6 +215,7 @@ func VerifyChain(fleet Fleet, chain views.Chain, records []*views.ChangeRecord, 
 	if last.Sequence == 0 {
 		return result
 	}
+
 	digestAtLast := digestAt(result.Records, last.Sequence)
 	switch {
 	case last.Sequence > previous.Sequence:

@@ -45,11 +45,13 @@ func (s *Store) Append(ctx context.Context, f record.Fleet, entries ...Entry) er
 	if s.takeOvertaken(f) {
 		return ErrConflict
 	}
+
 	err := s.appendEntries(ctx, f, entries)
 	secretChanged := apierrors.IsConflict(err) || apierrors.IsAlreadyExists(err)
 	if !secretChanged {
 		return err
 	}
+
 	// The Secret may have new records, or just a new label. Load it to find out, because the caller retries
 	// ErrConflict without a delay.
 	reloaded := s.load(ctx) == nil
@@ -92,6 +94,7 @@ func (s *Store) appendToChain(ctx context.Context, id chainID, entries []Entry) 
 				return err
 			}
 		}
+
 		changes = append(changes, e.Change)
 	}
 	return s.extend(ctx, id, record.Cut{}, changes...)
@@ -108,6 +111,7 @@ func (s *Store) extend(ctx context.Context, id chainID, cut record.Cut, changes 
 	if c.pendingGap != nil && !c.has(*c.pendingGap, retryWindow) {
 		changes = append([]views.Change{*c.pendingGap}, changes...)
 	}
+
 	c.pendingGap = nil
 	otherHeads := s.Head(id.fleet)
 	delete(otherHeads, id.name)
@@ -129,6 +133,7 @@ func (s *Store) extend(ctx context.Context, id chainID, cut record.Cut, changes 
 		if err != nil {
 			return err
 		}
+
 		changes = changes[len(added):]
 
 		// 3. Store it.
@@ -139,6 +144,7 @@ func (s *Store) extend(ctx context.Context, id chainID, cut record.Cut, changes 
 			s.unconfirmed[id] = added
 			return err
 		}
+
 		delete(s.unconfirmed, id)
 		next.revision = revisionOf(written)
 		c.segments = append(slices.Clip(c.segments), &next)
@@ -148,6 +154,7 @@ func (s *Store) extend(ctx context.Context, id chainID, cut record.Cut, changes 
 			notify(s.opts.OnAppend, r)
 		}
 	}
+
 	s.setChain(id, c)
 	return nil
 }
@@ -160,10 +167,12 @@ func (s *Store) fillSegment(next *segment, id chainID, link views.ChainLink, cha
 		if len(added) > 0 && next.closed() {
 			break
 		}
+
 		r, err := s.signer.Sign(change, link)
 		if err != nil {
 			return nil, err
 		}
+
 		added = append(added, r)
 		next.records = append(next.records, r)
 		link = record.NextLink(id.fleet, id.name, r)

@@ -103,6 +103,7 @@ func (s *Store) attachContent(ctx context.Context, f record.Fleet, change *views
 	if g == nil || len(g.versions) == groupVersions || g.bytes >= groupBytes {
 		g = &group{id: strings.ToLower(rand.Text()[:16]), versions: map[versionKey]*views.RecordedContent{}}
 	}
+
 	var salt [16]byte
 	rand.Read(salt[:])
 	version := content.Encode(salt)
@@ -119,9 +120,11 @@ func (s *Store) attachContent(ctx context.Context, f record.Fleet, change *views
 		if !refused {
 			return err
 		}
+
 		change.NoContent = "a quota or a policy of the log's namespace refused the content"
 		return nil
 	}
+
 	change.Content = &views.RecordedContent{
 		Checksum: content.Checksum,
 		Digest:   record.Digest(version),
@@ -142,12 +145,14 @@ func (s *Store) writeFrame(ctx context.Context, f record.Fleet, g *group, frame 
 			g.chunks = append(g.chunks, revision{})
 			g.tail = nil
 		}
+
 		g.tail = append(g.tail, data...)
 		n := len(g.chunks) - 1
 		written, err := write(ctx, s.opts.Secrets, newSecret(chunkName(g.id, n), g.chunks[n], f, partContent, g.tail))
 		if err != nil {
 			return err
 		}
+
 		g.chunks[n] = revisionOf(written)
 		s.mu.Lock()
 		s.chunks[written.Name] = chunkOf(&written.ObjectMeta)
@@ -163,6 +168,7 @@ func (s *Store) Content(ctx context.Context, r *views.ChangeRecord) ([]byte, err
 	if ref == nil {
 		return nil, fmt.Errorf("%w: %s", ErrNoContent, cmp.Or(r.Status.NoContent, "none was recorded"))
 	}
+
 	var data []byte
 	for n := 0; len(data) < groupBytes+maxFrameBytes && n < maxChunks; n++ {
 		secret, err := s.opts.Secrets.Get(ctx, chunkName(ref.Group, n), metav1.GetOptions{})
@@ -172,12 +178,15 @@ func (s *Store) Content(ctx context.Context, r *views.ChangeRecord) ([]byte, err
 		if err != nil {
 			return nil, fmt.Errorf("reading the record's content: %w", err)
 		}
+
 		data = append(data, secret.Data[partContent]...)
 	}
+
 	version, err := record.Extract(data, int(ref.Index))
 	if err == nil && record.Digest(version) == ref.Digest {
 		return version, nil
 	}
+
 	prunedUpTo := s.chain(chainID{record.FleetOf(r), r.Status.Link.Chain}).cut().Content
 	switch {
 	case r.Status.Link.Sequence <= prunedUpTo:

@@ -49,6 +49,7 @@ func (s *Store) loadKey(ctx context.Context) (*record.Signer, record.Keys, error
 	if err != nil {
 		return nil, nil, err
 	}
+
 	templateKeys, _ := record.ParseKeys([]byte(template.Template.Annotations[publicKeys]))
 	keys := s.trustedKeys(templateKeys, secret)
 
@@ -76,6 +77,7 @@ func (s *Store) loadKey(ctx context.Context) (*record.Signer, record.Keys, error
 			return nil, nil, fmt.Errorf("writing PodTemplate %s: %w", keyName, err)
 		}
 	}
+
 	_, err = s.writeKeySecret(ctx, secret, secret.Data[keyPart], keys)
 	return signer, keys, err
 }
@@ -88,6 +90,7 @@ func (s *Store) readKeyObjects(ctx context.Context) (*corev1.Secret, *corev1.Pod
 	} else if err != nil {
 		return nil, nil, fmt.Errorf("reading Secret %s: %w", keyName, err)
 	}
+
 	template, err := s.opts.Secrets.GetPodTemplate(ctx, keyName)
 	if apierrors.IsNotFound(err) {
 		template = &corev1.PodTemplate{ObjectMeta: metav1.ObjectMeta{Name: keyName}}
@@ -124,6 +127,7 @@ func readKeyFile(path string, keys record.Keys) (*record.Signer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("reading the key file: %w", err)
 	}
+
 	signer, err := record.ParseSigner(text)
 	if err != nil {
 		return nil, fmt.Errorf("reading the key file %s: %w", path, err)
@@ -149,8 +153,10 @@ func (s *Store) writeKeySecret(ctx context.Context, secret *corev1.Secret, part 
 		if err := remove(ctx, s.opts.Secrets, keyName, revisionOf(secret)); err != nil {
 			return nil, err
 		}
+
 		secret = newKeySecret()
 	}
+
 	secret.Data = data
 	return write(ctx, s.opts.Secrets, secret)
 }
@@ -161,6 +167,7 @@ func (s *Store) keyChange(id chainID) []views.Change {
 	if last == nil || len(last.Status.Envelope.Signatures) == 0 {
 		return nil
 	}
+
 	before := last.Status.Envelope.Signatures[0].Keyid
 	current := s.signer.Keys().IDs()[0]
 	if before == current {

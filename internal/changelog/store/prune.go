@@ -32,11 +32,13 @@ func (s *Store) Prune(ctx context.Context, exists func(record.Fleet) bool) error
 	if err := s.load(ctx); err != nil {
 		return err
 	}
+
 	now := s.opts.Now()
 	var usage []record.Usage
 	for _, id := range s.chainIDs() {
 		usage = append(usage, s.usage(id))
 	}
+
 	var errs []error
 	for i, cut := range s.opts.Limits.Cuts(usage, now) {
 		id := chainID{usage[i].Fleet, usage[i].Chain}
@@ -44,6 +46,7 @@ func (s *Store) Prune(ctx context.Context, exists func(record.Fleet) bool) error
 		if gone {
 			delete(s.groups, id.fleet)
 		}
+
 		expired := gone && s.isIdle(id.fleet)
 		errs = append(errs, s.pruneChain(ctx, id, cut, expired))
 	}
@@ -72,6 +75,7 @@ func lastUses(c chain) map[string]int64 {
 func (s *Store) usage(id chainID) record.Usage {
 	c := s.chains[id]
 	u := record.Usage{Fleet: id.fleet, Chain: id.name}
+
 	// The newest Deployed record describes what is served now, so keep it however old it is.
 	keep := c.newest()
 	if id.name == views.ChainDeployments {
@@ -80,9 +84,11 @@ func (s *Store) usage(id chainID) record.Usage {
 	if keep != nil {
 		u.Keep = keep.Status.Link.Sequence
 	}
+
 	for _, segment := range c.segments {
 		u.Segments = append(u.Segments, segment.span())
 	}
+
 	uses := lastUses(c)
 	sizes := map[int64]int64{} // the bytes of each group, by the sequence number of its last use
 	for _, chunk := range s.chunks {
@@ -90,6 +96,7 @@ func (s *Store) usage(id chainID) record.Usage {
 			sizes[last] += chunk.bytes
 		}
 	}
+
 	for _, last := range slices.Sorted(maps.Keys(sizes)) {
 		u.Groups = append(u.Groups, record.Span{Last: last, Bytes: sizes[last]})
 	}
@@ -109,6 +116,7 @@ func (s *Store) pruneChain(ctx context.Context, id chainID, cut record.Cut, expi
 		if cut.Records == signed.Records {
 			change.Summary = fmt.Sprintf("content up to record %d was pruned", cut.Content)
 		}
+
 		// Pruning must not hide that the log was damaged.
 		if problems := s.chains[id].problems; len(problems) > 0 {
 			change.Reason = problems[0].Reason
@@ -118,6 +126,7 @@ func (s *Store) pruneChain(ctx context.Context, id chainID, cut record.Cut, expi
 			return err
 		}
 	}
+
 	for _, segment := range s.chains[id].segments {
 		if !expired && segment.span().Last > cut.Records {
 			break
@@ -138,11 +147,13 @@ func (s *Store) removeUnusedContent(ctx context.Context) error {
 			needed[group] = last > cut.Content
 		}
 	}
+
 	// While the log is damaged, keep content without a record for longer, because an administrator may restore the record.
 	grace := orphanGrace
 	if len(s.Problems()) > 0 {
 		grace = s.opts.Limits.MaxAge
 	}
+
 	for name, chunk := range s.chunks {
 		keep, hasRecord := needed[chunk.group]
 		awaitsRecord := !hasRecord && s.opts.Now().Sub(chunk.created) < grace

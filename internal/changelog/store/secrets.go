@@ -83,6 +83,7 @@ func NewSecrets(config *rest.Config, namespace string) (Secrets, error) {
 	if err != nil {
 		return nil, fmt.Errorf("creating the change log's client: %w", err)
 	}
+
 	partial, err := metadata.NewForConfig(config)
 	if err != nil {
 		return nil, fmt.Errorf("creating the change log's metadata client: %w", err)

@@ -44,6 +44,7 @@ func parseSegment(m *metav1.ObjectMeta) (id chainID, first int64, ok bool) {
 	if len(words) != 4 {
 		return chainID{}, 0, false
 	}
+
 	id.fleet = record.Fleet{
 		Namespace:    m.Labels[labelNamespace],
 		NamespaceUID: types.UID(m.Annotations[annotationNamespaceUID]),
@@ -96,6 +97,7 @@ func decodeSegment(secret *corev1.Secret, id chainID, first int64, keys record.K
 		if !readable {
 			r.Status.Problem = fmt.Sprintf("Secret %s is malformed", secret.Name)
 		}
+
 		s.records = append(s.records, r)
 	}
 	return s
@@ -108,6 +110,7 @@ func RecordsIn(secret *corev1.Secret) []*views.ChangeRecord {
 	if !ok {
 		return nil
 	}
+
 	// Without keys, every record is an Unverified placeholder. Replace it with the record in its envelope, if possible.
 	records := decodeSegment(secret, id, first, nil).records
 	for i, r := range records {

@@ -116,6 +116,7 @@ func (s *Store) Problems() []record.Problem {
 			problems = append(problems, record.Problem{Fleet: id.fleet, Reason: gap.Reason, Message: gap.Message})
 		}
 	}
+
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return append(problems, s.strays...)

@@ -35,6 +35,7 @@ func (s *Store) Sync(ctx context.Context) error {
 	if err := s.load(ctx); err != nil {
 		return err
 	}
+
 	s.overtaken.Clear()
 	for _, id := range s.chainIDs() {
 		// Without changes, extend writes only a pending Gap record or a change of key. Its error is only logged, because
@@ -54,6 +55,7 @@ func (s *Store) load(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("listing the change log's Secrets: %w", err)
 	}
+
 	signer, keys, err := s.loadKey(ctx)
 	if err != nil {
 		return err
@@ -64,6 +66,7 @@ func (s *Store) load(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	chunks := s.chunksIn(list.Items)
 
 	// 3. Publish the result.
@@ -73,6 +76,7 @@ func (s *Store) load(ctx context.Context) error {
 	s.chunks = chunks
 	s.strays = strays
 	s.mu.Unlock()
+
 	// Stop adding content to a group of Secrets that are no longer as this process wrote them.
 	maps.DeleteFunc(s.groups, func(_ record.Fleet, g *group) bool { return !g.intact(chunks) })
 	s.updateChains(found)
@@ -93,12 +97,14 @@ func (s *Store) readSegments(
 			known[segment.revision] = segment
 		}
 	}
+
 	var strays []record.Problem
 	for i := range secrets {
 		m := &secrets[i].ObjectMeta
 		if !strings.HasPrefix(m.Name, partRecords+"-") {
 			continue
 		}
+
 		id, first, ok := parseSegment(m)
 		if !ok {
 			strays = append(strays, record.Problem{
@@ -107,6 +113,7 @@ func (s *Store) readSegments(
 			})
 			continue
 		}
+
 		segment := known[revisionOf(m)]
 		if segment == nil || !sameKeys {
 			secret, err := s.opts.Secrets.Get(ctx, m.Name, metav1.GetOptions{})
@@ -117,8 +124,10 @@ func (s *Store) readSegments(
 				// Its records may refer to records of other chains that the list lacks, which would look like a loss.
 				return nil, nil, fmt.Errorf("reading Secret %s: it changed while the log was being loaded", m.Name)
 			}
+
 			segment = decodeSegment(secret, id, first, keys)
 		}
+
 		found[id] = append(found[id], segment)
 	}
 	return found, strays, nil
@@ -146,6 +155,7 @@ func (s *Store) updateChains(found map[chainID][]*segment) {
 			changed.Insert(id.fleet)
 		}
 	}
+
 	for f := range changed {
 		s.compareChains(f)
 	}
@@ -157,6 +167,7 @@ func (s *Store) compareChains(f record.Fleet) {
 	for _, name := range record.Chains {
 		records[name] = s.chains[chainID{f, name}].records()
 	}
+
 	for _, name := range record.Chains {
 		id := chainID{f, name}
 		c := s.chains[id]
@@ -172,6 +183,7 @@ func (s *Store) compareChains(f record.Fleet) {
 func (s *Store) replaceSegments(id chainID, segments []*segment) {
 	before := s.chains[id]
 	after := chain{segments: segments, pendingGap: before.pendingGap}
+
 	// Any replica's Prune may remove an idle chain as a whole, which is not a loss.
 	expired := len(segments) == 0 && before.idleSince(s.opts.Now().Add(-s.opts.Limits.MaxAge))
 	for _, p := range record.VerifyChain(id.fleet, id.name, after.records(), before.head()).Problems {
@@ -181,9 +193,11 @@ func (s *Store) replaceSegments(id chainID, segments []*segment) {
 			after.pendingGap = s.gapForLostRecords(id, before.head(), before, after)
 		}
 	}
+
 	if before.head() != after.head() {
 		s.overtaken.Insert(id.fleet) // see takeOvertaken: another writer has changed the log
 	}
+
 	s.setChain(id, after)
 
 	s.notifyDifference(id, before, after)
@@ -199,16 +213,19 @@ func (s *Store) notifyDifference(id chainID, before, after chain) {
 			notify(s.opts.OnDelete, r)
 		}
 	}
+
 	for _, r := range after.records() {
 		if !sameRecord(r, previous[r.Name]) {
 			notify(s.opts.OnSet, r)
 		}
 	}
+
 	for _, r := range s.unconfirmed[id] {
 		if sameRecord(r, current[r.Name]) {
 			notify(s.opts.OnAppend, r)
 		}
 	}
+
 	delete(s.unconfirmed, id)
 }
 

@@ -48,12 +48,14 @@ func Run(ctx context.Context, c *cli.Cluster) (problems []string, err error) {
 	}
 
 	err = c.DiscoverAggregatedAPI(ctx)
+
 	// An error status or a timeout is a finding about the aggregated API. Any other error means that the cluster
 	// itself cannot be reached, so nothing can be checked.
 	var apiStatus apierrors.APIStatus
 	if err != nil && !errors.As(err, &apiStatus) && !errors.Is(err, cli.ErrNoResponse) {
 		return nil, fmt.Errorf("querying discovery for the aggregated API: %w", err)
 	}
+
 	reachable := err == nil || !cli.IsUnavailable(err)
 	switch {
 	case apierrors.IsNotFound(err):
@@ -79,6 +81,7 @@ func Run(ctx context.Context, c *cli.Cluster) (problems []string, err error) {
 			where = "namespace " + c.Namespace
 			binding = "rolebinding retained-viewer -n " + c.Namespace
 		}
+
 		add("not permitted", "you cannot list "+cli.CheckpointViews+" in "+where,
 			c.NamespaceFix("ask an administrator to run kubectl create "+binding+" --clusterrole=retained-viewer --user=NAME"))
 	}
@@ -91,6 +94,7 @@ func Run(ctx context.Context, c *cli.Cluster) (problems []string, err error) {
 	if err == nil {
 		unlisted, err = c.UnlistedFleets(ctx)
 	}
+
 	switch {
 	case errors.Is(err, cli.ErrNotServed):
 		add("not served", err.Error(), c.NotServedFix())

@@ -46,6 +46,7 @@ func OutputsFor(from, to *Side, selector Selector) *Comparison {
 		if !selector.matchesAny(c.from.byHost[host]) && !selector.matchesAny(c.to.byHost[host]) {
 			continue
 		}
+
 		was := c.from.namespacesOf(host)
 		is := c.to.namespacesOf(host)
 		if len(was) > 0 && len(is) == 0 {
@@ -128,12 +129,14 @@ func (c *Comparison) compareRoutes() {
 			if was.Target != is.Target {
 				c.add(is.Object, "", fmt.Sprintf("%s: %s -> %s", is.Name, was.Target, is.Target))
 			}
+
 			c.compareSettings(is.Object, is.Name, was.Settings, is.Settings)
 			if was.Settings[rows.AlsoMatches] != is.Settings[rows.AlsoMatches] {
 				c.addRivals(is, c.to, "may get or lose requests that resemble ")
 			}
 		}
 	}
+
 	for _, host := range cli.KeysOf(c.to.Scans, nil) {
 		was := c.from.Scans[host]
 		is := c.to.Scans[host]
@@ -207,6 +210,7 @@ func (c *Comparison) compareSecretFiles() {
 			c.add(fleet, "", name+": changed"+c.fingerprints(name))
 		}
 	}
+
 	// The change log has fingerprints by TLS name.
 	for _, host := range cli.KeysOf(c.from.Fingerprints, c.to.Fingerprints) {
 		change := c.fingerprints(host)
@@ -216,6 +220,7 @@ func (c *Comparison) compareSecretFiles() {
 		if c.to.byHost[host] == nil {
 			c.add(fleet, "", "certificate for "+host+": changed"+change)
 		}
+
 		for _, route := range c.to.byHost[host] {
 			c.add(route.Object, "", "certificate for "+host+": changed"+change)
 		}
@@ -242,6 +247,7 @@ func (c *Comparison) compareRevisions() {
 		if err != nil && exists {
 			c.Skip("the revisions of the Ingresses: %v", err)
 		}
+
 		for _, i := range all {
 			found[i.Object] = i.Digest
 		}
@@ -280,6 +286,7 @@ func (c *Comparison) compareTexts() {
 			c.add(fleet, "", name+": added") // there is no earlier output, so every line would be listed
 			continue
 		}
+
 		for _, line := range c.changedLines(c.from.texts[name], c.to.texts[name]) {
 			c.Fleet = append(c.Fleet, &Change{Text: name + ": " + line})
 		}
@@ -290,6 +297,7 @@ func (c *Comparison) changedLines(was, is string) (lines []string) {
 	if was == is {
 		return nil
 	}
+
 	omitted := 0
 	_, hunks, _ := strings.Cut(udiff.Unified("a", "b", was, is), "\n@")
 	for line := range strings.Lines(hunks) {
@@ -300,6 +308,7 @@ func (c *Comparison) changedLines(was, is string) (lines []string) {
 			side = c.from
 			verb = "removed "
 		}
+
 		_, isCached := side.shown[text]
 		isOverBudget := side.filter != nil && !isCached && len(side.shown) == maxRedactedLines
 		switch {
@@ -310,9 +319,11 @@ func (c *Comparison) changedLines(was, is string) (lines []string) {
 			if !isCached {
 				side.shown[text] = side.show(text)
 			}
+
 			lines = append(lines, verb+side.shown[text])
 		}
 	}
+
 	if omitted > 0 {
 		lines = append(lines, fmt.Sprint("changed lines that are not shown: ", omitted))
 	}
@@ -340,12 +351,15 @@ func (c *Comparison) compareAccess(selector Selector) {
 		if successor := w.After.Object; successor != w.Before.Object && successor.Name != "" {
 			line += ", through " + successor.String()
 		}
+
 		c.Weakened = append(c.Weakened, weakening)
 		c.Warn("paths that reopen or lose protection", line)
 	}
+
 	for _, namespace := range d.Skipped {
 		c.Skip("the access to the routes of namespace %s, because they are too many to compare", namespace)
 	}
+
 	if d.Incomplete {
 		c.Skip("the access to routes, because the template no longer has the maps of the Ingress library")
 	}

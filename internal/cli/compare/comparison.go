@@ -154,11 +154,13 @@ func (c *Comparison) Text(limit int) string {
 	for _, kind := range cli.KeysOf(c.Warnings, nil) {
 		WriteSection(&text, fmt.Sprintf("WARNING: %s (%d)", kind, len(c.Warnings[kind])), c.Warnings[kind], limit)
 	}
+
 	WriteSection(&text, "WARNING: not checked", c.NotChecked, 0)
 	text.WriteString(c.summary() + "\n")
 	for _, o := range sortedKeys(c.Objects) {
 		WriteSection(&text, o.String(), c.Objects[o], limit)
 	}
+
 	WriteSection(&text, "The fleet's settings", c.Fleet, limit)
 	text.WriteString("The tenants' Secrets were not read, so their current content was not checked.\n")
 	return text.String()
@@ -185,6 +187,7 @@ func (c *Comparison) summary() string {
 	if c.IsEmpty() {
 		return "Nothing changes."
 	}
+
 	namespaces := sets.New[string]()
 	counts := map[string]int{}
 	for o := range c.Objects {
@@ -198,16 +201,19 @@ func (c *Comparison) summary() string {
 			text += fmt.Sprintf(", %ss: %d", kind, counts[kind])
 		}
 	}
+
 	text += fmt.Sprintf(", namespaces: %d.", len(namespaces))
 	if len(c.Objects) == 0 && (c.to == nil || !c.to.maps.AreOfLibrary()) {
 		text = "Affected Ingresses: unknown."
 	}
+
 	switch {
 	case len(c.Fleet) > 0 && c.FleetUncertain:
 		text += " The fleet's settings may change."
 	case len(c.Fleet) > 0:
 		text += " The fleet's settings change, which can affect every route."
 	}
+
 	if len(c.NotChecked) > 0 {
 		text += " The comparison is incomplete."
 	}
@@ -219,6 +225,7 @@ func WriteSection[T any](out io.Writer, title string, items []T, limit int) {
 	if len(items) > 0 {
 		fmt.Fprintf(out, "%s:\n", display.Printable(title))
 	}
+
 	for i, item := range items {
 		line := display.Printable(fmt.Sprint(item))
 		if limit > 0 && i == limit {
@@ -228,6 +235,7 @@ func WriteSection[T any](out io.Writer, title string, items []T, limit int) {
 		if limit > 0 {
 			line = textutil.Truncate(line, maxLineBytes)
 		}
+
 		fmt.Fprintf(out, "  * %s\n", line)
 	}
 }

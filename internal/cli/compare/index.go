@@ -57,26 +57,32 @@ func newIndex(o *Side, withoutSecrets bool) *index {
 			x.maps[name] = plan.Map{Path: name, Entries: plan.MapEntries(text)}
 		}
 	}
+
 	delete(x.texts, plan.OutcomesPath) // HAProxy does not read it
 	if withoutSecrets {
 		x.maps = x.maps.WithoutClientCAs()
 	}
+
 	otherMaps := maps.Clone(x.maps)
 	if x.maps.AreOfLibrary() {
 		x.addLibrary(withoutSecrets)
 		maps.DeleteFunc(otherMaps, func(name string, _ plan.Map) bool { return rows.IsLibraryMap(name) })
 	}
+
 	for _, r := range contents.ListRoutes(otherMaps, o.Files[plan.ConfigPath]) {
 		x.Routes = append(x.Routes, &rows.DescribedRoute{Name: "route " + r.Key + " in " + r.Map, Target: r.Backend})
 	}
+
 	for _, r := range x.Routes {
 		key := r.Object.QualifiedName() + " " + r.Name
 		for x.routes[key] != nil {
 			key += " " // two patterns can have the same readable form
 		}
+
 		x.routes[key] = r
 		x.use(r.Object, slices.Concat(r.Backends, r.Files))
 	}
+
 	x.splitConfiguration()
 	return x
 }
@@ -97,11 +103,13 @@ func (x *index) addLibrary(withoutSecrets bool) {
 		x.byHost[r.Host] = append(x.byHost[r.Host], r)
 		covered[model.WildcardOf(r.Host)] = append(covered[model.WildcardOf(r.Host)], r)
 	}
+
 	for host := range x.Scans {
 		if x.byHost[host] == nil {
 			x.Fleet.Add("host "+host, "no routes", "")
 		}
 	}
+
 	// set gives a setting to the routes that a TLS name can reach, or else to the fleet.
 	set := func(host, name string, value rows.Value, files []string, skip func(host string) bool) {
 		x.tlsNames.Add(name+" for "+host, value.Shown, value.Exact)
@@ -115,10 +123,12 @@ func (x *index) addLibrary(withoutSecrets bool) {
 			x.Fleet.Add(name+" for "+host, value.Shown, value.Exact)
 			x.use(fleet, files)
 		}
+
 		for _, r := range routes {
 			if r.Settings[name] != value {
 				r.Settings.Add(name, value.Shown, value.Exact)
 			}
+
 			x.use(r.Object, files)
 		}
 	}
@@ -127,9 +137,11 @@ func (x *index) addLibrary(withoutSecrets bool) {
 		secure.Insert(row.Key)
 		set(row.Key, "spec.tls", rows.Value{Shown: "on", Exact: row.Value}, nil, secure.Has)
 	}
+
 	for _, row := range x.maps[rows.ListenersMap].Entries {
 		x.Fleet.Add("HTTPS listener for "+row.Value, "on", "")
 	}
+
 	for line := range strings.Lines(x.texts[CRTListPath]) {
 		for _, entry := range contents.ParseCRTList(line) {
 			value, files := readCertificate(entry.Cert, line, withoutSecrets)
@@ -141,6 +153,7 @@ func (x *index) addLibrary(withoutSecrets bool) {
 			}
 		}
 	}
+
 	maps.DeleteFunc(x.texts, func(name, _ string) bool {
 		return rows.IsLibraryMap(name) || name == CRTListPath || name == tlsMapPath || name == rows.ListenersMap
 	})
@@ -185,8 +198,10 @@ func (x *index) splitConfiguration() {
 				backend = words[1]
 			}
 		}
+
 		lines[backend] = append(lines[backend], text+"\n")
 	}
+
 	x.texts[plan.ConfigPath] = strings.Join(lines[""], "")
 	delete(lines, "")
 	for name, all := range lines {
@@ -199,6 +214,7 @@ func (x *index) rivalsOf(r *rows.DescribedRoute) (rivals []*rows.DescribedRoute)
 	if x.Scans[r.Host] == nil {
 		return slices.Concat(x.byHost[model.WildcardOf(r.Host)], x.byHost[model.AnyHost])
 	}
+
 	start := strings.ToLower(r.Start)
 	for _, other := range x.byHost[r.Host] {
 		otherStart := strings.ToLower(strings.TrimSuffix(other.Start, "/"))

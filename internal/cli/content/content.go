@@ -44,6 +44,7 @@ func Restore(ctx context.Context, r *cli.Report, ref string) (*Restored, error) 
 	if err != nil {
 		return nil, err
 	}
+
 	restored := &Restored{Name: c.View.Name}
 	switch {
 	case r.ViewSource != nil:
@@ -54,6 +55,7 @@ func Restore(ctx context.Context, r *cli.Report, ref string) (*Restored, error) 
 	default:
 		restored.Output, err = storedOutput(r.Input, c.View)
 	}
+
 	restored.Fingerprints = map[string]string{}
 	for _, certificate := range inventory.CertificatesOf(c.View) {
 		restored.Fingerprints[certificate.Path] = certificate.Fingerprint
@@ -76,12 +78,14 @@ func withServedCertificates(ctx context.Context, source *cli.Cluster, c *cli.Che
 	if source == nil {
 		return c
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, cli.ProbeTimeout)
 	defer cancel()
 	served, err := source.FetchComplete(ctx, c.View)
 	if err != nil {
 		return c
 	}
+
 	copied := *c
 	copied.View = new(*c.View)
 	copied.View.Status.Certificates = served.Status.Certificates
@@ -101,6 +105,7 @@ func storedOutput(in *cli.Input, v *views.RetainedCheckpoint) (*checkpoint.Outpu
 			bundle.Children = append(bundle.Children, stored)
 		}
 	}
+
 	verdict, output := pack.Restore(bundle)
 	if output == nil {
 		return nil, fmt.Errorf("checkpoint %s cannot be restored: %s; run the verify command for details", cli.DisplayName(v), verdict.Reason)
@@ -131,16 +136,19 @@ func outputWithoutSecrets(in *cli.Input, c *cli.Checkpoint) (output *checkpoint.
 	if err != nil {
 		return nil, nil, fmt.Errorf("decoding the configuration of checkpoint %s: %w", cli.DisplayName(c.View), err)
 	}
+
 	var packed []plan.File
 	output.Plan, packed, err = unpackedPlan(in, c.View)
 	if err != nil {
 		return nil, nil, fmt.Errorf("decoding the plan of checkpoint %s: %w", cli.DisplayName(c.View), err)
 	}
+
 	checksums := certificateChecksums(c.View)
 	for _, a := range c.Verdict.Artifacts {
 		if pack.IsInternal(a.Path) {
 			continue
 		}
+
 		content := []byte(cmp.Or(checksums[a.Path], a.Object)) // the object name changes whenever the content does
 		if a.State != checkpoint.Verified {
 			unread = append(unread, a.Path)
@@ -150,12 +158,15 @@ func outputWithoutSecrets(in *cli.Input, c *cli.Checkpoint) (output *checkpoint.
 				return nil, nil, fmt.Errorf("decoding file %s of checkpoint %s: %w", a.Path, cli.DisplayName(c.View), err)
 			}
 		}
+
 		output.Artifacts = append(output.Artifacts, checkpoint.Artifact{Descriptor: a.Descriptor, Content: content})
 	}
+
 	for _, f := range packed {
 		unread = append(unread, f.Path)
 		output.Artifacts = append(output.Artifacts, placeholderFor(f))
 	}
+
 	output.SortArtifacts()
 	return output, unread, nil
 }
@@ -170,6 +181,7 @@ func File(ctx context.Context, r *cli.Report, ref, path string) ([]byte, error) 
 		}
 		return fetchFile(ctx, r.ViewSource, c.View, path)
 	}
+
 	restored, err := Restore(ctx, r, ref)
 	if err != nil {
 		return nil, err
@@ -177,6 +189,7 @@ func File(ctx context.Context, r *cli.Report, ref, path string) ([]byte, error) 
 	if path == "" || path == restored.Output.ConfigurationPath {
 		return restored.Output.Configuration, nil
 	}
+
 	for i := range restored.Output.Artifacts {
 		a := &restored.Output.Artifacts[i]
 		if a.Path != path && a.RuntimePath != path {
@@ -228,10 +241,12 @@ func fetchOutput(ctx context.Context, c *cli.Cluster, v *views.RetainedCheckpoin
 	if err != nil {
 		return nil, err
 	}
+
 	output := &checkpoint.Output{Configuration: text}
 	if v.Status.Configuration != nil {
 		output.ConfigurationPath = v.Status.Configuration.Path
 	}
+
 	for _, a := range inventory.UnpackedFiles(v) {
 		artifact := checkpoint.Artifact{
 			Descriptor: checkpoint.Descriptor{Family: checkpoint.ParseFamily(string(a.Family)), Name: a.Name, Path: a.Path},
@@ -244,6 +259,7 @@ func fetchOutput(ctx context.Context, c *cli.Cluster, v *views.RetainedCheckpoin
 		if err != nil {
 			return nil, err
 		}
+
 		output.Artifacts = append(output.Artifacts, artifact)
 	}
 	return output, nil
@@ -257,10 +273,12 @@ func (r *Restored) SubstituteCertificates() (int, error) {
 	if len(r.unread) == 0 {
 		return 0, nil
 	}
+
 	chain, key, err := cert.GenerateSelfSignedCertKey("stand-in.invalid", nil, nil)
 	if err != nil {
 		return 0, fmt.Errorf("generating a stand-in certificate: %w", err)
 	}
+
 	standIns := map[checkpoint.Family][]byte{checkpoint.Certificate: slices.Concat(chain, key), checkpoint.CA: chain}
 	for i := range r.Output.Artifacts {
 		if a := &r.Output.Artifacts[i]; slices.Contains(r.unread, a.Path) {

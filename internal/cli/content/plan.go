@@ -54,15 +54,18 @@ func unpackedPlan(in *cli.Input, v *views.RetainedCheckpoint) (p *plan.Plan, pac
 	if !inventory.IsComplete(v) {
 		return nil, nil, errIncomplete
 	}
+
 	budget := checkpoint.NewBudget()
 	p, certificates, err := inventory.UnpackedPlan(cfg, func(path string) ([]byte, error) { return in.ReadVerified(v, path, budget) })
 	if err != nil {
 		return nil, nil, err
 	}
+
 	firstPacked := len(p.Files)
 	for _, name := range certificates {
 		p.Files = append(p.Files, plan.File{Path: name, Kind: plan.FileCert, Digest: inexactVersion(v, name)})
 	}
+
 	checksums := certificateChecksums(v)
 	for i := range p.Files {
 		if checksum := checksums[p.Files[i].Path]; checksum != "" {

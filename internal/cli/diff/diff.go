@@ -100,8 +100,10 @@ func partsOf(p *plan.Plan) map[string]string {
 		if s.Kind == plan.SectionCore {
 			name = "global settings and frontends"
 		}
+
 		parts[name] += s.TextDigest
 	}
+
 	for _, f := range p.Files {
 		if f.Kind != plan.FileConfig {
 			parts[f.Path] = f.Digest + f.Seal
@@ -116,13 +118,16 @@ func rowChanges(from, to plan.Map) string {
 	if from.Path == "" || to.Path == "" {
 		return ""
 	}
+
 	count := map[plan.MapEntry]int{}
 	for _, row := range to.Entries {
 		count[row]++
 	}
+
 	for _, row := range from.Entries {
 		count[row]--
 	}
+
 	added := 0
 	removed := 0
 	for _, n := range count {

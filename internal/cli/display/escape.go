@@ -62,6 +62,7 @@ func escapeControls(raw []byte) []byte {
 			fmt.Fprintf(&out, "\\u%04x", r)
 			continue
 		}
+
 		out.WriteRune(r)
 	}
 	return out.Bytes()

@@ -32,9 +32,11 @@ func WrapAt(out *strings.Builder, indent int, label, text string) {
 			out.WriteByte(' ')
 			column++
 		}
+
 		out.WriteString(word)
 		column += len(word)
 	}
+
 	out.WriteByte('\n')
 }
 

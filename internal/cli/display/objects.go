@@ -22,6 +22,7 @@ func PrintViews(out io.Writer, objects []runtime.Object, format string) error {
 		o.GetObjectKind().SetGroupVersionKind(views.SchemeGroupVersion.WithKind(reflect.TypeOf(o).Elem().Name()))
 		list.Items = append(list.Items, runtime.RawExtension{Object: o})
 	}
+
 	switch format {
 	case "json":
 		return PrintJSON(out, list)
@@ -33,6 +34,7 @@ func PrintViews(out io.Writer, objects []runtime.Object, format string) error {
 		}
 		return nil
 	}
+
 	raw, err := MarshalPrintable(list, "")
 	if err != nil {
 		return err
@@ -40,6 +42,7 @@ func PrintViews(out io.Writer, objects []runtime.Object, format string) error {
 	if raw, err = yaml.JSONToYAML(raw); err != nil {
 		return err
 	}
+
 	_, err = out.Write(raw)
 	return err
 }
@@ -61,14 +64,17 @@ func PrintTable(out io.Writer, table *metav1.Table, format string, withNamespace
 			}
 		}
 	}
+
 	if !IsTable(format) {
 		return PrintViews(out, objects, format)
 	}
+
 	var text bytes.Buffer // the table printer ignores write errors, so buffer its output
 	printer := printers.NewTablePrinter(printers.PrintOptions{WithNamespace: withNamespace, Wide: format == "wide"})
 	if err := printer.PrintObj(table, &text); err != nil {
 		return err
 	}
+
 	_, err := text.WriteTo(out)
 	return err
 }

@@ -22,12 +22,14 @@ func (r *run) applyFiles(current map[objectID]*object) inputs {
 	for _, o := range r.Base.Objects {
 		base[idOf(o)] = o
 	}
+
 	proposed := inputs{objects: maps.Clone(current), deleted: sets.KeySet(base)}
 	for _, o := range r.Files.Objects {
 		id := idOf(o)
 		proposed.deleted.Delete(id)
 		proposed.objects[id] = applied(o, base[id], current[id], r.Now)
 	}
+
 	maps.DeleteFunc(proposed.objects, func(id objectID, _ *object) bool { return proposed.isDeleted(id) })
 	return proposed
 }
@@ -49,6 +51,7 @@ func applied(manifest, base, live *object, now time.Time) *object {
 		live.SetCreationTimestamp(metav1.NewTime(now))
 		live.SetGeneration(1)
 	}
+
 	o := live.DeepCopy()
 	merge(o.Object, lastApplied(base, live), manifest.DeepCopy().Object)
 	for _, path := range serverFields {
@@ -57,6 +60,7 @@ func applied(manifest, base, live *object, now time.Time) *object {
 			_ = unstructured.SetNestedField(o.Object, value, path...) // the render reports malformed metadata
 		}
 	}
+
 	if spec, ok := o.Object["spec"].(map[string]any); ok && o.GroupVersionKind() == serviceKind {
 		setServiceDefaults(spec, live)
 	}
@@ -87,6 +91,7 @@ func merge(target, previous, next map[string]any) {
 			delete(target, key)
 		}
 	}
+
 	for key, value := range next {
 		switch value := value.(type) {
 		case nil:
@@ -97,6 +102,7 @@ func merge(target, previous, next map[string]any) {
 				nested = map[string]any{}
 				target[key] = nested
 			}
+
 			earlier, _ := previous[key].(map[string]any)
 			merge(nested, earlier, value)
 		default:
@@ -117,6 +123,7 @@ func setServiceDefaults(spec map[string]any, live *object) {
 		assigned, _, _ := unstructured.NestedString(live.Object, "spec", "clusterIP")
 		setDefault(spec, "clusterIP", cmp.Or(assigned, preview.StandInClusterIP))
 	}
+
 	ports, _ := spec["ports"].([]any)
 	for _, item := range ports {
 		if port, ok := item.(map[string]any); ok {

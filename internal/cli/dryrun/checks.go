@@ -56,6 +56,7 @@ func (r *run) reportRenderError(err error, current, proposed *v1alpha1.HAProxyTe
 			r.lacksInputs = true
 		}
 	}
+
 	r.fail(message)
 }
 
@@ -69,7 +70,9 @@ func (r *run) checkWithHAProxy(ctx context.Context, before, after *rendering) {
 		r.report.Skip("the configuration, because haproxy -c did not finish: %s", verdict.Message)
 		return
 	}
+
 	message := r.describeRejection(ctx, after, verdict)
+
 	// The fleet may run another version of HAProxy, or allow unsafe directives. So if the current output is
 	// rejected here too, the rejection says nothing about the manifests.
 	if r.Cluster != nil && before != nil {
@@ -82,6 +85,7 @@ func (r *run) checkWithHAProxy(ctx context.Context, before, after *rendering) {
 		r.report.Failures = append(r.report.Failures, message)
 		return
 	}
+
 	r.fail(message)
 }
 
@@ -91,6 +95,7 @@ func (r *run) describeRejection(ctx context.Context, rejected *rendering, verdic
 	if verdict.Unsafe {
 		message = "the configuration is not safe to validate: "
 	}
+
 	message += rejected.renderer.Redactor(rejected.output)(verdict.Message)
 	if verdict.File == plan.ConfigPath {
 		location, ok := rejected.renderer.Locate(ctx, rejected.snapshot, rejected.output.Configuration, verdict.Line,
@@ -111,6 +116,7 @@ func (r *run) validate(ctx context.Context, rendered *rendering) check.Validatio
 		r.report.assume("HAProxy accepts the configuration. Install it to run haproxy -c.")
 		return check.Validation{Outcome: check.Valid}
 	}
+
 	verdict, err := check.New(r.HAProxy, "").Check(ctx, rendered.output, check.Rehearsal)
 	if err != nil {
 		return check.Validation{Outcome: check.Unknown, Message: err.Error()}
@@ -133,6 +139,7 @@ func (r *run) checkHolds(ctx context.Context, before, after *rendering) *renderi
 			earlier[id] = before.objects[id]
 		}
 	}
+
 	if len(earlier) == 0 {
 		return after
 	}
@@ -166,6 +173,7 @@ func (r *run) checkGate(ctx context.Context, before, after *rendering) {
 	if before.template == nil || spec.Recovery.Strict || !changesTemplate(before.template, after.template) {
 		return
 	}
+
 	r.report.assume("Every Service has endpoints, and the template passes its canary.")
 	r.checkDefaultCertificate(before, after)
 
@@ -175,6 +183,7 @@ func (r *run) checkGate(ctx context.Context, before, after *rendering) {
 	if err != nil {
 		reference = before // the old template cannot render these objects, so the current output stays
 	}
+
 	served := contents.Of(reference.output, nil)
 	excess := contents.ExcessRemovals(served, contents.Of(after.output, served), after.NamesWithoutCertificate, after.maxRemovedPercent())
 	if excess != nil {
@@ -213,16 +222,19 @@ func (r *run) compareProblems(before, after []model.Problem) {
 	for _, p := range before {
 		known.Insert(p.String())
 	}
+
 	unserved := sets.New[string]()
 	for _, p := range after {
 		if known.Has(p.String()) {
 			continue
 		}
+
 		r.report.Problems = append(r.report.Problems, Problem{Object: p.Object.String(), Reason: string(p.Reason), Message: p.Text()})
 		if slices.Contains(servedKinds, p.Kind) && p.Effect >= model.Closed {
 			unserved.Insert(p.Object.String())
 		}
 	}
+
 	for _, name := range sets.List(unserved) {
 		r.fail(name + " would not be served as declared; see its new problems")
 	}
@@ -236,12 +248,15 @@ func (r *run) noteOtherFleets(after *rendering) {
 			others.Insert(idOf(o).String())
 		}
 	}
+
 	for _, i := range after.Served {
 		others.Delete(parse.ObjectOf(i).String())
 	}
+
 	for _, o := range after.OtherKinds {
 		others.Delete(model.Object{Kind: o.Kind, Namespace: o.Namespace, Name: o.Name}.String())
 	}
+
 	if len(others) > 0 && optionsOf(after.template).Class != "" {
 		r.report.assume("Because of their class, parents or namespace, these are not meant for this fleet: %s.", textutil.List(sets.List(others), maxListed))
 	}

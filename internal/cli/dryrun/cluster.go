@@ -30,12 +30,14 @@ func (r *run) readCluster(ctx context.Context) (id objectID, current inputs, err
 	if err != nil {
 		return id, current, err
 	}
+
 	id = idOf(installed)
 	current.objects = map[objectID]*object{id: installed}
 	current.template, err = decodeTemplate(installed)
 	if err != nil {
 		return id, current, err
 	}
+
 	for _, w := range watchesOf(current.template) {
 		if w.isOfSecrets() {
 			continue
@@ -44,8 +46,10 @@ func (r *run) readCluster(ctx context.Context) (id objectID, current inputs, err
 			r.report.Skip("watched resource %q: %v", w.name, err)
 			r.lacksInputs = true
 		}
+
 		r.readWatches = append(r.readWatches, w)
 	}
+
 	if err := r.readServed(ctx, current.template); err != nil {
 		r.report.Skip("the served routes and the owners of their hosts: %v", err)
 		r.lacksInputs = true
@@ -70,11 +74,13 @@ func (r *run) readWatch(ctx context.Context, w watch, into map[objectID]*object)
 	if err != nil {
 		return fmt.Errorf("API discovery: %w", err)
 	}
+
 	r.resources[w.resource] = described
 	namespaces := w.Namespaces
 	if !described.Namespaced || w.hasNamespace(anyNamespace) {
 		namespaces = []string{metav1.NamespaceAll}
 	}
+
 	kind := w.resource.GroupVersion().WithKind(described.Kind)
 	for _, namespace := range namespaces {
 		objects, err := r.list(ctx, kind, w.Resources, namespace, metav1.ListOptions{
@@ -84,6 +90,7 @@ func (r *run) readWatch(ctx context.Context, w watch, into map[objectID]*object)
 		if err != nil {
 			return err
 		}
+
 		for _, o := range objects {
 			into[idOf(o)] = o
 		}
@@ -98,12 +105,14 @@ func (r *run) list(
 	if err != nil {
 		return nil, fmt.Errorf("listing %s: %w", resource, err)
 	}
+
 	objects := make([]*object, len(items))
 	for i, item := range items {
 		o := &object{}
 		if err := utiljson.Unmarshal(item, &o.Object); err != nil {
 			return nil, fmt.Errorf("decoding %s: %w", resource, rawinput.DecodeError(err))
 		}
+
 		o.SetGroupVersionKind(kind)
 		o.SetManagedFields(nil)
 		objects[i] = o
@@ -117,20 +126,24 @@ func (r *run) readServed(ctx context.Context, template *v1alpha1.HAProxyTemplate
 	if err != nil {
 		return err
 	}
+
 	for _, intent := range stored.Intents {
 		checkpoints := stored.CheckpointsOf(intent)
 		if intent.Name != template.Name || len(checkpoints) == 0 {
 			continue
 		}
+
 		found, err := stored.Find(cmp.Or(intent.Status.Checkpoint, checkpoints[0].Name))
 		if err != nil {
 			return err
 		}
+
 		r.servedView = found.View
 		restored, err := content.Restore(ctx, stored, found.View.Name)
 		if err != nil {
 			return err
 		}
+
 		r.served = restored.Output
 		r.servedIsIntended = intent.Status.Checkpoint != ""
 		r.rolledBack = stored.Leases[intent].Intent.Inputs.Release == ""
@@ -139,6 +152,7 @@ func (r *run) readServed(ctx context.Context, template *v1alpha1.HAProxyTemplate
 			r.report.Skip("the owners of the hosts that a rollback has removed: %v", err)
 			r.lacksInputs = true
 		}
+
 		r.owners = undone.With(routes.OwnersOf(r.served))
 		return nil
 	}
@@ -152,11 +166,13 @@ func undoneOwners(ctx context.Context, stored *cli.Report, view *views.Deploymen
 	if pinned && !intent.HasPlan() {
 		return model.Owners{}, errors.New("the intent cannot be read (requires permission to list leases)")
 	}
+
 	for _, entry := range intent.Undone() {
 		for _, c := range stored.CheckpointsOf(view) {
 			if c.Status.Checksum != entry.Checksum || c.Status.Position == views.PositionUnpromoted {
 				continue
 			}
+
 			restored, err := content.Restore(ctx, stored, c.Name)
 			if err != nil {
 				return model.Owners{}, err

@@ -73,6 +73,7 @@ func Run(ctx context.Context, request Request) (*ImpactReport, error) {
 	if err := r.validateManifests(); err != nil {
 		return nil, err
 	}
+
 	current, proposed, err := r.load(ctx)
 	if err != nil {
 		return nil, err
@@ -80,6 +81,7 @@ func Run(ctx context.Context, request Request) (*ImpactReport, error) {
 	if proposed.template != nil {
 		r.predict(ctx, current, proposed)
 	}
+
 	r.report.conclude()
 	return r.report, ctx.Err()
 }
@@ -89,6 +91,7 @@ func (r *run) validateManifests() error {
 		r.report.Skip("%s", unread)
 		r.lacksInputs = true
 	}
+
 	if len(r.Files.Objects)+len(r.Base.Objects) == 0 && !r.lacksInputs {
 		return errors.New("the files contain no Kubernetes objects")
 	}
@@ -132,6 +135,7 @@ func (r *run) predict(ctx context.Context, current, proposed inputs) {
 	if before.template != nil && changesTemplate(before.template, after.template) {
 		r.report.assume("The template's own rules weaken no access. Only annotations and defaults are compared.")
 	}
+
 	after = r.checkHolds(ctx, before, after)
 	r.checkGate(ctx, before, after)
 	r.compare(before.forComparison(), after)
@@ -141,6 +145,7 @@ func (r *run) predict(ctx context.Context, current, proposed inputs) {
 	if after.GatewayAPI != nil {
 		r.checkAttachment(before, after)
 	}
+
 	r.compareProblems(before.allProblems(), after.allProblems())
 	r.noteUnservedInputs(before)
 	r.noteOtherFleets(after)

@@ -26,10 +26,12 @@ func PrintExpansion(ctx context.Context, out io.Writer, request Request) error {
 	if r.Cluster != nil && r.noteOtherLibrary(template) {
 		return fmt.Errorf("the fleet has another Ingress library; use the plugin of release %s, or pass the template with -f", display.Printable(template.Status.Library.Release))
 	}
+
 	spec, err := library.Expand(&template.Spec, template.Namespace)
 	if err != nil {
 		return fmt.Errorf("expanding %s", display.Printable(fmt.Sprintf("%s/%s: %v", template.Namespace, template.Name, err)))
 	}
+
 	spec.Ingress = nil
 	manifest, err := yaml.Marshal(map[string]any{
 		"apiVersion": template.APIVersion,
@@ -40,6 +42,7 @@ func PrintExpansion(ctx context.Context, out io.Writer, request Request) error {
 	if err != nil {
 		return fmt.Errorf("encoding the template: %w", err)
 	}
+
 	_, err = out.Write(manifest)
 	return err
 }
@@ -52,6 +55,7 @@ func (r *run) readTemplate(ctx context.Context) (*v1alpha1.HAProxyTemplateConfig
 		}
 		return decodeTemplate(installed)
 	}
+
 	r.setNamespaces()
 	manifest, err := r.chooseTemplate(r.Files.Objects, "the files")
 	if err != nil {
@@ -88,6 +92,7 @@ func (r *run) noteOtherLibrary(installed *v1alpha1.HAProxyTemplateConfig) (diffe
 	if fleet.Digest == library.Digest(expandedSpec(installed)) {
 		return false
 	}
+
 	r.report.Skip("the fleet's own HAProxy rules and defaults, because its Ingress library differs from the plugin's; use the plugin of release %s", fleet.Release)
 	return true
 }

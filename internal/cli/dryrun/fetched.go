@@ -18,6 +18,7 @@ func fetchedFiles(spec v1alpha1.HAProxyTemplateConfigSpec) (paths []string, isCo
 	for name, t := range spec.Maps {
 		templates["maps/"+name] = t.Template
 	}
+
 	for name, t := range spec.Files {
 		templates["files/"+name] = t.Template
 	}
@@ -37,11 +38,13 @@ func fetchedFiles(spec v1alpha1.HAProxyTemplateConfigSpec) (paths []string, isCo
 				isInFile = true
 			}
 		}
+
 		isElsewhere := strings.Contains(string(rest), `\"`+name+`\"`)
 		if isElsewhere || !isInFile {
 			isComplete = false
 		}
 	}
+
 	slices.Sort(paths)
 	return slices.Compact(paths), isComplete
 }
@@ -71,6 +74,7 @@ func (r *run) keepFetchedFiles(pending *rendering) bool {
 		if servedMap, isMap := r.served.Plan.Maps[path]; isMap {
 			output.Plan.Maps[path] = servedMap
 		}
+
 		r.report.assume("%s does not change. It is rendered from an HTTP resource, which this preview does not fetch.", path)
 	}
 	return isComplete

@@ -74,6 +74,7 @@ func (r *run) gatewayDependencies(objects routes.Objects, options *parse.Options
 					names.Insert(host)
 				}
 			}
+
 			all = append(all, routes.Dependency{Object: entry.Object(), Hosts: sets.List(names)})
 		}
 	}
@@ -101,6 +102,7 @@ func (r *run) checkAttachment(before, after *rendering) {
 				lost.Insert(scheme + "://" + host)
 			}
 		}
+
 		if len(lost) == 0 {
 			continue
 		}
@@ -124,6 +126,7 @@ func (r *rendering) allProblems() []model.Problem {
 		if name.Kind != model.KindGateway {
 			continue
 		}
+
 		for _, listener := range r.GatewayAPI.Objects[name].Gateway.Listeners {
 			// A listener that is not served has no stand-in for its Secret, so the other conditions can mislead.
 			c := meta.FindStatusCondition(listener.Conditions, "Programmed")

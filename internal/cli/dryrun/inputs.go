@@ -66,6 +66,7 @@ func (r *run) load(ctx context.Context) (current, proposed inputs, err error) {
 	if r.Cluster == nil {
 		read = r.readBase
 	}
+
 	id, current, err := read(ctx)
 	if err != nil {
 		return current, proposed, err
@@ -75,6 +76,7 @@ func (r *run) load(ctx context.Context) (current, proposed inputs, err error) {
 		r.noteStatus(current.template)
 		r.noteOtherLibrary(current.template)
 	}
+
 	r.report.Template = id.namespace + "/" + id.name
 
 	proposed = r.applyFiles(current.objects)
@@ -82,11 +84,13 @@ func (r *run) load(ctx context.Context) (current, proposed inputs, err error) {
 		r.fail(fmt.Sprintf("%s would be deleted with its checkpoints; if it is meant to stay, add it to -f", id))
 		return current, proposed, nil
 	}
+
 	proposed.template, err = decodeManifest(ctx, proposed.objects[id], current.objects[id])
 	if err != nil {
 		r.report.Failures = append(r.report.Failures, err.Error())
 		return current, proposed, nil
 	}
+
 	r.guessResources(current.template)
 	r.guessResources(proposed.template)
 	r.noteIgnoredFiles(id)
@@ -104,11 +108,13 @@ func (r *run) readBase(context.Context) (id objectID, base inputs, err error) {
 	if err != nil {
 		return id, base, err
 	}
+
 	id = idOf(template)
 	base.objects = map[objectID]*object{}
 	for _, o := range r.Base.Objects {
 		base.objects[idOf(o)] = applied(o, nil, nil, r.Now.Add(-time.Hour))
 	}
+
 	if len(base.objects) > 0 {
 		base.template, err = decodeTemplate(cmp.Or(base.objects[id], applied(template, nil, nil, r.Now)))
 	}
@@ -121,6 +127,7 @@ func (r *run) chooseTemplate(objects []*object, source string) (*object, error) 
 	if local := slices.DeleteFunc(slices.Clone(objects), isElsewhere); len(local) > 0 {
 		objects = local
 	}
+
 	var chosen *object
 	for _, o := range objects {
 		hasOtherName := r.Template != "" && o.GetName() != r.Template
@@ -130,8 +137,10 @@ func (r *run) chooseTemplate(objects []*object, source string) (*object, error) 
 		if chosen != nil && idOf(chosen) != idOf(o) {
 			return nil, fmt.Errorf("found several templates in %s; select one with -n or --template", source)
 		}
+
 		chosen = o
 	}
+
 	if chosen == nil {
 		return nil, fmt.Errorf("found no matching HAProxyTemplateConfig in %s; select a fleet with -n, or pass a template with --local -f", source)
 	}
@@ -143,6 +152,7 @@ func decodeManifest(ctx context.Context, o, previous *object) (*v1alpha1.HAProxy
 	if o == previous {
 		return decodeTemplate(o) // the files do not contain it
 	}
+
 	var previousSpec any
 	if previous != nil {
 		previousSpec = previous.Object["spec"]
@@ -162,6 +172,7 @@ func decodeTemplate(o *object) (*v1alpha1.HAProxyTemplateConfig, error) {
 	if err != nil {
 		return nil, fmt.Errorf("decoding %s: %w", display.Printable(idOf(o).String()), rawinput.DecodeError(err))
 	}
+
 	election := &template.Spec.Controller.LeaderElection
 	election.Enabled = cmp.Or(election.Enabled, new(true)) // the CRD's default needs an existing leaderElection
 	return template, nil
@@ -189,12 +200,14 @@ func (r *run) noteConflictingFiles() {
 	for _, described := range r.resources {
 		relevant.Insert(described.Kind)
 	}
+
 	seen := map[objectID]*object{}
 	for _, o := range r.Files.Objects {
 		id := idOf(o)
 		if earlier := seen[id]; earlier != nil && relevant.Has(id.Kind) && !equality.Semantic.DeepEqual(earlier, o) {
 			r.report.Skip("an earlier manifest of %s, because a later one differs; pass only one", id)
 		}
+
 		seen[id] = o
 	}
 }
@@ -226,6 +239,7 @@ func (r *run) noteIgnoredFiles(template objectID) {
 		versions[described.Kind] = append(versions[described.Kind],
 			canonicalKind(resource.GroupVersion().WithKind(described.Kind)).GroupVersion().String())
 	}
+
 	for _, o := range r.Files.Objects {
 		id := idOf(o)
 		watched := versions[id.Kind]

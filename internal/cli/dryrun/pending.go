@@ -32,6 +32,7 @@ func PrintPending(ctx context.Context, out io.Writer, cluster *cli.Cluster, name
 	if len(r.report.NotChecked) > 0 {
 		return fmt.Errorf("cannot check %s", display.Printable(r.report.NotChecked[0]))
 	}
+
 	r.noteUnreadInputs(current.template, current.template)
 	pending, err := r.render(ctx, current)
 	if err != nil {
@@ -51,6 +52,7 @@ func PrintPending(ctx context.Context, out io.Writer, cluster *cli.Cluster, name
 		r.report.FleetUncertain = true
 		r.report.Warn("another Ingress library", "the changes of the fleet's settings may come from the plugin's release")
 	}
+
 	r.noteDefaultCertificate(ctx, pending)
 	r.report.assume("HAProxy accepts the configuration. This preview does not run haproxy -c.")
 	for _, p := range pending.allProblems() {
@@ -59,9 +61,11 @@ func PrintPending(ctx context.Context, out io.Writer, cluster *cli.Cluster, name
 			r.report.Warn("problems of the affected objects", fmt.Sprintf("%s: %s: %s", p.Object, p.Reason, p.Text()))
 		}
 	}
+
 	if !r.servedIsIntended {
 		r.report.Skip("the running configuration, which has no checkpoint; the newest checkpoint was compared instead")
 	}
+
 	refused := pending.refusals(nil, contents.Of(r.served, nil))
 	r.report.Warn("no room; after a rollback, these can lose their routes", describeRefusals(refused)...)
 	r.warnOfGate(pending)
@@ -89,6 +93,7 @@ func (r *run) servesFallback(ctx context.Context) bool {
 	if err != nil {
 		return false
 	}
+
 	for _, c := range inventory.CertificatesOf(complete) {
 		if c.Path == defaultCertificatePath {
 			return len(c.Names) == 1 && strings.HasSuffix(c.Names[0], ".invalid")
@@ -120,12 +125,14 @@ func (r *run) tableOf(o *checkpoint.Output) *contents.Table {
 		hosts := slices.DeleteFunc(entry.SNIFilters, func(filter string) bool { return strings.HasSuffix(filter, ".invalid") })
 		uses[entry.Cert] = append(uses[entry.Cert], routes.Dependency{Hosts: hosts})
 	}
+
 	for path := range uses {
 		secret, err := preview.StandInSecret(uses[path], r.Now)
 		if err != nil {
 			r.report.Skip("the TLS names of %s: %v", path, err)
 			continue
 		}
+
 		files[path] = secret.Data[corev1.TLSCertKey]
 	}
 	return contents.New(o.Plan, func(path string) []byte { return files[path] }, nil)

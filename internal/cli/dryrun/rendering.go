@@ -54,22 +54,27 @@ func (r *run) render(ctx context.Context, in inputs) (*rendering, error) {
 	if err := httpsource.Validate(in.template.Spec.HTTPResources); err != nil {
 		return nil, &render.Error{Reason: render.ReasonTemplateInvalid, Err: err}
 	}
+
 	spec, err := library.Expand(&in.template.Spec, in.template.Namespace)
 	if err != nil {
 		return nil, &render.Error{Reason: render.ReasonTemplateInvalid, Err: err}
 	}
+
 	renderer, err := render.Compile(&v1alpha1.HAProxyTemplateConfig{ObjectMeta: in.template.ObjectMeta, Spec: *spec})
 	if err != nil {
 		return nil, err
 	}
+
 	objects, err := r.withStandIns(in)
 	if err != nil {
 		return nil, err
 	}
+
 	snapshot := render.Snapshot{}
 	for _, w := range watchesOf(in.template) {
 		snapshot[w.name] = render.Kind{Objects: w.filter(objects, r.resources[w.resource].Kind)}
 	}
+
 	output, err := renderer.Render(ctx, snapshot, render.Options{Owners: r.owners})
 	if err != nil {
 		return nil, err
@@ -92,6 +97,7 @@ func (r *run) withStandIns(in inputs) (map[objectID]*object, error) {
 		if name.Name == "" || objects[id] != nil || in.isDeleted(id) {
 			continue
 		}
+
 		var standIn any
 		switch {
 		case id.GroupVersionKind == secretKind:
@@ -102,6 +108,7 @@ func (r *run) withStandIns(in inputs) (map[objectID]*object, error) {
 			if secret.Type == "" || name == options.FallbackCertificate {
 				secret.Type = corev1.SecretTypeOpaque
 			}
+
 			standIn = secret
 		case r.Cluster == nil:
 			standIn = preview.StandInService(uses)
@@ -109,10 +116,12 @@ func (r *run) withStandIns(in inputs) (map[objectID]*object, error) {
 		default:
 			continue // the Service does not exist in the cluster
 		}
+
 		converted, err := runtime.DefaultUnstructuredConverter.ToUnstructured(standIn)
 		if err != nil {
 			return nil, fmt.Errorf("encoding the stand-in for %s: %w", name, err)
 		}
+
 		objects[id] = &object{Object: converted}
 		objects[id].SetGroupVersionKind(id.GroupVersionKind)
 	}
@@ -151,6 +160,7 @@ func (r *run) dependenciesOf(objects routes.Objects, options *parse.Options) map
 			}
 		}
 	}
+
 	slices.SortFunc(ingresses, parse.IngressesByAge)
 	ofOptions := []routes.Dependency{defaultCertificate, {Object: options.FallbackCertificate}, {Object: options.PublishService}}
 	uses := map[model.Object][]routes.Dependency{}
@@ -168,11 +178,13 @@ func (r *run) noteUnreadInputs(current, proposed *v1alpha1.HAProxyTemplateConfig
 			r.lacksInputs = true
 		}
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(proposed.Spec.HTTPResources)) {
 		if current != nil && current.Spec.HTTPResources[name].URL != proposed.Spec.HTTPResources[name].URL {
 			r.report.Skip("the new URL of HTTP resource %q, because nothing is fetched", name)
 		}
 	}
+
 	if readsSecrets(proposed) {
 		r.report.Skip("the parts of the template that read Secrets")
 		r.lacksInputs = true

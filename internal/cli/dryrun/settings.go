@@ -34,13 +34,16 @@ func (r *run) compareFields(path string, was, is any) {
 	for _, name := range cli.KeysOf(from, to) {
 		r.compareFields(path+"."+name, from[name], to[name])
 	}
+
 	if len(from)+len(to) > 0 || reflect.DeepEqual(was, is) {
 		return
 	}
+
 	change := "changed"
 	isFreeForm := strings.HasPrefix(path, "spec.templatingSettings") || strings.HasPrefix(path, "spec.ingress.defaults")
 	if !isFreeForm && plainValue.MatchString(fmt.Sprint(was)) && plainValue.MatchString(fmt.Sprint(is)) {
 		change = strings.ReplaceAll(fmt.Sprintf("%v -> %v", was, is), "<nil>", "(none)")
 	}
+
 	r.report.Fleet = append(r.report.Fleet, &compare.Change{Text: path + ": " + change})
 }

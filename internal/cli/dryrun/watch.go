@@ -31,6 +31,7 @@ func watchesOf(template *v1alpha1.HAProxyTemplateConfig) (watches []watch) {
 	if template == nil {
 		return nil
 	}
+
 	all := map[string]v1alpha1.WatchedResource{}
 	spec := expandedSpec(template)
 	maps.Copy(all, spec.WatchedResources)
@@ -42,6 +43,7 @@ func watchesOf(template *v1alpha1.HAProxyTemplateConfig) (watches []watch) {
 		if len(w.Namespaces) == 0 {
 			w.Namespaces = []string{template.Namespace}
 		}
+
 		watches = append(watches, w)
 	}
 	return watches
@@ -75,6 +77,7 @@ func (w watch) filter(objects map[objectID]*object, kind string) (selected []*ob
 		byLabel = labels.Everything()
 		byField = slices.DeleteFunc(byField, func(f fields.Requirement) bool { return f.Value == "$referenced" })
 	}
+
 	for id, o := range objects {
 		inNamespace := id.namespace == "" || w.hasNamespace(id.namespace)
 		if id.GroupVersionKind != canonicalKind(w.resource.GroupVersion().WithKind(kind)) || !inNamespace {
@@ -95,6 +98,7 @@ func matchesFields(o *object, requirements fields.Requirements) bool {
 		if !found {
 			isEqual = slices.Contains([]string{"", "false", "0"}, required.Value)
 		}
+
 		wantEqual := required.Operator != selection.NotEquals
 		if isEqual != wantEqual {
 			return false
@@ -124,6 +128,7 @@ func (r *run) guessResources(template *v1alpha1.HAProxyTemplateConfig) {
 			kinds[plural] = o.GetKind()
 		}
 	}
+
 	for _, w := range watchesOf(template) {
 		if r.resources[w.resource].Kind == "" {
 			r.resources[w.resource] = metav1.APIResource{Kind: kinds[w.Resources]}

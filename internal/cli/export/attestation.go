@@ -64,16 +64,19 @@ func (x *Export) Attest(ctx context.Context, c *cli.Cluster) error {
 	for _, name := range slices.Sorted(maps.Keys(x.contents)) {
 		sums = fmt.Appendf(sums, "%s  %s\n", record.Digest(x.contents[name]), name)
 	}
+
 	v := x.checkpoint.View
 	raw, err := cli.BodyOf(c.Subresource(v.Namespace, cli.CheckpointViews, v.Name, "attestation").Param("subject",
 		record.Digest(sums)).MaxRetries(cli.AggregatedRetries).Do(ctx))
 	if err != nil {
 		return err
 	}
+
 	keys, err := c.PublicKeys(ctx)
 	if err != nil {
 		return err
 	}
+
 	a, canonical, err := openAttestation(raw, keys)
 	if err != nil {
 		return err
@@ -81,6 +84,7 @@ func (x *Export) Attest(ctx context.Context, c *cli.Cluster) error {
 	if err := compareAttested(x.checkpoint, a); err != nil {
 		return err
 	}
+
 	x.contents[exportSums] = sums
 	x.contents[exportAttestation] = canonical
 	if x.state == x.checkpoint.Verdict.State { // they differ if a file was omitted for an unsafe path, which must stay Unknown
@@ -125,10 +129,12 @@ func compareAttestedFiles(c *cli.Checkpoint, a *record.Attestation) error {
 	for _, f := range a.Files {
 		attested[f.Path] = f.Digest
 	}
+
 	found := map[string]string{}
 	if config := c.View.Status.Configuration; config != nil {
 		found[config.Path] = config.SHA256
 	}
+
 	for _, f := range c.Verdict.Artifacts {
 		found[f.Path] = f.Checksum
 		lacksDigest := f.Checksum == "" || attested[f.Path] == ""
@@ -136,6 +142,7 @@ func compareAttestedFiles(c *cli.Checkpoint, a *record.Attestation) error {
 			found[f.Path] = attested[f.Path] // count it as equal: the plan ID, compared above, covers this secret file
 		}
 	}
+
 	for _, name := range cli.KeysOf(attested, found) {
 		if attested[name] != found[name] {
 			return fmt.Errorf("file %s differs from the attestation", display.Quoted(name))
@@ -161,11 +168,13 @@ func VerifyAttested(f *cli.Files, keys record.Keys) (*cli.Report, error) {
 	if len(f.Paths) != 1 {
 		return nil, errors.New("--key requires exactly one export, given with -f")
 	}
+
 	in := cli.NewInput(false)
 	t, err := rawinput.OpenTree(f.Paths[0], f.Stdin, &in.Budget)
 	if err != nil {
 		return nil, err
 	}
+
 	report, err := verifyTree(in, t, keys)
 	if errors.Is(err, rawinput.ErrTooLarge) {
 		return nil, err
@@ -187,6 +196,7 @@ func verifyTree(in *cli.Input, t *rawinput.Tree, keys record.Keys) (*cli.Report,
 	if err := in.ReadTree(t); err != nil {
 		return nil, err
 	}
+
 	r, err := cli.Verify(in)
 	if err != nil {
 		return nil, err
@@ -197,16 +207,19 @@ func verifyTree(in *cli.Input, t *rawinput.Tree, keys record.Keys) (*cli.Report,
 	if observed := in.Exports[0].ObservedAt; a.Time.Sub(observed).Abs() > maxAttestationDelay {
 		return nil, fmt.Errorf("the export is dated %s, but was attested at %s", display.FormatTime(observed), display.FormatTime(a.Time))
 	}
+
 	c := &r.Checkpoints[0]
 	if err := compareAttested(c, a); err != nil {
 		return nil, err
 	}
+
 	c.Verdict.State = attestedState(c, a)
 	severity := c.Verdict.State
 	if c.Verdict.State == checkpoint.Verified {
 		severity = checkpoint.Note
 		c.Verdict.Findings = slices.DeleteFunc(c.Verdict.Findings, func(f checkpoint.Finding) bool { return f.State == checkpoint.Unknown })
 	}
+
 	r.AddNotice("", severity, reasonAttested, "the export is unchanged since %s, when the API server's verdict was %s",
 		display.FormatTime(a.Time), display.Printable(a.Reason))
 	for _, l := range history.LogsIn(in, "") {
@@ -224,15 +237,18 @@ func authenticate(t *rawinput.Tree, keys record.Keys) (*record.Attestation, erro
 	if i < 0 {
 		return nil, errors.New("the export has no " + exportAttestation)
 	}
+
 	directory := path.Dir(names[i])
 	raw, err := t.Read(names[i])
 	if err != nil {
 		return nil, err
 	}
+
 	a, canonical, err := openAttestation(raw, keys)
 	if err != nil {
 		return nil, err
 	}
+
 	sums, err := t.Read(path.Join(directory, exportSums))
 	if err != nil {
 		return nil, err
@@ -255,6 +271,7 @@ func checkSums(t *rawinput.Tree, attestationPath string, sums []byte) error {
 		if signed[path.Join(directory, name)] {
 			return fmt.Errorf("%s is listed twice", name)
 		}
+
 		content, err := t.Read(path.Join(directory, name))
 		if err != nil {
 			return err
@@ -262,13 +279,16 @@ func checkSums(t *rawinput.Tree, attestationPath string, sums []byte) error {
 		if record.Digest(content) != digest {
 			return fmt.Errorf("%s was modified", name)
 		}
+
 		signed[path.Join(directory, name)] = true
 	}
+
 	for _, name := range t.Names() {
 		if !signed[name] {
 			return fmt.Errorf("%s was added", name)
 		}
 	}
+
 	if t.Skipped != "" {
 		return fmt.Errorf("%s was added", t.Skipped)
 	}

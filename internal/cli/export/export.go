@@ -63,6 +63,7 @@ func New(report *cli.Report, settings Settings) (*Export, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	verdict := &selected.Verdict
 	name := selected.View.Status.StoredName
 	namespace := selected.View.Namespace
@@ -81,6 +82,7 @@ func New(report *cli.Report, settings Settings) (*Export, error) {
 	if err := x.addObjects(); err != nil {
 		return nil, err
 	}
+
 	x.addFiles()
 	x.contents[cli.ExportManifestFile], err = display.MarshalPrintable(x.Manifest, "  ")
 	return x, err
@@ -121,6 +123,7 @@ func (x *Export) addFile(f cli.VerifiedFile, budget *checkpoint.Budget) {
 		}
 		return
 	}
+
 	raw, err := checkpoint.DecodeContent(f.Text, f.Compressed, budget)
 	switch {
 	case err != nil:
@@ -149,13 +152,16 @@ func (x *Export) addObjects() error {
 		if slices.Contains(wanted[:i], id) {
 			continue
 		}
+
 		raw := x.report.Input.Raw(id)
 		if raw == nil {
 			if err := x.handleMissing(id); err != nil {
 				return err
 			}
+
 			continue
 		}
+
 		value := map[string]any{}
 		if err := kjson.UnmarshalCaseSensitivePreserveInts(raw, &value); err != nil {
 			return fmt.Errorf("%s: %w", id, rawinput.DecodeError(err))
@@ -163,8 +169,10 @@ func (x *Export) addObjects() error {
 		if err := x.redact(id, value); err != nil {
 			return err
 		}
+
 		items = append(items, value)
 	}
+
 	x.leaveOut("other checkpoints of the template", "an export contains only one checkpoint")
 	var err error
 	x.contents[cli.ExportObjectsFile], err = display.MarshalPrintable(map[string]any{
@@ -189,9 +197,11 @@ func (x *Export) requiredObjects() []cli.ObjectKey {
 			wanted = append(wanted, cli.ObjectKey{Kind: inventory.KindLease, Namespace: namespace, Name: name})
 		}
 	}
+
 	for _, pod := range cli.ObjectsOf[*corev1.Pod](x.report.Input, namespace) {
 		wanted = append(wanted, cli.ObjectKey{Kind: inventory.KindPod, Namespace: namespace, Name: pod.Name})
 	}
+
 	for _, e := range cli.ObjectsOf[*corev1.Event](x.report.Input, namespace) {
 		// HAPTIC reports a recovery in no other way.
 		if e.InvolvedObject.Name == template && (e.Reason == selection.EventActive || e.Reason == selection.EventUnavailable) {
@@ -221,6 +231,7 @@ func (x *Export) redact(id cli.ObjectKey, value map[string]any) error {
 	if !ok {
 		return fmt.Errorf("%s has no metadata", object)
 	}
+
 	// Items of typed lists can omit these fields.
 	meta["namespace"] = id.Namespace
 	value["apiVersion"] = cli.ResourceOf(id.Kind).GroupVersion().String()
@@ -267,6 +278,7 @@ func redactSecret(value, annotations map[string]any) {
 			delete(value, field)
 		}
 	}
+
 	for name := range annotations {
 		// Third-party annotations can contain anything, including a copy of the data.
 		if !strings.HasPrefix(name, v1alpha1.GroupName+"/") {

@@ -56,6 +56,7 @@ func (x *Export) writeAndMove(ctx context.Context, partial, to string) error {
 		if err != nil {
 			return fmt.Errorf("writing the export: %w", err)
 		}
+
 		directory = partial
 		contents = map[string][]byte{name: archive}
 	}
@@ -65,6 +66,7 @@ func (x *Export) writeAndMove(ctx context.Context, partial, to string) error {
 	if err := ctx.Err(); err != nil {
 		return fmt.Errorf("export canceled: %w", err)
 	}
+
 	written := filepath.Join(partial, name)
 	if isArchive {
 		// Unlike a rename, a hard link never replaces a file that was created in the meantime.
@@ -73,6 +75,7 @@ func (x *Export) writeAndMove(ctx context.Context, partial, to string) error {
 			return err
 		}
 	}
+
 	// Renaming a directory never replaces a file or a non-empty directory. This is also the
 	// fallback for archives on file systems without hard links.
 	if err := checkNotExists(to); err != nil {
@@ -97,10 +100,12 @@ func writeFiles(directory string, contents map[string][]byte) error {
 	if err := os.MkdirAll(directory, exportDirectoryMode); err != nil {
 		return err
 	}
+
 	root, err := os.OpenRoot(directory)
 	if err != nil {
 		return err
 	}
+
 	for name, content := range contents {
 		if err := writeFile(root, name, content); err != nil {
 			return errors.Join(err, root.Close())
@@ -137,6 +142,7 @@ func (x *Export) archive(top string) ([]byte, error) {
 			return nil, err
 		}
 	}
+
 	err := w.Close()
 	return out.Bytes(), err
 }
@@ -148,9 +154,11 @@ func (x *Export) PrintSummary(out, errOut io.Writer, to string) error {
 	for _, l := range x.Manifest.LeftOut {
 		display.Wrap(&left, "left out", short(l.What+": "+l.Why))
 	}
+
 	if _, err := io.WriteString(errOut, left.String()); err != nil {
 		return err
 	}
+
 	_, err := fmt.Fprintf(out, "exported %s to %s: %d files, %s\n", display.Printable(cli.DisplayName(x.checkpoint.View)),
 		display.Printable(to), len(x.contents), x.state)
 	return err

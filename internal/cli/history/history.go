@@ -56,6 +56,7 @@ func (o *Options) includes(r *views.ChangeRecord) bool {
 	if o.Until.IsZero() || !isAfter(r, o.Until) {
 		return true
 	}
+
 	gapBeganInTime := r.Status.Gap != nil && !r.Status.Gap.From.After(o.Until)
 	happenedInTime := isLate(&r.Status) && !r.Status.Reported.Time.After(o.Until)
 	return gapBeganInTime || happenedInTime
@@ -83,20 +84,24 @@ func Print(ctx context.Context, out io.Writer, logs []*Log, o Options) error {
 				undecided++
 				continue
 			}
+
 			selected = append(selected, r)
 			printRecord(&text, &r.Status, l.Records[:i], l.Names)
 			if !o.Patch || r.Status.Content == nil {
 				continue
 			}
+
 			patch, err := patches.read(ctx, i)
 			if errors.Is(err, errNoContent) {
 				display.WrapAt(&text, detailsIndent, "", "no diff: "+err.Error())
 			} else if err != nil {
 				return err
 			}
+
 			text.WriteString(patch)
 		}
 	}
+
 	if o.Format == "json" {
 		return display.PrintJSON(out, RecordList(selected))
 	}
@@ -107,6 +112,7 @@ func Print(ctx context.Context, out io.Writer, logs []*Log, o Options) error {
 	if undecided > 0 {
 		fmt.Fprintf(&text, "Records that do not list all their causes, and may concern %s: %d. Omit --ingress to see them.\n", display.Printable(o.Ingress), undecided)
 	}
+
 	_, err := io.WriteString(out, text.String())
 	return err
 }
@@ -132,6 +138,7 @@ func (p *patchReader) read(ctx context.Context, i int) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	note := ""
 	for _, r := range slices.Backward(p.log.Records[:i]) {
 		if r.Status.NoContent != "" {
@@ -140,6 +147,7 @@ func (p *patchReader) read(ctx context.Context, i int) (string, error) {
 		if r.Status.Content == nil {
 			continue
 		}
+
 		from, err := p.load(ctx, r)
 		if err != nil {
 			return "", err
@@ -166,6 +174,7 @@ func VerifyLogs(out io.Writer, logs []*Log, keys record.Keys, last record.Head) 
 	if len(logs) > 1 && last != nil {
 		return cli.ResultUnknown, severalLogsError(logs)
 	}
+
 	var text strings.Builder
 	result := cli.ResultVerified
 	switch {
@@ -176,9 +185,11 @@ func VerifyLogs(out io.Writer, logs []*Log, keys record.Keys, last record.Head) 
 		result = cli.ResultUnknown
 		text.WriteString(noRecordsText)
 	}
+
 	for _, l := range logs {
 		result = cli.Worse(result, verifyLog(l, &text, keys, last))
 	}
+
 	_, err := io.WriteString(out, text.String())
 	return result, err
 }
@@ -190,9 +201,11 @@ func verifyLog(l *Log, text *strings.Builder, keys record.Keys, last record.Head
 	for _, p := range checked.Problems {
 		display.Wrap(text, "damaged", display.Printable(p.String()))
 	}
+
 	if len(checked.Problems) > 0 {
 		return cli.ResultDamaged
 	}
+
 	display.Wrap(text, "verified", fmt.Sprintf("%d records from %s to %s", len(l.Records),
 		display.FormatTime(l.Records[0].Status.Time.Time), display.FormatTime(l.Records[len(l.Records)-1].Status.Time.Time)))
 	for _, r := range checked.Records {
@@ -204,11 +217,13 @@ func verifyLog(l *Log, text *strings.Builder, keys record.Keys, last record.Head
 				display.Printable(display.FormatTime(r.Status.Time.Time)+": "+r.Status.Reason+": "+r.Status.Summary))
 		}
 	}
+
 	result := cli.ResultVerified
 	for _, message := range checked.Unchecked {
 		display.Wrap(text, "unknown", display.Printable(message))
 		result = cli.ResultUnknown
 	}
+
 	// Report the losses of records since the last audit. Print the head anyway, so that the next audit can begin after them.
 	for _, r := range checked.Records {
 		if link := r.Status.Link; reportsLostRecords(r) && link.Sequence > last[link.Chain].Sequence {
@@ -218,6 +233,7 @@ func verifyLog(l *Log, text *strings.Builder, keys record.Keys, last record.Head
 			result = cli.ResultDamaged
 		}
 	}
+
 	display.Wrap(text, "head", checked.Head.String())
 	return result
 }

@@ -57,8 +57,10 @@ func logsOf(records []*views.ChangeRecord, template string, source *cli.Cluster)
 		if logs[fleet] == nil {
 			logs[fleet] = &Log{Fleet: fleet, source: source}
 		}
+
 		logs[fleet].Records = append(logs[fleet].Records, r)
 	}
+
 	for _, l := range logs {
 		slices.SortFunc(l.Records, func(a, b *views.ChangeRecord) int {
 			return cmp.Or(a.Status.Time.Compare(b.Status.Time.Time), compareLinks(a, b))
@@ -103,6 +105,7 @@ func (l *Log) Content(ctx context.Context, r *views.ChangeRecord) (*record.Conte
 	if l.source == nil {
 		return nil, missing("content can only be read from the cluster")
 	}
+
 	raw, err := cli.BodyOf(l.source.Subresource(l.Namespace, cli.RecordViews, r.Name, "content").Do(ctx))
 	switch {
 	case apierrors.IsNotFound(err), apierrors.IsGone(err):
@@ -110,6 +113,7 @@ func (l *Log) Content(ctx context.Context, r *views.ChangeRecord) (*record.Conte
 	case err != nil:
 		return nil, cli.WithContentAdvice(err, l.Namespace)
 	}
+
 	content, err := record.DecodeContent(raw, r.Status.Content.Digest)
 	if err != nil {
 		return nil, fmt.Errorf("verifying the content of record %s: %w", display.Printable(r.Name), err)

@@ -63,6 +63,7 @@ func mayConcern(s *views.ChangeRecordStatus, selected string) bool {
 	if s.Type == views.ChangeGap || s.Type == views.ChangeUnverified {
 		return true
 	}
+
 	r := s.Reported
 	if r == nil {
 		return false
@@ -105,6 +106,7 @@ func RecordDetails(s *views.ChangeRecordStatus, earlier []*views.ChangeRecord, n
 	if s.Outcome != views.OutcomeRetained {
 		lines.add("outcome: ", string(s.Outcome))
 	}
+
 	lines.add("no content: ", s.NoContent)
 	lines.add("", s.Message)
 	lines.add("", s.Problem)
@@ -120,15 +122,18 @@ func reportedDetails(s *views.ChangeRecordStatus, earlier []*views.ChangeRecord,
 	if s.Gap != nil {
 		lines.add("namespace: ", r.Namespace)
 	}
+
 	for _, w := range r.Weakened {
 		lines.add("", fmt.Sprintf("%s (%s): %s", model.ParseRowName(r.Namespace, w.Name), cmp.Or(w.FieldManager, unknownAuthor), w.Reason))
 		lines.add("", w.Before+" -> "+w.After)
 	}
+
 	causes := r.Causes
 	if isResume(s, earlier) {
 		lines.add("cause: ", "resume after a rollback ("+unknownAuthor+")")
 		causes = causes[1:] // a new release stays
 	}
+
 	for _, cause := range causes {
 		if cause.Kind != fencing.KindRelease {
 			cause.FieldManager = cmp.Or(cause.FieldManager, unknownAuthor)
@@ -137,8 +142,10 @@ func reportedDetails(s *views.ChangeRecordStatus, earlier []*views.ChangeRecord,
 			lines.add("cause: ", "rollback to "+names.describe(s.Checksum))
 			continue
 		}
+
 		lines.add("cause: ", describeObject(&cause))
 	}
+
 	if r.OmittedCauses > 0 {
 		lines.add("cause: ", textutil.AndMore(int(r.OmittedCauses))+" objects")
 	}

@@ -41,6 +41,7 @@ func ParseTime(text string, now time.Time) (time.Time, error) {
 	if ago, err := time.ParseDuration(text); err == nil && ago > 0 {
 		return now.Add(-ago), nil
 	}
+
 	for _, layout := range []string{"15:04", "15:04:05", "15:04Z", "15:04:05Z"} {
 		clock, err := time.Parse(layout, text)
 		if err != nil {
@@ -49,12 +50,14 @@ func ParseTime(text string, now time.Time) (time.Time, error) {
 		if strings.HasSuffix(layout, "Z") {
 			now = now.UTC()
 		}
+
 		at := time.Date(now.Year(), now.Month(), now.Day(), clock.Hour(), clock.Minute(), clock.Second(), 0, now.Location())
 		if at.After(now) {
 			at = at.AddDate(0, 0, -1)
 		}
 		return at, nil
 	}
+
 	at, err := time.Parse(time.RFC3339, text)
 	if err != nil {
 		return at, fmt.Errorf("time %q is invalid: use a time such as 14:02 or 2026-03-01T12:00:00Z, a duration such as 90m, or now", text)
@@ -101,6 +104,7 @@ func findRevision(l *Log, ref string, now time.Time) (*Revision, error) {
 		}
 		return &Revision{Record: l.Records[i]}, nil
 	}
+
 	at, err := ParseTime(ref, now)
 	if err != nil {
 		return nil, err
@@ -118,6 +122,7 @@ func revisionAt(l *Log, at, now time.Time) (*Revision, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	found := &Revision{Record: current}
 	switch {
 	case next == nil:
@@ -138,8 +143,10 @@ func revisionAt(l *Log, at, now time.Time) (*Revision, error) {
 		if isInGap(l, at) {
 			return nil, fmt.Errorf("the change log of %s has a gap at %s, and %s; select a record by its name", l, display.FormatTime(at), text)
 		}
+
 		found.Warnings = append(found.Warnings, text)
 	}
+
 	found.Warnings = append(found.Warnings, gapWarnings(l, current, at)...)
 	return found, nil
 }
@@ -190,9 +197,11 @@ func deploymentsAround(l *Log, at time.Time) (current, next *views.ChangeRecord,
 			next = r
 			break
 		}
+
 		current = r
 		broken = false
 	}
+
 	switch {
 	case broken:
 		return nil, nil, fmt.Errorf("the change log of %s is damaged around %s; run history --verify for details", l, display.FormatTime(at))

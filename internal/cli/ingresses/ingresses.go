@@ -51,6 +51,7 @@ func fromCheckpoints(r *cli.Report) (all []cli.ServedObject, omitted error) {
 			omitted = errors.Join(omitted,
 				fmt.Errorf("fleet %s/%s: %w", display.Printable(intent.Namespace), display.Printable(intent.Name), err))
 		}
+
 		for _, e := range entries {
 			e.Status.Namespace = intent.Namespace
 			e.Status.Name = intent.Name
@@ -61,6 +62,7 @@ func fromCheckpoints(r *cli.Report) (all []cli.ServedObject, omitted error) {
 			byObject[e.Object] = v
 		}
 	}
+
 	for _, o := range slices.SortedFunc(maps.Keys(byObject), model.ByRowName) {
 		all = append(all, cli.ServedObject{Object: o, View: byObject[o]})
 	}
@@ -73,19 +75,23 @@ func entriesOf(r *cli.Report, intent *views.DeploymentIntent) ([]served.Entry, e
 	if v == nil {
 		return nil, errors.New("there is no checkpoint")
 	}
+
 	files, err := readServedFiles(r, v)
 	if err != nil {
 		return nil, err
 	}
+
 	loaded, err := served.Load(v.Status.Checksum, files, inventory.CertificatesOf(v))
 	if err != nil {
 		return nil, err
 	}
+
 	live := r.Leases[intent]
 	if !r.Input.Live { // a backup without Leases is assumed to agree with its checkpoint
 		live.Intent.Checksum = cmp.Or(live.Intent.Checksum, v.Status.Checksum)
 		live.Report = cmp.Or(live.Report, &fleetstatus.LeaderReport{})
 	}
+
 	entries := live.MarkPending(loaded.Entries(live))
 	if changed, known := live.Intent.AccessChangedSince(v.Status.Checksum); !known || len(changed) > 0 {
 		return entries, errors.New("the proxies may serve Ingresses that no checkpoint has yet; if this lasts, run the status command")
@@ -100,6 +106,7 @@ func readServedFiles(r *cli.Report, v *views.RetainedCheckpoint) (map[string][]b
 	if c.Verdict.State == checkpoint.Damaged || c.Verdict.PlanID == "" {
 		return nil, unverified
 	}
+
 	files := map[string][]byte{}
 	budget := checkpoint.NewBudget()
 	for _, a := range c.Verdict.Artifacts {
@@ -109,10 +116,12 @@ func readServedFiles(r *cli.Report, v *views.RetainedCheckpoint) (map[string][]b
 		if a.State != checkpoint.Verified {
 			return nil, unverified
 		}
+
 		content, err := r.Input.ReadFile(cli.ObjectKey{Kind: a.Kind, Namespace: v.Namespace, Name: a.Object}, budget)
 		if err != nil {
 			return nil, err
 		}
+
 		files[a.RuntimePath] = content
 	}
 	return files, nil
@@ -157,12 +166,14 @@ func Print(out io.Writer, all []cli.ServedObject, format string, now time.Time) 
 		_, err := fmt.Fprintln(out, "No Ingresses or routes found.")
 		return err
 	}
+
 	table := &metav1.Table{ColumnDefinitions: slices.Clone(columns.Definitions)}
 	for i, column := range table.ColumnDefinitions {
 		if column.Name == "Hosts" {
 			table.ColumnDefinitions[i].Priority = 0
 		}
 	}
+
 	for _, o := range all {
 		shown := *o.View
 		shown.Name = o.Object.RowName()

@@ -20,6 +20,7 @@ func (c *Command) RollbackBefore(ctx context.Context, when string) error {
 	if err != nil {
 		return err
 	}
+
 	at, err := history.ParseTime(when, f.now().Local())
 	if err != nil {
 		return err
@@ -27,11 +28,13 @@ func (c *Command) RollbackBefore(ctx context.Context, when string) error {
 	if at.After(f.now()) {
 		return fmt.Errorf("%s is in the future", display.FormatTime(at))
 	}
+
 	moment := fmt.Sprintf("%s (%s ago)", display.FormatTime(at), duration.HumanDuration(f.now().Sub(at)))
 	v, since := f.inUseBefore(at)
 	if v == nil {
 		return fmt.Errorf("%s has no usable checkpoint from before %s; omit --before to list the checkpoints", f, moment)
 	}
+
 	age := duration.HumanDuration(at.Sub(since))
 	c.printf("%s is the newest usable checkpoint from before %s. It is %s older than that.", v.Name, moment, age)
 	if f.isIntended(v) {
@@ -55,6 +58,7 @@ func (f *fleet) inUseBefore(at time.Time) (found *views.RetainedCheckpoint, sinc
 		if checkUsable(v) != nil || !v.CreationTimestamp.Time.Before(at) {
 			continue
 		}
+
 		deployed := f.lastDeployed(v, at)
 		start := timeutil.Latest(v.CreationTimestamp.Time, deployed)
 		inUse := start

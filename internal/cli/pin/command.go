@@ -62,6 +62,7 @@ func (c *Command) Pause(ctx context.Context) error {
 	if err := f.checkPausable(); err != nil {
 		return fmt.Errorf("%s cannot be paused: %w; use the rollback command to choose a checkpoint", f, err)
 	}
+
 	c.printf("Pausing would keep %s on its current configuration.", f)
 	held, _ := f.heldInputs()
 	compare.WriteSection(c.Out, "WARNING: if you go on to roll back, repair these held inputs before you resume", withConsequences(held), 0)
@@ -95,12 +96,14 @@ func (c *Command) Rollback(ctx context.Context, ref string) error {
 	if err != nil {
 		return err
 	}
+
 	c.printf("Rolling back %s to %s.", f, shown.target)
 	c.printReason(f)
 	fmt.Fprint(c.Out, shown.WithReminder(shown.Text(c.lineLimit())))
 	if shown.running != "" && shown.running != shown.target {
 		c.printf("To see the lines that differ, run: kubectl retained diff -n %s %s %s", f.intent.Namespace, shown.running, shown.target)
 	}
+
 	c.printf(whilePinned)
 	if proceed, err := c.approve(ctx, f, shown.target, "Roll back"); !proceed {
 		return err
@@ -131,6 +134,7 @@ func (c *Command) Resume(ctx context.Context, preview func(ctx context.Context, 
 	if inventory.IsStrict(f.template) {
 		return c.removeIgnoredPin(ctx, f)
 	}
+
 	target := cli.DescribePin(f.pin(), f.intent)
 	c.printf("%s is pinned to %s. Resuming deploys the cluster as it is now, so an unrepaired cause returns.", f, target)
 	c.printReason(f)
@@ -140,6 +144,7 @@ func (c *Command) Resume(ctx context.Context, preview func(ctx context.Context, 
 	if err := preview(ctx, f.intent.Name); err != nil {
 		c.printf("The changes could not be previewed: %v", err)
 	}
+
 	held, known := f.heldInputs()
 	compare.WriteSection(c.Out, "WARNING: inputs that were held before the pin; if you rolled back and have not repaired them", withConsequences(held), c.lineLimit())
 	if !known {
@@ -180,6 +185,7 @@ func (c *Command) approve(ctx context.Context, f *fleet, value, verb string) (bo
 	if c.Confirm == nil {
 		return true, nil
 	}
+
 	err := c.Confirm(fmt.Sprintf("%s %s?", verb, f))
 	return err == nil, err
 }
@@ -223,20 +229,24 @@ func (c *Command) write(ctx context.Context, seen *fleet, value string, dryRun b
 		if inventory.IsStrict(f.template) != inventory.IsStrict(seen.template) {
 			return fmt.Errorf("someone else has turned strict mode on or off for %s; run the command again", f)
 		}
+
 		annotations[v1alpha1.AnnotationPinHeld] = nil
 		if held, known := f.heldInputs(); known && value != "" {
 			annotations[v1alpha1.AnnotationPinHeld] = strings.Join(held, "\n")
 		}
+
 		patch, err := json.Marshal(map[string]any{
 			"metadata": map[string]any{"resourceVersion": f.template.GetResourceVersion(), "annotations": annotations},
 		})
 		if err != nil {
 			return fmt.Errorf("encoding the patch: %w", err)
 		}
+
 		request := c.Cluster.PatchTemplate(f.intent.Name, patch).Param("fieldManager", fieldManager)
 		if dryRun {
 			request.Param("dryRun", metav1.DryRunAll)
 		}
+
 		err = request.Do(ctx).Error()
 		if apierrors.IsForbidden(err) {
 			return fmt.Errorf("changing the pin of %s (requires permission to patch haproxytemplateconfigs): %w", f, err)

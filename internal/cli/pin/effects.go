@@ -56,10 +56,12 @@ func (c *Command) planRollback(ctx context.Context, ref string) (f *fleet, _ *ef
 	if err != nil {
 		return nil, nil, err
 	}
+
 	found, err := f.report.Find(ref)
 	if err != nil {
 		return nil, nil, fmt.Errorf("%w; a missing checkpoint may have been pruned; omit the name to list the checkpoints", err)
 	}
+
 	target := found.View
 	if target.Status.Template.UID != f.template.GetUID() || found.Terminating {
 		return nil, nil, fmt.Errorf("checkpoint %s does not belong to %s, or is being deleted", target.Name, f)
@@ -67,14 +69,17 @@ func (c *Command) planRollback(ctx context.Context, ref string) (f *fleet, _ *ef
 	if err := checkUsable(target); err != nil {
 		return nil, nil, err
 	}
+
 	served := c.withSecretsVerified(ctx, target)
 	if inventory.StateOf(served) == checkpoint.Damaged {
 		return nil, nil, checkUsable(served)
 	}
+
 	to, err := content.Plan(f.report.Input, target)
 	if err != nil {
 		return nil, nil, fmt.Errorf("reading checkpoint %s: %w", target.Name, err)
 	}
+
 	from, running, unchecked := runningPlan(f)
 	f.report.CertificateSource = c.Cluster
 	var before *compare.Side
@@ -97,20 +102,24 @@ func (c *Command) planRollback(ctx context.Context, ref string) (f *fleet, _ *ef
 	} else if !slices.Equal(coreDigests(from), coreDigests(to)) {
 		e.Skip("access rules in the global settings and frontends, which differ")
 	}
+
 	for _, path := range returningCredentials(from, to) {
 		e.Warn("earlier passwords and CA bundles that return", e.Describe(path))
 	}
+
 	e.warnOfKeys(before, after, to)
 	if len(to.Maps[rows.TablesMap].Entries) > 0 && e.AffectsGateways() {
 		e.Warn("the Gateway API's objects and their status are not rolled back",
 			"a rollback restores access that a ReferenceGrant, a Gateway or a Namespace's labels have revoked since",
 			"it does not restore deleted DNS records; repair the objects and resume, so that their routes are Accepted again")
 	}
+
 	held, known := f.heldInputs()
 	e.Warn(heldWarning, withConsequences(held)...)
 	if !known {
 		e.Skip(heldUnknown)
 	}
+
 	e.Warn(expiryWarning, cli.ExpiringCertificates(served.Status.Certificates, f.now())...)
 	e.Warn("listed servers that return, whose addresses may have new owners", returningServers(from, to)...)
 	if err := e.warnOfMissingServices(ctx, c.Cluster, after); err != nil {
@@ -125,6 +134,7 @@ func (f *fleet) outputOf(ctx context.Context, name string, p *plan.Plan) (*compa
 	if name == "" {
 		return &compare.Side{}, nil
 	}
+
 	restored, err := content.Restore(ctx, f.report, name)
 	if err != nil {
 		restored = &content.Restored{Output: &checkpoint.Output{}}
@@ -133,9 +143,11 @@ func (f *fleet) outputOf(ctx context.Context, name string, p *plan.Plan) (*compa
 			for _, row := range m.Entries {
 				a.Content = fmt.Appendln(a.Content, row.Key, row.Value)
 			}
+
 			restored.Output.Artifacts = append(restored.Output.Artifacts, a)
 		}
 	}
+
 	o := compare.Redacted(restored.Output, f.template.Object)
 	o.Fingerprints = restored.Fingerprints
 	return o, err
@@ -197,6 +209,7 @@ func withConsequences(held []string) (lines []string) {
 		case strings.HasSuffix(name, "("+string(model.ReasonWouldBreakPath)+")"):
 			effect = "its edit is deployed when you resume, and its paths then get 403 or 503"
 		}
+
 		lines = append(lines, name+": "+effect)
 	}
 	return lines
@@ -208,10 +221,12 @@ func (e *effects) warnOfMissingServices(ctx context.Context, cluster *cli.Cluste
 	if err != nil || len(references) == 0 {
 		return err
 	}
+
 	items, err := cluster.ListRaw(ctx, corev1.SchemeGroupVersion, corev1.NamespaceAll, "services")
 	if err != nil {
 		return fmt.Errorf("listing services: %w", err)
 	}
+
 	existing := sets.New[[3]string]()
 	for _, item := range items {
 		var s corev1.Service
@@ -221,10 +236,12 @@ func (e *effects) warnOfMissingServices(ctx context.Context, cluster *cli.Cluste
 		if s.Spec.Type == corev1.ServiceTypeExternalName {
 			continue
 		}
+
 		for _, port := range s.Spec.Ports {
 			existing.Insert([3]string{s.Namespace, s.Name, port.Name}, [3]string{s.Namespace, s.Name, fmt.Sprint(port.Port)})
 		}
 	}
+
 	for _, backend := range slices.Sorted(maps.Keys(references)) {
 		if r := references[backend]; !existing.Has([3]string{r.Namespace, r.Service, r.Port}) {
 			users := cmp.Or(e.UsersOf(backend), "backend "+backend)
@@ -256,6 +273,7 @@ func runningPlan(f *fleet) (p *plan.Plan, name string, unchecked []string) {
 	if i := slices.IndexFunc(all, f.isIntended); i > 0 {
 		all = slices.Insert(all, 0, all[i]) // try the intended checkpoint first
 	}
+
 	for _, v := range all {
 		p, err := content.Plan(f.report.Input, v)
 		if err != nil || checkUsable(v) != nil {
@@ -286,6 +304,7 @@ func returningCredentials(from, to *plan.Plan) (paths []string) {
 	for _, f := range from.Files {
 		current[f.Path] = f.Digest + f.Seal
 	}
+
 	for _, f := range to.Files {
 		isCredential := f.Seal != "" || f.Kind == plan.FileCA
 		if isCredential && !pack.IsInternal(f.Path) && current[f.Path] != f.Digest+f.Seal {

@@ -45,10 +45,12 @@ func (c *Command) readWithCheckpoints(ctx context.Context) (*fleet, error) {
 	if _, err := c.read(ctx); err != nil {
 		return nil, err
 	}
+
 	report, err := c.Cluster.Verify(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	f, err := c.selectFleet(ctx, report)
 	if err == nil && inventory.IsStrict(f.template) {
 		return nil, fmt.Errorf("%s sets spec.recovery.strict, and strict mode ignores pins; undo the change in the cluster instead", f)
@@ -63,10 +65,12 @@ func (c *Command) readSelected(ctx context.Context, ref string) *fleet {
 	if err != nil || inventory.IsStrict(f.template) {
 		return nil
 	}
+
 	pointers, err := c.Cluster.Pointers(ctx, f.report.Input, f.intent.Name)
 	if err != nil {
 		return nil
 	}
+
 	var selected []checkpoint.Pointer
 	for i, p := range pointers {
 		name := checkpoint.ViewName(p.Name)
@@ -75,18 +79,22 @@ func (c *Command) readSelected(ctx context.Context, ref string) *fleet {
 			selected = append(selected, p)
 		}
 	}
+
 	report, err := c.Cluster.VerifySelected(ctx, f.report.Input, selected)
 	if err != nil {
 		return nil
 	}
+
 	isUnusable := func(found cli.Checkpoint) bool { return checkUsable(found.View) != nil }
 	if _, err := report.Find(ref); err != nil || slices.ContainsFunc(report.Checkpoints, isUnusable) {
 		return nil
 	}
+
 	f, err = c.selectFleet(ctx, report)
 	if err != nil {
 		return nil
 	}
+
 	f.pointers = pointers
 	return f
 }
@@ -113,6 +121,7 @@ func (c *Command) selectFleet(ctx context.Context, report *cli.Report) (*fleet, 
 			names = append(names, intent.Name)
 		}
 	}
+
 	switch {
 	case f == nil:
 		others := cmp.Or(textutil.List(c.Cluster.TemplatesInAllNamespaces(ctx), maxLines), "none")

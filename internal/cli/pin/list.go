@@ -23,6 +23,7 @@ func (c *Command) List(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+
 	all := f.promoted()
 	if len(all) == 0 {
 		c.printf("%s has no checkpoints.", f)
@@ -42,19 +43,23 @@ func (c *Command) List(ctx context.Context) error {
 		if at := v.Status.ReplacedAt; at != nil {
 			replaced = fmt.Sprintf("%sZ (%s ago)", at.UTC().Format(time.TimeOnly), duration.HumanDuration(max(0, f.now().Sub(at.Time))))
 		}
+
 		restored, err := content.Restore(ctx, f.report, v.Name)
 		if err != nil {
 			restored = nil // the other rows are still useful
 		}
+
 		next := "-"
 		if i > 0 {
 			next = describeDifference(restored, newer)
 		}
+
 		newer = restored
 
 		if hasAPI {
 			v = c.withSecretsVerified(ctx, v)
 		}
+
 		state := display.Printable(columns.State(v))
 		reason := display.Printable(v.Status.Reason)
 		fmt.Fprintf(table, "%s\t%s\t%d\t%s\t%s\t%s\n", v.Name, state, v.Status.Routes, replaced, reason, display.Printable(next))

@@ -27,6 +27,7 @@ func (c *Command) awaitResult(ctx context.Context, wantPin string) error {
 		if !isFinal && next.Message != last.Message && ctx.Err() == nil {
 			c.printf("  ... %s", next.Message)
 		}
+
 		last = next
 		return isFinal, nil
 	})
@@ -36,6 +37,7 @@ func (c *Command) awaitResult(ctx context.Context, wantPin string) error {
 	case last.IsFalse():
 		return fmt.Errorf("%w: %s", ErrFailed, display.Printable(last.Message))
 	}
+
 	c.printf("Done: %s.", last.Message)
 	return nil
 }
@@ -75,9 +77,12 @@ func resumeResult(conditions []metav1.Condition) fleetstatus.Verdict {
 	case fleetstatus.ReasonInputsLoading, fleetstatus.ReasonCheckUnfinished, fleetstatus.ReasonChangeWaiting:
 		return fleetstatus.Unknown("", "%s", rendering.Message)
 	}
+
 	ready := inventory.FindCondition(conditions, views.ConditionReady)
+
 	// Proxies that are not serving may only be waiting for the new output.
 	proxiesLag := inventory.FindCondition(conditions, views.ConditionServing).Status == metav1.ConditionFalse
+
 	// Ready is only Unknown if the previous template renders, while the newest one watches a forbidden resource.
 	lacksInput := ready.Reason == string(fleetstatus.ReasonInputUnavailable)
 	switch {

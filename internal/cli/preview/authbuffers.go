@@ -23,6 +23,7 @@ func (p *preview) compareAuthBuffers(globalSize string, hasGlobalAuth bool) {
 		if !p.shows(i.Namespace) || !asksServer || size <= max(defaultReservedBytes, int(p.options.Limits.AuthResponseBytes)) {
 			continue
 		}
+
 		p.resultOf(i).add(Finding{
 			Differs, findingAuthResponse, "proxy-buffer-size allows larger tokens and cookies from the authentication server than the fleet does, so requests can get 500",
 			fmt.Sprintf("set spec.ingress.limits.authResponseBytes to %d", size),

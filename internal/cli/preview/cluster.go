@@ -29,6 +29,7 @@ func ReadCluster(ctx context.Context, c *cli.Cluster, request *Request) (*Input,
 	if err != nil {
 		return nil, err
 	}
+
 	in := &Input{}
 
 	// 1. List the Ingresses, their Services and the workloads that may run ingress-nginx.
@@ -42,6 +43,7 @@ func ReadCluster(ctx context.Context, c *cli.Cluster, request *Request) (*Input,
 	if err != nil {
 		return nil, err
 	}
+
 	servicesErr := listInto(ctx, c, scope, corev1.SchemeGroupVersion, "services", &in.Services)
 	err = errors.Join(
 		skipForbidden(in, servicesErr, "Services"),
@@ -66,6 +68,7 @@ func ReadCluster(ctx context.Context, c *cli.Cluster, request *Request) (*Input,
 		if o.Kind == "Secret" {
 			return !lookedUp.Has(o)
 		}
+
 		outOfScope := scope != everywhere && o.Namespace != scope
 		return servicesErr != nil || outOfScope
 	}
@@ -88,10 +91,12 @@ func readConfigMaps(ctx context.Context, c *cli.Cluster, request *Request, in *I
 	if len(configMaps) == 0 {
 		err = skipForbidden(in, listInto(ctx, c, everywhere, corev1.SchemeGroupVersion, "configmaps", &in.ConfigMaps), "ConfigMaps")
 	}
+
 	for _, name := range configMaps {
 		err = errors.Join(err,
 			skipForbidden(in, getInto(ctx, c, "configmaps", name, &in.ConfigMaps), "the ConfigMaps of namespace "+name.Namespace))
 	}
+
 	for _, name := range in.MissingConfigMaps(request) {
 		err = errors.Join(err, skipForbidden(in, getInto(ctx, c, "configmaps", name, &in.ConfigMaps), name.String()))
 	}
@@ -110,6 +115,7 @@ func readSecrets(
 		if d.Kind != "Secret" || forOtherNamespace || lookedUp.Has(d.Object) || denied.Has(d.Namespace) {
 			continue
 		}
+
 		err := getInto(ctx, c, "secrets", d.Object, &in.Secrets)
 		if apierrors.IsForbidden(err) {
 			denied.Insert(d.Namespace)

@@ -153,6 +153,7 @@ func (p *preview) compareConfigMap(c *corev1.ConfigMap) {
 		if isHeaderSize || isHarmless || isSuperseded || couldTurnOnHSTS {
 			continue
 		}
+
 		grantsTrust := key == "use-forwarded-headers" || key == "enable-real-ip" || key == "proxy-real-ip-cidr"
 		if grantsTrust && p.balancerEndsTLS && !trustsProxies(&p.options) {
 			p.noteWithValues(findingSetting, key+" is not carried over, because clients could forge their address through a network load balancer",
@@ -171,6 +172,7 @@ func (p *preview) compareConfigMap(c *corev1.ConfigMap) {
 		if isInvalid && s.fix == sameAnnotation {
 			s.fix = correctValue
 		}
+
 		isTranslated := !isInvalid && hasTranslation && validData[key] != ""
 		if isTranslated {
 			p.report.Values = values
@@ -242,11 +244,13 @@ func (p *preview) reportSetting(c *corev1.ConfigMap, key string, s *globalSettin
 		f.Reason = findingProtection
 		f.Message += ", so any protection in it would be lost"
 	}
+
 	for _, i := range p.ingresses {
 		isOverridden := s.isOverridden != nil && s.isOverridden(i, key)
 		if isOverridden || !p.shows(i.Namespace) {
 			continue
 		}
+
 		p.addGlobal(f)
 		if s.protects && s.isOverridden != nil {
 			p.resultOf(i).add(f)

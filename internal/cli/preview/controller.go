@@ -33,6 +33,7 @@ func (w *Workload) flags() map[string]string {
 		if !slices.ContainsFunc(args, func(arg string) bool { return strings.HasSuffix(arg, "/nginx-ingress-controller") }) {
 			continue
 		}
+
 		flags := map[string]string{}
 		for i, arg := range args {
 			name, value, hasValue := strings.Cut(arg, "=")
@@ -42,6 +43,7 @@ func (w *Workload) flags() map[string]string {
 					value = args[i+1]
 				}
 			}
+
 			flags[name] = strings.ReplaceAll(value, "$(POD_NAMESPACE)", w.Namespace)
 		}
 		return flags
@@ -105,11 +107,13 @@ func (p *preview) compareController() {
 	if len(p.controllers) == 0 {
 		p.notChecked("the flags of ingress-nginx, such as --default-ssl-certificate, because its Deployment or DaemonSet was not found")
 	}
+
 	p.balancerEndsTLS = p.options.Listeners.TLSAtLoadBalancer
 	for _, flags := range p.controllers {
 		p.compareFlags(flags)
 		p.checkPublishedService(flags)
 	}
+
 	p.reportClassless(slices.ContainsFunc(p.controllers, func(flags map[string]string) bool {
 		return isTrue(flags["--watch-ingress-without-class"])
 	}))
@@ -124,6 +128,7 @@ func (p *preview) compareController() {
 		p.compareConfigMap(c)
 		bufferSize = cmp.Or(bufferSize, c.Data["proxy-buffer-size"])
 	}
+
 	p.compareAuthBuffers(bufferSize, slices.ContainsFunc(configMaps, func(c *corev1.ConfigMap) bool {
 		return c.Data["global-auth-url"] != ""
 	}))
@@ -168,6 +173,7 @@ func (p *preview) compareFlags(flags map[string]string) {
 			"port":      p.firstPort(namespace, name),
 		}
 	}
+
 	isEmpty := func(flag string) bool {
 		entries := p.in.entriesOf(flags[flag])
 		return entries != nil && len(entries) == 0
@@ -217,6 +223,7 @@ func (p *preview) checkPublishedService(flags map[string]string) {
 		target := cmp.Or(port.TargetPort, intstr.FromInt32(port.Port))
 		targets[port.Port] = target.String()
 	}
+
 	httpTargets := []string{"http", cmp.Or(flags["--http-port"], "80"), targets[80]}
 	if targets[443] == "" || !slices.Contains(httpTargets, targets[443]) {
 		return
@@ -257,6 +264,7 @@ func (p *preview) reportClassless(servedBefore bool) {
 			skipped++
 		}
 	}
+
 	if skipped > 0 {
 		p.notChecked("the Ingresses without a class (%d), which are served only if the class is the default; --default-class includes them", skipped)
 	}

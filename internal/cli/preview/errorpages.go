@@ -27,11 +27,13 @@ func (p *preview) compareErrorPages(configMaps []*corev1.ConfigMap) {
 			lists.Insert(c.Data[keyCustomErrors])
 		}
 	}
+
 	for _, i := range p.ingresses {
 		if p.shows(i.Namespace) && !isTrue(annotation(i, keyDisableErrors)) {
 			lists.Insert(annotation(i, keyCustomErrors))
 		}
 	}
+
 	lists.Delete("")
 	if len(lists) == 0 {
 		return
@@ -41,10 +43,12 @@ func (p *preview) compareErrorPages(configMaps []*corev1.ConfigMap) {
 	for list := range lists {
 		missing.Insert(p.options.ErrorPages.MissingFor(list)...)
 	}
+
 	if len(missing) == 0 {
 		p.addGlobal(Finding{Works, findingErrorPages, pagesAreNotFetched, ""})
 		return
 	}
+
 	message := pagesAreNotFetched + ", but spec.ingress.traffic.errorPages lacks " + strings.Join(sets.List(missing), ", ")
 	fix := adviseOnPages(len(p.options.ErrorPages), len(missing))
 	p.addGlobal(Finding{Differs, findingErrorPages, message, fix})

@@ -23,11 +23,13 @@ func (p *preview) noteBodyLimits(configMaps []*corev1.ConfigMap) {
 	for _, c := range configMaps {
 		sizes = append(sizes, strings.TrimSpace(c.Data[key]))
 	}
+
 	for _, i := range p.ingresses {
 		if p.shows(i.Namespace) {
 			sizes = append(sizes, annotation(i, key))
 		}
 	}
+
 	isLimit := func(size string) bool { return strings.ContainsAny(size, "123456789") } // unlike "0m" or "off"
 	if slices.ContainsFunc(sizes, isLimit) {
 		p.addGlobal(Finding{Works, findingBodySize, key + " limits only the requests that have a Content-Length header, so a larger chunked body reaches the application", ""})
@@ -46,6 +48,7 @@ func (p *preview) suggestBuffering(configMaps []*corev1.ConfigMap) {
 	if isChosen || !slices.ContainsFunc(p.ingresses, usesDefault) {
 		return
 	}
+
 	const message = "unlike ingress-nginx, the fleet does not wait for request bodies, so slow clients can occupy all workers of a server such as gunicorn"
 	const fix = "set " + keyRequestBuffering + `: "on" in spec.ingress.defaults.annotations`
 	p.noteWithValues(findingBuffering, message, fix)
@@ -57,6 +60,7 @@ func (p *preview) noteBalancer(data map[string]string) bool {
 	if usesHeaders {
 		p.noteWithValues(findingSetting, "ingress-nginx takes the host for applications and redirects from X-Forwarded-Host, but Holdfast uses Host", "let the load balancer keep the Host header")
 	}
+
 	hasCertificates := p.mayHaveFlag("--default-ssl-certificate")
 	for _, i := range p.ingresses {
 		for _, entry := range i.Spec.TLS {
@@ -64,9 +68,11 @@ func (p *preview) noteBalancer(data map[string]string) bool {
 			hasCertificates = hasCertificates || mayExist
 		}
 	}
+
 	if !hasCertificates && !p.balancerEndsTLS {
 		p.noteWithValues(findingSetting, "ingress-nginx has no certificates", "if a network load balancer terminates TLS, set spec.ingress.listeners.tlsAtLoadBalancer")
 	}
+
 	mayTerminateTLS := hasCertificates && !p.balancerEndsTLS
 	hasBalancer := usesHeaders || isTrue(data["enable-real-ip"]) || trustsProxies(&p.options) || !mayTerminateTLS
 
@@ -144,12 +150,14 @@ func (p *preview) checkExternalNames() {
 			names[model.Object{Kind: "Service", Namespace: s.Namespace, Name: s.Name}] = s.Spec.ExternalName
 		}
 	}
+
 	for _, d := range routes.Dependencies(p.ingresses, &p.options) {
 		name, isExternal := names[d.Object]
 		result := p.results[d.User]
 		if !isExternal || result == nil {
 			continue
 		}
+
 		_, domain, _ := strings.Cut(name, ".")
 		// The name of a namespace, such as dev, can also be a top-level domain, so NAME.NAMESPACE is only a suspicion.
 		mayBeService := namespaces.Has(domain)
@@ -170,6 +178,7 @@ func (p *preview) checkExternalNames() {
 			f.Fix = "if it names a Service of this cluster, use the fully qualified name, and " + allowPrivateNetwork
 			label = "Note"
 		}
+
 		result.add(f)
 		// The chart values do not include the fix, so also list it in the comments that are printed with them.
 		omission := fmt.Sprintf("%s: %s; %s", label, f.Message, f.Fix)
@@ -184,12 +193,14 @@ func (p *preview) checkTopology() {
 	if !p.mayHaveFlag("--enable-topology-aware-routing") {
 		return
 	}
+
 	prefersNearby := map[model.Object]bool{}
 	for _, s := range p.in.Services {
 		mode := cmp.Or(s.Annotations[corev1.DeprecatedAnnotationTopologyAwareHints], s.Annotations[corev1.AnnotationTopologyMode])
 		prefersNearby[model.Object{Kind: "Service", Namespace: s.Namespace, Name: s.Name}] = s.Spec.TrafficDistribution != nil ||
 			strings.EqualFold(mode, "auto")
 	}
+
 	for r := range p.decision.Fleet.Routes {
 		primary := model.Split{From: r.From, Backend: r.Action.Backend}
 		for _, split := range append([]model.Split{primary}, r.Action.Splits...) {

@@ -50,6 +50,7 @@ func ReadFiles(f *cli.Files) (*Input, error) {
 		budget:    rawinput.NewBudget(),
 		seen:      map[model.Object][]byte{},
 	}
+
 	// Files show only a part of a cluster, so any Service or Secret that they lack may still exist.
 	r.in.IsUnknown = func(model.Object) bool { return true }
 	r.add = r.addTyped
@@ -75,10 +76,12 @@ func ReadManifests(f *cli.Files) (Manifests, error) {
 		if kind == "" || o.Object["metadata"] == nil {
 			return nil // for example a kubeconfig, which no template may read
 		}
+
 		decoded, err := normalizeManifest(o, version, kind, &r.budget)
 		if err != nil {
 			return err
 		}
+
 		objects = append(objects, decoded)
 		if kind == "ConfigMap" {
 			return r.readEmbedded(decoded, where)
@@ -100,6 +103,7 @@ func (r *manifestReader) readEmbedded(configMap *unstructured.Unstructured, wher
 	if hasObjects && strings.Contains(configMap.GetName(), "holdfast-setup") {
 		return r.readSetupObjects(objects)
 	}
+
 	for _, value := range data {
 		if text, _ := value.(string); mentionsTemplate.MatchString(text) {
 			r.in.Unread = append(r.in.Unread,
@@ -133,12 +137,14 @@ func normalizeManifest(o *unstructured.Unstructured, version, kind string, budge
 	if kind == "Secret" {
 		o.Object = map[string]any{"metadata": map[string]any{"namespace": o.GetNamespace(), "name": o.GetName()}}
 	}
+
 	o.SetAPIVersion(version)
 	o.SetKind(kind)
 	raw, err := json.Marshal(o.Object)
 	if err := errors.Join(err, budget.Consume(len(raw))); err != nil {
 		return nil, err
 	}
+
 	// Decode again, so that integers have the same type as in objects from a cluster.
 	decoded := &unstructured.Unstructured{}
 	if err := utiljson.Unmarshal(raw, &decoded.Object); err != nil {
@@ -153,10 +159,12 @@ func (r *manifestReader) readPaths(f *cli.Files, open func(string, io.Reader, *r
 		if err != nil {
 			return err
 		}
+
 		for _, file := range tree.Names() {
 			if !tree.Single && !rawinput.HasExtension(file, rawinput.Extensions) {
 				continue
 			}
+
 			content, err := tree.Read(file)
 			if err == nil {
 				err = r.readFile(content, path.Join(tree.Name, file), tree.Single)
@@ -184,6 +192,7 @@ func (r *manifestReader) readFile(content []byte, source string, isNamed bool) e
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
+
 		where := fmt.Sprintf("%s, document %d", display.Printable(source), number)
 		if err != nil {
 			document = content // the document is not available, so the whole file decides whether to report it
@@ -194,6 +203,7 @@ func (r *manifestReader) readFile(content []byte, source string, isNamed bool) e
 		if err == nil {
 			continue
 		}
+
 		switch {
 		case isNamed || errors.Is(err, rawinput.ErrTooLarge):
 			return fmt.Errorf("%s %w", where, err)
@@ -219,6 +229,7 @@ func decodeManifest(document []byte, budget *rawinput.Budget) (values []map[stri
 	if bytes.IndexByte(document, 0) >= 0 {
 		return nil, errors.New("is not UTF-8 text") // the document separators of UTF-16 would go unnoticed
 	}
+
 	// Try JSON first. The document is treated as YAML only if not even its first value is a JSON object.
 	values, err = decodeJSONObjects(document)
 	if err == nil {
@@ -227,6 +238,7 @@ func decodeManifest(document []byte, budget *rawinput.Budget) (values []map[stri
 	if len(values) > 0 {
 		return nil, fmt.Errorf("is not valid JSON: %w", rawinput.DecodeError(err))
 	}
+
 	value, err := decodeYAMLObject(document)
 	if err != nil {
 		return nil, err
@@ -247,6 +259,7 @@ func decodeJSONObjects(document []byte) ([]map[string]any, error) {
 		if err != nil {
 			return values, err
 		}
+
 		values = append(values, value)
 	}
 }
@@ -257,12 +270,14 @@ func decodeYAMLObject(document []byte) (map[string]any, error) {
 	if err := yaml.Unmarshal(document, &root); err != nil {
 		return nil, rawinput.YAMLError(err)
 	}
+
 	// Aliases may multiply the size of a document only by a small factor, plus 64 KiB for short documents.
 	const maxExpansion = 8
 	expansion := &rawinput.Allowance{Limit: maxExpansion*int64(len(document)) + 1<<16, Unit: "bytes after expanding YAML aliases"}
 	if err := chargeExpanded(&root, expansion, 0); err != nil {
 		return nil, err
 	}
+
 	var value map[string]any
 	if sigsyaml.Unmarshal(document, &value) != nil {
 		return nil, errors.New("is not an object; render templates first") // the error can quote a Secret
@@ -278,6 +293,7 @@ func chargeExpanded(n *yaml.Node, size *rawinput.Allowance, depth int) error {
 	if n.Alias != nil {
 		return chargeExpanded(n.Alias, size, depth+1)
 	}
+
 	err := size.Charge(int64(1 + len(n.Value)))
 	for i := 0; err == nil && i < len(n.Content); i++ {
 		err = chargeExpanded(n.Content[i], size, depth+1)
@@ -290,23 +306,28 @@ func (r *manifestReader) readValue(value map[string]any, implied metav1.TypeMeta
 	if err := r.budget.Entries.Charge(1); err != nil {
 		return err
 	}
+
 	o := &unstructured.Unstructured{Object: value}
 	version := cmp.Or(o.GetAPIVersion(), implied.APIVersion)
 	kind := cmp.Or(o.GetKind(), implied.Kind)
+
 	// As in kubectl, a value is a List if it has the field items, whatever its kind is called.
 	if _, isList := value["items"]; !isList {
 		return r.add(o, version, kind, where)
 	}
+
 	// kubectl may apply a nested value itself instead of its items, so read both.
 	if depth > 0 && !strings.HasSuffix(kind, "List") {
 		if err := r.add(o, version, kind, where); err != nil {
 			return err
 		}
 	}
+
 	kind = strings.TrimSuffix(kind, "List")
 	if depth >= rawinput.MaxLists {
 		return fmt.Errorf("has Lists that are nested more than %d deep", rawinput.MaxLists)
 	}
+
 	items, _ := value["items"].([]any)
 	for _, item := range items {
 		object, _ := item.(map[string]any)
@@ -329,14 +350,17 @@ func (r *manifestReader) addTyped(o *unstructured.Unstructured, version, kind, w
 	if decode == nil && kind == "Ingress" {
 		return skip("its apiVersion is not networking.k8s.io/v1")
 	}
+
 	isEncrypted := kind == "Secret" && o.Object["sops"] != nil
 	if decode == nil || isEncrypted {
 		return nil
 	}
+
 	raw, err := json.Marshal(o.Object)
 	if err := errors.Join(err, r.budget.Consume(len(raw))); err != nil {
 		return err
 	}
+
 	// Deployments and DaemonSets are only searched for the flags of ingress-nginx, so equal names are no conflict.
 	isWorkload := version == "apps/v1"
 	if first, seen := r.seen[id]; seen && !isWorkload {
@@ -345,6 +369,7 @@ func (r *manifestReader) addTyped(o *unstructured.Unstructured, version, kind, w
 		}
 		return skip("an earlier object has the same name")
 	}
+
 	r.seen[id] = raw
 	if err := decode(raw); err != nil {
 		return skip(err.Error())
@@ -376,11 +401,13 @@ func (r *manifestReader) decodeSecret(raw []byte) error {
 	if err := decodeInto(raw, &r.in.Secrets); err != nil {
 		return err
 	}
+
 	s := r.in.Secrets[len(r.in.Secrets)-1]
 	s.Type = cmp.Or(s.Type, corev1.SecretTypeOpaque)
 	if s.Data == nil {
 		s.Data = map[string][]byte{}
 	}
+
 	for key, value := range s.StringData {
 		s.Data[key] = []byte(value)
 	}

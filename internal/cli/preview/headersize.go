@@ -45,10 +45,12 @@ func (p *preview) compareHeaderSizes(configMaps []*corev1.ConfigMap) {
 			compare(fmt.Sprintf("%s in %s", key, configMapObject(c)), headerSizeIn(c, key), p.addGlobal)
 		}
 	}
+
 	for _, i := range p.ingresses {
 		if !p.shows(i.Namespace) {
 			continue
 		}
+
 		compare("proxy-buffer-size", parseBufferSize(i.Annotations[parse.AnnotationBufferSize]), p.resultOf(i).add)
 		for _, name := range []string{"server-snippet", "configuration-snippet"} {
 			for _, size := range parse.HeaderBufferSizes(annotation(i, name)) {
@@ -56,6 +58,7 @@ func (p *preview) compareHeaderSizes(configMaps []*corev1.ConfigMap) {
 			}
 		}
 	}
+
 	if largest > min(limit, defaultHeaderBytes) {
 		p.report.Values.Limits.MaxHeaderBytes = int32(max(largest, limit))
 		p.report.Omissions = append(p.report.Omissions, "Memory: every request uses buffers of spec.ingress.limits.maxHeaderBytes; raise the proxies' memory limit in proportion")

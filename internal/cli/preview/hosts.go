@@ -47,6 +47,7 @@ func (p *preview) compareHosts() {
 	for _, c := range p.decision.Certificates {
 		certified.Insert(c.Hosts...)
 	}
+
 	for _, host := range slices.Sorted(maps.Keys(byHost)) {
 		locations := byHost[host]
 		p.comparePaths(host, locations)
@@ -67,21 +68,25 @@ func (p *preview) collectLocations() map[string][]location {
 		if isTrue(annotation(i, "canary")) {
 			continue // it adds no location
 		}
+
 		for _, rule := range i.Spec.Rules {
 			if rule.HTTP == nil {
 				continue
 			}
+
 			host := parse.RuleHost(rule.Host)
 			if len(rule.HTTP.Paths) == 0 {
 				p.resultOf(i).add(Finding{
 					Refused, string(model.ReasonPathUnsupported), "a rule has an empty list of paths, which the API server rejects", "add a path",
 				})
 			}
+
 			for _, path := range rule.HTTP.Paths {
 				byHost[host] = append(byHost[host], location{path, i})
 			}
 		}
 	}
+
 	delete(byHost, "") // invalid hosts, which are already refused
 	return byHost
 }
@@ -96,6 +101,7 @@ func (p *preview) compareHostWide(host string, locations []location) {
 		if at < 0 || hasNoEffect {
 			continue
 		}
+
 		source := locations[at].owner
 		for _, l := range locations {
 			if !inheritsInHoldfast(l.owner, source, name) && annotation(l.owner, name) != annotation(source, name) {
@@ -128,6 +134,7 @@ func (p *preview) reportSnippets(host string, locations []location) {
 			counts[r.From.Object]++
 		}
 	}
+
 	for _, l := range locations {
 		if count := counts[objectOf(l.owner)]; count > 0 {
 			p.resultOf(l.owner).add(Finding{
@@ -144,11 +151,13 @@ func (p *preview) compareRedirects(host string, locations []location) {
 	if !hasTLS || host == model.AnyHost || slices.Contains(p.decision.Secure, host) {
 		return
 	}
+
 	for _, l := range locations {
 		nginxRedirects, err := strconv.ParseBool(annotation(l.owner, "ssl-redirect"))
 		if err != nil {
 			nginxRedirects = !p.options.Defaults.Parsed.AllowHTTP
 		}
+
 		holdfastRedirects := isTrue(cmp.Or(annotation(l.owner, "force-ssl-redirect"),
 			string(p.options.Defaults.Annotations["force-ssl-redirect"])))
 		if nginxRedirects && !holdfastRedirects && !strings.HasPrefix(l.Path, acmePrefix) {
@@ -178,6 +187,7 @@ func (p *preview) reportNoCertificate(host string, locations []location) {
 		if explained {
 			continue
 		}
+
 		switch {
 		case len(l.owner.Spec.TLS) > 0 && host != model.AnyHost, hasAnnotation(l.owner, "auth-tls-secret"):
 			isLoss := hasAnnotation(l.owner, "auth-tls-secret") || slices.ContainsFunc(p.ingresses, certifies)

@@ -33,10 +33,12 @@ func (p *preview) comparePaths(host string, locations []location) {
 		p.compareRegexPaths(host, locations)
 		return
 	}
+
 	for _, l := range locations {
 		if l.Path == "" || l.Path == "/" {
 			continue
 		}
+
 		switch ptr.Deref(l.PathType, networkingv1.PathTypeImplementationSpecific) {
 		case networkingv1.PathTypePrefix:
 			if strings.HasSuffix(l.Path, "/") {
@@ -126,17 +128,20 @@ func (p *preview) reportOverlaps(host string, l location, locations []location) 
 	if err != nil {
 		return
 	}
+
 	for _, other := range locations {
 		literalPrefix := other.Path[:strings.IndexAny(other.Path+"$", `()[]{}|$*+?\`)]
 		isDuplicate := other.Path == l.Path && other.needsRegex() && ptr.Equal(other.PathType, l.PathType)
 		if other.owner == l.owner || isDuplicate {
 			continue
 		}
+
 		// ingress-nginx tries longer paths first, so an expression cannot hide a path that is longer than itself.
 		isHidden := len(other.Path) <= len(l.Path) && expression.MatchString(literalPrefix)
 		if !isHidden {
 			continue
 		}
+
 		f := Finding{Differs, findingPathMatching, fmt.Sprintf("host %s: the expression %.80q of %s also matches the path %.80q of %s, and only one of them gets those requests",
 			host, l.Path, objectOf(l.owner), other.Path, objectOf(other.owner)), "change the paths so that they do not overlap, because Holdfast may choose the other one"}
 		p.resultOf(l.owner).add(f)

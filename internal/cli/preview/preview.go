@@ -101,6 +101,7 @@ func Run(in *Input, request Request) (*MigrationReport, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	p := &preview{
 		Request: request, in: in, options: options, ingresses: in.Select(&request), results: map[model.Object]*Ingress{},
 		controllers: in.controllers(&request), keyPairs: map[model.Object]*secrets.KeyPair{}, suggested: map[string]any{},
@@ -123,6 +124,7 @@ func Run(in *Input, request Request) (*MigrationReport, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	decider := &routes.Decider{Options: options}
 	p.holdExcess(decider, objects)
 	p.decision = decider.Decide(objects)
@@ -148,6 +150,7 @@ func (p *preview) summarize() (*MigrationReport, error) {
 	for path, entries := range p.decision.MissingEntries(p.Namespace) {
 		p.suggested[path] = entries
 	}
+
 	for _, path := range slices.Sorted(maps.Keys(p.suggested)) {
 		if settings := overlay(p.report.SuggestedSettings, p.suggested[path], strings.Split(path, ".")...); p.isValid(settings) {
 			p.report.SuggestedSettings = settings
@@ -156,6 +159,7 @@ func (p *preview) summarize() (*MigrationReport, error) {
 				"Differs: the input gives no valid value for spec.ingress."+path+"; set it yourself")
 		}
 	}
+
 	p.report.Values = overlay(p.report.SuggestedSettings, p.report.Values)
 
 	for _, result := range p.results {
@@ -165,9 +169,11 @@ func (p *preview) summarize() (*MigrationReport, error) {
 			p.report.Summary[result.Verdict]++
 		}
 	}
+
 	if len(p.report.Ingresses) == 0 {
 		return nil, p.noMatchError()
 	}
+
 	slices.SortFunc(p.report.Ingresses, func(a, b *Ingress) int {
 		return cmp.Or(cmp.Compare(a.Namespace, b.Namespace), cmp.Compare(a.Name, b.Name))
 	})
@@ -241,6 +247,7 @@ func (p *preview) noMatchError() error {
 			counts[classOf(i)]++
 		}
 	}
+
 	var text strings.Builder
 	for _, class := range slices.Sorted(maps.Keys(counts)) {
 		if class == "" {
@@ -249,9 +256,11 @@ func (p *preview) noMatchError() error {
 			fmt.Fprintf(&text, "; found %d of class %q", counts[class], class)
 		}
 	}
+
 	for _, unread := range p.in.Unread {
 		text.WriteString("; not checked: " + unread)
 	}
+
 	if len(p.in.Unread) > 0 {
 		return fmt.Errorf("none of the readable Ingresses has the class %q%s", p.Class, text.String())
 	}
@@ -265,6 +274,7 @@ func (p *preview) holdExcess(decider *routes.Decider, objects *routes.Input) {
 		refused.Insert(outcome.From.Object)
 		p.addProblem(outcome.Problems[0])
 	}
+
 	objects.Ingresses = nil
 	for _, i := range p.ingresses {
 		if refused.Has(objectOf(i)) {
@@ -280,15 +290,18 @@ func (p *preview) addProblem(problem model.Problem) {
 	if problem.Annotation == parse.AnnotationBufferSize {
 		return // see compareHeaderSizes
 	}
+
 	f := Finding{Verdict: p.verdictOf(problem), Reason: string(problem.Reason), Message: problem.Cause()}
 	if f.Verdict != Works || problem.Annotation != "" {
 		f.Fix = problem.Fix
 	}
+
 	result := p.results[problem.Object]
 	if result == nil {
 		p.report.Controller = append(p.report.Controller, f)
 		return
 	}
+
 	result.add(f)
 }
 

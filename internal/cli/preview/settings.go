@@ -33,6 +33,7 @@ func ParseSettings(ctx context.Context, content []byte) (*v1alpha1.IngressConfig
 	if err != nil || utiljson.Unmarshal(data, &file) != nil {
 		return nil, errors.New("expected the chart's values or an HAProxyTemplateConfig")
 	}
+
 	custom, _, _ := unstructured.NestedMap(file.Spec, "templatingSettings", "extraContext")
 	if file.Spec["ingress"] == nil && len(custom) == 0 {
 		return nil, errors.New("found no spec.ingress")

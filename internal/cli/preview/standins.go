@@ -34,14 +34,17 @@ func (p *preview) withStandIns() (*routes.Input, error) {
 			out.Services[i] = s.DeepCopy()
 			out.Services[i].Spec.ClusterIP = StandInClusterIP
 		}
+
 		given.Insert(model.Object{Kind: "Service", Namespace: s.Namespace, Name: s.Name})
 	}
+
 	for _, s := range p.in.Secrets {
 		parsed := secrets.Parse(s)
 		given.Insert(parsed.Object)
 		p.keyPairs[parsed.Object] = parsed.Pair
 		out.Secrets = append(out.Secrets, parsed)
 	}
+
 	// needed has the uses of each object that gets a stand-in. shown has, by kind, those objects that the report counts.
 	needed := map[model.Object][]routes.Dependency{}
 	shown := map[string]sets.Set[model.Object]{"Service": {}, "Secret": {}}
@@ -50,6 +53,7 @@ func (p *preview) withStandIns() (*routes.Input, error) {
 		if !needsStandIn {
 			continue
 		}
+
 		// If the real certificate does not cover an unlisted host, neither controller uses it for that host.
 		d.Hosts = append(d.Hosts, d.UnlistedHosts...)
 		needed[d.Object] = append(needed[d.Object], d)
@@ -61,22 +65,26 @@ func (p *preview) withStandIns() (*routes.Input, error) {
 			result.Assumed = append(result.Assumed, d.String())
 		}
 	}
+
 	if count := len(shown["Service"]); count > 0 {
 		p.notChecked("the type, ports and annotations of the Services that are not in the input (%d); they are assumed to be valid", count)
 	}
 	if count := len(shown["Secret"]); count > 0 {
 		p.notChecked("the certificates and passwords of the Secrets that are not in the input (%d); they are assumed to be valid", count)
 	}
+
 	for name, uses := range needed {
 		if name.Kind == "Service" {
 			out.Services = append(out.Services, StandInService(uses))
 			continue
 		}
+
 		p.keyPairs[name] = nil
 		secret, err := StandInSecret(uses, p.Now)
 		if err != nil {
 			return nil, fmt.Errorf("creating a stand-in for %s: %w", name, err)
 		}
+
 		out.Secrets = append(out.Secrets, secrets.Parse(secret))
 	}
 	return out, nil
@@ -106,10 +114,12 @@ func StandInSecret(uses []routes.Dependency, now time.Time) (*corev1.Secret, err
 	case "auth-map":
 		return &corev1.Secret{ObjectMeta: meta, Data: map[string][]byte{"user": []byte(hash)}}, nil
 	}
+
 	hosts := sets.New[string]()
 	for _, use := range uses {
 		hosts.Insert(use.Hosts...)
 	}
+
 	template := &x509.Certificate{
 		SerialNumber:          big.NewInt(1),
 		DNSNames:              sets.List(hosts.Delete("", model.AnyHost)),
@@ -118,16 +128,19 @@ func StandInSecret(uses []routes.Dependency, now time.Time) (*corev1.Secret, err
 		IsCA:                  true,
 		BasicConstraintsValid: true,
 	}
+
 	// Ed25519 needs no randomness. The key is never served.
 	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
 	certificate, err := x509.CreateCertificate(nil, template, template, key.Public(), key)
 	if err != nil {
 		return nil, err
 	}
+
 	encodedKey, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
 		return nil, err
 	}
+
 	certificate = pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: certificate})
 	return &corev1.Secret{ObjectMeta: meta, Type: corev1.SecretTypeTLS, Data: map[string][]byte{
 		corev1.TLSCertKey:       certificate,

@@ -164,6 +164,7 @@ func translateHSTS(data map[string]string) string {
 	if !isTrue(cmp.Or(data["hsts"], "true")) {
 		return ""
 	}
+
 	header := "max-age=" + cmp.Or(data["hsts-max-age"], "31536000")
 	if isTrue(cmp.Or(data["hsts-include-subdomains"], "true")) {
 		header += "; includeSubDomains"
@@ -217,9 +218,11 @@ func (in *Input) MissingConfigMaps(r *Request) (out []model.Object) {
 	for _, c := range in.ConfigMaps {
 		references = append(references, c.Data["add-headers"], c.Data["proxy-set-headers"])
 	}
+
 	for _, flags := range in.controllers(r) {
 		references = append(references, flags["--tcp-services-configmap"], flags["--udp-services-configmap"])
 	}
+
 	for _, reference := range references {
 		if namespace, name, ok := strings.Cut(reference, "/"); ok && in.entriesOf(reference) == nil {
 			out = append(out, model.Object{Kind: "ConfigMap", Namespace: namespace, Name: name})

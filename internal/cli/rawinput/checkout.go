@@ -22,6 +22,7 @@ func OpenCheckout(name string, stdin io.Reader, budget *Budget) (*Tree, error) {
 			return t, t.addDirectory(name, "", map[string]bool{})
 		}
 	}
+
 	t, err := OpenTree(name, stdin, budget)
 	if err == nil && !t.Single {
 		return nil, fmt.Errorf("%s is an archive; extract its manifests, or specify FROM and TO if it is a backup", t.Name)
@@ -50,6 +51,7 @@ func checkStaysWithin(dir, name string) error {
 	if err != nil {
 		return err
 	}
+
 	target, err := resolvePath(name)
 	if err != nil {
 		return err

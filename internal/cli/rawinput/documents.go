@@ -38,12 +38,14 @@ func EachDocument(r io.Reader, handle func(number int, document []byte) error) e
 			if err := buffer.flush(handle); err != nil {
 				return err
 			}
+
 			line = rest
 		}
 		if err := buffer.addLine(line); err != nil {
 			return err
 		}
 	}
+
 	if err := lines.Err(); errors.Is(err, bufio.ErrTooLong) {
 		return errDocumentTooLarge
 	} else if err != nil {
@@ -84,6 +86,7 @@ func (b *documentBuffer) addLine(line []byte) error {
 	if len(b.text)+len(line) >= maxDocument {
 		return errDocumentTooLarge
 	}
+
 	b.text = append(append(b.text, line...), '\n')
 	return nil
 }
@@ -172,6 +175,7 @@ func YAMLToJSON(document []byte, budget *Budget) ([]byte, error) {
 	if err := ChargeYAMLIndicators(document, budget); err != nil {
 		return nil, err
 	}
+
 	decoder := yaml.NewDecoder(bytes.NewReader(document))
 	var root yaml.Node
 	if err := decoder.Decode(&root); err != nil {
@@ -180,7 +184,9 @@ func YAMLToJSON(document []byte, budget *Budget) ([]byte, error) {
 	if err := decoder.Decode(new(yaml.Node)); !errors.Is(err, io.EOF) {
 		return nil, errors.New("has unexpected content after the end of the YAML document")
 	}
+
 	var out bytes.Buffer
+
 	// Allow duplicate fields here, so that the object decoder can report them by name.
 	err := writeNode(jsontext.NewEncoder(&out, jsontext.AllowDuplicateNames(true)), &root, 0)
 	return out.Bytes(), err
@@ -210,6 +216,7 @@ func writeNode(out *jsontext.Encoder, n *yaml.Node, depth int) error {
 	if depth > MaxNesting {
 		return fmt.Errorf("line %d: values are nested more than %d deep", n.Line, MaxNesting)
 	}
+
 	start := jsontext.BeginArray
 	end := jsontext.EndArray
 	switch n.Kind {
@@ -223,14 +230,17 @@ func writeNode(out *jsontext.Encoder, n *yaml.Node, depth int) error {
 		start = jsontext.BeginObject
 		end = jsontext.EndObject
 	}
+
 	if err := out.WriteToken(start); err != nil {
 		return err
 	}
+
 	for i, item := range n.Content {
 		if n.Kind == yaml.MappingNode && i%2 == 0 { // keys and values alternate
 			if item.Kind != yaml.ScalarNode {
 				return fmt.Errorf("line %d: a mapping key is not a string", item.Line)
 			}
+
 			item.Style = yaml.DoubleQuotedStyle // JSON keys are always strings
 		}
 		if err := writeNode(out, item, depth+1); err != nil {
@@ -249,6 +259,7 @@ func scalarToken(n *yaml.Node) jsontext.Token {
 	if n.Style&quoted != 0 || taggedAsString {
 		return jsontext.String(n.Value)
 	}
+
 	switch n.Value {
 	case "", "~", "null", "Null", "NULL":
 		return jsontext.Null
@@ -257,6 +268,7 @@ func scalarToken(n *yaml.Node) jsontext.Token {
 	case "false", "False", "FALSE":
 		return jsontext.False
 	}
+
 	// Only the canonical form counts as an integer, so a checksum with leading zeros stays a
 	// string.
 	if number, err := strconv.ParseInt(n.Value, 10, 64); err == nil && strconv.FormatInt(number, 10) == n.Value {

@@ -50,6 +50,7 @@ func OpenTree(name string, stdin io.Reader, budget *Budget) (*Tree, error) {
 	if name == StandardInput {
 		return OpenStream("standard input", io.NopCloser(stdin), budget)
 	}
+
 	info, err := os.Stat(name)
 	if err != nil {
 		return nil, err
@@ -58,6 +59,7 @@ func OpenTree(name string, stdin io.Reader, budget *Budget) (*Tree, error) {
 		t := &Tree{Name: name, budget: budget, Files: map[string]func() (io.ReadCloser, error){}}
 		return t, t.addDirectory(name, "", map[string]bool{})
 	}
+
 	file, err := os.Open(name)
 	if err != nil {
 		return nil, err
@@ -73,12 +75,15 @@ func OpenStream(name string, file io.ReadCloser, budget *Budget) (*Tree, error) 
 	if err != nil {
 		return nil, err
 	}
+
 	t := &Tree{Name: name, budget: budget, Files: map[string]func() (io.ReadCloser, error){}}
+
 	// The magic string of a tar header is at offset 257.
 	const markAt, mark = 257, "ustar"
 	if start, _ := content.Peek(markAt + len(mark)); bytes.HasSuffix(start, []byte(mark)) && len(start) == markAt+len(mark) {
 		return t, errors.Join(t.addArchive(content), file.Close())
 	}
+
 	t.Single = true
 	t.Files["."] = func() (io.ReadCloser, error) { return content, nil }
 	return t, nil
@@ -98,10 +103,12 @@ func (t *Tree) addDirectory(top, prefix string, seen map[string]bool) error {
 		if err != nil {
 			return err
 		}
+
 		relative, err := filepath.Rel(top, name)
 		if err != nil {
 			return err
 		}
+
 		treePath := path.Join(prefix, filepath.ToSlash(relative))
 		if strings.Count(treePath, "/") >= maxDirectories {
 			return fmt.Errorf("%w: directories are nested more than %d deep: %s", ErrTooLarge, maxDirectories, name)
@@ -119,15 +126,18 @@ func (t *Tree) addEntry(name, treePath string, entry fs.DirEntry, seen map[strin
 		if HasExtension(name, Extensions) || HasExtension(name, Archives) {
 			return err
 		}
+
 		t.Skipped = treePath // such as a broken symlink that would not be read
 		return nil
 	}
+
 	isRead := info.IsDir() || HasExtension(name, Extensions)
 	if t.isCheckout && isRead {
 		if err := checkStaysWithin(t.Name, name); err != nil {
 			return err
 		}
 	}
+
 	switch {
 	case isMacOSMetadata(name) && !t.isCheckout:
 		return nil
@@ -163,6 +173,7 @@ func (t *Tree) addMembers(archive *tar.Reader) error {
 	if err := t.budget.Containers.Charge(1); err != nil {
 		return err
 	}
+
 	for {
 		header, err := archive.Next()
 		if errors.Is(err, io.EOF) {
@@ -196,6 +207,7 @@ func (t *Tree) addMember(header *tar.Header, content io.Reader) error {
 	if err := cmp.Or(t.budget.ArchiveBytes.Charge(header.Size), t.budget.UnpackedBytes.Charge(header.Size)); err != nil {
 		return err
 	}
+
 	raw := make([]byte, header.Size)
 	if _, err := io.ReadFull(content, raw); err != nil {
 		return fmt.Errorf("%s: %w", header.Name, err)
@@ -206,6 +218,7 @@ func (t *Tree) addMember(header *tar.Header, content io.Reader) error {
 		t.Skipped = header.Name
 		return nil
 	}
+
 	// Copy the name, which could otherwise keep a much larger PAX header in memory.
 	name := strings.Clone(path.Clean(header.Name))
 	t.Files[name] = func() (io.ReadCloser, error) { return io.NopCloser(bytes.NewReader(raw)), nil }
@@ -245,10 +258,12 @@ func decompress(name string, file io.ReadCloser, budget *Budget) (*decompressedF
 			return nil, errors.Join(fmt.Errorf("%s is compressed with %s, but only gzip is supported: decompress it first", name, format), file.Close())
 		}
 	}
+
 	const gzipMagic = "\x1f\x8b"
 	if !bytes.HasPrefix(start, []byte(gzipMagic)) {
 		return &decompressedFile{content, file}, nil
 	}
+
 	gz, err := gzip.NewReader(content)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("decompressing %s: %w", name, err), file.Close())

@@ -84,6 +84,7 @@ func auditAccess(intent *views.DeploymentIntent, all []cli.ServedObject, omitted
 			a.add(o.Object.QualifiedName(), &o.View.Status.Fleets[at])
 		}
 	}
+
 	a.Count.Found = len(a.Public)
 	if omitted != nil {
 		a.Count.addCaveat("Routes may be missing: %v", omitted)
@@ -112,10 +113,12 @@ func (a *accessAudit) add(name string, f *views.IngressFleet) {
 			a.byCertificate[c.Fingerprint] = append(a.byCertificate[c.Fingerprint], name)
 		}
 	}
+
 	row := accessRow{Name: name, Hosts: textutil.List(sets.List(hosts), maxCellNames), IngressSummary: f.IngressSummary}
 	if f.OmittedRoutes > 0 {
 		row.Hosts += fmt.Sprintf(" (routes not listed: %d)", f.OmittedRoutes)
 	}
+
 	switch f.Access {
 	case views.AccessPublic:
 		a.Public = append(a.Public, row)
@@ -162,12 +165,14 @@ func auditOpenings(logs []*history.Log, comparesAccess bool) openingAudit {
 				for _, w := range reported.Weakened {
 					a.Rows = append(a.Rows, openingRow{cmp.Or(reported.Time.Time, s.Time.Time), reported.Namespace, w})
 				}
+
 				if !listsAllOpenings(s) {
 					abridged++
 				}
 			}
 		}
 	}
+
 	slices.SortStableFunc(a.Rows, func(x, y openingRow) int { return y.Time.Compare(x.Time) })
 	a.Count.Found = len(a.Rows)
 	if len(logs) == 0 {
@@ -198,6 +203,7 @@ func (a *openingAudit) checkAgainstLease(intent fencing.Intent, records []*views
 			newest[s.Reported.Namespace] = uint64(s.Reported.Number)
 		}
 	}
+
 	unrecorded := 0
 	for _, w := range intent.Weakenings {
 		isPruned := a.Pruned && w.Time.Before(a.Since)
@@ -205,6 +211,7 @@ func (a *openingAudit) checkAgainstLease(intent fencing.Intent, records []*views
 			unrecorded++
 		}
 	}
+
 	if unrecorded > 0 {
 		a.Count.addCaveat("Changes of access that the leader has reported, but that are not in the change log yet: %d.", unrecorded)
 	}
@@ -237,9 +244,11 @@ func (a *openingAudit) addCoverage(l *history.Log) {
 			missing--
 		}
 	}
+
 	if missing > 0 {
 		a.Count.addCaveat("Records about access that are missing from the change log: %d.", missing)
 	}
+
 	since := l.Records[0].Status.Time.Time
 	if pruned > 0 {
 		a.Pruned = true
@@ -295,6 +304,7 @@ func auditCertificates(
 	if v == nil {
 		return a
 	}
+
 	all := v.Status.Certificates
 	if all == nil || inventory.StateOf(v) != checkpoint.Verified {
 		a.Count.addCaveat("Checkpoint %s is not verified.", v.Name)
@@ -302,10 +312,12 @@ func auditCertificates(
 	if all == nil {
 		return a
 	}
+
 	for _, c := range all.ExpiringFirst {
 		if c.NotAfter.Sub(now) > expiryDays*24*time.Hour {
 			break
 		}
+
 		row := certificateRow{
 			Path: c.Path, NotAfter: c.NotAfter.Time,
 			Names:  textutil.PartialList(c.Names, maxCellNames, len(c.Names)+int(c.OmittedNames)),
@@ -316,8 +328,10 @@ func auditCertificates(
 		} else {
 			a.Expired++
 		}
+
 		a.Rows = append(a.Rows, row)
 	}
+
 	a.Total = int(all.Count)
 	a.Count.Found = len(a.Rows)
 	unread := all.Unreadable

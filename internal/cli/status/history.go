@@ -38,6 +38,7 @@ func severityOf(s *views.ChangeRecordStatus) severity {
 	if s.Outcome == views.OutcomeRefused || s.Outcome == views.OutcomeRecovery {
 		return problem
 	}
+
 	switch s.Type {
 	case views.ChangeDeployed:
 		return routine
@@ -89,28 +90,34 @@ func historyOf(report *cli.Report, intent *views.DeploymentIntent, records []*vi
 		if s.Content != nil {
 			recorded[s.Content.Checksum] = true
 		}
+
 		details := history.RecordDetails(s, records[:i], names)
 		add(s.Time.Time, severityOf(s), string(s.Type), "%s", strings.Join(append([]string{s.Summary}, details...), "; "))
 	}
+
 	for _, v := range report.CheckpointsOf(intent) {
 		if !recorded[v.Status.Checksum] {
 			add(v.CreationTimestamp.Time, routine, "Checkpoint", "%s was stored", v.Name)
 		}
 	}
+
 	for _, conditionType := range shownConditions {
 		if c := intentCondition(intent, conditionType); c.Status == metav1.ConditionFalse && !isPending(intent, c) {
 			add(c.LastTransitionTime.Time, problem, c.Reason, "%s", c.Message)
 		}
 	}
+
 	for _, e := range cli.ObjectsOf[*corev1.Event](report.Input, intent.Namespace) {
 		if e.InvolvedObject.Kind == v1alpha1.KindTemplateConfig && e.InvolvedObject.Name == intent.Name {
 			level := routine
 			if e.Type == corev1.EventTypeWarning {
 				level = problem
 			}
+
 			add(e.FirstTimestamp.Time, level, e.Reason, "%s", e.Message)
 		}
 	}
+
 	for _, c := range canariesOf(intent) {
 		switch {
 		case c.State == views.CanaryRunning:
@@ -119,7 +126,9 @@ func historyOf(report *cli.Report, intent *views.DeploymentIntent, records []*vi
 			add(c.Since.Time, problem, string(fleetstatus.ReasonCanaryFailed), "%s", c.Message)
 		}
 	}
+
 	slices.SortStableFunc(found, func(a, b historyEntry) int { return b.Time.Compare(a.Time) })
+
 	// Merge a condition with the Event that reports the same transition.
 	return slices.CompactFunc(found, func(a, b historyEntry) bool {
 		return a.What == b.What && a.Text == b.Text && a.Time.Sub(b.Time).Abs() < time.Minute

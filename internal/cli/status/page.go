@@ -120,7 +120,9 @@ func (s *Status) WriteHTML(out io.Writer, now time.Time) error {
 		names = append(names, shown.Name)
 		p.Templates = append(p.Templates, shown)
 	}
+
 	p.Title = cmp.Or(strings.Join(names, ", "), "no template")
+
 	// Hide file digests. The page may be shared, and a digest lets a reader confirm a guess at a
 	// short secret.
 	shorten := s.Report.Shorten("…", func(string) string { return "does not have the expected value" })
@@ -131,10 +133,12 @@ func (s *Status) WriteHTML(out io.Writer, now time.Time) error {
 	if err != nil {
 		return fmt.Errorf("parsing the HTML template: %w", err)
 	}
+
 	var text strings.Builder
 	if err := parsed.Execute(&text, p); err != nil {
 		return fmt.Errorf("executing the HTML template: %w", err)
 	}
+
 	_, err = io.WriteString(out, strings.Map(replaceInvisible, text.String()))
 	return err
 }
@@ -156,6 +160,7 @@ func newPageTemplate(s *Status, intent *views.DeploymentIntent, access accessAud
 	for _, l := range logs {
 		records = append(records, l.Records...)
 	}
+
 	current := s.Report.CurrentCheckpoint(intent)
 	t := pageTemplate{
 		Name:         intent.Namespace + "/" + intent.Name,
@@ -171,6 +176,7 @@ func newPageTemplate(s *Status, intent *views.DeploymentIntent, access accessAud
 	if t.Pin != nil {
 		t.PinnedTo = cli.DescribePin(t.Pin.Value, intent)
 	}
+
 	t.Openings.checkAgainstLease(s.Report.Leases[intent].Intent, records)
 	for i, v := range checkpoints {
 		c := newPageCheckpoint(in, v, checkpoints[i+1:])
@@ -178,6 +184,7 @@ func newPageTemplate(s *Status, intent *views.DeploymentIntent, access accessAud
 		c.Intended = v.Name == intent.Status.Checkpoint
 		t.Checkpoints = append(t.Checkpoints, c)
 	}
+
 	t.Timeline = drawTimeline(t.Checkpoints, t.Pins, cmp.Or(in.TimeOf(intent.Namespace), now))
 	for _, e := range historyOf(s.Report, intent, records) {
 		if e.Severity == routine {
@@ -186,6 +193,7 @@ func newPageTemplate(s *Status, intent *views.DeploymentIntent, access accessAud
 			t.Notable = append(t.Notable, e)
 		}
 	}
+
 	t.RoutineTotal = len(t.Routine)
 	t.Routine = t.Routine[:min(len(t.Routine), maxRoutineEntries)]
 	return t
@@ -201,6 +209,7 @@ func newPageCheckpoint(in *cli.Input, v *views.RetainedCheckpoint, older []*view
 	if len(older) == 0 {
 		return shown
 	}
+
 	shown.Before = older[0].Name
 	from, fromErr := content.Plan(in, older[0])
 	to, err := content.Plan(in, v)

@@ -61,10 +61,12 @@ func newScreen(status *Status, intent *views.DeploymentIntent) *screen {
 			s.checkpoint = c
 		}
 	}
+
 	s.addUnreachableFleet()
 	for _, conditionType := range shownConditions {
 		s.addCondition(intentCondition(intent, conditionType))
 	}
+
 	s.addPin()
 	s.addRollbackAdvice(r.CheckpointsOf(intent))
 	s.addCanary()
@@ -72,11 +74,13 @@ func newScreen(status *Status, intent *views.DeploymentIntent) *screen {
 		if s.onlyAddsOverride(w.Message) {
 			continue
 		}
+
 		s.addProblem("warning", w.Reason, w.Message)
 		if w.Reason == string(fleetstatus.ReasonPinIgnored) {
 			s.suggest(pinCommand(intent, "resume", "remove the pin"))
 		}
 	}
+
 	s.addHeld()
 	s.addWaiting()
 	s.addRehearsal()
@@ -105,6 +109,7 @@ func (s *screen) suggest(commands ...cli.Command) {
 		if !isSafe(c) {
 			continue
 		}
+
 		s.commands = append(s.commands, c)
 		if s.permitted[c.Needs] {
 			s.add(display.CommandLabel, "%s", c.Line)
@@ -137,6 +142,7 @@ func (s *screen) addCondition(c metav1.Condition) {
 		s.Verdicts = append(s.Verdicts, verdict)
 		return
 	}
+
 	switch {
 	case c.Reason == string(fleetstatus.ReasonPinned): // addPin explains it
 		verdict.Detail = s.lasting(c.LastTransitionTime) + " (" + c.Reason + ")"
@@ -152,6 +158,7 @@ func (s *screen) addCondition(c metav1.Condition) {
 			s.suggest(podCommandsIn(s.intent.Namespace, c.Message)...)
 		}
 	}
+
 	s.Verdicts = append(s.Verdicts, verdict)
 }
 
@@ -160,6 +167,7 @@ func (s *screen) addProblem(label, reason, message string) {
 	if s.hasShown(message) {
 		return
 	}
+
 	s.messages = append(s.messages, message)
 	s.add(label, "%s: %s", reason, strings.TrimPrefix(withoutCommands(message), reason+": "))
 	cause := checkpoint.Reason(reason)
@@ -189,6 +197,7 @@ func (s *screen) addPin() {
 	if pin == nil {
 		return
 	}
+
 	target := cli.DescribePin(pin.Value, s.intent)
 	s.add("pinned", "to %s (%s). Changes, revocations and renewals wait until the fleet is resumed.", target, pin.State)
 	if pin.Reason != "" {
@@ -197,9 +206,11 @@ func (s *screen) addPin() {
 	if pin.Message != "" && !s.hasShown(pin.Message) {
 		s.add("why", "%s", pin.Message)
 	}
+
 	for _, line := range cli.ExpiringCertificates(s.intent.Status.Certificates, s.now) {
 		s.add("expiry", "%s", line)
 	}
+
 	s.suggest(pinCommand(s.intent, "resume", "resume the fleet once the cause is repaired"))
 }
 
@@ -223,6 +234,7 @@ func (s *screen) reliesOnDelta() bool {
 // addCanary adds the canary of the newest template, and the override of a refusal by the canary or the gate.
 func (s *screen) addCanary() {
 	status := &s.intent.Status
+
 	// A rejected canary stays on record until the next one starts, even if the template has changed.
 	if c := status.Canary; c != nil && c.Generation == s.intent.Generation && !s.hasShown(c.Message) {
 		s.add("canary", "%s: %s", c.State, c.Message)
@@ -247,8 +259,10 @@ func (s *screen) addHeld() {
 		if string(h.Reason) == string(model.ReasonWouldBreakPath) {
 			effect += ", and its ServedIngress names the mistake"
 		}
+
 		s.add("held", "%s%s (%s); %s", h.Input, s.lasting(h.Since), h.Reason, effect)
 	}
+
 	if more := len(held) - len(listed) + int(s.intent.Status.OmittedHeld); more > 0 {
 		s.add("held", "%s", textutil.AndMore(more))
 	}
@@ -283,10 +297,12 @@ func (s *screen) addRehearsal() {
 		versions, _, _ := strings.Cut(rehearsed.Message, inventory.CaveatSeparator)
 		s.add("haproxy", "%s", versions)
 	}
+
 	var ignored []string
 	for _, pod := range s.intent.Status.IgnoredPods {
 		ignored = append(ignored, fmt.Sprintf("%s (%s)", pod.Name, pod.Message))
 	}
+
 	if len(ignored) > 0 {
 		s.add("ignored", "%s", textutil.PartialList(ignored, maxListedNames, len(ignored)+int(s.intent.Status.OmittedIgnoredPods)))
 	}
@@ -314,6 +330,7 @@ func (s *screen) addFacts() {
 		if cli.ConditionOf(c, views.ConditionVerified).Status == metav1.ConditionTrue {
 			verified = ", verified"
 		}
+
 		s.add("retained", "checkpoint %s from %s%s", c.Name, c.CreationTimestamp.UTC().Format(screenTime), verified)
 	}
 	if r := status.Routing; r != nil {
@@ -322,6 +339,7 @@ func (s *screen) addFacts() {
 		if c := s.checkpoint; c != nil {
 			routes = cmp.Or(c.Status.Routes, routes)
 		}
+
 		s.add("routing", "routes: %d, backends: %d, without endpoints: %d", routes, r.Backends, r.BackendsWithoutEndpoints)
 	}
 }
@@ -331,6 +349,7 @@ func (s *screen) addCertificates() {
 	if certificates == nil || certificates.Count == 0 {
 		return
 	}
+
 	text := fmt.Sprintf("certificates: %d", certificates.Count)
 	if certificates.Unreadable > 0 {
 		text += fmt.Sprintf(", unreadable: %d", certificates.Unreadable)
@@ -341,8 +360,10 @@ func (s *screen) addCertificates() {
 		if len(first.Names) > 0 {
 			name = first.Names[0]
 		}
+
 		text += fmt.Sprintf(", first expiry: %s (%s)", first.NotAfter.UTC().Format(screenTime), name)
 	}
+
 	s.add("tls", "%s", text)
 }
 
@@ -351,6 +372,7 @@ func (s *screen) addProxies() {
 	if proxies == nil {
 		return
 	}
+
 	var notReady []string
 	recovered := 0
 	for _, p := range proxies.Pods {
@@ -361,6 +383,7 @@ func (s *screen) addProxies() {
 			notReady = append(notReady, p.Name)
 		}
 	}
+
 	text := fmt.Sprintf("%d of %d ready", proxies.Ready, proxies.Total)
 	if recovered > 0 && proxies.OmittedPods > 0 {
 		text += fmt.Sprintf(", at least %d of them started from the checkpoint", recovered)
@@ -370,12 +393,14 @@ func (s *screen) addProxies() {
 	if len(notReady) > 0 {
 		text += "; not ready: " + textutil.PartialList(notReady, maxListedNames, int(proxies.Total-proxies.Ready))
 	}
+
 	s.add("proxies", "%s", text)
 
 	for _, p := range firstWithEachError(proxies.Pods, func(p views.Proxy) string { return p.StartError }) {
 		s.add("stuck", "%s: %s", p.Name, p.StartError)
 		s.suggest(describeCommand(s.intent.Namespace, "pod", p.Name))
 	}
+
 	for _, p := range firstWithEachError(proxies.Pods, func(p views.Proxy) string { return p.ApplyError }) {
 		s.add("failing", "%s: %s", p.Name, p.ApplyError)
 		s.suggest(logsCommand(s.intent.Namespace, p.Name))

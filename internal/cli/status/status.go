@@ -54,12 +54,14 @@ func New(report *cli.Report) *Status {
 	if len(report.Intents) == 0 || incomplete {
 		status.Health = HealthUnknown
 	}
+
 	for _, intent := range report.Intents {
 		status.Intents = append(status.Intents, intent)
 		if health := healthOf(intent); health != Healthy && status.Health != Unhealthy {
 			status.Health = health
 		}
 	}
+
 	for _, n := range report.Notices {
 		status.Notices = append(status.Notices, n.Text())
 	}
@@ -107,10 +109,12 @@ func Read(ctx context.Context, c *cli.Cluster) (*Status, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	s := New(report)
 	if len(s.Intents) == 0 && c.Namespace != "" {
 		s.otherTemplates = c.TemplatesInAllNamespaces(ctx)
 	}
+
 	s.reviewAdvice(ctx, c)
 	return s, nil
 }
@@ -132,6 +136,7 @@ func (s *Status) Print(out io.Writer, format string) error {
 	if format == "json" {
 		return display.PrintJSON(out, s)
 	}
+
 	var text strings.Builder
 	if len(s.Intents) == 0 {
 		text.WriteString(noTemplateText(s.Report) + "\n")
@@ -139,6 +144,7 @@ func (s *Status) Print(out io.Writer, format string) error {
 			display.WrapAt(&text, statusIndent, "there is", display.Printable(strings.Join(s.otherTemplates, ", ")))
 		}
 	}
+
 	short := s.Report.TerminalText()
 	for _, intent := range s.Intents {
 		fmt.Fprintf(&text, "%s/%s\n", display.Printable(intent.Namespace), display.Printable(intent.Name))
@@ -146,18 +152,22 @@ func (s *Status) Print(out io.Writer, format string) error {
 		for _, v := range shown.Verdicts {
 			display.WrapAt(&text, statusIndent, v.Type, display.Printable(v.Status+v.Detail))
 		}
+
 		for _, r := range shown.Rows {
 			if r.Label != display.CommandLabel {
 				r.Text = abbreviate(short(r.Text))
 			}
+
 			display.WrapAt(&text, statusIndent, r.Label, r.Text)
 		}
 	}
+
 	for _, n := range s.Report.Notices {
 		if n.Reason != checkpoint.ReasonNothingFound { // already covered by the message above
 			display.WrapAt(&text, statusIndent, strings.ToLower(string(n.State)), short(string(n.Reason)+": "+n.Message))
 		}
 	}
+
 	_, err := io.WriteString(out, text.String())
 	return err
 }

@@ -56,6 +56,7 @@ func pinPeriods(records []*views.ChangeRecord) (periods []pinPeriod) {
 		if c == nil || c.Type != record.ConditionPinned {
 			continue
 		}
+
 		wasPinned := pinned
 		pinned = c.Status == metav1.ConditionTrue
 		if pinned && !wasPinned {

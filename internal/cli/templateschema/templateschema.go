@@ -66,21 +66,26 @@ func Validate(ctx context.Context, spec, previous any) error {
 	for _, path := range pruning.PruneWithOptions(template, Schema(), true, schema.UnknownFieldPathOptions{TrackUnknownFieldPaths: true}) {
 		problems = append(problems, path+": unknown field; correct its name, or use the plugin of a release that has it")
 	}
+
 	errs := validation.ValidateCustomResource(nil, template, validation.NewSchemaValidatorFromOpenAPI(Schema().ToKubeOpenAPI()))
 	errs = append(errs, listtype.ValidateListSetsAndMaps(nil, Schema(), template)...)
 	if len(errs) == 0 { // the rules rely on the types and sizes
 		errs, _ = rules().Validate(ctx, nil, Schema(), template, old, celconfig.RuntimeCELCostBudget)
 	}
+
 	for _, err := range errs {
 		detail := strings.TrimPrefix(err.Detail, err.Field+" in body ")
 		if detail == "" {
 			detail = err.Type.String()
 		}
+
 		problems = append(problems, err.Field+": "+detail)
 	}
+
 	if len(problems) == 0 {
 		return nil
 	}
+
 	slices.Sort(problems)
 	return errors.New(display.Printable(textutil.Truncate(strings.Join(problems, "; "), maxErrorBytes)))
 }

@@ -29,9 +29,11 @@ func Print(out, errOut io.Writer, report *cli.Report, format string, allNamespac
 	for _, c := range report.Checkpoints {
 		objects = append(objects, c.View)
 	}
+
 	for _, intent := range report.Intents {
 		objects = append(objects, intent)
 	}
+
 	if err := display.PrintViews(out, objects, format); err != nil {
 		return fmt.Errorf("printing the report: %w", err)
 	}
@@ -50,6 +52,7 @@ func printTable(out io.Writer, report *cli.Report, format string, allNamespaces 
 		table.Rows = append(table.Rows, metav1.TableRow{Object: runtime.RawExtension{Object: c.View}, Cells: cells})
 		namespaces.Insert(c.View.Namespace)
 	}
+
 	if err := display.PrintTable(out, table, format, allNamespaces || len(namespaces) > 1); err != nil {
 		return fmt.Errorf("printing the table: %w", err)
 	}
@@ -58,6 +61,7 @@ func printTable(out io.Writer, report *cli.Report, format string, allNamespaces 
 	if len(checkpoints) == 0 {
 		text.WriteString("No checkpoints were found.\n")
 	}
+
 	writeResult(&text, report, checkpoints)
 	_, err := io.WriteString(out, text.String())
 	return err
@@ -91,6 +95,7 @@ func writeResult(text *strings.Builder, report *cli.Report, checkpoints []cli.Ch
 	if len(report.Notices) > 0 {
 		text.WriteString("\nOther findings:\n")
 	}
+
 	for _, n := range report.Notices {
 		display.Wrap(text, strings.ToLower(string(n.State)), short(n.Text()))
 	}
@@ -110,6 +115,7 @@ func writeFindings(text *strings.Builder, c *cli.Checkpoint, short func(string) 
 	if isPositionUnknown {
 		display.Wrap(text, "unknown", short(promoted.Reason+": "+promoted.Message))
 	}
+
 	for _, f := range c.Verdict.Findings {
 		display.Wrap(text, strings.ToLower(string(f.State)), short(string(f.Reason)+": "+f.Message))
 	}

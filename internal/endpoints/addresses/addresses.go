@@ -22,6 +22,7 @@ func Resolve(key endpoints.Key, service *corev1.Service, from []*discoveryv1.End
 	if service == nil || service.Spec.Type == corev1.ServiceTypeExternalName {
 		return absent
 	}
+
 	port := FindPort(service, key.Port)
 	if port == nil {
 		return absent
@@ -48,20 +49,24 @@ func resolveSlices(
 		if len(service.Spec.Ports) == 0 {
 			number = uint16(port.Port) // a headless Service without ports; see FindPort
 		}
+
 		// The API server rejects loopback addresses in IPv4 and IPv6 slices. Skip FQDN slices, which escape that
 		// check because "127.0.0.1" is a valid DNS name.
 		if number == 0 || slice.AddressType == discoveryv1.AddressTypeFQDN {
 			continue
 		}
+
 		for i := range slice.Endpoints {
 			e := &slice.Endpoints[i]
 			if len(e.Addresses) == 0 {
 				continue
 			}
+
 			address, err := netip.ParseAddr(e.Addresses[0]) // the API defines no meaning for further addresses
 			if err != nil || !MayBeServer(address) || reserved.contains(address, number) {
 				continue
 			}
+
 			at := netip.AddrPortFrom(address.Unmap(), number)
 			if ptr.Deref(e.Conditions.Ready, true) {
 				ready = append(ready, at)
@@ -84,10 +89,12 @@ func isInTransition(service *corev1.Service, portName string, from []*discoveryv
 		if len(service.Spec.Ports) == 0 || targetPort(slice, portName) != 0 {
 			return false
 		}
+
 		for _, p := range slice.Ports {
 			undeclared[ptr.Deref(p.Name, "")] = true
 		}
 	}
+
 	for i := range service.Spec.Ports {
 		delete(undeclared, service.Spec.Ports[i].Name)
 	}
@@ -126,6 +133,7 @@ func FindPort(service *corev1.Service, nameOrNumber string) *corev1.ServicePort 
 			return p
 		}
 	}
+
 	acceptsAnyPort := service.Spec.ClusterIP == corev1.ClusterIPNone && len(service.Spec.Ports) == 0
 	if acceptsAnyPort && isNumber && number > 0 {
 		return &corev1.ServicePort{Port: int32(number)}

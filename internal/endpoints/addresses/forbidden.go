@@ -59,11 +59,13 @@ func (r Reserved) AddPod(pod *corev1.Pod) {
 			}
 		}
 	}
+
 	for _, given := range append([]corev1.PodIP{{IP: pod.Status.PodIP}}, pod.Status.PodIPs...) {
 		address, err := netip.ParseAddr(given.IP)
 		if err != nil {
 			continue
 		}
+
 		for _, port := range ports {
 			r[netip.AddrPortFrom(address.Unmap(), port)] = true
 		}
@@ -86,6 +88,7 @@ func (r Reserved) HasForbiddenAddress(slice *discoveryv1.EndpointSlice) bool {
 			if err != nil || !MayBeServer(address) {
 				return true
 			}
+
 			for _, p := range slice.Ports {
 				if p.Port != nil && r.contains(address, uint16(*p.Port)) {
 					return true

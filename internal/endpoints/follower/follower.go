@@ -81,6 +81,7 @@ func (f *Follower) Run(ctx context.Context) {
 			return
 		case <-ticker.C:
 		}
+
 		f.mu.Lock()
 		f.table.expire(time.Now())
 		f.chooseSender(ctx)
@@ -114,6 +115,7 @@ func (f *Follower) Await(ctx context.Context, references []endpoints.Reference) 
 		if !missing {
 			return nil
 		}
+
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)
@@ -152,6 +154,7 @@ func (f *Follower) Status() endpoints.Status {
 	if f.senders.followed != nil {
 		status.Sender = f.senders.followed.name
 	}
+
 	f.mu.Unlock()
 	if f.unappliedFor != nil {
 		status.UnappliedFor = f.unappliedFor()
@@ -170,10 +173,12 @@ func (f *Follower) Serve(ctx context.Context, conn stream.AgentEnd) error {
 	if err != nil {
 		return err
 	}
+
 	s := &sender{name: first.Sender, progress: first.Progress, outdated: wakeup.New()}
 	if err := f.add(ctx, s); err != nil {
 		return err
 	}
+
 	defer f.remove(ctx, s)
 
 	group, ctx := errgroup.WithContext(ctx)
@@ -184,6 +189,7 @@ func (f *Follower) Serve(ctx context.Context, conn stream.AgentEnd) error {
 			if err != nil {
 				return err
 			}
+
 			f.receive(ctx, s, update)
 		}
 	})
@@ -228,6 +234,7 @@ func (f *Follower) receive(ctx context.Context, s *sender, update stream.Update)
 	if s != f.senders.followed || update.Serial != f.senders.serial {
 		return // the update is from another sender, or answers a subscription from before the last switch
 	}
+
 	now := time.Now()
 	for key, answer := range update.Answers {
 		f.table.set(key, answer, now)
@@ -235,6 +242,7 @@ func (f *Follower) receive(ctx context.Context, s *sender, update stream.Update)
 			f.senders.requireRelistOfOthers()
 		}
 	}
+
 	if f.table.hasConfirmedAnswer() {
 		f.confirmedAt = now
 	}
@@ -253,6 +261,7 @@ func (f *Follower) sendRequests(ctx context.Context, s *sender, conn stream.Agen
 		if err := conn.Send(ctx, stream.Request{Subscription: subscription, Status: f.Status()}); err != nil {
 			return err
 		}
+
 		select {
 		case <-ctx.Done():
 			return ctx.Err()

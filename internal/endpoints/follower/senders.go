@@ -49,6 +49,7 @@ func (c *senders) choose(now time.Time) *sender {
 	if c.followed == nil || len(c.followed.progress) == 0 {
 		return c.mostAdvanced()
 	}
+
 	// Otherwise switch only to a sender that has been ahead for maxLag.
 	for _, s := range c.all {
 		stillBehind := c.followed.progress.Behind(s.lead) && c.followed.progress.Behind(s.progress)
@@ -78,6 +79,7 @@ func (c *senders) follow(next *sender) {
 	if c.followed != nil {
 		c.followed.resubscribe()
 	}
+
 	c.remove(next)
 	c.all = append(c.all, next)
 	c.followed = next
@@ -85,9 +87,11 @@ func (c *senders) follow(next *sender) {
 	for _, s := range c.all {
 		s.lead = nil
 	}
+
 	if next.relist == 0 {
 		next.relist = c.serial // A value that the sender has not seen makes it list again.
 	}
+
 	next.resubscribe()
 }
 

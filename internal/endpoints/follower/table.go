@@ -58,8 +58,10 @@ func (t *table) subscribe(references []endpoints.Reference) bool {
 		if limit, seen := limits[r.Namespace]; seen {
 			r.Limit = endpoints.HigherLimit(limit, r.Limit)
 		}
+
 		limits[r.Namespace] = r.Limit
 	}
+
 	sameKeys := maps.EqualFunc(entries, t.entries, func(_, _ entry) bool { return true })
 	same := sameKeys && maps.Equal(limits, t.limits)
 	t.entries = entries
@@ -101,6 +103,7 @@ func (t *table) set(key endpoints.Key, answer endpoints.Answer, now time.Time) {
 	if !subscribed {
 		return
 	}
+
 	after := entry{answer: before.answer, answered: true, current: true}
 	switch answer.State {
 	case endpoints.Known:
@@ -114,6 +117,7 @@ func (t *table) set(key endpoints.Key, answer endpoints.Answer, now time.Time) {
 	default:
 		after.unknown = true
 	}
+
 	t.store(key, after)
 }
 
@@ -163,6 +167,7 @@ func (t *table) status() endpoints.Status {
 			limited[key.Namespace] = true
 		}
 	}
+
 	status.UnknownNamespaces = firstNames(unknown)
 	status.LimitedNamespaces = firstNames(limited)
 	return status

@@ -42,6 +42,7 @@ func newCatalog(client kubernetes.Interface, namespaces []string) *catalog {
 	if len(namespaces) == 0 {
 		namespaces = []string{metav1.NamespaceAll}
 	}
+
 	for _, namespace := range sets.List(sets.New(namespaces...)) {
 		s := scope{
 			services: newWatcher(client.CoreV1().Services(namespace), "services", namespace, c.notify),
@@ -117,6 +118,7 @@ func (c *catalog) setReserved(after addresses.Reserved) {
 	if maps.Equal(before, after) {
 		return
 	}
+
 	for _, s := range c.scopes {
 		for _, object := range s.slices.store.List() {
 			slice := object.(*discoveryv1.EndpointSlice)

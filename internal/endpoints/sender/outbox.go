@@ -52,6 +52,7 @@ func newOutbox(topics stream.Topics, previous *outbox) *outbox {
 		if o.byKey[key] != nil {
 			continue
 		}
+
 		t := o.add(key, given.Limit)
 		before := previous.byKey[key]
 		if before != nil {
@@ -62,6 +63,7 @@ func newOutbox(topics stream.Topics, previous *outbox) *outbox {
 			o.markDirty(t)
 		}
 	}
+
 	for _, owner := range o.byNamespace {
 		o.applyLimit(owner, nil)
 	}
@@ -132,6 +134,7 @@ func (o *outbox) take(lookup func(endpoints.Key) (endpoints.Answer, bool)) map[e
 				break
 			}
 		}
+
 		// 2. Divide the namespace's limit, which sets each topic's sent, and truncate the answers to that.
 		o.applyLimit(owner, found)
 		for t, answer := range found {
@@ -148,6 +151,7 @@ func (o *outbox) applyLimit(owner *tenant, sending map[*topic]endpoints.Answer) 
 	for i, t := range owner.topics {
 		demands[i] = t.demand
 	}
+
 	for i, quota := range endpoints.Quotas(demands, owner.limit) {
 		t := owner.topics[i]
 		if t.sent == quota {

@@ -71,6 +71,7 @@ func (s *Sender) Run(ctx context.Context) {
 	for _, w := range s.catalog.watchers {
 		background.Go(func() { w.run(ctx) })
 	}
+
 	served := map[Pod]context.CancelFunc{}
 	for ctx.Err() == nil {
 		pods, reserved := s.config.Pods()
@@ -86,9 +87,11 @@ func (s *Sender) Run(ctx context.Context) {
 				background.Go(func() { s.serve(podCtx, pod) })
 			}
 		}
+
 		for _, stop := range gone {
 			stop()
 		}
+
 		select {
 		case <-ctx.Done():
 		case <-s.podsChanged:
@@ -131,6 +134,7 @@ func (s *Sender) forgetStatus(pod Pod) {
 // serve keeps a stream open to one pod until ctx ends.
 func (s *Sender) serve(ctx context.Context, pod Pod) {
 	defer s.forgetStatus(pod)
+
 	// The limits outlive a stream, so that an agent cannot escape them by reconnecting.
 	limits := agentLimits{requests: rate.NewLimiter(20, 20), relists: rate.NewLimiter(rate.Every(5*time.Second), 3)}
 	for failures := 1; ctx.Err() == nil; failures++ {
@@ -139,6 +143,7 @@ func (s *Sender) serve(ctx context.Context, pod Pod) {
 		if err == nil {
 			err = newSession(s.config.Name, s.catalog, limits).run(ctx, conn, func(status endpoints.Status) { s.recordStatus(pod, status) })
 		}
+
 		wasStable := time.Since(began) > 2*stream.Timeout // it outlasted the timeouts of the dial and of the first message
 		if wasStable {
 			failures = 1
@@ -146,6 +151,7 @@ func (s *Sender) serve(ctx context.Context, pod Pod) {
 		if failures%logEvery == 0 {
 			klog.FromContext(ctx).Error(err, "Cannot send endpoints to a pod, will retry", "pod", pod.Name)
 		}
+
 		_ = backoff.Sleep(ctx, reconnectBackoff.Delay(failures)) // The loop checks ctx.
 	}
 }

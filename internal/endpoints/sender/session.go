@@ -86,17 +86,21 @@ func (s *session) receiveRequests(
 		if err != nil {
 			return err
 		}
+
 		onStatus(request.Status)
 		if request.Subscription == nil {
 			continue
 		}
+
 		// Wait in this goroutine, so that heartbeats continue.
 		if asksForList(request.Subscription, permitted) {
 			if err := s.limits.relists.Wait(ctx); err != nil {
 				return err
 			}
+
 			permitted = request.Subscription.Relist
 		}
+
 		select {
 		case <-ctx.Done():
 		case subscriptions <- request.Subscription:
@@ -125,10 +129,12 @@ func (s *session) sendUpdates(ctx context.Context, conn stream.SenderEnd, subscr
 		case subscription := <-subscriptions:
 			s.subscribe(subscription)
 		}
+
 		readinessChanged := s.updateReadiness()
 		for service := range s.takeChanged() {
 			s.outbox.markService(service)
 		}
+
 		answers := s.outbox.take(s.answer)
 		if !s.outbox.isEmpty() {
 			s.wake.Raise()
@@ -136,10 +142,12 @@ func (s *session) sendUpdates(ctx context.Context, conn stream.SenderEnd, subscr
 		if len(answers) == 0 && !heartbeatDue && !readinessChanged {
 			continue
 		}
+
 		update := stream.Update{Sender: s.name, Serial: s.serial, Progress: s.catalog.progress(), Answers: answers}
 		if err := conn.Send(ctx, update); err != nil {
 			return err
 		}
+
 		heartbeat.Reset(stream.HeartbeatInterval)
 	}
 }
@@ -151,6 +159,7 @@ func (s *session) subscribe(subscription *stream.Subscription) {
 			s.requiredLists[w] = w.relist()
 		}
 	}
+
 	s.serial = subscription.Serial
 	s.outbox = newOutbox(subscription.Topics, s.outbox)
 	subscribed := sets.KeySet(s.outbox.byService)

@@ -131,9 +131,11 @@ func (w *watcher) run(ctx context.Context) {
 			if w.state().err == nil {
 				klog.FromContext(ctx).Error(err, "Cannot read endpoints, will retry", "resource", w.resource, "namespace", w.namespace)
 			}
+
 			w.update(func(s *watchState) { s.err = err })
 			w.notify()
 		}
+
 		failures++
 		_ = backoff.Sleep(ctx, listBackoff.Delay(failures)) // The loop checks ctx.
 	}
@@ -151,6 +153,7 @@ func (w *watcher) listAndWatch(ctx context.Context) (stable bool, _ error) {
 	if err != nil {
 		return false, fmt.Errorf("listing %s: %w", w.resource, err)
 	}
+
 	version := list.(metav1.ListInterface).GetResourceVersion()
 
 	// 2. Open the watch. Cache the list only if that succeeds, because nothing else would keep it up to date.
@@ -160,6 +163,7 @@ func (w *watcher) listAndWatch(ctx context.Context) (stable bool, _ error) {
 	if err != nil {
 		return false, fmt.Errorf("watching %s: %w", w.resource, err)
 	}
+
 	defer events.Stop()
 	w.replace(list, version)
 
@@ -179,6 +183,7 @@ func (w *watcher) listAndWatch(ctx context.Context) (stable bool, _ error) {
 			if !open || event.Type == watch.Error {
 				return time.Since(opened) >= stableAfter, nil
 			}
+
 			w.apply(event)
 		}
 	}
@@ -190,6 +195,7 @@ func (w *watcher) replace(list runtime.Object, version string) {
 	for _, object := range w.store.List() {
 		previous[cache.MetaObjectToName(object.(metav1.Object))] = object
 	}
+
 	position := stream.Position{Observed: parseVersion(version)}
 	var objects []any
 	var changed []cache.ObjectName
@@ -205,10 +211,12 @@ func (w *watcher) replace(list runtime.Object, version string) {
 		}
 		return nil
 	}))
+
 	// Only deleted objects and the old versions of changed ones remain in previous.
 	for _, object := range previous {
 		changed = append(changed, serviceOf(object))
 	}
+
 	utilruntime.Must(w.store.Replace(objects, version))
 	w.update(func(s *watchState) { *s = watchState{started: s.started, listed: s.started, position: position} })
 	w.notify(changed...)
@@ -220,6 +228,7 @@ func (w *watcher) apply(event watch.Event) {
 		w.update(func(s *watchState) { s.position.Observed = version })
 		return
 	}
+
 	object := trim(event.Object)
 	changed := []cache.ObjectName{serviceOf(object)}
 	if previous, exists, _ := w.store.Get(object); exists {
@@ -230,6 +239,7 @@ func (w *watcher) apply(event watch.Event) {
 	} else {
 		utilruntime.Must(w.store.Update(object))
 	}
+
 	w.update(func(s *watchState) { s.position = stream.Position{Observed: version, Changed: version} })
 	w.notify(changed...)
 }
@@ -256,6 +266,7 @@ func trim(object runtime.Object) metav1.Object {
 			Spec:       corev1.ServiceSpec{Type: spec.Type, ClusterIP: spec.ClusterIP, Ports: spec.Ports, Selector: spec.Selector},
 		}
 	}
+
 	slice := object.(*discoveryv1.EndpointSlice)
 	trimmed := &discoveryv1.EndpointSlice{
 		ObjectMeta: metav1.ObjectMeta{

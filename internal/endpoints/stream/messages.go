@@ -75,18 +75,22 @@ func (t *Topics) UnmarshalText(text []byte) error {
 		if len(*t) == MaxTopics {
 			return fmt.Errorf("a subscription may name at most %d Service ports", MaxTopics)
 		}
+
 		words := bytes.SplitN(bytes.TrimSpace(line), []byte(" "), 3)
 		if len(words) != 3 {
 			return errors.New("a topic must have three words")
 		}
+
 		limit, err := strconv.Atoi(string(words[1]))
 		if err != nil || limit < 0 {
 			return errors.New("a topic has an invalid limit")
 		}
+
 		topic := Topic{Limit: limit, Resend: string(words[2]) == "true"}
 		if err := topic.Key.UnmarshalText(words[0]); err != nil {
 			return err
 		}
+
 		*t = append(*t, topic)
 	}
 	return nil
@@ -108,6 +112,7 @@ func (u Update) Validate() error {
 	if len(u.Sender) > endpoints.MaxSenderBytes {
 		return errors.New("the sender's name is too long")
 	}
+
 	// Reject IPv6 zones, because they can contain arbitrary text.
 	invalid := func(at netip.AddrPort) bool { return !at.IsValid() || at.Port() == 0 || at.Addr().Zone() != "" }
 	for key, a := range u.Answers {

@@ -23,6 +23,7 @@ func (c *Checker) checkInBatches(ctx context.Context, version string, lists *crt
 	for _, list := range slices.Sorted(maps.Keys(lists.entries)) {
 		entries = append(entries, lists.entries[list]...)
 	}
+
 	if len(entries) <= c.batchSize || c.AllowUnsafe {
 		return Validation{}, false
 	}
@@ -44,6 +45,7 @@ func (c *Checker) checkInBatches(ctx context.Context, version string, lists *crt
 		if err != nil || !verdict.isValidAsBefore(first) {
 			return Validation{}, false
 		}
+
 		first.Cached = first.Cached && verdict.Cached
 	}
 	return first, true

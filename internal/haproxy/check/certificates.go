@@ -103,8 +103,10 @@ func parseCRTLists(output *checkpoint.Output, known map[entryKey]crtListEntry) (
 		if mayBeSPOE && bytes.Contains(a.Content, []byte(".pem")) {
 			return nil, false
 		}
+
 		files[a.RuntimePath] = a.Content
 	}
+
 	lists = &crtLists{
 		output: output, files: files, named: named, entries: map[string][]crtListEntry{},
 		listedOnly: make(map[string]bool, len(files)), byKey: make(map[entryKey]crtListEntry, len(known)),
@@ -121,6 +123,7 @@ func parseCRTLists(output *checkpoint.Output, known map[entryKey]crtListEntry) (
 			hashFields(settings, []byte(a.RuntimePath), a.Content)
 		}
 	}
+
 	lists.settings = [sha256.Size]byte(settings.Sum(nil))
 	lists.rest = *output.Plan
 	lists.rest.Files = slices.DeleteFunc(slices.Clone(output.Plan.Files), func(f plan.File) bool { return independent[f.Path] })
@@ -142,6 +145,7 @@ func scanConfiguration(configuration []byte, settings hash.Hash) (listPaths, nam
 		if len(words) == 0 {
 			continue
 		}
+
 		isBackendSetting := inBackend && slices.Contains(backendKeywords, words[0])
 		if words[0] == "backend" {
 			inBackend = true
@@ -149,11 +153,13 @@ func scanConfiguration(configuration []byte, settings hash.Hash) (listPaths, nam
 			if couplingSetting.MatchString(strings.Join(words, " ")) {
 				return nil, nil, false
 			}
+
 			// This line may start a new section or still belong to the backend. Record in the hash that it follows a
 			// backend, because HAProxy would ignore a bind line inside a backend.
 			if inBackend {
 				hashFields(settings, []byte("backend"))
 			}
+
 			hashFields(settings, []byte(line))
 			inBackend = false
 		}
@@ -173,10 +179,12 @@ func collectPaths(words []string, listPaths, named map[string]bool) bool {
 			listPaths[words[i]] = true
 			continue
 		}
+
 		isCertificateDir := strings.Contains(words[i], certificateDir) && path.Base(path.Clean(words[i])) == certificateDir
 		if isCertificateDir && fileKeyword.MatchString(words[i-1]) {
 			return false
 		}
+
 		for name := range strings.FieldsFuncSeq(words[i], endsFileName) {
 			named[name] = true
 		}
@@ -197,22 +205,26 @@ func (l *crtLists) addEntries(listPaths map[string]bool, known map[entryKey]crtL
 		if !exists || l.named[path.Base(list)] {
 			return nil, false
 		}
+
 		for line := range strings.Lines(string(content)) {
 			key := entryKey{list, line}
 			entry, ok := known[key]
 			if !ok {
 				entry, ok = parseEntry(key)
 			}
+
 			lacksFile := entry.certificate != "" && l.files[entry.certificate] == nil
 			if !ok || lacksFile {
 				return nil, false
 			}
+
 			l.byKey[key] = entry
 			if entry.certificate != "" {
 				clientCAFiles[entry.caFile] = true
 				clientCAFiles[entry.crlFile] = true
 				l.listedOnly[entry.certificate] = !l.named[path.Base(entry.certificate)]
 			}
+
 			l.entries[list] = append(l.entries[list], entry)
 		}
 	}
@@ -237,6 +249,7 @@ func (l *crtLists) independentFiles(listPaths, clientCAFiles map[string]bool) ma
 		if l.named[path.Base(file)] {
 			continue // the configuration may load it for any purpose
 		}
+
 		isComparedByLine := listPaths[file] || l.listedOnly[file] || clientCAFiles[file] // see sharedWith
 		// A secret file that HAProxy reads has ReloadOnChange. The others, such as password files, are for other programs.
 		isUnreadByHAProxy := a.Family == checkpoint.SecretFile && !a.ReloadOnChange
@@ -275,14 +288,17 @@ func (l *crtLists) without(accepted func(crtListEntry) bool) (reduced *checkpoin
 			} else {
 				needed[e.certificate] = true
 			}
+
 			contents[list] = append(contents[list], e.line...)
 		}
 	}
+
 	reduced = &checkpoint.Output{Configuration: l.output.Configuration, Plan: l.output.Plan}
 	hasAcceptedSettings := skipped > 0 // see sharedWith
 	if hasAcceptedSettings && bytes.HasSuffix(reduced.Configuration, []byte("\n")) {
 		reduced.Configuration = slices.Concat(reduced.Configuration, []byte(skipSystemCAs))
 	}
+
 	for _, a := range l.output.Artifacts {
 		if content, isList := contents[a.RuntimePath]; isList {
 			a.Content = content
@@ -304,6 +320,7 @@ func (l *crtLists) withoutRoutes(reduced *checkpoint.Output) *checkpoint.Output 
 			out.Artifacts[i].Content = nil
 		}
 	}
+
 	rest := bytes.NewBuffer(reduced.Configuration)
 	followsBackend := false // the first backend stays, because it ends the preceding section
 	for _, section := range reduced.Plan.Sections {
@@ -316,9 +333,11 @@ func (l *crtLists) withoutRoutes(reduced *checkpoint.Output) *checkpoint.Output 
 			if omitted || isProfileRule {
 				line = []byte("\n")
 			}
+
 			out.Configuration = append(out.Configuration, line...)
 		}
 	}
+
 	out.Configuration = append(out.Configuration, skipSystemCAs...)
 	return out
 }

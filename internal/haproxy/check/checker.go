@@ -140,6 +140,7 @@ func (c *Checker) Check(ctx context.Context, output *checkpoint.Output, priority
 	if err != nil {
 		return Validation{}, err
 	}
+
 	defer release()
 	started := time.Now()
 	verdict, err := c.check(ctx, output, priority)
@@ -149,6 +150,7 @@ func (c *Checker) Check(ctx context.Context, output *checkpoint.Output, priority
 	if err := ctx.Err(); err != nil {
 		return Validation{}, err
 	}
+
 	klog.FromContext(ctx).V(2).Info("Checked output", "plan", output.PlanID(), "outcome", verdict.Outcome,
 		"cached", verdict.Cached, "skippedCertificates", verdict.Skipped, "skippedRoutes", verdict.SkippedRoutes,
 		"took", time.Since(started), "haproxy", verdict.Version)
@@ -186,10 +188,12 @@ func (c *Checker) check(ctx context.Context, output *checkpoint.Output, priority
 func (c *Checker) checkChangedCertificates(ctx context.Context, version string, lists *crtLists) (Validation, error) {
 	sameSettings := func(a acceptedOutput) bool { return a.verdict.Version == version && a.settings == lists.settings }
 	base := acceptedOutput{crtLists: &crtLists{output: &checkpoint.Output{}}} // empty, so nothing is skipped
+
 	// With AllowUnsafe, a certificate can depend on code and files outside the output, so no earlier output is a base.
 	if at := slices.IndexFunc(c.accepted, sameSettings); at >= 0 && !c.AllowUnsafe {
 		base = c.accepted[at]
 	}
+
 	verdict, err := c.checkDifference(ctx, version, base, lists)
 	if err == nil && verdict.Outcome == Valid {
 		others := slices.DeleteFunc(c.accepted, sameSettings)
@@ -223,11 +227,13 @@ func (c *Checker) checkDifference(ctx context.Context, version string, base acce
 			return verdict, nil
 		}
 	}
+
 	verdict, err := c.runCached(ctx, version, reduced)
 	verdict.Skipped = skipped
 	if err != nil || verdict.Outcome != Refused {
 		return verdict, err
 	}
+
 	verdict.Rejected = c.findRejected(ctx, lists, verdict.File, accepted)
 
 	// 3. If no file explains a failure, the omitted lines may have caused it, so check the complete output.
@@ -245,6 +251,7 @@ func (c *Checker) runCached(ctx context.Context, version string, output *checkpo
 		verdict.Cached = true
 		return verdict, nil
 	}
+
 	verdict, err := c.run(ctx, output, &logParser{})
 	verdict.Version = version
 	if err == nil {

@@ -31,14 +31,17 @@ func (c *Checker) version(ctx context.Context) (string, error) {
 	if last := c.lastBinary; os.SameFile(file, last) && file.ModTime().Equal(last.ModTime()) && file.Size() == last.Size() {
 		return c.lastVersion, nil
 	}
+
 	parser := &logParser{}
 	if err := c.exec(ctx, parser, "/", "-v"); err != nil {
 		return "", fmt.Errorf("getting the HAProxy version: %w", err)
 	}
+
 	fields := strings.Fields(strings.Join(parser.other.lines, " "))
 	if len(fields) < 3 || !strings.EqualFold(fields[0], "haproxy") {
 		return "", fmt.Errorf("%s -v did not print an HAProxy version", c.binary)
 	}
+
 	c.lastBinary = file
 	c.lastVersion = fields[2] // as in "HAProxy version 3.4.0"
 	return c.lastVersion, nil
@@ -56,10 +59,12 @@ func (c *Checker) run(ctx context.Context, output *checkpoint.Output, parser *lo
 			return refusal, nil
 		}
 	}
+
 	dir, err := newDirectory(c.dir)
 	if err != nil {
 		return verdict, fmt.Errorf("creating a temporary directory in %s: %w", c.dir, withoutPath(err))
 	}
+
 	defer func() {
 		if failure := removeDirectory(dir); failure != nil {
 			err = fmt.Errorf("removing the temporary directory: %w", withoutPath(failure))
@@ -68,6 +73,7 @@ func (c *Checker) run(ctx context.Context, output *checkpoint.Output, parser *lo
 	if err := writeOutput(dir.Name(), output); err != nil {
 		return verdict, fmt.Errorf("writing the output to the temporary directory: %w", withoutPath(err))
 	}
+
 	// Run HAProxy outside the output directory, as the proxy pods do. Otherwise a relative path that HAProxy resolves
 	// after parsing would pass the check but fail in the pods. The working directory is empty, so that such a path
 	// cannot reach any other file.
@@ -75,6 +81,7 @@ func (c *Checker) run(ctx context.Context, output *checkpoint.Output, parser *lo
 	if err != nil {
 		return verdict, fmt.Errorf("creating a working directory: %w", withoutPath(err))
 	}
+
 	parser.stripPath = dir.Name() + "/"
 	err = c.exec(ctx, parser, workDir, "-c", "-dr", "-f", filepath.Join(dir.Name(), plan.ConfigPath))
 	verdict = Validation{Outcome: Valid, Warnings: parser.warnings.all()}
@@ -102,10 +109,12 @@ func writeOutput(dir string, output *checkpoint.Output) error {
 	if err := os.WriteFile(filepath.Join(dir, plan.ConfigPath), output.Configuration, 0o600); err != nil {
 		return err
 	}
+
 	for _, a := range output.Artifacts {
 		if !filepath.IsLocal(a.RuntimePath) {
 			return fmt.Errorf("path %q is outside the output directory", a.RuntimePath)
 		}
+
 		path := filepath.Join(dir, a.RuntimePath)
 		if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 			return err
@@ -183,6 +192,7 @@ func (c *Checker) Sweep(ctx context.Context) {
 		if err != nil || !info.IsDir() || time.Since(info.ModTime()) < lockGrace {
 			continue
 		}
+
 		directory, err := lockDirectory(path)
 		if err != nil {
 			continue

@@ -88,6 +88,7 @@ func (p *logParser) endLine() {
 		p.message += " " + text
 		return
 	}
+
 	p.flushMessage()
 	if found := messagePrefix.FindStringSubmatch(text); found != nil {
 		p.severity = found[1]
@@ -106,6 +107,7 @@ func (p *logParser) flushMessage() {
 	if strings.HasPrefix(message, "Error(s) found in") || strings.HasPrefix(message, "Fatal errors found") {
 		return
 	}
+
 	switch severity {
 	case "ALERT":
 		p.alerts.add(redact.OmitKeywordLists(message), maxAlerts)
@@ -148,12 +150,14 @@ func errorLocation(alerts []string, isFile func(path string) bool) (file string,
 			if certificate := strings.TrimSuffix(path, ".key"); isFile(certificate) {
 				path = certificate // HAProxy tries <certificate>.key if the certificate file contains no key
 			}
+
 			isFirstConfigLine := path == plan.ConfigPath && file == ""
 			if isFile(path) || isFirstConfigLine {
 				file = path
 				line, _ = strconv.Atoi(found[1] + found[4]) // digits, or empty for line 0
 			}
 		}
+
 		if file != "" {
 			return file, line
 		}

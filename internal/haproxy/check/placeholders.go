@@ -34,6 +34,7 @@ func withPlaceholders(output *checkpoint.Output) (*checkpoint.Output, error) {
 	if err != nil || len(references) == 0 {
 		return output, err
 	}
+
 	filled := *output
 	filled.Configuration = make([]byte, 0, len(output.Configuration))
 	checked := map[serverKind]bool{}
@@ -53,6 +54,7 @@ func withPlaceholders(output *checkpoint.Output) (*checkpoint.Output, error) {
 				line = fmt.Appendln(nil, placeholder+kind.settings)
 			}
 		}
+
 		filled.Configuration = append(filled.Configuration, line...)
 	}
 	return &filled, nil

@@ -55,6 +55,7 @@ func (q *queue) acquire(ctx context.Context, priority Priority, planID string) (
 	for at > 1 && q.slots[at-1].priority > priority {
 		at--
 	}
+
 	q.slots = slices.Insert(q.slots, at, s)
 	first := q.slots[0]
 	needsVerdictOfFirst := priority == Recovery && first.priority == Rehearsal && planID == first.planID
@@ -63,6 +64,7 @@ func (q *queue) acquire(ctx context.Context, priority Priority, planID string) (
 	} else if first.priority >= Rehearsal && priority < Rehearsal && !needsVerdictOfFirst {
 		first.cancel()
 	}
+
 	q.mu.Unlock()
 	select {
 	case <-s.ready:

@@ -52,9 +52,11 @@ func (c *Checker) findRejected(
 	for list, entries := range lists.entries {
 		c.testLines(ctx, lists, list, suspectLines(entries, failedFile, passedBefore), reasons)
 	}
+
 	if len(reasons) == 0 {
 		return nil
 	}
+
 	rejected := map[[sha256.Size]byte]string{}
 	for _, a := range lists.output.Artifacts {
 		if reason := reasons[a.RuntimePath]; reason != "" {
@@ -87,11 +89,13 @@ func (c *Checker) testLines(ctx context.Context, lists *crtLists, list string, p
 		if _, err := c.run(ctx, lists.withBindPerLine(list, batch), parser); err != nil {
 			return
 		}
+
 		lastRejected := noteRejections(parser.everyAlert, batch, reasons)
 		tested := len(batch)
 		if lastRejected >= 0 && len(parser.everyAlert) >= maxFatalErrors {
 			tested = lastRejected + 1 // HAProxy may have stopped here, at its limit on errors.
 		}
+
 		pending = slices.DeleteFunc(pending[tested:], reasons.rejectsFileOf)
 	}
 }
@@ -105,6 +109,7 @@ func noteRejections(alerts []string, entries []crtListEntry, reasons reasonsByPa
 			firstUse[path] = i
 		}
 	}
+
 	isFile := func(path string) bool {
 		_, found := firstUse[path]
 		return found
@@ -115,6 +120,7 @@ func noteRejections(alerts []string, entries []crtListEntry, reasons reasonsByPa
 		if !isFile(path) || reasons[path] != "" {
 			continue
 		}
+
 		last = max(last, firstUse[path])
 		reasons[path] = "it cannot be loaded"
 		if found := openSSLReason.FindStringSubmatch(alert); found != nil {
@@ -140,6 +146,7 @@ func (l *crtLists) withBindPerLine(list string, entries []crtListEntry) *checkpo
 		if bindCopied || !slices.Contains(words, list) {
 			continue
 		}
+
 		bindCopied = true
 		for i, e := range entries {
 			path := fmt.Sprintf("%s.line%d", list, i)
@@ -151,6 +158,7 @@ func (l *crtLists) withBindPerLine(list string, entries []crtListEntry) *checkpo
 			})
 		}
 	}
+
 	for _, a := range l.output.Artifacts {
 		if needed[a.RuntimePath] || !l.listedOnly[a.RuntimePath] {
 			out.Artifacts = append(out.Artifacts, a)

@@ -49,6 +49,7 @@ func FindUnsafe(output *checkpoint.Output) (verdict Validation, found bool) {
 	if verdict, found = scanFile(plan.ConfigPath, output.Configuration, included.scanDirective); found {
 		return verdict, true
 	}
+
 	for _, a := range output.Artifacts {
 		for _, check := range included.checksFor(a.RuntimePath) {
 			if verdict, found = scanFile(a.RuntimePath, a.Content, check); found {
@@ -126,10 +127,12 @@ func wordsProblem(words []string) string {
 	if found := codeDirective.FindStringSubmatch(strings.Join(words[:min(len(words), 2)], " ")); found != nil {
 		return fmt.Sprintf("'%s' can run code during validation", found[1])
 	}
+
 	const outside = "'%s' would open a file outside the output"
 	if at := slices.Index(words, "default-path"); at >= 0 && at+1 < len(words) && (words[at+1] == "origin" || words[at+1] == "parent") {
 		return fmt.Sprintf(outside, words[at])
 	}
+
 	for i, word := range words {
 		if i > 0 && isOutside(word) {
 			if fileKeyword.MatchString(words[i-1]) {
@@ -151,6 +154,7 @@ func findOutsideConverter(word string) (string, bool) {
 	if !strings.Contains(word, "(") {
 		return "", false
 	}
+
 	word = unquote.Replace(word)
 	for _, found := range fileConverter.FindAllStringSubmatch(word, -1) {
 		converter := found[1]
@@ -159,10 +163,12 @@ func findOutsideConverter(word string) (string, bool) {
 		if fileConverter.MatchString(argumentList) {
 			return converter, true
 		}
+
 		arguments := strings.Split(argumentList, ",")
 		if strings.HasPrefix(converter, "map") {
 			arguments = arguments[:1] // the second argument is a default value
 		}
+
 		// A quoted path can contain the characters that end an argument, so also search the whole word for "/../".
 		if slices.ContainsFunc(arguments, isOutside) || strings.Contains(word, "/../") {
 			return converter, true
@@ -210,12 +216,14 @@ func expand(text string) (value string, length int) {
 	if found == nil {
 		return "", 0
 	}
+
 	name := found[1] + found[2]
 	defaultValue := found[3]
 	isBuiltinLogFormat := strings.HasSuffix(name, "_LOG_FMT") && defaultValue == ""
 	if strings.HasPrefix(name, "HAPROXY_") && !isBuiltinLogFormat {
 		return "", 0
 	}
+
 	for _, entry := range Environment {
 		if value, isSet := strings.CutPrefix(entry, name+"="); isSet {
 			return value, len(found[0])

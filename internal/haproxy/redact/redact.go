@@ -86,9 +86,11 @@ func ForOutput(output *checkpoint.Output, public ...string) *Filter {
 		names = append(names, a.RuntimePath)
 		private = append(private, string(a.Content))
 	}
+
 	for name := range output.Backends {
 		names = append(names, name)
 	}
+
 	f := ForTemplate(append(names, public...), private)
 	f.complete = true
 	return f
@@ -121,10 +123,12 @@ func (f *Filter) Message(text string) string {
 	if len(text) > maxTextBytes {
 		text = strings.ToValidUTF8(text[:maxTextBytes], "") + " " + ellipsis
 	}
+
 	valueStart := len(text)
 	if found := printedValue.FindStringIndex(text); found != nil {
 		valueStart = found[1]
 	}
+
 	var out strings.Builder
 	done := 0 // out covers text[:done]
 	for _, at := range piece.FindAllStringIndex(text, -1) {
@@ -156,6 +160,7 @@ func (f *Filter) classify(text string, start, end, valueStart int) (from, to int
 	if word == ellipsis || f.isPublic(word) || f.isPosition(text[:start], word) {
 		return start, end, true
 	}
+
 	searchable := start < valueStart && !cutOff
 	return start, end, searchable && !f.hasPrivatePart(word)
 }
@@ -205,17 +210,20 @@ func containsWord(text, word string) bool {
 		if at < 0 {
 			return false
 		}
+
 		at += from
 		before, _ := utf8.DecodeLastRuneInString(text[:at])
 		after, _ := utf8.DecodeRuneInString(text[at+len(word):])
 		if isBoundary(before) && isBoundary(after) {
 			return true
 		}
+
 		// Skip the rest of this word, so that repetitive text does not take quadratic time.
 		rest := strings.IndexFunc(text[at:], isBoundary)
 		if rest < 0 {
 			return false
 		}
+
 		from = at + max(rest, 1)
 	}
 }

@@ -18,6 +18,7 @@ func Scan(line string, expand func(text string) (value string, length int), emit
 		if emit != nil && len(word) > 0 {
 			emit(string(word))
 		}
+
 		word = word[:0]
 	}
 	for i := 0; i < len(line); i++ {
@@ -46,6 +47,7 @@ func Scan(line string, expand func(text string) (value string, length int), emit
 			word = append(word, c)
 		}
 	}
+
 	endWord()
 	return line
 }

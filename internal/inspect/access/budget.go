@@ -61,6 +61,7 @@ func ownerOf(s *rows.Site) (owner string) {
 			}
 		}
 	}
+
 	for _, row := range s.Scan {
 		owner = max(owner, rows.ReadRoute(row.Value).Namespace)
 	}
@@ -76,12 +77,14 @@ func (c *comparison) payerFor(host string, changed map[string]bool) string {
 	if own := c.before.sites[host]; own != nil && !own.IsGatewayHost() {
 		sites = append(sites, own)
 	}
+
 	for _, name := range slices.Concat(before.TableNames(), after.TableNames()) {
 		isInBoth := slices.Contains(before.TableNames(), name) && slices.Contains(after.TableNames(), name)
 		if changed[name] || !isInBoth {
 			sites = append(sites, cmp.Or(c.before.sites[name], c.after.sites[name], noSite))
 		}
 	}
+
 	if len(sites) == 0 {
 		sites = append(sites, after)
 	}
@@ -91,6 +94,7 @@ func (c *comparison) payerFor(host string, changed map[string]bool) string {
 		if _, known := c.owners[s]; !known {
 			c.owners[s] = ownerOf(s)
 		}
+
 		owners = append(owners, c.owners[s])
 	}
 	return slices.MaxFunc(owners, func(a, b string) int { return cmp.Compare(c.budget.remaining(a), c.budget.remaining(b)) })

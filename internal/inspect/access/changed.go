@@ -36,6 +36,7 @@ func (c *comparison) noteRows(before, after *Table, changed, skipped map[string]
 		when      rows.Conditions
 		redirects bool
 	}
+
 	// sides has one bit for each table that has the row.
 	const inBoth = 0b11
 	sides := map[rowAccess]int{}
@@ -53,6 +54,7 @@ func (c *comparison) noteRows(before, after *Table, changed, skipped map[string]
 			}
 		}
 	}
+
 	for row, found := range sides {
 		if found != inBoth {
 			c.Changed.Insert(row.object)

@@ -108,10 +108,12 @@ func Compare(before, after rows.Maps, removed []Removed) Difference {
 	if !after.AreOfLibrary() {
 		return Difference{Removed: removed, Incomplete: before.AreOfLibrary()}
 	}
+
 	changed := rows.ChangedHosts(before, after)
 	if len(changed) == 0 {
 		return Difference{Removed: removed, Changed: sets.New[model.Object]()}
 	}
+
 	isWanted := relevantHosts(changed, removed)
 	from := newTable(before, isWanted)
 	to := newTable(after, isWanted)
@@ -151,6 +153,7 @@ func relevantHosts(changed map[string]bool, removed []Removed) func(host string)
 	for host := range changed {
 		want(host)
 	}
+
 	for _, r := range removed {
 		want(r.host)
 	}
@@ -174,6 +177,7 @@ func (c *comparison) compareBothWays(from, to *Table, changed map[string]bool) {
 		if !complete {
 			c.skip(owner)
 		}
+
 		comparedBothWays := complete && reverse.compareWithinBudget(owner, host)
 		if !comparedBothWays {
 			for _, key := range slices.Concat([]string{host}, from.site(host).TableNames(), to.site(host).TableNames()) {
@@ -203,16 +207,19 @@ func (c *comparison) compareHost(host string) bool {
 	if !mayLoseRedirect && !slices.ContainsFunc(sites, c.before.hasProtection) {
 		return true
 	}
+
 	sites = append(sites, c.after.withTables(after)...)
 	paths := startsOf(sites...)
 	expressions := 0
 	for _, s := range sites {
 		expressions += len(s.Scan)
 	}
+
 	if expressions > 0 {
 		if !c.takeSteps(len(paths) * len(paths)) {
 			return false
 		}
+
 		var ok bool
 		if paths, ok = withOtherCases(paths); !ok {
 			return false
@@ -227,6 +234,7 @@ func (c *comparison) compareHost(host string) bool {
 				c.comparePath(scheme, host, path, longer)
 			}
 		}
+
 		if c.isOutOfSteps() {
 			return false
 		}
@@ -269,10 +277,12 @@ func (c *comparison) compareRemoved(r Removed) {
 	if len(after) > 1 && !s.IsGatewayHost() && after[len(after)-1].isUnserved() {
 		after = after[:len(after)-1] // an expression has taken the path over
 	}
+
 	unmatched := map[string]bool{}
 	for _, earlier := range r.routes[:len(r.routes)-1] {
 		unmatched[earlier.pattern] = true
 	}
+
 	c.stepsLeft = maxSteps
 	c.compareSuccessors(r, after, unmatched)
 }
@@ -331,6 +341,7 @@ func (c *comparison) compareSuccessors(was Removed, after []possibleRoute, unmat
 		if !c.takeSteps(1) {
 			return
 		}
+
 		mayBeWeaker := (isProtected || taken.requiresHTTPS()) && !is.redirectsToHTTPS
 		if mayBeWeaker && !unmatched[is.pattern] && c.mayTake(is, was.routes) {
 			hidesAccess := is.suspended && !was.access.isClosedLike(is.Access)
@@ -344,6 +355,7 @@ func (c *comparison) compareSuccessors(was Removed, after []possibleRoute, unmat
 			break // this route certainly matches, so no later route gets these requests
 		}
 	}
+
 	if isUndecided && !isWeakened {
 		was.host = strings.Clone(was.host)
 		was.path = strings.Clone(was.path)
@@ -351,6 +363,7 @@ func (c *comparison) compareSuccessors(was Removed, after []possibleRoute, unmat
 		for i, path := range was.longer {
 			was.longer[i] = strings.Clone(path)
 		}
+
 		c.Removed = append(c.Removed, was)
 	}
 }
@@ -386,6 +399,7 @@ func startsOf(sites ...*rows.Site) []string {
 			}
 		}
 	}
+
 	slices.Sort(paths)
 	return slices.Compact(paths)
 }
@@ -399,12 +413,14 @@ func withOtherCases(paths []string) ([]string, bool) {
 		if len(all)*len(paths) > maxSteps {
 			return nil, false
 		}
+
 		for _, start := range paths {
 			if len(start) < len(path) && strings.EqualFold(start, path[:len(start)]) {
 				all = append(all, start+strings.Map(swapCase, path[len(start):]))
 			}
 		}
 	}
+
 	slices.Sort(all)
 	return slices.Compact(all), true
 }

@@ -47,19 +47,23 @@ func (c *comparison) compareExposure(changed map[string]bool, removed []Removed)
 	for _, w := range c.Weakened {
 		reported[result{object: w.After.Object, level: w.After.Level}] = true
 	}
+
 	for _, baseline := range baselinesOf(before, removed) {
 		was := baseline.access
 		is := after[baseline.object]
 		if !was.isProtected() || slices.Contains(c.Skipped, was.Namespace) {
 			continue
 		}
+
 		isUnserved := is == nil || is.Level == None
 		if isUnserved {
 			if mustRemember(was, before, after) {
 				c.Removed = append(c.Removed, baseline)
 			}
+
 			continue
 		}
+
 		key := result{object: is.Object, level: is.Level}
 		if reason := exposureReason(baseline.object, was, is); reason != "" && !reported[key] {
 			reported[key] = true
@@ -84,9 +88,11 @@ func (c *comparison) exposures(changed map[string]bool) (before, after exposure)
 			unchanged[host] = true
 		}
 	}
+
 	if len(unchanged) == 0 {
 		return before, after
 	}
+
 	rest := c.after.withoutChallenges(output.Sites(func(host string) bool { return unchanged[host] }))
 	for o, a := range c.exposureOn(rest, unchanged) {
 		if isAffected(o) {
@@ -109,10 +115,12 @@ func (c *comparison) exposureOn(t *Table, hosts map[string]bool) exposure {
 				c.skip(route.Namespace)
 				continue
 			}
+
 			stepsBefore := t.checks.Steps
 			for _, o := range objectsOf(route, splits) {
 				e.add(o, t.access(s, row.Route))
 			}
+
 			c.budget.spend(route.Namespace, t.checks.Steps-stepsBefore)
 		}
 	}
@@ -164,6 +172,7 @@ func exposureReason(o model.Object, was, is *Access) string {
 		}
 		return ""
 	}
+
 	isEdited := is.Level == was.Level && is.revision != was.revision
 	if is.Level < was.Level || isEdited {
 		return was.weakeningReason(is)

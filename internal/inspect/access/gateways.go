@@ -60,6 +60,7 @@ func (t *Table) routesByScheme(scheme, host, path string) (found []possibleRoute
 			if r.redirectsToHTTPS && scheme == model.HTTPS {
 				r = t.afterProxy(r)
 			}
+
 			found = append(found, r)
 			if r.when == "" {
 				return found
@@ -95,6 +96,7 @@ func (t *Table) choicesFor(table *rows.Site, path string) (found []rows.Choice) 
 		if !certain {
 			when = when.And(row.Matches())
 		}
+
 		found = append(found, t.choicesIf(when, cmp.Or(row.Value, literal))...)
 		if when == "" {
 			return found
@@ -111,6 +113,7 @@ func (t *Table) choicesIf(when rows.Conditions, value string) (found []rows.Choi
 		if isDecided && c.Share == 0 {
 			break
 		}
+
 		isDecided = when.Implies(c.When)
 		if !when.Excludes(c.When) {
 			c.When = when.And(c.When)
@@ -127,6 +130,7 @@ func (t *Table) candidates(table *rows.Site, path string) (found []possibleRoute
 		if c.IsIdle() || r.isUnserved() {
 			continue
 		}
+
 		r.redirectsToHTTPS = table.Name.Scheme == model.HTTP && (r.httpsOnly || t.checks.RedirectsToHTTPS(rows.ReadRoute(c.Route)))
 
 		switch last := len(found) - 1; {

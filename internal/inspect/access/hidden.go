@@ -38,6 +38,7 @@ func (t *Table) routesHiding(row rows.Row) (found []possibleRoute) {
 		if hasOtherScheme || isTriedAfter(s.Name, row.Site) || t.checks.Steps > limit { // Judge discards the result after maxSteps
 			continue
 		}
+
 		for _, path := range paths {
 			if t.checks.Steps <= limit {
 				found = append(found, t.routesToService(s, path, when, service)...)
@@ -111,6 +112,7 @@ func (t *Table) routesToService(s *rows.Site, path string, when rows.Conditions,
 		if when.MayMeet(c.When) && rows.ReadRoute(c.Route).ServiceObject() == service {
 			found = append(found, possibleRoute{Access: t.access(s, c.Route)})
 		}
+
 		isDecided = when.Implies(c.When)
 	}
 	return found

@@ -30,11 +30,13 @@ func union(lists ...[]string) (set networks) {
 		if len(set) > 0 && strings.HasPrefix(next, set[len(set)-1]) {
 			continue
 		}
+
 		// Merge the two halves of a network: "4:10" and "4:11" become "4:1".
 		for len(set) > 0 && strings.HasSuffix(next, "1") && set[len(set)-1] == next[:len(next)-1]+"0" {
 			set = set[:len(set)-1]
 			next = next[:len(next)-1]
 		}
+
 		set = append(set, strings.Clone(next)) // the set may outlive the text of its map
 	}
 	return set
@@ -76,6 +78,7 @@ func (c clients) arePublic(proxies networks) bool {
 	if c.isEmpty() {
 		return false
 	}
+
 	denied := intersection(c.allow, c.deny)
 	return slices.ContainsFunc(everyone, func(family string) bool {
 		own := c.allow.share(family) - denied.share(family)
@@ -86,6 +89,7 @@ func (c clients) arePublic(proxies networks) bool {
 		if own+proxies.share(family) <= publicShare {
 			return false
 		}
+
 		// Count each address once. A proxy counts even if its own address is denied.
 		return c.allow.plus(proxies).share(family)-denied.share(family)+intersection(denied, proxies).share(family) > publicShare
 	})

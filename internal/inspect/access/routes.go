@@ -24,16 +24,19 @@ func (t *Table) Judge(namespace string, row rows.Row) (open *Access, deciding []
 	if t.budget.isExceeded(namespace) {
 		return nil, nil
 	}
+
 	s := t.site(row.Site.Host)
 	if row.Site.IsTable() && row.Route != "" {
 		s = &rows.Site{Name: row.Site}
 	}
+
 	stepsBefore := t.checks.Steps
 	routes := t.routesReceiving(s, row)
 	t.budget.spend(namespace, t.checks.Steps-stepsBefore+len(s.Scan))
 	if t.budget.isExceeded(namespace) {
 		return nil, nil
 	}
+
 	for _, r := range routes {
 		deciding = append(deciding, r.Access)
 	}
@@ -57,6 +60,7 @@ func (t *Table) routesReceiving(s *rows.Site, row rows.Row) []possibleRoute {
 	if row.Route == "" {
 		return t.routesFor(row.Site, samplePath(row))
 	}
+
 	own := []possibleRoute{{Access: t.access(s, row.Route)}}
 	siteHasExpressions := len(s.Scan) > 0
 	switch {
@@ -85,6 +89,7 @@ func (t *Table) routesTriedBefore(s *rows.Site, pattern string) (found []possibl
 	if at < 0 {
 		return nil
 	}
+
 	own := &s.Scan[at]
 	start := cmp.Or(own.LongestStart(), "/")
 	_, oneSampleSuffices := own.Match(start + unroutedSuffix) // if the result is certain
@@ -92,17 +97,20 @@ func (t *Table) routesTriedBefore(s *rows.Site, pattern string) (found []possibl
 	if !oneSampleSuffices {
 		starts = withLongerStarts(start, s.Scan[:at])
 	}
+
 	limit := t.checks.Steps + maxSteps
 	for _, start := range starts {
 		for _, path := range []string{start + unroutedSuffix, start} {
 			if possible, _ := own.Match(path); !possible || t.checks.Steps > limit { // Judge discards the result after maxSteps
 				continue
 			}
+
 			t.checks.Steps += at
 			routes := t.possibleRoutes(s, encodePath(path))
 			if end := slices.IndexFunc(routes, func(c possibleRoute) bool { return c.pattern == own.Key }); end >= 0 {
 				routes = routes[:end]
 			}
+
 			found = append(found, routes...)
 			if oneSampleSuffices {
 				return found

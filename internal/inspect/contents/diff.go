@@ -53,6 +53,7 @@ func diffRoutes(before, after *Table) (c Changes[Route]) {
 		if m == before.maps[path] {
 			continue
 		}
+
 		for key, backend := range m.backends {
 			if was := before.backendOf(path, key); was == "" {
 				c.Added = append(c.Added, Route{Map: path, Key: key, Backend: backend})
@@ -61,16 +62,19 @@ func diffRoutes(before, after *Table) (c Changes[Route]) {
 			}
 		}
 	}
+
 	for path, m := range before.maps {
 		if m == after.maps[path] {
 			continue
 		}
+
 		for key, backend := range m.backends {
 			if after.backendOf(path, key) == "" {
 				c.Removed = append(c.Removed, Route{Map: path, Key: key, Backend: backend})
 			}
 		}
 	}
+
 	c.sort(compareRoutes)
 	return c
 }
@@ -83,6 +87,7 @@ func diffBackends(before, after *Table) (c Changes[string]) {
 			c.Changed = append(c.Changed, name)
 		}
 	}
+
 	// The counts show whether any backend was removed, which usually saves the search.
 	if before.counts.Backends+len(c.Added) > after.counts.Backends {
 		for name := range before.plan.Backends {
@@ -91,6 +96,7 @@ func diffBackends(before, after *Table) (c Changes[string]) {
 			}
 		}
 	}
+
 	c.sort(cmp.Compare)
 	return c
 }
@@ -99,6 +105,7 @@ func diffTLSNames(before, after *tlsTable) (c Changes[string]) {
 	if before == after {
 		return c
 	}
+
 	for name, certificate := range after.names {
 		if was, existed := before.names[name]; !existed && !before.incomplete {
 			c.Added = append(c.Added, name)
@@ -106,11 +113,13 @@ func diffTLSNames(before, after *tlsTable) (c Changes[string]) {
 			c.Changed = append(c.Changed, name)
 		}
 	}
+
 	for name := range before.names {
 		if _, exists := after.names[name]; !exists && !after.incomplete {
 			c.Removed = append(c.Removed, name)
 		}
 	}
+
 	c.sort(cmp.Compare)
 	return c
 }

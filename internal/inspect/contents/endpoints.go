@@ -25,12 +25,14 @@ func WithEndpoints(lookup Lookup, served *Table, others ...*Table) (*Table, []*T
 	for _, other := range others {
 		identifyPorts(identified.services, identified.plan, other.orEmpty())
 	}
+
 	// Resolve served first, so that its unknown ports stay Unknown in all copies. Only the remaining ones become Absent.
 	r := resolver{lookup: lookup, answers: map[endpoints.Key]endpoints.Answer{unidentified: {}}}
 
 	if served != nil {
 		served = r.resolve(&identified, endpoints.Answer{State: endpoints.Unknown})
 	}
+
 	resolved := make([]*Table, len(others))
 	for i, other := range others {
 		resolved[i] = r.resolve(other, endpoints.Answer{State: endpoints.Absent})
@@ -49,6 +51,7 @@ func (r resolver) resolve(t *Table, ifUnknown endpoints.Answer) *Table {
 	if t == nil {
 		return nil
 	}
+
 	for _, key := range t.services {
 		if _, done := r.answers[key]; done {
 			continue
@@ -60,6 +63,7 @@ func (r resolver) resolve(t *Table, ifUnknown endpoints.Answer) *Table {
 			r.answers[key] = ifUnknown
 		}
 	}
+
 	resolved := *t
 	resolved.answers = r.answers
 	resolved.countBackendsWithServers()
@@ -102,10 +106,12 @@ func (t *Table) targets(backend string) sets.Set[string] {
 	for _, s := range t.listedServers(backend) {
 		targets.Insert(fmt.Sprint(s.Address, " ", s.Port))
 	}
+
 	key := t.services[backend]
 	for _, at := range t.answers[key].Ready {
 		targets.Insert(fmt.Sprint(at.Addr(), " ", at.Port()))
 	}
+
 	if key != unidentified && t.answers[key].State == endpoints.Unknown {
 		targets.Insert(key.String())
 	}

@@ -27,6 +27,7 @@ func ExcessRemovals(served, proposal *Table, unusable []string, percent int) *Ex
 	after := proposal.Counts()
 	before.BackendsWithServers -= MergedBackends(served, proposal)
 	loss := Lost(served, proposal)
+
 	// A certificate that its owner has made unusable is not the template's fault, so count its names as still served.
 	after.TLSNames += len(loss.TLSNames) - len(loss.Without(Loss{TLSNames: unusable}).TLSNames)
 
@@ -39,6 +40,7 @@ func ExcessRemovals(served, proposal *Table, unusable []string, percent int) *Ex
 		// A recreated template has no checkpoint, and pods report only the files of their certificates.
 		tls = counted{"certificates", served.CertificateFiles(), proposal.CertificateFiles() + len(unusable)}
 	}
+
 	gateways := counted{"routes of Gateways", len(served.gatewayRoutes().backends), len(proposal.gatewayRoutes().backends)}
 	var excess []string
 	for _, count := range []counted{
@@ -54,9 +56,11 @@ func ExcessRemovals(served, proposal *Table, unusable []string, percent int) *Ex
 			excess = append(excess, fmt.Sprintf("%d of %d %s", removed, count.before, count.what))
 		}
 	}
+
 	if len(excess) == 0 {
 		return nil
 	}
+
 	message := fmt.Sprintf("the new configuration would remove %s, but spec.rollout.maxRemovedPercent is %d", strings.Join(excess, ", "), percent)
 	if loss.IsEmpty() {
 		return &Excess{Subject: message, Message: message}

@@ -71,9 +71,11 @@ func closedBackends(before, after *Table, changed []Route) sets.Set[string] {
 			closed.Insert(before.backendOf(r.Map, r.Key))
 		}
 	}
+
 	if len(closed) == 0 {
 		return closed
 	}
+
 	for path, m := range before.maps {
 		for key, backend := range m.backends {
 			if after.backendOf(path, key) != rows.ClosedBackend && !rows.IsSnippet(key) {
@@ -96,6 +98,7 @@ func RenamedBackends(before, after *Table) []string {
 			if after.hasBackend(from) || rows.IsSnippet(key) {
 				continue
 			}
+
 			to := after.backendOf(path, key)
 			service, namesService := before.services[from]
 			sameService := namesService && service != unidentified && service == after.services[to]
@@ -129,6 +132,7 @@ func countCombined(before, after *Table) int {
 			moves.Insert(move{backend, after.backendOf(path, key)})
 		}
 	}
+
 	sources := sets.New[string]()
 	targets := sets.New[string]()
 	for m := range moves {

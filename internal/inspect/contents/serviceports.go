@@ -22,6 +22,7 @@ func servicesOf(p *plan.Plan, config []byte, other *Table) map[string]endpoints.
 		}
 		return services
 	}
+
 	noComments := plan.LinesDigest(nil)
 	for name, b := range p.Backends {
 		hasComments := b.CommentsDigest != "" && b.CommentsDigest != noComments
@@ -29,6 +30,7 @@ func servicesOf(p *plan.Plan, config []byte, other *Table) map[string]endpoints.
 			services[name] = unidentified
 		}
 	}
+
 	identifyPorts(services, p, other)
 	return services
 }

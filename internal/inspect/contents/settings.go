@@ -19,6 +19,7 @@ func reconfigured(before, after *Table) (routes []Route) {
 		if len(changedIDs) == 0 && slices.Equal(was.entries, m.entries) {
 			continue
 		}
+
 		earlier := was.choices(path)
 		for key, choice := range m.choices(path) {
 			backend := m.backends[key]
@@ -47,6 +48,7 @@ func changedSettings(before, after *Table) sets.Set[string] {
 		if slices.Equal(was, is) {
 			continue
 		}
+
 		for entry := range sets.New(was...).SymmetricDifference(sets.New(is...)) {
 			ids.Insert(rows.ReadID(entry.Key))
 		}

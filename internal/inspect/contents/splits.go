@@ -17,6 +17,7 @@ func spareBackends(before, after *Table) sets.Set[string] {
 	if len(splitsByPathID) == 0 && len(before.gatewayRoutes().idle) == 0 {
 		return nil
 	}
+
 	usedBySplits := sets.New[string]()
 	needed := sets.New[string]()
 	for mapPath, m := range before.maps {
@@ -27,6 +28,7 @@ func spareBackends(before, after *Table) sets.Set[string] {
 				usedBySplits.Insert(mainBackend)
 				continue
 			}
+
 			needed.Insert(mainBackend)
 			for _, split := range splitsByPathID[rows.ReadRoute(choice.Route).PathID] {
 				usedBySplits.Insert(split.Backend)

@@ -79,6 +79,7 @@ func New(p *plan.Plan, content func(path string) []byte, previous *Table) *Table
 	if content == nil {
 		content = func(string) []byte { return nil }
 	}
+
 	previous = previous.orEmpty()
 	configuration := content(plan.ConfigPath)
 	t := &Table{plan: p, maps: make(map[string]*routeMap, len(p.Maps)), tls: newTLSTable(p, configuration, content, previous)}
@@ -94,6 +95,7 @@ func New(p *plan.Plan, content func(path string) []byte, previous *Table) *Table
 		if routes == nil || !sameBackends || !slices.Equal(routes.entries, m.Entries) {
 			routes = t.newRouteMap(path, m.Entries)
 		}
+
 		t.maps[path] = routes
 		t.counts.Routes += len(routes.backends)
 	}
@@ -117,6 +119,7 @@ func Of(o *checkpoint.Output, previous *Table) *Table {
 	if o == nil {
 		return nil
 	}
+
 	files := sync.OnceValue(func() map[string][]byte {
 		byPath := make(map[string][]byte, len(o.Artifacts))
 		for i := range o.Artifacts {
@@ -134,6 +137,7 @@ func Of(o *checkpoint.Output, previous *Table) *Table {
 
 func (t *Table) newRouteMap(path string, entries []plan.MapEntry) *routeMap {
 	m := &routeMap{entries: entries, backends: map[string]string{}, idle: sets.New[string]()}
+
 	// HAProxy uses the first of several rows with the same key, so iterate backward and let earlier rows overwrite later ones.
 	for _, entry := range slices.Backward(entries) {
 		for key, choice := range rows.NamedChoices(path, entry) {
@@ -198,6 +202,7 @@ func storedRoutes(maps map[string]plan.Map, configuration []byte) *Table {
 			t.plan.Backends[string(name)] = plan.Backend{}
 		}
 	}
+
 	delete(t.plan.Backends, rows.NoRoute) // its rows mark the absence of a route
 	for path, m := range maps {
 		t.maps[path] = t.newRouteMap(path, m.Entries)
@@ -235,6 +240,7 @@ func (t *Table) RoutesByObject() map[model.Object]int {
 			}
 		}
 	}
+
 	for _, splits := range rows.Maps(t.orEmpty().plan.Maps).Splits() {
 		for _, split := range splits {
 			all[split.Object()]++

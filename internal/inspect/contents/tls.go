@@ -109,6 +109,7 @@ func newTLSTable(p *plan.Plan, configuration []byte, content func(string) []byte
 		t.sources = declaredLists(p)
 		t.incomplete = slices.ContainsFunc(p.Files, func(f plan.File) bool { return f.Kind == plan.FileCert })
 	}
+
 	sameSources := t.sourcesKnown && before.sourcesKnown && slices.Equal(t.sources, before.sources)
 	if sameSources && !before.incomplete && sameTLSFiles(p, previous.plan) {
 		return before
@@ -169,6 +170,7 @@ func listenerSources(configuration []byte) (sources []source) {
 		if at < 0 {
 			return sources
 		}
+
 		lineStart := bytes.LastIndexByte(rest[:at], '\n') + 1
 		var line []byte
 		line, rest, _ = bytes.Cut(rest[lineStart:], []byte("\n"))
@@ -177,6 +179,7 @@ func listenerSources(configuration []byte) (sources []source) {
 		if !isListener {
 			continue
 		}
+
 		for i, keyword := range words[:len(words)-1] {
 			s := source{name: words[i+1], isList: keyword == "crt-list"}
 			loadsCertificates := s.isList || keyword == "crt" || keyword == "default-crt"
@@ -204,6 +207,7 @@ func indexFiles(p *plan.Plan) fileIndex {
 		if file.Kind == plan.FileConfig || file.Kind == plan.FileMap {
 			continue
 		}
+
 		directory, name := path.Split(file.Path)
 		index.byPath[file.Path] = file
 		if index.byName[name].Kind != plan.FileCert {
@@ -244,6 +248,7 @@ func (b *tlsBuilder) addList(file plan.File) {
 		b.incomplete = true
 		return
 	}
+
 	b.lists[file] = entries
 	for _, entry := range entries {
 		for _, certificate := range b.files.resolve(entry.Cert) {
@@ -271,6 +276,7 @@ func ParseCRTList(text string) (entries []plan.CRTListEntry) {
 			_, after, _ := strings.Cut(rest, "]")
 			line = before + " " + after
 		}
+
 		line, _, _ = strings.Cut(line, "#") // a crt-list has no quoting
 		if words := strings.Fields(line); len(words) > 0 {
 			entries = append(entries, plan.CRTListEntry{Cert: words[0], SNIFilters: words[1:]})
@@ -287,6 +293,7 @@ func (b *tlsBuilder) addCertificate(file plan.File, filters []string) {
 		b.incomplete = true
 		return
 	}
+
 	b.leaves[file] = l
 
 	if slices.ContainsFunc(filters, func(filter string) bool { return !strings.HasPrefix(filter, "!") }) {
@@ -297,6 +304,7 @@ func (b *tlsBuilder) addCertificate(file plan.File, filters []string) {
 		}
 		return
 	}
+
 	for name := range l.names {
 		if !slices.Contains(filters, "!"+name) {
 			b.addName(name, l)
@@ -336,17 +344,21 @@ func ParseCertificate(content []byte) (c Certificate, names []string, ok bool) {
 	for block != nil && block.Type != "CERTIFICATE" {
 		block, rest = pem.Decode(rest)
 	}
+
 	if block == nil {
 		return Certificate{}, nil, false
 	}
+
 	parsed, err := x509.ParseCertificate(block.Bytes)
 	if err != nil {
 		return Certificate{}, nil, false
 	}
+
 	names = parsed.DNSNames
 	if len(names) == 0 && parsed.Subject.CommonName != "" {
 		names = []string{parsed.Subject.CommonName}
 	}
+
 	sum := sha256.Sum256(block.Bytes)
 	return Certificate{Fingerprint: hex.EncodeToString(sum[:]), NotAfter: parsed.NotAfter}, names, true
 }

@@ -73,6 +73,7 @@ func checkRedirect(next *http.Request, via []*http.Request, allowedHosts []strin
 	if next.URL.User == nil && via[0].URL.Host == next.URL.Host {
 		next.URL.User = via[0].URL.User // keep the credentials, as a relative redirect does
 	}
+
 	switch {
 	case len(via) > maxRedirects:
 		return fmt.Errorf("more than %d redirects", maxRedirects)
@@ -130,6 +131,7 @@ func fetch(
 	if err != nil {
 		return nil, last, scrub(err)
 	}
+
 	hint := authenticate(request)
 	request.Header.Set("User-Agent", userAgent)
 	if last.etag != "" {
@@ -138,6 +140,7 @@ func fetch(
 	if last.modified != "" {
 		request.Header.Set("If-Modified-Since", last.modified)
 	}
+
 	client := &http.Client{Transport: transport, CheckRedirect: func(next *http.Request, via []*http.Request) error {
 		if err := checkRedirect(next, via, spec.AllowRedirectsTo); err != nil {
 			return redirectError{err}
@@ -148,6 +151,7 @@ func fetch(
 	if err != nil {
 		return nil, last, scrub(err)
 	}
+
 	defer func() { _ = response.Body.Close() }()
 	switch {
 	case response.StatusCode == http.StatusNotModified && last != (validators{}):
@@ -158,6 +162,7 @@ func fetch(
 		seconds, _ := strconv.Atoi(response.Header.Get("Retry-After")) // the HTTP-date form is ignored
 		return nil, last, &statusError{response.StatusCode, seconds}
 	}
+
 	content, err := readBody(response, spec)
 	if err != nil {
 		return nil, last, err
@@ -170,6 +175,7 @@ func readBody(response *http.Response, spec v1alpha1.HTTPResource) (*Content, er
 	if size := response.ContentLength; size > limit {
 		return nil, fmt.Errorf("%w: %d bytes, the limit is %d", ErrTooLarge, size, limit)
 	}
+
 	body, err := io.ReadAll(io.LimitReader(response.Body, limit+1))
 	if err != nil {
 		return nil, fmt.Errorf("reading the document: %w", scrub(err))
@@ -244,10 +250,12 @@ func scrub(err error) error {
 	if wrapped, ok := errors.AsType[*url.Error](err); ok {
 		return scrub(wrapped.Err)
 	}
+
 	text := malformed.ReplaceAllString(err.Error(), "$1")
 	if _, ok := errors.AsType[redirectError](err); !ok {
 		text = quoted.ReplaceAllString(text, redact.Placeholder)
 	}
+
 	text = textutil.WithoutLocalAddress(text)
 	return errors.New(textutil.Truncate(text, maxCauseBytes))
 }

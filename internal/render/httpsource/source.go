@@ -85,6 +85,7 @@ func (s *source) run(ctx context.Context) {
 		if status, ok := errors.AsType[*statusError](err); ok {
 			delay = max(delay, min(time.Duration(status.retryAfterSeconds)*time.Second, interval))
 		}
+
 		select {
 		case <-ctx.Done():
 			return
@@ -98,6 +99,7 @@ func (s *source) fetch(ctx context.Context) error {
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
+
 	result, changed, err := s.recordFetch(content, newValidators, err)
 	s.config.Metrics.fetches.WithLabelValues(result).Inc()
 	logger := klog.FromContext(ctx)
@@ -107,6 +109,7 @@ func (s *source) fetch(ctx context.Context) error {
 	case result == outcomeChanged:
 		logger.V(2).Info("Fetched new content", "digest", content.Digest, "bytes", len(content.Text))
 	}
+
 	if changed {
 		s.config.Changed()
 	}
@@ -122,12 +125,14 @@ func (s *source) recordFetch(content *Content, newValidators validators, err err
 	if err == nil {
 		err = s.checkLoss(s.spec, content, time.Now())
 	}
+
 	changed = !s.attempted || !sameError(s.lastErr, err)
 	s.attempted = true
 	s.lastErr = err
 	if err != nil {
 		return outcomeFailed, changed, err
 	}
+
 	s.validators = newValidators
 	s.fetched = true
 	changed = changed || s.restored
@@ -135,10 +140,12 @@ func (s *source) recordFetch(content *Content, newValidators validators, err err
 	if content != nil && !s.hasAccepted {
 		s.acceptedSize = int64(len(content.Text))
 	}
+
 	isNew := content != nil && (s.latest == nil || s.latest.Digest != content.Digest)
 	if !isNew {
 		return outcomeUnchanged, changed, nil
 	}
+
 	s.latest = content
 	return outcomeChanged, true, nil
 }
@@ -157,6 +164,7 @@ func (s *source) restore(stored *Content) {
 	defer s.mu.Unlock()
 	s.acceptedSize = int64(len(stored.Text))
 	s.hasAccepted = true
+
 	// Keep already fetched content only if the last fetch succeeded. While fetches fail, that content may be older
 	// than the stored content.
 	if s.fetched && s.lastErr == nil {
@@ -165,6 +173,7 @@ func (s *source) restore(stored *Content) {
 			return
 		}
 	}
+
 	s.latest = stored
 	s.restored = true
 	s.validators = validators{}
@@ -219,10 +228,12 @@ func (m *fetchState) checkLoss(spec v1alpha1.HTTPResource, content *Content, now
 		m.shrunk = shrunkDocument{}
 		return nil
 	}
+
 	size := int64(len(content.Text))
 	if text := withoutComments(content.Text); m.shrunk.since.IsZero() || m.shrunk.text != text {
 		m.shrunk = shrunkDocument{text: text, since: now}
 	}
+
 	until := m.shrunk.since.Add(spec.AcceptAfter.Duration)
 	if !now.Before(until) {
 		// This content becomes the new baseline.

@@ -71,18 +71,22 @@ func (s *Sources) Update(revisions ...map[string]v1alpha1.HTTPResource) error {
 			if findSource(wanted, name, spec) != nil {
 				continue
 			}
+
 			src := findSource(s.sources, name, spec)
 			if src == nil {
 				src = s.start(name, spec, predecessor(s.sources, name, spec.URL))
 			}
+
 			wanted = append(wanted, src)
 		}
 	}
+
 	for _, src := range s.sources {
 		if !slices.Contains(wanted, src) {
 			src.cancel()
 		}
 	}
+
 	slices.SortStableFunc(wanted, func(a, b *source) int { return strings.Compare(a.name, b.name) })
 	s.sources = wanted
 	return errors.Join(errs...)
@@ -124,6 +128,7 @@ func (s *Sources) start(name string, want v1alpha1.HTTPResource, old *source) *s
 		src.latest = state.latest
 		src.restored = state.restored
 	}
+
 	s.wg.Go(func() { src.run(ctx) })
 	return src
 }
@@ -189,12 +194,14 @@ func (s *Sources) Documents(resources map[string]v1alpha1.HTTPResource) ([]Docum
 	if err != nil {
 		return nil, err
 	}
+
 	var out []Document
 	for _, name := range slices.Sorted(maps.Keys(all)) {
 		src := findSource(s.sorted(), name, all[name])
 		if src == nil {
 			return nil, fmt.Errorf("httpResource %q: %w", name, ErrPending)
 		}
+
 		state := src.state()
 		document := Document{Name: src.name, Critical: src.spec.Critical, Restored: state.restored}
 		switch url := redactURL(src.spec.URL); {
@@ -205,6 +212,7 @@ func (s *Sources) Documents(resources map[string]v1alpha1.HTTPResource) ([]Docum
 		case document.Critical:
 			return nil, fmt.Errorf("critical httpResource %q (%s): never fetched: %w", src.name, url, state.lastErr)
 		}
+
 		out = append(out, document)
 	}
 	return out, nil

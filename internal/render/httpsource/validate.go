@@ -47,6 +47,7 @@ func complete(r v1alpha1.HTTPResource) (v1alpha1.HTTPResource, error) {
 	if err := validateURL(r.URL); err != nil {
 		return r, err
 	}
+
 	r.Retain = nil // Retain does not affect fetching
 	r.Interval = cmp.Or(r.Interval, &metav1.Duration{Duration: DefaultInterval})
 	r.Timeout = cmp.Or(r.Timeout, &metav1.Duration{Duration: DefaultTimeout})
@@ -60,6 +61,7 @@ func complete(r v1alpha1.HTTPResource) (v1alpha1.HTTPResource, error) {
 	case *r.MinBytes > 0 && r.AllowEmpty:
 		return r, fmt.Errorf("allowEmpty true contradicts minBytes %d; set only one of them", *r.MinBytes)
 	}
+
 	for _, host := range r.AllowRedirectsTo {
 		if u, err := url.Parse("http://" + host); err != nil || u.Hostname() != host {
 			return r, fmt.Errorf("allowRedirectsTo %q must be a host name or an IPv4 address, without scheme, port or path", host)

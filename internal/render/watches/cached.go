@@ -30,6 +30,7 @@ func (s *Set) Names(resource schema.GroupVersionResource) (names []cache.ObjectN
 				names = append(names, cache.NewObjectName(e.namespace, e.name))
 			}
 		}
+
 		w.mu.Unlock()
 	}
 	return names

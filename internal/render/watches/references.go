@@ -149,9 +149,11 @@ func newReferrer(o *unstructured.Unstructured, typed any) *referrer {
 	for _, name := range annotated {
 		i.annotated = append(i.annotated, cache.NewObjectName(i.header.Namespace, name))
 	}
+
 	for _, name := range tls {
 		i.tls = append(i.tls, cache.NewObjectName(i.header.Namespace, name))
 	}
+
 	i.header.Spec = networkingv1.IngressSpec{IngressClassName: i.header.Spec.IngressClassName}
 	return i
 }
@@ -211,6 +213,7 @@ func (r *referenceWatch) addTo(s render.Snapshot, accepted []*unstructured.Unstr
 		r.sources = sources
 		r.reconcile(now)
 	}
+
 	r.stopUnused(now)
 
 	// 2. Hold back the referrers that wait. This precedes step 3, so that no referrer appears before its Secret.
@@ -225,11 +228,13 @@ func (r *referenceWatch) addTo(s render.Snapshot, accepted []*unstructured.Unstr
 		if w.initial && w.isPending() {
 			return fmt.Errorf("%s: %w", name, ErrNotSynced)
 		}
+
 		w.initial = false
 		if o := w.get(name); o != nil {
 			kind.Objects = append(kind.Objects, o)
 		}
 	}
+
 	s[r.parent.name] = kind
 	return nil
 }
@@ -248,6 +253,7 @@ func (r *referenceWatch) reconcile(now time.Time) {
 			wanted.Insert(name)
 		}
 	}
+
 	r.updateExisting(wanted, present, now)
 	r.startMissing(wanted, now)
 	r.waiting = served // addTo then removes those that need not wait
@@ -296,6 +302,7 @@ func (r *referenceWatch) readSources() (classes []*networkingv1.IngressClass, pr
 			present.Insert(cache.MetaObjectToName(o))
 			continue
 		}
+
 		typed, err := render.ToTyped(o)
 		if err != nil {
 			continue // the render reports a malformed object
@@ -306,6 +313,7 @@ func (r *referenceWatch) readSources() (classes []*networkingv1.IngressClass, pr
 			referrers[o] = i
 		}
 	}
+
 	r.referrers = referrers
 	return classes, present
 }
@@ -314,6 +322,7 @@ func (r *referenceWatch) readSources() (classes []*networkingv1.IngressClass, pr
 func (r *referenceWatch) referrersToFollow(classes []*networkingv1.IngressClass, present sets.Set[cache.ObjectName]) (served []*referrer) {
 	namespaces, _ := r.parent.namespaces(true) // it fails only for cluster-scoped resources
 	foreign := r.resolveGateways()
+
 	// The routes of a missing Gateway are inputs too, so that their Secrets are there when it returns.
 	isOfFleet := func(parent model.Object) bool {
 		config := r.options.GatewayAPI
@@ -387,6 +396,7 @@ func wantedSecrets(served []*referrer, present sets.Set[cache.ObjectName]) sets.
 	for _, i := range served {
 		add(i.annotated)
 	}
+
 	for _, i := range served {
 		add(i.tls)
 	}
@@ -432,6 +442,7 @@ func (r *referenceWatch) stopUnused(now time.Time) {
 			unused = append(unused, name)
 		}
 	}
+
 	slices.SortFunc(unused, func(a, b cache.ObjectName) int {
 		return cmp.Or(r.secrets[b].unusedSince.Compare(r.secrets[a].unusedSince), compareNames(a, b))
 	})
@@ -469,19 +480,23 @@ func (r *referenceWatch) holdBack(s render.Snapshot) {
 	if len(r.waiting) == 0 {
 		return
 	}
+
 	earlier := map[types.UID]*unstructured.Unstructured{}
 	for _, o := range r.previous.ObjectsOfKinds(isReferrer) {
 		earlier[o.GetUID()] = o
 	}
+
 	replacements := map[*unstructured.Unstructured]*unstructured.Unstructured{}
 	for _, i := range r.waiting {
 		replacements[i.object] = earlier[i.header.UID]
 	}
+
 	for name, kind := range s {
 		objects := slices.Clone(kind.Objects)
 		for at, o := range objects {
 			objects[at] = cmp.Or(replacements[o], o)
 		}
+
 		s[name] = render.Kind{Objects: objects}
 	}
 }

@@ -87,22 +87,27 @@ func (s *Set) Update(revisions ...map[string]v1alpha1.WatchedResource) error {
 			errs = append(errs, err)
 			continue
 		}
+
 		for name, resource := range resources {
 			if findWatch(wanted, name, resource) != nil {
 				continue
 			}
+
 			w := findWatch(s.watches, name, resource)
 			if w == nil {
 				w = s.start(name, resource)
 			}
+
 			wanted = append(wanted, w)
 		}
 	}
+
 	for _, w := range s.watches {
 		if !slices.Contains(wanted, w) {
 			w.cancel()
 		}
 	}
+
 	slices.SortStableFunc(wanted, func(a, b *watch) int { return strings.Compare(a.name, b.name) })
 	s.watches = wanted
 	return errors.Join(errs...)
@@ -204,6 +209,7 @@ func (s *Set) Snapshot(
 			if err != nil {
 				return nil, inputUnavailable(w.name, w.resource, err)
 			}
+
 			out[w.name] = render.Kind{Objects: objects}
 			if render.Role(role) == render.RoleGateways && render.IsGatewayAPI(w.resource.APIVersion) {
 				namespaces, _ := w.namespaces(true) // it fails only for cluster-scoped resources
@@ -213,6 +219,7 @@ func (s *Set) Snapshot(
 				out[w.name+render.CRDSuffix] = render.Kind{Objects: []*unstructured.Unstructured{w.crd.identity}}
 			}
 		}
+
 		filter.Extend(render.Role(role), out, accepted)
 	}
 

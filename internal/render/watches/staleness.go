@@ -68,6 +68,7 @@ func (w *watch) recordResult(namespace string, err error) {
 			after.since = now
 		}
 	}
+
 	w.failures[namespace] = after
 	w.mu.Unlock()
 	if fmt.Sprint(before.current()) != fmt.Sprint(after.current()) {
@@ -95,6 +96,7 @@ func stableError(err error) error {
 func (w *watch) problem(now time.Time) string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	// A watch that has not started has nothing stale. Its error holds the template that needs it, or blocks the fleet.
 	if len(w.informers) == 0 {
 		return ""
@@ -111,6 +113,7 @@ func (w *watch) problem(now time.Time) string {
 			}
 		}
 	}
+
 	if oldest.err == nil {
 		return ""
 	}
@@ -154,8 +157,10 @@ func (s *Set) Collect(to chan<- prometheus.Metric) {
 		if w.problem(now) != "" {
 			value = 1
 		}
+
 		stale[w.name] = value
 	}
+
 	for name, value := range stale {
 		to <- prometheus.MustNewConstMetric(staleInputs, prometheus.GaugeValue, value, name)
 	}

@@ -101,17 +101,20 @@ func (w *watch) run(ctx context.Context) {
 		if err == nil {
 			namespaces, err = w.namespaces(served.Namespaced)
 		}
+
 		w.recordResult("", err)
 		return err == nil, nil
 	}); err != nil {
 		return // ctx was canceled
 	}
+
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	informers := make([]cache.SharedIndexInformer, 0, len(namespaces))
 	for _, namespace := range namespaces {
 		informers = append(informers, w.informer(namespace))
 	}
+
 	w.mu.Lock()
 	w.informers = informers
 	w.creatable = slices.Contains(served.Verbs, "create") && !w.readsPolicies()
@@ -130,10 +133,12 @@ func (w *watch) discover(ctx context.Context) (*metav1.APIResource, error) {
 	if _, err := schema.ParseGroupVersion(w.resource.APIVersion); err != nil {
 		return nil, err
 	}
+
 	list, err := w.config.Discovery.ServerResourcesForGroupVersionWithContext(ctx, w.resource.APIVersion)
 	if err != nil {
 		return nil, fmt.Errorf("API discovery: %w", err)
 	}
+
 	for i := range list.APIResources {
 		if list.APIResources[i].Name == w.resource.Resources {
 			return &list.APIResources[i], nil
@@ -160,6 +165,7 @@ func (w *watch) informer(namespace string) cache.SharedIndexInformer {
 	source := w.listWatch(namespace)
 	informer := cache.NewSharedIndexInformer(
 		cache.ToListWatcherWithWatchListSemantics(source, w.config.Client), &unstructured.Unstructured{}, 0, cache.Indexers{})
+
 	// These calls fail only on an informer that has already been started.
 	_, _ = informer.AddEventHandler(cache.ResourceEventHandlerFuncs{
 		AddFunc:    func(added any) { w.onChange(nil, added) },
@@ -169,6 +175,7 @@ func (w *watch) informer(namespace string) cache.SharedIndexInformer {
 			if tombstone, ok := deleted.(cache.DeletedFinalStateUnknown); ok {
 				deleted = tombstone.Obj
 			}
+
 			w.onChange(deleted, nil)
 		},
 	})
@@ -261,6 +268,7 @@ func (w *watch) listWatch(namespace string) *cache.ListWatch {
 		options.FieldSelector = w.resource.FieldSelector
 		return options
 	}
+
 	// listed is true from a successful list request until the next watch request.
 	var listed atomic.Bool
 	return &cache.ListWatch{
@@ -269,6 +277,7 @@ func (w *watch) listWatch(namespace string) *cache.ListWatch {
 			if err == nil {
 				err = list.EachListItem(w.defaultsRemover(ctx))
 			}
+
 			w.recordRequest(ctx, namespace, err)
 			listed.Store(err == nil)
 			return list, err
@@ -278,11 +287,13 @@ func (w *watch) listWatch(namespace string) *cache.ListWatch {
 			if w.crd != nil {
 				_ = w.crd.verify(ctx) // deleting an empty CRD only ends its watches; the next snapshot reports that
 			}
+
 			afterList := listed.Swap(false)
 			record := func(err error) {
 				if afterList && isExpired(err) { // even a fresh list is too old, so report an error that recordRequest does not ignore
 					err = errListVersionExpired
 				}
+
 				w.recordRequest(ctx, namespace, err)
 			}
 			if !fallsBackToList(options, err) { // otherwise, the result of that list is recorded
@@ -357,6 +368,7 @@ func (w *watch) objects(ctx context.Context, filter *render.ChangeFilter) ([]*un
 	if w.absent.Load() {
 		return nil, nil
 	}
+
 	notSynced := ErrNotSynced
 	if problem != nil {
 		notSynced = fmt.Errorf("%w: %w", ErrNotSynced, problem)
@@ -364,11 +376,13 @@ func (w *watch) objects(ctx context.Context, filter *render.ChangeFilter) ([]*un
 	if len(informers) == 0 || w.standby {
 		return nil, notSynced
 	}
+
 	for _, informer := range informers {
 		if !informer.HasSynced() {
 			return nil, notSynced
 		}
 	}
+
 	out := w.list(filter)
 	if mayLoseCRD && w.deleted.Swap(false) {
 		if err := w.checkStillServed(ctx); err != nil {
@@ -387,11 +401,13 @@ func (w *watch) list(filter *render.ChangeFilter) (objects []*unstructured.Unstr
 	if w.entries == nil {
 		w.readEntries()
 	}
+
 	included := make(map[render.Group]bool, len(w.wanted))
 	for group, wasWanted := range w.wanted {
 		included[group] = filter.Includes(group)
 		w.wanted[group] = wasWanted || included[group]
 	}
+
 	for _, e := range w.entries {
 		if included[e.group] {
 			e.unpack()
@@ -421,6 +437,7 @@ func (w *watch) readEntries() {
 			}
 		}
 	}
+
 	w.wanted = wanted
 
 	if w.crd != nil && w.crd.mayLackObjects(w.entries) {
@@ -487,6 +504,7 @@ func (w *watch) checkStillServed(ctx context.Context) error {
 	case err == nil && !slices.Contains(found.Verbs, "create"):
 		return errors.New("the resource's CRD is being deleted")
 	}
+
 	// Any other discovery error does not show that the CRD is being deleted, so keep using the cache.
 	return nil
 }

@@ -16,6 +16,7 @@ func (h *Hosts) AddAliases(members []*Member, problems model.Problems) {
 		if !m.Served || !m.RedirectsWWW {
 			continue
 		}
+
 		m.Aliases = map[string]string{}
 		own := model.IngressesOf(m.Namespace)
 		from := m.At(parse.AnnotationsField)

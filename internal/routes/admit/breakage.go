@@ -68,6 +68,7 @@ func startsHTTPSRedirect(before, after *parse.Declaration) bool {
 		if old == nil {
 			continue
 		}
+
 		turnsOn := c.Traffic.HTTPSOnly && !old.Traffic.HTTPSOnly
 		endsExemption := old.Traffic.AllowHTTP && !c.Traffic.AllowHTTP
 		if turnsOn || endsExemption {

@@ -46,6 +46,7 @@ func (l *Ledger) AdmitSecret(secret model.Object, bytes int, room Room) error {
 	if l.Routes <= routesBefore {
 		return nil
 	}
+
 	err := l.checkNewRoutes(secret, parse.SecretUse{}.Size(bytes).Routes, room)
 	if err != nil {
 		l.resize(secret, before)
@@ -59,6 +60,7 @@ func (l *Ledger) AdmitRevision(before, after *parse.Declaration, room Room) erro
 	if before != nil {
 		costBefore = before.Cost
 	}
+
 	sizeBefore := l.Size
 	l.replace(before, after)
 	total := l.Sub(sizeBefore)
@@ -109,6 +111,7 @@ func (l *Ledger) isRenewal(d *parse.Declaration) bool {
 	if l.challenges[d.Namespace] > maxChallenges {
 		return false
 	}
+
 	usedHosts := sets.New[string]()
 	for _, other := range l.declarations[d.Namespace] {
 		for c := range other.Drafts {
@@ -141,6 +144,7 @@ func (l *Ledger) isRenewal(d *parse.Declaration) bool {
 // than 100% full, or if this object alone has more routes than the namespace's limit.
 func (l *Ledger) AdmitServed(d *parse.Declaration, room Room) error {
 	l.replace(nil, d)
+
 	// The routes may have been admitted before strict mode was turned on, so measure them as in the default mode.
 	packed := l.Usage
 	packed.strict = false

@@ -16,6 +16,7 @@ func (h *Hosts) admitDrafts(m *Member, problems model.Problems) {
 		if hasInvalidHost || isEmpty {
 			continue
 		}
+
 		switch {
 		case h.MayUse(m.Namespace, rule.Site):
 			m.HasHost = true
@@ -25,9 +26,11 @@ func (h *Hosts) admitDrafts(m *Member, problems model.Problems) {
 			if rule.Site.IsTable() && h.BelongsToIngresses(rule.Claim()) {
 				problems.Add(h.Taken(rule.From, rule.Claim())) // the route still serves the Gateways' hosts below this wildcard
 			}
+
 			for at := range rule.Drafts {
 				h.admitDraft(m, &rule.Drafts[at], problems)
 			}
+
 			for at := range rule.Snippets {
 				h.admitDraft(m, &rule.Snippets[at], problems)
 			}

@@ -53,6 +53,7 @@ func (h *Hosts) gatewayHostnames() sets.Set[string] {
 	for listener := range h.gateways.Listeners {
 		names.Insert(listener.Host)
 	}
+
 	for _, site := range h.ordered {
 		isOwnedWildcard := strings.HasPrefix(site.Name.Host, "*.") && h.routesOwnerOf(site.Name.Host) != ""
 		if site.Name.IsTable() || isOwnedWildcard {
@@ -99,6 +100,7 @@ func (h *Hosts) newGatewayHost(name string, copies tableCopies, problems model.P
 				problems.Add(problem.AsDifference())
 			}
 		}
+
 		host.Tables[scheme] = tables
 	}
 	return host
@@ -130,6 +132,7 @@ func (c tableCopies) get(key copyKey) *model.TableCopy {
 			table.Routes = append(table.Routes, r)
 		}
 	}
+
 	c.copies[key] = table
 	return table
 }

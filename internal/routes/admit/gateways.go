@@ -64,6 +64,7 @@ func (h *Hosts) findAssignedHosts(rendered []*parse.Declaration) {
 		if d.Kind == model.KindIngress {
 			hosts = h.assignedIngresses
 		}
+
 		add := func(host string) {
 			if h.assignedOwner(host) == d.Namespace {
 				hosts.Insert(host)
@@ -73,6 +74,7 @@ func (h *Hosts) findAssignedHosts(rendered []*parse.Declaration) {
 		for _, rule := range d.Rules {
 			add(rule.Claim())
 		}
+
 		for _, host := range d.DetachedHosts {
 			add(host)
 		}

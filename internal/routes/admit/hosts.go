@@ -75,6 +75,7 @@ func AssignHosts(
 	for _, host := range slices.Sorted(maps.Keys(options.HostOwners)) {
 		h.addSite(host)
 	}
+
 	for _, m := range members {
 		if m.Declaration == m.Pending {
 			h.addPendingHosts(m)
@@ -82,12 +83,14 @@ func AssignHosts(
 			h.addServedHosts(m)
 		}
 	}
+
 	// Pending edits come last, so that they take no host that is being served.
 	for _, m := range members {
 		if m.Served && m.Pending != nil {
 			h.addPendingHosts(m)
 		}
 	}
+
 	// While its Gateway is missing, a host must not fall through to another namespace's wildcard.
 	for _, host := range detached {
 		h.addSite(host)
@@ -175,6 +178,7 @@ func (h *Hosts) addSite(host string) *model.Site {
 	if site := h.sites[host]; site != nil {
 		return site
 	}
+
 	site := &model.Site{Name: model.HostSite(host)}
 	h.sites[host] = site
 	h.ordered = append(h.ordered, site)

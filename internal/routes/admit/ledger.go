@@ -71,6 +71,7 @@ func (l *Ledger) count(d *parse.Declaration, sign int) {
 	if len(d.Cost.Challenges) > 0 {
 		l.challenges[d.Namespace] += sign * len(d.Cost.Challenges)
 	}
+
 	for _, secret := range d.Cost.Secrets {
 		use := fileUse{d.Namespace, secret}
 		users := l.uses[use]
@@ -80,6 +81,7 @@ func (l *Ledger) count(d *parse.Declaration, sign int) {
 			size = size.Add(secret.Size(l.secretBytes[secret.Object]))
 		}
 	}
+
 	l.charge(d.Namespace, sign, size)
 }
 
@@ -87,10 +89,12 @@ func (l *Ledger) count(d *parse.Declaration, sign int) {
 func (l *Ledger) resize(secret model.Object, bytes int) {
 	before := l.secretBytes[secret]
 	l.secretBytes[secret] = bytes
+
 	// Secrets are counted in steps of parse.FileBytes, so a change within one step affects no usage.
 	if anyUse := (parse.SecretUse{}); anyUse.Size(before) == anyUse.Size(bytes) {
 		return
 	}
+
 	for use, users := range l.uses {
 		if use.Object == secret && users > 0 {
 			l.charge(use.namespace, add, use.Size(bytes).Sub(use.Size(before)))

@@ -42,12 +42,14 @@ func Revisions(rendered, waiting, held []*parse.Declaration, inFleet func(*parse
 	for _, d := range slices.Concat(held, waiting) {
 		hasPending[d.Object] = true
 	}
+
 	edited := map[model.Object]*Member{}
 	for _, d := range rendered {
 		problems.Add(d.Problems...)
 		if d.Canary {
 			continue
 		}
+
 		served := &Member{Declaration: d, Served: true}
 		all = append(all, served)
 		if hasPending[d.Object] {
@@ -66,6 +68,7 @@ func Revisions(rendered, waiting, held []*parse.Declaration, inFleet func(*parse
 	for _, d := range held {
 		addPending(pendingRevision{Declaration: d, held: true})
 	}
+
 	for _, d := range waiting {
 		addPending(pendingRevision{Declaration: d})
 	}
@@ -88,6 +91,7 @@ func (m *Member) addEdit(edit pendingRevision, problems model.Problems) {
 	if edit.inFleet {
 		m.Pending = edit.Declaration
 	}
+
 	m.Held = edit.held
 	if edit.held {
 		m.Withdrawn = !edit.inFleet || removesPath(m.Declaration, edit.Declaration) || changesProtection(m.Declaration, edit.Declaration)
@@ -130,6 +134,7 @@ func changesProtection(before, after *parse.Declaration) bool {
 	if hadAlternatives && keepsOnlyOne {
 		return true
 	}
+
 	// Inherited.Kinds are the fleet's default protections that apply. An edit restores one if it stops overriding it.
 	// Closed means that the edit has an invalid or unsupported annotation, which may be meant as a protection.
 	restoresDefault := before.Inherited.Overridden.Has(after.Inherited.Kinds)
@@ -137,8 +142,10 @@ func changesProtection(before, after *parse.Declaration) bool {
 	if after.Closed || restoresDefault || changesSatisfy {
 		return true
 	}
+
 	changesAddressRules := isAddedOrChanged(before.Sources, after.Sources) || isAddedOrChanged(before.Limits, after.Limits)
 	changesAuthentication := isAddedOrChanged(before.Auth, after.Auth) || isAddedOrChanged(before.Client, after.Client)
+
 	// Refusals is a digest of the snippets, and is empty unless they deny some paths.
 	changesRefusals := after.Refusals != "" && after.Refusals != before.Refusals
 	return changesAddressRules || changesAuthentication || changesRefusals

@@ -79,6 +79,7 @@ func (h *Hosts) keepOwners(members []*Member, rendered []*parse.Declaration) (de
 			keep(d, rule)
 		}
 	}
+
 	for _, m := range members {
 		for _, rule := range m.pendingRules() {
 			if renderedHosts.Has(rule.Claim()) || h.reserved.Has(model.NamespaceSite{Namespace: m.Namespace, Site: rule.Site}) {
@@ -90,6 +91,7 @@ func (h *Hosts) keepOwners(members []*Member, rendered []*parse.Declaration) (de
 	for host, candidate := range otherKind {
 		h.kept[host] = cmp.Or(h.kept[host], candidate)
 	}
+
 	detached = h.keepDetachedHosts(members, renderedHosts)
 	for host, candidate := range guests {
 		h.kept[host] = cmp.Or(h.kept[host], candidate)
@@ -125,6 +127,7 @@ func (h *Hosts) keepDetachedHosts(members []*Member, renderedHosts sets.Set[stri
 			add(m.Pending)
 		}
 	}
+
 	if len(detached) == 0 {
 		return nil
 	}
@@ -137,6 +140,7 @@ func (h *Hosts) keepDetachedHosts(members []*Member, renderedHosts sets.Set[stri
 			kept = append(kept, host)
 		}
 	}
+
 	slices.Sort(kept)
 	return kept
 }
@@ -161,6 +165,7 @@ func (h *Hosts) Owners(members []*Member) map[string]model.Owner {
 		if !m.Served {
 			continue // it has only a pending revision
 		}
+
 		for _, rule := range m.Rules {
 			host := rule.Claim()
 			if host == "" || !h.mayOwn(m.Namespace, rule.Site) {

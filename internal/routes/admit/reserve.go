@@ -27,6 +27,7 @@ func reserveHosts(members []*Member) sets.Set[model.NamespaceSite] {
 	if !slices.ContainsFunc(members, func(m *Member) bool { return m.Pending != nil }) {
 		return nil
 	}
+
 	reserved := servedHosts(members) // these need no further room
 	urgent, others := pendingHosts(members, reserved)
 
@@ -40,6 +41,7 @@ func reserveHosts(members []*Member) sets.Set[model.NamespaceSite] {
 		if totalBytes > maxPendingHostBytes {
 			break
 		}
+
 		reserved.Insert(entry.NamespaceSite)
 	}
 	return reserved
@@ -65,6 +67,7 @@ func pendingHosts(members []*Member, served sets.Set[model.NamespaceSite]) (urge
 		if m.Pending == nil {
 			continue
 		}
+
 		own := func(site model.SiteName) model.NamespaceSite {
 			return model.NamespaceSite{Namespace: m.Namespace, Site: site}
 		}
@@ -72,6 +75,7 @@ func pendingHosts(members []*Member, served sets.Set[model.NamespaceSite]) (urge
 			if served.Has(own(rule.Site)) {
 				continue
 			}
+
 			wildcard := model.HostSite(model.WildcardOf(rule.Site.Host))
 			fallsThrough := rule.Site.IsTable() || served.HasAny(own(wildcard), own(model.AnySite))
 			if fallsThrough && m.Pending.Protects() {
@@ -112,9 +116,11 @@ func (q *hostQueue) addGroup(hosts []model.NamespaceSite) {
 		if q.queued.Has(key) || namespaceBytes > maxNamespacePendingHostBytes {
 			continue
 		}
+
 		q.queued.Insert(key)
 		q.bytesByNamespace[key.Namespace] = namespaceBytes
 		q.entries = append(q.entries, queuedHost{NamespaceSite: key, namespaceBytes: namespaceBytes})
 	}
+
 	slices.SortStableFunc(q.entries[groupStart:], func(a, b queuedHost) int { return a.namespaceBytes - b.namespaceBytes })
 }

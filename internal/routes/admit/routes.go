@@ -22,6 +22,7 @@ func (h *Hosts) PlaceRoutes(routes []*model.Route, problems model.Problems) {
 			site.Snippets = append(site.Snippets, r)
 			continue
 		}
+
 		first := placed[r.Key()]
 		if first != nil && r.SharesMatchWith(first) {
 			site.Routes = append(site.Routes, r)

@@ -32,6 +32,7 @@ func (h *Hosts) ReportWildcardExceptions(problems model.Problems) {
 		if i.Member == nil || !i.Served || h.assignedOwner(wildcard) != "" {
 			continue
 		}
+
 		for _, host := range slices.Backward(h.below[wildcard]) {
 			site := h.sites[host]
 			arrangedByOperator := h.options.HostOwners[host] != "" || h.options.IsShared(host)

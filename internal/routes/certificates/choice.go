@@ -39,10 +39,12 @@ func (d *chooser) currentOrKept(current choice, host string) choice {
 	if current.secret == nil {
 		return current
 	}
+
 	suitsHost := suits(current.pair, host)
 	if suitsHost && d.isValidNow(current.pair) {
 		return current
 	}
+
 	earlier := d.Served.earlierFile(host, current)
 	if earlier == nil {
 		return current

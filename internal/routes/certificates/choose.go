@@ -122,9 +122,11 @@ func choose(in Input, problems model.Problems) Result {
 		d.defaultCert = d.currentOrKept(defaultContent(secret), unknownHost)
 		d.reportLostDefault()
 	}
+
 	for _, m := range in.Members {
 		d.addOffers(m)
 	}
+
 	d.addListeners(gateways)
 	d.keepDefault()
 	d.replaceInvalid()
@@ -169,6 +171,7 @@ func (d *chooser) addSecondCertificates() map[string][]choice {
 				second = c
 			}
 		}
+
 		all[host] = []choice{first}
 		if second.exists() {
 			all[host] = append(all[host], second)

@@ -74,6 +74,7 @@ func (d *chooser) sniFilter(host string, c choice, chosen map[string][]choice) s
 	if len(d.Hosts.Below(host)) == 0 {
 		return host
 	}
+
 	urgent, foreign := d.excludedHosts(host, c, chosen)
 	d.interleaveOwners(urgent)
 	d.interleaveOwners(foreign)
@@ -147,9 +148,11 @@ func (s *fileSet) fileFor(c choice, ca *secrets.ClientCA) *Certificate {
 			return file
 		}
 	}
+
 	if files == nil {
 		s.order = append(s.order, c)
 	}
+
 	file := &Certificate{Secret: c.secret.Object, KeyPair: c.pair, ClientCA: ca}
 	s.byChoice[c] = append(files, file)
 	return file
@@ -162,6 +165,7 @@ func (d *chooser) collectFiles(chosen map[string][]choice, defaultCert choice) f
 		// Without a filter, HAProxy would serve the default certificate for every name that the certificate contains.
 		d.addToFile(&files, defaultCert, unknownHost, defaultFilter)
 	}
+
 	// Secure has most keys of chosen and is sorted, which makes the sort below cheap.
 	hosts := slices.Clone(d.result.Secure)
 	for host := range chosen {
@@ -169,6 +173,7 @@ func (d *chooser) collectFiles(chosen map[string][]choice, defaultCert choice) f
 			hosts = append(hosts, host)
 		}
 	}
+
 	slices.Sort(hosts)
 	for _, host := range hosts {
 		for _, c := range chosen[host] {
@@ -203,6 +208,7 @@ func nameFiles(files fileSet, defaultCert choice, hostCount int) ([]*Certificate
 		if hasSuffix {
 			name = c.fileStem() + fileSuffix(pair.PEM)
 		}
+
 		file := &certificateFile{
 			pair:      func() *secrets.KeyPair { return pair },
 			isDefault: c.isDefault,
@@ -211,6 +217,7 @@ func nameFiles(files fileSet, defaultCert choice, hostCount int) ([]*Certificate
 		if c == defaultCert {
 			served.defaultCert = file
 		}
+
 		for _, certificate := range files.byChoice[c] {
 			certificate.File = certificate.ClientCA.CertificateFile(name)
 			all = append(all, certificate)
@@ -241,6 +248,7 @@ func suffixedFiles(all []choice, defaultCert choice) map[choice]bool {
 		isDefault bool
 	}
 	suffixed := map[choice]bool{}
+
 	// taken has the plain names that are in use. They go to the default certificate, then to the kept ones, and then to the rest.
 	taken := map[stem]bool{{secret: defaultCert.secret, isDefault: true}: true}
 	for _, c := range all {
@@ -249,6 +257,7 @@ func suffixedFiles(all []choice, defaultCert choice) map[choice]bool {
 			taken[key] = taken[key] || !suffixed[c]
 		}
 	}
+
 	for _, c := range all {
 		if c.kept == nil && c != defaultCert && taken[stem{secret: c.secret, isDefault: c.isDefault}] {
 			suffixed[c] = true

@@ -14,12 +14,14 @@ func (d *chooser) keepDefault() {
 	if !d.defaultCert.exists() {
 		return
 	}
+
 	var onCurrentDefault []string
 	for _, site := range d.Hosts.Sites() {
 		host := site.Name.Host
 		if host == model.AnyHost || site.Name.IsTable() || d.usesListenerWildcard(host) {
 			continue
 		}
+
 		best := d.best[host]
 		hasOwn := best.exists() && !best.isDefault && d.isValidNow(best.pair)
 		if !hasOwn && !d.defaultCert.pair.Covers(host) {
@@ -54,11 +56,13 @@ func (d *chooser) reportLostDefault() {
 	if d.defaultCert.exists() {
 		return
 	}
+
 	d.result.DependsOnServed = true
 	served := d.Served.orEmpty().defaultCert
 	if !served.hasPair() {
 		return
 	}
+
 	fallback := d.Secrets.Current[d.Options.FallbackCertificate]
 	if fallback == nil || served.pair().SecretID != fallback.ID {
 		d.result.LostDefaultCertificate = d.Options.DefaultCertificate.String()
@@ -80,6 +84,7 @@ func (d *chooser) replaceInvalid() {
 		for _, other := range d.runnersUp[host] {
 			d.scheduleSwitch(first.pair, other.pair)
 		}
+
 		if first.isDefault {
 			continue
 		}

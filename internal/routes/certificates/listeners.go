@@ -61,6 +61,7 @@ func (d *chooser) addListener(hostname string, all []listenerSecret, claimed []s
 			chosen[name] = d.preferredFor(name, all)
 		}
 	}
+
 	for _, host := range claimed {
 		// Most hosts need no name of their own, so a new route changes no certificate.
 		own := d.preferredFor(host, all)
@@ -74,6 +75,7 @@ func (d *chooser) addListener(hostname string, all []listenerSecret, claimed []s
 		for _, c := range chosen[name] {
 			d.rank(name, c)
 		}
+
 		if len(chosen[name]) == 0 {
 			d.serveMismatch(name, all)
 		}
@@ -180,6 +182,7 @@ func (d *chooser) namesOf(secret *secrets.Secret, claimed []string) (names []str
 			names = append(names, wildcard)
 		}
 	}
+
 	if secret.Pair != nil {
 		return append(names, secret.Pair.Names()...)
 	}

@@ -19,6 +19,7 @@ func (d *chooser) addOffers(m *admit.Member) {
 	for _, name := range unlisted {
 		d.asksForTLS.Insert(name.Host)
 	}
+
 	for at, entry := range m.TLS {
 		secret := d.secretOf(entry)
 		names := d.ownedNames(entry)

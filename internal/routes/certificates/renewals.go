@@ -28,6 +28,7 @@ func (d *chooser) reportKept(c choice, host string) {
 		cause = "has a certificate that expired at " + current.NotAfter.UTC().Format(time.RFC3339)
 		r.renderAgainBy(c.pair.NotAfter.Add(time.Second))
 	}
+
 	if _, reported := r.KeptCertificates[c.secret.Object]; !reported {
 		r.KeptCertificates[c.secret.Object] = fmt.Sprintf("%s %s; its earlier certificate, which is valid until %s, is still served",
 			c.secret.Object, cause, c.pair.NotAfter.UTC().Format(time.RFC3339))
@@ -42,6 +43,7 @@ func (d *chooser) reportHeldRenewals(chosen map[string][]choice) {
 	if c := d.defaultCert; c.exists() && c.isOutdated(d.Secrets.Held) {
 		d.reportHeldRenewal(model.Origin{Object: c.secret.Object}, c.secret.Object, c.pair)
 	}
+
 	for _, site := range d.Hosts.Sites() {
 		// A host can keep a certificate although it does not ask for TLS. There is then no entry of spec.tls
 		// to report on, so report on the Secret, which reaches the operator.
@@ -50,11 +52,13 @@ func (d *chooser) reportHeldRenewals(chosen map[string][]choice) {
 			d.reportHeldRenewal(model.Origin{Object: c.secret.Object}, c.secret.Object, c.pair)
 		}
 	}
+
 	for _, m := range d.Members {
 		names := d.unlistedNames(m)
 		for _, entry := range m.TLS {
 			names = append(names, d.ownedNames(entry)...)
 		}
+
 		for _, name := range names {
 			for _, c := range chosen[name.Host] {
 				if !c.isOutdated(d.Secrets.Held) || !c.pair.Covers(name.Host) {

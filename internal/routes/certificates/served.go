@@ -40,6 +40,7 @@ type certificateFile struct {
 // certificate files for each TLS name.
 func Of(o *checkpoint.Output, pathsByName map[string][]string) Served {
 	served := &servedCertificates{byHost: map[string][]*certificateFile{}}
+
 	// The copies of a certificate for different client CAs count as one file.
 	nameOf := func(file string) string { return secrets.TrustSuffix.ReplaceAllString(path.Base(file), ".pem") }
 	byName := map[string]*certificateFile{}
@@ -47,6 +48,7 @@ func Of(o *checkpoint.Output, pathsByName map[string][]string) Served {
 		if a.Family != checkpoint.Certificate || !bytes.HasPrefix(a.Content, []byte(secrets.IDPrefix)) {
 			continue
 		}
+
 		name := nameOf(a.RuntimePath)
 		byName[name] = &certificateFile{
 			pair:      sync.OnceValue(func() *secrets.KeyPair { return secrets.ParseCertificateFile(a.Content) }),
@@ -57,6 +59,7 @@ func Of(o *checkpoint.Output, pathsByName map[string][]string) Served {
 			served.defaultCert = byName[name]
 		}
 	}
+
 	for name, paths := range pathsByName {
 		for _, each := range paths {
 			if file := byName[nameOf(each)]; file != nil {
@@ -86,6 +89,7 @@ func (s Served) earlierFile(host string, current choice) *certificateFile {
 			return f
 		}
 	}
+
 	// The default certificate is also served for hosts that no crt-list line names.
 	if f := served.defaultCert; f != nil && hasSameSource(f) && suits(f.pair(), host) {
 		return f

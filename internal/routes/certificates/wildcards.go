@@ -29,6 +29,7 @@ func (d *chooser) dropOverreachingWildcards(chosen map[string][]choice) {
 				d.reportOverreach(wildcard, c)
 			}
 		}
+
 		if len(kept) == len(choices) {
 			continue
 		}
@@ -38,6 +39,7 @@ func (d *chooser) dropOverreachingWildcards(chosen map[string][]choice) {
 				chosen[host] = choices
 			}
 		}
+
 		chosen[wildcard] = kept
 		if len(kept) == 0 {
 			delete(d.best, wildcard)

@@ -49,6 +49,7 @@ func applyFilters(c *parse.Draft, filters []v1.HTTPRouteFilter) error {
 		default:
 			err = fmt.Errorf("the filter %s is not supported", model.Quote(string(f.Type)))
 		}
+
 		if err != nil {
 			return err
 		}
@@ -100,6 +101,7 @@ func editHeaders(removed *[]string, added *[]model.Header, f *v1.HTTPHeaderFilte
 		*removed = append(*removed, strings.ToLower(name))
 		*added = slices.DeleteFunc(*added, func(h model.Header) bool { return strings.EqualFold(h.Name, name) })
 	}
+
 	*added = slices.Concat(*added, set, firstOfEachName(f.Add))
 }
 
@@ -124,6 +126,7 @@ func applyRedirect(c *parse.Draft, f *v1.HTTPRequestRedirectFilter) error {
 	if f.Port != nil && *f.Port != ports[scheme] {
 		port = fmt.Sprint(":", *f.Port)
 	}
+
 	afterScheme := "://"
 	if f.Hostname != nil {
 		afterScheme += string(*f.Hostname) + port
@@ -137,6 +140,7 @@ func applyRedirect(c *parse.Draft, f *v1.HTTPRequestRedirectFilter) error {
 	if f.Hostname == nil {
 		location.Parts = append(location.Parts, model.LocationPart{Variable: "host", Text: port})
 	}
+
 	location.Parts = append(location.Parts, model.LocationPart{Variable: "request_uri"})
 
 	c.Action.Location = location
@@ -167,6 +171,7 @@ func replacePath(c *parse.Draft, modifier *v1.HTTPPathModifier) error {
 	default:
 		return errors.New("this kind of path replacement is not supported for the match")
 	}
+
 	if len(given) > maxPathBytes {
 		return errors.New("the new path is too long")
 	}
@@ -176,6 +181,7 @@ func replacePath(c *parse.Draft, modifier *v1.HTTPPathModifier) error {
 	if path.KeepsRest {
 		path.Value = strings.TrimRight(path.Value, "/")
 	}
+
 	c.Traffic.NewPath = path
 	return nil
 }
@@ -248,6 +254,7 @@ func restoreLocked(t, before *model.Traffic, locked []string) (overruledBy strin
 		default:
 			continue
 		}
+
 		overruledBy = name
 	}
 	return overruledBy

@@ -64,12 +64,15 @@ func New(in Input) *Graph {
 	for _, grant := range in.Rendered.Grants {
 		g.addGrant(grant)
 	}
+
 	for _, n := range slices.Concat(in.Namespaces, in.HeldNamespaces) {
 		g.namespaces[n.Name] = append(g.namespaces[n.Name], n)
 	}
+
 	for _, source := range in.Rendered.Gateways {
 		g.foreign.Insert(source.Object())
 	}
+
 	// A Gateway counts before it is merged, or else its routes could enter the base regardless of their namespaces' limits.
 	for _, source := range slices.Concat(in.Rendered.Gateways, in.Waiting.Gateways, in.Held.Gateways) {
 		if source.IsSelected(in.Options) {
@@ -85,12 +88,14 @@ func New(in Input) *Graph {
 			g.gateways = append(g.gateways, g.newGateway(source))
 		}
 	}
+
 	slices.SortFunc(g.gateways, g.byPrecedence)
 	for _, gw := range g.gateways {
 		g.byName[gw.Object()] = gw
 		if edit := held[gw.Object()]; edit != nil {
 			gw.restrictTo(g.newGateway(edit), edit.IsSelected(in.Options))
 		}
+
 		g.merge(gw)
 		g.declareCertificates(gw)
 	}
@@ -242,6 +247,7 @@ func (g *Graph) attach(r *Route) *attachment {
 			a.parents = append(a.parents, g.attachTo(gw, r, ref, &a.placement))
 		}
 	}
+
 	a.sort()
 
 	for _, hostname := range r.hostnames {
@@ -258,6 +264,7 @@ func (g *Graph) attach(r *Route) *attachment {
 			a.forbidden = append(a.forbidden, service)
 		}
 	}
+
 	g.attachments[r] = a
 	return a
 }
@@ -274,6 +281,7 @@ func (g *Graph) isDetached(r *Route, hostname string) (isDetached bool) {
 		if isRefused {
 			return false
 		}
+
 		isDetached = isDetached || !isAttached
 	}
 	return isDetached
@@ -301,6 +309,7 @@ func (g *Graph) findListener(r *Route, ref v1.ParentReference, hostname string) 
 		if !l.isServed {
 			return false, false
 		}
+
 		isAttached = isAttached || g.serves(l, table)
 	}
 
@@ -327,6 +336,7 @@ func (g *Graph) attachTo(gw *gateway, r *Route, ref v1.ParentReference, place *p
 		if !l.isNamedBy(ref) {
 			continue
 		}
+
 		isNamed = true
 		tables := l.tablesOf(r)
 		place.charged = append(place.charged, tables...)
@@ -338,12 +348,14 @@ func (g *Graph) attachTo(gw *gateway, r *Route, ref v1.ParentReference, place *p
 		if len(tables) > 0 {
 			p.listeners = append(p.listeners, l)
 		}
+
 		for _, table := range tables {
 			if g.serves(l, table) {
 				p.tables = append(p.tables, placedTable{name: table, closed: l.closed})
 			}
 		}
 	}
+
 	place.tables = append(place.tables, p.tables...)
 
 	switch {

@@ -70,6 +70,7 @@ func (g *Graph) newGateway(source *Gateway) *gateway {
 		case l.Host == "":
 			l.refusal = newFault(v1.ListenerReasonUnsupportedValue, "the hostname is invalid; correct it")
 		}
+
 		l.readAllowedRoutes()
 		gw.listeners = append(gw.listeners, l)
 	}
@@ -110,6 +111,7 @@ func (l *listener) readAllowedRoutes() {
 	if len(allowed.Kinds) == 0 && l.Scheme != "" {
 		allowed.Kinds = []v1.RouteGroupKind{{Kind: model.KindHTTPRoute}, {Kind: model.KindGRPCRoute}}
 	}
+
 	l.kinds = []v1.RouteGroupKind{}
 	for _, k := range allowed.Kinds {
 		isRoute := ptr.Deref(k.Group, v1.GroupName) == v1.GroupName && (k.Kind == model.KindHTTPRoute || k.Kind == model.KindGRPCRoute)
@@ -230,6 +232,7 @@ func (g *Graph) declareCertificates(gw *gateway) {
 			}
 		}
 	}
+
 	d.Cost = parse.CostOf(&charged, g.in.Options)
 
 	// These fields only invite further objects, which are not served.

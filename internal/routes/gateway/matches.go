@@ -40,10 +40,12 @@ func httpMatch(given v1.HTTPRouteMatch) match {
 		m.requireExact((*string)(h.Type))
 		conditions.Headers = append(conditions.Headers, model.Header{Name: strings.ToLower(string(h.Name)), Value: h.Value})
 	}
+
 	for _, q := range given.QueryParams {
 		m.requireExact((*string)(q.Type))
 		conditions.Query = append(conditions.Query, model.Header{Name: escapeQuery(string(q.Name)), Value: escapeQuery(q.Value)})
 	}
+
 	m.setConditions(conditions)
 	return m
 }
@@ -69,6 +71,7 @@ func grpcMatch(given v1.GRPCRouteMatch) match {
 		m.requireExact((*string)(h.Type))
 		conditions.Headers = append(conditions.Headers, model.Header{Name: strings.ToLower(string(h.Name)), Value: h.Value})
 	}
+
 	m.setConditions(conditions)
 	return m
 }
@@ -92,6 +95,7 @@ func pathMatch(declared string, kind v1.PathMatchType) (m match) {
 	if m.err != nil {
 		m.path = uncertainPath(declared)
 	}
+
 	m.path.Declared = declared
 	return m
 }

@@ -122,11 +122,13 @@ func (r *Revision) decode(object map[string]any, spec any) error {
 	if err != nil {
 		return fmt.Errorf("decoding spec: %w", err)
 	}
+
 	for _, each := range unknown {
 		if field := "spec." + each.(kjson.FieldError).FieldPath(); !belowIgnoredField.MatchString(field) {
 			r.unknown = append(r.unknown, field)
 		}
 	}
+
 	if len(unknown) >= maxUnknownFields {
 		r.unknown = append(r.unknown, "spec")
 	}
@@ -150,11 +152,13 @@ func decodeRoute[M any](object map[string]any, convert func(M) match) (*Route, e
 			out.hostnames = append(out.hostnames, host)
 		}
 	}
+
 	for _, given := range orZeroValue(spec.Rules) {
 		converted := rule[match]{HTTPRouteRule: given.HTTPRouteRule}
 		for _, m := range orZeroValue(given.Matches) {
 			converted.Matches = append(converted.Matches, convert(m))
 		}
+
 		out.rules = append(out.rules, converted)
 	}
 	return out, nil

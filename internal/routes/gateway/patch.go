@@ -128,6 +128,7 @@ func (p patcher) route(s *Status, desired *ObjectStatus) tree {
 		if entry["controllerName"] != s.Config.ControllerName() || !s.Config.Selects(parent.Namespace, parent.Name) {
 			return false
 		}
+
 		isInFleet := s.Objects[parent] != nil || s.Waiting.Has(parent)
 		isNamed := slices.ContainsFunc(items(p.stored.Object["spec"], "parentRefs"), func(ref tree) bool {
 			return reflect.DeepEqual(ref, entry["parentRef"])
@@ -142,6 +143,7 @@ func (p patcher) route(s *Status, desired *ObjectStatus) tree {
 		p.mergeConditions(find(stored, entry, "controllerName", "parentRef"), entry)
 		entries = append(entries, entry)
 	}
+
 	merged := mergeList(stored, entries, isReplaced, "controllerName", "parentRef")
 	return p.changed(tree{"parents": merged[:min(len(merged), maxParents)]}, "parents")
 }
@@ -186,6 +188,7 @@ func mergeList(stored, desired []tree, isReplaced func(tree) bool, keys ...strin
 			merged = append(merged, item)
 		}
 	}
+
 	for _, item := range desired {
 		if find(stored, item, keys...) == nil {
 			merged = append(merged, item)

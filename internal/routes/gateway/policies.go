@@ -91,6 +91,7 @@ func DecodePolicy(object map[string]any) *Policy {
 
 	spec := &decoded.Spec
 	targets := slices.Concat(spec.TargetRefs, spec.TargetSelectors, []policyTarget{spec.TargetRef})
+
 	// Istio's policies can also select the pods of a Gateway.
 	if name := spec.Selector.MatchLabels[v1.GroupName+"/gateway-name"]; name != "" {
 		targets = append(targets, policyTarget{Kind: model.KindGateway, Name: name})

@@ -36,6 +36,7 @@ func (g *Graph) Declare(r *Route) *parse.Declaration {
 		d.Problems = append(d.Problems, model.NewProblem(d.At("spec.parentRefs"), model.ReasonNotAttached,
 			"the route's Gateway does not exist or is not served yet; create it, or correct the name and the namespace in spec.parentRefs"))
 	}
+
 	for _, p := range a.parents {
 		if cause := p.unserved(); cause.exists() {
 			d.Problems = append(d.Problems,
@@ -51,15 +52,18 @@ func (g *Graph) Declare(r *Route) *parse.Declaration {
 		anyListener := listener{Listener: model.Listener{Scheme: model.HTTP, Host: model.AnyHost}}
 		tables = anyListener.tablesOf(r)
 	}
+
 	for _, table := range tables {
 		worstCase.tables = append(worstCase.tables, placedTable{name: table})
 	}
+
 	worstCase.sort()
 
 	charged := d
 	if len(a.forbidden) > 0 || !slices.Equal(a.tables, worstCase.tables) {
 		charged = declare(r, worstCase, g.in.Options)
 	}
+
 	d.Cost = parse.CostOf(charged, g.in.Options)
 
 	if a.closedByPolicy != "" {
@@ -77,6 +81,7 @@ func (g *Graph) Fingerprint(r *Route) string {
 	for _, table := range a.charged {
 		parts = append(parts, table.String())
 	}
+
 	parts = slices.Concat(parts, []string{a.closedByPolicy}, a.detached)
 	for _, p := range a.parents {
 		parts = append(parts, p.gateway.Name, p.unserved().message)
@@ -84,6 +89,7 @@ func (g *Graph) Fingerprint(r *Route) string {
 			parts = append(parts, table.name.String(), table.closed)
 		}
 	}
+
 	for _, service := range a.forbidden {
 		parts = append(parts, service.String())
 	}
@@ -125,6 +131,7 @@ func declare(r *Route, place placement, options *parse.Options) *parse.Declarati
 		isAuxiliary = isAuxiliary && (len(rule.BackendRefs) == 0 || !slices.ContainsFunc(rule.Matches, isOutsideACME))
 		drafts += countDrafts(&rule)
 	}
+
 	rules := r.rules
 	if drafts*max(len(place.charged), len(place.tables)) > maxDrafts {
 		everything := match{path: uncertainPath("/")}
@@ -140,12 +147,14 @@ func declare(r *Route, place placement, options *parse.Options) *parse.Declarati
 		for index := range rules {
 			out.Drafts = append(out.Drafts, d.draftsOf(table.name, index, &rules[index])...)
 		}
+
 		if table.closed != "" {
 			d.report(model.NewProblem(d.out.At("spec.parentRefs"), model.ReasonListenerClosed, "requests get 403 because %s", table.closed))
 			for at := range out.Drafts {
 				closeDraft(&out.Drafts[at], 0)
 			}
 		}
+
 		d.out.Rules = append(d.out.Rules, out)
 	}
 	return d.out
@@ -211,11 +220,13 @@ func (d *declarer) draftsOf(table model.SiteName, index int, rule *rule[match]) 
 			if len(backends) > 1 {
 				c.Weight = new(weightOf(&backends[i]))
 			}
+
 			err := cmp.Or(m.err, ruleErr, d.applyRule(&c, rule, &backends[i]))
 			d.setBackend(&c, &backends[i])
 			if err != nil {
 				d.refuse(&c, err)
 			}
+
 			// An auth-url may lead only to a route that always forwards the unchanged request to one Service of its namespace.
 			c.Indirect = c.Indirect || c.IsClosed() || c.Weight != nil || c.Path.Conditions != nil || c.ServiceNamespace != ""
 			drafts = append(drafts, c)
@@ -241,6 +252,7 @@ func (d *declarer) applyRule(c *parse.Draft, rule *rule[match], backend *v1.HTTP
 		if c.Path.Kind == model.Expression {
 			return errors.New(cause)
 		}
+
 		d.report(model.NewProblem(c.From, model.ReasonFieldUnsupported, cause).AsDifference())
 	}
 

@@ -32,9 +32,11 @@ func (g *Graph) routeStatuses(outcome Outcome) (all []ObjectStatus) {
 			conditions := []metav1.Condition{r.unless(accepted, p.refusal), r.unless(resolvedRefs, g.unresolved(r, outcome))}
 			g.addParent(&status, p.ref, append(conditions, r.programming(&p, edit, closing[r.Object()])...))
 		}
+
 		if edit != nil {
 			g.addHeldParents(&status, edit)
 		}
+
 		all = append(all, status)
 	}
 
@@ -79,6 +81,7 @@ func (g *Graph) unresolved(r *Route, outcome Outcome) fault {
 	for i := range r.rules {
 		filters = append(filters, r.rules[i].Filters...)
 	}
+
 	if slices.ContainsFunc(filters, func(f v1.HTTPRouteFilter) bool { return f.Type == v1.HTTPRouteFilterExtensionRef }) {
 		return newFault(v1.RouteReasonInvalidKind, "no kind of ExtensionRef is supported; %s", model.FixReplaceProtection)
 	}
@@ -110,6 +113,7 @@ func (r *Route) programming(p *parent, edit *Route, problems []model.Problem) []
 			cause = newFault(model.ReasonListenerClosed, "requests to the listener %s get 403 because %s", l.spec.Name, l.closed)
 		}
 	}
+
 	dropped := sets.New[string]()
 	isInvalid := false
 	for _, problem := range problems {
@@ -117,6 +121,7 @@ func (r *Route) programming(p *parent, edit *Route, problems []model.Problem) []
 		dropped.Insert(listItem.FindString(problem.Field))
 		isInvalid = isInvalid || problem.Reason == model.ReasonFieldUnsupported || problem.Reason == model.ReasonPathUnsupported
 	}
+
 	dropped.Delete("")
 	if len(dropped) > 1 {
 		cause.message += "; these rules are affected: " + strings.Join(sets.List(dropped), ", ")

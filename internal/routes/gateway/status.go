@@ -127,6 +127,7 @@ func (g *Graph) gatewayStatuses(index *secrets.Index) (all []ObjectStatus) {
 				if attached[l] == nil {
 					attached[l] = sets.New[*Route]()
 				}
+
 				attached[l].Insert(r)
 			}
 		}
@@ -136,6 +137,7 @@ func (g *Graph) gatewayStatuses(index *secrets.Index) (all []ObjectStatus) {
 	for _, gw := range g.gateways {
 		all = append(all, g.gatewayStatus(gw, held[gw.Object()], attached, index))
 	}
+
 	for _, gw := range g.in.Held.Gateways {
 		if g.byName[gw.Object()] == nil && gw.IsSelected(g.in.Options) {
 			conditions := []metav1.Condition{gw.unless(accepted, heldFault), gw.unless(programmed, heldFault)}
@@ -160,6 +162,7 @@ func (g *Graph) gatewayStatus(gw *gateway, edit *Gateway, attached map[*listener
 			refused = append(refused, string(l.spec.Name))
 		}
 	}
+
 	isServed := slices.ContainsFunc(gw.listeners, func(l *listener) bool { return l.isServed })
 	if isServed {
 		status.Addresses = g.addresses()

@@ -150,12 +150,14 @@ func (all Problems) Add(problems ...Problem) {
 		if all[p.Object] == nil {
 			all[p.Object] = &objectProblems{byField: map[string][]Problem{}, messages: map[Reason][]string{}, unlisted: map[string]State{}}
 		}
+
 		own := all[p.Object]
 		if p.Host == "" && !slices.Contains(own.messages[p.Reason], p.Message) {
 			if len(own.messages[p.Reason]) == MaxProblems {
 				own.unlisted[p.Field] = max(own.unlisted[p.Field], p.Effect)
 				continue
 			}
+
 			own.messages[p.Reason] = append(own.messages[p.Reason], p.Message)
 		}
 

@@ -93,6 +93,7 @@ func redact(tenant, format string, args []any) string {
 		if redacted == nil {
 			redacted = slices.Clone(args)
 		}
+
 		redacted[at] = errors.New(text) // an error suits the verbs %s, %v and %w
 	}
 

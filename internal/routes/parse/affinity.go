@@ -108,10 +108,12 @@ func (s *affinity) cookieFor(path string) *model.Affinity {
 	if !s.enabled {
 		return nil
 	}
+
 	path = cmp.Or(s.Path, strings.TrimSuffix(path, "/"))
 	if !cookiePathPattern.MatchString(path) {
 		path = "/"
 	}
+
 	cookie := s.Affinity
 	cookie.Name = cmp.Or(s.Name, "INGRESSCOOKIE")
 	cookie.Path = path

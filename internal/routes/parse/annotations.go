@@ -67,6 +67,7 @@ func parseAnnotations(all map[string]string, i *networkingv1.Ingress) (a annotat
 	if len(all) == 0 {
 		return a
 	}
+
 	onService := i == nil
 	waived := sets.New(splitList(all[AnnotationWaiver])...)
 	for _, key := range slices.Sorted(maps.Keys(all)) {
@@ -75,6 +76,7 @@ func parseAnnotations(all map[string]string, i *networkingv1.Ingress) (a annotat
 		if isUnrelated || key == AnnotationWaiver || key == AnnotationPolicyWaiver {
 			continue
 		}
+
 		value := strings.TrimSpace(all[key])
 		undefined := group == nil && isUndefined(key)
 		switch {
@@ -150,6 +152,7 @@ func (a *annotations) problems(subject model.Origin, source model.Object) (out [
 		if slices.ContainsFunc(misspelled, hasMisspelledPrefix) {
 			fix = "correct their prefix to " + ingressNginx
 		}
+
 		add(model.ReasonAnnotationUnsupported, "requests get 403 because %s has annotations that look like a protection, although ingress-nginx ignores them: %s; %s",
 			source, formatKeys(misspelled), fix)
 	}
@@ -158,10 +161,12 @@ func (a *annotations) problems(subject model.Origin, source model.Object) (out [
 			"first replace any protection that they give, and then remove them, or list them in its annotation %s",
 			source, formatKeys(others), AnnotationWaiver)
 	}
+
 	for _, err := range a.invalid {
 		add(model.ReasonAnnotationInvalid, "requests get 403 because %v", err)
 		out[len(out)-1].Value = valueOf(err)
 	}
+
 	// An invalid body size closes nothing, because the limit is no protection: any client can avoid it by omitting Content-Length.
 	for _, err := range slices.Concat(a.cors.invalid, a.delivery.invalid, a.customErrors.notApplied, []error{a.bodySize.err}) {
 		if err != nil && !a.closes() {
@@ -180,10 +185,12 @@ func (a *annotations) problems(subject model.Origin, source model.Object) (out [
 	if len(a.waived) > 0 {
 		add(model.ReasonAnnotationNotApplied, "requests are served without the waived annotations of %s: %s; remove them if the application does not need them", source, formatKeys(a.waived))
 	}
+
 	for _, key := range a.noticeable {
 		add(model.ReasonAnnotationNotApplied, "annotation %s of %s has no effect: %s", key, source, annotationsByKey[key].description)
 		out[len(out)-1].Annotation = key
 	}
+
 	if names := slices.Concat(a.snippets.server.ignored, a.snippets.configuration.ignored); len(names) > 0 {
 		add(model.ReasonAnnotationIgnored, "these directives of the snippets have no effect, because the proxies cache nothing, send no version and size their buffers by spec.ingress.limits.maxHeaderBytes: %s",
 			textutil.List(sets.List(sets.New(names...)), maxListedDirectives))
@@ -210,6 +217,7 @@ func (a *annotations) complete(i *networkingv1.Ingress) {
 	if a.closes() && !a.hasOnlyTypos() || len(i.Annotations) == 0 {
 		return
 	}
+
 	a.traffic.MaxBodyBytes = a.bodySize.bytes
 	a.traffic.CloseConnection = a.delivery.closesConnection
 	a.traffic.CORS = a.cors.result()

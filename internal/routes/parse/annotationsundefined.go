@@ -84,6 +84,7 @@ func isWithinEdits(a, b string, n int) bool {
 		a = a[1:]
 		b = b[1:]
 	}
+
 	if a == "" || b == "" {
 		return len(a)+len(b) <= n
 	}

@@ -57,6 +57,7 @@ func (a *authentication) result(namespace string) *Auth {
 	if !a.basic.isRequested() && !a.external.isRequested() {
 		return nil
 	}
+
 	out := &Auth{Passwords: secretName(namespace, a.basic.secret), PasswordsByKey: a.basic.isMap, URL: a.external.url}
 	out.Policy = policy.Policy{Namespace: namespace, Any: a.satisfyAny}
 	out.AlwaysSetCookie = a.external.alwaysSetCookie

@@ -101,11 +101,13 @@ func parseIdentityHeaders(a *authentication, value string) error {
 	if len(names) > maxAuthHeaders {
 		return fmt.Errorf("it has more than %d entries", maxAuthHeaders)
 	}
+
 	for i, name := range names {
 		if !maySetAuthHeader(name) {
 			return fmt.Errorf("entry %d is not a header that may be set", i+1)
 		}
 	}
+
 	a.external.identityHeaders = names
 	return nil
 }
@@ -125,6 +127,7 @@ func parseAuthSnippet(a *authentication, value string) error {
 	if len(directives) > maxAuthHeaders {
 		return fmt.Errorf("it has more than %d directives", maxAuthHeaders)
 	}
+
 	a.external.aliases = map[string]string{}
 	for i, d := range directives {
 		words := d.words
@@ -156,9 +159,11 @@ func (e *externalAuth) setHeader(name, value string) error {
 	case !policy.Template(value).Valid():
 		return errAuthVariable
 	}
+
 	if e.requestHeaders == nil {
 		e.requestHeaders = map[string]policy.Template{}
 	}
+
 	e.requestHeaders[name] = policy.Template(value)
 	return nil
 }
@@ -172,6 +177,7 @@ func (e *externalAuth) signInTemplate() policy.Template {
 	if e.signIn == "" {
 		return ""
 	}
+
 	text, _ := policy.Template(e.signIn).Expand(func(name string) (string, bool) {
 		return "${" + cmp.Or(e.aliases[name], name) + "}", true
 	})
@@ -181,6 +187,7 @@ func (e *externalAuth) signInTemplate() policy.Template {
 		if strings.Contains("&"+query, "&"+parameter) {
 			return policy.Template(text)
 		}
+
 		separator = "&"
 	}
 	return policy.Template(text + separator + parameter + "$scheme://$http_host$escaped_request_uri")
@@ -190,6 +197,7 @@ func (e *externalAuth) result() (*policy.External, error) {
 	if e.url == nil {
 		return nil, AuthURLError(errors.New("it is missing; set it, because auth-signin alone protects nothing"))
 	}
+
 	p := &policy.External{
 		Host:            policy.Template(e.url.authority),
 		Path:            policy.Template(e.url.Path),
@@ -204,6 +212,7 @@ func (e *externalAuth) result() (*policy.External, error) {
 	if !p.SignIn.Valid() {
 		return nil, AuthURLError(fmt.Errorf("auth-signin is invalid: %w", errAuthVariable))
 	}
+
 	maps.Copy(p.RequestHeaders, e.requestHeaders)
 	if host, ok := p.RequestHeaders["Host"]; ok {
 		p.Host = host

@@ -41,10 +41,12 @@ func parseAuthURL(value string) (*AuthURL, error) {
 	if len(value) > maxAuthURLBytes {
 		return nil, fmt.Errorf("it exceeds %d bytes", maxAuthURLBytes)
 	}
+
 	parts := authURLPattern.FindStringSubmatch(value)
 	if parts == nil {
 		return nil, errors.New("expected an HTTP or HTTPS URL without credentials, whose host is a name, an address or $host")
 	}
+
 	u := &AuthURL{
 		Scheme:    parts[1],
 		authority: parts[2],
@@ -59,6 +61,7 @@ func parseAuthURL(value string) (*AuthURL, error) {
 	if parts[5] != "" {
 		u.Port, _ = strconv.Atoi(parts[5])
 	}
+
 	switch {
 	case u.Port < 1 || u.Port > 65535:
 		return nil, errors.New("the port is out of range")

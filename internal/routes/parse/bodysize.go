@@ -27,6 +27,7 @@ func parseBodySize(s *bodySize, value string) error {
 		s.err = withValue(value, errors.New("annotation "+ingressNginx+"proxy-body-size is invalid, so bodies are not limited; use a size such as 8m"))
 		return nil
 	}
+
 	value = strings.ToLower(value)
 	digits := strings.TrimRight(value, "bkmg")
 	number, err := strconv.ParseInt(digits, 10, 64)

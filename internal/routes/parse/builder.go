@@ -92,8 +92,10 @@ func ValidateHeaders(h *model.Headers) error {
 		if err := new(headerList).add(header.Name, header.Value); err != nil {
 			return fmt.Errorf("the edit of the header %s %w", model.Quote(header.Name), err)
 		}
+
 		bytes += len(header.Name) + len(": ") + len(header.Value)
 	}
+
 	if bytes > maxEditedHeaderBytes {
 		return fmt.Errorf("the header edits exceed %d bytes", maxEditedHeaderBytes)
 	}
@@ -107,6 +109,7 @@ func ValidateCORS(c *model.CORS) error {
 			return fmt.Errorf("the origin %s is invalid", model.Quote(origin))
 		}
 	}
+
 	for _, list := range []string{c.Methods, c.Headers, c.Exposed} {
 		if len(list) > maxCORSValueBytes || !corsListPattern.MatchString(list) {
 			return errors.New("a list of the CORS filter is too long, or has an unusual character")

@@ -77,10 +77,12 @@ func parseSelector(value func(name string) string) (*model.Selector, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	total, err := parseWeight("canary-weight-total", value)
 	if err != nil {
 		return nil, err
 	}
+
 	total = max(total, minWeightTotal)
 	s := &model.Selector{
 		Header:      strings.ReplaceAll(value("canary-by-header"), "_", "-"),
@@ -89,6 +91,7 @@ func parseSelector(value func(name string) string) (*model.Selector, error) {
 		Weight:      min(weight, total),
 		Total:       total,
 	}
+
 	// Anyone can forge the affinity cookie, so it must not lead to a canary Ingress with the weight 0.
 	s.Sticky = value("affinity-canary-behavior") != "legacy" && s.Weight > 0
 
@@ -97,6 +100,7 @@ func parseSelector(value func(name string) string) (*model.Selector, error) {
 			return nil, fmt.Errorf("%s is invalid; use up to 64 characters from A-Z a-z 0-9 _ . -", name)
 		}
 	}
+
 	if pattern := value("canary-by-header-pattern"); pattern != "" && s.Header != "" && s.HeaderValue == "" {
 		s.HeaderPattern = headerPattern(pattern)
 		if s.HeaderPattern == "" {
@@ -125,6 +129,7 @@ func headerPattern(value string) string {
 	if parsed == nil {
 		return ""
 	}
+
 	// The expression may match anywhere in the header, so drop a repetition such as .* at either end. It only adds work.
 	for at, sub := range parsed.Sub {
 		isFirstOrLast := at == 0 || at == len(parsed.Sub)-1
@@ -132,6 +137,7 @@ func headerPattern(value string) string {
 			parsed.Sub[at] = &syntax.Regexp{Op: syntax.OpEmptyMatch}
 		}
 	}
+
 	pattern, _ := searchPattern(parsed) // empty on error
 	return pattern
 }

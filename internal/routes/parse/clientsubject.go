@@ -70,6 +70,7 @@ func searchPattern(parsed *syntax.Regexp) (string, error) {
 func toPCRE(re *syntax.Regexp) (pattern string, choices int) {
 	const unsupported = maxSubjectChoices + 1
 	var parts []string
+
 	// sum and product combine the choices of the subexpressions. Both are capped, so that they cannot overflow.
 	sum := 0
 	product := 1
@@ -79,11 +80,13 @@ func toPCRE(re *syntax.Regexp) (pattern string, choices int) {
 		sum = min(sum+n, unsupported)
 		product = min(product*n, unsupported)
 	}
+
 	switch re.Op {
 	case syntax.OpLiteral:
 		for _, r := range re.Rune {
 			parts = append(parts, escapeForPCRE(r))
 		}
+
 		if re.Flags&syntax.FoldCase != 0 {
 			return "(?i:" + strings.Join(parts, "") + ")", 1
 		}

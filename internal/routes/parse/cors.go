@@ -68,6 +68,7 @@ func corsAnnotation(name string, parse func(*cors, string) (valid bool), descrip
 				value = s.skippedOrigin
 				fix += ", and write origins without a path or a final slash"
 			}
+
 			s.invalid = append(s.invalid, withValue(value, fmt.Errorf("invalid values are skipped in %s; %s", ingressNginx+name, fix)))
 		}
 		return nil
@@ -98,6 +99,7 @@ func (s *cors) parseOrigins(value string) bool {
 			s.skippedOrigin = cmp.Or(s.skippedOrigin, origin)
 		}
 	}
+
 	s.onlyListedOrigins = value != "" && !slices.Contains(s.origins, "*")
 	return s.skippedOrigin == ""
 }

@@ -103,6 +103,7 @@ func CostOf(d *Declaration, options *Options) Cost {
 	if len(challenges) == 0 {
 		return cost
 	}
+
 	var lastingSize Size
 	if len(lastingRules)+len(d.TLS)+len(cost.Secrets) > 0 {
 		lastingSize = sizeOf(d, lastingRules, cost.Secrets, options)

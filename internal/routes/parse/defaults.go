@@ -56,6 +56,7 @@ func kindOf(name string) Kinds {
 	case "auth-type", "auth-secret", "auth-secret-type", "auth-realm":
 		return BasicAuth
 	}
+
 	switch {
 	case strings.HasPrefix(name, "auth-tls-"):
 		return ClientCertificates
@@ -85,13 +86,16 @@ func (d *Defaults) complete(pages ErrorPages) error {
 			return fmt.Errorf("defaults.exemptPaths: %q: expected a path such as /healthz or login.example.org/", path)
 		}
 	}
+
 	if err := d.parseAnnotations(pages); err != nil {
 		return fmt.Errorf("defaults.annotations: %w", err)
 	}
+
 	for _, name := range d.Locked {
 		if _, ok := d.Annotations[name]; !ok && name != "requestHeaders" && name != "responseHeaders" {
 			return fmt.Errorf("defaults.locked: %q has no default; check its spelling, or add it to annotations", name)
 		}
+
 		d.locked |= kindOf(name)
 		if name == "satisfy" {
 			// Locking how the protections combine also locks those of them that have a default.
@@ -106,12 +110,14 @@ func (d *Defaults) parseAnnotations(pages ErrorPages) error {
 	if len(d.Annotations) == 0 {
 		return nil
 	}
+
 	all := map[string]string{}
 	for _, name := range slices.Sorted(maps.Keys(d.Annotations)) {
 		isAccessOrTraffic := kindOf(name) != 0 || name == "satisfy" || trafficDefault.MatchString(name)
 		if !isImplemented(ingressNginx+name) || !isAccessOrTraffic {
 			return fmt.Errorf("%q is unknown or cannot have a default; check its spelling, and use an annotation for access or traffic, without its prefix", name)
 		}
+
 		all[ingressNginx+name] = string(d.Annotations[name])
 		d.set |= kindOf(name)
 	}
@@ -153,6 +159,7 @@ func (d *Defaults) parseHeaders(field string, given map[string]string, out *mode
 			return fmt.Errorf("defaults.%s: %q %w", field, name, err)
 		}
 	}
+
 	parsed, err := edits.result(nil)
 	if err != nil {
 		return fmt.Errorf("defaults.%s has the limits of a header snippet: %w", field, err)
@@ -190,6 +197,7 @@ func (d *Defaults) ExemptionOf(r *model.Route) model.Exemption {
 	if d.set == 0 {
 		return ""
 	}
+
 	rewrites := r.Traffic.Rewrite != nil || r.Traffic.NewPath != nil && r.Action.Location == nil
 	isLiteral := r.Path.Kind != model.Expression && !rewrites
 	path := r.Path.Value
@@ -199,6 +207,7 @@ func (d *Defaults) ExemptionOf(r *model.Route) model.Exemption {
 	if isLiteral && urlpath.IsChallenge(strings.TrimSuffix(path, "/")) {
 		return model.ExemptChallenge
 	}
+
 	for _, entry := range d.ExemptPaths {
 		host, prefix, _ := strings.Cut(strings.TrimSuffix(entry, "/")+"/", "/")
 		coversHost := host == "" || host == r.Site.Host

@@ -46,6 +46,7 @@ func parseRedirect(url string, code int) (d destination, err error) {
 		}
 		return parseReplacement(url, code)
 	}
+
 	d.redirectTo, err = parseLocation(url)
 	if d.redirectTo != nil {
 		d.redirectTo.Code = code
@@ -59,6 +60,7 @@ func parseReplacement(value string, code int) (d destination, err error) {
 	origin := targetOrigin.FindString(value) // the scheme, host and port, or "" if value is only a path
 	rewritten := parsePathAndQuery(value[len(origin):])
 	url, dropsQuery := strings.CutSuffix(value, "?")
+
 	// A rewrite does not support variables such as $uri, but a plain redirect does.
 	isPlainURL := origin != "" && !refersToGroup(value)
 	if rewritten == nil && isPlainURL {
@@ -68,11 +70,13 @@ func parseReplacement(value string, code int) (d destination, err error) {
 		}
 		return parseRedirect(url, code)
 	}
+
 	looksLikeURL := strings.HasPrefix(value, "http") && strings.Contains(value, "://")
 	hasInvalidOrigin := (looksLikeURL && origin == "") || strings.TrimRight(origin, ".-") != origin
 	if rewritten == nil || len(value) > maxTargetBytes || hasInvalidOrigin {
 		return d, withValue(value, fmt.Errorf("expected a path or a URL of up to %d bytes without escapes; use only $1 to $9 in the path, and only $scheme and $host before it", maxTargetBytes))
 	}
+
 	// A URL redirects to its origin, followed by the rewritten path. Without an origin, there is no redirect.
 	d, err = parseRedirect(origin, code)
 	if err != nil {
@@ -81,6 +85,7 @@ func parseReplacement(value string, code int) (d destination, err error) {
 	if d.redirectTo != nil {
 		d.redirectTo.Rewritten = true
 	}
+
 	d.rewrite = rewritten
 	d.rewrite.DropQuery = dropsQuery
 	return d, nil
@@ -117,6 +122,7 @@ func (d destination) apply(c *Draft, forwardedPrefix string) {
 	if d.rewrite == nil {
 		return
 	}
+
 	e := c.Path.Expression
 	if e == nil {
 		c.Action.Location = d.redirectWithoutGroups()

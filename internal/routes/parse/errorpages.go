@@ -35,6 +35,7 @@ func (p ErrorPages) validate() error {
 	if len(p) > MaxErrorPages {
 		return fmt.Errorf("expected at most %d pages", MaxErrorPages)
 	}
+
 	for _, status := range slices.Sorted(maps.Keys(p)) {
 		if !errorStatus.MatchString(status) {
 			return fmt.Errorf("%q: expected a status code from 400 to 599", status)
@@ -121,6 +122,7 @@ func (s *settings) completeCustomErrors(pages ErrorPages, isOwn bool) {
 	if c.disabled {
 		return
 	}
+
 	present, missing := sliceutil.Partition(c.replaceable, pages.has)
 	s.traffic.ReplacedStatuses = strings.Join(present, ",")
 	if !isOwn {
@@ -134,6 +136,7 @@ func (s *settings) completeCustomErrors(pages ErrorPages, isOwn bool) {
 		if len(pages)+len(missing) > MaxErrorPages {
 			fix = fmt.Sprintf("list fewer statuses, because spec.ingress.traffic.errorPages holds at most %d pages", MaxErrorPages)
 		}
+
 		c.notApplied = append(c.notApplied,
 			fmt.Errorf("annotation %s has no effect on %s, for which the fleet has no page; %s", AnnotationCustomErrors, formatKeys(missing), fix))
 	}

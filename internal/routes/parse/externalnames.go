@@ -37,10 +37,12 @@ func (o *Options) parseExternalNames() error {
 		allowedEntries = unicastNetworks
 		deniedEntries = append(deniedEntries, privateNetworks...)
 	}
+
 	allowed, err := parseNetworks(allowedEntries)
 	if err != nil {
 		return fmt.Errorf("tenants.externalNames.allowedNetworks: %w", err)
 	}
+
 	denied, err := parseNetworks(deniedEntries)
 	if err != nil {
 		return fmt.Errorf("tenants.externalNames.deniedNetworks: %w", err)

@@ -237,6 +237,7 @@ func newUnparsable(source *networkingv1.Ingress) *Declaration {
 	if isCanary(source) {
 		bare.Spec.TLS = nil
 	}
+
 	i := newIngress(&bare, &Options{})
 	i.Canary = isCanary(source)
 	i.Closed = !i.Canary // a canary without a Selector gets no requests
@@ -247,6 +248,7 @@ func newUnparsable(source *networkingv1.Ingress) *Declaration {
 			i.ClosesHosts = true
 		}
 	}
+
 	i.Problems = append(i.Problems, model.NewProblem(i.At(AnnotationsField), model.ReasonAnnotationInvalid,
 		"no request reaches this Ingress because of an internal error in the parser; undo its last edit, and report the manifest as a bug"))
 	i.Cost = CostOf(i, &Options{})
@@ -270,6 +272,7 @@ func newIngress(source *networkingv1.Ingress, options *Options) *Declaration {
 	if isCanary(source) {
 		return newCanary(source)
 	}
+
 	d := &Declaration{Origin: model.Origin{Object: ObjectOf(source), Generation: source.Generation}}
 	d.setIngress(source)
 	p := parser{out: d, hasTLS: tlsMatcher(source)}
@@ -292,6 +295,7 @@ func newIngress(source *networkingv1.Ingress, options *Options) *Declaration {
 	for at := range source.Spec.Rules {
 		p.addRule(&source.Spec.Rules[at], d.At(fmt.Sprintf("spec.rules[%d]", at)))
 	}
+
 	if len(source.Spec.Rules) == 0 {
 		d.Rules = []Rule{{From: d.At("spec.defaultBackend"), Site: model.AnySite, Implicit: true}}
 		if source.Spec.DefaultBackend != nil {
@@ -335,6 +339,7 @@ func (p *parser) addRule(given *networkingv1.IngressRule, from model.Origin) {
 		if redirectsHost && c.Action.Location == nil {
 			c.Action.Location = p.rewrite.hostRedirect()
 		}
+
 		rule.Drafts = append(rule.Drafts, c)
 	} else if given.HTTP == nil && p.redirects.appRoot == nil && len(p.snippets.server.orderedRules()) == 0 {
 		rule.Drafts = append(rule.Drafts, Draft{
@@ -369,6 +374,7 @@ func (p *parser) listedPath(from model.Origin, site model.SiteName, given *netwo
 	if err != nil {
 		path = model.Prefix(urlpath.LiteralPrefix(given.Path))
 	}
+
 	path.Declared = given.Path
 
 	c := p.draft(from, site, path)
@@ -406,6 +412,7 @@ func (p *parser) draft(from model.Origin, site model.SiteName, path model.Path) 
 
 	c.Traffic.Affinity = p.affinity.cookieFor(path.Value)
 	wantsHTTPS := p.redirects.forceHTTPS || (p.redirects.redirectTLSHosts && p.hasTLS(site.Host))
+
 	// A host needs plain HTTP for ACME challenges to obtain its first certificate.
 	c.Traffic.HTTPSOnly = wantsHTTPS && !c.ServesChallenges()
 	c.Traffic.AllowHTTP = p.redirects.allowHTTP && !c.Traffic.HTTPSOnly

@@ -52,6 +52,7 @@ func (p *parser) parseWithDefaults(source *networkingv1.Ingress, isACMESolver bo
 	if p.auth.wantsDefault && d.Auth == nil && p.auth.external.url == nil {
 		p.invalid = append(p.invalid, errors.New("annotation "+ingressNginx+"enable-global-auth is true, but the fleet has no default authentication; set auth-url"))
 	}
+
 	p.out.Protections = p.protections(source)
 	p.out.Inherited = d.ForOperator()
 	if !isACMESolver {
@@ -81,6 +82,7 @@ func hasOnlyChallenges(i *networkingv1.Ingress) bool {
 			return false
 		}
 	}
+
 	for _, rule := range i.Spec.Rules {
 		for _, path := range pathsOf(&rule) {
 			if !urlpath.IsChallenge(path.Path) {
@@ -125,6 +127,7 @@ func (d *Defaults) copyTrafficDefaults(merged map[string]string, own ownAnnotati
 		if isOwn && given != string(value) {
 			overruled = append(overruled, name)
 		}
+
 		waived = slices.DeleteFunc(waived, func(other string) bool { return other == key })
 		merged[AnnotationWaiver] = strings.Join(waived, ",")
 		merged[key] = string(value)

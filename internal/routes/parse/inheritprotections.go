@@ -47,11 +47,13 @@ func (p *parser) inheritProtections(d *Defaults, own ownAnnotations) {
 		Satisfy:    strings.ToLower(own["satisfy"]),
 	}
 	in.Deviates = overridden != 0 || d.satisfyDeviates(in)
+
 	// Use the default client certificate policy if the object has none, or has tried to replace a locked one. An object
 	// with auth-tls annotations but no auth-tls-secret keeps its own policy, which has no CA, so its routes are closed.
 	if in.Kinds.Has(ClientCertificates) && (p.out.Client == nil || ownOrDisabled.Has(ClientCertificates)) {
 		p.out.Client = d.client
 	}
+
 	p.overruleAuthOptions(d, own, in.Kinds)
 	p.out.Inherited = in
 }
@@ -67,6 +69,7 @@ func (p *parser) ownOrDisabledKinds(d *Defaults, own ownAnnotations) Kinds {
 		if own[name] == "" {
 			continue
 		}
+
 		ownOrDisabled |= kindOf(name)
 		// Two source lists can both apply, but a route has only one method of each kind.
 		if d.Locks(kindOf(name) & anyAuth) {
@@ -74,6 +77,7 @@ func (p *parser) ownOrDisabledKinds(d *Defaults, own ownAnnotations) Kinds {
 				"ask the operator to unlock it, unless that default alone is enough protection"))
 		}
 	}
+
 	if p.auth.optsOut {
 		ownOrDisabled |= anyUserAuth
 	}
@@ -112,6 +116,7 @@ func (d *Defaults) limitsFor(own ownAnnotations) *model.RateLimits {
 	if !d.set.Has(RateLimits) {
 		return nil
 	}
+
 	fleet := d.Parsed.Route.Access.Limits
 	s := settings{limits: *fleet}
 	l := &s.limits
@@ -121,6 +126,7 @@ func (d *Defaults) limitsFor(own ownAnnotations) *model.RateLimits {
 			_ = annotationsByKey[ingressNginx+name].parse(&s, value) // an invalid value has closed the object
 		}
 	}
+
 	if l.Exempt == nil || d.Locks(RateLimits) {
 		l.Exempt = fleet.Exempt
 	}

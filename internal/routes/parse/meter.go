@@ -64,6 +64,7 @@ func sizeOf(d *Declaration, rules []Rule, secrets []SecretUse, options *Options)
 		for at := range rule.Drafts {
 			backends.Insert(chargedBackend(&rule.Drafts[at]))
 		}
+
 		if rule.Site.IsTable() {
 			m.addTable(rule)
 		}
@@ -80,6 +81,7 @@ func sizeOf(d *Declaration, rules []Rule, secrets []SecretUse, options *Options)
 			m.addRows(1, len(site.Host)+len(urlpath.ACME)+m.routeValueBytes) // the route that closes the ACME directory
 		}
 	}
+
 	m.addTLSOnlyHosts(d, sites)
 
 	// A packed checkpoint is spread over several objects. Charge for the one that grows most: the HAProxyCfg, the
@@ -111,6 +113,7 @@ func chargedBackend(c *Draft) networkingv1.IngressServiceBackend {
 func (m *meter) addAnnotations(d *Declaration) {
 	// These bound the fixed text in a route's row, the flags of one annotation, and the bits of a network.
 	const fixedBytes, flagBytes, networkBytes = 60, 24, 100
+
 	// A byte can be escaped twice on its way into a plan.
 	const escapedBytes = 7
 	idBytes := len(d.Namespace) + len(d.RowName())
@@ -126,6 +129,7 @@ func (m *meter) addAnnotations(d *Declaration) {
 				m.StoredBytes += flagBytes // digests in the keys
 				m.PlanBytes += words * networkBytes
 			}
+
 			m.routeValueBytes += flagBytes
 		}
 	}
@@ -141,6 +145,7 @@ func (m *meter) addDefaults(decl *Declaration, d *Defaults) {
 			break
 		}
 	}
+
 	hasCORS := slices.ContainsFunc(slices.Collect(maps.Keys(decl.Meta.Annotations)), func(key string) bool {
 		return strings.Contains(key, "cors")
 	})
@@ -148,6 +153,7 @@ func (m *meter) addDefaults(decl *Declaration, d *Defaults) {
 	if decl.Protects() || decl.Inherited.Satisfy != "" {
 		copied |= BasicAuth | ExternalAuth
 	}
+
 	for name, value := range d.Annotations {
 		joinsOwnCORS := hasCORS && strings.Contains(name, "cors")
 		if copied.Has(kindOf(name)) || joinsOwnCORS || strings.HasPrefix(name, "session-cookie-") {
@@ -156,6 +162,7 @@ func (m *meter) addDefaults(decl *Declaration, d *Defaults) {
 			m.addRows(len(splitList(string(value))), m.routeValueBytes)
 		}
 	}
+
 	for name := range d.Annotations {
 		if name != requestBuffering { // the template applies it without a flag
 			m.routeValueBytes += flagBytes
@@ -177,6 +184,7 @@ func (m *meter) addRule(d *Declaration, rule Rule) {
 	for at := range rule.Snippets {
 		m.addDraft(&rule.Snippets[at], d.Protects())
 	}
+
 	m.pathsAndBareHosts += max(1, paths+len(rule.Snippets))
 }
 
@@ -188,6 +196,7 @@ func (m *meter) addDraft(c *Draft, protected bool) {
 		pattern = e.Pattern
 		m.StoredBytes += pathBytes // its prefix is repeated in lower case
 	}
+
 	service := chargedBackend(c).Name
 	m.StoredBytes += 2*pathBytes + (len(pattern)+c.enclosingPatternBytes)/2
 	keyBytes := len(c.Site.String()) + c.enclosingPatternBytes + len(pattern) + strings.Count(pattern, `\`)
@@ -273,6 +282,7 @@ func (m *meter) addSplits(d *Declaration, rules []Rule) {
 			}
 		}
 	}
+
 	addSplitRoutes(snippetRoutes, longestCanaryBytes)
 	if s := d.Selector; s != nil {
 		addSplitRoutes(drafts, len(s.Header)+len(s.Cookie))

@@ -76,6 +76,7 @@ func (o *Options) validate() error {
 	if slices.Contains(o.AdditionalClasses, "") {
 		return errors.New("additionalClasses: expected names that are not empty")
 	}
+
 	for _, given := range o.Publish.Addresses {
 		if address := AddressOf(given); address.IP == "" && len(validation.IsDNS1123Subdomain(given)) > 0 {
 			return fmt.Errorf("publish.addresses: %q: expected an IP address or a host name", given)
@@ -88,6 +89,7 @@ func (o *Options) validate() error {
 			return fmt.Errorf(`limits.namespaces: %q: expected a namespace or "*", with routes and endpoints that are not negative`, namespace)
 		}
 	}
+
 	if size := o.Limits.AuthResponseBytes; size < 0 || size > policy.MaxResponseBytes {
 		return fmt.Errorf("limits.authResponseBytes: expected a number from 0 to %d", policy.MaxResponseBytes)
 	}
@@ -134,6 +136,7 @@ func (o *Options) parseHosts() error {
 		if other := o.HostOwners[host]; other != "" && other != namespace {
 			return fmt.Errorf("tenants.hostOwners: two spellings of %s name the namespaces %s and %s; remove one", host, other, namespace)
 		}
+
 		o.HostOwners[host] = namespace
 	}
 
@@ -142,6 +145,7 @@ func (o *Options) parseHosts() error {
 		if err != nil || host == "" {
 			return fmt.Errorf("tenants.sharedHosts: %q: expected a valid host", given)
 		}
+
 		o.sharedHosts = append(o.sharedHosts, host)
 	}
 	return nil

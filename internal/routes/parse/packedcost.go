@@ -64,6 +64,7 @@ func listBytes(d *Declaration, backends sets.Set[networkingv1.IngressServiceBack
 	for b := range backends {
 		bytes += lineBytes + len(b.Name) + len(b.Port.Name)
 	}
+
 	for _, entry := range d.TLS {
 		bytes += lineBytes + len(entry.Secret)
 		for _, name := range entry.Names {

@@ -103,10 +103,12 @@ func parseLocation(value string) (*model.Location, error) {
 	if value == "" {
 		return nil, nil
 	}
+
 	hasSpaceOrControl := strings.ContainsFunc(value, func(r rune) bool { return r <= ' ' })
 	if len(value) > maxLocationBytes || !absoluteLocationPattern.MatchString(value) || hasSpaceOrControl {
 		return nil, withOrigin(value, fmt.Errorf("expected an http or https URL of up to %d bytes, without white space", maxLocationBytes))
 	}
+
 	parts := strings.Split(value, "$")
 	location := &model.Location{Code: http.StatusFound, Start: escapeLocation(parts[0])}
 	remaining := model.LocationVariables
@@ -117,6 +119,7 @@ func parseLocation(value string) (*model.Location, error) {
 		if at < 0 {
 			return nil, withOrigin(value, fmt.Errorf("it has an unsupported or misplaced variable; use each of $%s at most once, in this order", strings.Join(model.LocationVariables, ", $")))
 		}
+
 		location.Parts = append(location.Parts, model.LocationPart{Variable: remaining[at], Text: escapeLocation(part[len(spelling):])})
 		remaining = remaining[at+1:]
 	}

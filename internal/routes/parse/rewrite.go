@@ -75,6 +75,7 @@ func (s *rewrite) apply(c *Draft) {
 		s.to.apply(c, s.forwardedPrefix)
 		return
 	}
+
 	// Only a rewrite fills in $1 to $9, so they are empty here.
 	c.Traffic.ForwardedPrefix = model.GroupReference.ReplaceAllString(s.forwardedPrefix, "")
 	if e != nil {

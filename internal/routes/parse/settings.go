@@ -78,6 +78,7 @@ func restricting(groups []annotationGroup) []annotationGroup {
 
 func (s *settings) protections(i *networkingv1.Ingress) Protections {
 	p := Protections{Auth: s.auth.result(i.Namespace), Client: s.client.result(i.Namespace), Refusals: s.snippets.refusals()}
+
 	// cert-manager sets an allow list that covers all addresses on the Ingresses for its ACME challenges.
 	// Such a list does not count as a protection.
 	allowsAll := len(s.sources.Allow) == 0 || sets.New(s.sources.Allow...).HasAll(model.AllNetworks...)

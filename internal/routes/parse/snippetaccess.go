@@ -22,6 +22,7 @@ func (l *accessList) addAccess(allows bool, clients string) error {
 	if l.ended {
 		return nil // nginx never reaches a directive after "allow all" or "deny all"
 	}
+
 	switch networks, err := parseNetworks([]string{clients}); {
 	case clients == "all":
 		l.ended = true
@@ -47,12 +48,14 @@ func (l *accessList) narrow(s *model.Sources) {
 		if len(s.Allow) == 0 {
 			s.Allow = model.AllNetworks
 		}
+
 		// Intersect the two allow lists. An empty Allow admits everyone, so an empty intersection must become a denial.
 		s.Allow = sortNetworks(slices.Concat(within(s.Allow, l.allow), within(l.allow, s.Allow)))
 		if len(s.Allow) == 0 {
 			s.Deny = slices.Clone(model.AllNetworks)
 		}
 	}
+
 	s.Deny = sortNetworks(s.Deny)
 }
 

@@ -18,6 +18,7 @@ func (b *block) addAlias(args []string) error {
 	if alias == nil {
 		return errors.New("is supported only with a response header, such as $upstream_http_x_user")
 	}
+
 	// Other directives would still take a name such as $http_x_user for the client's header.
 	if policy.Template("$" + strings.ToLower(alias[1])).Valid() {
 		return errors.New("redefines a variable of the request")
@@ -25,6 +26,7 @@ func (b *block) addAlias(args []string) error {
 	if b.aliases == nil {
 		b.aliases = map[string]string{}
 	}
+
 	b.aliases[alias[1]] = alias[2]
 	return nil
 }
@@ -40,6 +42,7 @@ func (p *parser) completeAuthHeaders() error {
 	if e.url == nil {
 		return errors.New("a snippet has auth_request_set, but the Ingress has no auth-url of its own; set that annotation")
 	}
+
 	maps.Copy(snippet.aliases, e.aliases)
 	e.aliases = snippet.aliases
 
@@ -51,16 +54,20 @@ func (p *parser) completeAuthHeaders() error {
 			remaining = append(remaining, h)
 			continue
 		}
+
 		e.identityHeaders = slices.DeleteFunc(e.identityHeaders, func(name string) bool { return strings.EqualFold(name, h.name) })
 		e.identityHeaders = append(e.identityHeaders, h.name)
 		if source != (policy.HeaderSource{Name: h.name}) {
 			e.identitySources[h.name] = source
 		}
 	}
+
 	if len(e.identityHeaders) > maxAuthHeaders {
 		return fmt.Errorf("the Ingress copies more than %d headers of the authentication server; remove some", maxAuthHeaders)
 	}
+
 	snippet.request = remaining
+
 	// The server's cookies are passed on without a directive.
 	snippet.addedOnSuccess = slices.DeleteFunc(snippet.addedOnSuccess, func(h editedHeader) bool {
 		return h.name == "set-cookie" && e.sourceOf(h.value) == policy.HeaderSource{Name: h.name}

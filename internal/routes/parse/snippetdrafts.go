@@ -38,12 +38,14 @@ func (p *parser) completeSnippets(source *networkingv1.Ingress, options *Options
 	if err := p.completeAuthHeaders(); err != nil {
 		p.invalid = append(p.invalid, err)
 	}
+
 	for _, b := range []*block{server, configuration} {
 		if b.restricts() {
 			b.narrow(&p.sources)
 			p.accessDigest = model.Digest(p.accessDigest, fmt.Sprint(b.accessList))
 		}
 	}
+
 	if server.restricts() {
 		p.out.HostSources = model.Digest(fmt.Sprint(server.allow, server.deny, server.deniesRest))
 	}
@@ -110,6 +112,7 @@ func (p *parser) addConfigurationSnippet(host *Rule) {
 			c.HasSnippets = len(rules) > 0 || p.snippets.redirect().isRedirect()
 			continue
 		}
+
 		c.HasSnippets = len(rules) > 0
 		c.Indirect = c.Indirect || slices.ContainsFunc(rules, snippetRule.makesPathIndirect)
 		for _, rule := range rules {

@@ -20,6 +20,7 @@ func (b *block) addLocation(args []string, directives []directive) error {
 	if err == nil {
 		err = inner.addAll(directives)
 	}
+
 	b.ignored = append(b.ignored, inner.ignored...)
 	b.unusable = append(b.unusable, inner.unusable...)
 	if err != nil {
@@ -30,6 +31,7 @@ func (b *block) addLocation(args []string, directives []directive) error {
 	if err != nil {
 		return err
 	}
+
 	for _, rule := range append(inner.rewrites, fallback) {
 		rule.Snippet = head.Snippet
 		rule.precedence = head.precedence
@@ -62,6 +64,7 @@ func parseLocationHead(args []string) (head snippetRule, err error) {
 			// HAProxy does not decode %0A, and no other rule refuses it for a literal path, so match it here.
 			path = strings.Replace(path, "$", "(?:%0A)?$", 1)
 		}
+
 		head.precedence = regexPrecedence
 		head.match, err = urlpath.ParseSearch(path, modifier == "~*")
 	case !literalLocation.MatchString(path), !slices.Contains([]string{"", "=", "^~"}, modifier):

@@ -82,6 +82,7 @@ func (b *block) parse(text string, kind blockKind) error {
 	if errors.Is(err, errNoSemicolon) {
 		return err
 	}
+
 	b.text = text
 	b.kind = kind
 	err = cmp.Or(b.addAll(directives), err)
@@ -92,6 +93,7 @@ func (b *block) parse(text string, kind blockKind) error {
 		*b = block{}
 		return fmt.Errorf("%w; move what snippets do not support to annotations or to the application", err)
 	}
+
 	slices.SortStableFunc(b.locations, func(x, y snippetRule) int { return cmp.Compare(y.precedence, x.precedence) })
 	return nil
 }
@@ -104,11 +106,13 @@ func (b *block) addAll(directives []directive) (first error) {
 		if err == nil {
 			continue
 		}
+
 		name := d.words[0]
 		first = cmp.Or(first, fmt.Errorf("directive %d%s %w", at+1, directiveLabel(name), err))
 		if !directiveName.MatchString(name) {
 			name = fmt.Sprint("directive ", at+1)
 		}
+
 		blamedNestedDirectives := len(b.unusable) > unusableBefore
 		if !blamedNestedDirectives {
 			b.unusable = append(b.unusable, name)
@@ -159,6 +163,7 @@ func (b *block) addReturn(args []string) (err error) {
 	if len(args) == 1 && absoluteLocationPattern.MatchString(args[0]) {
 		args = []string{"302", args[0]}
 	}
+
 	rule := snippetRule{match: cmp.Or(b.scope, everyPath)}
 	switch code, _ := strconv.Atoi(args[0]); {
 	case slices.Contains(redirectCodes, code) && len(args) == 2 && args[1] != "":
@@ -175,9 +180,11 @@ func (b *block) addReturn(args []string) (err error) {
 	default:
 		return fmt.Errorf("has an unsupported status; use 200 with a text, one of %v with a URL, or one of %v", redirectCodes, refusalCodes)
 	}
+
 	if err != nil {
 		return fmt.Errorf("has an unsupported URL: %w", err)
 	}
+
 	b.firstReturn = cmp.Or(b.firstReturn, &rule)
 	return nil
 }
@@ -187,6 +194,7 @@ func (b *block) addRewrite(source, replacement, flag string) error {
 	if err != nil {
 		return fmt.Errorf("is unusable: %w", err)
 	}
+
 	rule := snippetRule{match: match, Snippet: model.Snippet{Declared: source}}
 	forwards := flag == "break" && b.kind == configurationSnippet
 	switch {
@@ -199,6 +207,7 @@ func (b *block) addRewrite(source, replacement, flag string) error {
 	default:
 		return errors.New("would make nginx choose a location again, or serve a file; end it with redirect or permanent, or with break directly in a configuration-snippet")
 	}
+
 	if err != nil {
 		return fmt.Errorf("has an unsupported replacement: %w", err)
 	}
@@ -218,6 +227,7 @@ func (b *block) addRewrite(source, replacement, flag string) error {
 // and after them in a configuration-snippet.
 func (b *block) orderedRules() []snippetRule {
 	rules := b.rewrites
+
 	// In a configuration-snippet, a redirect such as "return 301 /new/$1" can refer to the capture groups of the
 	// Ingress's path. The route of that path therefore sends it, and it needs no rule.
 	sentByPathRoute := b.firstReturn != nil && b.kind == configurationSnippet && b.firstReturn.isRedirect()

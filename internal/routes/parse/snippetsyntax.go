@@ -67,6 +67,7 @@ func parseDirectives(text string) (directives []directive, err error) {
 	if len(text) > maxSnippetBytes {
 		return nil, fmt.Errorf("the snippet exceeds %d bytes", maxSnippetBytes)
 	}
+
 	// words has the unfinished directive. list is where it will be appended: the top level, or the open location's block.
 	var words []string
 	list := &directives
@@ -78,6 +79,7 @@ func parseDirectives(text string) (directives []directive, err error) {
 		if hasTooManyArguments(words) || (atEnd && words != nil) {
 			return nil, cmp.Or(err, fmt.Errorf("directive %d%s %w", len(*list)+1, directiveLabel(words[0]), errNoSemicolon))
 		}
+
 		switch {
 		case text == "" && !inLocation:
 			return directives, err

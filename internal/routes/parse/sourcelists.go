@@ -44,6 +44,7 @@ func parseNetworks[S ~string](entries []S) ([]netip.Prefix, error) {
 			// For example, ::ffff:192.0.2.0/120 becomes 192.0.2.0/24.
 			network = netip.PrefixFrom(network.Addr().Unmap(), network.Bits()-mappedNetwork.Bits())
 		}
+
 		out = append(out, network)
 	}
 	return sortNetworks(out), nil

@@ -83,6 +83,7 @@ func canonicalPath(p *networkingv1.HTTPIngressPath) (path string, exact bool, er
 	case networkingv1.PathTypePrefix:
 		regexpChars = `|^*{}\` // ordinary paths can contain parentheses
 	}
+
 	hasWildcard := regexpChars != "" && strings.Contains(path, ".+")
 	if hasWildcard || strings.ContainsAny(path, regexpChars) {
 		return "", false, errors.New("the path looks like a regular expression; set the annotation " + ingressNginx +
@@ -140,6 +141,7 @@ func servicePortsOf(i *networkingv1.Ingress) sets.Set[networkingv1.IngressServic
 	if b := i.Spec.DefaultBackend; b != nil && b.Service != nil {
 		ports.Insert(*b.Service)
 	}
+
 	for _, rule := range i.Spec.Rules {
 		for _, p := range pathsOf(&rule) {
 			if p.Backend.Service != nil {
@@ -162,6 +164,7 @@ func ServiceNames(i *networkingv1.Ingress) []string {
 	if b := i.Spec.DefaultBackend; b != nil && b.Service != nil {
 		names = append(names, b.Service.Name)
 	}
+
 	for at := range i.Spec.Rules {
 		for _, path := range pathsOf(&i.Spec.Rules[at]) {
 			if path.Backend.Service != nil {

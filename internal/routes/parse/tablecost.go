@@ -35,6 +35,7 @@ func (m *meter) addTable(rule Rule) {
 			m.PlanBytes += 2 * c.Path.Conditions.Bytes()
 		}
 	}
+
 	m.addRows(copiesOf(rule.Site)*len(conditional.Difference(unconditional)), model.MaxRowBytes)
 }
 

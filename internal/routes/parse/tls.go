@@ -75,6 +75,7 @@ func tlsNamesOf(spec *networkingv1.IngressSpec) (names [][]string, complete bool
 				hosts[i] = rule.Host
 			}
 		}
+
 		for _, host := range hosts {
 			if name := strings.ToLower(strings.TrimSuffix(host, ".")); offers.accept(tlsOffer{secret: entry.SecretName, name: name}) {
 				names[at] = append(names[at], name)

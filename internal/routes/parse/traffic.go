@@ -81,6 +81,7 @@ func parseUpstreamHash(t *model.Traffic, value string) error {
 	if value == "" {
 		return nil
 	}
+
 	t.HashBy = map[string]string{}
 	for _, found := range nginxVariable.FindAllString(value, -1) {
 		variable := strings.ToLower(strings.Trim(found, "${}"))
@@ -88,16 +89,20 @@ func parseUpstreamHash(t *model.Traffic, value string) error {
 			for _, part := range parts {
 				t.HashBy[part] = ""
 			}
+
 			continue
 		}
+
 		part, name, _ := strings.Cut(variable, "_")
 		if part == "http" {
 			name = strings.ReplaceAll(name, "_", "-")
 		}
+
 		isSecondOfKind := t.HashBy[part] != "" && t.HashBy[part] != name
 		if !slices.Contains([]string{"http", "cookie", "arg"}, part) || name == "" || isSecondOfKind {
 			return withValue(found, errors.New("expected $request_uri, $uri, $args, $host, $remote_addr, and at most one each of $http_NAME, $cookie_NAME and $arg_NAME"))
 		}
+
 		t.HashBy[part] = name
 	}
 	return nil

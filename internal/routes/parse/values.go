@@ -23,6 +23,7 @@ func withValue(value string, err error) error {
 	if strings.Contains(value, "://") {
 		return withOrigin(value, err)
 	}
+
 	word, _, hasQuery := strings.Cut(value, "?")
 	switch {
 	case !plainWord.MatchString(word), strings.Contains(value, "@"):

@@ -23,6 +23,7 @@ func (t Template) Expand(lookup func(name string) (string, bool)) (text string, 
 		if !ok {
 			return ""
 		}
+
 		value, known := lookup(strings.Trim(variable, "${}"))
 		size += len(value)
 		ok = known && size <= MaxExpandedBytes
@@ -79,6 +80,7 @@ func (r *Request) Variable(name string) (value string, known bool) {
 	case "req_id", "request_id":
 		return r.Header.Get("X-Request-Id"), true
 	}
+
 	dashed := strings.ReplaceAll(name, "_", "-")
 	if header, ok := strings.CutPrefix(dashed, "http-"); ok {
 		return r.Header.Get(header), true

@@ -25,10 +25,12 @@ func (p *protector) closeExceptChallenge(s *site, r *model.Route) []*model.Route
 	if exact.Key() == r.Key() {
 		return nil
 	}
+
 	closeRoute(r)
 	if exact.Path.Value == "" || exact.IsClosed() {
 		return nil // r names no challenge, or was closed before this call
 	}
+
 	r.Action.Status = http.StatusForbidden
 	if p.siteFor(s.Name).byKey[exact.Key()] != nil {
 		return nil
@@ -43,7 +45,9 @@ func (p *protector) reserveChallenges(s *site) {
 	if !s.Shared {
 		return
 	}
+
 	directory := model.Prefix(urlpath.ACME + "/")
+
 	// These are the lengths of the longest prefixes that cover the directory. Conditions can let a request pass the owner's.
 	var ofGuests, ofOwner int
 	for _, r := range s.Routes {
@@ -58,11 +62,13 @@ func (p *protector) reserveChallenges(s *site) {
 			ofOwner = max(ofOwner, len(r.Path.Value))
 		}
 	}
+
 	if ofGuests == 0 || ofGuests < ofOwner {
 		return
 	}
 
 	directory.Unscanned = true // expressions never get these requests
+
 	// The route belongs to no object. Otherwise, each challenge of the owner would count as a weakening of that object.
 	action := model.Action{Kind: model.Close}
 	s.Routes = append(s.Routes, &model.Route{Site: s.Name, Path: directory, Action: action, Rank: model.NoRank, Sequence: p.nextSequence()})

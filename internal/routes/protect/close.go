@@ -49,6 +49,7 @@ func (c closer) closeBypasses() {
 		if c.revision.ClosesHosts && !rule.Implicit {
 			c.closeHost(rule)
 		}
+
 		c.protectSnippets(rule)
 		for at := range rule.Drafts {
 			draft := &rule.Drafts[at]
@@ -82,6 +83,7 @@ func (c closer) closeHost(rule parse.Rule) {
 	}
 
 	c.addShadow(s, "/", anyLength)
+
 	// Only the owner can have a default backend, which this route hides.
 	if s.Owner == model.IngressesOf(c.revision.Namespace) {
 		c.closePath(s, rule.From, model.Prefix("/"))
@@ -101,6 +103,7 @@ func (c closer) protectDraft(rule parse.Rule, draft *parse.Draft) {
 		if c.protectsAllPaths && !rule.Implicit {
 			c.recordProtectedPrefix(s, draft, "/")
 		}
+
 		mayHaveDefaultBackend := s.Owner == model.IngressesOf(c.revision.Namespace) || s.Name == model.AnySite
 		if c.isPending && mayHaveDefaultBackend {
 			c.closePath(s, draft.From, draft.Path)
@@ -141,6 +144,7 @@ func (c closer) protectPath(s *site, draft *parse.Draft) {
 	if path.Kind != model.Exact {
 		c.recordProtectedPrefix(s, draft, path.Value)
 	}
+
 	for _, prefix := range urlpath.Respellings(path.Value) {
 		other := model.Prefix(prefix)
 		other.Unscanned = true
@@ -202,6 +206,7 @@ func (c closer) closePath(s *site, from model.Origin, path model.Path) (added *m
 		*newer = *closed
 		return nil, true
 	}
+
 	s.add(closed)
 	return closed, true
 }

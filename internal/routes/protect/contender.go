@@ -79,6 +79,7 @@ func (p *protector) shadowContenders(s *site, namespace string) (out []contender
 		if each.prefix == "/" {
 			continue
 		}
+
 		from := p.members[each.rank].Origin
 		r := &model.Route{
 			From:   from,
@@ -122,6 +123,7 @@ func (r *contender) mustPrecede(other *contender) bool {
 	if !other.mayDeny {
 		return r.mayDeny
 	}
+
 	// Both are protected. A catch-all such as /app/(.*) yields to a path below it that selects its own clients.
 	if other.selectsClients && r.expression.IsCatchAll {
 		return false

@@ -82,6 +82,7 @@ func (p *protector) guard(s *site, r *model.Route) {
 	if !mayBypass && !isExempt {
 		return
 	}
+
 	g := &model.Guard{Optional: level != guardRequired}
 	r.Access.Guard = g
 	if r.Traffic.Rewrite != nil {
@@ -175,6 +176,7 @@ func (p *protector) narrow(s *site) {
 		if !r.Path.Widened {
 			continue
 		}
+
 		path := r.Path.Start()
 		// A protected path below this one, such as /app/admin, does not count: widening /app does not affect it.
 		takesRequestsFrom := func(start string) bool {

@@ -40,12 +40,14 @@ func (p *protector) closeHidden(s *site) {
 	for _, r := range s.Routes {
 		namespaces.Insert(r.From.Namespace)
 	}
+
 	var hideable []hideablePath
 	for _, broader := range p.hosts.Broader(s.Name) {
 		for _, namespace := range sets.List(namespaces) {
 			hideable = append(hideable, p.siteFor(broader.Name).hideable[namespace]...)
 		}
 	}
+
 	if len(hideable) == 0 {
 		return
 	}
@@ -77,6 +79,7 @@ func (p *protector) routeHiding(path hideablePath, routes []*model.Route) *model
 	if path.closed.Path.Kind == model.Expression {
 		key = path.closed.Path.Value + "*" // longer than a prefix with the same text
 	}
+
 	for at, r := range routes {
 		if !strings.HasPrefix(key, r.Path.TableKey()) || excludeEachOther(r.Path.Conditions, path.closed.Path.Conditions) {
 			continue
@@ -85,6 +88,7 @@ func (p *protector) routeHiding(path hideablePath, routes []*model.Route) *model
 		if isShorter := r.Path.TableKey() != key; isShorter && isOpenWayThere(r) {
 			return r
 		}
+
 		hasMoreBackends := at+1 < len(routes) && r.SharesMatchWith(routes[at+1])
 		if r.Path.Conditions == nil && !hasMoreBackends {
 			return nil

@@ -46,6 +46,7 @@ func (p *protector) orderForFirstMatch(s *site) {
 	for _, c := range all {
 		s.Routes = append(s.Routes, c.route)
 	}
+
 	s.Routes = append(s.Routes, last...)
 }
 
@@ -62,6 +63,7 @@ func (p *protector) orderShared(all []contender) {
 			oldestRank[keyOf(c)] = c.route.Rank
 		}
 	}
+
 	slices.SortStableFunc(all, func(a, b contender) int {
 		return cmp.Or(trueFirst(a.exact, b.exact), len(b.prefix)-len(a.prefix), oldestRank[keyOf(a)]-oldestRank[keyOf(b)])
 	})
@@ -105,6 +107,7 @@ func moveProtectedForward(all []contender) {
 func moveLastForward(routes []contender) {
 	last := len(routes) - 1
 	moved := routes[last]
+
 	// The paths below the moved one move with it, and so do the expressions that must stay before it.
 	movesAlong := func(r *contender) bool { return strings.HasPrefix(r.prefix, moved.prefix) || r.mustPrecede(&moved) }
 	for at := range last {

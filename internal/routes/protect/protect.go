@@ -87,6 +87,7 @@ func Apply(members []*admit.Member, hosts *admit.Hosts, isServiceClosed func(mod
 	for _, m := range members {
 		p.closeBypassesOf(m)
 	}
+
 	p.protectSplits()
 
 	// 2. Restrict the other routes, now that all protections are known.
@@ -95,6 +96,7 @@ func Apply(members []*admit.Member, hosts *admit.Hosts, isServiceClosed func(mod
 		if s == nil {
 			s = &site{Site: each} // step 1 has recorded nothing, but a Service may be protected in another site
 		}
+
 		p.restrict(s)
 	}
 }

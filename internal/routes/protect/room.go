@@ -73,16 +73,19 @@ func (c closer) reserveRow(s *site, path model.Path, bytes int) bool {
 	if !c.isPending {
 		return true
 	}
+
 	a := account{namespace: c.revision.Namespace, emptySite: s.wasEmpty}
 	room := c.pendingBudget.room[a]
 	if c.pendingBudget.isDryRun {
 		room = maxPendingBytes
 	}
+
 	bytes += rowSize(s, c.revision.Object, path)
 	if c.pendingBudget.spent[a]+bytes > room {
 		c.recordOverflow(s, path)
 		return false
 	}
+
 	c.pendingBudget.spent[a] += bytes
 	return true
 }
@@ -108,6 +111,7 @@ func (c closer) recordOverflow(s *site, path model.Path) {
 	if earlier, ok := s.overflows[c.revision.Namespace]; ok {
 		start = urlpath.CommonPrefix([]string{start, earlier})
 	}
+
 	s.overflows[c.revision.Namespace] = start
 
 	if broader := c.hosts.Broader(s.Name); len(broader) > 0 {

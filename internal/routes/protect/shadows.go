@@ -43,6 +43,7 @@ func (c closer) addShadow(s *site, prefix string, maxLength int) {
 	if !c.isPending {
 		s.shadows.servedCount[namespace]++
 	}
+
 	existing := s.shadows.byNamespace[namespace]
 	if c.isPending || s.shadows.servedCount[namespace] < maxShadows {
 		if c.reserveRow(s, model.Prefix(prefix), len(prefix)) {

@@ -25,6 +25,7 @@ func (p *protector) orderSnippets(s *site) {
 	if len(all) == 0 {
 		return
 	}
+
 	s.Snippets = nil
 	forHost, byPath := groupSnippets(all)
 	guardRefusals(s, all)
@@ -33,6 +34,7 @@ func (p *protector) orderSnippets(s *site) {
 	if s.HasExpressions() {
 		o.placeAllForHost()
 	}
+
 	for _, r := range s.Routes {
 		// An exact path and a longer prefix win over a location with a prefix.
 		if r.Path.Kind == model.Exact {
@@ -40,8 +42,10 @@ func (p *protector) orderSnippets(s *site) {
 		} else {
 			o.placeForHost(len(urlpath.Decode(strings.TrimSuffix(r.Path.Value, "/"))))
 		}
+
 		o.placePath(r, byPath[r.From])
 	}
+
 	o.placeAllForHost()
 	s.Routes = o.ordered
 }
@@ -87,6 +91,7 @@ func (o *snippetOrder) placeForHost(minPrefixBytes int) {
 			o.closesLaterPaths = !fits
 		}
 	}
+
 	o.unplacedForHost = remaining
 }
 
@@ -95,10 +100,12 @@ func (o *snippetOrder) placePath(r *model.Route, snippets []*model.Route) {
 	if o.closesLaterPaths {
 		o.ordered = append(o.ordered, o.closeExceptChallenge(o.site, r)...)
 	}
+
 	for _, directive := range snippets {
 		if r.IsClosed() {
 			break
 		}
+
 		directive.Path.Expression = directive.Path.Expression.Within(rows.ExpressionOf(r.Path))
 		o.guard(o.site, directive)
 		directive.Access.Guard = cmp.Or(r.Access.Guard, directive.Access.Guard)
@@ -106,6 +113,7 @@ func (o *snippetOrder) placePath(r *model.Route, snippets []*model.Route) {
 			closeRoute(r)
 		}
 	}
+
 	o.ordered = append(o.ordered, r)
 }
 
@@ -115,6 +123,7 @@ func (o *snippetOrder) place(r *model.Route) (fits bool) {
 	if o.placed[r.Key()] {
 		return true
 	}
+
 	total := o.stepsByNamespace[r.From.Namespace] + max(r.Path.Expression.Steps, minSnippetSteps)
 	if total > maxSnippetSteps || len(r.Path.Expression.Pattern) > rows.MaxScannedPathBytes {
 		o.problems.Report(r.From, model.ReasonPathUnsupported,
@@ -122,6 +131,7 @@ func (o *snippetOrder) place(r *model.Route) (fits bool) {
 			o.site.Name)
 		return false
 	}
+
 	o.stepsByNamespace[r.From.Namespace] = total
 	o.placed[r.Key()] = true
 	o.ordered = append(o.ordered, r)

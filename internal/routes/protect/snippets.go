@@ -31,6 +31,7 @@ func (c closer) protectSnippets(rule parse.Rule) {
 	if len(rule.Snippets) == 0 && c.revision.HostSources == "" {
 		return
 	}
+
 	s := c.siteFor(rule.Site)
 	if s.standsInFor(rule.Site) {
 		if c.protectsAllPaths {
@@ -56,6 +57,7 @@ func (c closer) protectDirectives(s *site, rule parse.Rule) {
 		for _, prefix := range draft.Targets {
 			c.recordProtectedTarget(s, draft, prefix)
 		}
+
 		refusesForHost := draft.IsClosed() && draft.Path.Snippet.WholeHost
 		if refusesForHost && !isEnforced {
 			c.addPendingRefusal(s, draft)
@@ -113,11 +115,13 @@ func guardRefusals(s *site, snippets []*model.Route) {
 	if len(refusals) == 0 {
 		return
 	}
+
 	hasPatterns := slices.ContainsFunc(refusals, func(r *model.Route) bool { return !r.Path.Snippet.Literal })
 	for _, r := range s.Routes {
 		if r.IsClosed() {
 			continue
 		}
+
 		g := cmp.Or(r.Access.Guard, &model.Guard{})
 		g.Optional = false
 		g.LiteralSeparators = g.LiteralSeparators || hasPatterns
@@ -125,6 +129,7 @@ func guardRefusals(s *site, snippets []*model.Route) {
 		if r.Path.Kind == model.Exact {
 			g.LiteralSegments = strings.Count(r.Path.Value, "/")
 		}
+
 		r.Access.Guard = g
 	}
 }

@@ -43,6 +43,7 @@ func (p *protector) protectSplitServices() mainServices {
 	for service := range p.protectedServices {
 		mains.add(service, service)
 	}
+
 	fleet := model.Fleet{Sites: p.hosts.Sites()}
 	for r := range fleet.Routes {
 		for _, split := range r.Action.Splits {
@@ -82,6 +83,7 @@ func (p *protector) isUnguardableSplit(host *model.Site, r *model.Route, splitSe
 		if !isSibling || other.Service() == r.Service() {
 			return false
 		}
+
 		splitBypassesOther := reachesProtected && p.canBypassGuard(s, r, other)
 		otherBypassesSplit := other.Service() == splitService && p.canBypassGuard(s, other, r)
 		return splitBypassesOther || otherBypassesSplit

@@ -49,6 +49,7 @@ func (p *protector) divideByContentType(s *site) {
 		conditions.GRPC = true
 		grpc.Path.Conditions = &conditions
 	}
+
 	s.Routes = slices.DeleteFunc(s.Routes, losers.Has)
 }
 
@@ -68,6 +69,7 @@ func (p *protector) orderExpressions(s *site) {
 			unscanned = append(unscanned, r)
 			continue
 		}
+
 		all = append(all, p.newContender(r))
 
 		// A redirect or a solver in the Gateway's namespace must not change the order of a tenant's routes.
@@ -91,6 +93,7 @@ func (p *protector) orderExpressions(s *site) {
 		c.route.Path.IgnoresCase = c.mayDeny && c.expression == nil
 		s.Routes = append(s.Routes, c.route)
 	}
+
 	s.Routes = append(s.Routes, unscanned...)
 
 	for _, r := range model.Scanned(s.Routes) {

@@ -33,6 +33,7 @@ func (s *site) indexUnmatchable() *unmatchable {
 				s.unmatchable.routed.Insert(scopedPath{r.From.Namespace, "/"}) // it may match any path
 				continue
 			}
+
 			s.unmatchable.routed.Insert(scopedPath{r.From.Namespace, r.Path.TableKey()})
 			if r.Path.Conditions == nil {
 				s.unmatchable.routed.Insert(scopedPath{allNamespaces, r.Path.TableKey()})
@@ -83,11 +84,13 @@ func (p *protector) closeCompetitors(s *site) {
 	if s.unmatchable == nil {
 		return
 	}
+
 	for _, r := range s.Routes {
 		key := r.Path.TableKey()
 		if r.Path.Kind == model.Expression {
 			key = r.Path.Value
 		}
+
 		for prefix := key; prefix != "" && !r.IsClosed(); prefix = prefix[:len(prefix)-1] {
 			draft := s.unmatchable.drafts[scopedPath{r.From.Namespace, prefix}]
 			competes := draft != nil && (prefix == key || draft.Path.Uncertain)
@@ -119,6 +122,7 @@ func (p *protector) closeDetours(s *site) {
 			closeRoute(r)
 			continue
 		}
+
 		for _, path := range detours {
 			path.Conditions = r.Path.Conditions
 			action := model.Action{Kind: model.Close, Status: http.StatusForbidden}
@@ -165,6 +169,7 @@ func (p *protector) detoursOf(r *model.Route) (detours []model.Path, canBeClosed
 		if path.Value == r.Path.Value || len(detours) == model.MaxDetours {
 			return nil, false
 		}
+
 		detours = append(detours, path)
 	}
 	return detours, true
@@ -212,6 +217,7 @@ func (p *protector) fitRows(s *site) {
 	for _, key := range keys {
 		s.Routes = append(s.Routes, slices.Concat(table[key]...)...)
 	}
+
 	slices.SortFunc(s.Routes, model.ByPrecedence)
 }
 
@@ -235,6 +241,7 @@ func excessOf(row []rows.Candidate, loads map[*model.Route]load) map[string][]*m
 			bytes, conditions := c.Load()
 			loads[r] = load{bytes, conditions}
 		}
+
 		// Removing a plain route would not shorten the row, because a closed one takes its place.
 		if r.Path.Conditions != nil || len(c) > 1 {
 			removable = append(removable, r)
@@ -251,6 +258,7 @@ func excessOf(row []rows.Candidate, loads map[*model.Route]load) map[string][]*m
 		byNamespace[r.From.Namespace] = byNamespace[r.From.Namespace].plus(loads[r])
 		share[r] = byNamespace[r.From.Namespace].fraction()
 	}
+
 	slices.SortStableFunc(removable, func(a, b *model.Route) int { return cmp.Compare(share[a], share[b]) })
 
 	excess := map[string][]*model.Route{}

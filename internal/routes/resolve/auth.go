@@ -28,6 +28,7 @@ func (r *resolver) authentication(m *admit.Member) (_ *authentication, err error
 	if m.Auth.Err != nil {
 		return nil, m.Auth.Err
 	}
+
 	a := &authentication{Authentication: m.Auth.Authentication}
 	if basic := a.Policy.Basic; basic != nil {
 		a.Policy.Basic = new(*basic)
@@ -44,6 +45,7 @@ func (r *resolver) authentication(m *admit.Member) (_ *authentication, err error
 		if err != nil {
 			return nil, parse.AuthURLError(err)
 		}
+
 		a.backends = finder.backends
 	}
 
@@ -75,6 +77,7 @@ func (r *resolver) passwordFile(m *admit.Member) (string, error) {
 	if err != nil {
 		return "", err
 	}
+
 	key := passwordKey{secret, m.Auth.PasswordsByKey}
 	file, err := r.passwordCache.get(key, func() (secrets.Passwords, error) { return secret.Passwords(key.byKey) })
 	if err != nil {

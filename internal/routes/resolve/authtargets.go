@@ -45,6 +45,7 @@ func MissingAuthURLs(in Input, m *admit.Member) (entries []string) {
 	if m.Auth == nil || m.Auth.URL == nil {
 		return nil
 	}
+
 	r := &resolver{Input: in, problems: model.Problems{}, declared: map[string]map[model.SiteName]*declaredPaths{}}
 	f := &targetFinder{resolver: r, member: m, url: m.Auth.URL}
 	if f.url.Host != "" {
@@ -53,6 +54,7 @@ func MissingAuthURLs(in Input, m *admit.Member) (entries []string) {
 		}
 		return nil
 	}
+
 	for _, rule := range m.Rules {
 		if _, err := f.byRoute(rule.Site); err != nil && !m.Auth.SetsHost {
 			entries = append(entries, f.entriesForRoute(rule.Site)...)
@@ -68,6 +70,7 @@ func (f *targetFinder) entriesForRoute(site model.SiteName) []string {
 		if other.Namespace == f.member.Namespace || !other.Names(site) {
 			continue
 		}
+
 		matched := f.declaredPathsOn(other.Namespace, site).match(f.url)
 		if matched.isCatchAll() || !matched.isDirect() {
 			continue
@@ -154,6 +157,7 @@ func (f *targetFinder) byName(u *parse.AuthURL) (policy.Target, error) {
 	if f.Options.AllowsAuthURL(u) {
 		return policy.Target{Address: u.Address(), TLS: u.Scheme == "https"}, nil
 	}
+
 	site := f.Hosts.SiteOf(u.Scheme, u.Host)
 	if f.declaredPathsOf(f.member.Namespace)[site] != nil {
 		return f.byRoute(site)
@@ -175,12 +179,14 @@ func (f *targetFinder) trustedRoute(site model.SiteName) *parse.AuthURL {
 	if f.member.Auth.SetsHost || f.namesOtherPort() {
 		return nil
 	}
+
 	for _, u := range f.Options.TrustedForms(f.url) {
 		name, _ := u.Service("", f.Options)
 		service := f.Services.Get(name)
 		if service == nil || !f.Hosts.MayUse(name.Namespace, site) {
 			continue
 		}
+
 		matched := f.declaredPathsOn(name.Namespace, site).match(f.url)
 		if matched.isCatchAll() || !matched.served || !matched.isDirect() {
 			continue
@@ -200,6 +206,7 @@ func (f *targetFinder) byService(from model.Origin, to *networkingv1.IngressServ
 	if !parse.HasValidNames(to) {
 		return policy.Target{}, errAuthURLForbidden
 	}
+
 	name := from.Sibling("Service", to.Name)
 	switch service := f.Services.Get(name); {
 	case service == nil:
@@ -216,6 +223,7 @@ func (f *targetFinder) byService(from model.Origin, to *networkingv1.IngressServ
 		return policy.Target{}, model.Errorf("%s has unsupported annotations; "+
 			"first replace any protection that they give, and then remove them", name)
 	}
+
 	backend := route.Action.Backend
 	f.backends = append(f.backends, backend)
 	return policy.Target{Backend: backend.Name, TLS: slices.Contains(backend.ServerOptions, "ssl")}, nil
@@ -232,6 +240,7 @@ func (f *targetFinder) byRoute(site model.SiteName) (policy.Target, error) {
 			return f.byName(u)
 		}
 	}
+
 	// The prefix "/" is certain to lead to the authentication server only if that server has the host to itself. If the
 	// protected object has a rule for the same host, "/" may be the application.
 	ownsHost := !site.IsTable() && !f.Options.IsShared(site.Host) && f.Hosts.OwnerOf(site.Host) == model.IngressesOf(m.Namespace)

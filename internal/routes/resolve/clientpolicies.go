@@ -170,6 +170,7 @@ func (r *resolver) closePendingHosts(m *admit.Member) {
 		if isWaitingEdit && m.Names(key.Site) {
 			continue
 		}
+
 		current := r.clientCerts.policies[key]
 		changesPolicy := current == nil || wanted.Invalid || current.access != wanted.ClientAccess
 		if changesPolicy {

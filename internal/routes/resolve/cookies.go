@@ -36,6 +36,7 @@ func SeparateCookies(in Input) {
 			}
 		}
 	}
+
 	slices.SortStableFunc(routes, func(a, b *model.Route) int {
 		return cmp.Or(a.Rank-b.Rank, len(a.Path.Declared)-len(b.Path.Declared), a.Sequence-b.Sequence)
 	})

@@ -65,6 +65,7 @@ func (p declaredPaths) match(u *parse.AuthURL) declaredPath {
 			matching = append(matching, each)
 		}
 	}
+
 	if len(matching) == 0 {
 		return prefix
 	}
@@ -90,6 +91,7 @@ func mayMatch(e *urlpath.Expression, path string, hasVariable bool) (possible, c
 	if err != nil {
 		return true, false
 	}
+
 	matches := compiled.MatchString(start)
 	return matches || hasVariable, matches && (!hasVariable || e.IsCatchAll)
 }
@@ -146,6 +148,7 @@ func (r *resolver) declaredPathsOf(namespace string) map[model.SiteName]*declare
 	if sites, known := r.declared[namespace]; known {
 		return sites
 	}
+
 	sites := map[model.SiteName]*declaredPaths{}
 	r.declared[namespace] = sites
 	var edits []*parse.Declaration
@@ -153,6 +156,7 @@ func (r *resolver) declaredPathsOf(namespace string) map[model.SiteName]*declare
 		if m.Namespace != namespace {
 			continue
 		}
+
 		addDeclaredPaths(sites, m.Declaration, revisionState{served: m.Served, closed: m.Closed || m.Withdrawn})
 		if m.Served && m.Pending != nil {
 			edits = append(edits, m.Pending)
@@ -179,11 +183,13 @@ func addDeclaredPaths(sites map[model.SiteName]*declaredPaths, revision *parse.D
 		if sites[c.Site] == nil {
 			sites[c.Site] = &declaredPaths{literal: map[model.Key]declaredPath{}}
 		}
+
 		paths := sites[c.Site]
 		if e := c.Path.Expression; e != nil && c.Site.IsTable() {
 			if !e.IsCatchAll || e.Prefix != "/" {
 				paths.expressions = append(paths.expressions, declaredPath{Draft: c, revisionState: state})
 			}
+
 			continue
 		}
 

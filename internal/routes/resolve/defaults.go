@@ -22,6 +22,7 @@ func (r *resolver) resolveDefaults() error {
 	if defaults.Auth == nil {
 		return nil
 	}
+
 	// Resolve it like the authentication of an object in the namespace of the default password Secret.
 	owner := &parse.Declaration{Origin: model.Origin{Object: defaults.Auth.Passwords}, Protections: parse.Protections{Auth: defaults.Auth}}
 	a, err := r.authentication(&admit.Member{Declaration: owner})
@@ -32,6 +33,7 @@ func (r *resolver) resolveDefaults() error {
 		// Replace the fix, because a tenant cannot change the defaults.
 		return model.Errorf("the fleet's default %s; ask the operator to correct it", model.WithoutFix(err))
 	}
+
 	r.out.Defaults.Route.Access.Authentication = &a.Authentication
 	r.out.AuthBackends = append(r.out.AuthBackends, a.backends...)
 	return nil
@@ -42,6 +44,7 @@ func (r *resolver) applyDefaults(route *model.Route, inherited parse.Inheritance
 	if inherited.Kinds == 0 {
 		return nil
 	}
+
 	defaults := &r.Options.Defaults
 	access := &route.Access
 	access.Defaults.Exempt = defaults.ExemptionOf(route)
@@ -51,6 +54,7 @@ func (r *resolver) applyDefaults(route *model.Route, inherited parse.Inheritance
 	case inherited.Kinds.Has(parse.ClientCertificates) && urlpath.InACME(route.Path.Value):
 		return model.Errorf("the fleet requires client certificates, and %s is not one ACME challenge; use another path", model.Quote(route.Path.Declared))
 	}
+
 	access.Defaults.Allow = inherited.Kinds.Has(parse.AllowList)
 	access.Defaults.Deny = inherited.Kinds.Has(parse.DenyList)
 	access.Limits = cmp.Or(inherited.Limits, access.Limits)
@@ -71,6 +75,7 @@ func (r *resolver) inheritAuthentication(access *model.Access, inherited parse.I
 	defaults := &r.Options.Defaults
 	const authMethods = parse.BasicAuth | parse.ExternalAuth
 	ownSources := ptr.Deref(access.Sources, model.Sources{})
+
 	// The default "satisfy: any" chooses only among the defaults.
 	// For example, a client on the default allow list still needs the password that an object adds.
 	inheritsAny := defaults.Auth != nil && defaults.Auth.Policy.Any && inherited.Satisfy != "all"
@@ -80,6 +85,7 @@ func (r *resolver) inheritAuthentication(access *model.Access, inherited parse.I
 		if r.defaultAuthErr != nil {
 			return r.defaultAuthErr
 		}
+
 		merged := r.withDefaultMethods(access.Authentication, inherited.Kinds)
 		ownAnyApplies := inherited.Satisfy == "any" && !defaults.Locks(authMethods)
 		merged.Policy.Any = fleetAnyApplies || ownAnyApplies

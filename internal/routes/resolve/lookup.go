@@ -100,6 +100,7 @@ func (r *resolver) addRoutes(m *admit.Member, clientCertErr error) {
 		if closesAllRoutes && onlyRedirectsToAppRoot {
 			continue
 		}
+
 		route := &model.Route{
 			From: draft.From, Site: draft.Site, Path: draft.Path, ServiceNamespace: draft.ServiceNamespace, Weight: draft.Weight,
 			HasSnippets: draft.HasSnippets, Rank: m.Rank, Sequence: len(r.out.Routes),
@@ -118,6 +119,7 @@ func (r *resolver) addRoutes(m *admit.Member, clientCertErr error) {
 		if draft.UnresolvedStatus != 0 && route.Action.Kind == model.Forward && !r.Resolves(draft.Target(), draft.To.Port) {
 			route.Action = model.Action{Kind: model.Close, Status: draft.UnresolvedStatus, Suspended: true, Revision: draft.Access.Revision}
 		}
+
 		routeErr = cmp.Or(routeErr, rows.Validate(route))
 		r.reportClosed(route.From, routeErr)
 		// If a protected /admin had no route, an open / would get its requests.
@@ -128,6 +130,7 @@ func (r *resolver) addRoutes(m *admit.Member, clientCertErr error) {
 			isRefused := isMemberRefused || draft.IsClosed()
 			route.Action = model.Action{Kind: model.Close, Suspended: !isRefused, Revision: draft.Access.Revision}
 		}
+
 		r.out.Routes = append(r.out.Routes, route)
 	}
 }
@@ -144,6 +147,7 @@ func (r *resolver) resolveProtections(m *admit.Member, clientCertErr error) (aut
 	if err == nil && m.Auth != nil {
 		auth, err = r.authentication(m)
 	}
+
 	err = cmp.Or(err, clientCertErr)
 	if err == nil && m.Limits != nil {
 		err = r.reserveNetworks(m.Namespace, len(m.Limits.Exempt))

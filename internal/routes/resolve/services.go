@@ -49,6 +49,7 @@ func NewServices(rendered, waiting, held []*corev1.Service) *Services {
 		if len(s.Annotations) == 0 || x.closing[name] {
 			continue
 		}
+
 		parsed := parse.NewService(s)
 		x.closing[name] = parsed.Closed
 		if !isWaiting {
@@ -72,6 +73,7 @@ func (r *resolver) setAction(route *model.Route, to *networkingv1.IngressService
 	if route.IsClosed() {
 		return
 	}
+
 	switch {
 	case route.Action.Location != nil, route.Action.AppRoot != nil:
 		route.Action.Kind = model.Redirect
@@ -113,6 +115,7 @@ func (r *resolver) forward(route *model.Route, to *networkingv1.IngressServiceBa
 		if name.Namespace == from.Namespace {
 			p.Redacted = model.Redacted{} // the tenant may see the name of its own Service
 		}
+
 		r.problems.Add(p)
 	}
 
@@ -156,6 +159,7 @@ func (r *resolver) forward(route *model.Route, to *networkingv1.IngressServiceBa
 	if protocol == "" && port != nil {
 		protocol = protocolOf(port, route.Traffic.HTTP2)
 	}
+
 	route.Action.Kind = model.Forward
 	route.Action.Backend = rows.ServiceBackend(route, name, portName, protocol, servers, r.Options.UseLightProfile)
 }
@@ -175,6 +179,7 @@ func (r *resolver) hostHeader(route *model.Route, to *networkingv1.IngressServic
 	if route.Traffic.Host == "" || to == nil {
 		return ""
 	}
+
 	port := to.Port.Number
 	if service := r.Services.Get(route.ServiceNamed(to.Name)); service != nil {
 		if found := findPort(service, to.Port); found != nil {
@@ -249,12 +254,14 @@ func (in *Input) externalPort(service *corev1.Service, want networkingv1.Service
 	if !in.Options.Tenants.ExternalNames.Namespaces.Has(service.Namespace) {
 		return nil, errors.New("is of type ExternalName; ask the operator to add this namespace to spec.ingress.tenants.externalNames.namespaces")
 	}
+
 	name := strings.TrimSuffix(service.Spec.ExternalName, ".")
 	isInvalid := func(label string) bool { return len(validation.IsDNS1123Label(label)) > 0 }
 	hasInvalidLabel := slices.ContainsFunc(strings.Split(name, "."), isInvalid)
 	if len(name) > validation.DNS1123SubdomainMaxLength || !strings.Contains(name, ".") || hasInvalidLabel {
 		return nil, errors.New("has an externalName that cannot be resolved; use a fully qualified DNS name")
 	}
+
 	// Such a Service need not declare its ports.
 	port := cmp.Or(findPort(service, want), &corev1.ServicePort{Port: want.Number})
 	if len(validation.IsValidPortNum(int(externalServer(port).Port))) > 0 {

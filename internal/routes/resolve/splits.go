@@ -47,6 +47,7 @@ func Splits(in Input, rendered []*parse.Declaration, problems model.Problems) (p
 	r := &resolver{Input: in, problems: problems}
 	canaries := slices.DeleteFunc(slices.Clone(rendered), func(d *parse.Declaration) bool { return !d.Canary })
 	names := pathNames(in.Members, canaries)
+
 	// 1. Add the standbys, and index the routes by the path that a canary Ingress would declare.
 	routes := map[pathName][]*model.Route{}
 	for _, site := range in.Hosts.Sites() {
@@ -80,16 +81,20 @@ func (r *resolver) attachCanary(d *parse.Declaration, routes map[pathName][]*mod
 		if d.Selector != nil {
 			path.Main = routes[nameOf(c)]
 		}
+
 		for _, route := range path.Main {
 			r.addSplit(route, model.Split{From: c.From, Selector: d.Selector}, c.To)
 			main = r.Members[route.Rank].Declaration
 		}
+
 		if d.Selector != nil && len(path.Main) == 0 {
 			r.problems.Report(c.From, model.ReasonCanaryIgnored, "host %s, path %s: no other Ingress of this namespace serves this path; copy the host, path and pathType of the main Ingress",
 				c.Site, model.Quote(c.Path.Declared))
 		}
+
 		paths = append(paths, path)
 	}
+
 	if main != nil && d.Overridden(main) != "" {
 		r.problems.Report(d.At(parse.AnnotationsField), model.ReasonAnnotationNotApplied,
 			"a canary has the protections and settings of %s, so these annotations have no effect: %s; set them there", main.Object, d.Overridden(main))
@@ -103,11 +108,13 @@ func pathNames(members []*admit.Member, canaries []*parse.Declaration) map[model
 	for _, d := range canaries {
 		hasCanary[d.Namespace] = true
 	}
+
 	names := map[model.Origin]pathName{}
 	for _, m := range members {
 		if !hasCanary[m.Namespace] {
 			continue
 		}
+
 		for c := range m.Drafts {
 			names[c.From] = nameOf(c)
 		}
@@ -132,6 +139,7 @@ func (r *resolver) addSplit(route *model.Route, split model.Split, to *networkin
 		r.problems.Add(split.Ignored("it names no valid Service; name a Service of this namespace"))
 		return
 	}
+
 	name := route.From.Sibling("Service", to.Name)
 	service := r.Services.Get(name)
 	refuse := func(why string) { r.problems.Add(split.Ignored(fmt.Sprint(name, " ", why))) }
@@ -142,6 +150,7 @@ func (r *resolver) addSplit(route *model.Route, split model.Split, to *networkin
 		// create such splits, because they also copy the paths that are not part of the rollout.
 		return
 	}
+
 	switch {
 	case split.Selector != nil && slices.ContainsFunc(route.Action.Splits, func(s model.Split) bool { return s.Selector != nil }):
 		r.problems.Add(split.Ignored("the path has an older canary; delete one of them"))

@@ -52,9 +52,11 @@ func (r *resolver) secret(name model.Object) (*secrets.Secret, error) {
 		for key, value := range secret.Data {
 			used.secretBytes += len(key) + len(value)
 		}
+
 		if used.secretBytes > maxSecretBytes {
 			return nil, model.Errorf("with %s, the Secrets that annotations name in its namespace exceed %d bytes", name, maxSecretBytes)
 		}
+
 		r.usageByNamespace[name.Namespace] = used
 		return secret, nil
 	})

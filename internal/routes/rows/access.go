@@ -79,11 +79,13 @@ func (s *settings) addClientPolicy(p *model.ClientPolicy) {
 	if p == nil {
 		return
 	}
+
 	s.flag("client-cert")
 	s.flagIf(urlpath.InACME(s.route.Path.Value), "client-cert-acme")
 	if p.CA == "" {
 		return // the policy cannot be enforced, and the flag without a row closes the host
 	}
+
 	options := "," + p.Mode + ","
 	if p.Subject != "" {
 		options += "subject,"
@@ -91,6 +93,7 @@ func (s *settings) addClientPolicy(p *model.ClientPolicy) {
 	if p.PassCertificate {
 		options += "pass,"
 	}
+
 	s.addRow(s.route.Site.String(), "client-cert", p.CA+"|"+clientPolicyID(p)+"|"+options)
 	if p.ErrorPage != "" {
 		s.addRow(clientPolicyID(p), "client-error-page", p.ErrorPage)

@@ -18,9 +18,11 @@ func ChangedHosts(before, after Maps) map[string]bool {
 			host, _ := splitKey(row.Key)
 			hosts[host] = true
 		}
+
 		if changes.isEmpty() {
 			continue
 		}
+
 		for _, row := range after[file].Entries {
 			host, _ := splitKey(row.Key)
 			for c := range Choices(row.Value) {
@@ -30,6 +32,7 @@ func ChangedHosts(before, after Maps) map[string]bool {
 			}
 		}
 	}
+
 	if changes.isEmpty() {
 		return hosts // other changes of a table also change its name in the rows of its hosts
 	}

@@ -60,6 +60,7 @@ func (r *CheckReader) rowsOf(id string) []plan.MapEntry {
 			}
 		}
 	}
+
 	r.Steps += len(r.byID[id]) / itemsPerStep
 	return r.byID[id]
 }
@@ -89,6 +90,7 @@ func (r *CheckReader) networks(id, keyPrefix, value string) (networks []string) 
 func (r *CheckReader) Read(host string, route Route) Checks {
 	has := route.hasFlag
 	skipsAuth := route.redirectsBeforeAuth()
+
 	// With "satisfy: any", the allow list is only an alternative to authentication, so it is skipped too.
 	skipsAllowList := skipsAuth && has("auth-any")
 	c := Checks{Closed: route.Backend == ClosedBackend, HasAllow: has("allowlist") && !skipsAllowList}

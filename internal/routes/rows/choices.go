@@ -227,12 +227,14 @@ func NamedChoices(file string, row plan.MapEntry) iter.Seq2[string, Choice] {
 			if c.IsCopy {
 				return
 			}
+
 			name := key
 			if c.When != "" {
 				match := fmt.Sprintf("%s; %s", c.When, ReadRoute(c.Route).Object().QualifiedName())
 				if c.Share == 0 {
 					matches[match]++
 				}
+
 				name += fmt.Sprintf(" (%s #%d)", match, matches[match])
 			}
 			if c.Share > 0 {

@@ -31,12 +31,14 @@ func (w *writer) addDefaults(d *model.Defaults) {
 	if d.Revision == "" {
 		return
 	}
+
 	w.defaults = &settings{route: &d.Route, isDefault: true}
 	w.defaults.addAccess(&d.Route.Access)
 	revision := d.Revision
 	for _, row := range w.defaults.rows {
 		revision = model.Digest(revision, row.Value)
 	}
+
 	w.defaults.set("revision", revision)
 	w.defaults.addTraffic(&d.Route.Traffic)
 	w.addSettings(w.defaults)
@@ -67,6 +69,7 @@ func (s *settings) inheritSettings(id string, defaults *settings) {
 		} else {
 			equalsDefault = slices.Contains(defaults.rows, plan.MapEntry{Key: DefaultsID + "|" + name, Value: row.Value})
 		}
+
 		s.flagIf(equalsDefault, "_"+name+"_")
 		return equalsDefault
 	})

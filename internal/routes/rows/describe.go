@@ -148,6 +148,7 @@ func (m Maps) Describe() Description {
 			}
 		}
 	}
+
 	for _, id := range slices.Sorted(maps.Keys(d.byID)) {
 		if id == "" || id == DefaultsID {
 			d.addAll(&DescribedRoute{Settings: d.Fleet}, id)
@@ -168,10 +169,12 @@ func (d *describer) addTables(entries []plan.MapEntry) {
 			if c.Share == 0 {
 				position++
 			}
+
 			key := [2]string{name, c.Route}
 			if listed[key] || ReadRoute(c.Route).Backend == NoRoute {
 				continue
 			}
+
 			listed[key] = true
 
 			r := &DescribedRoute{Name: name, Host: HostOfName(name), Start: path, Kind: model.Segments, Settings: Values{}}
@@ -189,6 +192,7 @@ func (d *describer) addTables(entries []plan.MapEntry) {
 			if c.Total > 0 {
 				r.Settings.Add("weight", fmt.Sprintf("%d/%d", c.Weight, c.Total), "")
 			}
+
 			d.addRoute(r, c.Route)
 		}
 	}
@@ -203,6 +207,7 @@ func (m Maps) settingsByID() map[string][]plan.MapEntry {
 	for _, row := range m[SettingsMap].Entries {
 		add(row.Key, row.Value)
 	}
+
 	lists := map[string][]string{}
 	for _, row := range m[SourcesMap].Entries {
 		at := strings.LastIndex(row.Key, "|")
@@ -215,9 +220,11 @@ func (m Maps) settingsByID() map[string][]plan.MapEntry {
 			lists[list] = append(lists[list], network.String())
 		}
 	}
+
 	for _, list := range slices.Sorted(maps.Keys(lists)) {
 		add(list, strings.Join(lists[list], ", "))
 	}
+
 	for _, row := range m[subjectsMap].Entries {
 		key := strings.TrimPrefix(row.Key, "^")
 		idBytes := min(len(key), len(model.Digest()))
@@ -276,15 +283,18 @@ func (d *describer) addRoute(r *DescribedRoute, value string) {
 		path, _, _ := strings.Cut(rewrite, `\x0a`)
 		r.Settings.Add(userName("rewrite"), strings.ReplaceAll(path, `\`, "$"), rewrite)
 	}
+
 	const guardField = 7
 	if all := strings.SplitN(fields, "|", guardField+1); len(all) > guardField {
 		r.Settings.Add("check for ambiguous paths", "on", all[guardField])
 	}
+
 	for _, id := range []string{route.ID, route.PathID, r.Host} {
 		if id != "" {
 			d.addAll(r, id)
 		}
 	}
+
 	for _, row := range d.byID[DefaultsID] {
 		name, _, _ := strings.Cut(row.Key, ":")
 		if route.idForSetting(name) == DefaultsID {
@@ -294,6 +304,7 @@ func (d *describer) addRoute(r *DescribedRoute, value string) {
 			r.Settings.Add(userName("default-"+name), row.Value, "")
 		}
 	}
+
 	for flag := range strings.SplitSeq(route.flags, ",") {
 		_, hasValue := r.Settings[userName(flag)]
 		if !hasValue && !slices.Contains(impliedFlags, flag) && !strings.HasPrefix(flag, "_") {
@@ -309,6 +320,7 @@ func (d *describer) addTarget(r *DescribedRoute, route Route) {
 	if route.RowName != "" {
 		r.Object = route.Object()
 	}
+
 	switch {
 	case route.Backend == ClosedBackend:
 		r.Target = ClosedTarget
@@ -319,6 +331,7 @@ func (d *describer) addTarget(r *DescribedRoute, route Route) {
 	default:
 		r.Target = "Service " + route.ServicePort()
 	}
+
 	for _, suffix := range strings.Split(route.Backend, ".")[1:] {
 		if protocol := strings.ToUpper(suffix); protocolOptions[protocol] != nil {
 			r.Settings.Add("backend-protocol", protocol, "")
@@ -394,9 +407,11 @@ func (d *describer) add(r *DescribedRoute, row plan.MapEntry) {
 	case canarySetting, standbySetting:
 		shown = d.addSplit(r, name, row.Value)
 	}
+
 	if slices.Contains(shownSettings, name) {
 		shown, _, _ = strings.Cut(strings.ReplaceAll(row.Value, "|", " "), "?") // a query can have a token
 	}
+
 	r.Settings.Add(userName(name), shown, argument+row.Value)
 }
 
@@ -426,6 +441,7 @@ func (d *describer) addSplit(r *DescribedRoute, name, value string) string {
 	if !split.IsCanary() {
 		return second.Target
 	}
+
 	d.addReferenced(r, value[strings.LastIndex(value, "|")+1:])
 	return strings.TrimSpace(fmt.Sprintf("%s, weight %s/%s %s %s", second.Target, split.Weight, split.Total, split.Header, split.Cookie))
 }

@@ -27,6 +27,7 @@ func describeSize(stored string) string {
 		if size%1024 != 0 {
 			break
 		}
+
 		size /= 1024
 		unit = larger
 	}
@@ -88,6 +89,7 @@ func (r *DescribedRoute) addCORS(stored string) bool {
 	if origins == "any" {
 		r.Settings.Add(userName("origin"), "*", "")
 	}
+
 	for i, value := range values {
 		if value != "" {
 			r.Settings.Add(names[i], value, "")

@@ -97,10 +97,12 @@ func expressionUseByNamespace(routes []*model.Route) map[string]expressionUse {
 		if r.Path.Kind != model.Expression {
 			continue
 		}
+
 		use := declaredExpressions
 		if r.Path.Snippet != nil {
 			use = onlySnippetExpressions
 		}
+
 		uses[r.From.Namespace] = max(uses[r.From.Namespace], use)
 	}
 	return uses
@@ -118,6 +120,7 @@ func (s *scanWriter) reserveChallenges(site *model.Site, routes []*model.Route) 
 	if site.Shared {
 		s.add(matchCase, urlpath.QuoteLiteral(urlpath.ACME), keepRoute)
 	}
+
 	hasSnippets := slices.ContainsFunc(routes, func(r *model.Route) bool { return r.Path.Snippet != nil })
 	for _, r := range routes {
 		if r.Path.Kind == model.Expression {
@@ -135,12 +138,14 @@ func (s *scanWriter) addRoute(r *model.Route, use expressionUse) {
 	if use == declaredExpressions && !guardMatchesCase {
 		caseFlag = ignoreCase
 	}
+
 	switch e := r.Path.Expression; {
 	case e != nil:
 		if e.MaxPathBytes > 0 {
 			// The work to match this expression grows with the path, so an earlier row rejects longer paths.
 			s.add(ignoreCase, fmt.Sprintf("(?=%s).{%d}", urlpath.QuoteLiteral(e.Prefix), e.MaxPathBytes+1), pathTooLong)
 		}
+
 		s.add(caseFlag, e.Pattern, s.out.values[r]+encodeRewrite(r.Traffic.Rewrite, e))
 	case use == noExpressions:
 		// The row only ends the scan, so that a later expression of another namespace cannot take the request.

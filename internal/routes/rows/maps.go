@@ -88,6 +88,7 @@ func splitKey(key string) (host, path string) {
 		slices.Reverse(labels)
 		return deepWildcard + strings.Join(labels, "."), ""
 	}
+
 	host, _, _ = strings.Cut(key, "/")
 	return host, key[len(host):]
 }

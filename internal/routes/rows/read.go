@@ -113,6 +113,7 @@ func (m Maps) WithoutClientCAs() Maps {
 	if !found {
 		return m
 	}
+
 	content.Entries = slices.Clone(content.Entries)
 	for i, row := range content.Entries {
 		if strings.HasSuffix(row.Key, "|client-cert") {
@@ -120,6 +121,7 @@ func (m Maps) WithoutClientCAs() Maps {
 			content.Entries[i].Value = "|" + rest
 		}
 	}
+
 	stripped := maps.Clone(m)
 	stripped[SettingsMap] = content
 	return stripped

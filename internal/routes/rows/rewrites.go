@@ -21,6 +21,7 @@ func encodeRewrite(r *model.Rewrite, e *urlpath.Expression) string {
 	if r == nil {
 		return ""
 	}
+
 	lines := []string{r.Path, r.Query, r.ForwardedPrefix, strconv.Itoa(r.FixedBytes)}
 	if model.GroupReference.MatchString(r.Query) {
 		lines = append(lines, markLiterals.Replace(r.Query+"?"))

@@ -62,6 +62,7 @@ func (p *pathPattern) matchPattern(path string) (possible, certain bool) {
 	if !startMatches {
 		return false, false
 	}
+
 	// For these few endings of a pattern, the result is certain without evaluating a regular expression.
 	switch tail := path[len(start):]; p.rest {
 	case "", ")", ".*", "(.*)": // anything may follow; ")" ends the lookahead of a string prefix, as in (?=/app)
@@ -95,6 +96,7 @@ func readScanRow(key, pattern, value string) ScanRow {
 		start = at[1]
 		ignoresCase = strings.HasSuffix(pattern[:start], ignoreCase)
 	}
+
 	r := ScanRow{pathPattern: readPattern(pattern[start:], ignoresCase), enclosing: enclosing}
 	r.Key = strings.Clone(pattern) // copied, so that a comparison that keeps the key does not keep the output in memory
 	if strings.HasPrefix(key, ignoreCase) {

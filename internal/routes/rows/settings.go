@@ -121,6 +121,7 @@ func (s *settings) id() string {
 	if s.isDefault {
 		return DefaultsID
 	}
+
 	id := sourceID(s.route.From.Object)
 	if access := &s.route.Access; access.Revision != "" {
 		id += "/" + access.Revision[:accessDigestBytes]

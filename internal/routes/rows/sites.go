@@ -101,6 +101,7 @@ func (m Maps) Sites(wanted func(host string) bool) map[string]*Site {
 			}
 		}
 	}
+
 	for _, file := range pathMaps {
 		for _, row := range m[file].Entries {
 			host, path := splitKey(row.Key)
@@ -112,6 +113,7 @@ func (m Maps) Sites(wanted func(host string) bool) map[string]*Site {
 			}
 		}
 	}
+
 	readTableScans(m[TableScansMap].Entries, sites)
 	return sites
 }
@@ -129,6 +131,7 @@ func (s *Site) addRow(file, path string, row plan.MapEntry) {
 	if route == pathTooLong {
 		return
 	}
+
 	switch file {
 	case TablesMap:
 		if exact, isExact := strings.CutSuffix(path, model.ExactSuffix); isExact {
@@ -137,6 +140,7 @@ func (s *Site) addRow(file, path string, row plan.MapEntry) {
 			if s.expressions == nil {
 				s.expressions = map[string]string{}
 			}
+
 			setFirst(s.expressions, path, route)
 		} else {
 			setFirst(s.Prefixes, path, route)
@@ -170,6 +174,7 @@ func (s *Site) Rows() (all []Row) {
 	for path, value := range s.Exact {
 		add(model.Exact, path, value)
 	}
+
 	for path, value := range s.Prefixes {
 		// A prefix /app that is widened to match /apple too has two rows with the same value, /app/ and /app.
 		// List only the second.
@@ -179,6 +184,7 @@ func (s *Site) Rows() (all []Row) {
 			add(model.Prefix(path).Kind, path, value)
 		}
 	}
+
 	// A table's expression has a row for each of its candidates, and each leads to all of them.
 	isListed := map[string]bool{}
 	for _, row := range s.Scan {
@@ -187,6 +193,7 @@ func (s *Site) Rows() (all []Row) {
 			add(model.Expression, ReadKey(row.Key), row.Value)
 		}
 	}
+
 	slices.SortStableFunc(all, func(a, b Row) int { return cmp.Or(cmp.Compare(a.Value, b.Value), cmp.Compare(a.Kind, b.Kind)) })
 	return all
 }

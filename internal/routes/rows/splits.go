@@ -25,6 +25,7 @@ func (s *settings) addSplits(a *model.Action) {
 		// A profile would replace the backend of the route that is split, and lose its connections.
 		s.flags = append(s.flags, splitFlag)
 	}
+
 	for _, split := range a.Splits {
 		if split.Selector == nil {
 			s.setForPath(standbySetting, encodeSplitTarget(split))
@@ -81,6 +82,7 @@ func ReadSplit(key, value string) (s Split, ok bool) {
 	if name != canarySetting && name != standbySetting {
 		return s, false
 	}
+
 	nextField := func() (field string) {
 		field, value, _ = strings.Cut(value, "|")
 		return field

@@ -66,6 +66,7 @@ func (t Table) Row(key string) (row []Candidate) {
 				return row
 			}
 		}
+
 		if strings.HasPrefix(key, model.ExpressionMark) {
 			break // an expression has no shorter paths
 		}
@@ -127,9 +128,11 @@ func conditionsOf(c *model.Conditions) (all []condition) {
 	if c.GRPC {
 		all = append(all, condition{headerMark, ":grpc: ", "application/grpc"})
 	}
+
 	for _, h := range c.Headers {
 		all = append(all, condition{headerMark, h.Name + ": ", h.Value})
 	}
+
 	for _, q := range c.Query {
 		all = append(all, condition{queryMark, q.Name + "=", q.Value})
 	}
@@ -164,10 +167,12 @@ func (w *writer) addGatewayHosts(f *model.Fleet) {
 			if scheme == model.HTTP || host.Tables[scheme] != nil {
 				value += ";" + scheme
 			}
+
 			for _, table := range host.Tables[scheme] {
 				if tables[table].name == "" {
 					tables[table] = w.encodeTable(table)
 				}
+
 				value += "|" + tables[table].reference()
 			}
 		}
@@ -213,6 +218,7 @@ func (w *writer) encodeTable(source *model.TableCopy) writtenTable {
 			if at == len(table[key]) {
 				lines = append(lines, copiedRoute)
 			}
+
 			lines = append(lines, c.encode(func(r *model.Route) string { return w.values[r] }))
 		}
 
@@ -221,9 +227,11 @@ func (w *writer) encodeTable(source *model.TableCopy) writtenTable {
 			// Package protect has fitted the row, but without another namespace's route, it can continue with shorter paths.
 			value = NoRoute + "|"
 		}
+
 		out.rows = append(out.rows, plan.MapEntry{Key: key, Value: value})
 		content = append(content, key, value)
 	}
+
 	out.name = model.Digest(content...) + "~" + source.Name.String()
 	return out
 }

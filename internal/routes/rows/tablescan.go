@@ -64,6 +64,7 @@ func scanOf(table *model.TableCopy) (scan []tableScanRow) {
 	if table.Shared {
 		add(tableScanRow{pattern: urlpath.QuoteLiteral(urlpath.ACME)}) // no guest's expression gets a challenge
 	}
+
 	for _, r := range routes {
 		e := ExpressionOf(r.Path)
 		if e.MaxPathBytes > 0 {
@@ -81,8 +82,10 @@ func scanOf(table *model.TableCopy) (scan []tableScanRow) {
 		if (r.Path.Kind == model.Expression || r.Path.IgnoresCase) && !guardMatchesCase {
 			row.caseFlag = ignoreCase
 		}
+
 		add(row)
 	}
+
 	add(tableScanRow{pattern: anyPath})
 	return scan
 }
@@ -117,6 +120,7 @@ func (w *writer) addTableScans(tables []writtenTable) {
 	if len(tables) == 0 {
 		return
 	}
+
 	slices.SortStableFunc(tables, func(a, b writtenTable) int { return len(a.scan) - len(b.scan) })
 
 	w.add("gateway-expressions", `\A([^^|]+)\|`, `\1`) // a table without expressions keeps its name
@@ -126,6 +130,7 @@ func (w *writer) addTableScans(tables []writtenTable) {
 			if row.target == pathTooLong {
 				value = pathTooLong
 			}
+
 			pattern := patternStart + row.caseFlag + row.pattern + patternEnd + row.conditionsPattern
 			w.add("gateway-expressions", `(*LF)\A`+urlpath.QuoteLiteral(table.reference())+pattern, value)
 		}

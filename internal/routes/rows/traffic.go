@@ -31,6 +31,7 @@ func (s *settings) addTraffic(t *model.Traffic) {
 	if t.StreamBody {
 		s.flags = append(s.flags, "stream-body")
 	}
+
 	s.flagIf(t.BufferBody, "buffer-body")
 	s.flagIf(t.CloseConnection, "close-connection")
 	if t.MaxBodyBytes > 0 {
@@ -102,6 +103,7 @@ func (s *settings) addHeaders(h *model.Headers) {
 		for _, name := range names {
 			list = appendWithLength(list, name)
 		}
+
 		count += len(names)
 		fields = append(fields, base64.StdEncoding.EncodeToString(append(list, 0)))
 	}
@@ -125,6 +127,7 @@ func (s *settings) addHeaders(h *model.Headers) {
 	if count > 0 {
 		s.enable("headers", strings.Join(fields, "|"))
 	}
+
 	// As in nginx, a snippet also drops all headers with "_". A filter must not, because gRPC metadata has such names.
 	s.flagIf(len(h.RemoveRequest) > 0 && !s.route.Site.IsTable(), "request-headers")
 	s.flagIf(h.PassAuthorization, "pass-authorization")
@@ -173,12 +176,14 @@ func (s *settings) addAffinity(a *model.Affinity) {
 	if a.SameSite != "" {
 		attributes += "; SameSite=" + a.SameSite
 	}
+
 	s.profile = affinityProfile
 	s.flag("affinity")
 	s.set("cookie-name", a.Name)
 	if a.NameSuffix != "" {
 		s.setForPath("cookie-name", a.Name+a.NameSuffix)
 	}
+
 	s.setForPath("cookie-attributes", attributes)
 }
 

@@ -47,6 +47,7 @@ func (t *Tables) Map(name string) (string, error) {
 	if !mapName.MatchString(name) {
 		return "", fmt.Errorf("unknown map %q", name)
 	}
+
 	var out strings.Builder
 	for _, row := range t.maps[name] {
 		out.WriteString(row.Key)
@@ -78,6 +79,7 @@ func Write(f *model.Fleet) Tables {
 	for _, name := range []string{"hosts", "string-prefix"} {
 		w.maps[name] = make([]plan.MapEntry, 0, max(len(routes), len(f.Sites)))
 	}
+
 	w.addNetworks(networkList{value: "proxy", networks: f.TrustedProxies})
 	w.addDefaults(&f.Defaults)
 	w.addRoutes(routes)
@@ -124,11 +126,13 @@ func backendsOf(routes []*model.Route, others []*model.Backend) []model.Backend 
 		if r.IsClosed() {
 			add(closedBackend)
 		}
+
 		add(r.Action.Backend)
 		for _, split := range r.Action.Splits {
 			add(split.Backend)
 		}
 	}
+
 	for _, b := range others {
 		add(b)
 	}
@@ -190,6 +194,7 @@ func (w *writer) addRoute(r *model.Route) {
 	if r.Action.Backend != nil {
 		s = settingsOf(r)
 	}
+
 	s.inheritDefaults(w.defaults)
 	w.addSettings(&s)
 
@@ -209,6 +214,7 @@ func (w *writer) addRoute(r *model.Route) {
 		w.add("exact", key, value)
 		return
 	}
+
 	w.Prefixes = append(w.Prefixes, Path{Match: key, Backend: BackendOf(r), Ingress: r.From.Object})
 	w.add("string-prefix", key, value)
 	if r.Path.Widened {
@@ -240,6 +246,7 @@ func valueOf(r *model.Route, s *settings) routeValue {
 	if status := r.Action.Status; status != 0 && (!r.Action.Suspended || status != http.StatusForbidden) {
 		v.flags = []string{strconv.Itoa(status)}
 	}
+
 	switch a := &r.Action; {
 	case a.Suspended:
 		awaitedProtections := a.Revision[:min(len(a.Revision), accessDigestBytes)]
@@ -268,6 +275,7 @@ func (v routeValue) String() string {
 			guard = "+" + guard
 		}
 	}
+
 	optional := "|" + v.id + "|" + flags + "|" + v.pathID + "|" + guard
 	return v.backend + "|" + v.namespace + "|" + v.rowName + "|" + v.service + strings.TrimRight(optional, "|")
 }
@@ -279,16 +287,19 @@ func (w *writer) addNetworks(list networkList) {
 	if w.written[list.key+list.value] {
 		return
 	}
+
 	w.written[list.key+list.value] = true
 	for _, network := range list.networks {
 		key := []byte(list.key + "6:")
 		if network.Addr().Is4() {
 			key = []byte(list.key + "4:")
 		}
+
 		address := network.Addr().AsSlice()
 		for bit := range network.Bits() {
 			key = append(key, '0'+address[bit/8]>>(7-bit%8)&1)
 		}
+
 		w.add("sources", string(key), list.value)
 	}
 }

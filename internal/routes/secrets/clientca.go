@@ -93,11 +93,13 @@ func parseClientCA(secret *Secret, depth int) (*ClientCA, error) {
 		if len(der) > maxClientCABytes {
 			return nil, errors.New("too large")
 		}
+
 		certificate, err := x509.ParseCertificate(der)
 		isRoot := err == nil && bytes.Equal(certificate.RawIssuer, certificate.RawSubject)
 		if !isRoot {
 			return der, err
 		}
+
 		hasRoot = true
 		return limitPathLength(certificate, depth)
 	})
@@ -107,6 +109,7 @@ func parseClientCA(secret *Secret, depth int) (*ClientCA, error) {
 	case !hasRoot:
 		return nil, model.Errorf("ca.crt of %s has no root certificate; add the whole chain", secret)
 	}
+
 	if list := secret.Data["ca.crl"]; len(list) > 0 {
 		ca.revocations, err = convertPEM(list, "X509 CRL", func(der []byte) ([]byte, error) {
 			_, err := x509.ParseDERCRL(der) //nolint:staticcheck // its successor rejects version 1, which openssl ca writes
@@ -116,6 +119,7 @@ func parseClientCA(secret *Secret, depth int) (*ClientCA, error) {
 			return nil, model.Errorf("ca.crl of %s is invalid; store PEM revocation lists in it", secret)
 		}
 	}
+
 	sum := sha256.Sum256(slices.Concat([]byte(secret.ID), ca.certificates, ca.revocations))
 	ca.ID = fmt.Sprintf("%x", sum[:16])
 	return ca, nil
@@ -130,12 +134,15 @@ func convertPEM(text []byte, kind string, convert func(der []byte) ([]byte, erro
 		if block.Type != kind {
 			continue
 		}
+
 		der, err := convert(block.Bytes)
 		if err != nil {
 			return nil, err
 		}
+
 		out = append(out, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der})...)
 	}
+
 	// pem.Decode silently skips malformed blocks, so compare the count with the number of BEGIN lines.
 	if len(out) == 0 || blocks != bytes.Count(text, []byte("-----BEGIN ")) {
 		return nil, errors.New("malformed PEM")
@@ -155,6 +162,7 @@ func limitPathLength(root *x509.Certificate, depth int) ([]byte, error) {
 	if !mayIssue || isAlreadyLimited {
 		return root.Raw, nil
 	}
+
 	var certificate struct { // RFC 5280, section 4.1
 		Body struct {
 			Version                                           int `asn1:"optional,explicit,default:0,tag:0"`
@@ -168,6 +176,7 @@ func limitPathLength(root *x509.Certificate, depth int) ([]byte, error) {
 	if _, err := asn1.Unmarshal(root.Raw, &certificate); err != nil {
 		return nil, err
 	}
+
 	constraints, err := asn1.Marshal(struct {
 		IsCA       bool
 		PathLength int
@@ -175,6 +184,7 @@ func limitPathLength(root *x509.Certificate, depth int) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	body := &certificate.Body
 	body.Version = 2 // version 3, which has extensions
 	body.Extensions = slices.DeleteFunc(body.Extensions, func(e pkix.Extension) bool { return e.Id.Equal(oidBasicConstraints) })

@@ -46,6 +46,7 @@ func ParseKeyPair(text string) (*KeyPair, error) {
 		if isKey && !isCostly {
 			isCostly = isCostlyKey(block.Bytes)
 		}
+
 		// Drop all other blocks. HAProxy recognizes more certificate block types than Go, and
 		// would serve a certificate that was not validated.
 		isFirstKey := isKey && !hasKey
@@ -55,6 +56,7 @@ func ParseKeyPair(text string) (*KeyPair, error) {
 	if isCostly {
 		return nil, errCostlyKey
 	}
+
 	encoded := []byte(normalized)
 	pair, err := tls.X509KeyPair(encoded, encoded)
 	if err != nil {
@@ -63,14 +65,17 @@ func ParseKeyPair(text string) (*KeyPair, error) {
 	if !wellFormed {
 		return nil, errors.New("a PEM block is malformed")
 	}
+
 	leaf := pair.Leaf
 	names := leaf.DNSNames
 	if len(names) == 0 {
 		names = []string{leaf.Subject.CommonName} // hand-made certificates often have only a common name
 	}
+
 	for i, name := range names {
 		names[i] = strings.ToLower(name)
 	}
+
 	slices.Sort(names)
 	return &KeyPair{
 		PEM:        encoded,
@@ -101,6 +106,7 @@ func reencodePEM(text string, keep func(*pem.Block) bool) (_ string, wellFormed 
 			out.Write(pem.EncodeToMemory(block))
 		}
 	}
+
 	if blocks == 0 || blocks != strings.Count(text, "-----BEGIN ") {
 		return text, false
 	}
@@ -152,6 +158,7 @@ func isCostlyKey(der []byte) bool {
 	if len(der) > maxKeyBytes {
 		return true
 	}
+
 	var pkcs8 struct {
 		Version   int
 		Algorithm pkix.AlgorithmIdentifier
@@ -160,6 +167,7 @@ func isCostlyKey(der []byte) bool {
 	if _, err := asn1.Unmarshal(der, &pkcs8); err == nil {
 		der = pkcs8.Key
 	}
+
 	var pkcs1 struct {
 		Version, N, E, D, P, Q *big.Int
 		Dp, Dq, Qinv           *big.Int `asn1:"optional"`

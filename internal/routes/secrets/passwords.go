@@ -59,8 +59,10 @@ func formatPasswords(entries []string) (content []byte, skipped int, err error) 
 			skipped++
 			continue
 		}
+
 		content = append(content, user+":"+hash+"\n"...)
 	}
+
 	switch {
 	case len(content) > policy.MaxPasswordFileBytes:
 		return nil, 0, model.Errorf("has more than %d bytes of users; use external authentication", policy.MaxPasswordFileBytes)

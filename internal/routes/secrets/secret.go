@@ -52,6 +52,7 @@ func Parse(s *corev1.Secret) *Secret {
 			out.Data[key] = value
 		}
 	}
+
 	pair, err := ParseKeyPair(string(s.Data[corev1.TLSCertKey]) + "\n" + string(s.Data[corev1.TLSPrivateKeyKey]))
 	if errors.Is(err, errCostlyKey) {
 		out.InvalidReason = "is refused because " + err.Error()
@@ -65,6 +66,7 @@ func Parse(s *corev1.Secret) *Secret {
 		}
 		return out
 	}
+
 	pair.setSecretID(out.ID)
 	out.Pair = pair
 	return out
@@ -113,6 +115,7 @@ func NewIndex(rendered, waiting, held []*Secret, rejected Rejected, options *par
 	for _, s := range waiting {
 		x.Current[s.Object] = &Secret{Object: s.Object, ID: s.ID, InvalidReason: "has not been checked yet; wait for the next output"}
 	}
+
 	for _, s := range rendered {
 		x.Current[s.Object] = s
 		if s.Pair == nil {

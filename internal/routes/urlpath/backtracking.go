@@ -41,6 +41,7 @@ func prepend(re *syntax.Regexp, rest remainder, pathBytes int) remainder {
 		if re.Name != lookaheadName {
 			return prepend(re.Sub[0], rest, pathBytes)
 		}
+
 		// This group stands for a negative lookahead. The matcher tries both it and rest at the same position, as in a
 		// choice. The lookahead can reject the text.
 		rest = either(rest, prepend(re.Sub[0], remainder{steps: 1, rejectSteps: 1}, pathBytes))
@@ -50,6 +51,7 @@ func prepend(re *syntax.Regexp, rest remainder, pathBytes int) remainder {
 		for _, sub := range re.Sub {
 			all = either(all, prepend(sub, rest, pathBytes))
 		}
+
 		rest = all
 	case syntax.OpQuest:
 		rest = either(rest, prepend(re.Sub[0], rest, pathBytes))
@@ -62,6 +64,7 @@ func prepend(re *syntax.Regexp, rest remainder, pathBytes int) remainder {
 	default: // a literal, a character class or a dot
 		rest = remainder{steps: 1 + len(re.Rune)/8 + rest.steps, rejectSteps: 1, first: firstCharacters(re)}
 	}
+
 	rest.steps = min(rest.steps, maxExpressionSteps)
 	rest.rejectSteps = min(rest.rejectSteps, maxExpressionSteps)
 	return rest
@@ -90,6 +93,7 @@ func prependRepetition(re *syntax.Regexp, rest remainder, pathBytes int) remaind
 	if re.Op == syntax.OpRepeat && re.Max >= 0 {
 		retries = re.Max - re.Min
 	}
+
 	out.steps = 1 + re.Min + rest.steps
 	if !rest.alwaysMatches {
 		// In [a-z]+/x, each retry fails at its first character. In .+/x, each retry may run all of the rest.
@@ -97,8 +101,10 @@ func prependRepetition(re *syntax.Regexp, rest remainder, pathBytes int) remaind
 		if out.first.overlaps(rest.first) {
 			stepsPerRetry = rest.steps
 		}
+
 		out.steps += retries * (1 + stepsPerRetry)
 	}
+
 	mayMatchEmpty := re.Op != syntax.OpPlus && re.Min == 0
 	if mayMatchEmpty {
 		out.first = out.first.union(rest.first)
@@ -128,6 +134,7 @@ func firstCharacters(re *syntax.Regexp) (set characters) {
 	default:
 		return characters{math.MaxUint64, math.MaxUint64}
 	}
+
 	for pair := range slices.Chunk(ranges, 2) {
 		for c := min(pair[0], unicode.MaxASCII); c <= min(pair[1], unicode.MaxASCII); c++ {
 			lower := unicode.ToLower(c)

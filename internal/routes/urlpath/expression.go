@@ -101,6 +101,7 @@ func removeNewlines(re *syntax.Regexp) bool {
 				ranges = append(ranges, max(pair[0], '\n'+1), pair[1])
 			}
 		}
+
 		re.Rune = ranges
 	}
 
@@ -125,15 +126,18 @@ func newExpression(source string, tree *syntax.Regexp, exact bool) (*Expression,
 	if exact {
 		tree = &syntax.Regexp{Op: syntax.OpConcat, Sub: []*syntax.Regexp{tree, {Op: syntax.OpEndText}}}
 	}
+
 	var p expressionPrinter
 	p.print(tree)
 	if p.err != nil {
 		return nil, p.err
 	}
+
 	e := &Expression{Pattern: p.String(), captures: p.captures, IsCatchAll: catchAllSource.MatchString(source)}
 	if strings.Count(e.Pattern, "(") > maxGroups || len(e.Pattern) > 4*maxExpressionBytes {
 		return nil, errors.New("the regular expression has too many groups or classes; split it into several paths")
 	}
+
 	e.Starts, _ = startsOf(tree)
 	e.Prefix = CleanPrefix(CommonPrefix(e.Starts))
 	if err := e.limitWork(tree); err != nil {
@@ -149,6 +153,7 @@ func (e *Expression) limitWork(tree *syntax.Regexp) error {
 		e.Steps = steps
 		return nil
 	}
+
 	for _, limit := range pathLimits {
 		e.Steps = worstCaseSteps(tree, limit)
 		e.MaxPathBytes = limit
@@ -221,12 +226,15 @@ func (p *expressionPrinter) printGroup(open string, re *syntax.Regexp) {
 	if re.Op == syntax.OpAlternate {
 		alternatives = re.Sub
 	}
+
 	for i, sub := range alternatives {
 		if i > 0 {
 			p.WriteString("|")
 		}
+
 		p.print(sub)
 	}
+
 	p.WriteString(")")
 }
 
@@ -243,6 +251,7 @@ func (p *expressionPrinter) printRepetition(re *syntax.Regexp) {
 	default:
 		p.print(sub)
 	}
+
 	switch {
 	case re.Op == syntax.OpQuest:
 		p.WriteString("?")
@@ -255,6 +264,7 @@ func (p *expressionPrinter) printRepetition(re *syntax.Regexp) {
 	default:
 		p.WriteString("{" + strconv.Itoa(re.Min) + "," + strconv.Itoa(re.Max) + "}")
 	}
+
 	if re.Flags&syntax.NonGreedy != 0 {
 		p.WriteString("?")
 	}
@@ -275,6 +285,7 @@ func (p *expressionPrinter) printClass(ranges []rune) {
 			ranges[i+1]--
 		}
 	}
+
 	start := p.Len()
 	for pair := range slices.Chunk(ranges, 2) {
 		first := pair[0]
@@ -287,14 +298,17 @@ func (p *expressionPrinter) printClass(ranges []rune) {
 			p.err = errors.New("the regular expression has a character class that is not ASCII; use [^/] instead")
 			continue
 		}
+
 		p.WriteString(QuoteLiteral(string(first)))
 		if last > first {
 			p.WriteString("-" + QuoteLiteral(string(last)))
 		}
 	}
+
 	if p.Len() == start && p.err == nil {
 		p.err = errors.New("the regular expression has an empty character class; remove it")
 	}
+
 	p.WriteString("]")
 }
 
@@ -348,6 +362,7 @@ func startsOf(re *syntax.Regexp) (starts []string, complete bool) {
 			starts = append(starts, more...)
 			complete = complete && whole
 		}
+
 		if len(starts) > maxStarts {
 			return []string{CommonPrefix(starts)}, false
 		}
@@ -364,15 +379,18 @@ func startsOfSequence(parts []*syntax.Regexp) (starts []string, complete bool) {
 		if len(starts)*len(next) > maxStarts {
 			return starts, false
 		}
+
 		var longer []string
 		for _, start := range starts {
 			for _, text := range next {
 				longer = append(longer, start+text)
 			}
 		}
+
 		if !whole {
 			return longer, false
 		}
+
 		starts = longer
 	}
 	return starts, true

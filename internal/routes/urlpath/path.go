@@ -53,6 +53,7 @@ func Escape(path string) string {
 			} else {
 				out.WriteString(strings.ToUpper(path[i : i+3]))
 			}
+
 			i += 2
 		case c <= ' ' || c >= 0x7f || strings.IndexByte("%\"#<>?`{}", c) >= 0:
 			fmt.Fprintf(&out, "%%%02X", c)
@@ -106,6 +107,7 @@ func Respellings(path string) (out []string) {
 		case other == spelling: // the character is not escaped
 			other = fmt.Sprintf("%%%02X", spelling[0])
 		}
+
 		out = append(out, before+other)
 	}
 	return out
@@ -124,6 +126,7 @@ var (
 // /api(/|$)(.*), and /app for /apps?.
 func LiteralPrefix(expression string) string {
 	expression = strings.TrimPrefix(expression, "^")
+
 	// An alternative outside of all groups, as in /a|/b, can start with anything.
 	depth := 0
 	for _, c := range inertSyntax.ReplaceAllString(expression, "") {
@@ -138,12 +141,15 @@ func LiteralPrefix(expression string) string {
 			}
 		}
 	}
+
 	end := strings.IndexAny(expression, `()[]{}|^$*+?\#`)
 	if end < 0 {
 		end = len(expression)
 	}
+
 	literal := expression[:end]
 	rest := expression[end:]
+
 	// The last character can be optional, as in /apps?, or a wildcard, as in /app.+.
 	lastCanVary := rest != "" && (strings.Contains("*?{", rest[:1]) || strings.HasSuffix(literal, "."))
 	switch {
@@ -152,6 +158,7 @@ func LiteralPrefix(expression string) string {
 	case lastCanVary && literal != "":
 		literal = literal[:len(literal)-1]
 	}
+
 	if literal = Escape(literal); !strings.HasPrefix(literal, "/") || len(literal) > MaxBytes {
 		return "/"
 	}

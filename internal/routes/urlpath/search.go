@@ -54,8 +54,10 @@ func (e *Expression) Within(outer *Expression) *Expression {
 	both := *e
 	both.Pattern = "(?=" + withoutCaptures(outer.Pattern) + ")" + e.Pattern // outer becomes a lookahead
 	both.Steps += outer.Steps
+
 	// Take the lower limit, where 0 means none.
 	both.MaxPathBytes = cmp.Or(min(e.MaxPathBytes, outer.MaxPathBytes), e.MaxPathBytes, outer.MaxPathBytes)
+
 	// MaxPathBytes applies only to paths that start with Prefix. The lookahead runs first, so a limit of outer must cover
 	// all of outer's paths. For example, if outer has a limit and the prefix /api/, and e has /api/v1/, the result has /api/.
 	if outer.MaxPathBytes > 0 || !strings.HasPrefix(e.Prefix, outer.Prefix) {

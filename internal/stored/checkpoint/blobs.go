@@ -27,14 +27,17 @@ func findBlobs(content []byte) (found []string) {
 		for start > 0 && isHexDigit(content[start-1]) {
 			start--
 		}
+
 		for end < len(content) && isHexDigit(content[end]) {
 			end++
 		}
+
 		if end-start == blobDigits && bytes.HasSuffix(content[:start], []byte(blobDirectory)) {
 			if digest := string(content[start:end]); len(found) < maxBlobs && !slices.Contains(found, digest) {
 				found = append(found, digest)
 			}
 		}
+
 		i = end
 	}
 	return found
@@ -61,6 +64,7 @@ func skipToDigits(content []byte, from int) int {
 			break
 		}
 	}
+
 	if len(rest) >= sampleBytes && isHexDigit(rest[0]) {
 		return len(content) - len(rest)
 	}
@@ -77,6 +81,7 @@ func (v *verifier) checkBlobs() {
 			v.Blobs = append(v.Blobs, child.blobs...)
 		}
 	}
+
 	slices.Sort(v.Blobs)
 	v.Blobs = slices.Compact(v.Blobs)
 	if len(v.Blobs) > 0 {

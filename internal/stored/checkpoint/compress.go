@@ -74,6 +74,7 @@ func decodeNoCopy(text string, compressed bool, budget *Budget) ([]byte, error) 
 	if budget != nil {
 		limit = min(limit, budget.remaining)
 	}
+
 	var content []byte
 	var err error
 	switch {
@@ -84,6 +85,7 @@ func decodeNoCopy(text string, compressed bool, budget *Budget) ([]byte, error) 
 	default:
 		content = unsafeBytes(text)
 	}
+
 	if err != nil {
 		return nil, err
 	}
@@ -119,6 +121,7 @@ func unpack(text string, limit int64) ([]byte, error) {
 	if size := int64(base64.StdEncoding.DecodedLen(len(text))); size > limit+maxOverhead {
 		return nil, tooLarge(size, limit)
 	}
+
 	packed, err := base64.StdEncoding.DecodeString(text)
 	if err != nil {
 		return nil, fmt.Errorf("decoding base64: %w", err)
@@ -149,6 +152,7 @@ func decompress(packed []byte, limit int64) ([]byte, error) {
 			return content, err
 		}
 	}
+
 	size, err := decodedSize(packed, limit)
 	if err != nil {
 		return nil, decodingError(err, limit)

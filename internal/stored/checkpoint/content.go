@@ -29,6 +29,7 @@ func StreamContentChecksum(summary *CheckpointSummary, read func(d Descriptor) (
 	if err != nil {
 		return "", err
 	}
+
 	for _, d := range order {
 		var content []byte
 		if !d.Family.IsSealed() {
@@ -36,6 +37,7 @@ func StreamContentChecksum(summary *CheckpointSummary, read func(d Descriptor) (
 				return "", fmt.Errorf("reading %s file %s: %w", d.Family, d.Path, err)
 			}
 		}
+
 		hasher.add(d, content)
 	}
 	return hasher.checksum(), nil

@@ -70,6 +70,7 @@ func (o *Output) PlanFiles() []plan.File {
 		if a.Seal == "" {
 			file.Digest = plan.Digest(a.Content)
 		}
+
 		files = append(files, file)
 	}
 	return files
@@ -127,6 +128,7 @@ func (o *Output) Digests() (Digests, error) {
 	if err != nil {
 		return Digests{}, err
 	}
+
 	hasher := newContentHasher(o.Configuration)
 	configuration := Sum{Size: int64(len(o.Configuration)), SHA256: hasher.digest(), PlanDigest: plan.Digest(o.Configuration)}
 	return Digests{

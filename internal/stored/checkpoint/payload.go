@@ -30,10 +30,12 @@ func EncodePayload(o *Output) (string, error) {
 	if err := CheckPublishable(o); err != nil {
 		return "", fmt.Errorf("encoding the checkpoint payload: %w", err)
 	}
+
 	rawPlan, err := o.EncodedPlan()
 	if err != nil {
 		return "", err
 	}
+
 	rawBackends := []byte("{}")
 	if o.Backends != nil {
 		rawBackends, err = json.Marshal(o.Backends)
@@ -41,6 +43,7 @@ func EncodePayload(o *Output) (string, error) {
 			return "", fmt.Errorf("encoding the inner payload: %w", err)
 		}
 	}
+
 	// This is the JSON of an innerPayload. json.Marshal would parse the plan again, which takes longer than compressing it.
 	rawInner := slices.Concat([]byte(`{"plan":`), rawPlan, []byte(`,"backends":`), rawBackends, []byte("}"))
 
@@ -49,6 +52,7 @@ func EncodePayload(o *Output) (string, error) {
 	for i := range sums {
 		outer.Artifacts = append(outer.Artifacts, sums[i].Descriptor)
 	}
+
 	outer.Evidence = Evidence(NewSum(o.Configuration), NewSum(rawPlan), sums)
 	rawOuter, err := json.Marshal(outer)
 	if err != nil {
@@ -75,6 +79,7 @@ func CheckPublishable(o *Output) error {
 	if o.Plan == nil {
 		return errors.New("the output has no plan")
 	}
+
 	rawPlan, err := o.EncodedPlan()
 	if err != nil {
 		return err
@@ -85,6 +90,7 @@ func CheckPublishable(o *Output) error {
 	if len(o.Backends) != len(o.Plan.Backends) {
 		return fmt.Errorf("the output has text for %d backends, but its plan has %d", len(o.Backends), len(o.Plan.Backends))
 	}
+
 	for name, declared := range o.Plan.Backends {
 		text, ok := o.Backends[name]
 		if !ok {
@@ -114,6 +120,7 @@ func validateArtifacts(artifacts []Artifact) error {
 		if other, ok := taken[a.RuntimePath]; ok {
 			return fmt.Errorf("%s and %s share the runtime path %s", other, a.Path, a.RuntimePath)
 		}
+
 		taken[a.RuntimePath] = a.Path
 	}
 	return nil

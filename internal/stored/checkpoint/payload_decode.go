@@ -77,6 +77,7 @@ func (p *payload) readOuter(raw []byte) error {
 	if err != nil {
 		return err
 	}
+
 	p.noteUnknown("", unknown)
 	if o.Plan == "" {
 		return errNoPlan
@@ -84,14 +85,17 @@ func (p *payload) readOuter(raw []byte) error {
 	if len(o.Artifacts) > MaxFiles {
 		return &plan.LimitError{What: plan.LimitFiles, Limit: MaxFiles}
 	}
+
 	longest := len(o.Evidence)
 	for i, d := range o.Artifacts {
 		longest = max(longest, len(d.Name), len(d.Path), len(d.RuntimePath), len(d.Seal))
 		o.Artifacts[i] = d.normalized()
 	}
+
 	if longest > maxStringBytes {
 		return errStringTooLong
 	}
+
 	p.outer = *o
 	return nil
 }
@@ -101,11 +105,13 @@ func (p *payload) readInner(raw []byte) error {
 	if err != nil {
 		return err
 	}
+
 	p.noteUnknown("", unknown)
 	p.inner = *inner
 	if len(p.inner.Plan) == 0 || string(p.inner.Plan) == "null" {
 		return errNoPlan
 	}
+
 	decoded, err := plan.Decode(p.inner.Plan)
 	if err == nil {
 		err = checkStringLengths(decoded.Plan)
@@ -113,6 +119,7 @@ func (p *payload) readInner(raw []byte) error {
 	if err != nil {
 		return fmt.Errorf("plan: %w", err)
 	}
+
 	p.decoded = decoded
 	p.noteUnknown("/plan", decoded.UnknownField)
 	return nil
@@ -137,11 +144,13 @@ func EqualPayload(a, b string) bool {
 	if a == b {
 		return true
 	}
+
 	left, leftErr := decodePayload(a)
 	right, rightErr := decodePayload(b)
 	if leftErr != nil || rightErr != nil {
 		return false
 	}
+
 	fullyDecoded := len(left.unknownFields) == 0 && len(right.unknownFields) == 0
 	sameOuter := left.outer.Evidence == right.outer.Evidence && slices.Equal(left.outer.Artifacts, right.outer.Artifacts)
 	return fullyDecoded && sameOuter && reflect.DeepEqual(left.inner, right.inner)

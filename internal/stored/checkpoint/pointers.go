@@ -63,6 +63,7 @@ func NextPointers(newest Pointer, previous []Pointer, policy RetentionPolicy) (k
 		dropped = append(dropped, required[i])
 		required = slices.Delete(required, i, i+1)
 	}
+
 	selected := slices.Concat(required, thin(earlier, min(policy.History.Limit, maxEarlier), policy.Now))
 
 	// Restore the original order.
@@ -146,6 +147,7 @@ func thin(pointers []Pointer, limit int, now time.Time) []Pointer {
 				smallest = ratio
 			}
 		}
+
 		pointers = slices.Delete(pointers, drop, drop+1)
 	}
 	return pointers

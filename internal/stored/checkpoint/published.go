@@ -55,6 +55,7 @@ func SummarizePublishedChild(s *StoredChild, summary *ChildSummary) *PublishedCh
 	if s.RuntimeConfig == "" {
 		return nil
 	}
+
 	attrs := summary.attrs.Value() // its strings are shared between children
 	c := &PublishedChild{runtimeConfig: attrs.runtimeConfig, setID: truncate(s.SetIDAnnotation), terminating: s.Terminating}
 	family := s.LabeledFamily
@@ -66,7 +67,9 @@ func SummarizePublishedChild(s *StoredChild, summary *ChildSummary) *PublishedCh
 		source = "the path and content"
 		c.malformed, c.modified = splitFindings(summary.findings)
 	}
+
 	c.list = family.ReferenceList()
+
 	// Search the whole name for the digest, because a publisher may append a suffix after it.
 	digest := ContentSuffix(s.Kind, s.Path, checksum, family.IsCA())
 	nameHasDigest := strings.Contains(s.Name+"-", digest+"-")
@@ -138,6 +141,7 @@ func (s *PublishedSet) Verify(accepted SetFormat, children ChildReader) Finding 
 	default:
 		v.checkReferences()
 	}
+
 	state, cause, message := primaryFinding(v.list)
 	return NewFinding(state, cause, message)
 }
@@ -156,6 +160,7 @@ func (v *publishedVerifier) checkReferences() {
 	for _, list := range v.set.Unsupported {
 		v.unknown(CauseUnsupportedFamily, "status.auxiliaryFiles: unknown list %s, probably from a newer release", quote(list))
 	}
+
 	seen := make(map[objectName]bool, len(v.set.Lists))
 	for _, ref := range v.set.Lists {
 		v.object = objectName{ref.Kind, ref.Name}
@@ -168,6 +173,7 @@ func (v *publishedVerifier) checkReferences() {
 		default:
 			v.checkChild(ref)
 		}
+
 		seen[v.object] = true
 	}
 }
@@ -185,6 +191,7 @@ func (v *publishedVerifier) checkChild(ref Reference) {
 		}
 		return
 	}
+
 	switch label := LabelValue(v.set.name); {
 	case child.runtimeConfig != label:
 		v.mismatch(CauseChildLabelMismatch, "label runtime-config", label, child.runtimeConfig)
@@ -207,6 +214,7 @@ func (v *publishedVerifier) checkSetID(child *PublishedChild) {
 	if v.first == nil {
 		v.first = child
 	}
+
 	want := v.set.SetID
 	if v.format == FormatLegacy {
 		want = v.first.setID

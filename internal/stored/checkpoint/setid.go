@@ -97,6 +97,7 @@ func newFileSet(descriptors []Descriptor, checksums []string) *fileSet {
 	for i := range order {
 		order[i] = i
 	}
+
 	slices.SortStableFunc(order, func(a, b int) int {
 		return compareChecksumOrder(descriptors[a], descriptors[b])
 	})
@@ -126,6 +127,7 @@ func newFileSet(descriptors []Descriptor, checksums []string) *fileSet {
 			s.sensitiveMapFiles = append(s.sensitiveMapFiles, setSealedFile{Path: d.Path, Seal: d.Seal})
 		}
 	}
+
 	s.fiveLists = mustMarshal(document)
 	s.addChecksums(descriptors, checksums, order)
 	return s
@@ -170,6 +172,7 @@ func (s *fileSet) id(form SetIDForm) string {
 				secrets[i].HAProxyReads = nil
 			}
 		}
+
 		addedLists = append(append(addedLists, `,"SecretFiles":`...), mustMarshal(secrets)...)
 	}
 	if form == SevenLists || form == SevenListsEarly {

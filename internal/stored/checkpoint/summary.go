@@ -192,6 +192,7 @@ func (r *References) clone(namespace, setID string) *References {
 	if r == nil {
 		return nil
 	}
+
 	lists := r.Lists[:min(len(r.Lists), MaxFiles+1)] // one extra, so that verification sees the excess
 	kept := &References{SetID: reuseOrClone(r.SetID, setID), Lists: make([]Reference, 0, len(lists))}
 	for _, ref := range lists {
@@ -200,6 +201,7 @@ func (r *References) clone(namespace, setID string) *References {
 		ref.Namespace = reuseOrClone(ref.Namespace, namespace)
 		kept.Lists = append(kept.Lists, ref)
 	}
+
 	for _, list := range r.Unsupported[:min(len(r.Unsupported), maxUnsupported)] {
 		kept.Unsupported = append(kept.Unsupported, truncate(list))
 	}
@@ -218,6 +220,7 @@ func clonePodEntries(entries []PodEntry, checksum, planID string) []PodEntry {
 	if len(entries) == 0 {
 		return nil
 	}
+
 	kept := make([]PodEntry, 0, len(entries))
 	for _, e := range entries {
 		e.PodName = intern.String(e.PodName)

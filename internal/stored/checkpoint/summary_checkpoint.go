@@ -57,6 +57,7 @@ func readCheckpoint(s *StoredCheckpoint, budget *Budget) (*CheckpointSummary, *p
 	if summary.Path == "" {
 		summary.damaged(CauseConfigurationPathMissing, "spec.path is empty")
 	}
+
 	configuration, hasher := summary.readConfiguration(s, budget)
 	p := summary.readPayload(s)
 	p.configuration = configuration
@@ -65,6 +66,7 @@ func readCheckpoint(s *StoredCheckpoint, budget *Budget) (*CheckpointSummary, *p
 	if p.decoded != nil {
 		summary.checkPlan(p)
 	}
+
 	summary.Receipts = clonePodEntries(s.Receipts, summary.Checksum, summary.PlanID)
 	return summary, p
 }
@@ -74,11 +76,13 @@ func (c *CheckpointSummary) readConfiguration(s *StoredCheckpoint, budget *Budge
 		c.damaged(CauseConfigurationUnreadable, "spec.content is empty")
 		return nil, hasher
 	}
+
 	configuration, err := decodeNoCopy(s.Content, s.Compressed, budget)
 	if err != nil {
 		c.unreadable(CauseConfigurationUnreadable, "spec.content", err)
 		return nil, hasher
 	}
+
 	hasher = newContentHasher(configuration)
 	c.Configuration = &Sum{Size: int64(len(configuration)), SHA256: hasher.digest(), PlanDigest: plan.Digest(configuration)}
 	c.hashState = hasher.state()
@@ -91,12 +95,14 @@ func (c *CheckpointSummary) readPayload(s *StoredCheckpoint) *payload {
 		c.damaged(CausePayloadMissing, "spec.retainedPlan is empty")
 		return &payload{}
 	}
+
 	c.nameDigest = payloadDigest(s.Checksum, s.RetainedPlan)
 	const field = "spec.retainedPlan"
 	p, err := decodePayload(s.RetainedPlan)
 	if err == nil {
 		return p
 	}
+
 	schemaErr, otherSchema := errors.AsType[*plan.SchemaError](err)
 	limitErr, overLimit := errors.AsType[*plan.LimitError](err)
 	switch {
@@ -135,6 +141,7 @@ func (c *CheckpointSummary) checkDescriptors(p *payload) {
 			if d.RuntimePath != plan.ConfigPath {
 				owner = "artifact " + quote(other)
 			}
+
 			c.damaged(CauseDuplicatePath, "artifact %s: runtime path %s is already used by %s",
 				quote(d.Path), quote(d.RuntimePath), owner)
 		} else {
@@ -147,6 +154,7 @@ func (c *CheckpointSummary) checkDescriptors(p *payload) {
 		if d.Family.IsSealed() != (d.Seal != "") {
 			c.damaged(CauseSealMismatch, "artifact %s of family %s: seal is present: %t, which is invalid for this family", quote(d.Path), d.Family, d.Seal != "")
 		}
+
 		key := artifactKey{d.Family, d.Path}
 		name := artifactKey{nameScope(d.Family), d.Name}
 		other, taken := names[name]
@@ -157,9 +165,11 @@ func (c *CheckpointSummary) checkDescriptors(p *payload) {
 			c.damaged(CauseDuplicateArtifact, "artifacts %s and %s are both stored as %s",
 				quote(other), quote(d.Path), quote(d.Name))
 		}
+
 		paths[key] = true
 		names[name] = d.Path
 	}
+
 	slices.SortStableFunc(c.Descriptors, compareCanonical)
 }
 
@@ -186,6 +196,7 @@ func (c *CheckpointSummary) checkPlan(p *payload) {
 		c.note(CauseUnknownMembers, "spec.retainedPlan: unknown fields, probably from a newer release: %s",
 			quote(strings.Join(p.unknownFields, ", ")))
 	}
+
 	c.checkBackends(p)
 	c.checkPlanFiles(p.decoded.Plan)
 	if p.configuration != nil {

@@ -31,12 +31,14 @@ func readChild(s *StoredChild, budget *Budget) (*ChildSummary, []byte) {
 	}
 	found := findings{object: objectName{s.Kind, s.Name}, list: slices.Clone(s.Problems)}
 	found.checkShape(s)
+
 	// The summary identifies a secret file by its seal, because a plain checksum would allow guessing the content.
 	sealed := s.Family.IsSealed()
 	summary.Checksum = s.Checksum
 	if sealed {
 		summary.Checksum = sealPrefix + s.Seal
 	}
+
 	content, err := decodeNoCopy(s.Text, s.Compressed, budget)
 	if err != nil {
 		found.unreadable(CauseContentUnreadable, "content", err)
@@ -44,6 +46,7 @@ func readChild(s *StoredChild, budget *Budget) (*ChildSummary, []byte) {
 		summary.findings = found.list
 		return summary, nil
 	}
+
 	sum := NewSum(content)
 	summary.Sum = &sum
 	summary.blobs = findBlobs(content)
@@ -59,12 +62,14 @@ func readChild(s *StoredChild, budget *Budget) (*ChildSummary, []byte) {
 	case modified:
 		found.mismatch(CauseChecksumMismatch, "checksum", s.Checksum, computed)
 	}
+
 	if isSalted(s.Seal) && s.Seal != SaltedSeal(content) {
 		found.damaged(CauseSealMismatch, "the content does not match its seal")
 	}
 	if s.Family == Map {
 		summary.entries = entriesDigest(plan.MapLines(unsafeString(content)))
 	}
+
 	summary.findings = found.list
 	return summary, content
 }
@@ -75,6 +80,7 @@ func (f *findings) checkShape(s *StoredChild) {
 	if s.Path == "" && s.Kind != KindSecret {
 		f.damaged(CausePathMissing, "spec.path is empty")
 	}
+
 	switch {
 	case s.Empty && s.Compressed:
 		f.damaged(CauseEmptyMismatch, "spec.empty and spec.compressed are both set")

@@ -24,14 +24,17 @@ func (c *CheckpointSummary) checkBackends(p *payload) {
 			c.damaged(CauseBackendRecordMismatch, "spec.retainedPlan: the record of backend %s does not match its recordDigest %s",
 				quote(name), quote(backend.RecordDigest))
 		}
+
 		text, ok := p.inner.Backends[name]
 		if !ok {
 			c.damaged(CauseBackendsMismatch, "spec.retainedPlan: backend %s is in the plan, but its body and comments are missing", quote(name))
 			continue
 		}
+
 		c.checkDigest(CauseBackendTextMismatch, "body of backend", name, backend.BodyDigest, plan.LinesDigest(text.Body))
 		c.checkDigest(CauseBackendTextMismatch, "comments of backend", name, backend.CommentsDigest, plan.LinesDigest(text.Comments))
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(p.inner.Backends)) {
 		if _, ok := declared[name]; !ok {
 			c.damaged(CauseBackendsMismatch, "spec.retainedPlan: backend %s is not in the plan", quote(name))
@@ -72,23 +75,27 @@ func (c *CheckpointSummary) checkPlanFiles(p *plan.Plan) {
 		if m, ok := p.Maps[file.Path]; ok && !seen[file.Path] && !p.OmitsMapEntries() {
 			kept.entries = entriesDigest(slices.Values(m.Entries))
 		}
+
 		c.files = append(c.files, kept)
 		if seen[file.Path] {
 			c.damaged(CausePlanFilesMismatch, "plan file %s is listed twice", quote(file.Path))
 		} else {
 			c.checkFileIsDeclared(file, artifact)
 		}
+
 		seen[file.Path] = true
 		if needsMapEntries(file, artifact) {
 			mapFiles[file.Path] = true
 		}
 	}
+
 	slices.SortStableFunc(c.files, func(a, b planFile) int { return strings.Compare(a.path, b.path) })
 
 	// 2. The configuration and each artifact must be listed.
 	if !seen[plan.ConfigPath] {
 		c.damaged(CausePlanFilesMismatch, "the plan does not list the configuration file")
 	}
+
 	for _, artifact := range c.Descriptors {
 		if !seen[artifact.RuntimePath] {
 			c.damaged(CausePlanFilesMismatch, "artifact %s is not listed in the plan", quote(artifact.RuntimePath))
@@ -156,11 +163,14 @@ func (c *CheckpointSummary) checkMaps(p *plan.Plan, mapFiles map[string]bool) {
 		if !mapFiles[key] {
 			c.damaged(CauseMapsMismatch, "spec.retainedPlan: plan.maps: %s is not a map file in plan.files", quote(key))
 		}
+
 		delete(mapFiles, key)
 	}
+
 	for _, path := range slices.Sorted(maps.Keys(mapFiles)) {
 		c.damaged(CauseMapsMismatch, "spec.retainedPlan: plan.maps: the entries of %s are missing", quote(path))
 	}
+
 	for _, key := range slices.Sorted(maps.Keys(p.CRTLists)) {
 		c.checkKey(CauseCRTListsMismatch, "crtLists", key, p.CRTLists[key].Path)
 	}
@@ -193,6 +203,7 @@ func (c *CheckpointSummary) checkSections(p *plan.Plan, configuration []byte) {
 				i, quote(s.Name), s.Length, len(rest))
 			return
 		}
+
 		text := rest[:s.Length]
 		rest = rest[s.Length:]
 		digest := plan.Digest(text)
@@ -200,6 +211,7 @@ func (c *CheckpointSummary) checkSections(p *plan.Plan, configuration []byte) {
 			c.damaged(CauseSectionMismatch, "section %d %s: expected digest %s, found %s",
 				i, quote(s.Name), quote(s.TextDigest), quote(digest))
 		}
+
 		switch s.Kind {
 		case plan.SectionCore:
 		case plan.SectionBackend:
@@ -221,9 +233,11 @@ func (c *CheckpointSummary) checkSections(p *plan.Plan, configuration []byte) {
 			c.damaged(CauseSectionKindMismatch, "section %d %s has unknown kind %s", i, quote(s.Name), quote(s.Kind))
 		}
 	}
+
 	if len(rest) > 0 {
 		c.damaged(CauseSectionMismatch, "the last %d bytes of the configuration are not covered by any section", len(rest))
 	}
+
 	c.checkUnused(p, backends, profiles)
 }
 
@@ -242,6 +256,7 @@ func (c *CheckpointSummary) checkUnused(p *plan.Plan, backends, profiles map[str
 			c.damaged(CauseBackendsMismatch, "backend %s of the plan has no section", quote(name))
 		}
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(p.Profiles)) {
 		c.checkKey(CauseProfilesMismatch, "profiles", name, p.Profiles[name].Name)
 		if !profiles[name] {

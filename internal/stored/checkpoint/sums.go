@@ -60,6 +60,7 @@ func Evidence(configuration Sum, planJSON Sum, artifacts []ArtifactSum) string {
 		if a.ReloadOnChange {
 			reload = 1
 		}
+
 		f.bytes([]byte{byte(a.Family)})
 		f.text(a.Name)
 		f.text(a.Path)

@@ -98,6 +98,7 @@ func (v *verifier) checkAggregates() {
 	if !complete {
 		return
 	}
+
 	v.Evidence = Evidence(*summary.Configuration, summary.planJSON, sums)
 	if v.partDamaged {
 		return
@@ -106,6 +107,7 @@ func (v *verifier) checkAggregates() {
 		v.trailingFindings.mismatch(CauseEvidenceMismatch, "spec.retainedPlan: evidence", summary.StoredEvidence, v.Evidence)
 		return
 	}
+
 	v.detectSetIDForm()
 	v.checkContentChecksum()
 }
@@ -118,6 +120,7 @@ func (v *verifier) sums() (sums []ArtifactSum, size int64, complete bool) {
 	if v.Configuration != nil {
 		size = v.Configuration.Size
 	}
+
 	for i := range v.rows {
 		row := &v.rows[i]
 		known := row.child != nil && row.child.Sum != nil
@@ -127,6 +130,7 @@ func (v *verifier) sums() (sums []ArtifactSum, size int64, complete bool) {
 		if !row.declared {
 			continue
 		}
+
 		switch {
 		case !known:
 			complete = false
@@ -148,12 +152,14 @@ func (v *verifier) detectSetIDForm() {
 	if refs == nil || len(refs.Unsupported) > 0 || !strings.HasPrefix(refs.SetID, setIDPrefix) {
 		return
 	}
+
 	checksums := make([]string, 0, len(v.rows))
 	for i := range v.rows {
 		if row := &v.rows[i]; row.declared {
 			checksums = append(checksums, row.child.fileChecksum())
 		}
 	}
+
 	v.SetIDs = newFileSet(v.Checkpoint.Descriptors, checksums).ids()
 	v.SetIDForm = v.SetIDs[refs.SetID]
 	if v.SetIDForm == 0 && refs.SetID == v.Checkpoint.SetIDAnnotation {
@@ -168,6 +174,7 @@ func (v *verifier) checkContentChecksum() {
 	if v.ContentChecksum != nil {
 		checksum, known = v.ContentChecksum(v.Evidence)
 	}
+
 	switch {
 	case !known:
 		v.trailingFindings.unknown(CauseVerifying, "spec.checksum: the content checksum has not been computed yet")
@@ -222,6 +229,7 @@ func (v *verifier) checkReceipt() {
 			return
 		}
 	}
+
 	switch len(entries) {
 	case 0:
 		v.trailingFindings.note(CauseReceiptMissing, "status.deployedToPods is empty")

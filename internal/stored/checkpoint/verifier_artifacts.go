@@ -27,6 +27,7 @@ func (v *verifier) checkArtifacts() {
 		}
 		return
 	}
+
 	matched, taken := v.matchChildren()
 	rows := make([]artifactRow, 0, len(summary.Descriptors))
 	for d, i := range matched {
@@ -34,12 +35,14 @@ func (v *verifier) checkArtifacts() {
 		if i != unpaired {
 			row = v.rows[i]
 		}
+
 		row.Descriptor = summary.Descriptors[d]
 		row.declared = true
 		v.checkArtifact(&row)
 		v.partDamaged = v.partDamaged || row.hasContentDamage()
 		rows = append(rows, row)
 	}
+
 	for i, row := range v.rows {
 		if !taken[i] {
 			row.describeFromChild()
@@ -47,6 +50,7 @@ func (v *verifier) checkArtifacts() {
 			rows = append(rows, row)
 		}
 	}
+
 	v.rows = rows
 }
 
@@ -95,6 +99,7 @@ func (v *verifier) matchByPath(matched []int, taken []bool, group func(Family) F
 			byPath[artifactKey{group(row.child.family()), row.child.path()}] = i
 		}
 	}
+
 	for d, descriptor := range v.Checkpoint.Descriptors {
 		key := artifactKey{group(descriptor.Family), descriptor.Path}
 		if i, ok := byPath[key]; ok && matched[d] == unpaired {
@@ -117,6 +122,7 @@ func (v *verifier) matchByPosition(matched []int, taken []bool) {
 			unmatched[list] = append(unmatched[list], d)
 		}
 	}
+
 	for list, artifacts := range unmatched {
 		var objects []int
 		for i := range v.rows {
@@ -124,9 +130,11 @@ func (v *verifier) matchByPosition(matched []int, taken []bool) {
 				objects = append(objects, i)
 			}
 		}
+
 		if len(artifacts) != len(objects) {
 			continue
 		}
+
 		slices.SortStableFunc(artifacts, func(a, b int) int { return compareChecksumOrder(descriptors[a], descriptors[b]) })
 		for n, d := range artifacts {
 			matched[d] = objects[n]
@@ -152,6 +160,7 @@ func (v *verifier) checkArtifact(row *artifactRow) {
 		if v.hasDuplicateChild(child) {
 			cause = CauseDuplicateArtifact
 		}
+
 		row.mismatch(cause, "path", d.Path, child.path())
 	}
 	if child.family() != d.Family && child.family().ReferenceList() == row.ref.List {
@@ -180,6 +189,7 @@ func (v *verifier) reportMissingChild(row *artifactRow) {
 	if row.ref != nil {
 		return
 	}
+
 	refs := v.Checkpoint.References
 	switch {
 	case refs == nil:
@@ -204,6 +214,7 @@ func (row *artifactRow) checkContent(file planFile) {
 	if !row.checkPlanFile("content", file, child.Sum) {
 		return
 	}
+
 	bothHaveEntries := row.Family == Map && child.family() == Map && file.entries != 0
 	if bothHaveEntries && file.entries != child.entries {
 		row.damaged(CauseMapEntriesMismatch, "content: map entries do not match the plan")
@@ -225,6 +236,7 @@ func (v *verifier) reportUndeclaredChild(row *artifactRow) {
 	if child == nil {
 		return
 	}
+
 	switch {
 	case v.hasDuplicateChild(child):
 		row.damaged(CauseDuplicateArtifact, "path: another referenced object also stores %s", quote(child.path()))

@@ -32,6 +32,7 @@ func (row *artifactRow) verdict() ArtifactVerdict {
 	if row.child == nil {
 		return v
 	}
+
 	v.UID = row.child.UID
 	if row.child.Sum == nil {
 		return v
@@ -40,6 +41,7 @@ func (row *artifactRow) verdict() ArtifactVerdict {
 		v.Checksum = row.child.Checksum
 		return v
 	}
+
 	v.Size = new(row.child.Sum.Size)
 	v.Checksum = row.child.fileChecksum()
 	return v
@@ -57,13 +59,16 @@ func (v *verifier) checkReferences() {
 		}
 		return
 	}
+
 	v.checkSetIDAnnotation(refs)
 	for _, list := range refs.Unsupported {
 		v.leadingFindings.unknown(CauseUnsupportedFamily, "status.auxiliaryFiles: unknown list %s, probably from a newer release", quote(list))
 	}
+
 	if len(refs.Lists) > MaxFiles {
 		v.leadingFindings.damaged(CauseTooManyFiles, "status.auxiliaryFiles: more than %d references", MaxFiles)
 	}
+
 	seen := make(map[objectName]bool, len(refs.Lists))
 	v.rows = make([]artifactRow, 0, len(refs.Lists))
 	for i := range refs.Lists[:min(len(refs.Lists), MaxFiles)] {
@@ -156,6 +161,7 @@ func (v *verifier) checkChildOwner(row *artifactRow) {
 	if row.shared {
 		return
 	}
+
 	checkpointLabel := LabelValue(summary.Name)
 	want := expectedOwner{KindCfg, summary.Namespace, summary.Name, summary.UID}
 	ownedByCheckpoint := slices.ContainsFunc(append([]Owner{attrs.owner}, row.child.owners...), func(o Owner) bool {
@@ -164,6 +170,7 @@ func (v *verifier) checkChildOwner(row *artifactRow) {
 	if ownedByCheckpoint && attrs.runtimeConfig == checkpointLabel {
 		return
 	}
+
 	// The child is invalid. Describe the problem in terms of the kind of ownership that it
 	// resembles most. For example, a child with the template's label but no owner is a shared child that lost its owner.
 	namesCheckpoint := attrs.runtimeConfig == checkpointLabel || attrs.owner.Kind == KindCfg
@@ -187,19 +194,23 @@ func (v *verifier) checkChildName(row *artifactRow) {
 	if child.Sum == nil || !child.family().Valid() || child.lacksSeal() {
 		return
 	}
+
 	tail := sharedSuffix
 	if at := strings.LastIndex(v.Checkpoint.Name, retainedInfix); at >= 0 && !row.shared {
 		tail = v.Checkpoint.Name[at:]
 	}
+
 	name, hasTail := strings.CutSuffix(child.Name, tail)
 	suffix := func(checksum string) string {
 		return ContentSuffix(child.Kind(), child.path(), checksum, child.family().IsCA())
 	}
+
 	// Accept a name that matches either the declared or the computed checksum. A difference
 	// between the two has already been reported.
 	if hasTail && strings.HasSuffix(name, suffix(child.Checksum)) {
 		return
 	}
+
 	computed := child.Checksum
 	if !child.family().IsSealed() {
 		computed = child.fileChecksum()

@@ -50,6 +50,7 @@ func (b Bundle) read() *bundleVerification {
 			v.children[objectName{child.Kind, child.Name}] = &loadedChild{stored: child}
 		}
 	}
+
 	v.VerifyInput = VerifyInput{Template: b.Template, Pointer: b.Pointer, Child: v.child}
 	v.VerifyInput.Checkpoint, v.payload = readCheckpoint(b.Checkpoint, v.budget)
 	v.ContentChecksum = func(string) (string, bool) { return v.hasher.checksumWith(v.artifacts()), true }
@@ -91,6 +92,7 @@ func (v *bundleVerification) restore() *Output {
 	for i := range o.Artifacts {
 		o.Artifacts[i].Content = bytes.Clone(o.Artifacts[i].Content)
 	}
+
 	if o.Backends == nil {
 		o.Backends = map[string]BackendText{}
 	}

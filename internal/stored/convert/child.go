@@ -40,6 +40,7 @@ func GeneralFile(o *v1alpha1.HAProxyGeneralFile) *checkpoint.StoredChild {
 	if o.Spec.CAFile {
 		family = checkpoint.GeneralCA
 	}
+
 	c := storedChild(&o.ObjectMeta, family)
 	c.FileName = o.Spec.FileName
 	c.Path = o.Spec.Path
@@ -107,6 +108,7 @@ func Secret(o *corev1.Secret) *checkpoint.StoredChild {
 			c.Seal = seal
 		}
 	}
+
 	c.Problems = secretProblems(o, role, c)
 	return c
 }
@@ -127,6 +129,7 @@ func secretProblems(o *corev1.Secret, role secretRole, c *checkpoint.StoredChild
 	if label := o.Labels[v1alpha1.LabelType]; label != role.label {
 		problem("label %s: expected %q, found %s", v1alpha1.LabelType, role.label, quote(label))
 	}
+
 	keys := []string{role.key, v1alpha1.SecretKeyPath}
 	if role.family.IsSealed() {
 		keys = append(keys, v1alpha1.SecretKeyChecksum)

@@ -28,6 +28,7 @@ func ElectionLease(lease *coordinationv1.Lease) fencing.ElectionLease {
 	if lease == nil {
 		return fencing.ElectionLease{}
 	}
+
 	recorded, present := lease.Annotations[v1alpha1.AnnotationDeploymentIntent]
 	l := fencing.ElectionLease{
 		Exists:       true,
@@ -69,6 +70,7 @@ func RetainedLease(lease *coordinationv1.Lease) fencing.RetainedLease {
 	if lease == nil {
 		return fencing.RetainedLease{}
 	}
+
 	r := fencing.RetainedLease{
 		Exists:      true,
 		Terminating: lease.DeletionTimestamp != nil,

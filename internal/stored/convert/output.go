@@ -83,6 +83,7 @@ func references(files *v1alpha1.AuxiliaryFileReferences) *checkpoint.References 
 	if files == nil {
 		return nil
 	}
+
 	converted := &checkpoint.References{SetID: files.SetID, Unsupported: files.Unsupported}
 	for _, list := range []struct {
 		family checkpoint.Family

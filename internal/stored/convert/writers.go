@@ -21,6 +21,7 @@ func LastWriters(entries []metav1.ManagedFieldsEntry) string {
 		if e.Subresource != "" || e.Time == nil {
 			continue
 		}
+
 		switch {
 		case e.Time.After(newest):
 			newest = e.Time.Time
@@ -29,6 +30,7 @@ func LastWriters(entries []metav1.ManagedFieldsEntry) string {
 			managers = append(managers, e.Manager)
 		}
 	}
+
 	text := strings.Join(managers, ",")
 	return strings.ToValidUTF8(text[:min(len(text), maxWritersBytes)], "")
 }

@@ -48,10 +48,12 @@ func textsOf(o *checkpoint.Output) (t texts, err error) {
 	for _, a := range o.Artifacts {
 		t.files[a.RuntimePath] = a.Content
 	}
+
 	t.manifest, err = json.Marshal(manifest{Artifacts: o.Descriptors(), Backends: o.Backends})
 	if err != nil {
 		return t, fmt.Errorf("encoding the list of files: %w", err)
 	}
+
 	t.plan, err = o.EncodedPlan()
 	return t, err
 }
@@ -62,10 +64,12 @@ func Encode(parent, output *checkpoint.Output) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	to, err := textsOf(output)
 	if err != nil {
 		return nil, err
 	}
+
 	encoded := appendField(nil, []byte(version))
 	encoded = appendField(encoded, []byte(output.ConfigurationPath))
 	encoded = appendField(encoded, bytediff.Diff(from.manifest, to.manifest))
@@ -79,12 +83,14 @@ func Encode(parent, output *checkpoint.Output) ([]byte, error) {
 		if len(encoded) > MaxBytes {
 			break
 		}
+
 		edits := bytediff.Diff(from.files[a.RuntimePath], a.Content)
 		encoded = appendField(encoded, edits)
 		if len(edits) > 0 && a.Family.IsSecret() {
 			_, _ = salt.Write(a.Content)
 		}
 	}
+
 	encoded = appendField(encoded, salt.Sum(nil))
 	if len(encoded) > MaxBytes {
 		return nil, ErrTooLarge
@@ -106,6 +112,7 @@ func Rebuild(parent *checkpoint.Output, encoded []byte, want checkpoint.OutputID
 	if checkpoint.CheckPublishable(stored) != nil || stored.ID() != want {
 		return nil, errOtherOutput
 	}
+
 	output, err := pack.Unpack(stored)
 	if err != nil {
 		return nil, errOtherOutput
@@ -119,31 +126,37 @@ func decode(parent *checkpoint.Output, encoded []byte) (*checkpoint.Output, erro
 	if len(encoded) > MaxBytes {
 		return nil, ErrTooLarge
 	}
+
 	from, err := textsOf(parent)
 	if err != nil {
 		return nil, err
 	}
+
 	r := reader{rest: encoded}
 	if string(r.next()) != version {
 		return nil, errMalformed
 	}
+
 	o := &checkpoint.Output{ConfigurationPath: string(r.next())}
 	m, _, err := plan.ReadJSON[manifest](r.applyNext(from.manifest))
 	if err != nil || len(m.Artifacts) > checkpoint.MaxFiles {
 		return nil, errMalformed
 	}
+
 	o.Backends = m.Backends
 	o.PlanJSON = r.applyNext(from.plan)
 	decoded, err := plan.Decode(o.PlanJSON)
 	if err != nil {
 		return nil, errMalformed
 	}
+
 	o.Plan = decoded.Plan
 	o.Configuration = r.applyNext(from.configuration)
 	for _, d := range m.Artifacts {
 		o.Artifacts = append(o.Artifacts, checkpoint.Artifact{Descriptor: d, Content: r.applyNext(from.files[d.RuntimePath])})
 		delete(from.files, d.RuntimePath)
 	}
+
 	r.next() // the salt
 	if r.failed || len(r.rest) > 0 {
 		return nil, errMalformed

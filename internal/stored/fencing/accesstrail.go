@@ -24,16 +24,19 @@ func (t AccessTrail) withOutput(o IntentUpdate, previous string) AccessTrail {
 	if o.Checksum == previous {
 		return t
 	}
+
 	// The leader has compared o with another output if the response to its last write was lost.
 	if o.AccessChanged == nil || o.Previous != previous {
 		return ""
 	}
+
 	var names []string
 	for namespace, ingresses := range o.AccessChanged {
 		for _, name := range ingresses {
 			names = append(names, " "+namespace+"/"+name)
 		}
 	}
+
 	slices.Sort(names)
 	text := compactSteps(string(t)+previous+strings.Join(names, "")) + ";"
 	for len(text) > maxTrailBytes {
@@ -58,14 +61,17 @@ func compactSteps(text string) string {
 			if listed[name] || listed[namespace] {
 				continue
 			}
+
 			bytesByNamespace[namespace] += len(name) + 1
 			if bytesByNamespace[namespace] > maxNamespaceBytes {
 				kept = slices.DeleteFunc(kept, func(other string) bool { return strings.HasPrefix(other, namespace) })
 				name = namespace
 			}
+
 			listed[name] = true
 			kept = append(kept, name)
 		}
+
 		steps[i] = strings.Join(kept, " ")
 	}
 	return strings.Join(steps, ";")
@@ -77,6 +83,7 @@ func (i Intent) AccessChangedSince(checksum string) (names []string, known bool)
 	if checksum == i.Checksum {
 		return nil, true
 	}
+
 	for _, step := range slices.Backward(strings.Split(string(i.AccessTrail), ";")) {
 		from, changed, _ := strings.Cut(step, " ")
 		names = append(names, strings.Fields(changed)...)

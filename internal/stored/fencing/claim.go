@@ -64,10 +64,12 @@ func ClaimRetained(retained RetainedLease, election ElectionLease, t TermIdentit
 	if err := checkElectionOwner(election, t, existing); err != nil {
 		return ClaimStep{}, err
 	}
+
 	replace, err := checkRetainedOwner(retained, t, existing)
 	if err != nil {
 		return ClaimStep{}, err
 	}
+
 	// An epoch stored with another claim belongs to another term, even if it equals this term's
 	// epoch. That happens when the leader-election Lease was recreated and its counter restarted.
 	// Agents could not distinguish two terms with the same epoch.
@@ -91,14 +93,18 @@ func claimWith(retained RetainedLease, election ElectionLease, t TermIdentity) (
 		if isClaimed && !retained.Orphaned {
 			return ClaimStep{Step: StepDone, Intent: stored.Value}, nil
 		}
+
 		next, err := nextEpoch(stored.Value.Epoch)
 		if err != nil {
 			return ClaimStep{}, err
 		}
+
 		epoch = next
 	}
+
 	// Active is not carried over, because the new term has not started a recovery yet.
 	intent := Intent{UID: t.TemplateUID, Epoch: epoch, Claim: t.Claim, Holder: t.Holder}
+
 	// The fields that belong to an output come from last, which is the legacy intent if HAPTIC has deployed since.
 	last, _ := inheritedIntent(stored, election.LegacyIntent, t.TemplateUID)
 	intent.PlanID = last.PlanID
@@ -112,6 +118,7 @@ func claimWith(retained RetainedLease, election ElectionLease, t TermIdentity) (
 	intent.RejectedCanaries = last.RejectedCanaries
 	intent.AccessTrail = last.AccessTrail
 	intent.CanaryEnded = last.CanaryEnded
+
 	// These two logs span outputs. HAPTIC does not write them, so taking them from a legacy intent would erase them.
 	if stored.isFor(t.TemplateUID) {
 		intent.History = stored.Value.History
@@ -120,6 +127,7 @@ func claimWith(retained RetainedLease, election ElectionLease, t TermIdentity) (
 	if err := intent.fit(maxIntentBytes); err != nil {
 		return ClaimStep{}, err
 	}
+
 	step := ClaimStep{Step: StepWrite, Intent: intent, Adopted: election.LegacyIntent.Text}
 	isStored := stored.Present && stored.Value.Encode() == intent.Encode()
 	switch {

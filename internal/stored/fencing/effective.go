@@ -42,15 +42,18 @@ func Effective(election ElectionLease, retained RetainedLease, templateUID strin
 	if problem == nil && hasOtherOwner {
 		problem = &ForeignError{Lease: "retained-state lease", Template: retained.Owner}
 	}
+
 	effective := EffectiveIntent{
 		Problem: errors.Join(problem,
 			validateStoredIntent("legacy intent on the leader-election lease", election.LegacyIntent, templateUID)),
 	}
+
 	// A problem with the retained-state Lease makes the claim fail. The exception is an intent of another template: a
 	// claim overwrites it if that template was deleted, so the legacy intent may still apply.
 	if problem != nil && !retained.Intent.isForeign(templateUID) {
 		return effective
 	}
+
 	effective.Value, effective.Source = inheritedIntent(retained.Intent, election.LegacyIntent, templateUID)
 	recorded := effective.Value
 	legacyPrevails := effective.Source == SourceElection && retained.Intent.isFor(templateUID)

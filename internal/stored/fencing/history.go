@@ -117,6 +117,7 @@ func (i Intent) Undone() (undone History) {
 	if wasRendered || len(outputs) == 0 || !outputs[0].Change.isRollback() {
 		return nil
 	}
+
 	for _, e := range outputs {
 		if e.Change.isRollback() {
 			continue
@@ -124,6 +125,7 @@ func (i Intent) Undone() (undone History) {
 		if e.Checksum == i.Checksum {
 			break
 		}
+
 		undone = append(undone, e)
 	}
 	return undone
@@ -142,10 +144,12 @@ func (h History) withOutput(o IntentUpdate, epoch uint64) History {
 	if same && !o.addsCausesTo(h[0].Change) {
 		return h // the same output was recorded again, possibly by the next term
 	}
+
 	now := o.Time.UTC().Truncate(time.Second)
 	next := HistoryEntry{PlanID: o.PlanID, Checksum: o.Checksum, First: now, Last: now, Epoch: epoch}
 	earlier := h.refreshed(o.Outcomes, now)
 	newest := slices.IndexFunc(earlier, func(e HistoryEntry) bool { return e.Outcome != OutcomeRecovery })
+
 	// If a write succeeded but its response was lost, the leader has compared o with an older output than the newest.
 	followsNewest := newest >= 0 && earlier[newest].Checksum == o.Previous
 
@@ -161,6 +165,7 @@ func (h History) withOutput(o IntentUpdate, epoch uint64) History {
 	if followsNewest && o.Checksum == o.Previous {
 		next.Outcome = earlier[newest].Outcome
 	}
+
 	next.Change = new(*cmp.Or(o.Change, &Change{}))
 	next.Change.Checksum = o.Checksum
 	next.Change.Number = 1
@@ -202,15 +207,18 @@ func (h History) withRecovery(previous, current *ActiveRecovery, epoch uint64, n
 	if previous == current || continues {
 		return h
 	}
+
 	h = slices.Clone(h)
 	for i := range h {
 		if previous != nil && h[i].Outcome == OutcomeRecovery && h[i].First.Equal(previous.Since) {
 			h[i].Last = now.UTC().Truncate(time.Second)
 		}
 	}
+
 	if current == nil {
 		return h
 	}
+
 	next := HistoryEntry{
 		Checksum: current.Checksum,
 		First:    current.Since,

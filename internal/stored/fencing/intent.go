@@ -110,6 +110,7 @@ func ParseIntent(text string) (intent Intent, present bool, err error) {
 	if len(text) > maxIntentBytes {
 		return Intent{}, true, fmt.Errorf("%w: intent is %d bytes, the limit is %d", ErrUnreadable, len(text), maxIntentBytes)
 	}
+
 	// JSON null decodes without an error and would look like an empty intent.
 	if !bytes.HasPrefix(bytes.TrimLeft([]byte(text), " \t\r\n"), []byte("{")) {
 		return Intent{}, true, fmt.Errorf("%w: intent is not a JSON object", ErrUnreadable)
@@ -187,6 +188,7 @@ func Amend(election ElectionLease, retained RetainedLease, t TermIdentity, chang
 	if err := holdsClaim(retained, t); err != nil {
 		return Intent{}, false, err
 	}
+
 	intent = retained.Intent.Value
 	intent.Epoch = t.Epoch
 	intent.Holder = t.Holder
@@ -204,6 +206,7 @@ func (i *Intent) Record(o IntentUpdate) {
 	if !i.Matches(o.PlanID, o.Checksum) { // otherwise an earlier attempt was stored
 		i.Weakenings = i.Weakenings.withOutput(o)
 	}
+
 	i.AccessTrail = i.AccessTrail.withOutput(o, i.Checksum)
 	i.PlanID = o.PlanID
 	i.Checksum = o.Checksum

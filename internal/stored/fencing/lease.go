@@ -119,6 +119,7 @@ func HoldsEpoch(l ElectionLease, t TermIdentity) error {
 	if err := Leads(l, t); err != nil {
 		return err
 	}
+
 	switch {
 	case l.EpochErr != nil:
 		return fenced("the epoch on the leader-election lease cannot be parsed")

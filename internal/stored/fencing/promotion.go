@@ -21,6 +21,7 @@ func (h History) DescribePromotion(replaced, promoted checkpoint.Pointer) string
 	if start < 0 || outputs[start].Change.isRollback() {
 		return promoted.Change
 	}
+
 	outputs = outputs[start:]
 
 	followsRollback := len(outputs) > 1 && outputs[1].Change.isRollback()
@@ -36,6 +37,7 @@ func (h History) DescribePromotion(replaced, promoted checkpoint.Pointer) string
 			return e.Outcome == OutcomeRetained && e.Change.Checksum != promoted.Checksum
 		})
 	}
+
 	switch {
 	case end == 0:
 		return "endpoints"
@@ -59,6 +61,7 @@ func (h History) summarizeCauses() string {
 		if e.Change.isRollback() {
 			continue
 		}
+
 		omitted += e.Change.OmittedCauses
 		for _, cause := range e.Change.Causes {
 			name := cause.displayName()
@@ -66,6 +69,7 @@ func (h History) summarizeCauses() string {
 			isDeleted[name] = cause.Deleted
 		}
 	}
+
 	if first == "" {
 		return ""
 	}

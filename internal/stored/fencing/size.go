@@ -19,6 +19,7 @@ func (i *Intent) fit(limit int) error {
 	if i.hasPartialOutput() {
 		return errors.New("intent would have only one of planID and checksum")
 	}
+
 	for {
 		size := len(i.Encode())
 		if size <= limit {
@@ -41,6 +42,7 @@ func (i *Intent) shorten() bool {
 			return true
 		}
 	}
+
 	newestChange := slices.IndexFunc(i.History, func(e HistoryEntry) bool { return e.Change != nil })
 	switch {
 	case i.AccessTrail != "":

@@ -61,6 +61,7 @@ func (w Weakenings) withOutput(o IntentUpdate) Weakenings {
 		if len(w) > 0 {
 			next.Number += w[len(w)-1].Number
 		}
+
 		w = append(w, next)
 		if len(w) > MaxWeakenings {
 			w = w.dropOne()
@@ -70,6 +71,7 @@ func (w Weakenings) withOutput(o IntentUpdate) Weakenings {
 	for len(w) > 1 && o.Time.Sub(w[0].Time) > weakeningsKeptFor {
 		w = w[1:]
 	}
+
 	for len(w) > 1 && len(o.Weakenings) > 0 && w.size() > maxWeakeningBytes {
 		w = w.dropOne()
 	}

@@ -48,7 +48,9 @@ func firstBackends(names []string) []string {
 		counts[namespace]++
 		turn[name] = counts[namespace]
 	}
+
 	slices.SortStableFunc(names, func(a, b string) int { return turn[a] - turn[b] })
+
 	// Keep the names until their total size as JSON, with quotes and commas, exceeds the limit, and drop the rest.
 	totalBytes := 0
 	return slices.DeleteFunc(names, func(name string) bool {

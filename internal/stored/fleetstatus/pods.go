@@ -93,6 +93,7 @@ func (e Evidence) With(p *Pod) Evidence {
 	case checksum == "" && !p.Ready && !p.Created.IsZero():
 		return e.from(p.Created) // a new pod cannot get an output that was replaced before its creation
 	}
+
 	if !slices.Contains(e.Checksums, checksum) {
 		e.Checksums = append(slices.Clip(e.Checksums), checksum)
 	}
@@ -134,15 +135,18 @@ func PodOf(pod *corev1.Pod) (_ Pod, ok bool) {
 			p.StartError = "not scheduled: " + c.Message
 		}
 	}
+
 	for _, c := range pod.Status.ContainerStatuses {
 		last := c.LastTerminationState.Terminated
 		if c.Name == authContainer && last != nil && !endedWithNode(last) {
 			p.AuthRestarted = last.FinishedAt.UTC()
 		}
 	}
+
 	if !p.Ready && p.StartError == "" {
 		p.StartError, p.DependsOnNode = containerError(pod)
 	}
+
 	p.StartError = textutil.Truncate(p.StartError, maxDetailBytes)
 	return p, pod.Status.Phase != corev1.PodSucceeded && pod.Status.Phase != corev1.PodFailed
 }
@@ -159,6 +163,7 @@ func containerError(pod *corev1.Pod) (text string, crashes bool) {
 		if waiting == nil || slices.Contains([]string{"", "ContainerCreating", "PodInitializing"}, waiting.Reason) {
 			continue
 		}
+
 		// Other messages can quote the container's command or environment.
 		if waiting.Reason == "CreateContainerConfigError" && waiting.Message != "" {
 			return fmt.Sprintf("container %s is in %s: %s", c.Name, waiting.Reason, waiting.Message), false
@@ -217,11 +222,13 @@ func StartFailure(pods []Pod) (_ Verdict, found bool) {
 			revisions[p.Revision] = p.Created
 		}
 	}
+
 	for _, stuck := range filter(pods, isStuck) {
 		disproved := slices.ContainsFunc(pods, func(p Pod) bool {
 			if p.Revision != stuck.Revision {
 				return p.Ready && revisions[p.Revision].After(revisions[stuck.Revision])
 			}
+
 			// An older pod does not show that the image or the Secrets still exist.
 			return p.Ready && (stuck.DependsOnNode || !p.Created.Before(stuck.Created))
 		})

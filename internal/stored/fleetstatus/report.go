@@ -142,6 +142,7 @@ func (r *LeaderReport) Succeed(stored *LeaderReport, now time.Time) {
 	if stored == nil || stored.TemplateUID != r.TemplateUID {
 		stored = &LeaderReport{}
 	}
+
 	now = now.UTC().Truncate(time.Second)
 	before := stored.verdicts()
 	for i, v := range r.verdicts() {
@@ -150,21 +151,25 @@ func (r *LeaderReport) Succeed(stored *LeaderReport, now time.Time) {
 			v.Since = before[i].Since
 		}
 	}
+
 	if r.Routing == nil {
 		r.Routing = stored.Routing
 		r.EmptyBackends = stored.EmptyBackends
 		r.Held = stored.Held
 		r.OmittedHeld = stored.OmittedHeld
 	}
+
 	r.bound()
 	for i := range r.Pods {
 		if now.Sub(r.Pods[i].AuthRestarted) > restartMemory {
 			r.Pods[i].AuthRestarted = time.Time{}
 		}
 	}
+
 	for i := range r.Held {
 		r.Held[i].Since = stored.heldSince(r.Held[i].Input, now)
 	}
+
 	if r.Rehearsal == nil {
 		r.Rehearsal = stored.Rehearsal
 	} else {
@@ -209,6 +214,7 @@ func (r *LeaderReport) Supersedes(stored *LeaderReport) bool {
 	if stored == nil || slices.ContainsFunc(stored.Pods, r.clearsErrorOf) {
 		return true
 	}
+
 	sameVerdicts := slices.EqualFunc(r.verdicts(), stored.verdicts(), func(a, b *Verdict) bool {
 		return a.Status == b.Status && a.Reason == b.Reason
 	})
@@ -233,10 +239,12 @@ func (r *LeaderReport) bound() {
 	if len(r.Evidence.Checksums) > MaxListed {
 		r.Evidence.Checksums = []string{""} // any output
 	}
+
 	// Before pods are cut from the list, add the outputs that they could be running to Evidence.
 	for i := MaxListed; i < len(r.Pods); i++ {
 		r.Evidence = r.Evidence.With(&r.Pods[i])
 	}
+
 	r.Pods = firstListed(r.Pods, &r.OmittedPods)
 	r.Held = firstListed(r.Held, &r.OmittedHeld)
 	r.Waiting = firstListed(r.Waiting, &r.OmittedWaiting)
@@ -249,6 +257,7 @@ func (r *LeaderReport) bound() {
 		r.Rehearsal = new(*r.Rehearsal)
 		r.Rehearsal.Ignored = r.Rehearsal.Ignored[:min(len(r.Rehearsal.Ignored), MaxListed)]
 	}
+
 	r.truncateTexts()
 }
 
@@ -263,21 +272,26 @@ func (r *LeaderReport) truncateTexts() {
 	for _, v := range r.verdicts() {
 		v.Message = textutil.Truncate(v.Message, maxMessageBytes)
 	}
+
 	if r.Rehearsal != nil {
 		r.Rehearsal.Message = textutil.Truncate(r.Rehearsal.Message, 2*maxMessageBytes)
 	}
+
 	r.Pin.Message = textutil.Truncate(r.Pin.Message, maxMessageBytes)
 	truncateDetails(&r.Pin.Value, (*string)(&r.Pin.State), &r.Pin.Checkpoint, &r.Pin.Checksum)
 	for i := range r.Pods {
 		p := &r.Pods[i]
 		truncateDetails(&p.Name, &p.Checksum, &p.StartError, &p.Error)
 	}
+
 	for i := range r.Held {
 		truncateDetails(&r.Held[i].Input)
 	}
+
 	for i := range r.Waiting {
 		truncateDetails(&r.Waiting[i])
 	}
+
 	for i := range r.Drift {
 		d := &r.Drift[i]
 		truncateDetails(&d.Pod, &d.PodUID, &d.Reason, &d.Detail)
@@ -321,6 +335,7 @@ func (r *LeaderReport) isValid() bool {
 	if rehearsal := r.Rehearsal; rehearsal != nil {
 		verdicts = append(verdicts, new(RehearsalVerdict(rehearsal)))
 	}
+
 	for _, v := range verdicts {
 		knownStatus := v.IsTrue() || v.IsFalse() || v.Status == metav1.ConditionUnknown
 		if !knownStatus || !reasonSyntax.MatchString(string(v.Reason)) || !isEncodable(v.Since) {

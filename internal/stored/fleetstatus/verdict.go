@@ -56,11 +56,13 @@ func Ready(rendering, serving, inUse Verdict) Verdict {
 		rendering.Status = metav1.ConditionTrue
 		ready = True(ReasonPinned, "%s", inUse.Message)
 	}
+
 	for _, v := range []Verdict{serving, rendering, inUse} {
 		if v.IsFalse() {
 			return v
 		}
 	}
+
 	for _, v := range []Verdict{rendering, serving, inUse} {
 		if !v.IsTrue() {
 			return v

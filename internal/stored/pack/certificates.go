@@ -61,6 +61,7 @@ func encodePacks(certificates []*checkpoint.Artifact, known map[string]checkpoin
 		i := bucketOf(a.Path)
 		buckets[i] = append(buckets[i], a)
 	}
+
 	var packs []checkpoint.Artifact
 	var content []byte
 	for bucket, files := range buckets {
@@ -73,6 +74,7 @@ func encodePacks(certificates []*checkpoint.Artifact, known map[string]checkpoin
 				pack = checkpoint.NewArtifact(checkpoint.SecretFile, path, bytes.Clone(content))
 				pack.Seal = checkpoint.SaltedSeal(content)
 			}
+
 			packs = append(packs, pack)
 		}
 	}
@@ -98,6 +100,7 @@ func Certificates(pack []byte) ([]checkpoint.Artifact, error) {
 	if len(pack) > MaxBytes {
 		return nil, fmt.Errorf("the pack has more than %d bytes", MaxBytes)
 	}
+
 	var files []checkpoint.Artifact
 	lastPath := ""
 	for len(pack) > 0 {
@@ -111,6 +114,7 @@ func Certificates(pack []byte) ([]checkpoint.Artifact, error) {
 		if len(files) == checkpoint.MaxFiles {
 			return nil, fmt.Errorf("the pack has more than %d files", checkpoint.MaxFiles)
 		}
+
 		files = append(files, file)
 		lastPath = file.Path
 		pack = rest

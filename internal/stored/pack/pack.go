@@ -28,6 +28,7 @@ func Pack(o *checkpoint.Output, routes int, previous *checkpoint.Output) (*check
 	if !slices.Equal(o.Plan.Files, o.PlanFiles()) {
 		return nil, errors.New("the plan does not list the output's files in canonical order")
 	}
+
 	packed := &checkpoint.Output{
 		ConfigurationPath: o.ConfigurationPath,
 		Configuration:     o.Configuration,
@@ -56,6 +57,7 @@ func Pack(o *checkpoint.Output, routes int, previous *checkpoint.Output) (*check
 	if bytes.Equal(records, previousFiles[RecordsPath].Content) {
 		records = previousFiles[RecordsPath].Content
 	}
+
 	packed.Artifacts = append(packed.Artifacts, checkpoint.NewArtifact(checkpoint.General, RecordsPath, records))
 	packed.Artifacts = append(packed.Artifacts, encodePacks(certificates, previousFiles)...)
 	packed.SortArtifacts()
@@ -64,10 +66,12 @@ func Pack(o *checkpoint.Output, routes int, previous *checkpoint.Output) (*check
 	if err := checkLimits(packed.Plan.Files); err != nil {
 		return nil, err
 	}
+
 	packed.PlanJSON, err = packed.Plan.AssignID()
 	if err != nil {
 		return nil, fmt.Errorf("encoding the packed plan: %w", err)
 	}
+
 	result := *o
 	result.Packed = packed
 	return &result, nil
@@ -119,10 +123,12 @@ func checkLimits(files []plan.File) error {
 	if len(files) > checkpoint.MaxFiles {
 		return fmt.Errorf("the checkpoint would have %d files, but the limit is %d", len(files), checkpoint.MaxFiles)
 	}
+
 	var size int64
 	for _, file := range files {
 		size += file.Size
 	}
+
 	if size > checkpoint.MaxTotalBytes {
 		return fmt.Errorf("the checkpoint's files would have %d bytes, but the limit is %d", size, checkpoint.MaxTotalBytes)
 	}

@@ -39,6 +39,7 @@ func encodeRecords(o *checkpoint.Output, certificates []*checkpoint.Artifact, si
 			return nil, fmt.Errorf("encoding section %s: %w", section.Name, err)
 		}
 	}
+
 	for _, a := range certificates {
 		if err := encoder.Encode(&record{Certificate: a.Path}); err != nil {
 			return nil, fmt.Errorf("encoding the path %s: %w", a.Path, err)
@@ -83,6 +84,7 @@ func CertificatePaths(records []byte) (paths []string) {
 	if checkRecordsSize(records) != nil {
 		return nil
 	}
+
 	for line := range bytes.Lines(records) {
 		if len(paths) == checkpoint.MaxFiles || !bytes.HasPrefix(line, []byte(`{"certificate":`)) {
 			continue
@@ -100,6 +102,7 @@ func decodeRecords(text []byte, o *checkpoint.Output) (certificates []string, er
 	if err := checkRecordsSize(text); err != nil {
 		return nil, err
 	}
+
 	remaining := o.Configuration
 	for line := range bytes.Lines(text) {
 		r, _, err := plan.ReadJSON[record](line)
@@ -116,8 +119,10 @@ func decodeRecords(text []byte, o *checkpoint.Output) (certificates []string, er
 		if err := r.addSection(o, remaining[:r.Length]); err != nil {
 			return nil, err
 		}
+
 		remaining = remaining[r.Length:]
 	}
+
 	if len(remaining) > 0 {
 		return nil, errors.New("the sections do not cover the configuration")
 	}
@@ -137,6 +142,7 @@ func (r *record) addSection(o *checkpoint.Output, text []byte) error {
 		if _, exists := o.Plan.Profiles[r.Name]; exists {
 			return errors.New("two profiles have the same name")
 		}
+
 		_, body, _ := bytes.Cut(text, []byte("\n"))
 		o.Plan.Profiles[r.Name] = plan.Profile{Name: r.Name, BodyDigest: plan.Digest(body), HasRules: r.HasRules}
 		return nil
@@ -151,6 +157,7 @@ func (r *record) addBackend(o *checkpoint.Output, textDigest string) (err error)
 	if _, exists := o.Backends[r.Name]; exists {
 		return errors.New("two backends have the same name")
 	}
+
 	backend := *r.Backend
 	backend.Name = r.Name
 	backend.BodyDigest = plan.LinesDigest(r.Text.Body)

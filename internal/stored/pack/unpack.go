@@ -32,20 +32,25 @@ func Unpack(stored *checkpoint.Output) (*checkpoint.Output, error) {
 	if !IsPacked(stored.Plan) {
 		return stored, nil
 	}
+
 	o, paths, err := UnpackRecords(stored)
 	if err != nil {
 		return nil, err
 	}
+
 	contents, err := packedContents(stored, len(paths))
 	if err != nil {
 		return nil, err
 	}
+
 	for _, path := range paths {
 		if contents[path] == nil {
 			return nil, fmt.Errorf("no pack has the certificate %s", path)
 		}
+
 		o.Artifacts = append(o.Artifacts, checkpoint.NewArtifact(checkpoint.Certificate, path, contents[path]))
 	}
+
 	o.SortArtifacts()
 	o.Plan.Files = o.PlanFiles()
 
@@ -70,11 +75,13 @@ func UnpackRecords(stored *checkpoint.Output) (o *checkpoint.Output, certificate
 	if !IsPacked(stored.Plan) {
 		return stored, nil, nil
 	}
+
 	// A packed plan has a single section, whose name is sectionPrefix followed by the ID of the unpacked plan.
 	sections := stored.Plan.Sections
 	if len(sections) != 1 || !strings.HasPrefix(sections[0].Name, sectionPrefix) {
 		return nil, nil, errors.New("the packed form has an unknown version")
 	}
+
 	o = &checkpoint.Output{
 		ConfigurationPath: stored.ConfigurationPath,
 		Configuration:     stored.Configuration,
@@ -96,6 +103,7 @@ func UnpackRecords(stored *checkpoint.Output) (o *checkpoint.Output, certificate
 	if err != nil {
 		return nil, nil, err
 	}
+
 	certificates, err = decodeRecords(internalFiles(stored)[RecordsPath].Content, o)
 	if err != nil {
 		return nil, nil, fmt.Errorf("decoding %s: %w", RecordsPath, err)
@@ -133,14 +141,17 @@ func mapsWithEntries(stored *checkpoint.Output) (map[string]plan.Map, error) {
 		if !found {
 			return nil, fmt.Errorf("the map file %q is missing", path)
 		}
+
 		m := plan.Map{Path: full[path].Path, Ordered: full[path].Ordered}
 		for entry := range plan.MapLines(string(content)) {
 			count++
 			if count > plan.MaxMapEntries {
 				return nil, &plan.LimitError{What: "map entries", Limit: plan.MaxMapEntries}
 			}
+
 			m.Entries = append(m.Entries, entry)
 		}
+
 		full[path] = m
 	}
 	return full, nil
@@ -154,14 +165,17 @@ func packedContents(stored *checkpoint.Output, limit int) (map[string][]byte, er
 		if !IsPack(pack.Path) {
 			continue
 		}
+
 		files, err := Certificates(pack.Content)
 		if err != nil {
 			return nil, fmt.Errorf("decoding %q: %w", pack.Path, err)
 		}
+
 		count += len(files)
 		if count > limit {
 			return nil, fmt.Errorf("the packs have files that %s does not list", RecordsPath)
 		}
+
 		for _, file := range files {
 			contents[file.Path] = file.Content
 		}

@@ -16,10 +16,12 @@ func DifferOnlyInServers(a, b *Plan) bool {
 	if !hasCurrentSchema(a) || !hasCurrentSchema(b) {
 		return false
 	}
+
 	sameSection := func(x, y Section) bool {
 		if x == y {
 			return true
 		}
+
 		sameBackend := x.Kind == SectionBackend && y.Kind == SectionBackend && x.Name == y.Name
 		// A backend section that does not match its record may have settings that the record lacks.
 		matchRecords := x.TextDigest == a.Backends[x.Name].TextDigest && y.TextDigest == b.Backends[y.Name].TextDigest
@@ -41,6 +43,7 @@ func DifferOnlyInServers(a, b *Plan) bool {
 	if !sameLayout || !maps.Equal(a.Profiles, b.Profiles) {
 		return false
 	}
+
 	sameEntries := maps.EqualFunc(a.Maps, b.Maps, sameMap) && maps.EqualFunc(a.CRTLists, b.CRTLists, sameCRTList)
 	return sameEntries && maps.EqualFunc(a.Backends, b.Backends, sameExceptForServers)
 }
@@ -74,8 +77,10 @@ func hasCounterparts(servers, others []Server) bool {
 			if !matches(other) {
 				return false
 			}
+
 			continue
 		}
+
 		hasFixedSettings := !matches(Server{})
 		if hasFixedSettings && !slices.ContainsFunc(others, matches) {
 			return false
@@ -92,6 +97,7 @@ func fixedSettings(s Server) Server {
 	if len(s.Extra) == 0 {
 		s.Extra = nil
 	}
+
 	s.Name = ""
 	s.Port = 0
 	s.Weight = nil

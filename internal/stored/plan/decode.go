@@ -84,8 +84,10 @@ func (d *Decoded) VerifyRecordDigest(key string) bool {
 		if json.Unmarshal(d.text, &plan) != nil {
 			return false
 		}
+
 		d.records = plan.Backends
 	}
+
 	record := compacted(d.records[key])
 	stored := backend.RecordDigest
 	return digestWithEmptyFields(record, "recordDigest", stored, "textDigest", backend.TextDigest) == stored
@@ -106,8 +108,10 @@ func digestWithEmptyFields(text []byte, fields ...string) string {
 		if found {
 			_, _ = d.WriteString(name + `"`)
 		}
+
 		text = after
 	}
+
 	_, _ = d.Write(text)
 	return formatDigest(d.Sum64())
 }

@@ -92,6 +92,7 @@ func MapLines(content string) iter.Seq[MapEntry] {
 			if line == "" || line[0] == '#' {
 				continue
 			}
+
 			entry := MapEntry{Key: line}
 			if cut := strings.IndexAny(line, " \t"); cut >= 0 {
 				entry = MapEntry{Key: line[:cut], Value: strings.TrimSpace(line[cut:])}

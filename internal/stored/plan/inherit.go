@@ -73,18 +73,21 @@ func isTextMap(text []byte, file string) bool {
 		if at < 0 {
 			return used
 		}
+
 		at += from
 		from = at + len(base)
 		line := text[bytes.LastIndexByte(text[:at], '\n')+1 : at]
 		if bytes.HasPrefix(trim(line), comment) {
 			continue
 		}
+
 		before, ok := bytes.CutSuffix(line, []byte("("+dir))
 		converter := before[bytes.LastIndexFunc(before, func(r rune) bool { return !isNameRune(r) })+1:]
 		endsArgument := from < len(text) && (text[from] == ')' || text[from] == ',')
 		if !ok || !endsArgument || !slices.Contains(textConverters, string(converter)) {
 			return false
 		}
+
 		used = true
 	}
 }
@@ -110,24 +113,29 @@ func inheritsBackends(before, after *layout) bool {
 		if samePosition && bytes.Equal(old.text, b.text) {
 			continue
 		}
+
 		next, ok := parseBackend(name, b.text)
 		if !ok {
 			return false
 		}
+
 		extent := wholeBackend
 		if samePosition {
 			if previous, parsed := parseBackend(name, old.text); parsed && previous.settings == next.settings {
 				if slices.EqualFunc(previous.servers, next.servers, sameServer) {
 					continue
 				}
+
 				extent = onlyServers
 			}
 		}
 		if !next.reusable || !accepted.covers(b.position, next) {
 			return false
 		}
+
 		changed[name] = extent
 	}
+
 	for name := range before.backends {
 		if _, exists := after.backends[name]; !exists {
 			changed[name] = wholeBackend
@@ -175,14 +183,17 @@ func (a *acceptedBackends) covers(position int, b parsedBackend) bool {
 	for _, s := range b.servers {
 		names[s.name] = true
 	}
+
 	if len(names) < len(b.servers) {
 		return false
 	}
+
 	key := settingsKey{position: position, settings: b.settings}
 	for !a.hasSeen(key, b.servers) {
 		if len(a.unparsed) == 0 {
 			return false
 		}
+
 		a.parse(a.unparsed[0])
 		a.unparsed = a.unparsed[1:]
 	}
@@ -209,10 +220,12 @@ func (a *acceptedBackends) parse(name string) {
 	if !ok || !b.reusable {
 		return
 	}
+
 	key := settingsKey{position: p.position, settings: b.settings}
 	if a.keywords[key] == nil {
 		a.keywords[key] = map[string]bool{}
 	}
+
 	for _, s := range b.servers {
 		a.keywords[key][s.keywords] = true
 	}
@@ -237,11 +250,13 @@ func (c changedBackends) referencedBy(l *layout) bool {
 	if usesTrack(l.core) || c.foundIn(l.core) {
 		return true
 	}
+
 	seen := map[string]bool{} // most backends have the same settings
 	for _, b := range l.backends {
 		if usesTrack(b.text) {
 			return true
 		}
+
 		_, settings, _ := bytes.Cut(b.text, []byte("\n"))
 		for line := range bytes.Lines(settings) {
 			line = trim(line)
@@ -251,6 +266,7 @@ func (c changedBackends) referencedBy(l *layout) bool {
 			if seen[string(line)] || bytes.HasPrefix(line, comment) {
 				continue
 			}
+
 			seen[string(line)] = true
 			if c.foundIn(line) {
 				return true
@@ -267,11 +283,13 @@ func (c changedBackends) foundIn(text []byte) bool {
 		if end < 0 {
 			end = len(text)
 		}
+
 		extent := c[string(text[:end])]
 		namesServer := end < len(text) && text[end] == '/' // as in srv_is_up(backend/server)
 		if extent == wholeBackend || (extent == onlyServers && namesServer) {
 			return true
 		}
+
 		text = text[min(end+1, len(text)):]
 	}
 	return false
@@ -287,12 +305,14 @@ func usesTrack(text []byte) bool {
 		if at < 0 {
 			return false
 		}
+
 		end := at + len(keyword)
 		startsWord := at > 0 && strings.IndexByte(delimiters, text[at-1]) >= 0
 		endsWord := end < len(text) && strings.IndexByte(delimiters, text[end]) >= 0
 		if startsWord && endsWord {
 			return true
 		}
+
 		text = text[end:]
 	}
 }

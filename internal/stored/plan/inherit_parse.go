@@ -30,11 +30,13 @@ func newLayout(p *Plan, text []byte) (*layout, bool) {
 	if p == nil || p.SchemaVersion != SchemaVersion || bytes.IndexByte(text, 0) >= 0 {
 		return nil, false
 	}
+
 	l := &layout{backends: make(map[string]backendSection, len(p.Backends))}
 	for _, s := range p.Sections {
 		if s.Length < 0 || s.Length > int64(len(text)) {
 			return nil, false
 		}
+
 		piece := text[:s.Length]
 		text = text[s.Length:]
 		if len(piece) > 0 && piece[len(piece)-1] != '\n' {
@@ -44,9 +46,11 @@ func newLayout(p *Plan, text []byte) (*layout, bool) {
 			if _, twice := l.backends[s.Name]; twice {
 				return nil, false
 			}
+
 			l.backends[s.Name] = backendSection{position: len(l.core), text: piece}
 			continue
 		}
+
 		for line := range bytes.Lines(piece) {
 			if line = trim(line); len(line) > 0 && !bytes.HasPrefix(line, comment) {
 				l.core = append(append(l.core, line...), '\n')
@@ -105,6 +109,7 @@ func parseBackend(name string, text []byte) (b parsedBackend, ok bool) {
 		if len(line) == 0 || bytes.HasPrefix(line, comment) {
 			continue
 		}
+
 		word, rest := cutWord(line)
 		switch {
 		case !sawHeader:
@@ -112,6 +117,7 @@ func parseBackend(name string, text []byte) (b parsedBackend, ok bool) {
 			if string(word) != "backend" || string(found) != name || !isName(name) {
 				return b, false
 			}
+
 			sawHeader = true
 			settings.Write(rest)
 			settings.WriteByte('\n')
@@ -120,6 +126,7 @@ func parseBackend(name string, text []byte) (b parsedBackend, ok bool) {
 			if !ok {
 				return b, false
 			}
+
 			b.servers = append(b.servers, server)
 			b.reusable = b.reusable && !hasUniqueKeyword(server.keywords)
 		case len(b.servers) > 0: // a setting after a server
@@ -130,10 +137,12 @@ func parseBackend(name string, text []byte) (b parsedBackend, ok bool) {
 			settings.WriteByte('\n')
 		}
 	}
+
 	if namesService {
 		// For haproxy -c, such a backend gets a placeholder server, whose keywords are those of the default-server line.
 		b.servers = append(b.servers, parsedServer{name: ServiceMarker})
 	}
+
 	b.settings = settings.String()
 	return b, sawHeader
 }
@@ -157,6 +166,7 @@ func parseServer(line []byte) (s parsedServer, ok bool) {
 		if weight, err := strconv.ParseUint(string(number), 10, 16); err != nil || weight > maxWeight {
 			return s, false
 		}
+
 		line = rest
 	}
 	return parsedServer{name: string(name), keywords: string(line)}, true

@@ -29,6 +29,7 @@ func ValidatePath(path string) error {
 	case path[0] == '/':
 		return fmt.Errorf("%q must not be absolute", path)
 	}
+
 	if strings.ContainsFunc(path, func(r rune) bool { return r < 0x20 || r == 0x7f || r == '\\' }) {
 		return fmt.Errorf("%q must not contain control characters or backslashes", path)
 	}

@@ -95,6 +95,7 @@ func DiffOperations(from, to *Plan, crtLists ...string) ([]Operation, bool) {
 	if !hasCurrentSchema(from) || !hasCurrentSchema(to) {
 		return nil, false
 	}
+
 	d := differ{from: from, to: to, crtLists: crtLists}
 	before := byPath(from.Files)
 	after := byPath(to.Files)
@@ -104,6 +105,7 @@ func DiffOperations(from, to *Plan, crtLists ...string) ([]Operation, bool) {
 	if !d.onlyBackendsDiffer() {
 		return nil, false
 	}
+
 	// A route's certificate and backend must exist before a map sends requests to it.
 	if !d.diffCertificates(before, after) || !d.diffBackends() {
 		return nil, false
@@ -111,6 +113,7 @@ func DiffOperations(from, to *Plan, crtLists ...string) ([]Operation, bool) {
 	if !d.diffFiles(before, after) || !d.diffMaps() {
 		return nil, false
 	}
+
 	// A backend is removed only after the maps have stopped using it.
 	if !d.removeBackends() {
 		return nil, false
@@ -180,11 +183,13 @@ func (d *differ) diffFiles(before, after map[string]File) bool {
 	if !sectionsCoverConfig(d.from, before[ConfigPath]) || !sectionsCoverConfig(d.to, after[ConfigPath]) {
 		return false
 	}
+
 	for path, file := range before {
 		if _, exists := after[path]; !exists && loadedByWorker(file) {
 			return false
 		}
 	}
+
 	maps.DeleteFunc(after, func(path string, file File) bool { return before[path] == file })
 	for _, path := range slices.Sorted(maps.Keys(after)) {
 		if path != ConfigPath && !d.diffFile(before[path], after[path]) {

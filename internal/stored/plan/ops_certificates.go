@@ -29,6 +29,7 @@ func (d *differ) diffCertificates(before, after map[string]File) bool {
 		if was == now {
 			continue
 		}
+
 		isCRL := now.Kind == FileCA && path.Ext(name) == ".crl"
 		switch {
 		case now.Size > MaxPEMBytes && (now.Kind == FileCert || isCRL):
@@ -43,15 +44,18 @@ func (d *differ) diffCertificates(before, after map[string]File) bool {
 			lists = append(lists, Operation{Kind: OpCRTListUpdate, Path: name})
 		}
 	}
+
 	deletes := unloadOperations(before, after)
 	for _, ops := range [][]Operation{loads, lists, deletes} {
 		slices.SortFunc(ops, func(a, b Operation) int { return strings.Compare(a.Path, b.Path) })
 	}
+
 	ops := slices.Concat(loads, lists, deletes)
 	for _, op := range ops {
 		if needsReload(op, len(lists) > 0) {
 			return false
 		}
+
 		delete(before, op.Path)
 		delete(after, op.Path)
 	}
@@ -114,12 +118,14 @@ func FindCRTLists(config []byte) map[string]CRTListUse {
 			}
 		}
 	}
+
 	lists := map[string]CRTListUse{}
 	for words := range linesContaining(config, "crt-list") {
 		if name := onlyCRTList(words); name != "" {
 			lists[name] = CRTListUse{}
 		}
 	}
+
 	for name := range lists {
 		if use, exclusive := crtListUse(config, name); exclusive {
 			lists[name] = use
@@ -182,6 +188,7 @@ func linesContaining(config []byte, text string) iter.Seq[[]string] {
 			if at < 0 {
 				return
 			}
+
 			var line []byte
 			line, rest, _ = bytes.Cut(rest[bytes.LastIndexByte(rest[:at], '\n')+1:], []byte("\n"))
 			words := strings.Fields(string(line))

@@ -67,6 +67,7 @@ func (d *differ) diffMaps() bool {
 		if !gains && len(before.Entries) == len(after.Entries) {
 			continue // only comments or whitespace changed
 		}
+
 		switch {
 		case !gains:
 			shrink = append(shrink, update...)
@@ -77,6 +78,7 @@ func (d *differ) diffMaps() bool {
 			shrink = append(shrink, Operation{Kind: OpMapReplace, Path: file})
 		}
 	}
+
 	slices.Reverse(shrink)
 	return d.add(grow...) && d.add(shrink...)
 }
@@ -118,6 +120,7 @@ func mapUpdate(file string, before, after []MapEntry) []Operation {
 	if len(added) > 1 && !canAppendOneByOne(file, added) {
 		return replace
 	}
+
 	ops := make([]Operation, len(added))
 	for i, row := range added {
 		ops[i] = Operation{Kind: OpMapAdd, Path: file, Key: row.Key, Value: row.Value}
@@ -167,7 +170,9 @@ func entryUpdate(file string, before, after []MapEntry) (op Operation, ok bool) 
 	if slices.Equal(following, after[at:]) {
 		return Operation{Kind: OpMapDelete, Path: file, Key: key}, true
 	}
+
 	onlyValueDiffers := at < len(after) && hasKey(after[at]) && slices.Equal(following, after[at+1:])
+
 	// HAProxy can load or add an entry with an empty value, but cannot set one.
 	if onlyValueDiffers && after[at].Value != "" {
 		return Operation{Kind: OpMapSet, Path: file, Key: key, Value: after[at].Value}, true

@@ -22,6 +22,7 @@ func (d *differ) diffBackends() bool {
 			if !d.isProfileOnly(after) || !d.add(Operation{Kind: OpBackendAdd, Backend: name, Profile: after.Profile}) {
 				return false
 			}
+
 			// The new backend starts empty, so diffServers adds all of its servers.
 			before = after
 			before.Servers = nil
@@ -30,6 +31,7 @@ func (d *differ) diffBackends() bool {
 		case !onlyServersDiffer(before, after):
 			return false
 		}
+
 		if !d.diffServers(before, after) {
 			return false
 		}
@@ -44,6 +46,7 @@ func (d *differ) removeBackends() bool {
 		if _, kept := d.to.Backends[name]; kept {
 			continue
 		}
+
 		before := d.from.Backends[name]
 		after := before
 		after.Servers = nil
@@ -93,6 +96,7 @@ func (d *differ) diffServers(before, after Backend) bool {
 	if hasDuplicateNames || !sameOrder(before.Servers, after.Servers, beforeByName, afterByName) {
 		return false
 	}
+
 	dynamic := hasDynamicServers(before) && hasDynamicServers(after)
 	var adds, changes, deletes []Operation
 	for _, s := range after.Servers {
@@ -104,6 +108,7 @@ func (d *differ) diffServers(before, after Backend) bool {
 			if !ok {
 				return false
 			}
+
 			changes = append(changes, ops...)
 		case !dynamic || hasOwnSettings || !isAddress(s):
 			return false
@@ -114,6 +119,7 @@ func (d *differ) diffServers(before, after Backend) bool {
 			})
 		}
 	}
+
 	for _, s := range before.Servers {
 		if _, exists := afterByName[s.Name]; exists {
 			continue
@@ -121,6 +127,7 @@ func (d *differ) diffServers(before, after Backend) bool {
 		if !dynamic {
 			return false
 		}
+
 		deletes = append(deletes, Operation{Kind: OpServerDelete, Backend: after.Name, Server: s.Name})
 	}
 	return d.add(adds...) && d.add(changes...) && d.add(deletes...)
@@ -167,11 +174,13 @@ func changeServer(backend Backend, before, after Server) ([]Operation, bool) {
 	if before.GUID != after.GUID || before.Template != after.Template || !sameKeywords(before.Extra, after.Extra) {
 		return nil, false
 	}
+
 	var ops []Operation
 	if before.Address != after.Address || before.Port != after.Port {
 		if !isAddress(before) || !isAddress(after) {
 			return nil, false
 		}
+
 		ops = append(ops, Operation{
 			Kind:    OpServerAddress,
 			Backend: backend.Name,
@@ -185,6 +194,7 @@ func changeServer(backend Backend, before, after Server) ([]Operation, bool) {
 		if !isDynamicBalance(backend.Balance) || mayInheritWeight {
 			return nil, false
 		}
+
 		weight := cmp.Or(after.Weight, new(int64(1))) // HAProxy's default weight
 		ops = append(ops, Operation{Kind: OpServerWeight, Backend: backend.Name, Server: after.Name, Weight: weight})
 	}
@@ -194,6 +204,7 @@ func changeServer(backend Backend, before, after Server) ([]Operation, bool) {
 	if len(ops) == 0 {
 		return nil, true
 	}
+
 	defaultsAreSafe := areRuntimeSafe(backend.DefaultServer) || AreProtocolKeywords(FormatKeywords(backend.DefaultServer))
 	return ops, defaultsAreSafe && areRuntimeSafe(after.Extra)
 }

@@ -19,6 +19,7 @@ func ReadJSON[T any](text []byte) (value *T, unknown string, err error) {
 	if err != nil {
 		return nil, "", err
 	}
+
 	read := func(strictly bool) error {
 		value = new(T)
 		options := []json.Options{jsontext.AllowInvalidUTF8(true), json.RejectUnknownMembers(strictly)}
@@ -44,9 +45,11 @@ func CheckSize(text []byte) (objects int, err error) {
 	if len(text) > MaxJSON {
 		return 0, &LimitError{What: "bytes of JSON", Limit: MaxJSON}
 	}
+
 	// null can also decode into a struct. Searching for "ull" is faster than for "null", because
 	// few words contain a "u".
 	objects = bytes.Count(text, []byte("{")) + bytes.Count(text, []byte("ull"))
+
 	// Commas approximate the number of values. MaxValues counts an object as three, so add two more for each.
 	if 2*objects+bytes.Count(text, []byte(",")) > MaxValues {
 		return 0, &LimitError{What: "values", Limit: MaxValues}
@@ -65,6 +68,7 @@ func checkNames(text []byte) error {
 		if _, err := d.ReadToken(); err != nil {
 			return nil // end of input, or a syntax error that decoding will report
 		}
+
 		container, tokens := d.StackIndex(d.StackDepth())
 		isFieldName := container == '{' && tokens%2 == 1 // names and values alternate
 		if isFieldName && d.InputOffset()-start > maxFieldNameBytes {
@@ -99,6 +103,7 @@ func readError(err error) error {
 	if semanticErr, ok := errors.AsType[*json.SemanticError](err); ok {
 		return fmt.Errorf("at byte %d: unexpected %s", semanticErr.ByteOffset, semanticErr.JSONKind)
 	}
+
 	syntaxErr, ok := errors.AsType[*jsontext.SyntacticError](err)
 	switch {
 	case !ok:

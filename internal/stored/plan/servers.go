@@ -39,6 +39,7 @@ func (b *Backend) ComputeShape() (shape, reason string) {
 	case !isDynamicBalance(b.Balance):
 		return ShapeStructural, "balance " + algorithm + " is not dynamic"
 	}
+
 	for _, s := range b.Servers {
 		if len(s.Extra) > 0 {
 			return ShapeStructural, "server " + s.Name + " has extra keywords"

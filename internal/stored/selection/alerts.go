@@ -22,11 +22,13 @@ func SummarizeAlerts(output string) string {
 		if line == "" {
 			continue
 		}
+
 		all = append(all, line)
 		if prefix != nil && prefix[1] == "ALERT" {
 			alerts = append(alerts, line)
 		}
 	}
+
 	if len(alerts) > 0 {
 		all = alerts
 	}

@@ -56,6 +56,7 @@ func findUsable(t checkpoint.TemplateRef, s Snapshot, want checkpoint.OutputID) 
 	if refusal := checkUnchanged(s.Before, s.After); refusal != nil {
 		return nil, refusal
 	}
+
 	choice := &Choice{}
 	var firstRefusal *Refusal // of the checkpoints that hold the output
 	pointers, _ := convert.PointersAndPods(s.Before)
@@ -64,11 +65,13 @@ func findUsable(t checkpoint.TemplateRef, s Snapshot, want checkpoint.OutputID) 
 		if _, read := s.Checkpoints[pointer.Name]; !read {
 			continue
 		}
+
 		intended := pointer.Checksum == want.Checksum
 		verdict, output := verify(t, s, pointer, intended)
 		if !intended && verdict.State == checkpoint.Damaged {
 			choice.Damaged = append(choice.Damaged, fmt.Sprintf("%s (%s)", checkpoint.ViewName(pointer.Name), verdict.Reason))
 		}
+
 		// A checkpoint with an unreadable plan is not skipped, so that its damage is reported.
 		hasOtherPlan := verdict.PlanID != want.PlanID && verdict.PlanID != ""
 		if !intended || hasOtherPlan || choice.Output != nil {
@@ -81,6 +84,7 @@ func findUsable(t checkpoint.TemplateRef, s Snapshot, want checkpoint.OutputID) 
 			firstRefusal = refusal
 		}
 	}
+
 	switch {
 	case choice.Output != nil:
 		return choice, nil
@@ -126,6 +130,7 @@ func verify(
 			Message:  fmt.Sprintf("%s/%s: expected an object with UID %q, found none", v1alpha1.KindCfg, pointer.Name, pointer.UID),
 		}, nil
 	}
+
 	bundle := checkpoint.Bundle{Template: t, Checkpoint: convert.Checkpoint(cfg), Children: s.Children, Pointer: pointer}
 	if !intended {
 		return bundle.VerifyOnly(), nil
@@ -145,6 +150,7 @@ func ValidateOrdinaryOutput(t checkpoint.TemplateRef, ordinary *v1alpha1.HAProxy
 				v1alpha1.KindCfg, checkpoint.OrdinaryName(t.Name)),
 			Remedy: RemedyFixRendering}
 	}
+
 	object := v1alpha1.KindCfg + "/" + ordinary.Name
 	if ordinary.DeletionTimestamp != nil {
 		return &Refusal{Cause: CausePointerUntrusted, Message: object + ": the object is being deleted", Remedy: RemedyFixRendering}
@@ -166,6 +172,7 @@ func checkUnchanged(before, after *v1alpha1.HAProxyCfg) *Refusal {
 	if after == nil {
 		return changed("existence")
 	}
+
 	pointersBefore, _ := convert.PointersAndPods(before)
 	pointersAfter, _ := convert.PointersAndPods(after)
 	switch {

@@ -22,6 +22,7 @@ func ResolvePin(pin string, pointers []checkpoint.Pointer, intendedChecksum stri
 		}
 		return pointers[0], nil
 	}
+
 	for _, pointer := range pointers {
 		if pin == pointer.Name || pin == checkpoint.ViewName(pointer.Name) {
 			return pointer, nil
@@ -40,6 +41,7 @@ func PinnedPointer(
 	if refusal := ValidateOrdinaryOutput(t, ordinary); refusal != nil {
 		return checkpoint.Pointer{}, refusal
 	}
+
 	pointers, _ := convert.PointersAndPods(ordinary)
 	pointer, err := ResolvePin(pin, pointers, intended.Checksum)
 	if err != nil {
@@ -57,6 +59,7 @@ func ChoosePinned(t checkpoint.TemplateRef, s Snapshot, pin string, intended che
 	if refusal := checkUnchanged(s.Before, s.After); refusal != nil {
 		return nil, refusal
 	}
+
 	verdict, output := verify(t, s, &pointer, true)
 	if refusal := refusalFor(pointer.Name, &verdict); refusal != nil {
 		return nil, refusal

@@ -29,11 +29,13 @@ func ReadFile(path string, limit int64) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	defer file.Close()
 	info, err := file.Stat()
 	if err != nil {
 		return nil, err
 	}
+
 	content, err := ReadInto(make([]byte, 0, min(info.Size(), limit)+bytes.MinRead), file, limit)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)

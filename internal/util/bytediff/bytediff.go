@@ -57,9 +57,11 @@ func (e *encoder) diff(base, target []byte) {
 		for _, count := range []int{e.kept, len(base), len(target)} {
 			e.edits = binary.AppendUvarint(e.edits, uint64(count))
 		}
+
 		e.edits = append(e.edits, target...)
 		e.kept = 0
 	}
+
 	e.kept += suffix
 }
 
@@ -99,6 +101,7 @@ func CommonSuffix[T string | []byte](a, b T) int {
 	for start >= blockBytes && string(a[start-blockBytes:start]) == string(b[start-blockBytes:start]) {
 		start -= blockBytes
 	}
+
 	for start > 0 && a[start-1] == b[start-1] {
 		start--
 	}
@@ -115,12 +118,15 @@ func Apply(base, diff []byte) ([]byte, error) {
 			if size <= 0 {
 				return nil, ErrMalformed
 			}
+
 			*count = value
 			diff = diff[size:]
 		}
+
 		if keep > uint64(len(base)) || skip > uint64(len(base))-keep || insert > uint64(len(diff)) {
 			return nil, ErrMalformed
 		}
+
 		target = append(target, base[:keep]...)
 		target = append(target, diff[:insert]...)
 		base = base[keep+skip:]

@@ -66,6 +66,7 @@ func (s *schedule) observe(now time.Time, allocated uint64) (release bool) {
 	if allocated-s.allocated >= workBytes {
 		s.workedAt = now
 	}
+
 	s.allocated = allocated
 
 	hasWorked := s.workedAt.After(s.releasedAt)

@@ -62,15 +62,18 @@ type relistTransport struct {
 // makes the informer relist.
 func (r *relistTransport) RoundTrip(request *http.Request) (*http.Response, error) {
 	query := request.URL.Query()
+
 	// Informers always set a timeout. Other watchers do not resume.
 	if query.Get("watch") != "true" || !query.Has("timeoutSeconds") {
 		return r.next.RoundTrip(request)
 	}
+
 	key := request.URL.Path + "?" + query.Get("labelSelector") + "&" + query.Get("fieldSelector")
 	resumes := query.Get("sendInitialEvents") != "true"
 	if resumes && r.consumeInterruption(key) {
 		return nil, apierrors.NewResourceExpired("the previous watch was interrupted")
 	}
+
 	seconds, _ := strconv.Atoi(query.Get("timeoutSeconds"))
 	deadline := time.Now().Add(time.Duration(seconds) * time.Second)
 	response, err := r.next.RoundTrip(request)

@@ -21,6 +21,7 @@ func Decode(text []byte, into runtime.Object) error {
 	if err := json.Unmarshal(text, into, LikeClientGo); err != nil {
 		return fmt.Errorf("decoding %T: %w", into, err)
 	}
+
 	kind := into.GetObjectKind().GroupVersionKind().Kind
 	_, wantStatus := into.(*metav1.Status)
 	unexpectedStatus := kind == "Status" && !wantStatus
@@ -28,6 +29,7 @@ func Decode(text []byte, into runtime.Object) error {
 		// Such a response must not be mistaken for an empty list.
 		return fmt.Errorf("decoding %T: unexpected kind %q", into, kind)
 	}
+
 	into.GetObjectKind().SetGroupVersionKind(schema.GroupVersionKind{})
 	return nil
 }

@@ -21,6 +21,7 @@ func referenced(v, other reflect.Value) int {
 	if isShared(v, other) {
 		return 0
 	}
+
 	size := 0
 	switch v.Kind() {
 	case reflect.String:
@@ -57,12 +58,14 @@ func referencedByElements(v, other reflect.Value) int {
 	if v.Type().Elem().Kind() == reflect.Uint8 {
 		return 0
 	}
+
 	size := 0
 	for i := range v.Len() {
 		var counterpart reflect.Value
 		if i < other.Len() {
 			counterpart = other.Index(i)
 		}
+
 		size += referenced(v.Index(i), counterpart)
 	}
 	return size

@@ -32,6 +32,7 @@ func Serve(ctx context.Context, address string, handler http.Handler) (wait func
 	if err != nil {
 		return nil, fmt.Errorf("listening for health probes and metrics: %w", err)
 	}
+
 	server := &http.Server{
 		Handler: handler, ReadHeaderTimeout: headerTimeout, ReadTimeout: readTimeout,
 		WriteTimeout: writeTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeader,

@@ -44,6 +44,7 @@ func (q *Queue[T]) Turn() iter.Seq[T] {
 		if q.length == 0 {
 			return
 		}
+
 		namespace := q.turns[0]
 		q.turns = q.turns[1:]
 		waiting := q.items[namespace]
@@ -55,10 +56,12 @@ func (q *Queue[T]) Turn() iter.Seq[T] {
 				break
 			}
 		}
+
 		if len(waiting) == 0 {
 			delete(q.items, namespace)
 			return
 		}
+
 		q.items[namespace] = waiting
 		q.turns = append(q.turns, namespace)
 	}

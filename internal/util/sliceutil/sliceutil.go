@@ -8,14 +8,17 @@ func Diff[T comparable](before, after []T) (removed, added []T) {
 		before = before[1:]
 		after = after[1:]
 	}
+
 	for len(before) > 0 && len(after) > 0 && before[len(before)-1] == after[len(after)-1] {
 		before = before[:len(before)-1]
 		after = after[:len(after)-1]
 	}
+
 	unmatched := make(map[T]int, len(before))
 	for _, element := range before {
 		unmatched[element]++
 	}
+
 	for _, element := range after {
 		if unmatched[element] == 0 {
 			added = append(added, element)
@@ -23,6 +26,7 @@ func Diff[T comparable](before, after []T) (removed, added []T) {
 			unmatched[element]--
 		}
 	}
+
 	for _, element := range before {
 		if unmatched[element] > 0 {
 			unmatched[element]--

@@ -47,6 +47,7 @@ func ObserveAndEdit(source watch.Interface, edit func(runtime.Object) error, onE
 					}
 					return
 				}
+
 				empty = false
 				if err := edit(event.Object); err != nil {
 					event = watch.Event{Type: watch.Error, Object: &apierrors.NewInternalError(err).ErrStatus}
@@ -54,6 +55,7 @@ func ObserveAndEdit(source watch.Interface, edit func(runtime.Object) error, onE
 				if event.Type == watch.Error {
 					onError(apierrors.FromObject(event.Object))
 				}
+
 				select {
 				case events <- event:
 				case <-observed.StopChan():

@@ -21,6 +21,7 @@ func canaryView(c fencing.CanaryRecord, fallback time.Time) views.Canary {
 	if year := c.Since.UTC().Year(); year < 1970 || year > 9999 {
 		c.Since = fallback
 	}
+
 	state := views.CanaryRunning
 	if c.IsRejected() {
 		state = views.CanaryRejected

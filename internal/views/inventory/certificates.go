@@ -44,11 +44,13 @@ func readCertificates(stored *checkpoint.StoredChild, summary *checkpoint.ChildS
 	if summary.Sum == nil {
 		return nil
 	}
+
 	isRecords := stored.Path == pack.RecordsPath
 	isParsable := holdsCertificates(stored.Family, stored.Path) && summary.Sum.Size <= maxCertificateFileBytes
 	if !isRecords && !isParsable {
 		return nil
 	}
+
 	content, err := checkpoint.DecodeContent(stored.Text, stored.Compressed, nil)
 	if err != nil {
 		return nil
@@ -56,6 +58,7 @@ func readCertificates(stored *checkpoint.StoredChild, summary *checkpoint.ChildS
 	if isRecords {
 		return &fileCertificates{count: len(pack.CertificatePaths(content))}
 	}
+
 	files := []checkpoint.Artifact{{Descriptor: checkpoint.Descriptor{Path: stored.Path}, Content: content}}
 	if stored.Family != checkpoint.Certificate {
 		files, err = pack.Certificates(content)
@@ -63,6 +66,7 @@ func readCertificates(stored *checkpoint.StoredChild, summary *checkpoint.ChildS
 			return nil
 		}
 	}
+
 	found := &fileCertificates{count: len(files)}
 	for _, file := range files {
 		if c := parseCertificate(file.Path, file.Content); c != nil {
@@ -83,6 +87,7 @@ func parseCertificate(path string, content []byte) *views.Certificate {
 	if !ok {
 		return nil
 	}
+
 	expiry := min(max(leaf.NotAfter.Unix(), 0), maxExpiry)
 	c := &views.Certificate{
 		Path:        path,
@@ -95,6 +100,7 @@ func parseCertificate(path string, content []byte) *views.Certificate {
 			c.Names = append(c.Names, name)
 		}
 	}
+
 	c.OmittedNames = int32(len(names) - len(c.Names))
 	return c
 }
@@ -110,6 +116,7 @@ func (n *Namespace) checkpointCertificates(verdict *checkpoint.Verification) *vi
 	if verdict.PlanID == "" {
 		return nil
 	}
+
 	// A certificate is stored either in its own Secret or in a pack, a Secret that holds several. The records file lists
 	// the packed certificates, and is not a Secret.
 	var single, packed, recorded int
@@ -127,8 +134,10 @@ func (n *Namespace) checkpointCertificates(verdict *checkpoint.Verification) *vi
 			packed += max(found.count, 1) // an unreadable pack has at least one
 		}
 	}
+
 	parsed := slices.Concat(lists...)
 	slices.SortFunc(parsed, compareExpiry)
+
 	// packed and recorded count the same certificates. Either is too low if its files are unreadable, so use the larger.
 	count := single + max(packed, recorded)
 	return &views.Certificates{Count: int32(count), ExpiringFirst: parsed, Unreadable: int32(count - len(parsed))}
@@ -171,11 +180,13 @@ func fleetCertificates(checkpoints []*views.RetainedCheckpoint, intendedName str
 		if i < 0 || checkpoints[i].Status.Certificates == nil {
 			continue
 		}
+
 		found := firstCertificates(checkpoints[i].Status.Certificates, maxFleetCertificates)
 		mayStillBeLoading := found.Unreadable != 0 && StateOf(checkpoints[i]) == checkpoint.Unknown
 		if !mayStillBeLoading {
 			return found
 		}
+
 		incomplete = cmp.Or(incomplete, found)
 	}
 	return incomplete
@@ -191,6 +202,7 @@ func Fingerprints(v *views.RetainedCheckpoint) map[string]string {
 			if byName[name] != "" {
 				name += " (" + c.Path + ")"
 			}
+
 			byName[name] = c.Fingerprint
 		}
 	}

@@ -78,6 +78,7 @@ func (in *checkpointInput) view() *views.RetainedCheckpoint {
 	if form := in.Verdict.SetIDForm; form != 0 && !in.Load.writtenByHoldfast {
 		v.Status.LoadedBy = form.Releases()
 	}
+
 	v.Status.Conditions = in.conditions()
 	v.Status.Verified = statusOf(v.Status.Conditions, views.ConditionVerified)
 	v.Status.Recoverable = statusOf(v.Status.Conditions, views.ConditionRecoverable)
@@ -105,6 +106,7 @@ func (in *checkpointInput) conditions() []metav1.Condition {
 	if loadable.Status == metav1.ConditionTrue {
 		loadable.Since = in.Meta.Created
 	}
+
 	recoverable := combineRequirements([]requirement{
 		{in.templateExists(), fleetstatus.ReasonTemplateMissing, "the checkpoint has no template"},
 		{in.notTerminating(), checkpoint.ReasonTerminating, "deletion is in progress"},
@@ -178,6 +180,7 @@ func (in *checkpointInput) position() views.Position {
 	if in.Output == nil {
 		return views.PositionUnpromoted
 	}
+
 	switch slices.IndexFunc(in.Output.Pointers, func(p checkpoint.Pointer) bool { return p.Name == in.Meta.Name }) {
 	case -1:
 		return views.PositionUnpromoted
@@ -222,6 +225,7 @@ func (in *checkpointInput) pods() []views.PodReport {
 	if in.Output == nil {
 		return nil
 	}
+
 	var pods []views.PodReport
 	for i := range in.Output.Pods {
 		entry := &in.Output.Pods[i]
@@ -229,6 +233,7 @@ func (in *checkpointInput) pods() []views.PodReport {
 			pods = append(pods, views.PodReport{Name: entry.PodName, UID: entry.PodUID, RunningPlanID: entry.RunningPlanID})
 		}
 	}
+
 	slices.SortFunc(pods, func(a, b views.PodReport) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.UID, b.UID)) })
 	return pods
 }
@@ -237,6 +242,7 @@ func artifactStatuses(verdicts []checkpoint.ArtifactVerdict) []views.ArtifactSta
 	if len(verdicts) == 0 {
 		return nil
 	}
+
 	statuses := make([]views.ArtifactStatus, 0, len(verdicts))
 	for i := range verdicts {
 		verdict := &verdicts[i]
@@ -248,6 +254,7 @@ func artifactStatuses(verdicts []checkpoint.ArtifactVerdict) []views.ArtifactSta
 		if verdict.Object != "" {
 			status.Object = &views.ObjectReference{Kind: verdict.Kind, Name: verdict.Object, UID: types.UID(verdict.UID)}
 		}
+
 		statuses = append(statuses, status)
 	}
 	return statuses
@@ -275,12 +282,14 @@ func verdictMessage(verdict *checkpoint.Verification) string {
 			break
 		}
 	}
+
 	more := -1 // the message already describes one finding
 	for _, f := range verdict.Findings {
 		if f.State == verdict.State {
 			more++
 		}
 	}
+
 	switch {
 	case more == 1:
 		message += " (and one more finding)"
@@ -337,6 +346,7 @@ func (in *checkpointInput) intended() fleetstatus.Verdict {
 		// The message does not quote the intent, so that a deployment does not change the views of older checkpoints.
 		return conditionFalse(fleetstatus.ReasonNotIntended, "the fleet should run another configuration", in.Modified)
 	}
+
 	since := timeutil.Latest(in.Meta.Created, in.recordedAt())
 	return conditionTrue(fleetstatus.ReasonAsExpected, "the fleet should run this configuration", since)
 }

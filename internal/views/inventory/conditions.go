@@ -90,6 +90,7 @@ func keepTransitionTimes(conditions, before []metav1.Condition, now time.Time) {
 		} else if existed && !wasVerifying && lacksTimestamp {
 			at = now
 		}
+
 		c.LastTransitionTime = transitionTime(timeutil.Latest(at, previous.LastTransitionTime.Time))
 	}
 }
@@ -114,6 +115,7 @@ func combineRequirements(requirements []requirement, reason checkpoint.Reason, m
 			return conditionFalse(r.unmetReason, r.explain(), r.Since)
 		}
 	}
+
 	for _, r := range requirements {
 		if r.Status != metav1.ConditionTrue {
 			return conditionUnknown(r.Reason, r.explain(), r.Since)
@@ -132,6 +134,7 @@ func StoredConditions(o *unstructured.Unstructured) []metav1.Condition {
 	if o == nil {
 		return nil
 	}
+
 	var stored struct {
 		Status struct {
 			Conditions []metav1.Condition `json:"conditions"`

@@ -45,6 +45,7 @@ func (in *intentInput) neededDelta() *Delta {
 	if in.Output == nil || in.Output.Terminating || slices.ContainsFunc(in.Output.Pointers, in.supersedesDelta) {
 		return nil
 	}
+
 	for _, v := range in.Checkpoints {
 		id := checkpoint.OutputID{PlanID: v.Status.PlanID, Checksum: v.Status.Checksum}
 		if id == intent.Origin.Parent && v.Status.Position != views.PositionUnpromoted {
@@ -60,6 +61,7 @@ func (in *intentInput) supersedesDelta(p checkpoint.Pointer) bool {
 	if p.Checksum != in.Intent.Value.Checksum {
 		return false
 	}
+
 	for _, v := range in.Checkpoints {
 		if v.Status.StoredName == p.Name {
 			hasOtherPlan := v.Status.PlanID != "" && v.Status.PlanID != in.Intent.Value.PlanID
@@ -85,11 +87,14 @@ func (in *intentInput) recoverableFromDelta(d *Delta) fleetstatus.Verdict {
 	if in.DeltaProblem != nil {
 		requirements = append(requirements, requirement{in.DeltaProblem.At(since), fleetstatus.ReasonNotVerified, onlyDelta})
 	}
+
 	requirements = append(requirements, in.leaderRequirement(since))
+
 	// A delta may lack a rehearsal only until its checkpoint is due.
 	if rehearsed, isBinding := in.rehearsed(since); isBinding || !in.isBeforeCheckpointDue() {
 		requirements = append(requirements, requirement{rehearsed, rehearsed.Reason, onlyDelta})
 	}
+
 	message := "the intended output would be rebuilt from checkpoint " + d.Parent.Name + " and a delta"
 	return combineRequirements(requirements, fleetstatus.ReasonDeltaStored, message+in.leaderCaveat())
 }

@@ -67,9 +67,11 @@ func (n *Namespace) Update(
 			n.updateCheckpoint(name, setCheckpoint)
 		}
 	}
+
 	for name := range n.staleTemplates {
 		setIntent(name, n.intent(name))
 	}
+
 	clear(n.staleTemplates)
 }
 
@@ -80,6 +82,7 @@ func (n *Namespace) updateCheckpoint(name string, setCheckpoint func(*Evaluation
 		setCheckpoint(&Evaluation{Name: name})
 		return
 	}
+
 	n.staleTemplates.Insert(entry.templateName)
 	result := n.evaluate(entry)
 	mayBeDeleted := len(entry.missingFiles) > 0 && !entry.confirmedToExist
@@ -95,6 +98,7 @@ func (n *Namespace) updateCheckpoint(name string, setCheckpoint func(*Evaluation
 	if writtenByHAPTIC && !reflect.DeepEqual(summary, entry.summary) {
 		maps.Copy(n.staleCheckpoints, n.checkpointsByTemplate[entry.templateName])
 	}
+
 	entry.summary = summary
 }
 
@@ -110,6 +114,7 @@ func (n *Namespace) evaluate(entry *checkpointEntry) *Evaluation {
 	} else {
 		in.TemplateAbsence = n.absence(v1alpha1.KindTemplateConfig, entry.templateName, nil)
 	}
+
 	in.Output, in.OutputAbsence = n.outputOf(template)
 	pointer := in.Output.pointerTo(entry.Name, entry.UID, entry.Checksum)
 
@@ -130,6 +135,7 @@ func (n *Namespace) evaluate(entry *checkpointEntry) *Evaluation {
 	if entry.view != nil {
 		keepTransitionTimes(result.View.Status.Conditions, entry.view.Status.Conditions, n.now)
 	}
+
 	delete(n.newUntil, entry.Name)
 	if in.isNew() {
 		n.newUntil[entry.Name] = in.Meta.Created.Add(in.publishTimeout())
@@ -137,12 +143,14 @@ func (n *Namespace) evaluate(entry *checkpointEntry) *Evaluation {
 
 	// 4. Share memory with the previous view, and shorten the lists.
 	reuseUnchanged(result.View, entry.view)
+
 	// reuseUnchanged may have substituted the previous view's lists. Cache those, so that the duplicates can be freed.
 	v.storedFiles = result.View.Status.StoredFiles
 	v.certificates = result.View.Status.Certificates
 	if v.short == nil {
 		v.short = newShortLists(&result.View.Status)
 	}
+
 	result.ShortView = v.short.apply(result.View)
 	return result
 }
@@ -205,6 +213,7 @@ func (n *Namespace) verify(
 	if len(result.UnreadFiles) > 0 {
 		return v
 	}
+
 	switch {
 	case pendingEvidence != "":
 		entry.pendingChecksum = &ChecksumRequest{
@@ -218,6 +227,7 @@ func (n *Namespace) verify(
 	case len(n.checkpointsByTemplate[entry.templateName]) <= maxKeptUnpromoted:
 		entry.verification = v
 	}
+
 	result.PendingChecksum = entry.pendingChecksum
 	return v
 }
@@ -242,6 +252,7 @@ func (n *Namespace) loadInput(entry *checkpointEntry, t checkpoint.TemplateRef, 
 	if in.writtenByHoldfast || output == nil {
 		return in
 	}
+
 	in.setID = output.setID
 	in.setIDFromLeader = !acquired.IsZero() && !output.written.Before(acquired.Truncate(time.Second))
 	for i := range output.Pointers {
@@ -249,10 +260,12 @@ func (n *Namespace) loadInput(entry *checkpointEntry, t checkpoint.TemplateRef, 
 			in.pointers = append(in.pointers, other.summary)
 			continue
 		}
+
 		missing := verdictSummary{state: checkpoint.Unknown}
 		if n.absence(v1alpha1.KindCfg, output.Pointers[i].Name, nil) == checkpoint.Missing {
 			missing.state = checkpoint.Damaged
 		}
+
 		in.pointers = append(in.pointers, missing)
 	}
 	return in
@@ -285,6 +298,7 @@ func (n *Namespace) leadershipOf(template string) leadership {
 			l.RecoveryEvent = n.currentRecoveryEvent(t, output)
 		}
 	}
+
 	l.Leases.Unreadable = unreadable(n.absence(KindLease, "", nil), "Leases")
 	return l
 }
@@ -295,6 +309,7 @@ func (n *Namespace) intent(name string) *views.DeploymentIntent {
 	if t == nil {
 		return nil
 	}
+
 	in := intentInput{leadership: n.leadershipOf(name), Now: n.now}
 	in.CheckpointsUnreadable = unreadable(n.absence(v1alpha1.KindCfg, checkpoint.OrdinaryName(name), nil), "checkpoints")
 	for storedName := range n.checkpointsByTemplate[name] {
@@ -302,12 +317,14 @@ func (n *Namespace) intent(name string) *views.DeploymentIntent {
 		if v == nil {
 			continue
 		}
+
 		in.CheckpointsUnreadable = nil // this one has been read
 		// The intent is evaluated at every event, so pass on only the checkpoints that are promoted or intended.
 		if v.Status.Position != views.PositionUnpromoted || v.Status.Checksum == in.Intent.Value.Checksum {
 			in.Checkpoints = append(in.Checkpoints, v)
 		}
 	}
+
 	slices.SortFunc(in.Checkpoints, func(a, b *views.RetainedCheckpoint) int { return strings.Compare(a.Name, b.Name) })
 	published, set := n.published(t)
 	in.Published = published
@@ -320,6 +337,7 @@ func (n *Namespace) intent(name string) *views.DeploymentIntent {
 	if before := n.intents[name]; before.templateUID == t.UID {
 		keepTransitionTimes(v.Status.Conditions, before.conditions, n.now)
 	}
+
 	entry := intentEntry{templateUID: t.UID, conditions: v.Status.Conditions, neededDelta: in.neededDelta()}
 	isPending := v.Status.Recovery == views.IntentPending
 	hasRecentDelta := entry.neededDelta != nil && in.isBeforeCheckpointDue()
@@ -327,6 +345,7 @@ func (n *Namespace) intent(name string) *views.DeploymentIntent {
 	if isPending || hasRecentDelta {
 		entry.deadline = in.checkpointDueAt()
 	}
+
 	n.intents[name] = entry
 	return v
 }

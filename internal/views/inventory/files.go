@@ -59,13 +59,16 @@ func (n *Namespace) removeFile(key File) {
 	if f == nil {
 		return
 	}
+
 	for _, name := range f.referencedBy {
 		entry := n.checkpoints[name]
 		if len(entry.missingFiles) == 0 {
 			entry.confirmedToExist = false
 		}
+
 		entry.missingFiles[f.File] = true
 	}
+
 	n.markForVerification(f.referencedBy...)
 	n.clearFile(f)
 }
@@ -106,6 +109,7 @@ func (n *Namespace) PutFetched(o *Object) {
 	if !ok {
 		return
 	}
+
 	f := n.files[File{o.Kind, o.Name}]
 	if !f.referenced() || f.listed() {
 		return
@@ -113,5 +117,6 @@ func (n *Namespace) PutFetched(o *Object) {
 	if known := f.stored; known != nil && known.UID == fact.UID && known.ResourceVersion == fact.ResourceVersion {
 		return
 	}
+
 	n.putFile(fact, true)
 }

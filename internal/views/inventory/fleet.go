@@ -53,6 +53,7 @@ func (n *Namespace) proxiesOf(in *leadership, output *OrdinaryCfg) *proxies {
 			pods = append(pods, withReportedProgress(stored.Pod, report))
 		}
 	}
+
 	podsAreReadable := n.absence(KindPod, "", nil) == checkpoint.Missing // only then does an absent pod not exist
 	switch {
 	case podsAreReadable && in.allPodsLabeled(len(pods)):
@@ -97,6 +98,7 @@ func (p *proxies) view() *views.Proxies {
 	if p == nil {
 		return nil
 	}
+
 	listed := min(len(p.pods), fleetstatus.MaxListed)
 	v := &views.Proxies{Ready: int32(p.ready), Total: int32(p.total), OmittedPods: int32(p.omitted + len(p.pods) - listed)}
 	for _, pod := range p.pods[:listed] {
@@ -123,8 +125,10 @@ func (in *leadership) controller() views.ControllerProduct {
 	if in.freshReport() != nil {
 		return views.ControllerHoldfast
 	}
+
 	intent := &in.Intent.Value
 	election := &in.Leases.Election
+
 	// Only Holdfast writes a report, names the template in the election Lease, and records the inputs of an intent.
 	hasHoldfastData := in.Leases.Report != nil || election.Template.UID == in.Template.UID || intent.Inputs.Template != ""
 	hasStandaloneHolder := in.Template.Standalone && intent.Holder != ""
@@ -150,6 +154,7 @@ func (in *leadership) unreported() fleetstatus.Verdict {
 	case l.Unreadable != nil:
 		return l.Unreadable.At(in.Template.Created)
 	}
+
 	name := checkpoint.ReportLeaseName(in.Template.Name)
 	message := fmt.Sprintf("no leader has written the Lease %s in the last %s", name, fleetstatus.MaxAge)
 	return conditionUnknown(fleetstatus.ReasonReportMissing, message, timeutil.Latest(in.Template.Created, l.ReportExpired))
@@ -161,6 +166,7 @@ func (in *leadership) rendering() fleetstatus.Verdict {
 	if failure := in.electionFailure(); failure.IsFalse() {
 		return failure
 	}
+
 	switch report := in.freshReport(); {
 	case !l.Expired.IsZero():
 		message := fmt.Sprintf("no controller renews the Lease %s, so routes are not updated", l.ElectionName)
@@ -185,6 +191,7 @@ func (in *leadership) serving() fleetstatus.Verdict {
 	if in.Proxies == nil {
 		return in.unreported()
 	}
+
 	serving := fleetstatus.Serving(in.Proxies.pods).At(in.Template.Created)
 	if report := in.freshReport(); report != nil {
 		if in.Proxies.omitted > 0 {
@@ -192,6 +199,7 @@ func (in *leadership) serving() fleetstatus.Verdict {
 		}
 		return serving.At(report.Serving.Since)
 	}
+
 	// Without a report, the pods can prove only a failure. HAPTIC's pod entries can also prove success.
 	confirmedByHAPTIC := serving.IsTrue() && in.controller() == views.ControllerHAPTIC
 	if serving.IsFalse() || confirmedByHAPTIC {
@@ -264,16 +272,19 @@ func (in *leadership) describeFleet(status *views.DeploymentIntentStatus) {
 	if r := in.recoveryRehearsal(); r != nil {
 		status.IgnoredPods, status.OmittedIgnoredPods = parseIgnoredPods(r.Ignored)
 	}
+
 	report := in.Leases.Report
 	if report == nil || status.Controller == views.ControllerHAPTIC {
 		status.ObservedGeneration = in.Template.validated().ObservedGeneration
 		return
 	}
+
 	status.ObservedGeneration = report.Generation
 	pinnedByRecovery := status.Pin != nil && in.lastLedByRecovery() && report.Pin.Checksum != in.Intent.Value.Checksum
 	if pinnedByRecovery {
 		return // the report may describe the output that the pin has replaced
 	}
+
 	in.describeReport(status, report)
 }
 
@@ -289,11 +300,13 @@ func (in *leadership) describeReport(status *views.DeploymentIntentStatus, repor
 			Input: parseInput(held.Input), Reason: held.Reason, Since: metav1.NewTime(held.Since), EarlierRevision: held.EarlierRevision,
 		})
 	}
+
 	r := report.Rehearsal
 	leaderReports := in.freshReport() != nil && !in.leaderless()
 	if r == nil || !leaderReports || r.Epoch < in.Intent.Value.Epoch {
 		return
 	}
+
 	status.IgnoredPods, status.OmittedIgnoredPods = parseIgnoredPods(r.Ignored)
 }
 
@@ -302,12 +315,14 @@ func (in *leadership) startFrom(recoverable fleetstatus.Verdict) fleetstatus.Sou
 	if in.recoveryRehearsal() != nil && recoverable.IsTrue() {
 		return fleetstatus.SourceCheckpoint
 	}
+
 	var source fleetstatus.Source
 	if report := in.freshReport(); report != nil {
 		source = report.Source
 	} else if in.controller() == views.ControllerHAPTIC {
 		source = in.hapticSource()
 	}
+
 	preventsEveryStart := slices.Contains([]checkpoint.Reason{
 		fleetstatus.ReasonLoadFailed, fleetstatus.ReasonPodsCannotStart, fleetstatus.ReasonEndpointsUnavailable,
 	}, recoverable.Reason)

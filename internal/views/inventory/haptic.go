@@ -66,6 +66,7 @@ func readEvent(e *corev1.Event) *recoveryEvent {
 	if about.Kind != v1alpha1.KindTemplateConfig || !isAboutRecovery {
 		return nil
 	}
+
 	// The two Event APIs use different fields.
 	lastSeen := timeutil.Latest(e.FirstTimestamp.Time, e.LastTimestamp.Time, e.EventTime.Time)
 	if e.Series != nil {
@@ -86,9 +87,11 @@ func (n *Namespace) currentRecoveryEvent(t *Template, output *OrdinaryCfg) (newe
 			newest = e
 		}
 	}
+
 	if newest == nil || output == nil {
 		return newest
 	}
+
 	isNewerThanEvent := func(p checkpoint.Pointer) bool {
 		return n.checkpoints[p.Name] != nil && n.checkpoints[p.Name].Created.After(newest.lastSeen)
 	}
@@ -103,12 +106,14 @@ func withHAPTICProgress(pod fleetstatus.Pod, output *OrdinaryCfg, intent *fencin
 	if !pod.Ready {
 		return pod
 	}
+
 	var entry checkpoint.PodEntry
 	if output != nil {
 		if i := slices.IndexFunc(output.Pods, func(e checkpoint.PodEntry) bool { return e.PodUID == pod.UID }); i >= 0 {
 			entry = output.Pods[i]
 		}
 	}
+
 	switch {
 	case entry.LastError != "":
 		pod.State = fleetstatus.PodOverdue
@@ -147,6 +152,7 @@ func (in *leadership) hapticObstacle() (_ fleetstatus.Verdict, found bool) {
 	if failure := in.Template.hapticFailure(); failure.Reason == fleetstatus.ReasonLoadGateFailed {
 		return failure, true
 	}
+
 	e := in.RecoveryEvent
 	switch p := in.Proxies; {
 	case e == nil || e.reason != selection.EventUnavailable:

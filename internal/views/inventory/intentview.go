@@ -58,6 +58,7 @@ func (in *intentInput) view() *views.DeploymentIntent {
 	if intended != nil {
 		v.Status.Checkpoint = intended.Name
 	}
+
 	in.describeFleet(&v.Status)
 	rendering := in.rendering()
 	serving := in.serving()
@@ -71,11 +72,13 @@ func (in *intentInput) view() *views.DeploymentIntent {
 		newCondition(views.ConditionRehearsed, in.ifLeasesReadable(rehearsed)),
 		newCondition(views.ConditionPublished, in.Published),
 	}
+
 	// "kubectl wait" ignores a condition that is older than the object's generation, and falls back to
 	// status.observedGeneration. The conditions are current even if the controller has not seen that generation.
 	for i := range v.Status.Conditions {
 		v.Status.Conditions[i].ObservedGeneration = v.Generation
 	}
+
 	v.Status.Ready = statusOf(v.Status.Conditions, views.ConditionReady)
 	v.Status.Recoverable = statusOf(v.Status.Conditions, views.ConditionRecoverable)
 	v.Status.Recovery = in.recoveryState(recoverable)
@@ -90,6 +93,7 @@ func (in *intentInput) describeIntent(status *views.DeploymentIntentStatus) {
 	if in.Intent.Source == fencing.SourceNone {
 		return
 	}
+
 	intent := &in.Intent.Value
 	status.Source = &views.LeaseReference{Name: in.Leases.RetainedName, Role: views.LeaseRetainedState}
 	if in.Intent.Source == fencing.SourceElection {
@@ -107,11 +111,13 @@ func (in *intentInput) describeIntent(status *views.DeploymentIntentStatus) {
 	if canary := intent.Canary.OfTemplate(); canary != nil {
 		status.Canary = new(canaryView(*canary, in.Template.Created))
 	}
+
 	for _, rejected := range intent.RejectedCanaries {
 		if rejected.IsRejected() && len(status.RejectedCanaries) < fencing.MaxRejectedCanaries {
 			status.RejectedCanaries = append(status.RejectedCanaries, canaryView(rejected, in.Template.Created))
 		}
 	}
+
 	if intent.Active != nil {
 		status.Active = &views.ActiveRecovery{
 			Checksum: intent.Active.Checksum, Since: metav1.NewTime(intent.Active.Since.UTC().Truncate(time.Second)),
@@ -174,11 +180,13 @@ func (in *intentInput) missingCheckpoint() fleetstatus.Verdict {
 	case !in.Intent.Value.HasPlan():
 		return conditionFalse(fleetstatus.ReasonNoIntent, "no output was ever recorded as intent", in.lastChanged())
 	}
+
 	// A checkpoint with an unreadable plan has no plan ID. It cannot match the intent, but may still be the intended one.
 	for _, v := range in.Checkpoints {
 		if v.Status.PlanID != "" || v.Status.Checksum != in.Intent.Value.Checksum {
 			continue
 		}
+
 		message := fmt.Sprintf("checkpoint %s has the intended checksum, but its plan cannot be read", v.Name)
 		found := conditionUnknown(fleetstatus.ReasonNotVerified, message, in.lastChanged())
 		if StateOf(v) == checkpoint.Damaged {
@@ -186,9 +194,11 @@ func (in *intentInput) missingCheckpoint() fleetstatus.Verdict {
 		}
 		return found
 	}
+
 	if in.CheckpointsUnreadable != nil {
 		return in.CheckpointsUnreadable.At(in.lastChanged())
 	}
+
 	const format = "no checkpoint holds plan %s with checksum %s. This is normal for one publish interval after a deployment. " +
 		"If it persists, recovery rejects all older checkpoints until a new output is rendered and deployed"
 	return fleetstatus.False(fleetstatus.ReasonNoCheckpoint, format, in.Intent.Value.PlanID, in.Intent.Value.Checksum).At(in.lastChanged())
@@ -214,6 +224,7 @@ func (in *intentInput) recoverable(intended *views.RetainedCheckpoint) fleetstat
 		hasCheckpoint := requirement{missing, fleetstatus.ReasonNoCheckpoint, "there is no checkpoint to recover from"}
 		return combineRequirements([]requirement{hasCheckpoint}, "", "")
 	}
+
 	verdict := verdictOf(FindCondition(intended.Status.Conditions, views.ConditionRecoverable))
 	verdict.Message = fmt.Sprintf("checkpoint %s: %s", intended.Name, verdict.Message)
 	retained := FindCondition(in.Template.Conditions, v1alpha1.ConditionRetained)

@@ -76,6 +76,7 @@ func leasesOf(t *Template, stored map[string]*Lease) Leases {
 		leases.Retained = r.Retained
 		leases.Recorded = r.Recorded
 	}
+
 	reportsOnTemplate := func(l *Lease) bool { return l != nil && l.Report != nil && l.Report.TemplateUID == t.UID }
 	if r := stored[checkpoint.ReportLeaseName(t.Name)]; reportsOnTemplate(r) {
 		leases.Report = r.Report
@@ -85,11 +86,13 @@ func leasesOf(t *Template, stored map[string]*Lease) Leases {
 		leases.RecoveryRehearsal = r.Report.Rehearsal
 		leases.RecoveryPin = r.Report.Pin
 	}
+
 	candidates := t.electionNames()
 	leases.ElectionName = candidates[0]
 	if t.Standalone {
 		return leases
 	}
+
 	for _, name := range candidates {
 		if l := stored[name]; l != nil {
 			leases.ElectionName = name
@@ -219,10 +222,12 @@ func (in *leadership) rehearsed(since time.Time) (_ fleetstatus.Verdict, isBindi
 	if r := in.recoveryRehearsal(); r != nil {
 		return fleetstatus.RehearsalVerdict(r), true
 	}
+
 	var r *fencing.Rehearsal
 	if in.Leases.Report != nil && in.controller() != views.ControllerHAPTIC {
 		r = in.Leases.Report.Rehearsal
 	}
+
 	intent := &in.Intent.Value
 	switch {
 	case r == nil:

@@ -69,6 +69,7 @@ func (in *loadInput) loadable(since time.Time) fleetstatus.Verdict {
 	if in.writtenByHoldfast {
 		return conditionTrue(fleetstatus.ReasonAsExpected, "Holdfast wrote the checkpoint and accepts every set ID format", since)
 	}
+
 	var forms []checkpoint.SetIDForm
 	running := checkpoint.SetIDForm(0) // the format of the running release, or zero if it is unknown
 	hasEarlyForm := slices.ContainsFunc(in.pointers, func(p verdictSummary) bool { return p.form == checkpoint.SevenListsEarly })
@@ -80,13 +81,16 @@ func (in *loadInput) loadable(since time.Time) fleetstatus.Verdict {
 			const message = "HAPTIC rejects all checkpoints while any promoted checkpoint is damaged or has no receipt"
 			return conditionFalse(fleetstatus.ReasonNotLoadable, message, since)
 		}
+
 		// If set IDs were computed but form is zero, an unknown release wrote the checkpoint. That
 		// counts as a format of its own.
 		if len(p.setIDs) > 0 && !slices.Contains(forms, p.form) {
 			forms = append(forms, p.form)
 		}
+
 		running = cmp.Or(p.setIDs[in.setID], running)
 	}
+
 	hasOneKnownForm := len(forms) == 1 && forms[0] != 0
 	isUncertain := func(p verdictSummary) bool { return p.form == 0 || p.state != checkpoint.Verified }
 	switch {
@@ -100,6 +104,7 @@ func (in *loadInput) loadable(since time.Time) fleetstatus.Verdict {
 		const format = "the running HAPTIC uses the same set ID format (%s)"
 		return fleetstatus.True(fleetstatus.ReasonAsExpected, format, running.Releases()).At(since)
 	}
+
 	message := "the current HAPTIC leader has not written an output yet, so its release is unknown"
 	if slices.ContainsFunc(in.pointers, func(p verdictSummary) bool { return p.state == checkpoint.Unknown }) {
 		message = "a promoted checkpoint could not be verified, and HAPTIC rejects all checkpoints if it rejects one"

@@ -89,6 +89,7 @@ func (n *Namespace) SetTime(now time.Time) {
 			n.staleTemplates.Insert(name)
 		}
 	}
+
 	for name, deadline := range n.newUntil {
 		if !now.Before(deadline) {
 			n.staleCheckpoints.Insert(name)
@@ -178,6 +179,7 @@ func (n *Namespace) Put(o *Object) {
 	if reflect.DeepEqual(o.fact, n.Previous(o.Kind, o.Name).fact) {
 		return
 	}
+
 	switch fact := o.fact.(type) {
 	case *Template:
 		n.templates[o.Name] = fact
@@ -196,6 +198,7 @@ func (n *Namespace) Put(o *Object) {
 		if before := n.leases[o.Name]; before != nil && reflect.DeepEqual(before, fact) {
 			return // the Lease was only renewed
 		}
+
 		n.leases[o.Name] = fact
 		n.markLease(o.Name)
 	case *storedPod:
@@ -255,6 +258,7 @@ func (n *Namespace) Names(kind string) []string {
 	case KindEvent:
 		return slices.Collect(maps.Keys(n.events))
 	}
+
 	var found []string
 	for key, f := range n.files {
 		if key.Kind == kind && f.listed() {
@@ -287,6 +291,7 @@ func (n *Namespace) putCheckpoint(name string, fact *storedCheckpoint) {
 			entry.confirmedToExist = before.confirmedToExist
 		}
 	}
+
 	n.deduplicate(fact)
 	n.checkpoints[name] = entry
 	for i, ref := range fact.references() {
@@ -296,9 +301,11 @@ func (n *Namespace) putCheckpoint(name string, fact *storedCheckpoint) {
 			f.referencedBy = append(f.referencedBy, name)
 		}
 	}
+
 	if n.checkpointsByTemplate[fact.templateName] == nil {
 		n.checkpointsByTemplate[fact.templateName] = sets.Set[string]{}
 	}
+
 	n.checkpointsByTemplate[fact.templateName].Insert(name)
 	n.staleCheckpoints.Insert(name)
 	n.staleTemplates.Insert(fact.templateName)
@@ -329,6 +336,7 @@ func (n *Namespace) removeCheckpoint(name string) {
 	if before == nil {
 		return
 	}
+
 	delete(n.checkpoints, name)
 	delete(n.newUntil, name)
 	n.staleCheckpoints.Insert(name)
@@ -338,11 +346,13 @@ func (n *Namespace) removeCheckpoint(name string) {
 		if f == nil {
 			continue // the file was referenced twice and is already removed
 		}
+
 		f.referencedBy = slices.DeleteFunc(f.referencedBy, func(by string) bool { return by == name })
 		if !f.referenced() && !f.listed() {
 			delete(n.files, f.File)
 		}
 	}
+
 	delete(n.checkpointsByTemplate[before.templateName], name)
 	if len(n.checkpointsByTemplate[before.templateName]) == 0 {
 		delete(n.checkpointsByTemplate, before.templateName)
@@ -364,10 +374,12 @@ func (n *Namespace) setPod(name string, pod *storedPod) {
 	if reflect.DeepEqual(before, pod) {
 		return
 	}
+
 	delete(n.pods, name)
 	if pod != nil {
 		n.pods[name] = pod
 	}
+
 	for _, t := range n.templates {
 		if t.selects(before) || t.selects(pod) {
 			n.markTemplate(t.Name)

@@ -150,6 +150,7 @@ func ReadUpdate(obj any, previous Previous) (*Object, error) {
 	if o, ok := obj.(metav1.Object); ok && previous.isUnchanged(o) {
 		return &Object{Kind: previous.kind, Namespace: o.GetNamespace(), Name: o.GetName(), fact: previous.fact}, nil
 	}
+
 	switch o := obj.(type) {
 	case *unstructured.Unstructured:
 		return &Object{Kind: v1alpha1.KindTemplateConfig, Namespace: o.GetNamespace(), Name: o.GetName(), fact: readTemplate(o)}, nil
@@ -176,10 +177,12 @@ func ReadUpdate(obj any, previous Previous) (*Object, error) {
 	case *corev1.Event:
 		return &Object{Kind: KindEvent, Namespace: o.Namespace, Name: o.Name, fact: readEvent(o)}, nil
 	}
+
 	meta, stored := Child(obj)
 	if stored == nil {
 		return nil, fmt.Errorf("unsupported object type %T", obj)
 	}
+
 	summary := checkpoint.SummarizeChild(stored)
 	fact := &storedFile{
 		ChildSummary: *summary,
@@ -269,6 +272,7 @@ func readCfg(o *v1alpha1.HAProxyCfg, previous Previous) any {
 			setID: o.Annotations[v1alpha1.AnnotationAuxiliarySetID], written: convert.ModifiedAt(&o.ObjectMeta, false),
 		}
 	}
+
 	summary, routes := previous.reuseOrSummarize(o, spec)
 	fact := &storedCheckpoint{
 		CheckpointSummary: summary,
@@ -361,6 +365,7 @@ func (o *OrdinaryCfg) pointerTo(name, uid, checksum string) *checkpoint.Pointer 
 	if o == nil {
 		return nil
 	}
+
 	i := slices.IndexFunc(o.Pointers, checkpoint.Pointer{Name: name, UID: uid, Checksum: checksum}.SameTarget)
 	if i < 0 {
 		i = slices.IndexFunc(o.Pointers, func(p checkpoint.Pointer) bool { return p.Name == name })

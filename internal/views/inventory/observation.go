@@ -67,17 +67,20 @@ func (n *Namespace) Observe(v *views.DeploymentIntent) *Observation {
 	if v == nil {
 		return nil
 	}
+
 	t := n.templates[v.Name]
 	leases := leasesOf(t, n.leases)
 	output, _ := n.outputOf(checkpoint.TemplateRef{Namespace: n.name, Name: t.Name, UID: t.UID})
 	if output == nil {
 		output = &OrdinaryCfg{}
 	}
+
 	o := &Observation{Status: &v.Status, Created: t.Created, Intact: map[string]bool{}}
 	o.Report = leases.Report
 	if leases.Report != nil {
 		o.Drift = leases.Report.Drift
 	}
+
 	intent := fencing.Effective(leases.Election, leases.Retained, t.UID).Value
 	o.Intent = intent
 	o.Weakenings = intent.Weakenings[max(0, len(intent.Weakenings)-fencing.MaxWeakenings):]
@@ -85,6 +88,7 @@ func (n *Namespace) Observe(v *views.DeploymentIntent) *Observation {
 	for _, pointer := range slices.Backward(output.Pointers) {
 		n.observeCheckpoint(o, pointer.Name)
 	}
+
 	n.observeOrdinary(o, checkpoint.OrdinaryName(t.Name), output)
 	return o
 }
@@ -113,6 +117,7 @@ func (n *Namespace) observeCheckpoint(o *Observation, name string) {
 		o.Damage = append(o.Damage, n.damage(self, name, string(checkpoint.ReasonObjectMissing), message))
 		return
 	}
+
 	before := len(o.Damage)
 	readable := entry.view.Status.Configuration != nil
 	for i := range entry.view.Status.StoredFiles {
@@ -120,6 +125,7 @@ func (n *Namespace) observeCheckpoint(o *Observation, name string) {
 		if f.Verdict == views.FileVerified {
 			continue
 		}
+
 		// An unverified file makes the checkpoint unreadable only if its content can be viewed. The change log does not
 		// need the other files, which a server without permission for Secrets can never verify.
 		readable = readable && !checkpoint.IsContentViewable(string(f.Family))
@@ -129,6 +135,7 @@ func (n *Namespace) observeCheckpoint(o *Observation, name string) {
 			o.Damage = append(o.Damage, d)
 		}
 	}
+
 	verified := FindCondition(entry.view.Status.Conditions, views.ConditionVerified)
 	hasDamagedFile := len(o.Damage) > before
 	if verified.Status == metav1.ConditionFalse && !hasDamagedFile {
@@ -151,12 +158,14 @@ func (n *Namespace) observeOrdinary(o *Observation, name string, output *Ordinar
 	if published.Status != metav1.ConditionFalse {
 		return
 	}
+
 	for f := range output.files {
 		// The message of every finding begins with its object.
 		if strings.HasPrefix(published.Message, f.Kind+"/"+f.Name+": ") {
 			object = f
 		}
 	}
+
 	o.Damage = append(o.Damage, n.damage(object, name, published.Reason, published.Message))
 }
 

@@ -35,15 +35,18 @@ func (n *Namespace) verifyOrdinaryContent(t *Template, output *OrdinaryCfg) flee
 	if output.content.omitted {
 		return fleetstatus.Verdict{}
 	}
+
 	name := checkpoint.OrdinaryName(t.Name)
 	if output.content.digest == "" {
 		return fleetstatus.False(checkpoint.ReasonContentModified, "HAProxyCfg/%s: spec.content cannot be decoded", name)
 	}
+
 	for _, pointer := range output.Pointers {
 		stored := n.checkpoints[pointer.Name]
 		if stored == nil || stored.view == nil || StateOf(stored.view) == checkpoint.Damaged {
 			continue
 		}
+
 		s := &stored.view.Status
 		hasOtherContent := s.Configuration != nil && s.Configuration.SHA256 != output.content.digest
 		if s.Checksum == output.content.checksum && hasOtherContent {

@@ -33,6 +33,7 @@ func (in *leadership) pinView() *views.Pin {
 	if in.pin() == "" {
 		return nil
 	}
+
 	v := &views.Pin{Value: in.pin(), Reason: in.Template.PinReason, State: views.PinPending}
 	v.Message = "the leader has not reported on the pin yet"
 	var result fleetstatus.Pin
@@ -42,6 +43,7 @@ func (in *leadership) pinView() *views.Pin {
 	} else if report := in.freshReport(); report != nil {
 		result = report.Pin
 	}
+
 	outdated := result.State == fleetstatus.PinApplied && result.Checksum != in.Intent.Value.Checksum
 	if result.Value == v.Value && !outdated {
 		v.State = cmp.Or(pinStates[result.State], views.PinPending)

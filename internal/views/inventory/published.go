@@ -86,6 +86,7 @@ func (n *Namespace) published(t *Template) (fleetstatus.Verdict, *views.Publishe
 		p = &publication{templateUID: t.UID}
 		n.publications[t.Name] = p
 	}
+
 	children := &publishedChildren{inventory: n, wasOverdue: p.overdue, modified: t.Created}
 	state := n.verifyPublished(t, p, children)
 	p.awaited = children.awaited
@@ -100,6 +101,7 @@ func (n *Namespace) published(t *Template) (fleetstatus.Verdict, *views.Publishe
 func (n *Namespace) verifyPublished(t *Template, p *publication, children *publishedChildren) fleetstatus.Verdict {
 	name := checkpoint.OrdinaryName(t.Name)
 	output, presence := n.outputOf(checkpoint.TemplateRef{Namespace: n.name, Name: t.Name, UID: t.UID})
+
 	// It is normal to have no set of files until the first publication is committed.
 	switch {
 	case output == nil && presence != checkpoint.Missing:
@@ -115,12 +117,14 @@ func (n *Namespace) verifyPublished(t *Template, p *publication, children *publi
 		message := fmt.Sprintf("HAProxyCfg/%s: status.auxiliaryFiles is no longer present", name)
 		return conditionFalse(checkpoint.ReasonObjectMissing, message, output.written)
 	}
+
 	if damage := n.verifyOrdinaryContent(t, output); damage.IsFalse() {
 		return damage.At(output.written)
 	}
 	if p.verified != nil {
 		return *p.verified
 	}
+
 	found := output.set.Verify(p.acceptedFormat(), children)
 	switch found.State {
 	case checkpoint.Damaged:
@@ -128,6 +132,7 @@ func (n *Namespace) verifyPublished(t *Template, p *publication, children *publi
 	case checkpoint.Unknown:
 		return conditionUnknown(found.Reason, found.Message, children.modified)
 	}
+
 	p.complete = &views.PublishedSet{
 		Name:   name,
 		SetID:  output.set.SetID,
@@ -175,6 +180,7 @@ func (c *publishedChildren) Absence(kind, name string) checkpoint.Presence {
 	if presence != checkpoint.Pending {
 		return presence
 	}
+
 	switch key := (File{kind, name}); {
 	case key == c.wasOverdue:
 		c.overdue = key

@@ -35,6 +35,7 @@ func parseInput(text string) views.InputReference {
 	if text == "template" {
 		return views.InputReference{Type: views.InputTemplate}
 	}
+
 	resource, key, _ := strings.Cut(text, " ")
 	if resource == "httpResource" {
 		return views.InputReference{Type: views.InputHTTPResource, Name: key}

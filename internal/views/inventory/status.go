@@ -20,6 +20,7 @@ func checkpointState(conditions []metav1.Condition, isNew bool) (state views.Che
 
 	isVerifying := verified.Reason == string(checkpoint.ReasonVerifying) || verified.Reason == string(checkpoint.ReasonUncommitted)
 	isUnreadable := verified.Status == metav1.ConditionUnknown && !isVerifying
+
 	// A rehearsal that found no checkpoint stands until the next one, which follows the promotion.
 	awaitsRehearsal := recoverable.Reason == string(fleetstatus.ReasonNoCheckpoint)
 	inProgress := isVerifying || meta.IsStatusConditionFalse(conditions, views.ConditionPromoted) || awaitsRehearsal

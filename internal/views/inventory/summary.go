@@ -102,6 +102,7 @@ func (in *intentInput) warnings(status *views.DeploymentIntentStatus) (warnings 
 		const format = "%d of %d backends have no ready endpoints, so their routes respond with 503"
 		add(fleetstatus.ReasonMostBackendsEmpty, fmt.Sprintf(format, r.BackendsWithoutEndpoints, r.Backends))
 	}
+
 	report := in.freshReport()
 	if report != nil && len(report.UnknownNamespaces) > 0 {
 		const prefix = "the endpoints of these namespaces cannot be read, so their servers are not updated: "
@@ -110,6 +111,7 @@ func (in *intentInput) warnings(status *views.DeploymentIntentStatus) (warnings 
 	if inUse := in.inUse(); inUse.IsFalse() {
 		add(inUse.Reason, inUse.Message)
 	}
+
 	// The Recoverable condition names only the first obstacle, so warn of a damaged checkpoint if it names another one.
 	namesDamage := FindCondition(status.Conditions, views.ConditionRecoverable).Reason == string(fleetstatus.ReasonNotVerified)
 	if intended := in.intendedCheckpoint(); intended != nil && StateOf(intended) == checkpoint.Damaged && !namesDamage {
@@ -119,18 +121,21 @@ func (in *intentInput) warnings(status *views.DeploymentIntentStatus) (warnings 
 		const prefix = "these namespaces exceed their limit on endpoints, so some pods get no requests: "
 		add(fleetstatus.ReasonEndpointsLimited, prefix+listNamespaces(report.LimitedNamespaces))
 	}
+
 	isHAPTIC := status.Controller == views.ControllerHAPTIC
 	for _, conditionType := range warningConditions {
 		if c := FindCondition(in.Template.Conditions, conditionType); c.Status == metav1.ConditionFalse && !isHAPTIC {
 			add(checkpoint.Reason(c.Reason), c.Message)
 		}
 	}
+
 	if t := in.Template; t.Strict && t.Pin != "" && !isHAPTIC {
 		const format = "the template is pinned to %.253q, which strict mode ignores; turning strict mode off would freeze the fleet"
 		message := fmt.Sprintf(format, t.Pin)
 		if t.PinReason != "" {
 			message += fmt.Sprintf(" (reason for the pin: %q)", t.PinReason)
 		}
+
 		add(fleetstatus.ReasonPinIgnored, message)
 	}
 	if restarts := report.AuthRestarts(); restarts != "" {
@@ -167,6 +172,7 @@ func worstReason(status *views.DeploymentIntentStatus) string {
 	if len(status.Warnings) > 0 {
 		warning = status.Warnings[0].Reason
 	}
+
 	switch {
 	case ready.Status == metav1.ConditionFalse:
 		return ready.Reason

@@ -32,6 +32,7 @@ func UnpackedFiles(v *views.RetainedCheckpoint) []views.ArtifactStatus {
 	if RecordsFile(v) == nil {
 		return v.Status.StoredFiles
 	}
+
 	allReadable := v.Status.Certificates != nil && v.Status.Certificates.Unreadable == 0
 	files := make([]views.ArtifactStatus, 0, len(v.Status.StoredFiles)+len(CertificatesOf(v)))
 	stored := sets.New[string]()
@@ -42,6 +43,7 @@ func UnpackedFiles(v *views.RetainedCheckpoint) []views.ArtifactStatus {
 			files = append(files, f)
 		}
 	}
+
 	for _, c := range CertificatesOf(v) {
 		if !stored.Has(c.Path) {
 			files = append(files, views.ArtifactStatus{
@@ -49,6 +51,7 @@ func UnpackedFiles(v *views.RetainedCheckpoint) []views.ArtifactStatus {
 			})
 		}
 	}
+
 	slices.SortFunc(files, func(a, b views.ArtifactStatus) int {
 		byFamily := cmp.Compare(checkpoint.ParseFamily(string(a.Family)), checkpoint.ParseFamily(string(b.Family)))
 		return cmp.Or(byFamily, cmp.Compare(a.Name, b.Name), cmp.Compare(a.Path, b.Path))
@@ -77,14 +80,17 @@ func UnpackedPlan(cfg *v1alpha1.HAProxyCfg, read func(path string) ([]byte, erro
 	if err != nil {
 		return nil, nil, fmt.Errorf("decoding the configuration: %w", err)
 	}
+
 	for _, file := range files {
 		if !pack.IsPartOfPlan(p, file) {
 			continue
 		}
+
 		content, err := read(file.Path)
 		if err != nil {
 			return nil, nil, err
 		}
+
 		stored.Artifacts = append(stored.Artifacts, checkpoint.Artifact{Descriptor: file, Content: content})
 	}
 

@@ -33,6 +33,7 @@ func newCertificateIndex(files map[string][]byte, all []views.Certificate) certi
 	for _, c := range all {
 		byPath[c.Path] = &views.IngressCertificate{NotAfter: c.NotAfter, Fingerprint: c.Fingerprint}
 	}
+
 	index := certificateIndex{}
 	var fallback *views.IngressCertificate
 	for _, line := range contents.ParseCRTList(string(files[crtListPath])) {
@@ -40,12 +41,14 @@ func newCertificateIndex(files map[string][]byte, all []views.Certificate) certi
 		if strings.HasPrefix(line.Cert, "ssl/_default") {
 			fallback = cmp.Or(fallback, c)
 		}
+
 		for _, name := range line.SNIFilters {
 			if other := index[name]; other == nil || c.NotAfter.Before(&other.NotAfter) {
 				index[name] = c
 			}
 		}
 	}
+
 	// A TLS host without a certificate of its own gets the default certificate.
 	for row := range plan.MapLines(string(files[tlsMapPath])) {
 		if index.lookup(row.Key) == nil {

@@ -103,10 +103,12 @@ func Load(checksum string, files map[string][]byte, certificates []views.Certifi
 	if files[plan.OutcomesPath] == nil {
 		return nil, ErrNoOutcomes
 	}
+
 	maps, err := parseMaps(files)
 	if err != nil {
 		return nil, err
 	}
+
 	template, stored, err := routes.DecodeOutcomes(string(files[plan.OutcomesPath]))
 	if err != nil {
 		return nil, err
@@ -128,11 +130,13 @@ func Load(checksum string, files map[string][]byte, certificates []views.Certifi
 	for _, class := range template.Classes[:min(len(template.Classes), maxClasses)] {
 		c.Classes = append(c.Classes, clean(class, maxNameBytes))
 	}
+
 	if len(template.Namespaces) <= maxNamespaces {
 		for _, namespace := range template.Namespaces {
 			c.Namespaces = append(c.Namespaces, clean(namespace, maxNameBytes))
 		}
 	}
+
 	c.GatewayAPI = template.GatewayAPI
 	if c.GatewayAPI != nil && len(c.GatewayAPI.Gateways) > maxGateways {
 		c.GatewayAPI.Gateways = nil
@@ -208,6 +212,7 @@ func (l *loader) loadEntry(outcome *routes.StoredObject, paths []rows.Row) loade
 		Object: outcome.Object.Clone(),
 		UID:    clean(outcome.UID, maxNameBytes), Digest: clean(outcome.Digest, maxNameBytes), Created: outcome.Created,
 	}}
+
 	// 1. Copy the state and the problems.
 	status := &entry.Status
 	copyOutcome(status, outcome)
@@ -217,6 +222,7 @@ func (l *loader) loadEntry(outcome *routes.StoredObject, paths []rows.Row) loade
 	for _, key := range slices.Compact(outcome.Unserved) { // each weighted backend repeats its path
 		paths = append(paths, rows.Row{Key: key})
 	}
+
 	routes, withoutRedirects := l.describeRoutes(&entry, paths)
 
 	// 3. Summarize. The most open routes come first, so that cutting the list does not hide them.
@@ -226,6 +232,7 @@ func (l *loader) loadEntry(outcome *routes.StoredObject, paths []rows.Row) loade
 	if outcome.Closed && lacksOnlyServices(outcome, routes) {
 		status.State = views.IngressUnavailable
 	}
+
 	status.Access = summarizeAccess(routes, withoutRedirects)
 	if status.Access == views.AccessUnknown {
 		prependProblem(status, views.IngressProblem{
@@ -234,6 +241,7 @@ func (l *loader) loadEntry(outcome *routes.StoredObject, paths []rows.Row) loade
 			Fix:     "use fewer regular expressions",
 		})
 	}
+
 	status.Routes = slices.Clone(routes[:min(len(routes), maxRoutes, l.routesLeft)])
 	status.OmittedRoutes = int32(len(routes) - len(status.Routes))
 	l.routesLeft -= len(status.Routes)
@@ -250,6 +258,7 @@ func copyOutcome(status *views.IngressFleet, outcome *routes.StoredObject) {
 	default:
 		status.State = views.IngressServed
 	}
+
 	kind := outcome.Object.Kind
 	status.OmittedProblems = max(0, outcome.Omitted)
 	for _, p := range slices.Backward(outcome.Problems[:min(len(outcome.Problems), routes.MaxStoredProblems)]) {
@@ -283,6 +292,7 @@ func (l *loader) describeRoutes(entry *loadedEntry, paths []rows.Row) ([]views.I
 				withoutRedirects = min(withoutRedirects, a.Level) // a lower level is more open
 			}
 		}
+
 		isServed := row.Route != ""
 		if isServed && len(deciding) > 0 {
 			backend := deciding[0].AuthBackend // of the path's own route
@@ -296,6 +306,7 @@ func (l *loader) describeRoutes(entry *loadedEntry, paths []rows.Row) ([]views.I
 			route.Certificate = nil
 			appendProblem(status, CertificateUnread)
 		}
+
 		routes = append(routes, route)
 		earliest := status.CertificateNotAfter
 		if route.Certificate != nil && (earliest == nil || route.Certificate.NotAfter.Before(earliest)) {
@@ -361,6 +372,7 @@ func (l *loader) describeRoute(e *loadedEntry, row rows.Row) (views.IngressRoute
 			r.Splits = append(r.Splits, describeSplit(split))
 		}
 	}
+
 	r.Exempt = rows.ReadRoute(row.Route).IsExempt()
 	if row.Route != "" && r.Scheme != model.HTTP {
 		r.Certificate = l.certificates.lookup(row.Site.Host)
@@ -372,10 +384,12 @@ func (l *loader) describeRoute(e *loadedEntry, row rows.Row) (views.IngressRoute
 		for _, kind := range mostOpen.Kinds {
 			r.Protections = append(r.Protections, views.Protection(kind))
 		}
+
 		if mostOpen.Namespace == e.Object.Namespace {
 			r.AccessNote = l.accessNote(mostOpen)
 		}
 	}
+
 	e.addDependencies(deciding)
 	return r, deciding
 }
@@ -396,6 +410,7 @@ func describeMatch(row rows.Row) views.IngressRoute {
 	for _, name := range names[:min(len(names), maxMatches)] {
 		r.Matches = append(r.Matches, clean(name, maxNameBytes))
 	}
+
 	if row.Total > 0 {
 		r.Weight = new(int32(row.Weight))
 		r.TotalWeight = int32(row.Total)
@@ -409,6 +424,7 @@ func (e *loadedEntry) addDependencies(deciding []*access.Access) {
 		if a.Object == e.Object || slices.Contains(e.dependencies, a.Object) {
 			continue
 		}
+
 		exceedsLimits := len(e.dependencies) == maxDependencies || len(a.Namespace)+len(a.Name) > 2*maxNameBytes
 		if a.Namespace == "" || exceedsLimits {
 			e.dependsOnAll = true
@@ -423,10 +439,12 @@ func (l *loader) accessNote(a *access.Access) string {
 	if a.AddressForgeable {
 		return "source lists have no effect, because the fleet's spec.ingress.listeners.trustedProxies lets the public claim any address"
 	}
+
 	var notes []string
 	if a.AllowListSkipsAuth {
 		notes = append(notes, "clients on the allow list skip basic and external authentication, because satisfy is any")
 	}
+
 	hasSourceList := slices.Contains(a.Kinds, "AllowList") || slices.Contains(a.Kinds, "DenyList")
 	if l.proxyProtocol && hasSourceList {
 		notes = append(notes, "a client that bypasses the load balancer can claim any address, because the fleet accepts the PROXY protocol")

@@ -48,6 +48,7 @@ func (l Live) mayBeReady(pod string) bool {
 // possibleOutputs returns the checksums of the outputs that Ready pods may run. They can include unknownOutput.
 func (l Live) possibleOutputs(evidence fleetstatus.Evidence) sets.Set[string] {
 	outputs := sets.New(evidence.Checksums...)
+
 	// A pod may run any output that was intended after the pod was last observed. For example, if the intent went from
 	// A to B and back to A, a pod that reported A may be stuck at B.
 	// The history is sorted newest first. Read it back to the output that was intended at the time of the evidence.
@@ -56,12 +57,15 @@ func (l Live) possibleOutputs(evidence fleetstatus.Evidence) sets.Set[string] {
 		if e.Outcome == fencing.OutcomeRecovery {
 			continue
 		}
+
 		outputs.Insert(e.Checksum)
 		if !isAfterEvidence(evidence, e.First.Add(time.Second)) { // the history rounds times down
 			return outputs
 		}
+
 		historyTruncated = e.Change == nil || e.Change.Number > 1 // only change 1 is known to have no predecessor
 	}
+
 	if historyTruncated {
 		l.addOutputsFromTrail(outputs, evidence)
 	}
@@ -81,6 +85,7 @@ func (l Live) addOutputsFromTrail(outputs sets.Set[string], evidence fleetstatus
 			outputs.Insert(checksum)
 		}
 	}
+
 	mayRunUnknownOutput := func(p fleetstatus.Pod) bool { return p.Checksum == "" && !p.Terminating && l.mayBeReady(p.Name) }
 	if !reachedEvidence || len(outputs) >= maxOutputs || slices.ContainsFunc(l.Report.Pods, mayRunUnknownOutput) {
 		outputs.Insert(unknownOutput)

@@ -59,12 +59,14 @@ func OmitRepeats(s *views.ServedIngressStatus) {
 	if slices.ContainsFunc(s.Conditions, func(c metav1.Condition) bool { return c.Message == explanation }) {
 		s.Message = ""
 	}
+
 	for i := range s.Fleets {
 		f := &s.Fleets[i]
 		isListed := len(f.Problems) > 0 && f.Problems[0].Message == f.Message
 		if isListed || strings.HasPrefix(explanation, f.Message) {
 			f.Message = ""
 		}
+
 		f.Problems = slices.Clone(f.Problems) // entries share the list
 		for k, p := range f.Problems {
 			if strings.HasPrefix(explanation, withFix(p)) {

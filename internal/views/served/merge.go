@@ -47,6 +47,7 @@ func Merge(uid types.UID, fleets []views.IngressFleet) views.ServedIngressStatus
 			s.CertificateNotAfter = f.CertificateNotAfter
 		}
 	}
+
 	s.Message = explain(&worst, s.Access)
 	status := views.ServedIngressStatus{IngressSummary: s, IngressUID: uid, Fleets: fleets}
 	status.SetAccess(s.Access)

@@ -31,26 +31,31 @@ func (l Live) MarkPending(entries []Entry) []Entry {
 	if l.Report == nil {
 		return entries
 	}
+
 	inputs := sets.New(l.Report.Waiting...)
 	for _, held := range l.Report.Held {
 		inputs.Insert(held.Input)
 	}
+
 	for _, input := range sets.List(inputs) {
 		key, isDeleted := strings.CutSuffix(input, " (deleted)")
 		object := parseInput(key)
 		if object.Kind == "" || !hasValidName(object) {
 			continue
 		}
+
 		at := slices.IndexFunc(entries, func(e Entry) bool { return e.Object == object })
 		if at < 0 {
 			at = len(entries)
 			entries = append(entries, Entry{Object: object})
 			entries[at].Status.Access = views.AccessUnknown
 		}
+
 		entries[at].Status.State = views.IngressPending
 		if isDeleted {
 			entries[at].Status.State = views.IngressRemoving
 		}
+
 		status := &entries[at].Status
 		why := l.WhyPending(object, status.Problems)
 		status.Problems = slices.DeleteFunc(slices.Clone(status.Problems), func(p views.IngressProblem) bool { return p == why })

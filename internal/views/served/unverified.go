@@ -50,6 +50,7 @@ func (c *Checkpoint) findUnverifiedAccess(live *Live) unverifiedAccess {
 	case slices.ContainsFunc(live.Report.Drift, func(d fleetstatus.Drift) bool { return d.Repaired.IsZero() }):
 		return unverifiedFleet("ProxiesUnverified", "a proxy differs from its configuration")
 	}
+
 	u := unverifiedAccess{changed: sets.New[model.Object](), changedNamespaces: sets.New[string]()}
 	u.addChanged(names)
 	for checksum := range live.possibleOutputs(evidence) {
@@ -57,6 +58,7 @@ func (c *Checkpoint) findUnverifiedAccess(live *Live) unverifiedAccess {
 		if !known {
 			return unverifiedFleet("ProxiesUnverified", "a proxy may not run the intended configuration")
 		}
+
 		u.addChanged(names)
 	}
 	return u
@@ -99,6 +101,7 @@ func (u unverifiedAccess) withdrawFrom(s *views.IngressFleet, e *loadedEntry) {
 		if mayBeProtected {
 			appendProblem(s, accessChanging)
 		}
+
 		withdrawProtections(s, views.AccessPublic)
 	}
 }
@@ -124,6 +127,7 @@ func withdrawProtections(s *views.IngressFleet, kept views.Access) {
 	if s.Access != kept {
 		s.Access = views.AccessUnknown
 	}
+
 	s.Routes = slices.Clone(s.Routes)
 	for i := range s.Routes {
 		s.Routes[i].Protections = nil

@@ -35,10 +35,12 @@ func (b Builder) Render(ctx context.Context, renderer *render.Renderer, attempt 
 	if output == nil {
 		return result
 	}
+
 	dependsOnServed := output.Routes.DependsOnServed || slices.ContainsFunc(output.Routes.Problems, isCertificateProblem)
 	if attempt.Served == nil && dependsOnServed {
 		return Result{NeedsServed: true} // the checkpoint may have an owner or a certificate to keep
 	}
+
 	for _, base := range slices.Compact(slices.Clone(attempt.Validated)) {
 		if base == nil {
 			continue
@@ -93,16 +95,19 @@ func (b Builder) judgeRefusal(
 ) Result {
 	redact := renderer.Redactor(output.Prepared.Output) // before another render
 	logUnredacted(ctx, verdict.Message)
+
 	// If HAProxy has rejected files that were not known to be invalid, render again without them.
 	if renderer.Reject(verdict.Rejected) {
 		if again := b.Render(ctx, renderer, attempt); again.Output == nil || again.Output.ID != output.ID {
 			return again
 		}
 	}
+
 	summary := fmt.Sprintf("HAProxy %s rejects the configuration", verdict.Version)
 	if verdict.Unsafe {
 		summary = "the configuration is not safe to validate"
 	}
+
 	options := attempt.options()
 	suspects := renderer.Suspects(attempt.Objects, output.Prepared.Output, verdict.File, verdict.Line, options)
 	failure := &Failure{
@@ -110,6 +115,7 @@ func (b Builder) judgeRefusal(
 		Message:  summary + ": " + redact(verdict.Message),
 		Suspects: KeysOf(suspects, attempt.Objects),
 	}
+
 	// Locating the template's line takes another render. Skip it while Searching, because the batch will be split and
 	// this error is not reported.
 	if verdict.File == plan.ConfigPath && !attempt.Searching {
@@ -173,12 +179,14 @@ func KeysOf(refs []render.ObjectRef, objects render.Snapshot) (keys []render.Obj
 		if len(kind.Objects) == 0 {
 			continue
 		}
+
 		for _, ref := range refs {
 			if ref.Kind == kind.Objects[0].GetKind() {
 				keys = append(keys, render.ObjectKey{Resource: resource, Namespace: ref.Namespace, Name: ref.Name})
 			}
 		}
 	}
+
 	slices.SortFunc(keys, render.ObjectKey.Compare)
 	return keys
 }

@@ -27,6 +27,7 @@ func (b Builder) renderWithinCapacity(ctx context.Context, renderer *render.Rend
 		}
 		return Result{Failure: failureOfRefusals(refused)}
 	}
+
 	rendered, err := renderer.Render(ctx, attempt.Objects, attempt.options())
 	if err != nil {
 		if e, ok := errors.AsType[*render.Error](err); ok {
@@ -43,7 +44,9 @@ func (b Builder) completeOutput(renderer *render.Renderer, attempt Attempt, rend
 	if attempt.Intended != nil {
 		previous = attempt.Intended.Prepared
 	}
+
 	output := &BuiltOutput{Routes: rendered.StatusReport, Services: rendered.Services, Reserved: attempt.Reserved}
+
 	// Build the routing table concurrently, because that takes about as long as hashing the output.
 	var table sync.WaitGroup
 	table.Go(func() { output.Table = contents.Of(rendered.Output, attempt.servedTable()) })
@@ -56,6 +59,7 @@ func (b Builder) completeOutput(renderer *render.Renderer, attempt Attempt, rend
 	if err != nil {
 		return Result{Failure: tooLarge(err, renderer.IsStrict())}
 	}
+
 	output.ID = output.Prepared.OutputID()
 	return Result{Output: output}
 }
@@ -141,11 +145,13 @@ func (b Builder) Usage(output *BuiltOutput) (Usage, error) {
 	if err != nil {
 		return Usage{}, err
 	}
+
 	encoded, _ := o.EncodedPlan() // fleet.Prepare has checked it
 	var bytes int64
 	for _, file := range o.Stored().Plan.Files {
 		bytes += file.Size
 	}
+
 	var u Usage
 	u.Measured = max(
 		float64(stored)/float64(b.Limit),
@@ -162,6 +168,7 @@ func (b Builder) Usage(output *BuiltOutput) (Usage, error) {
 			details += "; largest consumer: namespace " + counted.LargestNamespace(b.Limit)
 		}
 	}
+
 	u.NearlyFull = u.Fraction > warningFraction
 	u.Message = fmt.Sprintf("%.0f%% used%s", math.Ceil(100*u.Fraction), details)
 	return u, nil

@@ -83,6 +83,7 @@ func Difference(d contents.Difference) *fencing.Change {
 	for _, route := range slices.Concat(d.Routes.Changed, d.Routes.Added, d.Routes.Removed) {
 		backends = append(backends, route.Backend)
 	}
+
 	d.Backends.Changed = nil // only their servers have changed
 	return &fencing.Change{
 		Routes:       countChanges(d.Routes),

@@ -24,10 +24,12 @@ func Weakenings(d access.Difference, changes []render.ObjectChange) (entries []f
 		if len(entries) == 0 || entries[len(entries)-1].Namespace != namespace {
 			entries = append(entries, fencing.Weakening{Namespace: namespace})
 		}
+
 		entry := &entries[len(entries)-1]
 		if entry.Truncated {
 			continue
 		}
+
 		next := fencing.WeakenedObject{
 			Name: textutil.Truncate(w.Subject().RowName(), maxChangeNameBytes), Before: w.Before.String(), After: w.After.String(),
 			Reason: w.Reason, FieldManager: authorOf(w, changes),
@@ -41,9 +43,11 @@ func Weakenings(d access.Difference, changes []render.ObjectChange) (entries []f
 			entry.Truncated = true
 		}
 	}
+
 	for _, namespace := range d.Skipped {
 		entries = append(entries, fencing.Weakening{Namespace: textutil.Truncate(namespace, maxChangeNameBytes)})
 	}
+
 	if d.Incomplete {
 		entries = append(entries, fencing.Weakening{})
 	}
@@ -57,16 +61,19 @@ func attributeEdits(all []access.Weakening, changes []render.ObjectChange) []acc
 	if !slices.ContainsFunc(all, func(w access.Weakening) bool { return w.ByDefaults }) {
 		return all
 	}
+
 	edited := map[model.Object]bool{}
 	for _, c := range changes {
 		if c.New != nil && declaresRoutes(c) && !IsRoutine(c) {
 			edited[objectOf(c)] = true
 		}
 	}
+
 	all = slices.Clone(all)
 	for at, w := range all {
 		all[at].ByDefaults = w.ByDefaults && !edited[w.Before.Object]
 	}
+
 	slices.SortStableFunc(all, func(a, b access.Weakening) int { return strings.Compare(a.Subject().Namespace, b.Subject().Namespace) })
 	return all
 }
@@ -91,8 +98,10 @@ func authorOf(w access.Weakening, changes []render.ObjectChange) string {
 		if !involved || IsRoutine(c) {
 			continue
 		}
+
 		authors = append(authors, Cause(c).FieldManager)
 	}
+
 	if len(authors) != 1 {
 		return ""
 	}

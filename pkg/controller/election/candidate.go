@@ -89,6 +89,7 @@ func (c *candidate) reportError(err error) error {
 	if c.failingSince.IsZero() {
 		c.failingSince = time.Now()
 	}
+
 	isLasting := isRequestRejected(err) || time.Since(c.failingSince) > c.settings.LeaseDuration
 	if c.term == nil && isLasting {
 		c.reportStartFailure(fmt.Errorf("acquiring the leader-election lease: %w", err))
@@ -142,16 +143,19 @@ func (c *candidate) Get(ctx context.Context) (*resourcelock.LeaderElectionRecord
 	if err := c.lock(ctx); err != nil {
 		return nil, nil, err
 	}
+
 	defer c.unlock()
 	if err := c.reportError(c.get(ctx)); err != nil {
 		return nil, nil, err
 	}
+
 	found := resourcelock.LeaseSpecToLeaderElectionRecord(&c.lease.Spec)
 	heldByOther := found.HolderIdentity != c.settings.Identity
 	if heldByOther && c.settings.HasExpired != nil && c.settings.HasExpired(c.lease) {
 		// The elector acquires a Lease without a holder at once. Its write conflicts with any later renewal.
 		found.HolderIdentity = ""
 	}
+
 	raw, err := json.Marshal(found)
 	return found, raw, err
 }
@@ -193,7 +197,9 @@ func (c *candidate) mutateLease(
 	if err := c.lock(ctx); err != nil {
 		return err
 	}
+
 	defer c.unlock()
+
 	// Start the timeout only after acquiring the slot. The wait for the slot is already bounded by the deadline of the
 	// renewal that holds it.
 	ctx, cancel := context.WithTimeout(ctx, c.settings.requestTimeout())
@@ -201,14 +207,17 @@ func (c *candidate) mutateLease(
 	if err := c.get(ctx); err != nil && !apierrors.IsNotFound(err) {
 		return err
 	}
+
 	changed, err := mutate(c.lease)
 	if err != nil || changed == nil {
 		return err
 	}
+
 	stored, err := c.leases.Update(ctx, changed, metav1.UpdateOptions{})
 	if err != nil {
 		return err
 	}
+
 	onWritten()
 	c.observe(stored)
 	return nil
@@ -263,6 +272,7 @@ func (e *Election) campaign(ctx context.Context) (led bool, err error) {
 	if err != nil {
 		return false, fmt.Errorf("creating the leader elector: %w", err)
 	}
+
 	var running sync.WaitGroup
 	running.Go(func() { elector.Run(logging.ForElector(electorCtx)) })
 	stopElector := func() { stop(); running.Wait() }

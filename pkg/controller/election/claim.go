@@ -48,6 +48,7 @@ func (t *Term) claimLeases(ctx context.Context) error {
 			return fmt.Errorf("claiming an epoch: %w", err)
 		}
 	}
+
 	for range maxClaimSteps {
 		var done bool
 		err := t.retryTransient(ctx, func(ctx context.Context) (err error) {
@@ -89,19 +90,23 @@ func (t *Term) claimStep(ctx context.Context) (done bool, err error) {
 	if err != nil {
 		return false, err
 	}
+
 	election, err := t.readElection(ctx)
 	if err != nil {
 		return false, err
 	}
+
 	retained := convert.RetainedLease(lease)
 	existing, err := t.existingTemplates(ctx, election, retained)
 	if err != nil {
 		return false, err
 	}
+
 	step, err := fencing.ClaimRetained(retained, election, t.snapshot(), existing)
 	if err != nil {
 		return false, err
 	}
+
 	switch step.Step {
 	case fencing.StepCreate:
 		fresh := convert.NewRetainedLease(t.settings.Namespace, t.settings.retainedLeaseName(), t.settings.Template, step.Intent)
@@ -147,10 +152,12 @@ func (t *Term) existingTemplates(ctx context.Context, l fencing.ElectionLease, r
 	if !fencing.ReferencesOtherTemplate(l, r, t.settings.Template.UID) {
 		return nil, nil
 	}
+
 	list, err := t.templates.List(ctx, metav1.ListOptions{})
 	if err != nil {
 		return nil, fmt.Errorf("listing templates to check lease ownership: %w", err)
 	}
+
 	existing := fencing.ExistingTemplates{}
 	for i := range list.Items {
 		existing[string(list.Items[i].UID)] = list.Items[i].Name
@@ -165,12 +172,14 @@ func (t *Term) Reclaim(ctx context.Context, floor uint64) error {
 	if err := t.raiseEpoch(ctx, floor); err != nil || t.settings.Standalone {
 		return err
 	}
+
 	// Store the new epoch in the intent before the term starts using it. Every write of the intent sets the term's
 	// epoch, so the callback only reads it.
 	var epoch uint64
 	if err := t.amend(ctx, func(i *fencing.Intent) { epoch = i.Epoch }); err != nil {
 		return fmt.Errorf("recording the raised epoch: %w", err)
 	}
+
 	t.commitEpoch(epoch)
 	return nil
 }
@@ -179,6 +188,7 @@ func (t *Term) raiseEpoch(ctx context.Context, floor uint64) error {
 	if err := t.epochLock.Acquire(ctx, exclusiveWeight); err != nil {
 		return err
 	}
+
 	defer t.epochLock.Release(exclusiveWeight)
 	change := t.raiseOnElectionLease
 	if t.settings.Standalone {

@@ -172,6 +172,7 @@ func (r *restoreDetector) call(name string, do func() (*coordinationv1.Lease, er
 	if restored := context.Cause(r.restored); restored != nil {
 		return nil, restored
 	}
+
 	r.mu.Lock()
 	before := r.versions[name]
 	r.mu.Unlock()
@@ -186,6 +187,7 @@ func (r *restoreDetector) call(name string, do func() (*coordinationv1.Lease, er
 	if err != nil {
 		return nil, err
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !convert.ResourceVersionDecreased(r.versions[name], lease.ResourceVersion) {

@@ -55,6 +55,7 @@ func (e *Election) Run(ctx context.Context) error {
 	if e.settings.Standalone {
 		return e.runStandalone(ctx)
 	}
+
 	backoff := e.restartBackoff()
 	for {
 		led, err := e.campaign(ctx)
@@ -67,6 +68,7 @@ func (e *Election) Run(ctx context.Context) error {
 		if led {
 			backoff = e.restartBackoff()
 		}
+
 		delay := backoff.Step()
 		logger.Info("Term ended, restarting leader election", "cause", err, "delay", delay)
 		select {
@@ -95,6 +97,7 @@ func (e *Election) runTerm(ctx, termCtx context.Context, t *Term) (led bool, err
 		if ctx.Err() == nil && termCtx.Err() == nil {
 			e.reportStartFailure(err)
 		}
+
 		t.end(errTermEnded)
 		return false, err
 	}
@@ -120,6 +123,7 @@ func (e *Election) runTerm(ctx, termCtx context.Context, t *Term) (led bool, err
 	case <-termCtx.Done():
 	case <-ended:
 	}
+
 	t.end(errTermEnded)
 	<-ended
 	e.metrics.Terms.WithLabelValues(outcome).Inc()
@@ -159,11 +163,13 @@ func (e *Election) announce(ctx context.Context, t *Term) error {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
+
 		epoch := t.Epoch()
 		floors = slices.DeleteFunc(slices.Clone(floors), func(floor uint64) bool { return floor < epoch })
 		if len(floors) == 0 {
 			return nil
 		}
+
 		err := fencing.ReclaimAboveHighest(floors, func(floor uint64) error {
 			err := t.Reclaim(ctx, floor)
 			if errors.Is(err, fencing.ErrEpochJump) {
@@ -178,6 +184,7 @@ func (e *Election) announce(ctx context.Context, t *Term) error {
 			return err
 		}
 	}
+
 	// Some agents may still have higher floors. They will reject applies, which triggers another
 	// Reclaim. The remaining agents can be managed in the meantime.
 	klog.FromContext(ctx).Info("Continuing although some agents may have a higher epoch floor", "epoch", t.Epoch())

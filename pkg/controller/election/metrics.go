@@ -22,6 +22,7 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 			"Number of attempts to record a deployment intent, by outcome: recorded, fenced or failed.")), []string{"outcome"}),
 	}
 	reg.MustRegister(m.Leading, m.Epoch, m.Terms, m.Records)
+
 	// Initialize the series to 0. Otherwise increase() would miss the first event.
 	for _, end := range []string{"drained", "lost", "refused"} {
 		m.Terms.WithLabelValues(end)

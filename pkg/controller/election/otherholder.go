@@ -52,6 +52,7 @@ func (c *candidate) checkOtherHolder() (settled bool, problem error) {
 		c.other = otherHolder{}
 		return false, nil
 	}
+
 	c.other.observe(current, lease.Spec.RenewTime, now, settings.LeaseDuration)
 	declaredDuration := time.Duration(ptr.Deref(lease.Spec.LeaseDurationSeconds, 0)) * time.Second
 	sinceRenewal := now.Sub(c.other.renewed)
@@ -81,6 +82,7 @@ func (c *candidate) checkOtherHolder() (settled bool, problem error) {
 				Template: current.Template,
 			}, current.Holder)
 	}
+
 	// A process that keeps acquiring the Lease but cannot renew it is not a healthy leader.
 	renewsSteadily := now.Sub(c.other.resumed) > grace
 	return renewsSteadily, nil

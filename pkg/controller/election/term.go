@@ -102,6 +102,7 @@ func (t *Term) Record(ctx context.Context, o fencing.IntentUpdate) error {
 	if o.PlanID == "" || o.Checksum == "" {
 		return errors.New("recording intent: plan ID or checksum is empty")
 	}
+
 	err := t.amendSigned(ctx, func(i *fencing.Intent) { t.signer.Record(i, o) })
 	switch {
 	case err == nil:
@@ -208,10 +209,12 @@ func (t *Term) writeIntent(ctx context.Context, change func(*fencing.Intent)) er
 		if err != nil {
 			return err
 		}
+
 		lease, err := t.readRetained(ctx)
 		if err != nil {
 			return err
 		}
+
 		t.mu.Lock()
 		unconfirmed := t.writeUnconfirmed
 		t.mu.Unlock()
@@ -223,6 +226,7 @@ func (t *Term) writeIntent(ctx context.Context, change func(*fencing.Intent)) er
 		if !needsWrite && !unconfirmed {
 			return nil
 		}
+
 		next := convert.WithIntent(lease, intent)
 		if !needsWrite {
 			// The stored intent is already correct, but an unconfirmed earlier write of a
@@ -230,6 +234,7 @@ func (t *Term) writeIntent(ctx context.Context, change func(*fencing.Intent)) er
 			// fails with a conflict.
 			next = convert.WithForcedChange(next)
 		}
+
 		_, err = t.updateLease(ctx, next)
 		t.trackWriteResult(err)
 		return err
@@ -255,15 +260,18 @@ func (t *Term) Intent(ctx context.Context) (fencing.Intent, error) {
 	if err := t.epochLock.Acquire(ctx, 1); err != nil {
 		return fencing.Intent{}, err
 	}
+
 	defer t.epochLock.Release(1)
 	lease, err := t.readRetained(ctx)
 	if err != nil {
 		return fencing.Intent{}, fmt.Errorf("verifying leadership: %w", err)
 	}
+
 	election, err := t.readElection(ctx)
 	if err != nil {
 		return fencing.Intent{}, fmt.Errorf("verifying leadership: %w", err)
 	}
+
 	retained := convert.RetainedLease(lease)
 	if err := t.endIfFenced(fencing.Check(retained, election, t.snapshot())); err != nil {
 		return fencing.Intent{}, err

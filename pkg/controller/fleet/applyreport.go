@@ -173,6 +173,7 @@ func DescribeError(err error) string {
 	case errors.As(err, &operation):
 		return TruncateDetail(operation.Op + ": " + operation.Err.Error())
 	}
+
 	// Use the innermost error, which lacks the variable details that callers added.
 	for next := err; next != nil; next = errors.Unwrap(next) {
 		err = next

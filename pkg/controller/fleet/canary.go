@@ -102,6 +102,7 @@ func (f *Fleet) ServesNothing(ctx context.Context) bool {
 		if pod.Terminating || pod.Status.NotReady {
 			return false
 		}
+
 		state, err := f.stateForCanary(ctx, pod)
 		if err != nil {
 			return ConflictFromError(err).Reason != api.ReasonWrongTemplate
@@ -123,17 +124,21 @@ func (f *Fleet) rankCanaryPods() (ranked []rankedPod, deployed bool) {
 		if pod.Terminating {
 			continue // HAProxy will close its listeners, which would fail the probes
 		}
+
 		m := f.members[pod.UID]
 		if m == nil {
 			m = &member{}
 		}
+
 		qualifies := deployed && m.responded || !deployed && !pod.Status.NotReady
 		if qualifies {
 			failing := m.failures > 0 || m.lastReceipt == nil
 			ranked = append(ranked, rankedPod{pod: pod, failing: failing, inconclusive: m.inconclusiveCanaries})
 		}
 	}
+
 	slices.SortStableFunc(ranked, rankedPod.compare)
+
 	// Skip pods that are not Ready while a Ready pod has yet to respond to the deployed output. On a pod that is
 	// not Ready, most probes already fail before the canary and are ignored, so the canary would prove little.
 	return slices.DeleteFunc(ranked, func(c rankedPod) bool { return c.pod.Status.NotReady && awaitsReadyPod }), deployed
@@ -195,6 +200,7 @@ func (f *Fleet) StartCanary(c Canary) {
 		f.finishCanary(f.canary, notStarted(errNoCanaryPod))
 		return
 	}
+
 	m.pendingCanary = f.canary
 	m.wake.Raise()
 }
@@ -232,8 +238,10 @@ func (f *Fleet) endCanary() {
 		if m.failures == 0 {
 			m.progress.excusedAt = time.Now()
 		}
+
 		m.wake.Raise()
 	}
+
 	f.canary = nil
 }
 
@@ -271,12 +279,15 @@ func (f *Fleet) takeCanary(m *member) *canaryRun {
 	if run == nil {
 		return nil
 	}
+
 	m.wake.Raise() // the worker needs another pass: for the postponed canary, or to sync the pod after the canary
 	deploymentPending := f.deployed != nil && f.deployed != m.attempted
 	if deploymentPending && f.deployed.Sequence < run.Output.Sequence {
 		return nil
 	}
+
 	m.pendingCanary = nil
+
 	// Forget what the pod runs, so that it is synced again after the canary.
 	m.attempted = nil
 	m.confirmed = false
@@ -295,10 +306,12 @@ func (f *Fleet) runCanary(ctx context.Context, w *podWorker, pod Pod, run *canar
 		// the canary. Try again now, because the next sync would schedule the same reload again.
 		result = f.applyCanary(ctx, w, pod, run)
 	}
+
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	result.Version = w.version
 	result.PodDeleted = ctx.Err() != nil || w.member.pod.Terminating
+
 	// A canary of the deployed output is a control experiment. If the pod rejects it, the pod itself is at fault.
 	failedControl := result.Outcome == fencing.CanaryRejected && f.deployed != nil && f.deployed.OutputID() == run.Output.OutputID()
 	wasObserved := run.observationEnded != nil
@@ -309,11 +322,13 @@ func (f *Fleet) runCanary(ctx context.Context, w *podWorker, pod Pod, run *canar
 	case result.Outcome == fencing.CanaryNotStarted, result.Outcome == fencing.CanaryUndecided, failedControl:
 		w.member.inconclusiveCanaries++
 	}
+
 	if result.Outcome == fencing.CanaryNotStarted || run.reverted {
 		// The pod is unchanged. If it had rejected the deployed output, remember that attempt, which takeCanary has
 		// cleared. The output then waits for its retry instead of being sent again at once.
 		w.member.attempted = rejected
 	}
+
 	f.finishCanary(run, result)
 }
 
@@ -326,24 +341,29 @@ func (f *Fleet) applyCanary(ctx context.Context, w *podWorker, pod Pod, run *can
 	if f.isOvertaken(run, w, state) {
 		return notStarted(errors.New("a pod has loaded the intended output in the meantime"))
 	}
+
 	o := run.Output
 	if err := o.checkStreams(state); err != nil {
 		return f.postponeCanary(pod, err)
 	}
+
 	instructions, err := run.instructions(state)
 	if err != nil {
 		return f.postponeCanary(pod, err)
 	}
+
 	target := f.target(pod)
 	applyCtx, cancel := f.canaryContext(ctx, run, instructions.Observe)
 	defer cancel()
 	if err := f.verifyTakeover(applyCtx, state, target); err != nil {
 		return notStarted(err)
 	}
+
 	request := f.newApplyRequest(o, state, f.CurrentEpoch(applyCtx))
 	request.Manifest.Canary = instructions
 	run.reloadWasPending = state.ReloadPendingAt != nil
 	w.version = state.HAProxy.Version
+
 	// The agent refuses older tokens, so the apply that later resets the pod needs a higher sequence.
 	w.minSequence = o.Sequence + 1
 	response, err := f.sendApply(applyCtx, target, request)
@@ -364,6 +384,7 @@ func (f *Fleet) applyCanary(ctx context.Context, w *podWorker, pod Pod, run *can
 	if result, known := f.canaryResultFromState(ctx, pod, run, request.Manifest.Token, state, err); known {
 		return result
 	}
+
 	w.needsApply = true // the request may still arrive
 	return fencing.CanaryResult{Outcome: fencing.CanaryUndecided, Detail: DescribeError(err)}
 }
@@ -379,6 +400,7 @@ func (f *Fleet) canaryResultFromState(
 	if err != nil {
 		return fencing.CanaryResult{}, false
 	}
+
 	switch {
 	case after.AppliedToken == token && run.Output.runsOn(after) && after.InvariantViolation == "":
 		// The agent commits a canary only after it has passed.
@@ -420,6 +442,7 @@ func (c *Canary) resultOf(pod Pod, response *api.Result) fencing.CanaryResult {
 		}
 		return c.passed(response.Observation)
 	}
+
 	result.Detail = textutil.Truncate(o.redact(err.Error()), maxErrorBytes)
 	detail := ptr.Deref(response.Error, api.ErrorDetail{})
 	if detail.Stage == api.StageTraffic && response.Observation != nil {

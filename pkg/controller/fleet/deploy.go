@@ -97,6 +97,7 @@ func (f *Fleet) runPodWorker(ctx context.Context, w *podWorker) {
 		case <-w.wake:
 		case <-timer.C:
 		}
+
 		timer.Reset(f.syncPod(ctx, w))
 	}
 }
@@ -120,6 +121,7 @@ func (f *Fleet) syncPod(ctx context.Context, w *podWorker) time.Duration {
 	if alreadyAttempted && m.hasRejectedOutput() {
 		rejected = o
 	}
+
 	run := f.takeCanary(m)
 	holdsCanary := f.holdsCanary(pod)
 	hasValidReceipt := m.confirmed && !agentChanged && !w.needsApply
@@ -179,6 +181,7 @@ func (f *Fleet) reportAttempt(ctx context.Context, w *podWorker, report ApplyRep
 		f.mu.Unlock()
 		return 0 // the pod was removed or the term ended, so discard the result
 	}
+
 	report, wait := f.recordResult(w, report, result, err)
 	f.deps.Sink.OnReport(report)
 	f.updateProgress()
@@ -199,6 +202,7 @@ func (f *Fleet) ensureAnnounced(ctx context.Context, w *podWorker, pod Pod) time
 		if wait := time.Until(a.retryAt); wait > 0 {
 			return wait
 		}
+
 		floor, err := announce(ctx, f.deps.Agents, f.target(pod), epoch)
 		if err == nil {
 			a.acceptedEpoch = epoch
@@ -208,6 +212,7 @@ func (f *Fleet) ensureAnnounced(ctx context.Context, w *podWorker, pod Pod) time
 		if floor == 0 {
 			break // the failure is not about the epoch
 		}
+
 		// If the term's epoch has passed the floor in the meantime, another pod's worker has raised it, and the next
 		// iteration announces it. A floor that equals the refused epoch is from another term; see floorFromError.
 		outranked := floor == epoch || floor > f.deps.Term.Epoch()
@@ -215,6 +220,7 @@ func (f *Fleet) ensureAnnounced(ctx context.Context, w *podWorker, pod Pod) time
 			break
 		}
 	}
+
 	a.failures++
 	delay := f.retryDelay(a.failures)
 	a.retryAt = time.Now().Add(delay)
@@ -253,6 +259,7 @@ func (f *Fleet) applyOutput(ctx context.Context, w *podWorker, pod Pod, o *Prepa
 				return applyResult{}, errors.Join(lastErr, err)
 			}
 		}
+
 		w.noteUnconfirmed(o)
 
 		// 1. Send nothing if the pod already has the output, from an earlier term or from an apply whose response was
@@ -263,6 +270,7 @@ func (f *Fleet) applyOutput(ctx context.Context, w *podWorker, pod Pod, o *Prepa
 			w.repairAttempted = false
 			return applied, err
 		}
+
 		needsNewOwnerOrToken := isTakeover(state, target) || o.missedReplaced(state) // only an apply changes these
 		isCurrent := hasOutput && !needsNewOwnerOrToken
 		if isCurrent && state.InvariantViolation == "" {
@@ -274,6 +282,7 @@ func (f *Fleet) applyOutput(ctx context.Context, w *podWorker, pod Pod, o *Prepa
 			}
 			return applied, err
 		}
+
 		isRepair := isCurrent && state.InvariantViolation != ""
 		if isRepair && w.repairAttempted {
 			return applyResult{}, fmt.Errorf("%w %q", errInvariantViolated, state.InvariantViolation)
@@ -287,6 +296,7 @@ func (f *Fleet) applyOutput(ctx context.Context, w *podWorker, pod Pod, o *Prepa
 		if f.isWithdrawn(o) {
 			return applyResult{}, errWithdrawn
 		}
+
 		w.repairAttempted = w.repairAttempted || isRepair
 
 		// 3. Apply the output. The agent treats the request as a compare-and-swap on its state.
@@ -297,6 +307,7 @@ func (f *Fleet) applyOutput(ctx context.Context, w *podWorker, pod Pod, o *Prepa
 		if w.check != nil {
 			w.check.overlapped = true
 		}
+
 		response, err := f.sendApply(ctx, target, request)
 		if err == nil {
 			return w.noteApplied(pod, target, o, state, response)
@@ -306,6 +317,7 @@ func (f *Fleet) applyOutput(ctx context.Context, w *podWorker, pod Pod, o *Prepa
 		if !f.shouldRetryApply(ctx, err, request.Manifest.Token.LeaderEpoch) {
 			return applyResult{}, err
 		}
+
 		klog.FromContext(ctx).V(2).Info("Pod state changed before the apply, retrying", "pod", pod.Name, "err", err)
 		lastErr = err
 		earlierResult = state.LastApply
@@ -325,6 +337,7 @@ func (f *Fleet) prepareApply(
 	if err := f.verifyTakeover(ctx, state, target); err != nil {
 		return client.ApplyRequest{}, err
 	}
+
 	request := f.newApplyRequest(o, state, f.CurrentEpoch(ctx))
 	request.Manifest.Token.RenderSeq = max(o.Sequence, w.minSequence)
 	request.Patch = o.patchFor(state, previous)
@@ -378,6 +391,7 @@ func (w *podWorker) noteApplied(pod Pod, target client.Target, o *Prepared, stat
 	if response.Mode != api.OutcomeRuntime {
 		w.verifiedAt = time.Now()
 	}
+
 	applied, err := o.parseResponse(pod, response)
 	if err == nil && !applied.isScheduled() {
 		w.predictedState = o.stateAfter(state, response)
@@ -443,6 +457,7 @@ func (f *Fleet) shouldRetryApply(ctx context.Context, err error, epoch uint64) b
 		// Only the Lease shows which.
 		return f.raiseEpoch(ctx, floor)
 	}
+
 	switch ConflictFromError(err).Reason {
 	case api.ReasonPrevMismatch, api.ReasonUnknownBaseline, api.ReasonStaleEpoch, api.ReasonTokenReused:
 		return true
@@ -461,6 +476,7 @@ func (f *Fleet) recordResult(w *podWorker, report ApplyReport, result applyResul
 	if m.confirmed {
 		m.progress.canaryBeganAt = time.Time{} // the pod is no longer on a canary
 	}
+
 	report.Entry = result.entry
 	report.Receipt = m.confirmed
 	report.Scheduled = m.scheduled
@@ -469,6 +485,7 @@ func (f *Fleet) recordResult(w *podWorker, report ApplyReport, result applyResul
 	if !m.scheduled && !lacksEndpoints(err) {
 		f.noteResult(w, report.Output, err)
 	}
+
 	var delay time.Duration
 	switch {
 	case m.confirmed:
@@ -486,6 +503,7 @@ func (f *Fleet) recordResult(w *podWorker, report ApplyReport, result applyResul
 			m.progress.expect(report.Output) // the pod has lost the output that it had loaded
 		}
 	}
+
 	m.progress.lastError = report.Entry.LastError
 	m.nextSync = time.Now().Add(delay)
 	return report, delay
@@ -516,6 +534,7 @@ func (f *Fleet) countFailure(m *member, err error, isRetry bool) time.Duration {
 		m.failures++
 		m.failedAt = time.Now()
 	}
+
 	switch {
 	case lacksEndpoints(err):
 		return EndpointsRetryDelay

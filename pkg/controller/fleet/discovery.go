@@ -77,6 +77,7 @@ func (d *Discovery) Pods() (counted []Pod, excluded []string) {
 			excluded = append(excluded, pod.Name+" ("+why+")")
 			continue
 		}
+
 		counted = append(counted, Pod{
 			Namespace: pod.Namespace, Name: pod.Name, UID: string(pod.UID),
 			Address:     net.JoinHostPort(pod.Status.PodIP, strconv.Itoa(d.Port)),
@@ -149,16 +150,19 @@ func statusOf(pod *corev1.Pod) (s PodStatus) {
 			s.ReadySince = c.LastTransitionTime.UTC()
 		}
 	}
+
 	containers := pod.Status.ContainerStatuses
 	for _, c := range slices.Concat(pod.Status.InitContainerStatuses, containers) {
 		if s.MissingImage == "" && c.State.Waiting != nil && slices.Contains(imageErrors, c.State.Waiting.Reason) {
 			s.MissingImage = TruncateDetail(textutil.Printable(c.Image))
 		}
 	}
+
 	// If no container has the usual name, any of them could be HAProxy.
 	if i := slices.IndexFunc(containers, func(c corev1.ContainerStatus) bool { return c.Name == haproxyContainer }); i >= 0 {
 		containers = containers[i : i+1]
 	}
+
 	hasStarted := func(c corev1.ContainerStatus) bool {
 		return c.State.Waiting == nil || c.RestartCount > 0 || c.LastTerminationState.Terminated != nil
 	}

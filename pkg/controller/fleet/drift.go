@@ -23,8 +23,10 @@ func (f *Fleet) noteDrift(m *member, state *api.State) {
 	if last == nil {
 		return
 	}
+
 	repaired := state.InvariantViolation == "" && state.Phase != api.PhaseDisowned
 	foundAt := last.At.UTC().Truncate(time.Second)
+
 	// An agent keeps its last drift indefinitely. A new leader must not report an old, repaired drift again.
 	outdated := repaired && m.driftFoundAt.IsZero() && m.discoveredAt.Sub(foundAt) > driftReportedFor
 	if foundAt.After(m.driftFoundAt) && !outdated {
@@ -64,6 +66,7 @@ func (f *Fleet) Drift() []fleetstatus.Drift {
 			f.endDrift(d.PodUID)
 		}
 	}
+
 	f.drift = slices.DeleteFunc(f.drift, func(d fleetstatus.Drift) bool {
 		return !d.Repaired.IsZero() && time.Since(d.Repaired) > driftReportedFor
 	})

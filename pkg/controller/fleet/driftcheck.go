@@ -41,6 +41,7 @@ func (f *Fleet) syncDriftCheck(ctx context.Context, w *podWorker, pod Pod) (*dri
 		if check.err == nil {
 			w.verifiedAt = timeutil.Latest(w.verifiedAt, check.verifiedAt)
 		}
+
 		switch {
 		case !check.overlapped && check.err != nil:
 			return check, 0
@@ -51,13 +52,16 @@ func (f *Fleet) syncDriftCheck(ctx context.Context, w *podWorker, pod Pod) (*dri
 			w.predictedState = nil // An apply may have repaired the pod since, so read it again.
 			return nil, 0
 		}
+
 		// The check passed, but its state is older than the last receipt.
 		f.noteState(w, check.state)
 	}
+
 	wait := f.untilDriftCheck(w)
 	if wait > 0 {
 		return nil, wait
 	}
+
 	f.startDriftCheck(ctx, w, pod)
 	return nil, f.settings.DriftInterval
 }
@@ -82,6 +86,7 @@ func (f *Fleet) startDriftCheck(ctx context.Context, w *podWorker, pod Pod) {
 	if w.verifiedAt.IsZero() {
 		options.Spread = min(options.Spread, firstDriftSpread)
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, f.driftSpread()+f.settings.Timeout)
 	check := &driftCheck{cancel: cancel, done: make(chan struct{})}
 	w.check = check
@@ -121,6 +126,7 @@ func (w *podWorker) takeFinishedCheck() *driftCheck {
 	if check == nil {
 		return nil
 	}
+
 	select {
 	case <-check.done:
 		w.check = nil

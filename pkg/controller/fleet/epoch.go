@@ -41,6 +41,7 @@ func Announce(ctx context.Context, agents Agents, term Term, template checkpoint
 			return nil // an unreachable pod must not block the term
 		})
 	}
+
 	_ = group.Wait()
 	return slices.DeleteFunc(floors, func(floor uint64) bool { return floor == 0 })
 }
@@ -54,7 +55,9 @@ func announce(ctx context.Context, agents Agents, target client.Target, epoch ui
 	if err == nil {
 		return 0, nil
 	}
+
 	klog.FromContext(ctx).V(2).Info("Could not announce epoch to pod", "pod", target.PodName, "epoch", epoch, "err", err)
+
 	// Ignore the floor in other conflicts. They come from a different pod that now has this
 	// address and may belong to another template with unrelated epochs.
 	if c := ConflictFromError(err); c.Reason == api.ReasonStaleEpoch {
@@ -90,6 +93,7 @@ func (f *Fleet) raiseEpoch(ctx context.Context, floor uint64) bool {
 	if f.epochLock.Acquire(ctx, 1) != nil {
 		return false
 	}
+
 	defer f.epochLock.Release(1)
 	term := f.deps.Term
 	floors := []uint64{floor}
@@ -99,6 +103,7 @@ func (f *Fleet) raiseEpoch(ctx context.Context, floor uint64) bool {
 		if len(floors) == 0 {
 			break
 		}
+
 		err := fencing.ReclaimAboveHighest(floors, func(floor uint64) error {
 			ctx, cancel := context.WithTimeout(ctx, callTimeout)
 			defer cancel()
@@ -109,6 +114,7 @@ func (f *Fleet) raiseEpoch(ctx context.Context, floor uint64) bool {
 				"epoch", epoch, "floors", floors)
 			break
 		}
+
 		pods, _ := f.deps.Pods()
 		floors = Announce(ctx, f.deps.Agents, term, f.settings.Template, pods)
 	}

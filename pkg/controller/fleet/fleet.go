@@ -182,6 +182,7 @@ func (f *Fleet) Run(ctx context.Context, step func() time.Duration) {
 		case <-f.wake:
 		case <-time.After(delay):
 		}
+
 		f.SyncMembers(ctx)
 		delay = step()
 	}
@@ -225,6 +226,7 @@ func (f *Fleet) Deploy(o *Prepared) {
 	if f.draining {
 		return
 	}
+
 	f.deployed = o
 	f.deployedAt = time.Now()
 	for _, m := range f.members {
@@ -272,6 +274,7 @@ func (f *Fleet) Drain(ctx context.Context) error {
 	if err := f.StopRecovery(ctx); err != nil {
 		return err
 	}
+
 	f.mu.Lock()
 	f.draining = true
 	f.endCanary()
@@ -282,6 +285,7 @@ func (f *Fleet) Drain(ctx context.Context) error {
 			f.drained.Store(true)
 			return f.waitForApplies(ctx, "in-flight deployments")
 		}
+
 		select {
 		case <-f.podSynced:
 		case <-ctx.Done():
@@ -334,6 +338,7 @@ func (f *Fleet) SyncMembers(ctx context.Context) (excluded []string) {
 			f.ResultsChanged.Raise()
 		}
 	}
+
 	for uid, m := range f.members {
 		if !present[uid] {
 			// The pod is gone, so cancel any request that is waiting for it.
@@ -341,10 +346,12 @@ func (f *Fleet) SyncMembers(ctx context.Context) (excluded []string) {
 			if m.pendingCanary != nil {
 				f.finishCanary(m.pendingCanary, notStarted(errNoCanaryPod))
 			}
+
 			delete(f.members, uid)
 			addedOrRemoved = true
 		}
 	}
+
 	if addedOrRemoved {
 		f.deps.Sink.OnPodsChanged(pods)
 		f.PodsChanged.Raise()
@@ -376,6 +383,7 @@ func (m *member) updatePod(pod Pod) {
 		m.start.retryAfter = time.Time{}
 		m.wake.Raise()
 	}
+
 	becameReady := m.pod.Status.NotReady && !pod.Status.NotReady
 	wasUnreachable := m.failures > 0 && !m.responded
 	if becameReady && wasUnreachable {
@@ -386,6 +394,7 @@ func (m *member) updatePod(pod Pod) {
 	if m.pod.Status != pod.Status {
 		m.statusSeenAt = time.Now()
 	}
+
 	m.pod = pod
 }
 
@@ -397,11 +406,13 @@ func (f *Fleet) updateProgress() {
 	if o == nil || o == f.converged || len(f.members) == 0 {
 		return
 	}
+
 	for _, m := range f.members {
 		if m.attempted != o || !m.confirmed {
 			return
 		}
 	}
+
 	f.converged = o
 	f.inherited.Store(nil)
 	f.Wake()

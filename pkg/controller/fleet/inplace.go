@@ -41,6 +41,7 @@ func (f *Fleet) addInPlaceOps(ctx context.Context, target client.Target, current
 	if !runsAppliedPlan(current) || isApplied || len(current.AgentOps) == 0 {
 		return
 	}
+
 	from := f.cachedPlan(current.AppliedPlanProof)
 	if from == nil && previous != nil && previous.planProof == current.AppliedPlanProof {
 		from = previous.Plan // newer plans, which this pod never received, have evicted it from the cache
@@ -54,10 +55,12 @@ func (f *Fleet) addInPlaceOps(ctx context.Context, target client.Target, current
 			return
 		}
 	}
+
 	ops, ok := o.operationsFrom(from, current.AppliedPlanProof)
 	if !ok || !current.SupportsOps(ops) {
 		return
 	}
+
 	extended := *m
 	extended.InPlaceOps = true
 	extended.Ops = ops
@@ -65,6 +68,7 @@ func (f *Fleet) addInPlaceOps(ctx context.Context, target client.Target, current
 		klog.FromContext(ctx).V(2).Info("In-place operations are invalid, falling back to a reload", "plan", o.PlanID(), "err", err)
 		return
 	}
+
 	*m = extended
 }
 
@@ -99,15 +103,18 @@ func (f *Fleet) fetchPlan(ctx context.Context, target client.Target, current *ap
 	if !current.AppliedPlanStored {
 		return nil, fmt.Errorf("the pod no longer stores its applied plan")
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
 	if err := f.planFetchLock.Acquire(ctx, 1); err != nil {
 		return nil, err
 	}
+
 	defer f.planFetchLock.Release(1)
 	if from := f.cachedPlan(current.AppliedPlanProof); from != nil {
 		return from, nil // fetched from another pod while waiting for the lock
 	}
+
 	state, err := f.deps.Agents.State(ctx, target, client.StateOptions{})
 	if err != nil {
 		return nil, err
@@ -115,6 +122,7 @@ func (f *Fleet) fetchPlan(ctx context.Context, target client.Target, current *ap
 	if api.PlanProof(state.AppliedPlan) != current.AppliedPlanProof {
 		return nil, fmt.Errorf("the pod's plan does not match the expected proof")
 	}
+
 	decoded, err := plan.Decode(state.AppliedPlan)
 	if err != nil {
 		return nil, fmt.Errorf("decoding plan %s: %w", current.AppliedPlanID, err)
@@ -125,6 +133,7 @@ func (f *Fleet) fetchPlan(ctx context.Context, target client.Target, current *ap
 	if decoded.Plan.OmitsMapEntries() {
 		return nil, fmt.Errorf("plan %s has no map entries", current.AppliedPlanID)
 	}
+
 	f.plans.Add(current.AppliedPlanProof, decoded.Plan)
 	return decoded.Plan, nil
 }

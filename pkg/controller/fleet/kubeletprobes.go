@@ -24,10 +24,12 @@ func (d *Discovery) AppendKubeletProbes(probes []api.Probe) []api.Probe {
 		if pod.DeletionTimestamp != nil || exclusionReason(pod, time.Now()) != "" {
 			continue
 		}
+
 		for _, probe := range d.kubeletProbes(pod.Spec.Containers) {
 			if seen[probe] {
 				continue
 			}
+
 			seen[probe] = true
 			probe.Name = unusedName(probe.Name, probes)
 			if extended := (api.Canary{Probes: append(probes, probe)}); extended.Validate() == nil {
@@ -59,6 +61,7 @@ func (d *Discovery) kubeletProbes(containers []corev1.Container) (probes []api.P
 				convertProbe("kubelet-liveness", &c, c.LivenessProbe), convertProbe("kubelet-startup", &c, c.StartupProbe))
 		}
 	}
+
 	// The agent rejects every canary that probes its own ports.
 	return slices.DeleteFunc(probes, func(p api.Probe) bool { return p.Port == int32(d.Port) || hasPort(&agent, p.Port) })
 }
@@ -73,11 +76,13 @@ func convertProbe(name string, c *corev1.Container, from *corev1.Probe) []api.Pr
 	case from.HTTPGet == nil:
 		return nil
 	}
+
 	get := from.HTTPGet
 	target, err := url.Parse(get.Path)
 	if err != nil {
 		target = &url.URL{Path: get.Path}
 	}
+
 	probe := api.Probe{
 		Name: name, Protocol: cmp.Or(api.Protocol(get.Scheme), api.ProtocolHTTP), Port: portNumber(c, get.Port),
 		Path: "/" + strings.TrimPrefix(target.RequestURI(), "/"),
@@ -87,6 +92,7 @@ func convertProbe(name string, c *corev1.Container, from *corev1.Probe) []api.Pr
 			probe.Host, _, _ = strings.Cut(strings.ToLower(header.Value), ":")
 		}
 	}
+
 	// The kubelet follows redirects and the agent does not, so a new redirect could pass the canary and then fail
 	// the kubelet's probe. A second probe therefore requires status 200. If the path already responds with another
 	// status, that probe fails before the change too, and the agent ignores it.

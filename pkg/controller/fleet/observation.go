@@ -50,10 +50,12 @@ func (f *Fleet) ChooseUpgradePod(ctx context.Context, earlier fencing.Lockout, m
 	for i, c := range ranked {
 		pods[i] = c.pod
 	}
+
 	activities := f.readActivity(ctx, pods, canaryStateTimeout)
 	if pod, found := podToObserve(pods, activities, earlier); found && activities[slices.Index(pods, pod)] != unknownActivity {
 		return pod, true, nil
 	}
+
 	for i, pod := range pods {
 		if activities[i] == idle && f.readyFor(pod) >= minReady {
 			return pod, !earlier.IsZero(), nil
@@ -101,6 +103,7 @@ func (f *Fleet) readActivity(ctx context.Context, pods []Pod, timeout time.Durat
 			}
 		})
 	}
+
 	reads.Wait()
 	return activities
 }
@@ -125,6 +128,7 @@ func substitutesFor(best Pod, ranked []rankedPod) (pods []Pod) {
 	if index < 0 {
 		return nil
 	}
+
 	first := ranked[index]
 	for _, c := range ranked[index:] {
 		asHealthy := c.pod.Status.NotReady == first.pod.Status.NotReady && c.failing == first.failing
@@ -167,6 +171,7 @@ func (f *Fleet) canaryContext(ctx context.Context, run *canaryRun, observes bool
 	if !observes {
 		return context.WithTimeout(ctx, f.settings.Timeout)
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, f.settings.Timeout+api.ControlTime+api.ObservationTime)
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -186,10 +191,12 @@ func (f *Fleet) AwaitObservation(ctx context.Context, pod Pod) {
 	if f.canary != nil && f.canary.Pod.UID == pod.UID {
 		ended = f.canary.observationEnded
 	}
+
 	f.mu.Unlock()
 	if ended == nil {
 		return
 	}
+
 	select {
 	case <-ended:
 	case <-ctx.Done():

@@ -115,6 +115,7 @@ func (f *Fleet) LaunchStart(ctx context.Context, s Start) bool {
 	if !f.applies.TryAcquire(1) {
 		return false // another attempt is triggered when an in-flight start finishes
 	}
+
 	f.mu.Lock()
 	m := f.members[s.Pod.UID]
 	if m == nil || f.recoveryCtx.Err() != nil {
@@ -122,6 +123,7 @@ func (f *Fleet) LaunchStart(ctx context.Context, s Start) bool {
 		f.applies.Release(1)
 		return false
 	}
+
 	m.start.began = time.Now()
 	podCtx := m.ctx
 	f.mu.Unlock()
@@ -133,6 +135,7 @@ func (f *Fleet) LaunchStart(ctx context.Context, s Start) bool {
 			ended.refusal = f.handleStartResult(ctx, s, err)
 			ended.retryAfter = time.Now().Add(s.Done(ended.refusal))
 		}
+
 		f.mu.Lock()
 		m.start = ended
 		f.mu.Unlock()
@@ -151,6 +154,7 @@ func (f *Fleet) startPod(ctx context.Context, s Start) error {
 	if err := s.Output.checkStreams(s.State); err != nil {
 		return err
 	}
+
 	request := f.newApplyRequest(s.Output, s.State, s.Epoch)
 	request.Manifest.ExpectedPhase = api.PhaseBootstrap
 	callCtx, cancel := context.WithTimeout(ctx, f.settings.Timeout)
@@ -164,12 +168,14 @@ func (f *Fleet) startPod(ctx context.Context, s Start) error {
 		// returned.
 		err = &client.NoResponseError{Pod: s.Pod.Name, Err: err}
 	}
+
 	applyErr := err
 	began := time.Now()
 	for isUnresolved(applied, err) {
 		if ctx.Err() != nil || time.Since(began) >= resolveTimeout {
 			return cmp.Or(applyErr, err)
 		}
+
 		applied, err = f.resolveApply(ctx, s)
 	}
 	return err
@@ -197,6 +203,7 @@ func (f *Fleet) resolveApply(ctx context.Context, s Start) (applyResult, error) 
 			return result, err
 		}
 	}
+
 	select {
 	case <-ctx.Done():
 	case <-time.After(resolveInterval):
@@ -213,6 +220,7 @@ func (f *Fleet) handleStartResult(ctx context.Context, s Start, err error) *sele
 		logger.Info("Started a pod from a checkpoint", "checksum", s.Output.Checksum())
 		return nil
 	}
+
 	refusal := pod.NewRefusal(selection.CausePodNotStarted, "The controller retries automatically. Check the agent's log",
 		"applying the checkpoint failed: %s", TruncateDetail(s.Output.redactError(err, DescribeError(err))))
 	var rejected *rejectedError
@@ -238,6 +246,7 @@ func (f *Fleet) handleStartResult(ctx context.Context, s Start, err error) *sele
 		refusal = pod.NewRefusal(selection.CausePodNotStarted, pod.ForceDeleteAdvice(),
 			"no response to the request to apply the checkpoint: %s", DescribeError(unanswered.Err))
 	}
+
 	refusal.Checksum = s.Output.Checksum()
 	if refusal.Transient {
 		logger.Info("Skipped starting a pod from a checkpoint", "reason", refusal.Reason(), "err", refusal.Message)

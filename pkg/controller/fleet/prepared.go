@@ -62,10 +62,12 @@ func Prepare(output *checkpoint.Output, sequence uint64, before *Prepared, redac
 	if redact == nil {
 		redact = func(text string) string { return text }
 	}
+
 	digests, err := output.Digests()
 	if err != nil {
 		return nil, fmt.Errorf("hashing the output: %w", err)
 	}
+
 	o := &Prepared{
 		Output:        output,
 		Sequence:      sequence,
@@ -84,6 +86,7 @@ func Prepare(output *checkpoint.Output, sequence uint64, before *Prepared, redac
 	for _, a := range output.Artifacts {
 		o.parts[a.RuntimePath] = a.Content
 	}
+
 	for _, f := range output.Plan.Files {
 		declared := api.File{Path: f.Path, Kind: f.Kind, ReloadOnChange: f.ReloadOnChange, FileState: o.fileState(f.Path, before)}
 		// The plan identifies a sealed file by its seal instead of its digest, so only the size is compared.
@@ -91,9 +94,11 @@ func Prepare(output *checkpoint.Output, sequence uint64, before *Prepared, redac
 		if wrongDigest || declared.Size != f.Size {
 			return nil, fmt.Errorf("the content of %s does not match the digest or size in the plan", f.Path)
 		}
+
 		o.files = append(o.files, declared)
 		o.states[f.Path] = declared.FileState
 	}
+
 	// Validate a manifest with a placeholder state and token. Only the fields derived from the
 	// output matter here.
 	m := o.newRequest(&api.State{}, api.Token{LeaderEpoch: 1}).Manifest
@@ -226,6 +231,7 @@ func (o *Prepared) fileDifference(podFiles map[string]api.FileState) string {
 	if maps.Equal(o.states, podFiles) {
 		return ""
 	}
+
 	paths := slices.Concat(slices.Collect(maps.Keys(o.states)), slices.Collect(maps.Keys(podFiles)))
 	slices.Sort(paths)
 	for _, path := range paths {

@@ -96,6 +96,7 @@ func (f *Fleet) Progress(inherited checkpoint.OutputID) map[string]PodProgress {
 		default:
 			p.State = f.stateOf(m)
 		}
+
 		all[uid] = PodProgress{Progress: p, Loaded: m.result.Loaded, NamesServices: m.progress.namesServices, Behind: m.progress.behind()}
 	}
 	return all
@@ -110,6 +111,7 @@ func (f *Fleet) stateOf(m *member) fleetstatus.PodState {
 		if neverLoaded {
 			since = timeutil.Latest(since, m.statusSeenAt) // a pod that was slow to start is not late when it becomes Ready
 		}
+
 		deadline := fleetstatus.Deadline
 		if m.scheduled {
 			deadline += f.settings.MinReloadInterval
@@ -118,6 +120,7 @@ func (f *Fleet) stateOf(m *member) fleetstatus.PodState {
 			return fleetstatus.PodOverdue
 		}
 	}
+
 	// A pod that fails a drift check may have lost its output.
 	failedDriftCheck := len(p.unmet) == 0 && m.failures > 0
 	if neverLoaded || failedDriftCheck {
@@ -160,14 +163,17 @@ func (f *Fleet) noteObserved(uid string, state *api.State) {
 	if m == nil {
 		return
 	}
+
 	m.progress.observedPlan = ""
 	if state == nil {
 		return
 	}
+
 	// Without a deployment or a canary, observedPlan decides the pod's state, so an earlier canary no longer counts.
 	if f.deployed == nil && f.canary == nil {
 		m.progress.canaryBeganAt = time.Time{}
 	}
+
 	f.noteDrift(m, state)
 	f.noteOldWorkers(m, state)
 	if state.RunningPlanID != "" {

@@ -35,6 +35,7 @@ func (f *Fleet) Results() []PodResult {
 		result.Ready = !m.pod.Status.NotReady && !m.pod.Terminating
 		results = append(results, result)
 	}
+
 	slices.SortFunc(results, func(a, b PodResult) int { return cmp.Compare(a.Name, b.Name) })
 	return append(results, PodResult{Loaded: f.lastLoaded})
 }
@@ -59,6 +60,7 @@ func (f *Fleet) noteResult(w *podWorker, o *Prepared, err error) {
 		m.unanswered = 0
 		w.unconfirmed = slices.DeleteFunc(w.unconfirmed, func(sent *Prepared) bool { return sent == o })
 	}
+
 	stopWaiting := m.unanswered >= maxUnanswered || errors.Is(err, context.DeadlineExceeded)
 	if answered || stopWaiting {
 		m.result.Answered = max(m.result.Answered, o.Sequence)
@@ -110,6 +112,7 @@ func (f *Fleet) noteEarlierResults(w *podWorker, next *Prepared, state *api.Stat
 			f.noteResult(w, m.attempted, err)
 		}
 	}
+
 	for _, o := range slices.Backward(w.unconfirmed) {
 		// The output counts if the worker started with it, even if runtime operations have changed the worker since.
 		reloaded := state.RunningPlanID == o.PlanID() && state.RunningPlanProof == o.planProof

@@ -31,6 +31,7 @@ func (f *Fleet) ServedPlan(ctx context.Context, canary *fencing.CanaryRecord) (_
 		if r.state == nil {
 			continue
 		}
+
 		runsCanary := canary != nil && r.pod.UID == canary.PodUID && r.state.AppliedPlanID == canary.PlanID
 		if runsCanary {
 			canaries = append(canaries, r)
@@ -38,12 +39,14 @@ func (f *Fleet) ServedPlan(ctx context.Context, canary *fencing.CanaryRecord) (_
 			trusted = append(trusted, r)
 		}
 	}
+
 	if p := f.newestPlan(ctx, trusted); p != nil {
 		return p, false, nil
 	}
 	if p := f.newestPlan(ctx, canaries); p != nil {
 		return p, true, nil
 	}
+
 	for _, r := range pods {
 		if r.err != nil && !r.pod.Status.NotReady {
 			return nil, false, fmt.Errorf("reading the plan of pod %s: %s", r.pod.Name, DescribeError(r.err))
@@ -72,6 +75,7 @@ func (f *Fleet) readPods(ctx context.Context) []*podReading {
 			return nil // the error is stored in the reading
 		})
 	}
+
 	_ = group.Wait()
 	return readings
 }
@@ -86,11 +90,13 @@ func (f *Fleet) readPod(ctx context.Context, pod Pod) *podReading {
 		if c.TemplateName != "" {
 			return r // the pod belongs to a template with another name
 		}
+
 		// The pod may have been configured before the template was recreated. An agent that has
 		// not stored the template's name reports its state only for the old UID.
 		r.target.TemplateUID = c.TemplateUID
 		state, err = f.deps.Agents.State(ctx, r.target, options)
 	}
+
 	r.err = err
 	if err == nil && (state.Phase != api.PhaseBootstrap || state.AppliedPlanID != "") {
 		r.state = state
@@ -110,10 +116,12 @@ func (f *Fleet) newestPlan(ctx context.Context, pods []*podReading) *AppliedPlan
 		if cached := f.cachedPlan(r.state.AppliedPlanProof); cached != nil {
 			return &AppliedPlan{ID: r.state.AppliedPlanID, Plan: cached}
 		}
+
 		p, err := f.fetchPlan(ctx, r.target, r.state)
 		if err == nil {
 			return &AppliedPlan{ID: r.state.AppliedPlanID, Plan: p}
 		}
+
 		r.err = err
 	}
 	return nil

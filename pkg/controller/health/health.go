@@ -85,6 +85,7 @@ func (h *Health) Handler(metrics prometheus.Gatherer) http.Handler {
 			http.Error(w, "not ready: "+h.components[ComponentStart].Error, http.StatusServiceUnavailable)
 			return
 		}
+
 		fmt.Fprintln(w, "ready")
 	})
 	mux.HandleFunc("GET /healthz", func(w http.ResponseWriter, _ *http.Request) {
@@ -95,6 +96,7 @@ func (h *Health) Handler(metrics prometheus.Gatherer) http.Handler {
 		if !components[ComponentStart].Healthy || !components[ComponentElection].Healthy {
 			w.WriteHeader(http.StatusServiceUnavailable)
 		}
+
 		body := json.NewEncoder(w)
 		body.SetEscapeHTML(false) // keep the <expressions> in template errors readable
 		body.SetIndent("", "  ")

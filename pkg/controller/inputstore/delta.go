@@ -39,6 +39,7 @@ func (s *Store) DeleteDelta(ctx context.Context, reference string) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	name := secretName(s.template, reference)
+
 	// As in collect, the order of these requests protects a Secret that a successor has claimed.
 	secret, err := s.secrets.Get(ctx, name, metav1.GetOptions{})
 	if err == nil {

@@ -65,6 +65,7 @@ func (s *Store) syncKey(ctx context.Context) error {
 		keys.Previous = nil
 		err = s.writeKeys(ctx, secret, keys)
 	}
+
 	if err != nil || bytes.Equal(s.signedWith, keys.Current) {
 		return err
 	}
@@ -73,6 +74,7 @@ func (s *Store) syncKey(ctx context.Context) error {
 	if err := s.term.SignAgain(ctx); err != nil {
 		return err
 	}
+
 	s.signedWith = keys.Current
 	return nil
 }
@@ -110,6 +112,7 @@ func (s *Store) writeKeys(ctx context.Context, secret *corev1.Secret, keys fenci
 		if err := s.secrets.Delete(ctx, KeySecretName, ifUnchanged(secret)); err != nil {
 			return fmt.Errorf("deleting Secret %s, which is immutable or not of type Opaque: %w", KeySecretName, err)
 		}
+
 		secret = nil
 	}
 	if secret == nil {
@@ -129,6 +132,7 @@ func (s *Store) writeKeys(ctx context.Context, secret *corev1.Secret, keys fenci
 	if _, err := s.secrets.Update(ctx, secret, metav1.UpdateOptions{}); err != nil {
 		return fmt.Errorf("updating Secret %s: %w", KeySecretName, err)
 	}
+
 	klog.FromContext(ctx).Info("Stored the signing key", "secret", klog.KObj(secret), "acceptsPreviousKey", keys.Previous != nil)
 	return nil
 }

@@ -40,6 +40,7 @@ func (s *Store) Load(ctx context.Context, intent fencing.Intent) (Inherited, err
 	if err != nil {
 		return Inherited{}, err
 	}
+
 	l := &loader{store: s, intact: map[string][]byte{}}
 	intent, err = intent.Authenticate(keys)
 	if err != nil {
@@ -98,11 +99,14 @@ func (s *Store) start(intent fencing.Intent, keys fencing.Keys) {
 		return
 	default:
 	}
+
 	s.useKey(keys.Current)
+
 	// During a key rotation, the intent may be signed with the previous key. An unset signedWith makes Run sign it again.
 	if keys.Previous == nil {
 		s.signedWith = keys.Current
 	}
+
 	close(s.loaded)
 }
 
@@ -121,11 +125,13 @@ func (l *loader) readState(ctx context.Context, refs fencing.InputRefs) State {
 	if refs.Template != "" && l.decode(ctx, "the template", refs.Template, &spec) {
 		state.Template = &Revision{Spec: &spec, Hash: refs.Template, content: l.intact[refs.Template]}
 	}
+
 	for _, url := range slices.Sorted(maps.Keys(refs.HTTPResources)) {
 		if body, ok := l.read(ctx, "an HTTP resource", refs.HTTPResources[url]); ok {
 			state.HTTPResources[url] = string(body)
 		}
 	}
+
 	if refs.Index != "" {
 		state.Objects, state.Held = l.readObjects(ctx, refs.Index)
 	}
@@ -144,6 +150,7 @@ func (l *loader) read(ctx context.Context, what, reference string) (content []by
 	if ok || l.err != nil {
 		return content, ok
 	}
+
 	name := secretName(l.store.template, reference)
 	content, err := l.fetch(ctx, reference)
 	switch {
@@ -185,9 +192,11 @@ func (l *loader) prefetch(ctx context.Context, references []string) {
 			})
 		}
 	}
+
 	if group.Wait() != nil {
 		return
 	}
+
 	for i, reference := range references {
 		l.intact[reference] = contents[i]
 	}
@@ -214,6 +223,7 @@ func (l *loader) readObjects(ctx context.Context, index string) (_ render.Snapsh
 	if !l.decode(ctx, what, index, &references) {
 		return nil, nil
 	}
+
 	l.prefetch(ctx, references)
 	objects := render.Snapshot{}
 	for _, reference := range references {
@@ -221,10 +231,12 @@ func (l *loader) readObjects(ctx context.Context, index string) (_ render.Snapsh
 		if !l.decode(ctx, what, reference, &entries) {
 			return nil, nil
 		}
+
 		for _, e := range entries {
 			if e.Held != "" {
 				held = append(held, queue.Held{ObjectChange: render.ObjectChange{Key: e.key()}, Reason: e.Held, Hash: e.HeldHash})
 			}
+
 			o := &queue.Object{}
 			switch {
 			case e.Hash == "": // the entry has a held change, but no revision in use
@@ -234,6 +246,7 @@ func (l *loader) readObjects(ctx context.Context, index string) (_ render.Snapsh
 			case !l.unmarshal(what, []byte(e.Object), &o.Object):
 				return nil, nil
 			}
+
 			objects[e.Resource] = render.Kind{Objects: append(objects[e.Resource].Objects, o)}
 		}
 	}

@@ -66,8 +66,10 @@ func (p *parts) addInputs(in InputContent, held []queue.Held, known *encoding) f
 			p.addProblem("cannot store more than %d HTTP resources", maxHTTPResources)
 			break
 		}
+
 		refs.HTTPResources[url] = p.add(newPart("an HTTP resource", []byte(in.HTTPResources[url])))
 	}
+
 	index := []string{}
 	for _, piece := range p.piecesOf(in.Objects, held, known) {
 		index = append(index, p.add(piece.part))
@@ -75,11 +77,13 @@ func (p *parts) addInputs(in InputContent, held []queue.Held, known *encoding) f
 			p.addProblem("cannot store the objects of namespace %s: their names and hashes exceed %d KiB; "+
 				"delete its unused objects, and limit them with a ResourceQuota", namespace, maxPieceBytes>>10)
 		}
+
 		if len(piece.unstored) > 0 {
 			p.addProblem("cannot store the proven revision of %d objects with a held change, such as %s: "+
 				"their namespace does not fit into %d KiB", len(piece.unstored), piece.unstored[0], maxPieceBytes>>10)
 		}
 	}
+
 	refs.Index = p.add(newPart("the objects", encode(index)))
 	p.indexes[refs.Index] = index
 	return refs
@@ -103,8 +107,10 @@ func (p *parts) storedRefs(refs fencing.InputRefs, stored sets.Set[string]) fenc
 	if !stored.Has(refs.Template) {
 		refs.Template = ""
 	}
+
 	refs.HTTPResources = maps.Clone(refs.HTTPResources)
 	maps.DeleteFunc(refs.HTTPResources, func(_, reference string) bool { return !stored.Has(reference) })
+
 	// Without one of its pieces, an index would make served objects look new.
 	if !stored.Has(refs.Index) || !stored.HasAll(p.indexes[refs.Index]...) {
 		refs.Index = ""

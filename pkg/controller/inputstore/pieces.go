@@ -116,10 +116,12 @@ func (c *encoding) entriesByBucket(objects render.Snapshot, held []queue.Held, p
 	for _, h := range held {
 		unmatched[h.Key] = h
 	}
+
 	for resource, kind := range objects {
 		if resource == render.DocumentResource {
 			continue
 		}
+
 		for _, o := range kind.Objects {
 			e := c.entryOf(revisionKey{resource, o}, previous)
 			if h, isHeld := unmatched[e.key()]; isHeld {
@@ -131,9 +133,11 @@ func (c *encoding) entriesByBucket(objects render.Snapshot, held []queue.Held, p
 					e.Object = rawJSON(encode(render.Content(o)))
 				}
 			}
+
 			add(e)
 		}
 	}
+
 	for key, h := range unmatched {
 		add(withHold(entry{Resource: key.Resource, Namespace: key.Namespace, Name: key.Name}, h))
 	}
@@ -145,6 +149,7 @@ func shard(bucket []*entry) [][]*entry {
 	if len(bucket) <= maxBucketEntries {
 		return [][]*entry{bucket}
 	}
+
 	byShard := make([][]*entry, shards)
 	size := 0
 	for _, e := range bucket {
@@ -152,6 +157,7 @@ func shard(bucket []*entry) [][]*entry {
 		byShard[at] = append(byShard[at], e)
 		size += len(e.Object)
 	}
+
 	if size > maxPieceJSONBytes {
 		return [][]*entry{bucket} // keep one piece, because each shard could otherwise store up to the limit
 	}
@@ -180,6 +186,7 @@ func (c *encoding) entryOf(key revisionKey, previous *encoding) *entry {
 			e.Hash = queue.ContentHash(o)
 		}
 	}
+
 	c.entries[key] = e
 	return e
 }
@@ -188,6 +195,7 @@ func (c *encoding) entryOf(key revisionKey, previous *encoding) *entry {
 // values.
 func (c *encoding) pieceOf(entries []*entry, previous *encoding) *piece {
 	known := slices.Concat(c.pieces, previous.pieces)
+
 	// Most buckets are unchanged, and need no sorting.
 	at := slices.IndexFunc(known, func(p *piece) bool { return len(p.entries) == len(entries) && p.members.HasAll(entries...) })
 	if at < 0 {
@@ -196,12 +204,14 @@ func (c *encoding) pieceOf(entries []*entry, previous *encoding) *piece {
 			return slices.EqualFunc(p.entries, entries, func(a, b *entry) bool { return a == b || *a == *b })
 		})
 	}
+
 	var p *piece
 	if at >= 0 {
 		p = known[at]
 	} else {
 		p = newPiece(entries)
 	}
+
 	c.pieces = append(c.pieces, p)
 	return p
 }
@@ -214,20 +224,24 @@ func newPiece(entries []*entry) *piece {
 	for i, e := range entries {
 		stored[i] = *e
 	}
+
 	for {
 		p.part = newPart("the objects", encode(stored))
 		if fits(p.content) {
 			return p
 		}
+
 		byCompressedSize := len(p.content) <= maxPieceJSONBytes // compare the size whose limit is exceeded
 		namespace := largestNamespace(stored, byCompressedSize)
 		if p.halveContent(stored, namespace) {
 			continue
 		}
+
 		// Cluster-scoped objects affect all namespaces, so they are never unlisted.
 		if namespace == "" || slices.Contains(p.unlisted, namespace) {
 			return p
 		}
+
 		stored = slices.DeleteFunc(stored, func(e entry) bool { return e.Namespace == namespace })
 		stored = append(stored, entry{Resource: queue.UnlistedResource, Namespace: namespace, Hash: queue.UnknownHash})
 		p.unlisted = append(p.unlisted, namespace)
@@ -247,9 +261,11 @@ func largestNamespace(stored []entry, compressed bool) (largest string) {
 	for _, e := range stored {
 		byNamespace[e.Namespace] = append(byNamespace[e.Namespace], e)
 	}
+
 	if len(byNamespace) == 1 {
 		return stored[0].Namespace
 	}
+
 	most := 0
 	for _, namespace := range slices.Sorted(maps.Keys(byNamespace)) {
 		content := encode(byNamespace[namespace])
@@ -275,6 +291,7 @@ func (p *piece) halveContent(stored []entry, namespace string) bool {
 			total += len(e.Object)
 		}
 	}
+
 	// Held is empty without a held change, so those entries sort first. Then drop content until half of it is gone.
 	slices.SortStableFunc(withContent, func(a, b *entry) int { return cmp.Or(cmp.Compare(a.Held, b.Held), len(b.Object)-len(a.Object)) })
 	freed := 0
@@ -282,6 +299,7 @@ func (p *piece) halveContent(stored []entry, namespace string) bool {
 		if 2*freed >= total {
 			break
 		}
+
 		freed += len(e.Object)
 		e.Object = ""
 		if e.Held != "" {

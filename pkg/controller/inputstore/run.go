@@ -46,11 +46,13 @@ func (s *Store) Run(ctx context.Context) {
 		return
 	case <-s.loaded:
 	}
+
 	key := step{content: "signing key"}
 	inputs := step{content: "proven inputs"}
 	if s.signedWith != nil {
 		key.due = time.Now().Add(verifyInterval) // Load has just read the key
 	}
+
 	for ctx.Err() == nil {
 		if !time.Now().Before(key.due) {
 			err := s.syncKey(ctx)
@@ -60,6 +62,7 @@ func (s *Store) Run(ctx context.Context) {
 		if !time.Now().Before(inputs.due) {
 			inputs.reschedule(ctx, s.syncInputs(ctx))
 		}
+
 		select {
 		case <-ctx.Done():
 		case <-s.wake:
@@ -106,6 +109,7 @@ func (s *Store) syncInputs(ctx context.Context) error {
 	case <-s.wake: // this pass covers it
 	default:
 	}
+
 	desired := s.desired
 	attempted := s.attempted
 	s.attempted = nil
@@ -114,6 +118,7 @@ func (s *Store) syncInputs(ctx context.Context) error {
 	if desired == nil {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 
@@ -158,6 +163,7 @@ func (s *Store) writeParts(
 		if alreadyStored.Has(p.reference) && (!hasFreshList || s.verifyOnce(secret, p.reference)) {
 			continue
 		}
+
 		err := cmp.Or(forbidden, checkTerm())
 		if err == nil {
 			err = s.write(ctx, secret, p)
@@ -180,6 +186,7 @@ func (s *Store) list(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("listing Secrets: %w", err)
 	}
+
 	listed := make(map[string]*corev1.Secret, len(list.Items))
 	intact := sets.New[string]()
 	for i := range list.Items {
@@ -191,6 +198,7 @@ func (s *Store) list(ctx context.Context) error {
 			intact.Insert(current.Name)
 		}
 	}
+
 	s.listed = listed
 	s.listedAt = time.Now()
 	s.intact = intact
@@ -218,10 +226,12 @@ func (s *Store) write(ctx context.Context, secret *corev1.Secret, p part) (err e
 			s.listed[secret.Name] = secret
 			s.intact.Delete(secret.Name)
 		}
+
 		isOutdated := apierrors.IsAlreadyExists(err) || apierrors.IsConflict(err) || apierrors.IsNotFound(err)
 		if !isOutdated {
 			return err
 		}
+
 		var getErr error
 		secret, getErr = s.secrets.Get(ctx, secretName(s.template, p.reference), metav1.GetOptions{})
 		if apierrors.IsNotFound(getErr) {
@@ -244,6 +254,7 @@ func (s *Store) createOrClaim(ctx context.Context, existing *corev1.Secret, p pa
 		metav1.SetMetaDataAnnotation(&claimed.ObjectMeta, v1alpha1.AnnotationAuxiliaryClaim, string(uuid.NewUUID()))
 		return s.secrets.Update(ctx, claimed, metav1.UpdateOptions{})
 	}
+
 	secret, err := newSecret(s.template, p.content)
 	if err != nil {
 		return nil, err
@@ -267,11 +278,13 @@ func (s *Store) collect(ctx context.Context) error {
 	if err := s.term.Check(ctx); err != nil {
 		return err
 	}
+
 	for _, name := range unneeded {
 		err := s.secrets.Delete(ctx, name, ifUnchanged(s.listed[name]))
 		if err != nil && !apierrors.IsNotFound(err) && !apierrors.IsConflict(err) {
 			return fmt.Errorf("deleting Secret %s: %w", name, err)
 		}
+
 		delete(s.listed, name)
 	}
 	return nil
@@ -285,10 +298,12 @@ func (s *Store) forgetUnneeded() []string {
 	if s.referenced == nil {
 		return nil // until Recorded is called, the intent may reference any Secret
 	}
+
 	needed := s.referenced.Clone()
 	for _, p := range s.desired.all {
 		needed.Insert(p.reference)
 	}
+
 	s.stored = s.stored.Intersection(needed)
 	names := sets.KeySet(s.listed)
 	for reference := range needed {

@@ -144,6 +144,7 @@ func (s *Store) Save(ctx context.Context, state State) (refs fencing.InputRefs, 
 		// The caller's write of the intent can succeed even if it returns an error, so keep the old and the new parts.
 		s.referenced = s.referenced.Union(s.lastSave.stored)
 	}
+
 	select {
 	case <-s.changed: // the result includes that change
 	default:
@@ -158,6 +159,7 @@ func (s *Store) setDesired(state State) <-chan struct{} {
 	if s.desired != nil && s.state.equal(state) {
 		return nil
 	}
+
 	s.state = state
 	s.desired = encodeParts(state, s.desired)
 	s.attempted = make(chan struct{})
@@ -183,6 +185,7 @@ func (s *Store) currentResult() result {
 			r.problems = append(r.problems, fmt.Sprintf("cannot store %s: %v", p.what, cmp.Or(s.failures[p.reference], errNoResponse)))
 		}
 	}
+
 	if s.keyErr != nil {
 		r.problems = append(r.problems, fmt.Sprintf("cannot store the signing key: %v", s.keyErr))
 	}

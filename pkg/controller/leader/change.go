@@ -71,19 +71,23 @@ func (last lastRecorded) changeTo(next queue.Record, changes []render.ObjectChan
 	if plan.DifferOnlyInServers(last.plan, next.Output.Prepared.Plan) {
 		return nil
 	}
+
 	c := last.differenceTo(next.Output.Table)
 	if last.template != next.Template {
 		c.Causes = append(c.Causes, ofTemplate...)
 	}
+
 	// Endpoints and statuses change all the time, so they are causes only if nothing else has changed.
 	edits := slices.DeleteFunc(slices.Clone(changes), describe.IsRoutine)
 	if len(edits) > 0 || len(c.Causes) > 0 {
 		changes = edits
 	}
+
 	listed := min(len(changes), fencing.MaxChangeNames-len(c.Causes))
 	for _, change := range changes[:listed] {
 		c.Causes = append(c.Causes, describe.Cause(change))
 	}
+
 	c.OmittedCauses = len(changes) - listed
 	return c
 }
@@ -114,6 +118,7 @@ func (last lastRecorded) changedObjects(objects render.Snapshot) []render.Object
 	if last.objects == nil {
 		return nil
 	}
+
 	// A predecessor's revisions lack their resourceVersions, so they all look changed. Keep only those whose hash is known
 	// and differs.
 	return slices.DeleteFunc(objects.Diff(last.objects), func(c render.ObjectChange) bool {
@@ -138,6 +143,7 @@ func (r *revisions) withoutScopeChanges(template string, changes []render.Object
 			c.New = r.inputs.watches.Excluded(c.Key, filter)
 			mayBeCause = c.New == nil || queue.ContentHash(c.New) != queue.ContentHash(c.Old)
 		}
+
 		if mayBeCause {
 			corrected = append(corrected, c)
 		}
@@ -163,6 +169,7 @@ func changedServices(changes []render.ObjectChange, routed render.ServiceBackend
 		if c.New == nil || c.New.GetKind() != "Service" {
 			continue
 		}
+
 		changed := c.Old == nil || !reflect.DeepEqual(target(c.Old), target(c.New))
 		if changed && routedNames()[[2]string{c.Key.Namespace, c.Key.Name}] {
 			causes = append(causes, describe.Cause(c))

@@ -59,23 +59,28 @@ func (k *deltaKeeper) prepare(ctx context.Context, output *fleet.Prepared, stric
 	if id == k.output && !strict {
 		return
 	}
+
 	k.set(checkpoint.OutputID{}, checkpoint.OutputID{}, nil)
 	if strict {
 		return
 	}
+
 	parent := k.publisher.HoldParent()
 	if parent == nil {
 		return
 	}
+
 	k.set(id, parent.ID, nil)
 	if parent.ID == id {
 		return
 	}
+
 	content, err := delta.Encode(parent.Output, output.Output)
 	if err != nil {
 		klog.FromContext(ctx).Info("Deploying without a delta, so a recovery needs the checkpoint", "plan", id.PlanID, "err", err)
 		return
 	}
+
 	k.content = content
 }
 

@@ -41,10 +41,12 @@ func (l *loop) readServed(ctx context.Context, e queue.ReadServed) queue.ServedR
 	if err := l.readCheckpoints(ctx); err != nil {
 		return queue.ServedRead{Err: err}
 	}
+
 	found, err := l.recovery.Served(ctx, e.Canary, l.checkpoints)
 	if err != nil {
 		return queue.ServedRead{Err: err}
 	}
+
 	served := l.served.load()
 	served.Table = found.Table
 	served.Owners, err = l.withUndoneOwners(ctx, served.Owners)
@@ -60,12 +62,14 @@ func (l *loop) startCanary(life lifetimes, e queue.StartCanary) queue.CanaryStar
 	if l.skipsCanary(life.untilDrain, e) {
 		return queue.CanaryStarted{Job: e.Job}
 	}
+
 	record := e.Canary
 	unobserved := l.whyUnobserved(e)
 	isKnownEdit := l.revisions.base != nil && record.Template != l.revisions.upgrade.to
 	if e.Upgrade && !isKnownEdit {
 		record.Release = l.release
 	}
+
 	pod, observes, err := l.chooseCanaryPod(life.untilDrain, e, unobserved == "")
 	if err == nil {
 		record.Observed = observes
@@ -78,6 +82,7 @@ func (l *loop) startCanary(life lifetimes, e queue.StartCanary) queue.CanaryStar
 		klog.FromContext(life.untilLost).V(2).Info("Could not start a canary, will retry", "err", err)
 		return queue.CanaryStarted{Job: e.Job, Err: err}
 	}
+
 	canary := fleet.Canary{Pod: pod, Output: e.Output.Prepared.WithSequence(e.Sequence), Unobserved: unobserved, Earlier: record.Lockout}
 	if !record.OfObjects && !record.WithoutProbes {
 		canary.Probes = l.pods.AppendKubeletProbes(agentProbes(l.revisions.byHash[record.Template].spec, l.revisions.baseSpec()))
@@ -85,6 +90,7 @@ func (l *loop) startCanary(life lifetimes, e queue.StartCanary) queue.CanaryStar
 	if record.Observed {
 		l.observedUntil = time.Now().Add(api.ObservationTime)
 	}
+
 	l.fleet.StartCanary(canary)
 	klog.FromContext(life.untilLost).Info("Started a canary", "generation", record.Generation, "plan", record.PlanID,
 		"pod", record.PodName, "ofObjects", record.OfObjects)
@@ -100,6 +106,7 @@ func (l *loop) chooseCanaryPod(ctx context.Context, e queue.StartCanary, mayObse
 		}
 		return l.fleet.ChooseUpgradePod(ctx, e.Canary.Lockout, minReady)
 	}
+
 	pod, err = l.fleet.ChooseCanaryPod(ctx)
 	if err == nil && mayObserve {
 		pod, observes = l.fleet.PreferBusyPod(ctx, pod, e.Canary.Lockout)
@@ -165,6 +172,7 @@ func (l *loop) record(life lifetimes, e queue.Record) queue.Recorded {
 			l.fleet.EndCanary()
 		}
 	}
+
 	l.reporter.Health.Set(health.ComponentDeploy, errorText(err))
 	l.state.RecordError = errorText(err)
 	if err == nil {
@@ -175,6 +183,7 @@ func (l *loop) record(life lifetimes, e queue.Record) queue.Recorded {
 	if life.untilDrain.Err() == nil {
 		klog.FromContext(life.untilLost).Error(err, "Could not record the intent, so the output is not deployed")
 	}
+
 	l.retryLater()
 	return queue.Recorded{Err: err}
 }
@@ -185,6 +194,7 @@ func (l *loop) deploy(life lifetimes, e queue.Record) error {
 	if e.Output == nil {
 		return nil
 	}
+
 	l.revisions.follow(life.untilLost, l.machine)
 	l.revisions.inputs.documents.Accept(e.Objects.Documents())
 	strict := l.revisions.policy().Strict
@@ -196,6 +206,7 @@ func (l *loop) deploy(life lifetimes, e queue.Record) error {
 	if err := l.intent.sync(life, e, inputs, l.store.Key(), strict); err != nil {
 		return fmt.Errorf("recording the intent for plan %s: %w", e.Output.ID.PlanID, err)
 	}
+
 	l.store.Recorded()
 	l.served.storeReport(&e.Output.Routes)
 	l.knowsServed = true
@@ -256,17 +267,20 @@ func (l *loop) announceResult(ctx context.Context, blocked *build.Failure) {
 	if blocked == nil || blocked.Reason != string(fleetstatus.ReasonInputsLoading) {
 		l.decided.Raise()
 	}
+
 	l.recovery.SetBlocked(blocked != nil)
 	if blocked != nil && !l.revisions.policy().PublishesWhileBlocked() {
 		l.publisher.Block()
 	} else {
 		l.publisher.Unblock()
 	}
+
 	state := l.state
 	if l.intent.current == nil {
 		l.recovery.Activate(blocked.Reason, blocked.Message)
 		state.Output = nil
 	}
+
 	l.reporter.Report(ctx, state)
 	l.usage.Set(state.Output, l.revisions.template.Generation)
 }
@@ -285,6 +299,7 @@ func (l *loop) updateState(report queue.QueueReport, isRecorded bool) {
 		s.Deployed = report.Output
 		s.HeldChanges = l.heldChanges(report)
 	}
+
 	// TemplateSequence identifies the first intent from the newest template. It is 0 until that intent is recorded.
 	if !report.NewestAccepted || s.TemplateHash != l.revisions.newest.hash {
 		s.TemplateHash = l.revisions.newest.hash
@@ -313,6 +328,7 @@ func (l *loop) heldChanges(report queue.QueueReport) (list []fleetstatus.HeldCha
 			}
 		}
 	}
+
 	for _, h := range report.Held {
 		list = append(list, fleetstatus.HeldChange{Input: h.Key.String(), Reason: h.Reason, EarlierRevision: h.Old != nil})
 	}

@@ -57,6 +57,7 @@ func gatewayStatusOf(report *queue.QueueReport) *gateway.Status {
 			untried = append(untried, model.Object{Kind: h.New.GetKind(), Namespace: h.Key.Namespace, Name: h.Key.Name})
 		}
 	}
+
 	if rendered == nil || len(untried) == 0 {
 		return rendered
 	}

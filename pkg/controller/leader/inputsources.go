@@ -123,6 +123,7 @@ func compile(template *v1alpha1.HAProxyTemplateConfig, stored *inputstore.Revisi
 		rev.err = &render.Error{Reason: render.ReasonTemplateInvalid, Err: err}
 		return rev
 	}
+
 	rev.renderer, rev.err = render.Compile(&v1alpha1.HAProxyTemplateConfig{ObjectMeta: template.ObjectMeta, Spec: *spec})
 	if rev.err == nil {
 		rev.filter = rev.renderer.NewChangeFilter()
@@ -141,6 +142,7 @@ func (in *InputSources) load(ctx context.Context, rev *revision) queue.Source {
 	if err == nil {
 		source.Objects = rev.filter.Apply(source.Objects, in.watches.Accepted(), time.Now())
 	}
+
 	syncing := errors.Is(err, watches.ErrNotSynced) || errors.Is(err, httpsource.ErrPending)
 	source.Pending = syncing && time.Since(rev.firstSeen) < SyncGrace
 	if err != nil && !source.Pending {
@@ -157,16 +159,19 @@ func (in *InputSources) snapshot(ctx context.Context, rev *revision) (render.Sna
 	if err != nil {
 		return nil, err
 	}
+
 	documents, err := in.documents.Documents(rev.spec.HTTPResources)
 	if errors.Is(err, httpsource.ErrTooLarge) {
 		return objects, &render.Error{Reason: render.ReasonTooLarge, Err: err}
 	} else if err != nil {
 		return objects, &render.Error{Reason: render.ReasonInputUnavailable, Err: err}
 	}
+
 	var kind render.Kind
 	for _, d := range documents {
 		kind.Objects = append(kind.Objects, documentObject(d))
 	}
+
 	objects[render.DocumentResource] = kind
 	return objects, nil
 }

@@ -75,8 +75,10 @@ func (w *intentWriter) sync(life lifetimes, record queue.Record, inputs fencing.
 			output.Replaces = w.position
 		}
 	}
+
 	// A failed write may have stored another output, so even the current one must be recorded again.
 	newOutput := w.unconfirmed || output != w.current
+
 	// After a change of the key, write every signed field again. The old key may have been used to forge them.
 	newKey := !bytes.Equal(key, w.key)
 	changes := w.last.changedObjects(record.Objects)
@@ -87,23 +89,28 @@ func (w *intentWriter) sync(life lifetimes, record queue.Record, inputs fencing.
 		w.last = recordedFrom(record)
 		return nil
 	}
+
 	// No pod may be starting from a checkpoint when another output becomes the intent.
 	if err := w.fleet.StopRecovery(life.untilDrain); err != nil {
 		return err
 	}
+
 	described := w.describe(output, inputs)
 	described.Canary = record.Canary
 	if !strict {
 		described.Origin = w.deltas.origin(described.Position)
 	}
+
 	removed := w.addChangeLog(&described, record, output, w.objectCauses(record.Template, changes), services)
 	err := w.term.Record(life.untilLost, described)
+
 	// A write that fails, for example with a timeout, may still have stored both the output and the canary.
 	w.unconfirmed = err != nil
 	w.canaryUnconfirmed = err != nil
 	if err != nil {
 		return err
 	}
+
 	w.last = recordedFrom(record)
 	w.position = described.Origin.Position
 	w.removed = removed
@@ -139,12 +146,14 @@ func (w *intentWriter) addChangeLog(
 	services []fencing.ChangeCause,
 ) []access.Removed {
 	described.Previous = w.last.id.Checksum
+
 	// An unchanged output changes no access, so the removed paths carry over.
 	difference := access.Difference{Removed: w.removed}
 	if described.Checksum != described.Previous {
 		described.Change = w.last.changeTo(record, changes, w.templateCauses(w.last.template, record.Template))
 		difference = w.last.accessTo(next.Plan.Maps, w.removed)
 	}
+
 	described.Change = withServices(described.Change, services)
 	described.Weakenings = describe.Weakenings(difference, changes)
 	if w.last.template == record.Template { // another template can give the same map rows another meaning

@@ -204,6 +204,7 @@ func (t *Term) Drain(ctx context.Context) {
 	case <-t.driverDone:
 	case <-waitCtx.Done():
 	}
+
 	if err := t.reporter.Status.Sync(waitCtx); err != nil {
 		logger.Info("Could not write the template's status", "err", err)
 	}
@@ -214,10 +215,12 @@ func (t *Term) Drain(ctx context.Context) {
 		logger.Error(err, "Could not publish the newest receipt")
 		return
 	}
+
 	select {
 	case <-t.driverDone:
 		t.deltas.dropAndDelete(ctx)
 	default: // the driver may still be writing the intent
 	}
+
 	logger.Info("Drained the term")
 }

@@ -134,6 +134,7 @@ func (l *loop) run(life lifetimes) {
 	l.timer = newTimer()
 	defer l.timer.Stop()
 	defer l.revisions.stop(life.untilLost)
+
 	// A follower's caches can be behind the previous leader's. Rendering them would undo changes that are
 	// already being served.
 	l.revisions.inputs.watches.Relist()
@@ -158,8 +159,10 @@ func (l *loop) run(life lifetimes) {
 				// receipts must not wait for all of them.
 				l.poll(life)
 			}
+
 			l.step(life.untilDrain, answer)
 		}
+
 		l.timer.worked(started)
 
 		// 3. Report the state, and schedule the retries that no notification will trigger.
@@ -193,11 +196,13 @@ func (l *loop) poll(life lifetimes) {
 		l.timer.inputsChanged()
 	default:
 	}
+
 	select {
 	case <-l.fleet.ResultsChanged:
 		l.step(life.untilDrain, queue.PodsReported{Pods: l.fleet.Results()})
 	default:
 	}
+
 	select {
 	case <-l.timer.C:
 		l.observe(life)
@@ -278,6 +283,7 @@ func (l *loop) runEffect(life lifetimes, effect queue.Effect) queue.Event {
 	case queue.Record:
 		return l.record(life, e)
 	}
+
 	panic("unknown effect")
 }
 
@@ -291,6 +297,7 @@ func (l *loop) observe(life lifetimes) {
 	if l.machine == nil && !l.restore(life.untilDrain) {
 		return
 	}
+
 	l.inheritServed(life.untilDrain)
 	l.revisions.follow(life.untilLost, l.machine)
 	l.revisions.inputs.watches.SetAccepted(l.machine.Superseded())
@@ -309,6 +316,7 @@ func (l *loop) scheduleNextRead(observed *queue.Observed, loadStarted time.Time)
 			l.timer.wakeAt(at)
 		}
 	}
+
 	l.timer.wakeAt(time.Now().Add(resyncInterval))
 	if !isSettled(&observed.Newest) || !isSettled(observed.Previous) || l.denial != nil {
 		l.timer.wakeAt(time.Now().Add(RetryBackoff.Initial))
@@ -335,6 +343,7 @@ func (l *loop) startCheck(untilDrain context.Context, effect queue.Check) {
 	if effect.Attempt.Searching {
 		priority = check.Isolation
 	}
+
 	ctx, cancel := context.WithCancel(untilDrain)
 	l.checks.cancel[effect.Job] = cancel
 	l.checks.running.Go(func() {

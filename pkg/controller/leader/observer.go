@@ -62,6 +62,7 @@ func (o *observer) OnReport(r fleet.ApplyReport) {
 	if r.Rejected {
 		o.rejected.Store(new(r.Output.Checksum()))
 	}
+
 	starting := r.Pod.Status.NotReady && r.Pod.Status.MissingImage == "" && time.Since(r.Pod.Created) < PodStartLimit
 	keepsFailing := r.Failures >= failuresBeforeEvent && !starting && !r.Pod.Terminating
 	failing := r.Rejected || keepsFailing
@@ -69,6 +70,7 @@ func (o *observer) OnReport(r fleet.ApplyReport) {
 		o.failures[r.Pod.UID] = r.Entry.LastError
 		o.Event(status.EventPodFailed, "Pod "+r.Pod.Name+" does not run plan "+r.Output.PlanID()+": "+r.Entry.LastError)
 	}
+
 	o.reporter.Metrics.Failing.Set(float64(len(o.failures)))
 }
 
@@ -80,6 +82,7 @@ func (o *observer) OnPodsChanged(pods []fleet.Pod) {
 		names[pod.Name] = pod.UID
 		uids.Insert(pod.UID)
 	}
+
 	o.publisher.SetPods(names)
 	maps.DeleteFunc(o.statuses, func(uid string, _ v1alpha1.PodDeploymentStatus) bool { return !uids.Has(uid) })
 	maps.DeleteFunc(o.failures, func(uid, _ string) bool { return !uids.Has(uid) })

@@ -69,10 +69,12 @@ func (d *pinnedDriver) dropInheritedDelta(ctx context.Context) {
 		return
 	case <-d.recorded:
 	}
+
 	origin := d.applier.InheritedOrigin()
 	if origin.Delta == "" {
 		return
 	}
+
 	// The intent itself protects the parent for as long as it names it.
 	d.deltas.set(d.deployed.ID, checkpoint.OutputID{}, nil)
 	d.deltas.onRecorded(origin.Delta)
@@ -82,6 +84,7 @@ func (d *pinnedDriver) dropInheritedDelta(ctx context.Context) {
 			return
 		case <-d.deltas.timer.C:
 		}
+
 		if d.deltas.isDue() {
 			d.deltas.dropAndDelete(ctx)
 		}
@@ -108,6 +111,7 @@ func (d *pinnedDriver) OnPinResult(result pin.Result) {
 	if result.Blocked || d.deployed != nil {
 		d.decided.Raise()
 	}
+
 	d.result = result
 	d.generation = generation
 	state := status.State{

@@ -68,11 +68,13 @@ func (r *revisions) add(spec *v1alpha1.HAProxyTemplateConfigSpec) *revision {
 			return rev
 		}
 	}
+
 	expanded := r.inputs.library.expansionOf(spec, r.template.Namespace)
 	stored := inputstore.NewRevision(spec, expanded.digest, r.inputs.library.Release)
 	if r.byHash[stored.Hash] == nil {
 		r.byHash[stored.Hash] = compile(r.template, stored, expanded)
 	}
+
 	r.byHash[stored.Hash].expandedFrom = specHash
 	return r.byHash[stored.Hash]
 }
@@ -97,6 +99,7 @@ func (r *revisions) restore(stored *inputstore.Revision) {
 		if refusal != nil {
 			rev.err = &render.Error{Reason: render.ReasonTemplateInvalid, Err: refusal}
 		}
+
 		r.byHash[stored.Hash] = rev
 	}
 }
@@ -114,8 +117,10 @@ func (r *revisions) setBase(ctx context.Context, hash string) {
 		if base.err == nil {
 			base = r.add(base.stored.Spec)
 		}
+
 		r.upgrade = upgrade{from: hash, to: base.hash}
 	}
+
 	r.baseHash = hash
 	if r.base != base {
 		r.base = base

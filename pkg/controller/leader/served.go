@@ -55,6 +55,7 @@ func (l *loop) inheritServed(ctx context.Context) {
 	if l.knowsServed {
 		return
 	}
+
 	began := time.Now()
 	if began.Before(l.nextInherit) {
 		l.timer.wakeAt(l.nextInherit)
@@ -73,10 +74,12 @@ func (l *loop) readCheckpoints(ctx context.Context) error {
 	if l.checkpoints.Served() != nil {
 		return nil
 	}
+
 	found, err := l.recovery.ReadCheckpoints(ctx)
 	if err != nil {
 		return fmt.Errorf("reading the checkpoints: %w", err)
 	}
+
 	l.checkpoints = found
 	l.knowsServed = true
 	if output := found.Served(); output != nil {

@@ -50,13 +50,16 @@ func (l *loop) restore(ctx context.Context) bool {
 			if apierrors.IsForbidden(err) {
 				reason = fleetstatus.ReasonInputUnavailable
 			}
+
 			l.reportState(ctx, queue.QueueReport{Blocked: &build.Failure{
 				Undecided: true, Reason: string(reason), Message: "restoring the stored inputs: " + err.Error(),
 			}})
 		}
+
 		l.retryLater()
 		return false
 	}
+
 	l.machine = queue.New(l.inherit(ctx, inherited))
 	return true
 }
@@ -68,6 +71,7 @@ func (l *loop) restoreAfterDenial(ctx context.Context) {
 	if l.denial == nil || l.machine == nil {
 		return
 	}
+
 	report := l.machine.Report()
 	if report.Output != nil {
 		l.denial = nil // the stored inputs are outdated
@@ -76,11 +80,13 @@ func (l *loop) restoreAfterDenial(ctx context.Context) {
 	if report.Evaluating {
 		return
 	}
+
 	inherited, err := l.store.Load(ctx, l.denial.intent)
 	if err != nil {
 		klog.FromContext(ctx).V(2).Info("Could not restore the stored inputs, will retry", "err", err)
 		return
 	}
+
 	l.denial = nil
 	inherited.Intent.Canary = cmp.Or(l.intent.canary, inherited.Intent.Canary) // this term's canary is newer
 	l.revisions.setBase(ctx, "")
@@ -105,6 +111,7 @@ func (l *loop) inherit(ctx context.Context, inherited inputstore.Inherited) queu
 	if state.Proven != nil && acknowledged == nil && l.podsRun(ctx, state.Proven.PlanID, intent.Canary) {
 		stored.Proven = new(l.restoreInputs(ctx, *state.Proven, intent.Inputs.Proven.Template))
 	}
+
 	l.undone = intent.Undone()
 	l.acceptedTemplates = intent.AcceptedTemplates()
 	l.revisions.releaseChange = intent.ChangeTo(l.release)
@@ -112,6 +119,7 @@ func (l *loop) inherit(ctx context.Context, inherited inputstore.Inherited) queu
 	if state.Delta != nil {
 		l.deltas.set(intent.Output(), intent.Origin.Parent, state.Delta)
 	}
+
 	l.failures = 0
 	l.state.StoreProblems = inherited.Problems
 	l.reporter.ReportRestoreProblems(inherited.Problems)
@@ -131,10 +139,12 @@ func (l *loop) restoreInputs(ctx context.Context, stored inputstore.InputContent
 		in.Template = templateHash
 		spec = rev.spec
 	}
+
 	// inherit passes the base first. A second call, for the proven inputs, must not replace the base's template.
 	if r.base == nil {
 		r.setBase(ctx, in.Template)
 	}
+
 	documents := r.inputs.restoreDocuments(&r.template.Spec, spec, stored.HTTPResources)
 	if in.Objects != nil {
 		in.Objects[render.DocumentResource] = render.Kind{Objects: documents}
@@ -158,12 +168,14 @@ func (l *loop) save(ctx context.Context, e queue.Record) fencing.InputRefs {
 	if e.Proven != nil && e.Proven.Template != "" {
 		state.Proven = new(l.inputsToStore(*e.Proven))
 	}
+
 	due := l.intent.writtenAt.Add(StoreInterval)
 	if due.After(time.Now()) && state.EqualIgnoringObjects(l.saved) {
 		// The next leader would render the same output from either state, so postpone the write until it is due.
 		state = l.saved
 		l.timer.wakeAt(due)
 	}
+
 	l.saved = state
 	state.Delta = l.deltas.content
 	refs, problems := l.store.Save(ctx, state)
@@ -186,10 +198,12 @@ func (l *loop) loadInherited(ctx context.Context) (inputstore.Inherited, error) 
 	if err := l.checkTemplateIsCurrent(ctx); err != nil {
 		return inputstore.Inherited{}, err
 	}
+
 	intent, err := l.intent.term.Intent(ctx)
 	if err != nil {
 		return inputstore.Inherited{}, err
 	}
+
 	inherited, err := l.store.Load(ctx, intent)
 	if apierrors.IsForbidden(err) {
 		return l.handleDenial(ctx, intent, err)
@@ -206,12 +220,14 @@ func (l *loop) handleDenial(ctx context.Context, intent fencing.Intent, forbidde
 		l.denial = &denial{since: time.Now(), intent: intent}
 		klog.FromContext(ctx).Info("Waiting for permission to read the stored inputs", "err", forbidden)
 	}
+
 	// Without the key, the machine would not know of a rejection, and would give that template to a pod again.
 	isNewestRejected := intent.Canary.OfRevision(l.revisions.newest.hash, l.revisions.newest.specHash).IsRejected()
 	if isNewestRejected || time.Since(l.denial.since) < denialGrace {
 		l.timer.wakeAt(time.Now().Add(RetryBackoff.Initial))
 		return inputstore.Inherited{}, forbidden
 	}
+
 	authentic, err := l.store.LoadKey(ctx, intent)
 	if err != nil {
 		return inputstore.Inherited{}, err

@@ -96,6 +96,7 @@ func (a *Applier) Run(ctx, driverCtx context.Context) {
 				attempt.Reset(RetryBackoff.Delay(attempts))
 			}
 		}
+
 		if driverCtx.Err() != nil {
 			return
 		}
@@ -114,6 +115,7 @@ func (a *Applier) deploy(ctx, driverCtx context.Context) error {
 	if err := a.load(driverCtx); err != nil {
 		return err
 	}
+
 	output := a.pinned.WithSequence(sequence)
 	var rollback *fencing.IntentUpdate
 	if a.inherited.Output() != output.OutputID() {
@@ -138,6 +140,7 @@ func (a *Applier) deploy(ctx, driverCtx context.Context) error {
 	if a.Previous != nil {
 		a.Fleet.Inherit(a.Previous)
 	}
+
 	a.Sink.OnPinRecorded(output)
 	a.Fleet.Deploy(output)
 	klog.FromContext(ctx).Info("Deployed the pinned checkpoint", "checkpoint", a.pinned.Name, "plan", output.PlanID(),
@@ -152,16 +155,19 @@ func (a *Applier) inherit(ctx context.Context) error {
 	if a.inherited != nil {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	intent, err := a.Term.Intent(ctx)
 	if err != nil {
 		return err
 	}
+
 	intent, err = a.Store.LoadKey(ctx, intent)
 	if err != nil {
 		return err
 	}
+
 	a.inherited = &intent
 	return nil
 }
@@ -174,6 +180,7 @@ func (a *Applier) load(ctx context.Context) error {
 	if a.pinned != nil {
 		return nil
 	}
+
 	pinned, err := a.Recovery.LoadPinned(ctx, a.Template.Pin(), a.inherited.Output())
 	if err != nil {
 		return err
@@ -181,6 +188,7 @@ func (a *Applier) load(ctx context.Context) error {
 	if err := a.Recovery.CheckPinned(ctx, pinned, a.Priority); err != nil {
 		return err
 	}
+
 	a.pinned = pinned
 	return nil
 }
@@ -209,6 +217,7 @@ func (a *Applier) checkPinIsCurrent(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("reading the template: %w", err)
 	}
+
 	for i := range list.Items {
 		if stored := &list.Items[i]; stored.UID == a.Template.UID && stored.Pin() == a.Template.Pin() {
 			return nil
@@ -246,13 +255,16 @@ func (a *Applier) report(err error) {
 		if a.inherited != nil {
 			result.Intended = a.inherited.Output()
 		}
+
 		rendering, _ := result.Verdicts()
 		a.Recovery.Activate(string(rendering.Reason), result.Message)
 	}
+
 	a.Recovery.SetBlocked(result.Blocked)
 	if result.State == fleetstatus.PinUnusable && result.Message != a.reported {
 		a.reported = result.Message
 		a.Sink.Event(string(fleetstatus.ReasonPinUnusable), result.Message)
 	}
+
 	a.Sink.OnPinResult(result)
 }

@@ -71,6 +71,7 @@ func WithProgress(pin fleetstatus.Pin, pods []fleet.Pod, runsPinned func(fleet.P
 			awaited = append(awaited, pod.Name)
 		}
 	}
+
 	pin.State = fleetstatus.PinApplied
 	if len(awaited) > 0 {
 		slices.Sort(awaited)
@@ -87,6 +88,7 @@ func deploymentResult(value string, pinned *recovery.Pinned, pods []fleet.Pod, a
 	for _, answer := range answers {
 		byName[answer.Name] = answer
 	}
+
 	identity := fleetstatus.Pin{Value: value, Checkpoint: pinned.Name, Checksum: pinned.Checksum()}
 	result := Result{
 		Pin:      WithProgress(identity, pods, func(pod fleet.Pod) bool { return byName[pod.Name].Loaded == sequence }),

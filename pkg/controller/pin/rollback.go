@@ -39,6 +39,7 @@ func describeRollback(
 	if replaced != nil {
 		o.Outcomes = map[string]fencing.DeploymentOutcome{intent.Checksum: fencing.OutcomeRetained}
 	}
+
 	o.Change.Causes = []fencing.ChangeCause{
 		{Kind: fencing.KindPinned, Namespace: template.Namespace, Name: pinned.Name},
 		{

@@ -49,6 +49,7 @@ func (s *objectCache) add(object storedObject) {
 		if !isRetained(cfg) {
 			return
 		}
+
 		object.Object = &v1alpha1.HAProxyCfg{
 			ObjectMeta: cfg.ObjectMeta,
 			Spec:       v1alpha1.HAProxyCfgSpec{Checksum: cfg.Spec.Checksum},
@@ -56,6 +57,7 @@ func (s *objectCache) add(object storedObject) {
 		}
 		object.entries = nil // It points into cfg, and would keep the payload in memory.
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.byName[object.GetName()] = &object
@@ -105,6 +107,7 @@ func (s *objectCache) prune(selector labels.Selector, found []*storedObject, nee
 			names.Insert(object.GetName())
 		}
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	maps.DeleteFunc(s.byName, func(name string, known *storedObject) bool {
@@ -123,6 +126,7 @@ func (k *kindClient) listCached(
 	if err != nil {
 		return nil, err
 	}
+
 	allUnknown := needed == nil && k.cache.isEmpty()
 	readAll = readAll || allUnknown || k.cache.isExpired(selector)
 	if !readAll {
@@ -138,6 +142,7 @@ func (k *kindClient) listCached(
 	if readAll {
 		k.cache.markRead(selector)
 	}
+
 	k.cache.prune(parsed, found, needed)
 	return found, nil
 }
@@ -161,6 +166,7 @@ func (k *kindClient) listByVersion(ctx context.Context, selector string, needed 
 	if len(unknown) > maxSingleReads {
 		return nil, errManyUnknown
 	}
+
 	for _, name := range unknown {
 		// The recovery controller has the permission to list files, but not to get them.
 		read, err := k.list(ctx, metav1.ListOptions{
@@ -170,6 +176,7 @@ func (k *kindClient) listByVersion(ctx context.Context, selector string, needed 
 		if err != nil {
 			return nil, err
 		}
+
 		found = append(found, read...)
 	}
 	return found, nil

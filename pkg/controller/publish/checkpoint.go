@@ -62,17 +62,20 @@ func (p *Publisher) publishCheckpoint(ctx context.Context, receipt receipt, e *e
 		if _, err := p.publishOrdinary(ctx, e); err != nil {
 			return true, err
 		}
+
 		r.ordinary, err = p.readOrdinary(ctx)
 	}
 	if err != nil {
 		return false, err
 	}
+
 	r.pointers, _ = convert.PointersAndPods(r.ordinary)
 	want := buildCheckpoint(e, p.settings.Template, checkpoint.CheckpointName(p.settings.Template.Name, e.checksum, e.payload))
 	r.checkpoint, err = p.findCheckpoint(ctx, r.pointers, want)
 	if err != nil {
 		return false, err
 	}
+
 	// 2. Stop early if it is promoted and intact. Otherwise report any damage. Both branches list the files.
 	if r.checkpoint != nil && isPromoted(r.pointers, r.checkpoint) {
 		// Most receipts are for a checkpoint that is already promoted and only needs verification.
@@ -83,16 +86,19 @@ func (p *Publisher) publishCheckpoint(ctx context.Context, receipt receipt, e *e
 		if !errors.Is(err, errNotVerified) {
 			return false, err
 		}
+
 		p.reportDamage(ctx, r)
 	} else {
 		if r.detectLostPromotion(want.Name) {
 			p.reportDamage(ctx, r)
 		}
+
 		r.files, err = p.clients.listFiles(ctx, "", r.neededFiles())
 		if err != nil {
 			return false, err
 		}
 	}
+
 	// 3. Write what is missing or differs.
 	if err := p.storeCheckpoint(ctx, r, want); err != nil {
 		if isQuotaExceeded(err) && !p.clients.Strict() {
@@ -100,6 +106,7 @@ func (p *Publisher) publishCheckpoint(ctx context.Context, receipt receipt, e *e
 		}
 		return true, err
 	}
+
 	// 4. Verify and promote what was stored.
 	return true, p.readBackAndPromote(ctx, r, want.Name)
 }
@@ -116,6 +123,7 @@ func (p *Publisher) readBackAndPromote(ctx context.Context, r *checkpointPublica
 	if err := p.verify(ctx, r); err != nil {
 		return err
 	}
+
 	_, err = p.promote(ctx, r)
 	return err
 }
@@ -142,18 +150,22 @@ func (p *Publisher) findCheckpoint(
 		if pointer.Checksum != want.Spec.Checksum || pointer.Name == want.Name {
 			continue
 		}
+
 		cfg, err := p.clients.GetOutput(ctx, pointer.Name)
 		if err != nil {
 			return nil, err
 		}
+
 		matchesPointer := cfg != nil && string(cfg.UID) == pointer.UID
 		if !matchesPointer || p.checkUsable(cfg) != nil {
 			continue
 		}
+
 		nameMatchesPayload := cfg.Name == checkpoint.CheckpointName(p.settings.Template.Name, want.Spec.Checksum, cfg.Spec.RetainedPlan)
 		if !nameMatchesPayload {
 			continue
 		}
+
 		// An unreadable payload does not compare equal, so that checkpoint is not reused and is left to garbage
 		// collection.
 		if checkpoint.EqualPayload(cfg.Spec.RetainedPlan, want.Spec.RetainedPlan) {
@@ -170,6 +182,7 @@ func (p *Publisher) findCheckpoint(
 func (p *Publisher) storeCheckpoint(ctx context.Context, r *checkpointPublication, want *v1alpha1.HAProxyCfg) error {
 	template := p.settings.Template
 	claim := rand.Text()
+
 	// Files of promoted checkpoints keep their claim token, because garbage collection never deletes them.
 	committed, err := p.promotedFiles(ctx, r.pointers)
 	if err != nil {
@@ -180,6 +193,7 @@ func (p *Publisher) storeCheckpoint(ctx context.Context, r *checkpointPublicatio
 		// changes its resourceVersion, which makes that deletion fail.
 		want.Annotations[v1alpha1.AnnotationAuxiliaryClaim] = claim
 	}
+
 	cfg, _, err := p.ensureOutput(ctx, r.checkpoint, want)
 	if err != nil {
 		return err
@@ -193,6 +207,7 @@ func (p *Publisher) storeCheckpoint(ctx context.Context, r *checkpointPublicatio
 	}); err != nil {
 		return err
 	}
+
 	refs := r.encoded.references(cfg.Namespace, (*encodedFile).sharedName)
 	_, _, err = p.updateStatus(ctx, cfg, func(c *v1alpha1.HAProxyCfg) bool {
 		changed := setReferences(c, refs)
@@ -207,10 +222,12 @@ func (p *Publisher) promotedFiles(ctx context.Context, pointers []checkpoint.Poi
 	if len(pointers) == 0 {
 		return files, nil
 	}
+
 	stored, err := p.listCheckpoints(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	for _, cfg := range stored {
 		if isPromoted(pointers, cfg) && p.checkUsable(cfg) == nil {
 			maps.Copy(files, referencedObjects(cfg))
@@ -255,6 +272,7 @@ func (p *Publisher) verify(ctx context.Context, r *checkpointPublication) (err e
 	if err != nil {
 		return err
 	}
+
 	cfg := r.checkpoint
 	pointer := checkpoint.Pointer{Name: cfg.Name, UID: string(cfg.UID), Checksum: cfg.Spec.Checksum}
 	bundle := checkpoint.Bundle{
@@ -281,6 +299,7 @@ func (p *Publisher) verifyBundle(b checkpoint.Bundle, r *checkpointPublication) 
 		if !hasOwnPayload || output == nil {
 			return verdict
 		}
+
 		p.hasUnpacked = true
 	}
 
@@ -289,6 +308,7 @@ func (p *Publisher) verifyBundle(b checkpoint.Bundle, r *checkpointPublication) 
 	if p.accepted != nil && p.accepted.key == r.receipt.key {
 		source = p.accepted.unpacked
 	}
+
 	p.mu.Unlock()
 	return p.clients.verifyWithoutUnpacking(b, source)
 }

@@ -63,6 +63,7 @@ func (p *Publisher) ensureChildren(ctx context.Context, e *encodedOutput, set ch
 	for _, c := range set.listed {
 		found[c.key()] = c
 	}
+
 	children = make([]desiredObject, len(e.files))
 	var toWrite []*desiredObject
 	for i := range e.files {
@@ -86,6 +87,7 @@ func (p *Publisher) ensureChildren(ctx context.Context, e *encodedOutput, set ch
 			toWrite = append(toWrite, c)
 		}
 	}
+
 	err = p.writeInBatches(ctx, len(toWrite), func(i int) error {
 		if err := p.writeObject(ctx, toWrite[i]); err != nil {
 			return fmt.Errorf("publish %s: %w", toWrite[i].file.Path, err)
@@ -122,6 +124,7 @@ func (p *Publisher) writeObject(ctx context.Context, c *desiredObject) error {
 	if err != nil {
 		return wrapWriteError(err, "write %s %s", c.key.kind, c.key.name)
 	}
+
 	c.stored = written
 	return nil
 }
@@ -142,6 +145,7 @@ func (c *desiredObject) needsWrite() (write bool, err error) {
 	case !ours && metav1.GetControllerOf(current) != nil:
 		return false, fmt.Errorf("%s %s: %w", c.key.kind, c.key.name, errForeignOwner)
 	}
+
 	if claim := current.claim(); c.committed && claim != "" {
 		c.want.GetAnnotations()[v1alpha1.AnnotationAuxiliaryClaim] = claim
 	}
@@ -174,6 +178,7 @@ func storesFile(stored *checkpoint.StoredChild, f *encodedFile) bool {
 	if stored.Compressed == f.compressed && stored.Text == f.text {
 		return true
 	}
+
 	content, err := checkpoint.DecodeContent(stored.Text, stored.Compressed, nil)
 	return err == nil && bytes.Equal(content, f.content)
 }
@@ -195,10 +200,12 @@ func (p *Publisher) writeInBatches(ctx context.Context, n int, write func(i int)
 		if err := context.Cause(ctx); err != nil {
 			return err
 		}
+
 		var group errgroup.Group
 		for i := from; i < min(n, from+maxParallelWrites); i++ {
 			group.Go(func() error { return write(i) })
 		}
+
 		if err := group.Wait(); err != nil {
 			return err
 		}
@@ -224,6 +231,7 @@ func (p *Publisher) deleteChild(ctx context.Context, object *storedObject) (gone
 	if object.GetDeletionTimestamp() != nil {
 		return false, nil
 	}
+
 	err = object.delete(ctx)
 	for tries := 1; tries < maxConflictAttempts && apierrors.IsConflict(err); tries++ {
 		var current *storedObject
@@ -239,6 +247,7 @@ func (p *Publisher) deleteChild(ctx context.Context, object *storedObject) (gone
 			err = current.delete(ctx)
 		}
 	}
+
 	if err == nil {
 		p.metrics.Collected.WithLabelValues(object.kind.name).Inc()
 	} else if !apierrors.IsNotFound(err) {

@@ -129,6 +129,7 @@ func (c *Clients) listFiles(ctx context.Context, selector string, needed sets.Se
 			if k.name == v1alpha1.KindSecret {
 				selector = cmp.Or(selector, v1alpha1.LabelType) // Every Secret that stores a file has the type label.
 			}
+
 			lists[i], err = k.listCached(ctx, selector, needed, c.Strict())
 			if err != nil {
 				return fmt.Errorf("list %s objects: %w", k.name, err)
@@ -136,6 +137,7 @@ func (c *Clients) listFiles(ctx context.Context, selector string, needed sets.Se
 			return nil
 		})
 	}
+
 	if err := group.Wait(); err != nil {
 		return nil, err
 	}
@@ -210,6 +212,7 @@ func (k *kindClient) list(ctx context.Context, options metav1.ListOptions) (foun
 		if err := k.decode(k.do(ctx, k.client.Get().VersionedParams(&options, scheme.ParameterCodec)), list); err != nil {
 			return nil, err
 		}
+
 		// Copy the items, so that a cached one does not keep the whole list in memory.
 		err = meta.EachListItemWithAlloc(list, func(object runtime.Object) error {
 			found = append(found, k.wrap(object))
@@ -235,18 +238,22 @@ func (k *kindClient) listMetadata(ctx context.Context, selector string, visit fu
 		if err := result.Error(); err != nil {
 			return err
 		}
+
 		raw, _ := result.Raw() // It returns the error that was checked above.
 		var list metav1.PartialObjectMetadataList
 		if runtime.DecodeInto(metadatascheme.Codecs.UniversalDeserializer(), raw, &list) != nil {
 			// Omit the cause. If the server returned whole Secrets, the decoding error could quote their content.
 			return errors.New("the response is not a PartialObjectMetadataList")
 		}
+
 		for i := range list.Items {
 			visit(&list.Items[i])
 		}
+
 		if list.Continue == "" {
 			return nil
 		}
+
 		options.Continue = list.Continue
 	}
 }
@@ -298,8 +305,10 @@ func (k *kindClient) wrap(object runtime.Object) *storedObject {
 		for i := range o.ManagedFields {
 			o.ManagedFields[i].FieldsV1 = nil // lastWriterSuffix needs only the manager and the time.
 		}
+
 		c.Object = new(o.ObjectMeta)
 	}
+
 	k.cache.add(*c)
 	return c
 }

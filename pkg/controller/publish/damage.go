@@ -68,16 +68,19 @@ func (r *checkpointPublication) detectLostPromotion(name string) bool {
 func (r *checkpointPublication) recordVerifyFailure(verdict *checkpoint.Verification) {
 	r.cause = fmt.Sprintf("%s: %s", verdict.Reason, verdict.Message)
 	r.damagedObject = r.checkpoint
+
 	// An intact checkpoint fails if no pod has acknowledged it.
 	if verdict.State == checkpoint.Verified {
 		r.cause = fmt.Sprintf("%s: HAProxyCfg/%s has no receipt", checkpoint.ReasonReceiptMissing, r.checkpoint.Name)
 		return
 	}
+
 	// If the message is about a file, blame the object of that file instead of the checkpoint.
 	i := slices.IndexFunc(verdict.Artifacts, func(a checkpoint.ArtifactVerdict) bool { return a.Message == verdict.Message })
 	if i < 0 {
 		return
 	}
+
 	a := &verdict.Artifacts[i]
 	r.cause = fmt.Sprintf("file %s: %s", a.Path, r.cause)
 	r.damagedObject = nil
@@ -93,12 +96,14 @@ func lastWriterSuffix(object metav1.Object) string {
 	if object == nil {
 		return ""
 	}
+
 	var last metav1.ManagedFieldsEntry
 	for _, entry := range object.GetManagedFields() {
 		if entry.Time != nil && (last.Time == nil || entry.Time.After(last.Time.Time)) {
 			last = entry
 		}
 	}
+
 	self, _, _ := strings.Cut(rest.DefaultKubernetesUserAgent(), "/")
 	if last.Time == nil || last.Manager == self {
 		return ""

@@ -65,6 +65,7 @@ func encode(o *checkpoint.Output, s Settings, previous *encodedOutput) (*encoded
 	if err != nil {
 		return nil, err
 	}
+
 	e := &encodedOutput{
 		output: o, checksum: o.Checksum(), payload: payload,
 		files: make([]encodedFile, len(o.Artifacts)), fileIndex: make(map[checkpoint.Descriptor]int, len(o.Artifacts)),
@@ -78,9 +79,11 @@ func encode(o *checkpoint.Output, s Settings, previous *encodedOutput) (*encoded
 		} else {
 			e.files[i] = encodeFile(a, s)
 		}
+
 		checksums[i] = e.files[i].checksum
 		e.fileIndex[a.Descriptor] = i
 	}
+
 	e.setID = checkpoint.SetID(o.Descriptors(), checksums)
 	roomForConfiguration := maxPlainBytes - objectOverhead - len(payload) - referenceBytes*len(e.files)
 	e.text, e.compressed = compressToFit(o.Configuration, s.CompressionThreshold, roomForConfiguration)
@@ -168,6 +171,7 @@ func (e *encodedOutput) estimateMaxSize(o *checkpoint.Output) int {
 		if bytes.Equal(before, a.Content) {
 			continue // The common case. Unchanged files usually share their bytes.
 		}
+
 		switch {
 		case a.Family == checkpoint.General && isCompressed && maxCompressedSize(a) <= safeObjectBytes:
 			// The plan does not repeat this file, so only its own object grows. estimateGrowth would be far too high
@@ -200,6 +204,7 @@ func estimateGrowth(from, to []byte) int {
 	for pair := range linePairs(string(from)) {
 		known[pair] = true
 	}
+
 	added := max(len(to)-len(from), 0) // Existing lines may be repeated.
 	for pair, line := range linePairs(string(to)) {
 		if !known[pair] {
@@ -219,6 +224,7 @@ func linePairs(text string) iter.Seq2[string, string] {
 			if !yield(text[previous:start+len(line)], line) {
 				return
 			}
+
 			previous = start
 			start = start + len(line)
 		}
@@ -264,12 +270,15 @@ func (e *encodedOutput) measure(namespace string) error {
 		} else {
 			largestNonSecret = max(largestNonSecret, size)
 		}
+
 		e.largestObjectBytes = max(e.largestObjectBytes, size)
 		if size > limit {
 			return &SizeError{File: f.Path, Subject: what, Bytes: size, Limit: limit}
 		}
 	}
+
 	size := jsonSize(e.text) + jsonSize(e.references(namespace, (*encodedFile).sharedName)) + objectOverhead
+
 	// The ordinary output is as large as a checkpoint without its payload. objectOverhead already
 	// covers the pointers.
 	e.podEntryBudget = maxStoredBytes - max(largestNonSecret, size)

@@ -82,6 +82,7 @@ func (p *Publisher) updateStatus(
 	if err := p.fence.Check(ctx); err != nil {
 		return nil, false, err
 	}
+
 	updated, err := p.clients.outputs.updateStatus(ctx, changed)
 	if err != nil {
 		return nil, false, wrapWriteError(err, "write the status of output %s", current.Name)
@@ -98,10 +99,12 @@ func (p *Publisher) publishOrdinary(ctx context.Context, e *encodedOutput) (chan
 	if err != nil {
 		return false, err
 	}
+
 	committed := sets.New[objectKey]()
 	if current != nil {
 		committed = referencedObjects(current)
 	}
+
 	listed, err := p.clients.listFiles(ctx, ordinaryLabels(want.Name).String(), nil)
 	if err != nil {
 		return false, err
@@ -111,6 +114,7 @@ func (p *Publisher) publishOrdinary(ctx context.Context, e *encodedOutput) (chan
 	if err != nil {
 		return wroteSpec, err
 	}
+
 	name := ordinaryNames(cfg)
 	files, wroteFiles, err := p.ensureChildren(ctx, e, childSet{
 		owner: outputOwner(cfg), labels: ordinaryLabels(cfg.Name), claim: rand.Text(),
@@ -122,6 +126,7 @@ func (p *Publisher) publishOrdinary(ctx context.Context, e *encodedOutput) (chan
 
 	refs := e.references(cfg.Namespace, name)
 	changed = wroteSpec || wroteFiles
+
 	// If only the spec changed, the references are already correct and the status update is skipped. The next
 	// promotion, update of status.deployedToPods or periodic verification sets observedGeneration.
 	onlySpecChanged := wroteSpec && reflect.DeepEqual(cfg.Status.AuxiliaryFiles, refs)
@@ -134,6 +139,7 @@ func (p *Publisher) publishOrdinary(ctx context.Context, e *encodedOutput) (chan
 			return changed, err
 		}
 	}
+
 	p.statuses.setPublished(e, cfg.UID, files)
 
 	// Delete the files that this HAProxyCfg owns but no longer references, including files in

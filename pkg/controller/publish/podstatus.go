@@ -83,6 +83,7 @@ func (p *Publisher) syncPodStatuses(ctx context.Context) time.Duration {
 	case wait > 0:
 		return wait
 	}
+
 	err := p.applyEntries(ctx, resync)
 	return p.finishEntryPass(ctx, resync, err)
 }
@@ -103,6 +104,7 @@ func (p *Publisher) finishEntryPass(ctx context.Context, resync bool, err error)
 		p.recordResult(ctx, whatStatus, false, err)
 		return time.Until(p.statusThrottle.next)
 	}
+
 	p.statusThrottle.record(time.Now(), nil)
 	if resync {
 		s.lastResync = time.Now()
@@ -134,6 +136,7 @@ func (p *Publisher) applyEntries(ctx context.Context, resync bool) error {
 	if err != nil {
 		return err
 	}
+
 	output := p.clients.outputs.wrap(ordinary)
 	targets := []*storedObject{output}
 	if resync {
@@ -143,11 +146,13 @@ func (p *Publisher) applyEntries(ctx context.Context, resync bool) error {
 			return err
 		}
 	}
+
 	visible := p.statuses.visiblePods()
 	p.metrics.HiddenPods.Set(float64(len(p.statuses.entries) - len(visible)))
 	if p.clients.Strict() {
 		return p.applyOneByOne(ctx, targets, visible, ordinary, resync)
 	}
+
 	// Each write stores the whole object again, so prefer one update that carries all entries.
 	if !output.isUnread() {
 		err := p.updateEntries(ctx, output, visible)
@@ -158,6 +163,7 @@ func (p *Publisher) applyEntries(ctx context.Context, resync bool) error {
 			return err // The update succeeded, or a later pass retries it.
 		}
 	}
+
 	// The output is unread, or the update was rejected. Applies need no stored copy, and an invalid entry fails alone.
 	return p.applyOneByOne(ctx, []*storedObject{output}, visible, ordinary, resync)
 }
@@ -177,6 +183,7 @@ func (p *Publisher) applyOneByOne(
 			if remaining == 0 {
 				return errApplyLimit
 			}
+
 			remaining--
 			if err := p.applyEntry(ctx, target, entry); err != nil {
 				return err
@@ -186,6 +193,7 @@ func (p *Publisher) applyOneByOne(
 			}
 		}
 	}
+
 	clear(p.statuses.dirty) // Pods that are still dirty are hidden or have a rejected entry, so do not retry them.
 	return nil
 }
@@ -196,6 +204,7 @@ func (p *Publisher) updateEntries(ctx context.Context, ordinary *storedObject, p
 		if isCommitted(cfg) {
 			cfg.Status.ObservedGeneration = cfg.Generation // This can save publishOrdinary a write.
 		}
+
 		stored := cfg.Status.DeployedToPods
 		cfg.Status.DeployedToPods = p.statuses.mergedInto(stored, pods)
 		return !equality.Semantic.DeepEqual(stored, cfg.Status.DeployedToPods)
@@ -234,12 +243,14 @@ func (p *Publisher) readEntryFiles(ctx context.Context, ordinary *v1alpha1.HAPro
 		if kind.name == v1alpha1.KindSecret {
 			continue
 		}
+
 		listed, err := kind.list(ctx, metav1.ListOptions{LabelSelector: ordinaryLabels(ordinary.Name).String()})
 		if err != nil {
 			p.recordResult(ctx, whatStatus, false, fmt.Errorf("list %s objects: %w", kind.name, err))
 			files = append(files, p.statuses.unreadFiles(kind)...)
 			continue
 		}
+
 		files = append(files, slices.DeleteFunc(listed, func(c *storedObject) bool { return !isControlledBy(c, outputOwner(ordinary)) })...)
 	}
 	return files
@@ -253,6 +264,7 @@ func (p *Publisher) removeEntries(ctx context.Context, targets []*storedObject) 
 	if p.statuses.pods == nil {
 		return nil
 	}
+
 	unwanted := p.statuses.removalFilter()
 	remaining := func(c *storedObject) []v1alpha1.PodDeploymentStatus {
 		if c.kind != p.clients.outputs && !p.clients.Strict() {
@@ -267,6 +279,7 @@ func (p *Publisher) removeEntries(ctx context.Context, targets []*storedObject) 
 		if err != nil {
 			return wrapWriteError(err, "remove entries from %s %s", c.kind.name, c.GetName())
 		}
+
 		*c = *written
 		return nil
 	})
@@ -278,6 +291,7 @@ func (p *Publisher) applyEntry(ctx context.Context, target *storedObject, entry 
 	if err := p.checkLeasesForEntry(ctx, target); err != nil {
 		return err
 	}
+
 	manager := managerOf(entry.PodName)
 	updated, err := target.apply(ctx, entryPatch(target, entry), manager)
 	applied := appliedEntry{uid: target.GetUID(), entry: entry, resync: p.statuses.resyncs}
@@ -289,6 +303,7 @@ func (p *Publisher) applyEntry(ctx context.Context, target *storedObject, entry 
 		if !errors.Is(err, errRejected) {
 			return err
 		}
+
 		p.metrics.Publishes.WithLabelValues(whatStatus, "refused").Inc()
 		klog.FromContext(ctx).Error(err, "API server rejected a pod status entry, will not retry")
 		applied.rejected = true
@@ -300,12 +315,14 @@ func (p *Publisher) applyEntry(ctx context.Context, target *storedObject, entry 
 				return err
 			}
 		}
+
 		// Remember this manager's metadata.managedFields. If they differ later, the entry is applied again.
 		applied.managed = managedBy(updated, manager)
 		if !target.isUnread() {
 			target.Object = updated.Object
 		}
 	}
+
 	p.statuses.applied[appliedKey{pod: entry.PodName, object: target.key()}] = applied
 	return nil
 }
@@ -334,6 +351,7 @@ func entryPatch(target *storedObject, entry v1alpha1.PodDeploymentStatus) []byte
 	if !target.isUnread() {
 		metadata["resourceVersion"] = target.GetResourceVersion()
 	}
+
 	raw, err := json.Marshal(map[string]any{
 		"apiVersion": v1alpha1.SchemeGroupVersion.String(), "kind": target.kind.name,
 		"metadata": metadata,

@@ -84,6 +84,7 @@ func (s *podStatusTracker) unreadFiles(kind *kindClient) (files []*storedObject)
 			})
 		}
 	}
+
 	slices.SortFunc(files, func(a, b *storedObject) int { return strings.Compare(a.GetName(), b.GetName()) })
 	return files
 }
@@ -99,9 +100,11 @@ func (s *podStatusTracker) update(entries map[string]v1alpha1.PodDeploymentStatu
 		if entry.Mode == v1alpha1.ModeNoop && reflect.DeepEqual(was, same) {
 			continue
 		}
+
 		s.entries[pod] = entry
 		s.dirty[pod] = true
 	}
+
 	if pods == nil {
 		return
 	}
@@ -109,6 +112,7 @@ func (s *podStatusTracker) update(entries map[string]v1alpha1.PodDeploymentStatu
 		s.pods = pods
 		s.fleetChanged = true
 	}
+
 	maps.DeleteFunc(s.entries, func(_ string, entry v1alpha1.PodDeploymentStatus) bool { return isGone(entry, pods) })
 	maps.DeleteFunc(s.dirty, func(pod string, _ bool) bool { _, known := s.entries[pod]; return !known })
 	maps.DeleteFunc(s.applied, func(_ appliedKey, was appliedEntry) bool { return isGone(was.entry, pods) })
@@ -167,8 +171,10 @@ func (s *podStatusTracker) entryToApply(
 		if file.uid != target.GetUID() || entry.Checksum != outputChecksum || entry.LastError != "" {
 			return entry, false
 		}
+
 		entry = v1alpha1.PodDeploymentStatus{PodName: pod, PodUID: entry.PodUID, Checksum: file.checksum}
 	}
+
 	was, known := s.applied[appliedKey{pod: pod, object: key}]
 	if !known || !reflect.DeepEqual(was.entry, entry) {
 		return entry, true

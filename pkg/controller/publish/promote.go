@@ -26,6 +26,7 @@ import (
 // changed means that the pointer list was written.
 func (p *Publisher) promote(ctx context.Context, pub *checkpointPublication) (changed bool, err error) {
 	cfg := pub.checkpoint
+
 	// Reading the intent also verifies that this term still leads, which must precede the status update below.
 	intent, err := p.fence.Intent(ctx)
 	if err != nil {
@@ -39,9 +40,11 @@ func (p *Publisher) promote(ctx context.Context, pub *checkpointPublication) (ch
 	if len(dated) > 0 && !p.clients.Strict() {
 		dated[0].ReplacedAt = policy.Now // NextPointers clears it if the pointer stays first.
 	}
+
 	pointer, others := takePointer(dated, cfg)
 	p.mu.Lock()
 	position := p.receipts.position(others, pub.receipt.sequence)
+
 	// settled means that this checkpoint has been the newest one for retiredSecretGrace.
 	settled := position == 0 && p.receipts.newest == pub.receipt.key && time.Since(p.promotedAt) >= retiredSecretGrace
 	p.mu.Unlock()
@@ -50,6 +53,7 @@ func (p *Publisher) promote(ctx context.Context, pub *checkpointPublication) (ch
 	if replacesNewest && !p.clients.Strict() {
 		pointer.Change = intent.History.DescribePromotion(previous[0], pointer)
 	}
+
 	all := slices.Insert(others, position, pointer)
 
 	// 2. Apply the retention policy, and write the list if it has changed.
@@ -60,12 +64,14 @@ func (p *Publisher) promote(ctx context.Context, pub *checkpointPublication) (ch
 		if err := p.writePointers(ctx, pub.ordinary, kept); err != nil {
 			return false, fmt.Errorf("promote checkpoint %s: %w", cfg.Name, err)
 		}
+
 		p.metrics.DroppedPointers.Add(float64(len(dropped)))
 		klog.FromContext(ctx).Info("Promoted a checkpoint", "checkpoint", klog.KObj(cfg), "checksum", cfg.Spec.Checksum,
 			"pointers", len(kept))
 		p.gcPending = true
 		p.Promoted.Raise()
 	}
+
 	p.notePromoted(pub.receipt, pointer, kept)
 	p.reportRepair(ctx, pub)
 
@@ -76,6 +82,7 @@ func (p *Publisher) promote(ctx context.Context, pub *checkpointPublication) (ch
 	if err := p.collectGarbage(ctx, kept, intent.Checksum, pub.files); err != nil {
 		return changed, fmt.Errorf("collect checkpoints: %w", err)
 	}
+
 	p.gcPending = false
 	return changed, nil
 }
@@ -139,11 +146,13 @@ func (p *Publisher) reportedChecksums(entries []checkpoint.PodEntry) map[string]
 	for _, entry := range entries {
 		reported[entry.Checksum] = true
 	}
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for _, entry := range p.statuses.entries {
 		reported[entry.Checksum] = true
 	}
+
 	for _, queued := range p.entries {
 		reported[queued.Checksum] = true
 	}
@@ -160,15 +169,19 @@ func (p *Publisher) writePointers(ctx context.Context, ordinary *v1alpha1.HAProx
 		if !pointer.ReplacedAt.IsZero() {
 			reference.ReplacedAt = &metav1.Time{Time: pointer.ReplacedAt}
 		}
+
 		changed.Status.RetainedConfigs = append(changed.Status.RetainedConfigs, reference)
 	}
+
 	if isCommitted(changed) {
 		changed.Status.ObservedGeneration = changed.Generation
 	}
+
 	c, err := p.clients.outputs.updateStatus(ctx, changed)
 	if err != nil {
 		return wrapWriteError(err, "write the pointers of output %s", ordinary.Name)
 	}
+
 	// An outdated CRD prunes replacedAt and change. Recovery needs neither, so the comparison ignores them.
 	stored, _ := convert.PointersAndPods(c.haproxyCfg())
 	if !slices.EqualFunc(stored, kept, checkpoint.Pointer.SameTarget) {
@@ -203,6 +216,7 @@ func (p *Publisher) collectGarbage(ctx context.Context, pointers []checkpoint.Po
 			if err := p.fence.Check(ctx); err != nil {
 				return err
 			}
+
 			gone, err := p.deleteChild(ctx, p.clients.outputs.wrap(cfg))
 			if err != nil {
 				return err
@@ -211,6 +225,7 @@ func (p *Publisher) collectGarbage(ctx context.Context, pointers []checkpoint.Po
 				continue
 			}
 		}
+
 		remaining = append(remaining, cfg)
 	}
 
@@ -222,6 +237,7 @@ func (p *Publisher) collectGarbage(ctx context.Context, pointers []checkpoint.Po
 			klog.FromContext(ctx).V(2).Info("Skipped garbage collection of shared files because a checkpoint is not committed")
 			return nil
 		}
+
 		maps.Copy(referenced, referencedObjects(cfg))
 	}
 	return p.deleteChildren(ctx, files, func(c *storedObject) bool {
@@ -243,10 +259,12 @@ func (p *Publisher) templateCheckpoints(
 			all = append(all, cfg)
 		}
 	}
+
 	for _, pointer := range pointers {
 		if known[pointer.Name] {
 			continue
 		}
+
 		cfg, err := p.clients.GetOutput(ctx, pointer.Name)
 		if err != nil {
 			return nil, err

@@ -230,6 +230,7 @@ func (p *Publisher) Flush(ctx context.Context) error {
 	if err := p.busy.Acquire(ctx, 1); err != nil {
 		return context.Cause(ctx)
 	}
+
 	defer p.busy.Release(1)
 	var last error
 	err := wait.PollUntilContextCancel(ctx, flushRetryDelay, true, func(ctx context.Context) (bool, error) {

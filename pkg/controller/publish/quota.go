@@ -33,20 +33,24 @@ func (p *Publisher) makeRoom(ctx context.Context, pub *checkpointPublication) er
 	if len(previous) == 0 {
 		return errNoRoom
 	}
+
 	// Reading the intent also verifies that this term still leads.
 	intent, err := p.fence.Intent(ctx)
 	if err != nil {
 		return fmt.Errorf("read the intent: %w", err)
 	}
+
 	policy := p.retentionPolicy(intent, entries)
 	kept, _ := checkpoint.NextPointers(previous[0], previous[1:], policy)
 	if len(kept) == len(previous) {
 		kept = checkpoint.WithoutOldest(previous, policy)
 	}
+
 	// Write even an unchanged list. The write fails if the list is outdated, and it must then not guide a collection.
 	if err := p.writePointers(ctx, pub.ordinary, kept); err != nil {
 		return err
 	}
+
 	p.metrics.Pointers.Set(float64(len(kept)))
 
 	// This also deletes the files of earlier attempts for other outputs.

@@ -58,10 +58,12 @@ func (q *receiptQueue) add(r receipt) (dropped int) {
 		q.renew(&q.queue[i], r)
 		return 0
 	}
+
 	q.queue = append(q.queue, r)
 	if len(q.queue) <= maxReceipts {
 		return 0
 	}
+
 	oldest := q.oldestDroppable()
 	stored := q.queue[oldest].stored
 	q.queue = slices.Delete(q.queue, oldest, oldest+1)
@@ -76,6 +78,7 @@ func (q *receiptQueue) renew(existing *receipt, r receipt) {
 	if r.sequence <= existing.sequence {
 		return
 	}
+
 	existing.sequence = r.sequence
 	existing.entry = r.entry
 	if existing.stored {
@@ -133,9 +136,11 @@ func (q *receiptQueue) toPublish() []receipt {
 			wanted = append(wanted, r)
 		}
 	}
+
 	if unstored := slices.DeleteFunc(slices.Clone(wanted), func(r receipt) bool { return r.stored }); len(unstored) > 0 {
 		wanted = unstored
 	}
+
 	slices.SortFunc(wanted, func(a, b receipt) int { return cmp.Compare(a.sequence, b.sequence) })
 	return wanted
 }
@@ -156,6 +161,7 @@ func (q *receiptQueue) markPromoted(r receipt, name string, pointers []checkpoin
 	if q.order == nil {
 		q.order = map[string]uint64{}
 	}
+
 	q.order[name] = r.sequence
 	maps.DeleteFunc(q.order, func(name string, _ uint64) bool {
 		return !slices.ContainsFunc(pointers, func(p checkpoint.Pointer) bool { return p.Name == name })
@@ -163,6 +169,7 @@ func (q *receiptQueue) markPromoted(r receipt, name string, pointers []checkpoin
 	if len(pointers) > 0 && pointers[0].Name == name {
 		q.newest = r.key
 	}
+
 	for i := range q.queue {
 		existing := &q.queue[i]
 		switch {
@@ -176,6 +183,7 @@ func (q *receiptQueue) markPromoted(r receipt, name string, pointers []checkpoin
 			existing.stored = false
 		}
 	}
+
 	// A stored receipt is needed only to repair the newest or the intended checkpoint.
 	q.queue = slices.DeleteFunc(q.queue, func(r receipt) bool {
 		return r.stored && r.key != q.newest && r.key != q.intended

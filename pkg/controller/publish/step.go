@@ -57,6 +57,7 @@ func (p *Publisher) step(ctx context.Context) time.Duration {
 		// exists, to hold the pointer.
 		slices.Reverse(publications)
 	}
+
 	delay := verifyInterval
 	if !blocked {
 		for _, publish := range publications {
@@ -100,6 +101,7 @@ func (p *Publisher) syncCheckpointsIfDue(ctx context.Context) time.Duration {
 	if !hasReceipts {
 		return verifyInterval
 	}
+
 	interval := p.settings.Interval
 	if !p.clients.Strict() {
 		interval = p.checkpointWait
@@ -141,6 +143,7 @@ func (p *Publisher) reportCheckpointResult(ctx context.Context, now time.Time, e
 	if err == nil && newestRejected {
 		return // success would clear the reported rejection
 	}
+
 	persists := p.checkpointThrottle.failures > 0 && now.Sub(p.checkpointThrottle.failingSince) >= failureGracePeriod
 	if err == nil || errors.Is(err, errRejected) || errors.Is(err, errNoRoom) || persists {
 		p.sink.OnCheckpointResult(err)
@@ -168,10 +171,12 @@ func (p *Publisher) encodeCached(o *checkpoint.Output) (*encodedOutput, error) {
 	if last != nil && last.output == o {
 		return last, nil
 	}
+
 	e, err := encode(o, p.settings, last)
 	if err != nil {
 		return nil, err
 	}
+
 	p.metrics.LargestObject.Set(float64(e.largestObjectBytes))
 	p.lastEncoded.Store(e)
 	return e, nil
@@ -201,6 +206,7 @@ func (p *Publisher) attempt(
 	if blocked {
 		return errBlocked
 	}
+
 	changed := false
 	e, err := p.encodingFor(what, o)
 	if err != nil {
@@ -218,6 +224,7 @@ func (p *Publisher) attempt(
 	if err != nil && errors.Is(context.Cause(ctx), errBlocked) {
 		err = errBlocked
 	}
+
 	p.recordResult(ctx, what, changed, err)
 	return err
 }
@@ -245,6 +252,7 @@ func (p *Publisher) recordResult(ctx context.Context, what string, changed bool,
 		outcome = "failed"
 		logger.Error(err, "Publication failed, will retry", "what", what)
 	}
+
 	p.metrics.Publishes.WithLabelValues(what, outcome).Inc()
 }
 
@@ -295,6 +303,7 @@ func isPermanentRejection(err error) bool {
 	if !errors.As(err, &status) {
 		return false
 	}
+
 	switch status.Status().Code {
 	case http.StatusBadRequest, http.StatusRequestEntityTooLarge, http.StatusUnprocessableEntity:
 		return true

@@ -38,6 +38,7 @@ func (s *throttle) record(now time.Time, err error) {
 	if errors.Is(err, errBlocked) {
 		return // publishing is suspended while rendering fails, which does not count as an attempt
 	}
+
 	s.last = now
 	if err == nil {
 		s.failures = 0
@@ -47,6 +48,7 @@ func (s *throttle) record(now time.Time, err error) {
 	if errors.Is(err, errMadeRoom) {
 		s.failures = 0 // the attempt has made progress
 	}
+
 	delay := retryBackoff.Delay(s.failures + 1)
 	switch {
 	case s.failures == 0:
@@ -55,6 +57,7 @@ func (s *throttle) record(now time.Time, err error) {
 		// Take two doubling steps per failure, so that the delay quadruples.
 		delay = verifyBackoff.Delay(2*s.failures - 1)
 	}
+
 	s.failures++
 	s.next = now.Add(delay)
 }
@@ -69,10 +72,12 @@ func (s *throttle) runIfDue(hasNewWork bool, interval, verifyAfter time.Duration
 	if wait := time.Until(s.due(interval)); wait > 0 {
 		return wait
 	}
+
 	err := do()
 	if errors.Is(err, errRejected) {
 		err = nil // The publication will not be retried, so no backoff is needed.
 	}
+
 	s.record(time.Now(), err)
 	if err == nil {
 		return verifyAfter

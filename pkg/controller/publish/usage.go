@@ -22,6 +22,7 @@ func (p *Publisher) CheckSize(o *checkpoint.Output, exactAbove int) (int, error)
 			return estimate, checkpoint.CheckPublishable(o)
 		}
 	}
+
 	e, err := p.encodeCached(o)
 	if err != nil {
 		return 0, err

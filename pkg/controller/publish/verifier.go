@@ -66,10 +66,12 @@ func referencedChildren(b checkpoint.Bundle) []*checkpoint.StoredChild {
 	if b.Checkpoint.References == nil {
 		return nil
 	}
+
 	byKey := make(map[objectKey]*checkpoint.StoredChild, len(b.Children))
 	for _, child := range b.Children {
 		byKey[objectKey{child.Kind, child.Name}] = child
 	}
+
 	var children []*checkpoint.StoredChild
 	for _, ref := range b.Checkpoint.References.Lists {
 		if child := byKey[objectKey{ref.Kind, ref.Name}]; child != nil {

@@ -42,6 +42,7 @@ func (m *Machine) runCanary(ev *evaluation) {
 	}
 
 	record := m.newCanaryRecord(ev, testsTemplate)
+
 	// An optional canary is skipped if no pod serves traffic. That is allowed for a new template while the term has no
 	// other output to give the pods. For example, the stored inputs are lost and all pods are new.
 	isNewTemplate := !slices.Contains(m.Templates(), record.Template)
@@ -112,6 +113,7 @@ func (m *Machine) onCanaryEnded(result fencing.CanaryResult) {
 	if !ev.isCanaryRunning() {
 		return
 	}
+
 	m.record = recordNow
 	noResult := "no result from pod " + m.canary.PodName + ": " + result.Detail
 	switch {
@@ -163,6 +165,7 @@ func (m *Machine) rejectCanary(result fencing.CanaryResult) {
 		record.Refusal = policy.overrideFor(policy.refusalID(m.base.Override, record.Template,
 			"canary "+string(record.Reason)+" "+record.Probe))
 	}
+
 	m.canary = &record
 	m.canaryDetail = map[string]string{record.Template: result.Detail}
 }
@@ -197,7 +200,9 @@ func (m *Machine) settleCanary() {
 	if m.evaluation.isCanaryRunning() || m.intended() == nil {
 		return // the pod may still run the canary
 	}
+
 	m.canary = m.canaryOf(m.latest.Newest.Template).Alone()
+
 	// If the base works with the same library, the edit is at fault. Its rejection then also applies to other releases.
 	if base := m.source(m.base.Template); m.canary.IsRejected() && base != nil && base.Spec != "" {
 		m.canary.Spec = m.latest.Newest.Spec

@@ -42,6 +42,7 @@ func (c *change) update(next render.ObjectChange, now time.Time) {
 	if c.hold.breaksPath() && next.Old != c.Old {
 		c.hold.wake() // the revision that the hold keeps is no longer in the base
 	}
+
 	c.ObjectChange = next
 }
 
@@ -75,6 +76,7 @@ func (m *Machine) syncChanges() {
 		m.stubUnlisted(cluster.Objects)
 		m.base.adopt(cluster.Objects)
 	}
+
 	changes := map[Key]*change{}
 	deleted := map[Key]time.Time{}
 	m.unverified = nil
@@ -83,11 +85,13 @@ func (m *Machine) syncChanges() {
 			deleted[d.Key] = earliest(m.deleted[d.Key], m.now)
 			d.Old = nil
 		}
+
 		known := m.changes[d.Key]
 		heldForCapacity := known != nil && known.hold.lacksRoom()
 		if heldForCapacity && IsStub(d.Old) {
 			d.Old = nil // treat it as new, because an unverified object is in every proposal and would escape its hold
 		}
+
 		switch {
 		case IsStub(d.Old):
 			m.unverified = append(m.unverified, d.Key)
@@ -96,6 +100,7 @@ func (m *Machine) syncChanges() {
 			changes[d.Key].update(d, m.now)
 		}
 	}
+
 	m.changes = changes
 	m.deleted = deleted
 	m.pruneQueue()
@@ -117,6 +122,7 @@ func (v *version) adopt(cluster render.Snapshot) {
 			equal[d.Key] = d.New
 		}
 	}
+
 	v.Objects = v.Objects.With(equal)
 	for resource, kind := range v.Objects {
 		// Snapshot.With has put the replaced revisions into Kind.Held. They have not failed, so drop that list.
@@ -161,6 +167,7 @@ func (m *Machine) areUnmergedRevisionsCurrent() bool {
 			return false
 		}
 	}
+
 	held := sets.New[*Object]()
 	for _, c := range m.changes {
 		if c.hold != nil {
@@ -186,9 +193,11 @@ func (m *Machine) Superseded() (revisions []*Object) {
 			revisions = append(revisions, m.base.Objects[resource].Objects...)
 		}
 	}
+
 	for _, d := range m.base.Objects.Diff(m.proven.Objects) {
 		revisions = append(revisions, d.Old) // the proven revision, which a revert would render
 	}
+
 	for _, key := range sortedKeys(m.changes) {
 		revisions = append(revisions, m.changes[key].Old)
 	}

@@ -82,9 +82,11 @@ func (m *Machine) start(b batch) {
 			ev.needsCanary = ev.needsCanary || c.hold.hasReason(ReasonLoadFailed)
 		}
 	}
+
 	if b.hasTemplate() {
 		m.templateHold.begin()
 	}
+
 	m.evaluation = ev
 }
 
@@ -112,6 +114,7 @@ func (m *Machine) abandonEvaluation() {
 	case ev.step == stepCanary:
 		m.record = recordNow // removing the canary from the intent releases its pod
 	}
+
 	if ev.needsCanary {
 		m.requeue(ev)
 	}
@@ -136,6 +139,7 @@ func (m *Machine) postpone(ev *evaluation, why string) {
 		m.fail(ev, &build.Failure{Undecided: true, Reason: build.ReasonCheckUnfinished, Message: why})
 		return
 	}
+
 	m.endEvaluation()
 	ev.waits++
 	ev.notBefore = m.now.Add(postponeBackoff.Delay(ev.waits))
@@ -144,6 +148,7 @@ func (m *Machine) postpone(ev *evaluation, why string) {
 	} else {
 		m.requeue(ev)
 	}
+
 	m.syncChanges()
 }
 
@@ -169,17 +174,20 @@ func (m *Machine) render(ev *evaluation) {
 		m.observeAgain(0)
 		return
 	}
+
 	objects := m.proposal(ev, source.Objects)
 	if m.currentlyServed() == nil && m.needsServed(objects) {
 		m.await(ReadServed{Canary: m.canary})
 		return
 	}
+
 	ev.attempt = m.attempt(source.Template, objects)
 	ev.attempt.Changes = m.changesToCount(objects)
 	ev.attempt.Searching = ev.kind == ordinary && ev.size() > 1
 	if !m.mustRunCheck(ev) {
 		ev.attempt.Validated = []*build.BuiltOutput{m.base.output, m.checked}
 	}
+
 	m.jobs++
 	ev.job = m.jobs
 	ev.pending = true
@@ -197,8 +205,10 @@ func (m *Machine) changesToCount(objects render.Snapshot) (changes []render.Obje
 			if !mayBeRefused && render.TraitsOf(c.New).Role != render.RoleRoutes {
 				continue
 			}
+
 			c.Old = nil
 		}
+
 		changes = append(changes, c)
 	}
 	return changes
@@ -251,6 +261,7 @@ func (m *Machine) proposal(ev *evaluation, cluster render.Snapshot) render.Snaps
 			held.Insert(key)
 		}
 	}
+
 	undone := m.undoneChanges(ev)
 	if ev.hasTemplate() {
 		// An edit may have moved an Ingress to a class that the new template lacks. Its old revision must not return,
@@ -259,6 +270,7 @@ func (m *Machine) proposal(ev *evaluation, cluster render.Snapshot) render.Snaps
 			return old != nil && render.TraitsOf(old).Role != render.RoleOther && find(cluster, key) == nil
 		})
 	}
+
 	objects := cluster.With(undone)
 	for resource, kind := range objects {
 		// Snapshot.With has put all replaced revisions into Held. Those that have not failed are only waiting.
@@ -276,6 +288,7 @@ func (m *Machine) undoneChanges(ev *evaluation) map[Key]*Object {
 		if !m.canRevert(c) {
 			continue
 		}
+
 		_, isOmitted := ev.omitted[key]
 		switch {
 		case !inBatch.Has(key), isOmitted:
@@ -284,6 +297,7 @@ func (m *Machine) undoneChanges(ev *evaluation) map[Key]*Object {
 			undone[key] = nil
 		}
 	}
+
 	for key, o := range ev.omitted {
 		if o.extent != revertEdit {
 			undone[key] = nil
@@ -310,6 +324,7 @@ func (m *Machine) onBuilt(job JobID, result build.Result) {
 	if !ev.is(job) {
 		return
 	}
+
 	ev.output = result.Output
 	ev.moveTo(stepRender) // render again, unless a case below advances or ends the evaluation
 	switch {

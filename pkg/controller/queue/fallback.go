@@ -84,6 +84,7 @@ func (m *Machine) planFallbacks() (fallbacks []batch) {
 	if !m.mayRenderBase() {
 		preferred = newest
 	}
+
 	add := func(template string, keys []Key) {
 		if b := (batch{kind: fallback, template: template, keys: keys}); !slices.ContainsFunc(fallbacks, b.repeats) {
 			fallbacks = append(fallbacks, b)
@@ -95,18 +96,24 @@ func (m *Machine) planFallbacks() (fallbacks []batch) {
 		add(newest, m.withReplacements(nil))
 		add(preferred, m.withReplacements(nil))
 	}
+
 	untried := m.keysWhere((*change).isUntried)
+
 	// 1. A waiting change may repair the base, for example an edit of the Ingress that a new HAProxy rejects.
 	add(preferred, untried)
+
 	// 2. A waiting change may itself be invalid.
 	if m.base.Objects != nil {
 		add(preferred, nil)
 	}
+
 	// 3. The newest template may be the repair, and may need held changes. Skip those that caused a timeout or a failed
 	// reload, because they are costly to retry.
 	add(newest, m.keysWhere(func(c *change) bool { return c.isUntried() || c.hold.isCheap() }))
+
 	// 4. The held changes may still be invalid, so try the newest template without them.
 	add(newest, untried)
+
 	// 5. The repair may be a change whose check has timed out.
 	add(newest, m.keysWhere(func(c *change) bool { return c.isUntried() || !c.hold.hasReason(ReasonLoadFailed) }))
 	return fallbacks
@@ -123,20 +130,24 @@ func (m *Machine) startFallback() {
 		if m.latest.Newest.Pending || awaitsRetry {
 			return
 		}
+
 		m.blocked.begin()
 		m.cause = nil
 		m.fallbacks = m.planFallbacks()
 	}
+
 	for len(m.fallbacks) > 0 {
 		if next := &m.fallbacks[0]; next.waits > 0 {
 			next.keys = m.withReplacements(next.keys)
 		}
+
 		b := m.fallbacks[0]
 		source := m.source(cmp.Or(b.template, m.base.Template))
 		failure := source.Failure
 		if b.hasTemplate() {
 			failure = cmp.Or(failure, m.rejectionOf(b.template))
 		}
+
 		switch {
 		case source.Pending, !m.hasReached(b.notBefore):
 			return
@@ -144,6 +155,7 @@ func (m *Machine) startFallback() {
 			m.start(b)
 			return
 		}
+
 		m.dropFallback(b, failure)
 	}
 }
@@ -157,10 +169,12 @@ func (m *Machine) failFallback(ev *evaluation, failure *build.Failure) {
 		m.cause = nil
 		m.fallbacks = m.planFallbacks()
 	}
+
 	blamesTemplate := !isCostly(failure) || m.isUpgrading() // dropFallback may not keep a candidate's failure
 	if ev.template == m.latest.Newest.Template && blamesTemplate {
 		m.templateHold = m.templateHold.after(failure, m.now)
 	}
+
 	m.dropFallback(ev.batch, failure)
 }
 
@@ -211,6 +225,7 @@ func (m *Machine) omitRefused(ev *evaluation, refusals map[Key]*build.Failure) b
 		case m.changes[c.Key] == nil:
 			o.extent = dropObject // it is unverified, or only the new template sees it
 		}
+
 		ev.omitted[c.Key] = o
 	}
 	return len(ev.omitted) > before
@@ -230,6 +245,7 @@ func (m *Machine) omitNamed(ev *evaluation, failure *build.Failure) bool {
 				found = true
 			}
 		}
+
 		if found {
 			return true
 		}
@@ -277,6 +293,7 @@ func (ev *evaluation) countDroppedAsInvalid() (count int) {
 func (m *Machine) extentOf(ev *evaluation, key Key) extent {
 	_, isReverted := ev.omitted[key]
 	isInBatch := m.changes[key] != nil && slices.Contains(ev.keys, key)
+
 	// Blame a deletion in the object's own namespace, unless the base comes from another release. The change of release
 	// could then be the cause.
 	followsOwnDeletion := func() bool { return !m.otherRelease && m.namespacesWithDeletions().Has(key.Namespace) }
@@ -305,11 +322,13 @@ func (m *Machine) omitGuess(ev *evaluation, failure *build.Failure) bool {
 		for _, c := range ev.guesses[0] {
 			delete(ev.omitted, c.Key)
 		}
+
 		ev.guesses = ev.guesses[1:]
 	}
 	if len(ev.guesses) == 0 {
 		return false
 	}
+
 	for _, c := range ev.guesses[0] {
 		ev.omitted[c.Key] = omission{extent: dropObject, tried: c.New, failure: failure}
 	}
@@ -331,6 +350,7 @@ func (m *Machine) planGuesses(ev *evaluation) (groups [][]render.ObjectChange) {
 			groups = append(groups, []render.ObjectChange{c})
 		}
 	}
+
 	if len(unlisted) > 0 {
 		groups = append(groups, unlisted)
 	}

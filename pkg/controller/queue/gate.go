@@ -42,6 +42,7 @@ func (m *Machine) runGate(ev *evaluation) {
 	for _, key := range ev.keysForGate() {
 		omitted[key] = nil // makes Objects.With remove the object
 	}
+
 	served := m.currentlyServed()
 	switch {
 	case len(omitted) == 0 && !m.limitsRemovals(ev) && len(m.refuseReinstalledCRDs(ev)) == 0:
@@ -56,6 +57,7 @@ func (m *Machine) runGate(ev *evaluation) {
 			// Without a reference, every loss counts, except that of a renamed backend.
 			compare.Reference = new(m.attempt(m.base.Template, m.base.Objects.With(omitted)))
 		}
+
 		ev.pending = true
 		m.await(compare)
 	}
@@ -66,8 +68,10 @@ func (m *Machine) onCompared(tables Compared) {
 	if !ev.is(tables.Job) {
 		return
 	}
+
 	policy := m.latest.Policy
 	refusals := m.refuseOmissions(ev, tables)
+
 	// Skip refuseRemovals if refuseOmissions has refused, so that the operator need not override the same loss twice.
 	// The refusal of a new template may name only the omitted objects and not the loss, so both rules apply to it.
 	if m.limitsRemovals(ev) && (len(refusals) == 0 || m.changesKnownTemplate(ev)) {
@@ -78,6 +82,7 @@ func (m *Machine) onCompared(tables Compared) {
 	if m.limitsRemovals(ev) && m.changesKnownTemplate(ev) {
 		refusals = append(refusals, refuseLostDefault(ev.output.Routes.LostDefaultCertificate)...)
 	}
+
 	refusals = append(m.refuseReinstalledCRDs(ev), refusals...)
 	for _, r := range refusals {
 		id := policy.refusalID(m.base.Override, ev.attempt.Template, r.subject)
@@ -85,8 +90,10 @@ func (m *Machine) onCompared(tables Compared) {
 			m.fail(ev, &build.Failure{Reason: ReasonWouldRemoveRoutes, Message: r.message, Override: policy.overrideFor(id)})
 			return
 		}
+
 		ev.overridden = true
 	}
+
 	ev.moveTo(stepCanary)
 }
 
@@ -101,6 +108,7 @@ func (m *Machine) refuseOmissions(ev *evaluation, tables Compared) []refusal {
 		// objects serve nothing.
 		return []refusal{refuseForTemplate(keys)}
 	}
+
 	// Start with everything that the proposal loses, and subtract the losses that the omission did not cause: TLS names
 	// whose Secret is unusable, and whatever the reference still has (see runGate).
 	loss := contents.Lost(tables.Served, tables.Proposal).Without(contents.Loss{TLSNames: ev.output.Routes.NamesWithoutCertificate})
@@ -112,6 +120,7 @@ func (m *Machine) refuseOmissions(ev *evaluation, tables Compared) []refusal {
 	if loss.IsEmpty() {
 		return nil
 	}
+
 	message := fmt.Sprintf("leaving out the invalid objects would remove %s; %s is invalid: %s", loss, keys[0],
 		ev.omitted[keys[0]].failure.Message)
 	return []refusal{{subject: loss.Digest(), message: message}}
@@ -160,6 +169,7 @@ func (m *Machine) refuseReinstalledCRDs(ev *evaluation) []refusal {
 			}
 		}
 	}
+
 	if len(missing) == 0 {
 		return nil
 	}
@@ -181,6 +191,7 @@ func (m *Machine) offerOverride(ev *evaluation, failure *build.Failure) *build.F
 	if !m.changesKnownTemplate(ev) || policy.namesRefusal() {
 		return failure
 	}
+
 	offer := *failure
 	if named := ev.named(failure); len(named) > 0 {
 		r := refuseForTemplate(named)

@@ -127,6 +127,7 @@ func New(stored Stored) *Machine {
 	if stored.Proven != nil {
 		m.proven = &version{Inputs: *stored.Proven}
 	}
+
 	for _, h := range stored.Held {
 		// The previous leader stored the reason, but not the error message. hold.at stays zero, so a retry is due
 		// at once, and reproduces the message. An empty hash means that the newest revision is untried.
@@ -153,6 +154,7 @@ func (m *Machine) Step(now time.Time, event Event) []Effect {
 	case Rendered, Compared, ServedRead, CanaryStarted, Recorded:
 		m.awaiting = false
 	}
+
 	switch e := event.(type) {
 	case Observed:
 		m.onObserved(e)
@@ -173,6 +175,7 @@ func (m *Machine) Step(now time.Time, event Event) []Effect {
 	case PodsReported:
 		m.onPodsReported(e.Pods)
 	}
+
 	m.advance()
 	return m.effects
 }
@@ -193,6 +196,7 @@ func (m *Machine) advance() {
 			}
 			return
 		}
+
 		m.runStep(m.evaluation)
 	}
 }
@@ -230,9 +234,11 @@ func (m *Machine) onObserved(in Observed) {
 		m.templateHold.wakeIfCheap()
 		m.blocked.wake()
 	}
+
 	if m.evaluation != nil {
 		m.evaluation.inputsChanged = true
 	}
+
 	m.expireOverride()
 	m.syncChanges()
 }
@@ -297,6 +303,7 @@ func (m *Machine) onServedRead(e ServedRead) {
 		}
 		return
 	}
+
 	m.served = &e.Served
 	isFirstInstallation := m.base.Template == "" && e.Served.Table == nil
 	if isFirstInstallation {
@@ -348,9 +355,11 @@ func (m *Machine) NextWake() (next time.Time, ok bool) {
 	for _, c := range m.changes {
 		times = append(times, c.hold.dueAt())
 	}
+
 	for _, b := range slices.Concat(m.queue, m.fallbacks) {
 		times = append(times, b.notBefore)
 	}
+
 	next = never
 	for _, at := range times {
 		if at.After(m.now) {

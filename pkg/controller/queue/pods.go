@@ -42,9 +42,11 @@ func (m *Machine) intend(before *build.BuiltOutput) {
 		}
 		return
 	}
+
 	m.sequence++
 	m.base.sequence = m.sequence
 	m.unproven = append(m.unproven, m.base)
+
 	// Drop the second oldest. Slow pods may still be loading the oldest, and their receipts must find it here.
 	for len(m.unproven) > 2 && m.exceedsUnprovenLimits() {
 		m.unproven = slices.Delete(m.unproven, 1, 2)
@@ -79,12 +81,14 @@ func (m *Machine) applyReceipts(pods []fleet.PodResult) {
 	for _, pod := range pods {
 		loaded = max(loaded, pod.Loaded)
 	}
+
 	for len(m.unproven) > 0 && m.unproven[0].sequence <= loaded {
 		if m.intended() == nil {
 			// The term had no output to revert to, so the rejected one has stayed the intent. A pod has loaded it after all.
 			m.rejected = false
 			m.resetBase(m.unproven[len(m.unproven)-1])
 		}
+
 		m.proven = m.unproven[0]
 		m.unproven = slices.Delete(m.unproven, 0, 1)
 		m.pendingRejection = nil
@@ -103,11 +107,13 @@ func (m *Machine) applyRejections(pods []fleet.PodResult) {
 		if pod.Rejected < oldestUnproven {
 			continue
 		}
+
 		failure := loadFailure(pod.Name+" (HAProxy "+pod.Version+")", pod.Message)
 		if answered && sameHAProxy(pod.Version, m.base.output) {
 			m.revertToProven(failure)
 			return
 		}
+
 		failure.Undecided = true
 		m.pendingRejection = cmp.Or(m.pendingRejection, &hold{failure: failure, at: m.now})
 	}
@@ -121,6 +127,7 @@ func (m *Machine) revertToProven(failure *build.Failure) {
 	for _, c := range m.base.Objects.Diff(m.proven.Objects) {
 		rejected.keys = append(rejected.keys, c.Key)
 	}
+
 	if len(rejected.keys) > 0 {
 		m.queue = slices.Insert(m.queue, 0, rejected)
 	}
@@ -131,6 +138,7 @@ func (m *Machine) revertToProven(failure *build.Failure) {
 		m.proven.sequence = m.sequence // it gets a new intent, like any other output
 		m.record = recordNow
 	}
+
 	m.resetBase(m.proven)
 	m.rejected = true
 	m.pendingRejection = nil

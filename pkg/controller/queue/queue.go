@@ -151,6 +151,7 @@ func (m *Machine) scheduleChanges() (main []Key) {
 			queued.Insert(b.keys...)
 		}
 	}
+
 	busy := namespacesOf(queued.UnsortedList())
 	deleting := m.namespacesWithDeletions()
 	editing := namespacesOf(m.keysWhere(func(c *change) bool { return c.hold == nil && isEdit(c.ObjectChange) }))
@@ -177,10 +178,12 @@ func (m *Machine) scheduleChanges() (main []Key) {
 		case len(fresh) > 0 && !busy.Has(namespace):
 			m.queue = append(m.queue, batch{keys: fresh})
 		}
+
 		if !busy.Has(namespace) {
 			m.queueRetries(held)
 		}
 	}
+
 	m.queueRetries(noRoom)
 	m.queueTemplate()
 	return main
@@ -193,6 +196,7 @@ func (m *Machine) queueRetries(held []Key) {
 	if m.intended() == nil {
 		return // the term's first output must not wait for retries
 	}
+
 	isDue := func(key Key) bool { return m.hasReached(m.changes[key].hold.dueAt()) }
 	cheap, costly := sliceutil.Partition(held, func(key Key) bool { return m.changes[key].hold.isCheap() })
 	edited, unchanged := sliceutil.Partition(cheap, func(key Key) bool { return m.changes[key].isUntried() })
@@ -202,6 +206,7 @@ func (m *Machine) queueRetries(held []Key) {
 	if slices.ContainsFunc(unchanged, isDue) {
 		m.queue = append(m.queue, batch{keys: cheap}) // includes the edited ones, which the others may need
 	}
+
 	for _, key := range costly {
 		if isDue(key) {
 			m.queue = append(m.queue, batch{keys: []Key{key}})

@@ -102,6 +102,7 @@ func (m *Machine) Report() QueueReport {
 	if r.Evaluating {
 		r.Searching = m.cause
 	}
+
 	switch {
 	case m.blocked != nil:
 		r.Blocked = new(*m.blocked.failure)
@@ -111,15 +112,18 @@ func (m *Machine) Report() QueueReport {
 		// The remaining attempts in m.fallbacks still run, and the first that passes ends the block.
 		r.Blocked = new(*r.TemplateFailure)
 	}
+
 	if r.Blocked != nil && len(m.deleted) > 0 {
 		r.Blocked.Message += "; the deletion of " + listKeys(sortedKeys(m.deleted)) + " has not taken effect"
 	}
 	if m.hasReached(m.pendingRejection.reportAt()) {
 		r.Degraded = m.pendingRejection.failure
 	}
+
 	for _, h := range r.Held {
 		r.Degraded = cmp.Or(r.Degraded, h.degradation())
 	}
+
 	r.Held = append(r.Held, m.keptCertificates()...)
 	slices.SortFunc(r.Held, func(a, b Held) int { return a.Key.Compare(b.Key) })
 	return r
@@ -149,6 +153,7 @@ func (m *Machine) templateFailure() *build.Failure {
 
 func (m *Machine) canaryPhase() CanaryPhase {
 	newest := m.latest.Newest.Template
+
 	// batch.waits counts how often a batch was postponed.
 	isPostponedTemplate := func(b batch) bool { return b.template == newest && b.waits > 0 }
 	switch ev := m.evaluation; {
@@ -185,9 +190,11 @@ func (m *Machine) waitingChanges() (names []string) {
 	if m.base.Objects == nil {
 		return nil
 	}
+
 	for _, key := range sortedKeys(m.deleted) {
 		names = append(names, key.String()+" (deleted)")
 	}
+
 	for _, key := range slices.Concat(m.unverified, m.keysWhere((*change).isUntried)) {
 		switch c := m.changes[key]; {
 		case c == nil, c.Old == nil: // an unverified or a new object
@@ -209,6 +216,7 @@ func (m *Machine) keptCertificates() (held []Held) {
 	if m.base.output == nil {
 		return nil
 	}
+
 	for secret, message := range m.base.output.Routes.KeptCertificates {
 		for _, key := range build.KeysOf([]render.ObjectRef{secret}, m.base.Objects) {
 			if c := m.changes[key]; c != nil && c.hold != nil {

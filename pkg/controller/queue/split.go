@@ -22,6 +22,7 @@ func (m *Machine) split(b batch, named []Key) []batch {
 	if b.hasTemplate() {
 		return []batch{{template: b.template}} // without the held changes
 	}
+
 	var first, second []Key
 	if namespaces := sets.List(namespacesOf(b.keys)); len(namespaces) > 1 {
 		_, later := halve(namespaces, namespacesOf(named).Has)

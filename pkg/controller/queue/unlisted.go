@@ -26,13 +26,16 @@ func (m *Machine) stubUnlisted(cluster render.Snapshot) {
 	for _, marker := range m.base.Objects[UnlistedResource].Objects {
 		namespaces.Insert(marker.GetNamespace())
 	}
+
 	if len(namespaces) == 0 {
 		return
 	}
+
 	objects := render.Snapshot{}
 	for resource, kind := range m.base.Objects {
 		objects[resource] = render.Kind{Objects: slices.Clone(kind.Objects)}
 	}
+
 	for _, d := range cluster.Diff(m.base.Objects) {
 		isKnown := d.Old != nil || m.changes[d.Key] != nil
 		if !isKnown && namespaces.Has(d.Key.Namespace) {
@@ -40,5 +43,6 @@ func (m *Machine) stubUnlisted(cluster render.Snapshot) {
 			objects[d.Key.Resource] = render.Kind{Objects: append(objects[d.Key.Resource].Objects, stub)}
 		}
 	}
+
 	m.base.Objects = objects
 }

@@ -34,12 +34,14 @@ func (m *Machine) fail(ev *evaluation, failure *build.Failure) {
 		m.failFallback(ev, failure)
 		return
 	}
+
 	m.cause = failure
 	b := batch{template: ev.template, needsCanary: ev.needsCanary}
 	b.keys, _ = sliceutil.Partition(ev.keys, func(key Key) bool { return m.changes[key] != nil })
 	if ev.kind == removal || b.size() == 0 {
 		return
 	}
+
 	switch {
 	case b.size() < ev.size():
 		m.enqueue(b.owner(), b) // the change at fault may have been undone
@@ -87,6 +89,7 @@ func (m *Machine) holdChange(key Key, tried *Object, failure *build.Failure) {
 		c.New = tried
 		c.failedHash = ContentHash(tried)
 	}
+
 	c.hold.begin() // this attempt satisfies any earlier request for a retry; the hold may be nil
 	c.hold = c.hold.after(failure, m.now)
 	isRecreated := tried != nil && isGone(c.ObjectChange)
@@ -125,10 +128,12 @@ func (m *Machine) advanceBase(ev *evaluation) {
 	if ev.overridden {
 		next.Override = m.latest.Policy.overrideHash()
 	}
+
 	m.base = next
 	m.fallbacks = nil
 	m.cause = nil
 	m.blocked = nil
+
 	// After pods have rejected an output, every batch needs a canary until one batch has passed it.
 	m.rejected = m.rejected && !ev.isCanaryRunning()
 	m.otherRelease = false
@@ -142,9 +147,11 @@ func (m *Machine) settleChanges(ev *evaluation) {
 			delete(m.changes, key)
 		}
 	}
+
 	for _, key := range sortedKeys(ev.omitted) {
 		m.holdChange(key, ev.omitted[key].tried, ev.omitted[key].failure)
 	}
+
 	if ev.suspect != nil {
 		if len(ev.omitted) > 0 {
 			m.requeue(ev) // the base was at fault
@@ -165,10 +172,12 @@ func (m *Machine) wakeHeld(ev *evaluation) {
 			m.templateHold.wakeIfCheap()
 		}
 	}
+
 	if ev.hasTemplate() {
 		m.templateHold = nil
 		m.queue = slices.DeleteFunc(m.queue, batch.hasTemplate)
 	}
+
 	for key, c := range m.changes {
 		// Cluster-scoped objects and HTTP resources have no namespace, and can affect all.
 		mayBeFixed := edited.HasAny(key.Namespace, "")

@@ -44,6 +44,7 @@ func (o observation) validate(templateUID string) *selection.Refusal {
 		}
 		return o.unreachableRefusal()
 	}
+
 	st := o.state
 	replace := fmt.Sprintf("Delete pod %s once the other pods can handle its traffic", o.pod.Name)
 	switch {
@@ -127,6 +128,7 @@ func checkAgreement(
 		case refusal == nil && target != nil:
 			refusal = target.CheckMatches(o.pod, o.state)
 		}
+
 		if refusal != nil && o.ignored == "" {
 			if image := o.pod.Status.MissingImage; image != "" {
 				refusal.Remedy = fmt.Sprintf("The pod cannot pull image %s. Correct the image or its pull secret. For details, run: kubectl describe pod -n %s %s",
@@ -135,11 +137,13 @@ func checkAgreement(
 			if target != nil {
 				refusal.Checksum = target.Checksum()
 			}
+
 			refusal.Transient = refusal.Transient || o.starting
 			refusal.Pods = []string{o.pod.Name}
 			refusals = append(refusals, refusal)
 		}
 	}
+
 	slices.SortStableFunc(refusals, func(a, b *selection.Refusal) int { return refusalRank(a) - refusalRank(b) })
 	return bootstrap, refusals
 }
@@ -168,6 +172,7 @@ func mergeRefusals(refusals []*selection.Refusal) *selection.Refusal {
 	if len(refusals) == 0 {
 		return nil
 	}
+
 	first := *refusals[0]
 	for i, refusal := range refusals[1:] {
 		if !refusal.Transient && len(first.Pods) < maxListedPods {
@@ -177,6 +182,7 @@ func mergeRefusals(refusals []*selection.Refusal) *selection.Refusal {
 			first.OtherPods = append(first.OtherPods, fmt.Sprintf("%s: %s", refusal.Reason(), refusal.Message))
 		}
 	}
+
 	if more := len(refusals) - 1 - maxDetailedPods; more > 0 {
 		first.OtherPods = append(first.OtherPods, textutil.AndMore(more))
 	}

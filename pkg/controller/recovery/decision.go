@@ -71,6 +71,7 @@ func (r *Recovery) selectCheckpoint(ctx context.Context, observed []observation,
 		prepare = r.rehearsed.prepare
 		otherCheckpoints = 0 // they cannot change the decision, and only a recovery reports their damage
 	}
+
 	authentic := r.authenticate(ctx, intent)
 	choice, refusal := r.chooseOrRebuild(ctx, authentic, otherCheckpoints, cache)
 	if refusal != nil {
@@ -79,6 +80,7 @@ func (r *Recovery) selectCheckpoint(ctx context.Context, observed []observation,
 	if priority == check.Rehearsal {
 		r.rehearsed.rebuilt = choice.Rebuilt
 	}
+
 	target, err := prepare(choice.Output)
 	if err != nil {
 		return nil, &selection.Refusal{Cause: selection.CauseCheckpointUnknown, Checksum: intent.Checksum,
@@ -113,6 +115,7 @@ func (r *Recovery) chooseStored(
 		return nil, readFailure(ctx, selection.Refusal{Cause: selection.CauseStoreUnreadable, Checksum: intent.Checksum,
 			Message: "cannot read the stored objects"}, err)
 	}
+
 	choice, refusal := selection.Choose(r.config.Template, snapshot, intent.Output())
 	if refusal == nil && len(choice.Damaged) > 0 && r.config.Strict() {
 		refusal = &selection.Refusal{Cause: selection.CauseCheckpointDamaged, Checksum: intent.Checksum,
@@ -144,6 +147,7 @@ func (r *Recovery) confirmDecision(ctx context.Context, observed []observation, 
 	if len(refusals) > 0 {
 		return nil, mergeRefusals(refusals)
 	}
+
 	intent, err := r.readIntent(ctx, target.Checksum())
 	if err != nil {
 		return nil, err
@@ -184,10 +188,12 @@ func haproxyRefusal(choice *selection.Choice, target *fleet.Prepared, verdict ch
 	if err != nil {
 		verdict = check.Validation{Outcome: check.Unknown, Message: "the check was canceled"}
 	}
+
 	object := v1alpha1.KindCfg + "/" + choice.Name
 	if choice.Rebuilt {
 		object += " with the intent's delta"
 	}
+
 	switch verdict.Outcome {
 	case check.Valid:
 		return nil
@@ -220,6 +226,7 @@ func (r *Recovery) observePods(ctx context.Context, maxAge time.Duration, earlie
 			observed = append(observed, observation{pod: m.Pod, age: m.Age, starting: starting, notReadyFor: m.NotReadyFor, strict: strict})
 		}
 	}
+
 	began := time.Now()
 	var group errgroup.Group
 	group.SetLimit(maxReads)
@@ -230,6 +237,7 @@ func (r *Recovery) observePods(ctx context.Context, maxAge time.Duration, earlie
 			*o = earlier[j]
 			continue
 		}
+
 		group.Go(func() error {
 			r.fleet.AwaitObservation(ctx, o.pod)
 			ctx, cancel := context.WithTimeout(ctx, o.stateTimeout())
@@ -238,10 +246,12 @@ func (r *Recovery) observePods(ctx context.Context, maxAge time.Duration, earlie
 			if o.pod.Status.NotReady {
 				o.notReadyFor += time.Since(began)
 			}
+
 			o.ignored = o.reasonWithoutTraffic()
 			return nil // the error is stored in the observation
 		})
 	}
+
 	_ = group.Wait()
 	return observed
 }

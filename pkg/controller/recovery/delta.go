@@ -37,6 +37,7 @@ func (r *Recovery) authenticate(ctx context.Context, intent fencing.Intent) (s i
 	if needsKeys {
 		keys, keyErr = r.config.Keys(ctx)
 	}
+
 	s.Intent, err = intent.Authenticate(keys)
 	if needsKeys && (err != nil || s.Origin != intent.Origin) {
 		klog.FromContext(ctx).V(2).Info("Ignoring the fields of the intent that are not authentic", "err", errors.Join(err, keyErr))
@@ -73,15 +74,18 @@ func (r *Recovery) chooseOrRebuild(
 	if !isUnlisted || intent.Origin.Delta == "" {
 		return choice, refusal
 	}
+
 	choice, refusal = r.rebuild(ctx, intent, cache)
 	if refusal == nil {
 		return choice, nil
 	}
+
 	// A rehearsal runs beside deployments, which delete the deltas and parents of earlier intents. That is no damage.
 	if current, err := r.readIntent(ctx, ""); err == nil && current.Origin != intent.Origin {
 		refusal = &selection.Refusal{Cause: selection.CauseSnapshotChanged,
 			Message: "the intent changed while its delta was being read", Remedy: "Recovery is retried automatically"}
 	}
+
 	refusal.Checksum = intent.Checksum
 	return nil, refusal
 }
@@ -101,15 +105,18 @@ func (r *Recovery) rebuild(ctx context.Context, intent intentWithDelta, cache Ca
 	if intent.deltaSecret == nil {
 		return nil, damaged(errors.New("the Secret does not exist"))
 	}
+
 	content, err := convert.InputContent(intent.deltaSecret, origin.Delta, delta.MaxBytes)
 	if err != nil {
 		return nil, damaged(err)
 	}
+
 	parent, refusal := r.chooseStored(ctx, fencing.Intent{PlanID: origin.Parent.PlanID, Checksum: origin.Parent.Checksum}, 0, cache)
 	if refusal != nil {
 		refusal.Message = "the parent of the intended output's delta: " + refusal.Message
 		return nil, refusal
 	}
+
 	output, err := delta.Rebuild(parent.Output, content, intent.Output())
 	if err != nil {
 		return nil, damaged(err)
@@ -124,6 +131,7 @@ func (d *decision) checkRebuiltLoads(observed []observation) *selection.Refusal 
 	if !d.choice.Rebuilt || slices.ContainsFunc(observed, runsOutput) {
 		return nil
 	}
+
 	for _, o := range observed {
 		if refusal := d.CheckNotRejected(o.pod, o.state); refusal != nil {
 			refusal.Remedy = "No pod has loaded the intended output. Fix rendering, or roll back to a checkpoint"

@@ -71,12 +71,15 @@ func describeIgnored(observed []observation) (pods []string) {
 		if o.ignored == "" {
 			continue
 		}
+
 		reason := o.ignored
 		if image := o.pod.Status.MissingImage; image != "" {
 			reason += ": cannot pull image " + image
 		}
+
 		pods = append(pods, o.pod.Name+" ("+reason+")")
 	}
+
 	slices.Sort(pods)
 	return textutil.Abridge(pods, maxListedPods, len(pods))
 }
@@ -104,6 +107,7 @@ func ignorePodsBehind(observed []observation, templateUID, planID string, positi
 		if o.strict || o.validate(templateUID) != nil {
 			continue
 		}
+
 		runsOtherPlan := !o.state.IsBootstrap() && o.state.AppliedPlanID != planID
 		if runsOtherPlan && o.state.AppliedToken.Before(recorded) {
 			o.ignored = ignoredBehind

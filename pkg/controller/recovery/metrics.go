@@ -41,6 +41,7 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 		Refusals: counter("refusals_total", "reason", "Number of times recovery from a checkpoint was refused, by reason."),
 		Starts:   counter("starts_total", "outcome", "Number of attempts to start a bootstrap pod from a checkpoint, by outcome: started, rejected or failed."),
 	}
+
 	// Initialize the series to 0. Otherwise increase() would miss the first event.
 	for _, outcome := range []string{"started", "rejected", "failed"} {
 		m.Starts.WithLabelValues(outcome)

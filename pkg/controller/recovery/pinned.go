@@ -28,20 +28,24 @@ func (r *Recovery) LoadPinned(ctx context.Context, pin string, intended checkpoi
 	if err != nil {
 		return nil, err
 	}
+
 	pointer, refusal := selection.PinnedPointer(r.config.Template, ordinary, pin, intended)
 	if refusal != nil {
 		return nil, refusal
 	}
+
 	// readSnapshot selects checkpoints by an intent, so pass one that has only the pinned checksum.
 	snapshot, err := r.readSnapshot(ctx, fencing.Intent{Checksum: pointer.Checksum}, 0, nil)
 	if err != nil {
 		return nil, err
 	}
+
 	snapshot.Before = ordinary // makes ChoosePinned refuse if the pointers have changed since the pin was resolved
 	choice, refusal := selection.ChoosePinned(r.config.Template, snapshot, pin, intended)
 	if refusal != nil {
 		return nil, refusal
 	}
+
 	prepared, err := prepareCheckpoint(choice.Output, nil)
 	if err != nil {
 		return nil, &selection.Refusal{

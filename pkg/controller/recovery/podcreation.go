@@ -35,6 +35,7 @@ func (r *Recovery) checkPodCreation(ctx context.Context, name string) (_ *select
 		if refusal != nil {
 			return refusal, nil
 		}
+
 		readErr = err
 	}
 	if owner := metav1.GetControllerOf(pod); owner != nil && owner.Kind == "DaemonSet" {
@@ -42,12 +43,15 @@ func (r *Recovery) checkPodCreation(ctx context.Context, name string) (_ *select
 		if refusal != nil {
 			return refusal, nil
 		}
+
 		readErr = err
 	}
+
 	quotas, err := r.config.Core.CoreV1().ResourceQuotas(r.config.Template.Namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
 		return nil, errors.Join(readErr, fmt.Errorf("listing ResourceQuotas: %w", err))
 	}
+
 	for _, quota := range quotas.Items {
 		if shortage := quotaShortage(&quota, pod); shortage != "" {
 			return &selection.Refusal{Cause: selection.CauseQuotaExceeded, Message: "ResourceQuota/" + quota.Name + ": " + shortage,
@@ -64,6 +68,7 @@ func (r *Recovery) checkReplicaSets(ctx context.Context, name string) (*selectio
 	if err != nil {
 		return nil, fmt.Errorf("listing ReplicaSets: %w", err)
 	}
+
 	for i := range sets.Items {
 		set := &sets.Items[i]
 		if refusal := replicaFailure(set); refusal != nil && (set.Name == name || r.selects(&set.Spec.Template)) {
@@ -85,16 +90,19 @@ func (r *Recovery) PodsDesired(ctx context.Context) (bool, error) {
 	if err != nil {
 		return false, fmt.Errorf("listing ReplicaSets: %w", err)
 	}
+
 	daemonSets, err := r.config.Core.AppsV1().DaemonSets(r.config.Template.Namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
 		return false, fmt.Errorf("listing DaemonSets: %w", err)
 	}
+
 	var desired []int32
 	for _, set := range replicaSets.Items {
 		if r.selects(&set.Spec.Template) {
 			desired = append(desired, ptr.Deref(set.Spec.Replicas, 1))
 		}
 	}
+
 	for _, set := range daemonSets.Items {
 		if r.selects(&set.Spec.Template) {
 			desired = append(desired, set.Status.DesiredNumberScheduled)
@@ -122,6 +130,7 @@ func (r *Recovery) checkDaemonSets(ctx context.Context) (*selection.Refusal, err
 	if err != nil {
 		return nil, fmt.Errorf("listing DaemonSets: %w", err)
 	}
+
 	i := slices.IndexFunc(sets.Items, func(set appsv1.DaemonSet) bool {
 		return set.Status.CurrentNumberScheduled < set.Status.DesiredNumberScheduled && r.selects(&set.Spec.Template)
 	})
@@ -135,6 +144,7 @@ func (r *Recovery) checkDaemonSets(ctx context.Context) (*selection.Refusal, err
 	if time.Since(r.podsMissingSince) < pendingGrace {
 		return nil, nil
 	}
+
 	set := &sets.Items[i]
 	return &selection.Refusal{Cause: selection.CauseReplicaFailure,
 		Message: fmt.Sprintf("DaemonSet/%s has created only %d of %d pods", set.Name, set.Status.CurrentNumberScheduled,
@@ -165,14 +175,17 @@ func (r *Recovery) checkPendingPods(ctx context.Context) (*selection.Refusal, er
 	if allDiscovered || labels.MatchesNothing(selector) {
 		return nil, nil
 	}
+
 	pods, err := r.config.Core.CoreV1().Pods(r.config.Template.Namespace).List(ctx, metav1.ListOptions{LabelSelector: selector.String()})
 	if err != nil {
 		return nil, fmt.Errorf("listing pods: %w", err)
 	}
+
 	for _, pod := range pods.Items {
 		if !IsStuckInPending(&pod) {
 			continue
 		}
+
 		reason := MessageStuckInPending
 		for _, c := range pod.Status.Conditions {
 			if c.Type == corev1.PodScheduled && c.Status == corev1.ConditionFalse {
@@ -183,6 +196,7 @@ func (r *Recovery) checkPendingPods(ctx context.Context) (*selection.Refusal, er
 			Message: fmt.Sprintf("pod %s is stuck in Pending: %s", pod.Name, textutil.Truncate(reason, fleet.MaxVerdictBytes)),
 			Remedy:  "Check its events: kubectl describe pod -n " + pod.Namespace + " " + pod.Name}, nil
 	}
+
 	if len(discovered) > 0 {
 		return nil, nil
 	}
@@ -198,9 +212,11 @@ func quotaApplies(quota *corev1.ResourceQuota, pod *corev1.Pod) bool {
 	for _, scope := range quota.Spec.Scopes {
 		all = append(all, corev1.ScopedResourceSelectorRequirement{ScopeName: scope, Operator: corev1.ScopeSelectorOpExists})
 	}
+
 	if quota.Spec.ScopeSelector != nil {
 		all = append(all, quota.Spec.ScopeSelector.MatchExpressions...)
 	}
+
 	for _, scope := range all {
 		if !scopeMatches(scope, pod) {
 			return false
@@ -241,6 +257,7 @@ func quotaShortage(quota *corev1.ResourceQuota, pod *corev1.Pod) string {
 	if !quotaApplies(quota, pod) {
 		return ""
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(quota.Status.Hard)) {
 		need, unset := podUsage(pod, name)
 		hard := quota.Status.Hard[name]
@@ -265,6 +282,7 @@ func podUsage(pod *corev1.Pod, name corev1.ResourceName) (sum resource.Quantity,
 	if name == corev1.ResourcePods || name == "count/pods" {
 		return *resource.NewQuantity(1, resource.DecimalSI), ""
 	}
+
 	key, isLimit := strings.CutPrefix(string(name), "limits.")
 	key = strings.TrimPrefix(key, "requests.")
 	resourceName := corev1.ResourceName(key)

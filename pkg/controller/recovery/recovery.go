@@ -200,6 +200,7 @@ func (r *Recovery) syncRecovery(ctx, recoveryCtx context.Context) time.Duration 
 		r.strict = strict
 		r.changed.Raise()
 	}
+
 	cause := r.cause()
 	_, converged := r.fleet.LastDeployment()
 	switch wait := time.Until(r.lastAttempt.Add(minAttemptInterval)); {
@@ -210,6 +211,7 @@ func (r *Recovery) syncRecovery(ctx, recoveryCtx context.Context) time.Duration 
 	case wait > 0:
 		return wait
 	}
+
 	outcome, delay := r.attemptRecovery(ctx, recoveryCtx, *cause)
 	r.metrics.Attempts.WithLabelValues(outcome).Inc()
 	r.lastAttempt = time.Now()
@@ -234,6 +236,7 @@ func (r *Recovery) attemptRecovery(ctx, recoveryCtx context.Context, cause activ
 	for _, refusal := range r.fleet.TakeStartFailures() {
 		report(refusal)
 	}
+
 	bootstrap, refusals := checkAgreement(observed, r.config.Template.UID, nil)
 	if len(bootstrap) == 0 && r.config.Strict() {
 		// Strict mode (ADR-0033) reports that no checkpoint qualifies even if no pod needs one yet.
@@ -242,6 +245,7 @@ func (r *Recovery) attemptRecovery(ctx, recoveryCtx context.Context, cause activ
 			report(refusal)
 		}
 	}
+
 	due, wait := r.podsToStart(bootstrap)
 	switch {
 	case recoveryCtx.Err() != nil:
@@ -250,6 +254,7 @@ func (r *Recovery) attemptRecovery(ctx, recoveryCtx context.Context, cause activ
 		if !checkedEarlierRecovery {
 			wait = min(wait, recoveryRetryDelay)
 		}
+
 		wait = min(wait, r.ignoredRetryDelay(observed))
 		return "idle", r.handleIdle(recoveryCtx, len(bootstrap) == 0, refusals, wait)
 	}
@@ -357,6 +362,7 @@ func (r *Recovery) resumeRecovery(ctx context.Context, observed []observation, c
 	if r.active != nil || len(recovered) == 0 {
 		return true
 	}
+
 	intent, err := r.readIntent(ctx, "")
 	if err != nil {
 		return false
@@ -378,6 +384,7 @@ func recoveredChecksum(recovered []observation, intent fencing.Intent) string {
 	}) {
 		return intent.Checksum
 	}
+
 	for _, entry := range intent.History {
 		runsEntry := func(o observation) bool { return o.state.AppliedPlanID == entry.PlanID }
 		if entry.PlanID != intent.PlanID && slices.ContainsFunc(recovered, runsEntry) {

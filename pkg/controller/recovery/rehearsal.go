@@ -126,6 +126,7 @@ func (r *Recovery) Rehearse(ctx context.Context) {
 			return
 		case <-time.After(minRehearsalInterval):
 		}
+
 		select {
 		case <-ctx.Done():
 			return
@@ -177,11 +178,13 @@ func (r *Recovery) rehearseOnce(ctx context.Context) time.Duration {
 	if r.refusedSince.IsZero() {
 		r.refusedSince = time.Now()
 	}
+
 	graceLeft := r.untilOverdue()
 	mayEndByItself := graceLeft > 0 || refusal.Transient || refusal.Cause == selection.CauseSnapshotChanged
 	if mayEndByItself {
 		return max(graceLeft, minRehearsalInterval)
 	}
+
 	refusal.Remedy = r.rehearsalRemedy(refusal)
 	r.recordRehearsal(refusedResult(refusal), observed, refusal)
 	return r.config.DriftInterval
@@ -218,6 +221,7 @@ func (r *Recovery) recordRehearsal(result fencing.Rehearsal, observed []observat
 		r.config.Sink.OnStoredOutputChecked(string(fleetstatus.ReasonNoCheckpoint) +
 			": the intended output is stored only as a delta. " + selection.RemedyFixRendering)
 	}
+
 	switch result.Answer {
 	case fencing.RehearsalTrue:
 		r.metrics.Ready.WithLabelValues().Set(1)
@@ -226,6 +230,7 @@ func (r *Recovery) recordRehearsal(result fencing.Rehearsal, observed []observat
 	default:
 		r.metrics.Ready.Reset()
 	}
+
 	r.config.Sink.OnRehearsal(result)
 }
 
@@ -265,11 +270,13 @@ func (r *Recovery) dryRunRecovery(ctx context.Context, observed []observation) (
 	if refusal := r.checkSenders(d.Prepared); refusal != nil {
 		return fencing.Rehearsal{}, refusal
 	}
+
 	unreachable := longestUnreachable(observed)
 	observed = slices.DeleteFunc(slices.Clone(observed), func(o observation) bool { return o.state == nil }) // ignored pods
 	if refusal := d.checkRebuiltLoads(observed); refusal != nil {
 		return fencing.Rehearsal{}, refusal
 	}
+
 	// Any pod can serve as a model for the replacement. Taking the last name keeps the message stable.
 	samplePod := ""
 	for _, o := range observed {
@@ -277,8 +284,10 @@ func (r *Recovery) dryRunRecovery(ctx context.Context, observed []observation) (
 		if refusal := d.CheckNotRejected(o.pod, o.state); refusal != nil && o.state.IsBootstrap() {
 			return fencing.Rehearsal{}, refusal
 		}
+
 		samplePod = max(samplePod, o.pod.Name)
 	}
+
 	caveat, pendingPods, refusal := r.checkReplacement(ctx, samplePod)
 	if refusal != nil {
 		refusal.Checksum = d.Checksum()
@@ -287,6 +296,7 @@ func (r *Recovery) dryRunRecovery(ctx context.Context, observed []observation) (
 	if unreachable != nil && len(observed) == 0 {
 		return noPodReachable(unreachable, d.Checksum())
 	}
+
 	result := fencing.Rehearsal{
 		Answer:   fencing.RehearsalTrue,
 		Reason:   string(fleetstatus.ReasonRecoverable),
@@ -297,6 +307,7 @@ func (r *Recovery) dryRunRecovery(ctx context.Context, observed []observation) (
 	if d.choice.Rebuilt {
 		result.Message += " and the intent's delta"
 	}
+
 	result.Message += caveat
 	if pods, text := d.findVersionMismatch(observed); len(pods) > 0 {
 		result.Reason = string(fleetstatus.ReasonHAProxyDiffers)
@@ -344,8 +355,10 @@ func (r *Recovery) checkReplacement(ctx context.Context, samplePod string) (cave
 		if refusal != nil {
 			return "", nil, refusal
 		}
+
 		readErr = errors.Join(readErr, err)
 	}
+
 	switch {
 	case pending != nil && !anyRunning:
 		return "", nil, pending
@@ -372,9 +385,11 @@ func (d *decision) findVersionMismatch(observed []observation) (pods []string, t
 			podVersions[o.pod.Name] = version
 		}
 	}
+
 	if len(podVersions) == 0 {
 		return nil, ""
 	}
+
 	pods = slices.Sorted(maps.Keys(podVersions))
 	return pods[:min(len(pods), maxListedPods)], fmt.Sprintf("%d of %d pods run a different HAProxy version than the controller, which validates outputs with %s: %s runs %s",
 		len(pods), len(observed), controllerVersion, pods[0], podVersions[pods[0]])
@@ -394,6 +409,7 @@ func (r *Recovery) rehearsalRemedy(refusal *selection.Refusal) string {
 	if r.blocked.Load() || r.cause() != nil {
 		return refusal.Remedy
 	}
+
 	switch refusal.Cause {
 	case selection.CauseNoIntent, selection.CauseNoCheckpoint, selection.CauseIntentOutranCheckpoint,
 		selection.CauseCheckpointUnacknowledged:

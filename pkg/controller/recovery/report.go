@@ -24,6 +24,7 @@ func (r *Recovery) reportRefusal(ctx context.Context, refusal *selection.Refusal
 		klog.FromContext(ctx).V(2).Info("Waiting to start pods from a checkpoint", "reason", refusal.Reason(), "err", refusal.Message)
 		return
 	}
+
 	// Deduplicate by reasons rather than by text, because render errors and HAProxy messages can
 	// differ on every attempt.
 	key := strings.Join(append([]string{cause.reason, string(refusal.Cause), refusal.Checksum}, refusal.Pods...), " ")
@@ -58,6 +59,7 @@ func (r *Recovery) reportRecoveryActive(
 			Rebuilt:  c.rebuilt,
 		}
 	}
+
 	// Include the ignored pods in the deduplication key, so that a newly ignored pod causes a new event. Leave out
 	// pods that are only starting.
 	lasting := slices.DeleteFunc(slices.Clone(observed), func(o observation) bool {
@@ -67,6 +69,7 @@ func (r *Recovery) reportRecoveryActive(
 	if r.emitEvent(selection.EventActive, key, activeNote(c, cause, append(describeIgnored(observed), excluded...))) {
 		klog.FromContext(ctx).Info("Using a checkpoint to start pods", "checksum", checksum)
 	}
+
 	r.setHealth(r.activeMessage())
 	r.syncActiveRecovery(ctx)
 }
@@ -97,12 +100,14 @@ func (r *Recovery) syncActiveRecovery(ctx context.Context) bool {
 	if !r.activeDirty {
 		return true
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	if err := r.config.Term.SetActiveRecovery(ctx, r.active); err != nil {
 		klog.FromContext(ctx).Info("Could not write the recovery state to the retained-state lease", "err", err)
 		return false
 	}
+
 	r.activeDirty = false
 	return true
 }

@@ -64,16 +64,19 @@ func (r *Recovery) ReadCheckpoints(ctx context.Context) (stored Checkpoints, err
 	if err != nil || ordinary == nil {
 		return stored, err
 	}
+
 	owner := convert.ControllerOwner(&ordinary.ObjectMeta)
 	template.UID = owner.UID // the owner may be a deleted template with the same name
 	pointers, _ := convert.PointersAndPods(ordinary)
 	if len(pointers) == 0 || template.OwnerProblem(owner, ordinary.Namespace) != "" {
 		return stored, nil
 	}
+
 	intent, err := r.config.Term.Intent(ctx)
 	if err != nil {
 		return stored, err
 	}
+
 	want := intent.Output()
 	for i, pointer := range pointers {
 		mayBeIntended := stored.Intended == nil && pointer.Checksum == want.Checksum
@@ -81,6 +84,7 @@ func (r *Recovery) ReadCheckpoints(ctx context.Context) (stored Checkpoints, err
 		if !mayBeIntended && !mayBeNewest {
 			continue
 		}
+
 		cfg, err := r.getHAProxyCfg(ctx, pointer.Name)
 		if err != nil {
 			return stored, err
@@ -88,10 +92,12 @@ func (r *Recovery) ReadCheckpoints(ctx context.Context) (stored Checkpoints, err
 		if cfg == nil {
 			continue
 		}
+
 		children, err := r.readChildren(ctx, pointers, cfg)
 		if err != nil {
 			return stored, err
 		}
+
 		verdict, output := r.verify(checkpoint.Bundle{
 			Template:   template,
 			Checkpoint: convert.Checkpoint(cfg),
@@ -101,6 +107,7 @@ func (r *Recovery) ReadCheckpoints(ctx context.Context) (stored Checkpoints, err
 		if verdict.State != checkpoint.Verified || output == nil {
 			continue
 		}
+
 		stored.newest = cmp.Or(stored.newest, output)
 		if mayBeIntended && output.PlanID() == want.PlanID {
 			stored.Intended = output

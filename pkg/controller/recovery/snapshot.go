@@ -51,10 +51,12 @@ func (r *Recovery) readSnapshot(ctx context.Context, intent fencing.Intent, othe
 		getOutput = cache.GetOutput
 		s.Verify = cache.Verify
 	}
+
 	s.Before, err = getOutput(ctx, ordinary)
 	if err != nil || selection.ValidateOrdinaryOutput(r.config.Template, s.Before) != nil {
 		return s, err
 	}
+
 	pointers, _ := convert.PointersAndPods(s.Before)
 	s.Checkpoints = map[string]*v1alpha1.HAProxyCfg{}
 	isListed := slices.ContainsFunc(pointers, func(p checkpoint.Pointer) bool { return p.Checksum == intent.Checksum })
@@ -65,6 +67,7 @@ func (r *Recovery) readSnapshot(ctx context.Context, intent fencing.Intent, othe
 		if !mayBeIntended && !checkForDamage {
 			continue
 		}
+
 		s.Checkpoints[pointer.Name], err = getOutput(ctx, pointer.Name)
 		if err != nil {
 			return s, err
@@ -73,6 +76,7 @@ func (r *Recovery) readSnapshot(ctx context.Context, intent fencing.Intent, othe
 			read = append(read, cfg)
 		}
 	}
+
 	if len(read) > 0 {
 		if cache != nil {
 			s.Children, err = cache.ListChildren(ctx, read...)
@@ -83,6 +87,7 @@ func (r *Recovery) readSnapshot(ctx context.Context, intent fencing.Intent, othe
 			return s, err
 		}
 	}
+
 	s.After, err = getOutput(ctx, ordinary)
 	return s, err
 }
@@ -137,14 +142,17 @@ func (r *Recovery) readChildren(
 	for i := range pointers {
 		hasRollbackTargets = hasRollbackTargets || r.isKeptForRollback(pointers, i)
 	}
+
 	names := referencedSecrets(checkpoints)
 	if !hasRollbackTargets || len(names) > maxNamedSecrets {
 		return r.listChildren(ctx)
 	}
+
 	children, err := r.listCustomFiles(ctx)
 	if err != nil {
 		return nil, err
 	}
+
 	secrets := make([][]*checkpoint.StoredChild, len(names))
 	group, ctx := errgroup.WithContext(ctx)
 	group.SetLimit(maxSecretReads)
@@ -155,6 +163,7 @@ func (r *Recovery) readChildren(
 			return err
 		})
 	}
+
 	if err := group.Wait(); err != nil {
 		return nil, err
 	}
@@ -169,6 +178,7 @@ func referencedSecrets(checkpoints []*v1alpha1.HAProxyCfg) []string {
 		if references == nil {
 			continue
 		}
+
 		for _, reference := range references.Lists {
 			if reference.Kind == v1alpha1.KindSecret {
 				names.Insert(reference.Name)
@@ -199,14 +209,17 @@ func (r *Recovery) listCustomFiles(ctx context.Context) ([]*checkpoint.StoredChi
 	if err != nil {
 		return nil, fmt.Errorf("listing %s: %w", v1alpha1.KindMapFile, err)
 	}
+
 	files, err := stored.HAProxyGeneralFiles(namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
 		return nil, fmt.Errorf("listing %s: %w", v1alpha1.KindGeneralFile, err)
 	}
+
 	lists, err := stored.HAProxyCRTListFiles(namespace).List(ctx, metav1.ListOptions{})
 	if err != nil {
 		return nil, fmt.Errorf("listing %s: %w", v1alpha1.KindCRTListFile, err)
 	}
+
 	var children []*checkpoint.StoredChild
 	children = appendConverted(children, mapFiles.Items, convert.MapFile)
 	children = appendConverted(children, files.Items, convert.GeneralFile)
@@ -223,10 +236,12 @@ func (r *Recovery) appendSecrets(
 		if err != nil {
 			return nil, fmt.Errorf("listing %s: %w", v1alpha1.KindSecret, err)
 		}
+
 		children = appendConverted(children, secrets.Items, convert.Secret)
 		if secrets.Continue == "" {
 			return children, nil
 		}
+
 		options.Continue = secrets.Continue
 	}
 }

@@ -79,6 +79,7 @@ func (w *pinWatch) compare(ctx context.Context, target pinTarget) (_ fleetstatus
 	if intent.Output() != target.output {
 		return pin.Starting(s.template.Pin()), true
 	}
+
 	pods, states := s.readPods(ctx)
 	runsPinned := map[string]bool{}
 	for i, state := range states {
@@ -87,6 +88,7 @@ func (w *pinWatch) compare(ctx context.Context, target pinTarget) (_ fleetstatus
 			differs = differs || !runsPinned[pods[i].UID]
 		}
 	}
+
 	identity := fleetstatus.Pin{Value: s.template.Pin(), Checkpoint: target.name, Checksum: target.output.Checksum}
 	return pin.WithProgress(identity, pods, func(pod fleet.Pod) bool { return runsPinned[pod.UID] }), differs
 }

@@ -55,11 +55,13 @@ func Run(ctx context.Context, process *replica.Replica) error {
 		if errors.Is(err, fencing.ErrFenced) {
 			return err
 		}
+
 		problem := ""
 		if err != nil {
 			problem = "reading the leader-election Lease: " + err.Error()
 			klog.FromContext(ctx).V(2).Info("Could not determine whether a controller leads", "err", err)
 		}
+
 		process.Health.Set(health.ComponentElection, problem)
 		wakeup.Sleep(ctx, recoveryPollInterval, process.Templates.Changed)
 	}
@@ -75,6 +77,7 @@ func (r *recoveryController) sync(ctx context.Context) error {
 	if template == nil {
 		return nil
 	}
+
 	leaderless, err := r.isLeaderless(ctx, election.SettingsFor(template, r.replica.Identity))
 	switch {
 	case err != nil:
@@ -106,6 +109,7 @@ func (r *recoveryController) isLeaderless(ctx context.Context, settings election
 	} else if !apierrors.IsNotFound(err) {
 		return false, err
 	}
+
 	delay := leaderlessDelay
 	if holder != "" && !fencing.IsRecoveryHolder(holder) {
 		// A holder leads until its renew deadline, which the template may have raised.

@@ -63,6 +63,7 @@ func (r *recoveryTerm) Lead(ctx context.Context, term *election.Term) {
 		}
 		background.Go(func() { r.applyPin(ctx, applier) })
 	}
+
 	// The pod informer wakes only the fleets of terms that render, so this term polls.
 	background.Go(func() { wait.Until(f.Wake, recoveryPollInterval, ctx.Done()) })
 	recoverer.Run(ctx)
@@ -99,10 +100,12 @@ func (r *recoveryTerm) Drain(ctx context.Context, _ *election.Term) {
 	if f == nil {
 		return
 	}
+
 	select {
 	case <-r.applierDone:
 	case <-ctx.Done():
 	}
+
 	if err := f.Drain(ctx); err != nil {
 		klog.FromContext(ctx).Info("Stopped waiting for pods to load the checkpoint", "err", err)
 	}

@@ -78,6 +78,7 @@ func startStandIn(
 	if template.Pin() != "" {
 		s.workers.Go(func() { s.pin.run(ctx) })
 	}
+
 	s.workers.Go(func() { s.leadTerms(ctx) })
 	s.workers.Go(func() { s.rehearse(ctx) })
 	s.workers.Go(func() { s.report(ctx) })
@@ -99,6 +100,7 @@ func (s *standIn) leadTerms(ctx context.Context) {
 	}
 	minDelay := max(leaderlessDelay, 3*settings.RetryPeriod) // with jitter, a candidate waits for up to 2.2 retry periods
 	delay := minDelay
+
 	// The pin has its own backoff, so that an unusable one does not delay new pods.
 	pinRetry := pinSchedule{backoff: backoff.Exponential{Initial: minDelay, Max: maxRecoveryBackoff * minDelay}}
 	for ctx.Err() == nil {
@@ -108,12 +110,14 @@ func (s *standIn) leadTerms(ctx context.Context) {
 		if !pinDiffers {
 			pinRetry.attempts = 0
 		}
+
 		appliesPin := pinDiffers && pinRetry.isDue()
 		if !startsPods && !appliesPin {
 			delay = minDelay
 			wakeup.Sleep(ctx, recoveryPollInterval, nil)
 			continue
 		}
+
 		klog.FromContext(ctx).Info("Joining the leader election", "waitingPods", len(waiting), "appliesPin", appliesPin)
 		if err := s.leadOneTerm(ctx, settings, waiting); err != nil {
 			klog.FromContext(ctx).Error(err, "Could not lead a term")
@@ -124,10 +128,12 @@ func (s *standIn) leadTerms(ctx context.Context) {
 		if s.template.Pin() != "" {
 			s.fleet.PodsChanged.Raise() // the last rehearsal may be about the replaced intent
 		}
+
 		// Back off exponentially between terms, until no pod waits for a configuration.
 		if len(s.waitingPods(ctx, nil)) == 0 {
 			delay = minDelay
 		}
+
 		wakeup.Sleep(ctx, delay, nil)
 		delay = min(2*delay, maxRecoveryBackoff*minDelay)
 	}
@@ -218,6 +224,7 @@ func (s *standIn) readPods(ctx context.Context) ([]fleet.Pod, []*api.State) {
 			}
 		})
 	}
+
 	requests.Wait()
 	return pods, states
 }
@@ -244,12 +251,15 @@ func (s *standIn) report(ctx context.Context) {
 		return
 	case <-s.reportChanged:
 	}
+
 	for ctx.Err() == nil {
 		if err := s.writeReport(ctx, s.rehearsal.Load(), s.pin.status()); err != nil {
 			klog.FromContext(ctx).Info("Could not write the report, will retry", "err", err)
 		}
+
 		wakeup.Sleep(ctx, fleetstatus.Interval, s.reportChanged)
 	}
+
 	if err := s.writeReport(context.WithoutCancel(ctx), nil, fleetstatus.Pin{}); err != nil {
 		klog.FromContext(ctx).Info("Could not withdraw the report, leaving it to expire", "err", err)
 	}
@@ -297,6 +307,7 @@ func (s readOnlyTerm) Intent(ctx context.Context) (fencing.Intent, error) {
 	if err != nil {
 		return fencing.Intent{}, err
 	}
+
 	stored := convert.RetainedLease(lease).Intent
 	if stored.Err != nil || stored.Value.UID != string(s.template.UID) {
 		return fencing.Intent{}, stored.Err

@@ -66,14 +66,17 @@ func (w *addressWriter) update(r routes.StatusReport) {
 	if !clusterIPsChanged && sameIngresses && reflect.DeepEqual(r.Addresses, w.last.Addresses) {
 		return
 	}
+
 	w.last = r
 	targets := make(map[cache.ObjectName]target, len(r.Served))
 	for _, i := range r.Served {
 		targets[cache.MetaObjectToName(i)] = target{rendered: i, state: stateServed}
 	}
+
 	for _, i := range r.Unserved {
 		targets[cache.MetaObjectToName(i)] = target{rendered: i, state: stateUnserved}
 	}
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for name, before := range w.targets {
@@ -81,6 +84,7 @@ func (w *addressWriter) update(r routes.StatusReport) {
 			targets[name] = target{rendered: before.rendered, state: stateReleased}
 		}
 	}
+
 	addressesChanged := len(r.Addresses) > 0 && (!w.publishing || !reflect.DeepEqual(r.Addresses, w.addresses))
 	w.publishing = len(r.Addresses) > 0
 	if addressesChanged {
@@ -91,11 +95,13 @@ func (w *addressWriter) update(r routes.StatusReport) {
 		recent := slices.Concat(r.ClusterIPs, w.recentClusterIPs)
 		w.recentClusterIPs = recent[:min(len(recent), maxRecentClusterIPs)]
 	}
+
 	for name, t := range targets {
 		if addressesChanged || clusterIPsChanged || t != w.targets[name] {
 			w.queue.Add(name)
 		}
 	}
+
 	w.targets = targets
 }
 
@@ -173,6 +179,7 @@ func (w *addressWriter) desiredAddresses(t target, cached *networkingv1.Ingress)
 		}
 		return w.clusterIPs, !reflect.DeepEqual(current, w.clusterIPs)
 	}
+
 	desired = withoutAddresses(current, slices.Concat(w.addresses, w.recentClusterIPs))
 	return desired, len(desired) < len(current)
 }

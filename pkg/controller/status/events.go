@@ -91,6 +91,7 @@ func (w *EventWriter) Event(object runtime.Object, eventType, reason, message st
 		utilruntime.HandleError(err) // the object's type is not registered
 		return
 	}
+
 	now := metav1.Now()
 	e := &waitingEvent{key: limiterKey{about.UID, reason}, Event: &corev1.Event{
 		// A fixed name makes a retry after a lost response idempotent.
@@ -112,11 +113,13 @@ func (w *EventWriter) Event(object runtime.Object, eventType, reason, message st
 		})
 		return
 	}
+
 	limiter, known := w.limiters.Get(e.key)
 	if !known {
 		limiter = rate.NewLimiter(rate.Every(eventInterval), EventBurst)
 		w.limiters.Add(e.key, limiter)
 	}
+
 	delay := limiter.(*rate.Limiter).ReserveN(now.Time, 1).DelayFrom(now.Time)
 	e.due = now.Add(delay)
 	e.throttled = delay > 0
@@ -154,6 +157,7 @@ func (w *EventWriter) next(now time.Time) (next *waitingEvent, delay time.Durati
 			next = e
 		}
 	}
+
 	w.waiting = slices.DeleteFunc(w.waiting, func(e *waitingEvent) bool { return e == next })
 	return next, delay
 }
@@ -166,11 +170,13 @@ func (w *EventWriter) write(ctx context.Context, e *waitingEvent) {
 	if stored || ctx.Err() != nil {
 		return
 	}
+
 	logger := klog.LoggerWithValues(klog.FromContext(ctx), "event", e.Reason, "object", klog.KRef(e.Namespace, e.InvolvedObject.Name))
 	if apierrors.IsForbidden(err) || apierrors.IsInvalid(err) || apierrors.IsNotFound(err) {
 		logger.Error(err, "Could not store an event, giving up")
 		return
 	}
+
 	logger.V(2).Info("Could not store an event, will retry", "err", err)
 	w.mu.Lock()
 	defer w.mu.Unlock()

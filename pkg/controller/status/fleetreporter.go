@@ -121,12 +121,14 @@ func (r *FleetReporter) Run(ctx context.Context) {
 		if state.templateFailure() != nil {
 			report.InUse.Message = fmt.Sprintf("generation %d is not in use; the template's Validated condition has the error", report.Generation)
 		}
+
 		wait := verdictInterval
 		if err := r.Writer.Sync(ctx, report); err == nil {
 			wait = min(wait, time.Until(r.Writer.DueAt()))
 		} else if ctx.Err() == nil {
 			klog.FromContext(ctx).Info("Could not write the report, will retry", "err", err)
 		}
+
 		// Sleep for wait in total, but at least for MinVerdictInterval. A change can shorten only the second part.
 		wakeup.Sleep(ctx, MinVerdictInterval-settleDelay, nil)
 		wakeup.Sleep(ctx, wait-MinVerdictInterval, r.changed)
@@ -147,6 +149,7 @@ func (r *FleetReporter) isScaledToZero(ctx context.Context, report *fleetstatus.
 		if err != nil {
 			klog.FromContext(ctx).V(2).Info("Could not determine whether proxy pods are desired", "err", err)
 		}
+
 		r.podsDesired = desired || err != nil
 		r.podsDesiredAt = time.Now()
 	}
@@ -194,6 +197,7 @@ func (r *FleetReporter) compose() (fleetstatus.LeaderReport, State) {
 	if !waitingSince.IsZero() {
 		waited = time.Since(waitingSince)
 	}
+
 	report := fleetstatus.LeaderReport{
 		TemplateUID: string(r.Writer.Template.GetUID()), Holder: r.Holder, Generation: state.Generation, Drift: r.Fleet.Drift(),
 		Rendering: state.rendering(waited), Source: state.source(), Held: state.HeldChanges, Rehearsal: rehearsal,
@@ -236,18 +240,22 @@ func (r *FleetReporter) addPods(report *fleetstatus.LeaderReport, progress map[s
 		if !running {
 			continue
 		}
+
 		known, discovered := progress[pod.UID]
 		setProgress(&pod, known, discovered)
 		if pod.Ready {
 			lowestLoaded = min(lowestLoaded, known.Loaded)
 		}
+
 		reportEndpoints(report, &pod, known.NamesServices, r.Sender)
 		if pod.StartError == "" && recovery.IsStuckInPending(selected) {
 			pod.StartError = recovery.MessageStuckInPending
 		}
+
 		report.UnlabeledPods = report.UnlabeledPods || selected.Labels[fleetstatus.ProxyLabel] != fleetstatus.ProxyLabelValue
 		pods = append(pods, pod)
 	}
+
 	report.SetPods(pods)
 	return lowestLoaded
 }
@@ -266,8 +274,10 @@ func setProgress(pod *fleetstatus.Pod, known fleet.PodProgress, discovered bool)
 		if known.Loaded > 0 && known.State == fleetstatus.PodOverdue {
 			pod.State = fleetstatus.PodUnverified
 		}
+
 		pod.Checksum = known.Checksum
 		pod.Error = known.Error
 	}
+
 	pod.Behind = known.Behind.UTC()
 }

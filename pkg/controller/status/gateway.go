@@ -139,6 +139,7 @@ func (w *GatewayWriter) reportUnclaimed(desired *gateway.Status, before map[type
 				"no fleet serves this Gateway; if it may share a fleet's address, ask the operator to add "+name.String()+
 					" to spec.ingress.gatewayAPI.gateways, but give an internal Gateway a fleet of its own")
 		}
+
 		unclaimed[stored.GetUID()] = sent
 	}
 	return unclaimed
@@ -172,14 +173,17 @@ func (w *GatewayWriter) queueChanges(last, next *gateway.Status) {
 			w.queue.Add(name)
 		}
 	}
+
 	for name := range last.Objects {
 		if next.Objects[name] == nil {
 			w.queue.Add(name)
 		}
 	}
+
 	for name := range last.Waiting.Difference(next.Waiting) {
 		w.queue.Add(name)
 	}
+
 	if !reflect.DeepEqual(last.Config, next.Config) {
 		w.resync()
 	}
@@ -195,6 +199,7 @@ func (w *GatewayWriter) resync() {
 	for _, name := range w.classes.ListKeys() {
 		w.queue.Add(model.Object{Kind: gateway.KindClass, Name: name})
 	}
+
 	for kind := range gatewayResources {
 		for _, cached := range w.watches.Names(resourceOf(kind)) {
 			if name := (model.Object{Kind: kind, Namespace: cached.Namespace, Name: cached.Name}); w.queue.NumRequeues(name) == 0 {

@@ -87,6 +87,7 @@ func (w *IngressWriter) Run(ctx context.Context) {
 			w.addresses.resync()
 		case <-nextEvent:
 		}
+
 		nextEvent = w.problems.emitNextEvent()
 	}
 }

@@ -118,5 +118,6 @@ func (m *Metrics) ObserveDeployment(r fleet.ApplyReport) {
 	case r.Entry.Mode == v1alpha1.ModeNoop:
 		result = "noop"
 	}
+
 	m.Deployments.WithLabelValues(result).Inc()
 }

@@ -51,6 +51,7 @@ func (p *patcher) checkTerm(ctx context.Context) error {
 	if err := p.check(ctx); err != nil {
 		return err
 	}
+
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.termCheckedAt = time.Now()

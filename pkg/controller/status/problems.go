@@ -81,14 +81,18 @@ func (o *problemReporter) update(r routes.StatusReport) {
 	if len(r.Problems) == 0 && len(o.problems) == 0 {
 		return
 	}
+
 	served := make(map[model.Object]eventSubject, len(r.Served)+len(r.OtherKinds))
 	for _, i := range r.Served {
 		served[parse.ObjectOf(i)] = i
 	}
+
 	for _, other := range r.OtherKinds {
 		served[model.Object{Kind: other.Kind, Namespace: other.Namespace, Name: other.Name}] = other
 	}
+
 	problems := make(map[problemKey]*problemState, len(r.Problems))
+
 	// stillPresent has the hostOnly and reasonOnly keys of the current problems.
 	stillPresent := map[problemKey]bool{}
 	for _, p := range r.Problems {
@@ -103,10 +107,12 @@ func (o *problemReporter) update(r routes.StatusReport) {
 		if known := o.problems[key]; known != nil {
 			state = known
 		}
+
 		problems[key] = state
 		stillPresent[problemKey{key.uid, p}.hostOnly()] = true
 		stillPresent[problemKey{key.uid, p}.reasonOnly()] = true
 	}
+
 	o.reportEnded(served, stillPresent)
 	o.problems = problems
 }
@@ -119,11 +125,13 @@ func (o *problemReporter) reportEnded(served map[model.Object]eventSubject, stil
 		if !wasWarned {
 			continue
 		}
+
 		hostIsFree := key.Host != "" && !stillPresent[key.hostOnly()]
 		if hostIsFree && hasSameSpec(current, before.object) {
 			o.events.Event(current, corev1.EventTypeNormal, eventHostServed,
 				"host "+key.Host+" is now served for this "+key.Kind+" because no other namespace claims it")
 		}
+
 		reason := key.reasonOnly()
 		if key.Host == "" && !stillPresent[reason] {
 			stillPresent[reason] = true // emit only one event for each reason
@@ -151,6 +159,7 @@ func (o *problemReporter) emitNextEvent() <-chan time.Time {
 		o.lastEvent[nextKey.Namespace] = time.Now()
 		o.events.Event(next.object, corev1.EventTypeWarning, string(nextKey.Reason), nextKey.Text())
 	}
+
 	switch {
 	case waiting:
 		return time.After(problemEventInterval)
@@ -167,6 +176,7 @@ func (o *problemReporter) nextDue() (nextKey problemKey, next *problemState, wai
 		if !problem.sent.IsZero() && time.Since(problem.sent) < problemRepeatInterval {
 			continue
 		}
+
 		waiting = true
 		isDue := time.Since(problem.since) >= problemGrace
 		hasWaitedLongest := next == nil || o.lastEvent[key.Namespace].Before(o.lastEvent[nextKey.Namespace])

@@ -52,6 +52,7 @@ func runWorkers[K comparable](
 				if shutDown || ctx.Err() != nil {
 					return
 				}
+
 				switch err := syncKey(ctx, key); {
 				case err == nil:
 					queue.Forget(key)
@@ -64,10 +65,12 @@ func runWorkers[K comparable](
 					klog.FromContext(ctx).V(2).Info("Could not write a status, will retry", "object", key, "err", err)
 					queue.AddRateLimited(key)
 				}
+
 				queue.Done(key)
 			}
 		})
 	}
+
 	<-ctx.Done()
 	queue.ShutDown()
 	running.Wait()

@@ -37,6 +37,7 @@ func (r readiness) conditions() []metav1.Condition {
 		// An upgrade need not change the generation, so tools would take this leader's verdict for that of its successor.
 		ready = fleetstatus.Unknown(fleetstatus.ReasonProgressing, "the controllers are being replaced, and the new ones may have another Ingress library")
 	}
+
 	var reconciling, stalled fleetstatus.Verdict
 	switch {
 	case r.stalled:
@@ -59,6 +60,7 @@ func (r readiness) ready() fleetstatus.Verdict {
 	if !r.scaledToZero {
 		return fleetstatus.Ready(r.report.Rendering, r.report.Serving, r.report.InUse)
 	}
+
 	idle := fleetstatus.True(fleetstatus.ReasonScaledToZero, "generation %d is valid, and no proxy is desired", r.report.Generation)
 	inUse := r.report.InUse
 	if r.awaitsCanaryPod {
@@ -91,6 +93,7 @@ func isRollingOut(pods []*corev1.Pod) bool {
 		if other, found := revisions[workloadOf(stored)]; found && other != pod.Revision {
 			return true
 		}
+
 		revisions[workloadOf(stored)] = pod.Revision
 	}
 	return false

@@ -44,10 +44,12 @@ func (w *ReportWriter) Sync(ctx context.Context, report fleetstatus.LeaderReport
 	if err := w.read(ctx); err != nil {
 		return err
 	}
+
 	now := time.Now()
 	if renewed := w.lease.Spec.RenewTime; w.stored != nil && renewed != nil && now.Sub(renewed.Time) > fleetstatus.MaxAge {
 		w.stored.Expire()
 	}
+
 	report.Succeed(w.stored, now) // as its successor, inherit the transition times of the stored report
 	if now.Before(w.DueAt()) && !report.Supersedes(w.stored) {
 		return nil
@@ -55,6 +57,7 @@ func (w *ReportWriter) Sync(ctx context.Context, report fleetstatus.LeaderReport
 	if err := w.CheckTerm(ctx); err != nil {
 		return err
 	}
+
 	next := fleetstatus.WithReport(w.lease, w.Template, &report, now)
 	w.lease = nil // a write that fails may still have been stored
 	if next.ResourceVersion == "" {
@@ -65,6 +68,7 @@ func (w *ReportWriter) Sync(ctx context.Context, report fleetstatus.LeaderReport
 	if err != nil {
 		return fmt.Errorf("writing the report Lease: %w", err)
 	}
+
 	w.lease = next
 	w.stored = &report
 	w.writtenAt = now
@@ -76,6 +80,7 @@ func (w *ReportWriter) read(ctx context.Context) error {
 	if w.lease != nil {
 		return nil
 	}
+
 	name := checkpoint.ReportLeaseName(w.Template.GetName())
 	lease, err := w.Leases.Get(ctx, name, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
@@ -83,6 +88,7 @@ func (w *ReportWriter) read(ctx context.Context) error {
 	} else if err != nil {
 		return fmt.Errorf("getting the report Lease: %w", err)
 	}
+
 	w.lease = lease
 	w.stored = fleetstatus.ReportOf(lease)
 	return nil

@@ -171,6 +171,7 @@ func (r *Reporter) Report(ctx context.Context, s State) {
 	if s.Output != nil {
 		r.reportRoutes(s.Output)
 	}
+
 	r.emitWarnings(s)
 	conditions := []metav1.Condition{
 		r.documentsCondition(s),
@@ -178,14 +179,17 @@ func (r *Reporter) Report(ctx context.Context, s State) {
 		r.storeCondition(s),
 		NewCondition(v1alpha1.ConditionLeaderElected, true, ReasonAsExpected, ""),
 	}
+
 	// Leave the Validated condition unchanged until the newest template has been accepted or has failed.
 	if failure := cmp.Or(s.TemplateFailure, s.Blocked, s.Degraded); failure != nil || s.NewestAccepted {
 		r.Status.SetOverride(s.override())
 		conditions = append(conditions, r.validatedCondition(ctx, s, failure))
 	}
+
 	for i := range conditions {
 		conditions[i].ObservedGeneration = s.Template.Generation
 	}
+
 	r.Status.Set(conditions...)
 }
 
@@ -198,6 +202,7 @@ func (r *Reporter) emitWarnings(s State) {
 	if text := describeEarlierRevisions(s.HeldChanges); s.Output != nil && r.isNew(EventChangesHeld, text) && text != "" {
 		r.EventWithViews(nil, corev1.EventTypeWarning, EventChangesHeld, text)
 	}
+
 	// The template gets its own event about a rejection, when its Validated condition changes.
 	if s.CanaryPhase == queue.CanaryRejected && r.isNew(queue.ReasonCanaryFailed, s.Canary.Describe()) {
 		view := convert.IntentViewReference(r.Template.Namespace, r.Template.Name, string(r.Template.UID))
@@ -226,6 +231,7 @@ func (r *Reporter) ReportPinned(s State) {
 	if unusable {
 		problem = s.Pin.Message
 	}
+
 	r.Health.Set(health.ComponentDeploy, problem)
 
 	elected := NewCondition(v1alpha1.ConditionLeaderElected, true, ReasonAsExpected, "")
@@ -252,12 +258,14 @@ func (r *Reporter) reportRoutes(output *build.BuiltOutput) {
 	if output == r.lastOutput && time.Since(r.endpointsCountedAt) < minRecountInterval {
 		return
 	}
+
 	r.endpointsCountedAt = time.Now()
 	omitted, endpointProblems := output.Services.Omitted(r.Endpoints)
 	r.Metrics.OmittedEndpoints.Set(float64(omitted))
 	if output == r.lastOutput && slices.Equal(endpointProblems, r.endpointProblems) {
 		return
 	}
+
 	r.lastOutput = output
 	r.endpointProblems = endpointProblems
 	report := output.Routes
@@ -273,6 +281,7 @@ func (r *Reporter) validatedCondition(ctx context.Context, s State, failure *bui
 		if len(s.Output.Check.Warnings) > 0 {
 			message += " HAProxy warns: " + strings.Join(s.Output.Check.Warnings, "; ")
 		}
+
 		r.Health.Set(health.ComponentRender, "")
 		if r.isNew(v1alpha1.ConditionValidated, message) {
 			r.Event(corev1.EventTypeNormal, ReasonAccepted, message)
@@ -331,6 +340,7 @@ func (r *Reporter) documentsCondition(s State) metav1.Condition {
 	if r.isNew(conditionType, text) && text != "" {
 		r.Event(corev1.EventTypeWarning, EventDocuments, text)
 	}
+
 	switch {
 	case text != "":
 		return NewCondition(conditionType, false, ReasonNotCurrent, textutil.Truncate(text, MaxMessageBytes))
@@ -365,6 +375,7 @@ func (r *Reporter) heldCondition(entries []queue.Held) metav1.Condition {
 	for _, e := range entries[:min(len(entries), MaxListedInputs)] {
 		names = append(names, e.Key.String())
 	}
+
 	names = textutil.Abridge(names, MaxListedInputs, len(entries))
 	first := entries[0]
 	message := fmt.Sprintf("Held: %s. %s: %s", strings.Join(names, "; "), first.Key,
@@ -382,8 +393,10 @@ func (r *Reporter) reportNewlyHeld(entries []queue.Held) {
 		if e.Message == "" || notified[e.Key] == r.notified[e.Key] {
 			continue
 		}
+
 		r.reportHeld(e)
 	}
+
 	r.notified = notified
 }
 
@@ -397,6 +410,7 @@ func (r *Reporter) reportHeld(held queue.Held) {
 	case held.Old != nil:
 		consequence = "is held, and its proven revision stays in use: "
 	}
+
 	message := held.Message
 	isDocument := held.Key.Resource == render.DocumentResource
 	isForeign := func(key queue.Key) bool { return key.Namespace != "" && key.Namespace != held.Key.Namespace }
@@ -419,6 +433,7 @@ func (r *Reporter) storeCondition(s State) metav1.Condition {
 	case s.Output == nil:
 		return NewCondition(conditionType, false, ReasonInputsNotStored, text)
 	}
+
 	if r.isNew(conditionType, text) && text != "" {
 		r.Event(corev1.EventTypeWarning, ReasonInputsNotStored, text)
 	}
@@ -464,10 +479,12 @@ func (r *Reporter) ReportRetention(problem string) {
 	if message == r.retention {
 		return
 	}
+
 	isInitialSuccess := problem == "" && r.retention == ""
 	if !isInitialSuccess {
 		r.Event(eventType, reason, message)
 	}
+
 	r.retention = message
 	r.Status.Set(NewCondition(v1alpha1.ConditionRetained, problem == "", reason, message))
 }

@@ -135,6 +135,7 @@ func (w *TemplateWriter) Sync(ctx context.Context) error {
 		if err != nil || stored.UID != w.config.Template.UID {
 			return err
 		}
+
 		w.mu.Lock()
 		desired := slices.Clone(w.desired)
 		override := w.override
@@ -175,15 +176,18 @@ func (w *TemplateWriter) read(ctx context.Context) (*v1alpha1.HAProxyTemplateCon
 	} else if cached.ResourceVersion == w.latestVersion {
 		w.cacheBehind = false
 	}
+
 	behind := w.cacheBehind
 	w.mu.Unlock()
 	if !behind {
 		return cached, nil
 	}
+
 	stored, err := w.config.Client.Get(ctx, w.key.Name, metav1.GetOptions{})
 	if err != nil {
 		return nil, fmt.Errorf("getting the template: %w", err)
 	}
+
 	w.bypassCacheUntil(stored.ResourceVersion)
 	return stored, nil
 }
@@ -194,11 +198,13 @@ func (w *TemplateWriter) write(ctx context.Context, next *v1alpha1.HAProxyTempla
 			return err
 		}
 	}
+
 	w.bypassCacheUntil(unknownVersion) // a write that fails may still have been stored
 	stored, err := w.config.Client.UpdateStatus(ctx, next, metav1.UpdateOptions{})
 	if err != nil {
 		return fmt.Errorf("updating the template's status: %w", err)
 	}
+
 	w.bypassCacheUntil(stored.ResourceVersion)
 	return nil
 }
@@ -229,6 +235,7 @@ func withConditions(
 		} else {
 			changed = meta.SetStatusCondition(&next.Status.Conditions, condition) || changed
 		}
+
 		switch condition.Type {
 		case v1alpha1.ConditionReady:
 			next.Status.ObservedGeneration = condition.ObservedGeneration
@@ -237,6 +244,7 @@ func withConditions(
 			next.Status.Override = override
 		}
 	}
+
 	fieldsChanged := next.Status.ObservedGeneration != stored.Status.ObservedGeneration || next.Status.Override != stored.Status.Override
 	return next, changed || fieldsChanged || next.Status.Library != stored.Status.Library
 }

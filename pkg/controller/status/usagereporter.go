@@ -66,12 +66,14 @@ func (r *UsageReporter) report(ctx context.Context, request *usageRequest) {
 		klog.FromContext(ctx).Error(err, "Could not report the usage", "planID", request.output.ID.PlanID)
 		return
 	}
+
 	r.metrics.CapacityUsed.Set(usage.Fraction)
 	condition := NewCondition(v1alpha1.ConditionCapacityAvailable, true, ReasonAsExpected, usage.Message)
 	if usage.NearlyFull {
 		condition.Status = metav1.ConditionFalse
 		condition.Reason = ReasonAboveHighWaterMark
 	}
+
 	condition.ObservedGeneration = request.generation
 	r.status.Set(condition)
 }

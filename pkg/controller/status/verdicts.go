@@ -169,6 +169,7 @@ func (s *State) source() fleetstatus.Source {
 	case s.Blocked != nil:
 		return fleetstatus.SourceLastOutput
 	}
+
 	for _, held := range s.HeldChanges {
 		if held.EarlierRevision {
 			return fleetstatus.SourceProvenInputs

@@ -50,6 +50,7 @@ func causeOf(c *views.Change) string {
 	if c.Reported == nil || len(c.Reported.Causes) == 0 {
 		return ""
 	}
+
 	first := &c.Reported.Causes[0]
 	text := strings.ToLower(first.Kind) + " " + path.Join(first.Namespace, first.Name)
 	if first.Deleted {

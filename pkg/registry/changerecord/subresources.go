@@ -56,6 +56,7 @@ func (s *Storage) content(ctx context.Context, name string, _ url.Values) ([]byt
 	if err != nil {
 		return nil, err
 	}
+
 	raw, err := s.log.Content(ctx, found.(*views.ChangeRecord))
 	if errors.Is(err, store.ErrNoContent) {
 		return nil, newNotFound(name, err.Error())
@@ -76,10 +77,12 @@ func (s *Storage) file(ctx context.Context, name string, query url.Values) ([]by
 	if err != nil {
 		return nil, err
 	}
+
 	content, err := record.DecodeContent(raw, record.Digest(raw)) // the log has compared it with the signed digest
 	if err != nil {
 		return nil, apierrors.NewInternalError(err)
 	}
+
 	path := cmp.Or(query.Get("path"), plan.ConfigPath)
 	text, found := content.Files[path]
 	if !found {
@@ -147,12 +150,14 @@ func (s *subresource) Connect(ctx context.Context, name string, _ runtime.Object
 			responder.Error(apierrors.NewTooManyRequests("too many concurrent downloads; retry later", retryAfterSeconds))
 			return
 		}
+
 		defer s.slots.Release(ctx, 1)
 		body, err := s.read(ctx, name, req.URL.Query())
 		if err != nil {
 			responder.Error(err)
 			return
 		}
+
 		w.Header().Set("Content-Type", s.contentType)
 		_, _ = w.Write(body) // fails only if the client disconnected
 	}), nil

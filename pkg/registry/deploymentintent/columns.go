@@ -42,16 +42,19 @@ func cells(v *views.DeploymentIntent, age string) []any {
 	if p := s.Proxies; p != nil {
 		proxies = fmt.Sprintf("%d/%d", p.Ready, p.Total)
 	}
+
 	routes := unknown
 	backends := unknown
 	if r := s.Routing; r != nil {
 		routes = strconv.Itoa(int(r.Routes))
 		backends = fmt.Sprintf("%d/%d", r.Backends-r.BackendsWithoutEndpoints, r.Backends)
 	}
+
 	reason := s.Reason
 	if s.Pin != nil {
 		reason = strings.TrimPrefix(reason+",Pinned", ",")
 	}
+
 	checksum := ptr.Deref(s.Intent, views.Intent{}).Checksum
 	return []any{
 		v.Name, string(ready.Status), proxies, string(s.Recovery), reason, age,

@@ -88,6 +88,7 @@ func (s *ConfigStorage) Get(ctx context.Context, name string, options runtime.Ob
 	if err != nil {
 		return nil, err
 	}
+
 	view := found.(*views.RetainedCheckpoint)
 	path := options.(*views.RetainedCheckpointConfigOptions).Path
 	if i := slices.IndexFunc(view.Status.StoredFiles, func(a views.ArtifactStatus) bool { return a.Path == path }); i >= 0 && path != "" {
@@ -97,10 +98,12 @@ func (s *ConfigStorage) Get(ctx context.Context, name string, options runtime.Ob
 		// A certificate in a pack is not among the stored files. Let file respond with 403 instead of 404.
 		return s.file(view, &views.ArtifactStatus{Family: views.FamilyCertificate, Path: path})
 	}
+
 	isPathOnDisk := view.Status.Configuration != nil && path == view.Status.Configuration.Path
 	if path == "" || path == plan.ConfigPath || isPathOnDisk {
 		return s.configuration(view)
 	}
+
 	notFound := apierrors.NewNotFound(configResource, view.Name)
 	notFound.ErrStatus.Message = fmt.Sprintf("file %q not found in checkpoint %s; use %s or a path from the files subresource",
 		path, view.Name, plan.ConfigPath)
@@ -178,10 +181,12 @@ func (t *contentStreamer) InputStream(
 			Message: fmt.Sprintf("the config subresource is plain text, not an API object; read it with \"kubectl retained config %s -n %s\" or \"kubectl get --raw\"", t.view.Name, t.view.Namespace),
 		}}
 	}
+
 	memory := t.storage.memory
 	if !memory.TryAcquire(ctx, t.size+fetchOverheadBytes) {
 		return nil, false, "", apierrors.NewTooManyRequests("too many concurrent downloads; retry later", retryAfterSeconds)
 	}
+
 	content, err := t.load(ctx)
 	memory.Release(ctx, fetchOverheadBytes)
 	if err != nil {

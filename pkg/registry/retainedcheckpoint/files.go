@@ -46,6 +46,7 @@ func (g *CompleteGetter) Get(ctx context.Context, name string, opts *metav1.GetO
 	if err != nil {
 		return nil, err
 	}
+
 	view := found.(*views.RetainedCheckpoint)
 	if !inventory.IsComplete(view) {
 		view = g.complete(view.Namespace, name)
@@ -107,6 +108,7 @@ func (t *viewStreamer) InputStream(ctx context.Context, _, _ string) (stream io.
 	if !t.storage.memory.TryAcquire(ctx, reserved) {
 		return nil, false, "", apierrors.NewTooManyRequests("too many concurrent downloads; retry later", retryAfterSeconds)
 	}
+
 	release := func() { t.storage.memory.Release(ctx, reserved) }
 	t.storage.encoding.Lock()
 	defer t.storage.encoding.Unlock()

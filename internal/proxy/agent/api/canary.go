@@ -102,6 +102,7 @@ func (c *Canary) Validate() error {
 	if len(c.Probes) > MaxProbes {
 		return fieldError("canary.probes", "%d probes exceed the limit of %d", len(c.Probes), MaxProbes)
 	}
+
 	names := make(map[string]bool, len(c.Probes))
 	for i, p := range c.Probes {
 		field := fmt.Sprintf("canary.probes[%d]", i)
@@ -123,6 +124,7 @@ func (c *Canary) Validate() error {
 		case p.ExpectedStatus != 0 && (p.ExpectedStatus < 200 || p.ExpectedStatus > 599):
 			return fieldError(field+".expected_status", "must be between 200 and 599")
 		}
+
 		names[p.Name] = true
 	}
 	return nil

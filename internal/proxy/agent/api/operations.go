@@ -46,10 +46,12 @@ func (m *Manifest) ValidateOps() error {
 	case len(m.Ops) > plan.MaxOperations:
 		return fieldError("ops", "%d operations exceed the limit of %d", len(m.Ops), plan.MaxOperations)
 	}
+
 	kinds := make(map[string]string, len(m.Files))
 	for _, f := range m.Files {
 		kinds[f.Path] = f.Kind
 	}
+
 	for i, op := range m.Ops {
 		if problem := checkOp(op, kinds); problem != "" {
 			return fieldError(fmt.Sprintf("ops[%d]", i), "%s: %s", op.Kind, problem)
@@ -124,6 +126,7 @@ func checkOp(op plan.Operation, fileKinds map[string]string) string {
 	default:
 		return "unknown operation kind"
 	}
+
 	expected.Kind = op.Kind
 	if problem == "" && op != expected {
 		return "sets fields that this kind does not use"

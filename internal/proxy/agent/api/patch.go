@@ -77,12 +77,14 @@ func diffFiles(base, target []File) []FileEdit {
 	for _, f := range target {
 		targetPaths.Insert(f.Path)
 	}
+
 	var edits []FileEdit
 	for rest := target; ; {
 		var edit FileEdit
 		for edit.Keep < min(len(base), len(rest)) && base[edit.Keep] == rest[edit.Keep] {
 			edit.Keep++
 		}
+
 		base = base[edit.Keep:]
 		rest = rest[edit.Keep:]
 		switch {
@@ -99,6 +101,7 @@ func diffFiles(base, target []File) []FileEdit {
 		default: // base[0] was removed
 			edit.Skip = 1
 		}
+
 		edits = append(edits, edit)
 		base = base[edit.Skip:]
 		rest = rest[len(edit.Insert):]
@@ -120,6 +123,7 @@ func (m *Manifest) ExpandFiles(base []File) error {
 	if len(m.Files) > 0 {
 		return fieldError("files", "must be empty with file_edits")
 	}
+
 	files := make([]File, 0, len(base)+1)
 	for i, edit := range m.FileEdits.Edits {
 		if edit.Keep < 0 || edit.Skip < 0 || edit.Skip > len(base)-edit.Keep {
@@ -128,14 +132,17 @@ func (m *Manifest) ExpandFiles(base []File) error {
 		if len(files)+len(edit.Insert) > plan.MaxFiles {
 			return fieldError("file_edits", "exceeds the limit of %d files", plan.MaxFiles)
 		}
+
 		files = append(files, base[:edit.Keep]...)
 		files = append(files, edit.Insert...)
 		base = base[edit.Keep+edit.Skip:]
 	}
+
 	files = append(files, base...)
 	if FilesProof(files) != m.FileEdits.Proof {
 		return fieldError("file_edits.proof", "does not match the resulting list of files")
 	}
+
 	m.Files = files
 	m.FileEdits = nil
 	return nil

@@ -36,6 +36,7 @@ func (m *Manifest) Validate() error {
 	case m.PlanSchemaVersion != PlanSchemaVersion:
 		return fieldError("plan_schema_version", "must be %d, got %d", PlanSchemaVersion, m.PlanSchemaVersion)
 	}
+
 	if err := validateFiles(m.Files); err != nil {
 		return err
 	}
@@ -51,6 +52,7 @@ func validateFiles(files []File) error {
 	if len(files) > plan.MaxFiles {
 		return fieldError("files", "%d files exceed the limit of %d", len(files), plan.MaxFiles)
 	}
+
 	var total int64
 	for i, f := range files {
 		total += f.Size
@@ -58,6 +60,7 @@ func validateFiles(files []File) error {
 		if err := plan.ValidatePath(f.Path); err != nil {
 			return fieldError(field("path"), "%v", err)
 		}
+
 		switch {
 		case !IsDigest(f.Digest):
 			return fieldError(field("digest"), "must be 16 lower-case hex digits")
@@ -73,6 +76,7 @@ func validateFiles(files []File) error {
 			return fieldError(field("kind"), "%s, and no other file, must have kind %s", ConfigPath, plan.FileConfig)
 		}
 	}
+
 	if total > plan.MaxApplyBytes {
 		return fieldError("files", "%d bytes exceed the limit of %d", total, int64(plan.MaxApplyBytes))
 	}
@@ -91,17 +95,21 @@ func validateTree(files []File) error {
 			}
 			return fieldError(fmt.Sprintf("files[%d].path", i), "%q and %q differ only in case", other, f.Path)
 		}
+
 		seen[folded] = f.Path
 	}
+
 	if _, ok := seen[ConfigPath]; !ok {
 		return fieldError("files", "%s is missing", ConfigPath)
 	}
+
 	dirs := make(map[string]string)
 	for i, f := range files {
 		for at, c := range f.Path {
 			if c != '/' {
 				continue
 			}
+
 			dir := f.Path[:at]
 			folded := strings.ToLower(dir)
 			if file, ok := seen[folded]; ok {
@@ -110,6 +118,7 @@ func validateTree(files []File) error {
 			if other, ok := dirs[folded]; ok && other != dir {
 				return fieldError(fmt.Sprintf("files[%d].path", i), "directories %q and %q differ only in case", other, dir)
 			}
+
 			dirs[folded] = dir
 		}
 	}

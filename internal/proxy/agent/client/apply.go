@@ -55,16 +55,19 @@ func (c *Client) Apply(ctx context.Context, target Target, request ApplyRequest)
 	result, err := c.apply(ctx, target, request, notHeld)
 	patched := request.Patch != nil
 	request.Patch = nil
+
 	// A request with status 400 had no effect, so it is safe to send it again without the patch.
 	if refusal, ok := errors.AsType[*StatusError](err); ok && patched && refusal.Status == http.StatusBadRequest {
 		klog.FromContext(ctx).V(2).Info("Pod could not use the patch, sending the whole output", "pod", target.PodName,
 			"stage", refusal.Detail.Stage)
 		result, err = c.apply(ctx, target, request, notHeld)
 	}
+
 	missing, ok := errors.AsType[*MissingError](err)
 	if !ok {
 		return result, err
 	}
+
 	// Resend only once. A second MissingError means that resending does not help.
 	asked := sets.New(missing.Paths...)
 	return c.apply(ctx, target, request, func(f api.File) bool { return asked.Has(f.Path) })
@@ -94,6 +97,7 @@ func (c *Client) encode(request ApplyRequest, shouldSend func(api.File) bool) (o
 		sent.Files = nil
 		sent.FileEdits = &patch.Files
 	}
+
 	c.compressed.retain(sent.PlanProof, files)
 	manifest, _ := json.Marshal(sent) // Marshaling strings and numbers cannot fail.
 	body := newMultipartBody(&c.compressed)
@@ -101,6 +105,7 @@ func (c *Client) encode(request ApplyRequest, shouldSend func(api.File) bool) (o
 	if request.Plan != nil {
 		body.add(fmt.Sprintf("form-data; name=%q", api.PartPlan), bodyPart{content: request.Plan, proof: sent.PlanProof, diff: patch.Plan})
 	}
+
 	for _, f := range files {
 		// Skip files whose content the caller did not provide. If the agent lacks them too, it
 		// reports them as missing.
@@ -150,6 +155,7 @@ func (b *multipartBody) add(disposition string, part bodyPart) {
 		header.Set("Content-Encoding", api.EncodingS2)
 		content = b.compressed.get(part.proof, content)
 	}
+
 	_, _ = b.form.CreatePart(header)
 	b.buffers = append(b.buffers, bytes.Clone(b.frame.Bytes()), content)
 	b.frame.Reset()
@@ -175,6 +181,7 @@ func (p *compressionCache) retain(planProof string, files []api.File) {
 	if p.plan == planProof && p.entries != nil {
 		return
 	}
+
 	before := p.entries
 	p.plan = planProof
 	p.entries = make(map[string]func() []byte)

@@ -37,6 +37,7 @@ func (c call) request(ctx context.Context) (*http.Request, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	request.Header.Set(api.HeaderPodUID, c.target.PodUID)
 	request.Header.Set(api.HeaderTemplateUID, c.target.TemplateUID)
 	request.Header.Set(api.HeaderTemplateName, c.target.TemplateName)
@@ -46,6 +47,7 @@ func (c call) request(ctx context.Context) (*http.Request, error) {
 		for _, piece := range c.body {
 			request.ContentLength += int64(len(piece))
 		}
+
 		// With GetBody set, net/http retries a POST only if none of it was sent, which happens
 		// when an idle connection turns out to be closed.
 		request.GetBody = func() (io.ReadCloser, error) { return io.NopCloser(new(slices.Clone(c.body))), nil }
@@ -90,10 +92,12 @@ func (c *Client) attempt(ctx context.Context, call call, result any) (lost bool,
 	if err != nil {
 		return false, fmt.Errorf("building request for pod %s: %w", call.target.PodName, err)
 	}
+
 	response, err := c.http.Do(request)
 	if err != nil {
 		return sent && !errors.Is(err, errRedirect), call.transportError(sent, err)
 	}
+
 	defer response.Body.Close()
 	body, err := io.ReadAll(io.LimitReader(response.Body, api.MaxResponseBytes+1))
 	if err != nil {
@@ -133,6 +137,7 @@ func (c call) decodeError(status int, body []byte) error {
 			}
 		}
 	}
+
 	statusErr := &StatusError{Pod: c.target.PodName, Status: status}
 	if err := json.Unmarshal(body, &statusErr.Detail); err != nil {
 		statusErr.Detail.Message = http.StatusText(status)

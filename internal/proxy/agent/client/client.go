@@ -62,6 +62,7 @@ func New(certDir string) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	transport := &http.Transport{
 		DialTLSContext: func(ctx context.Context, network, address string) (net.Conn, error) {
 			dialer := &tls.Dialer{
@@ -119,6 +120,7 @@ func (c *Client) State(ctx context.Context, target Target, opts StateOptions) (*
 	if opts.WithoutPlan {
 		query.Set(api.QueryPlan, "0")
 	}
+
 	var state api.State
 	call := call{target: target, method: http.MethodGet, route: api.RouteState, query: query}
 	if err := c.do(ctx, call, &state); err != nil {

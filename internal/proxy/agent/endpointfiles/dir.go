@@ -66,6 +66,7 @@ func (c *Cache) Read(d Dir, key endpoints.Key) (endpoints.Answer, error) {
 	if err != nil {
 		return endpoints.Answer{}, err
 	}
+
 	defer file.Close()
 	content, err := io.ReadAll(io.LimitReader(file, maxFileBytes))
 	if err != nil {
@@ -74,10 +75,12 @@ func (c *Cache) Read(d Dir, key endpoints.Key) (endpoints.Answer, error) {
 	if last, found := c.files.Load(key); found && bytes.Equal(last.(decodedFile).content, content) {
 		return last.(decodedFile).answer, nil
 	}
+
 	var answer endpoints.Answer
 	if err := json.Unmarshal(content, &answer); err != nil {
 		return endpoints.Answer{}, fmt.Errorf("decoding %s: %w", file.Name(), err)
 	}
+
 	c.files.Store(key, decodedFile{content, answer})
 	return answer, nil
 }
@@ -98,6 +101,7 @@ func (d Dir) Load() (answers map[endpoints.Key]endpoints.Answer, confirmedAt tim
 			answers[key] = answer
 		}
 	}
+
 	if info, err := os.Stat(d.join(confirmedName)); err == nil {
 		confirmedAt = info.ModTime()
 	}
@@ -110,6 +114,7 @@ func (d Dir) Write(key endpoints.Key, answer endpoints.Answer) error {
 	if answer.State == endpoints.Unknown {
 		return os.RemoveAll(d.path(key))
 	}
+
 	content, err := json.Marshal(answer)
 	if err == nil {
 		err = d.write(temporaryName, content)

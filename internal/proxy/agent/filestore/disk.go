@@ -198,6 +198,7 @@ func (d *Disk) unlink(root *os.Root, path string) error {
 		if err := root.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
+
 		for dir := filepath.Dir(path); dir != "."; dir = filepath.Dir(dir) {
 			if root.Remove(dir) != nil {
 				break // The directory has other files.

@@ -61,20 +61,25 @@ func (s *Set) ReadFile(l Layout, path string) ([]byte, error) {
 	if !ok {
 		return nil, fs.ErrNotExist
 	}
+
 	root, err := os.OpenRoot(filepath.Join(l.Set(s.ID), FilesDir))
 	if err != nil {
 		return nil, err
 	}
+
 	defer root.Close()
 	path = declaredPath(root.Name(), path) // for the configuration, the copy without streamed servers
+
 	// Check the type first, because opening a FIFO would block.
 	if info, err := root.Lstat(path); err != nil || !info.Mode().IsRegular() || info.Size() != declared.Size {
 		return nil, cmp.Or(err, fmt.Errorf("%q was modified", path))
 	}
+
 	file, err := root.Open(path)
 	if err != nil {
 		return nil, err
 	}
+
 	defer file.Close()
 	content := make([]byte, min(declared.Size, plan.MaxApplyBytes))
 	_, err = io.ReadFull(file, content)
@@ -121,6 +126,7 @@ func (s *Set) Changes(files []api.File) iter.Seq2[api.File, api.File] {
 				return
 			}
 		}
+
 		for _, was := range left {
 			if !yield(was, api.File{}) {
 				return
@@ -196,6 +202,7 @@ func LoadSet(l Layout, id string) (*Set, error) {
 	if loaded.ID != id {
 		return nil, fmt.Errorf("slot of set %s contains set %q instead", id, loaded.ID)
 	}
+
 	blob, err := bounded.ReadFile(filepath.Join(l.Set(id), PlanFile), plan.MaxPlanBytes)
 	if err == nil && api.PlanProof(blob) == loaded.PlanProof {
 		loaded.Plan = blob
@@ -227,14 +234,17 @@ func decodeSet(raw []byte) (*Set, error) {
 	if decoded.NonceSetID != "" && !IsSetID(decoded.NonceSetID) {
 		return nil, fmt.Errorf("nonce %q is not a valid set ID", decoded.NonceSetID)
 	}
+
 	for _, f := range decoded.Files {
 		if err := plan.ValidatePath(f.Path); err != nil {
 			return nil, err
 		}
 	}
+
 	if !decoded.Bootstrap && (!api.IsDigest(decoded.PlanID) || !api.IsProof(decoded.PlanProof)) {
 		return nil, fmt.Errorf("set has no valid plan and is not the bootstrap set")
 	}
+
 	decoded.Index = ByPath(decoded.Files)
 	return &decoded, nil
 }
@@ -250,12 +260,15 @@ func hashFile(root *os.Root, path string) (api.FileState, fs.FileMode, error) {
 	if !info.Mode().IsRegular() {
 		return api.FileState{}, 0, fmt.Errorf("%q is not a regular file", path)
 	}
+
 	// O_NONBLOCK does not affect a regular file, but saves the system calls with which package os would set and clear it.
 	file, err := root.OpenFile(path, os.O_RDONLY|syscall.O_NONBLOCK, 0)
 	if err != nil {
 		return api.FileState{}, 0, err
 	}
+
 	defer file.Close()
+
 	// The limit also sizes the copy buffer, which matters for thousands of small files.
 	got, err := api.Identify(io.LimitReader(file, min(info.Size(), plan.MaxApplyBytes)+1))
 	return got, info.Mode().Perm(), err
@@ -282,6 +295,7 @@ func VerifyContent(root *os.Root, files []api.File) error {
 		dir := filepath.Dir(file.Path)
 		byDir[dir] = append(byDir[dir], file)
 	}
+
 	for dir, files := range byDir {
 		if err := verifyDirContent(root, dir, files); err != nil {
 			return err
@@ -296,6 +310,7 @@ func verifyDirContent(root *os.Root, path string, files []api.File) error {
 	if err != nil {
 		return err
 	}
+
 	defer dir.Close()
 	for _, file := range files {
 		got, _, err := hashFile(dir, filepath.Base(file.Path))
@@ -317,7 +332,9 @@ func VerifySetLayout(l Layout, s *Set) error {
 			return err
 		}
 	}
+
 	missing := ByPath(s.Files)
+
 	// The walk follows no symlinks. It therefore needs no os.Root, which would cost a system call for every file.
 	err := fs.WalkDir(os.DirFS(dir), ".", func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() || path == plan.UnfilledConfigPath {
@@ -326,6 +343,7 @@ func VerifySetLayout(l Layout, s *Set) error {
 		if _, ok := missing[path]; !ok {
 			return fmt.Errorf("unexpected file %q in the set", path)
 		}
+
 		delete(missing, path)
 		return nil
 	})
@@ -335,6 +353,7 @@ func VerifySetLayout(l Layout, s *Set) error {
 	if len(missing) > 0 {
 		return fmt.Errorf("%d files are missing: %q", len(missing), slices.Sorted(maps.Keys(missing)))
 	}
+
 	const maxNonceFileBytes = 4 << 10
 	nonce, err := bounded.ReadFile(filepath.Join(l.Set(s.ID), NonceFile), maxNonceFileBytes)
 	if err != nil {

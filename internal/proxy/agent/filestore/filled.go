@@ -66,6 +66,7 @@ func (d *Disk) WriteFilled(l Layout, id string, content []byte) error {
 			return err
 		}
 	}
+
 	err := d.step("write", temporary, func() error { return os.WriteFile(temporary, content, fileMode(plan.FileConfig)) })
 	if err == nil {
 		err = d.sync(temporary, dir)

@@ -75,6 +75,7 @@ func (s *SlotPool) claim() (id string, leftovers map[string]api.File, err error)
 			free = append(free, slot)
 		}
 	}
+
 	slices.SortStableFunc(free, func(a, b string) int { return len(s.files[b]) - len(s.files[a]) })
 	lastErr := errors.New("no free slot for a file set")
 	for _, slot := range free {
@@ -86,6 +87,7 @@ func (s *SlotPool) claim() (id string, leftovers map[string]api.File, err error)
 			lastErr = fmt.Errorf("emptying slot: %w", err)
 			continue
 		}
+
 		leftovers = s.files[slot]
 		delete(s.files, slot)
 		s.staged[slot] = true
@@ -128,6 +130,7 @@ func (s *SlotPool) sparesToFill(committed *Set) []string {
 		if slot == SlotOf(committed.ID) {
 			continue
 		}
+
 		switch {
 		case countLacking(s.files[slot], committed) <= MaxLinksPerUpdate:
 			needed--
@@ -135,6 +138,7 @@ func (s *SlotPool) sparesToFill(committed *Set) []string {
 			candidates = append(candidates, slot)
 		}
 	}
+
 	if needed <= 0 {
 		return nil
 	}
@@ -158,6 +162,7 @@ func (s *SlotPool) fill(slot string, set *Set) error {
 	if err := s.empty(slot); err != nil {
 		return err
 	}
+
 	source := filepath.Join(s.Layout.Set(set.ID), FilesDir)
 	created := ""
 	for _, f := range set.Files {
@@ -166,12 +171,14 @@ func (s *SlotPool) fill(slot string, set *Set) error {
 			if err := s.disk.Mkdir(dir); err != nil {
 				return err
 			}
+
 			created = dir
 		}
 		if err := s.disk.link(filepath.Join(source, declaredPath(source, f.Path)), target); err != nil {
 			return err
 		}
 	}
+
 	s.files[slot] = ByPath(set.Files)
 	return nil
 }
@@ -209,14 +216,17 @@ func (s *SlotPool) Reconcile(referenced map[string]bool, committedID string) err
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.kept = referenced
+
 	// HAProxy starts from the "current" symlink, so keep its target even if the journal disagrees.
 	if target, err := os.Readlink(s.Layout.Current()); err == nil {
 		s.kept[SlotOfTarget(target)] = true
 	}
+
 	entries, err := os.ReadDir(s.Layout.Sets())
 	if err != nil {
 		return err
 	}
+
 	var errs []error
 	for _, entry := range entries {
 		switch slot := entry.Name(); {
@@ -243,19 +253,23 @@ func (s *SlotPool) prune(slot string, keep map[string]api.File) error {
 	if len(s.files[slot]) == 0 {
 		return nil
 	}
+
 	dir := s.Layout.Slot(slot)
 	if err := errors.Join(checkRealDir(dir), checkRealDir(filepath.Join(dir, FilesDir))); err != nil {
 		return err
 	}
+
 	for _, name := range []string{MetadataFile, PlanFile, NonceFile} {
 		if err := s.disk.Remove(filepath.Join(dir, name)); err != nil {
 			return err
 		}
 	}
+
 	root, err := os.OpenRoot(filepath.Join(dir, FilesDir))
 	if err != nil {
 		return err
 	}
+
 	defer root.Close()
 	if err := s.disk.restoreDeclaredConfig(root); err != nil {
 		return err
@@ -275,14 +289,17 @@ func (s *SlotPool) empty(slot string) error {
 			return s.disk.Remove(path)
 		}
 	}
+
 	entries, err := os.ReadDir(filepath.Join(dir, FilesDir))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+
 	names := []string{MetadataFile, PlanFile, NonceFile, fillingFile}
 	for _, entry := range entries {
 		names = append(names, filepath.Join(FilesDir, entry.Name()))
 	}
+
 	for _, name := range names {
 		if err := s.disk.Remove(filepath.Join(dir, name)); err != nil {
 			return err

@@ -71,16 +71,20 @@ func (st *Staging) Write(file api.File, content io.Reader) (err error) {
 		if err := st.disk.unlink(st.Root, file.Path); err != nil {
 			return err
 		}
+
 		delete(st.Leftovers, file.Path)
 	}
 	if err := st.makeParentDir(file.Path); err != nil {
 		return err
 	}
+
 	out, err := st.disk.create(st.Root, file.Path, fileMode(file.Kind))
 	if err != nil {
 		return err
 	}
+
 	defer func() { err = errors.Join(err, out.Close()) }()
+
 	// One extra byte is enough to detect oversized content. The limit also sizes the copy buffer.
 	got, err := api.Identify(io.LimitReader(io.TeeReader(content, out), file.Size+1))
 	if err != nil {
@@ -89,6 +93,7 @@ func (st *Staging) Write(file api.File, content io.Reader) (err error) {
 	if got != file.FileState {
 		return &ContentError{Path: file.Path, Want: file.FileState, Got: got}
 	}
+
 	st.Have[file.Path] = true
 	st.written = append(st.written, out.Name())
 	return nil
@@ -120,10 +125,12 @@ func (st *Staging) Reuse(file api.File, from string) error {
 	if st.Have[file.Path] {
 		return nil
 	}
+
 	root, err := os.OpenRoot(filepath.Join(st.Layout.Set(from), FilesDir))
 	if err != nil {
 		return nil // The source set does not exist.
 	}
+
 	defer root.Close()
 	got, mode, err := hashFile(root, file.Path)
 	if err != nil || got != file.FileState {
@@ -132,6 +139,7 @@ func (st *Staging) Reuse(file api.File, from string) error {
 	if err := st.makeParentDir(file.Path); err != nil {
 		return err
 	}
+
 	sourcePath := declaredPath(root.Name(), file.Path)
 	if mode == fileMode(file.Kind) {
 		source := filepath.Join(root.Name(), sourcePath)
@@ -141,10 +149,12 @@ func (st *Staging) Reuse(file api.File, from string) error {
 		}
 		// Linking fails across devices and on some file systems. Copy the file instead.
 	}
+
 	source, err := root.Open(sourcePath)
 	if err != nil {
 		return err
 	}
+
 	defer source.Close()
 	return st.Write(file, source)
 }
@@ -160,16 +170,19 @@ func (st *Staging) VerifyLeftovers() error {
 	if len(st.Leftovers) == 0 {
 		return nil
 	}
+
 	// If streamed servers were inserted into haproxy.cfg, put the original back. Only that matches its declared hash.
 	if err := st.disk.restoreDeclaredConfig(st.Root); err != nil {
 		return err
 	}
+
 	intact := make(map[string]api.File, len(st.Leftovers))
 	var unwanted []string
 	err := fs.WalkDir(st.Root.FS(), ".", func(name string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() || st.Have[name] {
 			return err
 		}
+
 		want := st.Leftovers[name]
 		if got, mode, err := hashFile(st.Root, name); err == nil && got == want.FileState && mode == fileMode(want.Kind) {
 			intact[name] = want
@@ -181,9 +194,11 @@ func (st *Staging) VerifyLeftovers() error {
 	for _, name := range unwanted {
 		err = cmp.Or(err, st.disk.unlink(st.Root, name))
 	}
+
 	if len(intact) < len(st.Leftovers) {
 		st.Distrust() // other slots may have hard links to the modified files
 	}
+
 	st.Leftovers = intact
 	return err
 }
@@ -204,11 +219,13 @@ func (st *Staging) WriteMetadata(s *Set) error {
 	if len(s.Plan) > 0 {
 		added[PlanFile] = s.Plan
 	}
+
 	for name, content := range added {
 		file := filepath.Join(dir, name)
 		if err := st.disk.Write(file, content); err != nil {
 			return fmt.Errorf("writing %s: %w", name, err)
 		}
+
 		st.written = append(st.written, file)
 	}
 	return nil
@@ -222,13 +239,16 @@ func (st *Staging) Sync(s *Set) error {
 			dirs[dir] = true
 		}
 	}
+
 	paths := append(st.written, st.Layout.Set(st.ID), st.Layout.Sets())
 	for dir := range dirs {
 		paths = append(paths, filepath.Join(st.Root.Name(), dir))
 	}
+
 	if err := st.disk.sync(paths...); err != nil {
 		return fmt.Errorf("syncing file set to disk: %w", err)
 	}
+
 	st.record(s)
 	return nil
 }

@@ -118,6 +118,7 @@ func (c *CLI) Stream(ctx context.Context, socket, command string, read func(io.R
 	if err != nil {
 		return fmt.Errorf("sending %q: %w", name, err)
 	}
+
 	var dialer net.Dialer
 	conn, err := dialer.DialContext(ctx, "unix", socket)
 	if err != nil {
@@ -135,6 +136,7 @@ func (c *CLI) Stream(ctx context.Context, socket, command string, read func(io.R
 				"socket", socket, "worker", entry.target.worker)
 		}
 	}()
+
 	// Report an I/O timeout, not ctx.Err(). The HTTP API maps context errors to "busy",
 	// which the controller retries at once, adding load to an HAProxy that is already slow.
 	defer context.AfterFunc(ctx, func() { pipe.CloseWithError(os.ErrDeadlineExceeded) })()
@@ -145,6 +147,7 @@ func (c *CLI) Stream(ctx context.Context, socket, command string, read func(io.R
 	case <-entry.done:
 	case <-ctx.Done():
 	}
+
 	if err != nil {
 		return fmt.Errorf("reading response to %q: %w", name, err)
 	}
@@ -164,12 +167,14 @@ func (c *CLI) exchange(abortCtx context.Context, conn *net.UnixConn, command str
 	})()
 
 	_, err := io.WriteString(conn, command+"\n")
+
 	// The master keeps the connection open until the client closes its write side.
 	if err = cmp.Or(err, conn.CloseWrite()); err != nil {
 		err = fmt.Errorf("sending command: %w", err)
 	} else {
 		_, err = io.Copy(pipe, conn)
 	}
+
 	pipe.CloseWithError(err)
 	if err == nil {
 		return nil
@@ -192,6 +197,7 @@ func (c *CLI) acquire(ctx context.Context, target cliTarget) (*cliConn, error) {
 		if entry != nil || err != nil {
 			return entry, err
 		}
+
 		select {
 		case <-released:
 		case <-ctx.Done():
@@ -212,15 +218,18 @@ func (c *CLI) tryAcquire(target cliTarget) (*cliConn, <-chan struct{}, error) {
 		c.conns = map[*cliConn]struct{}{}
 		c.released = make(chan struct{})
 	}
+
 	open := 0
 	for entry := range c.conns {
 		if entry.target == target {
 			open++
 		}
 	}
+
 	if open >= maxCLIConnsPerProcess {
 		return nil, c.released, nil
 	}
+
 	entry := &cliConn{target: target, done: make(chan struct{})}
 	entry.abortCtx, entry.abort = context.WithCancel(context.Background())
 	c.conns[entry] = struct{}{}

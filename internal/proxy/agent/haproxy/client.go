@@ -60,6 +60,7 @@ func (c *Client) Observe(ctx context.Context) (Observation, error) {
 	case err != nil:
 		return Observation{Master: api.MasterUnresponsive}, fmt.Errorf("listing HAProxy processes: %w", err)
 	}
+
 	seen := Observation{Master: api.MasterResponsive}
 	seen.ProcessTable, err = parseProcesses(response)
 	if err != nil {
@@ -69,6 +70,7 @@ func (c *Client) Observe(ctx context.Context) (Observation, error) {
 	if seen.Worker == 0 {
 		return seen, errNoWorker
 	}
+
 	info, err := c.QueryWorker(ctx, c.MasterSocket, fmt.Sprintf("@!%d ", seen.Worker), seen.Worker)
 	if err != nil {
 		return seen, err
@@ -78,6 +80,7 @@ func (c *Client) Observe(ctx context.Context) (Observation, error) {
 		seen.Old = append(seen.Old, seen.Inferred)
 		return seen, errNoWorker
 	}
+
 	seen.Info = info
 	return seen, nil
 }
@@ -165,6 +168,7 @@ func (o *ReloadResult) step(ctx context.Context, c *Client, nonce string) (done 
 		// time. In a container every master has the same PID, so the reload counter is checked too.
 		o.Before = seen
 	}
+
 	o.After = seen
 	o.Err = err
 	hasNewWorker := seen.WorkerID() != o.Before.WorkerID()
@@ -181,6 +185,7 @@ func (o *ReloadResult) step(ctx context.Context, c *Client, nonce string) (done 
 		o.Result = api.OutcomeRejected
 		return true
 	}
+
 	// The reload was executed and has not failed, so the new worker is still starting.
 	return false
 }
@@ -192,11 +197,13 @@ func (o *ReloadResult) send(ctx context.Context, c *Client) (rejected bool) {
 		o.Err = err
 		return false
 	}
+
 	var failed bool
 	failed, o.Log = parseReload(response)
 	if !failed {
 		return false
 	}
+
 	// The master is back on its previous configuration. Find out which worker is serving.
 	seen, err := c.Observe(ctx)
 	if before := o.Before; seen.MasterPID == before.MasterPID && seen.Reloads == before.Reloads {
@@ -207,6 +214,7 @@ func (o *ReloadResult) send(ctx context.Context, c *Client) (rejected bool) {
 	if err == nil {
 		o.After = seen
 	}
+
 	o.Result = api.OutcomeRejected
 	return true
 }

@@ -51,6 +51,7 @@ func parseProcesses(response string) (ProcessTable, error) {
 	if !strings.HasSuffix(response, "\n\n") {
 		return ProcessTable{}, errors.New("process table is truncated")
 	}
+
 	var p ProcessTable
 	section := ""
 	reloadsColumn := 0
@@ -68,13 +69,16 @@ func parseProcesses(response string) (ProcessTable, error) {
 		case reloadsColumn < 2 || len(fields) <= reloadsColumn: // columns 0 and 1 are the PID and the type
 			return ProcessTable{}, fmt.Errorf("process table has a row with %d columns, but the reloads column has index %d", len(fields), reloadsColumn)
 		}
+
 		if err := p.parseRow(section, fields, reloadsColumn); err != nil {
 			return ProcessTable{}, err
 		}
 	}
+
 	if p.MasterPID == 0 {
 		return ProcessTable{}, fmt.Errorf("process table lists no master")
 	}
+
 	slices.SortStableFunc(p.Old, func(a, b OldWorker) int { return cmp.Compare(b.Reloads, a.Reloads) })
 	p.inferCurrentWorker()
 	return p, nil
@@ -103,10 +107,12 @@ func (p *ProcessTable) parseRow(section string, fields []string, column int) err
 	if err != nil || pid <= 0 {
 		return fmt.Errorf("process table has a row without a PID: %q", fields[0])
 	}
+
 	reloads, err := strconv.ParseInt(fields[column], 10, 64)
 	if err != nil {
 		return fmt.Errorf("process table has invalid reload count %q for process %d", fields[column], pid)
 	}
+
 	switch {
 	case section == "" && fields[1] == "master":
 		p.MasterPID = pid
@@ -115,12 +121,14 @@ func (p *ProcessTable) parseRow(section string, fields []string, column int) err
 		if failed == nil {
 			return errors.New("process table has no count of failed reloads")
 		}
+
 		p.Failed, err = strconv.ParseInt(failed[1], 10, 64)
 		return err
 	case section == "workers" && fields[1] == "worker":
 		if p.Worker != 0 {
 			return fmt.Errorf("process table lists two current workers, %d and %d", p.Worker, pid)
 		}
+
 		p.Worker = pid
 	case section == "old workers":
 		// Count every process type in this section, since each one uses memory.
@@ -159,6 +167,7 @@ func parseInfo(response string) (WorkerInfo, error) {
 		if !ok {
 			continue
 		}
+
 		value = strings.TrimSpace(value)
 		switch target := numbers[key]; {
 		case target != nil:
@@ -166,6 +175,7 @@ func parseInfo(response string) (WorkerInfo, error) {
 			if err != nil {
 				return WorkerInfo{}, fmt.Errorf("worker reports invalid %s %q", key, value)
 			}
+
 			*target = number
 		case key == "description":
 			info.Description = value
@@ -173,6 +183,7 @@ func parseInfo(response string) (WorkerInfo, error) {
 			info.FullVersion = value
 		}
 	}
+
 	if info.PID <= 0 || info.StartTime <= 0 {
 		return WorkerInfo{}, fmt.Errorf("worker did not report its PID and start time")
 	}

@@ -44,6 +44,7 @@ func connect(ctx context.Context, socket, prefix string) (*Conn, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	c := &Conn{socket: raw, reader: bufio.NewReader(raw)}
 	responses, err := c.Run(prefix+"prompt p", "show info")
 	if err == nil {
@@ -68,12 +69,14 @@ func (c *Conn) Run(commands ...string) ([]string, error) {
 	if _, err := io.WriteString(c.socket, strings.Join(commands, "\n")+"\n"); err != nil {
 		return nil, fmt.Errorf("sending commands to the worker: %w", err)
 	}
+
 	responses := make([]string, len(commands))
 	for i := range commands {
 		response, err := c.readResponse()
 		if err != nil {
 			return nil, fmt.Errorf("reading the worker's response: %w", err)
 		}
+
 		responses[i] = response
 	}
 	return responses, nil
@@ -86,6 +89,7 @@ func (c *Conn) readResponse() (string, error) {
 		if err != nil && !errors.Is(err, bufio.ErrBufferFull) {
 			return "", err
 		}
+
 		response = append(response, part...)
 		if text, ended := bytes.CutSuffix(response, []byte(prompt)); ended {
 			return string(text), nil

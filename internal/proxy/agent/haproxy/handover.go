@@ -66,15 +66,18 @@ func (c *Client) AwaitHandover(ctx context.Context, pid int64, timeout time.Dura
 		if !slices.ContainsFunc(seen.Old, func(old OldWorker) bool { return old.PID == pid }) {
 			return true
 		}
+
 		queryCtx, cancelQuery := context.WithTimeout(ctx, queryTimeout)
 		info, err := c.QueryWorker(queryCtx, c.MasterSocket, fmt.Sprintf("@!%d ", pid), pid)
 		if queryCtx.Err() != nil {
 			queryTimeout *= 2
 		}
+
 		cancelQuery()
 		if err != nil || info.Stopping == 0 {
 			continue
 		}
+
 		stopping = true
 		if info.Listeners <= info.UnstoppableJobs {
 			break // only the listeners for the master remain

@@ -20,12 +20,14 @@ func (c *Client) Workers(ctx context.Context) ([]WorkerInfo, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	workers := []WorkerInfo{seen.Info}
 	for _, old := range seen.Old {
 		queryCtx, cancel := context.WithTimeout(ctx, loadTimeout)
 		if info, err := c.QueryWorker(queryCtx, c.MasterSocket, fmt.Sprintf("@!%d ", old.PID), old.PID); err == nil {
 			workers = append(workers, info)
 		}
+
 		cancel()
 	}
 	return workers, nil
@@ -43,6 +45,7 @@ func (c *Client) UsedSlots(ctx context.Context) (int, error) {
 	if strings.TrimSpace(response) == "" {
 		return 0, nil // The entry of an idle proxy has expired.
 	}
+
 	_, count, _ := strings.Cut(response, " conn_cur=")
 	return strconv.Atoi(strings.TrimSpace(count))
 }
@@ -168,6 +171,7 @@ func parseTime(text string) (value, precision time.Duration) {
 		value, _ = time.ParseDuration(rest) // It may be empty.
 		return time.Duration(count)*24*time.Hour + value, time.Hour
 	}
+
 	value, err := time.ParseDuration(text)
 	switch {
 	case err != nil:

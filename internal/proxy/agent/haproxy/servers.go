@@ -87,10 +87,12 @@ func ParseServers(response string) (map[string][]Server, error) {
 	if strings.HasPrefix(response, "Can't find backend") {
 		return nil, ErrNoBackend
 	}
+
 	rows, known := strings.CutPrefix(response, "1\n")
 	if !known {
 		return nil, errors.New("the table of servers has an unknown format")
 	}
+
 	servers := map[string][]Server{}
 	var fields []string
 	for line := range strings.Lines(rows) {
@@ -98,6 +100,7 @@ func ParseServers(response string) (map[string][]Server, error) {
 		if len(fields) <= columnPort || fields[0] == "#" {
 			continue
 		}
+
 		ip, _ := netip.ParseAddr(fields[columnAddress]) // See Server.Address.
 		port, portErr := strconv.Atoi(fields[columnPort])
 		weight, weightErr := strconv.Atoi(fields[columnWeight])
@@ -106,6 +109,7 @@ func ParseServers(response string) (map[string][]Server, error) {
 		if err := errors.Join(portErr, weightErr, initialErr, stateErr); err != nil {
 			return nil, fmt.Errorf("parsing the table of servers: %w", err)
 		}
+
 		s := Server{
 			Name: strings.Clone(fields[columnName]), Address: netip.AddrPortFrom(ip, uint16(port)), Weight: weight, State: ServerReady,
 			InitialWeight: initialWeight, InitiallyDisabled: state&configuredMaintenance != 0,
@@ -116,6 +120,7 @@ func ParseServers(response string) (map[string][]Server, error) {
 		} else if state&forcedDrain != 0 {
 			s.State = ServerDrain
 		}
+
 		servers[fields[columnBackend]] = append(servers[fields[columnBackend]], s)
 	}
 	return servers, nil
@@ -137,12 +142,14 @@ func (c *Conn) FailedAttempts(backend string) (map[string]int, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	failures := map[string]int{}
 	for line := range strings.Lines(responses[0]) {
 		fields := strings.SplitN(line, ",", statRedispatches+2)
 		if len(fields) <= statRedispatches || fields[0] != backend {
 			continue
 		}
+
 		for _, column := range []int{statConnectionErrors, statRetries, statRedispatches} {
 			count, _ := strconv.Atoi(fields[column]) // An empty column counts as zero.
 			failures[fields[statName]] += count

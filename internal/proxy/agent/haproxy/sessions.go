@@ -96,6 +96,7 @@ func (c *Client) OldSessions(ctx context.Context, old []OldWorker) map[int64][]S
 		if sessions, err := ListSessions(queryCtx, &c.CLI, c.MasterSocket, fmt.Sprintf("@!%d ", worker.PID)); err == nil {
 			found[worker.PID] = sessions
 		}
+
 		cancelQuery()
 	}
 	return found
@@ -117,6 +118,7 @@ func (c *Client) CloseSessions(ctx context.Context, pid int64) error {
 		_, err := c.CLI.Query(ctx, c.MasterSocket, "expert-mode on; "+prefix+"debug dev exit 0")
 		return err
 	}
+
 	var errs []error
 	for _, session := range sessions {
 		_, err := c.CLI.Query(ctx, c.MasterSocket, prefix+"shutdown session "+session.ID)

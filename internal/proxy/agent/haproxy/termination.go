@@ -33,6 +33,7 @@ func (c *Client) Drain(ctx context.Context, timeout time.Duration) api.DrainRepo
 		if seen.Master != api.MasterAbsent {
 			lastSeen = time.Now()
 		}
+
 		ended := time.Since(lastSeen) >= masterGoneAfter
 		waited := time.Since(began)
 		if ended || waited >= timeout || backoff.Sleep(ctx, PollMax) != nil {
@@ -60,6 +61,7 @@ func (c *Client) announceTermination(ctx context.Context, seen Observation, told
 	if accepting && told.terminating != seen.Worker && set(seen.Worker, terminatingVariable, true) {
 		told.terminating = seen.Worker
 	}
+
 	for _, old := range seen.Old {
 		replaced, known := told.replaced[old.PID]
 		if !known {

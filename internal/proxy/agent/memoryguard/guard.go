@@ -174,6 +174,7 @@ func (g *Guard) endBacklogs(ctx context.Context) (time.Duration, error) {
 		g.setBacklogs(nil)
 		return busyInterval, nil
 	}
+
 	var backlogs []haproxy.Backlog
 	var errs []error
 	for _, w := range workers {
@@ -181,11 +182,14 @@ func (g *Guard) endBacklogs(ctx context.Context) (time.Duration, error) {
 		errs = append(errs, err)
 		backlogs = append(backlogs, found...)
 	}
+
 	g.setBacklogs(backlogs)
+
 	// The listing can take seconds. It lacks the streams that began meanwhile, and the last resort may have ended others.
 	if after, err := g.haproxy.Workers(ctx); err == nil {
 		used = min(used, sumPools(after))
 	}
+
 	chosen := chooseStreams(backlogs, used, g.limit)
 	if len(chosen) == 0 {
 		if used > g.limit.lastResortAbove() && g.hasBlockedUploads() {
@@ -193,12 +197,14 @@ func (g *Guard) endBacklogs(ctx context.Context) (time.Duration, error) {
 		}
 		return idleInterval, errors.Join(errs...) // The listing is costly.
 	}
+
 	klog.FromContext(ctx).Info("Ending streams because HAProxy is short of memory", "streams", len(chosen), "backend", chosen[0].backend,
 		"usedBytes", used)
 	byWorker := map[int64][]holder{}
 	for _, stream := range chosen {
 		byWorker[stream.worker] = append(byWorker[stream.worker], stream)
 	}
+
 	for pid, streams := range byWorker {
 		errs = append(errs, g.endInWorker(ctx, pid, streams))
 	}
@@ -226,6 +232,7 @@ func (g *Guard) endInWorker(ctx context.Context, pid int64, streams []holder) er
 		if err := g.haproxy.EndSession(ctx, pid, stream.name); err != nil {
 			return err
 		}
+
 		g.ended.Inc()
 	}
 	return nil

@@ -32,6 +32,7 @@ func (g *Guard) updatePeaks(workers []haproxy.WorkerInfo) (occupied int64) {
 		if isCurrent || w.PoolBytes > h.peak {
 			h.peak = w.PoolBytes
 		}
+
 		histories[w.PID] = h
 		occupied += h.peak
 	}
@@ -62,9 +63,11 @@ func (g *Guard) trimOldWorkers(ctx context.Context) (time.Duration, error) {
 			if !before.trimRequested {
 				klog.FromContext(ctx).Info("Could not make an old worker return its free memory", "worker", old.PID, "err", err)
 			}
+
 			delay = idleInterval
 			continue
 		}
+
 		g.editHistory(old.PID, func(h *history) { h.peak = old.PoolBytes })
 	}
 	return delay, nil

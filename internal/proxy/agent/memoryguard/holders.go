@@ -102,6 +102,7 @@ func chooseStreams(backlogs []haproxy.Backlog, used int64, l limit) []holder {
 			isWorking[b.Backend] = true
 		}
 	}
+
 	large, small := rank(streams, l)
 	switch {
 	case used > l.endAnyAbove():
@@ -120,12 +121,14 @@ func firstToFree(ranked []holder, bytes int64, l limit) []holder {
 	if total < l.minBacklog() {
 		return nil
 	}
+
 	// If other requests use most of the memory, ending the last holders would not free enough either.
 	bytes = min(bytes, total-l.minBacklog()/2)
 	for i, h := range ranked {
 		if bytes <= 0 {
 			return ranked[:i]
 		}
+
 		bytes -= h.bytes
 	}
 	return ranked

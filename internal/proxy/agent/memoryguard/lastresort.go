@@ -25,6 +25,7 @@ func (g *Guard) findBlockedServers(ctx context.Context) (delay time.Duration, er
 		sessions, err = g.haproxy.SessionsWithVersions(ctx)
 		delay = 2 * busyInterval
 	}
+
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.servers = blockedServers(sessions, g.backlogs)
@@ -41,6 +42,7 @@ func (g *Guard) endServers(ctx context.Context, currentWorker, occupied int64) e
 	if len(chosen) > 0 {
 		g.servers = nil
 	}
+
 	g.mu.Unlock()
 	for batch := range slices.Chunk(chosen, serverBatchSize) {
 		var names []string
@@ -49,12 +51,14 @@ func (g *Guard) endServers(ctx context.Context, currentWorker, occupied int64) e
 			names = append(names, s.backend+"/"+s.name)
 			requests += s.sessions
 		}
+
 		klog.FromContext(ctx).Info("Ending all requests of servers because HAProxy is running out of memory", "servers", names,
 			"requests", requests, "usedBytes", occupied)
 		g.editHistory(currentWorker, func(h *history) { h.lastResortAt = time.Now() })
 		if err := g.haproxy.EndServerSessions(ctx, names...); err != nil {
 			return err
 		}
+
 		g.ended.Add(float64(requests))
 	}
 	return nil
@@ -70,6 +74,7 @@ func blockedServers(sessions []haproxy.Session, backlogs []haproxy.Backlog) []ho
 			measured[key{b.Backend, b.ID}] = b.Bytes
 		}
 	}
+
 	perConnection := map[string]int64{}
 	for _, session := range sessions {
 		if buffersUpload(session) {
@@ -88,6 +93,7 @@ func blockedServers(sessions []haproxy.Session, backlogs []haproxy.Backlog) []ho
 			progressingBytes[k] += bytes
 			s.bytes += cmp.Or(bytes, connectionBytes/perConnection[session.Connection])
 		}
+
 		servers[k] = s
 	}
 
@@ -129,8 +135,10 @@ func ignoreMinorStalls(servers []holder, l limit) []holder {
 		if s.progress != progressing {
 			suspectBytes += s.bytes
 		}
+
 		cleared[i].progress = progressing
 	}
+
 	if suspectBytes < l.minBacklog() {
 		return cleared
 	}

@@ -102,12 +102,14 @@ func (f *Files) get(ctx context.Context) credentials {
 	if time.Since(f.checked) < recheckInterval {
 		return f.current
 	}
+
 	f.checked = time.Now()
 	err := f.reload()
 	problem := fmt.Sprint(err)
 	if err != nil && problem != f.lastErr {
 		klog.FromContext(ctx).Error(err, "Failed to reload TLS certificates, keeping the previous ones", "dir", f.dir)
 	}
+
 	f.current.roots = f.trustedCAs()
 	f.lastErr = problem
 	return f.current
@@ -121,6 +123,7 @@ func (f *Files) reload() error {
 	if f.raw[certIndex] != nil && slices.EqualFunc(raw[:], f.raw[:], bytes.Equal) {
 		return nil
 	}
+
 	certificate, err := tls.X509KeyPair(raw[certIndex], raw[keyIndex])
 	if err != nil {
 		// This error never quotes the key.
@@ -132,6 +135,7 @@ func (f *Files) reload() error {
 	if f.raw[caIndex] != nil && f.gracePeriod > 0 && !bytes.Equal(raw[caIndex], f.raw[caIndex]) {
 		f.retireCA(raw[caIndex])
 	}
+
 	f.raw = raw
 	f.current.certificate = certificate
 	return nil
@@ -144,6 +148,7 @@ func (f *Files) read() (raw [3][]byte, err error) {
 	if data, err := filepath.EvalSymlinks(filepath.Join(dir, dataLink)); err == nil {
 		dir = data
 	}
+
 	for i, name := range []string{CertFile, KeyFile, CAFile} {
 		raw[i], err = bounded.ReadFile(filepath.Join(dir, name), maxFileBytes)
 		if err != nil {
@@ -237,11 +242,13 @@ func (f *Files) Authorize(ctx context.Context, conn *tls.ConnectionState, role s
 	if conn == nil || len(conn.PeerCertificates) == 0 {
 		return errors.New("no client certificate")
 	}
+
 	leaf := conn.PeerCertificates[0]
 	intermediates := x509.NewCertPool()
 	for _, c := range conn.PeerCertificates[1:] {
 		intermediates.AddCert(c)
 	}
+
 	if _, err := leaf.Verify(x509.VerifyOptions{
 		Roots:         f.get(ctx).roots,
 		Intermediates: intermediates,

@@ -27,11 +27,14 @@ func (c *Client) addCAFile(ctx context.Context, file string) error {
 	if !isPlainPath(file) {
 		return opError("CA path is not a valid CLI argument")
 	}
+
 	content, err := c.Root.ReadFile(file)
 	if err != nil {
 		return err
 	}
+
 	store, blockType := caStore(file)
+
 	// An empty line would end the payload, so accept only canonical PEM.
 	var payloads []string
 	for block, rest := pem.Decode(content); block != nil; block, rest = pem.Decode(rest) {
@@ -44,17 +47,21 @@ func (c *Client) addCAFile(ctx context.Context, file string) error {
 			payloads = append(payloads, text)
 		}
 	}
+
 	if len(payloads) == 0 || strings.Join(payloads, "") != string(content) {
 		return opError("CA file is not canonical PEM")
 	}
+
 	object := " ssl " + store + " " + file
 	if err := c.exec(ctx, "new"+object, "New C"); err != nil { // matches "New CA file" and "New CRL file"
 		return err
 	}
+
 	err = c.exec(ctx, "set"+object+" <<\n"+payloads[0], "transaction created")
 	for i := 1; err == nil && i < len(payloads); i++ {
 		err = c.exec(ctx, "add"+object+" <<\n"+payloads[i], "transaction updated")
 	}
+
 	if err == nil {
 		err = c.exec(ctx, "commit"+object, "Success!")
 	}

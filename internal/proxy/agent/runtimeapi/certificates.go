@@ -28,10 +28,12 @@ func (c *Client) compareCertificates(ctx context.Context) error {
 	if !c.comparesKind(plan.FileCert) {
 		return nil
 	}
+
 	paths, err := c.ListCertificates(ctx)
 	if err != nil {
 		return err
 	}
+
 	for path := range c.Changed {
 		if c.Files[path].Kind == plan.FileCert && !slices.Contains(paths, path) {
 			return &DriftError{ViolationCertificates, path + ": the worker does not show the certificate"}
@@ -46,6 +48,7 @@ func (c *Client) ListCertificates(ctx context.Context) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var paths []string
 	for path := range strings.SplitSeq(response, "\n") {
 		// An asterisk marks an uncommitted certificate.
@@ -72,15 +75,18 @@ func (c *Client) CompareFingerprints(ctx context.Context, paths []string, compar
 		if err != nil {
 			return err
 		}
+
 		descriptions := make(map[string]string, len(batch))
 		for shown := range strings.SplitSeq("\n"+response, "\nFilename: ") {
 			path, _, _ := strings.Cut(shown, "\n")
 			descriptions[path] = shown
 		}
+
 		for _, path := range batch {
 			if compare(path, descriptions[path]) == nil {
 				continue
 			}
+
 			// HAProxy prints names without escaping them, so one certificate can imitate the description of another
 			// in a batch. Query this one alone before reporting a difference.
 			shown, err := c.queryWithRetry(ctx, "show ssl cert "+path)
@@ -121,6 +127,7 @@ func describesCertificate(shown string, content []byte) bool {
 	if der == nil || strings.Contains(shown, fmt.Sprintf("%s%X", label, sha1.Sum(der))) { //nolint:gosec // HAProxy reports SHA-1 fingerprints
 		return true
 	}
+
 	// HAProxy ends the description at a field that it cannot print, such as an Ed25519 key. The fingerprint is then missing,
 	// so compare the serial number, which is printed before that field.
 	leaf, err := x509.ParseCertificate(der)
@@ -130,6 +137,7 @@ func describesCertificate(shown string, content []byte) bool {
 	if leaf.PublicKeyAlgorithm != x509.Ed25519 && strings.Contains(shown, label) {
 		return false
 	}
+
 	_, serial, _ := strings.Cut(shown, "\nSerial: ")
 	serial, _, found := strings.Cut(serial, "\n")
 	return found && strings.TrimLeft(serial, "0") == strings.TrimLeft(fmt.Sprintf("%X", leaf.SerialNumber), "0")
@@ -165,10 +173,12 @@ func (c *Client) replaceCertificate(ctx context.Context, file string) error {
 	if err := checkLoadedOnce(loaded, file); err != nil {
 		return err
 	}
+
 	lists, err := c.crtLists()
 	if err != nil {
 		return err
 	}
+
 	for _, list := range lists {
 		if list.contested[file] {
 			return errContestedFilter
@@ -182,17 +192,20 @@ func (c *Client) addCertificate(ctx context.Context, file string) error {
 	if _, err := c.checkCertificate(ctx, file); err != nil {
 		return err
 	}
+
 	// A listener that loads certificates from a directory would pick up the new file only after a reload. HAProxy
 	// lists such a directory as a crt-list, so fail if a listed name is not a file of the set.
 	response, err := c.query(ctx, "show ssl crt-list")
 	if err != nil {
 		return err
 	}
+
 	for name := range strings.SplitSeq(response, "\n") {
 		if _, isFile := c.Files[name]; name != "" && !isFile {
 			return opError("worker may load certificates from a directory")
 		}
 	}
+
 	if err := c.exec(ctx, "new ssl cert "+file, "New empty certificate store"); err != nil {
 		return err
 	}
@@ -217,6 +230,7 @@ func (c *Client) checkCertificate(ctx context.Context, file string) ([]string, e
 	if !isPlainPath(file) {
 		return nil, opError("certificate path is not a valid CLI argument")
 	}
+
 	// HAProxy also loads keys, OCSP responses and issuers from files named <certificate>.<suffix>.
 	companion := file + "."
 	for other := range c.Files {
@@ -224,6 +238,7 @@ func (c *Client) checkCertificate(ctx context.Context, file string) ([]string, e
 			return nil, opError("certificate may depend on another file")
 		}
 	}
+
 	if c.loadedCerts == nil {
 		response, err := c.query(ctx, "show ssl cert")
 		if err != nil {
@@ -232,6 +247,7 @@ func (c *Client) checkCertificate(ctx context.Context, file string) ([]string, e
 		if strings.Contains("\n"+response, "\n*") { // an asterisk marks an uncommitted certificate
 			return nil, opError("another transaction is open")
 		}
+
 		c.loadedCerts = strings.Split(response, "\n")
 	}
 	return c.loadedCerts, nil
@@ -244,6 +260,7 @@ func (c *Client) storeCertificate(ctx context.Context, file string) error {
 	if err != nil {
 		return err
 	}
+
 	payload, err := certificatePayload(content)
 	if err != nil {
 		return err
@@ -263,6 +280,7 @@ func (c *Client) commitCertificate(ctx context.Context, file, payload string) er
 	if err := c.exec(ctx, "set ssl cert "+file+" <<\n"+payload, "Transaction created for certificate"); err != nil {
 		return err
 	}
+
 	shown, err := c.query(ctx, "show ssl cert *"+file)
 	if err != nil {
 		return err
@@ -270,6 +288,7 @@ func (c *Client) commitCertificate(ctx context.Context, file, payload string) er
 	if !describesCertificate(shown, []byte(payload)) {
 		return opError("worker reports a different certificate fingerprint")
 	}
+
 	response, err := c.query(ctx, "commit ssl cert "+file)
 	if err == nil && !strings.HasSuffix(strings.TrimSpace(response), "Success!") {
 		return errRejectedByWorker
@@ -295,8 +314,10 @@ func certificatePayload(content []byte) (string, error) {
 		case block.Type != "DH PARAMETERS" && block.Type != "EC PARAMETERS":
 			return "", opError("unsupported PEM block type")
 		}
+
 		payload.Write(pem.EncodeToMemory(block))
 	}
+
 	switch {
 	case strings.Count(string(content), "-----BEGIN") != strings.Count(payload.String(), "-----BEGIN"):
 		return "", opError("malformed PEM block")

@@ -95,6 +95,7 @@ func New(o Options) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	config := sync.OnceValues(func() (string, error) {
 		content, err := root.ReadFile(filepath.Base(o.Layout.Config(o.Set.ID)))
 		return string(content), err
@@ -153,12 +154,14 @@ func (c *Client) Run(ctx context.Context, ops []plan.Operation) ([]api.OpResult,
 		case rerouted:
 			c.awaitRouting(ctx, c.routingWait)
 		}
+
 		rerouted = changesRoutes
 		batch := nextBatch(ops[i:])
 		if err := c.runBatch(ctx, batch); err != nil {
 			results = append(results, api.OpResult{Kind: op.Kind, Message: err.Error()})
 			return results, fmt.Errorf("operation %d, %s: %w", i, op.Kind, err)
 		}
+
 		for range batch {
 			results = append(results, api.OpResult{Kind: op.Kind, OK: true})
 		}
@@ -172,6 +175,7 @@ func (c *Client) runBatch(ctx context.Context, batch []plan.Operation) error {
 	if op.Backend != "" && (c.servers() == nil || c.servers().conditional.Has(op.Backend)) {
 		return opError("configuration is unreadable or has conditional servers, so they cannot be verified")
 	}
+
 	switch op.Kind {
 	case plan.OpServerAddress:
 		c.addressChanged = true
@@ -236,6 +240,7 @@ func (c *Client) query(ctx context.Context, command string) (string, error) {
 	if len(line) > api.MaxLineBytes || len(payload) > api.MaxLineBytes {
 		return "", errCommandTooLarge
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, haproxy.CommandTimeout)
 	defer cancel()
 	response, err := c.queryWithRetry(ctx, command)
@@ -255,6 +260,7 @@ func (c *Client) exec(ctx context.Context, command string, successPrefixes ...st
 	if len(successPrefixes) == 0 && strings.TrimSpace(response) == "" {
 		return nil
 	}
+
 	for _, prefix := range successPrefixes {
 		if strings.Contains("\n"+response, "\n"+prefix) {
 			return nil
@@ -271,6 +277,7 @@ func (c *Client) addBackend(ctx context.Context, op plan.Operation) error {
 	if wasDraining && sameSettings && publish() == nil {
 		return nil
 	}
+
 	// This fails if a draining backend with other settings has the name.
 	if err := c.exec(ctx, fmt.Sprintf("add backend %s from %s", op.Backend, op.Profile), "New backend registered."); err != nil {
 		return err
@@ -306,10 +313,12 @@ func (c *Client) awaitRouting(ctx context.Context, limit time.Duration) {
 				left.Insert(id)
 			}
 		}
+
 		waiting = left
 		if err != nil || len(waiting) == 0 {
 			return
 		}
+
 		delay := min(retryBackoff.Delay(attempt), time.Until(deadline))
 		if backoff.Sleep(ctx, delay) != nil || time.Now().After(deadline) {
 			return

@@ -47,12 +47,14 @@ func (c *Client) Compare(ctx context.Context, justLoaded bool) error {
 	if justLoaded {
 		checks = checks[:2] // maps and ACLs
 	}
+
 	// Run the checks in parallel, because each one mostly waits for a large response.
 	found := make([]error, len(checks))
 	var wg sync.WaitGroup
 	for i, check := range checks {
 		wg.Go(func() { found[i] = check(ctx) })
 	}
+
 	wg.Wait()
 	err := errors.Join(found...)
 	if drift, ok := errors.AsType[*DriftError](err); ok {
@@ -85,15 +87,18 @@ func (c *Client) ComparePatterns(ctx context.Context, kind string) error {
 	if err != nil {
 		return err
 	}
+
 	loaded := patternFiles(response)
 	for _, path := range slices.Sorted(maps.Keys(loaded)) {
 		if !c.compares(path) {
 			continue
 		}
+
 		file, err := c.Root.Open(path)
 		if err != nil {
 			return err
 		}
+
 		err = c.cli.Stream(ctx, c.socket, c.prefix+"show "+kind+" #"+loaded[path], func(worker io.Reader) error {
 			return compareRows(file, worker)
 		})
@@ -117,10 +122,12 @@ func (c *Client) CompareServers(ctx context.Context) error {
 	if _, err := c.Config(); err != nil {
 		return err
 	}
+
 	want := c.servers()
 	if want == nil {
 		return nil
 	}
+
 	check := func(command string, requested sets.Set[string]) error {
 		return c.cli.Stream(ctx, c.socket, c.prefix+command, func(r io.Reader) error {
 			response, err := bounded.ReadAll(r, haproxy.MaxServerTableBytes)
@@ -134,12 +141,14 @@ func (c *Client) CompareServers(ctx context.Context) error {
 	for _, servers := range want.servers {
 		total += len(servers)
 	}
+
 	backends := sets.List(c.ChangedBackends)
 	allIsAsFast := total <= (len(backends)+1)*ServersPerQuery
 	isUnsafeName := func(name string) bool { return !plan.NamePattern.MatchString(name) }
 	if c.ChangedBackends == nil || allIsAsFast || slices.ContainsFunc(backends, isUnsafeName) {
 		return check("show servers state", sets.KeySet(want.servers))
 	}
+
 	for _, name := range backends {
 		if want.servers[name] == nil {
 			continue // an operation deleted the backend
@@ -163,6 +172,7 @@ func (c *Client) VerifyUpdate(ctx context.Context) error {
 	if c.addressChanged {
 		deadline = time.Now().Add(addressSettleTimeout)
 	}
+
 	retry := backoff.Exponential{Initial: haproxy.PollStart, Max: addressSettleTimeout}
 	for failures := 1; ; failures++ {
 		err := c.Compare(ctx, false)

@@ -73,6 +73,7 @@ func parseCRTList(content string, files map[string]api.File) []crtListLine {
 		if len(words) == 0 || text[0] == '#' {
 			continue
 		}
+
 		line := crtListLine(strings.Join(words, " "))
 		_, filters := line.split()
 		namesCertificate := files[words[0]].Kind == plan.FileCert && isPlainPath(words[0])
@@ -81,6 +82,7 @@ func parseCRTList(content string, files map[string]api.File) []crtListLine {
 		if len(text) >= api.MaxLineBytes || !namesCertificate || !selectsHost {
 			return nil
 		}
+
 		lines = append(lines, line)
 	}
 	return lines
@@ -100,6 +102,7 @@ func contestedCertificates(lines []crtListLine, keyType func(path string) x509.P
 			}
 		}
 	}
+
 	types := map[string]x509.PublicKeyAlgorithm{} // caches keyType, which reads a file
 	hasType := func(all []use, want x509.PublicKeyAlgorithm) bool {
 		return slices.ContainsFunc(all, func(u use) bool {
@@ -115,6 +118,7 @@ func contestedCertificates(lines []crtListLine, keyType func(path string) x509.P
 		if len(all) == 1 || onePerKeyType {
 			continue
 		}
+
 		for _, u := range all {
 			contested[u.certificate] = true
 		}
@@ -148,11 +152,13 @@ func (c *Client) readCRTLists() (map[string]crtList, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	lists := map[string]crtList{}
 	for path, use := range plan.FindCRTLists([]byte(config)) {
 		if file, ok := c.Files[path]; !ok || file.Size > maxCRTListBytes || !isPlainPath(path) {
 			continue
 		}
+
 		content, err := c.Root.ReadFile(path)
 		if err != nil {
 			return nil, err
@@ -178,6 +184,7 @@ func parseLoadedCRTList(response string) ([]loadedLine, bool) {
 	if !strings.HasPrefix(header, "# ") || !strings.HasSuffix(response, "\n\n") {
 		return nil, false
 	}
+
 	loaded := make([]loadedLine, 0, strings.Count(rest, "\n"))
 	for text := range strings.SplitSeq(rest, "\n") {
 		if ref, filters, _ := strings.Cut(text, " "); ref != "" {
@@ -196,12 +203,14 @@ func (l crtList) diff(loaded []loadedLine) (missing []crtListLine, surplus []str
 	for _, line := range l.lines {
 		wanted[line]++
 	}
+
 	for _, have := range loaded {
 		wanted[have.line]--
 		if wanted[have.line] < 0 {
 			surplus = append(surplus, have.ref)
 		}
 	}
+
 	for _, line := range l.lines {
 		wanted[line]--
 		if wanted[line] >= 0 {
@@ -219,6 +228,7 @@ func (c *Client) updateCRTList(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
+
 	list, ok := lists[path]
 	switch {
 	case !ok:
@@ -226,10 +236,12 @@ func (c *Client) updateCRTList(ctx context.Context, path string) error {
 	case len(list.contested) > 0:
 		return errContestedFilter
 	}
+
 	response, err := c.query(ctx, "show ssl crt-list -n "+path)
 	if err != nil {
 		return err
 	}
+
 	loaded, ok := parseLoadedCRTList(response)
 	switch {
 	case !ok:
@@ -237,12 +249,14 @@ func (c *Client) updateCRTList(ctx context.Context, path string) error {
 	case !list.StrictSNI && (len(loaded) == 0 || loaded[0].line != list.lines[0]):
 		return opError("first line changes, which sets the default certificate")
 	}
+
 	missing, surplus := list.diff(loaded)
 	for _, line := range missing {
 		if err := c.exec(ctx, "add ssl crt-list "+path+" <<\n"+string(line)+"\n", "Success!"); err != nil {
 			return err
 		}
 	}
+
 	for _, ref := range surplus {
 		if err := c.exec(ctx, "del ssl crt-list "+path+" "+escapeArg(ref), "Entry '"); err != nil {
 			return err
@@ -256,22 +270,27 @@ func (c *Client) CompareCRTLists(ctx context.Context) error {
 	if !c.comparesKind(plan.FileGeneral) && !c.comparesKind(plan.FileCRTList) {
 		return nil
 	}
+
 	lists, err := c.crtLists()
 	if err != nil {
 		return err
 	}
+
 	for _, path := range slices.Sorted(maps.Keys(lists)) {
 		if !c.compares(path) {
 			continue
 		}
+
 		response, err := c.queryWithRetry(ctx, "show ssl crt-list -n "+path)
 		if err != nil {
 			return err
 		}
+
 		comparesAllFiles := c.Changed == nil
 		if !strings.HasPrefix(response, "# ") && comparesAllFiles {
 			continue // The worker has not loaded the list, for example because of a conditional block.
 		}
+
 		loaded, ok := parseLoadedCRTList(response)
 		if !ok {
 			return opError("worker did not list the crt-list completely")

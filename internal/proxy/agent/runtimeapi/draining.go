@@ -49,6 +49,7 @@ func Sweep(ctx context.Context, cli *haproxy.CLI, socket string, objects map[str
 		if !exists || time.Since(began) > sweepBudget {
 			continue
 		}
+
 		object.nextAttempt = began.Add(min(began.Sub(object.Since)/4, maxSweepDelay))
 		object.busy = true // unless tryDelete removes it
 		c.Draining[name] = object
@@ -61,6 +62,7 @@ func Sweep(ctx context.Context, cli *haproxy.CLI, socket string, objects map[str
 		if err != nil {
 			klog.FromContext(ctx).Error(err, "Failed to delete a removed server or backend, will retry", "name", name)
 		}
+
 		anyDeleted = anyDeleted || deleted
 	}
 	return anyDeleted
@@ -84,6 +86,7 @@ func excessDraining(objects map[string]DrainingObject, limit int) []string {
 	if len(servers) <= limit {
 		return nil
 	}
+
 	// Order the servers so that those to keep come first: every owner's newest one, then every owner's second newest, and so on.
 	slices.SortStableFunc(servers, func(a, b string) int { return objects[b].Since.Compare(objects[a].Since) })
 	counts := map[string]int{}
@@ -92,6 +95,7 @@ func excessDraining(objects map[string]DrainingObject, limit int) []string {
 		counts[OwnerOf(name)]++
 		rank[name] = counts[OwnerOf(name)]
 	}
+
 	slices.SortStableFunc(servers, func(a, b string) int { return rank[a] - rank[b] })
 	return servers[limit:]
 }
@@ -123,10 +127,12 @@ func (c *Client) sendDelete(ctx context.Context, name string) (bool, error) {
 		command = "del server "
 		success = "Server deleted."
 	}
+
 	response, err := c.query(ctx, command+name)
 	if err != nil {
 		return false, err
 	}
+
 	// Messages of earlier commands can precede the result.
 	response = strings.TrimSpace(response)
 	result := response[strings.LastIndexByte(response, '\n')+1:]

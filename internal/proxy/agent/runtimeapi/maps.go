@@ -83,10 +83,12 @@ func compareRows(file, worker io.Reader) error {
 		if err != nil {
 			return fmt.Errorf("reading row %d of the file: %w", number, err)
 		}
+
 		got, moreInWorker, err := workerRows.next()
 		if err != nil {
 			return err
 		}
+
 		switch {
 		case !moreInWorker && !workerRows.ended:
 			return io.ErrUnexpectedEOF // A complete response ends with an empty line.
@@ -154,6 +156,7 @@ func (c *Client) mapID(ctx context.Context, file string) (string, error) {
 		if err != nil {
 			return "", err
 		}
+
 		c.mapIDs = patternFiles(response)
 	}
 	if err := checkLoadedOnce(slices.Collect(maps.Keys(c.mapIDs)), file); err != nil {
@@ -184,6 +187,7 @@ func (c *Client) updateMap(ctx context.Context, op plan.Operation) error {
 		}
 		return err
 	}
+
 	switch op.Kind {
 	case plan.OpMapReplace, plan.OpMapMerge:
 		content, err := c.Root.ReadFile(op.Path)
@@ -199,6 +203,7 @@ func (c *Client) updateMap(ctx context.Context, op plan.Operation) error {
 	case plan.OpMapDelete:
 		return c.exec(ctx, "del map "+id+" "+escapeArg(op.Key))
 	}
+
 	// Send the row as a payload, because the value may be empty and a CLI argument cannot.
 	return c.exec(ctx, "add map "+id+" <<\n"+op.Key+" "+op.Value+"\n")
 }
@@ -224,12 +229,14 @@ func (c *Client) mergeRows(ctx context.Context, id string, content []byte) ([]by
 			rows = append(rows, row)
 		}
 	}
+
 	// 2. Collect the rows that only the worker has, and attach them to its next row whose key the file has too.
 	var unplaced []byte
 	err := c.cli.Stream(ctx, c.socket, c.prefix+"show map "+id, func(response io.Reader) (err error) {
 		unplaced, err = attachWorkerRows(response, preceding)
 		return err
 	})
+
 	// 3. Print each row of the file after the rows that are attached to it. Unattached rows come last.
 	merged := make([]byte, 0, len(content))
 	for _, row := range rows {
@@ -254,6 +261,7 @@ func attachWorkerRows(response io.Reader, preceding map[string][]byte) ([]byte, 
 		if !more {
 			return unplaced, err
 		}
+
 		key, _ := row.cut()
 		if placed, inFile := preceding[string(key)]; !inFile {
 			unplaced = append(append(unplaced, row...), '\n')
@@ -270,15 +278,18 @@ func (c *Client) replaceMap(ctx context.Context, id string, content []byte) erro
 	if err != nil {
 		return err
 	}
+
 	number, ok := strings.CutPrefix(response, "New version created: ")
 	if !ok {
 		return errRejectedByWorker
 	}
+
 	version := "@" + strings.TrimSpace(number) + " "
 	err = c.fillMap(ctx, content, "add map "+version+id+" <<\n")
 	if err == nil {
 		return c.exec(ctx, "commit map "+version+id)
 	}
+
 	_ = c.exec(context.WithoutCancel(ctx), "clear map "+version+id) // Best effort: traffic never sees an uncommitted version.
 	return err
 }
@@ -291,6 +302,7 @@ func (c *Client) fillMap(ctx context.Context, content []byte, command string) er
 		if payload.Len() == 0 {
 			return nil
 		}
+
 		defer payload.Reset()
 		return c.exec(ctx, command+payload.String())
 	}
@@ -302,6 +314,7 @@ func (c *Client) fillMap(ctx context.Context, content []byte, command string) er
 		if !more {
 			return flush()
 		}
+
 		key, value := row.cut()
 		// Every row includes the space. Without it, HAProxy would treat an empty value as missing.
 		if payload.Len()+len(key)+len(value)+len(" \n") > api.MaxLineBytes {
@@ -309,6 +322,7 @@ func (c *Client) fillMap(ctx context.Context, content []byte, command string) er
 				return err
 			}
 		}
+
 		fmt.Fprintf(&payload, "%s %s\n", key, value)
 	}
 }

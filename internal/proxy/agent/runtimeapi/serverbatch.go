@@ -66,6 +66,7 @@ func (c *Client) addServers(ctx context.Context, ops []plan.Operation) error {
 	if !ok {
 		return errDefaultServer
 	}
+
 	var additions, states []string
 	added := 0
 	for _, op := range ops {
@@ -76,8 +77,10 @@ func (c *Client) addServers(ctx context.Context, ops []plan.Operation) error {
 			added++
 			additions = append(additions, addCommand(op, keywords))
 		}
+
 		states = append(states, stateCommand(op, op.Disabled))
 	}
+
 	response, err := c.queryAll(ctx, additions)
 	if err != nil {
 		return err
@@ -94,9 +97,11 @@ func (c *Client) removeServers(ctx context.Context, ops []plan.Operation) error 
 	for _, op := range ops {
 		states = append(states, stateCommand(op, true))
 	}
+
 	if err := c.execAll(ctx, states); err != nil {
 		return err
 	}
+
 	for _, op := range ops {
 		c.Draining[serverOf(op)] = DrainingObject{Since: time.Now()}
 		if _, err := c.deleteWithinBudget(ctx, serverOf(op)); err != nil {
@@ -125,10 +130,12 @@ func (c *Client) queryAll(ctx context.Context, commands []string) (string, error
 			size += len(";") + len(commands[count])
 			count++
 		}
+
 		response, err := c.query(ctx, strings.Join(commands[:count], ";"))
 		if err != nil {
 			return "", err
 		}
+
 		responses.WriteString(response)
 		commands = commands[count:]
 	}
@@ -142,12 +149,14 @@ func (c *Client) TakeOverServers(ctx context.Context, backends []string, ops []p
 	for _, op := range ops {
 		addedByOps[serverOf(op)] = op.Kind == plan.OpServerAdd
 	}
+
 	var removals []plan.Operation
 	for _, backend := range backends {
 		actual, err := haproxy.ListServers(ctx, c.socket, backend)
 		if err != nil {
 			return nil, err
 		}
+
 		for _, s := range actual[backend] {
 			if addedByOps[backend+"/"+s.Name] {
 				c.Draining[backend+"/"+s.Name] = DrainingObject{Since: time.Now()} // addServers reclaims it.
@@ -156,6 +165,7 @@ func (c *Client) TakeOverServers(ctx context.Context, backends []string, ops []p
 			}
 		}
 	}
+
 	// A backend can be deleted only after its servers.
 	at := slices.IndexFunc(ops, func(op plan.Operation) bool { return op.Kind == plan.OpBackendDelete })
 	if at < 0 {

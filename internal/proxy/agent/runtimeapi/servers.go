@@ -87,6 +87,7 @@ func parseServers(config string) *backendConfig {
 		if len(fields) == 0 {
 			continue
 		}
+
 		switch word := fields[0]; word {
 		case ".if":
 			at.depth++
@@ -99,6 +100,7 @@ func parseServers(config string) *backendConfig {
 			if at.sectionUnknown {
 				return nil
 			}
+
 			found.addServerLine(at, fields)
 		default:
 			if syntax.StartsSection(word) {
@@ -107,6 +109,7 @@ func parseServers(config string) *backendConfig {
 			}
 		}
 	}
+
 	for backend := range found.conditional {
 		delete(found.servers, backend)
 	}
@@ -138,6 +141,7 @@ func (p *configPosition) startSection(fields []string) {
 	if len(fields) > 1 {
 		name = fields[1]
 	}
+
 	switch fields[0] {
 	case "backend", "listen":
 		p.backend = name
@@ -151,6 +155,7 @@ func (b *backendConfig) addSection(at configPosition, fields []string) {
 	if at.backend == "" {
 		return
 	}
+
 	b.servers[at.backend] = map[string]serverConfig{}
 	b.profiles[at.backend] = at.profile
 	if len(fields) > 3 && fields[2] == "from" {
@@ -172,6 +177,7 @@ func (b *backendConfig) addServerLine(at configPosition, fields []string) {
 	case word == "server-template" && inBackend:
 		b.hasTemplate[at.backend] = true
 	}
+
 	if inBackend && at.depth > 0 {
 		b.conditional.Insert(at.backend)
 	}
@@ -234,10 +240,12 @@ func (c *Client) checkServers(response string, requested sets.Set[string]) error
 	if !strings.HasSuffix(response, "\n\n") {
 		return io.ErrUnexpectedEOF
 	}
+
 	actual, err := haproxy.ParseServers(response)
 	if err != nil {
 		return err
 	}
+
 	for _, backend := range sets.List(requested.Union(sets.KeySet(actual))) {
 		missing := sets.KeySet(c.servers().servers[backend])
 		for _, got := range actual[backend] {
@@ -246,6 +254,7 @@ func (c *Client) checkServers(response string, requested sets.Set[string]) error
 				return &DriftError{ViolationServers, fmt.Sprintf("server %s/%s: %s", backend, got.Name, difference)}
 			}
 		}
+
 		// HAProxy shows names with quotes, escapes or variables differently from the configuration.
 		if len(missing) > 0 && !strings.ContainsAny(backend, `"'\$`) {
 			return &DriftError{ViolationServers, fmt.Sprintf("server %s/%s is missing from the worker", backend, sets.List(missing)[0])}
@@ -261,6 +270,7 @@ func (c *Client) serverDifference(backend string, got haproxy.Server) string {
 		want.fullyParsed = want.fullyParsed && config.plainDefaults
 		return want.difference(got)
 	}
+
 	// The configuration does not list the server, so look for another reason why the worker has it.
 	_, draining := c.Draining[backend+"/"+got.Name]
 	switch {
@@ -285,6 +295,7 @@ func (s serverConfig) difference(got haproxy.Server) string {
 		s.weight = got.InitialWeight
 		s.disabled = got.InitiallyDisabled
 	}
+
 	sameAddress := got.Address.Addr().Unmap() == s.address.Addr().Unmap() && got.Address.Port() == s.address.Port()
 	switch {
 	case s.address.IsValid() && !got.HasHostName && !sameAddress:

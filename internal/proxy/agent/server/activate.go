@@ -45,10 +45,12 @@ func (a *agent) activate(ctx context.Context, act *activation) (*api.Result, err
 	if a.isStopping() {
 		return nil, errStopping
 	}
+
 	ctx = context.WithoutCancel(ctx)
 	if err := a.switchToSet(ctx, act); err != nil {
 		return nil, err
 	}
+
 	outcome := a.load(ctx, act.staged)
 	var result *api.Result
 	if outcome.Result != api.OutcomeReload {
@@ -61,10 +63,12 @@ func (a *agent) activate(ctx context.Context, act *activation) (*api.Result, err
 		a.verifyLoadedMaps(ctx)
 		result = a.recordResult(act.staged.PlanID, api.OutcomeReload)
 	}
+
 	result.OpResults = act.ops
 	if act.canary != nil {
 		result.Observation = act.canary.trialResult
 	}
+
 	a.metrics.applies.WithLabelValues(string(result.Mode)).Inc()
 	a.finishApply(ctx, result)
 	if result.OK {
@@ -99,6 +103,7 @@ func (a *agent) reload(ctx context.Context, nonce string) haproxy.ReloadResult {
 		// The committed set is loaded again, so update its streamed servers. prepareSwitch does that for a new set.
 		a.refill(ctx)
 	}
+
 	began := time.Now()
 	a.haproxy.SetReplaced(ctx, true)
 	outcome := a.haproxy.Reload(ctx, nonce)
@@ -107,6 +112,7 @@ func (a *agent) reload(ctx context.Context, nonce string) haproxy.ReloadResult {
 	} else {
 		a.haproxy.SetReplaced(ctx, false)
 	}
+
 	a.lastReload = time.Now()
 	a.metrics.reloads.WithLabelValues(string(outcome.Result)).Inc()
 	klog.FromContext(ctx).Info("Requested an HAProxy reload", "result", outcome.Result, "reloadSeconds", a.lastReload.Sub(began).Seconds())
@@ -129,6 +135,7 @@ func (a *agent) finishApply(ctx context.Context, result *api.Result) {
 			"worker", result.HAProxy.WorkerPID)
 		return
 	}
+
 	logger.Info("Rejected output", "plan", result.PlanID, "stage", result.Error.Stage, "worker", result.HAProxy.WorkerPID)
 }
 
@@ -175,6 +182,7 @@ func (a *agent) prepareSwitch(ctx context.Context, act *activation, workerModifi
 	if err := a.fill(act.staged); err != nil {
 		return err
 	}
+
 	pending := act.pending
 	pending.Set = act.staged.ID
 	pending.Previous = previous
@@ -187,11 +195,13 @@ func (a *agent) prepareSwitch(ctx context.Context, act *activation, workerModifi
 	if err := a.disk.Symlink(filestore.CurrentTarget(pending.Set), a.layout.ForwardLink()); err != nil {
 		return fmt.Errorf("preparing the switch: %w", err)
 	}
+
 	a.journal.Pending = &pending
 	if err := a.persistJournal(); err != nil {
 		a.journal.Pending = nil
 		return err
 	}
+
 	a.removeUnusedSets(ctx)
 	return nil
 }
@@ -249,6 +259,7 @@ func (a *agent) rejectReload(ctx context.Context, staged *filestore.Set, outcome
 	default:
 		detail.Message = "HAProxy rejected the reload without giving a reason; see the log of its container"
 	}
+
 	a.journal.Scheduled = nil
 	a.scheduled = nil // The scheduled set was this one or an older one.
 	a.restorePreviousSet(ctx)

@@ -140,6 +140,7 @@ func (a *agent) watch(ctx context.Context) {
 		case <-timer.C:
 			a.watchOnce(ctx)
 		}
+
 		timer.Reset(a.nextWatchDelay())
 	}
 }
@@ -149,12 +150,14 @@ func (a *agent) watchOnce(ctx context.Context) {
 	if !a.lock.TryAcquire(1) {
 		return // The request that holds the lock observes HAProxy itself.
 	}
+
 	defer a.lock.Release(1)
 	if s := a.journal.Scheduled; s != nil && untilDue(s.Due, time.Now()) <= 0 {
 		a.runScheduledReload(ctx, s)
 	} else {
 		a.refresh(ctx)
 	}
+
 	a.maintainEndpoints(ctx)
 	a.publishState()
 }
@@ -172,6 +175,7 @@ func (a *agent) refresh(ctx context.Context) {
 			klog.FromContext(ctx).Error(err, "Failed to record the file check after an HAProxy restart")
 		}
 	}
+
 	a.sweepDraining(ctx)
 	if a.journalDirty {
 		if err := a.persistJournal(); err != nil {
@@ -214,10 +218,12 @@ func (a *agent) recordObservation(ctx context.Context, seen haproxy.Observation,
 	if err == nil {
 		a.recordMaster(ctx, seen)
 	}
+
 	old := len(seen.Old)
 	if seen.MasterPID == 0 {
 		old = -1 // unknown
 	}
+
 	a.metrics.oldWorkers.Set(float64(old))
 	switch {
 	case before != after && after == api.WorkerForeign:
@@ -315,6 +321,7 @@ func (a *agent) verifyFiles(ctx context.Context) error {
 	if a.filesErr == nil || before != nil {
 		return nil
 	}
+
 	a.noteDrift(&runtimeapi.DriftError{Invariant: violationFiles, Detail: "the files on disk do not match their digests"})
 	a.slots.Distrust()
 	a.metrics.violations.WithLabelValues(violationFiles).Inc()

@@ -58,9 +58,11 @@ func (a *agent) apply(ctx context.Context, up *upload) (*api.Result, error) {
 	if err := a.lock.Acquire(ctx, 1); err != nil {
 		return nil, errors.Join(err, up.staging.Discard())
 	}
+
 	defer a.lock.Release(1)
 	defer a.publishState()
 	result, err := a.applyLocked(ctx, up)
+
 	// If endpoints are missing, stay subscribed to them, so that they can arrive before the controller retries.
 	if !errors.Is(err, errNoEndpoints) {
 		a.setIncoming(ctx, nil)
@@ -68,6 +70,7 @@ func (a *agent) apply(ctx context.Context, up *upload) (*api.Result, error) {
 	if err == nil {
 		return result, nil
 	}
+
 	a.repairWorker(ctx) // Runtime operations may already have changed the worker.
 	if a.journalDirty {
 		// A rejected apply can still raise the fence. Persist that before responding.
@@ -89,6 +92,7 @@ func (a *agent) applyLocked(ctx context.Context, up *upload) (*api.Result, error
 	if c := checkTemplate(up.template, a.journal.template()); c != nil {
 		return nil, c
 	}
+
 	// checkTemplate accepts another UID only from a template that was deleted and recreated under the same name.
 	takeover := a.journal.TemplateUID != "" && a.journal.TemplateUID != up.template.uid
 	if takeover && m.ExpectedPhase == api.PhaseBootstrap {
@@ -101,6 +105,7 @@ func (a *agent) applyLocked(ctx context.Context, up *upload) (*api.Result, error
 	if a.isRetry(m, up.manifestHash) {
 		return a.journal.LastApply, up.staging.Discard()
 	}
+
 	a.raiseFence(m, up.term)
 	j := a.journal
 	if c := checkBaseline(m, a.phase(), a.appliedPlan(), j.token()); c != nil {
@@ -112,6 +117,7 @@ func (a *agent) applyLocked(ctx context.Context, up *upload) (*api.Result, error
 		j.TemplateName = up.template.name
 		a.journalDirty = true
 	}
+
 	pending := pendingApply{Token: m.Token, Manifest: up.manifestHash}
 	if takeover {
 		pending.NewTemplateUID = up.template.uid
@@ -165,11 +171,13 @@ const (
 func (a *agent) chooseMethod(ctx context.Context, m *api.Manifest) applyMethod {
 	same := m.Mode == api.ModeAuto && a.committedPlan() == planOf(m) && a.current.SameFiles(m.Files)
 	fileOnly := m.Mode == api.ModeAuto && !same && a.isFileOnlyChange(m.Files)
+
 	// Before leaving the worker as it is, check that it and the files still match the committed set. If they do not,
 	// only a reload helps, because an in-place update trusts unchanged files.
 	if (same || fileOnly) && !a.canKeepWorker(ctx) {
 		return methodReload
 	}
+
 	switch {
 	case same:
 		return methodNoop
@@ -193,6 +201,7 @@ func (a *agent) applyOutput(ctx context.Context, up *upload, p pendingApply) (*a
 	if a.isStopping() {
 		return nil, errStopping
 	}
+
 	act := &activation{staged: up.newSet(), pending: p, due: a.nextReloadTime(up.reloadInterval)}
 	switch method {
 	case methodFileOnly:
@@ -223,6 +232,7 @@ func (a *agent) applyInPlaceOrReload(ctx context.Context, act *activation, up *u
 	if !errors.Is(err, errNeedsReload) {
 		return result, err
 	}
+
 	// The set has inherited the running worker's nonce. A reload needs a new one.
 	act.staged.NonceSetID = ""
 	act.staged.UpdatedWorker = nil
@@ -276,18 +286,22 @@ func (a *agent) reuseUnsentFiles(up *upload) error {
 		if _, ok := up.staging.Leftovers[f.Path]; ok {
 			continue
 		}
+
 		for _, source := range a.journal.reusableSets() {
 			if err := up.staging.Reuse(f, source); err != nil {
 				return err
 			}
 		}
+
 		if !up.staging.Have[f.Path] {
 			missing = append(missing, f.Path)
 		}
 	}
+
 	if len(missing) == 0 {
 		return nil
 	}
+
 	a.slots.Distrust() // A missing file may have been modified. Sets share files through hard links, so stop reusing leftovers.
 	return &api.Missing{Missing: slices.Sorted(slices.Values(append(missing, sent...)))}
 }
@@ -322,6 +336,7 @@ func (a *agent) announce(ctx context.Context, epoch uint64, term string) (api.Fl
 	if err := a.lock.Acquire(ctx, 1); err != nil {
 		return api.Floor{}, err
 	}
+
 	defer a.lock.Release(1)
 	if c := checkEpoch(a.journal, epoch, term); c != nil {
 		return api.Floor{}, c
@@ -340,6 +355,7 @@ func (a *agent) announce(ctx context.Context, epoch uint64, term string) (api.Fl
 			return api.Floor{}, err
 		}
 	}
+
 	a.publishState()
 	return api.Floor{Floor: a.journal.Fence.LeaderEpoch}, nil
 }

@@ -36,6 +36,7 @@ func initializeDir(ctx context.Context, disk *filestore.Disk, layout filestore.L
 			return fmt.Errorf("creating directory: %w", err)
 		}
 	}
+
 	if err := os.Chmod(layout.Run(), 0o700); err != nil {
 		return fmt.Errorf("restricting permissions of %s: %w", layout.Run(), err)
 	}
@@ -58,6 +59,7 @@ func initializeDir(ctx context.Context, disk *filestore.Disk, layout filestore.L
 	if len(bootstrap) == 0 {
 		bootstrap = defaultBootstrap
 	}
+
 	id, err := stageBootstrap(filestore.NewSlotPool(disk, layout), bootstrap)
 	if err != nil {
 		return fmt.Errorf("writing bootstrap set: %w", err)
@@ -90,6 +92,7 @@ func freshJournal(layout filestore.Layout, id string) *journal {
 	fresh.FenceTerm = old.FenceTerm
 	fresh.AppliedToken = old.AppliedToken
 	fresh.Generation = old.Generation
+
 	// A pod that has applied an output may still be serving it, so it must not count as a bootstrap pod.
 	fresh.Disowned = old.Disowned || !old.AppliedToken.IsZero()
 	return fresh

@@ -67,6 +67,7 @@ func (a *agent) applyCanary(ctx context.Context, up *upload, p pendingApply) (*a
 		if err := up.staging.Discard(); err != nil {
 			return nil, err
 		}
+
 		probe := m.Canary.Probes[i]
 		failure := &canaryFailure{probe: probe.Name, err: fmt.Errorf("port %d belongs to the agent, not to HAProxy", probe.Port)}
 		result := a.rejectCanary(m.PlanID, failure)
@@ -109,6 +110,7 @@ func (a *agent) applyCanary(ctx context.Context, up *upload, p pendingApply) (*a
 	if err != nil {
 		return nil, err
 	}
+
 	p.Canary = true
 	c.trial = trial
 	result, err := a.activate(ctx, &activation{staged: staged, pending: p, canary: c})
@@ -136,6 +138,7 @@ func (a *agent) probeBaseline(ctx context.Context, p probeClient, probes []api.P
 		// in the baseline and be ignored, so a second canary of the same output would pass.
 		return nil, errCanaryNotStarted("HAProxy has not loaded the restored configuration yet")
 	}
+
 	began := time.Now()
 	before := a.observed
 	if n := len(before.Old); n > 0 {
@@ -143,6 +146,7 @@ func (a *agent) probeBaseline(ctx context.Context, p probeClient, probes []api.P
 		// so that a hung old worker does not block every canary.
 		a.haproxy.AwaitHandover(ctx, before.Old[n-1].PID, p.timeout/2)
 	}
+
 	errs := p.run(ctx, probes)
 	seen, err := a.haproxy.Observe(ctx)
 	switch {
@@ -151,6 +155,7 @@ func (a *agent) probeBaseline(ctx context.Context, p probeClient, probes []api.P
 	case err != nil || seen.WorkerID() != before.WorkerID() || seen.Info.Stopping != 0:
 		return nil, errCanaryNotStarted("the HAProxy worker stopped while it was probed")
 	}
+
 	// Give the handover the time that the baseline did not use, so that one canary waits for at most five probe
 	// timeouts in total: three for the baseline and the handover, and two for the probes after the reload.
 	c := &canary{client: p, handoverTimeout: max(3*p.timeout-time.Since(began), p.timeout/2)}
@@ -159,6 +164,7 @@ func (a *agent) probeBaseline(ctx context.Context, p probeClient, probes []api.P
 			klog.FromContext(ctx).Info("Ignoring a probe that fails before the canary", "probe", probe.Name, "reason", errs[i])
 			continue
 		}
+
 		c.probes = append(c.probes, probe)
 	}
 	return c, nil
@@ -170,11 +176,13 @@ func (a *agent) testCanary(ctx context.Context, c *canary, loaded haproxy.Reload
 	if c == nil {
 		return nil
 	}
+
 	// Wait until the previous worker has closed its listeners. Otherwise it could respond to a probe of a port or path
 	// that the new configuration no longer serves, and the probe would pass by mistake.
 	if previous := loaded.Before.Info.PID; len(c.probes) > 0 && !a.haproxy.AwaitHandover(ctx, previous, c.handoverTimeout) {
 		return &canaryFailure{err: fmt.Errorf("previous worker %d did not stop accepting connections", previous)}
 	}
+
 	errs := c.client.run(ctx, c.probes)
 	seen, err := a.haproxy.Observe(ctx)
 	failed := slices.IndexFunc(errs, func(err error) bool { return err != nil })
@@ -188,6 +196,7 @@ func (a *agent) testCanary(ctx context.Context, c *canary, loaded haproxy.Reload
 	case c.trial == nil:
 		return nil
 	}
+
 	c.trialResult, err = a.observeTraffic(ctx, c.trial, loaded.After)
 	if err != nil {
 		return &canaryFailure{err: err}

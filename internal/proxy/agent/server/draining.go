@@ -46,10 +46,12 @@ func (a *agent) sweepDraining(ctx context.Context) {
 	if len(a.journal.Draining.Objects) == 0 || !workerRuns || sweptRecently {
 		return
 	}
+
 	a.lastSweep = began
 	objects := a.drainingObjects()
 	if runtimeapi.Sweep(ctx, &a.haproxy.CLI, a.haproxy.WorkerSocket, objects, a.maxDraining) {
 		a.journalDirty = true
 	}
+
 	a.recordDraining(objects)
 }

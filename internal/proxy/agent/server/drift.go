@@ -36,11 +36,13 @@ func (a *agent) compareCurrent(ctx context.Context, justLoaded bool) error {
 		a.drift = nil
 		return nil
 	}
+
 	// Query through the master, which can address the current worker by PID.
 	c, err := a.newRuntimeClient(a.current, a.haproxy.MasterSocket, fmt.Sprintf("@!%d ", a.observed.Info.PID))
 	if err != nil {
 		return err
 	}
+
 	defer c.Close()
 	err = c.Compare(ctx, justLoaded)
 	var drift *runtimeapi.DriftError
@@ -52,10 +54,12 @@ func (a *agent) compareCurrent(ctx context.Context, justLoaded bool) error {
 		klog.FromContext(ctx).Error(drift, "Worker state does not match its files",
 			"invariant", drift.Invariant, "worker", a.observed.Info.PID)
 	}
+
 	isNewDrift := drift != nil && (a.drift == nil || *a.drift != *drift)
 	if isNewDrift && !justLoaded {
 		a.noteDrift(drift)
 	}
+
 	a.drift = drift
 	return nil
 }

@@ -55,6 +55,7 @@ type driftStep func(context.Context, *runtimeapi.Client) error
 // run returns the pod's verified state. If a step fails, agent.verifiedState decides whether that is drift.
 func (d *driftCheck) run(ctx context.Context) (*snapshot, error) {
 	a := d.agent
+
 	// Reuse a recent verification. Skip this for an unresponsive worker, because verifiedState would wait for it a
 	// second time, and the request would time out.
 	if d.maxAge > 0 && a.published.Load().state.WorkerStatus == api.WorkerOwned {
@@ -64,6 +65,7 @@ func (d *driftCheck) run(ctx context.Context) (*snapshot, error) {
 			return state, err
 		}
 	}
+
 	steps := d.steps()
 	for i, step := range steps {
 		if err := d.runStep(ctx, step); err != nil {
@@ -100,15 +102,18 @@ func (d *driftCheck) runStep(ctx context.Context, step driftStep) error {
 	if err := a.lock.Acquire(ctx, 1); err != nil {
 		return err
 	}
+
 	defer a.lock.Release(1)
 	if !a.isIntact() {
 		return errNotIntact
 	}
+
 	// Use the worker's own socket, which is faster than going through the master.
 	c, err := a.newRuntimeClient(a.current, a.haproxy.WorkerSocket, "")
 	if err != nil {
 		return err
 	}
+
 	defer c.Close()
 	ctx, cancel := context.WithTimeout(ctx, haproxy.CommandTimeout)
 	defer cancel()
@@ -134,9 +139,11 @@ func (d *driftCheck) verifyGroup(ctx context.Context, c *runtimeapi.Client, grou
 			files = append(files, file)
 		}
 	}
+
 	if err := filestore.VerifyContent(c.Root, files); err != nil {
 		return err
 	}
+
 	// If an apply has added a file since the worker's files were listed, list them again.
 	isNew := func(file api.File) bool {
 		_, listed := d.listedFor[file.Path]
@@ -147,6 +154,7 @@ func (d *driftCheck) verifyGroup(ctx context.Context, c *runtimeapi.Client, grou
 			return err
 		}
 	}
+
 	var certificates []string
 	patterns := map[string]bool{}
 	for _, file := range files {
@@ -157,12 +165,14 @@ func (d *driftCheck) verifyGroup(ctx context.Context, c *runtimeapi.Client, grou
 			patterns[file.Path] = true
 		}
 	}
+
 	if err := d.compareCertificates(ctx, c, group, certificates); err != nil {
 		return err
 	}
 	if len(patterns) == 0 {
 		return nil
 	}
+
 	c.Changed = patterns // limits the comparison to this group
 	return errors.Join(c.ComparePatterns(ctx, "map"), c.ComparePatterns(ctx, "acl"))
 }
@@ -180,6 +190,7 @@ func (d *driftCheck) compareCertificates(ctx context.Context, c *runtimeapi.Clie
 				return err
 			}
 		}
+
 		matched.Insert(match)
 		return nil
 	}

@@ -48,6 +48,7 @@ func (a *agent) parseOutput(s *filestore.Set) error {
 	if _, parsed := a.outputs[configProof(s)]; parsed {
 		return nil
 	}
+
 	config, err := s.ReadFile(a.layout, api.ConfigPath)
 	if err != nil {
 		return err
@@ -55,10 +56,12 @@ func (a *agent) parseOutput(s *filestore.Set) error {
 	if api.Declare(api.File{}, config).Proof != configProof(s) {
 		return fmt.Errorf("%q was modified", api.ConfigPath)
 	}
+
 	output, err := streamed.ParseOutput(config)
 	if err != nil {
 		return badRequest(api.StageParts, "%s: %w", api.ConfigPath, err)
 	}
+
 	a.outputs[configProof(s)] = output
 	return nil
 }
@@ -76,15 +79,18 @@ func (a *agent) trackOutputs(ctx context.Context) {
 			// Tracking an unreadable set as one without references would discard the stored endpoints, which a repair needs.
 			continue
 		}
+
 		proofs.Insert(configProof(s))
 		tracked[s.Nonce()] = a.outputOf(s)
 		// An incoming set with the same nonce overwrites that entry. A second one, under a key that no worker reports,
 		// keeps this set's subscriptions in case it is restored.
 		tracked[s.ID] = a.outputOf(s)
 	}
+
 	if maps.Equal(tracked, a.tracked) {
 		return
 	}
+
 	a.tracked = tracked
 	a.endpoints.Track(ctx, tracked)
 	maps.DeleteFunc(a.outputs, func(proof string, _ *streamed.ParsedOutput) bool { return !proofs.Has(proof) })
@@ -103,6 +109,7 @@ func (a *agent) restoreOutputs(ctx context.Context) {
 			a.incoming, _ = filestore.LoadSet(a.layout, p.Set) // resolvePending rolls an unreadable set back.
 		}
 	}
+
 	for _, s := range []*filestore.Set{a.current, a.scheduled, a.incoming} {
 		if s == nil {
 			continue
@@ -110,9 +117,11 @@ func (a *agent) restoreOutputs(ctx context.Context) {
 		if err := a.parseOutput(s); err != nil {
 			klog.FromContext(ctx).Error(err, "Failed to read the Service ports of a file set", "set", s.ID)
 		}
+
 		filled, _ := filestore.ReadFilled(a.layout, s.ID) // The verification of the files reports the error.
 		a.endpoints.Inherit(a.outputOf(s), filled)
 	}
+
 	a.trackOutputs(ctx)
 }
 
@@ -128,13 +137,16 @@ func (a *agent) awaitEndpoints(ctx context.Context, up *upload) error {
 		if err := a.collectFiles(up); err != nil {
 			return err
 		}
+
 		err = a.parseOutput(incoming)
 	}
 	if err != nil {
 		return err
 	}
+
 	a.setIncoming(ctx, incoming)
 	allUnknown, err := a.endpoints.Await(ctx, a.outputOf(incoming), a.outputOf(a.current))
+
 	// A pod's first output must not make it Ready without any servers. A pod that already serves accepts unknown answers.
 	if allUnknown && (a.current == nil || !a.current.IsOutput()) {
 		err = errors.New("no controller can read any of them")
@@ -165,12 +177,14 @@ func (a *agent) auditEndpoints(ctx context.Context) error {
 	if a.outputOf(a.current) == nil || a.workerStatus() != api.WorkerOwned || a.isStopping() {
 		return nil
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, haproxy.CommandTimeout)
 	defer cancel()
 	actual, err := haproxy.ListServers(ctx, a.haproxy.WorkerSocket, "")
 	if err != nil {
 		return err
 	}
+
 	detail, err := a.endpoints.Audit(ctx, a.observed.WorkerID(), actual)
 	if detail != "" {
 		a.noteDrift(&runtimeapi.DriftError{Invariant: runtimeapi.ViolationServers, Detail: detail})

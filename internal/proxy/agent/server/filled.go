@@ -32,11 +32,13 @@ func (a *agent) fill(s *filestore.Set) error {
 	if output == nil {
 		return nil
 	}
+
 	revision := a.endpoints.Revision()
 	content := a.endpoints.Fill(output)
 	if err := a.disk.WriteFilled(a.layout, s.ID, content); err != nil {
 		return fmt.Errorf("writing the configuration with its servers: %w", err)
 	}
+
 	a.filled[s.ID] = filledConfig{content: content, revision: revision}
 	return nil
 }
@@ -50,6 +52,7 @@ func (a *agent) refill(ctx context.Context) {
 	if last, ok := a.filled[a.current.ID]; ok && last.revision == a.endpoints.Revision() {
 		return
 	}
+
 	a.lastFill = time.Now()
 	var err error
 	if a.verifyFilled(a.current) != nil {
@@ -71,6 +74,7 @@ func (a *agent) verifyFilled(s *filestore.Set) error {
 	if err != nil {
 		return err
 	}
+
 	last, known := a.filled[s.ID]
 	intact := bytes.Equal(content, last.content)
 	if !known && content != nil {

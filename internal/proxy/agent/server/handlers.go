@@ -70,15 +70,18 @@ func (s *Server) requireTarget(next routeFunc) routeFunc {
 		if !s.agent.ready() {
 			return nil, errStarting
 		}
+
 		for _, name := range []string{api.HeaderPodUID, api.HeaderTemplateUID, api.HeaderTemplateName, api.HeaderTerm} {
 			// With duplicate headers, a proxy and the agent could use different values.
 			if count := len(r.Header.Values(name)); count > 1 {
 				return nil, badRequest(api.StageRequest, "header %s is given %d times", name, count)
 			}
 		}
+
 		if requested, actual := r.Header.Get(api.HeaderPodUID), s.agent.config.PodUID; requested != actual {
 			return nil, newConflict(api.ReasonWrongPod, "this pod has UID %s, but the request is for %q", actual, requested)
 		}
+
 		template := requestTemplate(r)
 		if len(template.name) > api.MaxTemplateNameBytes {
 			return nil, badRequest(api.StageRequest, "header %s exceeds %d bytes", api.HeaderTemplateName, api.MaxTemplateNameBytes)
@@ -99,6 +102,7 @@ func (s *Server) state(_ http.ResponseWriter, r *http.Request) (any, error) {
 	if published == nil {
 		return nil, errStarting
 	}
+
 	verify, err := boolParam(r, api.QueryVerify, false)
 	withPlan, planErr := boolParam(r, api.QueryPlan, true)
 	err = errors.Join(err, planErr)
@@ -108,6 +112,7 @@ func (s *Server) state(_ http.ResponseWriter, r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	state := published.state
 	state.Files = published.applied.FileStates()
 	state.Endpoints = new(s.agent.endpoints.Status())
@@ -126,6 +131,7 @@ func (s *Server) verify(r *http.Request) (*snapshot, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	maxAge, err := millisecondsParam(r, api.QueryMaxAge, 0, api.MaxVerificationAge)
 	if err != nil {
 		return nil, err
@@ -133,6 +139,7 @@ func (s *Server) verify(r *http.Request) (*snapshot, error) {
 	if spread == 0 && maxAge == 0 {
 		return s.agent.verifiedState(r.Context())
 	}
+
 	check := &driftCheck{agent: s.agent, maxAge: maxAge, pause: spreadOver(spread, s.stopping)}
 	return check.run(r.Context())
 }
@@ -156,15 +163,18 @@ func (s *Server) apply(w http.ResponseWriter, r *http.Request) (any, error) {
 	if !s.uploads.TryAcquire(1) {
 		return nil, errBusy
 	}
+
 	defer s.uploads.Release(1)
 	form, err := openMultipart(w, r, s.uploadTimeout)
 	if err != nil {
 		return nil, err
 	}
+
 	up := &upload{template: requestTemplate(r), term: r.Header.Get(api.HeaderTerm), shutdown: s.stopping}
 	if local, ok := r.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr); ok {
 		up.local = netip.AddrPortFrom(local.AddrPort().Addr().Unmap(), local.AddrPort().Port())
 	}
+
 	up.reloadInterval, err = millisecondsParam(r, api.QueryReloadInterval, s.agent.config.MinReloadInterval, api.MaxReloadInterval)
 	if err != nil {
 		return nil, err
@@ -185,6 +195,7 @@ func (s *Server) drain(w http.ResponseWriter, r *http.Request) (any, error) {
 	if err := http.NewResponseController(w).SetWriteDeadline(time.Now().Add(bound + haproxy.CommandTimeout)); err != nil {
 		return nil, err
 	}
+
 	s.agent.terminating.Store(true)
 	report := s.agent.haproxy.Drain(r.Context(), bound)
 	if !report.Ended {
@@ -221,15 +232,18 @@ func (s *Server) writeError(w http.ResponseWriter, r *http.Request, err error, s
 		status = http.StatusServiceUnavailable
 		detail.Stage = api.StageBusy
 	}
+
 	if r.URL.Path == api.RouteApply {
 		s.agent.metrics.rejections.WithLabelValues(detail.Stage).Inc()
 	}
+
 	logger := klog.FromContext(r.Context())
 	if status == http.StatusInternalServerError {
 		logger.Error(err, "Request failed", "route", r.URL.Path)
 	} else {
 		logger.V(2).Info("Rejected request", "route", r.URL.Path, "status", status, "reason", err)
 	}
+
 	writeJSON(w, status, body)
 }
 

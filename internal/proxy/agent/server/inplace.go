@@ -68,11 +68,13 @@ func (a *agent) updateInPlace(ctx context.Context, act *activation, up *upload) 
 	}
 
 	a.sweepDraining(ctx) // A stream of applies can keep the watch loop from sweeping.
+
 	// Use the worker's own socket, which is faster than going through the master.
 	worker, err := a.newRuntimeClient(staged, a.haproxy.WorkerSocket, "")
 	if err != nil {
 		return nil, err
 	}
+
 	defer worker.Close()
 	worker.Changed = a.changedPaths(&up.manifest)
 	worker.ChangedBackends = a.changedBackends(worker, up.manifest.Ops)
@@ -88,6 +90,7 @@ func (a *agent) updateInPlace(ctx context.Context, act *activation, up *upload) 
 		if err := up.staging.Sync(staged); err != nil {
 			return err
 		}
+
 		const workerModified = true
 		return a.prepareSwitch(ctx, act, workerModified)
 	})
@@ -115,6 +118,7 @@ func (a *agent) prepareInPlace(up *upload, staged *filestore.Set) error {
 	if err := a.reuseUnsentFiles(up); err != nil {
 		return err
 	}
+
 	// Write the metadata first, to detect a full disk before the worker is changed.
 	staged.Inherit(a.current, a.observed)
 	staged.UpdatedWorker = &filestore.UpdatedWorker{WorkerID: a.observed.WorkerID(), Loaded: a.runningPlan()}
@@ -140,6 +144,7 @@ func (a *agent) finishInPlace(ctx context.Context, act *activation) (*api.Result
 	if err := a.executeSwitch(); err != nil {
 		return nil, err
 	}
+
 	// Check that HAProxy did not start a new worker during the update. It could have loaded the old or the new
 	// set, and its nonce would not tell which, because the new set inherits the old one's. The worker socket always
 	// leads to the newest worker. If that is unchanged, it received all operations and the comparison.
@@ -223,6 +228,7 @@ func (a *agent) changedBackends(worker *runtimeapi.Client, ops []plan.Operation)
 	if err != nil || committedErr != nil {
 		return nil
 	}
+
 	changed := runtimeapi.DifferingBackends(committed, staged)
 	for _, op := range ops {
 		if op.Backend != "" {

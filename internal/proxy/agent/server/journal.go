@@ -106,6 +106,7 @@ func decodeJournal(raw []byte) (*journal, error) {
 	if j.Version != journalVersion {
 		return nil, fmt.Errorf("journal version %d, want %d", j.Version, journalVersion)
 	}
+
 	for _, id := range j.sets() {
 		if !filestore.IsSetID(id) {
 			return nil, fmt.Errorf("invalid set ID %q", id)
@@ -155,6 +156,7 @@ func (j *journal) sets() []string {
 	for _, good := range j.Good {
 		ids = append(ids, good.Set)
 	}
+
 	if j.Pending != nil {
 		ids = append(ids, j.Pending.Set)
 	}

@@ -35,11 +35,13 @@ func (a *agent) checkNewListeners(staged *filestore.Set) error {
 	for _, l := range a.listenersOf(a.current) {
 		held[l.Address.Port()] = append(held[l.Address.Port()], l.Address)
 	}
+
 	for _, l := range a.listenersOf(staged) {
 		samePort := held[l.Address.Port()]
 		if slices.Contains(samePort, l.Address) {
 			continue
 		}
+
 		err := tryBind(l.Address)
 		// The new address may overlap only with one of the worker's own, as 0.0.0.0:80 does with 10.0.0.5:80. SO_REUSEPORT
 		// normally lets the agent bind it anyway. If the agent cannot bind the worker's address either, the test proves
@@ -47,6 +49,7 @@ func (a *agent) checkNewListeners(staged *filestore.Set) error {
 		if errors.Is(err, unix.EADDRINUSE) && slices.ContainsFunc(samePort, isInUse) {
 			continue
 		}
+
 		// HAProxy would get these errors too. Others are left to it, because its container may have a capability that the agent lacks.
 		switch {
 		case errors.Is(err, unix.EADDRINUSE), errors.Is(err, unix.EADDRNOTAVAIL),
@@ -88,9 +91,11 @@ func parseListeners(config, podIP string) []listener {
 		case ".endif":
 			ifDepth--
 		}
+
 		if ifDepth > 0 || keyword != "bind" {
 			continue
 		}
+
 		words := syntax.Words(line)
 		if len(words) < 2 || slices.ContainsFunc(words, changesBinding) {
 			continue
@@ -98,11 +103,13 @@ func parseListeners(config, podIP string) []listener {
 		if podIP == "" && strings.Contains(words[1], "POD_IP") {
 			continue
 		}
+
 		for address := range strings.SplitSeq(expand.Replace(words[1]), ",") {
 			for _, parsed := range parseBindAddress(address) {
 				if len(listeners) == maxListeners {
 					return listeners
 				}
+
 				listeners = append(listeners, listener{Address: parsed, Line: number})
 			}
 		}
@@ -120,6 +127,7 @@ func parseBindAddress(address string) []netip.AddrPort {
 	if colon < 0 {
 		return nil
 	}
+
 	ip := netip.IPv4Unspecified()
 	if host := strings.Trim(address[:colon], "[]"); host != "" && host != "*" {
 		var err error
@@ -128,15 +136,18 @@ func parseBindAddress(address string) []netip.AddrPort {
 			return nil
 		}
 	}
+
 	from, to, isRange := strings.Cut(address[colon+1:], "-")
 	if !isRange {
 		to = from
 	}
+
 	first, errFirst := strconv.ParseUint(from, 10, 16)
 	last, errLast := strconv.ParseUint(to, 10, 16)
 	if errFirst != nil || errLast != nil {
 		return nil
 	}
+
 	var addresses []netip.AddrPort
 	for port := first; port <= last; port++ {
 		addresses = append(addresses, netip.AddrPortFrom(ip.Unmap(), uint16(port)))
@@ -153,10 +164,12 @@ func tryBind(address netip.AddrPort) error {
 		family = unix.AF_INET
 		target = &unix.SockaddrInet4{Addr: address.Addr().As4(), Port: int(address.Port())}
 	}
+
 	socket, err := unix.Socket(family, unix.SOCK_STREAM, 0)
 	if err != nil {
 		return err
 	}
+
 	defer unix.Close(socket)
 	err = errors.Join(
 		unix.SetsockoptInt(socket, unix.SOL_SOCKET, unix.SO_REUSEADDR, 1),

@@ -58,6 +58,7 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 		reloadsScheduled: in.NewCounter(counter("reloads_scheduled_total",
 			"Number of reloads deferred by the minimum reload interval or the limit on old workers. Applies that join a deferred reload are not counted.")),
 	}
+
 	// Export these series as zero from the start. Otherwise increase() would miss their first
 	// event.
 	for _, name := range []string{
@@ -65,6 +66,7 @@ func newMetrics(reg prometheus.Registerer) *metrics {
 	} {
 		m.violations.WithLabelValues(name)
 	}
+
 	for _, stage := range []string{api.StageReload, api.StageUnresolved} {
 		m.rejections.WithLabelValues(stage)
 	}

@@ -30,6 +30,7 @@ func (a *agent) newTrafficTrial(ctx context.Context, up *upload, before traffic.
 	if !request.Observe {
 		return nil, nil
 	}
+
 	t := &trafficTrial{usual: before.Usual(), canceled: ctx.Done(), shutdown: up.shutdown}
 	isRepeat := request.Earlier.Rate > 0
 	if !isRepeat {
@@ -38,18 +39,22 @@ func (a *agent) newTrafficTrial(ctx context.Context, up *upload, before traffic.
 	if !before.IsBusy() {
 		t.usual = request.Earlier
 	}
+
 	control := make([]traffic.Counts, api.ControlTime/time.Second)
 	for second := range control {
 		start := a.traffic.History.Total()
 		if err := t.await(time.After(time.Second)); err != nil {
 			return nil, errCanaryNotStarted(err.Error())
 		}
+
 		control[second] = a.traffic.History.Total().Since(start)
 	}
+
 	share, applies := before.ControlShare(control, t.usual.Rate)
 	if applies {
 		t.usual.Share = min(t.usual.Share, share)
 	}
+
 	t.mustForward = !applies || share > 0
 	return t, nil
 }
@@ -78,6 +83,7 @@ func (a *agent) observeTraffic(ctx context.Context, t *trafficTrial, loaded hapr
 		if err := t.await(ticker.C); err != nil {
 			return nil, err
 		}
+
 		total := a.traffic.History.Total()
 		trial = append(trial, total.Since(previous))
 		previous = total
@@ -92,6 +98,7 @@ func (a *agent) observeTraffic(ctx context.Context, t *trafficTrial, loaded hapr
 		case t.mustForward && total.Forwarded == start.Forwarded:
 			return nil, errors.New("the first trial refused most requests, and this one forwarded none")
 		}
+
 		now, err := a.haproxy.Observe(ctx)
 		if err != nil || now.WorkerID() != loaded.WorkerID() || now.Info.Stopping != 0 {
 			return nil, errors.New("the new worker stopped while its traffic was observed")

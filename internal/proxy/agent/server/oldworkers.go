@@ -45,6 +45,7 @@ func (a *agent) makeRoomForReload(ctx context.Context, seen haproxy.Observation)
 		if time.Now().After(deadline) || backoff.Sleep(ctx, haproxy.PollStart) != nil {
 			return false
 		}
+
 		seen, _ = a.haproxy.Observe(ctx) // An unresponsive master lists no workers.
 	}
 	return seen.Master != api.MasterUnresponsive
@@ -65,6 +66,7 @@ func (a *agent) stopOldWorker(ctx context.Context, old []haproxy.OldWorker) {
 	} else if time.Since(a.lastStoppedAt) < closeSessionsInterval {
 		return
 	}
+
 	a.lastStoppedAt = time.Now()
 	if err := a.haproxy.CloseSessions(ctx, a.lastStoppedPID); err != nil {
 		logger.Error(err, "Failed to close an old worker's connections", "worker", a.lastStoppedPID)
@@ -85,11 +87,13 @@ func leastNeededWorker(old []haproxy.OldWorker, sessions map[int64][]haproxy.Ses
 			totals[runtimeapi.OwnerOf(s.Backend)]++
 		}
 	}
+
 	weight := func(worker haproxy.OldWorker) (sum int64) {
 		list, known := sessions[worker.PID]
 		if !known {
 			return math.MaxInt64
 		}
+
 		for _, s := range list {
 			sum += ownerWeight / totals[runtimeapi.OwnerOf(s.Backend)]
 		}

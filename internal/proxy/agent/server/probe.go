@@ -58,6 +58,7 @@ func (p probeClient) run(ctx context.Context, probes []api.Probe) []error {
 			}
 		})
 	}
+
 	wg.Wait()
 	return errs
 }
@@ -70,14 +71,17 @@ func (p probeClient) attempt(ctx context.Context, probe api.Probe) error {
 	if err != nil {
 		return probeError(fmt.Sprintf("connection to :%d", probe.Port), err)
 	}
+
 	defer conn.Close()
 	if probe.Protocol == api.ProtocolTCP {
 		return nil
 	}
+
 	deadline, _ := ctx.Deadline()
 	if err := conn.SetDeadline(deadline); err != nil {
 		return probeError(fmt.Sprintf("connection to :%d", probe.Port), err)
 	}
+
 	var stream io.ReadWriter = conn
 	if probe.Protocol == api.ProtocolHTTPS {
 		// The peer is this pod and the request holds no secret, so any certificate is acceptable.
@@ -85,8 +89,10 @@ func (p probeClient) attempt(ctx context.Context, probe api.Probe) error {
 		if err := secure.HandshakeContext(ctx); err != nil {
 			return probeError(fmt.Sprintf("TLS handshake with :%d", probe.Port), err)
 		}
+
 		stream = secure
 	}
+
 	path := cmp.Or(probe.Path, "/")
 	request := fmt.Sprintf("GET :%d%s", probe.Port, path)
 	status, err := getStatus(stream, cmp.Or(probe.Host, address.String()), path)
@@ -108,6 +114,7 @@ func getStatus(stream io.ReadWriter, host, path string) (int, error) {
 	if _, err := fmt.Fprintf(stream, request, path, host); err != nil {
 		return 0, err
 	}
+
 	reader := bufio.NewReader(io.LimitReader(stream, maxProbeResponseBytes))
 	for {
 		// The body is not closed, because that would read it. The caller closes the connection.

@@ -38,6 +38,7 @@ func (a *agent) repairWorker(ctx context.Context) {
 		if time.Since(a.lastRepair) < watchInterval {
 			return // Rate-limit retries after a failed reload.
 		}
+
 		a.lastRepair = time.Now()
 		klog.FromContext(ctx).Info("Reloading because the worker may be running parts of a rejected file set",
 			"worker", a.observed.Info.PID, "set", a.journal.Current)
@@ -46,12 +47,14 @@ func (a *agent) repairWorker(ctx context.Context) {
 			a.recordObservation(ctx, outcome.After, outcome.Err)
 			return
 		}
+
 		a.observed = outcome.After
 		a.lastRepair = time.Time{}
 	}
 	if a.observed.Info.Description != a.nonce() {
 		return // The worker lacks the committed set's nonce, so it did not run that set even before the switch.
 	}
+
 	a.journal.RestoreWorker = nil
 	a.journalDirty = true
 	a.recordObservation(ctx, a.observed, nil)

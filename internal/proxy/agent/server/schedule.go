@@ -52,6 +52,7 @@ func (a *agent) reloadOrSchedule(ctx context.Context, act *activation) (*api.Res
 	if isDue && a.makeRoomForReload(ctx, a.observed) {
 		return a.activate(ctx, act)
 	}
+
 	staged := act.staged
 	j := a.journal
 	before := *a.journal
@@ -72,6 +73,7 @@ func (a *agent) reloadOrSchedule(ctx context.Context, act *activation) (*api.Res
 		*j = before
 		return nil, err
 	}
+
 	a.scheduled = staged
 	a.metrics.applies.WithLabelValues(string(api.OutcomeScheduled)).Inc()
 	a.wake.Raise()
@@ -94,10 +96,12 @@ func (a *agent) runScheduledReload(ctx context.Context, s *scheduledApply) {
 		a.cancelScheduledReload(ctx, &api.ErrorDetail{Stage: api.StageFiles, Message: sanitizeMessage(err.Error())})
 		return
 	}
+
 	seen, _ := a.haproxy.Observe(ctx) // The reload can proceed without a current worker.
 	if seen.Info.Stopping != 0 || !a.makeRoomForReload(ctx, seen) {
 		return
 	}
+
 	act := &activation{staged: a.scheduled, pending: pendingApply{Token: s.Token, Manifest: s.Manifest, NewTemplateUID: s.NewTemplateUID}}
 	if _, err := a.activate(ctx, act); err != nil {
 		// Nothing was loaded. A disk write error may be temporary, so retry after watchInterval.
@@ -138,6 +142,7 @@ func (a *agent) loadScheduled(ctx context.Context) {
 	if s == nil {
 		return
 	}
+
 	var err error
 	a.scheduled, err = filestore.LoadSet(a.layout, s.Set)
 	if err != nil {

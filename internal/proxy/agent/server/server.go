@@ -99,6 +99,7 @@ func (c *Config) validate() error {
 	case c.Registry == nil:
 		return errors.New("metrics registry is required")
 	}
+
 	for _, address := range []string{c.ListenAddress, c.HealthAddress} {
 		if _, _, err := net.SplitHostPort(address); err != nil {
 			return fmt.Errorf("listen address: %w", err)
@@ -137,14 +138,17 @@ func New(config Config) (*Server, error) {
 	if err := config.validate(); err != nil {
 		return nil, fmt.Errorf("agent configuration: %w", err)
 	}
+
 	layout, err := filestore.NewLayout(config.Dir)
 	if err != nil {
 		return nil, err
 	}
+
 	certs, err := mtls.Open(config.CertDir, config.PreviousTrust)
 	if err != nil {
 		return nil, err
 	}
+
 	certs.RegisterExpiryMetric(config.Registry, "agent")
 	a := newAgent(config, layout, &filestore.Disk{})
 	registerOverloadGauges(config.Registry, a.haproxy, a.endpoints)
@@ -161,16 +165,19 @@ func (s *Server) Run(ctx context.Context) error {
 	if err := initializeDir(ctx, s.agent.disk, s.agent.layout, nil); err != nil {
 		return err
 	}
+
 	// Exiting closes every CLI connection, so let HAProxy finish its responses first.
 	defer s.agent.haproxy.CLI.Shutdown(haproxy.ShutdownTimeout)
 	socket := s.agent.layout.AgentSocket()
 	if err := os.Remove(socket); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return fmt.Errorf("removing stale agent socket: %w", err)
 	}
+
 	// The health listener serves the kubelet and Prometheus without TLS.
 	health := s.probes()
 	limits := promhttp.HandlerOpts{MaxRequestsInFlight: 2, Timeout: bodyTimeout}
 	health.Handle("GET /metrics", promhttp.HandlerFor(s.agent.config.Registry, limits))
+
 	// The local socket serves read-only routes to the pod's own containers.
 	local := s.probes()
 	local.HandleFunc("GET "+api.RouteState, s.handle(api.StageState, s.state))
@@ -189,8 +196,10 @@ func (s *Server) Run(ctx context.Context) error {
 			group.Go(func() error { return err }) // Stops the listeners that already started.
 			return group.Wait()
 		}
+
 		group.Go(func() error { return h.serve(ctx, listener) })
 	}
+
 	group.Go(func() error {
 		s.agent.endpoints.Run(ctx)
 		return nil
@@ -212,6 +221,7 @@ func (s *Server) Run(ctx context.Context) error {
 			}
 			return err
 		}
+
 		s.agent.watch(ctx)
 		return nil
 	})
@@ -242,6 +252,7 @@ func (h httpService) listen(ctx context.Context) (net.Listener, error) {
 
 func (h httpService) serve(ctx context.Context, listener net.Listener) error {
 	logger := klog.LoggerWithValues(klog.FromContext(ctx), "listener", h.name)
+
 	// Requests in progress may continue for shutdownTimeout after ctx ends.
 	requests := klog.NewContext(context.WithoutCancel(ctx), logger)
 	server := &http.Server{
@@ -285,10 +296,12 @@ func (s *Server) controllerOnly(next http.HandlerFunc) http.HandlerFunc {
 			next(w, r)
 			return
 		}
+
 		status := http.StatusUnauthorized
 		if _, ok := errors.AsType[*mtls.RoleError](err); ok {
 			status = http.StatusForbidden
 		}
+
 		// Close the connection. The client may have a renewed certificate, which it can only
 		// present in a new handshake.
 		w.Header().Set("Connection", "close")
@@ -309,6 +322,7 @@ func (s *Server) probes() *http.ServeMux {
 			http.Error(w, "initializing", http.StatusServiceUnavailable)
 			return
 		}
+
 		_, _ = io.WriteString(w, "ready")
 	})
 	return mux

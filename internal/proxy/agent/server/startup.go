@@ -29,6 +29,7 @@ func (a *agent) start(ctx context.Context) error {
 	if err := a.lock.Acquire(ctx, 1); err != nil {
 		return err
 	}
+
 	defer a.lock.Release(1)
 	a.restoreState(ctx)
 	a.restoreOutputs(ctx)
@@ -37,12 +38,14 @@ func (a *agent) start(ctx context.Context) error {
 			return fmt.Errorf("resolving an interrupted apply: %w", err)
 		}
 	}
+
 	a.setIncoming(ctx, nil)
 	a.removeUnusedSets(ctx)
 	a.removeTempFiles(ctx)
 	if err := a.verifyFiles(ctx); err != nil {
 		return err
 	}
+
 	seen, err := a.awaitHAProxy(ctx, startWait)
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
@@ -50,6 +53,7 @@ func (a *agent) start(ctx context.Context) error {
 	if err := seen.Info.CheckVersion(); err != nil {
 		return err
 	}
+
 	a.recordObservation(ctx, seen, err)
 	a.repairWorker(ctx)
 	a.haproxy.ClearTerminating(ctx)
@@ -70,13 +74,16 @@ func (a *agent) restoreState(ctx context.Context) {
 		a.metrics.violations.WithLabelValues(violationJournal).Inc()
 		j = &journal{Disowned: true, Current: a.setIDOnDisk()}
 	}
+
 	a.journal = j
+
 	// The marker exists while runtime operations update the worker, and names the set that they lead to.
 	opsSetID, markerErr := os.Readlink(a.layout.OpsMarker())
 	opsInterrupted := markerErr == nil && opsSetID != j.Current
 	if opsInterrupted && j.Pending == nil && !j.Disowned {
 		a.distrustWorker() // The previous process may have left it partly updated.
 	}
+
 	a.current, err = filestore.LoadSet(a.layout, j.Current)
 	if err != nil {
 		klog.FromContext(ctx).Error(err, "Failed to load the committed file set")
@@ -84,6 +91,7 @@ func (a *agent) restoreState(ctx context.Context) {
 		klog.FromContext(ctx).Info("Plan of the committed file set is missing or corrupt; the next change will need a reload",
 			"set", j.Current, "plan", a.current.PlanID)
 	}
+
 	a.loadScheduled(ctx)
 	if err := a.persistJournal(); err != nil {
 		// HAProxy keeps serving on a full disk, so the agent must start too.
@@ -114,10 +122,12 @@ func (a *agent) resolvePending(ctx context.Context) error {
 		interrupted.Worker = haproxy.WorkerID{} // The canary's reload may still be in progress, so trust no worker.
 		return a.switchBack()
 	}
+
 	seen, err := a.awaitHAProxy(ctx, a.haproxy.ReloadTimeout)
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
+
 	adopted, loadErr := filestore.LoadSet(a.layout, interrupted.Set)
 	if err == nil && loadErr == nil && workerRuns(seen, adopted) {
 		err := a.verifySet(adopted)
@@ -125,8 +135,10 @@ func (a *agent) resolvePending(ctx context.Context) error {
 			logger.Info("Adopting an interrupted apply that HAProxy already loaded", "plan", adopted.PlanID)
 			return a.adopt(ctx, adopted, interrupted, seen)
 		}
+
 		logger.Error(err, "Failed to adopt an interrupted apply")
 	}
+
 	logger.Info("Restoring the previous file set after an interrupted apply")
 	return a.switchBack()
 }
@@ -152,13 +164,16 @@ func (a *agent) adopt(ctx context.Context, adopted *filestore.Set, p *pendingApp
 		if err := a.fill(adopted); err != nil {
 			klog.FromContext(ctx).Error(err, "Failed to update the servers in HAProxy's files, will retry")
 		}
+
 		again := a.reload(ctx, adopted.Nonce())
 		if again.Result != api.OutcomeReload {
 			return errors.Join(again.Err, a.switchBack())
 		}
+
 		outcome = api.OutcomeReload
 		seen = again.After
 	}
+
 	a.commit(adopted, p)
 	a.recordObservation(ctx, seen, nil)
 	a.recordResult(adopted.PlanID, outcome)

@@ -71,6 +71,7 @@ func (a *agent) publishState() {
 	if applied == nil || !applied.IsOutput() {
 		applied = &filestore.Set{}
 	}
+
 	a.published.Store(&snapshot{state: state, journal: *j, applied: applied})
 }
 
@@ -128,15 +129,18 @@ func (a *agent) verifiedState(ctx context.Context) (*snapshot, error) {
 	if err := a.lock.Acquire(ctx, 1); err != nil {
 		return nil, err
 	}
+
 	defer a.lock.Release(1)
 	if err := a.verifyFiles(ctx); err != nil {
 		return nil, err
 	}
+
 	seen, err := a.haproxy.Observe(ctx)
 	if ctx.Err() != nil {
 		// The request was canceled, which says nothing about the worker.
 		return nil, context.Cause(ctx)
 	}
+
 	a.recordObservation(ctx, seen, err)
 	a.repairWorker(ctx)
 	if err := a.compareCurrent(ctx, false); err != nil {
@@ -146,6 +150,7 @@ func (a *agent) verifiedState(ctx context.Context) (*snapshot, error) {
 		// The state is valid anyway, because it does not cover streamed servers. Their failures show in state.Endpoints.
 		klog.FromContext(ctx).Error(err, "Failed to compare the worker's servers with the endpoints")
 	}
+
 	a.noteVerified()
 	a.publishState()
 	return a.published.Load(), nil

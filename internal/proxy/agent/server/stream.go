@@ -25,6 +25,7 @@ func (s *Server) streamEndpoints(w http.ResponseWriter, r *http.Request) {
 		writeJSON(w, http.StatusConflict, conflict)
 		return
 	}
+
 	// http.Server.Shutdown waits for this handler only until it has taken over the connection.
 	s.streams.Add(1)
 	defer s.streams.Done()
@@ -35,6 +36,7 @@ func (s *Server) streamEndpoints(w http.ResponseWriter, r *http.Request) {
 		group.Go(func() error { return s.keepAuthorizing(ctx, r) })
 		err = group.Wait()
 	}
+
 	klog.FromContext(r.Context()).V(2).Info("Endpoint stream ended", "peer", r.RemoteAddr, "reason", err)
 }
 
@@ -48,6 +50,7 @@ func (s *Server) keepAuthorizing(ctx context.Context, r *http.Request) error {
 			return errors.New("agent is shutting down")
 		case <-time.After(reauthorizeInterval):
 		}
+
 		if err := s.certs.Authorize(ctx, r.TLS, api.ControllerName); err != nil {
 			return err
 		}

@@ -39,10 +39,12 @@ func (a *agent) receive(form *multipart.Reader, up *upload) error {
 	if err := up.readManifest(form); err != nil {
 		return err
 	}
+
 	// Reject fenced requests early. applyLocked repeats the check under the lock.
 	if c := checkFence(&published.journal, &up.manifest, up.term); c != nil {
 		return c
 	}
+
 	var err error
 	up.staging, err = filestore.NewStaging(a.slots)
 	if err != nil {
@@ -62,6 +64,7 @@ func (up *upload) readManifest(form *multipart.Reader) error {
 	if part.FormName() != api.PartManifest {
 		return badRequest(api.StageRequest, "the first part is %q, want %q", part.FormName(), api.PartManifest)
 	}
+
 	raw, err := bounded.ReadAll(part, api.MaxManifestBytes)
 	if err == nil {
 		err = up.decodeManifest(raw)
@@ -83,6 +86,7 @@ func (up *upload) decodeManifest(raw []byte) error {
 	case unknown != "":
 		return fmt.Errorf("unknown field %q", unknown)
 	}
+
 	up.manifestHash = hashManifest(*m)
 	up.patched = m.FileEdits != nil
 	up.manifest = *m
@@ -122,6 +126,7 @@ func (up *upload) readParts(form *multipart.Reader) error {
 	if err := up.staging.PruneLeftovers(up.declared); err != nil {
 		return fmt.Errorf("removing outdated files from the slot: %w", err)
 	}
+
 	for count := 1; ; count++ {
 		part, err := form.NextRawPart()
 		if errors.Is(err, io.EOF) {
@@ -148,10 +153,12 @@ func (up *upload) readPart(part *multipart.Part) error {
 	if err != nil {
 		return badRequest(api.StageParts, "invalid Content-Disposition header: %w", err)
 	}
+
 	path, isFile := params["filename"]
 	if !isFile {
 		return up.readPlan(part)
 	}
+
 	file, ok := up.declared[path]
 	if !ok {
 		return badRequest(api.StageParts, "file %q is not in the manifest", path)
@@ -159,10 +166,12 @@ func (up *upload) readPart(part *multipart.Part) error {
 	if up.staging.Have[path] {
 		return badRequest(api.StageParts, "file %q is sent twice", path)
 	}
+
 	content, err := up.fileContent(part, file)
 	if err != nil {
 		return badRequest(api.StageParts, "file %q: %w", path, err)
 	}
+
 	source := &sourceReader{reader: content}
 	err = up.staging.Write(file, source)
 	if _, differs := errors.AsType[*filestore.ContentError](err); differs || source.err != nil {
@@ -221,6 +230,7 @@ func (up *upload) readPlan(part *multipart.Part) error {
 	if up.plan != nil {
 		return badRequest(api.StageParts, "the plan is sent twice")
 	}
+
 	blob, err := up.planContent(part)
 	if err != nil {
 		return badRequest(api.StageParts, "plan: %w", err)
@@ -228,6 +238,7 @@ func (up *upload) readPlan(part *multipart.Part) error {
 	if proof := api.PlanProof(blob); proof != up.manifest.PlanProof {
 		return badRequest(api.StageParts, "plan has proof %s, but the manifest declares %s", proof, up.manifest.PlanProof)
 	}
+
 	up.plan = blob
 	return nil
 }
@@ -249,6 +260,7 @@ func (up *upload) partReader(part *multipart.Part) (io.Reader, error) {
 		if up.decompressor == nil {
 			up.decompressor = s2.NewReader(nil, s2.ReaderMaxBlockSize(maxS2Block), s2.ReaderAllocBlock(minS2Block))
 		}
+
 		up.decompressor.Reset(part)
 		return up.decompressor, nil
 	default:
@@ -274,11 +286,13 @@ func (s *sourceReader) Read(p []byte) (int, error) {
 func openMultipart(w http.ResponseWriter, r *http.Request, timeout time.Duration) (*multipart.Reader, error) {
 	control := http.NewResponseController(w)
 	readErr := control.SetReadDeadline(time.Now().Add(timeout))
+
 	// The response follows the apply, which may reload twice: to load the output, and to restore the previous one.
 	writeErr := control.SetWriteDeadline(time.Now().Add(timeout + 2*haproxy.ReloadTimeout + haproxy.CommandTimeout))
 	if err := cmp.Or(readErr, writeErr); err != nil {
 		return nil, fmt.Errorf("setting request deadlines: %w", err)
 	}
+
 	r.Body = http.MaxBytesReader(w, r.Body, plan.MaxApplyBytes)
 	form, err := r.MultipartReader()
 	if err != nil {

@@ -65,9 +65,11 @@ func (a *avoidance) count(ready []netip.AddrPort, failures map[string]int, now t
 			reached = true
 		}
 	}
+
 	if len(until) == len(ready) {
 		clear(until) // All servers fail, so avoid none. Otherwise the first to return would get all requests.
 	}
+
 	*a = avoidance{countedAt: now, counted: counted, until: until, outliers: a.outliers}
 	return reached
 }
@@ -94,12 +96,14 @@ func (a *avoidance) avoided(ready []netip.AddrPort) map[netip.AddrPort]bool {
 	if a.len() == 0 || len(ready) < 2 {
 		return nil
 	}
+
 	avoided := map[netip.AddrPort]bool{}
 	for _, at := range ready {
 		if _, isUnreachable := a.until[at]; isUnreachable && len(avoided) < (len(ready)+1)/2 {
 			avoided[at] = true
 		}
 	}
+
 	for _, at := range ready {
 		if a.outliers.avoids(endpoints.ServerName(at)) && len(avoided) < len(ready)/2 {
 			avoided[at] = true
@@ -114,6 +118,7 @@ func (a *avoidance) apply(answer endpoints.Answer) endpoints.Answer {
 	if len(avoided) == 0 {
 		return answer
 	}
+
 	result := endpoints.Answer{State: answer.State, NoneReady: answer.NoneReady, Terminating: slices.Clone(answer.Terminating)}
 	for _, at := range answer.Ready {
 		if avoided[at] {
@@ -122,6 +127,7 @@ func (a *avoidance) apply(answer endpoints.Answer) endpoints.Answer {
 			result.Ready = append(result.Ready, at)
 		}
 	}
+
 	if len(result.Ready) == 0 {
 		return answer
 	}
@@ -154,6 +160,7 @@ func (u *Updater) observe(ctx context.Context, outcomes []traffic.Outcome) (queu
 			u.worker.queue.push(b)
 			queued = true
 		}
+
 		// With a hash, one failing key would move from pod to pod, and take the other keys of each pod along.
 		detectsOutliers := IsServerName(outcome.Server) && !strings.Contains(b.reference.Settings, "hash-key")
 		if detectsOutliers && b.avoidance.outliers.observe(outcome, now) {
@@ -163,6 +170,7 @@ func (u *Updater) observe(ctx context.Context, outcomes []traffic.Outcome) (queu
 				klog.FromContext(ctx).Info("Suspending outlier detection because a second server fails", "backend", b.name,
 					"server", outcome.Server)
 			}
+
 			u.worker.markChanged(b)
 			queued = true
 		}
@@ -186,6 +194,7 @@ func (w *worker) countFailures(ctx context.Context, conn *haproxy.Conn, b *backe
 	if !b.avoidance.suspected {
 		return nil
 	}
+
 	failures, err := conn.FailedAttempts(b.name)
 	if err != nil {
 		return err

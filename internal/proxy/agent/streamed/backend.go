@@ -35,10 +35,12 @@ func (b *backend) commands(actual []haproxy.Server) (commands, removed []string)
 	if b.want.State == endpoints.Unknown && b.want.Len() > 0 {
 		return nil, nil // These addresses are from an old file, and the worker's may be newer. See Updater.Inherit.
 	}
+
 	extra := make(map[string]haproxy.Server, len(actual))
 	for _, s := range actual {
 		extra[s.Name] = s
 	}
+
 	for _, want := range servers(b.avoidance.apply(b.want)) {
 		name := b.name + "/" + want.name
 		got, exists := extra[want.name]
@@ -57,6 +59,7 @@ func (b *backend) commands(actual []haproxy.Server) (commands, removed []string)
 			commands = append(commands, "set server "+name+" state ready")
 		}
 	}
+
 	var removals []string
 	for _, s := range actual {
 		if _, unwanted := extra[s.Name]; !unwanted || !IsServerName(s.Name) {
@@ -68,6 +71,7 @@ func (b *backend) commands(actual []haproxy.Server) (commands, removed []string)
 			removals = append(removals, "set server "+b.name+"/"+s.Name+" state maint")
 		}
 	}
+
 	// Removals follow additions, so that capacity does not drop. But reconcile sends only maxCommands at a time, and endpoints
 	// that keep changing must not postpone removals forever. At most maxReplacements additions therefore precede them.
 	const commandsPerAddition = 2
@@ -102,6 +106,7 @@ func newIndex(o *ParsedOutput, answers map[endpoints.Key]endpoints.Answer, previ
 		if b == nil || b.reference != r {
 			b = &backend{name: name, reference: r, answer: answers[r.Key]}
 		}
+
 		x.byName[name] = b
 		x.byKey[r.Key] = append(x.byKey[r.Key], b)
 		x.byNamespace[r.Namespace] = append(x.byNamespace[r.Namespace], b)
@@ -117,6 +122,7 @@ func divideLimit(backends []*backend) (changed []*backend) {
 		demands[i] = b.answer.Len()
 		limit = endpoints.HigherLimit(limit, b.reference.Limit)
 	}
+
 	for i, quota := range endpoints.Quotas(demands, limit) {
 		b := backends[i]
 		if want := b.answer.Truncate(quota); !want.Equal(b.want) {

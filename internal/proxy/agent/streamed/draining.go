@@ -33,6 +33,7 @@ type drainingServer struct {
 // HAProxy refuses to delete a server that has requests. Such a server stays in b.draining for a later attempt.
 func (w *worker) deleteRemoved(ctx context.Context, conn *haproxy.Conn, b *backend, removed []string, limit int) error {
 	now := time.Now()
+
 	// 1. Forget the servers that are gone or wanted again, and find those that are due.
 	draining := map[string]*drainingServer{}
 	var due []string
@@ -45,11 +46,13 @@ func (w *worker) deleteRemoved(ctx context.Context, conn *haproxy.Conn, b *backe
 			due = append(due, name)
 		}
 	}
+
 	b.draining = draining
 	if len(due) > limit {
 		due = due[:limit]
 		w.queue.push(b)
 	}
+
 	// 2. Delete each one, or schedule its next attempt.
 	for _, name := range due {
 		server := b.name + "/" + name
@@ -61,15 +64,18 @@ func (w *worker) deleteRemoved(ctx context.Context, conn *haproxy.Conn, b *backe
 			delete(draining, name)
 			continue
 		}
+
 		s := draining[name]
 		if s == nil {
 			s = &drainingServer{since: now}
 			draining[name] = s
 		}
+
 		s.nextAttempt = now.Add(min(max(now.Sub(s.since)/4, tickInterval/2), maxDeleteDelay))
 		if !s.excess {
 			continue
 		}
+
 		s.nextAttempt = now.Add(tickInterval / 2)
 		klog.FromContext(ctx).Info("Closing the connections of a removed server because too many are draining", "server", server,
 			"limit", w.config.MaxDraining)
@@ -89,11 +95,13 @@ func (w *worker) limitDraining() {
 		for _, b := range backends {
 			list = slices.AppendSeq(list, maps.Values(b.draining))
 		}
+
 		if len(list) > 0 {
 			lists = append(lists, list)
 			demands = append(demands, len(list))
 		}
 	}
+
 	for i, quota := range endpoints.Quotas(demands, w.config.MaxDraining) {
 		slices.SortFunc(lists[i], func(a, b *drainingServer) int { return b.since.Compare(a.since) }) // newest first
 		for rank, s := range lists[i] {

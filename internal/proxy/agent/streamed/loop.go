@@ -45,6 +45,7 @@ func (u *Updater) Run(ctx context.Context) {
 		case <-u.wake:
 		case <-again:
 		}
+
 		u.receive(ctx)
 		before := u.worker // Only this goroutine replaces the worker.
 		err := u.runBatch(ctx)
@@ -60,19 +61,23 @@ func (u *Updater) runBatch(ctx context.Context) error {
 	if !u.hasReferences() {
 		return nil
 	}
+
 	conn, err := u.config.HAProxy.Connect(ctx)
 	if err != nil {
 		return err
 	}
+
 	defer conn.Close()
 	if err := u.identifyWorker(conn); err != nil {
 		return err
 	}
+
 	for began := time.Now(); time.Since(began) < batchTime; {
 		if idle, err := u.runTurn(ctx, conn); idle || err != nil {
 			return err
 		}
 	}
+
 	u.wake.Raise() // batchTime is used up, so continue in the next batch
 	return nil
 }
@@ -102,10 +107,12 @@ func (u *Updater) identifyWorker(conn *haproxy.Conn) error {
 	if next.id == u.worker.id && next.nonce == u.worker.nonce {
 		return nil
 	}
+
 	actual, err := conn.Servers("")
 	if err != nil {
 		return err
 	}
+
 	next.start(o, u.answers, actual)
 	u.worker = next
 	return nil
@@ -123,6 +130,7 @@ func (u *Updater) runTurn(ctx context.Context, conn *haproxy.Conn) (idle bool, _
 	if !w.has(b) {
 		return false, nil // The backend was removed or replaced after it was queued.
 	}
+
 	err := w.reconcile(ctx, conn, b)
 	if err != nil {
 		w.queue.push(b)
@@ -141,6 +149,7 @@ func (u *Updater) publish(ctx context.Context, err error) {
 		next.failingSince = time.Now()
 		klog.FromContext(ctx).Info("Cannot update HAProxy's servers, will retry", "reason", err)
 	}
+
 	next.unappliedSince = next.failingSince
 	next.needsReload = false
 	for b, since := range u.worker.unapplied {
@@ -149,6 +158,7 @@ func (u *Updater) publish(ctx context.Context, err error) {
 			next.unappliedSince = since
 		}
 	}
+
 	u.report.Store(&next)
 	close(u.progress)
 	u.progress = make(chan struct{})
@@ -165,9 +175,11 @@ func (u *Updater) tick(ctx context.Context) {
 			klog.FromContext(ctx).V(2).Info("Could not store the time of the last confirmation", "err", err)
 		}
 	}
+
 	for key := range u.unsaved {
 		u.save(ctx, key)
 	}
+
 	u.worker.limitDraining()
 	u.worker.queueDue(now)
 	next := *u.report.Load()

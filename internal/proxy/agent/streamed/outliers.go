@@ -55,7 +55,9 @@ func (o *outliers) observe(outcome traffic.Outcome, now time.Time) bool {
 	if o.avoids(outcome.Server) {
 		return false
 	}
+
 	s := o.streakOf(outcome.Server)
+
 	// The server has answered a newer request. For example, a client has given up a long poll.
 	if outcome.Began.Before(s.lastSuccess) {
 		return false
@@ -72,10 +74,12 @@ func (o *outliers) observe(outcome traffic.Outcome, now time.Time) bool {
 	if s.failures == 0 || outcome.Began.Before(s.firstFailure) {
 		s.firstFailure = outcome.Began
 	}
+
 	s.failures++
 	if s.failures < outlierFailures || now.Before(o.suspendedUntil) {
 		return false
 	}
+
 	isSecondServer := o.latest != "" && o.latest != outcome.Server && now.Before(o.until.Add(suspendTime))
 	if isSecondServer {
 		wasAvoided := o.isAvoided
@@ -85,6 +89,7 @@ func (o *outliers) observe(outcome traffic.Outcome, now time.Time) bool {
 	if peersSucceed := o.successes[0].After(s.firstFailure); !peersSucceed {
 		return false
 	}
+
 	s.failures = 0
 	s.avoidedFor = min(max(2*s.avoidedFor, avoidTime), maxAvoidTime)
 	o.latest = strings.Clone(outcome.Server)
@@ -114,10 +119,12 @@ func (o *outliers) retain(ready []netip.AddrPort) {
 	if len(o.streaks) == 0 {
 		return
 	}
+
 	names := sets.New[string]()
 	for _, at := range ready {
 		names.Insert(endpoints.ServerName(at))
 	}
+
 	maps.DeleteFunc(o.streaks, func(name string, _ *streak) bool { return !names.Has(name) })
 	if !names.Has(o.latest) {
 		o.latest = ""

@@ -28,6 +28,7 @@ func ParseOutput(config []byte) (*ParsedOutput, error) {
 	if !endpoints.HasReferences(config) {
 		return nil, nil
 	}
+
 	o := &ParsedOutput{config: config, references: make(map[string]endpoints.Reference, bytes.Count(config, []byte(endpoints.Marker)))}
 	err := endpoints.Scan(config, func(backend string, r endpoints.Reference, end int) {
 		o.references[backend] = r
@@ -85,11 +86,14 @@ func (o *ParsedOutput) fill(serversOf func(backend string) endpoints.Answer, cac
 			for _, s := range servers(answer) {
 				fmt.Fprintf(&text, "    server %s %s\n", s.name, s.arguments(settings))
 			}
+
 			lines = serverLines{answer: answer, settings: settings, text: text.String()}
 			cache[name] = lines
 		}
+
 		size += len(lines.text)
 	}
+
 	maps.DeleteFunc(cache, func(name string, _ serverLines) bool { return !o.Has(name) })
 	filled := make([]byte, 0, size)
 	copied := 0
@@ -118,16 +122,19 @@ func parseFilled(filled []byte) map[string]endpoints.Answer {
 		if len(words) > 1 && words[0] == "backend" {
 			backend = words[1]
 		}
+
 		// A streamed server has the form "server NAME ADDRESS weight WEIGHT ...".
 		if len(words) < 5 || words[0] != "server" {
 			continue
 		}
+
 		answer := found[backend]
 		if words[1] == endpoints.NoneReadyServer {
 			answer.NoneReady = true
 			found[backend] = answer
 			continue
 		}
+
 		at, err := netip.ParseAddrPort(words[2])
 		if err != nil || at.Addr().Zone() != "" || words[1] != endpoints.ServerName(at) {
 			continue
@@ -137,6 +144,7 @@ func parseFilled(filled []byte) map[string]endpoints.Answer {
 		} else {
 			answer.Ready = append(answer.Ready, at)
 		}
+
 		found[backend] = answer
 	}
 	return found
@@ -164,6 +172,7 @@ func servers(answer endpoints.Answer) []server {
 			if !seen[at] {
 				list = append(list, server{name: endpoints.ServerName(at), address: at, weight: weight})
 			}
+
 			seen[at] = true
 		}
 	}

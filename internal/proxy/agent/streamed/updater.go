@@ -145,6 +145,7 @@ func (u *Updater) Track(ctx context.Context, outputs map[string]*ParsedOutput) {
 	if o := outputs[u.worker.nonce]; o != u.worker.output {
 		u.worker.switchTo(o, u.answers)
 	}
+
 	u.wake.Raise()
 }
 
@@ -165,9 +166,11 @@ func (u *Updater) subscribe(ctx context.Context, outputs map[*ParsedOutput]bool)
 			references = slices.AppendSeq(slices.Grow(references, len(o.references)), maps.Values(o.references))
 		}
 	}
+
 	for _, r := range references {
 		delete(unused, r.Key)
 	}
+
 	u.follower.Subscribe(references)
 	for key := range unused {
 		delete(u.answers, key)
@@ -181,15 +184,18 @@ func (u *Updater) Await(ctx context.Context, incoming, running *ParsedOutput) (a
 	if incoming == nil || incoming == running {
 		return false, nil
 	}
+
 	var added []endpoints.Reference
 	for name, r := range incoming.references {
 		if running == nil || running.references[name].Key != r.Key {
 			added = append(added, r)
 		}
 	}
+
 	if err := u.follower.Await(ctx, added); err != nil {
 		return false, err
 	}
+
 	u.receive(ctx)
 	isKnown := func(r endpoints.Reference) bool { return u.follower.Answer(r.Key).State != endpoints.Unknown }
 	return len(added) > 0 && !slices.ContainsFunc(added, isKnown), nil
@@ -221,6 +227,7 @@ func (u *Updater) Sync(ctx context.Context, id haproxy.WorkerID) error {
 		if progress == nil {
 			return err
 		}
+
 		select {
 		case <-ctx.Done():
 			return fmt.Errorf("waiting for the servers of worker %d: %w", id.PID, context.Cause(ctx))
@@ -236,11 +243,13 @@ func (u *Updater) awaitedProgress(id haproxy.WorkerID) (<-chan struct{}, error) 
 	if u.worker.id != id {
 		return u.progress, nil
 	}
+
 	var err error
 	for b := range u.worker.awaited {
 		if b.rejections == 0 {
 			return u.progress, nil
 		}
+
 		err = fmt.Errorf("backend %s: %w", b.name, errRejected)
 	}
 	return nil, err
@@ -256,13 +265,16 @@ func (u *Updater) Audit(ctx context.Context, id haproxy.WorkerID, actual map[str
 	if w.id != id {
 		return "", nil // A new worker is corrected anyway.
 	}
+
 	// actual may be out of date by now, so a turn decides whether a difference is drift.
 	for name, b := range backends {
 		u.queueIfDrifted(w, b, actual[name])
 	}
+
 	if err := u.Sync(ctx, id); err != nil && !errors.Is(err, errRejected) {
 		return "", err
 	}
+
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	drift := w.drift

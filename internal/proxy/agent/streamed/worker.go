@@ -61,6 +61,7 @@ func (w *worker) start(o *ParsedOutput, answers map[endpoints.Key]endpoints.Answ
 	for _, backends := range w.byNamespace {
 		divideLimit(backends) // sets the wanted servers of each backend
 	}
+
 	for name, b := range w.byName {
 		b.exists = len(actual[name]) > 0
 		commands, removed := b.commands(actual[name])
@@ -84,6 +85,7 @@ func (w *worker) switchTo(o *ParsedOutput, answers map[endpoints.Key]endpoints.A
 	for _, backends := range w.byNamespace {
 		w.markChanged(divideLimit(backends)...)
 	}
+
 	for name, b := range w.byName {
 		if previous[name] != b {
 			w.markChanged(b)
@@ -159,11 +161,13 @@ func (w *worker) reconcile(ctx context.Context, conn *haproxy.Conn, b *backend) 
 	case err != nil:
 		return err
 	}
+
 	b.exists = true
 	b.avoidance.outliers.retain(b.want.Ready)
 	if err := w.countFailures(ctx, conn, b); err != nil {
 		return err
 	}
+
 	before := len(actual[b.name])
 	commands, removed := b.commands(actual[b.name])
 	if len(commands) > 0 {
@@ -173,10 +177,12 @@ func (w *worker) reconcile(ctx context.Context, conn *haproxy.Conn, b *backend) 
 		if err != nil {
 			return err
 		}
+
 		actual, err = conn.Servers(b.name)
 		if err != nil {
 			return err
 		}
+
 		commands, removed = b.commands(actual[b.name])
 		// If the first command is still needed, the worker has rejected it.
 		if len(commands) > 0 && commands[0] == first {
@@ -189,6 +195,7 @@ func (w *worker) reconcile(ctx context.Context, conn *haproxy.Conn, b *backend) 
 	} else {
 		w.finish(b)
 	}
+
 	added := len(actual[b.name]) - before
 	return w.deleteRemoved(ctx, conn, b, removed, max(added, maxDeletions))
 }

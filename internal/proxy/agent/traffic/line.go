@@ -68,11 +68,13 @@ func parseResponse(line string) (r response, ok bool) {
 	if len(line) > maxLineBytes || !utf8.ValidString(line) {
 		return response{}, false
 	}
+
 	line = strings.TrimPrefix(line, levelInfo)
 	var fields [4]string
 	for i := range fields {
 		fields[i], line, _ = strings.Cut(line, " ")
 	}
+
 	status, statusErr := strconv.Atoi(fields[0])
 	began, beganErr := strconv.ParseInt(fields[2], 10, 64)
 	now, nowErr := strconv.ParseInt(fields[3], 10, 64)
@@ -89,6 +91,7 @@ func parseResponse(line string) (r response, ok bool) {
 	default:
 		r.class = status / 100
 	}
+
 	route := rows.ReadRoute(line)
 	details, retries, _ := strings.Cut(fields[1], "/")
 	state, details, _ := strings.Cut(details, ",")
@@ -97,6 +100,7 @@ func parseResponse(line string) (r response, ok bool) {
 	if !r.shed {
 		r.counts = countResponse(status, state)
 	}
+
 	r.outcome = Outcome{
 		Backend: route.Backend, Began: time.UnixMilli(began),
 		Failed:  r.class == classAborted || r.class == classServerError,
@@ -105,6 +109,7 @@ func parseResponse(line string) (r response, ok bool) {
 	if server != "<NOSRV>" {
 		r.outcome.Server = server
 	}
+
 	r.owner = ownerOf(route)
 	r.latency = max(time.Duration(now-began)*time.Millisecond, 0) // The clock can be set back.
 	if r.latency > api.MaxObservedLatency {

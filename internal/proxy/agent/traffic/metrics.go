@@ -94,12 +94,14 @@ func (m *Metrics) record(lines string) (counts Counts) {
 			counts.add(countError(line))
 			continue
 		}
+
 		m.observe(r)
 		counts.add(r.counts)
 		if r.outcome.Server != "" || r.outcome.Retried {
 			outcomes = append(outcomes, r.outcome)
 		}
 	}
+
 	if len(outcomes) > 0 && m.OnOutcomes != nil {
 		m.OnOutcomes(outcomes)
 	}
@@ -115,12 +117,15 @@ func (m *Metrics) observe(r response) {
 		if s == nil {
 			s = m.add(o)
 		}
+
 		s.requests[r.class] = m.requests.WithLabelValues(o.namespace, o.ingress, o.service, statusClasses[r.class])
 	}
+
 	s.requests[r.class].Inc()
 	if r.shed {
 		s.shed.Inc()
 	}
+
 	s.latency.Observe(r.latency.Seconds())
 	s.used = true
 }
@@ -157,9 +162,11 @@ func (m *Metrics) setClosed(closed map[owner]bool) {
 			m.closed.DeleteLabelValues(o.namespace, o.ingress)
 		}
 	}
+
 	for o := range closed {
 		m.closed.WithLabelValues(o.namespace, o.ingress).Set(1)
 	}
+
 	m.closedIngresses = closed
 }
 
@@ -173,9 +180,11 @@ func (m *Metrics) prune(routed map[owner]bool) {
 			s.used = false
 			continue
 		}
+
 		for _, class := range statusClasses {
 			m.requests.DeleteLabelValues(o.namespace, o.ingress, o.service, class)
 		}
+
 		m.shed.DeleteLabelValues(o.namespace, o.ingress, o.service)
 		m.latency.DeleteLabelValues(o.namespace, o.ingress, o.service)
 		delete(m.owners, o)

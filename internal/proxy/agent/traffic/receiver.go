@@ -38,6 +38,7 @@ func (m *Metrics) Receive(ctx context.Context, dir string) error {
 			return m.receiveDatagrams(running, filepath.Join(dir, fmt.Sprintf("traffic-%d.sock", i+1)))
 		})
 	}
+
 	group.Go(func() error { return m.receiveStreams(running, filepath.Join(dir, "traffic.sock")) })
 	if err := group.Wait(); ctx.Err() == nil {
 		return fmt.Errorf("receiving traffic metrics: %w", err)
@@ -51,6 +52,7 @@ func (m *Metrics) receiveDatagrams(ctx context.Context, socket string) error {
 	if err != nil {
 		return err
 	}
+
 	defer conn.Close()
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	buffer := make([]byte, maxLineBytes)
@@ -59,6 +61,7 @@ func (m *Metrics) receiveDatagrams(ctx context.Context, socket string) error {
 		if err != nil {
 			return err
 		}
+
 		m.record(string(buffer[:n]))
 	}
 }
@@ -69,6 +72,7 @@ func (m *Metrics) receiveStreams(ctx context.Context, socket string) error {
 	if err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	context.AfterFunc(ctx, func() { _ = listener.Close() })
 	var readers errgroup.Group
@@ -79,6 +83,7 @@ func (m *Metrics) receiveStreams(ctx context.Context, socket string) error {
 			cancel()
 			return errors.Join(err, readers.Wait())
 		}
+
 		readers.Go(func() error {
 			if err := m.receiveStream(ctx, conn); err != nil {
 				klog.FromContext(ctx).Error(err, "Failed to read traffic metrics, HAProxy will reconnect")
@@ -93,11 +98,13 @@ func (m *Metrics) receiveStream(ctx context.Context, conn *net.UnixConn) error {
 	if err != nil {
 		return err
 	}
+
 	defer file.Close()
 	raw, err := file.SyscallConn()
 	if err != nil {
 		return err
 	}
+
 	defer context.AfterFunc(ctx, func() {
 		// Unlike Close, this ends a blocking read. It fails only if the connection has ended.
 		_ = raw.Control(func(fd uintptr) { _ = unix.Shutdown(int(fd), unix.SHUT_RDWR) })
@@ -113,6 +120,7 @@ func withoutPoller(conn *net.UnixConn) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var duplicate int
 	var dupErr error
 	err = raw.Control(func(fd uintptr) { duplicate, dupErr = unix.FcntlInt(fd, unix.F_DUPFD_CLOEXEC, 0) })

@@ -26,6 +26,7 @@ func (m *Metrics) WatchRoutes(ctx context.Context, files fs.FS) {
 			return
 		case <-ticker.C:
 		}
+
 		if err := m.SyncRoutes(files); err != nil {
 			klog.FromContext(ctx).Error(err, "Failed to read the routes for the traffic metrics, will retry")
 		}
@@ -35,6 +36,7 @@ func (m *Metrics) WatchRoutes(ctx context.Context, files fs.FS) {
 // SyncRoutes reads HAProxy's maps, exports the closed Ingresses, and deletes the series of deleted routes and traffic splits.
 func (m *Metrics) SyncRoutes(files fs.FS) error {
 	closed := map[owner]bool{}
+
 	// Routes beyond the limits on series are counted under the "_other" labels.
 	routed := map[owner]bool{{other, other, other}: true}
 	names, _ := fs.Glob(files, "maps/*") // The pattern is well-formed.
@@ -42,15 +44,18 @@ func (m *Metrics) SyncRoutes(files fs.FS) error {
 		if !plan.IsRouteMap(name) && name != rows.SettingsMap {
 			continue
 		}
+
 		content, err := fs.ReadFile(files, name)
 		if err != nil {
 			return err
 		}
+
 		for row := range strings.SplitSeq(string(content), "\n") {
 			key, value, _ := strings.Cut(row, " ")
 			if _, isSplit := rows.ReadSplit(key, value); name == rows.SettingsMap && !isSplit {
 				continue
 			}
+
 			for choice := range rows.Choices(value) {
 				route := rows.ReadRoute(choice.Route)
 				o := ownerOf(route)
@@ -62,6 +67,7 @@ func (m *Metrics) SyncRoutes(files fs.FS) error {
 			}
 		}
 	}
+
 	m.setClosed(closed)
 	m.prune(routed)
 	return nil

@@ -61,6 +61,7 @@ func groupsOf(namespace string, r *request) []group {
 	if namespace == "" {
 		namespace, _, _ = strings.Cut(r.ingress, "/")
 	}
+
 	client := r.Client
 	if address, err := netip.ParseAddr(client); err == nil && address.Unmap().Is6() {
 		client = netip.PrefixFrom(address, ipv6ClientBits).Masked().String()
@@ -86,10 +87,12 @@ func (a *admission) enter(groups []group) (turns []chan struct{}, ok bool) {
 	if !a.hasRoom(groups) {
 		return nil, false
 	}
+
 	for _, g := range groups {
 		if a.waiting[g] == 0 {
 			a.turns[g] = make(chan struct{}, 1)
 		}
+
 		a.waiting[g]++
 		turns = append(turns, a.turns[g])
 	}

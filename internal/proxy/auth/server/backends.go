@@ -50,12 +50,14 @@ func (b *backends) serversOf(backend string) ([]string, error) {
 	if !streamed {
 		return listed, nil
 	}
+
 	// The agent keeps the addresses of a deleted Service for a few seconds. An unrelated pod could get one of them and
 	// approve requests, so use the addresses only while the Service is known to exist.
 	answer, err := b.answers.Read(endpointfiles.In(filepath.Dir(b.dir)), reference.Key)
 	if err != nil || answer.State != endpoints.Known {
 		return nil, err
 	}
+
 	addresses := make([]string, len(answer.Ready))
 	for i, at := range answer.Ready {
 		addresses[i] = at.String()
@@ -72,24 +74,29 @@ func (b *backends) load() error {
 	if err != nil {
 		return err
 	}
+
 	defer file.Close()
 	info, err := file.Stat()
 	if err != nil {
 		return err
 	}
+
 	sameFile := b.loaded != nil && os.SameFile(info, b.loaded)
 	if sameFile && info.ModTime().Equal(b.loaded.ModTime()) && info.Size() == b.loaded.Size() {
 		return nil
 	}
+
 	config, err := io.ReadAll(io.LimitReader(file, plan.MaxApplyBytes))
 	if err != nil {
 		return err
 	}
+
 	servers, serversErr := parseServers(bytes.NewReader(config))
 	references, referencesErr := endpoints.References(config)
 	if err := errors.Join(serversErr, referencesErr); err != nil {
 		return err
 	}
+
 	b.servers = servers
 	b.references = references
 	b.loaded = info
@@ -109,6 +116,7 @@ func parseServers(configuration io.Reader) (map[string][]string, error) {
 		if len(words) < 2 {
 			continue
 		}
+
 		switch words[0] {
 		case "backend":
 			backend = words[1]

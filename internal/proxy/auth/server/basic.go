@@ -52,6 +52,7 @@ func (b *basicAuth) check(ctx context.Context, p *policy.Policy, r *request) ver
 	if !ok || len(password) > maxPasswordBytes {
 		return denied
 	}
+
 	hash, exists, err := b.findHash(p.Basic.File, user)
 	if err != nil {
 		return failure(fmt.Errorf("reading the password file: %w", err))
@@ -75,6 +76,7 @@ func (b *basicAuth) check(ctx context.Context, p *policy.Policy, r *request) ver
 	if !ok {
 		return overloaded
 	}
+
 	defer b.admission.leave(groups)
 	for _, semaphore := range semaphores {
 		select {
@@ -83,6 +85,7 @@ func (b *basicAuth) check(ctx context.Context, p *policy.Policy, r *request) ver
 		case <-ctx.Done():
 			return overloaded
 		}
+
 		if isVerified() { // by a parallel request
 			return accepted
 		}
@@ -92,6 +95,7 @@ func (b *basicAuth) check(ctx context.Context, p *policy.Policy, r *request) ver
 	if !b.matches(hash, password) || !exists {
 		return denied
 	}
+
 	b.verified.Add(key, nil)
 	return accepted
 }
@@ -102,10 +106,12 @@ func (b *basicAuth) findHash(path, user string) (hash string, exists bool, err e
 	if !filepath.IsLocal(path) {
 		return "", false, errors.New("the path leaves the configuration's directory")
 	}
+
 	file, err := os.Open(filepath.Join(b.dir, path))
 	if err != nil {
 		return "", false, err
 	}
+
 	defer file.Close()
 	lines := bufio.NewScanner(file)
 	for !exists && lines.Scan() {
@@ -113,6 +119,7 @@ func (b *basicAuth) findHash(path, user string) (hash string, exists bool, err e
 		if bytes.HasPrefix(name, []byte("#")) {
 			continue
 		}
+
 		exists = string(name) == user
 		if exists || hash == "" {
 			hash = string(value)
@@ -125,6 +132,7 @@ func matchesHash(hash, password string) bool {
 	if !policy.IsSupportedHash(hash) {
 		return false
 	}
+
 	parsers := []htpasswd.PasswdParser{
 		htpasswd.AcceptBcrypt, htpasswd.AcceptMd5, htpasswd.AcceptCryptSha, htpasswd.AcceptSha, htpasswd.AcceptSsha,
 	}

@@ -75,22 +75,27 @@ func (e *externalAuth) check(ctx context.Context, p *policy.Policy, r *request) 
 	if target == (policy.Target{}) {
 		return verdict{status: http.StatusForbidden}
 	}
+
 	groups := groupsOf(p.Namespace, r)
 	if _, ok := e.admission.enter(groups); !ok {
 		return overloaded
 	}
+
 	defer e.admission.leave(groups)
 	subrequest, ok := newSubrequest(p.External, r)
 	if !ok {
 		return verdict{status: http.StatusBadRequest}
 	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	response, err := e.send(ctx, target, subrequest)
 	if err != nil {
 		return failure(err)
 	}
+
 	defer response.Body.Close()
+
 	// Drain the body, so that the connection can be reused. Skip that after the status 101: the body is then the
 	// connection itself, and the context would not interrupt the read.
 	if response.StatusCode >= http.StatusOK {
@@ -116,6 +121,7 @@ func newSubrequest(p *policy.External, r *request) (subrequest *http.Request, ok
 	if query != "" {
 		uri = path + "?" + query
 	}
+
 	target, err := url.ParseRequestURI(uri)
 	expanded := hostOK && pathOK && queryOK
 	if !expanded || err != nil || policy.HasParentSegment(path) || strings.ContainsAny(uri, " #") {
@@ -130,6 +136,7 @@ func newSubrequest(p *policy.External, r *request) (subrequest *http.Request, ok
 		if !ok || size > policy.MaxExpandedBytes {
 			return nil, false
 		}
+
 		header.Del(name)
 		if value != "" {
 			header.Set(name, value)
@@ -147,6 +154,7 @@ func forwardedHeaders(r *request) http.Header {
 			header[name] = values
 		}
 	}
+
 	// Always overwrite these headers. Authentication servers trust them, and a client can forge them even behind a
 	// trusted load balancer.
 	header.Set("X-Original-URL", r.Scheme+"://"+r.Header.Get("Host")+r.URI)
@@ -178,8 +186,10 @@ func (e *externalAuth) send(ctx context.Context, target policy.Target, subreques
 			return nil, errors.New("the authentication Service has no ready endpoints")
 		}
 	}
+
 	first := rand.IntN(len(addresses))
 	sends := 0
+
 	// The extra attempt allows a retry even if there is only one address.
 	for i := 0; i < min(len(addresses)+1, maxAttempts) && sends < maxSends && ctx.Err() == nil; i++ {
 		attempt := subrequest.Clone(ctx)
@@ -188,10 +198,12 @@ func (e *externalAuth) send(ctx context.Context, target policy.Target, subreques
 		if target.TLS {
 			attempt.URL.Scheme = "https"
 		}
+
 		response, err = transport.RoundTrip(attempt)
 		if err == nil {
 			return response, nil
 		}
+
 		network, ok := errors.AsType[*net.OpError](err)
 		failedToConnect := ok && network.Op == "dial"
 		if !failedToConnect {
@@ -229,6 +241,7 @@ func interpret(p *policy.External, r *request, response *http.Response) verdict 
 		if !ok || !httpguts.ValidHeaderFieldValue(location) {
 			return verdict{status: http.StatusBadRequest}
 		}
+
 		v.status = http.StatusFound
 		v.location = location
 	case v.status == http.StatusUnauthorized:

@@ -17,6 +17,7 @@ func Ping(ctx context.Context, socket string) error {
 	if err != nil {
 		return err
 	}
+
 	defer connection.Close()
 	stop := context.AfterFunc(ctx, func() { connection.Close() })
 	defer stop()

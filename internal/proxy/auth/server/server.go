@@ -52,6 +52,7 @@ func Listen(path string) (net.Listener, error) {
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("removing stale socket: %w", err)
 	}
+
 	listener, err := net.Listen("unix", path)
 	if err != nil {
 		return nil, err
@@ -79,6 +80,7 @@ func (s *Server) Serve(ctx context.Context, listener net.Listener) {
 			time.Sleep(acceptBackoff)
 			continue
 		}
+
 		group.Go(func() {
 			defer connection.Close()
 			stop := context.AfterFunc(ctx, func() { connection.Close() })
@@ -131,6 +133,7 @@ func (s *Server) authenticate(ctx context.Context, r *request) verdict {
 	if err != nil {
 		return failure(fmt.Errorf("decoding the policy: %w", err))
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	v := s.applyMethods(ctx, p, r)
@@ -150,6 +153,7 @@ func (s *Server) applyMethods(ctx context.Context, p *policy.Policy, r *request)
 	if p.Basic == nil {
 		return s.external.check(ctx, p, r)
 	}
+
 	basic := s.basic.check(ctx, p, r)
 	accepted := basic.status == http.StatusOK
 	alreadyAllowed := accepted && p.Any
@@ -157,6 +161,7 @@ func (s *Server) applyMethods(ctx context.Context, p *policy.Policy, r *request)
 	if p.External == nil || alreadyAllowed || alreadyDenied {
 		return basic
 	}
+
 	external := s.external.check(ctx, p, r)
 	if p.Any && external.status != http.StatusOK && external.status != http.StatusFound {
 		// Both checks have failed, and either would suffice. There is no redirect to a sign-in page, so respond with

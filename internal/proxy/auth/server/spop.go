@@ -84,6 +84,7 @@ func (s *Server) serveConnection(ctx context.Context, connection io.ReadWriter) 
 		default:
 			return nil // HAProxy announces that it closes the connection.
 		}
+
 		if err != nil || out.Flush() != nil {
 			return err
 		}
@@ -98,16 +99,19 @@ func readFrame(in io.Reader) (*frame, error) {
 	if size < framePrefixBytes || size > maxFrameBytes {
 		return nil, errMalformed
 	}
+
 	data := make([]byte, size)
 	if _, err := io.ReadFull(in, data); err != nil {
 		return nil, err
 	}
+
 	f := &frame{kind: data[0], payload: data[framePrefixBytes:]}
 	for _, field := range []*uint64{&f.stream, &f.id} {
 		value, n, err := encoding.Varint(f.payload)
 		if err != nil {
 			return nil, errMalformed
 		}
+
 		*field = value
 		f.payload = f.payload[n:]
 	}
@@ -137,6 +141,7 @@ func (s *Server) answerNotify(ctx context.Context, out io.Writer, f *frame, fram
 		_, err = out.Write(ack.encode())
 		return err
 	}
+
 	v := s.authenticate(ctx, r)
 	ack.payload = v.encode()
 	data := ack.encode()
@@ -147,6 +152,7 @@ func (s *Server) answerNotify(ctx context.Context, out io.Writer, f *frame, fram
 		ack.payload = v.encode()
 		data = ack.encode()
 	}
+
 	s.logError(ctx, v.err, r.ingress)
 	_, err = out.Write(data)
 	return err
@@ -158,15 +164,18 @@ func decodeRequest(payload []byte) (*request, error) {
 	if !encoding.NewMessageScanner(payload).Next(&message) {
 		return nil, errMalformed
 	}
+
 	args := map[string][]byte{}
 	var entry encoding.KVEntry
 	for message.KV.Next(&entry) {
 		args[string(entry.NameBytes())] = entry.ValueBytes()
 	}
+
 	header, ok := decodeHeaders(args["headers"])
 	if !ok || message.KV.Error() != nil {
 		return nil, errMalformed
 	}
+
 	r := &request{ingress: string(args["ingress"]), site: string(args["site"]), policy: string(args["policy"])}
 	r.Header = header
 	r.Method = string(args["method"])
@@ -190,12 +199,15 @@ func decodeHeaders(data []byte) (header textproto.MIMEHeader, ok bool) {
 			if err != nil || size > uint64(len(data)-n) {
 				return nil, false
 			}
+
 			pair[i] = string(data[n : n+int(size)])
 			data = data[n+int(size):]
 		}
+
 		if pair[0] == "" {
 			return header, len(data) == 0
 		}
+
 		header.Add(pair[0], pair[1])
 	}
 }
@@ -229,6 +241,7 @@ func encodeHeaders(header http.Header) (data []byte) {
 func (v *verdict) encode() []byte {
 	const scope = encoding.VarScopeTransaction
 	w := encoding.NewActionWriter(nil, 0)
+
 	// The writer grows as needed, so it cannot fail.
 	_ = errors.Join(
 		w.SetString(scope, "location", v.location),

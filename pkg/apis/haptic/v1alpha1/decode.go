@@ -24,16 +24,19 @@ func (t *HAProxyTemplateConfig) UnmarshalJSON(data []byte) error {
 	if err != nil {
 		return err
 	}
+
 	*t = HAProxyTemplateConfig{TypeMeta: parts.TypeMeta, ObjectMeta: parts.Metadata}
 	if parts.Spec != nil {
 		t.Spec = decodeSpec(parts.Spec)
 	}
+
 	// An unknown field at the root may be a setting that lacks its indentation.
 	for _, field := range unknown {
 		if path := field.(kjson.FieldError).FieldPath(); !strings.HasPrefix(path, "metadata.") {
 			t.Spec.Problems = append(t.Spec.Problems, path+": unknown field; move it into spec or remove it")
 		}
 	}
+
 	if err := kjson.UnmarshalCaseSensitivePreserveInts(parts.Status, &t.Status); err != nil {
 		t.Status = HAProxyTemplateConfigStatus{} // the leader writes it again
 	}
@@ -54,9 +57,11 @@ func decodeSpec(data json.RawMessage) HAProxyTemplateConfigSpec {
 	if err != nil {
 		problems["spec"] = malformed
 	}
+
 	for _, field := range unknown {
 		problems["spec."+field.(kjson.FieldError).FieldPath()] = "unknown field; correct its name or remove it"
 	}
+
 	problems.resetUnusableTimings(&spec)
 	for _, path := range slices.Sorted(maps.Keys(problems)) {
 		spec.Problems = append(spec.Problems, path+": "+problems[path])
@@ -71,15 +76,18 @@ func (p fieldProblems) dropMalformed(path []string, value json.RawMessage) json.
 	if decodesAt(path, value) {
 		return value
 	}
+
 	var fields map[string]json.RawMessage
 	isExpectedObject := json.Unmarshal(value, &fields) == nil && decodesAt(path, struct{}{})
 	if !isExpectedObject {
 		p[strings.Join(append([]string{"spec"}, path...), ".")] = malformed
 		return json.RawMessage("null")
 	}
+
 	for name, field := range fields {
 		fields[name] = p.dropMalformed(append(slices.Clip(path), name), field)
 	}
+
 	remaining, _ := json.Marshal(fields) // they were decoded from JSON
 	return remaining
 }

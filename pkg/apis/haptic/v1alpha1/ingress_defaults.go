@@ -39,6 +39,7 @@ func (c *IngressConfig) WithDefaults(namespace string) *IngressConfig {
 			setDefault(&reference.Namespace, NamespaceName(namespace))
 		}
 	}
+
 	if backend := c.Traffic.DefaultBackend; backend != nil {
 		setDefault(&backend.Namespace, NamespaceName(namespace))
 	}

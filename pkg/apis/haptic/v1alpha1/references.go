@@ -34,18 +34,22 @@ func (r *AuxiliaryFileReferences) UnmarshalJSON(raw []byte) error {
 	if len(repeated) > 0 {
 		return fmt.Errorf("reading file references: %w", errors.Join(repeated...))
 	}
+
 	var fields map[string]json.RawMessage
 	if err := json.Unmarshal(raw, &fields); err != nil {
 		return err
 	}
+
 	for _, known := range []string{"setID", "mapFiles", "sslCertificates", "sslCaFiles", "generalFiles", "crtListFiles", "secretFiles"} {
 		delete(fields, known)
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(fields)) {
 		if len(read.Unsupported) < maxUnsupportedLists && isNonEmptyList(fields[name]) {
 			read.Unsupported = append(read.Unsupported, name[:min(len(name), maxListName)])
 		}
 	}
+
 	*r = AuxiliaryFileReferences(read)
 	return nil
 }

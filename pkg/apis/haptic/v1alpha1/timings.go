@@ -49,6 +49,7 @@ func (p fieldProblems) resetUnusableTimings(spec *HAProxyTemplateConfigSpec) {
 	p.resetUnlessBetween(electionPath+".renewDeadline", &election.RenewDeadline, 4*time.Second, 4*time.Minute)
 	p.resetUnlessBetween(electionPath+".retryPeriod", &election.RetryPeriod, 500*time.Millisecond, time.Minute)
 	leaseDuration, renewDeadline, retryPeriod := election.Timings()
+
 	// A Lease rounds its duration down to whole seconds.
 	if leaseDuration < renewDeadline+time.Second || renewDeadline < 2*retryPeriod {
 		p[electionPath] = fmt.Sprintf("leaseDuration (%s) must be at least 1s longer than renewDeadline (%s), which must be at least twice retryPeriod (%s)",

@@ -36,6 +36,7 @@ func Cells(v *views.ServedIngress, now time.Time) []any {
 	for _, f := range s.Fleets {
 		fleets = append(fleets, strings.TrimSuffix(f.Namespace+"/"+f.Name, "/"+f.Namespace))
 	}
+
 	var certificate string
 	if expiry := s.CertificateNotAfter; expiry != nil {
 		certificate = "Expired"
@@ -58,6 +59,7 @@ func formatHosts(fleets []views.IngressFleet) string {
 			hosts.Insert(cmp.Or(r.Host, "*"))
 		}
 	}
+
 	listed := sets.List(hosts)[:min(len(hosts), maxHosts)]
 	if incomplete || len(hosts) > maxHosts {
 		listed = append(listed, "...")
