@@ -53,6 +53,7 @@ nav:
   - docs/concepts/recovery.md
   - docs/concepts/verdicts.md
   - docs/concepts/access.md
+  - docs/concepts/strict-mode.md
   - docs/concepts/glossary.md
 - Tasks:
   - Set up a fleet:
