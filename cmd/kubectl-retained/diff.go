@@ -85,15 +85,15 @@ const diffExamples = `  # Show what applying a file would change
 const configHelp = `Verify a checkpoint and print its HAProxy configuration, or the file selected
 with --path. The default is the current checkpoint. Certificates, private keys
 and CA bundles are never printed.
-The configuration does not contain streamed addresses. A holdfast:service
-comment names the Service port whose endpoints are a backend's servers.
+The addresses of your applications' pods are normally not in the configuration.
+Instead, each backend has a holdfast:service comment that names its Service.
 
 The command reads the stored objects. If you cannot read them, it uses the
 aggregated API instead, which requires the retained-config-reader role.
 
 With --at, it prints the file from the change log, and fails if the record of
-that moment has no content. Listed servers in it are those of the recorded
-checkpoint, because endpoint changes are not recorded.
+that moment has no content. If the file lists server addresses, they may differ
+from those at that moment, because endpoint changes are not recorded.
 ` + timeHelp + `
 
 Exit codes:

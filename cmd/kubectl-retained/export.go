@@ -18,8 +18,8 @@ const exportHelp = `Export a checkpoint to a directory, or to an archive if the 
 The export contains the stored objects, the configuration and files as the
 proxies had them, and a manifest that lists everything that was left out. An
 export from a cluster also has an attestation, in which the API server signs its
-verdict, the time and the digest of the export. It does not contain streamed
-addresses, because they are not part of a checkpoint.
+verdict, the time and the digest of the export. The addresses of your
+applications' pods are normally not part of a checkpoint or its export.
 
 You can verify an export without a cluster: verify -f EXPORT --key FILE. A
 damaged checkpoint can be exported too, but its damaged files are not extracted.

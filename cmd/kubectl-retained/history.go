@@ -24,11 +24,11 @@ while that exists, and otherwise the checksum of the configuration.
 
 ` + timeHelp + `
 
---ingress keeps the gaps, and the records that name the Ingress or route, its
-Namespace, a Gateway, a ReferenceGrant or the template. To select one kind of
-route, write web/httproute:shop or web/grpcroute:shop.
-Other records with unlisted causes are counted in a table, and kept in JSON.
-It omits changes of Services and Secrets.
+With --ingress, the command shows the records that name the Ingress or route,
+its Namespace, a Gateway, a ReferenceGrant or the template. It also shows gaps
+in the log, but not changes of Services and Secrets. To select one kind of
+route, write web/httproute:shop or web/grpcroute:shop. Some records do not list
+all their causes. The table says how many there are, and JSON includes them.
 
 With --verify, the command checks every signature and link, and prints the head
 of the log. Pass that head to the next audit, to detect that the newest records

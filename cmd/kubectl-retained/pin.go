@@ -18,7 +18,8 @@ import (
 const pinHelp = `
 
 Requires the retained-previewer role and permission to patch the template, but
-not the aggregated API. Without a terminal, pass --yes. Strict mode has no pins.
+not the aggregated API. Without a terminal, pass --yes. A fleet in strict mode
+cannot be paused or rolled back.
 
 Exit codes:
   0  done, or there was nothing to do
@@ -36,15 +37,17 @@ and the Ingresses and routes that differ from the next one.
 
 ` + checkpointHelp + `
 
-The command shows the affected routes, after warnings of reopened paths,
-returning credentials, missing Services and held inputs. It then asks, and waits
-for the proxies. It also works if only the recovery controller runs.
+The command warns if the rollback reopens a path, brings back a credential,
+needs a missing Service or affects a held change. It then lists the affected
+routes, asks for confirmation, and waits for the proxies. It also works if only
+the recovery controller runs.
 
 A rollback restores the proxies' configuration, not the cluster's objects.` + pinHelp
 
 const resumeHelp = `Remove the pin of a pause or a rollback, and wait until the fleet is Ready.
 The controller deploys the cluster as it is now, so repair the cause first.
-Before it asks, the command shows the affected routes and the gate's verdict.` + pinHelp
+Before it asks for confirmation, the command shows the affected routes, and
+warns if the controller would refuse to remove that many.` + pinHelp
 
 const pauseExamples = `  # Stop deploying changes
   %[1]s pause -n edge --reason=INC-4711`

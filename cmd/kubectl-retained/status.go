@@ -23,8 +23,8 @@ checkpoint, and the proxies. It suggests only commands that you may run.
 The verdicts come from the aggregated API, which requires the retained-viewer
 role, and are the same for every user. If that API is unavailable, the command
 prints a warning and computes them from the stored objects that you can read.
-Files are judged as of their newest timestamp. The command never modifies the
-cluster or connects to pods.
+With -f, it treats the newest timestamp in the files as the current time. The
+command never modifies the cluster or connects to pods.
 
 Exit codes:
   0  every fleet is Ready and Recoverable, as far as its controller reports

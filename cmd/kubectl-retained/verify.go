@@ -32,7 +32,8 @@ current checkpoint of each template. Do this before you change the proxy image:
 recovery fails if the new HAProxy rejects the checkpoint. The files, including
 private keys, are written to a temporary directory that only you can read. If
 you cannot read Secrets, a generated certificate stands in for the real ones.
-Text that HAProxy quotes is redacted; the config command shows the line.
+In HAProxy's errors, text from the configuration is replaced by [redacted]. To
+read the line that an error names, run kubectl retained config.
 
 Exit codes:
   0  every promoted checkpoint is verified and acknowledged
