@@ -177,9 +177,9 @@ func TestView_NamesEachCause(t *testing.T) {
 		{"typo in the prefix", strings.ReplaceAll(site(fromOffice), "ingress.kubernetes", "ingress.kubernets"), views.IngressClosed, "kubernets.io/allowlist-source-range; correct their prefix"},
 		{"variant of the prefix", strings.ReplaceAll(site(byLogin), "ingress.kubernetes", "ingress.k8s"), views.IngressClosed, "correct their prefix"},
 		{"typo without a protection", strings.ReplaceAll(site(unprotected), "ingress.kubernetes", "ingress.kubernets"), views.IngressServed, "kubernets.io/proxy-read-timeout"},
-		{"missing Service", withoutService(unprotected), views.IngressUnavailable, "Access is Public because that applies as soon as"},
+		{"missing Service", withoutService(unprotected), views.IngressUnavailable, "Access will be Public once the Service is available"},
 		{"missing port", strings.ReplaceAll(site(unprotected), "number: 80", "number: 81"), views.IngressUnavailable, "has no TCP port 81"},
-		{"missing Service with a protection", withoutService(fromOffice), views.IngressUnavailable, "Access is Restricted"},
+		{"missing Service with a protection", withoutService(fromOffice), views.IngressUnavailable, "Access will be Restricted"},
 		{"missing Service and a typo", strings.ReplaceAll(withoutService(fromOffice), "kubernetes", "k8s"), views.IngressClosed, ""},
 		{"taken path", ingressYAML(28, "shop", "a", "shop.example", pathToWeb("/")+"}"), views.IngressClosed, "Access is Public because another route"},
 	} {

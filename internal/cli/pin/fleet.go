@@ -170,7 +170,7 @@ func (f *fleet) checkPausable() error {
 	}
 	all := f.promoted()
 	if len(all) == 0 || !f.isIntended(all[0]) {
-		return errors.New("the newest checkpoint does not hold the intended output")
+		return errors.New("its newest checkpoint is not the configuration that it should run")
 	}
 	return checkUsable(all[0])
 }

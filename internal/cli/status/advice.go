@@ -45,7 +45,7 @@ var remedies = map[checkpoint.Reason]string{
 	// Reasons of warnings.
 	"HAPTICInstalled":         "Remove HAPTIC and apply Holdfast's CRDs again.",
 	"CheckpointNotStored":     "Fix the cause. Then restart the leader, or wait 10 minutes for it to retry.",
-	"InputsNotStored":         "Fix the cause. Until then, a new leader may be unable to keep the proven revision of a held change.",
+	"InputsNotStored":         "Fix the cause. Until then, a new leader may lose the last known good version of an object whose change is held.",
 	"HTTPResourcesNotCurrent": "Make the URLs reachable again. Until then, a restarted controller may be unable to render.",
 	"AboveHighWaterMark":      remedyFull,
 

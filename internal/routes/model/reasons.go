@@ -71,7 +71,7 @@ const (
 	// ReasonAccessRuleRejected means that routes are closed because a revision that is not served removes a path,
 	// or adds or changes an access rule.
 	ReasonAccessRuleRejected Reason = "AccessRuleRejected"
-	// ReasonCapacityExceeded means that an object is valid, but that its namespace or the fleet has no room for it.
+	// ReasonCapacityExceeded means that an object is valid, but its namespace or the fleet has no room for it.
 	ReasonCapacityExceeded Reason = "CapacityExceeded"
 	// ReasonWouldBreakPath means that the earlier revision of an Ingress is served, because its edit has an invalid
 	// annotation, or names a Service or port that does not exist.

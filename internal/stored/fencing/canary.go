@@ -18,7 +18,7 @@ const (
 	CanaryProbeFailed CanaryReason = "ProbeFailed"
 	// CanaryLoadFailed means that HAProxy in the pod did not load the output.
 	CanaryLoadFailed CanaryReason = "LoadFailed"
-	// CanaryTrafficRefused means that, in two trials, HAProxy refused more than half of the traffic that it forwarded before.
+	// CanaryTrafficRefused means that HAProxy refused more than half of the traffic that it forwarded before, in both trials.
 	CanaryTrafficRefused CanaryReason = "TrafficRefused"
 	// CanaryNoResult means that several canaries in a row had no result, for example because the
 	// agent restarted.

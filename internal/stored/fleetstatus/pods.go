@@ -192,15 +192,15 @@ func Serving(pods []Pod) Verdict {
 	case len(ready) == 0:
 		return False(ReasonNoReadyProxy, "no proxy is Ready")
 	case len(unconfirmed) > 0:
-		return False(ReasonEndpointsStale, "for more than %s, no sender has confirmed the endpoints of these Ready proxies: %s", Deadline, describePods(unconfirmed))
+		return False(ReasonEndpointsStale, "for more than %s, no controller has confirmed the endpoints of these Ready proxies: %s", Deadline, describePods(unconfirmed))
 	case len(unapplied) > 0:
 		return False(ReasonEndpointsStale, "for more than %s, these Ready proxies have not applied an endpoint change: %s", Deadline, describePods(unapplied))
 	case len(overdue) > 0:
-		return False(ReasonProxiesOverdue, "Ready proxies do not run the intended output: %s", describePods(overdue))
+		return False(ReasonProxiesOverdue, "these Ready proxies do not run the intended configuration: %s", describePods(overdue))
 	case len(unverified) > 0:
-		return Unknown(ReasonProxiesUnverified, "it is not known which output these Ready proxies run: %s", describePods(unverified))
+		return Unknown(ReasonProxiesUnverified, "waiting for these Ready proxies to report their configuration: %s", describePods(unverified))
 	case len(unreported) > 0:
-		return Unknown(ReasonProxiesUnverified, "it is not known whether these Ready proxies have current endpoints: %s", describePods(unreported))
+		return Unknown(ReasonProxiesUnverified, "waiting for these Ready proxies to report their endpoints: %s", describePods(unreported))
 	}
 	return True(ReasonAsExpected, "all Ready proxies follow the intent")
 }

@@ -6,7 +6,7 @@ import "github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 const (
 	// ReasonAsExpected means that the condition has its normal status.
 	ReasonAsExpected checkpoint.Reason = "AsExpected"
-	// ReasonReady means that Rendering and Serving are True, and that the template's current generation is in use.
+	// ReasonReady means that Rendering and Serving are True, and the template's current generation is in use.
 	ReasonReady checkpoint.Reason = "Ready"
 	// ReasonRecoverable means that a replacement pod would start.
 	ReasonRecoverable checkpoint.Reason = "Recoverable"
@@ -87,7 +87,7 @@ const (
 const (
 	// ReasonNoIntent means that no deployment was ever recorded.
 	ReasonNoIntent checkpoint.Reason = "NoIntent"
-	// ReasonNoCheckpoint means that no promoted checkpoint holds the intended output, and that it has no usable delta. This is
+	// ReasonNoCheckpoint means that the intended output has neither a promoted checkpoint nor a usable delta. This is
 	// normal for a few seconds after the first or a very large change, and after every change in strict mode.
 	// Recovery never falls back to an older checkpoint.
 	ReasonNoCheckpoint checkpoint.Reason = "NoCheckpoint"

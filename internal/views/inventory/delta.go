@@ -83,7 +83,7 @@ func (in *intentInput) recoverableFromDelta(d *Delta) fleetstatus.Verdict {
 		{ofParent(views.ConditionVerified), fleetstatus.ReasonNotVerified, parent},
 		{ofParent(views.ConditionAcknowledged), checkpoint.ReasonReceiptMissing, parent},
 	}
-	const onlyDelta = "the intended output has only a delta"
+	const onlyDelta = "the intended configuration is stored only as a difference from an earlier checkpoint"
 	if in.DeltaProblem != nil {
 		requirements = append(requirements, requirement{in.DeltaProblem.At(since), fleetstatus.ReasonNotVerified, onlyDelta})
 	}
@@ -95,6 +95,6 @@ func (in *intentInput) recoverableFromDelta(d *Delta) fleetstatus.Verdict {
 		requirements = append(requirements, requirement{rehearsed, rehearsed.Reason, onlyDelta})
 	}
 
-	message := "the intended output would be rebuilt from checkpoint " + d.Parent.Name + " and a delta"
+	message := "the intended configuration would be rebuilt from checkpoint " + d.Parent.Name + " and the stored difference"
 	return combineRequirements(requirements, fleetstatus.ReasonDeltaStored, message+in.leaderCaveat())
 }

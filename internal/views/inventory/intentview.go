@@ -199,8 +199,8 @@ func (in *intentInput) missingCheckpoint() fleetstatus.Verdict {
 		return in.CheckpointsUnreadable.At(in.lastChanged())
 	}
 
-	const format = "no checkpoint holds plan %s with checksum %s. This is normal for one publish interval after a deployment. " +
-		"If it persists, recovery rejects all older checkpoints until a new output is rendered and deployed"
+	const format = "the intended configuration (plan %s, checksum %s) has no checkpoint. This is normal for a few seconds after a change. " +
+		"New proxies do not start from an older checkpoint by themselves"
 	return fleetstatus.False(fleetstatus.ReasonNoCheckpoint, format, in.Intent.Value.PlanID, in.Intent.Value.Checksum).At(in.lastChanged())
 }
 

@@ -113,7 +113,7 @@ func (n *Namespace) observeCheckpoint(o *Observation, name string) {
 	o.Intact[name] = false
 	entry := n.checkpoints[name]
 	if entry == nil || entry.view == nil {
-		const message = "a pointer references the checkpoint, but it does not exist"
+		const message = "the checkpoint is listed as complete, but does not exist"
 		o.Damage = append(o.Damage, n.damage(self, name, string(checkpoint.ReasonObjectMissing), message))
 		return
 	}

@@ -22,7 +22,7 @@ func explain(f *views.IngressFleet, access views.Access) string {
 	if text != "" {
 		text += ". "
 	}
-	return text + "Access is " + string(access) + " because " + whyReachable(f, access)
+	return text + explainAccess(f, access)
 }
 
 func reachesNoService(state views.IngressState) bool {
@@ -36,20 +36,20 @@ func withFix(p views.IngressProblem) string {
 	return p.Message + "; " + p.Fix
 }
 
-// whyReachable says where the access of a closed or unavailable object comes from.
-func whyReachable(f *views.IngressFleet, access views.Access) string {
+// explainAccess says where the access of a closed or unavailable object comes from.
+func explainAccess(f *views.IngressFleet, access views.Access) string {
 	has := func(action views.RouteAction) bool {
 		return slices.ContainsFunc(f.Routes, func(r views.IngressRoute) bool { return r.Access == access && r.Action == action })
 	}
 	switch {
 	case f.Access != access:
-		return "another fleet serves it"
+		return "Access is " + string(access) + " because another fleet serves it"
 	case has(views.ActionForward):
-		return "that applies as soon as its Service can be reached"
+		return "Access will be " + string(access) + " once the Service is available"
 	case has(views.ActionRedirect):
-		return "it still sends a redirect"
+		return "Access is " + string(access) + " because it still sends a redirect"
 	}
-	return "another route takes its requests"
+	return "Access is " + string(access) + " because another route takes its requests"
 }
 
 // OmitRepeats removes the texts of a status that "kubectl describe" would print a second time. That command prints the
