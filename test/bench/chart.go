@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"html"
-	"strings"
 )
 
 // The layout of the chart, in pixels.
@@ -45,12 +44,21 @@ func (c *canvas) finish() []byte {
 	return c.Bytes()
 }
 
-// drawChart returns an SVG image with a pair of bars for each main quantity. Each pair has its own linear scale.
+// chartRows are the quantities in the chart. Each compares all of Holdfast's processes with Traefik's single one.
+var chartRows = []struct {
+	quantity
+	label, unit string
+}{
+	{endpointLatency, "Time to serve an endpoint change", "ms"},
+	{applicationLatency, "Time to serve a new application", "ms"},
+	{churnCPU, "CPU while endpoints change", "% of a core"},
+	{idleMemory, "Total memory when idle", "MiB"},
+	{totalMemory, "Total memory at its peak", "MiB"},
+}
+
+// drawChart returns an SVG image with a pair of bars for each of chartRows. Each pair has its own linear scale.
 func drawChart(c *comparison) ([]byte, error) {
-	quantities := []quantity{
-		endpointLatency, endpointLatencyDuringRenewal, hostLatency, renewalLatency, applicationLatency, churnCPU, idleCPU, peakMemory, proxyMemory, totalMemory,
-	}
-	svg := newCanvas(chartHeader + len(quantities)*chartRowHeight)
+	svg := newCanvas(chartHeader + len(chartRows)*chartRowHeight)
 	svg.text(8, 22, "font-size='17' font-weight='bold'", fmt.Sprintf("%d applications with TLS", c.Size))
 	svg.text(8, 42, "font-size='13'", "Shorter is better. Each pair of bars has its own scale.")
 	for at, series := range chartSeries {
@@ -58,14 +66,15 @@ func drawChart(c *comparison) ([]byte, error) {
 		svg.bar(x, 10, barHeight, series.color)
 		svg.text(x+20, 22, "", series.product)
 	}
-	for row, q := range quantities {
-		values := c.values(q)
+
+	for row, q := range chartRows {
+		values := c.values(q.quantity)
 		if len(values) < len(chartSeries) {
 			return nil, fmt.Errorf("%q was not measured for both products", q.Title)
 		}
-		title, unit, _ := strings.Cut(q.Title, ", ")
+
 		top := chartHeader + row*chartRowHeight
-		svg.text(barLeft-12, top+20, "text-anchor='end'", title)
+		svg.text(barLeft-12, top+20, "text-anchor='end'", q.label)
 		for at, series := range chartSeries {
 			value := values[series.product]
 			length := 0
@@ -74,7 +83,7 @@ func drawChart(c *comparison) ([]byte, error) {
 			}
 			y := top + at*(barHeight+2)
 			svg.bar(barLeft, y, length, series.color)
-			svg.text(barLeft+length+6, y+12, "font-size='13'", formatFigure(value)+" "+unit)
+			svg.text(barLeft+length+6, y+12, "font-size='13'", formatFigure(value)+" "+q.unit)
 		}
 	}
 	return svg.finish(), nil

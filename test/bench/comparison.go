@@ -30,8 +30,7 @@ var (
 	isolatedCPU                  = quantity{Title: "CPU per isolated change, ms"}
 	churnCPU                     = quantity{Title: "CPU under churn, % of a core", Peer: traefik}
 	etcdWrites                   = quantity{Title: "etcd writes under churn, MB a minute"}
-	peakMemory                   = quantity{Title: "Peak memory of the controller, MiB", Peer: traefik}
-	proxyMemory                  = quantity{Title: "Peak memory of the proxy pod, MiB", Peer: traefik}
+	proxyMemory                  = quantity{Title: "Peak memory of the proxy pod, MiB"}
 	totalMemory                  = quantity{Title: "Peak memory of all processes, MiB", Peer: traefik}
 	partMemory                   = quantity{Title: "Peak memory, MiB"}
 	idleMemory                   = quantity{Title: "Memory when idle, MiB", Peer: traefik}

@@ -138,12 +138,9 @@ func (t *trial) run(ctx context.Context, measure func(context.Context) error) er
 }
 
 func (t *trial) recordPeaks(peaks memoryPeaks) {
-	if t.name == traefik { // one process is both controller and proxy
-		peaks.byPart[partController] = peaks.total
-		peaks.proxyPod = peaks.total
+	if t.name == holdfast {
+		t.record(proxyMemory, peaks.proxyPod)
 	}
-	t.record(peakMemory, peaks.byPart[partController])
-	t.record(proxyMemory, peaks.proxyPod)
 	t.record(totalMemory, peaks.total)
 	t.recordParts(partMemory, func(part string) float64 { return peaks.byPart[part] })
 }

@@ -146,6 +146,9 @@ func documentRequests(dir string) error {
 		replaceGenerated(performancePage, generator+": features", strings.TrimPrefix(features.String(), "\n")))
 }
 
+// chartCaption says what the chart compares. The conditions of the measurement are in performancePage.
+const chartCaption = "Holdfast's bars add up one proxy, one controller, the API server and the supporting pods. Traefik is a single process.\n"
+
 func documentPeers(dir string) error {
 	var results peerResults
 	if err := loadResults(dir, peersFile, &results); err != nil {
@@ -164,10 +167,12 @@ func documentPeers(dir string) error {
 	for _, c := range slices.Backward(results.Comparisons) {
 		c.print(&tables)
 	}
+	largest.printBreakEven(&tables)
+
 	image := fmt.Sprintf("![Latency, CPU usage and memory of Holdfast and Traefik with %d applications](%s)\n\n", largest.Size, chartFile)
 	return errors.Join(
 		os.WriteFile(chartFile, chart, 0o600),
-		replaceGenerated("README.md", generator, image+conditions),
+		replaceGenerated("README.md", generator, image+chartCaption),
 		replaceGenerated(performancePage, generator, conditions+tables.String()))
 }
 
