@@ -10,6 +10,8 @@
 #
 # Act 3: an Ingress is deleted by mistake. That is a valid change, so the site goes down. A rollback
 # serves it again until the Ingress is restored.
+#
+# ACTS selects the acts, as in ACTS="1 3".
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
@@ -24,13 +26,33 @@ readonly limit=90
 readonly began=${EPOCHREALTIME/[.,]/}
 killed_at=0 new_proxy='' needs_repair='' deleted_ingress=''
 
+# On a terminal, the output has colors and is wrapped between words.
+width=0 bold='' red='' green='' cyan='' plain=''
+if [[ -t 1 ]]; then
+	width=$(stty size </dev/tty 2>/dev/null | cut -d' ' -f2) || width=0
+	if [[ -z ${NO_COLOR:-} && ${TERM:-} != dumb ]]; then
+		bold=$'\e[1m' red=$'\e[91m' green=$'\e[92m' cyan=$'\e[96m' plain=$'\e[0m'
+	fi
+fi
+
 now() { echo "${EPOCHREALTIME/[.,]/}"; }
 # elapsed prints the seconds since the given result of now.
 elapsed() {
 	local us=$(($(now) - $1))
 	printf '%d.%d' $((us / 1000000)) $((us / 100000 % 10))
 }
-say() { printf '%6s s  %s\n' "$(elapsed "$began")" "$*"; }
+# say prints the time and a message, in the color that the second argument gives.
+say() {
+	local text=$1 indent='          '
+	if ((width > 2 * ${#indent})); then
+		text=$(fold -s -w $((width - ${#indent})) <<<"$text")
+	fi
+	printf '%6s s  %s\n' "$(elapsed "$began")" "${2:-}${text//$'\n'/$'\n'$indent}$plain"
+}
+say_bad() { say "$1" "$red"; }
+say_good() { say "$1" "$green"; }
+heading() { printf '\n%s\n\n' "$bold$1$plain"; }
+show_command() { printf '\n%s\n' "$cyan\$ $1$plain"; }
 die() {
 	printf 'demo-outage: %s\n' "$*" >&2
 	exit 1
@@ -39,13 +61,13 @@ kube() { "$cluster" kubectl "$@"; }
 
 # retained shows and runs a command of the plugin.
 retained() {
-	printf '\n$ kubectl retained %s -n %s\n' "$*" "$fleet"
+	show_command "kubectl retained $* -n $fleet"
 	PATH=$PWD/bin:$PATH kube retained "$@" -n "$fleet"
 }
 
 # show_status ignores the plugin's exit code, which is not 0 during an outage.
 show_status() {
-	printf '\n$ kubectl get deploymentintents -n %s\n' "$fleet"
+	show_command "kubectl get deploymentintents -n $fleet"
 	kube get deploymentintents -n "$fleet"
 	retained status || true
 	echo
@@ -113,7 +135,7 @@ show_traffic() {
 	local proxy response
 	for proxy in $(pods "$proxies"); do
 		response=$(request "$proxy") || die "$proxy does not serve $host"
-		say "https://$host/ through $proxy: $response"
+		say_good "https://$host/ through $proxy: $response"
 	done
 }
 
@@ -169,7 +191,7 @@ repair_on_exit() {
 kill_controllers() {
 	local old_leader
 	old_leader=$(leader)
-	say "killing both controllers"
+	say_bad "killing both controllers"
 	killed_at=$(now)
 	kube -n "$fleet" delete pods -l "$controllers" --grace-period=0 --force >/dev/null 2>&1 || die "cannot delete the controllers"
 	[[ $(lease_holder) == "$old_leader" ]] || die "the leader released its Lease, so this was not a crash"
@@ -193,7 +215,7 @@ add_proxy() {
 
 await_new_proxy() {
 	await "$new_proxy to become Ready" pod_is_ready "$new_proxy"
-	say "the new proxy $new_proxy is Ready, $(elapsed "$killed_at") s after the kill"
+	say_good "the new proxy $new_proxy is Ready, $(elapsed "$killed_at") s after the kill"
 }
 
 # application_addresses prints the IP addresses of the application's pods.
@@ -214,7 +236,7 @@ move_application() {
 	kube -n "$web" rollout status deployment/shop --timeout="${limit}s" >/dev/null
 	await "the application's old pods to stop" are_gone "$old_pods"
 	await "the application's new pods to be served" served_without "$old_pods"
-	say "all three proxies serve the application's new pods on $(application_addresses); the old pods are gone"
+	say_good "all three proxies serve the application's new pods on $(application_addresses); the old pods are gone"
 }
 
 # finish_act waits for a repair to take effect, and removes the third proxy.
@@ -224,19 +246,19 @@ finish_act() {
 	await "the template to be valid" condition_is Validated True
 	await "the fleet to be Ready" intent_is Ready True
 	await "the checkpoint to be out of use" gauge_is 0
-	say "back to normal, $(elapsed "$repaired_at") s after the repair"
+	say_good "back to normal, $(elapsed "$repaired_at") s after the repair"
 	scale "$fleet" proxy 2
 	await "the demo to be healthy" is_healthy
 }
 
 act_one() {
-	printf '\nAct 1: a typo in the template\n\n'
+	heading "Act 1: a typo in the template"
 	say "changing \"$correct\" to \"$typo\""
 	await "the template to be updated" edit_template "$correct" "$typo"
 	await "the typo to be reported" condition_is Validated False
-	say "the template is rejected: $(condition Validated message)"
+	say_bad "the template is rejected: $(condition Validated message)"
 	await "the held template to be reported" template_is_held
-	say "the leader uses the proven template"
+	say "the leader keeps the last working template"
 	kill_controllers
 	show_traffic
 	await_leader
@@ -254,20 +276,20 @@ act_one() {
 
 act_two() {
 	local since
-	printf '\nAct 2: nothing can be rendered\n\n'
+	heading "Act 2: nothing can be rendered"
 	since=$(date -u +%Y-%m-%dT%H:%M:%SZ)
 	say "stopping the server of the block list, which is critical and has retain: false"
 	scale "$web" blocklist 0
 	await "the block list's server to stop" blocklist_is_stopped
 	await "the failed fetch to be reported" condition_is HTTPResourcesCurrent False
-	say "the leader reports: $(condition HTTPResourcesCurrent message)"
+	say_bad "the leader reports: $(condition HTTPResourcesCurrent message)"
 	condition_is Validated True || die "rendering failed although the leader has the block list in memory"
 	say "only the running controllers still have the block list"
 	kill_controllers
 	add_proxy
 	await_leader
 	await "the render failure to be reported" condition_is Validated False
-	say "it cannot render: $(condition Validated message)"
+	say_bad "it cannot render: $(condition Validated message)"
 	await "the event RetainedConfigActive" has_recovery_event "$since"
 	say "event RetainedConfigActive: $(recovery_event "$since")"
 	await_new_proxy
@@ -285,20 +307,20 @@ act_two() {
 
 act_three() {
 	local checkpoint rollback_at
-	printf '\nAct 3: a change that is valid, but wrong\n\n'
+	heading "Act 3: a change that is valid, but wrong"
 	checkpoint=$(field deploymentintent "$template" '{.status.checkpoint}')
 	deleted_ingress=$(kube -n "$web" get ingress shop -o json --show-managed-fields)
 	say "deleting the Ingress of $host"
 	kube -n "$web" delete ingress shop >/dev/null
 	await "the site to go down" route_is_gone
-	say "http://$host/ responds with 404"
+	say_bad "http://$host/ responds with 404"
 	await "the deletion to have a checkpoint" has_checkpoint
 	retained rollback
 	rollback_at=$(now)
 	retained rollback "$checkpoint" --yes
 	echo
 	await "the site to be served" site_is_served
-	say "the site is back, $(elapsed "$rollback_at") s after the command"
+	say_good "the site is back, $(elapsed "$rollback_at") s after the command"
 	show_traffic
 	await "the pinned fleet to be Ready" intent_is Ready True
 	show_status
@@ -320,8 +342,13 @@ trap repair_on_exit EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM
 needs_repair=yes
-act_one
-act_two
-act_three
+for act in ${ACTS:-1 2 3}; do
+	case $act in
+	1) act_one ;;
+	2) act_two ;;
+	3) act_three ;;
+	*) die "ACTS may contain only 1, 2 and 3" ;;
+	esac
+done
 needs_repair=''
-say "done; the demo is healthy again"
+say_good "done; the demo is healthy again"

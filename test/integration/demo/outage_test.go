@@ -44,7 +44,7 @@ const outageLimit = 8 * time.Minute
 var outageOutput = []string{
 	`Act 1: `,
 	`the template is rejected: .*scr`,
-	`the leader uses the proven template`,
+	`the leader keeps the last working template`,
 	`there is no leader until the Lease of \S+ expires`,
 	`https://shop\.example/ through \S+: shop says hello`,
 	`is Ready, \d+\.\d s after the kill`,
