@@ -145,6 +145,7 @@ nav:
   - docs/design/conformance.md
   - docs/design/glossary.md
 - Project:
+  - ROADMAP.md
   - CONTRIBUTING.md
   - Development cluster: hack/devcluster/README.md
   - SECURITY.md
