@@ -6,7 +6,7 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
-readonly columns=104 rows=30
+readonly columns=112 rows=30
 # Together with the pause at its end, the animation stays below 30 seconds.
 readonly play_seconds=23 pause_ms=6000
 
@@ -42,9 +42,10 @@ retime() {
 
 record_outage() {
 	require termtosvg
-	# termtosvg ignores the command's exit code.
+	# termtosvg ignores the command's exit code. It also stops at the end of its input, which a named pipe never reaches.
+	mkfifo "$work/input"
 	env -u NO_COLOR TERM=xterm termtosvg record "$work/cast" --screen-geometry "${columns}x$rows" \
-		--command "sh -c 'echo \$ make demo-outage && ACTS=1 hack/demo-outage.sh && touch $work/succeeded'"
+		--command "sh -c 'echo \$ make demo-outage && ACTS=1 hack/demo-outage.sh && touch $work/succeeded'" <>"$work/input"
 	[[ -f $work/succeeded ]] || die "the outage failed, so the animation is unchanged"
 
 	retime "$work/cast" >"$work/retimed"
@@ -70,7 +71,7 @@ screenshot_report() {
 
 	chromium --headless --no-sandbox --disable-gpu --disable-quic --no-first-run --disable-background-networking \
 		--disable-component-update --disable-sync --hide-scrollbars --user-data-dir="$work/chromium" \
-		--window-size=1140,1100 --screenshot="$PWD/docs/images/report.png" "file://$work/report.html"
+		--window-size=1140,1025 --screenshot="$PWD/docs/images/report.png" "file://$work/report.html"
 }
 
 work=$(mktemp -d)
