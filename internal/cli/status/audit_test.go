@@ -244,7 +244,7 @@ func sampleFleet(t *testing.T, size int) *audited {
 	return a
 }
 
-// docs/images/report.png is the top of 3.html, which this test saves with -pages, in a window that is 1140 pixels wide.
+// With -pages, this test saves the reports so that you can open them in a browser.
 func TestWriteHTML_SampleFleets(t *testing.T) {
 	for _, size := range []int{3, 3000} {
 		page, text := pageOf(t, New(sampleFleet(t, size).Report))
