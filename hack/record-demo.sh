@@ -65,7 +65,7 @@ screenshot_report() {
 
 	# Give the report a rollback and a loss of protection to show.
 	ACTS=3 hack/demo-outage.sh
-	set_allow_list =192.0.2.0/24 Restricted
+	set_allow_list '=192.0.2.0/24' Restricted
 	set_allow_list - Public
 	kubectl retained report -n edge -o "$work/report.html"
 
