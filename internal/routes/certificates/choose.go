@@ -79,7 +79,7 @@ type chooser struct {
 	// wildcardEntries has the entries of spec.tls that ask for each wildcard.
 	wildcardEntries map[string][]model.Origin
 	// tenantSecrets has the listener of each Secret that is outside its Gateway's namespace, and competes with the Secrets
-	// of other namespaces.
+	// of other namespaces. See recordTenantSecrets.
 	tenantSecrets map[*secrets.Secret]model.Origin
 }
 

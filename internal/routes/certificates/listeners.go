@@ -22,19 +22,19 @@ func (d *chooser) addListeners(gateways []*admit.Member) {
 		}
 	}
 
-	byHostname := map[string][]listenerSecret{}
+	byListenerHost := map[string][]listenerSecret{}
 	for _, gateway := range gateways {
 		for _, entry := range gateway.TLS {
-			hostname := entry.Names[0].Host
+			listenerHost := entry.Names[0].Host
 			if secret := d.secretOf(entry); secret != nil {
-				byHostname[hostname] = append(byHostname[hostname], listenerSecret{Secret: secret, from: entry.From})
+				byListenerHost[listenerHost] = append(byListenerHost[listenerHost], listenerSecret{Secret: secret, from: entry.From})
 			}
 		}
 	}
 
-	d.hostlessSecrets = byHostname[model.AnyHost]
-	for _, hostname := range slices.Sorted(maps.Keys(byHostname)) {
-		d.addListener(hostname, byHostname[hostname], claimed[hostname])
+	d.hostlessSecrets = byListenerHost[model.AnyHost]
+	for _, listenerHost := range slices.Sorted(maps.Keys(byListenerHost)) {
+		d.addListener(listenerHost, byListenerHost[listenerHost], claimed[listenerHost])
 	}
 }
 
@@ -45,45 +45,62 @@ type listenerSecret struct {
 }
 
 // addListener chooses among the Secrets of one listener. claimed has the hosts that its routes claim.
-func (d *chooser) addListener(hostname string, all []listenerSecret, claimed []string) {
-	names := sets.New(hostname)
+//
+// listenerHost is the listener's hostname, such as *.x.org. A TLS name is a host or a wildcard that gets a certificate.
+func (d *chooser) addListener(listenerHost string, all []listenerSecret, claimed []string) {
+	d.recordTenantSecrets(all)
+
+	chosen := d.chooseForTLSNames(listenerHost, all, claimed)
+	for _, tlsName := range slices.Sorted(maps.Keys(chosen)) {
+		for _, c := range chosen[tlsName] {
+			d.rank(tlsName, c)
+		}
+
+		if len(chosen[tlsName]) == 0 {
+			d.serveMismatch(tlsName, all)
+		}
+	}
+}
+
+// recordTenantSecrets notes the Secrets that dropOverreachingWildcards must distrust. If a listener names the Secrets of
+// several namespaces, one tenant could put *.x.org into its certificate, and displace another's certificate for a.x.org.
+func (d *chooser) recordTenantSecrets(all []listenerSecret) {
 	for _, s := range all {
-		names.Insert(d.namesOf(s.Secret, claimed)...)
 		hasSeveralNamespaces := slices.ContainsFunc(all, func(other listenerSecret) bool { return other.Namespace != s.Namespace })
 		if hasSeveralNamespaces && s.Namespace != s.from.Namespace {
 			d.tenantSecrets[s.Secret] = s.from
 		}
 	}
-
-	chosen := map[string][]choice{}
-	for _, name := range sets.List(names) {
-		if d.isNameOfListener(name, hostname) {
-			chosen[name] = d.preferredFor(name, all)
-		}
-	}
-
-	for _, host := range claimed {
-		// Most hosts need no name of their own, so a new route changes no certificate.
-		own := d.preferredFor(host, all)
-		sharesWildcard := len(own) > 0 && slices.Equal(own, chosen[model.WildcardOf(host)])
-		if !sharesWildcard && d.isNameOfListener(host, hostname) {
-			chosen[host] = own
-		}
-	}
-
-	for _, name := range slices.Sorted(maps.Keys(chosen)) {
-		for _, c := range chosen[name] {
-			d.rank(name, c)
-		}
-
-		if len(chosen[name]) == 0 {
-			d.serveMismatch(name, all)
-		}
-	}
 }
 
-// preferredFor returns the certificates of a listener that cover a host and have the highest precedence for it.
-func (d *chooser) preferredFor(host string, all []listenerSecret) (preferred []choice) {
+// chooseForTLSNames calls chooseAndReport for each TLS name of a listener. A name that no Secret covers has an empty list.
+func (d *chooser) chooseForTLSNames(listenerHost string, all []listenerSecret, claimed []string) map[string][]choice {
+	tlsNames := sets.New(listenerHost)
+	for _, s := range all {
+		tlsNames.Insert(d.namesOf(s.Secret, claimed)...)
+	}
+
+	chosen := map[string][]choice{}
+	for _, tlsName := range sets.List(tlsNames) {
+		if d.isNameOfListener(tlsName, listenerHost) {
+			chosen[tlsName] = d.chooseAndReport(tlsName, all)
+		}
+	}
+
+	for _, routeHost := range claimed {
+		// Most hosts need no TLS name of their own, so a new route changes no certificate.
+		own := d.chooseAndReport(routeHost, all)
+		sharesWildcard := len(own) > 0 && slices.Equal(own, chosen[model.WildcardOf(routeHost)])
+		if !sharesWildcard && d.isNameOfListener(routeHost, listenerHost) {
+			chosen[routeHost] = own
+		}
+	}
+	return chosen
+}
+
+// chooseAndReport returns the certificates of a listener that cover a host and have the highest precedence for it. It also
+// reports the held renewals of all that cover it, and schedules a render for when the choice can change.
+func (d *chooser) chooseAndReport(host string, all []listenerSecret) (preferred []choice) {
 	highest := 0
 	var covering []choice
 	for _, s := range all {
@@ -166,16 +183,17 @@ func (d *chooser) usesListenerWildcard(host string) bool {
 }
 
 // isNameOfListener reports whether the listener with a hostname chooses the certificate of a TLS name.
-func (d *chooser) isNameOfListener(name, hostname string) bool {
-	listener, _ := d.Hosts.Listeners().For(model.HTTPS, name)
+func (d *chooser) isNameOfListener(tlsName, listenerHost string) bool {
+	listener, _ := d.Hosts.Listeners().For(model.HTTPS, tlsName)
 	// A namespace with hostless rules can have TLS for names without an owner.
-	isForHostlessIngress := d.Hosts.OwnerOf(name).IsZero() && d.asksForTLS.HasAny(name, model.WildcardOf(name))
-	isValid := name != model.AnyHost && parse.RuleHost(name) == name
-	return isValid && listener.Host == hostname && !d.Hosts.BelongsToIngresses(name) && !isForHostlessIngress
+	isForHostlessIngress := d.Hosts.OwnerOf(tlsName).IsZero() && d.asksForTLS.HasAny(tlsName, model.WildcardOf(tlsName))
+	isValid := tlsName != model.AnyHost && parse.RuleHost(tlsName) == tlsName
+	return isValid && listener.Host == listenerHost && !d.Hosts.BelongsToIngresses(tlsName) && !isForHostlessIngress
 }
 
 // namesOf returns the names in a Secret's certificate or, if it is unusable, those that are served from it. It adds the
-// wildcards that the Secret has lost, if claimed hosts keep its earlier certificate through them.
+// wildcards that the Secret has lost, if claimed hosts keep its earlier certificate through them. For example, a renewal
+// replaces *.x.org with b.x.org. A route's host a.x.org was served through *.x.org, so that name keeps the earlier certificate.
 func (d *chooser) namesOf(secret *secrets.Secret, claimed []string) (names []string) {
 	for _, host := range claimed {
 		if wildcard := model.WildcardOf(host); !ownContent(secret).covers(host) && d.provides(secret, wildcard) {
