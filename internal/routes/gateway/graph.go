@@ -31,15 +31,16 @@ type Input struct {
 // Graph has the listeners of a fleet's Gateways, and the permissions with which routes attach to them.
 type Graph struct {
 	in Input
-	// Listeners are those that are served.
+	// Listeners has the namespace of the Gateway of each served listener.
 	Listeners model.Listeners
 	// Addresses has those of the fleet's addresses that Gateways ask for, to be stored with the owners of the hosts.
 	Addresses sets.Set[string]
 
 	// gateways is sorted by precedence.
-	gateways []*gateway
-	byName   map[model.Object]*gateway
-	served   map[model.Listener]*listener
+	gateways []*fleetGateway
+	byName   map[model.Object]*fleetGateway
+	// servedByKey has the same keys as Listeners.
+	servedByKey map[model.Listener]*listener
 	// foreign has the Gateways of the input that do not belong to the fleet.
 	foreign sets.Set[model.Object]
 	// grants has the rendered grants that name each reference. A grant for all objects of a kind has no name in its key.
@@ -57,9 +58,9 @@ type Graph struct {
 // New returns the graph of the Gateways that the options select. It is empty if the Gateway API is turned off.
 func New(in Input) *Graph {
 	g := &Graph{
-		in: in, Listeners: model.Listeners{}, byName: map[model.Object]*gateway{}, grants: map[reference][]*Grant{},
+		in: in, Listeners: model.Listeners{}, byName: map[model.Object]*fleetGateway{}, grants: map[reference][]*Grant{},
 		heldGrants: byObject(in.Held.Grants), namespaces: map[string][]*corev1.Namespace{}, attachments: map[*Route]*attachment{},
-		served: map[model.Listener]*listener{}, Addresses: sets.New[string](), foreign: sets.New[model.Object](),
+		servedByKey: map[model.Listener]*listener{}, Addresses: sets.New[string](), foreign: foreignGateways(in),
 	}
 	for _, grant := range in.Rendered.Grants {
 		g.addGrant(grant)
@@ -69,23 +70,12 @@ func New(in Input) *Graph {
 		g.namespaces[n.Name] = append(g.namespaces[n.Name], n)
 	}
 
-	for _, source := range in.Rendered.Gateways {
-		g.foreign.Insert(source.Object())
-	}
-
-	// A Gateway counts before it is merged, or else its routes could enter the base regardless of their namespaces' limits.
-	for _, source := range slices.Concat(in.Rendered.Gateways, in.Waiting.Gateways, in.Held.Gateways) {
-		if source.IsSelected(in.Options) {
-			g.foreign.Delete(source.Object())
-		}
-	}
-
 	g.addPolicies()
 
 	held := byObject(in.Held.Gateways)
 	for _, source := range in.Rendered.Gateways {
 		if source.IsSelected(in.Options) && !g.isTerminating(source.Namespace) {
-			g.gateways = append(g.gateways, g.newGateway(source))
+			g.gateways = append(g.gateways, g.newFleetGateway(source))
 		}
 	}
 
@@ -93,7 +83,7 @@ func New(in Input) *Graph {
 	for _, gw := range g.gateways {
 		g.byName[gw.Object()] = gw
 		if edit := held[gw.Object()]; edit != nil {
-			gw.restrictTo(g.newGateway(edit), edit.IsSelected(in.Options))
+			gw.restrictTo(g.newFleetGateway(edit), edit.IsSelected(in.Options))
 		}
 
 		g.merge(gw)
@@ -102,8 +92,26 @@ func New(in Input) *Graph {
 	return g
 }
 
+// foreignGateways returns the rendered Gateways of which no revision belongs to the fleet.
+//
+// For example, a waiting edit gives a Gateway the fleet's class. Its routes must count from now on. Otherwise they could enter
+// the base as another controller's routes, and that edit would serve them regardless of their namespaces' limits.
+func foreignGateways(in Input) sets.Set[model.Object] {
+	foreign := sets.New[model.Object]()
+	for _, source := range in.Rendered.Gateways {
+		foreign.Insert(source.Object())
+	}
+
+	for _, source := range slices.Concat(in.Rendered.Gateways, in.Waiting.Gateways, in.Held.Gateways) {
+		if source.IsSelected(in.Options) {
+			foreign.Delete(source.Object())
+		}
+	}
+	return foreign
+}
+
 // byPrecedence prefers the order of the operator's list to the age, which changes when Gateways are restored.
-func (g *Graph) byPrecedence(a, b *gateway) int {
+func (g *Graph) byPrecedence(a, b *fleetGateway) int {
 	config := g.in.Options.GatewayAPI
 	byPosition := cmp.Compare(config.Position(a.Namespace, a.Name), config.Position(b.Namespace, b.Name))
 	return cmp.Or(byPosition, parse.ByAge(a.declaration, b.declaration))
@@ -118,9 +126,9 @@ func byObject[T interface{ Object() model.Object }](objects []T) map[model.Objec
 }
 
 // IsSelected reports whether the Gateway belongs to the fleet. Its GatewayClass need not exist.
-func (g *Gateway) IsSelected(options *parse.Options) bool {
+func (gw *Gateway) IsSelected(options *parse.Options) bool {
 	config := options.GatewayAPI
-	return config != nil && string(g.Spec.GatewayClassName) == config.Class && config.Selects(g.Namespace, g.Name)
+	return config != nil && string(gw.Spec.GatewayClassName) == config.Class && config.Selects(gw.Namespace, gw.Name)
 }
 
 func (g *Graph) isTerminating(namespace string) bool {
@@ -129,16 +137,16 @@ func (g *Graph) isTerminating(namespace string) bool {
 
 // Permits reports whether the grant lets an object of the Gateway API refer to a Service or a Secret. A grant with an
 // unknown field permits nothing, because that field may restrict it.
-func (g *Grant) Permits(from, to model.Object) bool {
-	namesSource := slices.Contains(g.Spec.From, v1.ReferenceGrantFrom{
+func (grant *Grant) Permits(from, to model.Object) bool {
+	namesSource := slices.Contains(grant.Spec.From, v1.ReferenceGrantFrom{
 		Group:     v1.GroupName,
 		Kind:      v1.Kind(from.Kind),
 		Namespace: v1.Namespace(from.Namespace),
 	})
-	namesTarget := slices.ContainsFunc(g.Spec.To, func(t v1.ReferenceGrantTo) bool {
+	namesTarget := slices.ContainsFunc(grant.Spec.To, func(t v1.ReferenceGrantTo) bool {
 		return t.Group == "" && string(t.Kind) == to.Kind && (t.Name == nil || string(*t.Name) == to.Name)
 	})
-	return g.Namespace == to.Namespace && namesSource && namesTarget && len(g.unknown) == 0
+	return grant.Namespace == to.Namespace && namesSource && namesTarget && len(grant.unknown) == 0
 }
 
 // reference leads from any object of a kind and namespace to a Service or a Secret.
@@ -158,7 +166,8 @@ func (g *Graph) addGrant(grant *Grant) {
 	}
 }
 
-func (g *Graph) permits(from, to model.Object) bool {
+// mayRefer reports whether both objects share a namespace, or a grant permits the reference in its rendered and held revisions.
+func (g *Graph) mayRefer(from, to model.Object) bool {
 	isGranted := func(target model.Object) bool {
 		return slices.ContainsFunc(g.grants[reference{from.Kind, from.Namespace, target}], func(grant *Grant) bool {
 			newest := cmp.Or(g.heldGrants[grant.Object()], grant)
@@ -180,7 +189,8 @@ type attachment struct {
 type placement struct {
 	// tables get the route's rules. Both lists are sorted by name, and have no duplicates.
 	tables []placedTable
-	// charged has the tables that would get them with all permissions, and without other listeners.
+	// charged has the tables that would get them with all permissions, and without other listeners. They count
+	// against the route limit of the namespace (spec.ingress.limits.namespaces), the fleet's capacity, and maxDrafts.
 	charged []model.SiteName
 	// forbidden has the Services that the route may not use.
 	forbidden []model.Object
@@ -205,7 +215,7 @@ func (p *placement) sort() {
 // parent is an element of parentRefs that names one of the fleet's Gateways.
 type parent struct {
 	ref     v1.ParentReference
-	gateway *gateway
+	gateway *fleetGateway
 	// listeners admit the route, and intersect its hostnames. refusal says why there are none.
 	listeners []*listener
 	refusal   fault
@@ -228,7 +238,7 @@ func (g *Graph) isOfFleet(name model.Object) bool {
 // chosen the teams for that host, whereas "from: All" says nothing about a particular host.
 func (g *Graph) Shares(namespace, host string) bool {
 	for _, scheme := range []string{model.HTTP, model.HTTPS} {
-		l := g.served[model.Listener{Scheme: scheme, Host: host}]
+		l := g.servedByKey[model.Listener{Scheme: scheme, Host: host}]
 		if l != nil && l.selects(g.namespaces[namespace]) && (l.held == nil || l.held.selects(g.namespaces[namespace])) {
 			return true
 		}
@@ -258,7 +268,7 @@ func (g *Graph) attach(r *Route) *attachment {
 
 	a.closedByPolicy = g.closureByPolicy(r.Kind, &r.ObjectMeta, "")
 	for _, service := range r.Services() {
-		if g.permits(r.Object(), service) {
+		if g.mayRefer(r.Object(), service) {
 			a.closedByPolicy = cmp.Or(a.closedByPolicy, g.closedServices[service])
 		} else {
 			a.forbidden = append(a.forbidden, service)
@@ -277,23 +287,33 @@ func (g *Graph) isDetached(r *Route, hostname string) (isDetached bool) {
 			continue
 		}
 
-		isAttached, isRefused := g.findListener(r, ref, hostname)
-		if isRefused {
+		state := g.stateOfHostname(r, ref, hostname)
+		if state == hostnameRefused {
 			return false
 		}
 
-		isDetached = isDetached || !isAttached
+		isDetached = isDetached || state == hostnameDetached
 	}
 	return isDetached
 }
 
-// findListener reports whether a parent serves a hostname of a route, or else whether allowedRoutes refuses that. Both are
-// false if the Gateway is missing, or if the listener is missing, Conflicted or overridden by a more specific one.
-func (g *Graph) findListener(r *Route, ref v1.ParentReference, hostname string) (isAttached, isRefused bool) {
+// hostnameState says what one parent does with one hostname of a route.
+type hostnameState int
+
+const (
+	// hostnameDetached means that the Gateway is missing, or the listener is missing, Conflicted or overridden by a more specific one.
+	hostnameDetached hostnameState = iota
+	// hostnameAttached means that a listener serves the hostname.
+	hostnameAttached
+	// hostnameRefused means that allowedRoutes refuses the route.
+	hostnameRefused
+)
+
+func (g *Graph) stateOfHostname(r *Route, ref v1.ParentReference, hostname string) hostnameState {
 	var admitting, refusing []*listener
-	for _, l := range cmp.Or(g.byName[ParentOf(r.Namespace, ref)], &gateway{}).listeners {
+	for _, l := range cmp.Or(g.byName[ParentOf(r.Namespace, ref)], &fleetGateway{}).listeners {
 		switch {
-		case !l.isNamedBy(ref) || l.Scheme == "":
+		case !l.isNamedBy(ref) || !l.hasSupportedProtocol():
 		case l.admits(r, g.namespaces[r.Namespace]):
 			admitting = append(admitting, l)
 		default:
@@ -301,16 +321,20 @@ func (g *Graph) findListener(r *Route, ref v1.ParentReference, hostname string) 
 		}
 	}
 
+	isAttached := false
 	for _, l := range admitting {
 		table := l.Table(hostname)
 		if table.IsZero() {
 			continue
 		}
 		if !l.isServed {
-			return false, false
+			return hostnameDetached
 		}
 
-		isAttached = isAttached || g.serves(l, table)
+		isAttached = isAttached || g.reaches(l, table)
+	}
+	if isAttached {
+		return hostnameAttached
 	}
 
 	// A listener without a hostname often exists only for the Gateway's own redirect. It says nothing about a route that
@@ -318,18 +342,21 @@ func (g *Graph) findListener(r *Route, ref v1.ParentReference, hostname string) 
 	isMeant := func(l *listener) bool {
 		return !l.Table(hostname).IsZero() && (l.Host != model.AnyHost || len(admitting) == 0)
 	}
-	return isAttached, !isAttached && slices.ContainsFunc(refusing, isMeant)
+	if slices.ContainsFunc(refusing, isMeant) {
+		return hostnameRefused
+	}
+	return hostnameDetached
 }
 
-// serves reports whether a table's requests reach a listener. Listeners are isolated: the requests for a.x.org never
+// reaches reports whether a table's requests reach a listener. Listeners are isolated: the requests for a.x.org never
 // reach a route on *.x.org if a.x.org has a listener.
-func (g *Graph) serves(l *listener, table model.SiteName) bool {
+func (g *Graph) reaches(l *listener, table model.SiteName) bool {
 	mostSpecific, _ := g.Listeners.For(l.Scheme, table.Host)
 	return l.isServed && mostSpecific == l.Listener
 }
 
 // attachTo attaches a route to the listeners that one reference names, and adds their tables to place.
-func (g *Graph) attachTo(gw *gateway, r *Route, ref v1.ParentReference, place *placement) parent {
+func (g *Graph) attachTo(gw *fleetGateway, r *Route, ref v1.ParentReference, place *placement) parent {
 	p := parent{ref: ref, gateway: gw}
 	var isNamed, isAdmitted bool
 	for _, l := range gw.listeners {
@@ -350,7 +377,7 @@ func (g *Graph) attachTo(gw *gateway, r *Route, ref v1.ParentReference, place *p
 		}
 
 		for _, table := range tables {
-			if g.serves(l, table) {
+			if g.reaches(l, table) {
 				p.tables = append(p.tables, placedTable{name: table, closed: l.closed})
 			}
 		}

@@ -41,13 +41,13 @@ var internalAnnotations = map[string]string{
 }
 
 // loadBalancerRequest names the annotations with which a Gateway asks for a load balancer of its own, or returns "".
-func (g *Gateway) loadBalancerRequest() string {
-	if g.Spec.Infrastructure != nil && len(g.Spec.Infrastructure.Annotations) > 0 {
+func (gw *Gateway) loadBalancerRequest() string {
+	if gw.Spec.Infrastructure != nil && len(gw.Spec.Infrastructure.Annotations) > 0 {
 		return "spec.infrastructure.annotations"
 	}
 
-	for _, key := range slices.Sorted(maps.Keys(g.Annotations)) {
-		value := strings.ToLower(g.Annotations[key])
+	for _, key := range slices.Sorted(maps.Keys(gw.Annotations)) {
+		value := strings.ToLower(gw.Annotations[key])
 		internal, isListed := internalAnnotations[path.Base(key)]
 		if isListed && (value == internal || internal == anyValue && value != "false") {
 			return "the annotation " + key

@@ -16,8 +16,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 )
 
-// gateway is a Gateway of the fleet.
-type gateway struct {
+// fleetGateway is a Gateway that belongs to the fleet, with its parsed listeners. A Gateway is only the object.
+type fleetGateway struct {
 	*Gateway
 	declaration *parse.Declaration
 	listeners   []*listener
@@ -28,8 +28,9 @@ type gateway struct {
 type listener struct {
 	// Listener has no Scheme if the protocol is not supported.
 	model.Listener
-	spec     *v1.Listener
-	from     model.Origin
+	spec *v1.Listener
+	from model.Origin
+	// isServed means that merge has accepted the listener: it is valid, and no equal one takes precedence.
 	isServed bool
 	// refusal says why the listener itself cannot be served, and closed why its routes refuse all requests.
 	refusal fault
@@ -44,10 +45,13 @@ type listener struct {
 	held *listener
 }
 
+// hasSupportedProtocol is false for protocols other than HTTP and HTTPS, such as TCP.
+func (l *listener) hasSupportedProtocol() bool { return l.Scheme != "" }
+
 var schemes = map[v1.ProtocolType]string{v1.HTTPProtocolType: model.HTTP, v1.HTTPSProtocolType: model.HTTPS}
 
-func (g *Graph) newGateway(source *Gateway) *gateway {
-	gw := &gateway{Gateway: source, declaration: source.Declaration(), refusal: g.checkInfrastructure(source)}
+func (g *Graph) newFleetGateway(source *Gateway) *fleetGateway {
+	gw := &fleetGateway{Gateway: source, declaration: source.Declaration(), refusal: g.checkInfrastructure(source)}
 	for at := range source.Spec.Listeners {
 		spec := &source.Spec.Listeners[at]
 		l := &listener{spec: spec, from: gw.declaration.At(fmt.Sprintf("spec.listeners[%d]", at))}
@@ -59,7 +63,7 @@ func (g *Graph) newGateway(source *Gateway) *gateway {
 		}
 
 		switch {
-		case l.Scheme == "":
+		case !l.hasSupportedProtocol():
 			l.refusal = newFault(v1.ListenerReasonUnsupportedProtocol, "the protocol is not supported; use HTTP or HTTPS")
 		case isDecrypted && l.Scheme == model.HTTP:
 			l.refusal = newFault(v1.ListenerReasonPortUnavailable, "the fleet expects TLS on port 443; use the protocol HTTPS or, "+
@@ -78,15 +82,15 @@ func (g *Graph) newGateway(source *Gateway) *gateway {
 }
 
 // closureOf says why the routes of a listener must refuse all requests, or returns "".
-func (g *Gateway) closureOf(index int) string {
-	if keys := parse.UnenforceableAnnotations(g.Annotations); keys != "" {
+func (gw *Gateway) closureOf(index int) string {
+	if keys := parse.UnenforceableAnnotations(gw.Annotations); keys != "" {
 		return "the Gateway has annotations that cannot be enforced there: " + keys +
 			"; move them to its routes, or to the fleet's spec.ingress.defaults"
 	}
 
-	spec := &g.Spec.Listeners[index]
-	fields := g.unknownFor(index)
-	tls := ptr.Deref(g.Spec.TLS, v1.GatewayTLSConfig{})
+	spec := &gw.Spec.Listeners[index]
+	fields := gw.unknownFor(index)
+	tls := ptr.Deref(gw.Spec.TLS, v1.GatewayTLSConfig{})
 	if tls.Frontend != nil {
 		fields = append(fields, "spec.tls.frontend")
 	}
@@ -108,14 +112,14 @@ func (g *Gateway) closureOf(index int) string {
 
 func (l *listener) readAllowedRoutes() {
 	allowed := ptr.Deref(l.spec.AllowedRoutes, v1.AllowedRoutes{})
-	if len(allowed.Kinds) == 0 && l.Scheme != "" {
+	if len(allowed.Kinds) == 0 && l.hasSupportedProtocol() {
 		allowed.Kinds = []v1.RouteGroupKind{{Kind: model.KindHTTPRoute}, {Kind: model.KindGRPCRoute}}
 	}
 
 	l.kinds = []v1.RouteGroupKind{}
 	for _, k := range allowed.Kinds {
 		isRoute := ptr.Deref(k.Group, v1.GroupName) == v1.GroupName && (k.Kind == model.KindHTTPRoute || k.Kind == model.KindGRPCRoute)
-		if isRoute && l.Scheme != "" {
+		if isRoute && l.hasSupportedProtocol() {
 			l.kinds = append(l.kinds, v1.RouteGroupKind{Group: new(v1.Group(v1.GroupName)), Kind: k.Kind})
 		} else {
 			l.invalidRef = newFault(v1.ListenerReasonInvalidRouteKinds, "allowedRoutes.kinds has an unsupported kind; use HTTPRoute or GRPCRoute")
@@ -162,7 +166,7 @@ func (l *listener) isNamedBy(ref v1.ParentReference) bool {
 // tablesOf returns a table for each hostname of a route that intersects the listener's.
 func (l *listener) tablesOf(r *Route) (tables []model.SiteName) {
 	for _, hostname := range r.hostnames {
-		if table := l.Table(hostname); !table.IsZero() && l.Scheme != "" {
+		if table := l.Table(hostname); !table.IsZero() && l.hasSupportedProtocol() {
 			tables = append(tables, table)
 		}
 	}
@@ -170,7 +174,7 @@ func (l *listener) tablesOf(r *Route) (tables []model.SiteName) {
 }
 
 // restrictTo takes away what a held edit of the Gateway would.
-func (gw *gateway) restrictTo(edit *gateway, isSelected bool) {
+func (gw *fleetGateway) restrictTo(edit *fleetGateway, isSelected bool) {
 	gw.refusal = cmp.Or(gw.refusal, edit.refusal)
 	for _, l := range gw.listeners {
 		l.held = &listener{} // admits nothing
@@ -184,7 +188,7 @@ func (gw *gateway) restrictTo(edit *gateway, isSelected bool) {
 }
 
 // merge serves the listeners of a Gateway, unless an equal one is already served.
-func (g *Graph) merge(gw *gateway) {
+func (g *Graph) merge(gw *fleetGateway) {
 	for _, l := range gw.listeners {
 		switch {
 		case gw.refusal.exists(), l.refusal.exists():
@@ -194,14 +198,14 @@ func (g *Graph) merge(gw *gateway) {
 		default:
 			l.isServed = true
 			g.Listeners[l.Listener] = gw.Namespace
-			g.served[l.Listener] = l
+			g.servedByKey[l.Listener] = l
 		}
 	}
 }
 
-// declareCertificates completes the declaration of a Gateway. All its Secrets are charged, because a grant or the
-// deletion of another Gateway can activate them at any time.
-func (g *Graph) declareCertificates(gw *gateway) {
+// declareCertificates completes the declaration of a Gateway. All its Secrets count against the capacity limits, because
+// a grant or the deletion of another Gateway can activate them at any time.
+func (g *Graph) declareCertificates(gw *fleetGateway) {
 	d := gw.declaration
 	charged := *d
 	for _, l := range gw.listeners {
@@ -222,7 +226,7 @@ func (g *Graph) declareCertificates(gw *gateway) {
 			switch {
 			case secret.Name == "":
 				l.invalidRef = newFault(v1.ListenerReasonInvalidCertificateRef, "tls.certificateRefs must name Secrets; correct it")
-			case !g.permits(d.Object, secret):
+			case !g.mayRefer(d.Object, secret):
 				l.invalidRef = newFault(v1.ListenerReasonRefNotPermitted, "no ReferenceGrant permits the use of %s; create one in its namespace", secret)
 			default:
 				l.secrets = append(l.secrets, secret)

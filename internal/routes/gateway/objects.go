@@ -229,10 +229,10 @@ func (r *Route) Services() (all []model.Object) {
 }
 
 // Secrets returns the Secrets that the listeners name, whether or not they may use them.
-func (g *Gateway) Secrets() (all []model.Object) {
-	for _, l := range g.Spec.Listeners {
+func (gw *Gateway) Secrets() (all []model.Object) {
+	for _, l := range gw.Spec.Listeners {
 		for _, ref := range ptr.Deref(l.TLS, v1.ListenerTLSConfig{}).CertificateRefs {
-			if secret := g.reference("Secret", ref); secret.Name != "" {
+			if secret := gw.reference("Secret", ref); secret.Name != "" {
 				all = append(all, secret)
 			}
 		}

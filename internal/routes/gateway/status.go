@@ -148,7 +148,7 @@ func (g *Graph) gatewayStatuses(index *secrets.Index) (all []ObjectStatus) {
 }
 
 // gatewayStatus returns the status of a rendered Gateway. edit is its held revision, or nil.
-func (g *Graph) gatewayStatus(gw *gateway, edit *Gateway, attached map[*listener]sets.Set[*Route], index *secrets.Index) ObjectStatus {
+func (g *Graph) gatewayStatus(gw *fleetGateway, edit *Gateway, attached map[*listener]sets.Set[*Route], index *secrets.Index) ObjectStatus {
 	var status v1.GatewayStatus
 	var refused []string
 	for _, l := range gw.listeners {
@@ -214,7 +214,7 @@ func (g *Graph) addresses() (all []v1.GatewayStatusAddress) {
 	return all
 }
 
-func (g *Graph) listenerConditions(gw *gateway, l *listener, index *secrets.Index) []metav1.Condition {
+func (g *Graph) listenerConditions(gw *fleetGateway, l *listener, index *secrets.Index) []metav1.Condition {
 	unresolved := l.invalidRef
 	hasCertificate := l.Scheme != model.HTTPS || g.in.Options.Listeners.TLSAtLoadBalancer
 	for _, name := range l.secrets {
