@@ -13,6 +13,13 @@ import (
 // data is in rows whose keys start with the route's ID. For example, the flag "allowlist" with 10.0.0.0/8 has this row:
 //
 //	ID|allow|4:00001010 pass
+//
+// The start of a key depends on what the data belongs to:
+//
+//	Route.ID            the object: its deny list
+//	Route.idForSetting  the same, or DefaultsID if the value equals the fleet's default: the allow list and "auth"
+//	Route.PathID        one route: "redirect" in a table, "new-prefix" and "new-path"
+//	the host            all routes of a site: "client-cert"
 
 // Checks are the access checks that the Ingress library runs for a route.
 type Checks struct {
@@ -104,6 +111,7 @@ func (r *CheckReader) Read(host string, route Route) Checks {
 		c.Proxies = r.networks("", "", "proxy") // the trusted proxies have no ID and no prefix
 	}
 	if has("denylist") {
+		// Unlike an allow list, a deny list is never replaced by the default, which applies in addition. See inheritDefaults.
 		c.Deny = r.networks(route.ID, "deny|", "deny")
 	}
 
@@ -119,7 +127,8 @@ func (r *CheckReader) Read(host string, route Route) Checks {
 	return c
 }
 
-// AsksForTLS reports whether the site of some Ingresses redirects the requests for a host to HTTPS.
+// AsksForTLS reports whether the requests for a host are redirected to HTTPS by default. s is the site that gets them, such
+// as that of *.x.org for a.x.org. It must be a site of Ingresses, and not a Gateway's host.
 func (r *CheckReader) AsksForTLS(s *Site, host string) bool {
 	if r.secure == nil {
 		r.secure = map[string]bool{}
@@ -135,6 +144,8 @@ func (r *CheckReader) RedirectsToHTTPS(route Route) bool {
 	if !route.hasFlag("redirect") {
 		return false
 	}
+
+	// The value starts with the status code, as in "301|https://x.org/new". See encodeLocation.
 	_, location, _ := strings.Cut(r.setting(route.PathID, "redirect"), "|")
 	return strings.HasPrefix(location, "https://")
 }
@@ -143,6 +154,7 @@ func (r *CheckReader) RedirectsToHTTPS(route Route) bool {
 func (r *CheckReader) NewPath(route Route) string {
 	switch {
 	case route.hasFlag("new-prefix"):
+		// The value starts with the prefix that is replaced, as in "/old|/new".
 		_, prefix, _ := strings.Cut(r.setting(route.PathID, "new-prefix"), "|")
 		return prefix + "{rest}"
 	case route.hasFlag("new-path"):
@@ -153,7 +165,11 @@ func (r *CheckReader) NewPath(route Route) string {
 
 func (r Route) hasFlag(flag string) bool { return strings.Contains(r.flags, ","+flag+",") }
 
-// redirectsBeforeAuth reports whether the route redirects before the result of authentication is applied.
+// redirectsBeforeAuth reports whether the route redirects before the result of authentication is applied. The library's
+// snippet "redirects" runs before "authentication", with two exceptions:
+//
+//   - "auth-first" applies the result earlier, in the snippet "defaultChecks".
+//   - A URL that includes a rewrite is completed by the later snippet "rewrite". See model.Location.Rewritten.
 func (r Route) redirectsBeforeAuth() bool {
 	redirects := slices.ContainsFunc([]string{"redirect", "location", "add-www", "remove-www"}, r.hasFlag)
 	return redirects && !r.hasFlag("auth-first") && !r.hasFlag("rewrite")
@@ -161,12 +177,14 @@ func (r Route) redirectsBeforeAuth() bool {
 
 // readClientPolicy adds a host's checks of client certificates to c. A missing policy closes the route.
 func (r *CheckReader) readClientPolicy(host string, c *Checks) {
-	// The row is "CA|POLICY ID|,MODE,OPTION,...,".
+	// The row is "CA|POLICY ID|,MODE,OPTION,...,", for example "CA|1a2b|,on,subject,".
 	ca, rest, found := strings.Cut(r.setting(host, "client-cert"), "|")
 	id, options, _ := strings.Cut(rest, "|,")
 	c.Closed = c.Closed || !found
 	c.ClientCA = ca
 	c.ClientMode, _, _ = strings.Cut(options, ",")
+
+	// The keys are regular expressions for the policy ID followed by the subject. "^1a2bCN=shop" yields "CN=shop".
 	r.Steps += len(r.Maps[subjectsMap].Entries)
 	start := "^" + id
 	for _, row := range r.Maps[subjectsMap].Entries {

@@ -21,7 +21,8 @@ const (
 	maxNameBytes = 256
 )
 
-// Choice is one backend of one candidate in a row. The row of an Ingress has one choice.
+// Choice is one backend of one candidate in a row. The row of an Ingress has one choice. A candidate is one match of
+// a Gateway API route. For example, "*100*90:ROUTE*100:ROUTE" is one candidate with two choices, of the weights 90 and 10.
 type Choice struct {
 	// Route is a value for ReadRoute.
 	Route string

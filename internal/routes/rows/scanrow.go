@@ -35,6 +35,8 @@ type pathPattern struct {
 func (r *ScanRow) isForLiteralPath() bool { return r.repeatsLiteralRoute || r.Value == "" }
 
 // Match reports whether the row may match a decoded path, and whether that is certain. It evaluates only literal paths.
+// For the pattern /api$, the path /api gives (true, true), /api/x (false, true), and /web, which lacks the Start, (false, false).
+// For /api/v[1-2], the path /api/v3 gives (true, false), because the rest is not evaluated.
 func (r *ScanRow) Match(path string) (possible, certain bool) {
 	possible, certain = r.matchPattern(path)
 	for _, enclosing := range r.enclosing {
