@@ -16,7 +16,8 @@ type mark struct {
 	// changes names the kind of change in messages.
 	changes  string
 	fullness float64
-	// largeMargin lowers the mark for a namespace that has more than largeFraction of the fleet.
+	// largeMargin lowers the mark for a namespace that has more than largeFraction of the fleet. For example, its
+	// new routes stop at 93.5% instead of 95%, which leaves the rest to small namespaces.
 	largeMargin float64
 }
 
@@ -106,7 +107,8 @@ func (l *Ledger) checkRevision(d *parse.Declaration, added growth, room Room) er
 }
 
 // isRenewal reports whether the challenges of an object are for hosts that its namespace already uses, in another path or
-// in spec.tls. It returns false if the namespace has more than maxChallenges.
+// in spec.tls. It returns false if the namespace has more than maxChallenges. Such challenges are not checked as new
+// routes, so that a namespace at its limit can still renew its certificates.
 func (l *Ledger) isRenewal(d *parse.Declaration) bool {
 	if l.challenges[d.Namespace] > maxChallenges {
 		return false

@@ -67,9 +67,9 @@ func (h *Hosts) gatewayHostnames() sets.Set[string] {
 // but from the table of *.x.org only the routes of shop and of the Gateway's namespace.
 func (h *Hosts) newGatewayHost(name string, copies tableCopies, problems model.Problems) model.GatewayHost {
 	// A host without an owner of its own, such as one with only a redirect, is treated like its nearest owned wildcard.
-	var owned, owner string
-	for _, owned = range model.Covering(name) {
-		owner = h.routesOwnerOf(owned)
+	var ownedHost, owner string
+	for _, ownedHost = range model.Covering(name) {
+		owner = h.routesOwnerOf(ownedHost)
 		if owner != "" {
 			break
 		}
@@ -85,7 +85,7 @@ func (h *Hosts) newGatewayHost(name string, copies tableCopies, problems model.P
 		tables := []*model.TableCopy{}
 		for _, site := range h.tablesFor(scheme, name) {
 			key := copyKey{site: site}
-			if isBroader := !model.Covers(owned, site.Name.Host); isBroader {
+			if isBroader := !model.Covers(ownedHost, site.Name.Host); isBroader {
 				key.gatewayNamespace = h.gateways.Listeners[listener]
 				key.owner = owner
 			}

@@ -42,7 +42,8 @@ func (h *Hosts) isGuest(namespace string, site model.SiteName) bool {
 }
 
 // mayOwn reports whether tenants.hostOwners lets a namespace's rule compete for the host of a site. A guest cannot give
-// a host another kind than its assigned owner uses.
+// a host another kind than its assigned owner uses. For example, if a.x.org is assigned to shop, which has an Ingress for
+// it, an HTTPRoute in the Gateway's namespace cannot move that host to the Gateway.
 func (h *Hosts) mayOwn(namespace string, site model.SiteName) bool {
 	host := site.Host
 	if assigned := h.assignedOwner(host); assigned == "" || assigned == namespace {

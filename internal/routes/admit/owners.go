@@ -104,6 +104,8 @@ func (h *Hosts) keepOwners(members []*Member, rendered []*parse.Declaration) (de
 //
 // A route without hostnames does not say which hosts were its own. It keeps those of its namespace that a rendered object
 // names, and so does a wildcard or a pending revision. The stored owners therefore never outgrow the fleet's capacity.
+//
+// It adds the detached hosts of the served routes to renderedHosts.
 func (h *Hosts) keepDetachedHosts(members []*Member, renderedHosts sets.Set[string]) (kept []string) {
 	type claim struct {
 		owner    model.Owner
