@@ -17,6 +17,14 @@ import (
 
 // Route is a map row whose value is one of the plan's backends. Further fields may follow, each after a "|".
 // The row of a Gateway has a route for each match and backend. Key is a name from rows.NamedChoices.
+//
+// A choice is one backend in a row, and a key identifies it within its map. The row of an Ingress has one choice, with the row's key:
+//
+//	example.org/ shop_web_80|shop|site|web
+//
+// This row of a Gateway has two, with the keys "a.x.org@https/shop/" and "a.x.org@https/shop/ (backend 2)":
+//
+//	c8e8~a.x.org@https/shop/ *100*90:ROUTE*100:ROUTE
 type Route struct{ Map, Key, Backend string }
 
 // Table is the routing table of one output. It is immutable and safe for concurrent use. A nil
@@ -40,7 +48,7 @@ type routeMap struct {
 	entries []plan.MapEntry
 	// backends maps the key of each route to its backend.
 	backends map[string]string
-	// idle has the keys of the routes with the weight 0.
+	// idle has the keys of the routes with the weight 0. If several rows yield a key, the weight 0 in any of them counts.
 	idle sets.Set[string]
 }
 
@@ -139,6 +147,7 @@ func (t *Table) newRouteMap(path string, entries []plan.MapEntry) *routeMap {
 	m := &routeMap{entries: entries, backends: map[string]string{}, idle: sets.New[string]()}
 
 	// HAProxy uses the first of several rows with the same key, so iterate backward and let earlier rows overwrite later ones.
+	// They do not clear idle. Only a Gateway's rows have weights, and their keys repeat in the copies of a table.
 	for _, entry := range slices.Backward(entries) {
 		for key, choice := range rows.NamedChoices(path, entry) {
 			if backend := rows.ReadRoute(choice.Route).Backend; !rows.IsSetting(path, entry.Key) && t.hasBackend(backend) {
@@ -173,8 +182,13 @@ func (t *Table) gatewayRoutes() *routeMap {
 // Counts returns the size of the table. Unknown TLS names are not counted.
 func (t *Table) Counts() Counts { return t.orEmpty().counts }
 
-// CountRoutes counts the routes of a stored plan, which may be nil. A packed plan has either that number, or map entries but
-// no backends, so the backends' names are taken from the configuration.
+// CountRoutes counts the routes of a stored plan, which may be nil. The plan has one of three forms:
+//
+//   - A full plan, as in strict mode, has map entries and backends.
+//   - A packed plan has neither, and stores the count in Routes.
+//   - A packed plan of version 1 has map entries but no backends.
+//
+// The backends' names are taken from the configuration, which works for both forms with entries.
 func CountRoutes(p *plan.Plan, configuration []byte) (count int) {
 	if p == nil {
 		return 0
@@ -215,7 +229,7 @@ func storedRoutes(maps map[string]plan.Map, configuration []byte) *Table {
 // of a traffic split whose route has servers of its own (see spareBackends).
 func (t *Table) ForwardingBackends() (total int, withoutEndpoints []string) {
 	t = t.orEmpty()
-	spare := spareBackends(t, t)
+	spare := spareBackends(t, t) // nothing changes, so the table is both "before" and "after"
 	for name := range t.plan.Backends {
 		if t.serverCount(name) == 0 && !rows.RespondsItself(name) && !spare.Has(name) {
 			withoutEndpoints = append(withoutEndpoints, name)
