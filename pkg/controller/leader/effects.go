@@ -38,7 +38,7 @@ func (l *loop) compare(ctx context.Context, e queue.Compare) queue.Compared {
 // readServed returns the routing table, certificates and host owners that the fleet serves. The certificates and owners
 // come from the checkpoint. A recreated template has no checkpoint, so those that this process remembers are used.
 func (l *loop) readServed(ctx context.Context, e queue.ReadServed) queue.ServedRead {
-	if err := l.readCheckpoints(ctx); err != nil {
+	if err := l.inheritCheckpoints(ctx); err != nil {
 		return queue.ServedRead{Err: err}
 	}
 

@@ -63,7 +63,8 @@ type loop struct {
 	machine *queue.Machine
 	// denial is set while the stored inputs are needed, but reading them is forbidden.
 	denial *denial
-	// knowsServed means that this term has read the served checkpoint or deployed an output.
+	// knowsServed means that this term has read the checkpoints or deployed an output. Unlike checkpoints.Served() != nil,
+	// it is also true if the read found none, and after a deployment has cleared checkpoints.
 	knowsServed bool
 	// checkpoints are those of the predecessor, until this term deploys. nextInherit is the earliest retry of inheritServed.
 	checkpoints recovery.Checkpoints

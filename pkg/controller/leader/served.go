@@ -61,16 +61,22 @@ func (l *loop) inheritServed(ctx context.Context) {
 		l.timer.wakeAt(l.nextInherit)
 		return
 	}
-	if err := l.readCheckpoints(ctx); err != nil {
+	if err := l.inheritCheckpoints(ctx); err != nil {
 		klog.FromContext(ctx).Info("Could not read the served certificates and host owners from a checkpoint, will retry", "err", err)
 		l.nextInherit = time.Now().Add(time.Since(began)) // reads that hang must leave time for rendering
 		l.retryLater()
 	}
 }
 
-// readCheckpoints reads the previous leader's checkpoints, unless this term has already found one. The term then
-// continues with the certificates, host owners and output of the checkpoint that is served.
-func (l *loop) readCheckpoints(ctx context.Context) error {
+// inheritCheckpoints reads the previous leader's checkpoints, and passes them on:
+//
+//   - l.served gets the certificates and host owners, so that renders keep them.
+//   - The publisher gets a parent for deltas, until this term has promoted a checkpoint.
+//   - The fleet gets the intended output, so that the pods that run it receive only the difference.
+//
+// It skips the read only if it has a checkpoint, and ignores knowsServed. After a read that found none, inheritServed stops
+// asking, but readServed reads again.
+func (l *loop) inheritCheckpoints(ctx context.Context) error {
 	if l.checkpoints.Served() != nil {
 		return nil
 	}
@@ -86,6 +92,8 @@ func (l *loop) readCheckpoints(ctx context.Context) error {
 		l.served.storeCheckpoint(output)
 		l.publisher.InheritParent(output)
 	}
+
+	// With an inherited output, the first apply relies on a drift check of the previous term. Strict mode does not reuse that check.
 	if found.Intended != nil && !l.revisions.policy().Strict {
 		if prepared, err := fleet.Prepare(found.Intended, 0, nil, nil); err == nil { // otherwise pods get the whole output
 			l.fleet.Inherit(prepared)
