@@ -200,7 +200,7 @@ func (m *Machine) omit(ev *evaluation, failure *build.Failure) bool {
 		return false
 	case ev.kind == fallback:
 		return m.omitNamed(ev, failure) || m.omitGuess(ev, failure)
-	case ev.hasTemplate() && m.latest.Policy.namesRefusal():
+	case ev.hasTemplate() && m.latest.Policy.hasCurrentOverride():
 		// The operator has set the override annotation, so the new template may leave out the objects that it fails on.
 		return m.omitNamed(ev, failure)
 	}
@@ -234,7 +234,7 @@ func (m *Machine) omitRefused(ev *evaluation, refusals map[Key]*build.Failure) b
 // omitNamed takes out those of the named objects whose absence does the least harm. For example, if an error names
 // an edited Ingress and an unchanged one, it reverts the edit and keeps both Ingresses.
 func (m *Machine) omitNamed(ev *evaluation, failure *build.Failure) bool {
-	named := ev.named(failure)
+	named := ev.suspects(failure)
 	limit := m.maxExtent(ev)
 	for allowed := revertEdit; allowed <= limit; allowed++ {
 		found := false
@@ -259,8 +259,8 @@ func (m *Machine) mayOmit(key Key, o omission) bool {
 	return keepsRevision || !render.IsCritical(o.tried)
 }
 
-// named returns the objects of the proposal that a failure names.
-func (ev *evaluation) named(failure *build.Failure) []Key {
+// suspects returns the objects of the proposal that a failure names.
+func (ev *evaluation) suspects(failure *build.Failure) []Key {
 	named, _ := sliceutil.Partition(failure.Suspects, func(key Key) bool { return find(ev.attempt.Objects, key) != nil })
 	return named
 }
@@ -268,7 +268,7 @@ func (ev *evaluation) named(failure *build.Failure) []Key {
 // maxExtent returns how far the next omission may go.
 func (m *Machine) maxExtent(ev *evaluation) extent {
 	switch {
-	case m.changesKnownTemplate(ev) && m.latest.Policy.namesRefusal():
+	case m.changesKnownTemplate(ev) && m.latest.Policy.hasCurrentOverride():
 		return dropIfUnserved // the operator has set the override annotation
 	case m.changesKnownTemplate(ev) && m.base.Objects != nil:
 		return revertEdit // a typo in the template must not remove every route

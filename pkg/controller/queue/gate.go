@@ -29,9 +29,9 @@ type refusal struct {
 	subject, message string
 }
 
-// limitsRemovals reports whether the proposal comes from a new template or release, which may remove only a percentage
+// mustCheckRemovals reports whether the proposal comes from a new template or release, which may remove only a percentage
 // of what is served.
-func (m *Machine) limitsRemovals(ev *evaluation) bool {
+func (m *Machine) mustCheckRemovals(ev *evaluation) bool {
 	return m.latest.Policy.limitsRemovals() && (ev.hasTemplate() || m.otherRelease)
 }
 
@@ -45,7 +45,7 @@ func (m *Machine) runGate(ev *evaluation) {
 
 	served := m.currentlyServed()
 	switch {
-	case len(omitted) == 0 && !m.limitsRemovals(ev) && len(m.refuseReinstalledCRDs(ev)) == 0:
+	case len(omitted) == 0 && !m.mustCheckRemovals(ev) && len(m.refuseReinstalledCRDs(ev)) == 0:
 		ev.moveTo(stepCanary)
 	case served == nil:
 		m.await(ReadServed{Canary: m.canary})
@@ -74,12 +74,12 @@ func (m *Machine) onCompared(tables Compared) {
 
 	// Skip refuseRemovals if refuseOmissions has refused, so that the operator need not override the same loss twice.
 	// The refusal of a new template may name only the omitted objects and not the loss, so both rules apply to it.
-	if m.limitsRemovals(ev) && (len(refusals) == 0 || m.changesKnownTemplate(ev)) {
+	if m.mustCheckRemovals(ev) && (len(refusals) == 0 || m.changesKnownTemplate(ev)) {
 		for _, r := range refuseRemovals(tables, ev.output.Routes.NamesWithoutCertificate, policy.MaxRemovedPercent) {
 			refusals = append(refusals, m.explainDeletions(r))
 		}
 	}
-	if m.limitsRemovals(ev) && m.changesKnownTemplate(ev) {
+	if m.mustCheckRemovals(ev) && m.changesKnownTemplate(ev) {
 		refusals = append(refusals, refuseLostDefault(ev.output.Routes.LostDefaultCertificate)...)
 	}
 
@@ -188,12 +188,12 @@ func refuseForTemplate(keys []Key) refusal {
 // starts only once the annotation is set.
 func (m *Machine) offerOverride(ev *evaluation, failure *build.Failure) *build.Failure {
 	policy := m.latest.Policy
-	if !m.changesKnownTemplate(ev) || policy.namesRefusal() {
+	if !m.changesKnownTemplate(ev) || policy.hasCurrentOverride() {
 		return failure
 	}
 
 	offer := *failure
-	if named := ev.named(failure); len(named) > 0 {
+	if named := ev.suspects(failure); len(named) > 0 {
 		r := refuseForTemplate(named)
 		offer.Message += "; with the override, " + r.message
 		offer.Override = policy.overrideFor(policy.refusalID(m.base.Override, ev.attempt.Template, r.subject))
@@ -205,7 +205,7 @@ func (m *Machine) offerOverride(ev *evaluation, failure *build.Failure) *build.F
 // one operator restores a deleted Secret while another overrides the loss that the deletion would cause. That override
 // must not remove routes when the Secret is deleted again.
 func (m *Machine) expireOverride() {
-	if m.latest.Policy.namesRefusal() && !m.mayHaveRefusal() {
+	if m.latest.Policy.hasCurrentOverride() && !m.mayHaveRefusal() {
 		m.base.Override = m.latest.Policy.overrideHash()
 	}
 }

@@ -75,8 +75,9 @@ func (p Policy) overrides(value string) bool {
 	return value != "" && !slices.ContainsFunc(strings.Split(value, ","), func(id string) bool { return !slices.Contains(named, id) })
 }
 
-// namesRefusal reports whether the annotation names a refusal of the current generation.
-func (p Policy) namesRefusal() bool { return len(p.namedRefusals()) > 0 }
+// hasCurrentOverride reports whether the annotation names a refusal of the current generation. For example,
+// "7-1f2e3d4c5b6a" stops counting when an edit of the template raises its generation to 8.
+func (p Policy) hasCurrentOverride() bool { return len(p.namedRefusals()) > 0 }
 
 // overrideFor returns the annotation that lifts a refusal, in addition to those that the operator has already lifted
 // for this generation.

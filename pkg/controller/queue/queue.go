@@ -67,7 +67,7 @@ func (m *Machine) startNextBatch() {
 		return
 	}
 
-	main, hasMain := m.planMainBatch()
+	main, hasMain := m.scheduleMainBatch()
 	next := slices.IndexFunc(m.queue, func(b batch) bool { return m.hasReached(b.notBefore) })
 	isMainsTurn := next < 0 || m.mainTurns < m.allowedMainTurns(main)
 	switch {
@@ -82,9 +82,9 @@ func (m *Machine) startNextBatch() {
 	}
 }
 
-// planMainBatch schedules the changes, and returns those of the main batch. That batch can be needed without any
+// scheduleMainBatch schedules the changes, and returns those of the main batch. That batch can be needed without any
 // changes, because the base itself must be rendered again.
-func (m *Machine) planMainBatch() (keys []Key, needed bool) {
+func (m *Machine) scheduleMainBatch() (keys []Key, needed bool) {
 	if m.installing && len(m.queue) > 0 {
 		// New changes wait until the queue has finished the parts of the first batch. Otherwise, steady changes could
 		// delay the first deployment forever.
