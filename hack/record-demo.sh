@@ -69,7 +69,9 @@ screenshot_report() {
 	set_allow_list - Public
 	kubectl retained report -n edge -o "$work/report.html"
 
-	chromium --headless --no-sandbox --disable-gpu --disable-quic --no-first-run --disable-background-networking \
+	local as_root=()
+	((EUID != 0)) || as_root=(--no-sandbox) # Chromium refuses to start as root otherwise
+	chromium --headless "${as_root[@]}" --disable-gpu --disable-quic --no-first-run --disable-background-networking \
 		--disable-component-update --disable-sync --hide-scrollbars --user-data-dir="$work/chromium" \
 		--window-size=1140,1025 --screenshot="$PWD/docs/images/report.png" "file://$work/report.html"
 }

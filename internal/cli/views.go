@@ -278,9 +278,9 @@ func (c *Cluster) DiscoverAggregatedAPI(ctx context.Context) error {
 }
 
 // ProbeAggregatedAPI returns ErrNotServed, ErrVerifying, or the error of an aggregated API that is installed but
-// unavailable. A Forbidden response counts as available.
+// unavailable. A Forbidden response counts as available, and so does NotFound.
 func (c *Cluster) ProbeAggregatedAPI(ctx context.Context) error {
-	c.verifying.Store(false)
+	c.verifying.Store(false) // a warning in the response sets it again
 	err := withTimeout(ctx, ProbeTimeout, func(ctx context.Context) error {
 		_, err := c.listPage(ctx, views.SchemeGroupVersion, CheckpointViews, &metav1.ListOptions{Limit: 1})
 		return err

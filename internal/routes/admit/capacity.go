@@ -92,14 +92,15 @@ type growth struct {
 
 // checkRevision checks a revision that is already counted against the mark for its kind of growth.
 func (l *Ledger) checkRevision(d *parse.Declaration, added growth, room Room) error {
+	addsRoutes := added.lasting.Routes > 0 || added.total.Routes > 0 && !l.isRenewal(d)
 	switch {
-	case added.lasting.Routes > 0, added.total.Routes > 0 && !l.isRenewal(d):
+	case addsRoutes:
 		return l.checkNewRoutes(d.Object, d.Cost.Routes, room)
 	case l.fractionOf(added.lasting, room.StoredBytes) > 0: // for example, a longer annotation
 		return l.checkMark(d.Object, editMark, room)
-	case l.fractionOf(added.total, room.StoredBytes) <= 0:
+	case l.fractionOf(added.total, room.StoredBytes) <= 0: // nothing has grown
 		return nil
-	case l.challenges[d.Namespace] > 1:
+	case l.challenges[d.Namespace] > 1: // from here on, only ACME challenges have grown
 		return l.checkMark(d.Object, furtherChallengeMark, room)
 	default:
 		return l.checkMark(d.Object, firstChallengeMark, room)

@@ -26,7 +26,7 @@ const (
 )
 
 // Values of Backend.Shape. A dynamic backend can be created and given servers through HAProxy's
-// runtime API. A structural backend needs a reload.
+// runtime API. Creating a structural backend needs a reload, but see hasDynamicServers for its servers.
 const (
 	ShapeDynamic    = "dynamic"
 	ShapeStructural = "structural"
@@ -86,10 +86,13 @@ type Backend struct {
 	Servers       []Server  `json:"servers,omitempty"`
 	DefaultServer []Keyword `json:"defaultServer,omitempty"`
 
+	// BodyDigest and CommentsDigest are the LinesDigest of the backend's own directives and of its comments.
 	BodyDigest     string `json:"bodyDigest"`
 	CommentsDigest string `json:"commentsDigest"`
-	RecordDigest   string `json:"recordDigest"`
-	TextDigest     string `json:"textDigest"`
+	// RecordDigest covers all fields except itself and TextDigest. Verification recomputes it. See ComputeRecordDigest.
+	RecordDigest string `json:"recordDigest"`
+	// TextDigest is the digest of the backend's whole section in the configuration.
+	TextDigest string `json:"textDigest"`
 }
 
 // Server describes one server line.
@@ -117,12 +120,14 @@ type Keyword struct {
 type Profile struct {
 	Name       string `json:"name"`
 	BodyDigest string `json:"bodyDigest"`
-	HasRules   bool   `json:"hasRules,omitempty"`
+	// HasRules is only stored and restored, because it is part of the plan's ID.
+	HasRules bool `json:"hasRules,omitempty"`
 }
 
 // Map holds the entries of one map file, unless its plan omits them.
 type Map struct {
-	Path    string     `json:"path"`
+	Path string `json:"path"`
+	// Ordered means that the order of the entries matters. It is true for every map that Holdfast renders.
 	Ordered bool       `json:"ordered"`
 	Entries []MapEntry `json:"entries,omitempty"`
 }
