@@ -35,7 +35,7 @@ const (
 const readElection = "get leases " + electionName
 
 // componentInputs is the component that stores the proven inputs and the signing key.
-const componentInputs = "store"
+const componentInputs = "inputstore"
 
 // componentSender is the sender of endpoints. Its requests are delivered at once, so that the schedule's decisions go
 // to the configuration path. Package streams simulates its faults.
