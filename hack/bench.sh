@@ -14,6 +14,9 @@
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 
+# Traefik and the control plane would inherit these settings, which change their memory and CPU use.
+unset GOGC GOMEMLIMIT
+
 checkout=$PWD
 [[ ${1:-} != ordinary ]] || checkout=$(realpath "${FROM:-.}")
 readonly bin=${HOLDFAST_BIN:-$checkout/bin}
