@@ -211,10 +211,10 @@ func (s *scenario) expectPreviousReleaseFindsNoDamage() {
 
 	verify := owncluster.Command(s.t.Context(), "previous/kubectl-retained", "verify", "--namespace="+fleetNamespace)
 	verified, _ := verify.CombinedOutput() // it also fails for Unknown
-	for _, output := range []string{table, string(verified)} {
+	for healthy, output := range map[string]string{"Recoverable": table, "Verified": string(verified)} {
 		s.t.Log(output)
-		if strings.Contains(output, "Damaged") || !strings.Contains(output, templateName+"-") {
-			s.t.Error("want a list of checkpoints, none of which is Damaged")
+		if strings.Contains(output, "Damaged") || !strings.Contains(output, healthy) {
+			s.t.Errorf("want a checkpoint that is %s, and none that is Damaged", healthy)
 		}
 	}
 }
