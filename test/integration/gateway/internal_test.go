@@ -41,6 +41,13 @@ func TestInternalGateway(t *testing.T) {
 	forwardService(t, "edge")
 	forwardService(t, "internal")
 
+	// The last upgrade replaces the only API server, and "kubectl wait" fails while none responds.
+	kube(t, "rollout", "status", "-n", "holdfast-system", "deployment/holdfast-apiserver", "--timeout="+waitLimit.String())
+	owncluster.Eventually(t, "the views are served", waitLimit, func(ctx context.Context) error {
+		_, err := owncluster.Output(owncluster.Command(ctx, "kubectl", "get", "servedhttproutes", "-n", "examples"))
+		return err
+	})
+
 	s := &sites{t: t, addresses: map[string]string{}, fleetOf: map[string]string{}}
 	for _, fleet := range []string{"edge", "internal"} {
 		s.addresses[fleet] = kube(t, "get", "-n", fleet, "service/proxy", "-o=jsonpath={.spec.clusterIP}")
