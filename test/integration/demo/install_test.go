@@ -85,8 +85,9 @@ func TestInstall_DocumentedCommandsWork(t *testing.T) {
 	createExampleInputs(t, dir)
 
 	run(documentedCommands(t, func(c docs.Command) bool {
-		return !testedElsewhere(c) && !full(c) && !removes(c) && !strings.Contains(c.Text, " krew ")
+		return !testedElsewhere(c) && !full(c) && !removes(c) && !purges(c) && !strings.Contains(c.Text, " krew ")
 	}))
+	run(documentedCommands(t, purges)) // last, because diff needs the content
 
 	refused := docs.UnderHeading("install.md", "If the cluster already has HAPTIC")
 	run(documentedCommands(t, func(c docs.Command) bool { return refused(c) && removes(c) }))
@@ -160,6 +161,7 @@ func exampleReplacer(t *testing.T) *strings.Replacer {
 	t.Helper()
 	stored := mustNewest(t)
 	return strings.NewReplacer(
+		" 1h now", " 1s now", // the change log is less than an hour old
 		"4e61de13", stored.Name, "c37ac098", stored.Name, "maps/hosts.map", artifactOf(t, stored, "Map").Path,
 		"-n haptic", "-n "+fleet, "--context production", "", "/usr/sbin/haproxy", os.Getenv(owncluster.BinVariable)+"/haproxy")
 }
