@@ -62,6 +62,9 @@ func TestInstall_DocumentedCommandsWork(t *testing.T) {
 			if findsChanges.MatchString(c.Text) {
 				c.Text = "set +e\n" + c.Text + "\ntest $? = 1"
 			}
+			if strings.Contains(c.Text, " diff -n edge 1h now") {
+				c.Text += " || test $? = 1" // it warns that this cluster has no Ingress web/shop
+			}
 			if mayFailAtFirst.MatchString(c.Text) {
 				eventually(t, c.Text, func(ctx context.Context) error { return tryDocumented(ctx, dir, examples.Replace(c.Text)) })
 				continue
