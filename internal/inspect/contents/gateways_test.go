@@ -54,6 +54,28 @@ func TestTable_ReadsCandidates(t *testing.T) {
 	}
 }
 
+func TestLost_CountsARouteThatHasWeightInAnyCopy(t *testing.T) {
+	const (
+		idle   = "1~a@http/ *100*100:" + toWeb + "*100:" + toNext + "\n"
+		active = "2~a@http/ *100*50:" + toWeb + "*100:" + toNext + "\n"
+	)
+	after := mixedTable(0, "3~a@http/ "+toWeb)
+	want := []Route{{rows.TablesMap, "a@http/ (backend 2)", "next"}}
+
+	for name, tables := range map[string]string{"idle copy first": idle + active, "idle copy last": active + idle} {
+		t.Run(name, func(t *testing.T) {
+			before := mixedTable(0, tables)
+			if diff := cmp.Diff(want, Lost(before, after).Routes); diff != "" {
+				t.Errorf("lost routes (-want +got):\n%s", diff)
+			}
+			_, empty := before.ForwardingBackends()
+			if diff := cmp.Diff([]string{"next"}, empty); diff != "" {
+				t.Errorf("backends without endpoints (-want +got):\n%s", diff)
+			}
+		})
+	}
+}
+
 func TestExcessRemovals_CountsGatewaysSeparately(t *testing.T) {
 	const both = "1~i0@http/ " + toWeb + "\n2~i1@http/ " + toWeb
 	others := strings.ReplaceAll(both, "~i", "~g")

@@ -24,7 +24,7 @@ func spareBackends(before, after *Table) sets.Set[string] {
 		for key, choice := range m.choices(mapPath) {
 			mainBackend := m.backends[key]
 			getsWeight := after.backendOf(mapPath, key) == mainBackend && !after.gatewayRoutes().idle.Has(key)
-			if choice.IsIdle() && !getsWeight {
+			if m.idle.Has(key) && !getsWeight {
 				usedBySplits.Insert(mainBackend)
 				continue
 			}

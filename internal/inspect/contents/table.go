@@ -48,7 +48,7 @@ type routeMap struct {
 	entries []plan.MapEntry
 	// backends maps the key of each route to its backend.
 	backends map[string]string
-	// idle has the keys of the routes with the weight 0. If several rows yield a key, the weight 0 in any of them counts.
+	// idle has the keys of the routes with the weight 0. If several rows yield a key, it must have the weight 0 in all of them.
 	idle sets.Set[string]
 }
 
@@ -147,7 +147,6 @@ func (t *Table) newRouteMap(path string, entries []plan.MapEntry) *routeMap {
 	m := &routeMap{entries: entries, backends: map[string]string{}, idle: sets.New[string]()}
 
 	// HAProxy uses the first of several rows with the same key, so iterate backward and let earlier rows overwrite later ones.
-	// They do not clear idle. Only a Gateway's rows have weights, and their keys repeat in the copies of a table.
 	for _, entry := range slices.Backward(entries) {
 		for key, choice := range rows.NamedChoices(path, entry) {
 			if backend := rows.ReadRoute(choice.Route).Backend; !rows.IsSetting(path, entry.Key) && t.hasBackend(backend) {
@@ -158,7 +157,25 @@ func (t *Table) newRouteMap(path string, entries []plan.MapEntry) *routeMap {
 			}
 		}
 	}
+
+	if len(m.idle) > 0 {
+		m.idle = m.idle.Difference(keysWithWeight(path, entries))
+	}
 	return m
+}
+
+// keysWithWeight returns the keys of the routes that get requests through at least one row. A Gateway's keys repeat
+// in the copies of a table.
+func keysWithWeight(path string, entries []plan.MapEntry) sets.Set[string] {
+	keys := sets.New[string]()
+	for _, entry := range entries {
+		for key, choice := range rows.NamedChoices(path, entry) {
+			if !choice.IsIdle() {
+				keys.Insert(key)
+			}
+		}
+	}
+	return keys
 }
 
 func (t *Table) hasBackend(name string) bool {
