@@ -62,7 +62,7 @@ func (r *Result) MissingEntries(namespace string) map[string][]string {
 // Dependency is one use of a Service or a Secret.
 type Dependency struct {
 	model.Object
-	// User is the Ingress or the route. It is empty if the options name the Service or the Secret.
+	// User is the Ingress or the route that refers to the Service or the Secret. It is empty if the template refers to it.
 	User model.Object
 	// Port is set for a Service, Hosts for a certificate, and PasswordFormat for passwords.
 	Port           networkingv1.ServiceBackendPort

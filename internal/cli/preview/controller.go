@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/intstr"
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
 )
 
 // Workload is the part of a Deployment or a DaemonSet that identifies ingress-nginx.
@@ -254,7 +255,7 @@ func (p *preview) firstPort(namespace, name string) int32 {
 func (p *preview) reportClassless(servedBefore bool) {
 	skipped := 0
 	for _, i := range p.in.Ingresses {
-		if classOf(i) != "" || p.results[objectOf(i)] != nil || !p.shows(i.Namespace) {
+		if classOf(i) != "" || p.results[parse.ObjectOf(i)] != nil || !p.shows(i.Namespace) {
 			continue
 		}
 		if servedBefore {

@@ -106,7 +106,7 @@ func (p *preview) compareHostWide(host string, locations []location) {
 		for _, l := range locations {
 			if !inheritsInHoldfast(l.owner, source, name) && annotation(l.owner, name) != annotation(source, name) {
 				p.resultOf(l.owner).add(Finding{Differs, findingHostWide,
-					fmt.Sprintf("host %s: ingress-nginx applies the %s of %s to this Ingress too", host, name, objectOf(source)),
+					fmt.Sprintf("host %s: ingress-nginx applies the %s of %s to this Ingress too", host, name, parse.ObjectOf(source)),
 					"keep the Ingresses of the host in one namespace and give them the same annotation"})
 			}
 		}
@@ -136,7 +136,7 @@ func (p *preview) reportSnippets(host string, locations []location) {
 	}
 
 	for _, l := range locations {
-		if count := counts[objectOf(l.owner)]; count > 0 {
+		if count := counts[parse.ObjectOf(l.owner)]; count > 0 {
 			p.resultOf(l.owner).add(Finding{
 				Works, findingPathMatching, fmt.Sprintf("host %s: the location, return and rewrite directives of the snippets become routes (%d)", host, count), "",
 			})

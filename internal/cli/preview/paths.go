@@ -10,6 +10,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
 )
 
 const lastSlashDifference = "ingress-nginx redirects a request without the last slash, but Holdfast passes it on"
@@ -143,7 +144,7 @@ func (p *preview) reportOverlaps(host string, l location, locations []location) 
 		}
 
 		f := Finding{Differs, findingPathMatching, fmt.Sprintf("host %s: the expression %.80q of %s also matches the path %.80q of %s, and only one of them gets those requests",
-			host, l.Path, objectOf(l.owner), other.Path, objectOf(other.owner)), "change the paths so that they do not overlap, because Holdfast may choose the other one"}
+			host, l.Path, parse.ObjectOf(l.owner), other.Path, parse.ObjectOf(other.owner)), "change the paths so that they do not overlap, because Holdfast may choose the other one"}
 		p.resultOf(l.owner).add(f)
 		p.resultOf(other.owner).add(f)
 	}

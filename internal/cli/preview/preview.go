@@ -220,16 +220,13 @@ func (in *Input) classesFor(r *Request) []*networkingv1.IngressClass {
 // shows reports whether the report covers a namespace.
 func (p *preview) shows(namespace string) bool { return p.Namespace == "" || p.Namespace == namespace }
 
-func objectOf(i *networkingv1.Ingress) model.Object {
-	return model.Object{Kind: "Ingress", Namespace: i.Namespace, Name: i.Name}
-}
-
 // resultOf returns the result for an Ingress, and creates it if necessary.
 func (p *preview) resultOf(i *networkingv1.Ingress) *Ingress {
-	if p.results[objectOf(i)] == nil {
-		p.results[objectOf(i)] = &Ingress{Namespace: i.Namespace, Name: i.Name, Verdict: Works, Findings: []Finding{}}
+	object := parse.ObjectOf(i)
+	if p.results[object] == nil {
+		p.results[object] = &Ingress{Namespace: i.Namespace, Name: i.Name, Verdict: Works, Findings: []Finding{}}
 	}
-	return p.results[objectOf(i)]
+	return p.results[object]
 }
 
 func (p *preview) notChecked(format string, args ...any) {
@@ -277,7 +274,7 @@ func (p *preview) holdExcess(decider *routes.Decider, objects *routes.Input) {
 
 	objects.Ingresses = nil
 	for _, i := range p.ingresses {
-		if refused.Has(objectOf(i)) {
+		if refused.Has(parse.ObjectOf(i)) {
 			objects.Held.Ingresses = append(objects.Held.Ingresses, i)
 		} else {
 			objects.Ingresses = append(objects.Ingresses, i)
@@ -326,7 +323,9 @@ func (p *preview) verdictOf(problem model.Problem) Compatibility {
 	case problem.Reason == model.ReasonSecretNotFound && problem.Kind == "Ingress" && p.options.DefaultCertificate.Name != "":
 		return Works // both controllers serve the default certificate
 	case problem.Reason == model.ReasonSecretNotFound, problem.Reason == model.ReasonCertificateInvalid:
-		nginxMayDoBetter := func(i *networkingv1.Ingress) bool { return objectOf(i) == problem.Object && p.nginxMayCertify(i, "") }
+		nginxMayDoBetter := func(i *networkingv1.Ingress) bool {
+			return parse.ObjectOf(i) == problem.Object && p.nginxMayCertify(i, "")
+		}
 		if problem.Kind == "Ingress" && !slices.ContainsFunc(p.ingresses, nginxMayDoBetter) {
 			return Works // clients get no trusted certificate today either
 		}

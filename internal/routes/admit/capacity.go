@@ -142,9 +142,11 @@ func (l *Ledger) isRenewal(d *parse.Declaration) bool {
 	return true
 }
 
-// AdmitServed admits an object that the fleet already serves in an unknown revision. The lower marks do not apply, and the
-// namespace may exceed its limit, which may have been lowered since. The object is refused only if the fleet would be more
-// than 100% full, or if this object alone has more routes than the namespace's limit.
+// AdmitServed admits an object that the fleet already serves, but whose served revision is unknown. For example, a new
+// leader finds an Ingress in the proxies' routes after the stored inputs were lost.
+//
+// Refusing the object would take a site down, so the limits are looser than for a change. It is refused only if the fleet
+// would be more than 100% full, or if this object alone has more routes than its namespace may have.
 func (l *Ledger) AdmitServed(d *parse.Declaration, room Room) error {
 	l.replace(nil, d)
 

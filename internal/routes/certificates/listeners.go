@@ -88,40 +88,37 @@ func (d *chooser) chooseForTLSNames(listenerHost string, all []listenerSecret, c
 	}
 
 	for _, routeHost := range claimed {
-		// Most hosts need no TLS name of their own, so a new route changes no certificate.
-		own := d.chooseAndReport(routeHost, all)
-		sharesWildcard := len(own) > 0 && slices.Equal(own, chosen[model.WildcardOf(routeHost)])
+		// If a.x.org would get the same certificates as *.x.org, it needs no entry. A new route then changes no certificate.
+		forHost := d.chooseAndReport(routeHost, all)
+		sharesWildcard := len(forHost) > 0 && slices.Equal(forHost, chosen[model.WildcardOf(routeHost)])
 		if !sharesWildcard && d.isNameOfListener(routeHost, listenerHost) {
-			chosen[routeHost] = own
+			chosen[routeHost] = forHost
 		}
 	}
 	return chosen
 }
 
 // chooseAndReport returns the certificates of a listener that cover a host and have the highest precedence for it. It also
-// reports the held renewals of all that cover it, and schedules a render for when the choice can change.
+// reports held renewals, and schedules a render for the time at which another certificate can take precedence.
 func (d *chooser) chooseAndReport(host string, all []listenerSecret) (preferred []choice) {
 	highest := 0
 	var covering []choice
 	for _, s := range all {
-		own := d.currentOrKept(ownContent(s.Secret), host)
-		if !own.covers(host) {
-			own = d.currentOrKept(ownContent(s.Secret), model.WildcardOf(host))
-		}
-		if !own.covers(host) {
+		certificate, found := d.certificateCovering(host, s.Secret)
+		if !found {
 			continue
 		}
-		if own.isOutdated(d.Secrets.Held) {
-			d.reportHeldRenewal(s.from, s.Object, own.pair)
+		if certificate.isOutdated(d.Secrets.Held) {
+			d.reportHeldRenewal(s.from, s.Object, certificate.pair)
 		}
 
-		covering = append(covering, own)
-		switch precedence := d.precedence(host, s, own.pair); {
+		covering = append(covering, certificate)
+		switch precedence := d.precedence(host, s, certificate.pair); {
 		case precedence > highest:
 			highest = precedence
-			preferred = []choice{own}
+			preferred = []choice{certificate}
 		case precedence == highest:
-			preferred = append(preferred, own)
+			preferred = append(preferred, certificate)
 		}
 	}
 
@@ -131,6 +128,16 @@ func (d *chooser) chooseAndReport(host string, all []listenerSecret) (preferred 
 		}
 	}
 	return preferred
+}
+
+// certificateCovering returns the certificate that a Secret provides for a host. That is either its current certificate, or
+// an earlier one that is still served for the host or for its wildcard.
+func (d *chooser) certificateCovering(host string, secret *secrets.Secret) (certificate choice, found bool) {
+	certificate = d.currentOrKept(ownContent(secret), host)
+	if !certificate.covers(host) {
+		certificate = d.currentOrKept(ownContent(secret), model.WildcardOf(host))
+	}
+	return certificate, certificate.covers(host)
 }
 
 // precedence ranks a certificate of a listener for a host. A tenant whose Secret the listener names can put any host into
@@ -170,7 +177,8 @@ func (d *chooser) serveMismatch(host string, all []listenerSecret) {
 	}
 }
 
-// usesListenerWildcard reports whether a host needs no TLS name, because its listener serves a certificate for its wildcard.
+// usesListenerWildcard reports whether a route's host needs no TLS name. For example, a.x.org needs none if the listener
+// *.x.org already serves a certificate that covers it.
 func (d *chooser) usesListenerWildcard(host string) bool {
 	if !d.Hosts.OwnerOf(host).ByRoutes {
 		return false
@@ -178,14 +186,16 @@ func (d *chooser) usesListenerWildcard(host string) bool {
 
 	wildcard := model.WildcardOf(host)
 	listener, _ := d.Hosts.Listeners().For(model.HTTPS, host)
-	isOfListener := listener.Host != host && !d.asksForTLS.Has(wildcard) && !d.best[wildcard].isDefault
-	return isOfListener && d.best[wildcard].covers(host)
+	hasOwnListener := listener.Host == host
+	listenerChoseWildcard := !d.asksForTLS.Has(wildcard) && !d.best[wildcard].isDefault
+	return !hasOwnListener && listenerChoseWildcard && d.best[wildcard].covers(host)
 }
 
-// isNameOfListener reports whether the listener with a hostname chooses the certificate of a TLS name.
+// isNameOfListener reports whether the listener with a hostname chooses the certificate of a TLS name. For example, the
+// listener *.x.org chooses for a.x.org, unless there is a more specific listener or the name belongs to Ingresses.
 func (d *chooser) isNameOfListener(tlsName, listenerHost string) bool {
 	listener, _ := d.Hosts.Listeners().For(model.HTTPS, tlsName)
-	// A namespace with hostless rules can have TLS for names without an owner.
+	// An Ingress whose rules have no host can list a name in spec.tls without owning it.
 	isForHostlessIngress := d.Hosts.OwnerOf(tlsName).IsZero() && d.asksForTLS.HasAny(tlsName, model.WildcardOf(tlsName))
 	isValid := tlsName != model.AnyHost && parse.RuleHost(tlsName) == tlsName
 	return isValid && listener.Host == listenerHost && !d.Hosts.BelongsToIngresses(tlsName) && !isForHostlessIngress

@@ -31,7 +31,7 @@ func (o Object) Compare(other Object) int {
 // Sibling returns another object in the same namespace.
 func (o Object) Sibling(kind, name string) Object { return Object{kind, o.Namespace, name} }
 
-// Clone returns a copy that does not keep alive the text from which the names were cut.
+// Clone copies the names. If they are substrings of a large file, the garbage collector can then free that file.
 func (o Object) Clone() Object {
 	return Object{o.Kind, strings.Clone(o.Namespace), strings.Clone(o.Name)}
 }

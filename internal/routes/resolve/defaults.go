@@ -15,7 +15,7 @@ import (
 // The operator can set default protections for the whole fleet, such as authentication or an allow list.
 // parse.Inheritance says which of them an object gets. An object cannot opt out of a default that is locked.
 
-// resolveDefaults looks up the default authentication once, and without regard to any object.
+// resolveDefaults resolves the fleet's default authentication, which all routes that inherit it share.
 func (r *resolver) resolveDefaults() error {
 	defaults := &r.Options.Defaults
 	r.out.Defaults = defaults.Parsed
@@ -30,7 +30,7 @@ func (r *resolver) resolveDefaults() error {
 		err = rows.Validate(&model.Route{Access: model.Access{Authentication: &a.Authentication}})
 	}
 	if err != nil {
-		// Replace the fix, because a tenant cannot change the defaults.
+		// A tenant reads this error but cannot change the defaults, so replace its advice with a referral to the operator.
 		return model.Errorf("the fleet's default %s; ask the operator to correct it", model.WithoutFix(err))
 	}
 

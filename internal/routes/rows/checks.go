@@ -111,7 +111,7 @@ func (r *CheckReader) Read(host string, route Route) Checks {
 		c.Proxies = r.networks("", "", "proxy") // the trusted proxies have no ID and no prefix
 	}
 	if has("denylist") {
-		// Unlike an allow list, a deny list is never replaced by the default, which applies in addition. See inheritDefaults.
+		// A route's deny list is always stored under its own ID. The fleet's default deny list is a separate check.
 		c.Deny = r.networks(route.ID, "deny|", "deny")
 	}
 
