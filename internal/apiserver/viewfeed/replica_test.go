@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/watch"
 	"k8s.io/client-go/util/workqueue"
 
@@ -255,10 +256,15 @@ func (r *replica) converge() {
 				busy = true
 			}
 		}
+		done := sets.New(r.tasks...)
 		for range len(r.tasks) {
 			r.read(0)
 		}
-		if !busy && before == r.version && r.feed.CheckVerified("") == nil {
+
+		// A read can schedule another one without changing a view. For example, a missing file makes the feed check whether
+		// its checkpoint was pruned. Only the reads that poll may remain.
+		onlyPolls := done.HasAll(r.tasks...)
+		if !busy && onlyPolls && before == r.version && r.feed.CheckVerified("") == nil {
 			return
 		}
 	}
