@@ -42,7 +42,10 @@ func TestSet_ForeignObjectsArePackedAndWakeNobody(t *testing.T) {
 			synctest.Wait()
 			return woken.Load()
 		}
-		cachedSecret := func() *entry { return f.watches[0].informers[0].GetStore().List()[0].(*entry) }
+		cachedSecret := func() *entry {
+			synctest.Wait() // unlike a sleep, this orders the informers' writes before the reads below
+			return f.watches[0].informers[0].GetStore().List()[0].(*entry)
+		}
 		filterFor := func(class string) *render.ChangeFilter {
 			template := &v1alpha1.HAProxyTemplateConfig{}
 			template.Spec.TemplatingSettings.ExtraContext = &runtime.RawExtension{Raw: fmt.Appendf(nil, `{"ingress": {"class": %q}}`, class)}
