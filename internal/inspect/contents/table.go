@@ -146,6 +146,10 @@ func Of(o *checkpoint.Output, previous *Table) *Table {
 func (t *Table) newRouteMap(path string, entries []plan.MapEntry) *routeMap {
 	m := &routeMap{entries: entries, backends: map[string]string{}, idle: sets.New[string]()}
 
+	// A Gateway's keys repeat in the copies of a table, and a route is not idle if it gets requests through one of them.
+	// Other maps have no weights, so their keys need not be collected.
+	withWeight := sets.New[string]()
+
 	// HAProxy uses the first of several rows with the same key, so iterate backward and let earlier rows overwrite later ones.
 	for _, entry := range slices.Backward(entries) {
 		for key, choice := range rows.NamedChoices(path, entry) {
@@ -154,28 +158,14 @@ func (t *Table) newRouteMap(path string, entries []plan.MapEntry) *routeMap {
 			}
 			if choice.IsIdle() {
 				m.idle.Insert(key)
+			} else if path == rows.TablesMap {
+				withWeight.Insert(key)
 			}
 		}
 	}
 
-	if len(m.idle) > 0 {
-		m.idle = m.idle.Difference(keysWithWeight(path, entries))
-	}
+	m.idle = m.idle.Difference(withWeight)
 	return m
-}
-
-// keysWithWeight returns the keys of the routes that get requests through at least one row. A Gateway's keys repeat
-// in the copies of a table.
-func keysWithWeight(path string, entries []plan.MapEntry) sets.Set[string] {
-	keys := sets.New[string]()
-	for _, entry := range entries {
-		for key, choice := range rows.NamedChoices(path, entry) {
-			if !choice.IsIdle() {
-				keys.Insert(key)
-			}
-		}
-	}
-	return keys
 }
 
 func (t *Table) hasBackend(name string) bool {
