@@ -88,7 +88,9 @@ func (d *chooser) chooseForTLSNames(listenerHost string, all []listenerSecret, c
 	}
 
 	for _, routeHost := range claimed {
-		// If a.x.org would get the same certificates as *.x.org, it needs no entry. A new route then changes no certificate.
+		// A route's host gets a TLS name of its own only if its wildcard does not already have the same certificates.
+		// For example, HAProxy also presents the certificate for *.x.org to clients that ask for a.x.org. Leaving
+		// a.x.org out of the crt-list means that adding or deleting its route does not change that file.
 		forHost := d.chooseAndReport(routeHost, all)
 		sharesWildcard := len(forHost) > 0 && slices.Equal(forHost, chosen[model.WildcardOf(routeHost)])
 		if !sharesWildcard && d.isNameOfListener(routeHost, listenerHost) {
