@@ -144,7 +144,7 @@ func choose(in Input, problems model.Problems) Result {
 		}
 	}
 
-	d.groupByCertificate(chosen, d.defaultCert)
+	d.groupByCertificate(chosen)
 	if len(d.Secrets.Held)+len(d.result.KeptCertificates) > 0 {
 		d.reportHeldRenewals(chosen)
 	}

@@ -120,9 +120,9 @@ func (d *chooser) interleaveOwners(hosts []string) {
 
 // groupByCertificate sets Result.Certificates and Result.ServedCertificates. The default
 // certificate comes first, because HAProxy uses the first entry as its default. It may have no hosts.
-func (d *chooser) groupByCertificate(chosen map[string][]choice, defaultCert choice) {
-	files := d.collectFiles(chosen, defaultCert)
-	all, served := nameFiles(files, defaultCert, len(chosen))
+func (d *chooser) groupByCertificate(chosen map[string][]choice) {
+	files := d.collectFiles(chosen)
+	all, served := nameFiles(files, d.defaultCert, len(chosen))
 	d.result.ServedCertificates = Served{served}
 	// Sort by file name. The default file gets the empty key, so it comes first.
 	sortKey := func(c *Certificate) string { return strings.TrimPrefix(c.File, defaultFile) }
@@ -159,11 +159,11 @@ func (s *fileSet) fileFor(c choice, ca *secrets.ClientCA) *Certificate {
 }
 
 // collectFiles returns the files with their hosts and filters, but without names.
-func (d *chooser) collectFiles(chosen map[string][]choice, defaultCert choice) fileSet {
+func (d *chooser) collectFiles(chosen map[string][]choice) fileSet {
 	files := fileSet{byChoice: make(map[choice][]*Certificate, len(chosen)), order: make([]choice, 0, len(chosen)+1)}
-	if defaultCert.exists() {
+	if d.defaultCert.exists() {
 		// Without a filter, HAProxy would serve the default certificate for every name that the certificate contains.
-		d.addToFile(&files, defaultCert, unknownHost, defaultFilter)
+		d.addToFile(&files, d.defaultCert, unknownHost, defaultFilter)
 	}
 
 	// Secure has most keys of chosen and is sorted, which makes the sort below cheap.
