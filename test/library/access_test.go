@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/inspect/access"
 	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
@@ -133,7 +134,7 @@ func TestIngressLibrary_AccessAgreesWithRequests(t *testing.T) {
 					refused[request] = status == http.StatusUnauthorized || status == http.StatusForbidden
 				}
 				// Only a host with expressions may be judged more open than it is.
-				if got := table.Lookup(host, path); got.Level > observed || got.Level < observed && host[0] == 'a' {
+				if got := accessOf(table, host, path); got.Level > observed || got.Level < observed && host[0] == 'a' {
 					t.Errorf("round %d: %s%s is %s by Ingress %s, but requests show %s", round, host, path, got, got.Name, observed)
 				}
 			}
@@ -218,4 +219,11 @@ func TestAccess_OwnersChallengeDoesNotWeakenGuest(t *testing.T) {
 	if weakened := access.Compare(before.Plan.Maps, render().Plan.Maps, nil).Weakened; len(weakened) > 0 {
 		t.Errorf("weakened = %+v, want none", weakened)
 	}
+}
+
+// accessOf returns the access of a request for a host and a normalized path. It combines both schemes, unless host has
+// one, as in a.x.org@https.
+func accessOf(table *access.Table, host, path string) *access.Access {
+	open, _ := table.Judge("", rows.Row{Key: model.Key{Site: model.ParseSiteName(host), Kind: model.Exact, Value: path}})
+	return open
 }

@@ -115,7 +115,7 @@ func TestGateway_AccessByHostAndScheme(t *testing.T) {
 		"a.x.org /admin": access.Restricted, "a.x.org@http /admin": access.Public, "a.x.org /": access.Public, "c.b.x.org /admin": access.Public, "x.org /": access.None,
 	} {
 		host, path, _ := strings.Cut(request, " ")
-		if got := table.Lookup(host, path); got.Level != want {
+		if got := accessOf(table, host, path); got.Level != want {
 			t.Errorf("%s: got %s, want %s", request, got, want)
 		}
 	}

@@ -131,7 +131,7 @@ func TestWeakenings_RoutineWorkHasNone(t *testing.T) {
 			app := strings.Replace(accessYAML("app", "app.example", tc.path, tc.annotations), "rules:", "tls: [{hosts: [app.example], secretName: tls}], rules:", 1)
 			for task, steps := range routineWork(app, tc.dependency) {
 				outputs := renderSteps(steps...)
-				if got := access.New(outputs[len(outputs)-1]).Lookup("app.example", "/x"); got.Level == access.None || got.Level == access.Public {
+				if got := accessOf(access.New(outputs[len(outputs)-1]), "app.example", "/x"); got.Level == access.None || got.Level == access.Public {
 					t.Errorf("%s ends with the access %s, want a protected route", task, got)
 				}
 				for _, sameLeader := range []bool{true, false} {

@@ -93,14 +93,20 @@ func TestJudge_ExpressionHasAccessOfRoutesBeforeIt(t *testing.T) {
 	}
 }
 
+// accessOf returns the access of a request for a host and a normalized path.
+func accessOf(table *Table, host, path string) *Access {
+	open, _ := table.Judge("", rows.Row{Key: model.Key{Site: model.HostSite(host), Kind: model.Exact, Value: path}})
+	return open
+}
+
 func TestPossibleRoute_IsUnserved(t *testing.T) {
 	table := New(restrictedSites(1, 0))
 	for name, tc := range map[string]struct {
 		access *Access
 		want   bool
 	}{
-		"unknown host":            {table.Lookup("other.example", "/"), true},
-		"open route":              {table.Lookup("app0.example", "/"), false},
+		"unknown host":            {accessOf(table, "other.example", "/"), true},
+		"open route":              {accessOf(table, "app0.example", "/"), false},
 		"closed route":            {table.access(noSite, rows.ClosedBackend+"|web|closed"), false},
 		"stand-in after maxSteps": {&Access{Level: Public}, false},
 	} {

@@ -21,7 +21,7 @@ func FuzzGatewayRows(f *testing.F) {
 		maps.Describe()
 		Compare(maps, plain, Compare(plain, maps, nil).Removed)
 		table := New(maps)
-		table.Lookup("app0.example", "/")
+		accessOf(table, "app0.example", "/")
 		for row := range table.Rows {
 			table.Judge("shop", row)
 			table.Judge("shop", rows.Row{Key: row.Key})

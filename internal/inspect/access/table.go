@@ -103,12 +103,6 @@ func (t *Table) sortedByHost(keys iter.Seq[string]) []string {
 	})
 }
 
-// Lookup returns the access of a host and a normalized path. If it is uncertain which expression or condition matches, it
-// combines the possible routes with mostOpen. It also combines the schemes, unless host has one, as in a.x.org@https.
-func (t *Table) Lookup(host, path string) *Access {
-	return mostOpen(t.routesFor(model.ParseSiteName(host), path))
-}
-
 // mostOpen returns the access of the most open route, with only those kinds of protection that all reachable routes
 // have.
 func mostOpen(routes []possibleRoute) *Access {
