@@ -144,8 +144,7 @@ func objectsOf(route rows.Route, splits map[string][]rows.Split) (objects []mode
 func baselinesOf(before exposure, removed []Removed) []Removed {
 	baselines := slices.DeleteFunc(slices.Clone(removed), Removed.isPath)
 	// Ingresses and routes come first, because their reasons say more than those of Services.
-	byKind := func(a, b model.Object) int { return cmp.Or(cmp.Compare(a.Kind, b.Kind), a.Compare(b)) }
-	for _, o := range slices.SortedFunc(maps.Keys(before), byKind) {
+	for _, o := range slices.SortedFunc(maps.Keys(before), model.Object.Compare) {
 		baselines = append(baselines, Removed{object: o.Clone(), access: before[o]})
 	}
 	return baselines
