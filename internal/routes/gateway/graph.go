@@ -214,8 +214,7 @@ func (p *placement) sort() {
 
 // parent is an element of parentRefs that names one of the fleet's Gateways.
 type parent struct {
-	ref     v1.ParentReference
-	gateway *fleetGateway
+	ref v1.ParentReference
 	// listeners admit the route, and intersect its hostnames. refusal says why there are none.
 	listeners []*listener
 	refusal   fault
@@ -357,7 +356,7 @@ func (g *Graph) reaches(l *listener, table model.SiteName) bool {
 
 // attachTo attaches a route to the listeners that one reference names, and adds their tables to place.
 func (g *Graph) attachTo(gw *fleetGateway, r *Route, ref v1.ParentReference, place *placement) parent {
-	p := parent{ref: ref, gateway: gw}
+	p := parent{ref: ref}
 	var isNamed, isAdmitted bool
 	for _, l := range gw.listeners {
 		if !l.isNamedBy(ref) {

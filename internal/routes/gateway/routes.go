@@ -84,7 +84,7 @@ func (g *Graph) Fingerprint(r *Route) string {
 
 	parts = slices.Concat(parts, []string{a.closedByPolicy}, a.detached)
 	for _, p := range a.parents {
-		parts = append(parts, p.gateway.Name, p.unserved().message)
+		parts = append(parts, string(p.ref.Name), p.unserved().message)
 		for _, table := range p.tables {
 			parts = append(parts, table.name.String(), table.closed)
 		}
