@@ -209,8 +209,7 @@ func find(list []tree, like tree, keys ...string) tree {
 
 // items returns the objects in a list field, or nil if there are none.
 func items(parent any, field string) (all []tree) {
-	fields, _ := parent.(tree)
-	list, _ := fields[field].([]any)
+	list, _ := fieldOf(parent, field).([]any)
 	for _, item := range list {
 		if object, ok := item.(tree); ok {
 			all = append(all, object)
