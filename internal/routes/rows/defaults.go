@@ -95,7 +95,7 @@ func (r Route) idForSetting(name string) string {
 }
 
 // IsExempt reports whether the route skips the fleet's default protections.
-func (r Route) IsExempt() bool { return strings.Contains(r.flags, ",exempt,") }
+func (r Route) IsExempt() bool { return r.hasFlag("exempt") }
 
 // Revision identifies the protections that the route's object declares. It is empty if there are none.
 func (r Route) Revision() string {

@@ -74,7 +74,7 @@ func (r Route) ServicePort() string {
 }
 
 // ReturnsText reports whether the route responds with the text of a snippet.
-func (r Route) ReturnsText() bool { return strings.Contains(r.flags, ",text,") }
+func (r Route) ReturnsText() bool { return r.hasFlag("text") }
 
 // ReadKey returns a row's key without the flag that ignores case, which is the form that Key returns. The flag
 // depends on other Ingresses of the host, so it does not identify the route.
