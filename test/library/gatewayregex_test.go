@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-project/holdfast/internal/inspect/access"
+	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
@@ -75,6 +76,22 @@ func TestGateway_ServesRegularExpressions(t *testing.T) {
 		if text := rows.WithoutValues(a.RuntimePath, a.Content); strings.Contains(text, `a\x20b`) || strings.Contains(text, "a%20b") {
 			t.Errorf("%s shows the value of a match", a.RuntimePath)
 		}
+	}
+}
+
+func TestGateway_ExpressionIsCountedLikePrefix(t *testing.T) {
+	renderRoute := gatewayRenderer(t)
+	prefix := renderRoute(httpRouteYAML(1, "shop/api", hostA, forPath("/api/v1")+toWeb, forPath("/docs")+toWeb))
+	expression := renderRoute(httpRouteYAML(1, "shop/api", hostA, forPattern("/api/v[12]")+toWeb, forPath("/docs")+toWeb))
+
+	counted := func(out *render.RenderedOutput) int { return contents.Of(out.Output, nil).Counts().Routes }
+	if got, want := counted(expression), counted(prefix); got != want {
+		t.Errorf("the gate counts %d routes, want %d", got, want)
+	}
+
+	described := func(out *render.RenderedOutput) int { return len(rows.Maps(out.Plan.Maps).Describe().Routes) }
+	if got, want := described(expression), described(prefix); got != want {
+		t.Errorf("diff describes %d routes, want %d", got, want)
 	}
 }
 

@@ -43,10 +43,13 @@ func expressionKey(host, pattern string) string {
 	return "(?s)^" + urlpath.QuoteLiteral(host) + `\|` + pattern
 }
 
-// addExpressions writes the sites that have expressions. That includes their literal paths, which can take precedence.
+// addExpressions writes the Ingresses' sites that have expressions. That includes their literal paths, which can take precedence.
 func (w *writer) addExpressions(sites []*model.Site) {
 	scanned := map[*model.Site][]*model.Route{}
 	for _, site := range sites {
+		if site.Name.IsTable() {
+			continue // see addTableScans
+		}
 		if slices.ContainsFunc(site.Routes, func(r *model.Route) bool { return r.Path.Kind == model.Expression }) {
 			scanned[site] = slices.DeleteFunc(slices.Clone(site.Routes), func(r *model.Route) bool {
 				return r.Path.Kind == model.Fallback || r.Path.Unscanned
