@@ -42,7 +42,7 @@ func (s *snippets) merged() *headerEdits {
 // staticVariables returns the nginx variables that have the same value for all requests of an Ingress.
 func staticVariables(i *networkingv1.Ingress) map[string]string {
 	values := map[string]string{"namespace": i.Namespace, "ingress_name": i.Name}
-	if ports := servicePortsOf(i).UnsortedList(); len(ports) == 1 {
+	if ports := slices.Compact(servicePortsOf(i)); len(ports) == 1 {
 		values["service_name"] = ports[0].Name
 		values["service_port"] = PortName(ports[0].Port)
 	}

@@ -11,7 +11,6 @@ import (
 	"golang.org/x/net/idna"
 	networkingv1 "k8s.io/api/networking/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/utils/ptr"
 
@@ -135,17 +134,16 @@ func pathsOf(rule *networkingv1.IngressRule) []networkingv1.HTTPIngressPath {
 	return rule.HTTP.Paths
 }
 
-// servicePortsOf returns the Service ports that an Ingress refers to.
-func servicePortsOf(i *networkingv1.Ingress) sets.Set[networkingv1.IngressServiceBackend] {
-	ports := sets.New[networkingv1.IngressServiceBackend]()
+// servicePortsOf returns the Service ports that an Ingress refers to. They may be repeated.
+func servicePortsOf(i *networkingv1.Ingress) (ports []networkingv1.IngressServiceBackend) {
 	if b := i.Spec.DefaultBackend; b != nil && b.Service != nil {
-		ports.Insert(*b.Service)
+		ports = append(ports, *b.Service)
 	}
 
 	for _, rule := range i.Spec.Rules {
 		for _, p := range pathsOf(&rule) {
 			if p.Backend.Service != nil {
-				ports.Insert(*p.Backend.Service)
+				ports = append(ports, *p.Backend.Service)
 			}
 		}
 	}
@@ -161,16 +159,8 @@ func PortName(port networkingv1.ServiceBackendPort) string {
 // ServiceNames returns the Services to which an Ingress sends requests. The names may be repeated, empty or invalid.
 func ServiceNames(i *networkingv1.Ingress) []string {
 	names := []string{strings.TrimSpace(i.Annotations[ingressNginx+"default-backend"])}
-	if b := i.Spec.DefaultBackend; b != nil && b.Service != nil {
-		names = append(names, b.Service.Name)
-	}
-
-	for at := range i.Spec.Rules {
-		for _, path := range pathsOf(&i.Spec.Rules[at]) {
-			if path.Backend.Service != nil {
-				names = append(names, path.Backend.Service.Name)
-			}
-		}
+	for _, port := range servicePortsOf(i) {
+		names = append(names, port.Name)
 	}
 	return names
 }
