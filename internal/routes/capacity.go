@@ -88,15 +88,6 @@ func (m changedMember) pathCount() (paths int) {
 	return paths
 }
 
-func (m changedMember) tlsNames() (hosts []string) {
-	for _, entry := range m.TLS {
-		for _, name := range entry.Names {
-			hosts = append(hosts, name.Host)
-		}
-	}
-	return hosts
-}
-
 // separateChanges returns the fleet's declarations as they were without the changes, and the changed ones.
 func (d *Decider) separateChanges(in *Input, changes Changes) (base []*parse.Declaration, changed []changedMember) {
 	isMember := d.membership(in)
@@ -221,11 +212,11 @@ func (a *admission) addMembers(changed []changedMember) (refused []Refusal) {
 		var expendable bool
 		var err error
 		if p := a.priorityOf(d); p == priorityServed || p == priorityOutgrown {
-			namesWithoutSource.Delete(d.tlsNames()...)
+			namesWithoutSource.Delete(d.TLSNames()...)
 			expendable = p == priorityOutgrown
 			err = a.ledger.AdmitServed(d.Declaration, a.roomFor(d.Namespace))
 		} else {
-			expendable = !namesWithoutSource.HasAny(d.tlsNames()...)
+			expendable = !namesWithoutSource.HasAny(d.TLSNames()...)
 			err = a.ledger.AdmitRevision(d.inBase, d.Declaration, a.roomFor(d.Namespace))
 		}
 		if err != nil {

@@ -190,8 +190,7 @@ func (r *Result) storedProblems() map[model.Object]*StoredObject {
 		return cmp.Compare(b.Effect, a.Effect)
 	})
 	for _, p := range worstFirst {
-		d := cmp.Or(details[p.Object], &StoredObject{})
-		details[p.Object] = d
+		d := detailsOf(details, p.Object)
 		switch total := spent[p.Namespace] + len(p.Field) + len(p.Message) + len(p.Fix); {
 		case len(d.Problems) < MaxStoredProblems && total <= maxProblemBytes/len(spent):
 			spent[p.Namespace] = total

@@ -123,11 +123,7 @@ func (l *Ledger) isRenewal(d *parse.Declaration) bool {
 			}
 		}
 
-		for _, entry := range other.TLS {
-			for _, name := range entry.Names {
-				usedHosts.Insert(name.Host)
-			}
-		}
+		usedHosts.Insert(other.TLSNames()...)
 	}
 
 	for _, host := range d.Cost.Challenges {

@@ -32,6 +32,16 @@ type TLSName struct {
 	Host string
 }
 
+// TLSNames returns the hosts and wildcards of all TLS entries.
+func (d *Declaration) TLSNames() (hosts []string) {
+	for _, entry := range d.TLS {
+		for _, name := range entry.Names {
+			hosts = append(hosts, name.Host)
+		}
+	}
+	return hosts
+}
+
 // MaxSecretsPerName bounds the Secrets that one Ingress may offer for one TLS name, and its entries without hosts.
 // A wildcard and an entry without hosts each stand for many hosts, so the work would otherwise be quadratic.
 const MaxSecretsPerName = 16
