@@ -54,7 +54,7 @@ func parseServiceAnnotations(s *corev1.Service) annotations {
 	return parseAnnotations(s.Annotations, nil)
 }
 
-// parseAnnotations classifies the annotations of the Ingress i. Only parseServiceAnnotations passes nil.
+// parseAnnotations classifies the annotations of the Ingress i. i is nil for an object on which none is implemented.
 //
 // A key that is meant for an ingress controller gets the first class that fits:
 //  1. undefined. A misspelled protection, such as auth-ur, qualifies only if it is waived. Otherwise it is unsupported.

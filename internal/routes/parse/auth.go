@@ -11,7 +11,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/policy"
 )
 
-// Auth is the authentication that an object asks for. Package lookup completes its policy from Passwords and URL.
+// Auth is the authentication that an object asks for. Package resolve completes its policy from Passwords and URL.
 type Auth struct {
 	model.Authentication
 	// Passwords is the Secret for Policy.Basic. PasswordsByKey is true if its keys are the users.

@@ -13,7 +13,7 @@ const (
 	anyAuth     = anyUserAuth | ClientCertificates
 )
 
-// Inheritance says how the fleet's default protections apply to an object. Package lookup adds them to each of its routes.
+// Inheritance says how the fleet's default protections apply to an object. Package resolve adds them to each of its routes.
 type Inheritance struct {
 	// Kinds are the default protections that apply. Overridden are the ones that the object replaces or turns off.
 	Kinds, Overridden Kinds

@@ -34,7 +34,7 @@ var errAuthURLForbidden = errors.New("it is neither a Service nor a route of thi
 type targetFinder struct {
 	*resolver
 	member *admit.Member
-	// url is the auth-url of ingress. Its Host is empty if the annotation uses $host.
+	// url is the auth-url of member. Its Host is empty if the annotation uses $host.
 	url *parse.AuthURL
 	// backends collects the backends of the Services that were found.
 	backends []*model.Backend
