@@ -114,7 +114,7 @@ func summarizeGateways(r *Result) string {
 	out.WriteString(strings.Join(owners, ""))
 
 	for _, host := range r.Fleet.GatewayHosts {
-		fmt.Fprintln(&out, "host", host.Host, host.Tables[model.HTTP], host.Tables[model.HTTPS])
+		fmt.Fprintln(&out, "host", host.Host, tableNames(host, model.HTTP), tableNames(host, model.HTTPS))
 	}
 	for route := range r.Fleet.Routes {
 		fmt.Fprintln(&out, "route", route.Site.String()+route.Path.Value, route.From.Object, strings.TrimSuffix(fmt.Sprint(rows.BackendOf(route), " ", route.Action.Status), " 0"))
@@ -135,4 +135,11 @@ func summarizeGateways(r *Result) string {
 		}
 	}
 	return out.String()
+}
+
+func tableNames(host model.GatewayHost, scheme string) (names []model.SiteName) {
+	for _, table := range host.Tables[scheme] {
+		names = append(names, table.Name)
+	}
+	return names
 }

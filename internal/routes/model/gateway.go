@@ -68,11 +68,6 @@ type TableCopy struct {
 	Shared bool
 }
 
-func (t *TableCopy) String() string { return t.Name.String() }
-
-// MarshalText returns the name of the table.
-func (t *TableCopy) MarshalText() ([]byte, error) { return t.Name.MarshalText() }
-
 // Conditions select among the requests for a path. All must hold. The values can be credentials.
 type Conditions struct {
 	// Method is an HTTP method. RPC is the name of a gRPC method of any service.
