@@ -69,7 +69,7 @@ func measureVerification(ctx context.Context, _ *cluster, s settings, r *report)
 	if err != nil {
 		return err
 	}
-	times, err := cpuTimes(func() { checkpoint.SummarizeCheckpoint(routes.payloadOnly) })
+	times, err := cpuTimes(func() { checkpoint.InspectCheckpoint(routes.payloadOnly) })
 	if err != nil {
 		return err
 	}
@@ -159,7 +159,7 @@ func (f *subject) compare() (float64, error) {
 		times, err := cpuTimes(
 			func() { sha256.Sum256(f.content) },
 			func() { f.bundle.VerifyOnly() },
-			func() { checkpoint.SummarizeCheckpoint(f.payloadOnly) },
+			func() { checkpoint.InspectCheckpoint(f.payloadOnly) },
 		)
 		if err != nil {
 			return 0, err

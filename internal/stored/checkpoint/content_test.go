@@ -64,7 +64,7 @@ func TestContentChecksum_OrdersByGroupAndIdentity(t *testing.T) {
 		t.Errorf("ContentChecksum (-want +got):\n%s", diff)
 	}
 
-	summary := SummarizeCheckpoint(&StoredCheckpoint{Content: "config"})
+	summary := summaryOf(&StoredCheckpoint{Content: "config"})
 	contents := map[Descriptor][]byte{}
 	for _, a := range artifacts {
 		summary.Descriptors = append(summary.Descriptors, a.Descriptor)

@@ -23,7 +23,7 @@
 //
 // # Verification
 //
-// Verification has two steps. SummarizeCheckpoint and SummarizeChild reduce each object to a
+// Verification has two steps. InspectCheckpoint and SummarizeChild reduce each object to a
 // summary of digests and names, which takes a few KiB regardless of the content size.
 // VerifySummary then computes a verdict from the summaries. A server can therefore cache all
 // summaries and verify again when one object changes. Bundle.Verify does both steps at once and also

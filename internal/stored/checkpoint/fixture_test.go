@@ -194,7 +194,7 @@ func (f *fixture) input() VerifyInput {
 	}
 	return VerifyInput{
 		Template:   f.template,
-		Checkpoint: SummarizeCheckpoint(f.checkpoint),
+		Checkpoint: summaryOf(f.checkpoint),
 		Child: func(kind, name string) (*ChildSummary, Presence) {
 			if found, ok := summaries[objectName{kind, name}]; ok {
 				return found, Present
@@ -206,4 +206,9 @@ func (f *fixture) input() VerifyInput {
 			return refContentChecksum(f.options.configuration, f.files), true
 		},
 	}
+}
+
+func summaryOf(s *StoredCheckpoint) *CheckpointSummary {
+	summary, _, _ := InspectCheckpoint(s)
+	return summary
 }

@@ -54,7 +54,7 @@ func TestEntriesDigest_FileMatchesPlan(t *testing.T) {
 
 // Long repetitive strings compress to almost nothing, so a small object could otherwise pin a lot
 // of memory in its summary.
-func TestSummarizeCheckpoint_DoesNotRetainLongStrings(t *testing.T) {
+func TestInspectCheckpoint_DoesNotRetainLongStrings(t *testing.T) {
 	const kept = 64 << 10
 	long := strings.Repeat("x", 1<<20)
 	for what, rewrite := range map[string]func(outer string) string{
@@ -68,7 +68,7 @@ func TestSummarizeCheckpoint_DoesNotRetainLongStrings(t *testing.T) {
 			f := newFixture(t, fixtureOptions{})
 			repack(rewrite)(t, f)
 			summary := make([]*CheckpointSummary, 8)
-			if used := heapPerCall(len(summary), func(i int) { summary[i] = SummarizeCheckpoint(f.checkpoint) }); int64(used) > kept {
+			if used := heapPerCall(len(summary), func(i int) { summary[i] = summaryOf(f.checkpoint) }); int64(used) > kept {
 				t.Errorf("summary retains %d bytes, want at most %d", used, kept)
 			}
 			if v, _ := f.verify(); what != "unknown field" && v.Findings[0].Cause != CauseTooLarge {

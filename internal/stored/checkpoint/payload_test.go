@@ -216,7 +216,7 @@ func FuzzDecodePayload(f *testing.F) {
 			text = pack([]byte(`{"plan":"` + pack([]byte(text)) + `","artifacts":[{"Family":1,"Path":"x"}]}`))
 		}
 		s := &StoredCheckpoint{Meta: Meta{Name: "c"}, Content: refConfiguration, RetainedPlan: text}
-		summary := SummarizeCheckpoint(s)
+		summary := summaryOf(s)
 		v := VerifySummary(VerifyInput{Checkpoint: summary, Child: func(string, string) (*ChildSummary, Presence) { return nil, Missing }})
 		if v.State == Verified {
 			t.Fatal("a checkpoint without owner is verified")

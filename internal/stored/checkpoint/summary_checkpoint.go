@@ -12,15 +12,10 @@ import (
 	"github.com/holdfast-project/holdfast/internal/util/intern"
 )
 
-// SummarizeCheckpoint decodes a checkpoint, runs the checks that need only this object, and
+// InspectCheckpoint decodes a checkpoint, runs the checks that need only this object, and
 // returns its summary. Problems are recorded in the summary and reported by VerifySummary.
-func SummarizeCheckpoint(s *StoredCheckpoint) *CheckpointSummary {
-	summary, _ := readCheckpoint(s, nil)
-	return summary
-}
-
-// InspectCheckpoint is like SummarizeCheckpoint, and also returns the unverified plan and configuration. Each is nil if it
-// cannot be decoded. The caller must not modify them.
+//
+// It also returns the unverified plan and configuration. Each is nil if it cannot be decoded. The caller must not modify them.
 func InspectCheckpoint(s *StoredCheckpoint) (*CheckpointSummary, *plan.Plan, []byte) {
 	summary, p := readCheckpoint(s, nil)
 	if p.decoded == nil {
@@ -29,7 +24,7 @@ func InspectCheckpoint(s *StoredCheckpoint) (*CheckpointSummary, *plan.Plan, []b
 	return summary, p.decoded.Plan, p.configuration
 }
 
-// WithStatusOf returns SummarizeCheckpoint(s) without decoding anything. s must have the name and the spec of the
+// WithStatusOf returns the summary of s without decoding anything. s must have the name and the spec of the
 // object that c summarizes.
 func (c *CheckpointSummary) WithStatusOf(s *StoredCheckpoint) *CheckpointSummary {
 	summary := *c
@@ -49,7 +44,7 @@ func (c *CheckpointSummary) readMetadata(s *StoredCheckpoint) {
 	c.References = s.References.clone(c.Namespace, c.SetIDAnnotation)
 }
 
-// readCheckpoint is like SummarizeCheckpoint but also returns the decoded data, which the caller
+// readCheckpoint is like InspectCheckpoint but returns all decoded data, which the caller
 // must not modify.
 func readCheckpoint(s *StoredCheckpoint, budget *Budget) (*CheckpointSummary, *payload) {
 	summary := &CheckpointSummary{Path: intern.String(s.Path), Checksum: strings.Clone(s.Checksum)}

@@ -20,7 +20,7 @@ func TestSummary_SizeIsIndependentOfContent(t *testing.T) {
 		t.Fatalf("the fixture does not verify: %+v", v.Findings)
 	}
 	checkpoints := make([]*CheckpointSummary, number)
-	perCheckpoint := heapPerCall(number, func(i int) { checkpoints[i] = SummarizeCheckpoint(f.checkpoint) })
+	perCheckpoint := heapPerCall(number, func(i int) { checkpoints[i] = summaryOf(f.checkpoint) })
 	children := make([][5]*ChildSummary, number)
 	perChildren := heapPerCall(number, func(i int) {
 		for c := range f.children {

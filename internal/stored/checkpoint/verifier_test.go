@@ -44,7 +44,7 @@ func TestVerifySummary_UnknownWithoutContentChecksum(t *testing.T) {
 	// Other damage must still be reported.
 	f.checkpoint.Created = time.Unix(1, 0)
 	f.checkpoint.Terminating = true
-	in.Checkpoint = SummarizeCheckpoint(f.checkpoint)
+	in.Checkpoint = summaryOf(f.checkpoint)
 	in.ContentChecksum = func(string) (string, bool) { return "", false }
 	(&fault{state: Damaged, causes: []Cause{CauseVerifying, CauseTerminating}}).check(t, f, VerifySummary(in))
 }

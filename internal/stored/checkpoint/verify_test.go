@@ -29,7 +29,7 @@ func TestVerify_RestoresValidCheckpoint(t *testing.T) {
 				[]string{v.Checksum, v.PlanID, v.Evidence}); diff != "" {
 				t.Errorf("checksum, plan ID, evidence (-want +got):\n%s", diff)
 			}
-			if evidence := SummarizeCheckpoint(f.checkpoint).StoredEvidence; !v.Acknowledged || v.Receipt == nil || (evidence == "") != tc.options.foreign {
+			if evidence := summaryOf(f.checkpoint).StoredEvidence; !v.Acknowledged || v.Receipt == nil || (evidence == "") != tc.options.foreign {
 				t.Errorf("acknowledged %t, receipt %v, evidence %q", v.Acknowledged, v.Receipt, evidence)
 			}
 			for i, a := range v.Artifacts {

@@ -132,7 +132,8 @@ func TestPacked_NewLeaderStoresTheSameOutputInAnotherForm(t *testing.T) {
 				t.Errorf("term %d: %d pointers, want %d", term, got, want)
 			}
 			newest := convert.Checkpoint(read[v1alpha1.HAProxyCfg](api, checkpointKey(t, api, 0)))
-			if got := checkpoint.SummarizeCheckpoint(newest).PlanID; got != o.PlanID() {
+			summary, _, _ := checkpoint.InspectCheckpoint(newest)
+			if got := summary.PlanID; got != o.PlanID() {
 				t.Errorf("term %d: the newest checkpoint has the plan %s, want %s", term, got, o.PlanID())
 			}
 		}
