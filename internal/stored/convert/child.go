@@ -116,12 +116,8 @@ func Secret(o *corev1.Secret) *checkpoint.StoredChild {
 // secretProblems returns a finding for each way in which a Secret does not fit its role. c is the converted Secret.
 func secretProblems(o *corev1.Secret, role secretRole, c *checkpoint.StoredChild) (problems []checkpoint.Finding) {
 	problem := func(format string, args ...any) {
-		problems = append(problems, checkpoint.Finding{
-			State:   checkpoint.Damaged,
-			Reason:  checkpoint.ReasonContentModified,
-			Cause:   checkpoint.CauseSecretMalformed,
-			Message: v1alpha1.KindSecret + "/" + o.Name + ": " + fmt.Sprintf(format, args...),
-		})
+		message := v1alpha1.KindSecret + "/" + o.Name + ": " + fmt.Sprintf(format, args...)
+		problems = append(problems, checkpoint.NewFinding(checkpoint.Damaged, checkpoint.CauseSecretMalformed, message))
 	}
 	if o.Type != corev1.SecretTypeOpaque {
 		problem("type: expected %q, found %s", corev1.SecretTypeOpaque, quote(string(o.Type)))
