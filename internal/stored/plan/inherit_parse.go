@@ -27,7 +27,7 @@ var comment = []byte("#")
 // newLayout splits text along the plan's sections. It fails if the sections do not cover the text
 // in whole lines. It also fails on NUL bytes, which HAProxy rejects even in comments.
 func newLayout(p *Plan, text []byte) (*layout, bool) {
-	if p == nil || p.SchemaVersion != SchemaVersion || bytes.IndexByte(text, 0) >= 0 {
+	if !hasCurrentSchema(p) || bytes.IndexByte(text, 0) >= 0 {
 		return nil, false
 	}
 
@@ -150,9 +150,6 @@ func parseBackend(name string, text []byte) (b parsedBackend, ok bool) {
 // mayNameServer reports whether a setting may have a sample fetch such as srv_is_up(a).
 func mayNameServer(arguments []byte) bool { return bytes.Contains(arguments, []byte("srv_")) }
 
-// maxWeight is the highest server weight that HAProxy accepts.
-const maxWeight = 256
-
 func parseServer(line []byte) (s parsedServer, ok bool) {
 	name, line := cutWord(line)
 	address, line := cutWord(line)
@@ -163,7 +160,7 @@ func parseServer(line []byte) (s parsedServer, ok bool) {
 	}
 	if word, rest := cutWord(line); string(word) == "weight" {
 		number, rest := cutWord(rest)
-		if weight, err := strconv.ParseUint(string(number), 10, 16); err != nil || weight > maxWeight {
+		if weight, err := strconv.ParseUint(string(number), 10, 16); err != nil || weight > MaxWeight {
 			return s, false
 		}
 
