@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"io"
@@ -47,8 +46,7 @@ type Content struct {
 }
 
 func newContent(body []byte) *Content {
-	sum := sha256.Sum256(body)
-	return &Content{Text: string(body), Digest: "sha256:" + hex.EncodeToString(sum[:])}
+	return &Content{Text: string(body), Digest: fmt.Sprintf("sha256:%x", sha256.Sum256(body))}
 }
 
 // validators are the ETag and Last-Modified values for a conditional request.

@@ -86,10 +86,8 @@ func (s *source) run(ctx context.Context) {
 			delay = max(delay, min(time.Duration(status.retryAfterSeconds)*time.Second, interval))
 		}
 
-		select {
-		case <-ctx.Done():
+		if backoff.Sleep(ctx, delay) != nil {
 			return
-		case <-time.After(delay):
 		}
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
@@ -52,7 +51,7 @@ func complete(r v1alpha1.HTTPResource) (v1alpha1.HTTPResource, error) {
 	r.Interval = cmp.Or(r.Interval, &metav1.Duration{Duration: DefaultInterval})
 	r.Timeout = cmp.Or(r.Timeout, &metav1.Duration{Duration: DefaultTimeout})
 	r.MinBytes = cmp.Or(r.MinBytes, new(int64))
-	r.MaxBytes = cmp.Or(r.MaxBytes, ptr.To[int64](DefaultMaxBytes))
+	r.MaxBytes = cmp.Or(r.MaxBytes, new(int64(DefaultMaxBytes)))
 	r.MaxLossPercent = cmp.Or(r.MaxLossPercent, new(int32)) // 0 means no limit
 	r.AcceptAfter = cmp.Or(r.AcceptAfter, &metav1.Duration{Duration: DefaultAcceptAfter})
 	switch {
