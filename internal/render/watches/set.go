@@ -241,16 +241,14 @@ func inputUnavailable(name string, resource v1alpha1.WatchedResource, err error)
 // Ingress returns the newest cached revision of an Ingress, or nil if no watch has it. Unlike a
 // rendered revision, it has the current status, and may have any class.
 func (s *Set) Ingress(name cache.ObjectName) *networkingv1.Ingress {
-	for _, w := range s.currentWatches() {
-		if w.resource.Resources != "ingresses" {
-			continue
-		}
-		if o := w.get(name); o != nil {
-			typed, err := render.ToTyped(o)
-			if cached, ok := typed.(*networkingv1.Ingress); ok && err == nil {
-				return cached
-			}
-		}
+	o := s.Cached(networkingv1.SchemeGroupVersion.WithResource("ingresses"), name)
+	if o == nil {
+		return nil
+	}
+
+	typed, err := render.ToTyped(o)
+	if cached, ok := typed.(*networkingv1.Ingress); ok && err == nil {
+		return cached
 	}
 	return nil
 }

@@ -81,12 +81,10 @@ func (w *watch) recordResult(namespace string, err error) {
 // stableError strips the request URL and the local address from an error, because they differ
 // between attempts.
 func stableError(err error) error {
-	var status *apierrors.StatusError
-	if errors.As(err, &status) {
+	if status, ok := errors.AsType[*apierrors.StatusError](err); ok {
 		return status
 	}
-	var request *url.Error
-	if errors.As(err, &request) {
+	if request, ok := errors.AsType[*url.Error](err); ok {
 		return errors.New(textutil.WithoutLocalAddress(request.Err.Error()))
 	}
 	return err
