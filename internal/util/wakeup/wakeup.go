@@ -31,11 +31,9 @@ func Drain(signal <-chan struct{}) {
 
 // Sleep waits for d, or until ctx ends or wake is raised. wake may be nil.
 func Sleep(ctx context.Context, d time.Duration, wake Signal) {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
 	select {
 	case <-ctx.Done():
 	case <-wake:
-	case <-timer.C:
+	case <-time.After(d):
 	}
 }
