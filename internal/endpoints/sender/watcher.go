@@ -113,10 +113,7 @@ func (w *watcher) beginList() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.current.started++
-	select {
-	case <-w.relistRequested:
-	default:
-	}
+	wakeup.Drain(w.relistRequested)
 }
 
 // run lists and watches until ctx ends. The end of a watch is no failure unless the next list fails.
