@@ -9,6 +9,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
+	"github.com/holdfast-project/holdfast/internal/util/timeutil"
 )
 
 // minWatchDelay prevents a busy loop when a reload is due but cannot run yet.
@@ -20,10 +21,7 @@ func (a *agent) nextReloadTime(interval time.Duration) time.Time {
 	if s := a.journal.Scheduled; s != nil {
 		return s.Due
 	}
-	if due := a.lastReload.Add(interval); due.After(time.Now()) {
-		return due
-	}
-	return time.Now()
+	return timeutil.Latest(a.lastReload.Add(interval), time.Now())
 }
 
 // untilDue returns the time remaining until a scheduled reload. A due time further away than
