@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
+	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 )
 
 const (
@@ -65,14 +66,7 @@ func rank(holders []holder, l limit) (ofLargeTenants, ofSmallTenants []holder) {
 	sorted := slices.SortedFunc(slices.Values(holders), func(a, b holder) int { return cmp.Compare(b.bytes, a.bytes) })
 	sortByShare(sorted, func(h holder) string { return h.backend })
 	byTenant := sortByShare(sorted, holder.tenant)
-	for _, h := range sorted {
-		if byTenant[h.tenant()] > l.smallTenantBytes() {
-			ofLargeTenants = append(ofLargeTenants, h)
-		} else {
-			ofSmallTenants = append(ofSmallTenants, h)
-		}
-	}
-	return ofLargeTenants, ofSmallTenants
+	return sliceutil.Partition(sorted, func(h holder) bool { return byTenant[h.tenant()] > l.smallTenantBytes() })
 }
 
 // sortByShare sorts holders by progress, and then by how much their group holds once its earlier holders have ended. For

@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/endpoints"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/traffic"
+	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 )
 
 // Kubernetes lists the pods of a lost node as Ready for most of a minute. HAProxy's "observe layer4" would avoid them,
@@ -119,19 +120,13 @@ func (a *avoidance) apply(answer endpoints.Answer) endpoints.Answer {
 		return answer
 	}
 
-	result := endpoints.Answer{State: answer.State, NoneReady: answer.NoneReady, Terminating: slices.Clone(answer.Terminating)}
-	for _, at := range answer.Ready {
-		if avoided[at] {
-			result.Terminating = append(result.Terminating, at)
-		} else {
-			result.Ready = append(result.Ready, at)
-		}
-	}
-
-	if len(result.Ready) == 0 {
+	failing, ready := sliceutil.Partition(answer.Ready, func(at netip.AddrPort) bool { return avoided[at] })
+	if len(ready) == 0 {
 		return answer
 	}
-	return result
+
+	terminating := slices.Concat(answer.Terminating, failing)
+	return endpoints.Answer{State: answer.State, NoneReady: answer.NoneReady, Ready: ready, Terminating: terminating}
 }
 
 // NoteOutcomes reports how requests have ended, in order. It keeps the slice, and never blocks.
