@@ -50,9 +50,7 @@ func packedOutput(t *testing.T, o *Prepared) *Prepared {
 func (a *fakeAgent) supportOps(kinds ...plan.OperationKind) {
 	a.Lock()
 	defer a.Unlock()
-	for _, kind := range kinds {
-		a.State.AgentOps = append(a.State.AgentOps, string(kind))
-	}
+	a.State.AgentOps = append(a.State.AgentOps, kinds...)
 }
 
 // receivedOps returns the operations of each in-place apply.

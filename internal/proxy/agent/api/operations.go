@@ -187,7 +187,7 @@ func checkRow(op plan.Operation) string {
 
 // SupportsOps reports whether the agent supports all of the given runtime operations.
 func (s *State) SupportsOps(ops []plan.Operation) bool {
-	return !slices.ContainsFunc(ops, func(op plan.Operation) bool { return !slices.Contains(s.AgentOps, string(op.Kind)) })
+	return !slices.ContainsFunc(ops, func(op plan.Operation) bool { return !slices.Contains(s.AgentOps, op.Kind) })
 }
 
 func isForbiddenInRow(r rune) bool {

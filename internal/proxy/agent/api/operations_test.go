@@ -126,7 +126,7 @@ func TestValidateOps_RejectsInvalidOperations(t *testing.T) {
 
 func TestState_SupportsOps(t *testing.T) {
 	ops := everyOp()[:2]
-	s := State{AgentOps: []string{string(ops[0].Kind)}}
+	s := State{AgentOps: []plan.OperationKind{ops[0].Kind}}
 	if !s.SupportsOps(nil) || !s.SupportsOps(ops[:1]) || s.SupportsOps(ops) {
 		t.Error("SupportsOps does not follow AgentOps")
 	}

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/endpoints"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
 // Phase is the lifecycle state of a proxy pod, as reported by its agent.
@@ -98,10 +99,11 @@ type Plans struct {
 
 // State is the response of RouteState.
 type State struct {
-	APIVersion        int      `json:"api_version"`
-	AgentVersion      string   `json:"agent_version"`
-	PlanSchemaVersion int      `json:"plan_schema_version"`
-	AgentOps          []string `json:"agent_ops"`
+	APIVersion        int    `json:"api_version"`
+	AgentVersion      string `json:"agent_version"`
+	PlanSchemaVersion int    `json:"plan_schema_version"`
+	// AgentOps lists the runtime operations of the agent's release, so that a later controller sends no others.
+	AgentOps []plan.OperationKind `json:"agent_ops"`
 
 	PodName     string `json:"pod_name"`
 	PodUID      string `json:"pod_uid"`

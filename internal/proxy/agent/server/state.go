@@ -31,7 +31,7 @@ func (a *agent) publishState() {
 		APIVersion:         api.Version,
 		AgentVersion:       a.config.Version,
 		PlanSchemaVersion:  api.PlanSchemaVersion,
-		AgentOps:           supportedOps(),
+		AgentOps:           plan.OperationKinds(),
 		PodName:            a.config.PodName,
 		PodUID:             a.config.PodUID,
 		TemplateUID:        j.TemplateUID,
@@ -167,12 +167,4 @@ func (a *agent) addPodState(c *api.Conflict) *api.Conflict {
 	c.TemplateUID = state.TemplateUID
 	c.TemplateName = state.TemplateName
 	return c
-}
-
-// supportedOps lists the runtime operations of this release, so that a later controller sends no others.
-func supportedOps() (names []string) {
-	for _, kind := range plan.OperationKinds() {
-		names = append(names, string(kind))
-	}
-	return names
 }
