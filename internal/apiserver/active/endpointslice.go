@@ -18,6 +18,8 @@ import (
 	applymetav1 "k8s.io/client-go/applyconfigurations/meta/v1"
 	"k8s.io/klog/v2"
 	"k8s.io/utils/ptr"
+
+	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 )
 
 // runSliceSync reconciles the EndpointSlice until ctx is done.
@@ -32,11 +34,7 @@ func (r *Replica) runSliceSync(ctx context.Context) {
 			}
 		}
 
-		select {
-		case <-ctx.Done():
-		case <-r.wake:
-		case <-time.After(delay):
-		}
+		wakeup.Sleep(ctx, delay, r.wake)
 	}
 }
 

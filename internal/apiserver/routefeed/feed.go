@@ -167,11 +167,7 @@ func (f *Feed) Run(ctx context.Context, store Store) {
 func repeat(ctx context.Context, signal wakeup.Signal, do func()) {
 	for ctx.Err() == nil {
 		do()
-		select {
-		case <-ctx.Done():
-		case <-signal:
-		case <-time.After(recheckInterval):
-		}
+		wakeup.Sleep(ctx, recheckInterval, signal)
 	}
 }
 
