@@ -130,23 +130,19 @@ type Views struct {
 func NewViews(start time.Time, metrics *Metrics) *Views {
 	versions := viewcache.NewVersions(start)
 	return &Views{
-		Checkpoints: viewcache.New[views.RetainedCheckpoint](viewcache.Options[views.RetainedCheckpoint]{
-			Versions: versions, Fields: inventory.CheckpointFields, OnSlowWatcher: metrics.SlowWatchers.Inc,
-		}),
-		Intents: viewcache.New[views.DeploymentIntent](viewcache.Options[views.DeploymentIntent]{
-			Versions: versions, Fields: inventory.IntentFields, OnSlowWatcher: metrics.SlowWatchers.Inc,
-		}),
-		Ingresses:  newServedCache[views.ServedIngress](versions, metrics),
-		HTTPRoutes: newServedCache[views.ServedHTTPRoute](versions, metrics),
-		GRPCRoutes: newServedCache[views.ServedGRPCRoute](versions, metrics),
-		Records: viewcache.New[views.ChangeRecord](viewcache.Options[views.ChangeRecord]{
-			Versions: versions, Fields: recordFields, OnSlowWatcher: metrics.SlowWatchers.Inc,
-		}),
+		Checkpoints: newCache(versions, metrics, inventory.CheckpointFields),
+		Intents:     newCache(versions, metrics, inventory.IntentFields),
+		Ingresses:   newCache(versions, metrics, servedFields[views.ServedIngress]),
+		HTTPRoutes:  newCache(versions, metrics, servedFields[views.ServedHTTPRoute]),
+		GRPCRoutes:  newCache(versions, metrics, servedFields[views.ServedGRPCRoute]),
+		Records:     newCache(versions, metrics, recordFields),
 	}
 }
 
-func newServedCache[V served.View, P viewcache.View[V]](versions *viewcache.Versions, metrics *Metrics) *viewcache.Cache[V, P] {
-	return viewcache.New[V, P](viewcache.Options[V]{Versions: versions, Fields: servedFields[V], OnSlowWatcher: metrics.SlowWatchers.Inc})
+func newCache[V any, P viewcache.View[V]](
+	versions *viewcache.Versions, metrics *Metrics, fieldsOf func(*V) fields.Set,
+) *viewcache.Cache[V, P] {
+	return viewcache.New[V, P](viewcache.Options[V]{Versions: versions, Fields: fieldsOf, OnSlowWatcher: metrics.SlowWatchers.Inc})
 }
 
 func servedFields[V served.View](v *V) fields.Set {
