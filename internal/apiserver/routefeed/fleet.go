@@ -19,7 +19,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/internal/views/served"
-	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -54,14 +53,8 @@ type fleet struct {
 	// unread is true if the fleet has deployed an output, but loaded is nil.
 	live    served.Live
 	entries map[model.Object]*served.Entry
-	scope   scope
+	scope   served.Scope
 	unread  bool
-}
-
-// scope says which objects a fleet should serve. See served.Checkpoint for the fields.
-type scope struct {
-	classes, namespaces []string
-	gatewayAPI          *v1alpha1.GatewayAPI
 }
 
 func (fl *fleet) mayReportOn(namespace string) bool {
@@ -69,7 +62,7 @@ func (fl *fleet) mayReportOn(namespace string) bool {
 }
 
 func (fl *fleet) watches(namespace string) bool {
-	return len(fl.scope.namespaces) == 0 || slices.Contains(fl.scope.namespaces, namespace)
+	return len(fl.scope.Namespaces) == 0 || slices.Contains(fl.scope.Namespaces, namespace)
 }
 
 // checkpointToLoad returns the intended checkpoint if it is intact, or else the newest intact one, or nil. If the loaded
@@ -109,11 +102,11 @@ func (fl *fleet) currentLive() served.Live {
 func (fl *fleet) computeEntries() {
 	fl.entries = make(map[model.Object]*served.Entry, len(fl.entries))
 	if fl.content == nil {
-		fl.scope = scope{}
+		fl.scope = served.Scope{}
 		return
 	}
 
-	fl.scope = scope{classes: fl.content.Classes, namespaces: fl.content.Namespaces, gatewayAPI: fl.content.GatewayAPI}
+	fl.scope = fl.content.Scope
 	for _, e := range fl.content.Entries(fl.live) {
 		if fl.live.UnverifiedReason != "" {
 			e.Status.State = views.IngressUnknown

@@ -57,7 +57,7 @@ func (f *Feed) servesGateways() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, fl := range f.fleets {
-		if fl.scope.gatewayAPI != nil {
+		if fl.scope.GatewayAPI != nil {
 			return true
 		}
 	}
@@ -66,14 +66,14 @@ func (f *Feed) servesGateways() bool {
 
 // selectsParent reports whether a fleet serves one of the Gateways of a route. The caller must hold f.mu.
 func (f *Feed) selectsParent(fl *fleet, route *watchedObject) bool {
-	if fl.scope.gatewayAPI == nil {
+	if fl.scope.GatewayAPI == nil {
 		return false
 	}
 
 	return slices.ContainsFunc(route.parents, func(k model.Object) bool {
 		parent := f.gateways.get(k.Namespace, k.Name)
-		hasClass := parent != nil && parent.class == fl.scope.gatewayAPI.Class
-		return hasClass && fl.watches(k.Namespace) && fl.scope.gatewayAPI.Selects(k.Namespace, k.Name)
+		hasClass := parent != nil && parent.class == fl.scope.GatewayAPI.Class
+		return hasClass && fl.watches(k.Namespace) && fl.scope.GatewayAPI.Selects(k.Namespace, k.Name)
 	})
 }
 

@@ -278,7 +278,7 @@ func (fl *fleet) compareRevisions(entry *served.Entry, current *watchedObject) v
 // selects reports whether a fleet serves the class of an Ingress, or one of the Gateways of a route.
 func (f *Feed) selects(fl *fleet, kind string, o *watchedObject) bool {
 	if kind == model.KindIngress {
-		return f.classesOf(o).HasAny(fl.scope.classes...)
+		return f.classesOf(o).HasAny(fl.scope.Classes...)
 	}
 	return f.selectsParent(fl, o)
 }

@@ -75,14 +75,19 @@ type forward struct {
 	authenticates bool
 }
 
-// Checkpoint has the entries of one output. It is immutable.
-type Checkpoint struct {
+// Scope says which objects a fleet should serve.
+type Scope struct {
 	// Classes lists the IngressClasses that the template serves.
 	Classes []string
 	// Namespaces lists those in which the template watches Ingresses. It is empty for all namespaces.
 	Namespaces []string
 	// GatewayAPI selects the Gateways whose routes the template serves. It may be nil.
-	GatewayAPI      *v1alpha1.GatewayAPI
+	GatewayAPI *v1alpha1.GatewayAPI
+}
+
+// Checkpoint has the entries of one output. It is immutable.
+type Checkpoint struct {
+	Scope
 	checksum        string
 	libraryModified bool
 	entries         []loadedEntry
