@@ -75,12 +75,10 @@ func TestTroubleshooting_RemediesMatchPlugin(t *testing.T) {
 		t.Fatal(err)
 	}
 	advised := map[string]string{}
-	for _, item := range strings.Split(string(raw), "\n* **")[1:] {
-		item, _, _ = strings.Cut(item, "\n\n")
-		advice, names, _ := strings.Cut(strings.Join(strings.Fields(item), " "), "** ")
-		for _, name := range regexp.MustCompile(`\w+`).FindAllString(names, -1) {
-			advised[name] = advice
-		}
+	_, section, _ := strings.Cut(string(raw), "\n## Damage\n")
+	section, _, _ = strings.Cut(section, "\n## ")
+	for _, row := range regexp.MustCompile(`(?m)^\| (\w+) \| (.*) \|$`).FindAllStringSubmatch(section, -1) {
+		advised[row[1]] = row[2]
 	}
 	for _, reason := range reasons(t, "../../internal/stored/checkpoint/reasons.go") {
 		if want := checkpoint.Remedy(checkpoint.Reason(reason)); advised[reason] != want {
