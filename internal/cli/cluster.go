@@ -18,6 +18,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes/scheme"
 	"k8s.io/client-go/rest"
+	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
@@ -107,6 +108,9 @@ func NewCluster(config *rest.Config, namespace string) (*Cluster, error) {
 	c.client = client
 	return c, nil
 }
+
+// serverTime returns the time of the API server's most recent response, or zero if it is unknown.
+func (c *Cluster) serverTime() time.Time { return ptr.Deref(c.now.Load(), time.Time{}) }
 
 // Verify reads the stored objects from the cluster and verifies them. The report has a note for
 // each kind that the user has no permission to read.
@@ -219,9 +223,7 @@ func (c *Cluster) Progress(ctx context.Context) (*Report, error) {
 		}
 	}
 
-	if now := c.now.Load(); now != nil {
-		in.now = *now
-	}
+	in.now = c.serverTime()
 	return Verify(in)
 }
 
@@ -275,9 +277,7 @@ func (c *Cluster) read(ctx context.Context) (*Input, error) {
 		}
 	}
 
-	if now := c.now.Load(); now != nil {
-		in.now = *now
-	}
+	in.now = c.serverTime()
 	if err := c.readDeltas(ctx, in); err != nil {
 		return nil, err
 	}

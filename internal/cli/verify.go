@@ -98,9 +98,7 @@ func (r *Report) verifyNamespace(namespace string) error {
 	for _, template := range templates {
 		intent := intents[template.GetName()]
 		r.Intents = append(r.Intents, intent)
-		if inv.AwaitsCheckpoint(intent.Name) {
-			r.AwaitsCheckpoint[intent] = true
-		}
+		r.AwaitsCheckpoint[intent] = inv.AwaitsCheckpoint(intent.Name)
 		if o := inv.Observe(intent); o != nil {
 			r.Leases[intent] = served.LiveOf(o)
 		}

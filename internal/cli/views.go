@@ -345,9 +345,7 @@ func selectViews[T any](ctx context.Context, c *Cluster, resource string, option
 // reportFromViews builds a report from views. File content is fetched on demand.
 func (c *Cluster) reportFromViews(checkpoints []*views.RetainedCheckpoint, intents []*views.DeploymentIntent) *Report {
 	report := &Report{Intents: intents, Input: NewInput(true), ViewSource: c}
-	if now := c.now.Load(); now != nil {
-		report.Input.now = *now
-	}
+	report.Input.now = c.serverTime()
 	for _, v := range checkpoints {
 		report.Checkpoints = append(report.Checkpoints, Checkpoint{View: v})
 	}
