@@ -52,13 +52,13 @@ func ReadCluster(ctx context.Context, c *cli.Cluster, request *Request) (*Input,
 		skipForbidden(in, listInto(ctx, c, everywhere, appsv1.SchemeGroupVersion, "daemonsets", &in.Workloads), "DaemonSets"))
 
 	// 2. Read the ConfigMap of ingress-nginx.
-	err = errors.Join(err, readConfigMaps(ctx, c, request, in))
+	err = errors.Join(err, readConfigMaps(ctx, c, in.controllers(options.Classes()), in))
 	if err != nil {
 		return nil, err
 	}
 
 	// 3. Read the referenced Secrets.
-	lookedUp, err := readSecrets(ctx, c, request, routes.Dependencies(in.Select(request), &options), in)
+	lookedUp, err := readSecrets(ctx, c, request, routes.Dependencies(in.selectIngresses(request, &options), &options), in)
 	if err != nil {
 		return nil, err
 	}
@@ -86,8 +86,8 @@ func skipForbidden(in *Input, err error, subject string) error {
 
 // readConfigMaps reads the ConfigMaps of ingress-nginx, or all ConfigMaps if their names are unknown. It then reads
 // the ConfigMaps with headers or TCP and UDP services that it refers to.
-func readConfigMaps(ctx context.Context, c *cli.Cluster, request *Request, in *Input) (err error) {
-	configMaps := in.ConfigMapNames(request)
+func readConfigMaps(ctx context.Context, c *cli.Cluster, controllers []map[string]string, in *Input) (err error) {
+	configMaps := configMapNames(controllers)
 	if len(configMaps) == 0 {
 		err = skipForbidden(in, listInto(ctx, c, everywhere, corev1.SchemeGroupVersion, "configmaps", &in.ConfigMaps), "ConfigMaps")
 	}
@@ -97,7 +97,7 @@ func readConfigMaps(ctx context.Context, c *cli.Cluster, request *Request, in *I
 			skipForbidden(in, getInto(ctx, c, "configmaps", name, &in.ConfigMaps), "the ConfigMaps of namespace "+name.Namespace))
 	}
 
-	for _, name := range in.MissingConfigMaps(request) {
+	for _, name := range in.missingConfigMaps(controllers) {
 		err = errors.Join(err, skipForbidden(in, getInto(ctx, c, "configmaps", name, &in.ConfigMaps), name.String()))
 	}
 	return err

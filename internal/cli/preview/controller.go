@@ -53,8 +53,7 @@ func (w *Workload) flags() map[string]string {
 }
 
 // controllers returns the flags of each installation of ingress-nginx that may serve one of the classes.
-func (in *Input) controllers(r *Request) (out []map[string]string) {
-	options, _ := r.Options() // Run reports the error
+func (in *Input) controllers(classes []string) (out []map[string]string) {
 	for _, w := range in.Workloads {
 		flags := w.flags()
 		serves := func(class string) bool {
@@ -67,7 +66,7 @@ func (in *Input) controllers(r *Request) (out []map[string]string) {
 			return cmp.Or(flags["--ingress-class"], "nginx") == class ||
 				cmp.Or(flags["--controller-class"], "k8s.io/ingress-nginx") == in.Classes[at].Spec.Controller
 		}
-		if flags != nil && slices.ContainsFunc(options.Classes(), serves) {
+		if flags != nil && slices.ContainsFunc(classes, serves) {
 			out = append(out, flags)
 		}
 	}
@@ -80,9 +79,9 @@ func (p *preview) mayHaveFlag(name string) bool {
 	return len(p.controllers) == 0 || slices.ContainsFunc(p.controllers, hasFlag)
 }
 
-// ConfigMapNames returns the ConfigMaps that the workloads of ingress-nginx name for their settings.
-func (in *Input) ConfigMapNames(r *Request) (out []model.Object) {
-	for _, flags := range in.controllers(r) {
+// configMapNames returns the ConfigMaps that the workloads of ingress-nginx name for their settings.
+func configMapNames(controllers []map[string]string) (out []model.Object) {
+	for _, flags := range controllers {
 		if namespace, name, ok := strings.Cut(flags["--configmap"], "/"); ok {
 			out = append(out, model.Object{Kind: "ConfigMap", Namespace: namespace, Name: name})
 		}
@@ -138,7 +137,7 @@ func (p *preview) compareController() {
 // findConfigMaps returns the ConfigMaps that the workloads of ingress-nginx name or, failing that, the likely ones.
 // It notes in the report if one is missing.
 func (p *preview) findConfigMaps() []*corev1.ConfigMap {
-	named := p.in.ConfigMapNames(&p.Request)
+	named := configMapNames(p.controllers)
 	configMaps := slices.DeleteFunc(slices.Clone(p.in.ConfigMaps), func(c *corev1.ConfigMap) bool {
 		return !slices.Contains(named, configMapObject(c))
 	})

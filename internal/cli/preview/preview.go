@@ -103,8 +103,8 @@ func Run(in *Input, request Request) (*MigrationReport, error) {
 	}
 
 	p := &preview{
-		Request: request, in: in, options: options, ingresses: in.Select(&request), results: map[model.Object]*Ingress{},
-		controllers: in.controllers(&request), keyPairs: map[model.Object]*secrets.KeyPair{}, suggested: map[string]any{},
+		Request: request, in: in, options: options, ingresses: in.selectIngresses(&request, &options), results: map[model.Object]*Ingress{},
+		controllers: in.controllers(options.Classes()), keyPairs: map[model.Object]*secrets.KeyPair{}, suggested: map[string]any{},
 		report: &MigrationReport{
 			Class:             request.Class,
 			Controller:        []Finding{},
@@ -192,10 +192,9 @@ func overlay(base *v1alpha1.IngressConfig, value any, path ...string) *v1alpha1.
 	return out
 }
 
-// Select returns the Ingresses that a fleet with the requested classes would serve, oldest first.
-func (in *Input) Select(r *Request) []*networkingv1.Ingress {
+// selectIngresses returns the Ingresses that a fleet with the requested classes would serve, oldest first.
+func (in *Input) selectIngresses(r *Request, options *parse.Options) []*networkingv1.Ingress {
 	classes := in.classesFor(r)
-	options, _ := r.Options() // Run reports the error
 	selected := slices.DeleteFunc(slices.Clone(in.Ingresses), func(i *networkingv1.Ingress) bool {
 		return !parse.HasClass(i, options.Classes(), classes)
 	})

@@ -212,14 +212,14 @@ func (in *Input) entriesOf(name string) map[string]string {
 	return entries
 }
 
-// MissingConfigMaps returns the ConfigMaps with headers, or with TCP and UDP services, that ingress-nginx uses but the input lacks.
-func (in *Input) MissingConfigMaps(r *Request) (out []model.Object) {
+// missingConfigMaps returns the ConfigMaps with headers, or with TCP and UDP services, that ingress-nginx uses but the input lacks.
+func (in *Input) missingConfigMaps(controllers []map[string]string) (out []model.Object) {
 	var references []string
 	for _, c := range in.ConfigMaps {
 		references = append(references, c.Data["add-headers"], c.Data["proxy-set-headers"])
 	}
 
-	for _, flags := range in.controllers(r) {
+	for _, flags := range controllers {
 		references = append(references, flags["--tcp-services-configmap"], flags["--udp-services-configmap"])
 	}
 
