@@ -140,10 +140,6 @@ func (x *Export) addFile(f cli.VerifiedFile, budget *checkpoint.Budget) {
 	}
 }
 
-// lastApplied is the annotation in which kubectl apply stores a copy of the whole object,
-// including Secret data.
-const lastApplied = "kubectl.kubernetes.io/last-applied-configuration"
-
 // addObjects adds the redacted stored objects to the export.
 func (x *Export) addObjects() error {
 	items := []any{}
@@ -237,7 +233,7 @@ func (x *Export) redact(id cli.ObjectKey, value map[string]any) error {
 	value["apiVersion"] = cli.ResourceOf(id.Kind).GroupVersion().String()
 	value["kind"] = id.Kind
 	annotations, _ := meta["annotations"].(map[string]any)
-	delete(annotations, lastApplied)
+	delete(annotations, corev1.LastAppliedConfigAnnotation) // a copy of the whole object, including Secret data
 	spec, _ := value["spec"].(map[string]any)
 	switch {
 	case id.Kind == v1alpha1.KindTemplateConfig:

@@ -18,6 +18,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	corev1 "k8s.io/api/core/v1"
 
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
@@ -79,7 +80,7 @@ func contentsOf(t *testing.T, directory string) map[string]string {
 
 func TestExport_OmitsSecretsByDefault(t *testing.T) {
 	e := clitest.New(t)
-	e.Secrets[0].Annotations[lastApplied] = `{"data":"` + clitest.KeyBytes + `"}`
+	e.Secrets[0].Annotations[corev1.LastAppliedConfigAnnotation] = `{"data":"` + clitest.KeyBytes + `"}`
 	e.Secrets[0].Annotations["backup.example/copy"] = clitest.KeyBytes
 	x := exportOf(t, e, e.Newest.Name, false)
 	contents := contentsOf(t, writeExport(t, x, "checkpoint"))

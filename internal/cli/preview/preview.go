@@ -233,7 +233,7 @@ func (p *preview) notChecked(format string, args ...any) {
 }
 
 func classOf(i *networkingv1.Ingress) string {
-	return cmp.Or(i.Annotations["kubernetes.io/ingress.class"], ptr.Deref(i.Spec.IngressClassName, ""))
+	return cmp.Or(i.Annotations[parse.ClassAnnotation], ptr.Deref(i.Spec.IngressClassName, ""))
 }
 
 func (p *preview) noMatchError() error {

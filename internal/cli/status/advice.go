@@ -14,8 +14,6 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-const remedyFull = "Delete unused routes, set spec.ingress.limits.namespaces, or add a second fleet."
-
 // remedies holds the advice for the reasons of conditions and warnings that checkpoint.Remedy does not cover.
 var remedies = map[checkpoint.Reason]string{
 	fleetstatus.ReasonNoLeader:          "Check that a controller runs and can write its Lease. If etcd is full, or RBAC or a webhook rejects the write, the controller's log has the error.",
@@ -47,7 +45,7 @@ var remedies = map[checkpoint.Reason]string{
 	"CheckpointNotStored":     "Fix the cause. Then restart the leader, or wait 10 minutes for it to retry.",
 	"InputsNotStored":         "Fix the cause. Until then, a new leader may lose the last known good version of an object whose change is held.",
 	"HTTPResourcesNotCurrent": "Make the URLs reachable again. Until then, a restarted controller may be unable to render.",
-	"AboveHighWaterMark":      remedyFull,
+	"AboveHighWaterMark":      "Delete unused routes, set spec.ingress.limits.namespaces, or add a second fleet.",
 
 	// HAPTIC's reasons.
 	fleetstatus.ReasonConfigInvalid:           "Fix the template. Until then, a controller that restarts may be unable to load it.",
