@@ -100,7 +100,7 @@ func (c *Cluster) hasFleet(ctx context.Context) (bool, error) {
 	return len(templates) > 0, err
 }
 
-// addServedByFleets adds the objects that the selected fleets serve to a report. Their views are in the tenants' namespaces,
+// addFleetServed adds the objects that the selected fleets serve to a report. Their views are in the tenants' namespaces,
 // which a fleet's auditor cannot read. Unless the list of views is complete, it reads the fleets' checkpoints instead.
 func (c *Cluster) addFleetServed(ctx context.Context, report *Report) {
 	found, viewErr := c.listFleetServed(ctx)
@@ -123,7 +123,7 @@ func (c *Cluster) addFleetServed(ctx context.Context, report *Report) {
 	report.ServedError = c.addServedCertificates(ctx, stored)
 }
 
-// listServedByFleets returns the ServedIngresses of the selected fleets. The error says why some may be missing.
+// listFleetServed returns the Ingresses and routes of the selected fleets. The error says why some may be missing.
 func (c *Cluster) listFleetServed(ctx context.Context) (found []ServedObject, err error) {
 	everywhere := &Cluster{client: c.client}
 	all, err := everywhere.listServed(ctx, model.KindIngress, IngressViews)

@@ -28,7 +28,7 @@ var ErrSecretsUnavailable = errors.New("cannot export Secret")
 
 // Settings selects the content of an export.
 type Settings struct {
-	// Checkpoint is the name of the checkpoint or a prefix of its checksum.
+	// Checkpoint is the name of the checkpoint, or the start of its hash.
 	Checkpoint string
 	// Secrets includes certificates, private keys and CA bundles.
 	Secrets bool
