@@ -88,7 +88,7 @@ func prepare(renderer *render.Renderer, output *checkpoint.Output, previous *fle
 			return nil, err
 		}
 	}
-	return fleet.Prepare(output, 0, previous, renderer.Redactor(output))
+	return fleet.Prepare(output, previous, renderer.Redactor(output))
 }
 
 // failureOfRefusals returns one failure for all refused objects.

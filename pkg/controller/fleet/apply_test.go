@@ -221,13 +221,13 @@ func TestApply_FailsForWrongPodUID(t *testing.T) {
 func TestPrepare_RejectsInvalidOutput(t *testing.T) {
 	c := rendered(t, 1, "one")
 	c.Plan.Files[0].Digest = "0000000000000000"
-	if _, err := Prepare(c.Output, 1, nil, nil); err == nil {
+	if _, err := Prepare(c.Output, nil, nil); err == nil {
 		t.Error("Prepare() accepted a plan with a wrong file digest")
 	}
 	big := rendered(t, 1, "one")
 	big.Output.Artifacts[0].RuntimePath = strings.Repeat("a", 300)
 	big.Plan.Files[1].Path = strings.Repeat("a", 300)
-	if _, err := Prepare(big.Output, 1, nil, nil); !errors.Is(err, errTooLarge) {
+	if _, err := Prepare(big.Output, nil, nil); !errors.Is(err, errTooLarge) {
 		t.Errorf("Prepare() error = %v, want %v", err, errTooLarge)
 	}
 }
@@ -325,7 +325,7 @@ func TestApply_RetriesReloadCanceledByNewerEpoch(t *testing.T) {
 func TestPrepare_ReusesDigestsOfUnchangedFiles(t *testing.T) {
 	before := rendered(t, 1, "one")
 	next := rendered(t, 2, "two")
-	again, err := Prepare(next.Output, 2, before, nil)
+	again, err := Prepare(next.Output, before, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

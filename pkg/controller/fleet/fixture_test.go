@@ -35,9 +35,9 @@ func rendered(t *testing.T, sequence uint64, text string) *Prepared {
 
 func prepared(t testing.TB, output *checkpoint.Output, sequence uint64) *Prepared {
 	t.Helper()
-	o, err := Prepare(output, sequence, nil, nil)
+	o, err := Prepare(output, nil, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return o
+	return o.WithSequence(sequence)
 }

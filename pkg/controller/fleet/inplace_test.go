@@ -40,11 +40,7 @@ func packedOutput(t *testing.T, o *Prepared) *Prepared {
 	if err != nil {
 		t.Fatal(err)
 	}
-	prepared, err := Prepare(packed, o.Sequence, nil, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return prepared
+	return prepared(t, packed, o.Sequence)
 }
 
 func (a *fakeAgent) supportOps(kinds ...plan.OperationKind) {

@@ -45,11 +45,11 @@ type Prepared struct {
 }
 
 // Prepare encodes an output and validates it against the agent API, so that an output that no
-// agent would accept is rejected before it becomes the intent.
+// agent would accept is rejected before it becomes the intent. The result has sequence 0.
 //
 // If before is not nil, its digests are reused for unchanged files. redact removes secrets from
 // messages that quote the output. If it is nil, messages are not redacted.
-func Prepare(output *checkpoint.Output, sequence uint64, before *Prepared, redact func(string) string) (*Prepared, error) {
+func Prepare(output *checkpoint.Output, before *Prepared, redact func(string) string) (*Prepared, error) {
 	// Send the canonical JSON as is. The proof then depends only on the plan, so upgrading the
 	// controller does not reload the fleet.
 	blob, err := output.EncodedPlan()
@@ -70,7 +70,6 @@ func Prepare(output *checkpoint.Output, sequence uint64, before *Prepared, redac
 
 	o := &Prepared{
 		Output:        output,
-		Sequence:      sequence,
 		digests:       digests,
 		redact:        redact,
 		blob:          blob,

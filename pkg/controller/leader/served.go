@@ -95,7 +95,7 @@ func (l *loop) inheritCheckpoints(ctx context.Context) error {
 
 	// With an inherited output, the first apply relies on a drift check of the previous term. Strict mode does not reuse that check.
 	if found.Intended != nil && !l.revisions.policy().Strict {
-		if prepared, err := fleet.Prepare(found.Intended, 0, nil, nil); err == nil { // otherwise pods get the whole output
+		if prepared, err := fleet.Prepare(found.Intended, nil, nil); err == nil { // otherwise pods get the whole output
 			l.fleet.Inherit(prepared)
 		}
 	}

@@ -133,7 +133,7 @@ func (r *Recovery) chooseStored(
 // the files that have the same bytes in before, which may be nil.
 func prepareCheckpoint(output *checkpoint.Output, before *fleet.Prepared) (*fleet.Prepared, error) {
 	// The template that produced the checkpoint is not known, so none of its text may be quoted.
-	return fleet.Prepare(output, 0, before, func(text string) string { return redact.ForOutput(output).Message(text) })
+	return fleet.Prepare(output, before, func(text string) string { return redact.ForOutput(output).Message(text) })
 }
 
 // confirmDecision checks that the fleet still agrees on the checkpoint and that the intent still

@@ -57,9 +57,9 @@ func TestMain(m *testing.M) {
 
 func prepared(t testing.TB, output *checkpoint.Output, sequence uint64) *fleet.Prepared {
 	t.Helper()
-	o, err := fleet.Prepare(output, sequence, nil, nil)
+	o, err := fleet.Prepare(output, nil, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return o
+	return o.WithSequence(sequence)
 }

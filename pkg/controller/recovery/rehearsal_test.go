@@ -61,10 +61,7 @@ func TestRehearsal_KeepsResultWhileCheckpointIsPending(t *testing.T) {
 		t.Run(fmt.Sprintf("promoted in time: %t", inTime), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				one := fleettest.SiteOutput(t, "one")
-				next, err := fleet.Prepare(fleettest.SiteOutput(t, "two"), 1, nil, nil)
-				if err != nil {
-					t.Fatal(err)
-				}
+				next := prepared(t, fleettest.SiteOutput(t, "two"), 1)
 				env := newTestEnv(t, fleettest.Publish(t, one))
 				env.add("a", fleettest.BootstrapState())
 				yes := "True Recoverable " + one.Checksum() + " []"
