@@ -130,8 +130,9 @@ func (b Builder) judgeRefusal(
 }
 
 func (a Attempt) options() render.Options {
-	options := render.Options{Reserved: a.Reserved, Certificates: a.Certificates}
+	options := render.Options{Reserved: a.Reserved}
 	if a.Served != nil {
+		options.Certificates = a.Served.Certificates
 		options.Owners = a.Served.Owners
 	}
 	return options

@@ -56,7 +56,6 @@ func TestJudge_RejectedCertificateFailsOnlyIfItIsServed(t *testing.T) {
 		template := libraryTemplate()
 		template.Spec.HAProxyConfig.Template = config
 		renderer := must(render.Compile(template))
-		attempt.Served = &Served{}
 		result := b.Render(t.Context(), renderer, attempt)
 		for result.Output != nil && result.Output.Check == nil {
 			verdict := must(checker.Check(t.Context(), result.Output.Prepared.Output, check.NewOutput))
@@ -66,17 +65,17 @@ func TestJudge_RejectedCertificateFailsOnlyIfItIsServed(t *testing.T) {
 	}
 	strong := siteWithKey(2048)
 	weak := siteWithKey(1024)
-	first := build(library, Attempt{Objects: strong}).Output
-	served := first.Routes.ServedCertificates
+	first := build(library, Attempt{Objects: strong, Served: &Served{}}).Output
+	served := &Served{Certificates: first.Routes.ServedCertificates}
 
-	if got := build(library, Attempt{Objects: weak}); got.Failure != nil || !strings.Contains(fmt.Sprint(got.Output.Routes.Problems), "ee key too small") {
+	if got := build(library, Attempt{Objects: weak, Served: &Served{}}); got.Failure != nil || !strings.Contains(fmt.Sprint(got.Output.Routes.Problems), "ee key too small") {
 		t.Errorf("new site with a weak key: %+v, want an output with a problem", got.Failure)
 	}
-	if got := build(library, Attempt{Objects: weak, Certificates: served}); got.Failure != nil || !plan.DifferOnlyInServers(got.Output.Prepared.Plan, first.Prepared.Plan) {
+	if got := build(library, Attempt{Objects: weak, Served: served}); got.Failure != nil || !plan.DifferOnlyInServers(got.Output.Prepared.Plan, first.Prepared.Plan) {
 		t.Errorf("renewal with a weak key: %+v, want the served output with other outcomes", got.Failure)
 	}
 	stricter := strings.Replace(library, "# Required by normalize-uri.", "ssl-security-level 3", 1)
-	if got := build(stricter, Attempt{Objects: strong, Certificates: served}); got.Failure == nil || got.Failure.Reason != ReasonCheckFailed {
+	if got := build(stricter, Attempt{Objects: strong, Served: served}); got.Failure == nil || got.Failure.Reason != ReasonCheckFailed {
 		t.Errorf("template that rejects the served certificate: %+v, want a failed check", got.Failure)
 	}
 }

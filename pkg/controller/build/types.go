@@ -81,8 +81,6 @@ type Attempt struct {
 	Intended *BuiltOutput
 	// Served describes what the fleet serves. It is nil if that has not been read yet.
 	Served *Served
-	// Certificates may be kept for TLS names whose Secret has become unusable.
-	Certificates certificates.Served
 	// Reserved are the addresses that strict mode never lists as servers.
 	Reserved addresses.Reserved
 	// Validated are outputs that HAProxy has accepted. Nil elements are ignored.
@@ -91,7 +89,8 @@ type Attempt struct {
 
 // Served describes what the fleet serves.
 type Served struct {
-	Table        *contents.Table
+	Table *contents.Table
+	// Certificates may be kept for TLS names whose Secret has become unusable.
 	Certificates certificates.Served
 	Owners       model.Owners
 }

@@ -239,17 +239,13 @@ func (m *Machine) changesKnownTemplate(ev *evaluation) bool {
 
 // attempt adds what the machine knows about the fleet to a set of inputs.
 func (m *Machine) attempt(template string, objects render.Snapshot) build.Attempt {
-	attempt := build.Attempt{
+	return build.Attempt{
 		Template: template,
 		Objects:  objects,
 		Intended: m.intended(),
 		Served:   m.currentlyServed(),
 		Reserved: m.latest.Reserved,
 	}
-	if attempt.Served != nil {
-		attempt.Certificates = attempt.Served.Certificates
-	}
-	return attempt
 }
 
 // proposal returns the base plus a batch. It is built by undoing all other changes in the cluster's objects, so it
