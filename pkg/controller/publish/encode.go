@@ -35,8 +35,6 @@ type encodedOutput struct {
 	// largestObjectBytes is the stored size of the largest object. podEntryBudget is the number of bytes left for pod
 	// entries in the largest object that has pod entries.
 	largestObjectBytes, podEntryBudget int
-	// checkpointBytes is the stored size of the checkpoint's HAProxyCfg.
-	checkpointBytes int
 	// capacityBytes is the size that counts toward the fleet's capacity: that of the largest object that is not a Secret.
 	// Secrets are excluded because certificates can be spread over more packs.
 	capacityBytes int
@@ -283,7 +281,6 @@ func (e *encodedOutput) measure(namespace string) error {
 	// covers the pointers.
 	e.podEntryBudget = maxStoredBytes - max(largestNonSecret, size)
 	size += len(e.payload)
-	e.checkpointBytes = size
 	e.capacityBytes = max(largestNonSecret, size)
 	e.largestObjectBytes = max(e.largestObjectBytes, size)
 	if size > maxObjectBytes {

@@ -184,7 +184,7 @@ func TestEncode_CompressesConfigurationBeforeFleetIsNearlyFull(t *testing.T) {
 	e, err := encode(newOutput(t, strings.Repeat("#", maxObjectBytes*4/5)+"\n", nil), s, nil)
 	must(t, err)
 	if !e.compressed {
-		t.Errorf("a checkpoint of %d bytes is not compressed", e.checkpointBytes)
+		t.Errorf("a checkpoint of %d bytes is not compressed", e.capacityBytes)
 	}
 }
 
