@@ -8,6 +8,7 @@ import (
 	"maps"
 	"slices"
 	"sync/atomic"
+	"time"
 	"unique"
 
 	"golang.org/x/sync/errgroup"
@@ -49,46 +50,30 @@ type Clients struct {
 
 // NewClients returns the Clients for a namespace.
 func NewClients(haptic versioned.Interface, core kubernetes.Interface, namespace string) Clients {
-	client := haptic.HapticV1alpha1().RESTClient()
-	secrets := core.CoreV1().RESTClient()
 	written := new(atomic.Int64)
+	custom := func(kind, resource string, object, list runtime.Object, maxAge time.Duration) *kindClient {
+		return &kindClient{
+			name: kind, resource: resource, namespace: namespace, client: haptic.HapticV1alpha1().RESTClient(), written: written,
+			emptyObject: object, emptyList: list, cache: newObjectCache(maxAge),
+		}
+	}
+	secrets := &kindClient{
+		name: v1alpha1.KindSecret, resource: "secrets", namespace: namespace, client: core.CoreV1().RESTClient(), written: written,
+		emptyObject: &corev1.Secret{}, emptyList: &corev1.SecretList{}, cache: newObjectCache(0),
+	}
+
 	return Clients{
 		verifier: &verifier{},
 		Strict:   func() bool { return false },
 		Pinned:   func(checkpoint.Pointer) bool { return false },
-		outputs: &kindClient{
-			name: v1alpha1.KindCfg, resource: "haproxycfgs", namespace: namespace, client: client, written: written,
-			emptyObject: &v1alpha1.HAProxyCfg{}, emptyList: &v1alpha1.HAProxyCfgList{}, cache: newObjectCache(0),
-		},
+		outputs:  custom(v1alpha1.KindCfg, "haproxycfgs", &v1alpha1.HAProxyCfg{}, &v1alpha1.HAProxyCfgList{}, 0),
 		files: []*kindClient{
-			{
-				name: v1alpha1.KindMapFile, resource: "haproxymapfiles", namespace: namespace, client: client, written: written,
-				emptyObject: &v1alpha1.HAProxyMapFile{}, emptyList: &v1alpha1.HAProxyMapFileList{}, cache: newObjectCache(customFileMaxAge),
-			},
-			{
-				name:        v1alpha1.KindGeneralFile,
-				resource:    "haproxygeneralfiles",
-				namespace:   namespace,
-				client:      client,
-				written:     written,
-				emptyObject: &v1alpha1.HAProxyGeneralFile{},
-				emptyList:   &v1alpha1.HAProxyGeneralFileList{},
-				cache:       newObjectCache(customFileMaxAge),
-			},
-			{
-				name:        v1alpha1.KindCRTListFile,
-				resource:    "haproxycrtlistfiles",
-				namespace:   namespace,
-				client:      client,
-				written:     written,
-				emptyObject: &v1alpha1.HAProxyCRTListFile{},
-				emptyList:   &v1alpha1.HAProxyCRTListFileList{},
-				cache:       newObjectCache(customFileMaxAge),
-			},
-			{
-				name: v1alpha1.KindSecret, resource: "secrets", namespace: namespace, client: secrets, written: written,
-				emptyObject: &corev1.Secret{}, emptyList: &corev1.SecretList{}, cache: newObjectCache(0),
-			},
+			custom(v1alpha1.KindMapFile, "haproxymapfiles", &v1alpha1.HAProxyMapFile{}, &v1alpha1.HAProxyMapFileList{}, customFileMaxAge),
+			custom(v1alpha1.KindGeneralFile, "haproxygeneralfiles",
+				&v1alpha1.HAProxyGeneralFile{}, &v1alpha1.HAProxyGeneralFileList{}, customFileMaxAge),
+			custom(v1alpha1.KindCRTListFile, "haproxycrtlistfiles",
+				&v1alpha1.HAProxyCRTListFile{}, &v1alpha1.HAProxyCRTListFileList{}, customFileMaxAge),
+			secrets,
 		},
 	}
 }
