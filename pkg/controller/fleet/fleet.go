@@ -199,10 +199,7 @@ func (f *Fleet) Wake() { f.wake.Raise() }
 // new pod is started in that case either, and StopRecovery may be called again.
 func (f *Fleet) StopRecovery(ctx context.Context) error {
 	f.cancelRecovery()
-	f.mu.Lock()
-	deployed := f.deployed
-	f.mu.Unlock()
-	if deployed != nil {
+	if f.Deployed() != nil {
 		return nil // any in-flight applies are deployments, which the next output need not wait for
 	}
 	return f.waitForApplies(ctx, "pods that are being started from a checkpoint")

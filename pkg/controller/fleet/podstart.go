@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/client"
 	"github.com/holdfast-project/holdfast/internal/stored/selection"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
+	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 )
 
 // This file starts bootstrap pods from a checkpoint that package recovery has chosen:
@@ -204,10 +205,7 @@ func (f *Fleet) resolveApply(ctx context.Context, s Start) (applyResult, error) 
 		}
 	}
 
-	select {
-	case <-ctx.Done():
-	case <-time.After(resolveInterval):
-	}
+	wakeup.Sleep(ctx, resolveInterval, nil)
 	return applyResult{}, &client.NoResponseError{Pod: s.Pod.Name, Err: cmp.Or(err, errReloadPending)}
 }
 

@@ -18,6 +18,7 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
+	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -105,10 +106,7 @@ func (s *Store) update(change func()) {
 // syncInputs makes one pass over the Secrets with the proven inputs.
 func (s *Store) syncInputs(ctx context.Context) error {
 	s.mu.Lock()
-	select {
-	case <-s.wake: // this pass covers it
-	default:
-	}
+	wakeup.Drain(s.wake) // this pass covers it
 
 	desired := s.desired
 	attempted := s.attempted

@@ -145,10 +145,7 @@ func (s *Store) Save(ctx context.Context, state State) (refs fencing.InputRefs, 
 		s.referenced = s.referenced.Union(s.lastSave.stored)
 	}
 
-	select {
-	case <-s.changed: // the result includes that change
-	default:
-	}
+	wakeup.Drain(s.changed) // the result includes that change
 	return s.desired.storedRefs(s.desired.refs, s.lastSave.stored), s.lastSave.problems
 }
 

@@ -73,10 +73,7 @@ func (in *InputSources) setBase(ctx context.Context, spec *v1alpha1.HAProxyTempl
 func (in *InputSources) set(ctx context.Context, field, spec *v1alpha1.HAProxyTemplateConfigSpec) {
 	in.mu.Lock()
 	defer in.mu.Unlock()
-	*field = (v1alpha1.HAProxyTemplateConfigSpec{})
-	if spec != nil {
-		*field = *spec
-	}
+	*field = ptr.Deref(spec, v1alpha1.HAProxyTemplateConfigSpec{})
 	if in.opened {
 		in.update(ctx)
 	}

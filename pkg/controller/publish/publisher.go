@@ -252,11 +252,7 @@ func (p *Publisher) Run(ctx context.Context) {
 	for p.busy.Acquire(ctx, 1) == nil {
 		delay := p.step(ctx)
 		p.busy.Release(1)
-		select {
-		case <-ctx.Done():
-		case <-p.wake:
-		case <-time.After(delay):
-		}
+		wakeup.Sleep(ctx, delay, p.wake)
 	}
 }
 

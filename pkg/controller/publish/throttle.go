@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
+	"github.com/holdfast-project/holdfast/internal/util/timeutil"
 )
 
 var (
@@ -27,10 +28,7 @@ type throttle struct {
 
 // due returns the earliest time of an attempt that must follow the last one by at least interval.
 func (s *throttle) due(interval time.Duration) time.Time {
-	if paced := s.last.Add(interval); paced.After(s.next) {
-		return paced
-	}
-	return s.next
+	return timeutil.Latest(s.next, s.last.Add(interval))
 }
 
 // record notes the end of an attempt. After a failure, it delays the next one with exponential backoff.
