@@ -8,21 +8,15 @@ import (
 	coordinationv1 "k8s.io/api/coordination/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	coordinationv1client "k8s.io/client-go/kubernetes/typed/coordination/v1"
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 )
 
-// LeaseClient is the part of the Lease client that a ReportWriter uses.
-type LeaseClient interface {
-	Get(ctx context.Context, name string, opts metav1.GetOptions) (*coordinationv1.Lease, error)
-	Create(ctx context.Context, lease *coordinationv1.Lease, opts metav1.CreateOptions) (*coordinationv1.Lease, error)
-	Update(ctx context.Context, lease *coordinationv1.Lease, opts metav1.UpdateOptions) (*coordinationv1.Lease, error)
-}
-
 // ReportWriter keeps the report Lease of one term up to date. It is not safe for concurrent use.
 type ReportWriter struct {
-	Leases   LeaseClient
+	Leases   coordinationv1client.LeaseInterface
 	Template metav1.Object
 	// CheckTerm returns an error if the term has ended.
 	CheckTerm func(ctx context.Context) error
