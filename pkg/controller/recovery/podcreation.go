@@ -30,21 +30,16 @@ func (r *Recovery) checkPodCreation(ctx context.Context, name string) (_ *select
 	if err != nil {
 		return nil, fmt.Errorf("getting pod %s: %w", name, err)
 	}
-	if owner := metav1.GetControllerOf(pod); owner != nil && owner.Kind == "ReplicaSet" {
-		refusal, err := r.checkReplicaSets(ctx, owner.Name)
-		if refusal != nil {
-			return refusal, nil
-		}
 
-		readErr = err
+	var refusal *selection.Refusal
+	switch owner := ptr.Deref(metav1.GetControllerOf(pod), metav1.OwnerReference{}); owner.Kind {
+	case "ReplicaSet":
+		refusal, readErr = r.checkReplicaSets(ctx, owner.Name)
+	case "DaemonSet":
+		refusal, readErr = r.checkDaemonSets(ctx)
 	}
-	if owner := metav1.GetControllerOf(pod); owner != nil && owner.Kind == "DaemonSet" {
-		refusal, err := r.checkDaemonSets(ctx)
-		if refusal != nil {
-			return refusal, nil
-		}
-
-		readErr = err
+	if refusal != nil {
+		return refusal, nil
 	}
 
 	quotas, err := r.config.Core.CoreV1().ResourceQuotas(r.config.Template.Namespace).List(ctx, metav1.ListOptions{})

@@ -427,20 +427,17 @@ func (r *Reporter) reportHeld(held queue.Held) {
 func (r *Reporter) storeCondition(s State) metav1.Condition {
 	const conditionType = v1alpha1.ConditionInputsStored
 	text := textutil.Truncate(strings.Join(s.StoreProblems, "; "), MaxMessageBytes)
-	switch {
-	case s.Output == nil && text == "":
-		return metav1.Condition{Type: conditionType}
-	case s.Output == nil:
-		return NewCondition(conditionType, false, ReasonInputsNotStored, text)
-	}
-
-	if r.isNew(conditionType, text) && text != "" {
+	if s.Output != nil && r.isNew(conditionType, text) && text != "" {
 		r.Event(corev1.EventTypeWarning, ReasonInputsNotStored, text)
 	}
-	if text == "" {
-		return NewCondition(conditionType, true, ReasonAsExpected, "")
+
+	switch {
+	case text != "":
+		return NewCondition(conditionType, false, ReasonInputsNotStored, text)
+	case s.Output == nil:
+		return metav1.Condition{Type: conditionType}
 	}
-	return NewCondition(conditionType, false, ReasonInputsNotStored, text)
+	return NewCondition(conditionType, true, ReasonAsExpected, "")
 }
 
 // ReportCanaryResult counts the result of a template's canary.
