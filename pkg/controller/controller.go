@@ -370,7 +370,7 @@ func (c *Controller) canListPods(ctx context.Context) bool {
 // resyncTemplateStatus makes the running term restore the status if another client changed it.
 func (c *Controller) resyncTemplateStatus() {
 	if t := c.term.Load(); t != nil {
-		t.TemplateChanged()
+		t.Reporter().Status.TemplateChanged()
 	}
 }
 

@@ -27,6 +27,8 @@ type intentWriter struct {
 	publisher *publish.Publisher
 	observer  *observer
 	deltas    *deltaKeeper
+	// revisions names the causes of a change for the change log. It is nil if the term is pinned.
+	revisions *revisions
 
 	// current is the output that the fleet was last given, or nil.
 	current *fleet.Prepared
@@ -34,10 +36,6 @@ type intentWriter struct {
 	last lastRecorded
 	// position is the signed position of the last confirmed intent, or zero.
 	position fencing.Position
-	// templateCauses tells the change log why one template revision has replaced another.
-	templateCauses func(before, after string) []fencing.ChangeCause
-	// objectCauses selects the changed objects that the change log may name.
-	objectCauses func(template string, changes []render.ObjectChange) []render.ObjectChange
 	// removed are the protected paths that this term has stopped serving.
 	removed []access.Removed
 	// inputs are the references to the stored inputs in the last confirmed intent, and writtenAt is
@@ -101,7 +99,7 @@ func (w *intentWriter) sync(life lifetimes, record queue.Record, inputs fencing.
 		described.Origin = w.deltas.origin(described.Position)
 	}
 
-	removed := w.addChangeLog(&described, record, output, w.objectCauses(record.Template, changes), services)
+	removed := w.addChangeLog(&described, record, output, w.revisions.withoutScopeChanges(record.Template, changes), services)
 	err := w.term.Record(life.untilLost, described)
 
 	// A write that fails, for example with a timeout, may still have stored both the output and the canary.
@@ -150,7 +148,7 @@ func (w *intentWriter) addChangeLog(
 	// An unchanged output changes no access, so the removed paths carry over.
 	difference := access.Difference{Removed: w.removed}
 	if described.Checksum != described.Previous {
-		described.Change = w.last.changeTo(record, changes, w.templateCauses(w.last.template, record.Template))
+		described.Change = w.last.changeTo(record, changes, w.revisions.causesOf(w.last.template, record.Template))
 		difference = w.last.accessTo(next.Plan.Maps, w.removed)
 	}
 

@@ -147,9 +147,6 @@ func NewTerm(
 // Reporter returns the term's reporter.
 func (t *Term) Reporter() *status.Reporter { return t.reporter }
 
-// TemplateChanged makes the term restore the template's status if another client changed it.
-func (t *Term) TemplateChanged() { t.reporter.Status.TemplateChanged() }
-
 // PodsChanged makes the term discover the proxy pods again.
 func (t *Term) PodsChanged() {
 	t.fleet.Wake()

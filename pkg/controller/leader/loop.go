@@ -106,8 +106,7 @@ func newLoop(t *Term, r *replica.Replica, rendering *Rendering, template types.U
 		builder: build.Builder{Limit: rendering.SizeLimit, StoredSize: t.publisher.CheckSize},
 	}
 	l.usage = status.NewUsageReporter(l.builder, t.reporter.Status, t.reporter.Metrics)
-	l.intent.templateCauses = l.revisions.causesOf
-	l.intent.objectCauses = l.revisions.withoutScopeChanges
+	l.intent.revisions = l.revisions
 	return l
 }
 
