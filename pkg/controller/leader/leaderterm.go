@@ -64,10 +64,8 @@ type driver interface {
 	run(life lifetimes)
 }
 
-// Term owns the components that deploy, publish and report during one leadership term. Only its driver knows where
-// outputs come from.
-type Term struct {
-	driver        driver
+// components are the parts of a Term that its loop uses too.
+type components struct {
 	intent        *intentWriter
 	deltas        *deltaKeeper
 	fleet         *fleet.Fleet
@@ -77,9 +75,16 @@ type Term struct {
 	reporter      *status.Reporter
 	fleetReporter *status.FleetReporter
 	gatewayWriter *status.GatewayWriter
-	rendering     *Rendering
 	// decided is raised when the driver has deployed an output, or has found that it cannot.
 	decided wakeup.Signal
+}
+
+// Term owns the components that deploy, publish and report during one leadership term. Only its driver knows where
+// outputs come from.
+type Term struct {
+	components
+	driver    driver
+	rendering *Rendering
 
 	// driverCtx ends when a drain starts, ahead of the term. driverDone is closed when the driver has stopped.
 	driverCtx  context.Context
@@ -91,7 +96,7 @@ type Term struct {
 func NewTerm(
 	ctx context.Context, r *replica.Replica, rendering *Rendering, template *v1alpha1.HAProxyTemplateConfig, term *election.Term,
 ) *Term {
-	t := &Term{rendering: rendering, decided: wakeup.New(), driverDone: make(chan struct{})}
+	t := &Term{components: components{decided: wakeup.New()}, rendering: rendering, driverDone: make(chan struct{})}
 	t.driverCtx, t.stopDriver = context.WithCancel(ctx)
 	t.reporter = status.NewReporter(status.ReporterConfig{
 		Template: template, Events: r.Events, Health: r.Health, Metrics: r.Metrics, Endpoints: r.Sender.Lookup,

@@ -18,7 +18,6 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/pkg/controller/inputstore"
-	"github.com/holdfast-project/holdfast/pkg/controller/publish"
 	"github.com/holdfast-project/holdfast/pkg/controller/queue"
 	"github.com/holdfast-project/holdfast/pkg/controller/recovery"
 	"github.com/holdfast-project/holdfast/pkg/controller/replica"
@@ -36,28 +35,19 @@ var RetryBackoff = backoff.Exponential{Initial: 2 * time.Second, Max: time.Minut
 // still decides when inputs are read, stored and reported, and which stored inputs a new leader may return to.
 // One goroutine runs it.
 type loop struct {
+	components
 	templateClient hapticv1alpha1.HAProxyTemplateConfigInterface
 	revisions      *revisions
 	builder        build.Builder
 	checker        replica.Checker
-	store          *inputstore.Store
-	intent         *intentWriter
-	deltas         *deltaKeeper
-	fleet          *fleet.Fleet
-	recovery       *recovery.Recovery
 	pods           *fleet.Discovery
 	endpoints      contents.Lookup
-	publisher      *publish.Publisher
-	reporter       *status.Reporter
-	fleetReporter  *status.FleetReporter
-	gatewayWriter  *status.GatewayWriter
 	gatewayStatus  gatewayStatus
 	usage          *status.UsageReporter
 	served         *ServedMemory
 	release        string
 	// changed is raised when the next render might differ.
 	changed wakeup.Signal
-	decided wakeup.Signal
 
 	// machine is nil until the predecessor's state has been restored.
 	machine *queue.Machine
@@ -92,9 +82,7 @@ type loop struct {
 
 func newLoop(t *Term, r *replica.Replica, rendering *Rendering, template types.UID) *loop {
 	l := &loop{
-		templateClient: r.TemplateClient, checker: r.Checker, pods: r.Pods, endpoints: r.Sender.Lookup,
-		store: t.store, intent: t.intent, deltas: t.deltas, fleet: t.fleet, recovery: t.recovery, publisher: t.publisher,
-		reporter: t.reporter, fleetReporter: t.fleetReporter, gatewayWriter: t.gatewayWriter, decided: t.decided,
+		components: t.components, templateClient: r.TemplateClient, checker: r.Checker, pods: r.Pods, endpoints: r.Sender.Lookup,
 		served: &rendering.Served, release: rendering.Library.Release, changed: rendering.InputsChanged, started: time.Now(),
 		revisions: &revisions{
 			uid:       template,
