@@ -2,8 +2,11 @@ package controller
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"math"
+	"net/http"
+	"net/http/httptest"
 	"slices"
 	"strings"
 	"testing"
@@ -25,7 +28,15 @@ import (
 
 // problem returns the /healthz error of a component.
 func (p *process) problem(component string) string {
-	return p.health.Problem(component)
+	response := httptest.NewRecorder()
+	p.health.Handler(p.registry).ServeHTTP(response, httptest.NewRequest(http.MethodGet, "/healthz", nil))
+	var body struct {
+		Components map[string]struct{ Error string }
+	}
+	if err := json.Unmarshal(response.Body.Bytes(), &body); err != nil {
+		panic(err)
+	}
+	return body.Components[component].Error
 }
 
 // warnings returns the messages of the events with a reason, repeated by their count.

@@ -65,13 +65,6 @@ func (h *Health) Stopped() { h.ready.Store(false) }
 // IsReady reports whether the process has started and not yet stopped.
 func (h *Health) IsReady() bool { return h.ready.Load() }
 
-// Problem returns a component's problem, or "" if it is healthy.
-func (h *Health) Problem(component string) string {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.components[component].Error
-}
-
 // Handler serves /livez, /readyz, /healthz and /metrics. /livez always returns 200, because
 // restarting the process fixes neither the API server nor a template. /healthz returns 503 only if
 // the controller is unavailable, and 200 while rendering is blocked (ADR-0033).
