@@ -2,7 +2,7 @@
 // renders them, and interprets the result of HAProxy's configuration check.
 //
 // A Builder keeps no state between calls. Everything that an attempt depends on is in its Attempt, except for
-// HAProxy's verdicts on certificates, which the renderer keeps. Package core decides what to build.
+// HAProxy's verdicts on certificates, which the renderer keeps. Package queue decides what to build.
 package build
 
 import (

@@ -4,7 +4,7 @@
 //
 //  1. Render an output and validate it with HAProxy (package build).
 //  2. Try it on one pod (package fleet).
-//  3. Store its inputs, record the intent, and deploy (packages store, election and fleet).
+//  3. Store its inputs, record the intent, and deploy (packages inputstore, election and fleet).
 //  4. Report the machine's state (package status).
 //
 // No output is recorded or applied unless HAProxy accepts it. An invalid change is held, so other tenants' changes
