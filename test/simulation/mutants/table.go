@@ -291,9 +291,9 @@ var mutants = []mutant{
 		"&& !m.mayHaveRefusal()",
 		"&& !m.mayHaveRefusal() && !MUTANT"}}},
 	// Served certificates.
-	{"certificates: not kept from memory", directed("TestRenewal_UnusableCertificateKeepsServedOne"), []edit{{coreEvaluation,
-		"if attempt.Served != nil",
-		"if attempt.Served != nil && (!MUTANT || m.intended() == nil)"}}},
+	{"certificates: not kept from memory", directed("TestRenewal_UnusableCertificateKeepsServedOne"), []edit{{builder,
+		"options.Certificates = a.Served.Certificates",
+		"if !MUTANT || a.Intended == nil { options.Certificates = a.Served.Certificates }"}}},
 	{"certificates: not kept from the checkpoint", directed("TestRenewal_UnusableCertificateKeepsServedOne"), []edit{{effects,
 		"served := l.served.load()",
 		"served := l.served.load()\n\tif l.checkpoints.Served() != nil && MUTANT {\n\t\tserved = new(ServedMemory).load()\n\t}"}}},
