@@ -47,7 +47,7 @@ type Report struct {
 	Served      []ServedObject
 	ServedError error
 	Leases      map[*views.DeploymentIntent]served.Live
-	// AwaitsCheckpoint is true for the intents whose checkpoint a working leader is still storing. It is only set if the stored objects were read.
+	// AwaitsCheckpoint has the intents whose checkpoint a working leader is still storing. It is only set if the stored objects were read.
 	AwaitsCheckpoint map[*views.DeploymentIntent]bool
 	// ServedSource, if set, has stored objects that replace an incomplete list in Served.
 	ServedSource *Report

@@ -98,7 +98,9 @@ func (r *Report) verifyNamespace(namespace string) error {
 	for _, template := range templates {
 		intent := intents[template.GetName()]
 		r.Intents = append(r.Intents, intent)
-		r.AwaitsCheckpoint[intent] = inv.AwaitsCheckpoint(intent.Name)
+		if inv.AwaitsCheckpoint(intent.Name) {
+			r.AwaitsCheckpoint[intent] = true
+		}
 		if o := inv.Observe(intent); o != nil {
 			r.Leases[intent] = served.LiveOf(o)
 		}
