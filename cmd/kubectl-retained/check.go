@@ -10,7 +10,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/holdfast-project/holdfast/internal/cli/check"
-	"github.com/holdfast-project/holdfast/internal/util/logflags"
 )
 
 const checkHelp = `Check that the aggregated API is installed, reachable and up to date, that it
@@ -55,8 +54,7 @@ func newCheckCommand(o *options) *cobra.Command {
 	flags.DurationVar(&timeout, "wait", 0, "Retry until all checks pass or this timeout expires. Without a value, the timeout is 5m.")
 	flags.Lookup("wait").NoOptDefVal = "5m"
 	flags.BoolVarP(&o.allNamespaces, "all-namespaces", "A", false, "Check access to all namespaces.")
-	o.config.AddFlags(flags)
-	logflags.Add(flags, "v")
+	o.addClusterFlags(cmd)
 	return cmd
 }
 

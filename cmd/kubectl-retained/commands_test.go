@@ -95,6 +95,14 @@ func TestHelp_HasExamplesAndExitCodes(t *testing.T) {
 	}
 }
 
+func TestCommands_DeclareConnectionFlagsAsPersistent(t *testing.T) {
+	for _, cmd := range newCommand("kubectl retained", genericiooptions.NewTestIOStreamsDiscard(), new(int)).Commands() {
+		if cmd.LocalNonPersistentFlags().Lookup("kubeconfig") != nil {
+			t.Errorf("the help of %s lists --kubeconfig among the command's own flags", cmd.Name())
+		}
+	}
+}
+
 func TestHelp_ListsConnectionFlagsApart(t *testing.T) {
 	_, help, _ := runPlugin(t, "", "kubectl-retained", "rollback", "--help")
 	_, flags, _ := strings.Cut(help, "\nFlags:\n")
