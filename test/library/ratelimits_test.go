@@ -67,7 +67,10 @@ func TestIngressLibrary_RateLimitsAreLeakyBuckets(t *testing.T) {
 
 func TestIngressLibrary_RateLimitsSurviveFloodOfClients(t *testing.T) {
 	effort.SkipIfShort(t)
-	out := renderObjects(t, startApp(t, respondOK)+annotatedYAML("/login", "limit-rpm: '1'")+annotatedYAML("/flood", "limit-rpm: '1'"))
+	objects := startApp(t, respondOK) + annotatedYAML("/login", "limit-rpm: '1'") + annotatedYAML("/flood", "limit-rpm: '1'")
+	// HAProxy stops looking for an entry to evict if another thread holds a lock. In a table as small as this one, most
+	// buckets are empty, so it may have found none by then, and does not count the request.
+	out := renderEdited(t, withSetting("limits.threads: 1"), objects)
 	address := startOnTCP(t, out.Output, strings.ReplaceAll(string(out.Configuration), "len 20 size 50k", "len 20 size 8"), "127.0.0.1")
 	acceptedRequests(t, 6, "127.0.0.1", address, "/login")
 	for i := range 40 {
