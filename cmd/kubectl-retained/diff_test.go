@@ -1,8 +1,11 @@
 package main
 
 import (
+	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/holdfast-project/holdfast/test/framework/clitest"
 )
 
 func TestDiffAndConfig_FromFile(t *testing.T) {
@@ -31,6 +34,34 @@ func TestDiffAndConfig_FromFile(t *testing.T) {
 			if strings.Contains(out+errOut, "PRIVATE KEY") {
 				t.Error("output contains a private key")
 			}
+		})
+	}
+}
+
+func TestDiffAndConfig_ReadFilesWithoutSecrets(t *testing.T) {
+	expect := func(t *testing.T, input string, wantCode int, wantText string, args ...string) {
+		t.Helper()
+		code, out, errOut := runPlugin(t, input, append([]string{"kubectl-retained"}, args...)...)
+		if code != wantCode || !strings.Contains(out+errOut, wantText) {
+			t.Errorf("%s: exit code %d, want %d, and %q in:\n%s%s", args[0], code, wantCode, wantText, out, errOut)
+		}
+	}
+
+	certificates := clitest.Certificates(t, 2)
+	for name, e := range map[string]*clitest.Fixture{
+		"unpacked": clitest.New(t),
+		"packed":   clitest.Of(t, clitest.Packed(t, "old.example", certificates), clitest.Packed(t, "shop.example", certificates)),
+	} {
+		t.Run(name, func(t *testing.T) {
+			export := filepath.Join(t.TempDir(), "export")
+			expect(t, string(e.YAML(t)), 0, "exported", "export", "-f", "-", e.Newest.Name, "-o", export)
+			expect(t, "", 0, "backend app", "config", "-f", export)
+
+			e.Secrets = nil
+			expect(t, string(e.YAML(t)), 1, "+shop.example app", "diff", "-f", "-", e.Predecessor.Name, e.Newest.Name)
+
+			e.Newest.Spec.Content += "# tampered\n"
+			expect(t, string(e.YAML(t)), exitError, "cannot be restored", "config", "-f", "-", e.Newest.Name)
 		})
 	}
 }

@@ -116,7 +116,7 @@ func (h *haproxyOptions) validate(ctx context.Context, report *cli.Report, name 
 		verdict.Outcome = check.Unknown // HAProxy has not seen the checkpoint
 	}
 	if standIns > 0 {
-		verdict.Warnings = append(verdict.Warnings, fmt.Sprintf("Stand-ins replaced %d certificate files because you have no permission to read Secrets.", standIns))
+		verdict.Warnings = append(verdict.Warnings, fmt.Sprintf("Stand-ins replaced %d certificate files because their Secrets could not be read.", standIns))
 		if verdict.Outcome == check.Valid {
 			verdict.Outcome = check.Unknown
 			verdict.Message = "HAProxy accepts the configuration, but the real certificates were not validated."

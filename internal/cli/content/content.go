@@ -25,7 +25,7 @@ type Restored struct {
 	// Name is the name of the RetainedCheckpoint.
 	Name   string
 	Output *checkpoint.Output
-	// unread holds the paths of the files in Secrets that the user has no permission to read. In
+	// unread holds the paths of the secret files that could not be read. In
 	// Output, their content is a placeholder that is only useful for comparison.
 	unread []string
 	// Fingerprints has those of the certificates that could be read, by path.
@@ -114,16 +114,18 @@ func storedOutput(in *cli.Input, v *views.RetainedCheckpoint) (*checkpoint.Outpu
 }
 
 // lacksOnlySecrets reports whether a checkpoint has no damage, and the only files that were not
-// verified are in Secrets that could not be read for lack of permission.
+// verified are secret ones that the user may not read, or that a backup or an export omits.
 func lacksOnlySecrets(v *views.RetainedCheckpoint) bool {
 	if inventory.StateOf(v) != checkpoint.Unknown || v.Status.Configuration == nil {
 		return false
 	}
-	lacksPermission := cli.ConditionOf(v, views.ConditionVerified).Reason == string(checkpoint.ReasonNotPermitted)
+
+	reason := checkpoint.Reason(cli.ConditionOf(v, views.ConditionVerified).Reason)
+	isUnread := reason == checkpoint.ReasonNotPermitted || reason == checkpoint.ReasonNotGiven
 	isUnverifiedNonSecret := func(a views.ArtifactStatus) bool {
-		return a.Verdict != views.FileVerified && !checkpoint.ParseFamily(string(a.Family)).IsSecret()
+		return a.Verdict != views.FileVerified && checkpoint.IsContentViewable(string(a.Family))
 	}
-	return lacksPermission && !slices.ContainsFunc(v.Status.StoredFiles, isUnverifiedNonSecret)
+	return isUnread && !slices.ContainsFunc(v.Status.StoredFiles, isUnverifiedNonSecret)
 }
 
 // outputWithoutSecrets assembles the content of a checkpoint for which lacksOnlySecrets is true.
@@ -265,8 +267,8 @@ func fetchOutput(ctx context.Context, c *cli.Cluster, v *views.RetainedCheckpoin
 	return output, nil
 }
 
-// SubstituteCertificates replaces the certificates and CA bundles that the user has no permission
-// to read with a new self-signed certificate, so that HAProxy can validate everything else. Secret files that
+// SubstituteCertificates replaces the certificates and CA bundles that could not be read
+// with a new self-signed certificate, so that HAProxy can validate everything else. Secret files that
 // HAProxy does not read become empty. It returns the number of replaced files, or an error if any other
 // secret file is unreadable, because its format is unknown.
 func (r *Restored) SubstituteCertificates() (int, error) {
@@ -287,7 +289,7 @@ func (r *Restored) SubstituteCertificates() (int, error) {
 				a.Content = []byte{} // HAProxy does not read the file
 			}
 			if a.Content == nil {
-				return 0, fmt.Errorf("checkpoint %s needs the secret file %s, and you have no permission to read Secrets", r.Name, display.Printable(a.Path))
+				return 0, fmt.Errorf("checkpoint %s needs the secret file %s, which could not be read", r.Name, display.Printable(a.Path))
 			}
 		}
 	}
