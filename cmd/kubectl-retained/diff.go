@@ -190,7 +190,7 @@ func readDiff(ctx context.Context, o *options, logFlags revisionOptions, ingress
 		return "", err
 	}
 	if len(refs) == 1 {
-		toRef, err = currentCheckpoint(o, report, "")
+		toRef, err = currentCheckpointBeside(o, report, fromRef)
 		if err != nil {
 			return "", err
 		}
@@ -265,19 +265,29 @@ func readConfig(ctx context.Context, o *options, logFlags revisionOptions, args 
 		return content.File(ctx, report, args[0], path)
 	}
 
-	name, err := currentCheckpoint(o, report, logFlags.template)
+	name, err := currentCheckpoint(o, report, "", logFlags.template)
 	if err != nil {
 		return nil, err
 	}
 	return content.File(ctx, report, name, path)
 }
 
+// currentCheckpointBeside is like currentCheckpoint, for the fleet of the checkpoint that ref names.
+func currentCheckpointBeside(o *options, report *cli.Report, ref string) (string, error) {
+	found, err := report.Find(ref)
+	if err != nil {
+		return "", err
+	}
+	return currentCheckpoint(o, report, found.View.Namespace, found.View.Status.Template.Name)
+}
+
 // currentCheckpoint returns the namespace/name of the checkpoint that a fleet runs. If that has not been stored, it warns and
-// returns the newest one. template may be empty if there is only one.
-func currentCheckpoint(o *options, report *cli.Report, template string) (string, error) {
+// returns the newest one. An empty namespace or template matches any, but only one fleet may match.
+func currentCheckpoint(o *options, report *cli.Report, namespace, template string) (string, error) {
 	var intents []*views.DeploymentIntent
 	for _, intent := range report.Intents {
-		if template == "" || intent.Name == template {
+		inNamespace := namespace == "" || intent.Namespace == namespace
+		if inNamespace && (template == "" || intent.Name == template) {
 			intents = append(intents, intent)
 		}
 	}

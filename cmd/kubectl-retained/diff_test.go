@@ -1,10 +1,12 @@
 package main
 
 import (
+	"net/http/httptest"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/clitest"
 )
 
@@ -63,6 +65,29 @@ func TestDiffAndConfig_ReadFilesWithoutSecrets(t *testing.T) {
 			e.Newest.Spec.Content += "# tampered\n"
 			expect(t, string(e.YAML(t)), exitError, "cannot be restored", "config", "-f", "-", e.Newest.Name)
 		})
+	}
+}
+
+func TestDiff_ComparesCheckpointWithItsOwnFleet(t *testing.T) {
+	e := clitest.New(t)
+	other := e.Template.DeepCopy()
+	other.Name = "other"
+	other.UID = "other-uid"
+	other.APIVersion = v1alpha1.SchemeGroupVersion.String()
+	other.Kind = v1alpha1.KindTemplateConfig
+	namesake := other.DeepCopy()
+	namesake.Namespace = "edge-2"
+	namesake.Name = clitest.TemplateName
+	e.Others = append(e.Others, other, namesake)
+
+	server := httptest.NewServer(e.WithoutAPI(t))
+	t.Cleanup(server.Close)
+
+	for _, scope := range []string{"--namespace=edge", "--all-namespaces"} {
+		code, out, errOut := runPlugin(t, "", "kubectl-retained", "diff", scope, "--server", server.URL, e.Predecessor.Name)
+		if code != 1 || !strings.Contains(out, "+shop.example app") {
+			t.Errorf("%s: exit code %d, want 1 and a diff:\n%s%s", scope, code, out, errOut)
+		}
 	}
 }
 
