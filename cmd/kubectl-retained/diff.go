@@ -33,9 +33,9 @@ reads no Secret and fetches no URL. It runs haproxy -c if HAProxy is installed.
 It needs the retained-previewer role, and permission to list what else a custom
 template watches, except Secrets. With --local, it needs no cluster.
 
-With FROM and TO, it compares two moments in the change log, or two checkpoints,
-and -f names a backup to read them from. In a cluster, TO defaults to what runs
-now. The output begins with the same
+With FROM and TO, it compares two moments in the change log, or two checkpoints.
+Only checkpoints can be read from a backup, which -f then names. In a cluster,
+TO defaults to what runs now. The output begins with the same
 list of changes, followed by a unified diff of the configuration and
 files. Certificates, CA bundles, and the values of a route's matches and header
 filters are never printed. With --ingress, it lists only the changes of that
