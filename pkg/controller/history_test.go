@@ -6,8 +6,10 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
@@ -126,6 +128,26 @@ func TestDrift_IsReportedOnceEvenIfAlreadyRepaired(t *testing.T) {
 		}
 		if got := s.warnings("DriftDetected"); len(got) != 1 {
 			t.Errorf("events = %q, want one", got)
+		}
+	})
+}
+
+// A held edit changes only the problems that are stored with the output.
+func TestHistory_HeldEditIsNoChangeOfEndpoints(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.useIngressLibrary("{}", "[]")
+		s.setAdminIngress("")
+		s.restart()
+		pass(time.Minute)
+
+		s.setAdminIngress("nginx.ingress.kubernetes.io/proxy-read-timeout: 6O")
+		pass(time.Minute)
+		s.expectHeld("ingresses shop/admin")
+
+		ordinary, err := s.haptic.HapticV1alpha1().HAProxyCfgs(namespace).Get(t.Context(), checkpoint.OrdinaryName(tplName), metav1.GetOptions{})
+		s.must(err)
+		if got, want := ordinary.Status.RetainedConfigs[0].Change, "no route"; got != want {
+			t.Errorf("the newest checkpoint has the change %q, want %q", got, want)
 		}
 	})
 }
