@@ -146,7 +146,7 @@ func TestHistory_HeldEditIsNoChangeOfEndpoints(t *testing.T) {
 
 		ordinary, err := s.haptic.HapticV1alpha1().HAProxyCfgs(namespace).Get(t.Context(), checkpoint.OrdinaryName(tplName), metav1.GetOptions{})
 		s.must(err)
-		if got, want := ordinary.Status.RetainedConfigs[0].Change, "no route"; got != want {
+		if got, want := ordinary.Status.RetainedConfigs[0].Change, "no route changed"; got != want {
 			t.Errorf("the newest checkpoint has the change %q, want %q", got, want)
 		}
 	})

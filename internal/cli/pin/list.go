@@ -81,5 +81,5 @@ func describeDifference(older, newer *content.Restored) string {
 	if fleetDiffers {
 		names = slices.Insert(names, 0, "fleet settings or files")
 	}
-	return cmp.Or(textutil.List(names, maxNamedObjects), "no route")
+	return cmp.Or(textutil.List(names, maxNamedObjects), "no route changed")
 }

@@ -40,7 +40,7 @@ func (h History) DescribePromotion(replaced, promoted checkpoint.Pointer) string
 
 	switch {
 	case end == 0:
-		return "no route" // only listed servers or the outcomes differ, for example because an edit is held
+		return "no route changed" // only listed servers or the outcomes differ, for example because an edit is held
 	case end > 0:
 		outputs = outputs[:end]
 	}

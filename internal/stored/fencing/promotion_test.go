@@ -51,7 +51,7 @@ func TestHistory_DescribePromotion(t *testing.T) {
 		{name: "a rollback", history: History{rollback("new"), old}, text: "web/shop", want: "web/shop"},
 		{name: "resuming returns to a checkpoint", history: History{resume, rollback("old")}, text: "web/shop", want: "web/shop"},
 		{name: "resuming deploys a new output", history: History{resume, rollback("old")}, want: "resume"},
-		{name: "only servers or outcomes differ", history: History{series("new")}, want: "no route"},
+		{name: "only servers or outcomes differ", history: History{series("new")}, want: "no route changed"},
 		{name: "the replaced output is within a series", history: History{entry("new", template), series("last")}, want: "settings"},
 		{name: "no causes", history: History{entry("new"), old}},
 		{name: "no history"},
