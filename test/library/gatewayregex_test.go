@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/holdfast-project/holdfast/internal/cli/compare"
 	"github.com/holdfast-project/holdfast/internal/inspect/access"
 	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/render"
@@ -92,6 +93,26 @@ func TestGateway_ExpressionIsCountedLikePrefix(t *testing.T) {
 	described := func(out *render.RenderedOutput) int { return len(rows.Maps(out.Plan.Maps).Describe().Routes) }
 	if got, want := described(expression), described(prefix); got != want {
 		t.Errorf("diff describes %d routes, want %d", got, want)
+	}
+}
+
+// diffOf returns the text with which diff describes the change between two outputs.
+func diffOf(before, after *render.RenderedOutput) string {
+	return compare.Outputs(compare.Redacted(before.Output, nil), compare.Redacted(after.Output, nil)).Text(0)
+}
+
+func TestGateway_EditedExpressionIsChange(t *testing.T) {
+	renderRoute := gatewayRenderer(t)
+	for was, is := range map[string]string{`/.*.css`: `/.*\.css`, `api/.*`: `/api/.*`, `/v[12]`: `/v[13]`} {
+		before := renderRoute(httpRouteYAML(1, "shop/api", hostA, forPattern(was)+toWeb))
+		after := renderRoute(httpRouteYAML(1, "shop/api", hostA, forPattern(is)+toWeb))
+
+		if got := diffOf(before, after); !strings.Contains(got, "HTTPRoute shop/api") {
+			t.Errorf("%s to %s: diff does not name the route:\n%s", was, is, got)
+		}
+		if got := contents.Diff(contents.Of(before.Output, nil), contents.Of(after.Output, nil)).Routes; len(got.Added) == 0 {
+			t.Errorf("%s to %s: the change log counts no new route: %+v", was, is, got)
+		}
 	}
 }
 

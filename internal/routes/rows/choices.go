@@ -253,7 +253,12 @@ func nameOfTableRow(key string) string {
 	if path, isExact := strings.CutSuffix(name, model.ExactSuffix); isExact {
 		name = path + " (Exact)"
 	} else if table, pattern, isExpression := cutExpression(name); isExpression {
-		name = table + "/" + strings.TrimPrefix(readablePattern.Replace(pattern), "/") + " (regex)"
+		// Different patterns need different names, so this one keeps its escapes. No pattern starts with ^.
+		if !strings.HasPrefix(pattern, "/") {
+			pattern = "/^" + pattern
+		}
+
+		name = table + pattern + " (regex)"
 	}
 	if len(name) > maxNameBytes {
 		return name[:maxNameBytes] + "..." + model.Digest(name)
