@@ -116,6 +116,32 @@ func TestGateway_EditedExpressionIsChange(t *testing.T) {
 	}
 }
 
+func TestGateway_DiffShowsOrderOfExpressions(t *testing.T) {
+	const toNext = "backendRefs: [{name: next, port: 80}]"
+	private := gatewayRenderer(t)
+	shared := gatewayRenderer(t, "tenants.sharedHosts: [a.x.org]")
+	route := func(hostname string, rules ...string) string { return httpRouteYAML(1, "shop/api", hostname, rules...) }
+	api := forPattern("/api/.*") + toWeb
+	css := forPattern("/.*.css") + toNext
+	docs := forPath("/docs") + toWeb
+
+	for name, tc := range map[string]struct {
+		before, after *render.RenderedOutput
+		want          bool
+	}{
+		"swapped rules":       {private(route(hostA, api, css)), private(route(hostA, css, api)), true},
+		"without hostnames":   {private(route("", api, css)), private(route("", css, api)), true},
+		"prefix goes first":   {private(route(hostA, css, docs)), shared(route(hostA, css, docs)), true},
+		"first expression":    {private(route(hostA, docs)), private(route(hostA, css, docs)), false},
+		"another expression":  {private(route(hostA, css, docs)), private(route(hostA, api, css, docs)), false},
+		"one listener's edit": {private(route(hostA, css)), private(route(hostA, css) + onSection("http", httpRouteYAML(2, "shop/b", hostA, api))), false},
+	} {
+		if got := diffOf(tc.before, tc.after); strings.Contains(got, "are tried in another order") != tc.want {
+			t.Errorf("%s: want another order = %t, got:\n%s", name, tc.want, got)
+		}
+	}
+}
+
 func TestGateway_OpenExpressionNeverReachesProtectedPath(t *testing.T) {
 	effort.SkipIfShort(t)
 	p, base := startGatewayPod(t)

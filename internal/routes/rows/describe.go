@@ -149,6 +149,8 @@ func (m Maps) Describe() Description {
 		}
 	}
 
+	d.addTableScans(m)
+
 	for _, id := range slices.Sorted(maps.Keys(d.byID)) {
 		if id == "" || id == DefaultsID {
 			d.addAll(&DescribedRoute{Settings: d.Fleet}, id)
@@ -194,6 +196,37 @@ func (d *describer) addTables(entries []plan.MapEntry) {
 			}
 
 			d.addRoute(r, c.Route)
+		}
+	}
+}
+
+// addTableScans adds the matches of the tables with expressions to Scans. The paths that are only looked up come last.
+func (d *describer) addTableScans(m Maps) {
+	matches := map[string][]string{} // by the name of a table, with its digest
+	for _, row := range m[TableScansMap].Entries {
+		if table, path := splitKey(row.Value); path != "" {
+			matches[table] = append(matches[table], withoutDigest(row.Value))
+		}
+	}
+
+	for _, row := range m[TablesMap].Entries {
+		if table, _ := splitKey(row.Key); matches[table] != nil {
+			matches[table] = append(matches[table], withoutDigest(row.Key)+"|")
+		}
+	}
+
+	// The largest copy of a table goes first, because the others only omit some of its routes.
+	byName := func(a, b string) int {
+		return cmp.Or(cmp.Compare(withoutDigest(a), withoutDigest(b)), len(matches[b])-len(matches[a]), cmp.Compare(a, b))
+	}
+	listed := map[string]bool{}
+	for _, table := range slices.SortedFunc(maps.Keys(matches), byName) {
+		host := HostOfName(withoutDigest(table))
+		for _, match := range matches[table] {
+			if !listed[match] {
+				listed[match] = true
+				d.Scans[host] = append(d.Scans[host], match)
+			}
 		}
 	}
 }
