@@ -61,7 +61,7 @@ func TestCost_RoutesOfGateways(t *testing.T) {
 		{"weights", secureListener, "backendRefs: [{name: web, port: 80}, {name: canary, port: 80}]", 2},
 		{"a condition beside a plain match", secureListener, "matches: [{method: GET}, {}], " + webBackend, 2},
 		{"a condition that repeats shorter paths", secureListener, "matches: [{method: GET}], " + webBackend, 3},
-		{"a condition beside a match without a row", secureListener, "matches: [{method: GET}, {path: {type: RegularExpression}}], " + webBackend, 3},
+		{"a condition beside a match without a row", secureListener, "matches: [{method: GET}, {path: {type: RegularExpression, value: '/('}}], " + webBackend, 4},
 		{"matches that share a filter", secureListener, "matches: [" + numbered(8, "{path: {value: /%d}}", ",") + "], " + policy + webBackend, 8},
 	} {
 		in := &Input{Objects: Objects{GatewayAPI: gatewayObjectsOf(t, gatewayLine(tc.listeners), routeLine("team-catalog-123/checkout-identity-web-1234", host, tc.rule))}}

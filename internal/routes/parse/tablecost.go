@@ -29,14 +29,23 @@ func (m *meter) addTable(rule Rule) {
 		case sharesMatch, c.Unmatchable: // an unsupported match need not get a row
 		case c.Path.Conditions == nil:
 			unconditional.Insert(c.Path.TableKey())
+			m.addMatch(c)
 		default:
 			conditional.Insert(c.Path.TableKey())
-			m.StoredBytes += c.Path.Conditions.Bytes() / 2
-			m.PlanBytes += 2 * c.Path.Conditions.Bytes()
+			m.addMatch(c)
 		}
 	}
 
 	m.addRows(copiesOf(rule.Site)*len(conditional.Difference(unconditional)), model.MaxRowBytes)
+}
+
+// addMatch charges for the conditions of a match, and for its row in the map of expressions. Any object can add an
+// expression to the table. That row repeats the table's name, the path and the conditions, both quoted and encoded.
+func (m *meter) addMatch(c *Draft) {
+	key, _ := json.Marshal(c.Site.String() + c.Path.TableKey()) // a string always encodes
+	copies := copiesOf(c.Site)
+	m.StoredBytes += copies * 3 * c.Path.Conditions.Bytes() / 2
+	m.PlanBytes += copies * (2*(storedDigestBytes+len(key)) + 6*c.Path.Conditions.Bytes())
 }
 
 // copiesOf returns how often a tenant's route is written. The table of a wildcard can be written once more for the

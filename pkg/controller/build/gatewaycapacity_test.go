@@ -139,6 +139,69 @@ func hostileRoutes(seed uint64) func(int) application {
 	}
 }
 
+// An expression gives the other matches of its table a second row, which repeats their paths and conditions.
+func TestCapacity_MatchesBesideExpressionFit(t *testing.T) {
+	effort.SkipIfShort(t)
+	const limit = 128 << 10
+	const letters, symbols = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ", `!#%&'()*+,/:;<=>?@[]^{|}`
+	for name, shape := range map[string]struct {
+		alphabet, field                              string
+		pathBytes, conditions, nameBytes, valueBytes int
+	}{
+		"long paths":      {letters, "headers", 400, 0, 0, 0},
+		"escaped paths":   {"&&&a", "headers", 400, 0, 0, 0},
+		"long names":      {"!#$%&*+^|", "headers", 0, 1, 240, 1},
+		"long values":     {letters + symbols, "headers", 0, 1, 0, 500},
+		"escaped values":  {symbols, "headers", 0, 1, 0, 300},
+		"many parameters": {letters, "queryParams", 0, 10, 0, 1},
+	} {
+		for _, variant := range []struct{ strict, hostless bool }{{}, {strict: true}, {strict: true, hostless: true}} {
+			t.Run(fmt.Sprintf("%s %+v", name, variant), func(t *testing.T) {
+				random := rand.New(rand.NewPCG(1, 1))
+				text := func(length int) string {
+					out := make([]byte, length)
+					for at := range out {
+						out[at] = shape.alphabet[random.IntN(len(shape.alphabet))]
+					}
+					return string(out)
+				}
+				rule := func(kind, path, conditions string) string {
+					return fmt.Sprintf("matches: [{path: {type: %s, value: %q}, %s: [%s]}], backendRefs: [{name: web, port: 80}]", kind, path, shape.field, conditions)
+				}
+
+				f := newFiller(t, limit, withGatewayAPI)
+				f.addGateway(httpListener)
+				f.setStrict(variant.strict)
+				output, usage := f.fill(func(n int) application {
+					name := fmt.Sprintf("n%04d", n)
+					a := application{namespace: name, name: "a", hosts: []string{name + ".example"}, services: []string{"web"}}
+					a.rules = []string{rule("Exact", "/"+name, ""), rule("RegularExpression", "/"+name+"/.*", "")}
+					if variant.hostless { // the namespace's host gets its own copy of the table
+						f.add(application{namespace: name, name: "b", hosts: a.hosts, rules: a.rules[:1]})
+						a.hosts = nil
+					}
+
+					for range 6 {
+						var conditions string
+						for at := range shape.conditions {
+							conditions += fmt.Sprintf("{name: %q, value: %q}, ", fmt.Sprint("a", at, text(shape.nameBytes)), text(shape.valueBytes))
+						}
+						a.rules = append(a.rules, rule("Exact", "/"+name+text(shape.pathBytes), conditions))
+					}
+					return a
+				})
+
+				counted := output.Routes.Usage
+				planBytes := len(output.Prepared.Output.PlanJSON)
+				if usage.Measured > counted.Fullness(limit) || planBytes > counted.PlanBytes+8<<10 {
+					t.Errorf("the output takes %.2f of the fleet and %d bytes of the plan, but %.2f and %d were counted",
+						usage.Measured, planBytes, counted.Fullness(limit), counted.PlanBytes)
+				}
+			})
+		}
+	}
+}
+
 func TestCapacity_HoldsOrdinaryRoutesOnOneListener(t *testing.T) {
 	effort.SkipIfShort(t)
 	f := newFiller(t, publish.MaxCheckpointBytes, withGatewayAPI)
