@@ -483,7 +483,7 @@ bystander: build-all # Check that a busy tenant does not harm another: make byst
 	$(OUTAGES) -timeout 0 -run '^TestBystander_' -bystander-for $(SAMPLE_FOR) -tenant-pause $(TENANT_PAUSE)
 
 # The tag of the last release, or a commit until there is one.
-PREVIOUS_RELEASE ?= 97c9da87f3bee59ddd0e0dee38d96c90611482ab
+PREVIOUS_RELEASE ?= 638703b35e6b07aa06376b91126c713c3b414cc6
 
 # With OPTIONAL=1, it is skipped if this machine cannot run nodes.
 .PHONY: e2e-upgrade
