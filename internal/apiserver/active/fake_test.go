@@ -20,6 +20,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
+	"k8s.io/apimachinery/pkg/util/validation/field"
 	applydiscoveryv1 "k8s.io/client-go/applyconfigurations/discovery/v1"
 	"k8s.io/klog/v2"
 
@@ -176,6 +177,9 @@ func (l leaseLink) Update(ctx context.Context, given *coordinationv1.Lease, _ me
 		before := c.lease
 		if before == nil { // like kube-apiserver, create a missing Lease on update
 			before = &coordinationv1.Lease{}
+		} else if given.ResourceVersion == "" {
+			missing := field.Invalid(field.NewPath("metadata", "resourceVersion"), 0, "must be specified for an update")
+			return apierrors.NewInvalid(schema.GroupKind{Kind: "Lease"}, given.Name, field.ErrorList{missing})
 		}
 		version, err := c.next(before, given)
 		if err != nil {

@@ -102,7 +102,17 @@ func (l *lock) Create(ctx context.Context, next resourcelock.LeaderElectionRecor
 		return errors.New("the Lease was deleted, and another replica has priority to recreate it")
 	}
 	lease := &coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{Namespace: l.Namespace, Name: l.Lease}}
-	return l.write(ctx, lease, next)
+	err := l.write(ctx, lease, next)
+	if lacksResourceVersion(err) {
+		return apierrors.NewAlreadyExists(coordinationv1.Resource("leases"), l.Lease)
+	}
+	return err
+}
+
+// lacksResourceVersion reports whether an update that was meant to create an object failed because the object exists.
+func lacksResourceVersion(err error) bool {
+	cause, isInvalid := apierrors.StatusCause(err, metav1.CauseTypeFieldValueInvalid)
+	return isInvalid && cause.Field == "metadata.resourceVersion"
 }
 
 // Update stores the election record together with the version timestamp.

@@ -9,7 +9,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 	coordinationv1 "k8s.io/api/coordination/v1"
 	discoveryv1 "k8s.io/api/discovery/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/client-go/tools/leaderelection/resourcelock"
 	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/internal/apiserver/viewcache"
@@ -41,6 +43,24 @@ func TestVersionsForNewTerm_StartAboveAllKnownTimestamps(t *testing.T) {
 				t.Errorf("got %d, want %d", got, tc.want)
 			}
 		})
+	}
+}
+
+// The elector logs any other error, although two replicas that start together both find no Lease.
+func TestLock_SecondCreateFailsWithAlreadyExists(t *testing.T) {
+	cluster := newCluster()
+	cluster.lease = nil
+	config, _ := configFor(cluster, "10.0.0.1", nil)
+	create := func(identity string) error {
+		l := &lock{Config: &config, owner: &owner{}, identity: identity, onAcquired: func(*viewcache.Versions) {}}
+		return l.Create(t.Context(), resourcelock.LeaderElectionRecord{HolderIdentity: identity})
+	}
+
+	if err := create("first"); err != nil {
+		t.Fatal(err)
+	}
+	if err := create("second"); !apierrors.IsAlreadyExists(err) {
+		t.Errorf("got %v, want AlreadyExists", err)
 	}
 }
 
