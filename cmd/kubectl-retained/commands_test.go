@@ -108,9 +108,9 @@ func TestHelp_ListsConnectionFlagsApart(t *testing.T) {
 	_, flags, _ := strings.Cut(help, "\nFlags:\n")
 	own, connection, _ := strings.Cut(flags, "\nConnection flags")
 
-	clitest.WantText(t, own, "--before", "--namespace")
+	clitest.WantText(t, own, "--reason", "--namespace")
 	clitest.WantText(t, connection, "--kubeconfig", "--as-group")
-	if strings.Contains(own, "--kubeconfig") || strings.Contains(connection, "--before") {
+	if strings.Contains(own, "--kubeconfig") || strings.Contains(connection, "--reason") {
 		t.Errorf("the flags are mixed:\n%s", flags)
 	}
 }

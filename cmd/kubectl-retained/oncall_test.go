@@ -22,6 +22,7 @@ import (
 	ingresslibrary "github.com/holdfast-project/holdfast/library/ingress"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/registry/retainedcheckpoint/columns"
 	"github.com/holdfast-project/holdfast/test/docs"
 	"github.com/holdfast-project/holdfast/test/framework/clitest"
 )
@@ -244,9 +245,26 @@ func TestOnCall_ListNamesIngressesThatDiffer(t *testing.T) {
 		return files
 	}
 	c.Fixture = clitest.WithFiles(t, mapsFor("old"), mapsFor("new"))
-	c.expect("rollback", "b/bad, c/busy", "!a/same", "!settings")
+	c.expect("rollback", "Recoverable 2 b/bad, c/busy -", "Superseded 2 - ", "!a/same", "!settings", "the row below it")
 	c.Newest.Spec.Content += "#"
-	c.expect("rollback", "Damaged", "Superseded 2 - - not compared")
+	c.expect("rollback", "Damaged", "not compared", "Superseded 2 - ")
+}
+
+func TestOnCall_ListHasColumnsOfKubectlWithClockTimes(t *testing.T) {
+	var header []string
+	for _, column := range columns.Definitions {
+		if column.Priority == 0 {
+			header = append(header, strings.ToUpper(column.Name))
+		}
+	}
+
+	c := newOnCall(t)
+	created := time.Now().Add(-9 * time.Hour).UTC()
+	replaced := time.Now().Add(-8*time.Hour - 30*time.Minute).UTC()
+	c.Predecessor.CreationTimestamp = metav1.NewTime(created)
+	c.Ordinary.Status.RetainedConfigs[1].ReplacedAt = new(metav1.NewTime(replaced))
+
+	c.expect("rollback", strings.Join(header, " "), replaced.Format("8h (15:04:05Z) - "), created.Format("h (15:04:05Z)"))
 }
 
 func TestOnCall_DiffOfOneIngress(t *testing.T) {
@@ -330,29 +348,6 @@ func TestOnCall_PinInStrictMode(t *testing.T) {
 	c.expect("resume --yes", "Removed the pin", "!error")
 	c.expect("status", "!PinIgnored")
 	c.expect("resume --yes", "is not pinned")
-}
-
-func TestOnCall_RollbackBefore(t *testing.T) {
-	c := newOnCall(t)
-	ago := func(minutes time.Duration) metav1.Time { return metav1.NewTime(time.Now().Add(-minutes * time.Minute)) }
-	c.Predecessor.CreationTimestamp = ago(320)
-	c.Ordinary.Status.RetainedConfigs[1].ReplacedAt = new(ago(20))
-	c.Newest.CreationTimestamp = ago(10)
-	toEarlier := "to " + checkpoint.ViewName(c.Predecessor.Name)
-	const command = "rollback --dry-run --before="
-	c.expect(command+"15m", toEarlier, "It is 5h", "already been replaced")
-	c.expect(command+ago(30).Format("15:04"), toEarlier, "!already been replaced")
-	c.expect(command+ago(30).UTC().Format("15:04:05Z"), toEarlier)
-	c.expect(command+"5m", "is the current checkpoint")
-	c.expect(command+"6h", "no usable checkpoint")
-	c.expect(command+"2999-01-01T00:00:00Z", "future")
-	c.expect(command, "empty")
-	c.expect(command+"5m abc", "not both")
-
-	// The fleet has returned to the older of its checkpoints, and nothing records when.
-	c.Newest.CreationTimestamp = ago(600)
-	c.expect(command+"30m", toEarlier)
-	c.expect(command+"5m", toEarlier, "already been replaced")
 }
 
 func TestHistory_FiltersByIngress(t *testing.T) {

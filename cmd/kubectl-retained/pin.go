@@ -32,8 +32,9 @@ resume, all changes wait, including revocations and certificate renewals.
 Streamed endpoints stay current, and new proxies start.` + pinHelp
 
 const rollbackHelp = `Return a fleet to an earlier checkpoint, and pin it there until you resume.
-Without CHECKPOINT or --before, list the checkpoints, when each was replaced,
-and the Ingresses and routes that differ from the next one.
+Without CHECKPOINT, list the checkpoints. CHANGE names the Ingresses and routes
+that differ from the row below. Find the lowest row of the incident that names
+the site, and roll back to the row below it.
 
 ` + checkpointHelp + `
 
@@ -58,8 +59,8 @@ const rollbackExamples = `  # List the checkpoints
   # Show everything that a rollback would change
   %[1]s rollback -n edge 4e61de13 --dry-run
 
-  # Return to the configuration of 15 minutes ago
-  %[1]s rollback -n edge --before 15m --reason=INC-4711
+  # Roll back, and tell the next person why
+  %[1]s rollback -n edge 4e61de13 --reason=INC-4711
 
   # Roll back without a question
   %[1]s rollback -n edge 4e61de13 --yes`
@@ -89,23 +90,17 @@ func addReasonFlag(cmd *cobra.Command) *string {
 func newRollbackCommand(o *options) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "rollback [CHECKPOINT]", Short: "Return a fleet to an earlier checkpoint", Long: rollbackHelp, Example: rollbackExamples,
-		Args: cobra.MaximumNArgs(1), ValidArgsFunction: o.completeCheckpoints(1), PreRunE: rejectEmpty("before"),
+		Args: cobra.MaximumNArgs(1), ValidArgsFunction: o.completeCheckpoints(1),
 	}
 	reason := addReasonFlag(cmd)
-	before := cmd.Flags().String("before", "", "Choose the newest checkpoint that was in use before this time, such as 15m, 14:02 (local time) or 14:02Z (UTC).")
 	return withPinFlags(cmd, o, func(ctx context.Context, c *pin.Command, args []string) error {
 		c.Reason = *reason
-		switch {
-		case len(args) > 0 && *before != "":
-			return errors.New("specify a checkpoint or --before, not both")
-		case *before != "":
-			return c.RollbackBefore(ctx, *before)
-		case len(args) > 0:
+		if len(args) > 0 {
 			return c.Rollback(ctx, args[0])
 		}
 
 		if c.Confirm == nil { // --yes was passed; an unset variable in a script must not look like a successful rollback
-			return errors.New("--yes requires a checkpoint or --before")
+			return errors.New("--yes requires a checkpoint")
 		}
 		return c.List(ctx)
 	})

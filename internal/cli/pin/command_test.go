@@ -18,7 +18,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/compare"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
-	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -156,7 +155,7 @@ func TestPauseListAndResume(t *testing.T) {
 		t.Errorf("%d writes, want 2; error: %v", w.writes, err)
 	}
 	clitest.WantText(t, strings.Join(strings.Fields(w.out.String()), " "),
-		"already pinned to web-", ",Pinned 1 -", " Superseded 1 12:00:00Z", "could not be previewed: forbidden", "is not pinned")
+		"already pinned to web-", ",Pinned 1 fleet settings or files -", " Superseded 1 - ", "could not be previewed: forbidden", "is not pinned")
 
 	slices.Reverse(w.Ordinary.Status.RetainedConfigs)
 	clitest.WantText(t, fmt.Sprint(w.Pause(ctx)), "cannot be paused")
@@ -264,36 +263,4 @@ func TestHeldInputs_AreNamedWhilePinned(t *testing.T) {
 	w.DryRun = true
 	expect(w.Rollback(t.Context(), w.Predecessor.Name), "held inputs, because")
 	expect(w.Resume(t.Context(), preview), "held inputs, because")
-}
-
-func TestInUseBefore(t *testing.T) {
-	at := func(clock string) time.Time {
-		parsed, _ := time.Parse(time.DateTime, "2026-03-01 "+clock)
-		return parsed
-	}
-	// The earlier checkpoint was replaced at 11:40. returned is the time of the newest one in the history.
-	for name, tc := range map[string]struct {
-		earlier, newest, returned string
-		wantNewest                bool
-	}{
-		"successor was dropped":      {"11:30:00", "10:00:00", "13:00:00", false},
-		"return in the history":      {"11:30:00", "10:00:00", "11:50:00", true},
-		"return outside the history": {"09:00:00", "10:00:00", "13:00:00", false},
-		"created before promotion":   {"09:00:00", "11:39:58", "13:00:00", true},
-	} {
-		w := newWorld(t)
-		w.Predecessor.CreationTimestamp.Time = at(tc.earlier)
-		w.Newest.CreationTimestamp.Time = at(tc.newest)
-		w.Ordinary.Status.RetainedConfigs[1].ReplacedAt = &metav1.Time{Time: at("11:40:00")}
-		f, err := w.readWithCheckpoints(t.Context())
-		if err != nil {
-			t.Fatal(err)
-		}
-		live := f.report.Leases[f.intent]
-		live.Intent.History = fencing.History{{Checksum: w.Newest.Spec.Checksum, Last: at(tc.returned), Outcome: fencing.OutcomeRetained}}
-		f.report.Leases[f.intent] = live
-		if got, _ := f.inUseBefore(at("12:00:00")); f.isIntended(got) != tc.wantNewest {
-			t.Errorf("%s: chose the wrong checkpoint", name)
-		}
-	}
 }

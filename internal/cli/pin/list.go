@@ -8,16 +8,19 @@ import (
 	"text/tabwriter"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/holdfast-project/holdfast/internal/cli/compare"
 	"github.com/holdfast-project/holdfast/internal/cli/content"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/registry/retainedcheckpoint/columns"
 )
 
-// List prints the checkpoints to which the fleet can return, newest first.
+// List prints the checkpoints to which the fleet can return, newest first. The table has the columns of kubectl get,
+// but compares each row with the row below, so that CHANGE includes the changes of pruned checkpoints.
 func (c *Command) List(ctx context.Context) error {
 	f, err := c.readWithCheckpoints(ctx)
 	if err != nil {
@@ -35,38 +38,48 @@ func (c *Command) List(ctx context.Context) error {
 		f.report.CertificateSource = c.Cluster
 	}
 
+	changes := f.describeChanges(ctx, all)
 	table := tabwriter.NewWriter(c.Out, 0, 0, 3, ' ', 0)
-	fmt.Fprintln(table, "NAME\tSTATE\tROUTES\tREPLACED\tREASON\tNEXT CHANGE")
-	var newer *content.Restored
+	fmt.Fprintln(table, "NAME\tSTATE\tROUTES\tCHANGE\tREPLACED\tREASON\tAGE")
 	for i, v := range all {
-		replaced := "-"
-		if at := v.Status.ReplacedAt; at != nil {
-			replaced = fmt.Sprintf("%sZ (%s ago)", at.UTC().Format(time.TimeOnly), duration.HumanDuration(max(0, f.now().Sub(at.Time))))
-		}
-
-		restored, err := content.Restore(ctx, f.report, v.Name)
-		if err != nil {
-			restored = nil // the other rows are still useful
-		}
-
-		next := "-"
-		if i > 0 {
-			next = describeDifference(restored, newer)
-		}
-
-		newer = restored
-
 		if hasAPI {
 			v = c.withSecretsVerified(ctx, v)
 		}
 
 		state := display.Printable(columns.State(v))
+		change := display.Printable(changes[i])
 		reason := display.Printable(v.Status.Reason)
-		fmt.Fprintf(table, "%s\t%s\t%d\t%s\t%s\t%s\n", v.Name, state, v.Status.Routes, replaced, reason, display.Printable(next))
+		fmt.Fprintf(table, "%s\t%s\t%d\t%s\t%s\t%s\t%s\n",
+			v.Name, state, v.Status.Routes, change, f.ageAndClock(v.Status.ReplacedAt), reason, f.ageAndClock(&v.CreationTimestamp))
 	}
 
-	fmt.Fprintf(table, "\nPass the name of the checkpoint that was replaced when the problem began, or that time as --before.\n")
+	fmt.Fprintln(table, "\nFind the lowest row of the incident whose CHANGE names the site, and pass the name of the row below it.")
 	return table.Flush()
+}
+
+// ageAndClock returns a cell such as "12m (14:02:11Z)". at may be nil.
+func (f *fleet) ageAndClock(at *metav1.Time) string {
+	if at.IsZero() {
+		return "-"
+	}
+	return fmt.Sprintf("%s (%sZ)", duration.HumanDuration(max(0, f.now().Sub(at.Time))), at.UTC().Format(time.TimeOnly))
+}
+
+// describeChanges says for each checkpoint how it differs from the next one in the list. The last one gets "-".
+func (f *fleet) describeChanges(ctx context.Context, newestFirst []*views.RetainedCheckpoint) (changes []string) {
+	var newer *content.Restored
+	for i, v := range newestFirst {
+		restored, err := content.Restore(ctx, f.report, v.Name)
+		if err != nil {
+			restored = nil // the other rows are still useful
+		}
+
+		if i > 0 {
+			changes = append(changes, describeDifference(restored, newer))
+		}
+		newer = restored
+	}
+	return append(changes, "-")
 }
 
 // maxNamedObjects bounds a row, because a change of the fleet's defaults can affect every object.
