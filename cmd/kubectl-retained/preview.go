@@ -26,8 +26,9 @@ It reads Ingresses, IngressClasses, Services, the Secrets that Ingresses name,
 and the workload and the ConfigMap of ingress-nginx. Services and Secrets that
 are forbidden, or absent from the files, are listed and assumed to be valid.
 
--o values prints a values file for the chart, with the settings of the ConfigMap
-and those that admit more Ingresses. It lists the keys that it cannot convert.
+-o values prints a values file for the chart, with the settings of the
+ConfigMap, the restrictions of the load balancer, and the settings that admit
+more Ingresses. It lists the keys that it cannot convert.
 
 Exit codes:
   0  everything works
@@ -61,8 +62,7 @@ func newPreviewCommand(o *options) *cobra.Command {
 					return err
 				}
 
-				request.Settings, err = preview.ParseSettings(cmd.Context(), content)
-				if err != nil {
+				if err := request.ParseValues(cmd.Context(), content); err != nil {
 					return fmt.Errorf("reading %s: %w", valuesFile, err)
 				}
 			}

@@ -20,7 +20,8 @@ type Workload struct {
 	metav1.ObjectMeta `json:"metadata"`
 	Spec              struct {
 		Template struct {
-			Spec struct {
+			Metadata struct{ Labels map[string]string }
+			Spec     struct {
 				Containers []struct{ Command, Args []string }
 			}
 		}
@@ -54,6 +55,14 @@ func (w *Workload) flags() map[string]string {
 
 // controllers returns the flags of each installation of ingress-nginx that may serve one of the classes.
 func (in *Input) controllers(classes []string) (out []map[string]string) {
+	for _, w := range in.workloadsFor(classes) {
+		out = append(out, w.flags())
+	}
+	return out
+}
+
+// workloadsFor returns the workloads of ingress-nginx that may serve one of the classes.
+func (in *Input) workloadsFor(classes []string) (out []*Workload) {
 	for _, w := range in.Workloads {
 		flags := w.flags()
 		serves := func(class string) bool {
@@ -67,7 +76,7 @@ func (in *Input) controllers(classes []string) (out []map[string]string) {
 				cmp.Or(flags["--controller-class"], "k8s.io/ingress-nginx") == in.Classes[at].Spec.Controller
 		}
 		if flags != nil && slices.ContainsFunc(classes, serves) {
-			out = append(out, flags)
+			out = append(out, w)
 		}
 	}
 	return out
@@ -114,6 +123,7 @@ func (p *preview) compareController() {
 		p.checkPublishedService(flags)
 	}
 
+	p.compareExposure()
 	p.reportClassless(slices.ContainsFunc(p.controllers, func(flags map[string]string) bool {
 		return isTrue(flags["--watch-ingress-without-class"])
 	}))

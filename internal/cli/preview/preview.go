@@ -51,6 +51,8 @@ type Request struct {
 	Namespace string
 	// Settings are the operator's. They may be nil.
 	Settings *v1alpha1.IngressConfig
+	// ProxyService is from the operator's chart values.
+	ProxyService ProxyService
 	// Validate checks settings against the CRD before they are suggested. It may be nil.
 	Validate func(*v1alpha1.IngressConfig) error
 	Now      time.Time

@@ -44,7 +44,7 @@ func Print(out io.Writer, r *MigrationReport, format string) error {
 	}
 
 	if !reflect.ValueOf(*r.SuggestedSettings).IsZero() {
-		values, err := chartValues(r.SuggestedSettings)
+		values, err := chartValues(r.SuggestedSettings, nil)
 		if err != nil {
 			return fmt.Errorf("encoding the suggested values: %w", err)
 		}
@@ -64,7 +64,7 @@ func Print(out io.Writer, r *MigrationReport, format string) error {
 }
 
 func printValues(out io.Writer, r *MigrationReport) error {
-	values, err := chartValues(r.Values)
+	values, err := chartValues(r.Values, r.ProxyService)
 	if err != nil {
 		return fmt.Errorf("encoding the values: %w", err)
 	}

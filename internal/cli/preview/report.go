@@ -48,6 +48,8 @@ type MigrationReport struct {
 	Omissions []string `json:"-"`
 	// Values has the translated keys and SuggestedSettings. It quotes the ConfigMap, so it is printed only on request.
 	Values *v1alpha1.IngressConfig `json:"-"`
+	// ProxyService is printed with Values. It is nil if the Service of ingress-nginx has nothing to carry over.
+	ProxyService *ProxyService `json:"-"`
 	// Summary counts the Ingresses by verdict.
 	Summary map[Compatibility]int `json:"summary"`
 }

@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
 	utiljson "k8s.io/apimachinery/pkg/util/json"
+	"k8s.io/utils/ptr"
 	"sigs.k8s.io/yaml"
 
 	"github.com/holdfast-project/holdfast/internal/cli/display"
@@ -20,30 +21,43 @@ import (
 // chartNamespace is the namespace of the chart's fleet, unless the values name others.
 const chartNamespace = "edge"
 
-// ParseSettings returns the settings in the values of the Helm chart, or in an HAProxyTemplateConfig.
-func ParseSettings(ctx context.Context, content []byte) (*v1alpha1.IngressConfig, error) {
+// ParseValues sets Settings and ProxyService from the values of the Helm chart, or from an HAProxyTemplateConfig.
+func (r *Request) ParseValues(ctx context.Context, content []byte) error {
 	var file struct {
 		Namespaces []string `json:"namespaces"`
 		Metadata   struct {
 			Namespace string `json:"namespace"`
 		} `json:"metadata"`
+		Proxy struct {
+			Service *ProxyService `json:"service"`
+		} `json:"proxy"`
 		Spec map[string]any `json:"spec"`
 	}
 	data, err := yaml.YAMLToJSON(content)
 	if err != nil || utiljson.Unmarshal(data, &file) != nil {
-		return nil, errors.New("expected the chart's values or an HAProxyTemplateConfig")
+		return errors.New("expected the chart's values or an HAProxyTemplateConfig")
 	}
 
-	custom, _, _ := unstructured.NestedMap(file.Spec, "templatingSettings", "extraContext")
-	if file.Spec["ingress"] == nil && len(custom) == 0 {
+	r.ProxyService = ptr.Deref(file.Proxy.Service, ProxyService{})
+	if file.Spec == nil && file.Proxy.Service != nil {
+		return nil
+	}
+
+	r.Settings, err = parseSettings(ctx, file.Spec, cmp.Or(file.Metadata.Namespace, cmp.Or(file.Namespaces...), chartNamespace))
+	return err
+}
+
+// parseSettings returns the settings in the spec of a template.
+func parseSettings(ctx context.Context, spec map[string]any, namespace string) (*v1alpha1.IngressConfig, error) {
+	custom, _, _ := unstructured.NestedMap(spec, "templatingSettings", "extraContext")
+	if spec["ingress"] == nil && len(custom) == 0 {
 		return nil, errors.New("found no spec.ingress")
 	}
-	if err := templateschema.Validate(ctx, file.Spec, nil); err != nil {
+	if err := templateschema.Validate(ctx, spec, nil); err != nil {
 		return nil, err
 	}
 
-	namespace := cmp.Or(file.Metadata.Namespace, cmp.Or(file.Namespaces...), chartNamespace)
-	fields, isTyped := file.Spec["ingress"].(map[string]any)
+	fields, isTyped := spec["ingress"].(map[string]any)
 	if !isTyped {
 		options, err := parse.OptionsFrom(custom, namespace)
 		if err != nil {
@@ -68,7 +82,11 @@ func ValidateSettings(ctx context.Context, config *v1alpha1.IngressConfig) error
 	return templateschema.Validate(ctx, map[string]any{"ingress": fields}, nil)
 }
 
-// chartValues returns the YAML of the chart's values for the settings.
-func chartValues(config *v1alpha1.IngressConfig) ([]byte, error) {
-	return yaml.Marshal(map[string]any{"spec": map[string]any{"ingress": config}})
+// chartValues returns the YAML of the chart's values for the settings. service may be nil.
+func chartValues(config *v1alpha1.IngressConfig, service *ProxyService) ([]byte, error) {
+	values := map[string]any{"spec": map[string]any{"ingress": config}}
+	if service != nil {
+		values["proxy"] = map[string]any{"service": service}
+	}
+	return yaml.Marshal(values)
 }
