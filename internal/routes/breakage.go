@@ -9,8 +9,14 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/resolve"
 )
 
-// refuseBreakage refuses the edits that would take a working path offline, and returns the other changes.
-func (d *Decider) refuseBreakage(in *Input, changed []changedMember) (refused []Refusal, others []changedMember) {
+// breakingEdit is an edit that would take a working path offline.
+type breakingEdit struct {
+	changedMember
+	problem model.Problem
+}
+
+// separateBreaking returns the edits that would take a working path offline, and the other changes.
+func (d *Decider) separateBreaking(in *Input, changed []changedMember) (breaking []breakingEdit, others []changedMember) {
 	objects := sync.OnceValue(func() *resolve.Input {
 		return &resolve.Input{Services: resolve.NewServices(in.Services, nil, nil), Options: &d.Options}
 	})
@@ -18,14 +24,27 @@ func (d *Decider) refuseBreakage(in *Input, changed []changedMember) (refused []
 		problem := admit.Breakage(decl.inBase, decl.Declaration, func(c *parse.Draft) error { return backendErr(objects(), c) })
 		if problem == nil {
 			others = append(others, decl)
-			continue
+		} else {
+			breaking = append(breaking, breakingEdit{changedMember: decl, problem: *problem})
+		}
+	}
+	return breaking, others
+}
+
+// refuseBreaking returns a refusal for each edit. It counts them, so it must be the last use of the ledger.
+//
+// An edit that would break a path is parsed again with every edit of its namespace, whereas one without room backs off.
+// Size is therefore checked first, which bounds that work by the capacity of the namespace.
+func (a *admission) refuseBreaking(edits []breakingEdit) (refused []Refusal) {
+	for _, edit := range edits {
+		outcome := model.Outcome{From: edit.Origin, State: model.Closed, Problems: []model.Problem{edit.problem}}
+		if err := a.ledger.AdmitRevision(edit.inBase, edit.Declaration, a.roomFor(edit.Namespace)); err != nil {
+			outcome = overCapacity(edit.Origin, err)
 		}
 
-		refused = append(refused, Refusal{
-			Outcome: model.Outcome{From: decl.Origin, State: model.Closed, Problems: []model.Problem{*problem}},
-		})
+		refused = append(refused, Refusal{Outcome: outcome})
 	}
-	return refused, others
+	return refused
 }
 
 // reportBreakage adds the cause of each such hold to the problems, which are stored with the output and so outlast events.

@@ -45,8 +45,10 @@ func TestAdmit_HoldsEditsThatWouldBreakAPath(t *testing.T) {
 	)
 	mistypeService := func(i *networkingv1.Ingress) { firstBackend(i).Name = "wbe" }
 	tests := []struct {
-		name, before, after, paths string
-		editBefore, editAfter      func(*networkingv1.Ingress)
+		name, before, after string
+		// paths are those of the edit. Both default to x.example/a.
+		pathsBefore, paths    string
+		editBefore, editAfter func(*networkingv1.Ingress)
 		// cause is empty if the edit is deployed.
 		cause string
 	}{
@@ -55,6 +57,19 @@ func TestAdmit_HoldsEditsThatWouldBreakAPath(t *testing.T) {
 		{name: "new path", after: "backend-protocol=HTTP2", paths: "x.example/a x.example/new", cause: "backend-protocol is invalid"},
 		{name: "unchanged protection", before: allow, after: allow + " & " + typo, cause: "proxy-read-timeout is invalid"},
 		{name: "Service", editAfter: mistypeService, cause: "Service a/wbe does not exist"},
+		{
+			name: "rewrite-target", before: "rewrite-target=/$2", after: "rewrite-target=/$2 x",
+			pathsBefore: "~x.example/a(/|$)(.*)", paths: "~x.example/a(/|$)(.*)", cause: "rewrite-target is invalid",
+		},
+		{
+			name: "rewrite-target of a protected path", pathsBefore: "~x.example/a(/|$)(.*)", paths: "~x.example/a(/|$)(.*)",
+			before: allow + " & rewrite-target=/$2", after: allow + " & rewrite-target=/$2 x", cause: "rewrite-target is invalid",
+		},
+		{name: "new rewrite-target", after: "rewrite-target=/ x", cause: "rewrite-target is invalid"},
+		{
+			name: "use-regex", before: "use-regex=true", after: "use-regex=ture",
+			pathsBefore: "~x.example/a/[0-9]+", paths: "~x.example/a/[0-9]+", cause: "use-regex is invalid",
+		},
 		{name: "port", editAfter: func(i *networkingv1.Ingress) { firstBackend(i).Port.Number = 81 }, cause: "no usable port 81"},
 
 		{name: "valid edit", after: "proxy-read-timeout=60"},
@@ -74,6 +89,11 @@ func TestAdmit_HoldsEditsThatWouldBreakAPath(t *testing.T) {
 		{name: "ended exemption from HTTPS", before: "ssl-redirect=false", after: typo},
 		{name: "removed path", after: typo, paths: "x.example/b"},
 		{name: "new expression", before: "use-regex=true", after: typo + " & use-regex=true", paths: "x.example/a ~x.example/(b|c)"},
+		{name: "new path beside an invalid use-regex", before: "use-regex=true", after: "use-regex=ture", paths: "x.example/a ~x.example/(b|c)"},
+		{
+			name: "repair of another path", pathsBefore: "x.example/a x.example/b", paths: "x.example/a x.example/b", editAfter: mistypeService,
+			editBefore: func(i *networkingv1.Ingress) { i.Spec.Rules[1].HTTP.Paths[0].Backend.Service.Name = "gone" },
+		},
 		{name: "narrowed path", after: typo, paths: "=x.example/a"},
 		{name: "closed before", before: "backend-protocol=HTTP2", after: typo},
 		{name: "canary", before: "canary=true", after: "canary=true", editAfter: mistypeService},
@@ -84,7 +104,7 @@ func TestAdmit_HoldsEditsThatWouldBreakAPath(t *testing.T) {
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
-			in := inputOf(t, "1 a/a x.example/a; 2 a/other x.example/")
+			in := inputOf(t, "1 a/a "+cmp.Or(tc.pathsBefore, "x.example/a")+"; 2 a/other x.example/")
 			in.Ingresses[0].Annotations = annotationsOf(tc.before)
 			edit := parseIngress(t, "1 a/a "+cmp.Or(tc.paths, "x.example/a"))
 			edit.Annotations = annotationsOf(tc.after)
@@ -114,6 +134,26 @@ func TestAdmit_HoldsEditsThatWouldBreakAPath(t *testing.T) {
 				t.Errorf("the stored outcomes are %s, want the cause without the annotation's value", stored)
 			}
 		})
+	}
+}
+
+// Each edit of a namespace parses its held typos again, so they must fit into its limit together.
+func TestAdmit_RefusesTyposForTheirSizeFirst(t *testing.T) {
+	d := &Decider{Options: optionsOf(t, "class: holdfast, limits: {namespaces: {'*': {routes: 100}}}")}
+	paths := " x.example/ " + numbered(60, "x.example/p%d", " ")
+	in := inputOf(t, "1 a/first"+paths+"; 2 a/second"+paths)
+	changes := Changes{Changed: sets.New[model.Object](), Before: inputOf(t, "1 a/first x.example/; 2 a/second x.example/").Objects}
+	for _, edit := range in.Ingresses {
+		edit.Annotations = annotationsOf("proxy-read-timeout=6O")
+		changes.Changed.Insert(parse.ObjectOf(edit))
+	}
+
+	var got []model.Reason
+	for _, refusal := range d.Admit(in, changes, admit.DefaultStoredBytes) {
+		got = append(got, refusal.Problems[0].Reason)
+	}
+	if want := []model.Reason{model.ReasonWouldBreakPath, model.ReasonCapacityExceeded}; !slices.Equal(got, want) {
+		t.Errorf("the edits are refused with %v, want %v", got, want)
 	}
 }
 

@@ -48,7 +48,7 @@ type Refusal struct {
 // lenient limits.
 func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []Refusal) {
 	base, changed := d.separateChanges(in, changes)
-	breaking, changed := d.refuseBreakage(in, changed)
+	breaking, changed := d.separateBreaking(in, changed)
 
 	a := admission{
 		ledger:      admit.NewLedger(base, baseSecretSizes(in, changes), d.Strict),
@@ -62,7 +62,7 @@ func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []
 		refused = append(a.addSecrets(in.Secrets), a.addMembers(changed)...)
 	}
 
-	refused = append(refused, breaking...)
+	refused = append(refused, a.refuseBreaking(breaking)...)
 
 	if len(refused) > 0 {
 		// Decide normally prunes this cache, but it does not run after a refusal.

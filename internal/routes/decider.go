@@ -91,6 +91,8 @@ func (d *Decider) Decide(in *Input) *Result {
 	hosts := admit.AssignHosts(members, rendered, in.Owners, admit.Gateways{
 		Listeners: graph.Listeners,
 		Shares:    graph.Shares,
+		Restricts: graph.Restricts,
+		Refuses:   graph.Refuses,
 	}, options, problems)
 
 	// 3. Resolve the admitted drafts into routes, and add one route for each path to hosts.

@@ -45,7 +45,8 @@ func appendDeclared(
 ) []model.Outcome {
 	ownedByOtherNamespace := func(site model.SiteName) bool {
 		ofHost := hosts.Site(model.HostSite(site.Host))
-		return ofHost != nil && !ofHost.Owner.IsZero() && !hosts.MayUse(m.Namespace, site)
+		hasOwner := ofHost != nil && !ofHost.Owner.IsZero()
+		return (hasOwner || site.IsTable()) && !hosts.MayUse(m.Namespace, site)
 	}
 
 	for c := range m.Drafts {

@@ -22,6 +22,8 @@ type refListener struct {
 	name, scheme, hostname string
 	// onlyShop admits only the Gateway's namespace.
 	onlyShop bool
+	// gateway is set by listenerOf.
+	gateway int
 }
 
 // refRoute is an HTTPRoute, a GRPCRoute or an Ingress. The zero value stands for a deleted object.
@@ -31,6 +33,8 @@ type refRoute struct {
 	parents   map[int]string
 	hostnames []string
 	rules     []refRule
+	// namesNothing is set by claimant, if the route names neither that host nor its listener.
+	namesNothing bool
 }
 
 // refRule redirects to the host tag if it has no service. Otherwise it sends tag, if there is one, in a header.
@@ -100,6 +104,7 @@ func (c refCluster) listenerOf(route refRoute, scheme, host string) (best refLis
 			}
 			section, isParent := route.parents[gateway]
 			best = l
+			best.gateway = gateway
 			isAttached = isParent && cmp.Or(section, l.name) == l.name && (!l.onlyShop || route.namespace == "shop")
 		}
 	}
@@ -115,23 +120,40 @@ func (route refRoute) hasBackend() bool {
 
 // givesWay reports whether the route keeps no other namespace's route out.
 func (route refRoute) givesWay() bool {
-	return route.kind != "Ingress" && route.namespace == gatewayNamespace && !route.hasBackend()
+	return route.kind != "Ingress" && (route.namesNothing || route.namespace == gatewayNamespace && !route.hasBackend())
+}
+
+// refuses reports whether the HTTPS listener for exactly this host excludes a namespace.
+func (c refCluster) refuses(namespace, host string) bool {
+	l, _ := c.listenerOf(refRoute{}, "https", host)
+	return specificity(host) == 1000 && l.hostname == host && l.onlyShop && namespace != gatewayNamespace
+}
+
+// isChosen reports whether a route that is attached to a listener counts as naming it.
+func (c refCluster) isChosen(route refRoute, l refListener) bool {
+	hasOtherHostname := slices.ContainsFunc(c.gateways[l.gateway], func(other refListener) bool { return other.hostname != l.hostname })
+	return route.parents[l.gateway] != "" || l.onlyShop || !hasOtherHostname
 }
 
 // claimant returns the oldest object that claims exactly this host or wildcard, or the zero value.
 func (c refCluster) claimant(name string) (winner refRoute) {
 	for _, route := range c.routes {
 		isFirst := winner.kind == ""
-		if c.claims(route, name) && (isFirst || winner.givesWay() && route.kind != "Ingress") {
+		claims, isNamed := c.claims(route, name)
+		route.namesNothing = !isNamed
+		if claims && (isFirst || winner.givesWay() && route.kind != "Ingress") {
 			winner = route
 		}
 	}
 	return winner
 }
 
-func (c refCluster) claims(route refRoute, name string) bool {
+func (c refCluster) claims(route refRoute, name string) (claims, isNamed bool) {
 	if route.kind == "Ingress" {
-		return route.hostnames[0] == name
+		return route.hostnames[0] == name, true
+	}
+	if c.refuses(route.namespace, name) {
+		return false, false
 	}
 
 	for _, scheme := range []string{"http", "https"} {
@@ -139,11 +161,12 @@ func (c refCluster) claims(route refRoute, name string) bool {
 		for _, hostname := range route.hostnames {
 			isIntersection := hostname == name || l.hostname == name && hostnameMatches(hostname, name)
 			if name != "" && isAttached && isIntersection && (hostname != "" || route.hasBackend()) {
-				return true
+				claims = true
+				isNamed = isNamed || hostname == name || c.isChosen(route, l)
 			}
 		}
 	}
-	return false
+	return claims, isNamed
 }
 
 // namesOf returns a host and its wildcards, the most specific first.
@@ -173,6 +196,10 @@ func (c refCluster) mayServe(namespace, hostname, host string) bool {
 			return o.namespace
 		}
 		return ""
+	}
+
+	if c.refuses(namespace, host) {
+		return false
 	}
 
 	nearest := ""

@@ -195,12 +195,13 @@ func TestGateway_ExpressionsKeepTheirProtections(t *testing.T) {
 		routes, path string
 		status       int
 	}{
-		"auth-url":               {signIn + open(forPath("/api")+toWeb, forPattern("(?i)/api/auth.*")+toLogin, forPattern("/.*")+toWeb), "/admin", 401},
-		"an uncertain auth-url":  {signIn + open(forPath("/api")+toWeb, forPattern("/.*/auth")+toLogin), "/admin", 403},
-		"an open / on the host":  {open(toWeb) + admin("", forPattern("/admin/.*"), officeOnly), "/admin/x", 403},
-		"rewritten alternatives": {rewrite + admin(hostA, forPattern("/(admin|ops)/.*"), officeOnly), "/public/ops/x", 403},
-		"rewritten capitals":     {rewrite + admin(hostA, forPattern("/Admin.*"), officeOnly), "/public/admin/x", 403},
-		"held capitals":          {open(toWeb) + heldMarker + admin(hostA, forPattern("/Admin.*"), officeOnly), "/admin/x", 403},
+		"auth-url":                                 {signIn + open(forPath("/api")+toWeb, forPattern("(?i)/api/auth.*")+toLogin, forPattern("/.*")+toWeb), "/admin", 401},
+		"an uncertain auth-url":                    {signIn + open(forPath("/api")+toWeb, forPattern("/.*/auth")+toLogin), "/admin", 403},
+		"an open / on the host":                    {open(toWeb) + admin("", forPattern("/admin/.*"), officeOnly), "/admin/x", 403},
+		"a separator beside an open / on the host": {open(toWeb) + admin("", forPattern("/users/[^/]+/edit"), officeOnly), "/users/1%2Fb/edit", 400},
+		"rewritten alternatives":                   {rewrite + admin(hostA, forPattern("/(admin|ops)/.*"), officeOnly), "/public/ops/x", 403},
+		"rewritten capitals":                       {rewrite + admin(hostA, forPattern("/Admin.*"), officeOnly), "/public/admin/x", 403},
+		"held capitals":                            {open(toWeb) + heldMarker + admin(hostA, forPattern("/Admin.*"), officeOnly), "/admin/x", 403},
 		"a weaker, shorter expression": {
 			annotate(open(forPattern(`/.*\.php`)+toWeb), "allowlist-source-range: 127.0.0.0/8") + admin(hostA, forPath("/admin/console"), officeOnly),
 			"/admin/console/x.php", 403,

@@ -6,7 +6,7 @@ import (
 )
 
 // Breakage returns why an edit of an Ingress must be held, or nil. That is the case if a typo would close its paths, or if
-// it moves a path from a Service port that exists to one that does not. before may be nil.
+// it moves a path from a Service port that exists to one that does not, unless it also repairs another path. before may be nil.
 //
 // backendErr returns an error if the Service port of a draft cannot get requests.
 func Breakage(before, after *parse.Declaration, backendErr func(*parse.Draft) error) *model.Problem {
@@ -22,17 +22,29 @@ func Breakage(before, after *parse.Declaration, backendErr func(*parse.Draft) er
 
 	served := draftsByPath(before)
 	edited := draftsByPath(after)
+	var breakage *model.Problem
 	for c := range after.Drafts {
 		old := served[c.Key()]
-		if edited[c.Key()] != c || !forwards(c) || !forwards(old) || backendErr(old) != nil {
+		if edited[c.Key()] != c || !forwards(old) {
 			continue
 		}
-		if err := backendErr(c); err != nil {
-			return new(model.NewProblem(c.From, model.ReasonWouldBreakPath,
+
+		var err error
+		if forwards(c) {
+			err = backendErr(c)
+		}
+
+		worked := backendErr(old) == nil
+		works := needsNoService(c) || forwards(c) && err == nil
+		if works && !worked {
+			return nil // a hold would keep this path offline
+		}
+		if worked && err != nil && breakage == nil {
+			breakage = new(model.NewProblem(c.From, model.ReasonWouldBreakPath,
 				"host %s, path %s would get 503: %v; correct the backend or the Service", c.Site, model.Quote(c.Path.Declared), err))
 		}
 	}
-	return nil
+	return breakage
 }
 
 // mayKeep reports whether an open Ingress may be served in place of its edit. It may not if the edit could deny a request.
@@ -43,7 +55,8 @@ func mayKeep(before, after *parse.Declaration) bool {
 		return false
 	}
 
-	mayDeny := changesProtection(before, after.WithoutTypo()) || !parse.HaveSameAccessAnnotations(before.AsIngress, after.AsIngress)
+	after = after.WithoutTypo(before)
+	mayDeny := changesProtection(before, after) || !parse.HaveSameAccessAnnotations(before.AsIngress, after.AsIngress)
 	return !mayDeny && !removesPath(before, after) && !addsExpression(before, after) && !startsHTTPSRedirect(before, after)
 }
 
@@ -91,5 +104,10 @@ func draftsByPath(d *parse.Declaration) map[model.Key]*parse.Draft {
 
 // forwards reports whether a draft, which may be nil, sends requests to a Service.
 func forwards(c *parse.Draft) bool {
-	return c != nil && c.To != nil && c.Action.Location == nil && c.Action.AppRoot == nil && c.Action.Text == nil
+	return c != nil && c.To != nil && !needsNoService(c)
+}
+
+// needsNoService reports whether the proxy responds itself, with a redirect or a fixed text.
+func needsNoService(c *parse.Draft) bool {
+	return c.Action.Location != nil || c.Action.AppRoot != nil || c.Action.Text != nil
 }

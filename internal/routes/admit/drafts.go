@@ -23,6 +23,10 @@ func (h *Hosts) admitDrafts(m *Member, problems model.Problems) {
 			if rule.Site.IsTable() && !m.Auxiliary {
 				h.forwarding.Insert(rule.Site)
 			}
+			if rule.KeepsOnly && !m.Auxiliary && h.ownerByRule(rule.Claim()) == model.AnyRoutes {
+				problems.Report(rule.From, model.ReasonHostNotOwned, "another namespace's route can take the hosts that this route "+
+					"serves without naming them; list its own hosts in spec.hostnames, unless it is a fallback such as an error page")
+			}
 			if rule.Site.IsTable() && h.BelongsToIngresses(rule.Claim()) {
 				problems.Add(h.Taken(rule.From, rule.Claim())) // the route still serves the Gateways' hosts below this wildcard
 			}
@@ -85,6 +89,10 @@ func (h *Hosts) Taken(from model.Origin, host string) model.Problem {
 	p := model.NewProblem(from, model.ReasonHostTaken, generic, host, model.Namespace(namespace), from.Kind)
 	switch {
 	case isAssignedToOther:
+	case !isIngress && h.isRefused(from.Namespace, host):
+		p = model.NewProblem(from, model.ReasonHostTaken,
+			"the HTTPS listener of host %s does not admit this namespace, so this %s is ignored for that host; "+
+				"ask the Gateway's owner to change that listener's allowedRoutes", host, from.Kind)
 	case isIngress && owner.ByRoutes:
 		p = model.NewProblem(from, model.ReasonHostTaken, generic, host, owner, from.Kind)
 		p.Fix = "delete the host's routes to move it, or use a route, also for cert-manager's solver"

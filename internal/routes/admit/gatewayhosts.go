@@ -66,15 +66,7 @@ func (h *Hosts) gatewayHostnames() sets.Set[string] {
 // newGatewayHost chooses the routes of a host. For example, if shop owns a.x.org, that host gets the whole table of a.x.org,
 // but from the table of *.x.org only the routes of shop and of the Gateway's namespace.
 func (h *Hosts) newGatewayHost(name string, copies tableCopies, problems model.Problems) model.GatewayHost {
-	// A host without an owner of its own, such as one with only a redirect, is treated like its nearest owned wildcard.
-	var ownedHost, owner string
-	for _, ownedHost = range model.Covering(name) {
-		owner = h.routesOwnerOf(ownedHost)
-		if owner != "" {
-			break
-		}
-	}
-
+	ownedHost, owner := h.nearestOwner(name)
 	host := model.GatewayHost{Host: name, Tables: map[string][]*model.TableCopy{}}
 	for _, scheme := range []string{model.HTTP, model.HTTPS} {
 		listener, found := h.gateways.Listeners.For(scheme, name)
@@ -104,6 +96,26 @@ func (h *Hosts) newGatewayHost(name string, copies tableCopies, problems model.P
 		host.Tables[scheme] = tables
 	}
 	return host
+}
+
+// nearestOwner returns the host or wildcard whose owner decides which broader routes get a host's requests, and that owner,
+// which may be empty. A host without an owner of its own, such as one with only a redirect, is treated like its nearest
+// owned wildcard. A restricted host never gets the routes of a namespace that its listener refuses.
+func (h *Hosts) nearestOwner(host string) (ownedHost, owner string) {
+	for _, ownedHost = range model.Covering(host) {
+		owner = h.routesOwnerOf(ownedHost)
+		if owner != "" {
+			break
+		}
+	}
+
+	switch {
+	case !h.isRestricted(host):
+		return ownedHost, owner
+	case owner == "", h.isRefused(owner, host):
+		return host, h.gateways.Listeners[model.Listener{Scheme: model.HTTPS, Host: host}]
+	}
+	return host, owner
 }
 
 // copyKey selects the routes of two namespaces from a table, or all routes if both are empty.

@@ -15,6 +15,10 @@ type Gateways struct {
 	Listeners model.Listeners
 	// Shares reports whether a listener for exactly this host has a selector that admits the namespace.
 	Shares func(namespace, host string) bool
+	// Restricts reports whether the HTTPS listener for exactly this host admits only some namespaces, and Refuses
+	// whether it excludes this one.
+	Restricts func(host string) bool
+	Refuses   func(namespace, host string) bool
 }
 
 // Listeners returns the served listeners of the fleet's Gateways.
@@ -41,11 +45,26 @@ func (h *Hosts) isGuest(namespace string, site model.SiteName) bool {
 	return h.assignedOwner(host) == "" && h.gateways.Shares(namespace, host)
 }
 
-// mayOwn reports whether tenants.hostOwners lets a namespace's rule compete for the host of a site. A guest cannot give
-// a host another kind than its assigned owner uses. For example, if a.x.org is assigned to shop, which has an Ingress for
-// it, an HTTPRoute in the Gateway's namespace cannot move that host to the Gateway.
+// isRestricted reports whether the HTTPS listener of a host decides whose routes may have it, also on port 80. Otherwise a
+// stranger could answer its ACME challenges. The fleet's options override that listener.
+func (h *Hosts) isRestricted(host string) bool {
+	return h.gateways.Restricts(host) && h.assignedOwner(host) == "" && !h.options.IsShared(host)
+}
+
+// isRefused reports whether a restricted host excludes the routes of a namespace.
+func (h *Hosts) isRefused(namespace, host string) bool {
+	port80 := model.Listener{Scheme: model.HTTP, Host: host}.Table(host)
+	return h.isRestricted(host) && h.gateways.Refuses(namespace, host) && h.GatewayNamespaceOf(port80) != namespace
+}
+
+// mayOwn reports whether tenants.hostOwners and the host's listener let a namespace's rule compete for the host of a site.
+// A guest cannot give a host another kind than its assigned owner uses. For example, if a.x.org is assigned to shop, which
+// has an Ingress for it, an HTTPRoute in the Gateway's namespace cannot move that host to the Gateway.
 func (h *Hosts) mayOwn(namespace string, site model.SiteName) bool {
 	host := site.Host
+	if site.IsTable() && h.isRefused(namespace, host) {
+		return false
+	}
 	if assigned := h.assignedOwner(host); assigned == "" || assigned == namespace {
 		return true
 	}
@@ -86,7 +105,8 @@ func (h *Hosts) findAssignedHosts(rendered []*parse.Declaration) {
 // if an Ingress has that wildcard, because it also serves the Gateways' hosts below it.
 func (h *Hosts) mayUseTable(namespace string, table model.SiteName) bool {
 	host := table.Host
-	if !strings.HasPrefix(host, "*") && h.BelongsToIngresses(host) {
+	isOfIngresses := !strings.HasPrefix(host, "*") && h.BelongsToIngresses(host)
+	if isOfIngresses || h.isRefused(namespace, host) {
 		return false
 	}
 

@@ -242,6 +242,10 @@ func (h *Hosts) ownerByRule(host string) model.Owner {
 func (h *Hosts) ownerByWildcard(host string) model.Owner {
 	for _, name := range model.Covering(host) {
 		owner := h.ownerByRule(name)
+		if owner.ByRoutes && h.isRefused(owner.Namespace, host) {
+			return model.AnyRoutes
+		}
+
 		isIngressWildcard := !owner.IsZero() && name == model.WildcardOf(host)
 		if owner.ByRoutes || isIngressWildcard {
 			return owner

@@ -87,7 +87,7 @@ type pendingRevision struct {
 }
 
 func (m *Member) addEdit(edit pendingRevision, problems model.Problems) {
-	edit.Declaration = edit.WithoutTypo() // a typo closes paths only once it is deployed
+	edit.Declaration = edit.WithoutTypo(m.Declaration) // a typo closes paths only once it is deployed
 	if edit.inFleet {
 		m.Pending = edit.Declaration
 	}

@@ -23,7 +23,9 @@ import (
 // candidateOf returns the owner that a host gets if a rule wins it. On an assigned host, guests act for the assigned owner.
 func (h *Hosts) candidateOf(revision *parse.Declaration, rule parse.Rule) model.Owner {
 	assigned := h.assignedOwner(rule.Claim())
-	if assigned == "" && revision.Auxiliary && h.GatewayNamespaceOf(rule.Site) == revision.Namespace {
+	assistsTenants := revision.Auxiliary && h.GatewayNamespaceOf(rule.Site) == revision.Namespace
+	cannotGain := rule.KeepsOnly && h.previous[rule.Claim()].Namespace != revision.Namespace
+	if assigned == "" && (assistsTenants || cannotGain) {
 		return model.AnyRoutes
 	}
 	return model.Owner{Namespace: cmp.Or(assigned, revision.Namespace), ByRoutes: rule.Site.IsTable()}
@@ -46,6 +48,9 @@ func givesWay(current, candidate model.Owner) bool {
 //  2. Its objects of the other kind. A site can therefore move from an Ingress to a route although a stranger's Ingress is older.
 //  3. Its detached routes, whose Gateway or listener is missing.
 //  4. The oldest guest among the routes, so that a stranger's Ingress cannot displace them when the owner leaves.
+//  5. A route that only adds paths (see parse.Declaration.AddsPaths). It keeps the host for the previous owner, which
+//     may be about to recreate its route.
+//  6. A route that holds the host for model.AnyRoutes.
 //
 // A rule of a pending (waiting or held) revision counts too, so that a host can move between two Ingresses. Its host must
 // be in h.reserved, which takes only a limited number of pending hosts, or in a rendered rule of any namespace. Pending
@@ -53,6 +58,7 @@ func givesWay(current, candidate model.Owner) bool {
 func (h *Hosts) keepOwners(members []*Member, rendered []*parse.Declaration) (detached []string) {
 	otherKind := map[string]model.Owner{}
 	guests := map[string]model.Owner{}
+	withAddedPaths := sets.New[string]()
 	keep := func(revision *parse.Declaration, rule parse.Rule) {
 		host := rule.Claim()
 		previous := h.previous[host]
@@ -60,15 +66,21 @@ func (h *Hosts) keepOwners(members []*Member, rendered []*parse.Declaration) (de
 			return
 		}
 
-		switch candidate := h.candidateOf(revision, rule); {
+		candidate := h.candidateOf(revision, rule)
+		addsPaths := revision.AddsPaths && candidate != model.AnyRoutes && h.GatewayNamespaceOf(rule.Site) == revision.Namespace
+		switch {
 		case candidate == previous:
 			h.kept[host] = candidate
-		case candidate.ByRoutes && previous.ByRoutes:
-			if h.isGuest(revision.Namespace, rule.Site) && givesWay(guests[host], candidate) {
+		case candidate.ByRoutes != previous.ByRoutes && revision.Namespace == previous.Namespace:
+			if givesWay(otherKind[host], candidate) {
+				otherKind[host] = candidate
+			}
+		case addsPaths && h.mayReturn(previous, host):
+			withAddedPaths.Insert(host)
+		case candidate == model.AnyRoutes, candidate.ByRoutes && h.isGuest(revision.Namespace, rule.Site):
+			if givesWay(guests[host], candidate) {
 				guests[host] = candidate
 			}
-		case revision.Namespace == previous.Namespace && givesWay(otherKind[host], candidate):
-			otherKind[host] = candidate
 		}
 	}
 
@@ -93,10 +105,24 @@ func (h *Hosts) keepOwners(members []*Member, rendered []*parse.Declaration) (de
 	}
 
 	detached = h.keepDetachedHosts(members, renderedHosts)
+	for host := range withAddedPaths {
+		// Routes now serve the host, even if Ingresses did before.
+		if last := model.RoutesOf(h.previous[host].Namespace); givesWay(guests[host], last) {
+			guests[host] = last
+		}
+	}
+
 	for host, candidate := range guests {
-		h.kept[host] = cmp.Or(h.kept[host], candidate)
+		if h.previous[host].ByRoutes || withAddedPaths.Has(host) {
+			h.kept[host] = cmp.Or(h.kept[host], candidate)
+		}
 	}
 	return detached
+}
+
+// mayReturn reports whether the previous owner of a host is a namespace that could have it again.
+func (h *Hosts) mayReturn(previous model.Owner, host string) bool {
+	return previous != model.AnyRoutes && h.assignedOwner(host) == "" && !h.isRefused(previous.Namespace, host)
 }
 
 // keepDetachedHosts lets routes keep their hosts while their Gateway or listener is missing, and returns those hosts, sorted.
@@ -112,12 +138,13 @@ func (h *Hosts) keepDetachedHosts(members []*Member, renderedHosts sets.Set[stri
 		hostname string
 	}
 	detached := sets.New[claim]()
+	withAddedPaths := sets.New[string]()
 	add := func(route *parse.Declaration) {
 		for _, hostname := range route.DetachedHosts {
-			detached.Insert(claim{model.RoutesOf(route.Namespace), hostname})
-			if route.Auxiliary {
-				detached.Insert(claim{model.AnyRoutes, hostname})
-			}
+			detached.Insert(claim{model.RoutesOf(route.Namespace), hostname}, claim{model.AnyRoutes, hostname})
+		}
+		if route.AddsPaths {
+			withAddedPaths.Insert(route.DetachedHosts...)
 		}
 	}
 	for _, m := range members {
@@ -137,7 +164,12 @@ func (h *Hosts) keepDetachedHosts(members []*Member, renderedHosts sets.Set[stri
 	for host, owner := range h.previous {
 		isLost := h.kept[host].IsZero() && h.assignedOwner(host) == ""
 		isNamedByOwner := func(hostname string) bool { return detached.Has(claim{owner, hostname}) }
-		if isLost && renderedHosts.Has(host) && slices.ContainsFunc(model.Covering(host), isNamedByOwner) {
+		if !isLost || !renderedHosts.Has(host) || !owner.ByRoutes {
+			continue
+		}
+
+		isNamed := withAddedPaths.Has(host) || slices.ContainsFunc(model.Covering(host), isNamedByOwner)
+		if isNamed && (owner == model.AnyRoutes || h.mayReturn(owner, host)) {
 			h.kept[host] = owner
 			kept = append(kept, host)
 		}

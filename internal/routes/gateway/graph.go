@@ -3,6 +3,7 @@ package gateway
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
 	networkingv1 "k8s.io/api/networking/v1"
@@ -192,8 +193,12 @@ type placement struct {
 	// charged has the tables that would get them with all permissions, and without other listeners. They count
 	// against the route limit of the namespace (spec.ingress.limits.namespaces), the fleet's capacity, and maxDrafts.
 	charged []model.SiteName
+	// chosen has the sorted tables whose host the route may gain. It only happens to reach the others. See parse.Rule.KeepsOnly.
+	chosen []model.SiteName
 	// forbidden has the Services that the route may not use.
 	forbidden []model.Object
+	// isInGatewayNamespace is true if one of the route's Gateways, even a missing one, is in its namespace.
+	isInGatewayNamespace bool
 	// closedByPolicy says which policy of the route or of its Services closes it, or is empty.
 	closedByPolicy string
 }
@@ -208,8 +213,14 @@ type placedTable struct {
 func (p *placement) sort() {
 	slices.SortFunc(p.tables, func(a, b placedTable) int { return a.name.Compare(b.name) })
 	p.tables = slices.Compact(p.tables)
+	slices.SortFunc(p.chosen, model.SiteName.Compare)
 	slices.SortFunc(p.charged, model.SiteName.Compare)
 	p.charged = slices.Compact(p.charged)
+}
+
+func (p *placement) isChosen(table model.SiteName) bool {
+	_, found := slices.BinarySearchFunc(p.chosen, table, model.SiteName.Compare)
+	return found
 }
 
 // parent is an element of parentRefs that names one of the fleet's Gateways.
@@ -245,6 +256,31 @@ func (g *Graph) Shares(namespace, host string) bool {
 	return false
 }
 
+// Restricts reports whether the HTTPS listener for exactly this host admits only some namespaces.
+func (g *Graph) Restricts(host string) bool {
+	return slices.ContainsFunc(g.httpsListenerOf(host), func(l *listener) bool { return l.namespaces != v1.NamespacesFromAll })
+}
+
+// Refuses reports whether the HTTPS listener for exactly this host refuses a namespace other than that of its Gateway.
+func (g *Graph) Refuses(namespace, host string) bool {
+	return slices.ContainsFunc(g.httpsListenerOf(host), func(l *listener) bool {
+		return namespace != l.from.Namespace && !l.admitsNamespace(namespace, g.namespaces[namespace])
+	})
+}
+
+// httpsListenerOf returns the rendered and the held revision of the served HTTPS listener for exactly this host, if they exist.
+// A wildcard has none, because its listener says nothing about a particular host.
+func (g *Graph) httpsListenerOf(host string) []*listener {
+	l := g.servedByKey[model.Listener{Scheme: model.HTTPS, Host: host}]
+	switch {
+	case l == nil, strings.HasPrefix(host, "*"):
+		return nil
+	case l.held == nil, l.held == removedListener:
+		return []*listener{l}
+	}
+	return []*listener{l, l.held}
+}
+
 func (g *Graph) attach(r *Route) *attachment {
 	if a := g.attachments[r]; a != nil {
 		return a
@@ -252,8 +288,12 @@ func (g *Graph) attach(r *Route) *attachment {
 
 	a := &attachment{}
 	for _, ref := range r.ParentRefs {
-		if gw := g.byName[ParentOf(r.Namespace, ref)]; gw != nil && !g.isTerminating(r.Namespace) {
+		name := ParentOf(r.Namespace, ref)
+		if gw := g.byName[name]; gw != nil && !g.isTerminating(r.Namespace) {
 			a.parents = append(a.parents, g.attachTo(gw, r, ref, &a.placement))
+		}
+		if name.Namespace == r.Namespace && g.isOfFleet(name) {
+			a.isInGatewayNamespace = true
 		}
 	}
 
@@ -375,9 +415,16 @@ func (g *Graph) attachTo(gw *fleetGateway, r *Route, ref v1.ParentReference, pla
 			p.listeners = append(p.listeners, l)
 		}
 
+		// If the listener admits only some namespaces, its author has chosen them for the host.
+		isListenerChosen := ref.SectionName != nil || !gw.hasSeveralHostnames || l.namespaces != v1.NamespacesFromAll
 		for _, table := range tables {
-			if g.reaches(l, table) {
-				p.tables = append(p.tables, placedTable{name: table, closed: l.closed})
+			if !g.reaches(l, table) {
+				continue
+			}
+
+			p.tables = append(p.tables, placedTable{name: table, closed: l.closed})
+			if isListenerChosen || slices.Contains(r.hostnames, table.Host) {
+				place.chosen = append(place.chosen, table)
 			}
 		}
 	}

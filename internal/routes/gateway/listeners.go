@@ -21,6 +21,8 @@ type fleetGateway struct {
 	*Gateway
 	declaration *parse.Declaration
 	listeners   []*listener
+	// hasSeveralHostnames is true if the listeners differ in their hostname. An omitted one counts too.
+	hasSeveralHostnames bool
 	// refusal is set if the Gateway asks for infrastructure of its own. Merging it could publish an internal Gateway.
 	refusal fault
 }
@@ -44,6 +46,9 @@ type listener struct {
 	// held is the same listener in the Gateway's held revision, if there is one.
 	held *listener
 }
+
+// removedListener is the held revision of a listener that the edit removes. It admits nothing.
+var removedListener = &listener{}
 
 // hasSupportedProtocol is false for protocols other than HTTP and HTTPS, such as TCP.
 func (l *listener) hasSupportedProtocol() bool { return l.Scheme != "" }
@@ -77,6 +82,7 @@ func (g *Graph) newFleetGateway(source *Gateway) *fleetGateway {
 
 		l.readAllowedRoutes()
 		gw.listeners = append(gw.listeners, l)
+		gw.hasSeveralHostnames = gw.hasSeveralHostnames || l.Host != gw.listeners[0].Host
 	}
 	return gw
 }
@@ -140,15 +146,16 @@ func (l *listener) readAllowedRoutes() {
 func (l *listener) admits(r *Route, namespace []*corev1.Namespace) bool {
 	hasKind := slices.ContainsFunc(l.kinds, func(k v1.RouteGroupKind) bool { return string(k.Kind) == r.Kind })
 	isRevoked := l.held != nil && !l.held.admits(r, namespace)
-	if !hasKind || isRevoked {
-		return false
-	}
+	return hasKind && !isRevoked && l.admitsNamespace(r.Namespace, namespace)
+}
 
+// admitsNamespace reports whether allowedRoutes.namespaces includes a namespace. It ignores the listener's held revision.
+func (l *listener) admitsNamespace(name string, namespace []*corev1.Namespace) bool {
 	switch l.namespaces {
 	case v1.NamespacesFromAll:
 		return true
 	case v1.NamespacesFromSame:
-		return r.Namespace == l.from.Namespace
+		return name == l.from.Namespace
 	}
 	return l.selects(namespace)
 }
@@ -177,7 +184,7 @@ func (l *listener) tablesOf(r *Route) (tables []model.SiteName) {
 func (gw *fleetGateway) restrictTo(edit *fleetGateway, isSelected bool) {
 	gw.refusal = cmp.Or(gw.refusal, edit.refusal)
 	for _, l := range gw.listeners {
-		l.held = &listener{} // admits nothing
+		l.held = removedListener
 		for _, other := range edit.listeners {
 			if isSelected && other.Listener == l.Listener && other.spec.Port == l.spec.Port {
 				l.held = other

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strconv"
 	"strings"
 
 	networkingv1 "k8s.io/api/networking/v1"
@@ -82,11 +83,11 @@ func (g *Graph) Fingerprint(r *Route) string {
 		parts = append(parts, table.String())
 	}
 
-	parts = slices.Concat(parts, []string{a.closedByPolicy}, a.detached)
+	parts = slices.Concat(parts, []string{a.closedByPolicy, strconv.FormatBool(a.isInGatewayNamespace)}, a.detached)
 	for _, p := range a.parents {
 		parts = append(parts, string(p.ref.Name), p.unserved().message)
 		for _, table := range p.tables {
-			parts = append(parts, table.name.String(), table.closed)
+			parts = append(parts, table.name.String(), table.closed, strconv.FormatBool(a.isChosen(table.name)))
 		}
 	}
 
@@ -123,12 +124,14 @@ func declare(r *Route, place placement, options *parse.Options) *parse.Declarati
 	onlyChallenges := true
 	hasBackend := false
 	isAuxiliary := true
+	hasRoot := false
 	drafts := 0
 	for _, rule := range r.rules {
 		onlyChallenges = onlyChallenges && len(rule.Filters) == 0 &&
 			!slices.ContainsFunc(rule.Matches, func(m match) bool { return m.path.Challenge() == "" })
 		hasBackend = hasBackend || len(rule.BackendRefs) > 0
 		isAuxiliary = isAuxiliary && (len(rule.BackendRefs) == 0 || !slices.ContainsFunc(rule.Matches, isOutsideACME))
+		hasRoot = hasRoot || len(rule.BackendRefs) > 0 && slices.ContainsFunc(rule.Matches, isForAllPaths)
 		drafts += countDrafts(&rule)
 	}
 
@@ -141,9 +144,15 @@ func declare(r *Route, place placement, options *parse.Options) *parse.Declarati
 
 	d := declarer{Route: r, placement: place, out: r.Declaration(), options: options, reported: sets.New[model.Problem]()}
 	d.out.Auxiliary = isAuxiliary
+	d.out.AddsPaths = place.isInGatewayNamespace && !isAuxiliary && !hasRoot
 	d.builder = parse.NewBuilder(d.out, onlyChallenges, options)
 	for _, table := range place.tables {
-		out := parse.Rule{From: d.out.At("spec.hostnames"), Site: table.name, ClaimsNothing: !hasBackend && r.hostnames[0] == model.AnyHost}
+		out := parse.Rule{
+			From:          d.out.At("spec.hostnames"),
+			Site:          table.name,
+			ClaimsNothing: !hasBackend && r.hostnames[0] == model.AnyHost,
+			KeepsOnly:     !place.isChosen(table.name),
+		}
 		for index := range rules {
 			out.Drafts = append(out.Drafts, d.draftsOf(table.name, index, &rules[index])...)
 		}
@@ -161,6 +170,8 @@ func declare(r *Route, place placement, options *parse.Options) *parse.Declarati
 }
 
 func isOutsideACME(m match) bool { return !urlpath.InACME(m.path.Value) }
+
+func isForAllPaths(m match) bool { return m.path.Kind == model.Segments && m.path.Value == "/" }
 
 // countDrafts returns the part of maxDrafts that a rule takes in each table.
 func countDrafts(rule *rule[match]) (drafts int) {

@@ -76,7 +76,7 @@ func NewProblem(from Origin, reason Reason, format string, args ...any) Problem 
 	}
 
 	switch reason {
-	case ReasonAnnotationIgnored, ReasonFieldIgnored, ReasonWouldBreakPath:
+	case ReasonAnnotationIgnored, ReasonFieldIgnored, ReasonHostNotOwned, ReasonWouldBreakPath:
 		p.Effect = Served
 	case ReasonAnnotationNotApplied:
 		p.Effect = Differs

@@ -7,9 +7,12 @@ const (
 	// ReasonHostInvalid means that a host is not a valid DNS name.
 	ReasonHostInvalid Reason = "HostInvalid"
 	// ReasonHostTaken means that a host belongs to another namespace, or that Ingresses and routes both
-	// name it. On a shared host, only the owner can set the certificate and ACME challenge paths. The
-	// owner of a wildcard gets this reason for the hosts below it that other namespaces serve.
+	// name it, or that its HTTPS listener refuses the route's namespace. On a shared host, only the owner can
+	// set the certificate and ACME challenge paths. The owner of a wildcard gets this reason for the hosts
+	// below it that other namespaces serve.
 	ReasonHostTaken Reason = "HostTaken"
+	// ReasonHostNotOwned means that a route serves a host that it does not name, so another namespace's route can take it.
+	ReasonHostNotOwned Reason = "HostNotOwned"
 	// ReasonHostMissing means that a rule has no host and the namespace is not in
 	// spec.ingress.tenants.hostlessNamespaces, or that a TLS entry matches no rule's host.
 	ReasonHostMissing Reason = "HostMissing"

@@ -36,6 +36,8 @@ type Declaration struct {
 	DetachedHosts []string
 	// Auxiliary marks a route that only redirects or answers ACME challenges.
 	Auxiliary bool
+	// AddsPaths marks a route in its Gateway's namespace that forwards only some paths, such as /security.txt.
+	AddsPaths bool
 	// UnlistedHosts ask for TLS only because of Options.TLS.IncludeUnlistedHosts.
 	UnlistedHosts []string
 	Protections
@@ -45,6 +47,8 @@ type Declaration struct {
 	Closed, ClosesHosts bool
 	// Typo is set if only invalid annotations that cannot deny a request close the Ingress. It describes the first of them.
 	Typo *model.Problem
+	// hasUnknownPathSyntax means that use-regex or rewrite-target is invalid, so the paths may be meant as regular expressions.
+	hasUnknownPathSyntax bool
 	// HostSources is a digest of the allow and deny directives of server-snippet, if they exclude a client.
 	// Package protect closes the namespace's other routes on the host if their Ingress has a different digest.
 	HostSources string
@@ -81,6 +85,9 @@ type Rule struct {
 	Implicit bool
 	// ClaimsNothing marks a rule that serves its host only if no Ingress has it, such as a redirect for a whole listener.
 	ClaimsNothing bool
+	// KeepsOnly marks a rule that can keep its host for its namespace, but not gain it, because its route names neither
+	// the host nor the listener. An example is an error page for all hosts of a Gateway.
+	KeepsOnly bool
 }
 
 // Claim returns the host or wildcard that the rule asks to own, or "".
@@ -148,14 +155,47 @@ func (c *Draft) Target() model.Object {
 // Protects reports whether the object denies some or all requests.
 func (d *Declaration) Protects() bool { return d.Closed || d.Protections != Protections{} }
 
-// WithoutTypo returns the declaration as if no typo had closed it. It keeps Typo and Problems.
-func (d *Declaration) WithoutTypo() *Declaration {
+// WithoutTypo returns an edit of served as if no typo had closed it. It keeps Typo and Problems.
+//
+// For example, an invalid rewrite-target no longer makes /app(/|$)(.*) a regular expression. If both revisions declare the
+// same paths, the result reads them as served does.
+func (d *Declaration) WithoutTypo(served *Declaration) *Declaration {
 	if d.Typo == nil {
 		return d
 	}
+
 	open := *d
 	open.Closed = false
+	if d.hasUnknownPathSyntax && haveSamePaths(d.AsIngress, served.AsIngress) {
+		open.Rules = slices.Clone(d.Rules)
+		for at := range open.Rules {
+			open.Rules[at].readPathsAs(served.Rules[at])
+		}
+	}
 	return &open
+}
+
+// haveSamePaths reports whether two Ingresses declare the same hosts, paths and path types, in the same order.
+func haveSamePaths(a, b *networkingv1.Ingress) bool {
+	isSamePath := func(x, y networkingv1.HTTPIngressPath) bool {
+		return x.Path == y.Path && ptr.Equal(x.PathType, y.PathType)
+	}
+	return slices.EqualFunc(a.Spec.Rules, b.Spec.Rules, func(x, y networkingv1.IngressRule) bool {
+		return x.Host == y.Host && slices.EqualFunc(pathsOf(&x), pathsOf(&y), isSamePath)
+	})
+}
+
+// readPathsAs gives a rule a copy of its drafts, with the parsed paths of another rule that declares the same ones.
+func (r *Rule) readPathsAs(other Rule) {
+	r.Drafts = slices.Clone(r.Drafts)
+	for at := range r.Drafts {
+		if c := &r.Drafts[at]; c.Listed { // the listed paths come first
+			c.Path = other.Drafts[at].Path
+			c.Err = other.Drafts[at].Err
+			c.Loose = other.Drafts[at].Loose
+			c.Targets = other.Drafts[at].Targets
+		}
+	}
 }
 
 // AccessRevision returns the model.Access.Revision that all drafts share.
@@ -285,6 +325,7 @@ func newIngress(source *networkingv1.Ingress, options *Options) *Declaration {
 	if p.hasOnlyTypos() {
 		d.Typo = new(model.NewProblem(d.At(AnnotationsField), model.ReasonWouldBreakPath, "%v", p.typos[0]))
 		d.Typo.Value = valueOf(p.typos[0])
+		d.hasUnknownPathSyntax = p.rewrite.isInvalid
 	}
 
 	if options.TLS.IncludeUnlistedHosts && len(source.Spec.TLS) > 0 {

@@ -18,6 +18,8 @@ type rewrite struct {
 	target          string
 	to              destination
 	forwardedPrefix string
+	// isInvalid is true if use-regex or rewrite-target is.
+	isInvalid bool
 }
 
 var rewriteAnnotations = []annotation[rewrite]{
@@ -37,11 +39,13 @@ var rewriteAnnotations = []annotation[rewrite]{
 
 func parseUseRegex(s *rewrite, value string) (err error) {
 	s.useRegex, err = parseBool(value)
+	s.isInvalid = s.isInvalid || err != nil
 	return err
 }
 
 func parseRewriteTarget(s *rewrite, value string) (err error) {
 	s.to, err = parseReplacement(value, http.StatusFound)
+	s.isInvalid = s.isInvalid || err != nil
 	if err == nil {
 		s.target = value
 	}

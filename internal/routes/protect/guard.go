@@ -91,7 +91,7 @@ func (p *protector) guard(s *site, r *model.Route) {
 
 	// Many servers match /users/;a/edit and /users/a%2Fb/edit against /users/[^/]+/edit, but the router does not.
 	// Reject such separators if another object protects an expression like that for the same Service.
-	g.LiteralSeparators = slices.ContainsFunc(s.protectedPatterns[r.Service()], func(o model.Object) bool { return o != r.From.Object })
+	g.LiteralSeparators = p.hasOthersPattern(s, r)
 
 	// An application that does not recognize /healthz;x or /HEALTHZ would pass them to its protected handler for /.
 	// A route that is an exception to a protection therefore requires its own segments to be spelled literally.
@@ -102,6 +102,16 @@ func (p *protector) guard(s *site, r *model.Route) {
 		hasOwnProtections := hasMember(r) && p.members[r.Rank].Protects()
 		g.MatchCase = isExempt || !hasOwnProtections
 	}
+}
+
+// hasOthersPattern reports whether another object protects an expression with variable text for the Service of a route,
+// here or in a broader table.
+func (p *protector) hasOthersPattern(s *site, r *model.Route) bool {
+	protectors := s.protectedPatterns[r.Service()]
+	for _, broader := range p.hosts.Broader(s.Name) {
+		protectors = slices.Concat(protectors, p.siteFor(broader.Name).protectedPatterns[r.Service()])
+	}
+	return slices.ContainsFunc(protectors, func(o model.Object) bool { return o != r.From.Object })
 }
 
 // literalStart returns the literal start of a route's path in lower case, and the number of its segments.

@@ -16,6 +16,9 @@
 // The one exception is a host that the victim serves only through a wildcard that is not in hostOwners. Another
 // tenant can take such a host by naming it in a rule.
 //
+// A second test plays random histories on a Gateway with one listener for each host. It checks that a host stays with the
+// victim in whichever order the objects come and go.
+//
 // Each backend responds with its own name and the request, in place of its servers. No authentication server runs.
 //
 // If Go accepts a certificate and HAProxy rejects it, the test does what the controller does: it
