@@ -181,6 +181,18 @@ func (s Snapshot) With(revisions map[ObjectKey]*unstructured.Unstructured) Snaps
 	return out
 }
 
+// Unmerged returns the revisions that can close paths although they are not rendered: the held ones, and the waiting
+// objects of which no revision is rendered.
+func (s Snapshot) Unmerged() map[ObjectKey]*unstructured.Unstructured {
+	revisions := map[ObjectKey]*unstructured.Unstructured{}
+	for resource, kind := range s {
+		for _, o := range slices.Concat(kind.Held, kind.omitted()) {
+			revisions[KeyOf(resource, o)] = o
+		}
+	}
+	return revisions
+}
+
 // KeyOf returns the key of an object of the named watched resource.
 func KeyOf(resource string, o *unstructured.Unstructured) ObjectKey {
 	return ObjectKey{Resource: resource, Namespace: o.GetNamespace(), Name: o.GetName()}

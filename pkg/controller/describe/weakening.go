@@ -65,7 +65,7 @@ func attributeEdits(all []access.Weakening, changes []render.ObjectChange) []acc
 	edited := map[model.Object]bool{}
 	for _, c := range changes {
 		if c.New != nil && declaresRoutes(c) && !IsRoutine(c) {
-			edited[objectOf(c)] = true
+			edited[ObjectOf(c)] = true
 		}
 	}
 
@@ -82,7 +82,8 @@ func declaresRoutes(c render.ObjectChange) bool {
 	return render.TraitsOf(cmp.Or(c.New, c.Old)).Role == render.RoleRoutes
 }
 
-func objectOf(c render.ObjectChange) model.Object {
+// ObjectOf returns the kind and the name of a changed object.
+func ObjectOf(c render.ObjectChange) model.Object {
 	return model.Object{Kind: cmp.Or(c.New, c.Old).GetKind(), Namespace: c.Key.Namespace, Name: c.Key.Name}
 }
 
@@ -91,7 +92,7 @@ func objectOf(c render.ObjectChange) model.Object {
 func authorOf(w access.Weakening, changes []render.ObjectChange) string {
 	var authors []string
 	for _, c := range changes {
-		servesRoute := declaresRoutes(c) && (objectOf(c) == w.Before.Object || objectOf(c) == w.After.Object)
+		servesRoute := declaresRoutes(c) && (ObjectOf(c) == w.Before.Object || ObjectOf(c) == w.After.Object)
 		isGrant := c.New != nil && render.TraitsOf(c.New).Role == render.RoleGrants
 		opensService := isGrant && c.Key.Namespace == w.Before.Namespace && c.Key.Namespace != w.After.Namespace
 		involved := servesRoute || opensService

@@ -1,16 +1,20 @@
 package leader
 
 import (
+	"cmp"
+	"maps"
 	"reflect"
 	"slices"
 	"sync"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/inspect/access"
 	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routes"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
@@ -128,6 +132,39 @@ func (last lastRecorded) changedObjects(objects render.Snapshot) []render.Object
 		}
 		return queue.SameContent(c.Old, c.New) || queue.ContentHash(c.Old) == ""
 	})
+}
+
+// unmergedChanges returns the causes that are not among the merged changes, because they are held or waiting, or were
+// withdrawn meanwhile. For example, a held edit that adds an allow list closes the served paths. accessChanged tells such an
+// Ingress or route from one whose edit has no effect yet.
+func (last lastRecorded) unmergedChanges(
+	objects render.Snapshot, merged []render.ObjectChange, accessChanged sets.Set[model.Object],
+) (causes []render.ObjectChange) {
+	before := last.objects.Unmerged()
+	after := objects.Unmerged()
+	if last.objects == nil || maps.Equal(before, after) {
+		return nil
+	}
+
+	mergedKeys := sets.New[render.ObjectKey]()
+	hasMergedEdit := false
+	for _, c := range merged {
+		mergedKeys.Insert(c.Key)
+		hasMergedEdit = hasMergedEdit || !describe.IsRoutine(c)
+	}
+
+	for _, c := range objects.With(after).Diff(last.objects.With(before)) {
+		// Other kinds, such as a held grant, close the routes of other objects, so their effect cannot be told from that of an edit.
+		isCause := !hasMergedEdit
+		if render.TraitsOf(cmp.Or(c.New, c.Old)).Role == render.RoleRoutes {
+			freesHosts := c.New == nil
+			isCause = freesHosts || accessChanged.Has(describe.ObjectOf(c))
+		}
+		if isCause && before[c.Key] != after[c.Key] && !mergedKeys.Has(c.Key) {
+			causes = append(causes, c)
+		}
+	}
+	return causes
 }
 
 // withoutScopeChanges corrects the changes of objects that have entered or left the scope of a template revision. For

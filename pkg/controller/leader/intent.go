@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"reflect"
+	"slices"
 	"time"
 
 	"k8s.io/klog/v2"
@@ -148,8 +149,10 @@ func (w *intentWriter) addChangeLog(
 	// An unchanged output changes no access, so the removed paths carry over.
 	difference := access.Difference{Removed: w.removed}
 	if described.Checksum != described.Previous {
-		described.Change = w.last.changeTo(record, changes, w.revisions.causesOf(w.last.template, record.Template))
 		difference = w.last.accessTo(next.Plan.Maps, w.removed)
+		unmerged := w.last.unmergedChanges(record.Objects, changes, difference.Changed)
+		causes := slices.Concat(changes, w.revisions.withoutScopeChanges(record.Template, unmerged))
+		described.Change = w.last.changeTo(record, causes, w.revisions.causesOf(w.last.template, record.Template))
 	}
 
 	described.Change = withServices(described.Change, services)
