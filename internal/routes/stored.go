@@ -12,6 +12,8 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -239,6 +241,26 @@ func DecodeOutcomes(text string) (template StoredTemplate, all []StoredObject, _
 		all = append(all, i)
 	}
 	return template, all, nil
+}
+
+// OutcomesOf returns the stored objects of an output. It returns none if the output is nil or has no readable outcomes.
+func OutcomesOf(o *checkpoint.Output) map[model.Object]StoredObject {
+	if o == nil {
+		return nil
+	}
+
+	byObject := map[model.Object]StoredObject{}
+	for _, a := range o.Artifacts {
+		if a.RuntimePath != plan.OutcomesPath {
+			continue
+		}
+
+		_, all, _ := DecodeOutcomes(string(a.Content))
+		for _, stored := range all {
+			byObject[stored.Object] = stored
+		}
+	}
+	return byObject
 }
 
 // countSeparators counts the commas of a JSON text. It skips strings, whose content tenants choose.

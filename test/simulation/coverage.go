@@ -24,6 +24,8 @@ type Coverage struct {
 	Blocked, Held int
 	// Rollbacks counts the pinned checkpoints that were recorded as the intent.
 	Rollbacks int
+	// ResumeTests counts the runs of testResume, and HeldOnResume those in which a kept revision replaced the typo.
+	ResumeTests, HeldOnResume int
 	// Rebuilt counts the recoveries from a delta.
 	Rebuilt int
 	// Upgrades counts the intents that replaced the library.
@@ -49,6 +51,8 @@ func (c *Coverage) Add(o Coverage) {
 	c.Restores += o.Restores
 	c.Blocked += o.Blocked
 	c.Rollbacks += o.Rollbacks
+	c.ResumeTests += o.ResumeTests
+	c.HeldOnResume += o.HeldOnResume
 	c.Rebuilt += o.Rebuilt
 	c.Upgrades += o.Upgrades
 	c.Revocations += o.Revocations

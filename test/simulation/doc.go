@@ -95,9 +95,10 @@
 //   - grants: a pod that has obeyed the revocation of a ReferenceGrant never reaches that Service again, except after a
 //     rollback. Once faults stop, a leader that is not blocked deploys every revocation, even if its edit is held.
 //   - pin: a term records a checkpoint only if a pin has named it since the term's claim, and then without
-//     stored inputs. A pinned term renders nothing, and deploys only the output that its intent names. After
+//     a base. A pinned term renders nothing, and deploys only the output that its intent names. After
 //     a rollback, rules 8 and 9 may start from the pinned output, which needs no canary. Once faults stop,
-//     every pod runs the pinned checkpoint, or the leader reports why it is unusable.
+//     every pod runs the pinned checkpoint, or the leader reports why it is unusable. Resuming holds a typo in the
+//     Ingress, and never returns to an edit that the rollback has undone. The schedules with an Ingress test that at their end.
 //   - latch: while rendering is blocked in strict mode, a controller publishes no output or checkpoint.
 //   - retention: a promotion never drops the checkpoint that the intent names, the parent of its delta, or the checkpoint
 //     that was newest before.

@@ -45,6 +45,10 @@ func (s *schedule) runLivenessPhase() {
 	if s.inputs.state == inputsGood && rollsBack && !s.testRollbackWithoutControllers() {
 		return
 	}
+	resumes := s.profile.certificates && !s.strict && !s.restored
+	if resumes && !s.testResume(s.livenessRNG.IntN(4) == 0) {
+		return
+	}
 	crashes := !s.strict && s.trace.Seed%crashShare == 0
 	if s.inputs.state == inputsGood && crashes && !s.testCrashDuringChange() {
 		return

@@ -106,6 +106,9 @@ func TestSchedules(t *testing.T) {
 	if *schedules >= minSchedulesForCoverage && coverage.Rollbacks == 0 {
 		t.Error("no pin rolled the fleet back")
 	}
+	if coverage.ResumeTests >= minResumeTests && 2*coverage.HeldOnResume <= coverage.ResumeTests {
+		t.Errorf("only %d of %d resumes held the typo, want most", coverage.HeldOnResume, coverage.ResumeTests)
+	}
 	if *schedules >= minSchedulesForCoverage && coverage.Upgrades == 0 {
 		t.Error("no release replaced the library")
 	}
@@ -127,6 +130,9 @@ func TestSchedules(t *testing.T) {
 
 // minSchedulesForCoverage is the number of schedules from which the coverage is checked.
 const minSchedulesForCoverage = 200
+
+// minResumeTests is so high that chance does not decide their coverage, although one in four must deploy its typo.
+const minResumeTests = 50
 
 type workerResult struct {
 	Violations int

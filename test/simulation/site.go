@@ -16,6 +16,7 @@ const (
 	siteValid = "valid"
 	siteTypo  = "typo"  // It has an invalid timeout.
 	siteMoved = "moved" // It names the Service of nextServiceKey.
+	siteWrong = "wrong" // It is valid, but a rollback undoes it.
 
 	siteName       = "site"
 	nextService    = "next"
@@ -47,6 +48,8 @@ func (s *schedule) setSite(content string) error {
 	switch content {
 	case siteTypo:
 		annotations["nginx.ingress.kubernetes.io/proxy-read-timeout"] = "6O"
+	case siteWrong:
+		annotations["nginx.ingress.kubernetes.io/proxy-buffer-size"] = "8k"
 	case siteMoved:
 		service.Name = nextService
 	}

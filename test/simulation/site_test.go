@@ -1,6 +1,10 @@
 package simulation
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/holdfast-project/holdfast/test/framework/effort"
+)
 
 func TestBreakingEdit_StaysHeldThroughCrashAndUpgrade(t *testing.T) {
 	for _, content := range []string{siteTypo, siteMoved} {
@@ -38,4 +42,29 @@ func TestBreakingEdit_StaysHeldThroughCrashAndUpgrade(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestResume_HoldsTypo(t *testing.T) {
+	for seed := range uint64(effort.Choose(8, 2)) {
+		runResume(t, seed, false)
+	}
+}
+
+func TestResume_UndoneEditNeverReturns(t *testing.T) {
+	for seed := range uint64(effort.Choose(4, 1)) {
+		runResume(t, seed, true)
+	}
+}
+
+func runResume(t *testing.T, seed uint64, undoesSite bool) {
+	t.Helper()
+	runWithCertificates(t, seed, func(s *schedule) bool {
+		if !s.testResume(undoesSite) {
+			return false
+		}
+		if isHeld := s.counter.HeldOnResume > 0; s.counter.Rollbacks == 0 || isHeld == undoesSite {
+			t.Errorf("seed %d: after %d rollbacks, the typo is held: %t", seed, s.counter.Rollbacks, isHeld)
+		}
+		return true
+	})
 }

@@ -23,9 +23,36 @@ type InputRefs struct {
 	// Release is the version and commit of the controller that rendered the output. It is empty after a rollback.
 	Release string `json:"release,omitempty"`
 	// Proven references the inputs to revert to if the pods reject the output. It is removed after a receipt.
+	// After a rollback, it has only an Index; see KeptIndex.
 	Proven *InputRefs `json:"proven,omitempty"`
 	// PlanID identifies the output. It is set only in Proven.
 	PlanID string `json:"planID,omitempty"`
+}
+
+// AfterRollback returns the references of a rollback that replaces the intent with r. They have no base, so a leader that
+// resumes cannot return to the replaced output.
+func (r InputRefs) AfterRollback() InputRefs {
+	// Without Override, the same annotation would again let the gate accept the loss that the rollback undoes.
+	next := InputRefs{Override: r.Override, FormerTemplates: r.TemplatesBefore("")}
+
+	index := r.Index
+	if index == "" && r.Proven != nil {
+		index = r.Proven.Index
+	}
+	if index != "" {
+		// A new field would invalidate the signature for earlier releases. They ignore proven inputs without a template.
+		next.Proven = &InputRefs{Index: index}
+	}
+	return next
+}
+
+// KeptIndex references the objects of the last rendered output, if a rollback has replaced that output and kept them.
+// Otherwise it is empty. They include the edits that the rollback has undone, so they must not become the base.
+func (r InputRefs) KeptIndex() string {
+	if r.Release != "" || r.Proven == nil {
+		return ""
+	}
+	return r.Proven.Index
 }
 
 // TemplatesBefore returns the FormerTemplates of the intent that follows r. next is the hash of that intent's template
