@@ -38,17 +38,18 @@ the site, and roll back to the row below it.
 
 ` + checkpointHelp + `
 
-The command warns if the rollback reopens a path, brings back a credential,
-needs a missing Service or affects a held change. It then lists the affected
-routes, asks for confirmation, and waits for the proxies. It also works if only
-the recovery controller runs.
+The command warns if the rollback reopens a path, brings back a credential or
+needs a missing Service. It then lists the affected routes, asks for
+confirmation, and waits for the proxies. It also works if only the recovery
+controller runs.
 
 A rollback restores the proxies' configuration, not the cluster's objects.` + pinHelp
 
 const resumeHelp = `Remove the pin of a pause or a rollback, and wait until the fleet is Ready.
 The controller deploys the cluster as it is now, so repair the cause first.
-Before it asks for confirmation, the command shows the affected routes, and
-warns if the controller would refuse to remove that many.` + pinHelp
+Before it asks for confirmation, the command shows the affected routes and the
+mistyped edits that stay held. It warns if the controller would refuse to remove
+that many routes.` + pinHelp
 
 const pauseExamples = `  # Stop deploying changes
   %[1]s pause -n edge --reason=INC-4711`

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -149,5 +150,56 @@ func TestHistory_HeldEditIsNoChangeOfEndpoints(t *testing.T) {
 		if got, want := ordinary.Status.RetainedConfigs[0].Change, "no route changed"; got != want {
 			t.Errorf("the newest checkpoint has the change %q, want %q", got, want)
 		}
+	})
+}
+
+func TestHistory_NamesHeldEditThatClosesPath(t *testing.T) {
+	effort.SkipIfShort(t)
+	expectCause := func(s *tenants, want fencing.ChangeCause, column string) {
+		s.t.Helper()
+		pass(time.Minute)
+		ignore := cmpopts.IgnoreFields(fencing.ChangeCause{}, "ResourceVersion", "FieldManager")
+		if diff := cmp.Diff([]fencing.ChangeCause{want}, s.intent().History[0].Change.Causes, ignore); diff != "" {
+			s.t.Errorf("causes (-want +got):\n%s", diff)
+		}
+
+		ordinary, err := s.haptic.HapticV1alpha1().HAProxyCfgs(namespace).Get(s.t.Context(), checkpoint.OrdinaryName(tplName), metav1.GetOptions{})
+		s.must(err)
+		if got := ordinary.Status.RetainedConfigs[0].Change; !strings.Contains(got, column) {
+			s.t.Errorf("the newest checkpoint has the change %q, want %q", got, column)
+		}
+	}
+
+	t.Run("edit", func(t *testing.T) {
+		runTenants(t, func(_ *testing.T, s *tenants) {
+			s.setAdminIngress("")
+			s.restart()
+			s.routeTo("blog", "typo") // it closes nothing, and looks new to the next leader
+			s.restart()
+
+			s.setAdminIngress("tag: faulty, " + adminAllowList)
+			expectCause(s, fencing.ChangeCause{Kind: "Ingress", Namespace: "shop", Name: "admin"}, "shop/admin")
+			s.setAdminIngress("")
+			expectCause(s, fencing.ChangeCause{Kind: "Ingress", Namespace: "shop", Name: "admin"}, "shop/admin")
+		})
+	})
+	t.Run("creation", func(t *testing.T) {
+		runTenants(t, func(_ *testing.T, s *tenants) {
+			s.restart()
+			s.setAdminIngress("tag: faulty, " + adminAllowList)
+			expectCause(s, fencing.ChangeCause{Kind: "Ingress", Namespace: "shop", Name: "admin"}, "shop/admin")
+			s.remove("Ingress", "shop/admin")
+			expectCause(s, fencing.ChangeCause{Kind: "Ingress", Namespace: "shop", Name: "admin", Deleted: true}, "shop/admin")
+		})
+	})
+	t.Run("grant", func(t *testing.T) {
+		runGateways(t, func(_ *testing.T, s *tenants) {
+			s.customizeLibrary()
+			s.spec.HAProxyConfig.Template += "\n" + strings.Replace(ingressTags, "ingresses", "holdfast.referencegrants", 1)
+			s.routeShopToAPI()
+			s.restart()
+			s.grantToShop("other", "tag: faulty")
+			expectCause(s, fencing.ChangeCause{Kind: "ReferenceGrant", Namespace: "api", Name: "shop"}, "api/shop")
+		})
 	})
 }

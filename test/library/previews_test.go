@@ -92,7 +92,7 @@ func (s clusterState) cluster(t *testing.T, e *clitest.Fixture) *cli.Cluster {
 }
 
 // previewsOf returns what each command prints about an edit. rollback undoes the edit, and the others make it.
-func previewsOf(t *testing.T, before, after clusterState, held ...fleetstatus.HeldChange) map[string]string {
+func previewsOf(t *testing.T, before, after clusterState) map[string]string {
 	t.Helper()
 	ctx := t.Context()
 	must := func(errs ...error) {
@@ -108,7 +108,7 @@ func previewsOf(t *testing.T, before, after clusterState, held ...fleetstatus.He
 	}
 	deployed := clitest.Of(t, older, newer)
 	ok := fleetstatus.True(fleetstatus.ReasonAsExpected, "")
-	deployed.LeaderReport = &fleetstatus.LeaderReport{TemplateUID: clitest.TemplateUID, Holder: "controller-1", Rendering: ok, Serving: ok, InUse: ok, Held: held}
+	deployed.LeaderReport = &fleetstatus.LeaderReport{TemplateUID: clitest.TemplateUID, Holder: "controller-1", Rendering: ok, Serving: ok, InUse: ok}
 	deployed.Reported = time.Now().Add(time.Hour)
 	var rollback, resume, manifests strings.Builder
 	must((&pin.Command{Cluster: after.cluster(t, deployed), DryRun: true, Out: &rollback}).Rollback(ctx, deployed.Predecessor.Name))
@@ -173,15 +173,12 @@ func TestPreviews_DescribeEdits(t *testing.T) {
 		"networks":          {app("denylist-source-range: 10.0.0.0/8"), app("denylist-source-range: '::1'"), forward, "denylist-source-range: 10.0.0.0/8 -> ::1/128"},
 		"header with token": {app("configuration-snippet: 'proxy_set_header A b;'"), app("configuration-snippet: 'proxy_set_header A hunter2;'"), all, "headers: changed"},
 		"path taken over":   {plain, app("a: b"), forward, "Ingress shop/shop:\n  * may lose the requests for shop.example/app/"},
-		"held inputs":       {plain, app("a: b"), "rollback", "  * ingresses blog/web (Invalid): it is not served"},
-		"held template":     {plain, app("a: b"), "rollback", "  * template (Invalid): all changes are blocked"},
 		"gate":              {clusterState{objects: app("a: b").objects + annotatedYAML("/b", "a: b")}, plain, "resume", "the new configuration would remove 2 of 3 routes"},
 		"template":          {plain, clusterState{objects: site, rule: "http-request deny if { hdr(host) a.example }"}, all, " http-request deny if { hdr(host) a.example }"},
 		"template password": {plain, clusterState{objects: site, rule: "stats auth a:hunter2"}, "diff -f,resume,rollback", "[redacted]"},
 	}) {
 		t.Run(name, func(t *testing.T) {
-			previews := previewsOf(t, tc.before, tc.after,
-				fleetstatus.HeldChange{Input: "ingresses blog/web", Reason: "Invalid", EarlierRevision: true}, fleetstatus.HeldChange{Input: "template", Reason: "Invalid"})
+			previews := previewsOf(t, tc.before, tc.after)
 			for command := range strings.SplitSeq(tc.commands, ",") {
 				text := previews[command]
 				t.Logf("%s:\n%s", command, text)

@@ -17,7 +17,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
 	"github.com/holdfast-project/holdfast/internal/routes"
 	"github.com/holdfast-project/holdfast/internal/routes/gateway"
-	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -146,28 +146,37 @@ func (r *run) readServed(ctx context.Context, template *v1alpha1.HAProxyTemplate
 
 		r.served = restored.Output
 		r.servedIsIntended = intent.Status.Checkpoint != ""
-		r.rolledBack = stored.Leases[intent].Intent.Inputs.Release == ""
-		undone, err := undoneOwners(ctx, stored, intent, template.Pin() != "")
+		lease := stored.Leases[intent].Intent
+		r.rolledBack = lease.Inputs.Release == ""
+		undone, isLast, err := newestUndone(ctx, stored, intent, template.Pin() != "")
 		if err != nil {
 			r.report.Skip("the owners of the hosts that a rollback has removed: %v", err)
 			r.lacksInputs = true
 		}
 
-		r.owners = undone.With(routes.OwnersOf(r.served))
+		// On resuming, the controller lets the owners in the undone output keep their hosts.
+		r.owners = routes.OwnersOf(undone).With(routes.OwnersOf(r.served))
+		hasStoredObjects := lease.Inputs.Index != "" || lease.Inputs.KeptIndex() != ""
+		if hasStoredObjects && isLast {
+			r.rendered = cmp.Or(undone, r.served)
+		}
 		return nil
 	}
 	return errors.New("the fleet has no checkpoint")
 }
 
-// undoneOwners returns the host owners of the newest checkpoint that a rollback has undone, if there is one.
-// The controller lets them keep their hosts on resuming.
-func undoneOwners(ctx context.Context, stored *cli.Report, view *views.DeploymentIntent, pinned bool) (model.Owners, error) {
+// newestUndone returns the newest checkpoint that a rollback has undone, or nil. isLast is false if the rollback has also
+// undone a later output, which has no checkpoint.
+func newestUndone(
+	ctx context.Context, stored *cli.Report, view *views.DeploymentIntent, pinned bool,
+) (_ *checkpoint.Output, isLast bool, _ error) {
 	intent := stored.Leases[view].Intent
 	if pinned && !intent.HasPlan() {
-		return model.Owners{}, errors.New("the intent cannot be read (requires permission to list leases)")
+		return nil, false, errors.New("the intent cannot be read (requires permission to list leases)")
 	}
 
-	for _, entry := range intent.Undone() {
+	undone := intent.Undone()
+	for i, entry := range undone {
 		for _, c := range stored.CheckpointsOf(view) {
 			if c.Status.Checksum != entry.Checksum || c.Status.Position == views.PositionUnpromoted {
 				continue
@@ -175,12 +184,12 @@ func undoneOwners(ctx context.Context, stored *cli.Report, view *views.Deploymen
 
 			restored, err := content.Restore(ctx, stored, c.Name)
 			if err != nil {
-				return model.Owners{}, err
+				return nil, false, err
 			}
-			return routes.OwnersOf(restored.Output), nil
+			return restored.Output, i == 0, nil
 		}
 	}
-	return model.Owners{}, nil
+	return nil, len(undone) == 0, nil
 }
 
 // noteStatus reports if the fleet does not run its installed template.

@@ -57,8 +57,11 @@ type run struct {
 	owners model.Owners
 	// servedIsIntended is false if the intended output has no checkpoint yet, so that served is older.
 	servedIsIntended bool
-	// rolledBack means that the served output is from a rollback, so the controller no longer has its inputs.
+	// rolledBack means that the served output is from a rollback, so the controller no longer has its base.
 	rolledBack bool
+	// rendered is the output whose objects the controller has stored. After a rollback, it is the one that was replaced. It is
+	// nil if the objects are not stored, or if that output has no checkpoint.
+	rendered *checkpoint.Output
 	// lacksInputs means that a failure may be caused by objects that were not read.
 	lacksInputs bool
 }

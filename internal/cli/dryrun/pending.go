@@ -34,13 +34,20 @@ func PrintPending(ctx context.Context, out io.Writer, cluster *cli.Cluster, name
 	}
 
 	r.noteUnreadInputs(current.template, current.template)
-	pending, err := r.render(ctx, current)
+	pending, held, err := r.renderWithHolds(ctx, current)
 	if err != nil {
 		return fmt.Errorf("rendering the cluster's inputs: %s", display.Printable(err.Error()))
 	}
 
 	isCertain := r.keepFetchedFiles(pending)
 	r.compare(redacted(r.served, current.template), pending)
+
+	var heldLines []string
+	for _, e := range held {
+		delete(r.report.Objects, e.Object)
+		heldLines = append(heldLines, fmt.Sprintf("%s: %s", e.Object, e.mistake.Text()))
+	}
+
 	if !isCertain {
 		r.report.Skip("the content of the HTTP resources, because nothing is fetched")
 		r.report.FleetUncertain = true
@@ -67,9 +74,12 @@ func PrintPending(ctx context.Context, out io.Writer, cluster *cli.Cluster, name
 	}
 
 	refused := pending.refusals(nil, contents.Of(r.served, nil))
-	r.report.Warn("no room; after a rollback, these can lose their routes", describeRefusals(refused)...)
+	r.report.Warn("no room; these are held, and can lose their routes if the rollback has undone their last edit", describeRefusals(refused)...)
 	r.warnOfGate(pending)
-	_, err = io.WriteString(out, r.report.WithReminder(r.report.text()))
+
+	var text strings.Builder
+	compare.WriteSection(&text, "Mistyped edits that stay held, while their earlier revisions are served", heldLines, 0)
+	_, err = io.WriteString(out, r.report.WithReminder(text.String()+r.report.text()))
 	return err
 }
 

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -64,8 +63,6 @@ func (c *Command) Pause(ctx context.Context) error {
 	}
 
 	c.printf("Pausing would keep %s on its current configuration.", f)
-	held, _ := f.heldInputs()
-	compare.WriteSection(c.Out, "WARNING: if you go on to roll back, repair these held inputs before you resume", withConsequences(held), 0)
 	c.warnOfExpiry(ctx, f)
 	c.printf(whilePinned)
 	if proceed, err := c.approve(ctx, f, v1alpha1.PinCurrent, "Pause"); !proceed {
@@ -143,12 +140,6 @@ func (c *Command) Resume(ctx context.Context, preview func(ctx context.Context, 
 	}
 	if err := preview(ctx, f.intent.Name); err != nil {
 		c.printf("The changes could not be previewed: %v", err)
-	}
-
-	held, known := f.heldInputs()
-	compare.WriteSection(c.Out, "WARNING: inputs that were held before the pin; if you rolled back and have not repaired them", withConsequences(held), c.lineLimit())
-	if !known {
-		c.printf("Not checked: %s.", heldUnknown)
 	}
 	if proceed, err := c.approve(ctx, f, "", "Resume"); !proceed {
 		return err
@@ -228,11 +219,6 @@ func (c *Command) write(ctx context.Context, seen *fleet, value string, dryRun b
 		}
 		if inventory.IsStrict(f.template) != inventory.IsStrict(seen.template) {
 			return fmt.Errorf("someone else has turned strict mode on or off for %s; run the command again", f)
-		}
-
-		annotations[v1alpha1.AnnotationPinHeld] = nil
-		if held, known := f.heldInputs(); known && value != "" {
-			annotations[v1alpha1.AnnotationPinHeld] = strings.Join(held, "\n")
 		}
 
 		patch, err := json.Marshal(map[string]any{

@@ -126,9 +126,8 @@ func TestRollback_ReadsCheckpointsAgainOnlyAfterChange(t *testing.T) {
 		change func(*world)
 		reads  int
 	}{
-		"nothing":     {func(*world) {}, 1},
-		"pointers":    {func(w *world) { slices.Reverse(w.Ordinary.Status.RetainedConfigs) }, 2},
-		"held inputs": {func(w *world) { w.LeaderReport.Held = []fleetstatus.HeldChange{{Input: "template", Reason: "Invalid"}} }, 2},
+		"nothing":  {func(*world) {}, 1},
+		"pointers": {func(w *world) { slices.Reverse(w.Ordinary.Status.RetainedConfigs) }, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
@@ -242,25 +241,4 @@ func TestRisks(t *testing.T) {
 // earlierHash returns the start of the hash in the name of the earlier checkpoint.
 func earlierHash(w *world) string {
 	return strings.TrimPrefix(checkpoint.ViewName(w.Predecessor.Name), "web-")[:8]
-}
-
-func TestHeldInputs_AreNamedWhilePinned(t *testing.T) {
-	w := newWorld(t)
-	expect := func(err error, want string) {
-		t.Helper()
-		clitest.WantText(t, fmt.Sprint(w.out.String(), err), want)
-		w.out.Reset()
-	}
-	preview := func(context.Context, string) error { return errors.New("forbidden") }
-	w.setPin("")
-	w.LeaderReport.Held = []fleetstatus.HeldChange{{Input: "ingresses blog/web", Reason: "Invalid"}}
-	const held = "ingresses blog/web (Invalid)"
-	expect(w.Pause(t.Context()), held)
-	expect(w.Rollback(t.Context(), w.Predecessor.Name), held)
-	expect(w.Resume(t.Context(), preview), held)
-
-	w.setPin(v1alpha1.PinCurrent) // by hand
-	w.DryRun = true
-	expect(w.Rollback(t.Context(), w.Predecessor.Name), "held inputs, because")
-	expect(w.Resume(t.Context(), preview), "held inputs, because")
 }

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 
 	corev1 "k8s.io/api/core/v1"
@@ -17,14 +16,11 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli/compare"
 	"github.com/holdfast-project/holdfast/internal/cli/content"
 	"github.com/holdfast-project/holdfast/internal/endpoints"
-	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/pack"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
-	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
-	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -114,12 +110,6 @@ func (c *Command) planRollback(ctx context.Context, ref string) (f *fleet, _ *ef
 			"it does not restore deleted DNS records; repair the objects and resume, so that their routes are Accepted again")
 	}
 
-	held, known := f.heldInputs()
-	e.Warn(heldWarning, withConsequences(held)...)
-	if !known {
-		e.Skip(heldUnknown)
-	}
-
 	e.Warn(expiryWarning, cli.ExpiringCertificates(served.Status.Certificates, f.now())...)
 	e.Warn("listed servers that return, whose addresses may have new owners", returningServers(from, to)...)
 	if err := e.warnOfMissingServices(ctx, c.Cluster, after); err != nil {
@@ -178,42 +168,6 @@ func (e *effects) warnOfKeys(before, after *compare.Side, target *plan.Plan) {
 }
 
 const expiryWarning = "certificates that expire within a week or have expired; renewals wait until you resume"
-
-const heldWarning = "held inputs, whose working revisions a rollback discards; repair them before you resume"
-
-const heldUnknown = "held inputs, because no controller reports them, and no pin has recorded them"
-
-// maxHeld and maxHeldBytes bound the lines of AnnotationPinHeld.
-const maxHeld, maxHeldBytes = 100, 400
-
-// heldInputs returns names such as "ingresses blog/web (Invalid)". A pinned fleet reports none, so they are then from the annotation.
-func (f *fleet) heldInputs() (names []string, known bool) {
-	if f.pin() != "" {
-		text, recorded := f.template.GetAnnotations()[v1alpha1.AnnotationPinHeld]
-		return strings.FieldsFunc(text, func(r rune) bool { return r == '\n' }), recorded
-	}
-	status := &f.intent.Status
-	for _, held := range status.Held {
-		names = append(names, textutil.Truncate(fmt.Sprintf("%s (%s)", held.Input, held.Reason), maxHeldBytes))
-	}
-	return textutil.Abridge(names, maxHeld, len(names)+int(status.OmittedHeld)), status.Leader != ""
-}
-
-// withConsequences describes what happens to each held input after a rollback.
-func withConsequences(held []string) (lines []string) {
-	for _, name := range held {
-		effect := "it is not served after you resume, or the gate blocks all changes"
-		switch {
-		case strings.HasPrefix(name, "template ("):
-			effect = "all changes are blocked after you resume"
-		case strings.HasSuffix(name, "("+string(model.ReasonWouldBreakPath)+")"):
-			effect = "its edit is deployed when you resume, and its paths then get 403 or 503"
-		}
-
-		lines = append(lines, name+": "+effect)
-	}
-	return lines
-}
 
 // warnOfMissingServices names the Service ports of an output for which the cluster can no longer have endpoints.
 func (e *effects) warnOfMissingServices(ctx context.Context, cluster *cli.Cluster, target *compare.Side) error {

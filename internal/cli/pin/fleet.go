@@ -99,16 +99,14 @@ func (c *Command) readSelected(ctx context.Context, ref string) *fleet {
 	return f
 }
 
-// isUnchanged reports whether a fleet is known to still have the same intended output, pointers and held inputs.
+// isUnchanged reports whether a fleet is known to still have the same intended output and pointers.
 func (c *Command) isUnchanged(ctx context.Context, seen *fleet) bool {
 	f, err := c.read(ctx)
 	if err != nil || seen.pointers == nil || f.intended() != seen.intended() {
 		return false
 	}
 	pointers, err := c.Cluster.Pointers(ctx, f.report.Input, f.intent.Name)
-	held, _ := f.heldInputs()
-	heldBefore, _ := seen.heldInputs()
-	return err == nil && slices.Equal(pointers, seen.pointers) && slices.Equal(held, heldBefore)
+	return err == nil && slices.Equal(pointers, seen.pointers)
 }
 
 // selectFleet returns the fleet that the user means, or an error if Holdfast does not manage it.

@@ -35,6 +35,7 @@ type DescribedRoute struct {
 	Settings    Values
 	// Backends and Files are the other parts of the output on which the route depends.
 	Backends, Files []string
+	Row             Route
 }
 
 // ClosedTarget is the Target of a route that refuses all requests.
@@ -349,6 +350,7 @@ func (d *describer) addRoute(r *DescribedRoute, value string) {
 // addTarget lists a route, with the object and the Service that its row names.
 func (d *describer) addTarget(r *DescribedRoute, route Route) {
 	d.Routes = append(d.Routes, r)
+	r.Row = route
 	r.Backends = append(r.Backends, route.Backend)
 	if route.RowName != "" {
 		r.Object = route.Object()

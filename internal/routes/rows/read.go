@@ -73,6 +73,16 @@ func (r Route) ServicePort() string {
 	return r.Service
 }
 
+// HasAccessRevision reports whether an open route has the protections with the given model.Access.Revision, which is
+// empty for none.
+func (r Route) HasAccessRevision(revision string) bool {
+	digest, isProtected := strings.CutPrefix(r.ID, sourceID(r.Object())+"/")
+	if revision == "" {
+		return !isProtected
+	}
+	return isProtected && strings.HasPrefix(digest, revision[:accessDigestBytes])
+}
+
 // ReturnsText reports whether the route responds with the text of a snippet.
 func (r Route) ReturnsText() bool { return r.hasFlag("text") }
 

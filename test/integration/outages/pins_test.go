@@ -143,6 +143,58 @@ func rollbackWithoutControllers(s *scenario) (repair func()) {
 	}
 }
 
+// One team's typo is held when the fleet is rolled back for another team, whose repair has a typo too. After a restart and
+// a resume, the first team's site has failed no request, and the other team's undone edit has not returned.
+func rollbackWithHeldTypo(s *scenario) (repair func()) {
+	shop := s.newHTTPSSite(tenant, "shop")
+	blog := s.newSite(bystander, "blog")
+	s.serve(shop)
+	s.put(ingresses, blog.manifest())
+	s.await("the site is served", s.served(blog))
+	good := s.currentCheckpoint()
+	annotate := func(original *site, annotations map[string]string) {
+		edited := *original
+		edited.annotations = nginxAnnotations(annotations)
+		s.put(ingresses, edited.manifest())
+	}
+
+	stopRequests := s.requestWithoutFailures(shop)
+	annotate(shop, map[string]string{"proxy-read-timeout": "6O"})
+	s.awaitEarlierRevision(tenant+"/"+shop.name, "WouldBreakPath")
+	annotate(blog, map[string]string{"temporal-redirect": "https://wrong.example/"})
+	s.awaitStatus(blog, http.StatusFound)
+	s.currentCheckpoint()
+
+	s.rollBack(good, s.served(blog))
+	stopWatching := s.requestEveryProxy(canaryRequestInterval, func(ctx context.Context, proxy *corev1.Pod) error {
+		got, err := s.client.get(ctx, proxy, blog, "/")
+		if err == nil && got.status == http.StatusFound {
+			s.traffic.record(fmt.Errorf("%s serves the undone redirect again", proxy.Name))
+		}
+		return nil
+	})
+	annotate(blog, map[string]string{"proxy-read-timeout": "6O"})
+	s.restartControllers(nil)
+	s.awaitPinned()
+	return func() {
+		defer stopRequests()
+		defer stopWatching()
+		out, err := s.plugin("resume", "--yes")
+		must(s.t, err)
+		if !containsAll(out, "are served:\n  * Ingress "+tenant+"/"+shop.name+": ", "has undone: "+bystander+"/"+blog.name+".") {
+			s.t.Error("the preview does not say which typo stays held, and which is deployed")
+		}
+		if strings.Contains(out, "the gate") {
+			s.t.Error("the preview counts the held typo as a removal")
+		}
+
+		s.awaitEarlierRevision(tenant+"/"+shop.name, "WouldBreakPath")
+		s.awaitStatus(blog, http.StatusForbidden)
+		s.serve(blog)
+		s.put(ingresses, shop.manifest())
+	}
+}
+
 // denyCheckpoints makes kube-apiserver refuse to write HAProxyCfgs until allow is called.
 func (s *scenario) denyCheckpoints() (allow func()) {
 	s.t.Helper()

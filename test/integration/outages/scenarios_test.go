@@ -77,6 +77,7 @@ var scenarios = []namedScenario{
 	{"RollbackAfterPrune", rollbackAfterPrune, fleetPinned},
 	{"RollbackOfValidTemplate", rollbackOfValidTemplate, fleetPinned},
 	{"RollbackWithoutControllers", rollbackWithoutControllers, fleetPinned},
+	{"RollbackWithHeldTypo", rollbackWithHeldTypo, fleetPinned},
 	{"PauseRacesWithAllowList", pauseRacesWithAllowList, fleetPinned},
 	{"PinMisspelled", pinMisspelled, pinUnusable},
 	{"SenderKilled", senderKilled, fleetReady},

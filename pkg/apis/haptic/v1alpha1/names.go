@@ -68,9 +68,6 @@ const AnnotationPin = "haproxy-haptic.org/pin"
 // AnnotationPinReason is the operator's explanation of AnnotationPin. Controllers ignore it.
 const AnnotationPinReason = "haproxy-haptic.org/pin-reason"
 
-// AnnotationPinHeld has a line for each input that was held when AnnotationPin was first set. Controllers ignore it.
-const AnnotationPinHeld = "haproxy-haptic.org/pin-held"
-
 // PinCurrent is the value of AnnotationPin that pauses a fleet at its intended output.
 const PinCurrent = "current"
 
