@@ -24,6 +24,7 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/registry/retainedcheckpoint/columns"
 	"github.com/holdfast-project/holdfast/test/docs"
+	"github.com/holdfast-project/holdfast/test/framework/certificates"
 	"github.com/holdfast-project/holdfast/test/framework/clitest"
 )
 
@@ -305,8 +306,8 @@ func TestDiff_OfOneIngressReadsChangeLog(t *testing.T) {
 func TestOnCall_PinNamesExpiringCertificates(t *testing.T) {
 	c := newOnCall(t)
 	spec := c.Template.Spec
-	certificates := clitest.Certificates(t, 2)
-	c.Fixture = clitest.Of(t, clitest.Packed(t, "old.example", certificates[:1]), clitest.Packed(t, "shop.example", certificates))
+	files := clitest.Certificates(t, 2)
+	c.Fixture = clitest.Of(t, clitest.Packed(t, "old.example", files[:1]), clitest.Packed(t, "shop.example", files))
 	c.Template.Spec = spec
 	const first, second = "site-0.example: expires at", "site-1.example: expires at"
 
@@ -314,6 +315,23 @@ func TestOnCall_PinNamesExpiringCertificates(t *testing.T) {
 	c.expect("rollback --dry-run "+c.Predecessor.Name, "expire within a week", first, "!"+second)
 	c.expect("pause"+unattended, "expire within a week", first, second)
 	c.expect("status", first, second)
+}
+
+func TestOnCall_PinNamesExpiringRevocationLists(t *testing.T) {
+	c := newOnCall(t)
+	spec := c.Template.Spec
+	root := certificates.NewAuthority(t, "root")
+	files := []checkpoint.Artifact{
+		clitest.Artifact(checkpoint.CA, "ca/shop_clients.crt", string(root.PEM)),
+		clitest.Artifact(checkpoint.CA, "ca/shop_clients.crl", string(root.RevokeUntil(time.Now().Add(-time.Second)))),
+	}
+	c.Fixture = clitest.Of(t, clitest.Packed(t, "old.example", files), clitest.Packed(t, "shop.example", files))
+	c.Template.Spec = spec
+	const list, ca = "ca/shop_clients.crl: expired at", "ca/shop_clients.crt: expires at"
+
+	c.expect("rollback --dry-run "+c.Predecessor.Name, "expire within a week", list, ca, "!bundles that return")
+	c.expect("pause"+unattended, "expire within a week", list, ca)
+	c.expect("status", list, ca)
 }
 
 func TestOnCall_Hints(t *testing.T) {

@@ -324,7 +324,7 @@ func schema_pkg_apis_retained_v1alpha1_Certificate(ref common.ReferenceCallback)
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "Certificate describes the first certificate of a file, and not the rest of its chain.",
+				Description: "Certificate describes the first certificate of a file, and not the rest of its chain. For a file of client CAs (ca/NAMESPACE_SECRET_ID.crt) or revocation lists (.crl), it describes the entry that expires first, without names or a checksum.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"path": {
@@ -395,7 +395,7 @@ func schema_pkg_apis_retained_v1alpha1_Certificates(ref common.ReferenceCallback
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "Certificates summarizes the certificate files of a checkpoint. It does not include CA bundles.",
+				Description: "Certificates summarizes the certificate files of a checkpoint, including its client CAs and their revocation lists.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"count": {
@@ -1552,7 +1552,7 @@ func schema_pkg_apis_retained_v1alpha1_IngressCertificate(ref common.ReferenceCa
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "IngressCertificate describes a served certificate. It has no DNS names, because they may be another tenant's.",
+				Description: "IngressCertificate describes a served certificate, a client CA or a revocation list. It has no DNS names, because they may be another tenant's.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"notAfter": {
@@ -1621,7 +1621,7 @@ func schema_pkg_apis_retained_v1alpha1_IngressFleet(ref common.ReferenceCallback
 					},
 					"certificateNotAfter": {
 						SchemaProps: spec.SchemaProps{
-							Description: "certificateNotAfter is when the first of the served certificates expires.",
+							Description: "certificateNotAfter is when the first of the served certificates, client CAs and revocation lists expires.",
 							Ref:         ref(v1.Time{}.OpenAPIModelName()),
 						},
 					},
@@ -1882,6 +1882,12 @@ func schema_pkg_apis_retained_v1alpha1_IngressRoute(ref common.ReferenceCallback
 							Ref:         ref(v1alpha1.IngressCertificate{}.OpenAPIModelName()),
 						},
 					},
+					"clientCA": {
+						SchemaProps: spec.SchemaProps{
+							Description: "clientCA is the CA or revocation list for client certificates that expires first.",
+							Ref:         ref(v1alpha1.IngressCertificate{}.OpenAPIModelName()),
+						},
+					},
 					"exempt": {
 						SchemaProps: spec.SchemaProps{
 							Description: "exempt is true if the path skips the fleet's default protections.",
@@ -1981,7 +1987,7 @@ func schema_pkg_apis_retained_v1alpha1_IngressSummary(ref common.ReferenceCallba
 					},
 					"certificateNotAfter": {
 						SchemaProps: spec.SchemaProps{
-							Description: "certificateNotAfter is when the first of the served certificates expires.",
+							Description: "certificateNotAfter is when the first of the served certificates, client CAs and revocation lists expires.",
 							Ref:         ref(v1.Time{}.OpenAPIModelName()),
 						},
 					},
@@ -3430,7 +3436,7 @@ func schema_pkg_apis_retained_v1alpha1_ServedIngressStatus(ref common.ReferenceC
 					},
 					"certificateNotAfter": {
 						SchemaProps: spec.SchemaProps{
-							Description: "certificateNotAfter is when the first of the served certificates expires.",
+							Description: "certificateNotAfter is when the first of the served certificates, client CAs and revocation lists expires.",
 							Ref:         ref(v1.Time{}.OpenAPIModelName()),
 						},
 					},

@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/http"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/internal/inspect/access"
 	"github.com/holdfast-project/holdfast/internal/render"
@@ -86,6 +88,53 @@ func TestView_DescribesIngresses(t *testing.T) {
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("entries (-want +got):\n%s", diff)
+	}
+}
+
+func TestView_CountsExpiryOfClientCAs(t *testing.T) {
+	root := certificates.NewAuthority(t, "root")
+	certificate, key := rendertest.KeyPair(t, "secure.example")
+	secure := strings.Replace(verifyingYAML("secure.example", "secret: ca", "verify-client: optional"),
+		"rules:", "tls: [{hosts: [secure.example], secretName: tls}], rules:", 1)
+	solver := ingressYAML(3, "shop", "solver", "secure.example", pathToWeb("/.well-known/acme-challenge/token")+"}")
+	out := renderObjects(t, servingYAML(80, "")+secure+solver,
+		rendertest.TLSSecret("shop", "tls", certificate, key), caSecret("shop", "ca", root.PEM, root.Revoke()))
+
+	// The values are Unix times. A file without one is unread.
+	for name, tc := range map[string]struct {
+		byExtension map[string]int64
+		want        string
+	}{
+		"list":        {map[string]int64{".crl": 1, ".crt": 2, ".pem": 3}, "1 .crl "},
+		"CA":          {map[string]int64{".crl": 2, ".crt": 1, ".pem": 3}, "1 .crt "},
+		"server":      {map[string]int64{".crl": 4, ".crt": 5, ".pem": 3}, "3 .crl "},
+		"unread list": {map[string]int64{".crt": 5, ".pem": 3}, "3  CertificateUnread"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			files := map[string][]byte{}
+			var all []views.Certificate
+			for _, a := range out.Artifacts {
+				files[a.Path] = a.Content
+				if at := tc.byExtension[path.Ext(a.Path)]; at != 0 {
+					all = append(all, views.Certificate{Path: a.Path, Fingerprint: path.Ext(a.Path), NotAfter: metav1.Unix(at, 0)})
+				}
+			}
+			c, err := served.Load(out.Checksum(), files, all)
+			if err != nil {
+				t.Fatal(err)
+			}
+
+			got := map[string]string{}
+			for _, e := range c.Entries(liveAfter(out, out)) {
+				if s := e.Status; s.CertificateNotAfter != nil {
+					ca := ptr.Deref(s.Routes[0].ClientCA, views.IngressCertificate{})
+					got[e.Object.Name] = fmt.Sprintf("%d %s %s", s.CertificateNotAfter.Unix(), ca.Fingerprint, s.Reason)
+				}
+			}
+			if diff := cmp.Diff(map[string]string{"secure.example": tc.want, "solver": "3  "}, got); diff != "" {
+				t.Errorf("first expiry, client CA and reason (-want +got):\n%s", diff)
+			}
+		})
 	}
 }
 

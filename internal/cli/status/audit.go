@@ -109,8 +109,10 @@ func (a *accessAudit) add(name string, f *views.IngressFleet) {
 		if f.Access != views.AccessPublic || r.Access == views.AccessPublic {
 			hosts.Insert(cmp.Or(r.Host, "*"))
 		}
-		if c := r.Certificate; c != nil {
-			a.byCertificate[c.Fingerprint] = append(a.byCertificate[c.Fingerprint], name)
+		for _, c := range []*views.IngressCertificate{r.Certificate, r.ClientCA} {
+			if c != nil {
+				a.byCertificate[c.Fingerprint] = append(a.byCertificate[c.Fingerprint], name)
+			}
 		}
 	}
 

@@ -121,7 +121,7 @@ func (r *CheckReader) Read(host string, route Route) Checks {
 		c.Closed = c.Closed || err != nil
 	}
 
-	if has("client-cert") && !has("client-cert-acme") { // ACME challenges need no client certificate
+	if route.VerifiesClients() {
 		r.readClientPolicy(host, &c)
 	}
 	return c

@@ -83,6 +83,11 @@ func (r Route) HasAccessRevision(revision string) bool {
 	return isProtected && strings.HasPrefix(digest, revision[:accessDigestBytes])
 }
 
+// VerifiesClients reports whether the route checks client certificates. ACME challenges need none.
+func (r Route) VerifiesClients() bool {
+	return r.hasFlag("client-cert") && !r.hasFlag("client-cert-acme")
+}
+
 // ReturnsText reports whether the route responds with the text of a snippet.
 func (r Route) ReturnsText() bool { return r.hasFlag("text") }
 

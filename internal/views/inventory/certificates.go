@@ -2,6 +2,10 @@ package inventory
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"crypto/x509"
+	"encoding/pem"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -11,6 +15,7 @@ import (
 	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/internal/inspect/contents"
+	"github.com/holdfast-project/holdfast/internal/routes/secrets"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/pack"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
@@ -46,7 +51,8 @@ func readCertificates(stored *checkpoint.StoredChild, summary *checkpoint.ChildS
 	}
 
 	isRecords := stored.Path == pack.RecordsPath
-	isParsable := holdsCertificates(stored.Family, stored.Path) && summary.Sum.Size <= maxCertificateFileBytes
+	isCA := isClientCA(stored.Family, stored.Path)
+	isParsable := (isCA || holdsCertificates(stored.Family, stored.Path)) && summary.Sum.Size <= maxCertificateFileBytes
 	if !isRecords && !isParsable {
 		return nil
 	}
@@ -57,6 +63,9 @@ func readCertificates(stored *checkpoint.StoredChild, summary *checkpoint.ChildS
 	}
 	if isRecords {
 		return &fileCertificates{count: len(pack.CertificatePaths(content))}
+	}
+	if isCA {
+		return &fileCertificates{count: 1, parsed: parseClientCA(stored.Path, content)}
 	}
 
 	files := []checkpoint.Artifact{{Descriptor: checkpoint.Descriptor{Path: stored.Path}, Content: content}}
@@ -81,6 +90,51 @@ func holdsCertificates(family checkpoint.Family, path string) bool {
 	return isPack || family == checkpoint.Certificate
 }
 
+// isClientCA reports whether a file has the CAs or the revocation lists for client certificates. Other CA files can be
+// bundles of public roots, in which an expired one is normal.
+func isClientCA(family checkpoint.Family, path string) bool {
+	return family == checkpoint.CA && strings.Contains("/"+path, "/"+secrets.CADir)
+}
+
+// parseClientCA describes the CA or the revocation list that expires first in a file. The result has at most one entry.
+func parseClientCA(path string, content []byte) (first []views.Certificate) {
+	for block, rest := pem.Decode(content); block != nil; block, rest = pem.Decode(rest) {
+		notAfter, err := expiryOf(block)
+		if err != nil {
+			return nil
+		}
+
+		if first == nil || notAfter.Before(&first[0].NotAfter) {
+			first = []views.Certificate{{Path: path, NotAfter: notAfter, Fingerprint: fmt.Sprintf("%x", sha256.Sum256(block.Bytes))}}
+		}
+	}
+	return first
+}
+
+// expiryOf returns the end of a certificate's validity, or the time of a revocation list's next update.
+func expiryOf(block *pem.Block) (metav1.Time, error) {
+	if block.Type == "CERTIFICATE" {
+		certificate, err := x509.ParseCertificate(block.Bytes)
+		if err != nil {
+			return metav1.Time{}, err
+		}
+		return clampExpiry(certificate.NotAfter), nil
+	}
+
+	list, err := x509.ParseDERCRL(block.Bytes) //nolint:staticcheck // its successor rejects version 1, which openssl ca writes
+	if err != nil {
+		return metav1.Time{}, err
+	}
+	if list.TBSCertList.NextUpdate.IsZero() {
+		return clampExpiry(time.Unix(maxExpiry, 0)), nil // it never expires
+	}
+	return clampExpiry(list.TBSCertList.NextUpdate), nil
+}
+
+func clampExpiry(t time.Time) metav1.Time {
+	return metav1.NewTime(time.Unix(min(max(t.Unix(), 0), maxExpiry), 0).UTC())
+}
+
 // parseCertificate returns nil if a file has no certificate that can be parsed.
 func parseCertificate(path string, content []byte) *views.Certificate {
 	leaf, names, ok := contents.ParseCertificate(content)
@@ -88,10 +142,9 @@ func parseCertificate(path string, content []byte) *views.Certificate {
 		return nil
 	}
 
-	expiry := min(max(leaf.NotAfter.Unix(), 0), maxExpiry)
 	c := &views.Certificate{
 		Path:        path,
-		NotAfter:    metav1.NewTime(time.Unix(expiry, 0).UTC()),
+		NotAfter:    clampExpiry(leaf.NotAfter),
 		Fingerprint: leaf.Fingerprint,
 		Checksum:    checkpoint.FileChecksum(content),
 	}
@@ -128,7 +181,7 @@ func (n *Namespace) checkpointCertificates(verdict *checkpoint.Verification) *vi
 		switch {
 		case a.Path == pack.RecordsPath:
 			recorded = found.count
-		case a.Family == checkpoint.Certificate:
+		case a.Family == checkpoint.Certificate, isClientCA(a.Family, a.Path):
 			single++
 		case holdsCertificates(a.Family, a.Path):
 			packed += max(found.count, 1) // an unreadable pack has at least one

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"crypto/x509"
+	"crypto/x509/pkix"
+	"encoding/asn1"
 	"encoding/pem"
 	"fmt"
 	"slices"
@@ -13,6 +15,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
@@ -60,6 +63,44 @@ func TestReadCertificate_ClampsExpiry(t *testing.T) {
 	}
 }
 
+func TestReadCertificates_FindsFirstExpiryOfClientCA(t *testing.T) {
+	root := certificates.NewAuthority(t, "root")
+	soon := time.Now().Add(time.Hour).Truncate(time.Second)
+	later := soon.Add(time.Hour)
+	intermediate, _ := root.Issue("intermediate", func(c *x509.Certificate) { c.NotAfter = soon })
+
+	// Version 1, without a next update. Nothing here checks the signature.
+	algorithm := pkix.AlgorithmIdentifier{Algorithm: asn1.ObjectIdentifier{1, 2, 840, 10045, 4, 3, 2}}
+	endless, err := asn1.Marshal([]any{[]any{algorithm, pkix.RDNSequence{}, soon.UTC()}, algorithm, asn1.BitString{}})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for name, tc := range map[string]struct {
+		path    string
+		content []byte
+		want    []int64
+	}{
+		"chain":           {"ca/a.crt", slices.Concat(root.PEM, intermediate, root.PEM), []int64{soon.Unix()}},
+		"lists":           {"ca/a.crl", slices.Concat(root.RevokeUntil(later), root.RevokeUntil(soon), root.RevokeUntil(later)), []int64{soon.Unix()}},
+		"no next update":  {"ca/a.crl", pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: endless}), []int64{maxExpiry}},
+		"malformed entry": {"ca/a.crl", slices.Concat(root.RevokeUntil(later), pem.EncodeToMemory(&pem.Block{Type: "X509 CRL"})), nil},
+		"other bundle":    {"ssl/roots.pem", root.PEM, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			stored := &checkpoint.StoredChild{Family: checkpoint.CA, Path: tc.path, Text: string(tc.content)}
+			var got []int64
+			for _, c := range ptr.Deref(readCertificates(stored, checkpoint.SummarizeChild(stored)), fileCertificates{}).parsed {
+				got = append(got, c.NotAfter.Unix())
+			}
+
+			if diff := cmp.Diff(tc.want, got); diff != "" {
+				t.Errorf("expiry (-want +got):\n%s", diff)
+			}
+		})
+	}
+}
+
 func TestCheckpointCertificates_ListsThoseThatExpireFirst(t *testing.T) {
 	n := New("edge", nil)
 	verdict := &checkpoint.Verification{PlanID: planID}
@@ -81,9 +122,10 @@ func TestCheckpointCertificates_ListsThoseThatExpireFirst(t *testing.T) {
 	}
 	add("modified", checkpoint.Certificate, checkpoint.Damaged, &views.Certificate{NotAfter: expiry(-1)})
 	add("malformed", checkpoint.Certificate, checkpoint.Verified, nil)
-	add("ca", checkpoint.CA, checkpoint.Verified, nil)
+	add("ssl/roots.pem", checkpoint.CA, checkpoint.Verified, nil)
+	add("ca/unread.crl", checkpoint.CA, checkpoint.Unknown, nil)
 
-	want := &views.Certificates{Count: 27, Unreadable: 2}
+	want := &views.Certificates{Count: 28, Unreadable: 3}
 	for day := range 25 {
 		want.ExpiringFirst = append(want.ExpiringFirst, views.Certificate{Path: fmt.Sprint(day), NotAfter: expiry(day)})
 	}

@@ -2,6 +2,7 @@ package served
 
 import (
 	"cmp"
+	"regexp"
 	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/inspect/contents"
@@ -28,23 +29,32 @@ var unreadCertificate = &views.IngressCertificate{}
 // certificateIndex has the certificate that expires first for each SNI filter, including exclusions ("!HOST").
 type certificateIndex map[string]*views.IngressCertificate
 
-func newCertificateIndex(files map[string][]byte, all []views.Certificate) certificateIndex {
+// clientCAFile matches the options of a crt-list line that name the client CAs and their revocation lists.
+var clientCAFile = regexp.MustCompile(` (?:ca|crl)-file ([^\s\]]+)`)
+
+// maxClientCAFiles bounds the work for a hostile line. A valid one has at most one of each option.
+const maxClientCAFiles = 2
+
+// indexCertificates returns the hosts' own certificates, and their client CAs or revocation lists.
+func indexCertificates(files map[string][]byte, all []views.Certificate) (index, clientCAs certificateIndex) {
 	byPath := make(map[string]*views.IngressCertificate, len(all))
 	for _, c := range all {
 		byPath[c.Path] = &views.IngressCertificate{NotAfter: c.NotAfter, Fingerprint: c.Fingerprint}
 	}
 
-	index := certificateIndex{}
+	index = certificateIndex{}
+	clientCAs = certificateIndex{}
 	var fallback *views.IngressCertificate
-	for _, line := range contents.ParseCRTList(string(files[crtListPath])) {
-		c := cmp.Or(byPath[line.Cert], unreadCertificate)
-		if strings.HasPrefix(line.Cert, "ssl/_default") {
-			fallback = cmp.Or(fallback, c)
-		}
+	for line := range strings.Lines(string(files[crtListPath])) {
+		for _, entry := range contents.ParseCRTList(line) {
+			c := cmp.Or(byPath[entry.Cert], unreadCertificate)
+			if strings.HasPrefix(entry.Cert, "ssl/_default") {
+				fallback = cmp.Or(fallback, c)
+			}
 
-		for _, name := range line.SNIFilters {
-			if other := index[name]; other == nil || c.NotAfter.Before(&other.NotAfter) {
-				index[name] = c
+			index.add(entry.SNIFilters, c)
+			for _, option := range clientCAFile.FindAllStringSubmatch(line, maxClientCAFiles) {
+				clientCAs.add(entry.SNIFilters, cmp.Or(byPath[option[1]], unreadCertificate))
 			}
 		}
 	}
@@ -55,7 +65,16 @@ func newCertificateIndex(files map[string][]byte, all []views.Certificate) certi
 			index[row.Key] = fallback
 		}
 	}
-	return index
+	return index, clientCAs
+}
+
+// add records a certificate for the SNI filters that have none that expires earlier.
+func (x certificateIndex) add(filters []string, c *views.IngressCertificate) {
+	for _, name := range filters {
+		if other := x[name]; other == nil || c.NotAfter.Before(&other.NotAfter) {
+			x[name] = c
+		}
+	}
 }
 
 // lookup returns the certificate of a host, or nil. A wildcard applies unless the filter "!HOST" excludes the host.

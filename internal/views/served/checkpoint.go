@@ -120,11 +120,11 @@ func Load(checksum string, files map[string][]byte, certificates []views.Certifi
 	}
 
 	l := loader{
-		table:        access.New(maps),
-		certificates: newCertificateIndex(files, certificates),
-		splits:       maps.Splits(),
-		routesLeft:   maxAllRoutes,
+		table:      access.New(maps),
+		splits:     maps.Splits(),
+		routesLeft: maxAllRoutes,
 	}
+	l.certificates, l.clientCAs = indexCertificates(files, certificates)
 	l.proxyProtocol = template.ProxyProtocol
 	paths := l.pathsByObject()
 	c := &Checkpoint{
@@ -189,6 +189,7 @@ func hasValidName(o model.Object) bool {
 type loader struct {
 	table         *access.Table
 	certificates  certificateIndex
+	clientCAs     certificateIndex
 	splits        map[string][]rows.Split
 	proxyProtocol bool
 	// routesLeft counts down from maxAllRoutes.
@@ -307,21 +308,28 @@ func (l *loader) describeRoutes(entry *loadedEntry, paths []rows.Row) ([]views.I
 				authenticates: true,
 			})
 		}
-		if route.Certificate == unreadCertificate {
-			route.Certificate = nil
-			appendProblem(status, CertificateUnread)
-		}
 
+		route.Certificate = noteExpiry(status, route.Certificate)
+		route.ClientCA = noteExpiry(status, route.ClientCA)
 		routes = append(routes, route)
-		earliest := status.CertificateNotAfter
-		if route.Certificate != nil && (earliest == nil || route.Certificate.NotAfter.Before(earliest)) {
-			status.CertificateNotAfter = &route.Certificate.NotAfter
-		}
 		if route.Service != "" && !row.IsIdle() {
 			entry.addForward(backends, forward{backend: rows.ReadRoute(row.Route).Backend, service: route.Service})
 		}
 	}
 	return routes, withoutRedirects
+}
+
+// noteExpiry adds a certificate's expiry to a status, or the problem that it is unknown. It returns c if it is known, and otherwise nil.
+func noteExpiry(status *views.IngressFleet, c *views.IngressCertificate) *views.IngressCertificate {
+	if c == unreadCertificate {
+		appendProblem(status, CertificateUnread)
+		return nil
+	}
+
+	if c != nil && (status.CertificateNotAfter == nil || c.NotAfter.Before(status.CertificateNotAfter)) {
+		status.CertificateNotAfter = &c.NotAfter
+	}
+	return c
 }
 
 // addForward adds a backend once. added holds the names of the entry's backends.
@@ -381,6 +389,9 @@ func (l *loader) describeRoute(e *loadedEntry, row rows.Row) (views.IngressRoute
 	r.Exempt = rows.ReadRoute(row.Route).IsExempt()
 	if row.Route != "" && r.Scheme != model.HTTP {
 		r.Certificate = l.certificates.lookup(row.Site.Host)
+	}
+	if rows.ReadRoute(row.Route).VerifiesClients() {
+		r.ClientCA = l.clientCAs.lookup(row.Site.Host)
 	}
 
 	mostOpen, deciding := l.table.Judge(e.Object.Namespace, row)

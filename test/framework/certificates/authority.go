@@ -109,7 +109,13 @@ func (a *Authority) Intermediate(name string) *Authority {
 // Revoke returns a PEM-encoded revocation list for the serial numbers.
 func (a *Authority) Revoke(serials ...*big.Int) []byte {
 	a.t.Helper()
-	list := &x509.RevocationList{Number: big.NewInt(1), ThisUpdate: a.certificate.NotBefore, NextUpdate: a.certificate.NotAfter}
+	return a.RevokeUntil(a.certificate.NotAfter, serials...)
+}
+
+// RevokeUntil is like Revoke, for a list that expires at the given time.
+func (a *Authority) RevokeUntil(nextUpdate time.Time, serials ...*big.Int) []byte {
+	a.t.Helper()
+	list := &x509.RevocationList{Number: big.NewInt(1), ThisUpdate: a.certificate.NotBefore, NextUpdate: nextUpdate}
 	for _, serial := range serials {
 		list.RevokedCertificateEntries = append(list.RevokedCertificateEntries, x509.RevocationListEntry{SerialNumber: serial, RevocationTime: list.ThisUpdate})
 	}

@@ -4,7 +4,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// Certificates summarizes the certificate files of a checkpoint. It does not include CA bundles.
+// Certificates summarizes the certificate files of a checkpoint, including its client CAs and their revocation lists.
 type Certificates struct {
 	// count is the number of certificate files: those listed, those omitted and those unreadable.
 	Count int32 `json:"count"`
@@ -21,7 +21,8 @@ type Certificates struct {
 	Unreadable int32 `json:"unreadable,omitempty"`
 }
 
-// Certificate describes the first certificate of a file, and not the rest of its chain.
+// Certificate describes the first certificate of a file, and not the rest of its chain. For a file of client CAs
+// (ca/NAMESPACE_SECRET_ID.crt) or revocation lists (.crl), it describes the entry that expires first, without names or a checksum.
 type Certificate struct {
 	// path is the path of the file on the proxies.
 	Path string `json:"path"`

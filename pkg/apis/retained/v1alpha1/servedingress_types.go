@@ -123,7 +123,7 @@ type IngressSummary struct {
 	// access is that of the most open path: Public, Unknown, Restricted, Authenticated or None, in that order.
 	// Redirects count only if the Ingress has no route to a Service.
 	Access Access `json:"access"`
-	// certificateNotAfter is when the first of the served certificates expires.
+	// certificateNotAfter is when the first of the served certificates, client CAs and revocation lists expires.
 	// +optional
 	CertificateNotAfter *metav1.Time `json:"certificateNotAfter,omitempty"`
 	// reason is a machine-readable code for the worst problem.
@@ -208,6 +208,9 @@ type IngressRoute struct {
 	// certificate is the host's certificate.
 	// +optional
 	Certificate *IngressCertificate `json:"certificate,omitempty"`
+	// clientCA is the CA or revocation list for client certificates that expires first.
+	// +optional
+	ClientCA *IngressCertificate `json:"clientCA,omitempty"`
 	// exempt is true if the path skips the fleet's default protections.
 	// +optional
 	Exempt bool `json:"exempt,omitempty"`
@@ -281,7 +284,7 @@ type IngressSplit struct {
 	Requests string `json:"requests"`
 }
 
-// IngressCertificate describes a served certificate. It has no DNS names, because they may be another tenant's.
+// IngressCertificate describes a served certificate, a client CA or a revocation list. It has no DNS names, because they may be another tenant's.
 type IngressCertificate struct {
 	// notAfter is when the certificate expires.
 	NotAfter metav1.Time `json:"notAfter"`

@@ -629,6 +629,11 @@ func (in *IngressRoute) DeepCopyInto(out *IngressRoute) {
 		*out = new(IngressCertificate)
 		(*in).DeepCopyInto(*out)
 	}
+	if in.ClientCA != nil {
+		in, out := &in.ClientCA, &out.ClientCA
+		*out = new(IngressCertificate)
+		(*in).DeepCopyInto(*out)
+	}
 	if in.Splits != nil {
 		in, out := &in.Splits, &out.Splits
 		*out = make([]IngressSplit, len(*in))
