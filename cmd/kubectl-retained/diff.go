@@ -190,7 +190,7 @@ func readDiff(ctx context.Context, o *options, logFlags revisionOptions, ingress
 		return "", err
 	}
 	if len(refs) == 1 {
-		toRef, err = currentCheckpointBeside(o, report, fromRef)
+		toRef, err = currentCheckpoint(o, report, from.Namespace, from.Template)
 		if err != nil {
 			return "", err
 		}
@@ -270,15 +270,6 @@ func readConfig(ctx context.Context, o *options, logFlags revisionOptions, args 
 		return nil, err
 	}
 	return content.File(ctx, report, name, path)
-}
-
-// currentCheckpointBeside is like currentCheckpoint, for the fleet of the checkpoint that ref names.
-func currentCheckpointBeside(o *options, report *cli.Report, ref string) (string, error) {
-	found, err := report.Find(ref)
-	if err != nil {
-		return "", err
-	}
-	return currentCheckpoint(o, report, found.View.Namespace, found.View.Status.Template.Name)
 }
 
 // currentCheckpoint returns the namespace/name of the checkpoint that a fleet runs. If that has not been stored, it warns and

@@ -23,8 +23,10 @@ import (
 // Restored is the content of a verified checkpoint.
 type Restored struct {
 	// Name is the name of the RetainedCheckpoint.
-	Name   string
-	Output *checkpoint.Output
+	Name string
+	// Namespace and Template identify its fleet.
+	Namespace, Template string
+	Output              *checkpoint.Output
 	// unread holds the paths of the secret files that could not be read. In
 	// Output, their content is a placeholder that is only useful for comparison.
 	unread []string
@@ -45,7 +47,7 @@ func Restore(ctx context.Context, r *cli.Report, ref string) (*Restored, error) 
 		return nil, err
 	}
 
-	restored := &Restored{Name: c.View.Name}
+	restored := &Restored{Name: c.View.Name, Namespace: c.View.Namespace, Template: c.View.Status.Template.Name}
 	switch {
 	case r.ViewSource != nil:
 		restored.Output, err = fetchOutput(ctx, r.ViewSource, c.View)
@@ -122,10 +124,12 @@ func lacksOnlySecrets(v *views.RetainedCheckpoint) bool {
 
 	reason := checkpoint.Reason(cli.ConditionOf(v, views.ConditionVerified).Reason)
 	isUnread := reason == checkpoint.ReasonNotPermitted || reason == checkpoint.ReasonNotGiven
-	isUnverifiedNonSecret := func(a views.ArtifactStatus) bool {
-		return a.Verdict != views.FileVerified && checkpoint.IsContentViewable(string(a.Family))
+	isRequiredButUnverified := func(a views.ArtifactStatus) bool {
+		family := checkpoint.ParseFamily(string(a.Family))
+		mayBeOmitted := family.IsSecret() || family.IsCA() // an export omits CA bundles, even those that are not in Secrets
+		return a.Verdict != views.FileVerified && !mayBeOmitted
 	}
-	return isUnread && !slices.ContainsFunc(v.Status.StoredFiles, isUnverifiedNonSecret)
+	return isUnread && !slices.ContainsFunc(v.Status.StoredFiles, isRequiredButUnverified)
 }
 
 // outputWithoutSecrets assembles the content of a checkpoint for which lacksOnlySecrets is true.
