@@ -146,25 +146,23 @@ func Of(o *checkpoint.Output, previous *Table) *Table {
 func (t *Table) newRouteMap(path string, entries []plan.MapEntry) *routeMap {
 	m := &routeMap{entries: entries, backends: map[string]string{}, idle: sets.New[string]()}
 
-	// A Gateway's keys repeat in the copies of a table, and a route is not idle if it gets requests through one of them.
-	// Other maps have no weights, so their keys need not be collected.
-	withWeight := sets.New[string]()
-
 	// HAProxy uses the first of several rows with the same key, so iterate backward and let earlier rows overwrite later ones.
 	for _, entry := range slices.Backward(entries) {
 		for key, choice := range rows.NamedChoices(path, entry) {
-			if backend := rows.ReadRoute(choice.Route).Backend; !rows.IsSetting(path, entry.Key) && t.hasBackend(backend) {
-				m.backends[key] = backend
+			backend := rows.ReadRoute(choice.Route).Backend
+			if rows.IsSetting(path, entry.Key) || !t.hasBackend(backend) {
+				continue
 			}
-			if choice.IsIdle() {
+
+			// A Gateway's keys repeat in the copies of a table, and a route is not idle if it gets requests through one of them.
+			if !choice.IsIdle() {
+				m.idle.Delete(key)
+			} else if m.backends[key] == "" {
 				m.idle.Insert(key)
-			} else if path == rows.TablesMap {
-				withWeight.Insert(key)
 			}
+			m.backends[key] = backend
 		}
 	}
-
-	m.idle = m.idle.Difference(withWeight)
 	return m
 }
 
