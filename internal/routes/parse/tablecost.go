@@ -25,14 +25,15 @@ func (m *meter) addTable(rule Rule) {
 		c := &rule.Drafts[at]
 		m.addFilters(c)
 		sharesMatch := at > 0 && c.SharesMatchWith(&rule.Drafts[at-1].Route)
-		switch {
-		case sharesMatch, c.Unmatchable: // an unsupported match need not get a row
-		case c.Path.Conditions == nil:
+		if sharesMatch || c.Unmatchable { // an unsupported match need not get a row
+			continue
+		}
+
+		m.addMatch(c)
+		if c.Path.Conditions == nil {
 			unconditional.Insert(c.Path.TableKey())
-			m.addMatch(c)
-		default:
+		} else {
 			conditional.Insert(c.Path.TableKey())
-			m.addMatch(c)
 		}
 	}
 
@@ -42,10 +43,21 @@ func (m *meter) addTable(rule Rule) {
 // addMatch charges for the conditions of a match, and for its row in the map of expressions. Any object can add an
 // expression to the table. That row repeats the table's name, the path and the conditions, both quoted and encoded.
 func (m *meter) addMatch(c *Draft) {
+	const (
+		keyCopies       = 2 // in the key and in the value of the expression's row
+		conditionCopies = 3 // in the same places, and in the table's own row
+		compression     = 2 // a stored checkpoint is assumed to halve the conditions
+		escaping        = 2 // the plan is JSON, whose escapes are assumed to double them
+	)
+
+	// A path's escapes in JSON vary too much for a factor, so they are measured.
 	key, _ := json.Marshal(c.Site.String() + c.Path.TableKey()) // a string always encodes
 	copies := copiesOf(c.Site)
-	m.StoredBytes += copies * 3 * c.Path.Conditions.Bytes() / 2
-	m.PlanBytes += copies * (2*(storedDigestBytes+len(key)) + 6*c.Path.Conditions.Bytes())
+	keyBytes := copies * keyCopies * (storedDigestBytes + len(key))
+	conditionBytes := copies * conditionCopies * c.Path.Conditions.Bytes()
+
+	m.StoredBytes += conditionBytes / compression
+	m.PlanBytes += keyBytes + escaping*conditionBytes
 }
 
 // copiesOf returns how often a tenant's route is written. The table of a wildcard can be written once more for the
