@@ -142,6 +142,20 @@ func TestGateway_DiffShowsOrderOfExpressions(t *testing.T) {
 	}
 }
 
+func TestDiff_NamesExpressionsOfIngressesAndRoutesAlike(t *testing.T) {
+	renderRoute := gatewayRenderer(t)
+	for _, pattern := range []string{`/my-app/.*\.css$`, `/my-app/.*.css$`, `/v[\-1]$`} {
+		ingress := renderRoute(strings.Replace(accessYAML("app", "b.example", "/placeholder", useRegex), "/placeholder", pattern, 1))
+		route := renderRoute(httpRouteYAML(1, "shop/api", hostA, forPattern(pattern)+toWeb))
+
+		for _, out := range []*render.RenderedOutput{ingress, route} {
+			if got := diffOf(renderRoute(""), out); !strings.Contains(got, pattern+" (regex)") {
+				t.Errorf("diff does not name %s:\n%s", pattern, got)
+			}
+		}
+	}
+}
+
 func TestGateway_OpenExpressionNeverReachesProtectedPath(t *testing.T) {
 	effort.SkipIfShort(t)
 	p, base := startGatewayPod(t)

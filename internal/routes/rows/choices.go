@@ -1,6 +1,7 @@
 package rows
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
 	"net/url"
@@ -253,17 +254,28 @@ func nameOfTableRow(key string) string {
 	if path, isExact := strings.CutSuffix(name, model.ExactSuffix); isExact {
 		name = path + " (Exact)"
 	} else if table, pattern, isExpression := cutExpression(name); isExpression {
-		// Different patterns need different names, so this one keeps its escapes. No pattern starts with ^.
-		if !strings.HasPrefix(pattern, "/") {
-			pattern = "/^" + pattern
-		}
-
-		name = table + pattern + " (regex)"
+		name = nameOfExpression(table, pattern)
 	}
 	if len(name) > maxNameBytes {
 		return name[:maxNameBytes] + "..." + model.Digest(name)
 	}
 	return name
+}
+
+// patternToken matches a character class or an escape.
+var patternToken = regexp.MustCompile(`\[(?:\\.|[^\]\\])*\]|\\.`)
+
+// usualSpellings has the tokens that a user would have written differently, with the same meaning.
+var usualSpellings = map[string]string{`\-`: "-", `\z`: "$"}
+
+// nameOfExpression returns a name such as `shop.example/.*\.css$ (regex)`, for an Ingress or a route. Different patterns
+// get different names.
+func nameOfExpression(host, pattern string) string {
+	pattern = patternToken.ReplaceAllStringFunc(pattern, func(token string) string { return cmp.Or(usualSpellings[token], token) })
+	if !strings.HasPrefix(pattern, "/") {
+		pattern = "/^" + pattern // no pattern starts with ^
+	}
+	return host + pattern + " (regex)"
 }
 
 // cutExpression splits the key of an expression's row in TablesMap. A long pattern is shortened.

@@ -282,9 +282,6 @@ func readNetwork(key string) (netip.Prefix, bool) {
 	return network, network.IsValid()
 }
 
-// readablePattern removes the escapes that a user would not have written.
-var readablePattern = strings.NewReplacer(`\.`, ".", `\-`, "-", `\z`, "$", "(?:", "(")
-
 // locate returns a route that has only the fields that follow from a row's key. It also updates Scans.
 func (d *describer) locate(file string, row plan.MapEntry) *DescribedRoute {
 	host, path := splitKey(row.Key)
@@ -302,7 +299,7 @@ func (d *describer) locate(file string, row plan.MapEntry) *DescribedRoute {
 		scan := readScanRow(row.Key, path, row.Value)
 		r.Kind = model.Expression
 		r.Start = scan.LongestStart()
-		r.Name = host + readablePattern.Replace(path) + " (regex)"
+		r.Name = nameOfExpression(host, path)
 		r.Settings.Add("use-regex", "true", row.Key)
 		d.Scans[host] = append(d.Scans[host], path)
 	}
