@@ -129,7 +129,7 @@ func (d *Decider) Decide(in *Input) *Result {
 	}, problems)
 
 	// 8. Write the rows, and report.
-	fleet := newFleet(hosts, &resolved, &tls.Listener, options)
+	fleet := newFleet(hosts, &resolved, options)
 	fleet.GatewayHosts = hosts.GatewayHosts(problems)
 	report := d.newReport(in, rendered, canaries, objects, &tls)
 	report.Addresses, report.ClusterIPs = d.addresses(in.Services, problems)

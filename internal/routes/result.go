@@ -82,9 +82,8 @@ type StatusReport struct {
 	Usage            admit.Usage `json:"-"`
 }
 
-// newFleet combines the results of the stages into a model without outcomes. It sets TLS only on the site of exactly
-// a TLS host, and not on a wildcard site that gets its requests.
-func newFleet(hosts *admit.Hosts, resolved *resolve.Result, tls *certificates.Listener, options *parse.Options) *model.Fleet {
+// newFleet combines the results of the stages into a model without outcomes.
+func newFleet(hosts *admit.Hosts, resolved *resolve.Result, options *parse.Options) *model.Fleet {
 	f := &model.Fleet{
 		Sites:          slices.Clone(hosts.Sites()),
 		AuthBackends:   resolved.AuthBackends,
@@ -94,20 +93,6 @@ func newFleet(hosts *admit.Hosts, resolved *resolve.Result, tls *certificates.Li
 	slices.SortFunc(f.Sites, func(a, b *model.Site) int { return a.Name.Compare(b.Name) })
 	f.TrustedProxies = options.TrustedProxies
 	f.Listeners = hosts.Listeners()
-	for _, host := range tls.Secure {
-		if site := hosts.Site(model.HostSite(host)); site != nil {
-			site.TLS = &model.TLS{}
-		}
-	}
-
-	for _, c := range tls.Certificates {
-		for _, host := range c.Hosts {
-			if site := hosts.Site(model.HostSite(host)); site != nil && site.TLS != nil {
-				site.TLS.Secrets = append(site.TLS.Secrets, c.Secret)
-			}
-		}
-	}
-
 	return f
 }
 

@@ -35,8 +35,6 @@ type Site struct {
 	// A table has no owner. It is Shared if its host is in tenants.sharedHosts.
 	Owner  Owner `json:",omitzero"`
 	Shared bool  `json:",omitempty"`
-	// TLS is nil unless the owner asks for TLS.
-	TLS *TLS `json:",omitempty"`
 	// Routes are sorted by precedence once package protect has run.
 	Routes           []*Route          `json:",omitempty"`
 	ProtectedTargets []ProtectedTarget `json:",omitempty"`
@@ -51,9 +49,6 @@ func (s *Site) WithSnippets() []*Route { return append(slices.Clip(s.Routes), s.
 func (s *Site) HasExpressions() bool {
 	return slices.ContainsFunc(s.Routes, func(r *Route) bool { return r.Path.Kind == Expression && r.Path.Snippet == nil })
 }
-
-// TLS names the Secrets whose certificates a site presents. There may be none.
-type TLS struct{ Secrets []Object }
 
 // ProtectedTarget is a path prefix of a Service that one object protects, and that other objects must not expose through
 // a rewrite. For example, if /admin is protected, a rewrite of /public/(.*) to /$1 must not serve /public/admin. A rewrite

@@ -90,11 +90,6 @@ Sites:
     Path:
       Kind: Segments
       Value: /
-  TLS:
-    Secrets:
-    - Kind: Secret
-      Name: s
-      Namespace: a
 string-prefix.map: |
   x.example/.well-known/acme-challenge/ a_web_80.features|a|a|web|a/a/bf9421b1|,auth,auth-url,client,||0
   x.example/ a_web_80.features|a|a|web|a/a/bf9421b1|,auth,auth-url,client,||0

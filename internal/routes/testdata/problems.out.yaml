@@ -117,8 +117,6 @@ Sites:
     Path:
       Kind: Segments
       Value: /
-  TLS:
-    Secrets: null
 - Host: y.example
   Owner: b
   Routes:
@@ -138,8 +136,6 @@ Sites:
       Value: /
 - Host: z.example
   Owner: b
-  TLS:
-    Secrets: null
 string-prefix.map: |
   x.example/a/ a_web_8080|a|a|web
   x.example/ a_absent_80|a|a|absent
