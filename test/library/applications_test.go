@@ -203,9 +203,8 @@ func TestIngressLibrary_HTTPSBackendPassesUpgrades(t *testing.T) {
 	server.EnableHTTP2 = true
 	server.StartTLS()
 	t.Cleanup(server.Close)
-	// The route for / negotiates HTTP/2 with the same port.
 	objects := strings.Replace(servingYAML(portOf(t, server), "{addresses: [127.0.0.1]}"), "{port: 80}", "{port: 80, appProtocol: https}", 1)
-	address := serveOnTCP(t, objects+annotatedYAML("/exec", "backend-protocol: HTTPS"), unchanged)
+	address := serveOnTCP(t, objects, unchanged)
 	connection := startPost(t, address, "/exec", "Connection: upgrade\r\nUpgrade: SPDY/3.1\r\nContent-Length: 0\r\n\r\n")
 	if got := statusWithin(t, connection, 10*time.Second); got != http.StatusSwitchingProtocols {
 		t.Errorf("status = %d, want 101", got)

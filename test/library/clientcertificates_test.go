@@ -289,8 +289,9 @@ func TestIngressLibrary_ClientCAChangesEndEarlierAccess(t *testing.T) {
 		expectNewConnection("new protection", aliceAdmitted)
 		alice.CloseIdleConnections()
 		alice.expect("own session", site, aliceAdmitted)
-		if !alice.resumed {
-			t.Error("the session was not resumed")
+		// With TLS 1.2, Go's client resumes only with a ticket, whose key HAProxy would never rotate.
+		if want := version == tls.VersionTLS13; alice.resumed != want {
+			t.Errorf("%s: resumed = %t, want %t", tls.VersionName(version), alice.resumed, want)
 		}
 		mallory.expect("own host", "https://neighbor/", aliceAdmitted)
 		mallory.expect("another host's connection", "https://neighbor/ secure", "421")

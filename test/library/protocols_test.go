@@ -23,7 +23,8 @@ import (
 )
 
 // protocolPod is a real agent and HAProxy that serve the Ingress library. For each protocol of
-// applications, it has the hosts "plain-PROTOCOL.example" and "settings-PROTOCOL.example".
+// applications, it has the hosts "plain-PROTOCOL.example" and "settings-PROTOCOL.example". The hosts of the protocol
+// "grpcs" lead to the HTTPS application.
 type protocolPod struct {
 	*agenttest.Agent
 	// settings are passed to rendertest.SetSettings.
@@ -91,6 +92,10 @@ func (p *protocolPod) startApps(name string) {
 		for route, annotations := range routeAnnotations {
 			rename := strings.NewReplacer("shop", fmt.Sprintf("%s-%s", route, protocol), "{port: 80}", fmt.Sprintf("{port: 80, appProtocol: %s}", protocol))
 			p.objects += withAnnotations(rename.Replace(servingYAML(port, "{addresses: [127.0.0.1]}")), annotations...)
+			if protocol == echo.HTTPS {
+				objects := strings.ReplaceAll(servingYAML(port, "{addresses: [127.0.0.1]}"), "shop", route+"-grpcs")
+				p.objects += withAnnotations(objects, append([]string{"backend-protocol: GRPCS"}, annotations...)...)
+			}
 		}
 	}
 }
@@ -148,13 +153,17 @@ func (p *protocolPod) flows(routes ...string) (all []flow) {
 			if protocol != echo.GRPC {
 				kinds = []echo.Kind{echo.Request, echo.Upload, echo.Stream, echo.WebSocket}
 			}
-			if protocol != echo.HTTP && client.HTTP2 {
+			if usesHTTP2 := protocol == echo.H2C || protocol == echo.GRPC; usesHTTP2 && client.HTTP2 {
 				kinds = append(kinds, echo.GRPCStream)
 			}
 			for _, route := range routes {
 				client.Host = fmt.Sprintf("%s-%s.example", route, protocol)
 				for _, kind := range kinds {
 					all = append(all, flow{client, kind})
+				}
+				if protocol == echo.HTTPS && client.HTTP2 {
+					client.Host = route + "-grpcs.example"
+					all = append(all, flow{client, echo.GRPCStream})
 				}
 			}
 		}

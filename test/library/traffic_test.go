@@ -135,7 +135,7 @@ func TestIngressLibrary_RoutesOnNormalizedPath(t *testing.T) {
 	}
 }
 
-// Backends that use TLS can have slow handshakes, and need HTTP/2 for gRPC.
+// Backends that use TLS get the host as the server name, and can have slow handshakes.
 func TestIngressLibrary_TLSBackends(t *testing.T) {
 	effort.SkipIfShort(t)
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { _, _ = io.WriteString(w, r.Proto) }))
@@ -151,8 +151,8 @@ func TestIngressLibrary_TLSBackends(t *testing.T) {
 	defer server.Close()
 	objects := strings.Replace(servingYAML(portOf(t, server), "{addresses: [127.0.0.1]}"), "ports: [{port: 80}]", "ports: [{port: 80, appProtocol: https}]", 1)
 	out := renderObjects(t, objects)
-	if got, _ := startProxy(t, out.Output, string(out.Configuration)).get(t, "http://shop.example/"); got != "HTTP/2.0" {
-		t.Errorf("protocol = %q, want HTTP/2.0", got)
+	if got, _ := startProxy(t, out.Output, string(out.Configuration)).get(t, "http://shop.example/"); got != "HTTP/1.1" {
+		t.Errorf("protocol = %q, want HTTP/1.1", got)
 	}
 }
 

@@ -219,7 +219,10 @@ func protocolOf(port *corev1.ServicePort, needsHTTP2 bool) string {
 	case "kubernetes.io/h2c", "h2c", "grpc":
 		return "GRPC"
 	case "https", "kubernetes.io/wss":
-		return rows.NegotiatedHTTPS
+		if needsHTTP2 {
+			return "GRPCS"
+		}
+		return "HTTPS"
 	}
 	if needsHTTP2 {
 		return "GRPC"

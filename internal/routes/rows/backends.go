@@ -48,19 +48,16 @@ var closedBackend = &model.Backend{Name: ClosedBackend, Profile: closedProfile, 
 	`http-request return status 403 content-type text/plain string "this route is closed; its Kubernetes events say why\n"`,
 }}
 
-// NegotiatedHTTPS is the protocol for "appProtocol: https", which uses HTTP/2 if the pod offers it. The annotation's
-// HTTPS means HTTP/1.1, as in nginx, so that upgrades to protocols such as SPDY work.
-const NegotiatedHTTPS = "HTTPS-H2"
-
-// protocolOptions has the HAProxy server keywords for NegotiatedHTTPS and each value of Traffic.Protocol. The Ingress
-// API provides no CA or server name with which to verify the pods. WebSockets use HTTP/1.1, because
-// few servers accept them over HTTP/2.
+// protocolOptions has the HAProxy server keywords for each value of Traffic.Protocol. The Ingress API provides no CA or
+// server name with which to verify the pods.
+//
+// A server with TLS must offer only one protocol. HAProxy remembers the last one that it negotiated, so a WebSocket over
+// HTTP/1.1 would make it send HTTP/1.1 on other visitors' HTTP/2 connections (haproxy/haproxy #3473).
 var protocolOptions = map[string][]string{
-	"HTTP":          nil,
-	"GRPC":          {"proto h2", "ws h1"},
-	"HTTPS":         {"ssl", "verify none", "alpn http/1.1", "sni req.hdr(host),field(1,:)"},
-	NegotiatedHTTPS: {"ssl", "verify none", "alpn h2,http/1.1", "ws h1", "sni req.hdr(host),field(1,:)"},
-	"GRPCS":         {"ssl", "verify none", "alpn h2", "ws h1", "sni req.hdr(host),field(1,:)"},
+	"HTTP":  nil,
+	"GRPC":  {"proto h2", "ws h1"}, // few servers accept WebSockets over HTTP/2
+	"HTTPS": {"ssl", "verify none", "alpn http/1.1", "sni req.hdr(host),field(1,:)"},
+	"GRPCS": {"ssl", "verify none", "alpn h2", "sni req.hdr(host),field(1,:)"},
 }
 
 // BackendOf returns the backend that a route's row names, or "" if the route has no action.
