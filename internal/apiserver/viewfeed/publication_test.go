@@ -7,6 +7,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -147,6 +148,70 @@ func (p *pipeline) pruneWithLaggingWatch(f *fixture) {
 	synctest.Wait()
 }
 
+// After a stall, the watch of a file can be ahead of the watch that delivers the pointers and the checkpoints.
+func TestFeed_PrunedCheckpointIsNotDamagedWhileItsWatchLags(t *testing.T) {
+	outputs := []*fixture{nextFixture(t, 1), nextFixture(t, 2), nextFixture(t, 3)}
+	for _, tc := range []struct {
+		name     string
+		position int
+		// want are the states until the view disappears.
+		want []views.CheckpointState
+	}{
+		{"newest", 0, []views.CheckpointState{views.CheckpointUnknown, views.CheckpointUnknown}},
+		{"predecessor", 1, []views.CheckpointState{views.CheckpointSuperseded}},
+		{"retained", 2, []views.CheckpointState{views.CheckpointSuperseded}},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			withFeed(t, nil, func(p *pipeline) {
+				for i, f := range slices.Backward(outputs) {
+					p.storeUnpromoted(f)
+					p.promote(outputs[i:])
+				}
+				advance(time.Minute)
+				_, version := listed(p.views.Checkpoints, nil)
+				w, err := p.views.Checkpoints.Watch(p.Context(), namespace, &listOptions{ResourceVersion: version}, func() error { return nil })
+				if err != nil {
+					p.Fatal(err)
+				}
+				defer w.Stop()
+
+				p.pruneWithLaggingWatch(outputs[tc.position])
+
+				var got []views.CheckpointState
+				for _, v := range takeEvents(w) {
+					got = append(got, v.Status.State)
+				}
+				if diff := cmp.Diff(tc.want, got); diff != "" {
+					p.Errorf("states (-want +got):\n%s", diff)
+				}
+			})
+		})
+	}
+}
+
+func TestFeed_CheckpointWithDeletedFileIsNeverRecoverable(t *testing.T) {
+	next := nextFixture(t, 1)
+	for name, isNewest := range map[string]bool{"newest": true, "after a rollback": false} {
+		t.Run(name, func(t *testing.T) {
+			withFeed(t, nil, func(p *pipeline) {
+				if !isNewest {
+					p.store(next)
+					p.finishReads()
+					p.promote([]*fixture{next, p.fixture})
+				}
+				p.expectState(p.fixture, views.CheckpointRecoverable)
+
+				p.cluster.hold = make(chan struct{})
+				p.remove(p.fixture.hosts)
+				p.expectState(p.fixture, views.CheckpointUnknown)
+
+				p.finishReads()
+				p.expectState(p.fixture, views.CheckpointDamaged)
+			})
+		})
+	}
+}
+
 // storeUnpromoted records an output as the intent, and stores its checkpoint without promoting it.
 func (p *pipeline) storeUnpromoted(f *fixture) {
 	p.put(f.retained)
@@ -186,12 +251,5 @@ func TestFeed_NewCheckpointShowsDamage(t *testing.T) {
 			p.finishReads()
 			p.expectState(next, views.CheckpointDamaged)
 		}
-
-		// A promoted checkpoint needs none.
-		p.put(next.hosts)
-		p.promote([]*fixture{next, p.fixture})
-		p.cluster.hold = make(chan struct{})
-		p.remove(next.hosts)
-		p.expectState(next, views.CheckpointDamaged)
 	})
 }

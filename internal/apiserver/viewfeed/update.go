@@ -209,6 +209,8 @@ func (f *Feed) flush(namespace string) {
 func (f *Feed) setCheckpoint(namespace string, result *inventory.Evaluation) *views.RetainedCheckpoint {
 	if result.MayBePruned {
 		f.enqueue(task{namespace, inventory.File{Kind: kindCheckpoint, Name: result.Name}})
+	}
+	if result.KeepsView {
 		return result.View
 	}
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/utils/ptr"
 
@@ -44,10 +45,11 @@ type Evaluation struct {
 	// PendingChecksum is set if the content checksum is not yet known. The caller should call its
 	// Compute method and pass the result to SetContentChecksum.
 	PendingChecksum *ChecksumRequest
-	// MayBePruned means that an unpromoted checkpoint has lost a file. Watches are not ordered, so the checkpoint may have
-	// been deleted first. The caller should fetch it, and call ConfirmExists if it exists. View is the previous view, and
-	// no other field but Name is set.
+	// MayBePruned means that the checkpoint has lost a file. Watches are not ordered, so the checkpoint may have been
+	// deleted first. The caller should fetch it, and call ConfirmExists if it exists. Until then, the file is not verified.
 	MayBePruned bool
+	// KeepsView means that View is the previous view, and that no other field but Name and MayBePruned is set.
+	KeepsView bool
 }
 
 // Update evaluates everything that changed since the last call, and passes the results to the
@@ -85,9 +87,9 @@ func (n *Namespace) updateCheckpoint(name string, setCheckpoint func(*Evaluation
 
 	n.staleTemplates.Insert(entry.templateName)
 	result := n.evaluate(entry)
-	mayBeDeleted := len(entry.missingFiles) > 0 && !entry.confirmedToExist
-	if mayBeDeleted && entry.view != nil && result.View.Status.Position == views.PositionUnpromoted {
-		setCheckpoint(&Evaluation{Name: name, View: entry.view, MayBePruned: true})
+	result.MayBePruned = len(entry.missingFiles) > 0 && !entry.confirmedToExist
+	if result.MayBePruned && entry.view != nil && !mayServeRecovery(result.View) {
+		setCheckpoint(&Evaluation{Name: name, View: entry.view, MayBePruned: true, KeepsView: true})
 		return
 	}
 
@@ -100,6 +102,12 @@ func (n *Namespace) updateCheckpoint(name string, setCheckpoint func(*Evaluation
 	}
 
 	entry.summary = summary
+}
+
+// mayServeRecovery reports whether a new pod might start from a checkpoint. Such a checkpoint must not keep a healthy
+// view after it has lost a file.
+func mayServeRecovery(v *views.RetainedCheckpoint) bool {
+	return v.Status.Position == views.PositionNewest || v.Status.Recoverable != metav1.ConditionFalse
 }
 
 // evaluate computes the verdict and view of one checkpoint.
@@ -192,7 +200,7 @@ func (n *Namespace) verify(
 				v.modified = timeutil.Latest(v.modified, file.modified)
 				return &file.ChildSummary, presence
 			}
-			if presence == checkpoint.Pending {
+			if presence == checkpoint.Pending && !entry.missingFiles[File{kind, name}] {
 				// The watch for this kind may be lagging, or its selector may exclude the object.
 				result.UnreadFiles = append(result.UnreadFiles, File{kind, name})
 			}
@@ -233,13 +241,13 @@ func (n *Namespace) verify(
 }
 
 // lookUpFile returns a file that a checkpoint references. A file that has not been seen is Pending until it is known
-// to be missing or unreadable.
+// to be unreadable, or to be missing from a checkpoint that still exists.
 func (n *Namespace) lookUpFile(entry *checkpointEntry, key File) (*storedFile, checkpoint.Presence) {
 	if f := n.files[key]; f != nil && f.stored != nil {
 		return f.stored, checkpoint.Present
 	}
 	presence := n.absence(key.Kind, key.Name, &entry.Meta)
-	if presence == checkpoint.Pending && entry.missingFiles[key] {
+	if presence == checkpoint.Pending && entry.missingFiles[key] && entry.confirmedToExist {
 		presence = checkpoint.Missing
 	}
 	return nil, presence

@@ -77,7 +77,7 @@ func (n *Namespace) removeFile(key File) {
 func (n *Namespace) ConfirmExists(name, uid string) {
 	if entry := n.checkpoints[name]; entry != nil && entry.UID == uid {
 		entry.confirmedToExist = true
-		n.staleCheckpoints.Insert(name)
+		n.markForVerification(name)
 	}
 }
 
