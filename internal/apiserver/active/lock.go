@@ -24,9 +24,13 @@ import (
 // latest resource version, in Unix milliseconds. A new term starts above it.
 const stampAnnotation = "retained.haproxy-haptic.org/versions-stamp"
 
-// maxStamp is the highest version timestamp that is accepted. Resource versions overflow in 2554,
+// maxStamp is the highest version timestamp that is accepted. Resource versions reach 2^53 in 2255,
 // and a timestamp close to that would leave no versions for later terms.
-var maxStamp = time.Date(2500, 1, 1, 0, 0, 0, 0, time.UTC).UnixMilli()
+var maxStamp = time.Date(2200, 1, 1, 0, 0, 0, 0, time.UTC).UnixMilli()
+
+// stampMargin is how far a new term starts above the version timestamp, in milliseconds. It leaves room for a million
+// versions that the previous term issued after its last renewal.
+const stampMargin = 1000
 
 // LeaseClient is the subset of a namespaced Lease client that this package uses.
 type LeaseClient interface {
@@ -183,7 +187,7 @@ func (l *lock) write(ctx context.Context, changed *coordinationv1.Lease, next re
 //
 // Timestamps increase from term to term. If the Lease still has the timestamp that this replica
 // stored, no other replica has led since, and the previous counter is reused. Otherwise the new
-// counter starts at now or just above the highest known timestamp, whichever is later.
+// counter starts at now or stampMargin above the highest known timestamp, whichever is later.
 func (l *lock) versionsForNewTerm(lease *coordinationv1.Lease, now time.Time) *viewcache.Versions {
 	used := l.highestSeen
 	if l.versions != nil {
@@ -192,7 +196,7 @@ func (l *lock) versionsForNewTerm(lease *coordinationv1.Lease, now time.Time) *v
 		}
 		used = l.stampFor(l.versions)
 	}
-	return viewcache.NewVersions(time.UnixMilli(max(now.UnixMilli(), used+1)))
+	return viewcache.NewVersions(time.UnixMilli(max(now.UnixMilli(), used+stampMargin)))
 }
 
 // stampFor returns the version timestamp to store. It is never lower than a timestamp that any

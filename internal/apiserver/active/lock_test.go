@@ -11,10 +11,13 @@ import (
 	discoveryv1 "k8s.io/api/discovery/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/fields"
+	"k8s.io/apimachinery/pkg/util/resourceversion"
 	"k8s.io/client-go/tools/leaderelection/resourcelock"
 	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/internal/apiserver/viewcache"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
 func TestVersionsForNewTerm_StartAboveAllKnownTimestamps(t *testing.T) {
@@ -26,11 +29,11 @@ func TestVersionsForNewTerm_StartAboveAllKnownTimestamps(t *testing.T) {
 		want       int64
 	}{
 		{"no stored timestamp", at(1000), 0, 0, 1000},
-		{"the clock is ahead of the stored timestamp", at(1000), 999, 0, 1000},
-		{"the stored timestamp is in the current millisecond", at(1000).Add(999 * time.Microsecond), 1000, 0, 1001},
-		{"the clock is behind the stored timestamp", at(1000), 5000, 0, 5001},
-		{"the stored timestamp was lost, but the previous term is known", at(1000), 0, 7000, 7001},
-		{"the stored timestamp is above the previous term", at(1000), 8000, 7000, 8001},
+		{"the clock is ahead of the stored timestamp", at(3000), 1999, 0, 3000},
+		{"the stored timestamp is in the current millisecond", at(1000).Add(999 * time.Microsecond), 1000, 0, 2000},
+		{"the clock is behind the stored timestamp", at(1000), 5000, 0, 6000},
+		{"the stored timestamp was lost, but the previous term is known", at(1000), 0, 7000, 8000},
+		{"the stored timestamp is above the previous term", at(1000), 8000, 7000, 9000},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
@@ -43,6 +46,25 @@ func TestVersionsForNewTerm_StartAboveAllKnownTimestamps(t *testing.T) {
 				t.Errorf("got %d, want %d", got, tc.want)
 			}
 		})
+	}
+}
+
+func TestVersionsForNewTerm_StartAboveBurstBeforeCrash(t *testing.T) {
+	start := time.Now()
+	cache := viewcache.New[views.RetainedCheckpoint](viewcache.Options[views.RetainedCheckpoint]{
+		Versions: viewcache.NewVersions(start), Fields: func(*views.RetainedCheckpoint) fields.Set { return fields.Set{} },
+	})
+	for i := range 5000 {
+		cache.Set(&views.RetainedCheckpoint{ObjectMeta: metav1.ObjectMeta{Name: "a", Generation: int64(i)}})
+	}
+	last := cache.Peek("", "a").ResourceVersion
+
+	successor := &lock{highestSeen: start.UnixMilli()}
+	cache.Restart(successor.versionsForNewTerm(&coordinationv1.Lease{}, start.Add(-time.Hour)))
+
+	first := cache.Peek("", "a").ResourceVersion
+	if order, err := resourceversion.CompareResourceVersion(last, first); err != nil || order >= 0 {
+		t.Errorf("the successor starts at %s, and the earlier term ended at %s", first, last)
 	}
 }
 
@@ -67,7 +89,7 @@ func TestLock_SecondCreateFailsWithAlreadyExists(t *testing.T) {
 func TestStampOf(t *testing.T) {
 	for text, want := range map[string]int64{
 		"1767225600000": 1767225600000, "": 0, "0": 0, "-5": 0, "1.5": 0, "soon": 0,
-		"9223372036854775807": 0, "16725225600001": 0, "99999999999999999999": 0,
+		"9223372036854775807": 0, "9007199254741": 0, "99999999999999999999": 0,
 	} {
 		lease := &coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{Annotations: map[string]string{stampAnnotation: text}}}
 		if stamp := stampOf(lease); stamp != want {

@@ -111,11 +111,11 @@ func TestReplica_Takeover(t *testing.T) {
 		future := time.Now().Add(1000 * time.Hour)
 		setStamp(c.lease, future.UnixMilli())
 		p := startActive(t, c)
-		if diff := cmp.Diff([]int64{0, future.UnixMilli() + 1}, p.views.stamps()); diff != "" {
+		if diff := cmp.Diff([]int64{0, future.UnixMilli() + 1000}, p.views.stamps()); diff != "" {
 			t.Errorf("stamps (-want +got):\n%s", diff)
 		}
-		if stamp := stampOf(c.state().lease); stamp != future.UnixMilli()+1 {
-			t.Errorf("stored timestamp = %d, want one above the previous timestamp", stamp)
+		if stamp := stampOf(c.state().lease); stamp != future.UnixMilli()+1000 {
+			t.Errorf("stored timestamp = %d, want one second above the previous timestamp", stamp)
 		}
 	})
 

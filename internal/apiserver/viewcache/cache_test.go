@@ -214,6 +214,7 @@ func TestCache_ValidatesResourceVersions(t *testing.T) {
 		{name: "streaming list from a future version", version: formatVersion(future.base), initial: new(true), list: 504, watch: 504},
 		{name: "streaming list from a discarded version", version: first, initial: new(true)},
 		{name: "streaming list from a version of an earlier process", version: old, initial: new(true), list: 410, watch: 410},
+		{name: "version of a release that used 19 digits", version: "1767225600000000007", list: 504, watch: 410},
 		{name: "beyond 64 bits", version: "99999999999999999999999", list: 504, watch: 410},
 		{name: "not a number", version: "abc", list: 400, watch: 400},
 		{name: "a leading zero", version: "0" + last, list: 400, watch: 400},
@@ -252,18 +253,27 @@ func TestCache_ValidatesResourceVersions(t *testing.T) {
 
 func TestVersions_IncreaseAcrossRestarts(t *testing.T) {
 	v := NewVersions(start2026)
-	for range 3_000_000 {
+	for range 3_000 {
 		v.next()
 	}
-	// The first process issued three million versions in four milliseconds.
+	// The first process issued three thousand versions in four milliseconds.
 	if later := NewVersions(start2026.Add(4 * time.Millisecond)); later.base <= v.last.Load() {
 		t.Errorf("a later process starts at %d, the earlier one ended at %d", later.base, v.last.Load())
 	}
-	if got := formatVersion(v.base); got != "1767225600000000000" {
+	if got := formatVersion(v.base); got != "1767225600000000" {
 		t.Errorf("first version = %s", got)
 	}
-	if NewVersions(time.Date(2553, 1, 1, 0, 0, 0, 0, time.UTC)).base < v.base {
-		t.Error("the arithmetic overflows before the year 2554")
+}
+
+// Regression test for kubernetes-sigs/headlamp #6548.
+func TestVersions_AreExactAsFloats(t *testing.T) {
+	for _, start := range []time.Time{start2026, time.Date(2255, 1, 1, 0, 0, 0, 0, time.UTC)} {
+		v := NewVersions(start)
+		first := v.next()
+		second := v.next()
+		if second >= 1<<53 || float64(first) >= float64(second) {
+			t.Errorf("in %d, JavaScript cannot compare the versions %d and %d", start.Year(), first, second)
+		}
 	}
 }
 

@@ -10,14 +10,14 @@ import (
 )
 
 // versionsPerMillisecond is the factor by which the start time is multiplied.
-const versionsPerMillisecond = 1_000_000
+const versionsPerMillisecond = 1000
 
 // Versions issues resource versions for all caches of one process.
 //
-// A version is the start time in Unix milliseconds, multiplied by 1,000,000, plus a counter. It
-// currently has 19 digits and fits in a uint64 until the year 2554. The counter may exceed one
-// million and carry into the milliseconds. This is harmless as long as the process averages fewer
-// than a million versions per millisecond.
+// A version is the start time in Unix milliseconds, multiplied by 1,000, plus a counter. It stays
+// below 2^53 until the year 2255, because some clients compare versions as JavaScript numbers. The
+// counter carries into the milliseconds. This is harmless as long as the process averages fewer
+// than a million versions per second.
 //
 // A later process therefore starts above all versions of an earlier one, unless the clock went
 // backwards. To be safe against that, pass NewVersions a time after the earlier counter's Latest.
@@ -47,7 +47,7 @@ func NewStandbyVersions() *Versions {
 }
 
 // Latest returns the time encoded in the most recent version. It is later than the start time once
-// the counter has exceeded one million. A counter that starts in a later millisecond issues only
+// the counter has exceeded 1,000. A counter that starts in a later millisecond issues only
 // higher versions.
 func (v *Versions) Latest() time.Time {
 	return time.UnixMilli(int64(v.last.Load() / versionsPerMillisecond))
