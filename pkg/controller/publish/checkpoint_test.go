@@ -237,6 +237,46 @@ func TestGC_KeepsObjectsOfOtherTemplates(t *testing.T) {
 	}
 }
 
+// "kubectl delete --cascade=orphan" leaves the ordinary output, and a new template of the same name adopts it.
+func TestCheckpoint_DropsPointersOfEarlierTemplate(t *testing.T) {
+	t.Parallel()
+	for _, tc := range []struct {
+		name, version string
+		recreates     bool
+		want          []string
+	}{
+		{name: "new output", version: "c", recreates: true, want: []string{"c"}},
+		{name: "same output", version: "b", recreates: true, want: []string{"b"}},
+		{name: "earlier output", version: "a", recreates: true, want: []string{"a"}},
+		{name: "same template keeps the evidence of damage", version: "b", want: []string{"b", "a"}},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			api, _ := publishVersions(t, &fakeFence{}, "a", "b")
+			for _, kind := range []string{v1alpha1.KindCfg, v1alpha1.KindMapFile, v1alpha1.KindGeneralFile, v1alpha1.KindCRTListFile, v1alpha1.KindSecret} {
+				for _, name := range api.names(kind) {
+					editRaw(api, objectKey{kind, name}, func(o object) { delete(o["metadata"].(object), "ownerReferences") })
+				}
+			}
+			if tc.recreates {
+				api.remove(objectKey{v1alpha1.KindTemplateConfig, api.web.Name})
+				api.web = api.makeTemplate(api.web.Name)
+			}
+
+			p := newPublisher(api, &fakeFence{})
+			must(t, p.outputNow(t, sampleOutput(t, tc.version)))
+			must(t, p.checkpointNow(t, sampleOutput(t, tc.version)))
+
+			var got []string
+			for _, pointer := range read[v1alpha1.HAProxyCfg](api, ordinaryKey).Status.RetainedConfigs {
+				got = append(got, pointer.Checksum)
+			}
+			if diff := cmp.Diff(checksums(t, tc.want...), got); diff != "" {
+				t.Errorf("pointers (-want +got):\n%s", diff)
+			}
+		})
+	}
+}
+
 // A checkpoint's name depends on the compressed bytes. An equal payload that is stored under
 // another name must not result in a second checkpoint.
 func TestCheckpoint_ReusedIfCompressedDifferently(t *testing.T) {

@@ -26,6 +26,11 @@ import (
 // changed means that the pointer list was written.
 func (p *Publisher) promote(ctx context.Context, pub *checkpointPublication) (changed bool, err error) {
 	cfg := pub.checkpoint
+	previous, entries := convert.PointersAndPods(pub.ordinary)
+	own, err := p.dropInherited(ctx, previous)
+	if err != nil {
+		return false, fmt.Errorf("promote checkpoint %s: %w", cfg.Name, err)
+	}
 
 	// Reading the intent also verifies that this term still leads, which must precede the status update below.
 	intent, err := p.fence.Intent(ctx)
@@ -34,9 +39,8 @@ func (p *Publisher) promote(ctx context.Context, pub *checkpointPublication) (ch
 	}
 
 	// 1. Build the list of all pointers, newest first.
-	previous, entries := convert.PointersAndPods(pub.ordinary)
 	policy := p.retentionPolicy(intent, entries)
-	dated := slices.Clone(previous)
+	dated := slices.Clone(own)
 	if len(dated) > 0 && !p.clients.Strict() {
 		dated[0].ReplacedAt = policy.Now // NextPointers clears it if the pointer stays first.
 	}
@@ -112,6 +116,41 @@ func takePointer(list []checkpoint.Pointer, cfg *v1alpha1.HAProxyCfg) (pointer c
 		pointer.Change = list[i].Change
 	}
 	return pointer, slices.DeleteFunc(list, hasName)
+}
+
+// dropInherited omits the pointers to checkpoints of an earlier template with the same name, which arrive with an
+// adopted ordinary output. No reader accepts these checkpoints, and the operator deletes them. Pointers to missing or
+// modified checkpoints of this template stay, because they are the evidence of that damage.
+//
+// Only a term's first promotion can find such pointers.
+func (p *Publisher) dropInherited(ctx context.Context, pointers []checkpoint.Pointer) ([]checkpoint.Pointer, error) {
+	p.mu.Lock()
+	hasPromoted := len(p.pointers) > 0
+	p.mu.Unlock()
+	if hasPromoted || len(pointers) == 0 {
+		return pointers, nil
+	}
+
+	listed, err := p.listCheckpoints(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	var own []checkpoint.Pointer
+	for _, pointer := range pointers {
+		if !slices.ContainsFunc(listed, func(cfg *v1alpha1.HAProxyCfg) bool { return cfg.Name == pointer.Name }) {
+			cfg, err := p.clients.GetOutput(ctx, pointer.Name)
+			if err != nil {
+				return nil, err
+			}
+			if cfg != nil && !isControlledBy(cfg, templateOwner(p.settings.Template)) {
+				continue // it has neither this template's label nor its owner reference
+			}
+		}
+
+		own = append(own, pointer)
+	}
+	return own, nil
 }
 
 // notePromoted updates the Publisher's state after the promotion of a receipt's checkpoint. kept is the stored pointer list.

@@ -104,7 +104,23 @@ func (s shell) testRestore(t *testing.T) {
 	s.run(t, documented(t, "Restore"))
 	s.awaitSites(t)
 	s.await(t, "kubectl retained history -n edge -f change-log.yaml", "Deployed")
+	t.Run("OrphanedByDeletion", s.testOrphanedByDeletion)
 	t.Run("OwnerlessCheckpoints", s.testOwnerlessCheckpoints)
+}
+
+func (s shell) testOrphanedByDeletion(t *testing.T) {
+	const list = "kubectl get retainedcheckpoints -n edge"
+	s.run(t, patch+`'{"spec": {"ingress": {"tls": {"hsts": "max-age=1"}}}}'`)
+	s.await(t, list, "Superseded")
+
+	s.run(t, `kubectl get htplcfg edge -n edge -o json | jq 'del(.status) | .metadata |= {name, namespace, labels, annotations}' > template.json`)
+	s.run(t, "kubectl delete htplcfg edge -n edge --cascade=orphan")
+	s.run(t, "kubectl create -f template.json")
+	s.await(t, readyReason, "Ready")
+	s.run(t, "kubectl wait --for=condition=Recoverable deploymentintent/edge -n edge --timeout=2m")
+
+	s.run(t, documented(t, "Remove ownerless checkpoints"))
+	s.run(t, "kubectl retained verify -n edge")
 }
 
 func (s shell) testOwnerlessCheckpoints(t *testing.T) {
