@@ -63,6 +63,8 @@ type StoredObject struct {
 	// Digest is the parse.Digest of the served revision. It is empty if the object only closes paths.
 	UID, Digest string    `json:"-"`
 	Created     time.Time `json:"-"`
+	// GenerationDigest is that of the served revision's parse.Declaration. It may be empty.
+	GenerationDigest string `json:",omitempty"`
 	// Differs means that a field does not work as declared. Closed means that no path reaches its Service.
 	Differs, Closed bool `json:",omitempty"`
 	// Unserved are the declared paths that have no row of this object. An expression is reduced to its literal start.
@@ -123,6 +125,10 @@ func EncodeOutcomes(r *Result, template StoredTemplate) []byte {
 				d := detailsOf(details, decl.Object)
 				d.Unserved = append(d.Unserved, model.Key{Site: c.Site, Kind: c.Path.Kind, Value: c.Path.Value})
 			}
+		}
+
+		if decl.GenerationDigest != "" {
+			detailsOf(details, decl.Object).GenerationDigest = decl.GenerationDigest
 		}
 
 		out = appendLine(out, decl, decl.Digest, details[decl.Object])

@@ -40,7 +40,9 @@ func (o *watchedObject) readGatewayAPI(source *unstructured.Unstructured) {
 		}
 
 		route := decoded.(*gateway.Route)
-		o.digest = route.Declaration().Digest
+		declaration := route.Declaration()
+		o.digest = declaration.Digest
+		o.generationDigest = declaration.GenerationDigest
 		for _, ref := range route.ParentRefs {
 			if parent := gateway.ParentOf(o.Namespace, ref); parent.Name != "" {
 				o.parents = append(o.parents, parent)

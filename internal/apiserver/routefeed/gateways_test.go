@@ -3,6 +3,7 @@ package routefeed
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -20,8 +21,11 @@ import (
 	clienttesting "k8s.io/client-go/testing"
 	"sigs.k8s.io/yaml"
 
+	"github.com/holdfast-project/holdfast/internal/routes"
+	"github.com/holdfast-project/holdfast/internal/routes/gateway"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -166,6 +170,53 @@ func TestFeed_ExplainsUnservedRoutes(t *testing.T) {
 		w.put("Gateway", "unselected", "gatewayClassName: istio")
 		w.expectRoutes(held, typo)
 	})
+}
+
+// The API server adds the default of a newer CRD without a new generation. Only the controller removes it again.
+func TestFeed_DefaultOfNewerCRDIsNoEdit(t *testing.T) {
+	route := func(t testing.TB, metadata, rule string) *unstructured.Unstructured {
+		o := &unstructured.Unstructured{}
+		text := fmt.Appendf(nil, `{apiVersion: %s, kind: HTTPRoute, metadata: {namespace: web, name: pay, uid: pay, %s},
+  spec: {parentRefs: [{name: public}], hostnames: [pay.example], rules: [{%s}]}}`, gatewayAPI, metadata, rule)
+		if err := yaml.Unmarshal(text, o); err != nil {
+			t.Fatal(err)
+		}
+		o.SetCreationTimestamp(metav1.Now())
+		return o
+	}
+
+	for _, tc := range []struct {
+		name, metadata, rule string
+		wantPending          bool
+	}{
+		{name: "unknown field", metadata: "generation: 1", rule: "future: lax"},
+		{name: "known field", metadata: "generation: 1", rule: "timeouts: {request: 10s}"},
+		{name: "reverted edit", metadata: "generation: 3"},
+		{name: "edit of the unknown field", metadata: "generation: 2", rule: "future: strict", wantPending: true},
+		{name: "edit of an annotation", metadata: "generation: 1, annotations: {" + allowList + ": 10.0.0.0/8}", rule: "future: lax", wantPending: true},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			run(t, "", func(w *world) {
+				decoded, err := gateway.Decode(route(w, "generation: 1", "").Object)
+				w.must(err)
+
+				var in routes.Input
+				in.GatewayAPI.Routes = []*gateway.Route{decoded.(*gateway.Route)}
+				decider := routes.Decider{}
+				decider.Options.GatewayAPI = &v1alpha1.GatewayAPI{Class: "edge"}
+				outcomes := routes.EncodeOutcomes(decider.Decide(&in), routes.StoredTemplate{GatewayAPI: decider.Options.GatewayAPI})
+				w.observe("edge", w.storeWithHeader(strings.TrimSpace(string(outcomes)), "1"))
+
+				w.must(w.crds.Tracker().Create(gatewayAPI.WithResource("httproutes"), route(w, tc.metadata, tc.rule), "web"))
+				w.crds.respondWith(nil)
+
+				status := w.all.HTTPRoutes.Get("web", "pay").Status
+				if isPending := status.State == views.IngressPending; isPending != tc.wantPending || len(status.Fleets) != 1 {
+					w.Errorf("state = %s in %d fleets, want Pending: %t", status.State, len(status.Fleets), tc.wantPending)
+				}
+			})
+		})
+	}
 }
 
 func TestFeed_HidesRoutesOfEarlierNamespace(t *testing.T) {

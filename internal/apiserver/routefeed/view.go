@@ -19,7 +19,7 @@ import (
 )
 
 // A view compares an Ingress or a route in the cluster with its entry in each fleet's checkpoint:
-//   - If both have the same UID and digest, the view shows the entry's state.
+//   - If both have the same UID and revision, the view shows the entry's state.
 //   - If they differ, or a fleet selects the object and watches its namespace but has no entry yet, the state is Pending.
 //   - If only the entry exists, the state is Removing.
 //
@@ -269,7 +269,11 @@ func (fl *fleet) compareRevisions(entry *served.Entry, current *watchedObject) v
 	if current == nil {
 		return fl.markWaiting(entry.Object, entry.Status, views.IngressRemoving)
 	}
-	if entry.UID != string(current.UID) || entry.Digest != current.digest {
+
+	// A newer CRD's default changes the digest without an edit, and a reverted edit changes only the generation.
+	sameGeneration := entry.GenerationDigest != "" && entry.GenerationDigest == current.generationDigest
+	sameRevision := entry.Digest == current.digest || sameGeneration
+	if entry.UID != string(current.UID) || !sameRevision {
 		return fl.markWaiting(entry.Object, entry.Status, views.IngressPending)
 	}
 	return entry.Status

@@ -41,6 +41,8 @@ type watchedObject struct {
 	metav1.ObjectMeta
 	// class is that of an Ingress or a Gateway, and digest that of an Ingress or a route.
 	class, digest string
+	// generationDigest is that of a route's parse.Declaration.
+	generationDigest string
 	// parents are the Gateways that a route names.
 	parents []model.Object
 	// isDefault and isForeign describe a class. A foreign class belongs to another controller.

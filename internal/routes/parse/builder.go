@@ -6,6 +6,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	networkingv1 "k8s.io/api/networking/v1"
@@ -26,11 +27,16 @@ func isPortable(key string) bool {
 // NewDeclaration returns a declaration without rules for an object of another front end. spec identifies the
 // revision of everything but the annotations.
 func NewDeclaration(kind string, meta *metav1.ObjectMeta, spec string) *Declaration {
-	return &Declaration{
+	annotations := digestOf(struct{}{}, meta.Annotations)
+	d := &Declaration{
 		Origin: model.Origin{Object: model.Object{Kind: kind, Namespace: meta.Namespace, Name: meta.Name}, Generation: meta.Generation},
 		Meta:   meta,
-		Digest: model.Digest(digestOf(struct{}{}, meta.Annotations), spec),
+		Digest: model.Digest(annotations, spec),
 	}
+	if meta.Generation > 0 {
+		d.GenerationDigest = model.Digest(annotations, strconv.FormatInt(meta.Generation, 10))
+	}
+	return d
 }
 
 // Builder applies the annotations of a declaration and the fleet's defaults to the drafts of another front end.

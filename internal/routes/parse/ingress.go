@@ -29,8 +29,11 @@ type Declaration struct {
 	AsIngress *networkingv1.Ingress
 	// Digest identifies the revision.
 	Digest string
-	Rules  []Rule
-	TLS    []TLSEntry
+	// GenerationDigest is like Digest, with the generation in place of the spec. It stays the same when a newer CRD
+	// adds a default. It is empty for an Ingress, and for a manifest without a generation.
+	GenerationDigest string
+	Rules            []Rule
+	TLS              []TLSEntry
 	// DetachedHosts are those hostnames of a route whose Gateway or listener is missing or not served. The route can keep
 	// their hosts, but not claim them.
 	DetachedHosts []string

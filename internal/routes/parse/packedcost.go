@@ -49,6 +49,10 @@ func outcomeBytes(d *Declaration, rules []Rule) int {
 	// A line has a UID, a digest and a time.
 	const lineBytes = 64
 	bytes := lineBytes + len(d.Name)
+	if d.AsIngress == nil {
+		bytes += len(`{"GenerationDigest":"0123456789abcdef"}`)
+	}
+
 	for _, rule := range rules {
 		bytes += len(rule.Site.String())
 		for at := range rule.Drafts {

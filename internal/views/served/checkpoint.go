@@ -51,9 +51,9 @@ var ErrNoOutcomes = errors.New("the output does not describe Ingresses")
 type Entry struct {
 	Object model.Object
 	UID    string
-	// Digest is the parse.Digest of the served revision, or empty if none is served.
-	Digest  string
-	Created time.Time
+	// Digest and GenerationDigest are those of the served revision's parse.Declaration, or empty if none is served.
+	Digest, GenerationDigest string
+	Created                  time.Time
 	// Status is complete except for the fleet's namespace and name, which the caller sets.
 	Status views.IngressFleet
 }
@@ -217,6 +217,7 @@ func (l *loader) loadEntry(outcome *routes.StoredObject, paths []rows.Row) loade
 	entry := loadedEntry{Entry: Entry{
 		Object: outcome.Object.Clone(),
 		UID:    clean(outcome.UID, maxNameBytes), Digest: clean(outcome.Digest, maxNameBytes), Created: outcome.Created,
+		GenerationDigest: clean(outcome.GenerationDigest, maxNameBytes),
 	}}
 
 	// 1. Copy the state and the problems.

@@ -85,6 +85,7 @@ func TestInternalGateway(t *testing.T) {
 	s.expectSeparated()
 	kube(t, "delete", "pod", "-n", "edge", "-l", "app.kubernetes.io/name=holdfast-controller")
 	s.add("wiki", "public", "edge")
+	await(t, "condition=Served", "-n", "examples", "servedhttproutes", "--all")
 	s.expectSeparated()
 
 	// 4. A stored template without gateways keeps its sites, and can be paused.
