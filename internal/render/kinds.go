@@ -4,27 +4,13 @@ import (
 	"strings"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
-	"github.com/holdfast-project/holdfast/internal/routes/gateway"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
-)
-
-// Role says how the objects of a kind extend the scope. The objects of each role decide which objects of the later roles
-// are inputs, so they are read in this order.
-type Role int
-
-// The roles. RoleRoutes includes Ingresses.
-const (
-	RoleGateways Role = iota
-	RoleRoutes
-	RoleGrants
-	RoleOther
 )
 
 // Traits are what the watches and the queue know about a kind.
 type Traits struct {
-	Role Role
+	Role model.Role
 	// GivesAccess means that deleting an object revokes access.
 	GivesAccess bool
 	// UsesCapacity means that a change may be refused if the fleet is full.
@@ -38,45 +24,33 @@ type Traits struct {
 	ofGatewayAPI bool
 }
 
-var kindTraits = map[string]Traits{
-	model.KindIngress: {
-		resource:      "ingresses",
-		Role:          RoleRoutes,
-		GivesAccess:   true,
-		Numerous:      true,
-		UsesCapacity:  true,
-		IgnoresStatus: true,
-	},
-	model.KindHTTPRoute: {
-		resource:      "httproutes",
-		Role:          RoleRoutes,
-		GivesAccess:   true,
-		Numerous:      true,
-		UsesCapacity:  true,
-		IgnoresStatus: true,
-		ofGatewayAPI:  true,
-	},
-	model.KindGRPCRoute: {
-		resource:      "grpcroutes",
-		Role:          RoleRoutes,
-		GivesAccess:   true,
-		Numerous:      true,
-		UsesCapacity:  true,
-		IgnoresStatus: true,
-		ofGatewayAPI:  true,
-	},
-	model.KindGateway: {
-		resource:      "gateways",
-		Role:          RoleGateways,
-		GivesAccess:   true,
-		Numerous:      true,
-		UsesCapacity:  true,
-		IgnoresStatus: true,
-		ofGatewayAPI:  true,
-	},
-	gateway.KindGrant: {resource: "referencegrants", Role: RoleGrants, GivesAccess: true, Numerous: true, ofGatewayAPI: true},
-	"Secret":          {resource: "secrets", Role: RoleOther, GivesAccess: true, Numerous: true, UsesCapacity: true},
-	"Service":         {resource: "services", Role: RoleOther, Numerous: true},
+var kindTraits = newKindTraits()
+
+func newKindTraits() map[string]Traits {
+	all := map[string]Traits{
+		model.KindIngress: {
+			resource:      "ingresses",
+			Role:          model.RoleRoutes,
+			GivesAccess:   true,
+			Numerous:      true,
+			UsesCapacity:  true,
+			IgnoresStatus: true,
+		},
+		"Secret":  {resource: "secrets", Role: model.RoleOther, GivesAccess: true, Numerous: true, UsesCapacity: true},
+		"Service": {resource: "services", Role: model.RoleOther, Numerous: true},
+	}
+	for _, kind := range model.InputKinds {
+		all[kind.Name] = Traits{
+			resource:      kind.Resource,
+			Role:          kind.Role,
+			GivesAccess:   true,
+			Numerous:      true,
+			UsesCapacity:  kind.Role != model.RoleGrants,
+			IgnoresStatus: kind.HasStatus,
+			ofGatewayAPI:  true,
+		}
+	}
+	return all
 }
 
 // TraitsOf returns the traits of an object's kind.
@@ -84,7 +58,7 @@ func TraitsOf(o *unstructured.Unstructured) Traits {
 	traits, isKnown := kindTraits[o.GetKind()]
 	isNamesake := traits.ofGatewayAPI && !IsGatewayAPI(o.GetAPIVersion()) // Istio also has a kind Gateway
 	if !isKnown || isNamesake {
-		return Traits{Role: RoleOther}
+		return Traits{Role: model.RoleOther}
 	}
 	return traits
 }
@@ -96,10 +70,10 @@ func TraitsOfResource(resource string) Traits {
 			return traits
 		}
 	}
-	return Traits{Role: RoleOther}
+	return Traits{Role: model.RoleOther}
 }
 
 // IsGatewayAPI reports whether an apiVersion belongs to the Gateway API.
 func IsGatewayAPI(apiVersion string) bool {
-	return strings.HasPrefix(apiVersion, gatewayv1.GroupName+"/")
+	return strings.HasPrefix(apiVersion, model.GatewayGroup+"/")
 }

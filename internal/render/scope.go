@@ -41,7 +41,7 @@ type ChangeFilter struct {
 	// which that is known.
 	foreign, watched sets.Set[string]
 	// extended has the objects of the last call of Extend for each role, and previous is the last result of Apply.
-	extended [RoleOther][]*unstructured.Unstructured
+	extended [model.RoleOther][]*unstructured.Unstructured
 	previous Snapshot
 	// dueAt is the end of unreferencedDelay, or zero if no object waits for it.
 	dueAt time.Time
@@ -72,7 +72,7 @@ func (f *ChangeFilter) Apply(newest Snapshot, accepted []*unstructured.Unstructu
 		return newest
 	}
 
-	for role := range RoleOther {
+	for role := range model.RoleOther {
 		f.Extend(role, newest, accepted)
 	}
 
@@ -117,8 +117,8 @@ func (f *ChangeFilter) IsNeeded(o *unstructured.Unstructured) bool {
 }
 
 // Extend adds the namespaces and references of the objects of one role in s and in accepted to the scope.
-func (f *ChangeFilter) Extend(role Role, s Snapshot, accepted []*unstructured.Unstructured) {
-	if f.scope == nil || role == RoleOther {
+func (f *ChangeFilter) Extend(role model.Role, s Snapshot, accepted []*unstructured.Unstructured) {
+	if f.scope == nil || role == model.RoleOther {
 		return
 	}
 
@@ -192,12 +192,12 @@ func GroupOf(o *unstructured.Unstructured) Group {
 		return Group{kind: anyPolicy, namespace: o.GetNamespace()}
 	case kind == "Namespace":
 		return Group{kind: kind, namespace: o.GetName()}
-	case role == RoleGateways:
+	case role == model.RoleGateways:
 		class, _, _ := unstructured.NestedString(o.Object, "spec", "gatewayClassName")
 		return Group{kind: kind, class: class, namespace: o.GetNamespace(), name: o.GetName()}
-	case role == RoleRoutes:
+	case role == model.RoleRoutes:
 		return Group{kind: kind, references: referencesIn(o, "parentRefs")}
-	case role == RoleGrants:
+	case role == model.RoleGrants:
 		return Group{kind: kind, references: referencesIn(o, "from")}
 	}
 	return Group{}
@@ -229,15 +229,18 @@ func (f *ChangeFilter) Includes(g Group) bool {
 		return true
 	}
 
-	switch g.kind {
-	case model.KindIngress:
+	switch role := model.RoleOf(g.kind); {
+	case g.kind == model.KindIngress:
 		return f.scope.HasClass(g.class)
-	case model.KindGateway:
+	case role == model.RoleGateways:
 		return f.gatewayAPI != nil && f.gatewayAPI.Class == g.class && f.gatewayAPI.Selects(g.namespace, g.name)
-	case model.KindHTTPRoute, model.KindGRPCRoute:
+	case role == model.RoleRoutes:
 		return slices.ContainsFunc(strings.Fields(g.references), f.isParentOfFleet)
-	case gateway.KindGrant:
+	case role == model.RoleGrants:
 		return slices.ContainsFunc(strings.Fields(g.references), f.scope.HasGrantee)
+	}
+
+	switch g.kind {
 	case "Namespace":
 		return f.gatewayAPI == nil || f.scope.HasNamespace(g.namespace)
 	case "Service":

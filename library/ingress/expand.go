@@ -13,6 +13,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/routes/gateway"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
@@ -169,10 +170,10 @@ func watches(watch v1alpha1.IngressWatch, options *parse.Options, namespace stri
 	// Listeners select namespaces by their labels.
 	delete(resources, "terminating")
 	resources["holdfast.namespaces"] = v1alpha1.WatchedResource{APIVersion: "v1", Resources: "namespaces"}
-	for name, version := range map[string]string{"gateways": "v1", "httproutes": "v1", "grpcroutes": "v1", "referencegrants": "v1beta1"} {
-		resources["holdfast."+name] = v1alpha1.WatchedResource{
-			APIVersion: "gateway.networking.k8s.io/" + version,
-			Resources:  name,
+	for _, kind := range model.InputKinds {
+		resources[kind.WatchName()] = v1alpha1.WatchedResource{
+			APIVersion: kind.GroupVersionResource().GroupVersion().String(),
+			Resources:  kind.Resource,
 			Namespaces: namespacesFor(""),
 		}
 	}

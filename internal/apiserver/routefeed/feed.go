@@ -19,7 +19,6 @@ import (
 	"k8s.io/client-go/kubernetes"
 
 	"github.com/holdfast-project/holdfast/internal/apiserver/viewfeed"
-	"github.com/holdfast-project/holdfast/internal/routes/gateway"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/internal/util/wakeup"
@@ -103,7 +102,7 @@ func New(client kubernetes.Interface, dynamicClient dynamic.Interface, grants Gr
 	}
 	f.classes = newStore("IngressClass", "ingressclasses", syncAll)
 	f.gateways = newStore(model.KindGateway, "gateways", syncAll)
-	f.gatewayClasses = newStore(gateway.KindClass, "gatewayclasses", syncAll)
+	f.gatewayClasses = newStore(model.KindClass, "gatewayclasses", syncAll)
 	f.namespaces = newStore("Namespace", "namespaces", func(namespace model.Object) { f.syncNamespace(namespace.Name) })
 	return f
 }

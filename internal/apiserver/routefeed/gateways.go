@@ -27,7 +27,7 @@ func (w *watchStore) gatewayClient() dynamic.NamespaceableResourceInterface {
 // readGatewayAPI sets the fields that describe a GatewayClass, a Gateway or a route.
 func (o *watchedObject) readGatewayAPI(source *unstructured.Unstructured) {
 	switch source.GetKind() {
-	case gateway.KindClass:
+	case model.KindClass:
 		controller, _, _ := unstructured.NestedString(source.Object, "spec", "controllerName")
 		o.isForeign = !strings.HasPrefix(controller, controllerName+"/")
 	case model.KindGateway:

@@ -196,9 +196,9 @@ func (c *Comparison) summary() string {
 	}
 
 	text := fmt.Sprint("Affected Ingresses: ", counts[model.KindIngress])
-	for _, kind := range []string{model.KindHTTPRoute, model.KindGRPCRoute} {
-		if counts[kind] > 0 {
-			text += fmt.Sprintf(", %ss: %d", kind, counts[kind])
+	for _, kind := range model.RouteKinds {
+		if counts[kind.Name] > 0 {
+			text += fmt.Sprintf(", %ss: %d", kind.Name, counts[kind.Name])
 		}
 	}
 

@@ -214,7 +214,11 @@ func (r *rendering) maxRemovedPercent() int {
 	return int(ptr.Deref(r.template.Spec.Rollout.MaxRemovedPercent, v1alpha1.DefaultMaxRemovedPercent))
 }
 
-var servedKinds = []string{model.KindIngress, model.KindGateway, model.KindHTTPRoute, model.KindGRPCRoute}
+// isServedKind reports whether the objects of a kind declare listeners or routes.
+func isServedKind(kind string) bool {
+	role := model.RoleOf(kind)
+	return role == model.RoleGateways || role == model.RoleRoutes
+}
 
 // compareProblems reports the new problems. A problem that only moves to another field is not new.
 func (r *run) compareProblems(before, after []model.Problem) {
@@ -230,7 +234,7 @@ func (r *run) compareProblems(before, after []model.Problem) {
 		}
 
 		r.report.Problems = append(r.report.Problems, Problem{Object: p.Object.String(), Reason: string(p.Reason), Message: p.Text()})
-		if slices.Contains(servedKinds, p.Kind) && p.Effect >= model.Closed {
+		if isServedKind(p.Kind) && p.Effect >= model.Closed {
 			unserved.Insert(p.Object.String())
 		}
 	}
@@ -244,7 +248,7 @@ func (r *run) compareProblems(before, after []model.Problem) {
 func (r *run) noteOtherFleets(after *rendering) {
 	others := sets.New[string]()
 	for _, o := range r.Files.Objects {
-		if slices.Contains(servedKinds, o.GetKind()) {
+		if isServedKind(o.GetKind()) {
 			others.Insert(idOf(o).String())
 		}
 	}

@@ -187,7 +187,7 @@ func (r *run) setNamespaces() {
 			o.SetNamespace("")
 		case o.GetNamespace() == "":
 			o.SetNamespace(namespace)
-			if r.DefaultNamespace == "" && render.TraitsOf(o).Role != render.RoleOther {
+			if r.DefaultNamespace == "" && render.TraitsOf(o).Role != model.RoleOther {
 				r.report.assume("Manifests without a namespace belong to %s. Set --default-namespace if they do not.", namespace)
 			}
 		}

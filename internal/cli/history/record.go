@@ -10,7 +10,6 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/cli/compare"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
-	"github.com/holdfast-project/holdfast/internal/routes/gateway"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
@@ -72,11 +71,11 @@ func mayConcern(s *views.ChangeRecordStatus, selected string) bool {
 	namespace, name, _ := strings.Cut(selected, "/")
 	isWanted := compare.Selector{Namespace: namespace, Name: name}.Matches
 	isCause := slices.ContainsFunc(r.Causes, func(o views.ChangedObject) bool {
-		switch o.Kind {
-		case v1alpha1.KindTemplateConfig, fencing.KindRelease, model.KindGateway, gateway.KindGrant:
-			return true
-		case model.KindIngress, model.KindHTTPRoute, model.KindGRPCRoute:
+		switch role := model.RoleOf(o.Kind); {
+		case role == model.RoleRoutes:
 			return isWanted(model.Object{Kind: o.Kind, Namespace: o.Namespace, Name: o.Name})
+		case role != model.RoleOther, o.Kind == v1alpha1.KindTemplateConfig, o.Kind == fencing.KindRelease:
+			return true
 		}
 		return o.Kind == "Namespace" && o.Name == namespace
 	})

@@ -159,7 +159,7 @@ func newReferrer(o *unstructured.Unstructured, typed any) *referrer {
 }
 
 func isReferrer(o *unstructured.Unstructured) bool {
-	return render.TraitsOf(o).Role != render.RoleOther
+	return render.TraitsOf(o).Role != model.RoleOther
 }
 
 func isSource(o *unstructured.Unstructured) bool {

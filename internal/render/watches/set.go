@@ -21,6 +21,7 @@ import (
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -189,7 +190,7 @@ func (s *Set) Snapshot(
 
 	// A dependent watch has only the Secrets that other objects name, so it is read after the other resources.
 	var dependent []*watch
-	var byRole [render.RoleOther + 1][]*watch
+	var byRole [model.RoleOther + 1][]*watch
 	for _, name := range slices.Sorted(maps.Keys(resources)) {
 		switch w := findWatch(watches, name, resources[name]); {
 		case w == nil:
@@ -211,7 +212,7 @@ func (s *Set) Snapshot(
 			}
 
 			out[w.name] = render.Kind{Objects: objects}
-			if render.Role(role) == render.RoleGateways && render.IsGatewayAPI(w.resource.APIVersion) {
+			if model.Role(role) == model.RoleGateways && render.IsGatewayAPI(w.resource.APIVersion) {
 				namespaces, _ := w.namespaces(true) // it fails only for cluster-scoped resources
 				filter.SetGateways(w.groups(), namespaces)
 			}
@@ -220,7 +221,7 @@ func (s *Set) Snapshot(
 			}
 		}
 
-		filter.Extend(render.Role(role), out, accepted)
+		filter.Extend(model.Role(role), out, accepted)
 	}
 
 	for _, w := range dependent {

@@ -6,6 +6,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"sigs.k8s.io/yaml"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 )
 
 func TestRemoveDefaults(t *testing.T) {
@@ -24,7 +26,7 @@ func TestRemoveDefaults(t *testing.T) {
 	for _, tc := range []struct{ name, kind, spec, want string }{
 		{"rule", "HTTPRoute", "rules: [{" + isDefault + "}]", "rules: [{}]"},
 		{"listener", "Gateway", isDefault + ", listeners: [{" + isDefault + "}]", "listeners: [{}]"},
-		{"grant", KindGrant, "to: [{" + isDefault + "}]", "to: [{}]"},
+		{"grant", model.KindGrant, "to: [{" + isDefault + "}]", "to: [{}]"},
 		{"known default", "GRPCRoute", "rules: [{backendRefs: [{weight: 1, " + isDefault + "}]}]", "rules: [{backendRefs: [{weight: 1}]}]"},
 		{"edited", "HTTPRoute", "future: {mode: strict, steps: [{k: 1}]}", "future: {mode: strict, steps: [{k: 1}]}"},
 		{"no default", "HTTPRoute", "rules: [{other: {}, absent: false, " + isDefault + "}]", "rules: [{other: {}, absent: false}]"},

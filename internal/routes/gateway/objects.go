@@ -20,9 +20,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 )
 
-// KindGrant is the kind of a Grant. Package model has the other kinds.
-const KindGrant = "ReferenceGrant"
-
 // Objects are revisions of the Gateway API's objects.
 type Objects struct {
 	Gateways []*Gateway
@@ -91,7 +88,7 @@ func Decode(object map[string]any) (any, error) {
 	case model.KindGateway:
 		out := &Gateway{}
 		return out, out.decode(object, &out.Spec)
-	case KindGrant:
+	case model.KindGrant:
 		out := &Grant{}
 		return out, out.decode(object, &out.Spec)
 	case model.KindHTTPRoute:

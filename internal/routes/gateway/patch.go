@@ -14,9 +14,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 )
 
-// KindClass is the kind of a GatewayClass. It has a status, but is not an input.
-const KindClass = "GatewayClass"
-
 // maxParents is the CRDs' limit for the entries of all controllers together.
 const maxParents = 32
 
@@ -35,7 +32,7 @@ func (s *Status) Patch(stored *unstructured.Unstructured, now time.Time) map[str
 	switch {
 	case s.Waiting.Has(name), isOutdated:
 		return nil
-	case name.Kind == KindClass:
+	case name.Kind == model.KindClass:
 		return p.class(s)
 	case name.Kind != model.KindGateway:
 		return p.route(s, desired)

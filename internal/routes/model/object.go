@@ -5,14 +5,6 @@ import (
 	"strings"
 )
 
-// The kinds of the objects that declare routes or TLS names.
-const (
-	KindIngress   = "Ingress"
-	KindGateway   = "Gateway"
-	KindHTTPRoute = "HTTPRoute"
-	KindGRPCRoute = "GRPCRoute"
-)
-
 // Object identifies a Kubernetes object.
 type Object struct{ Kind, Namespace, Name string }
 
@@ -36,29 +28,29 @@ func (o Object) Clone() Object {
 	return Object{o.Kind, strings.Clone(o.Namespace), strings.Clone(o.Name)}
 }
 
-const httpRoutePrefix, grpcRoutePrefix = "httproute:", "grpcroute:"
-
 // RowName encodes the kind and the name for map rows, other stored data, metrics and the plugin's tables. It returns
 // "httproute:shop" for the HTTPRoute shop, and "shop" for the Ingress.
 func (o Object) RowName() string {
-	switch o.Kind {
-	case KindHTTPRoute:
-		return httpRoutePrefix + o.Name
-	case KindGRPCRoute:
-		return grpcRoutePrefix + o.Name
+	if _, found := GatewayKind(o.Kind); found {
+		return strings.ToLower(o.Kind) + ":" + o.Name
 	}
 	return o.Name
 }
 
-// ParseRowName is the inverse of RowName.
+// ParseRowName is the inverse of RowName. If the prefix is not that of one of GatewayKinds, the result has KindUnknown, and
+// keeps the prefix in its name. Such a name is invalid, so it cannot be mistaken for that of another object.
 func ParseRowName(namespace, rowName string) Object {
-	if name, found := strings.CutPrefix(rowName, httpRoutePrefix); found {
-		return Object{Kind: KindHTTPRoute, Namespace: namespace, Name: name}
+	prefix, name, hasPrefix := strings.Cut(rowName, ":")
+	if !hasPrefix {
+		return Object{Kind: KindIngress, Namespace: namespace, Name: rowName}
 	}
-	if name, found := strings.CutPrefix(rowName, grpcRoutePrefix); found {
-		return Object{Kind: KindGRPCRoute, Namespace: namespace, Name: name}
+
+	for _, k := range GatewayKinds {
+		if prefix == strings.ToLower(k.Name) {
+			return Object{Kind: k.Name, Namespace: namespace, Name: name}
+		}
 	}
-	return Object{Kind: KindIngress, Namespace: namespace, Name: rowName}
+	return Object{Kind: KindUnknown, Namespace: namespace, Name: rowName}
 }
 
 // QualifiedName returns the namespace and the RowName, such as "web/httproute:shop".

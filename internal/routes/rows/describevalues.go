@@ -42,7 +42,7 @@ func (r *DescribedRoute) describeTimeout(stored string) string {
 	}
 
 	seconds := fmt.Sprint(int64(timeout.Seconds()))
-	if r.Object.Kind == model.KindHTTPRoute || r.Object.Kind == model.KindGRPCRoute {
+	if _, isOfGatewayAPI := model.GatewayKind(r.Object.Kind); isOfGatewayAPI {
 		return seconds + "s"
 	}
 	return seconds

@@ -79,7 +79,7 @@ func attributeEdits(all []access.Weakening, changes []render.ObjectChange) []acc
 }
 
 func declaresRoutes(c render.ObjectChange) bool {
-	return render.TraitsOf(cmp.Or(c.New, c.Old)).Role == render.RoleRoutes
+	return render.TraitsOf(cmp.Or(c.New, c.Old)).Role == model.RoleRoutes
 }
 
 // ObjectOf returns the kind and the name of a changed object.
@@ -93,7 +93,7 @@ func authorOf(w access.Weakening, changes []render.ObjectChange) string {
 	var authors []string
 	for _, c := range changes {
 		servesRoute := declaresRoutes(c) && (ObjectOf(c) == w.Before.Object || ObjectOf(c) == w.After.Object)
-		isGrant := c.New != nil && render.TraitsOf(c.New).Role == render.RoleGrants
+		isGrant := c.New != nil && render.TraitsOf(c.New).Role == model.RoleGrants
 		opensService := isGrant && c.Key.Namespace == w.Before.Namespace && c.Key.Namespace != w.After.Namespace
 		involved := servesRoute || opensService
 		if !involved || IsRoutine(c) {

@@ -156,7 +156,7 @@ func (last lastRecorded) unmergedChanges(
 	for _, c := range objects.With(after).Diff(last.objects.With(before)) {
 		// Other kinds, such as a held grant, close the routes of other objects, so their effect cannot be told from that of an edit.
 		isCause := !hasMergedEdit
-		if render.TraitsOf(cmp.Or(c.New, c.Old)).Role == render.RoleRoutes {
+		if render.TraitsOf(cmp.Or(c.New, c.Old)).Role == model.RoleRoutes {
 			freesHosts := c.New == nil
 			isCause = freesHosts || accessChanged.Has(describe.ObjectOf(c))
 		}

@@ -7,6 +7,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 )
 
@@ -53,9 +54,9 @@ func (m *Machine) compareChanges(a, b Key) int {
 		switch {
 		case o == nil:
 			return deletions, 0
-		case render.TraitsOf(o).Role == render.RoleGateways:
+		case render.TraitsOf(o).Role == model.RoleGateways:
 			return gateways, o.GetCreationTimestamp().Unix()
-		case render.TraitsOf(o).Role == render.RoleRoutes:
+		case render.TraitsOf(o).Role == model.RoleRoutes:
 			return routes, o.GetCreationTimestamp().Unix()
 		}
 		return dependencies, o.GetCreationTimestamp().Unix()

@@ -14,7 +14,6 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/util/workqueue"
-	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/holdfast-project/holdfast/internal/render/watches"
 	"github.com/holdfast-project/holdfast/internal/routes/gateway"
@@ -25,15 +24,10 @@ import (
 // cacheLagDelay is how long an object waits if the cache does not have its last write yet.
 const cacheLagDelay = 200 * time.Millisecond
 
-var gatewayResources = map[string]string{
-	gateway.KindClass:   "gatewayclasses",
-	model.KindGateway:   "gateways",
-	model.KindHTTPRoute: "httproutes",
-	model.KindGRPCRoute: "grpcroutes",
-}
-
-func resourceOf(kind string) schema.GroupVersionResource {
-	return schema.GroupVersion(gatewayv1.GroupVersion).WithResource(gatewayResources[kind])
+// resourceOf returns the resource of one of model.GatewayKinds.
+func resourceOf(name string) schema.GroupVersionResource {
+	kind, _ := model.GatewayKind(name)
+	return kind.GroupVersionResource()
 }
 
 // GatewayWriter writes the status of GatewayClasses, Gateways and routes, for one term.
@@ -148,13 +142,13 @@ func (w *GatewayWriter) reportUnclaimed(desired *gateway.Status, before map[type
 // newClassInformer ignores updates of a status. Otherwise fleets of different releases would overwrite each other's
 // supportedFeatures without pause.
 func (w *GatewayWriter) newClassInformer() (cache.Store, cache.Controller) {
-	client := w.watches.Client().Resource(resourceOf(gateway.KindClass))
+	client := w.watches.Client().Resource(resourceOf(model.KindClass))
 	source := &cache.ListWatch{
 		ListWithContextFunc:  func(ctx context.Context, o metav1.ListOptions) (runtime.Object, error) { return client.List(ctx, o) },
 		WatchFuncWithContext: client.Watch,
 	}
 	add := func(class any) {
-		w.queue.Add(model.Object{Kind: gateway.KindClass, Name: class.(metav1.Object).GetName()})
+		w.queue.Add(model.Object{Kind: model.KindClass, Name: class.(metav1.Object).GetName()})
 	}
 	update := func(before, after any) {
 		if before.(metav1.Object).GetGeneration() != after.(metav1.Object).GetGeneration() {
@@ -197,12 +191,16 @@ func (w *GatewayWriter) resync() {
 	w.mu.Unlock()
 
 	for _, name := range w.classes.ListKeys() {
-		w.queue.Add(model.Object{Kind: gateway.KindClass, Name: name})
+		w.queue.Add(model.Object{Kind: model.KindClass, Name: name})
 	}
 
-	for kind := range gatewayResources {
-		for _, cached := range w.watches.Names(resourceOf(kind)) {
-			if name := (model.Object{Kind: kind, Namespace: cached.Namespace, Name: cached.Name}); w.queue.NumRequeues(name) == 0 {
+	for _, kind := range model.InputKinds {
+		if !kind.HasStatus {
+			continue
+		}
+
+		for _, cached := range w.watches.Names(kind.GroupVersionResource()) {
+			if name := (model.Object{Kind: kind.Name, Namespace: cached.Namespace, Name: cached.Name}); w.queue.NumRequeues(name) == 0 {
 				w.queue.Add(name)
 			}
 		}
@@ -244,7 +242,7 @@ func (w *GatewayWriter) sync(ctx context.Context, name model.Object) error {
 }
 
 func (w *GatewayWriter) cached(name model.Object) *unstructured.Unstructured {
-	if name.Kind != gateway.KindClass {
+	if name.Kind != model.KindClass {
 		return w.watches.Cached(resourceOf(name.Kind), cache.NewObjectName(name.Namespace, name.Name))
 	}
 	item, _, _ := w.classes.GetByKey(name.Name) // reading a cache cannot fail

@@ -15,6 +15,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/render/watches"
 	"github.com/holdfast-project/holdfast/internal/routes/gateway"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
@@ -24,7 +25,7 @@ func TestGatewayWriter_ChecksTerm(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			config := &v1alpha1.GatewayAPI{Class: "holdfast"}
 			class := &unstructured.Unstructured{Object: map[string]any{"spec": map[string]any{"controllerName": config.ControllerName()}}}
-			class.SetGroupVersionKind(resourceOf(gateway.KindClass).GroupVersion().WithKind(gateway.KindClass))
+			class.SetGroupVersionKind(resourceOf(model.KindClass).GroupVersion().WithKind(model.KindClass))
 			class.SetName(config.Class)
 			class.SetResourceVersion("1")
 			client := dynamicfake.NewSimpleDynamicClient(runtime.NewScheme(), class)
