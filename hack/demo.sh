@@ -154,7 +154,7 @@ routes_of_newest() {
 
 show() {
 	local cmd pod_ip host
-	for cmd in "get servedingresses -A" "get retainedcheckpoints -A" "get deploymentintents -A"; do
+	for cmd in "get servedroutes -A" "get retainedcheckpoints -A" "get deploymentintents -A"; do
 		printf '\n$ kubectl %s\n' "$cmd"
 		# shellcheck disable=SC2086
 		kube $cmd
@@ -182,7 +182,6 @@ show() {
 
 Look around:
   eval "\$(make -s demo-env)"           # this demo's kubectl and KUBECONFIG
-  kubectl get servedhttproutes -A
   kubectl describe rckpt -n $fleet
   kubectl retained verify -n $fleet        # verify the checkpoints without the API server
   kubectl explain retainedcheckpoints.status --api-version=retained.haproxy-haptic.org/v1alpha1

@@ -55,7 +55,7 @@ record_outage() {
 # set_allow_list annotates the Ingress blog, and waits until it has the given access.
 set_allow_list() {
 	kubectl -n web annotate ingress blog "nginx.ingress.kubernetes.io/whitelist-source-range$1"
-	until kubectl -n web get servedingress blog | grep -qw "$2"; do sleep 1; done
+	until kubectl -n web get servedroute blog | grep -qw "$2"; do sleep 1; done
 	sleep 20 # for the checkpoint and the change log
 }
 

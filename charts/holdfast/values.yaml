@@ -361,12 +361,12 @@ apiserver:
     enabled: true
     # The namespace of the log and its signing key. Use it for nothing else. It outlives the release.
     namespace: holdfast-log
-  servedIngresses:
-    # In full mode, serve a ServedIngress for each Ingress, and a ServedHTTPRoute or ServedGRPCRoute for each route. See `docs/tasks/inspect-ingresses.md`.
+  servedRoutes:
+    # In full mode, serve a ServedRoute for each Ingress and each route of the Gateway API. See `docs/tasks/inspect-routes.md`.
     enabled: true
     # Allow the API server to read all Ingresses, and with `gatewayAPI.enabled` all Gateways and routes.
     # If false, it cannot tell whether an edit is pending.
-    watchIngresses: true
+    watchRoutes: true
     # Maps a fleet's namespace to the namespaces on which it may report, or to `["*"]` for all. By
     # default, the fleets of this release report on all, and those of `extraNamespaces` on none.
     fleets: {}

@@ -13,7 +13,7 @@ import (
 )
 
 const checkHelp = `Check that the aggregated API is installed, reachable and up to date, that it
-serves the namespace and its fleet's Ingresses, and that you have permission to
+serves the namespace and its fleet's routes, and that you have permission to
 list checkpoints. Each problem is printed on one line with a suggested fix. This
 command requires no RBAC permissions.
 

@@ -38,7 +38,7 @@ Only checkpoints can be read from a backup, which -f then names. In a cluster,
 TO defaults to what runs now. The output begins with the same
 list of changes, followed by a unified diff of the configuration and
 files. Certificates, CA bundles, and the values of a route's matches and header
-filters are never printed. With --ingress, it lists only the changes of that
+filters are never printed. With --route, it lists only the changes of that
 Ingress or route and of the fleet's settings, and prints no unified diff.
 
 Specify a moment by a time or by the name of a ChangeRecord.
@@ -71,7 +71,7 @@ const diffExamples = `  # Show what applying a file would change
   %[1]s diff -n edge 1h now
 
   # Show what changed for one Ingress
-  %[1]s diff -n edge 1h now --ingress web/shop
+  %[1]s diff -n edge 1h now --route web/shop
 
   # Show what has changed since a checkpoint
   %[1]s diff -n edge 4e61de13
@@ -114,7 +114,7 @@ var errLogFlagsWithCheckpoint = errors.New("--key and --template apply to the ch
 func newDiffCommand(o *options) *cobra.Command {
 	var logFlags revisionOptions
 	var manifests manifestOptions
-	var ingress string
+	var route string
 	cmd := &cobra.Command{
 		Use:     "diff [FROM [TO]] [-f FILE|DIR|-]...",
 		Short:   "Show what manifests would change, or compare two checkpoints",
@@ -128,7 +128,7 @@ func newDiffCommand(o *options) *cobra.Command {
 				return manifests.run(cmd.Context(), o, logFlags.template)
 			}
 
-			text, err := readDiff(cmd.Context(), o, logFlags, ingress, args)
+			text, err := readDiff(cmd.Context(), o, logFlags, route, args)
 			if err != nil {
 				return err
 			}
@@ -144,18 +144,18 @@ func newDiffCommand(o *options) *cobra.Command {
 	o.color.addFlag(cmd)
 	o.addFlags(cmd, "Search", "table", "json")
 	manifests.addFlags(cmd)
-	cmd.Flags().StringVar(&ingress, "ingress", "", "With FROM and TO, show only this Ingress or route, given as NAMESPACE/NAME.")
+	cmd.Flags().StringVar(&route, "route", "", "With FROM and TO, show only this Ingress or route, given as NAMESPACE/NAME.")
 	cmd.Flag("template").Usage = "Use this template, or its change log. Required if there are several."
 	cmd.Flag("all-namespaces").Usage = "Search all namespaces for FROM and TO. With -f, this is the default unless -n is set."
-	cmd.PreRunE = rejectEmpty("key", "ingress", "haproxy", "default-namespace")
+	cmd.PreRunE = rejectEmpty("key", "route", "haproxy", "default-namespace")
 	return cmd
 }
 
 // readDiff compares two moments of the change log, such as "1h" and "now", or two checkpoints, such as "4e61de13" and
 // "c37ac098". If one reference is a moment, the other must be one too. A single one is compared with what runs now. It returns ""
 // if there is no difference.
-func readDiff(ctx context.Context, o *options, logFlags revisionOptions, ingress string, refs []string) (string, error) {
-	selector, err := compare.ParseSelector(ingress)
+func readDiff(ctx context.Context, o *options, logFlags revisionOptions, route string, refs []string) (string, error) {
+	selector, err := compare.ParseSelector(route)
 	if err != nil {
 		return "", err
 	}
@@ -172,7 +172,7 @@ func readDiff(ctx context.Context, o *options, logFlags revisionOptions, ingress
 		if err != nil {
 			return "", err
 		}
-		if ingress != "" {
+		if route != "" {
 			return diff.Selected(revisions[0].Output(), revisions[1].Output(), selector), nil
 		}
 		return history.DiffRevisions(revisions[0], revisions[1]), nil
@@ -200,7 +200,7 @@ func readDiff(ctx context.Context, o *options, logFlags revisionOptions, ingress
 	if err != nil {
 		return "", err
 	}
-	if ingress != "" {
+	if route != "" {
 		return diff.Selected(compare.Of(from), compare.Of(to), selector), nil
 	}
 	return diff.Checkpoints(from, to), nil

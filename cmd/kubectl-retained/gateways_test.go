@@ -1,9 +1,6 @@
 package main
 
 import (
-	"fmt"
-	"net/http"
-	"path"
 	"strings"
 	"testing"
 
@@ -68,27 +65,11 @@ func TestHistory_NamesRoutes(t *testing.T) {
 	l := newFakeLog(t)
 	l.append(51, views.Change{Type: views.ChangeDeployed, Reported: &views.ReportedChange{Causes: []views.ChangedObject{{Kind: "Gateway", Namespace: "edge", Name: "public"}}}})
 	l.append(52, views.Change{Type: views.ChangeDeployed, Reported: &views.ReportedChange{Causes: []views.ChangedObject{{Kind: "GRPCRoute", Namespace: "a", Name: "pay"}}}})
-	l.append(53, views.Change{Type: views.ChangeWeakened, Reported: &views.ReportedChange{Namespace: "a", Weakened: []views.WeakenedIngress{{Name: "httproute:pay"}}}})
+	l.append(53, views.Change{Type: views.ChangeWeakened, Reported: &views.ReportedChange{Namespace: "a", Weakened: []views.WeakenedRoute{{Name: "httproute:pay"}}}})
 
-	l.expect("history --weakened --ingress a/pay", 0, "HTTPRoute a/pay")
-	l.expect("history --ingress a/pay", 0, "GRPCRoute a/pay")
-	if out := l.expect("history --ingress a/httproute:pay", 0, "Gateway edge/public"); strings.Contains(out, "GRPCRoute") {
+	l.expect("history --weakened --route a/pay", 0, "HTTPRoute a/pay")
+	l.expect("history --route a/pay", 0, "GRPCRoute a/pay")
+	if out := l.expect("history --route a/httproute:pay", 0, "Gateway edge/public"); strings.Contains(out, "GRPCRoute") {
 		t.Errorf("another kind in:\n%s", out)
-	}
-}
-
-// withRouteViews serves the public routes shop/site of both kinds, unless code is an error.
-func withRouteViews(next http.Handler, code int) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		if !strings.HasSuffix(path.Base(r.URL.Path), "routes") {
-			next.ServeHTTP(w, r)
-			return
-		}
-
-		w.WriteHeader(code)
-		if code == http.StatusOK {
-			fmt.Fprint(w, `{"items": [{"metadata": {"namespace": "shop", "name": "site"},
-				"status": {"access": "Public", "fleets": [{"namespace": "edge", "name": "web", "access": "Public"}]}}]}`)
-		}
 	}
 }

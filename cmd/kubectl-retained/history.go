@@ -24,7 +24,7 @@ while that exists, and otherwise the checksum of the configuration.
 
 ` + timeHelp + `
 
-With --ingress, the command shows the records that name the Ingress or route,
+With --route, the command shows the records that name the Ingress or route,
 its Namespace, a Gateway, a ReferenceGrant or the template. It also shows gaps
 in the log, but not changes of Services and Secrets. To select one kind of
 route, write web/httproute:shop or web/grpcroute:shop. Some records do not list
@@ -44,7 +44,7 @@ const historyExamples = `  # Show what happened in the last day
   %[1]s history -n edge --since 24h
 
   # Show who changed an Ingress
-  %[1]s history -n edge --ingress web/shop
+  %[1]s history -n edge --route web/shop
 
   # Show the changes for one template as a colored diff in a pager
   %[1]s history web -n edge -p --color=always | less -R
@@ -56,7 +56,7 @@ type historyOptions struct {
 	*options
 	patch, verify, weakened bool
 	since, until, key, head string
-	ingress                 string
+	route                   string
 }
 
 func newHistoryCommand(o *options) *cobra.Command {
@@ -69,7 +69,7 @@ func newHistoryCommand(o *options) *cobra.Command {
 		Args:    cobra.MaximumNArgs(1),
 
 		ValidArgsFunction: o.completeTemplates(),
-		PreRunE:           rejectEmpty("key", "head", "ingress"),
+		PreRunE:           rejectEmpty("key", "head", "route"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			template := "" // all templates
 			if len(args) > 0 {
@@ -84,7 +84,7 @@ func newHistoryCommand(o *options) *cobra.Command {
 	flags := cmd.Flags()
 	flags.BoolVarP(&h.patch, "patch", "p", false, "Show the changes in each output as a diff.")
 	flags.BoolVar(&h.weakened, "weakened", false, "Show only the losses of protection, and the gaps that could hide one.")
-	flags.StringVar(&h.ingress, "ingress", "", "Show only the records about this Ingress or route, given as NAMESPACE/NAME.")
+	flags.StringVar(&h.route, "route", "", "Show only the records about this Ingress or route, given as NAMESPACE/NAME.")
 	flags.StringVar(&h.since, "since", "", "Omit records before this time.")
 	flags.StringVar(&h.until, "until", "", "Omit records after this time.")
 	flags.BoolVar(&h.verify, "verify", false, "Verify the whole log instead of printing it.")
@@ -92,7 +92,7 @@ func newHistoryCommand(o *options) *cobra.Command {
 	flags.StringVar(&h.head, "head", "", "Head that an earlier --verify printed. The log must still contain it.")
 	o.color.addFlag(cmd)
 	o.addFlags(cmd, "Show", "table", "json")
-	for _, name := range []string{"patch", "weakened", "ingress", "since", "until", "output"} {
+	for _, name := range []string{"patch", "weakened", "route", "since", "until", "output"} {
 		cmd.MarkFlagsMutuallyExclusive("verify", name)
 	}
 	return cmd
@@ -105,7 +105,7 @@ func (h *historyOptions) runPrint(ctx context.Context, template string) error {
 	if h.patch && h.output == "json" {
 		return errors.New("--patch cannot be used with -o json")
 	}
-	if _, err := compare.ParseSelector(h.ingress); err != nil {
+	if _, err := compare.ParseSelector(h.route); err != nil {
 		return err
 	}
 
@@ -126,7 +126,7 @@ func (h *historyOptions) runPrint(ctx context.Context, template string) error {
 		h.warnIfIncomplete(errors.New("there is no change log; check that -n names the fleet's namespace"))
 	}
 
-	selection := history.Options{Since: since, Until: until, Patch: h.patch, Weakened: h.weakened, Ingress: h.ingress, Format: h.output}
+	selection := history.Options{Since: since, Until: until, Patch: h.patch, Weakened: h.weakened, Route: h.route, Format: h.output}
 	var text strings.Builder
 	if err := history.Print(ctx, &text, logs, selection); err != nil {
 		return err

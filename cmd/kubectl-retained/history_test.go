@@ -54,7 +54,7 @@ func TestHistory_NamesExistingCheckpoints(t *testing.T) {
 func TestHistory_Weakened(t *testing.T) {
 	l := newFakeLog(t)
 	l.append(55, views.Change{Type: views.ChangeWeakened, Reported: &views.ReportedChange{
-		Time: metav1.NewTime(minute(55)), Namespace: "web", Weakened: []views.WeakenedIngress{{Name: "pay", Before: "Restricted (AllowList)", After: "Public", Reason: "SourcesWidened"}},
+		Time: metav1.NewTime(minute(55)), Namespace: "web", Weakened: []views.WeakenedRoute{{Name: "pay", Before: "Restricted (AllowList)", After: "Public", Reason: "SourcesWidened"}},
 	}})
 	l.expect("history --weakened", 0, "Ingress web/pay (author unknown): SourcesWidened Restricted (AllowList) -> Public")
 	l.expect("history --weakened", 0, "Gap")

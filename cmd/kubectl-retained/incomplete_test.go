@@ -62,16 +62,23 @@ func boundInNamespace(next http.Handler, denied []string) http.HandlerFunc {
 	}
 }
 
-// withIngressViews serves one ServedIngress of the fleet edge and one of another fleet, both in the namespace shop.
-func withIngressViews(next http.Handler) http.HandlerFunc {
-	var list views.ServedIngressList
+// withRouteViews serves the views of the namespace shop: an Ingress of the fleet edge, one of another fleet, and two
+// public routes of edge with the same name.
+func withRouteViews(next http.Handler) http.HandlerFunc {
+	var list views.ServedRouteList
 	for _, fleet := range []string{"edge", "other"} {
-		v := views.ServedIngress{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "of-" + fleet}}
-		v.Status.Fleets = []views.IngressFleet{{Namespace: fleet, Name: "web"}}
+		v := views.ServedRoute{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "of-" + fleet}}
+		v.Status.Fleets = []views.RouteFleet{{Namespace: fleet, Name: "web"}}
+		list.Items = append(list.Items, v)
+	}
+	for _, name := range []string{"grpcroute:site", "httproute:site"} {
+		v := views.ServedRoute{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: name}}
+		v.Status.Access = views.AccessPublic
+		v.Status.Fleets = []views.RouteFleet{{Namespace: "edge", Name: "web", RouteSummary: v.Status.RouteSummary}}
 		list.Items = append(list.Items, v)
 	}
 	return func(w http.ResponseWriter, r *http.Request) {
-		if path.Base(r.URL.Path) == "servedingresses" && !strings.Contains(r.URL.Path, "/edge/") {
+		if path.Base(r.URL.Path) == "servedroutes" && !strings.Contains(r.URL.Path, "/edge/") {
 			_ = json.NewEncoder(w).Encode(list)
 			return
 		}
@@ -96,7 +103,7 @@ func TestCommands_AnswerCompletelyOrSaySo(t *testing.T) {
 	tenant := withWarning(viewer, `namespace "shop" is not served by holdfast-apiserver`, "deploymentintents")
 	log := newFakeLog(t)
 	withLog := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { log.serve(w, r, fleet) })
-	partial := withWarning(withLog, "holdfast-apiserver cannot read these namespaces: other", "servedingresses", "retainedcheckpoints", "changerecords")
+	partial := withWarning(withLog, "holdfast-apiserver cannot read these namespaces: other", "servedroutes", "retainedcheckpoints", "changerecords")
 	empty := clitest.New(t, clitest.Artifact(checkpoint.General, plan.OutcomesPath, "{}\n"),
 		clitest.Artifact(checkpoint.Map, "maps/prefix.map", ""), clitest.Artifact(checkpoint.Map, "maps/sources.map", ""),
 		clitest.Artifact(checkpoint.Map, "maps/exact.map", ""), clitest.Artifact(checkpoint.Map, "maps/settings.map", "")).WithAPI(t)
@@ -113,11 +120,11 @@ func TestCommands_AnswerCompletelyOrSaySo(t *testing.T) {
 		e.Leader.Spec.LeaseDurationSeconds = new(int32(15))
 		e.Reported = e.Leader.Spec.RenewTime.Time
 	})
-	viewerOfAll := withRouteViews(withIngressViews(viewer), http.StatusOK)
-	older := func(next http.Handler) http.Handler {
-		return withRouteViews(withIngressViews(next), http.StatusNotFound)
+	viewerOfAll := withRouteViews(viewer)
+	const unwatched = views.UnwatchedWarning + " httproutes"
+	unwatching := func(next http.Handler) http.Handler {
+		return withWarning(withRouteViews(next), unwatched, "servedroutes")
 	}
-	const notEvaluated = "HTTPRoutes and GRPCRoutes are not evaluated"
 	const unseen = "shows what is served, and waiting changes cannot be seen"
 	const none = "No Ingresses or routes found"
 	for _, tc := range []struct {
@@ -147,16 +154,15 @@ func TestCommands_AnswerCompletelyOrSaySo(t *testing.T) {
 		{"viewer", viewer, "routes -n edge", 2, "retained-auditor", none},
 		{"viewer of all namespaces", viewerOfAll, "routes -n edge", 0, "of-edge", "of-other"},
 		{"public routes", viewerOfAll, "routes site -n edge --public", 0, "shop httproute:site", "of-edge"},
-		{"one kind", viewerOfAll, "routes grpcroute:site -A -o name", 0, "servedgrpcroute.retained.haproxy-haptic.org/site", "httproute"},
+		{"one kind", viewerOfAll, "routes grpcroute:site -A -o name", 0, "servedroute.retained.haproxy-haptic.org/grpcroute:site", "httproute"},
 		{"report of routes", viewerOfAll, "report -n edge -o -", 0, "shop/httproute:site", "may be missing"},
-		{"auditor with an older API server", older(auditor), "routes -n edge", 0, "admin", notEvaluated},
-		{"viewer with an older API server", older(viewer), "routes -n edge", 2, notEvaluated, "UNKNOWN"},
-		{"tenant with an older API server", older(tenant), "routes -n shop", 2, notEvaluated, "UNKNOWN"},
-		{"viewer with an older role", withIngressViews(viewer), "routes -n edge", 2, notEvaluated, "UNKNOWN"},
-		{"report with an older API server", older(viewer), "report -n edge -o -", 0, notEvaluated, ""},
-		{"tenant", withIngressViews(tenant), "routes -n shop", 0, "of-other", "Warning"},
+		{"auditor while routes are not watched", unwatching(auditor), "routes -n edge", 0, "big edge/web Pending", "of-edge"},
+		{"viewer while routes are not watched", unwatching(viewer), "routes -n edge", 2, unwatched, "UNKNOWN"},
+		{"tenant while routes are not watched", unwatching(tenant), "routes -n shop", 2, unwatched, "UNKNOWN"},
+		{"report while routes are not watched", unwatching(viewer), "report -n edge -o -", 0, "Routes may be missing: " + unwatched, ""},
+		{"tenant", withRouteViews(tenant), "routes -n shop", 0, "of-other", "Warning"},
 		{"wrong namespace", tenant, "routes -n shop", 2, "pass -n", none},
-		{"template without the library", clitest.New(t).WithAPI(t), "routes -n edge", 2, "does not describe Ingresses", none},
+		{"template without the library", clitest.New(t).WithAPI(t), "routes -n edge", 2, "does not describe its routes", none},
 		{"checkpoint of a later release", newer, "routes -n edge --public", 2, "later release", none},
 		{"omitted Ingresses", partial, "routes -A", 2, "incomplete", none},
 		{"omitted records", partial, "history -A --weakened", 2, "incomplete", ""},

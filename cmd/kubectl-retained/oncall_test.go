@@ -286,17 +286,17 @@ func TestOnCall_DiffOfOneIngress(t *testing.T) {
 	diff := "diff " + c.Predecessor.Name + " " + c.Newest.Name
 
 	c.expect(diff, "b/bad", "c/busy", "lose protection", "no longer served", "---")
-	c.expect(diff+" --ingress b/bad", "Ingress b/bad: * proxy-body-size: 50m -> 1k", "!c/busy", "!WARNING", "!---")
-	c.expect(diff+" --ingress c/busy", "lose protection", "!b/bad", "!no longer served")
-	c.expect(diff+" --ingress d/gone", "HTTPRoute d/gone", "no longer served", "!lose protection")
-	c.expect(diff+" --ingress a/same", "!Affected")
-	c.expect(diff+" --ingress a/typo", "a/typo, which has no routes")
-	c.expect(diff+" --ingress bad", "NAMESPACE/NAME")
-	c.expect("diff -f - --ingress b/bad", "cannot be used without FROM and TO")
+	c.expect(diff+" --route b/bad", "Ingress b/bad: * proxy-body-size: 50m -> 1k", "!c/busy", "!WARNING", "!---")
+	c.expect(diff+" --route c/busy", "lose protection", "!b/bad", "!no longer served")
+	c.expect(diff+" --route d/gone", "HTTPRoute d/gone", "no longer served", "!lose protection")
+	c.expect(diff+" --route a/same", "!Affected")
+	c.expect(diff+" --route a/typo", "a/typo, which has no routes")
+	c.expect(diff+" --route bad", "NAMESPACE/NAME")
+	c.expect("diff -f - --route b/bad", "cannot be used without FROM and TO")
 }
 
 func TestDiff_OfOneIngressReadsChangeLog(t *testing.T) {
-	out := newFakeLog(t).expect("diff 2025-03-01T12:05:00Z 2025-03-01T12:15:00Z --ingress web/typo", 1, "web/typo, which has no routes")
+	out := newFakeLog(t).expect("diff 2025-03-01T12:05:00Z 2025-03-01T12:15:00Z --route web/typo", 1, "web/typo, which has no routes")
 	if strings.Contains(out, "+++") {
 		t.Errorf("the output has a patch:\n%s", out)
 	}
@@ -371,10 +371,10 @@ func TestOnCall_PinInStrictMode(t *testing.T) {
 func TestHistory_FiltersByIngress(t *testing.T) {
 	l := newFakeLog(t)
 	l.append(51, views.Change{Type: views.ChangeDeployed, Summary: "many edits", Reported: &views.ReportedChange{OmittedCauses: 3}})
-	l.append(52, views.Change{Type: views.ChangeWeakened, Reported: &views.ReportedChange{Namespace: "a", Weakened: []views.WeakenedIngress{{Name: "pay"}}}})
-	l.expect("history --ingress web/pay", 0, "Ingress web/pay")
-	l.expect("history --ingress pay", exitError, "NAMESPACE/NAME")
-	out := l.expect("history --ingress a/pay", 0, "Ingress a/pay")
+	l.append(52, views.Change{Type: views.ChangeWeakened, Reported: &views.ReportedChange{Namespace: "a", Weakened: []views.WeakenedRoute{{Name: "pay"}}}})
+	l.expect("history --route web/pay", 0, "Ingress web/pay")
+	l.expect("history --route pay", exitError, "NAMESPACE/NAME")
+	out := l.expect("history --route a/pay", 0, "Ingress a/pay")
 	clitest.WantText(t, out, "may concern a/pay", "nothing was recorded")
 	if strings.Contains(out, "many edits") || strings.Contains(out, "web/pay") || strings.Contains(out, "Tampered") {
 		t.Errorf("unrelated records in:\n%s", out)

@@ -10,11 +10,13 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
-	"github.com/holdfast-project/holdfast/internal/cli/ingresses"
+	"github.com/holdfast-project/holdfast/internal/cli/routelist"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-const routesHelp = `List what is served for each Ingress, HTTPRoute and GRPCRoute, who can reach it,
-and when its first certificate expires. The table shows the HTTPRoute shop as
+const routesHelp = `List what is served for each Ingress and each route of the Gateway API, who can
+reach it, and when its first certificate expires. The HTTPRoute shop is shown as
 httproute:shop. NAME can have that form too, and otherwise selects all kinds.
 
 With the namespace of a fleet, the command lists all routes of that fleet.
@@ -56,25 +58,25 @@ func newRoutesCommand(o *options) *cobra.Command {
 				return err
 			}
 
-			all, incompleteErr := ingresses.Of(report)
+			all, incompleteErr := routelist.Of(report)
 			if len(args) > 0 {
-				all = slices.DeleteFunc(all, func(s cli.ServedObject) bool { return !s.Object.HasName(args[0]) })
+				all = slices.DeleteFunc(all, func(v *views.ServedRoute) bool { return !model.ParseRowName(v.Namespace, v.Name).HasName(args[0]) })
 				if len(all) == 0 {
 					incompleteErr = cmp.Or(incompleteErr, fmt.Errorf("no fleet reports an Ingress or a route named %q; check its class or parents, and run the status command to see whether changes wait", args[0]))
 				}
 			}
 			if public {
-				all = slices.DeleteFunc(all, func(s cli.ServedObject) bool { return !ingresses.MayBePublic(s.View) })
+				all = slices.DeleteFunc(all, func(v *views.ServedRoute) bool { return !routelist.MayBePublic(v) })
 			}
 
 			now := time.Now()
 			if cmd.Flag("expires-within").Changed {
-				all = slices.DeleteFunc(all, func(s cli.ServedObject) bool { return !ingresses.MayExpireBy(s.View, now.Add(within)) })
+				all = slices.DeleteFunc(all, func(v *views.ServedRoute) bool { return !routelist.MayExpireBy(v, now.Add(within)) })
 			}
 			if len(all) == 0 && incompleteErr != nil && display.IsTable(o.output) {
 				_, err = fmt.Fprintln(o.Out, "The result is UNKNOWN.")
 			} else {
-				err = ingresses.Print(o.Out, all, o.output, now)
+				err = routelist.Print(o.Out, all, o.output, now)
 			}
 
 			o.warnIfIncomplete(incompleteErr)

@@ -38,12 +38,6 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		v1alpha1.Envelope{}.OpenAPIModelName():                        schema_pkg_apis_retained_v1alpha1_Envelope(ref),
 		v1alpha1.HeldChange{}.OpenAPIModelName():                      schema_pkg_apis_retained_v1alpha1_HeldChange(ref),
 		v1alpha1.IgnoredPod{}.OpenAPIModelName():                      schema_pkg_apis_retained_v1alpha1_IgnoredPod(ref),
-		v1alpha1.IngressCertificate{}.OpenAPIModelName():              schema_pkg_apis_retained_v1alpha1_IngressCertificate(ref),
-		v1alpha1.IngressFleet{}.OpenAPIModelName():                    schema_pkg_apis_retained_v1alpha1_IngressFleet(ref),
-		v1alpha1.IngressProblem{}.OpenAPIModelName():                  schema_pkg_apis_retained_v1alpha1_IngressProblem(ref),
-		v1alpha1.IngressRoute{}.OpenAPIModelName():                    schema_pkg_apis_retained_v1alpha1_IngressRoute(ref),
-		v1alpha1.IngressSplit{}.OpenAPIModelName():                    schema_pkg_apis_retained_v1alpha1_IngressSplit(ref),
-		v1alpha1.IngressSummary{}.OpenAPIModelName():                  schema_pkg_apis_retained_v1alpha1_IngressSummary(ref),
 		v1alpha1.InputReference{}.OpenAPIModelName():                  schema_pkg_apis_retained_v1alpha1_InputReference(ref),
 		v1alpha1.Intent{}.OpenAPIModelName():                          schema_pkg_apis_retained_v1alpha1_Intent(ref),
 		v1alpha1.LeaseReference{}.OpenAPIModelName():                  schema_pkg_apis_retained_v1alpha1_LeaseReference(ref),
@@ -61,19 +55,21 @@ func GetOpenAPIDefinitions(ref common.ReferenceCallback) map[string]common.OpenA
 		v1alpha1.RetainedCheckpointConfigOptions{}.OpenAPIModelName(): schema_pkg_apis_retained_v1alpha1_RetainedCheckpointConfigOptions(ref),
 		v1alpha1.RetainedCheckpointList{}.OpenAPIModelName():          schema_pkg_apis_retained_v1alpha1_RetainedCheckpointList(ref),
 		v1alpha1.RetainedCheckpointStatus{}.OpenAPIModelName():        schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref),
+		v1alpha1.RouteCertificate{}.OpenAPIModelName():                schema_pkg_apis_retained_v1alpha1_RouteCertificate(ref),
+		v1alpha1.RouteFleet{}.OpenAPIModelName():                      schema_pkg_apis_retained_v1alpha1_RouteFleet(ref),
+		v1alpha1.RoutePath{}.OpenAPIModelName():                       schema_pkg_apis_retained_v1alpha1_RoutePath(ref),
+		v1alpha1.RouteProblem{}.OpenAPIModelName():                    schema_pkg_apis_retained_v1alpha1_RouteProblem(ref),
+		v1alpha1.RouteSplit{}.OpenAPIModelName():                      schema_pkg_apis_retained_v1alpha1_RouteSplit(ref),
+		v1alpha1.RouteSummary{}.OpenAPIModelName():                    schema_pkg_apis_retained_v1alpha1_RouteSummary(ref),
 		v1alpha1.Routing{}.OpenAPIModelName():                         schema_pkg_apis_retained_v1alpha1_Routing(ref),
 		v1alpha1.RoutingDiff{}.OpenAPIModelName():                     schema_pkg_apis_retained_v1alpha1_RoutingDiff(ref),
-		v1alpha1.ServedGRPCRoute{}.OpenAPIModelName():                 schema_pkg_apis_retained_v1alpha1_ServedGRPCRoute(ref),
-		v1alpha1.ServedGRPCRouteList{}.OpenAPIModelName():             schema_pkg_apis_retained_v1alpha1_ServedGRPCRouteList(ref),
-		v1alpha1.ServedHTTPRoute{}.OpenAPIModelName():                 schema_pkg_apis_retained_v1alpha1_ServedHTTPRoute(ref),
-		v1alpha1.ServedHTTPRouteList{}.OpenAPIModelName():             schema_pkg_apis_retained_v1alpha1_ServedHTTPRouteList(ref),
-		v1alpha1.ServedIngress{}.OpenAPIModelName():                   schema_pkg_apis_retained_v1alpha1_ServedIngress(ref),
-		v1alpha1.ServedIngressList{}.OpenAPIModelName():               schema_pkg_apis_retained_v1alpha1_ServedIngressList(ref),
-		v1alpha1.ServedIngressStatus{}.OpenAPIModelName():             schema_pkg_apis_retained_v1alpha1_ServedIngressStatus(ref),
+		v1alpha1.ServedRoute{}.OpenAPIModelName():                     schema_pkg_apis_retained_v1alpha1_ServedRoute(ref),
+		v1alpha1.ServedRouteList{}.OpenAPIModelName():                 schema_pkg_apis_retained_v1alpha1_ServedRouteList(ref),
+		v1alpha1.ServedRouteStatus{}.OpenAPIModelName():               schema_pkg_apis_retained_v1alpha1_ServedRouteStatus(ref),
 		v1alpha1.Signature{}.OpenAPIModelName():                       schema_pkg_apis_retained_v1alpha1_Signature(ref),
 		v1alpha1.TemplateReference{}.OpenAPIModelName():               schema_pkg_apis_retained_v1alpha1_TemplateReference(ref),
 		v1alpha1.Warning{}.OpenAPIModelName():                         schema_pkg_apis_retained_v1alpha1_Warning(ref),
-		v1alpha1.WeakenedIngress{}.OpenAPIModelName():                 schema_pkg_apis_retained_v1alpha1_WeakenedIngress(ref),
+		v1alpha1.WeakenedRoute{}.OpenAPIModelName():                   schema_pkg_apis_retained_v1alpha1_WeakenedRoute(ref),
 		v1.APIGroup{}.OpenAPIModelName():                              schema_pkg_apis_meta_v1_APIGroup(ref),
 		v1.APIGroupList{}.OpenAPIModelName():                          schema_pkg_apis_meta_v1_APIGroupList(ref),
 		v1.APIResource{}.OpenAPIModelName():                           schema_pkg_apis_meta_v1_APIResource(ref),
@@ -1548,472 +1544,6 @@ func schema_pkg_apis_retained_v1alpha1_IgnoredPod(ref common.ReferenceCallback) 
 	}
 }
 
-func schema_pkg_apis_retained_v1alpha1_IngressCertificate(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "IngressCertificate describes a served certificate, a client CA or a revocation list. It has no DNS names, because they may be another tenant's.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"notAfter": {
-						SchemaProps: spec.SchemaProps{
-							Description: "notAfter is when the certificate expires.",
-							Ref:         ref(v1.Time{}.OpenAPIModelName()),
-						},
-					},
-					"fingerprint": {
-						SchemaProps: spec.SchemaProps{
-							Description: "fingerprint is the SHA-256 digest of the DER-encoded certificate, as 64 hex digits.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-				},
-				Required: []string{"notAfter", "fingerprint"},
-			},
-		},
-		Dependencies: []string{
-			v1.Time{}.OpenAPIModelName()},
-	}
-}
-
-func schema_pkg_apis_retained_v1alpha1_IngressFleet(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "IngressFleet describes what one fleet serves for an Ingress.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"namespace": {
-						SchemaProps: spec.SchemaProps{
-							Description: "namespace is the namespace of the fleet's template.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"name": {
-						SchemaProps: spec.SchemaProps{
-							Description: "name is the name of the fleet's template.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"state": {
-						SchemaProps: spec.SchemaProps{
-							Description: "state is Served, Degraded, Unavailable, Closed, Pending, Removing or Unknown.\n\nPossible enum values:\n - `\"Closed\"` means that no request reaches its Services, for a cause other than that of Unavailable.\n - `\"Degraded\"` means that it is served only in part, or not entirely as declared.\n - `\"Pending\"` means that its current revision is not served yet. The routes are those of the served revision.\n - `\"Removing\"` means that it was deleted, but a fleet still has its routes.\n - `\"Served\"` means that it works as declared.\n - `\"Unavailable\"` means that every path responds with 503, because its Service or port does not exist.\n - `\"Unknown\"` means that no verified checkpoint says what is served.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-							Enum:        []interface{}{"Closed", "Degraded", "Pending", "Removing", "Served", "Unavailable", "Unknown"},
-						},
-					},
-					"access": {
-						SchemaProps: spec.SchemaProps{
-							Description: "access is that of the most open path: Public, Unknown, Restricted, Authenticated or None, in that order. Redirects count only if the Ingress has no route to a Service.\n\nPossible enum values:\n - `\"Authenticated\"` means that the credentials of every client are checked. The check need not be sound.\n - `\"None\"` means that no client is admitted.\n - `\"Public\"` means that anonymous clients from a large part of the internet are admitted.\n - `\"Restricted\"` means that anonymous clients are admitted only from some networks.\n - `\"Unknown\"` means that the server cannot tell what the proxies enforce. The path may be public.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-							Enum:        []interface{}{"Authenticated", "None", "Public", "Restricted", "Unknown"},
-						},
-					},
-					"certificateNotAfter": {
-						SchemaProps: spec.SchemaProps{
-							Description: "certificateNotAfter is when the first of the served certificates, client CAs and revocation lists expires.",
-							Ref:         ref(v1.Time{}.OpenAPIModelName()),
-						},
-					},
-					"reason": {
-						SchemaProps: spec.SchemaProps{
-							Description: "reason is a machine-readable code for the worst problem.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"message": {
-						SchemaProps: spec.SchemaProps{
-							Description: "message explains the reason. It is absent if the Served condition or a problem has the same text.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"snippets": {
-						SchemaProps: spec.SchemaProps{
-							Description: "snippets is true if the operator has added HAProxy rules to the fleet's template, in spec.templateSnippets. They are trusted not to change access. This field says nothing about the snippet annotations of the Ingress.",
-							Type:        []string{"boolean"},
-							Format:      "",
-						},
-					},
-					"routes": {
-						VendorExtensible: spec.VendorExtensible{
-							Extensions: spec.Extensions{
-								"x-kubernetes-list-type": "atomic",
-							},
-						},
-						SchemaProps: spec.SchemaProps{
-							Description: "routes lists the hosts and paths of the served revision.",
-							Type:        []string{"array"},
-							Items: &spec.SchemaOrArray{
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Ref: ref(v1alpha1.IngressRoute{}.OpenAPIModelName()),
-									},
-								},
-							},
-						},
-					},
-					"omittedRoutes": {
-						SchemaProps: spec.SchemaProps{
-							Description: "omittedRoutes is the number of further routes. The state and the access include them.",
-							Type:        []string{"integer"},
-							Format:      "int32",
-						},
-					},
-					"problems": {
-						VendorExtensible: spec.VendorExtensible{
-							Extensions: spec.Extensions{
-								"x-kubernetes-list-type": "atomic",
-							},
-						},
-						SchemaProps: spec.SchemaProps{
-							Description: "problems lists the problems of the served revision, worst first.",
-							Type:        []string{"array"},
-							Items: &spec.SchemaOrArray{
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Ref: ref(v1alpha1.IngressProblem{}.OpenAPIModelName()),
-									},
-								},
-							},
-						},
-					},
-					"omittedProblems": {
-						SchemaProps: spec.SchemaProps{
-							Description: "omittedProblems is the number of further problems.",
-							Type:        []string{"integer"},
-							Format:      "int32",
-						},
-					},
-				},
-				Required: []string{"namespace", "name", "state", "access"},
-			},
-		},
-		Dependencies: []string{
-			v1alpha1.IngressProblem{}.OpenAPIModelName(), v1alpha1.IngressRoute{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
-	}
-}
-
-func schema_pkg_apis_retained_v1alpha1_IngressProblem(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "IngressProblem is one problem of an Ingress.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"reason": {
-						SchemaProps: spec.SchemaProps{
-							Description: "reason is a machine-readable code for the problem.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"field": {
-						SchemaProps: spec.SchemaProps{
-							Description: "field is the field or annotation that has the problem.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"message": {
-						SchemaProps: spec.SchemaProps{
-							Description: "message describes the problem. For the worst problem, the message and the fix are in the Served condition instead.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"fix": {
-						SchemaProps: spec.SchemaProps{
-							Description: "fix says how to solve it.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-				},
-				Required: []string{"reason"},
-			},
-		},
-	}
-}
-
-func schema_pkg_apis_retained_v1alpha1_IngressRoute(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "IngressRoute describes what happens to the requests for one host and path. An HTTPRoute or a GRPCRoute has one for each scheme, match and backend.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"scheme": {
-						SchemaProps: spec.SchemaProps{
-							Description: "scheme is that of the Gateway's listener: http or https. It is absent for an Ingress.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"host": {
-						SchemaProps: spec.SchemaProps{
-							Description: "host is the host name or wildcard. It is absent if the route matches all hosts.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"path": {
-						SchemaProps: spec.SchemaProps{
-							Description: "path is the path or the regular expression. It is absent for a default backend.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"pathType": {
-						SchemaProps: spec.SchemaProps{
-							Description: "pathType says how the path is matched.\n\nPossible enum values:\n - `\"DefaultBackend\"` matches the requests that no other path matches.\n - `\"Exact\"` matches only the path itself.\n - `\"Prefix\"` matches whole segments, so /a matches /a/b but not /ab.\n - `\"RegularExpression\"` matches a regular expression.\n - `\"StringPrefix\"` matches characters, so /a also matches /ab.",
-							Type:        []string{"string"},
-							Format:      "",
-							Enum:        []interface{}{"DefaultBackend", "Exact", "Prefix", "RegularExpression", "StringPrefix"},
-						},
-					},
-					"matches": {
-						VendorExtensible: spec.VendorExtensible{
-							Extensions: spec.Extensions{
-								"x-kubernetes-list-type": "atomic",
-							},
-						},
-						SchemaProps: spec.SchemaProps{
-							Description: "matches names the further conditions that a request must meet, such as \"method\" or \"header x-beta\". Their values are never shown, because they can be credentials. They do not count as protections.",
-							Type:        []string{"array"},
-							Items: &spec.SchemaOrArray{
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Type:   []string{"string"},
-										Format: "",
-									},
-								},
-							},
-						},
-					},
-					"weight": {
-						SchemaProps: spec.SchemaProps{
-							Description: "weight is this backend's part of totalWeight. Both are absent unless a rule has several backends.",
-							Type:        []string{"integer"},
-							Format:      "int32",
-						},
-					},
-					"totalWeight": {
-						SchemaProps: spec.SchemaProps{
-							Description: "totalWeight is the sum of the weights of the rule's backends.",
-							Type:        []string{"integer"},
-							Format:      "int32",
-						},
-					},
-					"rewrite": {
-						SchemaProps: spec.SchemaProps{
-							Description: "rewrite is the path that the Service gets after a URLRewrite filter. A final {rest} stands for the part of the request's path after the matched prefix.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"action": {
-						SchemaProps: spec.SchemaProps{
-							Description: "action is what the proxies do with a request.\n\nPossible enum values:\n - `\"Close\"` refuses the request.\n - `\"Forward\"` sends the request to a Service.\n - `\"NotServed\"` means that the path has no route. Another route may take its requests.\n - `\"Redirect\"` responds with a redirect.\n - `\"Respond\"` responds with a fixed text.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-							Enum:        []interface{}{"Close", "Forward", "NotServed", "Redirect", "Respond"},
-						},
-					},
-					"service": {
-						SchemaProps: spec.SchemaProps{
-							Description: "service is the Service and port that receive the requests. A Service in another namespace is written as namespace/name.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"access": {
-						SchemaProps: spec.SchemaProps{
-							Description: "access says who can reach the path. An unserved path has the access of the route that takes its requests.\n\nPossible enum values:\n - `\"Authenticated\"` means that the credentials of every client are checked. The check need not be sound.\n - `\"None\"` means that no client is admitted.\n - `\"Public\"` means that anonymous clients from a large part of the internet are admitted.\n - `\"Restricted\"` means that anonymous clients are admitted only from some networks.\n - `\"Unknown\"` means that the server cannot tell what the proxies enforce. The path may be public.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-							Enum:        []interface{}{"Authenticated", "None", "Public", "Restricted", "Unknown"},
-						},
-					},
-					"protections": {
-						VendorExtensible: spec.VendorExtensible{
-							Extensions: spec.Extensions{
-								"x-kubernetes-list-type": "atomic",
-							},
-						},
-						SchemaProps: spec.SchemaProps{
-							Description: "protections lists the protections that have an effect: AllowList, DenyList, BasicAuth, ExternalAuth and ClientCertificate.",
-							Type:        []string{"array"},
-							Items: &spec.SchemaOrArray{
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Type:   []string{"string"},
-										Format: "",
-										Enum:   []interface{}{"AllowList", "BasicAuth", "ClientCertificate", "DenyList", "ExternalAuth"},
-									},
-								},
-							},
-						},
-					},
-					"accessNote": {
-						SchemaProps: spec.SchemaProps{
-							Description: "accessNote says how clients can skip a protection: through \"satisfy: any\", or by claiming another address.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"certificate": {
-						SchemaProps: spec.SchemaProps{
-							Description: "certificate is the host's certificate.",
-							Ref:         ref(v1alpha1.IngressCertificate{}.OpenAPIModelName()),
-						},
-					},
-					"clientCA": {
-						SchemaProps: spec.SchemaProps{
-							Description: "clientCA is the CA or revocation list for client certificates that expires first.",
-							Ref:         ref(v1alpha1.IngressCertificate{}.OpenAPIModelName()),
-						},
-					},
-					"exempt": {
-						SchemaProps: spec.SchemaProps{
-							Description: "exempt is true if the path skips the fleet's default protections.",
-							Type:        []string{"boolean"},
-							Format:      "",
-						},
-					},
-					"splits": {
-						VendorExtensible: spec.VendorExtensible{
-							Extensions: spec.Extensions{
-								"x-kubernetes-list-type": "atomic",
-							},
-						},
-						SchemaProps: spec.SchemaProps{
-							Description: "splits lists the other Services that get some of the requests. A canary Ingress has the routes of its main Ingress.",
-							Type:        []string{"array"},
-							Items: &spec.SchemaOrArray{
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Ref: ref(v1alpha1.IngressSplit{}.OpenAPIModelName()),
-									},
-								},
-							},
-						},
-					},
-				},
-				Required: []string{"action", "access"},
-			},
-		},
-		Dependencies: []string{
-			v1alpha1.IngressCertificate{}.OpenAPIModelName(), v1alpha1.IngressSplit{}.OpenAPIModelName()},
-	}
-}
-
-func schema_pkg_apis_retained_v1alpha1_IngressSplit(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "IngressSplit is a canary Ingress or the Service in the annotation default-backend. It has the access of its route.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"ingress": {
-						SchemaProps: spec.SchemaProps{
-							Description: "ingress is the name of the Ingress that declares the split.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"service": {
-						SchemaProps: spec.SchemaProps{
-							Description: "service is the Service and port. It gets requests only while it has endpoints.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"requests": {
-						SchemaProps: spec.SchemaProps{
-							Description: "requests describes which requests it gets, such as \"header X-Canary, 30 of 100\".",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-				},
-				Required: []string{"ingress", "service", "requests"},
-			},
-		},
-	}
-}
-
-func schema_pkg_apis_retained_v1alpha1_IngressSummary(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "IngressSummary has the table columns of an Ingress.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"state": {
-						SchemaProps: spec.SchemaProps{
-							Description: "state is Served, Degraded, Unavailable, Closed, Pending, Removing or Unknown.\n\nPossible enum values:\n - `\"Closed\"` means that no request reaches its Services, for a cause other than that of Unavailable.\n - `\"Degraded\"` means that it is served only in part, or not entirely as declared.\n - `\"Pending\"` means that its current revision is not served yet. The routes are those of the served revision.\n - `\"Removing\"` means that it was deleted, but a fleet still has its routes.\n - `\"Served\"` means that it works as declared.\n - `\"Unavailable\"` means that every path responds with 503, because its Service or port does not exist.\n - `\"Unknown\"` means that no verified checkpoint says what is served.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-							Enum:        []interface{}{"Closed", "Degraded", "Pending", "Removing", "Served", "Unavailable", "Unknown"},
-						},
-					},
-					"access": {
-						SchemaProps: spec.SchemaProps{
-							Description: "access is that of the most open path: Public, Unknown, Restricted, Authenticated or None, in that order. Redirects count only if the Ingress has no route to a Service.\n\nPossible enum values:\n - `\"Authenticated\"` means that the credentials of every client are checked. The check need not be sound.\n - `\"None\"` means that no client is admitted.\n - `\"Public\"` means that anonymous clients from a large part of the internet are admitted.\n - `\"Restricted\"` means that anonymous clients are admitted only from some networks.\n - `\"Unknown\"` means that the server cannot tell what the proxies enforce. The path may be public.",
-							Default:     "",
-							Type:        []string{"string"},
-							Format:      "",
-							Enum:        []interface{}{"Authenticated", "None", "Public", "Restricted", "Unknown"},
-						},
-					},
-					"certificateNotAfter": {
-						SchemaProps: spec.SchemaProps{
-							Description: "certificateNotAfter is when the first of the served certificates, client CAs and revocation lists expires.",
-							Ref:         ref(v1.Time{}.OpenAPIModelName()),
-						},
-					},
-					"reason": {
-						SchemaProps: spec.SchemaProps{
-							Description: "reason is a machine-readable code for the worst problem.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"message": {
-						SchemaProps: spec.SchemaProps{
-							Description: "message explains the reason. It is absent if the Served condition or a problem has the same text.",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-				},
-				Required: []string{"state", "access"},
-			},
-		},
-		Dependencies: []string{
-			v1.Time{}.OpenAPIModelName()},
-	}
-}
-
 func schema_pkg_apis_retained_v1alpha1_InputReference(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
@@ -2623,7 +2153,7 @@ func schema_pkg_apis_retained_v1alpha1_ReportedChange(ref common.ReferenceCallba
 					},
 					"namespace": {
 						SchemaProps: spec.SchemaProps{
-							Description: "namespace is the namespace of the Ingresses in weakened.",
+							Description: "namespace is the namespace of the objects in weakened.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -2640,7 +2170,7 @@ func schema_pkg_apis_retained_v1alpha1_ReportedChange(ref common.ReferenceCallba
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
 									SchemaProps: spec.SchemaProps{
-										Ref: ref(v1alpha1.WeakenedIngress{}.OpenAPIModelName()),
+										Ref: ref(v1alpha1.WeakenedRoute{}.OpenAPIModelName()),
 									},
 								},
 							},
@@ -2651,7 +2181,7 @@ func schema_pkg_apis_retained_v1alpha1_ReportedChange(ref common.ReferenceCallba
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.ChangedObject{}.OpenAPIModelName(), v1alpha1.RoutingDiff{}.OpenAPIModelName(), v1alpha1.WeakenedIngress{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
+			v1alpha1.ChangedObject{}.OpenAPIModelName(), v1alpha1.RoutingDiff{}.OpenAPIModelName(), v1alpha1.WeakenedRoute{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
 	}
 }
 
@@ -3018,6 +2548,472 @@ func schema_pkg_apis_retained_v1alpha1_RetainedCheckpointStatus(ref common.Refer
 	}
 }
 
+func schema_pkg_apis_retained_v1alpha1_RouteCertificate(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "RouteCertificate describes a served certificate, a client CA or a revocation list. It has no DNS names, because they may be another tenant's.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"notAfter": {
+						SchemaProps: spec.SchemaProps{
+							Description: "notAfter is when the certificate expires.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+					"fingerprint": {
+						SchemaProps: spec.SchemaProps{
+							Description: "fingerprint is the SHA-256 digest of the DER-encoded certificate, as 64 hex digits.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"notAfter", "fingerprint"},
+			},
+		},
+		Dependencies: []string{
+			v1.Time{}.OpenAPIModelName()},
+	}
+}
+
+func schema_pkg_apis_retained_v1alpha1_RouteFleet(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "RouteFleet describes what one fleet serves for an object.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"namespace": {
+						SchemaProps: spec.SchemaProps{
+							Description: "namespace is the namespace of the fleet's template.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"name": {
+						SchemaProps: spec.SchemaProps{
+							Description: "name is the name of the fleet's template.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"state": {
+						SchemaProps: spec.SchemaProps{
+							Description: "state is Served, Degraded, Unavailable, Closed, Pending, Removing or Unknown.\n\nPossible enum values:\n - `\"Closed\"` means that no request reaches its Services, for a cause other than that of Unavailable.\n - `\"Degraded\"` means that it is served only in part, or not entirely as declared.\n - `\"Pending\"` means that its current revision is not served yet. The routes are those of the served revision.\n - `\"Removing\"` means that it was deleted, but a fleet still has its routes.\n - `\"Served\"` means that it works as declared.\n - `\"Unavailable\"` means that every path responds with 503, because its Service or port does not exist.\n - `\"Unknown\"` means that no verified checkpoint says what is served.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"Closed", "Degraded", "Pending", "Removing", "Served", "Unavailable", "Unknown"},
+						},
+					},
+					"access": {
+						SchemaProps: spec.SchemaProps{
+							Description: "access is that of the most open path: Public, Unknown, Restricted, Authenticated or None, in that order. Redirects count only if the object has no route to a Service.\n\nPossible enum values:\n - `\"Authenticated\"` means that the credentials of every client are checked. The check need not be sound.\n - `\"None\"` means that no client is admitted.\n - `\"Public\"` means that anonymous clients from a large part of the internet are admitted.\n - `\"Restricted\"` means that anonymous clients are admitted only from some networks.\n - `\"Unknown\"` means that the server cannot tell what the proxies enforce. The path may be public.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"Authenticated", "None", "Public", "Restricted", "Unknown"},
+						},
+					},
+					"certificateNotAfter": {
+						SchemaProps: spec.SchemaProps{
+							Description: "certificateNotAfter is when the first of the served certificates, client CAs and revocation lists expires.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+					"reason": {
+						SchemaProps: spec.SchemaProps{
+							Description: "reason is a machine-readable code for the worst problem.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"message": {
+						SchemaProps: spec.SchemaProps{
+							Description: "message explains the reason. It is absent if the Served condition or a problem has the same text.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"snippets": {
+						SchemaProps: spec.SchemaProps{
+							Description: "snippets is true if the operator has added HAProxy rules to the fleet's template, in spec.templateSnippets. They are trusted not to change access. This field says nothing about the snippet annotations of the object.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
+					"routes": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "routes lists the hosts and paths of the served revision.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.RoutePath{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"omittedRoutes": {
+						SchemaProps: spec.SchemaProps{
+							Description: "omittedRoutes is the number of further routes. The state and the access include them.",
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+					"problems": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "problems lists the problems of the served revision, worst first.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.RouteProblem{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+					"omittedProblems": {
+						SchemaProps: spec.SchemaProps{
+							Description: "omittedProblems is the number of further problems.",
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+				},
+				Required: []string{"namespace", "name", "state", "access"},
+			},
+		},
+		Dependencies: []string{
+			v1alpha1.RoutePath{}.OpenAPIModelName(), v1alpha1.RouteProblem{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
+	}
+}
+
+func schema_pkg_apis_retained_v1alpha1_RoutePath(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "RoutePath describes what happens to the requests for one host and path. A route of the Gateway API has one for each scheme, match and backend.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"scheme": {
+						SchemaProps: spec.SchemaProps{
+							Description: "scheme is that of the Gateway's listener: http or https. It is absent for an Ingress.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"host": {
+						SchemaProps: spec.SchemaProps{
+							Description: "host is the host name or wildcard. It is absent if the route matches all hosts.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"path": {
+						SchemaProps: spec.SchemaProps{
+							Description: "path is the path or the regular expression. It is absent for a default backend.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"pathType": {
+						SchemaProps: spec.SchemaProps{
+							Description: "pathType says how the path is matched.\n\nPossible enum values:\n - `\"DefaultBackend\"` matches the requests that no other path matches.\n - `\"Exact\"` matches only the path itself.\n - `\"Prefix\"` matches whole segments, so /a matches /a/b but not /ab.\n - `\"RegularExpression\"` matches a regular expression.\n - `\"StringPrefix\"` matches characters, so /a also matches /ab.",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"DefaultBackend", "Exact", "Prefix", "RegularExpression", "StringPrefix"},
+						},
+					},
+					"matches": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "matches names the further conditions that a request must meet, such as \"method\" or \"header x-beta\". Their values are never shown, because they can be credentials. They do not count as protections.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Type:   []string{"string"},
+										Format: "",
+									},
+								},
+							},
+						},
+					},
+					"weight": {
+						SchemaProps: spec.SchemaProps{
+							Description: "weight is this backend's part of totalWeight. Both are absent unless a rule has several backends.",
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+					"totalWeight": {
+						SchemaProps: spec.SchemaProps{
+							Description: "totalWeight is the sum of the weights of the rule's backends.",
+							Type:        []string{"integer"},
+							Format:      "int32",
+						},
+					},
+					"rewrite": {
+						SchemaProps: spec.SchemaProps{
+							Description: "rewrite is the path that the Service gets after a URLRewrite filter. A final {rest} stands for the part of the request's path after the matched prefix.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"action": {
+						SchemaProps: spec.SchemaProps{
+							Description: "action is what the proxies do with a request.\n\nPossible enum values:\n - `\"Close\"` refuses the request.\n - `\"Forward\"` sends the request to a Service.\n - `\"NotServed\"` means that the path has no route. Another route may take its requests.\n - `\"Redirect\"` responds with a redirect.\n - `\"Respond\"` responds with a fixed text.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"Close", "Forward", "NotServed", "Redirect", "Respond"},
+						},
+					},
+					"service": {
+						SchemaProps: spec.SchemaProps{
+							Description: "service is the Service and port that receive the requests. A Service in another namespace is written as namespace/name.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"access": {
+						SchemaProps: spec.SchemaProps{
+							Description: "access says who can reach the path. An unserved path has the access of the route that takes its requests.\n\nPossible enum values:\n - `\"Authenticated\"` means that the credentials of every client are checked. The check need not be sound.\n - `\"None\"` means that no client is admitted.\n - `\"Public\"` means that anonymous clients from a large part of the internet are admitted.\n - `\"Restricted\"` means that anonymous clients are admitted only from some networks.\n - `\"Unknown\"` means that the server cannot tell what the proxies enforce. The path may be public.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"Authenticated", "None", "Public", "Restricted", "Unknown"},
+						},
+					},
+					"protections": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "protections lists the protections that have an effect: AllowList, DenyList, BasicAuth, ExternalAuth and ClientCertificate.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Type:   []string{"string"},
+										Format: "",
+										Enum:   []interface{}{"AllowList", "BasicAuth", "ClientCertificate", "DenyList", "ExternalAuth"},
+									},
+								},
+							},
+						},
+					},
+					"accessNote": {
+						SchemaProps: spec.SchemaProps{
+							Description: "accessNote says how clients can skip a protection: through \"satisfy: any\", or by claiming another address.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"certificate": {
+						SchemaProps: spec.SchemaProps{
+							Description: "certificate is the host's certificate.",
+							Ref:         ref(v1alpha1.RouteCertificate{}.OpenAPIModelName()),
+						},
+					},
+					"clientCA": {
+						SchemaProps: spec.SchemaProps{
+							Description: "clientCA is the CA or revocation list for client certificates that expires first.",
+							Ref:         ref(v1alpha1.RouteCertificate{}.OpenAPIModelName()),
+						},
+					},
+					"exempt": {
+						SchemaProps: spec.SchemaProps{
+							Description: "exempt is true if the path skips the fleet's default protections.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
+					"splits": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "splits lists the other Services that get some of the requests. A canary Ingress has the routes of its main Ingress.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Ref: ref(v1alpha1.RouteSplit{}.OpenAPIModelName()),
+									},
+								},
+							},
+						},
+					},
+				},
+				Required: []string{"action", "access"},
+			},
+		},
+		Dependencies: []string{
+			v1alpha1.RouteCertificate{}.OpenAPIModelName(), v1alpha1.RouteSplit{}.OpenAPIModelName()},
+	}
+}
+
+func schema_pkg_apis_retained_v1alpha1_RouteProblem(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "RouteProblem is one problem of an object.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"reason": {
+						SchemaProps: spec.SchemaProps{
+							Description: "reason is a machine-readable code for the problem.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"field": {
+						SchemaProps: spec.SchemaProps{
+							Description: "field is the field or annotation that has the problem.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"message": {
+						SchemaProps: spec.SchemaProps{
+							Description: "message describes the problem. For the worst problem, the message and the fix are in the Served condition instead.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"fix": {
+						SchemaProps: spec.SchemaProps{
+							Description: "fix says how to solve it.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"reason"},
+			},
+		},
+	}
+}
+
+func schema_pkg_apis_retained_v1alpha1_RouteSplit(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "RouteSplit is a canary Ingress or the Service in the annotation default-backend. It has the access of its route.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"ingress": {
+						SchemaProps: spec.SchemaProps{
+							Description: "ingress is the name of the Ingress that declares the split.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"service": {
+						SchemaProps: spec.SchemaProps{
+							Description: "service is the Service and port. It gets requests only while it has endpoints.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"requests": {
+						SchemaProps: spec.SchemaProps{
+							Description: "requests describes which requests it gets, such as \"header X-Canary, 30 of 100\".",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"ingress", "service", "requests"},
+			},
+		},
+	}
+}
+
+func schema_pkg_apis_retained_v1alpha1_RouteSummary(ref common.ReferenceCallback) common.OpenAPIDefinition {
+	return common.OpenAPIDefinition{
+		Schema: spec.Schema{
+			SchemaProps: spec.SchemaProps{
+				Description: "RouteSummary has the table columns of a ServedRoute.",
+				Type:        []string{"object"},
+				Properties: map[string]spec.Schema{
+					"state": {
+						SchemaProps: spec.SchemaProps{
+							Description: "state is Served, Degraded, Unavailable, Closed, Pending, Removing or Unknown.\n\nPossible enum values:\n - `\"Closed\"` means that no request reaches its Services, for a cause other than that of Unavailable.\n - `\"Degraded\"` means that it is served only in part, or not entirely as declared.\n - `\"Pending\"` means that its current revision is not served yet. The routes are those of the served revision.\n - `\"Removing\"` means that it was deleted, but a fleet still has its routes.\n - `\"Served\"` means that it works as declared.\n - `\"Unavailable\"` means that every path responds with 503, because its Service or port does not exist.\n - `\"Unknown\"` means that no verified checkpoint says what is served.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"Closed", "Degraded", "Pending", "Removing", "Served", "Unavailable", "Unknown"},
+						},
+					},
+					"access": {
+						SchemaProps: spec.SchemaProps{
+							Description: "access is that of the most open path: Public, Unknown, Restricted, Authenticated or None, in that order. Redirects count only if the object has no route to a Service.\n\nPossible enum values:\n - `\"Authenticated\"` means that the credentials of every client are checked. The check need not be sound.\n - `\"None\"` means that no client is admitted.\n - `\"Public\"` means that anonymous clients from a large part of the internet are admitted.\n - `\"Restricted\"` means that anonymous clients are admitted only from some networks.\n - `\"Unknown\"` means that the server cannot tell what the proxies enforce. The path may be public.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+							Enum:        []interface{}{"Authenticated", "None", "Public", "Restricted", "Unknown"},
+						},
+					},
+					"certificateNotAfter": {
+						SchemaProps: spec.SchemaProps{
+							Description: "certificateNotAfter is when the first of the served certificates, client CAs and revocation lists expires.",
+							Ref:         ref(v1.Time{}.OpenAPIModelName()),
+						},
+					},
+					"reason": {
+						SchemaProps: spec.SchemaProps{
+							Description: "reason is a machine-readable code for the worst problem.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+					"message": {
+						SchemaProps: spec.SchemaProps{
+							Description: "message explains the reason. It is absent if the Served condition or a problem has the same text.",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
+				},
+				Required: []string{"state", "access"},
+			},
+		},
+		Dependencies: []string{
+			v1.Time{}.OpenAPIModelName()},
+	}
+}
+
 func schema_pkg_apis_retained_v1alpha1_Routing(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
@@ -3130,11 +3126,11 @@ func schema_pkg_apis_retained_v1alpha1_RoutingDiff(ref common.ReferenceCallback)
 	}
 }
 
-func schema_pkg_apis_retained_v1alpha1_ServedGRPCRoute(ref common.ReferenceCallback) common.OpenAPIDefinition {
+func schema_pkg_apis_retained_v1alpha1_ServedRoute(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "ServedGRPCRoute is a read-only view of what the fleets serve for a GRPCRoute, and of who can reach it. It never has the value of a condition or of a header.",
+				Description: "ServedRoute is a read-only view of what the fleets serve for an Ingress or a route of the Gateway API, and of who can reach it. Paths and access come from the map rows of a verified checkpoint, and not from annotations. It never has the value of a match or of a header.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"kind": {
@@ -3153,193 +3149,7 @@ func schema_pkg_apis_retained_v1alpha1_ServedGRPCRoute(ref common.ReferenceCallb
 					},
 					"metadata": {
 						SchemaProps: spec.SchemaProps{
-							Description: "metadata has the name and the namespace of the GRPCRoute.",
-							Default:     map[string]interface{}{},
-							Ref:         ref(v1.ObjectMeta{}.OpenAPIModelName()),
-						},
-					},
-					"status": {
-						SchemaProps: spec.SchemaProps{
-							Description: "status is computed by the server. In the descriptions of its fields, \"Ingress\" stands for the GRPCRoute.",
-							Default:     map[string]interface{}{},
-							Ref:         ref(v1alpha1.ServedIngressStatus{}.OpenAPIModelName()),
-						},
-					},
-				},
-			},
-		},
-		Dependencies: []string{
-			v1alpha1.ServedIngressStatus{}.OpenAPIModelName(), v1.ObjectMeta{}.OpenAPIModelName()},
-	}
-}
-
-func schema_pkg_apis_retained_v1alpha1_ServedGRPCRouteList(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "ServedGRPCRouteList is a list of ServedGRPCRoutes.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"kind": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Kind is a string value representing the REST resource this object represents. Servers may infer this from the endpoint the client submits requests to. Cannot be updated. In CamelCase. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"apiVersion": {
-						SchemaProps: spec.SchemaProps{
-							Description: "APIVersion defines the versioned schema of this representation of an object. Servers should convert recognized schemas to the latest internal value, and may reject unrecognized values. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"metadata": {
-						SchemaProps: spec.SchemaProps{
-							Description: "metadata is the standard list metadata.",
-							Default:     map[string]interface{}{},
-							Ref:         ref(v1.ListMeta{}.OpenAPIModelName()),
-						},
-					},
-					"items": {
-						SchemaProps: spec.SchemaProps{
-							Description: "items are the ServedGRPCRoutes, sorted by namespace and name.",
-							Type:        []string{"array"},
-							Items: &spec.SchemaOrArray{
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Ref: ref(v1alpha1.ServedGRPCRoute{}.OpenAPIModelName()),
-									},
-								},
-							},
-						},
-					},
-				},
-				Required: []string{"items"},
-			},
-		},
-		Dependencies: []string{
-			v1alpha1.ServedGRPCRoute{}.OpenAPIModelName(), v1.ListMeta{}.OpenAPIModelName()},
-	}
-}
-
-func schema_pkg_apis_retained_v1alpha1_ServedHTTPRoute(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "ServedHTTPRoute is a read-only view of what the fleets serve for an HTTPRoute, and of who can reach it. It never has the value of a condition or of a header.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"kind": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Kind is a string value representing the REST resource this object represents. Servers may infer this from the endpoint the client submits requests to. Cannot be updated. In CamelCase. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"apiVersion": {
-						SchemaProps: spec.SchemaProps{
-							Description: "APIVersion defines the versioned schema of this representation of an object. Servers should convert recognized schemas to the latest internal value, and may reject unrecognized values. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"metadata": {
-						SchemaProps: spec.SchemaProps{
-							Description: "metadata has the name and the namespace of the HTTPRoute.",
-							Default:     map[string]interface{}{},
-							Ref:         ref(v1.ObjectMeta{}.OpenAPIModelName()),
-						},
-					},
-					"status": {
-						SchemaProps: spec.SchemaProps{
-							Description: "status is computed by the server. In the descriptions of its fields, \"Ingress\" stands for the HTTPRoute.",
-							Default:     map[string]interface{}{},
-							Ref:         ref(v1alpha1.ServedIngressStatus{}.OpenAPIModelName()),
-						},
-					},
-				},
-			},
-		},
-		Dependencies: []string{
-			v1alpha1.ServedIngressStatus{}.OpenAPIModelName(), v1.ObjectMeta{}.OpenAPIModelName()},
-	}
-}
-
-func schema_pkg_apis_retained_v1alpha1_ServedHTTPRouteList(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "ServedHTTPRouteList is a list of ServedHTTPRoutes.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"kind": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Kind is a string value representing the REST resource this object represents. Servers may infer this from the endpoint the client submits requests to. Cannot be updated. In CamelCase. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"apiVersion": {
-						SchemaProps: spec.SchemaProps{
-							Description: "APIVersion defines the versioned schema of this representation of an object. Servers should convert recognized schemas to the latest internal value, and may reject unrecognized values. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"metadata": {
-						SchemaProps: spec.SchemaProps{
-							Description: "metadata is the standard list metadata.",
-							Default:     map[string]interface{}{},
-							Ref:         ref(v1.ListMeta{}.OpenAPIModelName()),
-						},
-					},
-					"items": {
-						SchemaProps: spec.SchemaProps{
-							Description: "items are the ServedHTTPRoutes, sorted by namespace and name.",
-							Type:        []string{"array"},
-							Items: &spec.SchemaOrArray{
-								Schema: &spec.Schema{
-									SchemaProps: spec.SchemaProps{
-										Ref: ref(v1alpha1.ServedHTTPRoute{}.OpenAPIModelName()),
-									},
-								},
-							},
-						},
-					},
-				},
-				Required: []string{"items"},
-			},
-		},
-		Dependencies: []string{
-			v1alpha1.ServedHTTPRoute{}.OpenAPIModelName(), v1.ListMeta{}.OpenAPIModelName()},
-	}
-}
-
-func schema_pkg_apis_retained_v1alpha1_ServedIngress(ref common.ReferenceCallback) common.OpenAPIDefinition {
-	return common.OpenAPIDefinition{
-		Schema: spec.Schema{
-			SchemaProps: spec.SchemaProps{
-				Description: "ServedIngress is a read-only view of what the fleets serve for an Ingress, and of who can reach it. Routes and access come from the map rows of a verified checkpoint, and not from annotations.",
-				Type:        []string{"object"},
-				Properties: map[string]spec.Schema{
-					"kind": {
-						SchemaProps: spec.SchemaProps{
-							Description: "Kind is a string value representing the REST resource this object represents. Servers may infer this from the endpoint the client submits requests to. Cannot be updated. In CamelCase. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#types-kinds",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"apiVersion": {
-						SchemaProps: spec.SchemaProps{
-							Description: "APIVersion defines the versioned schema of this representation of an object. Servers should convert recognized schemas to the latest internal value, and may reject unrecognized values. More info: https://git.k8s.io/community/contributors/devel/sig-architecture/api-conventions.md#resources",
-							Type:        []string{"string"},
-							Format:      "",
-						},
-					},
-					"metadata": {
-						SchemaProps: spec.SchemaProps{
-							Description: "metadata has the name and the namespace of the Ingress.",
+							Description: "metadata has the namespace and the labels of the object. The name is \"shop\" for the Ingress shop. Other kinds add a prefix, as in \"httproute:shop\".",
 							Default:     map[string]interface{}{},
 							Ref:         ref(v1.ObjectMeta{}.OpenAPIModelName()),
 						},
@@ -3348,22 +3158,22 @@ func schema_pkg_apis_retained_v1alpha1_ServedIngress(ref common.ReferenceCallbac
 						SchemaProps: spec.SchemaProps{
 							Description: "status is computed by the server.",
 							Default:     map[string]interface{}{},
-							Ref:         ref(v1alpha1.ServedIngressStatus{}.OpenAPIModelName()),
+							Ref:         ref(v1alpha1.ServedRouteStatus{}.OpenAPIModelName()),
 						},
 					},
 				},
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.ServedIngressStatus{}.OpenAPIModelName(), v1.ObjectMeta{}.OpenAPIModelName()},
+			v1alpha1.ServedRouteStatus{}.OpenAPIModelName(), v1.ObjectMeta{}.OpenAPIModelName()},
 	}
 }
 
-func schema_pkg_apis_retained_v1alpha1_ServedIngressList(ref common.ReferenceCallback) common.OpenAPIDefinition {
+func schema_pkg_apis_retained_v1alpha1_ServedRouteList(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "ServedIngressList is a list of ServedIngresses.",
+				Description: "ServedRouteList is a list of ServedRoutes.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"kind": {
@@ -3389,12 +3199,12 @@ func schema_pkg_apis_retained_v1alpha1_ServedIngressList(ref common.ReferenceCal
 					},
 					"items": {
 						SchemaProps: spec.SchemaProps{
-							Description: "items are the ServedIngresses, sorted by namespace and name.",
+							Description: "items are the ServedRoutes, sorted by namespace and name.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
 									SchemaProps: spec.SchemaProps{
-										Ref: ref(v1alpha1.ServedIngress{}.OpenAPIModelName()),
+										Ref: ref(v1alpha1.ServedRoute{}.OpenAPIModelName()),
 									},
 								},
 							},
@@ -3405,17 +3215,25 @@ func schema_pkg_apis_retained_v1alpha1_ServedIngressList(ref common.ReferenceCal
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.ServedIngress{}.OpenAPIModelName(), v1.ListMeta{}.OpenAPIModelName()},
+			v1alpha1.ServedRoute{}.OpenAPIModelName(), v1.ListMeta{}.OpenAPIModelName()},
 	}
 }
 
-func schema_pkg_apis_retained_v1alpha1_ServedIngressStatus(ref common.ReferenceCallback) common.OpenAPIDefinition {
+func schema_pkg_apis_retained_v1alpha1_ServedRouteStatus(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "ServedIngressStatus has the worst state, the most open access and the first expiry of all fleets.",
+				Description: "ServedRouteStatus has the worst state, the most open access and the first expiry of all fleets.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
+					"kind": {
+						SchemaProps: spec.SchemaProps{
+							Description: "kind is the kind of the object: Ingress, or a kind of the Gateway API such as HTTPRoute.",
+							Default:     "",
+							Type:        []string{"string"},
+							Format:      "",
+						},
+					},
 					"state": {
 						SchemaProps: spec.SchemaProps{
 							Description: "state is Served, Degraded, Unavailable, Closed, Pending, Removing or Unknown.\n\nPossible enum values:\n - `\"Closed\"` means that no request reaches its Services, for a cause other than that of Unavailable.\n - `\"Degraded\"` means that it is served only in part, or not entirely as declared.\n - `\"Pending\"` means that its current revision is not served yet. The routes are those of the served revision.\n - `\"Removing\"` means that it was deleted, but a fleet still has its routes.\n - `\"Served\"` means that it works as declared.\n - `\"Unavailable\"` means that every path responds with 503, because its Service or port does not exist.\n - `\"Unknown\"` means that no verified checkpoint says what is served.",
@@ -3427,7 +3245,7 @@ func schema_pkg_apis_retained_v1alpha1_ServedIngressStatus(ref common.ReferenceC
 					},
 					"access": {
 						SchemaProps: spec.SchemaProps{
-							Description: "access is that of the most open path: Public, Unknown, Restricted, Authenticated or None, in that order. Redirects count only if the Ingress has no route to a Service.\n\nPossible enum values:\n - `\"Authenticated\"` means that the credentials of every client are checked. The check need not be sound.\n - `\"None\"` means that no client is admitted.\n - `\"Public\"` means that anonymous clients from a large part of the internet are admitted.\n - `\"Restricted\"` means that anonymous clients are admitted only from some networks.\n - `\"Unknown\"` means that the server cannot tell what the proxies enforce. The path may be public.",
+							Description: "access is that of the most open path: Public, Unknown, Restricted, Authenticated or None, in that order. Redirects count only if the object has no route to a Service.\n\nPossible enum values:\n - `\"Authenticated\"` means that the credentials of every client are checked. The check need not be sound.\n - `\"None\"` means that no client is admitted.\n - `\"Public\"` means that anonymous clients from a large part of the internet are admitted.\n - `\"Restricted\"` means that anonymous clients are admitted only from some networks.\n - `\"Unknown\"` means that the server cannot tell what the proxies enforce. The path may be public.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
@@ -3456,15 +3274,15 @@ func schema_pkg_apis_retained_v1alpha1_ServedIngressStatus(ref common.ReferenceC
 					},
 					"public": {
 						SchemaProps: spec.SchemaProps{
-							Description: "public is True if access is Public, Unknown if access is Unknown, and otherwise False. The field selector status.public!=False therefore finds every Ingress that may be public.",
+							Description: "public is True if access is Public, Unknown if access is Unknown, and otherwise False. The field selector status.public!=False therefore finds every object that may be public.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
 						},
 					},
-					"ingressUID": {
+					"objectUID": {
 						SchemaProps: spec.SchemaProps{
-							Description: "ingressUID is the UID of the Ingress.",
+							Description: "objectUID is the UID of the Ingress or the route.",
 							Type:        []string{"string"},
 							Format:      "",
 						},
@@ -3476,12 +3294,12 @@ func schema_pkg_apis_retained_v1alpha1_ServedIngressStatus(ref common.ReferenceC
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "fleets lists the fleets that serve the Ingress or its class, sorted by namespace and name.",
+							Description: "fleets lists the fleets that serve the object, its class or its Gateway, sorted by namespace and name.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
 									SchemaProps: spec.SchemaProps{
-										Ref: ref(v1alpha1.IngressFleet{}.OpenAPIModelName()),
+										Ref: ref(v1alpha1.RouteFleet{}.OpenAPIModelName()),
 									},
 								},
 							},
@@ -3509,11 +3327,11 @@ func schema_pkg_apis_retained_v1alpha1_ServedIngressStatus(ref common.ReferenceC
 						},
 					},
 				},
-				Required: []string{"state", "access", "public"},
+				Required: []string{"kind", "state", "access", "public"},
 			},
 		},
 		Dependencies: []string{
-			v1alpha1.IngressFleet{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
+			v1alpha1.RouteFleet{}.OpenAPIModelName(), v1.Condition{}.OpenAPIModelName(), v1.Time{}.OpenAPIModelName()},
 	}
 }
 
@@ -3606,16 +3424,16 @@ func schema_pkg_apis_retained_v1alpha1_Warning(ref common.ReferenceCallback) com
 	}
 }
 
-func schema_pkg_apis_retained_v1alpha1_WeakenedIngress(ref common.ReferenceCallback) common.OpenAPIDefinition {
+func schema_pkg_apis_retained_v1alpha1_WeakenedRoute(ref common.ReferenceCallback) common.OpenAPIDefinition {
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "WeakenedIngress describes requests that an Ingress protected, and that have less protection now.",
+				Description: "WeakenedRoute describes requests that an Ingress or a route protected, and that have less protection now.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"name": {
 						SchemaProps: spec.SchemaProps{
-							Description: "name is the name of the Ingress. Another Ingress may serve the requests now.",
+							Description: "name is that of the object's ServedRoute, such as \"shop\" or \"httproute:shop\". Another object may serve the requests now.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",

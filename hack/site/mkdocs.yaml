@@ -92,7 +92,7 @@ nav:
     - docs/tasks/rotate-the-signing-key.md
     - docs/tasks/uninstall.md
   - Audit it:
-    - docs/tasks/inspect-ingresses.md
+    - docs/tasks/inspect-routes.md
     - docs/tasks/auditor-access.md
     - docs/tasks/audit-a-fleet.md
     - docs/tasks/manage-the-change-log.md

@@ -60,8 +60,8 @@ type Options struct {
 	Namespaces []string
 	// WithoutSecrets disables reading Secrets. Certificates then have the verdict Unknown.
 	WithoutSecrets bool
-	// IngressFleets says which fleets may report on which namespaces. Empty disables ServedIngresses.
-	IngressFleets []string
+	// RouteFleets says which fleets may report on which namespaces. Empty disables ServedRoutes.
+	RouteFleets []string
 	// Active configures the election of the active replica.
 	Active    active.Settings
 	ChangeLog ChangeLogOptions
@@ -106,8 +106,8 @@ func (o *Options) AddFlags(fs *pflag.FlagSet) {
 		"Comma-separated list of namespaces to serve. Defaults to all namespaces, which requires cluster-wide read permissions.")
 	fs.BoolVar(&o.WithoutSecrets, "without-secrets", o.WithoutSecrets,
 		"Do not read Secrets. Certificates and CA bundles are reported as Unknown; all other files are still verified.")
-	fs.StringSliceVar(&o.IngressFleets, "ingress-fleets", o.IngressFleets,
-		"Comma-separated list of the fleets that may report on Ingresses and routes: FLEET_NAMESPACE for all namespaces, or FLEET_NAMESPACE=NAMESPACE for one. If empty, no ServedIngresses, ServedHTTPRoutes or ServedGRPCRoutes are served.")
+	fs.StringSliceVar(&o.RouteFleets, "route-fleets", o.RouteFleets,
+		"Comma-separated list of the fleets that may report on Ingresses and routes: FLEET_NAMESPACE for all namespaces, or FLEET_NAMESPACE=NAMESPACE for one. If empty, no ServedRoutes are served.")
 	o.Active.AddFlags(fs)
 	o.ChangeLog.addFlags(fs)
 	fs.DurationVar(&o.ShutdownDelay, "shutdown-delay-duration", o.ShutdownDelay,

@@ -33,7 +33,6 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/registry/changerecord"
 	"github.com/holdfast-project/holdfast/pkg/registry/deploymentintent"
 	"github.com/holdfast-project/holdfast/pkg/registry/retainedcheckpoint"
-	"github.com/holdfast-project/holdfast/pkg/registry/servedingress"
 )
 
 // feed keeps the views up to date. It is implemented by viewfeed.Feed.
@@ -67,8 +66,8 @@ type server struct {
 	replica *active.Replica
 	// recorder is nil if the change log is disabled.
 	recorder *recorder.Recorder
-	// ingresses is nil if ServedIngresses are disabled.
-	ingresses *routefeed.Feed
+	// routes is nil if ServedRoutes are disabled.
+	routes *routefeed.Feed
 }
 
 // install creates the generic API server and installs the API group.
@@ -108,10 +107,8 @@ func (s *server) install() (*genericapiserver.GenericAPIServer, error) {
 	if s.recorder != nil {
 		maps.Copy(resources, changerecord.NewStorage(s.views.Records, s.namespaces, s.recorder).Resources(complete))
 	}
-	if s.ingresses != nil {
-		resources["servedingresses"] = servedStorage(s, servedingress.Ingresses, s.views.Ingresses)
-		resources["servedhttproutes"] = servedStorage(s, servedingress.HTTPRoutes, s.views.HTTPRoutes)
-		resources["servedgrpcroutes"] = servedStorage(s, servedingress.GRPCRoutes, s.views.GRPCRoutes)
+	if s.routes != nil {
+		resources["servedroutes"] = s.routeStorage()
 	}
 
 	group.VersionedResourcesStorageMap[views.SchemeGroupVersion.Version] = resources
@@ -141,8 +138,8 @@ func (s *server) run(ctx context.Context) error {
 	feedCtx, stopFeed := context.WithCancel(context.WithoutCancel(ctx))
 	var running sync.WaitGroup
 	running.Go(func() { s.feed.Run(feedCtx) })
-	if s.ingresses != nil {
-		running.Go(func() { s.ingresses.Run(feedCtx, s.feed) })
+	if s.routes != nil {
+		running.Go(func() { s.routes.Run(feedCtx, s.feed) })
 	}
 	if s.recorder != nil {
 		running.Go(func() {
@@ -224,7 +221,7 @@ func run(ctx context.Context, o *Options, reg prometheus.Registerer) error {
 		return err
 	}
 
-	ingresses, err := o.newIngressFeed(clientConfig, caches)
+	routes, err := o.newRouteFeed(clientConfig, caches)
 	if err != nil {
 		return err
 	}
@@ -233,8 +230,8 @@ func run(ctx context.Context, o *Options, reg prometheus.Registerer) error {
 		if changeRecorder != nil {
 			changeRecorder.Observe(namespace, template, observed)
 		}
-		if ingresses != nil {
-			ingresses.Observe(namespace, template, observed)
+		if routes != nil {
+			routes.Observe(namespace, template, observed)
 		}
 	}
 	feed := viewfeed.New(feedConfig)
@@ -250,7 +247,7 @@ func run(ctx context.Context, o *Options, reg prometheus.Registerer) error {
 		namespaces: o.Namespaces,
 		replica:    replica,
 		recorder:   changeRecorder,
-		ingresses:  ingresses,
+		routes:     routes,
 	}
 	return s.run(ctx)
 }

@@ -68,7 +68,7 @@ type Cluster struct {
 	// now is the API server's time at its most recent response. Lease expiry is evaluated against
 	// it, because the local clock may be skewed.
 	now atomic.Pointer[time.Time]
-	// partialListWarning is the aggregated API's warning that a list omits namespaces that it does not serve or cannot read.
+	// partialListWarning is the aggregated API's warning that a list omits namespaces or objects that it does not serve or cannot read.
 	// It is nil if there was no such warning.
 	partialListWarning atomic.Pointer[string]
 	// verifying is set when the aggregated API warns that its initial verification is unfinished.
@@ -399,8 +399,8 @@ func (c *Cluster) listPage(ctx context.Context, version schema.GroupVersion, res
 		case strings.Contains(warning.Text, views.NotServedWarning):
 			return nil, fmt.Errorf("%w %s", ErrNotServed, c.Namespace)
 		case strings.HasPrefix(warning.Text, views.CoverageWarning):
-			c.partialListWarning.CompareAndSwap(nil, &warning.Text) // must not replace an OmittedWarning, which Omitted reports
-		case strings.HasPrefix(warning.Text, views.OmittedWarning):
+			c.partialListWarning.CompareAndSwap(nil, &warning.Text) // must not replace a warning that Omitted reports
+		case strings.HasPrefix(warning.Text, views.OmittedWarning), strings.HasPrefix(warning.Text, views.UnwatchedWarning):
 			c.partialListWarning.Store(&warning.Text)
 		case strings.HasPrefix(warning.Text, views.VerifyingWarning):
 			c.verifying.Store(true)

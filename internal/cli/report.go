@@ -42,9 +42,9 @@ type Report struct {
 	// TemplatesUnknown is true if templates may exist that the report does not include.
 	TemplatesUnknown bool
 	// Served and ServedError are from the aggregated API. If the stored objects were read instead, Leases
-	// holds the current state of each fleet, from which package ingresses computes the views.
+	// holds the current state of each fleet, from which package routelist computes the views.
 	// For a report from the aggregated API, AddDetails adds only the intents to Leases.
-	Served      []ServedObject
+	Served      []*views.ServedRoute
 	ServedError error
 	Leases      map[*views.DeploymentIntent]served.Live
 	// AwaitsCheckpoint has the intents whose checkpoint a working leader is still storing. It is only set if the stored objects were read.

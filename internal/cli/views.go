@@ -52,9 +52,7 @@ var ErrNoResponse = errors.New("no response")
 const (
 	CheckpointViews = "retainedcheckpoints"
 	IntentViews     = "deploymentintents"
-	IngressViews    = "servedingresses"
-	HTTPRouteViews  = "servedhttproutes"
-	GRPCRouteViews  = "servedgrpcroutes"
+	RouteViews      = "servedroutes"
 	RecordViews     = "changerecords"
 )
 
@@ -71,10 +69,10 @@ func (c *Cluster) Intents(ctx context.Context) (*Report, error) {
 	return c.fallBackToStored(ctx, c.reportFromViews(nil, intents), err)
 }
 
-// Omitted returns an error if a list has omitted namespaces that the aggregated API should serve, but cannot read.
+// Omitted returns an error if a list has omitted namespaces or objects that the aggregated API should serve, but cannot read.
 func (c *Cluster) Omitted() error {
 	warning := c.partialListWarning.Load()
-	if warning == nil || !strings.HasPrefix(*warning, views.OmittedWarning) {
+	if warning == nil || strings.HasPrefix(*warning, views.CoverageWarning) {
 		return nil
 	}
 	return errors.New(display.Printable(*warning))

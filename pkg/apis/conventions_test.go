@@ -15,7 +15,7 @@ import (
 var (
 	viewKinds = []reflect.Type{
 		reflect.TypeFor[views.RetainedCheckpoint](), reflect.TypeFor[views.DeploymentIntent](),
-		reflect.TypeFor[views.ServedIngress](), reflect.TypeFor[views.ServedHTTPRoute](), reflect.TypeFor[views.ServedGRPCRoute](), reflect.TypeFor[views.ChangeRecord](),
+		reflect.TypeFor[views.ServedRoute](), reflect.TypeFor[views.ChangeRecord](),
 	}
 	viewPackage = viewKinds[0].PkgPath()
 	definitions = openapi.GetOpenAPIDefinitions(func(string) spec.Ref { return spec.Ref{} })

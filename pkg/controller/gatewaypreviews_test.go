@@ -16,8 +16,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli/content"
 	"github.com/holdfast-project/holdfast/internal/cli/diff"
 	"github.com/holdfast-project/holdfast/internal/cli/dryrun"
-	"github.com/holdfast-project/holdfast/internal/cli/ingresses"
 	"github.com/holdfast-project/holdfast/internal/cli/pin"
+	"github.com/holdfast-project/holdfast/internal/cli/routelist"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
@@ -140,13 +140,13 @@ func TestGatewayPreviews_DiffAndResumeHideValues(t *testing.T) {
 		s.must(err)
 		from, fromErr := content.Restore(t.Context(), report, earlier)
 		to, toErr := content.Restore(t.Context(), report, s.firstCheckpoint())
-		all, err := ingresses.Of(report)
+		all, err := routelist.Of(report)
 		s.must(errors.Join(fromErr, toErr, err))
 		expectPreview(t, diff.Checkpoints(from, to), summary, "(header key, query q)shop_web_80", "|headers (value not shown)")
 
 		text.Reset()
-		s.must(ingresses.Print(&text, all, "yaml", time.Now()))
-		expectPreview(t, text.String(), "kind: ServedHTTPRoute", "access: Public", "!httproute:")
+		s.must(routelist.Print(&text, all, "yaml", time.Now()))
+		expectPreview(t, text.String(), "kind: HTTPRoute", "name: httproute:web", "access: Public")
 	})
 }
 

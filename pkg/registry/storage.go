@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -63,9 +64,12 @@ type Coverage struct {
 	// Responses then carry a warning, because a field selector such as status.state=Damaged omits
 	// the checkpoints that have no verdict yet.
 	CheckVerified func(namespace string) error
-	// UnlistedFleets returns the namespaces of the fleets that serve Ingresses, but are not in --ingress-fleets. Requests
+	// UnlistedFleets returns the namespaces of the fleets that serve routes, but are not in --route-fleets. Requests
 	// for such a namespace, or for all namespaces, carry a warning. It may be nil.
 	UnlistedFleets func() []string
+	// Unwatched returns the resources that the view with a name depends on, but that cannot be watched. For an empty name,
+	// it covers all views. Responses then carry a warning. It may be nil.
+	Unwatched func(name string) []string
 }
 
 // verifyingWarning is the Warning header during the initial verification.
@@ -73,6 +77,10 @@ const verifyingWarning = views.VerifyingWarning + " after its start; those with 
 
 // omittedWarning is the format of the Warning header that names the omitted namespaces.
 const omittedWarning = views.OmittedWarning + ", so their views are omitted: %s; request one of them to see the cause"
+
+// unwatchedWarning is the format of the Warning header that names the resources that cannot be watched.
+const unwatchedWarning = views.UnwatchedWarning +
+	" %s, so new objects may be missing, and edits are not shown as Pending; ask the operator to check its permissions and its log"
 
 // maxNamedNamespaces keeps a warning readable.
 const maxNamedNamespaces = 10
@@ -109,6 +117,21 @@ func (c Coverage) unlistedWarning(namespace string) string {
 		return ""
 	}
 	return views.UnlistedFleetsWarning + ": " + formatNamespaces(unlisted)
+}
+
+// unwatchedWarning returns the Warning header for a request that depends on a failing watch, or "".
+func (c Coverage) unwatchedWarning(ctx context.Context) string {
+	request, found := genericapirequest.RequestInfoFrom(ctx)
+	if c.Unwatched == nil || !found {
+		return ""
+	}
+
+	// A list or a watch has a name too, if it selects metadata.name.
+	resources := c.Unwatched(request.Name)
+	if len(resources) == 0 {
+		return ""
+	}
+	return fmt.Sprintf(unwatchedWarning, strings.Join(resources, ", "))
 }
 
 // Storage serves get, list and watch requests for one resource from a view cache.
@@ -234,7 +257,7 @@ func (s *Storage[V, P]) ConvertToTable(_ context.Context, object, tableOptions r
 }
 
 // checkAvailable calls checkFresh. It adds a warning if the request includes namespaces that are
-// not served, not available or not verified yet.
+// not served, not available or not verified yet, or if it depends on a failing watch.
 func (s *Storage[V, P]) checkAvailable(ctx context.Context) error {
 	namespace := genericapirequest.NamespaceValue(ctx)
 	if text := s.coverage.warning(namespace); text != "" {
@@ -250,6 +273,9 @@ func (s *Storage[V, P]) checkAvailable(ctx context.Context) error {
 	}
 	if len(omitted) > 0 {
 		warning.AddWarning(ctx, "", fmt.Sprintf(omittedWarning, formatNamespaces(omitted)))
+	}
+	if text := s.coverage.unwatchedWarning(ctx); text != "" {
+		warning.AddWarning(ctx, "", text)
 	}
 	if s.coverage.CheckVerified(namespace) != nil {
 		warning.AddWarning(ctx, "", verifyingWarning)

@@ -16,7 +16,7 @@ import (
 // ingressMemoryBound is in MiB, for 3,000 Ingresses.
 const ingressMemoryBound = 40
 
-// measureIngresses compares listing ServedIngresses with listing their Ingresses, and measures how much the API server
+// measureIngresses compares listing ServedRoutes with listing their Ingresses, and measures how much the API server
 // grows. That includes the larger checkpoints and change records.
 func measureIngresses(ctx context.Context, c *cluster, s settings, r *report) error {
 	if err := c.trustIssuer(ctx); err != nil {
@@ -48,7 +48,7 @@ func measureIngresses(ctx context.Context, c *cluster, s settings, r *report) er
 		next = a.next
 	}
 	err = owncluster.Poll(ctx, "all Ingresses to be served", verifyTimeout, func(ctx context.Context) error {
-		list, err := c.stored.RetainedV1alpha1().ServedIngresses("").List(ctx, metav1.ListOptions{FieldSelector: "status.access!=Public", Limit: 1})
+		list, err := c.stored.RetainedV1alpha1().ServedRoutes("").List(ctx, metav1.ListOptions{FieldSelector: "status.access!=Public", Limit: 1})
 		if err == nil && len(list.Items) > 0 {
 			return fmt.Errorf("%s: %s", list.Items[0].Name, list.Items[0].Status.Explanation())
 		}
@@ -68,7 +68,7 @@ func measureIngresses(ctx context.Context, c *cluster, s settings, r *report) er
 	if err != nil {
 		return err
 	}
-	views := &listing{path: "/apis/retained.haproxy-haptic.org/v1alpha1/servedingresses"}
+	views := &listing{path: "/apis/retained.haproxy-haptic.org/v1alpha1/servedroutes"}
 	stored := &listing{path: "/apis/networking.k8s.io/v1/ingresses"}
 	for range listTurns * listRounds {
 		for _, l := range []*listing{views, stored} {

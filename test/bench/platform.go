@@ -193,13 +193,13 @@ func (r *platformRun) awaitViews(ctx context.Context) error {
 			return err
 		}
 	}
-	return owncluster.Poll(ctx, "waiting for the ServedIngresses", peerTimeout, func(ctx context.Context) error {
-		list, err := r.stored.RetainedV1alpha1().ServedIngresses("").List(ctx, metav1.ListOptions{})
+	return owncluster.Poll(ctx, "waiting for the ServedRoutes", peerTimeout, func(ctx context.Context) error {
+		list, err := r.stored.RetainedV1alpha1().ServedRoutes("").List(ctx, metav1.ListOptions{})
 		if err != nil {
 			return err
 		}
 		for i := range list.Items {
-			if view := &list.Items[i]; view.Status.State != retained.IngressServed {
+			if view := &list.Items[i]; view.Status.State != retained.RouteServed {
 				return fmt.Errorf("%s is %s: %s", view.Name, view.Status.State, view.Status.Explanation())
 			}
 		}
@@ -228,7 +228,7 @@ func (r *platformRun) measureKubectl(ctx context.Context) error {
 		return err
 	}
 	seconds := map[string][]float64{}
-	for _, resource := range slices.Repeat([]string{"retainedcheckpoints", "servedingresses", "ingresses"}, kubectlRounds) {
+	for _, resource := range slices.Repeat([]string{"retainedcheckpoints", "servedroutes", "ingresses"}, kubectlRounds) {
 		began := time.Now()
 		output, err := exec.CommandContext(ctx, "kubectl", "get", resource, "--all-namespaces", "--no-headers").Output()
 		if err != nil {
@@ -239,7 +239,7 @@ func (r *platformRun) measureKubectl(ctx context.Context) error {
 		logf("    %d %s in %.2f s", bytes.Count(output, []byte("\n")), resource, took)
 	}
 	r.record(target{name: "list-checkpoints", value: median(seconds["retainedcheckpoints"]), bound: 1, unit: "s", relation: ceiling})
-	r.record(target{name: "list-served-ingresses", value: median(seconds["servedingresses"]), bound: 5, unit: "s", relation: ceiling})
+	r.record(target{name: "list-served-ingresses", value: median(seconds["servedroutes"]), bound: 5, unit: "s", relation: ceiling})
 	return nil
 }
 

@@ -25,10 +25,10 @@ type conditionPart struct {
 var conditionParts = []conditionPart{
 	{name: "template conditions", column: "Condition", constants: `^pkg/apis/haptic/.* Condition`},
 	{name: "checkpoint conditions", column: "Condition", constants: `^pkg/apis/retained/.*/retainedcheckpoint_types.go Condition`},
-	{name: "Ingress conditions", column: "Condition", constants: `^pkg/apis/retained/.*/servedingress_types.go Condition`},
+	{name: "Ingress conditions", column: "Condition", constants: `^pkg/apis/retained/.*/servedroute_types.go Condition`},
 	{name: "intent conditions", column: "Condition", constants: `^pkg/apis/retained/.* Condition`},
 	{name: "Ingress events", column: "Reason", constants: `^internal/routes/|^pkg/controller/status/problems.go`},
-	{name: "ServedIngress reasons", column: "Reason", constants: `^internal/views/served/`},
+	{name: "ServedRoute reasons", column: "Reason", constants: `^internal/views/served/`},
 	{name: "events", column: "Reason", constants: ` [eE]vent`},
 	{name: "template reasons", column: "Reason", constants: `^internal/render/|^pkg/controller/`},
 	{name: "canary reasons", column: "Reason", constants: `^internal/stored/fencing/canary.go`},

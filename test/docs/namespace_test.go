@@ -56,7 +56,7 @@ func TestManifests_TakeTheFleetsNamespaceFromOnePlace(t *testing.T) {
 	if len(leftovers) > 0 {
 		t.Errorf("these lines do not follow the setting: %q", leftovers)
 	}
-	for _, flag := range []string{"--namespaces=elsewhere\n", "--ingress-fleets=elsewhere\n"} {
+	for _, flag := range []string{"--namespaces=elsewhere\n", "--route-fleets=elsewhere\n"} {
 		if !strings.Contains(all, flag) {
 			t.Errorf("the API server lacks %q", flag)
 		}

@@ -19,7 +19,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/registry/changerecord"
 	"github.com/holdfast-project/holdfast/pkg/registry/deploymentintent"
 	"github.com/holdfast-project/holdfast/pkg/registry/retainedcheckpoint"
-	"github.com/holdfast-project/holdfast/pkg/registry/servedingress"
+	"github.com/holdfast-project/holdfast/pkg/registry/servedroute"
 	"github.com/holdfast-project/holdfast/test/framework/reference"
 )
 
@@ -37,9 +37,7 @@ func TestReference_Resources(t *testing.T) {
 	resources := append([]resourceInfo{
 		viewInfo(t, retainedcheckpoint.NewStorage(nil, registry.Coverage{}), "config", "files", "attestation"),
 		viewInfo(t, deploymentintent.NewStorage(nil, registry.Coverage{}), "publickey"),
-		viewInfo(t, servedingress.NewStorage(servedingress.Ingresses, nil, registry.Coverage{}, nil)),
-		viewInfo(t, servedingress.NewStorage(servedingress.HTTPRoutes, nil, registry.Coverage{}, nil)),
-		viewInfo(t, servedingress.NewStorage(servedingress.GRPCRoutes, nil, registry.Coverage{}, nil)),
+		viewInfo(t, servedroute.NewStorage(nil, registry.Coverage{}, nil)),
 		viewInfo(t, changerecord.NewStorage(nil, nil, nil), "config", "content"),
 	}, crdInfos(t)...)
 

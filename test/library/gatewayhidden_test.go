@@ -111,7 +111,7 @@ func (g refGenerator) overlappingRoutes() (all []overlappingRoute) {
 }
 
 // requestsFor returns the requests for exactly the path, the scheme and the conditions of a row, on each host that it covers.
-func (p *matchingPod) requestsFor(row views.IngressRoute, m refMatch) (all []*http.Request) {
+func (p *matchingPod) requestsFor(row views.RoutePath, m refMatch) (all []*http.Request) {
 	paths := []string{row.Path}
 	if m.regex {
 		paths = nil

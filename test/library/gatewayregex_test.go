@@ -70,7 +70,7 @@ func TestGateway_ServesRegularExpressions(t *testing.T) {
 	if got := routeStatus(out, "HTTPRoute", "groups"); !strings.Contains(got, "cannot refer to groups") {
 		t.Errorf("the status of the route with $2 is %s", got)
 	}
-	if view := settledView(t, out, "shop/httproute:a"); view.State != views.IngressServed || len(view.Routes) != 8 {
+	if view := settledView(t, out, "shop/httproute:a"); view.State != views.RouteServed || len(view.Routes) != 8 {
 		t.Errorf("the view says %s, and has these routes: %+v", view.State, view.Routes)
 	}
 	for _, a := range out.Artifacts {

@@ -117,7 +117,7 @@ type arrival struct {
 }
 
 // isDescribedBy ignores the access.
-func (a arrival) isDescribedBy(r views.IngressRoute) bool {
+func (a arrival) isDescribedBy(r views.RoutePath) bool {
 	rest, matches := strings.CutPrefix(a.path, strings.TrimSuffix(r.Path, "/"))
 	newPath := a.path
 	if r.Rewrite != "" {
@@ -143,7 +143,7 @@ var conditionRequests = map[string]string{
 }
 
 // isBypassed reports whether a stranger reaches the pod with exactly the path and the conditions of a row, and any method.
-func (p *authPod) isBypassed(r views.IngressRoute) bool {
+func (p *authPod) isBypassed(r views.RoutePath) bool {
 	request := conditionRequests[strings.Join(r.Matches, "")]
 	paths := []string{r.Path}
 	if r.PathType != views.PathExact && r.Path != "/" {
@@ -202,7 +202,7 @@ func TestView_RoutesAgreeWithRequests(t *testing.T) {
 	var arrivals []arrival
 	confirmed := map[string]int{}
 	check := func(situation string, stored *render.RenderedOutput, live served.Live) {
-		statuses := map[string]views.IngressFleet{}
+		statuses := map[string]views.RouteFleet{}
 		for _, e := range loadView(t, stored, `"Modified":true`, `"Modified":false`).Entries(live) {
 			checkHidesValues(t, e)
 			statuses[e.Object.RowName()] = e.Status
@@ -213,10 +213,10 @@ func TestView_RoutesAgreeWithRequests(t *testing.T) {
 			admits := func(access views.Access) bool { return access == a.client || access == views.AccessPublic }
 			agrees := admits(s.Access) || s.Access == views.AccessUnknown
 			if situation == "settled" {
-				isListed := slices.ContainsFunc(s.Routes, func(r views.IngressRoute) bool {
+				isListed := slices.ContainsFunc(s.Routes, func(r views.RoutePath) bool {
 					return a.isDescribedBy(r) && (r.Access == a.accessAmong(arrivals) || r.Access == views.AccessPublic && p.isBypassed(r))
 				})
-				agrees = isListed && admits(s.Access) && s.State != views.IngressClosed
+				agrees = isListed && admits(s.Access) && s.State != views.RouteClosed
 			}
 			if !agrees {
 				t.Fatalf("%s: the pod got %+v, but the view is %+v", situation, a, s)

@@ -28,7 +28,7 @@ func namedApp(t *testing.T, namespace string) string {
 }
 
 // settledView returns the view of namespace/rowName for a settled fleet.
-func settledView(t *testing.T, out *render.RenderedOutput, id string) views.IngressFleet {
+func settledView(t *testing.T, out *render.RenderedOutput, id string) views.RouteFleet {
 	t.Helper()
 	for _, e := range loadView(t, out, `"Modified":true`, `"Modified":false`).Entries(liveAfter(out, out)) {
 		if e.Object.QualifiedName() == id {
@@ -36,7 +36,7 @@ func settledView(t *testing.T, out *render.RenderedOutput, id string) views.Ingr
 		}
 	}
 	t.Fatalf("no view of %s", id)
-	return views.IngressFleet{}
+	return views.RouteFleet{}
 }
 
 func (p *authPod) request(method, host, path string, headers ...string) reply {

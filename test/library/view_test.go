@@ -127,7 +127,7 @@ func TestView_CountsExpiryOfClientCAs(t *testing.T) {
 			got := map[string]string{}
 			for _, e := range c.Entries(liveAfter(out, out)) {
 				if s := e.Status; s.CertificateNotAfter != nil {
-					ca := ptr.Deref(s.Routes[0].ClientCA, views.IngressCertificate{})
+					ca := ptr.Deref(s.Routes[0].ClientCA, views.RouteCertificate{})
 					got[e.Object.Name] = fmt.Sprintf("%d %s %s", s.CertificateNotAfter.Unix(), ca.Fingerprint, s.Reason)
 				}
 			}
@@ -154,7 +154,7 @@ func TestView_ExplainsSatisfyAny(t *testing.T) {
 }
 
 // viewOf returns the status of the alphabetically first Ingress, while the backends of some Services are empty.
-func viewOf(t *testing.T, edit func(*v1alpha1.HAProxyTemplateConfig), ingresses string, emptyServices ...string) views.ServedIngressStatus {
+func viewOf(t *testing.T, edit func(*v1alpha1.HAProxyTemplateConfig), ingresses string, emptyServices ...string) views.ServedRouteStatus {
 	t.Helper()
 	out := renderEdited(t, edit, servingYAML(80, "")+loginYAML("shop", 80)+ingresses)
 	live := liveAfter(out, out)
@@ -163,7 +163,7 @@ func viewOf(t *testing.T, edit func(*v1alpha1.HAProxyTemplateConfig), ingresses 
 			live.Report.EmptyBackends = append(live.Report.EmptyBackends, backend)
 		}
 	}
-	return served.Merge("", []views.IngressFleet{loadView(t, out).Entries(live)[0].Status})
+	return served.Merge([]views.RouteFleet{loadView(t, out).Entries(live)[0].Status})
 }
 
 func TestView_RedirectsCountOnlyWithoutService(t *testing.T) {
@@ -219,18 +219,18 @@ func TestView_NamesEachCause(t *testing.T) {
 	}
 	for _, tc := range []struct {
 		name, ingress string
-		state         views.IngressState
+		state         views.RouteState
 		want          string
 	}{
-		{"auth-url without pods", site(byLogin), views.IngressDegraded, "Service login:80 of auth-url has no ready endpoints"},
-		{"typo in the prefix", strings.ReplaceAll(site(fromOffice), "ingress.kubernetes", "ingress.kubernets"), views.IngressClosed, "kubernets.io/allowlist-source-range; correct their prefix"},
-		{"variant of the prefix", strings.ReplaceAll(site(byLogin), "ingress.kubernetes", "ingress.k8s"), views.IngressClosed, "correct their prefix"},
-		{"typo without a protection", strings.ReplaceAll(site(unprotected), "ingress.kubernetes", "ingress.kubernets"), views.IngressServed, "kubernets.io/proxy-read-timeout"},
-		{"missing Service", withoutService(unprotected), views.IngressUnavailable, "Access will be Public once the Service is available"},
-		{"missing port", strings.ReplaceAll(site(unprotected), "number: 80", "number: 81"), views.IngressUnavailable, "has no TCP port 81"},
-		{"missing Service with a protection", withoutService(fromOffice), views.IngressUnavailable, "Access will be Restricted"},
-		{"missing Service and a typo", strings.ReplaceAll(withoutService(fromOffice), "kubernetes", "k8s"), views.IngressClosed, ""},
-		{"taken path", ingressYAML(28, "shop", "a", "shop.example", pathToWeb("/")+"}"), views.IngressClosed, "Access is Public because another route"},
+		{"auth-url without pods", site(byLogin), views.RouteDegraded, "Service login:80 of auth-url has no ready endpoints"},
+		{"typo in the prefix", strings.ReplaceAll(site(fromOffice), "ingress.kubernetes", "ingress.kubernets"), views.RouteClosed, "kubernets.io/allowlist-source-range; correct their prefix"},
+		{"variant of the prefix", strings.ReplaceAll(site(byLogin), "ingress.kubernetes", "ingress.k8s"), views.RouteClosed, "correct their prefix"},
+		{"typo without a protection", strings.ReplaceAll(site(unprotected), "ingress.kubernetes", "ingress.kubernets"), views.RouteServed, "kubernets.io/proxy-read-timeout"},
+		{"missing Service", withoutService(unprotected), views.RouteUnavailable, "Access will be Public once the Service is available"},
+		{"missing port", strings.ReplaceAll(site(unprotected), "number: 80", "number: 81"), views.RouteUnavailable, "has no TCP port 81"},
+		{"missing Service with a protection", withoutService(fromOffice), views.RouteUnavailable, "Access will be Restricted"},
+		{"missing Service and a typo", strings.ReplaceAll(withoutService(fromOffice), "kubernetes", "k8s"), views.RouteClosed, ""},
+		{"taken path", ingressYAML(28, "shop", "a", "shop.example", pathToWeb("/")+"}"), views.RouteClosed, "Access is Public because another route"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			if s := viewOf(t, unchanged, tc.ingress, "login"); s.State != tc.state || !strings.Contains(s.Message, tc.want) {
@@ -342,7 +342,7 @@ func TestView_AgreesWithRequests(t *testing.T) {
 				host := strings.Replace(r.Host, "*", "z", 1)
 				level := observe(host, path)
 				claimed := slices.Index(order, r.Access)
-				hasService := slices.ContainsFunc(e.Status.Routes, func(r views.IngressRoute) bool { return r.Action == "Forward" })
+				hasService := slices.ContainsFunc(e.Status.Routes, func(r views.RoutePath) bool { return r.Action == "Forward" })
 				if !hasService || !redirected[host+path] {
 					claimed = max(claimed, slices.Index(order, e.Status.Access))
 				}

@@ -45,12 +45,8 @@ func (f *sharedInformerFactory) ForResource(resource schema.GroupVersionResource
 		return &genericInformer{resource: resource.GroupResource(), informer: f.Retained().V1alpha1().DeploymentIntents().Informer()}, nil
 	case v1alpha1.SchemeGroupVersion.WithResource("retainedcheckpoints"):
 		return &genericInformer{resource: resource.GroupResource(), informer: f.Retained().V1alpha1().RetainedCheckpoints().Informer()}, nil
-	case v1alpha1.SchemeGroupVersion.WithResource("servedgrpcroutes"):
-		return &genericInformer{resource: resource.GroupResource(), informer: f.Retained().V1alpha1().ServedGRPCRoutes().Informer()}, nil
-	case v1alpha1.SchemeGroupVersion.WithResource("servedhttproutes"):
-		return &genericInformer{resource: resource.GroupResource(), informer: f.Retained().V1alpha1().ServedHTTPRoutes().Informer()}, nil
-	case v1alpha1.SchemeGroupVersion.WithResource("servedingresses"):
-		return &genericInformer{resource: resource.GroupResource(), informer: f.Retained().V1alpha1().ServedIngresses().Informer()}, nil
+	case v1alpha1.SchemeGroupVersion.WithResource("servedroutes"):
+		return &genericInformer{resource: resource.GroupResource(), informer: f.Retained().V1alpha1().ServedRoutes().Informer()}, nil
 
 	}
 

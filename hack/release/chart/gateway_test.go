@@ -30,7 +30,7 @@ func TestChart_GatewayAPI(t *testing.T) {
 			"GatewayClass//holdfast-b spec.controllerName":           "github.com/holdfast-project/holdfast/holdfast-b",
 			binding + " subjects.1.namespace":                        "b",
 		}},
-		{"routes are withheld from the API server", enabled + all + "apiserver: {servedIngresses: {watchIngresses: false}}", map[string]string{
+		{"routes are withheld from the API server", enabled + all + "apiserver: {servedRoutes: {watchRoutes: false}}", map[string]string{
 			"ClusterRole//holdfast-apiserver-gateway-api": "null",
 		}},
 		{"shared class", all + "gatewayAPI: {enabled: true, createClass: false}", map[string]string{

@@ -175,11 +175,11 @@ func TestChart_ValuesTakeEffect(t *testing.T) {
 			"IngressClass//old-b metadata.name":                             "old-b",
 			"HAProxyTemplateConfig/b/edge" + settings + "additionalClasses": "[old-b]",
 		}},
-		{"fleets report on some namespaces", "namespaces: [a, b, c]\napiserver: {extraNamespaces: [d, e], servedIngresses: {watchIngresses: false, fleets: {b: [web, shop], c: [], d: ['*']}}}", map[string]string{
-			apiserver + container + "args.-2":                 "--ingress-fleets=a,b=web,b=shop,d",
+		{"fleets report on some namespaces", "namespaces: [a, b, c]\napiserver: {extraNamespaces: [d, e], servedRoutes: {watchRoutes: false, fleets: {b: [web, shop], c: [], d: ['*']}}}", map[string]string{
+			apiserver + container + "args.-2":                 "--route-fleets=a,b=web,b=shop,d",
 			"ClusterRole//holdfast-apiserver-ingresses rules": "[{apiGroups: [''], resources: [namespaces], verbs: [list, watch]}]",
 		}},
-		{"no ServedIngresses", "apiserver: {servedIngresses: {enabled: false}}", map[string]string{"ClusterRole//holdfast-apiserver-ingresses": "null"}},
+		{"no ServedRoutes", "apiserver: {servedRoutes: {enabled: false}}", map[string]string{"ClusterRole//holdfast-apiserver-ingresses": "null"}},
 		{"own template", "ingress: {enabled: false}", map[string]string{
 			template: "null", "IngressClass//holdfast": "null", "ClusterRole//holdfast-controller-ingress": "null",
 			"ClusterRoleBinding//holdfast-endpoints subjects.0.name": "holdfast-controller",

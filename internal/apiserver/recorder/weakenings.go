@@ -148,7 +148,7 @@ func mergeWeakening(reported *views.ReportedChange, entry *fencing.Weakening, ha
 	mixesNamedAndUnnamed := hasEarlierEntry && recordNamesObjects != entryNamesObjects
 	reported.Incomplete = reported.Incomplete || entry.Truncated || mixesNamedAndUnnamed
 	for _, in := range entry.Objects {
-		next := views.WeakenedIngress{
+		next := views.WeakenedRoute{
 			Name:         clean(in.Name),
 			Before:       clean(in.Before),
 			After:        clean(in.After),

@@ -1,4 +1,4 @@
-// Package routefeed keeps the views of Ingresses, HTTPRoutes and GRPCRoutes up to date. It joins the checkpoint of each
+// Package routefeed keeps the ServedRoutes up to date. It joins the checkpoint of each
 // permitted fleet (fleet.go) with the objects, classes and namespaces of the cluster (watch.go) into one view for each
 // object (view.go). A fleet selects an Ingress by its class, and a route by its Gateways (gateways.go).
 package routefeed
@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -18,6 +19,7 @@ import (
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/kubernetes"
 
+	"github.com/holdfast-project/holdfast/internal/apiserver/viewcache"
 	"github.com/holdfast-project/holdfast/internal/apiserver/viewfeed"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
@@ -26,8 +28,13 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-// recheckInterval is how often failed reads are retried, and the fleets' watches are checked.
-const recheckInterval = 5 * time.Second
+const (
+	// recheckInterval is how often failed reads are retried, and the fleets' watches are checked.
+	recheckInterval = 5 * time.Second
+	// gatewayListTimeout is how long all views wait for the initial lists of the Gateway API. A list can hang, for example
+	// on a conversion webhook, and that must not hide the Ingresses.
+	gatewayListTimeout = 10 * time.Second
+)
 
 // Grants maps the namespace of a fleet to the namespaces on which it may report. The set can have metav1.NamespaceAll.
 type Grants map[string]sets.Set[string]
@@ -54,13 +61,13 @@ type Store interface {
 	Content(ctx context.Context, namespace, kind, object string, size int64) ([]byte, error)
 }
 
-// Feed is the only writer of the caches of ServedIngresses, ServedHTTPRoutes and ServedGRPCRoutes.
+// Feed is the only writer of the cache of ServedRoutes.
 type Feed struct {
 	client  kubernetes.Interface
 	dynamic dynamic.Interface
 	grants  Grants
-	// caches has the views by the kind of their object.
-	caches map[string]viewCache
+	cache   *viewcache.Cache[views.ServedRoute, *views.ServedRoute]
+	started time.Time
 	// inbox has the newest *inventory.Observation of each fleet until it is applied.
 	inbox  sync.Map
 	wakeup wakeup.Signal
@@ -72,7 +79,7 @@ type Feed struct {
 	// sources has the objects that get views, by kind.
 	sources                                       map[string]*watchStore
 	classes, gateways, gatewayClasses, namespaces *watchStore
-	// viewKeys has the key of every view in the caches.
+	// viewKeys has the key of every view in the cache.
 	viewKeys sets.Set[viewKey]
 	// oldestDeleted maps a namespace to the earliest creation time among its deleted views. If the namespace is newer than
 	// that, the cache's history has views from a deleted namespace of the same name, and must be dropped.
@@ -82,24 +89,22 @@ type Feed struct {
 // New returns a Feed. Call Run to start it.
 func New(client kubernetes.Interface, dynamicClient dynamic.Interface, grants Grants, all *viewfeed.Views) *Feed {
 	f := &Feed{
-		client: client, dynamic: dynamicClient, grants: grants, wakeup: wakeup.New(),
+		client: client, dynamic: dynamicClient, grants: grants, cache: all.Routes, started: time.Now(), wakeup: wakeup.New(),
 		fleets: map[types.NamespacedName]*fleet{}, viewKeys: sets.New[viewKey](), oldestDeleted: map[string]time.Time{},
-	}
-	f.caches = map[string]viewCache{
-		model.KindIngress:   all.Ingresses,
-		model.KindHTTPRoute: httpRouteCache{all.HTTPRoutes},
-		model.KindGRPCRoute: grpcRouteCache{all.GRPCRoutes},
 	}
 
 	newStore := func(kind, resource string, changed func(model.Object)) *watchStore {
-		return &watchStore{feed: f, kind: kind, resource: resource, err: errNotListed, changed: changed}
+		_, ofGatewayAPI := model.GatewayKind(kind)
+		return &watchStore{
+			feed: f, kind: kind, resource: resource, ofGatewayAPI: ofGatewayAPI, changed: changed, installed: wakeup.New(), err: errNotListed,
+		}
 	}
+	f.sources = map[string]*watchStore{model.KindIngress: newStore(model.KindIngress, "ingresses", f.sync)}
+	for _, kind := range model.RouteKinds {
+		f.sources[kind.Name] = newStore(kind.Name, kind.Resource, f.sync)
+	}
+
 	syncAll := func(model.Object) { f.syncAll() }
-	f.sources = map[string]*watchStore{
-		model.KindIngress:   newStore(model.KindIngress, "ingresses", f.sync),
-		model.KindHTTPRoute: newStore(model.KindHTTPRoute, "httproutes", f.sync),
-		model.KindGRPCRoute: newStore(model.KindGRPCRoute, "grpcroutes", f.sync),
-	}
 	f.classes = newStore("IngressClass", "ingressclasses", syncAll)
 	f.gateways = newStore(model.KindGateway, "gateways", syncAll)
 	f.gatewayClasses = newStore(model.KindClass, "gatewayclasses", syncAll)
@@ -140,9 +145,10 @@ func (f *Feed) Run(ctx context.Context, store Store) {
 	running.Go(func() { runWatch(ctx, f.sources[model.KindIngress], f.client.NetworkingV1().Ingresses("")) })
 	running.Go(func() { runWatch(ctx, f.classes, f.client.NetworkingV1().IngressClasses()) })
 	running.Go(func() { runWatch(ctx, f.namespaces, f.client.CoreV1().Namespaces()) })
-	for _, w := range []*watchStore{f.sources[model.KindHTTPRoute], f.sources[model.KindGRPCRoute], f.gateways, f.gatewayClasses} {
-		w.ofGatewayAPI = true
-		running.Go(func() { runWatch(ctx, w, w.gatewayClient()) })
+	for _, w := range f.watchesFor(allKinds) {
+		if w.ofGatewayAPI {
+			running.Go(func() { runWatch(ctx, w, w.gatewayClient()) })
+		}
 	}
 
 	// Each fleet namespace reads its checkpoints in its own goroutine. A slow read then delays neither other namespaces nor
@@ -170,8 +176,8 @@ func repeat(ctx context.Context, signal wakeup.Signal, do func()) {
 	}
 }
 
-// Check returns an error if the views for a kind of object must not be served. Otherwise they reflect all earlier calls of Observe.
-func (f *Feed) Check(kind string) error {
+// Check returns an error if the views must not be served. Otherwise they reflect all earlier calls of Observe.
+func (f *Feed) Check() error {
 	f.applyObservations()
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -179,15 +185,48 @@ func (f *Feed) Check(kind string) error {
 		return fmt.Errorf("watching namespaces: %w", f.namespaces.err)
 	}
 
-	needed := []*watchStore{f.sources[kind], f.classes}
-	if kind != model.KindIngress {
-		needed = []*watchStore{f.sources[kind], f.gateways, f.gatewayClasses}
-	}
-
-	for _, w := range needed {
-		if errors.Is(w.err, errNotListed) {
+	mayWaitForGatewayAPI := time.Since(f.started) < gatewayListTimeout
+	for _, w := range f.watchesFor(allKinds) {
+		if errors.Is(w.err, errNotListed) && (!w.ofGatewayAPI || mayWaitForGatewayAPI) {
 			return fmt.Errorf("watching %s: %w", w.resource, w.err)
 		}
+	}
+	return nil
+}
+
+// Unwatched returns the sorted resources that the view with a name depends on, and whose watches fail. For an empty name,
+// it covers all views. The Gateway API counts only while a fleet serves it, and a resource without a CRD never does.
+func (f *Feed) Unwatched(name string) (resources []string) {
+	kind := allKinds
+	if name != "" {
+		kind = model.ParseRowName("", name).Kind
+	}
+
+	servesGateways := f.servesGateways()
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	for _, w := range f.watchesFor(kind) {
+		if w.err != nil && (!w.ofGatewayAPI || servesGateways) {
+			resources = append(resources, w.resource)
+		}
+	}
+
+	slices.Sort(resources)
+	return resources
+}
+
+// allKinds selects the views of all kinds of objects.
+const allKinds = ""
+
+// watchesFor returns the watches that decide which objects of a kind have a view, and whether they are Pending.
+func (f *Feed) watchesFor(kind string) []*watchStore {
+	switch {
+	case kind == allKinds:
+		return slices.AppendSeq([]*watchStore{f.classes, f.gateways, f.gatewayClasses}, maps.Values(f.sources))
+	case kind == model.KindIngress:
+		return []*watchStore{f.sources[kind], f.classes}
+	case f.sources[kind] != nil:
+		return []*watchStore{f.sources[kind], f.gateways, f.gatewayClasses}
 	}
 	return nil
 }

@@ -36,7 +36,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/registry/servedingress/columns"
+	"github.com/holdfast-project/holdfast/pkg/registry/servedroute/columns"
 )
 
 const allowList = "nginx.ingress.kubernetes.io/whitelist-source-range"
@@ -48,12 +48,10 @@ type world struct {
 	cluster *fake.Clientset
 	crds    *gatewayCluster
 	all     *viewfeed.Views
-	cache   *viewcache.Cache[views.ServedIngress, *views.ServedIngress]
+	cache   *viewcache.Cache[views.ServedRoute, *views.ServedRoute]
 	files   sync.Map
 	stale   atomic.Bool
 }
-
-func (w *world) check() error { return w.Check(model.KindIngress) }
 
 func (w *world) CheckFresh(string) error {
 	if w.stale.Load() {
@@ -86,7 +84,7 @@ func run(t *testing.T, forbidden string, test func(w *world)) {
 		w.must(err)
 		w.crds = newGatewayCluster()
 		w.all = viewfeed.NewViews(time.Now(), viewfeed.NewMetrics(nil))
-		w.cache = w.all.Ingresses
+		w.cache = w.all.Routes
 		w.Feed = New(w.cluster, w.crds, grants, w.all)
 		defer w.all.Close()
 		go w.Feed.Run(t.Context(), w)
@@ -166,14 +164,14 @@ func (w *world) observe(fleet string, o inventory.Observation) {
 	synctest.Wait()
 }
 
-func row(v *views.ServedIngress) string {
+func row(v *views.ServedRoute) string {
 	return strings.Join(strings.Fields(fmt.Sprintln(columns.Cells(v, time.Now())[:6]...)), " ")
 }
 
 // expect checks the rows that match a field selector, and returns the resource version of the list.
 func (w *world) expect(selector string, want ...string) string {
 	w.Helper()
-	w.must(w.check())
+	w.must(w.Check())
 	items, list, err := w.cache.List("", &internalversion.ListOptions{FieldSelector: fields.ParseSelectorOrDie(selector)})
 	w.must(err)
 	var got []string
@@ -188,13 +186,13 @@ func (w *world) expect(selector string, want ...string) string {
 
 func (w *world) expectEvents(version string, want ...string) {
 	w.Helper()
-	watcher, err := w.cache.Watch(w.Context(), "", &internalversion.ListOptions{ResourceVersion: version}, w.check)
+	watcher, err := w.cache.Watch(w.Context(), "", &internalversion.ListOptions{ResourceVersion: version}, w.Check)
 	w.must(err)
 	time.AfterFunc(time.Second, watcher.Stop)
 	var got []string
 	for event := range watcher.ResultChan() {
 		text := string(event.Type)
-		if v, ok := event.Object.(*views.ServedIngress); ok {
+		if v, ok := event.Object.(*views.ServedRoute); ok {
 			text += " " + row(v)
 		}
 		got = append(got, text)
@@ -431,7 +429,7 @@ func TestFeed_WithheldPermissions(t *testing.T) {
 		}
 	})
 	run(t, "namespaces", func(w *world) {
-		if w.check() == nil {
+		if w.Check() == nil {
 			w.Error("views are served although the owners of the namespaces are unknown")
 		}
 	})
@@ -442,11 +440,11 @@ func TestCatchUp_WaitsForTheWatch(t *testing.T) {
 		edited := w.apply("web/pay", "edge", "")
 		edited.ResourceVersion = "1000"
 		w.cluster.PrependReactor("get", "ingresses", func(clienttesting.Action) (bool, runtime.Object, error) { return true, edited, nil })
-		if w.CatchUp(w.Context(), model.KindIngress, "web", "pay") == nil {
+		if w.CatchUp(w.Context(), model.ParseRowName("web", "pay")) == nil {
 			w.Error("the watch lags, but there is no error")
 		}
 		time.AfterFunc(time.Second, func() { _ = w.sources[model.KindIngress].Update(edited) })
-		w.must(w.CatchUp(w.Context(), model.KindIngress, "web", "pay"))
+		w.must(w.CatchUp(w.Context(), model.ParseRowName("web", "pay")))
 	})
 }
 
@@ -505,9 +503,9 @@ func TestFeed_BurstOfEditsAffectsOnlyChangedIngresses(t *testing.T) {
 }
 
 func TestSetConditions_WarningDoesNotHideLaggingProxies(t *testing.T) {
-	status := &views.ServedIngressStatus{
-		IngressSummary: views.IngressSummary{State: views.IngressServed, Reason: "CertificateUnread"},
-		Fleets:         []views.IngressFleet{{Problems: []views.IngressProblem{{Reason: "CertificateUnread"}, {Reason: "AccessChanging"}}}},
+	status := &views.ServedRouteStatus{
+		RouteSummary: views.RouteSummary{State: views.RouteServed, Reason: "CertificateUnread"},
+		Fleets:       []views.RouteFleet{{Problems: []views.RouteProblem{{Reason: "CertificateUnread"}, {Reason: "AccessChanging"}}}},
 	}
 	setConditions(status, &watchStore{})
 	if got := status.Conditions[0]; got.Status != metav1.ConditionUnknown || got.Reason != "AccessChanging" {

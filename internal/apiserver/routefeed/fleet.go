@@ -109,7 +109,7 @@ func (fl *fleet) computeEntries() {
 	fl.scope = fl.content.Scope
 	for _, e := range fl.content.Entries(fl.live) {
 		if fl.live.UnverifiedReason != "" {
-			e.Status.State = views.IngressUnknown
+			e.Status.State = views.RouteUnknown
 		}
 		if fl.mayReportOn(e.Object.Namespace) {
 			fl.entries[e.Object] = &e
@@ -159,6 +159,10 @@ func (f *Feed) refreshContent(fl *fleet) {
 	fl.live = fl.currentLive()
 	fl.computeEntries()
 	f.syncFleet(fl, &before)
+
+	for o := range fl.entries {
+		f.sources[o.Kind].retryIfAbsent()
+	}
 }
 
 // syncFleet sets fl.unread, and updates the views that the changes of a fleet affect.
@@ -195,7 +199,7 @@ func (f *Feed) readCheckpoints(ctx context.Context, store Store, namespace strin
 			fl.files = files
 			fl.failedName = ""
 		} else {
-			klog.FromContext(ctx).Info("Reading the Ingresses of a checkpoint failed, will retry", "checkpoint", klog.KObj(v), "err", err)
+			klog.FromContext(ctx).Info("Reading the routes of a checkpoint failed, will retry", "checkpoint", klog.KObj(v), "err", err)
 			fl.failedName = v.Status.StoredName
 			fl.failedAt = time.Now()
 		}

@@ -6,7 +6,6 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/dynamic"
 
 	"github.com/holdfast-project/holdfast/internal/routes/gateway"
@@ -16,23 +15,22 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-var gatewayAPI = schema.GroupVersion{Group: "gateway.networking.k8s.io", Version: "v1"}
-
 // gatewayClient returns the client for a store of the Gateway API. A typed client would drop unknown fields, which are part
 // of a route's digest.
 func (w *watchStore) gatewayClient() dynamic.NamespaceableResourceInterface {
-	return w.feed.dynamic.Resource(gatewayAPI.WithResource(w.resource))
+	kind, _ := model.GatewayKind(w.kind)
+	return w.feed.dynamic.Resource(kind.GroupVersionResource())
 }
 
 // readGatewayAPI sets the fields that describe a GatewayClass, a Gateway or a route.
 func (o *watchedObject) readGatewayAPI(source *unstructured.Unstructured) {
-	switch source.GetKind() {
-	case model.KindClass:
+	switch kind := source.GetKind(); {
+	case kind == model.KindClass:
 		controller, _, _ := unstructured.NestedString(source.Object, "spec", "controllerName")
 		o.isForeign = !strings.HasPrefix(controller, controllerName+"/")
-	case model.KindGateway:
+	case kind == model.KindGateway:
 		o.class, _, _ = unstructured.NestedString(source.Object, "spec", "gatewayClassName")
-	case model.KindHTTPRoute, model.KindGRPCRoute:
+	case model.RoleOf(kind) == model.RoleRoutes:
 		o.Labels = inventory.ViewLabels(source.GetLabels())
 		decoded, err := gateway.Decode(source.Object)
 		if err != nil {
@@ -73,17 +71,17 @@ func (f *Feed) selectsParent(fl *fleet, route *watchedObject) bool {
 	}
 
 	return slices.ContainsFunc(route.parents, func(k model.Object) bool {
-		parent := f.gateways.get(k.Namespace, k.Name)
+		parent := f.gateways.objects[k]
 		hasClass := parent != nil && parent.class == fl.scope.GatewayAPI.Class
 		return hasClass && fl.watches(k.Namespace) && fl.scope.GatewayAPI.Selects(k.Namespace, k.Name)
 	})
 }
 
 // explainMissingParent is explainMissingFleet for a route. The caller must hold f.mu.
-func (f *Feed) explainMissingParent(route *watchedObject) (_ views.IngressSummary, mayBeForeign bool) {
+func (f *Feed) explainMissingParent(route *watchedObject) (_ views.RouteSummary, mayBeForeign bool) {
 	mayBeForeign = len(route.parents) == 0 || !f.gateways.isReadable() || !f.gatewayClasses.isReadable()
 	for _, k := range route.parents {
-		parent := f.gateways.get(k.Namespace, k.Name)
+		parent := f.gateways.objects[k]
 		if parent == nil {
 			continue
 		}
@@ -93,17 +91,17 @@ func (f *Feed) explainMissingParent(route *watchedObject) (_ views.IngressSummar
 			continue
 		}
 		if !class.isForeign {
-			return views.IngressSummary{
-				State: views.IngressUnknown, Reason: served.ReasonFleetUnknown,
-				Message: "no fleet selects the Gateway, has a readable checkpoint and may report on this namespace; ask the operator to check spec.ingress.gatewayAPI and --ingress-fleets",
+			return views.RouteSummary{
+				State: views.RouteUnknown, Reason: served.ReasonFleetUnknown,
+				Message: "no fleet selects the Gateway, has a readable checkpoint and may report on this namespace; ask the operator to check spec.ingress.gatewayAPI and --route-fleets",
 			}, false
 		}
 
 		mayBeForeign = true
 	}
 
-	return views.IngressSummary{
-		State: views.IngressClosed, Reason: string(model.ReasonNotAttached),
+	return views.RouteSummary{
+		State: views.RouteClosed, Reason: string(model.ReasonNotAttached),
 		Message: "the Gateway or its GatewayClass does not exist; check the name and the namespace in spec.parentRefs",
 	}, mayBeForeign
 }

@@ -3,6 +3,7 @@ package routefeed
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -14,6 +15,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/internalversion"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/watch"
@@ -34,35 +36,42 @@ const withGateways = `{"Classes":["edge"],"GatewayAPI":{"class":"edge","gateways
 var (
 	errNoCRD    = apierrors.NewNotFound(schema.GroupResource{}, "")
 	errWithheld = apierrors.NewForbidden(schema.GroupResource{}, "", errors.New("withheld"))
-
-	gatewayResources = map[string]string{"GatewayClass": "gatewayclasses", "Gateway": "gateways", "HTTPRoute": "httproutes", "GRPCRoute": "grpcroutes"}
 )
+
+func resourceOf(kind string) schema.GroupVersionResource {
+	row, _ := model.GatewayKind(kind)
+	return row.GroupVersionResource()
+}
 
 // gatewayCluster serves the Gateway API. At first, it forbids all requests.
 type gatewayCluster struct {
 	*fake.FakeDynamicClient
-	mu      sync.Mutex
-	err     error
+	mu sync.Mutex
+	// errs has the response to the requests for each resource.
+	errs    map[string]error
 	watches []watch.Interface
 }
 
 func newGatewayCluster() *gatewayCluster {
+	c := &gatewayCluster{errs: map[string]error{}}
 	lists := map[schema.GroupVersionResource]string{}
-	for kind, resource := range gatewayResources {
-		lists[gatewayAPI.WithResource(resource)] = kind + "List"
+	for _, kind := range model.GatewayKinds {
+		lists[kind.GroupVersionResource()] = kind.Name + "List"
+		c.errs[kind.Resource] = errWithheld
 	}
 
-	c := &gatewayCluster{FakeDynamicClient: fake.NewSimpleDynamicClientWithCustomListKinds(runtime.NewScheme(), lists), err: errWithheld}
-	c.PrependReactor("*", "*", func(clienttesting.Action) (bool, runtime.Object, error) {
+	c.FakeDynamicClient = fake.NewSimpleDynamicClientWithCustomListKinds(runtime.NewScheme(), lists)
+	c.PrependReactor("*", "*", func(a clienttesting.Action) (bool, runtime.Object, error) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		return c.err != nil, nil, c.err
+		err := c.errs[a.GetResource().Resource]
+		return err != nil, nil, err
 	})
 	c.PrependWatchReactor("*", func(a clienttesting.Action) (bool, watch.Interface, error) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		if c.err != nil {
-			return true, nil, c.err
+		if err := c.errs[a.GetResource().Resource]; err != nil {
+			return true, nil, err
 		}
 		w, err := c.Tracker().Watch(a.GetResource(), "")
 		c.watches = append(c.watches, w)
@@ -71,10 +80,21 @@ func newGatewayCluster() *gatewayCluster {
 	return c
 }
 
-// respondWith sets the error of all requests, ends the watches, and waits for the retries.
-func (c *gatewayCluster) respondWith(err error) {
+// install ends the errors of a resource. No time passes.
+func (c *gatewayCluster) install(resource string) {
 	c.mu.Lock()
-	c.err = err
+	defer c.mu.Unlock()
+	c.errs[resource] = nil
+}
+
+// respondWith sets the error of some resources or else of all, ends the watches, and waits for the retries.
+func (c *gatewayCluster) respondWith(err error, resources ...string) {
+	c.mu.Lock()
+	for resource := range c.errs {
+		if len(resources) == 0 || slices.Contains(resources, resource) {
+			c.errs[resource] = err
+		}
+	}
 	for _, w := range c.watches {
 		w.Stop()
 	}
@@ -85,13 +105,14 @@ func (c *gatewayCluster) respondWith(err error) {
 // put creates or replaces an object, and returns the line that the outcomes would have for it.
 func (w *world) put(kind, name, spec string) string {
 	o := &unstructured.Unstructured{}
-	w.must(yaml.Unmarshal(fmt.Appendf(nil, "{apiVersion: %s, kind: %s, metadata: {name: %s, uid: %[2]s-%[3]s}, spec: {%[4]s}}", gatewayAPI, kind, name, spec), o))
+	w.must(yaml.Unmarshal(fmt.Appendf(nil, "{apiVersion: %s, kind: %s, metadata: {name: %s, uid: %[2]s-%[3]s}, spec: {%[4]s}}", resourceOf(kind).GroupVersion(), kind, name, spec), o))
 	o.SetCreationTimestamp(metav1.Now())
+	o.SetResourceVersion("1")
 	if kind != "GatewayClass" {
 		o.SetNamespace("web")
 	}
 
-	resource := gatewayAPI.WithResource(gatewayResources[kind])
+	resource := resourceOf(kind)
 	err := w.crds.Tracker().Create(resource, o, o.GetNamespace())
 	if apierrors.IsAlreadyExists(err) {
 		err = w.crds.Tracker().Update(resource, o, o.GetNamespace())
@@ -100,19 +121,26 @@ func (w *world) put(kind, name, spec string) string {
 	return fmt.Sprint("web ", model.Object{Kind: kind, Name: name}.RowName(), " ", o.GetUID(), " ", reduce(o).digest, " ", time.Now().Unix())
 }
 
-// expectRoutes checks the rows of the ServedHTTPRoutes, each followed by the status of its Served condition.
+// expectRoutes checks the rows of the Gateway API's routes, each followed by the status of its Served condition.
 func (w *world) expectRoutes(want ...string) {
 	w.Helper()
-	w.must(w.Check(model.KindHTTPRoute))
-	items, _, err := w.all.HTTPRoutes.List("web", &internalversion.ListOptions{})
+	w.must(w.Check())
+	items, _, err := w.cache.List("web", &internalversion.ListOptions{FieldSelector: fields.ParseSelectorOrDie("status.kind!=Ingress")})
 	w.must(err)
 
 	var got []string
 	for _, v := range items {
-		got = append(got, fmt.Sprint(row(new(views.ServedIngress(v))), " ", v.Status.Conditions[0].Status))
+		got = append(got, fmt.Sprint(row(&v), " ", v.Status.Conditions[0].Status))
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		w.Errorf("rows (-want +got):\n%s", diff)
+	}
+}
+
+func (w *world) expectUnwatched(name string, want ...string) {
+	w.Helper()
+	if diff := cmp.Diff(want, w.Unwatched(name)); diff != "" {
+		w.Errorf("Unwatched(%q) (-want +got):\n%s", name, diff)
 	}
 }
 
@@ -122,23 +150,102 @@ func TestFeed_FollowsGatewayCRDsAndPermissions(t *testing.T) {
 		w.crds.ClearActions()
 		time.Sleep(time.Hour)
 		w.expectRoutes()
+		w.expectUnwatched("")
 		if requests := w.crds.Actions(); len(requests) > 0 {
 			w.Errorf("without gatewayAPI, the feed repeated %d refused requests", len(requests))
 		}
 
 		w.observe("edge", w.storeWithHeader(withGateways+w.put("HTTPRoute", "pay", ""), "2", w.apply("web/pay", "edge", "")))
 		for _, step := range []struct {
-			err  error
-			want string
+			err       error
+			want      string
+			unwatched []string
 		}{
-			{nil, "pay edge Served None True"},
-			{errNoCRD, "pay edge Removing None Progressing False"},
-			{nil, "pay edge Served None True"},
-			{errWithheld, "pay edge Served None Unknown"},
+			{nil, "httproute:pay edge Served None True", nil},
+			{errNoCRD, "httproute:pay edge Removing None Progressing False", nil},
+			{nil, "httproute:pay edge Served None True", nil},
+			{errWithheld, "httproute:pay edge Served None Unknown", []string{"gatewayclasses", "gateways", "grpcroutes", "httproutes"}},
 		} {
 			w.crds.respondWith(step.err)
 			w.expectRoutes(step.want)
-			w.expect("", "pay edge Served Public")
+			w.expectUnwatched("", step.unwatched...)
+			w.expect("status.kind=Ingress", "pay edge Served Public")
+			w.expectUnwatched("pay")
+		}
+	})
+}
+
+func TestFeed_OnlyAMissingCRDCountsAsEmpty(t *testing.T) {
+	run(t, "", func(w *world) {
+		w.observe("edge", w.storeWithHeader(withGateways+w.put("HTTPRoute", "pay", ""), "1"))
+		w.crds.respondWith(nil)
+		for _, step := range []struct {
+			err       error
+			unwatched []string
+		}{
+			{errNoCRD, nil},
+			{errWithheld, []string{"grpcroutes"}},
+			{errNoCRD, nil},
+			{apierrors.NewServiceUnavailable("starting"), []string{"grpcroutes"}},
+		} {
+			w.crds.respondWith(step.err, "grpcroutes")
+			w.expectRoutes("httproute:pay edge Served None True")
+			w.expectUnwatched("", step.unwatched...)
+			w.expectUnwatched("grpcroute:pay", step.unwatched...)
+			w.expectUnwatched("httproute:pay")
+		}
+	})
+}
+
+func TestFeed_NoticesNewCRDAtOnce(t *testing.T) {
+	for name, tc := range map[string]struct {
+		notice func(w *world, outcome string)
+		want   string
+	}{
+		"a checkpoint has a route": {
+			notice: func(w *world, outcome string) { w.observe("edge", w.storeWithHeader(withGateways+outcome, "2")) },
+			want:   "grpcroute:pay edge Served None True",
+		},
+		"a client gets a view": {
+			notice: func(w *world, _ string) { w.must(w.CatchUp(w.Context(), model.ParseRowName("web", "grpcroute:pay"))) },
+			want:   "grpcroute:pay edge Pending Unknown Progressing False",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, "", func(w *world) {
+				w.put("Gateway", "public", "gatewayClassName: edge")
+				w.observe("edge", w.storeWithHeader(strings.TrimSpace(withGateways), "1"))
+				w.crds.respondWith(nil)
+				w.crds.respondWith(errNoCRD, "grpcroutes")
+
+				w.crds.install("grpcroutes")
+				tc.notice(w, w.put("GRPCRoute", "pay", "parentRefs: [{name: public}]"))
+				w.expectRoutes(tc.want)
+			})
+		})
+	}
+}
+
+func TestFeed_HangingListOfRoutesHidesNoIngress(t *testing.T) {
+	run(t, "", func(w *world) {
+		w.observe("edge", w.storeWithHeader(strings.TrimSpace(withGateways), "1", w.apply("web/pay", "edge", "")))
+		w.sources[model.KindHTTPRoute].fail(errNotListed)
+		if w.Check() == nil {
+			w.Error("the views are served without waiting for the initial list")
+		}
+
+		w.started = w.started.Add(-gatewayListTimeout)
+		w.expect("", "pay edge Served Public")
+	})
+}
+
+// A hostile fleet can write any name into its checkpoint, and a client can request any name.
+func TestFeed_IgnoresKindsWithoutViews(t *testing.T) {
+	run(t, "", func(w *world) {
+		for i, name := range []string{"gateway:pay", "referencegrant:pay", "ingress:pay", "laterroute:pay", "httproute:"} {
+			w.observe("edge", w.storeWithHeader(withGateways+"web "+name+" uid digest 1", fmt.Sprint(i)))
+			w.must(w.CatchUp(w.Context(), model.ParseRowName("web", name)))
+			w.expect("")
 		}
 	})
 }
@@ -160,15 +267,17 @@ func TestFeed_ExplainsUnservedRoutes(t *testing.T) {
 		w.crds.respondWith(nil)
 		w.put("HTTPRoute", "held", "laterField: 1")
 
-		const held, typo = "held edge Pending None ChangeHeld False", "typo Closed Unknown NotAttached False"
-		w.expectRoutes(held, "public edge Pending Unknown Progressing False", typo, "unselected Unknown Unknown FleetUnknown Unknown")
-		if v := w.all.GRPCRoutes.Get("web", "held"); v == nil || v.Status.State != views.IngressServed {
-			w.Errorf("the GRPCRoute of the same name: got %+v, want Served", v)
-		}
+		const (
+			sameName = "grpcroute:held edge Served None True"
+			held     = "httproute:held edge Pending None ChangeHeld False"
+			typo     = "httproute:typo Closed Unknown NotAttached False"
+		)
+		w.expectRoutes(sameName, held, "httproute:public edge Pending Unknown Progressing False", typo,
+			"httproute:unselected Unknown Unknown FleetUnknown Unknown")
 
 		w.put("Gateway", "public", "gatewayClassName: istio")
 		w.put("Gateway", "unselected", "gatewayClassName: istio")
-		w.expectRoutes(held, typo)
+		w.expectRoutes(sameName, held, typo)
 	})
 }
 
@@ -177,7 +286,7 @@ func TestFeed_DefaultOfNewerCRDIsNoEdit(t *testing.T) {
 	route := func(t testing.TB, metadata, rule string) *unstructured.Unstructured {
 		o := &unstructured.Unstructured{}
 		text := fmt.Appendf(nil, `{apiVersion: %s, kind: HTTPRoute, metadata: {namespace: web, name: pay, uid: pay, %s},
-  spec: {parentRefs: [{name: public}], hostnames: [pay.example], rules: [{%s}]}}`, gatewayAPI, metadata, rule)
+  spec: {parentRefs: [{name: public}], hostnames: [pay.example], rules: [{%s}]}}`, resourceOf("HTTPRoute").GroupVersion(), metadata, rule)
 		if err := yaml.Unmarshal(text, o); err != nil {
 			t.Fatal(err)
 		}
@@ -207,11 +316,11 @@ func TestFeed_DefaultOfNewerCRDIsNoEdit(t *testing.T) {
 				outcomes := routes.EncodeOutcomes(decider.Decide(&in), routes.StoredTemplate{GatewayAPI: decider.Options.GatewayAPI})
 				w.observe("edge", w.storeWithHeader(strings.TrimSpace(string(outcomes)), "1"))
 
-				w.must(w.crds.Tracker().Create(gatewayAPI.WithResource("httproutes"), route(w, tc.metadata, tc.rule), "web"))
+				w.must(w.crds.Tracker().Create(resourceOf("HTTPRoute"), route(w, tc.metadata, tc.rule), "web"))
 				w.crds.respondWith(nil)
 
-				status := w.all.HTTPRoutes.Get("web", "pay").Status
-				if isPending := status.State == views.IngressPending; isPending != tc.wantPending || len(status.Fleets) != 1 {
+				status := w.cache.Get("web", "httproute:pay").Status
+				if isPending := status.State == views.RoutePending; isPending != tc.wantPending || len(status.Fleets) != 1 {
 					w.Errorf("state = %s in %d fleets, want Pending: %t", status.State, len(status.Fleets), tc.wantPending)
 				}
 			})
@@ -222,18 +331,18 @@ func TestFeed_DefaultOfNewerCRDIsNoEdit(t *testing.T) {
 func TestFeed_HidesRoutesOfEarlierNamespace(t *testing.T) {
 	run(t, "", func(w *world) {
 		w.observe("edge", w.storeWithHeader(withGateways+w.put("HTTPRoute", "pay", ""), "1"))
-		version := w.all.HTTPRoutes.Get("web", "pay").ResourceVersion
+		version := w.cache.Get("web", "httproute:pay").ResourceVersion
 
 		time.Sleep(time.Minute)
 		recreated := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{Name: "web", CreationTimestamp: metav1.Now()}}
 		_, err := w.cluster.CoreV1().Namespaces().Update(w.Context(), recreated, metav1.UpdateOptions{})
 		w.must(err)
 		w.expectRoutes()
-		if w.all.HTTPRoutes.Get("web"+deletedSuffix, "pay") == nil {
+		if w.cache.Get("web"+deletedSuffix, "httproute:pay") == nil {
 			w.Error("auditors no longer see the route")
 		}
 
-		watcher, err := w.all.HTTPRoutes.Watch(w.Context(), "web", &internalversion.ListOptions{ResourceVersion: version}, w.check)
+		watcher, err := w.cache.Watch(w.Context(), "web", &internalversion.ListOptions{ResourceVersion: version}, w.Check)
 		w.must(err)
 		defer watcher.Stop()
 		if event := <-watcher.ResultChan(); event.Type != watch.Error {

@@ -51,14 +51,8 @@ func (k viewKey) namespace() string {
 }
 
 // cachedView returns a view, or nil.
-func (f *Feed) cachedView(k viewKey) *views.ServedIngress {
-	return f.caches[k.object.Kind].Peek(k.namespace(), k.object.Name)
-}
-
-func (f *Feed) dropHistory() {
-	for _, cache := range f.caches {
-		cache.DropHistory()
-	}
+func (f *Feed) cachedView(k viewKey) *views.ServedRoute {
+	return f.cache.Peek(k.namespace(), k.object.RowName())
 }
 
 func (f *Feed) syncAll() { f.syncNamespace(metav1.NamespaceAll) }
@@ -87,7 +81,7 @@ func (f *Feed) syncNamespace(namespace string) {
 	// A watch from an earlier resource version must not replay the views of a namespace's previous owner.
 	for name, created := range f.oldestDeleted {
 		if f.predatesNamespace(name, created) || len(f.oldestDeleted) > maxTrackedNamespaces {
-			f.dropHistory()
+			f.cache.DropHistory()
 			clear(f.oldestDeleted)
 		}
 	}
@@ -122,7 +116,7 @@ func (f *Feed) syncView(k viewKey) {
 
 	setConditions(&v.Status, f.sources[k.object.Kind])
 	served.OmitRepeats(&v.Status)
-	f.caches[k.object.Kind].Set(v)
+	f.cache.Set(v)
 	f.viewKeys.Insert(k)
 }
 
@@ -132,14 +126,14 @@ func (f *Feed) deleteView(k viewKey, created time.Time) {
 	if earliest, found := f.oldestDeleted[namespace]; !found || earliest.After(created) {
 		f.oldestDeleted[namespace] = created
 	}
-	f.caches[k.object.Kind].Delete(namespace, k.object.Name)
+	f.cache.Delete(namespace, k.object.RowName())
 	if f.predatesNamespace(namespace, created) { // the watch of the object was behind that of namespaces
-		f.dropHistory()
+		f.cache.DropHistory()
 	}
 }
 
 // computeView returns a view without conditions, or nil if there must be none.
-func (f *Feed) computeView(k viewKey) *views.ServedIngress {
+func (f *Feed) computeView(k viewKey) *views.ServedRoute {
 	// 1. Collect the fleets that serve the object, or that should.
 	var current *watchedObject
 	if !k.ofDeletedNamespace { // an existing object belongs to the namespace's current owner
@@ -161,12 +155,12 @@ func (f *Feed) computeView(k viewKey) *views.ServedIngress {
 	}
 
 	// 3. Merge the fleets, or explain why there are none.
-	status := views.ServedIngressStatus{IngressUID: source.UID}
+	var status views.ServedRouteStatus
 	switch {
 	case len(fleets.statuses) > 0:
-		status = served.Merge(source.UID, fleets.statuses)
+		status = served.Merge(fleets.statuses)
 	case fleets.anyIgnoresNamespace && !fleets.anyUnread:
-		status.State = views.IngressClosed
+		status.State = views.RouteClosed
 		status.Reason = served.ReasonNamespaceNotWatched
 		status.Message = "no fleet of this class watches this namespace; ask the operator to add it to spec.ingress.watch.namespaces"
 		status.SetAccess(views.AccessUnknown) // it may be served before a checkpoint shows that
@@ -176,9 +170,12 @@ func (f *Feed) computeView(k viewKey) *views.ServedIngress {
 			return nil
 		}
 
-		status.IngressSummary = summary
+		status.RouteSummary = summary
 		status.SetAccess(views.AccessUnknown) // it is not None, because a controller needs no IngressClass to serve an Ingress
 	}
+
+	status.Kind = k.object.Kind
+	status.ObjectUID = source.UID
 
 	// A fleet without a readable checkpoint may serve the object with less protection, so only Public is certain.
 	if fleets.anyUnread && status.Access != views.AccessPublic {
@@ -186,15 +183,15 @@ func (f *Feed) computeView(k viewKey) *views.ServedIngress {
 		status.Reason = cmp.Or(status.Reason, served.ReasonFleetUnknown)
 		status.Message = cmp.Or(status.Message, "another fleet may serve this "+k.object.Kind+" too, but has no readable checkpoint")
 	}
-	return &views.ServedIngress{Status: status, ObjectMeta: metav1.ObjectMeta{
-		Namespace: k.namespace(), Name: k.object.Name, Labels: source.Labels, CreationTimestamp: source.CreationTimestamp,
-		UID: types.UID(uuid.NewSHA1(uuid.NameSpaceURL, []byte("servedingresses/"+source.UID)).String()),
+	return &views.ServedRoute{Status: status, ObjectMeta: metav1.ObjectMeta{
+		Namespace: k.namespace(), Name: k.object.RowName(), Labels: source.Labels, CreationTimestamp: source.CreationTimestamp,
+		UID: types.UID(uuid.NewSHA1(uuid.NameSpaceURL, []byte("servedroutes/"+source.UID)).String()),
 	}}
 }
 
 // viewFleets is what the fleets that may report on a namespace contribute to one view.
 type viewFleets struct {
-	statuses []views.IngressFleet
+	statuses []views.RouteFleet
 	// firstEntry is the entry with the lowest UID, or nil.
 	firstEntry *served.Entry
 	// anyIgnoresNamespace means that a fleet selects the object, but does not watch its namespace.
@@ -213,7 +210,7 @@ func (f *Feed) collectFleets(k viewKey, current *watchedObject) (out viewFleets)
 
 		out.anyUnread = out.anyUnread || fl.unread
 
-		var status views.IngressFleet
+		var status views.RouteFleet
 		entry := fl.entries[o]
 		belongsToView := entry != nil && f.isOrphan(entry) == k.ofDeletedNamespace
 		switch {
@@ -232,7 +229,7 @@ func (f *Feed) collectFleets(k viewKey, current *watchedObject) (out viewFleets)
 			continue
 		default:
 			status.Access = views.AccessUnknown // it may be served before a checkpoint shows that
-			status = fl.markWaiting(o, status, views.IngressPending)
+			status = fl.markWaiting(o, status, views.RoutePending)
 		}
 
 		status.Namespace = fl.Namespace
@@ -265,16 +262,16 @@ func (f *Feed) isOrphan(entry *served.Entry) bool {
 
 // compareRevisions returns the fleet's status for an object. entry is the served revision, and current is the one in the
 // cluster, or nil.
-func (fl *fleet) compareRevisions(entry *served.Entry, current *watchedObject) views.IngressFleet {
+func (fl *fleet) compareRevisions(entry *served.Entry, current *watchedObject) views.RouteFleet {
 	if current == nil {
-		return fl.markWaiting(entry.Object, entry.Status, views.IngressRemoving)
+		return fl.markWaiting(entry.Object, entry.Status, views.RouteRemoving)
 	}
 
 	// A newer CRD's default changes the digest without an edit, and a reverted edit changes only the generation.
 	sameGeneration := entry.GenerationDigest != "" && entry.GenerationDigest == current.generationDigest
 	sameRevision := entry.Digest == current.digest || sameGeneration
 	if entry.UID != string(current.UID) || !sameRevision {
-		return fl.markWaiting(entry.Object, entry.Status, views.IngressPending)
+		return fl.markWaiting(entry.Object, entry.Status, views.RoutePending)
 	}
 	return entry.Status
 }
@@ -304,14 +301,14 @@ func (f *Feed) classesOf(ingress *watchedObject) sets.Set[string] {
 
 // explainMissingFleet describes an object on which no fleet reports. If the object may belong to another controller, the
 // summary must not be shown.
-func (f *Feed) explainMissingFleet(kind string, o *watchedObject) (_ views.IngressSummary, mayBeForeign bool) {
+func (f *Feed) explainMissingFleet(kind string, o *watchedObject) (_ views.RouteSummary, mayBeForeign bool) {
 	if kind == model.KindIngress {
 		return f.explainMissingClass(o)
 	}
 	return f.explainMissingParent(o)
 }
 
-func (f *Feed) explainMissingClass(ingress *watchedObject) (_ views.IngressSummary, mayBeForeign bool) {
+func (f *Feed) explainMissingClass(ingress *watchedObject) (_ views.RouteSummary, mayBeForeign bool) {
 	mayBeForeign = !f.classes.isReadable()
 	for name := range f.classesOf(ingress) {
 		class := f.classes.get(metav1.NamespaceNone, name)
@@ -319,9 +316,9 @@ func (f *Feed) explainMissingClass(ingress *watchedObject) (_ views.IngressSumma
 			continue
 		}
 		if !class.isForeign {
-			return views.IngressSummary{
-				State: views.IngressUnknown, Reason: served.ReasonFleetUnknown,
-				Message: "no fleet of this class has a readable checkpoint and may report on this namespace; ask the operator to check the fleet and --ingress-fleets",
+			return views.RouteSummary{
+				State: views.RouteUnknown, Reason: served.ReasonFleetUnknown,
+				Message: "no fleet of this class has a readable checkpoint and may report on this namespace; ask the operator to check the fleet and --route-fleets",
 			}, false
 		}
 
@@ -332,20 +329,20 @@ func (f *Feed) explainMissingClass(ingress *watchedObject) (_ views.IngressSumma
 	if ingress.class == "" {
 		cause = "the Ingress has no class, and there is no default"
 	}
-	return views.IngressSummary{
-		State: views.IngressClosed, Reason: served.ReasonClassNotFound, Message: cause + "; set spec.ingressClassName to an existing class",
+	return views.RouteSummary{
+		State: views.RouteClosed, Reason: served.ReasonClassNotFound, Message: cause + "; set spec.ingressClassName to an existing class",
 	}, mayBeForeign
 }
 
-func isWaiting(state views.IngressState) bool {
-	return state == views.IngressPending || state == views.IngressRemoving
+func isWaiting(state views.RouteState) bool {
+	return state == views.RoutePending || state == views.RouteRemoving
 }
 
 // markWaiting returns the status of the checkpoint's revision with a new state, and with the reason why the fleet has not
 // applied the edit or the deletion.
-func (fl *fleet) markWaiting(o model.Object, status views.IngressFleet, state views.IngressState) views.IngressFleet {
+func (fl *fleet) markWaiting(o model.Object, status views.RouteFleet, state views.RouteState) views.RouteFleet {
 	why := fl.live.WhyPending(o, status.Problems)
-	wasServed := status.State == views.IngressServed || status.State == views.IngressDegraded
+	wasServed := status.State == views.RouteServed || status.State == views.RouteDegraded
 	isFrozen := why.Reason == served.ReasonFleetBlocked || why.Reason == served.ReasonPinned
 
 	// If the intent is ahead of the checkpoint, the proxies may have the change already, so the checksums must match.
@@ -360,7 +357,7 @@ func (fl *fleet) markWaiting(o model.Object, status views.IngressFleet, state vi
 }
 
 // setConditions derives the conditions from the state. source watches the view's object.
-func setConditions(s *views.ServedIngressStatus, source *watchStore) {
+func setConditions(s *views.ServedRouteStatus, source *watchStore) {
 	isServed := metav1.Condition{Status: metav1.ConditionFalse, Reason: cmp.Or(s.Reason, string(s.State)), Message: s.Message}
 	pending := metav1.Condition{Status: metav1.ConditionFalse, Reason: "AsExpected"}
 	lag := findProxyLag(s.Fleets)
@@ -374,16 +371,16 @@ func setConditions(s *views.ServedIngressStatus, source *watchStore) {
 		isServed = pending
 	case isWaiting(s.State):
 		pending = metav1.Condition{Status: metav1.ConditionTrue, Reason: isServed.Reason}
-	case s.State == views.IngressUnknown:
+	case s.State == views.RouteUnknown:
 		isServed.Status = metav1.ConditionUnknown
 		pending = metav1.Condition{Status: metav1.ConditionUnknown, Reason: isServed.Reason}
-	case s.State == views.IngressServed && lag != nil:
+	case s.State == views.RouteServed && lag != nil:
 		isServed.Status = metav1.ConditionUnknown
 		if lag.Reason != s.Reason {
 			isServed.Reason = lag.Reason
 			isServed.Message = lag.Message
 		}
-	case s.State == views.IngressServed:
+	case s.State == views.RouteServed:
 		isServed.Status = metav1.ConditionTrue
 	}
 
@@ -394,7 +391,7 @@ func setConditions(s *views.ServedIngressStatus, source *watchStore) {
 }
 
 // findProxyLag returns the first problem that says that a proxy may not enforce the served revision, or nil.
-func findProxyLag(fleets []views.IngressFleet) *views.IngressProblem {
+func findProxyLag(fleets []views.RouteFleet) *views.RouteProblem {
 	for _, f := range fleets {
 		for _, p := range f.Problems {
 			if p.Reason == served.ReasonAccessChanging || p.Reason == "ProxiesUnverified" {

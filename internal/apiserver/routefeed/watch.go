@@ -21,6 +21,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
+	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 )
 
@@ -85,6 +86,10 @@ type watchStore struct {
 	ofGatewayAPI   bool
 	// changed updates the views that depend on an object.
 	changed func(model.Object)
+	// installed ends the wait for a missing CRD.
+	installed wakeup.Signal
+	// isAbsent means that the CRD is missing, or does not serve the version that Holdfast reads. objects is then empty.
+	isAbsent bool
 	// objects is nil before the first list, and while the feed is forbidden to read them.
 	objects map[model.Object]*watchedObject
 	// err is nil while objects is current.
@@ -135,27 +140,57 @@ func runWatch[L runtime.Object](ctx context.Context, w *watchStore, client listW
 
 			isUnneeded := w.ofGatewayAPI && apierrors.IsForbidden(err) && !w.feed.servesGateways()
 			if !isLogged && !isUnneeded {
-				klog.FromContext(ctx).Info("Watch for ServedIngresses failed, will retry", "resource", w.resource, "err", err)
+				klog.FromContext(ctx).Info("Watch for ServedRoutes failed, will retry", "resource", w.resource, "err", err)
 				isLogged = true
 			}
 		}
 
-		if backoff.Sleep(ctx, watchBackoff.Delay(failures)) != nil {
+		isRefused := w.ofGatewayAPI && (apierrors.IsNotFound(err) || apierrors.IsForbidden(err))
+		w.awaitRetry(ctx, watchBackoff.Delay(failures), isRefused)
+	}
+}
+
+// awaitRetry waits for a delay. After a refusal, it also waits until a fleet may serve Gateways, because an installation
+// without the Gateway API must not fill the audit log with refused requests.
+func (w *watchStore) awaitRetry(ctx context.Context, delay time.Duration, isRefused bool) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-w.installed:
+			return
+		case <-time.After(delay):
+		}
+
+		if !isRefused || w.feed.mayServeGateways() {
 			return
 		}
 
-		// An installation without the Gateway API must not fill the audit log with refused requests.
-		isRefused := apierrors.IsNotFound(err) || apierrors.IsForbidden(err)
-		for w.ofGatewayAPI && isRefused && !w.feed.mayServeGateways() {
-			if backoff.Sleep(ctx, watchBackoff.Initial) != nil {
-				return
-			}
-		}
+		delay = watchBackoff.Initial
 	}
 }
 
 // markAbsent records that the CRD is not installed, so that no object exists.
-func (w *watchStore) markAbsent() { _ = w.Replace(nil, "") }
+func (w *watchStore) markAbsent() {
+	w.feed.mu.Lock()
+	defer w.feed.mu.Unlock()
+	if w.isAbsent {
+		return
+	}
+
+	w.objects = map[model.Object]*watchedObject{}
+	w.err = nil
+	w.isAbsent = true
+	w.feed.syncAll()
+}
+
+// retryIfAbsent is called when an object of the kind turns up. Its CRD may be new, and until the next regular attempt, the
+// object would seem to be deleted. The caller must hold Feed.mu.
+func (w *watchStore) retryIfAbsent() {
+	if w.isAbsent {
+		w.installed.Raise()
+	}
+}
 
 // fail marks the objects as outdated. It returns true for the first of consecutive failures.
 func (w *watchStore) fail(err error) bool {
@@ -163,6 +198,7 @@ func (w *watchStore) fail(err error) bool {
 	defer w.feed.mu.Unlock()
 	first := w.err == nil || errors.Is(w.err, errNotListed)
 	w.err = err
+	w.isAbsent = false
 	if apierrors.IsForbidden(err) {
 		w.objects = nil
 	}
@@ -219,6 +255,7 @@ func (w *watchStore) Replace(list []any, _ string) error {
 	defer w.feed.mu.Unlock()
 	w.objects = objects
 	w.err = nil
+	w.isAbsent = false
 	w.feed.syncAll()
 	return nil
 }
@@ -228,28 +265,36 @@ func (w *watchStore) Resync() error { return nil }
 
 // CatchUp waits until the watch has delivered the current revision of an object, so that a client that has just edited
 // it never gets the verdict of an earlier one. It does not wait if the object cannot be read.
-func (f *Feed) CatchUp(ctx context.Context, kind, namespace, name string) error {
+func (f *Feed) CatchUp(ctx context.Context, o model.Object) error {
+	source := f.sources[o.Kind]
+	if source == nil {
+		return nil // the kind has no views
+	}
+
 	readCtx, cancel := context.WithTimeout(ctx, catchUpTimeout)
 	defer cancel()
-	current, err := f.fetch(readCtx, kind, namespace, name)
+	current, err := f.fetch(readCtx, o)
 	if err != nil {
 		return nil
 	}
 
-	source := f.sources[kind]
+	f.mu.Lock()
+	source.retryIfAbsent()
+	f.mu.Unlock()
+
 	return wait.PollUntilContextTimeout(ctx, 10*time.Millisecond, catchUpTimeout, true, func(context.Context) (bool, error) {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		seen := ptr.Deref(source.get(namespace, name), watchedObject{})
+		seen := ptr.Deref(source.objects[o], watchedObject{})
 		order, err := resourceversion.CompareResourceVersion(seen.ResourceVersion, current.GetResourceVersion())
 		caughtUp := err == nil && order >= 0
 		return caughtUp || source.err != nil, nil
 	})
 }
 
-func (f *Feed) fetch(ctx context.Context, kind, namespace, name string) (metav1.Object, error) {
-	if kind == model.KindIngress {
-		return f.client.NetworkingV1().Ingresses(namespace).Get(ctx, name, metav1.GetOptions{})
+func (f *Feed) fetch(ctx context.Context, o model.Object) (metav1.Object, error) {
+	if o.Kind == model.KindIngress {
+		return f.client.NetworkingV1().Ingresses(o.Namespace).Get(ctx, o.Name, metav1.GetOptions{})
 	}
-	return f.sources[kind].gatewayClient().Namespace(namespace).Get(ctx, name, metav1.GetOptions{})
+	return f.sources[o.Kind].gatewayClient().Namespace(o.Namespace).Get(ctx, o.Name, metav1.GetOptions{})
 }

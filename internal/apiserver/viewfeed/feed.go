@@ -12,7 +12,6 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/apiserver/viewcache"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
-	"github.com/holdfast-project/holdfast/internal/views/served"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -119,10 +118,8 @@ type Views struct {
 	Intents     *viewcache.Cache[views.DeploymentIntent, *views.DeploymentIntent]
 	// Records is filled by the recorder.
 	Records *viewcache.Cache[views.ChangeRecord, *views.ChangeRecord]
-	// Ingresses, HTTPRoutes and GRPCRoutes are filled by package routefeed.
-	Ingresses  *viewcache.Cache[views.ServedIngress, *views.ServedIngress]
-	HTTPRoutes *viewcache.Cache[views.ServedHTTPRoute, *views.ServedHTTPRoute]
-	GRPCRoutes *viewcache.Cache[views.ServedGRPCRoute, *views.ServedGRPCRoute]
+	// Routes is filled by package routefeed.
+	Routes *viewcache.Cache[views.ServedRoute, *views.ServedRoute]
 }
 
 // NewViews returns empty caches. Their resource versions are higher than those of any process that
@@ -132,9 +129,7 @@ func NewViews(start time.Time, metrics *Metrics) *Views {
 	return &Views{
 		Checkpoints: newCache(versions, metrics, inventory.CheckpointFields),
 		Intents:     newCache(versions, metrics, inventory.IntentFields),
-		Ingresses:   newCache(versions, metrics, servedFields[views.ServedIngress]),
-		HTTPRoutes:  newCache(versions, metrics, servedFields[views.ServedHTTPRoute]),
-		GRPCRoutes:  newCache(versions, metrics, servedFields[views.ServedGRPCRoute]),
+		Routes:      newCache(versions, metrics, routeFields),
 		Records:     newCache(versions, metrics, recordFields),
 	}
 }
@@ -145,9 +140,11 @@ func newCache[V any, P viewcache.View[V]](
 	return viewcache.New[V, P](viewcache.Options[V]{Versions: versions, Fields: fieldsOf, OnSlowWatcher: metrics.SlowWatchers.Inc})
 }
 
-func servedFields[V served.View](v *V) fields.Set {
-	s := views.ServedIngress(*v).Status
-	return fields.Set{views.FieldState: string(s.State), views.FieldAccess: string(s.Access), views.FieldPublic: string(s.Public)}
+func routeFields(v *views.ServedRoute) fields.Set {
+	s := &v.Status
+	return fields.Set{
+		views.FieldKind: s.Kind, views.FieldState: string(s.State), views.FieldAccess: string(s.Access), views.FieldPublic: string(s.Public),
+	}
 }
 
 func recordFields(v *views.ChangeRecord) fields.Set {
@@ -162,9 +159,7 @@ func recordFields(v *views.ChangeRecord) fields.Set {
 func (v *Views) Restart(versions *viewcache.Versions) {
 	v.Checkpoints.Restart(versions)
 	v.Intents.Restart(versions)
-	v.Ingresses.Restart(versions)
-	v.HTTPRoutes.Restart(versions)
-	v.GRPCRoutes.Restart(versions)
+	v.Routes.Restart(versions)
 	v.Records.Restart(versions)
 }
 
@@ -172,8 +167,6 @@ func (v *Views) Restart(versions *viewcache.Versions) {
 func (v *Views) Close() {
 	v.Checkpoints.Close()
 	v.Intents.Close()
-	v.Ingresses.Close()
-	v.HTTPRoutes.Close()
-	v.GRPCRoutes.Close()
+	v.Routes.Close()
 	v.Records.Close()
 }

@@ -72,10 +72,8 @@ func (w *simulation) newReplica(versions *viewcache.Versions) *replica {
 		Intents: viewcache.New[views.DeploymentIntent](viewcache.Options[views.DeploymentIntent]{
 			Versions: versions, Fields: inventory.IntentFields, HistoryLimit: historyLimit, OnSlowWatcher: func() {},
 		}),
-		Ingresses:  viewcache.New[views.ServedIngress](viewcache.Options[views.ServedIngress]{Versions: versions, Fields: servedFields[views.ServedIngress]}),
-		HTTPRoutes: viewcache.New[views.ServedHTTPRoute](viewcache.Options[views.ServedHTTPRoute]{Versions: versions, Fields: servedFields[views.ServedHTTPRoute]}),
-		GRPCRoutes: viewcache.New[views.ServedGRPCRoute](viewcache.Options[views.ServedGRPCRoute]{Versions: versions, Fields: servedFields[views.ServedGRPCRoute]}),
-		Records:    viewcache.New[views.ChangeRecord](viewcache.Options[views.ChangeRecord]{Versions: versions, Fields: recordFields}),
+		Routes:  viewcache.New[views.ServedRoute](viewcache.Options[views.ServedRoute]{Versions: versions, Fields: routeFields}),
+		Records: viewcache.New[views.ChangeRecord](viewcache.Options[views.ChangeRecord]{Versions: versions, Fields: recordFields}),
 	}
 	r.feed = New(Config{Client: r, Views: r.views, Metrics: w.metrics})
 	r.feed.tasks = manualQueue{enqueue: r.enqueue}

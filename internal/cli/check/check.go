@@ -36,7 +36,7 @@ var (
 )
 
 // Run verifies that the aggregated API is installed, reachable, permitted for this user and up
-// to date, and that it serves the namespace and its fleet's Ingresses.
+// to date, and that it serves the namespace and its fleet's routes.
 // It returns one line for each problem, with a suggested fix.
 // It requires no RBAC permissions, but gives more detail to users who can read the APIService.
 // It returns an error if the cluster cannot be queried.
@@ -103,7 +103,7 @@ func Run(ctx context.Context, c *cli.Cluster) (problems []string, err error) {
 	case err != nil:
 		add("not current", err.Error(), advise(ctx, c, apiServerLogs))
 	case unlisted != "":
-		add("not served", unlisted, "ask an administrator to add them to that flag (the chart value apiserver.servedIngresses.fleets)")
+		add("not served", unlisted, "ask an administrator to add them to that flag (the chart value apiserver.servedRoutes.fleets)")
 	}
 	return problems, nil
 }

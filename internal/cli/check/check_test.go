@@ -22,7 +22,7 @@ func TestCheck_ReportsProblems(t *testing.T) {
 		readsAPIService bool
 		forbidden       bool
 		warning         string
-		ingresses       int // the status code for ServedIngresses, or 0 for Forbidden
+		ingresses       int // the status code for ServedRoutes, or 0 for Forbidden
 		ingressWarning  string
 		want            []string
 	}{
@@ -34,10 +34,10 @@ func TestCheck_ReportsProblems(t *testing.T) {
 		{name: "API server is down and the user has no list permission", kinds: 503, list: 503, forbidden: true, want: []string{"not reachable: injected error; fix: ask an administrator to check the pods", "not permitted: "}},
 		{name: "API server is still verifying", kinds: 200, list: 200, warning: "holdfast-apiserver is still verifying checkpoints", want: []string{"not current: the API server has just started"}},
 		{name: "fleet reports its Ingresses", kinds: 200, list: 200, ingresses: 200},
-		{name: "ServedIngresses are disabled", kinds: 200, list: 200, ingresses: 404},
-		{name: "ServedIngresses are stale", kinds: 200, list: 200, ingresses: 503, want: []string{"not current: injected error; fix: "}},
+		{name: "ServedRoutes are disabled", kinds: 200, list: 200, ingresses: 404},
+		{name: "ServedRoutes are stale", kinds: 200, list: 200, ingresses: 503, want: []string{"not current: injected error; fix: "}},
 		{
-			name: "fleet is not in --ingress-fleets", kinds: 200, list: 200, ingresses: 200, ingressWarning: views.UnlistedFleetsWarning + ": edge",
+			name: "fleet is not in --route-fleets", kinds: 200, list: 200, ingresses: 200, ingressWarning: views.UnlistedFleetsWarning + ": edge",
 			want: []string{"not served: " + views.UnlistedFleetsWarning + ": edge; fix: "},
 		},
 		{
@@ -63,7 +63,7 @@ func TestCheck_ReportsProblems(t *testing.T) {
 				case strings.HasSuffix(r.URL.Path, cli.CheckpointViews):
 					code = tc.list
 					w.Header().Set("Warning", fmt.Sprintf("299 - %q", tc.warning))
-				case strings.HasSuffix(r.URL.Path, cli.IngressViews) && tc.ingresses != 0:
+				case strings.HasSuffix(r.URL.Path, cli.RouteViews) && tc.ingresses != 0:
 					code = tc.ingresses
 					w.Header().Set("Warning", fmt.Sprintf("299 - %q", tc.ingressWarning))
 				}

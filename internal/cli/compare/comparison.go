@@ -27,7 +27,7 @@ type Comparison struct {
 	// NotChecked names everything that could not be compared, except the tenants' Secrets.
 	NotChecked []string `json:"notChecked"`
 	// Fleet has the changes that belong to no object, and can affect all.
-	Objects ChangesByObject `json:"ingresses"`
+	Objects ChangesByObject `json:"routes"`
 	Fleet   []*Change       `json:"fleet"`
 	// FleetUncertain means that an input was missing, so the changes in Fleet may not happen.
 	FleetUncertain bool `json:"-"`
@@ -73,7 +73,7 @@ func (c *Change) String() string {
 
 // Weakening is a change that may admit requests that were refused. Object is "*/*" for the fleet's defaults.
 type Weakening struct {
-	Object string `json:"ingress"`
+	Object string `json:"route"`
 	Before string `json:"before"`
 	After  string `json:"after"`
 	Reason string `json:"reason"`

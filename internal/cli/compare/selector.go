@@ -9,14 +9,14 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 )
 
-// Selector is the value of the flag --ingress. See model.Object.HasName for Name. The zero value matches every object.
+// Selector is the value of the flag --route. See model.Object.HasName for Name. The zero value matches every object.
 type Selector struct{ Namespace, Name string }
 
 // ParseSelector parses NAMESPACE/NAME. It returns the zero value for "".
 func ParseSelector(text string) (Selector, error) {
 	namespace, name, _ := strings.Cut(text, "/")
 	if text != "" && (namespace == "" || name == "") {
-		return Selector{}, errors.New("--ingress must have the form NAMESPACE/NAME")
+		return Selector{}, errors.New("--route must have the form NAMESPACE/NAME")
 	}
 	return Selector{Namespace: namespace, Name: name}, nil
 }

@@ -32,8 +32,8 @@ type Options struct {
 	Patch bool
 	// Weakened selects only the records about lost protections (the access chain), and the Gap records of all chains.
 	Weakened bool
-	// Ingress, as NAMESPACE/NAME, selects only the records that name this Ingress or may have omitted it.
-	Ingress string
+	// Route, as NAMESPACE/NAME, selects only the records that name this Ingress or route, or may have omitted it.
+	Route string
 	// Format is "table" or "json".
 	Format string
 }
@@ -44,7 +44,7 @@ func (o *Options) includes(r *views.ChangeRecord) bool {
 	if o.Weakened && r.Status.Link.Chain != views.ChainAccess && r.Status.Type != views.ChangeGap {
 		return false
 	}
-	if o.Ingress != "" && !mayConcern(&r.Status, o.Ingress) && !omitsCauses(&r.Status) {
+	if o.Route != "" && !mayConcern(&r.Status, o.Route) && !omitsCauses(&r.Status) {
 		return false
 	}
 	if r.Status.Type == views.ChangeUnverified {
@@ -64,7 +64,7 @@ func (o *Options) includes(r *views.ChangeRecord) bool {
 
 // onlyCounts reports whether an included record is counted instead of printed. JSON has no place for a count.
 func (o *Options) onlyCounts(r *views.ChangeRecord) bool {
-	return o.Ingress != "" && o.Format != "json" && !mayConcern(&r.Status, o.Ingress)
+	return o.Route != "" && o.Format != "json" && !mayConcern(&r.Status, o.Route)
 }
 
 // Print prints the records of each log, newest first.
@@ -110,7 +110,7 @@ func Print(ctx context.Context, out io.Writer, logs []*Log, o Options) error {
 		text.WriteString(noRecordsText)
 	}
 	if undecided > 0 {
-		fmt.Fprintf(&text, "Records that do not list all their causes, and may concern %s: %d. Omit --ingress to see them.\n", display.Printable(o.Ingress), undecided)
+		fmt.Fprintf(&text, "Records that do not list all their causes, and may concern %s: %d. Omit --route to see them.\n", display.Printable(o.Route), undecided)
 	}
 
 	_, err := io.WriteString(out, text.String())

@@ -79,7 +79,7 @@ func mayConcern(s *views.ChangeRecordStatus, selected string) bool {
 		}
 		return o.Kind == "Namespace" && o.Name == namespace
 	})
-	isWeakened := slices.ContainsFunc(r.Weakened, func(w views.WeakenedIngress) bool {
+	isWeakened := slices.ContainsFunc(r.Weakened, func(w views.WeakenedRoute) bool {
 		return isWanted(model.ParseRowName(r.Namespace, w.Name))
 	})
 	return isCause || isWeakened

@@ -12,7 +12,6 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/changelog/record"
-	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/history"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
@@ -70,18 +69,18 @@ type accessAudit struct {
 
 type accessRow struct {
 	Name, Hosts string
-	views.IngressSummary
+	views.RouteSummary
 }
 
 // auditAccess counts the public objects of a fleet. omitted says why the list may be incomplete.
 // fromViews means that the list is from the aggregated API. An empty list then gets a caveat, because only a
 // checkpoint can show that a fleet serves nothing.
-func auditAccess(intent *views.DeploymentIntent, all []cli.ServedObject, omitted error, fromViews bool) accessAudit {
+func auditAccess(intent *views.DeploymentIntent, all []*views.ServedRoute, omitted error, fromViews bool) accessAudit {
 	a := accessAudit{byCertificate: map[string][]string{}}
-	isThisFleet := func(f views.IngressFleet) bool { return f.Namespace == intent.Namespace && f.Name == intent.Name }
-	for _, o := range all {
-		if at := slices.IndexFunc(o.View.Status.Fleets, isThisFleet); at >= 0 {
-			a.add(o.Object.QualifiedName(), &o.View.Status.Fleets[at])
+	isThisFleet := func(f views.RouteFleet) bool { return f.Namespace == intent.Namespace && f.Name == intent.Name }
+	for _, v := range all {
+		if at := slices.IndexFunc(v.Status.Fleets, isThisFleet); at >= 0 {
+			a.add(v.Namespace+"/"+v.Name, &v.Status.Fleets[at])
 		}
 	}
 
@@ -89,7 +88,7 @@ func auditAccess(intent *views.DeploymentIntent, all []cli.ServedObject, omitted
 	if omitted != nil {
 		a.Count.addCaveat("Routes may be missing: %v", omitted)
 	} else if a.Total == 0 && fromViews {
-		a.Count.addCaveat("The fleet describes no Ingresses, HTTPRoutes or GRPCRoutes. Other routes of its template are not evaluated.")
+		a.Count.addCaveat("The fleet describes no Ingresses and no routes of the Gateway API. Other routes of its template are not evaluated.")
 	}
 	if len(a.Unknown) > 0 {
 		a.Count.addCaveat("Routes with unknown access, which may be public: %d.", len(a.Unknown))
@@ -100,7 +99,7 @@ func auditAccess(intent *views.DeploymentIntent, all []cli.ServedObject, omitted
 	return a
 }
 
-func (a *accessAudit) add(name string, f *views.IngressFleet) {
+func (a *accessAudit) add(name string, f *views.RouteFleet) {
 	a.Total++
 	a.Snippets = a.Snippets || f.Snippets
 	hosts := sets.New[string]()
@@ -109,14 +108,14 @@ func (a *accessAudit) add(name string, f *views.IngressFleet) {
 		if f.Access != views.AccessPublic || r.Access == views.AccessPublic {
 			hosts.Insert(cmp.Or(r.Host, "*"))
 		}
-		for _, c := range []*views.IngressCertificate{r.Certificate, r.ClientCA} {
+		for _, c := range []*views.RouteCertificate{r.Certificate, r.ClientCA} {
 			if c != nil {
 				a.byCertificate[c.Fingerprint] = append(a.byCertificate[c.Fingerprint], name)
 			}
 		}
 	}
 
-	row := accessRow{Name: name, Hosts: textutil.List(sets.List(hosts), maxCellNames), IngressSummary: f.IngressSummary}
+	row := accessRow{Name: name, Hosts: textutil.List(sets.List(hosts), maxCellNames), RouteSummary: f.RouteSummary}
 	if f.OmittedRoutes > 0 {
 		row.Hosts += fmt.Sprintf(" (routes not listed: %d)", f.OmittedRoutes)
 	}
@@ -145,7 +144,7 @@ type openingAudit struct {
 type openingRow struct {
 	Time      time.Time
 	Namespace string
-	views.WeakenedIngress
+	views.WeakenedRoute
 }
 
 // auditOpenings counts the losses of protection in a fleet's logs. comparesAccess is false if the fleet would not report any.

@@ -17,7 +17,6 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/changelog/record"
 	"github.com/holdfast-project/holdfast/internal/cli"
-	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/internal/views/served"
@@ -65,13 +64,13 @@ func newAudited(t *testing.T) *audited {
 func (a *audited) addIngress(namespace, name string, access views.Access, lifetime time.Duration) {
 	host := name + "." + namespace + ".example.com"
 	expiry := metav1.NewTime(fleetTime.Add(lifetime))
-	v := &views.ServedIngress{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name}}
-	v.Status.Fleets = []views.IngressFleet{{
+	v := &views.ServedRoute{ObjectMeta: metav1.ObjectMeta{Namespace: namespace, Name: name}}
+	v.Status.Fleets = []views.RouteFleet{{
 		Namespace: clitest.Namespace, Name: clitest.TemplateName,
-		IngressSummary: views.IngressSummary{State: views.IngressServed, Access: access, CertificateNotAfter: &expiry},
-		Routes:         []views.IngressRoute{{Host: host, Access: access, Certificate: &views.IngressCertificate{Fingerprint: host}}},
+		RouteSummary: views.RouteSummary{State: views.RouteServed, Access: access, CertificateNotAfter: &expiry},
+		Routes:       []views.RoutePath{{Host: host, Access: access, Certificate: &views.RouteCertificate{Fingerprint: host}}},
 	}}
-	a.Served = append(a.Served, cli.ServedObject{Object: model.Object{Kind: model.KindIngress, Namespace: namespace, Name: name}, View: v})
+	a.Served = append(a.Served, v)
 	c := views.Certificate{Path: "ssl/" + namespace + "_" + name + ".pem", Names: []string{host}, NotAfter: expiry, Fingerprint: host}
 	at, _ := slices.BinarySearchFunc(a.certificates.ExpiringFirst, expiry.Time, func(c views.Certificate, t time.Time) int { return c.NotAfter.Compare(t) })
 	a.certificates.ExpiringFirst = slices.Insert(a.certificates.ExpiringFirst, at, c)
@@ -89,7 +88,7 @@ func (a *audited) record(chain views.Chain, kind views.ChangeType, age time.Dura
 
 func (a *audited) open(namespace, name, author string) *views.ChangeRecordStatus {
 	s := a.record(views.ChainAccess, views.ChangeWeakened, 9*time.Hour, "access was weakened")
-	s.Reported = &views.ReportedChange{Namespace: namespace, Weakened: []views.WeakenedIngress{
+	s.Reported = &views.ReportedChange{Namespace: namespace, Weakened: []views.WeakenedRoute{
 		{Name: name, Before: "Restricted (AllowList)", After: "Public", Reason: "SourcesWidened", FieldManager: author},
 	}}
 	return s
@@ -120,13 +119,13 @@ func TestWriteHTML_CountsAreBareNumbersOnlyIfComplete(t *testing.T) {
 		}, "1", "1", "2", "Expired web.shop.example.com ssl/shop_web.pem shop/web"},
 		{"Ingress of another fleet", func(a *audited) {
 			a.addIngress("shop", "web", views.AccessPublic, 80*day)
-			a.Served[1].View.Status.Fleets[0].Name = "other"
+			a.Served[1].Status.Fleets[0].Name = "other"
 		}, "0", "0", "0", "Public routes 0 of 1"},
 		{"forbidden", func(a *audited) {
 			a.addIngress("shop", "web", views.AccessPublic, 3*day)
 			a.Served = nil
-			a.ServedError = errors.New("servedingresses is forbidden")
-		}, unknown, "0", "1", "servedingresses is forbidden"},
+			a.ServedError = errors.New("servedroutes is forbidden")
+		}, unknown, "0", "1", "servedroutes is forbidden"},
 		{"unknown access", func(a *audited) {
 			a.addIngress("shop", "web", views.AccessPublic, 80*day)
 			a.addIngress("shop", "admin", views.AccessUnknown, 80*day)

@@ -15,7 +15,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli/content"
 	"github.com/holdfast-project/holdfast/internal/cli/diff"
 	"github.com/holdfast-project/holdfast/internal/cli/history"
-	"github.com/holdfast-project/holdfast/internal/cli/ingresses"
+	"github.com/holdfast-project/holdfast/internal/cli/routelist"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
@@ -112,7 +112,7 @@ func (s *Status) WriteHTML(out io.Writer, now time.Time) error {
 	p.FleetsUnknown = s.Report.TemplatesUnknown
 	p.ExpiryDays = expiryDays
 	p.Style = template.CSS(pageStyle)
-	all, incompleteErr := ingresses.Of(s.Report)
+	all, incompleteErr := routelist.Of(s.Report)
 	fromViews := s.Report.ViewSource != nil && s.Report.ServedSource == nil
 	var names []string
 	for _, intent := range s.Intents {

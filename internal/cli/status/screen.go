@@ -257,7 +257,7 @@ func (s *screen) addHeld() {
 			effect = "an earlier revision is used"
 		}
 		if string(h.Reason) == string(model.ReasonWouldBreakPath) {
-			effect += ", and its ServedIngress names the mistake"
+			effect += ", and its ServedRoute names the mistake"
 		}
 
 		s.add("held", "%s%s (%s); %s", h.Input, s.lasting(h.Since), h.Reason, effect)

@@ -18,16 +18,16 @@ const (
 )
 
 // CertificateUnread is the problem of an object with a served certificate whose Secret could not be read.
-var CertificateUnread = views.IngressProblem{
+var CertificateUnread = views.RouteProblem{
 	Reason: ReasonCertificateUnread, Message: "the expiry of a certificate is unknown, because the fleet's copy of its Secret was not read",
 }
 
 // unreadCertificate is the placeholder for a certificate whose Secret could not be read. Its NotAfter is zero,
 // so in a certificateIndex it takes precedence over the other certificates of a name.
-var unreadCertificate = &views.IngressCertificate{}
+var unreadCertificate = &views.RouteCertificate{}
 
 // certificateIndex has the certificate that expires first for each SNI filter, including exclusions ("!HOST").
-type certificateIndex map[string]*views.IngressCertificate
+type certificateIndex map[string]*views.RouteCertificate
 
 // clientCAFile matches the options of a crt-list line that name the client CAs and their revocation lists.
 var clientCAFile = regexp.MustCompile(` (?:ca|crl)-file ([^\s\]]+)`)
@@ -37,14 +37,14 @@ const maxClientCAFiles = 2
 
 // indexCertificates returns the hosts' own certificates, and their client CAs or revocation lists.
 func indexCertificates(files map[string][]byte, all []views.Certificate) (index, clientCAs certificateIndex) {
-	byPath := make(map[string]*views.IngressCertificate, len(all))
+	byPath := make(map[string]*views.RouteCertificate, len(all))
 	for _, c := range all {
-		byPath[c.Path] = &views.IngressCertificate{NotAfter: c.NotAfter, Fingerprint: c.Fingerprint}
+		byPath[c.Path] = &views.RouteCertificate{NotAfter: c.NotAfter, Fingerprint: c.Fingerprint}
 	}
 
 	index = certificateIndex{}
 	clientCAs = certificateIndex{}
-	var fallback *views.IngressCertificate
+	var fallback *views.RouteCertificate
 	for line := range strings.Lines(string(files[crtListPath])) {
 		for _, entry := range contents.ParseCRTList(line) {
 			c := cmp.Or(byPath[entry.Cert], unreadCertificate)
@@ -69,7 +69,7 @@ func indexCertificates(files map[string][]byte, all []views.Certificate) (index,
 }
 
 // add records a certificate for the SNI filters that have none that expires earlier.
-func (x certificateIndex) add(filters []string, c *views.IngressCertificate) {
+func (x certificateIndex) add(filters []string, c *views.RouteCertificate) {
 	for _, name := range filters {
 		if other := x[name]; other == nil || c.NotAfter.Before(&other.NotAfter) {
 			x[name] = c
@@ -78,7 +78,7 @@ func (x certificateIndex) add(filters []string, c *views.IngressCertificate) {
 }
 
 // lookup returns the certificate of a host, or nil. A wildcard applies unless the filter "!HOST" excludes the host.
-func (x certificateIndex) lookup(host string) *views.IngressCertificate {
+func (x certificateIndex) lookup(host string) *views.RouteCertificate {
 	if c, listed := x[host]; listed || x["!"+host] != nil {
 		return c
 	}

@@ -1,4 +1,4 @@
-// Package served computes the content of ServedIngresses, ServedHTTPRoutes and ServedGRPCRoutes. It is pure, and the API server
+// Package served computes the content of ServedRoutes. It is pure, and the API server
 // and the plugin share it.
 package served
 
@@ -45,7 +45,7 @@ const (
 )
 
 // ErrNoOutcomes means that the output's template does not call the function "ingress".
-var ErrNoOutcomes = errors.New("the output does not describe Ingresses")
+var ErrNoOutcomes = errors.New("the output does not describe its routes")
 
 // Entry is what one fleet serves for one Ingress or route. Its slices are shared, and must not be modified.
 type Entry struct {
@@ -55,7 +55,7 @@ type Entry struct {
 	Digest, GenerationDigest string
 	Created                  time.Time
 	// Status is complete except for the fleet's namespace and name, which the caller sets.
-	Status views.IngressFleet
+	Status views.RouteFleet
 }
 
 // loadedEntry is an Entry as the checkpoint alone describes it, with the data that Entries needs to adjust it.
@@ -149,7 +149,7 @@ func Load(checksum string, files map[string][]byte, certificates []views.Certifi
 
 	slices.SortStableFunc(stored, func(a, b routes.StoredObject) int { return model.ByRowName(a.Object, b.Object) })
 	for _, outcome := range slices.CompactFunc(stored, func(a, b routes.StoredObject) bool { return a.Object == b.Object }) {
-		if hasValidName(outcome.Object) {
+		if mayHaveView(outcome.Object) {
 			e := l.loadEntry(&outcome, paths[outcome.Object])
 			e.Status.Snippets = template.Extended
 			c.entries = append(c.entries, e)
@@ -181,8 +181,10 @@ func parseMaps(files map[string][]byte) (rows.Maps, error) {
 	return maps, nil
 }
 
-func hasValidName(o model.Object) bool {
-	return len(validation.IsDNS1123Label(o.Namespace)) == 0 && len(validation.IsDNS1123Subdomain(o.Name)) == 0
+// mayHaveView reports whether an object is an Ingress or a route, and has a valid name.
+func mayHaveView(o model.Object) bool {
+	hasValidName := len(validation.IsDNS1123Label(o.Namespace)) == 0 && len(validation.IsDNS1123Subdomain(o.Name)) == 0
+	return hasValidName && model.RoleOf(o.Kind) == model.RoleRoutes
 }
 
 // loader holds the indexes that Load builds once for all objects.
@@ -233,16 +235,16 @@ func (l *loader) loadEntry(outcome *routes.StoredObject, paths []rows.Row) loade
 	routes, withoutRedirects := l.describeRoutes(&entry, paths)
 
 	// 3. Summarize. The most open routes come first, so that cutting the list does not hide them.
-	slices.SortStableFunc(routes, func(a, b views.IngressRoute) int {
+	slices.SortStableFunc(routes, func(a, b views.RoutePath) int {
 		return slices.Index(mostOpenFirst, a.Access) - slices.Index(mostOpenFirst, b.Access)
 	})
 	if outcome.Closed && lacksOnlyServices(outcome, routes) {
-		status.State = views.IngressUnavailable
+		status.State = views.RouteUnavailable
 	}
 
 	status.Access = summarizeAccess(routes, withoutRedirects)
 	if status.Access == views.AccessUnknown {
-		prependProblem(status, views.IngressProblem{
+		prependProblem(status, views.RouteProblem{
 			Reason:  ReasonAccessNotComputed,
 			Message: "the routes of this namespace take too long to evaluate",
 			Fix:     "use fewer regular expressions",
@@ -256,20 +258,20 @@ func (l *loader) loadEntry(outcome *routes.StoredObject, paths []rows.Row) loade
 }
 
 // copyOutcome copies the state and the problems of an object from the outcomes file.
-func copyOutcome(status *views.IngressFleet, outcome *routes.StoredObject) {
+func copyOutcome(status *views.RouteFleet, outcome *routes.StoredObject) {
 	switch {
 	case outcome.Closed:
-		status.State = views.IngressClosed
+		status.State = views.RouteClosed
 	case outcome.Differs:
-		status.State = views.IngressDegraded
+		status.State = views.RouteDegraded
 	default:
-		status.State = views.IngressServed
+		status.State = views.RouteServed
 	}
 
 	kind := outcome.Object.Kind
 	status.OmittedProblems = max(0, outcome.Omitted)
 	for _, p := range slices.Backward(outcome.Problems[:min(len(outcome.Problems), routes.MaxStoredProblems)]) {
-		prependProblem(status, views.IngressProblem{
+		prependProblem(status, views.RouteProblem{
 			Reason: cleanReason(p.Reason), Field: clean(p.Field, maxNameBytes), Fix: clean(p.Fix, maxTextBytes),
 			Message: cmp.Or(clean(p.Message, maxTextBytes), "this namespace has too many problems to describe; see the events of the "+kind),
 		})
@@ -278,18 +280,18 @@ func copyOutcome(status *views.IngressFleet, outcome *routes.StoredObject) {
 
 // lacksOnlyServices reports whether every path of a closed outcome responds with 503 for a missing Service or port. That is
 // the case if each route forwards its requests, and none has a canary or a default-backend that could take them.
-func lacksOnlyServices(outcome *routes.StoredObject, described []views.IngressRoute) bool {
+func lacksOnlyServices(outcome *routes.StoredObject, described []views.RoutePath) bool {
 	isMissingService := func(p routes.StoredProblem) bool { return p.Reason == string(model.ReasonServiceNotFound) }
-	respondsOtherwise := func(r views.IngressRoute) bool { return r.Action != views.ActionForward || len(r.Splits) > 0 }
+	respondsOtherwise := func(r views.RoutePath) bool { return r.Action != views.ActionForward || len(r.Splits) > 0 }
 	return len(described) > 0 && slices.ContainsFunc(outcome.Problems, isMissingService) &&
 		!slices.ContainsFunc(described, respondsOtherwise)
 }
 
 // describeRoutes returns a route for each path, and the most open level of access apart from redirects. It adds the
 // routes' backends, dependencies and earliest certificate expiry to entry.
-func (l *loader) describeRoutes(entry *loadedEntry, paths []rows.Row) ([]views.IngressRoute, access.Level) {
+func (l *loader) describeRoutes(entry *loadedEntry, paths []rows.Row) ([]views.RoutePath, access.Level) {
 	status := &entry.Status
-	var routes []views.IngressRoute
+	var routes []views.RoutePath
 	backends := sets.New[string]()
 	withoutRedirects := access.None
 	for _, row := range paths {
@@ -321,7 +323,7 @@ func (l *loader) describeRoutes(entry *loadedEntry, paths []rows.Row) ([]views.I
 }
 
 // noteExpiry adds a certificate's expiry to a status, or the problem that it is unknown. It returns c if it is known, and otherwise nil.
-func noteExpiry(status *views.IngressFleet, c *views.IngressCertificate) *views.IngressCertificate {
+func noteExpiry(status *views.RouteFleet, c *views.RouteCertificate) *views.RouteCertificate {
 	if c == unreadCertificate {
 		appendProblem(status, CertificateUnread)
 		return nil
@@ -344,9 +346,9 @@ func (e *loadedEntry) addForward(added sets.Set[string], f forward) {
 
 // summarizeAccess returns the access of an object. routes must be sorted with the most open first. A redirect reaches
 // no pod, so it counts only if the object has no route to a Service.
-func summarizeAccess(routes []views.IngressRoute, withoutRedirects access.Level) views.Access {
-	hasService := slices.ContainsFunc(routes, func(r views.IngressRoute) bool { return r.Action == views.ActionForward })
-	hasUnknown := slices.ContainsFunc(routes, func(r views.IngressRoute) bool { return r.Access == views.AccessUnknown })
+func summarizeAccess(routes []views.RoutePath, withoutRedirects access.Level) views.Access {
+	hasService := slices.ContainsFunc(routes, func(r views.RoutePath) bool { return r.Action == views.ActionForward })
+	hasUnknown := slices.ContainsFunc(routes, func(r views.RoutePath) bool { return r.Access == views.AccessUnknown })
 	switch {
 	case len(routes) > 0 && !hasService:
 		return routes[0].Access
@@ -367,7 +369,7 @@ var pathTypes = map[model.PathKind]views.PathType{
 
 // describeRoute describes one path, and adds the objects that decide its access to e. It also returns the routes
 // that can take the requests, beginning with the path's own if it is served.
-func (l *loader) describeRoute(e *loadedEntry, row rows.Row) (views.IngressRoute, []*access.Access) {
+func (l *loader) describeRoute(e *loadedEntry, row rows.Row) (views.RoutePath, []*access.Access) {
 	r := describeMatch(row)
 	switch route := rows.ReadRoute(row.Route); {
 	case row.Route == "":
@@ -412,8 +414,8 @@ func (l *loader) describeRoute(e *loadedEntry, row rows.Row) (views.IngressRoute
 }
 
 // describeMatch returns a route that says only which requests a row gets.
-func describeMatch(row rows.Row) views.IngressRoute {
-	r := views.IngressRoute{
+func describeMatch(row rows.Row) views.RoutePath {
+	r := views.RoutePath{
 		Scheme:   clean(row.Site.Scheme, maxNameBytes),
 		Path:     clean(row.Value, maxTextBytes),
 		PathType: pathTypes[row.Kind],
@@ -469,7 +471,7 @@ func (l *loader) accessNote(a *access.Access) string {
 	return strings.Join(notes, "; ")
 }
 
-func describeSplit(s rows.Split) views.IngressSplit {
+func describeSplit(s rows.Split) views.RouteSplit {
 	requests := "all while the route's Service has no endpoints"
 	if s.IsCanary() {
 		requests = s.Weight + " of " + s.Total
@@ -480,7 +482,7 @@ func describeSplit(s rows.Split) views.IngressSplit {
 	if s.Header != "" {
 		requests = "header " + s.Header + ", " + requests
 	}
-	return views.IngressSplit{
+	return views.RouteSplit{
 		Ingress:  clean(s.RowName, maxNameBytes),
 		Service:  clean(s.ServicePort(), maxNameBytes),
 		Requests: clean(requests, maxNameBytes),
@@ -488,14 +490,14 @@ func describeSplit(s rows.Split) views.IngressSplit {
 }
 
 // prependProblem puts a problem first. It does not modify the previous list.
-func prependProblem(s *views.IngressFleet, p views.IngressProblem) {
-	s.Problems = append([]views.IngressProblem{p}, s.Problems...)
+func prependProblem(s *views.RouteFleet, p views.RouteProblem) {
+	s.Problems = append([]views.RouteProblem{p}, s.Problems...)
 	s.Reason = p.Reason
 	s.Message = p.Message
 }
 
 // appendProblem puts a problem last, unless it is listed. It does not modify the previous list.
-func appendProblem(s *views.IngressFleet, p views.IngressProblem) {
+func appendProblem(s *views.RouteFleet, p views.RouteProblem) {
 	if !slices.Contains(s.Problems, p) {
 		s.Problems = append(slices.Clip(s.Problems), p)
 	}

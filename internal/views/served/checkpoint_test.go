@@ -44,7 +44,7 @@ func TestWhyPending_QuotesNoError(t *testing.T) {
 }
 
 func TestWhyPending_NamesTheStoredMistakeWhileItIsHeld(t *testing.T) {
-	mistake := views.IngressProblem{Reason: "WouldBreakPath", Message: "a typo"}
+	mistake := views.RouteProblem{Reason: "WouldBreakPath", Message: "a typo"}
 	heldFor := func(reason string) *fleetstatus.LeaderReport {
 		return &fleetstatus.LeaderReport{Held: []fleetstatus.HeldChange{{Input: "ingresses a/web", Reason: reason}}}
 	}
@@ -58,7 +58,7 @@ func TestWhyPending_NamesTheStoredMistakeWhileItIsHeld(t *testing.T) {
 		"corrected":       {&fleetstatus.LeaderReport{}, false},
 		"another failure": {heldFor("CheckFailed"), false},
 	} {
-		if got := (Live{Report: tc.report}).WhyPending(model.ParseRowName("a", "web"), []views.IngressProblem{mistake}); (got == mistake) != tc.want {
+		if got := (Live{Report: tc.report}).WhyPending(model.ParseRowName("a", "web"), []views.RouteProblem{mistake}); (got == mistake) != tc.want {
 			t.Errorf("%s: got %v", name, got)
 		}
 	}
@@ -84,10 +84,10 @@ func TestLoad_LimitsCountItemsButNotTheTextOfTenants(t *testing.T) {
 }
 
 func TestEntries_ReportsUnverifiedProtectionOfPublicIngress(t *testing.T) {
-	for _, route := range []views.IngressRoute{{Access: views.AccessRestricted}, {Access: views.AccessPublic, Protections: []views.Protection{"DenyList"}}} {
+	for _, route := range []views.RoutePath{{Access: views.AccessRestricted}, {Access: views.AccessPublic, Protections: []views.Protection{"DenyList"}}} {
 		e := Entry{Object: model.ParseRowName("a", "b")}
 		e.Status.Access = views.AccessPublic
-		e.Status.Routes = []views.IngressRoute{{Access: views.AccessPublic}, route}
+		e.Status.Routes = []views.RoutePath{{Access: views.AccessPublic}, route}
 		c := Checkpoint{checksum: "1", entries: []loadedEntry{{Entry: e}}}
 		got := c.Entries(Live{Intent: fencing.Intent{Checksum: "2", AccessTrail: "1 a/b;"}, Report: &fleetstatus.LeaderReport{}})[0].Status
 		if got.Reason != accessChanging.Reason {

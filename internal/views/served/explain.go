@@ -11,7 +11,7 @@ import (
 
 // explain returns a fleet's message with its fix. If the object reaches no Service but still has an access level such as
 // Public, it also says why. access is the most open level that the object has in any fleet.
-func explain(f *views.IngressFleet, access views.Access) string {
+func explain(f *views.RouteFleet, access views.Access) string {
 	text := f.Message
 	if len(f.Problems) > 0 && f.Problems[0].Message == text {
 		text = withFix(f.Problems[0])
@@ -25,11 +25,11 @@ func explain(f *views.IngressFleet, access views.Access) string {
 	return text + explainAccess(f, access)
 }
 
-func reachesNoService(state views.IngressState) bool {
-	return state == views.IngressClosed || state == views.IngressUnavailable
+func reachesNoService(state views.RouteState) bool {
+	return state == views.RouteClosed || state == views.RouteUnavailable
 }
 
-func withFix(p views.IngressProblem) string {
+func withFix(p views.RouteProblem) string {
 	if p.Fix == "" {
 		return p.Message
 	}
@@ -37,9 +37,9 @@ func withFix(p views.IngressProblem) string {
 }
 
 // explainAccess says where the access of a closed or unavailable object comes from.
-func explainAccess(f *views.IngressFleet, access views.Access) string {
+func explainAccess(f *views.RouteFleet, access views.Access) string {
 	has := func(action views.RouteAction) bool {
-		return slices.ContainsFunc(f.Routes, func(r views.IngressRoute) bool { return r.Access == access && r.Action == action })
+		return slices.ContainsFunc(f.Routes, func(r views.RoutePath) bool { return r.Access == access && r.Action == action })
 	}
 	switch {
 	case f.Access != access:
@@ -54,7 +54,7 @@ func explainAccess(f *views.IngressFleet, access views.Access) string {
 
 // OmitRepeats removes the texts of a status that "kubectl describe" would print a second time. That command prints the
 // conditions first, so the worst problem and its fix remain in the Served condition.
-func OmitRepeats(s *views.ServedIngressStatus) {
+func OmitRepeats(s *views.ServedRouteStatus) {
 	explanation := s.Explanation()
 	if slices.ContainsFunc(s.Conditions, func(c metav1.Condition) bool { return c.Message == explanation }) {
 		s.Message = ""
@@ -70,7 +70,7 @@ func OmitRepeats(s *views.ServedIngressStatus) {
 		f.Problems = slices.Clone(f.Problems) // entries share the list
 		for k, p := range f.Problems {
 			if strings.HasPrefix(explanation, withFix(p)) {
-				f.Problems[k] = views.IngressProblem{Reason: p.Reason, Field: p.Field}
+				f.Problems[k] = views.RouteProblem{Reason: p.Reason, Field: p.Field}
 			}
 		}
 	}

@@ -64,18 +64,18 @@ func (c *Checkpoint) Entries(live Live) []Entry {
 }
 
 // reportEmptyBackend marks s as Degraded if one of the entry's backends is among those without endpoints.
-func (e *loadedEntry) reportEmptyBackend(s *views.IngressFleet, empty sets.Set[string]) {
+func (e *loadedEntry) reportEmptyBackend(s *views.RouteFleet, empty sets.Set[string]) {
 	at := slices.IndexFunc(e.forwards, func(f forward) bool { return empty.Has(f.backend) })
 	hasWorseProblem := reachesNoService(s.State) || s.Reason == string(model.ReasonServiceNotFound)
 	if at >= 0 && !hasWorseProblem {
-		s.State = views.IngressDegraded
+		s.State = views.RouteDegraded
 		prependProblem(s, e.forwards[at].noEndpoints())
 	}
 }
 
 // noEndpoints returns the problem of a backend without ready endpoints.
-func (f forward) noEndpoints() views.IngressProblem {
-	p := views.IngressProblem{Reason: ReasonNoEndpoints, Fix: "check the Service's selector and the readiness of its pods"}
+func (f forward) noEndpoints() views.RouteProblem {
+	p := views.RouteProblem{Reason: ReasonNoEndpoints, Fix: "check the Service's selector and the readiness of its pods"}
 	switch {
 	case !f.authenticates:
 		p.Message = "Service " + f.service + " has no ready endpoints, so requests get 503 unless a canary or default-backend takes them"
@@ -105,11 +105,11 @@ func (l Live) emptyBackends() sets.Set[string] {
 }
 
 // dependenciesFrozen applies to every object of a blocked fleet, because the views cannot see changes of tenants' Secrets.
-var dependenciesFrozen = views.IngressProblem{
+var dependenciesFrozen = views.RouteProblem{
 	Reason: ReasonFleetBlocked, Message: "the fleet does not deploy changes, so it may still use Secrets that were edited or deleted", Fix: askOperator,
 }
 
 // dependenciesPinned replaces dependenciesFrozen while the fleet is pinned.
-var dependenciesPinned = views.IngressProblem{
+var dependenciesPinned = views.RouteProblem{
 	Reason: ReasonPinned, Message: "the fleet is pinned to a checkpoint, so it may still use Secrets that were edited or deleted", Fix: askToResume,
 }

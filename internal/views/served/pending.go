@@ -11,18 +11,25 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-// inputKinds has the kinds of the Ingress library's watched resources.
-var inputKinds = map[string]string{
-	"ingresses":           model.KindIngress,
-	"holdfast.httproutes": model.KindHTTPRoute,
-	"holdfast.grpcroutes": model.KindGRPCRoute,
+// kindOfInput returns the kind of route that the Ingress library watches under a name, or "".
+func kindOfInput(resource string) string {
+	if resource == "ingresses" {
+		return model.KindIngress
+	}
+
+	for _, kind := range model.RouteKinds {
+		if kind.WatchName() == resource {
+			return kind.Name
+		}
+	}
+	return ""
 }
 
 // parseInput reads the input of a held or waiting change, such as "ingresses shop/web". The kind is empty if it has no views.
 func parseInput(input string) model.Object {
 	resource, key, _ := strings.Cut(input, " ")
 	namespace, name, _ := strings.Cut(key, "/")
-	return model.Object{Kind: inputKinds[resource], Namespace: namespace, Name: name}
+	return model.Object{Kind: kindOfInput(resource), Namespace: namespace, Name: name}
 }
 
 // MarkPending marks the objects that the leader reports as held or waiting, and adds those without an entry. It is
@@ -40,7 +47,7 @@ func (l Live) MarkPending(entries []Entry) []Entry {
 	for _, input := range sets.List(inputs) {
 		key, isDeleted := strings.CutSuffix(input, " (deleted)")
 		object := parseInput(key)
-		if object.Kind == "" || !hasValidName(object) {
+		if !mayHaveView(object) {
 			continue
 		}
 
@@ -51,14 +58,14 @@ func (l Live) MarkPending(entries []Entry) []Entry {
 			entries[at].Status.Access = views.AccessUnknown
 		}
 
-		entries[at].Status.State = views.IngressPending
+		entries[at].Status.State = views.RoutePending
 		if isDeleted {
-			entries[at].Status.State = views.IngressRemoving
+			entries[at].Status.State = views.RouteRemoving
 		}
 
 		status := &entries[at].Status
 		why := l.WhyPending(object, status.Problems)
-		status.Problems = slices.DeleteFunc(slices.Clone(status.Problems), func(p views.IngressProblem) bool { return p == why })
+		status.Problems = slices.DeleteFunc(slices.Clone(status.Problems), func(p views.RouteProblem) bool { return p == why })
 		prependProblem(status, why)
 	}
 	return entries
@@ -66,12 +73,12 @@ func (l Live) MarkPending(entries []Entry) []Entry {
 
 // WhyPending says why the newest revision of an object is not served. It quotes no error, because a rendering error may
 // name other tenants. stored are the problems of the object in the checkpoint.
-func (l Live) WhyPending(object model.Object, stored []views.IngressProblem) views.IngressProblem {
+func (l Live) WhyPending(object model.Object, stored []views.RouteProblem) views.RouteProblem {
 	if l.Pinned {
-		return views.IngressProblem{Reason: ReasonPinned, Message: "the fleet is pinned to a checkpoint", Fix: askToResume}
+		return views.RouteProblem{Reason: ReasonPinned, Message: "the fleet is pinned to a checkpoint", Fix: askToResume}
 	}
 
-	mistake := slices.IndexFunc(stored, func(p views.IngressProblem) bool { return p.Reason == string(model.ReasonWouldBreakPath) })
+	mistake := slices.IndexFunc(stored, func(p views.RouteProblem) bool { return p.Reason == string(model.ReasonWouldBreakPath) })
 	if mistake >= 0 && l.mayHoldBreakage(object) {
 		return stored[mistake]
 	}
@@ -80,22 +87,22 @@ func (l Live) WhyPending(object model.Object, stored []views.IngressProblem) vie
 		at := slices.IndexFunc(l.Report.Held, func(h fleetstatus.HeldChange) bool { return parseInput(h.Input) == object })
 		switch {
 		case at >= 0 && l.Report.Held[at].Reason == string(model.ReasonCapacityExceeded):
-			return views.IngressProblem{
+			return views.RouteProblem{
 				Reason:  l.Report.Held[at].Reason,
 				Message: "the namespace or the fleet has no room for this revision",
 				Fix:     "remove routes, or ask the fleet's operator for more",
 			}
 		case at >= 0:
-			return views.IngressProblem{
+			return views.RouteProblem{
 				Reason:  "ChangeHeld",
 				Message: "this revision is held with the reason " + cleanReason(l.Report.Held[at].Reason),
 				Fix:     "see the ChangeHeld event of the " + object.Kind,
 			}
 		case l.isBlocked():
-			return views.IngressProblem{Reason: ReasonFleetBlocked, Message: "the fleet does not deploy changes", Fix: askOperator}
+			return views.RouteProblem{Reason: ReasonFleetBlocked, Message: "the fleet does not deploy changes", Fix: askOperator}
 		}
 	}
-	return views.IngressProblem{
+	return views.RouteProblem{
 		Reason:  "Progressing",
 		Message: "no verified checkpoint has this change yet",
 		Fix:     "if this lasts, see the events of the " + object.Kind,

@@ -1,18 +1,18 @@
 package served
 
-// Reasons that only a ServedIngress has.
+// Reasons that only a ServedRoute has.
 const (
 	// ReasonFleetBlocked means that the fleet deploys no changes at all, so edits and deletions wait.
 	ReasonFleetBlocked = "FleetBlocked"
 	// ReasonPinned means that the operator has paused or rolled back the fleet, so edits and deletions wait.
 	ReasonPinned = "Pinned"
-	// ReasonFleetUnknown means that a fleet that may serve the Ingress has no readable checkpoint, or may not report on its namespace.
+	// ReasonFleetUnknown means that a fleet that may serve the object has no readable checkpoint, or may not report on its namespace.
 	ReasonFleetUnknown = "FleetUnknown"
 	// ReasonClassNotFound means that the Ingress has no existing IngressClass.
 	ReasonClassNotFound = "ClassNotFound"
-	// ReasonNamespaceNotWatched means that no fleet of the Ingress's class watches its namespace.
+	// ReasonNamespaceNotWatched means that no fleet of the object's class watches its namespace.
 	ReasonNamespaceNotWatched = "NamespaceNotWatched"
-	// ReasonNoEndpoints means that a Service of the Ingress, or that of its auth-url, has no ready endpoints.
+	// ReasonNoEndpoints means that a Service of the object, or that of its auth-url, has no ready endpoints.
 	ReasonNoEndpoints = "NoEndpoints"
 	// ReasonCertificateUnread means that the expiry of a certificate is unknown, because its Secret was not read.
 	ReasonCertificateUnread = "CertificateUnread"

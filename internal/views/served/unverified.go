@@ -80,18 +80,18 @@ func (u unverifiedAccess) equal(other unverifiedAccess) bool {
 	return u.fleetReason == other.fleetReason && u.fleetCause == other.fleetCause && sameChanges
 }
 
-var accessChanging = views.IngressProblem{
+var accessChanging = views.RouteProblem{
 	Reason:  ReasonAccessChanging,
 	Message: "a change of access is not yet verified for all proxies",
 	Fix:     askOperator,
 }
 
 // withdrawFrom removes the unverified protections from s, which is a copy of the status of e.
-func (u unverifiedAccess) withdrawFrom(s *views.IngressFleet, e *loadedEntry) {
+func (u unverifiedAccess) withdrawFrom(s *views.RouteFleet, e *loadedEntry) {
 	switch {
 	case u.fleetReason != "":
 		withdrawProtections(s, views.AccessUnknown)
-		prependProblem(s, views.IngressProblem{
+		prependProblem(s, views.RouteProblem{
 			Reason:  u.fleetReason,
 			Message: "access is unknown because " + u.fleetCause,
 			Fix:     askOperator,
@@ -117,13 +117,13 @@ func (u unverifiedAccess) hasChanged(o model.Object) bool {
 	return u.changed.Has(o) || u.changedNamespaces.Has(o.Namespace)
 }
 
-func isProtected(r views.IngressRoute) bool {
+func isProtected(r views.RoutePath) bool {
 	return r.Access != views.AccessPublic || len(r.Protections) > 0
 }
 
 // withdrawProtections removes the listed protections, and sets each access to Unknown unless it equals kept. Keeping
 // AccessPublic is safe, because it claims no protection. With AccessUnknown, nothing is kept.
-func withdrawProtections(s *views.IngressFleet, kept views.Access) {
+func withdrawProtections(s *views.RouteFleet, kept views.Access) {
 	if s.Access != kept {
 		s.Access = views.AccessUnknown
 	}

@@ -8,7 +8,7 @@ metadata:
     rbac.authorization.k8s.io/aggregate-to-view: "true"
 rules:
 - apiGroups: [retained.haproxy-haptic.org]
-  resources: [retainedcheckpoints, deploymentintents, servedingresses, servedhttproutes, servedgrpcroutes, changerecords]
+  resources: [retainedcheckpoints, deploymentintents, servedroutes, changerecords]
   verbs: [get, list, watch]
 - apiGroups: [retained.haproxy-haptic.org]
   resources: [retainedcheckpoints/files, retainedcheckpoints/attestation, deploymentintents/publickey]
@@ -22,7 +22,7 @@ metadata:
   name: retained-config-reader
 rules:
 - apiGroups: [retained.haproxy-haptic.org]
-  resources: [retainedcheckpoints, deploymentintents, servedingresses, servedhttproutes, servedgrpcroutes, changerecords]
+  resources: [retainedcheckpoints, deploymentintents, servedroutes, changerecords]
   verbs: [get, list, watch]
 - apiGroups: [retained.haproxy-haptic.org]
   resources: [retainedcheckpoints/files, retainedcheckpoints/attestation, deploymentintents/publickey]
@@ -39,7 +39,7 @@ metadata:
   name: retained-auditor
 rules:
 - apiGroups: [retained.haproxy-haptic.org]
-  resources: [retainedcheckpoints, deploymentintents, servedingresses, servedhttproutes, servedgrpcroutes, changerecords]
+  resources: [retainedcheckpoints, deploymentintents, servedroutes, changerecords]
   verbs: [get, list, watch]
 - apiGroups: [retained.haproxy-haptic.org]
   resources: [retainedcheckpoints/files, retainedcheckpoints/attestation, deploymentintents/publickey]

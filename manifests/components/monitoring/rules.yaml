@@ -53,7 +53,7 @@ spec:
         severity: warning
       annotations:
         summary: '{{ if match ":" $labels.ingress }}Route{{ else }}Ingress{{ end }} {{ $labels.ingress_namespace }}/{{ $labels.ingress }} is closed'
-        description: 'The fleet in {{ $labels.namespace }} refuses requests for some or all of its paths. For the cause, run: kubectl describe served{{ or (reReplaceAll ":?[^:]*$" "" $labels.ingress) "ingress" }} -n {{ $labels.ingress_namespace }} {{ reReplaceAll ".*:" "" $labels.ingress }}'
+        description: 'The fleet in {{ $labels.namespace }} refuses requests for some or all of its paths. For the cause, run: kubectl describe servedroute -n {{ $labels.ingress_namespace }} {{ $labels.ingress }}'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyingressclosed
     # A proxy has as many request slots as connections, and either can run out.
     - alert: HAProxyNearlyFull

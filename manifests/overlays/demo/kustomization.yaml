@@ -11,7 +11,7 @@ resources:
 components:
 - ../../components/change-log
 - ../../components/gateway-api
-- ../../components/served-ingresses
+- ../../components/served-routes
 - ../../components/issuer/apiserver
 patches:
 # Serve the fleet's namespace.

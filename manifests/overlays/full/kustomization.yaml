@@ -10,7 +10,7 @@ components:
 # Tools that use API discovery stall while an aggregated API is unavailable, so run a standby.
 - ../../components/high-availability
 - ../../components/change-log
-- ../../components/served-ingresses
+- ../../components/served-routes
 - ../../components/issuer/apiserver
 # To use cert-manager, replace the component above with:
 # - ../../components/cert-manager/apiserver

@@ -720,7 +720,7 @@ tests:
     - exp_labels: {severity: warning, namespace: edge, ingress_namespace: shop, ingress: site}
       exp_annotations:
         summary: Ingress shop/site is closed
-        description: 'The fleet in edge refuses requests for some or all of its paths. For the cause, run: kubectl describe servedingress -n shop site'
+        description: 'The fleet in edge refuses requests for some or all of its paths. For the cause, run: kubectl describe servedroute -n shop site'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyingressclosed
   - {eval_time: 12m, alertname: HAProxyIngressClosed, exp_alerts: []}
 - name: an HTTPRoute is closed
@@ -735,7 +735,7 @@ tests:
     - exp_labels: {severity: warning, namespace: edge, ingress_namespace: shop, ingress: 'httproute:site'}
       exp_annotations:
         summary: Route shop/httproute:site is closed
-        description: 'The fleet in edge refuses requests for some or all of its paths. For the cause, run: kubectl describe servedhttproute -n shop site'
+        description: 'The fleet in edge refuses requests for some or all of its paths. For the cause, run: kubectl describe servedroute -n shop httproute:site'
         runbook_url: https://github.com/holdfast-project/holdfast/blob/main/docs/troubleshooting/alerts.md#haproxyingressclosed
 - name: a fleet keeps changing, and then stops storing checkpoints
   interval: 1m

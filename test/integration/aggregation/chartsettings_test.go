@@ -38,7 +38,7 @@ func TestHelm_UnwatchedIngressLosesItsAddress(t *testing.T) {
 	awaitField(t, edge, "ingress/outside", addresses, "192.0.2.1")
 
 	helm(t, "upgrade", "holdfast", chart, "--namespace", system, noValidation, "--reset-then-reuse-values", "--set=spec.ingress.watch.namespaces={web}")
-	awaitField(t, edge, "servedingress/outside", ".status.reason", "NamespaceNotWatched")
+	awaitField(t, edge, "servedroute/outside", ".status.reason", "NamespaceNotWatched")
 	awaitField(t, edge, "ingress/outside", addresses, "")
 	awaitField(t, "web", "ingress/shop", addresses, "192.0.2.1")
 }

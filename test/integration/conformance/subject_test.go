@@ -173,11 +173,11 @@ func holdfastSubject(t *testing.T, config *rest.Config) *subject {
 	return s
 }
 
-// ingressSubject returns the subject for the ServedIngresses of the server of checkpoints. An Ingress without a class
+// ingressSubject returns the subject for the ServedRoutes of the server of checkpoints. An Ingress without a class
 // has a view even if there is no fleet.
 func ingressSubject(t *testing.T, config *rest.Config, checkpoints *subject) *subject {
 	t.Helper()
-	s := &subject{name: "ours", group: checkpoints.group, resource: "servedingresses", kind: "ServedIngress", host: checkpoints.host, client: checkpoints.client}
+	s := &subject{name: "ours", group: checkpoints.group, resource: "servedroutes", kind: "ServedRoute", host: checkpoints.host, client: checkpoints.client}
 	await := func(ctx context.Context, path string, code int) error {
 		return eventually(ctx, func(ctx context.Context) bool {
 			result, err := s.do(ctx, http.MethodGet, s.path()+path, "", nil)
@@ -213,7 +213,7 @@ func startServer(t *testing.T) {
 	t.Helper()
 	cmd := exec.Command(owncluster.Binary("holdfast-apiserver"),
 		"--kubeconfig="+os.Getenv("KUBECONFIG"), "--bind-address="+address, "--secure-port="+port,
-		"--namespaces="+namespace, "--ingress-fleets="+namespace, "--shutdown-delay-duration=0s")
+		"--namespaces="+namespace, "--route-fleets="+namespace, "--shutdown-delay-duration=0s")
 	var log bytes.Buffer
 	cmd.Stdout = &log
 	cmd.Stderr = &log

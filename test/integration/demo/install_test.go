@@ -43,7 +43,7 @@ var changesPin = regexp.MustCompile(` retained (pause|rollback|resume)`)
 var findsChanges = regexp.MustCompile(` retained diff .*-f ingresses\.yaml`)
 
 // selectsMissingIngress matches the command that must warn and exit with 1, because the cluster has no Ingress web/shop.
-var selectsMissingIngress = regexp.MustCompile(` retained diff .*--ingress web/shop`)
+var selectsMissingIngress = regexp.MustCompile(` retained diff .*--route web/shop`)
 
 // mayFailAtFirst matches the commands that the test retries. The status command may not know yet
 // about a pod that just became ready, kube-apiserver lists a group in discovery shortly after it

@@ -38,7 +38,7 @@ func TestInstall_IntoAnotherNamespace(t *testing.T) {
 	// 2. Serve an Ingress.
 	kube(t, "apply", "-k", dir+"/manifests/overlays/demo/web")
 	kube(t, "-n", web, "create", "ingress", "plain", "--class=holdfast", "--rule=plain.example/*=shop:80")
-	await("kubectl -n web wait --for=condition=Served servedingress/plain")
+	await("kubectl -n web wait --for=condition=Served servedroute/plain")
 	address := kube(t, "-n", namespace, "get", "pods", "-l", "app.kubernetes.io/name=holdfast-proxy", "-o", "jsonpath={.items[0].status.podIP}")
 	eventually(t, "a request is served", func(ctx context.Context) error {
 		_, err := fetch(ctx, pod{IP: address}, "plain.example")
@@ -53,13 +53,13 @@ func TestInstall_IntoAnotherNamespace(t *testing.T) {
 	follow("upgrade.md", "Upgrade with kustomize")
 
 	// 4. Make a flag name another namespace.
-	runDocumented(t, dir, "kubectl kustomize manifests/overlays/full | sed s/--ingress-fleets=.*/--ingress-fleets=edge/ | "+
+	runDocumented(t, dir, "kubectl kustomize manifests/overlays/full | sed s/--route-fleets=.*/--route-fleets=edge/ | "+
 		"kubectl apply --server-side --field-manager=holdfast -f -")
 	for _, scope := range []string{"-n " + namespace, "-A"} {
 		eventually(t, "check "+scope+" reports the mismatch", func(ctx context.Context) error {
 			err := tryDocumented(ctx, dir, "kubectl retained check "+scope)
-			if !strings.Contains(fmt.Sprint(err), "--ingress-fleets: "+namespace+"; fix: ") {
-				return fmt.Errorf("want a problem with --ingress-fleets, got: %w", err)
+			if !strings.Contains(fmt.Sprint(err), "--route-fleets: "+namespace+"; fix: ") {
+				return fmt.Errorf("want a problem with --route-fleets, got: %w", err)
 			}
 			return nil
 		})

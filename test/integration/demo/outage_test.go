@@ -15,7 +15,7 @@ import (
 
 // inTutorial reports whether the command belongs to a tutorial that uses the demo's applications.
 func inTutorial(c docs.Command) bool {
-	return c.Document == "getting-started.md" || c.Heading == "Check your Ingress"
+	return c.Document == "getting-started.md" || c.Heading == "Check your Ingress or route"
 }
 
 // TestTutorials_DocumentedCommandsWork follows the tutorials in the running demo. It repeats a

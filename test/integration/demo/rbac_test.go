@@ -80,7 +80,7 @@ func TestRBAC_BuiltInRolesGrantViewsButNotConfig(t *testing.T) {
 			{"get", views.GroupName, "retainedcheckpoints/config", web}:   false,
 			{"list", views.GroupName, "retainedcheckpoints", web}:         false,
 		}
-		for _, resource := range []string{"retainedcheckpoints", "deploymentintents", "servedingresses", "changerecords"} {
+		for _, resource := range []string{"retainedcheckpoints", "deploymentintents", "servedroutes", "changerecords"} {
 			for _, verb := range []string{"get", "list", "watch"} {
 				want[permission{verb, views.GroupName, resource, fleet}] = true
 			}

@@ -9,7 +9,7 @@ import (
 )
 
 func TestRBAC_UserWithoutPermissionsIsForbidden(t *testing.T) {
-	for _, resource := range []string{"retainedcheckpoints", "deploymentintents", "servedingresses", "changerecords"} {
+	for _, resource := range []string{"retainedcheckpoints", "deploymentintents", "servedroutes", "changerecords"} {
 		for _, verb := range [][]string{{"get", resource, "-n", fleet}, {"get", resource, "-A"}} {
 			out, err := tryKube(t.Context(), append(verb, "--as=user-without-permissions")...)
 			if err == nil || !strings.Contains(err.Error(), "Forbidden") {
@@ -73,7 +73,7 @@ func TestViewsEventsAndLogs_ContainNoPrivateKeys(t *testing.T) {
 	if !strings.Contains(strings.ReplaceAll(stored, "\n", ""), slice) {
 		t.Fatal("the stored certificate does not contain the key that this test searches for")
 	}
-	everything := kube(t, "get", "retainedcheckpoints,deploymentintents,servedingresses,changerecords", "-A", "-o", "yaml") +
+	everything := kube(t, "get", "retainedcheckpoints,deploymentintents,servedroutes,changerecords", "-A", "-o", "yaml") +
 		kube(t, "-n", fleet, "get", "events", "-o", "yaml") +
 		kube(t, "-n", fleet, "logs", "deployment/holdfast-controller", "--all-pods=true") +
 		kube(t, "-n", fleet, "logs", "deployment/proxy", "--all-pods=true", "-c", "agent") +

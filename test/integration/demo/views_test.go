@@ -81,7 +81,7 @@ func TestViews_DescribeAndReportShowDamageAndRepair(t *testing.T) {
 }
 
 func TestViews_ExplainDescribesEveryField(t *testing.T) {
-	for _, resource := range []string{"retainedcheckpoints", "deploymentintents", "servedingresses"} {
+	for _, resource := range []string{"retainedcheckpoints", "deploymentintents", "servedroutes"} {
 		for _, path := range []string{resource, resource + ".status"} {
 			out := kube(t, "explain", path, "--recursive=false", "--api-version=retained.haproxy-haptic.org/v1alpha1")
 			if strings.Contains(out, "<no description>") || !strings.Contains(out, "FIELDS:") {

@@ -44,7 +44,7 @@ func TestInternalGateway(t *testing.T) {
 	// The last upgrade replaces the only API server, and "kubectl wait" fails while none responds.
 	kube(t, "rollout", "status", "-n", "holdfast-system", "deployment/holdfast-apiserver", "--timeout="+waitLimit.String())
 	owncluster.Eventually(t, "the views are served", waitLimit, func(ctx context.Context) error {
-		_, err := owncluster.Output(owncluster.Command(ctx, "kubectl", "get", "servedhttproutes", "-n", "examples"))
+		_, err := owncluster.Output(owncluster.Command(ctx, "kubectl", "get", "servedroutes", "-n", "examples"))
 		return err
 	})
 
@@ -57,8 +57,8 @@ func TestInternalGateway(t *testing.T) {
 	s.add("shop", "public", "edge")
 	s.add("admin", "internal", "internal")
 	s.expectSeparated()
-	await(t, "condition=Served", "-n", "examples", "servedhttproute/shop", "servedhttproute/admin")
-	if got := kube(t, "get", "-n", "examples", "servedhttproute/shop", "-o=yaml"); !strings.Contains(got, "served without retry") {
+	await(t, "condition=Served", "-n", "examples", "servedroute/httproute:shop", "servedroute/httproute:admin")
+	if got := kube(t, "get", "-n", "examples", "servedroute/httproute:shop", "-o=yaml"); !strings.Contains(got, "served without retry") {
 		t.Errorf("the view does not report the field retry:\n%s", got)
 	}
 
@@ -85,7 +85,7 @@ func TestInternalGateway(t *testing.T) {
 	s.expectSeparated()
 	kube(t, "delete", "pod", "-n", "edge", "-l", "app.kubernetes.io/name=holdfast-controller")
 	s.add("wiki", "public", "edge")
-	await(t, "condition=Served", "-n", "examples", "servedhttproutes", "--all")
+	await(t, "condition=Served", "-n", "examples", "servedroutes", "--all")
 	s.expectSeparated()
 
 	// 4. A stored template without gateways keeps its sites, and can be paused.

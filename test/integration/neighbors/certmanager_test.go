@@ -166,7 +166,7 @@ func (c cluster) issueAndRenew(t *testing.T, stranger visitor, sites ...site) {
 	}
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Log(kube(t, "-n", web, "get", "certificates,orders,challenges,servedingresses,pods", "-o", "wide"))
+			t.Log(kube(t, "-n", web, "get", "certificates,orders,challenges,servedroutes,pods", "-o", "wide"))
 		}
 		kube(t, append([]string{"-n", web, "delete", "--ignore-not-found", "ingresses,certificates,secrets"}, hosts...)...)
 	})

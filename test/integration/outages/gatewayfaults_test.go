@@ -174,13 +174,13 @@ func helmGatewayAPI(s *scenario) (repair func()) {
 	restoreGateway()
 	kubectl(s.t, "", "-n", tenant, "wait", "--for=condition=Accepted", "gatewayclass/holdfast", "gateway/public")
 	s.await("the route has a view", func(ctx context.Context) error {
-		_, err := owncluster.Output(kubectlCommand(ctx, "-n", tenant, "get", "servedhttproute", shop.name))
+		_, err := owncluster.Output(kubectlCommand(ctx, "-n", tenant, "get", "servedroute", "httproute:"+shop.name))
 		return err
 	})
 
 	s.put(ingresses, shop.manifest())
 	s.await("the leader has seen the Ingress", func(ctx context.Context) error {
-		out, err := owncluster.Output(kubectlCommand(ctx, "-n", tenant, "get", "servedingress", shop.name, "-o", "yaml"))
+		out, err := owncluster.Output(kubectlCommand(ctx, "-n", tenant, "get", "servedroute", shop.name, "-o", "yaml"))
 		if err == nil && !strings.Contains(out, "HostTaken") {
 			return fmt.Errorf("its view is %s", out)
 		}

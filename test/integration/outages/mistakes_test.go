@@ -37,7 +37,7 @@ func tenantMistakes(s *scenario) (repair func()) {
 	if err := s.waitForServed(shop, "1s"); err == nil {
 		s.t.Error("kubectl wait succeeds although the edit is held")
 	}
-	s.t.Log(kubectl(s.t, "", "-n", tenant, "describe", "servedingress", shop.name))
+	s.t.Log(kubectl(s.t, "", "-n", tenant, "describe", "servedroute", shop.name))
 	s.rollOut(shop)
 
 	return func() {
@@ -51,11 +51,11 @@ func tenantMistakes(s *scenario) (repair func()) {
 	}
 }
 
-// awaitMistake waits until the ServedIngress names the cause of a hold. The proxies must then serve the path /new.
+// awaitMistake waits until the ServedRoute names the cause of a hold. The proxies must then serve the path /new.
 func (s *scenario) awaitMistake(site *site, cause string) {
 	s.t.Helper()
 	s.await("the view says: "+cause, func(ctx context.Context) error {
-		out, err := owncluster.Output(kubectlCommand(ctx, "-n", tenant, "get", "servedingress", site.name, "-o",
+		out, err := owncluster.Output(kubectlCommand(ctx, "-n", tenant, "get", "servedroute", site.name, "-o",
 			`jsonpath={.status.conditions[?(@.type=="Served")].message}`))
 		if err == nil && !containsAll(out, "the earlier revision is still served", cause) {
 			return fmt.Errorf("its message is %q", out)
@@ -74,7 +74,7 @@ func (s *scenario) awaitMistake(site *site, cause string) {
 }
 
 func (s *scenario) waitForServed(site *site, timeout string) error {
-	wait := kubectlCommand(s.t.Context(), "-n", tenant, "wait", "servedingress/"+site.name, "--for=condition=Served", "--timeout="+timeout)
+	wait := kubectlCommand(s.t.Context(), "-n", tenant, "wait", "servedroute/"+site.name, "--for=condition=Served", "--timeout="+timeout)
 	_, err := owncluster.Output(wait)
 	return err
 }

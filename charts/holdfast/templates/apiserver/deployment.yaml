@@ -21,8 +21,8 @@
 {{- with include "holdfast.logNamespace" . }}
 {{- $args = append $args (printf "--change-log-namespace=%s" .) }}
 {{- end }}
-{{- with include "holdfast.ingressFleets" . }}
-{{- $args = append $args (printf "--ingress-fleets=%s" .) }}
+{{- with include "holdfast.routeFleets" . }}
+{{- $args = append $args (printf "--route-fleets=%s" .) }}
 {{- end }}
 {{- if $v.clusterWideWatches }}
 {{- /* The annotation restarts the server, which tries cluster-wide watches only when it starts. */}}

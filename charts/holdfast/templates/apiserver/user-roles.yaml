@@ -8,7 +8,7 @@ metadata:
   {{- include "holdfast.labels" (list $ (dict "rbac.authorization.k8s.io/aggregate-to-view" "true")) }}
 rules:
 - apiGroups: [retained.haproxy-haptic.org]
-  resources: [retainedcheckpoints, deploymentintents, servedingresses, servedhttproutes, servedgrpcroutes, changerecords]
+  resources: [retainedcheckpoints, deploymentintents, servedroutes, changerecords]
   verbs: [get, list, watch]
 - apiGroups: [retained.haproxy-haptic.org]
   resources: [retainedcheckpoints/files, retainedcheckpoints/attestation, deploymentintents/publickey]
@@ -23,7 +23,7 @@ metadata:
   {{- include "holdfast.labels" (list $) }}
 rules:
 - apiGroups: [retained.haproxy-haptic.org]
-  resources: [retainedcheckpoints, deploymentintents, servedingresses, servedhttproutes, servedgrpcroutes, changerecords]
+  resources: [retainedcheckpoints, deploymentintents, servedroutes, changerecords]
   verbs: [get, list, watch]
 - apiGroups: [retained.haproxy-haptic.org]
   resources: [retainedcheckpoints/files, retainedcheckpoints/attestation, deploymentintents/publickey]
@@ -41,7 +41,7 @@ metadata:
   {{- include "holdfast.labels" (list $) }}
 rules:
 - apiGroups: [retained.haproxy-haptic.org]
-  resources: [retainedcheckpoints, deploymentintents, servedingresses, servedhttproutes, servedgrpcroutes, changerecords]
+  resources: [retainedcheckpoints, deploymentintents, servedroutes, changerecords]
   verbs: [get, list, watch]
 - apiGroups: [retained.haproxy-haptic.org]
   resources: [retainedcheckpoints/files, retainedcheckpoints/attestation, deploymentintents/publickey]

@@ -28,26 +28,10 @@ type RetainedCheckpointListerExpansion interface{}
 // RetainedCheckpointNamespaceLister.
 type RetainedCheckpointNamespaceListerExpansion interface{}
 
-// ServedGRPCRouteListerExpansion allows custom methods to be added to
-// ServedGRPCRouteLister.
-type ServedGRPCRouteListerExpansion interface{}
+// ServedRouteListerExpansion allows custom methods to be added to
+// ServedRouteLister.
+type ServedRouteListerExpansion interface{}
 
-// ServedGRPCRouteNamespaceListerExpansion allows custom methods to be added to
-// ServedGRPCRouteNamespaceLister.
-type ServedGRPCRouteNamespaceListerExpansion interface{}
-
-// ServedHTTPRouteListerExpansion allows custom methods to be added to
-// ServedHTTPRouteLister.
-type ServedHTTPRouteListerExpansion interface{}
-
-// ServedHTTPRouteNamespaceListerExpansion allows custom methods to be added to
-// ServedHTTPRouteNamespaceLister.
-type ServedHTTPRouteNamespaceListerExpansion interface{}
-
-// ServedIngressListerExpansion allows custom methods to be added to
-// ServedIngressLister.
-type ServedIngressListerExpansion interface{}
-
-// ServedIngressNamespaceListerExpansion allows custom methods to be added to
-// ServedIngressNamespaceLister.
-type ServedIngressNamespaceListerExpansion interface{}
+// ServedRouteNamespaceListerExpansion allows custom methods to be added to
+// ServedRouteNamespaceLister.
+type ServedRouteNamespaceListerExpansion interface{}

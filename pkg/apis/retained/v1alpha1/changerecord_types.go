@@ -129,18 +129,18 @@ type ReportedChange struct {
 	// incomplete is true if diff or causes may lack something, for example after a leader change.
 	// +optional
 	Incomplete bool `json:"incomplete,omitempty"`
-	// namespace is the namespace of the Ingresses in weakened.
+	// namespace is the namespace of the objects in weakened.
 	// +optional
 	Namespace string `json:"namespace,omitempty"`
 	// weakened lists up to 10 losses of protection. If there were more, incomplete is true.
 	// +optional
 	// +listType=atomic
-	Weakened []WeakenedIngress `json:"weakened,omitempty"`
+	Weakened []WeakenedRoute `json:"weakened,omitempty"`
 }
 
-// WeakenedIngress describes requests that an Ingress protected, and that have less protection now.
-type WeakenedIngress struct {
-	// name is the name of the Ingress. Another Ingress may serve the requests now.
+// WeakenedRoute describes requests that an Ingress or a route protected, and that have less protection now.
+type WeakenedRoute struct {
+	// name is that of the object's ServedRoute, such as "shop" or "httproute:shop". Another object may serve the requests now.
 	Name string `json:"name"`
 	// before is Public, Restricted, Authenticated or None, followed by the kinds of protection.
 	Before string `json:"before"`

@@ -1,6 +1,6 @@
-// Package v1alpha1 defines the read-only kinds RetainedCheckpoint, DeploymentIntent, ChangeRecord, ServedIngress,
-// ServedHTTPRoute and ServedGRPCRoute. These views are computed from stored objects and Leases and are never stored themselves. They contain
-// no file content or private keys.
+// Package v1alpha1 defines the read-only kinds RetainedCheckpoint, DeploymentIntent, ChangeRecord and ServedRoute.
+// These views are computed from stored objects and Leases and are never stored themselves. They contain no file content
+// or private keys.
 //
 // +k8s:deepcopy-gen=package
 // +k8s:openapi-gen=true

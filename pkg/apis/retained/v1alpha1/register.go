@@ -27,9 +27,7 @@ func AddToScheme(scheme *runtime.Scheme) error {
 		&RetainedCheckpoint{}, &RetainedCheckpointList{},
 		&DeploymentIntent{}, &DeploymentIntentList{},
 		&ChangeRecord{}, &ChangeRecordList{},
-		&ServedIngress{}, &ServedIngressList{},
-		&ServedHTTPRoute{}, &ServedHTTPRouteList{},
-		&ServedGRPCRoute{}, &ServedGRPCRouteList{},
+		&ServedRoute{}, &ServedRouteList{},
 		&RetainedCheckpointConfigOptions{},
 	)
 	metav1.AddToGroupVersion(scheme, SchemeGroupVersion)

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -23,6 +24,7 @@ const (
 	FieldRecovery       = "status.recovery"
 	FieldIntentChecksum = "status.intent.checksum"
 	FieldType           = "status.type"
+	FieldKind           = "status.kind"
 	FieldAccess         = "status.access"
 	FieldPublic         = "status.public"
 )
@@ -36,16 +38,6 @@ var validateCheckpointState = oneOf(
 	CheckpointRecoverable, CheckpointSuperseded, CheckpointPending, CheckpointUnrecoverable, CheckpointDamaged, CheckpointUnknown,
 )
 
-var servedFields = fieldValidators{
-	"metadata.name":      validateName,
-	"metadata.namespace": validateName,
-	FieldState: oneOf(
-		IngressServed, IngressDegraded, IngressUnavailable, IngressClosed, IngressPending, IngressRemoving, IngressUnknown,
-	),
-	FieldAccess: oneOf(AccessPublic, AccessUnknown, AccessRestricted, AccessAuthenticated, AccessNone),
-	FieldPublic: validateStatus,
-}
-
 // selectableFields lists the selectable fields of each kind.
 var selectableFields = map[string]fieldValidators{
 	"RetainedCheckpoint": {
@@ -58,9 +50,14 @@ var selectableFields = map[string]fieldValidators{
 		FieldVerified:        validateStatus,
 		FieldRecoverable:     validateStatus,
 	},
-	"ServedIngress":   servedFields,
-	"ServedHTTPRoute": servedFields,
-	"ServedGRPCRoute": servedFields,
+	"ServedRoute": {
+		"metadata.name":      validateRouteName,
+		"metadata.namespace": validateName,
+		FieldKind:            validateRouteKind,
+		FieldState:           oneOf(RouteServed, RouteDegraded, RouteUnavailable, RouteClosed, RoutePending, RouteRemoving, RouteUnknown),
+		FieldAccess:          oneOf(AccessPublic, AccessUnknown, AccessRestricted, AccessAuthenticated, AccessNone),
+		FieldPublic:          validateStatus,
+	},
 	"ChangeRecord": {
 		"metadata.name":      validateName,
 		"metadata.namespace": validateName,
@@ -124,6 +121,26 @@ func validateCheckpointName(value string) error {
 		return errors.New("this is the name of a HAProxyCfg; select it with " + FieldStoredName)
 	}
 	return validateName(value)
+}
+
+// These patterns match all kinds of routes that the Gateway API defines, whether or not this release serves them.
+var (
+	routeKind   = regexp.MustCompile(`^(Ingress|[A-Z]+Route)$`)
+	routePrefix = regexp.MustCompile(`^[a-z]+route:`)
+)
+
+func validateRouteKind(value string) error {
+	if !routeKind.MatchString(value) {
+		return errors.New("valid values are kinds, such as Ingress or HTTPRoute")
+	}
+	return nil
+}
+
+func validateRouteName(value string) error {
+	if validateName(routePrefix.ReplaceAllString(value, "")) != nil {
+		return errors.New(`valid values are names such as "shop" for an Ingress, or "httproute:shop" for an HTTPRoute`)
+	}
+	return nil
 }
 
 // validateChecksum accepts the empty value, which matches views that have no checksum.

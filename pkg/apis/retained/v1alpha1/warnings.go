@@ -9,8 +9,10 @@ const (
 	CoverageWarning = "holdfast-apiserver serves only these namespaces"
 	// OmittedWarning begins the warning that a response omits namespaces that the server cannot read.
 	OmittedWarning = "holdfast-apiserver cannot read these namespaces"
-	// UnlistedFleetsWarning begins the warning that some fleets serve Ingresses, but may not report on any.
-	UnlistedFleetsWarning = "holdfast-apiserver ignores the Ingresses of the fleets in these namespaces, which are not in --ingress-fleets"
+	// UnlistedFleetsWarning begins the warning that some fleets serve routes, but may not report on any.
+	UnlistedFleetsWarning = "holdfast-apiserver ignores the routes of the fleets in these namespaces, which are not in --route-fleets"
+	// UnwatchedWarning begins the warning that the ServedRoutes of new objects may be missing.
+	UnwatchedWarning = "holdfast-apiserver cannot watch"
 	// VerifyingWarning begins the warning that some checkpoints have no verdict yet.
 	VerifyingWarning = "holdfast-apiserver is still verifying checkpoints"
 )

@@ -108,36 +108,6 @@ func (in IgnoredPod) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
-func (in IngressCertificate) OpenAPIModelName() string {
-	return "org.haproxy-haptic.retained.v1alpha1.IngressCertificate"
-}
-
-// OpenAPIModelName returns the OpenAPI model name for this type.
-func (in IngressFleet) OpenAPIModelName() string {
-	return "org.haproxy-haptic.retained.v1alpha1.IngressFleet"
-}
-
-// OpenAPIModelName returns the OpenAPI model name for this type.
-func (in IngressProblem) OpenAPIModelName() string {
-	return "org.haproxy-haptic.retained.v1alpha1.IngressProblem"
-}
-
-// OpenAPIModelName returns the OpenAPI model name for this type.
-func (in IngressRoute) OpenAPIModelName() string {
-	return "org.haproxy-haptic.retained.v1alpha1.IngressRoute"
-}
-
-// OpenAPIModelName returns the OpenAPI model name for this type.
-func (in IngressSplit) OpenAPIModelName() string {
-	return "org.haproxy-haptic.retained.v1alpha1.IngressSplit"
-}
-
-// OpenAPIModelName returns the OpenAPI model name for this type.
-func (in IngressSummary) OpenAPIModelName() string {
-	return "org.haproxy-haptic.retained.v1alpha1.IngressSummary"
-}
-
-// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in InputReference) OpenAPIModelName() string {
 	return "org.haproxy-haptic.retained.v1alpha1.InputReference"
 }
@@ -223,6 +193,36 @@ func (in RetainedCheckpointStatus) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
+func (in RouteCertificate) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.RouteCertificate"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in RouteFleet) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.RouteFleet"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in RoutePath) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.RoutePath"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in RouteProblem) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.RouteProblem"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in RouteSplit) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.RouteSplit"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
+func (in RouteSummary) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.RouteSummary"
+}
+
+// OpenAPIModelName returns the OpenAPI model name for this type.
 func (in Routing) OpenAPIModelName() string {
 	return "org.haproxy-haptic.retained.v1alpha1.Routing"
 }
@@ -233,38 +233,18 @@ func (in RoutingDiff) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
-func (in ServedGRPCRoute) OpenAPIModelName() string {
-	return "org.haproxy-haptic.retained.v1alpha1.ServedGRPCRoute"
+func (in ServedRoute) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.ServedRoute"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
-func (in ServedGRPCRouteList) OpenAPIModelName() string {
-	return "org.haproxy-haptic.retained.v1alpha1.ServedGRPCRouteList"
+func (in ServedRouteList) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.ServedRouteList"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
-func (in ServedHTTPRoute) OpenAPIModelName() string {
-	return "org.haproxy-haptic.retained.v1alpha1.ServedHTTPRoute"
-}
-
-// OpenAPIModelName returns the OpenAPI model name for this type.
-func (in ServedHTTPRouteList) OpenAPIModelName() string {
-	return "org.haproxy-haptic.retained.v1alpha1.ServedHTTPRouteList"
-}
-
-// OpenAPIModelName returns the OpenAPI model name for this type.
-func (in ServedIngress) OpenAPIModelName() string {
-	return "org.haproxy-haptic.retained.v1alpha1.ServedIngress"
-}
-
-// OpenAPIModelName returns the OpenAPI model name for this type.
-func (in ServedIngressList) OpenAPIModelName() string {
-	return "org.haproxy-haptic.retained.v1alpha1.ServedIngressList"
-}
-
-// OpenAPIModelName returns the OpenAPI model name for this type.
-func (in ServedIngressStatus) OpenAPIModelName() string {
-	return "org.haproxy-haptic.retained.v1alpha1.ServedIngressStatus"
+func (in ServedRouteStatus) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.ServedRouteStatus"
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
@@ -283,6 +263,6 @@ func (in Warning) OpenAPIModelName() string {
 }
 
 // OpenAPIModelName returns the OpenAPI model name for this type.
-func (in WeakenedIngress) OpenAPIModelName() string {
-	return "org.haproxy-haptic.retained.v1alpha1.WeakenedIngress"
+func (in WeakenedRoute) OpenAPIModelName() string {
+	return "org.haproxy-haptic.retained.v1alpha1.WeakenedRoute"
 }

@@ -16,12 +16,8 @@ type Interface interface {
 	DeploymentIntents() TypedDeploymentIntentInformer
 	// RetainedCheckpoints returns a RetainedCheckpointInformer.
 	RetainedCheckpoints() TypedRetainedCheckpointInformer
-	// ServedGRPCRoutes returns a ServedGRPCRouteInformer.
-	ServedGRPCRoutes() TypedServedGRPCRouteInformer
-	// ServedHTTPRoutes returns a ServedHTTPRouteInformer.
-	ServedHTTPRoutes() TypedServedHTTPRouteInformer
-	// ServedIngresses returns a ServedIngressInformer.
-	ServedIngresses() TypedServedIngressInformer
+	// ServedRoutes returns a ServedRouteInformer.
+	ServedRoutes() TypedServedRouteInformer
 }
 
 type version struct {
@@ -50,17 +46,7 @@ func (v *version) RetainedCheckpoints() TypedRetainedCheckpointInformer {
 	return &retainedCheckpointInformer{factory: v.factory, namespace: v.namespace, tweakListOptions: v.tweakListOptions}
 }
 
-// ServedGRPCRoutes returns a TypedServedGRPCRouteInformer.
-func (v *version) ServedGRPCRoutes() TypedServedGRPCRouteInformer {
-	return &servedGRPCRouteInformer{factory: v.factory, namespace: v.namespace, tweakListOptions: v.tweakListOptions}
-}
-
-// ServedHTTPRoutes returns a TypedServedHTTPRouteInformer.
-func (v *version) ServedHTTPRoutes() TypedServedHTTPRouteInformer {
-	return &servedHTTPRouteInformer{factory: v.factory, namespace: v.namespace, tweakListOptions: v.tweakListOptions}
-}
-
-// ServedIngresses returns a TypedServedIngressInformer.
-func (v *version) ServedIngresses() TypedServedIngressInformer {
-	return &servedIngressInformer{factory: v.factory, namespace: v.namespace, tweakListOptions: v.tweakListOptions}
+// ServedRoutes returns a TypedServedRouteInformer.
+func (v *version) ServedRoutes() TypedServedRouteInformer {
+	return &servedRouteInformer{factory: v.factory, namespace: v.namespace, tweakListOptions: v.tweakListOptions}
 }

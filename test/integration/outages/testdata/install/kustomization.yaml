@@ -5,7 +5,7 @@ resources:
 - ../../../../../manifests/base/apiserver
 - fleet
 components:
-- ../../../../../manifests/components/served-ingresses
+- ../../../../../manifests/components/served-routes
 - ../../../../../manifests/components/issuer/apiserver
 patches:
 - target:

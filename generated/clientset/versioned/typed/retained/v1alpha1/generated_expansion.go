@@ -10,8 +10,4 @@ type DeploymentIntentExpansion interface{}
 
 type RetainedCheckpointExpansion interface{}
 
-type ServedGRPCRouteExpansion interface{}
-
-type ServedHTTPRouteExpansion interface{}
-
-type ServedIngressExpansion interface{}
+type ServedRouteExpansion interface{}

@@ -17,9 +17,7 @@ type RetainedV1alpha1Interface interface {
 	ChangeRecordsGetter
 	DeploymentIntentsGetter
 	RetainedCheckpointsGetter
-	ServedGRPCRoutesGetter
-	ServedHTTPRoutesGetter
-	ServedIngressesGetter
+	ServedRoutesGetter
 }
 
 // RetainedV1alpha1Client is used to interact with features provided by the retained.haproxy-haptic.org group.
@@ -39,16 +37,8 @@ func (c *RetainedV1alpha1Client) RetainedCheckpoints(namespace string) RetainedC
 	return newRetainedCheckpoints(c, namespace)
 }
 
-func (c *RetainedV1alpha1Client) ServedGRPCRoutes(namespace string) ServedGRPCRouteInterface {
-	return newServedGRPCRoutes(c, namespace)
-}
-
-func (c *RetainedV1alpha1Client) ServedHTTPRoutes(namespace string) ServedHTTPRouteInterface {
-	return newServedHTTPRoutes(c, namespace)
-}
-
-func (c *RetainedV1alpha1Client) ServedIngresses(namespace string) ServedIngressInterface {
-	return newServedIngresses(c, namespace)
+func (c *RetainedV1alpha1Client) ServedRoutes(namespace string) ServedRouteInterface {
+	return newServedRoutes(c, namespace)
 }
 
 // NewForConfig creates a new RetainedV1alpha1Client for the given config.

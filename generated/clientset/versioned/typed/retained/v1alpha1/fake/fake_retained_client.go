@@ -26,16 +26,8 @@ func (c *FakeRetainedV1alpha1) RetainedCheckpoints(namespace string) v1alpha1.Re
 	return newFakeRetainedCheckpoints(c, namespace)
 }
 
-func (c *FakeRetainedV1alpha1) ServedGRPCRoutes(namespace string) v1alpha1.ServedGRPCRouteInterface {
-	return newFakeServedGRPCRoutes(c, namespace)
-}
-
-func (c *FakeRetainedV1alpha1) ServedHTTPRoutes(namespace string) v1alpha1.ServedHTTPRouteInterface {
-	return newFakeServedHTTPRoutes(c, namespace)
-}
-
-func (c *FakeRetainedV1alpha1) ServedIngresses(namespace string) v1alpha1.ServedIngressInterface {
-	return newFakeServedIngresses(c, namespace)
+func (c *FakeRetainedV1alpha1) ServedRoutes(namespace string) v1alpha1.ServedRouteInterface {
+	return newFakeServedRoutes(c, namespace)
 }
 
 // RESTClient returns a RESTClient that is used to communicate

@@ -11,18 +11,11 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/client-go/rest"
 
-	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-// ServedObject is the view of an Ingress, an HTTPRoute or a GRPCRoute. The views of all three kinds have the same fields.
-type ServedObject struct {
-	Object model.Object
-	View   *views.ServedIngress
-}
-
-// Served returns a report for package ingresses. In the namespace of a fleet, it covers all Ingresses and routes that
+// Served returns a report for package routelist. In the namespace of a fleet, it covers all Ingresses and routes that
 // the fleet serves. In any other namespace, it covers those of that namespace. Like List, it reads the stored objects if
 // the aggregated API is unavailable.
 func (c *Cluster) Served(ctx context.Context) (*Report, error) {
@@ -36,7 +29,7 @@ func (c *Cluster) Served(ctx context.Context) (*Report, error) {
 		return report, nil
 	}
 
-	report.Served, err = c.listServed(ctx, model.KindIngress, IngressViews)
+	report.Served, err = listViews[views.ServedRoute](ctx, c, RouteViews)
 	if apierrors.IsForbidden(err) {
 		return nil, fmt.Errorf("%w; with the retained-auditor role, pass -n with the fleet's namespace instead", err)
 	}
@@ -44,40 +37,11 @@ func (c *Cluster) Served(ctx context.Context) (*Report, error) {
 		return c.fallBackToStored(ctx, nil, err)
 	}
 
-	report.Served, err = c.withRoutes(ctx, report.Served)
-	report.ServedError = errors.Join(c.Omitted(), err)
-	if c.Namespace != "" && len(report.Served) == 0 && err == nil {
+	report.ServedError = c.Omitted()
+	if c.Namespace != "" && len(report.Served) == 0 && report.ServedError == nil {
 		report.ServedError = fmt.Errorf("namespace %s has no served Ingresses or routes, and no fleet that you can see; pass -n with the fleet's namespace", c.Namespace)
 	}
 	return report, nil
-}
-
-// errRouteViews occurs, for example, with the API server or the roles of an earlier release.
-var errRouteViews = errors.New("HTTPRoutes and GRPCRoutes are not evaluated")
-
-// listServed lists the views of one kind of object.
-func (c *Cluster) listServed(ctx context.Context, kind, resource string) (all []ServedObject, err error) {
-	found, err := listViews[views.ServedIngress](ctx, c, resource)
-	for _, v := range found {
-		all = append(all, ServedObject{Object: model.Object{Kind: kind, Namespace: v.Namespace, Name: v.Name}, View: v})
-	}
-	return all, err
-}
-
-// withRoutes adds the views of routes. It also returns the views with an error.
-func (c *Cluster) withRoutes(ctx context.Context, all []ServedObject) ([]ServedObject, error) {
-	resources := map[string]string{model.KindHTTPRoute: HTTPRouteViews, model.KindGRPCRoute: GRPCRouteViews}
-	for _, kind := range KeysOf(resources, nil) {
-		found, err := c.listServed(ctx, kind, resources[kind])
-		if err != nil {
-			return all, fmt.Errorf("%w: %w", errRouteViews, err)
-		}
-
-		all = append(all, found...)
-	}
-
-	slices.SortFunc(all, func(a, b ServedObject) int { return model.ByRowName(a.Object, b.Object) })
-	return all, nil
 }
 
 // hasFleet reports whether one namespace is selected, and the user can see a template in it.
@@ -110,8 +74,8 @@ func (c *Cluster) addFleetServed(ctx context.Context, report *Report) {
 	}
 
 	stored, err := c.VerifyWithoutSecrets(ctx, c.Namespace)
-	if apierrors.IsForbidden(viewErr) && apierrors.IsForbidden(err) && !errors.Is(viewErr, errRouteViews) {
-		report.ServedError = fmt.Errorf("a fleet's Ingresses require the retained-auditor role in its namespace, or the retained-viewer role in all namespaces: %w", errors.Unwrap(viewErr))
+	if apierrors.IsForbidden(viewErr) && apierrors.IsForbidden(err) {
+		report.ServedError = fmt.Errorf("a fleet's routes require the retained-auditor role in its namespace, or the retained-viewer role in all namespaces: %w", errors.Unwrap(viewErr))
 		return
 	}
 	if err != nil {
@@ -124,21 +88,18 @@ func (c *Cluster) addFleetServed(ctx context.Context, report *Report) {
 }
 
 // listFleetServed returns the Ingresses and routes of the selected fleets. The error says why some may be missing.
-func (c *Cluster) listFleetServed(ctx context.Context) (found []ServedObject, err error) {
+func (c *Cluster) listFleetServed(ctx context.Context) (found []*views.ServedRoute, err error) {
 	everywhere := &Cluster{client: c.client}
-	all, err := everywhere.listServed(ctx, model.KindIngress, IngressViews)
-	if err == nil {
-		all, err = everywhere.withRoutes(ctx, all)
-	}
+	all, err := listViews[views.ServedRoute](ctx, everywhere, RouteViews)
 
-	isSelected := func(f views.IngressFleet) bool { return c.Namespace == "" || f.Namespace == c.Namespace }
-	for _, o := range all {
-		status := &o.View.Status
+	isSelected := func(f views.RouteFleet) bool { return c.Namespace == "" || f.Namespace == c.Namespace }
+	for _, v := range all {
+		status := &v.Status
 		if slices.ContainsFunc(status.Fleets, isSelected) {
-			found = append(found, o)
+			found = append(found, v)
 		}
-		if len(status.Fleets) == 0 && status.State == views.IngressUnknown {
-			err = errors.New("the aggregated API does not know the fleet of some Ingresses; check its flag --ingress-fleets")
+		if len(status.Fleets) == 0 && status.State == views.RouteUnknown {
+			err = errors.New("the aggregated API does not know the fleet of some routes; check its flag --route-fleets")
 		}
 	}
 
@@ -171,11 +132,11 @@ func (c *Cluster) addServedCertificates(ctx context.Context, stored *Report) err
 }
 
 // UnlistedFleets returns the aggregated API's warning that a selected fleet may not report on its objects. It returns ""
-// if there is none, and also if ServedIngresses are disabled or forbidden.
+// if there is none, and also if ServedRoutes are disabled or forbidden.
 func (c *Cluster) UnlistedFleets(ctx context.Context) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, AggregatedTimeout)
 	defer cancel()
-	request := c.request(views.SchemeGroupVersion, c.Namespace, IngressViews).Param("limit", "1").MaxRetries(AggregatedRetries)
+	request := c.request(views.SchemeGroupVersion, c.Namespace, RouteViews).Param("limit", "1").MaxRetries(AggregatedRetries)
 	result := request.WarningHandlerWithContext(rest.NoWarnings{}).Do(ctx)
 	for _, warning := range result.Warnings() {
 		if strings.HasPrefix(warning.Text, views.UnlistedFleetsWarning) {

@@ -3,7 +3,7 @@ kind: ClusterRole
 metadata:
   name: holdfast-apiserver-ingresses
 rules:
-# A recreated namespace must not show the Ingresses of its previous owner.
+# A recreated namespace must not show the routes of its previous owner.
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [list, watch]

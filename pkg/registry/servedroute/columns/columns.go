@@ -1,4 +1,4 @@
-// Package columns defines the table columns of ServedIngresses. It is separate from the REST storage so that the
+// Package columns defines the table columns of ServedRoutes. It is separate from the REST storage so that the
 // kubectl plugin can print the same table without linking k8s.io/apiserver.
 package columns
 
@@ -17,9 +17,9 @@ import (
 // maxHosts keeps a row readable.
 const maxHosts = 3
 
-// Definitions are the table columns of ServedIngresses.
+// Definitions are the table columns of ServedRoutes.
 var Definitions = []metav1.TableColumnDefinition{
-	{Name: "Name", Type: "string", Format: "name", Description: "Name of the Ingress or the route."},
+	{Name: "Name", Type: "string", Format: "name", Description: "Name of the Ingress, or kind and name of the route."},
 	{Name: "Fleet", Type: "string", Description: "Namespace of each fleet, and the name of its template if that differs."},
 	{Name: "State", Type: "string", Description: "Served, Degraded, Unavailable, Closed, Pending, Removing or Unknown."},
 	{Name: "Access", Type: "string", Description: "Access of the most open path: Public, Unknown, Restricted, Authenticated or None."},
@@ -30,7 +30,7 @@ var Definitions = []metav1.TableColumnDefinition{
 }
 
 // Cells returns a table row in the order of Definitions.
-func Cells(v *views.ServedIngress, now time.Time) []any {
+func Cells(v *views.ServedRoute, now time.Time) []any {
 	s := &v.Status
 	var fleets []string
 	for _, f := range s.Fleets {
@@ -50,7 +50,7 @@ func Cells(v *views.ServedIngress, now time.Time) []any {
 }
 
 // formatHosts returns the first hosts in alphabetical order, followed by "..." if there may be more.
-func formatHosts(fleets []views.IngressFleet) string {
+func formatHosts(fleets []views.RouteFleet) string {
 	hosts := sets.New[string]()
 	incomplete := false
 	for _, f := range fleets {

@@ -1,4 +1,4 @@
-package ingresses_test
+package routelist_test
 
 import (
 	"path/filepath"
@@ -7,7 +7,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/export"
-	"github.com/holdfast-project/holdfast/internal/cli/ingresses"
+	"github.com/holdfast-project/holdfast/internal/cli/routelist"
 	"github.com/holdfast-project/holdfast/internal/cli/status"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
@@ -31,12 +31,12 @@ func TestIngresses_FromFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, report := range map[string]*cli.Report{"backup": e.Report(t), "export": clitest.VerifyPath(t, exported)} {
-		all, err := ingresses.Of(report)
-		if err != nil || len(all) != 1 || !ingresses.MayExpireBy(all[0].View, clitest.Created.Time) {
+		all, err := routelist.Of(report)
+		if err != nil || len(all) != 1 || !routelist.MayExpireBy(all[0], clitest.Created.Time) {
 			t.Fatalf("%s: got %v and %v, want one Ingress whose certificate may expire", name, all, err)
 		}
 		var table, page strings.Builder
-		err = ingresses.Print(&table, all, "table", clitest.Created.Time)
+		err = routelist.Print(&table, all, "table", clitest.Created.Time)
 		if got := strings.Join(strings.Fields(table.String()), " "); err != nil || !strings.HasSuffix(got, "shop admin edge/web Served Restricted CertificateUnread shop.example") {
 			t.Errorf("%s: got the table %q and %v", name, got, err)
 		}
@@ -45,21 +45,21 @@ func TestIngresses_FromFiles(t *testing.T) {
 		}
 	}
 	e.Newest.Spec.Content += "#"
-	if all, err := ingresses.Of(e.Report(t)); err == nil || len(all) > 0 {
+	if all, err := routelist.Of(e.Report(t)); err == nil || len(all) > 0 {
 		t.Errorf("got %v from a damaged checkpoint, want an error", all)
 	}
 }
 
 func TestPrint_AbbreviatesHosts(t *testing.T) {
-	for want, fleet := range map[string]views.IngressFleet{
-		" *,a\n":       {Routes: []views.IngressRoute{{Host: "a"}, {Host: "a"}, {}}},
-		" a,b,c,...\n": {Routes: []views.IngressRoute{{Host: "d"}, {Host: "c"}, {Host: "b"}, {Host: "a"}}},
-		" a,...\n":     {Routes: []views.IngressRoute{{Host: "a"}}, OmittedRoutes: 1},
+	for want, fleet := range map[string]views.RouteFleet{
+		" *,a\n":       {Routes: []views.RoutePath{{Host: "a"}, {Host: "a"}, {}}},
+		" a,b,c,...\n": {Routes: []views.RoutePath{{Host: "d"}, {Host: "c"}, {Host: "b"}, {Host: "a"}}},
+		" a,...\n":     {Routes: []views.RoutePath{{Host: "a"}}, OmittedRoutes: 1},
 	} {
-		v := &views.ServedIngress{}
-		v.Status.Fleets = []views.IngressFleet{fleet}
+		v := &views.ServedRoute{}
+		v.Status.Fleets = []views.RouteFleet{fleet}
 		var table strings.Builder
-		if err := ingresses.Print(&table, []cli.ServedObject{{View: v}}, "table", clitest.Created.Time); err != nil {
+		if err := routelist.Print(&table, []*views.ServedRoute{v}, "table", clitest.Created.Time); err != nil {
 			t.Fatal(err)
 		}
 		clitest.WantText(t, table.String(), want)
@@ -68,7 +68,7 @@ func TestPrint_AbbreviatesHosts(t *testing.T) {
 
 func TestPrint_WideTableHasHostsOnce(t *testing.T) {
 	var table strings.Builder
-	if err := ingresses.Print(&table, []cli.ServedObject{{View: &views.ServedIngress{}}}, "wide", clitest.Created.Time); err != nil || strings.Count(table.String(), "HOSTS") != 1 {
+	if err := routelist.Print(&table, []*views.ServedRoute{{}}, "wide", clitest.Created.Time); err != nil || strings.Count(table.String(), "HOSTS") != 1 {
 		t.Errorf("got the table %q and %v, want one column of hosts", table.String(), err)
 	}
 }

@@ -10,14 +10,14 @@ import (
 	"testing"
 )
 
-// TestServedIngress_AnswersDevelopersAndAuditors asks each question with one command. The developer has only the role
+// TestServedRoute_AnswersDevelopersAndAuditors asks each question with one command. The developer has only the role
 // view in one namespace.
-func TestServedIngress_AnswersDevelopersAndAuditors(t *testing.T) {
+func TestServedRoute_AnswersDevelopersAndAuditors(t *testing.T) {
 	const (
 		developer = "it-developer"
 		prefix    = "nginx.ingress.kubernetes.io/"
 		allowList = prefix + "whitelist-source-range"
-		public    = "get servedingresses --field-selector status.public!=False"
+		public    = "get servedroutes --field-selector status.public!=False"
 	)
 	auditor := bindRole(t, viewerRole, fleet)
 	kube(t, "-n", web, "create", "rolebinding", developer, "--clusterrole=view", "--user="+developer)
@@ -52,10 +52,10 @@ func TestServedIngress_AnswersDevelopersAndAuditors(t *testing.T) {
 	}
 
 	// 1. Each problem has its cause, until it is repaired.
-	expect("get servedingresses", "blog.typo Closed Unknown ClassNotFound", "idle edge Degraded Public NoEndpoints",
+	expect("get servedroutes", "blog.typo Closed Unknown ClassNotFound", "idle edge Degraded Public NoEndpoints",
 		"late edge Unavailable Public ServiceNotFound", "blog.office edge Served Restricted", `shop edge Served Public \d+`)
-	t.Log("\n" + kube(t, "get", "servedingresses", "-A", "-o", "wide", "--sort-by=.status.certificateNotAfter"))
-	expect("get servedingresses -A", "Forbidden")
+	t.Log("\n" + kube(t, "get", "servedroutes", "-A", "-o", "wide", "--sort-by=.status.certificateNotAfter"))
+	expect("get servedroutes -A", "Forbidden")
 	if out := expect(public, "blog.open edge Served Public"); strings.Contains(out, "Restricted") {
 		t.Errorf("a restricted Ingress is listed as public: %s", out)
 	}
@@ -63,7 +63,7 @@ func TestServedIngress_AnswersDevelopersAndAuditors(t *testing.T) {
 	expectAs(fleetAuditor, fleet, "retained routes --public", "blog.open edge Served Public", `shop edge Served Public \d+`)
 	expectAs(fleetAuditor, fleet, "retained routes idle -o yaml", "NoEndpoints")
 	kube(t, "-n", web, "create", "service", "clusterip", "late", "--tcp=80")
-	expect("get servedingress late", "NoEndpoints")
+	expect("get servedroute late", "NoEndpoints")
 
 	// 2. Without a controller, an edit and a deletion wait.
 	replicas := kube(t, "-n", fleet, "get", "deployment/holdfast-controller", "-o", "jsonpath={.spec.replicas}")
@@ -72,18 +72,18 @@ func TestServedIngress_AnswersDevelopersAndAuditors(t *testing.T) {
 	scale("0")
 	expectAs(auditor, fleet, "get pods -l app.kubernetes.io/name=holdfast-controller --as-group=system:masters", "No resources")
 	kube(t, "-n", web, "annotate", "ingress/blog.office", allowList+"-")
-	const wait = "wait --for=condition=Served servedingress/blog.office --timeout="
+	const wait = "wait --for=condition=Served servedroute/blog.office --timeout="
 	if code, out := runAs(t, developer, web, wait+"1s"); code == 0 {
 		t.Errorf("the wait succeeded on the earlier revision: %s", out)
 	}
 	kube(t, "-n", web, "delete", "ingress/blog.open")
-	expect("get servedingresses", "blog.office edge Pending Restricted FleetBlocked", "blog.open edge Removing Public FleetBlocked")
+	expect("get servedroutes", "blog.office edge Pending Restricted FleetBlocked", "blog.open edge Removing Public FleetBlocked")
 
 	// 3. Both take effect, and the log says what was opened.
 	scale(replicas)
 	expect(wait+"30s", "condition met")
 	expect(public, "blog.office edge Served Public")
-	expect("get servedingress blog.open", "NotFound")
+	expect("get servedroute blog.open", "NotFound")
 	expectAs(auditor, fleet, "retained history --weakened --since 1h", "blog.office")
 	expectAs(auditor, fleet, "get changerecords --field-selector status.type=Weakened -o yaml", `after: Public before: Restricted \(AllowList\) name: blog.office`)
 	kube(t, "-n", fleet, "rollout", "status", "deployment/holdfast-controller")

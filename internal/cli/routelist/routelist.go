@@ -1,5 +1,5 @@
-// Package ingresses computes and prints the views of Ingresses and routes, for the routes command.
-package ingresses
+// Package routelist computes and prints ServedRoutes, for the routes command.
+package routelist
 
 import (
 	"cmp"
@@ -22,12 +22,12 @@ import (
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/internal/views/served"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
-	"github.com/holdfast-project/holdfast/pkg/registry/servedingress/columns"
+	"github.com/holdfast-project/holdfast/pkg/registry/servedroute/columns"
 )
 
 // Of returns the views of a report, sorted by namespace and name. Unless the report is from the aggregated API, they
 // are computed from one checkpoint of each fleet. The error says why the result may be incomplete.
-func Of(r *cli.Report) (all []cli.ServedObject, omitted error) {
+func Of(r *cli.Report) (all []*views.ServedRoute, omitted error) {
 	// ServedSource has stored objects to use instead of r.Served, if that list is incomplete.
 	if r.ServedSource != nil {
 		all, omitted = Of(r.ServedSource)
@@ -43,8 +43,8 @@ func Of(r *cli.Report) (all []cli.ServedObject, omitted error) {
 }
 
 // fromCheckpoints computes the views of all fleets. An object that several fleets serve gets one merged view.
-func fromCheckpoints(r *cli.Report) (all []cli.ServedObject, omitted error) {
-	byObject := map[model.Object]*views.ServedIngress{}
+func fromCheckpoints(r *cli.Report) (all []*views.ServedRoute, omitted error) {
+	byObject := map[model.Object]*views.ServedRoute{}
 	for _, intent := range r.Intents {
 		entries, err := entriesOf(r, intent)
 		if err != nil {
@@ -55,16 +55,18 @@ func fromCheckpoints(r *cli.Report) (all []cli.ServedObject, omitted error) {
 		for _, e := range entries {
 			e.Status.Namespace = intent.Namespace
 			e.Status.Name = intent.Name
-			v := cmp.Or(byObject[e.Object], &views.ServedIngress{})
+			v := cmp.Or(byObject[e.Object], &views.ServedRoute{})
 			v.Namespace = e.Object.Namespace
-			v.Name = e.Object.Name
-			v.Status = served.Merge(types.UID(e.UID), append(v.Status.Fleets, e.Status))
+			v.Name = e.Object.RowName()
+			v.Status = served.Merge(append(v.Status.Fleets, e.Status))
+			v.Status.Kind = e.Object.Kind
+			v.Status.ObjectUID = types.UID(e.UID)
 			byObject[e.Object] = v
 		}
 	}
 
 	for _, o := range slices.SortedFunc(maps.Keys(byObject), model.ByRowName) {
-		all = append(all, cli.ServedObject{Object: o, View: byObject[o]})
+		all = append(all, byObject[o])
 	}
 	return all, omitted
 }
@@ -94,7 +96,7 @@ func entriesOf(r *cli.Report, intent *views.DeploymentIntent) ([]served.Entry, e
 
 	entries := live.MarkPending(loaded.Entries(live))
 	if changed, known := live.Intent.AccessChangedSince(v.Status.Checksum); !known || len(changed) > 0 {
-		return entries, errors.New("the proxies may serve Ingresses that no checkpoint has yet; if this lasts, run the status command")
+		return entries, errors.New("the proxies may serve routes that no checkpoint has yet; if this lasts, run the status command")
 	}
 	return entries, checkDeploying(r, intent)
 }
@@ -129,7 +131,7 @@ func readServedFiles(r *cli.Report, v *views.RetainedCheckpoint) (map[string][]b
 
 // checkDeploying returns an error if a fleet deploys no changes, so that its checkpoint may lack any number of them.
 func checkDeploying(r *cli.Report, intent *views.DeploymentIntent) error {
-	const effect = "so this shows what is served, and waiting changes cannot be seen: new Ingresses may be missing, and edited ones may appear as Served"
+	const effect = "so this shows what is served, and waiting changes cannot be seen: new routes may be missing, and edited ones may appear as Served"
 	if intent.Status.Pin != nil {
 		return errors.New("it is pinned, " + effect)
 	}
@@ -142,26 +144,26 @@ func checkDeploying(r *cli.Report, intent *views.DeploymentIntent) error {
 }
 
 // MayBePublic reports whether the access of an object is Public or Unknown.
-func MayBePublic(v *views.ServedIngress) bool {
+func MayBePublic(v *views.ServedRoute) bool {
 	return v.Status.Access == views.AccessPublic || v.Status.Access == views.AccessUnknown
 }
 
 // MayExpireBy reports whether an object has a certificate that expires by a time, or whose expiry is unknown.
-func MayExpireBy(v *views.ServedIngress, t time.Time) bool {
-	if v.Status.State == views.IngressUnknown {
+func MayExpireBy(v *views.ServedRoute, t time.Time) bool {
+	if v.Status.State == views.RouteUnknown {
 		return true
 	}
 	if expiry := v.Status.CertificateNotAfter; expiry != nil && !expiry.After(t) {
 		return true
 	}
-	return slices.ContainsFunc(v.Status.Fleets, func(f views.IngressFleet) bool {
-		return f.State == views.IngressUnknown ||
-			slices.ContainsFunc(f.Problems, func(p views.IngressProblem) bool { return p.Reason == served.CertificateUnread.Reason })
+	return slices.ContainsFunc(v.Status.Fleets, func(f views.RouteFleet) bool {
+		return f.State == views.RouteUnknown ||
+			slices.ContainsFunc(f.Problems, func(p views.RouteProblem) bool { return p.Reason == served.CertificateUnread.Reason })
 	})
 }
 
-// Print prints ServedIngresses in one of display.TableFormats. The table is that of the aggregated API, but always shows the hosts.
-func Print(out io.Writer, all []cli.ServedObject, format string, now time.Time) error {
+// Print prints ServedRoutes in one of display.TableFormats. The table is that of the aggregated API, but always shows the hosts.
+func Print(out io.Writer, all []*views.ServedRoute, format string, now time.Time) error {
 	if len(all) == 0 && display.IsTable(format) {
 		_, err := fmt.Fprintln(out, "No Ingresses or routes found.")
 		return err
@@ -174,21 +176,8 @@ func Print(out io.Writer, all []cli.ServedObject, format string, now time.Time) 
 		}
 	}
 
-	for _, o := range all {
-		shown := *o.View
-		shown.Name = o.Object.RowName()
-		row := metav1.TableRow{Object: runtime.RawExtension{Object: withOwnKind(*o.View, o.Object.Kind)}, Cells: columns.Cells(&shown, now)}
-		table.Rows = append(table.Rows, row)
+	for _, v := range all {
+		table.Rows = append(table.Rows, metav1.TableRow{Object: runtime.RawExtension{Object: v}, Cells: columns.Cells(v, now)})
 	}
 	return display.PrintTable(out, table, format, true)
-}
-
-func withOwnKind(v views.ServedIngress, kind string) runtime.Object {
-	switch kind {
-	case model.KindHTTPRoute:
-		return (*views.ServedHTTPRoute)(&v)
-	case model.KindGRPCRoute:
-		return (*views.ServedGRPCRoute)(&v)
-	}
-	return &v
 }

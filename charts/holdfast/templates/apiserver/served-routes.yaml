@@ -1,11 +1,11 @@
-{{- /* The value of --ingress-fleets. It is empty if ServedIngresses are disabled. */}}
-{{- define "holdfast.ingressFleets" }}
-{{- $v := .Values.apiserver.servedIngresses }}
+{{- /* The value of --route-fleets. It is empty if ServedRoutes are disabled. */}}
+{{- define "holdfast.routeFleets" }}
+{{- $v := .Values.apiserver.servedRoutes }}
 {{- if and .Values.apiserver.enabled $v.enabled (eq .Values.mode "full") }}
 {{- $grants := include "holdfast.fleets" . | fromJsonArray }}
 {{- range $fleet, $namespaces := $v.fleets }}
 {{- if not (has $fleet (concat (include "holdfast.fleets" $ | fromJsonArray) ($.Values.apiserver.extraNamespaces | default list))) }}
-{{- fail (printf "apiserver.servedIngresses.fleets: add %s to namespaces or apiserver.extraNamespaces" $fleet) }}
+{{- fail (printf "apiserver.servedRoutes.fleets: add %s to namespaces or apiserver.extraNamespaces" $fleet) }}
 {{- end }}
 {{- $grants = without $grants $fleet }}
 {{- range $namespaces }}
@@ -16,18 +16,18 @@
 {{- end }}
 {{- end }}
 
-{{- if include "holdfast.ingressFleets" . }}
+{{- if include "holdfast.routeFleets" . }}
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: holdfast-apiserver-ingresses
   {{- include "holdfast.labels" (list $) }}
 rules:
-# A recreated namespace must not show the Ingresses of its previous owner.
+# A recreated namespace must not show the routes of its previous owner.
 - apiGroups: [""]
   resources: [namespaces]
   verbs: [list, watch]
-{{- if .Values.apiserver.servedIngresses.watchIngresses }}
+{{- if .Values.apiserver.servedRoutes.watchRoutes }}
 # Without this rule, the views cannot tell whether an edit is pending.
 - apiGroups: [networking.k8s.io]
   resources: [ingresses, ingressclasses]
@@ -47,7 +47,7 @@ subjects:
 - kind: ServiceAccount
   name: holdfast-apiserver
   namespace: {{ .Release.Namespace | quote }}
-{{- if and (.Values.gatewayAPI).enabled .Values.apiserver.servedIngresses.watchIngresses }}
+{{- if and (.Values.gatewayAPI).enabled .Values.apiserver.servedRoutes.watchRoutes }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
