@@ -9,15 +9,12 @@ import (
 	"text/template/parse"
 	"time"
 
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/routes"
 	"github.com/holdfast-project/holdfast/internal/routes/gateway"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
-	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
 // unreferencedDelay is how long a new Service or Secret waits for an Ingress that names it, so that a new application is
@@ -35,11 +32,8 @@ type ChangeFilter struct {
 	// strict is true in strict mode. A backend may then list the endpoints of any Service, so all Services and
 	// EndpointSlices are in scope.
 	strict bool
-	// gatewayAPI may be nil.
-	gatewayAPI *v1alpha1.GatewayAPI
-	// foreign has the NAMESPACE/NAME of the Gateways that exist, but are not the fleet's. watched has the namespaces in
-	// which that is known.
-	foreign, watched sets.Set[string]
+	// parents knows the Gateways of the last call of SetParents.
+	parents gateway.Parents
 	// extended has the objects of the last call of Extend for each role, and previous is the last result of Apply.
 	extended [model.RoleOther][]*unstructured.Unstructured
 	previous Snapshot
@@ -53,9 +47,9 @@ func (r *Renderer) NewChangeFilter() *ChangeFilter {
 		return &ChangeFilter{}
 	}
 	return &ChangeFilter{
-		scope:      routes.NewScope(&r.ingress.Options),
-		strict:     r.spec.Recovery.Strict,
-		gatewayAPI: r.ingress.Options.GatewayAPI,
+		scope:   routes.NewScope(&r.ingress.Options),
+		strict:  r.spec.Recovery.Strict,
+		parents: gateway.Parents{Config: r.ingress.Options.GatewayAPI},
 	}
 }
 
@@ -136,24 +130,13 @@ func (f *ChangeFilter) Extend(role model.Role, s Snapshot, accepted []*unstructu
 	}
 }
 
-// SetGateways records the Gateways of all classes in the watched namespaces, which may be metav1.NamespaceAll. It must be
-// called before the routes are read.
-func (f *ChangeFilter) SetGateways(all []Group, watched []string) {
-	f.watched = sets.New(watched...)
-	f.foreign = sets.New[string]()
+// SetParents records the objects with model.RoleGateways, of all classes, in the watched namespaces. Those may be
+// metav1.NamespaceAll. It must be called before their children are passed to Includes.
+func (f *ChangeFilter) SetParents(all []Group, watched []string) {
+	f.parents = gateway.Parents{Config: f.parents.Config, Namespaces: watched}
 	for _, g := range all {
-		if g.kind == model.KindGateway && !f.Includes(g) {
-			f.foreign.Insert(g.namespace + "/" + g.name)
-		}
+		f.parents.Add(g.link())
 	}
-}
-
-// isParentOfFleet reports whether the routes of the Gateway NAMESPACE/NAME are inputs. They are even while it is missing,
-// so that they keep their hosts until it returns.
-func (f *ChangeFilter) isParentOfFleet(parent string) bool {
-	namespace, name, _ := strings.Cut(parent, "/")
-	isWatched := f.watched == nil || f.watched.HasAny(metav1.NamespaceAll, namespace)
-	return f.gatewayAPI != nil && f.gatewayAPI.Selects(namespace, name) && isWatched && !f.foreign.Has(parent)
 }
 
 // mayHaveBeenInput is like isInScope, but allows for a route whose Gateway has moved to another class.
@@ -173,8 +156,17 @@ func (f *ChangeFilter) isInScope(o *unstructured.Unstructured) bool {
 // namespace. The zero value stands for the kinds that are always inputs.
 type Group struct {
 	kind, class, namespace, name string
-	// references are the parents of a route, or the namespaces that a grant trusts, separated by spaces.
-	references string
+	// parents has the QualifiedName of each parent, and grantees has the namespaces that a grant trusts. They are
+	// separated by spaces, because a Group must be comparable.
+	parents, grantees string
+}
+
+func (g Group) link() gateway.Link {
+	link := gateway.Link{Object: model.Object{Kind: g.kind, Namespace: g.namespace, Name: g.name}, Class: g.class}
+	for parent := range strings.FieldsSeq(g.parents) {
+		link.Parents = append(link.Parents, model.ParseQualifiedName(parent))
+	}
+	return link
 }
 
 // anyPolicy stands for all of gateway.PolicyKinds in a Group.
@@ -193,34 +185,34 @@ func GroupOf(o *unstructured.Unstructured) Group {
 	case kind == "Namespace":
 		return Group{kind: kind, namespace: o.GetName()}
 	case role == model.RoleGateways:
-		class, _, _ := unstructured.NestedString(o.Object, "spec", "gatewayClassName")
-		return Group{kind: kind, class: class, namespace: o.GetNamespace(), name: o.GetName()}
+		link := gateway.LinkOf(o.Object)
+		return Group{kind: kind, class: link.Class, namespace: link.Namespace, name: link.Name, parents: joinParents(link)}
 	case role == model.RoleRoutes:
-		return Group{kind: kind, references: referencesIn(o, "parentRefs")}
+		return Group{kind: kind, parents: joinParents(gateway.LinkOf(o.Object))}
 	case role == model.RoleGrants:
-		return Group{kind: kind, references: referencesIn(o, "from")}
+		return Group{kind: kind, grantees: joinGrantees(o)}
 	}
 	return Group{}
 }
 
-// referencesIn returns NAMESPACE/NAME or NAMESPACE for each item of a list in the spec.
-func referencesIn(o *unstructured.Unstructured, field string) string {
-	var references []string
-	list, _, _ := unstructured.NestedFieldNoCopy(o.Object, "spec", field)
+func joinParents(link gateway.Link) string {
+	var names []string
+	for _, parent := range link.Parents {
+		names = append(names, parent.QualifiedName())
+	}
+	return strings.Join(names, " ")
+}
+
+func joinGrantees(grant *unstructured.Unstructured) string {
+	var namespaces []string
+	list, _, _ := unstructured.NestedFieldNoCopy(grant.Object, "spec", "from")
 	items, _ := list.([]any)
 	for _, item := range items {
 		fields, _ := item.(map[string]any)
 		namespace, _ := fields["namespace"].(string)
-		namespace = cmp.Or(namespace, o.GetNamespace())
-		kind, _ := fields["kind"].(string)
-		switch name, isParent := fields["name"].(string); {
-		case !isParent:
-			references = append(references, namespace)
-		case kind == "" || kind == model.KindGateway: // a mesh's routes have a Service as their parent
-			references = append(references, namespace+"/"+name)
-		}
+		namespaces = append(namespaces, cmp.Or(namespace, grant.GetNamespace()))
 	}
-	return strings.Join(references, " ")
+	return strings.Join(namespaces, " ")
 }
 
 // Includes reports whether the objects of a group are inputs. The zero ChangeFilter includes all groups.
@@ -232,17 +224,15 @@ func (f *ChangeFilter) Includes(g Group) bool {
 	switch role := model.RoleOf(g.kind); {
 	case g.kind == model.KindIngress:
 		return f.scope.HasClass(g.class)
-	case role == model.RoleGateways:
-		return f.gatewayAPI != nil && f.gatewayAPI.Class == g.class && f.gatewayAPI.Selects(g.namespace, g.name)
-	case role == model.RoleRoutes:
-		return slices.ContainsFunc(strings.Fields(g.references), f.isParentOfFleet)
+	case role == model.RoleGateways, role == model.RoleRoutes:
+		return f.parents.Includes(g.link())
 	case role == model.RoleGrants:
-		return slices.ContainsFunc(strings.Fields(g.references), f.scope.HasGrantee)
+		return slices.ContainsFunc(strings.Fields(g.grantees), f.scope.HasGrantee)
 	}
 
 	switch g.kind {
 	case "Namespace":
-		return f.gatewayAPI == nil || f.scope.HasNamespace(g.namespace)
+		return f.parents.Config == nil || f.scope.HasNamespace(g.namespace)
 	case "Service":
 		return f.strict || f.scope.HasNamespace(g.namespace)
 	case "Secret", anyPolicy:

@@ -126,8 +126,9 @@ func (d *Decider) checkGateways(a *admission, in *Input) (refused []Refusal) {
 		return admit.NewLedger(base, baseSecretSizes(in, a.changes), d.Strict).Size
 	})
 
+	parents := gateway.Parents{Config: d.Options.GatewayAPI}
 	for _, g := range changed {
-		if err := a.ledger.AdmitGateway(g.Object(), sizeBefore, a.roomFor(g.Namespace)); err != nil && g.IsSelected(&d.Options) {
+		if err := a.ledger.AdmitGateway(g.Object(), sizeBefore, a.roomFor(g.Namespace)); err != nil && parents.Includes(g.Link()) {
 			refused = append(refused, Refusal{Outcome: overCapacity(g.Declaration().Origin, err)})
 		}
 	}

@@ -44,44 +44,24 @@ func (s *Scope) Add(object any) {
 
 	switch o := object.(type) {
 	case *networkingv1.Ingress:
-		s.addIngress(o)
-	case *gateway.Gateway:
-		s.addGrantee(&o.Revision, o.Secrets())
-	case *gateway.Route:
-		s.addGrantee(&o.Revision, o.Services())
+		s.addReferrer(o.Namespace, parse.ReferencesOf(o, s.options))
+	case gateway.Referrer:
+		s.grantees.Insert(o.Link().Namespace)
+		s.addReferrer(o.Link().Namespace, o.References(s.options))
 	case *gateway.Grant:
 		s.namespaces.Insert(o.Namespace)
 	}
 }
 
-func (s *Scope) addGrantee(r *gateway.Revision, references []model.Object) {
-	s.grantees.Insert(r.Namespace)
-	s.addIngress(&networkingv1.Ingress{ObjectMeta: r.ObjectMeta}) // the annotations are the same
-	for _, o := range references {
+func (s *Scope) addReferrer(namespace string, references parse.References) {
+	s.namespaces.Insert(namespace)
+	for _, o := range references.All() {
 		s.reference(o)
 	}
 }
 
-func (s *Scope) addIngress(i *networkingv1.Ingress) {
-	s.namespaces.Insert(i.Namespace)
-	annotated, tls := parse.SecretNames(i)
-	for _, name := range slices.Concat(annotated, tls) {
-		s.reference(model.Object{Kind: "Secret", Namespace: i.Namespace, Name: name})
-	}
-
-	for _, name := range parse.ServiceNames(i) {
-		s.reference(model.Object{Kind: "Service", Namespace: i.Namespace, Name: name})
-	}
-
-	if u := parse.AuthURLOf(i); u != nil {
-		if service, ok := u.Service(i.Namespace, s.options); ok {
-			s.reference(service)
-		}
-	}
-}
-
 func (s *Scope) reference(o model.Object) {
-	if len(s.referenced) < maxScopeSize && parse.IsValidName(o) {
+	if len(s.referenced) < maxScopeSize {
 		s.referenced.Insert(o)
 	}
 }

@@ -41,11 +41,7 @@ func (o *watchedObject) readGatewayAPI(source *unstructured.Unstructured) {
 		declaration := route.Declaration()
 		o.digest = declaration.Digest
 		o.generationDigest = declaration.GenerationDigest
-		for _, ref := range route.ParentRefs {
-			if parent := gateway.ParentOf(o.Namespace, ref); parent.Name != "" {
-				o.parents = append(o.parents, parent)
-			}
-		}
+		o.parents = route.Link().Parents
 	}
 }
 

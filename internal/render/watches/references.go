@@ -26,7 +26,7 @@ import (
 )
 
 const (
-	// referencedName in the fieldSelector of watched Secrets stands for each Secret that a served referrer names.
+	// referencedName in a fieldSelector stands for each object that a served referrer names.
 	referencedName = "metadata.name=$referenced"
 	// firstReadWait is how long a snapshot waits for the watches that it starts. That is usually enough, so a new
 	// referrer gets no event about a missing Secret.
@@ -38,12 +38,15 @@ const (
 	referenceLinger = 5 * time.Minute
 )
 
+// referencedKinds has the kinds whose watches may select referencedName, by the name of their core resource.
+var referencedKinds = map[string]string{"secrets": "Secret"}
+
 // Of returns the watchedResources of a template in the form that Set needs: a selector for referenced
 // Secrets ends with the served classes and the shared CA Secrets, and strict mode also watches EndpointSlices.
 func Of(spec *v1alpha1.HAProxyTemplateConfigSpec) map[string]v1alpha1.WatchedResource {
 	resources := maps.Clone(spec.WatchedResources)
 	for name, r := range resources {
-		if selectsReferences(r) {
+		if referencedKind(r) != "" {
 			r.FieldSelector += optionSelectors(spec)
 			resources[name] = r
 		}
@@ -73,106 +76,105 @@ func optionSelectors(spec *v1alpha1.HAProxyTemplateConfigSpec) string {
 	return selectors
 }
 
-func selectsReferences(r v1alpha1.WatchedResource) bool {
-	return r.APIVersion == "v1" && r.Resources == "secrets" && slices.Contains(strings.Split(r.FieldSelector, ","), referencedName)
+// referencedKind returns the kind of a resource that selects referencedName, and otherwise "".
+func referencedKind(r v1alpha1.WatchedResource) string {
+	if r.APIVersion != "v1" || !slices.Contains(strings.Split(r.FieldSelector, ","), referencedName) {
+		return ""
+	}
+	return referencedKinds[r.Resources]
 }
 
-// referenceWatch watches the Secrets that referrers name, each with an informer of its own, as the kubelet does for
-// the Secrets of pods. Taking a snapshot starts and stops the informers, so only the leader runs them. Their failures
-// never make the resource stale, because tenants choose the names.
+// referenceWatch watches those objects of one kind that referrers name, each with an informer of its own, as the kubelet
+// does for the Secrets of pods. Taking a snapshot starts and stops the informers, so only the leader runs them. Their
+// failures never make the resource stale, because tenants choose the names.
 //
-// The watch of a Secret has three stages:
+// The watch of a Secret, for example, has three stages:
 //
 //  1. Pending, until its first read. An edited referrer that names it keeps its previous revision for up to
 //     referenceTimeout. If the first snapshot needs the Secret, the whole snapshot waits instead.
 //  2. In use, while a referrer names it.
 //  3. Unused. It stops after referenceLinger, unless the Secret is named again.
 //
-// A Secret that another watched resource provides is called present, and needs no watch here.
+// An object that another watched resource provides is called present, and needs no watch here.
 type referenceWatch struct {
 	parent *watch
 	ctx    context.Context
 	wg     *sync.WaitGroup
-	// selector is the fieldSelector that contains referencedName.
-	selector string
-	classes  []string
+	// kind is one of referencedKinds, and selector is the fieldSelector that contains referencedName.
+	kind, selector string
+	classes        []string
 	// options has only GatewayAPI.
 	options parse.Options
 	// shared are the Secrets that the template's Ingress options name, as NAMESPACE/NAME. They are always watched.
 	shared []string
 
 	mu      sync.Mutex
-	secrets map[cache.ObjectName]*secretWatch
+	objects map[model.Object]*objectWatch
 	// sources are the objects from which referrers were computed.
 	sources   []*unstructured.Unstructured
 	referrers map[*unstructured.Unstructured]*referrer
-	// waiting are the referrers that name a Secret that has not been read yet.
+	// waiting are the referrers that name an object that has not been read yet.
 	waiting []*referrer
 	// previous is the last snapshot, or nil before the first one.
 	previous render.Snapshot
 }
 
-// referrer is one revision of an object that can refer to Secrets: an Ingress, a route, a Gateway or a grant.
+// referrer is one revision of an object that affects which objects are watched: an Ingress, a route, a Gateway or a grant.
 type referrer struct {
-	object *unstructured.Unstructured
-	// header has only the metadata and the class.
-	header *networkingv1.Ingress
-	// annotated and tls are the Secrets in its annotations and in its spec.
-	annotated, tls []cache.ObjectName
-	// Each of these fields is set for one kind.
-	parents []model.Object
-	gateway *gateway.Gateway
+	object  *unstructured.Unstructured
+	created time.Time
+	// link has only the kind and the name, unless the object is a gateway.Referrer.
+	link gateway.Link
+	// references has only those to the watched kind.
+	references parse.References
+	// Each of these fields is set for one kind. ingress has only the metadata and the class.
+	ingress *networkingv1.Ingress
 	grant   *gateway.Grant
 }
 
 // newReferrer returns nil for other kinds.
-func newReferrer(o *unstructured.Unstructured, typed any) *referrer {
-	i := &referrer{object: o, header: &networkingv1.Ingress{}}
+func (r *referenceWatch) newReferrer(o *unstructured.Unstructured, typed any) *referrer {
+	i := &referrer{object: o, created: o.GetCreationTimestamp().Time, link: gateway.Link{Object: nameOf(o)}}
 	switch typed := typed.(type) {
 	case *networkingv1.Ingress:
-		i.header = typed
-	case *gateway.Route:
-		i.header.ObjectMeta = typed.ObjectMeta
-		for _, ref := range typed.ParentRefs {
-			i.parents = append(i.parents, gateway.ParentOf(typed.Namespace, ref))
-		}
-	case *gateway.Gateway:
-		i.header.ObjectMeta = typed.ObjectMeta
-		i.gateway = typed
+		i.references = parse.ReferencesOf(typed, &r.options).OfKind(r.kind)
+		i.ingress = typed
+		i.ingress.Spec = networkingv1.IngressSpec{IngressClassName: typed.Spec.IngressClassName}
+	case gateway.Referrer:
+		i.references = typed.References(&r.options).OfKind(r.kind)
+		i.link = typed.Link()
 	case *gateway.Grant:
 		i.grant = typed
 	default:
 		return nil
 	}
-
-	annotated, tls := parse.SecretNames(i.header)
-	for _, name := range annotated {
-		i.annotated = append(i.annotated, cache.NewObjectName(i.header.Namespace, name))
-	}
-
-	for _, name := range tls {
-		i.tls = append(i.tls, cache.NewObjectName(i.header.Namespace, name))
-	}
-
-	i.header.Spec = networkingv1.IngressSpec{IngressClassName: i.header.Spec.IngressClassName}
 	return i
+}
+
+// names reports whether one of the references matches.
+func (i *referrer) names(matches func(model.Object) bool) bool {
+	return slices.ContainsFunc(i.references.InAnnotations, matches) || slices.ContainsFunc(i.references.InSpec, matches)
+}
+
+func nameOf(o *unstructured.Unstructured) model.Object {
+	return model.Object{Kind: o.GetKind(), Namespace: o.GetNamespace(), Name: o.GetName()}
 }
 
 func isReferrer(o *unstructured.Unstructured) bool {
 	return render.TraitsOf(o).Role != model.RoleOther
 }
 
-func isSource(o *unstructured.Unstructured) bool {
-	return isReferrer(o) || o.GetKind() == "IngressClass" || o.GetKind() == "Secret"
+func (r *referenceWatch) isSource(o *unstructured.Unstructured) bool {
+	return isReferrer(o) || o.GetKind() == "IngressClass" || o.GetKind() == r.kind
 }
 
-// secretWatch is the watch of one Secret.
-type secretWatch struct {
+// objectWatch is the watch of one referenced object.
+type objectWatch struct {
 	*watch
 	startedAt time.Time
-	// initial is true if the first snapshot needs the Secret, which the previous leader may have served.
+	// initial is true if the first snapshot needs the object, which the previous leader may have served.
 	initial bool
-	// unusedSince is zero while a referrer names the Secret.
+	// unusedSince is zero while a referrer names the object.
 	unusedSince time.Time
 }
 
@@ -188,7 +190,8 @@ func newReferenceWatch(ctx context.Context, wg *sync.WaitGroup, parent *watch) *
 		selector: selector,
 		classes:  strings.Split(classes, " "),
 		shared:   options[1:],
-		secrets:  map[cache.ObjectName]*secretWatch{},
+		kind:     referencedKind(parent.resource),
+		objects:  map[model.Object]*objectWatch{},
 	}
 
 	if hasGateways {
@@ -199,16 +202,16 @@ func newReferenceWatch(ctx context.Context, wg *sync.WaitGroup, parent *watch) *
 	return r
 }
 
-// addTo adds the Secrets that the referrers in s and in accepted name, unless s has them already. It returns
-// ErrNotSynced until the Secrets of its first call are read. Later, only the referrer that names an unread Secret waits.
+// addTo adds the objects that the referrers in s and in accepted name, unless s has them already. It returns
+// ErrNotSynced until the objects of its first call are read. Later, only the referrer that names an unread object waits.
 // accepted has the earlier revisions of referrers that may still be rendered, for example while an edit is held.
 func (r *referenceWatch) addTo(s render.Snapshot, accepted []*unstructured.Unstructured) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := time.Now()
 
-	// 1. Watch the Secrets that are named now.
-	sources := slices.Concat(s.ObjectsOfKinds(isSource), accepted)
+	// 1. Watch the objects that are named now.
+	sources := slices.Concat(s.ObjectsOfKinds(r.isSource), accepted)
 	if r.previous == nil || !slices.Equal(sources, r.sources) {
 		r.sources = sources
 		r.reconcile(now)
@@ -216,21 +219,21 @@ func (r *referenceWatch) addTo(s render.Snapshot, accepted []*unstructured.Unstr
 
 	r.stopUnused(now)
 
-	// 2. Hold back the referrers that wait. This precedes step 3, so that no referrer appears before its Secret.
+	// 2. Hold back the referrers that wait. This precedes step 3, so that none appears before an object that it names.
 	r.waiting = slices.DeleteFunc(r.waiting, func(i *referrer) bool { return !r.mustWait(i, now) })
 	r.holdBack(s)
 	r.previous = maps.Clone(s)
 
-	// 3. Add the Secrets in a stable order.
+	// 3. Add the objects in a stable order.
 	var kind render.Kind
-	for _, name := range slices.SortedFunc(maps.Keys(r.secrets), compareNames) {
-		w := r.secrets[name]
+	for _, name := range slices.SortedFunc(maps.Keys(r.objects), model.Object.Compare) {
+		w := r.objects[name]
 		if w.initial && w.isPending() {
-			return fmt.Errorf("%s: %w", name, ErrNotSynced)
+			return fmt.Errorf("%s/%s: %w", name.Namespace, name.Name, ErrNotSynced)
 		}
 
 		w.initial = false
-		if o := w.get(name); o != nil {
+		if o := w.get(cache.NewObjectName(name.Namespace, name.Name)); o != nil {
 			kind.Objects = append(kind.Objects, o)
 		}
 	}
@@ -239,18 +242,15 @@ func (r *referenceWatch) addTo(s render.Snapshot, accepted []*unstructured.Unstr
 	return nil
 }
 
-func compareNames(a, b cache.ObjectName) int {
-	return cmp.Or(strings.Compare(a.Namespace, b.Namespace), strings.Compare(a.Name, b.Name))
-}
-
 // reconcile starts the watches that r.sources need, and marks the others as unused.
 func (r *referenceWatch) reconcile(now time.Time) {
 	classes, present := r.readSources()
 	served := r.referrersToFollow(classes, present)
-	wanted := wantedSecrets(served, present)
+	wanted := r.wantedObjects(served, present)
 	for _, shared := range r.shared {
-		if name, err := cache.ParseObjectName(shared); err == nil && !present.Has(name) {
-			wanted.Insert(name)
+		namespace, name, _ := strings.Cut(shared, "/")
+		if secret := (model.Object{Kind: "Secret", Namespace: namespace, Name: name}); secret.Kind == r.kind && !present.Has(secret) {
+			wanted.Insert(secret)
 		}
 	}
 
@@ -259,9 +259,9 @@ func (r *referenceWatch) reconcile(now time.Time) {
 	r.waiting = served // addTo then removes those that need not wait
 }
 
-// updateExisting stops the watches of present Secrets, and marks each of the others as in use or unused.
-func (r *referenceWatch) updateExisting(wanted, present sets.Set[cache.ObjectName], now time.Time) {
-	for name, w := range r.secrets {
+// updateExisting stops the watches of present objects, and marks each of the others as in use or unused.
+func (r *referenceWatch) updateExisting(wanted, present sets.Set[model.Object], now time.Time) {
+	for name, w := range r.objects {
 		switch {
 		case present.Has(name):
 			r.stop(name)
@@ -274,13 +274,13 @@ func (r *referenceWatch) updateExisting(wanted, present sets.Set[cache.ObjectNam
 	}
 }
 
-// startMissing starts a watch for each wanted Secret that has none, and waits up to firstReadWait for their first reads.
-func (r *referenceWatch) startMissing(wanted sets.Set[cache.ObjectName], now time.Time) {
+// startMissing starts a watch for each wanted object that has none, and waits up to firstReadWait for their first reads.
+func (r *referenceWatch) startMissing(wanted sets.Set[model.Object], now time.Time) {
 	var started []cache.DoneChecker
 	for name := range wanted {
-		if r.secrets[name] == nil {
-			r.secrets[name] = &secretWatch{watch: r.start(name), startedAt: now, initial: r.previous == nil}
-			started = append(started, r.secrets[name].informers[0].HasSyncedChecker())
+		if r.objects[name] == nil {
+			r.objects[name] = &objectWatch{watch: r.start(name), startedAt: now, initial: r.previous == nil}
+			started = append(started, r.objects[name].informers[0].HasSyncedChecker())
 		}
 	}
 	ctx, cancel := context.WithTimeout(r.ctx, firstReadWait)
@@ -289,17 +289,17 @@ func (r *referenceWatch) startMissing(wanted sets.Set[cache.ObjectName], now tim
 }
 
 // readSources groups r.sources by kind. It sets r.referrers, and returns the IngressClasses and the
-// names of the Secrets.
-func (r *referenceWatch) readSources() (classes []*networkingv1.IngressClass, present sets.Set[cache.ObjectName]) {
-	present = make(sets.Set[cache.ObjectName], len(r.referrers))
+// names of the present objects.
+func (r *referenceWatch) readSources() (classes []*networkingv1.IngressClass, present sets.Set[model.Object]) {
+	present = make(sets.Set[model.Object], len(r.referrers))
 	referrers := make(map[*unstructured.Unstructured]*referrer, len(r.referrers))
 	for _, o := range r.sources {
 		if known := r.referrers[o]; known != nil {
 			referrers[o] = known
 			continue
 		}
-		if o.GetKind() == "Secret" {
-			present.Insert(cache.MetaObjectToName(o))
+		if o.GetKind() == r.kind {
+			present.Insert(nameOf(o))
 			continue
 		}
 
@@ -309,7 +309,7 @@ func (r *referenceWatch) readSources() (classes []*networkingv1.IngressClass, pr
 		}
 		if class, ok := typed.(*networkingv1.IngressClass); ok {
 			classes = append(classes, class)
-		} else if i := newReferrer(o, typed); i != nil {
+		} else if i := r.newReferrer(o, typed); i != nil {
 			referrers[o] = i
 		}
 	}
@@ -318,92 +318,74 @@ func (r *referenceWatch) readSources() (classes []*networkingv1.IngressClass, pr
 	return classes, present
 }
 
-// referrersToFollow returns the fleet's referrers in the watched namespaces that name a Secret which is not present.
-func (r *referenceWatch) referrersToFollow(classes []*networkingv1.IngressClass, present sets.Set[cache.ObjectName]) (served []*referrer) {
-	namespaces, _ := r.parent.namespaces(true) // it fails only for cluster-scoped resources
-	foreign := r.resolveGateways()
-
-	// The routes of a missing Gateway are inputs too, so that their Secrets are there when it returns.
-	isOfFleet := func(parent model.Object) bool {
-		config := r.options.GatewayAPI
-		return config != nil && parent.Name != "" && config.Selects(parent.Namespace, parent.Name) && !foreign.Has(parent)
-	}
+// referrersToFollow returns the fleet's referrers in the watched namespaces that name an object which is not present.
+func (r *referenceWatch) referrersToFollow(classes []*networkingv1.IngressClass, present sets.Set[model.Object]) (served []*referrer) {
+	parents := gateway.Parents{Config: r.options.GatewayAPI}
 	for _, i := range r.referrers {
-		inScope := namespaces[0] == "" || slices.Contains(namespaces, i.header.Namespace)
-		needsWatch := !present.HasAll(i.annotated...) || !present.HasAll(i.tls...)
+		if model.RoleOf(i.link.Kind) == model.RoleGateways {
+			parents.Add(i.link)
+		}
+	}
+
+	namespaces, _ := r.parent.namespaces(true) // it fails only for cluster-scoped resources
+	for _, i := range r.referrers {
+		inScope := namespaces[0] == "" || slices.Contains(namespaces, i.link.Namespace)
+		needsWatch := i.names(func(name model.Object) bool { return !present.Has(name) })
 		if !inScope || !needsWatch {
 			continue
 		}
 
-		hasClass := i.object.GetKind() == model.KindIngress && parse.HasClass(i.header, r.classes, classes)
-		if hasClass || r.isSelectedGateway(i) || slices.ContainsFunc(i.parents, isOfFleet) {
+		hasClass := i.ingress != nil && parse.HasClass(i.ingress, r.classes, classes)
+		if hasClass || parents.Includes(i.link) {
 			served = append(served, i)
 		}
 	}
 	return served
 }
 
-func (r *referenceWatch) isSelectedGateway(i *referrer) bool {
-	return i.gateway != nil && i.gateway.IsSelected(&r.options)
-}
-
-// resolveGateways sets the field tls of the fleet's Gateways to the Secrets that they may use, and returns the other Gateways.
-func (r *referenceWatch) resolveGateways() (foreign sets.Set[model.Object]) {
-	foreign = sets.New[model.Object]()
-	var selected []*referrer
+// wantedObjects returns up to resolve.MaxSecrets names per namespace, out of those that the referrers may use. Annotations
+// go before the spec, and older referrers before newer ones.
+func (r *referenceWatch) wantedObjects(served []*referrer, present sets.Set[model.Object]) sets.Set[model.Object] {
 	grants := map[string][]*gateway.Grant{}
 	for _, i := range r.referrers {
-		switch {
-		case i.grant != nil:
+		if i.grant != nil {
 			grants[i.grant.Namespace] = append(grants[i.grant.Namespace], i.grant)
-		case r.isSelectedGateway(i):
-			selected = append(selected, i)
-		case i.gateway != nil:
-			foreign.Insert(i.gateway.Object())
 		}
 	}
 
-	for _, i := range selected {
-		from := i.gateway.Object()
-		i.tls = nil
-		for _, secret := range i.gateway.Secrets() {
-			isGranted := slices.ContainsFunc(grants[secret.Namespace], func(g *gateway.Grant) bool { return g.Permits(from, secret) })
-			if parse.IsValidName(secret) && (isGranted || secret.Namespace == from.Namespace) {
-				i.tls = append(i.tls, cache.NewObjectName(secret.Namespace, secret.Name))
-			}
-		}
-	}
-	return foreign
-}
-
-// wantedSecrets returns up to resolve.MaxSecrets names per namespace. Annotations go before spec.tls, and
-// older referrers before newer ones.
-func wantedSecrets(served []*referrer, present sets.Set[cache.ObjectName]) sets.Set[cache.ObjectName] {
-	slices.SortFunc(served, func(a, b *referrer) int {
-		return cmp.Or(a.header.CreationTimestamp.Compare(b.header.CreationTimestamp.Time),
-			strings.Compare(a.header.Name, b.header.Name), cmp.Compare(a.header.ResourceVersion, b.header.ResourceVersion))
-	})
-	wanted := sets.New[cache.ObjectName]()
+	wanted := sets.New[model.Object]()
 	counts := map[string]int{}
-	add := func(names []cache.ObjectName) {
-		for _, key := range names {
-			if counts[key.Namespace] < resolve.MaxSecrets && !present.Has(key) && !wanted.Has(key) {
-				wanted.Insert(key)
-				counts[key.Namespace]++
+	add := func(from model.Object, names []model.Object) {
+		for _, to := range names {
+			if counts[to.Namespace] >= resolve.MaxSecrets || present.Has(to) || wanted.Has(to) {
+				continue
+			}
+
+			permits := func(g *gateway.Grant) bool { return g.Permits(from, to) }
+			if to.Namespace == from.Namespace || slices.ContainsFunc(grants[to.Namespace], permits) {
+				wanted.Insert(to)
+				counts[to.Namespace]++
 			}
 		}
 	}
+
+	slices.SortFunc(served, func(a, b *referrer) int {
+		if order := cmp.Or(a.created.Compare(b.created), strings.Compare(a.link.Name, b.link.Name)); order != 0 {
+			return order
+		}
+		return strings.Compare(a.object.GetResourceVersion(), b.object.GetResourceVersion())
+	})
 	for _, i := range served {
-		add(i.annotated)
+		add(i.link.Object, i.references.InAnnotations)
 	}
 
 	for _, i := range served {
-		add(i.tls)
+		add(i.link.Object, i.references.InSpec)
 	}
 	return wanted
 }
 
-func (r *referenceWatch) start(name cache.ObjectName) *watch {
+func (r *referenceWatch) start(name model.Object) *watch {
 	ctx, cancel := context.WithCancel(r.ctx)
 	w := &watch{
 		name:     r.parent.name,
@@ -428,50 +410,50 @@ func (r *referenceWatch) start(name cache.ObjectName) *watch {
 	return w
 }
 
-func (r *referenceWatch) stop(name cache.ObjectName) {
-	r.secrets[name].cancel()
-	delete(r.secrets, name)
+func (r *referenceWatch) stop(name model.Object) {
+	r.objects[name].cancel()
+	delete(r.objects, name)
 }
 
 // stopUnused stops the watches that have been unused for referenceLinger. If a namespace has more than resolve.MaxSecrets
 // unused watches, those that have been unused the longest stop early.
 func (r *referenceWatch) stopUnused(now time.Time) {
-	var unused []cache.ObjectName
-	for name, w := range r.secrets {
+	var unused []model.Object
+	for name, w := range r.objects {
 		if !w.unusedSince.IsZero() {
 			unused = append(unused, name)
 		}
 	}
 
-	slices.SortFunc(unused, func(a, b cache.ObjectName) int {
-		return cmp.Or(r.secrets[b].unusedSince.Compare(r.secrets[a].unusedSince), compareNames(a, b))
+	slices.SortFunc(unused, func(a, b model.Object) int {
+		return cmp.Or(r.objects[b].unusedSince.Compare(r.objects[a].unusedSince), a.Compare(b))
 	})
 	counts := map[string]int{}
 	for _, name := range unused {
 		counts[name.Namespace]++
-		if counts[name.Namespace] > resolve.MaxSecrets || now.Sub(r.secrets[name].unusedSince) >= referenceLinger {
+		if counts[name.Namespace] > resolve.MaxSecrets || now.Sub(r.objects[name].unusedSince) >= referenceLinger {
 			r.stop(name)
 		}
 	}
 }
 
-// isPending reports whether it is still unknown if the Secret exists. After a permanent error such as 403, it counts as absent.
-func (w *secretWatch) isPending() bool {
+// isPending reports whether it is still unknown if the object exists. After a permanent error such as 403, it counts as absent.
+func (w *objectWatch) isPending() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return !w.informers[0].HasSynced() && !isPermanentError(w.worstError())
 }
 
-// mustWait reports whether a referrer names a pending Secret, other than an initial one, within referenceTimeout.
+// mustWait reports whether a referrer names a pending object, other than an initial one, within referenceTimeout.
 func (r *referenceWatch) mustWait(i *referrer, now time.Time) bool {
-	isUnread := func(name cache.ObjectName) bool {
-		w := r.secrets[name]
+	isUnread := func(name model.Object) bool {
+		w := r.objects[name]
 		if w == nil || w.initial {
 			return false
 		}
 		return now.Sub(w.startedAt) < referenceTimeout && w.isPending()
 	}
-	return slices.ContainsFunc(i.annotated, isUnread) || slices.ContainsFunc(i.tls, isUnread)
+	return i.names(isUnread)
 }
 
 // holdBack replaces each waiting referrer with its revision in the previous snapshot. A new referrer is not held back,
@@ -488,7 +470,7 @@ func (r *referenceWatch) holdBack(s render.Snapshot) {
 
 	replacements := map[*unstructured.Unstructured]*unstructured.Unstructured{}
 	for _, i := range r.waiting {
-		replacements[i.object] = earlier[i.header.UID]
+		replacements[i.object] = earlier[i.object.GetUID()]
 	}
 
 	for name, kind := range s {

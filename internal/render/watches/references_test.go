@@ -131,7 +131,7 @@ func TestReferences_FormerLeaderWatchesNoSecrets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := newReferences(t, referringIngress(t, "site", "one", "holdfast"))
 		f.expect(time.Second, "a/one")
-		watched := findWatch(f.currentWatches(), "referenced", f.resources["referenced"]).references.secrets
+		watched := findWatch(f.currentWatches(), "referenced", f.resources["referenced"]).references.objects
 		f.StopReferences()
 		synctest.Wait()
 		for name, w := range watched {
@@ -181,7 +181,7 @@ func TestReferences_AreBoundedPerNamespace(t *testing.T) {
 			synctest.Wait()
 			_, _ = f.Snapshot(t.Context(), f.resources, &render.ChangeFilter{})
 		}
-		if got, want := len(f.currentWatches()[1].references.secrets), 2*resolve.MaxSecrets+3; got != want {
+		if got, want := len(f.currentWatches()[1].references.objects), 2*resolve.MaxSecrets+3; got != want {
 			t.Errorf("%d Secrets are watched, want %d", got, want)
 		}
 	})

@@ -150,7 +150,7 @@ func (s *Set) start(name string, resource v1alpha1.WatchedResource) *watch {
 	if w.servesGatewayAPI() {
 		w.crd = &crdGuard{name: resource.Resources + "." + gatewayv1.GroupName, config: s.config}
 	}
-	if selectsReferences(resource) {
+	if referencedKind(resource) != "" {
 		w.references = newReferenceWatch(ctx, &s.wg, w)
 	} else {
 		s.wg.Go(func() { w.run(ctx) })
@@ -188,7 +188,7 @@ func (s *Set) Snapshot(
 	accepted := s.accepted
 	s.mu.Unlock()
 
-	// A dependent watch has only the Secrets that other objects name, so it is read after the other resources.
+	// A dependent watch has only the objects that others name, so it is read after the other resources.
 	var dependent []*watch
 	var byRole [model.RoleOther + 1][]*watch
 	for _, name := range slices.Sorted(maps.Keys(resources)) {
@@ -204,6 +204,8 @@ func (s *Set) Snapshot(
 	}
 
 	// In this order, no Ingress or route appears without its grants, Services and Secrets.
+	var parents []render.Group
+	parentNamespaces := gatewayNamespaces(byRole[model.RoleGateways])
 	for role, ofRole := range byRole {
 		for _, w := range ofRole {
 			objects, err := w.objects(ctx, filter)
@@ -212,9 +214,9 @@ func (s *Set) Snapshot(
 			}
 
 			out[w.name] = render.Kind{Objects: objects}
-			if model.Role(role) == model.RoleGateways && render.IsGatewayAPI(w.resource.APIVersion) {
-				namespaces, _ := w.namespaces(true) // it fails only for cluster-scoped resources
-				filter.SetGateways(w.groups(), namespaces)
+			if model.Role(role) == model.RoleGateways {
+				parents = append(parents, w.groups()...)
+				filter.SetParents(parents, parentNamespaces)
 			}
 			if w.crd != nil {
 				out[w.name+render.CRDSuffix] = render.Kind{Objects: []*unstructured.Unstructured{w.crd.identity}}
@@ -230,6 +232,17 @@ func (s *Set) Snapshot(
 		}
 	}
 	return out, nil
+}
+
+// gatewayNamespaces returns the namespaces of those watches that belong to the Gateway API.
+func gatewayNamespaces(watches []*watch) (all []string) {
+	for _, w := range watches {
+		if render.IsGatewayAPI(w.resource.APIVersion) {
+			namespaces, _ := w.namespaces(true) // it fails only for cluster-scoped resources
+			all = append(all, namespaces...)
+		}
+	}
+	return all
 }
 
 func inputUnavailable(name string, resource v1alpha1.WatchedResource, err error) error {

@@ -42,8 +42,7 @@ type Graph struct {
 	byName   map[model.Object]*fleetGateway
 	// servedByKey has the same keys as Listeners.
 	servedByKey map[model.Listener]*listener
-	// foreign has the Gateways of the input that do not belong to the fleet.
-	foreign sets.Set[model.Object]
+	parents     *Parents
 	// grants has the rendered grants that name each reference. A grant for all objects of a kind has no name in its key.
 	grants     map[reference][]*Grant
 	heldGrants map[model.Object]*Grant
@@ -61,7 +60,7 @@ func New(in Input) *Graph {
 	g := &Graph{
 		in: in, Listeners: model.Listeners{}, byName: map[model.Object]*fleetGateway{}, grants: map[reference][]*Grant{},
 		heldGrants: byObject(in.Held.Grants), namespaces: map[string][]*corev1.Namespace{}, attachments: map[*Route]*attachment{},
-		servedByKey: map[model.Listener]*listener{}, Addresses: sets.New[string](), foreign: foreignGateways(in),
+		servedByKey: map[model.Listener]*listener{}, Addresses: sets.New[string](), parents: parentsOf(in),
 	}
 	for _, grant := range in.Rendered.Grants {
 		g.addGrant(grant)
@@ -75,7 +74,7 @@ func New(in Input) *Graph {
 
 	held := byObject(in.Held.Gateways)
 	for _, source := range in.Rendered.Gateways {
-		if source.IsSelected(in.Options) && !g.isTerminating(source.Namespace) {
+		if g.parents.Includes(source.link) && !g.isTerminating(source.Namespace) {
 			g.gateways = append(g.gateways, g.newFleetGateway(source))
 		}
 	}
@@ -84,7 +83,7 @@ func New(in Input) *Graph {
 	for _, gw := range g.gateways {
 		g.byName[gw.Object()] = gw
 		if edit := held[gw.Object()]; edit != nil {
-			gw.restrictTo(g.newFleetGateway(edit), edit.IsSelected(in.Options))
+			gw.restrictTo(g.newFleetGateway(edit), g.parents.Includes(edit.link))
 		}
 
 		g.merge(gw)
@@ -93,22 +92,22 @@ func New(in Input) *Graph {
 	return g
 }
 
-// foreignGateways returns the rendered Gateways of which no revision belongs to the fleet.
+// parentsOf adds the rendered Gateways, and those waiting and held revisions that belong to the fleet.
 //
 // For example, a waiting edit gives a Gateway the fleet's class. Its routes must count from now on. Otherwise they could enter
 // the base as another controller's routes, and that edit would serve them regardless of their namespaces' limits.
-func foreignGateways(in Input) sets.Set[model.Object] {
-	foreign := sets.New[model.Object]()
+func parentsOf(in Input) *Parents {
+	parents := &Parents{Config: in.Options.GatewayAPI}
 	for _, source := range in.Rendered.Gateways {
-		foreign.Insert(source.Object())
+		parents.Add(source.link)
 	}
 
-	for _, source := range slices.Concat(in.Rendered.Gateways, in.Waiting.Gateways, in.Held.Gateways) {
-		if source.IsSelected(in.Options) {
-			foreign.Delete(source.Object())
+	for _, source := range slices.Concat(in.Waiting.Gateways, in.Held.Gateways) {
+		if parents.Includes(source.link) {
+			parents.Add(source.link)
 		}
 	}
-	return foreign
+	return parents
 }
 
 // byPrecedence prefers the order of the operator's list to the age, which changes when Gateways are restored.
@@ -124,12 +123,6 @@ func byObject[T interface{ Object() model.Object }](objects []T) map[model.Objec
 		index[o.Object()] = o
 	}
 	return index
-}
-
-// IsSelected reports whether the Gateway belongs to the fleet. Its GatewayClass need not exist.
-func (gw *Gateway) IsSelected(options *parse.Options) bool {
-	config := options.GatewayAPI
-	return config != nil && string(gw.Spec.GatewayClassName) == config.Class && config.Selects(gw.Namespace, gw.Name)
 }
 
 func (g *Graph) isTerminating(namespace string) bool {
@@ -234,14 +227,7 @@ type parent struct {
 
 // Has reports whether a route names one of the fleet's Gateways, even a missing one, and its namespace is not being deleted.
 func (g *Graph) Has(r *Route) bool {
-	isOfFleet := func(ref v1.ParentReference) bool { return g.isOfFleet(ParentOf(r.Namespace, ref)) }
-	return slices.ContainsFunc(r.ParentRefs, isOfFleet) && !g.isTerminating(r.Namespace)
-}
-
-// isOfFleet reports whether the options select a Gateway by its name, and it either has the fleet's class or is missing.
-func (g *Graph) isOfFleet(name model.Object) bool {
-	config := g.in.Options.GatewayAPI
-	return config != nil && name.Name != "" && config.Selects(name.Namespace, name.Name) && !g.foreign.Has(name)
+	return g.parents.Includes(r.link) && !g.isTerminating(r.Namespace)
 }
 
 // Shares reports whether a served listener for exactly this host admits a namespace with a selector. Its author has then
@@ -288,11 +274,11 @@ func (g *Graph) attach(r *Route) *attachment {
 
 	a := &attachment{}
 	for _, ref := range r.ParentRefs {
-		name := ParentOf(r.Namespace, ref)
+		name := parentOf(r.Namespace, ref)
 		if gw := g.byName[name]; gw != nil && !g.isTerminating(r.Namespace) {
 			a.parents = append(a.parents, g.attachTo(gw, r, ref, &a.placement))
 		}
-		if name.Namespace == r.Namespace && g.isOfFleet(name) {
+		if name.Namespace == r.Namespace && g.parents.Has(name) {
 			a.isInGatewayNamespace = true
 		}
 	}
@@ -306,7 +292,7 @@ func (g *Graph) attach(r *Route) *attachment {
 	}
 
 	a.closedByPolicy = g.closureByPolicy(r.Kind, &r.ObjectMeta, "")
-	for _, service := range r.Services() {
+	for _, service := range r.services() {
 		if g.mayRefer(r.Object(), service) {
 			a.closedByPolicy = cmp.Or(a.closedByPolicy, g.closedServices[service])
 		} else {
@@ -322,7 +308,7 @@ func (g *Graph) attach(r *Route) *attachment {
 // refuses the route, because that is a decision of the Gateway's owner, and not an outage.
 func (g *Graph) isDetached(r *Route, hostname string) (isDetached bool) {
 	for _, ref := range r.ParentRefs {
-		if !g.isOfFleet(ParentOf(r.Namespace, ref)) {
+		if !g.parents.Has(parentOf(r.Namespace, ref)) {
 			continue
 		}
 
@@ -350,7 +336,7 @@ const (
 
 func (g *Graph) stateOfHostname(r *Route, ref v1.ParentReference, hostname string) hostnameState {
 	var admitting, refusing []*listener
-	for _, l := range cmp.Or(g.byName[ParentOf(r.Namespace, ref)], &fleetGateway{}).listeners {
+	for _, l := range cmp.Or(g.byName[parentOf(r.Namespace, ref)], &fleetGateway{}).listeners {
 		switch {
 		case !l.isNamedBy(ref) || !l.hasSupportedProtocol():
 		case l.admits(r, g.namespaces[r.Namespace]):

@@ -32,6 +32,7 @@ type Objects struct {
 type Revision struct {
 	Kind string
 	metav1.ObjectMeta
+	link       Link
 	specDigest string
 	// unknown has the paths of the fields that this release does not know, such as spec.listeners[0].filters.
 	unknown []string
@@ -41,6 +42,9 @@ type Revision struct {
 func (r *Revision) Object() model.Object {
 	return model.Object{Kind: r.Kind, Namespace: r.Namespace, Name: r.Name}
 }
+
+// Link returns the result of LinkOf.
+func (r *Revision) Link() Link { return r.link }
 
 // Declaration returns a new declaration that has only the object's identity, digest and metadata.
 func (r *Revision) Declaration() *parse.Declaration {
@@ -53,6 +57,14 @@ func MetadataOf(d *parse.Declaration) *metav1.PartialObjectMetadata {
 }
 
 var apiVersion = v1.GroupVersion.String()
+
+// Referrer is a result of Decode that can name Services or Secrets.
+type Referrer interface {
+	Link() Link
+	References(*parse.Options) parse.References
+}
+
+var _, _ Referrer = (*Gateway)(nil), (*Route)(nil)
 
 // Gateway is one revision of a Gateway.
 type Gateway struct {
@@ -107,7 +119,8 @@ var belowIgnoredField = regexp.MustCompile(
 	`^spec\.rules\[\d+\]\.(retry|sessionPersistence|(backendRefs\[\d+\]\.)?filters\[\d+\]\.requestMirror)\.`)
 
 func (r *Revision) decode(object map[string]any, spec any) error {
-	r.Kind, _ = object["kind"].(string)
+	r.link = LinkOf(object)
+	r.Kind = r.link.Kind
 	metadata, _ := json.Marshal(object["metadata"]) // the object was decoded from JSON
 	if err := json.Unmarshal(metadata, &r.ObjectMeta); err != nil {
 		return fmt.Errorf("decoding metadata: %w", err)
@@ -181,18 +194,6 @@ func (r *Revision) unknownFor(index int) (fields []string) {
 	return fields
 }
 
-// ParentOf returns the Gateway that a route in a namespace refers to, or the zero value for another kind of parent.
-func ParentOf(namespace string, ref v1.ParentReference) model.Object {
-	if ptr.Deref(ref.Group, v1.GroupName) != v1.GroupName || ptr.Deref(ref.Kind, model.KindGateway) != model.KindGateway {
-		return model.Object{}
-	}
-	return model.Object{
-		Kind:      model.KindGateway,
-		Namespace: string(ptr.Deref(ref.Namespace, v1.Namespace(namespace))),
-		Name:      string(ref.Name),
-	}
-}
-
 // reference returns an object of a core kind, or the zero value if ref has another kind.
 func (r *Revision) reference(kind v1.Kind, ref v1.SecretObjectReference) model.Object {
 	if ptr.Deref(ref.Group, "") != "" || ptr.Deref(ref.Kind, kind) != kind {
@@ -215,8 +216,8 @@ func (r *Route) backendRefs(yield func(*v1.HTTPBackendRef) bool) {
 	}
 }
 
-// Services returns the Services that the route names, whether or not it may use them.
-func (r *Route) Services() (all []model.Object) {
+// services returns the Services that the route names, whether or not it may use them.
+func (r *Route) services() (all []model.Object) {
 	for ref := range r.backendRefs {
 		if service := r.serviceOf(ref); service.Name != "" {
 			all = append(all, service)
@@ -225,14 +226,18 @@ func (r *Route) Services() (all []model.Object) {
 	return all
 }
 
-// Secrets returns the Secrets that the listeners name, whether or not they may use them.
-func (gw *Gateway) Secrets() (all []model.Object) {
+// References implements Referrer.
+func (r *Route) References(options *parse.Options) parse.References {
+	return parse.NewReferences(&r.ObjectMeta, r.services(), options)
+}
+
+// References implements Referrer.
+func (gw *Gateway) References(options *parse.Options) parse.References {
+	var secrets []model.Object
 	for _, l := range gw.Spec.Listeners {
 		for _, ref := range ptr.Deref(l.TLS, v1.ListenerTLSConfig{}).CertificateRefs {
-			if secret := gw.reference("Secret", ref); secret.Name != "" {
-				all = append(all, secret)
-			}
+			secrets = append(secrets, gw.reference("Secret", ref))
 		}
 	}
-	return all
+	return parse.NewReferences(&gw.ObjectMeta, secrets, options)
 }

@@ -120,9 +120,10 @@ func (p patcher) gateway(desired *ObjectStatus) tree {
 // route merges the fleet's entries. desired is nil if the route was not an input. It then loses only the entries that
 // no later render can confirm.
 func (p patcher) route(s *Status, desired *ObjectStatus) tree {
+	byName := Parents{Config: s.Config} // an entry stays the fleet's if its Gateway gets another class
 	isReplaced := func(entry tree) bool {
-		parent := ParentOf(p.stored.GetNamespace(), fromTree[v1.ParentReference](entry["parentRef"]))
-		if entry["controllerName"] != s.Config.ControllerName() || !s.Config.Selects(parent.Namespace, parent.Name) {
+		parent := parentOf(p.stored.GetNamespace(), fromTree[v1.ParentReference](entry["parentRef"]))
+		if entry["controllerName"] != s.Config.ControllerName() || !byName.Has(parent) {
 			return false
 		}
 

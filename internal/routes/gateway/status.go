@@ -112,7 +112,7 @@ func (g *Graph) Status(outcome Outcome) *Status {
 func (g *Graph) waitingObjects() sets.Set[model.Object] {
 	waiting := sets.KeySet(byObject(g.in.Waiting.Routes)).Union(sets.KeySet(byObject(g.in.Waiting.Gateways)))
 	for _, r := range slices.Concat(g.in.Rendered.Routes, g.in.Held.Routes) {
-		if slices.ContainsFunc(r.ParentRefs, func(ref v1.ParentReference) bool { return waiting.Has(ParentOf(r.Namespace, ref)) }) {
+		if waiting.HasAny(r.link.Parents...) {
 			waiting.Insert(r.Object())
 		}
 	}
@@ -139,7 +139,7 @@ func (g *Graph) gatewayStatuses(index *secrets.Index) (all []ObjectStatus) {
 	}
 
 	for _, gw := range g.in.Held.Gateways {
-		if g.byName[gw.Object()] == nil && gw.IsSelected(g.in.Options) {
+		if g.byName[gw.Object()] == nil && g.parents.Includes(gw.link) {
 			conditions := []metav1.Condition{gw.unless(accepted, heldFault), gw.unless(programmed, heldFault)}
 			all = append(all, ObjectStatus{Revision: &gw.Revision, Gateway: &v1.GatewayStatus{Conditions: conditions}})
 		}

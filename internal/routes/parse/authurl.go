@@ -145,12 +145,6 @@ func (u *AuthURL) Backend(service model.Object) *networkingv1.IngressServiceBack
 	return &networkingv1.IngressServiceBackend{Name: service.Name, Port: networkingv1.ServiceBackendPort{Number: int32(u.Port)}}
 }
 
-// AuthURLOf returns the auth-url of an Ingress, or nil if it is absent or invalid.
-func AuthURLOf(i *networkingv1.Ingress) *AuthURL {
-	u, _ := parseAuthURL(strings.TrimSpace(i.Annotations[ingressNginx+"auth-url"]))
-	return u
-}
-
 // Entry returns the narrowest entry of Options.Tenants.AuthURLs that would allow the URL. For example, the entry for
 // http://sso/auth/$host is http://sso/auth/.
 func (u *AuthURL) Entry() string {

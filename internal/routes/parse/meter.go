@@ -349,8 +349,7 @@ func (m *meter) routeUnits(d *Declaration, secrets []SecretUse) int {
 	for _, use := range secrets {
 		total = total.Add(use.Size(0))
 	}
-	annotated, tls := secretNames(d.Meta, d.specTLS())
-	bySecrets := sets.New(annotated...).Insert(tls...).Len()
+	bySecrets := sets.New(annotatedSecrets(d.Meta)...).Insert(tlsSecrets(d.Namespace, d.specTLS())...).Len()
 	byStoredBytes := 1 + max(total.StoredBytes, total.PackedBytes)/routeStoredBytes
 	byPlanBytes := 1 + total.PlanBytes/routePlanBytes
 	return max(m.pathsAndBareHosts, bySecrets, byStoredBytes, byPlanBytes)

@@ -10,7 +10,6 @@ import (
 
 	"golang.org/x/net/idna"
 	networkingv1 "k8s.io/api/networking/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/utils/ptr"
 
@@ -154,36 +153,6 @@ func servicePortsOf(i *networkingv1.Ingress) (ports []networkingv1.IngressServic
 // PortName returns the name or the number of a port.
 func PortName(port networkingv1.ServiceBackendPort) string {
 	return cmp.Or(port.Name, strconv.Itoa(int(port.Number)))
-}
-
-// ServiceNames returns the Services to which an Ingress sends requests. The names may be repeated, empty or invalid.
-func ServiceNames(i *networkingv1.Ingress) []string {
-	names := []string{strings.TrimSpace(i.Annotations[ingressNginx+"default-backend"])}
-	for _, port := range servicePortsOf(i) {
-		names = append(names, port.Name)
-	}
-	return names
-}
-
-// SecretNames returns the Secrets of its own namespace that an Ingress names in annotations and in spec.tls.
-func SecretNames(i *networkingv1.Ingress) (annotated, tls []string) {
-	return secretNames(&i.ObjectMeta, i.Spec.TLS)
-}
-
-func secretNames(meta *metav1.ObjectMeta, entries []networkingv1.IngressTLS) (annotated, tls []string) {
-	for _, key := range []string{ingressNginx + "auth-secret", ingressNginx + "auth-tls-secret"} {
-		if secret := secretName(meta.Namespace, meta.Annotations[key]); secret.Name != "" && secret.Namespace == meta.Namespace {
-			annotated = append(annotated, secret.Name)
-		}
-	}
-
-	for _, entry := range entries {
-		if len(validation.IsDNS1123Subdomain(entry.SecretName)) == 0 {
-			tls = append(tls, entry.SecretName)
-		}
-	}
-
-	return annotated, tls
 }
 
 // secretName parses "name" or "namespace/name". It returns the zero value for anything else.
