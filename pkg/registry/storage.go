@@ -80,7 +80,7 @@ const omittedWarning = views.OmittedWarning + ", so their views are omitted: %s;
 
 // unwatchedWarning is the format of the Warning header that names the resources that cannot be watched.
 const unwatchedWarning = views.UnwatchedWarning +
-	" %s, so new objects may be missing, and edits are not shown as Pending; ask the operator to check its permissions and its log"
+	" %s, so new objects may be missing, and edits are not shown as Pending; ask the operator to check the server's permissions and log"
 
 // maxNamedNamespaces keeps a warning readable.
 const maxNamedNamespaces = 10

@@ -2,7 +2,6 @@ package changerecord
 
 import (
 	"cmp"
-	"fmt"
 	"path"
 	"strings"
 	"time"
@@ -44,8 +43,7 @@ func causeOf(c *views.Change) string {
 	}
 	if r := c.Reported; r != nil && len(r.Weakened) > 0 {
 		first := model.ParseRowName(r.Namespace, r.Weakened[0].Name)
-		return fmt.Sprintf("%s %s/%s (%s)", strings.ToLower(first.Kind), first.Namespace, first.Name,
-			cmp.Or(r.Weakened[0].FieldManager, "author unknown"))
+		return first.QualifiedName() + " (" + cmp.Or(r.Weakened[0].FieldManager, "author unknown") + ")"
 	}
 	if c.Reported == nil || len(c.Reported.Causes) == 0 {
 		return ""
@@ -53,6 +51,10 @@ func causeOf(c *views.Change) string {
 
 	first := &c.Reported.Causes[0]
 	text := strings.ToLower(first.Kind) + " " + path.Join(first.Namespace, first.Name)
+	if model.RoleOf(first.Kind) != model.RoleOther {
+		text = model.Object{Kind: first.Kind, Namespace: first.Namespace, Name: first.Name}.QualifiedName()
+	}
+
 	if first.Deleted {
 		text += " (deleted)"
 	} else if first.FieldManager != "" {

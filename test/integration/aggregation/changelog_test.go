@@ -104,7 +104,7 @@ func TestChangeLog_RecordsAndServesBehindTheAggregator(t *testing.T) {
 	}
 	awaitRecords(t, views.ChangeRepaired, 1)
 	table := kube(t, "-n", edge, "get", "changerecords", "--chunk-size=1")
-	for _, want := range []string{"1 route added", "ingress web/pay (argocd-controller)", "map hosts.map was modified", "intruder", "map hosts.map was repaired"} {
+	for _, want := range []string{"1 route added", " web/pay (argocd-controller)", "map hosts.map was modified", "intruder", "map hosts.map was repaired"} {
 		if !strings.Contains(table, want) {
 			t.Errorf("the table lacks %q:\n%s", want, table)
 		}

@@ -52,8 +52,8 @@ func TestHelm_TenantReadsServedRoutes(t *testing.T) {
 	defer kube(t, "delete", "--ignore-not-found", "-f", crds)
 	defer uninstallServingFleet(t)
 	kube(t, "-n", "web", "create", "rolebinding", "tenant", "--clusterrole=view", "--user=tenant")
-	expectAs(t, "tenant", "wait --for=condition=Served "+ingressView, "condition met")
-	expectAs(t, "tenant", "get servedroutes", "shop edge Served Public", "!Warning")
+	kube(t, "-n", "web", "patch", "ingress/shop", "--type=merge", "-p", `{"spec": {"tls": null}}`) // its Secret is missing
+	awaitAs(t, "tenant", "get servedroutes", " shop edge Served Public", "!Warning")
 
 	kube(t, "apply", "--server-side", "-f", crds)
 	kube(t, "wait", "--for=condition=Established", "-f", crds)
@@ -62,6 +62,7 @@ func TestHelm_TenantReadsServedRoutes(t *testing.T) {
 	kube(t, "-n", "web", "apply", "-f", owncluster.TempFile(t, "routes.yaml", []byte(gatewayWithRoutes)))
 	awaitField(t, "web", httpView, servedCondition, "True")
 	awaitField(t, "web", grpcView, servedCondition, "True")
+	awaitAs(t, "tenant", "get servedroutes", "!Warning")
 
 	t.Run("reads", checkRouteReads)
 	t.Run("permissions", checkRoutePermissions)
