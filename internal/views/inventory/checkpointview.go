@@ -4,11 +4,13 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
@@ -207,7 +209,20 @@ func (in *checkpointInput) change() string {
 	if pointer == nil {
 		return ""
 	}
-	return textutil.Printable(textutil.Truncate(pointer.Change, checkpoint.MaxChangeBytes))
+	return textutil.Printable(textutil.Truncate(withQualifiedName(pointer.Change), checkpoint.MaxChangeBytes))
+}
+
+// withQualifiedName writes the object in a pointer's change as all tables do: "httproute web/news" becomes
+// "web/httproute:news". The writer of pointers does not know the kinds of the Gateway API.
+func withQualifiedName(change string) string {
+	for _, kind := range model.InputKinds {
+		name, hasKind := strings.CutPrefix(change, strings.ToLower(kind.Name)+" ")
+		namespace, rest, hasNamespace := strings.Cut(name, "/")
+		if hasKind && hasNamespace {
+			return model.Object{Kind: kind.Name, Namespace: namespace, Name: rest}.QualifiedName()
+		}
+	}
+	return change
 }
 
 func (in *checkpointInput) isPinned() bool {

@@ -173,6 +173,21 @@ func TestCheckpointView_ChangeIsSafeToPrint(t *testing.T) {
 	}
 }
 
+func TestCheckpointView_ChangeNamesRoutesAsOtherTablesDo(t *testing.T) {
+	for stored, want := range map[string]string{
+		"httproute web/news (deleted) and 2 more": "web/httproute:news (deleted) and 2 more",
+		"gateway edge/public":                     "edge/gateway:public",
+		"httproute/news":                          "httproute/news",
+		"secret web/tls":                          "secret web/tls",
+	} {
+		in := validInput()
+		in.Output.Pointers[1].Change = stored
+		if got := in.view().Status.Change; got != want {
+			t.Errorf("change = %q, want %q", got, want)
+		}
+	}
+}
+
 func TestCheckpointView_NamesReleasesOnlyForHAPTIC(t *testing.T) {
 	for _, writtenByHoldfast := range []bool{true, false} {
 		in := validInput()
