@@ -4,10 +4,10 @@ import (
 	"io/fs"
 	"os"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
 	rbacv1 "k8s.io/api/rbac/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -59,9 +59,27 @@ func TestGatewayRoles_MatchTheTableOfKinds(t *testing.T) {
 	}
 
 	for _, dir := range []string{"components", "../charts/holdfast/templates"} {
-		if diff := cmp.Diff(want, gatewayPermissions(t, os.DirFS(dir))); diff != "" {
-			t.Errorf("roles in %s (-table +files):\n%s", dir, diff)
+		got := gatewayPermissions(t, os.DirFS(dir))
+		for missing := range want.Difference(got) {
+			t.Errorf("%s: missing permission %+v", dir, missing)
 		}
+		for spare := range got.Difference(want) {
+			t.Errorf("%s: spare permission %+v", dir, spare)
+		}
+	}
+}
+
+func TestChart_RequiresOnlyMandatoryKinds(t *testing.T) {
+	var required []string
+	for _, kind := range model.GatewayKinds {
+		if !kind.Optional {
+			required = append(required, strconv.Quote(kind.Version+"/"+kind.Name))
+		}
+	}
+
+	want := "{{- range list " + strings.Join(required, " ") + " }}"
+	if text, err := os.ReadFile("../charts/holdfast/templates/validate.yaml"); !strings.Contains(string(text), want) {
+		t.Errorf("validate.yaml lacks %s; error: %v", want, err)
 	}
 }
 

@@ -23,6 +23,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
+	"github.com/holdfast-project/holdfast/internal/util/apiversions"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
@@ -341,6 +342,11 @@ func (c *Cluster) Discover(ctx context.Context, resource schema.GroupVersionReso
 		}
 	}
 	return metav1.APIResource{}, apierrors.NewNotFound(resource.GroupResource(), resource.Version)
+}
+
+// DiscoverAnyVersion is like Discover, but falls back to the other versions of the group. The result has the Version.
+func (c *Cluster) DiscoverAnyVersion(ctx context.Context, resource schema.GroupVersionResource) (metav1.APIResource, error) {
+	return apiversions.Find(ctx, c.client, resource, c.Discover)
 }
 
 // list returns all items of a resource, following pagination.

@@ -48,7 +48,7 @@ type Snapshot map[string]Kind
 const DocumentResource = "httpResources/"
 
 // CRDSuffix follows the name of a watched resource of the Gateway API, in the Snapshot key of an object that has the name
-// and the UID of its CRD.
+// and the UID of its CRD. That object is missing while the cluster does not serve an optional kind.
 const CRDSuffix = "/crd"
 
 // NewDocument wraps the text of an httpResource in an object, so that it can be part of a

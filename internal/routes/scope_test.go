@@ -7,12 +7,16 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 )
 
+// withStandby names a Service only in an annotation.
+const withStandby = `{kind: Ingress, metadata: {namespace: a, name: standby, annotations: {nginx.ingress.kubernetes.io/default-backend: sorry}},
+  spec: {defaultBackend: {service: {name: web, port: {number: 80}}}}}`
+
 // The scope reads references without parsing. If it missed one, that object would be rendered late or not at all.
 func TestScope_HasAllDependencies(t *testing.T) {
 	ofIngresses, _ := filepath.Glob("testdata/*.in.yaml") // the patterns are well-formed
 	ofGateways, _ := filepath.Glob("testdata/gateway/*.in.yaml")
 	for _, file := range append(ofIngresses, ofGateways...) {
-		in, given := readInput(t, file)
+		in, given := decodeInput(t, append(readDocuments(t, file), withStandby))
 		options := decide(t, in, given).objects.Options
 		check := func(object any, dependencies []Dependency) {
 			scope := NewScope(options)

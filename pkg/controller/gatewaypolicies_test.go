@@ -3,6 +3,14 @@ package controller
 import (
 	"testing"
 	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/client-go/dynamic"
+	"sigs.k8s.io/yaml"
+
+	"github.com/holdfast-project/holdfast/test/framework/effort"
+	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
 const policyCRD = "/securitypolicies.gateway.envoyproxy.io"
@@ -43,5 +51,34 @@ func TestGatewayPolicies_ReopeningIsAWeakening(t *testing.T) {
 		s.remove(kindCRD, policyCRD)
 		s.within(time.Minute, "the route opens without the CRD", reaches("shop"))
 		s.expectWeakenings("shop/httproute:web: Opened ()")
+	})
+}
+
+func TestGatewayPolicies_CloseRoutesInAnyVersion(t *testing.T) {
+	effort.SkipIfShort(t)
+	runGateways(t, func(t *testing.T, s *tenants) {
+		// The fake API server does not convert objects, so each version gets a copy.
+		const targets = "targetRefs: [{kind: HTTPRoute, name: web}]"
+		s.putYAML(kindCRD, policyCRD, "spec: {versions: [{name: v1alpha1}, {name: v1}]}")
+		s.putYAML("SecurityPolicy", "shop/login", "spec: {"+targets+"}")
+		newer := watchedKinds["SecurityPolicy"].GroupResource().WithVersion("v1")
+		policy := &unstructured.Unstructured{}
+		s.must(yaml.Unmarshal([]byte("{apiVersion: "+newer.GroupVersion().String()+", kind: SecurityPolicy, metadata: {name: login}, spec: {"+targets+"}}"), policy))
+		_, err := dynamic.NewForConfigOrDie(s.server.Config(fakeapi.Admin)).Resource(newer).Namespace("shop").Create(t.Context(), policy, metav1.CreateOptions{})
+		s.must(err)
+		s.restart()
+		s.always("the route stays closed", func(f files) bool { return !reaches("shop")(f) })
+
+		s.putYAML(kindCRD, policyCRD, "spec: {versions: [{name: v1}]}")
+		pass(time.Minute)
+		s.expectUnblocked("wiki")
+		s.restart()
+		s.expectUnblocked("news")
+
+		waived := manifestOf("HTTPRoute", "shop/web", "haproxy-haptic.org/ignore-policies: SecurityPolicy/login",
+			"parentRefs: [{namespace: edge, name: public}], hostnames: [shop.example], rules: [{backendRefs: [{name: web, port: 80}]}]")
+		if report := s.dryRunOn(s.directCluster(), waived, ""); len(report.Objects) != 1 {
+			t.Errorf("a waiver affects %d objects, want the closed route", len(report.Objects))
+		}
 	})
 }

@@ -54,7 +54,7 @@ Only this file may use lookup: the cluster's state may refuse an operation, but 
 {{- end }}
 
 {{- if (.Values.gatewayAPI).enabled }}
-{{- range list "v1/GatewayClass" "v1/Gateway" "v1/HTTPRoute" "v1/GRPCRoute" "v1beta1/ReferenceGrant" }}
+{{- range list "v1/GatewayClass" "v1/Gateway" "v1/HTTPRoute" "v1beta1/ReferenceGrant" }}
 {{- if not ($.Capabilities.APIVersions.Has (print "gateway.networking.k8s.io/" .)) }}
 {{- fail (printf "gatewayAPI.enabled: this cluster does not serve gateway.networking.k8s.io/%s; install the Gateway API's standard CRDs first" .) }}
 {{- end }}

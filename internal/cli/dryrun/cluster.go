@@ -17,6 +17,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
 	"github.com/holdfast-project/holdfast/internal/routes"
 	"github.com/holdfast-project/holdfast/internal/routes/gateway"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
@@ -54,6 +55,8 @@ func (r *run) readCluster(ctx context.Context) (id objectID, current inputs, err
 		r.report.Skip("the served routes and the owners of their hosts: %v", err)
 		r.lacksInputs = true
 	}
+
+	r.noteAbsentKinds()
 	return id, current, nil
 }
 
@@ -66,9 +69,13 @@ func (r *run) installedTemplate(ctx context.Context) (*object, error) {
 }
 
 func (r *run) readWatch(ctx context.Context, w watch, into map[objectID]*object) error {
-	described, err := r.Cluster.Discover(ctx, w.resource)
-	isAbsentPolicy := apierrors.IsNotFound(err) && gateway.IsPolicyWatch(w.name)
-	if isAbsentPolicy {
+	described, err := r.discover(ctx, w)
+	watched, _ := model.WatchedKind(w.name)
+	switch {
+	case apierrors.IsNotFound(err) && gateway.IsPolicyWatch(w.name):
+		return nil
+	case apierrors.IsNotFound(err) && watched.Optional:
+		r.absentKinds = append(r.absentKinds, watched)
 		return nil
 	}
 	if err != nil {
@@ -81,7 +88,7 @@ func (r *run) readWatch(ctx context.Context, w watch, into map[objectID]*object)
 		namespaces = []string{metav1.NamespaceAll}
 	}
 
-	kind := w.resource.GroupVersion().WithKind(described.Kind)
+	kind := schema.GroupVersionKind{Group: w.resource.Group, Version: cmp.Or(described.Version, w.resource.Version), Kind: described.Kind}
 	for _, namespace := range namespaces {
 		objects, err := r.list(ctx, kind, w.Resources, namespace, metav1.ListOptions{
 			LabelSelector: w.LabelSelector,
@@ -96,6 +103,14 @@ func (r *run) readWatch(ctx context.Context, w watch, into map[objectID]*object)
 		}
 	}
 	return nil
+}
+
+// discover finds a policy in any version, as the controller does.
+func (r *run) discover(ctx context.Context, w watch) (metav1.APIResource, error) {
+	if gateway.IsPolicyWatch(w.name) {
+		return r.Cluster.DiscoverAnyVersion(ctx, w.resource)
+	}
+	return r.Cluster.Discover(ctx, w.resource)
 }
 
 func (r *run) list(

@@ -62,6 +62,8 @@ type run struct {
 	// rendered is the output whose objects the controller has stored. After a rollback, it is the one that was replaced. It is
 	// nil if the objects are not stored, or if that output has no checkpoint.
 	rendered *checkpoint.Output
+	// absentKinds are the optional kinds that the cluster does not serve.
+	absentKinds []model.Kind
 	// lacksInputs means that a failure may be caused by objects that were not read.
 	lacksInputs bool
 }

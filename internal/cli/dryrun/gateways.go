@@ -1,6 +1,7 @@
 package dryrun
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -14,17 +15,38 @@ import (
 	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routes"
+	"github.com/holdfast-project/holdfast/internal/routes/gateway"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
 
-// canonicalKind treats the Gateway API's v1beta1 as v1, because the API server serves each object in both.
+// canonicalKind treats the Gateway API's v1beta1 as v1, because the API server serves each object in both. The version of a
+// policy does not matter either.
 func canonicalKind(kind schema.GroupVersionKind) schema.GroupVersionKind {
+	if gateway.IsPolicy(kind) {
+		kind.Version = gateway.PolicyKinds[kind.Kind].Version
+	}
 	if kind.Version == "v1beta1" && render.IsGatewayAPI(kind.GroupVersion().String()) {
 		kind.Version = "v1"
 	}
 	return kind
+}
+
+// noteAbsentKinds reports the missing CRDs that the fleet or the manifests need. The other ones do not matter.
+func (r *run) noteAbsentKinds() {
+	for _, kind := range r.absentKinds {
+		crd := kind.GroupVersionResource().GroupResource()
+		if slices.ContainsFunc(r.Files.Objects, func(o *object) bool { return o.GetKind() == kind.Name }) {
+			r.report.assume("The CRD %s is installed first. The cluster does not serve it in %s.", crd, kind.Version)
+		}
+
+		stored := slices.Collect(maps.Keys(routes.OutcomesOf(cmp.Or(r.rendered, r.served))))
+		if slices.ContainsFunc(stored, func(o model.Object) bool { return o.Kind == kind.Name }) {
+			r.report.Skip("the fleet's %s objects, because the CRD %s is missing or does not serve %s; the gate refuses all changes until you restore them or set the override", kind.Name, crd, kind.Version)
+			r.lacksInputs = true
+		}
+	}
 }
 
 // addNamespaces adds the missing Namespaces of the Gateway API's objects, so that listeners can select them by name.
@@ -65,8 +87,8 @@ func (r *run) gatewayDependencies(objects routes.Objects, options *parse.Options
 		}
 	}
 
-	for _, gateway := range graph.Gateways() {
-		for _, entry := range gateway.TLS {
+	for _, declared := range graph.Gateways() {
+		for _, entry := range declared.TLS {
 			hostname := entry.Names[0].Host
 			names := sets.New(servedNames[entry.Object().String()]...).Insert(hostname)
 			for _, host := range hostsByListener[hostname] {

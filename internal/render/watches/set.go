@@ -17,6 +17,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/metadata"
+	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/cache"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
@@ -32,6 +33,8 @@ var ErrNotSynced = errors.New("cache not synced yet")
 // Discovery lists the resources of a group version. client-go's discovery client implements it.
 type Discovery interface {
 	ServerResourcesForGroupVersionWithContext(ctx context.Context, groupVersion string) (*metav1.APIResourceList, error)
+	// RESTClient is used only to find the versions of policies.
+	RESTClient() rest.Interface
 }
 
 // Config configures New.
@@ -96,7 +99,7 @@ func (s *Set) Update(revisions ...map[string]v1alpha1.WatchedResource) error {
 
 			w := findWatch(s.watches, name, resource)
 			if w == nil {
-				w = s.start(name, resource)
+				w = s.start(name, resource, false)
 			}
 
 			wanted = append(wanted, w)
@@ -120,33 +123,55 @@ func (s *Set) Relist() {
 	s.mu.Lock()
 	s.config.Standby = false
 	s.mu.Unlock()
-	s.restart(func(*watch) bool { return true })
+	s.replace(s.restart)
 }
 
 // StopReferences stops watching the Secrets that Ingresses name, until the next snapshot. Otherwise only a snapshot
 // stops such a watch, so a former leader would keep all of them.
 func (s *Set) StopReferences() {
-	s.restart(func(w *watch) bool { return w.references != nil })
+	s.replace(func(w *watch) *watch {
+		if w.references == nil {
+			return w
+		}
+		return s.restart(w)
+	})
 }
 
-// restart replaces the selected watches with new ones, whose caches are empty.
-func (s *Set) restart(isSelected func(*watch) bool) {
+// replace replaces each watch with its successor, which may be the watch itself.
+func (s *Set) replace(successorOf func(*watch) *watch) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	restarted := slices.Clone(s.watches)
+	successors := make([]*watch, len(s.watches))
 	for at, w := range s.watches {
-		if isSelected(w) {
-			w.cancel()
-			restarted[at] = s.start(w.name, w.resource)
-		}
+		successors[at] = successorOf(w)
 	}
-	s.watches = restarted
+	s.watches = successors
 }
 
-func (s *Set) start(name string, resource v1alpha1.WatchedResource) *watch {
+// restart returns a new watch, whose cache is empty.
+func (s *Set) restart(w *watch) *watch {
+	w.cancel()
+	return s.start(w.name, w.resource, false)
+}
+
+// restartIfCRDIsGone returns a watch for the next installation of the CRD. Until that is listed, an optional kind is empty.
+func (s *Set) restartIfCRDIsGone(w *watch) *watch {
+	if w.crd == nil || !w.crd.gone.Load() {
+		return w
+	}
+
+	w.cancel()
+	return s.start(w.name, w.resource, w.optional)
+}
+
+// start starts a watch. If isAbsent is true, the resource counts as empty until its first list.
+func (s *Set) start(name string, resource v1alpha1.WatchedResource, isAbsent bool) *watch {
 	ctx, cancel := context.WithCancel(s.ctx)
 	w := &watch{name: name, resource: *resource.DeepCopy(), config: s.config, cancel: cancel, failures: map[string]watchFailure{}}
 	w.standby = s.config.Standby && render.TraitsOfResource(resource.Resources).Numerous
+	kind, _ := model.WatchedKind(name)
+	w.optional = kind.Optional || w.readsPolicies()
+	w.absent.Store(isAbsent)
 	if w.servesGatewayAPI() {
 		w.crd = &crdGuard{name: resource.Resources + "." + gatewayv1.GroupName, config: s.config}
 	}
@@ -174,13 +199,14 @@ func (s *Set) Accepted() []*unstructured.Unstructured {
 
 // Snapshot returns the cached objects of the given resources, which must have been passed to
 // Update. If a resource has not synced or is unavailable, it returns a *render.Error that names it:
-// partial input could render a valid configuration that lacks routes.
+// partial input could render a valid configuration that lacks routes. An optional resource that is not served is empty,
+// and so is the entry of its CRD, from which the queue can tell that no user has deleted its objects.
 //
 // The snapshot has only the objects that filter includes, after its scope has been extended by the snapshot's objects.
 func (s *Set) Snapshot(
 	ctx context.Context, resources map[string]v1alpha1.WatchedResource, filter *render.ChangeFilter,
 ) (render.Snapshot, error) {
-	s.restart(func(w *watch) bool { return w.crd != nil && w.crd.gone.Load() })
+	s.replace(s.restartIfCRDIsGone)
 
 	out := render.Snapshot{}
 	s.mu.Lock()
@@ -209,7 +235,8 @@ func (s *Set) Snapshot(
 	for role, ofRole := range byRole {
 		for _, w := range ofRole {
 			objects, err := w.objects(ctx, filter)
-			if err != nil {
+			isAbsent := errors.Is(err, errAbsent)
+			if err != nil && !isAbsent {
 				return nil, inputUnavailable(w.name, w.resource, err)
 			}
 
@@ -218,7 +245,12 @@ func (s *Set) Snapshot(
 				parents = append(parents, w.groups()...)
 				filter.SetParents(parents, parentNamespaces)
 			}
-			if w.crd != nil {
+
+			switch {
+			case w.crd == nil:
+			case isAbsent:
+				out[w.name+render.CRDSuffix] = render.Kind{}
+			default:
 				out[w.name+render.CRDSuffix] = render.Kind{Objects: []*unstructured.Unstructured{w.crd.identity}}
 			}
 		}

@@ -26,6 +26,7 @@ import (
 
 // fakeDiscovery is a Discovery whose resources can be changed during a test.
 type fakeDiscovery struct {
+	Discovery
 	mu        sync.Mutex
 	resources map[string][]metav1.APIResource
 }

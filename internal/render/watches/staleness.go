@@ -45,11 +45,15 @@ func (t watchFailure) isReported(now time.Time) bool {
 
 // recordResult records the result of the latest request in a namespace. A nil error means success.
 func (w *watch) recordResult(namespace string, err error) {
-	if isAbsent := apierrors.IsNotFound(err); w.readsPolicies() && (isAbsent || err == nil) {
+	isNotServed := apierrors.IsNotFound(err) || errors.Is(err, errCRDGone)
+	switch {
+	case w.optional && isNotServed:
 		err = nil
-		if w.absent.Swap(isAbsent) != isAbsent {
+		if !w.absent.Swap(true) {
 			w.config.Changed()
 		}
+	case err == nil:
+		w.markPresentIfSynced()
 	}
 
 	now := time.Now()

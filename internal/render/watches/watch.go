@@ -22,6 +22,7 @@ import (
 	utilnet "k8s.io/apimachinery/pkg/util/net"
 	"k8s.io/apimachinery/pkg/util/wait"
 	apiwatch "k8s.io/apimachinery/pkg/watch"
+	"k8s.io/client-go/dynamic"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/klog/v2"
 	"k8s.io/utils/ptr"
@@ -29,6 +30,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routes/gateway"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
+	"github.com/holdfast-project/holdfast/internal/util/apiversions"
 	"github.com/holdfast-project/holdfast/internal/util/watcherrors"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
@@ -36,7 +38,12 @@ import (
 // discoveryRetry is the delay between discovery attempts for a missing resource.
 const discoveryRetry = 5 * time.Second
 
-var errListVersionExpired = errors.New("the resourceVersion of the latest list has expired")
+var (
+	errListVersionExpired = errors.New("the resourceVersion of the latest list has expired")
+	errVersionGone        = errors.New("the version is no longer served")
+	// errAbsent means that an optional resource has no objects, because it is not served.
+	errAbsent = errors.New("the resource is not served")
+)
 
 // watch runs the informers of one watched resource, one per namespace.
 type watch struct {
@@ -50,9 +57,13 @@ type watch struct {
 	references *referenceWatch
 	// crd is nil unless servesGatewayAPI is true.
 	crd *crdGuard
+	// optional means that the resource is a policy or an optional kind, which the cluster need not serve.
+	optional bool
 
 	mu        sync.Mutex
 	informers []cache.SharedIndexInformer
+	// policyVersion is the version in which discovery has last found a policy.
+	policyVersion string
 	// failures are the latest list or watch failures, keyed by namespace.
 	failures map[string]watchFailure
 	// creatable is true if discovery initially listed the create verb. If the verb disappears
@@ -66,7 +77,7 @@ type watch struct {
 
 	// deleted is true if objects were deleted since the last call of checkStillServed.
 	deleted atomic.Bool
-	// absent means that the CRD of a policy is not installed, so there are no such objects.
+	// absent means that an optional resource is not served, or has not been listed since it appeared.
 	absent atomic.Bool
 }
 
@@ -88,7 +99,7 @@ func (w *watch) readsIngresses() bool {
 
 // run waits until discovery finds the resource, then runs its informers until ctx is canceled.
 func (w *watch) run(ctx context.Context) {
-	var served *metav1.APIResource
+	var served metav1.APIResource
 	var namespaces []string
 	if err := wait.PollUntilContextCancel(ctx, discoveryRetry, true, func(ctx context.Context) (bool, error) {
 		var err error
@@ -123,28 +134,80 @@ func (w *watch) run(ctx context.Context) {
 		wg.Go(func() { informer.RunWithContext(ctx) })
 		wg.Go(func() {
 			if cache.WaitForCacheSync(ctx.Done(), informer.HasSynced) {
+				w.markPresentIfSynced()
 				w.config.Changed()
 			}
 		})
 	}
 }
 
-func (w *watch) discover(ctx context.Context) (*metav1.APIResource, error) {
-	if _, err := schema.ParseGroupVersion(w.resource.APIVersion); err != nil {
-		return nil, err
-	}
+// hasSynced reports whether the informers have listed all namespaces.
+func (w *watch) hasSynced() bool {
+	w.mu.Lock()
+	informers := w.informers
+	w.mu.Unlock()
 
-	list, err := w.config.Discovery.ServerResourcesForGroupVersionWithContext(ctx, w.resource.APIVersion)
+	isListing := func(informer cache.SharedIndexInformer) bool { return !informer.HasSynced() }
+	return len(informers) > 0 && !slices.ContainsFunc(informers, isListing)
+}
+
+// markPresentIfSynced ends an absence only after the first list, so that installing a CRD does not interrupt rendering.
+func (w *watch) markPresentIfSynced() {
+	if w.absent.Load() && w.hasSynced() {
+		w.absent.Store(false)
+		w.config.Changed()
+	}
+}
+
+// isAbsent reports whether an optional resource counts as empty.
+func (w *watch) isAbsent() bool {
+	hasLostCRD := w.crd != nil && w.crd.gone.Load()
+	return w.absent.Load() || w.optional && hasLostCRD
+}
+
+// served returns the resource for the next request.
+func (w *watch) served() schema.GroupVersionResource {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	group, _ := schema.ParseGroupVersion(w.resource.APIVersion) // already validated by discover
+	group.Version = cmp.Or(w.policyVersion, group.Version)
+	return group.WithResource(w.resource.Resources)
+}
+
+// discover describes the resource. A policy closes routes in any version, so for a policy it also chooses the version.
+func (w *watch) discover(ctx context.Context) (metav1.APIResource, error) {
+	group, err := schema.ParseGroupVersion(w.resource.APIVersion)
 	if err != nil {
-		return nil, fmt.Errorf("API discovery: %w", err)
+		return metav1.APIResource{}, err
 	}
 
-	for i := range list.APIResources {
-		if list.APIResources[i].Name == w.resource.Resources {
-			return &list.APIResources[i], nil
+	resource := group.WithResource(w.resource.Resources)
+	if !w.readsPolicies() {
+		return w.discoverVersion(ctx, resource)
+	}
+
+	found, err := apiversions.Find(ctx, w.config.Discovery.RESTClient(), resource, w.discoverVersion)
+	if err == nil {
+		w.mu.Lock()
+		w.policyVersion = found.Version
+		w.mu.Unlock()
+	}
+	return found, err
+}
+
+func (w *watch) discoverVersion(ctx context.Context, resource schema.GroupVersionResource) (metav1.APIResource, error) {
+	version := resource.GroupVersion().String()
+	list, err := w.config.Discovery.ServerResourcesForGroupVersionWithContext(ctx, version)
+	if err != nil {
+		return metav1.APIResource{}, fmt.Errorf("API discovery: %w", err)
+	}
+
+	for _, found := range list.APIResources {
+		if found.Name == resource.Resource {
+			return found, nil
 		}
 	}
-	return nil, apierrors.NewNotFound(schema.GroupResource{Resource: w.resource.Resources}, w.resource.APIVersion)
+	return metav1.APIResource{}, apierrors.NewNotFound(schema.GroupResource{Resource: resource.Resource}, version)
 }
 
 func (w *watch) namespaces(namespaced bool) ([]string, error) {
@@ -261,8 +324,7 @@ func (w *watch) packUnlessInput(cached any) *unstructured.Unstructured {
 // listWatch returns the requests of one namespace's informer. An informer retries failures by itself and keeps serving
 // its cache, so the requests record their results in w.failures.
 func (w *watch) listWatch(namespace string) *cache.ListWatch {
-	group, _ := schema.ParseGroupVersion(w.resource.APIVersion) // already validated by discover
-	client := w.config.Client.Resource(group.WithResource(w.resource.Resources)).Namespace(namespace)
+	client := func() dynamic.ResourceInterface { return w.config.Client.Resource(w.served()).Namespace(namespace) }
 	selected := func(options metav1.ListOptions) metav1.ListOptions {
 		options.LabelSelector = w.resource.LabelSelector
 		options.FieldSelector = w.resource.FieldSelector
@@ -273,7 +335,7 @@ func (w *watch) listWatch(namespace string) *cache.ListWatch {
 	var listed atomic.Bool
 	return &cache.ListWatch{
 		ListWithContextFunc: func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
-			list, err := client.List(ctx, selected(options))
+			list, err := client().List(ctx, selected(options))
 			if err == nil {
 				err = list.EachListItem(w.defaultsRemover(ctx))
 			}
@@ -283,7 +345,7 @@ func (w *watch) listWatch(namespace string) *cache.ListWatch {
 			return list, err
 		},
 		WatchFuncWithContext: func(ctx context.Context, options metav1.ListOptions) (apiwatch.Interface, error) {
-			stream, err := client.Watch(ctx, selected(options))
+			stream, err := client().Watch(ctx, selected(options))
 			if w.crd != nil {
 				_ = w.crd.verify(ctx) // deleting an empty CRD only ends its watches; the next snapshot reports that
 			}
@@ -347,6 +409,11 @@ func FieldManagerOf(o *unstructured.Unstructured) string {
 // recordRequest records the result of a list or watch request. It ignores requests that were
 // canceled or ended with EOF, and expired resourceVersions, which the next list resolves.
 func (w *watch) recordRequest(ctx context.Context, namespace string, err error) {
+	if apierrors.IsNotFound(err) && w.readsPolicies() {
+		// If another version is served, the cached policies keep closing routes until the informer has listed that one.
+		_, err = w.discover(ctx)
+		err = cmp.Or(err, errVersionGone)
+	}
 	if ctx.Err() == nil && !errors.Is(err, io.EOF) && !isExpired(err) {
 		w.recordResult(namespace, stableError(err))
 	}
@@ -355,38 +422,34 @@ func (w *watch) recordRequest(ctx context.Context, namespace string, err error) 
 func isExpired(err error) bool { return apierrors.IsResourceExpired(err) || apierrors.IsGone(err) }
 
 // objects returns the cached inputs in no particular order, or an error if the cache is
-// incomplete or cannot be trusted.
+// incomplete or cannot be trusted. It returns errAbsent if an optional resource is not served.
 func (w *watch) objects(ctx context.Context, filter *render.ChangeFilter) ([]*unstructured.Unstructured, error) {
 	w.mu.Lock()
-	informers := w.informers
 	mayLoseCRD := w.creatable || w.crd != nil
 	problem := w.worstError()
 	w.mu.Unlock()
 	if problem != nil && isPermanentError(problem) {
 		return nil, problem
 	}
-	if w.absent.Load() {
-		return nil, nil
+	if w.isAbsent() {
+		return nil, errAbsent
 	}
 
 	notSynced := ErrNotSynced
 	if problem != nil {
 		notSynced = fmt.Errorf("%w: %w", ErrNotSynced, problem)
 	}
-	if len(informers) == 0 || w.standby {
+	if w.standby || !w.hasSynced() {
 		return nil, notSynced
-	}
-
-	for _, informer := range informers {
-		if !informer.HasSynced() {
-			return nil, notSynced
-		}
 	}
 
 	out := w.list(filter)
 	if mayLoseCRD && w.deleted.Swap(false) {
 		if err := w.checkStillServed(ctx); err != nil {
 			w.deleted.Store(true)
+			if w.isAbsent() {
+				return nil, errAbsent
+			}
 			return nil, err
 		}
 	}

@@ -70,6 +70,16 @@ func GatewayKind(name string) (_ Kind, found bool) {
 	return Kind{Role: RoleOther}, false
 }
 
+// WatchedKind returns the row of InputKinds with a WatchName.
+func WatchedKind(watchName string) (_ Kind, found bool) {
+	for _, k := range InputKinds {
+		if k.WatchName() == watchName {
+			return k, true
+		}
+	}
+	return Kind{Role: RoleOther}, false
+}
+
 // RoleOf returns the role of a kind, given its name. That is RoleRoutes for an Ingress, and RoleOther for an unknown kind.
 func RoleOf(name string) Role {
 	if name == KindIngress {

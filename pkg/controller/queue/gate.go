@@ -3,6 +3,8 @@ package queue
 import (
 	"cmp"
 	"fmt"
+	"maps"
+	"slices"
 
 	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/render"
@@ -14,7 +16,7 @@ import (
 //   - Leaving out an invalid object may remove nothing that is served (refuseOmissions).
 //   - A new template or release may remove at most maxRemovedPercent of what is served (refuseRemovals).
 //   - An edit of the template may not replace the default certificate by an unusable Secret (refuseLostDefault).
-//   - A reinstalled CRD may not lack objects that the base has (refuseReinstalledCRDs).
+//   - A missing or reinstalled CRD may not lack objects that the base has (refuseLostCRDs).
 //
 // runGate asks the caller for the routing tables, and onCompared applies the rules to them. Each refusal has an ID,
 // with which the operator can accept that loss in the override annotation; see policy.go.
@@ -45,7 +47,7 @@ func (m *Machine) runGate(ev *evaluation) {
 
 	served := m.currentlyServed()
 	switch {
-	case len(omitted) == 0 && !m.mustCheckRemovals(ev) && len(m.refuseReinstalledCRDs(ev)) == 0:
+	case len(omitted) == 0 && !m.mustCheckRemovals(ev) && len(m.refuseLostCRDs(ev)) == 0:
 		ev.moveTo(stepCanary)
 	case served == nil:
 		m.await(ReadServed{Canary: m.canary})
@@ -83,7 +85,7 @@ func (m *Machine) onCompared(tables Compared) {
 		refusals = append(refusals, refuseLostDefault(ev.output.Routes.LostDefaultCertificate)...)
 	}
 
-	refusals = append(m.refuseReinstalledCRDs(ev), refusals...)
+	refusals = append(m.refuseLostCRDs(ev), refusals...)
 	for _, r := range refusals {
 		id := policy.refusalID(m.base.Override, ev.attempt.Template, r.subject)
 		if !policy.overrides(id) {
@@ -154,18 +156,28 @@ func refuseLostDefault(secret string) []refusal {
 	return []refusal{{subject: secret, message: message}}
 }
 
-// refuseReinstalledCRDs waits for the objects that were deleted with their CRD. It allows no percentage, because they are
+// refuseLostCRDs waits for the objects that have disappeared with their CRD. It allows no percentage, because they are
 // applied again one by one. For example, the route for / would otherwise serve /admin until its protected route is back.
-func (m *Machine) refuseReinstalledCRDs(ev *evaluation) []refusal {
-	var crd string
+func (m *Machine) refuseLostCRDs(ev *evaluation) []refusal {
+	before := m.base.Objects
+	if before == nil {
+		before = m.base.beforeRollback
+	}
+
+	var crd Key
 	var missing []Key
-	for _, c := range ev.attempt.Changes {
-		resource := c.Key.Resource + render.CRDSuffix
-		for _, old := range m.base.Objects[resource].Objects {
-			isReinstalled := isGone(render.ObjectChange{Old: old, New: find(ev.attempt.Objects, render.KeyOf(resource, old))})
-			if isReinstalled && c.New == nil {
-				crd = cmp.Or(crd, old.GetName())
-				missing = append(missing, c.Key)
+	for _, resource := range slices.Sorted(maps.Keys(ev.attempt.Objects)) {
+		for _, old := range before[resource+render.CRDSuffix].Objects {
+			key := render.KeyOf(resource+render.CRDSuffix, old)
+			if !isGone(render.ObjectChange{Old: old, New: find(ev.attempt.Objects, key)}) {
+				continue
+			}
+
+			for _, c := range (render.Snapshot{resource: ev.attempt.Objects[resource]}).Diff(before) {
+				if c.New == nil {
+					crd = cmp.Or(crd, key)
+					missing = append(missing, c.Key)
+				}
 			}
 		}
 	}
@@ -174,8 +186,11 @@ func (m *Machine) refuseReinstalledCRDs(ev *evaluation) []refusal {
 		return nil
 	}
 
-	message := fmt.Sprintf("the CRD %s was reinstalled, which deleted its objects; apply these again: %s", crd, listKeys(missing))
-	return []refusal{{subject: fmt.Sprint(missing), message: message}}
+	format := "the CRD %s was reinstalled, which deleted its objects; apply these again: %s"
+	if cluster := m.source(ev.attempt.Template); cluster.loaded() && find(cluster.Objects, crd) == nil {
+		format = "the CRD %s is missing or does not serve v1, but the fleet uses it; install it, and apply these again: %s"
+	}
+	return []refusal{{subject: fmt.Sprint(missing), message: fmt.Sprintf(format, crd.Name, listKeys(missing))}}
 }
 
 // refuseForTemplate returns the refusal of a new template that fails on objects.

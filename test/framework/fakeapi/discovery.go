@@ -38,6 +38,12 @@ func (s *Server) discover(r *request) (apiResponse, error) {
 		}
 	case path == "apis":
 		body = installed.groups()
+	case len(segments) == 2 && segments[0] == "apis":
+		for _, group := range installed.groups().Groups {
+			if group.Name == segments[1] {
+				body = group
+			}
+		}
 	case len(segments) == 2 && segments[0] == "api":
 		body = installed.resources(schema.GroupVersion{Version: segments[1]})
 	case len(segments) == 3 && segments[0] == "apis":
@@ -57,13 +63,16 @@ func (ks *kinds) groups() *metav1.APIGroupList {
 	list := &metav1.APIGroupList{TypeMeta: metav1.TypeMeta{Kind: "APIGroupList", APIVersion: "v1"}, Groups: []metav1.APIGroup{}}
 	for _, k := range ks.all {
 		version := metav1.GroupVersionForDiscovery{GroupVersion: k.gvk.GroupVersion().String(), Version: k.gvk.Version}
-		known := slices.ContainsFunc(list.Groups, func(g metav1.APIGroup) bool { return g.Name == k.gvk.Group })
-		if k.gvk.Group == "" || known {
-			continue
+		at := slices.IndexFunc(list.Groups, func(g metav1.APIGroup) bool { return g.Name == k.gvk.Group })
+		switch {
+		case k.gvk.Group == "":
+		case at < 0:
+			list.Groups = append(list.Groups, metav1.APIGroup{
+				Name: k.gvk.Group, Versions: []metav1.GroupVersionForDiscovery{version}, PreferredVersion: version,
+			})
+		case !slices.Contains(list.Groups[at].Versions, version):
+			list.Groups[at].Versions = append(list.Groups[at].Versions, version)
 		}
-		list.Groups = append(list.Groups, metav1.APIGroup{
-			Name: k.gvk.Group, Versions: []metav1.GroupVersionForDiscovery{version}, PreferredVersion: version,
-		})
 	}
 	return list
 }

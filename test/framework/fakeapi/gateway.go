@@ -3,6 +3,7 @@ package fakeapi
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 
 	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
@@ -18,6 +19,9 @@ var crdResource = apiextensionsv1.SchemeGroupVersion.WithResource("customresourc
 
 // policyResource is served while a CRD with its name exists.
 var policyResource = schema.GroupVersionResource{Group: "gateway.envoyproxy.io", Version: "v1alpha1", Resource: "securitypolicies"}
+
+// newerPolicyResource is served only while that CRD lists its version. It shares no objects with policyResource.
+var newerPolicyResource = policyResource.GroupResource().WithVersion("v1")
 
 // schemalessKinds returns the kinds of the Gateway API, and CustomResourceDefinition.
 func schemalessKinds() (all []*kind, err error) {
@@ -35,6 +39,7 @@ func schemalessKinds() (all []*kind, err error) {
 		{"GRPCRoute", v1.WithResource("grpcroutes"), apiextensionsv1.NamespaceScoped},
 		{"ReferenceGrant", v1beta1.WithResource("referencegrants"), apiextensionsv1.NamespaceScoped},
 		{"SecurityPolicy", policyResource, apiextensionsv1.NamespaceScoped},
+		{"SecurityPolicy", newerPolicyResource, apiextensionsv1.NamespaceScoped},
 	} {
 		anything := apiextensionsv1.JSONSchemaProps{Type: "object", XPreserveUnknownFields: new(true)}
 		version := apiextensionsv1.CustomResourceDefinitionVersion{
@@ -74,21 +79,39 @@ func (s *Server) InstallGatewayAPI() error {
 	return nil
 }
 
-// isInstalled reports whether a kind is served. The caller must hold the server's lock.
-func (s *Server) isInstalled(k *kind) bool {
-	needsCRD := k.gvr.Group == gatewayGroup || k.gvr == policyResource
-	return !needsCRD || s.tables[s.kinds.byGVR[crdResource]].objects[objectKey{name: k.gvr.GroupResource().String()}] != nil
+// crdOf returns the CRD without which a kind is not served, or nil. The caller must hold the server's lock.
+func (s *Server) crdOf(k *kind) (_ *storedObject, isNeeded bool) {
+	isNeeded = k.gvr.Group == gatewayGroup || k.gvr.Group == policyResource.Group
+	return s.tables[s.kinds.byGVR[crdResource]].objects[objectKey{name: k.gvr.GroupResource().String()}], isNeeded
 }
 
-// uninstall drops the objects and ends the watches of the kinds whose CRD is gone.
+// isInstalled reports whether a kind is served. If its CRD lists versions, the kind's must be among them. The caller must
+// hold the server's lock.
+func (s *Server) isInstalled(k *kind) bool {
+	crd, isNeeded := s.crdOf(k)
+	if !isNeeded || crd == nil {
+		return !isNeeded
+	}
+
+	list, _, _ := unstructured.NestedFieldNoCopy(crd.object.(*unstructured.Unstructured).Object, "spec", "versions")
+	versions, _ := list.([]any)
+	if len(versions) == 0 {
+		return k.gvr != newerPolicyResource
+	}
+	return slices.ContainsFunc(versions, func(version any) bool { return version.(map[string]any)["name"] == k.gvr.Version })
+}
+
+// uninstall ends the watches of the kinds that are no longer served, and drops the objects of those whose CRD is gone.
 func (s *Server) uninstall() {
 	for k, t := range s.tables {
 		if s.isInstalled(k) {
 			continue
 		}
 		for w := range t.watches {
-			w.cancel(errors.New("the CRD was deleted"))
+			w.cancel(errors.New("the CRD was deleted or changed"))
 		}
-		s.tables[k] = newTable(s.version)
+		if crd, _ := s.crdOf(k); crd == nil {
+			s.tables[k] = newTable(s.version)
+		}
 	}
 }

@@ -149,6 +149,9 @@ func (s *Server) commit(r *request, k *kind, object runtime.Object) (*storedObje
 	}
 	t.objects[key] = o
 	s.publish(r.Client, k, change)
+	if k.gvr == crdResource {
+		s.uninstall()
+	}
 	return o, nil
 }
 

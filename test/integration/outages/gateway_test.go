@@ -24,6 +24,7 @@ const busyInterval = 2 * time.Millisecond
 var (
 	gateways   = schema.GroupVersionResource{Group: "gateway.networking.k8s.io", Version: "v1", Resource: "gateways"}
 	httpRoutes = gateways.GroupVersion().WithResource("httproutes")
+	grpcRoutes = gateways.GroupVersion().WithResource("grpcroutes")
 )
 
 // All controllers are killed. A new proxy must serve the routes from the checkpoint, with live endpoints.
@@ -75,6 +76,77 @@ func gatewayCRDsDeleted(s *scenario) (repair func()) {
 	s.putRoute(sites[0], sites[0].app.backendRef(1))
 	s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionFalse, crd, "wiki")
 	return func() { s.putRoutes(sites...) }
+}
+
+// The CRD of GRPCRoute is deleted while it is unused, installed, and then lost twice while a GRPCRoute is served.
+func gatewayOptionalCRD(s *scenario) (repair func()) {
+	s.enableGatewayAPI()
+	crd := grpcRoutes.GroupResource().String()
+	shop := s.newSite(tenant, "shop")
+	blog := s.newSite(tenant, "blog")
+	wiki := s.newSite(tenant, "wiki")
+	rpc := s.newSite(tenant, "rpc")
+	s.putGateway(shop, blog, wiki, rpc)
+	addHTTPRoute := func(site *site) {
+		s.putRoute(site, site.app.backendRef(1))
+		s.keepServing(site)
+		s.awaitNormal(site.name + " is added")
+	}
+	addHTTPRoute(shop)
+
+	// 1. Neither this leader nor the next needs the unused CRD.
+	kubectl(s.t, "", "delete", "crd", crd)
+	addHTTPRoute(blog)
+	s.restartControllers(nil)
+	addHTTPRoute(wiki)
+
+	// 2. The same leader serves a GRPCRoute once the CRD is installed.
+	port := s.startLocalApplication(func(http.ResponseWriter, *http.Request) {})
+	s.put(endpointSlices, rpc.app.endpointSlice(rpc.name, s.backendIP, port))
+	addGRPCRoute := func() {
+		s.installGatewayCRDs()
+		s.put(grpcRoutes, object{
+			"apiVersion": grpcRoutes.GroupVersion().String(), "kind": "GRPCRoute", "metadata": object{"namespace": tenant, "name": rpc.name},
+			"spec": object{"parentRefs": []object{{"name": "public"}}, "hostnames": []string{rpc.host()}, "rules": []object{{"backendRefs": []object{rpc.app.backendRef(1)}}}},
+		}.String())
+	}
+	call := func(ctx context.Context, proxy *corev1.Pod) error {
+		got, err := s.client.get(ctx, proxy, rpc, "/shop.Orders/List")
+		if err == nil && got.status != http.StatusOK {
+			err = fmt.Errorf("%s: status %d, want 200", rpc.host(), got.status)
+		}
+		return err
+	}
+	addGRPCRoute()
+	s.await("the GRPCRoute is served", func(ctx context.Context) error {
+		return s.client.everyProxy(ctx, func(proxy *corev1.Pod) error { return call(ctx, proxy) })
+	})
+	s.awaitRecoverable()
+	stop := s.requestEveryProxy(trafficInterval, func(ctx context.Context, proxy *corev1.Pod) error {
+		s.traffic.record(call(ctx, proxy))
+		return nil
+	})
+
+	// 3. The route survives a CRD that does not serve v1.
+	setServed := func(isServed bool) {
+		kubectl(s.t, "", "patch", "crd", crd, "--type=json", "-p", fmt.Sprintf(`[{"op":"replace","path":"/spec/versions/0/served","value":%t}]`, isServed))
+	}
+	setServed(false)
+	s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionFalse, crd+" is missing or does not serve v1", rpc.name)
+	setServed(true)
+	s.awaitNormal("v1 is served again")
+
+	// 4. It also survives the deletion, with a new leader and in a new proxy.
+	kubectl(s.t, "", "delete", "crd", crd)
+	s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionFalse, crd+" is missing", rpc.name)
+	s.restartControllers(nil)
+	s.addProxy()
+	s.awaitCondition(v1alpha1.ConditionValidated, metav1.ConditionFalse, crd+" is missing", rpc.name)
+	addGRPCRoute()
+	s.awaitNormal("the CRD and the route are back")
+
+	stop()
+	return func() { s.remove(grpcRoutes, tenant, rpc.name) }
 }
 
 // A route's traffic moves to another Service in steps, without a reload.

@@ -19,7 +19,9 @@ func (s *scenario) startLocalApplication(handler http.HandlerFunc) int {
 	s.requireDevCluster("runs an application in the test's process")
 	listener, err := net.Listen("tcp", net.JoinHostPort(s.backendIP, "0"))
 	must(s.t, err)
-	server := &http.Server{Handler: handler}
+	server := &http.Server{Handler: handler, Protocols: &http.Protocols{}}
+	server.Protocols.SetHTTP1(true)
+	server.Protocols.SetUnencryptedHTTP2(true)
 	inBackground(s.t, func(ctx context.Context) {
 		context.AfterFunc(ctx, func() { _ = server.Close() })
 		_ = server.Serve(listener)
