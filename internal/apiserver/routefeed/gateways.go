@@ -28,8 +28,8 @@ func (o *watchedObject) readGatewayAPI(source *unstructured.Unstructured) {
 	case kind == model.KindClass:
 		controller, _, _ := unstructured.NestedString(source.Object, "spec", "controllerName")
 		o.isForeign = !strings.HasPrefix(controller, controllerName+"/")
-	case kind == model.KindGateway:
-		o.class, _, _ = unstructured.NestedString(source.Object, "spec", "gatewayClassName")
+	case model.RoleOf(kind) == model.RoleGateways:
+		o.link = gateway.LinkOf(source.Object)
 	case model.RoleOf(kind) == model.RoleRoutes:
 		o.Labels = inventory.ViewLabels(source.GetLabels())
 		decoded, err := gateway.Decode(source.Object)
@@ -41,7 +41,7 @@ func (o *watchedObject) readGatewayAPI(source *unstructured.Unstructured) {
 		declaration := route.Declaration()
 		o.digest = declaration.Digest
 		o.generationDigest = declaration.GenerationDigest
-		o.parents = route.Link().Parents
+		o.link = route.Link()
 	}
 }
 
@@ -62,27 +62,23 @@ func (f *Feed) servesGateways() bool {
 
 // selectsParent reports whether a fleet serves one of the Gateways of a route. The caller must hold f.mu.
 func (f *Feed) selectsParent(fl *fleet, route *watchedObject) bool {
-	if fl.scope.GatewayAPI == nil {
-		return false
-	}
-
-	return slices.ContainsFunc(route.parents, func(k model.Object) bool {
+	parents := gateway.Parents{Config: fl.scope.GatewayAPI, Namespaces: fl.scope.Namespaces}
+	return slices.ContainsFunc(route.link.Parents, func(k model.Object) bool {
 		parent := f.gateways.objects[k]
-		hasClass := parent != nil && parent.class == fl.scope.GatewayAPI.Class
-		return hasClass && fl.watches(k.Namespace) && fl.scope.GatewayAPI.Selects(k.Namespace, k.Name)
+		return parent != nil && parents.Includes(parent.link)
 	})
 }
 
 // explainMissingParent is explainMissingFleet for a route. The caller must hold f.mu.
 func (f *Feed) explainMissingParent(route *watchedObject) (_ views.RouteSummary, mayBeForeign bool) {
-	mayBeForeign = len(route.parents) == 0 || !f.gateways.isReadable() || !f.gatewayClasses.isReadable()
-	for _, k := range route.parents {
+	mayBeForeign = len(route.link.Parents) == 0 || !f.gateways.isReadable() || !f.gatewayClasses.isReadable()
+	for _, k := range route.link.Parents {
 		parent := f.gateways.objects[k]
 		if parent == nil {
 			continue
 		}
 
-		class := f.gatewayClasses.get(metav1.NamespaceNone, parent.class)
+		class := f.gatewayClasses.get(metav1.NamespaceNone, parent.link.Class)
 		if class == nil {
 			continue
 		}

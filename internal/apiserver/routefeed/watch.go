@@ -18,6 +18,7 @@ import (
 	"k8s.io/klog/v2"
 	"k8s.io/utils/ptr"
 
+	"github.com/holdfast-project/holdfast/internal/routes/gateway"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
@@ -40,12 +41,12 @@ var (
 // watchedObject holds the fields of a watched object that the views need.
 type watchedObject struct {
 	metav1.ObjectMeta
-	// class is that of an Ingress or a Gateway, and digest that of an Ingress or a route.
+	// class is that of an Ingress, and digest that of an Ingress or a route.
 	class, digest string
 	// generationDigest is that of a route's parse.Declaration.
 	generationDigest string
-	// parents are the Gateways that a route names.
-	parents []model.Object
+	// link is set for a Gateway or a route.
+	link gateway.Link
 	// isDefault and isForeign describe a class. A foreign class belongs to another controller.
 	isDefault, isForeign bool
 }

@@ -34,9 +34,9 @@ func (s *Status) Patch(stored *unstructured.Unstructured, now time.Time) map[str
 		return nil
 	case name.Kind == model.KindClass:
 		return p.class(s)
-	case name.Kind != model.KindGateway:
+	case model.RoleOf(name.Kind) == model.RoleRoutes:
 		return p.route(s, desired)
-	case desired != nil:
+	case name.Kind == model.KindGateway && desired != nil:
 		return p.gateway(desired)
 	}
 	return nil

@@ -17,10 +17,8 @@ func kindOfInput(resource string) string {
 		return model.KindIngress
 	}
 
-	for _, kind := range model.RouteKinds {
-		if kind.WatchName() == resource {
-			return kind.Name
-		}
+	if kind, _ := model.WatchedKind(resource); kind.Role == model.RoleRoutes {
+		return kind.Name
 	}
 	return ""
 }

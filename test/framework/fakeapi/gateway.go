@@ -11,9 +11,9 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/dynamic"
-)
 
-const gatewayGroup = "gateway.networking.k8s.io"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+)
 
 var crdResource = apiextensionsv1.SchemeGroupVersion.WithResource("customresourcedefinitions")
 
@@ -25,22 +25,25 @@ var newerPolicyResource = policyResource.GroupResource().WithVersion("v1")
 
 // schemalessKinds returns the kinds of the Gateway API, and CustomResourceDefinition.
 func schemalessKinds() (all []*kind, err error) {
-	v1 := schema.GroupVersion{Group: gatewayGroup, Version: "v1"}
-	v1beta1 := schema.GroupVersion{Group: gatewayGroup, Version: "v1beta1"}
-	for _, described := range []struct {
+	type description struct {
 		kind  string
 		gvr   schema.GroupVersionResource
 		scope apiextensionsv1.ResourceScope
-	}{
+	}
+	schemaless := []description{
 		{"CustomResourceDefinition", crdResource, apiextensionsv1.ClusterScoped},
-		{"GatewayClass", v1.WithResource("gatewayclasses"), apiextensionsv1.ClusterScoped},
-		{"Gateway", v1.WithResource("gateways"), apiextensionsv1.NamespaceScoped},
-		{"HTTPRoute", v1.WithResource("httproutes"), apiextensionsv1.NamespaceScoped},
-		{"GRPCRoute", v1.WithResource("grpcroutes"), apiextensionsv1.NamespaceScoped},
-		{"ReferenceGrant", v1beta1.WithResource("referencegrants"), apiextensionsv1.NamespaceScoped},
 		{"SecurityPolicy", policyResource, apiextensionsv1.NamespaceScoped},
 		{"SecurityPolicy", newerPolicyResource, apiextensionsv1.NamespaceScoped},
-	} {
+	}
+	for _, k := range model.GatewayKinds {
+		scope := apiextensionsv1.NamespaceScoped
+		if k.Name == model.KindClass {
+			scope = apiextensionsv1.ClusterScoped
+		}
+		schemaless = append(schemaless, description{k.Name, k.GroupVersionResource(), scope})
+	}
+
+	for _, described := range schemaless {
 		anything := apiextensionsv1.JSONSchemaProps{Type: "object", XPreserveUnknownFields: new(true)}
 		version := apiextensionsv1.CustomResourceDefinitionVersion{
 			Name: described.gvr.Version, Served: true, Storage: true,
@@ -67,7 +70,7 @@ func schemalessKinds() (all []*kind, err error) {
 func (s *Server) InstallGatewayAPI() error {
 	client := dynamic.NewForConfigOrDie(s.Config(Admin)).Resource(crdResource)
 	for _, k := range s.kinds.all {
-		if k.gvr.Group != gatewayGroup {
+		if k.gvr.Group != model.GatewayGroup {
 			continue
 		}
 		crd := s.kinds.byGVR[crdResource].empty().(*unstructured.Unstructured)
@@ -81,7 +84,7 @@ func (s *Server) InstallGatewayAPI() error {
 
 // crdOf returns the CRD without which a kind is not served, or nil. The caller must hold the server's lock.
 func (s *Server) crdOf(k *kind) (_ *storedObject, isNeeded bool) {
-	isNeeded = k.gvr.Group == gatewayGroup || k.gvr.Group == policyResource.Group
+	isNeeded = k.gvr.Group == model.GatewayGroup || k.gvr.Group == policyResource.Group
 	return s.tables[s.kinds.byGVR[crdResource]].objects[objectKey{name: k.gvr.GroupResource().String()}], isNeeded
 }
 

@@ -23,6 +23,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/holdfast-project/holdfast/internal/haproxy/check"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	library "github.com/holdfast-project/holdfast/library/ingress"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -63,7 +64,9 @@ func WatchedObjects(t *testing.T, text []byte, template *v1alpha1.HAProxyTemplat
 	t.Helper()
 	plural := map[string]string{
 		"Ingress": "ingresses", "IngressClass": "ingressclasses", "Service": "services", "EndpointSlice": "endpointslices", "Secret": "secrets", "ConfigMap": "configmaps", "Namespace": "namespaces",
-		"Gateway": "gateways", "HTTPRoute": "httproutes", "GRPCRoute": "grpcroutes", "ReferenceGrant": "referencegrants",
+	}
+	for _, kind := range model.InputKinds {
+		plural[kind.Name] = kind.Resource
 	}
 	objects := map[string][]*unstructured.Unstructured{}
 	for name := range template.Spec.WatchedResources {
