@@ -18,7 +18,7 @@ import (
 
 // Changes says how the Objects of an Input differ from the base. Objects of the base are never refused.
 type Changes struct {
-	// Changed names the Ingresses, routes, Gateways and Secrets that were created or edited. Before has their revisions in the base.
+	// Changed names the Ingresses, routes, Gateways, ListenerSets and Secrets that were created or edited. Before has their revisions in the base.
 	Changed sets.Set[model.Object]
 	Before  Objects
 	// ServedRoutes and ServedTLSNames describe what the fleet serves, for objects that the base lacks.
@@ -40,8 +40,9 @@ type Refusal struct {
 //
 //  1. Count the base in a ledger: the unchanged objects, and the earlier revisions of the changed ones.
 //     The Gateways count with their new revisions. If that overfills the fleet, only their changes are refused.
-//  2. Add the changed Secrets, smallest first.
-//  3. Add the changed Ingresses and routes, by priority and then by age. A refused change leaves the ledger as it was.
+//  2. Add the changed ListenerSets of tenants, oldest first. If one does not fit, the rest is left to the next call.
+//  3. Add the changed Secrets, smallest first.
+//  4. Add the changed Ingresses and routes, by priority and then by age. A refused change leaves the ledger as it was.
 //
 // An object can be served although the base lacks it, for example if a new leader could not restore the stored inputs.
 // Its served revision is then unknown, and refusing it would remove live routes, so it gets a higher priority and more
@@ -49,6 +50,8 @@ type Refusal struct {
 func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []Refusal) {
 	base, changed := d.separateChanges(in, changes)
 	breaking, changed := d.separateBreaking(in, changed)
+
+	base, setChanges := d.separateSetChanges(in, changes, base)
 
 	a := admission{
 		ledger:      admit.NewLedger(base, baseSecretSizes(in, changes), d.Strict),
@@ -58,6 +61,9 @@ func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []
 	}
 	a.outgrown = d.outgrownNamespaces(changed, changes.ServedRoutes)
 	refused = d.checkGateways(&a, in)
+	if len(refused) == 0 {
+		refused = a.addSets(setChanges)
+	}
 	if len(refused) == 0 {
 		refused = append(a.addSecrets(in.Secrets), a.addMembers(changed)...)
 	}
@@ -114,11 +120,13 @@ func (d *Decider) separateChanges(in *Input, changes Changes) (base []*parse.Dec
 	return base, changed
 }
 
-// checkGateways refuses the changes of Gateways if their listeners multiply the routes beyond the fleet's limit.
+// checkGateways refuses the changes of Gateways and of their own ListenerSets if their listeners multiply the routes
+// beyond the fleet's limit.
 func (d *Decider) checkGateways(a *admission, in *Input) (refused []Refusal) {
 	changed, unchanged := sliceutil.Partition(in.GatewayAPI.Gateways, func(g *gateway.Gateway) bool {
 		return a.changes.Changed.Has(g.Object())
 	})
+	changed = slices.DeleteFunc(changed, func(g *gateway.Gateway) bool { return g.Tenant() != "" })
 	sizeBefore := sync.OnceValue(func() parse.Size {
 		earlier := *in
 		earlier.GatewayAPI.Gateways = slices.Concat(unchanged, a.changes.Before.GatewayAPI.Gateways)

@@ -93,6 +93,9 @@ func (d *Decider) Decide(in *Input) *Result {
 		Shares:    graph.Shares,
 		Restricts: graph.Restricts,
 		Refuses:   graph.Refuses,
+
+		TenantListeners: graph.TenantListeners(),
+		TenantShares:    graph.TenantShares,
 	}, options, problems)
 
 	// 3. Resolve the admitted drafts into routes, and add one route for each path to hosts.
@@ -137,7 +140,9 @@ func (d *Decider) Decide(in *Input) *Result {
 	report.Owners = model.Owners{Hosts: hosts.Owners(members), Addresses: graph.Addresses}
 	report.DependsOnServed = tls.DependsOnServed || hosts.DependsOnServed(report.Owners.Hosts, slices.Concat(rendered, waiting, held))
 	report.Problems = fleet.Problems()
-	report.GatewayAPI = graph.Status(gateway.Outcome{Problems: report.Problems, Secrets: objects.Secrets, Resolves: objects.Resolves})
+	report.GatewayAPI = graph.Status(gateway.Outcome{
+		Problems: report.Problems, Secrets: objects.Secrets, OwnerOf: hosts.OwnerOf, Resolves: objects.Resolves,
+	})
 	return &Result{
 		Fleet:            fleet,
 		Tables:           rows.Write(fleet),
@@ -180,6 +185,11 @@ func (d *Decider) parseInput(
 	members := sets.New(d.parseMembers(&in.Waiting, isMember, graph)...).Insert(d.parseMembers(&in.Held, isMember, graph)...)
 	waiting = d.parseAll(in.Waiting.Ingresses, in.Waiting.GatewayAPI.Routes, graph)
 	held = d.parseAll(in.Held.Ingresses, in.Held.GatewayAPI.Routes, graph)
+
+	waitingSets, heldSets := graph.PendingSets()
+	members.Insert(waitingSets...).Insert(heldSets...)
+	waiting = append(waiting, waitingSets...)
+	held = append(held, heldSets...)
 
 	maps.DeleteFunc(d.parsed, func(_ any, r *revision) bool { return r.lastUse != d.decisions })
 	return rendered, waiting, held, members.Has

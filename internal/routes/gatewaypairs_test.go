@@ -125,7 +125,11 @@ func summarizeGateways(r *Result) string {
 	byAge := func(a, b *gateway.ObjectStatus) int { return a.CreationTimestamp.Compare(b.CreationTimestamp.Time) }
 	for _, o := range slices.SortedFunc(maps.Values(r.GatewayAPI.Objects), byAge) {
 		if g := o.Gateway; g != nil {
-			printFaults(fmt.Sprint(o.Object(), ", addresses: ", len(g.Addresses)), g.Conditions)
+			subject := fmt.Sprint(o.Object(), ", addresses: ", len(g.Addresses))
+			if g.AttachedListenerSets != nil {
+				subject += fmt.Sprint(", sets: ", *g.AttachedListenerSets)
+			}
+			printFaults(subject, g.Conditions)
 			for _, l := range g.Listeners {
 				printFaults(fmt.Sprint("  listener ", l.Name, ", routes: ", l.AttachedRoutes), l.Conditions)
 			}

@@ -107,6 +107,9 @@ func EncodeOutcomes(r *Result, template StoredTemplate) []byte {
 		header.MinReaderVersion = versionWithoutExpressions
 	}
 	if r.HasTableScans() {
+		header.MinReaderVersion = versionWithoutNewKinds
+	}
+	if slices.ContainsFunc(r.rendered, func(d *parse.Declaration) bool { return d.Kind == model.KindListenerSet }) {
 		header.MinReaderVersion = readerVersion
 	}
 

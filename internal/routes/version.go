@@ -12,12 +12,14 @@ import (
 
 // readerVersion is the version of the outcomes and map rows that this release writes and understands. Raise it whenever
 // the previous release would misjudge them. For example, it would call a route Public that a new flag protects.
-const readerVersion = 3
+const readerVersion = 4
 
-// These versions can read the outputs in which the Gateways have no host, and those in which their routes have no expression.
+// These versions can read the outputs in which the Gateways have no host, those in which their routes have no expression,
+// and those with no other kinds than Ingress, HTTPRoute and GRPCRoute in their outcomes.
 const (
 	versionWithoutGateways    = 1
 	versionWithoutExpressions = 2
+	versionWithoutNewKinds    = 3
 )
 
 // ErrNewerFormat means that only a later release can tell what an output serves, and to whom.

@@ -11,7 +11,7 @@ import (
 )
 
 // withGatewayAPI returns an edit that turns the Gateway API on, and then applies settings as withSetting does.
-func withGatewayAPI(t *testing.T, settings ...string) func(*v1alpha1.HAProxyTemplateConfig) {
+func withGatewayAPI(t testing.TB, settings ...string) func(*v1alpha1.HAProxyTemplateConfig) {
 	return func(template *v1alpha1.HAProxyTemplateConfig) {
 		spec := expanded(t, fleetWith(t, "gatewayAPI: {}")).Spec
 		template.Spec.Maps = spec.Maps

@@ -10,7 +10,7 @@ import (
 )
 
 // loadTemplate puts the Ingress library into strict mode, so that HAProxy can serve its outputs without an agent.
-func loadTemplate(t *testing.T, path string) *v1alpha1.HAProxyTemplateConfig {
+func loadTemplate(t testing.TB, path string) *v1alpha1.HAProxyTemplateConfig {
 	t.Helper()
 	template := rendertest.ReadTemplate(t, path)
 	if path == ingressTemplate {
@@ -26,7 +26,7 @@ func loadStreamedLibrary(t *testing.T) *v1alpha1.HAProxyTemplateConfig {
 	return rendertest.ReadTemplate(t, ingressTemplate)
 }
 
-func readObjects(t *testing.T, text []byte, template *v1alpha1.HAProxyTemplateConfig) render.Snapshot {
+func readObjects(t testing.TB, text []byte, template *v1alpha1.HAProxyTemplateConfig) render.Snapshot {
 	t.Helper()
 	snapshot := render.Snapshot{}
 	for name, objects := range rendertest.WatchedObjects(t, text, template) {
@@ -48,7 +48,7 @@ func renderOnce(t *testing.T, template *v1alpha1.HAProxyTemplateConfig, snapshot
 	return out.Output, nil
 }
 
-func mustCompile(t *testing.T, template *v1alpha1.HAProxyTemplateConfig) *render.Renderer {
+func mustCompile(t testing.TB, template *v1alpha1.HAProxyTemplateConfig) *render.Renderer {
 	t.Helper()
 	r, err := render.Compile(template)
 	if err != nil {
@@ -57,7 +57,7 @@ func mustCompile(t *testing.T, template *v1alpha1.HAProxyTemplateConfig) *render
 	return r
 }
 
-func mustRender(t *testing.T, r *render.Renderer, snapshot render.Snapshot, options render.Options) *render.RenderedOutput {
+func mustRender(t testing.TB, r *render.Renderer, snapshot render.Snapshot, options render.Options) *render.RenderedOutput {
 	t.Helper()
 	out, err := r.Render(t.Context(), snapshot, options)
 	if err != nil {

@@ -17,7 +17,7 @@ import (
 )
 
 // fleetWith returns the example fleet with further fields in spec.ingress. It is not expanded.
-func fleetWith(t *testing.T, fields string) *v1alpha1.HAProxyTemplateConfig {
+func fleetWith(t testing.TB, fields string) *v1alpha1.HAProxyTemplateConfig {
 	t.Helper()
 	fleet := &v1alpha1.HAProxyTemplateConfig{}
 	if err := yaml.UnmarshalStrict(rendertest.ReadFile(t, ingressTemplate), fleet); err != nil {
@@ -29,7 +29,7 @@ func fleetWith(t *testing.T, fields string) *v1alpha1.HAProxyTemplateConfig {
 	return fleet
 }
 
-func expanded(t *testing.T, fleet *v1alpha1.HAProxyTemplateConfig) *v1alpha1.HAProxyTemplateConfig {
+func expanded(t testing.TB, fleet *v1alpha1.HAProxyTemplateConfig) *v1alpha1.HAProxyTemplateConfig {
 	t.Helper()
 	spec, err := ingresslibrary.Expand(&fleet.Spec, fleet.Namespace)
 	if err != nil {

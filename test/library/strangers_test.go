@@ -42,7 +42,8 @@ type victimFleet struct {
 	served render.Options
 }
 
-func startVictimFleet(t *testing.T, hasRSA bool) *victimFleet {
+// newVictimFleet returns a fleet without objects.
+func newVictimFleet(t *testing.T) *victimFleet {
 	f := &victimFleet{authPod: startAuthPod(t), httpsPort: freeport.Reserve(t)}
 
 	template := loadTemplate(t, ingressTemplate)
@@ -55,11 +56,24 @@ func startVictimFleet(t *testing.T, hasRSA bool) *victimFleet {
 		snapshot["certificates"] = render.Kind{Objects: secrets}
 		return snapshot
 	}
+	return f
+}
 
+// startVictimFleet serves the victim through Ingresses and the Gateway's listeners. With hasSets, the Gateway allows
+// ListenerSets and leaves the wildcards to them, and the victim has one too.
+func startVictimFleet(t *testing.T, hasRSA, hasSets bool) *victimFleet {
+	f := newVictimFleet(t)
 	listener := func(name, hostname string) string {
 		return strings.Replace(withHostname(httpsListener, hostname), "name: https", "name: "+name, 1)
 	}
-	objects := gatewayYAML(httpListener, listener("apps", "*.apps.test"), listener("shop", "*.shop.test"), listener("own", "own.test")) +
+	gateway := gatewayYAML(httpListener, listener("apps", "*.apps.test"), listener("shop", "*.shop.test"), listener("own", "own.test"))
+	if hasSets {
+		gateway = allowSets(gatewayYAML(httpListener, listener("apps", "*.test"), listener("own", "own.test"))) +
+			listenerSetYAML(5, "shop/set", "https partial.apps.test", "https *.shop.test", "http *.shop.test") +
+			onListenerSet("shop/set", httpRouteYAML(5, "shop/on-set", "", forPath("/app")+toWeb))
+	}
+
+	objects := gateway +
 		namedApp(t, "edge") + namedApp(t, "shop") + namedApp(t, "evil") +
 		onSection("http", httpRouteYAML(5, "edge/common", "", forPath("/common")+toWeb)) +
 		httpRouteYAML(5, "shop/login", "login.apps.test', 'deep.eu.apps.test', 'own.test', '*.shop.test", toWeb) +
@@ -76,19 +90,20 @@ func startVictimFleet(t *testing.T, hasRSA bool) *victimFleet {
 
 	f.base = f.parse(objects,
 		certificateOf(t, "edge", "listener", hasRSA, time.Hour, "*.apps.test", "*.eu.apps.test", "own.test", "*.shop.test", "*.eu.shop.test", "a.b.eu.shop.test"),
-		certificateOf(t, "shop", "own", hasRSA, time.Hour, "ingress.apps.test"))
+		certificateOf(t, "shop", "own", hasRSA, time.Hour, "ingress.apps.test", "partial.apps.test", "*.shop.test", "*.eu.shop.test", "a.b.eu.shop.test"))
 	f.deployWith(nil)
 	return f
 }
 
-func (f *victimFleet) deployWith(others render.Snapshot) {
+func (f *victimFleet) deployWith(others render.Snapshot) (reloaded bool) {
 	snapshot := render.Snapshot{}
+	maps.Copy(snapshot, others)
 	for name, kind := range f.base {
 		snapshot[name] = render.Kind{Objects: slices.Concat(kind.Objects, others[name].Objects)}
 	}
 	out := mustRender(f.t, f.renderer, snapshot, f.served)
 	f.served = render.Options{Owners: out.Owners, Certificates: out.ServedCertificates}
-	f.Deploy(out.Output)
+	return f.Deploy(out.Output)
 }
 
 // observe returns the certificates and responses of the victim's hosts, including a sample of the large domain.
@@ -108,6 +123,11 @@ func (f *victimFleet) observe() map[string]string {
 			seen["http://"+host+" "+request] = describeReply(f.request(method, host, path))
 			seen["https://"+host+" "+request] = describeReply(exchange(f.t, connection, request+" HTTP/1.1", "Host: "+host, "Content-Length: 0"))
 		}
+
+		// A browser reuses a connection for the other hosts of its certificate.
+		for _, other := range victimHosts {
+			seen["https://"+other+" with the server name "+host] = describeReply(exchange(f.t, connection, "GET /app/x HTTP/1.1", "Host: "+other))
+		}
 		connection.Close()
 	}
 	return seen
@@ -124,6 +144,7 @@ func describeReply(r reply) string {
 type stranger struct {
 	refGenerator
 	objects map[string]string
+	hasSets bool
 	secret  *unstructured.Unstructured
 	// secrets has a certificate of each key type. They expire after the victim's.
 	secrets []*unstructured.Unstructured
@@ -139,6 +160,10 @@ func (s *stranger) host() string {
 func (s *stranger) edit() {
 	for range 4 {
 		name := fmt.Sprint(s.oneOf("ingress", "ingress", "route", "route", "route", "grant", "secret"), s.IntN(3))
+		if s.hasSets && s.IntN(2) == 0 {
+			name = fmt.Sprint("set", s.IntN(3))
+		}
+
 		day := []int{1, 9}[s.IntN(2)]
 		switch kind := strings.TrimRight(name, "012"); {
 		case kind == "secret":
@@ -149,6 +174,11 @@ func (s *stranger) edit() {
 			host := s.host()
 			tls := fmt.Sprintf(", tls: [{hosts: [%q, %q], secretName: tls}]}", host, s.host())
 			s.objects[name] = ingressYAML(day, "evil", name, host, rootToWeb+s.oneOf(tls, tls, tls, "}"))
+		case kind == "set":
+			listener := func() string { return s.oneOf("http ", "https ") + s.host() }
+			parent := s.oneOf("evil/"+name, "evil/"+name, "shop/set")
+			s.objects[name] = listenerSetYAML(day, "evil/"+name, listener(), listener(), listener())
+			s.objects["on"+name] = onListenerSet(parent, httpRouteYAML(day, "evil/on"+name, s.oneOf("", s.host()), toWeb))
 		case kind == "route":
 			s.objects[name] = s.route(day, name)
 		default:
@@ -176,12 +206,20 @@ func (s *stranger) yaml() (text string) {
 }
 
 func TestTenants_StrangerCannotChangeVictimsSites(t *testing.T) {
-	for at, keyType := range []string{"RSA", "ECDSA"} {
-		t.Run(keyType, func(t *testing.T) {
-			if keyType == "ECDSA" {
+	for at, tc := range []struct {
+		name            string
+		hasRSA, hasSets bool
+	}{
+		{name: "RSA", hasRSA: true},
+		{name: "ECDSA"},
+		{name: "RSA and ListenerSets", hasRSA: true, hasSets: true},
+		{name: "ECDSA and ListenerSets", hasSets: true},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			if !tc.hasRSA {
 				effort.SkipIfShort(t)
 			}
-			f := startVictimFleet(t, keyType == "RSA")
+			f := startVictimFleet(t, tc.hasRSA, tc.hasSets)
 			want := f.observe()
 			for _, host := range victimHosts {
 				if got := want["https://"+host+" GET /app/x"]; !strings.HasPrefix(got, "shop") {
@@ -189,13 +227,19 @@ func TestTenants_StrangerCannotChangeVictimsSites(t *testing.T) {
 				}
 			}
 
-			s := &stranger{refGenerator: refGenerator{rand.New(rand.NewPCG(*strangerSeed, uint64(at)))}, objects: map[string]string{}}
+			s := &stranger{refGenerator: refGenerator{rand.New(rand.NewPCG(*strangerSeed, uint64(at)))}, objects: map[string]string{}, hasSets: tc.hasSets}
 			for _, isRSA := range []bool{false, true} {
 				s.secrets = append(s.secrets, certificateOf(t, "evil", "stranger", isRSA, 2*time.Hour, slices.Concat(victimHosts, strangerWildcards)...))
 			}
 			// Random edits rarely combine the large domain's wildcard with an ECDSA key, which HAProxy prefers.
 			s.secret = s.secrets[0]
 			s.objects["ingress0"] = ingressYAML(9, "evil", "ingress0", "*.apps.test", rootToWeb+", tls: [{hosts: ['*.apps.test'], secretName: tls}]}")
+			if tc.hasSets {
+				// Nor do they often give the stranger a wildcard before one of its Ingresses has that.
+				delete(s.objects, "ingress0")
+				s.objects["set0"] = listenerSetYAML(1, "evil/set0", "https *.apps.test", "http *.apps.test", "https login.apps.test", "http own.test")
+				s.objects["onset0"] = onListenerSet("evil/set0", httpRouteYAML(1, "evil/onset0", "", toWeb))
+			}
 
 			for step := range effort.Choose(24, 2) {
 				f.deployWith(f.parse(s.yaml(), s.secret))

@@ -55,7 +55,7 @@ func (p ingressProxy) certificateFor(t *testing.T, host string) string {
 }
 
 // certificateOf returns a Secret whose certificate has a label as its common name.
-func certificateOf(t *testing.T, namespace, label string, isRSA bool, lifetime time.Duration, names ...string) *unstructured.Unstructured {
+func certificateOf(t testing.TB, namespace, label string, isRSA bool, lifetime time.Duration, names ...string) *unstructured.Unstructured {
 	authority := certificates.NewAuthority(t, label+" CA")
 	edit := func(c *x509.Certificate) { c.DNSNames, c.NotAfter = names, time.Now().Add(lifetime) }
 	certificate, key := authority.Issue(label, edit)

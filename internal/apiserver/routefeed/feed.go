@@ -77,8 +77,8 @@ type Feed struct {
 	mu     sync.Mutex
 	fleets map[types.NamespacedName]*fleet
 	// sources has the objects that get views, by kind.
-	sources                                       map[string]*watchStore
-	classes, gateways, gatewayClasses, namespaces *watchStore
+	sources                                                     map[string]*watchStore
+	classes, gateways, listenerSets, gatewayClasses, namespaces *watchStore
 	// viewKeys has the key of every view in the cache.
 	viewKeys sets.Set[viewKey]
 	// oldestDeleted maps a namespace to the earliest creation time among its deleted views. If the namespace is newer than
@@ -107,6 +107,7 @@ func New(client kubernetes.Interface, dynamicClient dynamic.Interface, grants Gr
 	syncAll := func(model.Object) { f.syncAll() }
 	f.classes = newStore("IngressClass", "ingressclasses", syncAll)
 	f.gateways = newStore(model.KindGateway, "gateways", syncAll)
+	f.listenerSets = newStore(model.KindListenerSet, "listenersets", f.syncChildren)
 	f.gatewayClasses = newStore(model.KindClass, "gatewayclasses", syncAll)
 	f.namespaces = newStore("Namespace", "namespaces", func(namespace model.Object) { f.syncNamespace(namespace.Name) })
 	return f
@@ -222,11 +223,11 @@ const allKinds = ""
 func (f *Feed) watchesFor(kind string) []*watchStore {
 	switch {
 	case kind == allKinds:
-		return slices.AppendSeq([]*watchStore{f.classes, f.gateways, f.gatewayClasses}, maps.Values(f.sources))
+		return slices.AppendSeq([]*watchStore{f.classes, f.gateways, f.listenerSets, f.gatewayClasses}, maps.Values(f.sources))
 	case kind == model.KindIngress:
 		return []*watchStore{f.sources[kind], f.classes}
 	case f.sources[kind] != nil:
-		return []*watchStore{f.sources[kind], f.gateways, f.gatewayClasses}
+		return []*watchStore{f.sources[kind], f.gateways, f.listenerSets, f.gatewayClasses}
 	}
 	return nil
 }

@@ -22,7 +22,7 @@ func (w *watchStore) gatewayClient() dynamic.NamespaceableResourceInterface {
 	return w.feed.dynamic.Resource(kind.GroupVersionResource())
 }
 
-// readGatewayAPI sets the fields that describe a GatewayClass, a Gateway or a route.
+// readGatewayAPI sets the fields that describe a GatewayClass, a Gateway, a ListenerSet or a route.
 func (o *watchedObject) readGatewayAPI(source *unstructured.Unstructured) {
 	switch kind := source.GetKind(); {
 	case kind == model.KindClass:
@@ -60,11 +60,30 @@ func (f *Feed) servesGateways() bool {
 	return false
 }
 
+// gatewayOf returns the Gateway that a parent is or belongs to, or nil. The caller must hold f.mu.
+func (f *Feed) gatewayOf(parent model.Object) *watchedObject {
+	if set := f.listenerSets.objects[parent]; set != nil && len(set.link.Parents) > 0 {
+		parent = set.link.Parents[0]
+	}
+	return f.gateways.objects[parent]
+}
+
+// syncChildren updates the views of the routes that name a parent. The caller must hold f.mu.
+func (f *Feed) syncChildren(parent model.Object) {
+	for _, source := range f.sources {
+		for name, route := range source.objects {
+			if slices.Contains(route.link.Parents, parent) {
+				f.sync(name)
+			}
+		}
+	}
+}
+
 // selectsParent reports whether a fleet serves one of the Gateways of a route. The caller must hold f.mu.
 func (f *Feed) selectsParent(fl *fleet, route *watchedObject) bool {
 	parents := gateway.Parents{Config: fl.scope.GatewayAPI, Namespaces: fl.scope.Namespaces}
 	return slices.ContainsFunc(route.link.Parents, func(k model.Object) bool {
-		parent := f.gateways.objects[k]
+		parent := f.gatewayOf(k)
 		return parent != nil && parents.Includes(parent.link)
 	})
 }
@@ -73,8 +92,9 @@ func (f *Feed) selectsParent(fl *fleet, route *watchedObject) bool {
 func (f *Feed) explainMissingParent(route *watchedObject) (_ views.RouteSummary, mayBeForeign bool) {
 	mayBeForeign = len(route.link.Parents) == 0 || !f.gateways.isReadable() || !f.gatewayClasses.isReadable()
 	for _, k := range route.link.Parents {
-		parent := f.gateways.objects[k]
+		parent := f.gatewayOf(k)
 		if parent == nil {
+			mayBeForeign = mayBeForeign || k.Kind == model.KindListenerSet && !f.listenerSets.isReadable()
 			continue
 		}
 
@@ -94,6 +114,6 @@ func (f *Feed) explainMissingParent(route *watchedObject) (_ views.RouteSummary,
 
 	return views.RouteSummary{
 		State: views.RouteClosed, Reason: string(model.ReasonNotAttached),
-		Message: "the Gateway or its GatewayClass does not exist; check the name and the namespace in spec.parentRefs",
+		Message: "the route's parent or its GatewayClass does not exist; check the name and the namespace in spec.parentRefs",
 	}, mayBeForeign
 }

@@ -164,7 +164,7 @@ func TestFeed_FollowsGatewayCRDsAndPermissions(t *testing.T) {
 			{nil, "httproute:pay edge Served None True", nil},
 			{errNoCRD, "httproute:pay edge Removing None Progressing False", nil},
 			{nil, "httproute:pay edge Served None True", nil},
-			{errWithheld, "httproute:pay edge Served None Unknown", []string{"gatewayclasses", "gateways", "grpcroutes", "httproutes"}},
+			{errWithheld, "httproute:pay edge Served None Unknown", []string{"gatewayclasses", "gateways", "grpcroutes", "httproutes", "listenersets"}},
 		} {
 			w.crds.respondWith(step.err)
 			w.expectRoutes(step.want)

@@ -145,7 +145,7 @@ func (r *rendering) allProblems() []model.Problem {
 
 	all := slices.Clone(r.Problems)
 	for _, name := range slices.SortedFunc(maps.Keys(r.GatewayAPI.Objects), model.Object.Compare) {
-		if name.Kind != model.KindGateway {
+		if model.RoleOf(name.Kind) != model.RoleGateways {
 			continue
 		}
 

@@ -1,6 +1,7 @@
 package admit
 
 import (
+	"errors"
 	"fmt"
 
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -79,6 +80,58 @@ func (l *Ledger) AdmitGateway(gateway model.Object, before func() parse.Size, ro
 	err := l.checkMark(gateway, editMark, room)
 	if err != nil && l.fractionOf(l.Sub(before()), room.StoredBytes) > 0 {
 		return err
+	}
+	return nil
+}
+
+// Replacement has two declarations of one object. Before is nil if the ledger lacks the object.
+type Replacement struct{ Before, After *parse.Declaration }
+
+// AdmitSet counts a new revision of a tenant's ListenerSet and its effect on the routes that name it, or explains to its
+// owner why there is no room. Every namespace that gains routes must stay within its limit.
+func (l *Ledger) AdmitSet(set Replacement, routes []Replacement, roomFor func(namespace string) Room) error {
+	all := append([]Replacement{set}, routes...)
+	sizeBefore := l.Size
+	routesBefore := map[string]int{}
+	for _, r := range all {
+		routesBefore[r.After.Namespace] = l.Namespaces[r.After.Namespace].Routes
+	}
+
+	for _, r := range all {
+		l.replace(r.Before, r.After)
+	}
+
+	err := l.checkSet(set.After.Object, sizeBefore, routesBefore, roomFor)
+	if err != nil {
+		for _, r := range all {
+			l.replace(r.After, r.Before)
+		}
+	}
+	return err
+}
+
+// checkSet checks a ListenerSet that is already counted. routesBefore has the namespaces that it affects.
+func (l *Ledger) checkSet(set model.Object, sizeBefore parse.Size, routesBefore map[string]int, roomFor func(string) Room) error {
+	room := roomFor(set.Namespace)
+	if added := l.Namespaces[set.Namespace].Routes - routesBefore[set.Namespace]; added > 0 {
+		if err := l.checkNewRoutes(set, added, room); err != nil {
+			return err
+		}
+	}
+
+	for namespace, before := range routesBefore {
+		limit := roomFor(namespace).Routes
+		if routes := l.Namespaces[namespace].Routes; limit > 0 && routes > max(limit, before) {
+			return errors.New("a namespace whose routes this ListenerSet admits would exceed its limit, because a route counts once for each listener; " +
+				"add fewer listeners, or ask the operator to raise spec.ingress.limits.namespaces")
+		}
+	}
+
+	switch added := l.Sub(sizeBefore); {
+	case added.Routes > 0:
+		return l.checkMark(set, routeMark, room)
+	case l.fractionOf(added, room.StoredBytes) > 0:
+		return l.checkMark(set, editMark, room)
 	}
 	return nil
 }

@@ -18,9 +18,11 @@ func (h *Hosts) admitDrafts(m *Member, problems model.Problems) {
 		}
 
 		switch {
+		case rule.Tenant != "" && !h.isListening(rule.Tenant, rule.Site):
+			problems.Add(h.takenFromListener(rule))
 		case h.MayUse(m.Namespace, rule.Site):
 			m.HasHost = true
-			if rule.Site.IsTable() && !m.Auxiliary {
+			if rule.Site.IsTable() && !m.Auxiliary && len(rule.Drafts) > 0 {
 				h.forwarding.Insert(rule.Site)
 			}
 			if rule.KeepsOnly && !m.Auxiliary && h.ownerByRule(rule.Claim()) == model.AnyRoutes {
@@ -46,6 +48,23 @@ func (h *Hosts) admitDrafts(m *Member, problems model.Problems) {
 			problems.Add(h.Taken(rule.From, rule.Site.Host))
 		}
 	}
+}
+
+// takenFromListener returns the problem of a rule whose host does not go to the tenant's listener that it is attached to.
+func (h *Hosts) takenFromListener(rule parse.Rule) model.Problem {
+	host := rule.Site.Host
+	p := model.NewProblem(rule.From, model.ReasonHostTaken, "host %s belongs to %s, so the ListenerSet does not get its requests; "+
+		"use another host, or ask the operator to assign it with spec.ingress.tenants.hostOwners", host, model.Namespace(h.OwnerOf(host).Namespace))
+	switch h.OwnerOf(host) {
+	case model.IngressesOf(rule.Tenant):
+		return h.Taken(rule.From, host)
+	case model.RoutesOf(rule.Tenant), model.AnyRoutes, model.Owner{}:
+		p = model.NewProblem(rule.From, model.ReasonHostTaken, "the ListenerSet does not get the requests for host %s; "+
+			"see its status, or attach the route to the Gateway", host)
+	}
+
+	p.Host = host
+	return p
 }
 
 func (h *Hosts) admitDraft(m *Member, c *parse.Draft, problems model.Problems) {
@@ -98,7 +117,7 @@ func (h *Hosts) Taken(from model.Origin, host string) model.Problem {
 		p.Fix = "delete the host's routes to move it, or use a route, also for cert-manager's solver"
 	case !isIngress && !owner.ByRoutes:
 		p = model.NewProblem(from, model.ReasonHostTaken,
-			"host %s belongs to the Ingresses of %s, so this route is ignored for that host", host, model.Namespace(owner.Namespace))
+			"host %s belongs to the Ingresses of %s, so this %s is ignored for that host", host, model.Namespace(owner.Namespace), from.Kind)
 		p.Fix = "delete the host's Ingresses to move it, or use an Ingress, also for cert-manager's solver"
 	case !isIngress:
 		p.Fix = "ask the operator to assign the host with spec.ingress.tenants.hostOwners, or to share it: either in " +

@@ -17,7 +17,7 @@ import (
 // Those are the hosts that routes claim. The hostname of a listener or an assigned wildcard is added if no Ingress gets its
 // requests, and it either has routes or must be isolated from broader ones.
 func (h *Hosts) GatewayHosts(problems model.Problems) []model.GatewayHost {
-	if len(h.gateways.Listeners) == 0 {
+	if !h.gateways.hasListeners() {
 		return nil
 	}
 
@@ -69,7 +69,7 @@ func (h *Hosts) newGatewayHost(name string, copies tableCopies, problems model.P
 	ownedHost, owner := h.nearestOwner(name)
 	host := model.GatewayHost{Host: name, Tables: map[string][]*model.TableCopy{}}
 	for _, scheme := range []string{model.HTTP, model.HTTPS} {
-		listener, found := h.gateways.Listeners.For(scheme, name)
+		listener, found := h.ListenerFor(scheme, name)
 		if !found {
 			continue
 		}
@@ -78,7 +78,7 @@ func (h *Hosts) newGatewayHost(name string, copies tableCopies, problems model.P
 		for _, site := range h.tablesFor(scheme, name) {
 			key := copyKey{site: site}
 			if isBroader := !model.Covers(ownedHost, site.Name.Host); isBroader {
-				key.gatewayNamespace = h.gateways.Listeners[listener]
+				key.gatewayNamespace = h.GatewayNamespaceOf(listener.Table(name))
 				key.owner = owner
 			}
 

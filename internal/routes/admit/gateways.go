@@ -19,15 +19,28 @@ type Gateways struct {
 	// whether it excludes this one.
 	Restricts func(host string) bool
 	Refuses   func(namespace, host string) bool
+	// TenantListeners has the valid listeners of tenants' ListenerSets, each with the namespace of its Gateway.
+	// TenantShares reports whether one of them has a selector that admits the namespace.
+	TenantListeners map[model.TenantListener]string
+	TenantShares    func(l model.TenantListener, namespace string) bool
 }
 
-// Listeners returns the served listeners of the fleet's Gateways.
-func (h *Hosts) Listeners() model.Listeners { return h.gateways.Listeners }
+func (g Gateways) hasListeners() bool { return len(g.Listeners)+len(g.TenantListeners) > 0 }
+
+// namespaceOf returns the namespace of the Gateway whose own listener covers a host, or "".
+func (g Gateways) namespaceOf(scheme, host string) string {
+	listener, _ := g.Listeners.For(scheme, host)
+	return g.Listeners[listener]
+}
 
 // GatewayNamespaceOf returns the namespace of the Gateway that serves a table, or "" for another site.
 func (h *Hosts) GatewayNamespaceOf(site model.SiteName) string {
-	listener, _ := h.gateways.Listeners.For(site.Scheme, site.Host)
-	return h.gateways.Listeners[listener]
+	if namespace := h.gateways.namespaceOf(site.Scheme, site.Host); namespace != "" || !site.IsTable() {
+		return namespace
+	}
+
+	listener, _ := h.ListenerFor(site.Scheme, site.Host)
+	return h.gateways.TenantListeners[listener]
 }
 
 // isGuest reports whether a namespace may have routes in a site whose host it does not own. That includes the Gateway's
@@ -39,7 +52,7 @@ func (h *Hosts) isGuest(namespace string, site model.SiteName) bool {
 		return true
 	case !site.IsTable():
 		return false
-	case h.GatewayNamespaceOf(site) == namespace:
+	case h.GatewayNamespaceOf(site) == namespace, h.isSharedByTenant(namespace, host):
 		return true
 	}
 	return h.assignedOwner(host) == "" && h.gateways.Shares(namespace, host)
@@ -53,8 +66,7 @@ func (h *Hosts) isRestricted(host string) bool {
 
 // isRefused reports whether a restricted host excludes the routes of a namespace.
 func (h *Hosts) isRefused(namespace, host string) bool {
-	port80 := model.Listener{Scheme: model.HTTP, Host: host}.Table(host)
-	return h.isRestricted(host) && h.gateways.Refuses(namespace, host) && h.GatewayNamespaceOf(port80) != namespace
+	return h.isRestricted(host) && h.gateways.Refuses(namespace, host) && h.gateways.namespaceOf(model.HTTP, host) != namespace
 }
 
 // mayOwn reports whether tenants.hostOwners and the host's listener let a namespace's rule compete for the host of a site.
@@ -143,7 +155,7 @@ func (h *Hosts) SiteOf(scheme, host string) model.SiteName {
 
 // tablesFor returns the tables that a request for a host is looked up in, in order.
 func (h *Hosts) tablesFor(scheme, host string) (tables []*model.Site) {
-	listener, found := h.gateways.Listeners.For(scheme, host)
+	listener, found := h.ListenerFor(scheme, host)
 	if !found {
 		return nil
 	}

@@ -19,6 +19,8 @@ import (
 type Hosts struct {
 	options  *parse.Options
 	gateways Gateways
+	// tenants has the namespace of each served listener of a tenant's ListenerSet.
+	tenants map[model.Listener]string
 	// previous has the owners of the served output, and kept those that stay.
 	previous, kept map[string]model.Owner
 	// assignedIngresses and assignedRoutes have the assigned hosts that their namespace names with that kind.
@@ -58,6 +60,7 @@ func AssignHosts(
 	h := &Hosts{
 		options:      options,
 		gateways:     gateways,
+		tenants:      map[model.Listener]string{},
 		previous:     served.Hosts,
 		kept:         make(map[string]model.Owner, len(served.Hosts)),
 		oldest:       make(map[string]claimant, len(members)),
@@ -96,6 +99,7 @@ func AssignHosts(
 		h.addSite(host)
 	}
 
+	h.serveTenantListeners()
 	for _, m := range members {
 		if m.Served {
 			h.admitDrafts(m, problems)
@@ -128,7 +132,7 @@ func (h *Hosts) addPendingHosts(m *Member) {
 // addSitesOf adds the site of a rule's host, and its table if it has one. The site of a Gateway's host stays empty.
 func (h *Hosts) addSitesOf(m *Member, rule parse.Rule) {
 	host := rule.Claim()
-	mayUse := h.MayUse(m.Namespace, rule.Site)
+	mayUse := h.MayUse(rule.Claimant(m.Namespace), rule.Site)
 	if rule.Site.IsTable() {
 		h.addTable(rule.Site)
 		mayUse = mayUse && h.OwnerOf(host).ByRoutes
@@ -140,7 +144,7 @@ func (h *Hosts) addSitesOf(m *Member, rule parse.Rule) {
 
 func (h *Hosts) recordOldest(m *Member, revision *parse.Declaration, rule parse.Rule) {
 	host := rule.Claim()
-	if host == "" || !h.mayOwn(m.Namespace, rule.Site) {
+	if host == "" || !h.mayOwn(rule.Claimant(m.Namespace), rule.Site) {
 		return
 	}
 
@@ -164,7 +168,7 @@ func (h *Hosts) editMayReserve(edit *parse.Declaration, rule parse.Rule) bool {
 	if h.OwnerOf(host).IsZero() || h.kept[host] == h.candidateOf(edit, rule) {
 		return true
 	}
-	return edit.Protects() && h.MayUse(edit.Namespace, rule.Site)
+	return edit.Protects() && h.MayUse(rule.Claimant(edit.Namespace), rule.Site)
 }
 
 func (h *Hosts) addTable(name model.SiteName) {

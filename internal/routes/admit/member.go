@@ -11,8 +11,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 )
 
-// Member is an Ingress, a route or a Gateway of the fleet. It has a served revision, a pending revision or both, which are
-// never merged.
+// Member is an Ingress, a route, a Gateway or a ListenerSet of the fleet. It has a served revision, a pending revision or
+// both, which are never merged.
 type Member struct {
 	// Declaration is the served revision or, if there is none, the same as Pending.
 	*parse.Declaration

@@ -23,12 +23,12 @@ import (
 // candidateOf returns the owner that a host gets if a rule wins it. On an assigned host, guests act for the assigned owner.
 func (h *Hosts) candidateOf(revision *parse.Declaration, rule parse.Rule) model.Owner {
 	assigned := h.assignedOwner(rule.Claim())
-	assistsTenants := revision.Auxiliary && h.GatewayNamespaceOf(rule.Site) == revision.Namespace
+	assistsTenants := revision.Auxiliary && rule.Tenant == "" && h.GatewayNamespaceOf(rule.Site) == revision.Namespace
 	cannotGain := rule.KeepsOnly && h.previous[rule.Claim()].Namespace != revision.Namespace
 	if assigned == "" && (assistsTenants || cannotGain) {
 		return model.AnyRoutes
 	}
-	return model.Owner{Namespace: cmp.Or(assigned, revision.Namespace), ByRoutes: rule.Site.IsTable()}
+	return model.Owner{Namespace: cmp.Or(assigned, rule.Claimant(revision.Namespace)), ByRoutes: rule.Site.IsTable()}
 }
 
 // givesWay reports whether the current owner of a host, which may be nobody, lets a later candidate have it.
@@ -46,7 +46,7 @@ func givesWay(current, candidate model.Owner) bool {
 //
 //  1. The owner's objects of the kind that serves it.
 //  2. Its objects of the other kind. A site can therefore move from an Ingress to a route although a stranger's Ingress is older.
-//  3. Its detached routes, whose Gateway or listener is missing.
+//  3. Its detached routes and ListenerSets, whose parent or listener is missing.
 //  4. The oldest guest among the routes, so that a stranger's Ingress cannot displace them when the owner leaves.
 //  5. A route that only adds paths (see parse.Declaration.AddsPaths). It keeps the host for the previous owner, which
 //     may be about to recreate its route.
@@ -62,22 +62,23 @@ func (h *Hosts) keepOwners(members []*Member, rendered []*parse.Declaration) (de
 	keep := func(revision *parse.Declaration, rule parse.Rule) {
 		host := rule.Claim()
 		previous := h.previous[host]
-		if previous.IsZero() || !h.isContestable(revision.Namespace, rule) {
+		namespace := rule.Claimant(revision.Namespace)
+		if previous.IsZero() || !h.isContestable(namespace, rule) {
 			return
 		}
 
 		candidate := h.candidateOf(revision, rule)
-		addsPaths := revision.AddsPaths && candidate != model.AnyRoutes && h.GatewayNamespaceOf(rule.Site) == revision.Namespace
+		addsPaths := revision.AddsPaths && candidate != model.AnyRoutes && h.GatewayNamespaceOf(rule.Site) == namespace
 		switch {
 		case candidate == previous:
 			h.kept[host] = candidate
-		case candidate.ByRoutes != previous.ByRoutes && revision.Namespace == previous.Namespace:
+		case candidate.ByRoutes != previous.ByRoutes && namespace == previous.Namespace:
 			if givesWay(otherKind[host], candidate) {
 				otherKind[host] = candidate
 			}
 		case addsPaths && h.mayReturn(previous, host):
 			withAddedPaths.Insert(host)
-		case candidate == model.AnyRoutes, candidate.ByRoutes && h.isGuest(revision.Namespace, rule.Site):
+		case candidate == model.AnyRoutes, candidate.ByRoutes && h.isGuest(namespace, rule.Site):
 			if givesWay(guests[host], candidate) {
 				guests[host] = candidate
 			}
@@ -142,6 +143,9 @@ func (h *Hosts) keepDetachedHosts(members []*Member, renderedHosts sets.Set[stri
 	add := func(route *parse.Declaration) {
 		for _, hostname := range route.DetachedHosts {
 			detached.Insert(claim{model.RoutesOf(route.Namespace), hostname}, claim{model.AnyRoutes, hostname})
+			for _, namespace := range route.DetachedFor {
+				detached.Insert(claim{model.RoutesOf(namespace), hostname})
+			}
 		}
 		if route.AddsPaths {
 			withAddedPaths.Insert(route.DetachedHosts...)
@@ -185,7 +189,7 @@ func (h *Hosts) isContestable(namespace string, rule parse.Rule) bool {
 	if rule.Claim() == "" || !h.mayOwn(namespace, rule.Site) {
 		return false
 	}
-	return h.assignedOwner(rule.Claim()) == "" || len(h.gateways.Listeners) > 0
+	return h.assignedOwner(rule.Claim()) == "" || h.gateways.hasListeners()
 }
 
 // Owners returns the owner of each host, to be stored with the output and passed to the next decision. A namespace
@@ -202,7 +206,7 @@ func (h *Hosts) Owners(members []*Member) map[string]model.Owner {
 
 		for _, rule := range m.Rules {
 			host := rule.Claim()
-			if host == "" || !h.mayOwn(m.Namespace, rule.Site) {
+			if host == "" || !h.mayOwn(rule.Claimant(m.Namespace), rule.Site) {
 				continue
 			}
 			if owner := h.OwnerOf(host); owner == h.candidateOf(m.Declaration, rule) {

@@ -49,7 +49,12 @@ func (h *Hosts) ReportWildcardExceptions(problems model.Problems) {
 				Text:       host + ", which belongs to namespace " + owner,
 				Substitute: "a host of another namespace",
 			}
-			problem := model.NewProblem(i.At("spec.rules"), model.ReasonHostTaken,
+			field := "spec.rules"
+			if i.Kind == model.KindListenerSet {
+				field = "spec.listeners"
+			}
+
+			problem := model.NewProblem(i.At(field), model.ReasonHostTaken,
 				"host %s does not get the requests for %s; "+
 					"to reserve the domain, ask the operator to add the wildcard to spec.ingress.tenants.hostOwners",
 				wildcard, lost)

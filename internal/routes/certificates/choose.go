@@ -103,7 +103,7 @@ func Choose(in Input, problems model.Problems) Result {
 
 func choose(in Input, problems model.Problems) Result {
 	in.Members = slices.DeleteFunc(slices.Clone(in.Members), func(m *admit.Member) bool { return !m.Served || len(m.TLS) == 0 })
-	gateways, ingresses := sliceutil.Partition(in.Members, func(m *admit.Member) bool { return m.Kind == model.KindGateway })
+	gateways, ingresses := sliceutil.Partition(in.Members, func(m *admit.Member) bool { return model.RoleOf(m.Kind) == model.RoleGateways })
 	in.Members = ingresses
 	d := &chooser{
 		Input:           in,

@@ -91,14 +91,16 @@ func (d *chooser) sniFilter(host string, c choice, chosen map[string][]choice) s
 
 // excludedHosts returns the hosts below a wildcard that must not get its certificate c. Urgent hosts would get it instead of
 // their own, or would get its client CA. Foreign hosts only belong to another namespace. A listener's wildcard is for all of
-// the Gateways' hosts.
+// the Gateways' hosts, unless the listener is a tenant's.
 func (d *chooser) excludedHosts(wildcard string, c choice, chosen map[string][]choice) (urgent, foreign []string) {
+	listener, _ := d.Hosts.ListenerFor(model.HTTPS, wildcard)
+	isOfTenant := d.asksForTLS.Has(wildcard) || listener.Tenant != ""
 	for _, below := range d.Hosts.Below(wildcard) {
 		// HAProxy looks for each key type separately, so a wildcard's ECDSA certificate beats an exact RSA one.
 		hasSameKeyType := slices.ContainsFunc(chosen[below], func(own choice) bool { return own.pair.Algorithm == c.pair.Algorithm })
 		if !hasSameKeyType && (len(chosen[below]) > 0 || d.ClientCAs[wildcard] != nil) {
 			urgent = append(urgent, below)
-		} else if d.Hosts.OwnerOf(below) != d.Hosts.OwnerOf(wildcard) && (d.asksForTLS.Has(wildcard) || d.Hosts.BelongsToIngresses(below)) {
+		} else if d.Hosts.OwnerOf(below) != d.Hosts.OwnerOf(wildcard) && (isOfTenant || d.Hosts.BelongsToIngresses(below)) {
 			foreign = append(foreign, below)
 		}
 	}

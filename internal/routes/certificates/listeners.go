@@ -17,7 +17,7 @@ func (d *chooser) addListeners(gateways []*admit.Member) {
 	claimed := map[string][]string{}
 	for _, site := range d.Hosts.Sites() {
 		if site.Owner.ByRoutes {
-			listener, _ := d.Hosts.Listeners().For(model.HTTPS, site.Name.Host)
+			listener, _ := d.Hosts.ListenerFor(model.HTTPS, site.Name.Host)
 			claimed[listener.Host] = append(claimed[listener.Host], site.Name.Host)
 		}
 	}
@@ -26,9 +26,21 @@ func (d *chooser) addListeners(gateways []*admit.Member) {
 	for _, gateway := range gateways {
 		for _, entry := range gateway.TLS {
 			listenerHost := entry.Names[0].Host
-			if secret := d.secretOf(entry); secret != nil {
-				byListenerHost[listenerHost] = append(byListenerHost[listenerHost], listenerSecret{Secret: secret, from: entry.From})
+			listener, _ := d.Hosts.ListenerFor(model.HTTPS, listenerHost)
+			isOfTenant := len(gateway.Rules) > 0 // only a tenant's listeners claim hosts
+			if isOfTenant && (listener.Host != listenerHost || listener.Tenant != gateway.Namespace) {
+				continue
 			}
+
+			secret := d.secretOf(entry)
+			if secret == nil {
+				continue
+			}
+			if isOfTenant {
+				d.tenantSecrets[secret] = entry.From
+			}
+
+			byListenerHost[listenerHost] = append(byListenerHost[listenerHost], listenerSecret{Secret: secret, from: entry.From})
 		}
 	}
 
@@ -187,8 +199,9 @@ func (d *chooser) usesListenerWildcard(host string) bool {
 	}
 
 	wildcard := model.WildcardOf(host)
-	listener, _ := d.Hosts.Listeners().For(model.HTTPS, host)
-	hasOwnListener := listener.Host == host
+	listener, _ := d.Hosts.ListenerFor(model.HTTPS, host)
+	ofWildcard, _ := d.Hosts.ListenerFor(model.HTTPS, wildcard)
+	hasOwnListener := listener.Host == host || listener != ofWildcard
 	listenerChoseWildcard := !d.asksForTLS.Has(wildcard) && !d.best[wildcard].isDefault
 	return !hasOwnListener && listenerChoseWildcard && d.best[wildcard].covers(host)
 }
@@ -196,7 +209,7 @@ func (d *chooser) usesListenerWildcard(host string) bool {
 // isNameOfListener reports whether the listener with a hostname chooses the certificate of a TLS name. For example, the
 // listener *.x.org chooses for a.x.org, unless there is a more specific listener or the name belongs to Ingresses.
 func (d *chooser) isNameOfListener(tlsName, listenerHost string) bool {
-	listener, _ := d.Hosts.Listeners().For(model.HTTPS, tlsName)
+	listener, _ := d.Hosts.ListenerFor(model.HTTPS, tlsName)
 	// An Ingress whose rules have no host can list a name in spec.tls without owning it.
 	isForHostlessIngress := d.Hosts.OwnerOf(tlsName).IsZero() && d.asksForTLS.HasAny(tlsName, model.WildcardOf(tlsName))
 	isValid := tlsName != model.AnyHost && parse.RuleHost(tlsName) == tlsName

@@ -32,7 +32,7 @@ type Input struct {
 // Graph has the listeners of a fleet's Gateways, and the permissions with which routes attach to them.
 type Graph struct {
 	in Input
-	// Listeners has the namespace of the Gateway of each served listener.
+	// Listeners has the namespace of the Gateway of each served listener, except for those of tenants.
 	Listeners model.Listeners
 	// Addresses has those of the fleet's addresses that Gateways ask for, to be stored with the owners of the hosts.
 	Addresses sets.Set[string]
@@ -42,7 +42,9 @@ type Graph struct {
 	byName   map[model.Object]*fleetGateway
 	// servedByKey has the same keys as Listeners.
 	servedByKey map[model.Listener]*listener
-	parents     *Parents
+	// ofTenants has the valid listeners of tenants' ListenerSets. Package admit decides which of them are served.
+	ofTenants map[model.TenantListener]*listener
+	parents   *Parents
 	// grants has the rendered grants that name each reference. A grant for all objects of a kind has no name in its key.
 	grants     map[reference][]*Grant
 	heldGrants map[model.Object]*Grant
@@ -61,6 +63,7 @@ func New(in Input) *Graph {
 		in: in, Listeners: model.Listeners{}, byName: map[model.Object]*fleetGateway{}, grants: map[reference][]*Grant{},
 		heldGrants: byObject(in.Held.Grants), namespaces: map[string][]*corev1.Namespace{}, attachments: map[*Route]*attachment{},
 		servedByKey: map[model.Listener]*listener{}, Addresses: sets.New[string](), parents: parentsOf(in),
+		ofTenants: map[model.TenantListener]*listener{},
 	}
 	for _, grant := range in.Rendered.Grants {
 		g.addGrant(grant)
@@ -74,7 +77,7 @@ func New(in Input) *Graph {
 
 	held := byObject(in.Held.Gateways)
 	for _, source := range in.Rendered.Gateways {
-		if g.parents.Includes(source.link) && !g.isTerminating(source.Namespace) {
+		if g.includes(source) {
 			g.gateways = append(g.gateways, g.newFleetGateway(source))
 		}
 	}
@@ -85,11 +88,21 @@ func New(in Input) *Graph {
 		if edit := held[gw.Object()]; edit != nil {
 			gw.restrictTo(g.newFleetGateway(edit), g.parents.Includes(edit.link))
 		}
+		if gw.isSet() {
+			g.inherit(gw)
+		}
+		if gw.Tenant() != "" {
+			g.claimHosts(gw)
+		}
 
 		g.merge(gw)
 		g.declareCertificates(gw)
 	}
 	return g
+}
+
+func (g *Graph) includes(source *Gateway) bool {
+	return g.parents.Includes(source.link) && !g.isTerminating(source.Namespace)
 }
 
 // parentsOf adds the rendered Gateways, and those waiting and held revisions that belong to the fleet.
@@ -113,8 +126,10 @@ func parentsOf(in Input) *Parents {
 // byPrecedence prefers the order of the operator's list to the age, which changes when Gateways are restored.
 func (g *Graph) byPrecedence(a, b *fleetGateway) int {
 	config := g.in.Options.GatewayAPI
-	byPosition := cmp.Compare(config.Position(a.Namespace, a.Name), config.Position(b.Namespace, b.Name))
-	return cmp.Or(byPosition, parse.ByAge(a.declaration, b.declaration))
+	x := a.root()
+	y := b.root()
+	byPosition := cmp.Compare(config.Position(x.Namespace, x.Name), config.Position(y.Namespace, y.Name))
+	return cmp.Or(a.tier()-b.tier(), byPosition, parse.ByAge(a.declaration, b.declaration))
 }
 
 func byObject[T interface{ Object() model.Object }](objects []T) map[model.Object]T {
@@ -174,8 +189,8 @@ func (g *Graph) mayRefer(from, to model.Object) bool {
 // attachment is the relation of one revision of a route to the fleet's Gateways.
 type attachment struct {
 	parents []parent
-	// detached has the hostnames for parse.Declaration.DetachedHosts.
-	detached []string
+	// detached and detachedFor are for the fields DetachedHosts and DetachedFor of parse.Declaration.
+	detached, detachedFor []string
 	placement
 }
 
@@ -200,12 +215,24 @@ type placedTable struct {
 	name model.SiteName
 	// closed says why the table's listener is closed, or is empty.
 	closed string
+	// tenant is that of the listener.
+	tenant string
 }
 
-// sort sorts the tables, and removes those that several parents have added.
+// sort sorts the tables, and merges those that several parents have added. If a route reaches a table both through a
+// Gateway and through a tenant's set, the Gateway counts, and either can close it.
 func (p *placement) sort() {
-	slices.SortFunc(p.tables, func(a, b placedTable) int { return a.name.Compare(b.name) })
-	p.tables = slices.Compact(p.tables)
+	slices.SortFunc(p.tables, func(a, b placedTable) int { return cmp.Or(a.name.Compare(b.name), cmp.Compare(a.tenant, b.tenant)) })
+	var merged []placedTable
+	for _, table := range p.tables {
+		if last := len(merged) - 1; last >= 0 && merged[last].name == table.name {
+			merged[last].closed = cmp.Or(merged[last].closed, table.closed)
+		} else {
+			merged = append(merged, table)
+		}
+	}
+
+	p.tables = merged
 	slices.SortFunc(p.chosen, model.SiteName.Compare)
 	slices.SortFunc(p.charged, model.SiteName.Compare)
 	p.charged = slices.Compact(p.charged)
@@ -216,9 +243,10 @@ func (p *placement) isChosen(table model.SiteName) bool {
 	return found
 }
 
-// parent is an element of parentRefs that names one of the fleet's Gateways.
+// parent is an element of parentRefs that names one of the fleet's Gateways or ListenerSets.
 type parent struct {
-	ref v1.ParentReference
+	ref  v1.ParentReference
+	kind string
 	// listeners admit the route, and intersect its hostnames. refusal says why there are none.
 	listeners []*listener
 	refusal   fault
@@ -235,7 +263,7 @@ func (g *Graph) Has(r *Route) bool {
 func (g *Graph) Shares(namespace, host string) bool {
 	for _, scheme := range []string{model.HTTP, model.HTTPS} {
 		l := g.servedByKey[model.Listener{Scheme: scheme, Host: host}]
-		if l != nil && l.selects(g.namespaces[namespace]) && (l.held == nil || l.held.selects(g.namespaces[namespace])) {
+		if l != nil && l.shares(g.namespaces[namespace]) {
 			return true
 		}
 	}
@@ -244,13 +272,13 @@ func (g *Graph) Shares(namespace, host string) bool {
 
 // Restricts reports whether the HTTPS listener for exactly this host admits only some namespaces.
 func (g *Graph) Restricts(host string) bool {
-	return slices.ContainsFunc(g.httpsListenerOf(host), func(l *listener) bool { return l.namespaces != v1.NamespacesFromAll })
+	return slices.ContainsFunc(g.httpsListenerOf(host), func(l *listener) bool { return !l.namespaces.admitsAll() })
 }
 
 // Refuses reports whether the HTTPS listener for exactly this host refuses a namespace other than that of its Gateway.
 func (g *Graph) Refuses(namespace, host string) bool {
 	return slices.ContainsFunc(g.httpsListenerOf(host), func(l *listener) bool {
-		return namespace != l.from.Namespace && !l.admitsNamespace(namespace, g.namespaces[namespace])
+		return namespace != l.from.Namespace && !l.namespaces.admits(namespace, g.namespaces[namespace])
 	})
 }
 
@@ -278,7 +306,7 @@ func (g *Graph) attach(r *Route) *attachment {
 		if gw := g.byName[name]; gw != nil && !g.isTerminating(r.Namespace) {
 			a.parents = append(a.parents, g.attachTo(gw, r, ref, &a.placement))
 		}
-		if name.Namespace == r.Namespace && g.parents.Has(name) {
+		if name.Namespace == r.Namespace && g.isOfGatewayNamespace(name) {
 			a.isInGatewayNamespace = true
 		}
 	}
@@ -288,6 +316,14 @@ func (g *Graph) attach(r *Route) *attachment {
 	for _, hostname := range r.hostnames {
 		if g.isDetached(r, hostname) {
 			a.detached = append(a.detached, hostname)
+		}
+	}
+
+	for _, name := range r.link.Parents {
+		set := g.byName[name]
+		isUnserved := name.Kind == model.KindListenerSet && (set == nil || set.refusal == parentNotAccepted)
+		if isUnserved && len(a.detached) > 0 && g.parents.Has(name) {
+			a.detachedFor = append(a.detachedFor, name.Namespace)
 		}
 	}
 
@@ -302,6 +338,14 @@ func (g *Graph) attach(r *Route) *attachment {
 
 	g.attachments[r] = a
 	return a
+}
+
+// isOfGatewayNamespace reports whether a parent is one of the fleet's Gateways, even a missing one, or a set beside it.
+func (g *Graph) isOfGatewayNamespace(name model.Object) bool {
+	if gw := g.byName[name]; gw != nil {
+		return gw.Tenant() == ""
+	}
+	return name.Kind == model.KindGateway && g.parents.Has(name)
 }
 
 // isDetached reports whether one of a route's parents has no working listener for a hostname. It is false if allowedRoutes
@@ -330,13 +374,21 @@ const (
 	hostnameDetached hostnameState = iota
 	// hostnameAttached means that a listener serves the hostname.
 	hostnameAttached
-	// hostnameRefused means that allowedRoutes refuses the route.
+	// hostnameRefused means that allowedRoutes refuses the route, or allowedListeners its ListenerSet.
 	hostnameRefused
 )
 
 func (g *Graph) stateOfHostname(r *Route, ref v1.ParentReference, hostname string) hostnameState {
+	gw := g.byName[parentOf(r.Namespace, ref)]
+	if gw == nil {
+		return hostnameDetached
+	}
+	if gw.refusal == notAllowed {
+		return hostnameRefused
+	}
+
 	var admitting, refusing []*listener
-	for _, l := range cmp.Or(g.byName[parentOf(r.Namespace, ref)], &fleetGateway{}).listeners {
+	for _, l := range gw.listeners {
 		switch {
 		case !l.isNamedBy(ref) || !l.hasSupportedProtocol():
 		case l.admits(r, g.namespaces[r.Namespace]):
@@ -374,15 +426,26 @@ func (g *Graph) stateOfHostname(r *Route, ref v1.ParentReference, hostname strin
 }
 
 // reaches reports whether a table's requests reach a listener. Listeners are isolated: the requests for a.x.org never
-// reach a route on *.x.org if a.x.org has a listener.
+// reach a route on *.x.org if a.x.org has a listener. A tenant's listener isolates only that tenant's other listeners here.
 func (g *Graph) reaches(l *listener, table model.SiteName) bool {
-	mostSpecific, _ := g.Listeners.For(l.Scheme, table.Host)
-	return l.isServed && mostSpecific == l.Listener
+	for _, host := range model.Covering(table.Host) {
+		if first := g.listenerAt(l, host); first != nil {
+			return first == l
+		}
+	}
+	return false
+}
+
+// listenerAt returns the listener with exactly a hostname that competes with l: one with the same scheme, of a Gateway or
+// of the same tenant. It may be nil.
+func (g *Graph) listenerAt(l *listener, host string) *listener {
+	key := model.Listener{Scheme: l.Scheme, Host: host}
+	return cmp.Or(g.servedByKey[key], g.ofTenants[model.TenantListener{Listener: key, Tenant: l.tenant}])
 }
 
 // attachTo attaches a route to the listeners that one reference names, and adds their tables to place.
 func (g *Graph) attachTo(gw *fleetGateway, r *Route, ref v1.ParentReference, place *placement) parent {
-	p := parent{ref: ref}
+	p := parent{ref: ref, kind: gw.Kind}
 	var isNamed, isAdmitted bool
 	for _, l := range gw.listeners {
 		if !l.isNamedBy(ref) {
@@ -391,7 +454,10 @@ func (g *Graph) attachTo(gw *fleetGateway, r *Route, ref v1.ParentReference, pla
 
 		isNamed = true
 		tables := l.tablesOf(r)
-		place.charged = append(place.charged, tables...)
+		// A stranger's route must not grow with a tenant's set, because the stranger's limit could then block an edit of the set.
+		if l.tenant == "" || l.tenant == r.Namespace || l.namespaces.selects(g.namespaces[r.Namespace]) {
+			place.charged = append(place.charged, tables...)
+		}
 		if !l.admits(r, g.namespaces[r.Namespace]) {
 			continue
 		}
@@ -402,13 +468,13 @@ func (g *Graph) attachTo(gw *fleetGateway, r *Route, ref v1.ParentReference, pla
 		}
 
 		// If the listener admits only some namespaces, its author has chosen them for the host.
-		isListenerChosen := ref.SectionName != nil || !gw.hasSeveralHostnames || l.namespaces != v1.NamespacesFromAll
+		isListenerChosen := ref.SectionName != nil || !gw.hasSeveralHostnames || !l.namespaces.admitsAll()
 		for _, table := range tables {
 			if !g.reaches(l, table) {
 				continue
 			}
 
-			p.tables = append(p.tables, placedTable{name: table, closed: l.closed})
+			p.tables = append(p.tables, placedTable{name: table, closed: l.closed, tenant: l.tenant})
 			if isListenerChosen || slices.Contains(r.hostnames, table.Host) {
 				place.chosen = append(place.chosen, table)
 			}
@@ -418,10 +484,15 @@ func (g *Graph) attachTo(gw *fleetGateway, r *Route, ref v1.ParentReference, pla
 	place.tables = append(place.tables, p.tables...)
 
 	switch {
+	case gw.refusal == notAllowed:
+		p.refusal = newFault(v1.RouteReasonNotAllowedByListeners, "its Gateway does not allow it; ask the Gateway's owner to change allowedListeners")
 	case !isNamed:
-		p.refusal = newFault(v1.RouteReasonNoMatchingParent, "the Gateway has no listener with this sectionName and port; correct them")
+		p.refusal = newFault(v1.RouteReasonNoMatchingParent, "the %s has no listener with this sectionName and port; correct them", gw.Kind)
+	case !isAdmitted && gw.Tenant() != "":
+		p.refusal = newFault(v1.RouteReasonNotAllowedByListeners, "no listener admits this kind of route from this namespace, "+
+			"and from: All acts as Same outside the Gateway's namespace; ask the ListenerSet's owner for a selector in allowedRoutes")
 	case !isAdmitted:
-		p.refusal = newFault(v1.RouteReasonNotAllowedByListeners, "no listener admits this kind of route from this namespace; ask the Gateway's owner to change allowedRoutes")
+		p.refusal = newFault(v1.RouteReasonNotAllowedByListeners, "no listener admits this kind of route from this namespace; ask the %s's owner to change allowedRoutes", gw.Kind)
 	case len(p.listeners) == 0:
 		p.refusal = newFault(v1.RouteReasonNoMatchingListenerHostname, "no listener that admits the route matches its hostnames; correct them, or the listener's hostname")
 	}

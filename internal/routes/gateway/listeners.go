@@ -7,8 +7,6 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/utils/ptr"
 	v1 "sigs.k8s.io/gateway-api/apis/v1"
 
@@ -16,14 +14,17 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 )
 
-// fleetGateway is a Gateway that belongs to the fleet, with its parsed listeners. A Gateway is only the object.
+// fleetGateway is a Gateway or a ListenerSet that belongs to the fleet, with its parsed listeners. A Gateway is only the object.
 type fleetGateway struct {
 	*Gateway
+	// edit is the held revision, or nil.
+	edit        *Gateway
 	declaration *parse.Declaration
 	listeners   []*listener
 	// hasSeveralHostnames is true if the listeners differ in their hostname. An omitted one counts too.
 	hasSeveralHostnames bool
 	// refusal is set if the Gateway asks for infrastructure of its own. Merging it could publish an internal Gateway.
+	// It is also set if the Gateway of a ListenerSet does not take it.
 	refusal fault
 }
 
@@ -32,8 +33,11 @@ type listener struct {
 	model.Listener
 	spec *v1.Listener
 	from model.Origin
-	// isServed means that merge has accepted the listener: it is valid, and no equal one takes precedence.
-	isServed bool
+	// tenant is the result of Gateway.Tenant.
+	tenant string
+	// isServed means that merge has accepted the listener: it is valid, and no equal one takes precedence. For a tenant's
+	// listener, settleClaims has the last word. awaitsIngresses means that the tenant's own Ingresses still have the hostname.
+	isServed, awaitsIngresses bool
 	// refusal says why the listener itself cannot be served, and closed why its routes refuse all requests.
 	refusal fault
 	closed  string
@@ -41,8 +45,7 @@ type listener struct {
 	kinds      []v1.RouteGroupKind
 	invalidRef fault
 	secrets    []model.Object
-	namespaces v1.FromNamespaces
-	selector   labels.Selector
+	namespaces namespaceFilter
 	// held is the same listener in the Gateway's held revision, if there is one.
 	held *listener
 }
@@ -59,8 +62,8 @@ func (g *Graph) newFleetGateway(source *Gateway) *fleetGateway {
 	gw := &fleetGateway{Gateway: source, declaration: source.Declaration(), refusal: g.checkInfrastructure(source)}
 	for at := range source.Spec.Listeners {
 		spec := &source.Spec.Listeners[at]
-		l := &listener{spec: spec, from: gw.declaration.At(fmt.Sprintf("spec.listeners[%d]", at))}
-		l.closed = cmp.Or(source.closureOf(at), g.closureByPolicy(source.Kind, &source.ObjectMeta, string(spec.Name)))
+		l := &listener{spec: spec, tenant: source.Tenant(), from: gw.declaration.At(fmt.Sprintf("spec.listeners[%d]", at))}
+		l.closed = cmp.Or(source.closureOf(at, spec.Protocol), g.closureByPolicy(source.Kind, &source.ObjectMeta, string(spec.Name)))
 		l.Listener = model.Listener{Scheme: schemes[spec.Protocol], Host: parse.RuleHost(string(ptr.Deref(spec.Hostname, "")))}
 		isDecrypted := spec.Protocol == v1.HTTPProtocolType && spec.Port == ports[model.HTTPS]
 		if isDecrypted && g.in.Options.Listeners.TLSAtLoadBalancer {
@@ -68,6 +71,8 @@ func (g *Graph) newFleetGateway(source *Gateway) *fleetGateway {
 		}
 
 		switch {
+		case !l.hasSupportedProtocol() && source.isSet() && spec.Port == ports[model.HTTP]:
+			l.refusal = newFault(v1.ListenerReasonProtocolConflict, "the fleet serves HTTP on this port; use that protocol")
 		case !l.hasSupportedProtocol():
 			l.refusal = newFault(v1.ListenerReasonUnsupportedProtocol, "the protocol is not supported; use HTTP or HTTPS")
 		case isDecrypted && l.Scheme == model.HTTP:
@@ -87,14 +92,14 @@ func (g *Graph) newFleetGateway(source *Gateway) *fleetGateway {
 	return gw
 }
 
-// closureOf says why the routes of a listener must refuse all requests, or returns "".
-func (gw *Gateway) closureOf(index int) string {
+// closureOf says why the routes of a listener must refuse all requests, or returns "". With noIndex, it is for a
+// listener that a ListenerSet adds.
+func (gw *Gateway) closureOf(index int, protocol v1.ProtocolType) string {
 	if keys := parse.UnenforceableAnnotations(gw.Annotations); keys != "" {
-		return "the Gateway has annotations that cannot be enforced there: " + keys +
+		return "the " + gw.Kind + " has annotations that cannot be enforced there: " + keys +
 			"; move them to its routes, or to the fleet's spec.ingress.defaults"
 	}
 
-	spec := &gw.Spec.Listeners[index]
 	fields := gw.unknownFor(index)
 	tls := ptr.Deref(gw.Spec.TLS, v1.GatewayTLSConfig{})
 	if tls.Frontend != nil {
@@ -103,17 +108,21 @@ func (gw *Gateway) closureOf(index int) string {
 	if tls.Backend != nil {
 		fields = append(fields, "spec.tls.backend")
 	}
-	if own := spec.TLS; own != nil && (len(own.Options) > 0 || ptr.Deref(own.Mode, v1.TLSModeTerminate) != v1.TLSModeTerminate) {
+	if index != noIndex && hasUnsupportedTLS(gw.Spec.Listeners[index].TLS) {
 		fields = append(fields, fmt.Sprintf("spec.listeners[%d].tls.options or mode", index))
 	}
 
 	for _, field := range fields {
-		if spec.Protocol == v1.HTTPSProtocolType || !strings.HasPrefix(field, "spec.tls.frontend") {
-			return "the Gateway's field " + field + " is not supported; if it protects the routes, first give them " +
+		if protocol == v1.HTTPSProtocolType || !strings.HasPrefix(field, "spec.tls.frontend") {
+			return "the " + gw.Kind + "'s field " + field + " is not supported; if it protects the routes, first give them " +
 				"annotations such as auth-url, or use Ingresses with auth-tls-secret for client certificates, and only then remove it"
 		}
 	}
 	return ""
+}
+
+func hasUnsupportedTLS(tls *v1.ListenerTLSConfig) bool {
+	return tls != nil && (len(tls.Options) > 0 || ptr.Deref(tls.Mode, v1.TLSModeTerminate) != v1.TLSModeTerminate)
 }
 
 func (l *listener) readAllowedRoutes() {
@@ -133,11 +142,14 @@ func (l *listener) readAllowedRoutes() {
 	}
 
 	namespaces := ptr.Deref(allowed.Namespaces, v1.RouteNamespaces{})
-	l.namespaces = ptr.Deref(namespaces.From, v1.NamespacesFromSame)
+	from := ptr.Deref(namespaces.From, v1.NamespacesFromSame)
+	if from == v1.NamespacesFromAll && l.tenant != "" {
+		from = v1.NamespacesFromSame // any stranger could otherwise add a path to the tenant's host
+	}
+
 	var err error
-	l.selector, err = metav1.LabelSelectorAsSelector(namespaces.Selector)
-	if err != nil && l.namespaces == v1.NamespacesFromSelector {
-		l.namespaces = v1.NamespacesFromNone
+	l.namespaces, err = newNamespaceFilter(l.from.Namespace, from, namespaces.Selector)
+	if err != nil {
 		l.closed = "the selector in allowedRoutes is invalid; correct it"
 	}
 }
@@ -146,24 +158,16 @@ func (l *listener) readAllowedRoutes() {
 func (l *listener) admits(r *Route, namespace []*corev1.Namespace) bool {
 	hasKind := slices.ContainsFunc(l.kinds, func(k v1.RouteGroupKind) bool { return string(k.Kind) == r.Kind })
 	isRevoked := l.held != nil && !l.held.admits(r, namespace)
-	return hasKind && !isRevoked && l.admitsNamespace(r.Namespace, namespace)
+	return hasKind && !isRevoked && l.namespaces.admits(r.Namespace, namespace)
 }
 
-// admitsNamespace reports whether allowedRoutes.namespaces includes a namespace. It ignores the listener's held revision.
-func (l *listener) admitsNamespace(name string, namespace []*corev1.Namespace) bool {
-	switch l.namespaces {
-	case v1.NamespacesFromAll:
-		return true
-	case v1.NamespacesFromSame:
-		return name == l.from.Namespace
-	}
-	return l.selects(namespace)
+// shares reports whether the listener admits a namespace with a selector, also in its held revision.
+func (l *listener) shares(namespace []*corev1.Namespace) bool {
+	return l.namespaces.selects(namespace) && (l.held == nil || l.held.namespaces.selects(namespace))
 }
 
-// selects reports whether the listener has a selector that matches all revisions of a Namespace.
-func (l *listener) selects(namespace []*corev1.Namespace) bool {
-	isExcluded := func(n *corev1.Namespace) bool { return !l.selector.Matches(labels.Set(n.Labels)) }
-	return l.namespaces == v1.NamespacesFromSelector && len(namespace) > 0 && !slices.ContainsFunc(namespace, isExcluded)
+func (l *listener) isConflicted() bool {
+	return l.refusal.reason == string(v1.ListenerReasonHostnameConflict) || l.refusal.reason == string(v1.ListenerReasonProtocolConflict)
 }
 
 func (l *listener) isNamedBy(ref v1.ParentReference) bool {
@@ -182,6 +186,7 @@ func (l *listener) tablesOf(r *Route) (tables []model.SiteName) {
 
 // restrictTo takes away what a held edit of the Gateway would.
 func (gw *fleetGateway) restrictTo(edit *fleetGateway, isSelected bool) {
+	gw.edit = edit.Gateway
 	gw.refusal = cmp.Or(gw.refusal, edit.refusal)
 	for _, l := range gw.listeners {
 		l.held = removedListener
@@ -196,12 +201,21 @@ func (gw *fleetGateway) restrictTo(edit *fleetGateway, isSelected bool) {
 
 // merge serves the listeners of a Gateway, unless an equal one is already served.
 func (g *Graph) merge(gw *fleetGateway) {
+	fix := "change the hostname, or give this Gateway a second fleet, which has its own address"
+	if gw.isSet() {
+		fix = "change the hostname, or remove the other listener"
+	}
+
 	for _, l := range gw.listeners {
+		ofTenant := model.TenantListener{Listener: l.Listener, Tenant: l.tenant}
 		switch {
 		case gw.refusal.exists(), l.refusal.exists():
-		case g.Listeners[l.Listener] != "":
+		case g.Listeners[l.Listener] != "", g.ofTenants[ofTenant] != nil:
 			l.refusal = newFault(v1.ListenerReasonHostnameConflict, "another listener of the fleet has this port and hostname, "+
-				"and takes precedence; change the hostname, or give this Gateway a second fleet, which has its own address")
+				"and takes precedence; %s", fix)
+		case l.tenant != "":
+			l.isServed = true
+			g.ofTenants[ofTenant] = l
 		default:
 			l.isServed = true
 			g.Listeners[l.Listener] = gw.Namespace
@@ -215,6 +229,7 @@ func (g *Graph) merge(gw *fleetGateway) {
 func (g *Graph) declareCertificates(gw *fleetGateway) {
 	d := gw.declaration
 	charged := *d
+	charged.Rules = nil
 	for _, l := range gw.listeners {
 		charged.Rules = append(charged.Rules, parse.Rule{Site: l.Table(l.Host)})
 		if l.spec.Protocol != v1.HTTPSProtocolType {
@@ -246,15 +261,13 @@ func (g *Graph) declareCertificates(gw *fleetGateway) {
 
 	d.Cost = parse.CostOf(&charged, g.in.Options)
 
-	// These fields only invite further objects, which are not served.
-	allowed := ptr.Deref(ptr.Deref(gw.Spec.AllowedListeners, v1.AllowedListeners{}).Namespaces, v1.ListenerNamespaces{})
-	if ptr.Deref(allowed.From, v1.NamespacesFromNone) != v1.NamespacesFromNone || gw.Spec.DefaultScope == v1.GatewayDefaultScopeAll {
-		problem := model.NewProblem(d.At("spec"), model.ReasonFieldUnsupported, "allowedListeners and defaultScope attach nothing; use spec.listeners and the routes' parentRefs")
+	if gw.Spec.DefaultScope == v1.GatewayDefaultScopeAll {
+		problem := model.NewProblem(d.At("spec"), model.ReasonFieldUnsupported, "defaultScope attaches nothing; use the routes' parentRefs")
 		d.Problems = append(d.Problems, problem.AsDifference())
 	}
 }
 
-// Gateways returns a declaration with the certificates of each Gateway.
+// Gateways returns a declaration with the certificates of each Gateway and ListenerSet.
 func (g *Graph) Gateways() (all []*parse.Declaration) {
 	for _, gw := range g.gateways {
 		all = append(all, gw.declaration)

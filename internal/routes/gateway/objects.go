@@ -66,7 +66,7 @@ type Referrer interface {
 
 var _, _ Referrer = (*Gateway)(nil), (*Route)(nil)
 
-// Gateway is one revision of a Gateway.
+// Gateway is one revision of a Gateway or a ListenerSet. The Spec of a set has only Listeners.
 type Gateway struct {
 	Revision
 	Spec v1.GatewaySpec
@@ -100,6 +100,8 @@ func Decode(object map[string]any) (any, error) {
 	case model.KindGateway:
 		out := &Gateway{}
 		return out, out.decode(object, &out.Spec)
+	case model.KindListenerSet:
+		return decodeListenerSet(object)
 	case model.KindGrant:
 		out := &Grant{}
 		return out, out.decode(object, &out.Spec)
@@ -183,6 +185,9 @@ func orZeroValue[T any](list []T) []T {
 }
 
 var listItem = regexp.MustCompile(`^spec\.(?:listeners|rules)\[(\d+)\]`)
+
+// noIndex stands for no listener and no rule.
+const noIndex = -1
 
 // unknownFor returns the unknown fields that concern a listener or a rule: its own, and those outside that list.
 func (r *Revision) unknownFor(index int) (fields []string) {

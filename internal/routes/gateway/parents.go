@@ -12,7 +12,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
-// Link is the part of a revision that ties it to fleets. A Gateway has a Class, and a route has Parents.
+// Link is the part of a revision that ties it to fleets. A Gateway has a Class, and a ListenerSet or a route has Parents.
 type Link struct {
 	model.Object
 	Class string
@@ -26,6 +26,13 @@ func LinkOf(object map[string]any) Link {
 	link := Link{Object: model.Object{Kind: o.GetKind(), Namespace: o.GetNamespace(), Name: o.GetName()}}
 	spec, _ := object["spec"].(tree)
 	link.Class, _ = spec["gatewayClassName"].(string)
+	if link.Kind == model.KindListenerSet {
+		if parent := parentOf(link.Namespace, fromTree[v1.ParentReference](spec["parentRef"])); parent.Kind == model.KindGateway {
+			link.Parents = []model.Object{parent}
+		}
+		return link
+	}
+
 	for _, ref := range items(spec, "parentRefs") {
 		if parent := parentOf(link.Namespace, fromTree[v1.ParentReference](ref)); parent.Name != "" {
 			link.Parents = append(link.Parents, parent)
@@ -44,7 +51,7 @@ func parentOf(namespace string, ref v1.ParentReference) model.Object {
 	return model.Object{Kind: kind, Namespace: string(ptr.Deref(ref.Namespace, v1.Namespace(namespace))), Name: string(ref.Name)}
 }
 
-// Parents decides which Gateways and routes belong to a fleet. The scope, the watches, the Graph and the views all ask it,
+// Parents decides which Gateways, ListenerSets and routes belong to a fleet. The scope, the watches, the Graph and the views all ask it,
 // and differ only in the revisions that they know. The zero value includes nothing.
 type Parents struct {
 	// Config is nil if the Gateway API is turned off.
@@ -82,9 +89,12 @@ func (p *Parents) Has(parent model.Object) bool {
 	return p.selects(parent)
 }
 
-// selects judges a Gateway by its name alone.
+// selects judges a parent by its name alone. The name of a ListenerSet does not tell its Gateway, so any fleet may have it.
 func (p *Parents) selects(name model.Object) bool {
 	watchesAll := len(p.Namespaces) == 0 || slices.Contains(p.Namespaces, metav1.NamespaceAll)
 	isWatched := watchesAll || slices.Contains(p.Namespaces, name.Namespace)
-	return p.Config != nil && name.Kind == model.KindGateway && isWatched && p.Config.Selects(name.Namespace, name.Name)
+	if p.Config == nil || !isWatched {
+		return false
+	}
+	return name.Kind == model.KindListenerSet || name.Kind == model.KindGateway && p.Config.Selects(name.Namespace, name.Name)
 }

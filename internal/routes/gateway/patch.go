@@ -24,7 +24,8 @@ var ownConditions = []any{accepted, programmed, resolvedRefs, "PartiallyInvalid"
 type tree = map[string]any
 
 // Patch returns a merge patch for the status of a stored object. It is empty if nothing must be written.
-func (s *Status) Patch(stored *unstructured.Unstructured, now time.Time) map[string]any {
+// sets has the stored ListenerSets that a route's status names, of any fleet.
+func (s *Status) Patch(stored *unstructured.Unstructured, sets []Link, now time.Time) map[string]any {
 	name := model.Object{Kind: stored.GetKind(), Namespace: stored.GetNamespace(), Name: stored.GetName()}
 	p := patcher{stored: stored, now: now}
 	desired := s.Objects[name]
@@ -35,11 +36,21 @@ func (s *Status) Patch(stored *unstructured.Unstructured, now time.Time) map[str
 	case name.Kind == model.KindClass:
 		return p.class(s)
 	case model.RoleOf(name.Kind) == model.RoleRoutes:
-		return p.route(s, desired)
-	case name.Kind == model.KindGateway && desired != nil:
+		return p.route(s, sets, desired)
+	case model.RoleOf(name.Kind) == model.RoleGateways && desired != nil:
 		return p.gateway(desired)
 	}
 	return nil
+}
+
+// SetsInStatus returns the ListenerSets that the status of a stored route has entries for.
+func SetsInStatus(stored *unstructured.Unstructured) (names []model.Object) {
+	for _, entry := range items(stored.Object["status"], "parents") {
+		if parent := parentOf(stored.GetNamespace(), fromTree[v1.ParentReference](entry["parentRef"])); parent.Kind == model.KindListenerSet {
+			names = append(names, parent)
+		}
+	}
+	return names
 }
 
 // IsUnclaimed reports whether a stored Gateway has the fleet's class but is not selected, and no controller has written
@@ -68,7 +79,7 @@ func (o *ObjectStatus) ReleasePatch(stored *unstructured.Unstructured, now time.
 			Type:    kind,
 			Status:  metav1.ConditionUnknown,
 			Reason:  string(v1.GatewayReasonPending),
-			Message: "the Gateway has left its fleet, and waits for a controller",
+			Message: "the " + stored.GetKind() + " has left its fleet, and waits for a controller",
 		})
 	}
 	return patcher{stored: stored, now: now}.gateway(&ObjectStatus{Gateway: &pending})
@@ -114,13 +125,22 @@ func (p patcher) gateway(desired *ObjectStatus) tree {
 	if desired.KeepsAddresses {
 		next["addresses"] = p.status()["addresses"]
 	}
-	return p.changed(next, "conditions", "listeners", "addresses")
+
+	patch := p.changed(next, "conditions", "listeners", "addresses")
+	if count := next["attachedListenerSets"]; count != p.status()["attachedListenerSets"] {
+		patch["attachedListenerSets"] = count
+	}
+	return patch
 }
 
 // route merges the fleet's entries. desired is nil if the route was not an input. It then loses only the entries that
 // no later render can confirm.
-func (p patcher) route(s *Status, desired *ObjectStatus) tree {
+func (p patcher) route(s *Status, sets []Link, desired *ObjectStatus) tree {
 	byName := Parents{Config: s.Config} // an entry stays the fleet's if its Gateway gets another class
+	for _, set := range sets {
+		byName.Add(set)
+	}
+
 	isReplaced := func(entry tree) bool {
 		parent := parentOf(p.stored.GetNamespace(), fromTree[v1.ParentReference](entry["parentRef"]))
 		if entry["controllerName"] != s.Config.ControllerName() || !byName.Has(parent) {

@@ -130,6 +130,9 @@ func (g *Graph) addPolicies() {
 	}
 }
 
+// noListener is no valid name of a listener, so only the policies without a sectionName apply to it.
+const noListener = "/"
+
 // closureByPolicy says which policy closes an object or one of its listeners, or returns "".
 func (g *Graph) closureByPolicy(kind string, meta *metav1.ObjectMeta, listener string) string {
 	for _, p := range g.policies[meta.Namespace] {

@@ -33,15 +33,17 @@ func (g *Graph) Declare(r *Route) *parse.Declaration {
 	a := g.attach(r)
 	d := declare(r, a.placement, g.in.Options)
 	d.DetachedHosts = a.detached
+	d.DetachedFor = a.detachedFor
 	if len(a.parents) == 0 {
 		d.Problems = append(d.Problems, model.NewProblem(d.At("spec.parentRefs"), model.ReasonNotAttached,
-			"the route's Gateway does not exist or is not served yet; create it, or correct the name and the namespace in spec.parentRefs"))
+			"the route's %s does not exist or is not served yet; create it, or correct the name and the namespace in spec.parentRefs",
+			cmp.Or(orZeroValue(r.link.Parents)[0].Kind, model.KindGateway)))
 	}
 
 	for _, p := range a.parents {
 		if cause := p.unserved(); cause.exists() {
 			d.Problems = append(d.Problems,
-				model.NewProblem(d.At("spec.parentRefs"), model.ReasonNotAttached, "Gateway %s: %s", p.ref.Name, cause.message))
+				model.NewProblem(d.At("spec.parentRefs"), model.ReasonNotAttached, "%s %s: %s", p.kind, p.ref.Name, cause.message))
 		}
 	}
 
@@ -83,11 +85,11 @@ func (g *Graph) Fingerprint(r *Route) string {
 		parts = append(parts, table.String())
 	}
 
-	parts = slices.Concat(parts, []string{a.closedByPolicy, strconv.FormatBool(a.isInGatewayNamespace)}, a.detached)
+	parts = slices.Concat(parts, []string{a.closedByPolicy, strconv.FormatBool(a.isInGatewayNamespace)}, a.detached, a.detachedFor)
 	for _, p := range a.parents {
 		parts = append(parts, string(p.ref.Name), p.unserved().message)
 		for _, table := range p.tables {
-			parts = append(parts, table.name.String(), table.closed, strconv.FormatBool(a.isChosen(table.name)))
+			parts = append(parts, table.name.String(), table.closed, table.tenant, strconv.FormatBool(a.isChosen(table.name)))
 		}
 	}
 
@@ -107,7 +109,7 @@ func (p *parent) unserved() fault {
 	case slices.ContainsFunc(p.listeners, func(l *listener) bool { return l.isServed }):
 		return newFault(model.ReasonNotAttached, "a more specific listener gets the requests for the route's hostnames; attach it to that listener")
 	}
-	return newFault(model.ReasonNotAttached, "the route's listeners are not served; see the status of the Gateway")
+	return newFault(model.ReasonNotAttached, "the route's listeners are not served; see the status of the %s", p.kind)
 }
 
 // declarer builds the declaration of one route.
@@ -151,6 +153,7 @@ func declare(r *Route, place placement, options *parse.Options) *parse.Declarati
 			From:          d.out.At("spec.hostnames"),
 			Site:          table.name,
 			ClaimsNothing: !hasBackend && r.hostnames[0] == model.AnyHost,
+			Tenant:        table.tenant,
 			KeepsOnly:     !place.isChosen(table.name),
 		}
 		for index := range rules {

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
 	v1 "sigs.k8s.io/gateway-api/apis/v1"
@@ -26,10 +27,10 @@ type Status struct {
 	Waiting sets.Set[model.Object]
 }
 
-// ObjectStatus is the status for the newest revision of a Gateway or a route.
+// ObjectStatus is the status for the newest revision of a Gateway, a ListenerSet or a route.
 type ObjectStatus struct {
 	*Revision `json:"-"`
-	// Gateway is nil for a route.
+	// Gateway is nil for a route. For a ListenerSet, it has only the fields that both kinds have.
 	Gateway *v1.GatewayStatus `json:",omitempty"`
 	// KeepsAddresses means that the Gateway is served, but the fleet has no address. DNS records may depend on the stored ones.
 	KeepsAddresses bool `json:",omitempty"`
@@ -41,6 +42,8 @@ type ObjectStatus struct {
 type Outcome struct {
 	Problems []model.Problem
 	Secrets  *secrets.Index
+	// OwnerOf returns the owner of a host.
+	OwnerOf func(host string) model.Owner
 	// Resolves reports whether requests can be sent to a port of a Service.
 	Resolves func(service model.Object, port networkingv1.ServiceBackendPort) bool
 }
@@ -51,8 +54,9 @@ var SupportedFeatures = strings.Fields(`
 	GRPCRoute GRPCRouteNamedRouteRule Gateway GatewayHTTPListenerIsolation GatewayHTTPSListenerDetectMisdirectedRequests
 	HTTPRoute HTTPRoute303RedirectStatusCode HTTPRoute307RedirectStatusCode HTTPRoute308RedirectStatusCode
 	HTTPRouteBackendProtocolH2C HTTPRouteBackendProtocolWebSocket HTTPRouteBackendRequestHeaderModification HTTPRouteCORS
-	HTTPRouteHostRewrite HTTPRouteMethodMatching HTTPRouteNamedRouteRule HTTPRoutePathRedirect HTTPRoutePathRewrite
-	HTTPRoutePortRedirect HTTPRouteQueryParamMatching HTTPRouteResponseHeaderModification HTTPRouteSchemeRedirect ReferenceGrant`)
+	HTTPRouteDestinationPortMatching HTTPRouteHostRewrite HTTPRouteMethodMatching HTTPRouteNamedRouteRule HTTPRoutePathRedirect HTTPRoutePathRewrite
+	HTTPRoutePortRedirect HTTPRouteQueryParamMatching HTTPRouteResponseHeaderModification HTTPRouteSchemeRedirect
+	ListenerSet ReferenceGrant`)
 
 // The types of the conditions that are true if all is well. Each is then also its own reason.
 const (
@@ -101,7 +105,9 @@ func (g *Graph) Status(outcome Outcome) *Status {
 	}
 
 	s := &Status{Config: g.in.Options.GatewayAPI, Objects: map[model.Object]*ObjectStatus{}, Waiting: g.waitingObjects()}
-	for _, status := range slices.Concat(g.gatewayStatuses(outcome.Secrets), g.routeStatuses(outcome)) {
+	ofRoutes := g.routeStatuses(outcome)
+	g.settleClaims(outcome.OwnerOf) // a route's own problems already say that a host is taken
+	for _, status := range slices.Concat(g.gatewayStatuses(outcome.Secrets), ofRoutes) {
 		if !s.Waiting.Has(status.Object()) {
 			s.Objects[status.Object()] = &status
 		}
@@ -111,6 +117,12 @@ func (g *Graph) Status(outcome Outcome) *Status {
 
 func (g *Graph) waitingObjects() sets.Set[model.Object] {
 	waiting := sets.KeySet(byObject(g.in.Waiting.Routes)).Union(sets.KeySet(byObject(g.in.Waiting.Gateways)))
+	for _, gw := range slices.Concat(g.in.Rendered.Gateways, g.in.Held.Gateways) {
+		if waiting.Has(gw.root()) {
+			waiting.Insert(gw.Object())
+		}
+	}
+
 	for _, r := range slices.Concat(g.in.Rendered.Routes, g.in.Held.Routes) {
 		if waiting.HasAny(r.link.Parents...) {
 			waiting.Insert(r.Object())
@@ -133,9 +145,28 @@ func (g *Graph) gatewayStatuses(index *secrets.Index) (all []ObjectStatus) {
 		}
 	}
 
-	held := byObject(g.in.Held.Gateways)
-	for _, gw := range g.gateways {
-		all = append(all, g.gatewayStatus(gw, held[gw.Object()], attached, index))
+	overlapping := g.overlappingListeners()
+	attachedSets := map[model.Object]*int32{}
+	for _, gw := range g.gateways { // a Gateway comes before its sets
+		status := g.gatewayStatus(gw)
+		for _, l := range gw.listeners {
+			status.Gateway.Listeners = append(status.Gateway.Listeners, v1.ListenerStatus{
+				Name:           l.spec.Name,
+				SupportedKinds: l.kinds,
+				AttachedRoutes: int32(len(attached[l])),
+				Conditions:     g.listenerConditions(gw, l, index, overlapping.Has(l)),
+			})
+		}
+
+		if gw.Spec.AllowedListeners != nil {
+			status.Gateway.AttachedListenerSets = new(int32)
+			attachedSets[gw.Object()] = status.Gateway.AttachedListenerSets
+		}
+		if gw.isSet() && meta.IsStatusConditionTrue(status.Gateway.Conditions, accepted) {
+			*attachedSets[gw.root()]++
+		}
+
+		all = append(all, status)
 	}
 
 	for _, gw := range g.in.Held.Gateways {
@@ -147,57 +178,62 @@ func (g *Graph) gatewayStatuses(index *secrets.Index) (all []ObjectStatus) {
 	return all
 }
 
-// gatewayStatus returns the status of a rendered Gateway. edit is its held revision, or nil.
-func (g *Graph) gatewayStatus(gw *fleetGateway, edit *Gateway, attached map[*listener]sets.Set[*Route], index *secrets.Index) ObjectStatus {
+// gatewayStatus returns the status of a rendered Gateway or ListenerSet, without its listeners.
+func (g *Graph) gatewayStatus(gw *fleetGateway) ObjectStatus {
 	var status v1.GatewayStatus
+	needsAddress := !gw.isSet() && slices.ContainsFunc(gw.listeners, func(l *listener) bool { return l.isServed })
+	if needsAddress {
+		status.Addresses = g.addresses()
+	}
+
+	lacksAddress := needsAddress && len(status.Addresses) == 0
+	acceptance := gw.acceptance()
+	isAccepted := acceptance.Status == metav1.ConditionTrue
+
+	var unprogrammed fault
+	switch {
+	case gw.edit != nil:
+		unprogrammed = heldFault
+	case !isAccepted && gw.isSet():
+		unprogrammed = fault{acceptance.Reason, acceptance.Message}
+	case !isAccepted:
+		unprogrammed = newFault(v1.GatewayReasonInvalid, "%s", acceptance.Message)
+	case gw.refusal.exists():
+		unprogrammed = gw.refusal
+	case !slices.ContainsFunc(gw.listeners, func(l *listener) bool { return l.isServed }):
+		unprogrammed = ingressesHaveHost
+	case !slices.ContainsFunc(gw.listeners, func(l *listener) bool { return l.isServed && l.closed == "" }):
+		unprogrammed = newFault(model.ReasonListenerClosed, "all listeners are closed; see their conditions")
+	case lacksAddress:
+		unprogrammed = newFault(v1.GatewayReasonAddressNotAssigned, "the fleet has no address yet; see the Service in its spec.ingress.publish")
+	}
+
+	newest := cmp.Or(gw.edit, gw.Gateway)
+	status.Conditions = []metav1.Condition{acceptance, newest.unless(programmed, unprogrammed)}
+	return ObjectStatus{Revision: &newest.Revision, Gateway: &status, KeepsAddresses: lacksAddress}
+}
+
+// acceptance returns the condition Accepted of a Gateway or a ListenerSet.
+func (gw *fleetGateway) acceptance() metav1.Condition {
 	var refused []string
 	for _, l := range gw.listeners {
-		status.Listeners = append(status.Listeners, v1.ListenerStatus{
-			Name:           l.spec.Name,
-			SupportedKinds: l.kinds,
-			AttachedRoutes: int32(len(attached[l])),
-			Conditions:     g.listenerConditions(gw, l, index),
-		})
-		if l.refusal.exists() {
+		if l.refusal.exists() || gw.isSet() && l.lacksGrants() {
 			refused = append(refused, string(l.spec.Name))
 		}
 	}
 
-	isServed := slices.ContainsFunc(gw.listeners, func(l *listener) bool { return l.isServed })
-	if isServed {
-		status.Addresses = g.addresses()
-	}
-
-	acceptance := gw.unless(accepted, fault{})
 	invalid := newFault(v1.GatewayReasonListenersNotValid, "these listeners are not served: %s; see their conditions",
 		strings.Join(refused, ", "))
 	switch {
 	case gw.refusal.reason == string(v1.GatewayReasonAddressNotUsable): // the standard has this reason only for Programmed
 	case gw.refusal.exists():
-		acceptance = gw.unless(accepted, gw.refusal)
+		return gw.unless(accepted, gw.refusal)
 	case len(refused) == len(gw.listeners):
-		acceptance = gw.unless(accepted, invalid)
+		return gw.unless(accepted, invalid)
 	case len(refused) > 0:
-		acceptance = gw.because(accepted, invalid)
+		return gw.because(accepted, invalid)
 	}
-
-	var unprogrammed fault
-	switch {
-	case edit != nil:
-		unprogrammed = heldFault
-	case acceptance.Status == metav1.ConditionFalse:
-		unprogrammed = newFault(v1.GatewayReasonInvalid, "%s", acceptance.Message)
-	case gw.refusal.exists():
-		unprogrammed = gw.refusal
-	case !slices.ContainsFunc(gw.listeners, func(l *listener) bool { return l.isServed && l.closed == "" }):
-		unprogrammed = newFault(model.ReasonListenerClosed, "all listeners are closed; see their conditions")
-	case len(status.Addresses) == 0:
-		unprogrammed = newFault(v1.GatewayReasonAddressNotAssigned, "the fleet has no address yet; see the Service in its spec.ingress.publish")
-	}
-
-	newest := cmp.Or(edit, gw.Gateway)
-	status.Conditions = []metav1.Condition{acceptance, newest.unless(programmed, unprogrammed)}
-	return ObjectStatus{Revision: &newest.Revision, Gateway: &status, KeepsAddresses: isServed && len(status.Addresses) == 0}
+	return gw.unless(accepted, fault{})
 }
 
 // maxAddresses is the CRD's limit.
@@ -214,7 +250,7 @@ func (g *Graph) addresses() (all []v1.GatewayStatusAddress) {
 	return all
 }
 
-func (g *Graph) listenerConditions(gw *fleetGateway, l *listener, index *secrets.Index) []metav1.Condition {
+func (g *Graph) listenerConditions(gw *fleetGateway, l *listener, index *secrets.Index, overlaps bool) []metav1.Condition {
 	unresolved := l.invalidRef
 	hasCertificate := l.Scheme != model.HTTPS || g.in.Options.Listeners.TLSAtLoadBalancer
 	for _, name := range l.secrets {
@@ -232,6 +268,10 @@ func (g *Graph) listenerConditions(gw *fleetGateway, l *listener, index *secrets
 
 	var unprogrammed fault
 	switch {
+	case l.isConflicted():
+		unprogrammed = l.refusal
+	case l.awaitsIngresses:
+		unprogrammed = ingressesHaveHost
 	case !l.isServed:
 		unprogrammed = newFault(v1.ListenerReasonInvalid, "%s", cmp.Or(l.refusal, gw.refusal).message)
 	case l.closed != "":
@@ -243,21 +283,31 @@ func (g *Graph) listenerConditions(gw *fleetGateway, l *listener, index *secrets
 	conditions := []metav1.Condition{
 		gw.unless(accepted, l.refusal), gw.unless(resolvedRefs, unresolved), gw.unless(programmed, unprogrammed),
 	}
-	if l.refusal.reason == string(v1.ListenerReasonHostnameConflict) {
+	if l.isConflicted() {
 		conditions = append(conditions, gw.because(string(v1.ListenerConditionConflicted), l.refusal))
 	}
-	if l.isServed && l.Scheme == model.HTTPS && g.overlaps(l.Listener) {
+	if overlaps {
 		overlap := newFault(v1.ListenerReasonOverlappingHostnames, "another HTTPS listener matches some of the same hosts, so a reused connection can get 421")
 		conditions = append(conditions, gw.because(string(v1.ListenerConditionOverlappingTLSConfig), overlap))
 	}
 	return conditions
 }
 
-func (g *Graph) overlaps(l model.Listener) bool {
-	for other := range g.Listeners {
-		if other != l && other.Scheme == l.Scheme && (model.Covers(l.Host, other.Host) || model.Covers(other.Host, l.Host)) {
-			return true
+// overlappingListeners returns the served HTTPS listeners that get hosts which a broader one also covers, and those broader ones.
+func (g *Graph) overlappingListeners() sets.Set[*listener] {
+	overlapping := sets.New[*listener]()
+	for _, gw := range g.gateways {
+		for _, l := range gw.listeners {
+			if !l.isServed || l.Scheme != model.HTTPS {
+				continue
+			}
+
+			for _, host := range model.Covering(l.Host)[1:] {
+				if broader := g.listenerAt(l, host); broader != nil && broader.isServed {
+					overlapping.Insert(l, broader)
+				}
+			}
 		}
 	}
-	return false
+	return overlapping
 }

@@ -36,7 +36,13 @@ func Covering(name string) []string {
 // Listener identifies a listener among the merged Gateways of a fleet. Host is AnyHost if it has no hostname.
 type Listener struct{ Scheme, Host string }
 
-// Listeners has the namespace of the Gateway of each served listener.
+// TenantListener is a listener of a ListenerSet in the namespace Tenant, which is not that of its Gateway.
+type TenantListener struct {
+	Listener
+	Tenant string
+}
+
+// Listeners has the namespace of the Gateway of each served listener, except for those of tenants.
 type Listeners map[Listener]string
 
 // For returns the most specific listener that covers a host. Only its routes get the host's requests.

@@ -11,12 +11,13 @@ const GatewayGroup = "gateway.networking.k8s.io"
 
 // The names of kinds. To ask whether an object is a route, use its Role.
 const (
-	KindIngress   = "Ingress"
-	KindClass     = "GatewayClass"
-	KindGateway   = "Gateway"
-	KindHTTPRoute = "HTTPRoute"
-	KindGRPCRoute = "GRPCRoute"
-	KindGrant     = "ReferenceGrant"
+	KindIngress     = "Ingress"
+	KindClass       = "GatewayClass"
+	KindGateway     = "Gateway"
+	KindListenerSet = "ListenerSet"
+	KindHTTPRoute   = "HTTPRoute"
+	KindGRPCRoute   = "GRPCRoute"
+	KindGrant       = "ReferenceGrant"
 	// KindUnknown stands for a kind that only another release knows. See ParseRowName.
 	KindUnknown = "Object"
 )
@@ -25,7 +26,8 @@ const (
 // roles are inputs, so they are read in this order.
 type Role int
 
-// The roles. RoleRoutes includes Ingresses. An object with RoleOther makes no other object an input.
+// The roles. RoleGateways includes ListenerSets, and RoleRoutes includes Ingresses.
+// An object with RoleOther makes no other object an input.
 const (
 	RoleGateways Role = iota
 	RoleRoutes
@@ -49,6 +51,7 @@ type Kind struct {
 var GatewayKinds = []Kind{
 	{Name: KindClass, Resource: "gatewayclasses", Version: "v1", Role: RoleOther, HasStatus: true},
 	{Name: KindGateway, Resource: "gateways", Version: "v1", Role: RoleGateways, HasStatus: true},
+	{Name: KindListenerSet, Resource: "listenersets", Version: "v1", Role: RoleGateways, HasStatus: true, Optional: true},
 	{Name: KindHTTPRoute, Resource: "httproutes", Version: "v1", Role: RoleRoutes, HasStatus: true},
 	{Name: KindGRPCRoute, Resource: "grpcroutes", Version: "v1", Role: RoleRoutes, HasStatus: true, Optional: true},
 	{Name: KindGrant, Resource: "referencegrants", Version: "v1beta1", Role: RoleGrants},

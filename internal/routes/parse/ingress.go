@@ -21,7 +21,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
 )
 
-// Declaration is one parsed revision of an Ingress, a route or a Gateway. It is never modified.
+// Declaration is one parsed revision of an Ingress, a route, a Gateway or a ListenerSet. It is never modified.
 type Declaration struct {
 	model.Origin
 	Meta *metav1.ObjectMeta
@@ -34,9 +34,12 @@ type Declaration struct {
 	GenerationDigest string
 	Rules            []Rule
 	TLS              []TLSEntry
-	// DetachedHosts are those hostnames of a route whose Gateway or listener is missing or not served. The route can keep
-	// their hosts, but not claim them.
+	// DetachedHosts are those hostnames of a route or a ListenerSet whose parent or listener is missing or not served. The
+	// object can keep their hosts, but not claim them.
 	DetachedHosts []string
+	// DetachedFor has the namespaces of those ListenerSets of a route that are missing or not served. The route also keeps
+	// its DetachedHosts for them.
+	DetachedFor []string
 	// Auxiliary marks a route that only redirects or answers ACME challenges.
 	Auxiliary bool
 	// AddsPaths marks a route in its Gateway's namespace that forwards only some paths, such as /security.txt.
@@ -91,7 +94,12 @@ type Rule struct {
 	// KeepsOnly marks a rule that can keep its host for its namespace, but not gain it, because its route names neither
 	// the host nor the listener. An example is an error page for all hosts of a Gateway.
 	KeepsOnly bool
+	// Tenant is set if the rule reaches its table through a tenant's ListenerSet. It is that set's namespace.
+	Tenant string
 }
+
+// Claimant returns the namespace for which the rule claims its host, given the namespace of its object.
+func (r Rule) Claimant(namespace string) string { return cmp.Or(r.Tenant, namespace) }
 
 // Claim returns the host or wildcard that the rule asks to own, or "".
 func (r Rule) Claim() string {

@@ -197,10 +197,8 @@ func (w *writer) addGatewayHosts(f *model.Fleet) {
 		}
 	}
 
-	for _, l := range slices.SortedFunc(maps.Keys(f.Listeners), func(a, b model.Listener) int { return strings.Compare(a.Host, b.Host) }) {
-		if l.Scheme == model.HTTPS {
-			w.add("gateway-listeners", reversedKey(l.Host), l.Host)
-		}
+	for _, host := range slices.Sorted(maps.Keys(f.HTTPSListeners)) {
+		w.add("gateway-listeners", reversedKey(host), f.HTTPSListeners[host])
 	}
 }
 

@@ -4,10 +4,10 @@ metadata:
   name: holdfast-controller-gateway-api
 rules:
 - apiGroups: [gateway.networking.k8s.io]
-  resources: [gatewayclasses, gateways, httproutes, grpcroutes, referencegrants]
+  resources: [gatewayclasses, gateways, listenersets, httproutes, grpcroutes, referencegrants]
   verbs: [list, watch]
 - apiGroups: [gateway.networking.k8s.io]
-  resources: [gatewayclasses/status, gateways/status, httproutes/status, grpcroutes/status]
+  resources: [gatewayclasses/status, gateways/status, listenersets/status, httproutes/status, grpcroutes/status]
   verbs: [patch]
 # These policies close their targets. The controller keeps nothing else of them.
 - apiGroups: [gateway.networking.k8s.io]
@@ -41,6 +41,7 @@ rules:
   - gateways.gateway.networking.k8s.io
   - httproutes.gateway.networking.k8s.io
   - grpcroutes.gateway.networking.k8s.io
+  - listenersets.gateway.networking.k8s.io
   - referencegrants.gateway.networking.k8s.io
   verbs: [get]
 ---
@@ -67,7 +68,7 @@ rules:
   resources: [httproutes, grpcroutes]
   verbs: [get, list, watch]
 - apiGroups: [gateway.networking.k8s.io]
-  resources: [gatewayclasses, gateways]
+  resources: [gatewayclasses, gateways, listenersets]
   verbs: [list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -90,7 +91,7 @@ metadata:
   name: retained-previewer-gateway-api
 rules:
 - apiGroups: [gateway.networking.k8s.io]
-  resources: [gateways, httproutes, grpcroutes, referencegrants, backendtlspolicies]
+  resources: [gateways, listenersets, httproutes, grpcroutes, referencegrants, backendtlspolicies]
   verbs: [list]
 - apiGroups: [gateway.envoyproxy.io]
   resources: [securitypolicies, envoyextensionpolicies, clienttrafficpolicies]

@@ -30,7 +30,7 @@ func resourceOf(name string) schema.GroupVersionResource {
 	return kind.GroupVersionResource()
 }
 
-// GatewayWriter writes the status of GatewayClasses, Gateways and routes, for one term.
+// GatewayWriter writes the status of GatewayClasses, Gateways, ListenerSets and routes, for one term.
 type GatewayWriter struct {
 	watches *watches.Set
 	events  EventRecorder
@@ -40,7 +40,7 @@ type GatewayWriter struct {
 	mu sync.Mutex
 	// desired is nil while nothing may be written.
 	desired *gateway.Status
-	// gateways has the last status of each Gateway, until it has been released.
+	// gateways has the last status of each Gateway and ListenerSet, until it has been released.
 	gateways map[model.Object]*gateway.ObjectStatus
 	// replaced has the resourceVersions that were overwritten since the last resync.
 	replaced map[model.Object]string
@@ -228,7 +228,7 @@ func (w *GatewayWriter) sync(ctx context.Context, name model.Object) error {
 		// Do this only once, because the Gateway's new controller may publish the same addresses.
 		err = w.patch(ctx, name, stored, last.ReleasePatch(stored, time.Now()))
 	default:
-		err = w.patch(ctx, name, stored, desired.Patch(stored, time.Now()))
+		err = w.patch(ctx, name, stored, desired.Patch(stored, w.setsOf(stored), time.Now()))
 	}
 
 	w.mu.Lock()
@@ -239,6 +239,16 @@ func (w *GatewayWriter) sync(ctx context.Context, name model.Object) error {
 		delete(w.gateways, name)
 	}
 	return err
+}
+
+// setsOf returns the existing ListenerSets that the status of a route names.
+func (w *GatewayWriter) setsOf(route *unstructured.Unstructured) (links []gateway.Link) {
+	for _, name := range gateway.SetsInStatus(route) {
+		if set := w.cached(name); set != nil {
+			links = append(links, gateway.LinkOf(set.Object))
+		}
+	}
+	return links
 }
 
 func (w *GatewayWriter) cached(name model.Object) *unstructured.Unstructured {

@@ -34,7 +34,7 @@ import (
 var update = flag.Bool("update", false, "rewrite golden files")
 
 // ReadFile returns the content of a file, or fails the test.
-func ReadFile(t *testing.T, path string) []byte {
+func ReadFile(t testing.TB, path string) []byte {
 	t.Helper()
 	content, err := os.ReadFile(path)
 	if err != nil {
@@ -44,7 +44,7 @@ func ReadFile(t *testing.T, path string) []byte {
 }
 
 // ReadTemplate decodes a template from a YAML file, and rejects unknown fields. It expands spec.ingress.
-func ReadTemplate(t *testing.T, path string) *v1alpha1.HAProxyTemplateConfig {
+func ReadTemplate(t testing.TB, path string) *v1alpha1.HAProxyTemplateConfig {
 	t.Helper()
 	raw := ReadFile(t, path)
 	out := &v1alpha1.HAProxyTemplateConfig{}
@@ -60,7 +60,7 @@ func ReadTemplate(t *testing.T, path string) *v1alpha1.HAProxyTemplateConfig {
 }
 
 // WatchedObjects parses multi-document YAML, and groups the objects by the template's watched resources.
-func WatchedObjects(t *testing.T, text []byte, template *v1alpha1.HAProxyTemplateConfig) map[string][]*unstructured.Unstructured {
+func WatchedObjects(t testing.TB, text []byte, template *v1alpha1.HAProxyTemplateConfig) map[string][]*unstructured.Unstructured {
 	t.Helper()
 	plural := map[string]string{
 		"Ingress": "ingresses", "IngressClass": "ingressclasses", "Service": "services", "EndpointSlice": "endpointslices", "Secret": "secrets", "ConfigMap": "configmaps", "Namespace": "namespaces",
@@ -118,7 +118,7 @@ func SetSettings(template *v1alpha1.HAProxyTemplateConfig, settings ...string) {
 }
 
 // KeyPair returns a PEM certificate and key for host and any further DNS names.
-func KeyPair(t *testing.T, host string, others ...string) (certificate, key []byte) {
+func KeyPair(t testing.TB, host string, others ...string) (certificate, key []byte) {
 	t.Helper()
 	return certificates.NewAuthority(t, "authority").Issue(host, func(c *x509.Certificate) { c.DNSNames = append(c.DNSNames, others...) })
 }
@@ -135,7 +135,7 @@ func TLSSecret(namespace, name string, certificate, key []byte) *unstructured.Un
 }
 
 // WriteOutput writes an output's files as an agent does, and returns the directory.
-func WriteOutput(t *testing.T, out *checkpoint.Output) string {
+func WriteOutput(t testing.TB, out *checkpoint.Output) string {
 	t.Helper()
 	dir := t.TempDir()
 	files := map[string][]byte{out.ConfigurationPath: out.Configuration}
@@ -155,7 +155,7 @@ func WriteOutput(t *testing.T, out *checkpoint.Output) string {
 }
 
 // CheckWithHAProxy validates an output as the controller does.
-func CheckWithHAProxy(t *testing.T, out *checkpoint.Output) {
+func CheckWithHAProxy(t testing.TB, out *checkpoint.Output) {
 	t.Helper()
 	verdict, err := check.New(requires.HAProxy(t), t.TempDir()).Check(t.Context(), out, check.NewOutput)
 	if err != nil || verdict.Outcome != check.Valid {
@@ -164,7 +164,7 @@ func CheckWithHAProxy(t *testing.T, out *checkpoint.Output) {
 }
 
 // CheckGolden compares rendered files with the golden files in testdata/<template>.
-func CheckGolden(t *testing.T, template string, files map[string][]byte) {
+func CheckGolden(t testing.TB, template string, files map[string][]byte) {
 	t.Helper()
 	for name, content := range files {
 		golden := filepath.Join("testdata", template, name)

@@ -39,7 +39,7 @@ func (v *victim) addRoutes() {
 		listeners += fmt.Sprintf("{name: http%d, protocol: HTTP, port: 80, %s}, ", at, common)
 		listeners += fmt.Sprintf("{name: https%d, protocol: HTTPS, port: 443, tls: {certificateRefs: [{name: tls}]}, %s}, ", at, common)
 	}
-	gateway := gatewayObject("Gateway", operatorNamespace, "public", "gatewayClassName: holdfast, listeners: ["+listeners+"]")
+	gateway := gatewayObject("Gateway", operatorNamespace, "public", "gatewayClassName: holdfast, allowedListeners: {namespaces: {from: All}}, listeners: ["+listeners+"]")
 	gateway.SetCreationTimestamp(metav1.NewTime(victimCreated.AddDate(-1, 0, 0)))
 	v.objects = append(v.objects, gateway, toUnstructured(secret(operatorNamespace, "tls", certificate{names: routeHosts, year: 2030}.pair())))
 
@@ -66,13 +66,14 @@ func (v *victim) addRoutes() {
 	}
 }
 
-// gatewayObjects returns a tenant's Gateway, grant and routes, each as rendered, as pending, or as both.
+// gatewayObjects returns a tenant's Gateway, ListenerSet, grant and routes, each as rendered, as pending, or as both.
 func (h hostile) gatewayObjects() (out []*unstructured.Unstructured) {
 	for _, each := range []struct {
 		kind, name string
 		spec       func() string
 	}{
 		{"Gateway", "public", h.gatewaySpec},
+		{"ListenerSet", "public", h.listenerSetSpec},
 		{"ReferenceGrant", "grant", h.grantSpec},
 		{"GRPCRoute", "cors", func() string { return h.routeSpec(grpcMatches) }},
 		{"HTTPRoute", "cors", func() string { return h.routeSpec(httpMatches) }},
@@ -118,25 +119,33 @@ func (h hostile) anyNamespace() string {
 
 // gatewaySpec never names routeHosts[0], because whoever can write a Gateway can take a host from a wildcard listener.
 func (h hostile) gatewaySpec() string {
-	listeners := h.several(4, func() string {
+	return "gatewayClassName: holdfast, listeners: " + h.listeners(routeHosts[1]) + ", " + h.oneOf([]string{
+		"", "", "", "", "addresses: [{type: IPAddress, value: 192.0.2.2}]", "infrastructure: {labels: {a: b}, parametersRef: {group: a, kind: b, name: c}}",
+		"allowedListeners: {namespaces: {from: All}}, defaultScope: All", "tls: {frontend: {default: {}}, backend: {clientCertificateRef: {name: tls0}}}",
+	})
+}
+
+func (h hostile) listenerSetSpec() string {
+	return "parentRef: {group: " + gatewayGroup + ", kind: Gateway, namespace: operator, name: public}, listeners: " + h.listeners(h.oneOf(routeHosts))
+}
+
+// listeners returns a YAML list. Some of them are for victimHost.
+func (h hostile) listeners(victimHost string) string {
+	return h.several(4, func() string {
 		tls := fmt.Sprintf("protocol: HTTPS, port: 443, tls: {mode: Terminate, certificateRefs: [{group: '', kind: Secret, namespace: %s, name: %s}]}",
 			h.anyNamespace(), h.oneOf([]string{"tls", "tls0", "tls1"}))
 		allowed := h.oneOf([]string{
 			"namespaces: {from: All}", "kinds: [{group: " + gatewayGroup + ", kind: HTTPRoute}]",
 			"namespaces: {from: Selector, selector: {matchLabels: {a: b}, matchExpressions: [{key: a, operator: In, values: [b]}]}}",
 		})
-		return fmt.Sprintf("{name: https%d, hostname: %q, %s, allowedRoutes: {%s}}", h.IntN(3), h.oneOf([]string{h.hostname(), h.hostname(), h.hostname(), routeHosts[1], ""}),
+		return fmt.Sprintf("{name: https%d, hostname: %q, %s, allowedRoutes: {%s}}", h.IntN(3), h.oneOf([]string{h.hostname(), h.hostname(), h.hostname(), victimHost, ""}),
 			h.oneOf([]string{"protocol: HTTP, port: 80", "protocol: HTTPS, port: 443, tls: {options: {a: b}}", tls, tls, tls}), allowed)
-	})
-	return "gatewayClassName: holdfast, listeners: " + listeners + ", " + h.oneOf([]string{
-		"", "", "", "", "addresses: [{type: IPAddress, value: 192.0.2.2}]", "infrastructure: {labels: {a: b}, parametersRef: {group: a, kind: b, name: c}}",
-		"allowedListeners: {namespaces: {from: All}}, defaultScope: All", "tls: {frontend: {default: {}}, backend: {clientCertificateRef: {name: tls0}}}",
 	})
 }
 
 func (h hostile) grantSpec() string {
 	from := h.several(8, func() string {
-		return fmt.Sprintf("{group: %s, kind: %s, namespace: %s}", gatewayGroup, h.oneOf([]string{"Gateway", "HTTPRoute", "GRPCRoute"}), h.oneOf([]string{h.anyNamespace(), "k-tenant"}))
+		return fmt.Sprintf("{group: %s, kind: %s, namespace: %s}", gatewayGroup, h.oneOf([]string{"Gateway", "ListenerSet", "HTTPRoute", "GRPCRoute"}), h.oneOf([]string{h.anyNamespace(), "k-tenant"}))
 	})
 	return "from: " + from + ", to: " + h.someOf(3, "{group: '', kind: Service}", "{group: '', kind: Secret}", "{group: '', kind: Service, name: web}")
 }
@@ -172,6 +181,7 @@ func (h hostile) routeSpec(matches []string) string {
 		hostnames = append(hostnames, h.someOf(3, requestHosts...)) // the victim serves some of these only through a wildcard
 	}
 	parents := h.someOf(3, "{namespace: operator, name: public}", "{namespace: operator, name: public}", "{name: public}",
+		"{kind: ListenerSet, name: public}", "{kind: ListenerSet, namespace: "+h.anyNamespace()+", name: public}",
 		"{group: "+gatewayGroup+", kind: Gateway, namespace: operator, name: public, sectionName: https2, port: 443}")
 
 	backend := func() string {

@@ -28,7 +28,7 @@ const (
 
 // TestIsolation_HostStaysWithItsOwner plays random histories on a Gateway that has one listener for each host.
 // The victim, the Gateway's namespace and two strangers create and delete their objects in any order, and the Gateway
-// comes and goes. Each render gets the owners that the previous one has stored.
+// and the ListenerSets come and go. Each render gets the owners that the previous one has stored.
 func TestIsolation_HostStaysWithItsOwner(t *testing.T) {
 	requires.HAProxy(t)
 	renderer := compileLibrary(t, victimOptions{gatewayAPI: true})
@@ -71,6 +71,8 @@ type history struct {
 	// hasSharedPort80 means that one HTTP listener without a hostname serves all hosts.
 	hasSharedPort80 bool
 	victimNamesHost bool
+	// victimHasSet means that the HTTPS listener of siteHost is in the victim's ListenerSet, and not in the Gateway.
+	victimHasSet bool
 
 	// fixed objects always exist. The others are keyed by their part in the history, such as "victim".
 	fixed   []*unstructured.Unstructured
@@ -96,6 +98,11 @@ func newHistory(t *testing.T, seed uint64, renderer *render.Renderer) *history {
 
 	h.hasSharedPort80 = h.IntN(2) == 0
 	h.victimNamesHost = h.IntN(3) > 0
+	h.victimHasSet = h.admission == "All" && h.IntN(2) == 0
+	if h.victimHasSet {
+		h.hasSharedPort80 = true
+		h.fixed = append(h.fixed, toUnstructured(secret(victimNamespace, "tls", certificate{names: []string{siteHost}, year: 2030}.pair())))
+	}
 
 	h.fixed = append(h.fixed, toUnstructured(secret(h.gatewayNamespace, "tls", certificate{names: []string{siteHost, otherHost}, year: 2030}.pair())))
 	for _, namespace := range []string{victimNamespace, operatorNamespace, "b-tenant", "x-tenant"} {
@@ -142,16 +149,19 @@ func (h *history) has(part string) bool { return h.objects[part].Unstructured !=
 
 // nextPart chooses the object to create or delete. Outages and the victim's absences are short.
 func (h *history) nextPart() string {
-	for _, part := range []string{"gateway", "victim"} {
-		if !h.has(part) && h.IntN(3) > 0 {
+	for _, part := range []string{"gateway", "set", "victim"} {
+		if !h.has(part) && h.IntN(3) > 0 && (part != "set" || h.victimHasSet) {
 			return part
 		}
 	}
 	if h.holder == theVictim && !h.has("guest") && h.IntN(3) == 0 {
 		return "guest"
 	}
+	if h.victimHasSet && h.IntN(4) == 0 {
+		return "set"
+	}
 	return h.oneOf("gateway", "victim", "victim", "victim", "guest", "error page", "b-tenant route", "b-tenant route", "x-tenant route",
-		"x-tenant Ingress")
+		"x-tenant Ingress", "x-tenant ListenerSet", "x-tenant ListenerSet")
 }
 
 // toggle deletes the object of a part, or creates it if it does not exist.
@@ -164,7 +174,7 @@ func (h *history) toggle(part string) {
 
 	o := h.newObject(part)
 	created := victimCreated.Add(time.Duration(len(h.log)) * time.Minute)
-	if part != "victim" && h.IntN(2) == 0 {
+	if o.GetNamespace() != victimNamespace && h.IntN(2) == 0 {
 		created = created.AddDate(-1, 0, 0) // as if an old object were edited
 	}
 
@@ -178,10 +188,13 @@ func (h *history) newObject(part string) historyObject {
 	switch {
 	case part == "gateway":
 		return historyObject{Unstructured: h.gateway()}
-	case part == "victim" && h.victimNamesHost:
-		return historyObject{Unstructured: h.route(victimNamespace, "site", "", siteHost, "/app")}
+	case part == "set":
+		return historyObject{Unstructured: h.listenerSet(victimNamespace, siteHost)}
 	case part == "victim":
-		return historyObject{Unstructured: h.route(victimNamespace, "site", "", "", "/app")}
+		return historyObject{Unstructured: h.victimRoute()}
+	case kind == "ListenerSet":
+		hostname := h.oneOf(siteHost, "*.victim.example")
+		return historyObject{Unstructured: h.listenerSet(namespace, hostname), competes: h.victimHasSet && hostname == siteHost}
 	case part == "guest":
 		return historyObject{Unstructured: h.route(h.gatewayNamespace, "security", "", siteHost, "/security.txt"), competes: true}
 	case part == "error page":
@@ -197,10 +210,40 @@ func (h *history) newObject(part string) historyObject {
 	hostname := h.oneOf("", "", "*.victim.example", siteHost)
 	section := h.oneOf("", "", "", "http-a", "https-a")
 	namesListener := section == "https-a" || section == "http-a" && !h.hasSharedPort80
-	return historyObject{
-		Unstructured: h.route(namespace, "site", section, hostname, h.oneOf("/", "/app", "/app/x", "/.well-known/acme-challenge")),
-		competes:     h.admission == "All" && (hostname == siteHost || namesListener),
+	route := h.route(namespace, "site", section, hostname, h.oneOf("/", "/app", "/app/x", "/.well-known/acme-challenge"))
+	if h.IntN(2) == 0 {
+		attachToSet(route, h.oneOf(namespace, namespace, victimNamespace))
 	}
+	return historyObject{Unstructured: route, competes: h.admission == "All" && (hostname == siteHost || namesListener)}
+}
+
+func (h *history) victimRoute() *unstructured.Unstructured {
+	hostname := ""
+	if h.victimNamesHost {
+		hostname = siteHost
+	}
+
+	route := h.route(victimNamespace, "site", "", hostname, "/app")
+	if h.victimHasSet {
+		unstructured.RemoveNestedField(route.Object, "spec", "parentRefs")
+		attachToSet(route, victimNamespace)
+	}
+	return route
+}
+
+// attachToSet adds the ListenerSet of a namespace to the parents of a route.
+func attachToSet(route *unstructured.Unstructured, namespace string) {
+	spec := route.Object["spec"].(map[string]any)
+	parents, _ := spec["parentRefs"].([]any)
+	spec["parentRefs"] = append(parents, map[string]any{"kind": "ListenerSet", "namespace": namespace, "name": "site"})
+}
+
+// listenerSet returns a set with both protocols, which would admit all namespaces under the standard.
+func (h *history) listenerSet(namespace, hostname string) *unstructured.Unstructured {
+	common := fmt.Sprintf("hostname: '%s', allowedRoutes: {namespaces: {from: All}}", hostname)
+	return gatewayObject("ListenerSet", namespace, "site", fmt.Sprintf("parentRef: {namespace: %s, name: public}, listeners: ["+
+		"{name: http, protocol: HTTP, port: 80, %s}, {name: https, protocol: HTTPS, port: 443, tls: {certificateRefs: [{name: tls}]}, %[2]s}]",
+		h.gatewayNamespace, common))
 }
 
 func (h *history) gateway() *unstructured.Unstructured {
@@ -214,12 +257,16 @@ func (h *history) gateway() *unstructured.Unstructured {
 			siteHost, https, h.admission, victimNamespace),
 		fmt.Sprintf("{name: https-b, hostname: %s, %s, %s}", otherHost, https, all),
 	}
+	if h.victimHasSet {
+		listeners = listeners[1:]
+	}
 	if h.hasSharedPort80 {
 		listeners = append(listeners, "{name: http-a, "+http+"}")
 	} else {
 		listeners = append(listeners, "{name: http-a, hostname: "+siteHost+", "+http+"}", "{name: http-b, hostname: "+otherHost+", "+http+"}")
 	}
-	return gatewayObject("Gateway", h.gatewayNamespace, "public", "gatewayClassName: holdfast, listeners: ["+strings.Join(listeners, ", ")+"]")
+	return gatewayObject("Gateway", h.gatewayNamespace, "public",
+		"gatewayClassName: holdfast, allowedListeners: {namespaces: {from: All}}, listeners: ["+strings.Join(listeners, ", ")+"]")
 }
 
 // route returns an HTTPRoute for one prefix. section and hostname may be empty.
@@ -236,18 +283,23 @@ func (h *history) route(namespace, name, section, hostname, prefix string) *unst
 }
 
 // victimOwns is false if the victim's route only happens to serve siteHost, because it names nothing and all namespaces are admitted.
-func (h *history) victimOwns() bool { return h.victimNamesHost || h.admission != "All" }
+func (h *history) victimOwns() bool {
+	return h.victimNamesHost || h.victimHasSet || h.admission != "All"
+}
+
+// hasListeners reports whether the listeners of siteHost exist.
+func (h *history) hasListeners() bool { return h.has("gateway") && (h.has("set") || !h.victimHasSet) }
 
 func (h *history) updateHolder() {
 	var hasCompetitor, hasCompetingRoute, hasOthers bool
 	for part, o := range h.objects {
 		hasCompetitor = hasCompetitor || o.competes
 		hasCompetingRoute = hasCompetingRoute || o.competes && o.GetKind() != "Ingress"
-		hasOthers = hasOthers || part != "victim" && part != "gateway"
+		hasOthers = hasOthers || part != "victim" && part != "gateway" && part != "set"
 	}
 
-	// While its Gateway is missing, a route without hostnames does not say which hosts are its own.
-	victimKeeps := h.has("victim") && (h.victimNamesHost || h.has("gateway"))
+	// While its listeners are missing, a route without hostnames does not say which hosts are its own.
+	victimKeeps := h.has("set") || h.has("victim") && (h.victimNamesHost || h.hasListeners())
 	guestKeeps := h.has("guest") && h.victimOwns()
 	switch {
 	case h.holder == theVictim && !h.victimOwns() && hasCompetingRoute:
@@ -255,7 +307,7 @@ func (h *history) updateHolder() {
 	case h.holder == theVictim && (victimKeeps || guestKeeps):
 	case hasCompetitor, h.holder == somebodyElse && hasOthers:
 		h.holder = somebodyElse
-	case h.has("victim") && h.has("gateway"):
+	case h.hasListeners() && (h.has("victim") || h.has("set")):
 		h.holder = theVictim
 	default:
 		h.holder = nobody
@@ -277,7 +329,7 @@ func (h *history) check(responses map[string]string) string {
 		}
 	}
 
-	if !isVictims || !h.victimOwns() || !h.has("gateway") {
+	if !isVictims || !h.victimOwns() || !h.hasListeners() {
 		return ""
 	}
 	for _, url := range []string{"http://" + siteHost + "/app", "https://" + siteHost + "/app"} {

@@ -86,7 +86,8 @@ func toUnstructured(o runtime.Object) *unstructured.Unstructured {
 // resources maps kinds to their names in the Ingress library's watchedResources.
 var resources = map[string]string{
 	"IngressClass": "classes", "Ingress": "ingresses", "Service": "services", "EndpointSlice": "endpoints", "Secret": "certificates", "Namespace": "terminating",
-	"Gateway": "holdfast.gateways", "HTTPRoute": "holdfast.httproutes", "GRPCRoute": "holdfast.grpcroutes", "ReferenceGrant": "holdfast.referencegrants",
+	"Gateway": "holdfast.gateways", "ListenerSet": "holdfast.listenersets",
+	"HTTPRoute": "holdfast.httproutes", "GRPCRoute": "holdfast.grpcroutes", "ReferenceGrant": "holdfast.referencegrants",
 }
 
 // stateLabel is "waiting" or "held" on the revisions that belong in those fields of render.Kind.

@@ -60,7 +60,7 @@ rules:
   resources: [httproutes, grpcroutes]
   verbs: [get, list, watch]
 - apiGroups: [gateway.networking.k8s.io]
-  resources: [gatewayclasses, gateways]
+  resources: [gatewayclasses, gateways, listenersets]
   verbs: [list, watch]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

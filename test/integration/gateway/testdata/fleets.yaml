@@ -31,6 +31,11 @@
   - grpcroute-listener-hostname-matching
   - httproute-hostname-intersection
   - httproute-listener-hostname-matching
+  - gateway-with-listener-sets-test-allowed-routes
+  - gateway-section-name
+  - gateway-with-listener-sets-http-routing
+  - gateway-with-listenerset-protocol-conflict
+  - gateway-with-listener-sets-test-reference-grant
 - name: fleet-5
   gateways:
   - http-listener-isolation-with-hostname-intersection
@@ -38,3 +43,11 @@
   - gateway-certificate-malformed-secret
   - gateway-with-two-attached-routes
   - httproute-hostname-intersection-all
+  - gateway-does-not-allow-listenerset
+  - gateway-allows-listenerset-in-same-namespace
+  - gateway-allows-listenerset-in-selected-namespace
+  - gateway-default-does-not-allow-listenerset
+  - gateway-with-listener-sets-test-supported-route-kinds
+  - gateway-dual-parentref
+  - gateway-with-listenerset-hostname-conflict
+  - gateway-parentref

@@ -1,0 +1,125 @@
+package routes
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/holdfast-project/holdfast/internal/routes/admit"
+	"github.com/holdfast-project/holdfast/internal/routes/gateway"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
+	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
+)
+
+// setChange is the creation or an edit of a tenant's ListenerSet. A route counts once for each listener, so such a
+// change also resizes the routes of the base that name the set.
+type setChange struct {
+	set    admit.Replacement
+	routes []admit.Replacement
+}
+
+// separateSetChanges takes a base that counts the new revisions of all Gateways and ListenerSets. It returns that base
+// without the changes of tenants' sets, and those changes, oldest first.
+func (d *Decider) separateSetChanges(in *Input, changes Changes, base []*parse.Declaration) ([]*parse.Declaration, []setChange) {
+	changed, others := sliceutil.Partition(in.GatewayAPI.Gateways, func(g *gateway.Gateway) bool {
+		return g.Tenant() != "" && changes.Changed.Has(g.Object())
+	})
+	if len(changed) == 0 {
+		return base, nil
+	}
+
+	after := make(map[model.Object]*parse.Declaration, len(base))
+	for _, decl := range base {
+		after[decl.Object] = decl
+	}
+
+	// 1. Find the earlier revisions of the sets. A set that has left the fleet only frees room.
+	bySet := map[model.Object]*setChange{}
+	for _, g := range changed {
+		if decl := after[g.Object()]; decl != nil {
+			bySet[g.Object()] = &setChange{set: admit.Replacement{After: decl}}
+		}
+	}
+
+	earlier := *in
+	earlierSets, _ := sliceutil.Partition(changes.Before.GatewayAPI.Gateways, func(g *gateway.Gateway) bool { return bySet[g.Object()] != nil })
+	earlier.GatewayAPI.Gateways = slices.Concat(others, earlierSets)
+	graph := d.newGraph(&earlier)
+	for _, decl := range graph.Gateways() {
+		if c := bySet[decl.Object]; c != nil {
+			c.set.Before = decl
+		}
+	}
+
+	// 2. Declare their routes as they were with those revisions. A route with several such sets is charged to each.
+	before := map[model.Object]*parse.Declaration{}
+	unchanged := slices.DeleteFunc(slices.Clone(in.GatewayAPI.Routes), func(r *gateway.Route) bool { return changes.Changed.Has(r.Object()) })
+	for _, r := range slices.Concat(unchanged, changes.Before.GatewayAPI.Routes) {
+		for _, parent := range r.Link().Parents {
+			c := bySet[parent]
+			if c == nil || after[r.Object()] == nil {
+				continue
+			}
+			if _, isDeclared := before[r.Object()]; !isDeclared {
+				before[r.Object()] = nil
+				if graph.Has(r) {
+					before[r.Object()] = graph.Declare(r)
+				}
+			}
+
+			c.routes = append(c.routes, admit.Replacement{Before: before[r.Object()], After: after[r.Object()]})
+		}
+	}
+
+	// 3. Put the earlier declarations into the base.
+	var all []setChange
+	for name, c := range bySet {
+		before[name] = c.set.Before
+		all = append(all, *c)
+	}
+
+	slices.SortFunc(all, func(a, b setChange) int { return parse.ByAge(a.set.After, b.set.After) })
+
+	var reverted []*parse.Declaration
+	for _, decl := range base {
+		if was, isChanged := before[decl.Object]; !isChanged {
+			reverted = append(reverted, decl)
+		} else if was != nil {
+			reverted = append(reverted, was)
+		}
+	}
+	return reverted, all
+}
+
+// addSets counts the changes of tenants' ListenerSets, and returns a refusal for each that does not fit.
+func (a *admission) addSets(changes []setChange) (refused []Refusal) {
+	counted := map[model.Object]bool{}
+	for _, c := range changes {
+		set := c.set.After
+		var routes []admit.Replacement
+		for _, r := range c.routes {
+			if !counted[r.After.Object] {
+				routes = append(routes, r)
+				counted[r.After.Object] = true
+			}
+		}
+
+		var err error
+		if c.set.Before == nil && a.outgrown.Has(set.Namespace) {
+			// The base lacks the served routes too. They would be admitted later, however much the set multiplies them.
+			err = fmt.Errorf("the routes of namespace %s would exceed its limit; delete unused routes or listeners", set.Namespace)
+		} else {
+			err = a.ledger.AdmitSet(c.set, routes, a.roomFor)
+		}
+		if err == nil {
+			continue
+		}
+
+		for _, r := range routes {
+			delete(counted, r.After.Object)
+		}
+
+		refused = append(refused, Refusal{Outcome: overCapacity(set.Origin, err), Expendable: true})
+	}
+	return refused
+}

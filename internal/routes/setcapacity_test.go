@@ -1,0 +1,84 @@
+package routes
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/routes/admit"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+)
+
+func TestAdmit_ListenerSets(t *testing.T) {
+	const selectsAll = "allowedRoutes: {namespaces: {from: Selector, selector: {}}}"
+	gateway := strings.Replace(gatewayLine(plainListener), "spec: {", "spec: {allowedListeners: {namespaces: {from: All}}, ", 1)
+	set := func(id string, listeners int, allowed string) string {
+		namespace, name, _ := strings.Cut(id, "/")
+		all := numbered(listeners, "{name: l%[1]d, protocol: HTTP, port: 80, hostname: l%[1]d."+name+".example, "+allowed+"}", ",")
+		return fmt.Sprintf("{kind: ListenerSet, metadata: {namespace: %s, name: %s}, spec: {parentRef: {namespace: edge, name: public}, listeners: [%s]}}\n",
+			namespace, name, all)
+	}
+	routes := func(namespace string, count int, setNamespace string) string {
+		all := numbered(count, routeLine(namespace+"/r%[1]d", "", "matches: [{path: {value: /p%[1]d}}], "+webBackend), "")
+		return strings.ReplaceAll(all, "{namespace: edge, name: public}", "{kind: ListenerSet, namespace: "+setNamespace+", name: a}")
+	}
+
+	for _, tc := range []struct {
+		name string
+		// The routes are in the base, unless isBaseLost. Each is served with one path.
+		before, after, routes string
+		isBaseLost            bool
+		refused               []string
+	}{
+		{name: "an edit that fits", before: set("shop/a", 1, ""), after: set("shop/a", 2, ""), routes: routes("shop", 40, "shop")},
+		{
+			name: "an edit that multiplies the routes", before: set("shop/a", 1, ""), after: set("shop/a", 64, ""),
+			routes: routes("shop", 90, "shop"), refused: []string{"a"},
+		},
+		{name: "a new set for prepared routes", after: set("shop/a", 64, ""), routes: routes("shop", 90, "shop"), refused: []string{"a"}},
+		{
+			name: "the same after the base is lost", after: set("shop/a", 64, ""), routes: routes("shop", 90, "shop"), isBaseLost: true,
+			refused: []string{"a"},
+		},
+		{name: "an edit that shrinks above the limit", before: set("shop/a", 3, ""), after: set("shop/a", 2, ""), routes: routes("shop", 90, "shop")},
+		{name: "two sets of which one fits", after: set("shop/a", 60, "") + set("shop/b", 60, ""), refused: []string{"b"}},
+		{
+			name: "routes of a stranger", before: set("shop/a", 1, fromAll), after: set("shop/a", 8, fromAll),
+			routes: routes("stranger", 90, "shop"),
+		},
+		{
+			name: "routes of a guest", before: set("shop/a", 1, selectsAll), after: set("shop/a", 8, selectsAll),
+			routes: routes("guest", 90, "shop"), refused: []string{"a"},
+		},
+		{name: "a set of the Gateway's namespace", before: set("edge/a", 1, ""), after: set("edge/a", 8, ""), routes: routes("shop", 90, "edge")},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			in, _ := decodeInput(t, []string{"{kind: Namespace, metadata: {name: guest}}"})
+			in.GatewayAPI = gatewayObjectsOf(t, gateway, tc.after, tc.routes)
+			changes := Changes{Changed: sets.New[model.Object](), ServedRoutes: map[model.Object]int{}}
+			changes.Before.GatewayAPI = gatewayObjectsOf(t, tc.before)
+			for _, set := range in.GatewayAPI.Gateways[1:] {
+				changes.Changed.Insert(set.Object())
+			}
+			for _, route := range in.GatewayAPI.Routes {
+				changes.ServedRoutes[route.Object()] = 1
+				if tc.isBaseLost {
+					changes.Changed.Insert(route.Object())
+				}
+			}
+
+			d := &Decider{Options: optionsOf(t, "class: holdfast, gatewayAPI: {class: holdfast}, limits: {namespaces: {'*': {routes: 100}}}")}
+			var got []string
+			for _, refusal := range d.Admit(in, changes, admit.DefaultStoredBytes) {
+				got = append(got, refusal.From.Name)
+				t.Log(refusal.Problems[0])
+			}
+			if !slices.Equal(got, tc.refused) {
+				t.Errorf("refused %q, want %q", got, tc.refused)
+			}
+		})
+	}
+}
