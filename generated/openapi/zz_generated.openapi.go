@@ -674,7 +674,7 @@ func schema_pkg_apis_retained_v1alpha1_ChangeRecord(ref common.ReferenceCallback
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "ChangeRecord is a read-only view of one signed entry in a fleet's change log. It has no route keys and no file content. The config subresource returns one recorded file, and the content subresource returns all of them, with the routes, in the form whose digest the record signs.",
+				Description: "ChangeRecord is a read-only view of one signed entry in a fleet's change log. It names hosts, but has no paths and no file content. The config subresource returns one recorded file, and the content subresource returns all of them, with the routes, in the form whose digest the record signs.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"kind": {
@@ -3080,6 +3080,32 @@ func schema_pkg_apis_retained_v1alpha1_RoutingDiff(ref common.ReferenceCallback)
 							Ref:         ref(v1alpha1.ChangeCounts{}.OpenAPIModelName()),
 						},
 					},
+					"hosts": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "hosts lists up to 10 hosts or wildcards whose routes, certificates, listeners or Services changed. * stands for all hosts. Only the Ingress library reports them.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Type:   []string{"string"},
+										Format: "",
+									},
+								},
+							},
+						},
+					},
+					"hasMoreHosts": {
+						SchemaProps: spec.SchemaProps{
+							Description: "hasMoreHosts is true if hosts is incomplete.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
 					"backendNames": {
 						VendorExtensible: spec.VendorExtensible{
 							Extensions: spec.Extensions{
@@ -3087,7 +3113,7 @@ func schema_pkg_apis_retained_v1alpha1_RoutingDiff(ref common.ReferenceCallback)
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "backendNames lists some backends of the affected routes.",
+							Description: "backendNames lists some backends of the affected routes, if their hosts are not known.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
@@ -3285,6 +3311,25 @@ func schema_pkg_apis_retained_v1alpha1_ServedRouteStatus(ref common.ReferenceCal
 							Description: "objectUID is the UID of the Ingress or the route.",
 							Type:        []string{"string"},
 							Format:      "",
+						},
+					},
+					"hosts": {
+						VendorExtensible: spec.VendorExtensible{
+							Extensions: spec.Extensions{
+								"x-kubernetes-list-type": "atomic",
+							},
+						},
+						SchemaProps: spec.SchemaProps{
+							Description: "hosts lists the hosts and wildcards on which the object is served, and the first 64 that its current revision declares. A route without hostnames has those of its listeners. * stands for all hosts. The list is sorted.",
+							Type:        []string{"array"},
+							Items: &spec.SchemaOrArray{
+								Schema: &spec.Schema{
+									SchemaProps: spec.SchemaProps{
+										Type:   []string{"string"},
+										Format: "",
+									},
+								},
+							},
 						},
 					},
 					"fleets": {

@@ -1,6 +1,7 @@
 package controller
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -201,5 +202,97 @@ func TestHistory_NamesHeldEditThatClosesPath(t *testing.T) {
 			s.grantToShop("other", "tag: faulty")
 			expectCause(s, fencing.ChangeCause{Kind: "ReferenceGrant", Namespace: "api", Name: "shop"}, "api/shop")
 		})
+	})
+}
+
+// expectHosts lets a change take effect, and checks its hosts.
+func (s *tenants) expectHosts(want ...string) {
+	s.t.Helper()
+	pass(time.Minute)
+	c := s.intent().History[0].Change
+	if diff := cmp.Diff(want, c.Hosts); diff != "" || len(c.BackendNames) > 0 {
+		s.t.Errorf("the change has the backends %q, and these hosts (-want +got):\n%s", c.BackendNames, diff)
+	}
+}
+
+func TestHistory_ListsHostsOfIngresses(t *testing.T) {
+	effort.SkipIfShort(t)
+	runTenants(t, func(t *testing.T, s *tenants) {
+		s.enableTLS("shop")
+		s.restart()
+
+		s.putYAML("Service", "blog/web", `spec: {ports: [{name: http, port: 80, targetPort: 81}]}`)
+		s.expectHosts("blog.example")
+		s.expectCauses("Service blog/web")
+
+		s.remove("Secret", "shop/tls")
+		s.expectHosts("shop.example")
+
+		s.remove("Ingress", "blog/web")
+		s.expectHosts("blog.example")
+
+		var hosts, rules []string
+		for i := range fencing.MaxChangeNames + 1 {
+			hosts = append(hosts, fmt.Sprintf("%c.example", 'a'+i))
+			rules = append(rules, rule(hosts[i], "/secret-path", "web"))
+		}
+
+		s.putYAML("Ingress", "blog/many", "spec: {ingressClassName: holdfast, rules: ["+strings.Join(rules, ",")+"]}")
+		s.expectHosts(hosts[:fencing.MaxChangeNames]...)
+		if !s.intent().History[0].Change.HasMoreHosts {
+			t.Error("the change does not say that it omits a host")
+		}
+	})
+}
+
+func TestHistory_NamesEditedServiceAmongManyCauses(t *testing.T) {
+	effort.SkipIfShort(t)
+	runTenants(t, func(t *testing.T, s *tenants) {
+		s.restart()
+		s.restart(func() {
+			for i := range fencing.MaxChangeNames {
+				s.addSites(fmt.Sprint("a", i))
+			}
+			s.putYAML("Service", "shop/web", `spec: {selector: {app: typo}, ports: [{name: http, port: 80}]}`)
+		})
+
+		c := s.intent().History[0].Change
+		if first := c.Causes[0]; c.OmittedCauses == 0 || first.Kind != "Service" || first.Namespace != "shop" {
+			t.Errorf("got the causes %v and %d more, want the Service of shop first", c.Causes, c.OmittedCauses)
+		}
+	})
+}
+
+func TestHistory_ListsHostsOfGatewaysAndListenerSets(t *testing.T) {
+	effort.SkipIfShort(t)
+	runGateways(t, func(_ *testing.T, s *tenants) {
+		putGateway := func(listener string) {
+			s.putYAML("Gateway", "edge/public", "spec: {gatewayClassName: holdfast, allowedListeners: {namespaces: {from: All}}, listeners: ["+listener+"]}")
+		}
+		putSet := func(host string) {
+			s.putYAML("ListenerSet", "shop/own", `spec: {parentRef: {namespace: edge, name: public},
+				listeners: [{name: http, protocol: HTTP, port: 80, hostname: `+host+`}]}`)
+		}
+		putGateway(tenantListener)
+		s.restart()
+
+		// The set has no routes, so only its listener differs.
+		putSet("new.example")
+		s.expectHosts("new.example")
+		s.expectCauses("ListenerSet shop/own")
+
+		putSet("newer.example")
+		s.expectHosts("new.example", "newer.example")
+
+		s.remove("ListenerSet", "shop/own")
+		s.expectHosts("newer.example")
+		s.expectCauses("ListenerSet shop/own deleted")
+
+		s.setRoute("shop", "missing", "")
+		s.expectHosts("shop.example")
+
+		putGateway("{name: http, protocol: HTTP, port: 80}")
+		s.expectHosts("blog.example", "shop.example")
+		s.expectCauses("Gateway edge/public")
 	})
 }

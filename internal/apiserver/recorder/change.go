@@ -94,16 +94,13 @@ func newGap(cause gapCause, from, to time.Time) views.Change {
 func reportedChange(now time.Time, e *fencing.HistoryEntry) views.Change {
 	in := e.Change
 	diff := &views.RoutingDiff{
-		Routes:   views.ChangeCounts(in.Routes),
-		Backends: views.ChangeCounts(in.Backends),
-		TLSNames: views.ChangeCounts(in.TLSNames),
-	}
-	for _, name := range listed(in.BackendNames) {
-		diff.BackendNames = append(diff.BackendNames, clean(name))
-	}
-
-	for _, name := range listed(in.Certificates) {
-		diff.Certificates = append(diff.Certificates, clean(name))
+		Routes:       views.ChangeCounts(in.Routes),
+		Backends:     views.ChangeCounts(in.Backends),
+		TLSNames:     views.ChangeCounts(in.TLSNames),
+		Hosts:        cleanNames(in.Hosts),
+		HasMoreHosts: in.HasMoreHosts || len(in.Hosts) > fencing.MaxChangeNames,
+		BackendNames: cleanNames(in.BackendNames),
+		Certificates: cleanNames(in.Certificates),
 	}
 
 	c := newChange(views.ChangeDeployed, now, "", summarize(diff))
@@ -138,6 +135,14 @@ func isRollback(r *views.ReportedChange) bool {
 
 // listed returns the first elements, as many as a record may list.
 func listed[T any](all []T) []T { return all[:min(len(all), fencing.MaxChangeNames)] }
+
+// cleanNames returns as many names as a record may list, and cleans them.
+func cleanNames(all []string) (names []string) {
+	for _, name := range listed(all) {
+		names = append(names, clean(name))
+	}
+	return names
+}
 
 func outcomeOf(e *fencing.HistoryEntry) views.HistoryOutcome {
 	switch e.Outcome {

@@ -540,3 +540,11 @@ func TestRollback_IsRecordedWithoutReorderedPointers(t *testing.T) {
 		w.want("Health AsExpected")
 	})
 }
+
+func TestReportedChange_BoundsAndCleansHosts(t *testing.T) {
+	hosts := slices.Repeat([]string{"a\x1b.example"}, fencing.MaxChangeNames+1)
+	diff := reportedChange(time.Now(), &fencing.HistoryEntry{Change: &fencing.Change{Hosts: hosts}}).Reported.Diff
+	if len(diff.Hosts) != fencing.MaxChangeNames || !diff.HasMoreHosts || diff.Hosts[0] != "a?.example" {
+		t.Errorf("got %+v, want ten printable hosts, and more", diff)
+	}
+}

@@ -42,6 +42,9 @@ func (o *watchedObject) readGatewayAPI(source *unstructured.Unstructured) {
 		o.digest = declaration.Digest
 		o.generationDigest = declaration.GenerationDigest
 		o.link = route.Link()
+		for _, host := range route.Hostnames() {
+			o.addHost(host)
+		}
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	corev1 "k8s.io/api/core/v1"
+	networkingv1 "k8s.io/api/networking/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/apis/meta/internalversion"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -348,5 +349,33 @@ func TestFeed_HidesRoutesOfEarlierNamespace(t *testing.T) {
 		if event := <-watcher.ResultChan(); event.Type != watch.Error {
 			w.Errorf("a watch replayed %+v", event)
 		}
+	})
+}
+
+func TestFeed_HostsAreDeclaredOrServed(t *testing.T) {
+	run(t, "", func(w *world) {
+		expectHosts := func(name string, want ...string) {
+			t.Helper()
+			if diff := cmp.Diff(want, w.cache.Peek("web", name).Status.Hosts); diff != "" {
+				t.Errorf("hosts of %s (-want +got):\n%s", name, diff)
+			}
+		}
+
+		pay := w.apply("web/pay", "edge", "")
+		w.observe("edge", w.storeWithHeader(withGateways+w.put("HTTPRoute", "detached", "hostnames: [b.example, '*.a.example']"), "1", pay))
+		w.crds.respondWith(nil)
+		expectHosts("httproute:detached", "*.a.example", "b.example")
+		expectHosts("pay", "pay.example")
+
+		// While an edit waits, the object has the hosts of both revisions.
+		want := []string{"pay.example"}
+		for i := range maxDeclaredHosts + 1 {
+			pay.Spec.Rules = append(pay.Spec.Rules, networkingv1.IngressRule{}, networkingv1.IngressRule{Host: fmt.Sprintf("x%02d.example", i)})
+			want = append(want, fmt.Sprintf("x%02d.example", i))
+		}
+
+		_, err := w.cluster.NetworkingV1().Ingresses("web").Update(w.Context(), pay, metav1.UpdateOptions{})
+		w.must(err)
+		expectHosts("pay", want[:1+maxDeclaredHosts]...)
 	})
 }

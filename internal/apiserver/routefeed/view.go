@@ -176,6 +176,10 @@ func (f *Feed) computeView(k viewKey) *views.ServedRoute {
 
 	status.Kind = k.object.Kind
 	status.ObjectUID = source.UID
+	status.Hosts = fleets.hosts
+	if current != nil {
+		status.Hosts = served.MergeHosts(status.Hosts, current.hosts)
+	}
 
 	// A fleet without a readable checkpoint may serve the object with less protection, so only Public is certain.
 	if fleets.anyUnread && status.Access != views.AccessPublic {
@@ -192,6 +196,8 @@ func (f *Feed) computeView(k viewKey) *views.ServedRoute {
 // viewFleets is what the fleets that may report on a namespace contribute to one view.
 type viewFleets struct {
 	statuses []views.RouteFleet
+	// hosts are those of the entries.
+	hosts []string
 	// firstEntry is the entry with the lowest UID, or nil.
 	firstEntry *served.Entry
 	// anyIgnoresNamespace means that a fleet selects the object, but does not watch its namespace.
@@ -215,6 +221,7 @@ func (f *Feed) collectFleets(k viewKey, current *watchedObject) (out viewFleets)
 		belongsToView := entry != nil && f.isOrphan(entry) == k.ofDeletedNamespace
 		switch {
 		case belongsToView:
+			out.hosts = served.MergeHosts(out.hosts, entry.Hosts)
 			status = entry.Status
 			if !isWatchFailing {
 				status = fl.compareRevisions(entry, current)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"reflect"
+	"slices"
 	"time"
 
 	networkingv1 "k8s.io/api/networking/v1"
@@ -31,6 +32,8 @@ const (
 	controllerName = "github.com/holdfast-project/holdfast"
 	// catchUpTimeout limits each of the two steps of CatchUp.
 	catchUpTimeout = 2 * time.Second
+	// maxDeclaredHosts bounds the memory for an object, which may belong to another controller.
+	maxDeclaredHosts = 64
 )
 
 var (
@@ -45,6 +48,8 @@ type watchedObject struct {
 	class, digest string
 	// generationDigest is that of a route's parse.Declaration.
 	generationDigest string
+	// hosts are those that an Ingress or a route declares.
+	hosts []string
 	// link is set for a Gateway or a route.
 	link gateway.Link
 	// isDefault and isForeign describe a class. A foreign class belongs to another controller.
@@ -67,6 +72,10 @@ func reduce(obj any) *watchedObject {
 	case *networkingv1.Ingress:
 		o.Labels = inventory.ViewLabels(obj.Labels)
 		o.digest = parse.Digest(obj)
+		for _, rule := range obj.Spec.Rules {
+			o.addHost(rule.Host)
+		}
+
 		o.class = ptr.Deref(obj.Spec.IngressClassName, "")
 		if class, found := obj.Annotations[parse.ClassAnnotation]; found {
 			o.class = class
@@ -78,6 +87,14 @@ func reduce(obj any) *watchedObject {
 		o.readGatewayAPI(obj)
 	}
 	return o
+}
+
+// addHost adds a declared host. A rule or a route without one gets its hosts from the fleet.
+func (o *watchedObject) addHost(host string) {
+	isName := host != "" && host != model.AnyHost
+	if isName && len(o.hosts) < maxDeclaredHosts && !slices.Contains(o.hosts, host) {
+		o.hosts = append(o.hosts, host)
+	}
 }
 
 // watchStore is the store of one reflector. Feed.mu guards it.

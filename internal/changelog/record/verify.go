@@ -150,10 +150,27 @@ func bySequence(a, b *views.ChangeRecord) int {
 	return cmp.Compare(a.Status.Link.Sequence, b.Status.Link.Sequence)
 }
 
-func sameView(a, b *views.ChangeRecord) bool {
-	return a.Name == b.Name && a.Namespace == b.Namespace && a.Status.Link == b.Status.Link &&
-		equality.Semantic.DeepEqual(&a.Status.Change, &b.Status.Change)
+// sameView reports whether a view states what its signed payload does. The view may lack the hosts, because an API server or a
+// plugin of an earlier release drops them when it serves or saves a record.
+func sameView(signed, view *views.ChangeRecord) bool {
+	change := signed.Status.Change.DeepCopy()
+	if diff := reportedDiff(change); diff != nil && lacksHosts(reportedDiff(&view.Status.Change)) {
+		diff.Hosts = nil
+		diff.HasMoreHosts = false
+	}
+
+	return signed.Name == view.Name && signed.Namespace == view.Namespace && signed.Status.Link == view.Status.Link &&
+		equality.Semantic.DeepEqual(change, &view.Status.Change)
 }
+
+func reportedDiff(c *views.Change) *views.RoutingDiff {
+	if c.Reported == nil {
+		return nil
+	}
+	return c.Reported.Diff
+}
+
+func lacksHosts(d *views.RoutingDiff) bool { return d != nil && len(d.Hosts) == 0 && !d.HasMoreHosts }
 
 // VerifyChain checks that the results of OpenAt form one chain. last is the chain's head at an earlier verification,
 // or zero, and the chain must still include it. VerifyChain sorts records.

@@ -9,6 +9,7 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -108,6 +109,41 @@ func TestVerify_NamesTheCause(t *testing.T) {
 			reasons, detail, _ := strings.Cut(tc.want, ": ")
 			if strings.Join(got, " ") != reasons || !strings.Contains(fmt.Sprint(result.Problems), detail) {
 				t.Errorf("got %v %v, want %q", result.Problems, result.Unchecked, tc.want)
+			}
+		})
+	}
+}
+
+// A build whose records had no hosts signed the stored log. Never regenerate it.
+func TestVerify_AcrossTheAdditionOfHosts(t *testing.T) {
+	var earlier records
+	if err := json.Unmarshal(must(os.ReadFile("testdata/log-without-hosts.json")), &earlier); err != nil {
+		t.Fatal(err)
+	}
+
+	c := change("1 route changed")
+	c.Reported = &views.ReportedChange{Diff: &views.RoutingDiff{Hosts: []string{"a.example", "b.example"}, HasMoreHosts: true}}
+	newer := must(oldKey.Sign(c, NextLink(edge, views.ChainDeployments, earlier[1])))
+
+	for _, tc := range []struct {
+		name    string
+		view    views.RoutingDiff
+		isValid bool
+	}{
+		{name: "as signed", view: *c.Reported.Diff, isValid: true},
+		{name: "served or saved by an earlier release", view: views.RoutingDiff{}, isValid: true},
+		{name: "one host removed", view: views.RoutingDiff{Hosts: []string{"a.example"}, HasMoreHosts: true}},
+		{name: "claimed to be complete", view: views.RoutingDiff{Hosts: c.Reported.Diff.Hosts}},
+		{name: "hosts replaced by backends", view: views.RoutingDiff{BackendNames: []string{"other"}}},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			view := newer.DeepCopy()
+			view.Status.Reported.Diff = &tc.view
+			head := Head{views.ChainDeployments: PositionOf(earlier[1])}
+
+			result := Verify(oldKey.Keys(), append(slices.Clone(earlier), view), head)
+			if isValid := len(result.Problems) == 0 && len(result.Records) == 3; isValid != tc.isValid {
+				t.Errorf("got %d records and the problems %v, want valid = %t", len(result.Records), result.Problems, tc.isValid)
 			}
 		})
 	}

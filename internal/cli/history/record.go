@@ -154,8 +154,7 @@ func reportedDetails(s *views.ChangeRecordStatus, earlier []*views.ChangeRecord,
 		lines.add("", "the controller may not know all causes")
 	}
 	if r.Diff != nil {
-		lines.add("backends: ", strings.Join(r.Diff.BackendNames, ", "))
-		lines.add("certificates: ", strings.Join(r.Diff.Certificates, ", "))
+		lines.addDiff(r.Diff)
 	}
 	return lines
 }
@@ -166,6 +165,20 @@ type detailLines []string
 func (d *detailLines) add(label, text string) {
 	if text != "" {
 		*d = append(*d, label+text)
+	}
+}
+
+// addDiff appends the names in a diff. It does not repeat the hosts as certificates, because the summary counts those.
+func (d *detailLines) addDiff(diff *views.RoutingDiff) {
+	hosts := strings.Join(diff.Hosts, ", ")
+	if diff.HasMoreHosts {
+		hosts += " and more"
+	}
+
+	d.add("hosts: ", hosts)
+	d.add("backends: ", strings.Join(diff.BackendNames, ", "))
+	if !slices.Equal(diff.Certificates, diff.Hosts) {
+		d.add("certificates: ", strings.Join(diff.Certificates, ", "))
 	}
 }
 

@@ -58,7 +58,9 @@ func fromCheckpoints(r *cli.Report) (all []*views.ServedRoute, omitted error) {
 			v := cmp.Or(byObject[e.Object], &views.ServedRoute{})
 			v.Namespace = e.Object.Namespace
 			v.Name = e.Object.RowName()
+			hosts := served.MergeHosts(v.Status.Hosts, e.Hosts)
 			v.Status = served.Merge(append(v.Status.Fleets, e.Status))
+			v.Status.Hosts = hosts
 			v.Status.Kind = e.Object.Kind
 			v.Status.ObjectUID = types.UID(e.UID)
 			byObject[e.Object] = v

@@ -50,22 +50,6 @@ func TestIngresses_FromFiles(t *testing.T) {
 	}
 }
 
-func TestPrint_AbbreviatesHosts(t *testing.T) {
-	for want, fleet := range map[string]views.RouteFleet{
-		" *,a\n":       {Routes: []views.RoutePath{{Host: "a"}, {Host: "a"}, {}}},
-		" a,b,c,...\n": {Routes: []views.RoutePath{{Host: "d"}, {Host: "c"}, {Host: "b"}, {Host: "a"}}},
-		" a,...\n":     {Routes: []views.RoutePath{{Host: "a"}}, OmittedRoutes: 1},
-	} {
-		v := &views.ServedRoute{}
-		v.Status.Fleets = []views.RouteFleet{fleet}
-		var table strings.Builder
-		if err := routelist.Print(&table, []*views.ServedRoute{v}, "table", clitest.Created.Time); err != nil {
-			t.Fatal(err)
-		}
-		clitest.WantText(t, table.String(), want)
-	}
-}
-
 func TestPrint_WideTableHasHostsOnce(t *testing.T) {
 	var table strings.Builder
 	if err := routelist.Print(&table, []*views.ServedRoute{{}}, "wide", clitest.Created.Time); err != nil || strings.Count(table.String(), "HOSTS") != 1 {

@@ -3,10 +3,17 @@ package contents
 import (
 	"cmp"
 	"slices"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/routes/rows"
 )
 
 // Changes lists what differs in one part of two tables. The lists are sorted.
 type Changes[T any] struct{ Added, Removed, Changed []T }
+
+// All returns the changed, the added and the removed items, in that order.
+func (c Changes[T]) All() []T { return slices.Concat(c.Changed, c.Added, c.Removed) }
 
 func (c Changes[T]) sort(compare func(a, b T) int) {
 	slices.SortFunc(c.Added, compare)
@@ -22,6 +29,9 @@ type Difference struct {
 	Backends Changes[string]
 	// TLSNames are changed if their certificate's fingerprint differs.
 	TLSNames Changes[string]
+	// Hosts are the sorted hosts and wildcards whose routes, certificates or listeners differ. It is empty unless both tables
+	// are from the Ingress library, because the keys of other templates can be credentials.
+	Hosts []string
 }
 
 // Diff compares two tables. A TLS name counts as added or removed only if all TLS names of the
@@ -32,7 +42,40 @@ func Diff(before, after *Table) Difference {
 	d := diffTargets(before, after)
 	d.Routes.Changed = append(d.Routes.Changed, reconfigured(before, after)...)
 	slices.SortFunc(d.Routes.Changed, compareRoutes)
+
+	if after.NamesObjects() && (before == emptyTable || before.NamesObjects()) {
+		hosts := slices.Concat(hostsOf(d.Routes.All()), d.TLSNames.All(), rows.ChangedListeners(before.plan.Maps, after.plan.Maps))
+		d.Hosts = sets.List(sets.New(hosts...))
+	}
 	return d
+}
+
+// hostsOf returns the host of each route that is in a map of the Ingress library.
+func hostsOf(routes []Route) (hosts []string) {
+	for _, route := range routes {
+		if rows.IsLibraryMap(route.Map) {
+			hosts = append(hosts, rows.HostOfName(route.Key))
+		}
+	}
+	return hosts
+}
+
+// HostsOf returns the sorted hosts and wildcards that have a route to one of the backends. It returns none unless the
+// table is from the Ingress library.
+func (t *Table) HostsOf(backends sets.Set[string]) []string {
+	if !t.NamesObjects() {
+		return nil
+	}
+
+	var routes []Route
+	for path, m := range t.maps {
+		for key, backend := range m.backends {
+			if backends.Has(backend) {
+				routes = append(routes, Route{Map: path, Key: key, Backend: backend})
+			}
+		}
+	}
+	return sets.List(sets.New(hostsOf(routes)...))
 }
 
 // diffTargets is Diff without the settings of routes.

@@ -87,6 +87,9 @@ type Route struct {
 	rules     []rule[match]
 }
 
+// Hostnames returns the canonical hostnames, which must not be modified. A route without any has model.AnyHost.
+func (r *Route) Hostnames() []string { return r.hostnames }
+
 // rule is a rule of either kind of route. They differ only in their matches, and in the fields that GRPCRoute lacks.
 type rule[M any] struct {
 	v1.HTTPRouteRule

@@ -47,6 +47,39 @@ func ChangedHosts(before, after Maps) map[string]bool {
 	return hosts
 }
 
+// ChangedListeners returns the hosts and wildcards that have gained or lost their HTTPS listener, or all their Gateways.
+// That can take requests from a broader listener without changing a route. The result is sorted.
+func ChangedListeners(before, after Maps) []string {
+	hosts := sets.New[string]()
+	for _, row := range changedEntries(before, after, ListenersMap) {
+		hosts.Insert(row.Value)
+	}
+
+	// An edited row is there twice, in its old and its new form.
+	versions := map[string]int{}
+	for _, row := range changedEntries(before, after, hostsMap) {
+		if rest, isOfGateway := strings.CutPrefix(row.Value, gatewayMark); isOfGateway {
+			host, _, _ := strings.Cut(rest, ";")
+			versions[host]++
+		}
+	}
+
+	for host, count := range versions {
+		if count == 1 {
+			hosts.Insert(host)
+		}
+	}
+	return sets.List(hosts)
+}
+
+// changedEntries returns the rows that only one of two versions of a map has, in any order.
+func changedEntries(before, after Maps, file string) []plan.MapEntry {
+	if slices.Equal(before[file].Entries, after[file].Entries) {
+		return nil
+	}
+	return sets.New(before[file].Entries...).SymmetricDifference(sets.New(after[file].Entries...)).UnsortedList()
+}
+
 // settingChanges says whose settings may differ between two outputs.
 type settingChanges struct {
 	ids       map[string]bool
@@ -75,7 +108,7 @@ func (c settingChanges) affect(host string, route Route) bool {
 // changedRows returns the rows that were added, removed or moved. After a large insertion, it also returns unchanged rows.
 func changedRows(before, after Maps, file string) (changed []plan.MapEntry) {
 	if file == TablesMap { // the order of its rows has no meaning
-		return sets.New(before[file].Entries...).SymmetricDifference(sets.New(after[file].Entries...)).UnsortedList()
+		return changedEntries(before, after, file)
 	}
 
 	// lookahead is the largest insertion after which the comparison finds the common rows again.

@@ -11,7 +11,7 @@ const (
 )
 
 // Change is what the leader reports about an output that differs from the previous one in more than its servers. The
-// API server copies it into the change log. It has no route keys, because those can be credentials.
+// API server copies it into the change log. It has no paths or other route keys, because those can be credentials.
 type Change struct {
 	// Number is one higher than that of the previous change. It starts again at 1 if the history is lost.
 	Number uint64 `json:"number"`
@@ -24,8 +24,11 @@ type Change struct {
 	Routes   ChangeCounts `json:"routes,omitzero"`
 	Backends ChangeCounts `json:"backends,omitzero"`
 	TLSNames ChangeCounts `json:"tlsNames,omitzero"`
-	// BackendNames lists the backends of the changed, added and removed routes, in that order. A changed route has
-	// its new backend.
+	// Hosts lists the hosts whose routes, certificates, listeners or Services changed, if the template is the Ingress library.
+	Hosts        []string `json:"hosts,omitempty"`
+	HasMoreHosts bool     `json:"hasMoreHosts,omitempty"`
+	// BackendNames replaces Hosts for other templates. It lists the backends of the changed, added and removed routes, in
+	// that order. A changed route has its new backend.
 	BackendNames []string `json:"backendNames,omitempty"`
 	// Certificates lists the TLS names whose certificate was changed, added or removed.
 	Certificates []string `json:"certificates,omitempty"`
@@ -65,7 +68,7 @@ func (c *Change) hasDetails() bool {
 		return false
 	}
 	hasOtherCauses := len(c.Causes) > len(c.withoutDetails().Causes)
-	return hasOtherCauses || len(c.BackendNames)+len(c.Certificates) > 0
+	return hasOtherCauses || len(c.Hosts)+len(c.BackendNames)+len(c.Certificates) > 0
 }
 
 // isRollback reports whether a pin caused the change. c may be nil.

@@ -25,7 +25,7 @@ func largestOutput(n int) IntentUpdate {
 	weakened := slices.Repeat([]WeakenedObject{{Name: name, FieldManager: escaped[:128]}}, MaxChangeNames)
 	return IntentUpdate{
 		PlanID: hash, Checksum: hash, Previous: fmt.Sprintf("%064d", n-1), Inputs: inputs,
-		Change:        &Change{BackendNames: names, Certificates: names, Causes: causes},
+		Change:        &Change{Hosts: names, HasMoreHosts: true, Certificates: names, Causes: causes},
 		Weakenings:    []Weakening{{Namespace: hash, Objects: weakened}},
 		AccessChanged: map[string][]string{hash: {hash}},
 		Canary:        &CanaryRecord{Template: hash, PlanID: hash, PodName: name, PodUID: hash, Reason: CanaryProbeFailed, Probe: name, Refusal: hash},

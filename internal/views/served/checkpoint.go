@@ -54,6 +54,8 @@ type Entry struct {
 	// Digest and GenerationDigest are those of the served revision's parse.Declaration, or empty if none is served.
 	Digest, GenerationDigest string
 	Created                  time.Time
+	// Hosts are the sorted hosts and wildcards that the revision names or is served on.
+	Hosts []string
 	// Status is complete except for the fleet's namespace and name, which the caller sets.
 	Status views.RouteFleet
 }
@@ -233,6 +235,7 @@ func (l *loader) loadEntry(outcome *routes.StoredObject, paths []rows.Row) loade
 	}
 
 	routes, withoutRedirects := l.describeRoutes(&entry, paths)
+	entry.Hosts = hostsOf(paths)
 
 	// 3. Summarize. The most open routes come first, so that cutting the list does not hide them.
 	slices.SortStableFunc(routes, func(a, b views.RoutePath) int {
@@ -255,6 +258,18 @@ func (l *loader) loadEntry(outcome *routes.StoredObject, paths []rows.Row) loade
 	status.OmittedRoutes = int32(len(routes) - len(status.Routes))
 	l.routesLeft -= len(status.Routes)
 	return entry
+}
+
+// hostsOf returns the sorted hosts of an object's paths. It omits a listener's host that the object neither names nor serves.
+func hostsOf(paths []rows.Row) []string {
+	hosts := sets.New[string]()
+	for _, row := range paths {
+		isNamed := !row.Site.IsTable() || row.Site.Hostname == row.Site.Host
+		if isNamed || row.Route != "" {
+			hosts.Insert(clean(row.Site.Host, maxNameBytes))
+		}
+	}
+	return sets.List(hosts)
 }
 
 // copyOutcome copies the state and the problems of an object from the outcomes file.

@@ -46,3 +46,10 @@ func Merge(fleets []views.RouteFleet) views.ServedRouteStatus {
 	status.SetAccess(s.Access)
 	return status
 }
+
+// MergeHosts returns the sorted hosts of two lists, without duplicates. It modifies neither.
+func MergeHosts(a, b []string) []string {
+	all := slices.Concat(a, b)
+	slices.Sort(all)
+	return slices.Compact(all)
+}

@@ -77,20 +77,41 @@ func Cause(c render.ObjectChange) fencing.ChangeCause {
 	return cause
 }
 
-// Difference summarizes a routing difference as counts and the first few names. The caller adds the causes.
+// Difference summarizes a routing difference as counts and the first few names. It names backends only if it knows no hosts.
+// The caller adds the causes.
 func Difference(d contents.Difference) *fencing.Change {
-	var backends []string
-	for _, route := range slices.Concat(d.Routes.Changed, d.Routes.Added, d.Routes.Removed) {
-		backends = append(backends, route.Backend)
-	}
-
 	d.Backends.Changed = nil // only their servers have changed
-	return &fencing.Change{
+	c := &fencing.Change{
 		Routes:       countChanges(d.Routes),
 		Backends:     countChanges(d.Backends),
 		TLSNames:     countChanges(d.TLSNames),
-		BackendNames: firstNames(backends),
-		Certificates: firstNames(slices.Concat(d.TLSNames.Changed, d.TLSNames.Added, d.TLSNames.Removed)),
+		Certificates: firstNames(d.TLSNames.All()),
+	}
+	if len(d.Hosts) > 0 {
+		AddHosts(c, d.Hosts)
+		return c
+	}
+
+	var backends []string
+	for _, route := range d.Routes.All() {
+		backends = append(backends, route.Backend)
+	}
+
+	c.BackendNames = firstNames(backends)
+	return c
+}
+
+// AddHosts lists further hosts in a change, as far as it has room.
+func AddHosts(c *fencing.Change, hosts []string) {
+	for _, host := range hosts {
+		host = textutil.Truncate(host, maxChangeNameBytes)
+		switch {
+		case slices.Contains(c.Hosts, host):
+		case len(c.Hosts)+len(c.BackendNames) < fencing.MaxChangeNames:
+			c.Hosts = append(c.Hosts, host)
+		default:
+			c.HasMoreHosts = true
+		}
 	}
 }
 

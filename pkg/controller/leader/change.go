@@ -88,7 +88,7 @@ func (last lastRecorded) changeTo(next queue.Record, changes []render.ObjectChan
 	}
 
 	listed := min(len(changes), fencing.MaxChangeNames-len(c.Causes))
-	for _, change := range changes[:listed] {
+	for _, change := range servicesFirst(changes)[:listed] {
 		c.Causes = append(c.Causes, describe.Cause(change))
 	}
 
@@ -188,40 +188,75 @@ func (r *revisions) withoutScopeChanges(template string, changes []render.Object
 	return corrected
 }
 
-// changedServices returns the routed Services that were created, or whose selector, ports or type changed. That sends
-// requests to other pods, although the output may stay the same.
-func changedServices(changes []render.ObjectChange, routed render.ServiceBackends) (causes []fencing.ChangeCause) {
+// sendsElsewhere reports whether a Service was created, or its selector, ports or type changed. That sends requests to other
+// pods, although the output may stay the same.
+func sendsElsewhere(c render.ObjectChange) bool {
+	if c.New == nil || c.New.GetKind() != "Service" {
+		return false
+	}
+
 	target := func(o *unstructured.Unstructured) []any {
 		spec, _ := o.Object["spec"].(map[string]any)
 		return []any{spec["selector"], spec["ports"], spec["type"]}
 	}
-	routedNames := sync.OnceValue(func() map[[2]string]bool {
-		names := make(map[[2]string]bool, len(routed))
+	return c.Old == nil || !reflect.DeepEqual(target(c.Old), target(c.New))
+}
+
+// servicesFirst moves the edits that send a Service's requests elsewhere to the front. They must not be omitted from a long
+// list of causes, because no diff shows them.
+func servicesFirst(changes []render.ObjectChange) []render.ObjectChange {
+	var services, others []render.ObjectChange
+	for _, c := range changes {
+		if c.Old != nil && sendsElsewhere(c) {
+			services = append(services, c)
+		} else {
+			others = append(others, c)
+		}
+	}
+	return append(services, others...)
+}
+
+// serviceChanges describes the routed Services that send their requests elsewhere.
+type serviceChanges struct {
+	causes   []fencing.ChangeCause
+	backends sets.Set[string]
+}
+
+func changedServices(changes []render.ObjectChange, routed render.ServiceBackends) serviceChanges {
+	backendsByService := sync.OnceValue(func() map[[2]string][]string {
+		names := make(map[[2]string][]string, len(routed))
 		for _, b := range routed {
-			names[[2]string{b.Key.Namespace, b.Key.Service}] = true
+			service := [2]string{b.Key.Namespace, b.Key.Service}
+			names[service] = append(names[service], b.Name)
 		}
 		return names
 	})
+
+	found := serviceChanges{backends: sets.New[string]()}
 	for _, c := range changes {
-		if c.New == nil || c.New.GetKind() != "Service" {
+		if !sendsElsewhere(c) {
 			continue
 		}
-
-		changed := c.Old == nil || !reflect.DeepEqual(target(c.Old), target(c.New))
-		if changed && routedNames()[[2]string{c.Key.Namespace, c.Key.Name}] {
-			causes = append(causes, describe.Cause(c))
+		if backends := backendsByService()[[2]string{c.Key.Namespace, c.Key.Name}]; len(backends) > 0 {
+			found.causes = append(found.causes, describe.Cause(c))
+			found.backends.Insert(backends...)
 		}
 	}
-	return causes
+	return found
 }
 
-// withServices returns c, or a change that only names the Services if c is nil.
-func withServices(c *fencing.Change, services []fencing.ChangeCause) *fencing.Change {
-	if c != nil || len(services) == 0 {
+// addTo adds the hosts of the Services to c. If c is nil, it returns a change that has only the Services, or nil if there are none.
+func (s serviceChanges) addTo(c *fencing.Change, table *contents.Table) *fencing.Change {
+	if len(s.causes) == 0 {
 		return c
 	}
-	listed := min(len(services), fencing.MaxChangeNames)
-	return &fencing.Change{Causes: services[:listed], OmittedCauses: len(services) - listed}
+	if c == nil {
+		listed := min(len(s.causes), fencing.MaxChangeNames)
+		c = &fencing.Change{Causes: s.causes[:listed], OmittedCauses: len(s.causes) - listed}
+	}
+
+	describe.AddHosts(c, table.HostsOf(s.backends))
+	return c
 }
 
 // causesOf returns why one revision of the template has replaced another: an edit, a new Ingress library, or both.

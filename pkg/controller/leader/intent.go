@@ -83,7 +83,7 @@ func (w *intentWriter) sync(life lifetimes, record queue.Record, inputs fencing.
 	changes := w.last.changedObjects(record.Objects)
 	services := changedServices(changes, record.Output.Services)
 	newOrigin := strict != w.strict || !w.deltas.isRecorded()
-	needsWrite := newOutput || newKey || newOrigin || len(services) > 0 || !reflect.DeepEqual(inputs, w.inputs)
+	needsWrite := newOutput || newKey || newOrigin || len(services.causes) > 0 || !reflect.DeepEqual(inputs, w.inputs)
 	if !needsWrite {
 		w.last = recordedFrom(record)
 		return nil
@@ -142,7 +142,7 @@ func (w *intentWriter) addChangeLog(
 	record queue.Record,
 	next *fleet.Prepared,
 	changes []render.ObjectChange,
-	services []fencing.ChangeCause,
+	services serviceChanges,
 ) []access.Removed {
 	described.Previous = w.last.id.Checksum
 
@@ -155,7 +155,7 @@ func (w *intentWriter) addChangeLog(
 		described.Change = w.last.changeTo(record, causes, w.revisions.causesOf(w.last.template, record.Template))
 	}
 
-	described.Change = withServices(described.Change, services)
+	described.Change = services.addTo(described.Change, record.Output.Table)
 	described.Weakenings = describe.Weakenings(difference, changes)
 	if w.last.template == record.Template { // another template can give the same map rows another meaning
 		described.AccessChanged = describe.AccessChanged(difference)

@@ -5,8 +5,8 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// ChangeRecord is a read-only view of one signed entry in a fleet's change log. It has no route
-// keys and no file content. The config subresource returns one recorded file, and the content
+// ChangeRecord is a read-only view of one signed entry in a fleet's change log. It names hosts,
+// but has no paths and no file content. The config subresource returns one recorded file, and the content
 // subresource returns all of them, with the routes, in the form whose digest the record signs.
 //
 // +genclient
@@ -164,7 +164,15 @@ type RoutingDiff struct {
 	// tlsNames counts the TLS names. A changed name has another certificate.
 	// +optional
 	TLSNames ChangeCounts `json:"tlsNames,omitzero"`
-	// backendNames lists some backends of the affected routes.
+	// hosts lists up to 10 hosts or wildcards whose routes, certificates, listeners or Services changed. * stands for all hosts.
+	// Only the Ingress library reports them.
+	// +optional
+	// +listType=atomic
+	Hosts []string `json:"hosts,omitempty"`
+	// hasMoreHosts is true if hosts is incomplete.
+	// +optional
+	HasMoreHosts bool `json:"hasMoreHosts,omitempty"`
+	// backendNames lists some backends of the affected routes, if their hosts are not known.
 	// +optional
 	// +listType=atomic
 	BackendNames []string `json:"backendNames,omitempty"`

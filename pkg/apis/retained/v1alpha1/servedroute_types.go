@@ -83,6 +83,11 @@ type ServedRouteStatus struct {
 	// objectUID is the UID of the Ingress or the route.
 	// +optional
 	ObjectUID types.UID `json:"objectUID,omitempty"`
+	// hosts lists the hosts and wildcards on which the object is served, and the first 64 that its current revision declares.
+	// A route without hostnames has those of its listeners. * stands for all hosts. The list is sorted.
+	// +optional
+	// +listType=atomic
+	Hosts []string `json:"hosts,omitempty"`
 	// fleets lists the fleets that serve the object, its class or its Gateway, sorted by namespace and name.
 	// +optional
 	// +listType=atomic

@@ -1086,6 +1086,11 @@ func (in *RoutingDiff) DeepCopyInto(out *RoutingDiff) {
 	out.Routes = in.Routes
 	out.Backends = in.Backends
 	out.TLSNames = in.TLSNames
+	if in.Hosts != nil {
+		in, out := &in.Hosts, &out.Hosts
+		*out = make([]string, len(*in))
+		copy(*out, *in)
+	}
 	if in.BackendNames != nil {
 		in, out := &in.BackendNames, &out.BackendNames
 		*out = make([]string, len(*in))
@@ -1173,6 +1178,11 @@ func (in *ServedRouteList) DeepCopyObject() runtime.Object {
 func (in *ServedRouteStatus) DeepCopyInto(out *ServedRouteStatus) {
 	*out = *in
 	in.RouteSummary.DeepCopyInto(&out.RouteSummary)
+	if in.Hosts != nil {
+		in, out := &in.Hosts, &out.Hosts
+		*out = make([]string, len(*in))
+		copy(*out, *in)
+	}
 	if in.Fleets != nil {
 		in, out := &in.Fleets, &out.Fleets
 		*out = make([]RouteFleet, len(*in))

@@ -3,13 +3,11 @@
 package columns
 
 import (
-	"cmp"
 	"strings"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/duration"
-	"k8s.io/apimachinery/pkg/util/sets"
 
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -25,7 +23,7 @@ var Definitions = []metav1.TableColumnDefinition{
 	{Name: "Access", Type: "string", Description: "Access of the most open path: Public, Unknown, Restricted, Authenticated or None."},
 	{Name: "Certificate", Type: "string", Description: "Time until the first certificate expires."},
 	{Name: "Reason", Type: "string", Description: "Reason of the worst problem."},
-	{Name: "Hosts", Type: "string", Priority: 1, Description: "First hosts of the listed routes. * stands for all hosts."},
+	{Name: "Hosts", Type: "string", Priority: 1, Description: "First hosts that the object declares or is served on. * stands for all hosts."},
 	{Name: "Message", Type: "string", Priority: 1, Description: "Explanation of the reason."},
 }
 
@@ -45,24 +43,14 @@ func Cells(v *views.ServedRoute, now time.Time) []any {
 		}
 	}
 	return []any{
-		v.Name, strings.Join(fleets, ","), string(s.State), string(s.Access), certificate, s.Reason, formatHosts(s.Fleets), s.Explanation(),
+		v.Name, strings.Join(fleets, ","), string(s.State), string(s.Access), certificate, s.Reason, formatHosts(s.Hosts), s.Explanation(),
 	}
 }
 
-// formatHosts returns the first hosts in alphabetical order, followed by "..." if there may be more.
-func formatHosts(fleets []views.RouteFleet) string {
-	hosts := sets.New[string]()
-	incomplete := false
-	for _, f := range fleets {
-		incomplete = incomplete || f.OmittedRoutes > 0
-		for _, r := range f.Routes {
-			hosts.Insert(cmp.Or(r.Host, "*"))
-		}
+// formatHosts returns the first hosts, followed by "..." if there are more.
+func formatHosts(hosts []string) string {
+	if len(hosts) > maxHosts {
+		return strings.Join(hosts[:maxHosts], ",") + ",..."
 	}
-
-	listed := sets.List(hosts)[:min(len(hosts), maxHosts)]
-	if incomplete || len(hosts) > maxHosts {
-		listed = append(listed, "...")
-	}
-	return strings.Join(listed, ",")
+	return strings.Join(hosts, ",")
 }

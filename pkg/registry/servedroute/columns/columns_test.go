@@ -11,15 +11,9 @@ import (
 )
 
 func TestCells_NamesHosts(t *testing.T) {
-	type routes = []views.RoutePath
 	column := slices.IndexFunc(Definitions, func(d metav1.TableColumnDefinition) bool { return d.Name == "Hosts" })
-	for want, fleets := range map[string][]views.RouteFleet{
-		"":          nil,
-		"*,a,b":     {{Routes: routes{{Host: "b"}, {Host: "a"}}}, {Routes: routes{{Host: "a"}, {}}}},
-		"a,b,c,...": {{Routes: routes{{Host: "d"}, {Host: "c"}, {Host: "b"}, {Host: "a"}}}},
-		"a,...":     {{Routes: routes{{Host: "a"}}, OmittedRoutes: 1}},
-	} {
-		if got := Cells(&views.ServedRoute{Status: views.ServedRouteStatus{Fleets: fleets}}, time.Time{})[column]; got != want {
+	for want, hosts := range map[string][]string{"": nil, "*,a,b": {"*", "a", "b"}, "a,b,c,...": {"a", "b", "c", "d"}} {
+		if got := Cells(&views.ServedRoute{Status: views.ServedRouteStatus{Hosts: hosts}}, time.Time{})[column]; got != want {
 			t.Errorf("hosts = %q, want %q", got, want)
 		}
 	}
