@@ -16,7 +16,7 @@ import (
 )
 
 const historyHelp = `Show the change log of each fleet, newest first: deployments and their causes,
-tampering and repairs, changes of health, and gaps in the log. Endpoint changes
+tampering and repairs, pins, leaders, changes of health, and gaps. Endpoints
 are not recorded. Requires the retained-viewer role, and with -p the
 retained-config-reader role. With -f, it reads saved ChangeRecords, or the
 Secrets in which the log is stored. A record shows the name of its checkpoint

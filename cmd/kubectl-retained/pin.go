@@ -85,7 +85,7 @@ func newPauseCommand(o *options) *cobra.Command {
 }
 
 func addReasonFlag(cmd *cobra.Command) *string {
-	return cmd.Flags().String("reason", "", "Why the fleet is pinned. The status command shows it to all viewers until you resume.")
+	return cmd.Flags().String("reason", "", "Why the fleet is pinned. All viewers can read it, in the status and in the change log.")
 }
 
 func newRollbackCommand(o *options) *cobra.Command {

@@ -28,6 +28,8 @@ const (
 	reasonReplaced = "Replaced"
 	// reasonTemplateDeleted means that the template was deleted.
 	reasonTemplateDeleted = "TemplateDeleted"
+	// reasonLeaderElected means that a new term has claimed the intent, which fences out all earlier leaders.
+	reasonLeaderElected = "LeaderElected"
 	// reasonNotRecorded means that changes in the period of a Gap may have no record. The summary has the cause, such as
 	// a restart, a failed watch or write, or more than 200 drifts in a day.
 	reasonNotRecorded = "NotRecorded"

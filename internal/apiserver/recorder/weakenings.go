@@ -64,7 +64,7 @@ func (w *weakenings) resume(c *views.Change) {
 	}
 	t := w.tenant(c.Reported.Namespace)
 	t.newestKnown = weakeningID{number: uint64(c.Reported.Number), checksum: c.Checksum}
-	t.limit.charge(c.Time.Time)
+	t.limit.charge(c.Time.Time, weakenedInterval)
 	w.number = max(w.number, uint64(c.Reported.Number))
 	w.seenAt = c.Time.Time
 }
@@ -182,7 +182,7 @@ func (w *weakenings) flush(now time.Time) (due []views.Change) {
 }
 
 func (t *tenant) takeDue(now time.Time) []views.Change {
-	if t.pending == nil || t.limit.delay(now) > 0 {
+	if t.pending == nil || t.limit.weakenedDelay(now) > 0 {
 		return nil
 	}
 	return []views.Change{t.take(now)}
@@ -193,9 +193,9 @@ func (t *tenant) take(now time.Time) views.Change {
 	due := *t.pending
 	due.Time = metav1.NewMicroTime(now.UTC().Truncate(time.Microsecond))
 	t.pending = nil
-	t.limit.charge(now)
-	if delay := t.limit.delay(now); delay > mergePeriod {
-		due.Message = fmt.Sprintf("the limit for such records is reached, so the next one is delayed by up to %s", delay.Round(time.Second))
+	t.limit.charge(now, weakenedInterval)
+	if delay := t.limit.weakenedDelay(now); delay > mergePeriod {
+		due.Message = delayNotice(delay)
 	}
 	return due
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
@@ -321,7 +322,7 @@ func (s *screen) addFacts() {
 		s.add("new pods", "start from %s", cmp.Or(sourceTexts[status.StartFrom], string(status.StartFrom)))
 	}
 	if status.Leader != "" {
-		s.add("leader", "%s", podOf(status.Leader))
+		s.add("leader", "%s", fencing.PodOf(status.Leader))
 	}
 	if s.reliesOnDelta() {
 		s.add("retained", "an earlier checkpoint and a delta, until the newest checkpoint is stored")
@@ -438,10 +439,4 @@ func abbreviate(message string) string {
 		return string(runes[:half]) + " … " + string(runes[len(runes)-half:])
 	}
 	return message
-}
-
-// podOf returns the pod name from a Lease holder identity, which has the form POD_RANDOM.
-func podOf(holder string) string {
-	name, _, _ := strings.Cut(holder, "_")
-	return name
 }

@@ -50,7 +50,7 @@ const (
 	ChangeTampered ChangeType = "Tampered"
 	// ChangeRepaired means that the subject of a Tampered record is intact again.
 	ChangeRepaired ChangeType = "Repaired"
-	// ChangeHealth means that a condition of the fleet changed, or that a fallback began or ended.
+	// ChangeHealth means that a condition, the pin or the leader of the fleet changed, or that a fallback began or ended.
 	ChangeHealth ChangeType = "Health"
 	// ChangeGap means that the log cannot account for a period.
 	ChangeGap ChangeType = "Gap"
