@@ -45,6 +45,9 @@ func TestView_DescribesRoutes(t *testing.T) {
 		annotate(route(2, "twin", "a.x.org", conditions+weights), fromOffice) +
 		route(1, "bad-filter", "b.x.org", setHeader(`"hunter2\n"`)+toWeb) +
 		route(1, "bad-match", "c.x.org", "matches: [{headers: [{type: RegularExpression, name: Key, value: hunter2}]}], "+toWeb) +
+		route(1, "no-service", "f.x.org", "backendRefs: [{name: gone, port: 80}]") +
+		route(1, "no-pods", "g.x.org", "backendRefs: [{name: web, port: 80, weight: 0}, {name: next, port: 80, weight: 1}]") +
+		annotate(route(1, "no-list", "h.x.org", toWeb), "allowlist-source-range: invalid") +
 		onSection("absent", httpRouteYAML(1, "shop/detached", "d.x.org", toWeb)) +
 		strings.Replace(route(1, "site", "e.x.org", "matches: [{method: {method: hunter2}}], "+toWeb), "HTTPRoute", "GRPCRoute", 1))
 	live := liveAfter(out, out)
@@ -68,22 +71,29 @@ func TestView_DescribesRoutes(t *testing.T) {
 		"- http / [] Redirect 0 of 0 false",
 		"grpcroute:site Served Public",
 		"- https e.x.org/ [gRPC method] Forward web:80 0 of 0 true",
-		"httproute:bad-filter Closed None FieldUnsupported",
+		"httproute:bad-filter Unavailable None FieldUnsupported",
 		"- https b.x.org/ [] Close 0 of 0 true",
-		"httproute:bad-match Closed None FieldUnsupported",
+		"httproute:bad-match Unavailable None FieldUnsupported",
 		"- https c.x.org/ [] Close 0 of 0 true",
-		"httproute:detached Closed None NotAttached",
+		"httproute:detached Unavailable None NotAttached",
+		"httproute:no-list Closed None AnnotationInvalid",
+		"- https h.x.org/ [] Close 0 of 0 true",
+		"httproute:no-pods Unavailable Public NoEndpoints",
+		"- https g.x.org/ [] Forward web:80 0 of 1 true",
+		"- https g.x.org/ [] Forward next:80 1 of 1 true",
+		"httproute:no-service Unavailable None ServiceNotFound",
+		"- https f.x.org/ [] Close 0 of 0 true",
 		"httproute:site Served Restricted",
 		"- https a.x.org/ [method header key query q] Forward web:80 3 of 3 /v2{rest} true",
 		"- https a.x.org/ [method header key query q] Forward next:80 0 of 3 /v2{rest} true",
-		"httproute:twin Closed Restricted PathTaken",
+		"httproute:twin Unavailable Restricted PathTaken",
 		"- https a.x.org/ [] NotServed 0 of 0 false",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("entries (-want +got):\n%s", diff)
 	}
-	if count := contents.CountRoutes(out.Plan, out.Configuration); count != 6 {
-		t.Errorf("the checkpoint has %d routes, want 6", count)
+	if count := contents.CountRoutes(out.Plan, out.Configuration); count != 10 {
+		t.Errorf("the checkpoint has %d routes, want 10", count)
 	}
 }
 
@@ -216,7 +226,7 @@ func TestView_RoutesAgreeWithRequests(t *testing.T) {
 				isListed := slices.ContainsFunc(s.Routes, func(r views.RoutePath) bool {
 					return a.isDescribedBy(r) && (r.Access == a.accessAmong(arrivals) || r.Access == views.AccessPublic && p.isBypassed(r))
 				})
-				agrees = isListed && admits(s.Access) && s.State != views.RouteClosed
+				agrees = isListed && admits(s.Access) && s.State != views.RouteClosed && s.State != views.RouteUnavailable
 			}
 			if !agrees {
 				t.Fatalf("%s: the pod got %+v, but the view is %+v", situation, a, s)

@@ -80,10 +80,10 @@ func TestView_DescribesIngresses(t *testing.T) {
 		}
 	}
 	want := []string{
-		"admin Degraded Restricted NoEndpoints shop.example/admin/ Forward web:80 [AllowList] true\n",
+		"admin Unavailable Restricted NoEndpoints shop.example/admin/ Forward web:80 [AllowList] true\n",
 		"bad Closed None AnnotationInvalid bad.example/ Close  [] false\n",
 		"shop Served Public  shop.example/ Forward web:80 [] true\n",
-		"late Closed Restricted HostTaken shop.example/admin/ NotServed  [AllowList] false\n",
+		"late Unavailable Restricted HostTaken shop.example/admin/ NotServed  [AllowList] false\n",
 		"wild Unavailable Public ServiceNotFound *.example/admin/ Forward gone:80 [] false\n",
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
@@ -217,12 +217,19 @@ func TestView_NamesEachCause(t *testing.T) {
 	withoutService := func(annotations string) string {
 		return strings.ReplaceAll(site(annotations), "name: web", "name: gone")
 	}
+	withoutPods := func(annotations string) string {
+		return strings.ReplaceAll(site(annotations), "name: web", "name: login")
+	}
+	withSecondPath := func(service string) string {
+		second := "paths: [{path: /b, pathType: Prefix, backend: {service: {name: " + service + ", port: {number: 80}}}}, "
+		return strings.Replace(withoutPods(unprotected), "paths: [", second, 1)
+	}
 	for _, tc := range []struct {
 		name, ingress string
 		state         views.RouteState
 		want          string
 	}{
-		{"auth-url without pods", site(byLogin), views.RouteDegraded, "Service login:80 of auth-url has no ready endpoints"},
+		{"auth-url without pods", site(byLogin), views.RouteUnavailable, "Service login:80 of auth-url has no ready endpoints"},
 		{"typo in the prefix", strings.ReplaceAll(site(fromOffice), "ingress.kubernetes", "ingress.kubernets"), views.RouteClosed, "kubernets.io/allowlist-source-range; correct their prefix"},
 		{"variant of the prefix", strings.ReplaceAll(site(byLogin), "ingress.kubernetes", "ingress.k8s"), views.RouteClosed, "correct their prefix"},
 		{"typo without a protection", strings.ReplaceAll(site(unprotected), "ingress.kubernetes", "ingress.kubernets"), views.RouteServed, "kubernets.io/proxy-read-timeout"},
@@ -230,10 +237,17 @@ func TestView_NamesEachCause(t *testing.T) {
 		{"missing port", strings.ReplaceAll(site(unprotected), "number: 80", "number: 81"), views.RouteUnavailable, "has no TCP port 81"},
 		{"missing Service with a protection", withoutService(fromOffice), views.RouteUnavailable, "Access will be Restricted"},
 		{"missing Service and a typo", strings.ReplaceAll(withoutService(fromOffice), "kubernetes", "k8s"), views.RouteClosed, ""},
-		{"taken path", ingressYAML(28, "shop", "a", "shop.example", pathToWeb("/")+"}"), views.RouteClosed, "Access is Public because another route"},
+		{"taken path", ingressYAML(28, "shop", "a", "shop.example", pathToWeb("/")+"}"), views.RouteUnavailable, "Access is Public because another route"},
+		{"no endpoints", withoutPods(unprotected), views.RouteUnavailable, "Service login:80 has no ready endpoints"},
+		{"missing password Secret", site(byPassword), views.RouteClosed, "users"},
+		{"no endpoints, but a redirect", withoutPods("from-to-www-redirect: 'true'"), views.RouteDegraded, "no ready endpoints"},
+		{"no endpoints, but a standby", withoutPods("default-backend: web"), views.RouteDegraded, "no ready endpoints"},
+		{"auth-url that some clients skip", site(byLogin + ";satisfy: any;" + fromOffice), views.RouteDegraded, "of auth-url"},
+		{"no endpoints on one path", withSecondPath("web"), views.RouteDegraded, "Service login:80 has no ready endpoints"},
+		{"no endpoints and a missing Service", withSecondPath("gone"), views.RouteUnavailable, "gone"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			if s := viewOf(t, unchanged, tc.ingress, "login"); s.State != tc.state || !strings.Contains(s.Message, tc.want) {
+			if s := viewOf(t, unchanged, tc.ingress, "login", "gone"); s.State != tc.state || !strings.Contains(s.Message, tc.want) {
 				t.Errorf("got %s: %s; want %s: %s", s.State, s.Message, tc.state, tc.want)
 			}
 		})

@@ -245,7 +245,7 @@ func TestFeed_ExplainsUnservedIngresses(t *testing.T) {
 		w.apply("web/foreign", "nginx", "")
 		w.apply("web/new", "edge", "")
 		w.apply("web/typo", "egde", "")
-		w.expect("", "new Unknown Unknown FleetUnknown", "typo Closed Unknown ClassNotFound")
+		w.expect("", "new Unknown Unknown FleetUnknown", "typo Unavailable Unknown ClassNotFound")
 
 		o := w.store("edge", "1", newIngress("web/deleted", "edge", ""), newIngress("web/recreated", "edge", ""))
 		o.Status.Conditions = []metav1.Condition{{Type: views.ConditionRendering, Status: metav1.ConditionFalse}}
@@ -253,7 +253,7 @@ func TestFeed_ExplainsUnservedIngresses(t *testing.T) {
 		w.apply("web/recreated", "edge", "")
 		w.observe("edge", o)
 		w.expect("status.public!=False", "deleted edge Removing Public FleetBlocked", "new edge Pending Unknown FleetBlocked", "recreated edge Pending Public FleetBlocked",
-			"typo Closed Unknown ClassNotFound")
+			"typo Unavailable Unknown ClassNotFound")
 	})
 }
 
@@ -284,7 +284,7 @@ func TestFeed_ExplainsUnwatchedNamespace(t *testing.T) {
 		w.expect("", "pay edge Served Public")
 
 		w.observe("edge", w.storeWithHeader(onlyWeb, "2"))
-		w.expect("", "pay Closed Unknown NamespaceNotWatched")
+		w.expect("", "pay Unavailable Unknown NamespaceNotWatched")
 
 		w.observe("edge", w.storeWithHeader(`{"Classes":["edge"],"Namespaces":["shared","web"]}`, "3"))
 		w.expect("", "pay edge Pending Unknown Progressing")

@@ -116,7 +116,7 @@ func (f *Feed) explainMissingParent(route *watchedObject) (_ views.RouteSummary,
 	}
 
 	return views.RouteSummary{
-		State: views.RouteClosed, Reason: string(model.ReasonNotAttached),
+		State: views.RouteUnavailable, Reason: string(model.ReasonNotAttached),
 		Message: "the route's parent or its GatewayClass does not exist; check the name and the namespace in spec.parentRefs",
 	}, mayBeForeign
 }

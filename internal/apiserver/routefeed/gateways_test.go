@@ -271,7 +271,7 @@ func TestFeed_ExplainsUnservedRoutes(t *testing.T) {
 		const (
 			sameName = "grpcroute:held edge Served None True"
 			held     = "httproute:held edge Pending None ChangeHeld False"
-			typo     = "httproute:typo Closed Unknown NotAttached False"
+			typo     = "httproute:typo Unavailable Unknown NotAttached False"
 		)
 		w.expectRoutes(sameName, held, "httproute:public edge Pending Unknown Progressing False", typo,
 			"httproute:unselected Unknown Unknown FleetUnknown Unknown")

@@ -160,7 +160,7 @@ func (f *Feed) computeView(k viewKey) *views.ServedRoute {
 	case len(fleets.statuses) > 0:
 		status = served.Merge(fleets.statuses)
 	case fleets.anyIgnoresNamespace && !fleets.anyUnread:
-		status.State = views.RouteClosed
+		status.State = views.RouteUnavailable
 		status.Reason = served.ReasonNamespaceNotWatched
 		status.Message = "no fleet of this class watches this namespace; ask the operator to add it to spec.ingress.watch.namespaces"
 		status.SetAccess(views.AccessUnknown) // it may be served before a checkpoint shows that
@@ -337,7 +337,7 @@ func (f *Feed) explainMissingClass(ingress *watchedObject) (_ views.RouteSummary
 		cause = "the Ingress has no class, and there is no default"
 	}
 	return views.RouteSummary{
-		State: views.RouteClosed, Reason: served.ReasonClassNotFound, Message: cause + "; set spec.ingressClassName to an existing class",
+		State: views.RouteUnavailable, Reason: served.ReasonClassNotFound, Message: cause + "; set spec.ingressClassName to an existing class",
 	}, mayBeForeign
 }
 

@@ -50,7 +50,12 @@ func (r Route) IsClosedByFault() bool {
 }
 
 // AwaitsBackend reports whether the route is suspended until its Service exists, or until a grant permits it.
-func (r Route) AwaitsBackend() bool { return r.IsSuspended() && (r.hasFlag("500") || r.hasFlag("503")) }
+func (r Route) AwaitsBackend() bool { return r.IsSuspended() && !r.Refuses() }
+
+// Refuses reports whether the route is closed, other than with the server error of an invalid rule or a missing backend.
+func (r Route) Refuses() bool {
+	return r.Backend == ClosedBackend && !r.hasFlag("500") && !r.hasFlag("503")
+}
 
 // Object returns the Ingress, HTTPRoute or GRPCRoute. Its name is empty for the operator's default backend.
 func (r Route) Object() model.Object { return model.ParseRowName(r.Namespace, r.RowName) }

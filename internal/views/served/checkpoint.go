@@ -68,7 +68,13 @@ type loadedEntry struct {
 	dependencies []model.Object
 	dependsOnAll bool
 	forwards     []forward
+	// upstreams has the ways in which a request can succeed. The object is Unavailable if none of them works.
+	upstreams []upstream
 }
+
+// upstream names the HAProxy backends that must have endpoints for a request to succeed. authBackend may be
+// empty. The backend of a redirect or a fixed response never counts as lacking endpoints.
+type upstream struct{ backend, authBackend string }
 
 // forward names a HAProxy backend of an object, and its Service and port. Entries reports it if it has no endpoints.
 type forward struct {
@@ -226,7 +232,8 @@ func (l *loader) loadEntry(outcome *routes.StoredObject, paths []rows.Row) loade
 
 	// 1. Copy the state and the problems.
 	status := &entry.Status
-	copyOutcome(status, outcome)
+	status.State = stateOf(outcome, paths)
+	copyProblems(status, outcome)
 
 	// 2. Describe each path. An unserved path gets a row whose Route is empty. It affects the access of the object,
 	// because another route may take its requests.
@@ -241,10 +248,6 @@ func (l *loader) loadEntry(outcome *routes.StoredObject, paths []rows.Row) loade
 	slices.SortStableFunc(routes, func(a, b views.RoutePath) int {
 		return slices.Index(mostOpenFirst, a.Access) - slices.Index(mostOpenFirst, b.Access)
 	})
-	if outcome.Closed && lacksOnlyServices(outcome, routes) {
-		status.State = views.RouteUnavailable
-	}
-
 	status.Access = summarizeAccess(routes, withoutRedirects)
 	if status.Access == views.AccessUnknown {
 		prependProblem(status, views.RouteProblem{
@@ -272,17 +275,23 @@ func hostsOf(paths []rows.Row) []string {
 	return sets.List(hosts)
 }
 
-// copyOutcome copies the state and the problems of an object from the outcomes file.
-func copyOutcome(status *views.RouteFleet, outcome *routes.StoredObject) {
+// stateOf returns the state of an object with the given served paths, provided that its Services have endpoints.
+func stateOf(outcome *routes.StoredObject, paths []rows.Row) views.RouteState {
+	failsOtherwise := func(row rows.Row) bool { return !rows.ReadRoute(row.Route).Refuses() }
+	refusesEveryPath := len(paths) > 0 && len(outcome.Unserved) == 0 && !slices.ContainsFunc(paths, failsOtherwise)
 	switch {
+	case outcome.Closed && refusesEveryPath:
+		return views.RouteClosed
 	case outcome.Closed:
-		status.State = views.RouteClosed
+		return views.RouteUnavailable
 	case outcome.Differs:
-		status.State = views.RouteDegraded
-	default:
-		status.State = views.RouteServed
+		return views.RouteDegraded
 	}
+	return views.RouteServed
+}
 
+// copyProblems copies the problems of an object from the outcomes file.
+func copyProblems(status *views.RouteFleet, outcome *routes.StoredObject) {
 	kind := outcome.Object.Kind
 	status.OmittedProblems = max(0, outcome.Omitted)
 	for _, p := range slices.Backward(outcome.Problems[:min(len(outcome.Problems), routes.MaxStoredProblems)]) {
@@ -293,21 +302,13 @@ func copyOutcome(status *views.RouteFleet, outcome *routes.StoredObject) {
 	}
 }
 
-// lacksOnlyServices reports whether every path of a closed outcome responds with 503 for a missing Service or port. That is
-// the case if each route forwards its requests, and none has a canary or a default-backend that could take them.
-func lacksOnlyServices(outcome *routes.StoredObject, described []views.RoutePath) bool {
-	isMissingService := func(p routes.StoredProblem) bool { return p.Reason == string(model.ReasonServiceNotFound) }
-	respondsOtherwise := func(r views.RoutePath) bool { return r.Action != views.ActionForward || len(r.Splits) > 0 }
-	return len(described) > 0 && slices.ContainsFunc(outcome.Problems, isMissingService) &&
-		!slices.ContainsFunc(described, respondsOtherwise)
-}
-
 // describeRoutes returns a route for each path, and the most open level of access apart from redirects. It adds the
-// routes' backends, dependencies and earliest certificate expiry to entry.
+// routes' backends, upstreams, dependencies and earliest certificate expiry to entry.
 func (l *loader) describeRoutes(entry *loadedEntry, paths []rows.Row) ([]views.RoutePath, access.Level) {
 	status := &entry.Status
 	var routes []views.RoutePath
 	backends := sets.New[string]()
+	upstreams := sets.New[upstream]()
 	withoutRedirects := access.None
 	for _, row := range paths {
 		route, deciding := l.describeRoute(entry, row)
@@ -333,8 +334,33 @@ func (l *loader) describeRoutes(entry *loadedEntry, paths []rows.Row) ([]views.R
 		if route.Service != "" && !row.IsIdle() {
 			entry.addForward(backends, forward{backend: rows.ReadRoute(row.Route).Backend, service: route.Service})
 		}
+
+		upstreams.Insert(l.upstreamsOf(row, deciding)...)
+	}
+
+	for u := range upstreams {
+		entry.upstreams = append(entry.upstreams, upstream{strings.Clone(u.backend), strings.Clone(u.authBackend)})
 	}
 	return routes, withoutRedirects
+}
+
+// upstreamsOf returns the ways in which a request for a path can succeed. deciding is the result of describeRoute.
+func (l *loader) upstreamsOf(row rows.Row, deciding []*access.Access) []upstream {
+	route := rows.ReadRoute(row.Route)
+	if row.Route == "" || route.Backend == rows.ClosedBackend || row.IsIdle() {
+		return nil
+	}
+
+	var authBackend string
+	if len(deciding) > 0 && !deciding[0].AllowListSkipsAuth {
+		authBackend = deciding[0].AuthBackend
+	}
+
+	found := []upstream{{route.Backend, authBackend}}
+	for _, split := range l.splits[route.PathID] {
+		found = append(found, upstream{split.Backend, authBackend})
+	}
+	return found
 }
 
 // noteExpiry adds a certificate's expiry to a status, or the problem that it is unknown. It returns c if it is known, and otherwise nil.

@@ -63,12 +63,21 @@ func (c *Checkpoint) Entries(live Live) []Entry {
 	return entries
 }
 
-// reportEmptyBackend marks s as Degraded if one of the entry's backends is among those without endpoints.
+// reportEmptyBackend marks s as Degraded if one of the entry's backends is among those without endpoints, and as
+// Unavailable if no path works as a result.
 func (e *loadedEntry) reportEmptyBackend(s *views.RouteFleet, empty sets.Set[string]) {
 	at := slices.IndexFunc(e.forwards, func(f forward) bool { return empty.Has(f.backend) })
-	hasWorseProblem := reachesNoService(s.State) || s.Reason == string(model.ReasonServiceNotFound)
-	if at >= 0 && !hasWorseProblem {
+	if at < 0 || reachesNoService(s.State) {
+		return
+	}
+
+	works := func(u upstream) bool { return !empty.Has(u.backend) && !empty.Has(u.authBackend) }
+	s.State = views.RouteUnavailable
+	if slices.ContainsFunc(e.upstreams, works) {
 		s.State = views.RouteDegraded
+	}
+
+	if s.Reason != string(model.ReasonServiceNotFound) { // that is the cause, and has a better fix
 		prependProblem(s, e.forwards[at].noEndpoints())
 	}
 }

@@ -52,7 +52,7 @@ func TestServedRoute_AnswersDevelopersAndAuditors(t *testing.T) {
 	}
 
 	// 1. Each problem has its cause, until it is repaired.
-	expect("get servedroutes", "blog.typo Closed Unknown ClassNotFound", "idle edge Degraded Public NoEndpoints",
+	expect("get servedroutes", "blog.typo Unavailable Unknown ClassNotFound", "idle edge Unavailable Public NoEndpoints",
 		"late edge Unavailable Public ServiceNotFound", "blog.office edge Served Restricted", `shop edge Served Public \d+`)
 	t.Log("\n" + kube(t, "get", "servedroutes", "-A", "-o", "wide", "--sort-by=.status.certificateNotAfter"))
 	expect("get servedroutes -A", "Forbidden")

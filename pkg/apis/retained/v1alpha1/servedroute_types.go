@@ -42,9 +42,10 @@ const (
 	RouteServed RouteState = "Served"
 	// RouteDegraded means that it is served only in part, or not entirely as declared.
 	RouteDegraded RouteState = "Degraded"
-	// RouteUnavailable means that every path responds with 503, because its Service or port does not exist.
+	// RouteUnavailable means that no path works, for example because its Service has no endpoints, or no Gateway admits it.
+	// A redirect counts as working.
 	RouteUnavailable RouteState = "Unavailable"
-	// RouteClosed means that no request reaches its Services, for a cause other than that of Unavailable.
+	// RouteClosed means that every path refuses all clients, usually because a protection cannot be applied.
 	RouteClosed RouteState = "Closed"
 	// RoutePending means that its current revision is not served yet. The routes are those of the served revision.
 	RoutePending RouteState = "Pending"
