@@ -8,6 +8,10 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
 // TestServedRoute_AnswersDevelopersAndAuditors asks each question with one command. The developer has only the role
@@ -30,6 +34,15 @@ func TestServedRoute_AnswersDevelopersAndAuditors(t *testing.T) {
 	open := ingress("blog.open", "open.example", "/")
 	open.Annotations = map[string]string{prefix + "auth-type": "basic", prefix + "auth-secret": "it-users", prefix + "satisfy": "any", allowList: "0.0.0.0/0"}
 	new(tenants).create(t, web, typo, office, open, ingress("idle", "idle.example", "/"), ingress("late", "late.example", "/"))
+	// The next test must not take a checkpoint that these deletions are about to replace.
+	defer eventually(t, "the newest checkpoint is the intended one", func(ctx context.Context) error {
+		found, err := newest(ctx)
+		if err != nil {
+			return err
+		}
+		return wantCondition(found.Status.Conditions, views.ConditionIntended, metav1.ConditionTrue)
+	})
+	defer kube(t, "-n", web, "wait", "--for=delete", "--timeout=2m", "servedroute/blog.office", "servedroute/idle", "servedroute/late")
 	defer kube(t, "-n", web, "delete", "--ignore-not-found", "rolebinding/"+developer, "service/idle", "service/late", "secret/it-users",
 		"ingress/blog.typo", "ingress/blog.office", "ingress/blog.open", "ingress/idle", "ingress/late")
 
