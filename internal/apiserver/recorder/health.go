@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/internal/changelog/record"
@@ -153,6 +154,8 @@ func fallbackOf(s *views.DeploymentIntentStatus) metav1.Condition {
 		return metav1.Condition{Type: record.ConditionFallback, Status: metav1.ConditionTrue, Reason: string(source)}
 	case source != views.SourceFreshRender && source != views.SourceProvenInputs:
 		return metav1.Condition{}
+	case !meta.IsStatusConditionTrue(s.Conditions, views.ConditionRendering):
+		return metav1.Condition{} // source may be from the previous leader's report
 	}
 	return metav1.Condition{Type: record.ConditionFallback, Status: metav1.ConditionFalse, Reason: string(views.SourceFreshRender)}
 }

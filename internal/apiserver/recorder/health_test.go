@@ -72,14 +72,14 @@ func TestHealth_NamesCauses(t *testing.T) {
 	typo := []views.HeldChange{{Input: views.InputReference{Type: views.InputTemplate}, Reason: "RenderFailed"}}
 	steps := []views.DeploymentIntentStatus{
 		{StartFrom: views.SourceProvenInputs, Held: typo},
-		{StartFrom: views.SourceFreshRender},
+		{StartFrom: views.SourceFreshRender, Conditions: rendering(metav1.ConditionTrue, "AsExpected")},
 		{Conditions: rendering(metav1.ConditionFalse, "NoLeader"), Active: &views.ActiveRecovery{}},
-		{Conditions: rendering(metav1.ConditionUnknown, "SomethingNew")},
+		{Conditions: rendering(metav1.ConditionUnknown, "SomethingNew"), StartFrom: views.SourceFreshRender},
 		{Conditions: rendering(metav1.ConditionTrue, "AsExpected")},
 	}
 	want := []string{
 		"the last working template stays in use, because the newest template fails to render (RenderFailed)",
-		"the fleet has returned to its newest template",
+		"the fallback has ended, and the newest template is rendered",
 		"new proxies start from a checkpoint, because no controller leads (NoLeader)",
 		"changes are not deployed, because no controller leads (NoLeader)",
 		"it is unknown whether changes are deployed (SomethingNew)",

@@ -87,7 +87,7 @@ func describeCondition(c metav1.Condition, s *views.DeploymentIntentStatus) stri
 func describeFallback(c metav1.Condition, s *views.DeploymentIntentStatus) string {
 	switch c.Reason {
 	case string(views.SourceFreshRender):
-		return "the fleet has returned to its newest template"
+		return "the fallback has ended, and the newest template is rendered"
 	case string(views.SourceProvenInputs):
 		return withCause("the last working template stays in use", heldTemplate(s).Reason)
 	}

@@ -262,6 +262,7 @@ func TestHealth_IgnoresMomentsAndTenants(t *testing.T) {
 		w.status.Held = []views.HeldChange{{Input: views.InputReference{Type: views.InputTemplate}}}
 		w.want("Health ProvenInputs")
 		w.status.StartFrom = views.SourceFreshRender
+		set(views.ConditionRendering, metav1.ConditionTrue, "Rendering")
 		w.want("Health FreshRender")
 	})
 }
