@@ -85,6 +85,7 @@ func Compile(template *v1alpha1.HAProxyTemplateConfig) (*Renderer, error) {
 	r.stored.GatewayAPI = r.ingress.Options.GatewayAPI
 	r.stored.Namespaces = ingressNamespaces(template)
 	r.stored.ProxyProtocol = r.ingress.Options.Listeners.ProxyProtocol
+	r.stored.TLSAtLoadBalancer = r.ingress.Options.Listeners.TLSAtLoadBalancer
 	r.stored.Modified = spec.Ingress == nil
 	r.stored.Extended = spec.Ingress != nil && strings.TrimSpace(spec.Ingress.RequestRules) != ""
 	r.ingress.Options.UseLightProfile = !r.stored.Modified

@@ -51,6 +51,8 @@ type StoredTemplate struct {
 	Modified, Extended bool `json:",omitempty"`
 	// ProxyProtocol means that the fleet takes the client's address from the PROXY protocol header.
 	ProxyProtocol bool `json:",omitempty"`
+	// TLSAtLoadBalancer means that the fleet needs no certificates.
+	TLSAtLoadBalancer bool `json:",omitempty"`
 	// GatewayAPI selects the fleet's Gateways. It may be nil.
 	GatewayAPI *v1alpha1.GatewayAPI `json:",omitempty"`
 }

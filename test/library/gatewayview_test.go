@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/internal/inspect/contents"
@@ -22,6 +23,7 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/freeport"
+	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
 // hiddenValue is part of each value of a match or a header.
@@ -94,6 +96,41 @@ func TestView_DescribesRoutes(t *testing.T) {
 	}
 	if count := contents.CountRoutes(out.Plan, out.Configuration); count != 10 {
 		t.Errorf("the checkpoint has %d routes, want 10", count)
+	}
+}
+
+func TestView_ReportsListenerWithoutCertificate(t *testing.T) {
+	secretFor := func(host string) []*unstructured.Unstructured {
+		certificate, key := rendertest.KeyPair(t, host)
+		return []*unstructured.Unstructured{rendertest.TLSSecret("edge", "tls", certificate, key)}
+	}
+	named := func(hostname string) string {
+		return "{name: https, protocol: HTTPS, port: 443, " + hostname + "tls: {certificateRefs: [{name: tls}]}, allowedRoutes: {namespaces: {from: All}}}"
+	}
+
+	for _, tc := range []struct {
+		name, hostname string
+		secrets        []*unstructured.Unstructured
+		settings       []string
+		want           string
+	}{
+		{name: "missing Secret", hostname: "hostname: a.x.org, ", want: "Degraded NoCertificate"},
+		{name: "missing Secret of a listener for all hosts", want: "Degraded NoCertificate"},
+		{name: "own certificate", hostname: "hostname: a.x.org, ", secrets: secretFor("a.x.org"), want: "Served "},
+		{name: "wildcard", hostname: "hostname: '*.x.org', ", secrets: secretFor("*.x.org"), want: "Served "},
+		{name: "listener for all hosts", secrets: secretFor("a.x.org"), want: "Served "},
+		{name: "wildcard of a listener for all hosts", secrets: secretFor("*.x.org"), want: "Served "},
+		{name: "also the default", hostname: "hostname: a.x.org, ", secrets: secretFor("a.x.org"), settings: []string{"tls.defaultCertificate: {namespace: edge, name: tls}"}, want: "Served "},
+		{name: "TLS at the load balancer", settings: []string{"listeners.tlsAtLoadBalancer: true"}, want: "Served "},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			objects := gatewayYAML(named(tc.hostname)) + namedServiceYAML("web") + httpRouteYAML(1, "shop/a", "a.x.org", toWeb)
+			out := renderEdited(t, withGatewayAPI(t, tc.settings...), objects, tc.secrets...)
+			s := loadView(t, out).Entries(liveAfter(out, out))[0].Status
+			if got := string(s.State) + " " + s.Reason; got != tc.want {
+				t.Errorf("got %q, want %q: %+v", got, tc.want, s)
+			}
+		})
 	}
 }
 

@@ -3,10 +3,12 @@ package served
 import (
 	"cmp"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -83,4 +85,23 @@ func (x certificateIndex) lookup(host string) *views.RouteCertificate {
 		return c
 	}
 	return x[model.WildcardOf(host)]
+}
+
+// reportMissing marks s as Degraded if a Gateway's HTTPS listener has no certificate for one of its hosts. An Ingress has
+// such a problem in its outcome, but a listener's Secret is the Gateway's, which has no view.
+func (x certificateIndex) reportMissing(s *views.RouteFleet, paths []rows.Row) {
+	at := slices.IndexFunc(paths, func(row rows.Row) bool {
+		isSingleHost := !strings.HasPrefix(row.Site.Host, "*")
+		return row.Route != "" && row.Site.Scheme == model.HTTPS && isSingleHost && x.lookup(row.Site.Host) == nil
+	})
+	if at < 0 || reachesNoService(s.State) {
+		return
+	}
+
+	s.State = views.RouteDegraded
+	prependProblem(s, views.RouteProblem{
+		Reason:  ReasonNoCertificate,
+		Message: "the HTTPS listener has no certificate for " + clean(paths[at].Site.Host, maxNameBytes) + ", so clients get the default certificate or a TLS error",
+		Fix:     "ask the listener's owner to check its Secret",
+	})
 }

@@ -134,6 +134,7 @@ func Load(checksum string, files map[string][]byte, certificates []views.Certifi
 	}
 	l.certificates, l.clientCAs = indexCertificates(files, certificates)
 	l.proxyProtocol = template.ProxyProtocol
+	l.endsTLS = !template.TLSAtLoadBalancer
 	paths := l.pathsByObject()
 	c := &Checkpoint{
 		checksum:        checksum,
@@ -202,6 +203,7 @@ type loader struct {
 	clientCAs     certificateIndex
 	splits        map[string][]rows.Split
 	proxyProtocol bool
+	endsTLS       bool
 	// routesLeft counts down from maxAllRoutes.
 	routesLeft int
 }
@@ -243,6 +245,10 @@ func (l *loader) loadEntry(outcome *routes.StoredObject, paths []rows.Row) loade
 
 	routes, withoutRedirects := l.describeRoutes(&entry, paths)
 	entry.Hosts = hostsOf(paths)
+
+	if l.endsTLS {
+		l.certificates.reportMissing(status, paths)
+	}
 
 	// 3. Summarize. The most open routes come first, so that cutting the list does not hide them.
 	slices.SortStableFunc(routes, func(a, b views.RoutePath) int {

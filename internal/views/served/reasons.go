@@ -14,6 +14,8 @@ const (
 	ReasonNamespaceNotWatched = "NamespaceNotWatched"
 	// ReasonNoEndpoints means that a Service of the object, or that of its auth-url, has no ready endpoints.
 	ReasonNoEndpoints = "NoEndpoints"
+	// ReasonNoCertificate means that the HTTPS listener of a route has no certificate for one of its hosts.
+	ReasonNoCertificate = "NoCertificate"
 	// ReasonCertificateUnread means that the expiry of a certificate is unknown, because its Secret was not read.
 	ReasonCertificateUnread = "CertificateUnread"
 	// ReasonAccessChanging means that a change of access is not yet verified for all proxies.
