@@ -22,8 +22,6 @@ import (
 )
 
 const (
-	// maxFleetCertificates bounds the size of a DeploymentIntent.
-	maxFleetCertificates = 10
 	// maxCertificateNames bounds the memory that the inventory keeps for each certificate.
 	maxCertificateNames = 5
 	// maxCertificateFileBytes is the size limit of a Secret. A compressed file can be much larger, and
@@ -205,14 +203,14 @@ func (n *Namespace) verifiedCertificates(a *checkpoint.ArtifactVerdict) fileCert
 	return ptr.Deref(n.files[key].stored.certificates, fileCertificates{})
 }
 
-// firstCertificates cuts a checkpoint's list after limit entries.
-func firstCertificates(all *views.Certificates, limit int) *views.Certificates {
-	if all == nil || len(all.ExpiringFirst) <= limit {
+// firstCertificates cuts a checkpoint's list after maxListedCertificates entries.
+func firstCertificates(all *views.Certificates) *views.Certificates {
+	if all == nil || len(all.ExpiringFirst) <= maxListedCertificates {
 		return all
 	}
 	first := *all
-	first.ExpiringFirst = slices.Clone(all.ExpiringFirst[:limit])
-	first.OmittedCertificates = int32(len(all.ExpiringFirst) - limit)
+	first.ExpiringFirst = slices.Clone(all.ExpiringFirst[:maxListedCertificates])
+	first.OmittedCertificates = int32(len(all.ExpiringFirst) - maxListedCertificates)
 	return &first
 }
 
@@ -234,7 +232,7 @@ func fleetCertificates(checkpoints []*views.RetainedCheckpoint, intendedName str
 			continue
 		}
 
-		found := firstCertificates(checkpoints[i].Status.Certificates, maxFleetCertificates)
+		found := firstCertificates(checkpoints[i].Status.Certificates)
 		mayStillBeLoading := found.Unreadable != 0 && StateOf(checkpoints[i]) == checkpoint.Unknown
 		if !mayStillBeLoading {
 			return found

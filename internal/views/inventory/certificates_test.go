@@ -132,8 +132,8 @@ func TestCheckpointCertificates_ListsThoseThatExpireFirst(t *testing.T) {
 	if diff := cmp.Diff(want, n.checkpointCertificates(verdict)); diff != "" {
 		t.Errorf("certificates (-want +got):\n%s", diff)
 	}
-	want.ExpiringFirst = want.ExpiringFirst[:10]
-	want.OmittedCertificates = 15
+	want.ExpiringFirst = want.ExpiringFirst[:3]
+	want.OmittedCertificates = 22
 	stored := []*views.RetainedCheckpoint{{Status: views.RetainedCheckpointStatus{Certificates: n.checkpointCertificates(verdict)}}}
 	if diff := cmp.Diff(want, fleetCertificates(stored, "")); diff != "" {
 		t.Errorf("certificates of the fleet (-want +got):\n%s", diff)

@@ -4,7 +4,7 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-// These limits keep "kubectl describe" of a checkpoint at about 100 lines.
+// These limits keep "kubectl describe" of a checkpoint or an intent at about 100 lines.
 const (
 	maxListedFiles        = 5
 	maxListedCertificates = 3
@@ -24,7 +24,7 @@ func newShortLists(complete *views.RetainedCheckpointStatus) *shortLists {
 		files:             listed,
 		omitted:           int32(len(all) - len(listed)),
 		omittedUnverified: int32(countUnverified(all) - len(listed)),
-		certificates:      firstCertificates(complete.Certificates, maxListedCertificates),
+		certificates:      firstCertificates(complete.Certificates),
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 type Certificates struct {
 	// count is the number of certificate files: those listed, those omitted and those unreadable.
 	Count int32 `json:"count"`
-	// expiringFirst lists the certificates by expiry, including expired ones. It has up to 10 entries, except in a checkpoint's files subresource.
+	// expiringFirst lists the certificates by expiry, including expired ones. It has up to 3 entries, except in a checkpoint's files subresource.
 	// +optional
 	// +listType=atomic
 	ExpiringFirst []Certificate `json:"expiringFirst,omitempty"`
