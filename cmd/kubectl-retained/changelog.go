@@ -13,8 +13,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli/history"
 )
 
-const timeHelp = `A time is written as 2026-03-01T12:00:00Z, as a duration before now such as 90m,
-as now, or as a time in the last day: 14:02 is local time, and 14:02Z is UTC.`
+const timeHelp = `A time is written as 2026-03-01T12:00:00Z, as a duration such as 90m or 7d, as
+now, or as a time in the last day: 14:02 is local time, and 14:02Z is UTC.`
 
 // readLogs returns the change log of a template, or of all templates if the name is empty.
 func (o *options) readLogs(ctx context.Context, template string) ([]*history.Log, error) {
@@ -31,7 +31,7 @@ func (o *options) readLogs(ctx context.Context, template string) ([]*history.Log
 		return withNames(history.LogsIn(input, template), checkpoints), nil
 	}
 
-	cluster, err := o.cluster()
+	cluster, err := o.clusterToRead(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -63,7 +63,7 @@ func (o *options) readKeys(ctx context.Context, file string) (keys record.Keys, 
 		return keys, err
 	}
 	if file == "" {
-		cluster, err := o.cluster()
+		cluster, err := o.clusterToRead(ctx)
 		if err != nil {
 			return keys, err
 		}

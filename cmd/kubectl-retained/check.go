@@ -43,7 +43,7 @@ func newCheckCommand(o *options) *cobra.Command {
 				return err
 			}
 
-			cluster, err := o.cluster()
+			cluster, err := o.clusterToRead(ctx)
 			if err != nil {
 				return err
 			}
@@ -51,7 +51,7 @@ func newCheckCommand(o *options) *cobra.Command {
 		},
 	}
 	flags := cmd.Flags()
-	flags.DurationVar(&timeout, "wait", 0, "Retry until all checks pass or this timeout expires. Without a value, the timeout is 5m.")
+	flags.Var((*durationValue)(&timeout), "wait", "Retry until all checks pass or this timeout expires. Without a value, the timeout is 5m.")
 	flags.Lookup("wait").NoOptDefVal = "5m"
 	flags.BoolVarP(&o.allNamespaces, "all-namespaces", "A", false, "Check access to all namespaces.")
 	o.addClusterFlags(cmd)

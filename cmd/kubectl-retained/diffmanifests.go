@@ -85,7 +85,7 @@ func (m *manifestOptions) writeReport(ctx context.Context, o *options, template 
 		return err
 	}
 
-	request, err := m.request(o, template)
+	request, err := m.request(ctx, o, template)
 	if err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func (m *manifestOptions) writeReport(ctx context.Context, o *options, template 
 	return report.Print(out)
 }
 
-func (m *manifestOptions) request(o *options, template string) (r dryrun.Request, err error) {
+func (m *manifestOptions) request(ctx context.Context, o *options, template string) (r dryrun.Request, err error) {
 	if slices.Contains(o.files, rawinput.StandardInput) && slices.Contains(m.base, rawinput.StandardInput) {
 		return r, errors.New("standard input can be read only once")
 	}
@@ -124,7 +124,7 @@ func (m *manifestOptions) request(o *options, template string) (r dryrun.Request
 		return r, err
 	}
 	if !m.local {
-		r.Cluster, err = o.cluster()
+		r.Cluster, err = o.clusterToRead(ctx)
 		if err != nil {
 			return r, err
 		}

@@ -37,7 +37,7 @@ func newExpandCommand(o *options) *cobra.Command {
 			}
 
 			manifests := manifestOptions{local: o.fromFiles()}
-			request, err := manifests.request(o, template)
+			request, err := manifests.request(cmd.Context(), o, template)
 			if err != nil {
 				return err
 			}

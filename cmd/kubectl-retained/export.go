@@ -100,7 +100,7 @@ func newExportCommand(o *options) *cobra.Command {
 // addLogAndAttest adds the change log, if requested, and the attestation to an export. A missing attestation
 // is only a warning, because an export must be possible while the aggregated API is down.
 func addLogAndAttest(ctx context.Context, o *options, x *export.Export, withLog bool) error {
-	cluster, err := o.cluster()
+	cluster, err := o.clusterToRead(ctx)
 	if err != nil {
 		return err
 	}

@@ -134,7 +134,7 @@ func TestCommands_AnswerCompletelyOrSaySo(t *testing.T) {
 		code           int
 		want, unwanted string
 	}{
-		{"auditor sees what expires", auditor, "routes -n edge --expires-within 720h", 0, "admin edge/web Served Restricted 3d", "big"},
+		{"auditor sees what expires", auditor, "routes -n edge --expires-within 30d", 0, "admin edge/web Served Restricted 3d", "big"},
 		{"nothing expires", auditor, "routes -n edge --expires-within 24h", 0, none, "admin"},
 		{"auditor sees what is public", auditor, "routes -n edge --public", 0, "blog edge/web Served Public", "admin"},
 		{"held Ingress", auditor, "routes big -n edge", 0, "Pending Unknown CapacityExceeded", "blog"},

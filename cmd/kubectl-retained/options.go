@@ -15,6 +15,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/cli-runtime/pkg/genericclioptions"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 	"k8s.io/client-go/rest"
@@ -22,6 +23,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/util/logflags"
+	"github.com/holdfast-project/holdfast/internal/util/timeutil"
 )
 
 // maxLogLevel is the highest log level at which client-go does not log response bodies, which can
@@ -39,6 +41,8 @@ type options struct {
 	output        string
 	color         colorMode
 	allNamespaces bool
+	// onlyFleet is the namespace that clusterToRead has chosen, or empty.
+	onlyFleet string
 }
 
 func newOptions(streams genericiooptions.IOStreams, code *int) *options {
@@ -90,6 +94,24 @@ func rejectEmpty(names ...string) func(*cobra.Command, []string) error {
 	}
 }
 
+// durationValue is a flag whose value can have days.
+type durationValue time.Duration
+
+func (d *durationValue) Type() string { return "duration" }
+
+func (d *durationValue) String() string {
+	if *d == 0 {
+		return "0" // the help omits this default
+	}
+	return time.Duration(*d).String()
+}
+
+func (d *durationValue) Set(text string) error {
+	parsed, err := timeutil.ParseDuration(text)
+	*d = durationValue(parsed)
+	return err
+}
+
 // registerCompletion sets the shell completion function of a flag.
 func registerCompletion(cmd *cobra.Command, flag string, with cobra.CompletionFunc) {
 	if err := cmd.RegisterFlagCompletionFunc(flag, with); err != nil {
@@ -132,7 +154,7 @@ func (o *options) read(ctx context.Context, query clusterQuery) (*cli.Report, er
 		return cli.Verify(input)
 	}
 
-	cluster, err := o.cluster()
+	cluster, err := o.clusterToRead(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -223,6 +245,29 @@ func (o *options) cluster() (*cli.Cluster, error) {
 	}
 
 	cluster.NamespaceFromKubeconfig = !explicit && !o.allNamespaces
+	return cluster, nil
+}
+
+// clusterToRead is like cluster, for a command that modifies nothing. If no namespace was chosen and the user can see
+// only one fleet, it selects that fleet, and says so once.
+func (o *options) clusterToRead(ctx context.Context) (*cli.Cluster, error) {
+	cluster, err := o.cluster()
+	if err != nil || !cluster.NamespaceFromKubeconfig || cluster.Namespace != metav1.NamespaceDefault {
+		return cluster, err
+	}
+
+	if o.onlyFleet == "" {
+		fleets := cluster.VisibleFleets(ctx)
+		if len(fleets) != 1 || fleets[0].Namespace == metav1.NamespaceDefault {
+			return cluster, nil
+		}
+
+		o.onlyFleet = fleets[0].Namespace
+		fmt.Fprintf(o.ErrOut, "Using %s, the only fleet that you can see.\n", fleets[0])
+	}
+
+	cluster.Namespace = o.onlyFleet
+	cluster.NamespaceFromKubeconfig = false
 	return cluster, nil
 }
 

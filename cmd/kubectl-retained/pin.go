@@ -124,11 +124,11 @@ func newResumeCommand(o *options) *cobra.Command {
 
 // withPinFlags gives a command the flags and exit codes that pause, rollback and resume share.
 func withPinFlags(cmd *cobra.Command, o *options, run func(context.Context, *pin.Command, []string) error) *cobra.Command {
-	c := &pin.Command{Out: o.Out}
+	c := &pin.Command{Timeout: 3 * time.Minute, Out: o.Out}
 	var yes bool
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "Do not ask for confirmation.")
 	cmd.Flags().BoolVar(&c.DryRun, "dry-run", false, "Show the effects and check the permissions, but change nothing.")
-	cmd.Flags().DurationVar(&c.Timeout, "timeout", 3*time.Minute, "How long to wait for the result. 0 means not to wait.")
+	cmd.Flags().Var((*durationValue)(&c.Timeout), "timeout", "How long to wait for the result. 0 means not to wait.")
 	cmd.Flags().StringVar(&c.Template, "template", "", "Name of the template, if the namespace has several.")
 	registerCompletion(cmd, "template", func(cmd *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
 		return o.completeTemplates()(cmd, nil, typed)

@@ -35,7 +35,7 @@ Exit codes:
   3  invalid usage, or the input cannot be read`
 
 const routesExamples = `  # List the routes whose certificates expire within 30 days
-  %[1]s routes -n edge --expires-within 720h
+  %[1]s routes -n edge --expires-within 30d
 
   # List what may be public in all fleets
   %[1]s routes -A --public
@@ -83,7 +83,7 @@ func newRoutesCommand(o *options) *cobra.Command {
 			return err
 		},
 	}
-	cmd.Flags().DurationVar(&within, "expires-within", 0, "List only routes with a certificate that expires within this time, or whose expiry is unknown.")
+	cmd.Flags().Var((*durationValue)(&within), "expires-within", "List only routes with a certificate that expires within this time, or whose expiry is unknown.")
 	cmd.Flags().BoolVar(&public, "public", false, "List only routes whose access is Public or Unknown.")
 	o.addFlags(cmd, "List", display.TableFormats...)
 	return cmd

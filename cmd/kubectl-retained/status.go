@@ -20,6 +20,10 @@ const statusHelp = `Print the DeploymentIntent of each template: whether the fle
 Rendering, Serving and Recoverable, each problem with advice, the leader, the
 checkpoint, and the proxies. It suggests only commands that you may run.
 
+It also counts the Ingresses and routes that are not Served, and names the five
+worst. That requires the aggregated API and a role in all namespaces. They do
+not change the exit code, because a tenant's mistake is no fault of the fleet.
+
 The verdicts come from the aggregated API, which requires the retained-viewer
 role, and are the same for every user. If that API is unavailable, the command
 prints a warning and computes them from the stored objects that you can read.

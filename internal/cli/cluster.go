@@ -13,7 +13,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes/scheme"
@@ -56,7 +55,7 @@ func ResourceOf(kind string) *inventory.Resource {
 //   - List, Intents, Fleets and Served ask the aggregated API, and fall back to the stored objects.
 //   - Contents reads the stored objects, and falls back to the aggregated API.
 type Cluster struct {
-	// NamespaceFromKubeconfig is true if the user passed neither -n nor -A. It only affects hints.
+	// NamespaceFromKubeconfig is true if the user passed neither -n nor -A.
 	NamespaceFromKubeconfig bool
 	// Namespace is empty for all namespaces.
 	Namespace string
@@ -234,19 +233,36 @@ func (c *Cluster) PatchTemplate(name string, patch []byte) *rest.Request {
 		Namespace(c.Namespace).Resource(ResourceOf(v1alpha1.KindTemplateConfig).Resource).Name(name).Body(patch)
 }
 
-// TemplatesInAllNamespaces describes the templates of all namespaces, as a hint for a user who
-// chose the wrong one. It returns nil if they cannot be listed.
-func (c *Cluster) TemplatesInAllNamespaces(ctx context.Context) []string {
-	everywhere := &Cluster{client: c.client}
-	in := NewInput(true)
-	if err := everywhere.readAll(ctx, in, ResourceOf(v1alpha1.KindTemplateConfig)); err != nil {
-		return nil // the hint is optional
+// VisibleFleets returns the templates of all namespaces, for a user who may have selected the wrong one. It returns nil
+// if the user can list neither them nor their views.
+func (c *Cluster) VisibleFleets(ctx context.Context) (found []types.NamespacedName) {
+	ctx, cancel := context.WithTimeout(ctx, ProbeTimeout)
+	defer cancel()
+
+	everywhere := &Cluster{client: c.client, hidesWarnings: true}
+	options := metav1.ListOptions{Limit: pageSize}
+	items, err := everywhere.list(ctx, v1alpha1.SchemeGroupVersion, ResourceOf(v1alpha1.KindTemplateConfig).Resource, options)
+	if apierrors.IsForbidden(err) {
+		items, _ = everywhere.list(ctx, views.SchemeGroupVersion, IntentViews, options)
 	}
-	var found []string
-	for _, t := range ObjectsOf[*unstructured.Unstructured](in, "") {
-		found = append(found, fmt.Sprintf("%s/%s (-n %s)", t.GetNamespace(), t.GetName(), t.GetNamespace()))
+
+	for _, item := range items {
+		var fleet metav1.PartialObjectMetadata
+		if json.Unmarshal(item, &fleet) != nil {
+			return nil
+		}
+
+		found = append(found, types.NamespacedName{Namespace: fleet.Namespace, Name: fleet.Name})
 	}
 	return found
+}
+
+// DescribeFleets returns texts such as "edge/web (-n edge)".
+func DescribeFleets(fleets []types.NamespacedName) (texts []string) {
+	for _, f := range fleets {
+		texts = append(texts, fmt.Sprintf("%s (-n %s)", f, f.Namespace))
+	}
+	return texts
 }
 
 // read lists the stored objects, the proxy pods and the Events of templates.

@@ -113,6 +113,7 @@ func (r *Report) noteUnreadable(omissions []omission) {
 			r.TemplatesUnknown = r.TemplatesUnknown || o.kind == v1alpha1.KindTemplateConfig
 			r.AddNotice("", checkpoint.Note, checkpoint.ReasonNotPermitted, "%s because you have no permission to read %s. %s",
 				o.consequence, ResourceOf(o.kind).Resource, o.advice)
+			r.Notices[len(r.Notices)-1].UnreadableKind = o.kind
 		}
 	}
 }

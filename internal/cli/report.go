@@ -66,6 +66,8 @@ type Checkpoint struct {
 type Notice struct {
 	Namespace string
 	checkpoint.Finding
+	// UnreadableKind is set if the notice says that the user may not read a kind.
+	UnreadableKind string
 }
 
 // Text returns the reason, the namespace and the message.
@@ -249,7 +251,7 @@ func (r *Report) CurrentCheckpoint(intent *views.DeploymentIntent) *views.Retain
 
 // AddNotice adds a notice. The namespace is empty if it concerns the whole input.
 func (r *Report) AddNotice(namespace string, state checkpoint.State, reason checkpoint.Reason, format string, args ...any) {
-	r.Notices = append(r.Notices, Notice{namespace, checkpoint.Finding{
+	r.Notices = append(r.Notices, Notice{Namespace: namespace, Finding: checkpoint.Finding{
 		State: state, Reason: reason, Message: fmt.Sprintf(format, args...),
 	}})
 }

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/fields"
 	"k8s.io/client-go/rest"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -42,6 +44,15 @@ func (c *Cluster) Served(ctx context.Context) (*Report, error) {
 		report.ServedError = fmt.Errorf("namespace %s has no served Ingresses or routes, and no fleet that you can see; pass -n with the fleet's namespace", c.Namespace)
 	}
 	return report, nil
+}
+
+// NotServed returns the views of all namespaces whose state is not Served. It returns both views and an error if the
+// aggregated API says that some may be missing.
+func (c *Cluster) NotServed(ctx context.Context) ([]*views.ServedRoute, error) {
+	everywhere := &Cluster{client: c.client, hidesWarnings: true}
+	selector := fields.OneTermNotEqualSelector(views.FieldState, string(views.RouteServed))
+	found, err := selectViews[views.ServedRoute](ctx, everywhere, RouteViews, metav1.ListOptions{Limit: inputPageSize, FieldSelector: selector.String()})
+	return found, cmp.Or(err, everywhere.Omitted())
 }
 
 // hasFleet reports whether one namespace is selected, and the user can see a template in it.

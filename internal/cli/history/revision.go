@@ -18,6 +18,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/internal/util/timeutil"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -38,7 +39,7 @@ func ParseTime(text string, now time.Time) (time.Time, error) {
 	if text == "now" {
 		return now, nil
 	}
-	if ago, err := time.ParseDuration(text); err == nil && ago > 0 {
+	if ago, err := timeutil.ParseDuration(text); err == nil && ago > 0 {
 		return now.Add(-ago), nil
 	}
 
@@ -60,7 +61,7 @@ func ParseTime(text string, now time.Time) (time.Time, error) {
 
 	at, err := time.Parse(time.RFC3339, text)
 	if err != nil {
-		return at, fmt.Errorf("time %q is invalid: use a time such as 14:02 or 2026-03-01T12:00:00Z, a duration such as 90m, or now", text)
+		return at, fmt.Errorf("time %q is invalid: use a time such as 14:02 or 2026-03-01T12:00:00Z, a duration such as 90m or 7d, or now", text)
 	}
 	return at, nil
 }

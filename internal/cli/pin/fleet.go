@@ -122,7 +122,7 @@ func (c *Command) selectFleet(ctx context.Context, report *cli.Report) (*fleet, 
 
 	switch {
 	case f == nil:
-		others := cmp.Or(textutil.List(c.Cluster.TemplatesInAllNamespaces(ctx), maxLines), "none")
+		others := cmp.Or(textutil.List(cli.DescribeFleets(c.Cluster.VisibleFleets(ctx)), maxLines), "none")
 		return nil, fmt.Errorf("namespace %s has no matching HAProxyTemplateConfig; check -n and --template (visible templates: %s)", c.Cluster.Namespace, others)
 	case len(names) > 1:
 		return nil, fmt.Errorf("namespace %s has several templates; choose one with --template: %s", c.Cluster.Namespace,

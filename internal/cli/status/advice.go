@@ -80,7 +80,7 @@ var (
 		`(delete|describe) (pod|daemonset) -n [a-z0-9-]+ ([a-z0-9](?:[a-z0-9.-]*[a-z0-9])?)( --force --grace-period=0)?|` +
 		`-n \S+ annotate --overwrite haproxytemplateconfig \S+ \S+=[0-9a-f,-]+)`)
 	// shellSafe matches a command without shell syntax. Names that come from a file or a Lease can contain some.
-	shellSafe = regexp.MustCompile(`^[\w ./=,-]+$`)
+	shellSafe = regexp.MustCompile(`^(?:[\w ./=,-]|!=)+$`)
 	// safeArgument matches a value that kubectl takes as one argument, and not as a flag.
 	safeArgument = regexp.MustCompile(`^[a-z0-9][a-z0-9.,-]*$`)
 )

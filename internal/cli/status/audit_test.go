@@ -98,8 +98,10 @@ func (a *audited) reportWeakenings(entries ...fencing.Weakening) {
 	a.Leases[a.Intents[0]] = served.Live{Intent: fencing.Intent{Weakenings: entries}}
 }
 
-func (a *audited) recordPin(age time.Duration, status metav1.ConditionStatus, summary string) {
-	a.record(views.ChainEvents, views.ChangeHealth, age, summary).Condition = &views.ChangedCondition{Type: record.ConditionPinned, Status: status}
+func (a *audited) recordPin(age time.Duration, status metav1.ConditionStatus, summary string) *views.ChangeRecordStatus {
+	s := a.record(views.ChainEvents, views.ChangeHealth, age, summary)
+	s.Condition = &views.ChangedCondition{Type: record.ConditionPinned, Status: status}
+	return s
 }
 
 func TestWriteHTML_CountsAreBareNumbersOnlyIfComplete(t *testing.T) {
@@ -230,10 +232,11 @@ func sampleFleet(t *testing.T, size int) *audited {
 	}
 	a.open("checkout", "back-office", "argocd-controller")
 	pin := a.intended.Name
-	a.recordPin(42*time.Hour, metav1.ConditionTrue, "the pin was set to current")
-	a.recordPin(40*time.Hour, metav1.ConditionFalse, "the pin was removed")
-	a.recordPin(8*time.Hour, metav1.ConditionTrue, "the pin was set to "+pin)
+	a.recordPin(42*time.Hour, metav1.ConditionTrue, "the fleet was paused").Message = "reason: INC-1"
+	a.recordPin(40*time.Hour, metav1.ConditionFalse, "the fleet was resumed")
+	a.recordPin(8*time.Hour, metav1.ConditionTrue, "the fleet was pinned to checkpoint "+pin)
 	a.intended.Status.Pinned = true
+	a.intended.Status.Change = "checkout/back-office"
 	a.Intents[0].Status.Pin = &views.Pin{Value: pin, State: "Applied"}
 	for i := range a.Intents[0].Status.Conditions {
 		if c := &a.Intents[0].Status.Conditions[i]; c.Type == views.ConditionReady || c.Type == views.ConditionRendering {
@@ -250,7 +253,8 @@ func TestWriteHTML_SampleFleets(t *testing.T) {
 		savePage(t, fmt.Sprint(size), page)
 		clitest.WantText(t, text, fmt.Sprintf("Public routes %d of %d", size/3, size), "3s later", "Recoverable Pinned",
 			"Recoverable,Pinned", "All Ready proxies run it.",
-			"Pinned from 2026-02-27 19:00:00 UTC to 2026-02-27 21:00:00 UTC", "Pinned from 2026-03-01 05:00:00 UTC, with no removal")
+			"Pinned from 2026-02-27 19:00:00 UTC to 2026-02-27 21:00:00 UTC; reason: INC-1.", "Pinned from 2026-03-01 05:00:00 UTC, with no removal")
+		clitest.WantText(t, page, `<p class="change">checkout/back-office</p>`)
 		if rows := strings.Count(page, "<svg"); rows != 1 {
 			t.Errorf("the timeline has %d rows, want 1", rows)
 		}
@@ -258,7 +262,7 @@ func TestWriteHTML_SampleFleets(t *testing.T) {
 			t.Errorf("the page lists %d of %d Ingresses", rows, size)
 		}
 		unfolded, _, _ := strings.Cut(page, "<details>")
-		clitest.WantText(t, unfolded, "Tampered", `"problem">Health</th><td>the pin was set`, `"notable">Health</th><td>the pin was removed`)
+		clitest.WantText(t, unfolded, "Tampered", `"problem">Health</th><td>the fleet was paused; reason: INC-1`, `"notable">Health</th><td>the fleet was resumed`)
 		if strings.Contains(unfolded, "1 route added") {
 			t.Error("a routine record is not folded")
 		}
@@ -269,7 +273,7 @@ func TestDrawTimeline_SeparatesLabelsAndClipsPins(t *testing.T) {
 	const labelWidth = 86
 	checkpoints := slices.Repeat([]pageCheckpoint{{View: &views.RetainedCheckpoint{}, Stored: fleetTime}}, 20)
 	at := func(hours time.Duration) time.Time { return fleetTime.Add(hours * time.Hour) }
-	a := drawTimeline(checkpoints, []pinPeriod{{at(-9), at(-8)}, {at(-1), at(1)}, {at(2), at(2)}, {From: at(3)}}, at(4))
+	a := drawTimeline(checkpoints, []pinPeriod{{From: at(-9), To: at(-8)}, {From: at(-1), To: at(1)}, {From: at(2), To: at(2)}, {From: at(3)}}, at(4))
 	for i, m := range a.Marks[1:] {
 		if m.LabelX-a.Marks[i].LabelX < labelWidth {
 			t.Errorf("label %d overlaps the next one", i)

@@ -108,15 +108,20 @@ func (s *Status) WriteHTML(out io.Writer, now time.Time) error {
 	p := page{Written: now, Live: s.Report.Input.Live || s.Report.ViewSource != nil, Elsewhere: s.otherTemplates, Notices: s.Report.Notices}
 	p.Context = s.Context
 	p.Version = s.Version
-	p.NoTemplate = noTemplateText(s.Report)
+	p.NoTemplate = s.noTemplateText()
 	p.FleetsUnknown = s.Report.TemplatesUnknown
 	p.ExpiryDays = expiryDays
 	p.Style = template.CSS(pageStyle)
 	all, incompleteErr := routelist.Of(s.Report)
 	fromViews := s.Report.ViewSource != nil && s.Report.ServedSource == nil
+	withRoutes := *s
+	if s.NotServedCaveat != "" { // the checkpoints may know more than the aggregated API has told this user
+		withRoutes.setNotServed(all, incompleteErr)
+	}
+
 	var names []string
 	for _, intent := range s.Intents {
-		shown := newPageTemplate(s, intent, auditAccess(intent, all, incompleteErr, fromViews), now)
+		shown := newPageTemplate(&withRoutes, intent, auditAccess(intent, all, incompleteErr, fromViews), now)
 		names = append(names, shown.Name)
 		p.Templates = append(p.Templates, shown)
 	}

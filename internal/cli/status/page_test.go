@@ -107,7 +107,7 @@ func TestWriteHTML_Content(t *testing.T) {
 func TestWriteHTML_ListsTemplatesInOtherNamespaces(t *testing.T) {
 	s := New(clitest.VerifyBytes(t, nil))
 	s.otherTemplates = []string{"edge/web (-n edge)"}
-	if _, text := pageOf(t, s); !strings.Contains(text, "nothing is retained. Templates in other namespaces: edge/web (-n edge).") {
+	if _, text := pageOf(t, s); !strings.Contains(text, "This namespace has no fleet. Templates in other namespaces: edge/web (-n edge).") {
 		t.Error(text)
 	}
 }

@@ -39,6 +39,8 @@ type screen struct {
 	Verdicts []verdictRow
 	// Rows has the problems first, and then the facts.
 	Rows []row
+	// NotServed counts the objects that are not Served. It is empty if none is known.
+	NotServed string
 
 	permitted map[cli.Permission]bool
 	intent    *views.DeploymentIntent
@@ -85,6 +87,7 @@ func newScreen(status *Status, intent *views.DeploymentIntent) *screen {
 	s.addHeld()
 	s.addWaiting()
 	s.addRehearsal()
+	s.addNotServed(status)
 	s.addFacts()
 	s.addCertificates()
 	s.addProxies()

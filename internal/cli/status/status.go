@@ -34,6 +34,10 @@ type Status struct {
 	// API server has omitted a namespace that it should serve.
 	Health  Health                    `json:"health"`
 	Intents []*views.DeploymentIntent `json:"deploymentIntents"`
+	// NotServed has the ServedRoutes of these fleets, or of no fleet, whose state is not Served. They do not affect Health,
+	// because a tenant's mistake is no fault of the fleet. NotServedCaveat says why some may be missing.
+	NotServed       []*views.ServedRoute `json:"notServed,omitempty"`
+	NotServedCaveat string               `json:"notServedCaveat,omitempty"`
 	// Notices says what is missing from the status or wrong with its input.
 	Notices []string    `json:"notices,omitempty"`
 	Report  *cli.Report `json:"-"`
@@ -48,6 +52,10 @@ type Status struct {
 // New returns the status of the templates in a report.
 func New(report *cli.Report) *Status {
 	status := &Status{Health: Healthy, Intents: []*views.DeploymentIntent{}, Report: report}
+	if report.ViewSource == nil {
+		status.NotServedCaveat = "unknown without the aggregated API" + tryRoutes
+	}
+
 	incomplete := slices.ContainsFunc(report.Notices, func(n cli.Notice) bool {
 		return n.Reason == cli.ReasonNotServed && n.State == checkpoint.Unknown
 	})
@@ -112,7 +120,10 @@ func Read(ctx context.Context, c *cli.Cluster) (*Status, error) {
 
 	s := New(report)
 	if len(s.Intents) == 0 && c.Namespace != "" {
-		s.otherTemplates = c.TemplatesInAllNamespaces(ctx)
+		s.otherTemplates = cli.DescribeFleets(c.VisibleFleets(ctx))
+	}
+	if len(s.Intents) > 0 && report.ViewSource != nil {
+		s.readNotServed(ctx, c)
 	}
 
 	s.reviewAdvice(ctx, c)
@@ -139,7 +150,7 @@ func (s *Status) Print(out io.Writer, format string) error {
 
 	var text strings.Builder
 	if len(s.Intents) == 0 {
-		text.WriteString(noTemplateText(s.Report) + "\n")
+		text.WriteString(s.noTemplateText() + "\n")
 		if len(s.otherTemplates) > 0 {
 			display.WrapAt(&text, statusIndent, "there is", display.Printable(strings.Join(s.otherTemplates, ", ")))
 		}
@@ -173,12 +184,14 @@ func (s *Status) Print(out io.Writer, format string) error {
 }
 
 // noTemplateText explains a status that has no templates.
-func noTemplateText(r *cli.Report) string {
+func (s *Status) noTemplateText() string {
 	switch {
-	case r.TemplatesUnknown:
+	case s.Report.TemplatesUnknown:
 		return "The status is UNKNOWN: no template is visible to you."
-	case len(r.Checkpoints) > 0:
+	case len(s.Report.Checkpoints) > 0:
 		return "Checkpoints exist, but no HAProxyTemplateConfig was found for them."
+	case len(s.otherTemplates) > 0:
+		return "This namespace has no fleet."
 	}
 	return "No HAProxyTemplateConfig was found, so nothing is retained."
 }

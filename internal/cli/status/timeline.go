@@ -37,8 +37,8 @@ type axis struct {
 type mark struct {
 	pageCheckpoint
 	X, LabelX int
-	// Stem and Hash are the start of the checkpoint's name, such as "edge-" and "b2628941".
-	Stem, Hash string
+	// Hash is the start of the hash in the checkpoint's name, such as "b2628941".
+	Hash string
 	// Elapsed is the time since the previous checkpoint, if there is one.
 	Elapsed string
 }
@@ -46,7 +46,11 @@ type mark struct {
 type band struct{ X, Width int }
 
 // pinPeriod is a time during which the fleet was pinned. To is zero if no removal is recorded.
-type pinPeriod struct{ From, To time.Time }
+type pinPeriod struct {
+	From, To time.Time
+	// Message is that of the period's last record, and has the operator's reason. It may be empty.
+	Message string
+}
 
 // pinPeriods returns the pins in records, which are sorted from oldest to newest.
 func pinPeriods(records []*views.ChangeRecord) (periods []pinPeriod) {
@@ -63,6 +67,10 @@ func pinPeriods(records []*views.ChangeRecord) (periods []pinPeriod) {
 			periods = append(periods, pinPeriod{From: r.Status.Time.Time})
 		} else if wasPinned && !pinned {
 			periods[len(periods)-1].To = r.Status.Time.Time
+		}
+
+		if pinned {
+			periods[len(periods)-1].Message = r.Status.Message
 		}
 	}
 	return periods
@@ -90,7 +98,7 @@ func marksOf(checkpoints []pageCheckpoint) []mark {
 	var marks []mark
 	for _, c := range slices.Backward(checkpoints) {
 		hashStart := strings.LastIndex(c.View.Name, "-") + 1
-		marks = append(marks, mark{pageCheckpoint: c, Stem: c.View.Name[:hashStart], Hash: fmt.Sprintf("%.8s", c.View.Name[hashStart:])})
+		marks = append(marks, mark{pageCheckpoint: c, Hash: fmt.Sprintf("%.8s", c.View.Name[hashStart:])})
 	}
 	slices.SortStableFunc(marks, func(a, b mark) int { return a.Stored.Compare(b.Stored) })
 	for i := 1; i < len(marks); i++ {

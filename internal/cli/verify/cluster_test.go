@@ -214,7 +214,7 @@ func TestClusterVerify_ExplainsUnknownCertificates(t *testing.T) {
 	if err := Print(&out, &out, report, "table", false); err != nil || report.Result() != cli.ResultUnknown {
 		t.Errorf("Result() = %d, error %v; want Unknown", report.Result(), err)
 	}
-	clitest.WantText(t, strings.Join(strings.Fields(out.String()), " "), "not verified because you have no permission to read secrets")
+	clitest.WantText(t, strings.Join(strings.Fields(out.String()), " "), "The others are in Secrets that you may not read")
 	if denied := s.Count("get secrets"); denied != 1 {
 		t.Errorf("%d Secrets were requested, want only one", denied)
 	}

@@ -14,6 +14,8 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/registry/retainedcheckpoint/columns"
 )
@@ -92,22 +94,59 @@ func writeResult(text *strings.Builder, report *cli.Report, checkpoints []cli.Ch
 		writeFindings(text, &checkpoints[i], short)
 	}
 
-	if len(report.Notices) > 0 {
+	// The result covers the Secrets that the user may not read.
+	unread := describeUnread(checkpoints, report.Input.Live)
+	notices := slices.DeleteFunc(slices.Clone(report.Notices), func(n cli.Notice) bool {
+		return unread != "" && n.UnreadableKind == v1alpha1.KindSecret
+	})
+	if len(notices) > 0 {
 		text.WriteString("\nOther findings:\n")
 	}
 
-	for _, n := range report.Notices {
+	for _, n := range notices {
 		display.Wrap(text, strings.ToLower(string(n.State)), short(n.Text()))
 	}
 
-	fmt.Fprintf(text, "\n%s\n", resultTexts[report.Result()])
+	fmt.Fprintf(text, "\n%s\n%s", resultTexts[report.Result()], unread)
+}
+
+// isUnread reports whether a file is unverified only because the user may not read it, or has not passed it with -f.
+func isUnread(state checkpoint.State, cause checkpoint.Cause) bool {
+	return state == checkpoint.Unknown && (cause == checkpoint.CauseNotPermitted || cause == checkpoint.CauseNotGiven)
+}
+
+// describeUnread sums up the unread files, of which each checkpoint can have hundreds. It returns "" if there are none.
+func describeUnread(checkpoints []cli.Checkpoint, isLive bool) string {
+	kinds := sets.New[string]()
+	var files, unread int
+	for _, c := range checkpoints {
+		for _, a := range c.Verdict.Artifacts {
+			files++
+			if isUnread(a.State, a.Cause) {
+				unread++
+				kinds.Insert(a.Kind + "s")
+			}
+		}
+	}
+
+	if unread == 0 {
+		return ""
+	}
+
+	why := "the input lacks.\nTo check them, add those with -f"
+	if isLive {
+		why = "you may not read.\nThe API server checks them: kubectl get retainedcheckpoints shows its verdict"
+	}
+	return fmt.Sprintf("The configurations and %d of their %d files were checked.\nThe others are in %s that %s.\n",
+		files-unread, files, strings.Join(sets.List(kinds), " and "), why)
 }
 
 // writeFindings writes the findings of a checkpoint below its name, if it has any.
 func writeFindings(text *strings.Builder, c *cli.Checkpoint, short func(string) string) {
 	promoted := cli.ConditionOf(c.View, views.ConditionPromoted)
 	isPositionUnknown := promoted.Status == metav1.ConditionUnknown
-	if !isPositionUnknown && len(c.Verdict.Findings) == 0 {
+	findings := slices.DeleteFunc(slices.Clone(c.Verdict.Findings), func(f checkpoint.Finding) bool { return isUnread(f.State, f.Cause) })
+	if !isPositionUnknown && len(findings) == 0 {
 		return
 	}
 
@@ -116,7 +155,7 @@ func writeFindings(text *strings.Builder, c *cli.Checkpoint, short func(string) 
 		display.Wrap(text, "unknown", short(promoted.Reason+": "+promoted.Message))
 	}
 
-	for _, f := range c.Verdict.Findings {
+	for _, f := range findings {
 		display.Wrap(text, strings.ToLower(string(f.State)), short(string(f.Reason)+": "+f.Message))
 	}
 }

@@ -57,7 +57,7 @@ rules:
   resources: [events]
   verbs: [get, list, watch]
 ---
-# Allows the previews of "kubectl retained diff", "rollback" and "resume", and the status and history
+# Allows the previews of "kubectl retained diff", "rollback" and "resume", and the status, routes and history
 # commands. It needs a ClusterRoleBinding, because the previews read the inputs of all tenants.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -65,7 +65,7 @@ metadata:
   name: retained-previewer
 rules:
 - apiGroups: [retained.haproxy-haptic.org]
-  resources: [retainedcheckpoints, deploymentintents, changerecords]
+  resources: [retainedcheckpoints, deploymentintents, servedroutes, changerecords]
   verbs: [get, list]
 - apiGroups: [retained.haproxy-haptic.org]
   resources: [retainedcheckpoints/files, changerecords/content, deploymentintents/publickey]

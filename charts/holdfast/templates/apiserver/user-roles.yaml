@@ -68,7 +68,7 @@ metadata:
   {{- include "holdfast.labels" (list $) }}
 rules:
 - apiGroups: [retained.haproxy-haptic.org]
-  resources: [retainedcheckpoints, deploymentintents, changerecords]
+  resources: [retainedcheckpoints, deploymentintents, servedroutes, changerecords]
   verbs: [get, list]
 - apiGroups: [retained.haproxy-haptic.org]
   resources: [retainedcheckpoints/files, changerecords/content, deploymentintents/publickey]
