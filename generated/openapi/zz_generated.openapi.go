@@ -409,7 +409,7 @@ func schema_pkg_apis_retained_v1alpha1_Certificates(ref common.ReferenceCallback
 							},
 						},
 						SchemaProps: spec.SchemaProps{
-							Description: "expiringFirst lists the certificates by expiry, including expired ones. It has up to 10 entries, except in a checkpoint's files subresource.",
+							Description: "expiringFirst lists the certificates by expiry, including expired ones. It has up to 3 entries, except in a checkpoint's files subresource.",
 							Type:        []string{"array"},
 							Items: &spec.SchemaOrArray{
 								Schema: &spec.Schema{
