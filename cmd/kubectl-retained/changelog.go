@@ -53,6 +53,7 @@ func withNames(logs []*history.Log, report *cli.Report) []*history.Log {
 	}
 	for _, l := range logs {
 		l.Names = history.NamesOf(report, l.Namespace, l.Template)
+		l.Intended = history.IntendedChecksum(report, l.Namespace, l.Template)
 	}
 	return logs
 }

@@ -15,7 +15,9 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli/content"
 	"github.com/holdfast-project/holdfast/internal/cli/diff"
 	"github.com/holdfast-project/holdfast/internal/cli/history"
+	"github.com/holdfast-project/holdfast/internal/cli/site"
 	"github.com/holdfast-project/holdfast/internal/endpoints"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -38,8 +40,12 @@ Only checkpoints can be read from a backup, which -f then names. In a cluster,
 TO defaults to what runs now. The output begins with the same
 list of changes, followed by a unified diff of the configuration and
 files. Certificates, CA bundles, and the values of a route's matches and header
-filters are never printed. With --route, it lists only the changes of that
-Ingress or route and of the fleet's settings, and prints no unified diff.
+filters are never printed. The newest edits of Services come first, because the
+configuration does not show them.
+
+With --site, it lists only the changes of that site and of the fleet's settings,
+and prints no unified diff.
+` + siteHelp + `
 
 Specify a moment by a time or by the name of a ChangeRecord.
 ` + timeHelp + `
@@ -70,8 +76,8 @@ const diffExamples = `  # Show what applying a file would change
   # Show what changed in the last hour
   %[1]s diff -n edge 1h now
 
-  # Show what changed for one Ingress
-  %[1]s diff -n edge 1h now --route web/shop
+  # Show what changed for one site
+  %[1]s diff -n edge 1h --site shop.example
 
   # Show what has changed since a checkpoint
   %[1]s diff -n edge 4e61de13
@@ -114,7 +120,7 @@ var errLogFlagsWithCheckpoint = errors.New("--key and --template apply to the ch
 func newDiffCommand(o *options) *cobra.Command {
 	var logFlags revisionOptions
 	var manifests manifestOptions
-	var route string
+	var siteName string
 	cmd := &cobra.Command{
 		Use:     "diff [FROM [TO]] [-f FILE|DIR|-]...",
 		Short:   "Show what manifests would change, or compare two checkpoints",
@@ -128,39 +134,54 @@ func newDiffCommand(o *options) *cobra.Command {
 				return manifests.run(cmd.Context(), o, logFlags.template)
 			}
 
-			text, err := readDiff(cmd.Context(), o, logFlags, route, args)
+			selector, err := site.Parse(siteName)
 			if err != nil {
 				return err
 			}
-			if text != "" {
-				*o.exitCode = 1
-			}
 
-			_, err = io.WriteString(o.Out, o.color.formatDiff(text, o.Out))
-			return err
+			found, err := readDiff(cmd.Context(), o, logFlags, selector, args)
+			if err != nil {
+				return err
+			}
+			return found.print(o)
 		},
 	}
 	logFlags.addFlags(cmd)
 	o.color.addFlag(cmd)
 	o.addFlags(cmd, "Search", "table", "json")
 	manifests.addFlags(cmd)
-	cmd.Flags().StringVar(&route, "route", "", "With FROM and TO, show only this Ingress or route, given as NAMESPACE/NAME.")
+	cmd.Flags().StringVar(&siteName, "site", "", "With FROM, show only the changes of this host, URL or NAMESPACE/NAME.")
 	cmd.Flag("template").Usage = "Use this template, or its change log. Required if there are several."
 	cmd.Flag("all-namespaces").Usage = "Search all namespaces for FROM and TO. With -f, this is the default unless -n is set."
-	cmd.PreRunE = rejectEmpty("key", "route", "haproxy", "default-namespace")
+	cmd.PreRunE = rejectEmpty("key", "site", "haproxy", "default-namespace")
 	return cmd
 }
 
-// readDiff compares two moments of the change log, such as "1h" and "now", or two checkpoints, such as "4e61de13" and
-// "c37ac098". If one reference is a moment, the other must be one too. A single one is compared with what runs now. It returns ""
-// if there is no difference.
-func readDiff(ctx context.Context, o *options, logFlags revisionOptions, route string, refs []string) (string, error) {
-	selector, err := compare.ParseSelector(route)
-	if err != nil {
-		return "", err
+// difference is the result of comparing two moments or checkpoints.
+type difference struct {
+	// text is empty if the configuration is the same.
+	text     string
+	services history.ServiceEdits
+}
+
+func (d difference) print(o *options) error {
+	text := d.services.List + d.text
+	if text != "" {
+		*o.exitCode = 1
 	}
 
-	fromRef := refs[0]
+	_, err := io.WriteString(o.Out, o.color.formatDiff(text, o.Out))
+	if d.text == "" {
+		fmt.Fprintln(o.ErrOut, "The configuration is the same.")
+	}
+
+	fmt.Fprint(o.ErrOut, d.services.Caveat)
+	return err
+}
+
+// readDiff compares two moments of the change log, such as "1h" and "now", or two checkpoints, such as "4e61de13" and
+// "c37ac098". If one reference is a moment, the other must be one too. A single one is compared with what runs now.
+func readDiff(ctx context.Context, o *options, logFlags revisionOptions, selector site.Selector, refs []string) (difference, error) {
 	toRef := ""
 	if len(refs) > 1 {
 		toRef = refs[1]
@@ -168,42 +189,88 @@ func readDiff(ctx context.Context, o *options, logFlags revisionOptions, route s
 
 	switch {
 	case slices.ContainsFunc(refs, history.IsRevision):
-		revisions, err := logFlags.read(ctx, o, fromRef, cmp.Or(toRef, "now"))
+		revisions, err := logFlags.read(ctx, o, refs[0], cmp.Or(toRef, "now"))
 		if err != nil {
-			return "", err
+			return difference{}, err
 		}
-		if route != "" {
-			return diff.Selected(revisions[0].Output(), revisions[1].Output(), selector), nil
-		}
-		return history.DiffRevisions(revisions[0], revisions[1]), nil
+		return diffRevisions(revisions[0], revisions[1], selector), nil
 	case logFlags.isSet():
-		return "", errLogFlagsWithCheckpoint
+		return difference{}, errLogFlagsWithCheckpoint
+	}
+	return diffCheckpoints(ctx, o, refs[0], toRef, selector)
+}
+
+func diffRevisions(from, to *history.Revision, selector site.Selector) (d difference) {
+	if selector.IsZero() {
+		d.text = history.DiffRevisions(from, to)
+	} else {
+		d.text = diff.Selected(from.Output(), to.Output(), selector)
 	}
 
-	report, err := o.readContents(ctx)
+	if to.Time.Before(from.Time) {
+		from, to = to, from
+	}
+
+	d.services = from.Log.ServiceEdits(from.Time, to.Time, compare.ServicesOf(from.Output(), selector))
+	return d
+}
+
+// diffCheckpoints compares two checkpoints. toRef is empty for the current one.
+func diffCheckpoints(ctx context.Context, o *options, fromRef, toRef string, selector site.Selector) (d difference, _ error) {
+	report, err := o.read(ctx, (*cli.Cluster).Contents)
 	if err != nil {
-		return "", err
+		return d, err
+	}
+
+	// The comparison itself names the Secrets that may differ.
+	report.Notices = slices.DeleteFunc(report.Notices, func(n cli.Notice) bool { return n.UnreadableKind == v1alpha1.KindSecret })
+	if err := report.PrintOmissions(o.ErrOut); err != nil {
+		return d, err
 	}
 
 	from, err := content.Restore(ctx, report, fromRef)
 	if err != nil {
-		return "", err
+		return d, err
 	}
-	if len(refs) == 1 {
-		toRef, err = currentCheckpoint(o, report, from.Namespace, from.Template)
+
+	isToNow := toRef == ""
+	if isToNow {
+		toRef, err = currentCheckpoint(o, report, from.View.Namespace, from.View.Status.Template.Name)
 		if err != nil {
-			return "", err
+			return d, err
 		}
 	}
 
 	to, err := content.Restore(ctx, report, toRef)
 	if err != nil {
-		return "", err
+		return d, err
 	}
-	if route != "" {
-		return diff.Selected(compare.Of(from), compare.Of(to), selector), nil
+
+	if selector.IsZero() {
+		d.text = diff.Checkpoints(from, to)
+	} else {
+		d.text = diff.Selected(compare.Of(from), compare.Of(to), selector)
 	}
-	return diff.Checkpoints(from, to), nil
+
+	isWithItself := !isToNow && from.View.UID == to.View.UID
+	if o.fromFiles() || isWithItself {
+		return d, nil
+	}
+
+	cluster, err := o.cluster()
+	if err != nil {
+		return d, err
+	}
+
+	end := to.View
+	if isToNow {
+		end = nil // the running output may have no checkpoint yet
+	}
+
+	cluster.Namespace = from.View.Namespace
+	logs := history.ReadBriefly(ctx, cluster, from.View.Status.Template.Name)
+	d.services = history.ServiceEditsBetween(logs, from.View, end, compare.ServicesOf(compare.Of(from), selector))
+	return d, nil
 }
 
 func newConfigCommand(o *options) *cobra.Command {
@@ -257,8 +324,11 @@ func readConfig(ctx context.Context, o *options, logFlags revisionOptions, args 
 		return nil, errors.New("--key requires --at")
 	}
 
-	report, err := o.readContents(ctx)
+	report, err := o.read(ctx, (*cli.Cluster).Contents)
 	if err != nil {
+		return nil, err
+	}
+	if err := report.PrintOmissions(o.ErrOut); err != nil {
 		return nil, err
 	}
 	if hasCheckpoint {

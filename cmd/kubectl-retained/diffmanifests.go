@@ -61,7 +61,7 @@ func validateDiffArgs(cmd *cobra.Command, args []string) error {
 	if base, _ := cmd.Flags().GetStringSlice("base"); cmd.Flags().Changed("base") && len(base) == 0 {
 		return errors.New("--base must not be empty")
 	}
-	return reject("without", "key", "route", "all-namespaces")
+	return reject("without", "key", "site", "all-namespaces")
 }
 
 // ciCommand matches the start of the commands that CI systems accept anywhere in a line, such as ##vso[task.uploadfile].

@@ -80,7 +80,8 @@ func TestDocumentedCommands_Run(t *testing.T) {
 					stdin = plainIngress
 				}
 				exit, out, errOut := runPlugin(t, stdin, args...)
-				if exit == exitError || out == "" && args[1] != "diff" {
+				mayFindNothing := args[1] == "diff" || args[1] == "history" || args[1] == "routes" && errOut != ""
+				if exit == exitError || out == "" && !mayFindNothing {
 					t.Errorf("kubectl retained %s: exit code %d\n%s%s", command, exit, out, errOut)
 				}
 			}

@@ -67,9 +67,9 @@ func TestHistory_NamesRoutes(t *testing.T) {
 	l.append(52, views.Change{Type: views.ChangeDeployed, Reported: &views.ReportedChange{Causes: []views.ChangedObject{{Kind: "GRPCRoute", Namespace: "a", Name: "pay"}}}})
 	l.append(53, views.Change{Type: views.ChangeWeakened, Reported: &views.ReportedChange{Namespace: "a", Weakened: []views.WeakenedRoute{{Name: "httproute:pay"}}}})
 
-	l.expect("history --weakened --route a/pay", 0, "HTTPRoute a/pay")
-	l.expect("history --route a/pay", 0, "GRPCRoute a/pay")
-	if out := l.expect("history --route a/httproute:pay", 0, "Gateway edge/public"); strings.Contains(out, "GRPCRoute") {
+	l.expect("history --weakened --site a/pay", 0, "HTTPRoute a/pay")
+	l.expect("history --site a/pay", 0, "GRPCRoute a/pay")
+	if out := l.expect("history --site a/httproute:pay", 0, "may concern the site: 2"); strings.Contains(out, "GRPCRoute") {
 		t.Errorf("another kind in:\n%s", out)
 	}
 }

@@ -11,8 +11,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/holdfast-project/holdfast/internal/changelog/record"
-	"github.com/holdfast-project/holdfast/internal/cli/compare"
+	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/cli/history"
+	"github.com/holdfast-project/holdfast/internal/cli/routelist"
+	"github.com/holdfast-project/holdfast/internal/cli/site"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
 const historyHelp = `Show the change log of each fleet, newest first: deployments and their causes,
@@ -24,11 +28,11 @@ while that exists, and otherwise the checksum of the configuration.
 
 ` + timeHelp + `
 
-With --route, the command shows the records that name the Ingress or route,
-its Namespace, a Gateway, a ReferenceGrant or the template. It also shows gaps
-in the log, but not changes of Services and Secrets. To select one kind of
-route, write web/httproute:shop or web/grpcroute:shop. Some records do not list
-all their causes. The table says how many there are, and JSON includes them.
+With --site, the command shows the records that list the site's host, or that
+name its Ingresses, routes or Services, or the template. A host works even after
+its Ingress was deleted. Other records that may concern the site are counted,
+and JSON includes them.
+` + siteHelp + `
 
 With --verify, the command checks every signature and link, and prints the head
 of the log. Pass that head to the next audit, to detect that the newest records
@@ -43,8 +47,8 @@ Exit codes:
 const historyExamples = `  # Show what happened in the last day
   %[1]s history -n edge --since 24h
 
-  # Show who changed an Ingress
-  %[1]s history -n edge --route web/shop
+  # Show what happened to a site, and who did it
+  %[1]s history -n edge --site shop.example
 
   # Show the changes for one template as a colored diff in a pager
   %[1]s history web -n edge -p --color=always | less -R
@@ -56,7 +60,7 @@ type historyOptions struct {
 	*options
 	patch, verify, weakened bool
 	since, until, key, head string
-	route                   string
+	site                    string
 }
 
 func newHistoryCommand(o *options) *cobra.Command {
@@ -69,7 +73,7 @@ func newHistoryCommand(o *options) *cobra.Command {
 		Args:    cobra.MaximumNArgs(1),
 
 		ValidArgsFunction: o.completeTemplates(),
-		PreRunE:           rejectEmpty("key", "head", "route"),
+		PreRunE:           rejectEmpty("key", "head", "site"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			template := "" // all templates
 			if len(args) > 0 {
@@ -84,7 +88,7 @@ func newHistoryCommand(o *options) *cobra.Command {
 	flags := cmd.Flags()
 	flags.BoolVarP(&h.patch, "patch", "p", false, "Show the changes in each output as a diff.")
 	flags.BoolVar(&h.weakened, "weakened", false, "Show only the losses of protection, and the gaps that could hide one.")
-	flags.StringVar(&h.route, "route", "", "Show only the records about this Ingress or route, given as NAMESPACE/NAME.")
+	flags.StringVar(&h.site, "site", "", "Show only the records about this host, URL or NAMESPACE/NAME.")
 	flags.StringVar(&h.since, "since", "", "Omit records before this time.")
 	flags.StringVar(&h.until, "until", "", "Omit records after this time.")
 	flags.BoolVar(&h.verify, "verify", false, "Verify the whole log instead of printing it.")
@@ -92,7 +96,7 @@ func newHistoryCommand(o *options) *cobra.Command {
 	flags.StringVar(&h.head, "head", "", "Head that an earlier --verify printed. The log must still contain it.")
 	o.color.addFlag(cmd)
 	o.addFlags(cmd, "Show", "table", "json")
-	for _, name := range []string{"patch", "weakened", "route", "since", "until", "output"} {
+	for _, name := range []string{"patch", "weakened", "site", "since", "until", "output"} {
 		cmd.MarkFlagsMutuallyExclusive("verify", name)
 	}
 	return cmd
@@ -105,13 +109,11 @@ func (h *historyOptions) runPrint(ctx context.Context, template string) error {
 	if h.patch && h.output == "json" {
 		return errors.New("--patch cannot be used with -o json")
 	}
-	if _, err := compare.ParseSelector(h.route); err != nil {
-		return err
-	}
 
+	selector, siteErr := site.Parse(h.site)
 	since, sinceErr := optionalTime(h.since)
 	until, untilErr := optionalTime(h.until)
-	if err := errors.Join(sinceErr, untilErr); err != nil {
+	if err := errors.Join(siteErr, sinceErr, untilErr); err != nil {
 		return err
 	}
 
@@ -126,14 +128,35 @@ func (h *historyOptions) runPrint(ctx context.Context, template string) error {
 		h.warnIfIncomplete(errors.New("there is no change log; check that -n names the fleet's namespace"))
 	}
 
-	selection := history.Options{Since: since, Until: until, Patch: h.patch, Weakened: h.weakened, Route: h.route, Format: h.output}
-	var text strings.Builder
-	if err := history.Print(ctx, &text, logs, selection); err != nil {
+	selection := history.Options{Since: since, Until: until, Patch: h.patch, Weakened: h.weakened, Format: h.output}
+	if !selector.IsZero() {
+		selection.Site = h.findSite(ctx, selector)
+	}
+
+	var text, notes strings.Builder
+	if err := history.Print(ctx, &text, &notes, logs, selection); err != nil {
 		return err
 	}
 
 	_, err = io.WriteString(h.Out, h.color.formatDiff(text.String(), h.Out))
+	fmt.Fprint(h.ErrOut, notes.String())
 	return err
+}
+
+// findSite looks up a site as the routes command does. The records list hosts, so a failure only costs some precision.
+func (h *historyOptions) findSite(ctx context.Context, selector site.Selector) *history.Site {
+	var all []*views.ServedRoute
+	if !h.fromFiles() { // standard input can be read only once
+		report, err := h.read(ctx, (*cli.Cluster).Served)
+		if err == nil {
+			all, _ = routelist.Of(report)
+		}
+	}
+
+	if len(all) == 0 {
+		fmt.Fprintf(h.ErrOut, "Note: the fleet's routes were not read, so records are matched only by %s.\n", display.Printable(selector.String()))
+	}
+	return history.NewSite(selector, all)
 }
 
 func optionalTime(text string) (time.Time, error) {

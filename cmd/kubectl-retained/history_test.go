@@ -31,7 +31,7 @@ func TestHistory_Output(t *testing.T) {
 	}
 	l.expect("history --since 2025-03-01T12:41:00Z --until 2025-03-01T12:42:00Z", 0, "Gap")
 	l.expect("history -p", 0, "includes the earlier changes that have no content. Affected Ingresses: unknown. "+
-		"The fleet's settings change, which can affect every route. The fleet's settings: * route pay.example/ in maps/prefix.map: blog -> late")
+		"The fleet's settings change, which can affect every route. Listeners and hosts: * certificate for pay.example: changed, fingerprint def53e95")
 	l.expect("history --since 1h", 0, "No change records")
 	l.expect("history --since Tuesday", exitError, "is invalid")
 	l.expect("history none", exitError, "has no change records")

@@ -21,7 +21,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	ingresslibrary "github.com/holdfast-project/holdfast/library/ingress"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
-	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/registry/retainedcheckpoint/columns"
 	"github.com/holdfast-project/holdfast/test/docs"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
@@ -222,9 +221,8 @@ func TestOnCall_RollbackWarnsOnlyOfChangedGateways(t *testing.T) {
 		want  string
 	}{
 		"Ingress":  {mapsOf("new.example", "g.example", "l.example", "web"), "!" + warning},
-		"host":     {mapsOf("a.example", "new.example", "l.example", "web"), warning},
 		"listener": {mapsOf("a.example", "g.example", "new.example", "web"), warning},
-		"route":    {mapsOf("a.example", "g.example", "l.example", "new"), warning},
+		"route":    {mapsOf("a.example", "g.example", "l.example", "new"), "!" + warning},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newOnCall(t)
@@ -286,17 +284,19 @@ func TestOnCall_DiffOfOneIngress(t *testing.T) {
 	diff := "diff " + c.Predecessor.Name + " " + c.Newest.Name
 
 	c.expect(diff, "b/bad", "c/busy", "lose protection", "no longer served", "---")
-	c.expect(diff+" --route b/bad", "Ingress b/bad: * proxy-body-size: 50m -> 1k", "!c/busy", "!WARNING", "!---")
-	c.expect(diff+" --route c/busy", "lose protection", "!b/bad", "!no longer served")
-	c.expect(diff+" --route d/gone", "HTTPRoute d/gone", "no longer served", "!lose protection")
-	c.expect(diff+" --route a/same", "!Affected")
-	c.expect(diff+" --route a/typo", "a/typo, which has no routes")
-	c.expect(diff+" --route bad", "NAMESPACE/NAME")
-	c.expect("diff -f - --route b/bad", "cannot be used without FROM and TO")
+	c.expect(diff+" --site b/bad", "Ingress b/bad: * proxy-body-size: 50m -> 1k", "!c/busy", "!WARNING", "!---")
+	c.expect(diff+" --site c/busy", "lose protection", "!b/bad", "!no longer served")
+	c.expect(diff+" --site d/gone", "HTTPRoute d/gone", "no longer served", "!lose protection")
+	c.expect(diff+" --site a/same", "!Affected", "The configuration is the same")
+	c.expect(diff+" --site https://B.example:8443/cart", "Ingress b/bad", "!c/busy", "!Secrets")
+	c.expect(diff+" --site d.example", "HTTPRoute d/gone", "!b/bad")
+	c.expect(diff+" --site a/typo", "a/typo, which has no routes")
+	c.expect(diff+" --site bad", "NAMESPACE/NAME")
+	c.expect("diff -f - --site b/bad", "cannot be used without FROM and TO")
 }
 
 func TestDiff_OfOneIngressReadsChangeLog(t *testing.T) {
-	out := newFakeLog(t).expect("diff 2025-03-01T12:05:00Z 2025-03-01T12:15:00Z --route web/typo", 1, "web/typo, which has no routes")
+	out := newFakeLog(t).expect("diff 2025-03-01T12:05:00Z 2025-03-01T12:15:00Z --site web/typo", 1, "web/typo, which has no routes")
 	if strings.Contains(out, "+++") {
 		t.Errorf("the output has a patch:\n%s", out)
 	}
@@ -366,19 +366,6 @@ func TestOnCall_PinInStrictMode(t *testing.T) {
 	c.expect("resume --yes", "Removed the pin", "!error")
 	c.expect("status", "!PinIgnored")
 	c.expect("resume --yes", "is not pinned")
-}
-
-func TestHistory_FiltersByIngress(t *testing.T) {
-	l := newFakeLog(t)
-	l.append(51, views.Change{Type: views.ChangeDeployed, Summary: "many edits", Reported: &views.ReportedChange{OmittedCauses: 3}})
-	l.append(52, views.Change{Type: views.ChangeWeakened, Reported: &views.ReportedChange{Namespace: "a", Weakened: []views.WeakenedRoute{{Name: "pay"}}}})
-	l.expect("history --route web/pay", 0, "Ingress web/pay")
-	l.expect("history --route pay", exitError, "NAMESPACE/NAME")
-	out := l.expect("history --route a/pay", 0, "Ingress a/pay")
-	clitest.WantText(t, out, "may concern a/pay", "nothing was recorded")
-	if strings.Contains(out, "many edits") || strings.Contains(out, "web/pay") || strings.Contains(out, "Tampered") {
-		t.Errorf("unrelated records in:\n%s", out)
-	}
 }
 
 func TestDiffManifests_ReadsTemplateOfSetupJob(t *testing.T) {

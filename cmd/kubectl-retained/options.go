@@ -200,16 +200,6 @@ func (o *options) addResult(result cli.Result) {
 	*o.exitCode = int(cli.Worse(cli.Result(*o.exitCode), result))
 }
 
-// readContents is like read, for commands that show the content of checkpoints. It says what could
-// not be read.
-func (o *options) readContents(ctx context.Context) (*cli.Report, error) {
-	report, err := o.read(ctx, (*cli.Cluster).Contents)
-	if err != nil {
-		return nil, err
-	}
-	return report, report.PrintOmissions(o.ErrOut)
-}
-
 func (o *options) readInput(ctx context.Context) (*cli.Input, error) {
 	files := cli.Files{Paths: o.files, Stdin: o.In, Namespace: *o.config.Namespace}
 	if o.allNamespaces && files.Namespace != "" {

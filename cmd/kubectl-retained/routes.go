@@ -1,9 +1,11 @@
 package main
 
 import (
-	"cmp"
+	"context"
+	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -11,13 +13,20 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/cli/routelist"
-	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/cli/site"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
+const siteHelp = `A site is a host, a URL, or NAMESPACE/NAME, such as web/shop or
+web/httproute:shop. A host also selects the wildcards that cover it.`
+
 const routesHelp = `List what is served for each Ingress and each route of the Gateway API, who can
 reach it, and when its first certificate expires. The HTTPRoute shop is shown as
-httproute:shop. NAME can have that form too, and otherwise selects all kinds.
+httproute:shop.
+
+SITE can also be just a name, such as shop or httproute:shop. For a host, the
+command adds the paths, the Services and the problems.
+` + siteHelp + `
 
 With the namespace of a fleet, the command lists all routes of that fleet.
 This requires the retained-auditor role there, or the retained-viewer role in
@@ -31,10 +40,13 @@ is served, and counts as incomplete.
 
 Exit codes:
   0  the list is complete
-  2  the list may be incomplete, and a warning says why
+  2  nothing matches SITE, or the list may be incomplete and a warning says why
   3  invalid usage, or the input cannot be read`
 
-const routesExamples = `  # List the routes whose certificates expire within 30 days
+const routesExamples = `  # Show what serves a host, and what is wrong with it
+  %[1]s routes -A shop.example
+
+  # List the routes whose certificates expire within 30 days
   %[1]s routes -n edge --expires-within 30d
 
   # List what may be public in all fleets
@@ -43,48 +55,115 @@ const routesExamples = `  # List the routes whose certificates expire within 30 
   # Show the routes and problems that a backup contains
   %[1]s routes -f edge.yaml -o yaml`
 
+type routesOptions struct {
+	*options
+	within time.Duration
+	public bool
+}
+
 func newRoutesCommand(o *options) *cobra.Command {
-	var within time.Duration
-	var public bool
+	r := &routesOptions{options: o}
 	cmd := &cobra.Command{
-		Use:     "routes [NAME] [-f FILE|DIR|-]...",
+		Use:     "routes [SITE] [-f FILE|DIR|-]...",
 		Short:   "List the state, access and certificate of each Ingress and route",
 		Long:    routesHelp,
 		Example: routesExamples,
 		Args:    cobra.MaximumNArgs(1),
-		RunE: func(cmd *cobra.Command, args []string) error {
-			report, err := o.readViews(cmd.Context(), (*cli.Cluster).Served)
-			if err != nil {
-				return err
-			}
-
-			all, incompleteErr := routelist.Of(report)
-			if len(args) > 0 {
-				all = slices.DeleteFunc(all, func(v *views.ServedRoute) bool { return !model.ParseRowName(v.Namespace, v.Name).HasName(args[0]) })
-				if len(all) == 0 {
-					incompleteErr = cmp.Or(incompleteErr, fmt.Errorf("no fleet reports an Ingress or a route named %q; check its class or parents, and run the status command to see whether changes wait", args[0]))
-				}
-			}
-			if public {
-				all = slices.DeleteFunc(all, func(v *views.ServedRoute) bool { return !routelist.MayBePublic(v) })
-			}
-
-			now := time.Now()
-			if cmd.Flag("expires-within").Changed {
-				all = slices.DeleteFunc(all, func(v *views.ServedRoute) bool { return !routelist.MayExpireBy(v, now.Add(within)) })
-			}
-			if len(all) == 0 && incompleteErr != nil && display.IsTable(o.output) {
-				_, err = fmt.Fprintln(o.Out, "The result is UNKNOWN.")
-			} else {
-				err = routelist.Print(o.Out, all, o.output, now)
-			}
-
-			o.warnIfIncomplete(incompleteErr)
-			return err
-		},
+		RunE:    r.run,
 	}
-	cmd.Flags().Var((*durationValue)(&within), "expires-within", "List only routes with a certificate that expires within this time, or whose expiry is unknown.")
-	cmd.Flags().BoolVar(&public, "public", false, "List only routes whose access is Public or Unknown.")
+	cmd.Flags().Var((*durationValue)(&r.within), "expires-within", "List only routes with a certificate that expires within this time, or whose expiry is unknown.")
+	cmd.Flags().BoolVar(&r.public, "public", false, "List only routes whose access is Public or Unknown.")
 	o.addFlags(cmd, "List", display.TableFormats...)
 	return cmd
+}
+
+func (r *routesOptions) run(cmd *cobra.Command, args []string) error {
+	selector, err := parseSiteOrName(args)
+	if err != nil {
+		return err
+	}
+
+	scope := "in the files"
+	report, err := r.readViews(cmd.Context(), func(c *cli.Cluster, ctx context.Context) (*cli.Report, error) {
+		scope = "in all namespaces"
+		if c.Namespace != "" {
+			scope = "in or served from namespace " + c.Namespace
+		}
+		return c.Served(ctx)
+	})
+	if err != nil {
+		return err
+	}
+
+	// 1. Select the views.
+	all, incompleteErr := routelist.Of(report)
+	found, isNamed := routelist.Select(all, selector)
+	readNothing := len(all) == 0 && incompleteErr != nil
+	if !isNamed && !readNothing {
+		fmt.Fprintf(r.ErrOut, "None of the %d Ingresses and routes %s has the name or host %s.\n", len(all), scope, display.Printable(selector.String()))
+	}
+	if !isNamed && incompleteErr == nil && selector.Host == "" {
+		fmt.Fprintln(r.ErrOut, "If the object exists, check its class or parents.")
+	}
+	if !isNamed && len(found) > 0 {
+		fmt.Fprintln(r.ErrOut, "These are for all hosts, or their hosts are not known:")
+	}
+
+	matchesNothing := !isNamed && !readNothing && len(found) == 0
+	if matchesNothing {
+		r.addResult(cli.ResultUnknown)
+	}
+	if r.public {
+		found = slices.DeleteFunc(found, func(v *views.ServedRoute) bool { return !routelist.MayBePublic(v) })
+	}
+
+	now := time.Now()
+	if cmd.Flag("expires-within").Changed {
+		found = slices.DeleteFunc(found, func(v *views.ServedRoute) bool { return !routelist.MayExpireBy(v, now.Add(r.within)) })
+	}
+
+	// 2. Print them.
+	isTable := display.IsTable(r.output)
+	switch {
+	case isTable && matchesNothing:
+	case isTable && len(found) == 0 && incompleteErr != nil:
+		_, err = fmt.Fprintln(r.Out, "The result is UNKNOWN.")
+	default:
+		err = routelist.Print(r.Out, found, r.output, now)
+	}
+
+	if isTable && selector.Host != "" {
+		routelist.Explain(r.Out, found, selector.Host, !r.fromFiles())
+	}
+
+	hasHistory := selector.Host != "" || selector.Namespace != ""
+	if isTable && hasHistory && !readNothing && !r.fromFiles() {
+		if !isNamed {
+			found = all
+		}
+
+		fmt.Fprintf(r.Out, "To see what changed, run:\n  %s\n", routelist.HistoryCommand(found, selector))
+	}
+
+	r.warnIfIncomplete(incompleteErr)
+	return err
+}
+
+// parseSiteOrName reads the optional argument. A name can have dots, so a host without a scheme counts as a name too.
+func parseSiteOrName(args []string) (site.Selector, error) {
+	if len(args) == 0 {
+		return site.Selector{}, nil
+	}
+
+	text := args[0]
+	if text == "" {
+		return site.Selector{}, errors.New("SITE must not be empty")
+	}
+	if strings.Contains(text, "/") {
+		return site.Parse(text)
+	}
+
+	selector, _ := site.Parse(text) // if it is no host, it is only a name
+	selector.Name = text
+	return selector, nil
 }

@@ -150,6 +150,28 @@ func TestGatewayPreviews_DiffAndResumeHideValues(t *testing.T) {
 	})
 }
 
+func TestGatewayPreviews_ResumeNamesProblemsOfGatewaysOnlyIfRoutesAreLost(t *testing.T) {
+	effort.SkipIfShort(t)
+	runGateways(t, func(t *testing.T, s *tenants) {
+		const unsupported = "{name: odd, protocol: HTTP, port: 81}"
+		preview := func() string {
+			var text strings.Builder
+			s.must(dryrun.PrintPending(t.Context(), &text, s.gatewayCluster(), namespace, tplName))
+			return text.String()
+		}
+		s.setListeners(tenantListener, unsupported)
+		s.restart()
+		s.setPin(v1alpha1.PinCurrent)
+		pass(time.Minute)
+
+		s.setRoute("shop", "shop", "nginx.ingress.kubernetes.io/proxy-body-size: 1k")
+		expectPreview(t, preview(), "HTTPRoute shop/web:", "!Gateway edge/public")
+
+		s.setListeners(unsupported)
+		expectPreview(t, preview(), "Gateway edge/public")
+	})
+}
+
 func TestGatewayPreviews_NameListeners(t *testing.T) {
 	effort.SkipIfShort(t)
 	runGateways(t, func(t *testing.T, s *tenants) {

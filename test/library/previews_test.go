@@ -167,7 +167,8 @@ func TestPreviews_DescribeEdits(t *testing.T) {
 		"deleted port":      {plain, replaced(": 80}", ": 81}"), "rollback", "Service shop/web:80: Ingress shop/shop"},
 		"returning key":     {withKey("a: b"), withKey("a: b"), "rollback", "revoked (1):\n  * Secret shop/tls of Ingress shop/app, Ingress shop/shop"},
 		"renewal":           {withKey("a: b"), withKey("a: b"), "diff,rollback", "Ingress shop/app:\n  * Secret shop/tls: changed, fingerprint "},
-		"unread Secret":     {withKey("a: b"), withKey("a: b"), "diff -f,resume", "Nothing changes.\nThe tenants' Secrets were not read"},
+		"unread Secret":     {withKey("a: b"), withKey("a: b"), "resume", "Their changes since the pin take effect too"},
+		"assumed Secret":    {withKey("a: b"), withKey("rewrite-target: /b"), "diff -f", "The Secrets of the affected objects exist"},
 		"new owner":         {plain, replaced("namespace: shop", "namespace: blog"), all, "WARNING: hosts that change namespace (1):\n  * shop.example: "},
 		"rewrite":           {app("rewrite-target: /a"), app("rewrite-target: /b"), forward, "Ingresses: 1, namespaces: 1.\nIngress shop/app:\n  * rewrite-target: /a -> /b"},
 		"networks":          {app("denylist-source-range: 10.0.0.0/8"), app("denylist-source-range: '::1'"), forward, "denylist-source-range: 10.0.0.0/8 -> ::1/128"},
@@ -276,8 +277,9 @@ func TestPreviews_NameWhatRequestsNotice(t *testing.T) {
 				switch {
 				case edited == "template":
 					want = []string{"The fleet's settings:"}
-				case edited == "Secret" && (command == "diff -f" || command == "resume"):
-					want = []string{"Secrets were not read"}
+				case edited == "Secret" && command == "resume":
+					want = []string{"Secrets exist and are valid"}
+				case edited == "Secret" && command == "diff -f": // the manifests do not differ
 				case strings.HasPrefix(request, "login."):
 					want = []string{"\nIngress shop/login:"}
 				default:

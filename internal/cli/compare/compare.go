@@ -18,6 +18,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/content"
+	"github.com/holdfast-project/holdfast/internal/cli/site"
 	"github.com/holdfast-project/holdfast/internal/inspect/access"
 	"github.com/holdfast-project/holdfast/internal/routes"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
@@ -30,20 +31,23 @@ import (
 const maxChangedLines, maxRedactedLines = 200, 400
 
 // Outputs compares two outputs.
-func Outputs(from, to *Side) *Comparison { return OutputsFor(from, to, Selector{}) }
+func Outputs(from, to *Side) *Comparison { return OutputsFor(from, to, site.Selector{}) }
 
-// OutputsFor is like Outputs, but omits the changes and warnings of the objects that are not selected. It keeps those of the
-// fleet, which can affect every object.
-func OutputsFor(from, to *Side, selector Selector) *Comparison {
+// OutputsFor is like Outputs, but omits the changes and warnings of the objects and hosts that are not selected. It keeps
+// those of the fleet that can affect every object.
+func OutputsFor(from, to *Side, selector site.Selector) *Comparison {
 	c := changesBetween(from, to)
-	maps.DeleteFunc(c.Objects, func(o model.Object, _ []*Change) bool { return !selector.Matches(o) })
-	if selector != (Selector{}) && !selector.matchesAny(c.from.Routes) && !selector.matchesAny(c.to.Routes) {
-		c.Skip("%s/%s, which has no routes in either configuration; check its name", selector.Namespace, selector.Name)
+	selected := newSelection(selector, c.from, c.to)
+	maps.DeleteFunc(c.Objects, func(o model.Object, _ []*Change) bool { return !selected.hasObject(o) })
+	c.Fleet = slices.DeleteFunc(c.Fleet, func(change *Change) bool { return change.host != "" && !selected.hasHostOf(change.host) })
+	changesHost := slices.ContainsFunc(c.Fleet, func(change *Change) bool { return change.host != "" })
+	if selected != nil && len(selected.objects) == 0 && !changesHost {
+		c.Skip("%s, which has no routes in either configuration; check its name", selector)
 	}
 
-	c.compareAccess(selector)
+	c.compareAccess(selected)
 	for _, host := range cli.KeysOf(c.from.byHost, nil) {
-		if !selector.matchesAny(c.from.byHost[host]) && !selector.matchesAny(c.to.byHost[host]) {
+		if !selected.hasHostOf(host) {
 			continue
 		}
 
@@ -95,7 +99,16 @@ func (c *Comparison) compareFleet() {
 			delete(c.to.Fleet, name)
 		}
 	}
-	c.compareSettings(fleet, "", c.from.Fleet, c.to.Fleet)
+
+	for _, name := range cli.KeysOf(c.from.Fleet, c.to.Fleet) {
+		was := c.from.Fleet[name]
+		is := c.to.Fleet[name]
+		host := cmp.Or(c.from.hostOf[name], c.to.hostOf[name])
+		repeatsRoutes := name == emptyHostSetting(host) && len(c.from.byHost[host])+len(c.to.byHost[host]) > 0
+		if was != is && !repeatsRoutes {
+			c.addForHost(host, name+": "+transition(was.Shown, is.Shown))
+		}
+	}
 }
 
 // compareBytes ensures that different outputs are never reported as equal.
@@ -218,7 +231,7 @@ func (c *Comparison) compareSecretFiles() {
 			continue
 		}
 		if c.to.byHost[host] == nil {
-			c.add(fleet, "", "certificate for "+host+": changed"+change)
+			c.addForHost(host, "certificate for "+host+": changed"+change)
 		}
 
 		for _, route := range c.to.byHost[host] {
@@ -330,7 +343,7 @@ func (c *Comparison) changedLines(was, is string) (lines []string) {
 	return lines
 }
 
-func (c *Comparison) compareAccess(selector Selector) {
+func (c *Comparison) compareAccess(selected *selection) {
 	if err := cmp.Or(routes.CheckVersion(c.from.Files[plan.OutcomesPath]), routes.CheckVersion(c.to.Files[plan.OutcomesPath])); err != nil {
 		c.Skip("the access to routes: %v", err)
 		return
@@ -338,7 +351,7 @@ func (c *Comparison) compareAccess(selector Selector) {
 
 	d := access.Compare(c.from.maps, c.to.maps, nil)
 	for _, w := range d.Weakened {
-		if !w.ByDefaults && !selector.Matches(w.Before.Object) && !selector.Matches(w.After.Object) {
+		if !w.ByDefaults && !selected.hasObject(w.Before.Object) && !selected.hasObject(w.After.Object) {
 			continue
 		}
 
@@ -370,8 +383,8 @@ func (c *Comparison) MarkClosed(served *Side) {
 	routes := newIndex(served, false).routes
 	for _, key := range cli.KeysOf(routes, nil) {
 		is := c.to.routes[key]
-		seemsOpen := is != nil && is.Target != rows.ClosedTarget && c.Objects[is.Object] != nil
-		if seemsOpen && routes[key].Target == rows.ClosedTarget {
+		seemsOpen := is != nil && !is.IsClosed() && c.Objects[is.Object] != nil
+		if seemsOpen && routes[key].IsClosed() {
 			c.add(is.Object, is.Name, "uncertain: it stays closed if it needs a Secret that is missing or invalid")
 		}
 	}

@@ -62,6 +62,8 @@ func sortedKeys[V any](m map[model.Object]V) []model.Object {
 type Change struct {
 	Text  string   `json:"text"`
 	Paths []string `json:"paths,omitempty"`
+	// host is set for a change of the fleet that affects only one host or wildcard.
+	host string
 }
 
 func (c *Change) String() string {
@@ -103,6 +105,27 @@ func (c *Comparison) add(owner model.Object, route, text string) {
 	}
 }
 
+// addForHost records a change that belongs to no object. It can affect all hosts if host is empty, model.AnyHost or not a real name.
+func (c *Comparison) addForHost(host, text string) {
+	c.add(fleet, "", text)
+	isRealName := strings.Contains(host, ".") && !strings.HasSuffix(host, ".invalid") && !strings.Contains(host, "/")
+	if isRealName {
+		c.known[changeKey{fleet, text}].host = host
+	}
+}
+
+// splitFleet divides the changes in Fleet into those of single hosts and those that can affect all.
+func (c *Comparison) splitFleet() (ofHosts, ofAll []*Change) {
+	for _, change := range c.Fleet {
+		if change.host != "" {
+			ofHosts = append(ofHosts, change)
+		} else {
+			ofAll = append(ofAll, change)
+		}
+	}
+	return ofHosts, ofAll
+}
+
 // Warn adds risks of one kind.
 func (c *Comparison) Warn(kind string, lines ...string) {
 	if len(lines) > 0 {
@@ -132,15 +155,24 @@ func (c *Comparison) Describe(file string) string {
 	return file
 }
 
-// AffectsGateways reports whether the listeners, hosts or routes of the Gateway API differ.
-func (c *Comparison) AffectsGateways() bool {
-	for o := range c.Objects {
-		if o.Kind != model.KindIngress {
-			return true
+// AffectsUsersOfSecrets reports whether an object that differs has a secret file in the second output.
+func (c *Comparison) AffectsUsersOfSecrets() bool {
+	for file := range c.to.Versions {
+		for user := range c.to.users[file] {
+			if c.Objects[user] != nil {
+				return true
+			}
 		}
 	}
-	return !slices.Equal(c.from.maps.GatewayRows(), c.to.maps.GatewayRows())
+	return false
 }
+
+// AddsGatewayAccess reports whether the second output permits something that a Gateway, a ListenerSet or a ReferenceGrant
+// may have taken from the first.
+func (c *Comparison) AddsGatewayAccess() bool { return c.to.hasMoreGatewayAccess(c.from) }
+
+// RemovesGatewayAccess is AddsGatewayAccess with the outputs swapped.
+func (c *Comparison) RemovesGatewayAccess() bool { return c.from.hasMoreGatewayAccess(c.to) }
 
 // IsEmpty reports whether everything was compared, and nothing differs.
 func (c *Comparison) IsEmpty() bool {
@@ -161,8 +193,9 @@ func (c *Comparison) Text(limit int) string {
 		WriteSection(&text, o.String(), c.Objects[o], limit)
 	}
 
-	WriteSection(&text, "The fleet's settings", c.Fleet, limit)
-	text.WriteString("The tenants' Secrets were not read, so their current content was not checked.\n")
+	ofHosts, ofAll := c.splitFleet()
+	WriteSection(&text, "Listeners and hosts", ofHosts, limit)
+	WriteSection(&text, "The fleet's settings", ofAll, limit)
 	return text.String()
 }
 
@@ -207,10 +240,10 @@ func (c *Comparison) summary() string {
 		text = "Affected Ingresses: unknown."
 	}
 
-	switch {
-	case len(c.Fleet) > 0 && c.FleetUncertain:
+	switch _, ofAll := c.splitFleet(); {
+	case len(ofAll) > 0 && c.FleetUncertain:
 		text += " The fleet's settings may change."
-	case len(c.Fleet) > 0:
+	case len(ofAll) > 0:
 		text += " The fleet's settings change, which can affect every route."
 	}
 

@@ -19,6 +19,12 @@ import (
 // CRTListPath and tlsMapPath are the files in which the Ingress library lists its certificates and the hosts that ask for TLS.
 const CRTListPath, tlsMapPath = "files/certificates.txt", "maps/tls.map"
 
+// certificateSetting names the setting that has the Secret of a route's certificate.
+const certificateSetting = "certificate"
+
+// emptyHostSetting names the setting of a host that is served, but has no routes.
+func emptyHostSetting(host string) string { return "host " + host }
+
 // fleet is the owner of everything that belongs to no object.
 var fleet = model.Object{}
 
@@ -37,6 +43,8 @@ type index struct {
 	backends, texts map[string]string
 	// tlsNames has the settings of all TLS names. Fleet has only those of the names without routes.
 	tlsNames rows.Values
+	// hostOf has the host of each setting in Fleet that applies to only one host or wildcard.
+	hostOf map[string]string
 	// shown caches the results of show.
 	shown map[string]string
 }
@@ -49,7 +57,7 @@ func newIndex(o *Side, withoutSecrets bool) *index {
 	x := &index{
 		Side: o, maps: rows.Maps{}, routes: map[string]*rows.DescribedRoute{}, byHost: map[string][]*rows.DescribedRoute{},
 		users: map[string]sets.Set[model.Object]{}, backends: map[string]string{}, texts: map[string]string{},
-		shown: map[string]string{}, tlsNames: rows.Values{},
+		shown: map[string]string{}, tlsNames: rows.Values{}, hostOf: map[string]string{},
 	}
 	for name, text := range o.Files {
 		x.texts[name] = string(text)
@@ -106,7 +114,7 @@ func (x *index) addLibrary(withoutSecrets bool) {
 
 	for host := range x.Scans {
 		if x.byHost[host] == nil {
-			x.Fleet.Add("host "+host, "no routes", "")
+			x.addForHost(host, emptyHostSetting(host), rows.Value{Shown: "no routes"})
 		}
 	}
 
@@ -120,7 +128,7 @@ func (x *index) addLibrary(withoutSecrets bool) {
 			})
 		}
 		if len(routes) == 0 {
-			x.Fleet.Add(name+" for "+host, value.Shown, value.Exact)
+			x.addForHost(host, name+" for "+host, value)
 			x.use(fleet, files)
 		}
 
@@ -139,7 +147,7 @@ func (x *index) addLibrary(withoutSecrets bool) {
 	}
 
 	for _, row := range x.maps[rows.ListenersMap].Entries {
-		x.Fleet.Add("HTTPS listener for "+row.Value, "on", "")
+		x.addForHost(row.Value, "HTTPS listener for "+row.Value, rows.Value{Shown: "on"})
 	}
 
 	for line := range strings.Lines(x.texts[CRTListPath]) {
@@ -148,7 +156,7 @@ func (x *index) addLibrary(withoutSecrets bool) {
 			isExcluded := func(host string) bool { return slices.Contains(entry.SNIFilters, "!"+host) }
 			for host := range strings.FieldsSeq(cmp.Or(strings.Join(entry.SNIFilters, " "), entry.Cert)) {
 				if !strings.HasPrefix(host, "!") {
-					set(host, "certificate", value, files, isExcluded)
+					set(host, certificateSetting, value, files, isExcluded)
 				}
 			}
 		}
@@ -157,6 +165,12 @@ func (x *index) addLibrary(withoutSecrets bool) {
 	maps.DeleteFunc(x.texts, func(name, _ string) bool {
 		return rows.IsLibraryMap(name) || name == CRTListPath || name == tlsMapPath || name == rows.ListenersMap
 	})
+}
+
+// addForHost adds a setting that belongs to a host, but to none of its routes.
+func (x *index) addForHost(host, name string, value rows.Value) {
+	x.Fleet.Add(name, value.Shown, value.Exact)
+	x.hostOf[name] = host
 }
 
 // readCertificate returns the setting for a line of the crt-list, and the words that may name files.
@@ -233,4 +247,30 @@ func (x *index) namespacesOf(host string) []string {
 		namespaces.Insert(r.Object.Namespace)
 	}
 	return sets.List(namespaces.Delete(fleet.Namespace))
+}
+
+// hasMoreGatewayAccess reports whether x has an HTTPS listener that other lacks, or a route of a Gateway that in other is
+// missing, is closed, has no certificate, or does not lead to the same Service of another namespace.
+func (x *index) hasMoreGatewayAccess(other *index) bool {
+	if !sets.New(other.maps[rows.ListenersMap].Entries...).HasAll(x.maps[rows.ListenersMap].Entries...) {
+		return true
+	}
+
+	for key, r := range x.routes {
+		if r.Object == fleet || r.Object.Kind == model.KindIngress || r.IsClosed() {
+			continue
+		}
+
+		same := other.routes[key]
+		if same == nil || same.IsClosed() {
+			return true
+		}
+
+		needsGrant := r.Row.ServiceObject().Namespace != r.Object.Namespace
+		gainsCertificate := r.Settings[certificateSetting].Shown != "" && same.Settings[certificateSetting].Shown == ""
+		if gainsCertificate || needsGrant && r.Row.ServiceObject() != same.Row.ServiceObject() {
+			return true
+		}
+	}
+	return false
 }

@@ -22,11 +22,8 @@ import (
 
 // Restored is the content of a verified checkpoint.
 type Restored struct {
-	// Name is the name of the RetainedCheckpoint.
-	Name string
-	// Namespace and Template identify its fleet.
-	Namespace, Template string
-	Output              *checkpoint.Output
+	View   *views.RetainedCheckpoint
+	Output *checkpoint.Output
 	// unread holds the paths of the secret files that could not be read. In
 	// Output, their content is a placeholder that is only useful for comparison.
 	unread []string
@@ -47,7 +44,7 @@ func Restore(ctx context.Context, r *cli.Report, ref string) (*Restored, error) 
 		return nil, err
 	}
 
-	restored := &Restored{Name: c.View.Name, Namespace: c.View.Namespace, Template: c.View.Status.Template.Name}
+	restored := &Restored{View: c.View}
 	switch {
 	case r.ViewSource != nil:
 		restored.Output, err = fetchOutput(ctx, r.ViewSource, c.View)
@@ -202,11 +199,11 @@ func File(ctx context.Context, r *cli.Report, ref, path string) ([]byte, error) 
 			continue
 		}
 		if IsSensitive(a) {
-			return nil, sensitiveFileError(path, restored.Name, a.Family.String())
+			return nil, sensitiveFileError(path, restored.View.Name, a.Family.String())
 		}
 		return a.Content, nil
 	}
-	return nil, fmt.Errorf("checkpoint %s has no file %s", restored.Name, path)
+	return nil, fmt.Errorf("checkpoint %s has no file %s", restored.View.Name, path)
 }
 
 // sensitiveFileError rejects a request for a certificate or CA bundle. No RBAC role grants access
@@ -293,7 +290,7 @@ func (r *Restored) SubstituteCertificates() (int, error) {
 				a.Content = []byte{} // HAProxy does not read the file
 			}
 			if a.Content == nil {
-				return 0, fmt.Errorf("checkpoint %s needs the secret file %s, which could not be read", r.Name, display.Printable(a.Path))
+				return 0, fmt.Errorf("checkpoint %s needs the secret file %s, which could not be read", r.View.Name, display.Printable(a.Path))
 			}
 		}
 	}

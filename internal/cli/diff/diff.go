@@ -10,6 +10,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/compare"
 	"github.com/holdfast-project/holdfast/internal/cli/content"
+	"github.com/holdfast-project/holdfast/internal/cli/site"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
@@ -20,7 +21,7 @@ import (
 func Checkpoints(from, to *content.Restored) string {
 	var patch strings.Builder
 	addPatch := func(path string, was, is []byte) {
-		patch.WriteString(udiff.Unified(from.Name+":"+path, to.Name+":"+path, rows.WithoutValues(path, was), rows.WithoutValues(path, is)))
+		patch.WriteString(udiff.Unified(from.View.Name+":"+path, to.View.Name+":"+path, rows.WithoutValues(path, was), rows.WithoutValues(path, is)))
 	}
 	addPatch(from.Output.ConfigurationPath, from.Output.Configuration, to.Output.Configuration)
 	before := artifactsOf(from)
@@ -37,8 +38,8 @@ func Checkpoints(from, to *content.Restored) string {
 	return WithPatch(compare.Outputs(compare.Of(from), compare.Of(to)), patch.String())
 }
 
-// Selected returns the comparison for one object, or "" if nothing differs for it. It has no patch, because all tenants share the files.
-func Selected(from, to *compare.Side, selector compare.Selector) string {
+// Selected returns the comparison for one site, or "" if nothing differs for it. It has no patch, because all tenants share the files.
+func Selected(from, to *compare.Side, selector site.Selector) string {
 	return WithPatch(compare.OutputsFor(from, to, selector), "")
 }
 

@@ -144,6 +144,9 @@ func (r *run) predict(ctx context.Context, current, proposed inputs) {
 	after = r.checkHolds(ctx, before, after)
 	r.checkGate(ctx, before, after)
 	r.compare(before.forComparison(), after)
+	if r.report.AffectsUsersOfSecrets() {
+		r.report.assume("The Secrets of the affected objects exist and are valid.")
+	}
 	if before.template != nil {
 		r.compareFields("spec", fieldsOf(before.template), fieldsOf(after.template))
 	}

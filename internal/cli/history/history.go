@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/changelog/record"
 	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/diff"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -32,8 +33,8 @@ type Options struct {
 	Patch bool
 	// Weakened selects only the records about lost protections (the access chain), and the Gap records of all chains.
 	Weakened bool
-	// Route, as NAMESPACE/NAME, selects only the records that name this Ingress or route, or may have omitted it.
-	Route string
+	// Site selects only the records that concern it, or may. It is nil for all sites.
+	Site *Site
 	// Format is "table" or "json".
 	Format string
 }
@@ -44,7 +45,7 @@ func (o *Options) includes(r *views.ChangeRecord) bool {
 	if o.Weakened && r.Status.Link.Chain != views.ChainAccess && r.Status.Type != views.ChangeGap {
 		return false
 	}
-	if o.Route != "" && !mayConcern(&r.Status, o.Route) && !omitsCauses(&r.Status) {
+	if o.Site != nil && o.Site.relevanceOf(&r.Status) == unrelated {
 		return false
 	}
 	if r.Status.Type == views.ChangeUnverified {
@@ -62,59 +63,92 @@ func (o *Options) includes(r *views.ChangeRecord) bool {
 	return gapBeganInTime || happenedInTime
 }
 
-// onlyCounts reports whether an included record is counted instead of printed. JSON has no place for a count.
+// onlyCounts reports whether an included record is counted instead of printed. JSON has no place for a count, and an audit
+// of protections must see the gaps.
 func (o *Options) onlyCounts(r *views.ChangeRecord) bool {
-	return o.Route != "" && o.Format != "json" && !mayConcern(&r.Status, o.Route)
+	return o.Site != nil && o.Format != "json" && !o.Weakened && o.Site.relevanceOf(&r.Status) == undecided
 }
 
-// Print prints the records of each log, newest first.
-func Print(ctx context.Context, out io.Writer, logs []*Log, o Options) error {
+// Print prints the records of each log, newest first. Sentences about the result go to notes.
+func Print(ctx context.Context, out, notes io.Writer, logs []*Log, o Options) error {
 	var text strings.Builder
 	var selected []*views.ChangeRecord
-	undecided := 0
+	counted := 0
 	for _, l := range logs {
-		fmt.Fprintf(&text, "%s\n"+rowFormat, l, "TIME", "TYPE", l.Names.width(), "CHECKPOINT", "SUMMARY")
-
-		patches := patchReader{log: l}
+		var shown []int
 		for i, r := range slices.Backward(l.Records) {
-			if !o.includes(r) {
-				continue
+			switch {
+			case !o.includes(r):
+			case o.onlyCounts(r):
+				counted++
+			default:
+				shown = append(shown, i)
+				selected = append(selected, r)
 			}
-			if o.onlyCounts(r) {
-				undecided++
-				continue
-			}
+		}
 
-			selected = append(selected, r)
-			printRecord(&text, &r.Status, l.Records[:i], l.Names)
-			if !o.Patch || r.Status.Content == nil {
-				continue
-			}
-
-			patch, err := patches.read(ctx, i)
-			if errors.Is(err, errNoContent) {
-				display.WrapAt(&text, detailsIndent, "", "no diff: "+err.Error())
-			} else if err != nil {
-				return err
-			}
-
-			text.WriteString(patch)
+		if err := o.printLog(ctx, &text, l, shown); err != nil {
+			return err
 		}
 	}
 
 	if o.Format == "json" {
 		return display.PrintJSON(out, RecordList(selected))
 	}
-	if len(selected) == 0 {
-		text.Reset()
-		text.WriteString(noRecordsText)
-	}
-	if undecided > 0 {
-		fmt.Fprintf(&text, "Records that do not list all their causes, and may concern %s: %d. Omit --route to see them.\n", display.Printable(o.Route), undecided)
+	if _, err := io.WriteString(out, text.String()); err != nil {
+		return err
 	}
 
-	_, err := io.WriteString(out, text.String())
-	return err
+	switch {
+	case len(selected) > 0:
+	case o.Site != nil:
+		fmt.Fprintf(notes, "No change records were found for %s.\n", display.Printable(o.Site.String()))
+	default:
+		fmt.Fprint(notes, noRecordsText)
+	}
+	if counted > 0 {
+		fmt.Fprintf(notes, "Other records that may concern the site: %d. Omit --site to see them.\n", counted)
+	}
+	return nil
+}
+
+// printLog prints the records with the given indexes, which must be descending.
+func (o *Options) printLog(ctx context.Context, text *strings.Builder, l *Log, indexes []int) error {
+	if len(indexes) == 0 {
+		return nil
+	}
+
+	fmt.Fprintf(text, "%s\n"+rowFormat, l, "TIME", "TYPE", l.Names.width(), "CHECKPOINT", "SUMMARY")
+	patches := patchReader{log: l, site: o.Site}
+	for _, i := range indexes {
+		s := &l.Records[i].Status
+		if o.Site != nil && !o.Patch {
+			s = withoutAuditDetails(s)
+		}
+
+		printRecord(text, s, l.Records[:i], l.Names)
+		if !o.Patch || s.Content == nil {
+			continue
+		}
+
+		patch, err := patches.read(ctx, i)
+		if errors.Is(err, errNoContent) {
+			display.WrapAt(text, detailsIndent, "", "no diff: "+err.Error())
+		} else if err != nil {
+			return err
+		}
+
+		text.WriteString(patch)
+	}
+
+	newest := slices.IndexFunc(indexes, func(i int) bool {
+		s := &l.Records[i].Status
+		return s.Type == views.ChangeDeployed && !isRollback(s.Reported) && !isResume(s, l.Records[:i])
+	})
+	if o.Site != nil && !o.Patch && l.source != nil && newest >= 0 {
+		text.WriteString(o.Site.nextStep(l, indexes[newest]))
+	}
+	return nil
 }
 
 func printRecord(text *strings.Builder, s *views.ChangeRecordStatus, earlier []*views.ChangeRecord, names CheckpointNames) {
@@ -129,6 +163,7 @@ func printRecord(text *strings.Builder, s *views.ChangeRecordStatus, earlier []*
 // fetches each content once.
 type patchReader struct {
 	log  *Log
+	site *Site
 	last *Revision
 }
 
@@ -151,6 +186,9 @@ func (p *patchReader) read(ctx context.Context, i int) (string, error) {
 		from, err := p.load(ctx, r)
 		if err != nil {
 			return "", err
+		}
+		if p.site != nil {
+			return note + diff.Selected(from.Output(), to.Output(), p.site.Selector) + "\n", nil
 		}
 		return note + DiffRevisions(from, to) + "\n", nil
 	}

@@ -29,6 +29,8 @@ type Log struct {
 	Records []*views.ChangeRecord
 	// Names has the checkpoints that still exist. It may be nil.
 	Names CheckpointNames
+	// Intended is the checksum of the output that the fleet must run now, or empty if that is not known.
+	Intended string
 	// source serves the content of the records. It is nil for files.
 	source *cli.Cluster
 }

@@ -28,6 +28,17 @@ func NamesOf(report *cli.Report, namespace, template string) CheckpointNames {
 	return names
 }
 
+// IntendedChecksum returns the checksum of the checkpoint that matches a fleet's intent, or "".
+func IntendedChecksum(report *cli.Report, namespace, template string) string {
+	for _, c := range report.Checkpoints {
+		s := &c.View.Status
+		if c.View.Namespace == namespace && s.Template.Name == template && s.State == views.CheckpointRecoverable {
+			return s.Checksum
+		}
+	}
+	return ""
+}
+
 // describe returns the name of the checkpoint with a checksum or, if there is none, a text such as "checksum 4e61de13".
 func (n CheckpointNames) describe(checksum string) string {
 	if checksum == "" {

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/holdfast-project/holdfast/internal/cli/compare"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
@@ -29,6 +28,11 @@ func isLate(s *views.ChangeRecordStatus) bool {
 	return s.Reported != nil && s.Time.Sub(s.Reported.Time.Time) > reportingDelay
 }
 
+// isRollback reports whether a pin caused a change, which may be nil.
+func isRollback(r *views.ReportedChange) bool {
+	return r != nil && len(r.Causes) > 0 && r.Causes[0].Kind == fencing.KindPinned
+}
+
 // endsRollback reports whether next is the resume that followed the rollback previous. Either may be nil.
 //
 // A rollback stores no inputs, so a leader that resumes reports an incomplete change, and names the template even if
@@ -37,11 +41,10 @@ func endsRollback(previous, next *views.ReportedChange) bool {
 	if previous == nil || next == nil || next.Number != previous.Number+1 {
 		return false
 	}
-	wasRollback := len(previous.Causes) > 0 && previous.Causes[0].Kind == fencing.KindPinned
 	isUpgrade := len(next.Causes) == 2 && next.Causes[1].Kind == fencing.KindRelease
 	namesNoObjects := len(next.Causes) == 1 || isUpgrade
 	namesOnlyTemplate := namesNoObjects && next.Causes[0].Kind == v1alpha1.KindTemplateConfig
-	return wasRollback && namesOnlyTemplate && next.Incomplete
+	return isRollback(previous) && namesOnlyTemplate && next.Incomplete
 }
 
 // isResume reports whether s is the deployment that ended a rollback.
@@ -55,39 +58,6 @@ func isResume(s *views.ChangeRecordStatus, earlier []*views.ChangeRecord) bool {
 		}
 	}
 	return false
-}
-
-// mayConcern reports whether a record names an Ingress or a route, given as NAMESPACE/NAME, or an object that can affect it.
-func mayConcern(s *views.ChangeRecordStatus, selected string) bool {
-	if s.Type == views.ChangeGap || s.Type == views.ChangeUnverified {
-		return true
-	}
-
-	r := s.Reported
-	if r == nil {
-		return false
-	}
-
-	namespace, name, _ := strings.Cut(selected, "/")
-	isWanted := compare.Selector{Namespace: namespace, Name: name}.Matches
-	isCause := slices.ContainsFunc(r.Causes, func(o views.ChangedObject) bool {
-		switch role := model.RoleOf(o.Kind); {
-		case role == model.RoleRoutes:
-			return isWanted(model.Object{Kind: o.Kind, Namespace: o.Namespace, Name: o.Name})
-		case role != model.RoleOther, o.Kind == v1alpha1.KindTemplateConfig, o.Kind == fencing.KindRelease:
-			return true
-		}
-		return o.Kind == "Namespace" && o.Name == namespace
-	})
-	isWeakened := slices.ContainsFunc(r.Weakened, func(w views.WeakenedRoute) bool {
-		return isWanted(model.ParseRowName(r.Namespace, w.Name))
-	})
-	return isCause || isWeakened
-}
-
-// omitsCauses reports whether a record may concern objects that it does not name.
-func omitsCauses(s *views.ChangeRecordStatus) bool {
-	return s.Reported != nil && (s.Reported.Incomplete || s.Reported.OmittedCauses > 0)
 }
 
 // RecordDetails returns what a record states beyond its summary. earlier has the records before it, oldest first.

@@ -27,7 +27,10 @@ const recordingDelay = 30 * time.Second
 
 // Revision is a past output, read from the change log.
 type Revision struct {
+	Log    *Log
 	Record *views.ChangeRecord
+	// Time is the requested time, or that of the named record.
+	Time time.Time
 	// Warnings say why the fleet may have served something else at the requested time.
 	Warnings []string
 	content  *record.Content
@@ -92,6 +95,7 @@ func ReadRevision(ctx context.Context, l *Log, ref string, now time.Time) (*Revi
 	if err != nil {
 		return nil, err
 	}
+	revision.Log = l
 	revision.content, err = l.Content(ctx, revision.Record)
 	return revision, err
 }
@@ -103,7 +107,7 @@ func findRevision(l *Log, ref string, now time.Time) (*Revision, error) {
 		if i < 0 {
 			return nil, fmt.Errorf("the change log of %s has no record %s", l, ref)
 		}
-		return &Revision{Record: l.Records[i]}, nil
+		return &Revision{Record: l.Records[i], Time: l.Records[i].Status.Time.Time}, nil
 	}
 
 	at, err := ParseTime(ref, now)
@@ -124,10 +128,11 @@ func revisionAt(l *Log, at, now time.Time) (*Revision, error) {
 		return nil, err
 	}
 
-	found := &Revision{Record: current}
+	found := &Revision{Record: current, Time: at}
 	switch {
 	case next == nil:
-		if now.Sub(at) < recordingDelay {
+		isUpToDate := l.Intended != "" && l.Intended == current.Status.Checksum
+		if now.Sub(at) < recordingDelay && !isUpToDate {
 			found.Warnings = append(found.Warnings, fmt.Sprintf("a change in the last %s may not be recorded yet", recordingDelay))
 		}
 	case current.Status.Content == nil && next.Status.Checksum == current.Status.Checksum:

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"sync"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -18,6 +19,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli"
 	"github.com/holdfast-project/holdfast/internal/cli/compare"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/cli/history"
+	"github.com/holdfast-project/holdfast/internal/cli/site"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
@@ -89,25 +92,33 @@ const whilePinned = "Until you resume, all changes wait, including revocations a
 
 // Rollback pins the fleet to the checkpoint that cli.Report.Find selects.
 func (c *Command) Rollback(ctx context.Context, ref string) error {
+	// The change log is only advice, so it is read alongside the checkpoints, and not at all if it is slow.
+	var logs []*history.Log
+	var reading sync.WaitGroup
+	reading.Go(func() { logs = history.ReadBriefly(ctx, c.Cluster, c.Template) })
 	f, shown, err := c.planRollback(ctx, ref)
+	reading.Wait()
 	if err != nil {
 		return err
 	}
 
-	c.printf("Rolling back %s to %s.", f, shown.target)
+	edits := history.ServiceEditsBetween(logs, shown.target, nil, compare.ServicesOf(shown.output, site.Selector{}))
+
+	c.printf("Rolling back %s to %s.", f, shown.target.Name)
 	c.printReason(f)
 	fmt.Fprint(c.Out, shown.WithReminder(shown.Text(c.lineLimit())))
-	if shown.running != "" && shown.running != shown.target {
-		c.printf("To see the lines that differ, run: kubectl retained diff -n %s %s %s", f.intent.Namespace, shown.running, shown.target)
+	if shown.running != "" && shown.running != shown.target.Name {
+		c.printf("To see the lines that differ, run: kubectl retained diff -n %s %s %s", f.intent.Namespace, shown.running, shown.target.Name)
 	}
 
+	fmt.Fprint(c.Out, edits.List, edits.Caveat)
 	c.printf(whilePinned)
-	if proceed, err := c.approve(ctx, f, shown.target, "Roll back"); !proceed {
+	if proceed, err := c.approve(ctx, f, shown.target.Name, "Roll back"); !proceed {
 		return err
 	}
 	if c.Confirm != nil && !c.isUnchanged(ctx, f) {
 		// While the user was reading, the checkpoint may have been dropped, or a path may have been closed.
-		_, current, err := c.planRollback(ctx, shown.target)
+		_, current, err := c.planRollback(ctx, shown.target.Name)
 		if err != nil {
 			return err
 		}
@@ -115,7 +126,7 @@ func (c *Command) Rollback(ctx context.Context, ref string) error {
 			return errors.New("the fleet has changed, and the rollback has new risks; run the command again to see them")
 		}
 	}
-	return c.apply(ctx, f, shown.target)
+	return c.apply(ctx, f, shown.target.Name)
 }
 
 // Resume removes the pin. preview prints what the cluster's inputs would change. Its failure does not stop the command.

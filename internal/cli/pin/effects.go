@@ -27,8 +27,9 @@ import (
 // effects describes a rollback.
 type effects struct {
 	*compare.Comparison
-	// target is the name of the RetainedCheckpoint.
-	target string
+	// target is the checkpoint, and output its content.
+	target *views.RetainedCheckpoint
+	output *compare.Side
 	// running is the name of the checkpoint with which target was compared, or empty.
 	running string
 }
@@ -85,7 +86,7 @@ func (c *Command) planRollback(ctx context.Context, ref string) (f *fleet, _ *ef
 	after, afterErr := f.outputOf(ctx, target.Name, to)
 	restoring.Wait()
 	alignVersions(before, after, from, to)
-	e := &effects{Comparison: compare.Outputs(before, after), target: target.Name, running: running}
+	e := &effects{Comparison: compare.Outputs(before, after), target: target, output: after, running: running}
 	e.NotChecked = append(e.NotChecked, unchecked...)
 	if err := cmp.Or(beforeErr, afterErr); err != nil {
 		e.Skip("the configuration, Services, certificates and files: %v", err)
@@ -104,7 +105,7 @@ func (c *Command) planRollback(ctx context.Context, ref string) (f *fleet, _ *ef
 	}
 
 	e.warnOfKeys(before, after, to)
-	if len(to.Maps[rows.TablesMap].Entries) > 0 && e.AffectsGateways() {
+	if e.AddsGatewayAccess() {
 		e.Warn("the Gateway API's objects and their status are not rolled back",
 			"a rollback restores access that a ReferenceGrant, a Gateway or a Namespace's labels have revoked since",
 			"it does not restore deleted DNS records; repair the objects and resume, so that their routes are Accepted again")

@@ -54,6 +54,8 @@ func (c *Command) List(ctx context.Context) error {
 	}
 
 	fmt.Fprintln(table, "\nFind the lowest row of the incident whose CHANGE names the site, and pass the name of the row below it.")
+	fmt.Fprintf(table, "If none does, the cause may be a Service, which a rollback cannot repair. Run: kubectl retained history -n %s --site HOST\n",
+		f.intent.Namespace)
 	return table.Flush()
 }
 

@@ -74,7 +74,7 @@ func newScreen(status *Status, intent *views.DeploymentIntent) *screen {
 	s.addRollbackAdvice(r.CheckpointsOf(intent))
 	s.addCanary()
 	for _, w := range intent.Status.Warnings {
-		if s.onlyAddsOverride(w.Message) {
+		if s.onlyAddsOverride(w.Message) || s.repeatsHeld(w.Message) {
 			continue
 		}
 
@@ -252,15 +252,35 @@ func (s *screen) addCanary() {
 	}
 }
 
+// listedHeld returns the held changes that get a line.
+func (s *screen) listedHeld() []views.HeldChange {
+	return s.intent.Status.Held[:min(len(s.intent.Status.Held), maxListedNames)]
+}
+
+// errorOf returns what the warning about held changes says about one of them, or "". It quotes only the first one's error.
+func errorOf(h views.HeldChange, warning string) string {
+	_, text, _ := strings.Cut(warning, fmt.Sprintf(". %s: ", h.Input))
+	return text
+}
+
+// repeatsHeld reports whether addHeld prints everything that a warning says.
+func (s *screen) repeatsHeld(warning string) bool {
+	return slices.ContainsFunc(s.listedHeld(), func(h views.HeldChange) bool { return errorOf(h, warning) != "" })
+}
+
 func (s *screen) addHeld() {
 	held := s.intent.Status.Held
-	listed := held[:min(len(held), maxListedNames)]
+	listed := s.listedHeld()
 	for _, h := range listed {
 		effect := "it is omitted"
 		if h.EarlierRevision {
 			effect = "an earlier revision is used"
 		}
-		if string(h.Reason) == string(model.ReasonWouldBreakPath) {
+
+		quoting := slices.IndexFunc(s.intent.Status.Warnings, func(w views.Warning) bool { return errorOf(h, w.Message) != "" })
+		if quoting >= 0 {
+			effect += ": " + withoutCommands(errorOf(h, s.intent.Status.Warnings[quoting].Message))
+		} else if string(h.Reason) == string(model.ReasonWouldBreakPath) {
 			effect += ", and its ServedRoute names the mistake"
 		}
 

@@ -266,6 +266,10 @@ func TestStatus_IsTheSameForEveryRoleAndSource(t *testing.T) {
 			e.LeaderReport.Waiting = []string{"secrets web/users (deleted)"}
 			e.LeaderReport.OmittedWaiting = 7
 		}, Healthy, []string{"waiting secrets web/users (deleted) has not taken effect waiting and 7 more"}},
+		{"a held object is named once", func(e *fleet) {
+			e.hold("certificates web/tls")
+			e.setCondition(v1alpha1.ConditionInputsAccepted, metav1.ConditionFalse, "ChangesHeld", "Held: certificates web/tls. certificates web/tls: wrong key")
+		}, Healthy, []string{"held certificates web/tls", "an earlier revision is used: wrong key", "!ChangesHeld"}},
 		{"1,500 objects are held", func(e *fleet) {
 			for i := range 1500 {
 				e.hold(fmt.Sprint("certificates web/tls-", i))

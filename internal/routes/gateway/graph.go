@@ -494,7 +494,8 @@ func (g *Graph) attachTo(gw *fleetGateway, r *Route, ref v1.ParentReference, pla
 	case !isAdmitted:
 		p.refusal = newFault(v1.RouteReasonNotAllowedByListeners, "no listener admits this kind of route from this namespace; ask the %s's owner to change allowedRoutes", gw.Kind)
 	case len(p.listeners) == 0:
-		p.refusal = newFault(v1.RouteReasonNoMatchingListenerHostname, "no listener that admits the route matches its hostnames; correct them, or the listener's hostname")
+		p.refusal = newFault(v1.RouteReasonNoMatchingListenerHostname, "no listener both admits this namespace and matches the route's hostnames; "+
+			"correct them, or ask the %s's owner to check the listener's allowedRoutes and hostname", gw.Kind)
 	}
 	return p
 }

@@ -38,8 +38,8 @@ type DescribedRoute struct {
 	Row             Route
 }
 
-// ClosedTarget is the Target of a route that refuses all requests.
-const ClosedTarget = "closed"
+// IsClosed reports whether the route refuses all requests.
+func (r *DescribedRoute) IsClosed() bool { return r.Row.Backend == ClosedBackend }
 
 // AlsoMatches names the setting for the further spellings of a literal path, such as /APP on a host with expressions.
 const AlsoMatches = "also matches"
@@ -109,8 +109,10 @@ var shownSettings = []string{
 	"vhost", "forwarded-prefix", "error-pages", "cookie-name", "cookie-attributes", "new-path", "new-prefix",
 }
 
-// impliedFlags follow from other flags and settings.
-var impliedFlags = []string{"", "403", "client", "auth", "client-timeout", "tunnel-timeout", "query-groups", "limits", splitFlag}
+// impliedFlags follow from the target, or from other flags and settings.
+var impliedFlags = []string{
+	"", "403", "500", "503", "client", "auth", "client-timeout", "tunnel-timeout", "query-groups", "limits", splitFlag,
+}
 
 func userName(name string) string { return cmp.Or(userNames[name], name) }
 
@@ -354,8 +356,12 @@ func (d *describer) addTarget(r *DescribedRoute, route Route) {
 	}
 
 	switch {
-	case route.Backend == ClosedBackend:
-		r.Target = ClosedTarget
+	case r.IsClosed() && route.hasFlag("500"):
+		r.Target = "closed with 500"
+	case r.IsClosed() && route.hasFlag("503"):
+		r.Target = "closed with 503"
+	case r.IsClosed():
+		r.Target = "closed"
 	case RespondsItself(route.Backend):
 		r.Target = "redirect or fixed response"
 	case route.RowName == "" || route.ServicePort() == route.Service:

@@ -45,17 +45,6 @@ func IsLibraryMap(path string) bool {
 	return slices.Contains(routeMaps, path) || path == SettingsMap || path == SourcesMap || path == subjectsMap || path == TableScansMap
 }
 
-// GatewayRows returns the rows of the Gateways' listeners, tables and hosts.
-func (m Maps) GatewayRows() []plan.MapEntry {
-	found := slices.Concat(m[ListenersMap].Entries, m[TablesMap].Entries)
-	for _, row := range m[hostsMap].Entries {
-		if strings.HasPrefix(row.Value, gatewayMark) {
-			found = append(found, row)
-		}
-	}
-	return found
-}
-
 // AreOfLibrary reports whether the maps have the layout of the Ingress library.
 func (m Maps) AreOfLibrary() bool {
 	return !slices.ContainsFunc([]string{

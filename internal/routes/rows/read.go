@@ -78,6 +78,12 @@ func (r Route) ServicePort() string {
 	return r.Service
 }
 
+// ParseServicePort returns the Service in a result of ServicePort, for a route in a namespace.
+func ParseServicePort(namespace, text string) model.Object {
+	service, _, _ := strings.Cut(text, ":")
+	return Route{Namespace: namespace, Service: service}.ServiceObject()
+}
+
 // HasAccessRevision reports whether an open route has the protections with the given model.Access.Revision, which is
 // empty for none.
 func (r Route) HasAccessRevision(revision string) bool {

@@ -14,7 +14,7 @@ import (
 func explain(f *views.RouteFleet, access views.Access) string {
 	text := f.Message
 	if len(f.Problems) > 0 && f.Problems[0].Message == text {
-		text = withFix(f.Problems[0])
+		text = WithFix(f.Problems[0])
 	}
 	if !reachesNoService(f.State) || access == views.AccessNone || access == views.AccessUnknown {
 		return text
@@ -29,7 +29,8 @@ func reachesNoService(state views.RouteState) bool {
 	return state == views.RouteClosed || state == views.RouteUnavailable
 }
 
-func withFix(p views.RouteProblem) string {
+// WithFix returns the message of a problem, followed by its fix.
+func WithFix(p views.RouteProblem) string {
 	if p.Fix == "" {
 		return p.Message
 	}
@@ -69,7 +70,7 @@ func OmitRepeats(s *views.ServedRouteStatus) {
 
 		f.Problems = slices.Clone(f.Problems) // entries share the list
 		for k, p := range f.Problems {
-			if strings.HasPrefix(explanation, withFix(p)) {
+			if strings.HasPrefix(explanation, WithFix(p)) {
 				f.Problems[k] = views.RouteProblem{Reason: p.Reason, Field: p.Field}
 			}
 		}

@@ -78,7 +78,7 @@ func TestChangeLog_AnswersAnAuditor(t *testing.T) {
 	last := a.await("its end is recorded", func(s *views.ChangeRecordStatus) bool {
 		return s.Content != nil && s.Time.After(redirection.Status.Time.Time) && causedBy(s, "argocd-controller")
 	})
-	wantIn(t, a.run("kubectl retained history -n edge --since "+redirection.Status.Time.Format(time.RFC3339Nano)), "1 route changed", "Ingress web/pay (kubectl-patch)", "blog")
+	wantIn(t, a.run("kubectl retained history -n edge --since "+redirection.Status.Time.Format(time.RFC3339Nano)), "1 route changed", "Ingress web/pay (kubectl-patch)", "hosts: pay.example")
 	if redirection.Status.Content != nil {
 		wantIn(t, a.run("kubectl retained diff -n edge "+before.Name+" "+redirection.Name+" || test $? = 1"), "Affected Ingresses: ", "pay.example/")
 	}

@@ -42,9 +42,6 @@ var changesPin = regexp.MustCompile(` retained (pause|rollback|resume)`)
 // findsChanges matches the commands that must exit with 1, because ingresses.yaml adds a route.
 var findsChanges = regexp.MustCompile(` retained diff .*-f ingresses\.yaml`)
 
-// selectsMissingIngress matches the command that must warn and exit with 1, because the cluster has no Ingress web/shop.
-var selectsMissingIngress = regexp.MustCompile(` retained diff .*--route web/shop`)
-
 // mayFailAtFirst matches the commands that the test retries. The status command may not know yet
 // about a pod that just became ready, kube-apiserver lists a group in discovery shortly after it
 // becomes available, and a new RoleBinding takes a moment to apply.
@@ -64,9 +61,6 @@ func TestInstall_DocumentedCommandsWork(t *testing.T) {
 			c.Text = changesPin.ReplaceAllString(c.Text, "$0 --dry-run")
 			if findsChanges.MatchString(c.Text) {
 				c.Text = "set +e\n" + c.Text + "\ntest $? = 1"
-			}
-			if selectsMissingIngress.MatchString(c.Text) {
-				c.Text = "set +e\nout=$(" + c.Text + ")\n" + `status=$?; echo "$out"; [[ $status = 1 && $out = *"web/shop, which has no routes"* ]]`
 			}
 			if mayFailAtFirst.MatchString(c.Text) {
 				eventually(t, c.Text, func(ctx context.Context) error { return tryDocumented(ctx, dir, examples.Replace(c.Text)) })

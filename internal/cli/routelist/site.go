@@ -1,0 +1,143 @@
+package routelist
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/cli/compare"
+	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/cli/site"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/views/served"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// Select returns the views of a site. If none names its host, isNamed is false, and the result has the views without a
+// host of their own, because those may get its requests.
+func Select(all []*views.ServedRoute, selector site.Selector) (found []*views.ServedRoute, isNamed bool) {
+	if selector.IsZero() {
+		return all, true
+	}
+
+	var hostless []*views.ServedRoute
+	for _, v := range all {
+		o := model.ParseRowName(v.Namespace, v.Name)
+		covers := func(host string) bool { return selector.IsCoveredBy(o.Kind, host) }
+		if selector.Names(o) || slices.ContainsFunc(v.Status.Hosts, covers) {
+			found = append(found, v)
+		} else if len(v.Status.Hosts) == 0 || slices.Contains(v.Status.Hosts, model.AnyHost) {
+			hostless = append(hostless, v)
+		}
+	}
+
+	if len(found) == 0 && selector.Host != "" {
+		return hostless, false
+	}
+	return found, len(found) > 0
+}
+
+// HistoryCommand returns the command that prints the history of a site. It names the fleets' namespace if the views have only one.
+func HistoryCommand(all []*views.ServedRoute, selector site.Selector) string {
+	namespaces := sets.New[string]()
+	for _, v := range all {
+		for _, f := range v.Status.Fleets {
+			namespaces.Insert(f.Namespace)
+		}
+	}
+
+	scope := "-A"
+	if len(namespaces) == 1 {
+		scope = "-n " + namespaces.UnsortedList()[0]
+	}
+	return display.Printable(fmt.Sprintf("kubectl retained history %s --site %s", scope, selector))
+}
+
+// Explain lists for each view what happens to the requests for a host, and the problems. isLive means that the views are
+// those of a cluster, and so include the leader's report on endpoints.
+func Explain(out io.Writer, found []*views.ServedRoute, host string, isLive bool) {
+	for _, v := range found {
+		var lines []string
+		for _, f := range v.Status.Fleets {
+			for _, r := range f.Routes {
+				if model.Covers(cmp.Or(r.Host, model.AnyHost), host) {
+					lines = append(lines, describePath(r))
+				}
+			}
+			if f.OmittedRoutes > 0 {
+				lines = append(lines, fmt.Sprint("paths that are not listed: ", f.OmittedRoutes))
+			}
+		}
+
+		if isLive && hasEndpoints(&v.Status) {
+			lines = append(lines, "endpoints: ready, as last reported")
+		}
+
+		lines = append(lines, describeProblems(&v.Status)...)
+		compare.WriteSection(out, model.ParseRowName(v.Namespace, v.Name).String(), lines, 0)
+	}
+}
+
+// describePath returns a text such as "shop.example/ -> Service web:80 (AllowList)".
+func describePath(r views.RoutePath) string {
+	text := cmp.Or(r.Host, model.AnyHost) + r.Path
+	if r.Scheme != "" {
+		text = r.Scheme + "://" + text
+	}
+	if len(r.Matches) > 0 {
+		text += " with " + strings.Join(r.Matches, ", ")
+	}
+
+	if r.Action == views.ActionForward {
+		text += " -> Service " + r.Service
+	} else {
+		text += " -> " + string(r.Action)
+	}
+	if r.Weight != nil {
+		text += fmt.Sprintf(", weight %d/%d", *r.Weight, r.TotalWeight)
+	}
+
+	for _, split := range r.Splits {
+		text += fmt.Sprintf(", or Service %s for %s", split.Service, split.Requests)
+	}
+	for _, protection := range r.Protections {
+		text += " (" + string(protection) + ")"
+	}
+	return text
+}
+
+// hasEndpoints reports whether an object forwards requests, and its view would say so if a Service had no endpoints.
+func hasEndpoints(s *views.ServedRouteStatus) bool {
+	doubts := []string{served.ReasonNoEndpoints, string(model.ReasonServiceNotFound), served.ReasonFleetBlocked}
+	forwards := false
+	for _, f := range s.Fleets {
+		isDoubtful := slices.ContainsFunc(f.Problems, func(p views.RouteProblem) bool { return slices.Contains(doubts, p.Reason) })
+		if isDoubtful || f.State == views.RouteUnknown {
+			return false
+		}
+
+		forwards = forwards || slices.ContainsFunc(f.Routes, func(r views.RoutePath) bool { return r.Action == views.ActionForward })
+	}
+	return forwards
+}
+
+// describeProblems returns each problem with its fix, the worst first.
+func describeProblems(s *views.ServedRouteStatus) (lines []string) {
+	worst := s.Explanation()
+	if worst != "" {
+		lines = append(lines, cmp.Or(s.Reason, string(s.State))+": "+worst)
+	}
+
+	for _, f := range s.Fleets {
+		for _, p := range f.Problems {
+			if !strings.HasPrefix(worst, p.Message) {
+				lines = append(lines, p.Reason+": "+served.WithFix(p))
+			}
+		}
+	}
+	return lines
+}
