@@ -19,6 +19,7 @@ import (
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 	"sigs.k8s.io/yaml"
 
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
@@ -361,4 +362,98 @@ func TestGatewayStatus_UnselectedGatewayGetsEvent(t *testing.T) {
 		}
 		s.expectWrites()
 	})
+}
+
+// addSet attaches the route shop/a to a ListenerSet instead of its Gateway.
+func (s *statusScenario) addSet(namespace, gateway string) {
+	s.editSpec("ListenerSet", namespace+"/set", "parentRef: {namespace: shop, name: "+gateway+"}, listeners: [{name: http, port: 80, protocol: HTTP, hostname: a.example}]")
+	s.editSpec("HTTPRoute", "shop/a", "parentRefs: [{kind: ListenerSet, namespace: "+namespace+", name: set}], rules: [{backendRefs: [{name: web, port: 80}]}]")
+}
+
+// ignoreWrites forgets the writes of the next ten seconds, and the earlier ones.
+func (s *statusScenario) ignoreWrites() {
+	pass(10 * time.Second)
+	s.server.ResetRequests()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.writes = nil
+}
+
+// Another fleet of the same class has written the entry.
+func TestGatewayStatus_KeepsEntryOfAnotherFleet(t *testing.T) {
+	effort.SkipIfShort(t)
+	for name, tc := range map[string]struct {
+		parent string
+		attach func(*statusScenario)
+	}{
+		"set of another Gateway": {
+			parent: "{kind: ListenerSet, namespace: shop, name: set}",
+			attach: func(s *statusScenario) { s.addSet("shop", "second") },
+		},
+		"set in an unwatched namespace": {
+			parent: "{kind: ListenerSet, namespace: blog, name: set}",
+			attach: func(s *statusScenario) {
+				s.spec.Ingress.Watch.Namespaces = []v1alpha1.NamespaceName{"shop"}
+				s.addSet("blog", "second")
+			},
+		},
+		"Gateway in an unwatched namespace": {
+			parent: "{namespace: blog, name: second}",
+			attach: func(s *statusScenario) {
+				s.spec.Ingress.Watch.Namespaces = []v1alpha1.NamespaceName{"shop"}
+				s.spec.Ingress.GatewayAPI.Gateways = nil
+				s.editSpec("HTTPRoute", "shop/a", "parentRefs: [{namespace: blog, name: second}]")
+			},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runStatusScenario(t, func(_ *testing.T, s *statusScenario) {
+				s.editSpec("Gateway", "shop/second", "gatewayClassName: holdfast")
+				s.restart(func() { tc.attach(s) })
+				pass(time.Minute)
+				s.ignoreWrites()
+
+				s.editStatus("HTTPRoute", "a", "parents: [{parentRef: "+tc.parent+", controllerName: "+ownController+"}]")
+				pass(2 * time.Minute)
+				s.expectWrites()
+			})
+		})
+	}
+}
+
+func TestGatewayStatus_ReleasesSet(t *testing.T) {
+	effort.SkipIfShort(t)
+	const released = "set Accepted@0=Pending Programmed@0=Pending"
+	for name, tc := range map[string]struct {
+		change func(*statusScenario)
+		want   []string
+	}{
+		"the set is deleted": {func(s *statusScenario) { s.remove("ListenerSet", "shop/set") }, []string{"a", "main Accepted@2 Programmed@2 192.0.2.1"}},
+		"the set moves to another class": {func(s *statusScenario) {
+			s.editSpec("Gateway", "shop/foreign", "gatewayClassName: other")
+			s.addSet("shop", "foreign")
+		}, []string{"a", "main Accepted@2 Programmed@2 192.0.2.1", released}},
+		"the Gateway leaves": {func(s *statusScenario) { s.editGateway("other") }, []string{"a", "main Accepted@0=Pending Programmed@0=Pending", released}},
+		"another controller takes the recreated Gateway": {func(s *statusScenario) {
+			s.remove("Gateway", "shop/main")
+			s.expectWrites("a set: Accepted@2 ResolvedRefs@2 Programmed@2=NotAttached", "set Accepted@1=ParentNotAccepted Programmed@1=ParentNotAccepted")
+			pass(5 * time.Second) // the periodic resync must not come before the next render
+			s.pod.setDelay(time.Second)
+			s.editGateway("other")
+			s.editStatus("ListenerSet", "set", "conditions: [{type: Accepted, status: 'True', observedGeneration: 1}]")
+		}, []string{"a"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runStatusScenario(t, func(_ *testing.T, s *statusScenario) {
+				s.editSpec("Gateway", "shop/main", "gatewayClassName: holdfast, allowedListeners: {namespaces: {from: Same}}, listeners: [{name: http, port: 80, protocol: HTTP}]")
+				s.addSet("shop", "main")
+				s.ignoreWrites()
+
+				tc.change(s)
+				s.expectWrites(tc.want...)
+				pass(time.Minute)
+				s.expectWrites()
+			})
+		})
+	}
 }

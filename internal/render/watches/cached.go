@@ -36,6 +36,11 @@ func (s *Set) Names(resource schema.GroupVersionResource) (names []cache.ObjectN
 	return names
 }
 
+// Namespaces returns the namespaces in which a resource of the Gateway API is watched. They may include metav1.NamespaceAll.
+func (s *Set) Namespaces(resource schema.GroupVersionResource) []string {
+	return gatewayNamespaces(s.watchesOf(resource))
+}
+
 func (s *Set) watchesOf(resource schema.GroupVersionResource) (found []*watch) {
 	for _, w := range s.currentWatches() {
 		if w.resource.Resources == resource.Resource && w.resource.APIVersion == resource.GroupVersion().String() {

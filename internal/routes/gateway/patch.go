@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -23,9 +24,16 @@ var ownConditions = []any{accepted, programmed, resolvedRefs, "PartiallyInvalid"
 // tree is a JSON object. Statuses are merged as JSON, so that foreign entries keep the fields that this release lacks.
 type tree = map[string]any
 
+// Watched has the Gateways and ListenerSets that a fleet can see, including those of other fleets.
+type Watched struct {
+	// Namespaces is as in Parents.
+	Namespaces []string
+	// Get returns an object, or nil.
+	Get func(model.Object) *unstructured.Unstructured
+}
+
 // Patch returns a merge patch for the status of a stored object. It is empty if nothing must be written.
-// sets has the stored ListenerSets that a route's status names, of any fleet.
-func (s *Status) Patch(stored *unstructured.Unstructured, sets []Link, now time.Time) map[string]any {
+func (s *Status) Patch(stored *unstructured.Unstructured, watched Watched, now time.Time) map[string]any {
 	name := model.Object{Kind: stored.GetKind(), Namespace: stored.GetNamespace(), Name: stored.GetName()}
 	p := patcher{stored: stored, now: now}
 	desired := s.Objects[name]
@@ -36,21 +44,32 @@ func (s *Status) Patch(stored *unstructured.Unstructured, sets []Link, now time.
 	case name.Kind == model.KindClass:
 		return p.class(s)
 	case model.RoleOf(name.Kind) == model.RoleRoutes:
-		return p.route(s, sets, desired)
+		return p.route(s, watched, desired)
 	case model.RoleOf(name.Kind) == model.RoleGateways && desired != nil:
 		return p.gateway(desired)
 	}
 	return nil
 }
 
-// SetsInStatus returns the ListenerSets that the status of a stored route has entries for.
-func SetsInStatus(stored *unstructured.Unstructured) (names []model.Object) {
-	for _, entry := range items(stored.Object["status"], "parents") {
-		if parent := parentOf(stored.GetNamespace(), fromTree[v1.ParentReference](entry["parentRef"])); parent.Kind == model.KindListenerSet {
-			names = append(names, parent)
-		}
+// mayWriteEntry reports whether the fleet is responsible for the entry that a route's status has for a parent. Fleets that
+// share a class also share their controllerName, so that does not tell.
+func (s *Status) mayWriteEntry(parent model.Object, watched Watched) bool {
+	byName := Parents{Config: s.Config, Namespaces: watched.Namespaces} // an entry stays the fleet's if its Gateway gets another class
+	if parent.Kind != model.KindListenerSet {
+		return byName.Has(parent)
 	}
-	return names
+
+	set := watched.Get(parent)
+	if set == nil {
+		return byName.Has(parent)
+	}
+
+	// If a set has moved to a Gateway of another class, no fleet of this class would remove the entry otherwise.
+	return slices.ContainsFunc(LinkOf(set.Object).Parents, func(name model.Object) bool {
+		gw := watched.Get(name)
+		hasOtherClass := gw != nil && LinkOf(gw.Object).Class != s.Config.Class
+		return hasOtherClass || byName.Has(name)
+	})
 }
 
 // IsUnclaimed reports whether a stored Gateway has the fleet's class but is not selected, and no controller has written
@@ -62,12 +81,15 @@ func (s *Status) IsUnclaimed(stored *unstructured.Unstructured) bool {
 	return hasClass && !s.Config.Selects(gw.Namespace, gw.Name) && !slices.ContainsFunc(gw.Status.Conditions, isCurrent)
 }
 
-// ReleasePatch is like Status.Patch, for a Gateway that has left the fleet. o is its last status. The patch is empty if
-// another controller or fleet has already taken over.
+// ReleasePatch is like Status.Patch, for a Gateway or a ListenerSet that has left the fleet. o is its last status.
+// The patch is empty if another controller or fleet has already taken over.
 func (o *ObjectStatus) ReleasePatch(stored *unstructured.Unstructured, now time.Time) map[string]any {
 	status := fromTree[v1.GatewayStatus](stored.Object["status"])
+	written := meta.FindStatusCondition(o.Gateway.Conditions, accepted)
 	hasNewWriter := slices.ContainsFunc(status.Conditions, func(c metav1.Condition) bool {
-		return c.Type == accepted && c.ObservedGeneration > o.Generation
+		// A ListenerSet can leave without a new generation, together with its Gateway.
+		isRewritten := c.ObservedGeneration == o.Generation && (c.Reason != written.Reason || c.Message != written.Message)
+		return c.Type == accepted && (isRewritten || c.ObservedGeneration > o.Generation)
 	})
 	if stored.GetUID() != o.UID || hasNewWriter || !reflect.DeepEqual(status.Addresses, o.Gateway.Addresses) {
 		return nil
@@ -135,15 +157,10 @@ func (p patcher) gateway(desired *ObjectStatus) tree {
 
 // route merges the fleet's entries. desired is nil if the route was not an input. It then loses only the entries that
 // no later render can confirm.
-func (p patcher) route(s *Status, sets []Link, desired *ObjectStatus) tree {
-	byName := Parents{Config: s.Config} // an entry stays the fleet's if its Gateway gets another class
-	for _, set := range sets {
-		byName.Add(set)
-	}
-
+func (p patcher) route(s *Status, watched Watched, desired *ObjectStatus) tree {
 	isReplaced := func(entry tree) bool {
 		parent := parentOf(p.stored.GetNamespace(), fromTree[v1.ParentReference](entry["parentRef"]))
-		if entry["controllerName"] != s.Config.ControllerName() || !byName.Has(parent) {
+		if entry["controllerName"] != s.Config.ControllerName() || !s.mayWriteEntry(parent, watched) {
 			return false
 		}
 

@@ -228,7 +228,8 @@ func (w *GatewayWriter) sync(ctx context.Context, name model.Object) error {
 		// Do this only once, because the Gateway's new controller may publish the same addresses.
 		err = w.patch(ctx, name, stored, last.ReleasePatch(stored, time.Now()))
 	default:
-		err = w.patch(ctx, name, stored, desired.Patch(stored, w.setsOf(stored), time.Now()))
+		watched := gateway.Watched{Namespaces: w.watches.Namespaces(resourceOf(model.KindGateway)), Get: w.cached}
+		err = w.patch(ctx, name, stored, desired.Patch(stored, watched, time.Now()))
 	}
 
 	w.mu.Lock()
@@ -239,16 +240,6 @@ func (w *GatewayWriter) sync(ctx context.Context, name model.Object) error {
 		delete(w.gateways, name)
 	}
 	return err
-}
-
-// setsOf returns the existing ListenerSets that the status of a route names.
-func (w *GatewayWriter) setsOf(route *unstructured.Unstructured) (links []gateway.Link) {
-	for _, name := range gateway.SetsInStatus(route) {
-		if set := w.cached(name); set != nil {
-			links = append(links, gateway.LinkOf(set.Object))
-		}
-	}
-	return links
 }
 
 func (w *GatewayWriter) cached(name model.Object) *unstructured.Unstructured {
