@@ -62,7 +62,7 @@ func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []
 	a.outgrown = d.outgrownNamespaces(changed, changes.ServedRoutes)
 	refused = d.checkGateways(&a, in)
 	if len(refused) == 0 {
-		refused = a.addSets(setChanges)
+		refused = a.addSets(setChanges, d.outgrownNamespaces(withoutEdits(changed), changes.ServedRoutes))
 	}
 	if len(refused) == 0 {
 		refused = append(a.addSecrets(in.Secrets), a.addMembers(changed)...)

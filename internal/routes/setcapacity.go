@@ -1,8 +1,11 @@
 package routes
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
+
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/routes/admit"
 	"github.com/holdfast-project/holdfast/internal/routes/gateway"
@@ -91,8 +94,17 @@ func (d *Decider) separateSetChanges(in *Input, changes Changes, base []*parse.D
 	return reverted, all
 }
 
-// addSets counts the changes of tenants' ListenerSets, and returns a refusal for each that does not fit.
-func (a *admission) addSets(changes []setChange) (refused []Refusal) {
+// withoutEdits replaces each edited member with its earlier revision, which stays in use if the edit is refused.
+func withoutEdits(changed []changedMember) (all []changedMember) {
+	for _, m := range changed {
+		all = append(all, changedMember{Declaration: cmp.Or(m.inBase, m.Declaration)})
+	}
+	return all
+}
+
+// addSets counts the changes of tenants' ListenerSets, and returns a refusal for each that does not fit. outgrown has the
+// namespaces whose served routes would exceed their limit even if all edits of routes were refused.
+func (a *admission) addSets(changes []setChange, outgrown sets.Set[string]) (refused []Refusal) {
 	counted := map[model.Object]bool{}
 	for _, c := range changes {
 		set := c.set.After
@@ -105,8 +117,8 @@ func (a *admission) addSets(changes []setChange) (refused []Refusal) {
 		}
 
 		var err error
-		if c.set.Before == nil && a.outgrown.Has(set.Namespace) {
-			// The base lacks the served routes too. They would be admitted later, however much the set multiplies them.
+		if outgrown.Has(set.Namespace) {
+			// The ledger may lack the served routes, for example after a rollback. They would then be refused instead of the set.
 			err = fmt.Errorf("the routes of namespace %s would exceed its limit; delete unused routes or listeners", set.Namespace)
 		} else {
 			err = a.ledger.AdmitSet(c.set, routes, a.roomFor)

@@ -43,6 +43,10 @@ func TestAdmit_ListenerSets(t *testing.T) {
 			name: "the same after the base is lost", after: set("shop/a", 64, ""), routes: routes("shop", 90, "shop"), isBaseLost: true,
 			refused: []string{"a"},
 		},
+		{
+			name: "an edit after a rollback", before: set("shop/a", 1, ""), after: set("shop/a", 2, ""), routes: routes("shop", 90, "shop"),
+			isBaseLost: true, refused: []string{"a"},
+		},
 		{name: "an edit that shrinks above the limit", before: set("shop/a", 3, ""), after: set("shop/a", 2, ""), routes: routes("shop", 90, "shop")},
 		{name: "two sets of which one fits", after: set("shop/a", 60, "") + set("shop/b", 60, ""), refused: []string{"b"}},
 		{
