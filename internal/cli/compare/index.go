@@ -146,8 +146,18 @@ func (x *index) addLibrary(withoutSecrets bool) {
 		set(row.Key, "spec.tls", rows.Value{Shown: "on", Exact: row.Value}, nil, secure.Has)
 	}
 
+	// A listener for one host affects no other. A wildcard can have several rows.
+	listeners := sets.New[string]()
 	for _, row := range x.maps[rows.ListenersMap].Entries {
-		x.addForHost(row.Value, "HTTPS listener for "+row.Value, rows.Value{Shown: "on"})
+		listeners.Insert(row.Value)
+	}
+
+	for hostname := range listeners {
+		if strings.HasPrefix(hostname, "*") {
+			x.addForHost(hostname, "HTTPS listener for "+hostname, rows.Value{Shown: "on"})
+		} else {
+			set(hostname, "HTTPS listener", rows.Value{Shown: "on"}, nil, nil)
+		}
 	}
 
 	for line := range strings.Lines(x.texts[CRTListPath]) {

@@ -69,12 +69,23 @@ func (r *run) addNamespaces(objects map[objectID]*object) {
 // its certificate, so a stand-in gets those that are served from its Secret, and then the hosts that they do not cover.
 func (r *run) gatewayDependencies(objects routes.Objects, options *parse.Options) (all []routes.Dependency) {
 	graph := routes.GraphOf(objects, options)
+	withTenants := maps.Clone(graph.Listeners)
+	for l, namespace := range graph.TenantListeners() {
+		withTenants[l.Listener] = namespace
+	}
+
 	hostsByListener := map[string][]string{}
 	for _, route := range objects.GatewayAPI.Routes {
 		declared := graph.Declare(route)
 		all = append(all, routes.DependenciesOf(declared, options)...)
 		for _, rule := range declared.Rules {
-			listener, _ := graph.Listeners.For(model.HTTPS, rule.Site.Host)
+			// The route's own parent decides, because a tenant's listener does not get the hosts of other namespaces.
+			candidates := graph.Listeners
+			if rule.Tenant != "" {
+				candidates = withTenants
+			}
+
+			listener, _ := candidates.For(model.HTTPS, rule.Site.Host)
 			hostsByListener[listener.Host] = append(hostsByListener[listener.Host], rule.Site.Host)
 		}
 	}
@@ -135,6 +146,17 @@ func (r *run) checkAttachment(before, after *rendering) {
 			r.fail(route.Object().String() + " would not be served, because the fleet would have none of its Gateways")
 		}
 	}
+}
+
+// parentsOfAffectedRoutes returns the Gateways and ListenerSets that the routes in the report name.
+func (r *run) parentsOfAffectedRoutes(after *rendering) sets.Set[model.Object] {
+	parents := sets.New[model.Object]()
+	for _, route := range after.watchedObjects().GatewayAPI.Routes {
+		if r.report.Objects[route.Object()] != nil {
+			parents.Insert(route.Link().Parents...)
+		}
+	}
+	return parents
 }
 
 // allProblems adds the faults of listeners, which the controller reports only in their status.

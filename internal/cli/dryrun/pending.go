@@ -64,9 +64,10 @@ func PrintPending(ctx context.Context, out io.Writer, cluster *cli.Cluster, name
 	r.report.assume("HAProxy accepts the configuration. This preview does not run haproxy -c.")
 	r.report.assume("The tenants' Secrets exist and are valid. Their changes since the pin take effect too, but are not shown.")
 	removesGatewayAccess := r.report.RemovesGatewayAccess()
+	parents := r.parentsOfAffectedRoutes(pending)
 	for _, p := range pending.allProblems() {
 		isAffected := r.report.Objects[p.Object] != nil
-		mayBeCause := removesGatewayAccess && model.RoleOf(p.Kind) == model.RoleGateways
+		mayBeCause := removesGatewayAccess && (p.Kind == model.KindGateway || parents.Has(p.Object))
 		if isAffected || mayBeCause {
 			r.report.Warn("problems of the affected objects", fmt.Sprintf("%s: %s: %s", p.Object, p.Reason, p.Text()))
 		}
