@@ -122,6 +122,28 @@ func TestListenerSet_ServesTeamsHostAndCertificate(t *testing.T) {
 	}
 }
 
+// A wildcard certificate that would displace too many others goes only to the hosts that depend on it.
+func TestListenerSet_DroppedWildcardGoesToNoForeignHost(t *testing.T) {
+	var hosts []string
+	for n := range 200 {
+		hosts = append(hosts, fmt.Sprintf("%s-%d.test", strings.Repeat("a", 59), n))
+	}
+	many := ingressYAML(1, "shop", "many", hosts[0], "}, {host: "+strings.Join(hosts[1:], "}, {host: ")+
+		"}], tls: [{secretName: tls, hosts: ["+strings.Join(hosts, ", ")+"]}]}")
+
+	f := newVictimFleet(t)
+	f.deployWith(f.parse(namedApp(t, "shop")+namedApp(t, "evil")+allowSets(gatewayYAML(httpListener))+many+
+		httpRouteYAML(1, "shop/plain", "plain.test", toWeb)+
+		listenerSetYAML(5, "evil/set", "https *.test")+onListenerSet("evil/set", httpRouteYAML(5, "evil/own", "evil.test", toWeb)),
+		certificateOf(t, "shop", "shop", true, time.Hour, "*.test"), certificateOf(t, "evil", "evil", false, time.Hour, "*.test")))
+
+	for host, want := range map[string]string{hosts[0]: "shop", "evil.test": "evil", "plain.test": ""} {
+		if got := f.visit(host).Certificate; got != want {
+			t.Errorf("%s gets the certificate %q, want %q", host, got, want)
+		}
+	}
+}
+
 // Each team has a namespace, a Service, a certificate, a route, and a set with one HTTPS listener.
 func BenchmarkRender_ListenerSets(b *testing.B) {
 	template := loadTemplate(b, ingressTemplate)

@@ -29,6 +29,9 @@ var victimHosts = []string{
 	"login.apps.test", "partial.apps.test", "deep.eu.apps.test", "ingress.apps.test", "own.test", "pay.shop.test", "pay.eu.shop.test", "a.b.eu.shop.test",
 }
 
+// Two more hosts of shop have no certificate. One has no HTTPS listener, and the other waits for its first Secret.
+const plainHost, pendingHost = "plain.example.org", "pending.example.org"
+
 func domainHost(n int) string { return fmt.Sprintf("application-%04d.apps.test", n) }
 
 // victimFleet serves the sites of shop. Each output gets the owners and the certificates of the one before.
@@ -70,7 +73,8 @@ func startVictimFleet(t *testing.T, hasRSA, hasSets bool) *victimFleet {
 	if hasSets {
 		gateway = allowSets(gatewayYAML(httpListener, listener("apps", "*.test"), listener("own", "own.test"))) +
 			listenerSetYAML(5, "shop/set", "https partial.apps.test", "https *.shop.test", "http *.shop.test") +
-			onListenerSet("shop/set", httpRouteYAML(5, "shop/on-set", "", forPath("/app")+toWeb))
+			onListenerSet("shop/set", httpRouteYAML(5, "shop/on-set", "", forPath("/app")+toWeb)) +
+			strings.Replace(listenerSetYAML(5, "shop/pending", "https "+pendingHost), "name: tls", "name: missing", 1)
 	}
 
 	objects := gateway +
@@ -78,6 +82,7 @@ func startVictimFleet(t *testing.T, hasRSA, hasSets bool) *victimFleet {
 		onSection("http", httpRouteYAML(5, "edge/common", "", forPath("/common")+toWeb)) +
 		httpRouteYAML(5, "shop/login", "login.apps.test', 'deep.eu.apps.test', 'own.test', '*.shop.test", toWeb) +
 		annotate(httpRouteYAML(5, "shop/admin", "login.apps.test", forPath("/admin")+toWeb), officeOnly) +
+		httpRouteYAML(5, "shop/plain", plainHost+"', '"+pendingHost, forPath(acmeChallenge)+toWeb) +
 		httpRouteYAML(5, "shop/partial", "partial.apps.test", forPath("/app")+toWeb) +
 		ingressYAML(5, "shop", "site", "ingress.apps.test", rootToWeb+", tls: [{hosts: [ingress.apps.test], secretName: tls}]}")
 	var domain []string
@@ -109,8 +114,14 @@ func (f *victimFleet) deployWith(others render.Snapshot) (reloaded bool) {
 // observe returns the certificates and responses of the victim's hosts, including a sample of the large domain.
 func (f *victimFleet) observe() map[string]string {
 	seen := map[string]string{}
-	hosts := slices.Concat(victimHosts, []string{domainHost(0), domainHost(domainHosts / 2), domainHost(domainHosts - 1)})
+	hosts := slices.Concat(victimHosts, []string{plainHost, pendingHost, domainHost(0), domainHost(domainHosts / 2), domainHost(domainHosts - 1)})
+	requests := []string{"GET /", "POST /", "GET /app/x", "POST /app/x", "GET /admin", "GET /common", "GET " + acmeChallenge}
 	for _, host := range hosts {
+		for _, request := range requests {
+			method, path, _ := strings.Cut(request, " ")
+			seen["http://"+host+" "+request] = describeReply(f.request(method, host, path))
+		}
+
 		connection := tls.Client(dialTCP(f.t, "127.0.0.1", fmt.Sprint("127.0.0.1:", f.httpsPort)), &tls.Config{ServerName: host, InsecureSkipVerify: true})
 		if err := connection.HandshakeContext(f.t.Context()); err != nil {
 			seen[host+" certificate"] = err.Error()
@@ -118,9 +129,7 @@ func (f *victimFleet) observe() map[string]string {
 		}
 		seen[host+" certificate"] = connection.ConnectionState().PeerCertificates[0].Subject.CommonName
 
-		for _, request := range []string{"GET /", "POST /", "GET /app/x", "POST /app/x", "GET /admin", "GET /common", "GET /.well-known/acme-challenge/token"} {
-			method, path, _ := strings.Cut(request, " ")
-			seen["http://"+host+" "+request] = describeReply(f.request(method, host, path))
+		for _, request := range requests {
 			seen["https://"+host+" "+request] = describeReply(exchange(f.t, connection, request+" HTTP/1.1", "Host: "+host, "Content-Length: 0"))
 		}
 
@@ -150,10 +159,11 @@ type stranger struct {
 	secrets []*unstructured.Unstructured
 }
 
-var strangerWildcards = []string{"*.test", "*.apps.test", "*.apps.test", "*.eu.apps.test", "*.shop.test", "*.eu.shop.test", "*.b.eu.shop.test"}
+var strangerWildcards = []string{"*.test", "*.apps.test", "*.apps.test", "*.eu.apps.test", "*.shop.test", "*.eu.shop.test", "*.b.eu.shop.test", "*.example.org"}
 
 func (s *stranger) host() string {
-	return s.oneOf(s.oneOf(victimHosts...), s.oneOf(strangerWildcards...), s.oneOf(strangerWildcards...), s.oneOf("", domainHost(domainHosts-1), "evil.apps.test"))
+	return s.oneOf(s.oneOf(victimHosts...), s.oneOf(strangerWildcards...), s.oneOf(strangerWildcards...),
+		s.oneOf("", domainHost(domainHosts-1), "evil.apps.test", plainHost, pendingHost))
 }
 
 // edit creates, replaces or deletes some objects.
@@ -237,7 +247,8 @@ func TestTenants_StrangerCannotChangeVictimsSites(t *testing.T) {
 			if tc.hasSets {
 				// Nor do they often give the stranger a wildcard before one of its Ingresses has that.
 				delete(s.objects, "ingress0")
-				s.objects["set0"] = listenerSetYAML(1, "evil/set0", "https *.apps.test", "http *.apps.test", "https login.apps.test", "http own.test")
+				s.objects["set0"] = listenerSetYAML(1, "evil/set0", "https *.apps.test", "http *.apps.test", "https login.apps.test", "http own.test",
+					"https *.example.org", "http *.example.org")
 				s.objects["onset0"] = onListenerSet("evil/set0", httpRouteYAML(1, "evil/onset0", "", toWeb))
 			}
 

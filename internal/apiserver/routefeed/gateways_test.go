@@ -282,6 +282,39 @@ func TestFeed_ExplainsUnservedRoutes(t *testing.T) {
 	})
 }
 
+func TestFeed_FindsFleetThroughListenerSet(t *testing.T) {
+	run(t, "", func(w *world) {
+		w.put("GatewayClass", "edge", "controllerName: "+controllerName+"/edge")
+		w.put("GatewayClass", "istio", "controllerName: istio.io/gateway-controller")
+		for name, class := range map[string]string{"public": "edge", "unselected": "edge", "foreign": "istio"} {
+			w.put("Gateway", name, "gatewayClassName: "+class)
+		}
+		route := w.put("HTTPRoute", "pay", "parentRefs: [{kind: ListenerSet, name: team}]")
+		w.observe("edge", w.storeWithHeader(strings.TrimSpace(withGateways), "1"))
+		w.crds.respondWith(nil)
+
+		const detached = "httproute:pay Unavailable Unknown NotAttached False"
+		w.expectRoutes(detached)
+		w.crds.respondWith(errNoCRD, "listenersets")
+		w.expectRoutes(detached)
+		w.expectUnwatched("")
+		w.crds.respondWith(nil)
+
+		w.put("ListenerSet", "team", "parentRef: {name: foreign}")
+		w.expectRoutes()
+		w.put("ListenerSet", "team", "parentRef: {name: unselected}")
+		w.expectRoutes("httproute:pay Unknown Unknown FleetUnknown Unknown")
+		w.put("ListenerSet", "team", "parentRef: {name: absent}")
+		w.expectRoutes(detached)
+		set := w.put("ListenerSet", "team", "parentRef: {name: public}")
+		w.expectRoutes("httproute:pay edge Pending Unknown Progressing False")
+
+		// The set itself gets no view.
+		w.observe("edge", w.storeWithHeader(withGateways+route+"\n"+strings.Replace(set, "  ", " digest ", 1), "2"))
+		w.expectRoutes("httproute:pay edge Served None True")
+	})
+}
+
 // The API server adds the default of a newer CRD without a new generation. Only the controller removes it again.
 func TestFeed_DefaultOfNewerCRDIsNoEdit(t *testing.T) {
 	route := func(t testing.TB, metadata, rule string) *unstructured.Unstructured {

@@ -91,6 +91,8 @@ type application struct {
 	// rules make it an HTTPRoute instead. Each is the content of a YAML map.
 	rules            []string
 	serviceNamespace string
+	// setProtocols attach the HTTPRoute to a ListenerSet of its own, which has these listeners for each host.
+	setProtocols []string
 }
 
 func (a application) ofServices() application {

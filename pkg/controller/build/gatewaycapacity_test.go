@@ -30,14 +30,17 @@ func (f *filler) putSpec(a application, kind, spec string) {
 func (f *filler) addGateway(listeners string) {
 	edge := application{namespace: "edge", name: "public", secret: "tls", hosts: []string{"*.example"}}
 	f.addSecret(edge)
-	f.putSpec(edge, "Gateway", "gatewayClassName: holdfast, listeners: ["+listeners+"]")
+	f.putSpec(edge, "Gateway", "gatewayClassName: holdfast, allowedListeners: {namespaces: {from: All}}, listeners: ["+listeners+"]")
 	f.attempt.Changes = nil
 }
 
-// addRoute adds an HTTPRoute of edge/public. If the application has a Secret, it also gets a Gateway for its hosts.
+// addRoute adds an HTTPRoute of edge/public. If the application has a Secret, it also gets a Gateway or a ListenerSet for its hosts.
 func (f *filler) addRoute(a application) {
 	parents := "{namespace: edge, name: public}"
-	if a.secret != "" {
+	if a.setProtocols != nil {
+		f.addSet(a)
+		parents = "{kind: ListenerSet, name: " + a.name + "}"
+	} else if a.secret != "" {
 		var listeners string
 		for at, host := range a.hosts {
 			listeners += fmt.Sprintf("{name: l%d, protocol: HTTPS, port: 443, hostname: %s, tls: {certificateRefs: [{name: %s}]}}, ", at, host, a.secret)
@@ -50,6 +53,17 @@ func (f *filler) addRoute(a application) {
 			"from: [{group: gateway.networking.k8s.io, kind: HTTPRoute, namespace: "+a.namespace+"}], to: [{group: '', kind: Service}]")
 	}
 	f.putSpec(a, "HTTPRoute", fmt.Sprintf("parentRefs: [%s], hostnames: [%s], rules: [{%s}]", parents, strings.Join(a.hosts, ", "), strings.Join(a.rules, "}, {")))
+}
+
+func (f *filler) addSet(a application) {
+	settings := map[string]string{"HTTP": "port: 80", "HTTPS": "port: 443, tls: {certificateRefs: [{name: " + a.secret + "}]}"}
+	var listeners string
+	for at, host := range a.hosts {
+		for _, protocol := range a.setProtocols {
+			listeners += fmt.Sprintf("{name: %s-%d, protocol: %s, hostname: '%s', %s}, ", strings.ToLower(protocol), at, protocol, host, settings[protocol])
+		}
+	}
+	f.putSpec(application{namespace: a.namespace, name: a.name, uid: a.uid}, "ListenerSet", "parentRef: {namespace: edge, name: public}, listeners: ["+listeners+"]")
 }
 
 // hostileRoutes is like hostileApplications, for the Gateway API.
@@ -217,6 +231,78 @@ func TestCapacity_HoldsOrdinaryRoutesOnOneListener(t *testing.T) {
 	t.Logf("%d routes: %+v, counted as %+v", got, usage, output.Routes.Usage.Size)
 	if got < 2500 || usage.Measured > output.Routes.Usage.Fullness(publish.MaxCheckpointBytes) {
 		t.Error("want at least 2,500 routes, and no more usage than was counted")
+	}
+}
+
+// docs/tasks/capacity.md has these figures.
+func TestCapacity_HoldsOrdinaryListenerSets(t *testing.T) {
+	effort.SkipIfShort(t)
+	for protocols, applications := range map[string]int{"HTTPS": 1550, "HTTP HTTPS": 1000} {
+		t.Run(protocols, func(t *testing.T) {
+			f := newFiller(t, publish.MaxCheckpointBytes, withGatewayAPI)
+			f.addGateway(httpListener)
+			f.putSpec(application{namespace: "edge", name: "to-https"}, "HTTPRoute",
+				"parentRefs: [{name: public}], rules: [{filters: [{type: RequestRedirect, requestRedirect: {scheme: https}}]}]")
+			for n := range applications {
+				a := ordinaryApplication(n)
+				a.setProtocols = strings.Fields(protocols)
+				a.rules = []string{"matches: [{path: {value: /}}, {path: {value: /api/v1}}], backendRefs: [{name: " + a.name + ", port: 80}]"}
+				f.add(a)
+			}
+			if refused := f.renderer.Admit(f.attempt.Objects, f.attempt.Changes, nil, f.builder.Limit); len(refused) > 0 {
+				t.Fatalf("%d objects are refused", len(refused))
+			}
+
+			output := f.builder.Render(t.Context(), f.renderer, f.attempt).Output
+			counted := output.Routes.Usage.Fullness(publish.MaxCheckpointBytes)
+			if measured := must(f.builder.Usage(output)).Measured; measured > counted || counted < 0.9 {
+				t.Errorf("%.2f of the fleet is used, and %.2f was counted; want a count that is higher, and above 0.9", measured, counted)
+			}
+		})
+	}
+}
+
+// A tenant's wildcard listener needs an exception for each host of another namespace.
+func TestCapacity_HostsBelowTenantsWildcardFit(t *testing.T) {
+	effort.SkipIfShort(t)
+	const limit = 128 << 10
+	for _, kind := range []string{"Ingress", "HTTPRoute", "ListenerSet"} {
+		for _, labels := range []int{0, 3} {
+			t.Run(fmt.Sprint(kind, "/", labels), func(t *testing.T) {
+				f := newFiller(t, limit, withGatewayAPI)
+				f.setStrict(true) // all files then share one object
+				f.addGateway(httpListener)
+				wildcard := application{namespace: "a", name: "a", secret: "tls", hosts: []string{"*.example"}, setProtocols: []string{"HTTPS"}}
+				f.addSecret(wildcard)
+				f.addSet(wildcard)
+
+				random := rand.New(rand.NewPCG(1, 1))
+				output, usage := f.fill(func(n int) application {
+					a := application{namespace: fmt.Sprint("n", n/10), name: fmt.Sprint("a", n), paths: []string{"/"}, services: []string{"web"}}
+					for range 8 {
+						host := fmt.Sprintf("a%x.example", random.Uint64())
+						for range labels {
+							host = fmt.Sprintf("a%x%x%x.%s", random.Uint64(), random.Uint64(), random.Uint64(), host)
+						}
+						a.hosts = append(a.hosts, host)
+					}
+					if kind != "Ingress" {
+						a.rules = []string{"backendRefs: [{name: web, port: 80}]"}
+					}
+					if kind == "ListenerSet" {
+						a.setProtocols = []string{"HTTP"}
+					}
+					return a
+				})
+
+				counted := output.Routes.Usage
+				planBytes := len(output.Prepared.Output.PlanJSON)
+				if usage.Measured > counted.Fullness(limit) || planBytes > counted.PlanBytes+8<<10 {
+					t.Errorf("the output takes %.2f of the fleet and %d bytes of the plan, but %.2f and %d were counted",
+						usage.Measured, planBytes, counted.Fullness(limit), counted.PlanBytes)
+				}
+			})
+		}
 	}
 }
 

@@ -246,7 +246,7 @@ func (s *scenario) enableGatewayAPI(edits ...templateEdit) {
 	s.t.Cleanup(func() {
 		s.baseline = previous
 		s.stopTraffic()
-		kubectl(s.t, "", "delete", "httproutes,gateways", "--all", "--all-namespaces", "--wait=false")
+		kubectl(s.t, "", "delete", "httproutes,listenersets,gateways", "--all", "--all-namespaces", "--wait=false")
 	})
 
 	s.baseline = previous.DeepCopy()

@@ -66,16 +66,7 @@ func (s *scenario) rollBackGateway(mistake func(), sites ...*site) (repair func(
 	good := s.currentCheckpoint()
 
 	mistake()
-	for _, lost := range sites {
-		s.await(lost.host()+" is down", func(ctx context.Context) error {
-			return s.client.everyProxy(ctx, func(proxy *corev1.Pod) error {
-				if s.client.check(ctx, proxy, lost, 0) == nil {
-					return fmt.Errorf("%s serves it", proxy.Name)
-				}
-				return nil
-			})
-		})
-	}
+	s.awaitDown(sites...)
 	must(s.t, sites[0].app.replaceEndpoint(s.t.Context(), s.cluster, s.backendIP))
 	sites[0].app.stopOldEndpoints(0)
 
@@ -97,6 +88,21 @@ func (s *scenario) rollBackGateway(mistake func(), sites ...*site) (repair func(
 			s.t.Error("resume predicts a loss, although the Gateway is repaired")
 		}
 		s.awaitRouteStatus(sites[0], "Accepted=True", "Programmed=True")
+	}
+}
+
+// awaitDown waits until no proxy serves the sites.
+func (s *scenario) awaitDown(sites ...*site) {
+	s.t.Helper()
+	for _, lost := range sites {
+		s.await(lost.host()+" is down", func(ctx context.Context) error {
+			return s.client.everyProxy(ctx, func(proxy *corev1.Pod) error {
+				if s.client.check(ctx, proxy, lost, 0) == nil {
+					return fmt.Errorf("%s serves it", proxy.Name)
+				}
+				return nil
+			})
+		})
 	}
 }
 

@@ -116,6 +116,7 @@ var scenarios = []namedScenario{
 	{"GatewayListenerMistyped", gatewayListenerMistyped, fleetPinned},
 	{"GatewayHarmfulTemplates", gatewayHarmfulTemplates, templateRejected},
 	{"GatewayRouteEditHeld", gatewayRouteEditHeld, fleetReady},
+	{"ListenerSetRecreated", listenerSetRecreated, fleetPinned},
 	{"GatewayOptionalCRD", gatewayOptionalCRD, fleetReady},
 	{"GatewayCRDsDeleted", gatewayCRDsDeleted, fleetFrozen},
 	{"EtcdRestored", etcdRestored, fleetReady},
