@@ -364,7 +364,7 @@ apiserver:
   servedRoutes:
     # In full mode, serve a ServedRoute for each Ingress and each route of the Gateway API. See `docs/tasks/inspect-routes.md`.
     enabled: true
-    # Allow the API server to read all Ingresses, and with `gatewayAPI.enabled` all Gateways and routes.
+    # Allow the API server to read all Ingresses, and with `gatewayAPI.enabled` all Gateways, ListenerSets and routes.
     # If false, it cannot tell whether an edit is pending.
     watchRoutes: true
     # Maps a fleet's namespace to the namespaces on which it may report, or to `["*"]` for all. By

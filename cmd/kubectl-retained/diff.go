@@ -26,8 +26,8 @@ of the hash in its name, such as 4e61de13.`
 
 const diffHelp = `Show what manifests would change, or compare two moments or checkpoints.
 
-Without FROM and TO, -f names manifests: Ingresses, Gateways, HTTPRoutes,
-GRPCRoutes, ReferenceGrants, Namespaces, Services, a template, or the
+Without FROM and TO, -f names manifests: Ingresses, Gateways, ListenerSets,
+routes, ReferenceGrants, Namespaces, Services, a template, or the
 output of helm template. The command renders the inputs of the fleet in the
 namespace with and without them. It prints refusals, warnings, and the changes
 of each Ingress or route and of the fleet's settings. It writes nothing,

@@ -33,6 +33,7 @@ import (
 	_ "github.com/cert-manager/cert-manager/pkg/controller/acmeorders"
 	_ "github.com/cert-manager/cert-manager/pkg/controller/certificate-shim/gateways"
 	_ "github.com/cert-manager/cert-manager/pkg/controller/certificate-shim/ingresses"
+	_ "github.com/cert-manager/cert-manager/pkg/controller/certificate-shim/listenerset"
 	_ "github.com/cert-manager/cert-manager/pkg/controller/certificaterequests/acme"
 	_ "github.com/cert-manager/cert-manager/pkg/controller/certificaterequests/approver"
 	_ "github.com/cert-manager/cert-manager/pkg/controller/certificaterequests/ca"
@@ -42,6 +43,7 @@ import (
 	_ "github.com/cert-manager/cert-manager/pkg/controller/certificates/readiness"
 	_ "github.com/cert-manager/cert-manager/pkg/controller/certificates/requestmanager"
 	_ "github.com/cert-manager/cert-manager/pkg/controller/certificates/trigger"
+	_ "github.com/cert-manager/cert-manager/pkg/controller/clusterissuers"
 	_ "github.com/cert-manager/cert-manager/pkg/controller/issuers"
 	_ "github.com/cert-manager/cert-manager/pkg/issuer/acme"
 	_ "github.com/cert-manager/cert-manager/pkg/issuer/ca"
@@ -71,7 +73,8 @@ func runControllers(ctx context.Context, nameserver string) error {
 	group, ctx := errgroup.WithContext(ctx)
 	factory, err := controller.NewContextFactory(ctx, controller.ContextOptions{
 		Kubeconfig:    os.Getenv("KUBECONFIG"),
-		ConfigOptions: controller.ConfigOptions{EnableGatewayAPI: true},
+		ConfigOptions: controller.ConfigOptions{EnableGatewayAPI: true, EnableGatewayAPIListenerSet: true},
+		IssuerOptions: controller.IssuerOptions{ClusterResourceNamespace: "default"},
 		ACMEOptions: controller.ACMEOptions{
 			HTTP01SolverImage:       "acmesolver",
 			HTTP01SolverNameservers: []string{nameserver},
@@ -81,6 +84,7 @@ func runControllers(ctx context.Context, nameserver string) error {
 		CertificateOptions: controller.CertificateOptions{
 			CertificateRequestMinimumBackoffDuration: time.Hour,
 			CertificateRequestMaximumBackoffDuration: time.Hour,
+			CopiedAnnotationPrefixes:                 []string{"*"},
 		},
 		SchedulerOptions: controller.SchedulerOptions{MaxConcurrentChallenges: workers},
 	})

@@ -27,6 +27,7 @@ var (
 		{"docs/tasks/grpc.md", "Route calls to a gRPC server"},
 		{"docs/tasks/split-traffic.md", "Send some requests to a new version"},
 		{"docs/tasks/gateway-api.md", "Serve an HTTPRoute"},
+		{"docs/tasks/gateway-api.md", "Let teams add their own hosts"},
 		{"docs/tasks/move-to-gateway-api.md", "Move a site with TLS and a password"},
 		{"docs/tasks/auditor-access.md", "Grant access to one namespace"},
 		{"docs/tasks/custom-templates.md", "Try a complete template"},

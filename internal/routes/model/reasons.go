@@ -51,7 +51,7 @@ const (
 	// ReasonAnnotationInvalid means that routes are closed because an implemented annotation has an
 	// invalid value.
 	ReasonAnnotationInvalid Reason = "AnnotationInvalid"
-	// ReasonFieldUnsupported means that a field of a Gateway, an HTTPRoute or a GRPCRoute is unknown,
+	// ReasonFieldUnsupported means that a field of a Gateway, a ListenerSet or a route is unknown,
 	// not implemented or invalid. If it could restrict requests, its rule responds with 500.
 	ReasonFieldUnsupported Reason = "FieldUnsupported"
 	// ReasonFieldIgnored means that a rule of a route is served without its retry, sessionPersistence or mirror,
@@ -63,7 +63,7 @@ const (
 	// ReasonNotAttached means that a route gets no requests through one of its parents, because no
 	// served listener has that name, admits the route and matches its hostnames.
 	ReasonNotAttached Reason = "NotAttached"
-	// ReasonListenerClosed means that a route responds with 403 on a listener, because the Gateway has
+	// ReasonListenerClosed means that a route responds with 403 on a listener, because its Gateway or ListenerSet has
 	// a field, an annotation or a policy that cannot be enforced.
 	ReasonListenerClosed Reason = "ListenerClosed"
 	// ReasonPolicyUnsupported means that a route responds with 403, because a policy that Holdfast does

@@ -470,8 +470,8 @@ spec:
                     type: object
                   gatewayAPI:
                     description: |-
-                      gatewayAPI also serves HTTPRoutes and GRPCRoutes, with the same addresses and settings. The Gateway API's CRDs
-                      must be installed. Set it to {} for the defaults. It is off by default.
+                      gatewayAPI also serves HTTPRoutes and GRPCRoutes, on Gateways and their ListenerSets, with the same addresses and
+                      settings. The Gateway API's CRDs must be installed. Set it to {} for the defaults. It is off by default.
                     properties:
                       class:
                         description: |-

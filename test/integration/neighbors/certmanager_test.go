@@ -12,9 +12,12 @@ import (
 	"net"
 	"net/http"
 	"net/http/httputil"
+	"regexp"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
@@ -86,6 +89,7 @@ func (c cluster) testACME(t *testing.T) {
 			site{"default-in-place.example", http.StatusForbidden, []string{inPlace}})
 	})
 	t.Run("HTTPRoute", func(t *testing.T) { c.testRouteSolver(t, stranger) })
+	t.Run("ListenerSet", func(t *testing.T) { c.testListenerSet(t, stranger) })
 	t.Run("BrokenTemplate", func(t *testing.T) {
 		patchTemplate(t, typo, noTypo)
 		await(t, edge, "condition=Validated=False", template)
@@ -139,6 +143,56 @@ func (c cluster) testRouteSolver(t *testing.T, stranger visitor) {
 		stranger.awaitAndKeep(t, redirected, http.StatusForbidden)
 		c.renewSites(t, redirected, bothSchemes, noRoutes)
 	})
+}
+
+// testListenerSet follows the guide's example. After the operator's part, the team writes only to its own namespace.
+func (c cluster) testListenerSet(t *testing.T, stranger visitor) {
+	const (
+		namespace = "examples-team"
+		news      = "news.teams.example"
+		noRoutes  = "no-routes.teams.example"
+	)
+	plainStranger := stranger
+	plainStranger.plain = true
+
+	await(t, edge, "condition=Ready", template) // the canary of an earlier test would reload HAProxy
+	apply(t, "", root+"examples/applications.yaml", root+"examples/shared-gateway.yaml", "testdata/cluster-issuer.yaml")
+	await(t, "examples", "condition=Available", "deployment/applications")
+	await(t, "", "condition=Ready", "clusterissuer/acme")
+	plainStranger.awaitAndKeep(t, news, http.StatusPermanentRedirect)
+	before := reloadsOf(t, stranger.proxies)
+
+	apply(t, "", root+"examples/listener-set.yaml", "testdata/fallback-set.yaml")
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Log(kube(t, "-n", namespace, "get", "challenges,listenersets,servedroutes", "-o", "yaml"))
+			t.Log(kube(t, "-n", edge, "get", template, "-o", "jsonpath={.status.conditions}"))
+		}
+	})
+	stranger.awaitAndKeep(t, news, http.StatusOK)
+	stranger.awaitAndKeep(t, noRoutes, http.StatusNotFound)
+
+	c.renew(t, namespace, "news-tls")
+	c.awaitPresented(t, "holdfast-proxy", "8443", news, c.secret(t, namespace, "news-tls"))
+	if diff := cmp.Diff(before, reloadsOf(t, stranger.proxies)); diff != "" {
+		t.Errorf("HAProxy has reloaded (-before +after):\n%s", diff)
+	}
+}
+
+var reloadSample = regexp.MustCompile(`(?m)^holdfast_agent_reloads_total.*`)
+
+// reloadsOf returns the samples in which the agents count their reloads.
+func reloadsOf(t *testing.T, proxies []string) (samples []string) {
+	t.Helper()
+	for _, proxy := range proxies {
+		metrics, err := fetch(t.Context(), http.DefaultClient, "http://"+net.JoinHostPort(proxy, "9445")+"/metrics")
+		must(t, err)
+		samples = append(samples, reloadSample.FindAllString(string(metrics), -1)...)
+	}
+	if len(samples) == 0 {
+		t.Fatal("the agents do not report their reloads")
+	}
+	return samples
 }
 
 // protectFleet gives all sites an allow list and a redirect to HTTPS, until the test ends.

@@ -21,8 +21,8 @@ type IngressConfig struct {
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=64
 	AdditionalClasses []ObjectName `json:"additionalClasses,omitempty"`
-	// gatewayAPI also serves HTTPRoutes and GRPCRoutes, with the same addresses and settings. The Gateway API's CRDs
-	// must be installed. Set it to {} for the defaults. It is off by default.
+	// gatewayAPI also serves HTTPRoutes and GRPCRoutes, on Gateways and their ListenerSets, with the same addresses and
+	// settings. The Gateway API's CRDs must be installed. Set it to {} for the defaults. It is off by default.
 	// +optional
 	GatewayAPI *GatewayAPI `json:"gatewayAPI,omitempty"`
 	// watch restricts the objects that the controller reads.

@@ -5,7 +5,7 @@ apiserver: {replicaCount: 1}
 proxy: {preStopSleepSeconds: 1}
 spec:
   ingress:
-    gatewayAPI: {gateways: ["web/*"]}
+    gatewayAPI: {gateways: ["web/*", "examples/*"]}
     listeners: {addresses: ["${POD_IP}"]}
   # As in the demo, a new leader cannot render without the block list.
   httpResources:
