@@ -184,7 +184,7 @@ func roleCommands(t *testing.T) []roleCommand {
 		{"retained diff " + view.Name + " " + view.Name, configReaderRole, 0, ""},
 		{"retained config " + view.Name + " --path " + certificate.Path, viewerRole, 3, "never served"},
 		{"get --raw /apis/" + views.SchemeGroupVersion.String() + "/namespaces/NAMESPACE/retainedcheckpoints/" + view.Name + "/config?path=" + pack.RecordsPath, configReaderRole, 0, certificate.Path},
-		{"retained verify", auditorRole, 2, "no permission to read secrets"},
+		{"retained verify", auditorRole, 2, "in Secrets that you may not read"},
 		{"retained verify --haproxy haproxy", auditorRole, 2, "HAProxy accepts the configuration"},
 		{"retained export " + view.Name + " -o OUT --with-log", auditorRole, 0, "frontend"},
 		{"retained export " + view.Name + " -o OUT --with-secrets", auditorRole, 3, "no permission to read Secret"},

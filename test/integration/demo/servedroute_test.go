@@ -75,6 +75,10 @@ func TestServedRoute_AnswersDevelopersAndAuditors(t *testing.T) {
 	fleetAuditor := bindRole(t, auditorRole, fleet)
 	expectAs(fleetAuditor, fleet, "retained routes --public", "blog.open edge Served Public", `shop edge Served Public \d+`)
 	expectAs(fleetAuditor, fleet, "retained routes idle -o yaml", "NoEndpoints")
+	expectAs(auditor, fleet, "retained status --as-group=system:masters", `unavailable web/idle \(idle.example\): NoEndpoints`, "web/blog.typo")
+	if out := expectAs(fleetAuditor, fleet, "retained status", "sites unknown"); strings.Contains(out, "idle") {
+		t.Errorf("the status names an object whose view the user may not read: %s", out)
+	}
 	kube(t, "-n", web, "create", "service", "clusterip", "late", "--tcp=80")
 	expect("get servedroute late", "NoEndpoints")
 
@@ -99,5 +103,6 @@ func TestServedRoute_AnswersDevelopersAndAuditors(t *testing.T) {
 	expect("get servedroute blog.open", "NotFound")
 	expectAs(auditor, fleet, "retained history --weakened --since 1h", "blog.office")
 	expectAs(auditor, fleet, "get changerecords --field-selector status.type=Weakened -o yaml", `after: Public before: Restricted \(AllowList\) name: blog.office`)
+	expectAs(auditor, fleet, "retained history --since 1d", `holdfast-controller\S+ is the leader, in epoch \d+`)
 	kube(t, "-n", fleet, "rollout", "status", "deployment/holdfast-controller")
 }
