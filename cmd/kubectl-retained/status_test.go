@@ -176,3 +176,11 @@ func TestVerify_SumsUpUnreadSecrets(t *testing.T) {
 		t.Errorf("got the exit code %d, want 2 and only the summary %q:\n%s", code, want, out)
 	}
 }
+
+func TestVerify_SumsUpSecretsThatFilesLack(t *testing.T) {
+	input := strings.ReplaceAll(read(t, testdataDir+"healthy.yaml"), "\n  kind: Secret\n", "\n  kind: Ignored\n")
+	code, out, _ := runPlugin(t, input, "kubectl-retained", "verify", "-f", "-")
+	if code != 2 || !strings.Contains(out, "The others are in Secrets that the input lacks.") || strings.Contains(out, "NotGiven:") {
+		t.Errorf("got the exit code %d, want 2 and only a summary:\n%s", code, out)
+	}
+}

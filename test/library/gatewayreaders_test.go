@@ -122,7 +122,7 @@ func TestGateway_AccessByHostAndScheme(t *testing.T) {
 
 	entries := loadView(t, out).Entries(liveAfter(out, out))
 	late := entries[len(entries)-1].Status
-	if got := fmt.Sprintln(late.State, late.Reason, late.Access); got != "Closed HostTaken Restricted\n" {
+	if got := fmt.Sprintln(late.State, late.Reason, late.Access); got != "Unavailable HostTaken Restricted\n" {
 		t.Errorf("the Ingress on the Gateways' host: got %s", got)
 	}
 	for _, a := range out.Artifacts {
