@@ -2783,11 +2783,11 @@ func schema_pkg_apis_retained_v1alpha1_RoutePath(ref common.ReferenceCallback) c
 					},
 					"action": {
 						SchemaProps: spec.SchemaProps{
-							Description: "action is what the proxies do with a request.\n\nPossible enum values:\n - `\"Close\"` refuses the request.\n - `\"Forward\"` sends the request to a Service.\n - `\"NotServed\"` means that the path has no route. Another route may take its requests.\n - `\"Redirect\"` responds with a redirect.\n - `\"Respond\"` responds with a fixed text.",
+							Description: "action is what the proxies do with a request.\n\nPossible enum values:\n - `\"Close\"` refuses the request.\n - `\"Forward\"` sends the request to a Service.\n - `\"NotServed\"` means that the path has no route. Another route may take its requests.\n - `\"Passthrough\"` sends the TLS connection to a Service without decrypting it. Access ignores what the pods check.\n - `\"Redirect\"` responds with a redirect.\n - `\"Respond\"` responds with a fixed text.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",
-							Enum:        []interface{}{"Close", "Forward", "NotServed", "Redirect", "Respond"},
+							Enum:        []interface{}{"Close", "Forward", "NotServed", "Passthrough", "Redirect", "Respond"},
 						},
 					},
 					"service": {
@@ -3502,7 +3502,7 @@ func schema_pkg_apis_retained_v1alpha1_WeakenedRoute(ref common.ReferenceCallbac
 					},
 					"reason": {
 						SchemaProps: spec.SchemaProps{
-							Description: "reason is Opened, ServiceExposed, SourcesWidened, TrustedProxiesWidened, HTTPSRedirectRemoved, AuthenticationRemoved or AuthenticationChanged.",
+							Description: "reason is Opened, ServiceExposed, SourcesWidened, TrustedProxiesWidened, HTTPSRedirectRemoved, PassthroughRemoved, AuthenticationRemoved or AuthenticationChanged.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",

@@ -89,10 +89,11 @@ func (d *Decider) Decide(in *Input) *Result {
 	// 2. Pair the revisions of each object, and give each host an owner. AssignHosts stores the admitted drafts in members.
 	members := admit.Revisions(rendered, waiting, held, inFleet, problems)
 	hosts := admit.AssignHosts(members, rendered, in.Owners, admit.Gateways{
-		Listeners: graph.Listeners,
-		Shares:    graph.Shares,
-		Restricts: graph.Restricts,
-		Refuses:   graph.Refuses,
+		Listeners:    graph.Listeners,
+		TLSListeners: graph.TLSListeners(),
+		Shares:       graph.Shares,
+		Restricts:    graph.Restricts,
+		Refuses:      graph.Refuses,
 
 		TenantListeners: graph.TenantListeners(),
 		TenantShares:    graph.TenantShares,

@@ -111,7 +111,11 @@ func EncodeOutcomes(r *Result, template StoredTemplate) []byte {
 	if r.HasTableScans() {
 		header.MinReaderVersion = versionWithoutNewKinds
 	}
-	if slices.ContainsFunc(r.rendered, func(d *parse.Declaration) bool { return d.Kind == model.KindListenerSet }) {
+
+	hasNewKind := func(d *parse.Declaration) bool {
+		return d.Kind == model.KindListenerSet || d.Kind == model.KindTLSRoute
+	}
+	if r.objects.Options.PassesThrough() || slices.ContainsFunc(r.rendered, hasNewKind) {
 		header.MinReaderVersion = readerVersion
 	}
 

@@ -56,6 +56,8 @@ func TestExpand_ErrorsNameTheField(t *testing.T) {
 		"ingress: {tenants: {authURLs: [x]}}":                            "spec.ingress.tenants.authURLs:",
 		"ingress: {defaults: {annotations: {allowlist-source-rang: x}}}": "spec.ingress.defaults.annotations:",
 		"ingress: {publish: {addresses: ['192.0.2.1:80']}}":              "spec.ingress.publish.addresses:",
+
+		"ingress: {gatewayAPI: {passthrough: true}, listeners: {tlsAtLoadBalancer: true}}": "spec.ingress.gatewayAPI.passthrough:",
 	} {
 		if _, err := Expand(decodeSpec(t, fields), "edge"); err == nil || !strings.HasPrefix(err.Error(), want) {
 			t.Errorf("%s: error = %v, want %q", fields, err, want)

@@ -290,9 +290,9 @@ func TestListenerSet_ResumeKeepsHeldEdit(t *testing.T) {
 		edit func(*tenants)
 		held string
 	}{
-		"too many listeners":          {func(s *tenants) { s.putSet("team", manyHosts()...) }, "holdfast.listenersets team/web"},
+		"too many listeners":           {func(s *tenants) { s.putSet("team", manyHosts()...) }, "holdfast.listenersets team/web"},
 		"listeners multiply the paths": {func(s *tenants) { s.putSet("team", manyHosts()[:4]...) }, "holdfast.listenersets team/web"},
-		"too many paths":              {func(s *tenants) { setPaths(s, 12) }, "holdfast.httproutes team/web"},
+		"too many paths":               {func(s *tenants) { setPaths(s, 12) }, "holdfast.httproutes team/web"},
 	} {
 		for _, when := range []string{"before the rollback", "while pinned"} {
 			t.Run(name+"/"+when, func(t *testing.T) {

@@ -352,6 +352,7 @@ var watchedKinds = map[string]schema.GroupVersionResource{
 	"HTTPRoute":      {Group: "gateway.networking.k8s.io", Version: "v1", Resource: "httproutes"},
 	"ListenerSet":    {Group: "gateway.networking.k8s.io", Version: "v1", Resource: "listenersets"},
 	"GRPCRoute":      {Group: "gateway.networking.k8s.io", Version: "v1", Resource: "grpcroutes"},
+	"TLSRoute":       {Group: "gateway.networking.k8s.io", Version: "v1", Resource: "tlsroutes"},
 	"ReferenceGrant": {Group: "gateway.networking.k8s.io", Version: "v1beta1", Resource: "referencegrants"},
 	"SecurityPolicy": {Group: "gateway.envoyproxy.io", Version: "v1alpha1", Resource: "securitypolicies"},
 

@@ -165,7 +165,7 @@ func TestFeed_FollowsGatewayCRDsAndPermissions(t *testing.T) {
 			{nil, "httproute:pay edge Served None True", nil},
 			{errNoCRD, "httproute:pay edge Removing None Progressing False", nil},
 			{nil, "httproute:pay edge Served None True", nil},
-			{errWithheld, "httproute:pay edge Served None Unknown", []string{"gatewayclasses", "gateways", "grpcroutes", "httproutes", "listenersets"}},
+			{errWithheld, "httproute:pay edge Served None Unknown", []string{"gatewayclasses", "gateways", "grpcroutes", "httproutes", "listenersets", "tlsroutes"}},
 		} {
 			w.crds.respondWith(step.err)
 			w.expectRoutes(step.want)

@@ -147,16 +147,21 @@ func (x *index) addLibrary(withoutSecrets bool) {
 	}
 
 	// A listener for one host affects no other. A wildcard can have several rows.
-	listeners := sets.New[string]()
+	listeners := sets.New[model.HTTPSListener]()
 	for _, row := range x.maps[rows.ListenersMap].Entries {
-		listeners.Insert(row.Value)
+		listeners.Insert(rows.ReadListener(row.Value))
 	}
 
-	for hostname := range listeners {
-		if strings.HasPrefix(hostname, "*") {
-			x.addForHost(hostname, "HTTPS listener for "+hostname, rows.Value{Shown: "on"})
+	for l := range listeners {
+		name := "HTTPS listener"
+		if l.PassesThrough {
+			name = "TLS listener"
+		}
+
+		if strings.HasPrefix(l.Hostname, "*") {
+			x.addForHost(l.Hostname, name+" for "+l.Hostname, rows.Value{Shown: "on"})
 		} else {
-			set(hostname, "HTTPS listener", rows.Value{Shown: "on"}, nil, nil)
+			set(l.Hostname, name, rows.Value{Shown: "on"}, nil, nil)
 		}
 	}
 

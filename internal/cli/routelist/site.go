@@ -92,9 +92,12 @@ func describePath(r views.RoutePath) string {
 		text += " with " + strings.Join(r.Matches, ", ")
 	}
 
-	if r.Action == views.ActionForward {
+	switch r.Action {
+	case views.ActionForward:
 		text += " -> Service " + r.Service
-	} else {
+	case views.ActionPassthrough:
+		text += " -> Passthrough to Service " + r.Service
+	default:
 		text += " -> " + string(r.Action)
 	}
 	if r.Weight != nil {
@@ -120,7 +123,7 @@ func hasEndpoints(s *views.ServedRouteStatus) bool {
 			return false
 		}
 
-		forwards = forwards || slices.ContainsFunc(f.Routes, func(r views.RoutePath) bool { return r.Action == views.ActionForward })
+		forwards = forwards || slices.ContainsFunc(f.Routes, func(r views.RoutePath) bool { return r.Action.LeadsToService() })
 	}
 	return forwards
 }

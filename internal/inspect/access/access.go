@@ -211,6 +211,9 @@ func (a *Access) isProtected() bool {
 
 func (a *Access) reachesPods() bool { return a.Level != None && !a.Redirects }
 
+// passesThrough reports whether the route is open, and only its pods decrypt the connections.
+func (a *Access) passesThrough() bool { return a.Kind == model.KindTLSRoute && a.Level != None }
+
 func (a *Access) declaresSameAs(other *Access) bool {
 	return a.Object == other.Object && a.revision == other.revision
 }

@@ -78,9 +78,9 @@ type comparison struct {
 	before, after *Table
 	// compared has the results of compareRoutes.
 	compared map[[2]*Access]bool
-	// lostRedirects has the pairs that compareRedirect has reported, and owners the results of ownerOf.
-	lostRedirects map[[2]*Access]bool
-	owners        map[*rows.Site]string
+	// lostEncryption has the pairs that compareEncryption has reported, and owners the results of ownerOf.
+	lostEncryption map[[2]*Access]bool
+	owners         map[*rows.Site]string
 	// addedPaths caches the results of pathsAddedTo.
 	addedPaths map[string][]string
 	// stepsLeft is the work that the current host or removed path may still cause.
@@ -90,12 +90,12 @@ type comparison struct {
 
 func newComparison(before, after *Table) *comparison {
 	return &comparison{
-		before:        before,
-		after:         after,
-		compared:      map[[2]*Access]bool{},
-		lostRedirects: map[[2]*Access]bool{},
-		owners:        map[*rows.Site]string{},
-		addedPaths:    map[string][]string{},
+		before:         before,
+		after:          after,
+		compared:       map[[2]*Access]bool{},
+		lostEncryption: map[[2]*Access]bool{},
+		owners:         map[*rows.Site]string{},
+		addedPaths:     map[string][]string{},
 	}
 }
 
@@ -342,12 +342,12 @@ func (c *comparison) compareSuccessors(was Removed, after []possibleRoute, unmat
 			return
 		}
 
-		mayBeWeaker := (isProtected || taken.requiresHTTPS()) && !is.redirectsToHTTPS
+		mayBeWeaker := (isProtected || taken.requiresHTTPS() || taken.passesThrough()) && !is.redirectsToHTTPS
 		if mayBeWeaker && !unmatched[is.pattern] && c.mayTake(is, was.routes) {
 			hidesAccess := is.suspended && !was.access.isClosedLike(is.Access)
 			if is.isUnserved() || hidesAccess {
 				isUndecided = true
-			} else if isProtected && c.compareRoutes(was.access, is.Access) || c.compareRedirect(taken, is.Access) {
+			} else if isProtected && c.compareRoutes(was.access, is.Access) || c.compareEncryption(taken, is.Access) {
 				isWeakened = true
 			}
 		}

@@ -169,12 +169,25 @@ func (c *comparison) mayTake(is possibleRoute, tried []possibleRoute) bool {
 	return !slices.ContainsFunc(tried[:last], func(missed possibleRoute) bool { return missed.when != "" && is.when.Implies(missed.when) })
 }
 
-// compareRedirect returns true if a route that was served only over HTTPS is now served over HTTP. It reports each pair once.
-func (c *comparison) compareRedirect(was possibleRoute, is *Access) bool {
-	isLost := was.requiresHTTPS() && is.reachesPods()
-	if pair := [2]*Access{was.Access, is}; isLost && !c.lostRedirects[pair] {
-		c.lostRedirects[pair] = true
-		c.report(was.Access, is, "HTTPSRedirectRemoved")
+// compareEncryption returns true if a route that was served only over HTTPS is now served over HTTP, or if the proxies now
+// decrypt a host whose pods did that, and may have checked client certificates. It reports each pair once.
+func (c *comparison) compareEncryption(was possibleRoute, is *Access) bool {
+	isDefaultBackend := is.Name == ""
+	var reason string
+	switch {
+	case !is.reachesPods():
+		return false
+	case was.requiresHTTPS():
+		reason = "HTTPSRedirectRemoved"
+	case was.passesThrough() && !is.passesThrough() && !isDefaultBackend:
+		reason = "PassthroughRemoved"
+	default:
+		return false
 	}
-	return isLost
+
+	if pair := [2]*Access{was.Access, is}; !c.lostEncryption[pair] {
+		c.lostEncryption[pair] = true
+		c.report(was.Access, is, reason)
+	}
+	return true
 }

@@ -184,7 +184,7 @@ func (t *Table) hasProtection(s *rows.Site) bool {
 		for c := range rows.Choices(value) {
 			a := t.access(s, c.Route)
 			mayRedirect := s.Name.Scheme == model.HTTP && (a.httpsOnly || a.Redirects)
-			if a.isProtected() || mayRedirect {
+			if a.isProtected() || a.passesThrough() || mayRedirect {
 				return true
 			}
 		}

@@ -20,6 +20,9 @@ func (h *Hosts) admitDrafts(m *Member, problems model.Problems) {
 		switch {
 		case rule.Tenant != "" && !h.isListening(rule.Tenant, rule.Site):
 			problems.Add(h.takenFromListener(rule))
+		case h.isDecryptedByTenant(m, rule.Site) && h.MayUse(m.Namespace, rule.Site):
+			problems.Report(rule.From, model.ReasonHostTaken,
+				"the HTTPS listener of a ListenerSet gets the connections for host %s; remove that listener, or use another host", rule.Site.Host)
 		case h.MayUse(m.Namespace, rule.Site):
 			m.HasHost = true
 			if rule.Site.IsTable() && !m.Auxiliary && len(rule.Drafts) > 0 {

@@ -21,8 +21,7 @@ func (h *Hosts) GatewayHosts(problems model.Problems) []model.GatewayHost {
 		return nil
 	}
 
-	isIngress := func(r *model.Route) bool { return r.From.Kind == model.KindIngress }
-	hasHostlessIngress := slices.ContainsFunc(h.sites[model.AnyHost].Routes, isIngress)
+	hasHostlessIngress := h.hasHostlessIngress()
 	copies := tableCopies{copies: map[copyKey]*model.TableCopy{}, namespaces: map[*model.Site]sets.Set[string]{}}
 
 	hosts := map[string]model.GatewayHost{}
@@ -45,6 +44,10 @@ func (h *Hosts) GatewayHosts(problems model.Problems) []model.GatewayHost {
 		}
 	}
 	return slices.SortedFunc(maps.Values(hosts), func(a, b model.GatewayHost) int { return strings.Compare(a.Host, b.Host) })
+}
+
+func (h *Hosts) hasHostlessIngress() bool {
+	return slices.ContainsFunc(h.sites[model.AnyHost].Routes, func(r *model.Route) bool { return r.From.Kind == model.KindIngress })
 }
 
 // gatewayHostnames returns the hosts and wildcards that may need tables of their own.

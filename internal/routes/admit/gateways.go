@@ -13,6 +13,8 @@ import (
 // Gateways describes the served listeners of the fleet's Gateways.
 type Gateways struct {
 	Listeners model.Listeners
+	// TLSListeners has the hostnames of the Listeners with the protocol TLS.
+	TLSListeners sets.Set[string]
 	// Shares reports whether a listener for exactly this host has a selector that admits the namespace.
 	Shares func(namespace, host string) bool
 	// Restricts reports whether the HTTPS listener for exactly this host admits only some namespaces, and Refuses

@@ -55,9 +55,9 @@ func (h *Hosts) isSharedByTenant(namespace, host string) bool {
 	})
 }
 
-// HTTPSListeners returns the hostname of the HTTPS listener for each of some hosts and wildcards. The most specific entry
+// httpsHostnames returns the hostname of the HTTPS listener for each of some hosts and wildcards. The most specific entry
 // applies to a request. It has all served listeners, and the exceptions from the wildcard listeners of tenants.
-func (h *Hosts) HTTPSListeners() map[string]string {
+func (h *Hosts) httpsHostnames() map[string]string {
 	all := map[string]string{}
 	for l := range h.gateways.Listeners {
 		if l.Scheme == model.HTTPS {

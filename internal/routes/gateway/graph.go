@@ -270,12 +270,12 @@ func (g *Graph) Shares(namespace, host string) bool {
 	return false
 }
 
-// Restricts reports whether the HTTPS listener for exactly this host admits only some namespaces.
+// Restricts reports whether the HTTPS or TLS listener for exactly this host admits only some namespaces.
 func (g *Graph) Restricts(host string) bool {
 	return slices.ContainsFunc(g.httpsListenerOf(host), func(l *listener) bool { return !l.namespaces.admitsAll() })
 }
 
-// Refuses reports whether the HTTPS listener for exactly this host refuses a namespace other than that of its Gateway.
+// Refuses reports whether the HTTPS or TLS listener for exactly this host refuses a namespace other than that of its Gateway.
 func (g *Graph) Refuses(namespace, host string) bool {
 	return slices.ContainsFunc(g.httpsListenerOf(host), func(l *listener) bool {
 		return namespace != l.from.Namespace && !l.namespaces.admits(namespace, g.namespaces[namespace])
@@ -389,8 +389,10 @@ func (g *Graph) stateOfHostname(r *Route, ref v1.ParentReference, hostname strin
 
 	var admitting, refusing []*listener
 	for _, l := range gw.listeners {
+		// For example, an HTTP listener does not refuse a TLSRoute whose own listener is missing.
+		hasOtherProtocol := l.isTLS() != (r.Kind == model.KindTLSRoute)
 		switch {
-		case !l.isNamedBy(ref) || !l.hasSupportedProtocol():
+		case !l.isNamedBy(ref) || !l.hasSupportedProtocol() || hasOtherProtocol:
 		case l.admits(r, g.namespaces[r.Namespace]):
 			admitting = append(admitting, l)
 		default:
@@ -488,6 +490,8 @@ func (g *Graph) attachTo(gw *fleetGateway, r *Route, ref v1.ParentReference, pla
 		p.refusal = newFault(v1.RouteReasonNotAllowedByListeners, "its Gateway does not allow it; ask the Gateway's owner to change allowedListeners")
 	case !isNamed:
 		p.refusal = newFault(v1.RouteReasonNoMatchingParent, "the %s has no listener with this sectionName and port; correct them", gw.Kind)
+	case !isAdmitted && r.Kind == model.KindTLSRoute && !g.in.Options.PassesThrough():
+		p.refusal = newFault(v1.RouteReasonNotAllowedByListeners, "the fleet decrypts all connections; ask the operator to set spec.ingress.gatewayAPI.passthrough")
 	case !isAdmitted && gw.Tenant() != "":
 		p.refusal = newFault(v1.RouteReasonNotAllowedByListeners, "no listener admits this kind of route from this namespace, "+
 			"and from: All acts as Same outside the Gateway's namespace; ask the ListenerSet's owner for a selector in allowedRoutes")

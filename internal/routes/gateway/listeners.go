@@ -53,7 +53,7 @@ type listener struct {
 // removedListener is the held revision of a listener that the edit removes. It admits nothing.
 var removedListener = &listener{}
 
-// hasSupportedProtocol is false for protocols other than HTTP and HTTPS, such as TCP.
+// hasSupportedProtocol is false for a protocol such as TCP, and for TLS if checkPassthrough refuses it.
 func (l *listener) hasSupportedProtocol() bool { return l.Scheme != "" }
 
 var schemes = map[v1.ProtocolType]string{v1.HTTPProtocolType: model.HTTP, v1.HTTPSProtocolType: model.HTTPS}
@@ -70,7 +70,14 @@ func (g *Graph) newFleetGateway(source *Gateway) *fleetGateway {
 			l.Scheme = model.HTTPS
 		}
 
+		passthroughRefusal := g.checkPassthrough(l)
+		if l.isTLS() && !passthroughRefusal.exists() {
+			l.Scheme = model.HTTPS
+		}
+
 		switch {
+		case passthroughRefusal.exists():
+			l.refusal = passthroughRefusal
 		case !l.hasSupportedProtocol() && source.isSet() && spec.Port == ports[model.HTTP]:
 			l.refusal = newFault(v1.ListenerReasonProtocolConflict, "the fleet serves HTTP on this port; use that protocol")
 		case !l.hasSupportedProtocol():
@@ -108,12 +115,12 @@ func (gw *Gateway) closureOf(index int, protocol v1.ProtocolType) string {
 	if tls.Backend != nil {
 		fields = append(fields, "spec.tls.backend")
 	}
-	if index != noIndex && hasUnsupportedTLS(gw.Spec.Listeners[index].TLS) {
+	if index != noIndex && hasUnsupportedTLS(&gw.Spec.Listeners[index]) {
 		fields = append(fields, fmt.Sprintf("spec.listeners[%d].tls.options or mode", index))
 	}
 
 	for _, field := range fields {
-		if protocol == v1.HTTPSProtocolType || !strings.HasPrefix(field, "spec.tls.frontend") {
+		if protocol != v1.HTTPProtocolType || !strings.HasPrefix(field, "spec.tls.frontend") {
 			return "the " + gw.Kind + "'s field " + field + " is not supported; if it protects the routes, first give them " +
 				"annotations such as auth-url, or use Ingresses with auth-tls-secret for client certificates, and only then remove it"
 		}
@@ -121,23 +128,33 @@ func (gw *Gateway) closureOf(index int, protocol v1.ProtocolType) string {
 	return ""
 }
 
-func hasUnsupportedTLS(tls *v1.ListenerTLSConfig) bool {
-	return tls != nil && (len(tls.Options) > 0 || ptr.Deref(tls.Mode, v1.TLSModeTerminate) != v1.TLSModeTerminate)
+func hasUnsupportedTLS(spec *v1.Listener) bool {
+	hasWrongMode := spec.Protocol != v1.TLSProtocolType && modeOf(spec) != v1.TLSModeTerminate
+	return hasWrongMode || spec.TLS != nil && len(spec.TLS.Options) > 0
 }
 
 func (l *listener) readAllowedRoutes() {
+	supported := []string{model.KindHTTPRoute, model.KindGRPCRoute}
+	if l.isTLS() {
+		supported = []string{model.KindTLSRoute}
+	}
+
 	allowed := ptr.Deref(l.spec.AllowedRoutes, v1.AllowedRoutes{})
 	if len(allowed.Kinds) == 0 && l.hasSupportedProtocol() {
-		allowed.Kinds = []v1.RouteGroupKind{{Kind: model.KindHTTPRoute}, {Kind: model.KindGRPCRoute}}
+		for _, kind := range supported {
+			allowed.Kinds = append(allowed.Kinds, v1.RouteGroupKind{Kind: v1.Kind(kind)})
+		}
 	}
 
 	l.kinds = []v1.RouteGroupKind{}
 	for _, k := range allowed.Kinds {
-		isRoute := ptr.Deref(k.Group, v1.GroupName) == v1.GroupName && (k.Kind == model.KindHTTPRoute || k.Kind == model.KindGRPCRoute)
-		if isRoute && l.hasSupportedProtocol() {
+		isRoute := ptr.Deref(k.Group, v1.GroupName) == v1.GroupName && slices.Contains(supported, string(k.Kind))
+		switch {
+		case isRoute && l.hasSupportedProtocol():
 			l.kinds = append(l.kinds, v1.RouteGroupKind{Group: new(v1.Group(v1.GroupName)), Kind: k.Kind})
-		} else {
-			l.invalidRef = newFault(v1.ListenerReasonInvalidRouteKinds, "allowedRoutes.kinds has an unsupported kind; use HTTPRoute or GRPCRoute")
+		case isRoute && l.isTLS(): // the kind is right, and the refusal says what is wrong
+		default:
+			l.invalidRef = newFault(v1.ListenerReasonInvalidRouteKinds, "allowedRoutes.kinds has an unsupported kind; use %s", strings.Join(supported, " or "))
 		}
 	}
 

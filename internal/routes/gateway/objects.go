@@ -78,7 +78,7 @@ type Grant struct {
 	Spec v1.ReferenceGrantSpec
 }
 
-// Route is one revision of an HTTPRoute or a GRPCRoute.
+// Route is one revision of an HTTPRoute, a GRPCRoute or a TLSRoute.
 type Route struct {
 	Revision
 	v1.CommonRouteSpec
@@ -90,7 +90,7 @@ type Route struct {
 // Hostnames returns the canonical hostnames, which must not be modified. A route without any has model.AnyHost.
 func (r *Route) Hostnames() []string { return r.hostnames }
 
-// rule is a rule of either kind of route. They differ only in their matches, and in the fields that GRPCRoute lacks.
+// rule is a rule of any kind of route. They differ only in their matches, and in the fields that some kinds lack.
 type rule[M any] struct {
 	v1.HTTPRouteRule
 	Matches []M `json:"matches"`
@@ -112,6 +112,8 @@ func Decode(object map[string]any) (any, error) {
 		return decodeRoute(object, httpMatch)
 	case model.KindGRPCRoute:
 		return decodeRoute(object, grpcMatch)
+	case model.KindTLSRoute:
+		return decodeTLSRoute(object)
 	}
 	return nil, nil
 }
@@ -162,12 +164,7 @@ func decodeRoute[M any](object map[string]any, convert func(M) match) (*Route, e
 	}
 
 	out.CommonRouteSpec = spec.CommonRouteSpec
-	for _, given := range orZeroValue(spec.Hostnames) {
-		if host := parse.RuleHost(given); host != "" {
-			out.hostnames = append(out.hostnames, host)
-		}
-	}
-
+	out.hostnames = canonicalHostnames(spec.Hostnames)
 	for _, given := range orZeroValue(spec.Rules) {
 		converted := rule[match]{HTTPRouteRule: given.HTTPRouteRule}
 		for _, m := range orZeroValue(given.Matches) {
@@ -177,6 +174,15 @@ func decodeRoute[M any](object map[string]any, convert func(M) match) (*Route, e
 		out.rules = append(out.rules, converted)
 	}
 	return out, nil
+}
+
+func canonicalHostnames[S ~string](all []S) (hostnames []string) {
+	for _, given := range orZeroValue(all) {
+		if host := parse.RuleHost(string(given)); host != "" {
+			hostnames = append(hostnames, host)
+		}
+	}
+	return hostnames
 }
 
 // orZeroValue gives an empty list one element, whose defaults then apply.

@@ -254,6 +254,11 @@ func weightOf(ref *v1.HTTPBackendRef) int {
 }
 
 func (d *declarer) applyRule(c *parse.Draft, rule *rule[match], backend *v1.HTTPBackendRef) error {
+	if c.PassesThrough() {
+		c.Traffic = model.Traffic{} // the fleet's defaults for requests
+		return nil
+	}
+
 	c.Traffic.HTTP2 = d.Kind == model.KindGRPCRoute
 	before := c.Traffic
 	filters := slices.Concat(rule.Filters, backend.Filters)

@@ -56,7 +56,7 @@ var SupportedFeatures = strings.Fields(`
 	HTTPRouteBackendProtocolH2C HTTPRouteBackendProtocolWebSocket HTTPRouteBackendRequestHeaderModification HTTPRouteCORS
 	HTTPRouteDestinationPortMatching HTTPRouteHostRewrite HTTPRouteMethodMatching HTTPRouteNamedRouteRule HTTPRoutePathRedirect HTTPRoutePathRewrite
 	HTTPRoutePortRedirect HTTPRouteQueryParamMatching HTTPRouteResponseHeaderModification HTTPRouteSchemeRedirect
-	ListenerSet ReferenceGrant`)
+	ListenerSet ReferenceGrant TLSRoute`)
 
 // The types of the conditions that are true if all is well. Each is then also its own reason.
 const (
@@ -252,7 +252,7 @@ func (g *Graph) addresses() (all []v1.GatewayStatusAddress) {
 
 func (g *Graph) listenerConditions(gw *fleetGateway, l *listener, index *secrets.Index, overlaps bool) []metav1.Condition {
 	unresolved := l.invalidRef
-	hasCertificate := l.Scheme != model.HTTPS || g.in.Options.Listeners.TLSAtLoadBalancer
+	hasCertificate := l.Scheme != model.HTTPS || l.isTLS() || g.in.Options.Listeners.TLSAtLoadBalancer
 	for _, name := range l.secrets {
 		switch secret := cmp.Or(index.Held[name], index.Current[name]); {
 		case g.in.Options.Listeners.TLSAtLoadBalancer:

@@ -17,8 +17,8 @@ type Fleet struct {
 	Sites []*Site
 	// GatewayHosts get their routes from the sites that are tables.
 	GatewayHosts []GatewayHost `json:",omitempty"`
-	// HTTPSListeners has the hostname of the HTTPS listener that a host or a wildcard belongs to.
-	HTTPSListeners map[string]string `json:"-"`
+	// HTTPSListeners has the listener on port 443 that a host or a wildcard belongs to.
+	HTTPSListeners map[string]HTTPSListener `json:"-"`
 	// AuthBackends are the Service ports of authentication servers.
 	AuthBackends []*Backend `json:",omitempty"`
 	// ClientPolicies are the enforced policies for client certificates, oldest first.

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// The schemes of listeners.
+// The schemes of listeners. One with the protocol TLS has HTTPS, because both compete for the server names of one port.
 const (
 	HTTP  = "http"
 	HTTPS = "https"
@@ -53,6 +53,15 @@ func (all Listeners) For(scheme, host string) (Listener, bool) {
 		}
 	}
 	return Listener{}, false
+}
+
+// HTTPSListener says what happens to a connection on port 443.
+type HTTPSListener struct {
+	Hostname string
+	// PassesThrough means that a host of the Gateways is never decrypted. Without a working TLSRoute, it is dropped.
+	PassesThrough bool
+	// DropsUnknown means that the names that neither a Gateway nor an Ingress serves are dropped too.
+	DropsUnknown bool
 }
 
 // MaxTables bounds the tables that one request is looked up in.

@@ -17,6 +17,7 @@ const (
 	KindListenerSet = "ListenerSet"
 	KindHTTPRoute   = "HTTPRoute"
 	KindGRPCRoute   = "GRPCRoute"
+	KindTLSRoute    = "TLSRoute"
 	KindGrant       = "ReferenceGrant"
 	// KindUnknown stands for a kind that only another release knows. See ParseRowName.
 	KindUnknown = "Object"
@@ -54,6 +55,7 @@ var GatewayKinds = []Kind{
 	{Name: KindListenerSet, Resource: "listenersets", Version: "v1", Role: RoleGateways, HasStatus: true, Optional: true},
 	{Name: KindHTTPRoute, Resource: "httproutes", Version: "v1", Role: RoleRoutes, HasStatus: true},
 	{Name: KindGRPCRoute, Resource: "grpcroutes", Version: "v1", Role: RoleRoutes, HasStatus: true, Optional: true},
+	{Name: KindTLSRoute, Resource: "tlsroutes", Version: "v1", Role: RoleRoutes, HasStatus: true, Optional: true},
 	{Name: KindGrant, Resource: "referencegrants", Version: "v1beta1", Role: RoleGrants},
 }
 

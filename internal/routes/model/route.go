@@ -79,6 +79,9 @@ func (r *Route) ServiceNamed(name string) Object {
 // IsClosed reports whether all requests are refused.
 func (r *Route) IsClosed() bool { return r.Action.Kind == Close }
 
+// PassesThrough reports whether the route gets whole TLS connections instead of requests. Its path is then "/".
+func (r *Route) PassesThrough() bool { return r.From.Kind == KindTLSRoute }
+
 // Service returns the Service that gets the requests, or the zero value.
 func (r *Route) Service() Object {
 	if r.Action.Kind != Forward {

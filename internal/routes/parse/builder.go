@@ -20,7 +20,13 @@ import (
 // apply to a whole host, or have a counterpart in the Gateway API.
 var portable = regexp.MustCompile(`/(\w+-source-range|auth-.*|enable-global-auth|satisfy|limit-.*|(proxy|client-max)-body-size|proxy-(read|send)-timeout|backend-protocol|force-ssl-redirect)$`)
 
-func isPortable(key string) bool {
+// forConnections matches those of them that work on a TLSRoute, or that turn off a default which would close it.
+var forConnections = regexp.MustCompile(`/(\w+-source-range|enable-global-auth|satisfy|limit-.*)$`)
+
+func isPortable(kind, key string) bool {
+	if kind == model.KindTLSRoute {
+		return forConnections.MatchString(key)
+	}
 	return portable.MatchString(key) && !appliesToHost(key) && !strings.HasSuffix(key, "-snippet")
 }
 
@@ -49,11 +55,17 @@ func NewBuilder(d *Declaration, onlyChallenges bool, options *Options) *Builder 
 	source := networkingv1.Ingress{ObjectMeta: *d.Meta}
 	source.Annotations = maps.Clone(source.Annotations)
 	waived := splitList(source.Annotations[AnnotationWaiver])
-	var refused []string
+	var refused, notApplied []string
 	for _, key := range slices.Sorted(maps.Keys(source.Annotations)) {
-		if isImplemented(key) && !isPortable(key) && !slices.Contains(waived, key) {
+		if !isImplemented(key) || isPortable(d.Kind, key) || slices.Contains(waived, key) {
+			continue
+		}
+
+		delete(source.Annotations, key)
+		if d.Kind == model.KindTLSRoute && !affectsAccess(key) {
+			notApplied = append(notApplied, key)
+		} else {
 			refused = append(refused, key)
-			delete(source.Annotations, key)
 		}
 	}
 
@@ -62,6 +74,10 @@ func NewBuilder(d *Declaration, onlyChallenges bool, options *Options) *Builder 
 	p.unsupported = append(p.unsupported, refused...)
 	d.Closed = p.closes()
 	d.Problems = p.problems(d.At(AnnotationsField), d.Object)
+	if len(notApplied) > 0 {
+		d.Problems = append(d.Problems, model.NewProblem(d.At(AnnotationsField), model.ReasonAnnotationNotApplied,
+			"these annotations have no effect, because the proxies cannot read the requests: %s; remove them", formatKeys(notApplied)))
+	}
 	return &Builder{parser: p}
 }
 

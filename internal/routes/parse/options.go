@@ -106,6 +106,9 @@ func (o *Options) validateGatewayAPI() error {
 	if o.GatewayAPI == nil {
 		return nil
 	}
+	if o.PassesThrough() && o.Listeners.TLSAtLoadBalancer {
+		return errors.New("gatewayAPI.passthrough: no TLS connection reaches a fleet with listeners.tlsAtLoadBalancer; remove one of them, or use two fleets")
+	}
 	if o.Defaults.client != nil {
 		return errors.New("gatewayAPI: routes cannot enforce the default auth-tls-secret; set that annotation on the Ingresses instead, or use two fleets")
 	}
@@ -124,6 +127,9 @@ func (o *Options) validateGatewayAPI() error {
 
 // ServesIngresses is false if the fleet serves only the Gateway API.
 func (o *Options) ServesIngresses() bool { return o.GatewayAPI == nil || !o.GatewayAPI.Exclusive }
+
+// PassesThrough reports whether listeners may have the protocol TLS.
+func (o *Options) PassesThrough() bool { return o.GatewayAPI != nil && o.GatewayAPI.Passthrough }
 
 func (o *Options) parseHosts() error {
 	o.HostOwners = map[string]string{}

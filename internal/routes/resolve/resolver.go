@@ -111,7 +111,7 @@ func (r *resolver) addRoutes(m *admit.Member, clientCertErr error) {
 			route.Traffic = draft.Traffic
 			route.Action = draft.Action
 			r.applyAuthentication(route, auth)
-			routeErr = cmp.Or(r.applyClientPolicy(route), r.applyDefaults(route, m.Inherited))
+			routeErr = cmp.Or(r.applyClientPolicy(route), r.applyDefaults(route, m.Inherited), checkPassthrough(route))
 		}
 
 		// This also reports the problems of a closed route's Service.
@@ -133,6 +133,16 @@ func (r *resolver) addRoutes(m *admit.Member, clientCertErr error) {
 
 		r.out.Routes = append(r.out.Routes, route)
 	}
+}
+
+// checkPassthrough returns an error if a TLSRoute has inherited a protection that must read its requests.
+func checkPassthrough(route *model.Route) error {
+	needsRequests := route.Access.Authentication != nil || route.Access.ClientPolicy != nil
+	if route.PassesThrough() && needsRequests {
+		return model.Errorf("the fleet's default authentication cannot check connections that pass through; "+
+			"ask the operator to add %s/ to spec.ingress.defaults.exemptPaths", route.Site.Host)
+	}
+	return nil
 }
 
 // resolveProtections resolves the authentication of an object, and counts its networks toward its namespace's limit. It

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -130,6 +131,10 @@ func (r *resolver) forward(route *model.Route, to *networkingv1.IngressServiceBa
 	switch service := r.Services.Get(name); {
 	case service == nil:
 		r.problems.Report(from, model.ReasonServiceNotFound, "%s does not exist", name)
+	case service.Spec.Type == corev1.ServiceTypeExternalName && route.PassesThrough():
+		r.problems.Report(from, model.ReasonBackendUnsupported, "%s is of type ExternalName, which a TLSRoute cannot use; use a Service with endpoints", name)
+		route.Action = model.Action{Kind: model.Close, Status: http.StatusInternalServerError}
+		return
 	case service.Spec.Type == corev1.ServiceTypeExternalName:
 		var err error
 		port, err = r.externalPort(service, to.Port)
@@ -156,7 +161,7 @@ func (r *resolver) forward(route *model.Route, to *networkingv1.IngressServiceBa
 	}
 
 	protocol := route.Traffic.Protocol
-	if protocol == "" && port != nil {
+	if protocol == "" && port != nil && !route.PassesThrough() {
 		protocol = protocolOf(port, route.Traffic.HTTP2)
 	}
 

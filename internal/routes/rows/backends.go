@@ -26,6 +26,8 @@ const (
 	affinityProfile = "affinity"
 	hashProfile     = "hash"
 	closedProfile   = "closed"
+	// streamProfile forwards bytes. It has no rules, because the frontend checks the connections of TLSRoutes.
+	streamProfile = "stream"
 	// tlsProfile has a longer connect timeout. It is also the suffix of the variants of other profiles that do.
 	tlsProfile = "tls"
 )
@@ -37,6 +39,10 @@ var lightFlags = sets.New("body-size", "timeout", "client-timeout", "tunnel-time
 
 // profileOf returns the profile with the fewest rules that implements all settings of a route.
 func profileOf(r *model.Route, useLightProfile bool) string {
+	if r.PassesThrough() {
+		return streamProfile
+	}
+
 	s := settingsOf(r)
 	if useLightProfile && s.profile == featuresProfile && lightFlags.HasAll(s.flags...) {
 		return lightProfile

@@ -52,7 +52,7 @@ func ChangedHosts(before, after Maps) map[string]bool {
 func ChangedListeners(before, after Maps) []string {
 	hosts := sets.New[string]()
 	for _, row := range changedEntries(before, after, ListenersMap) {
-		hosts.Insert(row.Value)
+		hosts.Insert(ReadListener(row.Value).Hostname)
 	}
 
 	// An edited row is there twice, in its old and its new form.

@@ -108,7 +108,9 @@ func (r *CheckReader) Read(host string, route Route) Checks {
 	hasDefaultList := c.DefaultAllow || c.DefaultDeny
 	if c.HasAllow || has("denylist") || hasDefaultList {
 		c.Allow = r.networks(route.idForSetting("allow"), "allow|", "pass")
-		c.Proxies = r.networks("", "", "proxy") // the trusted proxies have no ID and no prefix
+		if !route.PassesThrough() { // nobody reads its X-Forwarded-For
+			c.Proxies = r.networks("", "", "proxy") // the trusted proxies have no ID and no prefix
+		}
 	}
 	if has("denylist") {
 		// A route's deny list is always stored under its own ID. The fleet's default deny list is a separate check.

@@ -57,7 +57,10 @@ func (r Route) Refuses() bool {
 	return r.Backend == ClosedBackend && !r.hasFlag("500") && !r.hasFlag("503")
 }
 
-// Object returns the Ingress, HTTPRoute or GRPCRoute. Its name is empty for the operator's default backend.
+// PassesThrough is like model.Route.PassesThrough.
+func (r Route) PassesThrough() bool { return r.Object().Kind == model.KindTLSRoute }
+
+// Object returns the Ingress or the route. Its name is empty for the operator's default backend.
 func (r Route) Object() model.Object { return model.ParseRowName(r.Namespace, r.RowName) }
 
 // ServiceObject returns the Service, whose name is empty if the route has none.

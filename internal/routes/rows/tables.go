@@ -22,7 +22,7 @@ import (
 const (
 	// TablesMap has the rows of all tables.
 	TablesMap = "maps/holdfast.gateway-paths.map"
-	// ListenersMap has the hostnames of the HTTPS listeners as its values.
+	// ListenersMap has the listeners on port 443 as its values. See encodeListener.
 	ListenersMap = "maps/holdfast.gateway-listeners.map"
 
 	gatewayMark = "gateway;"
@@ -198,8 +198,26 @@ func (w *writer) addGatewayHosts(f *model.Fleet) {
 	}
 
 	for _, host := range slices.Sorted(maps.Keys(f.HTTPSListeners)) {
-		w.add("gateway-listeners", reversedKey(host), f.HTTPSListeners[host])
+		w.add("gateway-listeners", reversedKey(host), encodeListener(f.HTTPSListeners[host]))
 	}
+}
+
+// encodeListener returns the hostname and a mark for each other field, as in "*.x.org;tls;drop".
+func encodeListener(l model.HTTPSListener) string {
+	value := l.Hostname
+	if l.PassesThrough {
+		value += ";tls"
+	}
+	if l.DropsUnknown {
+		value += ";drop"
+	}
+	return value
+}
+
+// ReadListener reads a value of ListenersMap.
+func ReadListener(value string) model.HTTPSListener {
+	hostname, marks, _ := strings.Cut(value, ";")
+	return model.HTTPSListener{Hostname: hostname, PassesThrough: strings.HasPrefix(marks, "tls"), DropsUnknown: strings.HasSuffix(marks, "drop")}
 }
 
 func (w *writer) encodeTable(source *model.TableCopy) writtenTable {

@@ -87,12 +87,17 @@ func (x certificateIndex) lookup(host string) *views.RouteCertificate {
 	return x[model.WildcardOf(host)]
 }
 
+// needsCertificate reports whether a path is served, and the proxies may decrypt its requests.
+func needsCertificate(row rows.Row) bool {
+	return row.Route != "" && row.Site.Scheme != model.HTTP && !rows.ReadRoute(row.Route).PassesThrough()
+}
+
 // reportMissing marks s as Degraded if a Gateway's HTTPS listener has no certificate for one of its hosts. An Ingress has
 // such a problem in its outcome, but a listener's Secret is the Gateway's, which has no view.
 func (x certificateIndex) reportMissing(s *views.RouteFleet, paths []rows.Row) {
 	at := slices.IndexFunc(paths, func(row rows.Row) bool {
 		isSingleHost := !strings.HasPrefix(row.Site.Host, "*")
-		return row.Route != "" && row.Site.Scheme == model.HTTPS && isSingleHost && x.lookup(row.Site.Host) == nil
+		return needsCertificate(row) && row.Site.Scheme == model.HTTPS && isSingleHost && x.lookup(row.Site.Host) == nil
 	})
 	if at < 0 || reachesNoService(s.State) {
 		return

@@ -394,7 +394,7 @@ func (e *loadedEntry) addForward(added sets.Set[string], f forward) {
 // summarizeAccess returns the access of an object. routes must be sorted with the most open first. A redirect reaches
 // no pod, so it counts only if the object has no route to a Service.
 func summarizeAccess(routes []views.RoutePath, withoutRedirects access.Level) views.Access {
-	hasService := slices.ContainsFunc(routes, func(r views.RoutePath) bool { return r.Action == views.ActionForward })
+	hasService := slices.ContainsFunc(routes, func(r views.RoutePath) bool { return r.Action.LeadsToService() })
 	hasUnknown := slices.ContainsFunc(routes, func(r views.RoutePath) bool { return r.Access == views.AccessUnknown })
 	switch {
 	case len(routes) > 0 && !hasService:
@@ -427,6 +427,9 @@ func (l *loader) describeRoute(e *loadedEntry, row rows.Row) (views.RoutePath, [
 		r.Action = views.ActionRespond
 	case rows.RespondsItself(route.Backend):
 		r.Action = views.ActionRedirect
+	case route.PassesThrough():
+		r.Action = views.ActionPassthrough
+		r.Service = clean(route.ServicePort(), maxNameBytes)
 	default:
 		r.Action = views.ActionForward
 		r.Service = clean(route.ServicePort(), maxNameBytes)
@@ -437,7 +440,7 @@ func (l *loader) describeRoute(e *loadedEntry, row rows.Row) (views.RoutePath, [
 	}
 
 	r.Exempt = rows.ReadRoute(row.Route).IsExempt()
-	if row.Route != "" && r.Scheme != model.HTTP {
+	if needsCertificate(row) {
 		r.Certificate = l.certificates.lookup(row.Site.Host)
 	}
 	if rows.ReadRoute(row.Route).VerifiesClients() {

@@ -45,7 +45,7 @@ func explainAccess(f *views.RouteFleet, access views.Access) string {
 	switch {
 	case f.Access != access:
 		return "Access is " + string(access) + " because another fleet serves it"
-	case has(views.ActionForward):
+	case has(views.ActionForward), has(views.ActionPassthrough):
 		return "Access will be " + string(access) + " once the Service is available"
 	case has(views.ActionRedirect):
 		return "Access is " + string(access) + " because it still sends a redirect"

@@ -4,10 +4,10 @@ metadata:
   name: holdfast-controller-gateway-api
 rules:
 - apiGroups: [gateway.networking.k8s.io]
-  resources: [gatewayclasses, gateways, listenersets, httproutes, grpcroutes, referencegrants]
+  resources: [gatewayclasses, gateways, listenersets, httproutes, grpcroutes, tlsroutes, referencegrants]
   verbs: [list, watch]
 - apiGroups: [gateway.networking.k8s.io]
-  resources: [gatewayclasses/status, gateways/status, listenersets/status, httproutes/status, grpcroutes/status]
+  resources: [gatewayclasses/status, gateways/status, listenersets/status, httproutes/status, grpcroutes/status, tlsroutes/status]
   verbs: [patch]
 # These policies close their targets. The controller keeps nothing else of them.
 - apiGroups: [gateway.networking.k8s.io]
@@ -41,6 +41,7 @@ rules:
   - gateways.gateway.networking.k8s.io
   - httproutes.gateway.networking.k8s.io
   - grpcroutes.gateway.networking.k8s.io
+  - tlsroutes.gateway.networking.k8s.io
   - listenersets.gateway.networking.k8s.io
   - referencegrants.gateway.networking.k8s.io
   verbs: [get]
@@ -65,7 +66,7 @@ metadata:
 rules:
 # Without these rules, the views cannot tell whether a new or edited route is pending.
 - apiGroups: [gateway.networking.k8s.io]
-  resources: [httproutes, grpcroutes]
+  resources: [httproutes, grpcroutes, tlsroutes]
   verbs: [get, list, watch]
 - apiGroups: [gateway.networking.k8s.io]
   resources: [gatewayclasses, gateways, listenersets]
@@ -91,7 +92,7 @@ metadata:
   name: retained-previewer-gateway-api
 rules:
 - apiGroups: [gateway.networking.k8s.io]
-  resources: [gateways, listenersets, httproutes, grpcroutes, referencegrants, backendtlspolicies]
+  resources: [gateways, listenersets, httproutes, grpcroutes, tlsroutes, referencegrants, backendtlspolicies]
   verbs: [list]
 - apiGroups: [gateway.envoyproxy.io]
   resources: [securitypolicies, envoyextensionpolicies, clienttrafficpolicies]

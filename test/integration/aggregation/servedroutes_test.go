@@ -223,7 +223,7 @@ func checkRoutesWithoutCRD(t *testing.T, crds string) {
 
 // checkUnwatchedRoutes restarts the API server without its permission to read the Gateway API.
 func checkUnwatchedRoutes(t *testing.T) {
-	const warning = "Warning: " + views.UnwatchedWarning + " gatewayclasses, gateways, grpcroutes, httproutes, listenersets,"
+	const warning = "Warning: " + views.UnwatchedWarning + " gatewayclasses, gateways, grpcroutes, httproutes, listenersets, tlsroutes,"
 	kube(t, "delete", "clusterrolebinding", "holdfast-apiserver-gateway-api")
 	kube(t, "-n", system, "rollout", "restart", "deployment/holdfast-apiserver")
 	kube(t, "-n", system, "rollout", "status", "deployment/holdfast-apiserver", "--timeout=3m")

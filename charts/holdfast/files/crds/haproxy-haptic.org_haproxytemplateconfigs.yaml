@@ -4,7 +4,7 @@ kind: CustomResourceDefinition
 metadata:
   annotations:
     controller-gen.kubebuilder.io/version: v0.23.0
-    haproxy-haptic.org/schema-revision: "3"
+    haproxy-haptic.org/schema-revision: "4"
   name: haproxytemplateconfigs.haproxy-haptic.org
 spec:
   group: haproxy-haptic.org
@@ -496,6 +496,12 @@ spec:
                         maxItems: 256
                         type: array
                         x-kubernetes-list-type: atomic
+                      passthrough:
+                        description: |-
+                          passthrough serves listeners with the protocol TLS, whose TLSRoutes get connections without decryption. requestRules,
+                          tls and default headers do not apply to those hosts. All other HTTPS connections then take a second hop within
+                          HAProxy, which costs CPU. It cannot be combined with listeners.tlsAtLoadBalancer. Defaults to false.
+                        type: boolean
                     type: object
                   limits:
                     description: limits bounds connections, headers, and what each

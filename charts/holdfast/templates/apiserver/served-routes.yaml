@@ -57,7 +57,7 @@ metadata:
 rules:
 # Without these rules, the views cannot tell whether a new or edited route is pending.
 - apiGroups: [gateway.networking.k8s.io]
-  resources: [httproutes, grpcroutes]
+  resources: [httproutes, grpcroutes, tlsroutes]
   verbs: [get, list, watch]
 - apiGroups: [gateway.networking.k8s.io]
   resources: [gatewayclasses, gateways, listenersets]

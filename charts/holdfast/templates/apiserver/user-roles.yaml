@@ -99,7 +99,7 @@ metadata:
   {{- include "holdfast.labels" (list $) }}
 rules:
 - apiGroups: [gateway.networking.k8s.io]
-  resources: [gateways, listenersets, httproutes, grpcroutes, referencegrants, backendtlspolicies]
+  resources: [gateways, listenersets, httproutes, grpcroutes, tlsroutes, referencegrants, backendtlspolicies]
   verbs: [list]
 - apiGroups: [gateway.envoyproxy.io]
   resources: [securitypolicies, envoyextensionpolicies, clienttrafficpolicies]

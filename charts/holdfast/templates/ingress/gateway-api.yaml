@@ -25,10 +25,10 @@ metadata:
   {{- include "holdfast.labels" (list $) }}
 rules:
 - apiGroups: [gateway.networking.k8s.io]
-  resources: [gatewayclasses, gateways, listenersets, httproutes, grpcroutes, referencegrants]
+  resources: [gatewayclasses, gateways, listenersets, httproutes, grpcroutes, tlsroutes, referencegrants]
   verbs: [list, watch]
 - apiGroups: [gateway.networking.k8s.io]
-  resources: [gatewayclasses/status, gateways/status, listenersets/status, httproutes/status, grpcroutes/status]
+  resources: [gatewayclasses/status, gateways/status, listenersets/status, httproutes/status, grpcroutes/status, tlsroutes/status]
   verbs: [patch]
 # These policies close their targets. The controller keeps nothing else of them.
 - apiGroups: [gateway.networking.k8s.io]
@@ -62,6 +62,7 @@ rules:
   - gateways.gateway.networking.k8s.io
   - httproutes.gateway.networking.k8s.io
   - grpcroutes.gateway.networking.k8s.io
+  - tlsroutes.gateway.networking.k8s.io
   - listenersets.gateway.networking.k8s.io
   - referencegrants.gateway.networking.k8s.io
   verbs: [get]

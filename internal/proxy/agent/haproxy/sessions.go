@@ -28,6 +28,10 @@ type Session struct {
 	Routing bool
 }
 
+// streamsFrontend carries whole TLS connections in the Ingress library, if passthrough is on. Its sessions are never Blocked
+// or Routing: they buffer no uploads, and their rules wait only for the ClientHello.
+const streamsFrontend = "holdfast_streams"
+
 // sessionID accepts only hexadecimal IDs, so that no other text from a response ends up in a command.
 var sessionID = regexp.MustCompile(`^0x[0-9a-f]+$`)
 
@@ -46,9 +50,10 @@ func ParseSessions(response io.Reader) ([]Session, error) {
 			_, writeTimeout, _ := strings.Cut(strings.TrimSuffix(field(" scb="), "]"), ",wex=")
 			server := field(" srv=")
 			connection, _, _ := strings.Cut(wordAfter(field(" scf="), ",fd="), ",")
+			isRequest := frontend != streamsFrontend
 			sessions = append(sessions, Session{
 				ID: id, Epoch: field(" epoch="), Backend: field(" be="), Server: server,
-				Blocked: writeTimeout != "", Routing: server == "<none>",
+				Blocked: isRequest && writeTimeout != "", Routing: isRequest && server == "<none>",
 				Connection: connection, HTTP1: strings.HasSuffix(requestLine, ` HTTP/1.1"`),
 			})
 		}

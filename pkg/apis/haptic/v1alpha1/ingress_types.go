@@ -80,6 +80,11 @@ type GatewayAPI struct {
 	// exclusive serves no Ingresses, which would be a way around the listeners' allowedRoutes. Defaults to false.
 	// +optional
 	Exclusive bool `json:"exclusive,omitempty"`
+	// passthrough serves listeners with the protocol TLS, whose TLSRoutes get connections without decryption. requestRules,
+	// tls and default headers do not apply to those hosts. All other HTTPS connections then take a second hop within
+	// HAProxy, which costs CPU. It cannot be combined with listeners.tlsAtLoadBalancer. Defaults to false.
+	// +optional
+	Passthrough bool `json:"passthrough,omitempty"`
 }
 
 // ControllerName returns the name in the GatewayClass, and in the status of routes.

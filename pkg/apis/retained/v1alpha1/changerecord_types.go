@@ -146,7 +146,8 @@ type WeakenedRoute struct {
 	Before string `json:"before"`
 	// after is the new access, in the same form.
 	After string `json:"after"`
-	// reason is Opened, ServiceExposed, SourcesWidened, TrustedProxiesWidened, HTTPSRedirectRemoved, AuthenticationRemoved or AuthenticationChanged.
+	// reason is Opened, ServiceExposed, SourcesWidened, TrustedProxiesWidened, HTTPSRedirectRemoved, PassthroughRemoved,
+	// AuthenticationRemoved or AuthenticationChanged.
 	Reason string `json:"reason"`
 	// fieldManager is the name that the author of the edit gave itself. It is absent if the author is unknown.
 	// +optional

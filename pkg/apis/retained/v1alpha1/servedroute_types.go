@@ -256,6 +256,8 @@ type RouteAction string
 const (
 	// ActionForward sends the request to a Service.
 	ActionForward RouteAction = "Forward"
+	// ActionPassthrough sends the TLS connection to a Service without decrypting it. Access ignores what the pods check.
+	ActionPassthrough RouteAction = "Passthrough"
 	// ActionRedirect responds with a redirect.
 	ActionRedirect RouteAction = "Redirect"
 	// ActionRespond responds with a fixed text.
@@ -265,6 +267,9 @@ const (
 	// ActionNotServed means that the path has no route. Another route may take its requests.
 	ActionNotServed RouteAction = "NotServed"
 )
+
+// LeadsToService reports whether the action is Forward or Passthrough.
+func (a RouteAction) LeadsToService() bool { return a == ActionForward || a == ActionPassthrough }
 
 // Protection is a check that restricts access to a route.
 // +enum
