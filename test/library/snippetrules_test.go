@@ -179,6 +179,50 @@ func TestIngressLibrary_RewriteToURLRedirectsHostWithoutPaths(t *testing.T) {
 	})
 }
 
+func TestIngressLibrary_SnippetRedirectsKeepFragments(t *testing.T) {
+	var s regexSite
+	s.add("shop/a a/", inLocation("return 302 https://b.test/x#y; # comment"))
+	s.add("shop/b b/", inServer("location = /o { return 301 /n#y; } rewrite ^/r https://b.test/#/z redirect;#deny all;"))
+	s.add("shop/c c/", inLocation("add_header A b#c; deny all;"))
+	s.expect(t, map[string]string{
+		"a/?q": "302 https://b.test/x#y", "b/o": "301 http://b/n#y", "b/r": "302 https://b.test/#/z", "b/": "b /", "c/": "403",
+	})
+}
+
+func TestIngressLibrary_ConfigurationSnippetAppliesToHostWithoutPaths(t *testing.T) {
+	var s regexSite
+	const everything = "rewrite ^/(.*)$ https://new.test/$1 redirect;"
+	for host, snippet := range map[string]string{
+		"all": everything, "paths": everything, "root": everything, "regex": everything,
+		"some":     "rewrite ^/old https://new.test/ permanent;",
+		"gone":     "return 410;",
+		"forwards": "rewrite ^/a /b break; " + everything,
+		"denied":   "deny all; " + everything,
+	} {
+		s.objects += hostOnlyYAML(host, inLocation(snippet))
+	}
+	s.add("shop/own paths/own")
+	s.add("shop/admin paths/admin", onlyOthers)
+	s.add("shop/acme paths" + someChallenge)
+	s.add("shop/whole root/")
+	s.add("shop/expression regex/a/.*", useRegex)
+	s.add("shop/owner shared/o")
+	s.objects += strings.Replace(hostOnlyYAML("shared", inLocation(everything)), "namespace: shop", "namespace: tenant", 1)
+	s.expect(t, map[string]string{
+		"all/x?q": "302 https://new.test/x?q", "some/old": "301 https://new.test/", "some/x": "404", "gone/": "410", "forwards/a": "404", "denied/": "403",
+		"paths/x": "302 https://new.test/x", "paths/own": "own /own", "paths/admin": "403", "paths" + someChallenge: "acme " + someChallenge,
+		"root/x": "whole /x", "regex/a/b": "expression /a/b", "regex/b": "302 https://new.test/b",
+		"shared/o": "owner /o", "shared/x": "404", "shared" + someChallenge: "404",
+	})
+}
+
+func TestIngressLibrary_IgnoresPassthroughAnnotation(t *testing.T) {
+	var s regexSite
+	s.add("shop/a a/", "ssl-passthrough: 'true'")
+	s.add("shop/b b/", "ssl-passthrough: 'true'", onlyOthers)
+	s.expect(t, map[string]string{"a/": "a /", "b/": "403"})
+}
+
 // hostOnlyYAML returns an Ingress whose rule has a host and no paths.
 func hostOnlyYAML(host, annotation string) string {
 	return fmt.Sprintf("\n---\n{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {namespace: shop, name: %s, annotations: {nginx.ingress.kubernetes.io/%s}},"+

@@ -162,8 +162,10 @@ type Snippet struct {
 	// Declared is the directive's pattern as its author wrote it, such as "= /health" for a location or "^/old" for a rewrite.
 	// It is empty for a return outside a location.
 	Declared string `json:",omitempty"`
-	// WholeHost is true for a server-snippet. Other directives take requests only from the route with the same origin.
+	// WholeHost is true for a server-snippet. The directives of a path take requests only from the route with the same origin.
 	WholeHost bool `json:",omitempty"`
+	// AfterPaths is true for the configuration-snippet of a rule without paths. It gets the requests that no path matches.
+	AfterPaths bool `json:",omitempty"`
 	// Refuses is true if the directive responds with an error status.
 	Refuses bool `json:",omitempty"`
 	// Literal is true for a location with a plain path, or with an expression such as ^/metrics that only spells one out.

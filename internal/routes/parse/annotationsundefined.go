@@ -43,7 +43,7 @@ var (
 	// protectiveNames are the annotations whose absence can expose an application.
 	protectiveNames = strings.Fields(`authurl authtype authsecret authsignin authtlssecret authtlsverifyclient authtlsmatchcn allowlistsourcerange
 		whitelistsourcerange denylistsourcerange configurationsnippet serversnippet enablemodsecurity enableowaspcorerules limitrps limitrpm
-		limitconnections sslredirect forcesslredirect sslpassthrough proxysslsecret proxysslverify rewritetarget`)
+		limitconnections sslredirect forcesslredirect proxysslsecret proxysslverify rewritetarget`)
 
 	withoutPunctuation = strings.NewReplacer("-", "", "_", "", ".", "")
 )

@@ -345,7 +345,7 @@ func newIngress(source *networkingv1.Ingress, options *Options) *Declaration {
 	}
 
 	for at := range source.Spec.Rules {
-		p.addRule(&source.Spec.Rules[at], d.At(fmt.Sprintf("spec.rules[%d]", at)))
+		p.addRule(&source.Spec.Rules[at], d.At(fmt.Sprintf("spec.rules[%d]", at)), options)
 	}
 
 	if len(source.Spec.Rules) == 0 {
@@ -366,7 +366,7 @@ func newIngress(source *networkingv1.Ingress, options *Options) *Declaration {
 
 // addRule adds a rule with a draft for each listed path, a draft for "/" if app-root is set, and a fallback draft if the
 // Ingress has a default backend or redirects the whole host.
-func (p *parser) addRule(given *networkingv1.IngressRule, from model.Origin) {
+func (p *parser) addRule(given *networkingv1.IngressRule, from model.Origin, options *Options) {
 	rule := Rule{From: from, Site: model.HostSite(RuleHost(given.Host))}
 	if rule.Site.IsZero() {
 		_, err := canonicalHost(given.Host)
@@ -393,14 +393,28 @@ func (p *parser) addRule(given *networkingv1.IngressRule, from model.Origin) {
 		}
 
 		rule.Drafts = append(rule.Drafts, c)
-	} else if given.HTTP == nil && p.redirects.appRoot == nil && len(p.snippets.server.orderedRules()) == 0 {
-		rule.Drafts = append(rule.Drafts, Draft{
-			Route: model.Route{From: from, Site: rule.Site},
-			Err:   errors.New("the rule has no paths and the Ingress has no defaultBackend"),
-		})
+	} else if given.HTTP == nil {
+		p.completePathless(&rule, options)
 	}
 
 	p.out.Rules = append(p.out.Rules, rule)
+}
+
+// completePathless adds the configuration-snippet to a rule that has only a host, or else an error if nothing serves that host.
+func (p *parser) completePathless(rule *Rule, options *Options) {
+	// On a host that other namespaces may use, the snippet could take their requests, such as ACME challenges.
+	isOwnHost := rule.Site != model.AnySite && !options.IsShared(rule.Site.Host)
+	if isOwnHost {
+		p.addSnippetAfterPaths(rule)
+	}
+
+	hasSnippets := len(rule.Snippets) > 0 || len(p.snippets.server.orderedRules()) > 0
+	if p.redirects.appRoot == nil && !hasSnippets {
+		rule.Drafts = append(rule.Drafts, Draft{
+			Route: model.Route{From: rule.From, Site: rule.Site},
+			Err:   errors.New("the rule has no paths and the Ingress has no defaultBackend"),
+		})
+	}
 }
 
 // fallback returns the draft for the requests that match no path of a rule's host.

@@ -99,6 +99,16 @@ func (p *parser) addSnippets(host *Rule) {
 	p.addConfigurationSnippet(host)
 }
 
+// addSnippetAfterPaths applies the configuration-snippet to the requests that match no path of a host, as ingress-nginx
+// does for a rule without paths.
+func (p *parser) addSnippetAfterPaths(host *Rule) {
+	for _, rule := range p.snippets.configuration.responses() {
+		rule.AfterPaths = true
+		allPaths := p.draft(p.out.At(AnnotationsField), host.Site, model.Prefix("/"))
+		host.Snippets = append(host.Snippets, p.snippetDraft(allPaths, rule))
+	}
+}
+
 // addConfigurationSnippet adds a draft for each path and rule, and marks the paths that snippets affect.
 func (p *parser) addConfigurationSnippet(host *Rule) {
 	rules := p.snippets.configuration.orderedRules()

@@ -240,6 +240,16 @@ func (b *block) orderedRules() []snippetRule {
 	return slices.Concat(b.locations, rules)
 }
 
+// responses returns the rules that need no Service, up to the first one that does, because that one ends the search.
+func (b *block) responses() []snippetRule {
+	rules := b.orderedRules()
+	forwards := func(r snippetRule) bool { return r.rewrite != nil && !r.isRedirect() }
+	if at := slices.IndexFunc(rules, forwards); at >= 0 {
+		return rules[:at]
+	}
+	return rules
+}
+
 func (b *block) refuses() bool {
 	return slices.ContainsFunc(b.orderedRules(), snippetRule.isRefusal)
 }

@@ -14,8 +14,8 @@ const maxSnippetBytes = 16 << 10
 const snippetSpace = " \t\r\n"
 
 // snippetWord matches a word in double quotes, in single quotes or without quotes. A word without quotes must not
-// contain a character that nginx could read as syntax.
-var snippetWord = regexp.MustCompile(`^(?s:"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|(?:\$\{\w+\}|\\\S|[^\s;{}"'\\#])+)`)
+// contain a character that nginx could read as syntax. As in nginx, # starts a comment only between words.
+var snippetWord = regexp.MustCompile(`^(?s:"(?:[^"\\]|\\.)*"|'(?:[^'\\]|\\.)*'|(?:\$\{\w+\}|\\\S|[^\s;{}"'\\])+)`)
 
 var snippetEscapes = strings.NewReplacer(`\"`, `"`, `\'`, `'`, `\\`, `\`, `\t`, "\t", `\r`, "\r", `\n`, "\n")
 

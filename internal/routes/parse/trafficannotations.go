@@ -17,6 +17,9 @@ const corsOptions = "cors-allow-origin cors-allow-methods cors-allow-headers cor
 // AnnotationBufferSize is the annotation with which ingress-nginx accepts larger response headers.
 const AnnotationBufferSize = ingressNginx + "proxy-buffer-size"
 
+// AnnotationPassthrough is the annotation with which ingress-nginx lets the pods terminate TLS, if a flag allows that.
+const AnnotationPassthrough = ingressNginx + "ssl-passthrough"
+
 // trafficAnnotations each set one field of model.Traffic for all routes of an Ingress.
 var trafficAnnotations = []annotation[model.Traffic]{
 	{
@@ -101,7 +104,7 @@ var ignorableAnnotations = []annotationGroup{
 	{
 		support: ignorable, onlyIf: isOneOf("false", "off"), description: "Only with the value `false` or `off`.",
 		keys: slices.Concat(
-			keys(ingressNginx, "ssl-passthrough enable-modsecurity enable-owasp-core-rules proxy-ssl-verify"),
+			keys(ingressNginx, "enable-modsecurity enable-owasp-core-rules proxy-ssl-verify"),
 			keys(haproxyTech, "ssl-passthrough server-ssl"), keys(haproxyIngress, "ssl-passthrough secure-backends hsts"),
 			keys(nginx, "hsts"),
 			keys(legacy, "ssl-passthrough secure-backends"), keys(kong, "strip-path")),
@@ -180,6 +183,10 @@ var noticeableAnnotations = []annotationGroup{
 		support:     noticeable,
 		keys:        keys(ingressNginx, "server-alias alias"),
 		description: "the aliases are not served; add a rule for each of them",
+	},
+	{
+		support: noticeable, harmlessIf: isOneOf("false", "off"), keys: []string{AnnotationPassthrough},
+		description: "the proxy terminates TLS, as ingress-nginx does by default; if the pods must terminate it, replace the Ingress with a TLSRoute",
 	},
 	{
 		support:     noticeable,

@@ -27,7 +27,7 @@ func (p *protector) orderSnippets(s *site) {
 	}
 
 	s.Snippets = nil
-	forHost, byPath := groupSnippets(all)
+	forHost, afterPaths, byPath := groupSnippets(all)
 	guardRefusals(s, all)
 
 	o := snippetOrder{protector: p, site: s, unplacedForHost: forHost, stepsByNamespace: map[string]int{}, placed: map[model.Key]bool{}}
@@ -46,21 +46,25 @@ func (p *protector) orderSnippets(s *site) {
 		o.placePath(r, byPath[r.From])
 	}
 
+	o.unplacedForHost = append(o.unplacedForHost, afterPaths...)
 	o.placeAllForHost()
 	s.Routes = o.ordered
 }
 
-// groupSnippets separates the routes of server-snippets from those that belong to one path.
-func groupSnippets(all []*model.Route) (forHost []*model.Route, byPath map[model.Origin][]*model.Route) {
+// groupSnippets separates the routes of server-snippets, of rules without paths, and of single paths.
+func groupSnippets(all []*model.Route) (forHost, afterPaths []*model.Route, byPath map[model.Origin][]*model.Route) {
 	byPath = map[model.Origin][]*model.Route{}
 	for _, r := range all {
-		if r.Path.Snippet.WholeHost {
+		switch {
+		case r.Path.Snippet.WholeHost:
 			forHost = append(forHost, r)
-		} else {
+		case r.Path.Snippet.AfterPaths:
+			afterPaths = append(afterPaths, r)
+		default:
 			byPath[r.From] = append(byPath[r.From], r)
 		}
 	}
-	return forHost, byPath
+	return forHost, afterPaths, byPath
 }
 
 // snippetOrder builds the final list of a site's routes.
