@@ -30,6 +30,10 @@ are forbidden, or absent from the files, are listed and assumed to be valid.
 ConfigMap, the restrictions of the load balancer, and the settings that admit
 more Ingresses. It lists the keys that it cannot convert.
 
+--accept turns a difference that you have reviewed into a note. Give it the
+name that is printed in brackets. Without its prefix NAMESPACE/NAME:, that name
+applies to all Ingresses. A refusal cannot be accepted.
+
 Exit codes:
   0  everything works
   1  an Ingress or a setting of ingress-nginx differs or is refused
@@ -40,7 +44,10 @@ const previewExamples = `  # Check a cluster before you move from ingress-nginx
   %[1]s preview --class nginx
 
   # Check manifests against the values with which you install the chart
-  %[1]s preview -f ingresses.yaml --values values.yaml -o json`
+  %[1]s preview -f ingresses.yaml --values values.yaml -o json
+
+  # Pass the check after you have replaced block-user-agents with requestRules
+  %[1]s preview --values values.yaml --accept block-user-agents`
 
 func newPreviewCommand(o *options) *cobra.Command {
 	var request preview.Request
@@ -95,6 +102,7 @@ func newPreviewCommand(o *options) *cobra.Command {
 	cmd.Flag("all-namespaces").Usage = "Check all namespaces. This is the default unless -n is set."
 	flags := cmd.Flags()
 	flags.StringVar(&request.Class, "class", "nginx", "Check the Ingresses of this IngressClass.")
+	flags.StringSliceVar(&request.Accepted, "accept", nil, "Report the differences with these names as notes. Can be repeated.")
 	flags.BoolVar(&request.IsDefaultClass, "default-class", false, "Assume that the class is the cluster's default, so that Ingresses without a class are checked too.")
 	flags.StringVar(&valuesFile, "values", "", "Read the operator's settings from this file, which has the chart's values or an HAProxyTemplateConfig.")
 	return cmd

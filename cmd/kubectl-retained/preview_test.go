@@ -224,7 +224,7 @@ func TestPreview_ExplainsAnnotations(t *testing.T) {
 	for annotation, want := range map[string]string{
 		"ssl-redirect: false":     "none of the readable Ingresses",
 		"proxy-read-timeout: 60":  "an annotation is a number, and must be a quoted string",
-		"ssl-passthrough: 'true'": "set backend-protocol to HTTPS",
+		"ssl-passthrough: 'true'": "serve the host with a TLSRoute",
 	} {
 		t.Run(annotation, func(t *testing.T) {
 			_, out, errOut := runPlugin(t, nginxIngress("a/a", "x.example/", annotation), "kubectl-retained", "preview", "-f", "-")
@@ -364,7 +364,7 @@ func TestPreview_ReportsFleetWideFindingsOnce(t *testing.T) {
 	objects := nginxIngress("a/a", "x.example/", "proxy-body-size: 1m") + nginxIngress("a/b", "y.example/", "proxy-body-size: 2m") +
 		nginxConfigMap("server-snippet: a, proxy-read-timeout: '5'")
 	_, out, _ := runPlugin(t, objects, "kubectl-retained", "preview", "-f", "-")
-	for _, want := range []string{"proxy-body-size", "server-snippet", "proxy-read-timeout", "Differences for the whole fleet: 2"} {
+	for _, want := range []string{"proxy-body-size", "sets server-snippet", "sets proxy-read-timeout", "Differences for the whole fleet: 2"} {
 		if strings.Count(out, want) != 1 {
 			t.Errorf("want %q once:\n%s", want, out)
 		}
@@ -441,7 +441,6 @@ func TestPreview_FailsOnlyForNoticeableDifferences(t *testing.T) {
 	}
 	noSecret := strings.Replace(tlsIngress, "secretName: tls", "", 1)
 	unlisted := strings.Replace(nginxIngress("a/a", "x.example/", "ssl-redirect: 'false'"), "rules:", "tls: [{hosts: [y.example], secretName: tls}], rules:", 1)
-	passthrough := plainIngress + nginxIngress("a/b", "x.example/b", "ssl-passthrough: 'true'")
 	tcp := plainIngress + nginxController("--tcp-services-configmap=old/other")
 	for _, tc := range []struct {
 		name, objects string
@@ -467,9 +466,6 @@ func TestPreview_FailsOnlyForNoticeableDifferences(t *testing.T) {
 		{"unlisted host without a certificate", unlisted + secret("y.example") + nginx, 0, "no trusted certificate"},
 		{"unlisted host with a certificate", unlisted + secret("x.example") + nginx, 1, "no trusted certificate"},
 		{"unlisted host with an unknown certificate", unlisted + nginx, 1, "no trusted certificate"},
-		{"unused passthrough", passthrough + nginx, 1, "kubectl annotate ingress -n a b nginx.ingress.kubernetes.io/ssl-passthrough-\n"},
-		{"beside unused passthrough", passthrough + nginxController("--enable-ssl-passthrough=false"), 1, "works: 1"},
-		{"passthrough", passthrough + nginxController("--enable-ssl-passthrough"), 1, "set backend-protocol"},
 		{"no TCP services", tcp + other(""), 0, ""},
 		{"TCP services", tcp + other("'22': 'a/git:22'"), 1, "--tcp-services"},
 		{"unknown TCP services", tcp, 1, "--tcp-services"},

@@ -9,6 +9,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 	"github.com/holdfast-project/holdfast/internal/routes/secrets"
 )
@@ -91,7 +92,7 @@ func TestMissingEntries_NamesMissingAuthURLs(t *testing.T) {
 	} {
 		in := inputOf(t, "1 a/a x.example/")
 		in.Ingresses[0].Annotations = annotationsOf("auth-url=" + url)
-		if got := fmt.Sprint(decide(t, in, optionsOf(t, "class: holdfast")).MissingEntries("")["tenants.authURLs"]); got != want {
+		if got := fmt.Sprint(decide(t, in, optionsOf(t, "class: holdfast")).MissingEntries("", func(model.Origin) bool { return true })["tenants.authURLs"]); got != want {
 			t.Errorf("%s: got %s, want %s", url, got, want)
 		}
 	}

@@ -13,8 +13,8 @@ import (
 )
 
 // MissingEntries returns, by the path of a list in spec.user, the entries that the operator would have to add for the
-// objects of a namespace, or of all namespaces if it is empty.
-func (r *Result) MissingEntries(namespace string) map[string][]string {
+// objects of a namespace, or of all namespaces if it is empty. needsHost selects the paths for which a host should be granted.
+func (r *Result) MissingEntries(namespace string, needsHost func(model.Origin) bool) map[string][]string {
 	missing := map[string][]string{}
 	addIf := func(condition bool, option, entry string) {
 		if condition {
@@ -29,7 +29,7 @@ func (r *Result) MissingEntries(namespace string) map[string][]string {
 		}
 
 		for c := range m.Drafts {
-			isRefused := !c.Site.IsZero() && !r.objects.Hosts.MayUse(m.Namespace, c.Site)
+			isRefused := !c.Site.IsZero() && !r.objects.Hosts.MayUse(m.Namespace, c.Site) && needsHost(c.From)
 			addIf(isRefused && c.Site == model.AnySite, "tenants.hostlessNamespaces", m.Namespace)
 			addIf(isRefused && c.Site != model.AnySite, "tenants.sharedHosts", c.Site.String())
 			addIf(c.Traffic.ClusterIP &&

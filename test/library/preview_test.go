@@ -3,6 +3,7 @@ package library
 import (
 	"fmt"
 	"math/rand/v2"
+	"net/http"
 	"slices"
 	"strings"
 	"testing"
@@ -23,8 +24,8 @@ import (
 )
 
 // The preview does not read the Ingress library. For random clusters, it must still report the problems of a render,
-// and refuse exactly the Ingresses whose requests do not reach their Service through HAProxy. The only exception
-// is a reported overlap with a regular expression.
+// and refuse exactly the Ingresses whose requests do not reach their Service through HAProxy. The exceptions
+// are a reported overlap with a regular expression, and a repeated path, which ingress-nginx ignores too.
 func TestPreview_AgreesWithRenderAndTraffic(t *testing.T) {
 	requires.HAProxy(t)
 	verdicts := map[preview.Compatibility]int{}
@@ -88,10 +89,10 @@ func TestPreview_AgreesWithRenderAndTraffic(t *testing.T) {
 					})
 				}
 				overlaps := slices.ContainsFunc(result.Findings, func(f preview.Finding) bool { return strings.Contains(f.Message, "only one of them") })
-				if reaches == (result.Verdict == preview.Refused) && (reaches || !overlaps) {
+				if reaches == (result.Verdict == preview.Refused) && (reaches || !overlaps && !nginxIgnores(source, out.Served)) {
 					t.Errorf("%s%s is answered by %q, but the preview says %+v", host, path, backend, result)
 				}
-				if result.Verdict == preview.Works && path == rule.HTTP.Paths[0].Path && nginxMatchesAsString(rule, out.Served) {
+				if result.Verdict == preview.Works && reaches && path == rule.HTTP.Paths[0].Path && nginxMatchesAsString(rule, out.Served) {
 					if longer, _ := proxy.get(t, "http://"+host+path+"x"); longer != backend {
 						t.Errorf("%s%sx is answered by %q and not by %q, but the preview says that it works", host, path, longer, backend)
 					}
@@ -102,6 +103,19 @@ func TestPreview_AgreesWithRenderAndTraffic(t *testing.T) {
 	if min(verdicts[preview.Works], verdicts[preview.Differs], verdicts[preview.Refused]) < 25 {
 		t.Errorf("verdicts = %v, want at least 25 of each", verdicts)
 	}
+}
+
+// nginxIgnores reports whether ingress-nginx prefers another Ingress with the same path: an older one, or else a later name.
+func nginxIgnores(i *networkingv1.Ingress, all []*networkingv1.Ingress) bool {
+	route := func(i *networkingv1.Ingress) string {
+		path := i.Spec.Rules[0].HTTP.Paths[0]
+		return fmt.Sprintln(i.Spec.Rules[0].Host, path.Path, *path.PathType)
+	}
+	return slices.ContainsFunc(all, func(other *networkingv1.Ingress) bool {
+		winsTie := other.CreationTimestamp.Equal(&i.CreationTimestamp) && other.Namespace+"/"+other.Name > i.Namespace+"/"+i.Name
+		isCanary := other.Annotations["nginx.ingress.kubernetes.io/canary"] != ""
+		return route(other) == route(i) && !isCanary && (other.CreationTimestamp.Before(&i.CreationTimestamp) || winsTie)
+	})
 }
 
 // nginxMatchesAsString reports whether ingress-nginx lets a request continue the last segment of the rule's path.
@@ -147,5 +161,35 @@ func convertAll[T any](t *testing.T, objects []*unstructured.Unstructured, into 
 			t.Fatal(err)
 		}
 		*into = append(*into, typed)
+	}
+}
+
+// The preview and the migration guide describe this behavior.
+func TestPreview_AdviceHoldsForTraffic(t *testing.T) {
+	objects := startApp(t, func(w http.ResponseWriter, r *http.Request) {
+		_, _ = fmt.Fprint(w, r.Proto, " ", r.Header.Get("api_key"), r.Header.Get("api-key"))
+	})
+	objects += annotatedYAML("/plain", "proxy-read-timeout: '50'") + annotatedYAML("/edited", "configuration-snippet: 'proxy_set_header A b;'")
+	const rules = `http-request deny if { req.fhdr(User-Agent) -i -m reg 'badbot' }
+http-request deny if { req.fhdr(Referer) -i -m reg 'spam\.test' }`
+	address := serveOnTCP(t, objects, withRules(t, rules, ""))
+
+	for _, tc := range []struct{ name, request, header, want string }{
+		{name: "blocked agent", request: "/plain HTTP/1.1", header: "User-Agent: Mozilla (a, BadBot/1)", want: "403"},
+		{name: "blocked referrer", request: "/plain HTTP/1.1", header: "Referer: https://spam.test/", want: "403"},
+		{name: "underscore", request: "/plain HTTP/1.1", header: "api_key: k", want: "HTTP/1.1 k"},
+		{name: "underscore with a snippet", request: "/edited HTTP/1.1", header: "api_key: k", want: "HTTP/1.1 "},
+		{name: "dash with a snippet", request: "/edited HTTP/1.1", header: "api-key: k", want: "HTTP/1.1 k"},
+		{name: "old version", request: "/plain HTTP/1.0", header: "api-key: k", want: "HTTP/1.0 k"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			got := exchange(t, dialTCP(t, "", address), "GET "+tc.request, "Host: shop.example", tc.header)
+			if got.status != http.StatusOK {
+				got.body = fmt.Sprint(got.status)
+			}
+			if got.body != tc.want {
+				t.Errorf("response = %q, want %q", got.body, tc.want)
+			}
+		})
 	}
 }

@@ -81,6 +81,7 @@ func TestRequestRules_DocumentedExamplesWork(t *testing.T) {
 	}
 	requests := map[string][]request{
 		denyGit: {{other, "/.git/config", 403}, {other, "/%2egit/config", 403}, {other, "//x/../.git", 403}, {other, "/git", 200}},
+		"http-request deny if { req.fhdr(User-Agent) -i -m reg 'badbot' }": {{other, "/BadBot", 403}, {other, "/", 200}},
 		"http-request deny if { src 192.0.2.0/24 }":                        {{listed, "/", 403}, {other, "/", 200}},
 		"http-request deny unless { src 192.0.2.0/24 }":                    {{listed, "/", 200}, {other, "/", 403}},
 		"http-request deny if { path,url_dec -m beg /@fs }":                {{other, "/@fs/a", 403}, {other, "//%40fs/a", 403}, {other, "/%40fs/%", 400}, {other, "/fs", 200}},
@@ -98,12 +99,13 @@ func TestRequestRules_DocumentedExamplesWork(t *testing.T) {
 		balanced := serveOnTCP(t, objects, withRules(t, rules, behindBalancer))
 		for _, r := range requests {
 			forged := "X-Forwarded-For: " + map[string]string{listed: other, other: listed}[r.visitor]
-			if got := getFrom(t, balancer, balanced, r.target, forged+", "+r.visitor).status; got != r.want {
+			agent := "User-Agent: client" + r.target
+			if got := getFrom(t, balancer, balanced, r.target, forged+", "+r.visitor, agent).status; got != r.want {
 				t.Errorf("%s: %+v through a load balancer: status = %d", rules, r, got)
 			}
 
 			connection := dialTCP(t, "", direct)
-			got := exchange(t, connection, "PROXY TCP4 "+r.visitor+" 127.0.0.1 50000 80", "GET "+r.target+" HTTP/1.1", "Host: shop.example", forged).status
+			got := exchange(t, connection, "PROXY TCP4 "+r.visitor+" 127.0.0.1 50000 80", "GET "+r.target+" HTTP/1.1", "Host: shop.example", forged, agent).status
 			_ = connection.Close()
 			if got != r.want {
 				t.Errorf("%s: %+v: status = %d", rules, r, got)

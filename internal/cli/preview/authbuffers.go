@@ -24,10 +24,10 @@ func (p *preview) compareAuthBuffers(globalSize string, hasGlobalAuth bool) {
 			continue
 		}
 
-		p.resultOf(i).add(Finding{
+		p.resultOf(i).add(newFinding(
 			Differs, findingAuthResponse, "proxy-buffer-size allows larger tokens and cookies from the authentication server than the fleet does, so requests can get 500",
 			fmt.Sprintf("set spec.ingress.limits.authResponseBytes to %d", size),
-		})
+		))
 		largest = max(largest, size)
 		p.suggested["limits.authResponseBytes"] = largest
 	}

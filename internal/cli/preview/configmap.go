@@ -49,10 +49,12 @@ var globalSettings = []globalSetting{
 	{
 		keys:     "global-auth-snippet global-auth-response-headers global-auth-method",
 		protects: true,
-		fix:      "correct it and global-auth-url, and repeat the preview",
+		fix:      sameAuthAnnotation,
 	},
 	{keys: "denylist-source-range force-ssl-redirect", harmless: off, protects: true, isOverridden: hasAnnotation, fix: sameAnnotation},
-	{keys: "block-cidrs block-user-agents block-referers", protects: true, fix: "deny these requests in spec.ingress.requestRules"},
+	{keys: "block-cidrs", protects: true, fix: addRules + "http-request deny if { src NETWORK }"},
+	{keys: "block-user-agents", protects: true, fix: addRules + "http-request deny if { req.fhdr(User-Agent) -i -m reg 'EXPRESSION' }"},
+	{keys: "block-referers", protects: true, fix: addRules + "http-request deny if { req.fhdr(Referer) -i -m reg 'EXPRESSION' }"},
 	{
 		keys:     "enable-modsecurity enable-owasp-modsecurity-crs",
 		harmless: off,
@@ -62,13 +64,13 @@ var globalSettings = []globalSetting{
 	{
 		keys:     "http-snippet server-snippet location-snippet plugins",
 		protects: true,
-		fix:      "review it, and move its access rules to spec.ingress.requestRules",
+		fix:      "review it, and copy its access rules to spec.ingress.requestRules",
 	},
 	{keys: "proxy-body-size " + keyRequestBuffering, harmless: off, isOverridden: hasAnnotation, fix: sameAnnotation},
 	{keys: "proxy-read-timeout proxy-send-timeout", harmless: []string{"60"}, isOverridden: hasAnnotation, fix: sameAnnotation},
 	{keys: "app-root upstream-hash-by", isOverridden: hasAnnotation, fix: sameAnnotation},
-	{keys: "use-forwarded-headers enable-real-ip", harmless: off, isReplaced: trustsProxies, fix: "set spec.ingress.listeners.trustedProxies for an HTTP load balancer, or source lists apply to its address; without one, remove the key"},
-	{keys: "forwarded-for-header", harmless: []string{"x-forwarded-for"}, fix: "let the load balancer send X-Forwarded-For"},
+	{keys: "use-forwarded-headers enable-real-ip", harmless: off, isReplaced: trustsProxies, fix: "set spec.ingress.listeners.trustedProxies for an HTTP load balancer, or source lists apply to its address; without one, nothing is needed"},
+	{keys: "forwarded-for-header", harmless: []string{"x-forwarded-for"}, fix: "let the load balancer send X-Forwarded-For too"},
 	{keys: "use-proxy-protocol", harmless: off, fix: "set spec.ingress.listeners.proxyProtocol"},
 	{keys: "ssl-redirect", harmless: []string{"true"}, fix: sameAnnotation},
 	{keys: "hsts hsts-preload", harmless: off, fix: "set spec.ingress.tls.hsts"},
@@ -88,10 +90,14 @@ var globalSettings = []globalSetting{
 	{keys: headerSizeKeys},
 	{keys: "disable-access-log gzip-types", harmless: off, unnoticed: true},
 	{keys: "use-gzip enable-brotli", harmless: off, unnoticed: true, fix: "set spec.ingress.traffic.compressedTypes to compress responses with gzip"},
+	{
+		keys: "log-format-upstream log-format-escape-json", harmless: off, unnoticed: true,
+		fix: "the access log has other fields, so adapt what parses it, or set spec.ingress.accessLog.format to json or to an HAProxy log format",
+	},
 	// A rule or a header that uses the variables of GeoIP has its own finding.
 	{keys: "use-geoip use-geoip2 enable-opentelemetry main-snippet", harmless: off, unnoticed: true, fix: noSuchSetting},
-	{keys: keyFullChain, harmless: off, fix: readChain + ", and remove the key"},
-	{keys: "global-auth-signin global-auth-signin-redirect-param global-auth-request-redirect", fix: "correct it and global-auth-url, and repeat the preview"},
+	{keys: keyFullChain, harmless: off, fix: readChain},
+	{keys: "global-auth-signin global-auth-signin-redirect-param global-auth-request-redirect", fix: sameAuthAnnotation},
 	{
 		keys:     "no-auth-locations no-tls-redirect-locations",
 		harmless: []string{"/.well-known/acme-challenge"},
@@ -109,10 +115,12 @@ var globalSettings = []globalSetting{
 const keyFullChain = "compute-full-forwarded-for"
 
 const (
-	sameAnnotation = "set the annotation of the same name on each Ingress that needs it"
-	correctValue   = "the value is invalid or exceeds a limit of the annotation of the same name, so correct or shorten it, and repeat the preview"
-	readChain      = "X-Forwarded-For has only the verified client, so let applications read the chain from X-Original-Forwarded-For"
-	noSuchSetting  = "Holdfast has no such setting, so check whether the applications depend on it"
+	sameAnnotation     = "set the annotation of the same name on each Ingress that needs it"
+	correctValue       = "the value is invalid or exceeds a limit of the annotation of the same name, so set a corrected or shorter one in spec.ingress.defaults.annotations"
+	sameAuthAnnotation = "set it and auth-url in spec.ingress.defaults.annotations, without the prefix global-"
+	addRules           = "deny these requests in spec.ingress.requestRules, with rules such as "
+	readChain          = "X-Forwarded-For has only the verified client, so let applications read the chain from X-Original-Forwarded-For"
+	noSuchSetting      = "Holdfast has no such setting, so check whether the applications depend on it"
 )
 
 func trustsProxies(o *parse.Options) bool { return len(o.TrustedProxies) > 0 }
@@ -237,9 +245,9 @@ func (p *preview) noteOmitted(key string, s *globalSetting) {
 // reportSetting reports a key once for the fleet. If annotations can replace a protection, only some Ingresses lose it,
 // so it is also reported on those.
 func (p *preview) reportSetting(c *corev1.ConfigMap, key string, s *globalSetting) {
-	f := Finding{
+	f := newFinding(
 		differsIf(!s.unnoticed), findingSetting, fmt.Sprintf("%s sets %s, which the fleet's settings lack", configMapObject(c), key), s.fix,
-	}
+	).about(key)
 	if s.protects {
 		f.Reason = findingProtection
 		f.Message += ", so any protection in it would be lost"

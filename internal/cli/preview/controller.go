@@ -22,35 +22,49 @@ type Workload struct {
 		Template struct {
 			Metadata struct{ Labels map[string]string }
 			Spec     struct {
-				Containers []struct{ Command, Args []string }
+				Containers []container
 			}
 		}
 	}
 }
 
-// flags returns the flags of ingress-nginx, or nil if the workload runs something else.
-func (w *Workload) flags() map[string]string {
+type container struct {
+	Image         string
+	Command, Args []string
+}
+
+// container returns the container of ingress-nginx, or nil if the workload runs something else.
+func (w *Workload) container() *container {
+	isController := func(arg string) bool { return strings.HasSuffix(arg, "/nginx-ingress-controller") }
 	for _, c := range w.Spec.Template.Spec.Containers {
-		args := slices.Concat(c.Command, c.Args)
-		if !slices.ContainsFunc(args, func(arg string) bool { return strings.HasSuffix(arg, "/nginx-ingress-controller") }) {
-			continue
+		if slices.ContainsFunc(slices.Concat(c.Command, c.Args), isController) {
+			return &c
 		}
-
-		flags := map[string]string{}
-		for i, arg := range args {
-			name, value, hasValue := strings.Cut(arg, "=")
-			if !hasValue {
-				value = "true"
-				if i+1 < len(args) && !strings.HasPrefix(args[i+1], "-") {
-					value = args[i+1]
-				}
-			}
-
-			flags[name] = strings.ReplaceAll(value, "$(POD_NAMESPACE)", w.Namespace)
-		}
-		return flags
 	}
 	return nil
+}
+
+// flags returns the flags of ingress-nginx, or nil if the workload runs something else.
+func (w *Workload) flags() map[string]string {
+	c := w.container()
+	if c == nil {
+		return nil
+	}
+
+	args := slices.Concat(c.Command, c.Args)
+	flags := map[string]string{}
+	for i, arg := range args {
+		name, value, hasValue := strings.Cut(arg, "=")
+		if !hasValue {
+			value = "true"
+			if i+1 < len(args) && !strings.HasPrefix(args[i+1], "-") {
+				value = args[i+1]
+			}
+		}
+
+		flags[name] = strings.ReplaceAll(value, "$(POD_NAMESPACE)", w.Namespace)
+	}
+	return flags
 }
 
 // controllers returns the flags of each installation of ingress-nginx that may serve one of the classes.
@@ -82,11 +96,13 @@ func (in *Input) workloadsFor(classes []string) (out []*Workload) {
 	return out
 }
 
-// mayHaveFlag is false only if ingress-nginx was found, and runs without the flag.
-func (p *preview) mayHaveFlag(name string) bool {
-	hasFlag := func(flags map[string]string) bool { return flags[name] != "" && flags[name] != "false" }
-	return len(p.controllers) == 0 || slices.ContainsFunc(p.controllers, hasFlag)
+// hasFlag reports whether an installation of ingress-nginx was found that runs with the flag.
+func (p *preview) hasFlag(name string) bool {
+	return slices.ContainsFunc(p.controllers, func(flags map[string]string) bool { return flags[name] != "" && !isFalse(flags[name]) })
 }
+
+// mayHaveFlag is false only if ingress-nginx was found, and runs without the flag.
+func (p *preview) mayHaveFlag(name string) bool { return len(p.controllers) == 0 || p.hasFlag(name) }
 
 // configMapNames returns the ConfigMaps that the workloads of ingress-nginx name for their settings.
 func configMapNames(controllers []map[string]string) (out []model.Object) {
@@ -120,6 +136,8 @@ func (p *preview) compareController() {
 	p.balancerEndsTLS = p.options.Listeners.TLSAtLoadBalancer
 	for _, flags := range p.controllers {
 		p.compareFlags(flags)
+		p.reportStreams(flags, "tcp")
+		p.reportStreams(flags, "udp")
 		p.checkPublishedService(flags)
 	}
 
@@ -128,7 +146,7 @@ func (p *preview) compareController() {
 		return isTrue(flags["--watch-ingress-without-class"])
 	}))
 
-	configMaps := p.findConfigMaps()
+	configMaps := p.configMaps
 	p.noteBodyLimits(configMaps)
 	p.suggestBuffering(configMaps)
 	p.compareHeaderSizes(configMaps)
@@ -172,6 +190,19 @@ func (p *preview) addGlobal(f Finding) {
 	}
 }
 
+// addGlobalWithValues adds a finding for the fleet that the chart values cannot resolve, so it is printed with them too.
+func (p *preview) addGlobalWithValues(f Finding) {
+	p.addGlobal(f)
+	p.printWithValues(f)
+}
+
+func (p *preview) printWithValues(f Finding) {
+	label := map[Compatibility]string{Works: "Note", Differs: "Differs", Refused: "Refused"}[f.Verdict]
+	if omission := label + ": " + f.Message + "; " + f.Fix; !slices.Contains(p.report.Omissions, omission) {
+		p.report.Omissions = append(p.report.Omissions, omission)
+	}
+}
+
 func (p *preview) compareFlags(flags map[string]string) {
 	if namespace, name, ok := strings.Cut(flags["--default-ssl-certificate"], "/"); ok && p.options.DefaultCertificate.Name == "" {
 		p.suggested["tls.defaultCertificate"] = map[string]any{"namespace": namespace, "name": name}
@@ -184,34 +215,33 @@ func (p *preview) compareFlags(flags map[string]string) {
 		}
 	}
 
-	isEmpty := func(flag string) bool {
-		entries := p.in.entriesOf(flags[flag])
-		return entries != nil && len(entries) == 0
-	}
 	isUnwatched := func(i *networkingv1.Ingress) bool { return i.Namespace != flags["--watch-namespace"] }
-	const onlyHTTP = "expose those ports with Services of their own"
 	const allNamespaces = "make sure that no other namespace has Ingresses of the class that must stay unserved"
 	for _, flag := range []struct {
-		name, fix string
-		handled   bool // Holdfast already behaves as the flag asks
+		name, fix  string
+		handled    bool // Holdfast already behaves as the flag asks
+		isInValues bool // the printed values carry it over
 	}{
-		{"--default-ssl-certificate", "set spec.ingress.tls.defaultCertificate to that Secret", p.options.DefaultCertificate.Name != ""},
-		{"--default-backend-service", "set spec.ingress.traffic.defaultBackend to that Service, which then serves unknown hosts", p.options.DefaultBackend.Name != ""},
-		{"--tcp-services-configmap", onlyHTTP, isEmpty("--tcp-services-configmap")},
-		{"--udp-services-configmap", onlyHTTP, isEmpty("--udp-services-configmap")},
-		{"--watch-namespace", allNamespaces, false},
-		{"--watch-namespace-selector", allNamespaces, false},
+		{"--default-ssl-certificate", "set spec.ingress.tls.defaultCertificate to that Secret", p.options.DefaultCertificate.Name != "", true},
+		{"--default-backend-service", "set spec.ingress.traffic.defaultBackend to that Service, which then serves unknown hosts", p.options.DefaultBackend.Name != "", true},
+		{"--watch-namespace", allNamespaces, false, false},
+		{"--watch-namespace-selector", allNamespaces, false, false},
 		{
-			"--annotations-prefix", "rename the annotations, or their protections may be lost",
-			flags["--annotations-prefix"] == "nginx.ingress.kubernetes.io",
+			"--annotations-prefix", "copy each annotation to the prefix nginx.ingress.kubernetes.io, or its protection is lost, and keep the original for ingress-nginx",
+			flags["--annotations-prefix"] == "nginx.ingress.kubernetes.io", false,
 		},
 	} {
-		if flags[flag.name] != "" && !flag.handled {
-			isNoticeable := flag.name != "--watch-namespace" || slices.ContainsFunc(p.ingresses, isUnwatched)
-			p.addGlobal(Finding{
-				differsIf(isNoticeable), findingSetting, fmt.Sprintf("ingress-nginx runs with %s=%s", flag.name, flags[flag.name]),
-				flag.fix,
-			})
+		if flags[flag.name] == "" || flag.handled {
+			continue
+		}
+
+		isNoticeable := flag.name != "--watch-namespace" || slices.ContainsFunc(p.ingresses, isUnwatched)
+		message := fmt.Sprintf("ingress-nginx runs with %s=%s", flag.name, flags[flag.name])
+		f := newFinding(differsIf(isNoticeable), findingSetting, message, flag.fix).about(strings.TrimPrefix(flag.name, "--"))
+		if flag.isInValues {
+			p.addGlobal(f)
+		} else {
+			p.addGlobalWithValues(f)
 		}
 	}
 }
@@ -243,8 +273,7 @@ func (p *preview) checkPublishedService(flags map[string]string) {
 	if !p.options.Listeners.TLSAtLoadBalancer && !trustsProxies(&p.options) {
 		message := "a load balancer terminates TLS, because the Service " + name + " sends port 443 to the HTTP port"
 		const fix = "for a network load balancer, set spec.ingress.listeners.tlsAtLoadBalancer; for an HTTP one, set spec.ingress.listeners.trustedProxies and send its requests to the proxies' HTTP port"
-		p.addGlobal(Finding{Differs, findingSetting, message, fix})
-		p.report.Omissions = append(p.report.Omissions, "Differs: "+message+"; "+fix)
+		p.addGlobalWithValues(newFinding(Differs, findingSetting, message, fix).about("publish-service"))
 	}
 }
 
@@ -268,8 +297,8 @@ func (p *preview) reportClassless(servedBefore bool) {
 			continue
 		}
 		if servedBefore {
-			p.resultOf(i).add(Finding{Refused, findingClass, "the Ingress has no class, and is served only because of --watch-ingress-without-class",
-				"set spec.ingressClassName, or make the IngressClass the default"})
+			p.resultOf(i).add(newFinding(Refused, findingClass, "the Ingress has no class, and is served only because of --watch-ingress-without-class",
+				"set spec.ingressClassName, or make the IngressClass the default"))
 		} else {
 			skipped++
 		}

@@ -45,14 +45,13 @@ func (p *preview) compareErrorPages(configMaps []*corev1.ConfigMap) {
 	}
 
 	if len(missing) == 0 {
-		p.addGlobal(Finding{Works, findingErrorPages, pagesAreNotFetched, ""})
+		p.addGlobal(newFinding(Works, findingErrorPages, pagesAreNotFetched, ""))
 		return
 	}
 
 	message := pagesAreNotFetched + ", but spec.ingress.traffic.errorPages lacks " + strings.Join(sets.List(missing), ", ")
 	fix := adviseOnPages(len(p.options.ErrorPages), len(missing))
-	p.addGlobal(Finding{Differs, findingErrorPages, message, fix})
-	p.report.Omissions = append(p.report.Omissions, "Differs: "+message+"; "+fix)
+	p.addGlobalWithValues(newFinding(Differs, findingErrorPages, message, fix))
 }
 
 // adviseOnPages says how to add the missing pages, and how many of them do not fit beside the present ones.
@@ -61,7 +60,7 @@ func adviseOnPages(present, missing int) string {
 	if excess <= 0 {
 		return howToCopyPages
 	}
-	advice := fmt.Sprintf("spec.ingress.traffic.errorPages holds at most %d pages, so remove %d of these statuses from custom-http-errors", parse.MaxErrorPages, excess)
+	advice := fmt.Sprintf("spec.ingress.traffic.errorPages holds at most %d pages, so leave %d of these statuses without a page", parse.MaxErrorPages, excess)
 	if excess == missing {
 		return advice
 	}

@@ -129,7 +129,7 @@ func (p *preview) compareExposure() {
 			p.report.Omissions = slices.Insert(p.report.Omissions, 0, "PROTECTION LOST: "+problem+strings.Join(lost, ", ")+"; "+fix)
 		}
 		if missing := old.differencesFrom(p.ProxyService.exposure()); len(missing) > 0 {
-			p.addGlobal(Finding{Differs, findingProtection, problem + strings.Join(missing, ", "), fix})
+			p.addGlobal(newFinding(Differs, findingProtection, problem+strings.Join(missing, ", "), fix).about("service/" + s.Namespace + "/" + s.Name))
 		}
 	}
 

@@ -32,7 +32,7 @@ func (p *preview) noteBodyLimits(configMaps []*corev1.ConfigMap) {
 
 	isLimit := func(size string) bool { return strings.ContainsAny(size, "123456789") } // unlike "0m" or "off"
 	if slices.ContainsFunc(sizes, isLimit) {
-		p.addGlobal(Finding{Works, findingBodySize, key + " limits only the requests that have a Content-Length header, so a larger chunked body reaches the application", ""})
+		p.addGlobal(newFinding(Works, findingBodySize, key+" limits only the requests that have a Content-Length header, so a larger chunked body reaches the application", ""))
 	}
 }
 
@@ -83,9 +83,7 @@ func (p *preview) noteBalancer(data map[string]string) bool {
 	switch {
 	case isDecided:
 	case hasBalancer && isExplicit && mayTerminateTLS:
-		const choice = fix + `; otherwise, set hsts: "false" in the ConfigMap`
-		p.addGlobal(Finding{Differs, findingSetting, message, choice})
-		p.report.Omissions = append(p.report.Omissions, "Differs: "+message+"; "+choice)
+		p.addGlobalWithValues(newFinding(Differs, findingSetting, message, fix).about("hsts"))
 	case hasBalancer:
 		p.noteWithValues(findingSetting, message, fix)
 	case !isExplicit:
@@ -100,35 +98,36 @@ var forwardsChain = regexp.MustCompile(`(?im)^[^#\n]*_set_header[\s"']+x-forward
 func (p *preview) checkForwardedFor() {
 	for _, i := range p.ingresses {
 		if trustsProxies(&p.options) && forwardsChain.MatchString(annotation(i, "configuration-snippet")) {
-			p.resultOf(i).add(Finding{
-				Differs, findingForwardedFor, "configuration-snippet passes on the chain of addresses, like " + keyFullChain,
-				readChain + ", and remove the directive",
-			})
+			p.resultOf(i).add(newFinding(
+				Differs, findingForwardedFor, "configuration-snippet passes on the chain of addresses, like "+keyFullChain,
+				readChain,
+			))
 		}
 	}
 }
 
 // noteWithValues adds a note for the fleet, which is also printed with the chart values.
 func (p *preview) noteWithValues(reason, message, fix string) {
-	p.addGlobal(Finding{Works, reason, message, fix})
-	p.report.Omissions = append(p.report.Omissions, "Note: "+message+"; "+fix)
+	p.addGlobalWithValues(newFinding(Works, reason, message, fix))
 }
 
-const flagPassthrough = "--enable-ssl-passthrough"
+// checkHeaderNames reports the Ingresses that would lose request headers such as api_key. Holdfast drops them where a
+// snippet edits request headers, because some applications would take them for the edited ones.
+func (p *preview) checkHeaderNames() {
+	passesThem := func(c *corev1.ConfigMap) bool {
+		return isTrue(c.Data["enable-underscores-in-headers"]) || isFalse(c.Data["ignore-invalid-headers"])
+	}
+	if !slices.ContainsFunc(p.configMaps, passesThem) {
+		return
+	}
 
-// notePassthrough warns that removing or waiving ssl-passthrough alone can send plain HTTP to a TLS port, unless
-// ingress-nginx ignores the annotation.
-func (p *preview) notePassthrough() {
-	for _, i := range p.ingresses {
-		if !isTrue(annotation(i, "ssl-passthrough")) {
-			continue
-		}
-		if !p.mayHaveFlag(flagPassthrough) {
-			p.resultOf(i).add(Finding{Works, findingPassthrough, "ssl-passthrough has no effect today, because ingress-nginx runs without " + flagPassthrough,
-				fmt.Sprintf("kubectl annotate ingress -n %s %s nginx.ingress.kubernetes.io/ssl-passthrough-", i.Namespace, i.Name)})
-		} else {
-			p.resultOf(i).add(Finding{Works, findingPassthrough, "without ssl-passthrough, the proxy terminates TLS: provide a certificate and, if the Service expects TLS, set backend-protocol to HTTPS or GRPCS, " +
-				"or give the pods their own load balancer if they verify client certificates", ""})
+	for r := range p.decision.Fleet.Routes {
+		editsRequest := r.Traffic.Headers != nil && len(r.Traffic.Headers.RemoveRequest) > 0
+		if result := p.results[r.From.Object]; result != nil && editsRequest {
+			result.add(newFinding(Differs, findingHeaderNames,
+				"request headers with names such as api_key are dropped, because a snippet edits request headers, "+
+					"but ingress-nginx passes them on because of enable-underscores-in-headers or ignore-invalid-headers",
+				"let clients send names with only letters, digits and dashes, such as api-key"))
 		}
 	}
 }
@@ -164,26 +163,23 @@ func (p *preview) checkExternalNames() {
 		address, _ := netip.ParseAddr(name) // the zero address is not private
 		isPrivate := address.IsPrivate() || privateName.MatchString(name)
 		if strings.HasSuffix(name, ".svc") {
-			result.add(Finding{
+			result.add(newFinding(
 				Refused, findingExternalName, fmt.Sprintf("%s has a name that needs a DNS search domain", d.Object),
 				"append the cluster's domain, such as .cluster.local",
-			})
+			))
 		}
 
-		f := Finding{Works, findingExternalName, fmt.Sprintf("%s must resolve to an address that spec.ingress.tenants.externalNames allows, which was not checked", d.Object), ""}
-		label := "Refused"
+		f := newFinding(Works, findingExternalName, fmt.Sprintf("%s must resolve to an address that spec.ingress.tenants.externalNames allows, which was not checked", d.Object), "")
 		if isPrivate && len(p.options.Tenants.ExternalNames.AllowedNetworks) == 0 {
-			f = Finding{Refused, findingExternalName, fmt.Sprintf("%s leads to a private address", d.Object), allowPrivateNetwork}
+			f = newFinding(Refused, findingExternalName, fmt.Sprintf("%s leads to a private address", d.Object), allowPrivateNetwork)
 		} else if mayBeService {
 			f.Fix = "if it names a Service of this cluster, use the fully qualified name, and " + allowPrivateNetwork
-			label = "Note"
 		}
 
 		result.add(f)
 		// The chart values do not include the fix, so also list it in the comments that are printed with them.
-		omission := fmt.Sprintf("%s: %s; %s", label, f.Message, f.Fix)
-		if f.Fix != "" && p.shows(d.Namespace) && !slices.Contains(p.report.Omissions, omission) {
-			p.report.Omissions = append(p.report.Omissions, omission)
+		if f.Fix != "" && p.shows(d.Namespace) {
+			p.printWithValues(f)
 		}
 	}
 }
@@ -207,8 +203,8 @@ func (p *preview) checkTopology() {
 			b := split.Backend
 			ignoresTopology := b != nil && prefersNearby[b.Service] && !b.Reference.Key.ClusterIP
 			if result := p.results[split.From.Object]; result != nil && ignoresTopology {
-				result.add(Finding{Differs, findingTopology, fmt.Sprintf("%s prefers nearby endpoints, but requests go to all zones, unlike with --enable-topology-aware-routing", b.Service),
-					"accept the traffic between zones, or set service-upstream"})
+				result.add(newFinding(Differs, findingTopology, fmt.Sprintf("%s prefers nearby endpoints, but requests go to all zones, unlike with --enable-topology-aware-routing", b.Service),
+					"accept the traffic between zones, or set service-upstream"))
 			}
 		}
 	}

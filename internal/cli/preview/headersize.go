@@ -35,9 +35,9 @@ func (p *preview) compareHeaderSizes(configMaps []*corev1.ConfigMap) {
 		largest = max(largest, needed)
 		message := fmt.Sprintf("%s allows headers above the fleet's limit of %d bytes, which get 431 or 502", subject, limit)
 		if needed > limit {
-			report(Finding{Differs, findingHeaderSize, message, fmt.Sprintf("set spec.ingress.limits.maxHeaderBytes to at least %d, as -o values does, and raise the proxies' memory limit", needed)})
+			report(newFinding(Differs, findingHeaderSize, message, fmt.Sprintf("set spec.ingress.limits.maxHeaderBytes to at least %d, as -o values does, and raise the proxies' memory limit", needed)))
 		} else if size > limit {
-			report(Finding{Works, findingHeaderSize, message, ""}) // the limit is already at its maximum, so there is no fix
+			report(newFinding(Works, findingHeaderSize, message, "")) // the limit is already at its maximum, so there is no fix
 		}
 	}
 	for _, c := range configMaps {

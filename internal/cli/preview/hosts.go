@@ -27,6 +27,11 @@ func isTrue(value string) bool {
 	return err == nil && parsed
 }
 
+func isFalse(value string) bool {
+	parsed, err := strconv.ParseBool(value)
+	return err == nil && !parsed
+}
+
 // location is a path of an Ingress. ingress-nginx merges the locations of all Ingresses of a host.
 type location struct {
 	networkingv1.HTTPIngressPath
@@ -76,9 +81,9 @@ func (p *preview) collectLocations() map[string][]location {
 
 			host := parse.RuleHost(rule.Host)
 			if len(rule.HTTP.Paths) == 0 {
-				p.resultOf(i).add(Finding{
+				p.resultOf(i).add(newFinding(
 					Refused, string(model.ReasonPathUnsupported), "a rule has an empty list of paths, which the API server rejects", "add a path",
-				})
+				))
 			}
 
 			for _, path := range rule.HTTP.Paths {
@@ -93,11 +98,11 @@ func (p *preview) collectLocations() map[string][]location {
 
 // compareHostWide reports the annotations that ingress-nginx takes from the oldest Ingress for the whole host.
 func (p *preview) compareHostWide(host string, locations []location) {
-	for _, name := range []string{"server-snippet", "ssl-ciphers", "ssl-passthrough", "auth-tls-secret"} {
+	for _, name := range []string{"server-snippet", "ssl-ciphers", "auth-tls-secret"} {
 		at := slices.IndexFunc(locations, func(l location) bool {
 			return annotation(l.owner, name) != "" && annotation(l.owner, name) != "false"
 		})
-		hasNoEffect := name == "ssl-passthrough" && !p.mayHaveFlag(flagPassthrough)
+		hasNoEffect := name == "server-snippet" && p.whySnippetsAreOff() != ""
 		if at < 0 || hasNoEffect {
 			continue
 		}
@@ -105,9 +110,9 @@ func (p *preview) compareHostWide(host string, locations []location) {
 		source := locations[at].owner
 		for _, l := range locations {
 			if !inheritsInHoldfast(l.owner, source, name) && annotation(l.owner, name) != annotation(source, name) {
-				p.resultOf(l.owner).add(Finding{Differs, findingHostWide,
+				p.resultOf(l.owner).add(newFinding(Differs, findingHostWide,
 					fmt.Sprintf("host %s: ingress-nginx applies the %s of %s to this Ingress too", host, name, parse.ObjectOf(source)),
-					"keep the Ingresses of the host in one namespace and give them the same annotation"})
+					"keep the Ingresses of the host in one namespace and give them the same annotation").about(name))
 			}
 		}
 	}
@@ -137,9 +142,9 @@ func (p *preview) reportSnippets(host string, locations []location) {
 
 	for _, l := range locations {
 		if count := counts[parse.ObjectOf(l.owner)]; count > 0 {
-			p.resultOf(l.owner).add(Finding{
+			p.resultOf(l.owner).add(newFinding(
 				Works, findingPathMatching, fmt.Sprintf("host %s: the location, return and rewrite directives of the snippets become routes (%d)", host, count), "",
-			})
+			))
 		}
 	}
 }
@@ -161,9 +166,9 @@ func (p *preview) compareRedirects(host string, locations []location) {
 		holdfastRedirects := isTrue(cmp.Or(annotation(l.owner, "force-ssl-redirect"),
 			string(p.options.Defaults.Annotations["force-ssl-redirect"])))
 		if nginxRedirects && !holdfastRedirects && !strings.HasPrefix(l.Path, acmePrefix) {
-			p.resultOf(l.owner).add(Finding{Differs, findingNoRedirect,
+			p.resultOf(l.owner).add(newFinding(Differs, findingNoRedirect,
 				fmt.Sprintf("host %s: ingress-nginx redirects to HTTPS, but Holdfast serves plain HTTP too", host),
-				"list the host in spec.tls of an Ingress in the namespace that owns it, or set force-ssl-redirect"})
+				"list the host in spec.tls of an Ingress in the namespace that owns it, or set force-ssl-redirect"))
 			if p.shows(l.owner.Namespace) && !p.options.TLS.IncludeUnlistedHosts {
 				p.suggested["tls.includeUnlistedHosts"] = true
 			}
@@ -191,12 +196,12 @@ func (p *preview) reportNoCertificate(host string, locations []location) {
 		switch {
 		case len(l.owner.Spec.TLS) > 0 && host != model.AnyHost, hasAnnotation(l.owner, "auth-tls-secret"):
 			isLoss := hasAnnotation(l.owner, "auth-tls-secret") || slices.ContainsFunc(p.ingresses, certifies)
-			result.add(Finding{differsIf(isLoss), findingNoCertificate, fmt.Sprintf("host %s gets no trusted certificate", host),
-				"list the host in spec.tls of an Ingress in the namespace that owns it, or set spec.ingress.tls.defaultCertificate"})
+			result.add(newFinding(differsIf(isLoss), findingNoCertificate, fmt.Sprintf("host %s gets no trusted certificate", host),
+				"list the host in spec.tls of an Ingress in the namespace that owns it, or set spec.ingress.tls.defaultCertificate"))
 		case isTrue(annotation(l.owner, "force-ssl-redirect")) && !trustsProxies(&p.options):
-			result.add(Finding{Differs, findingNoCertificate,
+			result.add(newFinding(Differs, findingNoCertificate,
 				fmt.Sprintf("host %s is redirected to HTTPS, but gets no trusted certificate", host),
-				"set spec.ingress.tls.defaultCertificate or, if a load balancer terminates TLS, listeners.tlsAtLoadBalancer for a network load balancer and listeners.trustedProxies for an HTTP one"})
+				"set spec.ingress.tls.defaultCertificate or, if a load balancer terminates TLS, listeners.tlsAtLoadBalancer for a network load balancer and listeners.trustedProxies for an HTTP one"))
 		}
 	}
 }

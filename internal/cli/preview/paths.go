@@ -19,10 +19,10 @@ const lastSlashDifference = "ingress-nginx redirects a request without the last 
 func (p *preview) noteGuards() {
 	for r := range p.decision.Fleet.Routes {
 		if result := p.results[r.From.Object]; result != nil && r.Access.Guard != nil && !r.IsClosed() {
-			result.add(Finding{Works, findingPathMatching, "ambiguous paths such as //api/x or /a/../b get 400, because they could lead around a protection", ""})
+			result.add(newFinding(Works, findingPathMatching, "ambiguous paths such as //api/x or /a/../b get 400, because they could lead around a protection", ""))
 			if r.Access.Guard.LiteralSeparators {
-				result.add(Finding{Differs, findingPathMatching, "host " + r.Site.Host + ": paths with a semicolon, %2F or // get 400, because they could lead around a snippet's refusal or a protected expression",
-					"if the application uses such paths, protect a literal prefix instead, as in location /metrics"})
+				result.add(newFinding(Differs, findingPathMatching, "host "+r.Site.Host+": paths with a semicolon, %2F or // get 400, because they could lead around a snippet's refusal or a protected expression",
+					"if the application uses such paths, protect a literal prefix instead, as in location /metrics"))
 			}
 		}
 	}
@@ -43,10 +43,10 @@ func (p *preview) comparePaths(host string, locations []location) {
 		switch ptr.Deref(l.PathType, networkingv1.PathTypeImplementationSpecific) {
 		case networkingv1.PathTypePrefix:
 			if strings.HasSuffix(l.Path, "/") {
-				p.resultOf(l.owner).add(Finding{
+				p.resultOf(l.owner).add(newFinding(
 					Works, findingPathMatching,
 					fmt.Sprintf("Prefix path %.80q: %s, as the Ingress API specifies", l.Path, lastSlashDifference), "",
-				})
+				))
 			}
 		case networkingv1.PathTypeImplementationSpecific:
 			p.compareImplementationSpecific(host, l)
@@ -56,9 +56,9 @@ func (p *preview) comparePaths(host string, locations []location) {
 
 func (p *preview) compareImplementationSpecific(host string, l location) {
 	reportDifference := func(message string) {
-		p.resultOf(l.owner).add(Finding{Differs, findingPathMatching,
+		p.resultOf(l.owner).add(newFinding(Differs, findingPathMatching,
 			fmt.Sprintf("host %s, ImplementationSpecific path %.80q: %s", host, l.Path, message),
-			"use the path type Prefix, or set use-regex"})
+			"use the path type Prefix, or set use-regex"))
 	}
 	switch {
 	case strings.HasPrefix(l.Path, acmePrefix):
@@ -68,9 +68,9 @@ func (p *preview) compareImplementationSpecific(host string, l location) {
 	case p.isStringPrefix(host, l.Path):
 		return
 	case strings.HasSuffix(l.Path, "/"):
-		p.resultOf(l.owner).add(Finding{
+		p.resultOf(l.owner).add(newFinding(
 			Works, findingPathMatching, fmt.Sprintf("ImplementationSpecific path %.80q: %s", l.Path, lastSlashDifference), "",
-		})
+		))
 	default:
 		reportDifference(fmt.Sprintf("ingress-nginx also matches %.80q, but Holdfast matches whole segments on shared hosts and beside protections", l.Path+"x"))
 	}
@@ -86,9 +86,9 @@ func (p *preview) isStringPrefix(host, path string) bool {
 func (p *preview) compareRegexPaths(host string, locations []location) {
 	for _, l := range locations {
 		if message, fix := p.regexPathDifference(host, l); message != "" {
-			p.resultOf(l.owner).add(Finding{
+			p.resultOf(l.owner).add(newFinding(
 				Differs, findingPathMatching, fmt.Sprintf("host %s, path %.80q: %s", host, l.Path, message), fix,
-			})
+			))
 		}
 		if l.needsRegex() {
 			p.reportOverlaps(host, l, locations)
@@ -143,8 +143,8 @@ func (p *preview) reportOverlaps(host string, l location, locations []location) 
 			continue
 		}
 
-		f := Finding{Differs, findingPathMatching, fmt.Sprintf("host %s: the expression %.80q of %s also matches the path %.80q of %s, and only one of them gets those requests",
-			host, l.Path, parse.ObjectOf(l.owner), other.Path, parse.ObjectOf(other.owner)), "change the paths so that they do not overlap, because Holdfast may choose the other one"}
+		f := newFinding(Differs, findingPathMatching, fmt.Sprintf("host %s: the expression %.80q of %s also matches the path %.80q of %s, and only one of them gets those requests",
+			host, l.Path, parse.ObjectOf(l.owner), other.Path, parse.ObjectOf(other.owner)), "change the paths so that they do not overlap, because Holdfast may choose the other one")
 		p.resultOf(l.owner).add(f)
 		p.resultOf(other.owner).add(f)
 	}

@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"maps"
+	"path"
 	"slices"
 	"strings"
 	"time"
@@ -49,6 +50,8 @@ type Request struct {
 	IsDefaultClass bool
 	// Namespace, if set, restricts the report. Ingresses of other namespaces still compete for hosts.
 	Namespace string
+	// Accepted names the differences that the operator has reviewed. See Finding.names.
+	Accepted []string
 	// Settings are the operator's. They may be nil.
 	Settings *v1alpha1.IngressConfig
 	// ProxyService is from the operator's chart values.
@@ -86,6 +89,12 @@ type preview struct {
 	ingresses []*networkingv1.Ingress
 	// controllers has the flags of each installation of ingress-nginx.
 	controllers []map[string]string
+	// configMaps have the settings of those installations.
+	configMaps []*corev1.ConfigMap
+	// ignoredFields are the paths, rules and default backends to which ingress-nginx sends no request, with the cause.
+	ignoredFields map[ingressField]string
+	// tieLosers has, for a path that ingress-nginx serves, an Ingress of the same age whose equal path it ignores.
+	tieLosers map[ingressField]model.Object
 	// balancerEndsTLS is true if the settings or the Service of ingress-nginx say that a load balancer terminates TLS.
 	balancerEndsTLS bool
 	// keyPairs has an entry for each Secret that may exist. It is nil if the Secret is unknown or Holdfast cannot use it.
@@ -107,6 +116,7 @@ func Run(in *Input, request Request) (*MigrationReport, error) {
 	p := &preview{
 		Request: request, in: in, options: options, ingresses: in.selectIngresses(&request, &options), results: map[model.Object]*Ingress{},
 		controllers: in.controllers(options.Classes()), keyPairs: map[model.Object]*secrets.KeyPair{}, suggested: map[string]any{},
+		ignoredFields: map[ingressField]string{}, tieLosers: map[ingressField]model.Object{},
 		report: &MigrationReport{
 			Class:             request.Class,
 			Controller:        []Finding{},
@@ -120,6 +130,9 @@ func Run(in *Input, request Request) (*MigrationReport, error) {
 	for _, i := range p.ingresses {
 		p.resultOf(i) // creates the result, so that an Ingress without findings is reported too
 	}
+
+	p.configMaps = p.findConfigMaps()
+	p.findIgnoredFields()
 
 	// 1. Decide as the controller does.
 	objects, err := p.withStandIns()
@@ -138,7 +151,10 @@ func Run(in *Input, request Request) (*MigrationReport, error) {
 	p.checkExternalNames()
 	p.checkTopology()
 	p.checkForwardedFor()
-	p.notePassthrough()
+	p.checkPassthrough()
+	p.checkDisabledSnippets()
+	p.checkCatchAll()
+	p.checkHeaderNames()
 	p.noteGuards()
 	p.compareHosts()
 	p.compareController()
@@ -149,16 +165,17 @@ func Run(in *Input, request Request) (*MigrationReport, error) {
 
 // summarize completes the report with the suggested settings, and the results of the Ingresses that it covers.
 func (p *preview) summarize() (*MigrationReport, error) {
-	for path, entries := range p.decision.MissingEntries(p.Namespace) {
-		p.suggested[path] = entries
+	needsHost := func(from model.Origin) bool { return p.ignoredFields[ingressField{from.Object, from.Field}] == "" }
+	for option, entries := range p.decision.MissingEntries(p.Namespace, needsHost) {
+		p.suggested[option] = entries
 	}
 
-	for _, path := range slices.Sorted(maps.Keys(p.suggested)) {
-		if settings := overlay(p.report.SuggestedSettings, p.suggested[path], strings.Split(path, ".")...); p.isValid(settings) {
+	for _, option := range slices.Sorted(maps.Keys(p.suggested)) {
+		if settings := overlay(p.report.SuggestedSettings, p.suggested[option], strings.Split(option, ".")...); p.isValid(settings) {
 			p.report.SuggestedSettings = settings
 		} else {
 			p.report.Omissions = append(p.report.Omissions,
-				"Differs: the input gives no valid value for spec.ingress."+path+"; set it yourself")
+				"Differs: the input gives no valid value for spec.ingress."+option+"; set it yourself")
 		}
 	}
 
@@ -166,10 +183,14 @@ func (p *preview) summarize() (*MigrationReport, error) {
 
 	for _, result := range p.results {
 		if p.shows(result.Namespace) {
-			slices.SortStableFunc(result.Findings, func(a, b Finding) int { return b.Verdict.rank() - a.Verdict.rank() })
 			p.report.Ingresses = append(p.report.Ingresses, result)
-			p.report.Summary[result.Verdict]++
 		}
+	}
+
+	p.acceptDifferences()
+	for _, result := range p.report.Ingresses {
+		slices.SortStableFunc(result.Findings, func(a, b Finding) int { return b.Verdict.rank() - a.Verdict.rank() })
+		p.report.Summary[result.Verdict]++
 	}
 
 	if len(p.report.Ingresses) == 0 {
@@ -183,8 +204,8 @@ func (p *preview) summarize() (*MigrationReport, error) {
 }
 
 // overlay returns a copy of base with a value at a path. It replaces lists, and merges groups.
-func overlay(base *v1alpha1.IngressConfig, value any, path ...string) *v1alpha1.IngressConfig {
-	for _, name := range slices.Backward(path) {
+func overlay(base *v1alpha1.IngressConfig, value any, names ...string) *v1alpha1.IngressConfig {
+	for _, name := range slices.Backward(names) {
 		value = map[string]any{name: value}
 	}
 
@@ -285,13 +306,23 @@ func (p *preview) holdExcess(decider *routes.Decider, objects *routes.Input) {
 
 // addProblem turns a problem into a finding for its Ingress, or for the fleet if it concerns another object.
 func (p *preview) addProblem(problem model.Problem) {
-	if problem.Annotation == parse.AnnotationBufferSize {
-		return // see compareHeaderSizes
+	if problem.Annotation == parse.AnnotationBufferSize || problem.Annotation == parse.AnnotationPassthrough {
+		return // see compareHeaderSizes and checkPassthrough
 	}
 
-	f := Finding{Verdict: p.verdictOf(problem), Reason: string(problem.Reason), Message: problem.Cause()}
+	f := newFinding(p.verdictOf(problem), string(problem.Reason), problem.Cause(), "")
 	if f.Verdict != Works || problem.Annotation != "" {
 		f.Fix = problem.Fix
+	}
+	if problem.Annotation != "" {
+		f.Subject = path.Base(problem.Annotation)
+	}
+	if other, isTie := p.tieLosers[ingressField{problem.Object, problem.Field}]; isTie && problem.Reason == model.ReasonPathTaken {
+		f.Fix = fmt.Sprintf("remove the path from %s, because both have the same age, and ingress-nginx then serves this one", other)
+	}
+	if cause := p.whyHarmless(problem); cause != "" {
+		f.Verdict = Works
+		f.Fix = "none is needed, because " + cause
 	}
 
 	result := p.results[problem.Object]

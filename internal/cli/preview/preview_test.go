@@ -48,8 +48,8 @@ func TestRun_AdviceStaysWithinLimits(t *testing.T) {
 		want, unwanted         string
 	}{
 		{name: "pages fit", key: keyCustomErrors, global: numbered("%d", 32), want: howToCopyPages, unwanted: "at most"},
-		{name: "too many pages", key: keyCustomErrors, global: numbered("%d", 38), want: "remove 6 of", unwanted: correctValue},
-		{name: "no room left", key: keyCustomErrors, global: "404", pages: 32, want: "remove 1 of", unwanted: howToCopyPages},
+		{name: "too many pages", key: keyCustomErrors, global: numbered("%d", 38), want: "leave 6 of", unwanted: correctValue},
+		{name: "no room left", key: keyCustomErrors, global: "404", pages: 32, want: "leave 1 of", unwanted: howToCopyPages},
 		{name: "annotation", key: keyCustomErrors, own: "403,404", pages: 31, want: "list fewer statuses", unwanted: "to add pages"},
 		{name: "too many networks", key: "denylist-source-range", global: numbered("2001:db8:%x::1", 20000), want: correctValue, unwanted: sameAnnotation},
 	} {

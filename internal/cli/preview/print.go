@@ -22,7 +22,7 @@ func Print(out io.Writer, r *MigrationReport, format string) error {
 	var text strings.Builder
 	for _, i := range r.Ingresses {
 		fmt.Fprintf(&text, "%-8s %s\n", i.Verdict, display.Printable(i.Namespace+"/"+i.Name))
-		printFindings(&text, "         ", i.Findings)
+		printFindings(&text, "         ", i.scope(), i.Findings)
 		if len(i.Assumed) > 0 {
 			fmt.Fprintf(&text, "         not checked: %s\n", display.Printable(strings.Join(i.Assumed, ", ")))
 		}
@@ -30,7 +30,7 @@ func Print(out io.Writer, r *MigrationReport, format string) error {
 
 	if len(r.Controller) > 0 {
 		text.WriteString("\nFor the whole fleet:\n")
-		printFindings(&text, "  ", r.Controller)
+		printFindings(&text, "  ", "", r.Controller)
 	}
 	if len(r.NotCarriedOver) > 0 {
 		fmt.Fprintf(&text, "\nOther keys of the ConfigMap are not carried over. Most only tune nginx: %s\n", display.Printable(strings.Join(r.NotCarriedOver, ", ")))
@@ -43,6 +43,11 @@ func Print(out io.Writer, r *MigrationReport, format string) error {
 		fmt.Fprintf(&text, "  - %s\n", display.Printable(subject))
 	}
 
+	differences := slices.DeleteFunc(slices.Clone(r.Controller), func(f Finding) bool { return f.Verdict == Works })
+	if len(differences) > 0 || r.Summary[Differs] > 0 {
+		text.WriteString("\nIf a difference remains after its fix, or does no harm, pass the name in its brackets to --accept.\n")
+	}
+
 	if !reflect.ValueOf(*r.SuggestedSettings).IsZero() {
 		values, err := chartValues(r.SuggestedSettings, nil)
 		if err != nil {
@@ -52,7 +57,6 @@ func Print(out io.Writer, r *MigrationReport, format string) error {
 		fmt.Fprintf(&text, "\nThese chart values would admit more. Most extend what tenants may do, so review them before you add them to --values:\n\n%s", values)
 	}
 
-	differences := slices.DeleteFunc(slices.Clone(r.Controller), func(f Finding) bool { return f.Verdict == Works })
 	if len(differences) > 0 {
 		fmt.Fprintf(&text, "\nDifferences for the whole fleet: %d (they also affect the Ingresses that work)", len(differences))
 	}
@@ -86,13 +90,19 @@ func printValues(out io.Writer, r *MigrationReport) error {
 	return err
 }
 
-func printFindings(text *strings.Builder, indent string, findings []Finding) {
+func printFindings(text *strings.Builder, indent, scope string, findings []Finding) {
 	for _, f := range findings {
-		label := f.Reason
-		if f.Verdict == Works {
-			label = "note"
+		line := f.Reason + ": " + f.Message
+		switch {
+		case f.Accepted:
+			line = "note: " + f.Message + " (accepted)"
+		case f.Verdict == Works:
+			line = "note: " + f.Message
+		case f.Verdict == Differs:
+			line += " [" + scope + f.Subject + "]"
 		}
-		fmt.Fprintf(text, "%s%s: %s\n", indent, label, display.Printable(f.Message))
+
+		fmt.Fprintf(text, "%s%s\n", indent, display.Printable(line))
 		if f.Fix != "" {
 			fmt.Fprintf(text, "%s  fix: %s\n", indent, display.Printable(f.Fix))
 		}

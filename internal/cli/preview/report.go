@@ -29,7 +29,8 @@ func differsIf(isNoticeable bool) Compatibility {
 
 func (v Compatibility) rank() int { return slices.Index([]Compatibility{Works, Differs, Refused}, v) }
 
-// MigrationReport is the result of a preview, and the JSON output of the plugin. It quotes no Secret, snippet or ConfigMap value.
+// MigrationReport is the result of a preview, and the JSON output of the plugin. It quotes no Secret or snippet,
+// and of a ConfigMap's values only the names of Services and ports.
 type MigrationReport struct {
 	Class string `json:"class"`
 	// Ingresses are sorted by namespace and name.
@@ -69,6 +70,9 @@ type Ingress struct {
 	Assumed []string `json:"assumed,omitempty"`
 }
 
+// scope is the prefix that limits an entry of Request.Accepted to this Ingress.
+func (i *Ingress) scope() string { return i.Namespace + "/" + i.Name + ":" }
+
 func (i *Ingress) add(f Finding) {
 	if !slices.Contains(i.Findings, f) {
 		i.Findings = append(i.Findings, f)
@@ -85,6 +89,20 @@ type Finding struct {
 	Reason  string `json:"reason"`
 	Message string `json:"message"`
 	Fix     string `json:"fix,omitempty"`
+	// Subject is the name for Request.Accepted: a key of the ConfigMap, a flag, an annotation, or else the reason.
+	Subject string `json:"subject"`
+	// Accepted is true for a difference that Request.Accepted has turned into a note.
+	Accepted bool `json:"accepted,omitempty"`
+}
+
+func newFinding(verdict Compatibility, reason, message, fix string) Finding {
+	return Finding{Verdict: verdict, Reason: reason, Message: message, Fix: fix, Subject: reason}
+}
+
+// about returns a copy with a subject that is more specific than the reason.
+func (f Finding) about(subject string) Finding {
+	f.Subject = subject
+	return f
 }
 
 // The reasons of findings that are not problems of package routes.
@@ -105,5 +123,9 @@ const (
 	findingNoCertificate = "NoCertificate"
 	findingNoRedirect    = "NoRedirect"
 	findingProtection    = "GlobalProtection"
+	findingAccept        = "NothingToAccept"
+	findingCatchAll      = "CatchAll"
+	findingSnippet       = "SnippetDisabled"
+	findingHeaderNames   = "HeaderNames"
 	findingSetting       = "GlobalSetting"
 )
