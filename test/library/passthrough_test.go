@@ -88,7 +88,9 @@ func (p *passthroughPod) render(objects string) *render.RenderedOutput {
 	return p.authPod.render(p.base+objects, edgeSecret(p.t, "tls", decrypted, "*.x.org"), passwordSecret("users", "auth", "ann:"+apr1Hash))
 }
 
-func (p *passthroughPod) deploy(objects string) (reloaded bool) { return p.Deploy(p.render(objects).Output) }
+func (p *passthroughPod) deploy(objects string) (reloaded bool) {
+	return p.Deploy(p.render(objects).Output)
+}
 
 func (p *passthroughPod) dial(source string) net.Conn {
 	connection := dialTCP(p.t, source, fmt.Sprint("127.0.0.1:", p.httpsPort))
