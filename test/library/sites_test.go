@@ -52,7 +52,7 @@ func TestDiff_OfOneSite(t *testing.T) {
 		{name: "deleted set", before: working, after: gateway + route, want: "removed a.test@https/", removesAccess: true},
 		{
 			name: "other hostname", before: working, after: gateway + listenerSetYAML(5, "shop/set", "https c.test") + route,
-			want: "HTTPS listener for a.test: on -> (none)", removesAccess: true,
+			want: "removed a.test@https/", removesAccess: true,
 		},
 		{
 			name: "other Secret", before: working, after: strings.Replace(working, "{name: tls}", "{name: typo}", 1),
