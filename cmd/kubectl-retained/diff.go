@@ -171,8 +171,11 @@ func (d difference) print(o *options) error {
 	}
 
 	_, err := io.WriteString(o.Out, o.color.formatDiff(text, o.Out))
-	if d.text == "" {
+	switch {
+	case text == "":
 		fmt.Fprintln(o.ErrOut, "The configuration is the same.")
+	case d.text == "":
+		fmt.Fprintln(o.ErrOut, "Only Services were edited. Check their targetPort and selector, whose earlier values are not recorded.")
 	}
 
 	fmt.Fprint(o.ErrOut, d.services.Caveat)

@@ -51,7 +51,7 @@ func TestDiffManifests_Results(t *testing.T) {
 		text              string
 	}{
 		{"no change", library + tlsIngress, library + tlsIngress, 0, "NoChange"},
-		{"no change with passwords", protected, library + protected, 0, "Secrets were not read"},
+		{"no change with passwords", protected, library + protected, 0, "NoChange"},
 		{"no base", "", library + mutualTLS, 1, "added   x.example/ -> Service web:80"},
 		{"deleted Ingress", plainIngress, library, 1, "removed x.example/"},
 		{"deleted namespace", plainIngress + "---\n{apiVersion: v1, kind: Namespace, metadata: {name: a}}", library + plainIngress, 1, "removed x.example/"},

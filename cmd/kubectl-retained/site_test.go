@@ -230,7 +230,7 @@ func TestDiff_OfMomentsNamesEditsOfServices(t *testing.T) {
 	deploy(61, "Service shop/ledger ann")
 
 	at := func(n int) string { return minute(n).Format(time.RFC3339) }
-	f.expect("diff "+at(60), "Service shop/ledger (ann)", "The configuration is the same", "!early", "!may not be recorded yet")
+	f.expect("diff "+at(60), "Service shop/ledger (ann)", "Only Services were edited", "!is the same", "!early", "!may not be recorded yet")
 	f.expect("diff "+at(61)+" "+at(60), "Service shop/ledger (ann)")
 	f.expect("diff "+at(61), "!Service shop/ledger")
 }
