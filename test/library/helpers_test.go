@@ -14,6 +14,7 @@ func loadTemplate(t testing.TB, path string) *v1alpha1.HAProxyTemplateConfig {
 	t.Helper()
 	template := rendertest.ReadTemplate(t, path)
 	if path == ingressTemplate {
+		addHopIfAsked(t, template)
 		template.Spec.Recovery.Strict = true
 		template.Spec.WatchedResources["endpoints"] = render.EndpointWatches(&template.Spec)["services.endpoints"]
 	}
@@ -23,7 +24,9 @@ func loadTemplate(t testing.TB, path string) *v1alpha1.HAProxyTemplateConfig {
 // loadStreamedLibrary returns the Ingress library as it is shipped.
 func loadStreamedLibrary(t *testing.T) *v1alpha1.HAProxyTemplateConfig {
 	t.Helper()
-	return rendertest.ReadTemplate(t, ingressTemplate)
+	template := rendertest.ReadTemplate(t, ingressTemplate)
+	addHopIfAsked(t, template)
+	return template
 }
 
 func readObjects(t testing.TB, text []byte, template *v1alpha1.HAProxyTemplateConfig) render.Snapshot {

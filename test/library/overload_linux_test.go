@@ -119,6 +119,11 @@ func TestOverload(t *testing.T) {
 	}
 }
 
+// If the memory guard took the hop's sessions for stalled uploads, it would end all HTTPS connections.
+func TestHop_Overload(t *testing.T) {
+	runThroughHop(t, map[string]func(*testing.T){"Overload": TestOverload, "Sessions": TestSessions_ShowTheirHTTPVersion})
+}
+
 // hang sends the sites more requests than the proxy has slots. The applications never respond.
 func (p *overloadPod) hang(version httpVersion, sites ...string) {
 	held := int(p.hold(scaled(6000), version, sites...).held.Load())

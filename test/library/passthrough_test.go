@@ -65,7 +65,7 @@ type passthroughPod struct {
 	*authPod
 	httpsPort int
 	base      string
-	// edits are pairs of old and new text in the library's rules for passthrough.
+	// edits are pairs of old and new text in the library.
 	edits []string
 	// header is sent before each ClientHello.
 	header string
@@ -78,8 +78,8 @@ func startPassthroughPod(t *testing.T, settings ...string) *passthroughPod {
 	enable := withGatewayAPI(t, append(settings, passthroughOn, "tls.defaultCertificate: {name: tls}", fmt.Sprint("listeners.httpsPort: ", p.httpsPort))...)
 	p.edit = func(template *v1alpha1.HAProxyTemplateConfig) {
 		enable(template)
-		text := template.Spec.TemplateSnippets["holdfast.streams"].Template
-		template.Spec.TemplateSnippets["holdfast.streams"] = v1alpha1.Template{Template: strings.NewReplacer(p.edits...).Replace(text)}
+		editStreams(template, p.edits...)
+		template.Spec.HAProxyConfig.Template = strings.NewReplacer(p.edits...).Replace(template.Spec.HAProxyConfig.Template)
 	}
 	return p
 }
@@ -379,6 +379,11 @@ func TestPassthrough_LogsAndCountsConnections(t *testing.T) {
 		_ = connection.Close()
 
 		line := next()
+		// The canary counts a connection as refused if a rule has ended it.
+		if isRefused := peer == dropped && want.Status != 503; isRefused != strings.Contains(line, `"state":"PR"`) {
+			t.Errorf("logged %s, want the state PR: %t", line, isRefused)
+		}
+
 		got := want
 		if err := json.Unmarshal([]byte(line), &got); err != nil || got != want || !strings.Contains(line, `"client":"127.0.0.1"`) {
 			t.Errorf("logged %s (%v), want %+v", line, err, want)

@@ -68,6 +68,7 @@ func runLocally(template *v1alpha1.HAProxyTemplateConfig, runDir string, httpPor
 	rendertest.SetSettings(template, `listeners.addresses: ["127.0.0.1"]`)
 	rendertest.SetSettings(template, fmt.Sprint(`listeners.httpPort: `, httpPort))
 	text := strings.NewReplacer(slices.Concat(edits, []string{"/var/lib/holdfast/run", runDir})...).Replace(template.Spec.HAProxyConfig.Template)
+	editStreams(template, edits...)
 	text = regexp.MustCompile(`"{{ . }}:(840\d)" v6only`).ReplaceAllString(text, "unix@"+runDir+"/$1")
 	template.Spec.HAProxyConfig.Template = strings.Replace(text, "global\n", fmt.Sprintf("global\n    httpclient.ssl.verify none\n    node n%d\n", generation), 1)
 }
@@ -307,7 +308,8 @@ func TestIngressLibrary_ReadTimeoutKeepsQuietStreams(t *testing.T) {
 // The kernel's delay would add 200 ms to every step, so one faster step rules it out, even on a busy machine.
 func TestIngressLibrary_StreamsAreNotDelayed(t *testing.T) {
 	effort.SkipIfShort(t)
-	f := startProtocolPod(t).flows("plain")[0]
+	flows := startProtocolPod(t).flows("plain")
+	f := flows[slices.IndexFunc(flows, func(f flow) bool { return f.client.TLS == *throughHop })]
 	session, err := f.dial(t).Open(t.Context(), echo.Stream)
 	if err != nil {
 		t.Fatal(err)

@@ -48,6 +48,7 @@ func startProxy(t *testing.T, out *checkpoint.Output, configuration string) ingr
 	configuration = regexp.MustCompile(`bind "0.0.0.0:(\d+)(?:,:::\d+)?" v6only`).ReplaceAllString(configuration, "bind unix@"+dir+"/$1.sock")
 	configuration = regexp.MustCompile(`(?m)^ *bind ":::.*\n`).ReplaceAllString(configuration, "")
 	configuration = strings.ReplaceAll(configuration, handoverSocket, "unix@"+dir+"/h")
+	configuration = strings.ReplaceAll(configuration, "/var/lib/holdfast/run/decrypt.sock", dir+"/d")
 	// Without this, loading the system CAs takes most of the startup time.
 	configuration += "\nglobal\n    httpclient.ssl.verify none\n"
 	file := filepath.Join(dir, out.ConfigurationPath)

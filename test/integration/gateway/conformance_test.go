@@ -29,7 +29,9 @@ func TestConformance(t *testing.T) {
 
 	options := conformance.DefaultOptions(t)
 	options.GatewayClassName = class
-	options.ConformanceProfiles = []suite.ConformanceProfileName{suite.GatewayHTTPConformanceProfileName, suite.GatewayGRPCConformanceProfileName}
+	options.ConformanceProfiles = []suite.ConformanceProfileName{
+		suite.GatewayHTTPConformanceProfileName, suite.GatewayGRPCConformanceProfileName, suite.GatewayTLSConformanceProfileName,
+	}
 	options.ManifestFS = []fs.FS{withCommands(t, conformance.Manifests)}
 	options.DisableParallelTests = true
 	options.CleanupBaseResources = false // they are deleted with the cluster
@@ -39,13 +41,14 @@ func TestConformance(t *testing.T) {
 		Version: options.Implementation.Version,
 	}
 
-	want := map[string]reportv1.Statistics{"GATEWAY-HTTP core": {Passed: 36}, "GATEWAY-GRPC core": {Passed: 14}}
+	want := map[string]reportv1.Statistics{"GATEWAY-HTTP core": {Passed: 36}, "GATEWAY-GRPC core": {Passed: 14}, "GATEWAY-TLS core": {Passed: 19}}
 	if *coreOnly {
 		// The profiles add their core features. Without a list, the suite reads it from the GatewayClass.
 		options.SupportedFeatures = []features.FeatureName{features.SupportGateway}
 	} else {
-		want["GATEWAY-HTTP extended"] = reportv1.Statistics{Passed: 32}
-		want["GATEWAY-GRPC extended"] = reportv1.Statistics{Passed: 7}
+		want["GATEWAY-HTTP extended"] = reportv1.Statistics{Passed: 34}
+		want["GATEWAY-GRPC extended"] = reportv1.Statistics{Passed: 8}
+		want["GATEWAY-TLS extended"] = reportv1.Statistics{Passed: 8}
 	}
 
 	// The suite writes its report when this subtest ends.
@@ -59,8 +62,9 @@ func TestConformance(t *testing.T) {
 func installFleets(t *testing.T) {
 	t.Helper()
 	var fleets []struct {
-		Name     string
-		Gateways []string
+		Name        string
+		Gateways    []string
+		Passthrough bool
 	}
 	readYAML(t, "testdata/fleets.yaml", &fleets)
 
@@ -73,6 +77,7 @@ func installFleets(t *testing.T) {
 			"ingress.className="+fleet.Name,
 			"spec.ingress.gatewayAPI.class="+class,
 			"spec.ingress.gatewayAPI.gateways={"+prefix+strings.Join(fleet.Gateways, ","+prefix)+"}",
+			fmt.Sprintf("spec.ingress.gatewayAPI.passthrough=%[1]t,spec.ingress.gatewayAPI.exclusive=%[1]t", fleet.Passthrough),
 			"setupJob.waitSeconds=0", // the fleets start together
 		))
 	}
