@@ -29,6 +29,7 @@ var (
 		{"docs/tasks/gateway-api.md", "Serve an HTTPRoute"},
 		{"docs/tasks/gateway-api.md", "Let teams add their own hosts"},
 		{"docs/tasks/move-to-gateway-api.md", "Move a site with TLS and a password"},
+		{"docs/tasks/tls.md", "Pass TLS through to the pods"},
 		{"docs/tasks/auditor-access.md", "Grant access to one namespace"},
 		{"docs/tasks/custom-templates.md", "Try a complete template"},
 	}
