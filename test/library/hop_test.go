@@ -102,16 +102,35 @@ func TestHop_EndsAbandonedConnections(t *testing.T) {
 func TestHop_KeepsConnectionLimit(t *testing.T) {
 	const clients = 300
 	p := startPassthroughPod(t, "limits.probeConnections: 10", fmt.Sprint("limits.maxConnections: ", clients+20))
+	p.edits = []string{"http-request 10s", "http-request 1h", "timeout client 60s", "timeout client 1h"} // no idle client makes room
 	p.deploy("")
 	for i := range clients {
 		if peer, _ := p.reach("", "shop.example"); peer != decrypted {
 			t.Fatalf("connection %d was %s", i, peer)
 		}
 	}
+}
 
-	// Otherwise the frontend may have made room by closing the first connections.
-	if open := len(p.sessions()); open != clients {
-		t.Errorf("%d connections are open, want %d", open, clients)
+// As a last resort, the memory guard ends all sessions of a server with blocked uploads. For the hop's only server, those
+// are all HTTPS connections.
+func TestHop_StalledUploadBlocksOnlyItsOwnServer(t *testing.T) {
+	p := startPassthroughPod(t)
+	p.base = startApp(t, func(http.ResponseWriter, *http.Request) { <-t.Context().Done() })
+	p.deploy("")
+
+	_, connection := p.reach("", "shop.example")
+	_, err := io.WriteString(connection, "PUT / HTTP/1.1\r\nHost: shop.example\r\nContent-Length: 9000000000\r\n\r\n")
+	for chunk := make([]byte, 1<<20); err == nil; {
+		_ = connection.SetWriteDeadline(time.Now().Add(time.Second))
+		_, err = connection.Write(chunk)
+	}
+
+	isBlocked := func(s haproxy.Session) bool { return s.Blocked }
+	p.awaitSessions("the upload stalls", func(all []haproxy.Session) bool { return slices.ContainsFunc(all, isBlocked) })
+	for _, s := range p.sessions() {
+		if s.Blocked && s.Backend != "shop_web_80" {
+			t.Errorf("the memory guard could choose the server of %+v", s)
+		}
 	}
 }
 

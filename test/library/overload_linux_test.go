@@ -119,7 +119,6 @@ func TestOverload(t *testing.T) {
 	}
 }
 
-// If the memory guard took the hop's sessions for stalled uploads, it would end all HTTPS connections.
 func TestHop_Overload(t *testing.T) {
 	runThroughHop(t, map[string]func(*testing.T){"Overload": TestOverload, "Sessions": TestSessions_ShowTheirHTTPVersion})
 }
