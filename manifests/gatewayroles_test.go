@@ -53,6 +53,7 @@ func TestGatewayRoles_MatchTheTableOfKinds(t *testing.T) {
 		want.Insert(permission{Role: controller, Verb: "get", Resource: "customresourcedefinitions.apiextensions.k8s.io", Name: resource.String()})
 	}
 
+	allow(controller, schema.GroupResource{Resource: "configmaps"}, "list", "watch")
 	for _, policy := range gateway.PolicyKinds {
 		allow(controller, policy.GroupResource(), "list", "watch")
 		allow(previewer, policy.GroupResource(), "list")

@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/routes"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/secrets"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
@@ -54,6 +55,12 @@ func (r *renderState) renderAuxiliaryFiles(configuration []byte) (*auxiliaryFile
 	var secretFiles map[string][]byte
 	if r.routes != nil {
 		secretFiles = r.routes.SecretFiles
+		for i := range r.routes.Backends {
+			if v := r.routes.Backends[i].Verification; v != nil && v.CAFile != model.SystemCAs {
+				r.addedCerts[v.CAFile] = v.CAs
+			}
+		}
+
 		declared[plan.OutcomesPath] = routes.EncodeOutcomes(r.routes, r.stored)
 		for _, status := range slices.Sorted(maps.Keys(r.routes.ErrorPages)) {
 			file := r.routes.ErrorPages.File(status)

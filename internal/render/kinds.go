@@ -36,8 +36,9 @@ func newKindTraits() map[string]Traits {
 			UsesCapacity:  true,
 			IgnoresStatus: true,
 		},
-		"Secret":  {resource: "secrets", Role: model.RoleOther, GivesAccess: true, Numerous: true, UsesCapacity: true},
-		"Service": {resource: "services", Role: model.RoleOther, Numerous: true},
+		"Secret":    {resource: "secrets", Role: model.RoleOther, GivesAccess: true, Numerous: true, UsesCapacity: true},
+		"ConfigMap": {resource: "configmaps", Role: model.RoleOther, UsesCapacity: true},
+		"Service":   {resource: "services", Role: model.RoleOther, Numerous: true},
 	}
 	for _, kind := range model.InputKinds {
 		all[kind.Name] = Traits{

@@ -100,6 +100,8 @@ func AddObjects(in *routes.Objects, values ...any) {
 			in.GatewayAPI.Routes = append(in.GatewayAPI.Routes, o)
 		case *gateway.Policy:
 			in.GatewayAPI.Policies = append(in.GatewayAPI.Policies, o)
+		case *gateway.BackendTLSPolicy:
+			in.GatewayAPI.BackendTLS = append(in.GatewayAPI.BackendTLS, o)
 		case *gateway.Grant:
 			in.GatewayAPI.Grants = append(in.GatewayAPI.Grants, o)
 		case *secrets.Secret:
@@ -111,11 +113,11 @@ func AddObjects(in *routes.Objects, values ...any) {
 // ToTyped converts an object to the type that package routes expects. It returns nil for kinds
 // that affect neither routes nor servers.
 func ToTyped(o *unstructured.Unstructured) (any, error) {
-	if gateway.IsPolicy(o.GroupVersionKind()) {
-		return gateway.DecodePolicy(o.Object), nil
-	}
 	if IsGatewayAPI(o.GetAPIVersion()) {
 		return gateway.Decode(o.Object)
+	}
+	if gateway.IsPolicy(o.GroupVersionKind()) {
+		return gateway.DecodePolicy(o.Object), nil
 	}
 
 	var out any
@@ -132,6 +134,9 @@ func ToTyped(o *unstructured.Unstructured) (any, error) {
 		out = &discoveryv1.EndpointSlice{}
 	case corev1.SchemeGroupVersion.WithKind("Secret"):
 		out = &corev1.Secret{}
+	case corev1.SchemeGroupVersion.WithKind("ConfigMap"):
+		certificates, _, _ := unstructured.NestedString(o.Object, "data", secrets.CAKey)
+		return secrets.FromConfigMap(o.GetNamespace(), o.GetName(), string(o.GetUID()), certificates), nil
 	default:
 		return nil, nil
 	}

@@ -18,7 +18,8 @@ import (
 
 // Changes says how the Objects of an Input differ from the base. Objects of the base are never refused.
 type Changes struct {
-	// Changed names the Ingresses, routes, Gateways, ListenerSets and Secrets that were created or edited. Before has their revisions in the base.
+	// Changed names the Ingresses, routes, Gateways, ListenerSets, policies, Secrets and ConfigMaps that were created or edited.
+	// Before has their revisions in the base.
 	Changed sets.Set[model.Object]
 	Before  Objects
 	// ServedRoutes and ServedTLSNames describe what the fleet serves, for objects that the base lacks.
@@ -42,7 +43,7 @@ type Refusal struct {
 //     The Gateways count with their new revisions. If that overfills the fleet, only their changes are refused.
 //  2. Add the changed ListenerSets of tenants, oldest first. If one does not fit, the rest is left to the next call.
 //  3. Add the changed Secrets, smallest first.
-//  4. Add the changed Ingresses and routes, by priority and then by age. A refused change leaves the ledger as it was.
+//  4. Add the changed Ingresses, routes and policies, by priority and then by age. A refused change leaves the ledger as it was.
 //
 // An object can be served although the base lacks it, for example if a new leader could not restore the stored inputs.
 // Its served revision is then unknown, and refusing it would remove live routes, so it gets a higher priority and more
@@ -78,7 +79,7 @@ func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []
 	return refused
 }
 
-// changedMember is the new revision of an Ingress or a route that was created or edited.
+// changedMember is the new revision of an Ingress, a route or a policy that was created or edited.
 type changedMember struct {
 	*parse.Declaration
 	// inBase is the earlier revision, or nil if the base lacks the object.
@@ -99,12 +100,12 @@ func (d *Decider) separateChanges(in *Input, changes Changes) (base []*parse.Dec
 	isMember := d.membership(in)
 	graph := d.newGraph(in)
 	before := map[model.Object]*parse.Declaration{}
-	for _, decl := range d.parseMembers(&changes.Before, isMember, graph) {
+	for _, decl := range append(d.parseMembers(&changes.Before, isMember, graph), policyCharges(&changes.Before)...) {
 		before[decl.Object] = decl
 	}
 
 	base = graph.Gateways()
-	for _, decl := range d.parseMembers(&in.Objects, isMember, graph) {
+	for _, decl := range append(d.parseMembers(&in.Objects, isMember, graph), policyCharges(&in.Objects)...) {
 		if !changes.Changed.Has(decl.Object) {
 			base = append(base, decl)
 			continue
@@ -118,6 +119,13 @@ func (d *Decider) separateChanges(in *Input, changes Changes) (base []*parse.Dec
 	}
 
 	return base, changed
+}
+
+func policyCharges(objects *Objects) (all []*parse.Declaration) {
+	for _, p := range objects.GatewayAPI.BackendTLS {
+		all = append(all, p.Charge)
+	}
+	return all
 }
 
 // checkGateways refuses the changes of Gateways and of their own ListenerSets if their listeners multiply the routes

@@ -28,6 +28,7 @@ type Objects struct {
 	Namespaces []*corev1.Namespace
 	Ingresses  []*networkingv1.Ingress
 	Services   []*corev1.Service
+	// Secrets includes the ConfigMaps with CAs.
 	Secrets    []*secrets.Secret
 	GatewayAPI gateway.Objects
 }
@@ -105,6 +106,8 @@ func (d *Decider) Decide(in *Input) *Result {
 		Services: resolve.NewServices(in.Services, in.Waiting.Services, in.Held.Services),
 		Secrets:  secrets.NewIndex(in.Secrets, in.Waiting.Secrets, in.Held.Secrets, in.Rejected, options),
 	}
+	backendTLS := graph.BackendTLS(objects.Secrets)
+	objects.VerificationOf = backendTLS.Of
 	resolved := resolve.Routes(objects, problems)
 	hosts.PlaceRoutes(resolved.Routes, problems)
 	reportBreakage(&objects, problems)
@@ -142,7 +145,7 @@ func (d *Decider) Decide(in *Input) *Result {
 	report.DependsOnServed = tls.DependsOnServed || hosts.DependsOnServed(report.Owners.Hosts, slices.Concat(rendered, waiting, held))
 	report.Problems = fleet.Problems()
 	report.GatewayAPI = graph.Status(gateway.Outcome{
-		Problems: report.Problems, Secrets: objects.Secrets, OwnerOf: hosts.OwnerOf, Resolves: objects.Resolves,
+		Problems: report.Problems, Secrets: objects.Secrets, OwnerOf: hosts.OwnerOf, Resolves: objects.Resolves, BackendTLS: backendTLS,
 	})
 	return &Result{
 		Fleet:            fleet,

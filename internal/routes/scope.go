@@ -35,7 +35,7 @@ func NewScope(options *parse.Options) *Scope {
 	return s
 }
 
-// Add adds the objects that an Ingress, a Gateway or a route may use, or that a grant offers. Another namespace enters
+// Add adds the objects that an Ingress, a Gateway, a route or a policy may use, or that a grant offers. Another namespace enters
 // the scope only through its grant, so a tenant cannot make the controller store a stranger's objects.
 func (s *Scope) Add(object any) {
 	if s.includesAllNamespaces() {
@@ -45,6 +45,10 @@ func (s *Scope) Add(object any) {
 	switch o := object.(type) {
 	case *networkingv1.Ingress:
 		s.addReferrer(o.Namespace, parse.ReferencesOf(o, s.options))
+	case *gateway.BackendTLSPolicy: // it is an input only if its namespace is already in scope
+		for _, source := range o.References(s.options).All() {
+			s.reference(source)
+		}
 	case gateway.Referrer:
 		s.grantees.Insert(o.Link().Namespace)
 		s.addReferrer(o.Link().Namespace, o.References(s.options))

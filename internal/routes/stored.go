@@ -118,6 +118,9 @@ func EncodeOutcomes(r *Result, template StoredTemplate) []byte {
 	if r.objects.Options.PassesThrough() || slices.ContainsFunc(r.rendered, hasNewKind) {
 		header.MinReaderVersion = readerVersion
 	}
+	if slices.ContainsFunc(r.Backends, func(b model.Backend) bool { return b.Verification != nil }) {
+		header.MinReaderVersion = readerVersion
+	}
 
 	out, _ := json.Marshal(header) // these types always encode
 	out = append(slices.Grow(out, 100*len(r.rendered)), '\n')

@@ -15,7 +15,8 @@ import (
 const readerVersion = 4
 
 // These versions can read the outputs in which the Gateways have no host, those in which their routes have no expression,
-// and those without passthrough, and with no other kinds than Ingress, HTTPRoute and GRPCRoute in their outcomes.
+// and those without passthrough or verified backends, and with no other kinds than
+// Ingress, HTTPRoute and GRPCRoute in their outcomes.
 const (
 	versionWithoutGateways    = 1
 	versionWithoutExpressions = 2

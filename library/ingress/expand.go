@@ -170,6 +170,12 @@ func watches(watch v1alpha1.IngressWatch, options *parse.Options, namespace stri
 	// Listeners select namespaces by their labels.
 	delete(resources, "terminating")
 	resources["holdfast.namespaces"] = v1alpha1.WatchedResource{APIVersion: "v1", Resources: "namespaces"}
+	resources[model.CAWatchName] = v1alpha1.WatchedResource{
+		APIVersion:    "v1",
+		Resources:     "configmaps",
+		Namespaces:    namespacesFor(""),
+		FieldSelector: "metadata.name=$referenced",
+	}
 	for _, kind := range model.InputKinds {
 		resources[kind.WatchName()] = v1alpha1.WatchedResource{
 			APIVersion: kind.GroupVersionResource().GroupVersion().String(),

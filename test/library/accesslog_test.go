@@ -57,7 +57,7 @@ func TestAccessLog_CannotBeForged(t *testing.T) {
 				if format == "text" {
 					line = "{" + strings.TrimSuffix(pair.ReplaceAllString(line, `"$1":$2,`), ",") + "}"
 				}
-				if err := json.Unmarshal([]byte(line), &fields); err != nil || len(fields) != 18 || regexp.MustCompile(`[^ -~]`).MatchString(line) {
+				if err := json.Unmarshal([]byte(line), &fields); err != nil || len(fields) != 19 || regexp.MustCompile(`[^ -~]`).MatchString(line) {
 					t.Errorf("the line has %d fields or unprintable bytes (%v): %q", len(fields), err, line)
 				}
 				return fields, body

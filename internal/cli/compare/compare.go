@@ -187,6 +187,11 @@ func (c *Comparison) addRivals(route *rows.DescribedRoute, other *index, effect 
 
 func (c *Comparison) compareSettings(owner model.Object, route string, from, to rows.Values) {
 	for _, name := range cli.KeysOf(from, to) {
+		// The CAs of a stand-in always differ from the real ones.
+		comparesStandIn := name == rows.VerificationSetting && c.from.HasStandIns != c.to.HasStandIns
+		if comparesStandIn && from[name].Shown == to[name].Shown {
+			continue
+		}
 		if from[name] != to[name] {
 			c.add(owner, route, name+": "+transition(from[name].Shown, to[name].Shown))
 		}
@@ -208,6 +213,7 @@ func (c *Comparison) compareSecretFiles() {
 		isFromSecret := len(users) > 0
 		switch {
 		case existed == exists && was == is:
+		case plan.IsBackendCA(name): // its content is part of a setting of its users
 		case isFromSecret && (c.to.HasStandIns || existed != exists): // the settings of its users name the Secret
 		case !existed:
 			c.add(fleet, "", name+": added")

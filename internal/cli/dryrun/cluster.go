@@ -40,7 +40,7 @@ func (r *run) readCluster(ctx context.Context) (id objectID, current inputs, err
 	}
 
 	for _, w := range watchesOf(current.template) {
-		if w.isOfSecrets() {
+		if w.hasStandIns() {
 			continue
 		}
 		if err := r.readWatch(ctx, w, current.objects); err != nil {

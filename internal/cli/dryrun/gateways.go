@@ -65,8 +65,8 @@ func (r *run) addNamespaces(objects map[objectID]*object) {
 	}
 }
 
-// gatewayDependencies returns the Services and Secrets of the Gateways and their routes. A listener takes TLS names from
-// its certificate, so a stand-in gets those that are served from its Secret, and then the hosts that they do not cover.
+// gatewayDependencies returns the Services and Secrets of the Gateways and their routes, and the CAs of policies.
+// A listener takes TLS names from its certificate, so a stand-in gets those that are served from its Secret, and then the hosts that they do not cover.
 func (r *run) gatewayDependencies(objects routes.Objects, options *parse.Options) (all []routes.Dependency) {
 	graph := routes.GraphOf(objects, options)
 	withTenants := maps.Clone(graph.Listeners)
@@ -87,6 +87,12 @@ func (r *run) gatewayDependencies(objects routes.Objects, options *parse.Options
 
 			listener, _ := candidates.For(model.HTTPS, rule.Site.Host)
 			hostsByListener[listener.Host] = append(hostsByListener[listener.Host], rule.Site.Host)
+		}
+	}
+
+	for _, policy := range objects.GatewayAPI.BackendTLS {
+		for _, source := range policy.References(options).All() {
+			all = append(all, routes.Dependency{Object: source})
 		}
 	}
 

@@ -42,6 +42,7 @@ func (id objectID) String() string {
 var (
 	templateKind  = v1alpha1.SchemeGroupVersion.WithKind(v1alpha1.KindTemplateConfig)
 	secretKind    = corev1.SchemeGroupVersion.WithKind("Secret")
+	configMapKind = corev1.SchemeGroupVersion.WithKind("ConfigMap")
 	serviceKind   = corev1.SchemeGroupVersion.WithKind("Service")
 	namespaceKind = corev1.SchemeGroupVersion.WithKind("Namespace")
 )

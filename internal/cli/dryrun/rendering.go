@@ -17,8 +17,10 @@ import (
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/render/httpsource"
 	"github.com/holdfast-project/holdfast/internal/routes"
+	"github.com/holdfast-project/holdfast/internal/routes/gateway"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
+	"github.com/holdfast-project/holdfast/internal/routes/secrets"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	library "github.com/holdfast-project/holdfast/library/ingress"
@@ -75,6 +77,12 @@ func (r *run) render(ctx context.Context, in inputs) (*rendering, error) {
 		snapshot[w.name] = render.Kind{Objects: w.filter(objects, r.resources[w.resource].Kind)}
 	}
 
+	for _, kind := range model.InputKinds {
+		if _, isWatched := snapshot[kind.WatchName()]; isWatched {
+			delete(snapshot, gateway.FallbackWatchOf(kind)) // here, the kind's own watch selects all versions
+		}
+	}
+
 	output, err := renderer.Render(ctx, snapshot, render.Options{Owners: r.owners})
 	if err != nil {
 		return nil, err
@@ -83,7 +91,8 @@ func (r *run) render(ctx context.Context, in inputs) (*rendering, error) {
 }
 
 // withStandIns returns the objects to render. A dry run reads no Secrets, so each Secret that an object or a setting
-// names gets a stand-in: a generated object that is valid for its uses. Without a cluster, missing Services get one too.
+// names gets a stand-in: a generated object that is valid for its uses. So does each ConfigMap with a CA.
+// Without a cluster, missing Services get one too.
 func (r *run) withStandIns(in inputs) (map[objectID]*object, error) {
 	objects := maps.Clone(in.objects)
 	maps.DeleteFunc(objects, func(id objectID, _ *object) bool { return id.GroupVersionKind == secretKind })
@@ -94,7 +103,8 @@ func (r *run) withStandIns(in inputs) (map[objectID]*object, error) {
 
 	for name, uses := range r.dependenciesOf(typedObjects(slices.Collect(maps.Values(objects))), &options) {
 		id := objectID{corev1.SchemeGroupVersion.WithKind(name.Kind), name.Namespace, name.Name}
-		if name.Name == "" || objects[id] != nil || in.isDeleted(id) {
+		isGiven := objects[id] != nil && id.GroupVersionKind != configMapKind
+		if name.Name == "" || isGiven || in.isDeleted(id) {
 			continue
 		}
 
@@ -110,6 +120,14 @@ func (r *run) withStandIns(in inputs) (map[objectID]*object, error) {
 			}
 
 			standIn = secret
+		case id.GroupVersionKind == configMapKind:
+			secret, err := preview.StandInSecret(uses, r.Now)
+			if err != nil {
+				return nil, fmt.Errorf("creating a stand-in for %s: %w", name, err)
+			}
+
+			standIn = &corev1.ConfigMap{ObjectMeta: secret.ObjectMeta, Data: map[string]string{secrets.CAKey: string(secret.Data[secrets.CAKey])}}
+			r.report.assume("The ConfigMaps that BackendTLSPolicies name exist, and have valid CAs.")
 		case r.Cluster == nil:
 			standIn = preview.StandInService(uses)
 			r.report.assume("The Services that are not in the files exist and are valid.")
@@ -173,7 +191,7 @@ func (r *run) dependenciesOf(objects routes.Objects, options *parse.Options) map
 // noteUnreadInputs reports the inputs of the proposed template that a dry run does not have. current may be nil.
 func (r *run) noteUnreadInputs(current, proposed *v1alpha1.HAProxyTemplateConfig) {
 	for _, w := range watchesOf(proposed) {
-		if r.Cluster != nil && !w.isOfSecrets() && !slices.ContainsFunc(r.readWatches, w.isPartOf) {
+		if r.Cluster != nil && !w.hasStandIns() && !slices.ContainsFunc(r.readWatches, w.isPartOf) {
 			r.report.Skip("the cluster's objects for watched resource %q, because the installed template does not watch all of them", w.name)
 			r.lacksInputs = true
 		}

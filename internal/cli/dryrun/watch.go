@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/selection"
 
 	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -51,6 +52,9 @@ func watchesOf(template *v1alpha1.HAProxyTemplateConfig) (watches []watch) {
 
 func (w watch) isOfSecrets() bool { return w.resource.Group == "" && w.Resources == "secrets" }
 
+// hasStandIns reports whether the watch selects Secrets or CAs, which a dry run does not read.
+func (w watch) hasStandIns() bool { return w.isOfSecrets() || w.name == model.CAWatchName }
+
 func (w watch) hasNamespace(name string) bool {
 	return slices.Contains(w.Namespaces, anyNamespace) || slices.Contains(w.Namespaces, name)
 }
@@ -70,10 +74,14 @@ func (w watch) isPartOf(other watch) bool {
 func (w watch) filter(objects map[objectID]*object, kind string) (selected []*object) {
 	byLabel, _ := labels.Parse(w.LabelSelector)
 	byField := fields.ParseSelectorOrDie(w.FieldSelector).Requirements()
-	if w.isOfSecrets() {
-		// The dry run uses generated stand-ins for Secrets. They have no labels, and exist only because something
+	if w.hasStandIns() {
+		// The dry run uses generated stand-ins for Secrets and CAs. They have no labels, and exist only because something
 		// references them, so ignore the label selector and the "$referenced" field selector.
-		kind = secretKind.Kind
+		kind = configMapKind.Kind
+		if w.isOfSecrets() {
+			kind = secretKind.Kind
+		}
+
 		byLabel = labels.Everything()
 		byField = slices.DeleteFunc(byField, func(f fields.Requirement) bool { return f.Value == "$referenced" })
 	}

@@ -3,6 +3,7 @@ package preview
 import (
 	"crypto/ed25519"
 	"crypto/x509"
+	"crypto/x509/pkix"
 	"encoding/pem"
 	"fmt"
 	"math/big"
@@ -122,6 +123,7 @@ func StandInSecret(uses []routes.Dependency, now time.Time) (*corev1.Secret, err
 
 	template := &x509.Certificate{
 		SerialNumber:          big.NewInt(1),
+		Subject:               pkix.Name{CommonName: meta.Name}, // so that a preview shows a switch to another CA
 		DNSNames:              sets.List(hosts.Delete("", model.AnyHost)),
 		NotBefore:             now.Add(-time.Hour),
 		NotAfter:              now.Add(time.Hour),

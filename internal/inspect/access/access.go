@@ -59,6 +59,9 @@ type Access struct {
 	// awaitsBackend is true if it is suspended until its Service exists or is granted.
 	awaitsBackend         bool
 	httpsOnly, allowsHTTP bool
+	// servicePort is a result of rows.Route.ServicePort. verifiesBackend is true if the certificates of its pods are verified.
+	servicePort     string
+	verifiesBackend bool
 	// listedNetworks is the size of the allow and deny lists. It estimates the cost of a comparison.
 	listedNetworks int
 	audience
@@ -101,6 +104,8 @@ func newAccess(host string, route rows.Route, c rows.Checks, defaults clients) *
 	a.awaitsBackend = route.AwaitsBackend()
 	a.httpsOnly = c.HTTPSOnly
 	a.allowsHTTP = c.AllowHTTP
+	a.servicePort = strings.Clone(route.ServicePort())
+	a.verifiesBackend = rows.IsVerified(route.Backend)
 	passing := clientsPassingLists(&c, defaults)
 	a.audience = audienceOf(&c, passing, defaults)
 	hasBackend := route.Backend != "" && route.Backend != rows.NoRoute

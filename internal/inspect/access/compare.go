@@ -25,7 +25,7 @@ const (
 	maxLonger = 64
 )
 
-// Weakening is a change that may admit a request that used to be refused.
+// Weakening is a change that may admit a request that used to be refused, or send it to a backend that is no longer verified.
 type Weakening struct {
 	Before, After *Access
 	Reason        string
@@ -81,6 +81,8 @@ type comparison struct {
 	// lostEncryption has the pairs that compareEncryption has reported, and owners the results of ownerOf.
 	lostEncryption map[[2]*Access]bool
 	owners         map[*rows.Site]string
+	// lostVerifications has the pairs that compareVerification has reported.
+	lostVerifications map[[2]*Access]bool
 	// addedPaths caches the results of pathsAddedTo.
 	addedPaths map[string][]string
 	// stepsLeft is the work that the current host or removed path may still cause.
@@ -90,12 +92,13 @@ type comparison struct {
 
 func newComparison(before, after *Table) *comparison {
 	return &comparison{
-		before:         before,
-		after:          after,
-		compared:       map[[2]*Access]bool{},
-		lostEncryption: map[[2]*Access]bool{},
-		owners:         map[*rows.Site]string{},
-		addedPaths:     map[string][]string{},
+		before:            before,
+		after:             after,
+		compared:          map[[2]*Access]bool{},
+		lostEncryption:    map[[2]*Access]bool{},
+		owners:            map[*rows.Site]string{},
+		addedPaths:        map[string][]string{},
+		lostVerifications: map[[2]*Access]bool{},
 	}
 }
 
@@ -342,7 +345,7 @@ func (c *comparison) compareSuccessors(was Removed, after []possibleRoute, unmat
 			return
 		}
 
-		mayBeWeaker := (isProtected || taken.requiresHTTPS() || taken.passesThrough()) && !is.redirectsToHTTPS
+		mayBeWeaker := (isProtected || taken.requiresHTTPS() || taken.passesThrough() || taken.verification.isUsed) && !is.redirectsToHTTPS
 		if mayBeWeaker && !unmatched[is.pattern] && c.mayTake(is, was.routes) {
 			hidesAccess := is.suspended && !was.access.isClosedLike(is.Access)
 			if is.isUnserved() || hidesAccess {
@@ -350,6 +353,9 @@ func (c *comparison) compareSuccessors(was Removed, after []possibleRoute, unmat
 			} else if isProtected && c.compareRoutes(was.access, is.Access) || c.compareEncryption(taken, is.Access) {
 				isWeakened = true
 			}
+
+			isWeakened = c.compareVerification(taken, is) || isWeakened
+			isUndecided = isUndecided || taken.verification.isUsed && is.verification.isPending
 		}
 		if is.pattern == taken.pattern || is.when != "" && taken.when.Implies(is.when) {
 			break // this route certainly matches, so no later route gets these requests

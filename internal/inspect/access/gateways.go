@@ -135,9 +135,15 @@ func (t *Table) candidates(table *rows.Site, path string) (found []possibleRoute
 
 		switch last := len(found) - 1; {
 		case last < 0 || found[last].when != c.When:
+			r.verification = verification{}.with(r.Access)
 			found = append(found, r)
-		case c.Share > 0 && (isMoreOpen(r.Access, found[last].Access) || found[last].Redirects && r.reachesPods()):
-			found[last] = r
+		case c.Share > 0:
+			merged := found[last].verification.with(r.Access)
+			if isMoreOpen(r.Access, found[last].Access) || found[last].Redirects && r.reachesPods() {
+				found[last] = r
+			}
+
+			found[last].verification = merged
 		}
 	}
 	return found

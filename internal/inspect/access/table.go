@@ -39,6 +39,8 @@ type possibleRoute struct {
 	when    rows.Conditions
 	// redirectsToHTTPS means that the request uses HTTP, and gets that redirect instead of Access.
 	redirectsToHTTPS bool
+	// verification is set only for the routes of a table.
+	verification verification
 	*Access
 }
 
@@ -184,7 +186,7 @@ func (t *Table) hasProtection(s *rows.Site) bool {
 		for c := range rows.Choices(value) {
 			a := t.access(s, c.Route)
 			mayRedirect := s.Name.Scheme == model.HTTP && (a.httpsOnly || a.Redirects)
-			if a.isProtected() || a.passesThrough() || mayRedirect {
+			if a.isProtected() || a.passesThrough() || a.verifiesBackend || mayRedirect {
 				return true
 			}
 		}

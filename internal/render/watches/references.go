@@ -22,6 +22,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 	"github.com/holdfast-project/holdfast/internal/routes/resolve"
+	"github.com/holdfast-project/holdfast/internal/routes/secrets"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -39,7 +40,7 @@ const (
 )
 
 // referencedKinds has the kinds whose watches may select referencedName, by the name of their core resource.
-var referencedKinds = map[string]string{"secrets": "Secret"}
+var referencedKinds = map[string]string{"secrets": "Secret", "configmaps": "ConfigMap"}
 
 // Of returns the watchedResources of a template in the form that Set needs: a selector for referenced
 // Secrets ends with the served classes and the shared CA Secrets, and strict mode also watches EndpointSlices.
@@ -119,7 +120,7 @@ type referenceWatch struct {
 	previous render.Snapshot
 }
 
-// referrer is one revision of an object that affects which objects are watched: an Ingress, a route, a Gateway or a grant.
+// referrer is one revision of an object that affects which objects are watched: an Ingress, a route, a Gateway, a grant or a policy.
 type referrer struct {
 	object  *unstructured.Unstructured
 	created time.Time
@@ -336,7 +337,8 @@ func (r *referenceWatch) referrersToFollow(classes []*networkingv1.IngressClass,
 		}
 
 		hasClass := i.ingress != nil && parse.HasClass(i.ingress, r.classes, classes)
-		if hasClass || parents.Includes(i.link) {
+		isPolicy := model.RoleOf(i.link.Kind) == model.RolePolicies // it is in the snapshot only if its namespace is in scope
+		if hasClass || isPolicy || parents.Includes(i.link) {
 			served = append(served, i)
 		}
 	}
@@ -388,11 +390,12 @@ func (r *referenceWatch) wantedObjects(served []*referrer, present sets.Set[mode
 func (r *referenceWatch) start(name model.Object) *watch {
 	ctx, cancel := context.WithCancel(r.ctx)
 	w := &watch{
-		name:     r.parent.name,
-		resource: r.parent.resource,
-		config:   r.parent.config,
-		cancel:   cancel,
-		failures: map[string]watchFailure{},
+		name:        r.parent.name,
+		resource:    r.parent.resource,
+		config:      r.parent.config,
+		cancel:      cancel,
+		failures:    map[string]watchFailure{},
+		keepsOnlyCA: r.kind == "ConfigMap",
 	}
 	w.resource.FieldSelector = strings.ReplaceAll(r.selector, referencedName, "metadata.name="+name.Name)
 	informer := w.informer(name.Namespace)
@@ -408,6 +411,19 @@ func (r *referenceWatch) start(name model.Object) *watch {
 		}
 	})
 	return w
+}
+
+// trimToCA reduces a ConfigMap to its CAs. Its annotations can have a copy of all other keys.
+func trimToCA(o *unstructured.Unstructured) {
+	data, _ := o.Object["data"].(map[string]any)
+	o.Object["data"] = map[string]any{}
+	if certificates, found := data[secrets.CAKey]; found {
+		o.Object["data"] = map[string]any{secrets.CAKey: certificates}
+	}
+
+	delete(o.Object, "binaryData")
+	o.SetAnnotations(nil)
+	o.SetLabels(nil)
 }
 
 func (r *referenceWatch) stop(name model.Object) {

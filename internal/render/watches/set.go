@@ -22,6 +22,7 @@ import (
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/routes/gateway"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
@@ -229,7 +230,7 @@ func (s *Set) Snapshot(
 		}
 	}
 
-	// In this order, no Ingress or route appears without its grants, Services and Secrets.
+	// In this order, no Ingress or route appears without its grants, policies, Services and Secrets.
 	var parents []render.Group
 	parentNamespaces := gatewayNamespaces(byRole[model.RoleGateways])
 	for role, ofRole := range byRole {
@@ -258,12 +259,25 @@ func (s *Set) Snapshot(
 		filter.Extend(model.Role(role), out, accepted)
 	}
 
+	dropFallbacks(out)
 	for _, w := range dependent {
 		if err := w.references.addTo(out, accepted); err != nil {
 			return nil, inputUnavailable(w.name, w.resource, err)
 		}
 	}
 	return out, nil
+}
+
+// dropFallbacks empties the fallback watch of each kind that is served in its own version. One snapshot decides for both
+// watches, so a policy is never missing while its CRD is upgraded.
+func dropFallbacks(s render.Snapshot) {
+	for _, kind := range model.InputKinds {
+		_, hasFallback := s[gateway.FallbackWatchOf(kind)]
+		isServed := len(s[kind.WatchName()+render.CRDSuffix].Objects) > 0
+		if hasFallback && isServed {
+			s[gateway.FallbackWatchOf(kind)] = render.Kind{}
+		}
+	}
 }
 
 // gatewayNamespaces returns the namespaces of those watches that belong to the Gateway API.

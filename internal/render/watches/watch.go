@@ -59,6 +59,8 @@ type watch struct {
 	crd *crdGuard
 	// optional means that the resource is a policy or an optional kind, which the cluster need not serve.
 	optional bool
+	// keepsOnlyCA is true for a ConfigMap that a policy names.
+	keepsOnlyCA bool
 
 	mu        sync.Mutex
 	informers []cache.SharedIndexInformer
@@ -257,6 +259,9 @@ func (w *watch) toEntry(object any) (any, error) {
 	}
 	if w.readsPolicies() {
 		gateway.TrimPolicy(o.Object)
+	}
+	if w.keepsOnlyCA {
+		trimToCA(o)
 	}
 
 	e := &entry{namespace: o.GetNamespace(), name: o.GetName(), resourceVersion: o.GetResourceVersion()}

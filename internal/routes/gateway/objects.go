@@ -22,10 +22,11 @@ import (
 
 // Objects are revisions of the Gateway API's objects.
 type Objects struct {
-	Gateways []*Gateway
-	Routes   []*Route
-	Grants   []*Grant
-	Policies []*Policy
+	Gateways   []*Gateway
+	Routes     []*Route
+	Grants     []*Grant
+	Policies   []*Policy
+	BackendTLS []*BackendTLSPolicy
 }
 
 // Revision is the part that all decoded objects have in common.
@@ -58,13 +59,13 @@ func MetadataOf(d *parse.Declaration) *metav1.PartialObjectMetadata {
 
 var apiVersion = v1.GroupVersion.String()
 
-// Referrer is a result of Decode that can name Services or Secrets.
+// Referrer is a result of Decode that can name Services, Secrets or ConfigMaps.
 type Referrer interface {
 	Link() Link
 	References(*parse.Options) parse.References
 }
 
-var _, _ Referrer = (*Gateway)(nil), (*Route)(nil)
+var _, _, _ Referrer = (*Gateway)(nil), (*Route)(nil), (*BackendTLSPolicy)(nil)
 
 // Gateway is one revision of a Gateway or a ListenerSet. The Spec of a set has only Listeners.
 type Gateway struct {
@@ -96,7 +97,7 @@ type rule[M any] struct {
 	Matches []M `json:"matches"`
 }
 
-// Decode converts an unstructured object of the Gateway API's group to a *Gateway, a *Route or a *Grant. It returns nil
+// Decode converts an unstructured object of the Gateway API's group to one of the types in Objects. It returns nil
 // for other kinds. An unknown field is no error.
 func Decode(object map[string]any) (any, error) {
 	switch object["kind"] {
@@ -108,6 +109,8 @@ func Decode(object map[string]any) (any, error) {
 	case model.KindGrant:
 		out := &Grant{}
 		return out, out.decode(object, &out.Spec)
+	case model.KindBackendTLSPolicy:
+		return decodeBackendTLSPolicy(object), nil
 	case model.KindHTTPRoute:
 		return decodeRoute(object, httpMatch)
 	case model.KindGRPCRoute:

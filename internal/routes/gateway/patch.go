@@ -15,8 +15,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 )
 
-// maxParents is the CRDs' limit for the entries of all controllers together.
-const maxParents = 32
+// These are the CRDs' limits for the entries of all controllers together.
+const maxParents, maxAncestors = 32, 16
 
 // ownConditions are the types that are removed when they no longer apply.
 var ownConditions = []any{accepted, programmed, resolvedRefs, "PartiallyInvalid", "Conflicted", "OverlappingTLSConfig"}
@@ -47,6 +47,8 @@ func (s *Status) Patch(stored *unstructured.Unstructured, watched Watched, now t
 		return p.route(s, watched, desired)
 	case model.RoleOf(name.Kind) == model.RoleGateways && desired != nil:
 		return p.gateway(desired)
+	case model.RoleOf(name.Kind) == model.RolePolicies:
+		return p.policy(s, watched, desired)
 	}
 	return nil
 }
@@ -181,6 +183,25 @@ func (p patcher) route(s *Status, watched Watched, desired *ObjectStatus) tree {
 
 	merged := mergeList(stored, entries, isReplaced, "controllerName", "parentRef")
 	return p.changed(tree{"parents": merged[:min(len(merged), maxParents)]}, "parents")
+}
+
+// policy merges the fleet's entries. desired is nil if the policy was not an input.
+func (p patcher) policy(s *Status, watched Watched, desired *ObjectStatus) tree {
+	isReplaced := func(entry tree) bool {
+		ancestor := parentOf(p.stored.GetNamespace(), fromTree[v1.ParentReference](entry["ancestorRef"]))
+		return entry["controllerName"] == s.Config.ControllerName() && s.mayWriteEntry(ancestor, watched)
+	}
+
+	stored := items(p.status(), "ancestors")
+	var entries []tree
+	for _, ancestor := range cmp.Or(desired, &ObjectStatus{}).Ancestors {
+		entry := toTree(&ancestor)
+		p.mergeConditions(find(stored, entry, "controllerName", "ancestorRef"), entry)
+		entries = append(entries, entry)
+	}
+
+	merged := mergeList(stored, entries, isReplaced, "controllerName", "ancestorRef")
+	return p.changed(tree{"ancestors": merged[:min(len(merged), maxAncestors)]}, "ancestors")
 }
 
 // mergeConditions gives the conditions of next their timestamps, and adds the foreign conditions of stored, which may be nil.

@@ -15,17 +15,19 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 )
 
-// These kinds protect the requests from a Gateway to a Service.
-const kindBackendTLSPolicy, kindGCPBackendPolicy = "BackendTLSPolicy", "GCPBackendPolicy"
+// kindGCPBackendPolicy protects the requests from a Gateway to a Service.
+const kindGCPBackendPolicy = "GCPBackendPolicy"
 
 // PolicyKinds are the kinds with which other implementations protect a route from outside. None is enforced, so each
 // closes its targets. Otherwise, changing the class of a Gateway would silently remove authentication.
+//
+// BackendTLSPolicy is listed for the clusters that do not serve it in v1. See FallbackWatchOf.
 var PolicyKinds = map[string]schema.GroupVersionResource{
-	kindBackendTLSPolicy:    {Group: v1.GroupName, Version: "v1", Resource: "backendtlspolicies"},
-	"SecurityPolicy":        {Group: "gateway.envoyproxy.io", Version: "v1alpha1", Resource: "securitypolicies"},
-	"AuthorizationPolicy":   {Group: "security.istio.io", Version: "v1beta1", Resource: "authorizationpolicies"},
-	"RequestAuthentication": {Group: "security.istio.io", Version: "v1beta1", Resource: "requestauthentications"},
-	"TrafficPolicy":         {Group: "gateway.kgateway.dev", Version: "v1alpha1", Resource: "trafficpolicies"},
+	model.KindBackendTLSPolicy: {Group: v1.GroupName, Version: "v1", Resource: "backendtlspolicies"},
+	"SecurityPolicy":           {Group: "gateway.envoyproxy.io", Version: "v1alpha1", Resource: "securitypolicies"},
+	"AuthorizationPolicy":      {Group: "security.istio.io", Version: "v1beta1", Resource: "authorizationpolicies"},
+	"RequestAuthentication":    {Group: "security.istio.io", Version: "v1beta1", Resource: "requestauthentications"},
+	"TrafficPolicy":            {Group: "gateway.kgateway.dev", Version: "v1alpha1", Resource: "trafficpolicies"},
 
 	// These can have a web application firewall, or ask for client certificates.
 	"EnvoyExtensionPolicy":         {Group: "gateway.envoyproxy.io", Version: "v1alpha1", Resource: "envoyextensionpolicies"},
@@ -43,6 +45,10 @@ const PolicyWatchPrefix = "holdfast.policy-"
 
 // IsPolicyWatch reports whether a name in watchedResources is that of a policy, whose CRD may be absent.
 func IsPolicyWatch(name string) bool { return strings.HasPrefix(name, PolicyWatchPrefix) }
+
+// FallbackWatchOf returns the name under which one of model.InputKinds is watched as a policy, in any version. Those objects
+// are inputs only while the cluster does not serve the kind's own version. Most kinds have no such watch.
+func FallbackWatchOf(kind model.Kind) string { return PolicyWatchPrefix + kind.Resource }
 
 // IsPolicy reports whether a kind is one of PolicyKinds.
 func IsPolicy(kind schema.GroupVersionKind) bool {
@@ -137,7 +143,7 @@ const noListener = "/"
 func (g *Graph) closureByPolicy(kind string, meta *metav1.ObjectMeta, listener string) string {
 	for _, p := range g.policies[meta.Namespace] {
 		// A service mesh still enforces its own policies for a Service.
-		isEnforcedElsewhere := kind == "Service" && p.Kind != kindBackendTLSPolicy && p.Kind != kindGCPBackendPolicy
+		isEnforcedElsewhere := kind == "Service" && p.Kind != model.KindBackendTLSPolicy && p.Kind != kindGCPBackendPolicy
 		if isEnforcedElsewhere || !slices.ContainsFunc(p.targets, func(t policyTarget) bool { return t.selects(kind, meta, listener) }) {
 			continue
 		}

@@ -27,21 +27,24 @@ type Status struct {
 	Waiting sets.Set[model.Object]
 }
 
-// ObjectStatus is the status for the newest revision of a Gateway, a ListenerSet or a route.
+// ObjectStatus is the status for the newest revision of a Gateway, a ListenerSet, a route or a policy.
 type ObjectStatus struct {
 	*Revision `json:"-"`
-	// Gateway is nil for a route. For a ListenerSet, it has only the fields that both kinds have.
+	// Gateway is nil for a route or a policy. For a ListenerSet, it has only the fields that both kinds have.
 	Gateway *v1.GatewayStatus `json:",omitempty"`
 	// KeepsAddresses means that the Gateway is served, but the fleet has no address. DNS records may depend on the stored ones.
 	KeepsAddresses bool `json:",omitempty"`
 	// Parents are the fleet's entries in the status of a route.
 	Parents []v1.RouteParentStatus `json:",omitempty"`
+	// Ancestors are the fleet's entries in the status of a policy.
+	Ancestors []v1.PolicyAncestorStatus `json:",omitempty"`
 }
 
 // Outcome is what the later stages have found out.
 type Outcome struct {
-	Problems []model.Problem
-	Secrets  *secrets.Index
+	Problems   []model.Problem
+	Secrets    *secrets.Index
+	BackendTLS *BackendTLS
 	// OwnerOf returns the owner of a host.
 	OwnerOf func(host string) model.Owner
 	// Resolves reports whether requests can be sent to a port of a Service.
@@ -51,7 +54,7 @@ type Outcome struct {
 // SupportedFeatures are the sorted names for the status of the GatewayClass. The timeouts are missing, because they
 // limit only inactivity.
 var SupportedFeatures = strings.Fields(`
-	GRPCRoute GRPCRouteNamedRouteRule Gateway GatewayHTTPListenerIsolation GatewayHTTPSListenerDetectMisdirectedRequests
+	BackendTLSPolicy GRPCRoute GRPCRouteNamedRouteRule Gateway GatewayHTTPListenerIsolation GatewayHTTPSListenerDetectMisdirectedRequests
 	HTTPRoute HTTPRoute303RedirectStatusCode HTTPRoute307RedirectStatusCode HTTPRoute308RedirectStatusCode
 	HTTPRouteBackendProtocolH2C HTTPRouteBackendProtocolWebSocket HTTPRouteBackendRequestHeaderModification HTTPRouteCORS
 	HTTPRouteDestinationPortMatching HTTPRouteHostRewrite HTTPRouteMethodMatching HTTPRouteNamedRouteRule HTTPRoutePathRedirect HTTPRoutePathRewrite
@@ -107,7 +110,7 @@ func (g *Graph) Status(outcome Outcome) *Status {
 	s := &Status{Config: g.in.Options.GatewayAPI, Objects: map[model.Object]*ObjectStatus{}, Waiting: g.waitingObjects()}
 	ofRoutes := g.routeStatuses(outcome)
 	g.settleClaims(outcome.OwnerOf) // a route's own problems already say that a host is taken
-	for _, status := range slices.Concat(g.gatewayStatuses(outcome.Secrets), ofRoutes) {
+	for _, status := range slices.Concat(g.gatewayStatuses(outcome.Secrets), ofRoutes, outcome.BackendTLS.statuses()) {
 		if !s.Waiting.Has(status.Object()) {
 			s.Objects[status.Object()] = &status
 		}
@@ -117,6 +120,10 @@ func (g *Graph) Status(outcome Outcome) *Status {
 
 func (g *Graph) waitingObjects() sets.Set[model.Object] {
 	waiting := sets.KeySet(byObject(g.in.Waiting.Routes)).Union(sets.KeySet(byObject(g.in.Waiting.Gateways)))
+	for _, p := range g.in.Waiting.BackendTLS {
+		waiting.Insert(p.Object())
+	}
+
 	for _, gw := range slices.Concat(g.in.Rendered.Gateways, g.in.Held.Gateways) {
 		if waiting.Has(gw.root()) {
 			waiting.Insert(gw.Object())

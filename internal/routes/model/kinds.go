@@ -11,14 +11,15 @@ const GatewayGroup = "gateway.networking.k8s.io"
 
 // The names of kinds. To ask whether an object is a route, use its Role.
 const (
-	KindIngress     = "Ingress"
-	KindClass       = "GatewayClass"
-	KindGateway     = "Gateway"
-	KindListenerSet = "ListenerSet"
-	KindHTTPRoute   = "HTTPRoute"
-	KindGRPCRoute   = "GRPCRoute"
-	KindTLSRoute    = "TLSRoute"
-	KindGrant       = "ReferenceGrant"
+	KindIngress          = "Ingress"
+	KindClass            = "GatewayClass"
+	KindGateway          = "Gateway"
+	KindListenerSet      = "ListenerSet"
+	KindHTTPRoute        = "HTTPRoute"
+	KindGRPCRoute        = "GRPCRoute"
+	KindTLSRoute         = "TLSRoute"
+	KindGrant            = "ReferenceGrant"
+	KindBackendTLSPolicy = "BackendTLSPolicy"
 	// KindUnknown stands for a kind that only another release knows. See ParseRowName.
 	KindUnknown = "Object"
 )
@@ -33,6 +34,7 @@ const (
 	RoleGateways Role = iota
 	RoleRoutes
 	RoleGrants
+	RolePolicies
 	RoleOther
 )
 
@@ -57,6 +59,7 @@ var GatewayKinds = []Kind{
 	{Name: KindGRPCRoute, Resource: "grpcroutes", Version: "v1", Role: RoleRoutes, HasStatus: true, Optional: true},
 	{Name: KindTLSRoute, Resource: "tlsroutes", Version: "v1", Role: RoleRoutes, HasStatus: true, Optional: true},
 	{Name: KindGrant, Resource: "referencegrants", Version: "v1beta1", Role: RoleGrants},
+	{Name: KindBackendTLSPolicy, Resource: "backendtlspolicies", Version: "v1", Role: RolePolicies, HasStatus: true, Optional: true},
 }
 
 // InputKinds are the GatewayKinds that a fleet renders. A GatewayClass only gets a status.
@@ -94,6 +97,12 @@ func RoleOf(name string) Role {
 	kind, _ := GatewayKind(name)
 	return kind.Role
 }
+
+// UsesBackendTLS reports whether a BackendTLSPolicy applies to the backends of a kind of route.
+func UsesBackendTLS(name string) bool { return name == KindHTTPRoute || name == KindGRPCRoute }
+
+// CAWatchName is the key in watchedResources under which the Ingress library watches the ConfigMaps that policies name.
+const CAWatchName = "holdfast.ca-configmaps"
 
 // GroupVersionResource returns the resource for requests to the API server.
 func (k Kind) GroupVersionResource() schema.GroupVersionResource {

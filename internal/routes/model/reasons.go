@@ -69,6 +69,9 @@ const (
 	// ReasonPolicyUnsupported means that a route responds with 403, because a policy that Holdfast does
 	// not enforce targets it or one of its Services.
 	ReasonPolicyUnsupported Reason = "PolicyUnsupported"
+	// ReasonBackendTLSInvalid means that a route responds with 500, because the BackendTLSPolicy of its Service
+	// is invalid or held, or because a CA of that policy is missing, invalid or held.
+	ReasonBackendTLSInvalid Reason = "BackendTLSInvalid"
 	// ReasonCanaryIgnored means that a path of a canary Ingress gets no requests. Its main Ingress is not affected.
 	ReasonCanaryIgnored Reason = "CanaryIgnored"
 	// ReasonAccessRuleRejected means that routes are closed because a revision that is not served removes a path,

@@ -273,7 +273,21 @@ type Backend struct {
 	Reference Reference
 	// ServerOptions are the HAProxy keywords that select the protocol for all servers.
 	ServerOptions []string
+	// Verification is nil unless the servers must present a certificate that is valid.
+	Verification *Verification
 }
+
+// Verification says which certificates the servers of a backend may present.
+type Verification struct {
+	// Hostname is sent as the server name, and the certificate must be valid for it.
+	Hostname string
+	// CAFile is the path of a file of the output whose content is CAs, or it is SystemCAs.
+	CAFile string
+	CAs    []byte
+}
+
+// SystemCAs is HAProxy's name for the CAs in its image.
+const SystemCAs = "@system-ca"
 
 // Reference says where a backend's servers come from. The zero value stands for no servers.
 type Reference struct {

@@ -116,6 +116,20 @@ func CostOf(d *Declaration, options *Options) Cost {
 	return cost
 }
 
+// BackendTLSCost returns the cost of a BackendTLSPolicy with some targets, and the ConfigMaps and Secrets of its CAs. Policies
+// that name the same CAs share a file. The keywords of the servers are assumed to double the backend of each target.
+func BackendTLSCost(targets int, cas []model.Object) Cost {
+	size := Size{}.Plus(targets, backendSize)
+	size.PackedBytes = size.StoredBytes
+	size.Routes = max(len(cas), 1+size.PlanBytes/routePlanBytes)
+
+	cost := Cost{Size: size, Lasting: size}
+	for at, source := range cas {
+		cost.Secrets = append(cost.Secrets, SecretUse{Object: source, Form: fmt.Sprint("backend CA ", at, cas)})
+	}
+	return cost
+}
+
 // separateChallenges returns the rules without their ACME challenges, and the site of each challenge. cert-manager either
 // adds a challenge to an existing Ingress, or creates an Ingress that has nothing else.
 func separateChallenges(rules []Rule) (lastingRules []Rule, challenges []model.SiteName) {

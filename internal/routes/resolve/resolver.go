@@ -22,6 +22,8 @@ type Input struct {
 	Services *Services
 	Secrets  *secrets.Index
 	Options  *parse.Options
+	// VerificationOf returns how the pods behind a named port of a Service are verified, or nil if they are not.
+	VerificationOf func(service model.Object, portName string) (*model.Verification, error)
 }
 
 // Result has the routes, oldest first, with their backends and files. Several routes can still have the same path.

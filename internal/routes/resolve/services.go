@@ -102,7 +102,7 @@ func declaresBackend(route *model.Route) bool {
 	return route.Path.Kind != model.Fallback || route.From.Field == "spec.defaultBackend"
 }
 
-// forward leads a route to a Service, or closes it if the Service's annotations require that.
+// forward leads a route to a Service, or closes it if the Service's annotations or its BackendTLSPolicy require that.
 //
 // If the Service or its port is missing, the backend gets no endpoint reference, and so no servers. Otherwise, streamed
 // endpoints would send requests to a new Service before a render has read its annotations and protocol.
@@ -160,13 +160,29 @@ func (r *resolver) forward(route *model.Route, to *networkingv1.IngressServiceBa
 		}
 	}
 
+	verification, err := r.verificationFor(route, name, port)
+	if err != nil {
+		r.problems.Report(from, model.ReasonBackendTLSInvalid, "requests get 500 because %v", err)
+		route.Action = model.Action{Kind: model.Close, Status: http.StatusInternalServerError, Suspended: true, Revision: route.Access.Revision}
+		return
+	}
+
 	protocol := route.Traffic.Protocol
 	if protocol == "" && port != nil && !route.PassesThrough() {
 		protocol = protocolOf(port, route.Traffic.HTTP2)
 	}
 
 	route.Action.Kind = model.Forward
-	route.Action.Backend = rows.ServiceBackend(route, name, portName, protocol, servers, r.Options.UseLightProfile)
+	route.Action.Backend = rows.ServiceBackend(route, name, portName, protocol, verification, servers, r.Options.UseLightProfile)
+}
+
+// verificationFor returns nil for the routes that policies do not apply to, such as that to an authentication server.
+// port may be nil.
+func (r *resolver) verificationFor(route *model.Route, service model.Object, port *corev1.ServicePort) (*model.Verification, error) {
+	if port == nil || !route.Site.IsTable() || !model.UsesBackendTLS(route.From.Kind) {
+		return nil, nil
+	}
+	return r.VerificationOf(service, port.Name)
 }
 
 // Resolves reports whether requests can be sent to a port of a Service.

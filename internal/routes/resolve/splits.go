@@ -151,6 +151,11 @@ func (r *resolver) addSplit(route *model.Route, split model.Split, to *networkin
 		return
 	}
 
+	var unverifiable error
+	if service != nil {
+		_, unverifiable = r.verificationFor(route, name, findPort(service, to.Port))
+	}
+
 	switch {
 	case split.Selector != nil && slices.ContainsFunc(route.Action.Splits, func(s model.Split) bool { return s.Selector != nil }):
 		r.problems.Add(split.Ignored("the path has an older canary; delete one of them"))
@@ -162,6 +167,8 @@ func (r *resolver) addSplit(route *model.Route, split model.Split, to *networkin
 		refuse("has no such TCP port; use one of " + formatTCPPorts(service))
 	case r.Services.annotations[name].Closed:
 		refuse("has unsupported annotations; first replace any protection that they give, and then remove them")
+	case unverifiable != nil:
+		refuse("has a BackendTLSPolicy that cannot be enforced; correct that policy or its CA")
 	default:
 		// Derive the split's backend from a copy of the route, so that it gets the route's settings.
 		other := *route

@@ -66,6 +66,25 @@ var protocolOptions = map[string][]string{
 	"GRPCS": {"ssl", "verify none", "alpn h2", "sni req.hdr(host),field(1,:)"},
 }
 
+// verifiedSuffix precedes the digest of a model.Verification in the name of a backend.
+const verifiedSuffix = ".verified-"
+
+// verifiedProtocol returns the protocol with TLS that replaces a protocol, and its server keywords.
+//
+// HAProxy verifies the name that it sends. It would ignore verifyhost, and would verify no name if sni had an empty variable.
+func verifiedProtocol(protocol string, v *model.Verification) (string, []string) {
+	secure := "HTTPS"
+	alpn := "alpn http/1.1"
+	if protocol == "GRPC" || protocol == "GRPCS" {
+		secure = "GRPCS"
+		alpn = "alpn h2"
+	}
+	return secure, []string{"ssl", "verify required", "ca-file " + v.CAFile, alpn, "sni str(" + v.Hostname + ")"}
+}
+
+// IsVerified reports whether the named backend verifies the certificates of its servers.
+func IsVerified(backend string) bool { return strings.Contains(backend, verifiedSuffix) }
+
 // BackendOf returns the backend that a route's row names, or "" if the route has no action.
 func BackendOf(r *model.Route) string {
 	switch r.Action.Kind {
@@ -102,13 +121,20 @@ func RespondsItself(backend string) bool {
 }
 
 // ServiceBackend returns the backend that runs the rules for a route's settings. HAProxy cannot change the profile or
-// the protocol of a running backend, so they are part of its name, as in shop_web_80.affinity.https.
+// the protocol of a running backend, so they are part of its name, as in shop_web_80.affinity.https. So is a digest of
+// verification, which may be nil. A new CA therefore gives a new backend.
 func ServiceBackend(
-	r *model.Route, service model.Object, port, protocol string, servers model.Reference, useLightProfile bool,
+	r *model.Route, service model.Object, port, protocol string, verification *model.Verification, servers model.Reference,
+	useLightProfile bool,
 ) *model.Backend {
 	b := &model.Backend{
 		Name:    model.Shorten(service.Namespace + "_" + service.Name + "_" + port),
 		Service: service, Profile: profileOf(r, useLightProfile), Reference: servers, ServerOptions: protocolOptions[protocol],
+	}
+
+	if verification != nil {
+		b.Verification = verification
+		protocol, b.ServerOptions = verifiedProtocol(protocol, verification)
 	}
 
 	if b.Profile != "" {
@@ -130,10 +156,25 @@ func ServiceBackend(
 		b.ServerOptions = slices.Concat(b.ServerOptions, []string{"hash-key addr-port"})
 	}
 
+	if verification != nil {
+		b.Name = withinNameLimit(b.Name + verifiedSuffix + model.Digest(verification.CAFile, verification.Hostname))
+	}
+
 	if slices.Contains(b.ServerOptions, "ssl") {
 		b.Profile = strings.TrimPrefix(b.Profile+"-"+tlsProfile, "-")
 		b.Options = []string{"timeout connect 5s"}
 	}
 
 	return b
+}
+
+// withinNameLimit shortens the part of a backend's name that identifies its Service port, if the whole is too long.
+func withinNameLimit(name string) string {
+	const maxNameBytes, keptBytes = 128, 40
+	if len(name) <= maxNameBytes {
+		return name
+	}
+
+	servicePort, suffixes, _ := strings.Cut(name, ".")
+	return servicePort[:keptBytes] + "___" + model.Digest(servicePort) + "." + suffixes
 }

@@ -19,8 +19,8 @@ import (
 // maxClientCAs bounds the certificates in ca.crt. A handshake names all of them in one message.
 const maxClientCAs = 200
 
-// maxClientCABytes keeps the PEM form of each certificate below plan.MaxPEMBytes.
-const maxClientCABytes = 8 << 10
+// maxCABytes keeps the PEM form of each certificate below plan.MaxPEMBytes.
+const maxCABytes = 8 << 10
 
 // ClientCA is what a crt-list line verifies client certificates against.
 //
@@ -88,9 +88,9 @@ func parseClientCA(secret *Secret, depth int) (*ClientCA, error) {
 	count := 0
 	hasRoot := false
 	var err error
-	ca.certificates, err = convertPEM(secret.Data["ca.crt"], "CERTIFICATE", func(der []byte) ([]byte, error) {
+	ca.certificates, err = convertPEM(secret.Data[CAKey], "CERTIFICATE", func(der []byte) ([]byte, error) {
 		count++
-		if len(der) > maxClientCABytes {
+		if len(der) > maxCABytes {
 			return nil, errors.New("too large")
 		}
 
@@ -105,7 +105,7 @@ func parseClientCA(secret *Secret, depth int) (*ClientCA, error) {
 	})
 	switch {
 	case err != nil || count > maxClientCAs:
-		return nil, model.Errorf("ca.crt of %s is invalid; store 1 to %d PEM certificates of up to %d bytes in it", secret, maxClientCAs, maxClientCABytes)
+		return nil, model.Errorf("ca.crt of %s is invalid; store 1 to %d PEM certificates of up to %d bytes in it", secret, maxClientCAs, maxCABytes)
 	case !hasRoot:
 		return nil, model.Errorf("ca.crt of %s has no root certificate; add the whole chain", secret)
 	}

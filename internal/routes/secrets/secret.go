@@ -1,4 +1,4 @@
-// Package secrets parses the content of Secrets: key pairs, client CAs and passwords. Its errors quote no content.
+// Package secrets parses the content of Secrets: key pairs, CAs and passwords. Its errors quote no content.
 package secrets
 
 import (
@@ -17,14 +17,14 @@ import (
 // Dir is the directory of an output's password files.
 const Dir = "secrets/"
 
-// CADir is the directory of the CA files and revocation lists for client certificates.
+// CADir is the directory of the CA files and revocation lists.
 const CADir = "ca/"
 
 // IDPrefix starts the first line of a certificate file from a Secret. The rest of the line is the Secret's
 // ID, by which a new leader recognizes the certificate in a checkpoint. HAProxy ignores text outside PEM blocks.
 const IDPrefix = "#secret-id:"
 
-// Secret is a parsed Secret. Parsing is expensive, so callers should cache the result until
+// Secret is a parsed Secret, or a result of FromConfigMap. Parsing is expensive, so callers should cache the result until
 // the Secret changes.
 type Secret struct {
 	model.Object
@@ -37,6 +37,8 @@ type Secret struct {
 	InvalidReason string
 	// Bytes is the size of the Secret's data.
 	Bytes int
+	// backendCA is set if Data has CAKey.
+	backendCA *lazyCA
 }
 
 // Parse parses a Secret of any type. Invalid content is not an error, but leaves Pair nil.
@@ -51,6 +53,10 @@ func Parse(s *corev1.Secret) *Secret {
 		if key != corev1.TLSCertKey && key != corev1.TLSPrivateKeyKey {
 			out.Data[key] = value
 		}
+	}
+
+	if len(out.Data[CAKey]) > 0 {
+		out.backendCA = &lazyCA{}
 	}
 
 	pair, err := ParseKeyPair(string(s.Data[corev1.TLSCertKey]) + "\n" + string(s.Data[corev1.TLSPrivateKeyKey]))

@@ -44,7 +44,7 @@ const (
 	OpCertDelete OperationKind = "cert_delete"
 	// OpCRTListUpdate adds and deletes the lines in which a crt-list differs from its new file.
 	OpCRTListUpdate OperationKind = "crt_list_update"
-	// OpCAAdd loads a new CA file, or a revocation list if its name ends with .crl. An OpCRTListUpdate puts it to use.
+	// OpCAAdd loads a new CA file, or a revocation list if its name ends with .crl. A crt-list or a server then uses it.
 	OpCAAdd OperationKind = "ca_add"
 	// OpCADelete unloads a CA file or a revocation list that is no longer used.
 	OpCADelete OperationKind = "ca_delete"
@@ -114,8 +114,8 @@ func DiffOperations(from, to *Plan, crtLists ...string) ([]Operation, bool) {
 		return nil, false
 	}
 
-	// A backend is removed only after the maps have stopped using it.
-	if !d.removeBackends() {
+	// A backend is removed only after the maps have stopped using it. Until then it can get servers, which need its CA.
+	if !d.removeBackends() || !d.add(d.unusedCAs...) {
 		return nil, false
 	}
 	return d.ops, true
@@ -128,6 +128,7 @@ type differ struct {
 	changedMaps []string
 	crtLists    []string
 	ops         []Operation
+	unusedCAs   []Operation
 }
 
 // add appends operations. It returns false if they would exceed MaxOperations.

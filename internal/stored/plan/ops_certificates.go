@@ -12,6 +12,12 @@ import (
 // in one command. HAProxy 3.4.7 accepts payloads beyond its buffer, but sometimes never answers them.
 const MaxPEMBytes = 12 << 10
 
+// BackendCAPrefix starts the path of a CA file that only servers use, and that is named by its content.
+const BackendCAPrefix = "ca/backend."
+
+// IsBackendCA reports whether a path starts with BackendCAPrefix.
+func IsBackendCA(path string) bool { return strings.HasPrefix(path, BackendCAPrefix) }
+
 // diffCertificates adds the operations for certificates, CA files and crt-lists. It returns false if the change needs a
 // reload. before and after are keyed by path. It removes the files that it handles from both, and leaves the rest to diffFiles.
 //
@@ -21,7 +27,8 @@ const MaxPEMBytes = 12 << 10
 //  2. Update the crt-lists.
 //  3. Unload the removed files.
 //
-// They precede all other operations, so that a host has its certificate before a map redirects it to HTTPS.
+// They precede all other operations, so that a host has its certificate before a map redirects it to HTTPS. Only the CA
+// files of backends are unloaded later, from d.unusedCAs.
 func (d *differ) diffCertificates(before, after map[string]File) bool {
 	var loads, lists []Operation
 	for name, now := range after {
@@ -50,14 +57,19 @@ func (d *differ) diffCertificates(before, after map[string]File) bool {
 		slices.SortFunc(ops, func(a, b Operation) int { return strings.Compare(a.Path, b.Path) })
 	}
 
-	ops := slices.Concat(loads, lists, deletes)
-	for _, op := range ops {
+	var ops []Operation
+	for _, op := range slices.Concat(loads, lists, deletes) {
 		if needsReload(op, len(lists) > 0) {
 			return false
 		}
 
 		delete(before, op.Path)
 		delete(after, op.Path)
+		if op.Kind == OpCADelete && IsBackendCA(op.Path) {
+			d.unusedCAs = append(d.unusedCAs, op)
+		} else {
+			ops = append(ops, op)
+		}
 	}
 	return d.add(ops...)
 }
@@ -74,15 +86,15 @@ func unloadOperations(before, after map[string]File) (deletes []Operation) {
 	return deletes
 }
 
-// needsReload reports whether an operation of diffCertificates must be replaced with a reload. Only a crt-list can
-// start or stop using a file at runtime, so adding or deleting one requires that a crt-list changes too.
+// needsReload reports whether an operation of diffCertificates must be replaced with a reload. Only a crt-list or a
+// backend can start or stop using a file at runtime, so adding or deleting a listener's file requires that a crt-list changes too.
 func needsReload(op Operation, crtListChanges bool) bool {
 	switch op.Kind {
 	case OpCertAdd, OpCertDelete:
 		// A file with another extension may be the key, issuer or OCSP response of a second certificate.
 		return !crtListChanges || path.Ext(op.Path) != ".pem"
 	case OpCAAdd, OpCADelete:
-		return !crtListChanges
+		return !crtListChanges && !IsBackendCA(op.Path)
 	default:
 		return false
 	}

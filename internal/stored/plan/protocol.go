@@ -18,7 +18,7 @@ var (
 		"ws":         regexp.MustCompile(`^(auto|h1|h2)$`),
 		"hash-key":   regexp.MustCompile(`^addr(-port)?$`),
 		"verifyhost": hostOrPathPattern,
-		"ca-file":    hostOrPathPattern,
+		"ca-file":    regexp.MustCompile(`^([A-Za-z0-9_./-]+|@system-ca)$`),
 		// Other expressions can refer to files or sections, which HAProxy resolves only at startup.
 		"sni": regexp.MustCompile(`^(req\.hdr\(host\)(,field\(1,:\))?|var\(txn\.[a-z_]+\)|str\([A-Za-z0-9.-]+\))$`),
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/secrets"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/pack"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -91,7 +92,7 @@ func holdsCertificates(family checkpoint.Family, path string) bool {
 // isClientCA reports whether a file has the CAs or the revocation lists for client certificates. Other CA files can be
 // bundles of public roots, in which an expired one is normal.
 func isClientCA(family checkpoint.Family, path string) bool {
-	return family == checkpoint.CA && strings.Contains("/"+path, "/"+secrets.CADir)
+	return family == checkpoint.CA && strings.Contains("/"+path, "/"+secrets.CADir) && !strings.Contains(path, plan.BackendCAPrefix)
 }
 
 // parseClientCA describes the CA or the revocation list that expires first in a file. The result has at most one entry.

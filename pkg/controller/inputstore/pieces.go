@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 	"github.com/holdfast-project/holdfast/pkg/controller/queue"
 )
@@ -176,8 +177,8 @@ func (c *encoding) entryOf(key revisionKey, previous *encoding) *entry {
 	if e == nil {
 		o := key.object
 		e = &entry{Resource: key.resource, Namespace: o.GetNamespace(), Name: o.GetName(), Kind: o.GetKind(), UID: o.GetUID()}
-		// Secrets are confidential, and endpoints change too often.
-		storesContent := e.Kind != "Secret" && !build.IsEndpointChange(render.ObjectChange{New: o})
+		// Secrets are confidential, and endpoints change too often. A CA is an input even if its policy is held for its size.
+		storesContent := e.Kind != "Secret" && e.Resource != model.CAWatchName && !build.IsEndpointChange(render.ObjectChange{New: o})
 		if storesContent && !queue.IsStub(o) { // a stub has only a hash
 			content, hash := queue.EncodeContent(o)
 			e.Object = rawJSON(content)

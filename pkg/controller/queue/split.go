@@ -54,7 +54,7 @@ func (m *Machine) compareChanges(a, b Key) int {
 		switch {
 		case o == nil:
 			return deletions, 0
-		case render.TraitsOf(o).Role == model.RoleGateways:
+		case render.TraitsOf(o).Role == model.RoleGateways, render.TraitsOf(o).Role == model.RolePolicies:
 			return gateways, o.GetCreationTimestamp().Unix()
 		case render.TraitsOf(o).Role == model.RoleRoutes:
 			return routes, o.GetCreationTimestamp().Unix()

@@ -30,7 +30,7 @@ func resourceOf(name string) schema.GroupVersionResource {
 	return kind.GroupVersionResource()
 }
 
-// GatewayWriter writes the status of GatewayClasses, Gateways, ListenerSets and routes, for one term.
+// GatewayWriter writes the status of GatewayClasses, Gateways, ListenerSets, routes and policies, for one term.
 type GatewayWriter struct {
 	watches *watches.Set
 	events  EventRecorder

@@ -23,6 +23,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/holdfast-project/holdfast/internal/haproxy/check"
+	"github.com/holdfast-project/holdfast/internal/routes/gateway"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	library "github.com/holdfast-project/holdfast/library/ingress"
@@ -88,7 +89,7 @@ func WatchedObjects(t testing.TB, text []byte, template *v1alpha1.HAProxyTemplat
 			t.Fatal(err)
 		}
 		for name, resource := range template.Spec.WatchedResources {
-			if resource.APIVersion == o.GetAPIVersion() && resource.Resources == plural[o.GetKind()] {
+			if !gateway.IsPolicyWatch(name) && resource.APIVersion == o.GetAPIVersion() && resource.Resources == plural[o.GetKind()] {
 				objects[name] = append(objects[name], o)
 			}
 		}

@@ -25,15 +25,16 @@ metadata:
   {{- include "holdfast.labels" (list $) }}
 rules:
 - apiGroups: [gateway.networking.k8s.io]
-  resources: [gatewayclasses, gateways, listenersets, httproutes, grpcroutes, tlsroutes, referencegrants]
+  resources: [gatewayclasses, gateways, listenersets, httproutes, grpcroutes, tlsroutes, referencegrants, backendtlspolicies]
   verbs: [list, watch]
 - apiGroups: [gateway.networking.k8s.io]
-  resources: [gatewayclasses/status, gateways/status, listenersets/status, httproutes/status, grpcroutes/status, tlsroutes/status]
+  resources: [gatewayclasses/status, gateways/status, listenersets/status, httproutes/status, grpcroutes/status, tlsroutes/status, backendtlspolicies/status]
   verbs: [patch]
-# These policies close their targets. The controller keeps nothing else of them.
-- apiGroups: [gateway.networking.k8s.io]
-  resources: [backendtlspolicies]
+# The controller watches only the ConfigMaps that a BackendTLSPolicy names, and keeps only their key ca.crt.
+- apiGroups: [""]
+  resources: [configmaps]
   verbs: [list, watch]
+# These policies close their targets. The controller keeps nothing else of them.
 - apiGroups: [gateway.envoyproxy.io]
   resources: [securitypolicies, envoyextensionpolicies, clienttrafficpolicies]
   verbs: [list, watch]
@@ -65,6 +66,7 @@ rules:
   - tlsroutes.gateway.networking.k8s.io
   - listenersets.gateway.networking.k8s.io
   - referencegrants.gateway.networking.k8s.io
+  - backendtlspolicies.gateway.networking.k8s.io
   verbs: [get]
 ---
 apiVersion: rbac.authorization.k8s.io/v1

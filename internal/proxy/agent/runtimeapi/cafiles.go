@@ -17,7 +17,7 @@ func caStore(file string) (store, blockType string) {
 	return "ca-file", "CERTIFICATE"
 }
 
-// addCAFile loads a new CA file or revocation list. No handshake uses it until a crt-list refers to it.
+// addCAFile loads a new CA file or revocation list. No handshake uses it until a crt-list or a server refers to it.
 //
 //	new ssl ca-file PATH
 //	set ssl ca-file PATH <<   (followed by the PEM blocks that fit into one payload)
@@ -71,7 +71,7 @@ func (c *Client) addCAFile(ctx context.Context, file string) error {
 	return err
 }
 
-// deleteCAFile unloads a CA file or revocation list. HAProxy refuses if it is in use.
+// deleteCAFile unloads a CA file or revocation list. HAProxy refuses if a crt-list uses it.
 func (c *Client) deleteCAFile(ctx context.Context, file string) error {
 	if !isPlainPath(file) {
 		return opError("CA path is not a valid CLI argument")

@@ -206,6 +206,9 @@ type RoutePath struct {
 	// service is the Service and port that receive the requests. A Service in another namespace is written as namespace/name.
 	// +optional
 	Service string `json:"service,omitempty"`
+	// backendVerified is true if the proxies verify the certificates of the Service's pods, because of a BackendTLSPolicy.
+	// +optional
+	BackendVerified bool `json:"backendVerified,omitempty"`
 	// access says who can reach the path. An unserved path has the access of the route that takes its requests.
 	Access Access `json:"access"`
 	// protections lists the protections that have an effect: AllowList, DenyList, BasicAuth, ExternalAuth and ClientCertificate.

@@ -1,0 +1,276 @@
+package gateway
+
+import (
+	"cmp"
+	"errors"
+	"maps"
+	"slices"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
+	v1 "sigs.k8s.io/gateway-api/apis/v1"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
+	"github.com/holdfast-project/holdfast/internal/routes/secrets"
+)
+
+// maxNamespaceCABytes bounds the different CA files of one namespace, even if it has no limit of routes.
+const maxNamespaceCABytes = 1 << 20
+
+// BackendTLS decides which BackendTLSPolicy applies to each port of a Service, and whether it can be enforced.
+type BackendTLS struct {
+	graph *Graph
+	// policies is sorted oldest first.
+	policies []*tlsPolicy
+	// winners has the oldest policy for each target.
+	winners map[servicePort]*tlsPolicy
+	// services has the rendered and the held revision of each Service.
+	services map[model.Object][]*corev1.Service
+	// mistyped has, by Service, a policy whose sectionName names none of its ports.
+	mistyped map[model.Object]*tlsPolicy
+	// files has the CA files of each namespace, by path.
+	files map[string]map[string][]byte
+}
+
+// tlsPolicy is the state of one BackendTLSPolicy. It has the held revision if there is one.
+type tlsPolicy struct {
+	*BackendTLSPolicy
+	// ports are the targets of the rendered and the held revision, except for the Services that waive the policy.
+	ports []servicePort
+	// verification is nil unless err is. reason is then that of the condition Accepted.
+	verification *model.Verification
+	err          error
+	reason       v1.PolicyConditionReason
+	unresolved   fault
+}
+
+// BackendTLS evaluates the policies with the ConfigMaps and Secrets in index.
+func (g *Graph) BackendTLS(index *secrets.Index) *BackendTLS {
+	b := &BackendTLS{
+		graph: g, policies: g.tlsPolicies(), winners: map[servicePort]*tlsPolicy{}, services: map[model.Object][]*corev1.Service{},
+		mistyped: map[model.Object]*tlsPolicy{}, files: map[string]map[string][]byte{},
+	}
+	if len(b.policies) == 0 {
+		return b
+	}
+
+	for _, s := range g.in.Services {
+		name := model.Object{Kind: "Service", Namespace: s.Namespace, Name: s.Name}
+		b.services[name] = append(b.services[name], s)
+	}
+
+	for _, p := range b.policies {
+		b.evaluate(p, index)
+		p.ports = slices.DeleteFunc(p.ports, func(port servicePort) bool { return b.waives(port.service, p) })
+		for _, port := range p.ports {
+			b.winners[port] = cmp.Or(b.winners[port], p)
+			if !b.exists(port) {
+				b.mistyped[port.service] = cmp.Or(b.mistyped[port.service], p)
+			}
+		}
+	}
+	return b
+}
+
+// tlsPolicies pairs the revisions, oldest first. A held revision closes its own targets and those of the rendered one,
+// because it may withdraw trust. A waiting revision counts only if the policy is new.
+func (g *Graph) tlsPolicies() []*tlsPolicy {
+	byName := map[model.Object]*tlsPolicy{}
+	for _, p := range g.in.Waiting.BackendTLS {
+		err := errors.New("it has not been checked yet; wait for the next output")
+		byName[p.Object()] = &tlsPolicy{BackendTLSPolicy: p, ports: p.targets(), err: err, reason: "Pending"}
+	}
+
+	for _, p := range g.in.Rendered.BackendTLS {
+		byName[p.Object()] = &tlsPolicy{BackendTLSPolicy: p, ports: p.targets()}
+	}
+
+	for _, p := range g.in.Held.BackendTLS {
+		held := &tlsPolicy{BackendTLSPolicy: p, ports: p.targets()}
+		held.refuse(v1.PolicyConditionReason(heldFault.reason), errors.New(heldFault.message))
+		if rendered := byName[p.Object()]; rendered != nil {
+			held.ports = append(held.ports, rendered.ports...)
+		}
+
+		byName[p.Object()] = held
+	}
+	return slices.SortedFunc(maps.Values(byName), func(a, b *tlsPolicy) int { return parse.ByAge(a.Charge, b.Charge) })
+}
+
+func (p *tlsPolicy) refuse(reason v1.PolicyConditionReason, err error) {
+	p.reason = reason
+	p.err = err
+}
+
+func (p *tlsPolicy) refuseCAs(reason v1.PolicyConditionReason, err error) {
+	p.unresolved = newFault(reason, "%v", err)
+	p.refuse(v1.BackendTLSPolicyReasonNoValidCACertificate, err)
+}
+
+// evaluate gives a policy its verification or its error. A fault of a CA comes first, because it can be the cause of a hold.
+func (b *BackendTLS) evaluate(p *tlsPolicy, index *secrets.Index) {
+	cas, reason, err := p.readCAs(index)
+	if err != nil {
+		p.refuseCAs(reason, err)
+		return
+	}
+	if p.err != nil {
+		return
+	}
+	if err := p.validate(); err != nil {
+		p.refuse(v1.PolicyReasonInvalid, err)
+		return
+	}
+
+	verification := &model.Verification{Hostname: string(p.Spec.Validation.Hostname), CAFile: model.SystemCAs}
+	if len(cas) > 0 {
+		verification.CAFile = secrets.BackendCAPath(cas)
+		verification.CAs, err = b.addFile(p.Namespace, verification.CAFile, cas)
+	}
+	if err != nil {
+		p.refuseCAs(v1.BackendTLSPolicyReasonInvalidCACertificateRef, err)
+		return
+	}
+
+	p.verification = verification
+}
+
+// addFile returns the content of a CA file, and counts it once toward the limit of a namespace.
+func (b *BackendTLS) addFile(namespace, path string, cas []*secrets.BackendCA) ([]byte, error) {
+	if b.files[namespace] == nil {
+		b.files[namespace] = map[string][]byte{}
+	}
+	if content := b.files[namespace][path]; content != nil {
+		return content, nil
+	}
+
+	var size, used int
+	for _, ca := range cas {
+		size += len(ca.PEM)
+	}
+	for _, content := range b.files[namespace] {
+		used += len(content)
+	}
+
+	const fix = "remove the CAs that the backends do not use"
+	switch {
+	case size > secrets.MaxBackendCABytes:
+		return nil, model.Errorf("the CAs of %s have more than %d bytes; "+fix, caRefsField, secrets.MaxBackendCABytes)
+	case used+size > maxNamespaceCABytes:
+		return nil, model.Errorf("with %s, the CAs of the namespace's policies have more than %d bytes; "+fix, caRefsField, maxNamespaceCABytes)
+	}
+
+	content := slices.Clip(cas[0].PEM) // the usual single CA needs no copy
+	for _, ca := range cas[1:] {
+		content = append(content, ca.PEM...)
+	}
+
+	b.files[namespace][path] = content
+	return content, nil
+}
+
+// waives reports whether a Service exists, and all its revisions list a policy as ignored.
+func (b *BackendTLS) waives(service model.Object, p *tlsPolicy) bool {
+	revisions := b.services[service]
+	enforces := func(s *corev1.Service) bool { return !parse.WaivesPolicy(s.Annotations, p.Kind+"/"+p.Name) }
+	return len(revisions) > 0 && !slices.ContainsFunc(revisions, enforces)
+}
+
+// exists reports whether the first revision of a Service, which is the rendered one if it has any, has a port.
+func (b *BackendTLS) exists(port servicePort) bool {
+	revisions := b.services[port.service]
+	if len(revisions) == 0 {
+		return false
+	}
+	return port.name == "" || slices.ContainsFunc(revisions[0].Spec.Ports, func(p corev1.ServicePort) bool { return p.Name == port.name })
+}
+
+// Of returns how the pods behind a port of a Service are verified, or nil if no policy applies. After an error, the port
+// must get no requests.
+func (b *BackendTLS) Of(service model.Object, portName string) (*model.Verification, error) {
+	p := cmp.Or(b.winners[servicePort{service: service, name: portName}], b.winners[servicePort{service: service}])
+	switch mistyped := b.mistyped[service]; {
+	case p != nil && p.err != nil:
+		return nil, model.Errorf("%s cannot be enforced: %v", p.Object(), p.err)
+	case p != nil:
+		return p.verification, nil
+	case mistyped != nil: // it may be meant for this port
+		return nil, model.Errorf("a sectionName of %s names no port of %s; correct it", mistyped.Object(), service)
+	}
+	return nil, nil
+}
+
+// statuses returns the status of each policy. It has an ancestor for each Gateway whose routes may use one of its Services.
+func (b *BackendTLS) statuses() (all []ObjectStatus) {
+	if len(b.policies) == 0 {
+		return nil
+	}
+
+	gatewaysOf := b.graph.gatewaysByService()
+	for _, p := range b.policies {
+		faults := map[model.Object]fault{}
+		for _, port := range p.ports {
+			for gateway := range gatewaysOf[port.service] {
+				faults[gateway] = cmp.Or(faults[gateway], b.faultAt(p, port))
+			}
+		}
+
+		status := ObjectStatus{Revision: &p.Revision}
+		for _, gateway := range slices.SortedFunc(maps.Keys(faults), model.Object.Compare) {
+			status.Ancestors = append(status.Ancestors, v1.PolicyAncestorStatus{
+				AncestorRef: v1.ParentReference{
+					Group: new(v1.Group(v1.GroupName)), Kind: new(v1.Kind(gateway.Kind)),
+					Namespace: new(v1.Namespace(gateway.Namespace)), Name: v1.ObjectName(gateway.Name),
+				},
+				ControllerName: v1.GatewayController(b.graph.in.Options.GatewayAPI.ControllerName()),
+				Conditions:     []metav1.Condition{p.unless(accepted, faults[gateway]), p.unless(resolvedRefs, p.unresolved)},
+			})
+		}
+
+		all = append(all, status)
+	}
+	return all
+}
+
+// faultAt says why a policy does not verify one of its targets.
+func (b *BackendTLS) faultAt(p *tlsPolicy, port servicePort) fault {
+	switch winner := b.winners[port]; {
+	case winner != p:
+		return newFault(v1.PolicyReasonConflicted, "%s has precedence for %s; remove that target from spec.targetRefs of one of them",
+			winner.Object(), port.service)
+	case p.err != nil:
+		return newFault(p.reason, "%v", p.err)
+	case len(b.services[port.service]) == 0:
+		return newFault(v1.PolicyReasonTargetNotFound, "%s does not exist; create it, or correct spec.targetRefs", port.service)
+	case !b.exists(port):
+		return newFault(v1.PolicyReasonTargetNotFound, "%s has no port named %s, so its ports without a policy respond with 500; "+
+			"correct the sectionName in spec.targetRefs", port.service, model.Quote(port.name))
+	}
+	return fault{}
+}
+
+// gatewaysByService returns the Gateways of the attached routes that may send requests to each Service.
+func (g *Graph) gatewaysByService() map[model.Object]sets.Set[model.Object] {
+	found := map[model.Object]sets.Set[model.Object]{}
+	for _, r := range g.in.Rendered.Routes {
+		a := g.attach(r)
+		var gateways []model.Object
+		for _, p := range a.parents {
+			if !p.refusal.exists() && model.UsesBackendTLS(r.Kind) {
+				gateways = append(gateways, g.byName[parentOf(r.Namespace, p.ref)].root())
+			}
+		}
+
+		for _, service := range r.services() {
+			if found[service] == nil {
+				found[service] = sets.New[model.Object]()
+			}
+			if !slices.Contains(a.forbidden, service) {
+				found[service].Insert(gateways...)
+			}
+		}
+	}
+	return found
+}
