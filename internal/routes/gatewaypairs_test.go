@@ -68,7 +68,7 @@ func TestDecide_NewLeaderNeedsOwnersOfDetachedRoutes(t *testing.T) {
 
 func addGatewayObject(t testing.TB, group *gateway.Objects, document string, created metav1.Time) {
 	fields := *decode[map[string]any](t, document)
-	if _, isPolicy := gateway.PolicyKinds[fields["kind"].(string)]; isPolicy {
+	if _, isPolicy := gateway.PolicyKinds[fields["kind"].(string)]; isPolicy && fields["apiVersion"] == nil {
 		gateway.TrimPolicy(fields)
 		group.Policies = append(group.Policies, gateway.DecodePolicy(fields))
 		return
@@ -85,6 +85,9 @@ func addGatewayObject(t testing.TB, group *gateway.Objects, document string, cre
 	case *gateway.Route:
 		o.CreationTimestamp = created
 		group.Routes = append(group.Routes, o)
+	case *gateway.BackendTLSPolicy:
+		o.CreationTimestamp = created
+		group.BackendTLS = append(group.BackendTLS, o)
 	case *gateway.Grant:
 		group.Grants = append(group.Grants, o)
 	default:
@@ -136,6 +139,9 @@ func summarizeGateways(r *Result) string {
 		}
 		for _, p := range o.Parents {
 			printFaults(fmt.Sprint(o.Object(), " on ", p.ParentRef.Name), p.Conditions)
+		}
+		for _, a := range o.Ancestors {
+			printFaults(fmt.Sprint(o.Object(), " on ", a.AncestorRef.Name), a.Conditions)
 		}
 	}
 	return out.String()

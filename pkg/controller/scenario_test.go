@@ -347,14 +347,15 @@ var watchedKinds = map[string]schema.GroupVersionResource{
 	"Ingress":       {Group: "networking.k8s.io", Version: "v1", Resource: "ingresses"},
 	"IngressClass":  {Group: "networking.k8s.io", Version: "v1", Resource: "ingressclasses"},
 
-	"GatewayClass":   {Group: "gateway.networking.k8s.io", Version: "v1", Resource: "gatewayclasses"},
-	"Gateway":        {Group: "gateway.networking.k8s.io", Version: "v1", Resource: "gateways"},
-	"HTTPRoute":      {Group: "gateway.networking.k8s.io", Version: "v1", Resource: "httproutes"},
-	"ListenerSet":    {Group: "gateway.networking.k8s.io", Version: "v1", Resource: "listenersets"},
-	"GRPCRoute":      {Group: "gateway.networking.k8s.io", Version: "v1", Resource: "grpcroutes"},
-	"TLSRoute":       {Group: "gateway.networking.k8s.io", Version: "v1", Resource: "tlsroutes"},
-	"ReferenceGrant": {Group: "gateway.networking.k8s.io", Version: "v1beta1", Resource: "referencegrants"},
-	"SecurityPolicy": {Group: "gateway.envoyproxy.io", Version: "v1alpha1", Resource: "securitypolicies"},
+	"GatewayClass":     {Group: "gateway.networking.k8s.io", Version: "v1", Resource: "gatewayclasses"},
+	"Gateway":          {Group: "gateway.networking.k8s.io", Version: "v1", Resource: "gateways"},
+	"HTTPRoute":        {Group: "gateway.networking.k8s.io", Version: "v1", Resource: "httproutes"},
+	"ListenerSet":      {Group: "gateway.networking.k8s.io", Version: "v1", Resource: "listenersets"},
+	"GRPCRoute":        {Group: "gateway.networking.k8s.io", Version: "v1", Resource: "grpcroutes"},
+	"TLSRoute":         {Group: "gateway.networking.k8s.io", Version: "v1", Resource: "tlsroutes"},
+	"ReferenceGrant":   {Group: "gateway.networking.k8s.io", Version: "v1beta1", Resource: "referencegrants"},
+	"BackendTLSPolicy": {Group: "gateway.networking.k8s.io", Version: "v1", Resource: "backendtlspolicies"},
+	"SecurityPolicy":   {Group: "gateway.envoyproxy.io", Version: "v1alpha1", Resource: "securitypolicies"},
 
 	"CustomResourceDefinition": {Group: "apiextensions.k8s.io", Version: "v1", Resource: "customresourcedefinitions"},
 }

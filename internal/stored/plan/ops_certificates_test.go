@@ -50,6 +50,27 @@ func TestDiffOperations_CRTLists(t *testing.T) {
 	}
 }
 
+// Endpoints are streamed to a backend for as long as it exists, and each new server needs the backend's CA.
+func TestDiffOperations_BackendCAOutlivesItsBackend(t *testing.T) {
+	const oldCA, newCA = BackendCAPrefix + "1.crt", BackendCAPrefix + "2.crt"
+	before := baseSpec()
+	before.files[oldCA] = File{Kind: FileCA}
+	after := baseSpec()
+	after.files[newCA] = File{Kind: FileCA}
+	after.backends["next"] = after.backends["app"]
+	delete(after.backends, "app")
+
+	ops, ok := DiffOperations(before.plan(t), after.plan(t))
+	if !ok {
+		t.Fatal("the change needs a reload")
+	}
+
+	want := []Operation{{Kind: OpCAAdd, Path: newCA}, {Kind: OpBackendDelete, Backend: "app"}, {Kind: OpCADelete, Path: oldCA}}
+	if diff := cmp.Diff(want, append(ops[:1:1], ops[len(ops)-2:]...)); diff != "" {
+		t.Errorf("the first and the last two operations (-want +got):\n%s", diff)
+	}
+}
+
 func TestFindCRTLists(t *testing.T) {
 	const bind = "    bind :443 ssl crt-list f/l"
 	found := func(strict bool) map[string]CRTListUse { return map[string]CRTListUse{"f/l": {StrictSNI: strict}} }

@@ -16,6 +16,8 @@ func TestDiffOperations_ServersWithDefaults(t *testing.T) {
 		"ssl verify":                         false,
 		"ssl verify optional":                false,
 		"proto fcgi":                         false,
+		"ssl ca-file @system-ca":             true,
+		"ssl ca-file @other":                 false,
 		"ssl ca-file ${CA}":                  false,
 		`ssl ca-file "a b"`:                  false,
 		"ssl verifyhost a;shutdown":          false,
