@@ -2797,6 +2797,13 @@ func schema_pkg_apis_retained_v1alpha1_RoutePath(ref common.ReferenceCallback) c
 							Format:      "",
 						},
 					},
+					"backendVerified": {
+						SchemaProps: spec.SchemaProps{
+							Description: "backendVerified is true if the proxies verify the certificates of the Service's pods, because of a BackendTLSPolicy.",
+							Type:        []string{"boolean"},
+							Format:      "",
+						},
+					},
 					"access": {
 						SchemaProps: spec.SchemaProps{
 							Description: "access says who can reach the path. An unserved path has the access of the route that takes its requests.\n\nPossible enum values:\n - `\"Authenticated\"` means that the credentials of every client are checked. The check need not be sound.\n - `\"None\"` means that no client is admitted.\n - `\"Public\"` means that anonymous clients from a large part of the internet are admitted.\n - `\"Restricted\"` means that anonymous clients are admitted only from some networks.\n - `\"Unknown\"` means that the server cannot tell what the proxies enforce. The path may be public.",
@@ -3502,7 +3509,7 @@ func schema_pkg_apis_retained_v1alpha1_WeakenedRoute(ref common.ReferenceCallbac
 					},
 					"reason": {
 						SchemaProps: spec.SchemaProps{
-							Description: "reason is Opened, ServiceExposed, SourcesWidened, TrustedProxiesWidened, HTTPSRedirectRemoved, PassthroughRemoved, AuthenticationRemoved or AuthenticationChanged.",
+							Description: "reason is Opened, ServiceExposed, SourcesWidened, TrustedProxiesWidened, HTTPSRedirectRemoved, PassthroughRemoved, BackendVerificationRemoved, AuthenticationRemoved or AuthenticationChanged.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",

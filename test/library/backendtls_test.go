@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
@@ -96,7 +97,10 @@ func routeToYAML(services ...string) string {
 // startPodWithGateway returns a pod that has loaded a Gateway and a route, so that further changes need no reload.
 func startPodWithGateway(t *testing.T) *authPod {
 	p := startAuthPod(t)
-	p.edit = withGatewayAPI(t)
+	p.edit = func(template *v1alpha1.HAProxyTemplateConfig) {
+		withGatewayAPI(t)(template)
+		template.Spec.HAProxyConfig.Template += "global\n    httpclient.ssl.verify required\n" // the default, which runLocally changes
+	}
 	p.deploy(routeToYAML("first") + namedServiceYAML("first"))
 	return p
 }

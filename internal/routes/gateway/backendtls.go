@@ -109,18 +109,16 @@ func (p *tlsPolicy) refuseCAs(reason v1.PolicyConditionReason, err error) {
 	p.refuse(v1.BackendTLSPolicyReasonNoValidCACertificate, err)
 }
 
-// evaluate gives a policy its verification or its error. A fault of a CA comes first, because it can be the cause of a hold.
+// evaluate gives a policy its verification or its error. A fault of the policy or of a CA is reported instead of a hold.
 func (b *BackendTLS) evaluate(p *tlsPolicy, index *secrets.Index) {
 	cas, reason, err := p.readCAs(index)
 	if err != nil {
 		p.refuseCAs(reason, err)
-		return
-	}
-	if p.err != nil {
-		return
 	}
 	if err := p.validate(); err != nil {
 		p.refuse(v1.PolicyReasonInvalid, err)
+	}
+	if p.err != nil {
 		return
 	}
 

@@ -286,7 +286,8 @@ type Verification struct {
 	CAs    []byte
 }
 
-// SystemCAs is HAProxy's name for the CAs in its image.
+// SystemCAs is HAProxy's name for the CAs in its image. A server can be added with them at runtime, because HAProxy has
+// loaded them for its HTTP client.
 const SystemCAs = "@system-ca"
 
 // Reference says where a backend's servers come from. The zero value stands for no servers.

@@ -46,7 +46,7 @@ func TestConformance(t *testing.T) {
 		// The profiles add their core features. Without a list, the suite reads it from the GatewayClass.
 		options.SupportedFeatures = []features.FeatureName{features.SupportGateway}
 	} else {
-		want["GATEWAY-HTTP extended"] = reportv1.Statistics{Passed: 32}
+		want["GATEWAY-HTTP extended"] = reportv1.Statistics{Passed: 37}
 		want["GATEWAY-GRPC extended"] = reportv1.Statistics{Passed: 7}
 		want["GATEWAY-TLS extended"] = reportv1.Statistics{Passed: 8}
 	}
