@@ -130,7 +130,7 @@ func permissionsOf(t *testing.T, roleName, text string) (all []permission) {
 		}
 
 		for _, resource := range rule.Resources {
-			qualified := resource + "." + strings.Join(rule.APIGroups, ",")
+			qualified := schema.GroupResource{Group: strings.Join(rule.APIGroups, ","), Resource: resource}.String()
 			for _, verb := range rule.Verbs {
 				for _, name := range rule.ResourceNames {
 					all = append(all, permission{Role: role, Verb: verb, Resource: qualified, Name: name})

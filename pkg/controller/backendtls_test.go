@@ -4,13 +4,18 @@ import (
 	"bytes"
 	"encoding/base64"
 	"fmt"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/client-go/dynamic"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
+	"sigs.k8s.io/yaml"
 
 	"github.com/holdfast-project/holdfast/internal/cli/dryrun"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
@@ -18,6 +23,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
+	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
 const (
@@ -225,6 +231,142 @@ func TestBackendTLS_CRDIsOptionalUntilItIsUsed(t *testing.T) {
 		s.restart()
 		s.expectCondition(v1alpha1.ConditionValidated, "False WouldRemoveRoutes", tlsPolicyCRD+" is missing", "shop/web")
 	})
+}
+
+func TestBackendTLS_OlderVersionClosesRoutesUntilItsCRDIsUpgraded(t *testing.T) {
+	effort.SkipIfShort(t)
+	runGateways(t, func(t *testing.T, s *tenants) {
+		// The fake API server does not convert objects, so each version gets a copy.
+		ca := s.putCA("shop/ca", 1)
+		s.putTLSPolicy("shop", "ConfigMap/ca")
+		s.putYAML(kindCRD, "/"+tlsPolicyCRD, "spec: {versions: [{name: v1alpha3}]}")
+		older := watchedKinds["BackendTLSPolicy"].GroupResource().WithVersion("v1alpha3")
+		policy := &unstructured.Unstructured{}
+		s.must(yaml.Unmarshal([]byte("{apiVersion: "+older.GroupVersion().String()+", kind: BackendTLSPolicy, metadata: {name: web}, spec: {"+tlsPolicySpec("ConfigMap/ca")+"}}"), policy))
+		_, err := dynamic.NewForConfigOrDie(s.server.Config(fakeapi.Admin)).Resource(older).Namespace("shop").Create(t.Context(), policy, metav1.CreateOptions{})
+		s.must(err)
+		s.restart()
+		s.keepReaching("blog")
+		s.forbidPlaintext("shop")
+		s.expectUnreachable(0, "shop")
+
+		s.putYAML(kindCRD, "/"+tlsPolicyCRD, "spec: {versions: [{name: v1}]}")
+		s.within(time.Minute, "the backend is verified", verifiesWith("shop", ca))
+		s.keepReaching("shop")
+		s.expectUnblocked("wiki")
+	})
+}
+
+func TestBackendTLS_FaultyCAHarmsOnlyItsOwner(t *testing.T) {
+	effort.SkipIfShort(t)
+	runGateways(t, func(t *testing.T, s *tenants) {
+		ca := s.putCA("blog/ca", 1)
+		s.putTLSPolicy("blog", "ConfigMap/ca")
+		s.putTLSPolicy("shop", "ConfigMap/ca")
+		s.restart()
+		s.always("blog is verified", verifiesWith("blog", ca))
+		s.forbidPlaintext("shop")
+
+		for _, tc := range []struct{ content, want string }{
+			{"", "ConfigMap shop/ca has no ca.crt; store"},
+			{"hunter2", "ca.crt of ConfigMap shop/ca is invalid; store PEM"},
+			{ca + "-----BEGIN CERTIFICATE-----\naHVudGVyMg==\n-----END CERTIFICATE-----\n", "ca.crt of ConfigMap shop/ca is invalid"},
+			{strings.Repeat(ca, 900<<10/len(ca)), "ca.crt of ConfigMap shop/ca has more than 524288 bytes; remove"},
+		} {
+			s.put("ConfigMap", "shop/ca", map[string]any{"data": map[string]any{"ca.crt": tc.content}})
+			expectPreview(t, s.expectPolicyStatus("shop", policyLacksCA...), "spec.validation.caCertificateRefs[0]: "+tc.want)
+			s.expectUnreachable(0, "shop")
+			s.expectPolicyStatus("blog", policyAccepted...)
+			s.expectHeld()
+		}
+
+		s.expectUnblocked("wiki")
+	})
+}
+
+func TestBackendTLS_ReadsNothingOfAnotherNamespace(t *testing.T) {
+	effort.SkipIfShort(t)
+	runGateways(t, func(t *testing.T, s *tenants) {
+		foreign := s.putCA("blog/ca", 1)
+		s.put("Secret", "blog/ca", map[string]any{"type": "Opaque", "data": map[string]any{"ca.crt": base64.StdEncoding.EncodeToString([]byte(foreign))}})
+		s.putYAML("ReferenceGrant", "blog/all", `spec: {from: [{group: gateway.networking.k8s.io, kind: BackendTLSPolicy, namespace: shop}],
+			to: [{group: '', kind: ConfigMap}, {group: '', kind: Secret}]}`)
+		s.restart()
+		s.always("the other namespace's CA is not served", func(f files) bool { return !mentions(foreign)(f) })
+
+		for _, source := range []string{
+			"ConfigMap/ca", "ConfigMap/ca, namespace: blog", "Secret/ca, namespace: blog", "ConfigMap/blog/ca", "Secret/'ca,metadata.namespace=blog'",
+		} {
+			s.putTLSPolicy("shop", source)
+			pass(10 * time.Second)
+			s.expectUnreachable(0, "shop")
+			if s.stores(`"namespace":"blog","name":"ca"`) {
+				t.Errorf("%s: the other namespace's CA is an input", source)
+			}
+		}
+
+		s.putYAML("BackendTLSPolicy", "blog/web", "spec: {"+strings.Replace(tlsPolicySpec("ConfigMap/ca"), "name: web", "name: other", 1)+"}")
+		pass(10 * time.Second)
+		if !s.stores(`"namespace":"blog","name":"ca"`) {
+			t.Error("the CA is no input although its own namespace names it, so the checks above prove nothing")
+		}
+	})
+}
+
+func TestBackendTLS_IsEnforcedBeyondTheLimitOfAncestors(t *testing.T) {
+	effort.SkipIfShort(t)
+	runGateways(t, func(t *testing.T, s *tenants) {
+		ca := s.putCA("shop/ca", 1)
+		s.putTLSPolicy("shop", "ConfigMap/ca")
+		var entries, want []string
+		for i := range 16 {
+			entries = append(entries, fmt.Sprintf(`{"ancestorRef": {"name": "g%d"}, "controllerName": "example.org/other", "conditions": [{"type": "A", "reason": "B"}]}`, i))
+			want = append(want, fmt.Sprintf("g%d A=B", i))
+		}
+
+		patch := `{"status": {"ancestors": [` + strings.Join(entries, ",") + `]}}`
+		_, err := s.clientFor("BackendTLSPolicy", "shop").Patch(t.Context(), "web", types.MergePatchType, []byte(patch), metav1.PatchOptions{}, "status")
+		s.must(err)
+		s.restart()
+		s.within(0, "the backend is verified", verifiesWith("shop", ca))
+		s.expectPolicyStatus("shop", want...)
+	})
+}
+
+func TestBackendTLS_UnrelatedConfigMapsUseNoMemory(t *testing.T) {
+	effort.SkipIfShort(t)
+	heap := func() int {
+		var stats runtime.MemStats
+		runtime.GC()
+		runtime.GC() // empties the pools
+		runtime.ReadMemStats(&stats)
+		return int(stats.HeapAlloc)
+	}
+
+	// The fake API server shares the heap, so measure only what the start of the controller adds.
+	heapOfController := func(configMaps int) (bytes int) {
+		runGateways(t, func(_ *testing.T, s *tenants) {
+			content := strings.Repeat("x", 100<<10)
+			for i := range configMaps {
+				s.put("ConfigMap", fmt.Sprint("shop/unrelated-", i), map[string]any{"data": map[string]any{"ca.crt": content}})
+			}
+
+			ca := s.putCA("shop/ca", 1)
+			s.putTLSPolicy("shop", "ConfigMap/ca")
+			before := heap()
+			s.restart()
+			s.within(0, "the backend is verified", verifiesWith("shop", ca))
+			bytes = heap() - before
+		})
+		return bytes
+	}
+
+	with := heapOfController(2000)
+	without := heapOfController(0)
+	t.Logf("the controller uses %d KiB with the ConfigMaps, and %d KiB without", with>>10, without>>10)
+	if with-without > 10<<20 {
+		t.Error("the ConfigMaps add more than 10 MiB")
+	}
 }
 
 func TestBackendTLS_DryRun(t *testing.T) {

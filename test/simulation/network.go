@@ -430,7 +430,7 @@ func targetOf(request *http.Request) string {
 	path := request.URL.Path
 	_, rest, ok := strings.Cut(path, "/namespaces/")
 	switch last := path[strings.LastIndex(path, "/")+1:]; last {
-	case resourceTenants, resourceEndpoints, resourceIngresses, resourceSecrets, resourceGateways, resourceHTTPRoutes, resourceGrants, "grpcroutes", "tlsroutes", "listenersets", "gatewayclasses", "services":
+	case resourceTenants, resourceEndpoints, resourceIngresses, resourceSecrets, resourceGateways, resourceHTTPRoutes, resourceGrants, "grpcroutes", "tlsroutes", "listenersets", "backendtlspolicies", "gatewayclasses", "services":
 		if !ok {
 			return readVerb(request) + " " + last + " " + allNamespaces
 		}

@@ -23,6 +23,9 @@ var policyResource = schema.GroupVersionResource{Group: "gateway.envoyproxy.io",
 // newerPolicyResource is served only while that CRD lists its version. It shares no objects with policyResource.
 var newerPolicyResource = policyResource.GroupResource().WithVersion("v1")
 
+// olderTLSPolicyResource is like newerPolicyResource, for BackendTLSPolicy.
+var olderTLSPolicyResource = schema.GroupVersionResource{Group: model.GatewayGroup, Version: "v1alpha3", Resource: "backendtlspolicies"}
+
 // schemalessKinds returns the kinds of the Gateway API, and CustomResourceDefinition.
 func schemalessKinds() (all []*kind, err error) {
 	type description struct {
@@ -34,6 +37,7 @@ func schemalessKinds() (all []*kind, err error) {
 		{"CustomResourceDefinition", crdResource, apiextensionsv1.ClusterScoped},
 		{"SecurityPolicy", policyResource, apiextensionsv1.NamespaceScoped},
 		{"SecurityPolicy", newerPolicyResource, apiextensionsv1.NamespaceScoped},
+		{model.KindBackendTLSPolicy, olderTLSPolicyResource, apiextensionsv1.NamespaceScoped},
 	}
 	for _, k := range model.GatewayKinds {
 		scope := apiextensionsv1.NamespaceScoped
@@ -99,7 +103,7 @@ func (s *Server) isInstalled(k *kind) bool {
 	list, _, _ := unstructured.NestedFieldNoCopy(crd.object.(*unstructured.Unstructured).Object, "spec", "versions")
 	versions, _ := list.([]any)
 	if len(versions) == 0 {
-		return k.gvr != newerPolicyResource
+		return k.gvr != newerPolicyResource && k.gvr != olderTLSPolicyResource
 	}
 	return slices.ContainsFunc(versions, func(version any) bool { return version.(map[string]any)["name"] == k.gvr.Version })
 }
