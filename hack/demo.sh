@@ -82,7 +82,7 @@ apply_gateway_crds() {
 	local module
 	module=$(go list -m -f '{{.Dir}}' sigs.k8s.io/gateway-api)
 	kube apply --server-side --force-conflicts \
-		--filename="$module"/config/crd/standard/gateway.networking.k8s.io_{gatewayclasses,gateways,listenersets,httproutes,grpcroutes,referencegrants}.yaml >/dev/null
+		--filename="$module"/config/crd/standard/gateway.networking.k8s.io_{gatewayclasses,gateways,listenersets,httproutes,grpcroutes,referencegrants,backendtlspolicies}.yaml >/dev/null
 	kube apply --server-side --force-conflicts --filename="$module"/config/crd/standard/gateway.networking.k8s.io_tlsroutes.yaml >/dev/null ||
 		say "continuing without TLSRoutes, whose CRD Kubernetes 1.30 rejects"
 }

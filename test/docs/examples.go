@@ -20,6 +20,7 @@ var (
 	ExamplesSetup = Section{"examples/README.md", "Before you begin"}
 	Examples      = []Section{
 		{"docs/tasks/tls.md", "Serve an Ingress over HTTPS"},
+		{"docs/tasks/tls.md", "Verify TLS to a Service"},
 		{"docs/tasks/authentication.md", "Require a password"},
 		{"docs/tasks/authentication.md", "Use an authentication server"},
 		{"docs/tasks/allow-list.md", "Add an allow list"},
