@@ -11,7 +11,8 @@ func TestChart_RunsBesideIngressNginxWithDocumentedValues(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, values, _ := strings.Cut(string(page), "```yaml\n")
+	_, section, _ := strings.Cut(string(page), "## Run both controllers\n")
+	_, values, _ := strings.Cut(section, "```yaml\n")
 	values, _, _ = strings.Cut(values, "```")
 	all := render(t, values)
 	check(t, all, map[string]string{template + settings + "class": "nginx", template + settings + "publish.service": `{name: ""}`})
