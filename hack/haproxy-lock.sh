@@ -68,7 +68,7 @@ for arch in amd64 arm64; do
 		}
 		END { take("haproxy") }')
 	# shellcheck disable=SC2086
-	run_apt $arch apt-cache show --no-all-versions $packages base-files ca-certificates | awk -v arch=$arch '
+	run_apt $arch apt-cache show --no-all-versions $packages base-files ca-certificates dash | awk -v arch=$arch '
 		{ field[$1] = $2 }
 		/^$/ {
 			archive = field["Filename:"] ~ /^pool\/updates/ ? "debian-security/" : "debian/"

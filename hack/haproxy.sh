@@ -44,7 +44,7 @@ unpack() {
 			matches "$deb" "$sum" || fail "$path does not have SHA-256 $sum (HTTP status $status)"
 		fi
 		dpkg -x "$deb" "$root" || fail "cannot extract $deb"
-	done < <(grep "^$arch " "$1" | grep -vE ' (base-files|ca-certificates) ')
+	done < <(grep "^$arch " "$1" | grep -vE ' (base-files|ca-certificates|dash) ')
 }
 
 unpack "$lock" || {

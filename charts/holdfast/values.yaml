@@ -146,7 +146,7 @@ proxy:
   # How long a proxy stays on a node that is unreachable. Null leaves it to
   # `tolerations` or the cluster's default.
   nodeFailureTolerationSeconds: 2
-  # The image of HAProxy, which must have the version that is in the controller's image. Empty
+  # The image of HAProxy, which must have `/bin/sh`, and the version that is in the controller's image. Empty
   # fields follow the chart's version.
   image:
     repository: ""

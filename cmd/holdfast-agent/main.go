@@ -44,7 +44,9 @@ func newCommand() *cobra.Command {
 		Long: "holdfast-agent applies configurations from holdfast-controller to the HAProxy in its pod and\n" +
 			"verifies what HAProxy is running. Start HAProxy from the same directory:\n\n" +
 			"  haproxy -W -dr -S DIR/run/master.sock,level,admin -f DIR/current/haproxy.cfg -f DIR/nonce.cfg\n\n" +
-			"HAProxy must run as the same user as the agent, because only the owner can read private keys.",
+			"HAProxy must run as the same user as the agent, because only the owner can read private keys.\n" +
+			"For traffic metrics, it must inherit DIR/run/traffic.fifo, open for reading and writing, as the\n" +
+			"descriptor that HOLDFAST_TRAFFIC_FD names.",
 		Example: "  # init container: write the bootstrap configuration\n" +
 			"  holdfast-agent init\n\n" +
 			"  # container next to HAProxy\n" +

@@ -44,8 +44,13 @@ func (c *containerMemory) limitMiB() float64 {
 	return float64(c.spec.Resources.Limits.Memory().Value()) / (1 << 20)
 }
 
-// processName returns the name of the container's command, as the kernel truncates it.
-func (c *containerMemory) processName() string { return fmt.Sprintf("%.15s", c.spec.Command[0]) }
+// processName returns the name of the container's process, as the kernel truncates it.
+func (c *containerMemory) processName() string {
+	if slices.Contains(c.spec.Command, "haproxy") {
+		return "haproxy" // it replaces the shell that starts it
+	}
+	return fmt.Sprintf("%.15s", c.spec.Command[0])
+}
 
 func (c *containerMemory) part() string {
 	if slices.Contains(c.spec.Args, "--recovery-only") {

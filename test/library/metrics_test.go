@@ -7,9 +7,11 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -19,10 +21,11 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/traffic"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
+	"github.com/holdfast-project/holdfast/test/framework/proxycommand"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
-// meteredPod runs workers and the agent's receiver with one directory for their sockets.
+// meteredPod runs workers and the agent's receiver with one directory for their sockets and their pipe.
 type meteredPod struct {
 	t        *testing.T
 	dir      string
@@ -37,6 +40,9 @@ func newMeteredPod(t *testing.T) *meteredPod {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	if err := traffic.CreatePipe(dir); err != nil {
+		t.Fatal(err)
+	}
 	return &meteredPod{t: t, dir: dir}
 }
 
@@ -59,7 +65,8 @@ func (p *meteredPod) startAgent() (stop func()) {
 }
 
 func (p *meteredPod) startWorker(out *render.RenderedOutput, edits ...string) ingressProxy {
-	return startProxy(p.t, out.Output, strings.NewReplacer(append(edits, "/var/lib/holdfast/run", p.dir)...).Replace(string(out.Configuration)))
+	configuration := strings.NewReplacer(append(edits, "/var/lib/holdfast/run", p.dir)...).Replace(string(out.Configuration))
+	return startProxy(p.t, out.Output, configuration, proxycommand.Wrap(p.dir)...)
 }
 
 // gather returns the nonzero counters and the sums of the latencies, by "ingress,namespace,service[,class]".
@@ -229,20 +236,13 @@ func TestIngressLibrary_MetricsCountEachRequestOnceAcrossReload(t *testing.T) {
 
 	_ = os.Remove(pod.dir + "/handover.sock") // so that startWorker waits for the new listener
 	pod.startWorker(out)
-	if err := old.process.Signal(syscall.SIGUSR1); err != nil {
-		t.Fatal(err)
-	}
-	for {
-		probe, err := net.Dial("unix", old.web)
-		if err != nil {
-			break
-		}
-		_ = probe.Close()
-		time.Sleep(10 * time.Millisecond)
-	}
+	stopGracefully(t, old)
 	exchange(t, idle, "GET / HTTP/1.1", "Host: shop.example")
 	release()
 	pod.awaitCounts(map[string]int{"shop,shop,web,2xx": 2, "shop,shop,web,5xx": inFlight})
+	if forwarded := pod.metrics.History.Total().Forwarded; forwarded > 2 {
+		t.Errorf("a canary would count %d forwarded requests, want none of the stopping worker", forwarded)
+	}
 }
 
 func TestIngressLibrary_ServesAndCountsWhileAgentRestarts(t *testing.T) {
@@ -259,53 +259,34 @@ func TestIngressLibrary_ServesAndCountsWhileAgentRestarts(t *testing.T) {
 		}
 	}
 	pod.startAgent()
-	// Lines can be lost until HAProxy has reconnected, but none may be sent again.
-	var counts map[string]int
-	for deadline := time.Now().Add(time.Minute); len(counts) == 0 && time.Now().Before(deadline); time.Sleep(50 * time.Millisecond) {
-		p.get(t, "http://shop.example/")
-		counts, _ = pod.gather()
-	}
-	if len(counts) != 1 || counts["shop,shop,web,2xx"] == 0 {
-		t.Errorf("requests = %v, want only those for shop.example", counts)
-	}
+	// The pipe has kept the lines.
+	pod.awaitCounts(map[string]int{"shop,shop,web,2xx": 20})
 }
 
+// To HAProxy, a frozen agent and a missing one are the same: nothing reads the pipe.
 func TestIngressLibrary_ServesAndReportsDropsWhileAgentHangs(t *testing.T) {
 	effort.SkipIfShort(t)
+	const sent = 1500
 	pod := newMeteredPod(t)
-	pod.startAgent()
-	hanging, err := net.Listen("unix", pod.dir+"/hanging")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer hanging.Close()
-	// Long lines and a small ring fill all buffers quickly.
-	p := pod.startWorker(renderEdited(t, withSetting(`accessLog.enabled: false`), ""), "size 2097152", "size 65536",
-		"/var/lib/holdfast/run/traffic.sock", pod.dir+"/hanging", "%ST %ts", "%ST %ts"+strings.Repeat("-", 900))
-	lines, err := hanging.Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
+	// Long lines fill the pipe quickly.
+	p := pod.startWorker(renderEdited(t, withSetting(`accessLog.enabled: false`), ""), "%ST %ts", "%ST %ts"+strings.Repeat("-", 900))
 	client := dial(t, p.web)
 	defer client.Close()
-	sent := 1500
+	_ = client.SetDeadline(time.Now().Add(time.Minute))
 	for range sent {
 		exchange(t, client, "GET / HTTP/1.1", "Host: invented.example")
 	}
-	agent := dial(t, pod.dir+"/traffic.sock")
-	defer agent.Close()
-	var relay sync.WaitGroup
-	relay.Go(func() { _, _ = io.Copy(agent, lines) })
-	defer relay.Wait()
-	defer lines.Close()
-	// HAProxy reports the drops before the next line that fits.
-	var counts map[string]int
-	for deadline := time.Now().Add(time.Minute); counts[""] == 0 || counts[""]+counts[",,,4xx"] != sent; counts, _ = pod.gather() {
-		if time.Now().After(deadline) {
-			t.Fatalf("%d requests are counted and %d dropped, want %d in total", counts[",,,4xx"], counts[""], sent)
-		}
-		exchange(t, client, "GET / HTTP/1.1", "Host: invented.example")
-		sent++
-		time.Sleep(200 * time.Millisecond)
+
+	scraper := dial(t, filepath.Join(filepath.Dir(p.web), "8405.sock"))
+	scrape, _ := io.ReadAll(sendOnly(t, scraper, "/metrics?scope=global"))
+	found := regexp.MustCompile(`(?m)^haproxy_process_dropped_logs_total ([1-9]\d*)`).FindSubmatch(scrape)
+	if found == nil {
+		t.Fatalf("HAProxy reports no dropped lines:\n%s", scrape)
 	}
+	dropped, _ := strconv.Atoi(string(found[1]))
+
+	pod.startAgent()
+	pod.awaitCounts(map[string]int{",,,4xx": sent - dropped})
+	exchange(t, client, "GET / HTTP/1.1", "Host: invented.example")
+	pod.awaitCounts(map[string]int{",,,4xx": sent - dropped + 1})
 }

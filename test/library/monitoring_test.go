@@ -87,7 +87,7 @@ func TestMonitoring_ScrapeIsSmallAndComplete(t *testing.T) {
 			t.Errorf("%s queries no metric of HAProxy", file)
 		}
 		for _, name := range names {
-			if !strings.Contains(got, "\n"+name+"{") {
+			if !strings.Contains(got, "\n"+name+"{") && !strings.Contains(got, "\n"+name+" ") {
 				t.Errorf("%s queries %s, which is not scraped", file, name)
 			}
 		}

@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -40,7 +41,7 @@ func startIngress(t *testing.T, out *checkpoint.Output) ingressProxy {
 
 // startProxy starts HAProxy with the output's files and the given configuration. Each port is
 // replaced by a Unix socket named after it.
-func startProxy(t *testing.T, out *checkpoint.Output, configuration string) ingressProxy {
+func startProxy(t *testing.T, out *checkpoint.Output, configuration string, wrapper ...string) ingressProxy {
 	t.Helper()
 	binary := requires.HAProxy(t)
 	dir := rendertest.WriteOutput(t, out)
@@ -56,7 +57,8 @@ func startProxy(t *testing.T, out *checkpoint.Output, configuration string) ingr
 		t.Fatal(err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
-	cmd := exec.CommandContext(ctx, binary, "-db", "-dr", "-f", file)
+	command := slices.Concat(wrapper, []string{binary, "-db", "-dr", "-f", file})
+	cmd := exec.CommandContext(ctx, command[0], command[1:]...)
 	logs := &bytes.Buffer{}
 	cmd.Stdout = logs
 	cmd.Stderr = logs

@@ -103,7 +103,7 @@ func TestHAProxyLock_ChoosesNewestOfBranch(t *testing.T) {
 
 var (
 	architectures = []string{"amd64", "arm64"}
-	packages      = []string{"base-files", "ca-certificates", "haproxy", "libc6"}
+	packages      = []string{"base-files", "ca-certificates", "dash", "haproxy", "libc6"}
 )
 
 // versionOf returns a package's version. Except for HAProxy, it names the suite that has the package.

@@ -49,7 +49,7 @@ var (
 	authorities = regexp.MustCompile(`^usr/share/ca-certificates/.*\.crt$`)
 )
 
-// writePackages adds HAProxy, its libraries and the public CA bundle to a layer.
+// writePackages adds HAProxy, its libraries, a shell and the public CA bundle to a layer.
 func (o options) writePackages(w *tar.Writer, packages []pkg) error {
 	if len(packages) == 0 {
 		return fmt.Errorf("%s pins no packages for this architecture", o.lock)
@@ -147,6 +147,8 @@ func unpackArchive(w *tar.Writer, archive io.Reader, trusted *bytes.Buffer) erro
 		switch {
 		case name == "usr/sbin/haproxy":
 			err = writeFile(w, officialBinary, header.Mode, withoutJemalloc(content))
+		case name == "usr/bin/dash":
+			err = writeFile(w, "bin/sh", header.Mode, content)
 		case authorities.MatchString(name):
 			_, err = trusted.Write(content)
 		case needed.MatchString(name) && link:

@@ -56,8 +56,8 @@ func (o options) standInLayer(packages []pkg) (v1.Layer, error) {
 			writeFile(w, "etc/passwd", 0o644, []byte("root:x:0:0::/root:\nhaproxy:x:99:99::/var/lib/haproxy:\n")),
 			writeFile(w, "etc/group", 0o644, []byte("root:x:0:\nhaproxy:x:99:\n")),
 			w.WriteHeader(&tar.Header{Name: "var/lib/haproxy/", Typeflag: tar.TypeDir, Mode: 0o755, Uid: 99, Gid: 99}),
-			// The stand-in has no shell, so an image that inherits this entrypoint fails to start.
-			writeFile(w, "usr/local/bin/docker-entrypoint.sh", 0o755, []byte("#!/bin/sh\n")),
+			// An image that inherits this entrypoint fails to start.
+			writeFile(w, "usr/local/bin/docker-entrypoint.sh", 0o755, []byte("#!/bin/sh\nexit 1\n")),
 		)
 	})
 }

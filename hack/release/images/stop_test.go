@@ -47,6 +47,8 @@ func testGracefulStop(t *testing.T, root string, config v1.Config) {
 		t.Fatal(err)
 	}
 
+	// The proxy's container starts HAProxy through a shell.
+	config.Entrypoint = []string{"sh", "-c", `exec "$0" "$@"`, "haproxy"}
 	haproxy := entrypoint(t, root, config, "-W", "-f", "/stop.cfg")
 	haproxy.SysProcAttr.Setpgid = true
 	log, err := haproxy.StderrPipe()

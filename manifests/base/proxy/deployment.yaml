@@ -105,8 +105,16 @@ spec:
         image: haproxy:3.4
         # The controller validates with -dr too, so a host name that does not resolve is accepted
         # in both places. A custom image must set STOPSIGNAL SIGUSR1: on SIGTERM HAProxy cuts all
-        # requests.
+        # requests. It also needs /bin/sh, which opens the agent's pipe for the traffic metrics.
         command:
+        - /bin/sh
+        - -c
+        - |
+          if test -p /var/lib/holdfast/run/traffic.fifo; then
+            exec 9<>/var/lib/holdfast/run/traffic.fifo
+            export HOLDFAST_TRAFFIC_FD=9
+          fi
+          exec "$0" "$@"
         - haproxy
         - -W
         - -dr

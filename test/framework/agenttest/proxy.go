@@ -23,6 +23,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/client"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/test/framework/proxycommand"
 )
 
 // bootstrap listens on no port, so that pods can run in parallel.
@@ -39,8 +40,9 @@ func (a *Agent) startMaster(haproxy string) {
 	a.t.Helper()
 	log, err := os.Create(filepath.Join(a.t.TempDir(), "log"))
 	check(a.t, err)
-	a.master = exec.CommandContext(a.t.Context(), haproxy, "-W", "-dr", "-S", a.RunDir()+"/master.sock,level,admin",
+	command := proxycommand.Wrap(a.RunDir(), haproxy, "-W", "-dr", "-S", a.RunDir()+"/master.sock,level,admin",
 		"-f", a.config.Dir+"/current/haproxy.cfg", "-f", a.config.Dir+"/nonce.cfg")
+	a.master = exec.CommandContext(a.t.Context(), command[0], command[1:]...)
 	a.master.Env = append(os.Environ(), "MALLOC_CONF="+MallocConf)
 	a.master.Stderr = log
 	a.master.Cancel = func() error { return a.master.Process.Signal(syscall.SIGTERM) }

@@ -55,6 +55,14 @@ automountServiceAccountToken: false
       containers:
       - name: haproxy
         command:
+        - /bin/sh
+        - -c
+        - |
+          if test -p /var/lib/holdfast/run/traffic.fifo; then
+            exec 9<>/var/lib/holdfast/run/traffic.fifo
+            export HOLDFAST_TRAFFIC_FD=9
+          fi
+          exec "$0" "$@"
         - haproxy
         - -W
         - -dr

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -247,7 +248,7 @@ func (c *container) terminate(ctx context.Context, running *process.Process, lim
 
 // stopSignal stands in for the STOPSIGNAL of an image. HAProxy's images set SIGUSR1, which lets requests finish.
 func (c *container) stopSignal() syscall.Signal {
-	if filepath.Base(c.spec.Command[0]) == "haproxy" {
+	if slices.Contains(c.spec.Command, "haproxy") {
 		return syscall.SIGUSR1
 	}
 	return syscall.SIGTERM

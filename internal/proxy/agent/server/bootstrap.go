@@ -13,6 +13,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/traffic"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
@@ -39,6 +40,10 @@ func initializeDir(ctx context.Context, disk *filestore.Disk, layout filestore.L
 
 	if err := os.Chmod(layout.Run(), 0o700); err != nil {
 		return fmt.Errorf("restricting permissions of %s: %w", layout.Run(), err)
+	}
+
+	if err := traffic.CreatePipe(layout.Run()); err != nil {
+		return err
 	}
 
 	if err := os.Remove(layout.Drained()); err != nil && !errors.Is(err, fs.ErrNotExist) {

@@ -4,7 +4,6 @@ import (
 	"net"
 	"net/netip"
 	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -37,12 +36,12 @@ func TestEndpoints_UnreachablePodIsAvoided(t *testing.T) {
 	t.Parallel()
 	library, err := os.ReadFile("../../../../test/library/testdata/ingress/haproxy.cfg")
 	must(t, err)
-	logging := "ring traffic\n    format short\n    server agent uxst@%s\nlog-profile traffic\n    " +
+	logging := "log-profile traffic\n    " +
 		regexp.MustCompile(`on http-after-res format .*`).FindString(string(library)) + "\n    on any drop\n"
 	p, sender, o := newStreamedPod(t)
 	p.mustLoad(o.edit(t, api.ConfigPath, "timeout connect 10s", "timeout connect 450ms\n    retries 10\n    option redispatch 1").
-		edit(t, api.ConfigPath, "frontend main\n", strings.Replace(logging, "%s", filepath.Join(p.layout.Run(), "traffic.sock"), 1)+`frontend main
-    log ring@traffic profile traffic local0
+		edit(t, api.ConfigPath, "frontend main\n", logging+`frontend main
+    log "fd@${HOLDFAST_TRAFFIC_FD}" format short profile traffic local0
     log-format -
     http-request set-var(txn.route) str(b|web|shop|shop)
     http-after-response do-log

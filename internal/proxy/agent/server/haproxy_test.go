@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
+	"github.com/holdfast-project/holdfast/test/framework/proxycommand"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
@@ -25,8 +26,9 @@ func iterations(full, quick int) int {
 
 func (p *pod) startHAProxy() {
 	p.t.Helper()
-	command := exec.Command(requires.HAProxy(p.t), "-W", "-dr", "-S", p.layout.MasterSocket()+",level,admin",
+	args := proxycommand.Wrap(p.layout.Run(), requires.HAProxy(p.t), "-W", "-dr", "-S", p.layout.MasterSocket()+",level,admin",
 		"-f", filepath.Join(p.layout.Current(), "haproxy.cfg"), "-f", p.layout.Nonce())
+	command := exec.Command(args[0], args[1:]...)
 	command.Env = append(os.Environ(), "POD_IP=127.0.0.1")
 	command.Stdout = p.log
 	command.Stderr = p.log

@@ -14,9 +14,7 @@ import (
 // maxLineBytes exceeds the length of any line whose names are valid in Kubernetes.
 const maxLineBytes = 1024
 
-// HAProxy normally sends lines through a ring buffer, which prefixes them with their syslog level. A stopping worker
-// logs at the level notice, and also sends those lines as datagrams, which have no prefix. Their copies in the ring
-// are ignored, so that no response is counted twice.
+// Each line starts with its syslog level. A stopping worker logs its responses at the level notice.
 const (
 	levelInfo   = "<6>"
 	levelNotice = "<5>"
@@ -58,18 +56,23 @@ type Outcome struct {
 	Retried bool
 }
 
-// parseResponse reads "STATUS STATE,SERVER,SHED/RETRIES BEGAN NOW ROUTE". STATE is HAProxy's termination state, and the
+// parseResponse reads "<LEVEL>STATUS STATE,SERVER,SHED/RETRIES BEGAN NOW ROUTE". STATE is HAProxy's termination state, and the
 // times are in milliseconds. The rest of STATE's field is optional. ok is false for interim responses and for HAProxy's
 // other messages.
 //
-//	200 --,srv-10-0-0-5-80,-/0 1767225600000 1767225600012 shop_web_80|shop|site|web
-//	503 LR,<NOSRV>,shed/0 1767225600000 1767225600000 shop_web_80|shop|site|web
+//	<6>200 --,srv-10-0-0-5-80,-/0 1767225600000 1767225600012 shop_web_80|shop|site|web
+//	<6>503 LR,<NOSRV>,shed/0 1767225600000 1767225600000 shop_web_80|shop|site|web
 func parseResponse(line string) (r response, ok bool) {
 	if len(line) > maxLineBytes || !utf8.ValidString(line) {
 		return response{}, false
 	}
 
-	line = strings.TrimPrefix(line, levelInfo)
+	fromOldWorker := strings.HasPrefix(line, levelNotice)
+	if !fromOldWorker && !strings.HasPrefix(line, levelInfo) {
+		return response{}, false // for example, the rest of a line that the previous agent began to read
+	}
+
+	line = line[len(levelInfo):]
 	var fields [4]string
 	for i := range fields {
 		fields[i], line, _ = strings.Cut(line, " ")
@@ -97,7 +100,7 @@ func parseResponse(line string) (r response, ok bool) {
 	state, details, _ := strings.Cut(details, ",")
 	server, mark, _ := strings.Cut(details, ",")
 	r.shed = mark == "shed"
-	if !r.shed {
+	if !r.shed && !fromOldWorker {
 		r.counts = countResponse(status, state)
 	}
 
@@ -134,8 +137,8 @@ func countResponse(status int, state string) Counts {
 // countError classifies the line "error NAME STATE" of a connection that failed before any rule saw a request. NAME is
 // HAProxy's fc_err_name. Clients that leave or time out count as nothing, as do errors of the PROXY protocol and all other lines.
 //
-//	error SSL_HANDSHAKE PR
-//	error - PR
+//	<6>error SSL_HANDSHAKE PR
+//	<6>error - PR
 func countError(line string) Counts {
 	rest, isError := strings.CutPrefix(line, levelInfo+"error ")
 	name, state, _ := strings.Cut(rest, " ")
@@ -145,17 +148,4 @@ func countError(line string) Counts {
 		return Counts{Refused: 1}
 	}
 	return Counts{}
-}
-
-// parseDropped returns the number in the message with which HAProxy reports that its ring was
-// full, or 0 for any other line.
-func parseDropped(line string) uint64 {
-	number, text, _ := strings.Cut(strings.TrimPrefix(line, levelNotice), " ")
-	text = strings.TrimSuffix(text, "\x00") // HAProxy includes the end of its C string.
-	count, err := strconv.ParseUint(number, 10, 32)
-	reportsDrop := text == "event dropped" || text == "events dropped"
-	if err != nil || !reportsDrop {
-		return 0
-	}
-	return count
 }

@@ -97,7 +97,7 @@ func TestRecord_ClassifiesLines(t *testing.T) {
 	for want, lines := range map[Counts][]string{
 		{Forwarded: 1}: {"<6>500 --,srv,-/0 1 1 -", "<6>503 SC,<NOSRV>,-/0 1 1 -", "<6>403 --,,-/0 1 1 -", "<6>502 PH 1 1 -", "<6>400 CH 1 1 -"},
 		{Refused: 1}:   {"<6>403 PR,<NOSRV>,-/0 1 1 -", "<6>308 LR 1 1 -", "<6>500 PT 1 1 -", "<6>error SSL_HANDSHAKE PR", "<6>error - PR"},
-		{}:             {"<6>200 LR 1 1 -", "<6>503 LR,<NOSRV>,shed/0 1 1 -", "<5>403 PR 1 1 -", "<6>400 CR 1 1 -", "<6>error PRX_NOT_HDR PR", "<6>error - cR"},
+		{}:             {"<6>200 LR 1 1 -", "<6>503 LR,<NOSRV>,shed/0 1 1 -", "<5>403 PR 1 1 -", "<5>200 -- 1 1 -", "<6>400 CR 1 1 -", "<6>error PRX_NOT_HDR PR", "<6>error - cR"},
 	} {
 		for _, line := range lines {
 			if got := NewMetrics(prometheus.NewRegistry()).record(line); got != want {

@@ -31,7 +31,6 @@ type Metrics struct {
 	requests *prometheus.CounterVec
 	shed     *prometheus.CounterVec
 	latency  *prometheus.HistogramVec
-	dropped  prometheus.Counter
 	closed   *prometheus.GaugeVec
 
 	mu           sync.Mutex
@@ -68,10 +67,6 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 			Help:    "Time from the first byte of a request to the headers of its response.",
 			Buckets: []float64{0.005, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 10, 60},
 		}, []string{"ingress_namespace", "ingress", "ingress_service"}),
-		dropped: in.NewCounter(prometheus.CounterOpts{
-			Namespace: "holdfast", Subsystem: "agent", Name: "ingress_dropped_lines_total",
-			Help: "Number of responses that are missing from the traffic metrics because HAProxy's buffer was full.",
-		}),
 		closed: in.NewGaugeVec(prometheus.GaugeOpts{
 			Namespace: "holdfast", Subsystem: "agent", Name: "ingress_closed",
 			Help: "1 for each Ingress with a path that is closed because of a fault, such as an invalid annotation. It is updated every minute.",
@@ -90,7 +85,6 @@ func (m *Metrics) record(lines string) (counts Counts) {
 		line = strings.TrimSuffix(line, "\n")
 		r, ok := parseResponse(line)
 		if !ok {
-			m.dropped.Add(float64(parseDropped(line)))
 			counts.add(countError(line))
 			continue
 		}

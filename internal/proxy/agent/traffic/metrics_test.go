@@ -1,6 +1,7 @@
 package traffic
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"testing"
@@ -14,7 +15,7 @@ import (
 )
 
 // gather returns the nonzero counters and histogram sums by their label values, in the order of
-// the labels' names. The dropped lines have the key "".
+// the labels' names.
 func gather(t *testing.T, registry *prometheus.Registry) map[string]float64 {
 	t.Helper()
 	families, err := registry.Gather()
@@ -36,39 +37,64 @@ func gather(t *testing.T, registry *prometheus.Registry) map[string]float64 {
 	return values
 }
 
-const sampleLines = `<5>200 -- 1000 1250 shop_web_80|shop|site|web
+const sampleLines = `0 -- 1000 1250 shop_web_80|shop|site|web
+<5>200 -- 1000 1250 shop_web_80|shop|site|web
 <6>200 -- 1000 1250 shop_web_80|shop|site|web
-504 sH 1000 3000 shop_web_80.features|shop|site|web|shop/site|,timeouts,
-999 -- 1000 1000 shop_web_80|shop|site|web
-503 CC 1000 1000 shop_web_80|shop|site|web
-101 -- 1000 900 shop_web_80|shop|site|web
-103 -- 1000 1000 shop_web_80|shop|site|web
-403 PR 1000 1000 closed_route|shop|admin|
-404 LR 1000 1000 no_route
-508 LR 1000 1000 -
-<5>1 event dropped
-<5>41 events dropped` + "\x00" + `
-Proxy web stopped (cumulated conns: FE: 4, BE: 0).
-200 -- 1000 1000 shop_web_80|shop|incompl`
+<6>504 sH 1000 3000 shop_web_80.features|shop|site|web|shop/site|,timeouts,
+<6>999 -- 1000 1000 shop_web_80|shop|site|web
+<6>503 CC 1000 1000 shop_web_80|shop|site|web
+<6>101 -- 1000 900 shop_web_80|shop|site|web
+<6>103 -- 1000 1000 shop_web_80|shop|site|web
+<6>403 PR 1000 1000 closed_route|shop|admin|
+<6>404 LR 1000 1000 no_route
+<6>508 LR 1000 1000 -
+<4>Proxy web stopped (cumulated conns: FE: 4, BE: 0).
+<6>200 -- 1000 1000 shop_web_80|shop|incompl`
 
 func TestMetrics_CountLinesThatArriveInPieces(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		registry := prometheus.NewRegistry()
 		m := NewMetrics(registry)
-		if err := m.readBatches(iotest.OneByteReader(strings.NewReader(sampleLines))); err != nil {
+		if err := m.readBatches(t.Context(), iotest.OneByteReader(strings.NewReader(sampleLines))); err != nil {
 			t.Fatal(err)
 		}
 		want := map[string]float64{
-			"site,shop,web,1xx": 1, "site,shop,web,2xx": 1, "site,shop,web,5xx": 2, "site,shop,web,aborted": 1, "site,shop,web": 2.25,
-			"admin,shop,,4xx": 1, ",,,4xx": 1, ",,,5xx": 1, "": 42,
+			"site,shop,web,1xx": 1, "site,shop,web,2xx": 2, "site,shop,web,5xx": 2, "site,shop,web,aborted": 1, "site,shop,web": 2.5,
+			"admin,shop,,4xx": 1, ",,,4xx": 1, ",,,5xx": 1,
 		}
 		if diff := cmp.Diff(want, gather(t, registry)); diff != "" {
 			t.Errorf("metrics (-want +got):\n%s", diff)
 		}
-		if err := m.readBatches(strings.NewReader(strings.Repeat("x", 2*batchBytes))); err == nil {
-			t.Error("an endless line was accepted")
-		}
 	})
+}
+
+func TestMetrics_SkipGarbledLines(t *testing.T) {
+	const line = "<6>200 -- 0 0 b|shop|site|web\n"
+	for name, garbage := range map[string]string{
+		"endless line":              strings.Repeat("x", 3*batchBytes),
+		"long line with valid head": "<6>500 -- 0 0 b|shop|site|" + strings.Repeat("x", batchBytes),
+		"binary data":               "\x00\xff<6>\n<5>\n<",
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				registry := prometheus.NewRegistry()
+				if err := NewMetrics(registry).readBatches(t.Context(), strings.NewReader(line+garbage+"\n"+line)); err != nil {
+					t.Fatal(err)
+				}
+				if diff := cmp.Diff(map[string]float64{"site,shop,web,2xx": 2}, gather(t, registry)); diff != "" {
+					t.Errorf("metrics (-want +got):\n%s", diff)
+				}
+			})
+		})
+	}
+}
+
+func TestReceive_CreatesMissingPipeAndStops(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	if err := NewMetrics(prometheus.NewRegistry()).Receive(ctx, t.TempDir()); err != nil {
+		t.Error(err)
+	}
 }
 
 func TestMetrics_ReportOutcomesAndShedRequests(t *testing.T) {
@@ -77,7 +103,7 @@ func TestMetrics_ReportOutcomesAndShedRequests(t *testing.T) {
 	var got []Outcome
 	m.OnOutcomes = func(outcomes []Outcome) { got = append(got, outcomes...) }
 	for _, start := range []string{"404 --,a,-/0", "502 SH,a,-/0", "400 CH,b,-/1", "200 --/2", "500 --,,-/0", "503 LR,<NOSRV>,-/0", "503 LR,<NOSRV>,shed/0"} {
-		m.record(start + " 7 7 web|shop|site|web")
+		m.record(levelInfo + start + " 7 7 web|shop|site|web")
 	}
 	began := time.UnixMilli(7)
 	want := []Outcome{
@@ -98,10 +124,10 @@ func TestMetrics_OneNamespaceCannotUseUpTheSeries(t *testing.T) {
 	registry := prometheus.NewRegistry()
 	m := NewMetrics(registry)
 	for i := range maxOwners {
-		m.record(fmt.Sprintf("200 -- 0 0 b|greedy|site-%d|web", i))
+		m.record(fmt.Sprintf("<6>200 -- 0 0 b|greedy|site-%d|web", i))
 	}
 	for i := range maxOwners {
-		m.record(fmt.Sprintf("200 -- 0 0 b|team-%d|site|web", i))
+		m.record(fmt.Sprintf("<6>200 -- 0 0 b|team-%d|site|web", i))
 	}
 	got := gather(t, registry)
 	for key, want := range map[string]float64{
@@ -117,7 +143,7 @@ func TestMetrics_OneNamespaceCannotUseUpTheSeries(t *testing.T) {
 	}
 	m.prune(nil)
 	m.prune(nil)
-	m.record("200 -- 0 0 b|greedy|new|web")
+	m.record("<6>200 -- 0 0 b|greedy|new|web")
 	if diff := cmp.Diff(map[string]float64{"new,greedy,web,2xx": 1}, gather(t, registry)); diff != "" {
 		t.Errorf("after all routes were deleted (-want +got):\n%s", diff)
 	}
@@ -128,7 +154,7 @@ func TestMetrics_SeriesOfDeletedRoutesGoAway(t *testing.T) {
 		registry := prometheus.NewRegistry()
 		m := NewMetrics(registry)
 		go m.WatchRoutes(t.Context(), fstest.MapFS{"maps/prefix.map": {Data: []byte("shop.example/ b|shop|quiet|web\n")}})
-		m.record("200 -- 0 0 b|shop|quiet|web\n200 -- 0 5 b|shop|deleted|web\n")
+		m.record("<6>200 -- 0 0 b|shop|quiet|web\n<6>200 -- 0 5 b|shop|deleted|web\n")
 		time.Sleep(pruneInterval + time.Second)
 		if gather(t, registry)["deleted,shop,web,2xx"] != 1 {
 			t.Error("a series was deleted before its final value could be scraped")
@@ -142,7 +168,7 @@ func TestMetrics_SeriesOfDeletedRoutesGoAway(t *testing.T) {
 
 func FuzzRecord(f *testing.F) {
 	f.Add(sampleLines)
-	f.Add("200 -- 0 0 b|\xff|a|b\n-5 events dropped\n")
+	f.Add("<6>200 -- 0 0 b|\xff|a|b\n")
 	f.Fuzz(func(t *testing.T, lines string) {
 		registry := prometheus.NewRegistry()
 		NewMetrics(registry).record(lines)

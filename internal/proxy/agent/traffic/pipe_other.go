@@ -1,0 +1,5 @@
+//go:build !linux
+
+package traffic
+
+func enlargePipe(int) error { return nil }
