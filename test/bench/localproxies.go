@@ -18,6 +18,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/render"
 	library "github.com/holdfast-project/holdfast/library/ingress"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/proxycommand"
 )
 
 // trafficMetricsLines matches the lines of the configuration that send the traffic metrics.
@@ -47,8 +48,12 @@ func prefixPath(path string) string {
 func renderLibrary(ctx context.Context, p *localProxy) (*render.RenderedOutput, error) {
 	template := &v1alpha1.HAProxyTemplateConfig{}
 	template.Namespace = "edge"
+	listeners := v1alpha1.IngressListeners{Addresses: []v1alpha1.ListenAddress{v1alpha1.ListenAddress(p.ip)}}
+	if p.trustsClients {
+		listeners.TrustedProxies = []v1alpha1.Network{"127.0.0.0/8"}
+	}
 	template.Spec.Ingress = &v1alpha1.IngressConfig{
-		Listeners: v1alpha1.IngressListeners{Addresses: []v1alpha1.ListenAddress{v1alpha1.ListenAddress(p.ip)}},
+		Listeners: listeners,
 		AccessLog: v1alpha1.IngressAccessLog{Enabled: &p.accessLog},
 	}
 	spec, err := library.Expand(&template.Spec, template.Namespace)
@@ -134,7 +139,9 @@ func startPod(ctx context.Context, p *localProxy) error {
 		"--listen="+p.ip+":9444", "--health-listen="+p.ip+":9445"); err != nil {
 		return err
 	}
-	return p.run(ctx, "haproxy", "-W", "-dr", "-S", pod+"/run/master.sock,level,admin", "-f", pod+"/current/haproxy.cfg", "-f", pod+"/nonce.cfg")
+	command := proxycommand.Wrap(pod+"/run", "haproxy", "-W", "-dr", "-S", pod+"/run/master.sock,level,admin",
+		"-f", pod+"/current/haproxy.cfg", "-f", pod+"/nonce.cfg")
+	return p.run(ctx, command[0], command[1:]...)
 }
 
 // headerRules set the six headers with which Holdfast describes a request to the application.

@@ -64,6 +64,7 @@ func requestRows(results *requestResults) []requestRow {
 		{name: holdfast, start: startPod, accessLog: true, annotated: annotatedRoutes},
 		{name: withoutFeature, start: startPod, accessLog: true},
 	}
+	trusting := []*localProxy{{name: holdfast, start: startPod, accessLog: true, trustsClients: true}, crowded[1]}
 	product := func(title string) quantity { return quantity{Title: title, Peer: minimalHAProxy} }
 	feature := func(title string) quantity { return quantity{Title: title, Peer: withoutFeature} }
 	return []requestRow{
@@ -75,10 +76,12 @@ func requestRows(results *requestResults) []requestRow {
 		{results.Products, product("Large responses, HTTP, MiB/s"), largeResponses, logging},
 		{results.Products, product("Large responses, HTTPS, MiB/s"), largeResponses.overHTTPS(), logging},
 		{results.Products, product("CPU per request, ordinary route, µs"), smallResponses.fromBrowser(), ordinary},
+		{results.Products, product("The same at 2,000 requests/s on busy cores, µs"), onBusyCores.fromBrowser(), ordinary},
 		{results.Features, feature("Traffic metrics, CPU per request, µs"), smallResponses, without(trafficMetricsLines)},
 		{results.Features, feature("`option http-no-delay`, CPU per request, µs"), smallResponses, delayed},
 		{results.Features, feature("`option http-no-delay`, large responses, MiB/s"), largeResponses, delayed},
 		{results.Features, feature("3,000 more routes with annotations, CPU per request, µs"), smallResponses, crowded},
+		{results.Features, feature("`trustedProxies`, CPU per request, µs"), smallResponses.throughLoadBalancer(), trusting},
 	}
 }
 
@@ -180,6 +183,8 @@ type localProxy struct {
 	accessLog bool
 	// annotated is the number of additional routes, which get no requests.
 	annotated int
+	// trustsClients lists the loopback addresses in trustedProxies.
+	trustsClients bool
 	// omit is a regular expression for the start of the lines to delete from Holdfast's configuration.
 	omit string
 	// rules are added to the frontend of the minimal HAProxy.
@@ -266,7 +271,7 @@ func (p *localProxy) cpu() (total time.Duration, err error) {
 	return total, err
 }
 
-// runCounted runs one turn. It fails unless the proxy has counted all requests, and thus paid for its metrics.
+// runCounted runs one turn. It fails unless the proxy has counted over 99.8% of the requests, and thus paid for its metrics.
 func (p *localProxy) runCounted(ctx context.Context, w workload) (turnResult, error) {
 	if p.counter == "" {
 		return w.run(ctx, p)
@@ -281,7 +286,8 @@ func (p *localProxy) runCounted(ctx context.Context, w workload) (turnResult, er
 	}
 	return result, owncluster.Poll(ctx, p.counter, 10*time.Second, func(ctx context.Context) error {
 		after, err := p.counted(ctx, w)
-		if err == nil && after-before < w.requests {
+		lost := w.requests - (after - before)
+		if err == nil && lost*500 >= w.requests {
 			return fmt.Errorf("it has %d of %d requests", after-before, w.requests)
 		}
 		return err

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"time"
 )
@@ -38,13 +39,16 @@ type workload struct {
 	// headers are sent in addition to the user agent, one for each line.
 	headers string
 	// rate is in requests per second. 0 means as many as possible.
-	rate   int
-	figure func(turnResult) float64
+	rate int
+	// busyCores keeps all cores busy during the turn, so that the proxy's threads are preempted as on a shared node.
+	busyCores bool
+	figure    func(turnResult) float64
 }
 
 var (
 	smallResponses = workload{path: smallPath, requests: 5000, figure: turnResult.cpuMicrosPerRequest}
 	fixedRate      = workload{path: smallPath, requests: 800, rate: 1000, figure: turnResult.p99Millis}
+	onBusyCores    = workload{path: smallPath, requests: 5000, rate: 2000, busyCores: true, figure: turnResult.cpuMicrosPerRequest}
 	largeResponses = workload{path: largePath, requests: 300, figure: turnResult.responsesPerSecond}
 )
 
@@ -58,10 +62,31 @@ func (w workload) fromBrowser() workload {
 	return w.overHTTPS()
 }
 
+// throughLoadBalancer adds the header in which a load balancer names its client.
+func (w workload) throughLoadBalancer() workload {
+	w.headers += "x-forwarded-for: 198.51.100.7\n"
+	return w
+}
+
+// occupyCores keeps each core busy until ctx ends.
+func occupyCores(ctx context.Context) {
+	for range runtime.NumCPU() {
+		go func() {
+			for ctx.Err() == nil {
+				continue
+			}
+		}()
+	}
+}
+
 // run loads the proxy with h2load for one turn. It fails if any request fails.
 func (w workload) run(ctx context.Context, p *localProxy) (turnResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, turnTimeout)
 	defer cancel()
+	if w.busyCores {
+		occupyCores(ctx)
+	}
+
 	logFile := filepath.Join(p.dir, "h2load.log")
 	defer os.Remove(logFile) // h2load appends to it
 	before, err := p.cpu()
