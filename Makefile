@@ -67,7 +67,7 @@ devcluster: # The development cluster and kubectl.
 
 # Measurements must be comparable between machines. The longer levels compare the fake API server with the same release of Kubernetes.
 # The neighbors need a MutatingAdmissionPolicy, which the prebuilt release does not serve.
-ci-extra test-all nightly test-neighbors bench bench-peers bench-scale soak soak-views: export CONTROL_PLANE := source
+ci-extra test-all nightly stages test-neighbors bench bench-peers bench-scale soak soak-views: export CONTROL_PLANE := source
 
 .PHONY: generate
 generate: ## Regenerate code, CRDs and the reference pages.
@@ -185,6 +185,10 @@ verify helm test-unit test-race test-chart test-release test-views test-integrat
 nightly: ## Run the tests that make test-all omits, which takes hours. [FROM=built-checkout]
 	@LANES=1 MAKE='$(MAKE)' hack/test.sh 'deps build-all helm definitions' \
 		'acceptance acceptance,STRICT=1 recovery-churn healthy-churn soak soak-views,SOAK=20s,CHECKPOINTS=20 nightly-sim mutants fuzz path-readings overload test-protocols nightly-agent test-plugin test-signing nightly-measure test-library-upgrade e2e-upgrade,OPTIONAL=1 bench$(if $(FROM), test-upgrade)'
+
+.PHONY: stages
+stages: # Run some stages of test-all and nightly, as the nightly workflow does: make stages STAGES='tenants acceptance,STRICT=1'.
+	@MAKE='$(MAKE)' hack/test.sh 'deps build-all helm definitions etcd-tools' '$(STAGES)'
 
 .PHONY: ci-extra
 ci-extra: # The stages that .ci/run adds to "make test".
@@ -494,6 +498,13 @@ e2e-upgrade: check-push $(if $(CONTEXT),,deps) helm # Upgrade from PREVIOUS_RELE
 test-library-upgrade: build-all helm # Upgrade with Helm, under traffic, to harmless and harmful builds of the controller. [RUN=regexp]
 	@hack/library-builds.sh $(BIN) $(VERSION)
 	$(OUTAGES) -run '^TestLibraryUpgrade_/($(RUN))' -wait 2m -library-builds
+
+.PHONY: previous-release
+previous-release: # Check out and build PREVIOUS_RELEASE, for test-upgrade: make previous-release FROM=new-directory.
+	$(if $(FROM),,$(error set FROM to a directory that does not exist yet))
+	git clone --quiet --no-checkout . '$(FROM)'
+	git -C '$(FROM)' checkout --quiet --detach $(PREVIOUS_RELEASE)
+	$(MAKE) -C '$(FROM)' build
 
 .PHONY: test-upgrade
 test-upgrade: build-all helm # Test an upgrade under traffic: make test-upgrade FROM=built-checkout.
