@@ -1,6 +1,8 @@
 package library
 
 import (
+	"bufio"
+	"bytes"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/base64"
@@ -35,14 +37,23 @@ type verifiedApp struct {
 	port        int
 	requests    atomic.Int64
 	certificate atomic.Pointer[tls.Certificate]
+	// release ends the responses to the query "slow".
+	release chan struct{}
 }
 
 // startVerifiedApp starts a pod without TLS if certificate is nil.
 func startVerifiedApp(t *testing.T, certificate *tls.Certificate) *verifiedApp {
-	pod := &verifiedApp{}
+	pod := &verifiedApp{release: make(chan struct{})}
 	pod.certificate.Store(certificate)
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		pod.requests.Add(1)
+		if r.URL.RawQuery == "slow" {
+			w.(http.Flusher).Flush()
+			select {
+			case <-pod.release:
+			case <-r.Context().Done():
+			}
+		}
 		if r.TLS == nil {
 			_, _ = io.WriteString(w, "plaintext")
 			return
@@ -117,10 +128,11 @@ func (p *authPod) expectVerified(path string, status int, parts ...string) {
 	p.expect(authCase{name: path, host: verifiedHost, path: path, status: status, has: parts})
 }
 
+func expire(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Minute) }
+
 func TestBackendTLS_RefusesPodsThatAreNotVerified(t *testing.T) {
 	effort.SkipIfShort(t)
 	ca := certificates.NewAuthority(t, "ca")
-	expire := func(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Minute) }
 	refused := map[string]*verifiedApp{
 		"other-ca":    startVerifiedApp(t, certificates.NewAuthority(t, "ca").Pair(podName, nil)),
 		"other-name":  startVerifiedApp(t, ca.Pair("other.shop.internal", nil)),
@@ -190,8 +202,21 @@ func TestBackendTLS_RotatesWithoutReload(t *testing.T) {
 	p.deploy(objects + caYAML("ca", old.PEM))
 	p.expectVerified("/web", 200)
 
-	p.deployWithoutReload(objects + caYAML("ca", old.PEM, next.PEM, old.PEM))
+	// A response that is in progress outlives its backend and its CA. The bundle has duplicates, and needs many commands.
+	open := p.connect("127.0.0.1")
+	_, _ = fmt.Fprintf(open, "GET /web?slow HTTP/1.1\r\nHost: %s\r\n\r\n", verifiedHost)
+	response, err := http.ReadResponse(bufio.NewReader(open), nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+
+	p.deployWithoutReload(objects + caYAML("ca", bytes.Repeat(next.PEM, 500<<10/len(next.PEM)), old.PEM))
 	p.expectVerified("/web", 200)
+	close(pod.release)
+	if body, err := io.ReadAll(response.Body); err != nil || !strings.Contains(string(body), podName) {
+		t.Errorf("the response in progress: got %q, %v", body, err)
+	}
 
 	p.deployWithoutReload(objects + caYAML("ca", next.PEM))
 	p.expectVerified("/web", 503)
@@ -288,14 +313,18 @@ func TestBackendTLS_AccessLogSaysWhyAHandshakeFailed(t *testing.T) {
 	effort.SkipIfShort(t)
 	ca := certificates.NewAuthority(t, "ca")
 	socket, next := listenForLog(t)
-	out := renderEdited(t, withGatewayAPI(t), routeToYAML("ca", "name", "plain")+caYAML("ca", ca.PEM)+
+	out := renderEdited(t, withGatewayAPI(t), routeToYAML("ca", "name", "expired", "no-tls", "plain")+caYAML("ca", ca.PEM)+
 		startVerifiedApp(t, certificates.NewAuthority(t, "other").Pair(podName, nil)).serviceYAML("ca")+tlsPolicyYAML("ca", "ca", byConfigMap)+
 		startVerifiedApp(t, ca.Pair("other.internal", nil)).serviceYAML("name")+tlsPolicyYAML("name", "name", byConfigMap)+
+		startVerifiedApp(t, ca.Pair(podName, expire)).serviceYAML("expired")+tlsPolicyYAML("expired", "expired", byConfigMap)+
+		startVerifiedApp(t, nil).serviceYAML("no-tls")+tlsPolicyYAML("no-tls", "no-tls", byConfigMap)+
 		startVerifiedApp(t, nil).serviceYAML("plain"))
 	rendertest.CheckWithHAProxy(t, out.Output)
 	p := startProxy(t, out.Output, strings.ReplaceAll(string(out.Configuration), "log stdout len", "log "+socket+" len"))
 
-	for path, want := range map[string]string{"/ca": "SSL_HANDSHAKE", "/name": "SSL_MISMATCH_SNI", "/plain": "-"} {
+	for path, want := range map[string]string{
+		"/ca": "SSL_HANDSHAKE", "/expired": "SSL_HANDSHAKE", "/no-tls": "SSL_HANDSHAKE", "/name": "SSL_MISMATCH_SNI", "/plain": "-",
+	} {
 		p.get(t, "http://"+verifiedHost+path)
 		if line := next(); !strings.Contains(line, `backend_error="`+want+`"`) {
 			t.Errorf("%s: got %s, want the error %s", path, line, want)

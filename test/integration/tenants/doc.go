@@ -6,7 +6,8 @@
 // regular expressions and long TLS lists, and some of their Ingresses are dormant or held.
 //
 // Half of the fleets also serve the Gateway API. The victim then has routes too, and the hostile tenants have Gateways,
-// ListenerSets, grants and routes, some without hostnames on the victim's listeners. Any of their fields can be corrupted, and none may need a reload.
+// ListenerSets, grants, BackendTLSPolicies and routes, some without hostnames on the victim's listeners.
+// Any of their fields can be corrupted, and none may need a reload.
 //
 // The test renders the Ingress library with and without the hostile tenants, and serves the result
 // with a real HAProxy. The victim's responses, redirects, certificates and servers must be

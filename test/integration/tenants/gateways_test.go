@@ -66,7 +66,7 @@ func (v *victim) addRoutes() {
 	}
 }
 
-// gatewayObjects returns a tenant's Gateway, ListenerSet, grant and routes, each as rendered, as pending, or as both.
+// gatewayObjects returns a tenant's Gateway, ListenerSet, grant, policy and routes, each as rendered, as pending, or as both.
 func (h hostile) gatewayObjects() (out []*unstructured.Unstructured) {
 	for _, each := range []struct {
 		kind, name string
@@ -75,6 +75,7 @@ func (h hostile) gatewayObjects() (out []*unstructured.Unstructured) {
 		{"Gateway", "public", h.gatewaySpec},
 		{"ListenerSet", "public", h.listenerSetSpec},
 		{"ReferenceGrant", "grant", h.grantSpec},
+		{"BackendTLSPolicy", "web", h.backendTLSSpec},
 		{"GRPCRoute", "cors", func() string { return h.routeSpec(grpcMatches) }},
 		{"HTTPRoute", "cors", func() string { return h.routeSpec(httpMatches) }},
 		{"HTTPRoute", "private", func() string { return h.routeSpec(httpMatches) }},
@@ -148,6 +149,13 @@ func (h hostile) grantSpec() string {
 		return fmt.Sprintf("{group: %s, kind: %s, namespace: %s}", gatewayGroup, h.oneOf([]string{"Gateway", "ListenerSet", "HTTPRoute", "GRPCRoute"}), h.oneOf([]string{h.anyNamespace(), "k-tenant"}))
 	})
 	return "from: " + from + ", to: " + h.someOf(3, "{group: '', kind: Service}", "{group: '', kind: Secret}", "{group: '', kind: Service, name: web}")
+}
+
+func (h hostile) backendTLSSpec() string {
+	const credentials = "{group: '', kind: Secret, name: credentials}"
+	targets := h.someOf(2, "{group: '', kind: Service, name: web}", "{group: '', kind: Service, name: web, sectionName: http}")
+	sources := h.someOf(2, credentials, credentials, credentials, "{group: '', kind: Secret, name: tls0}", "{group: '', kind: ConfigMap, name: ca}")
+	return fmt.Sprintf("targetRefs: %s, validation: {hostname: %q, caCertificateRefs: %s}", targets, h.hostname(), sources)
 }
 
 const headerEdits = "{set: [{name: X-Victim, value: injected}], add: [{name: X-A, value: b}], remove: [Origin]}"
