@@ -5,7 +5,9 @@ import (
 	"bytes"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/asn1"
 	"encoding/base64"
+	"encoding/pem"
 	"fmt"
 	"io"
 	"log"
@@ -18,11 +20,14 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-project/holdfast/internal/haproxy/check"
+	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
+	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
 
 const (
@@ -307,6 +312,63 @@ func TestBackendTLS_NeverFallsBackToPlaintext(t *testing.T) {
 	waiver := "{annotations: {haproxy-haptic.org/ignore-policies: BackendTLSPolicy/web}, namespace: shop, name: web}, spec"
 	p.deployWithoutReload(strings.Replace(base, "{namespace: shop, name: web}, spec", waiver, 1) + valid + policy)
 	p.expectVerified("/web", 200, "plaintext")
+}
+
+// withTrailingField returns a certificate that Go parses, but OpenSSL does not.
+func withTrailingField(t *testing.T, certificate []byte) []byte {
+	block, _ := pem.Decode(certificate)
+	var fields []asn1.RawValue
+	if _, err := asn1.Unmarshal(block.Bytes, &fields); err != nil {
+		t.Fatal(err)
+	}
+
+	block.Bytes, _ = asn1.Marshal(append(fields, asn1.NullRawValue)) // raw values always encode
+	return pem.EncodeToMemory(block)
+}
+
+func TestBackendTLS_CAThatHAProxyRejectsClosesOnlyItsRoutes(t *testing.T) {
+	const rejectedCAs = 60 // more than HAProxy reports in one run
+	names := []string{"valid"}
+	objects := namedServiceYAML("valid") + tlsPolicyYAML("valid", "valid", byConfigMap) + caYAML("ca", certificates.NewAuthority(t, "ca").PEM)
+	for i := range rejectedCAs {
+		name := fmt.Sprint("bad", i)
+		names = append(names, name)
+		objects += namedServiceYAML(name) + tlsPolicyYAML(name, name, strings.Replace(byConfigMap, "name: ca", "name: "+name, 1)) +
+			caYAML(name, withTrailingField(t, certificates.NewAuthority(t, name).PEM))
+	}
+
+	template := loadStreamedLibrary(t)
+	withGatewayAPI(t)(template)
+	snapshot := readObjects(t, []byte(objects+routeToYAML(names...)), template)
+	renderer := mustCompile(t, template)
+	checker := check.New(requires.HAProxy(t), "")
+	verdict, err := checker.Check(t.Context(), mustRender(t, renderer, snapshot, render.Options{}).Output, check.NewOutput)
+	if err != nil || len(verdict.Rejected) != rejectedCAs {
+		t.Fatalf("%d files are rejected, want %d: %v, %s", len(verdict.Rejected), rejectedCAs, err, verdict.Message)
+	}
+
+	renderer.Reject(verdict.Rejected)
+	out := mustRender(t, renderer, snapshot, render.Options{})
+	rendertest.CheckWithHAProxy(t, out.Output)
+	if got := strings.Count(string(out.Configuration), "\nbackend shop_"); got != 1 || !strings.Contains(fmt.Sprint(out.Problems), "HAProxy rejects") {
+		t.Errorf("got %d backends, want only the valid one; problems: %v", got, out.Problems)
+	}
+}
+
+func TestBackendTLS_LimitsTheCAsOfANamespace(t *testing.T) {
+	var objects string
+	names := []string{"a", "b", "c", "d"}
+	for _, name := range names {
+		ca := certificates.NewAuthority(t, name).PEM
+		source := strings.Replace(name, "d", "a", 1) // a file counts once
+		objects += namedServiceYAML(name) + caYAML(name, bytes.Repeat(ca, 400<<10/len(ca))) +
+			tlsPolicyYAML(name, name, strings.Replace(byConfigMap, "name: ca", "name: "+source, 1))
+	}
+
+	problems := fmt.Sprint(renderEdited(t, withGatewayAPI(t), objects+routeToYAML(names...)).Problems)
+	if strings.Count(problems, "cannot be enforced") != 1 || !strings.Contains(problems, "BackendTLSPolicy shop/c cannot be enforced") {
+		t.Errorf("want a problem only for the third CA, got %s", problems)
+	}
 }
 
 func TestBackendTLS_AccessLogSaysWhyAHandshakeFailed(t *testing.T) {

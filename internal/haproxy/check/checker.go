@@ -69,8 +69,8 @@ type Validation struct {
 	Skipped int
 	// SkippedRoutes is true if the backends and maps inherited the validation of an earlier output, with its warnings.
 	SkippedRoutes bool
-	// Rejected has the certificates, CAs and revocation lists of crt-lists that HAProxy rejects on their own with the
-	// output's settings. It maps the SHA-256 of a file to a reason that quotes no content, and may be incomplete. It is
+	// Rejected has the certificates, CAs and revocation lists of crt-lists and backends that HAProxy rejects on their own with
+	// the output's settings. It maps the SHA-256 of a file to a reason that quotes no content, and may be incomplete. It is
 	// nil unless the check of a rendered output has failed at such a file.
 	Rejected map[[sha256.Size]byte]string
 }
@@ -166,13 +166,11 @@ func (c *Checker) check(ctx context.Context, output *checkpoint.Output, priority
 		return Validation{}, err
 	}
 	if priority == NewOutput || priority == Isolation {
-		var known map[entryKey]crtListEntry
-		if len(c.accepted) > 0 {
-			known = c.accepted[0].byKey
+		verdict, err := c.checkRendered(ctx, version, output)
+		if err == nil && verdict.Outcome == Refused && verdict.Rejected == nil {
+			verdict.Rejected = c.findRejectedBackendCAs(ctx, output)
 		}
-		if lists, ok := parseCRTLists(output, known); ok {
-			return c.checkChangedCertificates(ctx, version, lists)
-		}
+		return verdict, err
 	}
 
 	if priority == PeriodicRehearsal {
@@ -181,6 +179,18 @@ func (c *Checker) check(ctx context.Context, output *checkpoint.Output, priority
 				return verdict, nil
 			}
 		}
+	}
+	return c.runCached(ctx, version, output)
+}
+
+// checkRendered validates an output that the leader has rendered, if possible without the certificates that are known to be valid.
+func (c *Checker) checkRendered(ctx context.Context, version string, output *checkpoint.Output) (Validation, error) {
+	var known map[entryKey]crtListEntry
+	if len(c.accepted) > 0 {
+		known = c.accepted[0].byKey
+	}
+	if lists, ok := parseCRTLists(output, known); ok {
+		return c.checkChangedCertificates(ctx, version, lists)
 	}
 	return c.runCached(ctx, version, output)
 }

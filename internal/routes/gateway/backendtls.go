@@ -127,6 +127,9 @@ func (b *BackendTLS) evaluate(p *tlsPolicy, index *secrets.Index) {
 		verification.CAFile = secrets.BackendCAPath(cas)
 		verification.CAs, err = b.addFile(p.Namespace, verification.CAFile, cas)
 	}
+	if err == nil && index.IsRejected(verification.CAs) {
+		err = model.Errorf("HAProxy rejects a certificate in %s of %s; issue the CAs again", secrets.CAKey, caRefsField)
+	}
 	if err != nil {
 		p.refuseCAs(v1.BackendTLSPolicyReasonInvalidCACertificateRef, err)
 		return

@@ -71,6 +71,9 @@ func (x *Index) BackendCA(name model.Object) (*BackendCA, error) {
 	return lazy.ca, nil
 }
 
+// IsRejected reports whether HAProxy cannot load a file.
+func (x *Index) IsRejected(file []byte) bool { return x.rejected.reason(file) != "" }
+
 func parseBackendCA(text []byte) (*BackendCA, error) {
 	ca := &BackendCA{}
 	var err error
