@@ -9,6 +9,9 @@
 // ListenerSets, grants, BackendTLSPolicies and routes, some without hostnames on the victim's listeners.
 // Any of their fields can be corrupted, and none may need a reload.
 //
+// Half of those pass TLS through. The victim's TLSRoutes must keep their handshakes, and no connection may reach a pod past a
+// protection that the view of its TLSRoute shows, or through the TLS listener of a tenant's ListenerSet.
+//
 // The test renders the Ingress library with and without the hostile tenants, and serves the result
 // with a real HAProxy. The victim's responses, redirects, certificates and servers must be
 // identical. No private key may appear in text that tenants can read: problems, maps and the
@@ -18,7 +21,7 @@
 // tenant can take such a host by naming it in a rule.
 //
 // A second test plays random histories on a Gateway with one listener for each host. It checks that a host stays with the
-// victim in whichever order the objects come and go.
+// victim in whichever order the objects come and go. In some histories, the victim or the strangers have TLSRoutes.
 //
 // Each backend responds with its own name and the request, in place of its servers. No authentication server runs.
 //

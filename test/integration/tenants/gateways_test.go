@@ -39,6 +39,11 @@ func (v *victim) addRoutes() {
 		listeners += fmt.Sprintf("{name: http%d, protocol: HTTP, port: 80, %s}, ", at, common)
 		listeners += fmt.Sprintf("{name: https%d, protocol: HTTPS, port: 443, tls: {certificateRefs: [{name: tls}]}, %s}, ", at, common)
 	}
+	if v.passesThrough() {
+		listeners += passthroughListeners()
+		v.addTLSRoutes()
+	}
+
 	gateway := gatewayObject("Gateway", operatorNamespace, "public", "gatewayClassName: holdfast, allowedListeners: {namespaces: {from: All}}, listeners: ["+listeners+"]")
 	gateway.SetCreationTimestamp(metav1.NewTime(victimCreated.AddDate(-1, 0, 0)))
 	v.objects = append(v.objects, gateway, toUnstructured(secret(operatorNamespace, "tls", certificate{names: routeHosts, year: 2030}.pair())))
@@ -77,6 +82,8 @@ func (h hostile) gatewayObjects() (out []*unstructured.Unstructured) {
 		{"ReferenceGrant", "grant", h.grantSpec},
 		{"BackendTLSPolicy", "web", h.backendTLSSpec},
 		{"GRPCRoute", "cors", func() string { return h.routeSpec(grpcMatches) }},
+		{"TLSRoute", "open", h.tlsRouteSpec},
+		{"TLSRoute", "allowlist", h.tlsRouteSpec},
 		{"HTTPRoute", "cors", func() string { return h.routeSpec(httpMatches) }},
 		{"HTTPRoute", "private", func() string { return h.routeSpec(httpMatches) }},
 		{"HTTPRoute", strings.Repeat("n", 253), func() string { return h.routeSpec(httpMatches) }},
@@ -94,7 +101,7 @@ func (h hostile) gatewayObjects() (out []*unstructured.Unstructured) {
 			out = append(out, o)
 		}
 	}
-	return out
+	return append(out, h.validTLSObjects()...)
 }
 
 // several returns a YAML list with one to limit items.
@@ -118,16 +125,17 @@ func (h hostile) anyNamespace() string {
 	return h.oneOf([]string{h.namespace, h.namespace, h.namespace, "b-tenant", victimNamespace, operatorNamespace})
 }
 
-// gatewaySpec never names routeHosts[0], because whoever can write a Gateway can take a host from a wildcard listener.
+// gatewaySpec names only those hosts of the victim's routes that have their own listener, because whoever can write a Gateway
+// can take a host from a wildcard listener.
 func (h hostile) gatewaySpec() string {
-	return "gatewayClassName: holdfast, listeners: " + h.listeners(routeHosts[1]) + ", " + h.oneOf([]string{
+	return "gatewayClassName: holdfast, listeners: " + h.listeners(h.oneOf([]string{routeHosts[1], passthroughHosts[0]})) + ", " + h.oneOf([]string{
 		"", "", "", "", "addresses: [{type: IPAddress, value: 192.0.2.2}]", "infrastructure: {labels: {a: b}, parametersRef: {group: a, kind: b, name: c}}",
 		"allowedListeners: {namespaces: {from: All}}, defaultScope: All", "tls: {frontend: {default: {}}, backend: {clientCertificateRef: {name: tls0}}}",
 	})
 }
 
 func (h hostile) listenerSetSpec() string {
-	return "parentRef: {group: " + gatewayGroup + ", kind: Gateway, namespace: operator, name: public}, listeners: " + h.listeners(h.oneOf(routeHosts))
+	return "parentRef: {group: " + gatewayGroup + ", kind: Gateway, namespace: operator, name: public}, listeners: " + h.listeners(h.oneOf(slices.Concat(routeHosts, routeHosts, passthroughHosts)))
 }
 
 // listeners returns a YAML list. Some of them are for victimHost.
@@ -140,13 +148,13 @@ func (h hostile) listeners(victimHost string) string {
 			"namespaces: {from: Selector, selector: {matchLabels: {a: b}, matchExpressions: [{key: a, operator: In, values: [b]}]}}",
 		})
 		return fmt.Sprintf("{name: https%d, hostname: %q, %s, allowedRoutes: {%s}}", h.IntN(3), h.oneOf([]string{h.hostname(), h.hostname(), h.hostname(), victimHost, ""}),
-			h.oneOf([]string{"protocol: HTTP, port: 80", "protocol: HTTPS, port: 443, tls: {options: {a: b}}", tls, tls, tls}), allowed)
+			h.oneOf([]string{"protocol: HTTP, port: 80", "protocol: HTTPS, port: 443, tls: {options: {a: b}}", tls, tls, tls, tlsListener, tlsListener}), allowed)
 	})
 }
 
 func (h hostile) grantSpec() string {
 	from := h.several(8, func() string {
-		return fmt.Sprintf("{group: %s, kind: %s, namespace: %s}", gatewayGroup, h.oneOf([]string{"Gateway", "ListenerSet", "HTTPRoute", "GRPCRoute"}), h.oneOf([]string{h.anyNamespace(), "k-tenant"}))
+		return fmt.Sprintf("{group: %s, kind: %s, namespace: %s}", gatewayGroup, h.oneOf([]string{"Gateway", "ListenerSet", "HTTPRoute", "GRPCRoute", "TLSRoute"}), h.oneOf([]string{h.anyNamespace(), "k-tenant"}))
 	})
 	return "from: " + from + ", to: " + h.someOf(3, "{group: '', kind: Service}", "{group: '', kind: Secret}", "{group: '', kind: Service, name: web}")
 }
@@ -184,7 +192,7 @@ var (
 )
 
 func (h hostile) routeSpec(matches []string) string {
-	hostnames := []string{"[]", h.several(3, func() string { return "'" + h.hostname() + "'" }), h.someOf(3, routeHosts...)}
+	hostnames := []string{"[]", h.several(3, func() string { return "'" + h.hostname() + "'" }), h.someOf(3, routeHosts...), h.someOf(3, passthroughHosts...)}
 	if h.victim.pinned {
 		hostnames = append(hostnames, h.someOf(3, requestHosts...)) // the victim serves some of these only through a wildcard
 	}

@@ -24,6 +24,7 @@ const (
 	// siteHost is the victim's host in a history. otherHost has listeners too.
 	siteHost, otherHost = "a.victim.example", "b.victim.example"
 	historySteps        = 10
+	httpsListener       = "protocol: HTTPS, port: 443, tls: {certificateRefs: [{name: tls}]}"
 )
 
 // TestIsolation_HostStaysWithItsOwner plays random histories on a Gateway that has one listener for each host.
@@ -31,7 +32,7 @@ const (
 // and the ListenerSets come and go. Each render gets the owners that the previous one has stored.
 func TestIsolation_HostStaysWithItsOwner(t *testing.T) {
 	requires.HAProxy(t)
-	renderer := compileLibrary(t, victimOptions{gatewayAPI: true})
+	renderer := compileLibrary(t, victimOptions{gatewayAPI: true, tls: true})
 
 	wanted := uint64(effort.Choose(*sets, min(*sets, batchSize)))
 	var tried uint64
@@ -73,6 +74,10 @@ type history struct {
 	victimNamesHost bool
 	// victimHasSet means that the HTTPS listener of siteHost is in the victim's ListenerSet, and not in the Gateway.
 	victimHasSet bool
+	// victimPassesThrough means that the listener of siteHost on port 443 has the protocol TLS.
+	victimPassesThrough bool
+	// hasTLSWildcard adds a TLS listener that covers siteHost, and admits all namespaces.
+	hasTLSWildcard bool
 
 	// fixed objects always exist. The others are keyed by their part in the history, such as "victim".
 	fixed   []*unstructured.Unstructured
@@ -99,6 +104,9 @@ func newHistory(t *testing.T, seed uint64, renderer *render.Renderer) *history {
 	h.hasSharedPort80 = h.IntN(2) == 0
 	h.victimNamesHost = h.IntN(3) > 0
 	h.victimHasSet = h.admission == "All" && h.IntN(2) == 0
+	h.victimPassesThrough = !h.victimHasSet && h.IntN(3) == 0
+	h.victimNamesHost = h.victimNamesHost || h.victimPassesThrough // a TLSRoute must have hostnames
+	h.hasTLSWildcard = h.IntN(3) == 0
 	if h.victimHasSet {
 		h.hasSharedPort80 = true
 		h.fixed = append(h.fixed, toUnstructured(secret(victimNamespace, "tls", certificate{names: []string{siteHost}, year: 2030}.pair())))
@@ -189,12 +197,12 @@ func (h *history) newObject(part string) historyObject {
 	case part == "gateway":
 		return historyObject{Unstructured: h.gateway()}
 	case part == "set":
-		return historyObject{Unstructured: h.listenerSet(victimNamespace, siteHost)}
+		return historyObject{Unstructured: h.listenerSet(victimNamespace, siteHost, httpsListener)}
 	case part == "victim":
 		return historyObject{Unstructured: h.victimRoute()}
 	case kind == "ListenerSet":
 		hostname := h.oneOf(siteHost, "*.victim.example")
-		return historyObject{Unstructured: h.listenerSet(namespace, hostname), competes: h.victimHasSet && hostname == siteHost}
+		return historyObject{Unstructured: h.listenerSet(namespace, hostname, h.oneOf(httpsListener, httpsListener, tlsListener)), competes: h.victimHasSet && hostname == siteHost}
 	case part == "guest":
 		return historyObject{Unstructured: h.route(h.gatewayNamespace, "security", "", siteHost, "/security.txt"), competes: true}
 	case part == "error page":
@@ -211,6 +219,10 @@ func (h *history) newObject(part string) historyObject {
 	section := h.oneOf("", "", "", "http-a", "https-a")
 	namesListener := section == "https-a" || section == "http-a" && !h.hasSharedPort80
 	route := h.route(namespace, "site", section, hostname, h.oneOf("/", "/app", "/app/x", "/.well-known/acme-challenge"))
+	if (h.victimPassesThrough || h.hasTLSWildcard) && h.IntN(2) == 0 {
+		route.SetKind("TLSRoute")
+		route.Object["spec"].(map[string]any)["rules"] = []any{map[string]any{"backendRefs": []any{map[string]any{"name": "web", "port": int64(80)}}}}
+	}
 	if h.IntN(2) == 0 {
 		attachToSet(route, h.oneOf(namespace, namespace, victimNamespace))
 	}
@@ -218,6 +230,10 @@ func (h *history) newObject(part string) historyObject {
 }
 
 func (h *history) victimRoute() *unstructured.Unstructured {
+	if h.victimPassesThrough {
+		return gatewayObject("TLSRoute", victimNamespace, "site", tlsRouteSpec("namespace: "+h.gatewayNamespace+", name: public", siteHost))
+	}
+
 	hostname := ""
 	if h.victimNamesHost {
 		hostname = siteHost
@@ -239,26 +255,33 @@ func attachToSet(route *unstructured.Unstructured, namespace string) {
 }
 
 // listenerSet returns a set with both protocols, which would admit all namespaces under the standard.
-func (h *history) listenerSet(namespace, hostname string) *unstructured.Unstructured {
+func (h *history) listenerSet(namespace, hostname, secure string) *unstructured.Unstructured {
 	common := fmt.Sprintf("hostname: '%s', allowedRoutes: {namespaces: {from: All}}", hostname)
 	return gatewayObject("ListenerSet", namespace, "site", fmt.Sprintf("parentRef: {namespace: %s, name: public}, listeners: ["+
-		"{name: http, protocol: HTTP, port: 80, %s}, {name: https, protocol: HTTPS, port: 443, tls: {certificateRefs: [{name: tls}]}, %[2]s}]",
-		h.gatewayNamespace, common))
+		"{name: http, protocol: HTTP, port: 80, %s}, {name: https, %s, %[2]s}]",
+		h.gatewayNamespace, common, secure))
 }
 
 func (h *history) gateway() *unstructured.Unstructured {
 	const (
-		all   = "allowedRoutes: {namespaces: {from: All}}"
-		http  = "protocol: HTTP, port: 80, " + all
-		https = "protocol: HTTPS, port: 443, tls: {certificateRefs: [{name: tls}]}"
+		all  = "allowedRoutes: {namespaces: {from: All}}"
+		http = "protocol: HTTP, port: 80, " + all
 	)
+	secure := httpsListener
+	if h.victimPassesThrough {
+		secure = tlsListener
+	}
+
 	listeners := []string{
 		fmt.Sprintf("{name: https-a, hostname: %s, %s, allowedRoutes: {namespaces: {from: %s, selector: {matchLabels: {team: %s}}}}}",
-			siteHost, https, h.admission, victimNamespace),
-		fmt.Sprintf("{name: https-b, hostname: %s, %s, %s}", otherHost, https, all),
+			siteHost, secure, h.admission, victimNamespace),
+		fmt.Sprintf("{name: https-b, hostname: %s, %s, %s}", otherHost, httpsListener, all),
 	}
 	if h.victimHasSet {
 		listeners = listeners[1:]
+	}
+	if h.hasTLSWildcard {
+		listeners = append(listeners, "{name: tls, hostname: '*.victim.example', "+tlsListener+", "+all+"}")
 	}
 	if h.hasSharedPort80 {
 		listeners = append(listeners, "{name: http-a, "+http+"}")
@@ -332,7 +355,11 @@ func (h *history) check(responses map[string]string) string {
 	if !isVictims || !h.victimOwns() || !h.hasListeners() {
 		return ""
 	}
-	for _, url := range []string{"http://" + siteHost + "/app", "https://" + siteHost + "/app"} {
+	urls := []string{"https://" + siteHost + "/app"}
+	if !h.victimPassesThrough {
+		urls = append(urls, "http://"+siteHost+"/app")
+	}
+	for _, url := range urls {
 		if !strings.HasPrefix(responses[url], "200 "+victimNamespace) {
 			return url + " does not reach the victim: " + responses[url]
 		}

@@ -125,6 +125,7 @@ func (h hostile) contestedHost() string {
 	host := h.oneOf([]string{
 		"shop.victim.example", "shop.victim.example", "app.victim.example", "*.apps.victim.example", "*.victim.example",
 		"one.apps.victim.example", "api.apps.victim.example", "apps.victim.example", "*.*.victim.example", "*", "*.", "",
+		h.oneOf(passthroughHosts), sharedTLSHostname,
 	})
 	if h.IntN(3) > 0 {
 		return host

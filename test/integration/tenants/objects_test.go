@@ -87,7 +87,8 @@ func toUnstructured(o runtime.Object) *unstructured.Unstructured {
 var resources = map[string]string{
 	"IngressClass": "classes", "Ingress": "ingresses", "Service": "services", "EndpointSlice": "endpoints", "Secret": "certificates", "Namespace": "terminating",
 	"Gateway": "holdfast.gateways", "ListenerSet": "holdfast.listenersets",
-	"HTTPRoute": "holdfast.httproutes", "GRPCRoute": "holdfast.grpcroutes", "ReferenceGrant": "holdfast.referencegrants",
+	"HTTPRoute": "holdfast.httproutes", "GRPCRoute": "holdfast.grpcroutes", "TLSRoute": "holdfast.tlsroutes",
+	"ReferenceGrant": "holdfast.referencegrants",
 }
 
 // stateLabel is "waiting" or "held" on the revisions that belong in those fields of render.Kind.

@@ -38,10 +38,35 @@ var (
 // echoRule runs after the rules of a backend's profile, and shows what the application would receive.
 const echoRule = `http-request return status 200 content-type text/plain lf-string "%[be_name] %[pathq] %[req.hdrs]"`
 
+// client is the address from which all requests come.
+const client = "192.0.2.1"
+
+// podRules send the connections of a TLSRoute's backend to podFrontend, which terminates TLS and responds with that
+// backend's name. Their argument is the proxy's directory.
+const (
+	podRules = `use-server pod if TRUE
+    server pod unix@%s/pod send-proxy-v2 set-proxy-v2-tlv-fmt(0xE0) %%[be_name]`
+	podFrontend = `
+frontend pod
+    bind unix@%[1]s/pod accept-proxy ssl crt %[1]s/pod.pem
+    http-request return status 200 content-type text/plain lf-string "%%[fc_pp_tlv(0xE0)] %%[pathq]"
+`
+	podName = "pod"
+)
+
+var podPair = certificate{commonName: podName, year: 2030}.pair()
+
 // startProxy serves an output. If HAProxy does not start, the error has its messages.
 func startProxy(t *testing.T, output *checkpoint.Output) (*proxy, error) {
 	p := &proxy{dir: must(os.MkdirTemp("", "tenants"))}
-	text := serviceBackend.ReplaceAllString(string(output.Configuration), "$0\n    "+echoRule)
+	text := serviceBackend.ReplaceAllStringFunc(string(output.Configuration), func(line string) string {
+		if strings.Contains(line, " from stream") {
+			return line + "\n    " + fmt.Sprintf(podRules, p.dir)
+		}
+		return line + "\n    " + echoRule
+	})
+	text += fmt.Sprintf(podFrontend, p.dir)
+	p.write("pod.pem", slices.Concat(podPair.certificate, podPair.key))
 	text = bindLine.ReplaceAllString(otherBind.ReplaceAllString(text, ""), "bind unix@"+p.dir+"/$1 accept-proxy")
 	text = strings.ReplaceAll(text, "/var/lib/holdfast/run", p.dir)
 	// HAProxy binds sockets in configuration order, so this last one signals readiness.
@@ -93,41 +118,53 @@ func (p *proxy) write(name string, content []byte) {
 	}
 }
 
-// connect opens a connection from a fixed client address, which a Unix socket would otherwise lack.
-func (p *proxy) connect(port string) (net.Conn, error) {
+// connect opens a connection from a source address, which a Unix socket would otherwise lack.
+func (p *proxy) connect(source, port string) (net.Conn, error) {
 	connection, err := p.dial(port)
 	if err == nil {
-		fmt.Fprintf(connection, "PROXY TCP4 192.0.2.1 192.0.2.2 50000 %s\r\n", port)
+		fmt.Fprintf(connection, "PROXY TCP4 %s 192.0.2.2 50000 %s\r\n", source, port)
 	}
 	return connection, err
+}
+
+// reachesPod reports whether a handshake for a host passes through.
+func (p *proxy) reachesPod(source, host string) bool {
+	connection, err := p.connect(source, "8443")
+	if err != nil {
+		return false
+	}
+	defer connection.Close()
+
+	secure := tls.Client(connection, &tls.Config{ServerName: host, InsecureSkipVerify: true}) //nolint:gosec // the name is compared below
+	return secure.Handshake() == nil && secure.ConnectionState().PeerCertificates[0].Subject.CommonName == podName
 }
 
 // responses requests all paths of the hosts over HTTP and HTTPS, and returns the results keyed by URL.
 func (p *proxy) responses(hosts []string) map[string]string {
 	out := map[string]string{}
 	for _, host := range hosts {
-		request(out, "http://"+host, func() (net.Conn, error) { return p.connect("8080") })
+		request(out, "http://"+host, func() (net.Conn, error) { return p.connect(client, "8080") })
 		if slices.Contains(hostSpellings, host) {
 			continue
 		}
 		request(out, "https://"+host, func() (net.Conn, error) {
-			connection, err := p.connect("8443")
+			connection, err := p.connect(client, "8443")
 			if err != nil {
 				return nil, err // there is no HTTPS listener if no tenant has a certificate
 			}
-			client := tls.Client(connection, &tls.Config{
+			secure := tls.Client(connection, &tls.Config{
 				ServerName: host, InsecureSkipVerify: true, //nolint:gosec // the test compares the certificate itself
 				GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 					out["https://"+host+"/ asks for a client certificate"] = "yes"
 					return &tls.Certificate{}, nil
 				},
 			})
-			if err := client.Handshake(); err != nil {
+			if err := secure.Handshake(); err != nil {
 				_ = connection.Close()
 				return nil, err
 			}
-			out["https://"+host+"/ certificate"] = fmt.Sprintf("%x", sha256.Sum256(client.ConnectionState().PeerCertificates[0].Raw))
-			return client, nil
+			out["https://"+host+"/ certificate"] = fmt.Sprintf("%x", sha256.Sum256(secure.ConnectionState().PeerCertificates[0].Raw))
+			return secure, nil
 		})
 	}
 	return out

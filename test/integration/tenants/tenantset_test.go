@@ -47,11 +47,15 @@ func serve(t *testing.T, sets []*tenantSet) {
 				continue
 			}
 			// Requests for a hostile tenant must leave nothing behind, such as the counter of a rate limit.
-			s.hostileResponses = proxy.responses([]string{"site.b-tenant.example", "routes.b-tenant.example"})
+			s.hostileResponses = proxy.responses([]string{"site.b-tenant.example", "routes.b-tenant.example", "b-tenant.tls.example"})
 			s.responses = proxy.responses(slices.Concat(requestHosts, hostSpellings))
 			if s.victim.gatewayAPI {
 				maps.Copy(s.responses, proxy.responses(routeHosts))
 				s.checkRuntimeUpdate(t)
+				s.checkPassthroughViews(proxy)
+			}
+			if s.victim.passesThrough() {
+				maps.Copy(s.responses, proxy.responses(passthroughHosts))
 			}
 			proxy.stop()
 			return

@@ -136,6 +136,9 @@ func newVictims(t *testing.T) []*victim {
 		if got := s.responses["https://route.victim.example/rewritten/x"]; s.victim.gatewayAPI && !strings.HasPrefix(got, "200 m-victim_web_80.features /new/x ") {
 			t.Fatalf("the victim's route is not served even without other tenants: %s", got)
 		}
+		if failure := checkTLSRoutes(s.responses); s.victim.passesThrough() && failure != "" {
+			t.Fatalf("even without other tenants, %s", failure)
+		}
 		victims[i].responses = s.responses
 		victims[i].backends = s.output.Backends
 		if !s.victim.pinned {
@@ -153,7 +156,7 @@ func newVictims(t *testing.T) []*victim {
 func compileLibrary(t *testing.T, variant victimOptions) *render.Renderer {
 	template := rendertest.ReadTemplate(t, "../../../manifests/examples/ingress.yaml")
 	if variant.gatewayAPI {
-		spec := &v1alpha1.HAProxyTemplateConfigSpec{Ingress: &v1alpha1.IngressConfig{GatewayAPI: &v1alpha1.GatewayAPI{}}}
+		spec := &v1alpha1.HAProxyTemplateConfigSpec{Ingress: &v1alpha1.IngressConfig{GatewayAPI: &v1alpha1.GatewayAPI{Passthrough: variant.passesThrough()}}}
 		template.Spec = *must(library.Expand(spec, template.Namespace))
 	}
 	set := func(path string, value any) {
@@ -165,17 +168,21 @@ func compileLibrary(t *testing.T, variant victimOptions) *render.Renderer {
 	set("tenants.authURLs", []string{"https://login.example/auth"})
 	if variant.hasDefaults() {
 		list := map[bool]string{true: "denylist-source-range", false: "allowlist-source-range"}[variant.pinned]
+		var exempt []string
+		for _, host := range slices.Concat(victimHosts, routeHosts, passthroughHosts) {
+			exempt = append(exempt, host+"/")
+		}
 		set("defaults", map[string]any{
 			"annotations": map[string]any{
-				list: map[bool]string{true: "192.0.2.1", false: "10.0.0.0/8"}[variant.pinned], "proxy-body-size": "1m", "enable-cors": true, "limit-rps": 1000,
+				list: map[bool]string{true: client, false: "10.0.0.0/8"}[variant.pinned], "proxy-body-size": "1m", "enable-cors": true, "limit-rps": 1000,
 			},
 			"locked": []string{list}, "responseHeaders": map[string]string{"X-Fleet": "$host"},
-			"exemptPaths": []string{victimHosts[0] + "/", victimHosts[1] + "/", victimHosts[2] + "/", routeHosts[0] + "/", routeHosts[1] + "/"},
+			"exemptPaths": exempt,
 		})
 	}
 	if variant.pinned {
 		owners := map[string]string{}
-		for _, host := range slices.Concat(victimHosts, routeHosts) {
+		for _, host := range slices.Concat(victimHosts, routeHosts, passthroughHosts) {
 			owners[host] = victimNamespace
 		}
 		set("tenants.hostOwners", owners)
