@@ -54,6 +54,11 @@ func NewBuilder(d *Declaration, onlyChallenges bool, options *Options) *Builder 
 	// The annotations mean the same as on an Ingress without rules.
 	source := networkingv1.Ingress{ObjectMeta: *d.Meta}
 	source.Annotations = maps.Clone(source.Annotations)
+	if d.Kind == model.KindTLSRoute {
+		// The route does what these ask for.
+		maps.DeleteFunc(source.Annotations, func(key, _ string) bool { return strings.HasSuffix(key, "/ssl-passthrough") })
+	}
+
 	waived := splitList(source.Annotations[AnnotationWaiver])
 	var refused, notApplied []string
 	for _, key := range slices.Sorted(maps.Keys(source.Annotations)) {
