@@ -117,6 +117,7 @@ var scenarios = []namedScenario{
 	{"GatewayHarmfulTemplates", gatewayHarmfulTemplates, templateRejected},
 	{"GatewayRouteEditHeld", gatewayRouteEditHeld, fleetReady},
 	{"ListenerSetRecreated", listenerSetRecreated, fleetPinned},
+	{"TLSPassthrough", tlsPassthrough, fleetReady},
 	{"GatewayOptionalCRD", gatewayOptionalCRD, fleetReady},
 	{"GatewayCRDsDeleted", gatewayCRDsDeleted, fleetFrozen},
 	{"EtcdRestored", etcdRestored, fleetReady},

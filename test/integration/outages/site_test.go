@@ -4,6 +4,7 @@ package outages
 
 import (
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -115,6 +116,8 @@ type site struct {
 	name string
 	// https makes clients use HTTPS and verify the certificate.
 	https bool
+	// identity, if set, is the certificate of the clients.
+	identity *tls.Certificate
 	// secret, if set, names the Ingress's TLS Secret.
 	secret      string
 	annotations map[string]string

@@ -79,8 +79,12 @@ func (c *client) get(ctx context.Context, proxy *corev1.Pod, s *site, path strin
 	if err != nil {
 		return nil, err
 	}
+	transport := c.throughPod(proxy, port)
+	if s.identity != nil {
+		transport.TLSClientConfig.Certificates = []tls.Certificate{*s.identity}
+	}
 	result := &response{sent: time.Now()}
-	received, err := c.throughPod(proxy, port).RoundTrip(request)
+	received, err := transport.RoundTrip(request)
 	if err != nil {
 		return nil, err
 	}
