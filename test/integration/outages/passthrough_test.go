@@ -4,9 +4,10 @@ package outages
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"net/http"
 	"slices"
+	"sync"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -47,8 +48,7 @@ func tlsPassthrough(s *scenario) (repair func()) {
 	vault := s.newPassthroughSite("vault")
 	s.put(gateways, fmt.Sprintf("{apiVersion: %s, kind: Gateway, metadata: {namespace: %s, name: public}, spec: {gatewayClassName: holdfast, "+
 		"listeners: [{name: tls, protocol: TLS, port: 443, tls: {mode: Passthrough}}]}}", gateways.GroupVersion(), tenant))
-	s.putTLSRoute(vault)
-	s.await("the pod accepts the client's certificate", s.served(vault))
+	s.moveToTLSRoute(vault)
 	s.awaitTLSRouteView(vault, open)
 	s.expectRefusal(&site{app: vault.app, name: vault.name, https: true}) // without a certificate
 	good := s.currentCheckpoint()
@@ -80,14 +80,7 @@ func tlsPassthrough(s *scenario) (repair func()) {
 	s.awaitNormal("the setting is restored")
 
 	// 5. All proxies are replaced.
-	stopVisits := s.visitReadyProxies(func(ctx context.Context, proxy *corev1.Pod) error {
-		s.traffic.record(s.client.check(ctx, proxy, shop, 0))
-		return nil
-	})
-	kubectl(s.t, "", "-n", fleetNamespace, "rollout", "restart", "deployment/"+proxyDeployment)
-	s.awaitRolledOut(proxyDeployment)
-	s.awaitOldProxiesGone()
-	stopVisits()
+	s.restartProxiesUnderHTTPS(shop)
 	s.awaitRecoverable()
 
 	// 6. A new proxy starts from the checkpoint, and follows the pod's endpoint.
@@ -161,15 +154,46 @@ func (s *scenario) awaitTLSRouteView(site *site, want string) {
 	})
 }
 
-func (s *scenario) awaitOldProxiesGone() {
+// restartProxiesUnderHTTPS replaces all proxies while a decrypted site is busy. Each old proxy also has a request that
+// outlasts its stop signal, and ends within its grace period.
+func (s *scenario) restartProxiesUnderHTTPS(busy *site) {
 	s.t.Helper()
-	s.await("the old proxies have exited", func(ctx context.Context) error {
-		pods, err := s.pods(ctx, proxySelector)
-		if err == nil && len(pods) > proxyReplicas {
-			return errors.New("one still exists")
-		}
-		return err
+	stopVisits := s.visitReadyProxies(func(ctx context.Context, proxy *corev1.Pod) error {
+		s.traffic.record(s.client.check(ctx, proxy, busy, 0))
+		return nil
 	})
+	defer stopVisits()
+
+	var slow sync.WaitGroup
+	defer slow.Wait()
+	must(s.t, s.client.everyProxy(s.t.Context(), func(proxy *corev1.Pod) error {
+		seconds := int(*proxy.Spec.TerminationGracePeriodSeconds) - 5
+		slow.Go(func() {
+			s.traffic.record(s.client.post(s.t.Context(), s.client.throughPod(proxy, httpsPort), busy, seconds))
+		})
+		return nil
+	}))
+
+	kubectl(s.t, "", "-n", fleetNamespace, "rollout", "restart", "deployment/"+proxyDeployment)
+	s.awaitRolledOut(proxyDeployment)
+}
+
+// moveToTLSRoute replaces an Ingress with ssl-passthrough as the preview advises. A stranger's Ingress waits for the host.
+func (s *scenario) moveToTLSRoute(moved *site) {
+	s.t.Helper()
+	ingress := &site{app: moved.app, name: moved.name, annotations: map[string]string{"nginx.ingress.kubernetes.io/ssl-passthrough": "true"}}
+	s.put(ingresses, ingress.manifest())
+	s.awaitStatus(ingress, http.StatusBadGateway) // the pod expects TLS
+	s.put(ingresses, s.newSite(bystander, moved.name).manifest())
+
+	moved.annotations = ingress.annotations
+	s.putTLSRoute(moved)
+	s.awaitTLSRouteView(moved, "Unavailable Public NotServed")
+	s.expectRefusal(moved)
+
+	kubectl(s.t, "", "-n", tenant, "patch", "ingress", moved.name, "--type=merge", "-p", `{"spec":{"ingressClassName":"other"}}`)
+	s.await("the pod accepts the client's certificate", s.served(moved))
+	s.remove(ingresses, bystander, moved.name)
 }
 
 // expectRefusal fails if any proxy serves the site now.

@@ -51,8 +51,12 @@ func (b *slowBody) Read(p []byte) (int, error) {
 func (c *client) post(ctx context.Context, transport *http.Transport, s *site, seconds int) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(seconds)*time.Second+requestTimeout)
 	defer cancel()
+	scheme := "http"
+	if s.https {
+		scheme = "https"
+	}
 	began := time.Now()
-	request, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://"+s.host()+"/", &slowBody{next: began, left: seconds})
+	request, err := http.NewRequestWithContext(ctx, http.MethodPost, scheme+"://"+s.host()+"/", &slowBody{next: began, left: seconds})
 	if err != nil {
 		return err
 	}
