@@ -326,6 +326,10 @@ bench-scale: deps build-all helm ## Measure 3,000 applications on one fleet, 10,
 bench-requests: build haproxy # Compare the cost of a request with a minimal HAProxy, nginx and Traefik. Needs h2load, nginx and traefik on PATH.
 	@PATH="$(CURDIR)/bin:$$PATH:/usr/sbin" $(GO) run ./test/bench -only requests $(BENCHFLAGS)
 
+.PHONY: bench-passthrough
+bench-passthrough: build haproxy # Measure what TLS passthrough costs decrypted requests. Needs h2load and nginx on PATH.
+	@PATH="$(CURDIR)/bin:$$PATH:/usr/sbin" $(GO) run ./test/bench -only passthrough $(BENCHFLAGS)
+
 .PHONY: bench-docs
 bench-docs: # Put the last results of bench-requests, bench-peers, bench-scale and soak into the README and docs/.
 	@$(GO) run ./test/bench -only docs

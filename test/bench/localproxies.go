@@ -56,6 +56,9 @@ func renderLibrary(ctx context.Context, p *localProxy) (*render.RenderedOutput, 
 		Listeners: listeners,
 		AccessLog: v1alpha1.IngressAccessLog{Enabled: &p.accessLog},
 	}
+	if p.gatewayAPI {
+		template.Spec.Ingress.GatewayAPI = &v1alpha1.GatewayAPI{Passthrough: p.passthrough}
+	}
 	spec, err := library.Expand(&template.Spec, template.Namespace)
 	if err != nil {
 		return nil, err

@@ -41,11 +41,11 @@ type settings struct {
 
 func main() {
 	var s settings
-	flag.StringVar(&s.only, "only", "", "comma-separated benchmarks to run: "+strings.Join(names(), ", ")+" (default: all except ingresses, requests, peers, ordinary, platform, soak, scale and docs)")
+	flag.StringVar(&s.only, "only", "", "comma-separated benchmarks to run: "+strings.Join(names(), ", ")+" (default: all except ingresses, requests, passthrough, peers, ordinary, platform, soak, scale and docs)")
 	flag.IntVar(&s.checkpoints, "checkpoints", 1000, "number of checkpoints to store")
 	flag.IntVar(&s.certificates, "certificates", 3000, "number of certificates of the fleet in the restart benchmark")
 	flag.IntVar(&s.rounds, "rounds", 200, "number of rounds in the tamper benchmark")
-	flag.IntVar(&s.turns, "turns", 5, "number of turns whose median the requests benchmark reports")
+	flag.IntVar(&s.turns, "turns", 5, "number of turns whose median the requests and passthrough benchmarks report")
 	flag.StringVar(&s.profiles, "profiles", "", "directory to write pprof profiles to")
 	flag.DurationVar(&s.soak, "soak", 10*time.Minute, "duration of the soak and soak-views benchmarks")
 	flag.StringVar(&s.etcdctl, "etcdctl", "bin/etcdctl", "path of etcdctl, for the soak")
@@ -119,6 +119,7 @@ func benchmarks() []benchmark {
 		{name: "soak-views", measure: measureViewSoak},
 		{name: "ingresses", measure: measureIngresses, demo: true},
 		{name: "requests", measure: measureRequestCost, local: true, demo: true},
+		{name: "passthrough", measure: measurePassthroughCost, local: true, demo: true},
 		{name: "peers", measure: measurePeers, demo: true},
 		{name: "ordinary", measure: measureOrdinary, demo: true},
 		{name: "platform", measure: measurePlatform, demo: true},

@@ -91,18 +91,27 @@ func measureRequestCost(ctx context.Context, _ *cluster, s settings, r *report) 
 	if err != nil {
 		return err
 	}
-	dir, err := os.MkdirTemp("", "bench")
-	if err != nil {
-		return err
-	}
-	defer os.RemoveAll(dir)
 	turns := max(s.turns, 1)
 	results := &requestResults{
 		Conditions: fmt.Sprintf("%s, %d cores. Each figure is the median of %d turns.", versions, runtime.NumCPU(), turns),
 		Products:   newComparison(plainRoutes),
 		Features:   newComparison(plainRoutes),
 	}
-	rows := requestRows(results)
+	if err := measureRows(ctx, requestRows(results), turns); err != nil {
+		return err
+	}
+	r.addComparison(results.Products)
+	r.addComparison(results.Features)
+	return saveResults(s.results, requestsFile, results)
+}
+
+// measureRows starts the proxies of the rows, and adds the rows to their tables.
+func measureRows(ctx context.Context, rows []requestRow, turns int) error {
+	dir, err := os.MkdirTemp("", "bench")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)
 
 	// 1. Start the application and the proxies.
 	application := &localProxy{dir: filepath.Join(dir, "application")}
@@ -125,9 +134,7 @@ func measureRequestCost(ctx context.Context, _ *cluster, s settings, r *report) 
 			return err
 		}
 	}
-	r.addComparison(results.Products)
-	r.addComparison(results.Features)
-	return saveResults(s.results, requestsFile, results)
+	return nil
 }
 
 // proxiesOf returns each proxy of the rows once.
@@ -191,6 +198,10 @@ type localProxy struct {
 	rules string
 	// ordinary gives httpsApplication a long host. In Holdfast, it also gets two paths and two annotations.
 	ordinary bool
+	// gatewayAPI and passthrough turn on those settings of Holdfast.
+	gatewayAPI, passthrough bool
+	// onlyHAProxy leaves the agent out of the CPU time.
+	onlyHAProxy bool
 
 	dir, ip string
 	// certificate and key belong to httpsApplication. They are also in the files site.crt and site.crt.key.
@@ -264,6 +275,9 @@ func (p *localProxy) write(name string, content []byte) error {
 func (p *localProxy) cpu() (total time.Duration, err error) {
 	all, err := findProcesses("")
 	for _, found := range all {
+		if p.onlyHAProxy && found.Comm != "haproxy" {
+			continue
+		}
 		if slices.ContainsFunc(p.commands, func(c *exec.Cmd) bool { return c.Process.Pid == found.PID || c.Process.Pid == found.PPID }) {
 			total += processes{found}.cpu()
 		}

@@ -36,6 +36,8 @@ type workload struct {
 	requests int
 	// https selects HTTP/2 over TLS instead of plain HTTP/1.1.
 	https bool
+	// http1 keeps HTTP/1.1 over TLS.
+	http1 bool
 	// headers are sent in addition to the user agent, one for each line.
 	headers string
 	// rate is in requests per second. 0 means as many as possible.
@@ -124,7 +126,11 @@ func (w workload) arguments(p *localProxy, logFile string) []string {
 		args = append(args, fmt.Sprint("--rps=", w.rate/requestConnections))
 	}
 	if w.https {
-		return append(args, "--npn-list=h2", "--groups=X25519", "--tls13-ciphers=TLS_AES_128_GCM_SHA256",
+		protocol := "--npn-list=h2"
+		if w.http1 {
+			protocol = "--h1"
+		}
+		return append(args, protocol, "--groups=X25519", "--tls13-ciphers=TLS_AES_128_GCM_SHA256",
 			"--connect-to="+p.ip+":8443", "https://"+p.host(httpsApplication)+w.path)
 	}
 	return append(args, "--h1", "--connect-to="+p.ip+":8080", "http://"+p.host(httpApplication)+w.path)
