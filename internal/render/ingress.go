@@ -3,6 +3,7 @@ package render
 import (
 	"errors"
 	"maps"
+	"slices"
 	"time"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
@@ -49,7 +50,12 @@ func (r *renderState) validateRouteSettings() error {
 	if _, declared := r.files[rows.TablesMap]; r.ingress.Options.GatewayAPI != nil && !declared {
 		return templateInvalid(configTemplate, "the template lacks the rules for gatewayAPI; set that field in spec.ingress, and run kubectl retained expand again")
 	}
-	if _, declared := r.files[rows.TableScansMap]; r.routes.HasTableScans() && !declared {
+
+	isDeclared := func(path string) bool {
+		_, declared := r.files[path]
+		return declared
+	}
+	if r.routes.HasTableScans() && !slices.ContainsFunc(rows.TableScanMaps, isDeclared) {
 		for route := range r.routes.Fleet.Routes {
 			if route.Path.Kind == model.Expression && route.Site.IsTable() {
 				return &Error{Reason: ReasonTemplateOutdated, Template: configTemplate, Objects: []ObjectRef{route.From.Object},

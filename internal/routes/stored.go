@@ -108,14 +108,11 @@ func EncodeOutcomes(r *Result, template StoredTemplate) []byte {
 	if len(r.Fleet.GatewayHosts) > 0 {
 		header.MinReaderVersion = versionWithoutExpressions
 	}
-	if r.HasTableScans() {
-		header.MinReaderVersion = versionWithoutNewKinds
-	}
 
 	hasNewKind := func(d *parse.Declaration) bool {
 		return d.Kind == model.KindListenerSet || d.Kind == model.KindTLSRoute
 	}
-	if r.objects.Options.PassesThrough() || slices.ContainsFunc(r.rendered, hasNewKind) {
+	if r.HasTableScans() || r.objects.Options.PassesThrough() || slices.ContainsFunc(r.rendered, hasNewKind) {
 		header.MinReaderVersion = readerVersion
 	}
 	if slices.ContainsFunc(r.Backends, func(b model.Backend) bool { return b.Verification != nil }) {

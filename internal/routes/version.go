@@ -14,13 +14,11 @@ import (
 // the previous release would misjudge them. For example, it would call a route Public that a new flag protects.
 const readerVersion = 4
 
-// These versions can read the outputs in which the Gateways have no host, those in which their routes have no expression,
-// and those without passthrough or verified backends, and with no other kinds than
-// Ingress, HTTPRoute and GRPCRoute in their outcomes.
+// These versions can read the outputs in which the Gateways have no host, and those without passthrough, verified backends or
+// expressions in routes, and with no other kinds than Ingress, HTTPRoute and GRPCRoute in their outcomes.
 const (
 	versionWithoutGateways    = 1
 	versionWithoutExpressions = 2
-	versionWithoutNewKinds    = 3
 )
 
 // ErrNewerFormat means that only a later release can tell what an output serves, and to whom.

@@ -21,7 +21,14 @@ maps:
   regex-7.map: {template: "{{ (ingress).Map `regex-7` }}\n"}
   # The paths, the regular expressions and the HTTPS listeners of the Gateways. These exist only with gatewayAPI.
   holdfast.gateway-paths.map: {template: "{{ (ingress).Map `gateway-paths` }}\n"}
-  holdfast.gateway-expressions.map: {template: "{{ (ingress).Map `gateway-expressions` }}\n"}
+  holdfast.gateway-expressions-0.map: {template: "{{ (ingress).Map `gateway-expressions-0` }}\n"}
+  holdfast.gateway-expressions-1.map: {template: "{{ (ingress).Map `gateway-expressions-1` }}\n"}
+  holdfast.gateway-expressions-2.map: {template: "{{ (ingress).Map `gateway-expressions-2` }}\n"}
+  holdfast.gateway-expressions-3.map: {template: "{{ (ingress).Map `gateway-expressions-3` }}\n"}
+  holdfast.gateway-expressions-4.map: {template: "{{ (ingress).Map `gateway-expressions-4` }}\n"}
+  holdfast.gateway-expressions-5.map: {template: "{{ (ingress).Map `gateway-expressions-5` }}\n"}
+  holdfast.gateway-expressions-6.map: {template: "{{ (ingress).Map `gateway-expressions-6` }}\n"}
+  holdfast.gateway-expressions-7.map: {template: "{{ (ingress).Map `gateway-expressions-7` }}\n"}
   holdfast.gateway-listeners.map: {template: "{{ (ingress).Map `gateway-listeners` }}\n"}
   # The values of annotations, and the networks of source lists.
   settings.map:

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -59,5 +60,40 @@ func TestGateway_MatchesOfOneNameCostLittleMoreThanOne(t *testing.T) {
 		if many > 2*one {
 			t.Errorf("%s: ten requests take %v with 60 matches, and %v with one", kind, many, one)
 		}
+	}
+}
+
+// The measured host has the largest table, so its requests pass the rows of all other hosts in its map. With -v, the test
+// prints the CPU time of a request.
+func TestGateway_ExpressionsOfOtherHostsCostLittle(t *testing.T) {
+	effort.SkipIfShort(t)
+	start := func(otherHosts int, hasOneMap bool) *authPod {
+		p, base := startGatewayPod(t, "limits.threads: 1")
+		if hasOneMap {
+			p.edit = withOneExpressionMap(p.edit)
+		}
+
+		route := httpRouteYAML(2, "shop/a", hostA, forPattern("/v[0-9]+/.*")+toWeb, forPattern("/w[0-9]+/.*")+toWeb)
+		p.deploy(base + route + hostsWithExpressions(otherHosts, toWeb))
+		return p
+	}
+	pods := []*authPod{start(0, false), start(900, false), start(0, true), start(900, true)}
+
+	const turns, requests = 15, 100
+	costs := make([][]time.Duration, len(pods))
+	for turn := range turns {
+		for i, p := range pods {
+			before := p.cpuTime()
+			for n := range requests {
+				p.request("GET", hostA, fmt.Sprintf("/v%d/%d", turn, n))
+			}
+			costs[i] = append(costs[i], (p.cpuTime()-before)/requests)
+		}
+	}
+
+	median := func(pod int) time.Duration { return slices.Sorted(slices.Values(costs[pod]))[turns/2] }
+	t.Logf("eight maps: %v alone, %v beside 900 hosts; one map: %v and %v", median(0), median(1), median(2), median(3))
+	if median(1)-median(0) > (median(3)-median(2))/2 {
+		t.Error("the other hosts cost more than half of what they cost in one map")
 	}
 }

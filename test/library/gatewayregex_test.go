@@ -2,7 +2,9 @@ package library
 
 import (
 	"fmt"
+	"maps"
 	"net/http"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -11,6 +13,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
@@ -77,6 +81,77 @@ func TestGateway_ServesRegularExpressions(t *testing.T) {
 		if text := rows.WithoutValues(a.RuntimePath, a.Content); strings.Contains(text, `a\x20b`) || strings.Contains(text, "a%20b") {
 			t.Errorf("%s shows the value of a match", a.RuntimePath)
 		}
+	}
+}
+
+// withOneExpressionMap turns the template into a custom one from before the expressions were divided among several maps.
+func withOneExpressionMap(edit func(*v1alpha1.HAProxyTemplateConfig)) func(*v1alpha1.HAProxyTemplateConfig) {
+	const name = "holdfast.gateway-expressions.map"
+	const scan = `{{ range list 2 3 4 5 }}|%[var(req.tables),field({{ . }},|),concat(|,req.subject),map_regm(maps/` + name + `,!),field(1,|)]{{ end }}`
+	rules := regexp.MustCompile(`(?s)\{\{- \$scan := .*?"scanned.*?" if`)
+
+	return func(template *v1alpha1.HAProxyTemplateConfig) {
+		edit(template)
+
+		spec := &template.Spec
+		maps.DeleteFunc(spec.Maps, func(name string, _ v1alpha1.Template) bool { return strings.Contains(name, "gateway-expressions") })
+		spec.Maps[name] = v1alpha1.Template{Template: "{{ (ingress).Map `gateway-expressions` }}\n"}
+		for key, snippet := range spec.TemplateSnippets {
+			snippet.Template = rules.ReplaceAllLiteralString(snippet.Template, `http-request set-var-fmt(req.tables) "scanned`+scan+`" if`)
+			spec.TemplateSnippets[key] = snippet
+		}
+	}
+}
+
+// hostsWithExpressions returns routes for the hosts app-0.x.org, app-1.x.org and so on, in namespaces of ten hosts.
+func hostsWithExpressions(count int, rule string) string {
+	var objects strings.Builder
+	for n := range count {
+		objects.WriteString(httpRouteYAML(2, fmt.Sprintf("team-%d/app-%d", n/10, n), fmt.Sprintf("app-%d.x.org", n), forPattern("/v[0-9]+/.*")+rule))
+	}
+	return objects.String()
+}
+
+func TestGateway_ExpressionsAreServedAndReadFromEveryMap(t *testing.T) {
+	const hosts = 60
+	const redirect = "filters: [{type: RequestRedirect, requestRedirect: {hostname: other.example}}]"
+
+	for name, wantMaps := range map[string]int{"library": 8, "earlier template": 1} {
+		t.Run(name, func(t *testing.T) {
+			p, base := startGatewayPod(t)
+			if wantMaps == 1 {
+				p.edit = withOneExpressionMap(p.edit)
+			}
+
+			out := p.render(base + hostsWithExpressions(hosts, redirect) +
+				httpRouteYAML(2, "shop/a", hostA, forPattern("/a.*", "headers: [{name: key, value: hunter2}]")+toWeb))
+			p.Deploy(out.Output)
+
+			sites := rows.Maps(out.Plan.Maps).Sites(func(string) bool { return true })
+			for n := range hosts {
+				host := fmt.Sprintf("app-%d.x.org", n)
+				p.expect(authCase{name: host, host: host, path: "/v1/a", status: 302}, authCase{name: host, host: host, path: "/va/a", status: 404})
+				if table := sites[sites[host].TableNames()[0]]; len(table.Scan) == 0 {
+					t.Errorf("the readers find no expression for %s", host)
+				}
+			}
+
+			usedMaps := 0
+			for _, a := range out.Artifacts {
+				if strings.Contains(a.RuntimePath, "gateway-expressions") && len(a.Content) > 1 {
+					usedMaps++
+				}
+				if strings.Contains(rows.WithoutValues(a.RuntimePath, a.Content), "hunter2") {
+					t.Errorf("%s shows the value of a header", a.RuntimePath)
+				}
+				if a.Path == plan.OutcomesPath && !strings.HasPrefix(string(a.Content), `{"MinReaderVersion":4`) {
+					t.Error("a release that knows only one map would accept the outcomes")
+				}
+			}
+			if usedMaps != wantMaps {
+				t.Errorf("%d maps have expressions, want %d", usedMaps, wantMaps)
+			}
+		})
 	}
 }
 

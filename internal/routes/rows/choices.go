@@ -124,21 +124,23 @@ func (c Conditions) String() string { return strings.Join(c.Names(), ", ") }
 var (
 	// conditionsInMap matches all conditions of one candidate, which follow the row's key or a lineBreak.
 	conditionsInMap = regexp.MustCompile(`( |` + lineBreak + `)((?:[@&]\S*?` + conditionEnd + `)+)`)
-	// conditionsInScan matches the conditions in the key of a row of TableScansMap, its target, and the conditions after that.
+	// conditionsInScan matches the conditions in the key of a row of TableScanMaps, its target, and the conditions after that.
 	conditionsInScan = regexp.MustCompile(`(\(\?#\))\S* ([^|\s]*)\S*`)
 	headerFilterRow  = regexp.MustCompile(`(?m)^(\S+/=\w+\|headers) .*`)
 )
 
 // WithoutValues returns the text of a file without the values of the Gateway API's matches and header filters.
 func WithoutValues(file string, text []byte) string {
+	if slices.Contains(TableScanMaps, "maps/"+path.Base(file)) {
+		return conditionsInScan.ReplaceAllString(string(text), "$1 $2")
+	}
+
 	switch path.Base(file) {
 	case path.Base(TablesMap):
 		return conditionsInMap.ReplaceAllStringFunc(string(text), func(match string) string {
 			parts := conditionsInMap.FindStringSubmatch(match)
 			return fmt.Sprintf("%s(%s)", parts[1], Conditions(parts[2]))
 		})
-	case path.Base(TableScansMap):
-		return conditionsInScan.ReplaceAllString(string(text), "$1 $2")
 	case path.Base(SettingsMap):
 		return headerFilterRow.ReplaceAllString(string(text), "$1 "+Hidden)
 	}

@@ -209,7 +209,7 @@ func (d *describer) addTables(entries []plan.MapEntry) {
 // addTableScans adds the matches of the tables with expressions to Scans. The paths that are only looked up come last.
 func (d *describer) addTableScans(m Maps) {
 	matches := map[string][]string{} // by the name of a table, with its digest
-	for _, row := range m[TableScansMap].Entries {
+	for _, row := range m.tableScans() {
 		if table, path := splitKey(row.Value); path != "" {
 			matches[table] = append(matches[table], withoutDigest(row.Value))
 		}

@@ -42,7 +42,8 @@ type Maps map[string]plan.Map
 
 // IsLibraryMap reports whether path is one of the Ingress library's maps that are read through Maps.
 func IsLibraryMap(path string) bool {
-	return slices.Contains(routeMaps, path) || path == SettingsMap || path == SourcesMap || path == subjectsMap || path == TableScansMap
+	hasPaths := slices.Contains(routeMaps, path) || slices.Contains(TableScanMaps, path)
+	return hasPaths || path == SettingsMap || path == SourcesMap || path == subjectsMap
 }
 
 // AreOfLibrary reports whether the maps have the layout of the Ingress library.

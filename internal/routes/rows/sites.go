@@ -114,7 +114,7 @@ func (m Maps) Sites(wanted func(host string) bool) map[string]*Site {
 		}
 	}
 
-	readTableScans(m[TableScansMap].Entries, sites)
+	readTableScans(m.tableScans(), sites)
 	return sites
 }
 

@@ -12,7 +12,8 @@ import (
 )
 
 // A host's row marks a table that has expressions with "^". HAProxy matches "^TABLE|PATH", followed by the description of
-// the request, against the rows of TableScansMap. The first match replaces the table's name, and so selects a row of TablesMap:
+// the request, against the rows of the table's map of expressions. The first match replaces the table's name, and so selects
+// a row of TablesMap:
 //
 //	^TABLE|/admin          TABLE/admin/          a literal path that precedes the expressions
 //	^TABLE|/api/v[12]$     TABLE/?%2Fapi...      an expression
@@ -20,9 +21,6 @@ import (
 //
 // A row also tests the conditions of its route, so that a request that does not meet them continues with the next row.
 const (
-	// TableScansMap has the expressions of all tables.
-	TableScansMap = "maps/holdfast.gateway-expressions.map"
-
 	scannedMark = "^"
 	// In a key, the path's pattern is between these two texts. The description follows the path after a newline.
 	patternStart, patternEnd = `\|(?=(?m)`, `)(?#)`
@@ -30,7 +28,17 @@ const (
 	maxQueryBytes = 8192
 )
 
-// tableScanRow is a row of TableScansMap without the name of its table.
+// TableScanMaps are the maps that can have the expressions of tables. The library divides the tables among the numbered
+// ones, which keeps each scan short. Earlier checkpoints and custom templates have all tables in the first.
+var TableScanMaps = func() []string {
+	paths := []string{"maps/holdfast.gateway-expressions.map"}
+	for number := range regexMaps {
+		paths = append(paths, fmt.Sprintf("maps/holdfast.gateway-expressions-%d.map", number))
+	}
+	return paths
+}()
+
+// tableScanRow is a row of TableScanMaps without the name of its table.
 type tableScanRow struct {
 	caseFlag, pattern string
 	// conditionsPattern tests the conditions. when has them for the readers of the row.
@@ -45,6 +53,12 @@ func (t writtenTable) reference() string {
 		return scannedMark + t.name
 	}
 	return t.name
+}
+
+// scanMap returns the name of the table's map of expressions. Each map has two of the digits with which a name can start.
+func (t writtenTable) scanMap() string {
+	digit := strings.IndexByte("0123456789abcdef", t.name[0])
+	return fmt.Sprint("gateway-expressions-", digit/2)
 }
 
 func scanOf(table *model.TableCopy) (scan []tableScanRow) {
@@ -90,7 +104,7 @@ func scanOf(table *model.TableCopy) (scan []tableScanRow) {
 	return scan
 }
 
-// FitsScan reports whether a path's row in TableScansMap fits into one command of HAProxy's runtime API.
+// FitsScan reports whether a path's row in TableScanMaps fits into one command of HAProxy's runtime API.
 func FitsScan(p model.Path) bool {
 	key := ExpressionOf(p).Pattern + patternOf(p.Conditions)
 	return len(key)+len(p.TableKey())+len(encodeConditions(p.Conditions)) <= model.MaxRowBytes/2
@@ -114,7 +128,7 @@ func patternOf(conditions *model.Conditions) (pattern string) {
 	return pattern
 }
 
-// addTableScans writes TableScansMap. Smaller tables come first, so that larger ones do not slow them.
+// addTableScans writes TableScanMaps. Smaller tables come first, so that larger ones do not slow them.
 func (w *writer) addTableScans(tables []writtenTable) {
 	tables = slices.DeleteFunc(slices.Clone(tables), func(t writtenTable) bool { return len(t.scan) == 0 })
 	if len(tables) == 0 {
@@ -132,7 +146,9 @@ func (w *writer) addTableScans(tables []writtenTable) {
 			}
 
 			pattern := patternStart + row.caseFlag + row.pattern + patternEnd + row.conditionsPattern
-			w.add("gateway-expressions", `(*LF)\A`+urlpath.QuoteLiteral(table.reference())+pattern, value)
+			key := `(*LF)\A` + urlpath.QuoteLiteral(table.reference()) + pattern
+			w.add(table.scanMap(), key, value)
+			w.add("gateway-expressions", key, value)
 		}
 	}
 }
@@ -140,7 +156,15 @@ func (w *writer) addTableScans(tables []writtenTable) {
 // HasTableScans reports whether a route of the Gateway API has an expression.
 func (t *Tables) HasTableScans() bool { return len(t.maps["gateway-expressions"]) > 0 }
 
-// readTableScans adds the rows of TableScansMap to the tables among some sites.
+// tableScans returns the rows of TableScanMaps. Those of one table are in order.
+func (m Maps) tableScans() (entries []plan.MapEntry) {
+	for _, file := range TableScanMaps {
+		entries = append(entries, m[file].Entries...)
+	}
+	return entries
+}
+
+// readTableScans adds the rows of TableScanMaps to the tables among some sites.
 func readTableScans(entries []plan.MapEntry, sites map[string]*Site) {
 	for _, entry := range entries {
 		target, when, _ := strings.Cut(entry.Value, "|")

@@ -40,7 +40,7 @@ type Path struct {
 // String returns a row that has only the backend.
 func (p Path) String() string { return p.Match + " " + p.Backend }
 
-var mapName = regexp.MustCompile(`^(hosts|exact|string-prefix|settings|sources|subjects|gateway-paths|gateway-expressions|gateway-listeners|regex-[0-7])$`)
+var mapName = regexp.MustCompile(`^(hosts|exact|string-prefix|settings|sources|subjects|gateway-paths|gateway-expressions(-[0-7])?|gateway-listeners|regex-[0-7])$`)
 
 // Map returns the content of a map file.
 func (t *Tables) Map(name string) (string, error) {
