@@ -51,6 +51,8 @@ type Renderer struct {
 	// conversion from unstructured objects, by watched resource.
 	ingress      routes.Decider
 	typedObjects map[string]*typedKind
+	// converted belongs to the last result of NewChangeFilter.
+	converted conversions
 	// stored is the description of the template that is written to plan.OutcomesPath.
 	stored routes.StoredTemplate
 	// rejected are the files that HAProxy could not load. See Reject.

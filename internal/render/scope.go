@@ -25,7 +25,7 @@ const unreferencedDelay = time.Second
 //
 // A watched resource keeps its previous objects until one of its changes is in scope. Then all of its changes appear
 // together. That is what a slow watch does, so resourceVersions stay in order and no object seems to be deleted.
-// It is not safe for concurrent use.
+// It is not safe for concurrent use, with itself or with its Renderer.
 type ChangeFilter struct {
 	// scope is nil if the templates can read any object.
 	scope *routes.Scope
@@ -37,6 +37,8 @@ type ChangeFilter struct {
 	// extended has the objects of the last call of Extend for each role, and previous is the last result of Apply.
 	extended [model.RoleOther][]*unstructured.Unstructured
 	previous Snapshot
+	// converted has the typed form of the objects in extended.
+	converted conversions
 	// dueAt is the end of unreferencedDelay, or zero if no object waits for it.
 	dueAt time.Time
 }
@@ -46,10 +48,13 @@ func (r *Renderer) NewChangeFilter() *ChangeFilter {
 	if r.readsObjects {
 		return &ChangeFilter{}
 	}
+
+	r.converted = conversions{}
 	return &ChangeFilter{
-		scope:   routes.NewScope(&r.ingress.Options),
-		strict:  r.spec.Recovery.Strict,
-		parents: gateway.Parents{Config: r.ingress.Options.GatewayAPI},
+		converted: r.converted,
+		scope:     routes.NewScope(&r.ingress.Options),
+		strict:    r.spec.Recovery.Strict,
+		parents:   gateway.Parents{Config: r.ingress.Options.GatewayAPI},
 	}
 }
 
@@ -120,14 +125,29 @@ func (f *ChangeFilter) Extend(role model.Role, s Snapshot, accepted []*unstructu
 	objects := s.ObjectsOfKinds(hasRole)
 	accepted, _ = sliceutil.Partition(accepted, hasRole)
 	objects = append(objects, accepted...)
-	_, added := sliceutil.Diff(f.extended[role], objects)
+	removed, added := sliceutil.Diff(f.extended[role], objects)
 	f.extended[role] = objects
+	for _, o := range removed {
+		delete(f.converted, o)
+	}
+
 	for _, o := range added {
-		if f.mayHaveBeenInput(o) {
-			typed, _ := ToTyped(o) // the render reports a malformed object
-			f.scope.Add(typed)
+		if !f.mayHaveBeenInput(o) {
+			continue
+		}
+
+		typed, err := f.ToTyped(o)
+		f.scope.Add(typed)
+		if err == nil { // the render reports a malformed object
+			f.converted[o] = typed
 		}
 	}
+}
+
+// ToTyped is like the function of that name, but does not convert an object again that Extend has converted.
+// The result is shared with the Renderer, and must not be modified.
+func (f *ChangeFilter) ToTyped(o *unstructured.Unstructured) (any, error) {
+	return f.converted.toTyped(o)
 }
 
 // SetParents records the objects with model.RoleGateways, of all classes, in the watched namespaces. Those may be

@@ -98,3 +98,24 @@ func TestChangeFilter_PostponesOnlyUnservedObjects(t *testing.T) {
 		}
 	})
 }
+
+func TestChangeFilter_SharesItsConversionsWithTheRenderer(t *testing.T) {
+	renderer := mustCompile(t, rendertest.ReadTemplate(t, ingressTemplate))
+	filter := renderer.NewChangeFilter()
+
+	for _, host := range []string{"a.example", "b.example"} {
+		ingress := object(t, `{apiVersion: networking.k8s.io/v1, kind: Ingress, metadata: {namespace: shop, name: web},
+  spec: {ingressClassName: holdfast, rules: [{host: `+host+`}]}}`)
+		in, err := renderer.ingressInput(filter.Apply(Snapshot{"ingresses": {Objects: []*unstructured.Unstructured{ingress}}}, nil, time.Time{}))
+		if err != nil {
+			t.Fatal(err)
+		}
+
+		if typed, _ := filter.ToTyped(ingress); typed != in.Ingresses[0] || in.Ingresses[0].Spec.Rules[0].Host != host {
+			t.Errorf("the renderer has %v, want the filter's conversion of the Ingress for %s", in.Ingresses[0], host)
+		}
+		if len(filter.converted) != 1 {
+			t.Errorf("the filter keeps %d revisions, want 1", len(filter.converted))
+		}
+	}
+}

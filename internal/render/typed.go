@@ -23,7 +23,7 @@ import (
 func (r *Renderer) convert(s Snapshot) (kinds []*typedKind, err error) {
 	converted := make(map[string]*typedKind, len(s))
 	for _, name := range slices.Sorted(maps.Keys(s)) {
-		kind, err := convertKind(s[name], r.typedObjects[name])
+		kind, err := convertKind(s[name], r.typedObjects[name], r.converted)
 		if err != nil {
 			return nil, err
 		}
@@ -44,8 +44,18 @@ type typedKind struct {
 	byObject map[*unstructured.Unstructured]any
 }
 
-// convertKind converts only the objects that previous, which may be nil, does not have.
-func convertKind(kind Kind, previous *typedKind) (*typedKind, error) {
+// conversions holds the results of ToTyped that a ChangeFilter has needed, so that the render does not repeat them.
+type conversions map[*unstructured.Unstructured]any
+
+func (c conversions) toTyped(o *unstructured.Unstructured) (any, error) {
+	if typed, known := c[o]; known {
+		return typed, nil
+	}
+	return ToTyped(o)
+}
+
+// convertKind converts only the objects that neither previous, which may be nil, nor converted has.
+func convertKind(kind Kind, previous *typedKind, converted conversions) (*typedKind, error) {
 	if previous == nil {
 		previous = &typedKind{}
 	}
@@ -60,7 +70,7 @@ func convertKind(kind Kind, previous *typedKind) (*typedKind, error) {
 		value, known := previous.byObject[o]
 		if !known {
 			var err error
-			value, err = ToTyped(o)
+			value, err = converted.toTyped(o)
 			isRendered := i < len(kind.Objects)
 			if err != nil && isRendered {
 				return nil, fmt.Errorf("%s %s/%s: %w", o.GetKind(), o.GetNamespace(), o.GetName(), err)

@@ -139,8 +139,7 @@ func (r *referenceWatch) newReferrer(o *unstructured.Unstructured, typed any) *r
 	switch typed := typed.(type) {
 	case *networkingv1.Ingress:
 		i.references = parse.ReferencesOf(typed, &r.options).OfKind(r.kind)
-		i.ingress = typed
-		i.ingress.Spec = networkingv1.IngressSpec{IngressClassName: typed.Spec.IngressClassName}
+		i.ingress = &networkingv1.Ingress{ObjectMeta: typed.ObjectMeta, Spec: networkingv1.IngressSpec{IngressClassName: typed.Spec.IngressClassName}}
 	case gateway.Referrer:
 		i.references = typed.References(&r.options).OfKind(r.kind)
 		i.link = typed.Link()
@@ -206,7 +205,7 @@ func newReferenceWatch(ctx context.Context, wg *sync.WaitGroup, parent *watch) *
 // addTo adds the objects that the referrers in s and in accepted name, unless s has them already. It returns
 // ErrNotSynced until the objects of its first call are read. Later, only the referrer that names an unread object waits.
 // accepted has the earlier revisions of referrers that may still be rendered, for example while an edit is held.
-func (r *referenceWatch) addTo(s render.Snapshot, accepted []*unstructured.Unstructured) error {
+func (r *referenceWatch) addTo(s render.Snapshot, accepted []*unstructured.Unstructured, filter *render.ChangeFilter) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	now := time.Now()
@@ -215,7 +214,7 @@ func (r *referenceWatch) addTo(s render.Snapshot, accepted []*unstructured.Unstr
 	sources := slices.Concat(s.ObjectsOfKinds(r.isSource), accepted)
 	if r.previous == nil || !slices.Equal(sources, r.sources) {
 		r.sources = sources
-		r.reconcile(now)
+		r.reconcile(filter, now)
 	}
 
 	r.stopUnused(now)
@@ -244,8 +243,8 @@ func (r *referenceWatch) addTo(s render.Snapshot, accepted []*unstructured.Unstr
 }
 
 // reconcile starts the watches that r.sources need, and marks the others as unused.
-func (r *referenceWatch) reconcile(now time.Time) {
-	classes, present := r.readSources()
+func (r *referenceWatch) reconcile(filter *render.ChangeFilter, now time.Time) {
+	classes, present := r.readSources(filter)
 	served := r.referrersToFollow(classes, present)
 	wanted := r.wantedObjects(served, present)
 	for _, shared := range r.shared {
@@ -291,7 +290,7 @@ func (r *referenceWatch) startMissing(wanted sets.Set[model.Object], now time.Ti
 
 // readSources groups r.sources by kind. It sets r.referrers, and returns the IngressClasses and the
 // names of the present objects.
-func (r *referenceWatch) readSources() (classes []*networkingv1.IngressClass, present sets.Set[model.Object]) {
+func (r *referenceWatch) readSources(filter *render.ChangeFilter) (classes []*networkingv1.IngressClass, present sets.Set[model.Object]) {
 	present = make(sets.Set[model.Object], len(r.referrers))
 	referrers := make(map[*unstructured.Unstructured]*referrer, len(r.referrers))
 	for _, o := range r.sources {
@@ -304,7 +303,7 @@ func (r *referenceWatch) readSources() (classes []*networkingv1.IngressClass, pr
 			continue
 		}
 
-		typed, err := render.ToTyped(o)
+		typed, err := filter.ToTyped(o)
 		if err != nil {
 			continue // the render reports a malformed object
 		}

@@ -261,7 +261,7 @@ func (s *Set) Snapshot(
 
 	dropFallbacks(out)
 	for _, w := range dependent {
-		if err := w.references.addTo(out, accepted); err != nil {
+		if err := w.references.addTo(out, accepted, filter); err != nil {
 			return nil, inputUnavailable(w.name, w.resource, err)
 		}
 	}

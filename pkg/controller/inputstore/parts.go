@@ -46,6 +46,7 @@ type parts struct {
 func encodeParts(state State, previous *parts) *parts {
 	known := &cmp.Or(previous, &parts{}).encoding
 	p := &parts{encoding: encoding{entries: make(map[revisionKey]*entry, len(known.entries))}, indexes: map[string][]string{}}
+	p.hashes = state.Hashes
 	p.refs = p.addInputs(state.InputContent, state.Held, known)
 	if state.Proven != nil {
 		p.refs.Proven = new(p.addInputs(*state.Proven, state.Held, known))

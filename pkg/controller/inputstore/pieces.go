@@ -91,6 +91,7 @@ type revisionKey struct {
 type encoding struct {
 	entries map[revisionKey]*entry
 	pieces  []*piece
+	hashes  queue.Hashes
 }
 
 // piecesOf encodes objects and their held changes. HTTP resources are stored separately, if they may be retained.
@@ -184,7 +185,7 @@ func (c *encoding) entryOf(key revisionKey, previous *encoding) *entry {
 			e.Object = rawJSON(content)
 			e.Hash = hash
 		} else {
-			e.Hash = queue.ContentHash(o)
+			e.Hash = c.hashes.ContentHash(o)
 		}
 	}
 

@@ -118,7 +118,7 @@ func (last lastRecorded) accessTo(next rows.Maps, removed []access.Removed) acce
 }
 
 // changedObjects returns the objects that have changed since the last output, or nil if that is unknown.
-func (last lastRecorded) changedObjects(objects render.Snapshot) []render.ObjectChange {
+func (last lastRecorded) changedObjects(objects render.Snapshot, hashes queue.Hashes) []render.ObjectChange {
 	if last.objects == nil {
 		return nil
 	}
@@ -130,7 +130,7 @@ func (last lastRecorded) changedObjects(objects render.Snapshot) []render.Object
 		if !isInherited {
 			return false
 		}
-		return queue.SameContent(c.Old, c.New) || queue.ContentHash(c.Old) == ""
+		return hashes.SameContent(c.Old, c.New) || queue.ContentHash(c.Old) == ""
 	})
 }
 

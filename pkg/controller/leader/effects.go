@@ -199,11 +199,12 @@ func (l *loop) deploy(life lifetimes, e queue.Record) error {
 	l.revisions.inputs.documents.Accept(e.Objects.Documents())
 	strict := l.revisions.policy().Strict
 	l.deltas.prepare(life.untilLost, e.Output.Prepared, strict)
-	inputs := l.save(life.untilDrain, e)
+	hashes := l.machine.TakeHashes()
+	inputs := l.save(life.untilDrain, e, hashes)
 	if err := life.untilDrain.Err(); err != nil {
 		return err // save may have stopped early, and the intent would then lose its references to some inputs
 	}
-	if err := l.intent.sync(life, e, inputs, l.store.Key(), strict); err != nil {
+	if err := l.intent.sync(life, e, hashes, inputs, l.store.Key(), strict); err != nil {
 		return fmt.Errorf("recording the intent for plan %s: %w", e.Output.ID.PlanID, err)
 	}
 

@@ -65,7 +65,9 @@ type intentWriter struct {
 // Only the first case also deploys.
 //
 // During a drain, a write that has begun is completed, and its output is deployed.
-func (w *intentWriter) sync(life lifetimes, record queue.Record, inputs fencing.InputRefs, key []byte, strict bool) error {
+func (w *intentWriter) sync(
+	life lifetimes, record queue.Record, hashes queue.Hashes, inputs fencing.InputRefs, key []byte, strict bool,
+) error {
 	// The same sequence means the same output. Reuse w.current then, so that the pointers can be compared.
 	output := w.current
 	if output == nil || output.Sequence != record.Sequence {
@@ -80,7 +82,7 @@ func (w *intentWriter) sync(life lifetimes, record queue.Record, inputs fencing.
 
 	// After a change of the key, write every signed field again. The old key may have been used to forge them.
 	newKey := !bytes.Equal(key, w.key)
-	changes := w.last.changedObjects(record.Objects)
+	changes := w.last.changedObjects(record.Objects, hashes)
 	services := changedServices(changes, record.Output.Services)
 	newOrigin := strict != w.strict || !w.deltas.isRecorded()
 	needsWrite := newOutput || newKey || newOrigin || len(services.causes) > 0 || !reflect.DeepEqual(inputs, w.inputs)

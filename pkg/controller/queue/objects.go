@@ -42,6 +42,25 @@ func SameContent(a, b *Object) bool {
 	return areEqual || ContentHash(a) == ContentHash(b)
 }
 
+// Hashes has the ContentHash of each revision that has replaced a stub, so that a new leader computes it only once.
+type Hashes map[*Object]string
+
+// ContentHash is like the function of that name. h may be nil.
+func (h Hashes) ContentHash(o *Object) string {
+	if hash, known := h[o]; known {
+		return hash
+	}
+	return ContentHash(o)
+}
+
+// SameContent is like the function of that name. h may be nil.
+func (h Hashes) SameContent(stored, o *Object) bool {
+	if hash, known := h[o]; known {
+		return hash == ContentHash(stored)
+	}
+	return SameContent(stored, o)
+}
+
 // equalJSON compares decoded JSON. It avoids reflection on maps, which costs as much as encoding them.
 func equalJSON(a, b any) bool {
 	switch a := a.(type) {
