@@ -284,6 +284,7 @@ func (c *Controller) serve(ctx, processCtx context.Context, background *sync.Wai
 	}
 
 	c.rendering.Inputs.Open(processCtx)
+	background.Go(func() { c.checkWhileStandby(processCtx) })
 	return c.runElections(ctx)
 }
 

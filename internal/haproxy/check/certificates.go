@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 
+	"k8s.io/apimachinery/pkg/util/sets"
+
 	"github.com/holdfast-project/holdfast/internal/haproxy/syntax"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
@@ -83,6 +85,8 @@ type crtLists struct {
 	// rest is the output's plan without its independentFiles.
 	// Comparing it between two outputs shows whether anything other than the crt-lists needs a check.
 	rest plan.Plan
+	// digests is nil except in a result of onlyDigests.
+	digests sets.Set[[sha256.Size]byte]
 }
 
 // parseCRTLists returns the crt-lists of an output. ok is false if it has none, or if it is not
@@ -265,12 +269,32 @@ func describesRoutes(a *checkpoint.Artifact) bool {
 
 // sharedWith returns a function that is true for those of l's lines that other has too, with the same files and settings.
 func (l *crtLists) sharedWith(other *crtLists) func(crtListEntry) bool {
+	if other.digests != nil {
+		return func(e crtListEntry) bool { return l.settings == other.settings && other.digests.Has(l.digestOf(e)) }
+	}
+
 	// This takes constant time for the files that consecutive outputs share.
 	same := func(file string) bool { return bytes.Equal(l.files[file], other.files[file]) }
 	return func(e crtListEntry) bool {
 		_, found := other.byKey[e.entryKey]
 		return found && l.settings == other.settings && same(e.certificate) && same(e.caFile) && same(e.crlFile)
 	}
+}
+
+// onlyDigests returns a stand-in for l as the argument of sharedWith. It holds no part of the output.
+func (l *crtLists) onlyDigests() *crtLists {
+	digests := make(sets.Set[[sha256.Size]byte], len(l.byKey))
+	for _, e := range l.byKey {
+		digests.Insert(l.digestOf(e))
+	}
+	return &crtLists{output: &checkpoint.Output{}, settings: l.settings, digests: digests}
+}
+
+// digestOf hashes a line and its files.
+func (l *crtLists) digestOf(e crtListEntry) [sha256.Size]byte {
+	h := sha256.New()
+	hashFields(h, []byte(e.list), []byte(e.line), l.files[e.certificate], l.files[e.caFile], l.files[e.crlFile])
+	return [sha256.Size]byte(h.Sum(nil))
 }
 
 // without returns a copy of the output that omits the accepted crt-list lines and the certificates that only those

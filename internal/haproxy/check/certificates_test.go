@@ -140,6 +140,10 @@ func TestCRTLists_SkipOnlyLinesThatAChangeCannotAffect(t *testing.T) {
 			checked := tc.after.output()
 			if lists, ok := parseCRTLists(checked, accepted.byKey); ok {
 				checked, _ = lists.without(lists.sharedWith(accepted))
+				afterStandby, _ := lists.without(lists.sharedWith(accepted.onlyDigests()))
+				if diff := cmp.Diff(checked.Artifacts, afterStandby.Artifacts); diff != "" {
+					t.Errorf("checked files (-after an output +after its digests):\n%s", diff)
+				}
 			}
 			if got, want := strings.HasSuffix(string(checked.Configuration), skipSystemCAs), tc.want != all; got != want {
 				t.Errorf("skips the system's CAs = %t, want %t", got, want)
@@ -256,7 +260,7 @@ func TestCheck_SkippingCertificatesAgreesWithFullCheck(t *testing.T) {
 	// check bypasses the queue and haproxy -v, which would double the time of the test.
 	check := func(t *testing.T, s site) (verdict Validation, err error) {
 		if lists, ok := parseCRTLists(s.output(), nil); ok {
-			return checker.checkChangedCertificates(t.Context(), "", lists)
+			return checker.checkChangedCertificates(t.Context(), "", lists, NewOutput)
 		}
 		return checker.runCached(t.Context(), "", s.output())
 	}
@@ -317,6 +321,45 @@ func TestCheck_SkipsCertificatesOnlyForRenderedOutputs(t *testing.T) {
 		got, err := checker.Check(t.Context(), step.site.output(), step.priority)
 		if err != nil || got.Outcome != step.want || got.Skipped != step.skipped {
 			t.Errorf("step %d: Check() = %+v, %v, want %s with %d skipped", i, got, err, step.want, step.skipped)
+		}
+	}
+}
+
+func TestCheck_SkipsCertificatesThatAStandbyCheckHasAccepted(t *testing.T) {
+	key := curveKey(t, elliptic.P256())
+	good := certificate(t, key) + privateKey(t, key)
+	valid := newSite(good, good, good)
+	invalid := valid.with("ssl/c.pem", "x")
+	checker := New(requires.HAProxy(t), "")
+	steps := []struct {
+		name     string
+		site     site
+		priority Priority
+		unsafe   bool
+		want     Validity
+		skipped  int
+	}{
+		{name: "a standby runs no code", site: valid, priority: Standby, unsafe: true, want: Unknown},
+		{name: "invalid checkpoint", site: invalid, priority: Standby, want: Refused},
+		{name: "its lines are not remembered", site: invalid, priority: NewOutput, want: Refused},
+		{name: "valid checkpoint", site: valid, priority: Standby, want: Valid},
+		{name: "next checkpoint", site: valid.add(crtList, "ssl/b.pem d.example\n"), priority: Standby, want: Valid, skipped: 2},
+		{name: "changed certificate", site: invalid, priority: NewOutput, want: Refused, skipped: 1},
+		{name: "invalid backend", site: valid.add(plan.ConfigPath, "  timeout server x\n"), priority: NewOutput, want: Refused},
+		{name: "recovery", site: valid, priority: Recovery, want: Valid},
+		{name: "first output", site: valid, priority: NewOutput, want: Valid, skipped: 2},
+		{name: "standby again", site: valid, priority: Standby, want: Valid, skipped: 2},
+	}
+	for _, step := range steps {
+		checker.AllowUnsafe = step.unsafe
+		got, err := checker.Check(t.Context(), step.site.output(), step.priority)
+		if err != nil || got.Outcome != step.want || got.Skipped != step.skipped {
+			t.Errorf("%s: Check() = %+v, %v, want %s with %d skipped", step.name, got, err, step.want, step.skipped)
+		}
+
+		keepsOutput := func(a acceptedOutput) bool { return a.files != nil || a.output.Configuration != nil }
+		if step.priority == Standby && slices.ContainsFunc(checker.accepted, keepsOutput) {
+			t.Errorf("%s: the checker keeps an output", step.name)
 		}
 	}
 }

@@ -107,7 +107,7 @@ type Checker struct {
 	accepted []acceptedOutput
 }
 
-// acceptedOutput is a rendered output with its Valid verdict.
+// acceptedOutput is an output, or its digests, with its Valid verdict.
 type acceptedOutput struct {
 	*crtLists
 	verdict Validation
@@ -131,10 +131,10 @@ func New(binary, dir string) *Checker {
 }
 
 // Check waits for its turn and validates output, using a cached verdict if possible. A check times
-// out after 30 seconds. NewOutput and Isolation checks skip the certificates that HAProxy has already
+// out after 30 seconds. NewOutput, Isolation and Standby checks skip the certificates that HAProxy has already
 // accepted with the same settings. All other checks load every certificate.
 //
-// It returns an error only if ctx is canceled or if a rehearsal is preempted by a more
+// It returns an error only if ctx is canceled or if a rehearsal or a Standby check is preempted by a more
 // urgent check. Every other failure is reported as an Unknown verdict.
 func (c *Checker) Check(ctx context.Context, output *checkpoint.Output, priority Priority) (Validation, error) {
 	ctx, release, err := c.queue.acquire(ctx, priority, output.PlanID())
@@ -172,6 +172,9 @@ func (c *Checker) check(ctx context.Context, output *checkpoint.Output, priority
 		}
 		return verdict, err
 	}
+	if priority == Standby {
+		return c.checkForLater(ctx, version, output)
+	}
 
 	if priority == PeriodicRehearsal {
 		if lists, ok := parseCRTLists(output, nil); ok {
@@ -190,13 +193,22 @@ func (c *Checker) checkRendered(ctx context.Context, version string, output *che
 		known = c.accepted[0].byKey
 	}
 	if lists, ok := parseCRTLists(output, known); ok {
-		return c.checkChangedCertificates(ctx, version, lists)
+		return c.checkChangedCertificates(ctx, version, lists, NewOutput)
 	}
 	return c.runCached(ctx, version, output)
 }
 
+// checkForLater validates an output only if that lets later checks skip its certificates.
+func (c *Checker) checkForLater(ctx context.Context, version string, output *checkpoint.Output) (Validation, error) {
+	lists, ok := parseCRTLists(output, nil)
+	if !ok || c.AllowUnsafe {
+		return Validation{}, errNothingToSkip
+	}
+	return c.checkChangedCertificates(ctx, version, lists, Standby)
+}
+
 // checkChangedCertificates validates an output relative to the last valid one with the same TLS settings.
-func (c *Checker) checkChangedCertificates(ctx context.Context, version string, lists *crtLists) (Validation, error) {
+func (c *Checker) checkChangedCertificates(ctx context.Context, version string, lists *crtLists, priority Priority) (Validation, error) {
 	sameSettings := func(a acceptedOutput) bool { return a.verdict.Version == version && a.settings == lists.settings }
 	base := acceptedOutput{crtLists: &crtLists{output: &checkpoint.Output{}}} // empty, so nothing is skipped
 
@@ -207,6 +219,10 @@ func (c *Checker) checkChangedCertificates(ctx context.Context, version string, 
 
 	verdict, err := c.checkDifference(ctx, version, base, lists)
 	if err == nil && verdict.Outcome == Valid {
+		if priority == Standby {
+			lists = lists.onlyDigests()
+		}
+
 		others := slices.DeleteFunc(c.accepted, sameSettings)
 		c.accepted = append([]acceptedOutput{{lists, verdict}}, others[:min(len(others), maxAcceptedOutputs-1)]...)
 	}
@@ -271,7 +287,10 @@ func (c *Checker) runCached(ctx context.Context, version string, output *checkpo
 	return verdict, err
 }
 
-var errTimeout = errors.New("HAProxy check timed out")
+var (
+	errTimeout       = errors.New("HAProxy check timed out")
+	errNothingToSkip = errors.New("not checked, because a later check could skip no certificate")
+)
 
 // fingerprint hashes the HAProxy version and every path and file of the output, each with a length
 // prefix. The output's own checksum is unsuitable as a cache key because it is short and has no

@@ -22,11 +22,14 @@ const (
 	// PeriodicRehearsal is for the occasional complete check while a leader deploys. It loads certificates in batches,
 	// which takes less memory, but leaves no verdict in the cache for a recovery.
 	PeriodicRehearsal
+	// Standby is for the newest checkpoint, in a process that does not lead. It is checked like a NewOutput, so that the
+	// first check of a term can skip its certificates. The Checker keeps only their digests, and not the output.
+	Standby
 )
 
 // queue runs one check at a time. A running check is normally not interrupted, because it has a
-// timeout and its verdict is cached. The exception is a rehearsal, which is canceled when a more
-// urgent check arrives, unless that is a recovery of the same plan, which needs its verdict.
+// timeout and its verdict is cached. The exceptions are rehearsals and Standby checks, which are canceled when
+// a more urgent check arrives, unless that is a recovery of the same plan, which needs its verdict.
 type queue struct {
 	mu sync.Mutex
 	// slots holds the running check, followed by the waiting checks in order.

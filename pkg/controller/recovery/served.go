@@ -8,6 +8,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/internal/stored/selection"
 )
 
 // Served is what a leader can find out about the fleet before it has deployed anything.
@@ -85,26 +86,11 @@ func (r *Recovery) ReadCheckpoints(ctx context.Context) (stored Checkpoints, err
 			continue
 		}
 
-		cfg, err := r.getHAProxyCfg(ctx, pointer.Name)
+		output, err := r.readVerified(ctx, template, pointers, pointer)
 		if err != nil {
 			return stored, err
 		}
-		if cfg == nil {
-			continue
-		}
-
-		children, err := r.readChildren(ctx, pointers, cfg)
-		if err != nil {
-			return stored, err
-		}
-
-		verdict, output := r.verify(checkpoint.Bundle{
-			Template:   template,
-			Checkpoint: convert.Checkpoint(cfg),
-			Children:   children,
-			Pointer:    &pointer,
-		})
-		if verdict.State != checkpoint.Verified || output == nil {
+		if output == nil {
 			continue
 		}
 
@@ -114,4 +100,50 @@ func (r *Recovery) ReadCheckpoints(ctx context.Context) (stored Checkpoints, err
 		}
 	}
 	return stored, nil
+}
+
+// readVerified returns the output of one of the pointers, or nil if its checkpoint is missing or fails verification.
+func (r *Recovery) readVerified(
+	ctx context.Context, template checkpoint.TemplateRef, pointers []checkpoint.Pointer, pointer checkpoint.Pointer,
+) (*checkpoint.Output, error) {
+	cfg, err := r.getHAProxyCfg(ctx, pointer.Name)
+	if err != nil || cfg == nil {
+		return nil, err
+	}
+
+	children, err := r.readChildren(ctx, pointers, cfg)
+	if err != nil {
+		return nil, err
+	}
+
+	verdict, output := r.verify(checkpoint.Bundle{
+		Template:   template,
+		Checkpoint: convert.Checkpoint(cfg),
+		Children:   children,
+		Pointer:    &pointer,
+	})
+	if verdict.State != checkpoint.Verified {
+		return nil, nil
+	}
+	return output, nil
+}
+
+// ReadNewest reads and verifies the newest checkpoint outside a term, and returns its name. The output is nil if there
+// is no checkpoint, if it is damaged, or if its name is known. Of config, it uses Template, Haptic, Core and Strict.
+func ReadNewest(ctx context.Context, config Config, known string) (name string, _ *checkpoint.Output, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, 3*callTimeout)
+	defer cancel()
+	r := &Recovery{config: config}
+	ordinary, err := r.getHAProxyCfg(ctx, checkpoint.OrdinaryName(config.Template.Name))
+	if err != nil || selection.ValidateOrdinaryOutput(config.Template, ordinary) != nil {
+		return "", nil, err
+	}
+
+	pointers, _ := convert.PointersAndPods(ordinary)
+	if len(pointers) == 0 || pointers[0].Name == known {
+		return "", nil, nil
+	}
+
+	output, err := r.readVerified(ctx, config.Template, pointers, pointers[0])
+	return pointers[0].Name, output, err
 }

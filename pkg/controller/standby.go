@@ -1,0 +1,48 @@
+package controller
+
+import (
+	"context"
+	"time"
+
+	"k8s.io/klog/v2"
+
+	"github.com/holdfast-project/holdfast/internal/haproxy/check"
+	"github.com/holdfast-project/holdfast/internal/util/backoff"
+	"github.com/holdfast-project/holdfast/pkg/controller/publish"
+	"github.com/holdfast-project/holdfast/pkg/controller/recovery"
+)
+
+const (
+	// firstStandbyCheck leaves the CPU to a new process that is about to be elected, as in a rolling update.
+	firstStandbyCheck = 30 * time.Second
+	// standbyCheckInterval bounds the cost of a standby while the fleet keeps changing.
+	standbyCheckInterval = 5 * time.Minute
+)
+
+// checkWhileStandby validates the newest checkpoint from time to time, unless this process leads. The first check of its
+// next term then loads only the certificates that are new. It writes nothing, and returns when ctx ends.
+func (c *Controller) checkWhileStandby(ctx context.Context) {
+	checked := ""
+	for delay := firstStandbyCheck; backoff.Sleep(ctx, delay) == nil; delay = standbyCheckInterval {
+		template := c.replica.Templates.Current()
+		if template == nil || c.term.Load() != nil {
+			continue
+		}
+
+		name, output, err := recovery.ReadNewest(ctx, recovery.Config{
+			Template: publish.SettingsFor(template).Template, Haptic: c.replica.Haptic, Core: c.replica.Kubernetes,
+			Strict: func() bool { return template.Spec.Recovery.Strict },
+		}, checked)
+		if err != nil {
+			klog.FromContext(ctx).V(2).Info("Could not read the newest checkpoint, will retry", "err", err)
+		}
+		if output == nil {
+			continue
+		}
+
+		verdict, err := c.replica.Checker.Check(ctx, output, check.Standby)
+		if err == nil && verdict.Outcome != check.Unknown {
+			checked = name
+		}
+	}
+}
