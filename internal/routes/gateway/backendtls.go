@@ -147,8 +147,9 @@ func (b *BackendTLS) addFile(namespace, path string, cas []*secrets.BackendCA) (
 		return content, nil
 	}
 
-	var size, used int
+	var count, size, used int
 	for _, ca := range cas {
+		count += ca.Count
 		size += len(ca.PEM)
 	}
 	for _, content := range b.files[namespace] {
@@ -157,6 +158,8 @@ func (b *BackendTLS) addFile(namespace, path string, cas []*secrets.BackendCA) (
 
 	const fix = "remove the CAs that the backends do not use"
 	switch {
+	case count > secrets.MaxBackendCAs:
+		return nil, model.Errorf("%s has more than %d certificates; "+fix, caRefsField, secrets.MaxBackendCAs)
 	case size > secrets.MaxBackendCABytes:
 		return nil, model.Errorf("the CAs of %s have more than %d bytes; "+fix, caRefsField, secrets.MaxBackendCABytes)
 	case used+size > maxNamespaceCABytes:

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"sync"
 
+	"k8s.io/apimachinery/pkg/util/sets"
+
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
@@ -18,6 +20,10 @@ const CAKey = "ca.crt"
 // MaxBackendCABytes bounds the CAs that verify one backend, so that their file fits into a Secret of a checkpoint.
 // A bundle of all public CAs takes less than half of it.
 const MaxBackendCABytes = 512 << 10
+
+// MaxBackendCAs bounds the different certificates that verify one backend. HAProxy copies them for each server while its
+// other threads wait, and the time grows faster than their number. A bundle of all public CAs has about 150.
+const MaxBackendCAs = 200
 
 // FromConfigMap returns a ConfigMap as a Secret that has only the given value for CAKey.
 func FromConfigMap(namespace, name, uid, certificates string) *Secret {
@@ -35,7 +41,9 @@ type BackendCA struct {
 	// PEM is canonical. HasRoot is true if one of its certificates is self-signed.
 	PEM     []byte
 	HasRoot bool
-	digest  [sha256.Size]byte
+	// Count is the number of different certificates.
+	Count  int
+	digest [sha256.Size]byte
 }
 
 // lazyCA is parsed on first use, because most Secrets with a CA verify no backend.
@@ -76,18 +84,21 @@ func (x *Index) IsRejected(file []byte) bool { return x.rejected.reason(file) !=
 
 func parseBackendCA(text []byte) (*BackendCA, error) {
 	ca := &BackendCA{}
+	distinct := sets.New[string]()
 	var err error
 	ca.PEM, err = convertPEM(text, "CERTIFICATE", func(der []byte) ([]byte, error) {
 		if len(der) > maxCABytes {
 			return nil, errors.New("too large")
 		}
 
+		distinct.Insert(string(der))
 		certificate, err := x509.ParseCertificate(der)
 		if err == nil && bytes.Equal(certificate.RawIssuer, certificate.RawSubject) {
 			ca.HasRoot = true
 		}
 		return der, err
 	})
+	ca.Count = distinct.Len()
 	ca.digest = sha256.Sum256(ca.PEM)
 	return ca, err
 }
