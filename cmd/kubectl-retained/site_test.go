@@ -106,6 +106,10 @@ func TestRoutes_FindsSiteByHost(t *testing.T) {
 	f.log.expect("routes gone.test", 2, "None of the 6 Ingresses and routes in or served from namespace edge has the name or host gone.test")
 	f.expect("routes gone.test", history+"gone.test", "!UNKNOWN")
 
+	f.addView("shop/httproute:vault", "vault", "vault.test").Routes[0].BackendVerified = true
+	f.expect("routes vault.test", "vault.test/ -> Service vault:80, verified")
+	f.expect("routes ledger.test", "!verified")
+
 	f.addView("edge/errors", "errors", "*")
 	f.expect("routes ledger.test", "!errors")
 	f.expect("routes gone.test", "None of", "*/ -> Service errors:80", history+"gone.test")

@@ -100,6 +100,9 @@ func describePath(r views.RoutePath) string {
 	default:
 		text += " -> " + string(r.Action)
 	}
+	if r.BackendVerified {
+		text += ", verified"
+	}
 	if r.Weight != nil {
 		text += fmt.Sprintf(", weight %d/%d", *r.Weight, r.TotalWeight)
 	}
