@@ -118,6 +118,8 @@ var scenarios = []namedScenario{
 	{"GatewayRouteEditHeld", gatewayRouteEditHeld, fleetReady},
 	{"ListenerSetRecreated", listenerSetRecreated, fleetPinned},
 	{"TLSPassthrough", tlsPassthrough, fleetReady},
+	{"BackendCARotated", backendCARotated, fleetReady},
+	{"BackendImpostors", backendImpostors, fleetReady},
 	{"GatewayOptionalCRD", gatewayOptionalCRD, fleetReady},
 	{"GatewayCRDsDeleted", gatewayCRDsDeleted, fleetFrozen},
 	{"EtcdRestored", etcdRestored, fleetReady},
