@@ -253,36 +253,44 @@ func TestSet_ErrorNamesUnavailableResource(t *testing.T) {
 }
 
 func TestSet_CRDDeletionFailsSnapshot(t *testing.T) {
-	f := newInputs(t, object(t, "{apiVersion: x.io/v1, kind: Route, metadata: {namespace: edge, name: a}}"))
-	if err := f.update(map[string]v1alpha1.WatchedResource{"r": {APIVersion: "x.io/v1", Resources: "routes"}}); err != nil {
-		t.Fatal(err)
-	}
-	f.await(t, func(s render.Snapshot, err error) bool { return err == nil && namesOf(s, "r") == "edge/a" })
-	// While a CRD is being deleted, discovery no longer lists the create verb.
-	f.discovery.set("x.io/v1", metav1.APIResource{Name: "routes", Namespaced: true, Verbs: metav1.Verbs{"delete", "get", "list", "watch"}})
-	gvr := schema.GroupVersionResource{Group: "x.io", Version: "v1", Resource: "routes"}
-	if err := f.client.Resource(gvr).Namespace("edge").Delete(t.Context(), "a", metav1.DeleteOptions{}); err != nil {
-		t.Fatal(err)
-	}
-	f.await(t, func(s render.Snapshot, err error) bool {
-		if err == nil && namesOf(s, "r") == "" {
-			t.Fatal("Snapshot() succeeded without the objects of a CRD that is being deleted")
+	synctest.Test(t, func(t *testing.T) {
+		f := newInputs(t, object(t, "{apiVersion: x.io/v1, kind: Route, metadata: {namespace: edge, name: a}}"))
+		if err := f.update(map[string]v1alpha1.WatchedResource{"r": {APIVersion: "x.io/v1", Resources: "routes"}}); err != nil {
+			t.Fatal(err)
 		}
-		return err != nil && strings.HasSuffix(err.Error(), "the resource's CRD is being deleted")
+		f.await(t, func(s render.Snapshot, err error) bool { return err == nil && namesOf(s, "r") == "edge/a" })
+		synctest.Wait() // the fake client loses a deletion between the list and the watch
+
+		// While a CRD is being deleted, discovery no longer lists the create verb.
+		f.discovery.set("x.io/v1", metav1.APIResource{Name: "routes", Namespaced: true, Verbs: metav1.Verbs{"delete", "get", "list", "watch"}})
+		gvr := schema.GroupVersionResource{Group: "x.io", Version: "v1", Resource: "routes"}
+		if err := f.client.Resource(gvr).Namespace("edge").Delete(t.Context(), "a", metav1.DeleteOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		f.await(t, func(s render.Snapshot, err error) bool {
+			if err == nil && namesOf(s, "r") == "" {
+				t.Fatal("Snapshot() succeeded without the objects of a CRD that is being deleted")
+			}
+			return err != nil && strings.HasSuffix(err.Error(), "the resource's CRD is being deleted")
+		})
 	})
 }
 
 func TestSet_DeletedObjectLeavesSnapshot(t *testing.T) {
-	f := newInputs(t, object(t, "{apiVersion: x.io/v1, kind: Route, metadata: {namespace: edge, name: a}}"))
-	if err := f.update(map[string]v1alpha1.WatchedResource{"r": {APIVersion: "x.io/v1", Resources: "routes"}}); err != nil {
-		t.Fatal(err)
-	}
-	f.await(t, func(s render.Snapshot, err error) bool { return err == nil && namesOf(s, "r") == "edge/a" })
-	gvr := schema.GroupVersionResource{Group: "x.io", Version: "v1", Resource: "routes"}
-	if err := f.client.Resource(gvr).Namespace("edge").Delete(t.Context(), "a", metav1.DeleteOptions{}); err != nil {
-		t.Fatal(err)
-	}
-	f.await(t, func(s render.Snapshot, err error) bool { return err == nil && namesOf(s, "r") == "" })
+	synctest.Test(t, func(t *testing.T) {
+		f := newInputs(t, object(t, "{apiVersion: x.io/v1, kind: Route, metadata: {namespace: edge, name: a}}"))
+		if err := f.update(map[string]v1alpha1.WatchedResource{"r": {APIVersion: "x.io/v1", Resources: "routes"}}); err != nil {
+			t.Fatal(err)
+		}
+		f.await(t, func(s render.Snapshot, err error) bool { return err == nil && namesOf(s, "r") == "edge/a" })
+
+		synctest.Wait() // the fake client loses a deletion between the list and the watch
+		gvr := schema.GroupVersionResource{Group: "x.io", Version: "v1", Resource: "routes"}
+		if err := f.client.Resource(gvr).Namespace("edge").Delete(t.Context(), "a", metav1.DeleteOptions{}); err != nil {
+			t.Fatal(err)
+		}
+		f.await(t, func(s render.Snapshot, err error) bool { return err == nil && namesOf(s, "r") == "" })
+	})
 }
 
 func TestSet_UpdateRejectsInvalidResources(t *testing.T) {
