@@ -239,7 +239,7 @@ func (r *platformRun) measureKubectl(ctx context.Context) error {
 		logf("    %d %s in %.2f s", bytes.Count(output, []byte("\n")), resource, took)
 	}
 	r.record(target{name: "list-checkpoints", value: median(seconds["retainedcheckpoints"]), bound: 1, unit: "s", relation: ceiling})
-	r.record(target{name: "list-served-ingresses", value: median(seconds["servedroutes"]), bound: 5, unit: "s", relation: ceiling})
+	r.record(target{name: "list-served-routes", value: median(seconds["servedroutes"]), bound: 5, unit: "s", relation: ceiling})
 	return nil
 }
 

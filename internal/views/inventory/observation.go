@@ -17,8 +17,8 @@ import (
 // maxObservedEntries bounds the history of an Observation, which anyone who may write the Lease can extend.
 const maxObservedEntries = 64
 
-// Observation is the state of a fleet at one moment, as far as the change log and the views of Ingresses and routes need
-// it. It is immutable.
+// Observation is the state of a fleet at one moment, as far as the change log and ServedRoutes need it.
+// It is immutable.
 type Observation struct {
 	Status *views.DeploymentIntentStatus
 	Intent fencing.Intent
