@@ -1,5 +1,5 @@
 # Builds the kubectl plugin and creates the GitHub release. Use it through "make plugin" and
-# "make publish". hack/release.sh builds the images, the chart and the install files.
+# "make publish". hack/release/release.sh builds the images, the chart and the install files.
 version: 2
 project_name: kubectl-retained
 dist: _output/plugin
@@ -31,9 +31,9 @@ checksum:
   - glob: _output/release/holdfast-*.tgz
   - glob: _output/release/install-*.yaml
 
-# checksums.txt is signed too. The Makefile skips this step unless COSIGN_KEY is set.
+# checksums.txt is signed too. "make plugin" skips this step unless COSIGN_KEY is set.
 signs:
-- cmd: hack/sign.sh
+- cmd: hack/release/sign.sh
   args: ['${artifact}']
   signature: '${artifact}.sigstore.json'
   artifacts: all

@@ -1,7 +1,7 @@
 version: 2
 updates:
 - package-ecosystem: gomod
-  directories: [/, /hack/certmanager, /hack/devcluster, /hack/release, /hack/tools, /test/integration/gateway, /test/integration/gitops]
+  directories: [/, /hack/neighbors/certmanager, /hack/devcluster, /hack/release, /hack/tools, /test/integration/gateway, /test/integration/gitops]
   schedule:
     interval: weekly
   groups:
@@ -14,7 +14,7 @@ updates:
       update-types: [minor, patch]
 # Flagger does not compile with the newest Kubernetes libraries, so only Flagger itself is updated.
 - package-ecosystem: gomod
-  directory: /hack/flagger
+  directory: /hack/neighbors/flagger
   schedule:
     interval: weekly
   allow:

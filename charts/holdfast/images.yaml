@@ -1,4 +1,4 @@
-# The images of this chart version. hack/release.sh replaces this file. They are not defaults in
+# The images of this chart version. hack/release/release.sh replaces this file. They are not defaults in
 # values.yaml, because "helm upgrade --reuse-values" keeps the defaults of the previous chart.
 registry: ""
 images:

@@ -4,7 +4,7 @@
 //	target NAME value V bound B ok
 //	target NAME value V bound B MISS
 //
-// It runs inside the network of a development cluster that hack/bench.sh creates, with the API
+// It runs inside the network of a development cluster that hack/bench/bench.sh creates, with the API
 // server as the only Holdfast component. The benchmarks build stored objects with the real
 // renderer and checkpoint code, and write them as the publisher would, for a template that has no
 // controller.

@@ -24,7 +24,7 @@ const (
 	turnTimeout        = 30 * time.Second
 )
 
-// browserHeaders has one header on each line. hack/instructions.sh sends them too.
+// browserHeaders has one header on each line. hack/bench/instructions.sh sends them too.
 //
 //go:embed browser-headers.txt
 var browserHeaders string

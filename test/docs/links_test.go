@@ -64,7 +64,7 @@ var (
 	// skippedPaths are build outputs, and this file because of its examples.
 	skippedPaths = []string{".git", ".demo", "_output", "bin", "test/docs/links_test.go"}
 	// mentionExtensions are those of the files that are searched for paths of pages.
-	mentionExtensions = []string{"", ".go", ".golden", ".html", ".json", ".py", ".sh", ".tmpl", ".tpl", ".txt", ".yaml", ".yml"}
+	mentionExtensions = []string{"", ".go", ".golden", ".html", ".json", ".mk", ".py", ".sh", ".tmpl", ".tpl", ".txt", ".yaml", ".yml"}
 
 	markdownLink = regexp.MustCompile(`(?m)\]\(<?([^)\s>]+)|^\[[^\]^]+\]: +(\S+)|\b(?:href|src)="([^"]+)"`)
 	pageMention  = regexp.MustCompile(`(?m)(?:^|[^\w/-]|\.\./|` + regexp.QuoteMeta(repositoryURL) + `)(docs/[\w/-]+\.md(?:#[\w-]+)?)`)

@@ -33,7 +33,7 @@ func TestCheckSystem_SaysWhatToDo(t *testing.T) {
 	for name, test := range tests {
 		t.Run(name, func(t *testing.T) {
 			files := fstest.MapFS{
-				"check-system.sh":  script(t, "check-system.sh"),
+				"check-system.sh":  script(t, "setup/check-system.sh"),
 				"debian-mirror.sh": command("exit 1"),
 				"uname":            command("echo " + test.kernel),
 			}

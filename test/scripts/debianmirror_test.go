@@ -15,7 +15,7 @@ func TestDebianMirror_FollowsAptSources(t *testing.T) {
 	for name, source := range sources {
 		t.Run(name, func(t *testing.T) {
 			dir := writeFiles(t, fstest.MapFS{
-				"debian-mirror.sh": script(t, "debian-mirror.sh"),
+				"debian-mirror.sh": script(t, "setup/debian-mirror.sh"),
 				"apt-get":          {Data: []byte("#!/bin/sh\necho " + source + "\n"), Mode: 0o755},
 				"docker":           {Data: []byte("#!/bin/sh\nexit 1\n"), Mode: 0o755},
 				"debian.list":      {Data: []byte("# http://old.example/debian\nhttp://mirror.example/debian\tpriority:1\n")},

@@ -67,13 +67,13 @@ func TestHAProxyLock_ChoosesNewestOfBranch(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			const previous = "previous lock\n"
 			dir := writeFiles(t, fstest.MapFS{
-				"hack/haproxy-lock.sh":          script(t, "haproxy-lock.sh"),
-				"hack/debian-mirror.sh":         script(t, "debian-mirror.sh"),
+				"hack/setup/haproxy-lock.sh":    script(t, "setup/haproxy-lock.sh"),
+				"hack/setup/debian-mirror.sh":   script(t, "setup/debian-mirror.sh"),
 				"hack/release/haproxy-3.4.lock": {Data: []byte(previous)},
 				// Accept the unsigned mirror, and ignore this machine's proxies and hooks.
 				"apt.conf": {Data: []byte(`Acquire::AllowInsecureRepositories "true"; Dir::Etc::parts "/dev/null";` + "\n")},
 			})
-			cmd := exec.CommandContext(t.Context(), filepath.Join(dir, "hack/haproxy-lock.sh"), "3.4")
+			cmd := exec.CommandContext(t.Context(), filepath.Join(dir, "hack/setup/haproxy-lock.sh"), "3.4")
 			cmd.Env = []string{
 				"PATH=" + os.Getenv("PATH"),
 				"APT_CONFIG=" + filepath.Join(dir, "apt.conf"),

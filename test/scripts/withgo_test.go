@@ -14,7 +14,7 @@ func TestWithGo_NeverUsesOlderGo(t *testing.T) {
 	const fakeGo = `#!/bin/sh
 if [ "$1" = env ]; then echo "$LOCAL"; else [ "$GOTOOLCHAIN" != go1.26.99 ]; fi
 `
-	dir := writeFiles(t, fstest.MapFS{"with-go.sh": script(t, "with-go.sh"), "go": {Data: []byte(fakeGo), Mode: 0o755}})
+	dir := writeFiles(t, fstest.MapFS{"with-go.sh": script(t, "release/with-go.sh"), "go": {Data: []byte(fakeGo), Mode: 0o755}})
 
 	for _, tc := range []struct {
 		local, minimum, want string

@@ -18,12 +18,12 @@ func readRepositoryFile(t *testing.T, path string) string {
 	return string(content)
 }
 
-// stagesOf returns the stages that the recipe of a target passes to hack/test.sh, including the conditional ones.
+// stagesOf returns the stages that the recipe of a target passes to hack/test/test.sh, including the conditional ones.
 func stagesOf(t *testing.T, makefile, target string) sets.Set[string] {
 	t.Helper()
-	recipe := regexp.MustCompile(`(?m)^` + target + `:.*\n\t.*hack/test\.sh((?:.*\\\n)*.*)`).FindStringSubmatch(makefile)
+	recipe := regexp.MustCompile(`(?m)^` + target + `:.*\n\t.*hack/test/test\.sh((?:.*\\\n)*.*)`).FindStringSubmatch(makefile)
 	if recipe == nil {
-		t.Fatalf("the target %s does not call hack/test.sh", target)
+		t.Fatalf("the target %s does not call hack/test/test.sh", target)
 	}
 
 	// A workflow must not skip an optional stage.

@@ -23,7 +23,7 @@ import (
 // errGone reports that the mirror no longer has a pinned package.
 var errGone = errors.New("replaced by a newer package")
 
-// pkg is a Debian package pinned by hack/haproxy-lock.sh.
+// pkg is a Debian package pinned by hack/setup/haproxy-lock.sh.
 type pkg struct{ arch, name, version, sha256, path string }
 
 // readLock parses a lock file into packages by architecture.

@@ -28,7 +28,7 @@ func TestRelease_ImagesRun(t *testing.T) {
 	}
 	repository := startRegistry(t)
 	out := t.TempDir()
-	run(t, repository, "../../release.sh", "v0.0.1", out)
+	run(t, repository, "../release.sh", "v0.0.1", out)
 	images := read(t, out, "images/digests.txt")
 
 	for pinned := range strings.Lines(images) {
@@ -96,7 +96,7 @@ func TestRelease_ImagesRun(t *testing.T) {
 
 	t.Setenv("HAPROXY_IMAGE", strings.TrimSpace(read(t, out, "images/base.txt")))
 	again := t.TempDir()
-	run(t, repository, "../../images.sh", "v0.0.1", again)
+	run(t, repository, "../images.sh", "v0.0.1", again)
 	if diff := cmp.Diff(images, read(t, again, "digests.txt")); diff != "" {
 		t.Errorf("the image build is not reproducible (-first +second):\n%s", diff)
 	}

@@ -23,7 +23,7 @@ func startRegistry(t *testing.T) string {
 		t.Skip("needs HOLDFAST_BIN with helm, and docker-registry: run make deps test-release")
 	}
 	dir := t.TempDir()
-	server := exec.CommandContext(t.Context(), "../../registry.sh", dir)
+	server := exec.CommandContext(t.Context(), "../../e2e/registry.sh", dir)
 	var stderr strings.Builder
 	server.Stderr = &stderr
 	if err := server.Start(); err != nil {
@@ -98,6 +98,6 @@ func TestPush_IsAllowedAfterLogin(t *testing.T) {
 	t.Setenv("DOCKER_CONFIG", filepath.Join(t.TempDir(), "new"))
 	t.Setenv("REGISTRY_USERNAME", account.Username)
 	t.Setenv("REGISTRY_PASSWORD", account.Password)
-	run(t, repository, "../../registry-login.sh")
-	run(t, repository, "../../check-push.sh", "charts/holdfast")
+	run(t, repository, "../registry-login.sh")
+	run(t, repository, "../check-push.sh", "charts/holdfast")
 }

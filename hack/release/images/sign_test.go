@@ -18,7 +18,7 @@ func TestSigning_ReleaseVerifiesOnlyWithItsKey(t *testing.T) {
 	run(t, repository, "cosign", "generate-key-pair", "--output-key-prefix", key)
 	run(t, repository, "cosign", "generate-key-pair", "--output-key-prefix", otherKey)
 	out := t.TempDir()
-	run(t, repository, "../../release.sh", "v0.0.1", out)
+	run(t, repository, "../release.sh", "v0.0.1", out)
 
 	verify := func(key string, args ...string) error {
 		return exec.CommandContext(t.Context(), "cosign", append(args, "--key", key+".pub", "--insecure-ignore-tlog")...).Run()

@@ -1,4 +1,4 @@
-# The installation that hack/bench.sh peers -kind=HTTPRoute measures.
+# The installation that hack/bench/bench.sh peers -kind=HTTPRoute measures.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -2,7 +2,7 @@
 //
 // Each part is produced by a test whose name starts with TestReference_, because commands and
 // unexported tables can only be reached from their own package. The test fails if the page is out
-// of date. hack/generate-reference.sh runs these tests with -update-reference to rewrite the pages.
+// of date. hack/generate/generate-reference.sh runs these tests with -update-reference to rewrite the pages.
 package reference
 
 import (

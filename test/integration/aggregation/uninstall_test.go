@@ -158,7 +158,7 @@ func TestUninstall_DocumentedCommandsLeaveNothing(t *testing.T) {
 // blocks namespace deletion in the whole cluster. Uninstalling must leave nothing behind.
 func TestReleaseManifests_NeverLeaveDeadAPIService(t *testing.T) {
 	files := t.TempDir()
-	if _, err := owncluster.Output(exec.CommandContext(t.Context(), "../../../hack/install-files.sh", chart, files)); err != nil {
+	if _, err := owncluster.Output(exec.CommandContext(t.Context(), "../../../hack/release/install-files.sh", chart, files)); err != nil {
 		t.Fatal(err)
 	}
 	emptyCluster(t)

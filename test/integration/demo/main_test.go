@@ -68,7 +68,7 @@ func runAll(m *testing.M) (int, error) {
 func demo(verb string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), startLimit)
 	defer cancel()
-	cmd := exec.CommandContext(ctx, "../../../hack/demo.sh", verb)
+	cmd := exec.CommandContext(ctx, "../../../hack/demo/demo.sh", verb)
 	cmd.Stdout = os.Stdout
 	cmd.Stderr = os.Stderr
 	return cmd.Run()

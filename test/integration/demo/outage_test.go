@@ -36,7 +36,7 @@ func TestTutorials_DocumentedCommandsWork(t *testing.T) {
 	}
 }
 
-// outageLimit is the timeout for hack/demo-outage.sh. The script's steps have their own timeouts,
+// outageLimit is the timeout for hack/demo/demo-outage.sh. The script's steps have their own timeouts,
 // which give more precise messages.
 const outageLimit = 8 * time.Minute
 
@@ -79,8 +79,8 @@ func checkOutageDemo(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), outageLimit)
 	defer cancel()
 	began := time.Now()
-	out, err := exec.CommandContext(ctx, "../../../hack/demo-outage.sh").CombinedOutput()
-	t.Logf("hack/demo-outage.sh, %.1f s:\n%s", time.Since(began).Seconds(), out)
+	out, err := exec.CommandContext(ctx, "../../../hack/demo/demo-outage.sh").CombinedOutput()
+	t.Logf("hack/demo/demo-outage.sh, %.1f s:\n%s", time.Since(began).Seconds(), out)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -27,7 +27,7 @@ const (
 	// podAddress is needed because all pods of the development cluster share one network namespace.
 	podAddress = `--set-json=spec.ingress.listeners.addresses=["${POD_IP}"]`
 
-	// The builds of hack/library-builds.sh. The harmless one responds to /marker with its name.
+	// The builds of hack/test/library-builds.sh. The harmless one responds to /marker with its name.
 	harmlessBuild = "harmless"
 	denyAllBuild  = "deny-all"
 	// These differ from currentBuild only in Go code. The first misspells the rows of allow lists, and the others change no output.

@@ -50,7 +50,7 @@ func (h helmClient) uninstall(t *testing.T) {
 func (h helmClient) testLifecycle(t *testing.T, name string) {
 	t.Helper()
 	if h == "" || *nextChart == "" {
-		t.Skip("needs -next-chart and this version of Helm; see hack/e2e.sh")
+		t.Skip("needs -next-chart and this version of Helm; see hack/e2e/e2e.sh")
 	}
 	h.installForTest(t, *chart)
 	newSuite(t).run(t, name, h.upgradeAndRollBack)

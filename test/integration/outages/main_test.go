@@ -17,10 +17,10 @@ var (
 	nextChart   = flag.String("next-chart", "", "packaged chart of a later release, to which the tests upgrade -chart")
 	oldChart    = flag.String("old-chart", "", "packaged chart of the previous release, which the tests upgrade to -chart; see make e2e-upgrade")
 	helm3       = flag.String("helm3", "", "path of a Helm 3 binary")
-	nodeScript  = flag.String("nodes", "", "script that created the nodes of -context, such as hack/nodes.sh; without it, no node is drained or stopped")
+	nodeScript  = flag.String("nodes", "", "script that created the nodes of -context, such as hack/e2e/nodes.sh; without it, no node is drained or stopped")
 	credentials = flag.String("pull-credentials", "", "Docker config.json with which the nodes pull the images of -chart")
 	waitLimit   = flag.Duration("wait", 45*time.Second, "timeout for each change to take effect")
-	hasBuilds   = flag.Bool("library-builds", false, "hack/library-builds.sh has run; see make test-library-upgrade")
+	hasBuilds   = flag.Bool("library-builds", false, "hack/test/library-builds.sh has run; see make test-library-upgrade")
 	upgradeFrom = flag.String("upgrade-from", "", "checkout of the previous release; see make test-upgrade")
 )
 

@@ -130,7 +130,7 @@ func (s *suite) prepareExistingCluster(t *testing.T) {
 	if *chart == "" && kubectl(t, "", "get", "namespaces", "-l", "app.kubernetes.io/part-of=holdfast-demo", "-o", "name") == "" {
 		t.Fatalf("context %[1]s does not run the demo, and the suite would disrupt its proxies: run make demo CONTEXT=%[1]s", *kubeContext)
 	}
-	// hack/nodes.sh sets this variable when it runs the tests in the network of a node.
+	// hack/e2e/nodes.sh sets this variable when it runs the tests in the network of a node.
 	if os.Getenv("HOLDFAST_PODS_REACHABLE") == "" {
 		s.client.forwards = &portForwards{ctx: t.Context(), addresses: map[string]string{}}
 		t.Cleanup(s.client.forwards.processes.Wait)

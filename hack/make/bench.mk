@@ -1,0 +1,33 @@
+##@ Measure
+
+.PHONY: bench
+bench: build-all ## Run the benchmarks and print one line per performance target.
+	@hack/bench/bench.sh
+	@hack/bench/bench.sh demo
+
+APPLICATIONS ?= 3000
+BENCHFLAGS ?=
+WINDOW ?= 1m
+
+.PHONY: bench-peers
+bench-peers: build-all ## Compare Holdfast with the traefik on PATH. [APPLICATIONS=300,3000]
+	@hack/bench/bench.sh peers -applications $(APPLICATIONS) -window $(WINDOW) $(BENCHFLAGS)
+
+.PHONY: bench-scale
+bench-scale: deps build-all helm ## Measure 3,000 applications on one fleet, 10,000 on four, up to 50 proxies, and ten fleets.
+	@hack/bench/bench.sh ordinary -window $(WINDOW) $(BENCHFLAGS)
+	@hack/bench/bench.sh ordinary -window $(WINDOW) $(BENCHFLAGS) -rows other-class
+	@hack/bench/bench.sh platform $(BENCHFLAGS)
+	@hack/bench/bench.sh scale -window $(WINDOW) $(BENCHFLAGS)
+
+.PHONY: bench-requests
+bench-requests: build haproxy # Compare the cost of a request with a minimal HAProxy, nginx and Traefik. Needs h2load, nginx and traefik on PATH.
+	@PATH="$(CURDIR)/bin:$$PATH:/usr/sbin" $(GO) run ./test/bench -only requests $(BENCHFLAGS)
+
+.PHONY: bench-passthrough
+bench-passthrough: build haproxy # Measure what TLS passthrough costs decrypted requests. Needs h2load and nginx on PATH.
+	@PATH="$(CURDIR)/bin:$$PATH:/usr/sbin" $(GO) run ./test/bench -only passthrough $(BENCHFLAGS)
+
+.PHONY: bench-docs
+bench-docs: # Put the last results of bench-requests, bench-peers, bench-scale and soak into the README and docs/.
+	@$(GO) run ./test/bench -only docs
