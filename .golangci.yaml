@@ -57,6 +57,7 @@ linters:
           - "**/internal/views/inventory/*.go"
           - "**/internal/views/served/*.go"
           - "**/internal/routes/**"
+          - "**/internal/stored/fleetmode/*.go"
           - "**/internal/stored/fleetstatus/*.go"
           - "**/internal/inspect/**"
           - "**/internal/changelog/record/*.go"

@@ -82,7 +82,7 @@ func Compile(template *v1alpha1.HAProxyTemplateConfig) (*Renderer, error) {
 		r.values["ingress"] = templateValue(reflect.ValueOf(r.ingress.Options.IngressConfig))
 	}
 
-	r.ingress.Strict = spec.Recovery.Strict
+	r.ingress.Mode = spec.Mode()
 	r.stored.Classes = r.ingress.Options.Classes()
 	r.stored.GatewayAPI = r.ingress.Options.GatewayAPI
 	r.stored.Namespaces = ingressNamespaces(template)

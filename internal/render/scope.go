@@ -29,9 +29,9 @@ const unreferencedDelay = time.Second
 type ChangeFilter struct {
 	// scope is nil if the templates can read any object.
 	scope *routes.Scope
-	// strict is true in strict mode. A backend may then list the endpoints of any Service, so all Services and
-	// EndpointSlices are in scope.
-	strict bool
+	// listsEndpoints means that a backend may list the endpoints of any Service, so all Services and EndpointSlices
+	// are in scope.
+	listsEndpoints bool
 	// parents knows the Gateways of the last call of SetParents.
 	parents gateway.Parents
 	// extended has the objects of the last call of Extend for each role, and previous is the last result of Apply.
@@ -51,10 +51,10 @@ func (r *Renderer) NewChangeFilter() *ChangeFilter {
 
 	r.converted = conversions{}
 	return &ChangeFilter{
-		converted: r.converted,
-		scope:     routes.NewScope(&r.ingress.Options),
-		strict:    r.spec.Recovery.Strict,
-		parents:   gateway.Parents{Config: r.ingress.Options.GatewayAPI},
+		converted:      r.converted,
+		scope:          routes.NewScope(&r.ingress.Options),
+		listsEndpoints: !r.Mode().StreamsEndpoints(),
+		parents:        gateway.Parents{Config: r.ingress.Options.GatewayAPI},
 	}
 }
 
@@ -112,7 +112,7 @@ func (f *ChangeFilter) IsNeeded(o *unstructured.Unstructured) bool {
 	}
 	name := ObjectRef{Kind: o.GetKind(), Namespace: o.GetNamespace(), Name: o.GetName()}
 	needsReference := name.Kind == "Service" || name.Kind == "Secret"
-	return f.strict || !needsReference || f.scope.MayBeReferenced(name)
+	return f.listsEndpoints || !needsReference || f.scope.MayBeReferenced(name)
 }
 
 // Extend adds the namespaces and references of the objects of one role in s and in accepted to the scope.
@@ -167,7 +167,7 @@ func (f *ChangeFilter) mayHaveBeenInput(o *unstructured.Unstructured) bool {
 // isInScope reports whether an object can affect the output, judging by its kind and its class or namespace.
 func (f *ChangeFilter) isInScope(o *unstructured.Unstructured) bool {
 	if o.GetKind() == "EndpointSlice" {
-		return f.strict
+		return f.listsEndpoints
 	}
 	return f.Includes(GroupOf(o))
 }
@@ -254,7 +254,7 @@ func (f *ChangeFilter) Includes(g Group) bool {
 	case "Namespace":
 		return f.parents.Config == nil || f.scope.HasNamespace(g.namespace)
 	case "Service":
-		return f.strict || f.scope.HasNamespace(g.namespace)
+		return f.listsEndpoints || f.scope.HasNamespace(g.namespace)
 	case "Secret", anyPolicy:
 		return f.scope.HasNamespace(g.namespace)
 	}

@@ -167,7 +167,7 @@ func (r *renderState) resolveServices() error {
 	}
 
 	slices.SortFunc(r.services, func(a, b ServiceBackend) int { return cmp.Compare(a.Name, b.Name) })
-	if r.spec.Recovery.Strict && len(r.services) > 0 {
+	if !r.Mode().StreamsEndpoints() && len(r.services) > 0 {
 		return r.expandServices()
 	}
 

@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/endpoints"
 	"github.com/holdfast-project/holdfast/internal/endpoints/addresses"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetmode"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
@@ -28,7 +29,7 @@ func watchesEndpointSlices(r v1alpha1.WatchedResource) bool { return r.Resources
 
 // EndpointWatches returns the watches that strict mode adds for the Services whose EndpointSlices the template does not watch.
 func EndpointWatches(spec *v1alpha1.HAProxyTemplateConfigSpec) map[string]v1alpha1.WatchedResource {
-	if !spec.Recovery.Strict {
+	if spec.Mode().StreamsEndpoints() {
 		return nil
 	}
 
@@ -114,5 +115,5 @@ func serversOf(answer endpoints.Answer, hasDefaultServer bool) (servers []plan.S
 	return servers
 }
 
-// IsStrict reports whether the renderer's template has spec.recovery.strict.
-func (r *Renderer) IsStrict() bool { return r.spec.Recovery.Strict }
+// Mode returns the mode of the renderer's template.
+func (r *Renderer) Mode() fleetmode.Mode { return r.spec.Mode() }

@@ -55,7 +55,7 @@ func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []
 	base, setChanges := d.separateSetChanges(in, changes, base)
 
 	a := admission{
-		ledger:      admit.NewLedger(base, baseSecretSizes(in, changes), d.Strict),
+		ledger:      admit.NewLedger(base, baseSecretSizes(in, changes), d.Mode),
 		options:     &d.Options,
 		storedLimit: storedLimit,
 		changes:     changes,
@@ -139,7 +139,7 @@ func (d *Decider) checkGateways(a *admission, in *Input) (refused []Refusal) {
 		earlier := *in
 		earlier.GatewayAPI.Gateways = slices.Concat(unchanged, a.changes.Before.GatewayAPI.Gateways)
 		base, _ := d.separateChanges(&earlier, a.changes)
-		return admit.NewLedger(base, baseSecretSizes(in, a.changes), d.Strict).Size
+		return admit.NewLedger(base, baseSecretSizes(in, a.changes), d.Mode).Size
 	})
 
 	parents := gateway.Parents{Config: d.Options.GatewayAPI}

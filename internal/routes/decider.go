@@ -18,6 +18,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/resolve"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/internal/routes/secrets"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetmode"
 	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 )
 
@@ -58,8 +59,8 @@ type Input struct {
 type Decider struct {
 	// Options are a result of parse.NewOptions, and must not change afterwards.
 	Options parse.Options
-	// Strict selects the capacity of strict mode, whose checkpoints are not packed.
-	Strict bool
+	// Mode determines the fleet's capacity, which is lower if checkpoints are not packed.
+	Mode fleetmode.Mode
 	// parsed caches the revisions that have been used since Decide last started. decisions counts the calls of Decide.
 	parsed    map[any]*revision
 	decisions int

@@ -106,7 +106,7 @@ func (d *Decider) newReport(
 		LostDefaultCertificate:  tls.LostDefaultCertificate,
 		RenderAgainAt:           tls.RenderAgainAt,
 		CertificateFiles:        len(tls.Certificates),
-		Usage:                   admit.NewLedger(slices.Concat(rendered, policyCharges(&in.Objects)), secretSizes(in.Secrets), d.Strict).Usage,
+		Usage:                   admit.NewLedger(slices.Concat(rendered, policyCharges(&in.Objects)), secretSizes(in.Secrets), d.Mode).Usage,
 	}
 
 	hasHost := make(map[model.Object]bool, len(rendered))

@@ -82,7 +82,7 @@ func (s *tenants) expectColdRender(objects render.Snapshot) {
 	cold, err := renderer.Render(s.t.Context(), objects, render.Options{})
 	s.must(err)
 	output := cold.Output
-	if !renderer.IsStrict() {
+	if renderer.Mode().StreamsEndpoints() {
 		output, err = pack.Pack(output, contents.CountRoutes(output.Plan, output.Configuration), nil)
 		s.must(err)
 		output = output.Packed

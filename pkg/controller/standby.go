@@ -31,7 +31,7 @@ func (c *Controller) checkWhileStandby(ctx context.Context) {
 
 		name, output, err := recovery.ReadNewest(ctx, recovery.Config{
 			Template: publish.SettingsFor(template).Template, Haptic: c.replica.Haptic, Core: c.replica.Kubernetes,
-			Strict: func() bool { return template.Spec.Recovery.Strict },
+			Mode: template.Spec.Mode,
 		}, checked)
 		if err != nil {
 			klog.FromContext(ctx).V(2).Info("Could not read the newest checkpoint, will retry", "err", err)

@@ -170,7 +170,7 @@ func describeRefusals(refused map[render.ObjectKey]render.Refusal) (messages []s
 // objects must not count, so it compares with the old template's output for the proposed objects.
 func (r *run) checkGate(ctx context.Context, before, after *rendering) {
 	spec := &after.template.Spec
-	if before.template == nil || spec.Recovery.Strict || !changesTemplate(before.template, after.template) {
+	if before.template == nil || !spec.Mode().LimitsRemovals() || !changesTemplate(before.template, after.template) {
 		return
 	}
 

@@ -209,7 +209,7 @@ func newestUndone(
 
 // noteStatus reports if the fleet does not run its installed template.
 func (r *run) noteStatus(installed *v1alpha1.HAProxyTemplateConfig) {
-	if installed.Annotations[v1alpha1.AnnotationPin] != "" && !installed.Spec.Recovery.Strict {
+	if installed.Pin() != "" {
 		r.report.assume("The fleet is resumed. While it is pinned, no change takes effect.")
 	}
 	validated := meta.FindStatusCondition(installed.Status.Conditions, v1alpha1.ConditionValidated)

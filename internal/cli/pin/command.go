@@ -21,7 +21,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/cli/history"
 	"github.com/holdfast-project/holdfast/internal/cli/site"
-	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -139,7 +138,7 @@ func (c *Command) Resume(ctx context.Context, preview func(ctx context.Context, 
 		c.printf("%s is not pinned.", f)
 		return nil
 	}
-	if inventory.IsStrict(f.template) {
+	if !f.honorsPins() {
 		return c.removeIgnoredPin(ctx, f)
 	}
 
@@ -202,7 +201,7 @@ func (c *Command) apply(ctx context.Context, f *fleet, value string) error {
 	} else {
 		c.printf("Set the pin. To remove it, run: kubectl retained resume -n %s --template %s", f.intent.Namespace, f.intent.Name)
 	}
-	if c.Timeout == 0 || inventory.IsStrict(f.template) {
+	if c.Timeout == 0 || !f.honorsPins() {
 		return nil
 	}
 	return c.awaitResult(ctx, value)
@@ -228,7 +227,7 @@ func (c *Command) write(ctx context.Context, seen *fleet, value string, dryRun b
 		if f.template.GetUID() != seen.template.GetUID() || f.pin() != seen.pin() {
 			return fmt.Errorf("someone else has changed the pin of %s, or recreated the template; run the command again", f)
 		}
-		if inventory.IsStrict(f.template) != inventory.IsStrict(seen.template) {
+		if f.honorsPins() != seen.honorsPins() {
 			return fmt.Errorf("someone else has turned strict mode on or off for %s; run the command again", f)
 		}
 

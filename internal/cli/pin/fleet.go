@@ -52,17 +52,20 @@ func (c *Command) readWithCheckpoints(ctx context.Context) (*fleet, error) {
 	}
 
 	f, err := c.selectFleet(ctx, report)
-	if err == nil && inventory.IsStrict(f.template) {
+	if err == nil && !f.honorsPins() {
 		return nil, fmt.Errorf("%s sets spec.recovery.strict, and strict mode ignores pins; undo the change in the cluster instead", f)
 	}
 	return f, err
 }
 
+// honorsPins is false if the fleet's mode ignores the pin annotation.
+func (f *fleet) honorsPins() bool { return inventory.ModeOf(f.template).HonorsPins() }
+
 // readSelected returns a fleet with only the checkpoints that a rollback to ref compares. It returns nil if anything is
 // wrong with them, because readWithCheckpoints can then explain that, or find another one to compare with.
 func (c *Command) readSelected(ctx context.Context, ref string) *fleet {
 	f, err := c.read(ctx)
-	if err != nil || inventory.IsStrict(f.template) {
+	if err != nil || !f.honorsPins() {
 		return nil
 	}
 

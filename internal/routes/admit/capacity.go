@@ -8,6 +8,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetmode"
 )
 
 // A mark is the fraction of the fleet's capacity up to which a kind of change is admitted. More urgent kinds have higher
@@ -201,7 +202,7 @@ func (l *Ledger) AdmitServed(d *parse.Declaration, room Room) error {
 
 	// The routes may have been admitted before strict mode was turned on, so measure them as in the default mode.
 	packed := l.Usage
-	packed.strict = false
+	packed.mode = fleetmode.Default
 	var err error
 	if packed.Fullness(room.StoredBytes) > servedMark.fullness {
 		err = l.checkMark(d.Object, servedMark, room)

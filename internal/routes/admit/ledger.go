@@ -5,6 +5,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetmode"
 )
 
 // Ledger counts what declarations and their Secrets can add to an output, and admits changes while there is room.
@@ -24,10 +25,10 @@ type fileUse struct {
 }
 
 // NewLedger counts the declarations of the base, even if they exceed a limit. secretBytes has the data size of each Secret, and
-// may omit Secrets below parse.FileBytes. The Ledger keeps and modifies that map. strict selects the count of strict mode.
-func NewLedger(base []*parse.Declaration, secretBytes map[model.Object]int, strict bool) *Ledger {
+// may omit Secrets below parse.FileBytes. The Ledger keeps and modifies that map.
+func NewLedger(base []*parse.Declaration, secretBytes map[model.Object]int, mode fleetmode.Mode) *Ledger {
 	l := &Ledger{
-		Usage: Usage{Namespaces: map[string]parse.Size{}, strict: strict}, secretBytes: secretBytes,
+		Usage: Usage{Namespaces: map[string]parse.Size{}, mode: mode}, secretBytes: secretBytes,
 		uses: make(map[fileUse]int, len(base)), challenges: map[string]int{}, declarations: map[string][]*parse.Declaration{},
 	}
 

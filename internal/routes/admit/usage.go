@@ -6,6 +6,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetmode"
 	"github.com/holdfast-project/holdfast/internal/stored/pack"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
@@ -26,8 +27,8 @@ const (
 type Usage struct {
 	parse.Size
 	Namespaces map[string]parse.Size
-	// strict means that checkpoints are not packed.
-	strict bool
+	// mode determines whether checkpoints are packed, and thus which limits apply.
+	mode fleetmode.Mode
 }
 
 // Fullness returns how full the fleet is by its nearest limit, where 1 is full. storedLimit is in bytes. The result
@@ -44,7 +45,7 @@ func (u *Usage) Fullness(storedLimit int) float64 {
 
 // fractionOf returns the fraction of the fleet's nearest limit that a size takes.
 func (u *Usage) fractionOf(s parse.Size, storedLimit int) float64 {
-	if u.strict {
+	if !u.mode.PacksOutputs() {
 		return max(float64(s.StoredBytes)/float64(storedLimit), float64(s.PlanBytes)/strictPlanBytes, float64(s.Files)/strictFiles)
 	}
 	// The plan describes the files that are not from Secrets, so its count stands in for their size.

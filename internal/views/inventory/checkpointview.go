@@ -327,7 +327,7 @@ func (in *checkpointInput) promoted() fleetstatus.Verdict {
 	}
 
 	purpose := "recovery"
-	if in.Load.writtenByHoldfast && in.Template != nil && !in.Template.Strict {
+	if in.Load.writtenByHoldfast && in.Template != nil && in.Template.Mode.KeepsHistory() {
 		purpose = "rollbacks"
 	}
 	return conditionTrue(fleetstatus.ReasonAsExpected, "the checkpoint is complete, and kept for "+purpose, in.Meta.Created)

@@ -39,7 +39,7 @@ func (n *Namespace) AwaitsCheckpoint(template string) bool {
 func (in *intentInput) neededDelta() *Delta {
 	intent := &in.Intent.Value
 	hasSignedDelta := intent.Origin.Delta != "" && intent.Origin.HMAC != ""
-	if !hasSignedDelta || in.Template.Strict || in.Leases.Unreadable != nil {
+	if !hasSignedDelta || !in.Template.Mode.UsesDeltas() || in.Leases.Unreadable != nil {
 		return nil
 	}
 	if in.Output == nil || in.Output.Terminating || slices.ContainsFunc(in.Output.Pointers, in.supersedesDelta) {

@@ -19,6 +19,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetmode"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/util/intern"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -249,7 +250,7 @@ func readTemplate(o *unstructured.Unstructured) *Template {
 		Generation:      o.GetGeneration(),
 		PodSelector:     selector,
 		PublishInterval: interval,
-		Strict:          IsStrict(o),
+		Mode:            ModeOf(o),
 		IgnoreTraffic:   ignoreTraffic,
 		Pin:             readAnnotation(o, v1alpha1.AnnotationPin),
 		PinReason:       readAnnotation(o, v1alpha1.AnnotationPinReason),
@@ -316,8 +317,8 @@ type Template struct {
 	PodSelector  map[string]string
 	// PublishInterval is spec.dataplane.configPublishInterval, or zero if that is not set.
 	PublishInterval time.Duration
-	// Strict is spec.recovery.strict.
-	Strict bool
+	// Mode is spec.recovery.strict.
+	Mode fleetmode.Mode
 	// IgnoreTraffic is spec.rollout.ignoreTraffic.
 	IgnoreTraffic bool
 	// Pin and PinReason are the annotations, even if the pin is not in force.

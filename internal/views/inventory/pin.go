@@ -5,15 +5,16 @@ import (
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
+	"github.com/holdfast-project/holdfast/internal/stored/fleetmode"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-// IsStrict reports whether a template is in strict mode.
-func IsStrict(template *unstructured.Unstructured) bool {
+// ModeOf returns the mode of a template.
+func ModeOf(template *unstructured.Unstructured) fleetmode.Mode {
 	strict, _, _ := unstructured.NestedBool(template.Object, "spec", "recovery", "strict")
-	return strict
+	return fleetmode.Mode(strict)
 }
 
 func readAnnotation(template *unstructured.Unstructured, key string) string {
@@ -22,7 +23,7 @@ func readAnnotation(template *unstructured.Unstructured, key string) string {
 
 // pin returns the pin that is in force, or "". Strict mode and HAPTIC ignore the annotation.
 func (in *leadership) pin() string {
-	if in.Template == nil || in.Template.Strict || in.controller() == views.ControllerHAPTIC {
+	if in.Template == nil || !in.Template.Mode.HonorsPins() || in.controller() == views.ControllerHAPTIC {
 		return ""
 	}
 	return in.Template.Pin

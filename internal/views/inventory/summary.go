@@ -129,7 +129,7 @@ func (in *intentInput) warnings(status *views.DeploymentIntentStatus) (warnings 
 		}
 	}
 
-	if t := in.Template; t.Strict && t.Pin != "" && !isHAPTIC {
+	if t := in.Template; !t.Mode.HonorsPins() && t.Pin != "" && !isHAPTIC {
 		const format = "the template is pinned to %.253q, which strict mode ignores; turning strict mode off would freeze the fleet"
 		message := fmt.Sprintf(format, t.Pin)
 		if t.PinReason != "" {

@@ -12,6 +12,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetmode"
 	"github.com/holdfast-project/holdfast/internal/stored/pack"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
@@ -57,7 +58,7 @@ func (b Builder) completeOutput(renderer *render.Renderer, attempt Attempt, rend
 		err = b.checkSize(output.Prepared.Output)
 	}
 	if err != nil {
-		return Result{Failure: tooLarge(err, renderer.IsStrict())}
+		return Result{Failure: tooLarge(err, renderer.Mode())}
 	}
 
 	output.ID = output.Prepared.OutputID()
@@ -82,7 +83,7 @@ func prepare(renderer *render.Renderer, output *checkpoint.Output, previous *fle
 	if previous != nil {
 		previousOutput = previous.Output
 	}
-	if !renderer.IsStrict() {
+	if renderer.Mode().PacksOutputs() {
 		output, err = pack.Pack(output, contents.CountRoutes(output.Plan, output.Configuration), previousOutput)
 		if err != nil {
 			return nil, err
@@ -103,9 +104,11 @@ func failureOfRefusals(refused map[render.ObjectKey]render.Refusal) *Failure {
 }
 
 // tooLarge returns the failure for an output that cannot be deployed or stored.
-func tooLarge(err error, strict bool) *Failure {
+func tooLarge(err error, mode fleetmode.Mode) *Failure {
 	failure := &Failure{Reason: string(render.ReasonTooLarge), Message: err.Error()}
-	if size, ok := errors.AsType[*publish.SizeError](err); ok && strict && size.Subject == publish.SubjectCheckpoint {
+	size, ok := errors.AsType[*publish.SizeError](err)
+	isCheckpointTooLarge := ok && size.Subject == publish.SubjectCheckpoint
+	if isCheckpointTooLarge && !mode.PacksOutputs() {
 		failure.Message += "; strict mode holds fewer routes, so delete some, or unset spec.recovery.strict"
 	}
 	return failure

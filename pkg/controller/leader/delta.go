@@ -9,6 +9,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/delta"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetmode"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/pkg/controller/inputstore"
@@ -54,14 +55,14 @@ func (k *deltaKeeper) set(output, parent checkpoint.OutputID, content []byte) {
 
 // prepare computes the delta of an output, unless that has been done. A change never waits for a delta that cannot
 // be computed.
-func (k *deltaKeeper) prepare(ctx context.Context, output *fleet.Prepared, strict bool) {
+func (k *deltaKeeper) prepare(ctx context.Context, output *fleet.Prepared, mode fleetmode.Mode) {
 	id := output.OutputID()
-	if id == k.output && !strict {
+	if id == k.output && mode.UsesDeltas() {
 		return
 	}
 
 	k.set(checkpoint.OutputID{}, checkpoint.OutputID{}, nil)
-	if strict {
+	if !mode.UsesDeltas() {
 		return
 	}
 

@@ -197,14 +197,14 @@ func (l *loop) deploy(life lifetimes, e queue.Record) error {
 
 	l.revisions.follow(life.untilLost, l.machine)
 	l.revisions.inputs.documents.Accept(e.Objects.Documents())
-	strict := l.revisions.policy().Strict
-	l.deltas.prepare(life.untilLost, e.Output.Prepared, strict)
+	mode := l.revisions.policy().Mode
+	l.deltas.prepare(life.untilLost, e.Output.Prepared, mode)
 	hashes := l.machine.TakeHashes()
 	inputs := l.save(life.untilDrain, e, hashes)
 	if err := life.untilDrain.Err(); err != nil {
 		return err // save may have stopped early, and the intent would then lose its references to some inputs
 	}
-	if err := l.intent.sync(life, e, hashes, inputs, l.store.Key(), strict); err != nil {
+	if err := l.intent.sync(life, e, hashes, inputs, l.store.Key(), mode); err != nil {
 		return fmt.Errorf("recording the intent for plan %s: %w", e.Output.ID.PlanID, err)
 	}
 
@@ -270,7 +270,7 @@ func (l *loop) announceResult(ctx context.Context, blocked *build.Failure) {
 	}
 
 	l.recovery.SetBlocked(blocked != nil)
-	if blocked != nil && !l.revisions.policy().PublishesWhileBlocked() {
+	if blocked != nil && !l.revisions.policy().Mode.PublishesWhileBlocked() {
 		l.publisher.Block()
 	} else {
 		l.publisher.Unblock()

@@ -193,7 +193,7 @@ func mayRetain(newest *v1alpha1.HAProxyTemplateConfigSpec, name, url string) boo
 			return false
 		}
 	}
-	return !newest.Recovery.Strict
+	return newest.Mode().RetainsHTTPContent()
 }
 
 // restoreDocuments hands the stored bodies of spec's HTTP resources to their fetchers and

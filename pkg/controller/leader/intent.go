@@ -13,6 +13,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetmode"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 	"github.com/holdfast-project/holdfast/pkg/controller/describe"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
@@ -45,8 +46,8 @@ type intentWriter struct {
 	writtenAt time.Time
 	// key signed the last confirmed intent. It is nil until this term has signed one.
 	key []byte
-	// strict means that the last confirmed intent was written in strict mode, without an origin.
-	strict bool
+	// mode is the mode in which the last confirmed intent was written. It determines whether that intent has an origin.
+	mode fleetmode.Mode
 	// unconfirmed means that the last write failed but may have been stored.
 	unconfirmed bool
 	// canary is the canary in the last confirmed intent. canaryUnconfirmed means that a later write
@@ -66,13 +67,13 @@ type intentWriter struct {
 //
 // During a drain, a write that has begun is completed, and its output is deployed.
 func (w *intentWriter) sync(
-	life lifetimes, record queue.Record, hashes queue.Hashes, inputs fencing.InputRefs, key []byte, strict bool,
+	life lifetimes, record queue.Record, hashes queue.Hashes, inputs fencing.InputRefs, key []byte, mode fleetmode.Mode,
 ) error {
 	// The same sequence means the same output. Reuse w.current then, so that the pointers can be compared.
 	output := w.current
 	if output == nil || output.Sequence != record.Sequence {
 		output = record.Output.Prepared.WithSequence(record.Sequence)
-		if !strict && output.OutputID() != w.last.id {
+		if mode.UsesDeltas() && output.OutputID() != w.last.id {
 			output.Replaces = w.position
 		}
 	}
@@ -84,7 +85,7 @@ func (w *intentWriter) sync(
 	newKey := !bytes.Equal(key, w.key)
 	changes := w.last.changedObjects(record.Objects, hashes)
 	services := changedServices(changes, record.Output.Services)
-	newOrigin := strict != w.strict || !w.deltas.isRecorded()
+	newOrigin := mode.UsesDeltas() != w.mode.UsesDeltas() || !w.deltas.isRecorded()
 	needsWrite := newOutput || newKey || newOrigin || len(services.causes) > 0 || !reflect.DeepEqual(inputs, w.inputs)
 	if !needsWrite {
 		w.last = recordedFrom(record)
@@ -98,7 +99,7 @@ func (w *intentWriter) sync(
 
 	described := w.describe(output, inputs)
 	described.Canary = record.Canary
-	if !strict {
+	if mode.UsesDeltas() {
 		described.Origin = w.deltas.origin(described.Position)
 	}
 
@@ -119,7 +120,7 @@ func (w *intentWriter) sync(
 	w.canary = described.Canary
 	w.writtenAt = time.Now()
 	w.key = key
-	w.strict = strict
+	w.mode = mode
 	w.deltas.onRecorded(described.Origin.Delta)
 	if newOutput {
 		w.deploy(life.untilLost, output)

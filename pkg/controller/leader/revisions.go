@@ -165,8 +165,8 @@ func (r *revisions) policy() queue.Policy { return queue.PolicyOf(r.template) }
 // load reads the inputs of the newest and the base revision.
 func (r *revisions) load(ctx context.Context) queue.Observed {
 	observed := queue.Observed{Newest: r.inputs.load(ctx, r.newest), OtherLibrary: r.hasOtherLibrary(), Policy: r.policy()}
-	baseIsStrict := r.base != nil && r.base.spec.Recovery.Strict
-	if observed.Policy.Strict || baseIsStrict {
+	baseListsEndpoints := r.base != nil && !r.base.spec.Mode().StreamsEndpoints()
+	if !observed.Policy.Mode.StreamsEndpoints() || baseListsEndpoints {
 		observed.Reserved = ptr.Deref(r.reserved.Load(), nil)
 	}
 	if r.base != nil && r.base != r.newest {

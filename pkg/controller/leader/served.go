@@ -93,8 +93,8 @@ func (l *loop) inheritCheckpoints(ctx context.Context) error {
 		l.publisher.InheritParent(output)
 	}
 
-	// With an inherited output, the first apply relies on a drift check of the previous term. Strict mode does not reuse that check.
-	if found.Intended != nil && !l.revisions.policy().Strict {
+	// With an inherited output, the first apply relies on a drift check of the previous term.
+	if found.Intended != nil && l.revisions.policy().Mode.ReusesDriftChecks() {
 		if prepared, err := fleet.Prepare(found.Intended, nil, nil); err == nil { // otherwise pods get the whole output
 			l.fleet.Inherit(prepared)
 		}

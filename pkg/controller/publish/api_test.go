@@ -19,6 +19,7 @@ import (
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetmode"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
@@ -96,7 +97,7 @@ func (a *testServer) clients(name string) Clients {
 	core, err := kubernetes.NewForConfig(a.Config(name))
 	must(a.t, err)
 	clients := NewClients(haptic, core, namespace)
-	clients.Strict = a.strict.Load
+	clients.Mode = func() fleetmode.Mode { return fleetmode.Mode(a.strict.Load()) }
 	return clients
 }
 

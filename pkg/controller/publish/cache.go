@@ -12,6 +12,7 @@ import (
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/holdfast-project/holdfast/internal/stored/fleetmode"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -115,12 +116,12 @@ func (s *objectCache) prune(selector labels.Selector, found []*storedObject, nee
 	})
 }
 
-// listCached returns the selected objects. Unless readAll is set, it reads only the metadata of unchanged ones. Objects
+// listCached returns the selected objects. If the mode allows it, it reads only the metadata of unchanged ones. Objects
 // that are not in needed may be returned without their content. A nil map means that all are needed.
 //
 // It also reads all content, in one list, if the cache has expired or if too many of the needed objects are not cached.
 func (k *kindClient) listCached(
-	ctx context.Context, selector string, needed sets.Set[objectKey], readAll bool,
+	ctx context.Context, selector string, needed sets.Set[objectKey], mode fleetmode.Mode,
 ) (found []*storedObject, err error) {
 	parsed, err := labels.Parse(selector)
 	if err != nil {
@@ -128,7 +129,7 @@ func (k *kindClient) listCached(
 	}
 
 	allUnknown := needed == nil && k.cache.isEmpty()
-	readAll = readAll || allUnknown || k.cache.isExpired(selector)
+	readAll := !mode.CachesReads() || allUnknown || k.cache.isExpired(selector)
 	if !readAll {
 		found, err = k.listByVersion(ctx, selector, needed)
 		readAll = errors.Is(err, errManyUnknown)

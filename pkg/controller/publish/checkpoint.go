@@ -101,7 +101,7 @@ func (p *Publisher) publishCheckpoint(ctx context.Context, receipt receipt, e *e
 
 	// 3. Write what is missing or differs.
 	if err := p.storeCheckpoint(ctx, r, want); err != nil {
-		if isQuotaExceeded(err) && !p.clients.Strict() {
+		if isQuotaExceeded(err) && p.clients.Mode().KeepsHistory() {
 			err = fmt.Errorf("%w; %w", err, p.makeRoom(ctx, r))
 		}
 		return true, err
@@ -254,7 +254,7 @@ func isPromoted(pointers []checkpoint.Pointer, cfg *v1alpha1.HAProxyCfg) bool {
 
 // listCheckpoints returns the labeled checkpoints. They may lack their configuration and payload, and must not be modified.
 func (p *Publisher) listCheckpoints(ctx context.Context) ([]*v1alpha1.HAProxyCfg, error) {
-	found, err := p.clients.outputs.listCached(ctx, sharedLabels(p.settings.Template).String(), nil, p.clients.Strict())
+	found, err := p.clients.outputs.listCached(ctx, sharedLabels(p.settings.Template).String(), nil, p.clients.Mode())
 	if err != nil {
 		return nil, fmt.Errorf("list checkpoints: %w", err)
 	}

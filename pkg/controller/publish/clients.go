@@ -28,6 +28,7 @@ import (
 	"github.com/holdfast-project/holdfast/generated/clientset/versioned/scheme"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetmode"
 	"github.com/holdfast-project/holdfast/internal/util/kubejson"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
@@ -36,8 +37,8 @@ import (
 // namespace. Its copies share the objects that were read and the last verification.
 type Clients struct {
 	*verifier
-	// Strict reports whether the newest template is in strict mode, which can change during a term. It is false by default.
-	Strict func() bool
+	// Mode returns the mode of the newest template, which can change during a term. NewClients selects the default mode.
+	Mode func() fleetmode.Mode
 	// Pinned reports whether the cached template pins a checkpoint, which every promotion outside strict mode then
 	// keeps. It is false by default, and must not block.
 	Pinned func(checkpoint.Pointer) bool
@@ -64,7 +65,7 @@ func NewClients(haptic versioned.Interface, core kubernetes.Interface, namespace
 
 	return Clients{
 		verifier: &verifier{},
-		Strict:   func() bool { return false },
+		Mode:     func() fleetmode.Mode { return fleetmode.Default },
 		Pinned:   func(checkpoint.Pointer) bool { return false },
 		outputs:  custom(v1alpha1.KindCfg, "haproxycfgs", &v1alpha1.HAProxyCfg{}, &v1alpha1.HAProxyCfgList{}, 0),
 		files: []*kindClient{
@@ -115,7 +116,7 @@ func (c *Clients) listFiles(ctx context.Context, selector string, needed sets.Se
 				selector = cmp.Or(selector, v1alpha1.LabelType) // Every Secret that stores a file has the type label.
 			}
 
-			lists[i], err = k.listCached(ctx, selector, needed, c.Strict())
+			lists[i], err = k.listCached(ctx, selector, needed, c.Mode())
 			if err != nil {
 				return fmt.Errorf("list %s objects: %w", k.name, err)
 			}

@@ -160,7 +160,7 @@ func (p *Publisher) publishOrdinary(ctx context.Context, e *encodedOutput) (chan
 func (p *Publisher) commitReferences(
 	ctx context.Context, cfg *v1alpha1.HAProxyCfg, refs *v1alpha1.AuxiliaryFileReferences,
 ) (stored *v1alpha1.HAProxyCfg, wrote bool, err error) {
-	if !p.clients.Strict() {
+	if p.clients.Mode().BatchesPodEntries() {
 		p.collectEntries(time.Now())
 		stored, wrote, err = p.updateStatus(ctx, cfg, func(c *v1alpha1.HAProxyCfg) bool {
 			c.Status.DeployedToPods = p.statuses.mergedInto(c.Status.DeployedToPods, p.statuses.visiblePods())

@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/holdfast-project/holdfast/internal/stored/fleetmode"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -48,7 +49,7 @@ func TestOrdinary_ReferencesCarryPendingEntries(t *testing.T) {
 	t.Parallel()
 	for strict, want := range map[bool]int{false: 1, true: 0} {
 		p := newPublisher(newAPI(t), &fakeFence{})
-		p.clients.Strict = func() bool { return strict }
+		p.clients.Mode = func() fleetmode.Mode { return fleetmode.Mode(strict) }
 		p.EnqueuePodStatus(v1alpha1.PodDeploymentStatus{PodName: "proxy-0"})
 		must(t, p.outputNow(t, sampleOutput(t, "a")))
 		ordinary, err := p.readOrdinary(t.Context())

@@ -5,6 +5,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetmode"
 )
 
 func TestParent_IsKeptWithoutHistory(t *testing.T) {
@@ -40,7 +41,7 @@ func TestParent_IsKeptAfterSwitchToStrictMode(t *testing.T) {
 	must(t, p.checkpointNow(t, sampleOutput(t, "a")))
 	fence.intent.Origin = fencing.Origin{Parent: p.HoldParent().ID, Delta: "delta"}
 
-	p.clients.Strict = func() bool { return true }
+	p.clients.Mode = func() fleetmode.Mode { return fleetmode.Strict }
 	for _, version := range []string{"b", "c", "d"} {
 		must(t, p.checkpointNow(t, sampleOutput(t, version)))
 	}

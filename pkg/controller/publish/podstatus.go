@@ -149,7 +149,7 @@ func (p *Publisher) applyEntries(ctx context.Context, resync bool) error {
 
 	visible := p.statuses.visiblePods()
 	p.metrics.HiddenPods.Set(float64(len(p.statuses.entries) - len(visible)))
-	if p.clients.Strict() {
+	if !p.clients.Mode().BatchesPodEntries() {
 		return p.applyOneByOne(ctx, targets, visible, ordinary, resync)
 	}
 
@@ -267,7 +267,7 @@ func (p *Publisher) removeEntries(ctx context.Context, targets []*storedObject) 
 
 	unwanted := p.statuses.removalFilter()
 	remaining := func(c *storedObject) []v1alpha1.PodDeploymentStatus {
-		if c.kind != p.clients.outputs && !p.clients.Strict() {
+		if c.kind != p.clients.outputs && p.clients.Mode().BatchesPodEntries() {
 			return nil
 		}
 		return slices.DeleteFunc(slices.Clone(*c.entries), unwanted)

@@ -41,7 +41,7 @@ func (p *Publisher) promote(ctx context.Context, pub *checkpointPublication) (ch
 	// 1. Build the list of all pointers, newest first.
 	policy := p.retentionPolicy(intent, entries)
 	dated := slices.Clone(own)
-	if len(dated) > 0 && !p.clients.Strict() {
+	if len(dated) > 0 && p.clients.Mode().KeepsHistory() {
 		dated[0].ReplacedAt = policy.Now // NextPointers clears it if the pointer stays first.
 	}
 
@@ -54,7 +54,7 @@ func (p *Publisher) promote(ctx context.Context, pub *checkpointPublication) (ch
 	p.mu.Unlock()
 
 	replacesNewest := position == 0 && len(previous) > 0 && previous[0].Name != pointer.Name
-	if replacesNewest && !p.clients.Strict() {
+	if replacesNewest && p.clients.Mode().KeepsHistory() {
 		pointer.Change = intent.History.DescribePromotion(previous[0], pointer)
 	}
 
@@ -98,7 +98,7 @@ func (p *Publisher) retentionPolicy(intent fencing.Intent, entries []checkpoint.
 		// Strict mode records no deltas, but the intent can still have one from before the mode changed.
 		Parents: p.parentChecksums(intent),
 	}
-	if !p.clients.Strict() {
+	if p.clients.Mode().KeepsHistory() {
 		policy.Pinned = p.clients.Pinned
 		policy.History = p.settings.History
 		policy.Now = time.Now().UTC().Truncate(time.Second)

@@ -19,6 +19,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetmode"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -66,7 +67,7 @@ func TestSecrets_OnlyStrictModeReadsUnchangedContent(t *testing.T) {
 	for verb, strict := range map[string]bool{"list metadata": false, "list": true} {
 		api := newAPI(t)
 		p := newPublisher(api, &fakeFence{})
-		p.clients.Strict = func() bool { return strict }
+		p.clients.Mode = func() fleetmode.Mode { return fleetmode.Mode(strict) }
 		must(t, p.checkpointNow(t, newOutput(t, "global\n", map[string]string{"ssl/a.pem": "a"})))
 		api.takeRequests()
 		must(t, p.checkpointNow(t, newOutput(t, "global\n", map[string]string{"ssl/a.pem": "a", "ssl/b.pem": "b"})))
@@ -140,9 +141,9 @@ func TestList_ReadsAllPages(t *testing.T) {
 	clients := newAPI(t).clients("controller")
 	k := clients.forKey(objectKey{kind: v1alpha1.KindSecret})
 	k.client = kubernetes.NewForConfigOrDie(&rest.Config{Host: server.URL}).CoreV1().RESTClient()
-	for _, readAll := range []bool{true, false} {
-		if found, err := k.listCached(t.Context(), "", nil, readAll); err != nil || len(found) != 2 {
-			t.Errorf("list(readAll=%t) = %d Secrets, %v, want 2", readAll, len(found), err)
+	for _, mode := range []fleetmode.Mode{fleetmode.Strict, fleetmode.Default} {
+		if found, err := k.listCached(t.Context(), "", nil, mode); err != nil || len(found) != 2 {
+			t.Errorf("list(strict=%t) = %d Secrets, %v, want 2", mode, len(found), err)
 		}
 	}
 }

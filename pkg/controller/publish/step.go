@@ -52,7 +52,7 @@ func (p *Publisher) step(ctx context.Context) time.Duration {
 	unstored := p.receipts.hasUnstored()
 	p.mu.Unlock()
 	publications := []func(context.Context) time.Duration{p.syncOutputIfDue, p.syncCheckpointsIfDue}
-	if unstored && p.publishedOutput != nil && !p.clients.Strict() {
+	if unstored && p.publishedOutput != nil && p.clients.Mode().ExpeditesCheckpoints() {
 		// The fleet is not recoverable until the checkpoint is stored. That only requires that some ordinary output
 		// exists, to hold the pointer.
 		slices.Reverse(publications)
@@ -103,7 +103,7 @@ func (p *Publisher) syncCheckpointsIfDue(ctx context.Context) time.Duration {
 	}
 
 	interval := p.settings.Interval
-	if !p.clients.Strict() {
+	if p.clients.Mode().ExpeditesCheckpoints() {
 		interval = p.checkpointWait
 	}
 	return p.checkpointThrottle.runIfDue(unstored, interval, verifyInterval, func() error {

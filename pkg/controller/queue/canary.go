@@ -28,7 +28,7 @@ const maxUndecidedCanaries = 3
 // runCanary starts the canary of a proposal, or merges it if it needs none.
 func (m *Machine) runCanary(ev *evaluation) {
 	changesOutput := ev.output.ID.PlanID != m.base.PlanID
-	testsTemplate := ev.hasTemplate() && m.latest.Policy.runsCanary() && changesOutput
+	testsTemplate := ev.hasTemplate() && m.latest.Policy.Mode.RunsCanary() && changesOutput
 	switch {
 	case !testsTemplate && !ev.needsCanary:
 		m.merge(ev)

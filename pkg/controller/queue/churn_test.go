@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-project/holdfast/internal/stored/fleetmode"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 )
 
@@ -61,7 +62,7 @@ func TestChurn_DoesNotStarveSearchOrRetry(t *testing.T) {
 func TestChurn_DoesNotStarveNewTemplate(t *testing.T) {
 	for _, strict := range []bool{false, true} {
 		h := newHarness(t, "a/r:slow")
-		h.policy.Strict = strict
+		h.policy.Mode = fleetmode.Mode(strict)
 		h.runUnderChurn(time.Minute)
 		h.template = "v2"
 		h.runUnderChurn(15 * time.Second)

@@ -22,6 +22,6 @@
 //	upgrade.go     a base that another Ingress library has rendered
 //	unlisted.go    namespaces that did not fit into the stored inputs
 //	pods.go        receipts, and outputs that pods reject
-//	policy.go      strict mode and the override
+//	policy.go      the operator's settings, and the override
 //	report.go      the source of all conditions, events and metrics
 package queue

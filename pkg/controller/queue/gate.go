@@ -34,7 +34,7 @@ type refusal struct {
 // mustCheckRemovals reports whether the proposal comes from a new template or release, which may remove only a percentage
 // of what is served.
 func (m *Machine) mustCheckRemovals(ev *evaluation) bool {
-	return m.latest.Policy.limitsRemovals() && (ev.hasTemplate() || m.otherRelease)
+	return m.latest.Policy.Mode.LimitsRemovals() && (ev.hasTemplate() || m.otherRelease)
 }
 
 // runGate passes a proposal to which no rule applies. Otherwise it asks for the routing tables to compare, after

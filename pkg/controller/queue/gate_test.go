@@ -8,6 +8,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetmode"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 )
@@ -44,7 +45,7 @@ func TestGate_TemplateMayMergeBackendsOfOneApplication(t *testing.T) {
 func TestGate_LastRouteIsRemovedOnlyInStrictMode(t *testing.T) {
 	for _, strict := range []bool{false, true} {
 		h := newHarness(t, "a/route:x")
-		h.policy.Strict = strict
+		h.policy.Mode = fleetmode.Mode(strict)
 		h.settle()
 		h.template = "v2 drops=x"
 		h.wait(time.Minute)

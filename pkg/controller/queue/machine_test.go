@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/holdfast-project/holdfast/internal/stored/fleetmode"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
@@ -49,7 +50,7 @@ func TestMachine_TemplateErrorHoldsNoObjects(t *testing.T) {
 // A waiting change gives the machine several fallbacks to try. Publication must stop when the first one fails.
 func TestMachine_StrictModeIsBlockedBetweenFallbacks(t *testing.T) {
 	h := newHarness(t, "a/route:x", "a/ep:1")
-	h.policy.Strict = true
+	h.policy.Mode = fleetmode.Strict
 	h.settle()
 	h.template = "v2 rejects=x"
 	h.set("a/ep:2")
@@ -68,7 +69,7 @@ func TestMachine_StrictModeIsBlockedBetweenFallbacks(t *testing.T) {
 func TestMachine_StrictModeBlocksOnTemplateError(t *testing.T) {
 	forEachLeader(t, func(t *testing.T, handover func(*harness)) {
 		h := newHarness(t, "a/route:x", "a/ep:1")
-		h.policy.Strict = true
+		h.policy.Mode = fleetmode.Strict
 		h.settle()
 		h.template = "v2 rejects=x"
 		handover(h)
@@ -87,7 +88,7 @@ func TestMachine_StrictModeBlocksOnTemplateError(t *testing.T) {
 
 func TestMachine_NewTemplateDoesNotInheritFailure(t *testing.T) {
 	h := newHarness(t, "a/route:slow")
-	h.policy.Strict = true
+	h.policy.Mode = fleetmode.Strict
 	h.wait(slowCheck)
 	h.template = "v2 rejects=slow"
 	h.settle()

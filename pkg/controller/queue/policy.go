@@ -8,6 +8,7 @@ import (
 
 	"k8s.io/utils/ptr"
 
+	"github.com/holdfast-project/holdfast/internal/stored/fleetmode"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -21,13 +22,11 @@ const maxOverrides = 5
 // refusalHashBytes is the length of the hash in a refusal ID, before hexadecimal encoding.
 const refusalHashBytes = 6
 
-// Policy holds the operator's choices. They always come from the newest template. The machine asks its methods
-// about strict mode and the override. Strict mode also affects rendering and recovery, outside this package.
+// Policy holds the operator's choices. They always come from the newest template.
 type Policy struct {
 	TemplateUID string
 	Generation  int64
-	// Strict is spec.recovery.strict, which follows ADR-0033 to the letter.
-	Strict bool
+	Mode        fleetmode.Mode
 	// Override is the value of the override annotation: refusal IDs, separated by commas.
 	Override string
 	// MaxRemovedPercent is spec.rollout.maxRemovedPercent, from 0 to 100.
@@ -39,24 +38,11 @@ func PolicyOf(template *v1alpha1.HAProxyTemplateConfig) Policy {
 	return Policy{
 		TemplateUID:       string(template.UID),
 		Generation:        template.Generation,
-		Strict:            template.Spec.Recovery.Strict,
+		Mode:              template.Spec.Mode(),
 		Override:          template.Annotations[v1alpha1.AnnotationOverride],
 		MaxRemovedPercent: int(ptr.Deref(template.Spec.Rollout.MaxRemovedPercent, v1alpha1.DefaultMaxRemovedPercent)),
 	}
 }
-
-// holdsTemplate reports whether an earlier template may be rendered while the newest one is not usable.
-func (p Policy) holdsTemplate() bool { return !p.Strict }
-
-// runsCanary reports whether a new template goes to one pod first.
-func (p Policy) runsCanary() bool { return !p.Strict }
-
-// limitsRemovals reports whether MaxRemovedPercent applies.
-func (p Policy) limitsRemovals() bool { return !p.Strict }
-
-// PublishesWhileBlocked reports whether an acknowledged output gets its checkpoint while rendering fails. A
-// successor will need it, but ADR-0033 publishes nothing then.
-func (p Policy) PublishesWhileBlocked() bool { return !p.Strict }
 
 // refusalID returns the ID of a refusal, such as "7-1f2e3d4c5b6a". It depends on the last override that was used,
 // so an annotation that stays in place does not lift the same refusal a second time. It also depends on the hash of

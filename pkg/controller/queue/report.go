@@ -107,7 +107,7 @@ func (m *Machine) Report() QueueReport {
 	case m.blocked != nil:
 		r.Blocked = new(*m.blocked.failure)
 		r.BlockedIsOutdated = m.blocked.isExpired()
-	case r.TemplateFailure != nil && !m.latest.Policy.holdsTemplate():
+	case r.TemplateFailure != nil && !m.latest.Policy.Mode.HoldsTemplate():
 		// Strict mode has no earlier template to render, and must not publish once it has reported this failure.
 		// The remaining attempts in m.fallbacks still run, and the first that passes ends the block.
 		r.Blocked = new(*r.TemplateFailure)

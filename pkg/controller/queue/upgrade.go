@@ -24,7 +24,7 @@ func (m *Machine) isUpgrading() bool {
 	if m.base.Template == "" {
 		isOutdated = m.latest.OtherLibrary
 	}
-	return isOutdated && m.base.output == nil && m.latest.Policy.holdsTemplate()
+	return isOutdated && m.base.output == nil && m.latest.Policy.Mode.HoldsTemplate()
 }
 
 // upgradedBase returns the second candidate. It is meaningful only during an upgrade.

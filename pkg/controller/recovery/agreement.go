@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetmode"
 	"github.com/holdfast-project/holdfast/internal/stored/selection"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
@@ -28,8 +29,8 @@ type observation struct {
 	starting bool
 	// notReadyFor is how long the pod has been marked not Ready.
 	notReadyFor time.Duration
-	// strict is spec.recovery.strict at the time of the observation.
-	strict bool
+	// mode is the fleet's mode at the time of the observation.
+	mode fleetmode.Mode
 	// ignored is the reason why the pod does not block recovery, or empty. See ignore.go.
 	ignored string
 }
@@ -102,7 +103,7 @@ func (o observation) unreachableRefusal() *selection.Refusal {
 		refusal.Cause = selection.CausePodStarting
 		refusal.Transient = true
 		refusal.Remedy = "Wait for the pod's agent to start"
-	case !o.strict && o.pod.Status.NotReady:
+	case o.mode.IgnoresHarmlessPods() && o.pod.Status.NotReady:
 		// Transient refusals are retried often, so recovery continues as soon as the pod is ignored.
 		refusal.Transient = true
 		refusal.Remedy = fmt.Sprintf("Wait until the pod has been not Ready for %s", notReadyGrace)

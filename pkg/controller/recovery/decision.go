@@ -65,7 +65,7 @@ func (r *Recovery) selectCheckpoint(ctx context.Context, observed []observation,
 	var cache Cache
 	prepare := func(output *checkpoint.Output) (*fleet.Prepared, error) { return prepareCheckpoint(output, nil) }
 	validate := r.config.Check
-	if priority == check.Rehearsal && !r.config.Strict() {
+	if priority == check.Rehearsal && r.config.Mode().CachesReads() {
 		// Rehearsals repeat, so they reuse earlier results. A real recovery reads everything again, and postpones no check.
 		cache, validate = r.rehearsalMethod()
 		prepare = r.rehearsed.prepare
@@ -117,7 +117,7 @@ func (r *Recovery) chooseStored(
 	}
 
 	choice, refusal := selection.Choose(r.config.Template, snapshot, intent.Output())
-	if refusal == nil && len(choice.Damaged) > 0 && r.config.Strict() {
+	if refusal == nil && len(choice.Damaged) > 0 && !r.config.Mode().ToleratesUnrelatedDamage() {
 		refusal = &selection.Refusal{Cause: selection.CauseCheckpointDamaged, Checksum: intent.Checksum,
 			Message: "strict mode requires every listed checkpoint to be intact, but these are damaged: " + strings.Join(choice.Damaged, ", "),
 			Remedy:  "Restore them from a backup, remove them from status.retainedConfigs, or turn off spec.recovery.strict"}
@@ -219,11 +219,11 @@ func haproxyRefusal(choice *selection.Choice, target *fleet.Prepared, verdict ch
 // earlier holds the observations from the beginning of the same attempt, if any. A pod that was
 // unreachable and ignored then is not waited for again, unless the pod has changed or strict mode is now on.
 func (r *Recovery) observePods(ctx context.Context, maxAge time.Duration, earlier ...observation) (observed []observation) {
-	strict := r.config.Strict()
+	mode := r.config.Mode()
 	for _, m := range r.fleet.Members() {
 		starting := !m.StartBegan.IsZero()
 		if !starting || time.Since(m.StartBegan) >= callTimeout {
-			observed = append(observed, observation{pod: m.Pod, age: m.Age, starting: starting, notReadyFor: m.NotReadyFor, strict: strict})
+			observed = append(observed, observation{pod: m.Pod, age: m.Age, starting: starting, notReadyFor: m.NotReadyFor, mode: mode})
 		}
 	}
 
@@ -233,7 +233,7 @@ func (r *Recovery) observePods(ctx context.Context, maxAge time.Duration, earlie
 	for i := range observed {
 		o := &observed[i]
 		ignoredAsUnreachable := func(e observation) bool { return e.ignored != "" && e.isUnreachable() && e.pod == o.pod }
-		if j := slices.IndexFunc(earlier, ignoredAsUnreachable); j >= 0 && !strict {
+		if j := slices.IndexFunc(earlier, ignoredAsUnreachable); j >= 0 && mode.IgnoresHarmlessPods() {
 			*o = earlier[j]
 			continue
 		}

@@ -33,7 +33,7 @@ func (r *Recovery) authenticate(ctx context.Context, intent fencing.Intent) (s i
 	defer cancel()
 	var keys fencing.Keys
 	var keyErr, err error
-	needsKeys := (intent.Canary != nil || intent.Origin.HMAC != "") && !r.config.Strict()
+	needsKeys := (intent.Canary != nil || intent.Origin.HMAC != "") && r.config.Mode().UsesDeltas()
 	if needsKeys {
 		keys, keyErr = r.config.Keys(ctx)
 	}

@@ -6,6 +6,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/holdfast-project/holdfast/internal/haproxy/redact"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetmode"
 	"github.com/holdfast-project/holdfast/internal/stored/selection"
 	"github.com/holdfast-project/holdfast/test/framework/fleettest"
 )
@@ -71,7 +72,7 @@ func TestEventNotes_KeepEssentialsWhenTruncated(t *testing.T) {
 
 func TestEmitEvent_Deduplicates(t *testing.T) {
 	env := newTestEnv(t)
-	f := &Recovery{config: Config{Sink: env, Strict: env.strict.Load}}
+	f := &Recovery{config: Config{Sink: env, Mode: func() fleetmode.Mode { return fleetmode.Mode(env.strict.Load()) }}}
 	for _, step := range []struct {
 		reason, cause, text string
 		want                bool

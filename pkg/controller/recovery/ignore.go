@@ -39,7 +39,7 @@ func (o observation) isUnreachable() bool {
 // reasonWithoutTraffic returns why a pod that serves no traffic is ignored, or "" if it is not.
 func (o observation) reasonWithoutTraffic() string {
 	switch {
-	case o.strict:
+	case !o.mode.IgnoresHarmlessPods():
 		return ""
 	// The pod's status can be out of date, so a worker that the agent reports takes precedence.
 	case o.pod.Status.NeverStarted && (o.state == nil || !o.state.HAProxy.HasWorker()):
@@ -54,7 +54,7 @@ func (o observation) reasonWithoutTraffic() string {
 // Ready ends soon after the pod can be ignored.
 func (o observation) stateTimeout() time.Duration {
 	switch {
-	case o.strict:
+	case !o.mode.IgnoresHarmlessPods():
 		return callTimeout
 	case o.pod.Status.NeverStarted:
 		return notReadyTimeout
@@ -90,7 +90,7 @@ func describeIgnored(observed []observation) (pods []string) {
 func ignoreCanaryPod(observed []observation, templateUID string, record *fencing.CanaryRecord) {
 	for i := range observed {
 		o := &observed[i]
-		mayIgnore := record != nil && !o.strict && o.pod.UID == record.PodUID
+		mayIgnore := record != nil && o.mode.IgnoresHarmlessPods() && o.pod.UID == record.PodUID
 		if mayIgnore && o.validate(templateUID) == nil && o.state.AppliedPlanID == record.PlanID {
 			o.ignored = ignoredCanary
 		}
@@ -104,7 +104,7 @@ func ignorePodsBehind(observed []observation, templateUID, planID string, positi
 	recorded := api.Token{LeaderEpoch: position.Epoch, RenderSeq: position.Sequence}
 	for i := range observed {
 		o := &observed[i]
-		if o.strict || o.validate(templateUID) != nil {
+		if !o.mode.IgnoresHarmlessPods() || o.validate(templateUID) != nil {
 			continue
 		}
 

@@ -18,6 +18,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetmode"
 	"github.com/holdfast-project/holdfast/internal/stored/selection"
 	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -103,9 +104,9 @@ type Config struct {
 	Check func(ctx context.Context, output *checkpoint.Output, priority check.Priority) (check.Validation, error)
 	// Promoted receives a notification when a checkpoint was promoted.
 	Promoted <-chan struct{}
-	// Strict returns spec.recovery.strict of the newest template, so its result can change during a
+	// Mode returns the mode of the newest template, so its result can change during a
 	// term. It must not block.
-	Strict func() bool
+	Mode func() fleetmode.Mode
 	// Keys reads the keys that authenticate the intent's canary and origin.
 	Keys func(ctx context.Context) (fencing.Keys, error)
 }
@@ -127,8 +128,8 @@ type Recovery struct {
 	activation       *activation
 	endpointsProblem error
 
-	// Only Run accesses the fields in this group. strict is the last seen value of Config.Strict.
-	strict      bool
+	// Only Run accesses the fields in this group. mode is the last seen value of Config.Mode.
+	mode        fleetmode.Mode
 	lastAttempt time.Time
 	// active is the desired value of Intent.Active, or nil if no checkpoint is in use. activeDirty
 	// is true until that value has been written to the Lease.
@@ -147,7 +148,7 @@ type Recovery struct {
 // New returns a Recovery that starts no pod until Activate is called.
 func New(f *fleet.Fleet, config Config, metrics *Metrics) *Recovery {
 	config.DriftInterval = cmp.Or(config.DriftInterval, fleet.DefaultDriftInterval)
-	r := &Recovery{fleet: f, config: config, metrics: metrics, changed: f.PodsChanged, strict: config.Strict()}
+	r := &Recovery{fleet: f, config: config, metrics: metrics, changed: f.PodsChanged, mode: config.Mode()}
 	r.rehearsed.completeDue = time.Now().Add(completeRehearsalInterval)
 	return r
 }
@@ -196,8 +197,8 @@ func (r *Recovery) Activate(reason, message string) {
 // syncRecovery attempts or finishes recovery as needed and returns the time until the next call is
 // due. ctx lasts for the term. recoveryCtx is also canceled by StopRecovery.
 func (r *Recovery) syncRecovery(ctx, recoveryCtx context.Context) time.Duration {
-	if strict := r.config.Strict(); strict != r.strict {
-		r.strict = strict
+	if mode := r.config.Mode(); mode != r.mode {
+		r.mode = mode
 		r.changed.Raise()
 	}
 
@@ -238,8 +239,7 @@ func (r *Recovery) attemptRecovery(ctx, recoveryCtx context.Context, cause activ
 	}
 
 	bootstrap, refusals := checkAgreement(observed, r.config.Template.UID, nil)
-	if len(bootstrap) == 0 && r.config.Strict() {
-		// Strict mode (ADR-0033) reports that no checkpoint qualifies even if no pod needs one yet.
+	if len(bootstrap) == 0 && !r.config.Mode().WarnsOnlyForWaitingPods() {
 		_, err := r.selectCheckpoint(recoveryCtx, observed, check.Recovery)
 		if refusal, ok := errors.AsType[*selection.Refusal](err); ok && recoveryCtx.Err() == nil {
 			report(refusal)

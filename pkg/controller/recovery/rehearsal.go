@@ -239,7 +239,7 @@ func (r *Recovery) maxStateAge() time.Duration {
 	if r.fleet.Deployed() != nil {
 		return r.config.DriftInterval + callTimeout // the next drift check may be about to end
 	}
-	if r.config.Strict() {
+	if !r.config.Mode().ReusesDriftChecks() {
 		return 0
 	}
 	return r.config.DriftInterval / 2 // no drift checks run, so each periodic rehearsal must cause a verification

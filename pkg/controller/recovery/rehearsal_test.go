@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/haproxy/check"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetmode"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/test/framework/fleettest"
@@ -196,7 +197,7 @@ func TestSelectCheckpoint_RecoveryAndStrictModeReadNoCache(t *testing.T) {
 	for _, strict := range []bool{false, true} {
 		verifications := 0
 		r.config.Cache = failingCache{verifications: &verifications}
-		r.config.Strict = func() bool { return strict }
+		r.config.Mode = func() fleetmode.Mode { return fleetmode.Mode(strict) }
 		for _, priority := range []check.Priority{check.Recovery, check.Rehearsal} {
 			_, err := r.selectCheckpoint(t.Context(), nil, priority)
 			if want := !strict && priority == check.Rehearsal; (err != nil) != want {
@@ -222,7 +223,7 @@ func TestRehearsal_ReusesVerdictOfDeployingTerm(t *testing.T) {
 		var got method
 		outcome := check.Valid
 		var preempted error
-		r := New(running.Fleet, Config{Cache: failingCache{}, Strict: func() bool { return false }}, nil)
+		r := New(running.Fleet, Config{Cache: failingCache{}, Mode: func() fleetmode.Mode { return fleetmode.Default }}, nil)
 		r.config.Check = func(_ context.Context, _ *checkpoint.Output, priority check.Priority) (check.Validation, error) {
 			got.Checks = append(got.Checks, priority)
 			return check.Validation{Outcome: outcome}, preempted

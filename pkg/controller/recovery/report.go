@@ -82,7 +82,9 @@ const eventRepeatInterval = 5 * time.Minute
 // eventRepeatInterval or, in strict mode, at any time. It reports whether the event was sent.
 func (r *Recovery) emitEvent(reason, dedupKey, note string) bool {
 	key := [2]string{reason, dedupKey}
-	if last, known := r.reported[key]; known && (time.Since(last) < eventRepeatInterval || r.config.Strict()) {
+	last, wasSent := r.reported[key]
+	isRepeatDue := time.Since(last) >= eventRepeatInterval && r.config.Mode().RepeatsEvents()
+	if wasSent && !isRepeatDue {
 		return false
 	}
 	if r.reported == nil || len(r.reported) >= maxReportedEvents {

@@ -129,7 +129,7 @@ func (r *Recovery) readVerified(
 }
 
 // ReadNewest reads and verifies the newest checkpoint outside a term, and returns its name. The output is nil if there
-// is no checkpoint, if it is damaged, or if its name is known. Of config, it uses Template, Haptic, Core and Strict.
+// is no checkpoint, if it is damaged, or if its name is known. Of config, it uses Template, Haptic, Core and Mode.
 func ReadNewest(ctx context.Context, config Config, known string) (name string, _ *checkpoint.Output, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, 3*callTimeout)
 	defer cancel()

@@ -94,7 +94,7 @@ func (r *Recovery) readSnapshot(ctx context.Context, intent fencing.Intent, othe
 
 // verify is pack.Restore. Outside strict mode, it reuses the last result if the objects are equal byte for byte.
 func (r *Recovery) verify(b checkpoint.Bundle) (checkpoint.Verification, *checkpoint.Output) {
-	if r.config.Cache == nil || r.config.Strict() {
+	if r.config.Cache == nil || !r.config.Mode().CachesReads() {
 		return pack.Restore(b)
 	}
 	return r.config.Cache.Verify(b)
@@ -104,7 +104,7 @@ func (r *Recovery) verify(b checkpoint.Bundle) (checkpoint.Verification, *checkp
 // read only when it is to be used.
 func (r *Recovery) isKeptForRollback(pointers []checkpoint.Pointer, i int) bool {
 	const predecessor = 1 // index 0 is the newest checkpoint
-	return i > predecessor && !pointers[i].ReplacedAt.IsZero() && !r.config.Strict()
+	return i > predecessor && !pointers[i].ReplacedAt.IsZero() && r.config.Mode().KeepsHistory()
 }
 
 // LoadCheckpoint restores the output that an intent names from its checkpoint.

@@ -14,6 +14,7 @@ import (
 	clienttesting "k8s.io/client-go/testing"
 
 	hapticfake "github.com/holdfast-project/holdfast/generated/clientset/versioned/fake"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetmode"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/fleettest"
 )
@@ -97,7 +98,7 @@ func TestReadSnapshot_SkipsEarlierCheckpoints(t *testing.T) {
 			t.Fatal(err)
 		}
 		r := newReadOnlyRecovery(env.store.haptic, env.store.core)
-		r.config.Strict = func() bool { return strict }
+		r.config.Mode = func() fleetmode.Mode { return fleetmode.Mode(strict) }
 		snapshot, err := r.readSnapshot(t.Context(), env.intent, maxCheckpoints, nil)
 		if err != nil {
 			t.Fatal(err)

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetmode"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/internal/stored/selection"
 	"github.com/holdfast-project/holdfast/test/framework/fleettest"
@@ -72,7 +73,7 @@ func TestRecovery_StrictModeWarnsOnceWithoutBootstrapPod(t *testing.T) {
 func TestEmitEvent_RepeatsUnlessStrict(t *testing.T) {
 	for _, strict := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			config := Config{Sink: newTestEnv(t), Strict: func() bool { return strict }}
+			config := Config{Sink: newTestEnv(t), Mode: func() fleetmode.Mode { return fleetmode.Mode(strict) }}
 			f := &Recovery{config: config}
 			f.emitEvent(selection.EventActive, "key", "note")
 			time.Sleep(eventRepeatInterval)

@@ -24,6 +24,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/client"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetmode"
 	"github.com/holdfast-project/holdfast/pkg/controller/fleet"
 	"github.com/holdfast-project/holdfast/test/framework/fakeagent"
 )
@@ -303,7 +304,7 @@ func (e *testEnv) startFleet() *runningFleet {
 	f := fleet.New(fleet.Settings{Template: web}, fleet.Dependencies{Agents: e, Term: e, Sink: e, Pods: e.discovered})
 	running := &runningFleet{end: cancel, ended: make(chan struct{}), Fleet: f, Recovery: New(f, Config{
 		Template: web, Term: e, Haptic: e.store.haptic, Core: e.store.core, Sink: e, Pods: e.discovered, Selector: labels.Everything, Check: e.checkOutput, Promoted: e.promoted,
-		Strict: e.strict.Load,
+		Mode: func() fleetmode.Mode { return fleetmode.Mode(e.strict.Load()) },
 	}, metrics)}
 	go func() {
 		defer close(running.ended)

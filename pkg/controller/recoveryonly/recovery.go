@@ -90,10 +90,10 @@ func (r *recoveryController) sync(ctx context.Context) error {
 	return nil
 }
 
-// permitsStandIn reports whether the recovery controller may lead. In strict mode, a recovery requires a failed render
-// (ADR-0033). Without leader election, a claim would fence a controller that still runs.
+// permitsStandIn reports whether the recovery controller may lead. Without leader election, a claim would fence a
+// controller that still runs.
 func permitsStandIn(template *v1alpha1.HAProxyTemplateConfig) bool {
-	return !template.Spec.Recovery.Strict && ptr.Deref(template.Spec.Controller.LeaderElection.Enabled, true)
+	return template.Spec.Mode().RecoversWithoutLeader() && ptr.Deref(template.Spec.Controller.LeaderElection.Enabled, true)
 }
 
 // isLeaderless reports whether no controller has renewed the leader-election Lease for leaderlessDelay. It skips

@@ -19,6 +19,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/endpoints/sender"
 	"github.com/holdfast-project/holdfast/internal/haproxy/check"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/stored/fleetmode"
 	"github.com/holdfast-project/holdfast/internal/stored/selection"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller/election"
@@ -71,7 +72,7 @@ func (r *Replica) Announce(ctx context.Context, template *v1alpha1.HAProxyTempla
 // NewPublishClients returns the clients with which one term reads and writes checkpoints.
 func (r *Replica) NewPublishClients(template *v1alpha1.HAProxyTemplateConfig) publish.Clients {
 	clients := publish.NewClients(r.Haptic, r.Kubernetes, template.Namespace)
-	clients.Strict = func() bool { return cmp.Or(r.Templates.Current(), template).Spec.Recovery.Strict }
+	clients.Mode = func() fleetmode.Mode { return cmp.Or(r.Templates.Current(), template).Spec.Mode() }
 	clients.Pinned = func(pointer checkpoint.Pointer) bool {
 		// Without the intent's checksum, a pin to the current checkpoint matches nothing. That is harmless, because
 		// a promotion keeps the intent's checkpoint anyway.
@@ -102,7 +103,7 @@ func (r *Replica) NewFleet(
 		Template: settings.Template, DriftInterval: driftInterval, PublishInterval: settings.Interval,
 		Term: term, Haptic: r.Haptic, Core: r.Kubernetes, Sink: sink, Pods: r.Pods.Pods, Selector: r.Pods.Selector,
 		Check: r.Checker.Check, Promoted: promoted, Keys: secrets.ReadKeys,
-		Cache: &clients, Strict: clients.Strict,
+		Cache: &clients, Mode: clients.Mode,
 	}, r.RecoveryMetrics)
 }
 

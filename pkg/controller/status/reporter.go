@@ -213,7 +213,7 @@ func (r *Reporter) emitWarnings(s State) {
 // reportIgnoredPin emits one event for each pin in strict mode.
 func (r *Reporter) reportIgnoredPin(template *v1alpha1.HAProxyTemplateConfig) {
 	pin := template.Annotations[v1alpha1.AnnotationPin]
-	isIgnored := pin != template.Pin() // Pin returns "" in strict mode
+	isIgnored := pin != "" && !template.Spec.Mode().HonorsPins()
 	if r.isNew(v1alpha1.AnnotationPin, pin) && isIgnored {
 		r.EventWithViews(nil, corev1.EventTypeWarning, string(fleetstatus.ReasonPinIgnored),
 			"The annotation "+v1alpha1.AnnotationPin+" is ignored, because spec.recovery.strict is true. Remove it, or it takes effect when strict mode is turned off")

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/holdfast-project/holdfast/internal/stored/fleetmode"
 )
 
 // Kind names, as used in owner references and in FileReference.
@@ -71,10 +73,13 @@ const AnnotationPinReason = "haproxy-haptic.org/pin-reason"
 // PinCurrent is the value of AnnotationPin that pauses a fleet at its intended output.
 const PinCurrent = "current"
 
+// Mode returns the mode that spec.recovery.strict selects.
+func (s *HAProxyTemplateConfigSpec) Mode() fleetmode.Mode { return fleetmode.Mode(s.Recovery.Strict) }
+
 // Pin returns the pin that is in force, or "" if there is none. Strict mode ignores AnnotationPin.
 // t may be nil.
 func (t *HAProxyTemplateConfig) Pin() string {
-	if t == nil || t.Spec.Recovery.Strict {
+	if t == nil || !t.Spec.Mode().HonorsPins() {
 		return ""
 	}
 	return t.Annotations[AnnotationPin]
