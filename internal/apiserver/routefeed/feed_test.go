@@ -481,7 +481,7 @@ func TestFeed_DoubtsWhatHappenedAfterTheLastReport(t *testing.T) {
 					o.Intent.CanaryEnded = tc.canary
 					o.Report.Pods = append(slices.Repeat([]fleetstatus.Pod{{Ready: true, Progress: current}}, others), tc.pod)
 					o.Report.Evidence.Since = reported
-					o.Report.Succeed(nil, reported)
+					o.Report.Follow(nil, reported)
 					o.Status.Proxies = &views.Proxies{Pods: []views.Proxy{{Ready: true}}}
 					w.observe("edge", o)
 					w.expect("", "pay edge Served "+tc.want)

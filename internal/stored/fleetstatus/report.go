@@ -135,10 +135,10 @@ func (r *LeaderReport) SetPods(pods []Pod) {
 	r.Pods = pods
 }
 
-// Succeed prepares r to replace the stored report, which may be nil. A verdict with the same status, and an input that
+// Follow prepares r to replace the stored report, which may be nil. A verdict with the same status, and an input that
 // is still held, keep their Since. The others get now. A leader that has no output yet keeps the stored Routing,
 // EmptyBackends and Held, and one without a rehearsal keeps the stored one. The lists and texts are cut to their bounds.
-func (r *LeaderReport) Succeed(stored *LeaderReport, now time.Time) {
+func (r *LeaderReport) Follow(stored *LeaderReport, now time.Time) {
 	if stored == nil || stored.TemplateUID != r.TemplateUID {
 		stored = &LeaderReport{}
 	}
@@ -201,7 +201,7 @@ func (r *LeaderReport) AuthRestarts() string {
 }
 
 // Expire drops the verdicts of a report that is older than MaxAge. Readers have seen them as Unknown in the meantime,
-// so Succeed must give the next verdicts a new transition time.
+// so Follow must give the next verdicts a new transition time.
 func (r *LeaderReport) Expire() {
 	for _, v := range r.verdicts() {
 		*v = Verdict{}

@@ -36,38 +36,38 @@ func TestPodOf_RebootIsNoAuthRestart(t *testing.T) {
 	}
 }
 
-func TestSucceed_ForgetsOldAuthRestarts(t *testing.T) {
+func TestFollow_ForgetsOldAuthRestarts(t *testing.T) {
 	for age, want := range map[time.Duration]bool{restartMemory: true, restartMemory + time.Second: false} {
 		r := healthyReport()
 		r.Pods[0].AuthRestarted = start
-		r.Succeed(nil, start.Add(age))
+		r.Follow(nil, start.Add(age))
 		if got := r.AuthRestarts(); (got != "") != want {
 			t.Errorf("AuthRestarts() = %q after %s, want a message: %t", got, age, want)
 		}
 	}
 }
 
-func TestSucceed_DatesOnlyTransitions(t *testing.T) {
+func TestFollow_DatesOnlyTransitions(t *testing.T) {
 	later := start.Add(time.Hour)
 	stored := healthyReport()
-	stored.Succeed(nil, start)
+	stored.Follow(nil, start)
 	next := healthyReport()
 	next.SetPods(nil)
 	next.Rehearsal.Since = later
-	next.Succeed(stored, later)
+	next.Follow(stored, later)
 	got := []time.Time{next.Serving.Since, next.Rendering.Since, next.Held[0].Since, next.Rehearsal.Since}
 	if diff := cmp.Diff([]time.Time{later, start, start, start}, got); diff != "" {
 		t.Errorf("times (-want +got):\n%s", diff)
 	}
 
 	stored.Expire()
-	next.Succeed(stored, later)
+	next.Follow(stored, later)
 	if !next.Rendering.Since.Equal(later) {
 		t.Errorf("after an expired report, Rendering is True since %s, want %s", next.Rendering.Since, later)
 	}
 }
 
-func TestSucceed_BoundsListsAndKeepsFailingPods(t *testing.T) {
+func TestFollow_BoundsListsAndKeepsFailingPods(t *testing.T) {
 	long := strings.Repeat("é", 5000)
 	r := healthyReport()
 	var pods []Pod
@@ -76,7 +76,7 @@ func TestSucceed_BoundsListsAndKeepsFailingPods(t *testing.T) {
 		r.Held = append(r.Held, HeldChange{Input: long, Reason: "CheckFailed"})
 	}
 	r.SetPods(append(pods, Pod{Name: "z", Ready: true, Progress: Progress{State: PodOverdue}}))
-	r.Succeed(nil, start)
+	r.Follow(nil, start)
 	got := Decode(r.Encode())
 	if got == nil || got.Pods[0].Name != "z" || got.OmittedPods != 501-MaxListed || got.OmittedHeld != 501-MaxListed || got.ReadyPods != 501 {
 		t.Errorf("decoded report = %.500v", got)
@@ -110,7 +110,7 @@ func FuzzDecode(f *testing.F) {
 		next := healthyReport()
 		next.Routing = nil
 		next.Rehearsal = nil
-		next.Succeed(stored, start)
+		next.Follow(stored, start)
 		if Decode(next.Encode()) == nil {
 			t.Errorf("a leader cannot write a valid report after %q", text)
 		}

@@ -38,7 +38,7 @@ func TestReportEndpoints(t *testing.T) {
 			reportEndpoints(report, &pods[i], namesServices, sender)
 		}
 		report.SetPods(pods)
-		report.Succeed(nil, time.Time{})
+		report.Follow(nil, time.Time{})
 		return report
 	}
 	healthy := compose(fixedSender{pods: statuses{"a": current, "b": current}}, true)

@@ -44,7 +44,7 @@ func (w *ReportWriter) Sync(ctx context.Context, report fleetstatus.LeaderReport
 		w.stored.Expire()
 	}
 
-	report.Succeed(w.stored, now) // as its successor, inherit the transition times of the stored report
+	report.Follow(w.stored, now) // inherit the transition times of the stored report
 	if now.Before(w.DueAt()) && !report.Supersedes(w.stored) {
 		return nil
 	}
