@@ -21,7 +21,7 @@ func (o *Options) newRouteFeed(cluster *restclient.Config, caches *viewfeed.View
 		return nil, nil
 	}
 
-	grants, err := routefeed.ParseGrants(o.RouteFleets)
+	allowed, err := routefeed.ParseAllowedNamespaces(o.RouteFleets)
 	if err != nil {
 		return nil, fmt.Errorf("--route-fleets: %w", err)
 	}
@@ -36,7 +36,7 @@ func (o *Options) newRouteFeed(cluster *restclient.Config, caches *viewfeed.View
 	if err != nil {
 		return nil, fmt.Errorf("creating the client for the Gateway API: %w", err)
 	}
-	return routefeed.New(client, dynamicClient, grants, caches), nil
+	return routefeed.New(client, dynamicClient, allowed, caches), nil
 }
 
 // routeStorage returns the storage for ServedRoutes. A view is in a tenant's namespace, but any fleet may contribute to

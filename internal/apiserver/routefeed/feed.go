@@ -36,12 +36,13 @@ const (
 	gatewayListTimeout = 10 * time.Second
 )
 
-// Grants maps the namespace of a fleet to the namespaces on which it may report. The set can have metav1.NamespaceAll.
-type Grants map[string]sets.Set[string]
+// AllowedNamespaces maps the namespace of a fleet to the namespaces on which it may report.
+// The set can have metav1.NamespaceAll.
+type AllowedNamespaces map[string]sets.Set[string]
 
-// ParseGrants parses entries of the form FLEET_NAMESPACE or FLEET_NAMESPACE=NAMESPACE.
-func ParseGrants(entries []string) (Grants, error) {
-	grants := Grants{}
+// ParseAllowedNamespaces parses entries of the form FLEET_NAMESPACE or FLEET_NAMESPACE=NAMESPACE.
+func ParseAllowedNamespaces(entries []string) (AllowedNamespaces, error) {
+	allowed := AllowedNamespaces{}
 	for _, entry := range entries {
 		fleet, namespace, limited := strings.Cut(entry, "=")
 		validFleet := len(validation.IsDNS1123Label(fleet)) == 0
@@ -50,9 +51,9 @@ func ParseGrants(entries []string) (Grants, error) {
 			return nil, fmt.Errorf("found %q, expected FLEET_NAMESPACE or FLEET_NAMESPACE=NAMESPACE", entry)
 		}
 
-		grants[fleet] = grants[fleet].Union(sets.New(namespace))
+		allowed[fleet] = allowed[fleet].Union(sets.New(namespace))
 	}
-	return grants, nil
+	return allowed, nil
 }
 
 // Store gives access to the fleets' stored objects. It is implemented by viewfeed.Feed.
@@ -65,14 +66,14 @@ type Store interface {
 type Feed struct {
 	client  kubernetes.Interface
 	dynamic dynamic.Interface
-	grants  Grants
+	allowed AllowedNamespaces
 	cache   *viewcache.Cache[views.ServedRoute, *views.ServedRoute]
 	started time.Time
 	// inbox has the newest *inventory.Observation of each fleet until it is applied.
 	inbox  sync.Map
 	wakeup wakeup.Signal
-	// withoutGrant has the name of each fleet that uses the Ingress library, but has no grant.
-	withoutGrant sync.Map
+	// unlisted has the name of each fleet that uses the Ingress library, but whose namespace is not a key of allowed.
+	unlisted sync.Map
 
 	mu     sync.Mutex
 	fleets map[types.NamespacedName]*fleet
@@ -87,9 +88,9 @@ type Feed struct {
 }
 
 // New returns a Feed. Call Run to start it.
-func New(client kubernetes.Interface, dynamicClient dynamic.Interface, grants Grants, all *viewfeed.Views) *Feed {
+func New(client kubernetes.Interface, dynamicClient dynamic.Interface, allowed AllowedNamespaces, all *viewfeed.Views) *Feed {
 	f := &Feed{
-		client: client, dynamic: dynamicClient, grants: grants, cache: all.Routes, started: time.Now(), wakeup: wakeup.New(),
+		client: client, dynamic: dynamicClient, allowed: allowed, cache: all.Routes, started: time.Now(), wakeup: wakeup.New(),
 		fleets: map[types.NamespacedName]*fleet{}, viewKeys: sets.New[viewKey](), oldestDeleted: map[string]time.Time{},
 	}
 
@@ -117,13 +118,13 @@ func New(client kubernetes.Interface, dynamicClient dynamic.Interface, grants Gr
 func (f *Feed) Observe(namespace, template string, o *inventory.Observation) {
 	k := types.NamespacedName{Namespace: namespace, Name: template}
 	switch {
-	case f.grants[namespace] != nil:
+	case f.allowed[namespace] != nil:
 		f.inbox.Store(k, o)
 		f.wakeup.Raise()
 	case o != nil && slices.ContainsFunc(o.Checkpoints, hasOutcomes):
-		f.withoutGrant.Store(k, nil)
+		f.unlisted.Store(k, nil)
 	default:
-		f.withoutGrant.Delete(k)
+		f.unlisted.Delete(k)
 	}
 }
 
@@ -131,9 +132,9 @@ func hasOutcomes(v *views.RetainedCheckpoint) bool {
 	return slices.ContainsFunc(v.Status.StoredFiles, func(file views.ArtifactStatus) bool { return file.Path == plan.OutcomesPath })
 }
 
-// Unlisted returns the namespaces of the fleets that use the Ingress library, but have no grant.
+// Unlisted returns the namespaces of the fleets that use the Ingress library, but may report on no namespace.
 func (f *Feed) Unlisted() (namespaces []string) {
-	for k := range f.withoutGrant.Range {
+	for k := range f.unlisted.Range {
 		namespaces = append(namespaces, k.(types.NamespacedName).Namespace)
 	}
 	return namespaces
@@ -155,7 +156,7 @@ func (f *Feed) Run(ctx context.Context, store Store) {
 	// Each fleet namespace reads its checkpoints in its own goroutine. A slow read then delays neither other namespaces nor
 	// applyObservations, which stops the views from reporting access that may be outdated.
 	var readers []wakeup.Signal
-	for namespace := range f.grants {
+	for namespace := range f.allowed {
 		signal := wakeup.New()
 		readers = append(readers, signal)
 		running.Go(func() { repeat(ctx, signal, func() { f.readCheckpoints(ctx, store, namespace) }) })

@@ -80,12 +80,12 @@ func run(t *testing.T, forbidden string, test func(w *world)) {
 		w.cluster.PrependReactor("list", forbidden, func(a clienttesting.Action) (bool, runtime.Object, error) {
 			return true, nil, apierrors.NewForbidden(a.GetResource().GroupResource(), "", errors.New("withheld"))
 		})
-		grants, err := ParseGrants([]string{"edge", "partner=shared"})
+		allowed, err := ParseAllowedNamespaces([]string{"edge", "partner=shared"})
 		w.must(err)
 		w.crds = newGatewayCluster()
 		w.all = viewfeed.NewViews(time.Now(), viewfeed.NewMetrics(nil))
 		w.cache = w.all.Routes
-		w.Feed = New(w.cluster, w.crds, grants, w.all)
+		w.Feed = New(w.cluster, w.crds, allowed, w.all)
 		defer w.all.Close()
 		go w.Feed.Run(t.Context(), w)
 		synctest.Wait()
@@ -257,7 +257,7 @@ func TestFeed_ExplainsUnservedIngresses(t *testing.T) {
 	})
 }
 
-func TestFeed_NamesFleetsWithoutAGrant(t *testing.T) {
+func TestFeed_NamesUnlistedFleets(t *testing.T) {
 	run(t, "", func(w *world) {
 		withoutIngresses := w.store("custom", "1")
 		withoutIngresses.Checkpoints[0].Status.StoredFiles = nil

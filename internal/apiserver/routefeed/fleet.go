@@ -34,8 +34,8 @@ const readTimeout = 30 * time.Second
 // fleet holds the state of one template. Feed.mu guards it.
 type fleet struct {
 	types.NamespacedName
-	// granted has the namespaces on which the fleet may report, or metav1.NamespaceAll.
-	granted  sets.Set[string]
+	// allowed has the namespaces on which the fleet may report, or metav1.NamespaceAll.
+	allowed  sets.Set[string]
 	observed *inventory.Observation
 	// stale is true while the watches of the fleet's namespace fail.
 	stale bool
@@ -58,7 +58,7 @@ type fleet struct {
 }
 
 func (fl *fleet) mayReportOn(namespace string) bool {
-	return fl.granted.HasAny(metav1.NamespaceAll, namespace)
+	return fl.allowed.HasAny(metav1.NamespaceAll, namespace)
 }
 
 func (fl *fleet) watches(namespace string) bool {
@@ -127,7 +127,7 @@ func (f *Feed) applyObservations() {
 		switch o := value.(*inventory.Observation); {
 		case o != nil:
 			if f.fleets[k] == nil {
-				f.fleets[k] = &fleet{NamespacedName: k, granted: f.grants[k.Namespace]}
+				f.fleets[k] = &fleet{NamespacedName: k, allowed: f.allowed[k.Namespace]}
 			}
 
 			f.fleets[k].observed = o
