@@ -1,7 +1,7 @@
 // Package controller runs the controller process for one HAProxyTemplateConfig.
 //
 // Controller reads the flags, runs the preflight checks, and starts the clients and watches that outlive a term
-// (package replica). A candidate takes part in leader election, and runs a leader.Term for each term that it wins.
+// (package replica). An electionCandidate takes part in leader election, and runs a leader.Term for each term that it wins.
 //
 // On a graceful stop, the leader finishes its last deployment and publishes the newest
 // receipt before it releases the Lease. A change of the template's UID or of its controller

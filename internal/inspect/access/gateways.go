@@ -43,7 +43,7 @@ func (t *Table) routesFor(site model.SiteName, path string) (found []possibleRou
 	return slices.DeleteFunc(found, func(r possibleRoute) bool { return r.redirectsToHTTPS })
 }
 
-// routesByScheme is possibleRoutes for hosts of both kinds. Each candidate with conditions may or may not match.
+// routesByScheme is possibleRoutes for hosts of both kinds. A match with conditions may or may not apply.
 func (t *Table) routesByScheme(scheme, host, path string) (found []possibleRoute) {
 	s := t.site(host)
 	if !s.IsGatewayHost() {
@@ -56,7 +56,7 @@ func (t *Table) routesByScheme(scheme, host, path string) (found []possibleRoute
 
 	for _, name := range s.Tables[scheme] {
 		table := cmp.Or(t.sites[name], noSite)
-		for _, r := range t.candidates(table, path) {
+		for _, r := range t.routesOfMatches(table, path) {
 			if r.redirectsToHTTPS && scheme == model.HTTPS {
 				r = t.afterProxy(r)
 			}
@@ -123,8 +123,8 @@ func (t *Table) choicesIf(when rows.Conditions, value string) (found []rows.Choi
 	return found
 }
 
-// candidates returns the most open backend of each candidate that a request for a path may take in a table.
-func (t *Table) candidates(table *rows.Site, path string) (found []possibleRoute) {
+// routesOfMatches returns the most open backend of each match that a request for a path may take in a table.
+func (t *Table) routesOfMatches(table *rows.Site, path string) (found []possibleRoute) {
 	for _, c := range t.choicesFor(table, path) {
 		r := possibleRoute{pattern: string(c.When), when: c.When, Access: t.access(table, c.Route)}
 		if c.IsIdle() || r.isUnserved() {

@@ -25,7 +25,7 @@ func mixedTable(ingresses int, tables string) *Table {
 	return New(p, s.content, nil)
 }
 
-func TestTable_ReadsCandidates(t *testing.T) {
+func TestTable_ReadsMatches(t *testing.T) {
 	row := func(digest, token, weight string) string {
 		return digest + "~a@http/ @key:%20" + token + "%0C" + toWeb + "%0A*100*" + weight + ":" + toWeb + "*100:" + toNext + "\n"
 	}

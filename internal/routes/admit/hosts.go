@@ -148,13 +148,13 @@ func (h *Hosts) recordOldest(m *Member, revision *parse.Declaration, rule parse.
 		return
 	}
 
-	candidate := h.candidateOf(revision, rule)
-	isKeptByOther := h.kept[host] != candidate && !givesWay(h.kept[host], candidate)
-	if isKeptByOther || !givesWay(h.oldest[host].owner, candidate) {
+	contender := h.contenderOf(revision, rule)
+	isKeptByOther := h.kept[host] != contender && !givesWay(h.kept[host], contender)
+	if isKeptByOther || !givesWay(h.oldest[host].owner, contender) {
 		return
 	}
 
-	h.oldest[host] = claimant{Member: m, owner: candidate}
+	h.oldest[host] = claimant{Member: m, owner: contender}
 	if site := h.sites[host]; site != nil {
 		h.setOwner(site)
 	}
@@ -165,7 +165,7 @@ func (h *Hosts) recordOldest(m *Member, revision *parse.Declaration, rule parse.
 // while an edit that adds this host waits, unless the edit also protects it.
 func (h *Hosts) editMayReserve(edit *parse.Declaration, rule parse.Rule) bool {
 	host := rule.Claim()
-	if h.OwnerOf(host).IsZero() || h.kept[host] == h.candidateOf(edit, rule) {
+	if h.OwnerOf(host).IsZero() || h.kept[host] == h.contenderOf(edit, rule) {
 		return true
 	}
 	return edit.Protects() && h.MayUse(rule.Claimant(edit.Namespace), rule.Site)

@@ -20,8 +20,8 @@ import (
 // A host without a rule belongs to the owner of its wildcard. Other namespaces can be guests: on a shared host, or if they
 // have the Gateway. This file carries the owners from one output to the next, for the second case.
 
-// candidateOf returns the owner that a host gets if a rule wins it. On an assigned host, guests act for the assigned owner.
-func (h *Hosts) candidateOf(revision *parse.Declaration, rule parse.Rule) model.Owner {
+// contenderOf returns the owner that a host gets if a rule wins it. On an assigned host, guests act for the assigned owner.
+func (h *Hosts) contenderOf(revision *parse.Declaration, rule parse.Rule) model.Owner {
 	assigned := h.assignedOwner(rule.Claim())
 	assistsTenants := revision.Auxiliary && rule.Tenant == "" && h.GatewayNamespaceOf(rule.Site) == revision.Namespace
 	cannotGain := rule.KeepsOnly && h.previous[rule.Claim()].Namespace != revision.Namespace
@@ -31,10 +31,10 @@ func (h *Hosts) candidateOf(revision *parse.Declaration, rule parse.Rule) model.
 	return model.Owner{Namespace: cmp.Or(assigned, rule.Claimant(revision.Namespace)), ByRoutes: rule.Site.IsTable()}
 }
 
-// givesWay reports whether the current owner of a host, which may be nobody, lets a later candidate have it.
-func givesWay(current, candidate model.Owner) bool {
+// givesWay reports whether the current owner of a host, which may be nobody, lets a later contender have it.
+func givesWay(current, contender model.Owner) bool {
 	if current == model.AnyRoutes {
-		return candidate.ByRoutes && candidate != model.AnyRoutes
+		return contender.ByRoutes && contender != model.AnyRoutes
 	}
 	return current.IsZero()
 }
@@ -67,20 +67,20 @@ func (h *Hosts) keepOwners(members []*Member, rendered []*parse.Declaration) (de
 			return
 		}
 
-		candidate := h.candidateOf(revision, rule)
-		addsPaths := revision.AddsPaths && candidate != model.AnyRoutes && h.GatewayNamespaceOf(rule.Site) == namespace
+		contender := h.contenderOf(revision, rule)
+		addsPaths := revision.AddsPaths && contender != model.AnyRoutes && h.GatewayNamespaceOf(rule.Site) == namespace
 		switch {
-		case candidate == previous:
-			h.kept[host] = candidate
-		case candidate.ByRoutes != previous.ByRoutes && namespace == previous.Namespace:
-			if givesWay(otherKind[host], candidate) {
-				otherKind[host] = candidate
+		case contender == previous:
+			h.kept[host] = contender
+		case contender.ByRoutes != previous.ByRoutes && namespace == previous.Namespace:
+			if givesWay(otherKind[host], contender) {
+				otherKind[host] = contender
 			}
 		case addsPaths && h.mayReturn(previous, host):
 			withAddedPaths.Insert(host)
-		case candidate == model.AnyRoutes, candidate.ByRoutes && h.isGuest(namespace, rule.Site):
-			if givesWay(guests[host], candidate) {
-				guests[host] = candidate
+		case contender == model.AnyRoutes, contender.ByRoutes && h.isGuest(namespace, rule.Site):
+			if givesWay(guests[host], contender) {
+				guests[host] = contender
 			}
 		}
 	}
@@ -101,8 +101,8 @@ func (h *Hosts) keepOwners(members []*Member, rendered []*parse.Declaration) (de
 		}
 	}
 
-	for host, candidate := range otherKind {
-		h.kept[host] = cmp.Or(h.kept[host], candidate)
+	for host, contender := range otherKind {
+		h.kept[host] = cmp.Or(h.kept[host], contender)
 	}
 
 	detached = h.keepDetachedHosts(members, renderedHosts)
@@ -113,9 +113,9 @@ func (h *Hosts) keepOwners(members []*Member, rendered []*parse.Declaration) (de
 		}
 	}
 
-	for host, candidate := range guests {
+	for host, contender := range guests {
 		if h.previous[host].ByRoutes || withAddedPaths.Has(host) {
-			h.kept[host] = cmp.Or(h.kept[host], candidate)
+			h.kept[host] = cmp.Or(h.kept[host], contender)
 		}
 	}
 	return detached
@@ -209,7 +209,7 @@ func (h *Hosts) Owners(members []*Member) map[string]model.Owner {
 			if host == "" || !h.mayOwn(rule.Claimant(m.Namespace), rule.Site) {
 				continue
 			}
-			if owner := h.OwnerOf(host); owner == h.candidateOf(m.Declaration, rule) {
+			if owner := h.OwnerOf(host); owner == h.contenderOf(m.Declaration, rule) {
 				owners[host] = owner
 			}
 		}

@@ -221,7 +221,7 @@ func (p *protector) fitRows(s *site) {
 	slices.SortFunc(s.Routes, model.ByPrecedence)
 }
 
-// load has the results of rows.Candidate.Load.
+// load has the results of rows.Match.Load.
 type load struct{ bytes, conditions float64 }
 
 func (l load) plus(other load) load {
@@ -231,19 +231,19 @@ func (l load) fraction() float64 { return max(l.bytes, l.conditions) }
 
 // excessOf returns the routes without which a row fits, by model.Path.TableKey. Each is the newest remaining route of the
 // namespace that then takes most of the row.
-func excessOf(row []rows.Candidate, loads map[*model.Route]load) map[string][]*model.Route {
+func excessOf(row []rows.Match, loads map[*model.Route]load) map[string][]*model.Route {
 	var total load
 	var removable []*model.Route
 	byNamespace := map[string]load{}
-	for _, c := range row {
-		r := c[0]
+	for _, m := range row {
+		r := m[0]
 		if _, known := loads[r]; !known {
-			bytes, conditions := c.Load()
+			bytes, conditions := m.Load()
 			loads[r] = load{bytes, conditions}
 		}
 
 		// Removing a plain route would not shorten the row, because a closed one takes its place.
-		if r.Path.Conditions != nil || len(c) > 1 {
+		if r.Path.Conditions != nil || len(m) > 1 {
 			removable = append(removable, r)
 		} else {
 			total = loads[r]
@@ -271,15 +271,15 @@ func excessOf(row []rows.Candidate, loads map[*model.Route]load) map[string][]*m
 	return excess
 }
 
-// evict removes some candidates of one path. Unless a loser is an open route with conditions, its requests must not fall to a
-// broader rule, so one closed route then replaces the namespace's remaining candidates.
-func (p *protector) evict(candidates []rows.Candidate, losers sets.Set[*model.Route]) (kept []rows.Candidate) {
+// evict removes some matches of one path. Unless a loser is an open route with conditions, its requests must not fall to a
+// broader rule, so one closed route then replaces the namespace's remaining matches.
+func (p *protector) evict(matches []rows.Match, losers sets.Set[*model.Route]) (kept []rows.Match) {
 	var closed *model.Route
 	closedNamespaces := sets.New[string]()
-	for _, c := range candidates {
-		r := c[0]
+	for _, m := range matches {
+		r := m[0]
 		if !losers.Has(r) && !closedNamespaces.Has(r.From.Namespace) {
-			kept = append(kept, c)
+			kept = append(kept, m)
 			continue
 		}
 
@@ -301,9 +301,9 @@ func (p *protector) evict(candidates []rows.Candidate, losers sets.Set[*model.Ro
 		}
 	}
 
-	if closed != nil && !slices.ContainsFunc(kept, func(c rows.Candidate) bool { return c[0].Path.Conditions == nil }) {
+	if closed != nil && !slices.ContainsFunc(kept, func(m rows.Match) bool { return m[0].Path.Conditions == nil }) {
 		closed.Path.Conditions = nil
-		kept = append(kept, rows.Candidate{closed})
+		kept = append(kept, rows.Match{closed})
 	}
 	return kept
 }

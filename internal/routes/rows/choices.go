@@ -16,19 +16,19 @@ import (
 )
 
 const (
-	// maxShares is the number of backends of one candidate that the Ingress library reads.
+	// maxShares is the number of backends of one match that the Ingress library reads.
 	maxShares = 16
-	// maxNameBytes bounds the hostnames and the path in the name of a table's route, which each candidate repeats.
+	// maxNameBytes bounds the hostnames and the path in the name of a table's route, which each match repeats.
 	maxNameBytes = 256
 )
 
-// Choice is one backend of one candidate in a row. The row of an Ingress has one choice. A candidate is one match of
-// a Gateway API route. For example, "*100*90:ROUTE*100:ROUTE" is one candidate with two choices, of the weights 90 and 10.
+// Choice is one backend of one match in a row. The row of an Ingress has one choice. A row of the Gateway API
+// lists matches. For example, "*100*90:ROUTE*100:ROUTE" is one match with two choices, of the weights 90 and 10.
 type Choice struct {
 	// Route is a value for ReadRoute.
 	Route string
 	When  Conditions
-	// Share numbers the backends of a candidate from 0. Weight and Total are 0 if there is only one.
+	// Share numbers the backends of a match from 0. Weight and Total are 0 if there is only one.
 	Share, Weight, Total int
 	// IsCopy means that the route belongs to another row, such as that of a shorter path.
 	IsCopy bool
@@ -53,7 +53,7 @@ func Choices(value string) iter.Seq[Choice] {
 		isCopy := false
 		for line := range strings.SplitSeq(value, lineBreak) {
 			isCopy = isCopy || line == copiedRoute
-			for _, c := range readCandidate(line) {
+			for _, c := range readMatch(line) {
 				c.IsCopy = isCopy
 				if strings.Count(c.Route, "|") >= MinSeparators && !yield(c) {
 					return
@@ -63,11 +63,11 @@ func Choices(value string) iter.Seq[Choice] {
 	}
 }
 
-// MinSeparators is the least number of "|" in each route of a list of candidates.
+// MinSeparators is the least number of "|" in each route of a list of matches.
 const MinSeparators = 3
 
-// readCandidate is the inverse of Candidate.encode.
-func readCandidate(line string) (choices []Choice) {
+// readMatch is the inverse of Match.encode.
+func readMatch(line string) (choices []Choice) {
 	var when Conditions
 	if at := strings.LastIndex(line, conditionEnd); at >= 0 {
 		when = Conditions(line[:at])
@@ -90,7 +90,7 @@ func readCandidate(line string) (choices []Choice) {
 	return choices
 }
 
-// Conditions are those of a candidate, as its row has them. They can contain credentials, so show only their names.
+// Conditions are those of a match, as its row has them. They can contain credentials, so show only their names.
 type Conditions string
 
 // all yields the encoded name and value of each condition.
@@ -122,7 +122,7 @@ func (c Conditions) Names() (names []string) {
 func (c Conditions) String() string { return strings.Join(c.Names(), ", ") }
 
 var (
-	// conditionsInMap matches all conditions of one candidate, which follow the row's key or a lineBreak.
+	// conditionsInMap matches all conditions of one match, which follow the row's key or a lineBreak.
 	conditionsInMap = regexp.MustCompile(`( |` + lineBreak + `)((?:[@&]\S*?` + conditionEnd + `)+)`)
 	// conditionsInScan matches the conditions in the key of a row of TableScanMaps, its target, and the conditions after that.
 	conditionsInScan = regexp.MustCompile(`(\(\?#\))\S* ([^|\s]*)\S*`)

@@ -185,7 +185,7 @@ func (s *Site) Rows() (all []Row) {
 		}
 	}
 
-	// A table's expression has a row for each of its candidates, and each leads to all of them.
+	// A table's expression has a row for each of its matches, and each leads to all of them.
 	isListed := map[string]bool{}
 	for _, row := range s.Scan {
 		if !row.repeatsLiteralRoute && !isListed[ReadKey(row.Key)] {

@@ -12,7 +12,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
-// The row of a Gateway's host names its tables, and a table's row lists the candidates for one path:
+// The row of a Gateway's host names its tables, and a table's row lists the matches for one path:
 //
 //	hosts.map     a.x.org                    gateway;a.x.org;http;https|c8e8~a.x.org@https|51f0~*.x.org@https
 //	TablesMap     c8e8~a.x.org@https/shop/   @beta:%20yes%0CROUTE%0A=%0A*100*90:ROUTE*100:ROUTE
@@ -26,7 +26,7 @@ const (
 	ListenersMap = "maps/holdfast.gateway-listeners.map"
 
 	gatewayMark = "gateway;"
-	// lineBreak separates candidates. Those after the line copiedRoute belong to shorter paths.
+	// lineBreak separates matches. Those after the line copiedRoute belong to shorter paths.
 	lineBreak = "%0A"
 	// conditionEnd follows each condition: "@name: value" for a header, and "&name=value" for a query parameter.
 	conditionEnd = "%0C"
@@ -36,11 +36,11 @@ const (
 	maxRowConditions = 64
 )
 
-// Candidate has the routes for one match: one for each backend.
-type Candidate []*model.Route
+// Match has the routes for one match of a Gateway API rule: one for each backend.
+type Match []*model.Route
 
-// Table has the candidates of a site by model.Path.TableKey, in order of precedence.
-type Table map[string][]Candidate
+// Table has the matches of a site by model.Path.TableKey, in order of precedence.
+type Table map[string][]Match
 
 // NewTable groups routes that are sorted by model.ByPrecedence.
 func NewTable(routes []*model.Route) Table {
@@ -50,19 +50,19 @@ func NewTable(routes []*model.Route) Table {
 		if last := len(t[key]) - 1; last >= 0 && r.SharesMatchWith(t[key][last][0]) {
 			t[key][last] = append(t[key][last], r)
 		} else {
-			t[key] = append(t[key], Candidate{r})
+			t[key] = append(t[key], Match{r})
 		}
 	}
 	return t
 }
 
-// Row returns the candidates for the requests of a path, including those of shorter paths. It ends with the first that
+// Row returns the matches for the requests of a path, including those of shorter paths. It ends with the first that
 // has no conditions.
-func (t Table) Row(key string) (row []Candidate) {
+func (t Table) Row(key string) (row []Match) {
 	for ; key != ""; key = key[:len(key)-1] {
-		for _, c := range t[key] {
-			row = append(row, c)
-			if c[0].Path.Conditions == nil {
+		for _, m := range t[key] {
+			row = append(row, m)
+			if m[0].Path.Conditions == nil {
 				return row
 			}
 		}
@@ -74,25 +74,25 @@ func (t Table) Row(key string) (row []Candidate) {
 	return row
 }
 
-// Load returns the fractions of a row's limits that a candidate takes: of the bytes, and of the conditions.
-func (c Candidate) Load() (bytes, conditions float64) {
-	text := c.encode(func(r *model.Route) string {
+// Load returns the fractions of a row's limits that a match takes: of the bytes, and of the conditions.
+func (m Match) Load() (bytes, conditions float64) {
+	text := m.encode(func(r *model.Route) string {
 		s := settingsOf(r)
 		// Each flag can gain a second one that refers to the defaults.
 		return valueOf(r, &s).String() + strings.Join(s.flags, "_,_")
 	})
-	return float64(len(text+lineBreak+copiedRoute+lineBreak)) / model.MaxRowBytes, float64(c[0].Path.Conditions.Count()) / maxRowConditions
+	return float64(len(text+lineBreak+copiedRoute+lineBreak)) / model.MaxRowBytes, float64(m[0].Path.Conditions.Count()) / maxRowConditions
 }
 
-func (c Candidate) encode(valueOf func(*model.Route) string) string {
-	conditions := encodeConditions(c[0].Path.Conditions)
-	if len(c) == 1 {
-		return conditions + valueOf(c[0])
+func (m Match) encode(valueOf func(*model.Route) string) string {
+	conditions := encodeConditions(m[0].Path.Conditions)
+	if len(m) == 1 {
+		return conditions + valueOf(m[0])
 	}
 
 	total := 0
 	var shares strings.Builder
-	for _, r := range c {
+	for _, r := range m {
 		total += *r.Weight
 		fmt.Fprintf(&shares, "%s%d:%s", weightMark, total, valueOf(r))
 	}

@@ -46,8 +46,8 @@ func (m *Machine) runCanary(ev *evaluation) {
 	// An optional canary is skipped if no pod serves traffic. That is allowed for a new template while the term has no
 	// other output to give the pods. For example, the stored inputs are lost and all pods are new.
 	isNewTemplate := !slices.Contains(m.Templates(), record.Template)
-	isNewCandidate := m.isUpgrading() && len(m.unproven) == 0
-	optional := (isNewTemplate || isNewCandidate) && m.intended() == nil
+	isNewTrialTemplate := m.isUpgrading() && len(m.unproven) == 0
+	optional := (isNewTemplate || isNewTrialTemplate) && m.intended() == nil
 	ev.pending = true
 	m.sequence += 2 // the second number is for returning the pod to the intended output
 	m.await(StartCanary{
@@ -62,14 +62,15 @@ func (m *Machine) runCanary(ev *evaluation) {
 
 // newCanaryRecord describes a proposal's canary for the intent, which has room for only one. A canary that tests only
 // objects therefore keeps the template's last canary in Displaced, where OfTemplate finds it. A canary that tests a
-// template continues from that revision's last canary, if there is one. During an upgrade, it displaces the canary of the other candidate.
+// template continues from that revision's last canary, if there is one. During an upgrade, it displaces the canary of
+// the other trial template.
 func (m *Machine) newCanaryRecord(ev *evaluation, testsTemplate bool) fencing.CanaryRecord {
 	record := fencing.CanaryRecord{
 		Template:   ev.attempt.Template,
 		Generation: m.latest.Policy.Generation,
 		Since:      m.now.UTC().Truncate(time.Second),
 	}
-	record.Displaced = m.canaryOf(m.otherCandidate(record.Template)).Alone()
+	record.Displaced = m.canaryOf(m.otherTrialTemplate(record.Template)).Alone()
 	switch last := m.canaryOf(record.Template); {
 	case !testsTemplate:
 		record.OfObjects = true

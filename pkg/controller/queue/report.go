@@ -96,7 +96,7 @@ func (m *Machine) Report() QueueReport {
 	} else {
 		r.CanaryPhase = m.canaryPhase()
 		r.TemplateFailure = m.templateFailure()
-		hasEarlierSpec := m.mayRenderBase() || m.otherCandidate(m.latest.Newest.Template) != ""
+		hasEarlierSpec := m.mayRenderBase() || m.otherTrialTemplate(m.latest.Newest.Template) != ""
 		r.TemplateHeld = r.TemplateFailure != nil && hasEarlierSpec
 	}
 	if r.Evaluating {

@@ -7,7 +7,7 @@ import (
 )
 
 // A new leader may have another Ingress library than the one that rendered the base. It cannot render that base, so it
-// has no output until one of two candidates has passed the check, the gate and a canary:
+// has no output until one of two trial templates has passed the check, the gate and a canary:
 //
 //  1. The newest template.
 //  2. The upgraded base, which is the base's spec with this leader's library.
@@ -15,9 +15,9 @@ import (
 // They differ only if the template was edited. For example, Friday's typo is still held when Monday's release arrives.
 // The upgraded base then passes, and the typo stays held.
 //
-// The candidates are tried as fallbacks. If the base is lost, as after a rollback, the newest template is the only one.
+// The trial templates run as fallbacks. If the base is lost, as after a rollback, the newest template is the only one.
 
-// isUpgrading reports whether a candidate has yet to replace an outdated base. Strict mode needs no such rule, because it
+// isUpgrading reports whether a trial template has yet to replace an outdated base. Strict mode needs no such rule, because it
 // renders only the newest template.
 func (m *Machine) isUpgrading() bool {
 	isOutdated := m.base.Template == m.latest.Outdated
@@ -27,7 +27,7 @@ func (m *Machine) isUpgrading() bool {
 	return isOutdated && m.base.output == nil && m.latest.Policy.Mode.HoldsTemplate()
 }
 
-// upgradedBase returns the second candidate. It is meaningful only during an upgrade.
+// upgradedBase returns the second trial template. It is meaningful only during an upgrade.
 func (m *Machine) upgradedBase() *Source {
 	if m.latest.Previous != nil {
 		return m.latest.Previous
@@ -42,8 +42,8 @@ func (m *Machine) editsSpec(ev *evaluation) bool {
 	return ev.hasTemplate() && !isUpgradedBase
 }
 
-// otherCandidate returns the hash of the candidate that is not the given one, or "" if there is none.
-func (m *Machine) otherCandidate(template string) string {
+// otherTrialTemplate returns the hash of the trial template that is not the given one, or "" if there is none.
+func (m *Machine) otherTrialTemplate(template string) string {
 	switch {
 	case !m.isUpgrading(), m.latest.Previous == nil:
 		return ""
@@ -64,8 +64,8 @@ func (m *Machine) withReplacements(keys []Key) []Key {
 	})
 }
 
-// awaitCanary keeps a valid candidate as the next fallback, until its canary has a result.
-func (m *Machine) awaitCanary(candidate batch) {
+// awaitCanary keeps the batch of a valid trial template as the next fallback, until its canary has a result.
+func (m *Machine) awaitCanary(b batch) {
 	m.blocked = nil
-	m.fallbacks = slices.Insert(slices.DeleteFunc(m.fallbacks, candidate.repeats), 0, candidate)
+	m.fallbacks = slices.Insert(slices.DeleteFunc(m.fallbacks, b.repeats), 0, b)
 }

@@ -50,7 +50,7 @@ func (in *installation) warnings(reason string) (notes []string) {
 }
 
 // A Lease that prevents every term from starting is reported in /healthz and an event.
-func TestCandidate_ReportsUnparsableIntent(t *testing.T) {
+func TestElectionCandidate_ReportsUnparsableIntent(t *testing.T) {
 	install(t, func(t *testing.T, in *installation) {
 		in.addPod()
 		in.set(version(1))
@@ -84,7 +84,7 @@ func TestCandidate_ReportsUnparsableIntent(t *testing.T) {
 }
 
 // Without the report, the template would look as if it had been rendered.
-func TestCandidate_ReportsWhyLeaseCannotBeAcquired(t *testing.T) {
+func TestElectionCandidate_ReportsWhyLeaseCannotBeAcquired(t *testing.T) {
 	effort.SkipIfShort(t)
 	tests := map[string]struct {
 		prepare func(in *installation)

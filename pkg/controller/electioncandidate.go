@@ -34,9 +34,9 @@ const headStart = 3 * time.Second
 // back in half the time, because it knows the output that the pods run, and has checked its certificates.
 const pinHeadStart = time.Second
 
-// candidate takes part in leader election for as long as the template's UID, pin and settings
+// electionCandidate takes part in leader election for as long as the template's UID, pin and settings
 // stay the same. It keeps no state from one term to the next.
-type candidate struct {
+type electionCandidate struct {
 	controller *Controller
 	// template is the version that the candidate started with.
 	template *v1alpha1.HAProxyTemplateConfig
@@ -52,7 +52,7 @@ type candidate struct {
 // process reports itself as ready once runElections has started, unless a HAPTIC controller holds the template's
 // Lease.
 func (c *Controller) runElections(ctx context.Context) error {
-	var previous *candidate
+	var previous *electionCandidate
 	for ctx.Err() == nil {
 		template := c.replica.Templates.Current()
 		if template == nil {
@@ -82,7 +82,7 @@ func (c *Controller) runElections(ctx context.Context) error {
 			Template: template,
 			Cached:   c.replica.Templates.Current,
 		})
-		cand := &candidate{controller: c, template: template, status: writer}
+		cand := &electionCandidate{controller: c, template: template, status: writer}
 		if err := cand.run(ctx); err != nil {
 			return err
 		}
@@ -93,7 +93,7 @@ func (c *Controller) runElections(ctx context.Context) error {
 }
 
 // electionDelay returns how long this replica leaves the next election to the previous leader. previous may be nil.
-func (c *Controller) electionDelay(previous *candidate, template *v1alpha1.HAProxyTemplateConfig) time.Duration {
+func (c *Controller) electionDelay(previous *electionCandidate, template *v1alpha1.HAProxyTemplateConfig) time.Duration {
 	switch {
 	case previous == nil:
 		return 0
@@ -107,7 +107,7 @@ func (c *Controller) electionDelay(previous *candidate, template *v1alpha1.HAPro
 
 // run takes part in leader election until ctx ends or the template's settings change. It
 // drains a running term before it returns.
-func (cand *candidate) run(ctx context.Context) error {
+func (cand *electionCandidate) run(ctx context.Context) error {
 	c := cand.controller
 	ctx, cancel := context.WithCancel(ctx)
 	var background sync.WaitGroup
@@ -136,7 +136,7 @@ func (cand *candidate) run(ctx context.Context) error {
 }
 
 // reportStartFailure reports why no term can start, once per cause. A nil error clears it.
-func (cand *candidate) reportStartFailure(cause error) {
+func (cand *electionCandidate) reportStartFailure(cause error) {
 	cand.mu.Lock()
 	defer cand.mu.Unlock()
 	condition := metav1.Condition{Type: v1alpha1.ConditionLeaderElected} // an empty status removes the condition
@@ -160,12 +160,12 @@ func (cand *candidate) reportStartFailure(cause error) {
 }
 
 // Announce implements election.Leader.
-func (cand *candidate) Announce(ctx context.Context, term *election.Term) (floors []uint64) {
+func (cand *electionCandidate) Announce(ctx context.Context, term *election.Term) (floors []uint64) {
 	return cand.controller.replica.Announce(ctx, cand.template, term)
 }
 
 // Lead runs one term. It returns when all of the term's goroutines have stopped.
-func (cand *candidate) Lead(ctx context.Context, term *election.Term) {
+func (cand *electionCandidate) Lead(ctx context.Context, term *election.Term) {
 	c := cand.controller
 	cand.hasLed.Store(true)
 	t := leader.NewTerm(ctx, c.replica, c.rendering, cand.template, term)
@@ -180,7 +180,7 @@ func (cand *candidate) Lead(ctx context.Context, term *election.Term) {
 }
 
 // Drain drains the running term, if there is one.
-func (cand *candidate) Drain(ctx context.Context, _ *election.Term) {
+func (cand *electionCandidate) Drain(ctx context.Context, _ *election.Term) {
 	if t := cand.controller.term.Load(); t != nil {
 		t.Drain(ctx)
 	}
