@@ -142,11 +142,10 @@ func (w *weakenings) addToPending(now time.Time, t *tenant, entry *fencing.Weake
 func mergeWeakening(reported *views.ReportedChange, entry *fencing.Weakening, hasEarlierEntry bool) {
 	reported.Number = int64(entry.Number)
 
-	// An entry without objects means that access was not compared. One record cannot state both that and a weakening.
-	recordNamesObjects := len(reported.Weakened) > 0
-	entryNamesObjects := len(entry.Objects) > 0
-	mixesNamedAndUnnamed := hasEarlierEntry && recordNamesObjects != entryNamesObjects
-	reported.Incomplete = reported.Incomplete || entry.Truncated || mixesNamedAndUnnamed
+	// One record cannot state both a weakening and that access was not compared.
+	recordNotCompared := len(reported.Weakened) == 0
+	mixesKinds := hasEarlierEntry && recordNotCompared != entry.NotCompared()
+	reported.Incomplete = reported.Incomplete || entry.Truncated || mixesKinds
 	for _, in := range entry.Objects {
 		next := views.WeakenedRoute{
 			Name:         clean(in.Name),

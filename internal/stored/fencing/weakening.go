@@ -14,8 +14,8 @@ const (
 	weakeningsKeptFor = 24 * time.Hour
 )
 
-// Weakening reports the Ingresses and routes of one namespace whose access an output has weakened. Without Objects, it
-// reports that the namespace could not be compared with the previous output. If Namespace is empty too, nothing could.
+// Weakening reports the Ingresses and routes of one namespace whose access an output has weakened,
+// or that their access is unknown; see NotCompared.
 type Weakening struct {
 	// Number is one higher than that of the previous entry, so a reader can tell that entries were dropped.
 	Number    uint64    `json:"number"`
@@ -26,6 +26,16 @@ type Weakening struct {
 	Objects   []WeakenedObject `json:"ingresses,omitempty"`
 	Truncated bool             `json:"truncated,omitempty"`
 }
+
+// NamespaceNotCompared returns the entry for a namespace that could not be compared with the previous output.
+func NamespaceNotCompared(namespace string) Weakening { return Weakening{Namespace: namespace} }
+
+// OutputNotCompared returns the entry for an output whose comparison is incomplete. It names no namespace.
+func OutputNotCompared() Weakening { return Weakening{} }
+
+// NotCompared reports whether the entry is from NamespaceNotCompared or OutputNotCompared.
+// The stored format has no field for that: only these entries lack Objects.
+func (w Weakening) NotCompared() bool { return len(w.Objects) == 0 }
 
 // WeakenedObject says how the access of one object has changed.
 // It names levels and kinds of protection, but never their settings, a host or a path.

@@ -16,8 +16,8 @@ import (
 // with the output. The entries are, in this order:
 //
 //   - The weakened objects, in one entry for each namespace and one for the fleet's defaults.
-//   - An entry without objects for each namespace that the comparison has skipped.
-//   - An empty entry, if the comparison is incomplete.
+//   - A fencing.NamespaceNotCompared for each namespace that the comparison has skipped.
+//   - A fencing.OutputNotCompared, if the comparison is incomplete.
 func Weakenings(d access.Difference, changes []render.ObjectChange) (entries []fencing.Weakening) {
 	for _, w := range attributeEdits(d.Weakened, changes) {
 		namespace := textutil.Truncate(w.Subject().Namespace, maxChangeNameBytes)
@@ -45,11 +45,11 @@ func Weakenings(d access.Difference, changes []render.ObjectChange) (entries []f
 	}
 
 	for _, namespace := range d.Skipped {
-		entries = append(entries, fencing.Weakening{Namespace: textutil.Truncate(namespace, maxChangeNameBytes)})
+		entries = append(entries, fencing.NamespaceNotCompared(textutil.Truncate(namespace, maxChangeNameBytes)))
 	}
 
 	if d.Incomplete {
-		entries = append(entries, fencing.Weakening{})
+		entries = append(entries, fencing.OutputNotCompared())
 	}
 	return entries
 }
