@@ -17,9 +17,6 @@ import (
 )
 
 const (
-	// maxUnwritten bounds the records of each chain that wait in memory, and maxUnwrittenContent those with content.
-	maxUnwritten, maxUnwrittenContent = 500, 4
-	tooMuchContent                    = "too much content was waiting to be written"
 	// retryDelay follows a failed read or write.
 	retryDelay = 3 * time.Second
 	// minGap is how long a watch or the writes must fail to cause a Gap record, unless records were dropped.
@@ -33,7 +30,7 @@ const (
 // fleetLog records one template during one term, which here is a period in which this API server replica is active.
 // Only one worker uses it at a time.
 //
-// Observations come from inbox. decide turns them into records, which move through waiting and batch to the store.
+// Observations come from inbox. decide turns them into records, which move through the backlog to the store.
 // Whenever changes may have been missed, the log says so with a Gap record:
 //   - start adds one for the time in which no recorder ran.
 //   - sync adds one if the inbox has overflowed.
@@ -44,33 +41,51 @@ type fleetLog struct {
 	// id has no NamespaceUID until the log has resumed.
 	id record.Fleet
 
-	// These five decide which records to write. Each has a file of the same name.
-	deployments deployments
-	weakenings  weakenings
-	integrity   integrity
-	health      health
-	unread      unread
+	deciders
 	// last is the newest observation that was passed to decide, or nil.
 	last *inventory.Observation
 	// closed is true once the template is gone.
 	closed bool
 
-	// content caches the last recorded content.
-	content       *record.Content
-	contentUsedAt time.Time
+	content     contentCache
+	readBackoff readBackoff
+	// watchFailedAt is when the current failure of a watch began, or zero. Its Gap record will begin then.
+	watchFailedAt time.Time
 
-	// batch is being appended, and must be retried unchanged. waiting holds the later records.
-	batch, waiting []store.Entry
-	// dropped is true if records were discarded because of maxUnwritten, and no Gap record says so yet.
-	dropped bool
-
-	// unreadable names the checkpoint that is not read again before readAfter.
-	unreadable string
-	readAfter  time.Time
+	backlog backlog
 	// writeAfter is when the store may be used again after a failure.
 	writeAfter time.Time
-	// watchFailedAt and writeFailedAt are when the current failure began, or zero. Its Gap record will begin then.
-	watchFailedAt, writeFailedAt time.Time
+}
+
+// deciders decide which records to write. Each has a file of the same name.
+type deciders struct {
+	deployments    deployments
+	weakenings     weakenings
+	integrity      integrity
+	health         health
+	checkpointGaps checkpointGaps
+}
+
+// contentCache keeps the last recorded content in memory while it is in use.
+type contentCache struct {
+	last   *record.Content
+	usedAt time.Time
+}
+
+func (c *contentCache) dropIfUnused(now time.Time) {
+	if now.Sub(c.usedAt) > contentCachedFor {
+		c.last = nil
+	}
+}
+
+// readBackoff delays the next read of a checkpoint that could not be read.
+type readBackoff struct {
+	checkpoint string
+	until      time.Time
+}
+
+func (b readBackoff) delays(checkpoint string, now time.Time) bool {
+	return checkpoint == b.checkpoint && now.Before(b.until)
 }
 
 // sync turns the queued observations into records, and appends those that are due.
@@ -97,23 +112,20 @@ func (l *fleetLog) sync(ctx context.Context) {
 		l.decide(ctx, now, l.last)
 		l.checkWatches(now)
 	}
-	if now.Sub(l.contentUsedAt) > contentCachedFor {
-		l.content = nil
-	}
+
+	l.content.dropIfUnused(now)
 
 	// 3. Write.
 	if !now.Before(l.writeAfter) {
 		l.noteWrite(ctx, l.write(ctx))
 	}
-	if !l.hasUnwritten() && l.watchFailedAt.IsZero() {
+	if l.backlog.isEmpty() && l.watchFailedAt.IsZero() {
 		// The log is complete only up to this time, because newer records may still wait for a checkpoint or a watch event.
 		l.progress.set(l.inbox.template.UID, now.Add(-contentTimeout-streamLag))
 	}
 }
 
 func (l *fleetLog) hasResumed() bool { return l.id.NamespaceUID != "" }
-
-func (l *fleetLog) hasUnwritten() bool { return len(l.batch)+len(l.waiting) > 0 }
 
 // start resumes the log, and accounts for the time since the previous recorder stopped.
 func (l *fleetLog) start(ctx context.Context) error {
@@ -156,7 +168,7 @@ func (l *fleetLog) resume(ctx context.Context) (newest time.Time) {
 	l.weakenings = weakenings{tenants: map[string]*tenant{}, seenAt: l.inbox.created}
 	l.integrity = integrity{}
 	l.health = newHealth()
-	l.content = nil
+	l.content.last = nil
 	for _, signed := range l.store.Records(l.id) {
 		c := &signed.Status.Change
 		if c.Template.UID != l.inbox.template.UID {
@@ -176,15 +188,15 @@ func (l *fleetLog) resume(ctx context.Context) (newest time.Time) {
 		l.deployments.writtenShape = content.Shape
 	}
 
-	l.content = nil // most fleets do not change soon after a start
+	l.content.last = nil // most fleets do not change soon after a start
 	return newest
 }
 
 // lastContent returns the last recorded content. It returns nil if there is none, or if it cannot be read.
 func (l *fleetLog) lastContent(ctx context.Context) *record.Content {
-	l.contentUsedAt = time.Now()
-	if l.content != nil {
-		return l.content
+	l.content.usedAt = time.Now()
+	if l.content.last != nil {
+		return l.content.last
 	}
 
 	for _, signed := range slices.Backward(l.store.Records(l.id)) {
@@ -194,7 +206,7 @@ func (l *fleetLog) lastContent(ctx context.Context) *record.Content {
 
 		raw, err := l.store.Content(ctx, signed)
 		if err == nil {
-			l.content, err = record.DecodeContent(raw, signed.Status.Content.Digest)
+			l.content.last, err = record.DecodeContent(raw, signed.Status.Content.Digest)
 		}
 		if err != nil && !errors.Is(err, store.ErrNoContent) {
 			klog.FromContext(ctx).Error(err, "Reading the last recorded content failed")
@@ -202,7 +214,7 @@ func (l *fleetLog) lastContent(ctx context.Context) *record.Content {
 
 		break
 	}
-	return l.content
+	return l.content.last
 }
 
 // decide handles one observation. o is nil if the template was deleted.
@@ -224,7 +236,7 @@ func (l *fleetLog) decide(ctx context.Context, at time.Time, o *inventory.Observ
 	l.add(l.integrity.observe(at, o)...)
 	l.add(l.health.observe(at, o)...)
 	l.readCheckpoints(ctx, at, o)
-	l.add(l.unread.takeDue(at)...)
+	l.add(l.checkpointGaps.takeDue(at)...)
 	l.addDeployed(ctx, at)
 }
 
@@ -240,16 +252,15 @@ func (l *fleetLog) recordDeletion(ctx context.Context, at time.Time) {
 // readCheckpoints fetches the content that the Deployed records need. It stops at the first checkpoint that cannot be read.
 func (l *fleetLog) readCheckpoints(ctx context.Context, at time.Time, o *inventory.Observation) {
 	for r := l.deployments.nextRequest(o); r != nil; r = l.deployments.nextRequest(o) {
-		if r.checkpoint.Name == l.unreadable && time.Now().Before(l.readAfter) {
+		if l.readBackoff.delays(r.checkpoint.Name, time.Now()) {
 			return
 		}
 
 		content, err := readContent(ctx, l.feed, r, func() *record.Content { return l.lastContent(ctx) })
-		l.unread.observe(at, r, err)
+		l.checkpointGaps.observe(at, r, err)
 		if err != nil {
 			klog.FromContext(ctx).Info("Reading a checkpoint failed, will retry", "checkpoint", r.checkpoint.Name, "err", err)
-			l.unreadable = r.checkpoint.Name
-			l.readAfter = time.Now().Add(retryDelay)
+			l.readBackoff = readBackoff{checkpoint: r.checkpoint.Name, until: time.Now().Add(retryDelay)}
 			return
 		}
 
@@ -262,10 +273,10 @@ func (l *fleetLog) addDeployed(ctx context.Context, now time.Time) {
 	for _, e := range l.deployments.takeDue(now) {
 		if e.Content != nil {
 			if e.Change.Reason == reasonNotReported && l.lastContent(ctx) != nil {
-				e.Change.Diff = diffContent(l.content, e.Content)
+				e.Change.Diff = diffContent(l.content.last, e.Content)
 				e.Change.Summary = summarize(e.Change.Diff)
 			}
-			l.content = e.Content
+			l.content.last = e.Content
 		}
 		l.addEntry(e)
 	}
@@ -277,30 +288,9 @@ func (l *fleetLog) add(changes ...views.Change) {
 	}
 }
 
-// addEntry queues a record. Beyond the bounds, it drops the oldest content, or the oldest record of the same chain.
 func (l *fleetLog) addEntry(e store.Entry) {
 	e.Change.Template = l.inbox.template
-	l.waiting = append(l.waiting, e)
-	var records, contents int
-	for i := len(l.waiting) - 1; i >= 0; i-- {
-		other := &l.waiting[i]
-		if other.Content != nil {
-			contents++
-			if contents > maxUnwrittenContent {
-				other.Content = nil
-				other.Change.NoContent = tooMuchContent
-			}
-		}
-		if record.ChainOf(&other.Change) == record.ChainOf(&e.Change) {
-			records++
-		}
-		if records > maxUnwritten {
-			l.dropped = true
-			l.markWriteFailed(other.Change.Time.Time)
-			l.waiting = slices.Delete(l.waiting, i, i+1)
-			return
-		}
-	}
+	l.backlog.add(e)
 }
 
 // checkWatches records a gap when a failed watch has recovered, because it may have skipped changes.
@@ -316,59 +306,27 @@ func (l *fleetLog) checkWatches(now time.Time) {
 	}
 }
 
-// write appends all waiting records.
+// write appends all records of the backlog.
 func (l *fleetLog) write(ctx context.Context) error {
-	for l.hasUnwritten() {
-		if len(l.batch) == 0 {
-			l.batch = l.waiting
-			l.waiting = nil
-		}
-
-		err := l.store.Append(ctx, l.id, l.batch...)
+	for !l.backlog.isEmpty() {
+		batch := l.backlog.nextBatch()
+		err := l.store.Append(ctx, l.id, batch...)
 		for errors.Is(err, store.ErrConflict) && ctx.Err() == nil {
-			l.resolveConflict()
-			err = l.store.Append(ctx, l.id, l.batch...)
+			batch = l.backlog.dropRepeated(l.store.Records(l.id))
+			err = l.store.Append(ctx, l.id, batch...)
 		}
 
 		if err != nil {
-			return fmt.Errorf("appending %d records: %w", len(l.batch), err)
+			return fmt.Errorf("appending %d records: %w", len(batch), err)
 		}
 
-		l.batch = nil
-		failedForLong := !l.writeFailedAt.IsZero() && time.Since(l.writeFailedAt) >= minGap
-		if l.dropped || failedForLong {
-			l.add(newGap(gapWriteFailed, l.writeFailedAt, time.Now()))
+		if now := time.Now(); l.backlog.needsGap(now) {
+			l.add(newGap(gapWriteFailed, l.backlog.failedAt, now))
 		}
 
-		l.dropped = false
-		l.writeFailedAt = time.Time{}
+		l.backlog.finishBatch()
 	}
 	return nil
-}
-
-// resolveConflict drops the records that another replica has written. It errs on the side of a duplicate.
-func (l *fleetLog) resolveConflict() {
-	stored := l.store.Records(l.id)
-	l.batch = slices.DeleteFunc(l.batch, func(e store.Entry) bool {
-		return slices.ContainsFunc(stored, func(signed *views.ChangeRecord) bool { return repeatsDeployment(&e, &signed.Status.Change) })
-	})
-}
-
-// repeatsDeployment reports whether an entry describes the same deployment as a stored record, and adds no content to it.
-func repeatsDeployment(e *store.Entry, stored *views.Change) bool {
-	c := &e.Change
-	if c.Type != views.ChangeDeployed || c.Reported == nil || stored.Reported == nil {
-		return false
-	}
-	sameChange := c.Template == stored.Template && c.Reported.Number == stored.Reported.Number && c.Checksum == stored.Checksum
-	addsContent := e.Content != nil && stored.Content == nil
-	return sameChange && !addsContent
-}
-
-func (l *fleetLog) markWriteFailed(at time.Time) {
-	if l.writeFailedAt.IsZero() || at.Before(l.writeFailedAt) {
-		l.writeFailedAt = at
-	}
 }
 
 // noteWrite handles the result of an attempt to use the log.
@@ -376,8 +334,8 @@ func (l *fleetLog) noteWrite(ctx context.Context, err error) {
 	l.metrics.setFailure(ctx, string(l.inbox.template.UID), err)
 	if err != nil {
 		l.writeAfter = time.Now().Add(retryDelay)
-		if l.hasUnwritten() {
-			l.markWriteFailed(time.Now())
+		if !l.backlog.isEmpty() {
+			l.backlog.markFailed(time.Now())
 		}
 	}
 }

@@ -210,7 +210,7 @@ func (t *term) work(ctx context.Context) {
 		syncCtx, cancel := context.WithTimeout(klog.NewContext(ctx, logger), taskTimeout)
 		l.sync(syncCtx)
 		cancel()
-		if !l.closed || l.hasUnwritten() {
+		if !l.closed || !l.backlog.isEmpty() {
 			t.queue.AddAfter(l, tick)
 		}
 
