@@ -7,7 +7,6 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
@@ -77,7 +76,7 @@ func (c *Controller) runElections(ctx context.Context) error {
 			}
 		}
 
-		writer := status.NewTemplateWriter(status.TemplateConfig{
+		writer := status.NewFollowerTemplateWriter(status.TemplateConfig{
 			Client:   c.replica.TemplateClient,
 			Template: template,
 			Cached:   c.replica.Templates.Current,
@@ -139,12 +138,10 @@ func (cand *electionCandidate) run(ctx context.Context) error {
 func (cand *electionCandidate) reportStartFailure(cause error) {
 	cand.mu.Lock()
 	defer cand.mu.Unlock()
-	condition := metav1.Condition{Type: v1alpha1.ConditionLeaderElected} // an empty status removes the condition
+
 	text := ""
 	if cause != nil {
 		text = "No term can begin: " + cause.Error()
-		condition = status.NewCondition(condition.Type, false, reasonNoLeader, textutil.Truncate(text, status.MaxMessageBytes))
-		condition.ObservedGeneration = cand.template.Generation
 	}
 
 	cand.controller.replica.Health.Set(health.ComponentElection, text)
@@ -153,10 +150,15 @@ func (cand *electionCandidate) reportStartFailure(cause error) {
 	}
 
 	cand.startFailure = text
-	cand.status.Set(condition)
-	if text != "" {
-		cand.controller.replica.Events.Event(cand.template, corev1.EventTypeWarning, reasonNoLeader, text)
+	if cause == nil {
+		cand.status.Remove(v1alpha1.ConditionLeaderElected)
+		return
 	}
+
+	condition := status.NewCondition(v1alpha1.ConditionLeaderElected, false, reasonNoLeader, textutil.Truncate(text, status.MaxMessageBytes))
+	condition.ObservedGeneration = cand.template.Generation
+	cand.status.Set(condition)
+	cand.controller.replica.Events.Event(cand.template, corev1.EventTypeWarning, reasonNoLeader, text)
 }
 
 // Announce implements election.Leader.

@@ -100,12 +100,11 @@ func NewTerm(
 	t.driverCtx, t.stopDriver = context.WithCancel(ctx)
 	t.reporter = status.NewReporter(status.ReporterConfig{
 		Template: template, Events: r.Events, Health: r.Health, Metrics: r.Metrics, Endpoints: r.Sender.Lookup,
-		Status: status.NewTemplateWriter(status.TemplateConfig{
-			Client:    r.TemplateClient,
-			Template:  template,
-			Cached:    r.Templates.Current,
-			CheckTerm: term.Check,
-		}),
+		Status: status.NewLeaderTemplateWriter(status.TemplateConfig{
+			Client:   r.TemplateClient,
+			Template: template,
+			Cached:   r.Templates.Current,
+		}, term.Check),
 		Ingresses: status.NewIngressWriter(status.IngressConfig{
 			Template:  template,
 			Events:    r.Events,

@@ -38,20 +38,18 @@ func (r readiness) conditions() []metav1.Condition {
 		ready = fleetstatus.Unknown(fleetstatus.ReasonProgressing, "the controllers are being replaced, and the new ones may have another Ingress library")
 	}
 
-	var reconciling, stalled fleetstatus.Verdict
+	conditions := []metav1.Condition{r.condition(v1alpha1.ConditionReady, ready)}
 	switch {
 	case r.stalled:
-		stalled = r.report.InUse
+		stalled := r.report.InUse
 		stalled.Status = metav1.ConditionTrue
+		conditions = append(conditions, r.condition(v1alpha1.ConditionStalled, stalled))
 	case !ready.IsTrue():
-		reconciling = ready
+		reconciling := ready
 		reconciling.Status = metav1.ConditionTrue
+		conditions = append(conditions, r.condition(v1alpha1.ConditionReconciling, reconciling))
 	}
-	return []metav1.Condition{
-		r.condition(v1alpha1.ConditionReady, ready),
-		r.condition(v1alpha1.ConditionReconciling, reconciling),
-		r.condition(v1alpha1.ConditionStalled, stalled),
-	}
+	return conditions
 }
 
 // ready computes the Ready condition. A fleet that is scaled to zero has no pod to serve or to run a canary, so neither

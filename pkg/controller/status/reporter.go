@@ -164,7 +164,7 @@ func (r *Reporter) isNew(subject, text string) bool {
 // Report reports a state. It must not be called concurrently.
 //
 // The same state is reported many times. Conditions and metrics are set each time, but isNew lets an event through only
-// when its text has changed. A condition that has only a Type removes the stored one.
+// when its text has changed.
 func (r *Reporter) Report(ctx context.Context, s State) {
 	r.Metrics.observeState(s)
 	r.blocked.Store(s.Blocked != nil)
@@ -173,12 +173,22 @@ func (r *Reporter) Report(ctx context.Context, s State) {
 	}
 
 	r.emitWarnings(s)
-	conditions := []metav1.Condition{
-		r.documentsCondition(s),
-		r.heldCondition(s.Held),
-		r.storeCondition(s),
-		NewCondition(v1alpha1.ConditionLeaderElected, true, ReasonAsExpected, ""),
+
+	var conditions []metav1.Condition
+	if documents, applies := r.documentsCondition(s); applies {
+		conditions = append(conditions, documents)
+	} else {
+		r.Status.Remove(v1alpha1.ConditionHTTPResources)
 	}
+
+	conditions = append(conditions, r.heldCondition(s.Held))
+	if store, applies := r.storeCondition(s); applies {
+		conditions = append(conditions, store)
+	} else {
+		r.Status.Remove(v1alpha1.ConditionInputsStored)
+	}
+
+	conditions = append(conditions, NewCondition(v1alpha1.ConditionLeaderElected, true, ReasonAsExpected, ""))
 
 	// Leave the Validated condition unchanged until the newest template has been accepted or has failed.
 	if failure := cmp.Or(s.TemplateFailure, s.Blocked, s.Degraded); failure != nil || s.NewestAccepted {
@@ -234,6 +244,13 @@ func (r *Reporter) ReportPinned(s State) {
 
 	r.Health.Set(health.ComponentDeploy, problem)
 
+	r.Status.Remove(
+		v1alpha1.ConditionInputsAccepted,
+		v1alpha1.ConditionInputsStored,
+		v1alpha1.ConditionHTTPResources,
+		v1alpha1.ConditionCapacityAvailable,
+	)
+
 	elected := NewCondition(v1alpha1.ConditionLeaderElected, true, ReasonAsExpected, "")
 	elected.ObservedGeneration = s.Generation
 	r.Status.Set(
@@ -242,10 +259,6 @@ func (r *Reporter) ReportPinned(s State) {
 			Type: v1alpha1.ConditionValidated, Status: metav1.ConditionUnknown, ObservedGeneration: s.Generation,
 			Reason: string(fleetstatus.ReasonPinned), Message: "The template is not rendered while the fleet is pinned.",
 		},
-		metav1.Condition{Type: v1alpha1.ConditionInputsAccepted},
-		metav1.Condition{Type: v1alpha1.ConditionInputsStored},
-		metav1.Condition{Type: v1alpha1.ConditionHTTPResources},
-		metav1.Condition{Type: v1alpha1.ConditionCapacityAvailable},
 	)
 }
 
@@ -333,8 +346,8 @@ func overrideAdvice(s State, failure *build.Failure) string {
 }
 
 // documentsCondition returns the HTTPResourcesCurrent condition. It is False while cached content is used because a
-// fetch fails.
-func (r *Reporter) documentsCondition(s State) metav1.Condition {
+// fetch fails. It does not apply to a template without HTTP resources.
+func (r *Reporter) documentsCondition(s State) (_ metav1.Condition, applies bool) {
 	const conditionType = v1alpha1.ConditionHTTPResources
 	text := s.FetchError
 	if r.isNew(conditionType, text) && text != "" {
@@ -343,11 +356,11 @@ func (r *Reporter) documentsCondition(s State) metav1.Condition {
 
 	switch {
 	case text != "":
-		return NewCondition(conditionType, false, ReasonNotCurrent, textutil.Truncate(text, MaxMessageBytes))
+		return NewCondition(conditionType, false, ReasonNotCurrent, textutil.Truncate(text, MaxMessageBytes)), true
 	case len(s.Template.Spec.HTTPResources) == 0:
-		return metav1.Condition{Type: conditionType}
+		return metav1.Condition{}, false
 	}
-	return NewCondition(conditionType, true, ReasonAsExpected, "")
+	return NewCondition(conditionType, true, ReasonAsExpected, ""), true
 }
 
 // describeEarlierRevisions returns the message of the ChangesHeld event, or "" if no earlier revision is in use.
@@ -423,8 +436,8 @@ func (r *Reporter) reportHeld(held queue.Held) {
 	}
 }
 
-// storeCondition describes the Secrets that hold the proven inputs.
-func (r *Reporter) storeCondition(s State) metav1.Condition {
+// storeCondition describes the Secrets that hold the proven inputs. Without an output, it applies only if they have a problem.
+func (r *Reporter) storeCondition(s State) (_ metav1.Condition, applies bool) {
 	const conditionType = v1alpha1.ConditionInputsStored
 	text := textutil.Truncate(strings.Join(s.StoreProblems, "; "), MaxMessageBytes)
 	if s.Output != nil && r.isNew(conditionType, text) && text != "" {
@@ -433,11 +446,11 @@ func (r *Reporter) storeCondition(s State) metav1.Condition {
 
 	switch {
 	case text != "":
-		return NewCondition(conditionType, false, ReasonInputsNotStored, text)
+		return NewCondition(conditionType, false, ReasonInputsNotStored, text), true
 	case s.Output == nil:
-		return metav1.Condition{Type: conditionType}
+		return metav1.Condition{}, false
 	}
-	return NewCondition(conditionType, true, ReasonAsExpected, "")
+	return NewCondition(conditionType, true, ReasonAsExpected, ""), true
 }
 
 // ReportCanaryResult counts the result of a template's canary.

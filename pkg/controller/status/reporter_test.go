@@ -84,7 +84,7 @@ func withReporter(t *testing.T, test func(t *testing.T, s *reportedTemplate, rep
 			Template: s.object, Events: s, Health: health.New(), Metrics: NewMetrics(prometheus.NewRegistry()),
 			Ingresses: NewIngressWriter(IngressConfig{}),
 		})
-		r.Status = NewTemplateWriter(TemplateConfig{CheckTerm: func(context.Context) error { return nil }, Client: s, Template: s.object, Cached: current})
+		r.Status = NewLeaderTemplateWriter(TemplateConfig{Client: s, Template: s.object, Cached: current}, func(context.Context) error { return nil })
 		ctx, stop := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { r.Status.Run(ctx) })

@@ -9,6 +9,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/client-go/util/retry"
 	"k8s.io/client-go/util/workqueue"
@@ -42,68 +43,106 @@ type TemplateConfig struct {
 	Template *v1alpha1.HAProxyTemplateConfig
 	// Cached returns the template from the informer's cache, or nil.
 	Cached func() *v1alpha1.HAProxyTemplateConfig
-	// CheckTerm returns an error if the term has ended. It is nil for a replica that does not lead. See TemplateWriter.
-	CheckTerm func(ctx context.Context) error
 }
 
 // TemplateWriter keeps the conditions of one template at their desired values. It leaves alone the
-// condition types that were never passed to Set. It is safe for concurrent use.
-//
-// A replica that does not lead has a writer too, to report why no term can start. It shares that condition with the
-// other replicas, so its writer differs from the leader's in three ways:
-//
-//   - It has no term to check before a write.
-//   - It never removes a True condition, because the leader has set that.
-//   - It forgets a removal after one successful sync, because another replica may have a reason to set the condition again.
+// condition types that were never passed to Set or Remove. It is safe for concurrent use.
 type TemplateWriter struct {
 	config TemplateConfig
 	key    cache.ObjectName
 	queue  workqueue.TypedRateLimitingInterface[cache.ObjectName]
+	// isFollower is set by NewFollowerTemplateWriter, and checkTerm by NewLeaderTemplateWriter.
+	isFollower bool
+	checkTerm  func(context.Context) error
 
 	mu      sync.Mutex
-	desired []metav1.Condition
-	// override is the desired status.override. It is written together with the Validated condition.
-	override string
-	// library is the desired status.library. It is written together with the Ready condition.
-	library v1alpha1.LibraryStatus
+	desired desiredStatus
 	// cacheBehind is true from a write until the cache has latestVersion, the resourceVersion in the API server's last
 	// response. Until then, the cached status may be outdated, so the template is read from the API server.
 	cacheBehind   bool
 	latestVersion string
 }
 
-// NewTemplateWriter returns a writer. The caller must call Run, which releases the queue.
-func NewTemplateWriter(config TemplateConfig) *TemplateWriter {
-	return &TemplateWriter{config: config, key: cache.MetaObjectToName(config.Template), queue: newQueue[cache.ObjectName]()}
+// NewLeaderTemplateWriter returns the writer of a term. checkTerm runs before each write, and returns an error if the
+// term has ended. The caller must call Run, which releases the queue.
+func NewLeaderTemplateWriter(config TemplateConfig, checkTerm func(context.Context) error) *TemplateWriter {
+	w := newTemplateWriter(config)
+	w.checkTerm = checkTerm
+	return w
 }
 
-func (w *TemplateWriter) isLeader() bool { return w.config.CheckTerm != nil }
+// NewFollowerTemplateWriter returns the writer with which a replica reports why no term can start.
+// It shares that condition with the other replicas, so it differs from the leader's writer in three ways:
+//
+//   - It has no term to check before a write.
+//   - It never removes a True condition, because the leader has set that.
+//   - It forgets a removal after one successful sync, because another replica may have a reason to set the condition again.
+//
+// The caller must call Run, which releases the queue.
+func NewFollowerTemplateWriter(config TemplateConfig) *TemplateWriter {
+	w := newTemplateWriter(config)
+	w.isFollower = true
+	return w
+}
 
-// isRemoval reports whether a desired condition asks to remove its type from the template.
-func isRemoval(c metav1.Condition) bool { return c.Status == "" }
+func newTemplateWriter(config TemplateConfig) *TemplateWriter {
+	return &TemplateWriter{
+		config:  config,
+		key:     cache.MetaObjectToName(config.Template),
+		queue:   newQueue[cache.ObjectName](),
+		desired: desiredStatus{removed: sets.New[string]()},
+	}
+}
 
-// Set updates the desired conditions without blocking. A condition with an empty status is removed
-// from the template.
+// Set updates the desired conditions without blocking.
 func (w *TemplateWriter) Set(conditions ...metav1.Condition) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.set(conditions)
+	w.set(conditions...)
 }
 
-// SetReadiness is Set for conditions that include Ready. It also sets the library that they are about.
+// Remove asks for the conditions of the given types to be absent from the template. It does not block.
+func (w *TemplateWriter) Remove(conditionTypes ...string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.remove(conditionTypes...)
+}
+
+// SetReadiness sets Ready and the library that it is about. Of Reconciling and Stalled, it removes those that are not
+// among the conditions. All of this goes into the same write.
 func (w *TemplateWriter) SetReadiness(library v1alpha1.LibraryStatus, conditions ...metav1.Condition) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.library = library
-	w.set(conditions)
+	w.desired.library = library
+	w.set(conditions...)
+
+	for _, conditionType := range []string{v1alpha1.ConditionReconciling, v1alpha1.ConditionStalled} {
+		if meta.FindStatusCondition(conditions, conditionType) == nil {
+			w.remove(conditionType)
+		}
+	}
 }
 
 // set implements Set. The caller must hold w.mu.
-func (w *TemplateWriter) set(conditions []metav1.Condition) {
+func (w *TemplateWriter) set(conditions ...metav1.Condition) {
 	for _, condition := range conditions {
-		if meta.SetStatusCondition(&w.desired, condition) {
+		w.desired.removed.Delete(condition.Type)
+		if meta.SetStatusCondition(&w.desired.conditions, condition) {
 			w.queue.AddAfter(w.key, batchDelay)
 		}
+	}
+}
+
+// remove implements Remove. The caller must hold w.mu.
+func (w *TemplateWriter) remove(conditionTypes ...string) {
+	for _, conditionType := range conditionTypes {
+		if w.desired.removed.Has(conditionType) {
+			continue
+		}
+
+		meta.RemoveStatusCondition(&w.desired.conditions, conditionType)
+		w.desired.removed.Insert(conditionType)
+		w.queue.AddAfter(w.key, batchDelay)
 	}
 }
 
@@ -111,7 +150,7 @@ func (w *TemplateWriter) set(conditions []metav1.Condition) {
 func (w *TemplateWriter) SetOverride(value string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.override = value
+	w.desired.override = value
 }
 
 // TemplateChanged tells the writer that the cache has a new version of the template.
@@ -137,34 +176,40 @@ func (w *TemplateWriter) Sync(ctx context.Context) error {
 		}
 
 		w.mu.Lock()
-		desired := slices.Clone(w.desired)
-		override := w.override
-		library := w.library
+		desired := w.desired.clone()
 		w.mu.Unlock()
-		if next, changed := withConditions(stored, w.withoutForeignRemovals(stored, desired), override, library); changed {
+
+		removals := desired.removed
+		if w.isFollower {
+			desired.removed = removals.Difference(trueConditionTypes(stored))
+		}
+
+		if next, changed := desired.applyTo(stored); changed {
 			if err := w.write(ctx, next); err != nil {
 				return err
 			}
 		}
-		if !w.isLeader() {
-			w.forgetRemovals(desired)
+		if w.isFollower {
+			w.forgetRemovals(removals)
 		}
 		return nil
 	})
 }
 
-// forgetRemovals drops the removals among the synced conditions from w.desired, unless Set has replaced them since.
-func (w *TemplateWriter) forgetRemovals(synced []metav1.Condition) {
+func (w *TemplateWriter) forgetRemovals(synced sets.Set[string]) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.desired = slices.DeleteFunc(w.desired, func(c metav1.Condition) bool { return isRemoval(c) && slices.Contains(synced, c) })
+	w.desired.removed = w.desired.removed.Difference(synced)
 }
 
-// withoutForeignRemovals keeps a replica that does not lead from removing a True condition, which is the leader's.
-func (w *TemplateWriter) withoutForeignRemovals(stored *v1alpha1.HAProxyTemplateConfig, desired []metav1.Condition) []metav1.Condition {
-	return slices.DeleteFunc(slices.Clone(desired), func(c metav1.Condition) bool {
-		return !w.isLeader() && isRemoval(c) && meta.IsStatusConditionTrue(stored.Status.Conditions, c.Type)
-	})
+func trueConditionTypes(template *v1alpha1.HAProxyTemplateConfig) sets.Set[string] {
+	found := sets.New[string]()
+	for _, c := range template.Status.Conditions {
+		if c.Status == metav1.ConditionTrue {
+			found.Insert(c.Type)
+		}
+	}
+	return found
 }
 
 // read returns the cached template, or the API server's if the cache may lack a write.
@@ -193,8 +238,8 @@ func (w *TemplateWriter) read(ctx context.Context) (*v1alpha1.HAProxyTemplateCon
 }
 
 func (w *TemplateWriter) write(ctx context.Context, next *v1alpha1.HAProxyTemplateConfig) error {
-	if w.isLeader() {
-		if err := w.config.CheckTerm(ctx); err != nil {
+	if !w.isFollower {
+		if err := w.checkTerm(ctx); err != nil {
 			return err
 		}
 	}
@@ -217,31 +262,47 @@ func (w *TemplateWriter) bypassCacheUntil(version string) {
 	w.latestVersion = version
 }
 
-// withConditions returns a copy of stored that has the desired conditions.
-func withConditions(
-	stored *v1alpha1.HAProxyTemplateConfig, desired []metav1.Condition, override string, library v1alpha1.LibraryStatus,
-) (next *v1alpha1.HAProxyTemplateConfig, changed bool) {
+// desiredStatus is the part of a template's status that a TemplateWriter maintains.
+type desiredStatus struct {
+	conditions []metav1.Condition
+	// removed has the types of the conditions that must be absent.
+	removed sets.Set[string]
+	// override is written together with the Validated condition.
+	override string
+	// library is written together with the Ready condition.
+	library v1alpha1.LibraryStatus
+}
+
+func (d desiredStatus) clone() desiredStatus {
+	d.conditions = slices.Clone(d.conditions)
+	d.removed = d.removed.Clone()
+	return d
+}
+
+// applyTo returns a copy of stored that has the desired status.
+func (d desiredStatus) applyTo(stored *v1alpha1.HAProxyTemplateConfig) (next *v1alpha1.HAProxyTemplateConfig, changed bool) {
 	next = new(*stored) // the spec can be large, and is not modified
 	next.Status = *stored.Status.DeepCopy()
-	for _, condition := range desired {
+	for conditionType := range d.removed {
+		changed = meta.RemoveStatusCondition(&next.Status.Conditions, conditionType) || changed
+	}
+
+	for _, condition := range d.conditions {
 		// The desired condition may be older than the stored one, so date a transition when it is written.
 		condition.LastTransitionTime = metav1.Now()
 		before := meta.FindStatusCondition(next.Status.Conditions, condition.Type)
 		if before != nil && condition.LastTransitionTime.Before(&before.LastTransitionTime) {
 			condition.LastTransitionTime = before.LastTransitionTime // the previous leader's clock was ahead
 		}
-		if isRemoval(condition) {
-			changed = meta.RemoveStatusCondition(&next.Status.Conditions, condition.Type) || changed
-		} else {
-			changed = meta.SetStatusCondition(&next.Status.Conditions, condition) || changed
-		}
+
+		changed = meta.SetStatusCondition(&next.Status.Conditions, condition) || changed
 
 		switch condition.Type {
 		case v1alpha1.ConditionReady:
 			next.Status.ObservedGeneration = condition.ObservedGeneration
-			next.Status.Library = library
+			next.Status.Library = d.library
 		case v1alpha1.ConditionValidated:
-			next.Status.Override = override
+			next.Status.Override = d.override
 		}
 	}
 

@@ -105,10 +105,12 @@ func withTemplateWriter(t *testing.T, leads bool, test func(t *testing.T, s *fak
 	synctest.Test(t, func(t *testing.T) {
 		s := &fakeTemplateAPI{stored: &v1alpha1.HAProxyTemplateConfig{ObjectMeta: metav1.ObjectMeta{Name: "edge", UID: "u", ResourceVersion: "1"}}}
 		config := TemplateConfig{Client: s, Template: s.stored, Cached: s.cached}
+		var w *TemplateWriter
 		if leads {
-			config.CheckTerm = s.checkTerm
+			w = NewLeaderTemplateWriter(config, s.checkTerm)
+		} else {
+			w = NewFollowerTemplateWriter(config)
 		}
-		w := NewTemplateWriter(config)
 		go w.Run(t.Context())
 		test(t, s, w)
 	})
@@ -193,10 +195,33 @@ func TestTemplateWriter_FollowerRemovesConditionOnce(t *testing.T) {
 	withTemplateWriter(t, false, func(t *testing.T, s *fakeTemplateAPI, w *TemplateWriter) {
 		w.Set(validated("A"))
 		s.expect(t, batchDelay, "A", 1)
-		w.Set(metav1.Condition{Type: v1alpha1.ConditionValidated})
+		w.Remove(v1alpha1.ConditionValidated)
 		s.expect(t, batchDelay, "", 2)
 		s.edit(func(o *v1alpha1.HAProxyTemplateConfig) { o.Status.Conditions = []metav1.Condition{validated("Other")} })
 		s.expect(t, time.Hour, "Other", 2)
+	})
+}
+
+func TestTemplateWriter_FollowerKeepsTrueCondition(t *testing.T) {
+	withTemplateWriter(t, false, func(t *testing.T, s *fakeTemplateAPI, w *TemplateWriter) {
+		s.edit(func(o *v1alpha1.HAProxyTemplateConfig) {
+			o.Status.Conditions = []metav1.Condition{NewCondition(v1alpha1.ConditionLeaderElected, true, "Leader", "")}
+		})
+		w.Remove(v1alpha1.ConditionLeaderElected)
+		s.expect(t, time.Hour, "Leader", 0)
+	})
+}
+
+func TestTemplateWriter_LeaderKeepsConditionRemovedUntilSet(t *testing.T) {
+	withTemplateWriter(t, true, func(t *testing.T, s *fakeTemplateAPI, w *TemplateWriter) {
+		w.Remove(v1alpha1.ConditionValidated)
+		s.expect(t, batchDelay, "", 0)
+
+		s.edit(func(o *v1alpha1.HAProxyTemplateConfig) { o.Status.Conditions = []metav1.Condition{validated("Other")} })
+		s.expect(t, time.Hour, "", 1)
+
+		w.Set(validated("A"))
+		s.expect(t, time.Hour, "A", 2)
 	})
 }
 
