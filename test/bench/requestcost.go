@@ -285,7 +285,7 @@ func (p *localProxy) cpu() (total time.Duration, err error) {
 	return total, err
 }
 
-// runCounted runs one turn. It fails unless the proxy has counted over 99% of the requests, and thus paid for its metrics.
+// runCounted runs one turn. It fails unless the proxy has counted over 99.8% of the requests, and thus paid for its metrics.
 func (p *localProxy) runCounted(ctx context.Context, w workload) (turnResult, error) {
 	if p.counter == "" {
 		return w.run(ctx, p)
@@ -301,7 +301,7 @@ func (p *localProxy) runCounted(ctx context.Context, w workload) (turnResult, er
 	return result, owncluster.Poll(ctx, p.counter, 10*time.Second, func(ctx context.Context) error {
 		after, err := p.counted(ctx, w)
 		lost := w.requests - (after - before)
-		if err == nil && lost*100 >= w.requests {
+		if err == nil && lost*500 >= w.requests {
 			return fmt.Errorf("it has %d of %d requests", after-before, w.requests)
 		}
 		return err
