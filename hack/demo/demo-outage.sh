@@ -52,6 +52,7 @@ say() {
 say_bad() { say "$1" "$red"; }
 say_good() { say "$1" "$green"; }
 heading() { printf '\n%s\n\n' "$bold$1$plain"; }
+conclude() { printf '\n%s\n' "$bold$green$1$plain"; }
 show_command() { printf '\n%s\n' "$cyan\$ $1$plain"; }
 die() {
 	printf 'demo-outage: %s\n' "$*" >&2
@@ -272,6 +273,7 @@ act_one() {
 	say "correcting the typo"
 	await "the template to be updated" edit_template "$typo" "$correct"
 	finish_act
+	conclude "The site stayed up, although the template had a typo and both controllers crashed."
 }
 
 act_two() {
@@ -303,6 +305,7 @@ act_two() {
 	say "starting the server of the block list"
 	scale "$web" blocklist 1
 	finish_act
+	conclude "The site stayed up and a new proxy started, although no configuration could be generated."
 }
 
 act_three() {
@@ -331,6 +334,7 @@ act_three() {
 	echo
 	await "the demo to be healthy" is_healthy
 	show_traffic
+	conclude "A rollback brought the site back until its Ingress was restored. The demo is healthy again."
 }
 
 "$cluster" status >/dev/null 2>&1 || die "the demo is not running: run make demo"
@@ -351,4 +355,3 @@ for act in ${ACTS:-1 2 3}; do
 	esac
 done
 needs_repair=''
-say_good "done; the demo is healthy again"

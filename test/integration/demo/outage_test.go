@@ -71,7 +71,7 @@ var outageOutput = []string{
 	`edge +True +2/2 .*Pinned`,
 	`\$ kubectl retained resume --yes`,
 	`https://shop\.example/ through \S+: shop says hello`,
-	`done; the demo is healthy again`,
+	`The demo is healthy again\.`,
 }
 
 // checkOutageDemo runs the script of make demo-outage, which must leave the fleet as it found it.
