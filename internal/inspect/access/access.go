@@ -207,7 +207,10 @@ func methodsOf(p *policy.Policy, host string) (methods []string) {
 
 // isProtected reports whether a route exists and can refuse a client.
 func (a *Access) isProtected() bool {
-	if a.Namespace == "" || a.awaitsBackend && a.revision == "" {
+	hasNoRoute := a.Namespace == ""
+	// Such a route has the level None only because its Service is missing. It declares no protection that it could lose.
+	onlyAwaitsBackend := a.awaitsBackend && a.revision == ""
+	if hasNoRoute || onlyAwaitsBackend {
 		return false
 	}
 	hasSourceList := len(a.anonymous.deny) > 0 || !slices.Equal(a.anonymous.allow, everyone)

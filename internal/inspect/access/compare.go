@@ -219,6 +219,7 @@ func (c *comparison) compareHost(host string) bool {
 	}
 
 	if expressions > 0 {
+		// withOtherCases compares every pair of paths.
 		if !c.takeSteps(len(paths) * len(paths)) {
 			return false
 		}
@@ -231,6 +232,7 @@ func (c *comparison) compareHost(host string) bool {
 
 	for _, start := range paths {
 		longer := pathsBelow(start, paths)
+		// The samples for /app/ are /app, /app/, and a path below it that has no route of its own.
 		for _, path := range []string{cmp.Or(strings.TrimSuffix(start, "/"), "/"), start, start + unroutedSuffix} {
 			c.takeSteps(expressions)
 			for _, scheme := range schemesOf(before, after) {
@@ -251,17 +253,17 @@ func (c *comparison) comparePath(scheme, host, path string, longer []string) {
 	before := c.earlierRoutes(scheme, host, path)
 	after := c.after.routesByScheme(scheme, host, path)
 	unmatched := map[string]bool{}
-	for at, was := range before {
+	for i, route := range before {
 		// The route is not known to be removed yet. compareSuccessors decides whether to keep this value.
 		c.compareSuccessors(Removed{
-			access: was.Access,
+			access: route.Access,
 			scheme: scheme,
 			host:   host,
 			path:   path,
-			routes: before[:at+1],
+			routes: before[:i+1],
 			longer: longer,
 		}, after, unmatched)
-		unmatched[was.pattern] = true
+		unmatched[route.pattern] = true
 	}
 }
 
@@ -269,6 +271,7 @@ func (c *comparison) comparePath(scheme, host, path string, longer []string) {
 func (c *comparison) compareRemoved(r Removed) {
 	s := c.after.site(r.host)
 	if r.scheme == "" && s.IsGatewayHost() {
+		// The removed route served both schemes, but a Gateway can route each of them differently.
 		for _, scheme := range schemesOf(s) {
 			r.scheme = scheme
 			c.compareRemoved(r)
@@ -331,67 +334,78 @@ func pathsBelow(prefix string, sorted []string) []string {
 	return sorted[from:to]
 }
 
-// compareSuccessors compares the earlier route was with each route in after that can take its requests. unmatched has the
-// patterns of the expressions that were tried before that route. Its requests did not match them, so they are skipped in after.
+// compareSuccessors compares an earlier route with each route in successors that can take its requests. unmatched has the
+// patterns of the expressions that were tried before that route. Its requests did not match them, so they are skipped.
 //
 // If the requests now have no route, or one that is suspended (closed until its protections can be enforced), their future
 // access is unknown. Unless a weakening was found, the earlier route is then added to Removed, for the next comparison.
-func (c *comparison) compareSuccessors(was Removed, after []possibleRoute, unmatched map[string]bool) {
-	taken := was.routes[len(was.routes)-1]
-	isProtected := was.access.isProtected()
+func (c *comparison) compareSuccessors(earlier Removed, successors []possibleRoute, unmatched map[string]bool) {
+	taken := earlier.routes[len(earlier.routes)-1]
+	wasProtected := earlier.access.isProtected()
 	var isUndecided, isWeakened bool
-	for _, is := range after {
+	for _, next := range successors {
 		if !c.takeSteps(1) {
 			return
 		}
 
-		mayBeWeaker := (isProtected || taken.requiresHTTPS() || taken.passesThrough() || taken.verification.isUsed) && !is.redirectsToHTTPS
-		if mayBeWeaker && !unmatched[is.pattern] && c.mayTake(is, was.routes) {
-			hidesAccess := is.suspended && !was.access.isClosedLike(is.Access)
-			if is.isUnserved() || hidesAccess {
+		hadSomethingToLose := wasProtected || taken.requiresHTTPS() || taken.passesThrough() || taken.verification.isUsed
+		mayBeWeaker := hadSomethingToLose && !next.redirectsToHTTPS
+		if mayBeWeaker && !unmatched[next.pattern] && c.mayTake(next, earlier.routes) {
+			hidesAccess := next.suspended && !earlier.access.isClosedLike(next.Access)
+			switch {
+			case next.isUnserved() || hidesAccess:
 				isUndecided = true
-			} else if isProtected && c.compareRoutes(was.access, is.Access) || c.compareEncryption(taken, is.Access) {
+			case wasProtected && c.compareRoutes(earlier.access, next.Access):
+				isWeakened = true
+			case c.compareEncryption(taken, next.Access):
 				isWeakened = true
 			}
 
-			isWeakened = c.compareVerification(taken, is) || isWeakened
-			isUndecided = isUndecided || taken.verification.isUsed && is.verification.isPending
+			if c.compareVerification(taken, next) {
+				isWeakened = true
+			}
+			if taken.verification.isUsed && next.verification.isPending {
+				isUndecided = true
+			}
 		}
-		if is.pattern == taken.pattern || is.when != "" && taken.when.Implies(is.when) {
+
+		meetsConditions := next.when != "" && taken.when.Implies(next.when)
+		if next.pattern == taken.pattern || meetsConditions {
 			break // this route certainly matches, so no later route gets these requests
 		}
 	}
 
 	if isUndecided && !isWeakened {
-		was.host = strings.Clone(was.host)
-		was.path = strings.Clone(was.path)
-		was.longer = slices.Clone(was.longer[:min(len(was.longer), maxLonger)])
-		for i, path := range was.longer {
-			was.longer[i] = strings.Clone(path)
+		// Copy the strings, because Removed outlives the output whose rows they can be parts of.
+		earlier.host = strings.Clone(earlier.host)
+		earlier.path = strings.Clone(earlier.path)
+		earlier.longer = slices.Clone(earlier.longer[:min(len(earlier.longer), maxLonger)])
+		for i, path := range earlier.longer {
+			earlier.longer[i] = strings.Clone(path)
 		}
 
-		c.Removed = append(c.Removed, was)
+		c.Removed = append(c.Removed, earlier)
 	}
 }
 
 // compareRoutes returns true if the second route is weaker. It reports each pair once.
-func (c *comparison) compareRoutes(was, is *Access) bool {
-	pair := [2]*Access{was, is}
+func (c *comparison) compareRoutes(before, after *Access) bool {
+	pair := [2]*Access{before, after}
 	if _, known := c.compared[pair]; !known {
-		c.takeSteps(was.listedNetworks + is.listedNetworks)
-		reason := was.weakeningReason(is)
+		c.takeSteps(before.listedNetworks + after.listedNetworks)
+		reason := before.weakeningReason(after)
 		c.compared[pair] = reason != ""
 		if reason != "" {
-			c.report(was, is, reason)
+			c.report(before, after, reason)
 		}
 	}
 	return c.compared[pair]
 }
 
-func (c *comparison) report(was, is *Access, reason string) {
-	objectUnchanged := was.Object == is.Object && (was.revision == is.revision || was.Level == None)
+func (c *comparison) report(before, after *Access, reason string) {
+	objectUnchanged := before.Object == after.Object && (before.revision == after.revision || before.Level == None)
 	byDefaults := objectUnchanged && c.before.defaultsRevision != c.after.defaultsRevision
-	c.Weakened = append(c.Weakened, Weakening{Before: was, After: is, Reason: reason, ByDefaults: byDefaults})
+	c.Weakened = append(c.Weakened, Weakening{Before: before, After: after, Reason: reason, ByDefaults: byDefaults})
 }
 
 // startsOf returns the paths at which the choice of a route can change.
@@ -438,6 +452,7 @@ func swapCase(r rune) rune {
 	return unicode.ToUpper(r)
 }
 
+// limitRemoved keeps the newest entries that fit into maxRemoved and maxAllRemoved.
 func limitRemoved(all []Removed) (kept []Removed) {
 	counts := map[string]int{}
 	for _, r := range slices.Backward(all) {

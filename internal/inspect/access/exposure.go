@@ -49,25 +49,25 @@ func (c *comparison) compareExposure(changed map[string]bool, removed []Removed)
 	}
 
 	for _, baseline := range baselinesOf(before, removed) {
-		was := baseline.access
-		is := after[baseline.object]
-		if !was.isProtected() || slices.Contains(c.Skipped, was.Namespace) {
+		earlier := baseline.access
+		current := after[baseline.object]
+		if !earlier.isProtected() || slices.Contains(c.Skipped, earlier.Namespace) {
 			continue
 		}
 
-		isUnserved := is == nil || is.Level == None
+		isUnserved := current == nil || current.Level == None
 		if isUnserved {
-			if mustRemember(was, before, after) {
+			if mustRemember(earlier, before, after) {
 				c.Removed = append(c.Removed, baseline)
 			}
 
 			continue
 		}
 
-		key := result{object: is.Object, level: is.Level}
-		if reason := exposureReason(baseline.object, was, is); reason != "" && !reported[key] {
+		key := result{object: current.Object, level: current.Level}
+		if reason := exposureReason(baseline.object, earlier, current); reason != "" && !reported[key] {
 			reported[key] = true
-			c.report(was, is, reason)
+			c.report(earlier, current, reason)
 		}
 	}
 }
@@ -150,31 +150,31 @@ func baselinesOf(before exposure, removed []Removed) []Removed {
 	return baselines
 }
 
-// mustRemember reports whether the next comparison needs was, the earlier access of an object that is not served now.
-func mustRemember(was *Access, before, after exposure) bool {
-	object := was.Object
-	is := after[object]
-	if is == nil {
+// mustRemember reports whether the next comparison needs the earlier access of an object that is not served now.
+func mustRemember(earlier *Access, before, after exposure) bool {
+	object := earlier.Object
+	current := after[object]
+	if current == nil {
 		objectIsGone := before[object] != nil // otherwise it has no route on a changed host
 		return !objectIsGone
 	}
 	// A closed object whose rows no longer show the earlier access could reopen with less protection.
-	return is.Level == None && !was.isClosedLike(is)
+	return current.Level == None && !earlier.isClosedLike(current)
 }
 
 // exposureReason says why an object's most open route is weaker, or returns "". The routes of different objects
 // normally have different lists and passwords, so only the level counts for a Service.
-func exposureReason(o model.Object, was, is *Access) string {
+func exposureReason(o model.Object, earlier, current *Access) string {
 	if o.Kind == kindService {
-		if is.Level < was.Level {
+		if current.Level < earlier.Level {
 			return "ServiceExposed"
 		}
 		return ""
 	}
 
-	isEdited := is.Level == was.Level && is.revision != was.revision
-	if is.Level < was.Level || isEdited {
-		return was.weakeningReason(is)
+	isEdited := current.Level == earlier.Level && current.revision != earlier.revision
+	if current.Level < earlier.Level || isEdited {
+		return earlier.weakeningReason(current)
 	}
 	return ""
 }

@@ -49,7 +49,7 @@ func (t *Table) routesByScheme(scheme, host, path string) (found []possibleRoute
 	if !s.IsGatewayHost() {
 		found = t.possibleRoutes(s, path)
 		for at, r := range found {
-			found[at].redirectsToHTTPS = scheme == model.HTTP && (r.httpsOnly || !r.allowsHTTP && t.checks.AsksForTLS(s, host))
+			found[at].redirectsToHTTPS = scheme == model.HTTP && t.redirectsHTTP(s, host, r.Access)
 		}
 		return found
 	}
@@ -63,11 +63,17 @@ func (t *Table) routesByScheme(scheme, host, path string) (found []possibleRoute
 
 			found = append(found, r)
 			if r.when == "" {
-				return found
+				return found // a match without conditions takes all remaining requests
 			}
 		}
 	}
 	return append(found, possibleRoute{Access: t.access(s, rows.NoRoute)})
+}
+
+// redirectsHTTP reports whether an Ingress's route redirects to HTTPS. It either demands that itself, or its host asks for
+// TLS and the route does not opt out.
+func (t *Table) redirectsHTTP(s *rows.Site, host string, a *Access) bool {
+	return a.httpsOnly || (!a.allowsHTTP && t.checks.AsksForTLS(s, host))
 }
 
 // afterProxy adjusts a route of an HTTP listener that redirects to HTTPS, for a request whose TLS a trusted proxy has ended.
@@ -137,9 +143,10 @@ func (t *Table) routesOfMatches(table *rows.Site, path string) (found []possible
 		case last < 0 || found[last].when != c.When:
 			r.verification = verification{}.with(r.Access)
 			found = append(found, r)
-		case c.Share > 0:
+		case c.Share > 0: // a further backend of the same match
 			merged := found[last].verification.with(r.Access)
-			if isMoreOpen(r.Access, found[last].Access) || found[last].Redirects && r.reachesPods() {
+			replacesRedirect := found[last].Redirects && r.reachesPods()
+			if isMoreOpen(r.Access, found[last].Access) || replacesRedirect {
 				found[last] = r
 			}
 
@@ -162,38 +169,40 @@ func (c *comparison) earlierRoutes(scheme, host, path string) []possibleRoute {
 }
 
 // mayTake reports whether the conditions of a route admit a request that took the last of some routes.
-func (c *comparison) mayTake(is possibleRoute, tried []possibleRoute) bool {
-	if is.when == "" {
+func (c *comparison) mayTake(route possibleRoute, tried []possibleRoute) bool {
+	if route.when == "" {
 		return true
 	}
 	last := len(tried) - 1
-	if tried[last].when.Excludes(is.when) {
+	if tried[last].when.Excludes(route.when) {
 		return false
 	}
 
-	c.takeSteps(last * (1 + len(is.when)/conditionBytesPerStep))
-	return !slices.ContainsFunc(tried[:last], func(missed possibleRoute) bool { return missed.when != "" && is.when.Implies(missed.when) })
+	c.takeSteps(last * (1 + len(route.when)/conditionBytesPerStep))
+	// The request failed the conditions of the routes that it passed by, so it also fails any conditions that imply those.
+	impliesMissed := func(missed possibleRoute) bool { return missed.when != "" && route.when.Implies(missed.when) }
+	return !slices.ContainsFunc(tried[:last], impliesMissed)
 }
 
 // compareEncryption returns true if a route that was served only over HTTPS is now served over HTTP, or if the proxies now
 // decrypt a host whose pods did that, and may have checked client certificates. It reports each pair once.
-func (c *comparison) compareEncryption(was possibleRoute, is *Access) bool {
-	isDefaultBackend := is.Name == ""
+func (c *comparison) compareEncryption(before possibleRoute, after *Access) bool {
+	isDefaultBackend := after.Name == ""
 	var reason string
 	switch {
-	case !is.reachesPods():
+	case !after.reachesPods():
 		return false
-	case was.requiresHTTPS():
+	case before.requiresHTTPS():
 		reason = "HTTPSRedirectRemoved"
-	case was.passesThrough() && !is.passesThrough() && !isDefaultBackend:
+	case before.passesThrough() && !after.passesThrough() && !isDefaultBackend:
 		reason = "PassthroughRemoved"
 	default:
 		return false
 	}
 
-	if pair := [2]*Access{was.Access, is}; !c.lostEncryption[pair] {
+	if pair := [2]*Access{before.Access, after}; !c.lostEncryption[pair] {
 		c.lostEncryption[pair] = true
-		c.report(was.Access, is, reason)
+		c.report(before.Access, after, reason)
 	}
 	return true
 }

@@ -35,7 +35,8 @@ func (t *Table) routesHiding(row rows.Row) (found []possibleRoute) {
 	for _, s := range t.sitesLeadingTo(serviceBelow{service: service, hostname: host}) {
 		t.checks.Steps++
 		hasOtherScheme := s.Name.IsTable() && s.Name.Scheme != scheme
-		if hasOtherScheme || isTriedAfter(s.Name, row.Site) || t.checks.Steps > limit { // Judge discards the result after maxSteps
+		isOutOfSteps := t.checks.Steps > limit // Judge then discards the result
+		if hasOtherScheme || isTriedAfter(s.Name, row.Site) || isOutOfSteps {
 			continue
 		}
 

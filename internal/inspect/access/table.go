@@ -108,11 +108,11 @@ func (t *Table) sortedByHost(keys iter.Seq[string]) []string {
 // mostOpen returns the access of the most open route, with only those kinds of protection that all reachable routes
 // have.
 func mostOpen(routes []possibleRoute) *Access {
-	open := *slices.MinFunc(routes, byLevel).Access
-	open.Kinds = slices.DeleteFunc(slices.Clone(open.Kinds), func(kind string) bool {
+	result := *slices.MinFunc(routes, byLevel).Access
+	result.Kinds = slices.DeleteFunc(slices.Clone(result.Kinds), func(kind string) bool {
 		return slices.ContainsFunc(routes, func(r possibleRoute) bool { return r.Level != None && !slices.Contains(r.Kinds, kind) })
 	})
-	return &open
+	return &result
 }
 
 // site returns the routes that serve a host: its own, or else those of a wildcard, or else those without a host.
@@ -165,6 +165,7 @@ func literalRoute(s *rows.Site, path string) string {
 	return s.Fallback
 }
 
+// worstCaseAccess admits everyone. It stands in for routes that were not examined, so that they never count as protected.
 func worstCaseAccess() *Access {
 	all := clients{allow: everyone}
 	return &Access{Level: Public, audience: audience{admitted: all, anonymous: all}}
@@ -181,6 +182,8 @@ func (t *Table) access(s *rows.Site, value string) *Access {
 	return t.cache[key]
 }
 
+// hasProtection reports whether a site has anything that a change could weaken: a route that refuses clients, passes TLS
+// through, verifies its backend, or may redirect to HTTPS.
 func (t *Table) hasProtection(s *rows.Site) bool {
 	isProtected := func(value string) bool {
 		for c := range rows.Choices(value) {

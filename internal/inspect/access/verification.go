@@ -23,17 +23,17 @@ func (v verification) with(a *Access) verification {
 
 // compareVerification returns true if requests that went to a verified backend may now go to one that is not verified.
 // It reports each pair once.
-func (c *comparison) compareVerification(was, is possibleRoute) bool {
-	unverified := is.verification.unverified
+func (c *comparison) compareVerification(before, after possibleRoute) bool {
+	unverified := after.verification.unverified
 	if len(unverified) == 0 {
-		unverified = verification{}.with(is.Access).unverified // the route may be an Ingress's
+		unverified = verification{}.with(after.Access).unverified // the route may be an Ingress's
 	}
 
-	isNew := func(servicePort string) bool { return !slices.Contains(was.verification.unverified, servicePort) }
-	isLost := was.verification.isUsed && slices.ContainsFunc(unverified, isNew)
-	if pair := [2]*Access{was.Access, is.Access}; isLost && !c.lostVerifications[pair] {
+	isNew := func(servicePort string) bool { return !slices.Contains(before.verification.unverified, servicePort) }
+	isLost := before.verification.isUsed && slices.ContainsFunc(unverified, isNew)
+	if pair := [2]*Access{before.Access, after.Access}; isLost && !c.lostVerifications[pair] {
 		c.lostVerifications[pair] = true
-		c.Weakened = append(c.Weakened, Weakening{Before: was.Access, After: is.Access, Reason: "BackendVerificationRemoved"})
+		c.Weakened = append(c.Weakened, Weakening{Before: before.Access, After: after.Access, Reason: "BackendVerificationRemoved"})
 	}
 	return isLost
 }

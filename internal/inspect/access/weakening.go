@@ -79,10 +79,10 @@ func (a *Access) acceptsUsersOf(next *Access) bool {
 		return !slices.Contains(next.loginMethods, m)
 	}))
 	switch {
-	case next.oneMethodSuffices:
+	case next.oneMethodSuffices: // a user may have passed any single method of next, so each must suffice for a too
 		return a.oneMethodSuffices && sharedMethods == len(next.loginMethods)
-	case a.oneMethodSuffices:
+	case a.oneMethodSuffices: // a user has passed all methods of next, and a needs only one of them
 		return sharedMethods > 0
 	}
-	return sharedMethods == len(a.loginMethods)
+	return sharedMethods == len(a.loginMethods) // both require all their methods, so next must have all those of a
 }

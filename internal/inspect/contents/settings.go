@@ -12,19 +12,19 @@ import (
 func reconfigured(before, after *Table) (routes []Route) {
 	changedIDs := changedSettings(before, after)
 	for path, m := range after.maps {
-		was := before.maps[path]
-		if was == nil || len(m.backends) == 0 {
+		earlierMap := before.maps[path]
+		if earlierMap == nil || len(m.backends) == 0 {
 			continue // the map is new, or has no routes
 		}
-		if len(changedIDs) == 0 && slices.Equal(was.entries, m.entries) {
+		if len(changedIDs) == 0 && slices.Equal(earlierMap.entries, m.entries) {
 			continue
 		}
 
-		earlier := was.choices(path)
+		earlierChoices := earlierMap.choices(path)
 		for key, choice := range m.choices(path) {
 			backend := m.backends[key]
-			keepsBackend := backend == was.backends[key]
-			if keepsBackend && (choice != earlier[key] || hasID(choice.Route, changedIDs)) {
+			keepsBackend := backend == earlierMap.backends[key]
+			if keepsBackend && (choice != earlierChoices[key] || hasID(choice.Route, changedIDs)) {
 				routes = append(routes, Route{path, key, backend})
 			}
 		}
@@ -43,13 +43,13 @@ func hasID(value string, ids sets.Set[string]) bool {
 func changedSettings(before, after *Table) sets.Set[string] {
 	ids := sets.New[string]()
 	for _, path := range []string{rows.SettingsMap, rows.SourcesMap} {
-		was := before.plan.Maps[path].Entries
-		is := after.plan.Maps[path].Entries
-		if slices.Equal(was, is) {
+		entriesBefore := before.plan.Maps[path].Entries
+		entriesAfter := after.plan.Maps[path].Entries
+		if slices.Equal(entriesBefore, entriesAfter) {
 			continue
 		}
 
-		for entry := range sets.New(was...).SymmetricDifference(sets.New(is...)) {
+		for entry := range sets.New(entriesBefore...).SymmetricDifference(sets.New(entriesAfter...)) {
 			ids.Insert(rows.ReadID(entry.Key))
 		}
 	}

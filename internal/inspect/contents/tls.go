@@ -103,9 +103,11 @@ func newTLSTable(p *plan.Plan, configuration []byte, content func(string) []byte
 		t.sources = listenerSources(configuration)
 		t.sourcesKnown = true
 	} else if before.sourcesKnown && slices.Equal(coreSections(p), coreSections(previous.plan)) {
+		// Listeners are in the core sections, so they are unchanged too.
 		t.sources = before.sources
 		t.sourcesKnown = true
 	} else {
+		// Guess from the plan. A listener may also load certificates directly, so any certificate may add unknown names.
 		t.sources = declaredLists(p)
 		t.incomplete = slices.ContainsFunc(p.Files, func(f plan.File) bool { return f.Kind == plan.FileCert })
 	}
@@ -296,9 +298,10 @@ func (b *tlsBuilder) addCertificate(file plan.File, filters []string) {
 
 	b.leaves[file] = l
 
-	if slices.ContainsFunc(filters, func(filter string) bool { return !strings.HasPrefix(filter, "!") }) {
+	isPositive := func(filter string) bool { return !strings.HasPrefix(filter, "!") }
+	if slices.ContainsFunc(filters, isPositive) {
 		for _, filter := range filters {
-			if !strings.HasPrefix(filter, "!") {
+			if isPositive(filter) {
 				b.addName(strings.ToLower(filter), l)
 			}
 		}
