@@ -101,13 +101,14 @@ func (c *Command) Rollback(ctx context.Context, ref string) error {
 		return err
 	}
 
-	edits := history.ServiceEditsBetween(logs, shown.target, nil, compare.ServicesOf(shown.output, site.Selector{}))
+	edits := history.ServiceEditsBetween(logs, shown.target, nil, compare.ServicesOf(shown.targetOutput, site.Selector{}))
 
 	c.printf("Rolling back %s to %s.", f, shown.target.Name)
 	c.printReason(f)
 	fmt.Fprint(c.Out, shown.WithReminder(shown.Text(c.lineLimit())))
-	if shown.running != "" && shown.running != shown.target.Name {
-		c.printf("To see the lines that differ, run: kubectl retained diff -n %s %s %s", f.intent.Namespace, shown.running, shown.target.Name)
+	if shown.runningName != "" && shown.runningName != shown.target.Name {
+		c.printf("To see the lines that differ, run: kubectl retained diff -n %s %s %s",
+			f.intent.Namespace, shown.runningName, shown.target.Name)
 	}
 
 	fmt.Fprint(c.Out, edits.List, edits.Caveat)

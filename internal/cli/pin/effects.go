@@ -24,14 +24,14 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-// effects describes a rollback.
+// effects describes what a rollback would change. It compares two checkpoints: the running one, which the fleet leaves,
+// and the target, to which it returns.
 type effects struct {
 	*compare.Comparison
-	// target is the checkpoint, and output its content.
-	target *views.RetainedCheckpoint
-	output *compare.Side
-	// running is the name of the checkpoint with which target was compared, or empty.
-	running string
+	target       *views.RetainedCheckpoint
+	targetOutput *compare.Side
+	// runningName is empty if the fleet has no usable checkpoint to compare the target with.
+	runningName string
 }
 
 // addsRiskTo reports whether e has a warning that is not among the effects already shown.
@@ -45,78 +45,122 @@ func (e *effects) addsRiskTo(shown *effects) bool {
 }
 
 // planRollback finds a usable checkpoint, and compares it with the one that the fleet runs.
-func (c *Command) planRollback(ctx context.Context, ref string) (f *fleet, _ *effects, err error) {
-	f = c.readSelected(ctx, ref)
-	if f == nil {
-		f, err = c.readWithCheckpoints(ctx)
-	}
+func (c *Command) planRollback(ctx context.Context, ref string) (*fleet, *effects, error) {
+	f, err := c.readForRollback(ctx, ref)
 	if err != nil {
 		return nil, nil, err
 	}
 
+	target, err := f.findTarget(ref)
+	if err != nil {
+		return nil, nil, err
+	}
+
+	// findTarget tolerates Secrets that the user may not read, so damage in them shows only now.
+	verifiedTarget := c.withSecretsVerified(ctx, target)
+	if inventory.StateOf(verifiedTarget) == checkpoint.Damaged {
+		return nil, nil, checkUsable(verifiedTarget)
+	}
+
+	e, err := c.effectsOf(ctx, f, target, verifiedTarget)
+	if err != nil {
+		return nil, nil, err
+	}
+	return f, e, nil
+}
+
+// readForRollback reads only the checkpoints that the rollback compares if that suffices, and otherwise all of them.
+func (c *Command) readForRollback(ctx context.Context, ref string) (*fleet, error) {
+	if f := c.readSelected(ctx, ref); f != nil {
+		return f, nil
+	}
+	return c.readWithCheckpoints(ctx)
+}
+
+// findTarget returns the checkpoint that ref selects, or an error if the fleet cannot be pinned to it.
+func (f *fleet) findTarget(ref string) (*views.RetainedCheckpoint, error) {
 	found, err := f.report.Find(ref)
 	if err != nil {
-		return nil, nil, fmt.Errorf("%w; a missing checkpoint may have been pruned; omit the name to list the checkpoints", err)
+		return nil, fmt.Errorf("%w; a missing checkpoint may have been pruned; omit the name to list the checkpoints", err)
 	}
 
 	target := found.View
 	if target.Status.Template.UID != f.template.GetUID() || found.Terminating {
-		return nil, nil, fmt.Errorf("checkpoint %s does not belong to %s, or is being deleted", target.Name, f)
+		return nil, fmt.Errorf("checkpoint %s does not belong to %s, or is being deleted", target.Name, f)
 	}
 	if err := checkUsable(target); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
+	return target, nil
+}
 
-	served := c.withSecretsVerified(ctx, target)
-	if inventory.StateOf(served) == checkpoint.Damaged {
-		return nil, nil, checkUsable(served)
-	}
-
-	to, err := content.Plan(f.report.Input, target)
+// effectsOf compares the target with the running checkpoint. verifiedTarget is the result of withSecretsVerified.
+// Only an unreadable plan of the target is an error. Other failures are listed as not checked, so that they cannot prevent
+// a rollback.
+func (c *Command) effectsOf(ctx context.Context, f *fleet, target, verifiedTarget *views.RetainedCheckpoint) (*effects, error) {
+	// 1. Read both checkpoints, and compare their outputs.
+	targetPlan, err := content.Plan(f.report.Input, target)
 	if err != nil {
-		return nil, nil, fmt.Errorf("reading checkpoint %s: %w", target.Name, err)
+		return nil, fmt.Errorf("reading checkpoint %s: %w", target.Name, err)
 	}
 
-	from, running, unchecked := runningPlan(f)
+	runningPlan, runningName, unchecked := findRunning(f)
 	f.report.CertificateSource = c.Cluster
-	var before *compare.Side
-	var beforeErr error
+	var runningOutput *compare.Side
+	var runningErr error
 	var restoring sync.WaitGroup
-	restoring.Go(func() { before, beforeErr = f.outputOf(ctx, running, from) })
-	after, afterErr := f.outputOf(ctx, target.Name, to)
+	restoring.Go(func() { runningOutput, runningErr = f.outputOf(ctx, runningName, runningPlan) })
+	targetOutput, targetErr := f.outputOf(ctx, target.Name, targetPlan)
 	restoring.Wait()
-	alignVersions(before, after, from, to)
-	e := &effects{Comparison: compare.Outputs(before, after), target: target, output: after, running: running}
+	alignVersions(runningOutput, targetOutput, runningPlan, targetPlan)
+	e := &effects{
+		Comparison:   compare.Outputs(runningOutput, targetOutput),
+		target:       target,
+		targetOutput: targetOutput,
+		runningName:  runningName,
+	}
+
+	// 2. List what the comparison misses.
 	e.NotChecked = append(e.NotChecked, unchecked...)
-	if err := cmp.Or(beforeErr, afterErr); err != nil {
+	if err := cmp.Or(runningErr, targetErr); err != nil {
 		e.Skip("the configuration, Services, certificates and files: %v", err)
 	}
-	if certificates := served.Status.Certificates; certificates != nil && certificates.Unreadable > 0 {
+	certificates := verifiedTarget.Status.Certificates
+	if certificates != nil && certificates.Unreadable > 0 {
 		e.Skip("the expiry of %d certificates that could not be read", certificates.Unreadable)
 	}
-	if !rows.Maps(to.Maps).AreOfLibrary() {
-		e.Skip("access, because the checkpoint is not from the Ingress library")
-	} else if !slices.Equal(coreDigests(from), coreDigests(to)) {
-		e.Skip("access rules in the global settings and frontends, which differ")
-	}
+	e.noteUncheckedAccess(runningPlan, targetPlan)
 
-	for _, path := range returningCredentials(from, to) {
+	// 3. Warn of the risks of returning to an earlier state.
+	for _, path := range returningCredentials(runningPlan, targetPlan) {
 		e.Warn("earlier passwords and CA bundles that return", e.Describe(path))
 	}
 
-	e.warnOfKeys(before, after, to)
+	e.warnOfKeys(runningOutput, targetOutput, targetPlan)
+	e.warnOfGatewayAccess()
+	e.Warn(expiryWarning, cli.ExpiringCertificates(certificates, f.now())...)
+	e.Warn("listed servers that return, whose addresses may have new owners", returningServers(runningPlan, targetPlan)...)
+	if err := e.warnOfMissingServices(ctx, c.Cluster); err != nil {
+		e.Skip("whether the checkpoint's Services still exist: %v", err)
+	}
+	return e, nil
+}
+
+// noteUncheckedAccess lists the access rules that the comparison cannot see, because it reads only the Ingress library's maps.
+func (e *effects) noteUncheckedAccess(runningPlan, targetPlan *plan.Plan) {
+	if !rows.Maps(targetPlan.Maps).AreOfLibrary() {
+		e.Skip("access, because the checkpoint is not from the Ingress library")
+	} else if !slices.Equal(coreDigests(runningPlan), coreDigests(targetPlan)) {
+		e.Skip("access rules in the global settings and frontends, which differ")
+	}
+}
+
+func (e *effects) warnOfGatewayAccess() {
 	if e.AddsGatewayAccess() {
 		e.Warn("the Gateway API's objects and their status are not rolled back",
 			"a rollback restores access that a ReferenceGrant, a Gateway or a Namespace's labels have revoked since",
 			"it does not restore deleted DNS records; repair the objects and resume, so that their routes are Accepted again")
 	}
-
-	e.Warn(expiryWarning, cli.ExpiringCertificates(served.Status.Certificates, f.now())...)
-	e.Warn("listed servers that return, whose addresses may have new owners", returningServers(from, to)...)
-	if err := e.warnOfMissingServices(ctx, c.Cluster, after); err != nil {
-		e.Skip("whether the checkpoint's Services still exist: %v", err)
-	}
-	return f, e, nil
 }
 
 // outputOf returns the output of a checkpoint, or an empty one if name is empty. If its files cannot be read, it returns the maps
@@ -146,33 +190,37 @@ func (f *fleet) outputOf(ctx context.Context, name string, p *plan.Plan) (*compa
 
 // alignVersions gives a certificate the same version in both outputs if the plans prove that it is unchanged. The versions
 // otherwise have different forms if the aggregated API has served only one of the checkpoints.
-func alignVersions(before, after *compare.Side, from, to *plan.Plan) {
-	current := sets.New(from.Files...)
-	for _, f := range to.Files {
-		isInBoth := before.Versions[f.Path] != "" && after.Versions[f.Path] != ""
-		if f.Kind == plan.FileCert && isInBoth && current.Has(f) {
-			after.Versions[f.Path] = before.Versions[f.Path]
+func alignVersions(runningOutput, targetOutput *compare.Side, runningPlan, targetPlan *plan.Plan) {
+	runningFiles := sets.New(runningPlan.Files...)
+	for _, file := range targetPlan.Files {
+		isInBoth := runningOutput.Versions[file.Path] != "" && targetOutput.Versions[file.Path] != ""
+		if file.Kind == plan.FileCert && isInBoth && runningFiles.Has(file) {
+			targetOutput.Versions[file.Path] = runningOutput.Versions[file.Path]
 		}
 	}
 }
 
 // warnOfKeys names the certificates that were replaced or removed since the checkpoint. Uncertain ones are already in NotChecked.
-func (e *effects) warnOfKeys(before, after *compare.Side, target *plan.Plan) {
-	for _, f := range target.Files {
-		was := before.Versions[f.Path]
-		is := after.Versions[f.Path]
-		isCertain := was == "" || content.ProvesChange(was, is)
-		if f.Kind == plan.FileCert && was != is && isCertain {
-			e.Warn("earlier certificates and keys that may return, even if they were leaked or revoked", e.Describe(f.Path))
+func (e *effects) warnOfKeys(runningOutput, targetOutput *compare.Side, targetPlan *plan.Plan) {
+	for _, file := range targetPlan.Files {
+		runningVersion := runningOutput.Versions[file.Path]
+		targetVersion := targetOutput.Versions[file.Path]
+		wasRemoved := runningVersion == ""
+		isCertain := wasRemoved || content.ProvesChange(runningVersion, targetVersion)
+		if file.Kind == plan.FileCert && runningVersion != targetVersion && isCertain {
+			e.Warn("earlier certificates and keys that may return, even if they were leaked or revoked", e.Describe(file.Path))
 		}
 	}
 }
 
 const expiryWarning = "certificates that expire within a week or have expired; renewals wait until you resume"
 
-// warnOfMissingServices names the Service ports of an output for which the cluster can no longer have endpoints.
-func (e *effects) warnOfMissingServices(ctx context.Context, cluster *cli.Cluster, target *compare.Side) error {
-	references, err := endpoints.References(target.Files[plan.ConfigPath])
+// servicePort identifies a port of a Service. port is its name or its number.
+type servicePort struct{ namespace, service, port string }
+
+// warnOfMissingServices names the Service ports of the target for which the cluster can no longer have endpoints.
+func (e *effects) warnOfMissingServices(ctx context.Context, cluster *cli.Cluster) error {
+	references, err := endpoints.References(e.targetOutput.Files[plan.ConfigPath])
 	if err != nil || len(references) == 0 {
 		return err
 	}
@@ -182,7 +230,7 @@ func (e *effects) warnOfMissingServices(ctx context.Context, cluster *cli.Cluste
 		return fmt.Errorf("listing services: %w", err)
 	}
 
-	existing := sets.New[[3]string]()
+	existing := sets.New[servicePort]()
 	for _, item := range items {
 		var s corev1.Service
 		if err := json.Unmarshal(item, &s); err != nil {
@@ -193,12 +241,13 @@ func (e *effects) warnOfMissingServices(ctx context.Context, cluster *cli.Cluste
 		}
 
 		for _, port := range s.Spec.Ports {
-			existing.Insert([3]string{s.Namespace, s.Name, port.Name}, [3]string{s.Namespace, s.Name, fmt.Sprint(port.Port)})
+			// A backend can refer to the port by its name or by its number.
+			existing.Insert(servicePort{s.Namespace, s.Name, port.Name}, servicePort{s.Namespace, s.Name, fmt.Sprint(port.Port)})
 		}
 	}
 
 	for _, backend := range slices.Sorted(maps.Keys(references)) {
-		if r := references[backend]; !existing.Has([3]string{r.Namespace, r.Service, r.Port}) {
+		if r := references[backend]; !existing.Has(servicePort{r.Namespace, r.Service, r.Port}) {
 			users := cmp.Or(e.UsersOf(backend), "backend "+backend)
 			e.Warn("routes that get 503 from missing Services or ports",
 				fmt.Sprintf("Service %s/%s:%s: %s", r.Namespace, r.Service, r.Port, users))
@@ -215,15 +264,15 @@ func (c *Command) withSecretsVerified(ctx context.Context, v *views.RetainedChec
 	}
 	ctx, cancel := context.WithTimeout(ctx, cli.ProbeTimeout)
 	defer cancel()
-	if served, err := c.Cluster.FetchComplete(ctx, v); err == nil {
-		return served
+	if fetched, err := c.Cluster.FetchComplete(ctx, v); err == nil {
+		return fetched
 	}
 	return v
 }
 
-// runningPlan returns the plan and name of the intended checkpoint, or else of the newest usable one. A rollback must work even
+// findRunning returns the plan and name of the intended checkpoint, or else of the newest usable one. A rollback must work even
 // if the intended checkpoint is missing or damaged, so that is no error. unchecked then says what the comparison misses.
-func runningPlan(f *fleet) (p *plan.Plan, name string, unchecked []string) {
+func findRunning(f *fleet) (p *plan.Plan, name string, unchecked []string) {
 	all := f.promoted()
 	if i := slices.IndexFunc(all, f.isIntended); i > 0 {
 		all = slices.Insert(all, 0, all[i]) // try the intended checkpoint first
@@ -254,29 +303,30 @@ func coreDigests(p *plan.Plan) (digests []string) {
 
 // returningCredentials returns the secret files and CA bundles that a rollback would bring back or change. It needs no
 // Secrets, because the plans have a digest or a seal (a keyed digest) for each file.
-func returningCredentials(from, to *plan.Plan) (paths []string) {
-	current := map[string]string{}
-	for _, f := range from.Files {
-		current[f.Path] = f.Digest + f.Seal
+func returningCredentials(runningPlan, targetPlan *plan.Plan) (paths []string) {
+	runningDigests := map[string]string{}
+	for _, file := range runningPlan.Files {
+		runningDigests[file.Path] = file.Digest + file.Seal
 	}
 
-	for _, f := range to.Files {
-		isCredential := f.Seal != "" || f.Kind == plan.FileCA
-		if isCredential && !pack.IsInternal(f.Path) && current[f.Path] != f.Digest+f.Seal {
-			paths = append(paths, f.Path)
+	for _, file := range targetPlan.Files {
+		isCredential := file.Seal != "" || file.Kind == plan.FileCA
+		differs := runningDigests[file.Path] != file.Digest+file.Seal
+		if isCredential && !pack.IsInternal(file.Path) && differs {
+			paths = append(paths, file.Path)
 		}
 	}
 	return paths
 }
 
-// returningServers describes the server addresses that are enabled in a backend of to, but not in that backend of from.
-func returningServers(from, to *plan.Plan) (lines []string) {
-	for _, name := range slices.Sorted(maps.Keys(to.Backends)) {
-		for _, s := range to.Backends[name].Servers {
+// returningServers describes the server addresses that are enabled in a backend of the target, but not in the running one.
+func returningServers(runningPlan, targetPlan *plan.Plan) (lines []string) {
+	for _, name := range slices.Sorted(maps.Keys(targetPlan.Backends)) {
+		for _, s := range targetPlan.Backends[name].Servers {
 			isSame := func(other plan.Server) bool {
 				return !other.Disabled && other.Address == s.Address && other.Port == s.Port
 			}
-			if !s.Disabled && !slices.ContainsFunc(from.Backends[name].Servers, isSame) {
+			if !s.Disabled && !slices.ContainsFunc(runningPlan.Backends[name].Servers, isSame) {
 				lines = append(lines, fmt.Sprintf("backend %s: %s port %d", name, s.Address, s.Port))
 			}
 		}

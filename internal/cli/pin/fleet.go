@@ -78,7 +78,9 @@ func (c *Command) readSelected(ctx context.Context, ref string) *fleet {
 	for i, p := range pointers {
 		name := checkpoint.ViewName(p.Name)
 		isTarget := ref == name || ref == p.Name || cli.HasHashPrefix(name, ref)
-		if i == 0 || isTarget || p.Checksum == f.intended().Checksum {
+		isNewest := i == 0
+		isIntended := p.Checksum == f.intended().Checksum
+		if isTarget || isNewest || isIntended { // the last two are the candidates of findRunning
 			selected = append(selected, p)
 		}
 	}
