@@ -242,8 +242,14 @@ func (o *options) cluster() (*cli.Cluster, error) {
 // only one fleet, it selects that fleet, and says so once.
 func (o *options) clusterToRead(ctx context.Context) (*cli.Cluster, error) {
 	cluster, err := o.cluster()
-	if err != nil || !cluster.NamespaceFromKubeconfig || cluster.Namespace != metav1.NamespaceDefault {
+	if err != nil {
 		return cluster, err
+	}
+
+	// A kubeconfig without a namespace yields "default", so that value does not count as a choice.
+	isNamespaceChosen := !cluster.NamespaceFromKubeconfig || cluster.Namespace != metav1.NamespaceDefault
+	if isNamespaceChosen {
+		return cluster, nil
 	}
 
 	if o.onlyFleet == "" {

@@ -125,7 +125,7 @@ func (r *routesOptions) run(cmd *cobra.Command, args []string) error {
 	// 2. Print them.
 	isTable := display.IsTable(r.output)
 	switch {
-	case isTable && matchesNothing:
+	case isTable && matchesNothing: // the message above suffices
 	case isTable && len(found) == 0 && incompleteErr != nil:
 		_, err = fmt.Fprintln(r.Out, "The result is UNKNOWN.")
 	default:

@@ -297,7 +297,8 @@ func withTimeout(ctx context.Context, timeout time.Duration, send func(context.C
 	limited, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	err := send(limited)
-	if err != nil && limited.Err() != nil && ctx.Err() == nil {
+	timedOut := limited.Err() != nil && ctx.Err() == nil // limited also ends if the caller cancels ctx
+	if err != nil && timedOut {
 		return fmt.Errorf("%w within %s", ErrNoResponse, timeout)
 	}
 	return err

@@ -51,13 +51,14 @@ func OutputsFor(from, to *Side, selector site.Selector) *Comparison {
 			continue
 		}
 
-		was := c.from.namespacesOf(host)
-		is := c.to.namespacesOf(host)
-		if len(was) > 0 && len(is) == 0 {
-			c.Warn("hosts that are no longer served", fmt.Sprintf("%s of namespace %s", host, strings.Join(was, ", ")))
+		fromNamespaces := c.from.namespacesOf(host)
+		toNamespaces := c.to.namespacesOf(host)
+		if len(fromNamespaces) > 0 && len(toNamespaces) == 0 {
+			c.Warn("hosts that are no longer served", fmt.Sprintf("%s of namespace %s", host, strings.Join(fromNamespaces, ", ")))
 		}
-		if len(was) > 0 && len(is) > 0 && !slices.Equal(was, is) {
-			c.Warn("hosts that change namespace", fmt.Sprintf("%s: %s -> %s", host, strings.Join(was, ", "), strings.Join(is, ", ")))
+		if len(fromNamespaces) > 0 && len(toNamespaces) > 0 && !slices.Equal(fromNamespaces, toNamespaces) {
+			c.Warn("hosts that change namespace",
+				fmt.Sprintf("%s: %s -> %s", host, strings.Join(fromNamespaces, ", "), strings.Join(toNamespaces, ", ")))
 		}
 	}
 	return c
@@ -101,12 +102,12 @@ func (c *Comparison) compareFleet() {
 	}
 
 	for _, name := range cli.KeysOf(c.from.Fleet, c.to.Fleet) {
-		was := c.from.Fleet[name]
-		is := c.to.Fleet[name]
+		fromSetting := c.from.Fleet[name]
+		toSetting := c.to.Fleet[name]
 		host := cmp.Or(c.from.hostOf[name], c.to.hostOf[name])
 		repeatsRoutes := name == emptyHostSetting(host) && len(c.from.byHost[host])+len(c.to.byHost[host]) > 0
-		if was != is && !repeatsRoutes {
-			c.addForHost(host, name+": "+transition(was.Shown, is.Shown))
+		if fromSetting != toSetting && !repeatsRoutes {
+			c.addForHost(host, name+": "+transition(fromSetting.Shown, toSetting.Shown))
 		}
 	}
 }
@@ -127,33 +128,34 @@ func (c *Comparison) compareBytes() {
 
 func (c *Comparison) compareRoutes() {
 	for _, key := range cli.KeysOf(c.from.routes, c.to.routes) {
-		was := c.from.routes[key]
-		is := c.to.routes[key]
+		fromRoute := c.from.routes[key]
+		toRoute := c.to.routes[key]
 		switch {
-		case c.followsHost(cmp.Or(was, is)):
-		case is == nil:
-			c.add(was.Object, "", fmt.Sprintf("removed %s -> %s", was.Name, was.Target))
-			c.addRivals(was, c.to, "may get the requests for ")
-		case was == nil:
-			c.add(is.Object, "", fmt.Sprintf("added   %s -> %s", is.Name, is.Target))
-			c.compareSettings(is.Object, is.Name, nil, is.Settings)
-			c.addRivals(is, c.from, "may lose the requests for ")
+		case c.followsHost(cmp.Or(fromRoute, toRoute)):
+		case toRoute == nil:
+			c.add(fromRoute.Object, "", fmt.Sprintf("removed %s -> %s", fromRoute.Name, fromRoute.Target))
+			c.addRivals(fromRoute, c.to, "may get the requests for ")
+		case fromRoute == nil:
+			c.add(toRoute.Object, "", fmt.Sprintf("added   %s -> %s", toRoute.Name, toRoute.Target))
+			c.compareSettings(toRoute.Object, toRoute.Name, nil, toRoute.Settings)
+			c.addRivals(toRoute, c.from, "may lose the requests for ")
 		default:
-			if was.Target != is.Target {
-				c.add(is.Object, "", fmt.Sprintf("%s: %s -> %s", is.Name, was.Target, is.Target))
+			if fromRoute.Target != toRoute.Target {
+				c.add(toRoute.Object, "", fmt.Sprintf("%s: %s -> %s", toRoute.Name, fromRoute.Target, toRoute.Target))
 			}
 
-			c.compareSettings(is.Object, is.Name, was.Settings, is.Settings)
-			if was.Settings[rows.AlsoMatches] != is.Settings[rows.AlsoMatches] {
-				c.addRivals(is, c.to, "may get or lose requests that resemble ")
+			c.compareSettings(toRoute.Object, toRoute.Name, fromRoute.Settings, toRoute.Settings)
+			if fromRoute.Settings[rows.AlsoMatches] != toRoute.Settings[rows.AlsoMatches] {
+				c.addRivals(toRoute, c.to, "may get or lose requests that resemble ")
 			}
 		}
 	}
 
 	for _, host := range cli.KeysOf(c.to.Scans, nil) {
-		was := c.from.Scans[host]
-		is := c.to.Scans[host]
-		if !slices.Equal(common(was, is), common(is, was)) {
+		// Compare only the rows that both outputs have, because an added or removed one changes no order.
+		fromOrder := c.from.Scans[host]
+		toOrder := c.to.Scans[host]
+		if !slices.Equal(common(fromOrder, toOrder), common(toOrder, fromOrder)) {
 			for _, route := range c.to.byHost[host] {
 				c.add(route.Object, "", "the paths of "+host+" are tried in another order")
 			}
@@ -198,28 +200,28 @@ func (c *Comparison) compareSettings(owner model.Object, route string, from, to 
 	}
 }
 
-func transition(was, is string) string {
-	if was == is {
+func transition(from, to string) string {
+	if from == to {
 		return "changed"
 	}
-	return cmp.Or(was, "(none)") + " -> " + cmp.Or(is, "(none)")
+	return cmp.Or(from, "(none)") + " -> " + cmp.Or(to, "(none)")
 }
 
 func (c *Comparison) compareSecretFiles() {
 	for _, name := range cli.KeysOf(c.from.Versions, c.to.Versions) {
-		was, existed := c.from.Versions[name]
-		is, exists := c.to.Versions[name]
+		fromVersion, existed := c.from.Versions[name]
+		toVersion, exists := c.to.Versions[name]
 		users := c.from.users[name].Union(c.to.users[name])
 		isFromSecret := len(users) > 0
 		switch {
-		case existed == exists && was == is:
+		case existed == exists && fromVersion == toVersion: // unchanged
 		case plan.IsBackendCA(name): // its content is part of a setting of its users
 		case isFromSecret && (c.to.HasStandIns || existed != exists): // the settings of its users name the Secret
 		case !existed:
 			c.add(fleet, "", name+": added")
 		case !exists:
 			c.add(fleet, "", name+": removed")
-		case c.from.HasStandIns != c.to.HasStandIns || !content.ProvesChange(was, is):
+		case c.from.HasStandIns != c.to.HasStandIns || !content.ProvesChange(fromVersion, toVersion):
 			c.Skip("%s: may have changed (its Secret was not read)", c.Describe(name))
 		case isFromSecret:
 			for user := range users {
@@ -248,12 +250,12 @@ func (c *Comparison) compareSecretFiles() {
 
 // fingerprints returns "" unless both fingerprints of a certificate are known, and differ.
 func (c *Comparison) fingerprints(name string) string {
-	was := c.from.Fingerprints[name]
-	is := c.to.Fingerprints[name]
-	if was == "" || is == "" || was == is {
+	from := c.from.Fingerprints[name]
+	to := c.to.Fingerprints[name]
+	if from == "" || to == "" || from == to {
 		return ""
 	}
-	return fmt.Sprintf(", fingerprint %.16s -> %.16s", was, is)
+	return fmt.Sprintf(", fingerprint %.16s -> %.16s", from, to)
 }
 
 // compareRevisions names the edited objects whose change the stand-ins for Secrets can hide. For example,
@@ -272,11 +274,11 @@ func (c *Comparison) compareRevisions() {
 		}
 		return found
 	}
-	was := digests(c.from)
-	is := digests(c.to)
+	fromDigests := digests(c.from)
+	toDigests := digests(c.to)
 	for file := range c.to.Versions {
 		for user := range c.to.users[file] {
-			if was[user] != is[user] && c.Objects[user] == nil {
+			if fromDigests[user] != toDigests[user] && c.Objects[user] == nil {
 				c.add(user, "", "was edited; any effect depends on the content of its Secrets")
 			}
 		}
@@ -312,13 +314,13 @@ func (c *Comparison) compareTexts() {
 	}
 }
 
-func (c *Comparison) changedLines(was, is string) (lines []string) {
-	if was == is {
+func (c *Comparison) changedLines(fromText, toText string) (lines []string) {
+	if fromText == toText {
 		return nil
 	}
 
 	omitted := 0
-	_, hunks, _ := strings.Cut(udiff.Unified("a", "b", was, is), "\n@")
+	_, hunks, _ := strings.Cut(udiff.Unified("a", "b", fromText, toText), "\n@")
 	for line := range strings.Lines(hunks) {
 		text := strings.TrimSpace(line[1:])
 		side := c.to
@@ -388,10 +390,10 @@ func (c *Comparison) compareAccess(selected *selection) {
 func (c *Comparison) MarkClosed(served *Side) {
 	routes := newIndex(served, false).routes
 	for _, key := range cli.KeysOf(routes, nil) {
-		is := c.to.routes[key]
-		seemsOpen := is != nil && !is.IsClosed() && c.Objects[is.Object] != nil
+		toRoute := c.to.routes[key]
+		seemsOpen := toRoute != nil && !toRoute.IsClosed() && c.Objects[toRoute.Object] != nil
 		if seemsOpen && routes[key].IsClosed() {
-			c.add(is.Object, is.Name, "uncertain: it stays closed if it needs a Secret that is missing or invalid")
+			c.add(toRoute.Object, toRoute.Name, "uncertain: it stays closed if it needs a Secret that is missing or invalid")
 		}
 	}
 }

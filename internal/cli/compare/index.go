@@ -241,6 +241,7 @@ func (x *index) splitConfiguration() {
 // rivalsOf returns the routes that may get the requests of r, which this output lacks.
 func (x *index) rivalsOf(r *rows.DescribedRoute) (rivals []*rows.DescribedRoute) {
 	if x.Scans[r.Host] == nil {
+		// This output lacks the whole host, so its requests go to the wildcard or to the routes without a host.
 		return slices.Concat(x.byHost[model.WildcardOf(r.Host)], x.byHost[model.AnyHost])
 	}
 
@@ -248,7 +249,9 @@ func (x *index) rivalsOf(r *rows.DescribedRoute) (rivals []*rows.DescribedRoute)
 	for _, other := range x.byHost[r.Host] {
 		otherStart := strings.ToLower(strings.TrimSuffix(other.Start, "/"))
 		hasExpression := r.Kind == model.Expression || other.Kind == model.Expression
-		if strings.HasPrefix(start, otherStart) || (hasExpression && strings.HasPrefix(otherStart, start)) {
+		// A shorter path covers a longer one. With an expression, only the start is known, so the reverse may hold too.
+		mayOverlap := strings.HasPrefix(start, otherStart) || (hasExpression && strings.HasPrefix(otherStart, start))
+		if mayOverlap {
 			rivals = append(rivals, other)
 		}
 	}
@@ -276,14 +279,15 @@ func (x *index) hasMoreGatewayAccess(other *index) bool {
 			continue
 		}
 
-		same := other.routes[key]
-		if same == nil || same.IsClosed() {
+		counterpart := other.routes[key]
+		if counterpart == nil || counterpart.IsClosed() {
 			return true
 		}
 
 		needsGrant := r.Row.ServiceObject().Namespace != r.Object.Namespace
-		gainsCertificate := r.Settings[certificateSetting].Shown != "" && same.Settings[certificateSetting].Shown == ""
-		if gainsCertificate || needsGrant && r.Row.ServiceObject() != same.Row.ServiceObject() {
+		gainsCertificate := r.Settings[certificateSetting].Shown != "" && counterpart.Settings[certificateSetting].Shown == ""
+		gainsForeignService := needsGrant && r.Row.ServiceObject() != counterpart.Row.ServiceObject()
+		if gainsCertificate || gainsForeignService {
 			return true
 		}
 	}

@@ -20,19 +20,20 @@ import (
 // omits certificates, CA bundles and other secret files.
 func Checkpoints(from, to *content.Restored) string {
 	var patch strings.Builder
-	addPatch := func(path string, was, is []byte) {
-		patch.WriteString(udiff.Unified(from.View.Name+":"+path, to.View.Name+":"+path, rows.WithoutValues(path, was), rows.WithoutValues(path, is)))
+	addPatch := func(path string, fromText, toText []byte) {
+		patch.WriteString(udiff.Unified(from.View.Name+":"+path, to.View.Name+":"+path,
+			rows.WithoutValues(path, fromText), rows.WithoutValues(path, toText)))
 	}
 	addPatch(from.Output.ConfigurationPath, from.Output.Configuration, to.Output.Configuration)
-	before := artifactsOf(from)
-	after := artifactsOf(to)
-	for _, path := range cli.KeysOf(before, after) {
-		was, existed := before[path]
-		is, exists := after[path]
-		wasSensitive := existed && content.IsSensitive(&was)
-		isSensitive := exists && content.IsSensitive(&is)
+	fromFiles := artifactsOf(from)
+	toFiles := artifactsOf(to)
+	for _, path := range cli.KeysOf(fromFiles, toFiles) {
+		fromFile, existed := fromFiles[path]
+		toFile, exists := toFiles[path]
+		wasSensitive := existed && content.IsSensitive(&fromFile)
+		isSensitive := exists && content.IsSensitive(&toFile)
 		if !wasSensitive && !isSensitive {
-			addPatch(path, was.Content, is.Content)
+			addPatch(path, fromFile.Content, toFile.Content)
 		}
 	}
 	return WithPatch(compare.Outputs(compare.Of(from), compare.Of(to)), patch.String())
@@ -74,12 +75,12 @@ type Change struct{ Part, How string }
 // Plans lists the backends, profiles and files that differ between two plans. It only compares
 // digests, so it needs no permission to read the files.
 func Plans(from, to *plan.Plan) []Change {
-	was := partsOf(from)
-	is := partsOf(to)
+	fromParts := partsOf(from)
+	toParts := partsOf(to)
 	var found []Change
-	for _, part := range cli.KeysOf(was, is) {
-		before, existed := was[part]
-		after, exists := is[part]
+	for _, part := range cli.KeysOf(fromParts, toParts) {
+		before, existed := fromParts[part]
+		after, exists := toParts[part]
 		switch {
 		case !existed:
 			found = append(found, Change{part, "added"})

@@ -136,11 +136,14 @@ func (e edit) findMistake(problems []model.Problem) *model.Problem {
 // lostBackend returns the backend of a served path that the edit moves to a missing Service or port, or nil.
 func (e edit) lostBackend() *networkingv1.IngressServiceBackend {
 	for _, name := range slices.Sorted(maps.Keys(e.before)) {
-		was := e.before[name].Row
-		if is := e.after[name]; is != nil && was.Service != "" && !e.ports.resolve(is.Row) {
-			_, text, _ := strings.Cut(was.ServicePort(), ":")
+		rowBefore := e.before[name].Row
+		if routeAfter := e.after[name]; routeAfter != nil && rowBefore.Service != "" && !e.ports.resolve(routeAfter.Row) {
+			_, text, _ := strings.Cut(rowBefore.ServicePort(), ":")
 			port := intstr.Parse(text)
-			return &networkingv1.IngressServiceBackend{Name: was.Service, Port: networkingv1.ServiceBackendPort{Name: port.StrVal, Number: port.IntVal}}
+			return &networkingv1.IngressServiceBackend{
+				Name: rowBefore.Service,
+				Port: networkingv1.ServiceBackendPort{Name: port.StrVal, Number: port.IntVal},
+			}
 		}
 	}
 	return nil
@@ -154,6 +157,7 @@ func (e edit) servesExpression() bool {
 func (e edit) corrected(options *parse.Options) *networkingv1.Ingress {
 	ingress := e.AsIngress.DeepCopy()
 	for key, value := range e.AsIngress.Annotations {
+		// Parse each annotation alone, to find out which ones are mistyped.
 		alone := *e.AsIngress
 		alone.Annotations = map[string]string{key: value}
 		if parse.NewIngress(&alone, options).Typo == nil {
@@ -162,7 +166,9 @@ func (e edit) corrected(options *parse.Options) *networkingv1.Ingress {
 
 		delete(ingress.Annotations, key)
 		prefix, name := path.Split(key)
-		if (name == "use-regex" || name == "rewrite-target") && e.servesExpression() {
+		enablesExpressions := name == "use-regex" || name == "rewrite-target"
+		if enablesExpressions && e.servesExpression() {
+			// Without the deleted annotation, the paths would no longer be read as regular expressions.
 			ingress.Annotations[prefix+"use-regex"] = "true"
 		}
 	}

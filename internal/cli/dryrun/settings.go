@@ -28,21 +28,21 @@ func fieldsOf(template *v1alpha1.HAProxyTemplateConfig) map[string]any {
 var plainValue = regexp.MustCompile(`^(<nil>|true|false|[0-9][0-9.hms]*)$`)
 
 // compareFields lists each field below path that differs as a change of the fleet's settings.
-func (r *run) compareFields(path string, was, is any) {
-	from, _ := was.(map[string]any)
-	to, _ := is.(map[string]any)
+func (r *run) compareFields(path string, before, after any) {
+	from, _ := before.(map[string]any)
+	to, _ := after.(map[string]any)
 	for _, name := range cli.KeysOf(from, to) {
 		r.compareFields(path+"."+name, from[name], to[name])
 	}
 
-	if len(from)+len(to) > 0 || reflect.DeepEqual(was, is) {
+	if len(from)+len(to) > 0 || reflect.DeepEqual(before, after) {
 		return
 	}
 
 	change := "changed"
 	isFreeForm := strings.HasPrefix(path, "spec.templatingSettings") || strings.HasPrefix(path, "spec.ingress.defaults")
-	if !isFreeForm && plainValue.MatchString(fmt.Sprint(was)) && plainValue.MatchString(fmt.Sprint(is)) {
-		change = strings.ReplaceAll(fmt.Sprintf("%v -> %v", was, is), "<nil>", "(none)")
+	if !isFreeForm && plainValue.MatchString(fmt.Sprint(before)) && plainValue.MatchString(fmt.Sprint(after)) {
+		change = strings.ReplaceAll(fmt.Sprintf("%v -> %v", before, after), "<nil>", "(none)")
 	}
 
 	r.report.Fleet = append(r.report.Fleet, &compare.Change{Text: path + ": " + change})

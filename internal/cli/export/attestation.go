@@ -87,7 +87,11 @@ func (x *Export) Attest(ctx context.Context, c *cli.Cluster) error {
 
 	x.contents[exportSums] = sums
 	x.contents[exportAttestation] = canonical
-	if x.state == x.checkpoint.Verdict.State { // they differ if a file was omitted for an unsafe path, which must stay Unknown
+
+	// addFile lowers the state to Unknown if it omits a file with an unsafe path. The attestation must not raise it again,
+	// because the server vouches for the checkpoint, and the export still lacks that file.
+	isLoweredByOmission := x.state != x.checkpoint.Verdict.State
+	if !isLoweredByOmission {
 		x.state = attestedState(x.checkpoint, a)
 	}
 	return nil
@@ -125,26 +129,31 @@ func compareAttested(c *cli.Checkpoint, a *record.Attestation) error {
 
 // compareAttestedFiles returns an error unless a checkpoint and an attestation have the same paths and digests.
 func compareAttestedFiles(c *cli.Checkpoint, a *record.Attestation) error {
-	attested := map[string]string{}
+	attestedDigests := map[string]string{}
 	for _, f := range a.Files {
-		attested[f.Path] = f.Digest
+		attestedDigests[f.Path] = f.Digest
 	}
 
-	found := map[string]string{}
+	localDigests := map[string]string{}
 	if config := c.View.Status.Configuration; config != nil {
-		found[config.Path] = config.SHA256
+		localDigests[config.Path] = config.SHA256
 	}
 
 	for _, f := range c.Verdict.Artifacts {
-		found[f.Path] = f.Checksum
-		lacksDigest := f.Checksum == "" || attested[f.Path] == ""
-		if lacksDigest && !checkpoint.IsContentViewable(f.Family.String()) {
-			found[f.Path] = attested[f.Path] // count it as equal: the plan ID, compared above, covers this secret file
+		// A secret file may have no digest to compare: the attestation has none for a sealed file, and the local verdict has
+		// none for a file that it could not read. Such a file counts as equal, because compareAttested has compared the
+		// plan ID, which covers it.
+		isSecret := !checkpoint.IsContentViewable(f.Family.String())
+		lacksDigest := f.Checksum == "" || attestedDigests[f.Path] == ""
+		if isSecret && lacksDigest {
+			localDigests[f.Path] = attestedDigests[f.Path]
+		} else {
+			localDigests[f.Path] = f.Checksum
 		}
 	}
 
-	for _, name := range cli.KeysOf(attested, found) {
-		if attested[name] != found[name] {
+	for _, name := range cli.KeysOf(attestedDigests, localDigests) {
+		if attestedDigests[name] != localDigests[name] {
 			return fmt.Errorf("file %s differs from the attestation", display.Quoted(name))
 		}
 	}
@@ -216,6 +225,7 @@ func verifyTree(in *cli.Input, t *rawinput.Tree, keys record.Keys) (*cli.Report,
 	c.Verdict.State = attestedState(c, a)
 	severity := c.Verdict.State
 	if c.Verdict.State == checkpoint.Verified {
+		// The server has verified what could not be verified here, so the findings about that no longer apply.
 		severity = checkpoint.Note
 		c.Verdict.Findings = slices.DeleteFunc(c.Verdict.Findings, func(f checkpoint.Finding) bool { return f.State == checkpoint.Unknown })
 	}
@@ -253,6 +263,9 @@ func authenticate(t *rawinput.Tree, keys record.Keys) (*record.Attestation, erro
 	if err != nil {
 		return nil, err
 	}
+
+	// SHA256SUMS cannot list the attestation, and the signature does not cover the envelope's own encoding. Require the
+	// encoding that Attest writes, because text could otherwise be added to that file unnoticed.
 	if record.Digest(sums) != a.Subject || !bytes.Equal(raw, canonical) {
 		return nil, fmt.Errorf("%s or %s was modified", exportSums, exportAttestation)
 	}

@@ -96,7 +96,8 @@ func (x *Export) leaveOut(what, why string, args ...any) {
 // the object stores an omitted file, because addFiles lists that file.
 func (x *Export) leaveOutObject(id cli.ObjectKey, what, why string) {
 	for _, a := range x.checkpoint.Verdict.Artifacts {
-		if a.Kind == id.Kind && a.Object == id.Name && x.report.Input.OmissionReason(&a, id.Namespace, x.Manifest.Secrets) != "" {
+		storesFile := a.Kind == id.Kind && a.Object == id.Name
+		if storesFile && x.report.Input.OmissionReason(&a, id.Namespace, x.Manifest.Secrets) != "" {
 			return
 		}
 	}
@@ -200,7 +201,8 @@ func (x *Export) requiredObjects() []cli.ObjectKey {
 
 	for _, e := range cli.ObjectsOf[*corev1.Event](x.report.Input, namespace) {
 		// HAPTIC reports a recovery in no other way.
-		if e.InvolvedObject.Name == template && (e.Reason == selection.EventActive || e.Reason == selection.EventUnavailable) {
+		isAboutRecovery := e.Reason == selection.EventActive || e.Reason == selection.EventUnavailable
+		if e.InvolvedObject.Name == template && isAboutRecovery {
 			wanted = append(wanted, cli.ObjectKey{Kind: inventory.KindEvent, Namespace: namespace, Name: e.Name})
 		}
 	}

@@ -42,7 +42,8 @@ type Options struct {
 // includes reports whether a record concerns the selected period. A record that was written after the period
 // counts if its gap or change began by Until. An unverified record matches any period, because its time is unknown.
 func (o *Options) includes(r *views.ChangeRecord) bool {
-	if o.Weakened && r.Status.Link.Chain != views.ChainAccess && r.Status.Type != views.ChangeGap {
+	isAccessOrGap := r.Status.Link.Chain == views.ChainAccess || r.Status.Type == views.ChangeGap
+	if o.Weakened && !isAccessOrGap {
 		return false
 	}
 	if o.Site != nil && o.Site.relevanceOf(&r.Status) == unrelated {

@@ -208,10 +208,11 @@ func deploymentsAround(l *Log, at time.Time) (current, next *views.ChangeRecord,
 		broken = false
 	}
 
+	wasPruned := len(chain) > 0 && chain[len(chain)-1].Status.Link.Pruned > 0
 	switch {
 	case broken:
 		return nil, nil, fmt.Errorf("the change log of %s is damaged around %s; run history --verify for details", l, display.FormatTime(at))
-	case current == nil && len(chain) > 0 && chain[len(chain)-1].Status.Link.Pruned > 0:
+	case current == nil && wasPruned:
 		return nil, nil, fmt.Errorf("the deployments of %s before %s were pruned from the change log", l,
 			display.FormatTime(cmp.Or(next, chain[0]).Status.Time.Time))
 	case current == nil && next != nil:
@@ -239,12 +240,12 @@ func (r *Revision) File(path string) ([]byte, error) {
 // DiffRevisions returns the comparison of two revisions, followed by a unified diff of
 // their files. It returns "" if there is no difference.
 func DiffRevisions(from, to *Revision) string {
-	was := from.content
-	is := to.content
+	fromContent := from.content
+	toContent := to.content
 	var out strings.Builder
-	for _, path := range cli.KeysOf(was.Files, is.Files) {
-		before := rows.WithoutValues(path, was.Files[path])
-		after := rows.WithoutValues(path, is.Files[path])
+	for _, path := range cli.KeysOf(fromContent.Files, toContent.Files) {
+		before := rows.WithoutValues(path, fromContent.Files[path])
+		after := rows.WithoutValues(path, toContent.Files[path])
 		out.WriteString(udiff.Unified(display.Printable(from.Record.Name)+":"+path, display.Printable(to.Record.Name)+":"+path, before,
 			after))
 	}

@@ -100,7 +100,8 @@ func (s *Site) relevanceOf(c *views.ChangeRecordStatus) relevance {
 // omitsHosts reports whether a change had too many hosts, or is from a release or a template that lists none.
 func omitsHosts(d *views.RoutingDiff) bool {
 	changesRoutes := d.Routes != views.ChangeCounts{}
-	return d.HasMoreHosts || changesRoutes && len(d.Hosts) == 0
+	listsNoHosts := changesRoutes && len(d.Hosts) == 0
+	return d.HasMoreHosts || listsNoHosts
 }
 
 // relevanceOfCause judges a cause of a record that does not list the site's host.

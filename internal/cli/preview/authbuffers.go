@@ -20,7 +20,8 @@ func (p *preview) compareAuthBuffers(globalSize string, hasGlobalAuth bool) {
 		size := min(parseBufferSize(cmp.Or(annotation(i, "proxy-buffer-size"), globalSize)), policy.MaxResponseBytes)
 		usesGlobalAuth := hasGlobalAuth && annotation(i, "enable-global-auth") != "false"
 		asksServer := usesGlobalAuth || hasAnnotation(i, "auth-url")
-		if !p.shows(i.Namespace) || !asksServer || size <= max(defaultReservedBytes, int(p.options.Limits.AuthResponseBytes)) {
+		fitsFleetLimit := size <= max(defaultReservedBytes, int(p.options.Limits.AuthResponseBytes))
+		if !p.shows(i.Namespace) || !asksServer || fitsFleetLimit {
 			continue
 		}
 

@@ -53,7 +53,8 @@ func (s ProxyService) exposure() ProxyService {
 	s.Annotations = maps.Clone(s.Annotations)
 	maps.DeleteFunc(s.Annotations, func(key, value string) bool {
 		isForDNS := strings.HasPrefix(key, "external-dns.")
-		return isForDNS || !restricts(key, value) && !choosingKey.MatchString(key)
+		affectsExposure := restricts(key, value) || choosingKey.MatchString(key)
+		return isForDNS || !affectsExposure
 	})
 	return s
 }
@@ -108,33 +109,34 @@ func (p *preview) compareExposure() {
 		p.notChecked("whether the load balancer of ingress-nginx is internal or has source ranges, because its Service was not found")
 	}
 
-	var restricted, local *ProxyService
+	var firstRestricted, firstPreservingAddresses *ProxyService
 	for _, s := range services {
-		old := ProxyService{
+		nginxService := ProxyService{
 			Type: s.Spec.Type, Annotations: s.Annotations, ExternalTrafficPolicy: s.Spec.ExternalTrafficPolicy,
 			LoadBalancerSourceRanges: s.Spec.LoadBalancerSourceRanges, LoadBalancerClass: ptr.Deref(s.Spec.LoadBalancerClass, ""),
 		}.exposure()
-		if old.ExternalTrafficPolicy == corev1.ServiceExternalTrafficPolicyLocal && old.Type != corev1.ServiceTypeClusterIP {
-			local = cmp.Or(local, &old)
+		isLocal := nginxService.ExternalTrafficPolicy == corev1.ServiceExternalTrafficPolicyLocal
+		if isLocal && nginxService.Type != corev1.ServiceTypeClusterIP {
+			firstPreservingAddresses = cmp.Or(firstPreservingAddresses, &nginxService)
 		}
-		if !old.isRestricted() {
+		if !nginxService.isRestricted() {
 			continue
 		}
 
-		restricted = cmp.Or(restricted, &old)
+		firstRestricted = cmp.Or(firstRestricted, &nginxService)
 		problem := fmt.Sprintf("the Service %s/%s admits only some clients, but the chart value proxy.service differs in ", s.Namespace, s.Name)
 		fix := "install the chart with the file that -o values prints"
-		if lost := old.differencesFrom(*restricted); len(lost) > 0 {
+		if lost := nginxService.differencesFrom(*firstRestricted); len(lost) > 0 {
 			fix = "a fleet has one Service, so give this load balancer a fleet of its own"
 			p.report.Omissions = slices.Insert(p.report.Omissions, 0, "PROTECTION LOST: "+problem+strings.Join(lost, ", ")+"; "+fix)
 		}
-		if missing := old.differencesFrom(p.ProxyService.exposure()); len(missing) > 0 {
+		if missing := nginxService.differencesFrom(p.ProxyService.exposure()); len(missing) > 0 {
 			p.addGlobal(newFinding(Differs, findingProtection, problem+strings.Join(missing, ", "), fix).about("service/" + s.Namespace + "/" + s.Name))
 		}
 	}
 
-	p.report.ProxyService = cmp.Or(restricted, local)
-	if restricted == nil && local != nil {
+	p.report.ProxyService = cmp.Or(firstRestricted, firstPreservingAddresses)
+	if firstRestricted == nil && firstPreservingAddresses != nil {
 		p.report.Omissions = append(p.report.Omissions,
 			"Note: proxy.service admits all clients; if something else restricts the load balancer of ingress-nginx, such as a firewall, copy that too")
 	}

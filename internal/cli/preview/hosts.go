@@ -60,7 +60,8 @@ func (p *preview) compareHosts() {
 		p.reportSnippets(host, locations)
 		p.compareRedirects(host, locations)
 		_, domain, _ := strings.Cut(host, ".")
-		if !certified.HasAny(host, "*."+domain) && p.options.DefaultCertificate.Name == "" && !p.options.Listeners.TLSAtLoadBalancer {
+		hasCertificate := certified.HasAny(host, "*."+domain) || p.options.DefaultCertificate.Name != ""
+		if !hasCertificate && !p.options.Listeners.TLSAtLoadBalancer {
 			p.reportNoCertificate(host, locations)
 		}
 	}
@@ -165,7 +166,7 @@ func (p *preview) compareRedirects(host string, locations []location) {
 
 		holdfastRedirects := isTrue(cmp.Or(annotation(l.owner, "force-ssl-redirect"),
 			string(p.options.Defaults.Annotations["force-ssl-redirect"])))
-		if nginxRedirects && !holdfastRedirects && !strings.HasPrefix(l.Path, acmePrefix) {
+		if nginxRedirects && !holdfastRedirects && !l.isChallenge() {
 			p.resultOf(l.owner).add(newFinding(Differs, findingNoRedirect,
 				fmt.Sprintf("host %s: ingress-nginx redirects to HTTPS, but Holdfast serves plain HTTP too", host),
 				"list the host in spec.tls of an Ingress in the namespace that owns it, or set force-ssl-redirect"))

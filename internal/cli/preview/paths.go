@@ -13,9 +13,21 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 )
 
+const (
+	// nonLiteralChars are characters that Holdfast does not read literally in an ImplementationSpecific path. Without
+	// use-regex, it refuses such a path as a likely regular expression, except that it reads a trailing /* as a prefix.
+	nonLiteralChars = `*()[]|$`
+	// operatorsAllowedInPrefix are operators of regular expressions that Holdfast accepts in a Prefix path, and reads literally.
+	operatorsAllowedInPrefix = `()[]$+`
+	// regexOperators end the literal start of a path that ingress-nginx reads as a regular expression.
+	regexOperators = `()[]{}|$*+?\`
+)
+
 const lastSlashDifference = "ingress-nginx redirects a request without the last slash, but Holdfast passes it on"
 
-// noteGuards points out the Ingresses with a route that rejects ambiguous paths.
+// noteGuards points out the Ingresses with a route that rejects ambiguous paths. Servers disagree on the meaning of such
+// paths, so a request could match an open route in the proxy, and yet reach a protected path of the application. For
+// example, the application may read /public/../admin as /admin.
 func (p *preview) noteGuards() {
 	for r := range p.decision.Fleet.Routes {
 		if result := p.results[r.From.Object]; result != nil && r.Access.Guard != nil && !r.IsClosed() {
@@ -28,7 +40,7 @@ func (p *preview) noteGuards() {
 	}
 }
 
-// comparePaths reports the paths of a host that match other requests in ingress-nginx than in Holdfast.
+// comparePaths reports each path of a host for which ingress-nginx and Holdfast do not match the same set of requests.
 func (p *preview) comparePaths(host string, locations []location) {
 	if slices.ContainsFunc(locations, location.needsRegex) {
 		p.compareRegexPaths(host, locations)
@@ -36,7 +48,7 @@ func (p *preview) comparePaths(host string, locations []location) {
 	}
 
 	for _, l := range locations {
-		if l.Path == "" || l.Path == "/" {
+		if l.isRoot() {
 			continue
 		}
 
@@ -54,6 +66,14 @@ func (p *preview) comparePaths(host string, locations []location) {
 	}
 }
 
+// isRoot reports whether the path is / or empty. As a prefix or as a regular expression, it matches every request.
+func (l location) isRoot() bool { return l.Path == "" || l.Path == "/" }
+
+// isChallenge reports whether the path is that of an ACME challenge, which cert-manager can add to any Ingress. The CA
+// requests exactly that path, so it does not matter which other requests the path matches.
+func (l location) isChallenge() bool { return strings.HasPrefix(l.Path, acmePrefix) }
+
+// compareImplementationSpecific handles a path that ingress-nginx reads as a literal string prefix: /app matches /apple too.
 func (p *preview) compareImplementationSpecific(host string, l location) {
 	reportDifference := func(message string) {
 		p.resultOf(l.owner).add(newFinding(Differs, findingPathMatching,
@@ -61,9 +81,9 @@ func (p *preview) compareImplementationSpecific(host string, l location) {
 			"use the path type Prefix, or set use-regex"))
 	}
 	switch {
-	case strings.HasPrefix(l.Path, acmePrefix):
+	case l.isChallenge():
 		return
-	case strings.ContainsAny(l.Path, `*()[]|$`):
+	case strings.ContainsAny(l.Path, nonLiteralChars):
 		reportDifference("ingress-nginx reads it literally without use-regex, but Holdfast does not")
 	case p.isStringPrefix(host, l.Path):
 		return
@@ -99,13 +119,22 @@ func (p *preview) compareRegexPaths(host string, locations []location) {
 // regexPathDifference says how Holdfast matches a path differently on a host with regular expressions.
 // The message is empty if it does not.
 func (p *preview) regexPathDifference(host string, l location) (message, fix string) {
-	if strings.HasPrefix(l.Path, acmePrefix) {
+	if l.isChallenge() {
 		return "", ""
 	}
-	if ptr.Deref(l.PathType, "") == networkingv1.PathTypeExact && !strings.HasSuffix(l.Path, "$") {
+
+	isExact := ptr.Deref(l.PathType, "") == networkingv1.PathTypeExact
+	isAnchored := strings.HasSuffix(l.Path, "$") // as an expression, it matches no longer paths either
+	if isExact && !isAnchored {
 		return "ingress-nginx ignores the type Exact on a host with regular expressions, but Holdfast does not", "change the type if longer paths must match too"
 	}
-	if p.matchesLikeRegex(host, l.Path) || l.needsRegex() || len(l.Path) <= 1 {
+	if l.needsRegex() {
+		return "", "" // the path's own Ingress asks for an expression, so Holdfast reads it as one too
+	}
+	if len(l.Path) <= 1 {
+		return "", "" // the root matches every request either way
+	}
+	if p.matchesLikeRegex(host, l.Path) {
 		return "", ""
 	}
 	return "another path of the host makes ingress-nginx read this one as a regular expression, but Holdfast matches whole segments", "set use-regex on this Ingress too"
@@ -114,12 +143,15 @@ func (p *preview) regexPathDifference(host string, l location) (message, fix str
 // matchesLikeRegex reports whether Holdfast matches a plain path such as /app like the expression (?i)^/app.
 func (p *preview) matchesLikeRegex(host, path string) bool {
 	site := p.decision.Fleet.Site(host)
-	if site == nil || !site.HasExpressions() || strings.ContainsAny(path, `()[]$+`) {
+	if site == nil || !site.HasExpressions() || strings.ContainsAny(path, operatorsAllowedInPrefix) {
 		return false
 	}
+
+	// A path with a last slash need not be a string prefix, because the expression ^/app/ does not match /apple either.
+	endsAtSegment := strings.HasSuffix(path, "/")
 	// On a shared host, another namespace's expression does not make Holdfast ignore case.
-	bothMatchSegments := strings.HasSuffix(path, "/") && !site.Shared
-	return bothMatchSegments || p.isStringPrefix(host, path)
+	ignoresCase := !site.Shared
+	return (endsAtSegment && ignoresCase) || p.isStringPrefix(host, path)
 }
 
 // reportOverlaps reports the paths of other Ingresses that an expression hides in ingress-nginx. Holdfast may serve
@@ -131,14 +163,13 @@ func (p *preview) reportOverlaps(host string, l location, locations []location) 
 	}
 
 	for _, other := range locations {
-		literalPrefix := other.Path[:strings.IndexAny(other.Path+"$", `()[]{}|$*+?\`)]
 		isDuplicate := other.Path == l.Path && other.needsRegex() && ptr.Equal(other.PathType, l.PathType)
 		if other.owner == l.owner || isDuplicate {
 			continue
 		}
 
 		// ingress-nginx tries longer paths first, so an expression cannot hide a path that is longer than itself.
-		isHidden := len(other.Path) <= len(l.Path) && expression.MatchString(literalPrefix)
+		isHidden := len(other.Path) <= len(l.Path) && expression.MatchString(literalStart(other.Path))
 		if !isHidden {
 			continue
 		}
@@ -148,4 +179,12 @@ func (p *preview) reportOverlaps(host string, l location, locations []location) 
 		p.resultOf(l.owner).add(f)
 		p.resultOf(other.owner).add(f)
 	}
+}
+
+// literalStart returns a path up to its first operator, such as /api/v for /api/v[0-9]+. It serves as a sample request.
+func literalStart(path string) string {
+	if end := strings.IndexAny(path, regexOperators); end >= 0 {
+		return path[:end]
+	}
+	return path
 }

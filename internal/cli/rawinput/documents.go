@@ -77,7 +77,8 @@ const noItem = -1
 
 func (b *documentBuffer) addLine(line []byte) error {
 	// An unindented line ends the item. If it begins with a dash, it also starts the next one.
-	if len(line) > 0 && line[0] != ' ' && line[0] != '\t' {
+	isUnindented := len(line) > 0 && line[0] != ' ' && line[0] != '\t'
+	if isUnindented {
 		b.endItem()
 		if line[0] == '-' {
 			b.itemStart = len(b.text)
@@ -139,7 +140,8 @@ func IsBlank(document []byte) bool {
 	isLineBreak := func(r rune) bool { return bytes.ContainsRune([]byte("\n\r\u0085\u2028\u2029"), r) }
 	for line := range bytes.FieldsFuncSeq(document, isLineBreak) {
 		line = bytes.TrimSpace(line)
-		if len(line) > 0 && line[0] != '#' && line[0] != '%' {
+		isContent := len(line) > 0 && line[0] != '#' && line[0] != '%'
+		if isContent {
 			return false
 		}
 	}
