@@ -100,7 +100,8 @@ func (s *Store) attachContent(ctx context.Context, f record.Fleet, change *views
 		return nil
 	}
 
-	if g == nil || len(g.versions) == groupVersions || g.bytes >= groupBytes {
+	isFull := g != nil && (len(g.versions) == groupVersions || g.bytes >= groupBytes)
+	if g == nil || isFull {
 		g = &group{id: strings.ToLower(rand.Text()[:16]), versions: map[versionKey]*views.RecordedContent{}}
 	}
 

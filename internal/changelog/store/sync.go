@@ -172,7 +172,9 @@ func (s *Store) compareChains(f record.Fleet) {
 		id := chainID{f, name}
 		c := s.chains[id]
 		expired := len(c.segments) == 0 && s.isIdle(f)
-		if lost := record.LostHead(records, name); lost.Sequence > 0 && c.pendingGap == nil && !expired {
+		lost := record.LostHead(records, name)
+		hasLostRecords := lost.Sequence > 0
+		if hasLostRecords && c.pendingGap == nil && !expired {
 			c.pendingGap = s.gapForLostRecords(id, lost, c, c) // no earlier state is known, so the gap begins at the newest remaining record
 			s.setChain(id, c)
 		}

@@ -92,7 +92,9 @@ func holdsCertificates(family checkpoint.Family, path string) bool {
 // isClientCA reports whether a file has the CAs or the revocation lists for client certificates. Other CA files can be
 // bundles of public roots, in which an expired one is normal.
 func isClientCA(family checkpoint.Family, path string) bool {
-	return family == checkpoint.CA && strings.Contains("/"+path, "/"+secrets.CADir) && !strings.Contains(path, plan.BackendCAPrefix)
+	isInCADirectory := strings.Contains("/"+path, "/"+secrets.CADir) // the added slashes make it match a whole segment
+	isForBackends := strings.Contains(path, plan.BackendCAPrefix)
+	return family == checkpoint.CA && isInCADirectory && !isForBackends
 }
 
 // parseClientCA describes the CA or the revocation list that expires first in a file. The result has at most one entry.

@@ -247,7 +247,8 @@ func (n *Namespace) lookUpFile(entry *checkpointEntry, key File) (*storedFile, c
 		return f.stored, checkpoint.Present
 	}
 	presence := n.absence(key.Kind, key.Name, &entry.Meta)
-	if presence == checkpoint.Pending && entry.missingFiles[key] && entry.confirmedToExist {
+	isConfirmedMissing := entry.missingFiles[key] && entry.confirmedToExist
+	if presence == checkpoint.Pending && isConfirmedMissing {
 		presence = checkpoint.Missing
 	}
 	return nil, presence

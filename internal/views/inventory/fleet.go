@@ -178,12 +178,17 @@ func (in *leadership) rendering() fleetstatus.Verdict {
 		return conditionFalse(fleetstatus.ReasonNoLeader, message, in.lastChanged())
 	case report == nil:
 		return in.unreported()
-	case report.Rendering.IsTrue() && !in.Template.Standalone && report.Holder != l.Election.Holder:
+	case report.Rendering.IsTrue() && in.isFormerLeader(report.Holder):
 		const message = "the last report is from a controller that no longer leads"
 		return conditionUnknown(fleetstatus.ReasonProgressing, message, in.lastChanged())
 	default:
 		return report.Rendering
 	}
+}
+
+// isFormerLeader reports whether a controller no longer holds the leader-election Lease. A standalone controller needs none.
+func (in *leadership) isFormerLeader(holder string) bool {
+	return !in.Template.Standalone && holder != in.Leases.Election.Holder
 }
 
 // serving says whether a proxy is Ready, and whether all Ready proxies follow the intent.

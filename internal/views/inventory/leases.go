@@ -191,7 +191,9 @@ func (in *leadership) isIntentFromCurrentTerm() bool {
 	heldByController := election.Holder != "" && !in.lastLedByRecovery() && in.Leases.Expired.IsZero()
 	sameEpoch := election.EpochErr == nil && election.Epoch == intent.Epoch
 	sameHolder := intent.Holder == "" || intent.Holder == election.Holder
-	return in.Intent.Source != fencing.SourceNone && (in.Template.Standalone || heldByController && sameEpoch && sameHolder)
+	writtenByHolder := heldByController && sameEpoch && sameHolder
+	hasIntent := in.Intent.Source != fencing.SourceNone
+	return hasIntent && (in.Template.Standalone || writtenByHolder)
 }
 
 // lastLedByRecovery reports whether the recovery controller holds the leader-election Lease, or was the last to release it.

@@ -71,7 +71,8 @@ func (in *loadInput) loadable(since time.Time) fleetstatus.Verdict {
 	}
 
 	var forms []checkpoint.SetIDForm
-	running := checkpoint.SetIDForm(0) // the format of the running release, or zero if it is unknown
+	const unknownForm = checkpoint.SetIDForm(0)
+	runningForm := unknownForm // the format of the running release
 	hasEarlyForm := slices.ContainsFunc(in.pointers, func(p verdictSummary) bool { return p.form == checkpoint.SevenListsEarly })
 	for _, p := range in.pointers {
 		if hasEarlyForm && p.alsoFitsEarlyForm() {
@@ -88,21 +89,21 @@ func (in *loadInput) loadable(since time.Time) fleetstatus.Verdict {
 			forms = append(forms, p.form)
 		}
 
-		running = cmp.Or(p.setIDs[in.setID], running)
+		runningForm = cmp.Or(p.setIDs[in.setID], runningForm)
 	}
 
-	hasOneKnownForm := len(forms) == 1 && forms[0] != 0
-	isUncertain := func(p verdictSummary) bool { return p.form == 0 || p.state != checkpoint.Verified }
+	hasOneKnownForm := len(forms) == 1 && forms[0] != unknownForm
+	isUncertain := func(p verdictSummary) bool { return p.form == unknownForm || p.state != checkpoint.Verified }
 	switch {
 	case len(forms) > 1:
 		const format = "the promoted checkpoints were written by HAPTIC %s and HAPTIC %s, and no release loads both" + resolutionHint
 		return fleetstatus.False(fleetstatus.ReasonNotLoadable, format, forms[0].Releases(), forms[1].Releases()).At(since)
-	case running != 0 && hasOneKnownForm && forms[0] != running:
+	case runningForm != unknownForm && hasOneKnownForm && forms[0] != runningForm:
 		const format = "the checkpoint was written by HAPTIC %s, and the running HAPTIC %s rejects it" + resolutionHint
-		return fleetstatus.False(fleetstatus.ReasonNotLoadable, format, forms[0].Releases(), running.Releases()).At(since)
-	case running != 0 && in.setIDFromLeader && !slices.ContainsFunc(in.pointers, isUncertain):
+		return fleetstatus.False(fleetstatus.ReasonNotLoadable, format, forms[0].Releases(), runningForm.Releases()).At(since)
+	case runningForm != unknownForm && in.setIDFromLeader && !slices.ContainsFunc(in.pointers, isUncertain):
 		const format = "the running HAPTIC uses the same set ID format (%s)"
-		return fleetstatus.True(fleetstatus.ReasonAsExpected, format, running.Releases()).At(since)
+		return fleetstatus.True(fleetstatus.ReasonAsExpected, format, runningForm.Releases()).At(since)
 	}
 
 	message := "the current HAPTIC leader has not written an output yet, so its release is unknown"

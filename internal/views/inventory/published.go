@@ -51,7 +51,9 @@ func referencedFiles(set *checkpoint.PublishedSet) sets.Set[File] {
 // before or after is nil if the file did not or does not exist. It ignores changes to the pod
 // entries in a file's status, which are frequent.
 func (n *Namespace) markPublishers(key File, before, after *storedFile) {
-	if before != nil && after != nil && before.modified.Equal(after.modified) && *before.asPublished() == *after.asPublished() {
+	existsInBoth := before != nil && after != nil
+	isUnchanged := existsInBoth && before.modified.Equal(after.modified) && *before.asPublished() == *after.asPublished()
+	if isUnchanged {
 		return
 	}
 	for _, output := range n.outputs {
@@ -102,15 +104,16 @@ func (n *Namespace) verifyPublished(t *Template, p *publication, children *publi
 	name := checkpoint.OrdinaryName(t.Name)
 	output, presence := n.outputOf(checkpoint.TemplateRef{Namespace: n.name, Name: t.Name, UID: t.UID})
 
-	// It is normal to have no set of files until the first publication is committed.
+	// It is normal to have no set of files until the first publication is committed. After that, its absence is a failure.
+	neverPublished := p.complete == nil
 	switch {
 	case output == nil && presence != checkpoint.Missing:
 		return unreadable(presence, "HAProxyCfg/"+name).At(t.Created)
-	case output == nil && p.complete == nil:
+	case output == nil && neverPublished:
 		return conditionUnknown(checkpoint.ReasonObjectMissing, "the template has no ordinary HAProxyCfg", t.Created)
 	case output == nil:
 		return conditionFalse(checkpoint.ReasonObjectMissing, "the template no longer has an ordinary HAProxyCfg", t.Created)
-	case output.set == nil && p.complete == nil:
+	case output.set == nil && neverPublished:
 		message := fmt.Sprintf("HAProxyCfg/%s: status.auxiliaryFiles is not committed yet", name)
 		return conditionUnknown(checkpoint.ReasonUncommitted, message, t.Created)
 	case output.set == nil:

@@ -129,7 +129,9 @@ func (in *intentInput) warnings(status *views.DeploymentIntentStatus) (warnings 
 		}
 	}
 
-	if t := in.Template; !t.Mode.HonorsPins() && t.Pin != "" && !isHAPTIC {
+	t := in.Template
+	hasIgnoredPin := t.Pin != "" && !t.Mode.HonorsPins()
+	if hasIgnoredPin && !isHAPTIC {
 		const format = "the template is pinned to %.253q, which strict mode ignores; turning strict mode off would freeze the fleet"
 		message := fmt.Sprintf(format, t.Pin)
 		if t.PinReason != "" {

@@ -243,7 +243,7 @@ func (l *loader) loadEntry(outcome *routes.StoredObject, paths []rows.Row) loade
 		paths = append(paths, rows.Row{Key: key})
 	}
 
-	routes, withoutRedirects := l.describeRoutes(&entry, paths)
+	routes, levelWithoutRedirects := l.describeRoutes(&entry, paths)
 	entry.Hosts = hostsOf(paths)
 
 	if l.endsTLS {
@@ -254,7 +254,7 @@ func (l *loader) loadEntry(outcome *routes.StoredObject, paths []rows.Row) loade
 	slices.SortStableFunc(routes, func(a, b views.RoutePath) int {
 		return slices.Index(mostOpenFirst, a.Access) - slices.Index(mostOpenFirst, b.Access)
 	})
-	status.Access = summarizeAccess(routes, withoutRedirects)
+	status.Access = summarizeAccess(routes, levelWithoutRedirects)
 	if status.Access == views.AccessUnknown {
 		prependProblem(status, views.RouteProblem{
 			Reason:  ReasonAccessNotComputed,
@@ -315,18 +315,18 @@ func (l *loader) describeRoutes(entry *loadedEntry, paths []rows.Row) ([]views.R
 	var routes []views.RoutePath
 	backends := sets.New[string]()
 	upstreams := sets.New[upstream]()
-	withoutRedirects := access.None
+	levelWithoutRedirects := access.None
 	for _, row := range paths {
-		route, deciding := l.describeRoute(entry, row)
-		for _, a := range deciding {
+		route, routeAccesses := l.describeRoute(entry, row)
+		for _, a := range routeAccesses {
 			if !a.Redirects {
-				withoutRedirects = min(withoutRedirects, a.Level) // a lower level is more open
+				levelWithoutRedirects = min(levelWithoutRedirects, a.Level) // a lower level is more open
 			}
 		}
 
 		isServed := row.Route != ""
-		if isServed && len(deciding) > 0 {
-			backend := deciding[0].AuthBackend // of the path's own route
+		if isServed && len(routeAccesses) > 0 {
+			backend := routeAccesses[0].AuthBackend // of the path's own route
 			entry.addForward(backends, forward{
 				backend:       backend,
 				service:       clean(rows.ServicePortIn(entry.Object.Namespace, backend), maxNameBytes),
@@ -341,25 +341,25 @@ func (l *loader) describeRoutes(entry *loadedEntry, paths []rows.Row) ([]views.R
 			entry.addForward(backends, forward{backend: rows.ReadRoute(row.Route).Backend, service: route.Service})
 		}
 
-		upstreams.Insert(l.upstreamsOf(row, deciding)...)
+		upstreams.Insert(l.upstreamsOf(row, routeAccesses)...)
 	}
 
 	for u := range upstreams {
 		entry.upstreams = append(entry.upstreams, upstream{strings.Clone(u.backend), strings.Clone(u.authBackend)})
 	}
-	return routes, withoutRedirects
+	return routes, levelWithoutRedirects
 }
 
-// upstreamsOf returns the ways in which a request for a path can succeed. deciding is the result of describeRoute.
-func (l *loader) upstreamsOf(row rows.Row, deciding []*access.Access) []upstream {
+// upstreamsOf returns the ways in which a request for a path can succeed. routeAccesses is the result of describeRoute.
+func (l *loader) upstreamsOf(row rows.Row, routeAccesses []*access.Access) []upstream {
 	route := rows.ReadRoute(row.Route)
 	if row.Route == "" || route.Backend == rows.ClosedBackend || row.IsIdle() {
 		return nil
 	}
 
 	var authBackend string
-	if len(deciding) > 0 && !deciding[0].AllowListSkipsAuth {
-		authBackend = deciding[0].AuthBackend
+	if len(routeAccesses) > 0 && !routeAccesses[0].AllowListSkipsAuth {
+		authBackend = routeAccesses[0].AuthBackend
 	}
 
 	found := []upstream{{route.Backend, authBackend}}
@@ -393,16 +393,16 @@ func (e *loadedEntry) addForward(added sets.Set[string], f forward) {
 
 // summarizeAccess returns the access of an object. routes must be sorted with the most open first. A redirect reaches
 // no pod, so it counts only if the object has no route to a Service.
-func summarizeAccess(routes []views.RoutePath, withoutRedirects access.Level) views.Access {
+func summarizeAccess(routes []views.RoutePath, levelWithoutRedirects access.Level) views.Access {
 	hasService := slices.ContainsFunc(routes, func(r views.RoutePath) bool { return r.Action.LeadsToService() })
 	hasUnknown := slices.ContainsFunc(routes, func(r views.RoutePath) bool { return r.Access == views.AccessUnknown })
 	switch {
 	case len(routes) > 0 && !hasService:
 		return routes[0].Access
-	case hasUnknown && withoutRedirects != access.Public:
+	case hasUnknown && levelWithoutRedirects != access.Public:
 		return views.AccessUnknown
 	}
-	return views.Access(withoutRedirects.String())
+	return views.Access(levelWithoutRedirects.String())
 }
 
 // pathTypes has the name of each kind of path in the API.
@@ -448,7 +448,7 @@ func (l *loader) describeRoute(e *loadedEntry, row rows.Row) (views.RoutePath, [
 		r.ClientCA = l.clientCAs.lookup(row.Site.Host)
 	}
 
-	mostOpen, deciding := l.table.Judge(e.Object.Namespace, row)
+	mostOpen, routeAccesses := l.table.Judge(e.Object.Namespace, row)
 	if mostOpen != nil {
 		r.Access = views.Access(mostOpen.Level.String())
 		for _, kind := range mostOpen.Kinds {
@@ -460,8 +460,8 @@ func (l *loader) describeRoute(e *loadedEntry, row rows.Row) (views.RoutePath, [
 		}
 	}
 
-	e.addDependencies(deciding)
-	return r, deciding
+	e.addDependencies(routeAccesses)
+	return r, routeAccesses
 }
 
 // describeMatch returns a route that says only which requests a row gets.
@@ -489,8 +489,8 @@ func describeMatch(row rows.Row) views.RoutePath {
 }
 
 // addDependencies adds the other objects whose routes can take the requests for one of the entry's paths.
-func (e *loadedEntry) addDependencies(deciding []*access.Access) {
-	for _, a := range deciding {
+func (e *loadedEntry) addDependencies(routeAccesses []*access.Access) {
+	for _, a := range routeAccesses {
 		if a.Object == e.Object || slices.Contains(e.dependencies, a.Object) {
 			continue
 		}
