@@ -28,24 +28,29 @@ func (r *Result) MissingEntries(namespace string, needsHost func(model.Origin) b
 			continue
 		}
 
-		for c := range m.Drafts {
-			isRefused := !c.Site.IsZero() && !r.objects.Hosts.MayUse(m.Namespace, c.Site) && needsHost(c.From)
-			addIf(isRefused && c.Site == model.AnySite, "tenants.hostlessNamespaces", m.Namespace)
-			addIf(isRefused && c.Site != model.AnySite, "tenants.sharedHosts", c.Site.String())
-			addIf(c.Traffic.ClusterIP &&
-				!options.Tenants.ServiceUpstreamNamespaces.Has(m.Namespace), "tenants.serviceUpstreamNamespaces", m.Namespace)
-			if s := r.objects.Services.Get(c.Target()); s != nil {
-				addIf(s.Spec.Type == corev1.ServiceTypeExternalName &&
-					!options.Tenants.ExternalNames.Namespaces.Has(m.Namespace), "tenants.externalNames.namespaces", m.Namespace)
-			}
+		for draft := range m.Drafts {
+			isRefused := !draft.Site.IsZero() && !r.objects.Hosts.MayUse(m.Namespace, draft.Site) && needsHost(draft.From)
+			addIf(isRefused && draft.Site == model.AnySite, "tenants.hostlessNamespaces", m.Namespace)
+			addIf(isRefused && draft.Site != model.AnySite, "tenants.sharedHosts", draft.Site.String())
+
+			mayUseClusterIP := options.Tenants.ServiceUpstreamNamespaces.Has(m.Namespace)
+			addIf(draft.Traffic.ClusterIP && !mayUseClusterIP, "tenants.serviceUpstreamNamespaces", m.Namespace)
+
+			service := r.objects.Services.Get(draft.Target())
+			isExternalName := service != nil && service.Spec.Type == corev1.ServiceTypeExternalName
+			mayUseExternalNames := options.Tenants.ExternalNames.Namespaces.Has(m.Namespace)
+			addIf(isExternalName && !mayUseExternalNames, "tenants.externalNames.namespaces", m.Namespace)
 		}
 
-		if a := m.Client; a != nil {
-			addIf(a.CA.Name != "" && !options.MayUseCA(m.Namespace, a.CA), "tenants.sharedClientCAs", a.CA.Namespace+"/"+a.CA.Name)
+		if m.Client != nil {
+			ca := m.Client.CA
+			isRefused := ca.Name != "" && !options.MayUseCA(m.Namespace, ca)
+			addIf(isRefused, "tenants.sharedClientCAs", ca.Namespace+"/"+ca.Name)
 		}
-		if a := m.Auth; a != nil {
-			addIf(a.Passwords.Name != "" &&
-				!options.MayUsePasswords(m.Namespace, a.Passwords), "tenants.sharedAuthSecrets", a.Passwords.Namespace+"/"+a.Passwords.Name)
+		if m.Auth != nil {
+			passwords := m.Auth.Passwords
+			isRefused := passwords.Name != "" && !options.MayUsePasswords(m.Namespace, passwords)
+			addIf(isRefused, "tenants.sharedAuthSecrets", passwords.Namespace+"/"+passwords.Name)
 		}
 
 		for _, entry := range resolve.MissingAuthURLs(r.objects, m) {
@@ -98,9 +103,10 @@ func Dependencies(ingresses []*networkingv1.Ingress, options *parse.Options) []D
 
 // DependenciesOf returns the Services and Secrets of one Ingress or route.
 func DependenciesOf(decl *parse.Declaration, options *parse.Options) (out []Dependency) {
-	for c := range decl.Drafts {
-		if c.To != nil {
-			out = append(out, Dependency{User: decl.Object, Object: c.Target(), Port: c.To.Port})
+	// References are added even if they are not set. hasInvalidName removes those at the end.
+	for draft := range decl.Drafts {
+		if draft.To != nil {
+			out = append(out, Dependency{User: decl.Object, Object: draft.Target(), Port: draft.To.Port})
 		}
 	}
 

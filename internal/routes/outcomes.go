@@ -14,19 +14,19 @@ import (
 // outcomes returns an outcome for each path and TLS name of the served objects, and for each other field with problems.
 // It moves each problem out of problems and into its outcome.
 func outcomes(
-	f *model.Fleet, members []*admit.Member, hosts *admit.Hosts, tls *certificates.Listener, problems model.Problems,
+	fleet *model.Fleet, members []*admit.Member, hosts *admit.Hosts, tls *certificates.Listener, problems model.Problems,
 ) []model.Outcome {
-	routes := make(map[model.Key]*model.Route, len(members))
-	for r := range f.Routes {
+	routeByKey := make(map[model.Key]*model.Route, len(members))
+	for r := range fleet.Routes {
 		if !r.Path.Shadow {
-			routes[r.Key()] = r
+			routeByKey[r.Key()] = r
 		}
 	}
 
-	out := make([]model.Outcome, 0, len(routes)+len(tls.Secure))
+	out := make([]model.Outcome, 0, len(routeByKey)+len(tls.Secure))
 	for _, m := range members {
 		if m.Served {
-			out = appendDeclared(out, m, hosts, routes, problems)
+			out = appendDeclared(out, m, hosts, routeByKey, problems)
 		}
 
 		out = append(out, problems.TakeRest(m.Origin)...)
@@ -39,41 +39,41 @@ func outcomes(
 	return out
 }
 
-// appendDeclared appends the outcomes for the paths and TLS names of one object. routes has the winner of each path.
+// appendDeclared appends the outcomes for the paths and TLS names of one object. routeByKey has the winner of each path.
 func appendDeclared(
-	out []model.Outcome, m *admit.Member, hosts *admit.Hosts, routes map[model.Key]*model.Route, problems model.Problems,
+	out []model.Outcome, m *admit.Member, hosts *admit.Hosts, routeByKey map[model.Key]*model.Route, problems model.Problems,
 ) []model.Outcome {
 	ownedByOtherNamespace := func(site model.SiteName) bool {
-		ofHost := hosts.Site(model.HostSite(site.Host))
-		hasOwner := ofHost != nil && !ofHost.Owner.IsZero()
+		hostSite := hosts.Site(model.HostSite(site.Host))
+		hasOwner := hostSite != nil && !hostSite.Owner.IsZero()
 		return (hasOwner || site.IsTable()) && !hosts.MayUse(m.Namespace, site)
 	}
 
-	for c := range m.Drafts {
+	for draft := range m.Drafts {
 		state := model.Served
-		r := routes[c.Key()]
-		lostToOtherMember := r != nil && r.Rank != m.Rank
+		route := routeByKey[draft.Key()]
+		lostToOtherMember := route != nil && route.Rank != m.Rank
 		switch {
-		case c.Err != nil, c.Unmatchable:
+		case draft.Err != nil, draft.Unmatchable:
 			state = model.Closed
-		case r == nil && ownedByOtherNamespace(c.Site), lostToOtherMember:
+		case route == nil && ownedByOtherNamespace(draft.Site), lostToOtherMember:
 			state = model.Taken
-		case r == nil, r.IsClosed():
+		case route == nil, route.IsClosed():
 			state = model.Closed
 		}
 
-		out = append(out, draftOutcome(c, state, problems))
+		out = append(out, draftOutcome(draft, state, problems))
 	}
 
 	for _, entry := range m.TLS {
 		// The problems of the Secret concern all of its names. They are reported once, and each name inherits their state.
-		secret := problems.Take(entry.From, model.Served)
-		if len(secret.Problems) > 0 {
-			out = append(out, secret)
+		secretOutcome := problems.Take(entry.From, model.Served)
+		if len(secretOutcome.Problems) > 0 {
+			out = append(out, secretOutcome)
 		}
 
 		for _, name := range entry.Names {
-			outcome := problems.Take(name.From, secret.State)
+			outcome := problems.Take(name.From, secretOutcome.State)
 			// A name on another namespace's host counts as taken only if a problem was reported for that name.
 			if len(outcome.Problems) > 0 && ownedByOtherNamespace(model.HostSite(name.Host)) {
 				outcome.State = model.Taken
@@ -88,22 +88,23 @@ func appendDeclared(
 
 // canaryOutcomes returns an outcome for each path of a canary Ingress.
 func canaryOutcomes(paths []resolve.CanaryPath, problems model.Problems) (out []model.Outcome) {
-	for _, c := range paths {
+	for _, canary := range paths {
 		state := model.Closed
-		if slices.ContainsFunc(c.Main, func(r *model.Route) bool { return !r.IsClosed() }) {
+		if slices.ContainsFunc(canary.Main, func(r *model.Route) bool { return !r.IsClosed() }) {
 			state = model.Served
-		} else if len(c.Main) > 0 {
-			problems.Report(c.From, model.ReasonCanaryIgnored, "host %s, path %s: the path of the main Ingress is closed; see its events",
-				c.Site, model.Quote(c.Path.Declared))
+		} else if len(canary.Main) > 0 {
+			problems.Report(canary.From, model.ReasonCanaryIgnored,
+				"host %s, path %s: the path of the main Ingress is closed; see its events",
+				canary.Site, model.Quote(canary.Path.Declared))
 		}
 
-		out = append(out, draftOutcome(c.Draft, state, problems))
+		out = append(out, draftOutcome(canary.Draft, state, problems))
 	}
 	return out
 }
 
-func draftOutcome(c *parse.Draft, state model.State, problems model.Problems) model.Outcome {
-	outcome := problems.Take(c.From, state)
-	outcome.IsPath = c.Listed || c.IsDefaultBackend
+func draftOutcome(draft *parse.Draft, state model.State, problems model.Problems) model.Outcome {
+	outcome := problems.Take(draft.From, state)
+	outcome.IsPath = draft.Listed || draft.IsDefaultBackend
 	return outcome
 }

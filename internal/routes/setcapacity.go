@@ -24,10 +24,10 @@ type setChange struct {
 // separateSetChanges takes a base that counts the new revisions of all Gateways and ListenerSets. It returns that base
 // without the changes of tenants' sets, and those changes, oldest first.
 func (d *Decider) separateSetChanges(in *Input, changes Changes, base []*parse.Declaration) ([]*parse.Declaration, []setChange) {
-	changed, others := sliceutil.Partition(in.GatewayAPI.Gateways, func(g *gateway.Gateway) bool {
+	changedSets, otherGateways := sliceutil.Partition(in.GatewayAPI.Gateways, func(g *gateway.Gateway) bool {
 		return g.Tenant() != "" && changes.Changed.Has(g.Object())
 	})
-	if len(changed) == 0 {
+	if len(changedSets) == 0 {
 		return base, nil
 	}
 
@@ -38,60 +38,62 @@ func (d *Decider) separateSetChanges(in *Input, changes Changes, base []*parse.D
 
 	// 1. Find the earlier revisions of the sets. A set that has left the fleet only frees room.
 	bySet := map[model.Object]*setChange{}
-	for _, g := range changed {
+	for _, g := range changedSets {
 		if decl := after[g.Object()]; decl != nil {
 			bySet[g.Object()] = &setChange{set: admit.Replacement{After: decl}}
 		}
 	}
 
-	earlier := *in
+	earlierInput := *in
 	earlierSets, _ := sliceutil.Partition(changes.Before.GatewayAPI.Gateways, func(g *gateway.Gateway) bool { return bySet[g.Object()] != nil })
-	earlier.GatewayAPI.Gateways = slices.Concat(others, earlierSets)
-	graph := d.newGraph(&earlier)
-	for _, decl := range graph.Gateways() {
-		if c := bySet[decl.Object]; c != nil {
-			c.set.Before = decl
+	earlierInput.GatewayAPI.Gateways = slices.Concat(otherGateways, earlierSets)
+	earlierGraph := d.newGraph(&earlierInput)
+	for _, decl := range earlierGraph.Gateways() {
+		if change := bySet[decl.Object]; change != nil {
+			change.set.Before = decl
 		}
 	}
 
 	// 2. Declare their routes as they were with those revisions. A route with several such sets is charged to each.
+	// A nil entry in before means that the object was not in the fleet then, so step 3 leaves it out.
 	before := map[model.Object]*parse.Declaration{}
-	unchanged := slices.DeleteFunc(slices.Clone(in.GatewayAPI.Routes), func(r *gateway.Route) bool { return changes.Changed.Has(r.Object()) })
-	for _, r := range slices.Concat(unchanged, changes.Before.GatewayAPI.Routes) {
+	isChangedRoute := func(r *gateway.Route) bool { return changes.Changed.Has(r.Object()) }
+	unchangedRoutes := slices.DeleteFunc(slices.Clone(in.GatewayAPI.Routes), isChangedRoute)
+	for _, r := range slices.Concat(unchangedRoutes, changes.Before.GatewayAPI.Routes) {
 		for _, parent := range r.Link().Parents {
-			c := bySet[parent]
-			if c == nil || after[r.Object()] == nil {
+			change := bySet[parent]
+			if change == nil || after[r.Object()] == nil {
 				continue
 			}
 			if _, isDeclared := before[r.Object()]; !isDeclared {
 				before[r.Object()] = nil
-				if graph.Has(r) {
-					before[r.Object()] = graph.Declare(r)
+				if earlierGraph.Has(r) {
+					before[r.Object()] = earlierGraph.Declare(r)
 				}
 			}
 
-			c.routes = append(c.routes, admit.Replacement{Before: before[r.Object()], After: after[r.Object()]})
+			change.routes = append(change.routes, admit.Replacement{Before: before[r.Object()], After: after[r.Object()]})
 		}
 	}
 
 	// 3. Put the earlier declarations into the base.
 	var all []setChange
-	for name, c := range bySet {
-		before[name] = c.set.Before
-		all = append(all, *c)
+	for name, change := range bySet {
+		before[name] = change.set.Before
+		all = append(all, *change)
 	}
 
 	slices.SortFunc(all, func(a, b setChange) int { return parse.ByAge(a.set.After, b.set.After) })
 
-	var reverted []*parse.Declaration
+	var revertedBase []*parse.Declaration
 	for _, decl := range base {
-		if was, isChanged := before[decl.Object]; !isChanged {
-			reverted = append(reverted, decl)
-		} else if was != nil {
-			reverted = append(reverted, was)
+		if earlierDecl, isChanged := before[decl.Object]; !isChanged {
+			revertedBase = append(revertedBase, decl)
+		} else if earlierDecl != nil {
+			revertedBase = append(revertedBase, earlierDecl)
 		}
 	}
-	return reverted, all
+	return revertedBase, all
 }
 
 // withoutEdits replaces each edited member with its earlier revision, which stays in use if the edit is refused.
@@ -105,14 +107,15 @@ func withoutEdits(changed []changedMember) (all []changedMember) {
 // addSets counts the changes of tenants' ListenerSets, and returns a refusal for each that does not fit. outgrown has the
 // namespaces whose served routes would exceed their limit even if all edits of routes were refused.
 func (a *admission) addSets(changes []setChange, outgrown sets.Set[string]) (refused []Refusal) {
-	counted := map[model.Object]bool{}
-	for _, c := range changes {
-		set := c.set.After
+	// A route with several changed sets is counted only with the first set that fits.
+	countedRoutes := map[model.Object]bool{}
+	for _, change := range changes {
+		set := change.set.After
 		var routes []admit.Replacement
-		for _, r := range c.routes {
-			if !counted[r.After.Object] {
+		for _, r := range change.routes {
+			if !countedRoutes[r.After.Object] {
 				routes = append(routes, r)
-				counted[r.After.Object] = true
+				countedRoutes[r.After.Object] = true
 			}
 		}
 
@@ -121,14 +124,15 @@ func (a *admission) addSets(changes []setChange, outgrown sets.Set[string]) (ref
 			// The ledger may lack the served routes, for example after a rollback. They would then be refused instead of the set.
 			err = fmt.Errorf("the routes of namespace %s would exceed its limit; delete unused routes or listeners", set.Namespace)
 		} else {
-			err = a.ledger.AdmitSet(c.set, routes, a.roomFor)
+			err = a.ledger.AdmitSet(change.set, routes, a.roomFor)
 		}
 		if err == nil {
 			continue
 		}
 
+		// The set is refused, so its routes were not counted, and a later set must count them.
 		for _, r := range routes {
-			delete(counted, r.After.Object)
+			delete(countedRoutes, r.After.Object)
 		}
 
 		refused = append(refused, Refusal{Outcome: overCapacity(set.Origin, err), Expendable: true})

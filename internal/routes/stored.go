@@ -88,7 +88,7 @@ func EncodeOutcomes(r *Result, template StoredTemplate) []byte {
 	r.markDiffering(details)
 
 	// 2. Find out which object has the map row of each path. The path of a canary Ingress is served without a row of its own.
-	winners := make(map[model.Key]*model.Route, len(r.rendered))
+	routeByKey := make(map[model.Key]*model.Route, len(r.rendered))
 	hasRows := make(map[model.Object]bool, len(r.rendered))
 	isCanaryPath := map[model.Origin]bool{}
 	for route := range r.Fleet.Routes {
@@ -98,26 +98,13 @@ func EncodeOutcomes(r *Result, template StoredTemplate) []byte {
 
 		hasRows[route.From.Object] = true
 		if !route.Path.Shadow {
-			winners[route.Key()] = route
+			routeByKey[route.Key()] = route
 		}
 	}
 
 	// 3. Write the header, the rendered objects, and then the unserved objects that only close paths.
 	header := storedHeader{StoredTemplate: template, Hosts: encodeOwners(r.Owners)}
-	header.MinReaderVersion = versionWithoutGateways
-	if len(r.Fleet.GatewayHosts) > 0 {
-		header.MinReaderVersion = versionWithoutExpressions
-	}
-
-	hasNewKind := func(d *parse.Declaration) bool {
-		return d.Kind == model.KindListenerSet || d.Kind == model.KindTLSRoute
-	}
-	if r.HasTableScans() || r.objects.Options.PassesThrough() || slices.ContainsFunc(r.rendered, hasNewKind) {
-		header.MinReaderVersion = readerVersion
-	}
-	if slices.ContainsFunc(r.Backends, func(b model.Backend) bool { return b.Verification != nil }) {
-		header.MinReaderVersion = readerVersion
-	}
+	header.MinReaderVersion = r.minReaderVersion()
 
 	out, _ := json.Marshal(header) // these types always encode
 	out = append(slices.Grow(out, 100*len(r.rendered)), '\n')
@@ -126,13 +113,13 @@ func EncodeOutcomes(r *Result, template StoredTemplate) []byte {
 			continue
 		}
 
-		for c := range decl.Drafts {
-			winner := winners[c.Key()]
-			hasRow := winner != nil && winner.From.Object == decl.Object
-			isValid := !c.Site.IsZero() && c.Path.Kind != ""
-			if isValid && !hasRow && !isCanaryPath[c.From] {
+		for draft := range decl.Drafts {
+			servedRoute := routeByKey[draft.Key()]
+			hasRow := servedRoute != nil && servedRoute.From.Object == decl.Object
+			isValid := !draft.Site.IsZero() && draft.Path.Kind != ""
+			if isValid && !hasRow && !isCanaryPath[draft.From] {
 				d := detailsOf(details, decl.Object)
-				d.Unserved = append(d.Unserved, model.Key{Site: c.Site, Kind: c.Path.Kind, Value: c.Path.Value})
+				d.Unserved = append(d.Unserved, model.Key{Site: draft.Site, Kind: draft.Path.Kind, Value: draft.Path.Value})
 			}
 		}
 
@@ -151,6 +138,25 @@ func EncodeOutcomes(r *Result, template StoredTemplate) []byte {
 	return out
 }
 
+// minReaderVersion returns the lowest version that can read the output. It depends on the features in use, so that an
+// earlier release can still evaluate the outputs that use no newer feature.
+func (r *Result) minReaderVersion() int {
+	hasNewKind := func(d *parse.Declaration) bool {
+		return d.Kind == model.KindListenerSet || d.Kind == model.KindTLSRoute
+	}
+	isVerified := func(b model.Backend) bool { return b.Verification != nil }
+
+	switch {
+	case r.HasTableScans(), r.objects.Options.PassesThrough():
+		return readerVersion
+	case slices.ContainsFunc(r.rendered, hasNewKind), slices.ContainsFunc(r.Backends, isVerified):
+		return readerVersion
+	case len(r.Fleet.GatewayHosts) > 0:
+		return versionWithoutExpressions
+	}
+	return versionWithoutGateways
+}
+
 // detailsOf returns the entry of an object, which it adds if necessary.
 func detailsOf(details map[model.Object]*StoredObject, o model.Object) *StoredObject {
 	details[o] = cmp.Or(details[o], &StoredObject{})
@@ -160,6 +166,7 @@ func detailsOf(details map[model.Object]*StoredObject, o model.Object) *StoredOb
 // markDiffering sets Differs for each object with an outcome other than Served. It also sets Closed, unless one of
 // the object's routes works.
 func (r *Result) markDiffering(details map[model.Object]*StoredObject) {
+	// Assume first that each such object is closed. The two loops below take that back if they find a route that works.
 	for _, o := range r.Fleet.Outcomes {
 		if o.State != model.Served {
 			detailsOf(details, o.From.Object).Differs = true
@@ -182,6 +189,7 @@ func (r *Result) markDiffering(details map[model.Object]*StoredObject) {
 	}
 }
 
+// appendLine appends the line that StoredObject describes. details may be nil.
 func appendLine(out []byte, d *parse.Declaration, digest string, details *StoredObject) []byte {
 	for _, field := range []string{d.Namespace, d.RowName(), string(d.Meta.UID), digest} {
 		out = append(append(out, field...), ' ')
@@ -196,10 +204,10 @@ func appendLine(out []byte, d *parse.Declaration, digest string, details *Stored
 
 // storedProblems groups the problems by object, worst first, within MaxStoredProblems and maxProblemBytes.
 func (r *Result) storedProblems() map[model.Object]*StoredObject {
-	// spent has the bytes used by each namespace. All keys are added first, because their number determines the quota.
-	spent := map[string]int{}
+	// All keys are added first, because their number determines the quota.
+	bytesByNamespace := map[string]int{}
 	for _, p := range r.Problems {
-		spent[p.Namespace] = 0
+		bytesByNamespace[p.Namespace] = 0
 	}
 
 	details := map[model.Object]*StoredObject{}
@@ -208,12 +216,15 @@ func (r *Result) storedProblems() map[model.Object]*StoredObject {
 	})
 	for _, p := range worstFirst {
 		d := detailsOf(details, p.Object)
-		switch total := spent[p.Namespace] + len(p.Field) + len(p.Message) + len(p.Fix); {
-		case len(d.Problems) < MaxStoredProblems && total <= maxProblemBytes/len(spent):
-			spent[p.Namespace] = total
+		total := bytesByNamespace[p.Namespace] + len(p.Field) + len(p.Message) + len(p.Fix)
+		fitsQuota := total <= maxProblemBytes/len(bytesByNamespace)
+		switch {
+		case len(d.Problems) < MaxStoredProblems && fitsQuota:
+			bytesByNamespace[p.Namespace] = total
 			p = p.ForTenant()
 			d.Problems = append(d.Problems, StoredProblem{Reason: string(p.Reason), Field: p.Field, Message: p.Message, Fix: p.Fix})
 		case len(d.Problems) == 0:
+			// The quota is used up. Store the worst reason without its message, so that the object does not look healthy.
 			d.Problems = []StoredProblem{{Reason: string(p.Reason)}}
 		default:
 			d.Omitted++
@@ -229,31 +240,31 @@ func DecodeOutcomes(text string) (template StoredTemplate, all []StoredObject, _
 		return template, nil, err
 	}
 
-	items := countSeparators(header)
-	if strings.Count(rest, "\n") > maxStoredLines || items > maxObjects || json.Unmarshal([]byte(header), &template) != nil {
+	jsonValues := countSeparators(header)
+	if strings.Count(rest, "\n") > maxStoredLines || jsonValues > maxObjects || json.Unmarshal([]byte(header), &template) != nil {
 		return template, nil, errors.New("the outcomes are malformed or too large")
 	}
 
 	for line := range strings.Lines(rest) {
-		var i StoredObject
+		var object StoredObject
 		fields := strings.SplitN(strings.TrimSuffix(line, "\n"), " ", requiredFields+1)
 		details := "{}"
 		if len(fields) > requiredFields {
 			details = fields[requiredFields]
 		}
 
-		items += countSeparators(details)
-		if len(fields) < requiredFields || items > maxObjects || json.Unmarshal([]byte(details), &i) != nil {
+		jsonValues += countSeparators(details)
+		if len(fields) < requiredFields || jsonValues > maxObjects || json.Unmarshal([]byte(details), &object) != nil {
 			return template, nil, fmt.Errorf("line %d of the outcomes is malformed or too large", len(all)+2)
 		}
 
 		// A time that is not a number becomes 1970, so readers treat the object as one of an earlier, deleted namespace.
 		created, _ := strconv.ParseUint(fields[4], 10, createdBits)
-		i.Object = model.ParseRowName(fields[0], fields[1])
-		i.UID = fields[2]
-		i.Digest = fields[3]
-		i.Created = time.Unix(int64(created), 0).UTC()
-		all = append(all, i)
+		object.Object = model.ParseRowName(fields[0], fields[1])
+		object.UID = fields[2]
+		object.Digest = fields[3]
+		object.Created = time.Unix(int64(created), 0).UTC()
+		all = append(all, object)
 	}
 	return template, all, nil
 }

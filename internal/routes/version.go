@@ -14,10 +14,12 @@ import (
 // the previous release would misjudge them. For example, it would call a route Public that a new flag protects.
 const readerVersion = 4
 
-// These versions can read the outputs in which the Gateways have no host, and those without passthrough, verified backends or
-// expressions in routes, and with no other kinds than Ingress, HTTPRoute and GRPCRoute in their outcomes.
+// These earlier versions suffice for an output that uses no later feature. See Result.minReaderVersion.
 const (
-	versionWithoutGateways    = 1
+	// versionWithoutGateways has the limits of versionWithoutExpressions, and cannot read the hosts of Gateways either.
+	versionWithoutGateways = 1
+	// versionWithoutExpressions cannot read regular expressions in routes, passthrough, verified backends, or other
+	// kinds than Ingress, HTTPRoute and GRPCRoute.
 	versionWithoutExpressions = 2
 )
 

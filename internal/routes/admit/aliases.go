@@ -18,23 +18,23 @@ func (h *Hosts) AddAliases(members []*Member, problems model.Problems) {
 		}
 
 		m.Aliases = map[string]string{}
-		own := model.IngressesOf(m.Namespace)
+		memberAsOwner := model.IngressesOf(m.Namespace)
 		from := m.At(parse.AnnotationsField)
 		for _, rule := range m.Rules {
 			alias := wwwAliasOf(rule.Site.Host)
-			if alias == "" || h.OwnerOf(rule.Site.Host) != own {
+			if alias == "" || h.OwnerOf(rule.Site.Host) != memberAsOwner {
 				continue
 			}
 
 			switch owner := h.OwnerOf(alias); {
-			case !owner.IsZero() && owner != own:
+			case !owner.IsZero() && owner != memberAsOwner:
 				problems.Report(from, model.ReasonAnnotationNotApplied,
 					"from-to-www-redirect has no effect for %s, which belongs to %s", alias, owner)
-			case h.oldest[alias].Member == nil:
+			case h.oldest[alias].Member == nil: // no rule and no earlier alias has claimed the name
 				m.Aliases[rule.Site.Host] = alias
-				h.oldest[alias] = claimant{Member: m, owner: own}
+				h.oldest[alias] = claimant{Member: m, owner: memberAsOwner}
 				site := h.addSite(alias)
-				site.Owner = own
+				site.Owner = memberAsOwner
 				site.Routes = append(site.Routes, &model.Route{
 					From: from, Site: site.Name, Path: model.Path{Kind: model.Fallback, Value: "/"}, Rank: m.Rank,
 					Action: model.Action{Kind: model.Redirect, Backend: rows.RedirectBackend(m.Namespace), ToHost: rule.Site.Host},
@@ -50,7 +50,10 @@ func wwwAliasOf(host string) string {
 	if !hasWWW {
 		alias = "www." + host
 	}
-	if _, err := netip.ParseAddr(alias); err == nil || host == "" {
+
+	_, err := netip.ParseAddr(alias)
+	isIPAddress := err == nil
+	if isIPAddress || host == "" {
 		return ""
 	}
 	return parse.RuleHost(alias)

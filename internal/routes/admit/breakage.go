@@ -17,37 +17,40 @@ func Breakage(before, after *parse.Declaration, backendErr func(*parse.Draft) er
 		return after.Typo
 	}
 	if after.Standby != "" {
-		return nil // that Service takes the requests of a missing one
+		return nil // a missing Service breaks no path, because the standby Service gets its requests
 	}
 
-	served := draftsByPath(before)
-	edited := draftsByPath(after)
+	servedByPath := draftsByPath(before)
+	editedByPath := draftsByPath(after)
 	var breakage *model.Problem
-	for c := range after.Drafts {
-		old := served[c.Key()]
-		if edited[c.Key()] != c || !forwards(old) {
+	for draft := range after.Drafts {
+		servedDraft := servedByPath[draft.Key()]
+		isInvalidOrDuplicate := editedByPath[draft.Key()] != draft
+		if isInvalidOrDuplicate || !forwards(servedDraft) {
 			continue
 		}
 
 		var err error
-		if forwards(c) {
-			err = backendErr(c)
+		if forwards(draft) {
+			err = backendErr(draft)
 		}
 
-		worked := backendErr(old) == nil
-		works := needsNoService(c) || forwards(c) && err == nil
-		if works && !worked {
-			return nil // a hold would keep this path offline
+		workedBefore := backendErr(servedDraft) == nil
+		worksAfter := needsNoService(draft) || forwards(draft) && err == nil
+		if worksAfter && !workedBefore {
+			return nil // the edit repairs this path, which a hold would keep offline
 		}
-		if worked && err != nil && breakage == nil {
-			breakage = new(model.NewProblem(c.From, model.ReasonWouldBreakPath,
-				"host %s, path %s would get 503: %v; correct the backend or the Service", c.Site, model.Quote(c.Path.Declared), err))
+		if workedBefore && err != nil && breakage == nil {
+			breakage = new(model.NewProblem(draft.From, model.ReasonWouldBreakPath,
+				"host %s, path %s would get 503: %v; correct the backend or the Service",
+				draft.Site, model.Quote(draft.Path.Declared), err))
 		}
 	}
 	return breakage
 }
 
-// mayKeep reports whether an open Ingress may be served in place of its edit. It may not if the edit could deny a request.
+// mayKeep reports whether the served revision of an Ingress may stay in use while its edit is held. It may not if the edit
+// could deny a request, because the hold would then keep serving what the author wants to block.
 // Even removing a protection can do that, for example if the client certificate policy of another Ingress then applies.
 func mayKeep(before, after *parse.Declaration) bool {
 	isEdit := before != nil && before.Kind == model.KindIngress && before.Meta.UID == after.Meta.UID
@@ -63,9 +66,9 @@ func mayKeep(before, after *parse.Declaration) bool {
 // addsExpression reports whether an edit adds a regular expression. That can change how the other paths of its host are
 // matched, and so hand requests to a protected one.
 func addsExpression(before, after *parse.Declaration) bool {
-	served := draftsByPath(before)
-	for c := range after.Drafts {
-		if c.Path.Expression != nil && served[c.Key()] == nil {
+	servedByPath := draftsByPath(before)
+	for draft := range after.Drafts {
+		if draft.Path.Expression != nil && servedByPath[draft.Key()] == nil {
 			return true
 		}
 	}
@@ -75,15 +78,15 @@ func addsExpression(before, after *parse.Declaration) bool {
 // startsHTTPSRedirect reports whether an edit turns on the redirect to HTTPS for a path, or ends its exemption from the
 // fleet's redirect.
 func startsHTTPSRedirect(before, after *parse.Declaration) bool {
-	served := draftsByPath(before)
-	for c := range after.Drafts {
-		old := served[c.Key()]
-		if old == nil {
+	servedByPath := draftsByPath(before)
+	for draft := range after.Drafts {
+		servedDraft := servedByPath[draft.Key()]
+		if servedDraft == nil {
 			continue
 		}
 
-		turnsOn := c.Traffic.HTTPSOnly && !old.Traffic.HTTPSOnly
-		endsExemption := old.Traffic.AllowHTTP && !c.Traffic.AllowHTTP
+		turnsOn := draft.Traffic.HTTPSOnly && !servedDraft.Traffic.HTTPSOnly
+		endsExemption := servedDraft.Traffic.AllowHTTP && !draft.Traffic.AllowHTTP
 		if turnsOn || endsExemption {
 			return true
 		}
@@ -94,20 +97,20 @@ func startsHTTPSRedirect(before, after *parse.Declaration) bool {
 // draftsByPath returns the valid drafts. If a path is declared twice, the first one counts.
 func draftsByPath(d *parse.Declaration) map[model.Key]*parse.Draft {
 	drafts := map[model.Key]*parse.Draft{}
-	for c := range d.Drafts {
-		if c.Err == nil && drafts[c.Key()] == nil {
-			drafts[c.Key()] = c
+	for draft := range d.Drafts {
+		if draft.Err == nil && drafts[draft.Key()] == nil {
+			drafts[draft.Key()] = draft
 		}
 	}
 	return drafts
 }
 
 // forwards reports whether a draft, which may be nil, sends requests to a Service.
-func forwards(c *parse.Draft) bool {
-	return c != nil && c.To != nil && !needsNoService(c)
+func forwards(draft *parse.Draft) bool {
+	return draft != nil && draft.To != nil && !needsNoService(draft)
 }
 
 // needsNoService reports whether the proxy responds itself, with a redirect or a fixed text.
-func needsNoService(c *parse.Draft) bool {
-	return c.Action.Location != nil || c.Action.AppRoot != nil || c.Action.Text != nil
+func needsNoService(draft *parse.Draft) bool {
+	return draft.Action.Location != nil || draft.Action.AppRoot != nil || draft.Action.Text != nil
 }

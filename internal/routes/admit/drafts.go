@@ -9,6 +9,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
 )
 
+// admitDrafts fills m.Admitted with the valid drafts on the hosts that the member's namespace may use, and sets m.HasHost.
+// It reports the rules and drafts that it leaves out.
 func (h *Hosts) admitDrafts(m *Member, problems model.Problems) {
 	for _, rule := range m.Rules {
 		isEmpty := rule.Implicit && len(rule.Drafts) == 0
@@ -17,39 +19,47 @@ func (h *Hosts) admitDrafts(m *Member, problems model.Problems) {
 			continue
 		}
 
+		isThroughTenantListener := rule.Tenant != ""
 		switch {
-		case rule.Tenant != "" && !h.isListening(rule.Tenant, rule.Site):
+		case isThroughTenantListener && !h.isListening(rule.Tenant, rule.Site):
 			problems.Add(h.takenFromListener(rule))
 		case h.isDecryptedByTenant(m, rule.Site) && h.MayUse(m.Namespace, rule.Site):
 			problems.Report(rule.From, model.ReasonHostTaken,
 				"the HTTPS listener of a ListenerSet gets the connections for host %s; remove that listener, or use another host", rule.Site.Host)
 		case h.MayUse(m.Namespace, rule.Site):
-			m.HasHost = true
-			if rule.Site.IsTable() && !m.Auxiliary && len(rule.Drafts) > 0 {
-				h.forwarding.Insert(rule.Site)
-			}
-			if rule.KeepsOnly && !m.Auxiliary && h.ownerByRule(rule.Claim()) == model.AnyRoutes {
-				problems.Report(rule.From, model.ReasonHostNotOwned, "another namespace's route can take the hosts that this route "+
-					"serves without naming them; list its own hosts in spec.hostnames, unless it is a fallback such as an error page")
-			}
-			if rule.Site.IsTable() && h.BelongsToIngresses(rule.Claim()) {
-				problems.Add(h.Taken(rule.From, rule.Claim())) // the route still serves the Gateways' hosts below this wildcard
-			}
-
-			for at := range rule.Drafts {
-				h.admitDraft(m, &rule.Drafts[at], problems)
-			}
-
-			for at := range rule.Snippets {
-				h.admitDraft(m, &rule.Snippets[at], problems)
-			}
+			h.admitRule(m, rule, problems)
 		case rule.Site == model.AnySite:
 			problems.Report(rule.From, model.ReasonHostMissing,
 				"rules without a host are not allowed in %s; set a host, or add the namespace to spec.ingress.tenants.hostlessNamespaces",
 				model.Namespace(m.Namespace))
-		case !rule.ClaimsNothing || !h.BelongsToIngresses(rule.Site.Host):
+		case rule.ClaimsNothing && h.BelongsToIngresses(rule.Site.Host):
+			// Report nothing: such a rule, for example a redirect for a whole listener, is meant to give way to Ingresses.
+		default:
 			problems.Add(h.Taken(rule.From, rule.Site.Host))
 		}
+	}
+}
+
+// admitRule admits the drafts of a rule whose host the member's namespace may use.
+func (h *Hosts) admitRule(m *Member, rule parse.Rule, problems model.Problems) {
+	m.HasHost = true
+	if rule.Site.IsTable() && !m.Auxiliary && len(rule.Drafts) > 0 {
+		h.forwarding.Insert(rule.Site)
+	}
+	if rule.KeepsOnly && !m.Auxiliary && h.ownerByRule(rule.Claim()) == model.AnyRoutes {
+		problems.Report(rule.From, model.ReasonHostNotOwned, "another namespace's route can take the hosts that this route "+
+			"serves without naming them; list its own hosts in spec.hostnames, unless it is a fallback such as an error page")
+	}
+	if rule.Site.IsTable() && h.BelongsToIngresses(rule.Claim()) {
+		problems.Add(h.Taken(rule.From, rule.Claim())) // the route still serves the Gateways' hosts below this wildcard
+	}
+
+	for at := range rule.Drafts {
+		h.admitDraft(m, &rule.Drafts[at], problems)
+	}
+
+	for at := range rule.Snippets {
+		h.admitDraft(m, &rule.Snippets[at], problems)
 	}
 }
 
@@ -70,18 +80,21 @@ func (h *Hosts) takenFromListener(rule parse.Rule) model.Problem {
 	return p
 }
 
-func (h *Hosts) admitDraft(m *Member, c *parse.Draft, problems model.Problems) {
+// admitDraft adds a draft to m.Admitted, unless its path is unsupported or reserved.
+func (h *Hosts) admitDraft(m *Member, draft *parse.Draft, problems model.Problems) {
 	switch {
-	case c.Unmatchable: // package protect closes its requests
-	case c.Err != nil && !c.Listed:
-		problems.Report(c.From, model.ReasonPathUnsupported, "host %s: %v", c.Site, c.Err)
-	case c.Err != nil:
-		problems.Report(c.From, model.ReasonPathUnsupported, "host %s, path %s: %v", c.Site, model.Quote(c.Path.Declared), c.Err)
-	case c.Path.Kind != model.Expression && h.IsReserved(m.Namespace, c.Site, c.Path.Value):
-		problems.Report(c.From, model.ReasonHostTaken, "host %s, path %s: ACME challenge paths are reserved for %s, which owns the shared host",
-			c.Site.Host, model.Quote(c.Path.Declared), model.Namespace(h.OwnerOf(c.Site.Host).Namespace))
+	case draft.Unmatchable: // package protect closes its requests
+	case draft.Err != nil && !draft.Listed:
+		problems.Report(draft.From, model.ReasonPathUnsupported, "host %s: %v", draft.Site, draft.Err)
+	case draft.Err != nil:
+		problems.Report(draft.From, model.ReasonPathUnsupported, "host %s, path %s: %v",
+			draft.Site, model.Quote(draft.Path.Declared), draft.Err)
+	case draft.Path.Kind != model.Expression && h.IsReserved(m.Namespace, draft.Site, draft.Path.Value):
+		problems.Report(draft.From, model.ReasonHostTaken,
+			"host %s, path %s: ACME challenge paths are reserved for %s, which owns the shared host",
+			draft.Site.Host, model.Quote(draft.Path.Declared), model.Namespace(h.OwnerOf(draft.Site.Host).Namespace))
 	default:
-		m.Admitted = append(m.Admitted, c)
+		m.Admitted = append(m.Admitted, draft)
 	}
 }
 
@@ -111,6 +124,7 @@ func (h *Hosts) Taken(from model.Origin, host string) model.Problem {
 	p := model.NewProblem(from, model.ReasonHostTaken, generic, host, model.Namespace(namespace), from.Kind)
 	switch {
 	case isAssignedToOther:
+		// Keep the generic message, which names the namespace to which the operator has assigned the host.
 	case !isIngress && h.isRefused(from.Namespace, host):
 		p = model.NewProblem(from, model.ReasonHostTaken,
 			"the HTTPS listener of host %s does not admit this namespace, so this %s is ignored for that host; "+

@@ -25,10 +25,13 @@ func (h *Hosts) GatewayHosts(problems model.Problems) []model.GatewayHost {
 	copies := tableCopies{copies: map[copyKey]*model.TableCopy{}, namespaces: map[*model.Site]sets.Set[string]{}}
 
 	hosts := map[string]model.GatewayHost{}
+	// A wildcard is visited before the names below it, because hasBroader looks it up in hosts.
 	broadestFirst := func(a, b string) int { return cmp.Or(len(a)-len(b), strings.Compare(a, b)) }
 	for _, name := range slices.SortedFunc(maps.Keys(h.gatewayHostnames()), broadestFirst) {
-		// An Ingress's wildcard is looked up first, so that of the Gateways gets only the deeper names.
-		if !strings.HasPrefix(name, "*") && h.BelongsToIngresses(name) {
+		// Skip the exact hosts of Ingresses. A wildcard can belong to both kinds: the Ingress's wildcard is looked up first
+		// and matches one label, so the Gateways' wildcard still gets the deeper names.
+		isWildcard := strings.HasPrefix(name, "*")
+		if !isWildcard && h.BelongsToIngresses(name) {
 			continue
 		}
 
@@ -121,11 +124,13 @@ func (h *Hosts) nearestOwner(host string) (ownedHost, owner string) {
 	return host, owner
 }
 
-// copyKey selects the routes of two namespaces from a table, or all routes if both are empty.
+// copyKey selects the routes of two namespaces from a table, or all routes if owner is empty.
 type copyKey struct {
 	site                    *model.Site
 	gatewayNamespace, owner string
 }
+
+func (k copyKey) selectsAllRoutes() bool { return k.owner == "" }
 
 // tableCopies caches the copies of tables, and the namespaces that have routes in each table.
 type tableCopies struct {
@@ -134,8 +139,8 @@ type tableCopies struct {
 }
 
 func (c tableCopies) get(key copyKey) *model.TableCopy {
-	if key.owner != "" && !c.namespacesIn(key.site).Has(key.owner) {
-		key.owner = key.gatewayNamespace // all such hosts share one copy
+	if !key.selectsAllRoutes() && !c.namespacesIn(key.site).Has(key.owner) {
+		key.owner = key.gatewayNamespace // the owner has no route in this table, so all such hosts can share one copy
 	}
 	if table := c.copies[key]; table != nil {
 		return table
@@ -143,7 +148,7 @@ func (c tableCopies) get(key copyKey) *model.TableCopy {
 
 	table := &model.TableCopy{Name: key.site.Name, Shared: key.site.Shared}
 	for _, r := range key.site.Routes {
-		if key.owner == "" || r.From.Namespace == key.owner || r.From.Namespace == key.gatewayNamespace {
+		if key.selectsAllRoutes() || r.From.Namespace == key.owner || r.From.Namespace == key.gatewayNamespace {
 			table.Routes = append(table.Routes, r)
 		}
 	}

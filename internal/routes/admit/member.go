@@ -43,7 +43,7 @@ func Revisions(rendered, waiting, held []*parse.Declaration, inFleet func(*parse
 		hasPending[d.Object] = true
 	}
 
-	edited := map[model.Object]*Member{}
+	servedWithEdit := map[model.Object]*Member{}
 	for _, d := range rendered {
 		problems.Add(d.Problems...)
 		if d.Canary {
@@ -53,13 +53,13 @@ func Revisions(rendered, waiting, held []*parse.Declaration, inFleet func(*parse
 		served := &Member{Declaration: d, Served: true}
 		all = append(all, served)
 		if hasPending[d.Object] {
-			edited[d.Object] = served
+			servedWithEdit[d.Object] = served
 		}
 	}
 
 	addPending := func(p pendingRevision) {
 		p.inFleet = inFleet(p.Declaration) && !p.Canary
-		if served := edited[p.Object]; served != nil {
+		if served := servedWithEdit[p.Object]; served != nil {
 			served.addEdit(p, problems)
 		} else if p.inFleet {
 			all = append(all, &Member{Declaration: p.Declaration, Pending: p.Declaration, Held: p.held})
@@ -80,12 +80,15 @@ func Revisions(rendered, waiting, held []*parse.Declaration, inFleet func(*parse
 	return all
 }
 
+// pendingRevision is a revision that is not rendered: it is held, or waits for its turn.
 type pendingRevision struct {
 	*parse.Declaration
-	held    bool
+	held bool
+	// inFleet is false if the revision does not belong to the fleet, or is a canary Ingress.
 	inFleet bool
 }
 
+// addEdit records the pending edit of a served member. Only a held edit can withdraw the served revision.
 func (m *Member) addEdit(edit pendingRevision, problems model.Problems) {
 	edit.Declaration = edit.WithoutTypo(m.Declaration) // a typo closes paths only once it is deployed
 	if edit.inFleet {
@@ -105,18 +108,18 @@ func (m *Member) addEdit(edit pendingRevision, problems model.Problems) {
 // removesPath reports whether an edit removes or narrows a path or a default backend.
 // A path is narrowed if its Widening decreases, for example if /app no longer matches /apple.
 func removesPath(before, after *parse.Declaration) bool {
-	remaining := map[model.Key]model.Widening{}
-	for c := range after.Drafts {
-		if c.Err == nil {
-			remaining[c.Key()] = max(remaining[c.Key()], c.Path.Widening)
+	remainingPaths := map[model.Key]model.Widening{}
+	for draft := range after.Drafts {
+		if draft.Err == nil {
+			remainingPaths[draft.Key()] = max(remainingPaths[draft.Key()], draft.Path.Widening)
 		}
 	}
 
-	for c := range before.Drafts {
-		if c.Err != nil {
+	for draft := range before.Drafts {
+		if draft.Err != nil {
 			continue
 		}
-		if widening, remains := remaining[c.Key()]; !remains || widening < c.Path.Widening {
+		if widening, remains := remainingPaths[draft.Key()]; !remains || widening < draft.Path.Widening {
 			return true
 		}
 	}

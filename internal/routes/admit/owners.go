@@ -23,6 +23,9 @@ import (
 // contenderOf returns the owner that a host gets if a rule wins it. On an assigned host, guests act for the assigned owner.
 func (h *Hosts) contenderOf(revision *parse.Declaration, rule parse.Rule) model.Owner {
 	assigned := h.assignedOwner(rule.Claim())
+
+	// Two kinds of rule hold a host only for model.AnyRoutes, so that they do not keep the namespace with the real routes
+	// from getting it: a redirect or an ACME solver in the Gateway's namespace, and a route that does not name the host.
 	assistsTenants := revision.Auxiliary && rule.Tenant == "" && h.GatewayNamespaceOf(rule.Site) == revision.Namespace
 	cannotGain := rule.KeepsOnly && h.previous[rule.Claim()].Namespace != revision.Namespace
 	if assigned == "" && (assistsTenants || cannotGain) {
@@ -31,7 +34,8 @@ func (h *Hosts) contenderOf(revision *parse.Declaration, rule parse.Rule) model.
 	return model.Owner{Namespace: cmp.Or(assigned, rule.Claimant(revision.Namespace)), ByRoutes: rule.Site.IsTable()}
 }
 
-// givesWay reports whether the current owner of a host, which may be nobody, lets a later contender have it.
+// givesWay reports whether the current owner of a host, which may be nobody, lets a later contender have it. A namespace
+// never does. model.AnyRoutes gives way to the routes of a namespace, but not to Ingresses.
 func givesWay(current, contender model.Owner) bool {
 	if current == model.AnyRoutes {
 		return contender.ByRoutes && contender != model.AnyRoutes
@@ -55,10 +59,11 @@ func givesWay(current, contender model.Owner) bool {
 // A rule of a pending (waiting or held) revision counts too, so that a host can move between two Ingresses. Its host must
 // be in h.reserved, which takes only a limited number of pending hosts, or in a rendered rule of any namespace. Pending
 // revisions are not charged for capacity, so they could otherwise grow the stored owners without a bound.
-func (h *Hosts) keepOwners(members []*Member, rendered []*parse.Declaration) (detached []string) {
-	otherKind := map[string]model.Owner{}
-	guests := map[string]model.Owner{}
+func (h *Hosts) keepOwners(members []*Member, rendered []*parse.Declaration) (detachedHosts []string) {
+	keptByOtherKind := map[string]model.Owner{}
+	keptByGuest := map[string]model.Owner{}
 	withAddedPaths := sets.New[string]()
+	// keep sorts a rule into the cases above. Only case 1 goes into h.kept at once, because a later rule may outrank the others.
 	keep := func(revision *parse.Declaration, rule parse.Rule) {
 		host := rule.Claim()
 		previous := h.previous[host]
@@ -73,14 +78,14 @@ func (h *Hosts) keepOwners(members []*Member, rendered []*parse.Declaration) (de
 		case contender == previous:
 			h.kept[host] = contender
 		case contender.ByRoutes != previous.ByRoutes && namespace == previous.Namespace:
-			if givesWay(otherKind[host], contender) {
-				otherKind[host] = contender
+			if givesWay(keptByOtherKind[host], contender) {
+				keptByOtherKind[host] = contender
 			}
 		case addsPaths && h.mayReturn(previous, host):
 			withAddedPaths.Insert(host)
 		case contender == model.AnyRoutes, contender.ByRoutes && h.isGuest(namespace, rule.Site):
-			if givesWay(guests[host], contender) {
-				guests[host] = contender
+			if givesWay(keptByGuest[host], contender) {
+				keptByGuest[host] = contender
 			}
 		}
 	}
@@ -95,30 +100,32 @@ func (h *Hosts) keepOwners(members []*Member, rendered []*parse.Declaration) (de
 
 	for _, m := range members {
 		for _, rule := range m.pendingRules() {
-			if renderedHosts.Has(rule.Claim()) || h.reserved.Has(model.NamespaceSite{Namespace: m.Namespace, Site: rule.Site}) {
+			isReserved := h.reserved.Has(model.NamespaceSite{Namespace: m.Namespace, Site: rule.Site})
+			if renderedHosts.Has(rule.Claim()) || isReserved {
 				keep(m.Pending, rule)
 			}
 		}
 	}
 
-	for host, contender := range otherKind {
+	// Apply the other cases in order. cmp.Or leaves a host with the owner that an earlier case gave it.
+	for host, contender := range keptByOtherKind {
 		h.kept[host] = cmp.Or(h.kept[host], contender)
 	}
 
-	detached = h.keepDetachedHosts(members, renderedHosts)
+	detachedHosts = h.keepDetachedHosts(members, renderedHosts)
 	for host := range withAddedPaths {
 		// Routes now serve the host, even if Ingresses did before.
-		if last := model.RoutesOf(h.previous[host].Namespace); givesWay(guests[host], last) {
-			guests[host] = last
+		if previousOwner := model.RoutesOf(h.previous[host].Namespace); givesWay(keptByGuest[host], previousOwner) {
+			keptByGuest[host] = previousOwner
 		}
 	}
 
-	for host, contender := range guests {
+	for host, contender := range keptByGuest {
 		if h.previous[host].ByRoutes || withAddedPaths.Has(host) {
 			h.kept[host] = cmp.Or(h.kept[host], contender)
 		}
 	}
-	return detached
+	return detachedHosts
 }
 
 // mayReturn reports whether the previous owner of a host is a namespace that could have it again.
@@ -138,13 +145,13 @@ func (h *Hosts) keepDetachedHosts(members []*Member, renderedHosts sets.Set[stri
 		owner    model.Owner
 		hostname string
 	}
-	detached := sets.New[claim]()
+	detachedClaims := sets.New[claim]()
 	withAddedPaths := sets.New[string]()
-	add := func(route *parse.Declaration) {
+	addClaims := func(route *parse.Declaration) {
 		for _, hostname := range route.DetachedHosts {
-			detached.Insert(claim{model.RoutesOf(route.Namespace), hostname}, claim{model.AnyRoutes, hostname})
+			detachedClaims.Insert(claim{model.RoutesOf(route.Namespace), hostname}, claim{model.AnyRoutes, hostname})
 			for _, namespace := range route.DetachedFor {
-				detached.Insert(claim{model.RoutesOf(namespace), hostname})
+				detachedClaims.Insert(claim{model.RoutesOf(namespace), hostname})
 			}
 		}
 		if route.AddsPaths {
@@ -153,22 +160,22 @@ func (h *Hosts) keepDetachedHosts(members []*Member, renderedHosts sets.Set[stri
 	}
 	for _, m := range members {
 		if m.Served {
-			add(m.Declaration)
+			addClaims(m.Declaration)
 			renderedHosts.Insert(m.DetachedHosts...)
 		}
 		if m.Pending != nil {
-			add(m.Pending)
+			addClaims(m.Pending)
 		}
 	}
 
-	if len(detached) == 0 {
+	if len(detachedClaims) == 0 {
 		return nil
 	}
 
 	for host, owner := range h.previous {
-		isLost := h.kept[host].IsZero() && h.assignedOwner(host) == ""
-		isNamedByOwner := func(hostname string) bool { return detached.Has(claim{owner, hostname}) }
-		if !isLost || !renderedHosts.Has(host) || !owner.ByRoutes {
+		wouldBeReleased := h.kept[host].IsZero() && h.assignedOwner(host) == ""
+		isNamedByOwner := func(hostname string) bool { return detachedClaims.Has(claim{owner, hostname}) }
+		if !wouldBeReleased || !renderedHosts.Has(host) || !owner.ByRoutes {
 			continue
 		}
 

@@ -13,6 +13,7 @@ func (h *Hosts) Below(wildcard string) []string { return h.below[wildcard] }
 
 // OwnedBelow is Below for the hosts that one namespace serves with Ingresses.
 func (h *Hosts) OwnedBelow(namespace, wildcard string) []string {
+	// Group the hosts by owner on first use, so that each further namespace needs only a lookup.
 	if len(h.below[wildcard]) > 0 && h.belowByOwner[wildcard] == nil {
 		byOwner := map[model.Owner][]string{}
 		for _, host := range h.below[wildcard] {
@@ -28,36 +29,39 @@ func (h *Hosts) OwnedBelow(namespace, wildcard string) []string {
 // operator has arranged that.
 func (h *Hosts) ReportWildcardExceptions(problems model.Problems) {
 	for _, wildcard := range slices.Sorted(maps.Keys(h.below)) {
-		i := h.oldest[wildcard]
-		if i.Member == nil || !i.Served || h.assignedOwner(wildcard) != "" {
+		wildcardOwner := h.oldest[wildcard]
+		if wildcardOwner.Member == nil || !wildcardOwner.Served || h.assignedOwner(wildcard) != "" {
 			continue
 		}
 
 		for _, host := range slices.Backward(h.below[wildcard]) {
 			site := h.sites[host]
 			arrangedByOperator := h.options.HostOwners[host] != "" || h.options.IsShared(host)
-			owner := site.Owner.Namespace
+			hostNamespace := site.Owner.Namespace
+			// model.AnyRoutes has no namespace, so name that of the oldest object with a rule for the host.
 			if site.Owner == model.AnyRoutes && h.oldest[host].Member != nil {
-				owner = h.oldest[host].Namespace
+				hostNamespace = h.oldest[host].Namespace
 			}
-			if owner == "" || owner == i.Namespace || arrangedByOperator || h.reaches(i, site) {
+
+			isOfOtherNamespace := hostNamespace != "" && hostNamespace != wildcardOwner.Namespace
+			if !isOfOtherNamespace || arrangedByOperator || h.reaches(wildcardOwner, site) {
 				continue
 			}
 
-			lost := model.Private{
-				Namespace:  owner,
-				Text:       host + ", which belongs to namespace " + owner,
+			lostHost := model.Private{
+				Namespace:  hostNamespace,
+				Text:       host + ", which belongs to namespace " + hostNamespace,
 				Substitute: "a host of another namespace",
 			}
 			field := "spec.rules"
-			if i.Kind == model.KindListenerSet {
+			if wildcardOwner.Kind == model.KindListenerSet {
 				field = "spec.listeners"
 			}
 
-			problem := model.NewProblem(i.At(field), model.ReasonHostTaken,
+			problem := model.NewProblem(wildcardOwner.At(field), model.ReasonHostTaken,
 				"host %s does not get the requests for %s; "+
 					"to reserve the domain, ask the operator to add the wildcard to spec.ingress.tenants.hostOwners",
-				wildcard, lost)
+				wildcard, lostHost)
 			problems.Add(problem.AsDifference())
 		}
 	}

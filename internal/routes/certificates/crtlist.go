@@ -212,9 +212,9 @@ func nameFiles(files fileSet, defaultCert choice, hostCount int) ([]*Certificate
 		}
 
 		file := &certificateFile{
-			pair:      func() *secrets.KeyPair { return pair },
-			isDefault: c.isDefault,
-			suffixed:  func() bool { return hasSuffix },
+			pair:            func() *secrets.KeyPair { return pair },
+			isDefault:       c.isDefault,
+			hasDigestSuffix: func() bool { return hasSuffix },
 		}
 		if c == defaultCert {
 			served.defaultCert = file
@@ -255,7 +255,7 @@ func suffixedFiles(all []choice, defaultCert choice) map[choice]bool {
 	taken := map[stem]bool{{secret: defaultCert.secret, isDefault: true}: true}
 	for _, c := range all {
 		if key := (stem{secret: c.secret, isDefault: c.isDefault}); c.kept != nil && c != defaultCert {
-			suffixed[c] = taken[key] || c.kept.suffixed()
+			suffixed[c] = taken[key] || c.kept.hasDigestSuffix()
 			taken[key] = taken[key] || !suffixed[c]
 		}
 	}

@@ -18,13 +18,14 @@ func (d *chooser) keepDefault() {
 	var onCurrentDefault []string
 	for _, site := range d.Hosts.Sites() {
 		host := site.Name.Host
-		if host == model.AnyHost || site.Name.IsTable() || d.usesListenerWildcard(host) {
+		isIngressHost := host != model.AnyHost && !site.Name.IsTable()
+		if !isIngressHost || d.usesListenerWildcard(host) {
 			continue
 		}
 
 		best := d.best[host]
-		hasOwn := best.exists() && !best.isDefault && d.isValidNow(best.pair)
-		if !hasOwn && !d.defaultCert.pair.Covers(host) {
+		hasOwnCertificate := best.exists() && !best.isDefault && d.isValidNow(best.pair)
+		if !hasOwnCertificate && !d.defaultCert.pair.Covers(host) {
 			d.result.DependsOnServed = true // only Input.Served can tell whether an earlier default covers the host
 		}
 		if best.exists() {
@@ -50,21 +51,22 @@ func (d *chooser) keepDefault() {
 	}
 }
 
-// reportLostDefault records if the Secret of Options.DefaultCertificate has nothing to replace the default certificate
-// that is served. The fallback certificate is no loss, so a new fleet may name a Secret that is yet to be issued.
+// reportLostDefault sets LostDefaultCertificate if a default certificate is served, but the Secret of
+// Options.DefaultCertificate provides none for the next output. Losing the generated fallback certificate does not count,
+// so that a new fleet may name a Secret that is yet to be issued.
 func (d *chooser) reportLostDefault() {
 	if d.defaultCert.exists() {
 		return
 	}
 
 	d.result.DependsOnServed = true
-	served := d.Served.orEmpty().defaultCert
-	if !served.hasPair() {
+	servedDefault := d.Served.orEmpty().defaultCert
+	if !servedDefault.hasPair() {
 		return
 	}
 
 	fallback := d.Secrets.Current[d.Options.FallbackCertificate]
-	if fallback == nil || served.pair().SecretID != fallback.ID {
+	if fallback == nil || servedDefault.pair().SecretID != fallback.ID {
 		d.result.LostDefaultCertificate = d.Options.DefaultCertificate.String()
 	}
 }
@@ -80,17 +82,17 @@ func (d *chooser) defaultFor(host string) choice {
 // replaceInvalid gives a host the default certificate if that is valid now and its own is not. It also requests a render
 // for the time at which a host's choice can change.
 func (d *chooser) replaceInvalid() {
-	for host, first := range d.best {
-		for _, other := range d.runnersUp[host] {
-			d.scheduleSwitch(first.pair, other.pair)
+	for host, best := range d.best {
+		for _, runnerUp := range d.runnersUp[host] {
+			d.scheduleSwitch(best.pair, runnerUp.pair)
 		}
 
-		if first.isDefault {
+		if best.isDefault {
 			continue
 		}
 		if defaultCert := d.defaultFor(host); defaultCert.covers(host) {
-			d.scheduleSwitch(first.pair, defaultCert.pair)
-			if !d.isValidNow(first.pair) && d.isValidNow(defaultCert.pair) {
+			d.scheduleSwitch(best.pair, defaultCert.pair)
+			if !d.isValidNow(best.pair) && d.isValidNow(defaultCert.pair) {
 				d.best[host] = defaultCert
 			}
 		}

@@ -15,8 +15,8 @@ import (
 
 // addOffers considers each Secret in the spec.tls of an Ingress for the names that its namespace owns.
 func (d *chooser) addOffers(m *admit.Member) {
-	unlisted := d.unlistedNames(m)
-	for _, name := range unlisted {
+	unlistedNames := d.unlistedNames(m)
+	for _, name := range unlistedNames {
 		d.asksForTLS.Insert(name.Host)
 	}
 
@@ -25,8 +25,9 @@ func (d *chooser) addOffers(m *admit.Member) {
 		names := d.ownedNames(entry)
 		if at < parse.MaxSecretsPerName {
 			// No entry lists these hosts, so any of the first Secrets that covers them can serve them.
-			covered := slices.DeleteFunc(slices.Clone(unlisted), func(n parse.TLSName) bool { return !d.provides(secret, n.Host) })
-			names = append(names, covered...)
+			isUncovered := func(n parse.TLSName) bool { return !d.provides(secret, n.Host) }
+			coveredNames := slices.DeleteFunc(slices.Clone(unlistedNames), isUncovered)
+			names = append(names, coveredNames...)
 		}
 
 		for _, name := range names {
@@ -119,9 +120,9 @@ func (d *chooser) offer(name parse.TLSName, secret *secrets.Secret) {
 		d.wildcardEntries[host] = append(d.wildcardEntries[host], name.From)
 	}
 
-	own := d.currentOrKept(ownContent(secret), host)
+	candidate := d.currentOrKept(ownContent(secret), host)
 	switch {
-	case !own.exists():
+	case !candidate.exists():
 		isDefaultUnusable := d.defaultCert.secret != nil && !d.defaultCert.exists()
 		if secret != nil || isDefaultUnusable {
 			d.unusable.Insert(host)
@@ -129,8 +130,8 @@ func (d *chooser) offer(name parse.TLSName, secret *secrets.Secret) {
 		if !d.best[host].exists() && d.defaultCert.exists() {
 			d.best[host] = d.defaultFor(host)
 		}
-	case own.pair.Covers(host):
-		d.rank(host, own)
+	case candidate.pair.Covers(host):
+		d.rank(host, candidate)
 	default:
 		d.unusable.Insert(host)
 	}
@@ -141,14 +142,14 @@ func (d *chooser) offer(name parse.TLSName, secret *secrets.Secret) {
 }
 
 // rank makes a certificate that covers host either its best one or a runner-up. It always displaces the default certificate.
-func (d *chooser) rank(host string, own choice) {
-	switch before := d.best[host]; {
-	case !before.exists() || before.isDefault:
-		d.best[host] = own
-	case d.isBetter(own.pair, before.pair):
-		d.best[host] = own
-		d.runnersUp[host] = append(d.runnersUp[host], before)
-	case own != before:
-		d.runnersUp[host] = append(d.runnersUp[host], own)
+func (d *chooser) rank(host string, candidate choice) {
+	switch bestSoFar := d.best[host]; {
+	case !bestSoFar.exists() || bestSoFar.isDefault:
+		d.best[host] = candidate
+	case d.isBetter(candidate.pair, bestSoFar.pair):
+		d.best[host] = candidate
+		d.runnersUp[host] = append(d.runnersUp[host], bestSoFar)
+	case candidate != bestSoFar:
+		d.runnersUp[host] = append(d.runnersUp[host], candidate)
 	}
 }

@@ -31,9 +31,9 @@ type certificateFile struct {
 	pair func() *secrets.KeyPair
 	// isDefault is true if the Secret was used as the default certificate.
 	isDefault bool
-	// suffixed reports whether the file has a name such as shop_tls_DIGEST.pem instead of shop_tls.pem. The next output
+	// hasDigestSuffix reports whether the file has a name such as shop_tls_DIGEST.pem instead of shop_tls.pem. The next output
 	// needs this to leave a kept certificate in the same file.
-	suffixed func() bool
+	hasDigestSuffix func() bool
 }
 
 // Of returns the certificates that the template function "ingress" added to an output. pathsByName has the output's
@@ -42,18 +42,19 @@ func Of(o *checkpoint.Output, pathsByName map[string][]string) Served {
 	served := &servedCertificates{byHost: map[string][]*certificateFile{}}
 
 	// The copies of a certificate for different client CAs count as one file.
-	nameOf := func(file string) string { return secrets.TrustSuffix.ReplaceAllString(path.Base(file), ".pem") }
+	baseNameOf := func(file string) string { return secrets.TrustSuffix.ReplaceAllString(path.Base(file), ".pem") }
 	byName := map[string]*certificateFile{}
 	for _, a := range o.Artifacts {
-		if a.Family != checkpoint.Certificate || !bytes.HasPrefix(a.Content, []byte(secrets.IDPrefix)) {
+		isFromSecret := a.Family == checkpoint.Certificate && bytes.HasPrefix(a.Content, []byte(secrets.IDPrefix))
+		if !isFromSecret {
 			continue
 		}
 
-		name := nameOf(a.RuntimePath)
+		name := baseNameOf(a.RuntimePath)
 		byName[name] = &certificateFile{
-			pair:      sync.OnceValue(func() *secrets.KeyPair { return secrets.ParseCertificateFile(a.Content) }),
-			isDefault: strings.HasPrefix(name, defaultStem),
-			suffixed:  func() bool { return strings.HasSuffix(name, fileSuffix(a.Content)) },
+			pair:            sync.OnceValue(func() *secrets.KeyPair { return secrets.ParseCertificateFile(a.Content) }),
+			isDefault:       strings.HasPrefix(name, defaultStem),
+			hasDigestSuffix: func() bool { return strings.HasSuffix(name, fileSuffix(a.Content)) },
 		}
 		if name == defaultFile {
 			served.defaultCert = byName[name]
@@ -62,7 +63,7 @@ func Of(o *checkpoint.Output, pathsByName map[string][]string) Served {
 
 	for name, paths := range pathsByName {
 		for _, each := range paths {
-			if file := byName[nameOf(each)]; file != nil {
+			if file := byName[baseNameOf(each)]; file != nil {
 				served.byHost[name] = append(served.byHost[name], file)
 			}
 		}
@@ -139,5 +140,6 @@ func (f *certificateFile) equal(other *certificateFile) bool {
 	if !f.hasPair() || !other.hasPair() {
 		return f == other
 	}
-	return f.isDefault == other.isDefault && f.suffixed() == other.suffixed() && bytes.Equal(f.pair().PEM, other.pair().PEM)
+	return f.isDefault == other.isDefault && f.hasDigestSuffix() == other.hasDigestSuffix() &&
+		bytes.Equal(f.pair().PEM, other.pair().PEM)
 }

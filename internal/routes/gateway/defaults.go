@@ -38,7 +38,7 @@ func removeDefaults(value, schema any, path string, unknown []string) (removed b
 		for at, item := range value {
 			removed = removeDefaults(item, fieldOf(schema, "items"), fmt.Sprintf("%s[%d]", path, at), unknown) || removed
 		}
-	case tree:
+	case jsonObject:
 		for name, field := range value {
 			property := propertiesOf(schema)[name]
 			if !slices.Contains(unknown, path+"."+name) {
@@ -63,7 +63,7 @@ func withDefaults(value, schema any) any {
 		for at := range value {
 			value[at] = withDefaults(value[at], fieldOf(schema, "items"))
 		}
-	case tree:
+	case jsonObject:
 		for name, property := range propertiesOf(schema) {
 			if field := withDefaults(value[name], property); field != nil {
 				value[name] = field
@@ -73,12 +73,12 @@ func withDefaults(value, schema any) any {
 	return value
 }
 
-func propertiesOf(schema any) tree {
-	properties, _ := fieldOf(schema, "properties").(tree)
+func propertiesOf(schema any) jsonObject {
+	properties, _ := fieldOf(schema, "properties").(jsonObject)
 	return properties
 }
 
 func fieldOf(object any, name string) any {
-	fields, _ := object.(tree)
+	fields, _ := object.(jsonObject)
 	return fields[name]
 }

@@ -16,7 +16,7 @@ func TestRemoveDefaults(t *testing.T) {
 	item := func(properties string) string { return "{items: {properties: {" + properties + "}}}" }
 	schema := "properties: {spec: {properties: {" + future + ", listeners: " + item(future) + ", to: " + item(future) +
 		", rules: " + item(future+", other: {}, backendRefs: "+item(future+", weight: {default: 1}")) + "}}}"
-	decode := func(text string) (object tree) {
+	decode := func(text string) (object jsonObject) {
 		if err := yaml.Unmarshal([]byte(text), &object); err != nil {
 			t.Fatal(err)
 		}

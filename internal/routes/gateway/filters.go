@@ -24,27 +24,27 @@ import (
 var ports = map[string]v1.PortNumber{model.HTTP: 80, model.HTTPS: 443}
 
 // applyFilters adds filters to a draft, in order. An error must close the draft.
-func applyFilters(c *parse.Draft, filters []v1.HTTPRouteFilter) error {
+func applyFilters(draft *parse.Draft, filters []v1.HTTPRouteFilter) error {
 	var headers model.Headers
 	for _, f := range filters {
 		var err error
 		switch {
 		case f.Type == v1.HTTPRouteFilterRequestHeaderModifier && f.RequestHeaderModifier != nil:
 			edits := *f.RequestHeaderModifier
-			edits.Set, err = setHost(&c.Traffic, edits.Set)
+			edits.Set, err = setHost(&draft.Traffic, edits.Set)
 			editHeaders(&headers.RemoveRequest, &headers.AddRequest, &edits)
-			c.Traffic.Headers = &headers
+			draft.Traffic.Headers = &headers
 		case f.Type == v1.HTTPRouteFilterResponseHeaderModifier && f.ResponseHeaderModifier != nil:
 			editHeaders(&headers.RemoveResponse, &headers.AddResponse, f.ResponseHeaderModifier)
-			c.Traffic.Headers = &headers
+			draft.Traffic.Headers = &headers
 		case f.Type == v1.HTTPRouteFilterRequestRedirect && f.RequestRedirect != nil:
-			err = applyRedirect(c, f.RequestRedirect)
+			err = applyRedirect(draft, f.RequestRedirect)
 		case f.Type == v1.HTTPRouteFilterURLRewrite && f.URLRewrite != nil:
-			c.Traffic.Host = cmp.Or(string(ptr.Deref(f.URLRewrite.Hostname, "")), c.Traffic.Host)
-			err = cmp.Or(validateHostname(f.URLRewrite.Hostname), replacePath(c, f.URLRewrite.Path))
+			draft.Traffic.Host = cmp.Or(string(ptr.Deref(f.URLRewrite.Hostname, "")), draft.Traffic.Host)
+			err = cmp.Or(validateHostname(f.URLRewrite.Hostname), replacePath(draft, f.URLRewrite.Path))
 		case f.Type == v1.HTTPRouteFilterCORS && f.CORS != nil:
-			c.Traffic.CORS = corsOf(f.CORS)
-			err = parse.ValidateCORS(c.Traffic.CORS)
+			draft.Traffic.CORS = corsOf(f.CORS)
+			err = parse.ValidateCORS(draft.Traffic.CORS)
 		case isMirror(f): // see ignoredFields
 		default:
 			err = fmt.Errorf("the filter %s is not supported", model.Quote(string(f.Type)))
@@ -105,6 +105,7 @@ func editHeaders(removed *[]string, added *[]model.Header, f *v1.HTTPHeaderFilte
 	*added = slices.Concat(*added, set, firstOfEachName(f.Add))
 }
 
+// firstOfEachName lowers the names, and drops repeated ones. The Gateway API says that only the first entry for a name counts.
 func firstOfEachName(given []v1.HTTPHeader) (headers []model.Header) {
 	for _, h := range given {
 		name := strings.ToLower(string(h.Name))
@@ -115,10 +116,13 @@ func firstOfEachName(given []v1.HTTPHeader) (headers []model.Header) {
 	return headers
 }
 
-func applyRedirect(c *parse.Draft, f *v1.HTTPRequestRedirectFilter) error {
+// applyRedirect turns a draft into a redirect. The parts of the URL that the filter omits come from the request. For
+// example, a filter with only "scheme: https" yields the text "https://", followed by the variables host and request_uri.
+func applyRedirect(draft *parse.Draft, f *v1.HTTPRequestRedirectFilter) error {
 	location := &model.Location{Code: ptr.Deref(f.StatusCode, http.StatusFound)}
-	scheme := ptr.Deref(f.Scheme, c.Site.Scheme)
-	if ports[scheme] == 0 || !slices.Contains([]int{301, 302, 303, 307, 308}, location.Code) {
+	scheme := ptr.Deref(f.Scheme, draft.Site.Scheme)
+	isKnownScheme := ports[scheme] != 0
+	if !isKnownScheme || !slices.Contains([]int{301, 302, 303, 307, 308}, location.Code) {
 		return errors.New("the scheme or the status of the redirect is not supported")
 	}
 
@@ -143,9 +147,9 @@ func applyRedirect(c *parse.Draft, f *v1.HTTPRequestRedirectFilter) error {
 
 	location.Parts = append(location.Parts, model.LocationPart{Variable: "request_uri"})
 
-	c.Action.Location = location
-	c.Action.UpgradesScheme = location.Start == "https://" && port == "" && f.Path == nil
-	return cmp.Or(validateHostname(f.Hostname), replacePath(c, f.Path))
+	draft.Action.Location = location
+	draft.Action.UpgradesScheme = location.Start == "https://" && port == "" && f.Path == nil
+	return cmp.Or(validateHostname(f.Hostname), replacePath(draft, f.Path))
 }
 
 func validateHostname(hostname *v1.PreciseHostname) error {
@@ -157,16 +161,17 @@ func validateHostname(hostname *v1.PreciseHostname) error {
 
 var unsafePathCharacters = strings.NewReplacer("|", "%7C", `\`, "%5C")
 
-func replacePath(c *parse.Draft, modifier *v1.HTTPPathModifier) error {
+// replacePath sets the new path of a rewrite or a redirect. modifier may be nil.
+func replacePath(draft *parse.Draft, modifier *v1.HTTPPathModifier) error {
 	var given string
 	switch {
 	case modifier == nil:
 		return nil
-	case c.Traffic.NewPath != nil:
+	case draft.Traffic.NewPath != nil:
 		return errors.New("two filters replace the path")
 	case modifier.Type == v1.FullPathHTTPPathModifier && modifier.ReplaceFullPath != nil:
 		given = *modifier.ReplaceFullPath
-	case modifier.Type == v1.PrefixMatchHTTPPathModifier && modifier.ReplacePrefixMatch != nil && c.Path.Kind == model.Segments:
+	case modifier.Type == v1.PrefixMatchHTTPPathModifier && modifier.ReplacePrefixMatch != nil && draft.Path.Kind == model.Segments:
 		given = *modifier.ReplacePrefixMatch
 	default:
 		return errors.New("this kind of path replacement is not supported for the match")
@@ -179,10 +184,11 @@ func replacePath(c *parse.Draft, modifier *v1.HTTPPathModifier) error {
 	path := &model.NewPath{KeepsRest: modifier.Type == v1.PrefixMatchHTTPPathModifier}
 	path.Value = "/" + unsafePathCharacters.Replace(urlpath.Escape(strings.TrimPrefix(given, "/")))
 	if path.KeepsRest {
+		// The rest of the request's path brings its own slash.
 		path.Value = strings.TrimRight(path.Value, "/")
 	}
 
-	c.Traffic.NewPath = path
+	draft.Traffic.NewPath = path
 	return nil
 }
 

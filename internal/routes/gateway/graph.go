@@ -164,6 +164,7 @@ type reference struct {
 	to              model.Object
 }
 
+// addGrant indexes a grant by each pair of its from and to entries. mayRefer still checks it with Grant.Permits.
 func (g *Graph) addGrant(grant *Grant) {
 	for _, from := range grant.Spec.From {
 		for _, to := range grant.Spec.To {
@@ -183,7 +184,8 @@ func (g *Graph) mayRefer(from, to model.Object) bool {
 			return grant.Permits(from, to) && newest.Permits(from, to)
 		})
 	}
-	return from.Namespace == to.Namespace || isGranted(to) || isGranted(to.Sibling(to.Kind, ""))
+	allOfKind := to.Sibling(to.Kind, "")
+	return from.Namespace == to.Namespace || isGranted(to) || isGranted(allOfKind)
 }
 
 // attachment is the relation of one revision of a route to the fleet's Gateways.
@@ -201,7 +203,8 @@ type placement struct {
 	// charged has the tables that would get them with all permissions, and without other listeners. They count
 	// against the route limit of the namespace (spec.ingress.limits.namespaces), the fleet's capacity, and maxDrafts.
 	charged []model.SiteName
-	// chosen has the sorted tables whose host the route may gain. It only happens to reach the others. See parse.Rule.KeepsOnly.
+	// chosen has the sorted tables whose host the route may gain, for example because it names the host or the listener.
+	// In the other tables, it can only keep a host that its namespace already has. See parse.Rule.KeepsOnly.
 	chosen []model.SiteName
 	// forbidden has the Services that the route may not use.
 	forbidden []model.Object
@@ -295,6 +298,8 @@ func (g *Graph) httpsListenerOf(host string) []*listener {
 	return []*listener{l, l.held}
 }
 
+// attach works out through which parents a route gets requests, which hosts it keeps while detached, and which Services
+// it may not use. The result is cached.
 func (g *Graph) attach(r *Route) *attachment {
 	if a := g.attachments[r]; a != nil {
 		return a
@@ -387,21 +392,21 @@ func (g *Graph) stateOfHostname(r *Route, ref v1.ParentReference, hostname strin
 		return hostnameRefused
 	}
 
-	var admitting, refusing []*listener
+	var admittingListeners, refusingListeners []*listener
 	for _, l := range gw.listeners {
 		// For example, an HTTP listener does not refuse a TLSRoute whose own listener is missing.
 		hasOtherProtocol := l.isTLS() != (r.Kind == model.KindTLSRoute)
 		switch {
 		case !l.isNamedBy(ref) || !l.hasSupportedProtocol() || hasOtherProtocol:
 		case l.admits(r, g.namespaces[r.Namespace]):
-			admitting = append(admitting, l)
+			admittingListeners = append(admittingListeners, l)
 		default:
-			refusing = append(refusing, l)
+			refusingListeners = append(refusingListeners, l)
 		}
 	}
 
 	isAttached := false
-	for _, l := range admitting {
+	for _, l := range admittingListeners {
 		table := l.Table(hostname)
 		if table.IsZero() {
 			continue
@@ -418,10 +423,10 @@ func (g *Graph) stateOfHostname(r *Route, ref v1.ParentReference, hostname strin
 
 	// A listener without a hostname often exists only for the Gateway's own redirect. It says nothing about a route that
 	// another listener admits, for example one whose hostname is mistyped.
-	isMeant := func(l *listener) bool {
-		return !l.Table(hostname).IsZero() && (l.Host != model.AnyHost || len(admitting) == 0)
+	isMeantForHostname := func(l *listener) bool {
+		return !l.Table(hostname).IsZero() && (l.Host != model.AnyHost || len(admittingListeners) == 0)
 	}
-	if slices.ContainsFunc(refusing, isMeant) {
+	if slices.ContainsFunc(refusingListeners, isMeantForHostname) {
 		return hostnameRefused
 	}
 	return hostnameDetached
@@ -448,16 +453,17 @@ func (g *Graph) listenerAt(l *listener, host string) *listener {
 // attachTo attaches a route to the listeners that one reference names, and adds their tables to place.
 func (g *Graph) attachTo(gw *fleetGateway, r *Route, ref v1.ParentReference, place *placement) parent {
 	p := parent{ref: ref, kind: gw.Kind}
-	var isNamed, isAdmitted bool
+	var namesListener, isAdmitted bool
 	for _, l := range gw.listeners {
 		if !l.isNamedBy(ref) {
 			continue
 		}
 
-		isNamed = true
+		namesListener = true
 		tables := l.tablesOf(r)
 		// A stranger's route must not grow with a tenant's set, because the stranger's limit could then block an edit of the set.
-		if l.tenant == "" || l.tenant == r.Namespace || l.namespaces.selects(g.namespaces[r.Namespace]) {
+		isOfOtherTenant := l.tenant != "" && l.tenant != r.Namespace
+		if !isOfOtherTenant || l.namespaces.selects(g.namespaces[r.Namespace]) {
 			place.charged = append(place.charged, tables...)
 		}
 		if !l.admits(r, g.namespaces[r.Namespace]) {
@@ -469,7 +475,9 @@ func (g *Graph) attachTo(gw *fleetGateway, r *Route, ref v1.ParentReference, pla
 			p.listeners = append(p.listeners, l)
 		}
 
-		// If the listener admits only some namespaces, its author has chosen them for the host.
+		// A route may gain the listener's host only if someone chose that: the route names the listener, the Gateway has
+		// no other hostname, or the listener admits only some namespaces. Otherwise an error page that attaches to all
+		// listeners would own all their hosts.
 		isListenerChosen := ref.SectionName != nil || !gw.hasSeveralHostnames || !l.namespaces.admitsAll()
 		for _, table := range tables {
 			if !g.reaches(l, table) {
@@ -488,7 +496,7 @@ func (g *Graph) attachTo(gw *fleetGateway, r *Route, ref v1.ParentReference, pla
 	switch {
 	case gw.refusal == notAllowed:
 		p.refusal = newFault(v1.RouteReasonNotAllowedByListeners, "its Gateway does not allow it; ask the Gateway's owner to change allowedListeners")
-	case !isNamed:
+	case !namesListener:
 		p.refusal = newFault(v1.RouteReasonNoMatchingParent, "the %s has no listener with this sectionName and port; correct them", gw.Kind)
 	case !isAdmitted && r.Kind == model.KindTLSRoute && !g.in.Options.PassesThrough():
 		p.refusal = newFault(v1.RouteReasonNotAllowedByListeners, "the fleet decrypts all connections; ask the operator to set spec.ingress.gatewayAPI.passthrough")

@@ -14,7 +14,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 )
 
-// fleetGateway is a Gateway or a ListenerSet that belongs to the fleet, with its parsed listeners. A Gateway is only the object.
+// fleetGateway is a Gateway or a ListenerSet that belongs to the fleet, with its parsed listeners. The embedded
+// Gateway is the object as it was read.
 type fleetGateway struct {
 	*Gateway
 	// edit is the held revision, or nil.
@@ -28,6 +29,7 @@ type fleetGateway struct {
 	refusal fault
 }
 
+// listener is one element of spec.listeners, with what the graph has decided about it.
 type listener struct {
 	// Listener has no Scheme if the protocol is not supported.
 	model.Listener
@@ -38,12 +40,16 @@ type listener struct {
 	// isServed means that merge has accepted the listener: it is valid, and no equal one takes precedence. For a tenant's
 	// listener, settleClaims has the last word. awaitsIngresses means that the tenant's own Ingresses still have the hostname.
 	isServed, awaitsIngresses bool
-	// refusal says why the listener itself cannot be served, and closed why its routes refuse all requests.
+	// refusal says why the listener itself cannot be served.
 	refusal fault
-	closed  string
+	// closed says why the listener's routes refuse all requests. It is empty if they are open.
+	closed string
 
-	kinds      []v1.RouteGroupKind
+	// kinds are the supported kinds of routes that may attach.
+	kinds []v1.RouteGroupKind
+	// invalidRef describes an unsupported kind in allowedRoutes, or a certificate that the listener may not use.
 	invalidRef fault
+	// secrets are the certificates that the listener may use.
 	secrets    []model.Object
 	namespaces namespaceFilter
 	// held is the same listener in the Gateway's held revision, if there is one.
@@ -65,8 +71,9 @@ func (g *Graph) newFleetGateway(source *Gateway) *fleetGateway {
 		l := &listener{spec: spec, tenant: source.Tenant(), from: gw.declaration.At(fmt.Sprintf("spec.listeners[%d]", at))}
 		l.closed = cmp.Or(source.closureOf(at, spec.Protocol), g.closureByPolicy(source.Kind, &source.ObjectMeta, string(spec.Name)))
 		l.Listener = model.Listener{Scheme: schemes[spec.Protocol], Host: parse.RuleHost(string(ptr.Deref(spec.Hostname, "")))}
-		isDecrypted := spec.Protocol == v1.HTTPProtocolType && spec.Port == ports[model.HTTPS]
-		if isDecrypted && g.in.Options.Listeners.TLSAtLoadBalancer {
+		// If a load balancer ends TLS, the listener for HTTPS requests has the protocol HTTP.
+		isHTTPOnPort443 := spec.Protocol == v1.HTTPProtocolType && spec.Port == ports[model.HTTPS]
+		if isHTTPOnPort443 && g.in.Options.Listeners.TLSAtLoadBalancer {
 			l.Scheme = model.HTTPS
 		}
 
@@ -82,7 +89,7 @@ func (g *Graph) newFleetGateway(source *Gateway) *fleetGateway {
 			l.refusal = newFault(v1.ListenerReasonProtocolConflict, "the fleet serves HTTP on this port; use that protocol")
 		case !l.hasSupportedProtocol():
 			l.refusal = newFault(v1.ListenerReasonUnsupportedProtocol, "the protocol is not supported; use HTTP or HTTPS")
-		case isDecrypted && l.Scheme == model.HTTP:
+		case isHTTPOnPort443 && l.Scheme == model.HTTP:
 			l.refusal = newFault(v1.ListenerReasonPortUnavailable, "the fleet expects TLS on port 443; use the protocol HTTPS or, "+
 				"if a load balancer ends TLS, ask the operator to set spec.ingress.listeners.tlsAtLoadBalancer")
 		case spec.Port != ports[l.Scheme]:
@@ -120,7 +127,9 @@ func (gw *Gateway) closureOf(index int, protocol v1.ProtocolType) string {
 	}
 
 	for _, field := range fields {
-		if protocol != v1.HTTPProtocolType || !strings.HasPrefix(field, "spec.tls.frontend") {
+		// spec.tls.frontend asks for client certificates, which do not concern an HTTP listener.
+		isIrrelevant := protocol == v1.HTTPProtocolType && strings.HasPrefix(field, "spec.tls.frontend")
+		if !isIrrelevant {
 			return "the " + gw.Kind + "'s field " + field + " is not supported; if it protects the routes, first give them " +
 				"annotations such as auth-url, or use Ingresses with auth-tls-secret for client certificates, and only then remove it"
 		}
@@ -201,7 +210,8 @@ func (l *listener) tablesOf(r *Route) (tables []model.SiteName) {
 	return tables
 }
 
-// restrictTo takes away what a held edit of the Gateway would.
+// restrictTo applies the restrictions of a held edit of the Gateway, but none of its additions, so that a revocation takes
+// effect although it is held. isSelected is false if the edit takes the Gateway out of the fleet.
 func (gw *fleetGateway) restrictTo(edit *fleetGateway, isSelected bool) {
 	gw.edit = edit.Gateway
 	gw.refusal = cmp.Or(gw.refusal, edit.refusal)
@@ -225,9 +235,10 @@ func (g *Graph) merge(gw *fleetGateway) {
 
 	for _, l := range gw.listeners {
 		ofTenant := model.TenantListener{Listener: l.Listener, Tenant: l.tenant}
+		isTaken := g.Listeners[l.Listener] != "" || g.ofTenants[ofTenant] != nil
 		switch {
-		case gw.refusal.exists(), l.refusal.exists():
-		case g.Listeners[l.Listener] != "", g.ofTenants[ofTenant] != nil:
+		case gw.refusal.exists(), l.refusal.exists(): // it is not served, and so blocks no later listener
+		case isTaken:
 			l.refusal = newFault(v1.ListenerReasonHostnameConflict, "another listener of the fleet has this port and hostname, "+
 				"and takes precedence; %s", fix)
 		case l.tenant != "":

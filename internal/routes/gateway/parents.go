@@ -24,17 +24,18 @@ type Link struct {
 func LinkOf(object map[string]any) Link {
 	o := unstructured.Unstructured{Object: object}
 	link := Link{Object: model.Object{Kind: o.GetKind(), Namespace: o.GetNamespace(), Name: o.GetName()}}
-	spec, _ := object["spec"].(tree)
+	spec, _ := object["spec"].(jsonObject)
 	link.Class, _ = spec["gatewayClassName"].(string)
 	if link.Kind == model.KindListenerSet {
-		if parent := parentOf(link.Namespace, fromTree[v1.ParentReference](spec["parentRef"])); parent.Kind == model.KindGateway {
+		parent := parentOf(link.Namespace, fromJSONObject[v1.ParentReference](spec["parentRef"]))
+		if parent.Kind == model.KindGateway {
 			link.Parents = []model.Object{parent}
 		}
 		return link
 	}
 
 	for _, ref := range items(spec, "parentRefs") {
-		if parent := parentOf(link.Namespace, fromTree[v1.ParentReference](ref)); parent.Name != "" {
+		if parent := parentOf(link.Namespace, fromJSONObject[v1.ParentReference](ref)); parent.Name != "" {
 			link.Parents = append(link.Parents, parent)
 		}
 	}

@@ -56,7 +56,7 @@ func TestParents_IncludesRoute(t *testing.T) {
 // A kind that Decode lacks would be watched and stored, but silently not served.
 func TestDecode_KnowsAllInputKinds(t *testing.T) {
 	for _, kind := range model.InputKinds {
-		decoded, err := Decode(map[string]any{"apiVersion": apiVersion, "kind": kind.Name, "spec": tree{"validation": tree{}}})
+		decoded, err := Decode(map[string]any{"apiVersion": apiVersion, "kind": kind.Name, "spec": jsonObject{"validation": jsonObject{}}})
 		if decoded == nil || err != nil {
 			t.Errorf("Decode(%s) = %v, %v", kind.Name, decoded, err)
 		}

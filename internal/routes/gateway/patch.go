@@ -21,8 +21,8 @@ const maxParents, maxAncestors = 32, 16
 // ownConditions are the types that are removed when they no longer apply.
 var ownConditions = []any{accepted, programmed, resolvedRefs, "PartiallyInvalid", "Conflicted", "OverlappingTLSConfig"}
 
-// tree is a JSON object. Statuses are merged as JSON, so that foreign entries keep the fields that this release lacks.
-type tree = map[string]any
+// jsonObject is a JSON object. Statuses are merged as JSON, so that foreign entries keep the fields that this release lacks.
+type jsonObject = map[string]any
 
 // Watched has the Gateways and ListenerSets that a fleet can see, including those of other fleets.
 type Watched struct {
@@ -40,7 +40,7 @@ func (s *Status) Patch(stored *unstructured.Unstructured, watched Watched, now t
 	isOutdated := desired != nil && (desired.UID != stored.GetUID() || desired.Generation != stored.GetGeneration())
 	switch {
 	case s.Waiting.Has(name), isOutdated:
-		return nil
+		return nil // the computed status does not describe the newest revision
 	case name.Kind == model.KindClass:
 		return p.class(s)
 	case model.RoleOf(name.Kind) == model.RoleRoutes:
@@ -53,8 +53,8 @@ func (s *Status) Patch(stored *unstructured.Unstructured, watched Watched, now t
 	return nil
 }
 
-// mayWriteEntry reports whether the fleet is responsible for the entry that a route's status has for a parent. Fleets that
-// share a class also share their controllerName, so that does not tell.
+// mayWriteEntry reports whether the fleet is responsible for the entry that a route's status has for a parent. The
+// entry's controllerName is not enough to decide that, because all fleets of a class share it.
 func (s *Status) mayWriteEntry(parent model.Object, watched Watched) bool {
 	byName := Parents{Config: s.Config, Namespaces: watched.Namespaces} // an entry stays the fleet's if its Gateway gets another class
 	if parent.Kind != model.KindListenerSet {
@@ -77,7 +77,7 @@ func (s *Status) mayWriteEntry(parent model.Object, watched Watched) bool {
 // IsUnclaimed reports whether a stored Gateway has the fleet's class but is not selected, and no controller has written
 // the status for its current spec.
 func (s *Status) IsUnclaimed(stored *unstructured.Unstructured) bool {
-	gw := fromTree[v1.Gateway](stored.Object)
+	gw := fromJSONObject[v1.Gateway](stored.Object)
 	isCurrent := func(c metav1.Condition) bool { return c.Type == accepted && c.ObservedGeneration == gw.Generation }
 	hasClass := string(gw.Spec.GatewayClassName) == s.Config.Class
 	return hasClass && !s.Config.Selects(gw.Namespace, gw.Name) && !slices.ContainsFunc(gw.Status.Conditions, isCurrent)
@@ -86,14 +86,16 @@ func (s *Status) IsUnclaimed(stored *unstructured.Unstructured) bool {
 // ReleasePatch is like Status.Patch, for a Gateway or a ListenerSet that has left the fleet. o is its last status.
 // The patch is empty if another controller or fleet has already taken over.
 func (o *ObjectStatus) ReleasePatch(stored *unstructured.Unstructured, now time.Time) map[string]any {
-	status := fromTree[v1.GatewayStatus](stored.Object["status"])
+	status := fromJSONObject[v1.GatewayStatus](stored.Object["status"])
 	written := meta.FindStatusCondition(o.Gateway.Conditions, accepted)
 	hasNewWriter := slices.ContainsFunc(status.Conditions, func(c metav1.Condition) bool {
 		// A ListenerSet can leave without a new generation, together with its Gateway.
 		isRewritten := c.ObservedGeneration == o.Generation && (c.Reason != written.Reason || c.Message != written.Message)
 		return c.Type == accepted && (isRewritten || c.ObservedGeneration > o.Generation)
 	})
-	if stored.GetUID() != o.UID || hasNewWriter || !reflect.DeepEqual(status.Addresses, o.Gateway.Addresses) {
+	isRecreated := stored.GetUID() != o.UID
+	hasOtherAddresses := !reflect.DeepEqual(status.Addresses, o.Gateway.Addresses)
+	if isRecreated || hasNewWriter || hasOtherAddresses {
 		return nil
 	}
 
@@ -115,9 +117,10 @@ type patcher struct {
 	now    time.Time
 }
 
-// class depends only on the name of the served class, so all fleets that share it agree.
-func (p patcher) class(s *Status) tree {
-	class := fromTree[v1.GatewayClass](p.stored.Object)
+// class returns the patch for a GatewayClass. It uses no setting of the fleet but the name of its class, so that all
+// fleets that share the class write the same status.
+func (p patcher) class(s *Status) jsonObject {
+	class := fromJSONObject[v1.GatewayClass](p.stored.Object)
 	var status v1.GatewayClassStatus
 	var refusal fault
 	switch {
@@ -135,13 +138,14 @@ func (p patcher) class(s *Status) tree {
 
 	revision := Revision{ObjectMeta: class.ObjectMeta}
 	status.Conditions = []metav1.Condition{revision.unless(accepted, refusal)}
-	next := toTree(&status)
+	next := toJSONObject(&status)
 	p.mergeConditions(p.status(), next)
 	return p.changed(next, "conditions", "supportedFeatures")
 }
 
-func (p patcher) gateway(desired *ObjectStatus) tree {
-	next := toTree(desired.Gateway)
+// gateway returns the patch for a Gateway or a ListenerSet.
+func (p patcher) gateway(desired *ObjectStatus) jsonObject {
+	next := toJSONObject(desired.Gateway)
 	p.mergeConditions(p.status(), next)
 	for _, l := range items(next, "listeners") {
 		p.mergeConditions(find(items(p.status(), "listeners"), l, "name"), l)
@@ -158,54 +162,54 @@ func (p patcher) gateway(desired *ObjectStatus) tree {
 }
 
 // route merges the fleet's entries. desired is nil if the route was not an input. It then loses only the entries that
-// no later render can confirm.
-func (p patcher) route(s *Status, watched Watched, desired *ObjectStatus) tree {
-	isReplaced := func(entry tree) bool {
-		parent := parentOf(p.stored.GetNamespace(), fromTree[v1.ParentReference](entry["parentRef"]))
+// no later render can confirm: those whose parent is not in the fleet, or is no longer in the route's parentRefs.
+func (p patcher) route(s *Status, watched Watched, desired *ObjectStatus) jsonObject {
+	isReplaced := func(entry jsonObject) bool {
+		parent := parentOf(p.stored.GetNamespace(), fromJSONObject[v1.ParentReference](entry["parentRef"]))
 		if entry["controllerName"] != s.Config.ControllerName() || !s.mayWriteEntry(parent, watched) {
 			return false
 		}
 
 		isInFleet := s.Objects[parent] != nil || s.Waiting.Has(parent)
-		isNamed := slices.ContainsFunc(items(p.stored.Object["spec"], "parentRefs"), func(ref tree) bool {
+		isInParentRefs := slices.ContainsFunc(items(p.stored.Object["spec"], "parentRefs"), func(ref jsonObject) bool {
 			return reflect.DeepEqual(ref, entry["parentRef"])
 		})
-		return desired != nil || !isInFleet || !isNamed
+		return desired != nil || !isInFleet || !isInParentRefs
 	}
 
 	stored := items(p.status(), "parents")
-	var entries []tree
+	var entries []jsonObject
 	for _, parent := range cmp.Or(desired, &ObjectStatus{}).Parents {
-		entry := toTree(&parent)
+		entry := toJSONObject(&parent)
 		p.mergeConditions(find(stored, entry, "controllerName", "parentRef"), entry)
 		entries = append(entries, entry)
 	}
 
 	merged := mergeList(stored, entries, isReplaced, "controllerName", "parentRef")
-	return p.changed(tree{"parents": merged[:min(len(merged), maxParents)]}, "parents")
+	return p.changed(jsonObject{"parents": merged[:min(len(merged), maxParents)]}, "parents")
 }
 
 // policy merges the fleet's entries. desired is nil if the policy was not an input.
-func (p patcher) policy(s *Status, watched Watched, desired *ObjectStatus) tree {
-	isReplaced := func(entry tree) bool {
-		ancestor := parentOf(p.stored.GetNamespace(), fromTree[v1.ParentReference](entry["ancestorRef"]))
+func (p patcher) policy(s *Status, watched Watched, desired *ObjectStatus) jsonObject {
+	isReplaced := func(entry jsonObject) bool {
+		ancestor := parentOf(p.stored.GetNamespace(), fromJSONObject[v1.ParentReference](entry["ancestorRef"]))
 		return entry["controllerName"] == s.Config.ControllerName() && s.mayWriteEntry(ancestor, watched)
 	}
 
 	stored := items(p.status(), "ancestors")
-	var entries []tree
+	var entries []jsonObject
 	for _, ancestor := range cmp.Or(desired, &ObjectStatus{}).Ancestors {
-		entry := toTree(&ancestor)
+		entry := toJSONObject(&ancestor)
 		p.mergeConditions(find(stored, entry, "controllerName", "ancestorRef"), entry)
 		entries = append(entries, entry)
 	}
 
 	merged := mergeList(stored, entries, isReplaced, "controllerName", "ancestorRef")
-	return p.changed(tree{"ancestors": merged[:min(len(merged), maxAncestors)]}, "ancestors")
+	return p.changed(jsonObject{"ancestors": merged[:min(len(merged), maxAncestors)]}, "ancestors")
 }
 
 // mergeConditions gives the conditions of next their timestamps, and adds the foreign conditions of stored, which may be nil.
-func (p patcher) mergeConditions(stored, next tree) {
+func (p patcher) mergeConditions(stored, next jsonObject) {
 	before := items(stored, "conditions")
 	desired := items(next, "conditions")
 	for _, c := range desired {
@@ -214,17 +218,19 @@ func (p patcher) mergeConditions(stored, next tree) {
 			c["lastTransitionTime"] = unchanged["lastTransitionTime"]
 		}
 	}
-	next["conditions"] = mergeList(before, desired, func(c tree) bool { return slices.Contains(ownConditions, c["type"]) }, "type")
+
+	isOwn := func(c jsonObject) bool { return slices.Contains(ownConditions, c["type"]) }
+	next["conditions"] = mergeList(before, desired, isOwn, "type")
 }
 
-func (p patcher) status() tree {
-	status, _ := p.stored.Object["status"].(tree)
+func (p patcher) status() jsonObject {
+	status, _ := p.stored.Object["status"].(jsonObject)
 	return status
 }
 
 // changed returns those of the named lists of next that differ from the stored ones.
-func (p patcher) changed(next tree, lists ...string) tree {
-	patch := tree{}
+func (p patcher) changed(next jsonObject, lists ...string) jsonObject {
+	patch := jsonObject{}
 	for _, name := range lists {
 		if !reflect.DeepEqual(items(next, name), items(p.status(), name)) {
 			patch[name] = next[name]
@@ -234,7 +240,7 @@ func (p patcher) changed(next tree, lists ...string) tree {
 }
 
 // mergeList updates or removes the replaced items in place, and appends the new ones. keys identify an item.
-func mergeList(stored, desired []tree, isReplaced func(tree) bool, keys ...string) []any {
+func mergeList(stored, desired []jsonObject, isReplaced func(jsonObject) bool, keys ...string) []any {
 	merged := []any{}
 	for _, item := range stored {
 		if isReplaced(item) {
@@ -254,7 +260,7 @@ func mergeList(stored, desired []tree, isReplaced func(tree) bool, keys ...strin
 }
 
 // find returns the first item that equals like in all keys, or nil.
-func find(list []tree, like tree, keys ...string) tree {
+func find(list []jsonObject, like jsonObject, keys ...string) jsonObject {
 	for _, item := range list {
 		if !slices.ContainsFunc(keys, func(key string) bool { return !reflect.DeepEqual(item[key], like[key]) }) {
 			return item
@@ -264,23 +270,23 @@ func find(list []tree, like tree, keys ...string) tree {
 }
 
 // items returns the objects in a list field, or nil if there are none.
-func items(parent any, field string) (all []tree) {
+func items(parent any, field string) (all []jsonObject) {
 	list, _ := fieldOf(parent, field).([]any)
 	for _, item := range list {
-		if object, ok := item.(tree); ok {
+		if object, ok := item.(jsonObject); ok {
 			all = append(all, object)
 		}
 	}
 	return all
 }
 
-func toTree(pointer any) tree {
+func toJSONObject(pointer any) jsonObject {
 	out, _ := runtime.DefaultUnstructuredConverter.ToUnstructured(pointer) // API types always convert
 	return out
 }
 
-func fromTree[T any](value any) (out T) {
-	fields, _ := value.(tree)
+func fromJSONObject[T any](value any) (out T) {
+	fields, _ := value.(jsonObject)
 	_ = runtime.DefaultUnstructuredConverter.FromUnstructured(fields, &out) // the API server has checked the types
 	return out
 }

@@ -30,17 +30,17 @@ const (
 
 // Declare returns the declaration of one revision of a route. It is the same for all graphs with an equal Fingerprint.
 func (g *Graph) Declare(r *Route) *parse.Declaration {
-	a := g.attach(r)
-	d := declare(r, a.placement, g.in.Options)
-	d.DetachedHosts = a.detached
-	d.DetachedFor = a.detachedFor
-	if len(a.parents) == 0 {
+	attached := g.attach(r)
+	d := declare(r, attached.placement, g.in.Options)
+	d.DetachedHosts = attached.detached
+	d.DetachedFor = attached.detachedFor
+	if len(attached.parents) == 0 {
 		d.Problems = append(d.Problems, model.NewProblem(d.At("spec.parentRefs"), model.ReasonNotAttached,
 			"the route's %s does not exist or is not served yet; create it, or correct the name and the namespace in spec.parentRefs",
 			cmp.Or(orZeroValue(r.link.Parents)[0].Kind, model.KindGateway)))
 	}
 
-	for _, p := range a.parents {
+	for _, p := range attached.parents {
 		if cause := p.unserved(); cause.exists() {
 			d.Problems = append(d.Problems,
 				model.NewProblem(d.At("spec.parentRefs"), model.ReasonNotAttached, "%s %s: %s", p.kind, p.ref.Name, cause.message))
@@ -49,8 +49,8 @@ func (g *Graph) Declare(r *Route) *parse.Declaration {
 
 	// A permission can be given at any time, so charge as if the route had all. A route that attaches nowhere is charged
 	// too, or else its namespace could prepare any number of them for a future listener.
-	worstCase := placement{charged: a.charged}
-	tables := a.charged
+	worstCase := placement{charged: attached.charged}
+	tables := attached.charged
 	if len(tables) == 0 {
 		anyListener := listener{Listener: model.Listener{Scheme: model.HTTP, Host: model.AnyHost}}
 		tables = anyListener.tablesOf(r)
@@ -62,17 +62,17 @@ func (g *Graph) Declare(r *Route) *parse.Declaration {
 
 	worstCase.sort()
 
-	charged := d
-	if len(a.forbidden) > 0 || !slices.Equal(a.tables, worstCase.tables) {
-		charged = declare(r, worstCase, g.in.Options)
+	chargedDeclaration := d
+	if len(attached.forbidden) > 0 || !slices.Equal(attached.tables, worstCase.tables) {
+		chargedDeclaration = declare(r, worstCase, g.in.Options)
 	}
 
-	d.Cost = parse.CostOf(charged, g.in.Options)
+	d.Cost = parse.CostOf(chargedDeclaration, g.in.Options)
 
-	if a.closedByPolicy != "" {
+	if attached.closedByPolicy != "" {
 		d.Closed = true
 		d.Problems = append(d.Problems,
-			model.NewProblem(d.Origin, model.ReasonPolicyUnsupported, "requests get 403 because %s", a.closedByPolicy))
+			model.NewProblem(d.Origin, model.ReasonPolicyUnsupported, "requests get 403 because %s", attached.closedByPolicy))
 	}
 	return d
 }
@@ -122,31 +122,34 @@ type declarer struct {
 	reported sets.Set[model.Problem]
 }
 
+// declare builds the declaration of a route for a placement, with one parse.Rule for each table.
 func declare(r *Route, place placement, options *parse.Options) *parse.Declaration {
 	onlyChallenges := true
 	hasBackend := false
 	isAuxiliary := true
-	hasRoot := false
-	drafts := 0
+	forwardsAllPaths := false
+	draftsPerTable := 0
 	for _, rule := range r.rules {
 		onlyChallenges = onlyChallenges && len(rule.Filters) == 0 &&
 			!slices.ContainsFunc(rule.Matches, func(m match) bool { return m.path.Challenge() == "" })
 		hasBackend = hasBackend || len(rule.BackendRefs) > 0
 		isAuxiliary = isAuxiliary && (len(rule.BackendRefs) == 0 || !slices.ContainsFunc(rule.Matches, isOutsideACME))
-		hasRoot = hasRoot || len(rule.BackendRefs) > 0 && slices.ContainsFunc(rule.Matches, isForAllPaths)
-		drafts += countDrafts(&rule)
+		forwardsAllPaths = forwardsAllPaths || len(rule.BackendRefs) > 0 && slices.ContainsFunc(rule.Matches, isForAllPaths)
+		draftsPerTable += countDrafts(&rule)
 	}
 
 	rules := r.rules
-	if drafts*max(len(place.charged), len(place.tables)) > maxDrafts {
-		everything := match{path: uncertainPath("/")}
-		everything.err = fmt.Errorf("the route has more than %d combinations of a listener, a hostname, a match and a backend, where long matches and filters count several times", maxDrafts)
-		rules = []rule[match]{{Matches: []match{everything}}}
+	// Replace the rules of an oversized route with one unsupported match for all paths, which closes it. Holding it would
+	// not bound the work, because a held route is parsed too.
+	if draftsPerTable*max(len(place.charged), len(place.tables)) > maxDrafts {
+		allPaths := match{path: uncertainPath("/")}
+		allPaths.err = fmt.Errorf("the route has more than %d combinations of a listener, a hostname, a match and a backend, where long matches and filters count several times", maxDrafts)
+		rules = []rule[match]{{Matches: []match{allPaths}}}
 	}
 
 	d := declarer{Route: r, placement: place, out: r.Declaration(), options: options, reported: sets.New[model.Problem]()}
 	d.out.Auxiliary = isAuxiliary
-	d.out.AddsPaths = place.isInGatewayNamespace && !isAuxiliary && !hasRoot
+	d.out.AddsPaths = place.isInGatewayNamespace && !isAuxiliary && !forwardsAllPaths
 	d.builder = parse.NewBuilder(d.out, onlyChallenges, options)
 	for _, table := range place.tables {
 		out := parse.Rule{
@@ -214,14 +217,14 @@ func (d *declarer) draftsOf(table model.SiteName, index int, rule *rule[match]) 
 	// Backends of weight 0 are kept, so that they have endpoints before they get requests.
 	backends := rule.BackendRefs[:min(len(rule.BackendRefs), maxBackends)]
 	if !slices.ContainsFunc(backends, func(b v1.HTTPBackendRef) bool { return weightOf(&b) > 0 }) {
-		backends = make([]v1.HTTPBackendRef, 1)
+		backends = make([]v1.HTTPBackendRef, 1) // one reference without a name, which setBackend reads as "no backend"
 	}
 
 	for at, m := range rule.Matches {
 		base := d.builder.Draft(fmt.Sprintf("%s.matches[%d]", field, at), m.path)
 		base.Site = table
-		base.Unmatchable = m.err != nil ||
-			slices.ContainsFunc(unsupported, func(f string) bool { return strings.HasPrefix(f, base.From.Field) })
+		isInThisMatch := func(unknownField string) bool { return strings.HasPrefix(unknownField, base.From.Field) }
+		base.Unmatchable = m.err != nil || slices.ContainsFunc(unsupported, isInThisMatch)
 		if base.Unmatchable && m.path.Kind == model.Expression {
 			base.Path = uncertainPath(m.path.Declared)
 		}
@@ -230,20 +233,22 @@ func (d *declarer) draftsOf(table model.SiteName, index int, rule *rule[match]) 
 		}
 
 		for i := range backends {
-			c := base
+			draft := base
 			if len(backends) > 1 {
-				c.Weight = new(weightOf(&backends[i]))
+				draft.Weight = new(weightOf(&backends[i]))
 			}
 
-			err := cmp.Or(m.err, ruleErr, d.applyRule(&c, rule, &backends[i]))
-			d.setBackend(&c, &backends[i])
+			err := cmp.Or(m.err, ruleErr, d.applyRule(&draft, rule, &backends[i]))
+			d.setBackend(&draft, &backends[i])
 			if err != nil {
-				d.refuse(&c, err)
+				d.refuse(&draft, err)
 			}
 
 			// An auth-url may lead only to a route that always forwards the unchanged request to one Service of its namespace.
-			c.Indirect = c.Indirect || c.IsClosed() || c.Weight != nil || c.Path.Conditions != nil || c.ServiceNamespace != ""
-			drafts = append(drafts, c)
+			takesOnlySomeRequests := draft.Weight != nil || draft.Path.Conditions != nil
+			leavesNamespace := draft.ServiceNamespace != ""
+			draft.Indirect = draft.Indirect || draft.IsClosed() || takesOnlySomeRequests || leavesNamespace
+			drafts = append(drafts, draft)
 		}
 	}
 	return drafts
@@ -253,68 +258,72 @@ func weightOf(ref *v1.HTTPBackendRef) int {
 	return min(max(int(ptr.Deref(ref.Weight, 1)), 0), maxWeight)
 }
 
-func (d *declarer) applyRule(c *parse.Draft, rule *rule[match], backend *v1.HTTPBackendRef) error {
-	if c.PassesThrough() {
-		c.Traffic = model.Traffic{} // the fleet's defaults for requests
+// applyRule applies the filters and timeouts of a rule and of one of its backends. The caller closes the draft on an error.
+func (d *declarer) applyRule(draft *parse.Draft, rule *rule[match], backend *v1.HTTPBackendRef) error {
+	if draft.PassesThrough() {
+		draft.Traffic = model.Traffic{} // the fleet's defaults for requests
 		return nil
 	}
 
-	c.Traffic.HTTP2 = d.Kind == model.KindGRPCRoute
-	before := c.Traffic
+	draft.Traffic.HTTP2 = d.Kind == model.KindGRPCRoute
+	before := draft.Traffic
 	filters := slices.Concat(rule.Filters, backend.Filters)
-	c.Indirect = c.Indirect || len(filters) > 0
-	err := cmp.Or(applyFilters(c, filters), applyTimeouts(&c.Traffic, rule.Timeouts))
+	draft.Indirect = draft.Indirect || len(filters) > 0
+	err := cmp.Or(applyFilters(draft, filters), applyTimeouts(&draft.Traffic, rule.Timeouts))
 
 	// Some tools copy the groups of rewrite-target into the new path, but the Gateway API has no such references.
-	if path := c.Traffic.NewPath; err == nil && path != nil && model.GroupReference.MatchString(path.Value) {
+	if path := draft.Traffic.NewPath; err == nil && path != nil && model.GroupReference.MatchString(path.Value) {
 		const cause = "the new path cannot refer to groups such as $1; use a PathPrefix match with ReplacePrefixMatch"
-		if c.Path.Kind == model.Expression {
+		if draft.Path.Kind == model.Expression {
 			return errors.New(cause)
 		}
 
-		d.report(model.NewProblem(c.From, model.ReasonFieldUnsupported, cause).AsDifference())
+		d.report(model.NewProblem(draft.From, model.ReasonFieldUnsupported, cause).AsDifference())
 	}
 
-	if name := restoreLocked(&c.Traffic, &before, d.options.Defaults.Locked); name != "" {
-		d.report(model.NewProblem(c.From, model.ReasonFieldUnsupported,
+	if name := restoreLocked(&draft.Traffic, &before, d.options.Defaults.Locked); name != "" {
+		d.report(model.NewProblem(draft.From, model.ReasonFieldUnsupported,
 			"the fleet's locked default %s applies instead of a filter or a timeout; remove that", name).AsDifference())
 	}
 	return err
 }
 
 // setBackend leads a draft to a Service, or gives it the response that the Gateway API demands for an invalid backend.
-func (d *declarer) setBackend(c *parse.Draft, ref *v1.HTTPBackendRef) {
-	if c.Action.Location != nil {
-		return
+func (d *declarer) setBackend(draft *parse.Draft, ref *v1.HTTPBackendRef) {
+	if draft.Action.Location != nil {
+		return // a redirect needs no backend
 	}
 
-	c.UnresolvedStatus = http.StatusInternalServerError
+	draft.UnresolvedStatus = http.StatusInternalServerError
 	absentStatus := http.StatusInternalServerError
 	if d.Kind == model.KindGRPCRoute {
 		// gRPC clients read these as UNAVAILABLE and UNIMPLEMENTED.
-		c.UnresolvedStatus = http.StatusServiceUnavailable
+		draft.UnresolvedStatus = http.StatusServiceUnavailable
 		absentStatus = http.StatusNotFound
 	}
 
-	if ref.Name == "" {
-		d.report(model.NewProblem(c.From, model.ReasonBackendUnsupported,
+	hasNoBackend := ref.Name == "" // see draftsOf
+	if hasNoBackend {
+		d.report(model.NewProblem(draft.From, model.ReasonBackendUnsupported,
 			"requests get %d because the rule has no backend with a weight; add one", absentStatus))
-		closeDraft(c, absentStatus)
+		closeDraft(draft, absentStatus)
 		return
 	}
 	if cause := d.checkBackend(ref, d.forbidden); cause.exists() {
-		d.report(model.NewProblem(c.From, model.ReasonBackendUnsupported, "requests get %d because %s", c.UnresolvedStatus, cause.message))
-		closeDraft(c, c.UnresolvedStatus)
-		// A grant can open the route without an edit.
-		c.Action.Suspended = true
-		c.Action.Revision = c.Access.Revision
+		d.report(model.NewProblem(draft.From, model.ReasonBackendUnsupported,
+			"requests get %d because %s", draft.UnresolvedStatus, cause.message))
+		closeDraft(draft, draft.UnresolvedStatus)
+
+		// Mark it as suspended, because a new ReferenceGrant can open the route without an edit.
+		draft.Action.Suspended = true
+		draft.Action.Revision = draft.Access.Revision
 		return
 	}
 
-	c.To = backendOf(ref)
-	c.ValidNames = true
+	draft.To = backendOf(ref)
+	draft.ValidNames = true
 	if service := d.serviceOf(ref); service.Namespace != d.Namespace {
-		c.ServiceNamespace = service.Namespace
+		draft.ServiceNamespace = service.Namespace
 	}
 }
 
@@ -340,16 +349,16 @@ func (r *Route) checkBackend(ref *v1.HTTPBackendRef, forbidden []model.Object) f
 
 // refuse closes a draft that has a field that cannot be enforced. That field may be meant as a protection, so the path
 // is guarded like a protected one.
-func (d *declarer) refuse(c *parse.Draft, err error) {
-	d.report(model.NewProblem(c.From, model.ReasonFieldUnsupported, "%s responds with 500 because %v", listItem.FindString(c.From.Field),
-		err))
-	d.out.Refusals = model.Digest(d.out.Refusals, fmt.Sprint(c.Key()))
-	closeDraft(c, http.StatusInternalServerError)
+func (d *declarer) refuse(draft *parse.Draft, err error) {
+	d.report(model.NewProblem(draft.From, model.ReasonFieldUnsupported,
+		"%s responds with 500 because %v", listItem.FindString(draft.From.Field), err))
+	d.out.Refusals = model.Digest(d.out.Refusals, fmt.Sprint(draft.Key()))
+	closeDraft(draft, http.StatusInternalServerError)
 }
 
 // closeDraft keeps the Service and the new path of a draft, from which package protect finds the ways around it.
-func closeDraft(c *parse.Draft, status int) {
-	c.Action = model.Action{Kind: model.Close, Status: status}
-	c.Traffic = model.Traffic{NewPath: c.Traffic.NewPath}
-	c.Indirect = true
+func closeDraft(draft *parse.Draft, status int) {
+	draft.Action = model.Action{Kind: model.Close, Status: status}
+	draft.Traffic = model.Traffic{NewPath: draft.Traffic.NewPath}
+	draft.Indirect = true
 }

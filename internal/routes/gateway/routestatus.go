@@ -13,24 +13,26 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 )
 
+// routeStatuses returns the status of each rendered route, and then of each route whose creation is held.
 func (g *Graph) routeStatuses(outcome Outcome) (all []ObjectStatus) {
-	closing := map[model.Object][]model.Problem{}
+	closingProblems := map[model.Object][]model.Problem{}
 	for _, p := range outcome.Problems {
-		// For these reasons, each parent has a cause of its own.
+		// Skip the reasons that concern only one parent, because they would otherwise appear in the entries of all parents.
+		// Route.programming derives them for each parent.
 		isReportedElsewhere := p.Reason == model.ReasonNotAttached || p.Reason == model.ReasonListenerClosed
 		if p.Effect >= model.Closed && !isReportedElsewhere {
-			closing[p.Object] = append(closing[p.Object], p)
+			closingProblems[p.Object] = append(closingProblems[p.Object], p)
 		}
 	}
 
-	held := byObject(g.in.Held.Routes)
+	heldRoutes := byObject(g.in.Held.Routes)
 	for _, r := range g.in.Rendered.Routes {
-		edit := held[r.Object()]
-		delete(held, r.Object())
+		edit := heldRoutes[r.Object()]
+		delete(heldRoutes, r.Object()) // leaves only the routes without a rendered revision for the next loop
 		status := ObjectStatus{Revision: &cmp.Or(edit, r).Revision}
 		for _, p := range g.attach(r).parents {
 			conditions := []metav1.Condition{r.unless(accepted, p.refusal), r.unless(resolvedRefs, g.unresolved(r, outcome))}
-			g.addParent(&status, p.ref, append(conditions, r.programming(&p, edit, closing[r.Object()])...))
+			g.addParent(&status, p.ref, append(conditions, r.programming(&p, edit, closingProblems[r.Object()])...))
 		}
 
 		if edit != nil {
@@ -41,7 +43,7 @@ func (g *Graph) routeStatuses(outcome Outcome) (all []ObjectStatus) {
 	}
 
 	for _, r := range g.in.Held.Routes {
-		if held[r.Object()] != nil {
+		if heldRoutes[r.Object()] != nil {
 			status := ObjectStatus{Revision: &r.Revision}
 			g.addHeldParents(&status, r)
 			all = append(all, status)
@@ -114,22 +116,25 @@ func (r *Route) programming(p *parent, edit *Route, problems []model.Problem) []
 		}
 	}
 
-	dropped := sets.New[string]()
-	isInvalid := false
+	droppedRules := sets.New[string]()
+	hasUnsupportedRule := false
 	for _, problem := range problems {
 		cause = cmp.Or(cause, faultOf(problem))
-		dropped.Insert(listItem.FindString(problem.Field))
-		isInvalid = isInvalid || problem.Reason == model.ReasonFieldUnsupported || problem.Reason == model.ReasonPathUnsupported
+		droppedRules.Insert(listItem.FindString(problem.Field))
+		isUnsupported := problem.Reason == model.ReasonFieldUnsupported || problem.Reason == model.ReasonPathUnsupported
+		hasUnsupportedRule = hasUnsupportedRule || isUnsupported
 	}
 
-	dropped.Delete("")
-	if len(dropped) > 1 {
-		cause.message += "; these rules are affected: " + strings.Join(sets.List(dropped), ", ")
+	droppedRules.Delete("") // from problems whose field is in no rule
+	if len(droppedRules) > 1 {
+		cause.message += "; these rules are affected: " + strings.Join(sets.List(droppedRules), ", ")
 	}
 
 	conditions := []metav1.Condition{r.unless(programmed, cause)}
-	if isInvalid && len(dropped) > 0 && len(dropped) < len(r.rules) {
-		drop := newFault(v1.RouteReasonUnsupportedValue, "Dropped Rule: %s; see the route's events", strings.Join(sets.List(dropped), ", "))
+	dropsOnlySomeRules := len(droppedRules) > 0 && len(droppedRules) < len(r.rules)
+	if hasUnsupportedRule && dropsOnlySomeRules {
+		drop := newFault(v1.RouteReasonUnsupportedValue,
+			"Dropped Rule: %s; see the route's events", strings.Join(sets.List(droppedRules), ", "))
 		conditions = append(conditions, r.because(partiallyInvalid, drop))
 	}
 	return conditions

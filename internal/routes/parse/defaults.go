@@ -72,6 +72,7 @@ var (
 	// trafficDefault matches the traffic annotations that can have a default. Those that create or select routes cannot.
 	trafficDefault = regexp.MustCompile(`^((proxy|cors|session-cookie|upstream)-.*|enable-cors|affinity|backend-protocol|service-upstream|x-forwarded-prefix|` +
 		`connection-proxy-header|custom-http-errors|disable-proxy-intercept-errors|(force-)?ssl-redirect)$`)
+	// exemptPath matches an entry of exemptPaths: an optional host, followed by a path.
 	exemptPath = regexp.MustCompile(`^[a-z0-9*.-]*/([\w~.-]+/?)*$`)
 )
 
@@ -92,7 +93,9 @@ func (d *Defaults) complete(pages ErrorPages) error {
 	}
 
 	for _, name := range d.Locked {
-		if _, ok := d.Annotations[name]; !ok && name != "requestHeaders" && name != "responseHeaders" {
+		_, hasDefault := d.Annotations[name]
+		isHeaderField := name == "requestHeaders" || name == "responseHeaders"
+		if !hasDefault && !isHeaderField {
 			return fmt.Errorf("defaults.locked: %q has no default; check its spelling, or add it to annotations", name)
 		}
 
@@ -106,6 +109,7 @@ func (d *Defaults) complete(pages ErrorPages) error {
 		d.parseHeaders("responseHeaders", d.ResponseHeaders, &d.Parsed.ResponseHeaders))
 }
 
+// parseAnnotations validates the default annotations, and fills the fields that follow from them.
 func (d *Defaults) parseAnnotations(pages ErrorPages) error {
 	if len(d.Annotations) == 0 {
 		return nil
@@ -195,11 +199,14 @@ func (o *Options) NamedSecrets() []string {
 // exempt a route that rewrites /healthz to /admin.
 func (d *Defaults) ExemptionOf(r *model.Route) model.Exemption {
 	if d.set == 0 {
-		return ""
+		return "" // no protection has a default
 	}
 
 	rewrites := r.Traffic.Rewrite != nil || r.Traffic.NewPath != nil && r.Action.Location == nil
 	isLiteral := r.Path.Kind != model.Expression && !rewrites
+
+	// Paths and entries are compared with a final slash, which a prefix already has. The entry /healthz would otherwise
+	// exempt /healthz-admin too.
 	path := r.Path.Value
 	if r.Path.Kind == model.Exact {
 		path += "/"
@@ -209,6 +216,7 @@ func (d *Defaults) ExemptionOf(r *model.Route) model.Exemption {
 	}
 
 	for _, entry := range d.ExemptPaths {
+		// An entry is "HOST/PATH", and either part can be empty: "/healthz" is for all hosts, "login.example.org/" for all paths.
 		host, prefix, _ := strings.Cut(strings.TrimSuffix(entry, "/")+"/", "/")
 		coversHost := host == "" || host == r.Site.Host
 		coversPath := prefix == "" || (isLiteral && strings.HasPrefix(path, "/"+prefix))

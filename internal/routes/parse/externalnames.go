@@ -15,6 +15,8 @@ import (
 type ExternalNetworks struct{ Allowed, Denied []netip.Prefix }
 
 var (
+	// unicastNetworks are all IPv4 addresses and the global IPv6 addresses. Without privateNetworks and neverExternal,
+	// they are the public addresses.
 	unicastNetworks = []v1alpha1.Network{"0.0.0.0/0", "2000::/3"}
 	// privateNetworks are the IPv4 networks that clusters use for their nodes, pods and Services.
 	privateNetworks = []v1alpha1.Network{
@@ -26,13 +28,19 @@ var (
 		"0.0.0.0/8", "127.0.0.0/8", "169.254.0.0/16", "224.0.0.0/4", "::/96", "64:ff9b::/32", "2001::/32", "2002::/16", "fe80::/10",
 		"ff00::/8",
 	}
-	mappedNetwork = netip.MustParsePrefix("::ffff:0:0/96")
+	// ipv4MappedNetwork is the IPv6 range in which HAProxy matches IPv4 addresses against IPv6 networks.
+	ipv4MappedNetwork = netip.MustParsePrefix("::ffff:0:0/96")
 )
 
+// parseExternalNames validates tenants.externalNames, and sets o.ExternalNetworks if some namespace may use such Services.
+//
+// A tenant chooses the DNS name of an ExternalName Service, and could point it at any address that the proxy can reach. By
+// default, only public addresses are therefore allowed. An operator who lists allowedNetworks can also allow private ones,
+// but neither neverExternal nor the cloud providers' metadata addresses.
 func (o *Options) parseExternalNames() error {
-	e := &o.Tenants.ExternalNames
-	allowedEntries := e.AllowedNetworks
-	deniedEntries := slices.Concat(e.DeniedNetworks, neverExternal)
+	settings := &o.Tenants.ExternalNames
+	allowedEntries := settings.AllowedNetworks
+	deniedEntries := slices.Concat(settings.DeniedNetworks, neverExternal)
 	if len(allowedEntries) == 0 {
 		allowedEntries = unicastNetworks
 		deniedEntries = append(deniedEntries, privateNetworks...)
@@ -47,10 +55,11 @@ func (o *Options) parseExternalNames() error {
 	if err != nil {
 		return fmt.Errorf("tenants.externalNames.deniedNetworks: %w", err)
 	}
-	if slices.ContainsFunc(slices.Concat(allowed, denied), mappedNetwork.Overlaps) {
+
+	if slices.ContainsFunc(slices.Concat(allowed, denied), ipv4MappedNetwork.Overlaps) {
 		return errors.New("tenants.externalNames: a network such as ::/0 would also match all IPv4 addresses; use 2000::/3 and fc00::/7")
 	}
-	if len(e.Namespaces) > 0 {
+	if len(settings.Namespaces) > 0 {
 		o.ExternalNetworks = &ExternalNetworks{Allowed: allowed, Denied: append(denied, addresses.MetadataNetworks...)}
 	}
 	return nil

@@ -29,6 +29,7 @@ type snippetRule struct {
 	precedence int
 }
 
+// everyPath is the match of a return outside any location. It is compared by its pointer.
 var everyPath, _ = urlpath.ParseSearch("^", false)
 
 func (r snippetRule) isRefusal() bool { return r.refusalStatus != 0 }
@@ -77,6 +78,7 @@ type block struct {
 // maxListedDirectives keeps a message within the size limit of an event.
 const maxListedDirectives = 16
 
+// parse fills b from the text of an annotation. After an error, b has no rules, so that a snippet never applies in part.
 func (b *block) parse(text string, kind blockKind) error {
 	directives, err := parseDirectives(text)
 	if errors.Is(err, errNoSemicolon) {
@@ -146,6 +148,7 @@ func (b *block) add(d directive) error {
 		}
 		return nil
 	case b.kind != locationBlock, name == "add_header", name == "more_set_headers":
+		// Outside a location, any remaining directive must edit headers. Inside one, only these two may.
 		return b.addHeaderDirective(name, args, b.kind)
 	case (name == "access_log" || name == "log_not_found") && slices.Equal(args, []string{"off"}):
 		return nil
@@ -159,7 +162,9 @@ var (
 	refusalCodes = []int{401, 403, 404, 405, 410, 503}
 )
 
+// addReturn applies "return CODE [TEXT or URL]". A second return is validated, but has no effect.
 func (b *block) addReturn(args []string) (err error) {
+	// In nginx, "return URL" is short for "return 302 URL".
 	if len(args) == 1 && absoluteLocationPattern.MatchString(args[0]) {
 		args = []string{"302", args[0]}
 	}
@@ -189,6 +194,7 @@ func (b *block) addReturn(args []string) (err error) {
 	return nil
 }
 
+// addRewrite applies "rewrite SOURCE REPLACEMENT [FLAG]". It supports redirects, and rewrites that go straight to the Service.
 func (b *block) addRewrite(source, replacement, flag string) error {
 	match, err := urlpath.ParseSearch(source, false)
 	if err != nil {

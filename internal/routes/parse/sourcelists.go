@@ -42,7 +42,7 @@ func parseNetworks[S ~string](entries []S) ([]netip.Prefix, error) {
 		}
 		if network = network.Masked(); network.Addr().Is4In6() {
 			// For example, ::ffff:192.0.2.0/120 becomes 192.0.2.0/24.
-			network = netip.PrefixFrom(network.Addr().Unmap(), network.Bits()-mappedNetwork.Bits())
+			network = netip.PrefixFrom(network.Addr().Unmap(), network.Bits()-ipv4MappedNetwork.Bits())
 		}
 
 		out = append(out, network)

@@ -13,12 +13,13 @@ import (
 // maxHiddenBytes bounds the rows that closeHidden adds for one namespace. Package admit does not count them.
 const maxHiddenBytes = 32 << 10
 
-// hideablePath is a protected path of a table. closed is the route that stands for it in a more specific table.
+// hideablePath is a protected path of a table. closedRoute is the route that stands for it in a more specific table.
 type hideablePath struct {
-	closed  model.Route
-	service model.Object
+	closedRoute model.Route
+	service     model.Object
 }
 
+// recordHideable remembers a path for closeHidden, if it is in a table and its revision is protected.
 func (c closer) recordHideable(s *site, from model.Origin, path model.Path, service model.Object) {
 	if !s.Name.IsTable() || !c.isProtected(c.revision) {
 		return
@@ -26,7 +27,7 @@ func (c closer) recordHideable(s *site, from model.Origin, path model.Path, serv
 
 	action := model.Action{Kind: model.Close, Suspended: true, Revision: c.revision.AccessRevision()}
 	closed := model.Route{From: from, Path: path, Action: action, Rank: c.rank}
-	s.hideable[from.Namespace] = append(s.hideable[from.Namespace], hideablePath{closed: closed, service: service})
+	s.hideable[from.Namespace] = append(s.hideable[from.Namespace], hideablePath{closedRoute: closed, service: service})
 }
 
 // closeHidden closes the protected paths of broader tables whose requests an open route of this table would send to the same
@@ -55,8 +56,8 @@ func (p *protector) closeHidden(s *site) {
 	slices.SortStableFunc(s.Routes, model.ByPrecedence)
 	declared := s.Routes
 	for _, path := range hideable {
-		if open := p.routeHiding(path, declared); open != nil {
-			p.closeHiddenPath(p.siteFor(s.Name), path.closed, open)
+		if openRoute := p.routeHiding(path, declared); openRoute != nil {
+			p.closeHiddenPath(p.siteFor(s.Name), path.closedRoute, openRoute)
 		}
 	}
 }
@@ -64,31 +65,37 @@ func (p *protector) closeHidden(s *site) {
 // routeHiding returns an open route with a shorter path that takes requests of a protected path to its Service, or nil.
 // routes must be sorted by precedence.
 func (p *protector) routeHiding(path hideablePath, routes []*model.Route) *model.Route {
-	isOpenWayThere := func(r *model.Route) bool {
+	bypassesProtection := func(r *model.Route) bool {
 		deliversSamePath := r.Service() == path.service && r.Traffic.NewPath == nil
-		return deliversSamePath && r.From.Namespace == path.closed.From.Namespace && !p.mayDeny(r)
+		return deliversSamePath && r.From.Namespace == path.closedRoute.From.Namespace && !p.mayDeny(r)
 	}
+
+	// A regular expression is not run here. It counts as matching if the protected path begins with its literal start.
 	for _, r := range routes {
-		mayMatch := r.Path.Kind == model.Expression && strings.HasPrefix(path.closed.Path.Start(), r.Path.Start())
-		if mayMatch && isOpenWayThere(r) && !excludeEachOther(r.Path.Conditions, path.closed.Path.Conditions) {
+		mayMatch := r.Path.Kind == model.Expression && strings.HasPrefix(path.closedRoute.Path.Start(), r.Path.Start())
+		if mayMatch && bypassesProtection(r) && !excludeEachOther(r.Path.Conditions, path.closedRoute.Path.Conditions) {
 			return r
 		}
 	}
 
-	key := path.closed.Path.TableKey()
-	if path.closed.Path.Kind == model.Expression {
-		key = path.closed.Path.Value + "*" // longer than a prefix with the same text
+	protectedKey := path.closedRoute.Path.TableKey()
+	if path.closedRoute.Path.Kind == model.Expression {
+		protectedKey = path.closedRoute.Path.Value + "*" // longer than a prefix with the same text
 	}
 
+	// Try the other routes in the order in which a request for the protected path would.
 	for at, r := range routes {
-		if !strings.HasPrefix(key, r.Path.TableKey()) || excludeEachOther(r.Path.Conditions, path.closed.Path.Conditions) {
+		matchesPath := strings.HasPrefix(protectedKey, r.Path.TableKey())
+		if !matchesPath || excludeEachOther(r.Path.Conditions, path.closedRoute.Path.Conditions) {
 			continue
 		}
 
-		if isShorter := r.Path.TableKey() != key; isShorter && isOpenWayThere(r) {
+		if isShorter := r.Path.TableKey() != protectedKey; isShorter && bypassesProtection(r) {
 			return r
 		}
 
+		// A route without conditions takes all remaining requests, so the later ones cannot hide the path. The exception
+		// is another backend of the same match, which is a route of its own.
 		hasMoreBackends := at+1 < len(routes) && r.SharesMatchWith(routes[at+1])
 		if r.Path.Conditions == nil && !hasMoreBackends {
 			return nil
@@ -98,30 +105,30 @@ func (p *protector) routeHiding(path hideablePath, routes []*model.Route) *model
 }
 
 // closeHiddenPath adds a closed route to a table. If its namespace has no room left, it closes the open route instead.
-func (p *protector) closeHiddenPath(s *site, closed model.Route, open *model.Route) {
-	closed.Site = s.Name
-	if s.byKey[closed.Key()] != nil {
+func (p *protector) closeHiddenPath(s *site, closedRoute model.Route, openRoute *model.Route) {
+	closedRoute.Site = s.Name
+	if s.byKey[closedRoute.Key()] != nil {
 		return
 	}
 
 	host := s.Name.Host
-	namespace := closed.From.Namespace
-	p.hiddenBytes[namespace] += rowSize(s, closed.From.Object, closed.Path) + len(closed.Path.TableKey())
+	namespace := closedRoute.From.Namespace
+	p.hiddenBytes[namespace] += rowSize(s, closedRoute.From.Object, closedRoute.Path) + len(closedRoute.Path.TableKey())
 	if p.hiddenBytes[namespace] > maxHiddenBytes {
-		p.problems.Report(open.From, model.ReasonPathTaken,
+		p.problems.Report(openRoute.From, model.ReasonPathTaken,
 			"host %s, path %s: requests get 403, because this route hides protected paths of %s; add the host to that route's hostnames",
-			host, model.Quote(open.Path.Declared), closed.From.Object)
-		closeRoute(open)
+			host, model.Quote(openRoute.Path.Declared), closedRoute.From.Object)
+		closeRoute(openRoute)
 		return
 	}
 
-	p.problems.Report(closed.From.At("spec.hostnames"), model.ReasonPathTaken,
+	p.problems.Report(closedRoute.From.At("spec.hostnames"), model.ReasonPathTaken,
 		"host %s, path %s: requests get 403, because %s has a more specific hostname and would serve them without protection; "+
 			"add the host to hostnames",
-		host, model.Quote(cmp.Or(closed.Path.Declared, closed.Path.Value)), open.From.Object)
+		host, model.Quote(cmp.Or(closedRoute.Path.Declared, closedRoute.Path.Value)), openRoute.From.Object)
 
-	closed.Sequence = p.nextSequence()
-	s.add(&closed)
+	closedRoute.Sequence = p.nextSequence()
+	s.add(&closedRoute)
 }
 
 // excludeEachOther reports whether no request meets both conditions. Either may be nil.

@@ -15,7 +15,11 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
 )
 
-// This file handles the bypasses that involve conditions, replaced prefixes, and the limits of a row.
+// In the routing tables of the Gateway API, a request could bypass a protected route in three ways. This file closes them:
+//
+//   - The route's match is unsupported, so a broader route would get its requests (closeUnmatchable, closeCompetitors).
+//   - Another route replaces a prefix, and so reaches the protected path of the same Service (closeDetours).
+//   - The route does not fit into its map row, so a broader route would get its requests (fitRows).
 
 // unmatchable indexes a table by model.Path.TableKey, because a held route can have thousands of unsupported matches.
 type unmatchable struct {
@@ -25,6 +29,7 @@ type unmatchable struct {
 	drafts map[scopedPath]*parse.Draft
 }
 
+// indexUnmatchable builds the index on first use. Routes that are added later are not in it.
 func (s *site) indexUnmatchable() *unmatchable {
 	if s.unmatchable == nil {
 		s.unmatchable = &unmatchable{routed: sets.New[scopedPath](), drafts: map[scopedPath]*parse.Draft{}}
@@ -93,6 +98,7 @@ func (p *protector) closeCompetitors(s *site) {
 
 		for prefix := key; prefix != "" && !r.IsClosed(); prefix = prefix[:len(prefix)-1] {
 			draft := s.unmatchable.drafts[scopedPath{r.From.Namespace, prefix}]
+			// A match with a known path competes only for that path. An uncertain one may mean any path that starts with it.
 			competes := draft != nil && (prefix == key || draft.Path.Uncertain)
 			if competes && !r.ServesChallenges() {
 				p.problems.Report(r.From, model.ReasonPathTaken,
@@ -140,31 +146,33 @@ func (p *protector) detoursOf(r *model.Route) (detours []model.Path, canBeClosed
 	host := r.Site.Host
 	replacement := urlpath.Normalize(r.Traffic.NewPath.Value + "/")
 	for _, draft := range p.protectedServices[r.Service()].drafts {
-		target := &draft.received
-		rest, isBelow := strings.CutPrefix(target.Value, replacement)
+		protectedPath := &draft.received
+		// If /public/ is replaced with /, and /admin/ is protected, rest is "admin/", and the detour is /public/admin/.
+		rest, isBelow := strings.CutPrefix(protectedPath.Value, replacement)
 		isClosedBy := func(detour model.Path) bool {
-			closed := detour.Value[len(r.Path.Value):]
+			closedRest := detour.Value[len(r.Path.Value):]
 			if detour.Kind == model.Exact {
-				return target.Kind == model.Exact && rest == closed
+				return protectedPath.Kind == model.Exact && rest == closedRest
 			}
-			return strings.HasPrefix(rest, closed)
+			return strings.HasPrefix(rest, closedRest)
 		}
-		if !isBelow || rest == "" || slices.ContainsFunc(detours, isClosedBy) {
+		isChosenByAuthor := rest == "" // the replacement is the protected path itself
+		if !isBelow || isChosenByAuthor || slices.ContainsFunc(detours, isClosedBy) {
 			continue
 		}
 
-		other := draft.Site.Host
+		protectedHost := draft.Site.Host
 		hasSameChecks := draft.From.Object == r.From.Object && !draft.IsClosed()
-		hostsOverlap := model.Covers(host, other) || model.Covers(other, host)
+		hostsOverlap := model.Covers(host, protectedHost) || model.Covers(protectedHost, host)
 		if hasSameChecks || !hostsOverlap {
 			continue
 		}
 
 		// A shorter prefix covers all spellings of the reserved characters.
-		path := model.Path{Kind: target.Kind, Value: r.Path.Value + rest}
+		path := model.Path{Kind: protectedPath.Kind, Value: r.Path.Value + rest}
 		spellings := append(urlpath.Respellings(rest), rest[:min(len(rest), model.MaxDetourBytes)])
-		if plain := urlpath.CommonPrefix(spellings); plain != rest {
-			path = model.Prefix(r.Path.Value + plain)
+		if commonPrefix := urlpath.CommonPrefix(spellings); commonPrefix != rest {
+			path = model.Prefix(r.Path.Value + commonPrefix)
 		}
 		if path.Value == r.Path.Value || len(detours) == model.MaxDetours {
 			return nil, false
@@ -198,8 +206,9 @@ func receivedPaths(draft *parse.Draft) []model.Path {
 // fitRows sorts the routes of a table, and removes some until each row is within its limits.
 func (p *protector) fitRows(s *site) {
 	slices.SortFunc(s.Routes, model.ByPrecedence)
-	if !slices.ContainsFunc(s.Routes, func(r *model.Route) bool { return r.Path.Conditions != nil || r.Weight != nil }) {
-		return
+	hasConditionsOrWeight := func(r *model.Route) bool { return r.Path.Conditions != nil || r.Weight != nil }
+	if !slices.ContainsFunc(s.Routes, hasConditionsOrWeight) {
+		return // excessOf would find no route that it can remove
 	}
 
 	table := rows.NewTable(s.Routes)
@@ -221,7 +230,7 @@ func (p *protector) fitRows(s *site) {
 	slices.SortFunc(s.Routes, model.ByPrecedence)
 }
 
-// load has the results of rows.Match.Load.
+// load has the results of rows.Match.Load. Each is a fraction of a limit of the row, so a sum above 1 does not fit.
 type load struct{ bytes, conditions float64 }
 
 func (l load) plus(other load) load {
@@ -261,6 +270,7 @@ func excessOf(row []rows.Match, loads map[*model.Route]load) map[string][]*model
 
 	slices.SortStableFunc(removable, func(a, b *model.Route) int { return cmp.Compare(share[a], share[b]) })
 
+	// Fill the row in that order, which serves the namespaces with small shares first. The routes that overflow it are the excess.
 	excess := map[string][]*model.Route{}
 	for _, r := range removable {
 		total = total.plus(loads[r])
@@ -274,7 +284,7 @@ func excessOf(row []rows.Match, loads map[*model.Route]load) map[string][]*model
 // evict removes some matches of one path. Unless a loser is an open route with conditions, its requests must not fall to a
 // broader rule, so one closed route then replaces the namespace's remaining matches.
 func (p *protector) evict(matches []rows.Match, losers sets.Set[*model.Route]) (kept []rows.Match) {
-	var closed *model.Route
+	var closedRoute *model.Route
 	closedNamespaces := sets.New[string]()
 	for _, m := range matches {
 		r := m[0]
@@ -290,7 +300,7 @@ func (p *protector) evict(matches []rows.Match, losers sets.Set[*model.Route]) (
 		if p.mayDeny(r) || r.Path.Conditions == nil {
 			closedNamespaces.Insert(r.From.Namespace)
 			action := model.Action{Kind: model.Close}
-			closed = cmp.Or(closed, &model.Route{
+			closedRoute = cmp.Or(closedRoute, &model.Route{
 				From:     r.From,
 				Site:     r.Site,
 				Path:     r.Path,
@@ -301,9 +311,11 @@ func (p *protector) evict(matches []rows.Match, losers sets.Set[*model.Route]) (
 		}
 	}
 
-	if closed != nil && !slices.ContainsFunc(kept, func(m rows.Match) bool { return m[0].Path.Conditions == nil }) {
-		closed.Path.Conditions = nil
-		kept = append(kept, rows.Match{closed})
+	// The closed route stands for all requests that no kept match takes. If a kept match has no conditions, there are none.
+	isUnconditional := func(m rows.Match) bool { return m[0].Path.Conditions == nil }
+	if closedRoute != nil && !slices.ContainsFunc(kept, isUnconditional) {
+		closedRoute.Path.Conditions = nil
+		kept = append(kept, rows.Match{closedRoute})
 	}
 	return kept
 }

@@ -48,7 +48,7 @@ func MissingAuthURLs(in Input, m *admit.Member) (entries []string) {
 
 	r := &resolver{Input: in, problems: model.Problems{}, declared: map[string]map[model.SiteName]*declaredPaths{}}
 	f := &targetFinder{resolver: r, member: m, url: m.Auth.URL}
-	if f.url.Host != "" {
+	if f.hasFixedHost() {
 		if _, err := f.byName(f.url); errors.Is(err, errAuthURLForbidden) {
 			return []string{f.url.Entry()}
 		}
@@ -88,14 +88,15 @@ func (f *targetFinder) entriesForRoute(site model.SiteName) []string {
 // targets returns the server for each host of the object, or a single entry for policy.AllHosts if all have the same.
 // A host without a usable server is left out and reported. It is an error if no host has one.
 func (f *targetFinder) targets() (map[string]policy.Target, error) {
-	if f.member.Auth == f.Options.Defaults.Auth {
+	inheritsDefault := f.member.Auth == f.Options.Defaults.Auth // the same pointer, not only equal settings
+	if inheritsDefault {
 		return f.defaultTargets()
 	}
 	if f.member.Auth.SetsHost && f.Options.AllowsAuthURL(f.url) {
 		return nil, errors.New("auth-snippet sets Host, which could select another site of a server in spec.ingress.tenants.authURLs; set X-Forwarded-Host instead")
 	}
 
-	if f.url.Host != "" {
+	if f.hasFixedHost() {
 		target, err := f.byName(f.url)
 		return map[string]policy.Target{policy.AllHosts: target}, err
 	}
@@ -130,14 +131,14 @@ func (f *targetFinder) targetsByHost() (map[string]policy.Target, error) {
 		}
 	}
 
-	switch distinct := slices.Compact(slices.Collect(maps.Values(targets))); {
+	switch distinctTargets := slices.Compact(slices.Collect(maps.Values(targets))); {
 	case len(targets) == 0:
 		return nil, cmp.Or(cmp.Or(failures...), errors.New("$host needs an Ingress with rules; name a Service instead"))
 	case len(failures) > 0:
 		f.problems.Report(f.member.At(parse.AnnotationsField), model.ReasonAnnotationInvalid,
 			"requests for %d of the hosts get 403 because auth-url is unusable: %v", len(failures), failures[0])
-	case len(distinct) == 1:
-		return map[string]policy.Target{policy.AllHosts: distinct[0]}, nil
+	case len(distinctTargets) == 1:
+		return map[string]policy.Target{policy.AllHosts: distinctTargets[0]}, nil
 	}
 
 	return targets, nil
@@ -168,14 +169,19 @@ func (f *targetFinder) byName(u *parse.AuthURL) (policy.Target, error) {
 	return policy.Target{}, errAuthURLForbidden
 }
 
+// hasFixedHost reports whether the URL names its host, instead of using $host.
+func (f *targetFinder) hasFixedHost() bool { return f.url.Host != "" }
+
 // namesOtherPort reports whether the URL has a port on which the fleet does not serve its host.
 func (f *targetFinder) namesOtherPort() bool {
-	return f.url.Host != "" && f.url.Port != 80 && f.url.Port != 443
+	return f.hasFixedHost() && f.url.Port != 80 && f.url.Port != 443
 }
 
 // trustedRoute looks for a Service in Options.Tenants.AuthURLs whose own namespace routes the URL's path to it in a site. It returns
 // the URL for that Service, or nil. It ignores the routes of other namespaces, so that they cannot capture the requests.
 func (f *targetFinder) trustedRoute(site model.SiteName) *parse.AuthURL {
+	// A Host header of the tenant's choice could select another site of the trusted server. On another port than the fleet's,
+	// the URL would not reach a route at all.
 	if f.member.Auth.SetsHost || f.namesOtherPort() {
 		return nil
 	}
@@ -235,7 +241,7 @@ func (f *targetFinder) byRoute(site model.SiteName) (policy.Target, error) {
 	m := f.member
 	paths := f.declaredPathsOn(m.Namespace, site)
 	matched := paths.match(f.url)
-	if matched.Draft == nil || matched.isCatchAll() {
+	if !matched.exists() || matched.isCatchAll() {
 		if u := f.trustedRoute(site); u != nil {
 			return f.byName(u)
 		}
@@ -246,7 +252,7 @@ func (f *targetFinder) byRoute(site model.SiteName) (policy.Target, error) {
 	ownsHost := !site.IsTable() && !f.Options.IsShared(site.Host) && f.Hosts.OwnerOf(site.Host) == model.IngressesOf(m.Namespace)
 	hasHostToItself := ownsHost && !paths.isIncomplete && !m.Names(site)
 	switch {
-	case matched.Draft == nil, matched.isCatchAll() && !hasHostToItself:
+	case !matched.exists(), matched.isCatchAll() && !hasHostToItself:
 		return policy.Target{}, errors.New("no Ingress of this namespace has a literal path for it; add an Ingress for a path such as /oauth2, name the Service or, " +
 			"if another namespace routes that path, ask the operator to add http://SERVICE.NAMESPACE.svc:PORT/PATH to spec.ingress.tenants.authURLs")
 	case f.namesOtherPort():

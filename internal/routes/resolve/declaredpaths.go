@@ -70,11 +70,12 @@ func (p declaredPaths) match(u *parse.AuthURL) declaredPath {
 		return prefix
 	}
 
-	// The order of several matches depends on their protections, which are not known yet.
+	// Give up if another path competes with the first expression, because their order depends on their protections,
+	// which are not known yet.
 	first := matching[0]
-	isOther := func(other declaredPath) bool { return other.Key() != first.Key() }
-	hasLongerPrefix := prefix.Draft != nil && len(prefix.Path.Start()) > len(first.Path.Start())
-	if hasLongerPrefix || slices.ContainsFunc(matching, isOther) {
+	isOtherPath := func(other declaredPath) bool { return other.Key() != first.Key() }
+	hasLongerPrefix := prefix.exists() && len(prefix.Path.Start()) > len(first.Path.Start())
+	if hasLongerPrefix || slices.ContainsFunc(matching, isOtherPath) {
 		return declaredPath{}
 	}
 	return first
@@ -104,9 +105,13 @@ func (p declaredPaths) longestPrefix(path string) declaredPath {
 		if !ok {
 			continue
 		}
-		if end == len(path) || path[end] == '/' {
+
+		endsAtSegment := end == len(path) || path[end] == '/'
+		if endsAtSegment {
 			return declared
 		}
+
+		// The prefix ends within a segment, as /auth does in /authorize. It gets the request only if it is widened.
 		if p.widens(declared.Literal.Widening) {
 			return declaredPath{}
 		}
@@ -134,13 +139,16 @@ func (p *declaredPaths) widens(mode model.Widening) bool {
 	return mode == model.WidenAlways
 }
 
+// exists is false for the zero value, which match returns if no path matches or the match is uncertain.
+func (p declaredPath) exists() bool { return p.Draft != nil }
+
 // isCatchAll reports whether the path is the prefix "/".
 func (p declaredPath) isCatchAll() bool {
-	return p.Draft != nil && p.Literal.Kind == model.Segments && p.Literal.Value == "/"
+	return p.exists() && p.Literal.Kind == model.Segments && p.Literal.Value == "/"
 }
 
 // isDirect reports whether the path exists and is open, and does not redirect, rewrite or authenticate its requests.
-func (p declaredPath) isDirect() bool { return p.Draft != nil && !p.closed && !p.Indirect }
+func (p declaredPath) isDirect() bool { return p.exists() && !p.closed && !p.Indirect }
 
 // declaredPathsOf returns the paths of a namespace by site. Those of pending revisions are included, so that a shorter
 // path is not mistaken for an authentication server that is not served yet.
@@ -163,6 +171,7 @@ func (r *resolver) declaredPathsOf(namespace string) map[model.SiteName]*declare
 		}
 	}
 
+	// Add the pending edits last, because the first declaration of a path stays, and a served one must win.
 	for _, edit := range edits {
 		addDeclaredPaths(sites, edit, revisionState{served: false})
 	}
@@ -176,32 +185,33 @@ func (r *resolver) declaredPathsOn(namespace string, site model.SiteName) *decla
 
 // addDeclaredPaths adds the paths of a revision to sites. If a path is declared twice, the first one stays.
 func addDeclaredPaths(sites map[model.SiteName]*declaredPaths, revision *parse.Declaration, state revisionState) {
-	for c := range revision.Drafts {
-		if !c.Listed { // not an element of http.paths
+	for draft := range revision.Drafts {
+		if !draft.Listed { // not an element of http.paths
 			continue
 		}
-		if sites[c.Site] == nil {
-			sites[c.Site] = &declaredPaths{literal: map[model.Key]declaredPath{}}
+		if sites[draft.Site] == nil {
+			sites[draft.Site] = &declaredPaths{literal: map[model.Key]declaredPath{}}
 		}
 
-		paths := sites[c.Site]
-		if e := c.Path.Expression; e != nil && c.Site.IsTable() {
-			if !e.IsCatchAll || e.Prefix != "/" {
-				paths.expressions = append(paths.expressions, declaredPath{Draft: c, revisionState: state})
+		paths := sites[draft.Site]
+		if e := draft.Path.Expression; e != nil && draft.Site.IsTable() {
+			matchesEveryPath := e.IsCatchAll && e.Prefix == "/"
+			if !matchesEveryPath {
+				paths.expressions = append(paths.expressions, declaredPath{Draft: draft, revisionState: state})
 			}
 
 			continue
 		}
 
-		isPlainText := c.Literal.Kind != ""
+		isPlainText := draft.Literal.Kind != ""
 		if !isPlainText {
 			paths.isIncomplete = true
 		}
-		if !isPlainText || c.Path.Kind == model.Expression || c.Err != nil {
+		if !isPlainText || draft.Path.Kind == model.Expression || draft.Err != nil {
 			paths.mayUseExpressions = true
 		}
-		if key := (model.Key{Kind: c.Literal.Kind, Value: c.Literal.Value}); paths.literal[key].Draft == nil {
-			paths.literal[key] = declaredPath{Draft: c, revisionState: state}
+		if key := (model.Key{Kind: draft.Literal.Kind, Value: draft.Literal.Value}); !paths.literal[key].exists() {
+			paths.literal[key] = declaredPath{Draft: draft, revisionState: state}
 		}
 	}
 }

@@ -11,7 +11,7 @@ import (
 
 // ChangedHosts returns the hosts and tables whose routes or settings may differ, by their keys in Maps.Sites.
 func ChangedHosts(before, after Maps) map[string]bool {
-	changes := changedSettings(before, after)
+	settings := changedSettings(before, after)
 	hosts := map[string]bool{}
 	for _, file := range routeMaps {
 		for _, row := range changedRows(before, after, file) {
@@ -19,24 +19,25 @@ func ChangedHosts(before, after Maps) map[string]bool {
 			hosts[host] = true
 		}
 
-		if changes.isEmpty() {
+		if settings.isEmpty() {
 			continue
 		}
 
 		for _, row := range after[file].Entries {
 			host, _ := splitKey(row.Key)
-			for c := range Choices(row.Value) {
-				if changes.affect(host, ReadRoute(c.Route)) {
+			for choice := range Choices(row.Value) {
+				if settings.affect(host, ReadRoute(choice.Route)) {
 					hosts[host] = true
 				}
 			}
 		}
 	}
 
-	if changes.isEmpty() {
+	if settings.isEmpty() {
 		return hosts // other changes of a table also change its name in the rows of its hosts
 	}
 
+	// A table whose settings have changed affects every host that is looked up in it.
 	for _, row := range after[hostsMap].Entries {
 		host, _ := splitKey(row.Key)
 		isChanged := func(table string) bool { return hosts[table] }
@@ -55,16 +56,17 @@ func ChangedListeners(before, after Maps) []string {
 		hosts.Insert(ReadListener(row.Value).Hostname)
 	}
 
-	// An edited row is there twice, in its old and its new form.
-	versions := map[string]int{}
+	// An edited row is there twice, in its old and its new form. A host that occurs once has therefore moved to or from
+	// the Gateways.
+	occurrences := map[string]int{}
 	for _, row := range changedEntries(before, after, hostsMap) {
 		if rest, isOfGateway := strings.CutPrefix(row.Value, gatewayMark); isOfGateway {
 			host, _, _ := strings.Cut(rest, ";")
-			versions[host]++
+			occurrences[host]++
 		}
 	}
 
-	for host, count := range versions {
+	for host, count := range occurrences {
 		if count == 1 {
 			hosts.Insert(host)
 		}

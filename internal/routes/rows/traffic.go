@@ -14,12 +14,14 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 )
 
-// These equal the timeouts of the Ingress library.
+// These equal the timeouts of the Ingress library. A route with a longer timeout gets flags that also raise the
+// client and tunnel timeouts.
 const (
 	defaultTimeout       = model.DefaultReadTimeout
 	defaultTunnelTimeout = time.Hour
 )
 
+// addTraffic encodes the traffic settings of a route as the flags and settings that the Ingress library reads.
 func (s *settings) addTraffic(t *model.Traffic) {
 	// The frontend implements these three flags, so they need no profile.
 	if t.HTTPSOnly {
@@ -80,6 +82,7 @@ func (s *settings) addRewrite(r *model.Rewrite) {
 	s.flagIf(r.DropQuery, "drop-query")
 }
 
+// addNewPath encodes a replaced path. A replaced prefix is stored as "OLD|NEW", without final slashes.
 func (s *settings) addNewPath(p *model.NewPath) {
 	if p.KeepsRest {
 		s.flag("new-prefix")
@@ -137,6 +140,7 @@ func (s *settings) addHeaders(h *model.Headers) {
 // appendWithLength appends text after its length, which is a variable-length integer of HAProxy's peers protocol.
 func appendWithLength(out []byte, text string) []byte {
 	n := len(text)
+	// A length below 240 takes one byte. Otherwise the first byte carries four bits, and each further byte seven.
 	if n >= 240 {
 		out = append(out, byte(n)|240)
 		for n = (n - 240) >> 4; n >= 128; n = (n - 128) >> 7 {
@@ -206,6 +210,7 @@ func (s *settings) addRedirects(a *model.Action) {
 	} else if a.Location != nil {
 		s.enable("redirect", encodeLocation(a.Location))
 	}
+	// ToHost is the site's host with "www." added or removed, so its length tells which.
 	if a.ToHost != "" {
 		s.flagIf(len(a.ToHost) > len(s.route.Site.Host), "add-www")
 		s.flagIf(len(a.ToHost) < len(s.route.Site.Host), "remove-www")
