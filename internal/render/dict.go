@@ -16,16 +16,16 @@ func decodeDict[T any](data any) (*T, error) {
 		return nil, fmt.Errorf("must be a dict, got %T", data)
 	}
 
-	var known []string
+	var fieldKeys []string
 	for field := range reflect.TypeFor[T]().Fields() {
-		known = append(known, field.Tag.Get("dict"))
+		fieldKeys = append(fieldKeys, field.Tag.Get("dict"))
 	}
 
 	decoded := new(T)
 	for _, key := range keys(dict) {
-		i := slices.Index(known, key)
+		i := slices.Index(fieldKeys, key)
 		if i < 0 {
-			return nil, fmt.Errorf("unknown key %q; valid keys are %s", key, strings.Join(known, ", "))
+			return nil, fmt.Errorf("unknown key %q; valid keys are %s", key, strings.Join(fieldKeys, ", "))
 		}
 
 		field := reflect.ValueOf(decoded).Elem().Field(i)
@@ -36,6 +36,7 @@ func decodeDict[T any](data any) (*T, error) {
 	return decoded, nil
 }
 
+// decodeValue stores a value in the field to which into points. The type of the field decides which values are valid.
 func decodeValue(key string, value, into any) (err error) {
 	switch into := into.(type) {
 	case *string:

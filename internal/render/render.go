@@ -114,8 +114,9 @@ func (r *Renderer) render(ctx context.Context, snapshot Snapshot, options Option
 // newRenderState creates the state for one render and binds the template functions to it.
 func (r *Renderer) newRenderState(ctx context.Context, snapshot Snapshot, options Options) *renderState {
 	state := &renderState{
-		Renderer: r, ctx: ctx, snapshot: snapshot, options: options, documents: snapshot.Documents(), views: map[string]*resourceView{},
-		shared: map[string]any{}, addedCerts: make(map[string][]byte, len(r.lastFiles.certificates)),
+		Renderer: r, ctx: ctx, snapshot: snapshot, options: options, documents: snapshot.Documents(),
+		indexedResources: map[string]*indexedResource{},
+		shared:           map[string]any{}, addedCerts: make(map[string][]byte, len(r.lastFiles.certificates)),
 		backends: map[string]*backendSection{},
 	}
 	state.templates = template.Must(r.templates.Clone()).Funcs(state.functions())

@@ -16,8 +16,10 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
-// resourceView holds the objects of one watched resource for the duration of a render.
-type resourceView struct {
+// This file implements the template functions that read inputs: resources, resource, lookup, omitted, http and addresses.
+
+// indexedResource holds the objects of one watched resource for the duration of a render.
+type indexedResource struct {
 	// objects are sorted by their keys.
 	objects []*watchedObject
 	// index has one map per indexBy expression, from a value to the ascending positions in objects
@@ -25,7 +27,7 @@ type resourceView struct {
 	index []map[string][]int
 }
 
-// watchedObject is one object in a resourceView.
+// watchedObject is one object in an indexedResource.
 type watchedObject struct {
 	key ObjectKey
 	// templateCopy returns a lazily made deep copy for templates, because sprig's set and merge
@@ -34,7 +36,7 @@ type watchedObject struct {
 	object       *unstructured.Unstructured
 }
 
-func (r *renderState) watched(name string) (Kind, error) {
+func (r *renderState) watchedKind(name string) (Kind, error) {
 	kind, ok := r.snapshot[name]
 	if !ok {
 		return Kind{}, fmt.Errorf("watched resource %q is not declared in watchedResources", name)
@@ -42,39 +44,41 @@ func (r *renderState) watched(name string) (Kind, error) {
 	return kind, nil
 }
 
-func (r *renderState) view(name string) (*resourceView, error) {
-	if found, ok := r.views[name]; ok {
+// indexResource sorts and indexes the objects of an entry of watchedResources, when a template first reads it in this render.
+func (r *renderState) indexResource(name string) (*indexedResource, error) {
+	if found, ok := r.indexedResources[name]; ok {
 		return found, nil
 	}
 
-	source, err := r.watched(name)
+	source, err := r.watchedKind(name)
 	if err != nil {
 		return nil, err
 	}
 
-	view := &resourceView{}
+	resource := &indexedResource{}
 	for _, o := range source.Objects {
-		view.objects = append(view.objects, &watchedObject{key: KeyOf(name, o), object: o, templateCopy: sync.OnceValue(o.DeepCopy)})
+		object := &watchedObject{key: KeyOf(name, o), object: o, templateCopy: sync.OnceValue(o.DeepCopy)}
+		resource.objects = append(resource.objects, object)
 	}
 
-	slices.SortFunc(view.objects, func(a, b *watchedObject) int { return a.key.Compare(b.key) })
+	slices.SortFunc(resource.objects, func(a, b *watchedObject) int { return a.key.Compare(b.key) })
 	for at, path := range r.indexPaths[name] {
-		index, err := view.indexBy(path)
+		index, err := resource.indexBy(path)
 		if err != nil {
 			return nil, fmt.Errorf("watched resource %q: indexBy %q of %w", name, r.spec.WatchedResources[name].IndexBy[at], err)
 		}
 
-		view.index = append(view.index, index)
+		resource.index = append(resource.index, index)
 	}
 
-	r.views[name] = view
-	return view, nil
+	r.indexedResources[name] = resource
+	return resource, nil
 }
 
 // indexBy maps each value found at path to the positions of the objects that have it.
-func (v *resourceView) indexBy(path *jsonpath.JSONPath) (map[string][]int, error) {
-	index := make(map[string][]int, len(v.objects))
-	for i, o := range v.objects {
+func (r *indexedResource) indexBy(path *jsonpath.JSONPath) (map[string][]int, error) {
+	index := make(map[string][]int, len(r.objects))
+	for i, o := range r.objects {
 		found, err := path.FindResults(o.object.Object)
 		if err != nil {
 			return nil, fmt.Errorf("%s/%s: %w", o.key.Namespace, o.key.Name, err)
@@ -109,12 +113,12 @@ func parseIndexPaths(name string, paths []string) ([]*jsonpath.JSONPath, error) 
 
 // list implements the "resources" template function.
 func (r *renderState) list(name string) ([]any, error) {
-	view, err := r.view(name)
+	resource, err := r.indexResource(name)
 	if err != nil {
 		return nil, err
 	}
-	out := make([]any, 0, len(view.objects))
-	for _, o := range view.objects {
+	out := make([]any, 0, len(resource.objects))
+	for _, o := range resource.objects {
 		out = append(out, o.templateCopy().Object)
 	}
 	return out, nil
@@ -124,7 +128,7 @@ func (r *renderState) list(name string) ([]any, error) {
 // each object that exists but is not rendered, sorted by namespace and name. The rejected content
 // is withheld, because it could fail the render again.
 func (r *renderState) omitted(name string) ([]any, error) {
-	kind, err := r.watched(name)
+	kind, err := r.watchedKind(name)
 	if err != nil {
 		return nil, err
 	}
@@ -137,22 +141,25 @@ func (r *renderState) omitted(name string) ([]any, error) {
 }
 
 // get implements the "resource" template function. It returns nil for a missing object, so that a
-// template can test for it using "with".
-func (r *renderState) get(name, namespace, object string) (any, error) {
-	view, err := r.view(name)
+// template can test for it using "with". resourceName is a key of watchedResources, such as "services".
+//
+// It sets r.lastRead, so that the object is named as a possible cause if the snippet fails afterwards.
+func (r *renderState) get(resourceName, namespace, objectName string) (any, error) {
+	resource, err := r.indexResource(resourceName)
 	if err != nil {
 		return nil, err
 	}
 
-	key := ObjectKey{Resource: name, Namespace: namespace, Name: object}
-	at, found := slices.BinarySearchFunc(view.objects, key, func(o *watchedObject, key ObjectKey) int { return o.key.Compare(key) })
+	key := ObjectKey{Resource: resourceName, Namespace: namespace, Name: objectName}
+	byKey := func(o *watchedObject, key ObjectKey) int { return o.key.Compare(key) }
+	at, found := slices.BinarySearchFunc(resource.objects, key, byKey)
 	if !found {
-		// An error about the missing object must not name the object that was read before it.
+		// Clear lastRead, because an error about the missing object would otherwise blame the object that was read before it.
 		r.lastRead = ObjectRef{}
 		return nil, nil
 	}
 
-	value := view.objects[at].templateCopy().Object
+	value := resource.objects[at].templateCopy().Object
 	r.lastRead = refOf(value)
 	return value, nil
 }
@@ -160,17 +167,18 @@ func (r *renderState) get(name, namespace, object string) (any, error) {
 // lookup implements the "lookup" template function. It returns the objects whose first indexBy
 // expressions have the given values, sorted by namespace and name.
 func (r *renderState) lookup(name string, values ...any) ([]any, error) {
-	view, err := r.view(name)
+	resource, err := r.indexResource(name)
 	if err != nil {
 		return nil, err
 	}
-	if len(values) == 0 || len(values) > len(view.index) {
-		return nil, fmt.Errorf("lookup of %q takes 1 to %d values (the length of indexBy), got %d", name, len(view.index), len(values))
+	if len(values) == 0 || len(values) > len(resource.index) {
+		return nil, fmt.Errorf("lookup of %q takes 1 to %d values (the length of indexBy), got %d",
+			name, len(resource.index), len(values))
 	}
 
 	positionLists := make([][]int, len(values))
 	for at, value := range values {
-		positionLists[at] = view.index[at][fmt.Sprint(value)]
+		positionLists[at] = resource.index[at][fmt.Sprint(value)]
 	}
 
 	// Iterate over the shortest position list and binary-search the others, so that a namespace
@@ -178,12 +186,12 @@ func (r *renderState) lookup(name string, values ...any) ([]any, error) {
 	shortest := slices.MinFunc(positionLists, func(a, b []int) int { return len(a) - len(b) })
 	out := []any{}
 	for _, i := range slices.Compact(slices.Clone(shortest)) { // an object can have the same value twice
-		lacks := func(positions []int) bool {
+		lacksObject := func(positions []int) bool {
 			_, found := slices.BinarySearch(positions, i)
 			return !found
 		}
-		if !slices.ContainsFunc(positionLists, lacks) {
-			out = append(out, view.objects[i].templateCopy().Object)
+		if !slices.ContainsFunc(positionLists, lacksObject) {
+			out = append(out, resource.objects[i].templateCopy().Object)
 		}
 	}
 	return out, nil

@@ -25,8 +25,8 @@ type renderState struct {
 	options   Options
 	// documents are the texts of the httpResources, keyed by name.
 	documents map[string]string
-	// views index the watched resources that templates have read so far.
-	views map[string]*resourceView
+	// indexedResources caches the watched resources that templates have read so far.
+	indexedResources map[string]*indexedResource
 	// shared caches the results of the "shared" function by snippet name.
 	shared map[string]any
 	// routes caches the result of the "ingress" function.

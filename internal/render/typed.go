@@ -37,6 +37,7 @@ func (r *Renderer) convert(s Snapshot) (kinds []*typedKind, err error) {
 }
 
 // typedKind holds the results of ToTyped for the objects of one watched resource.
+// An element of waiting or held is nil if that object is malformed.
 type typedKind struct {
 	source                 Kind
 	objects, waiting, held []any

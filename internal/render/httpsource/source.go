@@ -39,30 +39,33 @@ type source struct {
 // fetchState is the cached content of a document and the result of the last fetch.
 //
 // A truncated download must not replace a document such as a deny list, so new content is compared with a baseline size
-// (see checkLoss). The baseline, acceptedSize, is set:
+// (see trackLoss). The baseline, baselineSize, is set:
 //
 //   - by Sources.Accept, when an output with the document has passed validation,
 //   - by Sources.Restore, to the size of what the previous leader stored,
 //   - by every successful download, until one of those two has happened, and
-//   - by checkLoss, when smaller content has been unchanged for acceptAfter.
+//   - by trackLoss, when smaller content has been unchanged for acceptAfter.
 type fetchState struct {
 	// validators make the next request conditional, so that the server can respond with 304 Not Modified.
 	validators validators
-	// attempted is true once a fetch has finished, successfully or not.
-	attempted bool
-	// fetched is true once a fetch of this URL has succeeded. Until then, latest can only come from
+	// anyFetchFinished is true once a fetch has finished, successfully or not.
+	anyFetchFinished bool
+	// anyFetchSucceeded is true once a fetch of this URL has succeeded. Until then, latest can only come from
 	// the previous leader or from the resource's previous URL.
-	fetched bool
-	latest  *Content // the last valid content; nil if there is none
-	// acceptedSize is the size in bytes of the last accepted content, possibly from an earlier
-	// leader term. It is the baseline for maxLossPercent.
-	acceptedSize int64
-	// hasAccepted is true once Sources.Accept or Sources.Restore has set acceptedSize. It stays false on a replica that
-	// has never led.
-	hasAccepted bool
-	// restored is true while latest is the content that a previous leader stored.
-	restored bool
-	shrunk   shrunkDocument
+	anyFetchSucceeded bool
+	latest            *Content // the last valid content; nil if there is none
+	// latestIsRestored is true while latest is the content that a previous leader stored.
+	latestIsRestored bool
+
+	// baselineSize is the size in bytes against which maxLossPercent is measured.
+	baselineSize int64
+	// baselineIsFromOutput is true once Sources.Accept or Sources.Restore has set baselineSize. Downloads then
+	// no longer move the baseline, so a document cannot shrink in small steps while no output accepts it. It stays
+	// false on a replica that has never led.
+	baselineIsFromOutput bool
+	// shrunk is the content that trackLoss currently rejects, or the zero value.
+	shrunk shrunkDocument
+
 	// lastErr is the error of the last fetch, or nil if it succeeded.
 	lastErr error
 }
@@ -121,22 +124,23 @@ func (s *source) recordFetch(content *Content, newValidators validators, err err
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err == nil {
-		err = s.checkLoss(s.spec, content, time.Now())
+		err = s.trackLoss(s.spec, content, time.Now())
 	}
 
-	changed = !s.attempted || !sameError(s.lastErr, err)
-	s.attempted = true
+	changed = !s.anyFetchFinished || !sameError(s.lastErr, err)
+	s.anyFetchFinished = true
 	s.lastErr = err
 	if err != nil {
 		return outcomeFailed, changed, err
 	}
 
 	s.validators = newValidators
-	s.fetched = true
-	changed = changed || s.restored
-	s.restored = false
-	if content != nil && !s.hasAccepted {
-		s.acceptedSize = int64(len(content.Text))
+	s.anyFetchSucceeded = true
+	// Document.Restored becomes false now, which is a change even if the text is the same.
+	changed = changed || s.latestIsRestored
+	s.latestIsRestored = false
+	if content != nil && !s.baselineIsFromOutput {
+		s.baselineSize = int64(len(content.Text))
 	}
 
 	isNew := content != nil && (s.latest == nil || s.latest.Digest != content.Digest)
@@ -160,20 +164,21 @@ func sameError(a, b error) bool {
 func (s *source) restore(stored *Content) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.acceptedSize = int64(len(stored.Text))
-	s.hasAccepted = true
+	s.baselineSize = int64(len(stored.Text))
+	s.baselineIsFromOutput = true
 
 	// Keep already fetched content only if the last fetch succeeded. While fetches fail, that content may be older
 	// than the stored content.
-	if s.fetched && s.lastErr == nil {
-		s.lastErr = s.checkLoss(s.spec, s.latest, time.Now())
+	if s.anyFetchSucceeded && s.lastErr == nil {
+		s.lastErr = s.trackLoss(s.spec, s.latest, time.Now())
 		if s.lastErr == nil {
 			return
 		}
 	}
 
 	s.latest = stored
-	s.restored = true
+	s.latestIsRestored = true
+	// Drop the validators, because a 304 would otherwise confirm the stored content, which they do not describe.
 	s.validators = validators{}
 }
 
@@ -182,9 +187,9 @@ func (s *source) restore(stored *Content) {
 func (s *source) restoreFromOtherURL(stored *Content) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if !s.fetched {
+	if !s.anyFetchSucceeded {
 		s.latest = stored
-		s.restored = true
+		s.latestIsRestored = true
 	}
 }
 
@@ -217,12 +222,17 @@ func withoutComments(text string) string {
 	return out.String()
 }
 
-// checkLoss rejects content that is more than maxLossPercent smaller than the last accepted
+// trackLoss rejects content that is more than maxLossPercent smaller than the last accepted
 // content, until it has been unchanged for acceptAfter. Nil content means that the server
 // responded with 304 Not Modified.
-func (m *fetchState) checkLoss(spec v1alpha1.HTTPResource, content *Content, now time.Time) error {
+//
+// It changes the state: it records in shrunk since when the smaller content has been seen, and lowers baselineSize once
+// acceptAfter has passed.
+func (m *fetchState) trackLoss(spec v1alpha1.HTTPResource, content *Content, now time.Time) error {
 	maxLoss := int64(*spec.MaxLossPercent)
-	if content == nil || maxLoss == 0 || int64(len(content.Text))*100 >= m.acceptedSize*(100-maxLoss) {
+	hasLimit := maxLoss != 0
+	lostTooMuch := content != nil && int64(len(content.Text))*100 < m.baselineSize*(100-maxLoss)
+	if !hasLimit || !lostTooMuch {
 		m.shrunk = shrunkDocument{}
 		return nil
 	}
@@ -235,10 +245,10 @@ func (m *fetchState) checkLoss(spec v1alpha1.HTTPResource, content *Content, now
 	until := m.shrunk.since.Add(spec.AcceptAfter.Duration)
 	if !now.Before(until) {
 		// This content becomes the new baseline.
-		m.acceptedSize = size
+		m.baselineSize = size
 		m.shrunk = shrunkDocument{}
 		return nil
 	}
 	return fmt.Errorf("the document has %d bytes, down from %d, which exceeds maxLossPercent (%d%%); if it stays unchanged it will be accepted at %s",
-		size, m.acceptedSize, maxLoss, until.UTC().Format(time.RFC3339))
+		size, m.baselineSize, maxLoss, until.UTC().Format(time.RFC3339))
 }

@@ -126,7 +126,7 @@ func (s *Sources) start(name string, want v1alpha1.HTTPResource, old *source) *s
 		// changed. Do not use it as the baseline for maxLossPercent.
 		state := old.state()
 		src.latest = state.latest
-		src.restored = state.restored
+		src.latestIsRestored = state.latestIsRestored
 	}
 
 	s.wg.Go(func() { src.run(ctx) })
@@ -155,7 +155,7 @@ func (s *Sources) Problems() []string {
 
 func (m fetchState) consequence(critical bool) string {
 	switch {
-	case m.restored:
+	case m.latestIsRestored:
 		return "using the content that the previous leader stored"
 	case m.latest != nil:
 		return "using the previously fetched content"
@@ -203,9 +203,9 @@ func (s *Sources) Documents(resources map[string]v1alpha1.HTTPResource) ([]Docum
 		}
 
 		state := src.state()
-		document := Document{Name: src.name, Critical: src.spec.Critical, Restored: state.restored}
+		document := Document{Name: src.name, Critical: src.spec.Critical, Restored: state.latestIsRestored}
 		switch url := redactURL(src.spec.URL); {
-		case !state.attempted:
+		case !state.anyFetchFinished:
 			return nil, fmt.Errorf("httpResource %q (%s): %w", src.name, url, ErrPending)
 		case state.latest != nil:
 			document.Content = *state.latest
@@ -240,8 +240,8 @@ func (s *Sources) Accept(texts map[string]string) {
 	for _, src := range s.sorted() {
 		if text, ok := texts[src.name]; ok {
 			src.mu.Lock()
-			src.acceptedSize = int64(len(text))
-			src.hasAccepted = true
+			src.baselineSize = int64(len(text))
+			src.baselineIsFromOutput = true
 			src.mu.Unlock()
 		}
 	}
