@@ -86,24 +86,25 @@ func validateFiles(files []File) error {
 // validateTree rejects file lists that cannot be written to a directory: duplicate paths, paths
 // that collide on a case-insensitive file system, and a path that is both a file and a directory.
 func validateTree(files []File) error {
-	seen := make(map[string]string, len(files))
+	filesByLowerPath := make(map[string]string, len(files))
 	for i, f := range files {
-		folded := strings.ToLower(f.Path)
-		if other, ok := seen[folded]; ok {
+		lowerPath := strings.ToLower(f.Path)
+		if other, ok := filesByLowerPath[lowerPath]; ok {
 			if other == f.Path {
 				return fieldError(fmt.Sprintf("files[%d].path", i), "%q is listed twice", f.Path)
 			}
 			return fieldError(fmt.Sprintf("files[%d].path", i), "%q and %q differ only in case", other, f.Path)
 		}
 
-		seen[folded] = f.Path
+		filesByLowerPath[lowerPath] = f.Path
 	}
 
-	if _, ok := seen[ConfigPath]; !ok {
+	if _, ok := filesByLowerPath[ConfigPath]; !ok {
 		return fieldError("files", "%s is missing", ConfigPath)
 	}
 
-	dirs := make(map[string]string)
+	// Check every parent directory of every file. For maps/a/b.map, those are maps and maps/a.
+	dirsByLowerPath := make(map[string]string)
 	for i, f := range files {
 		for at, c := range f.Path {
 			if c != '/' {
@@ -111,15 +112,15 @@ func validateTree(files []File) error {
 			}
 
 			dir := f.Path[:at]
-			folded := strings.ToLower(dir)
-			if file, ok := seen[folded]; ok {
+			lowerPath := strings.ToLower(dir)
+			if file, ok := filesByLowerPath[lowerPath]; ok {
 				return fieldError(fmt.Sprintf("files[%d].path", i), "%q is inside %q, which is a file", f.Path, file)
 			}
-			if other, ok := dirs[folded]; ok && other != dir {
+			if other, ok := dirsByLowerPath[lowerPath]; ok && other != dir {
 				return fieldError(fmt.Sprintf("files[%d].path", i), "directories %q and %q differ only in case", other, dir)
 			}
 
-			dirs[folded] = dir
+			dirsByLowerPath[lowerPath] = dir
 		}
 	}
 	return nil

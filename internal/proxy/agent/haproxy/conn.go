@@ -15,8 +15,12 @@ import (
 // MaxServerTableBytes fits the state of more than 200,000 servers.
 const MaxServerTableBytes = 64 << 20
 
-// prompt ends each response in interactive mode.
-const prompt = "\n> "
+const (
+	// enablePromptCommand selects the CLI's prompt mode ("p"). HAProxy then keeps the connection open after a command,
+	// and ends each response with prompt, which is how readResponse finds that end.
+	enablePromptCommand = "prompt p"
+	prompt              = "\n> "
+)
 
 // Conn is an interactive CLI connection. Unlike separate queries, all of its commands reach the same worker. An open
 // Conn keeps a replaced worker alive, so close it soon.
@@ -38,6 +42,7 @@ func (c *Client) Connect(ctx context.Context) (*Conn, error) {
 	return conn, nil
 }
 
+// connect dials a socket, turns on the prompt, and asks which worker it has reached. prefix precedes only the first command.
 func connect(ctx context.Context, socket, prefix string) (*Conn, error) {
 	dialer := net.Dialer{Timeout: CommandTimeout}
 	raw, err := dialer.DialContext(ctx, "unix", socket)
@@ -46,7 +51,7 @@ func connect(ctx context.Context, socket, prefix string) (*Conn, error) {
 	}
 
 	c := &Conn{socket: raw, reader: bufio.NewReader(raw)}
-	responses, err := c.Run(prefix+"prompt p", "show info")
+	responses, err := c.Run(prefix+enablePromptCommand, "show info")
 	if err == nil {
 		c.Worker, err = parseInfo(responses[1])
 	}
@@ -82,9 +87,12 @@ func (c *Conn) Run(commands ...string) ([]string, error) {
 	return responses, nil
 }
 
+// readResponse reads up to the next prompt, and returns the text before it. The size limit is that of a server table.
 func (c *Conn) readResponse() (string, error) {
 	var response []byte
 	for len(response) < MaxServerTableBytes {
+		// ReadSlice can stop only at a single byte, so stop at each space and test for the whole prompt. ErrBufferFull
+		// only means that the buffer had no space character, and part is still valid.
 		part, err := c.reader.ReadSlice(prompt[len(prompt)-1])
 		if err != nil && !errors.Is(err, bufio.ErrBufferFull) {
 			return "", err

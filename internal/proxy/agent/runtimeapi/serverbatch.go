@@ -67,28 +67,29 @@ func (c *Client) addServers(ctx context.Context, ops []plan.Operation) error {
 		return errDefaultServer
 	}
 
-	var additions, states []string
-	added := 0
+	var addCommands, stateCommands []string
+	newServers := 0
 	for _, op := range ops {
 		if c.reclaim(serverOf(op)) {
 			c.addressChanged = true
-			additions = append(additions, addressCommand(op), weightCommand(op))
+			addCommands = append(addCommands, addressCommand(op), weightCommand(op))
 		} else {
-			added++
-			additions = append(additions, addCommand(op, keywords))
+			newServers++
+			addCommands = append(addCommands, addCommand(op, keywords))
 		}
 
-		states = append(states, stateCommand(op, op.Disabled))
+		stateCommands = append(stateCommands, stateCommand(op, op.Disabled))
 	}
 
-	response, err := c.queryAll(ctx, additions)
+	response, err := c.queryAll(ctx, addCommands)
 	if err != nil {
 		return err
 	}
-	if strings.Count(response, "New server registered.") != added {
+	// The responses of all commands arrive as one text, so count the confirmations. A reused server gets none.
+	if strings.Count(response, "New server registered.") != newServers {
 		return errRejectedByWorker
 	}
-	return c.execAll(ctx, states)
+	return c.execAll(ctx, stateCommands)
 }
 
 // removeServers stops new requests to servers, and deletes each now or after its last request.

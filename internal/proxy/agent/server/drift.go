@@ -49,6 +49,7 @@ func (a *agent) compareCurrent(ctx context.Context, justLoaded bool) error {
 	if err != nil && !errors.As(err, &drift) {
 		return fmt.Errorf("comparing worker %d with its files: %w", a.observed.Info.PID, err)
 	}
+	// Count and log only the start of a drift, and not each comparison that finds it again.
 	if drift != nil && a.drift == nil {
 		a.metrics.violations.WithLabelValues(drift.Invariant).Inc()
 		klog.FromContext(ctx).Error(drift, "Worker state does not match its files",

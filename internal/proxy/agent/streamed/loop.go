@@ -30,7 +30,7 @@ func (u *Updater) Run(ctx context.Context) {
 	group.Go(func() { u.follower.Run(ctx) })
 	ticker := time.NewTicker(tickInterval)
 	defer ticker.Stop()
-	var again <-chan time.Time
+	var retryTimer <-chan time.Time
 	for {
 		select {
 		case <-ctx.Done():
@@ -43,15 +43,15 @@ func (u *Updater) Run(ctx context.Context) {
 				continue
 			}
 		case <-u.wake:
-		case <-again:
+		case <-retryTimer:
 		}
 
 		u.receive(ctx)
-		before := u.worker // Only this goroutine replaces the worker.
+		workerBefore := u.worker // Only this goroutine replaces the worker.
 		err := u.runBatch(ctx)
 		u.publish(ctx, err)
-		if err != nil || u.worker != before {
-			again = time.After(retryDelay)
+		if err != nil || u.worker != workerBefore {
+			retryTimer = time.After(retryDelay)
 		}
 	}
 }
@@ -99,22 +99,22 @@ func (u *Updater) hasReferences() bool {
 func (u *Updater) identifyWorker(conn *haproxy.Conn) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	next := newWorker(&u.config, conn.Worker)
-	o, tracked := u.outputs[next.nonce]
-	if !tracked {
-		return fmt.Errorf("worker %d does not run any of the pod's outputs", next.id.PID)
+	nextWorker := newWorker(&u.config, conn.Worker)
+	trackedOutput, isTracked := u.outputs[nextWorker.nonce]
+	if !isTracked {
+		return fmt.Errorf("worker %d does not run any of the pod's outputs", nextWorker.id.PID)
 	}
-	if next.id == u.worker.id && next.nonce == u.worker.nonce {
+	if nextWorker.id == u.worker.id && nextWorker.nonce == u.worker.nonce {
 		return nil
 	}
 
-	actual, err := conn.Servers("")
+	actualServers, err := conn.Servers("")
 	if err != nil {
 		return err
 	}
 
-	next.start(o, u.answers, actual)
-	u.worker = next
+	nextWorker.start(trackedOutput, u.answers, actualServers)
+	u.worker = nextWorker
 	return nil
 }
 
@@ -142,24 +142,25 @@ func (u *Updater) runTurn(ctx context.Context, conn *haproxy.Conn) (idle bool, _
 func (u *Updater) publish(ctx context.Context, err error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	next := *u.report.Load()
+	nextReport := *u.report.Load()
 	if err == nil {
-		next.failingSince = time.Time{}
-	} else if next.failingSince.IsZero() && ctx.Err() == nil {
-		next.failingSince = time.Now()
+		nextReport.failingSince = time.Time{}
+	} else if nextReport.failingSince.IsZero() && ctx.Err() == nil {
+		nextReport.failingSince = time.Now()
 		klog.FromContext(ctx).Info("Cannot update HAProxy's servers, will retry", "reason", err)
 	}
 
-	next.unappliedSince = next.failingSince
-	next.needsReload = false
+	// unappliedSince is the earliest time since which batches fail, or a backend has an unapplied change.
+	nextReport.unappliedSince = nextReport.failingSince
+	nextReport.needsReload = false
 	for b, since := range u.worker.unapplied {
-		next.needsReload = next.needsReload || b.rejections >= maxRejections
-		if next.unappliedSince.IsZero() || since.Before(next.unappliedSince) {
-			next.unappliedSince = since
+		nextReport.needsReload = nextReport.needsReload || b.rejections >= maxRejections
+		if nextReport.unappliedSince.IsZero() || since.Before(nextReport.unappliedSince) {
+			nextReport.unappliedSince = since
 		}
 	}
 
-	u.report.Store(&next)
+	u.report.Store(&nextReport)
 	close(u.progress)
 	u.progress = make(chan struct{})
 }
@@ -182,8 +183,8 @@ func (u *Updater) tick(ctx context.Context) {
 
 	u.worker.limitDraining()
 	u.worker.queueDue(now)
-	next := *u.report.Load()
-	next.limited = u.worker.limitedNamespaces()
-	next.avoided = u.worker.avoidedPods()
-	u.report.Store(&next)
+	nextReport := *u.report.Load()
+	nextReport.limited = u.worker.limitedNamespaces()
+	nextReport.avoided = u.worker.avoidedPods()
+	u.report.Store(&nextReport)
 }

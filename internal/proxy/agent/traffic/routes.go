@@ -35,10 +35,10 @@ func (m *Metrics) WatchRoutes(ctx context.Context, files fs.FS) {
 
 // SyncRoutes reads HAProxy's maps, exports the closed Ingresses, and deletes the series of deleted routes and traffic splits.
 func (m *Metrics) SyncRoutes(files fs.FS) error {
-	closed := map[owner]bool{}
+	closedOwners := map[owner]bool{}
 
 	// Routes beyond the limits on series are counted under the "_other" labels.
-	routed := map[owner]bool{{other, other, other}: true}
+	routedOwners := map[owner]bool{{other, other, other}: true}
 	names, _ := fs.Glob(files, "maps/*") // The pattern is well-formed.
 	for _, name := range names {
 		if !plan.IsRouteMap(name) && name != rows.SettingsMap {
@@ -53,22 +53,26 @@ func (m *Metrics) SyncRoutes(files fs.FS) error {
 		for row := range strings.SplitSeq(string(content), "\n") {
 			key, value, _ := strings.Cut(row, " ")
 			if _, isSplit := rows.ReadSplit(key, value); name == rows.SettingsMap && !isSplit {
-				continue
+				continue // of the settings, only traffic splits contain routes
 			}
 
 			for choice := range rows.Choices(value) {
 				route := rows.ReadRoute(choice.Route)
 				o := ownerOf(route)
-				routed[o] = true
-				routed[owner{o.namespace, other, other}] = true
-				if route.IsClosedByFault() && !choice.IsIdle() && !choice.IsCopy && o.ingress != "" && utf8.ValidString(value) {
-					closed[owner{namespace: strings.Clone(o.namespace), ingress: strings.Clone(o.ingress)}] = true
+				routedOwners[o] = true
+				routedOwners[owner{o.namespace, other, other}] = true
+
+				isClosed := route.IsClosedByFault() && !choice.IsIdle() && !choice.IsCopy
+				hasValidLabels := o.ingress != "" && utf8.ValidString(value) // Prometheus rejects labels that are not UTF-8
+				if isClosed && hasValidLabels {
+					// Clone the names, because they would otherwise keep the whole map file in memory.
+					closedOwners[owner{namespace: strings.Clone(o.namespace), ingress: strings.Clone(o.ingress)}] = true
 				}
 			}
 		}
 	}
 
-	m.setClosed(closed)
-	m.prune(routed)
+	m.setClosed(closedOwners)
+	m.prune(routedOwners)
 	return nil
 }
