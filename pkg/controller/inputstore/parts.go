@@ -74,14 +74,14 @@ func (p *parts) addInputs(in InputContent, held []queue.Held, known *encoding) f
 	index := []string{}
 	for _, piece := range p.piecesOf(in.Objects, held, known) {
 		index = append(index, p.add(piece.part))
-		for _, namespace := range piece.unlisted {
+		for _, namespace := range piece.omittedNamespaces {
 			p.addProblem("cannot store the objects of namespace %s: their names and hashes exceed %d KiB; "+
 				"delete its unused objects, and limit them with a ResourceQuota", namespace, maxPieceBytes>>10)
 		}
 
-		if len(piece.unstored) > 0 {
+		if keys := piece.heldWithoutContent; len(keys) > 0 {
 			p.addProblem("cannot store the proven revision of %d objects with a held change, such as %s: "+
-				"their namespace does not fit into %d KiB", len(piece.unstored), piece.unstored[0], maxPieceBytes>>10)
+				"their namespace does not fit into %d KiB", len(keys), keys[0], maxPieceBytes>>10)
 		}
 	}
 

@@ -74,11 +74,12 @@ type piece struct {
 	members sets.Set[*entry]
 	// part is the content of the Secret. Unlike entries, it lacks whatever newPiece had to drop.
 	part
-	// unstored are the inputs with a held change whose revision in use did not fit.
-	unstored []queue.Key
-	// unlisted are the namespaces of which not even the hashes fit. Each is stored as one marker entry, from which a new
-	// leader assumes that the namespace's objects are served in an unknown revision.
-	unlisted []string
+	// heldWithoutContent are the inputs with a held change whose revision in use did not fit, so only its hash is stored.
+	// parts.addInputs reports them and omittedNamespaces as problems.
+	heldWithoutContent []queue.Key
+	// omittedNamespaces are the namespaces of which not even the hashes fit. Each is stored as one marker entry
+	// (queue.UnlistedResource), from which a new leader assumes that the namespace's objects are served in an unknown revision.
+	omittedNamespaces []string
 }
 
 // revisionKey identifies a revision under one of the names by which the template watches it.
@@ -129,9 +130,10 @@ func (c *encoding) entriesByBucket(objects render.Snapshot, held []queue.Held, p
 			if h, isHeld := unmatched[e.key()]; isHeld {
 				delete(unmatched, h.Key)
 				e = withHold(*e, h)
-				// The cluster no longer has the revision in use, so store its content even if entryOf omitted it.
-				// A deleted Secret is not stored, because its h.Old is nil.
-				if e.Object == "" && h.Old == o {
+				// If the hold keeps o in use, store its content even if entryOf omitted it, because a new leader cannot
+				// get this revision from the cluster. A deleted Secret must not stay in use, so its hold keeps nothing.
+				holdKeepsRevision := h.Old == o
+				if holdKeepsRevision && e.Object == "" {
 					e.Object = rawJSON(encode(render.Content(o)))
 				}
 			}
@@ -160,8 +162,10 @@ func shard(bucket []*entry) [][]*entry {
 		size += len(e.Object)
 	}
 
+	// newPiece applies the size limits to each piece separately. Leave an oversized bucket in one piece, so that it is cut
+	// down to those limits. As shards, it could store that much in each of them.
 	if size > maxPieceJSONBytes {
-		return [][]*entry{bucket} // keep one piece, because each shard could otherwise store up to the limit
+		return [][]*entry{bucket}
 	}
 	return byShard
 }
@@ -178,9 +182,7 @@ func (c *encoding) entryOf(key revisionKey, previous *encoding) *entry {
 	if e == nil {
 		o := key.object
 		e = &entry{Resource: key.resource, Namespace: o.GetNamespace(), Name: o.GetName(), Kind: o.GetKind(), UID: o.GetUID()}
-		// Secrets are confidential, and endpoints change too often. A CA is an input even if its policy is held for its size.
-		storesContent := e.Kind != "Secret" && e.Resource != model.CAWatchName && !build.IsEndpointChange(render.ObjectChange{New: o})
-		if storesContent && !queue.IsStub(o) { // a stub has only a hash
+		if storesContent(e, o) {
 			content, hash := queue.EncodeContent(o)
 			e.Object = rawJSON(content)
 			e.Hash = hash
@@ -191,6 +193,21 @@ func (c *encoding) entryOf(key revisionKey, previous *encoding) *entry {
 
 	c.entries[key] = e
 	return e
+}
+
+// storesContent reports whether the entry e gets the content of its object o. Otherwise it gets only a hash.
+func storesContent(e *entry, o *queue.Object) bool {
+	switch {
+	case e.Resource == model.CAWatchName:
+		// The ConfigMap with a CA remains an input while its policy is held for being too large. Its content would be
+		// stored although the size limit has refused it.
+		return false
+	case build.IsEndpointChange(render.ObjectChange{New: o}):
+		return false // endpoints change too often to be worth storing
+	case queue.IsStub(o):
+		return false // a stub stands in for a revision of which only the hash is known, so it has no content
+	}
+	return e.Kind != "Secret" // its content is confidential
 }
 
 // pieceOf returns the piece for a set of entries. It reuses a known piece with the same pointers or with equal
@@ -220,6 +237,9 @@ func (c *encoding) pieceOf(entries []*entry, previous *encoding) *piece {
 
 // newPiece encodes sorted entries. While the result is too large, the largest namespace loses half of its content or,
 // if it has only hashes left, its entries.
+//
+// If nothing more can be dropped, the piece is returned although it is too large. Should it exceed even the size of a
+// Secret, newSecret refuses it, and parts.storedRefs then omits the index of the objects from the intent.
 func newPiece(entries []*entry) *piece {
 	p := &piece{entries: entries, members: sets.New(entries...)}
 	stored := make([]entry, len(entries))
@@ -239,14 +259,15 @@ func newPiece(entries []*entry) *piece {
 			continue
 		}
 
-		// Cluster-scoped objects affect all namespaces, so they are never unlisted.
-		if namespace == "" || slices.Contains(p.unlisted, namespace) {
+		isClusterScoped := namespace == "" // such objects affect all namespaces, so their entries are never dropped
+		hasOnlyMarker := slices.Contains(p.omittedNamespaces, namespace)
+		if isClusterScoped || hasOnlyMarker {
 			return p
 		}
 
 		stored = slices.DeleteFunc(stored, func(e entry) bool { return e.Namespace == namespace })
 		stored = append(stored, entry{Resource: queue.UnlistedResource, Namespace: namespace, Hash: queue.UnknownHash})
-		p.unlisted = append(p.unlisted, namespace)
+		p.omittedNamespaces = append(p.omittedNamespaces, namespace)
 	}
 }
 
@@ -305,7 +326,7 @@ func (p *piece) halveContent(stored []entry, namespace string) bool {
 		freed += len(e.Object)
 		e.Object = ""
 		if e.Held != "" {
-			p.unstored = append(p.unstored, e.key())
+			p.heldWithoutContent = append(p.heldWithoutContent, e.key())
 		}
 	}
 	return total > 0
