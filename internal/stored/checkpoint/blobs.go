@@ -76,8 +76,8 @@ func isHexDigit(c byte) bool { return ('0' <= c && c <= '9') || ('a' <= c && c <
 // checkBlobs records the blobs that the configuration and the artifacts refer to.
 func (v *verifier) checkBlobs() {
 	v.Blobs = slices.Clone(v.Checkpoint.blobs)
-	for i := range v.rows {
-		if child := v.rows[i].child; child != nil {
+	for i := range v.pairs {
+		if child := v.pairs[i].child; child != nil {
 			v.Blobs = append(v.Blobs, child.blobs...)
 		}
 	}

@@ -28,8 +28,8 @@ type verifier struct {
 	// after them. A modified payload thus reports the modification first, and the resulting name
 	// mismatch last.
 	leadingFindings, trailingFindings findings
-	// rows pairs each file that the checkpoint declares (artifact) with the object that stores it (child).
-	rows []artifactRow
+	// pairs has each file that the checkpoint declares (artifact), together with the object that stores it (child).
+	pairs []artifactPair
 	// partDamaged is true if the configuration, the plan or an artifact failed its own checks. The
 	// digests over all parts must then differ too, so they are not compared.
 	partDamaged bool
@@ -42,8 +42,8 @@ func VerifySummary(in VerifyInput) Verification {
 	return (&verifier{VerifyInput: in}).run()
 }
 
-// run runs all checks. The order of the first ones matters: checkReferences creates a row for each child, checkArtifacts
-// pairs the rows with the declared artifacts, and checkAggregates hashes the pairs.
+// run runs all checks. The order of the first ones matters: checkReferences starts a pair for each child,
+// checkArtifacts completes the pairs with the declared artifacts, and checkAggregates hashes the pairs.
 func (v *verifier) run() Verification {
 	summary := v.Checkpoint
 	v.Verification = Verification{
@@ -76,11 +76,11 @@ func (v *verifier) noteUnverifiableSeals() {
 
 // collectFindings copies the findings of all checks to the verdict, which gets the state of the worst one.
 func (v *verifier) collectFindings() {
-	v.Artifacts = slices.Grow(v.Artifacts, len(v.rows))
+	v.Artifacts = slices.Grow(v.Artifacts, len(v.pairs))
 	v.Findings = v.leadingFindings.list
-	for i := range v.rows {
-		v.Findings = append(v.Findings, v.rows[i].list...)
-		v.Artifacts = append(v.Artifacts, v.rows[i].verdict())
+	for i := range v.pairs {
+		v.Findings = append(v.Findings, v.pairs[i].list...)
+		v.Artifacts = append(v.Artifacts, v.pairs[i].verdict())
 	}
 	v.Findings = append(v.Findings, v.trailingFindings.list...)
 	v.State, v.Cause, v.Message = primaryFinding(v.Findings)
@@ -115,29 +115,29 @@ func (v *verifier) checkAggregates() {
 // sums returns the sums of the artifacts in canonical order, the total size including the
 // configuration, and whether every part could be read.
 func (v *verifier) sums() (sums []ArtifactSum, size int64, complete bool) {
-	sums = make([]ArtifactSum, 0, len(v.rows))
+	sums = make([]ArtifactSum, 0, len(v.pairs))
 	complete = v.Checkpoint.planReadable && v.Configuration != nil
 	if v.Configuration != nil {
 		size = v.Configuration.Size
 	}
 
-	for i := range v.rows {
-		row := &v.rows[i]
-		known := row.child != nil && row.child.Sum != nil
+	for i := range v.pairs {
+		pair := &v.pairs[i]
+		known := pair.child != nil && pair.child.Sum != nil
 		if known {
-			size += row.child.Sum.Size
+			size += pair.child.Sum.Size
 		}
-		if !row.declared {
+		if !pair.declared {
 			continue
 		}
 
 		switch {
 		case !known:
 			complete = false
-		case row.Family.IsSealed():
-			sums = append(sums, ArtifactSum{Descriptor: row.Descriptor, Sum: NewSum([]byte(row.Seal))})
+		case pair.Family.IsSealed():
+			sums = append(sums, ArtifactSum{Descriptor: pair.Descriptor, Sum: NewSum([]byte(pair.Seal))})
 		default:
-			sums = append(sums, ArtifactSum{Descriptor: row.Descriptor, Sum: *row.child.Sum})
+			sums = append(sums, ArtifactSum{Descriptor: pair.Descriptor, Sum: *pair.child.Sum})
 		}
 	}
 	return sums, size, complete
@@ -153,10 +153,10 @@ func (v *verifier) detectSetIDForm() {
 		return
 	}
 
-	checksums := make([]string, 0, len(v.rows))
-	for i := range v.rows {
-		if row := &v.rows[i]; row.declared {
-			checksums = append(checksums, row.child.fileChecksum())
+	checksums := make([]string, 0, len(v.pairs))
+	for i := range v.pairs {
+		if pair := &v.pairs[i]; pair.declared {
+			checksums = append(checksums, pair.child.fileChecksum())
 		}
 	}
 

@@ -5,9 +5,9 @@ import (
 	"strings"
 )
 
-// artifactRow becomes one entry of Verification.Artifacts. It normally has both a declared artifact and
+// artifactPair becomes one entry of Verification.Artifacts. It normally has both a declared artifact and
 // a referenced child, but either can be missing.
-type artifactRow struct {
+type artifactPair struct {
 	Descriptor
 	declared bool
 	// ref is nil if there is no reference. child is also nil if the referenced object is not
@@ -21,34 +21,34 @@ type artifactRow struct {
 	findings
 }
 
-func (row *artifactRow) verdict() ArtifactVerdict {
-	v := ArtifactVerdict{Descriptor: row.Descriptor, Shared: row.shared}
-	v.State, v.Cause, v.Message = primaryFinding(row.list)
+func (pair *artifactPair) verdict() ArtifactVerdict {
+	v := ArtifactVerdict{Descriptor: pair.Descriptor, Shared: pair.shared}
+	v.State, v.Cause, v.Message = primaryFinding(pair.list)
 	v.Reason = v.Cause.Reason()
-	if row.ref != nil {
-		v.Kind = row.ref.Kind
-		v.Object = row.ref.Name
+	if pair.ref != nil {
+		v.Kind = pair.ref.Kind
+		v.Object = pair.ref.Name
 	}
-	if row.child == nil {
+	if pair.child == nil {
 		return v
 	}
 
-	v.UID = row.child.UID
-	if row.child.Sum == nil {
+	v.UID = pair.child.UID
+	if pair.child.Sum == nil {
 		return v
 	}
-	if row.child.family().IsSealed() {
-		v.Checksum = row.child.Checksum
+	if pair.child.family().IsSealed() {
+		v.Checksum = pair.child.Checksum
 		return v
 	}
 
-	v.Size = new(row.child.Sum.Size)
-	v.Checksum = row.child.fileChecksum()
+	v.Size = new(pair.child.Sum.Size)
+	v.Checksum = pair.child.fileChecksum()
 	return v
 }
 
-// checkReferences validates the reference lists and looks up each child once. It adds a row for
-// each valid reference. checkArtifacts later matches the rows with artifacts.
+// checkReferences validates the reference lists and looks up each child once. It starts a pair for
+// each valid reference. checkArtifacts later adds the artifact.
 func (v *verifier) checkReferences() {
 	refs := v.Checkpoint.References
 	if refs == nil {
@@ -70,15 +70,15 @@ func (v *verifier) checkReferences() {
 	}
 
 	seen := make(map[objectName]bool, len(refs.Lists))
-	v.rows = make([]artifactRow, 0, len(refs.Lists))
+	v.pairs = make([]artifactPair, 0, len(refs.Lists))
 	for i := range refs.Lists[:min(len(refs.Lists), MaxFiles)] {
 		ref := &refs.Lists[i]
 		object := objectName{ref.Kind, ref.Name}
 		if v.checkReference(ref, object, seen[object]) {
 			seen[object] = true
-			row := artifactRow{ref: ref, findings: findings{object: object}}
-			v.lookUpChild(&row)
-			v.rows = append(v.rows, row)
+			pair := artifactPair{ref: ref, findings: findings{object: object}}
+			v.lookUpChild(&pair)
+			v.pairs = append(v.pairs, pair)
 		}
 	}
 }
@@ -120,31 +120,31 @@ func (v *verifier) checkReference(ref *Reference, named objectName, repeated boo
 }
 
 // lookUpChild fetches the referenced child and runs the checks that do not need its artifact.
-func (v *verifier) lookUpChild(row *artifactRow) {
-	child, presence := v.Child(row.ref.Kind, row.ref.Name)
+func (v *verifier) lookUpChild(pair *artifactPair) {
+	child, presence := v.Child(pair.ref.Kind, pair.ref.Name)
 	cause, message := presence.cause()
 	switch presence {
 	case Present:
-		row.child = child
-		v.checkChild(row)
+		pair.child = child
+		v.checkChild(pair)
 	case Missing:
-		row.damaged(cause, "%s", message)
+		pair.damaged(cause, "%s", message)
 	default:
-		row.unknown(cause, "%s", message)
+		pair.unknown(cause, "%s", message)
 	}
 }
 
-func (v *verifier) checkChild(row *artifactRow) {
-	child := row.child
-	row.list = slices.Clone(child.findings)
-	if child.family().ReferenceList() != row.ref.List {
-		row.damaged(CauseFamilyMismatch, "the object stores family %s but is referenced in the list for family %s", child.family(), row.ref.List)
+func (v *verifier) checkChild(pair *artifactPair) {
+	child := pair.child
+	pair.list = slices.Clone(child.findings)
+	if child.family().ReferenceList() != pair.ref.List {
+		pair.damaged(CauseFamilyMismatch, "the object stores family %s but is referenced in the list for family %s", child.family(), pair.ref.List)
 	}
 	if child.Terminating {
-		row.damaged(CauseTerminating, "the object is being deleted")
+		pair.damaged(CauseTerminating, "the object is being deleted")
 	}
-	v.checkChildOwner(row)
-	v.checkChildName(row)
+	v.checkChildOwner(pair)
+	v.checkChildName(pair)
 }
 
 // checkChildOwner accepts the same two kinds of ownership as HAPTIC's loader:
@@ -152,19 +152,19 @@ func (v *verifier) checkChild(row *artifactRow) {
 //     controller owner.
 //   - A child of a single checkpoint, as HAPTIC 0.5 wrote them, names the checkpoint in its
 //     runtime-config label and in any of its owner references.
-func (v *verifier) checkChildOwner(row *artifactRow) {
+func (v *verifier) checkChildOwner(pair *artifactPair) {
 	summary := v.Checkpoint
-	attrs := row.child.attrs.Value()
+	attrs := pair.child.attrs.Value()
 	hasTemplateLabel := attrs.retainedFor == v.Template.UID
 	templateProblem := v.Template.OwnerProblem(attrs.owner, attrs.namespace)
-	row.shared = hasTemplateLabel && templateProblem == ""
-	if row.shared {
+	pair.shared = hasTemplateLabel && templateProblem == ""
+	if pair.shared {
 		return
 	}
 
 	checkpointLabel := LabelValue(summary.Name)
 	want := expectedOwner{KindCfg, summary.Namespace, summary.Name, summary.UID}
-	ownedByCheckpoint := slices.ContainsFunc(append([]Owner{attrs.owner}, row.child.owners...), func(o Owner) bool {
+	ownedByCheckpoint := slices.ContainsFunc(append([]Owner{attrs.owner}, pair.child.owners...), func(o Owner) bool {
 		return ownerProblem(o, attrs.namespace, want) == ""
 	})
 	if ownedByCheckpoint && attrs.runtimeConfig == checkpointLabel {
@@ -174,29 +174,29 @@ func (v *verifier) checkChildOwner(row *artifactRow) {
 	// The child is invalid. Describe the problem in terms of the kind of ownership that it
 	// resembles most. For example, a child with the template's label but no owner is a shared child that lost its owner.
 	namesCheckpoint := attrs.runtimeConfig == checkpointLabel || attrs.owner.Kind == KindCfg
-	row.shared = hasTemplateLabel || !namesCheckpoint
+	pair.shared = hasTemplateLabel || !namesCheckpoint
 	switch {
-	case row.shared && templateProblem != "":
-		row.damaged(CauseOwnerMismatch, "%s", templateProblem)
-	case row.shared:
-		row.mismatch(CauseChildLabelMismatch, "label retained-for", v.Template.UID, attrs.retainedFor)
+	case pair.shared && templateProblem != "":
+		pair.damaged(CauseOwnerMismatch, "%s", templateProblem)
+	case pair.shared:
+		pair.mismatch(CauseChildLabelMismatch, "label retained-for", v.Template.UID, attrs.retainedFor)
 	case !ownedByCheckpoint:
-		row.damaged(CauseOwnerMismatch, "%s", controllerProblem(attrs.owner, attrs.namespace, want))
+		pair.damaged(CauseOwnerMismatch, "%s", controllerProblem(attrs.owner, attrs.namespace, want))
 	default:
-		row.mismatch(CauseChildLabelMismatch, "label runtime-config", checkpointLabel, attrs.runtimeConfig)
+		pair.mismatch(CauseChildLabelMismatch, "label runtime-config", checkpointLabel, attrs.runtimeConfig)
 	}
 }
 
 // checkChildName verifies that the name ends with the content digest, followed by the suffix for
 // shared children or the checkpoint's own suffix.
-func (v *verifier) checkChildName(row *artifactRow) {
-	child := row.child
+func (v *verifier) checkChildName(pair *artifactPair) {
+	child := pair.child
 	if child.Sum == nil || !child.family().Valid() || child.lacksSeal() {
 		return
 	}
 
 	tail := sharedSuffix
-	if at := strings.LastIndex(v.Checkpoint.Name, retainedInfix); at >= 0 && !row.shared {
+	if at := strings.LastIndex(v.Checkpoint.Name, retainedInfix); at >= 0 && !pair.shared {
 		tail = v.Checkpoint.Name[at:]
 	}
 
@@ -216,6 +216,6 @@ func (v *verifier) checkChildName(row *artifactRow) {
 		computed = child.fileChecksum()
 	}
 	if !hasTail || !strings.HasSuffix(name, suffix(computed)) {
-		row.damaged(CauseChildNameMismatch, "metadata.name: expected suffix %s", quote(suffix(computed)+tail))
+		pair.damaged(CauseChildNameMismatch, "metadata.name: expected suffix %s", quote(suffix(computed)+tail))
 	}
 }
