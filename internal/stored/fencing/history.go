@@ -114,7 +114,8 @@ func (h *History) UnmarshalJSON(raw []byte) error {
 func (i Intent) Undone() (undone History) {
 	outputs := slices.DeleteFunc(slices.Clone(i.History), func(e HistoryEntry) bool { return e.Outcome == OutcomeRecovery })
 	wasRendered := i.Inputs.Release != ""
-	if wasRendered || len(outputs) == 0 || !outputs[0].Change.isRollback() {
+	newestIsRollback := len(outputs) > 0 && outputs[0].Change.isRollback()
+	if wasRendered || !newestIsRollback {
 		return nil
 	}
 

@@ -152,7 +152,7 @@ func (r *LeaderReport) Follow(stored *LeaderReport, now time.Time) {
 		}
 	}
 
-	if r.Routing == nil {
+	if hasOutput := r.Routing != nil; !hasOutput {
 		r.Routing = stored.Routing
 		r.EmptyBackends = stored.EmptyBackends
 		r.Held = stored.Held
@@ -218,13 +218,16 @@ func (r *LeaderReport) Supersedes(stored *LeaderReport) bool {
 	sameVerdicts := slices.EqualFunc(r.verdicts(), stored.verdicts(), func(a, b *Verdict) bool {
 		return a.Status == b.Status && a.Reason == b.Reason
 	})
-	sameVerdicts = sameVerdicts && r.Pin == stored.Pin
-	sameInputs := slices.EqualFunc(r.Held, stored.Held, func(a, b HeldChange) bool { return a.Input == b.Input && a.Reason == b.Reason })
-	sameInputs = sameInputs && slices.Equal(r.Waiting, stored.Waiting)
+	samePin := r.Pin == stored.Pin
+	sameHeld := slices.EqualFunc(r.Held, stored.Held, func(a, b HeldChange) bool { return a.Input == b.Input && a.Reason == b.Reason })
+	sameWaiting := slices.Equal(r.Waiting, stored.Waiting)
 	sameFleet := r.Holder == stored.Holder && r.Generation == stored.Generation && r.Source == stored.Source &&
 		r.UnlabeledPods == stored.UnlabeledPods
 	newRehearsal := r.Rehearsal != nil && r.Rehearsal.Supersedes(stored.Rehearsal)
-	return !sameVerdicts || !sameInputs || !sameFleet || newRehearsal || !slices.Equal(r.Drift, stored.Drift)
+	sameDrift := slices.Equal(r.Drift, stored.Drift)
+
+	isUnchanged := sameVerdicts && samePin && sameHeld && sameWaiting && sameFleet && sameDrift
+	return !isUnchanged || newRehearsal
 }
 
 // clearsErrorOf reports whether a pod of an earlier report had an error, and has none in r.
@@ -330,6 +333,8 @@ func Decode(text string) *LeaderReport {
 	return &r
 }
 
+// isValid reports whether a decoded report is safe to use: its statuses and reasons are valid in conditions, and the
+// times of its verdicts, held changes and pod creations can be encoded again.
 func (r *LeaderReport) isValid() bool {
 	verdicts := r.verdicts()
 	if rehearsal := r.Rehearsal; rehearsal != nil {
@@ -342,8 +347,10 @@ func (r *LeaderReport) isValid() bool {
 			return false
 		}
 	}
-	return !slices.ContainsFunc(r.Held, func(h HeldChange) bool { return !reasonSyntax.MatchString(h.Reason) || !isEncodable(h.Since) }) &&
-		!slices.ContainsFunc(r.Pods, func(p Pod) bool { return !isEncodable(p.Created) })
+
+	isInvalidHold := func(h HeldChange) bool { return !reasonSyntax.MatchString(h.Reason) || !isEncodable(h.Since) }
+	isInvalidPod := func(p Pod) bool { return !isEncodable(p.Created) }
+	return !slices.ContainsFunc(r.Held, isInvalidHold) && !slices.ContainsFunc(r.Pods, isInvalidPod)
 }
 
 // RehearsalVerdict converts the result of a rehearsal.

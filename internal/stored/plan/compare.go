@@ -34,6 +34,7 @@ func DifferOnlyInServers(a, b *Plan) bool {
 		case x == y, x.Path == OutcomesPath:
 			return true
 		}
+		// The configuration file may differ if it consists of the plan's sections, because sameSection compares those.
 		return x.Path == ConfigPath && sectionsCoverConfig(a, x) && sectionsCoverConfig(b, y)
 	}
 	sameMap := func(x, y Map) bool {
@@ -91,7 +92,7 @@ func hasCounterparts(servers, others []Server) bool {
 
 // fixedSettings returns s without the fields that DifferOnlyInServers allows to differ.
 func fixedSettings(s Server) Server {
-	if isAddress(s) {
+	if hasLiteralAddress(s) {
 		s.Address = ""
 	}
 	if len(s.Extra) == 0 {

@@ -37,8 +37,9 @@ func InheritsValidation(accepted *Plan, acceptedText []byte, next *Plan, nextTex
 	if !ok {
 		return false
 	}
-	// core is the configuration outside the backends.
-	return bytes.Equal(before.core, after.core) && inheritsFiles(accepted.Files, next.Files, nextText) && inheritsBackends(before, after)
+
+	sameOutsideBackends := bytes.Equal(before.core, after.core)
+	return sameOutsideBackends && inheritsFiles(accepted.Files, next.Files, nextText) && inheritsBackends(before, after)
 }
 
 // inheritsFiles reports whether the auxiliary files are identical, except for maps that are only
@@ -77,7 +78,7 @@ func isTextMap(text []byte, file string) bool {
 		at += from
 		from = at + len(base)
 		line := text[bytes.LastIndexByte(text[:at], '\n')+1 : at]
-		if bytes.HasPrefix(trim(line), comment) {
+		if bytes.HasPrefix(trim(line), commentPrefix) {
 			continue
 		}
 
@@ -129,7 +130,7 @@ func inheritsBackends(before, after *layout) bool {
 				extent = onlyServers
 			}
 		}
-		if !next.reusable || !accepted.covers(b.position, next) {
+		if !next.isReusable || !accepted.covers(b.position, next) {
 			return false
 		}
 
@@ -217,7 +218,7 @@ func (a *acceptedBackends) hasSeen(key settingsKey, servers []parsedServer) bool
 func (a *acceptedBackends) parse(name string) {
 	p := a.layout.backends[name]
 	b, ok := parseBackend(name, p.text)
-	if !ok || !b.reusable {
+	if !ok || !b.isReusable {
 		return
 	}
 
@@ -263,7 +264,7 @@ func (c changedBackends) referencedBy(l *layout) bool {
 			if word, _ := cutWord(line); string(word) == "server" {
 				break
 			}
-			if seen[string(line)] || bytes.HasPrefix(line, comment) {
+			if seen[string(line)] || bytes.HasPrefix(line, commentPrefix) {
 				continue
 			}
 

@@ -8,6 +8,11 @@ import (
 	"strings"
 )
 
+// This file parses just enough of a configuration for InheritsValidation, which decides whether "haproxy -c" can be skipped.
+//
+// The parser gives up on anything that it does not fully understand, because the two mistakes differ in cost. Giving
+// up needlessly costs one run of HAProxy. Accepting too much lets an invalid output pass as valid, and reach the pods.
+
 // layout is a configuration split into its backends and the remaining text.
 type layout struct {
 	// core is all text outside of backends, without blank lines and comments.
@@ -22,7 +27,7 @@ type backendSection struct {
 	text     []byte
 }
 
-var comment = []byte("#")
+var commentPrefix = []byte("#")
 
 // newLayout splits text along the plan's sections. It fails if the sections do not cover the text
 // in whole lines. It also fails on NUL bytes, which HAProxy rejects even in comments.
@@ -52,7 +57,7 @@ func newLayout(p *Plan, text []byte) (*layout, bool) {
 		}
 
 		for line := range bytes.Lines(piece) {
-			if line = trim(line); len(line) > 0 && !bytes.HasPrefix(line, comment) {
+			if line = trim(line); len(line) > 0 && !bytes.HasPrefix(line, commentPrefix) {
 				l.core = append(append(l.core, line...), '\n')
 			}
 		}
@@ -80,11 +85,14 @@ type parsedBackend struct {
 	// settings is the text of the backend without its name and its server lines.
 	settings string
 	servers  []parsedServer
-	// reusable is true if the settings are valid for any backend name and any servers.
-	reusable bool
+	// isReusable means that HAProxy's verdict depends neither on the backend's name nor on which servers it has, so it
+	// carries over to another backend with the same settings. For example, "mode http" is reusable. "use-server a" is not,
+	// because it needs the server a, and neither is a server with "id 1", because that value must be unique.
+	isReusable bool
 }
 
-// parsedServer is a server line without its address and weight.
+// parsedServer is a server line without its address and weight. parseServer validates those two itself, so they may
+// differ from those that HAProxy has accepted.
 type parsedServer struct{ name, keywords string }
 
 // reusableKeywords start lines that neither refer to a server nor have to be unique. A line with any other keyword is
@@ -100,13 +108,13 @@ var reusableKeywords = []string{
 // servers, all of which must have literal IP addresses.
 func parseBackend(name string, text []byte) (b parsedBackend, ok bool) {
 	var settings strings.Builder
-	b.reusable = true
+	b.isReusable = true
 	sawHeader := false
 	namesService := false
 	for line := range bytes.Lines(text) {
 		namesService = namesService || IsServiceComment(line)
 		line = trim(line)
-		if len(line) == 0 || bytes.HasPrefix(line, comment) {
+		if len(line) == 0 || bytes.HasPrefix(line, commentPrefix) {
 			continue
 		}
 
@@ -114,7 +122,8 @@ func parseBackend(name string, text []byte) (b parsedBackend, ok bool) {
 		switch {
 		case !sawHeader:
 			found, rest := cutWord(rest)
-			if string(word) != "backend" || string(found) != name || !isName(name) {
+			isExpectedHeader := string(word) == "backend" && string(found) == name
+			if !isExpectedHeader || !isName(name) {
 				return b, false
 			}
 
@@ -128,18 +137,21 @@ func parseBackend(name string, text []byte) (b parsedBackend, ok bool) {
 			}
 
 			b.servers = append(b.servers, server)
-			b.reusable = b.reusable && !hasUniqueKeyword(server.keywords)
+			b.isReusable = b.isReusable && !hasUniqueKeyword(server.keywords)
 		case len(b.servers) > 0: // a setting after a server
 			return b, false
 		default:
-			b.reusable = b.reusable && slices.Contains(reusableKeywords, string(word)) && !mayNameServer(rest)
+			b.isReusable = b.isReusable && slices.Contains(reusableKeywords, string(word)) && !mayNameServer(rest)
 			settings.Write(line)
 			settings.WriteByte('\n')
 		}
 	}
 
 	if namesService {
-		// For haproxy -c, such a backend gets a placeholder server, whose keywords are those of the default-server line.
+		// The backend gets its servers from the agent, and HAProxy checks some settings only on a server. "haproxy -c"
+		// therefore sees a placeholder server in place of the comment (see package check). Count that server here too, or
+		// the backend could inherit the verdict of one that was checked without any. It needs no keywords, because they are
+		// those of the default-server line, which is among the settings.
 		b.servers = append(b.servers, parsedServer{name: ServiceMarker})
 	}
 
@@ -154,7 +166,7 @@ func parseServer(line []byte) (s parsedServer, ok bool) {
 	name, line := cutWord(line)
 	address, line := cutWord(line)
 	endpoint, err := netip.ParseAddrPort(string(address))
-	isPlainEndpoint := err == nil && endpoint.Port() != 0 && isHost(endpoint.Addr())
+	isPlainEndpoint := err == nil && endpoint.Port() != 0 && isPlainUnicast(endpoint.Addr())
 	if !isPlainEndpoint || !isName(string(name)) {
 		return s, false
 	}
@@ -178,8 +190,9 @@ func hasUniqueKeyword(keywords string) bool {
 	})
 }
 
-// isHost reports whether a is a plain unicast address. HAProxy treats other addresses specially.
-func isHost(a netip.Addr) bool {
+// isPlainUnicast reports whether a is a unicast address without a zone. HAProxy treats other addresses, such as 0.0.0.0,
+// specially, so its verdict about one server does not carry over to them.
+func isPlainUnicast(a netip.Addr) bool {
 	broadcast := netip.AddrFrom4([4]byte{255, 255, 255, 255})
 	isUnicast := !a.IsUnspecified() && !a.IsMulticast() && a != broadcast
 	return isUnicast && a.Zone() == ""

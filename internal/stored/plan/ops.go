@@ -200,7 +200,7 @@ func (d *differ) diffFiles(before, after map[string]File) bool {
 	return true
 }
 
-// diffFile checks one changed file. before is the zero File if the file is new.
+// diffFile checks one changed file, and returns false if it needs a reload. before is the zero File if the file is new.
 func (d *differ) diffFile(before, after File) bool {
 	switch {
 	case !loadedByWorker(after):

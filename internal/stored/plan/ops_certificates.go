@@ -30,36 +30,37 @@ func IsBackendCA(path string) bool { return strings.HasPrefix(path, BackendCAPre
 // They precede all other operations, so that a host has its certificate before a map redirects it to HTTPS. Only the CA
 // files of backends are unloaded later, from d.unusedCAs.
 func (d *differ) diffCertificates(before, after map[string]File) bool {
-	var loads, lists []Operation
-	for name, now := range after {
-		was, exists := before[name]
-		if was == now {
+	var loads, listUpdates []Operation
+	for name, newFile := range after {
+		oldFile, exists := before[name]
+		if oldFile == newFile {
 			continue
 		}
 
-		isCRL := now.Kind == FileCA && path.Ext(name) == ".crl"
+		isCRL := newFile.Kind == FileCA && path.Ext(name) == ".crl"
+		mustFitInOneCommand := newFile.Kind == FileCert || isCRL
 		switch {
-		case now.Size > MaxPEMBytes && (now.Kind == FileCert || isCRL):
+		case mustFitInOneCommand && newFile.Size > MaxPEMBytes:
 			return false
-		case !exists && isRuntimeCertificate(now):
+		case !exists && isRuntimeCertificate(newFile):
 			loads = append(loads, Operation{Kind: OpCertAdd, Path: name})
-		case !exists && isRuntimeCA(now):
+		case !exists && isRuntimeCA(newFile):
 			loads = append(loads, Operation{Kind: OpCAAdd, Path: name})
-		case isRuntimeCertificate(was) && isRuntimeCertificate(now):
+		case isRuntimeCertificate(oldFile) && isRuntimeCertificate(newFile):
 			loads = append(loads, Operation{Kind: OpCertReplace, Path: name})
-		case d.isCRTListChange(was, now):
-			lists = append(lists, Operation{Kind: OpCRTListUpdate, Path: name})
+		case d.isCRTListChange(oldFile, newFile):
+			listUpdates = append(listUpdates, Operation{Kind: OpCRTListUpdate, Path: name})
 		}
 	}
 
 	deletes := unloadOperations(before, after)
-	for _, ops := range [][]Operation{loads, lists, deletes} {
+	for _, ops := range [][]Operation{loads, listUpdates, deletes} {
 		slices.SortFunc(ops, func(a, b Operation) int { return strings.Compare(a.Path, b.Path) })
 	}
 
 	var ops []Operation
-	for _, op := range slices.Concat(loads, lists, deletes) {
-		if needsReload(op, len(lists) > 0) {
+	for _, op := range slices.Concat(loads, listUpdates, deletes) {
+		if needsReload(op, len(listUpdates) > 0) {
 			return false
 		}
 
@@ -76,10 +77,10 @@ func (d *differ) diffCertificates(before, after map[string]File) bool {
 
 // unloadOperations returns the operations for the removed certificates and CA files, in no particular order.
 func unloadOperations(before, after map[string]File) (deletes []Operation) {
-	for name, was := range before {
-		if _, exists := after[name]; !exists && isRuntimeCertificate(was) {
+	for name, oldFile := range before {
+		if _, exists := after[name]; !exists && isRuntimeCertificate(oldFile) {
 			deletes = append(deletes, Operation{Kind: OpCertDelete, Path: name})
-		} else if !exists && isRuntimeCA(was) {
+		} else if !exists && isRuntimeCA(oldFile) {
 			deletes = append(deletes, Operation{Kind: OpCADelete, Path: name})
 		}
 	}

@@ -50,7 +50,12 @@ func (d *differ) removeBackends() bool {
 		before := d.from.Backends[name]
 		after := before
 		after.Servers = nil
-		if !d.isProfileOnly(before) || !d.diffServers(before, after) || !d.add(Operation{Kind: OpBackendDelete, Backend: name}) {
+		if !d.isProfileOnly(before) {
+			return false
+		}
+
+		// after has no servers, so diffServers deletes them all before the backend is deleted.
+		if !d.diffServers(before, after) || !d.add(Operation{Kind: OpBackendDelete, Backend: name}) {
 			return false
 		}
 	}
@@ -78,8 +83,9 @@ func onlyServersDiffer(before, after Backend) bool {
 	if !sameIdentity || !sameBalancing || !sameSettings {
 		return false
 	}
-	// If the text changed but the record did not, the text has settings that the record does not
-	// describe.
+
+	// The comments or the servers must explain why the text changed. If neither differs, the change is in a setting that the
+	// record does not describe.
 	return before.CommentsDigest != after.CommentsDigest || !reflect.DeepEqual(before.Servers, after.Servers)
 }
 
@@ -97,7 +103,7 @@ func (d *differ) diffServers(before, after Backend) bool {
 		return false
 	}
 
-	dynamic := hasDynamicServers(before) && hasDynamicServers(after)
+	canAddAndDelete := hasDynamicServers(before) && hasDynamicServers(after)
 	var adds, changes, deletes []Operation
 	for _, s := range after.Servers {
 		old, exists := beforeByName[s.Name]
@@ -110,7 +116,7 @@ func (d *differ) diffServers(before, after Backend) bool {
 			}
 
 			changes = append(changes, ops...)
-		case !dynamic || hasOwnSettings || !isAddress(s):
+		case !canAddAndDelete || hasOwnSettings || !hasLiteralAddress(s):
 			return false
 		default:
 			adds = append(adds, Operation{
@@ -124,7 +130,7 @@ func (d *differ) diffServers(before, after Backend) bool {
 		if _, exists := afterByName[s.Name]; exists {
 			continue
 		}
-		if !dynamic {
+		if !canAddAndDelete {
 			return false
 		}
 
@@ -177,7 +183,7 @@ func changeServer(backend Backend, before, after Server) ([]Operation, bool) {
 
 	var ops []Operation
 	if before.Address != after.Address || before.Port != after.Port {
-		if !isAddress(before) || !isAddress(after) {
+		if !hasLiteralAddress(before) || !hasLiteralAddress(after) {
 			return nil, false
 		}
 
@@ -209,8 +215,8 @@ func changeServer(backend Backend, before, after Server) ([]Operation, bool) {
 	return ops, defaultsAreSafe && areRuntimeSafe(after.Extra)
 }
 
-// isAddress reports whether a server has a literal IP address without a zone, and a valid port.
-func isAddress(s Server) bool {
+// hasLiteralAddress reports whether a server has a literal IP address without a zone, and a valid port.
+func hasLiteralAddress(s Server) bool {
 	address, err := netip.ParseAddr(s.Address)
 	hasValidPort := s.Port > 0 && s.Port <= 65535
 	return err == nil && address.Zone() == "" && hasValidPort
