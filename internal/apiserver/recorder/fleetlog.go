@@ -27,8 +27,7 @@ const (
 	contentCachedFor = 5 * time.Minute
 )
 
-// fleetLog records one template during one term, which here is a period in which this API server replica is active.
-// Only one worker uses it at a time.
+// fleetLog records one template during one activePeriod. Only one worker uses it at a time.
 //
 // Observations come from inbox. decide turns them into records, which move through the backlog to the store.
 // Whenever changes may have been missed, the log says so with a Gap record:
@@ -36,7 +35,7 @@ const (
 //   - sync adds one if the inbox has overflowed.
 //   - checkWatches and write add one after they have recovered from a failure.
 type fleetLog struct {
-	*term
+	*activePeriod
 	inbox *inbox
 	// id has no NamespaceUID until the log has resumed.
 	id record.Fleet
@@ -121,7 +120,7 @@ func (l *fleetLog) sync(ctx context.Context) {
 	}
 	if l.backlog.isEmpty() && l.watchFailedAt.IsZero() {
 		// The log is complete only up to this time, because newer records may still wait for a checkpoint or a watch event.
-		l.progress.set(l.inbox.template.UID, now.Add(-contentTimeout-streamLag))
+		l.recordedUntil.set(l.inbox.template.UID, now.Add(-contentTimeout-streamLag))
 	}
 }
 
@@ -130,10 +129,10 @@ func (l *fleetLog) hasResumed() bool { return l.id.NamespaceUID != "" }
 // start resumes the log, and accounts for the time since the previous recorder stopped.
 func (l *fleetLog) start(ctx context.Context) error {
 	in := l.inbox
-	namespace, err := l.owners.refresh(ctx, in.namespace)
-	gone := apierrors.IsNotFound(err) || apierrors.IsForbidden(err)
-	recreated := err == nil && namespace.CreationTimestamp.After(in.created)
-	if in.isClosed() && (gone || recreated) {
+	namespace, err := l.mirror.refresh(ctx, in.namespace)
+	namespaceGone := apierrors.IsNotFound(err) || apierrors.IsForbidden(err) // the server's Role is deleted with the namespace
+	namespaceRecreated := err == nil && namespace.CreationTimestamp.After(in.created)
+	if in.isClosed() && (namespaceGone || namespaceRecreated) {
 		l.closed = true // the observations must not be written to the log of a new namespace with the same name
 		return nil
 	}
@@ -147,7 +146,7 @@ func (l *fleetLog) start(ctx context.Context) error {
 	// The gap begins where the previous recorder's progress ends. If that is unknown, it begins contentTimeout before the
 	// last record, because that recorder may have been holding records back for so long.
 	since := in.recordingSince()
-	from, known := l.progress.get(in.template.UID)
+	from, known := l.recordedUntil.get(in.template.UID)
 	if !known || lastRecord.IsZero() {
 		from = lastRecord.Add(-contentTimeout)
 	}

@@ -70,7 +70,8 @@ func (h *health) observePin(now time.Time, pin *views.Pin) []views.Change {
 	change := describePin(now, pin)
 	wasPinned := h.pin.Reason == string(fleetstatus.ReasonPinned)
 	isRecorded := change.Summary == h.pin.Summary && change.Message == h.pin.Message
-	if isRecorded || pin == nil && !wasPinned {
+	staysUnpinned := pin == nil && !wasPinned
+	if isRecorded || staysUnpinned {
 		return nil
 	}
 
@@ -105,13 +106,13 @@ func (h *health) observeConditions(now time.Time, s *views.DeploymentIntentStatu
 		}
 
 		// Recoverable is briefly False after every deployment, until the checkpoint is stored. Do not record that.
-		pending := c.Type == views.ConditionRecoverable && s.Recovery == views.IntentPending
-		if pending && state.recorded != metav1.ConditionTrue {
+		awaitsCheckpoint := c.Type == views.ConditionRecoverable && s.Recovery == views.IntentPending
+		if awaitsCheckpoint && state.recorded != metav1.ConditionTrue {
 			continue // keep differsSince, or frequent deployments would prevent the record of the return to True
 		}
 
-		repeatsPin := c.Reason == string(fleetstatus.ReasonPinned)
-		if pending || repeatsPin || c.Status == state.recorded {
+		repeatsPin := c.Reason == string(fleetstatus.ReasonPinned) // observePin records the pin itself
+		if awaitsCheckpoint || repeatsPin || c.Status == state.recorded {
 			state.differsSince = time.Time{}
 			continue
 		}

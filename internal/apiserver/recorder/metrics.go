@@ -51,7 +51,7 @@ func (m *metrics) setFailure(ctx context.Context, task string, err error) {
 	}
 }
 
-// reset clears the gauges at the end of a term.
+// reset clears the gauges at the end of an activePeriod.
 func (m *metrics) reset() {
 	m.mu.Lock()
 	defer m.mu.Unlock()

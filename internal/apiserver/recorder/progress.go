@@ -30,28 +30,28 @@ type LeaseClient interface {
 	Update(ctx context.Context, lease *coordinationv1.Lease, opts metav1.UpdateOptions) (*coordinationv1.Lease, error)
 }
 
-// progress holds the Unix time up to which each template's log is complete, and shares it with the next recorder in a
+// logProgress holds the Unix time up to which each template's log is complete, and shares it with the next recorder in a
 // Lease. Without it, the Gap record of a restart would reach back to the last record, which can be weeks old.
-type progress struct {
+type logProgress struct {
 	mu    sync.Mutex
 	until map[types.UID]int64
 }
 
-func (p *progress) get(template types.UID) (until time.Time, known bool) {
+func (p *logProgress) get(template types.UID) (until time.Time, known bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	seconds, known := p.until[template]
 	return time.Unix(seconds, 0), known
 }
 
-func (p *progress) set(template types.UID, until time.Time) {
+func (p *logProgress) set(template types.UID, until time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.until[template] = until.Unix()
 }
 
 // sync merges the Lease and the times in memory.
-func (p *progress) sync(ctx context.Context, leases LeaseClient) error {
+func (p *logProgress) sync(ctx context.Context, leases LeaseClient) error {
 	lease, err := leases.Get(ctx, progressLease, metav1.GetOptions{})
 	if apierrors.IsNotFound(err) {
 		lease, err = leases.Create(ctx, &coordinationv1.Lease{ObjectMeta: metav1.ObjectMeta{Name: progressLease}}, metav1.CreateOptions{})
@@ -68,7 +68,7 @@ func (p *progress) sync(ctx context.Context, leases LeaseClient) error {
 
 // merge keeps the later of the stored and the in-memory time of each template, and returns the new annotation.
 // It ignores stored times in the future, which would hide a gap.
-func (p *progress) merge(annotation string, now time.Time) string {
+func (p *logProgress) merge(annotation string, now time.Time) string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	var stored map[types.UID]int64

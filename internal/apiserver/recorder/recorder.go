@@ -67,22 +67,24 @@ type Config struct {
 // Observe puts the states of each fleet into that fleet's inbox. A standby keeps only the latest one. On the active
 // replica, each inbox has a fleetLog, which a worker syncs to turn the observations into records.
 type Recorder struct {
-	config   Config
-	store    *store.Store
-	owners   *owners
-	progress *progress
-	metrics  *metrics
+	config  Config
+	store   *store.Store
+	metrics *metrics
+	// mirror copies the stored records into config.Cache, and tracks the UID of each namespace for that purpose.
+	mirror *cacheMirror
+	// recordedUntil is the time up to which each template's log is complete.
+	recordedUntil *logProgress
 
 	mu      sync.Mutex
 	inboxes map[types.NamespacedName]*inbox
-	// current is nil on a standby.
-	current *term
+	// period is nil on a standby.
+	period *activePeriod
 	// loadErr is nil if the last attempt to load the log succeeded.
 	loadErr error
 }
 
-// term is a period in which the replica is active. It is unrelated to the term of a controller.
-type term struct {
+// activePeriod holds the state that lasts from when the replica becomes active until it is a standby again.
+type activePeriod struct {
 	*Recorder
 	feed  Feed
 	queue workqueue.TypedDelayingInterface[*fleetLog]
@@ -94,14 +96,14 @@ var errNotLoaded = errors.New("this replica has not loaded it yet")
 func New(config Config) *Recorder {
 	r := &Recorder{
 		config: config, metrics: newMetrics(config.Metrics), inboxes: map[types.NamespacedName]*inbox{}, loadErr: errNotLoaded,
-		owners:   &owners{client: config.Namespaces, cache: config.Cache, uids: map[string]types.UID{}},
-		progress: &progress{until: map[types.UID]int64{}},
+		mirror:        &cacheMirror{client: config.Namespaces, cache: config.Cache, uids: map[string]types.UID{}},
+		recordedUntil: &logProgress{until: map[types.UID]int64{}},
 	}
 	r.store = store.New(store.Options{
 		Secrets: config.Secrets, KeyFile: config.KeyFile, Limits: config.Limits, Now: time.Now,
-		OnSet: r.owners.onSet, OnDelete: r.owners.onDelete, OnAppend: r.print,
+		OnSet: r.mirror.onSet, OnDelete: r.mirror.onDelete, OnAppend: r.print,
 	})
-	r.owners.store = r.store
+	r.mirror.store = r.store
 	return r
 }
 
@@ -130,8 +132,8 @@ func (r *Recorder) Observe(namespace, template string, o *inventory.Observation)
 	}
 	if o != nil {
 		r.inboxes[name] = &inbox{namespace: namespace, template: o.Status.Template, created: o.Created, latest: o}
-		if r.current != nil {
-			r.current.record(r.inboxes[name])
+		if r.period != nil {
+			r.period.record(r.inboxes[name])
 		}
 	}
 }
@@ -144,52 +146,52 @@ func (r *Recorder) Run(ctx context.Context, feed Feed, isActive func() bool) {
 		return ctx.Err() == nil
 	}
 	for await(isActive) {
-		t := &term{Recorder: r, feed: feed, queue: workqueue.NewTypedDelayingQueue[*fleetLog]()}
-		r.setTerm(t)
-		termCtx, stop := context.WithCancel(ctx)
+		p := &activePeriod{Recorder: r, feed: feed, queue: workqueue.NewTypedDelayingQueue[*fleetLog]()}
+		r.setPeriod(p)
+		periodCtx, stop := context.WithCancel(ctx)
 		var running sync.WaitGroup
-		running.Go(func() { t.run(termCtx) })
+		running.Go(func() { p.run(periodCtx) })
 		await(func() bool { return !isActive() })
 		stop()
-		t.queue.ShutDown()
+		p.queue.ShutDown()
 		running.Wait()
-		r.setTerm(nil)
+		r.setPeriod(nil)
 		r.metrics.reset()
 	}
 }
 
-func (r *Recorder) setTerm(t *term) {
+func (r *Recorder) setPeriod(p *activePeriod) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.current = t
+	r.period = p
 	r.loadErr = errNotLoaded
 	for _, in := range r.inboxes {
-		if t != nil {
-			t.record(in)
+		if p != nil {
+			p.record(in)
 		} else {
 			in.stop()
 		}
 	}
 }
 
-// record starts recording an inbox in this term, with a new fleetLog that the inbox puts on the work queue.
-func (t *term) record(in *inbox) {
-	l := &fleetLog{term: t, inbox: in}
-	in.start(func() { t.queue.Add(l) })
+// record starts recording an inbox in this period, with a new fleetLog that the inbox puts on the work queue.
+func (p *activePeriod) record(in *inbox) {
+	l := &fleetLog{activePeriod: p, inbox: in}
+	in.start(func() { p.queue.Add(l) })
 }
 
 // run maintains the log until ctx is done. It starts the workers once the log is loaded.
-func (t *term) run(ctx context.Context) {
+func (p *activePeriod) run(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
 	startWorkers := sync.OnceFunc(func() {
 		for range workers {
-			running.Go(func() { t.work(ctx) })
+			running.Go(func() { p.work(ctx) })
 		}
 	})
 	for {
 		delay := retryDelay
-		if loaded := t.maintain(ctx); loaded {
+		if loaded := p.maintain(ctx); loaded {
 			startWorkers()
 			delay = maintenancePeriod
 		}
@@ -199,9 +201,9 @@ func (t *term) run(ctx context.Context) {
 	}
 }
 
-func (t *term) work(ctx context.Context) {
+func (p *activePeriod) work(ctx context.Context) {
 	for {
-		l, shutdown := t.queue.Get()
+		l, shutdown := p.queue.Get()
 		if shutdown || ctx.Err() != nil {
 			return
 		}
@@ -211,61 +213,62 @@ func (t *term) work(ctx context.Context) {
 		l.sync(syncCtx)
 		cancel()
 		if !l.closed || !l.backlog.isEmpty() {
-			t.queue.AddAfter(l, tick)
+			p.queue.AddAfter(l, tick)
 		}
 
-		t.queue.Done(l)
+		p.queue.Done(l)
 	}
 }
 
 // maintain loads, verifies and prunes the log.
-func (t *term) maintain(ctx context.Context) (loaded bool) {
+func (p *activePeriod) maintain(ctx context.Context) (loaded bool) {
 	ctx, cancel := context.WithTimeout(ctx, taskTimeout)
 	defer cancel()
-	err := t.store.Sync(ctx)
-	t.metrics.setFailure(ctx, "load", err)
-	t.setLoadError(err)
+	err := p.store.Sync(ctx)
+	p.metrics.setFailure(ctx, "load", err)
+	p.setLoadError(err)
 	if err != nil {
 		return false
 	}
 
-	// Serving a log requires the current UID of its namespace (see owners). A fleetLog refreshes that UID while the
+	// Serving a log requires the current UID of its namespace (see cacheMirror). A fleetLog refreshes that UID while the
 	// template exists. Refresh it here for the logs whose template is gone.
-	unrecorded := sets.New[string]()
-	for _, fleet := range t.store.Fleets() {
-		if t.serves(fleet.Namespace) && !t.hasTemplate(fleet) {
-			unrecorded.Insert(fleet.Namespace)
+	namespacesToRefresh := sets.New[string]()
+	for _, fleet := range p.store.Fleets() {
+		if p.serves(fleet.Namespace) && !p.hasTemplate(fleet) {
+			namespacesToRefresh.Insert(fleet.Namespace)
 		}
 	}
 
-	for namespace := range unrecorded {
-		_, _ = t.owners.refresh(ctx, namespace) // a request for the namespace reports the error
+	for namespace := range namespacesToRefresh {
+		_, _ = p.mirror.refresh(ctx, namespace) // a request for the namespace reports the error
 	}
 
-	t.metrics.setFailure(ctx, "progress", t.progress.sync(ctx, t.config.Leases))
+	p.metrics.setFailure(ctx, "progress", p.recordedUntil.sync(ctx, p.config.Leases))
 
-	// Decide first, so that the store does not call back into the recorder.
-	gone := sets.New[record.Fleet]()
-	for _, fleet := range t.store.Fleets() {
-		if t.isGone(fleet) {
-			gone.Insert(fleet)
+	// Prune calls its callback while it holds the store's write lock, and isGone takes the locks of the recorder and the
+	// feed. Find the gone fleets beforehand, so that the callback needs no lock.
+	goneFleets := sets.New[record.Fleet]()
+	for _, fleet := range p.store.Fleets() {
+		if p.isGone(fleet) {
+			goneFleets.Insert(fleet)
 		}
 	}
 
-	t.metrics.setFailure(ctx, "prune", t.store.Prune(ctx, func(fleet record.Fleet) bool { return !gone.Has(fleet) }))
-	t.metrics.problems.Set(float64(len(t.store.Problems())))
+	p.metrics.setFailure(ctx, "prune", p.store.Prune(ctx, func(fleet record.Fleet) bool { return !goneFleets.Has(fleet) }))
+	p.metrics.problems.Set(float64(len(p.store.Problems())))
 	return true
 }
 
 // isGone reports whether a fleet is no longer recorded: its namespace was recreated or is not served, or its template
 // was deleted. A missing template proves a deletion only while the watches work.
-func (t *term) isGone(fleet record.Fleet) bool {
-	uid := t.owners.uidOf(fleet.Namespace)
+func (p *activePeriod) isGone(fleet record.Fleet) bool {
+	uid := p.mirror.uidOf(fleet.Namespace)
 	namespaceRecreated := uid != "" && uid != fleet.NamespaceUID
-	if namespaceRecreated || !t.serves(fleet.Namespace) {
+	if namespaceRecreated || !p.serves(fleet.Namespace) {
 		return true
 	}
-	return t.feed.FailingSince(fleet.Namespace).IsZero() && !t.hasTemplate(fleet)
+	return p.feed.FailingSince(fleet.Namespace).IsZero() && !p.hasTemplate(fleet)
 }
 
 func (r *Recorder) setLoadError(err error) {

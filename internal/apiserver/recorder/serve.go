@@ -26,7 +26,7 @@ func (r *Recorder) Check(ctx context.Context, namespace string) (warning string,
 		return "", err
 	}
 	if namespace != "" {
-		_, err := r.owners.refresh(ctx, namespace)
+		_, err := r.mirror.refresh(ctx, namespace)
 		if apierrors.IsForbidden(err) {
 			return "", fmt.Errorf("namespace %s was deleted, or lacks the API server's Role; an administrator can pass the log's Secrets to kubectl retained history -f: %w", namespace, err)
 		}
@@ -36,7 +36,7 @@ func (r *Recorder) Check(ctx context.Context, namespace string) (warning string,
 	}
 
 	for _, p := range r.store.Problems() {
-		inNamespace := p.Fleet.Namespace == namespace && p.Fleet.NamespaceUID == r.owners.uidOf(namespace)
+		inNamespace := p.Fleet.Namespace == namespace && p.Fleet.NamespaceUID == r.mirror.uidOf(namespace)
 		if namespace == "" || inNamespace {
 			return "the change log fails verification: " + clean(p.String()), nil
 		}
@@ -64,7 +64,7 @@ func (r *Recorder) Attest(v *views.RetainedCheckpoint, subject string) (views.En
 	if signer == nil {
 		return views.Envelope{}, fmt.Errorf("getting the key: %w", errNotLoaded)
 	}
-	fleet := record.Fleet{Namespace: v.Namespace, NamespaceUID: r.owners.uidOf(v.Namespace), Template: v.Status.Template.Name}
+	fleet := record.Fleet{Namespace: v.Namespace, NamespaceUID: r.mirror.uidOf(v.Namespace), Template: v.Status.Template.Name}
 	a := record.AttestationOf(v, subject, time.Now())
 	a.Head = r.store.Head(fleet).String()
 	return signer.Attest(a)

@@ -189,7 +189,8 @@ func (f *Feed) Check() error {
 
 	mayWaitForGatewayAPI := time.Since(f.started) < gatewayListTimeout
 	for _, w := range f.watchesFor(allKinds) {
-		if errors.Is(w.err, errNotListed) && (!w.ofGatewayAPI || mayWaitForGatewayAPI) {
+		mustWaitForList := !w.ofGatewayAPI || mayWaitForGatewayAPI
+		if mustWaitForList && errors.Is(w.err, errNotListed) {
 			return fmt.Errorf("watching %s: %w", w.resource, w.err)
 		}
 	}
@@ -208,7 +209,8 @@ func (f *Feed) Unwatched(name string) (resources []string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, w := range f.watchesFor(kind) {
-		if w.err != nil && (!w.ofGatewayAPI || servesGateways) {
+		isInUse := !w.ofGatewayAPI || servesGateways
+		if isInUse && w.err != nil {
 			resources = append(resources, w.resource)
 		}
 	}

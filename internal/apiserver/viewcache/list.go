@@ -43,8 +43,11 @@ func (c *Cache[V, P]) parseSelection(namespace string, opts *metainternalversion
 }
 
 func (c *Cache[V, P]) matches(s selection, obj P) bool {
-	return (s.namespace == "" || s.namespace == obj.GetNamespace()) && s.labels.Matches(labels.Set(obj.GetLabels())) &&
-		(s.fields.Empty() || s.fields.Matches(c.fieldsOf(obj)))
+	inNamespace := s.namespace == "" || s.namespace == obj.GetNamespace()
+	if !inNamespace || !s.labels.Matches(labels.Set(obj.GetLabels())) {
+		return false
+	}
+	return s.fields.Empty() || s.fields.Matches(c.fieldsOf(obj))
 }
 
 // List returns the matching views, sorted by namespace and name. An empty namespace means all

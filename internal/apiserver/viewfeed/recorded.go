@@ -12,6 +12,7 @@ func (f *Feed) FailingSince(namespace string) (since time.Time) {
 		}
 	}
 
+	// No watch fails, but changes can also be missed until the initial lists have completed.
 	if since.IsZero() && (!f.started || !f.isSynced(namespace)) {
 		return time.Now()
 	}

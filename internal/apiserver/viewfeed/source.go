@@ -132,7 +132,8 @@ func (s *source) run(ctx context.Context) {
 		case isAbsent(err):
 			missing++
 			delay = s.absentBackoff().Delay(missing)
-			if hasWatched && missing < absentThreshold {
+			mayBeTransient := hasWatched && missing < absentThreshold
+			if mayBeTransient {
 				s.feed.markFailing(s)
 			} else if s.feed.replace(s, nil, stateAbsent) {
 				logger.Info("CRD is not installed, continuing without it")
@@ -141,7 +142,8 @@ func (s *source) run(ctx context.Context) {
 			denied++
 			delay = forbiddenBackoff.Delay(denied)
 			canSplit := s.feed.canSplit(s)
-			if canSplit && (!hasWatched || denied >= splitThreshold) {
+			mayBeTransient := hasWatched && denied < splitThreshold
+			if canSplit && !mayBeTransient {
 				logger.Info("No cluster-wide permission, watching each namespace separately")
 				s.feed.split(s)
 				return
