@@ -251,7 +251,8 @@ func checkNoHAPTICController(pods []*corev1.Pod) error {
 	pods = slices.Clone(pods)
 	slices.SortFunc(pods, func(a, b *corev1.Pod) int { return strings.Compare(a.Name, b.Name) })
 	for _, pod := range pods {
-		if pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed || pod.Labels[labelComponent] != "controller" {
+		hasExited := pod.Status.Phase == corev1.PodSucceeded || pod.Status.Phase == corev1.PodFailed
+		if hasExited || pod.Labels[labelComponent] != "controller" {
 			continue
 		}
 

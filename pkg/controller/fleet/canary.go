@@ -82,11 +82,13 @@ func (f *Fleet) ChooseCanaryPod(ctx context.Context) (Pod, error) {
 		defer f.mu.Unlock()
 		return !f.awaitsReadyPod(pods), nil
 	})
-	ranked, deployed := f.rankCanaryPods()
+	ranked, hasDeployed := f.rankCanaryPods()
 	for _, c := range ranked {
-		if deployed {
+		if hasDeployed {
 			return c.pod, nil
 		}
+
+		// A bootstrap pod has no configuration that the canary could be compared with, so ask the pod what it runs.
 		if state, err := f.stateForCanary(ctx, c.pod); err == nil && state.Phase != api.PhaseBootstrap {
 			return c.pod, nil
 		}
@@ -111,14 +113,14 @@ func (f *Fleet) ServesNothing(ctx context.Context) bool {
 	})
 }
 
-// rankCanaryPods returns the pods to consider, best first. deployed reports whether the term has deployed an output.
+// rankCanaryPods returns the pods to consider, best first. hasDeployed reports whether the term has deployed an output.
 // If it has, the pods that have responded to it qualify. Otherwise the Ready pods do. Terminating pods never qualify.
-func (f *Fleet) rankCanaryPods() (ranked []rankedPod, deployed bool) {
+func (f *Fleet) rankCanaryPods() (ranked []rankedPod, hasDeployed bool) {
 	// Discovery is used instead of the members, which a new term may not have created yet.
 	pods, _ := f.deps.Pods()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	deployed = f.deployed != nil
+	hasDeployed = f.deployed != nil
 	awaitsReadyPod := f.awaitsReadyPod(pods)
 	for _, pod := range pods {
 		if pod.Terminating {
@@ -130,7 +132,10 @@ func (f *Fleet) rankCanaryPods() (ranked []rankedPod, deployed bool) {
 			m = &member{}
 		}
 
-		qualifies := deployed && m.responded || !deployed && !pod.Status.NotReady
+		qualifies := !pod.Status.NotReady
+		if hasDeployed {
+			qualifies = m.responded
+		}
 		if qualifies {
 			failing := m.failures > 0 || m.lastReceipt == nil
 			ranked = append(ranked, rankedPod{pod: pod, failing: failing, inconclusive: m.inconclusiveCanaries})
@@ -141,7 +146,7 @@ func (f *Fleet) rankCanaryPods() (ranked []rankedPod, deployed bool) {
 
 	// Skip pods that are not Ready while a Ready pod has yet to respond to the deployed output. On a pod that is
 	// not Ready, most probes already fail before the canary and are ignored, so the canary would prove little.
-	return slices.DeleteFunc(ranked, func(c rankedPod) bool { return c.pod.Status.NotReady && awaitsReadyPod }), deployed
+	return slices.DeleteFunc(ranked, func(c rankedPod) bool { return c.pod.Status.NotReady && awaitsReadyPod }), hasDeployed
 }
 
 // awaitsReadyPod reports whether the term has deployed an output, and its first attempt on a Ready pod has not ended.
@@ -155,8 +160,10 @@ func (f *Fleet) awaitsReadyPod(pods []Pod) bool {
 }
 
 type rankedPod struct {
-	pod          Pod
-	failing      bool
+	pod Pod
+	// failing means that the pod's applies fail, or that it has returned no receipt.
+	failing bool
+	// inconclusive is member.inconclusiveCanaries.
 	inconclusive int
 }
 
@@ -315,9 +322,13 @@ func (f *Fleet) runCanary(ctx context.Context, w *podWorker, pod Pod, run *canar
 	// A canary of the deployed output is a control experiment. If the pod rejects it, the pod itself is at fault.
 	failedControl := result.Outcome == fencing.CanaryRejected && f.deployed != nil && f.deployed.OutputID() == run.Output.OutputID()
 	wasObserved := run.observationEnded != nil
+	wasInterrupted := wasObserved && f.canary != run // the leader has ended or replaced the canary
+	passedOrLockedOut := result.Outcome == fencing.CanaryPassed || !result.Lockout.IsZero()
+
+	// Count the canaries that this pod left without a verdict, so that ChooseCanaryPod prefers another pod next time.
 	switch {
-	case wasObserved && f.canary != run: // an interruption is not the pod's fault
-	case wasObserved && (result.Outcome == fencing.CanaryPassed || !result.Lockout.IsZero()):
+	case wasInterrupted: // that is not the pod's fault
+	case wasObserved && passedOrLockedOut:
 		w.member.inconclusiveCanaries = 0 // earlier faults must not keep trials away from a busy pod
 	case result.Outcome == fencing.CanaryNotStarted, result.Outcome == fencing.CanaryUndecided, failedControl:
 		w.member.inconclusiveCanaries++
@@ -401,13 +412,14 @@ func (f *Fleet) canaryResultFromState(
 		return fencing.CanaryResult{}, false
 	}
 
+	podUnchanged := after.HAProxy == before.HAProxy && after.AppliedToken == before.AppliedToken
 	switch {
 	case after.AppliedToken == token && run.Output.runsOn(after) && after.InvariantViolation == "":
 		// The agent commits a canary only after it has passed.
 		return run.passed(ptr.Deref(after.LastApply, api.Result{}).Observation), true
 	case run.Output.rejectionFromState(after, before.LastApply) != nil:
 		return run.resultOf(pod, after.LastApply), true
-	case isStatusError(applyErr) && after.HAProxy == before.HAProxy && after.AppliedToken == before.AppliedToken:
+	case isStatusError(applyErr) && podUnchanged:
 		return notStarted(applyErr), true // the agent failed before the reload, for example on a full disk
 	}
 	return fencing.CanaryResult{}, false

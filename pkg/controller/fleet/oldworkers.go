@@ -12,11 +12,18 @@ const eventOldWorkerClosed = "OldWorkerClosed"
 
 // noteOldWorkers reports the last old worker that a pod's agent has closed. The caller must hold f.mu.
 func (f *Fleet) noteOldWorkers(m *member, state *api.State) {
-	// Skip an eviction that is known, or so old that a drift check of the previous leader has found it.
 	last := state.LastEviction
-	if last == nil || !last.At.After(m.evictedAt) || m.discoveredAt.Sub(last.At) > f.settings.DriftInterval {
+	if last == nil {
 		return
 	}
+
+	// Report each eviction once. The previous leader's drift checks have found those from long before the pod's discovery.
+	reportedInThisTerm := !last.At.After(m.evictedAt)
+	reportedByPreviousLeader := m.discoveredAt.Sub(last.At) > f.settings.DriftInterval
+	if reportedInThisTerm || reportedByPreviousLeader {
+		return
+	}
+
 	m.evictedAt = last.At
 	const format = "At %s, pod %s reached its limit on old HAProxy workers, and closed one that had %d open requests or tunnels; " +
 		"reload less often, or raise the agent's --max-old-workers"

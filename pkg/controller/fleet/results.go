@@ -107,7 +107,8 @@ func (f *Fleet) noteEarlierResults(w *podWorker, next *Prepared, state *api.Stat
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	m := w.member
-	if m.scheduled && m.attempted != nil && m.attempted != next {
+	scheduledEarlierOutput := m.scheduled && m.attempted != nil && m.attempted != next
+	if scheduledEarlierOutput {
 		if err := m.attempted.rejectionFromState(state, nil); err != nil {
 			f.noteResult(w, m.attempted, err)
 		}

@@ -104,7 +104,8 @@ func (s *objectCache) get(listed metav1.Object) *storedObject {
 func (s *objectCache) prune(selector labels.Selector, found []*storedObject, needed sets.Set[objectKey]) {
 	names := make(sets.Set[string], len(found))
 	for _, object := range found {
-		if needed == nil || needed.Has(object.key()) || !isRetained(object) {
+		isUnneededFile := needed != nil && !needed.Has(object.key()) && isRetained(object)
+		if !isUnneededFile {
 			names.Insert(object.GetName())
 		}
 	}

@@ -114,7 +114,7 @@ func (e *encodedOutput) file(d checkpoint.Descriptor) *encodedFile {
 func compressToFit(content []byte, threshold int64, limit int) (text string, compressed bool) {
 	text, compressed = checkpoint.EncodeContent(content, threshold)
 	if !compressed && threshold > 0 && jsonSize(text) > limit {
-		return checkpoint.EncodeContent(content, 1)
+		return checkpoint.EncodeContent(content, 1) // the lowest threshold that does not disable compression
 	}
 	return text, compressed
 }

@@ -121,7 +121,8 @@ func (p *Publisher) collectEntries(now time.Time) {
 	wasPending := p.statuses.pending()
 	p.statuses.update(p.entries, p.pods)
 	clear(p.entries)
-	if p.statuses.pending() && !wasPending && p.statusThrottle.next.Before(now.Add(entryBatchDelay)) {
+	becamePending := p.statuses.pending() && !wasPending
+	if becamePending && p.statusThrottle.next.Before(now.Add(entryBatchDelay)) {
 		p.statusThrottle.next = now.Add(entryBatchDelay)
 	}
 }

@@ -93,11 +93,11 @@ func (s *podStatusTracker) unreadFiles(kind *kindClient) (files []*storedObject)
 // means that the fleet is not known yet.
 func (s *podStatusTracker) update(entries map[string]v1alpha1.PodDeploymentStatus, pods map[string]string) {
 	for pod, entry := range entries {
-		// Ignore a no-op deployment that changes only the mode.
-		was := s.entries[pod]
-		same := entry
-		same.Mode = was.Mode
-		if entry.Mode == v1alpha1.ModeNoop && reflect.DeepEqual(was, same) {
+		// Ignore a no-op deployment that changes only the mode, because a dirty entry causes a write.
+		previous := s.entries[pod]
+		withPreviousMode := entry
+		withPreviousMode.Mode = previous.Mode
+		if entry.Mode == v1alpha1.ModeNoop && reflect.DeepEqual(previous, withPreviousMode) {
 			continue
 		}
 
@@ -115,7 +115,7 @@ func (s *podStatusTracker) update(entries map[string]v1alpha1.PodDeploymentStatu
 
 	maps.DeleteFunc(s.entries, func(_ string, entry v1alpha1.PodDeploymentStatus) bool { return isGone(entry, pods) })
 	maps.DeleteFunc(s.dirty, func(pod string, _ bool) bool { _, known := s.entries[pod]; return !known })
-	maps.DeleteFunc(s.applied, func(_ appliedKey, was appliedEntry) bool { return isGone(was.entry, pods) })
+	maps.DeleteFunc(s.applied, func(_ appliedKey, previous appliedEntry) bool { return isGone(previous.entry, pods) })
 }
 
 // pending reports whether there is work to do before the next periodic resync.
@@ -168,22 +168,24 @@ func (s *podStatusTracker) entryToApply(
 	reportedAgain := key.kind == v1alpha1.KindCfg && s.dirty[pod]
 	if key.kind != v1alpha1.KindCfg {
 		file := s.files[key]
-		if file.uid != target.GetUID() || entry.Checksum != outputChecksum || entry.LastError != "" {
+		isPublishedFile := file.uid == target.GetUID()
+		podRunsOutput := entry.Checksum == outputChecksum && entry.LastError == ""
+		if !isPublishedFile || !podRunsOutput {
 			return entry, false
 		}
 
 		entry = v1alpha1.PodDeploymentStatus{PodName: pod, PodUID: entry.PodUID, Checksum: file.checksum}
 	}
 
-	was, known := s.applied[appliedKey{pod: pod, object: key}]
-	if !known || !reflect.DeepEqual(was.entry, entry) {
+	previous, known := s.applied[appliedKey{pod: pod, object: key}]
+	if !known || !reflect.DeepEqual(previous.entry, entry) {
 		return entry, true
 	}
 	if target.isUnread() {
-		firstInResync := resync && was.resync != s.resyncs
-		return entry, !was.rejected && (reportedAgain || firstInResync)
+		firstInResync := resync && previous.resync != s.resyncs
+		return entry, !previous.rejected && (reportedAgain || firstInResync)
 	}
-	return entry, !was.rejected && (reportedAgain || !was.presentIn(target))
+	return entry, !previous.rejected && (reportedAgain || !previous.presentIn(target))
 }
 
 // presentIn reports whether target is the same object, and still has the entry and its managed fields unchanged.

@@ -27,7 +27,7 @@ import (
 func (p *Publisher) promote(ctx context.Context, pub *checkpointPublication) (changed bool, err error) {
 	cfg := pub.checkpoint
 	previous, entries := convert.PointersAndPods(pub.ordinary)
-	own, err := p.dropInherited(ctx, previous)
+	ownPointers, err := p.dropInherited(ctx, previous)
 	if err != nil {
 		return false, fmt.Errorf("promote checkpoint %s: %w", cfg.Name, err)
 	}
@@ -40,7 +40,7 @@ func (p *Publisher) promote(ctx context.Context, pub *checkpointPublication) (ch
 
 	// 1. Build the list of all pointers, newest first.
 	policy := p.retentionPolicy(intent, entries)
-	dated := slices.Clone(own)
+	dated := slices.Clone(ownPointers)
 	if len(dated) > 0 && p.clients.Mode().KeepsHistory() {
 		dated[0].ReplacedAt = policy.Now // NextPointers clears it if the pointer stays first.
 	}
@@ -49,8 +49,8 @@ func (p *Publisher) promote(ctx context.Context, pub *checkpointPublication) (ch
 	p.mu.Lock()
 	position := p.receipts.position(others, pub.receipt.sequence)
 
-	// settled means that this checkpoint has been the newest one for retiredSecretGrace.
-	settled := position == 0 && p.receipts.newest == pub.receipt.key && time.Since(p.promotedAt) >= retiredSecretGrace
+	// Once this checkpoint has been the newest one for retiredSecretGrace, its predecessor may be dropped for its secrets.
+	graceHasPassed := position == 0 && p.receipts.newest == pub.receipt.key && time.Since(p.promotedAt) >= retiredSecretGrace
 	p.mu.Unlock()
 
 	replacesNewest := position == 0 && len(previous) > 0 && previous[0].Name != pointer.Name
@@ -61,7 +61,7 @@ func (p *Publisher) promote(ctx context.Context, pub *checkpointPublication) (ch
 	all := slices.Insert(others, position, pointer)
 
 	// 2. Apply the retention policy, and write the list if it has changed.
-	policy.DropPredecessor = settled && p.hasRetiredSecrets(pub)
+	policy.DropPredecessor = graceHasPassed && p.hasRetiredSecrets(pub)
 	kept, dropped := checkpoint.NextPointers(all[0], all[1:], policy)
 	changed = !slices.Equal(kept, previous)
 	if changed {

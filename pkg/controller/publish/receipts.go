@@ -112,9 +112,9 @@ func (q *receiptQueue) latest() *receipt {
 	return last
 }
 
-// newestRejected reports whether the receipt with the highest sequence was rejected permanently. It is unrelated to q.newest.
-func (q *receiptQueue) newestRejected() bool {
-	last := q.latest()
+// isLastReceiptRejected reports whether the receipt with the highest sequence was rejected permanently.
+func (q *receiptQueue) isLastReceiptRejected() bool {
+	last := q.latest() // it skips rejected receipts
 	return slices.ContainsFunc(q.queue, func(r receipt) bool {
 		return r.rejected && (last == nil || r.sequence > last.sequence)
 	})

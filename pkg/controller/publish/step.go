@@ -49,10 +49,11 @@ const (
 func (p *Publisher) step(ctx context.Context) time.Duration {
 	p.mu.Lock()
 	blocked := p.blocked
-	unstored := p.receipts.hasUnstored()
+	hasUnstoredReceipt := p.receipts.hasUnstored()
 	p.mu.Unlock()
 	publications := []func(context.Context) time.Duration{p.syncOutputIfDue, p.syncCheckpointsIfDue}
-	if unstored && p.publishedOutput != nil && p.clients.Mode().ExpeditesCheckpoints() {
+	hasOrdinaryOutput := p.publishedOutput != nil
+	if hasUnstoredReceipt && hasOrdinaryOutput && p.clients.Mode().ExpeditesCheckpoints() {
 		// The fleet is not recoverable until the checkpoint is stored. That only requires that some ordinary output
 		// exists, to hold the pointer.
 		slices.Reverse(publications)
@@ -96,7 +97,7 @@ func receiptWaitFor(o *checkpoint.Output) time.Duration {
 func (p *Publisher) syncCheckpointsIfDue(ctx context.Context) time.Duration {
 	p.mu.Lock()
 	hasReceipts := p.receipts.latest() != nil
-	unstored := p.receipts.hasUnstored()
+	hasUnstoredReceipt := p.receipts.hasUnstored()
 	p.mu.Unlock()
 	if !hasReceipts {
 		return verifyInterval
@@ -106,7 +107,7 @@ func (p *Publisher) syncCheckpointsIfDue(ctx context.Context) time.Duration {
 	if p.clients.Mode().ExpeditesCheckpoints() {
 		interval = p.checkpointWait
 	}
-	return p.checkpointThrottle.runIfDue(unstored, interval, verifyInterval, func() error {
+	return p.checkpointThrottle.runIfDue(hasUnstoredReceipt, interval, verifyInterval, func() error {
 		began := time.Now()
 		before := p.clients.writtenBytes()
 		err := p.syncCheckpoints(ctx)
@@ -135,17 +136,18 @@ func (s Settings) waitAfterCheckpoint(written int64, took time.Duration) time.Du
 // not cleared until a newer output is stored. A quota that leaves no room is also reported immediately.
 func (p *Publisher) reportCheckpointResult(ctx context.Context, now time.Time, err error) {
 	p.mu.Lock()
-	newestRejected := p.receipts.newestRejected()
+	isLastReceiptRejected := p.receipts.isLastReceiptRejected()
 	p.mu.Unlock()
 	if ctx.Err() != nil || errors.Is(err, errBlocked) || errors.Is(err, fencing.ErrFenced) {
 		return
 	}
-	if err == nil && newestRejected {
+	if err == nil && isLastReceiptRejected {
 		return // success would clear the reported rejection
 	}
 
-	persists := p.checkpointThrottle.failures > 0 && now.Sub(p.checkpointThrottle.failingSince) >= failureGracePeriod
-	if err == nil || errors.Is(err, errRejected) || errors.Is(err, errNoRoom) || persists {
+	outlastsGracePeriod := p.checkpointThrottle.failures > 0 && now.Sub(p.checkpointThrottle.failingSince) >= failureGracePeriod
+	reportAtOnce := err == nil || errors.Is(err, errRejected) || errors.Is(err, errNoRoom)
+	if reportAtOnce || outlastsGracePeriod {
 		p.sink.OnCheckpointResult(err)
 	}
 }
@@ -261,10 +263,10 @@ func (p *Publisher) recordResult(ctx context.Context, what string, changed bool,
 func (p *Publisher) flushOnce(ctx context.Context) error {
 	p.mu.Lock()
 	accepted := p.accepted
-	due := p.receipts.hasUnstored()
-	newestRejected := p.receipts.newestRejected()
+	hasUnstoredReceipt := p.receipts.hasUnstored()
+	isLastReceiptRejected := p.receipts.isLastReceiptRejected()
 	p.mu.Unlock()
-	if due {
+	if hasUnstoredReceipt {
 		if err := p.syncCheckpoints(ctx); err != nil {
 			return err
 		}
@@ -274,7 +276,7 @@ func (p *Publisher) flushOnce(ctx context.Context) error {
 			return err
 		}
 	}
-	if newestRejected {
+	if isLastReceiptRejected {
 		return fmt.Errorf("store the checkpoint of the newest receipt: %w", errRejected)
 	}
 	return nil

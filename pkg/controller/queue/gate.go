@@ -233,6 +233,11 @@ func (m *Machine) mayHaveRefusal() bool {
 	if m.base.Template == m.latest.Newest.Template {
 		return false
 	}
+
 	failure := m.templateFailure()
-	return failure == nil || failure.Override != "" || failure.Reason == build.ReasonCheckUnfinished
+	if failure == nil || failure.Reason == build.ReasonCheckUnfinished {
+		return true // the newest template has no verdict yet
+	}
+	canBeOverridden := failure.Override != ""
+	return canBeOverridden
 }

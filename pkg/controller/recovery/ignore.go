@@ -97,9 +97,13 @@ func ignoreCanaryPod(observed []observation, templateUID string, record *fencing
 	}
 }
 
-// ignorePodsBehind marks the pods as ignored that the intended plan has not reached. position must be authentic or zero.
+// ignorePodsBehind marks the pods as ignored that the intended plan has not reached: they got another plan before
+// position, which is the epoch and sequence at which the intent was recorded.
 // A pod that got another plan at or after that position still blocks recovery, because the intent is then outdated.
 // For example, etcd was restored, or someone has replayed an earlier intent.
+//
+// Pass the intent's position only if its signature is valid, because a forged high position would make every pod look
+// behind. Otherwise pass zero. No token is before zero, so no pod is then ignored.
 func ignorePodsBehind(observed []observation, templateUID, planID string, position fencing.Position) {
 	recorded := api.Token{LeaderEpoch: position.Epoch, RenderSeq: position.Sequence}
 	for i := range observed {
