@@ -111,16 +111,18 @@ func checkTemplate(ctx context.Context, client dynamic.Interface, name cache.Obj
 
 	ready := meta.FindStatusCondition(template.Status.Conditions, v1alpha1.ConditionReady)
 	stalled := meta.FindStatusCondition(template.Status.Conditions, v1alpha1.ConditionStalled)
-	reported := report.TemplateUID == string(template.UID) && report.Generation == template.Generation
+	isReportCurrent := report.TemplateUID == string(template.UID) && report.Generation == template.Generation
+	isConditionCurrent := ready != nil && ready.ObservedGeneration == template.Generation
+	isStalled := stalled != nil && stalled.Status == metav1.ConditionTrue
 	switch {
-	case !reported || ready == nil || ready.ObservedGeneration != template.Generation:
+	case !isReportCurrent || !isConditionCurrent:
 		return fmt.Errorf("the leader has not reported on generation %d", template.Generation)
-	case stalled != nil && stalled.Status == metav1.ConditionTrue && report.InUse.IsFalse():
+	case isStalled && report.InUse.IsFalse():
 		return fmt.Errorf("%w: %s: %s", errRejected, stalled.Reason, stalled.Message)
 	case ready.Status != metav1.ConditionTrue:
 		return fmt.Errorf("%s: %s", ready.Reason, ready.Message)
 	case ready.Reason == string(fleetstatus.ReasonScaledToZero) && report.Rendering.IsTrue() && !report.InUse.IsFalse():
-		return nil // the generation is not in use until its canary has a pod
+		return nil // without pods, no canary can run, so waiting for InUse would only time out
 	case !report.InUse.IsTrue():
 		return fmt.Errorf("%s: %s", report.InUse.Reason, report.InUse.Message)
 	}
@@ -138,7 +140,10 @@ func reportOfUpdatedLeader(ctx context.Context, client dynamic.Interface, templa
 	if err != nil {
 		return nil, err
 	}
-	if status := deployment.Status; status.ObservedGeneration != deployment.Generation || status.UpdatedReplicas != status.Replicas {
+
+	status := deployment.Status
+	isRolledOut := status.ObservedGeneration == deployment.Generation && status.UpdatedReplicas == status.Replicas
+	if !isRolledOut {
 		return nil, errors.New("the controllers are being replaced")
 	}
 
@@ -155,7 +160,7 @@ func reportOfUpdatedLeader(ctx context.Context, client dynamic.Interface, templa
 
 	podName, _, _ := strings.Cut(report.Holder, "_") // see election.NewIdentity
 
-	// Any remaining pod of an earlier revision is terminating.
+	// After the rollout, any remaining pod of an earlier revision is terminating. So a leader that is not must be updated.
 	leader, err := getObject[corev1.Pod](ctx, client, corev1.SchemeGroupVersion.WithResource("pods"), template.Namespace, podName)
 	if err != nil {
 		return nil, fmt.Errorf("finding the leader: %w", err)

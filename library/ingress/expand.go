@@ -26,10 +26,11 @@ import (
 // expanded again, or written to the cluster. Clearing Ingress turns it into a custom template.
 func Expand(spec *v1alpha1.HAProxyTemplateConfigSpec, namespace string) (*v1alpha1.HAProxyTemplateConfigSpec, error) {
 	isCustom := spec.HAProxyConfig.Template != ""
+	usesLibrary := spec.Ingress != nil
 	switch {
 	case len(spec.Problems) > 0:
 		return nil, errors.New(strings.Join(spec.Problems, "; "))
-	case isCustom == (spec.Ingress != nil):
+	case isCustom == usesLibrary: // both or neither
 		return nil, errors.New("spec: set exactly one of ingress and haproxyConfig")
 	case isCustom:
 		return spec, nil
@@ -118,6 +119,8 @@ func nameConflict(field, name string) error {
 // watches returns the resources that the library reads. EndpointSlices need no entry: they are streamed to the
 // proxies, or watched with the Services in strict mode.
 func watches(watch v1alpha1.IngressWatch, options *parse.Options, namespace string) map[string]v1alpha1.WatchedResource {
+	// If only some namespaces are watched, add those of the objects of that kind which the settings name, such as the
+	// default certificate. The kind "" adds none.
 	namespacesFor := func(kind string) []string {
 		if len(watch.Namespaces) == 0 {
 			return []string{"*"}

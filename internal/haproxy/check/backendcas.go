@@ -17,6 +17,7 @@ import (
 // such a file to use. For example, it can free the host of a route.
 func (c *Checker) findRejectedBackendCAs(ctx context.Context, output *checkpoint.Output) (rejected map[[sha256.Size]byte]string) {
 	files := slices.DeleteFunc(slices.Clone(output.Artifacts), func(a checkpoint.Artifact) bool { return !plan.IsBackendCA(a.RuntimePath) })
+	// Check a minimal configuration with one backend for each file, and read the paths of the rejected files from the alerts.
 	for batch := range slices.Chunk(files, maxFatalErrors) {
 		trial := &checkpoint.Output{Configuration: []byte(skipSystemCAs + "    default-path config\n"), Artifacts: batch, Plan: output.Plan}
 		contents := map[string][]byte{}

@@ -30,7 +30,7 @@ func (c *Checker) checkInBatches(ctx context.Context, version string, lists *crt
 
 	// This holds for any configuration that is regular enough for its routes to be omitted.
 	configuration := lists.output.Configuration
-	if !plan.InheritsValidation(&lists.rest, configuration, &lists.rest, configuration) {
+	if !plan.InheritsValidation(&lists.remainingPlan, configuration, &lists.remainingPlan, configuration) {
 		return Validation{}, false
 	}
 

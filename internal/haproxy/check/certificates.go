@@ -78,13 +78,13 @@ type crtLists struct {
 	listedOnly map[string]bool
 	byKey      map[entryKey]crtListEntry
 	files      map[string][]byte
-	// named has every word of the configuration that may be the base name of a file, or refer to a backend.
-	named map[string]bool
+	// namedInConfig has every word of the configuration that may be the base name of a file, or refer to a backend.
+	namedInConfig map[string]bool
 	// settings is a hash of everything, apart from a line and its files, that decides whether HAProxy accepts the line.
 	settings [sha256.Size]byte
-	// rest is the output's plan without its independentFiles.
+	// remainingPlan is the output's plan without its independentFiles.
 	// Comparing it between two outputs shows whether anything other than the crt-lists needs a check.
-	rest plan.Plan
+	remainingPlan plan.Plan
 	// digests is nil except in a result of onlyDigests.
 	digests sets.Set[[sha256.Size]byte]
 }
@@ -112,7 +112,7 @@ func parseCRTLists(output *checkpoint.Output, known map[entryKey]crtListEntry) (
 	}
 
 	lists = &crtLists{
-		output: output, files: files, named: named, entries: map[string][]crtListEntry{},
+		output: output, files: files, namedInConfig: named, entries: map[string][]crtListEntry{},
 		listedOnly: make(map[string]bool, len(files)), byKey: make(map[entryKey]crtListEntry, len(known)),
 	}
 	clientCAFiles, ok := lists.addEntries(listPaths, known)
@@ -129,8 +129,9 @@ func parseCRTLists(output *checkpoint.Output, known map[entryKey]crtListEntry) (
 	}
 
 	lists.settings = [sha256.Size]byte(settings.Sum(nil))
-	lists.rest = *output.Plan
-	lists.rest.Files = slices.DeleteFunc(slices.Clone(output.Plan.Files), func(f plan.File) bool { return independent[f.Path] })
+	lists.remainingPlan = *output.Plan
+	isIndependent := func(f plan.File) bool { return independent[f.Path] }
+	lists.remainingPlan.Files = slices.DeleteFunc(slices.Clone(output.Plan.Files), isIndependent)
 	return lists, true
 }
 
@@ -206,7 +207,7 @@ func (l *crtLists) addEntries(listPaths map[string]bool, known map[entryKey]crtL
 	clientCAFiles = map[string]bool{}
 	for list := range listPaths {
 		content, exists := l.files[list]
-		if !exists || l.named[path.Base(list)] {
+		if !exists || l.namedInConfig[path.Base(list)] {
 			return nil, false
 		}
 
@@ -226,7 +227,7 @@ func (l *crtLists) addEntries(listPaths map[string]bool, known map[entryKey]crtL
 			if entry.certificate != "" {
 				clientCAFiles[entry.caFile] = true
 				clientCAFiles[entry.crlFile] = true
-				l.listedOnly[entry.certificate] = !l.named[path.Base(entry.certificate)]
+				l.listedOnly[entry.certificate] = !l.namedInConfig[path.Base(entry.certificate)]
 			}
 
 			l.entries[list] = append(l.entries[list], entry)
@@ -250,7 +251,7 @@ func (l *crtLists) independentFiles(listPaths, clientCAFiles map[string]bool) ma
 	independent := make(map[string]bool, len(l.files))
 	for _, a := range l.output.Artifacts {
 		file := a.RuntimePath
-		if l.named[path.Base(file)] {
+		if l.namedInConfig[path.Base(file)] {
 			continue // the configuration may load it for any purpose
 		}
 
@@ -270,6 +271,7 @@ func describesRoutes(a *checkpoint.Artifact) bool {
 // sharedWith returns a function that is true for those of l's lines that other has too, with the same files and settings.
 func (l *crtLists) sharedWith(other *crtLists) func(crtListEntry) bool {
 	if other.digests != nil {
+		// other is a result of onlyDigests, so it has no files to compare.
 		return func(e crtListEntry) bool { return l.settings == other.settings && other.digests.Has(l.digestOf(e)) }
 	}
 
@@ -302,15 +304,15 @@ func (l *crtLists) digestOf(e crtListEntry) [sha256.Size]byte {
 // is the default certificate. If a line is omitted, skipSystemCAs is appended to the configuration. Line numbers do not change.
 func (l *crtLists) without(accepted func(crtListEntry) bool) (reduced *checkpoint.Output, skipped int) {
 	contents := map[string][]byte{}
-	needed := map[string]bool{}
+	neededCertificates := map[string]bool{}
 	for list, entries := range l.entries {
-		first := slices.IndexFunc(entries, func(e crtListEntry) bool { return e.certificate != "" })
+		defaultCertAt := slices.IndexFunc(entries, func(e crtListEntry) bool { return e.certificate != "" })
 		for i, e := range entries {
-			if i > first && l.listedOnly[e.certificate] && accepted(e) {
+			if i > defaultCertAt && l.listedOnly[e.certificate] && accepted(e) {
 				e.line = "\n"
 				skipped++
 			} else {
-				needed[e.certificate] = true
+				neededCertificates[e.certificate] = true
 			}
 
 			contents[list] = append(contents[list], e.line...)
@@ -327,7 +329,7 @@ func (l *crtLists) without(accepted func(crtListEntry) bool) (reduced *checkpoin
 		if content, isList := contents[a.RuntimePath]; isList {
 			a.Content = content
 		}
-		if needed[a.RuntimePath] || !l.listedOnly[a.RuntimePath] {
+		if neededCertificates[a.RuntimePath] || !l.listedOnly[a.RuntimePath] {
 			reduced.Artifacts = append(reduced.Artifacts, a)
 		}
 	}
@@ -345,16 +347,16 @@ func (l *crtLists) withoutRoutes(reduced *checkpoint.Output) *checkpoint.Output 
 		}
 	}
 
-	rest := bytes.NewBuffer(reduced.Configuration)
+	unreadConfig := bytes.NewBuffer(reduced.Configuration)
 	followsBackend := false // the first backend stays, because it ends the preceding section
 	for _, section := range reduced.Plan.Sections {
-		text := rest.Next(int(section.Length))
-		ordinary := section.Kind == plan.SectionBackend && isOrdinaryBackend(text)
-		omitted := ordinary && followsBackend && !l.named[section.Name]
-		followsBackend = ordinary
+		text := unreadConfig.Next(int(section.Length))
+		isOrdinary := section.Kind == plan.SectionBackend && isOrdinaryBackend(text)
+		isOmitted := isOrdinary && followsBackend && !l.namedInConfig[section.Name]
+		followsBackend = isOrdinary
 		for line := range bytes.Lines(text) {
 			isProfileRule := section.Kind == plan.SectionProfile && bytes.HasPrefix(bytes.TrimSpace(line), []byte("http-"))
-			if omitted || isProfileRule {
+			if isOmitted || isProfileRule {
 				line = []byte("\n")
 			}
 

@@ -238,7 +238,7 @@ func (c *Checker) checkDifference(ctx context.Context, version string, base acce
 
 	// 1. If the rest of the output needs no new validation, check the new crt-list lines without the routes (backends
 	// and map rows). Omitting the routes can itself cause a warning, so any new warning leads to step 2.
-	if plan.InheritsValidation(&base.rest, base.output.Configuration, &lists.rest, lists.output.Configuration) {
+	if plan.InheritsValidation(&base.remainingPlan, base.output.Configuration, &lists.remainingPlan, lists.output.Configuration) {
 		verdict, err := c.runCached(ctx, version, lists.withoutRoutes(reduced))
 		if err != nil || verdict.isValidAsBefore(base.verdict) {
 			verdict.Warnings = base.verdict.Warnings

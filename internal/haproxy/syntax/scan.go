@@ -59,6 +59,8 @@ func unescape(text string, inDoubleQuotes bool) (value byte, length int) {
 			return byte(code), 4
 		}
 	}
+
+	// Outside double quotes, "$" has no special meaning, so "\$" is no escape sequence and keeps its backslash.
 	if len(text) >= 2 && (text[1] != '$' || inDoubleQuotes) {
 		// The second string has the value of each escape character at the same index.
 		if at := strings.IndexByte(` #\'"$rnt`, text[1]); at >= 0 {

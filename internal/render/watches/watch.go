@@ -68,14 +68,14 @@ type watch struct {
 	policyVersion string
 	// failures are the latest list or watch failures, keyed by namespace.
 	failures map[string]watchFailure
-	// creatable is true if discovery initially listed the create verb. If the verb disappears
+	// hadCreateVerb is true if discovery initially listed the create verb. If the verb disappears
 	// later, the CRD is being deleted along with all its objects.
-	creatable bool
+	hadCreateVerb bool
 	// entries are those of the last call of list, or nil if an object has changed since.
 	entries []*entry
-	// wanted has the groups of those entries. A value is true once any snapshot has included the group, so that the
+	// wantedGroups has the groups of those entries. A value is true once any snapshot has included the group, so that the
 	// snapshots of two template revisions do not pack each other's inputs.
-	wanted map[render.Group]bool
+	wantedGroups map[render.Group]bool
 
 	// deleted is true if objects were deleted since the last call of checkStillServed.
 	deleted atomic.Bool
@@ -101,7 +101,7 @@ func (w *watch) readsIngresses() bool {
 
 // run waits until discovery finds the resource, then runs its informers until ctx is canceled.
 func (w *watch) run(ctx context.Context) {
-	var served metav1.APIResource
+	var apiResource metav1.APIResource
 	var namespaces []string
 	if err := wait.PollUntilContextCancel(ctx, discoveryRetry, true, func(ctx context.Context) (bool, error) {
 		var err error
@@ -109,10 +109,10 @@ func (w *watch) run(ctx context.Context) {
 			w.crd.identity, err = w.crd.read(ctx)
 		}
 		if err == nil {
-			served, err = w.discover(ctx)
+			apiResource, err = w.discover(ctx)
 		}
 		if err == nil {
-			namespaces, err = w.namespaces(served.Namespaced)
+			namespaces, err = w.namespaces(apiResource.Namespaced)
 		}
 
 		w.recordResult("", err)
@@ -130,7 +130,7 @@ func (w *watch) run(ctx context.Context) {
 
 	w.mu.Lock()
 	w.informers = informers
-	w.creatable = slices.Contains(served.Verbs, "create") && !w.readsPolicies()
+	w.hadCreateVerb = slices.Contains(apiResource.Verbs, "create") && !w.readsPolicies()
 	w.mu.Unlock()
 	for _, informer := range informers {
 		wg.Go(func() { informer.RunWithContext(ctx) })
@@ -167,8 +167,8 @@ func (w *watch) isAbsent() bool {
 	return w.absent.Load() || w.optional && hasLostCRD
 }
 
-// served returns the resource for the next request.
-func (w *watch) served() schema.GroupVersionResource {
+// currentResource returns the resource for the next request. For a policy, its version can change. See discover.
+func (w *watch) currentResource() schema.GroupVersionResource {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	group, _ := schema.ParseGroupVersion(w.resource.APIVersion) // already validated by discover
@@ -212,6 +212,7 @@ func (w *watch) discoverVersion(ctx context.Context, resource schema.GroupVersio
 	return metav1.APIResource{}, apierrors.NewNotFound(schema.GroupResource{Resource: resource.Resource}, version)
 }
 
+// namespaces returns the namespaces that each need an informer. The default is Config.Namespace.
 func (w *watch) namespaces(namespaced bool) ([]string, error) {
 	requested := w.resource.Namespaces
 	switch {
@@ -296,13 +297,15 @@ func (w *watch) onChange(before, after any) {
 	updated := w.packUnlessInput(after)
 	w.mu.Unlock()
 
-	isForeign := old == nil && updated == nil
+	affectsNoInput := old == nil && updated == nil
 	isUpdate := old != nil && updated != nil
 	isStatusUpdate := isUpdate && w.ignoresStatus() && differOnlyInStatus(old, updated)
-	if !isForeign && !isStatusUpdate {
+	if !affectsNoInput && !isStatusUpdate {
 		w.config.Changed()
 	}
-	if isUpdate && w.readsIngresses() && hasAddress(old) && !hasAddress(updated) && w.config.AddressCleared != nil {
+
+	lostAddress := isUpdate && w.readsIngresses() && hasAddress(old) && !hasAddress(updated)
+	if lostAddress && w.config.AddressCleared != nil {
 		w.config.AddressCleared(cache.MetaObjectToName(updated))
 	}
 }
@@ -319,7 +322,7 @@ func (w *watch) packUnlessInput(cached any) *unstructured.Unstructured {
 	if !ok {
 		return nil
 	}
-	if isWanted, isKnown := w.wanted[e.group]; isKnown && !isWanted {
+	if isWanted, isKnown := w.wantedGroups[e.group]; isKnown && !isWanted {
 		e.pack()
 		return nil
 	}
@@ -329,33 +332,35 @@ func (w *watch) packUnlessInput(cached any) *unstructured.Unstructured {
 // listWatch returns the requests of one namespace's informer. An informer retries failures by itself and keeps serving
 // its cache, so the requests record their results in w.failures.
 func (w *watch) listWatch(namespace string) *cache.ListWatch {
-	client := func() dynamic.ResourceInterface { return w.config.Client.Resource(w.served()).Namespace(namespace) }
-	selected := func(options metav1.ListOptions) metav1.ListOptions {
+	client := func() dynamic.ResourceInterface {
+		return w.config.Client.Resource(w.currentResource()).Namespace(namespace)
+	}
+	withSelectors := func(options metav1.ListOptions) metav1.ListOptions {
 		options.LabelSelector = w.resource.LabelSelector
 		options.FieldSelector = w.resource.FieldSelector
 		return options
 	}
 
-	// listed is true from a successful list request until the next watch request.
-	var listed atomic.Bool
+	// justListed is true from a successful list request until the next watch request.
+	var justListed atomic.Bool
 	return &cache.ListWatch{
 		ListWithContextFunc: func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
-			list, err := client().List(ctx, selected(options))
+			list, err := client().List(ctx, withSelectors(options))
 			if err == nil {
 				err = list.EachListItem(w.defaultsRemover(ctx))
 			}
 
 			w.recordRequest(ctx, namespace, err)
-			listed.Store(err == nil)
+			justListed.Store(err == nil)
 			return list, err
 		},
 		WatchFuncWithContext: func(ctx context.Context, options metav1.ListOptions) (apiwatch.Interface, error) {
-			stream, err := client().Watch(ctx, selected(options))
+			stream, err := client().Watch(ctx, withSelectors(options))
 			if w.crd != nil {
 				_ = w.crd.verify(ctx) // deleting an empty CRD only ends its watches; the next snapshot reports that
 			}
 
-			afterList := listed.Swap(false)
+			afterList := justListed.Swap(false)
 			record := func(err error) {
 				if afterList && isExpired(err) { // even a fresh list is too old, so report an error that recordRequest does not ignore
 					err = errListVersionExpired
@@ -430,28 +435,29 @@ func isExpired(err error) bool { return apierrors.IsResourceExpired(err) || apie
 // incomplete or cannot be trusted. It returns errAbsent if an optional resource is not served.
 func (w *watch) objects(ctx context.Context, filter *render.ChangeFilter) ([]*unstructured.Unstructured, error) {
 	w.mu.Lock()
-	mayLoseCRD := w.creatable || w.crd != nil
-	problem := w.worstError()
+	mayLoseCRD := w.hadCreateVerb || w.crd != nil
+	watchErr := w.worstError()
 	w.mu.Unlock()
-	if problem != nil && isPermanentError(problem) {
-		return nil, problem
+	if watchErr != nil && isPermanentError(watchErr) {
+		return nil, watchErr
 	}
 	if w.isAbsent() {
 		return nil, errAbsent
 	}
 
 	notSynced := ErrNotSynced
-	if problem != nil {
-		notSynced = fmt.Errorf("%w: %w", ErrNotSynced, problem)
+	if watchErr != nil {
+		notSynced = fmt.Errorf("%w: %w", ErrNotSynced, watchErr)
 	}
 	if w.standby || !w.hasSynced() {
 		return nil, notSynced
 	}
 
 	out := w.list(filter)
+	// Objects may have disappeared only because their CRD is being deleted, so check that before returning the rest.
 	if mayLoseCRD && w.deleted.Swap(false) {
 		if err := w.checkStillServed(ctx); err != nil {
-			w.deleted.Store(true)
+			w.deleted.Store(true) // so that the next call checks again
 			if w.isAbsent() {
 				return nil, errAbsent
 			}
@@ -470,17 +476,17 @@ func (w *watch) list(filter *render.ChangeFilter) (objects []*unstructured.Unstr
 		w.readEntries()
 	}
 
-	included := make(map[render.Group]bool, len(w.wanted))
-	for group, wasWanted := range w.wanted {
+	included := make(map[render.Group]bool, len(w.wantedGroups))
+	for group, wasWanted := range w.wantedGroups {
 		included[group] = filter.Includes(group)
-		w.wanted[group] = wasWanted || included[group]
+		w.wantedGroups[group] = wasWanted || included[group]
 	}
 
 	for _, e := range w.entries {
 		if included[e.group] {
 			e.unpack()
 			objects = append(objects, cmp.Or(e.sameAs, e.object))
-		} else if !w.wanted[e.group] {
+		} else if !w.wantedGroups[e.group] {
 			e.pack()
 		}
 	}
@@ -491,22 +497,22 @@ func (w *watch) list(filter *render.ChangeFilter) (objects []*unstructured.Unstr
 func (w *watch) groups() []render.Group {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return slices.Collect(maps.Keys(w.wanted))
+	return slices.Collect(maps.Keys(w.wantedGroups))
 }
 
 // readEntries fills w.entries from the informers, and forgets the groups that have become empty. w.mu must be held.
 func (w *watch) readEntries() {
-	wanted := make(map[render.Group]bool, len(w.wanted))
+	wanted := make(map[render.Group]bool, len(w.wantedGroups))
 	for _, informer := range w.informers {
 		for _, cached := range informer.GetStore().List() {
 			if e := cached.(*entry); !e.holdsStoredInputs {
 				w.entries = append(w.entries, e)
-				wanted[e.group] = w.wanted[e.group]
+				wanted[e.group] = w.wantedGroups[e.group]
 			}
 		}
 	}
 
-	w.wanted = wanted
+	w.wantedGroups = wanted
 
 	if w.crd != nil && w.crd.mayLackObjects(w.entries) {
 		w.deleted.Store(true)

@@ -117,6 +117,6 @@ func (s *affinity) cookieFor(path string) *model.Affinity {
 	cookie := s.Affinity
 	cookie.Name = cmp.Or(s.Name, "INGRESSCOOKIE")
 	cookie.Path = path
-	cookie.Secure = s.Secure || s.SameSite == "None"
+	cookie.Secure = s.Secure || s.SameSite == "None" // browsers reject SameSite=None without Secure
 	return &cookie
 }

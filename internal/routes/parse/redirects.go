@@ -111,17 +111,19 @@ func parseLocation(value string) (*model.Location, error) {
 
 	parts := strings.Split(value, "$")
 	location := &model.Location{Code: http.StatusFound, Start: escapeLocation(parts[0])}
-	remaining := model.LocationVariables
+	// A map row has one field for each variable, in a fixed order. So only the variables after the last one used remain allowed.
+	allowedVariables := model.LocationVariables
 	for _, part := range parts[1:] {
 		spelling := locationVariablePattern.FindString(part)
 		name := strings.Trim(spelling, "{}")
-		at := slices.Index(remaining, cmp.Or(locationAliases[name], name))
+		at := slices.Index(allowedVariables, cmp.Or(locationAliases[name], name))
 		if at < 0 {
 			return nil, withOrigin(value, fmt.Errorf("it has an unsupported or misplaced variable; use each of $%s at most once, in this order", strings.Join(model.LocationVariables, ", $")))
 		}
 
-		location.Parts = append(location.Parts, model.LocationPart{Variable: remaining[at], Text: escapeLocation(part[len(spelling):])})
-		remaining = remaining[at+1:]
+		location.Parts = append(location.Parts,
+			model.LocationPart{Variable: allowedVariables[at], Text: escapeLocation(part[len(spelling):])})
+		allowedVariables = allowedVariables[at+1:]
 	}
 
 	return location, nil

@@ -123,13 +123,21 @@ type describer struct {
 	Description
 	// byID has the rows of the settings without "ID|". A list of networks is one row.
 	byID map[string][]plan.MapEntry
-	used map[string]bool
+	// usedIDs has the keys of byID that a route refers to. Describe lists the others under the fleet.
+	usedIDs map[string]bool
 }
 
 // Describe assigns each row of the library's maps to the routes that it affects, or else to the fleet.
 func (m Maps) Describe() Description {
-	d := describer{Description: Description{Fleet: Values{}, Scans: map[string][]string{}}, byID: m.settingsByID(), used: map[string]bool{}}
-	byValue := map[[2]string][]*DescribedRoute{}
+	d := describer{
+		Description: Description{Fleet: Values{}, Scans: map[string][]string{}},
+		byID:        m.settingsByID(),
+		usedIDs:     map[string]bool{},
+	}
+
+	// A copied row is another spelling of a path, so it is listed under its original, which has the same host and value.
+	type hostAndValue struct{ host, value string }
+	byValue := map[hostAndValue][]*DescribedRoute{}
 	for _, file := range routeMaps {
 		if file == TablesMap {
 			d.addTables(m[file].Entries)
@@ -139,7 +147,7 @@ func (m Maps) Describe() Description {
 		for _, row := range m[file].Entries {
 			r := d.locate(file, row)
 			value, isCopy := strings.CutPrefix(row.Value, copiedRoute)
-			key := [2]string{r.Host, value}
+			key := hostAndValue{r.Host, value}
 			original := slices.IndexFunc(byValue[key], func(o *DescribedRoute) bool {
 				return isCopy && strings.TrimSuffix(o.Start, "/") == strings.TrimSuffix(r.Start, "/")
 			})
@@ -158,9 +166,10 @@ func (m Maps) Describe() Description {
 	d.addTableScans(m)
 
 	for _, id := range slices.Sorted(maps.Keys(d.byID)) {
-		if id == "" || id == DefaultsID {
+		isTrustedProxies := id == "" // their keys have no ID
+		if isTrustedProxies || id == DefaultsID {
 			d.addAll(&DescribedRoute{Settings: d.Fleet}, id)
-		} else if !d.used[id] {
+		} else if !d.usedIDs[id] {
 			d.Fleet.Add("settings of "+id, Hidden, fmt.Sprint(d.byID[id]))
 		}
 	}
@@ -169,7 +178,8 @@ func (m Maps) Describe() Description {
 
 // addTables lists each match and backend of the Gateways' routes once.
 func (d *describer) addTables(entries []plan.MapEntry) {
-	listed := map[[2]string]bool{}
+	type nameAndRoute struct{ name, route string }
+	listed := map[nameAndRoute]bool{}
 	for _, row := range entries {
 		_, path := splitKey(row.Key)
 		position := 0
@@ -178,7 +188,7 @@ func (d *describer) addTables(entries []plan.MapEntry) {
 				position++
 			}
 
-			key := [2]string{name, c.Route}
+			key := nameAndRoute{name, c.Route}
 			if listed[key] || ReadRoute(c.Route).Backend == NoRoute {
 				continue
 			}
@@ -237,6 +247,7 @@ func (d *describer) addTableScans(m Maps) {
 	}
 }
 
+// settingsByID builds describer.byID from the maps of settings, source lists and subjects.
 func (m Maps) settingsByID() map[string][]plan.MapEntry {
 	byID := map[string][]plan.MapEntry{}
 	add := func(key, value string) {
@@ -311,6 +322,8 @@ func (d *describer) locate(file string, row plan.MapEntry) *DescribedRoute {
 	return r
 }
 
+// addRoute lists a route with all its settings: those in the value of its row, those under its IDs and its host, the
+// defaults that it inherits, and finally the flags that no setting has described yet.
 func (d *describer) addRoute(r *DescribedRoute, value string) {
 	route := ReadRoute(value)
 	d.addTarget(r, route)
@@ -388,7 +401,7 @@ func (d *describer) addTarget(r *DescribedRoute, route Route) {
 }
 
 func (d *describer) addAll(r *DescribedRoute, id string) {
-	d.used[id] = true
+	d.usedIDs[id] = true
 	for _, row := range d.byID[id] {
 		d.add(r, row)
 	}
@@ -399,12 +412,13 @@ func (d *describer) addReferenced(r *DescribedRoute, id string) {
 	if id == "" {
 		return
 	}
-	d.used[id] = true
+	d.usedIDs[id] = true
 	for _, row := range d.byID[id] {
 		r.Settings.Add(userName(row.Key), Hidden, row.Value)
 	}
 }
 
+// add adds one row of settings to a route. Its value is hidden unless the setting is known not to contain a credential.
 func (d *describer) add(r *DescribedRoute, row plan.MapEntry) {
 	name, argument, _ := strings.Cut(row.Key, ":")
 	shown := Hidden
@@ -479,17 +493,18 @@ func describeLocation(encoded string) string {
 // addSplit lists a split of r as a route of its own object, and returns a summary. They share their settings.
 func (d *describer) addSplit(r *DescribedRoute, name, value string) string {
 	split, _ := ReadSplit("|"+name, value)
-	second := *r
-	second.Name += " (" + name + ")"
-	second.Backends = nil
-	d.addTarget(&second, split.Route)
+	splitRoute := *r
+	splitRoute.Name += " (" + name + ")"
+	splitRoute.Backends = nil
+	d.addTarget(&splitRoute, split.Route)
 	r.Backends = append(r.Backends, split.Backend)
 	if !split.IsCanary() {
-		return second.Target
+		return splitRoute.Target
 	}
 
 	d.addReferenced(r, value[strings.LastIndex(value, "|")+1:])
-	return strings.TrimSpace(fmt.Sprintf("%s, weight %s/%s %s %s", second.Target, split.Weight, split.Total, split.Header, split.Cookie))
+	return strings.TrimSpace(fmt.Sprintf("%s, weight %s/%s %s %s",
+		splitRoute.Target, split.Weight, split.Total, split.Header, split.Cookie))
 }
 
 func (r *DescribedRoute) addPolicy(p *policy.Policy) {

@@ -141,7 +141,7 @@ const (
 // could otherwise remove a backend or a setting that those rows name.
 func (c *Client) Run(ctx context.Context, ops []plan.Operation) ([]api.OpResult, error) {
 	var results []api.OpResult
-	rerouted := false // requests may be in progress that read a route map before its last change
+	routesJustChanged := false // requests may be in progress that read a route map before its last change
 	for len(results) < len(ops) {
 		i := len(results)
 		op := ops[i]
@@ -149,13 +149,13 @@ func (c *Client) Run(ctx context.Context, ops []plan.Operation) ([]api.OpResult,
 		continuesAppending := i > 0 && op.Kind == plan.OpMapAdd && ops[i-1].Path == op.Path
 		switch {
 		case continuesAppending: // The rows are one change of the map.
-		case rerouted && changesRoutes:
+		case routesJustChanged && changesRoutes:
 			c.awaitRouting(ctx, lookupWait)
-		case rerouted:
+		case routesJustChanged:
 			c.awaitRouting(ctx, c.routingWait)
 		}
 
-		rerouted = changesRoutes
+		routesJustChanged = changesRoutes
 		batch := nextBatch(ops[i:])
 		if err := c.runBatch(ctx, batch); err != nil {
 			results = append(results, api.OpResult{Kind: op.Kind, Message: err.Error()})
@@ -224,7 +224,8 @@ const maxLockedResponseBytes = 256
 func (c *Client) queryWithRetry(ctx context.Context, command string) (string, error) {
 	for failures := 1; ; failures++ {
 		response, err := c.cli.Query(ctx, c.socket, c.prefix+command)
-		if err != nil || len(response) > maxLockedResponseBytes || !strings.Contains(response, lockedResponse) {
+		isLocked := len(response) <= maxLockedResponseBytes && strings.Contains(response, lockedResponse)
+		if err != nil || !isLocked {
 			return response, err
 		}
 		if err := backoff.Sleep(ctx, retryBackoff.Delay(failures)); err != nil {
@@ -289,7 +290,8 @@ func (c *Client) addBackend(ctx context.Context, op plan.Operation) error {
 // the file is also loaded under another spelling, an update would change only one of the copies.
 func checkLoadedOnce(loaded []string, file string) error {
 	for _, name := range loaded {
-		if name != file && (path.Clean(name) == file || strings.HasSuffix(name, "/"+file)) {
+		mayBeSameFile := path.Clean(name) == file || strings.HasSuffix(name, "/"+file)
+		if name != file && mayBeSameFile {
 			return opError("worker also loaded the file under another path")
 		}
 	}
@@ -303,19 +305,20 @@ func checkLoadedOnce(loaded []string, file string) error {
 // gives up after limit or an error, because a stuck request must not block an update.
 func (c *Client) awaitRouting(ctx context.Context, limit time.Duration) {
 	deadline := time.Now().Add(limit)
-	var waiting sets.Set[string] // nil until the first listing, after which it only shrinks
+	var awaitedSessions sets.Set[string] // nil until the first listing
 	for attempt := 1; ; attempt++ {
 		sessions, err := haproxy.ListSessions(ctx, c.cli, c.socket, c.prefix)
-		left := sets.New[string]()
+		stillRouting := sets.New[string]()
 		for _, s := range sessions {
 			id := s.ID + s.Epoch // HAProxy reuses IDs, so the ID alone could match a later session
-			if s.Routing && (waiting == nil || waiting.Has(id)) {
-				left.Insert(id)
+			// Wait only for the sessions of the first listing. Later ones read the new rows, and a busy proxy always has some.
+			if s.Routing && (awaitedSessions == nil || awaitedSessions.Has(id)) {
+				stillRouting.Insert(id)
 			}
 		}
 
-		waiting = left
-		if err != nil || len(waiting) == 0 {
+		awaitedSessions = stillRouting
+		if err != nil || len(awaitedSessions) == 0 {
 			return
 		}
 

@@ -93,19 +93,19 @@ func parseCRTList(content string, files map[string]api.File) []crtListLine {
 // certificate than it would after a reload.
 func contestedCertificates(lines []crtListLine, keyType func(path string) x509.PublicKeyAlgorithm) map[string]bool {
 	type use struct{ certificate, options string }
-	uses := make(map[string][]use, len(lines)) // by host
+	usesByHost := make(map[string][]use, len(lines))
 	for _, line := range lines {
 		options, _ := line.split()
 		for _, host := range line.hosts() {
-			if u := (use{line.certificate(), options}); !slices.Contains(uses[host], u) {
-				uses[host] = append(uses[host], u)
+			if u := (use{line.certificate(), options}); !slices.Contains(usesByHost[host], u) {
+				usesByHost[host] = append(usesByHost[host], u)
 			}
 		}
 	}
 
 	types := map[string]x509.PublicKeyAlgorithm{} // caches keyType, which reads a file
-	hasType := func(all []use, want x509.PublicKeyAlgorithm) bool {
-		return slices.ContainsFunc(all, func(u use) bool {
+	hasType := func(hostUses []use, want x509.PublicKeyAlgorithm) bool {
+		return slices.ContainsFunc(hostUses, func(u use) bool {
 			if _, known := types[u.certificate]; !known {
 				types[u.certificate] = keyType(u.certificate)
 			}
@@ -113,13 +113,13 @@ func contestedCertificates(lines []crtListLine, keyType func(path string) x509.P
 		})
 	}
 	contested := map[string]bool{}
-	for _, all := range uses {
-		onePerKeyType := len(all) == 2 && hasType(all, x509.RSA) && hasType(all, x509.ECDSA)
-		if len(all) == 1 || onePerKeyType {
+	for _, hostUses := range usesByHost {
+		onePerKeyType := len(hostUses) == 2 && hasType(hostUses, x509.RSA) && hasType(hostUses, x509.ECDSA)
+		if len(hostUses) == 1 || onePerKeyType {
 			continue
 		}
 
-		for _, u := range all {
+		for _, u := range hostUses {
 			contested[u.certificate] = true
 		}
 	}
@@ -155,7 +155,8 @@ func (c *Client) readCRTLists() (map[string]crtList, error) {
 
 	lists := map[string]crtList{}
 	for path, use := range plan.FindCRTLists([]byte(config)) {
-		if file, ok := c.Files[path]; !ok || file.Size > maxCRTListBytes || !isPlainPath(path) {
+		file, isInSet := c.Files[path]
+		if !isInSet || file.Size > maxCRTListBytes || !isPlainPath(path) {
 			continue
 		}
 
@@ -199,21 +200,21 @@ func parseLoadedCRTList(response string) ([]loadedLine, bool) {
 // of the lines to delete from it.
 func (l crtList) diff(loaded []loadedLine) (missing []crtListLine, surplus []string) {
 	// A line can occur more than once, so count the copies that are not matched yet.
-	wanted := make(map[crtListLine]int, len(l.lines))
+	unmatchedCopies := make(map[crtListLine]int, len(l.lines))
 	for _, line := range l.lines {
-		wanted[line]++
+		unmatchedCopies[line]++
 	}
 
-	for _, have := range loaded {
-		wanted[have.line]--
-		if wanted[have.line] < 0 {
-			surplus = append(surplus, have.ref)
+	for _, workerLine := range loaded {
+		unmatchedCopies[workerLine.line]--
+		if unmatchedCopies[workerLine.line] < 0 {
+			surplus = append(surplus, workerLine.ref)
 		}
 	}
 
 	for _, line := range l.lines {
-		wanted[line]--
-		if wanted[line] >= 0 {
+		unmatchedCopies[line]--
+		if unmatchedCopies[line] >= 0 {
 			missing = append(missing, line)
 		}
 	}

@@ -89,18 +89,19 @@ func (a *agent) apply(ctx context.Context, up *upload) (*api.Result, error) {
 func (a *agent) applyLocked(ctx context.Context, up *upload) (*api.Result, error) {
 	m := &up.manifest
 	a.observe(ctx)
-	if c := checkTemplate(up.template, a.journal.template()); c != nil {
-		return nil, c
+	if conflict := checkTemplate(up.template, a.journal.template()); conflict != nil {
+		return nil, conflict
 	}
 
 	// checkTemplate accepts another UID only from a template that was deleted and recreated under the same name.
 	takeover := a.journal.TemplateUID != "" && a.journal.TemplateUID != up.template.uid
-	if takeover && m.ExpectedPhase == api.PhaseBootstrap {
+	isRecovery := m.ExpectedPhase == api.PhaseBootstrap
+	if takeover && isRecovery {
 		const format = "this pod belongs to template %s, and a recovery cannot take it over"
 		return nil, newConflict(api.ReasonWrongTemplate, format, a.journal.TemplateUID)
 	}
-	if c := checkFence(a.journal, m, up.term); c != nil {
-		return nil, c
+	if conflict := checkFence(a.journal, m, up.term); conflict != nil {
+		return nil, conflict
 	}
 	if a.isRetry(m, up.manifestHash) {
 		return a.journal.LastApply, up.staging.Discard()
@@ -108,11 +109,12 @@ func (a *agent) applyLocked(ctx context.Context, up *upload) (*api.Result, error
 
 	a.raiseFence(m, up.term)
 	j := a.journal
-	if c := checkBaseline(m, a.phase(), a.appliedPlan(), j.token()); c != nil {
+	if conflict := checkBaseline(m, a.phase(), a.appliedPlan(), j.token()); conflict != nil {
 		a.cancelFencedReload(ctx)
-		return nil, c
+		return nil, conflict
 	}
 	if j.TemplateUID == "" {
+		// The pod belongs to no template yet, so it now belongs to the sender's.
 		j.TemplateUID = up.template.uid
 		j.TemplateName = up.template.name
 		a.journalDirty = true
@@ -153,8 +155,9 @@ func (a *agent) isRetry(m *api.Manifest, manifestHash string) bool {
 	if s := j.Scheduled; s != nil {
 		return s.Manifest == manifestHash && s.Token == m.Token
 	}
-	return j.LastManifest == manifestHash && j.AppliedToken == m.Token &&
-		a.workerStatus() == api.WorkerOwned && a.phase() == api.PhaseConfigured
+
+	wasLastApplied := j.LastManifest == manifestHash && j.AppliedToken == m.Token
+	return wasLastApplied && a.workerStatus() == api.WorkerOwned && a.phase() == api.PhaseConfigured
 }
 
 // applyMethod is a way to make a pod run an output. The methods are listed from the cheapest to the most expensive.
@@ -169,19 +172,19 @@ const (
 
 // chooseMethod returns the cheapest method that can apply a manifest.
 func (a *agent) chooseMethod(ctx context.Context, m *api.Manifest) applyMethod {
-	same := m.Mode == api.ModeAuto && a.committedPlan() == planOf(m) && a.current.SameFiles(m.Files)
-	fileOnly := m.Mode == api.ModeAuto && !same && a.isFileOnlyChange(m.Files)
+	isSameOutput := m.Mode == api.ModeAuto && a.committedPlan() == planOf(m) && a.current.SameFiles(m.Files)
+	isFileOnly := m.Mode == api.ModeAuto && !isSameOutput && a.isFileOnlyChange(m.Files)
 
 	// Before leaving the worker as it is, check that it and the files still match the committed set. If they do not,
 	// only a reload helps, because an in-place update trusts unchanged files.
-	if (same || fileOnly) && !a.canKeepWorker(ctx) {
+	if (isSameOutput || isFileOnly) && !a.canKeepWorker(ctx) {
 		return methodReload
 	}
 
 	switch {
-	case same:
+	case isSameOutput:
 		return methodNoop
-	case fileOnly:
+	case isFileOnly:
 		return methodFileOnly
 	case a.canUpdateInPlace(m):
 		return methodInPlace
@@ -338,8 +341,8 @@ func (a *agent) announce(ctx context.Context, epoch uint64, term string) (api.Fl
 	}
 
 	defer a.lock.Release(1)
-	if c := checkEpoch(a.journal, epoch, term); c != nil {
-		return api.Floor{}, c
+	if conflict := checkEpoch(a.journal, epoch, term); conflict != nil {
+		return api.Floor{}, conflict
 	}
 	if epoch > a.journal.Fence.LeaderEpoch {
 		a.journal.Fence = api.Token{LeaderEpoch: epoch}
