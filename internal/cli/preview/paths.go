@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	// nonLiteralChars are characters that Holdfast does not read literally in an ImplementationSpecific path. Without
+	// nonLiteralChars are some of the characters that Holdfast does not read literally in an ImplementationSpecific path. Without
 	// use-regex, it refuses such a path as a likely regular expression, except that it reads a trailing /* as a prefix.
 	nonLiteralChars = `*()[]|$`
 	// operatorsAllowedInPrefix are operators of regular expressions that Holdfast accepts in a Prefix path, and reads literally.

@@ -79,7 +79,7 @@ func (m Mode) BatchesPodEntries() bool { return m == Default }
 // Recovery
 
 // UsesDeltas reports whether the intent has a signed origin, from which recovery can rebuild an output that has no
-// checkpoint yet.
+// checkpoint yet. Without it, recovery reads no keys, so it ignores the signed record of a canary too.
 // ADR-0033, "Deployment freshness": without the intent's acknowledged checkpoint, recovery starts no pod.
 func (m Mode) UsesDeltas() bool { return m == Default }
 

@@ -63,8 +63,10 @@ func (m *Metrics) SyncRoutes(files fs.FS) error {
 				routedOwners[owner{o.namespace, other, other}] = true
 
 				isClosed := route.IsClosedByFault() && !choice.IsIdle() && !choice.IsCopy
-				hasValidLabels := o.ingress != "" && utf8.ValidString(value) // Prometheus rejects labels that are not UTF-8
-				if isClosed && hasValidLabels {
+				if !isClosed || o.ingress == "" {
+					continue
+				}
+				if utf8.ValidString(value) { // Prometheus rejects labels that are not UTF-8
 					// Clone the names, because they would otherwise keep the whole map file in memory.
 					closedOwners[owner{namespace: strings.Clone(o.namespace), ingress: strings.Clone(o.ingress)}] = true
 				}
