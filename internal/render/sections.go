@@ -76,9 +76,12 @@ func (r *renderState) addBackend(section *backendSection) (mark string, err erro
 
 // sectionBuilder assembles the final configuration and splits it into contiguous plan sections.
 //
-// A plan section is not always one HAProxy section:
+// A plan section is not always one HAProxy section. A profile is a named defaults section, and a core section is all the
+// text between profiles and placeholders. For example, from the top of a configuration:
 //
-//	global, defaults     one core section, for any run of other text
+//	Rendered text        Plan section
+//	-------------------  ------------------------------------------------------------
+//	global, defaults     one core section
 //	defaults web         the profile "web"
 //	frontend a, cache b  another core section
 //	PLACEHOLDER          a backend section, with the text from the "backend" function
@@ -86,11 +89,19 @@ type sectionBuilder struct {
 	text     bytes.Buffer
 	sections []plan.Section
 	profiles map[string]plan.Profile
-	// inherited names the last defaults section, from which later backends inherit. It is "" unless that is a profile.
+	// inherited names the last defaults section, from which later backends inherit. It is noProfile unless that is a profile.
 	inherited string
-	// defaults has the settings of each named defaults section, and under "" those of the last defaults section.
+	// defaults has the settings of each profile by its name, and those of the last defaults section under lastDefaults.
 	defaults map[string]*balancing
 }
+
+const (
+	// noProfile stands in for a profile's name where the text is not a profile, and so belongs to a core section.
+	noProfile = ""
+	// lastDefaults is a key of sectionBuilder.defaults. It is empty so that a backend without "from" finds the last
+	// defaults section, from which HAProxy lets it inherit.
+	lastDefaults = ""
+)
 
 // startDefaults returns the settings of the section that starts with "defaults [NAME] [from PARENT]".
 func (t *sectionBuilder) startDefaults(name string, words []string) *balancing {
@@ -99,7 +110,7 @@ func (t *sectionBuilder) startDefaults(name string, words []string) *balancing {
 		*settings = ptr.Deref(t.defaults[words[at+1]], balancing{})
 	}
 	t.defaults[name] = settings
-	t.defaults[""] = settings
+	t.defaults[lastDefaults] = settings
 	return settings
 }
 
@@ -135,36 +146,43 @@ func (t *sectionBuilder) addBackend(b *backendSection) error {
 }
 
 // addText appends the text between two backends. A named defaults section becomes a profile section, and everything
-// else becomes core sections. openBackend names the preceding backend, if any. Directives that HAProxy would attach
-// to that backend are rejected, because its plan record would lack them.
+// else becomes core sections. openBackend names the preceding backend, and is "" before the first one. Directives that
+// HAProxy would attach to that backend are rejected, because its plan record would lack them.
 func (t *sectionBuilder) addText(text []byte, openBackend string) error {
-	// text[start:offset] is the plan section that is being collected. profile is its name, or "" for a core section.
+	// text[start:offset] is the plan section that is being collected. profile is its name, or noProfile.
 	start := 0
 	offset := 0
-	profile := ""
+	profile := noProfile
 	var defaults *balancing // nil outside of a defaults section
 	for line := range bytes.Lines(text) {
 		words := syntax.Fields(string(line))
 		startsSection := len(words) > 0 && syntax.StartsSection(words[0])
 		isDirective := len(words) > 0 && !startsSection
+
+		// 1. Until a new section starts, a directive would extend the preceding backend.
 		if openBackend != "" && isDirective {
 			return templateInvalid(configTemplate, "the line %q after backend %q does not start a new section; pass it in the backend's options instead", bytes.TrimSpace(line), openBackend)
 		}
+
 		if startsSection {
+			// 2. Find out whether the new HAProxy section is a profile.
 			openBackend = ""
 			defaults = nil
-			nextProfile := ""
+			nextProfile := noProfile
 			if words[0] == "defaults" {
 				nextProfile = t.newProfileName(words, profile)
 				t.inherited = nextProfile
 				defaults = t.startDefaults(nextProfile, words)
 			}
+
+			// 3. End the plan section where a profile starts or ends. Other HAProxy sections continue a core section.
 			if nextProfile != profile {
 				t.addCoreOrProfile(profile, text[start:offset])
 				start = offset
 				profile = nextProfile
 			}
 		} else if defaults != nil {
+			// 4. Collect the settings that backends inherit, which addBackend needs to validate a streamed backend.
 			defaults.read(words)
 		}
 
@@ -175,19 +193,25 @@ func (t *sectionBuilder) addText(text []byte, openBackend string) error {
 	return nil
 }
 
-// newProfileName returns NAME from the line "defaults [NAME] [from PARENT]" if that section becomes a profile, and ""
-// otherwise. Only the first section with a given name does. current names the profile that is being collected.
+// newProfileName returns NAME from the line "defaults [NAME] [from PARENT]" if that section becomes a profile, and
+// noProfile otherwise. Only the first section with a given name does. current names the profile that is being collected,
+// which is not in t.profiles yet.
 func (t *sectionBuilder) newProfileName(words []string, current string) string {
 	isNamed := len(words) > 1 && plan.NamePattern.MatchString(words[1]) && words[1] != "from"
-	if isNamed && t.profiles[words[1]].Name == "" && words[1] != current {
-		return words[1]
+	if !isNamed {
+		return noProfile
 	}
-	return ""
+
+	name := words[1]
+	if _, exists := t.profiles[name]; exists || name == current {
+		return noProfile
+	}
+	return name
 }
 
-// addCoreOrProfile appends text as the section of a profile, or as a core section if profile is "".
+// addCoreOrProfile appends text as the section of a profile, or as a core section if profile is noProfile.
 func (t *sectionBuilder) addCoreOrProfile(profile string, text []byte) {
-	if profile == "" {
+	if profile == noProfile {
 		t.addSection(plan.SectionCore, "", text)
 		return
 	}
@@ -196,7 +220,8 @@ func (t *sectionBuilder) addCoreOrProfile(profile string, text []byte) {
 	t.addSection(plan.SectionProfile, profile, text)
 }
 
-// ruleLine matches a rule in a defaults section. The result is part of the stored format.
+// ruleLine matches a rule in a defaults section. The result becomes plan.Profile.HasRules, which is stored in checkpoints
+// and is part of the plan's ID. Changing the expression can therefore give an unchanged configuration another ID.
 var ruleLine = regexp.MustCompile(`(?m)^[ \t]*(http|tcp)-(request|response|after-response|check)\b`)
 
 // assembleSections replaces the placeholders with the backends' text and splits the configuration

@@ -35,12 +35,17 @@ var validValues = map[string]*regexp.Regexp{
 }
 
 // shortServiceURL matches a URL such as http://auth.shop/, which relies on the DNS search path of a pod. It is not
-// translated, because Holdfast would take its host for a public name.
+// translated, because Holdfast would take its host for a public name. Every host with exactly two labels matches, so
+// http://example.com/ does too, and http://auth.shop.svc.cluster.local/ does not.
 var shortServiceURL = regexp.MustCompile(`^https?://[\w-]+\.[\w-]+(:|/|$)`)
 
-// translate changes the settings in c that replace a key of ingress-nginx's ConfigMap, unless they have its effect already.
-// data is the content of that ConfigMap, with only trimmed and valid values. If it returns false, the key has no
-// translation, and c must be discarded.
+// translate writes the equivalent of one key of ingress-nginx's ConfigMap into c, and reports whether there is one.
+// data is the whole ConfigMap, with only trimmed and valid values, because some keys depend on others.
+//
+// Pass a copy as c: translate may change it and still return false, and the copy must then be discarded.
+//
+// If c already has the effect of the key, it stays unchanged. The caller relies on that: it translates into a copy of the
+// installed settings, and concludes that the key is carried over if the copy is still equal to them.
 func (in *Input) translate(data map[string]string, key string, c *v1alpha1.IngressConfig) bool {
 	value := data[key]
 	number, _ := strconv.ParseInt(value, 10, 32)
@@ -55,6 +60,7 @@ func (in *Input) translate(data map[string]string, key string, c *v1alpha1.Ingre
 		"global-auth-request-redirect", "global-auth-snippet", "global-auth-always-set-cookie", keyCustomErrors, keyDisableErrors:
 		annotate(strings.TrimPrefix(key, "global-"), value)
 	case "global-auth-url":
+		// This is a default annotation like the other global-auth keys, but a short Service URL has no translation.
 		annotate("auth-url", value)
 		return !shortServiceURL.MatchString(value)
 	case "denylist-source-range":
@@ -86,13 +92,16 @@ func (in *Input) translate(data map[string]string, key string, c *v1alpha1.Ingre
 		}
 	case "limit-req-status-code", "limit-conn-status-code":
 		c.Traffic.RateLimitStatus = int32(number)
-		// Holdfast has one status for both limits. If the keys differ, limit-req-status-code wins.
-		return value == cmp.Or(data["limit-req-status-code"], value)
+		// Holdfast has one status for both limits. If the keys differ, limit-req-status-code wins, and
+		// limit-conn-status-code has no translation.
+		requestStatus := data["limit-req-status-code"]
+		return requestStatus == "" || value == requestStatus
 	case "use-gzip", "gzip-types":
 		setList(&c.Traffic.CompressedTypes, "text/html "+cmp.Or(data["gzip-types"], gzipTypes))
 		return isTrue(data["use-gzip"])
 	case "ssl-protocols":
-		// Unlike in the other lists, a further entry would weaken a protection.
+		// Require exactly these versions. setList would accept a list with additional ones, such as TLSv1.0, which lets
+		// in clients that ingress-nginx refuses.
 		versions := translateTLSVersions(value, data["ssl-ciphers"])
 		if !versions.Equal(sets.New(c.TLS.Versions...)) {
 			c.TLS.Versions = sets.List(versions)
@@ -124,7 +133,8 @@ func listOf[S ~string](text string) (out []S) {
 	return out
 }
 
-// setList replaces a list by the words of a text, unless it has all of them.
+// setList leaves a list unchanged if it contains all words of text, because it then has the wanted effect (see translate).
+// Otherwise it overwrites the list, and does not merge. For the text "a,b", [b a c] is kept, and [a c] becomes [a b].
 func setList[L ~[]S, S ~string](list *L, text string) {
 	if words := listOf[S](text); !sets.New(*list...).HasAll(words...) {
 		*list = words
@@ -140,7 +150,10 @@ func setEntries[V any](target *map[string]V, entries map[string]V) {
 
 // These match the cipher lists that the Ingress library's snippet "ciphers" rejects for TLS 1.0 and 1.1.
 var (
-	addsNoOldSuite   = regexp.MustCompile(`^(([!+@-]|[^:]*(GCM|CCM|CHACHA20|SHA256|SHA384|TLSv1[.]2))[^:]*|:)*$`)
+	// addsNoOldSuite matches if each entry either adds no suite (it starts with !, +, @ or -), or adds only suites that
+	// need TLS 1.2. It matches "ECDHE-RSA-AES128-GCM-SHA256:!aNULL", but not "HIGH:!aNULL".
+	addsNoOldSuite = regexp.MustCompile(`^(([!+@-]|[^:]*(GCM|CCM|CHACHA20|SHA256|SHA384|TLSv1[.]2))[^:]*|:)*$`)
+	// forbidsOldSuites matches if one entry rules out the old suites, as in "HIGH:!SHA1" or "DEFAULT:@SECLEVEL=2".
 	forbidsOldSuites = regexp.MustCompile(`@SECLEVEL=[1-5]|!(SHA1?|CBC)(:|$)`)
 )
 

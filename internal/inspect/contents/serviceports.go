@@ -5,15 +5,24 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
-// unidentified is the zero Key. In Table.services, it marks a backend that may be streamed, and whose Service port is not identified.
+// This file finds the Service port of each streamed backend, so that a Table can look up the backend's endpoints.
 //
-// A streamed backend lists no servers. It names its Service port in a comment, of which a plan has only the digest. A table
-// that is built without the configuration can therefore learn the port only from another table; see identifyPorts.
+// A streamed backend lists no servers in the configuration, because the pods get its endpoints separately. It names its
+// Service port in a comment, of which a plan has only the digest. A table that is built without the configuration can
+// therefore learn the port only from another table; see identifyPorts.
+
+// unidentified is the zero Key, which names no Service port. A backend has one of three states in Table.services:
+//   - No entry: the backend is not streamed.
+//   - unidentified: the plan shows comments and no servers, as for a streamed backend. Without the text of the comments,
+//     it is unknown whether they name a Service port, and which one.
+//   - Any other Key: the backend is streamed from that Service port.
+//
+// A lookup without an entry returns the zero Key too, so use the two-value form to tell the first two states apart.
 var unidentified endpoints.Key
 
 // servicesOf returns the Service ports by backend name. If config is nil or malformed, each backend with comments and
-// without servers is assumed to be streamed, and its port is taken from other if possible.
-func servicesOf(p *plan.Plan, config []byte, other *Table) map[string]endpoints.Key {
+// without servers is assumed to be streamed, and its port is taken from previous if possible.
+func servicesOf(p *plan.Plan, config []byte, previous *Table) map[string]endpoints.Key {
 	services := map[string]endpoints.Key{}
 	references, err := endpoints.References(config)
 	if config != nil && err == nil {
@@ -31,20 +40,20 @@ func servicesOf(p *plan.Plan, config []byte, other *Table) map[string]endpoints.
 		}
 	}
 
-	identifyPorts(services, p, other)
+	identifyPorts(services, p, previous)
 	return services
 }
 
 // identifyPorts fills in the unidentified entries of services. A backend's Service port is in its comments, so a backend
 // of other with the same name and the same digest of comments has the same port. If that backend is not streamed, the
-// entry is deleted.
+// entry is deleted. other may be any table, not only the previous one.
 func identifyPorts(services map[string]endpoints.Key, p *plan.Plan, other *Table) {
 	for name, key := range services {
 		if key != unidentified || p.Backends[name].CommentsDigest != other.plan.Backends[name].CommentsDigest {
 			continue
 		}
-		if known, streamed := other.services[name]; streamed {
-			services[name] = known
+		if otherKey, hasEntry := other.services[name]; hasEntry {
+			services[name] = otherKey // It may be unidentified there too.
 		} else {
 			delete(services, name)
 		}

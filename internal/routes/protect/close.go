@@ -10,6 +10,31 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
 )
 
+// This file is step 1 of Apply. It visits each protected path of each revision, and does up to three things with it:
+//
+//   - Closing adds a route that responds with 403 (closePath). While an Ingress with a password for /admin is held, a
+//     closed route for /admin keeps those requests from an open route for /.
+//   - Shadowing marks a prefix under which step 2 closes the routes of the namespace's other objects (addShadow). It is
+//     for protections that one closed route cannot replace. While the expression /api/v[12] is not served, its shadow
+//     closes another Ingress's /api/v1, which would win over a closed route for the shorter literal prefix. A shadow
+//     spares paths that are longer than the expression, unless its limit is anyLength.
+//   - Recording changes no route, and only notes a fact for step 2 (the record* methods). If /admin is recorded as
+//     protected, an open route for / to the same Service gets a guard, which refuses /x/..;/admin.
+//
+// These terms are defined in other files:
+//
+//   - A site stands in for a host that has no site of its own, and gets its requests (standsInFor). For example,
+//     *.example.com stands in for a.example.com.
+//   - An overflow is a protected path of a pending revision that gets no closed route, for lack of room or of a site.
+//     Step 2 closes the namespace's routes that could get its requests instead (room.go).
+//   - A hideable path is a protected path of the Gateway API whose requests a route with a more specific hostname could
+//     take. Step 2 then closes the path for that hostname too (hidden.go).
+//   - An Unscanned path gets no row in the map of regular expressions. That map sees decoded paths, so it needs none
+//     for a spelling such as /%40.
+//   - A Listed draft is an element of http.paths or of a route's matches, unlike a default backend.
+//   - A Loose draft has a path such as /admin that other controllers match against /admin.php too.
+//   - An Implicit rule is the hostless rule that the parser adds to an Ingress without rules.
+
 // closer closes paths for one revision.
 type closer struct {
 	*protector
@@ -84,7 +109,8 @@ func (c closer) closeHost(rule parse.Rule) {
 
 	c.addShadow(s, "/", anyLength)
 
-	// Only the owner can have a default backend, which this route hides.
+	// A shadow does not close a default backend. Add a closed route for /, which matches every request and so leaves
+	// none for the default backend. That is needed only in the namespace that owns the host, as no other can have one.
 	if s.Owner == model.IngressesOf(c.revision.Namespace) {
 		c.closePath(s, rule.From, model.Prefix("/"))
 	}
@@ -111,27 +137,30 @@ func (c closer) protectDraft(rule parse.Rule, draft *parse.Draft) {
 	}
 }
 
-// protectPath handles one protected element of http.paths. An expression that has a route is only recorded, for the
-// guards. Otherwise, it closes these paths, unless this object or an older one routes them:
-//   - the path itself, or the literal prefix of an expression or of an invalid path;
-//   - its string prefix, if other controllers would match /admin against /admin.php too;
-//   - its other spellings, such as /%40 for /@me.
+// protectPath handles one protected element of http.paths. There are three cases:
+//  1. An expression that has a route of this object or an older one is only recorded, for the guards.
+//  2. Any other expression, or an invalid path, has no route that matches its requests. Its literal prefix is shadowed
+//     and closed.
+//  3. A literal path is closed. If it is Loose, so is its string prefix, which covers /admin.php for /admin.
+//
+// Cases 2 and 3 also close the other spellings of the path, such as /%40 for /@me. Closing skips every path that this
+// object or an older one routes, so a served /admin keeps its own route.
 func (c closer) protectPath(s *site, draft *parse.Draft) {
 	isExpression := draft.Path.Expression != nil
-	if isExpression && c.hasOwnOrOlderRoute(s, draft.Key()) {
+	if isExpression && c.hasOwnOrOlderRoute(s, draft.Key()) { // case 1
 		c.recordServedExpression(s, draft)
 		c.recordHideable(s, draft.From, draft.Path, draft.Target())
 		return
 	}
 
 	path := model.Path{Kind: draft.Path.Kind, Value: draft.Path.Value, Conditions: draft.Path.Conditions}
-	if isExpression || draft.Err != nil {
+	if isExpression || draft.Err != nil { // case 2
 		path = model.Prefix(path.Value)
 		c.shadowUnservedPath(s, draft, path.Value)
 		if lower := lowerCase(path.Value); s.Name.IsTable() && lower != path.Value {
 			c.closeVariant(s, draft.From, model.Prefix(lower)) // the expression ignores case, but a table's prefix does not
 		}
-	} else if draft.Loose {
+	} else if draft.Loose { // the string prefix of case 3
 		c.closeVariant(s, draft.From, model.Prefix(strings.TrimSuffix(path.Value, "/")))
 	}
 
@@ -174,16 +203,26 @@ func (c closer) shadowUnservedPath(s *site, draft *parse.Draft, literalPrefix st
 		"host %s: requests that could match the protected path %s get 403", s.Name.Host, model.Quote(draft.Path.Declared))
 }
 
-// closeVariant closes another spelling of a protected path. A route that it adds gets a Status, which tells the views that
-// nothing is wrong. A route that it replaces gets none, because that is a conflict between two objects.
+// closeVariant closes another spelling of a protected path.
+//
+// A closed route responds with 403 without a Status too. Setting it marks the route as closed on purpose, so that the views
+// do not show a fault (see model.Action.Status and rows.Route.IsClosedByFault). Only an added route gets that mark. If a
+// newer object's route is replaced, two objects are in conflict, and someone has to correct that.
 func (c closer) closeVariant(s *site, from model.Origin, path model.Path) {
 	if added, _ := c.closePath(s, from, path); added != nil {
 		added.Action.Status = http.StatusForbidden
 	}
 }
 
-// closePath adds a closed route, or puts it in the place of a newer object's route. added is nil unless the site has grown.
-// isRouted is false if the path still has no route of this object or of an older one.
+// closePath adds a closed route, or puts it in the place of a newer object's route. The results are:
+//
+//	Case                                             added      isRouted
+//	this object or an older one routes the path      nil        true
+//	the path is reserved for the host owner's ACME   nil        false
+//	there is no room, so an overflow is recorded     nil        false
+//	the dry run has counted the row                  nil        true
+//	a newer object's route is replaced               nil        true
+//	a route is added                                 the route  true
 func (c closer) closePath(s *site, from model.Origin, path model.Path) (added *model.Route, isRouted bool) {
 	action := model.Action{Kind: model.Close, Suspended: c.isPending && !c.revision.Closed, Revision: c.revision.AccessRevision()}
 	closed := &model.Route{From: from, Site: s.Name, Path: path, Action: action, Rank: c.rank, Sequence: c.nextSequence()}
@@ -197,6 +236,8 @@ func (c closer) closePath(s *site, from model.Origin, path model.Path) (added *m
 		return nil, false
 	}
 
+	// divideRoom first runs this code only to measure the rows that each namespace needs. That dry run shares its routes
+	// with the real run, so it must not add or replace any.
 	if c.pendingBudget.isDryRun {
 		c.markCounted(s, closed)
 		return nil, true
@@ -215,8 +256,11 @@ func (c closer) hasOwnOrOlderRoute(s *site, key model.Key) bool {
 	return s.byKey[key] != nil && s.byKey[key].Rank <= c.rank
 }
 
-// markCounted keeps later objects in the dry run from counting the row of a closed route again. If the namespace may
-// get no room for the row, the other namespaces on the site must still count it.
+// markCounted enters a closed route into the dry run's own index. A later object with the same path then finds an older
+// route, as it will in the real run, and does not count the row again.
+//
+// A pending revision on a site with several namespaces is not entered. Its namespace may get no room for the row in the
+// real run, and another namespace that protects the same path then needs room of its own.
 func (c closer) markCounted(s *site, closed *model.Route) {
 	if c.isPending && s.isOpenToSeveralNamespaces() {
 		return

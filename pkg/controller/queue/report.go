@@ -18,9 +18,11 @@ const TemplateName = "template"
 type Held struct {
 	// Old is the revision in use, or nil if the input is left out. New is nil if a deletion is held.
 	render.ObjectChange
-	// Hash is the ContentHash of the revision that has failed. It is empty if a newer one waits for its retry.
+	// Hash is the ContentHash of the revision that has failed. It is empty if the input was edited after the failure
+	// and the edit is not tried yet. Reason and Message then still describe the earlier failure.
 	Hash string
-	// Message is empty if only the previous leader has tried the change.
+	// Reason and Message describe the last failure. A new leader inherits only the Reason of a held change, so Message
+	// is empty until this leader has tried the change itself.
 	Reason, Message string
 	// Suspects are the inputs that Message names.
 	Suspects []Key
@@ -55,7 +57,8 @@ type QueueReport struct {
 	TemplateFailure *build.Failure
 	TemplateHeld    bool
 	// Blocked is set while no proposal passes, and in strict mode whenever TemplateFailure is set.
-	// BlockedIsOutdated means that the template or the availability of its inputs has changed since.
+	// BlockedIsOutdated means that Blocked was found under conditions that no longer apply, and that no attempt has
+	// failed under the new ones. The conditions are the template, the policy, the base and the availability of inputs.
 	Blocked           *build.Failure
 	BlockedIsOutdated bool
 	// Degraded is the first of these problems, which the owner of an input cannot fix, or nil:
@@ -96,13 +99,19 @@ func (m *Machine) Report() QueueReport {
 	} else {
 		r.CanaryPhase = m.canaryPhase()
 		r.TemplateFailure = m.templateFailure()
-		hasEarlierSpec := m.mayRenderBase() || m.otherTrialTemplate(m.latest.Newest.Template) != ""
-		r.TemplateHeld = r.TemplateFailure != nil && hasEarlierSpec
+
+		// A failed template is held only if an earlier one can take its place. That is normally the base's template.
+		// During an upgrade, the base's template is not rendered, and the previous trial template takes that role.
+		hasPreviousTrialTemplate := m.otherTrialTemplate(m.latest.Newest.Template) != ""
+		canUseEarlierTemplate := m.mayRenderBase() || hasPreviousTrialTemplate
+		r.TemplateHeld = r.TemplateFailure != nil && canUseEarlierTemplate
 	}
 	if r.Evaluating {
 		r.Searching = m.cause
 	}
 
+	// Blocked gets a copy of the failure, because its message is extended below. Otherwise every call would append
+	// the same text to the machine's own failure.
 	switch {
 	case m.blocked != nil:
 		r.Blocked = new(*m.blocked.failure)
@@ -143,6 +152,11 @@ func (h Held) degradation() *build.Failure {
 }
 
 // templateFailure returns why the newest template, which must differ from the base's, is not accepted. It may be nil.
+// The first of these failures wins:
+//  1. The template does not compile, or an input is unavailable. Nothing else can succeed until that is fixed.
+//  2. The canary has rejected the template. That verdict stays in force, whatever the result of another render is.
+//  3. The last attempt has failed (templateHold). A retry does not clear the hold until it is merged, so the hold is
+//     ignored while a canary waits or runs: the template has produced a valid output by then.
 func (m *Machine) templateFailure() *build.Failure {
 	failure := cmp.Or(m.latest.Newest.Failure, m.canaryFailure())
 	if m.templateHold != nil && m.canaryPhase() == CanaryNone {

@@ -21,6 +21,8 @@ const maxJournalBytes = api.MaxManifestBytes
 //
 // A set is the files of one output (filestore.Set). A switch points the "current" symlink to another set, and the set is
 // committed once a worker is verified to run it.
+//
+// A token (api.Token) is not a credential. It is the leader's epoch and a sequence number, which put the applies in order.
 type journal struct {
 	Version      int    `json:"version"`
 	TemplateUID  string `json:"template_uid,omitempty"`
@@ -47,13 +49,22 @@ type journal struct {
 	// Scheduled is an accepted set that is waiting for its reload. It is not current yet, so if
 	// HAProxy's container restarts first, it starts with the verified set.
 	Scheduled *scheduledApply `json:"scheduled,omitempty"`
-	// RestoreWorker is set from a restore until repairWorker has checked HAProxy. It identifies
-	// the worker from before the switch, the only one known to run the committed set. It points to
-	// a zero ID if runtime operations had modified that worker.
+	// RestoreWorker tells repairWorker which worker it may keep. A restore switches back to the
+	// committed set after a failed apply, but that changes only the files. There are three states:
+	//   - nil: no repair is due. repairWorker and commit return to this state.
+	//   - A worker's ID: that worker predates the switch, so it is the only one known to run the
+	//     committed set. Any other worker is replaced by a reload.
+	//   - The zero ID, which no worker has: runtime operations have modified the worker, so it is
+	//     replaced in any case.
 	RestoreWorker *haproxy.WorkerID `json:"rollback_worker,omitempty"` // Other versions of the agent read this key.
-	// Draining is replaced and never modified, because published snapshots share it.
+	// Draining holds the servers and backends that were removed from the output, but that the worker
+	// cannot delete until their requests end. Replace it instead of modifying its map, because
+	// published snapshots share the map.
 	Draining drainingSet `json:"draining,omitzero"`
-	// Disowned means that the pod's files may not match the set named in Current.
+	// Disowned means that the pod's files may not match the set named in Current. It is set when
+	// the journal cannot be loaded (restoreState), when the files fail their digests (verifyFiles),
+	// and when a pod that has applied an output is initialized again (freshJournal). Only commit
+	// clears it. Correcting the files does not, because HAProxy may have loaded the modified ones.
 	Disowned bool `json:"disowned,omitempty"`
 
 	LastApply *api.Result `json:"last_apply,omitempty"`
@@ -187,7 +198,8 @@ func (j *journal) token() api.Token {
 	return j.AppliedToken
 }
 
-// workerModified reports whether the worker must be replaced even if the scheduled set is never loaded.
+// workerModified reports whether a failed in-place update has left operations in the worker, which now waits for the
+// scheduled reload. That worker may hold a mix of two sets, so it must be replaced even if the reload is canceled or fails.
 func (j *journal) workerModified() bool { return j.Scheduled != nil && j.Scheduled.WorkerModified }
 
 // reusableSets returns the sets from which a new set can reuse files, newest first.
