@@ -179,6 +179,11 @@ func (s *suite) run(t *testing.T, name string, play func(*scenario) (repair func
 			s.previousSites = sc.traffic.watched()
 			s.reset(t)
 		})
+		// The restored template must pass its canary first. Otherwise, the requests to the deleted sites are all the
+		// traffic that the canary sees, and it takes their 404s for a lockout.
+		if !sc.awaitNormal("the template is restored") {
+			t.FailNow()
+		}
 		if !sc.await("the previous sites are gone", s.checkPreviousSitesAreGone) || !sc.awaitNormal("the scenario can start") {
 			t.FailNow()
 		}
