@@ -1,7 +1,7 @@
 # Tests of upgrades.
 
 # The tag of the last release, or a commit until there is one.
-PREVIOUS_RELEASE ?= 638703b35e6b07aa06376b91126c713c3b414cc6
+PREVIOUS_RELEASE ?= 6cac3dbd7db4c172ee212d0e097d600c68a56d3c
 
 # With OPTIONAL=1, it is skipped if this machine cannot run nodes.
 .PHONY: e2e-upgrade
