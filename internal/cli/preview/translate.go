@@ -42,7 +42,7 @@ var shortServiceURL = regexp.MustCompile(`^https?://[\w-]+\.[\w-]+(:|/|$)`)
 // translate writes the equivalent of one key of ingress-nginx's ConfigMap into c, and reports whether there is one.
 // data is the whole ConfigMap, with only trimmed and valid values, because some keys depend on others.
 //
-// Pass a copy as c: translate may change it and still return false, and the copy must then be discarded.
+// c must be a copy of the settings. If translate returns false, c may be partly changed, so discard it.
 //
 // If c already has the effect of the key, it stays unchanged. The caller relies on that: it translates into a copy of the
 // installed settings, and concludes that the key is carried over if the copy is still equal to them.
@@ -60,7 +60,7 @@ func (in *Input) translate(data map[string]string, key string, c *v1alpha1.Ingre
 		"global-auth-request-redirect", "global-auth-snippet", "global-auth-always-set-cookie", keyCustomErrors, keyDisableErrors:
 		annotate(strings.TrimPrefix(key, "global-"), value)
 	case "global-auth-url":
-		// This is a default annotation like the other global-auth keys, but a short Service URL has no translation.
+		// The key becomes the default for the annotation auth-url, unless its URL is like http://auth.shop/ (see shortServiceURL).
 		annotate("auth-url", value)
 		return !shortServiceURL.MatchString(value)
 	case "denylist-source-range":

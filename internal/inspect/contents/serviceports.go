@@ -5,9 +5,9 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
-// This file finds the Service port of each streamed backend, so that a Table can look up the backend's endpoints.
+// This file finds the Service port behind each backend that lists no servers, so that a Table can look up its endpoints.
 //
-// A streamed backend lists no servers in the configuration, because the pods get its endpoints separately. It names its
+// Such a backend is called streamed, because the proxies get its endpoints separately from the configuration. It names its
 // Service port in a comment, of which a plan has only the digest. A table that is built without the configuration can
 // therefore learn the port only from another table; see identifyPorts.
 

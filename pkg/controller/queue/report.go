@@ -100,8 +100,8 @@ func (m *Machine) Report() QueueReport {
 		r.CanaryPhase = m.canaryPhase()
 		r.TemplateFailure = m.templateFailure()
 
-		// A failed template is held only if an earlier one can take its place. That is normally the base's template.
-		// During an upgrade, the base's template is not rendered, and the previous trial template takes that role.
+		// A failed template is held only if an earlier one can take its place. That is normally the last accepted template.
+		// During an upgrade, that one is not rendered, so the template that was tried before the newest one is used.
 		hasPreviousTrialTemplate := m.otherTrialTemplate(m.latest.Newest.Template) != ""
 		canUseEarlierTemplate := m.mayRenderBase() || hasPreviousTrialTemplate
 		r.TemplateHeld = r.TemplateFailure != nil && canUseEarlierTemplate
