@@ -58,7 +58,7 @@ var canaryRemedies = map[fencing.CanaryReason]string{
 	fencing.CanaryProbeFailed:    "Undo the edit or the upgrade. If you meant to move a port or a path, change its probe too.",
 	fencing.CanaryTrafficRefused: "Undo the edit or the upgrade that locks visitors out.",
 	fencing.CanaryLoadFailed:     "Read the logs of that pod, and fix what HAProxy reports. A port may be in use.",
-	fencing.CanaryNoResult:       "Check that pod for restarts. Then edit the template to start a new canary.",
+	fencing.CanaryNoResult:       "Check whether that pod restarted or stopped receiving requests. If the edit or the upgrade caused that, undo it. Otherwise, edit the template to start a new canary.",
 }
 
 // remedyFor returns the advice for a reason, or "". canary may be nil.

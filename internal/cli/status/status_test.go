@@ -133,14 +133,17 @@ func (e *fleet) startCanary() {
 	e.setCanary(&fencing.CanaryRecord{Generation: e.Template.Generation, PodName: "proxy-0", Since: clitest.Created.Add(time.Minute)})
 }
 
-// rejectCanary changes the template and rejects it.
-func (e *fleet) rejectCanary() {
+// rejectCanary changes the template and rejects it because of a probe.
+func (e *fleet) rejectCanary() { e.rejectCanaryFor(fencing.CanaryProbeFailed, "ready", "status 503") }
+
+// rejectCanaryFor changes the template and rejects it. detail is the agent's message.
+func (e *fleet) rejectCanaryFor(reason fencing.CanaryReason, probe, detail string) {
 	e.Template.Generation++
-	c := &fencing.CanaryRecord{Generation: e.Template.Generation, PodName: "proxy-0", Since: clitest.Created.Add(-time.Second), Reason: fencing.CanaryProbeFailed, Probe: "ready"}
+	c := &fencing.CanaryRecord{Generation: e.Template.Generation, PodName: "proxy-0", Since: clitest.Created.Add(-time.Second), Reason: reason, Probe: probe}
 	e.setCanary(c)
 	e.LeaderReport.Generation = e.Template.Generation
-	e.LeaderReport.InUse = fleetstatus.False(fleetstatus.ReasonCanaryFailed, "%s", c.Describe()+" (status 503). Fix the template or its probes, or repeat the canary without probes: "+
-		v1alpha1.OverrideCommand(e.Template, "2-abc"))
+	e.LeaderReport.InUse = fleetstatus.False(fleetstatus.ReasonCanaryFailed, "%s (%s). Fix the template or its probes, or repeat the canary without probes: %s",
+		c.Describe(), detail, v1alpha1.OverrideCommand(e.Template, "2-abc"))
 	e.Template.Status.Override = "2-abc"
 }
 
@@ -278,6 +281,9 @@ func TestStatus_IsTheSameForEveryRoleAndSource(t *testing.T) {
 		{"the template is newer than the report", func(e *fleet) { e.Template.Generation++ }, HealthUnknown, []string{"Ready Unknown", "Progressing"}},
 		{"traffic is ignored", func(e *fleet) { e.Template.Spec.Rollout.IgnoreTraffic = true }, Healthy, []string{"spec.rollout.ignoreTraffic is set"}},
 		{"the canary failed", func(e *fleet) { e.rejectCanary() }, Unhealthy, []string{"Rendering True", rejection, "change its probe too", "override annotation to 2-abc"}},
+		{"the canary's traffic stopped", func(e *fleet) {
+			e.rejectCanaryFor(fencing.CanaryNoResult, "", "the first trial refused most requests, and this one forwarded none")
+		}, Unhealthy, []string{"may be stopping the pods or their traffic", "stopped receiving requests", "undo it"}},
 		{"the report is stale", func(e *fleet) { e.Reported = fleetTime.Add(-time.Minute) }, HealthUnknown, []string{"Ready Unknown", "ReportMissing"}},
 		{"the leader cannot renew its Lease", func(e *fleet) {
 			e.Leader.Spec.RenewTime.Time = clitest.Created.Time

@@ -21,7 +21,7 @@ const (
 	// CanaryTrafficRefused means that HAProxy refused more than half of the traffic that it forwarded before, in both trials.
 	CanaryTrafficRefused CanaryReason = "TrafficRefused"
 	// CanaryNoResult means that several canaries in a row had no result, for example because the
-	// agent restarted.
+	// agent restarted or the traffic stopped.
 	CanaryNoResult CanaryReason = "NoResult"
 )
 
@@ -181,7 +181,7 @@ func (c *CanaryRecord) Subject() string {
 
 // Describe returns one sentence, without a final period, for conditions and events.
 func (c *CanaryRecord) Describe() string {
-	cause := "its result is unknown after several attempts, so the template may be stopping the pods"
+	cause := "its result is unknown after several attempts, so the template may be stopping the pods or their traffic"
 	switch c.Reason {
 	case "":
 		return c.describeRunning()
