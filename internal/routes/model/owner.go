@@ -77,10 +77,15 @@ type Owners struct {
 	Addresses sets.Set[string]
 }
 
-// With returns the entries of both. If both have a host, other wins.
+// With returns the entries of both. If both have a host, other wins, except that AnyRoutes gives way to the routes of a namespace.
 func (o Owners) With(other Owners) Owners {
 	hosts := map[string]Owner{}
 	maps.Copy(hosts, o.Hosts)
-	maps.Copy(hosts, other.Hosts)
+	for host, owner := range other.Hosts {
+		givesWay := owner == AnyRoutes && hosts[host].ByRoutes
+		if !givesWay {
+			hosts[host] = owner
+		}
+	}
 	return Owners{Hosts: hosts, Addresses: o.Addresses.Union(other.Addresses)}
 }
