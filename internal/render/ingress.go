@@ -146,9 +146,16 @@ type Refusal struct {
 	Expendable bool
 }
 
+// Served describes what a fleet serves, for the objects that the base of some changes lacks. Both fields may be nil.
+type Served struct {
+	Table *contents.Table
+	// Objects is a result of routes.ObjectsOf.
+	Objects sets.Set[ObjectRef]
+}
+
 // Admit returns a refusal for each of the changes in a snapshot that routes.Decider.Admit refuses. It renders nothing,
-// and applies only to a template that sets an Ingress class. served may be nil, and storedLimit is in bytes.
-func (r *Renderer) Admit(s Snapshot, changes []ObjectChange, served *contents.Table, storedLimit int) map[ObjectKey]Refusal {
+// and applies only to a template that sets an Ingress class. storedLimit is in bytes.
+func (r *Renderer) Admit(s Snapshot, changes []ObjectChange, served Served, storedLimit int) map[ObjectKey]Refusal {
 	if r.ingress.Options.Class == "" {
 		return nil
 	}
@@ -176,14 +183,15 @@ func (r *Renderer) Admit(s Snapshot, changes []ObjectChange, served *contents.Ta
 	}
 
 	counted.Changed = sets.KeySet(keys)
-	counted.ServedRoutes = served.RoutesByObject()
-	counted.ServedTLSNames = sets.KeySet(maps.Collect(served.TLSNames()))
+	counted.ServedRoutes = served.Table.RoutesByObject()
+	counted.ServedObjects = served.Objects
+	counted.ServedTLSNames = sets.KeySet(maps.Collect(served.Table.TLSNames()))
 	refused := map[ObjectKey]Refusal{}
 	for _, outcome := range r.ingress.Admit(in, counted, storedLimit) {
 		for _, key := range keys[outcome.From.Object] {
 			problem := outcome.Problems[0]
 			// Unless the served routes name their objects, any object may be serving traffic, so none is expendable.
-			expendable := outcome.Expendable && served.NamesObjects()
+			expendable := outcome.Expendable && served.Table.NamesObjects()
 			refused[key] = Refusal{Reason: problem.Reason, Message: problem.Text(), Expendable: expendable}
 		}
 	}

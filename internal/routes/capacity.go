@@ -26,6 +26,8 @@ type Changes struct {
 	// ServedRoutes counts the open routes of each object. Both may be nil.
 	ServedRoutes   map[model.Object]int
 	ServedTLSNames sets.Set[string]
+	// ServedObjects has the objects of the served checkpoint. It is nil if they are unknown.
+	ServedObjects sets.Set[model.Object]
 }
 
 // Refusal is the outcome of a change that must be held.
@@ -41,7 +43,7 @@ type Refusal struct {
 //
 //  1. Count the base in a ledger: the unchanged objects, and the earlier revisions of the changed ones.
 //     The Gateways count with their new revisions. If that overfills the fleet, only their changes are refused.
-//  2. Add the changed ListenerSets of tenants, oldest first. If one does not fit, the rest is left to the next call.
+//  2. Add the changed ListenerSets of tenants, the served ones first, and then by age. If one does not fit, the rest is left to the next call.
 //  3. Add the changed Secrets, smallest first.
 //  4. Add the changed Ingresses, routes and policies, by priority and then by age. A refused change leaves the ledger as it was.
 //
@@ -49,10 +51,11 @@ type Refusal struct {
 // Its served revision is then unknown, and refusing it would remove live routes, so it gets a higher priority and more
 // lenient limits.
 func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []Refusal) {
-	base, changed := d.separateChanges(in, changes)
+	graph := d.newGraph(in)
+	base, changed := d.separateChanges(in, graph, changes)
 	breaking, changed := d.separateBreaking(in, changed)
 
-	base, setChanges := d.separateSetChanges(in, changes, base)
+	base, setChanges := d.separateSetChanges(in, graph, changes, base)
 
 	a := admission{
 		ledger:      admit.NewLedger(base, baseSecretSizes(in, changes), d.Mode),
@@ -61,9 +64,9 @@ func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []
 		changes:     changes,
 	}
 	a.outgrown = d.outgrownNamespaces(changed, changes.ServedRoutes)
-	refused = d.checkGateways(&a, in)
+	refused = d.checkGateways(&a, in, graph)
 	if len(refused) == 0 {
-		refused = a.addSets(setChanges, d.outgrownNamespaces(withoutEdits(changed), changes.ServedRoutes))
+		refused = a.addSets(setChanges, changed, d.outgrownNamespaces(withoutEdits(changed), changes.ServedRoutes))
 	}
 	if len(refused) == 0 {
 		refused = append(a.addSecrets(in.Secrets), a.addMembers(changed)...)
@@ -96,9 +99,8 @@ func (m changedMember) pathCount() (paths int) {
 }
 
 // separateChanges returns the fleet's declarations as they were without the changes, and the changed ones.
-func (d *Decider) separateChanges(in *Input, changes Changes) (base []*parse.Declaration, changed []changedMember) {
+func (d *Decider) separateChanges(in *Input, graph *gateway.Graph, changes Changes) (base []*parse.Declaration, changed []changedMember) {
 	isMember := d.membership(in)
-	graph := d.newGraph(in)
 	before := map[model.Object]*parse.Declaration{}
 	for _, decl := range append(d.parseMembers(&changes.Before, isMember, graph), policyCharges(&changes.Before)...) {
 		before[decl.Object] = decl
@@ -130,15 +132,15 @@ func policyCharges(objects *Objects) (all []*parse.Declaration) {
 
 // checkGateways refuses the changes of Gateways and of their own ListenerSets if their listeners multiply the routes
 // beyond the fleet's limit.
-func (d *Decider) checkGateways(a *admission, in *Input) (refused []Refusal) {
+func (d *Decider) checkGateways(a *admission, in *Input, graph *gateway.Graph) (refused []Refusal) {
 	changed, unchanged := sliceutil.Partition(in.GatewayAPI.Gateways, func(g *gateway.Gateway) bool {
 		return a.changes.Changed.Has(g.Object())
 	})
-	changed = slices.DeleteFunc(changed, func(g *gateway.Gateway) bool { return g.Tenant() != "" })
+	changed = slices.DeleteFunc(changed, graph.IsTenantsSet)
 	sizeBefore := sync.OnceValue(func() parse.Size {
 		earlier := *in
 		earlier.GatewayAPI.Gateways = slices.Concat(unchanged, a.changes.Before.GatewayAPI.Gateways)
-		base, _ := d.separateChanges(&earlier, a.changes)
+		base, _ := d.separateChanges(&earlier, d.newGraph(&earlier), a.changes)
 		return admit.NewLedger(base, baseSecretSizes(in, a.changes), d.Mode).Size
 	})
 

@@ -23,9 +23,11 @@ type setChange struct {
 
 // separateSetChanges takes a base that counts the new revisions of all Gateways and ListenerSets. It returns that base
 // without the changes of tenants' sets, and those changes, oldest first.
-func (d *Decider) separateSetChanges(in *Input, changes Changes, base []*parse.Declaration) ([]*parse.Declaration, []setChange) {
+func (d *Decider) separateSetChanges(
+	in *Input, graph *gateway.Graph, changes Changes, base []*parse.Declaration,
+) ([]*parse.Declaration, []setChange) {
 	changedSets, otherGateways := sliceutil.Partition(in.GatewayAPI.Gateways, func(g *gateway.Gateway) bool {
-		return g.Tenant() != "" && changes.Changed.Has(g.Object())
+		return graph.IsTenantsSet(g) && changes.Changed.Has(g.Object())
 	})
 	if len(changedSets) == 0 {
 		return base, nil
@@ -36,7 +38,7 @@ func (d *Decider) separateSetChanges(in *Input, changes Changes, base []*parse.D
 		after[decl.Object] = decl
 	}
 
-	// 1. Find the earlier revisions of the sets. A set that has left the fleet only frees room.
+	// 1. Find the earlier revisions of the sets. A set that has left the fleet raises the cost of no route.
 	bySet := map[model.Object]*setChange{}
 	for _, g := range changedSets {
 		if decl := after[g.Object()]; decl != nil {
@@ -63,6 +65,10 @@ func (d *Decider) separateSetChanges(in *Input, changes Changes, base []*parse.D
 		for _, parent := range r.Link().Parents {
 			change := bySet[parent]
 			if change == nil || after[r.Object()] == nil {
+				continue
+			}
+			// Any stranger's route can name the set. Its growth through the stranger's own set must not count against this one.
+			if !graph.CanResize(parent, r) && !earlierGraph.CanResize(parent, r) {
 				continue
 			}
 			if _, isDeclared := before[r.Object()]; !isDeclared {
@@ -106,9 +112,32 @@ func withoutEdits(changed []changedMember) (all []changedMember) {
 
 // addSets counts the changes of tenants' ListenerSets, and returns a refusal for each that does not fit. outgrown has the
 // namespaces whose served routes would exceed their limit even if all edits of routes were refused.
-func (a *admission) addSets(changes []setChange, outgrown sets.Set[string]) (refused []Refusal) {
+//
+// The base can lack objects that are served, for example after a rollback. The served sets among them come first. All
+// other changes of sets must leave room for the served members, which are admitted later.
+func (a *admission) addSets(changes []setChange, members []changedMember, outgrown sets.Set[string]) []Refusal {
+	served, others := sliceutil.Partition(changes, func(c setChange) bool {
+		mayBeServed := a.changes.ServedObjects == nil || a.changes.ServedObjects.Has(c.set.After.Object)
+		return c.set.Before == nil && len(a.changes.ServedRoutes) > 0 && mayBeServed
+	})
+
 	// A route with several changed sets is counted only with the first set that fits.
 	countedRoutes := map[model.Object]bool{}
+	if refused := a.addEachSet(served, outgrown, countedRoutes); len(refused) > 0 || len(others) == 0 {
+		return refused
+	}
+
+	for _, m := range members {
+		if a.priorityOf(m) == priorityServed {
+			release := a.ledger.Reserve(m.Declaration)
+			defer release()
+		}
+	}
+	return a.addEachSet(others, outgrown, countedRoutes)
+}
+
+// addEachSet counts changes in their order. It skips the routes in countedRoutes, and adds those that it counts.
+func (a *admission) addEachSet(changes []setChange, outgrown sets.Set[string], countedRoutes map[model.Object]bool) (refused []Refusal) {
 	for _, change := range changes {
 		set := change.set.After
 		var routes []admit.Replacement

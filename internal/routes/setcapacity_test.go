@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/routes/admit"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
 )
 
 func TestAdmit_ListenerSets(t *testing.T) {
@@ -24,6 +25,12 @@ func TestAdmit_ListenerSets(t *testing.T) {
 	routes := func(namespace string, count int, setNamespace string) string {
 		all := numbered(count, routeLine(namespace+"/r%[1]d", "", "matches: [{path: {value: /p%[1]d}}], "+webBackend), "")
 		return strings.ReplaceAll(all, "{namespace: edge, name: public}", "{kind: ListenerSet, namespace: "+setNamespace+", name: a}")
+	}
+	alsoOnOwnSet := func(routes string) string {
+		return strings.ReplaceAll(routes, "parentRefs: [", "parentRefs: [{kind: ListenerSet, name: b}, ")
+	}
+	withoutGateway := func(set string) string {
+		return strings.Replace(set, "{namespace: edge, name: public}", "{name: missing}", 1)
 	}
 
 	for _, tc := range []struct {
@@ -54,6 +61,16 @@ func TestAdmit_ListenerSets(t *testing.T) {
 			routes: routes("stranger", 90, "shop"),
 		},
 		{
+			name:   "routes of a stranger that grow with the stranger's set",
+			before: set("shop/a", 1, "") + set("stranger/b", 1, ""), after: set("shop/a", 2, "") + set("stranger/b", 8, ""),
+			routes: alsoOnOwnSet(routes("stranger", 90, "shop")), refused: []string{"b"},
+		},
+		{
+			name:   "a set that names a missing Gateway of its own namespace",
+			before: withoutGateway(set("shop/a", 1, "")), after: withoutGateway(set("shop/a", 8, "")),
+			routes: routes("shop", 90, "shop"), refused: []string{"a"},
+		},
+		{
 			name: "routes of a guest", before: set("shop/a", 1, selectsAll), after: set("shop/a", 8, selectsAll),
 			routes: routes("guest", 90, "shop"), refused: []string{"a"},
 		},
@@ -82,6 +99,47 @@ func TestAdmit_ListenerSets(t *testing.T) {
 			}
 			if !slices.Equal(got, tc.refused) {
 				t.Errorf("refused %q, want %q", got, tc.refused)
+			}
+		})
+	}
+}
+
+// A deletion is never held, so it must not let routes grow.
+func TestCost_DeletingListenerSetRaisesNone(t *testing.T) {
+	const (
+		onGateway = "{namespace: edge, name: public}"
+		onSet     = "{kind: ListenerSet, name: a}"
+		onOther   = "{kind: ListenerSet, name: b}"
+	)
+	set := func(name string, listeners int) string {
+		all := numbered(listeners, "{name: l%[1]d, protocol: HTTP, port: 80, hostname: l%[1]d."+name+".example}", ",")
+		return fmt.Sprintf("{kind: ListenerSet, metadata: {namespace: shop, name: %s}, spec: {parentRef: %s, listeners: [%s]}}\n", name, onGateway, all)
+	}
+
+	for _, tc := range []struct {
+		name, parents, hostnames string
+		listeners                int
+	}{
+		{name: "the set matches one of many hostnames", parents: onSet, hostnames: numbered(16, "l%[1]d.a.example", ","), listeners: 2},
+		{name: "several hostnames match one listener", parents: onSet, hostnames: "'*.example', '*.a.example'", listeners: 1},
+		{name: "the route is oversized with the set alone", parents: onSet, listeners: 64},
+		{name: "the route is oversized with the set and a Gateway", parents: onSet + "," + onGateway, listeners: 64},
+		{name: "the route is oversized with two sets", parents: onSet + "," + onOther, listeners: 32},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			matches := numbered(60, "{path: {value: /%[1]d"+strings.Repeat("x", 600)+"}}", ",")
+			route := fmt.Sprintf("{kind: HTTPRoute, metadata: {namespace: shop, name: web}, spec: {parentRefs: [%s], hostnames: [%s], rules: [{matches: [%s], %s}]}}\n",
+				tc.parents, tc.hostnames, matches, webBackend)
+			options := optionsOf(t, "class: holdfast, gatewayAPI: {class: holdfast}")
+			costWith := func(sets string) parse.Size {
+				objects := Objects{GatewayAPI: gatewayObjectsOf(t, gatewayLine(plainListener), set("b", 32), sets, route)}
+				return GraphOf(objects, &options).Declare(objects.GatewayAPI.Routes[0]).Cost.Size
+			}
+
+			before := costWith(set("a", tc.listeners))
+			after := costWith("")
+			if after.Routes > before.Routes || after.StoredBytes > before.StoredBytes {
+				t.Errorf("the cost rises from %+v to %+v", before, after)
 			}
 		})
 	}

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"k8s.io/apimachinery/pkg/util/sets"
+
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
@@ -287,6 +289,14 @@ func OutcomesOf(o *checkpoint.Output) map[model.Object]StoredObject {
 		}
 	}
 	return byObject
+}
+
+// ObjectsOf returns the names of the stored objects of an output, or nil if it has none.
+func ObjectsOf(o *checkpoint.Output) sets.Set[model.Object] {
+	if outcomes := OutcomesOf(o); len(outcomes) > 0 {
+		return sets.KeySet(outcomes)
+	}
+	return nil
 }
 
 // countSeparators counts the commas of a JSON text. It skips strings, whose content tenants choose.

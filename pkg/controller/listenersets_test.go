@@ -337,6 +337,56 @@ func TestListenerSet_ResumeNeverReturnsToUndoneRevision(t *testing.T) {
 	})
 }
 
+// After a rollback, every object is admitted again. Changes of sets that were held must not take the room of served routes.
+func TestListenerSet_ResumeLeavesRoomForServedRoutes(t *testing.T) {
+	effort.SkipIfShort(t)
+	putSets := func(s *tenants, listenersEach int) {
+		for set := range 12 {
+			var listeners []string
+			for at := range listenersEach {
+				host := strings.Repeat(noise(fmt.Sprint(set, "-", at), 60)+".", 4) + "test"
+				listeners = append(listeners, fmt.Sprintf("{name: l%d, protocol: HTTP, port: 80, hostname: %s}", at, host))
+			}
+			s.putYAML("ListenerSet", fmt.Sprint("evil/s", set), "spec: {parentRef: {namespace: edge, name: public}, listeners: ["+strings.Join(listeners, ", ")+"]}")
+		}
+	}
+	addLargeSite := func(s *tenants, name string) {
+		var rules []string
+		for at := range 90 {
+			rules = append(rules, "{matches: [{path: {value: /"+noise(fmt.Sprint(name, at), 900)+"}}], backendRefs: [{name: web, port: 80}]}")
+		}
+		s.addRouteSites(name)
+		s.putYAML("HTTPRoute", name+"/more", fmt.Sprintf("spec: {parentRefs: [{namespace: edge, name: public}], hostnames: [%[1]s.example, www.%[1]s.example], rules: [%s]}",
+			name, strings.Join(rules, ", ")))
+	}
+
+	for name, servedListeners := range map[string]int{"new sets": 0, "edits of served sets": 1} {
+		t.Run(name, func(t *testing.T) {
+			runSets(t, func(_ *testing.T, s *tenants) {
+				s.putYAML("Namespace", "/evil", "{}")
+				if servedListeners > 0 {
+					putSets(s, servedListeners)
+				}
+				addLargeSite(s, "first")
+				addLargeSite(s, "second")
+				certificate := s.addTeam("team", "team.example")
+				s.rollBackGateways(func() {
+					putSets(s, 64)
+					pass(time.Minute)
+					s.remove("HTTPRoute", "blog/web")
+				})
+
+				s.setRoute("blog", "blog", "")
+				s.resume()
+				s.expectCondition(v1alpha1.ConditionValidated, "True")
+				s.within(0, "the first large site is served", mentions("www.first.example@http"))
+				s.within(0, "the second large site is served", mentions("www.second.example@http"))
+				s.within(0, "the set of another tenant is served", mentions(certificate))
+			})
+		})
+	}
+}
+
 func TestListenerSet_CRDIsOptional(t *testing.T) {
 	runSets(t, func(_ *testing.T, s *tenants) {
 		s.remove(kindCRD, "/"+setCRD)

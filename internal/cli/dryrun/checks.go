@@ -127,7 +127,7 @@ func (r *run) validate(ctx context.Context, rendered *rendering) check.Validatio
 // checkHolds reports the changes that would be held. It returns what would be served: after, with the earlier revisions of
 // the Ingresses whose edit would break a path.
 func (r *run) checkHolds(ctx context.Context, before, after *rendering) *rendering {
-	refused := after.refusals(before.snapshot, nil)
+	refused := after.refusals(before.snapshot, render.Served{})
 	for _, message := range describeRefusals(refused) {
 		r.fail(message)
 	}
@@ -154,8 +154,8 @@ func (r *run) checkHolds(ctx context.Context, before, after *rendering) *renderi
 	return served
 }
 
-// refusals returns the changes since base that would be held. Both arguments may be nil.
-func (r *rendering) refusals(base render.Snapshot, served *contents.Table) map[render.ObjectKey]render.Refusal {
+// refusals returns the changes since base that would be held. base may be nil.
+func (r *rendering) refusals(base render.Snapshot, served render.Served) map[render.ObjectKey]render.Refusal {
 	return r.renderer.Admit(r.snapshot, r.snapshot.Diff(base), served, admit.DefaultStoredBytes)
 }
 

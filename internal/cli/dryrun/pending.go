@@ -15,6 +15,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/cli/preview"
 	"github.com/holdfast-project/holdfast/internal/inspect/contents"
+	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routes"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
@@ -77,7 +78,7 @@ func PrintPending(ctx context.Context, out io.Writer, cluster *cli.Cluster, name
 		r.report.Skip("the running configuration, which has no checkpoint; the newest checkpoint was compared instead")
 	}
 
-	refused := pending.refusals(nil, contents.Of(r.served, nil))
+	refused := pending.refusals(nil, render.Served{Table: contents.Of(r.served, nil), Objects: routes.ObjectsOf(r.served)})
 	r.report.Warn("no room; these are held, and can lose their routes if the rollback has undone their last edit", describeRefusals(refused)...)
 	r.warnOfGate(pending)
 

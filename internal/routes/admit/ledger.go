@@ -38,6 +38,12 @@ func NewLedger(base []*parse.Declaration, secretBytes map[model.Object]int, mode
 	return l
 }
 
+// Reserve counts a declaration that the ledger lacks, regardless of the limits, until release is called.
+func (l *Ledger) Reserve(d *parse.Declaration) (release func()) {
+	l.replace(nil, d)
+	return func() { l.replace(d, nil) }
+}
+
 // replace swaps two revisions, either of which may be nil.
 func (l *Ledger) replace(before, after *parse.Declaration) {
 	if before != nil {

@@ -461,9 +461,7 @@ func (g *Graph) attachTo(gw *fleetGateway, r *Route, ref v1.ParentReference, pla
 
 		namesListener = true
 		tables := l.tablesOf(r)
-		// A stranger's route must not grow with a tenant's set, because the stranger's limit could then block an edit of the set.
-		isOfOtherTenant := l.tenant != "" && l.tenant != r.Namespace
-		if !isOfOtherTenant || l.namespaces.selects(g.namespaces[r.Namespace]) {
+		if g.isChargedFor(r, l) {
 			place.charged = append(place.charged, tables...)
 		}
 		if !l.admits(r, g.namespaces[r.Namespace]) {
@@ -510,4 +508,17 @@ func (g *Graph) attachTo(gw *fleetGateway, r *Route, ref v1.ParentReference, pla
 			"correct them, or ask the %s's owner to check the listener's allowedRoutes and hostname", gw.Kind)
 	}
 	return p
+}
+
+// isChargedFor reports whether a listener counts toward the cost of a route that names it. A stranger's route must not
+// grow with a tenant's set, because the stranger's limit could then block an edit of the set.
+func (g *Graph) isChargedFor(r *Route, l *listener) bool {
+	isOfOtherTenant := l.tenant != "" && l.tenant != r.Namespace
+	return !isOfOtherTenant || l.namespaces.selects(g.namespaces[r.Namespace])
+}
+
+// CanResize reports whether a listener of a parent can count toward the cost of a route that names the parent.
+func (g *Graph) CanResize(parent model.Object, r *Route) bool {
+	gw := g.byName[parent]
+	return gw != nil && slices.ContainsFunc(gw.listeners, func(l *listener) bool { return g.isChargedFor(r, l) })
 }

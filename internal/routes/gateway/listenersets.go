@@ -181,3 +181,9 @@ func (g *Graph) settleClaims(ownerOf func(host string) model.Owner) {
 func (l *listener) lacksGrants() bool {
 	return len(l.secrets) == 0 && l.invalidRef.reason == string(v1.ListenerReasonRefNotPermitted)
 }
+
+// IsTenantsSet reports whether the limits of namespaces apply to the changes of an object. That includes a set whose Gateway
+// is missing, because any tenant can name a Gateway in its own namespace, and switch to the real one later.
+func (g *Graph) IsTenantsSet(source *Gateway) bool {
+	return source.Tenant() != "" || source.isSet() && g.byName[source.root()] == nil
+}

@@ -47,27 +47,7 @@ func (g *Graph) Declare(r *Route) *parse.Declaration {
 		}
 	}
 
-	// A permission can be given at any time, so charge as if the route had all. A route that attaches nowhere is charged
-	// too, or else its namespace could prepare any number of them for a future listener.
-	worstCase := placement{charged: attached.charged}
-	tables := attached.charged
-	if len(tables) == 0 {
-		anyListener := listener{Listener: model.Listener{Scheme: model.HTTP, Host: model.AnyHost}}
-		tables = anyListener.tablesOf(r)
-	}
-
-	for _, table := range tables {
-		worstCase.tables = append(worstCase.tables, placedTable{name: table})
-	}
-
-	worstCase.sort()
-
-	chargedDeclaration := d
-	if len(attached.forbidden) > 0 || !slices.Equal(attached.tables, worstCase.tables) {
-		chargedDeclaration = declare(r, worstCase, g.in.Options)
-	}
-
-	d.Cost = parse.CostOf(chargedDeclaration, g.in.Options)
+	d.Cost = g.costOf(r, d, attached)
 
 	if attached.closedByPolicy != "" {
 		d.Closed = true
@@ -75,6 +55,62 @@ func (g *Graph) Declare(r *Route) *parse.Declaration {
 			model.NewProblem(d.Origin, model.ReasonPolicyUnsupported, "requests get 403 because %s", attached.closedByPolicy))
 	}
 	return d
+}
+
+// costOf returns the most that a route can add to an output without being admitted again. d is its declaration.
+//
+// A permission can be given at any time, so it charges as if the route had all. A parent can also be deleted at any time,
+// and a deletion is never held, so it must not raise the cost.
+func (g *Graph) costOf(r *Route, d *parse.Declaration, attached *attachment) parse.Cost {
+	// A route that attaches nowhere is charged for its hostnames, or else its namespace could prepare any number of them for
+	// a future listener.
+	anyListener := listener{Listener: model.Listener{Scheme: model.HTTP, Host: model.AnyHost}}
+	if len(attached.charged) == 0 {
+		return g.costIn(r, anyListener.tablesOf(r))
+	}
+
+	var cost parse.Cost
+	isWorstCase := len(attached.forbidden) == 0 && slices.Equal(attached.tables, openTables(attached.charged))
+	if isWorstCase && len(attached.charged) <= r.maxTables() {
+		cost = parse.CostOf(d, g.in.Options)
+	} else {
+		cost = g.costIn(r, attached.charged)
+	}
+
+	// For example, a ListenerSet matches one of 16 hostnames. All 16 count once the set is deleted.
+	lacksTable := func(hostname string) bool {
+		isOfHostname := func(table model.SiteName) bool { return table.Host == hostname }
+		return hostname != model.AnyHost && !slices.ContainsFunc(attached.charged, isOfHostname)
+	}
+	if slices.ContainsFunc(r.hostnames, lacksTable) {
+		cost = cost.AtLeast(g.costIn(r, anyListener.tablesOf(r)))
+	}
+	return cost
+}
+
+// costIn returns the cost of a route that has all permissions, and is in the given tables or in some of them.
+func (g *Graph) costIn(r *Route, tables []model.SiteName) parse.Cost {
+	costOfAll := func(tables []model.SiteName) parse.Cost {
+		place := placement{tables: openTables(tables)}
+		place.sort()
+		return parse.CostOf(declare(r, place, g.in.Options), g.in.Options)
+	}
+
+	cost := costOfAll(tables)
+
+	// An oversized route is closed, and so is small. But it opens when it loses enough listeners.
+	if limit := r.maxTables(); 0 < limit && limit < len(tables) {
+		longestFirst := slices.SortedStableFunc(slices.Values(tables), func(a, b model.SiteName) int { return len(b.Host) - len(a.Host) })
+		cost = cost.AtLeast(costOfAll(longestFirst[:limit]))
+	}
+	return cost
+}
+
+func openTables(names []model.SiteName) (tables []placedTable) {
+	for _, name := range names {
+		tables = append(tables, placedTable{name: name})
+	}
+	return tables
 }
 
 // Fingerprint changes whenever a listener, a grant or a namespace changes the declaration of a route.
@@ -128,20 +164,18 @@ func declare(r *Route, place placement, options *parse.Options) *parse.Declarati
 	hasBackend := false
 	isAuxiliary := true
 	forwardsAllPaths := false
-	draftsPerTable := 0
 	for _, rule := range r.rules {
 		onlyChallenges = onlyChallenges && len(rule.Filters) == 0 &&
 			!slices.ContainsFunc(rule.Matches, func(m match) bool { return m.path.Challenge() == "" })
 		hasBackend = hasBackend || len(rule.BackendRefs) > 0
 		isAuxiliary = isAuxiliary && (len(rule.BackendRefs) == 0 || !slices.ContainsFunc(rule.Matches, isOutsideACME))
 		forwardsAllPaths = forwardsAllPaths || len(rule.BackendRefs) > 0 && slices.ContainsFunc(rule.Matches, isForAllPaths)
-		draftsPerTable += countDrafts(&rule)
 	}
 
 	rules := r.rules
-	// Replace the rules of an oversized route with one unsupported match for all paths, which closes it. Holding it would
+	// Replace the rules of an oversized route with one unsupported match for all paths, which closes it. Holding it alone would
 	// not bound the work, because a held route is parsed too.
-	if draftsPerTable*max(len(place.charged), len(place.tables)) > maxDrafts {
+	if max(len(place.charged), len(place.tables)) > r.maxTables() {
 		allPaths := match{path: uncertainPath("/")}
 		allPaths.err = fmt.Errorf("the route has more than %d combinations of a listener, a hostname, a match and a backend, where long matches and filters count several times", maxDrafts)
 		rules = []rule[match]{{Matches: []match{allPaths}}}
@@ -178,6 +212,15 @@ func declare(r *Route, place placement, options *parse.Options) *parse.Declarati
 func isOutsideACME(m match) bool { return !urlpath.InACME(m.path.Value) }
 
 func isForAllPaths(m match) bool { return m.path.Kind == model.Segments && m.path.Value == "/" }
+
+// maxTables returns the number of tables in which the route stays within maxDrafts. It can be 0.
+func (r *Route) maxTables() int {
+	draftsPerTable := 0
+	for _, rule := range r.rules {
+		draftsPerTable += countDrafts(&rule)
+	}
+	return maxDrafts / max(draftsPerTable, 1)
+}
 
 // countDrafts returns the part of maxDrafts that a rule takes in each table.
 func countDrafts(rule *rule[match]) (drafts int) {

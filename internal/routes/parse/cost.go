@@ -24,6 +24,23 @@ type Cost struct {
 // ChallengeSize returns the part of Size that the ACME challenges take.
 func (c Cost) ChallengeSize() Size { return c.Sub(c.Lasting) }
 
+// AtLeast returns the cost of an object that can take two forms. Unless both have the same challenges, those count as ordinary paths.
+func (c Cost) AtLeast(other Cost) Cost {
+	c.Size = c.atLeast(other.Size)
+	c.Lasting = c.Lasting.atLeast(other.Lasting)
+	if !slices.Equal(c.Challenges, other.Challenges) {
+		c.Challenges = nil
+		c.Lasting = c.Size
+	}
+
+	for _, secret := range other.Secrets {
+		if !slices.Contains(c.Secrets, secret) {
+			c.Secrets = append(slices.Clip(c.Secrets), secret)
+		}
+	}
+	return c
+}
+
 // Size is an amount of capacity, in each of the units that limit a fleet.
 type Size struct {
 	// Routes is the unit of Limits.Routes. It usually equals the number of paths.
@@ -53,6 +70,18 @@ func (s Size) Plus(times int, other Size) Size {
 		PackedBytes: s.PackedBytes + times*other.PackedBytes,
 		SecretBytes: s.SecretBytes + times*other.SecretBytes,
 		Files:       s.Files + times*other.Files,
+	}
+}
+
+// atLeast returns the larger amount in each unit.
+func (s Size) atLeast(other Size) Size {
+	return Size{
+		Routes:      max(s.Routes, other.Routes),
+		StoredBytes: max(s.StoredBytes, other.StoredBytes),
+		PlanBytes:   max(s.PlanBytes, other.PlanBytes),
+		PackedBytes: max(s.PackedBytes, other.PackedBytes),
+		SecretBytes: max(s.SecretBytes, other.SecretBytes),
+		Files:       max(s.Files, other.Files),
 	}
 }
 

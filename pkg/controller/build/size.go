@@ -65,16 +65,16 @@ func (b Builder) completeOutput(renderer *render.Renderer, attempt Attempt, rend
 	return Result{Output: output}
 }
 
-// servedBeforeTerm returns the routes that the previous leader left, or nil if they are unknown or this term has an output.
+// servedBeforeTerm returns what the previous leader left. It is zero if that is unknown, or if this term has an output.
 //
 // The capacity check takes an object that is missing from the base for a new one. But if stored inputs were lost, a new
-// leader's base also lacks objects that are being served. This table identifies them, so that they get room before new
+// leader's base also lacks objects that are being served. The result identifies them, so that they get room before new
 // ones. Once the term has an output, its base has every served object.
-func (a Attempt) servedBeforeTerm() *contents.Table {
-	if a.Intended != nil {
-		return nil
+func (a Attempt) servedBeforeTerm() render.Served {
+	if a.Intended != nil || a.Served == nil {
+		return render.Served{}
 	}
-	return a.servedTable()
+	return render.Served{Table: a.Served.Table, Objects: a.Served.Objects}
 }
 
 // prepare packs a rendered output, except in strict mode, and encodes it for the agents. previous may be nil.

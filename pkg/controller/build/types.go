@@ -6,6 +6,8 @@
 package build
 
 import (
+	"k8s.io/apimachinery/pkg/util/sets"
+
 	"github.com/holdfast-project/holdfast/internal/endpoints/addresses"
 	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/render"
@@ -93,6 +95,8 @@ type Served struct {
 	// Certificates may be kept for TLS names whose Secret has become unusable.
 	Certificates certificates.Served
 	Owners       model.Owners
+	// Objects are those of an inherited checkpoint. It is nil if they are unknown.
+	Objects sets.Set[model.Object]
 }
 
 // BuiltOutput is a rendered output that fits into the fleet. It is never modified.

@@ -30,7 +30,7 @@ type ServedMemory struct {
 // IsEmpty reports whether the process has neither deployed nor inherited an output.
 func (m *ServedMemory) IsEmpty() bool { return m.get.Load() == nil }
 
-// load returns the remembered certificates and owners. The other fields of the result are empty.
+// load returns what is remembered. The result has no Table.
 func (m *ServedMemory) load() build.Served {
 	if get := m.get.Load(); get != nil {
 		return (*get)()
@@ -45,7 +45,7 @@ func (m *ServedMemory) storeReport(r *routes.StatusReport) {
 
 func (m *ServedMemory) storeCheckpoint(o *checkpoint.Output) {
 	m.get.Store(new(sync.OnceValue(func() build.Served {
-		return build.Served{Certificates: render.CertificatesOf(o), Owners: routes.OwnersOf(o)}
+		return build.Served{Certificates: render.CertificatesOf(o), Owners: routes.OwnersOf(o), Objects: routes.ObjectsOf(o)}
 	})))
 }
 
