@@ -81,6 +81,8 @@ type chooser struct {
 	// tenantSecrets has the listener of each Secret that is outside its Gateway's namespace, and competes with the Secrets
 	// of other namespaces. See recordTenantSecrets.
 	tenantSecrets map[*secrets.Secret]model.Origin
+	// listenersBelow is the result of Hosts.ListenersWithoutSite.
+	listenersBelow map[string][]string
 }
 
 // Choose gives each TLS name the best certificate that its owner offers, and possibly one of another key type.
@@ -115,6 +117,7 @@ func choose(in Input, problems model.Problems) Result {
 		asksForTLS:      make(sets.Set[string], len(in.Members)),
 		wildcardEntries: map[string][]model.Origin{},
 		tenantSecrets:   map[*secrets.Secret]model.Origin{},
+		listenersBelow:  in.Hosts.ListenersWithoutSite(),
 	}
 
 	if name := in.Options.DefaultCertificate; name.Name != "" {

@@ -71,7 +71,7 @@ func (c *Certificate) addFilter(words string) {
 // applies negative filters only within one line, so filters beyond maxFilterBytes are omitted, starting with the namespace
 // that has the most. Dropping the line instead would let any tenant take a wildcard's certificate away.
 func (d *chooser) sniFilter(host string, c choice, chosen map[string][]choice) string {
-	if len(d.Hosts.Below(host)) == 0 {
+	if len(d.hostsBelow(host)) == 0 {
 		return host
 	}
 
@@ -95,7 +95,7 @@ func (d *chooser) sniFilter(host string, c choice, chosen map[string][]choice) s
 func (d *chooser) excludedHosts(wildcard string, c choice, chosen map[string][]choice) (urgent, foreign []string) {
 	listener, _ := d.Hosts.ListenerFor(model.HTTPS, wildcard)
 	isOfTenant := d.asksForTLS.Has(wildcard) || listener.Tenant != ""
-	for _, below := range d.Hosts.Below(wildcard) {
+	for _, below := range d.hostsBelow(wildcard) {
 		// HAProxy looks for each key type separately, so a wildcard's ECDSA certificate beats an exact RSA one.
 		hasSameKeyType := slices.ContainsFunc(chosen[below], func(own choice) bool { return own.pair.Algorithm == c.pair.Algorithm })
 		if !hasSameKeyType && (len(chosen[below]) > 0 || d.ClientCAs[wildcard] != nil) {

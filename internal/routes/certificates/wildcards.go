@@ -12,10 +12,16 @@ import (
 // keyPreference ranks the key types as HAProxy does. Other types come last.
 var keyPreference = map[x509.PublicKeyAlgorithm]int{x509.ECDSA: 2, x509.RSA: 1}
 
+// hostsBelow returns the hosts that the filters of a wildcard may have to exclude. A listener's hostname has a certificate
+// even if no route names it.
+func (d *chooser) hostsBelow(wildcard string) []string {
+	return slices.Concat(d.listenersBelow[wildcard], d.Hosts.Below(wildcard))
+}
+
 // dropOverreachingWildcards removes a tenant's certificate for a wildcard if it would replace those of hosts below it.
 // HAProxy prefers a wildcard's ECDSA certificate to a host's RSA certificate, and the filters can exclude only so many hosts.
 func (d *chooser) dropOverreachingWildcards(chosen map[string][]choice) {
-	hasNoHosts := func(name string) bool { return len(d.Hosts.Below(name)) == 0 }
+	hasNoHosts := func(name string) bool { return len(d.hostsBelow(name)) == 0 }
 	wildcards := slices.DeleteFunc(slices.Collect(maps.Keys(chosen)), hasNoHosts)
 	slices.Sort(wildcards)
 
