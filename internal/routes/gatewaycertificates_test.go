@@ -3,11 +3,13 @@ package routes
 import (
 	"crypto/x509"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/secrets"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
@@ -58,5 +60,77 @@ func TestDecide_WildcardCertificateExcludesListenerWithoutRoutes(t *testing.T) {
 	want := []string{"ssl/edge_tls.pem www.corp.test", "ssl/evil_tls.pem *.corp.test !www.corp.test"}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("crt-list (-want +got):\n%s", diff)
+	}
+}
+
+// Capacity does not count the names in a certificate, and a tenant can change them at any time.
+func TestDecide_LimitsNamesFromTenantsCertificates(t *testing.T) {
+	var large []*secrets.Secret
+	for n := range 10 {
+		var names []string
+		for i := range 100 {
+			names = append(names, fmt.Sprintf("%s-%d-%d.evil.test", strings.Repeat("a", 55), n, i))
+		}
+		large = append(large, secretOf(t, fmt.Sprint("evil/large", n), 2027, names...))
+	}
+
+	// These names come last in sorted order.
+	ofEvil := append(slices.Clone(large), secretOf(t, "evil/routed", 2027, "z.evil.test", "*.z.evil.test"))
+	route := routeFor("evil", "z.evil.test", "a.z.evil.test")
+	ofShop := []*secrets.Secret{secretOf(t, "shop/one", 2027, "a.shop.test"), secretOf(t, "shop/two", 2027, "a.b.shop.test")}
+
+	onSet := func(namespace, route string) string {
+		return strings.Replace(route, "{namespace: edge, name: public}", "{kind: ListenerSet, namespace: "+namespace+", name: set}", 1)
+	}
+	shop := []string{setWithListener("shop", listenerWithSecrets("*.shop.test", ofShop...)), onSet("shop", routeFor("shop"))}
+	const grant = "{kind: ReferenceGrant, metadata: {namespace: evil, name: all}, spec: {to: [{group: '', kind: Secret}], " +
+		"from: [{group: gateway.networking.k8s.io, kind: Gateway, namespace: edge}]}}"
+
+	for _, tc := range []struct {
+		name, wantReportOn string
+		documents          []string
+	}{
+		{
+			name: "tenant's listener", wantReportOn: "evil",
+			documents: []string{
+				gatewayWithSets(plainListener), setWithListener("evil", listenerWithSecrets("*.evil.test", ofEvil...)), onSet("evil", route),
+			},
+		},
+		{
+			name: "Gateway's listener", wantReportOn: "edge",
+			documents: []string{gatewayWithSets(listenerWithSecrets("*.evil.test", ofEvil...)), grant, route},
+		},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			out := decideWithSecrets(t, slices.Concat(ofEvil, ofShop), slices.Concat(tc.documents, shop)...)
+
+			listBytes := 0
+			secretByHost := map[string]string{}
+			for _, c := range out.Certificates {
+				listBytes += len(c.String())
+				for _, host := range c.Hosts {
+					secretByHost[host] = c.Secret.Name
+				}
+			}
+			if limit := 34 << 10; listBytes > limit {
+				t.Errorf("the crt-list has %d bytes, want at most %d", listBytes, limit)
+			}
+
+			for host, want := range map[string]string{"z.evil.test": "routed", "*.z.evil.test": "routed", "a.shop.test": "one", "a.b.shop.test": "two"} {
+				if got := secretByHost[host]; got != want {
+					t.Errorf("%s gets the Secret %q, want %q", host, got, want)
+				}
+			}
+
+			var reportedOn []string
+			for _, p := range out.Problems {
+				if p.Reason == model.ReasonCertificateInvalid && strings.Contains(p.Text(), "too many names") {
+					reportedOn = append(reportedOn, p.Namespace)
+				}
+			}
+			if diff := cmp.Diff([]string{tc.wantReportOn}, reportedOn); diff != "" {
+				t.Errorf("namespaces with a problem (-want +got):\n%s", diff)
+			}
+		})
 	}
 }

@@ -83,6 +83,8 @@ type chooser struct {
 	tenantSecrets map[*secrets.Secret]model.Origin
 	// listenersBelow is the result of Hosts.ListenersWithoutSite.
 	listenersBelow map[string][]string
+	// omittedNames has the names in tenants' certificates that do not fit into the crt-list. See omitExtraNames.
+	omittedNames sets.Set[extraName]
 }
 
 // Choose gives each TLS name the best certificate that its owner offers, and possibly one of another key type.
@@ -118,6 +120,7 @@ func choose(in Input, problems model.Problems) Result {
 		wildcardEntries: map[string][]model.Origin{},
 		tenantSecrets:   map[*secrets.Secret]model.Origin{},
 		listenersBelow:  in.Hosts.ListenersWithoutSite(),
+		omittedNames:    sets.New[extraName](),
 	}
 
 	if name := in.Options.DefaultCertificate; name.Name != "" {

@@ -40,9 +40,12 @@ func (d *chooser) addListeners(gateways []*admit.Member) {
 				d.tenantSecrets[secret] = entry.From
 			}
 
-			byListenerHost[listenerHost] = append(byListenerHost[listenerHost], listenerSecret{Secret: secret, from: entry.From})
+			named := listenerSecret{Secret: secret, from: entry.From, isOfTenant: isOfTenant || secret.Namespace != gateway.Namespace}
+			byListenerHost[listenerHost] = append(byListenerHost[listenerHost], named)
 		}
 	}
+
+	d.omitExtraNames(byListenerHost, claimed)
 
 	d.hostlessSecrets = byListenerHost[model.AnyHost]
 	for _, listenerHost := range slices.Sorted(maps.Keys(byListenerHost)) {
@@ -54,6 +57,8 @@ func (d *chooser) addListeners(gateways []*admit.Member) {
 type listenerSecret struct {
 	*secrets.Secret
 	from model.Origin
+	// isOfTenant is true if the Secret or the listener is outside the Gateway's namespace.
+	isOfTenant bool
 }
 
 // addListener chooses among the Secrets of one listener. claimed has the hosts that its routes claim.
@@ -89,7 +94,11 @@ func (d *chooser) recordTenantSecrets(all []listenerSecret) {
 func (d *chooser) chooseForTLSNames(listenerHost string, all []listenerSecret, claimed []string) map[string][]choice {
 	tlsNames := sets.New(listenerHost)
 	for _, s := range all {
-		tlsNames.Insert(d.namesOf(s.Secret, claimed)...)
+		for _, name := range d.namesOf(s.Secret, claimed) {
+			if !d.omittedNames.Has(extraName{namespace: s.Namespace, host: name}) {
+				tlsNames.Insert(name)
+			}
+		}
 	}
 
 	chosen := map[string][]choice{}

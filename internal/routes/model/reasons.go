@@ -34,7 +34,8 @@ const (
 	// reports an empty secretName if there is no usable default certificate.
 	ReasonSecretNotFound Reason = "SecretNotFound"
 	// ReasonCertificateInvalid means that a Secret has no valid key pair or was rejected, or that its
-	// certificate does not match the host, is outside its validity period, or would replace those of other hosts.
+	// certificate does not match the host, is outside its validity period, has too many names, or would replace those of
+	// other hosts.
 	ReasonCertificateInvalid Reason = "CertificateInvalid"
 	// ReasonRenewalHeld means that the newest content of a TLS Secret is not in use, so an earlier
 	// certificate is still served. The message has that certificate's expiry time.
