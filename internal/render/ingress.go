@@ -149,8 +149,8 @@ type Refusal struct {
 // Served describes what a fleet serves, for the objects that the base of some changes lacks. Both fields may be nil.
 type Served struct {
 	Table *contents.Table
-	// Objects is a result of routes.ObjectsOf.
-	Objects sets.Set[ObjectRef]
+	// Admitted is for routes.Changes.
+	Admitted sets.Set[routes.StoredRevision]
 }
 
 // Admit returns a refusal for each of the changes in a snapshot that routes.Decider.Admit refuses. It renders nothing,
@@ -184,7 +184,7 @@ func (r *Renderer) Admit(s Snapshot, changes []ObjectChange, served Served, stor
 
 	counted.Changed = sets.KeySet(keys)
 	counted.ServedRoutes = served.Table.RoutesByObject()
-	counted.ServedObjects = served.Objects
+	counted.Admitted = served.Admitted
 	counted.ServedTLSNames = sets.KeySet(maps.Collect(served.Table.TLSNames()))
 	refused := map[ObjectKey]Refusal{}
 	for _, outcome := range r.ingress.Admit(in, counted, storedLimit) {

@@ -26,8 +26,8 @@ type Changes struct {
 	// ServedRoutes counts the open routes of each object. Both may be nil.
 	ServedRoutes   map[model.Object]int
 	ServedTLSNames sets.Set[string]
-	// ServedObjects has the objects of the served checkpoint. It is nil if they are unknown.
-	ServedObjects sets.Set[model.Object]
+	// Admitted has the revisions in the served checkpoint, and in the output that a rollback has undone. It is empty if they are unknown.
+	Admitted sets.Set[StoredRevision]
 }
 
 // Refusal is the outcome of a change that must be held.
@@ -43,7 +43,7 @@ type Refusal struct {
 //
 //  1. Count the base in a ledger: the unchanged objects, and the earlier revisions of the changed ones.
 //     The Gateways count with their new revisions. If that overfills the fleet, only their changes are refused.
-//  2. Add the changed ListenerSets of tenants, the served ones first, and then by age. If one does not fit, the rest is left to the next call.
+//  2. Add the changed ListenerSets of tenants; see addSets. If one does not fit, the rest is left to the next call.
 //  3. Add the changed Secrets, smallest first.
 //  4. Add the changed Ingresses, routes and policies, by priority and then by age. A refused change leaves the ledger as it was.
 //
@@ -55,7 +55,7 @@ func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []
 	base, changed := d.separateChanges(in, graph, changes)
 	breaking, changed := d.separateBreaking(in, changed)
 
-	base, setChanges := d.separateSetChanges(in, graph, changes, base)
+	base, setChanges := d.separateSetChanges(in, graph, changes, base, changed)
 
 	a := admission{
 		ledger:      admit.NewLedger(base, baseSecretSizes(in, changes), d.Mode),

@@ -19,12 +19,14 @@ import (
 type setChange struct {
 	set    admit.Replacement
 	routes []admit.Replacement
+	// routesOutsideBase are resized too. They are served, although the base lacks them.
+	routesOutsideBase []admit.Replacement
 }
 
 // separateSetChanges takes a base that counts the new revisions of all Gateways and ListenerSets. It returns that base
 // without the changes of tenants' sets, and those changes, oldest first.
 func (d *Decider) separateSetChanges(
-	in *Input, graph *gateway.Graph, changes Changes, base []*parse.Declaration,
+	in *Input, graph *gateway.Graph, changes Changes, base []*parse.Declaration, members []changedMember,
 ) ([]*parse.Declaration, []setChange) {
 	changedSets, otherGateways := sliceutil.Partition(in.GatewayAPI.Gateways, func(g *gateway.Gateway) bool {
 		return graph.IsTenantsSet(g) && changes.Changed.Has(g.Object())
@@ -36,6 +38,15 @@ func (d *Decider) separateSetChanges(
 	after := make(map[model.Object]*parse.Declaration, len(base))
 	for _, decl := range base {
 		after[decl.Object] = decl
+	}
+
+	// The base can lack routes that are served, for example after a rollback.
+	isOutsideBase := map[model.Object]bool{}
+	for _, m := range members {
+		if m.inBase == nil && changes.ServedRoutes[m.Object] > 0 {
+			isOutsideBase[m.Object] = true
+			after[m.Object] = m.Declaration
+		}
 	}
 
 	// 1. Find the earlier revisions of the sets. A set that has left the fleet raises the cost of no route.
@@ -59,9 +70,9 @@ func (d *Decider) separateSetChanges(
 	// 2. Declare their routes as they were with those revisions. A route with several such sets is charged to each.
 	// A nil entry in before means that the object was not in the fleet then, so step 3 leaves it out.
 	before := map[model.Object]*parse.Declaration{}
-	isChangedRoute := func(r *gateway.Route) bool { return changes.Changed.Has(r.Object()) }
-	unchangedRoutes := slices.DeleteFunc(slices.Clone(in.GatewayAPI.Routes), isChangedRoute)
-	for _, r := range slices.Concat(unchangedRoutes, changes.Before.GatewayAPI.Routes) {
+	isEditedOrNew := func(r *gateway.Route) bool { return changes.Changed.Has(r.Object()) && !isOutsideBase[r.Object()] }
+	servedRoutes := slices.DeleteFunc(slices.Clone(in.GatewayAPI.Routes), isEditedOrNew)
+	for _, r := range slices.Concat(servedRoutes, changes.Before.GatewayAPI.Routes) {
 		for _, parent := range r.Link().Parents {
 			change := bySet[parent]
 			if change == nil || after[r.Object()] == nil {
@@ -78,7 +89,12 @@ func (d *Decider) separateSetChanges(
 				}
 			}
 
-			change.routes = append(change.routes, admit.Replacement{Before: before[r.Object()], After: after[r.Object()]})
+			resized := admit.Replacement{Before: before[r.Object()], After: after[r.Object()]}
+			if isOutsideBase[r.Object()] {
+				change.routesOutsideBase = append(change.routesOutsideBase, resized)
+			} else {
+				change.routes = append(change.routes, resized)
+			}
 		}
 	}
 
@@ -113,27 +129,58 @@ func withoutEdits(changed []changedMember) (all []changedMember) {
 // addSets counts the changes of tenants' ListenerSets, and returns a refusal for each that does not fit. outgrown has the
 // namespaces whose served routes would exceed their limit even if all edits of routes were refused.
 //
-// The base can lack objects that are served, for example after a rollback. The served sets among them come first. All
-// other changes of sets must leave room for the served members, which are admitted later.
+// The base can lack objects that are served, for example after a rollback. The sets that were admitted before come first.
+// All other changes of sets must leave room for the served members, which are admitted later.
 func (a *admission) addSets(changes []setChange, members []changedMember, outgrown sets.Set[string]) []Refusal {
-	served, others := sliceutil.Partition(changes, func(c setChange) bool {
-		mayBeServed := a.changes.ServedObjects == nil || a.changes.ServedObjects.Has(c.set.After.Object)
-		return c.set.Before == nil && len(a.changes.ServedRoutes) > 0 && mayBeServed
-	})
+	admitted, others := sliceutil.Partition(changes, a.wasAdmitted)
 
 	// A route with several changed sets is counted only with the first set that fits.
 	countedRoutes := map[model.Object]bool{}
-	if refused := a.addEachSet(served, outgrown, countedRoutes); len(refused) > 0 || len(others) == 0 {
+	if refused := a.addEachSet(admitted, outgrown, countedRoutes); len(refused) > 0 || len(others) == 0 {
 		return refused
 	}
 
+	// 1. Reserve room for the served members. A route has its size from before these changes, so that its set pays for its growth.
+	reserved := map[model.Object]admit.Replacement{}
 	for _, m := range members {
 		if a.priorityOf(m) == priorityServed {
-			release := a.ledger.Reserve(m.Declaration)
-			defer release()
+			reserved[m.Object] = admit.Replacement{Before: m.Declaration, After: m.Declaration}
 		}
 	}
-	return a.addEachSet(others, outgrown, countedRoutes)
+
+	for at, change := range others {
+		others[at].routes = slices.Concat(change.routes, change.routesOutsideBase)
+		for _, r := range change.routesOutsideBase {
+			reserved[r.After.Object] = r
+		}
+	}
+
+	for _, r := range reserved {
+		a.ledger.Replace(nil, r.Before)
+	}
+
+	// 2. Count the changes.
+	refused := a.addEachSet(others, outgrown, countedRoutes)
+
+	// 3. Release the room, because addMembers counts those members.
+	for name, r := range reserved {
+		if countedRoutes[name] {
+			a.ledger.Replace(r.After, nil)
+		} else {
+			a.ledger.Replace(r.Before, nil)
+		}
+	}
+	return refused
+}
+
+// wasAdmitted reports whether a set only looks new, because the base has lost this revision. In doubt, it returns true.
+func (a *admission) wasAdmitted(change setChange) bool {
+	if change.set.Before != nil || len(a.changes.ServedRoutes) == 0 {
+		return false
+	}
+
+	revision := StoredRevision{Object: change.set.After.Object, Digest: change.set.After.Digest}
+	return len(a.changes.Admitted) == 0 || a.changes.Admitted.Has(revision)
 }
 
 // addEachSet counts changes in their order. It skips the routes in countedRoutes, and adds those that it counts.

@@ -11,6 +11,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/admit"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
+	"github.com/holdfast-project/holdfast/internal/routes/secrets"
 )
 
 func TestAdmit_ListenerSets(t *testing.T) {
@@ -142,5 +143,25 @@ func TestCost_DeletingListenerSetRaisesNone(t *testing.T) {
 				t.Errorf("the cost rises from %+v to %+v", before, after)
 			}
 		})
+	}
+}
+
+// The set's namespace is charged for the Secrets, but their growth is a change in another namespace.
+func TestAdmit_LimitsSecretsThatOnlyOtherNamespacesUse(t *testing.T) {
+	const count = 10
+	set := "{kind: ListenerSet, metadata: {namespace: shop, name: a}, spec: {parentRef: {namespace: edge, name: public}, listeners: [" +
+		"{name: l, protocol: HTTPS, port: 443, hostname: a.example, tls: {certificateRefs: [" + numbered(count, "{namespace: store, name: s%d}", ",") + "]}}]}}\n"
+	in, _ := decodeInput(t, nil)
+	in.GatewayAPI = gatewayObjectsOf(t, gatewayLine(plainListener), set)
+	changes := Changes{Changed: sets.New[model.Object]()}
+	for at := range count {
+		name := model.Object{Kind: "Secret", Namespace: "store", Name: fmt.Sprint("s", at)}
+		in.Secrets = append(in.Secrets, &secrets.Secret{Object: name, Bytes: 30 * parse.FileBytes})
+		changes.Changed.Insert(name)
+	}
+
+	d := &Decider{Options: optionsOf(t, "class: holdfast, gatewayAPI: {class: holdfast}, limits: {namespaces: {'*': {routes: 100}}}")}
+	if admitted := count - len(d.Admit(in, changes, admit.DefaultStoredBytes)); admitted != 3 {
+		t.Errorf("admitted %d Secrets of 30 routes each, want 3", admitted)
 	}
 }

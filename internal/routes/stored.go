@@ -291,12 +291,19 @@ func OutcomesOf(o *checkpoint.Output) map[model.Object]StoredObject {
 	return byObject
 }
 
-// ObjectsOf returns the names of the stored objects of an output, or nil if it has none.
-func ObjectsOf(o *checkpoint.Output) sets.Set[model.Object] {
-	if outcomes := OutcomesOf(o); len(outcomes) > 0 {
-		return sets.KeySet(outcomes)
+// StoredRevision identifies the revision of an object in an output, by its StoredObject.Digest.
+type StoredRevision struct {
+	model.Object
+	Digest string
+}
+
+// RevisionsOf returns the revisions that an output was rendered from. It is empty if the output is nil or has no readable outcomes.
+func RevisionsOf(o *checkpoint.Output) sets.Set[StoredRevision] {
+	revisions := sets.New[StoredRevision]()
+	for name, stored := range OutcomesOf(o) {
+		revisions.Insert(StoredRevision{Object: name, Digest: stored.Digest})
 	}
-	return nil
+	return revisions
 }
 
 // countSeparators counts the commas of a JSON text. It skips strings, whose content tenants choose.

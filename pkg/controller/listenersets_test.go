@@ -337,42 +337,62 @@ func TestListenerSet_ResumeNeverReturnsToUndoneRevision(t *testing.T) {
 	})
 }
 
+// putHTTPSet creates or edits a set on edge/public, with the given number of HTTP listeners.
+func (s *tenants) putHTTPSet(key string, listeners int, hostOf func(listener int) string) {
+	var all []string
+	for at := range listeners {
+		all = append(all, fmt.Sprintf("{name: l%d, protocol: HTTP, port: 80, hostname: %s}", at, hostOf(at)))
+	}
+	s.putYAML("ListenerSet", key, "spec: {parentRef: {namespace: edge, name: public}, listeners: ["+strings.Join(all, ", ")+"]}")
+}
+
+// rulesWithLongPaths returns rules that each take about 0.2% of a fleet for each hostname.
+func rulesWithLongPaths(seed string, count int) string {
+	var rules []string
+	for at := range count {
+		rules = append(rules, "{matches: [{path: {value: /"+noise(fmt.Sprint(seed, at), 900)+"}}], backendRefs: [{name: web, port: 80}]}")
+	}
+	return strings.Join(rules, ", ")
+}
+
+// addLargeSite creates a namespace that serves NAME.example and www.NAME.example, each with the given number of long paths.
+func (s *tenants) addLargeSite(name string, paths int) {
+	s.addRouteSites(name)
+	s.putYAML("HTTPRoute", name+"/more", fmt.Sprintf("spec: {parentRefs: [{namespace: edge, name: public}], hostnames: [%[1]s.example, www.%[1]s.example], rules: [%s]}",
+		name, rulesWithLongPaths(name, paths)))
+}
+
 // After a rollback, every object is admitted again. Changes of sets that were held must not take the room of served routes.
 func TestListenerSet_ResumeLeavesRoomForServedRoutes(t *testing.T) {
 	effort.SkipIfShort(t)
-	putSets := func(s *tenants, listenersEach int) {
+	putSets := func(s *tenants, listenersEach int, seed string) {
 		for set := range 12 {
-			var listeners []string
-			for at := range listenersEach {
-				host := strings.Repeat(noise(fmt.Sprint(set, "-", at), 60)+".", 4) + "test"
-				listeners = append(listeners, fmt.Sprintf("{name: l%d, protocol: HTTP, port: 80, hostname: %s}", at, host))
-			}
-			s.putYAML("ListenerSet", fmt.Sprint("evil/s", set), "spec: {parentRef: {namespace: edge, name: public}, listeners: ["+strings.Join(listeners, ", ")+"]}")
+			s.putHTTPSet(fmt.Sprint("evil/s", set), listenersEach, func(at int) string {
+				return strings.Repeat(noise(fmt.Sprint(seed, set, "-", at), 60)+".", 4) + "test"
+			})
 		}
-	}
-	addLargeSite := func(s *tenants, name string) {
-		var rules []string
-		for at := range 90 {
-			rules = append(rules, "{matches: [{path: {value: /"+noise(fmt.Sprint(name, at), 900)+"}}], backendRefs: [{name: web, port: 80}]}")
-		}
-		s.addRouteSites(name)
-		s.putYAML("HTTPRoute", name+"/more", fmt.Sprintf("spec: {parentRefs: [{namespace: edge, name: public}], hostnames: [%[1]s.example, www.%[1]s.example], rules: [%s]}",
-			name, strings.Join(rules, ", ")))
+		pass(time.Minute)
 	}
 
-	for name, servedListeners := range map[string]int{"new sets": 0, "edits of served sets": 1} {
+	for name, tc := range map[string]struct{ inCheckpoint, isEditUndone bool }{
+		"new sets":                   {},
+		"edits of served sets":       {inCheckpoint: true},
+		"edits after an undone edit": {inCheckpoint: true, isEditUndone: true},
+	} {
 		t.Run(name, func(t *testing.T) {
 			runSets(t, func(_ *testing.T, s *tenants) {
 				s.putYAML("Namespace", "/evil", "{}")
-				if servedListeners > 0 {
-					putSets(s, servedListeners)
+				if tc.inCheckpoint {
+					putSets(s, 1, "pinned")
 				}
-				addLargeSite(s, "first")
-				addLargeSite(s, "second")
+				s.addLargeSite("first", 90)
+				s.addLargeSite("second", 90)
 				certificate := s.addTeam("team", "team.example")
 				s.rollBackGateways(func() {
-					putSets(s, 64)
-					pass(time.Minute)
+					if tc.isEditUndone {
+						putSets(s, 1, "undone")
+					}
+					putSets(s, 64, "held")
 					s.remove("HTTPRoute", "blog/web")
 				})
 
@@ -385,6 +405,66 @@ func TestListenerSet_ResumeLeavesRoomForServedRoutes(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The held edit only renames listeners, so that all of them match the routes. Meanwhile, shop has moved to a set.
+func TestListenerSet_ResumeChargesSetForItsServedRoutes(t *testing.T) {
+	effort.SkipIfShort(t)
+	runSets(t, func(_ *testing.T, s *tenants) {
+		putEvilSet := func(matching int) {
+			s.putHTTPSet("evil/web", 64, func(at int) string {
+				if at < matching {
+					return fmt.Sprintf("h%d.evil.test", at)
+				}
+				return fmt.Sprintf("h%d.idle.test", at)
+			})
+		}
+		s.putYAML("Namespace", "/evil", "{}")
+		s.addApplication("evil")
+		putEvilSet(1)
+		for at := range 15 {
+			name := fmt.Sprint("evil/r", at)
+			s.putYAML("HTTPRoute", name, "spec: {parentRefs: [{kind: ListenerSet, name: web}], hostnames: ['*.evil.test'], rules: ["+rulesWithLongPaths(name, 1)+"]}")
+		}
+
+		s.rollBackGateways(func() {
+			putEvilSet(64)
+			pass(time.Minute)
+			s.remove("HTTPRoute", "blog/web")
+		})
+		s.keepReaching("shop")
+		s.putHTTPSet("shop/web", 1, func(int) string { return "shop.example" })
+		s.putYAML("HTTPRoute", "shop/web", "spec: {"+routeOnSet+"}")
+		s.setRoute("blog", "blog", "")
+
+		s.resume()
+		s.expectCondition(v1alpha1.ConditionValidated, "True")
+		s.expectHeld("holdfast.listenersets evil/web")
+	})
+}
+
+func TestListenerSet_ResumeRestoresUndoneSetInFullFleet(t *testing.T) {
+	effort.SkipIfShort(t)
+	runSets(t, func(_ *testing.T, s *tenants) {
+		s.addLargeSite("first", 90)
+		s.addLargeSite("second", 90)
+		s.addLargeSite("third", 58)
+		s.putYAML("HTTPRoute", "first/app", "spec: {parentRefs: [{namespace: edge, name: public}], hostnames: [app.example], rules: [{backendRefs: [{name: web, port: 80}]}]}")
+		s.rollBackGateways(func() {
+			s.putHTTPSet("first/web", 1, func(int) string { return "app.example" })
+			s.putYAML("HTTPRoute", "first/app", "spec: {"+routeOnSet+"}")
+			pass(time.Minute)
+
+			// A small namespace fills the fleet beyond the point at which a large one may add a set.
+			s.setRoute("shop", "shop", "", rulesWithLongPaths("shop", 11))
+			pass(time.Minute)
+			s.expectHeld()
+		})
+
+		s.resume()
+		s.expectHeld()
+		s.within(0, "the route that has moved to the set is served", mentions("app.example@http"))
+	})
 }
 
 func TestListenerSet_CRDIsOptional(t *testing.T) {

@@ -171,6 +171,7 @@ func (r *run) readServed(ctx context.Context, template *v1alpha1.HAProxyTemplate
 
 		// On resuming, the controller lets the owners in the undone output keep their hosts.
 		r.owners = routes.OwnersOf(undone).With(routes.OwnersOf(r.served))
+		r.undone = undone
 		hasStoredObjects := lease.Inputs.Index != "" || lease.Inputs.KeptIndex() != ""
 		if hasStoredObjects && isLast {
 			r.rendered = cmp.Or(undone, r.served)

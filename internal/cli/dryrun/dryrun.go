@@ -55,6 +55,8 @@ type run struct {
 	servedView *views.RetainedCheckpoint
 	// owners are the current owners of the hosts. Each render gets them, so that they keep their hosts.
 	owners model.Owners
+	// undone is the newest output that a rollback has undone, or nil.
+	undone *checkpoint.Output
 	// servedIsIntended is false if the intended output has no checkpoint yet, so that served is older.
 	servedIsIntended bool
 	// rolledBack means that the served output is from a rollback, so the controller no longer has its base.

@@ -78,7 +78,8 @@ func PrintPending(ctx context.Context, out io.Writer, cluster *cli.Cluster, name
 		r.report.Skip("the running configuration, which has no checkpoint; the newest checkpoint was compared instead")
 	}
 
-	refused := pending.refusals(nil, render.Served{Table: contents.Of(r.served, nil), Objects: routes.ObjectsOf(r.served)})
+	admitted := routes.RevisionsOf(r.served).Union(routes.RevisionsOf(r.undone))
+	refused := pending.refusals(nil, render.Served{Table: contents.Of(r.served, nil), Admitted: admitted})
 	r.report.Warn("no room; these are held, and can lose their routes if the rollback has undone their last edit", describeRefusals(refused)...)
 	r.warnOfGate(pending)
 

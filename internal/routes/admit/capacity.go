@@ -51,10 +51,42 @@ func (l *Ledger) AdmitSecret(secret model.Object, bytes int, room Room) error {
 	}
 
 	err := l.checkNewRoutes(secret, parse.SecretUse{}.Size(bytes).Routes, room)
+	if err == nil {
+		err = l.checkBorrowed(secret, room)
+	}
 	if err != nil {
 		l.resize(secret, before)
 	}
 	return err
+}
+
+// checkBorrowed applies a namespace's limit to those of its Secrets that only other namespaces use, if secret is one of them.
+// Those namespaces are charged, but their limits cannot apply, because a stranger could then block any Secret's growth by naming it.
+func (l *Ledger) checkBorrowed(secret model.Object, room Room) error {
+	usedByOwner := sets.New[model.Object]()
+	usedByOthers := sets.New[model.Object]()
+	for use, users := range l.uses {
+		if users == 0 || use.Namespace != secret.Namespace {
+			continue
+		}
+
+		if use.namespace == secret.Namespace {
+			usedByOwner.Insert(use.Object)
+		} else {
+			usedByOthers.Insert(use.Object)
+		}
+	}
+
+	routes := 0
+	for name := range usedByOthers.Difference(usedByOwner) {
+		routes += parse.SecretUse{}.Size(l.secretBytes[name]).Routes
+	}
+
+	if room.Routes > 0 && routes > room.Routes && !usedByOwner.Has(secret) {
+		return fmt.Errorf("the Secrets of namespace %s that other namespaces use would exceed its limit of %d routes; "+
+			"make them smaller, or ask the operator to raise spec.ingress.limits.namespaces", secret.Namespace, room.Routes)
+	}
+	return nil
 }
 
 // AdmitRevision counts a new revision, or explains to its owner why there is no room. before may be nil.
@@ -65,12 +97,12 @@ func (l *Ledger) AdmitRevision(before, after *parse.Declaration, room Room) erro
 	}
 
 	sizeBefore := l.Size
-	l.replace(before, after)
+	l.Replace(before, after)
 	total := l.Sub(sizeBefore)
 	challenges := after.Cost.ChallengeSize().Sub(costBefore.ChallengeSize())
 	err := l.checkRevision(after, growth{total: total, lasting: total.Sub(challenges)}, room)
 	if err != nil {
-		l.replace(after, before)
+		l.Replace(after, before)
 	}
 	return err
 }
@@ -99,13 +131,13 @@ func (l *Ledger) AdmitSet(set Replacement, routes []Replacement, roomFor func(na
 	}
 
 	for _, r := range all {
-		l.replace(r.Before, r.After)
+		l.Replace(r.Before, r.After)
 	}
 
 	err := l.checkSet(set.After.Object, sizeBefore, routesBefore, roomFor)
 	if err != nil {
 		for _, r := range all {
-			l.replace(r.After, r.Before)
+			l.Replace(r.After, r.Before)
 		}
 	}
 	return err
@@ -198,7 +230,7 @@ func (l *Ledger) isRenewal(d *parse.Declaration) bool {
 // Refusing the object would take a site down, so the limits are looser than for a change. It is refused only if the fleet
 // would be more than 100% full, or if this object alone has more routes than its namespace may have.
 func (l *Ledger) AdmitServed(d *parse.Declaration, room Room) error {
-	l.replace(nil, d)
+	l.Replace(nil, d)
 
 	// The routes may have been admitted before strict mode was turned on, so measure them as in the default mode.
 	packed := l.Usage
@@ -211,7 +243,7 @@ func (l *Ledger) AdmitServed(d *parse.Declaration, room Room) error {
 		err = l.checkNewRoutes(d.Object, d.Cost.Routes, room)
 	}
 	if err != nil {
-		l.replace(d, nil)
+		l.Replace(d, nil)
 	}
 	return err
 }

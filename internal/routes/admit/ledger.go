@@ -33,19 +33,13 @@ func NewLedger(base []*parse.Declaration, secretBytes map[model.Object]int, mode
 	}
 
 	for _, d := range base {
-		l.replace(nil, d)
+		l.Replace(nil, d)
 	}
 	return l
 }
 
-// Reserve counts a declaration that the ledger lacks, regardless of the limits, until release is called.
-func (l *Ledger) Reserve(d *parse.Declaration) (release func()) {
-	l.replace(nil, d)
-	return func() { l.replace(d, nil) }
-}
-
-// replace swaps two revisions, either of which may be nil.
-func (l *Ledger) replace(before, after *parse.Declaration) {
+// Replace swaps two revisions regardless of the limits. Either may be nil.
+func (l *Ledger) Replace(before, after *parse.Declaration) {
 	if before != nil {
 		l.declarations[before.Namespace] = slices.DeleteFunc(l.declarations[before.Namespace], func(d *parse.Declaration) bool {
 			return d == before

@@ -74,7 +74,7 @@ func (a Attempt) servedBeforeTerm() render.Served {
 	if a.Intended != nil || a.Served == nil {
 		return render.Served{}
 	}
-	return render.Served{Table: a.Served.Table, Objects: a.Served.Objects}
+	return render.Served{Table: a.Served.Table, Admitted: a.Served.Admitted}
 }
 
 // prepare packs a rendered output, except in strict mode, and encodes it for the agents. previous may be nil.

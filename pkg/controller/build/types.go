@@ -95,8 +95,8 @@ type Served struct {
 	// Certificates may be kept for TLS names whose Secret has become unusable.
 	Certificates certificates.Served
 	Owners       model.Owners
-	// Objects are those of an inherited checkpoint. It is nil if they are unknown.
-	Objects sets.Set[model.Object]
+	// Admitted is for routes.Changes. It is set only for an inherited checkpoint.
+	Admitted sets.Set[routes.StoredRevision]
 }
 
 // BuiltOutput is a rendered output that fits into the fleet. It is never modified.

@@ -49,7 +49,7 @@ func (l *loop) readServed(ctx context.Context, e queue.ReadServed) queue.ServedR
 
 	served := l.served.load()
 	served.Table = found.Table
-	served.Owners, err = l.withUndoneOwners(ctx, served.Owners)
+	served, err = l.withUndone(ctx, served)
 	if err != nil {
 		return queue.ServedRead{Err: err}
 	}

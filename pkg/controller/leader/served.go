@@ -12,7 +12,6 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routes"
-	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/selection"
@@ -45,7 +44,7 @@ func (m *ServedMemory) storeReport(r *routes.StatusReport) {
 
 func (m *ServedMemory) storeCheckpoint(o *checkpoint.Output) {
 	m.get.Store(new(sync.OnceValue(func() build.Served {
-		return build.Served{Certificates: render.CertificatesOf(o), Owners: routes.OwnersOf(o), Objects: routes.ObjectsOf(o)}
+		return build.Served{Certificates: render.CertificatesOf(o), Owners: routes.OwnersOf(o), Admitted: routes.RevisionsOf(o)}
 	})))
 }
 
@@ -102,18 +101,21 @@ func (l *loop) inheritCheckpoints(ctx context.Context) error {
 	return nil
 }
 
-// withUndoneOwners adds the owners of the hosts that a rollback has removed. Otherwise an older Ingress of another
+// withUndone adds the revisions and the host owners that a rollback has removed. Otherwise an older Ingress of another
 // namespace would get such a host on resuming. It reads the newest undone output that has a checkpoint.
-func (l *loop) withUndoneOwners(ctx context.Context, served model.Owners) (model.Owners, error) {
+func (l *loop) withUndone(ctx context.Context, served build.Served) (build.Served, error) {
 	for _, entry := range l.undone {
 		output, err := l.recovery.LoadCheckpoint(ctx, fencing.Intent{PlanID: entry.PlanID, Checksum: entry.Checksum})
 		if refusal, ok := errors.AsType[*selection.Refusal](err); ok && refusal.Cause != selection.CauseSnapshotChanged {
 			continue // this output has no usable checkpoint; CauseSnapshotChanged only means that the read raced with a write
 		}
 		if err != nil {
-			return model.Owners{}, fmt.Errorf("reading the checkpoint from before the rollback: %w", err)
+			return build.Served{}, fmt.Errorf("reading the checkpoint from before the rollback: %w", err)
 		}
-		return routes.OwnersOf(output).With(served), nil
+
+		served.Owners = routes.OwnersOf(output).With(served.Owners)
+		served.Admitted = routes.RevisionsOf(output).Union(served.Admitted)
+		return served, nil
 	}
 	return served, nil
 }
