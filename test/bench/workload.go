@@ -47,11 +47,13 @@ type workload struct {
 	figure    func(turnResult) float64
 }
 
+// A turn must be long enough for the check in runCounted, because HAProxy drops lines in bursts. In a turn of 300 requests,
+// a single dropped line would exceed its limit.
 var (
-	smallResponses = workload{path: smallPath, requests: 5000, figure: turnResult.cpuMicrosPerRequest}
-	fixedRate      = workload{path: smallPath, requests: 800, rate: 1000, figure: turnResult.p99Millis}
+	smallResponses = workload{path: smallPath, requests: 20000, figure: turnResult.cpuMicrosPerRequest}
+	fixedRate      = workload{path: smallPath, requests: 2000, rate: 1000, figure: turnResult.p99Millis}
 	onBusyCores    = workload{path: smallPath, requests: 5000, rate: 2000, busyCores: true, figure: turnResult.cpuMicrosPerRequest}
-	largeResponses = workload{path: largePath, requests: 300, figure: turnResult.responsesPerSecond}
+	largeResponses = workload{path: largePath, requests: 2000, figure: turnResult.responsesPerSecond}
 )
 
 func (w workload) overHTTPS() workload {
