@@ -165,3 +165,17 @@ func TestAdmit_LimitsSecretsThatOnlyOtherNamespacesUse(t *testing.T) {
 		t.Errorf("admitted %d Secrets of 30 routes each, want 3", admitted)
 	}
 }
+
+// The status shows the first problem, so another one would hide the cause.
+func TestDeclare_OversizedRouteReportsOnlyItsSize(t *testing.T) {
+	route := fmt.Sprintf("{kind: HTTPRoute, metadata: {namespace: edge, name: web}, spec: {parentRefs: [{name: public}], "+
+		"hostnames: [%s], rules: [{matches: [%s], backendRefs: [%s]}]}}\n",
+		numbered(16, "h%d.example", ","), numbered(64, "{path: {value: /%d}}", ","), numbered(9, "{name: web%d, port: 80}", ","))
+	options := optionsOf(t, "class: holdfast, gatewayAPI: {class: holdfast}")
+	objects := Objects{GatewayAPI: gatewayObjectsOf(t, gatewayLine(plainListener), route)}
+
+	problems := GraphOf(objects, &options).Declare(objects.GatewayAPI.Routes[0]).Problems
+	if len(problems) != 1 || !strings.Contains(problems[0].Text(), "8192 combinations") {
+		t.Errorf("got the problems %v, want one that names the limit", problems)
+	}
+}

@@ -282,7 +282,11 @@ func (d *declarer) draftsOf(table model.SiteName, index int, rule *rule[match]) 
 			}
 
 			err := cmp.Or(m.err, ruleErr, d.applyRule(&draft, rule, &backends[i]))
-			d.setBackend(&draft, &backends[i])
+			// A refused rule may need no backend, for example if it is a redirect. Reporting the lack would hide the cause.
+			hasBackend := backends[i].Name != ""
+			if err == nil || hasBackend {
+				d.setBackend(&draft, &backends[i])
+			}
 			if err != nil {
 				d.refuse(&draft, err)
 			}
