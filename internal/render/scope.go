@@ -27,7 +27,7 @@ const unreferencedDelay = time.Second
 // together. That is what a slow watch does, so resourceVersions stay in order and no object seems to be deleted.
 // It is not safe for concurrent use, with itself or with its Renderer.
 type ChangeFilter struct {
-	// scope is nil if the templates can read any object.
+	// scope is nil if the templates can read objects directly. Only parents then excludes any.
 	scope *routes.Scope
 	// listsEndpoints means that a backend may list the endpoints of any Service, so all Services and EndpointSlices
 	// are in scope.
@@ -45,8 +45,9 @@ type ChangeFilter struct {
 
 // NewChangeFilter returns a filter for the snapshots that r renders.
 func (r *Renderer) NewChangeFilter() *ChangeFilter {
+	parents := gateway.Parents{Config: r.ingress.Options.GatewayAPI}
 	if r.readsObjects {
-		return &ChangeFilter{}
+		return &ChangeFilter{parents: parents}
 	}
 
 	r.converted = conversions{}
@@ -54,7 +55,7 @@ func (r *Renderer) NewChangeFilter() *ChangeFilter {
 		converted:      r.converted,
 		scope:          routes.NewScope(&r.ingress.Options),
 		listsEndpoints: !r.Mode().StreamsEndpoints(),
-		parents:        gateway.Parents{Config: r.ingress.Options.GatewayAPI},
+		parents:        parents,
 	}
 }
 
@@ -237,16 +238,21 @@ func joinGrantees(grant *unstructured.Unstructured) string {
 
 // Includes reports whether the objects of a group are inputs. The zero ChangeFilter includes all groups.
 func (f *ChangeFilter) Includes(g Group) bool {
+	kind, _ := model.GatewayKind(g.kind)
+	isParentOrRoute := kind.Role == model.RoleGateways || kind.Role == model.RoleRoutes
+
+	// A route of another class joins the fleet when its parent is deleted. Capacity limits it only if it is a new input
+	// then, so it is excluded even if the templates can read objects directly.
 	if f.scope == nil {
-		return true
+		return !isParentOrRoute || f.parents.Config == nil || f.parents.Includes(g.link())
 	}
 
-	switch role := model.RoleOf(g.kind); {
+	switch {
 	case g.kind == model.KindIngress:
 		return f.scope.HasClass(g.class)
-	case role == model.RoleGateways, role == model.RoleRoutes:
+	case isParentOrRoute:
 		return f.parents.Includes(g.link())
-	case role == model.RoleGrants:
+	case kind.Role == model.RoleGrants:
 		return slices.ContainsFunc(strings.Fields(g.grantees), f.scope.HasGrantee)
 	}
 

@@ -232,6 +232,44 @@ func TestListenerSet_DeletionIsNeverHeld(t *testing.T) {
 	}
 }
 
+// Routes whose parent disappears join the fleet. They need room like new routes, even if the template reads objects directly.
+func TestListenerSet_RoutesOfAnotherClassJoinWithinLimits(t *testing.T) {
+	effort.SkipIfShort(t)
+	const listeners = "listeners: [{name: l, protocol: HTTP, port: 80, hostname: evil.test}]"
+	var hostnames []string
+	for at := range 16 {
+		hostnames = append(hostnames, fmt.Sprintf("h%d.evil.test", at))
+	}
+
+	for name, change := range map[string]func(*tenants){
+		"the set is deleted":     func(s *tenants) { s.remove("ListenerSet", "evil/web") },
+		"its Gateway is deleted": func(s *tenants) { s.remove("Gateway", "other/public") },
+		"the set moves to the fleet": func(s *tenants) {
+			s.putYAML("ListenerSet", "evil/web", "spec: {parentRef: {namespace: edge, name: public}, "+listeners+"}")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runSets(t, func(_ *testing.T, s *tenants) {
+				s.customizeLibrary()
+				s.spec.HAProxyConfig.Template += "\n" + ingressTags
+				s.putYAML("Namespace", "/evil", "{}")
+				s.putYAML("Gateway", "other/public", "spec: {gatewayClassName: other, "+listeners+"}")
+				s.putYAML("ListenerSet", "evil/web", "spec: {parentRef: {namespace: other, name: public}, "+listeners+"}")
+				for at := range 6 {
+					s.putYAML("HTTPRoute", fmt.Sprint("evil/r", at), "spec: {parentRefs: [{kind: ListenerSet, name: web}], "+
+						"hostnames: ["+strings.Join(hostnames, ",")+"], rules: ["+rulesWithLongPaths(fmt.Sprint(at), 16)+"]}")
+				}
+				s.restart()
+
+				change(s)
+				pass(time.Minute)
+				s.addRouteSites("wiki")
+				s.within(time.Minute, "a new route of another namespace is served", reaches("wiki"))
+			})
+		})
+	}
+}
+
 func TestListenerSet_WatchesSecretOfAnotherType(t *testing.T) {
 	effort.SkipIfShort(t)
 	runSets(t, func(t *testing.T, s *tenants) {
