@@ -279,6 +279,56 @@ func TestDecide_OneNamespaceCannotUseUpWildcardExclusions(t *testing.T) {
 	}
 }
 
+// Hosts with another key type are excluded first. They must leave room for a host that relies on the default certificate.
+func TestDecide_HostWithoutCertificateKeepsItsShareOfExclusions(t *testing.T) {
+	for _, tc := range []struct {
+		name, crowdNamespace string
+		wildcardKey, hostKey x509.PublicKeyAlgorithm
+		crowd, withoutTLS    int
+	}{
+		{name: "a third namespace overflows the line", crowdNamespace: "b", wildcardKey: x509.RSA, hostKey: x509.ECDSA, crowd: 1000},
+		{name: "the wildcard's owner overflows the line", crowdNamespace: "a", wildcardKey: x509.RSA, hostKey: x509.ECDSA, crowd: 1000},
+		{name: "the wildcard's owner just fills the line", crowdNamespace: "a", wildcardKey: x509.ECDSA, hostKey: x509.RSA, crowd: 475},
+		{name: "hosts without TLS do not remove the wildcard", crowdNamespace: "b", wildcardKey: x509.ECDSA, hostKey: x509.RSA, crowd: 1, withoutTLS: 1000},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			lines := "1 a/one *.x.example tls:s:*.x.example; 3 victim/web the-newest-host.x.example"
+			for i := range tc.withoutTLS {
+				lines += fmt.Sprintf("; 2 %s/plain%d a-%d.x.example", tc.crowdNamespace, i, i)
+			}
+			var hosts []string
+			for i := range tc.crowd {
+				host := fmt.Sprintf("host-%04d.x.example", i)
+				hosts = append(hosts, host)
+				lines += fmt.Sprintf("; 2 %s/i%d %s tls:t:%[3]s", tc.crowdNamespace, i, host)
+			}
+
+			wildcard := secretOf(t, "a/s", 2027, "*.x.example")
+			wildcard.Pair.Algorithm = tc.wildcardKey
+			ofCrowd := secretOf(t, tc.crowdNamespace+"/t", 2028, "*.x.example")
+			ofCrowd.Pair.Algorithm = tc.hostKey
+			// With these, the hosts of the wildcard's owner get only the second certificate.
+			wildcard.Pair.SelfSigned = true
+			ofCrowd.Pair.SelfSigned = false
+			in := inputOf(t, lines)
+			in.Secrets = []*secrets.Secret{wildcard, ofCrowd}
+
+			var filter string
+			for _, c := range decide(t, in, parse.Options{}).Certificates {
+				if all := strings.Join(c.Filters, " "); strings.Contains(all, "*.x.example") {
+					filter = all
+				}
+			}
+			if filter != "" && !strings.Contains(filter, " !the-newest-host.x.example") {
+				t.Error("the wildcard's certificate is served for the victim's host")
+			}
+			if tc.withoutTLS > 0 && !strings.Contains(filter, " !"+hosts[0]) {
+				t.Error("the wildcard's certificate is missing, or replaces that of a host")
+			}
+		})
+	}
+}
+
 func TestDecide_PrefersCertificateThatIsValidNow(t *testing.T) {
 	valid := func(name string, from, until int) *secrets.Secret {
 		return notBefore(secretOf(t, name, until, "x.example"), from)

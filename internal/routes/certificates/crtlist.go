@@ -67,44 +67,63 @@ func (c *Certificate) addFilter(words string) {
 	c.Filters[last] += " " + words
 }
 
-// sniFilter returns host, followed by a negative filter for each matching host that must not get the certificate. HAProxy
-// applies negative filters only within one line, so filters beyond maxFilterBytes are omitted, starting with the namespace
-// that has the most. Dropping the line instead would let any tenant take a wildcard's certificate away.
+// sniFilter returns host, followed by a negative filter for each matching host that must not get the certificate.
 func (d *chooser) sniFilter(host string, c choice, chosen map[string][]choice) string {
 	if len(d.hostsBelow(host)) == 0 {
 		return host
 	}
 
-	urgent, foreign := d.excludedHosts(host, c, chosen)
+	excluded, _ := d.fitExclusions(host, c, chosen)
+	return strings.Join(slices.Insert(excluded, 0, host), " !")
+}
+
+// fitExclusions divides the result of excludedHosts into the hosts that fit into the wildcard's line, and the others. HAProxy
+// applies negative filters only within one line, so filters beyond maxFilterBytes are omitted, starting with the namespace
+// that has the most. Dropping the line instead would let any tenant take a wildcard's certificate away.
+func (d *chooser) fitExclusions(wildcard string, c choice, chosen map[string][]choice) (excluded, omitted []string) {
+	urgent, foreign := d.excludedHosts(wildcard, c, chosen)
 	d.interleaveOwners(urgent)
 	d.interleaveOwners(foreign)
 
-	var out strings.Builder
-	out.WriteString(host)
-	for _, below := range slices.Concat(urgent, foreign) {
-		if out.Len()+len(" !")+len(below) <= maxFilterBytes {
-			out.WriteString(" !" + below)
+	lineBytes := len(wildcard)
+	for _, host := range slices.Concat(urgent, foreign) {
+		filterBytes := len(" !") + len(host)
+		if lineBytes+filterBytes > maxFilterBytes {
+			omitted = append(omitted, host)
+			continue
 		}
+
+		lineBytes += filterBytes
+		excluded = append(excluded, host)
 	}
-	return out.String()
+	return excluded, omitted
 }
 
 // excludedHosts returns the hosts below a wildcard that must not get its certificate c. Urgent hosts would get it instead of
-// their own, or would get its client CA. Foreign hosts only belong to another namespace. A listener's wildcard is for all of
-// the Gateways' hosts, unless the listener is a tenant's.
+// their own, would get its client CA, or would get another tenant's certificate instead of the default one. The last kind
+// comes last. Foreign hosts only belong to another namespace. A listener's wildcard is for all of the Gateways' hosts,
+// unless the listener is a tenant's.
 func (d *chooser) excludedHosts(wildcard string, c choice, chosen map[string][]choice) (urgent, foreign []string) {
 	listener, _ := d.Hosts.ListenerFor(model.HTTPS, wildcard)
 	isOfTenant := d.asksForTLS.Has(wildcard) || listener.Tenant != ""
+
+	var onDefault []string
 	for _, below := range d.hostsBelow(wildcard) {
 		// HAProxy looks for each key type separately, so a wildcard's ECDSA certificate beats an exact RSA one.
 		hasSameKeyType := slices.ContainsFunc(chosen[below], func(own choice) bool { return own.pair.Algorithm == c.pair.Algorithm })
-		if !hasSameKeyType && (len(chosen[below]) > 0 || d.ClientCAs[wildcard] != nil) {
+		hasCertificate := len(chosen[below]) > 0
+		isForeign := d.Hosts.OwnerOf(below) != d.Hosts.OwnerOf(wildcard) && (isOfTenant || d.Hosts.BelongsToIngresses(below))
+
+		switch {
+		case !hasSameKeyType && (hasCertificate || d.ClientCAs[wildcard] != nil):
 			urgent = append(urgent, below)
-		} else if d.Hosts.OwnerOf(below) != d.Hosts.OwnerOf(wildcard) && (isOfTenant || d.Hosts.BelongsToIngresses(below)) {
+		case isForeign && isOfTenant && !hasCertificate && !c.isDefault:
+			onDefault = append(onDefault, below)
+		case isForeign:
 			foreign = append(foreign, below)
 		}
 	}
-	return urgent, foreign
+	return append(urgent, onDefault...), foreign
 }
 
 // interleaveOwners reorders hosts so that their namespaces take turns. For example, a1 a2 b1 becomes a1 b1 a2.

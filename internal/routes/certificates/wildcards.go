@@ -4,7 +4,6 @@ import (
 	"crypto/x509"
 	"maps"
 	"slices"
-	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 )
@@ -65,13 +64,11 @@ func (d *chooser) isOperatorsChoice(wildcard string, c choice) bool {
 	return !isOfTenant || isAssigned && c.secret.Namespace == d.Hosts.OwnerOf(wildcard).Namespace
 }
 
-// overreaches reports whether HAProxy prefers c to the certificates of some hosts, and the filters do not fit into one line.
+// overreaches reports whether HAProxy prefers c to the certificates of some hosts that its line has no room to exclude.
 func (d *chooser) overreaches(wildcard string, c choice, chosen map[string][]choice) bool {
-	urgent, _ := d.excludedHosts(wildcard, c, chosen)
-	fits := len(strings.Join(append(urgent, wildcard), " !")) <= maxFilterBytes
-
+	_, omitted := d.fitExclusions(wildcard, c, chosen)
 	winsOverWildcard := func(own choice) bool { return keyPreference[own.pair.Algorithm] >= keyPreference[c.pair.Algorithm] }
-	return !fits && slices.ContainsFunc(urgent, func(host string) bool {
+	return slices.ContainsFunc(omitted, func(host string) bool {
 		return len(chosen[host]) > 0 && !slices.ContainsFunc(chosen[host], winsOverWildcard)
 	})
 }
