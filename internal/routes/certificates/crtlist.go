@@ -81,12 +81,13 @@ func (d *chooser) sniFilter(host string, c choice, chosen map[string][]choice) s
 // applies negative filters only within one line, so filters beyond maxFilterBytes are omitted, starting with the namespace
 // that has the most. Dropping the line instead would let any tenant take a wildcard's certificate away.
 func (d *chooser) fitExclusions(wildcard string, c choice, chosen map[string][]choice) (excluded, omitted []string) {
-	urgent, foreign := d.excludedHosts(wildcard, c, chosen)
-	d.interleaveOwners(urgent)
-	d.interleaveOwners(foreign)
+	byPriority := d.excludedHosts(wildcard, c, chosen)
+	for _, hosts := range byPriority {
+		d.interleaveOwners(hosts)
+	}
 
 	lineBytes := len(wildcard)
-	for _, host := range slices.Concat(urgent, foreign) {
+	for _, host := range slices.Concat(byPriority...) {
 		filterBytes := len(" !") + len(host)
 		if lineBytes+filterBytes > maxFilterBytes {
 			omitted = append(omitted, host)
@@ -99,31 +100,39 @@ func (d *chooser) fitExclusions(wildcard string, c choice, chosen map[string][]c
 	return excluded, omitted
 }
 
-// excludedHosts returns the hosts below a wildcard that must not get its certificate c. Urgent hosts would get it instead of
-// their own, would get its client CA, or would get another tenant's certificate instead of the default one. The last kind
-// comes last. Foreign hosts only belong to another namespace. A listener's wildcard is for all of the Gateways' hosts,
-// unless the listener is a tenant's.
-func (d *chooser) excludedHosts(wildcard string, c choice, chosen map[string][]choice) (urgent, foreign []string) {
+// excludedHosts returns the hosts below a wildcard that must not get its certificate c, in three groups of falling priority:
+//
+//  1. Hosts that would get it instead of their own certificate, or would get its client CA.
+//  2. Hosts that would get a tenant's certificate instead of the default one. So that group 1 cannot crowd them out, they
+//     share the room with that tenant's own hosts, and with those whose certificate HAProxy prefers anyway.
+//  3. Hosts that only belong to another namespace. A listener's wildcard is for all of the Gateways' hosts, unless the
+//     listener is a tenant's.
+func (d *chooser) excludedHosts(wildcard string, c choice, chosen map[string][]choice) [][]string {
 	listener, _ := d.Hosts.ListenerFor(model.HTTPS, wildcard)
 	isOfTenant := d.asksForTLS.Has(wildcard) || listener.Tenant != ""
+	hasClientCA := d.ClientCAs[wildcard] != nil
+	sharesRoom := isOfTenant && !c.isDefault && !hasClientCA
 
-	var onDefault []string
+	var urgent, sharing, onDefault, foreign []string
 	for _, below := range d.hostsBelow(wildcard) {
 		// HAProxy looks for each key type separately, so a wildcard's ECDSA certificate beats an exact RSA one.
 		hasSameKeyType := slices.ContainsFunc(chosen[below], func(own choice) bool { return own.pair.Algorithm == c.pair.Algorithm })
 		hasCertificate := len(chosen[below]) > 0
+		isExposed := !hasSameKeyType && (hasCertificate || hasClientCA)
 		isForeign := d.Hosts.OwnerOf(below) != d.Hosts.OwnerOf(wildcard) && (isOfTenant || d.Hosts.BelongsToIngresses(below))
 
 		switch {
-		case !hasSameKeyType && (hasCertificate || d.ClientCAs[wildcard] != nil):
+		case isExposed && sharesRoom && (!isForeign || !replaces(c, chosen[below])):
+			sharing = append(sharing, below)
+		case isExposed:
 			urgent = append(urgent, below)
-		case isForeign && isOfTenant && !hasCertificate && !c.isDefault:
+		case isForeign && sharesRoom && !hasCertificate:
 			onDefault = append(onDefault, below)
 		case isForeign:
 			foreign = append(foreign, below)
 		}
 	}
-	return append(urgent, onDefault...), foreign
+	return [][]string{urgent, append(sharing, onDefault...), foreign}
 }
 
 // interleaveOwners reorders hosts so that their namespaces take turns. For example, a1 a2 b1 becomes a1 b1 a2.

@@ -67,10 +67,15 @@ func (d *chooser) isOperatorsChoice(wildcard string, c choice) bool {
 // overreaches reports whether HAProxy prefers c to the certificates of some hosts that its line has no room to exclude.
 func (d *chooser) overreaches(wildcard string, c choice, chosen map[string][]choice) bool {
 	_, omitted := d.fitExclusions(wildcard, c, chosen)
-	winsOverWildcard := func(own choice) bool { return keyPreference[own.pair.Algorithm] >= keyPreference[c.pair.Algorithm] }
-	return slices.ContainsFunc(omitted, func(host string) bool {
-		return len(chosen[host]) > 0 && !slices.ContainsFunc(chosen[host], winsOverWildcard)
-	})
+	return slices.ContainsFunc(omitted, func(host string) bool { return replaces(c, chosen[host]) })
+}
+
+// replaces reports whether a host has certificates, and HAProxy prefers that of its wildcard to all of them.
+func replaces(wildcard choice, ofHost []choice) bool {
+	winsOverWildcard := func(own choice) bool {
+		return keyPreference[own.pair.Algorithm] >= keyPreference[wildcard.pair.Algorithm]
+	}
+	return len(ofHost) > 0 && !slices.ContainsFunc(ofHost, winsOverWildcard)
 }
 
 // reportOverreach reports a dropped certificate on the listener or the Ingresses that ask for it.
