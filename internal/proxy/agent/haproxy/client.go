@@ -50,6 +50,7 @@ func (o Observation) WorkerID() WorkerID {
 
 // Observe gets the current worker's PID from the master and then queries that worker through the
 // master. It avoids the worker socket, where the old worker may still respond during a reload.
+// While a new worker is starting, the master can lose that query, and Observe then fails after CommandTimeout.
 func (c *Client) Observe(ctx context.Context) (Observation, error) {
 	ctx, cancel := context.WithTimeout(ctx, CommandTimeout)
 	defer cancel()

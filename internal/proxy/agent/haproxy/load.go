@@ -3,6 +3,7 @@ package haproxy
 import (
 	"bufio"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"regexp"
@@ -14,23 +15,63 @@ import (
 // loadTimeout limits one reading of a worker's load. The master may never respond if the worker exits meanwhile.
 const loadTimeout = time.Second
 
-// Workers describes the current worker, and then the old ones that respond in time.
+// Workers describes the worker that accepts clients, and then the old ones that respond in time. It can be called
+// during a reload, and omits the new worker until that one has taken over the worker socket.
 func (c *Client) Workers(ctx context.Context) ([]WorkerInfo, error) {
-	seen, err := c.Observe(ctx)
+	accepting, err := c.acceptingWorker(ctx)
 	if err != nil {
 		return nil, err
 	}
 
-	workers := []WorkerInfo{seen.Info}
-	for _, old := range seen.Old {
+	old, err := c.oldWorkers(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	workers := []WorkerInfo{accepting}
+	for _, worker := range old {
+		if worker.PID == accepting.PID {
+			continue // Its successor is still starting.
+		}
+
 		queryCtx, cancel := context.WithTimeout(ctx, loadTimeout)
-		if info, err := c.QueryWorker(queryCtx, c.MasterSocket, fmt.Sprintf("@!%d ", old.PID), old.PID); err == nil {
+		if info, err := c.QueryWorker(queryCtx, c.MasterSocket, fmt.Sprintf("@!%d ", worker.PID), worker.PID); err == nil {
 			workers = append(workers, info)
 		}
 
 		cancel()
 	}
 	return workers, nil
+}
+
+// acceptingWorker describes the worker behind the worker socket. It asks the master only if that socket is closed, because
+// the master can lose a command for a worker that is still starting, and the caller would wait for CommandTimeout.
+func (c *Client) acceptingWorker(ctx context.Context) (WorkerInfo, error) {
+	ctx, cancel := context.WithTimeout(ctx, CommandTimeout)
+	defer cancel()
+
+	response, err := c.CLI.Query(ctx, c.WorkerSocket, "show info")
+	if errors.Is(err, errNotSent) {
+		response, err = c.CLI.Query(ctx, c.MasterSocket, "@1 show info") // The prefix selects the current worker.
+	}
+	if err != nil {
+		return WorkerInfo{}, fmt.Errorf("querying the current worker: %w", err)
+	}
+	return parseInfo(response)
+}
+
+// oldWorkers returns ProcessTable.Old.
+func (c *Client) oldWorkers(ctx context.Context) ([]OldWorker, error) {
+	ctx, cancel := context.WithTimeout(ctx, CommandTimeout)
+	defer cancel()
+
+	response, err := c.CLI.Query(ctx, c.MasterSocket, "show proc")
+	if err != nil {
+		return nil, fmt.Errorf("listing HAProxy processes: %w", err)
+	}
+
+	processes, err := parseProcesses(response)
+	return processes.Old, err
 }
 
 // UsedSlots returns the number of requests that the current worker has admitted and not finished. It fails unless the

@@ -212,3 +212,55 @@ func TestEndInWorker_SparesReusedID(t *testing.T) {
 		})
 	}
 }
+
+// The master can lose a command for a worker that is still starting. If the Guard sent one, it would see no usage until
+// the command timed out. In each case, a command that is not listed fails the test.
+func TestCheck_ReadsTheWorkerThatAcceptsClients(t *testing.T) {
+	const processes = "#<PID> <type> <reloads>\n1 master 2 [failed: 0]\n# workers\n4 worker 0\n# old workers\n3 worker 1\n2 worker 2\n"
+	info := func(pid int) string { return fmt.Sprintf("Pid: %d\nStart_time_sec: 1\n", pid) }
+
+	tests := []struct {
+		name              string
+		lacksWorkerSocket bool
+		responses         map[string]string
+		wantPIDs          []int64
+	}{
+		{
+			name:      "the new worker is starting",
+			responses: map[string]string{"show proc": processes, "show info": info(3), "@!2 show info": info(2)},
+			wantPIDs:  []int64{3, 2},
+		},
+		{
+			name:      "the new worker has started",
+			responses: map[string]string{"show proc": processes, "show info": info(4), "@!2 show info": info(2), "@!3 show info": info(3)},
+			wantPIDs:  []int64{4, 2, 3},
+		},
+		{
+			name:              "a failed reload has closed the worker socket",
+			lacksWorkerSocket: true,
+			responses:         map[string]string{"show proc": processes, "@1 show info": info(4), "@!2 show info": info(2), "@!3 show info": info(3)},
+			wantPIDs:          []int64{4, 2, 3},
+		},
+	}
+	for _, tc := range tests {
+		t.Run(tc.name, func(t *testing.T) {
+			client := serveCLI(t, tc.responses)
+			if tc.lacksWorkerSocket {
+				client.WorkerSocket = "missing.sock"
+			}
+
+			guard := New(client, 2<<30, prometheus.NewRegistry())
+			if _, err := guard.check(t.Context()); err != nil {
+				t.Fatal(err)
+			}
+
+			var pids []int64
+			for _, worker := range guard.workers {
+				pids = append(pids, worker.PID)
+			}
+			if diff := cmp.Diff(tc.wantPIDs, pids); diff != "" {
+				t.Errorf("measured workers (-want +got):\n%s", diff)
+			}
+		})
+	}
+}

@@ -59,7 +59,7 @@ func (p poolsMiB) responses() map[string]string {
 	return map[string]string{
 		"show proc":          processes,
 		"@!2 show info":      fmt.Sprintf(info, 2, p.old<<20),
-		"@!3 show info":      fmt.Sprintf(info, 3, p.current<<20),
+		"show info":          fmt.Sprintf(info, 3, p.current<<20),
 		"show sess show-uri": "0x1: fe=https be=shop srv=pod scf=[8,1h,fd=8,rex=,wex=] scb=[8,1h,fd=9,rex=,wex=59s]\n",
 	}
 }
