@@ -7,7 +7,7 @@
 # argument is a lane of targets that run in order. Lanes run in parallel, because
 # cluster tests mostly wait. Set LANES=1 on a machine with little memory. A target's
 # output is written to _output/test and printed if the target fails. Variables follow
-# their target after commas, as in outages,QUICK=1.
+# their target after commas, as in outages,QUICK=1. The last lines name the failed Go tests.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
 
@@ -21,10 +21,15 @@ delete_clusters() {
 		{ HOLDFAST_DEVCLUSTER=${args[2]} bin/devcluster down && rmdir "${args[2]%/*}" 2>/dev/null; } || true
 	done < <(grep -slzx "HOLDFAST_TEST_RUN=$$" /proc/[0-9]*/environ)
 }
+# A failed package prints thousands of log lines, so finish repeats each failed test with its first message.
 finish() {
+	local target
 	delete_clusters
 	echo "test: ended after $SECONDS s"
-	sed 's/^/test: FAILED: /' "$logs/failed"
+	while read -r target; do
+		echo "test: FAILED: $target"
+		grep -sE -A1 -m20 --no-group-separator '^ *--- FAIL: |^panic: ' "$logs/$target.log" | cut -c-300 || true
+	done <"$logs/failed"
 }
 
 export logs=_output/test built=''
@@ -46,11 +51,13 @@ run() {
 
 lane() {
 	local target began result
+	set -o pipefail # xargs starts a new shell
 	for target; do
 		began=$SECONDS result=ok
 		case ${target%%,*} in
 		# These targets may ask for a password, or print their progress briefly.
-		deps | test-deps | build-all | test-unit) run "$target" || result=FAILED ;;
+		deps | test-deps | build-all) run "$target" || result=FAILED ;;
+		test-unit) run "$target" 2>&1 | tee "$logs/$target.log" || result=FAILED ;;
 		*)
 			run "$target" >"$logs/$target.log" 2>&1 || result=FAILED
 			[[ $result == ok ]] || flock "$logs" cat "$logs/$target.log"
