@@ -146,11 +146,12 @@ type Refusal struct {
 	Expendable bool
 }
 
-// Served describes what a fleet serves, for the objects that the base of some changes lacks. Both fields may be nil.
+// Served describes what a fleet serves. With it, the capacity check recognizes objects that only look new, for example
+// because a new leader could not restore the stored inputs. Both fields may be nil.
 type Served struct {
 	Table *contents.Table
-	// Admitted is for routes.Changes.
-	Admitted sets.Set[routes.StoredRevision]
+	// Deployed has the revisions of objects in the served checkpoint, and in the output that a rollback has undone.
+	Deployed sets.Set[routes.StoredRevision]
 }
 
 // Admit returns a refusal for each of the changes in a snapshot that routes.Decider.Admit refuses. It renders nothing,
@@ -184,7 +185,7 @@ func (r *Renderer) Admit(s Snapshot, changes []ObjectChange, served Served, stor
 
 	counted.Changed = sets.KeySet(keys)
 	counted.ServedRoutes = served.Table.RoutesByObject()
-	counted.Admitted = served.Admitted
+	counted.Deployed = served.Deployed
 	counted.ServedTLSNames = sets.KeySet(maps.Collect(served.Table.TLSNames()))
 	refused := map[ObjectKey]Refusal{}
 	for _, outcome := range r.ingress.Admit(in, counted, storedLimit) {

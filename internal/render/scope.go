@@ -27,7 +27,8 @@ const unreferencedDelay = time.Second
 // together. That is what a slow watch does, so resourceVersions stay in order and no object seems to be deleted.
 // It is not safe for concurrent use, with itself or with its Renderer.
 type ChangeFilter struct {
-	// scope is nil if the templates can read objects directly. Only parents then excludes any.
+	// scope is nil if the templates can read objects directly, for example with the function resources. Every watched
+	// object is then an input, except the Gateways, ListenerSets and routes of other classes.
 	scope *routes.Scope
 	// listsEndpoints means that a backend may list the endpoints of any Service, so all Services and EndpointSlices
 	// are in scope.
@@ -241,8 +242,8 @@ func (f *ChangeFilter) Includes(g Group) bool {
 	kind, _ := model.GatewayKind(g.kind)
 	isParentOrRoute := kind.Role == model.RoleGateways || kind.Role == model.RoleRoutes
 
-	// A route of another class joins the fleet when its parent is deleted. Capacity limits it only if it is a new input
-	// then, so it is excluded even if the templates can read objects directly.
+	// If a ListenerSet of another class is deleted, its routes become this fleet's. The capacity check looks only at new and
+	// edited inputs, so those routes must not have been inputs before, even if the templates can read objects directly.
 	if f.scope == nil {
 		return !isParentOrRoute || f.parents.Config == nil || f.parents.Includes(g.link())
 	}

@@ -16,7 +16,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 )
 
-// Changes says how the Objects of an Input differ from the base. Objects of the base are never refused.
+// Changes says how the Objects of an Input differ from the base, which is the objects of the last recorded output. Only a
+// change can be refused. For example, if the edit of an Ingress is refused, its revision in the base stays in use.
 type Changes struct {
 	// Changed names the Ingresses, routes, Gateways, ListenerSets, policies, Secrets and ConfigMaps that were created or edited.
 	// Before has their revisions in the base.
@@ -26,8 +27,9 @@ type Changes struct {
 	// ServedRoutes counts the open routes of each object. Both may be nil.
 	ServedRoutes   map[model.Object]int
 	ServedTLSNames sets.Set[string]
-	// Admitted has the revisions in the served checkpoint, and in the output that a rollback has undone. It is empty if they are unknown.
-	Admitted sets.Set[StoredRevision]
+	// Deployed has the revisions of objects in the served checkpoint, and in the output that a rollback has undone. They
+	// have passed the capacity check before. It is empty if they are unknown.
+	Deployed sets.Set[StoredRevision]
 }
 
 // Refusal is the outcome of a change that must be held.

@@ -279,7 +279,8 @@ func TestDecide_OneNamespaceCannotUseUpWildcardExclusions(t *testing.T) {
 	}
 }
 
-// Hosts with another key type are excluded first. They must leave room for a host that relies on the default certificate.
+// The namespace a has a certificate for *.x.example, and a crowd of hosts fills the filters that exclude hosts from it. The
+// victim's host has no certificate of its own, and must still get the default one instead of that of a.
 func TestDecide_HostWithoutCertificateKeepsItsShareOfExclusions(t *testing.T) {
 	for _, tc := range []struct {
 		name, crowdNamespace string
@@ -307,7 +308,7 @@ func TestDecide_HostWithoutCertificateKeepsItsShareOfExclusions(t *testing.T) {
 			wildcard.Pair.Algorithm = tc.wildcardKey
 			ofCrowd := secretOf(t, tc.crowdNamespace+"/t", 2028, "*.x.example")
 			ofCrowd.Pair.Algorithm = tc.hostKey
-			// With these, the hosts of the wildcard's owner get only the second certificate.
+			// A host prefers a certificate that is not self-signed, so a crowd in the namespace a does not use the wildcard's.
 			wildcard.Pair.SelfSigned = true
 			ofCrowd.Pair.SelfSigned = false
 			in := inputOf(t, lines)

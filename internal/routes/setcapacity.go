@@ -14,17 +14,19 @@ import (
 	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 )
 
-// setChange is the creation or an edit of a tenant's ListenerSet. A route counts once for each listener, so such a
-// change also resizes the routes of the base that name the set.
+// setChange is the creation or an edit of a tenant's ListenerSet, with the routes whose size it changes. A route counts
+// once for each listener. For example, a second listener doubles the size of a route that matches both.
 type setChange struct {
 	set    admit.Replacement
 	routes []admit.Replacement
-	// routesOutsideBase are resized too. They are served, although the base lacks them.
+	// routesOutsideBase are like routes, but look new although the proxies serve them, for example after a rollback.
 	routesOutsideBase []admit.Replacement
 }
 
-// separateSetChanges takes a base that counts the new revisions of all Gateways and ListenerSets. It returns that base
-// without the changes of tenants' sets, and those changes, oldest first.
+// separateSetChanges undoes the changes of tenants' ListenerSets in base, so that each can be checked on its own. For
+// example, if a set has gained a listener, the returned base has the set and its routes as they were without that listener.
+//
+// base must have the new revisions of all Gateways and ListenerSets. The changes are returned oldest first.
 func (d *Decider) separateSetChanges(
 	in *Input, graph *gateway.Graph, changes Changes, base []*parse.Declaration, members []changedMember,
 ) ([]*parse.Declaration, []setChange) {
@@ -126,30 +128,58 @@ func withoutEdits(changed []changedMember) (all []changedMember) {
 	return all
 }
 
-// addSets counts the changes of tenants' ListenerSets, and returns a refusal for each that does not fit. outgrown has the
-// namespaces whose served routes would exceed their limit even if all edits of routes were refused.
+// addSets counts the changes of tenants' ListenerSets, and returns a refusal for each that does not fit. members are the
+// changed Ingresses, routes and policies. outgrown has the namespaces whose served routes would exceed their limit even if
+// all edits of routes were refused.
 //
-// The base can lack objects that are served, for example after a rollback. The sets that were admitted before come first.
-// All other changes of sets must leave room for the served members, which are admitted later.
+// The order matters when a fleet resumes after a rollback, because all objects then look new. Suppose that the fleet is
+// nearly full, and that a tenant has enlarged its set meanwhile. That edit must displace neither the unchanged sets nor
+// the routes that the proxies serve. So those sets are counted first, and those routes get a reservation.
 func (a *admission) addSets(changes []setChange, members []changedMember, outgrown sets.Set[string]) []Refusal {
-	admitted, others := sliceutil.Partition(changes, a.wasAdmitted)
+	redeployed, others := sliceutil.Partition(changes, a.wasDeployed)
 
 	// A route with several changed sets is counted only with the first set that fits.
 	countedRoutes := map[model.Object]bool{}
-	if refused := a.addEachSet(admitted, outgrown, countedRoutes); len(refused) > 0 || len(others) == 0 {
+	if refused := a.addEachSet(redeployed, outgrown, countedRoutes); len(refused) > 0 || len(others) == 0 {
 		return refused
 	}
 
-	// 1. Reserve room for the served members. A route has its size from before these changes, so that its set pays for its growth.
-	reserved := map[model.Object]admit.Replacement{}
+	// The reservation has each route in its earlier size, so a set is charged for the growth of those routes too.
+	reserved := a.reserveServed(members, others)
+	for at, change := range others {
+		others[at].routes = slices.Concat(change.routes, change.routesOutsideBase)
+	}
+
+	refused := a.addEachSet(others, outgrown, countedRoutes)
+	a.release(reserved, countedRoutes)
+	return refused
+}
+
+// wasDeployed reports whether a set looks new, although the fleet has already deployed this revision of it. If the deployed
+// revisions are unknown, it returns true for every set that looks new, because refusing one could take a site down.
+func (a *admission) wasDeployed(change setChange) bool {
+	if change.set.Before != nil || len(a.changes.ServedRoutes) == 0 {
+		return false
+	}
+
+	revision := StoredRevision{Object: change.set.After.Object, Digest: change.set.After.Digest}
+	return len(a.changes.Deployed) == 0 || a.changes.Deployed.Has(revision)
+}
+
+// reservation has the objects that the ledger counts temporarily. For each of them, it counts Before at first, and After
+// once a change of its ListenerSet has been accepted.
+type reservation map[model.Object]admit.Replacement
+
+// reserveServed counts the objects that look new although the proxies serve them, in their size before the changes of sets.
+func (a *admission) reserveServed(members []changedMember, changes []setChange) reservation {
+	reserved := reservation{}
 	for _, m := range members {
 		if a.priorityOf(m) == priorityServed {
 			reserved[m.Object] = admit.Replacement{Before: m.Declaration, After: m.Declaration}
 		}
 	}
 
-	for at, change := range others {
-		others[at].routes = slices.Concat(change.routes, change.routesOutsideBase)
+	for _, change := range changes {
 		for _, r := range change.routesOutsideBase {
 			reserved[r.After.Object] = r
 		}
@@ -158,29 +188,19 @@ func (a *admission) addSets(changes []setChange, members []changedMember, outgro
 	for _, r := range reserved {
 		a.ledger.Replace(nil, r.Before)
 	}
+	return reserved
+}
 
-	// 2. Count the changes.
-	refused := a.addEachSet(others, outgrown, countedRoutes)
-
-	// 3. Release the room, because addMembers counts those members.
+// release removes a reservation from the ledger, because addMembers counts its objects again. resized has the routes whose
+// ListenerSet was accepted.
+func (a *admission) release(reserved reservation, resized map[model.Object]bool) {
 	for name, r := range reserved {
-		if countedRoutes[name] {
+		if resized[name] {
 			a.ledger.Replace(r.After, nil)
 		} else {
 			a.ledger.Replace(r.Before, nil)
 		}
 	}
-	return refused
-}
-
-// wasAdmitted reports whether a set only looks new, because the base has lost this revision. In doubt, it returns true.
-func (a *admission) wasAdmitted(change setChange) bool {
-	if change.set.Before != nil || len(a.changes.ServedRoutes) == 0 {
-		return false
-	}
-
-	revision := StoredRevision{Object: change.set.After.Object, Digest: change.set.After.Digest}
-	return len(a.changes.Admitted) == 0 || a.changes.Admitted.Has(revision)
 }
 
 // addEachSet counts changes in their order. It skips the routes in countedRoutes, and adds those that it counts.

@@ -105,7 +105,7 @@ func TestAdmit_ListenerSets(t *testing.T) {
 	}
 }
 
-// A deletion is never held, so it must not let routes grow.
+// The capacity check cannot refuse a deletion. So a route must not count for more after its ListenerSet has been deleted.
 func TestCost_DeletingListenerSetRaisesNone(t *testing.T) {
 	const (
 		onGateway = "{namespace: edge, name: public}"
@@ -146,7 +146,7 @@ func TestCost_DeletingListenerSetRaisesNone(t *testing.T) {
 	}
 }
 
-// The set's namespace is charged for the Secrets, but their growth is a change in another namespace.
+// A ListenerSet uses the Secrets of another namespace. If they grow, the limit of the Secrets' namespace must apply.
 func TestAdmit_LimitsSecretsThatOnlyOtherNamespacesUse(t *testing.T) {
 	const count = 10
 	set := "{kind: ListenerSet, metadata: {namespace: shop, name: a}, spec: {parentRef: {namespace: edge, name: public}, listeners: [" +
@@ -166,7 +166,7 @@ func TestAdmit_LimitsSecretsThatOnlyOtherNamespacesUse(t *testing.T) {
 	}
 }
 
-// The status shows the first problem, so another one would hide the cause.
+// A route's status shows only its first problem. If the route is too large, that must be the problem that its owner sees.
 func TestDeclare_OversizedRouteReportsOnlyItsSize(t *testing.T) {
 	route := fmt.Sprintf("{kind: HTTPRoute, metadata: {namespace: edge, name: web}, spec: {parentRefs: [{name: public}], "+
 		"hostnames: [%s], rules: [{matches: [%s], backendRefs: [%s]}]}}\n",

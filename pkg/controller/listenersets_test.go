@@ -232,7 +232,8 @@ func TestListenerSet_DeletionIsNeverHeld(t *testing.T) {
 	}
 }
 
-// Routes whose parent disappears join the fleet. They need room like new routes, even if the template reads objects directly.
+// A tenant attaches large routes to a set of another class, and then makes them this fleet's. They must be checked like new
+// routes, or they would fill the fleet and block other namespaces. The template reads objects directly.
 func TestListenerSet_RoutesOfAnotherClassJoinWithinLimits(t *testing.T) {
 	effort.SkipIfShort(t)
 	const listeners = "listeners: [{name: l, protocol: HTTP, port: 80, hostname: evil.test}]"
@@ -400,7 +401,8 @@ func (s *tenants) addLargeSite(name string, paths int) {
 		name, rulesWithLongPaths(name, paths)))
 }
 
-// After a rollback, every object is admitted again. Changes of sets that were held must not take the room of served routes.
+// A tenant enlarges its sets until they no longer fit. When the fleet resumes after a rollback, it checks the capacity for
+// every object again. The large sets must not displace the sites that it serves.
 func TestListenerSet_ResumeLeavesRoomForServedRoutes(t *testing.T) {
 	effort.SkipIfShort(t)
 	putSets := func(s *tenants, listenersEach int, seed string) {
@@ -445,7 +447,8 @@ func TestListenerSet_ResumeLeavesRoomForServedRoutes(t *testing.T) {
 	}
 }
 
-// The held edit only renames listeners, so that all of them match the routes. Meanwhile, shop has moved to a set.
+// A tenant changes the hostnames of 63 listeners, so that each of its routes counts 64 times instead of once. That edit must
+// stay held when the fleet resumes after a rollback, and must not displace the new set of shop.
 func TestListenerSet_ResumeChargesSetForItsServedRoutes(t *testing.T) {
 	effort.SkipIfShort(t)
 	runSets(t, func(_ *testing.T, s *tenants) {

@@ -78,8 +78,8 @@ func PrintPending(ctx context.Context, out io.Writer, cluster *cli.Cluster, name
 		r.report.Skip("the running configuration, which has no checkpoint; the newest checkpoint was compared instead")
 	}
 
-	admitted := routes.RevisionsOf(r.served).Union(routes.RevisionsOf(r.undone))
-	refused := pending.refusals(nil, render.Served{Table: contents.Of(r.served, nil), Admitted: admitted})
+	deployed := routes.RevisionsOf(r.served).Union(routes.RevisionsOf(r.undone))
+	refused := pending.refusals(nil, render.Served{Table: contents.Of(r.served, nil), Deployed: deployed})
 	r.report.Warn("no room; these are held, and can lose their routes if the rollback has undone their last edit", describeRefusals(refused)...)
 	r.warnOfGate(pending)
 

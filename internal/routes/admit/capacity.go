@@ -60,9 +60,16 @@ func (l *Ledger) AdmitSecret(secret model.Object, bytes int, room Room) error {
 	return err
 }
 
-// checkBorrowed applies a namespace's limit to those of its Secrets that only other namespaces use, if secret is one of them.
-// Those namespaces are charged, but their limits cannot apply, because a stranger could then block any Secret's growth by naming it.
+// checkBorrowed limits the total size of a namespace's Secrets that only other namespaces use, if secret is one of them.
+//
+// For example, a ListenerSet in team uses a Secret in certs. The Secret counts toward the limit of team. But that limit
+// must not stop its growth, or any tenant could block a renewal by naming the Secret. So the limit of certs applies.
 func (l *Ledger) checkBorrowed(secret model.Object, room Room) error {
+	hasLimit := room.Routes > 0
+	if !hasLimit {
+		return nil
+	}
+
 	usedByOwner := sets.New[model.Object]()
 	usedByOthers := sets.New[model.Object]()
 	for use, users := range l.uses {
@@ -82,7 +89,7 @@ func (l *Ledger) checkBorrowed(secret model.Object, room Room) error {
 		routes += parse.SecretUse{}.Size(l.secretBytes[name]).Routes
 	}
 
-	if room.Routes > 0 && routes > room.Routes && !usedByOwner.Has(secret) {
+	if routes > room.Routes && !usedByOwner.Has(secret) {
 		return fmt.Errorf("the Secrets of namespace %s that other namespaces use would exceed its limit of %d routes; "+
 			"make them smaller, or ask the operator to raise spec.ingress.limits.namespaces", secret.Namespace, room.Routes)
 	}

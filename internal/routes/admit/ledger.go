@@ -38,7 +38,8 @@ func NewLedger(base []*parse.Declaration, secretBytes map[model.Object]int, mode
 	return l
 }
 
-// Replace swaps two revisions regardless of the limits. Either may be nil.
+// Replace stops counting one revision of an object and counts another, without checking any limit. Replace(nil, d) adds
+// an object, and Replace(d, nil) removes it.
 func (l *Ledger) Replace(before, after *parse.Declaration) {
 	if before != nil {
 		l.declarations[before.Namespace] = slices.DeleteFunc(l.declarations[before.Namespace], func(d *parse.Declaration) bool {

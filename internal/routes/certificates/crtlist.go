@@ -81,7 +81,8 @@ func (d *chooser) sniFilter(host string, c choice, chosen map[string][]choice) s
 // applies negative filters only within one line, so filters beyond maxFilterBytes are omitted, starting with the namespace
 // that has the most. Dropping the line instead would let any tenant take a wildcard's certificate away.
 func (d *chooser) fitExclusions(wildcard string, c choice, chosen map[string][]choice) (excluded, omitted []string) {
-	byPriority := d.excludedHosts(wildcard, c, chosen)
+	all := d.excludedHosts(wildcard, c, chosen)
+	byPriority := [][]string{all.urgent, slices.Concat(all.sharingWithDefault, all.onDefault), all.foreign}
 	for _, hosts := range byPriority {
 		d.interleaveOwners(hosts)
 	}
@@ -100,20 +101,32 @@ func (d *chooser) fitExclusions(wildcard string, c choice, chosen map[string][]c
 	return excluded, omitted
 }
 
-// excludedHosts returns the hosts below a wildcard that must not get its certificate c, in three groups of falling priority:
-//
-//  1. Hosts that would get it instead of their own certificate, or would get its client CA.
-//  2. Hosts that would get a tenant's certificate instead of the default one. So that group 1 cannot crowd them out, they
-//     share the room with that tenant's own hosts, and with those whose certificate HAProxy prefers anyway.
-//  3. Hosts that only belong to another namespace. A listener's wildcard is for all of the Gateways' hosts, unless the
-//     listener is a tenant's.
-func (d *chooser) excludedHosts(wildcard string, c choice, chosen map[string][]choice) [][]string {
+// exclusions has the hosts below a wildcard that must not get its certificate, grouped by what they would lose. The
+// examples assume that the namespace a has an ECDSA certificate for *.example.org.
+type exclusions struct {
+	// urgent hosts would lose their own certificate, or get the wildcard's client CA. An example is a host of the
+	// namespace b with an RSA certificate. They are excluded first.
+	urgent []string
+	// onDefault hosts would get a tenant's certificate instead of the default one. An example is a host of b without a
+	// certificate.
+	onDefault []string
+	// sharingWithDefault hosts have a certificate with another key type, but either belong to the wildcard's owner, or have
+	// the type that HAProxy prefers. An example is a host of a with an RSA certificate. They take turns with onDefault,
+	// because a could otherwise fill the line with its own hosts.
+	sharingWithDefault []string
+	// foreign are the other hosts of other namespaces, for example a host of b with an ECDSA certificate. They come last.
+	foreign []string
+}
+
+// excludedHosts returns the hosts below a wildcard that must not get its certificate c. The wildcard of a Gateway's own
+// listener is meant for the routes of all namespaces, so their hosts do not count as foreign.
+func (d *chooser) excludedHosts(wildcard string, c choice, chosen map[string][]choice) (hosts exclusions) {
 	listener, _ := d.Hosts.ListenerFor(model.HTTPS, wildcard)
 	isOfTenant := d.asksForTLS.Has(wildcard) || listener.Tenant != ""
 	hasClientCA := d.ClientCAs[wildcard] != nil
-	sharesRoom := isOfTenant && !c.isDefault && !hasClientCA
+	// With a client CA, every host that could get the certificate is urgent.
+	mayTakeTurns := isOfTenant && !c.isDefault && !hasClientCA
 
-	var urgent, sharing, onDefault, foreign []string
 	for _, below := range d.hostsBelow(wildcard) {
 		// HAProxy looks for each key type separately, so a wildcard's ECDSA certificate beats an exact RSA one.
 		hasSameKeyType := slices.ContainsFunc(chosen[below], func(own choice) bool { return own.pair.Algorithm == c.pair.Algorithm })
@@ -122,17 +135,17 @@ func (d *chooser) excludedHosts(wildcard string, c choice, chosen map[string][]c
 		isForeign := d.Hosts.OwnerOf(below) != d.Hosts.OwnerOf(wildcard) && (isOfTenant || d.Hosts.BelongsToIngresses(below))
 
 		switch {
-		case isExposed && sharesRoom && (!isForeign || !replaces(c, chosen[below])):
-			sharing = append(sharing, below)
+		case isExposed && mayTakeTurns && (!isForeign || !replaces(c, chosen[below])):
+			hosts.sharingWithDefault = append(hosts.sharingWithDefault, below)
 		case isExposed:
-			urgent = append(urgent, below)
-		case isForeign && sharesRoom && !hasCertificate:
-			onDefault = append(onDefault, below)
+			hosts.urgent = append(hosts.urgent, below)
+		case isForeign && mayTakeTurns && !hasCertificate:
+			hosts.onDefault = append(hosts.onDefault, below)
 		case isForeign:
-			foreign = append(foreign, below)
+			hosts.foreign = append(hosts.foreign, below)
 		}
 	}
-	return [][]string{urgent, append(sharing, onDefault...), foreign}
+	return hosts
 }
 
 // interleaveOwners reorders hosts so that their namespaces take turns. For example, a1 a2 b1 becomes a1 b1 a2.

@@ -74,7 +74,7 @@ func (a Attempt) servedBeforeTerm() render.Served {
 	if a.Intended != nil || a.Served == nil {
 		return render.Served{}
 	}
-	return render.Served{Table: a.Served.Table, Admitted: a.Served.Admitted}
+	return render.Served{Table: a.Served.Table, Deployed: a.Served.Deployed}
 }
 
 // prepare packs a rendered output, except in strict mode, and encodes it for the agents. previous may be nil.

@@ -95,8 +95,9 @@ type Served struct {
 	// Certificates may be kept for TLS names whose Secret has become unusable.
 	Certificates certificates.Served
 	Owners       model.Owners
-	// Admitted is for routes.Changes. It is set only for an inherited checkpoint.
-	Admitted sets.Set[routes.StoredRevision]
+	// Deployed has the revisions of objects in the served checkpoint, and in the output that a rollback has undone. It is set
+	// only if the leader starts from a stored checkpoint, instead of an output that it has rendered.
+	Deployed sets.Set[routes.StoredRevision]
 }
 
 // BuiltOutput is a rendered output that fits into the fleet. It is never modified.

@@ -44,7 +44,7 @@ func (m *ServedMemory) storeReport(r *routes.StatusReport) {
 
 func (m *ServedMemory) storeCheckpoint(o *checkpoint.Output) {
 	m.get.Store(new(sync.OnceValue(func() build.Served {
-		return build.Served{Certificates: render.CertificatesOf(o), Owners: routes.OwnersOf(o), Admitted: routes.RevisionsOf(o)}
+		return build.Served{Certificates: render.CertificatesOf(o), Owners: routes.OwnersOf(o), Deployed: routes.RevisionsOf(o)}
 	})))
 }
 
@@ -114,7 +114,7 @@ func (l *loop) withUndone(ctx context.Context, served build.Served) (build.Serve
 		}
 
 		served.Owners = routes.OwnersOf(output).With(served.Owners)
-		served.Admitted = routes.RevisionsOf(output).Union(served.Admitted)
+		served.Deployed = routes.RevisionsOf(output).Union(served.Deployed)
 		return served, nil
 	}
 	return served, nil
