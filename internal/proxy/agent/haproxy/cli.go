@@ -89,13 +89,16 @@ type cliTarget struct {
 	socket string
 	// worker is the "@!PID" prefix of a command that the master forwards, or empty.
 	worker string
+	// isInfo gives "show info" connections of its own, so that the memory guard does not wait for a comparison. A worker's
+	// socket accepts ten clients.
+	isInfo bool
 }
 
 func targetOf(socket, command string) cliTarget {
 	if prefix, _, _ := strings.Cut(command, " "); strings.HasPrefix(prefix, "@") {
 		return cliTarget{socket: socket, worker: prefix}
 	}
-	return cliTarget{socket: socket}
+	return cliTarget{socket: socket, isInfo: command == "show info"}
 }
 
 // Query sends one command and returns the response. A response larger than

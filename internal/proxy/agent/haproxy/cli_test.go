@@ -171,6 +171,20 @@ func TestCLIClient_DrainsResponseAfterContextEnds(t *testing.T) {
 	})
 }
 
+// The memory guard must be able to read the usage while a comparison has all connections to the worker.
+func TestCLIClient_InfoDoesNotWaitForOtherCommands(t *testing.T) {
+	t.Parallel()
+	fake := newFakeCLI(t)
+	c := &CLI{}
+	for range maxCLIConnsPerProcess {
+		defer fake.respond(fake.abandon(c, "show servers state"))
+	}
+
+	result := fake.startQuery(t.Context(), c, "show info")
+	fake.accept().Close()
+	must(t, waitForCall(t, result))
+}
+
 func TestCLIClient_ConnectionLimitDelaysNewCommands(t *testing.T) {
 	t.Parallel()
 	fake := newFakeCLI(t)
