@@ -23,6 +23,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/haproxy/check"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
@@ -431,5 +432,18 @@ func TestBackendTLS_LosingVerificationIsAWeakening(t *testing.T) {
 		if want := r.Service == "web:80"; r.BackendVerified != want {
 			t.Errorf("%s: backendVerified = %t, want %t", r.Service, r.BackendVerified, want)
 		}
+	}
+}
+
+// A tenant chooses the hostname. If it were taken for the name of a file, the changes of all tenants would need a slower check.
+func TestBackendTLS_HostnameNamesNoFile(t *testing.T) {
+	ca := caYAML("ca", certificates.NewAuthority(t, "ca").PEM)
+	policy := tlsPolicyYAML("web", "web", strings.Replace(byConfigMap, podName, "hosts.map", 1))
+	objects := routeToYAML("web") + namedServiceYAML("web") + ca + policy
+
+	before := renderEdited(t, withGatewayAPI(t), objects)
+	after := renderEdited(t, withGatewayAPI(t), objects+httpRouteYAML(2, "shop/other", "b.x.org", toWeb))
+	if !plan.InheritsValidation(before.Plan, before.Configuration, after.Plan, after.Configuration) {
+		t.Error("a new host needs haproxy -c")
 	}
 }

@@ -178,19 +178,24 @@ func scanConfiguration(configuration []byte, settings hash.Hash) (listPaths, nam
 // collectPaths adds the file arguments of one line to the results of scanConfiguration. It returns false if the line
 // loads the whole directory of certificates.
 func collectPaths(words []string, listPaths, named map[string]bool) bool {
-	firstFileArgument := len(words) - len(plan.FileArguments(words))
-	for i := firstFileArgument; i < len(words); i++ {
-		if words[0] == "bind" && words[i-1] == "crt-list" {
-			listPaths[words[i]] = true
+	arguments := plan.FileArguments(words)
+	for i, argument := range arguments {
+		keyword := words[0]
+		if i > 0 {
+			keyword = arguments[i-1]
+		}
+
+		if words[0] == "bind" && keyword == "crt-list" {
+			listPaths[argument] = true
 			continue
 		}
 
-		isCertificateDir := strings.Contains(words[i], certificateDir) && path.Base(path.Clean(words[i])) == certificateDir
-		if isCertificateDir && fileKeyword.MatchString(words[i-1]) {
+		isCertificateDir := strings.Contains(argument, certificateDir) && path.Base(path.Clean(argument)) == certificateDir
+		if isCertificateDir && fileKeyword.MatchString(keyword) {
 			return false
 		}
 
-		for name := range strings.FieldsFuncSeq(words[i], endsFileName) {
+		for name := range strings.FieldsFuncSeq(argument, endsFileName) {
 			named[name] = true
 		}
 	}

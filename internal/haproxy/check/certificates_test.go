@@ -98,7 +98,7 @@ func TestCRTLists_SkipOnlyLinesThatAChangeCannotAffect(t *testing.T) {
 		{name: "another default certificate", after: base.replace(crtList, "ssl/a.pem a.example\n", "").add(crtList, "ssl/a.pem a.example\n"), want: "b"},
 		{name: "comment before the default certificate", after: base.with(crtList, "# list\n\n"+base[crtList]), want: "a"},
 		{name: "names that a tenant chooses", want: "a", after: base.add(config, "backend ocsp_list.txt\n  cookie b.pem insert attr Path=/"+crtList+
-			"\n  dynamic-cookie-key k\n  server list.txt 127.0.0.1:2\n  server ocsp 127.0.0.1:3\n")},
+			"\n  dynamic-cookie-key k\n  server list.txt 127.0.0.1:2\n  server ocsp 127.0.0.1:3\n  default-server ssl verify none sni str(list.txt)\n")},
 		{name: "host that resembles a setting", before: base.replace(config, "backend b\n", "  acl h hdr(host) ocsp.example\nbackend b\n"), want: "a"},
 		{name: "certificate that a server uses", before: base.add(config, "  server t 127.0.0.1:2 ssl crt ./ssl/b.pem\n"), want: "a b"},
 		{name: "certificate that a converter uses", before: base.add(config, `  acl ok str(x),jwt_verify(alg,"ssl/c.pem") 1`+"\n"), want: "a c"},

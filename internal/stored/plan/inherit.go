@@ -65,7 +65,7 @@ func inheritsFiles(accepted, next []File, text []byte) bool {
 var textConverters = []string{"map", "map_str", "map_beg", "map_sub", "map_dir", "map_dom", "map_end"}
 
 // isTextMap reports whether the configuration uses a map file, and only as the argument of a text
-// converter, as in "path,map_beg(maps/a.map)". Any other mention, for example in an ACL, makes it return false.
+// converter, as in "path,map_beg(maps/a.map)". Any other mention in FileArguments, for example in an ACL, makes it return false.
 func isTextMap(text []byte, file string) bool {
 	dir, base := path.Split(file)
 	used := false
@@ -77,12 +77,13 @@ func isTextMap(text []byte, file string) bool {
 
 		at += from
 		from = at + len(base)
-		line := text[bytes.LastIndexByte(text[:at], '\n')+1 : at]
-		if bytes.HasPrefix(trim(line), commentPrefix) {
+		lineStart := bytes.LastIndexByte(text[:at], '\n') + 1
+		line, _, _ := bytes.Cut(text[lineStart:], []byte("\n"))
+		if bytes.HasPrefix(trim(line), commentPrefix) || !mayNameFile(strings.Fields(string(line)), base) {
 			continue
 		}
 
-		before, ok := bytes.CutSuffix(line, []byte("("+dir))
+		before, ok := bytes.CutSuffix(text[lineStart:at], []byte("("+dir))
 		converter := before[bytes.LastIndexFunc(before, func(r rune) bool { return !isNameRune(r) })+1:]
 		endsArgument := from < len(text) && (text[from] == ')' || text[from] == ',')
 		if !ok || !endsArgument || !slices.Contains(textConverters, string(converter)) {

@@ -30,6 +30,23 @@ func validDraft() draft {
 	}
 }
 
+// A tenant chooses the names of cookies, and the hostname that a BackendTLSPolicy verifies.
+func TestIsTextMap_IgnoresTenantsText(t *testing.T) {
+	const use = "http-request set-var(txn.b) path,map_str(maps/hosts.map)\n"
+	for line, want := range map[string]bool{
+		"cookie hosts.map insert":                                        true,
+		"server s 127.0.0.1:1 ssl sni str(hosts.map)":                    true,
+		"default-server ssl sni str(hosts.map)":                          true,
+		"server s 127.0.0.1:1 ssl ca-file maps/hosts.map sni str(a)":     false,
+		"server s 127.0.0.1:1 ssl sni str(a),map_reg(maps/hosts.map)":    false,
+		"http-request set-var(txn.n) str(a),map_str_int(maps/hosts.map)": false,
+	} {
+		if got := isTextMap([]byte(use+"  "+line+"\n"), "maps/hosts.map"); got != want {
+			t.Errorf("isTextMap() = %t with %q, want %t", got, line, want)
+		}
+	}
+}
+
 func TestInheritsValidation(t *testing.T) {
 	web := func(d *draft) *draftBackend { return &d.blocks[0].backends[0] }
 	add := func(change func(b *draftBackend)) func(d *draft) {

@@ -153,7 +153,7 @@ func FindCRTLists(config []byte) map[string]CRTListUse {
 func crtListUse(config []byte, name string) (use CRTListUse, exclusive bool) {
 	use.StrictSNI = true
 	for words := range linesContaining(config, name) {
-		if !slices.ContainsFunc(FileArguments(words), func(word string) bool { return strings.Contains(word, name) }) {
+		if !mayNameFile(words, name) {
 			continue
 		}
 		if onlyCRTList(words) != name {
@@ -166,17 +166,33 @@ func crtListUse(config []byte, name string) (use CRTListUse, exclusive bool) {
 	return use, true
 }
 
+// mayNameFile reports whether one of the FileArguments of a line contains a file's name.
+func mayNameFile(words []string, name string) bool {
+	return len(words) > 0 && slices.ContainsFunc(FileArguments(words), func(word string) bool { return strings.Contains(word, name) })
+}
+
 // FileArguments returns the words of a configuration line that may refer to a file. It omits the
-// keyword, and the names and cookie attributes that tenants choose. Those can look like any path.
+// keyword, and the names, cookie attributes and SNI values that tenants choose. Those can look like any path.
 // words must not be empty.
 func FileArguments(words []string) []string {
+	arguments := words[1:]
 	switch words[0] {
 	case "backend", "cookie", "description", "dynamic-cookie-key":
 		return nil
 	case "server": // server NAME ADDRESS OPTIONS
-		return words[min(3, len(words)):]
+		arguments = words[min(3, len(words)):]
 	}
-	return words[1:]
+
+	if !slices.ContainsFunc(arguments, isConstantString) {
+		return arguments // Most lines need no copy.
+	}
+	return slices.DeleteFunc(slices.Clone(arguments), isConstantString)
+}
+
+// isConstantString reports whether a word is an expression such as str(example.org), without a converter.
+func isConstantString(word string) bool {
+	argument, found := strings.CutPrefix(word, "str(")
+	return found && strings.Count(argument, ")") == 1 && strings.HasSuffix(argument, ")")
 }
 
 // onlyCRTList returns the crt-list of a bind line that has no other certificates, or "".

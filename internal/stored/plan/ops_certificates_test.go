@@ -85,6 +85,7 @@ func TestFindCRTLists(t *testing.T) {
 		{"strict and revoked", bind + " strict-sni no-strict-sni\n", found(false)},
 		{"mentioned in comments", "# f/l crt-base\n" + bind + "\n", found(false)},
 		{"mentioned after a directive", bind + "\n    mode http # f/l\n", found(false)},
+		{"in a server's SNI", "bind :443 ssl crt-list a.txt strict-sni\nbackend b\n    server s 127.0.0.1:1 ssl sni str(a.txt)\n", map[string]CRTListUse{"a.txt": {StrictSNI: true}}},
 		{"in a cookie path", bind + " strict-sni\nbackend b\n    cookie crt-store insert attr Path=/f/l\n", found(true)},
 		{"in the name of a server", bind + "\n    server f/l 127.0.0.1:1\n", found(false)},
 		{"also a server's CA", bind + "\n    server s 127.0.0.1:1 ca-file f/l\n", nil},
