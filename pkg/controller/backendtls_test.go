@@ -212,6 +212,25 @@ func TestBackendTLS_HoldNeverMeansPlaintext(t *testing.T) {
 	}
 }
 
+func TestBackendTLS_MistypedTargetNeverMeansPlaintext(t *testing.T) {
+	effort.SkipIfShort(t)
+	runGateways(t, func(t *testing.T, s *tenants) {
+		s.verifyWeb("shop")
+		s.restart()
+		s.forbidPlaintext("shop")
+
+		for _, target := range []string{
+			"group: '', kind: service", "group: '', kind: Services", "group: core, kind: Service", "group: core, kind: service",
+		} {
+			spec := strings.Replace(tlsPolicySpec("ConfigMap/ca"), "group: '', kind: Service", target, 1)
+			s.putYAML("BackendTLSPolicy", "shop/web", "spec: {"+spec+"}")
+			messages := s.expectPolicyStatus("shop", "public Accepted=Invalid", "public ResolvedRefs=ResolvedRefs")
+			expectPreview(t, messages, `set its group to "" and its kind to Service`)
+			s.expectUnreachable(0, "shop")
+		}
+	})
+}
+
 func TestBackendTLS_CRDIsOptionalUntilItIsUsed(t *testing.T) {
 	effort.SkipIfShort(t)
 	runGateways(t, func(_ *testing.T, s *tenants) {

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"slices"
+	"strings"
 
 	"k8s.io/apimachinery/pkg/util/validation"
 	"k8s.io/utils/ptr"
@@ -30,7 +31,7 @@ func decodeBackendTLSPolicy(object map[string]any) any {
 	}
 
 	p.Charge = p.Declaration()
-	p.Charge.Cost = parse.BackendTLSCost(len(p.Spec.TargetRefs), p.References(nil).InSpec)
+	p.Charge.Cost = parse.BackendTLSCost(len(p.Spec.TargetRefs), string(p.Spec.Validation.Hostname), p.References(nil).InSpec)
 	return p
 }
 
@@ -59,10 +60,16 @@ type servicePort struct {
 	name    string
 }
 
-// targets ignores their groups, so that a mistyped group closes the Service's routes.
+// meansService reports whether a target is a Service, or looks like a mistyped one. Service is the only kind of the core group
+// that a policy can target.
+func meansService(ref v1.LocalPolicyTargetReferenceWithSectionName) bool {
+	return ref.Group == "" || strings.EqualFold(string(ref.Kind), "Service")
+}
+
+// targets includes the mistyped ones, so that their routes are closed instead of using plaintext.
 func (p *BackendTLSPolicy) targets() (all []servicePort) {
 	for _, ref := range p.Spec.TargetRefs {
-		if ref.Kind == "Service" {
+		if meansService(ref) {
 			service := p.Object().Sibling("Service", string(ref.Name))
 			all = append(all, servicePort{service: service, name: string(ptr.Deref(ref.SectionName, ""))})
 		}
@@ -73,8 +80,8 @@ func (p *BackendTLSPolicy) targets() (all []servicePort) {
 // validate returns an error if a field other than a reference to a CA cannot be enforced.
 func (p *BackendTLSPolicy) validate() error {
 	spec := &p.Spec.Validation
-	hasOtherGroup := func(ref v1.LocalPolicyTargetReferenceWithSectionName) bool {
-		return ref.Kind == "Service" && ref.Group != ""
+	isMistyped := func(ref v1.LocalPolicyTargetReferenceWithSectionName) bool {
+		return meansService(ref) && (ref.Group != "" || ref.Kind != "Service")
 	}
 	isHostname := func(name v1.SubjectAltName) bool {
 		return name.Type == v1.HostnameSubjectAltNameType && string(name.Hostname) == string(spec.Hostname)
@@ -86,8 +93,8 @@ func (p *BackendTLSPolicy) validate() error {
 		return model.Errorf("the field %s is not supported; remove it", model.Quote(p.unknown[0]))
 	case len(p.Spec.Options) > 0:
 		return model.Errorf("spec.options is not supported; remove it")
-	case slices.ContainsFunc(p.Spec.TargetRefs, hasOtherGroup):
-		return model.Errorf(`spec.targetRefs has a Service of another group; set its group to ""`)
+	case slices.ContainsFunc(p.Spec.TargetRefs, isMistyped):
+		return model.Errorf(`spec.targetRefs has an entry with a wrong group or kind; set its group to "" and its kind to Service`)
 	case len(validation.IsDNS1123Subdomain(string(spec.Hostname))) > 0:
 		return model.Errorf("spec.validation.hostname is no DNS name; correct it")
 	case len(spec.SubjectAltNames) > 0 && !slices.ContainsFunc(spec.SubjectAltNames, isHostname):

@@ -145,18 +145,20 @@ func CostOf(d *Declaration, options *Options) Cost {
 	return cost
 }
 
-// BackendTLSCost returns the cost of a BackendTLSPolicy with some targets, and the ConfigMaps and Secrets of its CAs. Policies
-// that name the same CAs share a file. The keywords of the servers are assumed to double the backend of each target.
-func BackendTLSCost(targets int, cas []model.Object) Cost {
-	size := Size{}.Plus(targets, backendSize)
-	size.PackedBytes = size.StoredBytes
-	size.Routes = max(len(cas), 1+size.PlanBytes/routePlanBytes)
-
-	cost := Cost{Size: size, Lasting: size}
+// BackendTLSCost returns the cost of a BackendTLSPolicy with some targets. cas are the ConfigMaps and Secrets of its CAs, and
+// policies that name the same CAs share a file. The keywords of the servers are assumed to double the backend of each
+// target. The hostname is added twice, because it is in both the configuration and the plan.
+func BackendTLSCost(targets int, hostname string, cas []model.Object) Cost {
+	var files []SecretUse
 	for at, source := range cas {
-		cost.Secrets = append(cost.Secrets, SecretUse{Object: source, Form: fmt.Sprint("backend CA ", at, cas)})
+		files = append(files, SecretUse{Object: source, Form: fmt.Sprint("backend CA ", at, cas)})
 	}
-	return cost
+
+	perTarget := backendSize.Add(Size{StoredBytes: 2 * len(hostname), PlanBytes: 2 * len(hostname)})
+	size := Size{}.Plus(targets, perTarget)
+	size.PackedBytes = size.StoredBytes
+	size.Routes = max(len(cas), routesByBytes(size, files))
+	return Cost{Size: size, Lasting: size, Secrets: files}
 }
 
 // separateChallenges returns the rules without their ACME challenges, and the site of each challenge. cert-manager either

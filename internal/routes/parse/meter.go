@@ -345,14 +345,19 @@ func (m *meter) addTLSOnlyHosts(d *Declaration, ruleSites sets.Set[model.SiteNam
 
 // routeUnits returns how many routes the measured object counts as. The result is the same in strict mode.
 func (m *meter) routeUnits(d *Declaration, secrets []SecretUse) int {
-	total := m.Size
-	for _, use := range secrets {
-		total = total.Add(use.Size(0))
-	}
 	bySecrets := sets.New(annotatedSecrets(d.Meta)...).Insert(tlsSecrets(d.Namespace, d.specTLS())...).Len()
-	byStoredBytes := 1 + max(total.StoredBytes, total.PackedBytes)/routeStoredBytes
-	byPlanBytes := 1 + total.PlanBytes/routePlanBytes
-	return max(m.pathsAndBareHosts, bySecrets, byStoredBytes, byPlanBytes)
+	return max(m.pathsAndBareHosts, bySecrets, routesByBytes(m.Size, secrets))
+}
+
+// routesByBytes returns how many routes take as many bytes as an object and the names of its Secrets' files.
+func routesByBytes(size Size, secrets []SecretUse) int {
+	for _, use := range secrets {
+		size = size.Add(use.Size(0))
+	}
+
+	byStoredBytes := 1 + max(size.StoredBytes, size.PackedBytes)/routeStoredBytes
+	byPlanBytes := 1 + size.PlanBytes/routePlanBytes
+	return max(byStoredBytes, byPlanBytes)
 }
 
 // addRows charges for count map rows, each with the given bytes of text.
