@@ -47,7 +47,7 @@ type Refusal struct {
 //     The Gateways count with their new revisions. If that overfills the fleet, only their changes are refused.
 //  2. Add the changed ListenerSets of tenants; see addSets. If one does not fit, the rest is left to the next call.
 //  3. Add the changed Secrets, smallest first.
-//  4. Add the changed Ingresses, routes and policies, by priority and then by age. A refused change leaves the ledger as it was.
+//  4. Add the changed Ingresses, routes and policies, in the order of compareMembers. A refused change leaves the ledger as it was.
 //
 // An object can be served although the base lacks it, for example if a new leader could not restore the stored inputs.
 // Its served revision is then unknown, and refusing it would remove live routes, so it gets a higher priority and more
@@ -221,9 +221,7 @@ func (a *admission) addSecrets(all []*secrets.Secret) (refused []Refusal) {
 
 // addMembers sorts and counts the changed members, and returns a refusal for each that does not fit.
 func (a *admission) addMembers(changed []changedMember) (refused []Refusal) {
-	slices.SortFunc(changed, func(x, y changedMember) int {
-		return cmp.Or(cmp.Compare(a.priorityOf(x), a.priorityOf(y)), parse.ByAge(x.Declaration, y.Declaration))
-	})
+	slices.SortFunc(changed, a.compareMembers)
 
 	// An Ingress without served routes may still provide a served certificate, if it has only spec.tls. The Ingresses with
 	// served routes come earlier in the order, and remove their TLS names from namesWithoutSource. A later Ingress that lists a
@@ -247,6 +245,16 @@ func (a *admission) addMembers(changed []changedMember) (refused []Refusal) {
 	return refused
 }
 
+// compareMembers orders members by priority and then by age. Policies are ordered by size first, because all of them look new
+// after a rollback. A tenant could otherwise enlarge its older policies, and displace those that the proxies enforce.
+func (a *admission) compareMembers(x, y changedMember) int {
+	order := cmp.Compare(a.priorityOf(x), a.priorityOf(y))
+	if order == 0 && a.priorityOf(x) == priorityPolicy {
+		order = cmp.Compare(a.ledger.RoutesWithSecrets(x.Declaration), a.ledger.RoutesWithSecrets(y.Declaration))
+	}
+	return cmp.Or(order, parse.ByAge(x.Declaration, y.Declaration))
+}
+
 // priority is the order in which changed members are admitted.
 type priority int
 
@@ -258,6 +266,8 @@ const (
 	// priorityOutgrown replaces priorityServed in a namespace that has outgrown its limit. It must not take the room of
 	// the routes that other namespaces serve.
 	priorityOutgrown
+	// priorityPolicy precedes new routes, because the routes of a refused BackendTLSPolicy respond with 500.
+	priorityPolicy
 	priorityNormal
 	// priorityChallenge is last, because the hosts of ACME challenges must be known.
 	priorityChallenge
@@ -272,6 +282,8 @@ func (a *admission) priorityOf(m changedMember) priority {
 			return priorityOutgrown
 		}
 		return priorityServed
+	case m.Kind == model.KindBackendTLSPolicy:
+		return priorityPolicy
 	case m.IsACMEChallenge():
 		return priorityChallenge
 	}

@@ -54,6 +54,16 @@ func (l *Ledger) Replace(before, after *parse.Declaration) {
 	}
 }
 
+// RoutesWithSecrets returns how many routes a declaration counts as, including the data of its Secrets. It ignores that
+// other declarations may share those Secrets.
+func (l *Ledger) RoutesWithSecrets(d *parse.Declaration) int {
+	routes := d.Cost.Routes
+	for _, use := range d.Cost.Secrets {
+		routes += use.Size(l.secretBytes[use.Object]).Routes
+	}
+	return routes
+}
+
 // The signs for count and charge.
 const (
 	add      = 1
