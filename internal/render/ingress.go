@@ -161,7 +161,7 @@ func (r *Renderer) Admit(s Snapshot, changes []ObjectChange, served Served, stor
 		return nil
 	}
 
-	var counted routes.Changes
+	counted := routes.Changes{LostRevisions: sets.New[model.Object]()}
 
 	// An object has one key for each watched resource that selects it.
 	keys := map[ObjectRef][]ObjectKey{}
@@ -172,6 +172,9 @@ func (r *Renderer) Admit(s Snapshot, changes []ObjectChange, served Served, stor
 
 		name := ObjectRef{Kind: c.New.GetKind(), Namespace: c.Key.Namespace, Name: c.Key.Name}
 		keys[name] = append(keys[name], c.Key)
+		if c.IsOldLost {
+			counted.LostRevisions.Insert(name)
+		}
 		if c.Old != nil {
 			before, _ := ToTyped(c.Old) // cannot fail, because an earlier render has converted it
 			AddObjects(&counted.Before, before)

@@ -105,6 +105,8 @@ type ObjectChange struct {
 	Key ObjectKey
 	// Old is nil if the object was created. New is nil if it was deleted.
 	Old, New *unstructured.Unstructured
+	// IsOldLost means that Old is nil although the object was edited, because only a hash of that revision was stored.
+	IsOldLost bool
 }
 
 // Diff returns the changes from older to s, sorted by key. Resources that s no longer watches are

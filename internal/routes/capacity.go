@@ -23,6 +23,8 @@ type Changes struct {
 	// Before has their revisions in the base.
 	Changed sets.Set[model.Object]
 	Before  Objects
+	// LostRevisions names the edited objects that Before lacks, because only a hash of their earlier revision was stored.
+	LostRevisions sets.Set[model.Object]
 	// ServedRoutes and ServedTLSNames describe what the fleet serves, for objects that the base lacks.
 	// ServedRoutes counts the open routes of each object. Both may be nil.
 	ServedRoutes   map[model.Object]int
@@ -71,7 +73,7 @@ func (d *Decider) Admit(in *Input, changes Changes, storedLimit int) (refused []
 		refused = a.addSets(setChanges, changed, d.outgrownNamespaces(withoutEdits(changed), changes.ServedRoutes))
 	}
 	if len(refused) == 0 {
-		refused = append(a.addSecrets(in.Secrets), a.addMembers(changed)...)
+		refused = append(a.addSecrets(in.Secrets, changed), a.addMembers(changed)...)
 	}
 
 	refused = append(refused, a.refuseBreaking(breaking)...)
@@ -207,12 +209,26 @@ type admission struct {
 	outgrown sets.Set[string]
 }
 
-// addSecrets counts the changed Secrets among all, and returns a refusal for each that does not fit.
-func (a *admission) addSecrets(all []*secrets.Secret) (refused []Refusal) {
+// addSecrets counts the changed Secrets among all, and returns a refusal for each that does not fit. members are the changed
+// Ingresses, routes and policies.
+//
+// After a rollback, both the Secrets and the served objects that use them look new. Those objects are reserved meanwhile,
+// because a Secret that nothing uses could grow without any limit.
+func (a *admission) addSecrets(all []*secrets.Secret, members []changedMember) (refused []Refusal) {
 	changed := slices.DeleteFunc(slices.Clone(all), func(s *secrets.Secret) bool { return !a.changes.Changed.Has(s.Object) })
 	slices.SortFunc(changed, func(x, y *secrets.Secret) int { return cmp.Or(x.Bytes-y.Bytes, x.Compare(y.Object)) })
+
+	reserved := a.reserveServed(members, nil)
+	defer a.release(reserved, nil)
+	isBaseIncomplete := len(reserved) > 0
+
 	for _, s := range changed {
-		if err := a.ledger.AdmitSecret(s.Object, s.Bytes, a.roomFor(s.Namespace)); err != nil {
+		admitSecret := a.ledger.AdmitSecret
+		if isBaseIncomplete || a.changes.LostRevisions.Has(s.Object) {
+			admitSecret = a.ledger.AdmitServedSecret
+		}
+
+		if err := admitSecret(s.Object, s.Bytes, a.roomFor(s.Namespace)); err != nil {
 			refused = append(refused, Refusal{Outcome: overCapacity(model.Origin{Object: s.Object}, err)})
 		}
 	}
@@ -245,8 +261,8 @@ func (a *admission) addMembers(changed []changedMember) (refused []Refusal) {
 	return refused
 }
 
-// compareMembers orders members by priority and then by age. Policies are ordered by size first, because all of them look new
-// after a rollback. A tenant could otherwise enlarge its older policies, and displace those that the proxies enforce.
+// compareMembers orders members by priority and then by age. Among policies, smaller ones come first, because all of them
+// look new after a rollback. A tenant could otherwise enlarge its older policies, and displace those of others.
 func (a *admission) compareMembers(x, y changedMember) int {
 	order := cmp.Compare(a.priorityOf(x), a.priorityOf(y))
 	if order == 0 && a.priorityOf(x) == priorityPolicy {
@@ -266,6 +282,9 @@ const (
 	// priorityOutgrown replaces priorityServed in a namespace that has outgrown its limit. It must not take the room of
 	// the routes that other namespaces serve.
 	priorityOutgrown
+	// priorityDeployed is for other objects that look new, although this revision has been deployed. An example is an
+	// Ingress that has only spec.tls, and therefore no served routes.
+	priorityDeployed
 	// priorityPolicy precedes new routes, because the routes of a refused BackendTLSPolicy respond with 500.
 	priorityPolicy
 	priorityNormal
@@ -286,6 +305,8 @@ func (a *admission) priorityOf(m changedMember) priority {
 		return priorityPolicy
 	case m.IsACMEChallenge():
 		return priorityChallenge
+	case m.inBase == nil && a.changes.Deployed.Has(StoredRevision{Object: m.Object, Digest: m.Digest}):
+		return priorityDeployed
 	}
 	return priorityNormal
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+	"github.com/holdfast-project/holdfast/test/framework/certificates"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
 
@@ -48,7 +49,7 @@ func TestBackendTLS_LongNamesCountTowardNamespaceLimit(t *testing.T) {
 }
 
 // Only a hash is stored for a ConfigMap, and for the largest objects of a very large namespace. If such an object changes
-// while no controller leads, the successor cannot tell how much it has grown, and must check it like a new one.
+// while no controller leads, the successor cannot tell how much it has grown, but must still check it.
 func TestCapacity_GrowthBetweenLeadersIsChecked(t *testing.T) {
 	effort.SkipIfShort(t)
 	putLargeCA := func(s *tenants) {
@@ -143,5 +144,82 @@ func TestBackendTLS_ResumeAdmitsSmallPoliciesFirst(t *testing.T) {
 		s.resume()
 		s.expectCondition(v1alpha1.ConditionValidated, "True")
 		s.expectPolicyStatus("shop", policyAccepted...)
+	})
+}
+
+// The policy has never been served, so it must not take the room of an Ingress that provides a certificate. The gate would
+// then block the resume.
+func TestBackendTLS_HeldPolicyDoesNotBlockResume(t *testing.T) {
+	effort.SkipIfShort(t)
+	runGateways(t, func(_ *testing.T, s *tenants) {
+		s.setSettings(gatewaySettings + "limits: {namespaces: {shop: {routes: 3}}}")
+		s.issue("shop/tls", nil)
+		s.remove("HTTPRoute", "shop/web")
+		s.putYAML("Ingress", "shop/certificate", "spec: {ingressClassName: holdfast, tls: [{hosts: [shop.example], secretName: tls}]}")
+		s.putYAML("Ingress", "shop/web", "spec: {ingressClassName: holdfast, rules: ["+rule("shop.example", "/", "web")+"]}")
+		pass(time.Minute)
+		s.rollBackGateways(func() {
+			s.putYAML("BackendTLSPolicy", "shop/late", evilPolicySpec("ca"))
+			pass(time.Minute)
+			s.expectHeld("holdfast.backendtlspolicies shop/late")
+			s.addRouteSites("undone")
+		})
+
+		s.resume()
+		s.expectCondition(v1alpha1.ConditionValidated, "True")
+		s.within(time.Minute, "another namespace's change is served", reaches("undone"))
+	})
+}
+
+// A namespace exceeds its limit, because the operator has lowered it. That must not keep it from replacing a large CA bundle.
+func TestCapacity_RotationBetweenLeadersNeedsNoRoom(t *testing.T) {
+	effort.SkipIfShort(t)
+	const copies = 40 // The bundle counts as one route.
+	runGateways(t, func(_ *testing.T, s *tenants) {
+		s.putCA("shop/ca", copies)
+		s.putTLSPolicy("shop", "ConfigMap/ca")
+		s.restart()
+		s.setSettings(gatewaySettings + "limits: {namespaces: {shop: {routes: 2}}}")
+		s.apply()
+		pass(3 * time.Minute)
+		s.keepReaching("shop")
+
+		var next string
+		s.restart(func() { next = s.putCA("shop/ca", copies) })
+		s.within(time.Minute, "the CA is replaced", verifiesWith("shop", next))
+		s.expectHeld()
+	})
+}
+
+// A tenant pads its served certificates while the fleet is pinned. Its Ingresses are older than those of the victim.
+func TestCapacity_SecretsThatGrewDuringRollbackDoNotBlockResume(t *testing.T) {
+	effort.SkipIfShort(t)
+	const sites = 80
+	runGateways(t, func(t *testing.T, s *tenants) {
+		authority := certificates.NewAuthority(t, "ca")
+		hostOf := func(site int) string { return fmt.Sprintf("h%d.evil.example", site) }
+		putCertificates := func(paddingBytes int) {
+			for site := range sites {
+				certificate, key := authority.Issue(hostOf(site), nil)
+				s.putKeyPair(fmt.Sprint("evil/tls", site), append(certificate, strings.Repeat("\n", paddingBytes)...), key)
+			}
+		}
+
+		s.setSettings(gatewaySettings + "limits: {namespaces: {evil: {routes: 100}}}")
+		s.addApplication("evil")
+		putCertificates(0)
+		for site := range sites {
+			s.putYAML("Ingress", fmt.Sprint("evil/web", site), fmt.Sprintf("spec: {ingressClassName: holdfast, tls: [{hosts: [%s], secretName: tls%d}], rules: [%s]}",
+				hostOf(site), site, rule(hostOf(site), "/", "web")))
+		}
+		pass(time.Minute)
+		s.addLargeSite("victim", 40)
+		s.rollBackGateways(func() { s.addRouteSites("undone") })
+
+		putCertificates(860 << 10)
+		s.resume()
+		s.expectCondition(v1alpha1.ConditionValidated, "True")
+		s.expectCondition(v1alpha1.ConditionCapacityAvailable, "True")
+		s.within(time.Minute, "another namespace's change is served", reaches("undone"))
 	})
 }

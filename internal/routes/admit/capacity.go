@@ -1,6 +1,7 @@
 package admit
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 
@@ -58,6 +59,42 @@ func (l *Ledger) AdmitSecret(secret model.Object, bytes int, room Room) error {
 		l.resize(secret, before)
 	}
 	return err
+}
+
+// AdmitServedSecret is like AdmitSecret for a Secret that may be in use, but whose earlier size is unknown.
+//
+// For example, a CA bundle is replaced while no controller leads, and its namespace is at its limit. Refusing the bundle
+// would take a site down, although it may not have grown. So it is refused only if the data of the namespace's Secrets
+// alone exceeds the limit, without the routes.
+func (l *Ledger) AdmitServedSecret(secret model.Object, bytes int, room Room) error {
+	before := l.secretBytes[secret]
+	routesBefore := l.Routes
+	l.resize(secret, bytes)
+	if l.Routes <= routesBefore {
+		return nil
+	}
+
+	err := cmp.Or(l.checkSecretData(secret.Namespace, room), l.checkBorrowed(secret, room))
+	if err != nil {
+		l.resize(secret, before)
+	}
+	return err
+}
+
+// checkSecretData applies a namespace's limit to the data of the Secrets that it uses.
+func (l *Ledger) checkSecretData(namespace string, room Room) error {
+	routes := 0
+	for use, users := range l.uses {
+		if users > 0 && use.namespace == namespace {
+			routes += use.Size(l.secretBytes[use.Object]).Routes
+		}
+	}
+
+	if room.Routes > 0 && routes > room.Routes {
+		return fmt.Errorf("the Secrets and ConfigMaps of namespace %s would exceed its limit of %d routes; "+
+			"make them smaller, or ask the operator to raise spec.ingress.limits.namespaces", namespace, room.Routes)
+	}
+	return nil
 }
 
 // checkBorrowed limits the total size of a namespace's Secrets that only other namespaces use, if secret is one of them.

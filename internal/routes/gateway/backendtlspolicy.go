@@ -60,8 +60,8 @@ type servicePort struct {
 	name    string
 }
 
-// meansService reports whether a target is a Service, or looks like a mistyped one. Service is the only kind of the core group
-// that a policy can target.
+// meansService reports whether a target has the core group, or the kind Service in upper or lower case. For example, it is
+// true for the mistyped kinds service and Services. A policy can target no other kind of the core group.
 func meansService(ref v1.LocalPolicyTargetReferenceWithSectionName) bool {
 	return ref.Group == "" || strings.EqualFold(string(ref.Kind), "Service")
 }
