@@ -105,7 +105,7 @@ type ObjectChange struct {
 	Key ObjectKey
 	// Old is nil if the object was created. New is nil if it was deleted.
 	Old, New *unstructured.Unstructured
-	// IsOldLost means that Old is nil although the object was edited, because only a hash of that revision was stored.
+	// IsOldLost means that the object was in use and has been edited, but that Old is nil because only its hash was stored.
 	IsOldLost bool
 }
 

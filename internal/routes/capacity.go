@@ -212,19 +212,19 @@ type admission struct {
 // addSecrets counts the changed Secrets among all, and returns a refusal for each that does not fit. members are the changed
 // Ingresses, routes and policies.
 //
-// After a rollback, both the Secrets and the served objects that use them look new. Those objects are reserved meanwhile,
-// because a Secret that nothing uses could grow without any limit.
+// After a rollback, both the Secrets and the served objects that use them look new. The ledger charges only for a Secret
+// that is in use, so it counts those objects during the check. A tenant could otherwise enlarge its Secrets without limit.
 func (a *admission) addSecrets(all []*secrets.Secret, members []changedMember) (refused []Refusal) {
 	changed := slices.DeleteFunc(slices.Clone(all), func(s *secrets.Secret) bool { return !a.changes.Changed.Has(s.Object) })
 	slices.SortFunc(changed, func(x, y *secrets.Secret) int { return cmp.Or(x.Bytes-y.Bytes, x.Compare(y.Object)) })
 
 	reserved := a.reserveServed(members, nil)
 	defer a.release(reserved, nil)
-	isBaseIncomplete := len(reserved) > 0
+	lacksServedObjects := len(reserved) > 0
 
 	for _, s := range changed {
 		admitSecret := a.ledger.AdmitSecret
-		if isBaseIncomplete || a.changes.LostRevisions.Has(s.Object) {
+		if lacksServedObjects || a.changes.LostRevisions.Has(s.Object) {
 			admitSecret = a.ledger.AdmitServedSecret
 		}
 

@@ -44,21 +44,10 @@ type Room struct{ Routes, StoredBytes int }
 // AdmitSecret counts a new size of a Secret, or explains to its owner why there is no room. A Secret counts as one more
 // route for each parse.FileBytes of data, so its growth is checked like new routes.
 func (l *Ledger) AdmitSecret(secret model.Object, bytes int, room Room) error {
-	before := l.secretBytes[secret]
-	routesBefore := l.Routes
-	l.resize(secret, bytes)
-	if l.Routes <= routesBefore {
-		return nil
-	}
-
-	err := l.checkNewRoutes(secret, parse.SecretUse{}.Size(bytes).Routes, room)
-	if err == nil {
-		err = l.checkBorrowed(secret, room)
-	}
-	if err != nil {
-		l.resize(secret, before)
-	}
-	return err
+	return l.tryResize(secret, bytes, func() error {
+		routes := parse.SecretUse{}.Size(bytes).Routes
+		return cmp.Or(l.checkNewRoutes(secret, routes, room), l.checkBorrowed(secret, room))
+	})
 }
 
 // AdmitServedSecret is like AdmitSecret for a Secret that may be in use, but whose earlier size is unknown.
@@ -67,6 +56,13 @@ func (l *Ledger) AdmitSecret(secret model.Object, bytes int, room Room) error {
 // would take a site down, although it may not have grown. So it is refused only if the data of the namespace's Secrets
 // alone exceeds the limit, without the routes.
 func (l *Ledger) AdmitServedSecret(secret model.Object, bytes int, room Room) error {
+	return l.tryResize(secret, bytes, func() error {
+		return cmp.Or(l.checkSecretData(secret.Namespace, room), l.checkBorrowed(secret, room))
+	})
+}
+
+// tryResize counts a new size of a Secret. If that adds routes, it calls check, and restores the earlier size on an error.
+func (l *Ledger) tryResize(secret model.Object, bytes int, check func() error) error {
 	before := l.secretBytes[secret]
 	routesBefore := l.Routes
 	l.resize(secret, bytes)
@@ -74,7 +70,7 @@ func (l *Ledger) AdmitServedSecret(secret model.Object, bytes int, room Room) er
 		return nil
 	}
 
-	err := cmp.Or(l.checkSecretData(secret.Namespace, room), l.checkBorrowed(secret, room))
+	err := check()
 	if err != nil {
 		l.resize(secret, before)
 	}
