@@ -34,6 +34,10 @@ type Changes struct {
 	Deployed sets.Set[StoredRevision]
 }
 
+func (c *Changes) hasDeployed(d *parse.Declaration) bool {
+	return c.Deployed.Has(StoredRevision{Object: d.Object, Digest: d.Digest})
+}
+
 // Refusal is the outcome of a change that must be held.
 type Refusal struct {
 	model.Outcome
@@ -305,7 +309,7 @@ func (a *admission) priorityOf(m changedMember) priority {
 		return priorityPolicy
 	case m.IsACMEChallenge():
 		return priorityChallenge
-	case m.inBase == nil && a.changes.Deployed.Has(StoredRevision{Object: m.Object, Digest: m.Digest}):
+	case m.inBase == nil && a.changes.hasDeployed(m.Declaration):
 		return priorityDeployed
 	}
 	return priorityNormal

@@ -162,8 +162,7 @@ func (a *admission) wasDeployed(change setChange) bool {
 		return false
 	}
 
-	revision := StoredRevision{Object: change.set.After.Object, Digest: change.set.After.Digest}
-	return len(a.changes.Deployed) == 0 || a.changes.Deployed.Has(revision)
+	return len(a.changes.Deployed) == 0 || a.changes.hasDeployed(change.set.After)
 }
 
 // reservation has the objects that the ledger counts temporarily. For each of them, it counts Before at first, and After

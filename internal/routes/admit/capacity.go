@@ -79,6 +79,11 @@ func (l *Ledger) tryResize(secret model.Object, bytes int, check func() error) e
 
 // checkSecretData applies a namespace's limit to the data of the Secrets that it uses.
 func (l *Ledger) checkSecretData(namespace string, room Room) error {
+	hasLimit := room.Routes > 0
+	if !hasLimit {
+		return nil
+	}
+
 	routes := 0
 	for use, users := range l.uses {
 		if users > 0 && use.namespace == namespace {
@@ -86,7 +91,7 @@ func (l *Ledger) checkSecretData(namespace string, room Room) error {
 		}
 	}
 
-	if room.Routes > 0 && routes > room.Routes {
+	if routes > room.Routes {
 		return fmt.Errorf("the Secrets and ConfigMaps of namespace %s would exceed its limit of %d routes; "+
 			"make them smaller, or ask the operator to raise spec.ingress.limits.namespaces", namespace, room.Routes)
 	}

@@ -54,20 +54,15 @@ func (o Observation) WorkerID() WorkerID {
 func (c *Client) Observe(ctx context.Context) (Observation, error) {
 	ctx, cancel := context.WithTimeout(ctx, CommandTimeout)
 	defer cancel()
-	response, err := c.CLI.Query(ctx, c.MasterSocket, "show proc")
+	processes, err := c.listProcesses(ctx)
 	switch {
 	case errors.Is(err, errNotSent):
-		return Observation{Master: api.MasterAbsent}, fmt.Errorf("listing HAProxy processes: %w", err)
-	case err != nil:
-		return Observation{Master: api.MasterUnresponsive}, fmt.Errorf("listing HAProxy processes: %w", err)
-	}
-
-	seen := Observation{Master: api.MasterResponsive}
-	seen.ProcessTable, err = parseProcesses(response)
-	if err != nil {
-		// An unparsable table does not show whether a worker exists.
+		return Observation{Master: api.MasterAbsent}, err
+	case err != nil: // This includes an unparsable table, which does not show whether a worker exists.
 		return Observation{Master: api.MasterUnresponsive}, err
 	}
+
+	seen := Observation{ProcessTable: processes, Master: api.MasterResponsive}
 	if seen.Worker == 0 {
 		return seen, errNoWorker
 	}
@@ -84,6 +79,18 @@ func (c *Client) Observe(ctx context.Context) (Observation, error) {
 
 	seen.Info = info
 	return seen, nil
+}
+
+// listProcesses asks the master for its workers.
+func (c *Client) listProcesses(ctx context.Context) (ProcessTable, error) {
+	ctx, cancel := context.WithTimeout(ctx, CommandTimeout)
+	defer cancel()
+
+	response, err := c.CLI.Query(ctx, c.MasterSocket, "show proc")
+	if err != nil {
+		return ProcessTable{}, fmt.Errorf("listing HAProxy processes: %w", err)
+	}
+	return parseProcesses(response)
 }
 
 var errNoWorker = errors.New("the master lists no current worker")

@@ -23,13 +23,13 @@ func (c *Client) Workers(ctx context.Context) ([]WorkerInfo, error) {
 		return nil, err
 	}
 
-	old, err := c.oldWorkers(ctx)
+	processes, err := c.listProcesses(ctx)
 	if err != nil {
 		return nil, err
 	}
 
 	workers := []WorkerInfo{accepting}
-	for _, worker := range old {
+	for _, worker := range processes.Old {
 		if worker.PID == accepting.PID {
 			continue // Its successor is still starting.
 		}
@@ -58,20 +58,6 @@ func (c *Client) acceptingWorker(ctx context.Context) (WorkerInfo, error) {
 		return WorkerInfo{}, fmt.Errorf("querying the current worker: %w", err)
 	}
 	return parseInfo(response)
-}
-
-// oldWorkers returns ProcessTable.Old.
-func (c *Client) oldWorkers(ctx context.Context) ([]OldWorker, error) {
-	ctx, cancel := context.WithTimeout(ctx, CommandTimeout)
-	defer cancel()
-
-	response, err := c.CLI.Query(ctx, c.MasterSocket, "show proc")
-	if err != nil {
-		return nil, fmt.Errorf("listing HAProxy processes: %w", err)
-	}
-
-	processes, err := parseProcesses(response)
-	return processes.Old, err
 }
 
 // UsedSlots returns the number of requests that the current worker has admitted and not finished. It fails unless the
