@@ -150,7 +150,7 @@ type Refusal struct {
 // because a new leader could not restore the stored inputs. Both fields may be nil.
 type Served struct {
 	Table *contents.Table
-	// Deployed has the revisions of objects in the served checkpoint, and in the output that a rollback has undone.
+	// Deployed has the revisions of objects that the proxies run, or ran before a rollback.
 	Deployed sets.Set[routes.StoredRevision]
 }
 

@@ -29,7 +29,7 @@ type Changes struct {
 	// ServedRoutes counts the open routes of each object. Both may be nil.
 	ServedRoutes   map[model.Object]int
 	ServedTLSNames sets.Set[string]
-	// Deployed has the revisions of objects in the served checkpoint, and in the output that a rollback has undone. They
+	// Deployed has the revisions of objects that the proxies run, or ran before a rollback. They
 	// have passed the capacity check before. It is empty if they are unknown.
 	Deployed sets.Set[StoredRevision]
 }
@@ -286,8 +286,8 @@ const (
 	// priorityOutgrown replaces priorityServed in a namespace that has outgrown its limit. It must not take the room of
 	// the routes that other namespaces serve.
 	priorityOutgrown
-	// priorityDeployed is for other objects that look new, although this revision has been deployed. An example is an
-	// Ingress that has only spec.tls, and therefore no served routes.
+	// priorityDeployed is for unchanged objects that were in use before a rollback, but have no routes. An example is an
+	// Ingress without rules, which only provides a certificate in spec.tls.
 	priorityDeployed
 	// priorityPolicy precedes new routes, because the routes of a refused BackendTLSPolicy respond with 500.
 	priorityPolicy

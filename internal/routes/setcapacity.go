@@ -144,7 +144,8 @@ func (a *admission) addSets(changes []setChange, members []changedMember, outgro
 		return refused
 	}
 
-	// The reservation has each route in its earlier size, so a set is charged for the growth of those routes too.
+	// For example, a new listener makes a served route count twice. The reservation covers the first count, and the
+	// ListenerSet must find room for the second.
 	reserved := a.reserveServed(members, others)
 	for at, change := range others {
 		others[at].routes = slices.Concat(change.routes, change.routesOutsideBase)

@@ -124,7 +124,8 @@ func (d *chooser) excludedHosts(wildcard string, c choice, chosen map[string][]c
 	listener, _ := d.Hosts.ListenerFor(model.HTTPS, wildcard)
 	isOfTenant := d.asksForTLS.Has(wildcard) || listener.Tenant != ""
 	hasClientCA := d.ClientCAs[wildcard] != nil
-	// With a client CA, every host that could get the certificate is urgent.
+	// If the wildcard asks for client certificates, a host that is not excluded would ask its visitors for one too. Such
+	// hosts are therefore excluded first, and do not share their room with others.
 	mayTakeTurns := isOfTenant && !c.isDefault && !hasClientCA
 
 	for _, below := range d.hostsBelow(wildcard) {

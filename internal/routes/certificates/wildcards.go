@@ -19,7 +19,7 @@ func (d *chooser) hostsBelow(wildcard string) []string {
 
 // dropOverreachingWildcards removes a tenant's certificate for a wildcard if it would replace those of hosts below it.
 // HAProxy prefers a wildcard's ECDSA certificate to a host's RSA certificate, and the filters can exclude only so many hosts.
-// It modifies chosen, so sniFilter must compute the exclusions again.
+// Removing a certificate can change which hosts other wildcards must exclude, so the filters are computed again afterwards.
 func (d *chooser) dropOverreachingWildcards(chosen map[string][]choice) {
 	hasNoHosts := func(name string) bool { return len(d.hostsBelow(name)) == 0 }
 	wildcards := slices.DeleteFunc(slices.Collect(maps.Keys(chosen)), hasNoHosts)

@@ -95,7 +95,7 @@ type Served struct {
 	// Certificates may be kept for TLS names whose Secret has become unusable.
 	Certificates certificates.Served
 	Owners       model.Owners
-	// Deployed has the revisions of objects in the served checkpoint, and in the output that a rollback has undone. It is set
+	// Deployed has the revisions of objects that the proxies run, or ran before a rollback. It is set
 	// only if the leader starts from a stored checkpoint, instead of an output that it has rendered.
 	Deployed sets.Set[routes.StoredRevision]
 }

@@ -89,8 +89,8 @@ type cliTarget struct {
 	socket string
 	// worker is the "@!PID" prefix of a command that the master forwards, or empty.
 	worker string
-	// isInfo gives "show info" connections of its own, so that the memory guard does not wait for a comparison. A worker's
-	// socket accepts ten clients.
+	// isInfo gives "show info" connections of its own, so that reading the memory usage does not wait for slow
+	// commands. Together, they stay below the ten clients that a worker's socket accepts.
 	isInfo bool
 }
 

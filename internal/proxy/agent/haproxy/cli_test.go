@@ -171,7 +171,8 @@ func TestCLIClient_DrainsResponseAfterContextEnds(t *testing.T) {
 	})
 }
 
-// The memory guard must be able to read the usage while a comparison has all connections to the worker.
+// The agent opens only a few connections to a worker, and slow commands can occupy all of them. "show info" must not wait
+// for those, because the agent uses it to keep HAProxy below its memory limit.
 func TestCLIClient_InfoDoesNotWaitForOtherCommands(t *testing.T) {
 	t.Parallel()
 	fake := newFakeCLI(t)
