@@ -10,18 +10,10 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
-// readerVersion is the version of the outcomes and map rows that this release writes and understands. Raise it whenever
-// the previous release would misjudge them. For example, it would call a route Public that a new flag protects.
+// readerVersion is the version of the outcomes and map rows that this release writes. Readers also accept all lower versions.
+// Raise it only for outputs that the previous release would misjudge. For example, it would call a route Public that a
+// new flag protects.
 const readerVersion = 4
-
-// These earlier versions suffice for an output that uses no later feature. See Result.minReaderVersion.
-const (
-	// versionWithoutGateways has the limits of versionWithoutExpressions, and cannot read the hosts of Gateways either.
-	versionWithoutGateways = 1
-	// versionWithoutExpressions cannot read regular expressions in routes, passthrough, verified backends, or other
-	// kinds than Ingress, HTTPRoute and GRPCRoute.
-	versionWithoutExpressions = 2
-)
 
 // ErrNewerFormat means that only a later release can tell what an output serves, and to whom.
 var ErrNewerFormat = errors.New("the routes were written by a later release of Holdfast; upgrade this program to read them")

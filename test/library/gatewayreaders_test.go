@@ -125,11 +125,6 @@ func TestGateway_AccessByHostAndScheme(t *testing.T) {
 	if got := fmt.Sprintln(late.State, late.Reason, late.Access); got != "Unavailable HostTaken Restricted\n" {
 		t.Errorf("the Ingress on the Gateways' host: got %s", got)
 	}
-	for _, a := range out.Artifacts {
-		if a.Path == plan.OutcomesPath && !strings.HasPrefix(string(a.Content), `{"MinReaderVersion":2`) {
-			t.Error("a release that cannot read tables would accept the outcomes")
-		}
-	}
 }
 
 func TestGateway_ReadersOfWeightsAndMatches(t *testing.T) {

@@ -13,7 +13,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
-	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
@@ -143,9 +142,6 @@ func TestGateway_ExpressionsAreServedAndReadFromEveryMap(t *testing.T) {
 				}
 				if strings.Contains(rows.WithoutValues(a.RuntimePath, a.Content), "hunter2") {
 					t.Errorf("%s shows the value of a header", a.RuntimePath)
-				}
-				if a.Path == plan.OutcomesPath && !strings.HasPrefix(string(a.Content), `{"MinReaderVersion":4`) {
-					t.Error("a release that knows only one map would accept the outcomes")
 				}
 			}
 			if usedMaps != wantMaps {
