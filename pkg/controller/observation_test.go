@@ -22,7 +22,7 @@ const (
 
 func (p *proxyPod) setBusy(busy bool) {
 	p.With(func() {
-		p.State.Busy = &busy
+		p.State.Busy = busy
 		p.RefusesTraffic = func(o fakeagent.Output) bool { return o.Contains(lockoutLine) }
 	})
 }

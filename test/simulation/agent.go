@@ -44,6 +44,7 @@ func (w *world) newAgent(name, uid, address string) *agent {
 	a := &agent{Agent: fakeagent.New(name, uid, &w.fleetMu), name: name, address: address, mu: &w.fleetMu, unanswered: map[string]bool{}}
 	a.state = a.State
 	a.ReloadInterval = w.profile.reloadInterval
+	a.ForceReload = true // the invariants read RunningPlanID, which only a reload changes
 	a.Rejects = func(o fakeagent.Output) string { return a.rejection(w.output(o.PlanID)) }
 	a.FailsProbes = func(o fakeagent.Output) bool { return w.isHarmful(o.PlanID) }
 	return a

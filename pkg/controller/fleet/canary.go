@@ -354,15 +354,7 @@ func (f *Fleet) applyCanary(ctx context.Context, w *podWorker, pod Pod, run *can
 	}
 
 	o := run.Output
-	if err := o.checkStreams(state); err != nil {
-		return f.postponeCanary(pod, err)
-	}
-
-	instructions, err := run.instructions(state)
-	if err != nil {
-		return f.postponeCanary(pod, err)
-	}
-
+	instructions := run.instructions(state)
 	target := f.target(pod)
 	applyCtx, cancel := f.canaryContext(ctx, run, instructions.Observe)
 	defer cancel()

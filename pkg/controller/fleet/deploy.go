@@ -331,9 +331,6 @@ func (f *Fleet) applyOutput(ctx context.Context, w *podWorker, pod Pod, o *Prepa
 func (f *Fleet) prepareApply(
 	ctx context.Context, w *podWorker, target client.Target, state *api.State, previous, o *Prepared,
 ) (client.ApplyRequest, error) {
-	if err := o.checkStreams(state); err != nil {
-		return client.ApplyRequest{}, err
-	}
 	if err := f.verifyTakeover(ctx, state, target); err != nil {
 		return client.ApplyRequest{}, err
 	}

@@ -15,22 +15,11 @@ import (
 // fleet when a sender is back.
 const EndpointsRetryDelay = 2 * time.Second
 
-// eventCanaryPostponed means that a canary is retried later, because its pod lacks endpoints or cannot observe traffic.
+// eventCanaryPostponed means that a canary is retried later, because its pod lacks endpoints.
 const eventCanaryPostponed = "CanaryPostponed"
 
 // RemedyEndpoints is the advice for pods that get no endpoints.
 const RemedyEndpoints = "Check that a controller reaches the pods, and that it may list and watch Services and EndpointSlices"
-
-// errNoStreams means that an apply was not sent, because the pod would serve backends without servers.
-var errNoStreams = errors.New("the output names Services, but the pod's agent does not accept endpoint streams; upgrade the agent's image")
-
-// checkStreams returns errNoStreams if the output needs endpoint streams and the agent has none.
-func (o *Prepared) checkStreams(state *api.State) error {
-	if o.namesServices && state.Endpoints == nil {
-		return errNoStreams
-	}
-	return nil
-}
 
 // lacksEndpoints reports whether an agent postponed an apply until it has endpoints. That says nothing about the output.
 func lacksEndpoints(err error) bool {
@@ -38,7 +27,7 @@ func lacksEndpoints(err error) bool {
 	return ok && refused.Detail.Stage == api.StageEndpoints
 }
 
-// postponeCanary returns the result for a canary whose pod lacks something that it needs. It also emits an event, because the pod
+// postponeCanary returns the result for a canary whose pod lacks endpoints. It also emits an event, because the pod
 // looks healthy in the fleet's status if its current output needs no endpoints.
 func (f *Fleet) postponeCanary(pod Pod, err error) fencing.CanaryResult {
 	result := notStarted(err)

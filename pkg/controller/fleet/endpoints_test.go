@@ -5,16 +5,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/holdfast-project/holdfast/internal/endpoints"
-	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
-	"github.com/holdfast-project/holdfast/test/framework/fleettest"
 )
-
-func outputWithService(t *testing.T) *checkpoint.Output {
-	reference := endpoints.Reference{Key: endpoints.Key{Namespace: "shop", Service: "web", Port: "80"}}
-	return fleettest.SiteOutput(t, "one\nbackend shop\n    # "+reference.Comment())
-}
 
 func TestDeploy_MissingEndpointsAreRetriedAndSayNothingAboutOutput(t *testing.T) {
 	env := newEnvWithPods(t, "a")
@@ -37,25 +29,21 @@ func TestDeploy_MissingEndpointsAreRetriedAndSayNothingAboutOutput(t *testing.T)
 }
 
 func TestCanary_DoesNotStartWithoutEndpoints(t *testing.T) {
-	for _, cause := range []string{"no sender", errNoStreams.Error()} {
-		env := newEnvWithPods(t, "a")
-		inTerm(t, env, func(t *testing.T, f *Fleet) {
-			f.Deploy(rendered(t, 1, "one"))
-			env.advanceTime(time.Second)
-			f.Results()
-			canary := prepared(t, outputWithService(t), 2)
-			if cause == "no sender" {
-				env.withoutSender.Store(true)
-				canary = rendered(t, 2, "two")
-			}
-			f.StartCanary(Canary{Pod: env.agent("a").pod, Output: canary})
-			env.advanceTime(time.Second)
-			if r, _ := f.CanaryResult(); r.Outcome != fencing.CanaryNotStarted || !strings.Contains(r.Detail, cause) {
-				t.Errorf("result = %+v, want a canary that did not start because of %q", r, cause)
-			}
-			if events := env.recordedEvents(); len(events) != 1 || !strings.Contains(events[0], cause) {
-				t.Errorf("events = %q, want one about %q", events, cause)
-			}
-		})
-	}
+	const cause = "no sender"
+	env := newEnvWithPods(t, "a")
+	inTerm(t, env, func(t *testing.T, f *Fleet) {
+		f.Deploy(rendered(t, 1, "one"))
+		env.advanceTime(time.Second)
+		f.Results()
+
+		env.withoutSender.Store(true)
+		f.StartCanary(Canary{Pod: env.agent("a").pod, Output: rendered(t, 2, "two")})
+		env.advanceTime(time.Second)
+		if r, _ := f.CanaryResult(); r.Outcome != fencing.CanaryNotStarted || !strings.Contains(r.Detail, cause) {
+			t.Errorf("result = %+v, want a canary that did not start because of %q", r, cause)
+		}
+		if events := env.recordedEvents(); len(events) != 1 || !strings.Contains(events[0], cause) {
+			t.Errorf("events = %q, want one about %q", events, cause)
+		}
+	})
 }

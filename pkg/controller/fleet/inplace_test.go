@@ -33,7 +33,6 @@ func outputWithMap(t *testing.T, sequence uint64, config, rows string) *Prepared
 	return prepared(t, output, sequence)
 }
 
-// supportOps makes the agent advertise the given runtime operations.
 func packedOutput(t *testing.T, o *Prepared) *Prepared {
 	t.Helper()
 	packed, err := pack.Pack(o.Output, 0, nil)
@@ -43,6 +42,7 @@ func packedOutput(t *testing.T, o *Prepared) *Prepared {
 	return prepared(t, packed, o.Sequence)
 }
 
+// supportOps makes the agent advertise the given runtime operations.
 func (a *fakeAgent) supportOps(kinds ...plan.OperationKind) {
 	a.Lock()
 	defer a.Unlock()
@@ -77,7 +77,6 @@ func TestInPlaceOps_SentOnlyWhenSupported(t *testing.T) {
 		{name: "the agent reloads anyway", kinds: all, next: outputWithMap(t, 2, "one", "a c\n"),
 			alter: func(a *fakeAgent) { a.ForceReload = true }, want: [][]plan.Operation{rowSet}, entry: "reload receipt"},
 		{name: "the agent does not support the operation", kinds: []plan.OperationKind{plan.OpMapAdd}, next: outputWithMap(t, 2, "one", "a c\n"), entry: "reload receipt"},
-		{name: "the agent supports no operations", next: outputWithMap(t, 2, "one", "a c\n"), entry: "reload receipt"},
 		{name: "the configuration changes too", kinds: all, next: outputWithMap(t, 2, "two", "a c\n"), entry: "reload receipt"},
 		{name: "the worker has drifted", kinds: all, next: outputWithMap(t, 2, "one", "a c\n"),
 			alter: func(a *fakeAgent) { a.State.InvariantViolation = "worker_maps_are_the_files" }, entry: "reload receipt"},

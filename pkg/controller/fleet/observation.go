@@ -9,8 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"k8s.io/utils/ptr"
-
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 )
@@ -25,9 +23,6 @@ const TimeToBecomeBusy = time.Minute
 
 // errNoBusyPod means that it is too early to tell whether the fleet has traffic. The caller should try again later.
 var errNoBusyPod = errors.New("no proxy pod is busy, or has been Ready for a minute")
-
-// errCannotObserve means that a trial cannot be repeated on this pod.
-var errCannotObserve = errors.New("the pod's agent is too old to observe traffic")
 
 // PreferBusyPod returns the pod for a canary that should observe traffic. best is the result of ChooseCanaryPod, and
 // earlier is the template's failed trial, or zero. observes is false if the pod is not expected to have enough traffic.
@@ -96,7 +91,7 @@ func (f *Fleet) readActivity(ctx context.Context, pods []Pod, timeout time.Durat
 			switch state, err := f.stateForCanary(ctx, pod); {
 			case err != nil:
 				activities[i] = unknownActivity
-			case ptr.Deref(state.Busy, false):
+			case state.Busy:
 				activities[i] = busy
 			case state.Phase != api.PhaseBootstrap || pod.Status.NotReady:
 				activities[i] = idle
@@ -150,19 +145,17 @@ func (o *Prepared) ChangesProxyProtocol(before *Prepared) bool {
 
 // instructions returns the canary for the manifest. A second trial is observed even if the pod is no longer busy, because the
 // first trial may have driven its clients away.
-func (c *Canary) instructions(state *api.State) (*api.Canary, error) {
+func (c *Canary) instructions(state *api.State) *api.Canary {
 	instructions := &api.Canary{Probes: c.Probes}
 	switch {
 	case c.Unobserved != "":
 	case c.Earlier.IsZero():
-		instructions.Observe = ptr.Deref(state.Busy, false)
-	case state.Busy == nil:
-		return nil, errCannotObserve
+		instructions.Observe = state.Busy
 	default:
 		instructions.Observe = true
 		instructions.Earlier = api.UsualTraffic{Share: c.Earlier.UsualShare, Rate: c.Earlier.UsualRate}
 	}
-	return instructions, nil
+	return instructions
 }
 
 // canaryContext returns the context for the apply of a canary. An observation gets extra time, and EndCanary cancels it,

@@ -152,10 +152,6 @@ func (f *Fleet) LaunchStart(ctx context.Context, s Start) bool {
 // If the apply gets no response or schedules a reload, startPod polls the pod until the result is
 // known, because no new intent may be recorded until then.
 func (f *Fleet) startPod(ctx context.Context, s Start) error {
-	if err := s.Output.checkStreams(s.State); err != nil {
-		return err
-	}
-
 	request := f.newApplyRequest(s.Output, s.State, s.Epoch)
 	request.Manifest.ExpectedPhase = api.PhaseBootstrap
 	callCtx, cancel := context.WithTimeout(ctx, f.settings.Timeout)

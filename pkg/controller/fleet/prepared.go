@@ -252,7 +252,7 @@ func (o *Prepared) fileDifference(podFiles map[string]api.FileState) string {
 // redactError redacts text, which describes an error of applying the output. Only a response of the
 // agent can quote the output.
 func (o *Prepared) redactError(err error, text string) string {
-	if _, ok := errors.AsType[*client.NoResponseError](err); ok || errors.Is(err, errNoStreams) {
+	if _, ok := errors.AsType[*client.NoResponseError](err); ok {
 		return text
 	}
 	return o.redact(text)

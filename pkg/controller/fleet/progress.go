@@ -180,6 +180,6 @@ func (f *Fleet) noteObserved(uid string, state *api.State) {
 		// WorkerOpsPlanID is set if runtime operations have changed the plan since HAProxy loaded it.
 		m.progress.observedPlan = cmp.Or(state.WorkerOpsPlanID, state.RunningPlanID)
 		m.progress.recovered = state.AppliedToken.RenderSeq == 0 // renders are numbered from 1
-		m.progress.namesServices = state.Endpoints != nil && state.Endpoints.Subscribed > 0
+		m.progress.namesServices = state.Endpoints.Subscribed > 0
 	}
 }

@@ -57,8 +57,7 @@ func (f *Fleet) ServedPlan(ctx context.Context, canary *fencing.CanaryRecord) (_
 
 // podReading is the result of asking one pod what it serves.
 type podReading struct {
-	pod    Pod
-	target client.Target
+	pod Pod
 	// state is nil if the pod did not respond, was never configured or belongs to another template.
 	state *api.State
 	err   error
@@ -83,18 +82,10 @@ func (f *Fleet) readPods(ctx context.Context) []*podReading {
 func (f *Fleet) readPod(ctx context.Context, pod Pod) *podReading {
 	ctx, cancel := context.WithTimeout(ctx, fetchTimeout)
 	defer cancel()
-	r := &podReading{pod: pod, target: f.target(pod)}
-	options := client.StateOptions{WithoutPlan: true}
-	state, err := f.deps.Agents.State(ctx, r.target, options)
+	r := &podReading{pod: pod}
+	state, err := f.deps.Agents.State(ctx, f.target(pod), client.StateOptions{WithoutPlan: true})
 	if c := ConflictFromError(err); c.Reason == api.ReasonWrongTemplate && c.TemplateUID != "" {
-		if c.TemplateName != "" {
-			return r // the pod belongs to a template with another name
-		}
-
-		// The pod may have been configured before the template was recreated. An agent that has
-		// not stored the template's name reports its state only for the old UID.
-		r.target.TemplateUID = c.TemplateUID
-		state, err = f.deps.Agents.State(ctx, r.target, options)
+		return r // the pod belongs to a template with another name
 	}
 
 	r.err = err
@@ -117,7 +108,7 @@ func (f *Fleet) newestPlan(ctx context.Context, pods []*podReading) *AppliedPlan
 			return &AppliedPlan{ID: r.state.AppliedPlanID, Plan: cached}
 		}
 
-		p, err := f.fetchPlan(ctx, r.target, r.state)
+		p, err := f.fetchPlan(ctx, f.target(r.pod), r.state)
 		if err == nil {
 			return &AppliedPlan{ID: r.state.AppliedPlanID, Plan: p}
 		}

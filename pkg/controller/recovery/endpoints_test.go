@@ -37,30 +37,6 @@ func TestRecovery_MissingEndpointsAreReportedAndRetried(t *testing.T) {
 	})
 }
 
-func TestAgentWithoutStreams_IsNeverSentReferences(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		output := outputWithService(t)
-		env := newTestEnv(t, fleettest.Publish(t, output))
-		old := env.add("old", fleettest.BootstrapState())
-		env.runBlocked(t, func(running *runningFleet) {
-			env.advanceTime(time.Minute)
-			if err := running.StopRecovery(t.Context()); err != nil {
-				t.Error(err)
-			}
-			running.Deploy(prepared(t, output, 1))
-			env.advanceTime(time.Minute)
-			if len(old.Manifests) > 0 {
-				t.Errorf("%d applies were sent", len(old.Manifests))
-			}
-			for _, reported := range []string{strings.Join(env.recordedEvents(), "\n"), env.entries()["old"]} {
-				if want := "does not accept endpoint streams; upgrade the agent's image"; !strings.Contains(reported, want) {
-					t.Errorf("reported %q, want %q", reported, want)
-				}
-			}
-		})
-	})
-}
-
 func TestRehearsal_NeedsSenderOnlyIfOutputNamesServices(t *testing.T) {
 	for want, output := range map[string]*checkpoint.Output{"EndpointsUnavailable": outputWithService(t), "Recoverable": fleettest.SiteOutput(t, "one")} {
 		synctest.Test(t, func(t *testing.T) {

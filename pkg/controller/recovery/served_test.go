@@ -25,6 +25,7 @@ func TestServed(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
+		state.TemplateName = web.Name
 		state.AppliedPlan = encoded
 		state.AppliedToken.RenderSeq = sequence
 		return state

@@ -148,7 +148,6 @@ type Record struct {
 // that a hook of one can inspect the others.
 func New(name, uid string, lock sync.Locker) *Agent {
 	return &Agent{Locker: lock, name: name, uid: uid, incoming: map[*client.ApplyRequest][]endpoints.Reference{}, State: &api.State{
-		Endpoints:  &endpoints.Status{},
 		APIVersion: api.Version, PlanSchemaVersion: api.PlanSchemaVersion, PodName: name, PodUID: uid,
 		Phase: api.PhaseBootstrap, WorkerStatus: api.WorkerOwned, Verified: true, Files: map[string]api.FileState{},
 		HAProxy: api.HAProxy{Version: DefaultVersion, WorkerPID: 10, WorkerStartTimeUnixMicros: 1000},
@@ -227,8 +226,8 @@ func (a *Agent) ReadLocked(ctx context.Context, target client.Target, opts clien
 	state.Files = maps.Clone(state.Files)
 	state.Verified = state.Verified && opts.Verify
 	state.EpochFloor = a.Fence.LeaderEpoch
-	if state.Endpoints != nil && a.follower != nil {
-		state.Endpoints = new(a.follower.Status())
+	if a.follower != nil {
+		state.Endpoints = a.follower.Status()
 	}
 	if opts.WithoutPlan {
 		state.AppliedPlan = nil

@@ -32,7 +32,7 @@ const MaxObservedLatency = 2 * time.Second
 type Canary struct {
 	Probes []Probe `json:"probes"`
 	// Observe makes the commit also depend on the pod's real traffic, for up to ObservationTime after the probes. If the
-	// request is canceled meanwhile, the agent restores the previous set. Agents that do not report State.Busy reject it.
+	// request is canceled meanwhile, the agent restores the previous set.
 	Observe bool `json:"observe,omitempty"`
 	// Earlier is the usual traffic in an earlier trial of the same template. A pod that is not busy compares with it.
 	// If it is set, the apply takes ControlTime longer.

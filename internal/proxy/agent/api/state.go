@@ -136,10 +136,10 @@ type State struct {
 	AppliedPlanStored bool                 `json:"applied_plan_stored"`
 	Files             map[string]FileState `json:"files"`
 
-	// Endpoints is nil if the agent does not accept endpoint streams.
-	Endpoints *endpoints.Status `json:"endpoints,omitempty"`
-	// Busy is true if the pod has enough traffic for Canary.Observe. It is nil if the agent cannot observe traffic.
-	Busy *bool `json:"busy,omitempty"`
+	// Endpoints and Busy must never be omitted, because controllers of 0.1.0 take their absence for a missing feature.
+	Endpoints endpoints.Status `json:"endpoints"`
+	// Busy is true if the pod has enough traffic for Canary.Observe.
+	Busy bool `json:"busy"`
 
 	// Verified is true if the request had verify=1.
 	Verified           bool    `json:"verified"`

@@ -136,7 +136,7 @@ func TestState_JSONFieldNames(t *testing.T) {
 		"api_version", "agent_version", "plan_schema_version", "agent_ops", "haproxy", "generation",
 		"applied_plan_id", "applied_plan_proof", "running_plan_id", "running_plan_proof", "worker_ops_plan_id",
 		"worker_ops_plan_proof", "applied_token", "lkg_plan_id", "lkg_plan_proof", "applied_plan",
-		"applied_plan_stored", "files", "last_apply", "invariant_violation",
+		"applied_plan_stored", "files", "last_apply", "invariant_violation", "endpoints", "busy",
 	} {
 		if _, ok := fields[name]; !ok {
 			t.Errorf("state has no field %s", name)

@@ -115,8 +115,8 @@ func (s *Server) state(_ http.ResponseWriter, r *http.Request) (any, error) {
 
 	state := published.state
 	state.Files = published.applied.FileStates()
-	state.Endpoints = new(s.agent.endpoints.Status())
-	state.Busy = new(s.agent.traffic.History.LastMinute().IsBusy())
+	state.Endpoints = s.agent.endpoints.Status()
+	state.Busy = s.agent.traffic.History.LastMinute().IsBusy()
 	state.Verified = verify
 	if !withPlan {
 		state.AppliedPlan = nil

@@ -33,7 +33,7 @@ func TestObservation_RestoresOutputAndHistory(t *testing.T) {
 	})
 	result, err := p.client.Apply(t.Context(), p.target, request)
 	must(t, err)
-	if !*before.Busy || result.OK || result.Error.Stage != api.StageTraffic || result.Observation.Usual.Share != 1 {
+	if !before.Busy || result.OK || result.Error.Stage != api.StageTraffic || result.Observation.Usual.Share != 1 {
 		t.Fatalf("result = %+v, want a busy pod's rejection by traffic", result)
 	}
 	if share := history.LastMinute().Usual().Share; share < 0.99 {
