@@ -1,7 +1,7 @@
 # Tests of upgrades.
 
-# The tag of the last release, or a commit until there is one.
-PREVIOUS_RELEASE ?= 6cac3dbd7db4c172ee212d0e097d600c68a56d3c
+# The tag or commit of the last release, which is 0.1.0.
+PREVIOUS_RELEASE ?= 71c9d4e9e5853d82ee645064e6446610e009ebed
 
 # With OPTIONAL=1, it is skipped if this machine cannot run nodes.
 .PHONY: e2e-upgrade

@@ -4,14 +4,17 @@ package outages
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"net/http"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/wait"
 	"sigs.k8s.io/yaml"
@@ -207,15 +210,40 @@ func (s *scenario) servePasswordSite(name string) {
 // read a newer checkpoint, which is Unknown.
 func (s *scenario) expectPreviousReleaseFindsNoDamage() {
 	s.t.Helper()
-	table := kubectl(s.t, "", "get", "retainedcheckpoints", "--namespace="+fleetNamespace)
+	served := kubectl(s.t, "", "get", "retainedcheckpoints", "--namespace="+fleetNamespace, "-o", "json")
+	s.expectNoDamage("the API server", []byte(served), views.ConditionRecoverable)
 
-	verify := owncluster.Command(s.t.Context(), "previous/kubectl-retained", "verify", "--namespace="+fleetNamespace)
-	verified, _ := verify.CombinedOutput() // it also fails for Unknown
-	for healthy, output := range map[string]string{"Recoverable": table, "Verified": string(verified)} {
-		s.t.Log(output)
-		if strings.Contains(output, "Damaged") || !strings.Contains(output, healthy) {
-			s.t.Errorf("want a checkpoint that is %s, and none that is Damaged", healthy)
+	verify := owncluster.Command(s.t.Context(), "previous/kubectl-retained", "verify", "--namespace="+fleetNamespace, "-o", "json")
+	verified, err := verify.Output()
+	if exit, failed := errors.AsType[*exec.ExitError](err); failed { // it also fails for Unknown
+		s.t.Logf("the plugin: %v: %s", exit, exit.Stderr)
+	} else {
+		must(s.t, err)
+	}
+	s.expectNoDamage("the plugin", verified, views.ConditionVerified)
+}
+
+// expectNoDamage requires that a JSON list of views has a checkpoint with the true condition, and none that is Damaged.
+func (s *scenario) expectNoDamage(source string, listJSON []byte, condition string) {
+	s.t.Helper()
+	var list struct{ Items []json.RawMessage }
+	must(s.t, json.Unmarshal(listJSON, &list))
+
+	var isHealthy, isDamaged bool
+	for _, item := range list.Items {
+		var typeMeta metav1.TypeMeta
+		must(s.t, json.Unmarshal(item, &typeMeta))
+		if typeMeta.Kind != "RetainedCheckpoint" {
+			continue // the plugin also prints intents
 		}
+
+		var view views.RetainedCheckpoint
+		must(s.t, json.Unmarshal(item, &view))
+		isHealthy = isHealthy || meta.IsStatusConditionTrue(view.Status.Conditions, condition)
+		isDamaged = isDamaged || view.Status.State == views.CheckpointDamaged
+	}
+	if isDamaged || !isHealthy {
+		s.t.Errorf("want a checkpoint that is %s, and none that is Damaged, but %s reports:\n%s", condition, source, listJSON)
 	}
 }
 
