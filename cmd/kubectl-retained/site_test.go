@@ -118,7 +118,7 @@ func TestRoutes_FindsSiteByHost(t *testing.T) {
 func TestHistory_OfSite(t *testing.T) {
 	const shown, counted, omitted = "shown", "counted", "omitted"
 	many := views.RoutingDiff{Hosts: []string{"a.test"}, HasMoreHosts: true}
-	ofEarlierRelease := views.RoutingDiff{Routes: views.ChangeCounts{Changed: 1}, BackendNames: []string{"shop_ledger_80"}}
+	withoutHosts := views.RoutingDiff{Routes: views.ChangeCounts{Changed: 1}, BackendNames: []string{"shop_ledger_80"}}
 	renewal := views.RoutingDiff{Hosts: []string{"a.test"}, Certificates: []string{"a.test"}}
 	for _, tc := range []struct {
 		name, site string
@@ -133,7 +133,7 @@ func TestHistory_OfSite(t *testing.T) {
 		{"name of a deleted Ingress", "shop/gone", hosts("gone.test"), "Ingress shop/gone x", shown},
 		{"name of a ListenerSet", "shop/listenerset:own", hosts("a.test"), "ListenerSet shop/own x", shown},
 		{"its Ingress among many", "ledger.test", many, "Ingress shop/ledger x", shown},
-		{"its Ingress in an earlier release", "ledger.test", ofEarlierRelease, "Ingress shop/ledger x", shown},
+		{"its Ingress in a record without hosts", "ledger.test", withoutHosts, "Ingress shop/ledger x", shown},
 		{"its Service", "ledger.test", hosts(), "Service shop/ledger x", shown},
 		{"the template", "ledger.test", hosts(), "HAProxyTemplateConfig edge/web x", shown},
 		{"a Gateway with many hosts", "ledger.test", many, "Gateway edge/public x", shown},

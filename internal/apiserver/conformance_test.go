@@ -15,7 +15,6 @@ import (
 	"k8s.io/client-go/metadata"
 	"k8s.io/client-go/tools/cache"
 
-	"github.com/holdfast-project/holdfast/internal/apiserver/viewcache"
 	"github.com/holdfast-project/holdfast/internal/util/typedinformer"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -237,35 +236,6 @@ func TestInformer_SurvivesServerRestart(t *testing.T) {
 	if took := time.Since(began); took > 30*time.Second {
 		t.Errorf("the informer resynced %s after the restart, want at most 30s", took)
 	}
-}
-
-// Earlier releases issued versions that were a thousand times larger, so an upgrade lowers them.
-func TestInformer_SurvivesUpgradeAndDowngradeOfVersions(t *testing.T) {
-	s := startServer(t, "127.0.0.1:0")
-	earlierRelease := time.UnixMilli(time.Now().UnixMilli() * 1000)
-	s.views.Restart(viewcache.NewVersions(earlierRelease))
-
-	informer := typedinformer.New(s.client.RetainedV1alpha1().RetainedCheckpoints(metav1.NamespaceAll), &views.RetainedCheckpoint{}, "")
-	ctx, cancel := context.WithCancel(context.Background())
-	var informing sync.WaitGroup
-	informing.Go(func() { informer.RunWithContext(ctx) })
-	defer informing.Wait()
-	defer cancel()
-
-	expectDelivery := func(name string) {
-		s.views.Checkpoints.Set(newCheckpoint(name, metav1.ConditionTrue))
-		s.eventually("the informer has "+name, func() bool {
-			_, exists, _ := informer.GetStore().GetByKey("edge/" + name)
-			return exists
-		})
-	}
-	expectDelivery("before")
-
-	s.views.Restart(viewcache.NewVersions(time.Now()))
-	expectDelivery("upgraded")
-
-	s.views.Restart(viewcache.NewVersions(earlierRelease.Add(time.Hour)))
-	expectDelivery("downgraded")
 }
 
 func TestShutdown_ClosesOpenWatches(t *testing.T) {

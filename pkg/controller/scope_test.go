@@ -288,7 +288,7 @@ func TestScope_MistypedClassMeetsGate(t *testing.T) {
 	}
 }
 
-// The previous release stored all watched objects, like a library that reads them.
+// A library that reads all watched objects also stores them.
 func TestScope_UpgradeDropsStoredForeignObjects(t *testing.T) {
 	effort.SkipIfShort(t)
 	runBesideOtherClass(t, func(t *testing.T, s *tenants) {

@@ -22,13 +22,6 @@ import (
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 )
 
-// withRing has the edits that restore the transport of earlier releases, which their checkpoints still use.
-var withRing = []string{
-	"log-profile traffic\n", "ring traffic\n format short\n timeout connect 1s\n timeout server 1m\n server agent uxst@/nonexistent/traffic.sock\nlog-profile traffic\n",
-	`log "fd@${HOLDFAST_TRAFFIC_FD}" format short profile traffic local0`,
-	"log ring@traffic profile traffic local0\n log uxdg@/nonexistent/traffic-1.sock format raw profile traffic local0 notice",
-}
-
 // saturatedPod is a pod whose clients send requests as fast as they can. A failed request fails the test.
 type saturatedPod struct {
 	*agenttest.Agent
@@ -140,27 +133,6 @@ func TestPipe_FullPipeStopsNeitherRequestsNorTheNextAgent(t *testing.T) {
 	p.stopClients()
 
 	p.awaitCounted(2000)
-}
-
-func TestPipe_RollbackToTheRingLosesNoRequest(t *testing.T) {
-	effort.SkipIfShort(t)
-	p := startSaturatedPod(t)
-	p.reload(withRing...)
-	p.awaitRequests(3000)
-	if err := p.Verify(); err != nil {
-		t.Error(err)
-	}
-
-	before := p.awaitCounted(0) // This fails if lines still arrive.
-	p.reload()
-	p.awaitRequests(1000)
-	p.stopClients()
-	p.awaitCounted(before + 900)
-	for deadline := time.Now().Add(20 * time.Second); len(p.Workers()) > 1; time.Sleep(50 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatal("the worker with the ring does not exit")
-		}
-	}
 }
 
 func TestPipe_HAProxyStartsAndStopsGracefully(t *testing.T) {

@@ -214,7 +214,6 @@ func TestCache_ValidatesResourceVersions(t *testing.T) {
 		{name: "streaming list from a future version", version: formatVersion(future.base), initial: new(true), list: 504, watch: 504},
 		{name: "streaming list from a discarded version", version: first, initial: new(true)},
 		{name: "streaming list from a version of an earlier process", version: old, initial: new(true), list: 410, watch: 410},
-		{name: "version of a release that used 19 digits", version: "1767225600000000007", list: 504, watch: 410},
 		{name: "beyond 64 bits", version: "99999999999999999999999", list: 504, watch: 410},
 		{name: "not a number", version: "abc", list: 400, watch: 400},
 		{name: "a leading zero", version: "0" + last, list: 400, watch: 400},

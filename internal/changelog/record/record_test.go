@@ -11,7 +11,7 @@ import (
 )
 
 // The API types also define the signed payloads, so renaming a field would change the meaning of existing logs.
-// An earlier build signed these envelopes. Never regenerate them.
+// Never regenerate the stored envelopes.
 func TestSigner_ReproducesStoredEnvelopes(t *testing.T) {
 	var envelopes map[string]views.Envelope
 	if err := json.Unmarshal(must(os.ReadFile("testdata/signed-v1.json")), &envelopes); err != nil {

@@ -150,8 +150,8 @@ func bySequence(a, b *views.ChangeRecord) int {
 	return cmp.Compare(a.Status.Link.Sequence, b.Status.Link.Sequence)
 }
 
-// sameView reports whether a view states what its signed payload does. The view may lack the hosts, because an API server or a
-// plugin of an earlier release drops them when it serves or saves a record.
+// sameView reports whether a view states what its signed payload does. It also accepts a view that lacks all hosts, as a
+// saved record may.
 func sameView(signed, view *views.ChangeRecord) bool {
 	change := signed.Status.Change.DeepCopy()
 	if diff := reportedDiff(change); diff != nil && lacksHosts(reportedDiff(&view.Status.Change)) {

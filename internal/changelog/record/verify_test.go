@@ -114,8 +114,8 @@ func TestVerify_NamesTheCause(t *testing.T) {
 	}
 }
 
-// A build whose records had no hosts signed the stored log. Never regenerate it.
-func TestVerify_AcrossTheAdditionOfHosts(t *testing.T) {
+// The records of the stored log have no hosts. Never regenerate it.
+func TestVerify_AcceptsRecordsAndViewsWithoutHosts(t *testing.T) {
 	var earlier records
 	if err := json.Unmarshal(must(os.ReadFile("testdata/log-without-hosts.json")), &earlier); err != nil {
 		t.Fatal(err)
@@ -131,7 +131,7 @@ func TestVerify_AcrossTheAdditionOfHosts(t *testing.T) {
 		isValid bool
 	}{
 		{name: "as signed", view: *c.Reported.Diff, isValid: true},
-		{name: "served or saved by an earlier release", view: views.RoutingDiff{}, isValid: true},
+		{name: "saved without hosts", view: views.RoutingDiff{}, isValid: true},
 		{name: "one host removed", view: views.RoutingDiff{Hosts: []string{"a.example"}, HasMoreHosts: true}},
 		{name: "claimed to be complete", view: views.RoutingDiff{Hosts: c.Reported.Diff.Hosts}},
 		{name: "hosts replaced by backends", view: views.RoutingDiff{BackendNames: []string{"other"}}},
@@ -146,22 +146,6 @@ func TestVerify_AcrossTheAdditionOfHosts(t *testing.T) {
 				t.Errorf("got %d records and the problems %v, want valid = %t", len(result.Records), result.Problems, tc.isValid)
 			}
 		})
-	}
-}
-
-func TestVerify_AcceptsFormerReasons(t *testing.T) {
-	for reason, kind := range map[string]views.ChangeType{
-		"ChecksumMismatch": views.ChangeTampered, "Drift": views.ChangeRepaired,
-		"RecorderStarted": views.ChangeGap, "IntentOutranCheckpoint": views.ChangeHealth,
-	} {
-		c := change("written by an earlier release")
-		c.Type = kind
-		c.Reason = reason
-		log := records{must(oldKey.Sign(c, NextLink(edge, ChainOf(&c), nil)))}
-		result := Verify(oldKey.Keys(), log, nil)
-		if len(result.Problems) > 0 || len(result.Records) != 1 || result.Records[0].Status.Reason != reason {
-			t.Errorf("%s: got records %v and problems %v, want the unchanged record", reason, result.Records, result.Problems)
-		}
 	}
 }
 

@@ -40,7 +40,7 @@ func (r InputRefs) AfterRollback() InputRefs {
 		index = r.Proven.Index
 	}
 	if index != "" {
-		// A new field would invalidate the signature for earlier releases. They ignore proven inputs without a template.
+		// The signed fields are frozen, so the index is kept as proven inputs. Without a template, they never become the base.
 		next.Proven = &InputRefs{Index: index}
 	}
 	return next

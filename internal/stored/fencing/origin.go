@@ -10,8 +10,8 @@ import (
 // originVersion separates the signature of an Origin from other uses of the key.
 const originVersion = "holdfast-origin-v1"
 
-// Origin lets a recovery proceed in the middle of a change. It is zero in strict mode. It has its own signature, so
-// releases that do not know it can still authenticate the rest of the intent.
+// Origin lets a recovery proceed in the middle of a change. It is zero in strict mode. It has its own signature,
+// because the fields that the intent's signature covers are frozen.
 type Origin struct {
 	// Position is where a render or a rollback recorded the output. Unlike Intent.Recorded, it is signed.
 	Position Position `json:"position"`

@@ -62,7 +62,7 @@ func TestOrigin_SurvivesRotationAndDrop(t *testing.T) {
 	}
 }
 
-// Releases without Origin must compute the same signature, or an upgrade would lose the stored inputs.
+// Stored signatures do not cover Origin. If this one did, an upgrade would lose the stored inputs.
 func TestOrigin_IsNotInSignatureOfInputs(t *testing.T) {
 	intent, _ := intentWithOrigin()
 	if got := string(intent.signedContent()); got != `["holdfast-intent-v1","uid","p2","c2",{"template":"t"},null]` {

@@ -172,7 +172,7 @@ func TestPack_RejectsEntriesThatAreNotInTheFile(t *testing.T) {
 
 func TestUnpack_ReadsVersion1(t *testing.T) {
 	want := fleettest.AsVersion1(t, mustPack(t, newOutput(t, "retries 1", certificate("a", key)), nil))
-	// The last build that wrote version 1 computed these IDs.
+	// Stored checkpoints of version 1 have these IDs. Never update them.
 	if id := (checkpoint.OutputID{PlanID: "041d5ba91deb789d", Checksum: "6255eef661031b18"}); want.ID() != id || want.Plan.ID != "d98a041cafbbc940" {
 		t.Fatalf("the output has the ID %v, and the full plan %s", want.ID(), want.Plan.ID)
 	}

@@ -11,7 +11,7 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-// An earlier build encoded this annotation of the report Lease. Never regenerate it.
+// The file is a stored annotation of the report Lease. Never regenerate it.
 func TestIntentView_ReadsStoredReport(t *testing.T) {
 	raw, err := os.ReadFile("testdata/report.json")
 	if err != nil {

@@ -20,8 +20,8 @@ type Revision struct {
 // storedRevision is the JSON form of a Revision.
 type storedRevision struct {
 	v1alpha1.HAProxyTemplateConfigSpec
-	// LibraryAndRelease is "DIGEST RELEASE", and is omitted for a custom template. The two share a field, because
-	// an earlier release would find a new field with CheckFields, and refuse the revision after a downgrade.
+	// LibraryAndRelease is "DIGEST RELEASE", and is omitted for a custom template. Do not add a field: the
+	// previous release would find it with CheckFields, and refuse the revision after a downgrade.
 	LibraryAndRelease string `json:"libraryDigest,omitempty"`
 }
 

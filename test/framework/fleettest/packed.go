@@ -7,7 +7,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
-// AsVersion1 returns a copy of a packed output in the form that earlier builds stored, whose plan repeats the map entries.
+// AsVersion1 returns a copy of a packed output in version 1 of the stored form, whose plan repeats the map entries.
 func AsVersion1(t testing.TB, o *checkpoint.Output) *checkpoint.Output {
 	t.Helper()
 	stored := *o.Packed
