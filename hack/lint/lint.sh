@@ -12,7 +12,7 @@ readonly root=$PWD tools=$PWD/bin/tools
 
 if command -v shellcheck >/dev/null; then
 	echo "lint: shellcheck"
-	shellcheck hack/*/*.sh .ci/run
+	shellcheck hack/*/*.sh test/compatibility/freeze/freeze.sh .ci/run
 else
 	hack/test/skip.sh "the checks of the shell scripts" "shellcheck is not installed"
 fi

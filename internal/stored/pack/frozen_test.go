@@ -1,0 +1,11 @@
+package pack
+
+import (
+	"testing"
+
+	"github.com/holdfast-project/holdfast/test/framework/frozen"
+)
+
+func TestSamples_KeepEveryField(t *testing.T) {
+	frozen.CheckType[record](t, "packed-record")
+}
