@@ -209,3 +209,68 @@ func BenchmarkDecide(b *testing.B) {
 		})
 	}
 }
+
+// After a rollback, all objects look new. The namespace u has changed its objects meanwhile, and they are the oldest.
+func TestAdmit_AfterRollbackOnlyGrownNamespaceLosesObjects(t *testing.T) {
+	const ofVictim = "8 t/web t.example/; 9 t/tls other.example/ tls:s:t.example"
+	long := func(paths int) string { return numbered(paths, "u.example/%d"+strings.Repeat("x", 1000), " ") }
+
+	for _, tc := range []struct {
+		name, before, after string
+		// served is the number of routes of each Ingress in before, except for one named tls.
+		served      int
+		secretBytes int
+		// want has each refused object once, without the digits of its name, and whether it is expendable.
+		want map[string]bool
+	}{
+		{name: "one costly object", before: "1 u/a u.example/", after: "1 u/a " + long(30), served: 1, want: map[string]bool{"u/a": true}},
+		{name: "an unchanged costly object", before: "1 u/a " + long(30), after: "1 u/a " + long(30), served: 30, want: map[string]bool{"u/a": false}},
+		{name: "a lowered limit", before: "1 u/a u.example/", after: "1 u/a " + long(30), served: 101, want: map[string]bool{"u/a": false}},
+		{name: "an edit that fits", before: "1 u/a u.example/", after: "1 u/a " + long(3), served: 1},
+		{
+			name: "many objects that fill the fleet", before: numbered(30, "1 u/a%d u.example/", ";"), served: 1,
+			after: numbered(30, "1 u/a%[1]d "+long(20), ";"), want: map[string]bool{"u/a": true},
+		},
+		{
+			name: "the only source of a certificate", before: "1 u/tls u.example/ tls:s:u.example",
+			after: "1 u/tls tls:s:u.example " + long(30), want: map[string]bool{"u/tls": true},
+		},
+		{
+			name: "an object that takes the room of that source", before: "1 u/a u.example/; 2 u/tls u.example/ tls:s:u.example", served: 1,
+			after: "1 u/a " + numbered(100, "u.example/%d", " ") + "; 2 u/tls u.example/ tls:s:u.example",
+		},
+		{
+			name: "a Secret", before: "1 u/a u.example/ tls:s", after: "1 u/a u.example/ tls:s", served: 1,
+			secretBytes: 101 * parse.FileBytes, want: map[string]bool{"u/s": true},
+		},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			d := &Decider{Options: optionsOf(t, "class: holdfast, limits: {namespaces: {'*': {routes: 100}}}")}
+			changes := Changes{
+				Changed: sets.New[model.Object](), Deployed: sets.New[StoredRevision](),
+				ServedRoutes: map[model.Object]int{}, ServedTLSNames: sets.New("t.example", "u.example"),
+			}
+			for _, i := range inputOf(t, tc.before+";"+ofVictim).Ingresses {
+				changes.Deployed.Insert(StoredRevision{Object: parse.ObjectOf(i), Digest: parse.Digest(i)})
+				if i.Name != "tls" {
+					changes.ServedRoutes[parse.ObjectOf(i)] = map[string]int{"u": tc.served, "t": 1}[i.Namespace]
+				}
+			}
+
+			in := inputOf(t, tc.after+";"+ofVictim+"; 10 t/new new.example/")
+			in.Secrets = []*secrets.Secret{{Object: model.Object{Kind: "Secret", Namespace: "u", Name: "s"}, Bytes: tc.secretBytes}}
+			changes.Changed.Insert(in.Secrets[0].Object)
+			for _, i := range in.Ingresses {
+				changes.Changed.Insert(parse.ObjectOf(i))
+			}
+
+			got := map[string]bool{}
+			for _, refusal := range d.Admit(in, changes, 400<<10) {
+				got[refusal.From.Namespace+"/"+strings.TrimRight(refusal.From.Name, "0123456789")] = refusal.Expendable
+			}
+			if !maps.Equal(got, tc.want) {
+				t.Errorf("refused %v, want %v", got, tc.want)
+			}
+		})
+	}
+}

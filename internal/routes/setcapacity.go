@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"slices"
 
-	"k8s.io/apimachinery/pkg/util/sets"
-
 	"github.com/holdfast-project/holdfast/internal/routes/admit"
 	"github.com/holdfast-project/holdfast/internal/routes/gateway"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
@@ -129,18 +127,18 @@ func withoutEdits(changed []changedMember) (all []changedMember) {
 }
 
 // addSets counts the changes of tenants' ListenerSets, and returns a refusal for each that does not fit. members are the
-// changed Ingresses, routes and policies. outgrown has the namespaces whose served routes would exceed their limit even if
-// all edits of routes were refused.
+// changed Ingresses, routes and policies. sizes are those that the served objects would have if all edits of routes
+// were refused.
 //
 // The order matters when a fleet resumes after a rollback, because all objects then look new. Suppose that the fleet is
 // nearly full, and that a tenant has enlarged its set meanwhile. That edit must displace neither the unchanged sets nor
 // the routes that the proxies serve. So those sets are counted first, and those routes get a reservation.
-func (a *admission) addSets(changes []setChange, members []changedMember, outgrown sets.Set[string]) []Refusal {
+func (a *admission) addSets(changes []setChange, members []changedMember, sizes map[string]servedSize) []Refusal {
 	redeployed, others := sliceutil.Partition(changes, a.wasDeployed)
 
 	// A route with several changed sets is counted only with the first set that fits.
 	countedRoutes := map[model.Object]bool{}
-	if refused := a.addEachSet(redeployed, outgrown, countedRoutes); len(refused) > 0 || len(others) == 0 {
+	if refused := a.addEachSet(redeployed, sizes, countedRoutes); len(refused) > 0 || len(others) == 0 {
 		return refused
 	}
 
@@ -151,7 +149,7 @@ func (a *admission) addSets(changes []setChange, members []changedMember, outgro
 		others[at].routes = slices.Concat(change.routes, change.routesOutsideBase)
 	}
 
-	refused := a.addEachSet(others, outgrown, countedRoutes)
+	refused := a.addEachSet(others, sizes, countedRoutes)
 	a.release(reserved, countedRoutes)
 	return refused
 }
@@ -174,7 +172,7 @@ type reservation map[model.Object]admit.Replacement
 func (a *admission) reserveServed(members []changedMember, changes []setChange) reservation {
 	reserved := reservation{}
 	for _, m := range members {
-		if a.priorityOf(m) == priorityServed {
+		if a.isServedOutsideBase(m) && a.priorityOf(m) != priorityOutgrown {
 			reserved[m.Object] = admit.Replacement{Before: m.Declaration, After: m.Declaration}
 		}
 	}
@@ -204,7 +202,7 @@ func (a *admission) release(reserved reservation, resized map[model.Object]bool)
 }
 
 // addEachSet counts changes in their order. It skips the routes in countedRoutes, and adds those that it counts.
-func (a *admission) addEachSet(changes []setChange, outgrown sets.Set[string], countedRoutes map[model.Object]bool) (refused []Refusal) {
+func (a *admission) addEachSet(changes []setChange, sizes map[string]servedSize, countedRoutes map[model.Object]bool) (refused []Refusal) {
 	for _, change := range changes {
 		set := change.set.After
 		var routes []admit.Replacement
@@ -216,7 +214,7 @@ func (a *admission) addEachSet(changes []setChange, outgrown sets.Set[string], c
 		}
 
 		var err error
-		if outgrown.Has(set.Namespace) {
+		if a.hasTooManyPaths(set.Namespace, sizes) {
 			// The ledger may lack the served routes, for example after a rollback. They would then be refused instead of the set.
 			err = fmt.Errorf("the routes of namespace %s would exceed its limit; delete unused routes or listeners", set.Namespace)
 		} else {

@@ -275,22 +275,40 @@ func (l *Ledger) isRenewal(d *parse.Declaration) bool {
 // Refusing the object would take a site down, so the limits are looser than for a change. It is refused only if the fleet
 // would be more than 100% full, or if this object alone has more routes than its namespace may have.
 func (l *Ledger) AdmitServed(d *parse.Declaration, room Room) error {
+	return l.admitServedUpTo(servedMark, d, room)
+}
+
+// AdmitOutgrown is like AdmitServed for an edit that takes its namespace beyond its limit. It fills the fleet only as far
+// as new routes may, so that the other namespaces can still make changes.
+func (l *Ledger) AdmitOutgrown(d *parse.Declaration, room Room) error {
+	return l.admitServedUpTo(routeMark, d, room)
+}
+
+func (l *Ledger) admitServedUpTo(m mark, d *parse.Declaration, room Room) error {
 	l.Replace(nil, d)
 
 	// The routes may have been admitted before strict mode was turned on, so measure them as in the default mode.
-	packed := l.Usage
+	packed := *l
 	packed.mode = fleetmode.Default
 	var err error
-	if packed.Fullness(room.StoredBytes) > servedMark.fullness {
-		err = l.checkMark(d.Object, servedMark, room)
+	if packed.checkMark(d.Object, m, room) != nil {
+		err = l.checkMark(d.Object, m, room)
 	}
-	if room.Routes > 0 && d.Cost.Lasting.Routes > room.Routes {
+	if room.Routes > 0 && RoutesTowardLimit(d) > room.Routes {
 		err = l.checkNewRoutes(d.Object, d.Cost.Routes, room)
 	}
 	if err != nil {
 		l.Replace(d, nil)
 	}
 	return err
+}
+
+// RoutesTowardLimit returns how many routes an object counts as, without the challenges that may exceed its namespace's limit.
+func RoutesTowardLimit(d *parse.Declaration) int {
+	if len(d.Cost.Challenges) > maxChallenges {
+		return d.Cost.Routes
+	}
+	return d.Cost.Lasting.Routes
 }
 
 // checkNewRoutes checks a change that is already counted against the namespace's limit and routeMark. routes is only for the message.
