@@ -11,7 +11,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/admit"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
-	"github.com/holdfast-project/holdfast/internal/routes/secrets"
 )
 
 func TestAdmit_ListenerSets(t *testing.T) {
@@ -146,23 +145,92 @@ func TestCost_DeletingListenerSetRaisesNone(t *testing.T) {
 	}
 }
 
-// A ListenerSet uses the Secrets of another namespace. If they grow, the limit of the Secrets' namespace must apply.
-func TestAdmit_LimitsSecretsThatOnlyOtherNamespacesUse(t *testing.T) {
+const grantOfStore = "{kind: ReferenceGrant, metadata: {namespace: store, name: all}, spec: {" +
+	"from: [{group: gateway.networking.k8s.io, kind: ListenerSet, namespace: shop}], to: [{group: '', kind: Secret}]}}\n"
+
+// inputWithForeignSecrets has a ListenerSet in shop that names ten Secrets in store, each with the given size.
+func inputWithForeignSecrets(t *testing.T, ingresses, grant string, bytes int) *Input {
 	const count = 10
 	set := "{kind: ListenerSet, metadata: {namespace: shop, name: a}, spec: {parentRef: {namespace: edge, name: public}, listeners: [" +
 		"{name: l, protocol: HTTPS, port: 443, hostname: a.example, tls: {certificateRefs: [" + numbered(count, "{namespace: store, name: s%d}", ",") + "]}}]}}\n"
-	in, _ := decodeInput(t, nil)
-	in.GatewayAPI = gatewayObjectsOf(t, gatewayLine(plainListener), set)
-	changes := Changes{Changed: sets.New[model.Object]()}
+	in := inputOf(t, ingresses)
+	in.GatewayAPI = gatewayObjectsOf(t, gatewayLine(plainListener), set, grant)
 	for at := range count {
-		name := model.Object{Kind: "Secret", Namespace: "store", Name: fmt.Sprint("s", at)}
-		in.Secrets = append(in.Secrets, &secrets.Secret{Object: name, Bytes: 30 * parse.FileBytes})
-		changes.Changed.Insert(name)
+		secret := secretOf(t, fmt.Sprint("store/s", at), 2027)
+		secret.Bytes = bytes
+		in.Secrets = append(in.Secrets, secret)
 	}
+	return in
+}
 
-	d := &Decider{Options: optionsOf(t, "class: holdfast, gatewayAPI: {class: holdfast}, limits: {namespaces: {'*': {routes: 100}}}")}
-	if admitted := count - len(d.Admit(in, changes, admit.DefaultStoredBytes)); admitted != 3 {
-		t.Errorf("admitted %d Secrets of 30 routes each, want 3", admitted)
+// A ListenerSet uses the Secrets of another namespace. If they grow or are granted, the limit of the Secrets' namespace must apply.
+func TestAdmit_LimitsSecretsThatOnlyOtherNamespacesUse(t *testing.T) {
+	for _, tc := range []struct {
+		name, grant, grantBefore      string
+		routesEach                    int
+		changesSecrets, changesGrant  bool
+		refusedSecrets, refusedGrants int
+	}{
+		{name: "they grow", grant: grantOfStore, routesEach: 30, changesSecrets: true, refusedSecrets: 7},
+		{name: "they grow without a grant", routesEach: 30, changesSecrets: true},
+		{name: "a new grant", grant: grantOfStore, routesEach: 30, changesGrant: true, refusedGrants: 1},
+		{name: "a new grant that fits", grant: grantOfStore, routesEach: 10, changesGrant: true},
+		{name: "an edit that grants nothing new", grant: grantOfStore, grantBefore: grantOfStore, routesEach: 30, changesGrant: true},
+		{name: "all look new", grant: grantOfStore, routesEach: 30, changesSecrets: true, changesGrant: true, refusedSecrets: 7},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			in := inputWithForeignSecrets(t, "1 shop/web b.example/", tc.grant, tc.routesEach*parse.FileBytes)
+			changes := Changes{Changed: sets.New[model.Object](), Before: Objects{GatewayAPI: gatewayObjectsOf(t, tc.grantBefore)}}
+			if tc.changesGrant {
+				changes.Changed.Insert(in.GatewayAPI.Grants[0].Object())
+			}
+			if tc.changesSecrets {
+				for _, s := range in.Secrets {
+					changes.Changed.Insert(s.Object)
+				}
+			}
+
+			d := &Decider{Options: optionsOf(t, "class: holdfast, gatewayAPI: {class: holdfast}, limits: {namespaces: {'*': {routes: 100}}}")}
+			refused := map[string]sets.Set[string]{"Secret": {}, model.KindGrant: {}}
+			for _, refusal := range d.Admit(in, changes, admit.DefaultStoredBytes) {
+				refused[refusal.From.Kind].Insert(refusal.From.Name)
+			}
+			if len(refused["Secret"]) != tc.refusedSecrets || len(refused[model.KindGrant]) != tc.refusedGrants {
+				t.Errorf("refused %v, want %d Secrets and %d grants", refused, tc.refusedSecrets, tc.refusedGrants)
+			}
+		})
+	}
+}
+
+func TestDecide_ChargesForeignSecretOnlyWithPermission(t *testing.T) {
+	const (
+		passwords = "auth-type=basic & auth-secret=store/s0"
+		clientCA  = "auth-tls-secret=store/s0"
+	)
+	for _, tc := range []struct {
+		name, annotations, grant, tenants string
+		isCharged                         bool
+	}{
+		{name: "a certificate"},
+		{name: "a granted certificate", grant: grantOfStore, isCharged: true},
+		{name: "a certificate that is granted to another namespace", grant: strings.Replace(grantOfStore, "shop", "blog", 1)},
+		{name: "passwords", annotations: passwords},
+		{name: "shared passwords", annotations: passwords, tenants: "sharedAuthSecrets: [store/s0]", isCharged: true},
+		{name: "a CA", annotations: clientCA},
+		{name: "a shared CA", annotations: clientCA, tenants: "sharedClientCAs: [store/s0]", isCharged: true},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			usageWith := func(bytes int) parse.Size {
+				in := inputWithForeignSecrets(t, "1 shop/web b.example/", tc.grant, bytes)
+				in.Ingresses[0].Annotations = annotationsOf(tc.annotations)
+				d := &Decider{Options: optionsOf(t, "class: holdfast, gatewayAPI: {class: holdfast}, tenants: {"+tc.tenants+"}")}
+				return d.Decide(in).Usage.Namespaces["shop"]
+			}
+
+			if small, large := usageWith(1), usageWith(30*parse.FileBytes); (small != large) != tc.isCharged {
+				t.Errorf("shop uses %+v with small Secrets and %+v with large ones; want a difference: %t", small, large, tc.isCharged)
+			}
+		})
 	}
 }
 

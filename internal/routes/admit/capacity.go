@@ -111,7 +111,7 @@ func (l *Ledger) checkBorrowed(secret model.Object, room Room) error {
 	usedByOwner := sets.New[model.Object]()
 	usedByOthers := sets.New[model.Object]()
 	for use, users := range l.uses {
-		if users == 0 || use.Namespace != secret.Namespace {
+		if users == 0 || use.IsForbidden || use.Namespace != secret.Namespace {
 			continue
 		}
 

@@ -90,6 +90,9 @@ func (s Size) atLeast(other Size) Size {
 type SecretUse struct {
 	model.Object
 	Form string
+	// IsForbidden means that the Secret is in another namespace, and may not be used. Its data is then not charged,
+	// because the usage would reveal its size.
+	IsForbidden bool
 }
 
 const (
@@ -102,6 +105,10 @@ const (
 
 // Size returns the size of the file for a Secret with the given amount of data.
 func (u SecretUse) Size(bytes int) Size {
+	if u.IsForbidden {
+		bytes = 0
+	}
+
 	// A checkpoint lists the names of its files without compression.
 	size := fileSize.Add(Size{Routes: bytes / FileBytes, Files: bytes / FileBytes, StoredBytes: 3*len(u.Namespace) + 5*len(u.Name)})
 	size.SecretBytes = size.Files * FileBytes
@@ -124,7 +131,7 @@ func (c *Draft) IsChallenge() bool { return urlpath.IsChallenge(c.Path.Declared)
 // CostOf measures an object with and without its ACME challenges, because package admit lets challenges exceed some
 // limits. Challenges that cost more than maxChallengeRoutes each get no such privilege, and count as ordinary paths.
 func CostOf(d *Declaration, options *Options) Cost {
-	cost := Cost{Secrets: secretUses(d)}
+	cost := Cost{Secrets: secretUses(d, options)}
 	cost.Size = sizeOf(d, d.Rules, cost.Secrets, options)
 	cost.Lasting = cost.Size
 
@@ -187,7 +194,7 @@ func challengeHosts(sites []model.SiteName) (hosts []string) {
 	return hosts
 }
 
-func secretUses(d *Declaration) []SecretUse {
+func secretUses(d *Declaration, options *Options) []SecretUse {
 	uses := sets.New[SecretUse]()
 	for _, entry := range d.TLS {
 		if entry.Secret != "" {
@@ -196,10 +203,13 @@ func secretUses(d *Declaration) []SecretUse {
 	}
 
 	if a := d.Auth; a != nil && a.Passwords.Name != "" {
-		uses.Insert(SecretUse{Object: a.Passwords, Form: fmt.Sprint("passwords ", a.PasswordsByKey)})
+		isForbidden := !options.MayUsePasswords(d.Namespace, a.Passwords)
+		uses.Insert(SecretUse{Object: a.Passwords, Form: fmt.Sprint("passwords ", a.PasswordsByKey), IsForbidden: isForbidden})
 	}
 	if a := d.Client; a != nil && a.CA.Name != "" {
-		uses.Insert(SecretUse{Object: a.CA, Form: fmt.Sprint("CA ", a.Depth)}, SecretUse{Object: a.CA, Form: fmt.Sprint("CRL ", a.Depth)})
+		for _, form := range []string{"CA ", "CRL "} {
+			uses.Insert(SecretUse{Object: a.CA, Form: fmt.Sprint(form, a.Depth), IsForbidden: !options.MayUseCA(d.Namespace, a.CA)})
+		}
 	}
 	return uses.UnsortedList()
 }
