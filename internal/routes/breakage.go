@@ -33,7 +33,7 @@ func (d *Decider) separateBreaking(in *Input, changed []changedMember) (breaking
 
 // refuseBreaking returns a refusal for each edit. It counts them, so it must be the last use of the ledger.
 //
-// An edit that would break a path is parsed again with every edit of its namespace, whereas one without room backs off.
+// An edit that would break a path is checked again with every edit of its namespace, whereas one without room backs off.
 // Size is therefore checked first, which bounds that work by the capacity of the namespace.
 func (a *admission) refuseBreaking(edits []breakingEdit) (refused []Refusal) {
 	for _, edit := range edits {

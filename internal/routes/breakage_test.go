@@ -137,7 +137,7 @@ func TestAdmit_HoldsEditsThatWouldBreakAPath(t *testing.T) {
 	}
 }
 
-// Each edit of a namespace parses its held typos again, so they must fit into its limit together.
+// Each edit of a namespace checks its held typos again, so they must fit into its limit together.
 func TestAdmit_RefusesTyposForTheirSizeFirst(t *testing.T) {
 	d := &Decider{Options: optionsOf(t, "class: holdfast, limits: {namespaces: {'*': {routes: 100}}}")}
 	paths := " x.example/ " + numbered(60, "x.example/p%d", " ")

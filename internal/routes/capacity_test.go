@@ -274,3 +274,24 @@ func TestAdmit_AfterRollbackOnlyGrownNamespaceLosesObjects(t *testing.T) {
 		})
 	}
 }
+
+// The held Ingress has so many protected paths that the decision does not visit the last ones.
+func TestDecide_LastProtectedPathOfOversizedIngressIsClosed(t *testing.T) {
+	in := inputOf(t, "1 a/open x.example/last y.example/; 2 b/open b.example/; held 3 a/huge "+numbered(3000, "x.example/p%d", " ")+" x.example/last/admin")
+	held := in.Held.Ingresses[0]
+	held.Annotations = annotationsOf("allowlist-source-range=10.0.0.0/8")
+	for _, rule := range held.Spec.Rules[1:] {
+		held.Spec.Rules[0].HTTP.Paths = append(held.Spec.Rules[0].HTTP.Paths, rule.HTTP.Paths...)
+	}
+	held.Spec.Rules = held.Spec.Rules[:1]
+
+	var open []string
+	for route := range decide(t, in, parse.Options{}).Fleet.Routes {
+		if !route.IsClosed() {
+			open = append(open, route.Site.Host)
+		}
+	}
+	if want := []string{"b.example", "y.example"}; !slices.Equal(open, want) {
+		t.Errorf("the open routes are on %v, want %v", open, want)
+	}
+}

@@ -2,10 +2,12 @@ package contents
 
 import (
 	"fmt"
+	"maps"
 	"strings"
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 )
 
@@ -66,6 +68,39 @@ func ExcessRemovals(served, proposal *Table, unusable []string, percent int) *Ex
 		return &Excess{Subject: message, Message: message}
 	}
 	return &Excess{Subject: loss.Digest(), Message: message + ". It would remove " + loss.String()}
+}
+
+// WithoutRoutesOf returns a table for ExcessRemovals in which the routes of some objects do not count, and neither do the
+// backends that only they use.
+func (t *Table) WithoutRoutesOf(objects sets.Set[model.Object]) *Table {
+	if t == nil || len(objects) == 0 {
+		return t
+	}
+
+	rest := *t
+	rest.maps = make(map[string]*routeMap, len(t.maps))
+	theirBackends := sets.New[string]()
+	otherBackends := sets.New[string]()
+	for path, m := range t.maps {
+		rest.maps[path] = &routeMap{entries: m.entries, backends: maps.Clone(m.backends), idle: m.idle}
+		for key, choice := range m.choices(path) {
+			if route := rows.ReadRoute(choice.Route); !objects.Has(route.Object()) {
+				otherBackends.Insert(m.backends[key])
+				continue
+			}
+
+			theirBackends.Insert(m.backends[key])
+			delete(rest.maps[path].backends, key)
+			rest.counts.Routes--
+		}
+	}
+
+	for backend := range theirBackends.Difference(otherBackends) {
+		if t.serverCount(backend) > 0 {
+			rest.counts.BackendsWithServers--
+		}
+	}
+	return &rest
 }
 
 // countMoved counts the removed routes of Ingresses whose host the Gateways now forward, as after setting

@@ -97,34 +97,12 @@ func (m *Member) addEdit(edit pendingRevision, problems model.Problems) {
 
 	m.Held = edit.held
 	if edit.held {
-		m.Withdrawn = !edit.inFleet || removesPath(m.Declaration, edit.Declaration) || changesProtection(m.Declaration, edit.Declaration)
+		m.Withdrawn = !edit.inFleet || comparePaths(m.Declaration, edit.Declaration).removesPath || changesProtection(m.Declaration, edit.Declaration)
 	}
 	if m.Withdrawn {
 		problems.Report(m.Origin, model.ReasonAccessRuleRejected,
 			"requests get 403 because the newest revision is held, and removes a path or adds or changes an access rule; see the ChangeHeld event")
 	}
-}
-
-// removesPath reports whether an edit removes or narrows a path or a default backend.
-// A path is narrowed if its Widening decreases, for example if /app no longer matches /apple.
-func removesPath(before, after *parse.Declaration) bool {
-	remainingPaths := map[model.Key]model.Widening{}
-	for draft := range after.Drafts {
-		if draft.Err == nil {
-			remainingPaths[draft.Key()] = max(remainingPaths[draft.Key()], draft.Path.Widening)
-		}
-	}
-
-	for draft := range before.Drafts {
-		if draft.Err != nil {
-			continue
-		}
-		if widening, remains := remainingPaths[draft.Key()]; !remains || widening < draft.Path.Widening {
-			return true
-		}
-	}
-
-	return false
 }
 
 // changesProtection reports whether an edit adds or changes a protection.

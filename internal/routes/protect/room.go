@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
 	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
 )
 
@@ -19,6 +20,8 @@ const (
 	// conditionalRowBytes is added for a row with conditions, which repeats up to model.MaxRowBytes of other routes. That
 	// compresses well, but must fit into the reserve of the plan.
 	conditionalRowBytes = 1024
+	// maxOverflows bounds the work for the protected paths of a namespace that get no row. Every decision repeats that work.
+	maxOverflows = 1000
 )
 
 // account pays for the rows of a namespace's pending revisions. Sites (hosts) without routes have a separate account
@@ -32,6 +35,8 @@ type account struct {
 type pendingBudget struct {
 	// spent has the bytes of the rows so far, and room has their limits.
 	spent, room map[account]int
+	// overflowCount counts the paths without a row, by namespace.
+	overflowCount map[string]int
 	// isDryRun is true if the rows are only counted, and no route changes.
 	isDryRun bool
 }
@@ -113,10 +118,28 @@ func (c closer) recordOverflow(s *site, path model.Path) {
 	}
 
 	s.overflows[c.revision.Namespace] = start
+	c.pendingBudget.overflowCount[c.revision.Namespace]++
 
 	if broader := c.hosts.Broader(s.Name); len(broader) > 0 {
 		c.recordOverflow(c.siteFor(broader[0].Name), path)
 	}
+}
+
+// closeRestIfOverflowing closes all of a namespace's routes on a rule's host, and returns true, if that host has an overflow
+// and the namespace has more than maxOverflows. The remaining paths of the held revision then need no visit. Those of a
+// table still do, because a more specific hostname can hide them.
+func (c closer) closeRestIfOverflowing(rule parse.Rule) bool {
+	isHeld := c.isPending && c.members[c.rank].Held
+	if !isHeld || rule.Site.IsTable() || c.pendingBudget.overflowCount[c.revision.Namespace] <= maxOverflows {
+		return false
+	}
+
+	s := c.siteFor(rule.Site)
+	_, hasOverflow := s.overflows[c.revision.Namespace]
+	if hasOverflow {
+		c.recordOverflow(s, model.Prefix("/"))
+	}
+	return hasOverflow
 }
 
 // covers reports whether a route could get the requests for such a path, or could rewrite a request to it.

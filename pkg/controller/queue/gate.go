@@ -6,8 +6,11 @@ import (
 	"maps"
 	"slices"
 
+	"k8s.io/apimachinery/pkg/util/sets"
+
 	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/pkg/controller/build"
 )
 
@@ -77,6 +80,7 @@ func (m *Machine) onCompared(tables Compared) {
 	// Skip refuseRemovals if refuseOmissions has refused, so that the operator need not override the same loss twice.
 	// The refusal of a new template may name only the omitted objects and not the loss, so both rules apply to it.
 	if m.mustCheckRemovals(ev) && (len(refusals) == 0 || m.changesKnownTemplate(ev)) {
+		tables.Served = tables.Served.WithoutRoutesOf(ev.expendedObjects())
 		for _, r := range refuseRemovals(tables, ev.output.Routes.NamesWithoutCertificate, policy.MaxRemovedPercent) {
 			refusals = append(refusals, m.explainDeletions(r))
 		}
@@ -126,6 +130,18 @@ func (m *Machine) refuseOmissions(ev *evaluation, tables Compared) []refusal {
 	message := fmt.Sprintf("leaving out the invalid objects would remove %s; %s is invalid: %s", loss, keys[0],
 		ev.omitted[keys[0]].failure.Message)
 	return []refusal{{subject: loss.Digest(), message: message}}
+}
+
+// expendedObjects returns the objects that are left out because their namespace has outgrown its limit. Their routes do not
+// count against maxRemovedPercent, or the only route of a Gateway could block all namespaces.
+func (ev *evaluation) expendedObjects() sets.Set[model.Object] {
+	objects := sets.New[model.Object]()
+	for key, o := range ev.omitted {
+		if o.extent == dropObject && o.failure.Expendable {
+			objects.Insert(model.Object{Kind: o.tried.GetKind(), Namespace: key.Namespace, Name: key.Name})
+		}
+	}
+	return objects
 }
 
 // refuseRemovals applies maxRemovedPercent. unusable are the TLS names whose Secret has no valid certificate.

@@ -99,6 +99,25 @@ func (m *Machine) holdChange(key Key, tried *Object, failure *build.Failure) {
 	}
 }
 
+// isRefusedAgain reports whether a batch has only held revisions, and all were refused before the render. The rest of the
+// proposal would then give the intended output again.
+func (m *Machine) isRefusedAgain(ev *evaluation) bool {
+	isNews := func(key Key) bool {
+		c := m.changes[key]
+		o, isOmitted := ev.omitted[key]
+		return !isOmitted || o.extent != revertEdit || c == nil || c.hold == nil || c.New != o.tried
+	}
+	isRetry := ev.kind == ordinary && !ev.hasTemplate() && len(ev.omitted) == len(ev.keys) && !slices.ContainsFunc(ev.keys, isNews)
+	return isRetry && m.isOutputCurrent()
+}
+
+// keepHeld ends such a retry without a render. Any edit causes a retry, so each would otherwise cost two renders.
+func (m *Machine) keepHeld(ev *evaluation) {
+	m.endEvaluation()
+	m.settleChanges(ev)
+	m.syncChanges()
+}
+
 // merge makes a proposal that has passed all steps the base. Its output becomes the intended one, unless a first
 // installation still has batches in the queue.
 func (m *Machine) merge(ev *evaluation) {
