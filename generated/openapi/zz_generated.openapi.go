@@ -3509,7 +3509,7 @@ func schema_pkg_apis_retained_v1alpha1_WeakenedRoute(ref common.ReferenceCallbac
 					},
 					"reason": {
 						SchemaProps: spec.SchemaProps{
-							Description: "reason is Opened, ServiceExposed, SourcesWidened, TrustedProxiesWidened, HTTPSRedirectRemoved, PassthroughRemoved, BackendVerificationRemoved, AuthenticationRemoved or AuthenticationChanged.",
+							Description: "reason is Opened, ServiceExposed, SourcesWidened, TrustedProxiesWidened, HTTPSRedirectRemoved, PassthroughRemoved, BackendVerificationRemoved, PathTooLong, AuthenticationRemoved or AuthenticationChanged.",
 							Default:     "",
 							Type:        []string{"string"},
 							Format:      "",

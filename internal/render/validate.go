@@ -59,6 +59,9 @@ func (r *Renderer) validateConfiguration(text []byte) *Error {
 		if section == "global" && slices.Contains(processDirectives, directive) {
 			return renderFailed(directive, "this directive is not allowed because HAProxy would fail to start or reload in its unprivileged container")
 		}
+		if problem := validateInlineKeys(line); problem != nil {
+			return problem
+		}
 		return r.validateDirective(directive, line)
 	})
 	if problem == nil && !defaultPath {
@@ -123,28 +126,25 @@ func (r *Renderer) isManaged(path string) bool {
 	return false
 }
 
-// maxLineBytes is the longest line that HAProxy reads as one entry of a map or list file. It
-// parses the remainder as a separate entry, which could hijack another tenant's host.
-const maxLineBytes = 16382
-
-// validateFile rejects content that would not survive being stored, and lines that HAProxy would
-// split into several entries.
-func validateFile(path string, family checkpoint.Family, content, configuration []byte) *Error {
+// validateFile rejects content that would not survive being stored, or that HAProxy would misread. isUnchanged means that
+// an earlier render has validated the same content, perhaps with another configuration.
+func validateFile(path string, family checkpoint.Family, content, configuration []byte, isUnchanged bool) *Error {
 	if family == checkpoint.Certificate {
 		// Certificates are stored as bytes and validated by HAProxy. Their content must never be
 		// quoted in an error.
 		return nil
 	}
+	if isUnchanged && !hasLongLine(content) {
+		return nil
+	}
 
 	isMap := family == checkpoint.Map
-	isLineBased := sync.OnceValue(func() bool { // true for maps, and for files used with -f or crt-list
-		return isMap || regexp.MustCompile(`\s(?:-f|crt-list)\s+["']?`+regexp.QuoteMeta(path)+`["'\s]`).Match(configuration)
-	})
+	limits := sync.OnceValue(func() fileLimits { return limitsOf(path, isMap, configuration) })
 	return validateLines(path, content, func(line string) *Error {
-		if len(line) > maxLineBytes && isLineBased() {
-			problem := renderFailed(line, "the line has %d bytes, which exceeds HAProxy's limit of %d", len(line), maxLineBytes)
-			problem.Reason = ReasonTooLarge
-			return problem
+		if len(line) > syntax.MaxKeyBytes {
+			if problem := limits().validate(line); problem != nil {
+				return problem
+			}
 		}
 		if isMap {
 			return validateText(line)

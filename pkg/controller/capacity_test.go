@@ -83,7 +83,7 @@ func (s *scenario) expectWarning(reason, part string) {
 
 // fill creates Ingresses of decreasing size in the namespace filler, until even the smallest do not fit.
 func (s *scenario) fill() {
-	for _, length := range []int{2000, 200, 20} {
+	for _, length := range []int{1499, 1000, 200, 20} {
 		for i := range 12 {
 			name := fmt.Sprintf("filler/f%d-%d", length, i)
 			s.setIngress(name, noise(name, length))
@@ -97,7 +97,7 @@ func TestCapacity_FullFleetKeepsUpdatingAdmittedRoutes(t *testing.T) {
 		s.restart()
 		s.expectCondition(v1alpha1.ConditionCapacityAvailable, "True AsExpected", "route units: 1, certificates: 1")
 		// Deleting this Ingress later makes room for the oldest refused one, whatever the size of the library.
-		s.setIngress("other/large", noise("other", 3000))
+		s.setIngress("other/large", noise("other", 1499), noise("large", 1499))
 		pass(time.Second)
 		s.fill()
 		pass(status.UsageInterval)
@@ -120,11 +120,11 @@ func TestCapacity_FullFleetKeepsUpdatingAdmittedRoutes(t *testing.T) {
 
 		// A new leader keeps all routes, even of objects whose earlier revision it does not know.
 		s.restart(func() {
-			s.setIngress("filler/f2000-0", noise("filler/f2000-0", 2000))
+			s.setIngress("filler/f1499-0", noise("filler/f1499-0", 1499))
 			s.setIngress("filler/late", "late")
 			s.setEndpoints("shop", "fd02", 12)
 		})
-		s.expectServed(renewed, "new.shop.example/ ", "f2000-0.filler.example/")
+		s.expectServed(renewed, "new.shop.example/ ", "f1499-0.filler.example/")
 		if servers, routes := s.countServers("fd02"), s.countServed("maps/prefix.map", "filler.example"); servers != 12 || routes != admitted {
 			t.Errorf("after a restart, the shop has %d servers and the filler %d routes, want 12 and %d", servers, routes, admitted)
 		}

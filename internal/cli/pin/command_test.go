@@ -199,6 +199,42 @@ func TestResumeResult_OfHeldTemplate(t *testing.T) {
 	}
 }
 
+func TestRisks_LongKeyWeakensAccess(t *testing.T) {
+	outputWith := func(name, row string) *compare.Side {
+		p := &plan.Plan{Maps: map[string]plan.Map{}}
+		rows := map[string]string{"hosts": "shop.example app", "exact": "", "settings": "", "sources": "", "prefix": ""}
+		rows[name] = row
+		for name, text := range rows {
+			file := "maps/" + name + ".map"
+			p.Maps[file] = plan.Map{Path: file, Entries: plan.MapEntries([]byte(text))}
+		}
+
+		unreadable := &fleet{report: &cli.Report{}, template: &unstructured.Unstructured{}} // so only the plans are compared
+		output, _ := unreadable.outputOf(t.Context(), "a", p)
+		return output
+	}
+
+	for _, tc := range []struct {
+		name, file, site, rowName string
+		keyBytes                  int
+		want                      []string
+	}{
+		{"the longest safe key", "prefix", "evil.example", "long", 2047, nil},
+		{"a prefix", "prefix", "evil.example", "long", 2048, []string{"Ingress evil/long: None -> Public: PathTooLong"}},
+		{"an exact path", "exact", "evil.example", "long", 8192, []string{"Ingress evil/long: None -> Public: PathTooLong"}},
+		{"a route", "holdfast.gateway-paths", "c8e8~evil.example@http", "httproute:long", 8192, []string{"HTTPRoute evil/long: None -> Public: PathTooLong"}},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			key := tc.site + "/" + strings.Repeat("a", tc.keyBytes-len(tc.site)-1)
+			target := outputWith(tc.file, key+" evil_web_80|evil|"+tc.rowName+"|web")
+			got := compare.Outputs(outputWith("prefix", ""), target).Warnings["paths that reopen or lose protection"]
+			if !slices.Equal(tc.want, got) {
+				t.Errorf("got %q, want %q", got, tc.want)
+			}
+		})
+	}
+}
+
 func TestRisks(t *testing.T) {
 	build := func(flags, seal, address string) *plan.Plan {
 		p := &plan.Plan{

@@ -138,6 +138,13 @@ func Compare(before, after rows.Maps, removed []Removed) Difference {
 	// 3. Compare the most open route of each object (see objectsOf), which finds a route that was both moved and weakened.
 	c.compareExposure(changed, removed)
 
+	// 4. The steps above assume that HAProxy finds the right row. A key that is too long can give its object the requests of any host.
+	for _, o := range after.ObjectsWithLongKeys() {
+		c.Weakened = append(c.Weakened, Weakening{
+			Before: &Access{Object: o, Level: None}, After: &Access{Object: o, Level: Public}, Reason: "PathTooLong",
+		})
+	}
+
 	c.Removed = limitRemoved(c.Removed)
 	slices.SortStableFunc(c.Weakened, func(a, b Weakening) int {
 		return cmp.Or(cmp.Compare(a.Subject().Namespace, b.Subject().Namespace), cmp.Compare(a.After.Level, b.After.Level))

@@ -23,7 +23,7 @@ type match struct {
 	err error
 }
 
-// maxPathBytes is the CRDs' limit for a path, a gRPC service and a gRPC method.
+// maxPathBytes is the CRDs' limit for the new path of a filter.
 const maxPathBytes = 1024
 
 // validPath is the CRDs' rule for a literal path.
@@ -78,14 +78,16 @@ func grpcMatch(given v1.GRPCRouteMatch) match {
 
 func pathMatch(declared string, kind v1.PathMatchType) (m match) {
 	value := urlpath.Normalize(urlpath.Escape(declared))
-	switch {
+	switch lengthErr := urlpath.CheckLength(value); {
 	case kind == v1.PathMatchRegularExpression:
 		m.path = model.Path{Kind: model.Expression, Value: uncertainPath(declared).Value}
 		m.path.Expression, m.err = urlpath.ParseWholePath(strings.TrimPrefix(declared, model.IgnoreCase))
 	case kind != v1.PathMatchExact && kind != v1.PathMatchPathPrefix:
 		m.err = errors.New("the type of the path is not supported")
-	case !validPath.MatchString(declared) || len(declared) > 2*(maxPathBytes+1):
+	case !validPath.MatchString(declared):
 		m.err = errors.New("the path is invalid")
+	case lengthErr != nil:
+		m.err = lengthErr
 	case kind == v1.PathMatchExact:
 		m.path = model.Path{Kind: model.Exact, Value: value}
 	default:

@@ -96,9 +96,8 @@ func canonicalPath(p *networkingv1.HTTPIngressPath) (path string, exact bool, er
 	if path[0] != '/' {
 		return "", false, errors.New("the path must start with a slash")
 	}
-	if path = urlpath.Normalize(urlpath.Escape(path)); len(path) > urlpath.MaxBytes {
-		return "", false, fmt.Errorf("the path has %d bytes, the limit is %d", len(path), urlpath.MaxBytes)
-	}
+
+	path = urlpath.Normalize(urlpath.Escape(path))
 	if kind == networkingv1.PathTypeExact {
 		return path, true, nil
 	}

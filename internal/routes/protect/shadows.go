@@ -88,7 +88,7 @@ func (p *protector) closeIfCovered(s *site, r *model.Route) {
 // shadowKey returns the values of a route that are compared with the prefix and the maxLength of a shadow.
 func shadowKey(r *model.Route) (path string, length int) {
 	path = r.Path.Value
-	length = len(strings.TrimSuffix(path, "/"))
+	length = len(urlpath.Decode(strings.TrimSuffix(path, "/"))) // like the source of an expression, which is not escaped
 	if r.Path.Kind == model.Exact {
 		path += "/" // the prefix of /admin(/|$) ends with a slash
 	}

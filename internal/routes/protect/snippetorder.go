@@ -14,6 +14,9 @@ import (
 // counts as at least minSnippetSteps, which bounds their number.
 const maxSnippetSteps, minSnippetSteps = 1_000_000, 2000
 
+// maxSnippetPatternBytes keeps the row of a snippet's route within one command of HAProxy's runtime API.
+const maxSnippetPatternBytes = 2000
+
 // orderSnippets moves the routes of snippets among the ordered routes of a site: each directly before the route of
 // its path, and those for the whole host where nginx would try them.
 //
@@ -129,7 +132,7 @@ func (o *snippetOrder) place(r *model.Route) (fits bool) {
 	}
 
 	total := o.stepsByNamespace[r.From.Namespace] + max(r.Path.Expression.Steps, minSnippetSteps)
-	if total > maxSnippetSteps || len(r.Path.Expression.Pattern) > rows.MaxScannedPathBytes {
+	if total > maxSnippetSteps || len(r.Path.Expression.Pattern) > maxSnippetPatternBytes {
 		o.problems.Report(r.From, model.ReasonPathUnsupported,
 			"host %s: requests get 403, because its snippets take too long to match; use fewer or simpler location and rewrite directives",
 			o.site.Name)

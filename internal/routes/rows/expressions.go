@@ -18,8 +18,6 @@ import (
 const (
 	// regexMaps is the number of maps among which the sites with expressions are divided. This keeps each scan short.
 	regexMaps = 8
-	// MaxScannedPathBytes is how much of a literal path is written to a map of expressions.
-	MaxScannedPathBytes = 2000
 	// ignoreCase or matchCase starts each key.
 	ignoreCase, matchCase = "(?i)", ""
 	// anyPath is the pattern that matches every path.
@@ -153,9 +151,6 @@ func (s *scanWriter) addRoute(r *model.Route, use expressionUse) {
 	case use == noExpressions:
 		// The row only ends the scan, so that a later expression of another namespace cannot take the request.
 		s.add(matchCase, literalPattern(r.Path), keepRoute)
-	case len(urlpath.Decode(r.Path.Value)) > MaxScannedPathBytes:
-		// The pattern is truncated and also matches other paths, so it must not select this route.
-		s.add(caseFlag, literalPattern(r.Path), keepRoute)
 	default:
 		// The row repeats the route, because it may match requests that the literal path does not, such as /APP for /app.
 		s.add(caseFlag, literalPattern(r.Path), copiedRoute+s.out.values[r])
@@ -204,8 +199,6 @@ func ExpressionOf(p model.Path) *urlpath.Expression {
 func literalPattern(p model.Path) string {
 	path := urlpath.Decode(p.Value)
 	switch {
-	case len(path) > MaxScannedPathBytes:
-		return "(?=" + urlpath.QuoteLiteral(path[:MaxScannedPathBytes]) + ")"
 	case p.Widened:
 		return "(?=" + urlpath.QuoteLiteral(strings.TrimSuffix(path, "/")) + ")"
 	case p.Kind == model.Exact:

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/holdfast-project/holdfast/internal/haproxy/syntax"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
@@ -65,6 +67,23 @@ func (m Maps) Routes(yield func(string, Route) bool) {
 			}
 		}
 	}
+}
+
+// ObjectsWithLongKeys returns the object of each path whose key exceeds syntax.MaxKeyBytes. Only release 0.1.0 wrote such keys.
+func (m Maps) ObjectsWithLongKeys() (objects []model.Object) {
+	for _, file := range []string{exactMap, prefixMap, TablesMap} {
+		for _, row := range m[file].Entries {
+			if len(row.Key) <= syntax.MaxKeyBytes {
+				continue
+			}
+
+			for c := range Choices(row.Value) {
+				objects = append(objects, ReadRoute(c.Route).Object().Clone())
+				break // the others can belong to shorter paths
+			}
+		}
+	}
+	return objects
 }
 
 // splitKey returns the site of a route's key, and its path or pattern.

@@ -21,9 +21,34 @@ func IsChallenge(path string) bool { return InACME(path) && challenge.MatchStrin
 // InACME reports whether a path is below ACME.
 func InACME(path string) bool { return strings.HasPrefix(path, ACME+"/") }
 
-// MaxBytes keeps a route's row within one command of HAProxy's runtime API. A longer row would turn every
-// change of its map into a reload.
-const MaxBytes = 8192
+const (
+	// MaxBytes is the length of the longest canonical path that is served, without a final slash.
+	MaxBytes = 1500
+	// maxPrefixBytes bounds the prefix that closes a longer path. It exceeds MaxBytes, so that no served path can win over
+	// such a prefix. The rest of syntax.MaxKeyBytes is for the name of a host or table, which has up to 280 bytes.
+	maxPrefixBytes = 1600
+)
+
+// CheckLength returns an error if a canonical path is too long to be served.
+func CheckLength(path string) error {
+	if length := len(strings.TrimSuffix(path, "/")); length > MaxBytes {
+		return fmt.Errorf("the path has %d bytes after percent-encoding, and the limit is %d; shorten it", length, MaxBytes)
+	}
+	return nil
+}
+
+// Truncate returns a prefix of a canonical path that fits into the key of a row. It never cuts within an escape.
+func Truncate(path string) string {
+	if len(path) <= maxPrefixBytes {
+		return path
+	}
+
+	end := maxPrefixBytes
+	if at := strings.LastIndexByte(path[:end], '%'); at > end-len("%00") {
+		end = at
+	}
+	return path[:end]
+}
 
 // pathParameters matches the ";key=value" part of a path segment, which many servers ignore.
 var pathParameters = regexp.MustCompile(`;[^/]*`)
@@ -159,8 +184,8 @@ func LiteralPrefix(expression string) string {
 		literal = literal[:len(literal)-1]
 	}
 
-	if literal = Escape(literal); !strings.HasPrefix(literal, "/") || len(literal) > MaxBytes {
+	if literal = Escape(literal); !strings.HasPrefix(literal, "/") {
 		return "/"
 	}
-	return Normalize(literal)
+	return Truncate(Normalize(literal))
 }

@@ -32,7 +32,7 @@ type fault struct {
 var (
 	// HAProxy would read the rest of longRow as a route for another tenant's host (haproxy/haproxy#1530).
 	longRow = fault{
-		description: "a map line longer than HAProxy's buffer", wantEvent: "bytes, the limit is 8192",
+		description: "a map line longer than HAProxy's buffer", wantEvent: "and the limit is 1500",
 		objects: func(name string) []any {
 			return []any{ingress(name, name+".example", "/"+strings.Repeat("a", 16383)+"shop.example/login")}
 		},
@@ -47,9 +47,9 @@ var (
 
 // longPaths returns random paths, so that compression cannot shrink the stored map much.
 func longPaths() []string {
-	paths := make([]string, 90)
+	paths := make([]string, 500)
 	for i := range paths {
-		text := make([]byte, 6000)
+		text := make([]byte, 1080)
 		_, _ = rand.Read(text) // never fails
 		paths[i] = "/" + base64.RawURLEncoding.EncodeToString(text)
 	}

@@ -147,7 +147,7 @@ type WeakenedRoute struct {
 	// after is the new access, in the same form.
 	After string `json:"after"`
 	// reason is Opened, ServiceExposed, SourcesWidened, TrustedProxiesWidened, HTTPSRedirectRemoved, PassthroughRemoved,
-	// BackendVerificationRemoved, AuthenticationRemoved or AuthenticationChanged.
+	// BackendVerificationRemoved, PathTooLong, AuthenticationRemoved or AuthenticationChanged.
 	Reason string `json:"reason"`
 	// fieldManager is the name that the author of the edit gave itself. It is absent if the author is unknown.
 	// +optional
