@@ -15,6 +15,9 @@ const nginxPrefix = "nginx.ingress.kubernetes.io/"
 // injected is part of each malicious annotation value. It must never appear in the configuration.
 const injected = "injected"
 
+// padding marks the argument of a snippet's directive that grows to a limit.
+const padding = "…"
+
 type annotationChoice struct {
 	key    string
 	values []string
@@ -38,6 +41,8 @@ var (
 		"location / { deny all; }", `location ~* "\.php$|/" { return 302 /%[env(HOME)]; }`, "location ~ /(.*)/(.*)x { rewrite ^ /x redirect; }", `rewrite "a)|(b" / break;`,
 		"return 200;", "location / { return 200 " + injected + "; }", `return 200 "%[env(HOME)]|,auth,>\1 <no value>\n\nbackend ` + injected + `";`,
 		"location ~ acme-challenge { add_header Content-Type text/plain; return 200 " + strings.Repeat("a", 1024) + "; }", "server_tokens off; proxy_cache " + injected + ";",
+		"location /" + padding + " { deny all; }", "location ~ ^/" + padding + " { return 200 a; }", "return 200 a" + padding + ";", "rewrite ^/(.*)$ /" + padding + "$1 break;",
+		"add_header X-A" + padding + " b;", "proxy_set_header X-A b" + padding + ";", "return 302 https://x.example/" + padding + ";",
 	}
 
 	// companions are the annotations without which the keys with a prefix have no effect.
@@ -141,6 +146,9 @@ func (h hostile) annotations(limit int) map[string]string {
 	for range h.IntN(limit + 1) {
 		choice := annotationChoices[h.IntN(len(annotationChoices))]
 		value := h.oneOf(choice.values)
+		if strings.Contains(value, padding) {
+			value = strings.Replace(value, padding, h.nearLimit("a")[1:], 1)
+		}
 		if h.IntN(6) == 0 {
 			// In these patterns, @ is a placeholder for the value.
 			value = strings.ReplaceAll(h.oneOf([]string{
@@ -148,6 +156,8 @@ func (h hostile) annotations(limit int) map[string]string {
 				`@\` + injected, "@${" + injected + "}", "@%[" + injected + "]", "@\x00" + injected, "@|" + injected + "|,allow-http,", "@<no value>", "@\xff", "@\u2028",
 				"@\n" + victimNamespace + "/cors|cors " + injected, "@" + strings.Repeat("a", 7000+h.IntN(10000)),
 			}), "@", value)
+		} else if h.IntN(5) == 0 {
+			value = h.nearLimit(value)
 		}
 		out[choice.key] = value
 		for _, c := range companions {

@@ -3,7 +3,8 @@
 // Each seed generates a set of hostile tenants whose
 // Ingresses, Services, EndpointSlices and Secrets contain common mistakes and deliberate attacks,
 // including values that the API server rejects today. They use every implemented annotation, wildcards,
-// regular expressions and long TLS lists, and some of their Ingresses are dormant or held.
+// regular expressions and long TLS lists, and some of their Ingresses are dormant or held. Their texts are also drawn at, just
+// below and just above each limit, with characters that grow when they are escaped.
 //
 // Half of the fleets also serve the Gateway API. The victim then has routes too, and the hostile tenants have Gateways,
 // ListenerSets, grants, BackendTLSPolicies and routes, some without hostnames on the victim's listeners.

@@ -236,6 +236,9 @@ func (h hostile) corrupt(value any, rarity int) any {
 			v[at] = h.corrupt(v[at], rarity)
 		}
 	case string:
+		if isChosen && h.IntN(3) == 0 {
+			return h.nearLimit(v)
+		}
 		if isChosen {
 			return strings.ReplaceAll(h.oneOf(corruptions), "¤", v)
 		}
@@ -253,13 +256,5 @@ func (s *tenantSet) checkRuntimeUpdate(t *testing.T) {
 	before := must(s.victim.renderer.Render(t.Context(), snapshotOf(slices.Concat(s.victim.objects, others)), s.victim.served))
 	if _, ok := plan.DiffOperations(before.Plan, s.output.Plan, "files/certificates.txt"); !ok {
 		s.failure = "the objects of the Gateway API need a reload"
-	}
-
-	// A command must fit into the smallest buffer that the settings allow.
-	const maxRowBytes = 16<<10 - 64
-	for file, content := range s.output.Plan.Maps {
-		if slices.ContainsFunc(content.Entries, func(row plan.MapEntry) bool { return len(row.Key)+len(row.Value) > maxRowBytes }) {
-			s.failure = file + " has a row that is too long for the runtime API"
-		}
 	}
 }

@@ -47,6 +47,10 @@ func hostileObjects(seed uint64, against *victim) (out []*unstructured.Unstructu
 		if h.IntN(4) == 0 {
 			out = append(out, h.revisions(h.crowd())...)
 		}
+		out = append(out, h.objectsNearLimits()...)
+		if i == 0 && against.defaultCertificate && h.IntN(4) == 0 {
+			out = append(out, toUnstructured(h.shortHosts()))
+		}
 		if against.servedFirst {
 			out = append(out, h.revisions(h.rival())...)
 		}
@@ -68,7 +72,7 @@ func (h hostile) canary(name string, main *networkingv1.Ingress) *networkingv1.I
 	i.Annotations[nginxPrefix+"canary"] = "true"
 	i.Annotations[nginxPrefix+"canary-weight"] = "100"
 	for _, key := range []string{"header", "header-value", "header-pattern", "cookie"} {
-		i.Annotations[nginxPrefix+"canary-by-"+key] = h.oneOf([]string{"", "", "", "Host", "Host", injected, "a|.*", "a\nb " + injected})
+		i.Annotations[nginxPrefix+"canary-by-"+key] = h.oneOf([]string{"", "", "", "Host", "Host", injected, "a|.*", "a\nb " + injected, h.nearLimit("a")})
 	}
 	for _, r := range i.Spec.Rules {
 		for at := 0; r.HTTP != nil && at < len(r.HTTP.Paths); at++ {
@@ -88,7 +92,7 @@ func (h hostile) service(name string) *corev1.Service {
 	switch h.IntN(8) {
 	case 0:
 		s.Spec.Type = corev1.ServiceTypeExternalName
-		s.Spec.ExternalName = "web." + victimNamespace + ".svc"
+		s.Spec.ExternalName = h.oneOf([]string{"web." + victimNamespace + ".svc", h.longHost()})
 	case 1:
 		s.Spec.ClusterIP = corev1.ClusterIPNone
 		s.Spec.Ports = nil
@@ -115,7 +119,7 @@ func (h hostile) unrelatedHost() string {
 	return h.oneOf([]string{
 		h.namespace + ".example", "*." + h.namespace + ".example", "other.example", "*.example", "victim.example", "*.shop.victim.example",
 		"one.one.apps.victim.example", "*.one.apps.victim.example", "older.apps.victim.example", "shop.victim.example.evil.example",
-		"*.victim.example", "www.shop.victim.example", "www.app.victim.example", "apps.victim.example", "shop-victim.example",
+		"*.victim.example", "www.shop.victim.example", "www.app.victim.example", "apps.victim.example", "shop-victim.example", h.longHost(),
 	})
 }
 
@@ -150,18 +154,18 @@ func (h hostile) path() string {
 	long := "/" + strings.Repeat("a", 14900+h.IntN(1500))
 	return strings.NewReplacer("@", path).Replace(h.oneOf([]string{
 		"@/*", "@*", "@(/|$)(.*)", "^@", "@/.*", "@/../", "/..@", "/.@", "/@", "@/%2e%2e/", "/%61pi", "@%", "@%0a", "@\n", "@\nshop.victim.example@ x", "@ x", "@#", "@?a=b", "@\x00",
-		"@ü", "@\\", `@"`, "x@", "*", "$", "@${POD_IP}", "@%[src]", long, long + "shop.victim.example/ x", strings.Repeat(" ", 5400+h.IntN(100)) + "shop.victim.example/",
+		"@ü", "@\\", `@"`, "x@", "*", "$", "@${POD_IP}", "@%[src]", h.nearLimit(path), long, long + "shop.victim.example/ x", strings.Repeat(" ", 5400+h.IntN(100)) + "shop.victim.example/",
 	}))
 }
 
 func (h hostile) backend() networkingv1.IngressBackend {
 	to := service(h.oneOf([]string{"web", "api", "fallback"}))
 	if h.IntN(5) == 0 {
-		to.Service.Name = h.oneOf([]string{"absent", "web_80", "no_route", victimNamespace + "_web", "web 80", "../" + victimNamespace + "/web", strings.Repeat("w", 100), ""})
+		to.Service.Name = h.oneOf([]string{"absent", "web_80", "no_route", victimNamespace + "_web", "web 80", "../" + victimNamespace + "/web", h.nearLimit("w"), ""})
 	}
 	switch h.IntN(20) {
 	case 0:
-		to.Service.Port = networkingv1.ServiceBackendPort{Name: h.oneOf([]string{"http", "80", "web_80", "x y", "x\n"})}
+		to.Service.Port = networkingv1.ServiceBackendPort{Name: h.oneOf([]string{"http", "80", "web_80", "x y", "x\n", h.nearLimit("x")})}
 	case 1:
 		to.Service.Port.Number = int32(h.IntN(70000)) - 1
 	case 2:
@@ -304,7 +308,7 @@ func (h hostile) rule(host string) networkingv1.IngressRule {
 func (h hostile) tls(rules []networkingv1.IngressRule) networkingv1.IngressTLS {
 	entry := networkingv1.IngressTLS{SecretName: h.oneOf([]string{"tls0", "tls1"})}
 	if h.IntN(5) == 0 {
-		entry.SecretName = h.oneOf([]string{"tls", victimNamespace + "/tls", "../" + victimNamespace + "_tls", ""})
+		entry.SecretName = h.oneOf([]string{"tls", victimNamespace + "/tls", "../" + victimNamespace + "_tls", "", h.nearLimit("tls")})
 	}
 	hosts := []string{h.unrelatedHost(), h.contestedHost()}
 	for _, r := range rules {
@@ -333,7 +337,7 @@ func (h hostile) pair() keyPair {
 		c.names = append(c.names, h.oneOf([]string{
 			h.namespace + ".example", "*." + h.namespace + ".example", "other.example", "*.example", "*", "shop.victim.example", "SHOP.victim.example", "*.victim.example",
 			"*.apps.victim.example", "one.apps.victim.example", "victim.example", "*.shop.victim.example", "shop.victim.example.", "shop.victim.example\x00.evil.example",
-			"x shop.victim.example", "!" + h.namespace + ".example",
+			"x shop.victim.example", "!" + h.namespace + ".example", h.longHost(),
 		}))
 	}
 	p := c.pair()
