@@ -16,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
 	"github.com/holdfast-project/holdfast/test/framework/requires"
 )
@@ -171,6 +172,11 @@ func (s *tenantSet) checkLimits(p *proxy) {
 		}
 
 		r := must(render.ToTyped(o)).(*networkingv1.Ingress).Spec.Rules[0]
+		isHostOfIngresses := func(row plan.MapEntry) bool { return row.Key == r.Host && !strings.HasPrefix(row.Value, "gateway;") }
+		if !slices.ContainsFunc(s.output.Plan.Maps["maps/hosts.map"].Entries, isHostOfIngresses) {
+			continue // the host is invalid or taken, so its requests are meant for other objects
+		}
+
 		for _, each := range r.HTTP.Paths {
 			target := (&url.URL{Path: each.Path}).EscapedPath()
 			if response := p.get(r.Host, target); strings.HasPrefix(response, "200 ") {
