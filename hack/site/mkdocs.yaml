@@ -116,6 +116,7 @@ nav:
   - docs/reference/chart-values.md
   - docs/reference/annotations.md
   - docs/reference/gateway-api.md
+  - docs/reference/hosts.md
   - docs/reference/regular-expressions.md
   - docs/reference/snippets.md
   - docs/reference/http.md

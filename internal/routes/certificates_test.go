@@ -233,7 +233,7 @@ func TestDecide_WildcardExclusionsStayOnOneLine(t *testing.T) {
 		hosts, rows, served int
 	}{
 		{"some hosts of another namespace", "b", 300, 1, 1},
-		{"many hosts of another namespace cannot take the certificate away", "b", 1000, 1, 1},
+		{"too many hosts of another namespace", "b", 1000, 0, 0},
 		{"the owner's hosts can span several lines", "a", 1000, 2, 1001},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -274,8 +274,20 @@ func TestDecide_OneNamespaceCannotUseUpWildcardExclusions(t *testing.T) {
 	}
 	in := inputOf(t, lines)
 	in.Secrets = []*secrets.Secret{secretOf(t, "a/s", 2027, "*.x.example")}
-	if filter := decide(t, in, parse.Options{}).Certificates[0].Filters[0]; !strings.Contains(filter, " !the-newest-host.x.example") {
+	if filter := decide(t, in, optionsOf(t, "class: holdfast, tenants: {hostlessNamespaces: [a]}")).Certificates[0].Filters[0]; !strings.Contains(filter, " !the-newest-host.x.example") {
 		t.Error("the wildcard's certificate is served for the victim's host")
+	}
+}
+
+func TestDecide_StrangersCannotRemoveWildcardCertificate(t *testing.T) {
+	lines := "2 a/one *.x.example tls:s:*.x.example"
+	owners := decide(t, inputOf(t, lines), parse.Options{}).Owners
+
+	in := inputOf(t, lines+";"+numbered(1000, "1 b/i%[1]d host-%[1]d.x.example", ";"))
+	in.Secrets = []*secrets.Secret{secretOf(t, "a/s", 2027, "*.x.example")}
+	in.Owners = owners
+	if got := decide(t, in, parse.Options{}).Certificates; len(got) != 1 || !slices.Equal(got[0].Filters, []string{"*.x.example"}) {
+		t.Errorf("got the certificates %v, want that of the wildcard without exclusions", got)
 	}
 }
 
@@ -290,7 +302,7 @@ func TestDecide_HostWithoutCertificateKeepsItsShareOfExclusions(t *testing.T) {
 		{name: "a third namespace overflows the line", crowdNamespace: "b", wildcardKey: x509.RSA, hostKey: x509.ECDSA, crowd: 1000},
 		{name: "the wildcard's owner overflows the line", crowdNamespace: "a", wildcardKey: x509.RSA, hostKey: x509.ECDSA, crowd: 1000},
 		{name: "the wildcard's owner just fills the line", crowdNamespace: "a", wildcardKey: x509.ECDSA, hostKey: x509.RSA, crowd: 475},
-		{name: "hosts without TLS do not remove the wildcard", crowdNamespace: "b", wildcardKey: x509.ECDSA, hostKey: x509.RSA, crowd: 1, withoutTLS: 1000},
+		{name: "hosts without TLS come last below a listed wildcard", crowdNamespace: "b", wildcardKey: x509.ECDSA, hostKey: x509.RSA, crowd: 1, withoutTLS: 1000},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			lines := "1 a/one *.x.example tls:s:*.x.example; 3 victim/web the-newest-host.x.example"
@@ -314,8 +326,13 @@ func TestDecide_HostWithoutCertificateKeepsItsShareOfExclusions(t *testing.T) {
 			in := inputOf(t, lines)
 			in.Secrets = []*secrets.Secret{wildcard, ofCrowd}
 
+			options := parse.Options{}
+			if tc.withoutTLS > 0 {
+				options = optionsOf(t, "class: holdfast, tenants: {hostlessNamespaces: [a]}")
+			}
+
 			var filter string
-			for _, c := range decide(t, in, parse.Options{}).Certificates {
+			for _, c := range decide(t, in, options).Certificates {
 				if all := strings.Join(c.Filters, " "); strings.Contains(all, "*.x.example") {
 					filter = all
 				}

@@ -58,6 +58,11 @@ func (r *Result) MissingEntries(namespace string, needsHost func(model.Origin) b
 		}
 	}
 
+	for wildcard, isCatchAll := range r.Owners.IsCatchAll {
+		owner := r.Owners.Hosts[wildcard].Namespace
+		addIf(isCatchAll && (namespace == "" || namespace == owner), "tenants.hostlessNamespaces", owner)
+	}
+
 	for option, entries := range missing {
 		missing[option] = sets.List(sets.New(entries...))
 	}

@@ -49,23 +49,6 @@ func TestDecide_CachedRoutesFollowOtherObjects(t *testing.T) {
 	}
 }
 
-func TestDecide_NewLeaderNeedsOwnersOfDetachedRoutes(t *testing.T) {
-	for name, edit := range map[string]func(*Input){
-		"detached route":           func(in *Input) { in.Ingresses = nil },
-		"only a Gateway":           func(in *Input) { in.Objects = Objects{GatewayAPI: gateway.Objects{Gateways: in.GatewayAPI.Gateways}} },
-		"no listener":              func(in *Input) { in.Objects = Objects{} },
-		"Ingress beside listeners": func(in *Input) { in.GatewayAPI.Routes = nil },
-	} {
-		in, options := readInput(t, "testdata/gateway/detached.in.yaml")
-		in.Owners = model.Owners{}
-		in.Ingresses = in.Ingresses[:1] // the stranger's, which then has no visible rival
-		edit(in)
-		if !decide(t, in, options).DependsOnServed {
-			t.Errorf("%s: DependsOnServed = false, so a new leader would release the route's hosts", name)
-		}
-	}
-}
-
 func addGatewayObject(t testing.TB, group *gateway.Objects, document string, created metav1.Time) {
 	fields := *decode[map[string]any](t, document)
 	if _, isPolicy := gateway.PolicyKinds[fields["kind"].(string)]; isPolicy && fields["apiVersion"] == nil {

@@ -19,8 +19,7 @@ import (
 func (s *tenants) contestShop() (isOwnedByShop func(files) bool) {
 	certificate := s.enableTLS("shop")
 	s.restart()
-	s.putYAML("Ingress", "blog/web", fmt.Sprintf(`spec: {ingressClassName: holdfast, rules: [%s, %s]}`,
-		rule("blog.example", "/", "web"), rule("shop.example", "/", "web")))
+	s.addHost("blog", "shop.example")
 	pass(time.Minute)
 	return func(f files) bool {
 		return f.routes("shop.example/", "shop") && presents("shop.example", certificate)(f)
@@ -36,8 +35,55 @@ func TestServedHost_KeepsOwnerUntilReleased(t *testing.T) {
 			pass(2 * throttle)
 		}
 		s.remove("Ingress", "shop/web")
-		s.within(promptly, "blog has the released host", func(f files) bool { return f.routes("shop.example/", "blog") })
+		isFree := func(f files) bool { return !f.routes("shop.example/", "shop") && !f.routes("shop.example/", "blog") }
+		s.within(promptly, "nobody has the released host", isFree)
+		for _, d := range []disruption{newLeader, crashedLeader, lostInputs, recreatedTemplate, lostLeases} {
+			pass(2 * throttle)
+			d.do(s)
+			s.within(0, "blog stays refused after: "+d.name, isFree)
+		}
+
+		s.remove("Ingress", "blog/web")
+		s.addHost("blog", "shop.example")
+		s.within(promptly, "blog's new Ingress has the host", func(f files) bool { return f.routes("shop.example/", "blog") })
 	})
+}
+
+// addHost makes the Ingress web of a namespace serve the host NAMESPACE.example and another one.
+func (s *tenants) addHost(namespace, host string) {
+	s.putYAML("Ingress", namespace+"/web", fmt.Sprintf(`spec: {ingressClassName: holdfast, rules: [%s, %s]}`,
+		rule(namespace+".example", "/", "web"), rule(host, "/", "web")))
+}
+
+func TestServedHost_KeepsOwnerThatOnlyDeltaStores(t *testing.T) {
+	for name, tc := range map[string]struct {
+		losesDelta bool
+		wantOwner  string
+	}{
+		"intact delta":  {wantOwner: "wiki"},
+		"missing delta": {losesDelta: true, wantOwner: "blog"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runTenants(t, func(_ *testing.T, s *tenants) {
+				s.restart()
+				pass(time.Minute)
+				s.failRequests(errors.New("unavailable"), func(c fakeapi.Call) bool { return c.Resource == "haproxycfgs" && c.Verb == "create" })
+				s.addSites("wiki")
+				s.expectUp(promptly, "wiki")
+				s.addHost("blog", "wiki.example")
+				pass(time.Second)
+
+				s.crashLeader()
+				if tc.losesDelta {
+					s.deleteDelta()
+				}
+				s.restart()
+				s.addSites("news")
+				s.expectUp(time.Minute, "news")
+				s.within(0, tc.wantOwner+" has the host", func(f files) bool { return f.routes("wiki.example/", tc.wantOwner) })
+			})
+		})
+	}
 }
 
 func TestServedHost_KeepsOwnerAfterRollbacks(t *testing.T) {
@@ -50,8 +96,7 @@ func TestServedHost_KeepsOwnerAfterRollbacks(t *testing.T) {
 		second := s.firstCheckpoint()
 		s.addSites("wiki")
 		pass(time.Minute)
-		s.putYAML("Ingress", "blog/web", fmt.Sprintf(`spec: {ingressClassName: holdfast, rules: [%s, %s]}`,
-			rule("blog.example", "/", "web"), rule("wiki.example", "/", "web")))
+		s.addHost("blog", "wiki.example")
 		pass(time.Minute)
 
 		s.setPin(second)

@@ -197,8 +197,8 @@ func TestGateway_KeepsItsRequestedAddressWhileTheFleetHasNone(t *testing.T) {
 		out := mustRender(t, mustCompile(t, template), snapshot, render.Options{Owners: owners})
 		owners = out.Owners
 		isServed := contents.Of(out.Output, nil).Counts().Routes > 0
-		if isServed != step.isServed || !out.DependsOnServed {
-			t.Errorf("step %d, %+v: served = %t, DependsOnServed = %t", at, step, isServed, out.DependsOnServed)
+		if isServed != step.isServed {
+			t.Errorf("step %d, %+v: served = %t", at, step, isServed)
 		}
 	}
 }

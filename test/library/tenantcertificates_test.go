@@ -54,6 +54,8 @@ func TestCertificates_WildcardReplacesNoCertificateBelowIt(t *testing.T) {
 	}
 	for name, tc := range map[string]struct {
 		objects, setting string
+		// isListed puts the wildcard's namespace into hostlessNamespaces.
+		isListed bool
 		// protected is the number of hosts that must have the platform's certificate.
 		protected int
 		// others has the certificates of further hosts.
@@ -66,8 +68,11 @@ func TestCertificates_WildcardReplacesNoCertificateBelowIt(t *testing.T) {
 			objects: listenerWithSecrets("evil", "edge") + routes + wildcardRoute, protected: hosts, reportedOn: "Gateway edge/public",
 			others: map[string]string{"evil.apps.example.org": "stranger"},
 		},
-		"hosts without a certificate do not use up the filters": {
-			objects: listenerWithSecrets("edge") + withoutTLS + few + wildcardIngress, protected: 100,
+		"hosts on the default certificate": {
+			objects: strings.ReplaceAll(withoutTLS, "plain-", "") + wildcardIngress, protected: hosts, reportedOn: "Ingress evil/site",
+		},
+		"below a listed wildcard, hosts without a certificate do not use up the filters": {
+			objects: listenerWithSecrets("edge") + withoutTLS + few + wildcardIngress, protected: 100, isListed: true,
 			others: map[string]string{"other.apps.example.org": "stranger"},
 		},
 		"an assigned wildcard keeps its certificate": {
@@ -80,6 +85,9 @@ func TestCertificates_WildcardReplacesNoCertificateBelowIt(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			settings := []string{withDefault, "accessLog.enabled: false"}
+			if tc.isListed {
+				settings = append(settings, "tenants: {hostlessNamespaces: [evil]}")
+			}
 			if tc.setting != "" {
 				var owners strings.Builder
 				for n := range hosts {

@@ -1,6 +1,3 @@
-// Package admit decides between competitors: which revision of an object counts, which namespace owns a host,
-// which object gets a path, and which changes there is room for. A served host keeps its owner. Otherwise the older
-// object wins.
 package admit
 
 import (

@@ -23,12 +23,7 @@ func (d *chooser) keepDefault() {
 			continue
 		}
 
-		best := d.best[host]
-		hasOwnCertificate := best.exists() && !best.isDefault && d.isValidNow(best.pair)
-		if !hasOwnCertificate && !d.defaultCert.pair.Covers(host) {
-			d.result.DependsOnServed = true // only Input.Served can tell whether an earlier default covers the host
-		}
-		if best.exists() {
+		if d.best[host].exists() {
 			continue
 		}
 		if c := d.defaultFor(host); c != d.defaultCert {
@@ -59,7 +54,6 @@ func (d *chooser) reportLostDefault() {
 		return
 	}
 
-	d.result.DependsOnServed = true
 	servedDefault := d.Served.orEmpty().defaultCert
 	if !servedDefault.hasPair() {
 		return

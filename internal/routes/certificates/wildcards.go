@@ -1,6 +1,7 @@
 package certificates
 
 import (
+	"cmp"
 	"crypto/x509"
 	"maps"
 	"slices"
@@ -17,8 +18,65 @@ func (d *chooser) hostsBelow(wildcard string) []string {
 	return slices.Concat(d.listenersBelow[wildcard], d.Hosts.Below(wildcard))
 }
 
-// dropOverreachingWildcards removes a tenant's certificate for a wildcard if it would replace those of hosts below it.
-// HAProxy prefers a wildcard's ECDSA certificate to a host's RSA certificate, and the filters can exclude only so many hosts.
+// fitExclusions divides the hosts that must not get the certificate of a wildcard into those that fit into its line, and the
+// others. HAProxy applies negative filters only within one line.
+func (d *chooser) fitExclusions(wildcard string, c choice, chosen map[string][]choice) (excluded, omitted []string) {
+	urgent, others := d.excludedHosts(wildcard, c, chosen)
+	d.interleaveOwners(urgent)
+	d.interleaveOwners(others)
+
+	lineBytes := len(wildcard)
+	for _, host := range slices.Concat(urgent, others) {
+		filterBytes := len(" !") + len(host)
+		if lineBytes+filterBytes > maxFilterBytes {
+			omitted = append(omitted, host)
+			continue
+		}
+
+		lineBytes += filterBytes
+		excluded = append(excluded, host)
+	}
+	return excluded, omitted
+}
+
+// excludedHosts returns the hosts below a wildcard that must not get its certificate c. The urgent ones would lose their
+// own certificate, or get the wildcard's client CA. The wildcard of a Gateway's own listener is meant for the routes of all
+// namespaces, so their hosts do not count as foreign.
+func (d *chooser) excludedHosts(wildcard string, c choice, chosen map[string][]choice) (urgent, others []string) {
+	listener, _ := d.Hosts.ListenerFor(model.HTTPS, wildcard)
+	isOfTenant := d.asksForTLS.Has(wildcard) || listener.Tenant != ""
+	hasClientCA := d.ClientCAs[wildcard] != nil
+
+	for _, below := range d.hostsBelow(wildcard) {
+		// HAProxy looks for each key type separately, so a wildcard's ECDSA certificate beats an exact RSA one.
+		hasSameKeyType := slices.ContainsFunc(chosen[below], func(own choice) bool { return own.pair.Algorithm == c.pair.Algorithm })
+		isExposed := !hasSameKeyType && (len(chosen[below]) > 0 || hasClientCA)
+		isForeign := d.Hosts.OwnerOf(below) != d.Hosts.OwnerOf(wildcard) && (isOfTenant || d.Hosts.BelongsToIngresses(below))
+
+		switch {
+		case isExposed && (hasClientCA || replaces(c, chosen[below])):
+			urgent = append(urgent, below)
+		case isExposed, isForeign:
+			others = append(others, below)
+		}
+	}
+	return urgent, others
+}
+
+// interleaveOwners reorders hosts so that their namespaces take turns. For example, a1 a2 b1 becomes a1 b1 a2.
+func (d *chooser) interleaveOwners(hosts []string) {
+	// offset is the position of a host's filter among those of its namespace, in bytes.
+	offset := map[string]int{}
+	used := map[model.Owner]int{}
+	for _, host := range hosts {
+		owner := d.Hosts.OwnerOf(host)
+		offset[host] = used[owner]
+		used[owner] += len(" !") + len(host)
+	}
+	slices.SortStableFunc(hosts, func(a, b string) int { return cmp.Compare(offset[a], offset[b]) })
+}
+
+// dropOverreachingWildcards removes a tenant's certificate for a wildcard if its line cannot exclude all foreign hosts below it.
 // Removing a certificate can change which hosts other wildcards must exclude, so the filters are computed again afterwards.
 func (d *chooser) dropOverreachingWildcards(chosen map[string][]choice) {
 	hasNoHosts := func(name string) bool { return len(d.hostsBelow(name)) == 0 }
@@ -56,19 +114,24 @@ func (d *chooser) dropOverreachingWildcards(chosen map[string][]choice) {
 
 // isOperatorsChoice reports whether the operator or the writer of a Gateway has given a wildcard's domain to the source of c.
 func (d *chooser) isOperatorsChoice(wildcard string, c choice) bool {
+	owner := d.Hosts.OwnerOf(wildcard).Namespace
 	isAssigned := slices.ContainsFunc(model.Covering(wildcard), func(name string) bool { return d.Options.HostOwners[name] != "" })
+	isGiven := isAssigned || d.Options.Tenants.HostlessNamespaces.Has(cmp.Or(owner, c.secret.Namespace))
 	if d.asksForTLS.Has(wildcard) || c.isDefault {
-		return isAssigned
+		return isGiven
 	}
 
 	_, isOfTenant := d.tenantSecrets[c.secret]
-	return !isOfTenant || isAssigned && c.secret.Namespace == d.Hosts.OwnerOf(wildcard).Namespace
+	return !isOfTenant || isGiven && c.secret.Namespace == owner
 }
 
-// overreaches reports whether HAProxy prefers c to the certificates of some hosts that its line has no room to exclude.
+// overreaches reports whether c would be served for a host of another namespace, or replace the certificate of any host.
 func (d *chooser) overreaches(wildcard string, c choice, chosen map[string][]choice) bool {
 	_, omitted := d.fitExclusions(wildcard, c, chosen)
-	return slices.ContainsFunc(omitted, func(host string) bool { return replaces(c, chosen[host]) })
+	return slices.ContainsFunc(omitted, func(host string) bool {
+		isForeign := !c.isDefault && d.Hosts.OwnerOf(host).Namespace != c.secret.Namespace
+		return isForeign || replaces(c, chosen[host])
+	})
 }
 
 // replaces reports whether a host has certificates, and HAProxy prefers that of its wildcard to all of them.
@@ -81,8 +144,8 @@ func replaces(wildcard choice, ofHost []choice) bool {
 
 // reportOverreach reports a dropped certificate on the listener or the Ingresses that ask for it.
 func (d *chooser) reportOverreach(wildcard string, c choice) {
-	const format = "the %s certificate for %s is not served, because it would replace the certificates of too many hosts below it; " +
-		"use their key type, or ask the operator to assign the wildcard with spec.ingress.tenants.hostOwners"
+	const format = "the %s certificate for %s is not served, because too many hosts below it must not get it; " +
+		"ask the operator to add this namespace to spec.ingress.tenants.hostlessNamespaces, or to assign the wildcard with spec.ingress.tenants.hostOwners"
 	if listener, found := d.tenantSecrets[c.secret]; found && !d.asksForTLS.Has(wildcard) {
 		d.report(listener, model.ReasonCertificateInvalid, format, c.pair.Algorithm, wildcard)
 	}

@@ -5,6 +5,7 @@ import (
 
 	networkingv1 "k8s.io/api/networking/v1"
 	"k8s.io/apimachinery/pkg/util/sets"
+	"k8s.io/apimachinery/pkg/util/validation"
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
@@ -46,15 +47,18 @@ func recordBytes(d *Declaration, backends sets.Set[networkingv1.IngressServiceBa
 // outcomeBytes returns the space that an object can take in the outcomes file. That file lists each path that is not
 // served, so the worst case counts all paths. It adds half, because a third of the file is reserved for problems.
 func outcomeBytes(d *Declaration, rules []Rule) int {
-	// A line has a UID, a digest and a time.
-	const lineBytes = 64
-	bytes := lineBytes + len(d.Name)
+	// A line has a UID, a digest and a time. The refusals of an object have another digest, and repeat parts of its hosts.
+	const lineBytes, refusalBytes = 64, 12
+	bytes := lineBytes + refusalBytes + len(d.Name)
 	if d.AsIngress == nil {
 		bytes += len(`{"GenerationDigest":"0123456789abcdef"}`)
 	}
 
 	for _, rule := range rules {
 		bytes += len(rule.Site.String())
+		if strings.HasPrefix(rule.Claim(), "*") {
+			bytes += validation.DNS1123SubdomainMaxLength // its refusal names any host below it
+		}
 		for at := range rule.Drafts {
 			bytes += rowSize.StoredBytes + len(urlpath.Escape(rule.Drafts[at].Path.Declared))
 		}

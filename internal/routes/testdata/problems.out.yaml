@@ -46,7 +46,8 @@ Outcomes:
 - From: Ingress b/b spec.rules[0]
   Problems:
   - Fix: ask the operator to assign the host with spec.ingress.tenants.hostOwners,
-      or to add it to spec.ingress.tenants.sharedHosts
+      or to add it to spec.ingress.tenants.sharedHosts. If the other namespace releases
+      the host, you must also recreate this object
     Message: host x.example belongs to namespace a, so this Ingress is ignored for
       that host
     Reason: HostTaken

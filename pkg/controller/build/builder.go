@@ -12,7 +12,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/haproxy/check"
 	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/render"
-	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
@@ -36,11 +35,6 @@ func (b Builder) Render(ctx context.Context, renderer *render.Renderer, attempt 
 		return result
 	}
 
-	dependsOnServed := output.Routes.DependsOnServed || slices.ContainsFunc(output.Routes.Problems, isCertificateProblem)
-	if attempt.Served == nil && dependsOnServed {
-		return Result{NeedsServed: true} // the checkpoint may have an owner or a certificate to keep
-	}
-
 	for _, base := range slices.Compact(slices.Clone(attempt.Validated)) {
 		if base == nil {
 			continue
@@ -51,10 +45,6 @@ func (b Builder) Render(ctx context.Context, renderer *render.Renderer, attempt 
 		}
 	}
 	return result
-}
-
-func isCertificateProblem(p model.Problem) bool {
-	return p.Reason == model.ReasonCertificateInvalid
 }
 
 // Table returns the routing table of an attempt, whether or not its output fits or is valid. It

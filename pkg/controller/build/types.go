@@ -127,6 +127,4 @@ type Check struct {
 type Result struct {
 	Output  *BuiltOutput
 	Failure *Failure
-	// NeedsServed asks the caller to set Attempt.Served and repeat the attempt.
-	NeedsServed bool
 }

@@ -42,9 +42,11 @@ func (m *ServedMemory) storeReport(r *routes.StatusReport) {
 	m.get.Store(new(func() build.Served { return served }))
 }
 
-func (m *ServedMemory) storeCheckpoint(o *checkpoint.Output) {
+// storeCheckpoint takes the certificates and revisions from a checkpoint, which a pod has loaded, and the owners from
+// latest, which may be newer.
+func (m *ServedMemory) storeCheckpoint(o, latest *checkpoint.Output) {
 	m.get.Store(new(sync.OnceValue(func() build.Served {
-		return build.Served{Certificates: render.CertificatesOf(o), Owners: routes.OwnersOf(o), Deployed: routes.RevisionsOf(o)}
+		return build.Served{Certificates: render.CertificatesOf(o), Owners: routes.OwnersOf(latest), Deployed: routes.RevisionsOf(o)}
 	})))
 }
 
@@ -88,7 +90,7 @@ func (l *loop) inheritCheckpoints(ctx context.Context) error {
 	l.checkpoints = found
 	l.knowsServed = true
 	if output := found.Served(); output != nil {
-		l.served.storeCheckpoint(output)
+		l.served.storeCheckpoint(output, found.Latest())
 		l.publisher.InheritParent(output)
 	}
 

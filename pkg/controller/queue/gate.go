@@ -40,32 +40,28 @@ func (m *Machine) mustCheckRemovals(ev *evaluation) bool {
 	return m.latest.Policy.Mode.LimitsRemovals() && (ev.hasTemplate() || m.otherRelease)
 }
 
-// runGate passes a proposal to which no rule applies. Otherwise it asks for the routing tables to compare, after
-// first asking what the fleet serves if that is not known yet.
+// runGate passes a proposal to which no rule applies. Otherwise it asks for the routing tables to compare.
 func (m *Machine) runGate(ev *evaluation) {
 	omitted := map[Key]*Object{}
 	for _, key := range ev.keysForGate() {
 		omitted[key] = nil // makes Objects.With remove the object
 	}
 
-	served := m.currentlyServed()
-	switch {
-	case len(omitted) == 0 && !m.mustCheckRemovals(ev) && len(m.refuseLostCRDs(ev)) == 0:
+	if len(omitted) == 0 && !m.mustCheckRemovals(ev) && len(m.refuseLostCRDs(ev)) == 0 {
 		ev.moveTo(stepCanary)
-	case served == nil:
-		m.await(ReadServed{Canary: m.canary})
-	default:
-		compare := Compare{Job: ev.job, Served: served.Table, Proposal: ev.output.Table}
-		if len(omitted) > 0 && m.intended() != nil {
-			// The reference is the base without the omitted objects. If it still has a route that the proposal lacks,
-			// the omission did not cause that loss. For example, the batch also deletes another Ingress.
-			// Without a reference, every loss counts, except that of a renamed backend.
-			compare.Reference = new(m.attempt(m.base.Template, m.base.Objects.With(omitted)))
-		}
-
-		ev.pending = true
-		m.await(compare)
+		return
 	}
+
+	compare := Compare{Job: ev.job, Served: m.currentlyServed().Table, Proposal: ev.output.Table}
+	if len(omitted) > 0 && m.intended() != nil {
+		// The reference is the base without the omitted objects. If it still has a route that the proposal lacks,
+		// the omission did not cause that loss. For example, the batch also deletes another Ingress.
+		// Without a reference, every loss counts, except that of a renamed backend.
+		compare.Reference = new(m.attempt(m.base.Template, m.base.Objects.With(omitted)))
+	}
+
+	ev.pending = true
+	m.await(compare)
 }
 
 func (m *Machine) onCompared(tables Compared) {

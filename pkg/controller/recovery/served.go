@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 
+	"k8s.io/klog/v2"
+
 	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
@@ -48,12 +50,19 @@ func (r *Recovery) Served(ctx context.Context, canary *fencing.CanaryRecord, sto
 
 // Checkpoints holds the newest checkpoint that passes verification, and the one that the intent can be recovered
 // from. Either may be nil.
-type Checkpoints struct{ newest, Intended *checkpoint.Output }
+type Checkpoints struct {
+	newest, Intended *checkpoint.Output
+	// rebuilt is the intent's output if that has no checkpoint yet, but an intact delta.
+	rebuilt *checkpoint.Output
+}
 
 // Served returns the intent's checkpoint, or else the newest one, or nil.
 func (s Checkpoints) Served() *checkpoint.Output { return cmp.Or(s.Intended, s.newest) }
 
-// ReadCheckpoints reads and verifies the newest checkpoint and the one that the intent names.
+// Latest is like Served, but prefers an output that only a delta stores. No pod may have loaded it.
+func (s Checkpoints) Latest() *checkpoint.Output { return cmp.Or(s.rebuilt, s.Served()) }
+
+// ReadCheckpoints reads and verifies the newest checkpoint and the one that the intent names, or else the intent's delta.
 //
 // It also considers the checkpoints of a deleted template with the same name, as long as they have
 // not been garbage collected. It skips damaged checkpoints, and fails if the API server cannot be read within 30 seconds.
@@ -98,6 +107,15 @@ func (r *Recovery) ReadCheckpoints(ctx context.Context) (stored Checkpoints, err
 		if mayBeIntended && output.PlanID() == want.PlanID {
 			stored.Intended = output
 		}
+	}
+
+	if stored.Intended == nil && intent.Origin.Delta != "" {
+		choice, refusal := r.rebuild(ctx, r.authenticate(ctx, intent), nil)
+		if refusal != nil {
+			klog.FromContext(ctx).Info("Ignoring the intent's delta", "err", refusal)
+			return stored, nil
+		}
+		stored.rebuilt = choice.Output
 	}
 	return stored, nil
 }

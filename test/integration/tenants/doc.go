@@ -18,11 +18,13 @@
 // identical. No private key may appear in text that tenants can read: problems, maps and the
 // configuration. No annotation may put unparsed text into the configuration.
 //
-// The one exception is a host that the victim serves only through a wildcard that is not in hostOwners. Another
-// tenant can take such a host by naming it in a rule.
+// The one exception is a host below the victim's wildcard, if another tenant already names it in the fleet's first render.
 //
 // A second test plays random histories on a Gateway with one listener for each host. It checks that a host stays with the
 // victim in whichever order the objects come and go. In some histories, the victim or the strangers have TLSRoutes.
+//
+// A third test plays histories in which the victim has a wildcard or a redirect, and reinstalls its site while the
+// refused objects of strangers wait.
 //
 // Each backend responds with its own name and the request, in place of its servers. No authentication server runs.
 //

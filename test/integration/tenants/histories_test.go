@@ -31,6 +31,7 @@ const (
 // The victim, the Gateway's namespace and two strangers create and delete their objects in any order, and the Gateway
 // and the ListenerSets come and go. Each render gets the owners that the previous one has stored.
 func TestIsolation_HostStaysWithItsOwner(t *testing.T) {
+	t.Parallel()
 	requires.HAProxy(t)
 	renderer := compileLibrary(t, victimOptions{gatewayAPI: true, tls: true})
 

@@ -19,6 +19,7 @@ var (
 const batchSize = 16
 
 func TestIsolation_HostileTenantsDoNotAffectVictim(t *testing.T) {
+	t.Parallel()
 	requires.HAProxy(t)
 	victims := newVictims(t)
 	wanted := effort.Choose(*sets, min(*sets, batchSize))

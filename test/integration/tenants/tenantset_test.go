@@ -145,9 +145,9 @@ func (s *tenantSet) check() {
 }
 
 // takenFromWildcard returns the hosts below the victim's wildcard that another tenant names in a rule. They belong to
-// that tenant, unless the operator has assigned the domain.
+// that tenant only if the wildcard is a catch-all, because both have arrived together.
 func (s *tenantSet) takenFromWildcard() (hosts []string) {
-	if s.victim.pinned {
+	if s.victim.pinned || s.victim.servedFirst {
 		return nil
 	}
 	claimants := slices.Concat(s.output.Served, s.output.Unserved)

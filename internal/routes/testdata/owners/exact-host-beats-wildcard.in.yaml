@@ -1,5 +1,5 @@
-# A wildcard gets only the hosts that no rule names, whatever its age. Its Ingress reports HostTaken for the hosts of
-# other namespaces.
+# A wildcard that arrives together with a host of another namespace is a catch-all, whatever its age. It gets only the
+# hosts that no rule names, and its Ingress reports HostTaken.
 kind: Case
 name: the wildcard is older
 ---

@@ -1,4 +1,4 @@
-# A tenant's ListenerSet claims hosts for its namespace, also through the routes of a guest. No outage releases them.
+# A tenant's ListenerSet claims hosts for its namespace, also through the routes of a guest. No outage of the Gateway releases them.
 kind: Options
 gatewayAPI: {class: holdfast}
 ---

@@ -51,5 +51,5 @@ spec:
   - {host: x.example, http: {paths: [{path: /}]}}
 ---
 kind: Step
-name: the next oldest takes over
+name: the refused Ingresses stay refused when the owner leaves
 delete: [Ingress c/one]

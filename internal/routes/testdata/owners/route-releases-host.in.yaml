@@ -1,4 +1,4 @@
-# A route releases a host when it is deleted or refused, or no longer names the host. The stranger's Ingress then gets it.
+# A route releases a host when it is deleted or refused, or no longer names the host. The stranger's Ingress stays refused.
 kind: Options
 gatewayAPI: {class: holdfast}
 ---

@@ -1,0 +1,178 @@
+package admit
+
+import (
+	"cmp"
+	"maps"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
+)
+
+// This file applies the rules 4 and 5 of doc.go, which keep a namespace from gaining a host that has no owner.
+
+// claim is a host or wildcard that one revision of an object asks for.
+type claim struct {
+	parse.Rule
+	member *Member
+	// isRendered is false for a pending revision. isAlias is true for the name that redirects from or to "www.".
+	isRendered, isAlias bool
+}
+
+// claimsOf returns the claims of the served and the pending revisions.
+func claimsOf(members []*Member) []claim {
+	all := make([]claim, 0, len(members))
+	add := func(c claim) {
+		if c.Claim() != "" {
+			all = append(all, c)
+		}
+	}
+	for _, m := range members {
+		for _, rule := range m.pendingRules() {
+			add(claim{Rule: rule, member: m})
+		}
+		if !m.Served {
+			continue
+		}
+
+		for _, rule := range m.Rules {
+			add(claim{Rule: rule, member: m, isRendered: true})
+			if m.RedirectsWWW {
+				add(claim{Rule: parse.Rule{Site: model.HostSite(wwwAliasOf(rule.Site.Host))}, member: m, isRendered: true, isAlias: true})
+			}
+		}
+	}
+	return all
+}
+
+func (c claim) namespace() string { return c.Claimant(c.member.Namespace) }
+
+func (c claim) bid() bid { return bidOf(c.namespace(), c.Site) }
+
+// canGain is false for the claims that only accompany a site, such as an ACME solver or an error page.
+func (c claim) canGain() bool {
+	return c.isRendered && !c.isAlias && !c.KeepsOnly && !c.member.IsACMEChallenge()
+}
+
+func (m *Member) attemptAt(host string) model.Attempt {
+	return model.Attempt{Object: model.Digest(m.Object.String(), string(m.Meta.UID)), Host: host}
+}
+
+// bid stands for all claims of one namespace and kind for a host.
+type bid struct {
+	owner model.Owner
+	host  string
+}
+
+func bidOf(namespace string, site model.SiteName) bid {
+	return bid{owner: model.Owner{Namespace: namespace, ByRoutes: site.IsTable()}, host: site.Host}
+}
+
+type namespaceHost struct{ namespace, host string }
+
+// obstacle returns the host or wildcard of another namespace that bars a namespace from a site, or "".
+func (h *Hosts) obstacle(namespace string, site model.SiteName) string {
+	return cmp.Or(h.overlaps[bidOf(namespace, site)], h.refused[namespaceHost{namespace, site.Host}])
+}
+
+// isArranged reports whether the operator has assigned or shared a host.
+func (h *Hosts) isArranged(host string) bool {
+	return h.assignedOwner(host) != "" || h.options.IsShared(host)
+}
+
+// competes reports whether a claim needs to own its host, and the operator has left that open.
+func (h *Hosts) competes(c claim) bool {
+	return !h.isArranged(c.Claim()) && !h.isGuest(c.namespace(), c.Site)
+}
+
+// findObstacles fills h.overlaps and h.refused. It must follow keepOwners.
+func (h *Hosts) findObstacles(members []*Member) {
+	wildcards := h.indexWildcards(members, h.kept)
+	overlaps := map[bid]string{}
+	refused := map[namespaceHost]string{}
+	allowed := sets.New[namespaceHost]()
+	for _, c := range h.claims {
+		host := c.Claim()
+		isKept := h.kept[host].Namespace != ""
+		isExclusive := h.namesExclusiveWildcard(c)
+		if isKept && !isExclusive || !h.mayOwn(c.namespace(), c.Site) {
+			continue
+		}
+
+		var overlapping, earlier string
+		if isExclusive || h.competes(c) {
+			overlapping = wildcards.overlapping(c.bid(), isExclusive)
+			earlier = h.earlierObstacle(c.member, host)
+		}
+
+		staysRefused := earlier != "" && !wildcards.mayOverlap(host, earlier, isExclusive)
+		switch key := (namespaceHost{c.namespace(), host}); {
+		case overlapping != "":
+			overlaps[c.bid()] = overlapping
+		case staysRefused && isKept && wildcards.widens(c.bid()):
+			overlaps[c.bid()] = earlier // only the route is barred, and not the namespace's Ingress
+		case staysRefused && !isKept:
+			refused[key] = earlier
+		case c.canGain():
+			allowed.Insert(key)
+		}
+	}
+
+	// A new object gains the host for the refused objects of its namespace too.
+	maps.DeleteFunc(refused, func(key namespaceHost, _ string) bool { return allowed.Has(key) })
+	// A route that would take over the wildcard of its namespace's Ingress can overlap more than that Ingress did.
+	maps.DeleteFunc(h.kept, func(host string, owner model.Owner) bool { return overlaps[bid{owner, host}] != "" })
+	h.overlaps = overlaps
+	h.refused = refused
+}
+
+// earlierObstacle returns the name for which an object was refused a host in the served output, or "".
+func (h *Hosts) earlierObstacle(m *Member, host string) string {
+	if len(h.served.Refused) == 0 {
+		return "" // avoids the digest
+	}
+	return h.served.Refused[m.attemptAt(host)]
+}
+
+// refusals returns model.Owners.Refused, given the owners of this output.
+//
+// The entry of a rendered rule is part of its parse.Cost. Pending revisions are not charged, so the limits of their
+// reserved hosts apply to their new entries.
+func (h *Hosts) refusals(members []*Member, owners map[string]model.Owner) map[model.Attempt]string {
+	const entryBytes = 32
+	refused := map[model.Attempt]string{}
+	pendingBytes := 0
+	bytesByNamespace := map[string]int{}
+	for _, c := range h.claims {
+		host := c.Claim()
+		name := h.obstacle(c.namespace(), c.Site)
+		if owner := owners[host].Namespace; owner != "" && owner != c.namespace() && h.competes(c) {
+			name = host
+		}
+		if name == "" || c.KeepsOnly {
+			continue // an error page must get its host back
+		}
+
+		if !c.isRendered && h.earlierObstacle(c.member, host) == "" {
+			bytes := entryBytes + len(host) + len(name)
+			fits := pendingBytes+bytes <= maxPendingHostBytes && bytesByNamespace[c.member.Namespace]+bytes <= maxNamespacePendingHostBytes
+			if !c.member.Held || !fits {
+				continue
+			}
+			pendingBytes += bytes
+			bytesByNamespace[c.member.Namespace] += bytes
+		}
+		refused[c.member.attemptAt(host)] = name
+	}
+
+	// A refusal outlasts the absence of the object's Gateway, which may be uninstalled together with the host's owner.
+	for _, m := range members {
+		for _, host := range m.DetachedHosts {
+			if name := h.earlierObstacle(m, host); name != "" && !h.isArranged(host) {
+				refused[m.attemptAt(host)] = name
+			}
+		}
+	}
+	return refused
+}

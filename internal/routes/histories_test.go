@@ -1,0 +1,121 @@
+package routes
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+)
+
+// TestHistories plays testdata/histories.txt. The owners pass from one render to the next as a new leader reads them.
+func TestHistories(t *testing.T) {
+	text, err := os.ReadFile("testdata/histories.txt")
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	for _, history := range strings.Split(strings.TrimSpace(string(text)), "\n\n")[1:] {
+		lines := strings.Split(history, "\n")
+		t.Run(lines[0], func(t *testing.T) {
+			host := strings.TrimPrefix(lines[1], "request ")
+			var owners model.Owners
+			for _, line := range lines[2:] {
+				objects, want, _ := strings.Cut(strings.TrimSpace(line), " => ")
+				in, options := decodeInput(t, documentsOf(t, objects))
+				addWebServices(in)
+				if !strings.Contains(objects, "lostCheckpoints") {
+					in.Owners = owners
+				}
+
+				result := decide(t, in, options)
+				if got := receiverOf(result, host); got != want {
+					t.Fatalf("the request goes to %s, want:%s", got, line)
+				}
+				owners, _ = recordedOwners(EncodeOutcomes(result, StoredTemplate{}))
+			}
+		})
+	}
+}
+
+// documentsOf expands one line of a history. An object keeps its name if its host is edited.
+func documentsOf(t *testing.T, objects string) (documents []string) {
+	const (
+		gateway = "{kind: Gateway, metadata: {namespace: edge, name: public}, spec: {gatewayClassName: holdfast, " +
+			"allowedListeners: {namespaces: {from: All}}, listeners: [{name: http, protocol: HTTP, port: 80, %s" + fromAll + "}]}}"
+		ingress = "{kind: Ingress, metadata: {%s}, spec: {rules: [{host: '%s', http: {paths: [{path: /}]}}]}}"
+		route   = "{kind: HTTPRoute, metadata: {%s}, spec: {parentRefs: [{%s}], hostnames: [%s], rules: [{%sbackendRefs: [{name: web, port: 80}]}]}}"
+		set     = "{kind: ListenerSet, metadata: {%s}, spec: {parentRef: {%s}, listeners: [{name: l, protocol: HTTP, port: 80, hostname: '%s'}]}}"
+		parent  = "namespace: edge, name: public"
+	)
+	var tenants, listener string
+	hasGateway := true
+	seen := map[string]int{}
+	for object := range strings.SplitSeq(objects, ", ") {
+		kind, rest, _ := strings.Cut(object, " ")
+		words := append(strings.Fields(rest), "", "", "")
+		namespace, host, uid := words[0], words[1], cmp.Or(words[2], "first")
+		seen[kind+namespace]++
+		name := fmt.Sprint(strings.ToLower(strings.TrimPrefix(kind, "held")), seen[kind+namespace])
+		meta := fmt.Sprintf("namespace: %s, name: %s, uid: %s", namespace, name, uid)
+		hostnames := strings.TrimPrefix("'"+host+"'", "''")
+
+		add := func(format string, args ...any) { documents = append(documents, fmt.Sprintf(format, args...)) }
+		switch kind {
+		case "nothing", "lostCheckpoints":
+		case "noGateway":
+			hasGateway = false
+		case "tenants":
+			tenants = rest
+		case "listener":
+			listener = "hostname: '" + rest + "', "
+		case "deletingNamespace":
+			add("{kind: Namespace, metadata: {name: %s, deletionTimestamp: '2026-01-05T00:00:00Z'}}", namespace)
+		case "Ingress":
+			add(ingress, meta, host)
+		case "heldIngress":
+			add(ingress, meta+", labels: {state: held}", host)
+		case "redirectingIngress":
+			add(ingress, meta+", annotations: {nginx.ingress.kubernetes.io/from-to-www-redirect: 'true'}", host)
+		case "HTTPRoute":
+			add(route, meta, parent, hostnames, "")
+		case "routeOfMissingSet":
+			add(route, meta, "kind: ListenerSet, namespace: old, name: absent", hostnames, "")
+		case "solver":
+			add(route, meta, parent, hostnames, "matches: [{path: {type: Exact, value: /.well-known/acme-challenge/x}}], ")
+		case "ListenerSet":
+			add(set, meta, parent, host)
+		default:
+			t.Fatalf("unknown object %q", object)
+		}
+	}
+
+	if hasGateway {
+		documents = append(documents, fmt.Sprintf(gateway, listener))
+	}
+	return append(documents, "{kind: Options, gatewayAPI: {class: holdfast}, tenants: {"+tenants+"}}")
+}
+
+// receiverOf returns the namespaces that have a route in the first site that gets the requests for a host, or "404".
+func receiverOf(r *Result, host string) string {
+	hosts := r.objects.Hosts
+	owner := hosts.OwnerOf(host).Namespace
+	first := hosts.SiteFor(hosts.SiteOf(model.HTTP, host))
+	for _, site := range append([]*model.Site{first}, hosts.Broader(first.Name)...) {
+		var namespaces []string
+		for _, route := range site.Routes {
+			isReachable := site == first || owner == "" || owner == route.From.Namespace
+			if route.Path.Kind != model.Exact && isReachable {
+				namespaces = append(namespaces, route.From.Namespace)
+			}
+		}
+
+		if len(namespaces) > 0 {
+			return strings.Join(slices.Compact(namespaces), "+")
+		}
+	}
+	return "404"
+}
