@@ -263,6 +263,21 @@ func TestPreview_PrintedValuesAdmitRefusedIngresses(t *testing.T) {
 	}
 }
 
+func TestPreview_PrintedValuesKeepWildcardAboveForeignHost(t *testing.T) {
+	objects := nginxIngress("a/a", "*.x.example/") + nginxIngress("b/b", "shop.x.example/")
+	got, report := previewSummary(t, objects, "-f", "-")
+	if !strings.HasPrefix(got, "1 a=differs HostTaken") {
+		t.Errorf("result = %q, want only the wildcard to differ", got)
+	}
+
+	_, printed, _ := runPlugin(t, objects, "kubectl-retained", "preview", "-f", "-", "-o", "values")
+	values := t.TempDir() + "/values.yaml"
+	write(t, values, printed)
+	if got, _ := previewSummary(t, objects, "-f", "-", "--values", values); got != "0 a=works b=works" {
+		t.Errorf("result with the suggested %+v = %q, want both to work", report.SuggestedSettings, got)
+	}
+}
+
 func TestPreview_CarriesConfigMapOver(t *testing.T) {
 	objects := plainIngress + "---\n{apiVersion: v1, kind: ConfigMap, metadata: {namespace: old, name: headers}, data: {X-Token: hunter2}}\n" +
 		nginxConfigMap(`whitelist-source-range: 10.0.0.0/8, block-cidrs: 10.0.0.1, proxy-body-size: 1k, limit-req-status-code: '429', worker-processes: '2',

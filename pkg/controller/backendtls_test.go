@@ -126,6 +126,18 @@ func TestBackendTLS_FollowsPolicyAndCA(t *testing.T) {
 	})
 }
 
+func TestBackendTLS_OneMissingCAOfTwo(t *testing.T) {
+	runGateways(t, func(_ *testing.T, s *tenants) {
+		s.putCA("shop/ca", 1)
+		spec := strings.Replace(tlsPolicySpec("ConfigMap/ca"), "Refs: [{group: '', kind: ConfigMap", "Refs: [{group: '', kind: Secret, name: absent}, {group: '', kind: ConfigMap", 1)
+		s.putYAML("BackendTLSPolicy", "shop/web", "spec: {"+spec+"}")
+		s.restart()
+
+		s.expectUnreachable(promptly, "shop")
+		s.expectPolicyStatus("shop", "public Accepted=Accepted", "public ResolvedRefs=InvalidCACertificateRef")
+	})
+}
+
 func TestBackendTLS_SwitchToAnotherCAHasNoGap(t *testing.T) {
 	runGateways(t, func(_ *testing.T, s *tenants) {
 		s.putCA("shop/ca", 1)

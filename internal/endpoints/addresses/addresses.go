@@ -68,9 +68,11 @@ func resolveSlices(
 			}
 
 			at := netip.AddrPortFrom(address.Unmap(), number)
+			// The API's default for serving is true. As in kube-proxy, that does not override a lone "ready: false".
+			isTerminating := ptr.Deref(e.Conditions.Terminating, false)
 			if ptr.Deref(e.Conditions.Ready, true) {
 				ready = append(ready, at)
-			} else if ptr.Deref(e.Conditions.Serving, false) {
+			} else if ptr.Deref(e.Conditions.Serving, isTerminating) {
 				serving = append(serving, at)
 			}
 		}

@@ -39,7 +39,7 @@ type tlsPolicy struct {
 	*BackendTLSPolicy
 	// ports are the targets of the rendered and the held revision, except for the Services that waive the policy.
 	ports []servicePort
-	// verification is nil unless err is. reason is then that of the condition Accepted.
+	// verification is nil unless err is. reason is then that of the condition Accepted, or empty if that stays true.
 	verification *model.Verification
 	err          error
 	reason       v1.PolicyConditionReason
@@ -114,6 +114,9 @@ func (b *BackendTLS) evaluate(p *tlsPolicy, index *secrets.Index) {
 	cas, reason, err := p.readCAs(index)
 	if err != nil {
 		p.refuseCAs(reason, err)
+	}
+	if err != nil && len(cas) > 0 {
+		p.reason = "" // the standard accepts a policy that has one valid CA, although its requests must fail
 	}
 	if err := p.validate(); err != nil {
 		p.refuse(v1.PolicyReasonInvalid, err)
@@ -191,6 +194,18 @@ func (b *BackendTLS) exists(port servicePort) bool {
 	return port.name == "" || slices.ContainsFunc(revisions[0].Spec.Ports, func(p corev1.ServicePort) bool { return p.Name == port.name })
 }
 
+// protocols returns those of the ports that a target names. A Service without ports has TCP.
+func (b *BackendTLS) protocols(port servicePort) (hasTCP, hasOther bool) {
+	for _, p := range b.services[port.service][0].Spec.Ports {
+		if port.name == "" || p.Name == port.name {
+			isTCP := cmp.Or(p.Protocol, corev1.ProtocolTCP) == corev1.ProtocolTCP
+			hasTCP = hasTCP || isTCP
+			hasOther = hasOther || !isTCP
+		}
+	}
+	return hasTCP || !hasOther, hasOther
+}
+
 // Of returns how the pods behind a port of a Service are verified, or nil if no policy applies. After an error, the port
 // must get no requests.
 func (b *BackendTLS) Of(service model.Object, portName string) (*model.Verification, error) {
@@ -217,7 +232,9 @@ func (b *BackendTLS) statuses() (all []ObjectStatus) {
 		faults := map[model.Object]fault{}
 		for _, port := range p.ports {
 			for gateway := range gatewaysOf[port.service] {
-				faults[gateway] = cmp.Or(faults[gateway], b.faultAt(p, port))
+				if found := b.faultAt(p, port); !faults[gateway].exists() {
+					faults[gateway] = cmp.Or(found, faults[gateway])
+				}
 			}
 		}
 
@@ -238,7 +255,7 @@ func (b *BackendTLS) statuses() (all []ObjectStatus) {
 	return all
 }
 
-// faultAt says why a policy does not verify one of its targets.
+// faultAt says why a policy does not verify one of its targets. A warning has only a message.
 func (b *BackendTLS) faultAt(p *tlsPolicy, port servicePort) fault {
 	switch winner := b.winners[port]; {
 	case winner != p:
@@ -251,6 +268,13 @@ func (b *BackendTLS) faultAt(p *tlsPolicy, port servicePort) fault {
 	case !b.exists(port):
 		return newFault(v1.PolicyReasonTargetNotFound, "%s has no port named %s, so its ports without a policy respond with 500; "+
 			"correct the sectionName in spec.targetRefs", port.service, model.Quote(port.name))
+	}
+
+	switch hasTCP, hasOther := b.protocols(port); {
+	case !hasTCP:
+		return newFault(v1.PolicyReasonInvalid, "the target in %s is no TCP port; correct spec.targetRefs", port.service)
+	case hasOther:
+		return fault{message: "the policy applies only to the TCP ports of " + port.service.String()}
 	}
 	return fault{}
 }

@@ -1,6 +1,7 @@
 package gateway
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -108,24 +109,19 @@ func (p *BackendTLSPolicy) validate() error {
 	return nil
 }
 
-// readCAs returns the CAs that the policy names. If there is an error, reason is that of the condition ResolvedRefs.
-func (p *BackendTLSPolicy) readCAs(index *secrets.Index) (all []*secrets.BackendCA, reason v1.PolicyConditionReason, _ error) {
-	const invalidRef = v1.BackendTLSPolicyReasonInvalidCACertificateRef
+// readCAs returns the valid CAs that the policy names, and the first error. reason is then that of the condition ResolvedRefs.
+func (p *BackendTLSPolicy) readCAs(index *secrets.Index) (all []*secrets.BackendCA, reason v1.PolicyConditionReason, first error) {
 	for at, ref := range p.Spec.Validation.CACertificateRefs {
-		if !hasCAKind(ref) {
-			return nil, v1.BackendTLSPolicyReasonInvalidKind,
-				model.Errorf("%s[%d] has an unsupported group or kind; use a ConfigMap or a Secret", caRefsField, at)
+		ca, refusal, err := p.readCA(index, ref, fmt.Sprintf("%s[%d]", caRefsField, at))
+		if err == nil {
+			all = append(all, ca)
+		} else if first == nil {
+			reason = refusal
+			first = err
 		}
-		if !parse.IsValidName(p.sourceOf(ref)) {
-			return nil, invalidRef, model.Errorf("%s[%d] has an invalid name; correct it", caRefsField, at)
-		}
-
-		ca, err := index.BackendCA(p.sourceOf(ref))
-		if err != nil {
-			return nil, invalidRef, model.Errorf("%s[%d]: %v", caRefsField, at, err)
-		}
-
-		all = append(all, ca)
+	}
+	if first != nil {
+		return all, reason, first
 	}
 
 	if len(all) > 0 && !slices.ContainsFunc(all, func(ca *secrets.BackendCA) bool { return ca.HasRoot }) {
@@ -134,4 +130,22 @@ func (p *BackendTLSPolicy) readCAs(index *secrets.Index) (all []*secrets.Backend
 	return all, "", nil
 }
 
-const caRefsField = "spec.validation.caCertificateRefs"
+func (p *BackendTLSPolicy) readCA(index *secrets.Index, ref v1.LocalObjectReference, field string) (*secrets.BackendCA, v1.PolicyConditionReason, error) {
+	if !hasCAKind(ref) {
+		return nil, v1.BackendTLSPolicyReasonInvalidKind, model.Errorf("%s has an unsupported group or kind; use a ConfigMap or a Secret", field)
+	}
+	if !parse.IsValidName(p.sourceOf(ref)) {
+		return nil, invalidRef, model.Errorf("%s has an invalid name; correct it", field)
+	}
+
+	ca, err := index.BackendCA(p.sourceOf(ref))
+	if err != nil {
+		return nil, invalidRef, model.Errorf("%s: %v", field, err)
+	}
+	return ca, "", nil
+}
+
+const (
+	caRefsField = "spec.validation.caCertificateRefs"
+	invalidRef  = v1.BackendTLSPolicyReasonInvalidCACertificateRef
+)

@@ -11,7 +11,8 @@ spec:
   listeners:
   - {name: http, protocol: HTTP, port: 80, allowedRoutes: {namespaces: {from: All}}}
   - {name: tls, protocol: TLS, port: 443, hostname: "*.x.org", tls: {mode: Passthrough}, allowedRoutes: {namespaces: {from: All}}}
-  - {name: conflict, protocol: HTTPS, port: 443, hostname: "*.x.org"}
+  - {name: both-tls, protocol: TLS, port: 443, hostname: both.org, tls: {mode: Passthrough}}
+  - {name: both-https, protocol: HTTPS, port: 443, hostname: both.org}
   - {name: own, protocol: TLS, port: 443, hostname: own.x.org, tls: {mode: Passthrough}, allowedRoutes: {kinds: [{kind: TLSRoute}, {kind: HTTPRoute}]}}
   - {name: terminate, protocol: TLS, port: 8443, hostname: terminate.org, tls: {mode: Terminate}}
   - {name: port, protocol: TLS, port: 9093, hostname: port.org, tls: {mode: Passthrough}}
@@ -22,6 +23,14 @@ metadata: {namespace: edge, name: more}
 spec:
   parentRef: {name: public}
   listeners: [{name: tls, protocol: TLS, port: 443, hostname: set.org, tls: {mode: Passthrough}, allowedRoutes: {namespaces: {from: All}}}]
+---
+kind: ListenerSet
+metadata: {namespace: edge, name: conflict}
+spec: {parentRef: {name: public}, listeners: [{name: https, protocol: HTTPS, port: 443, hostname: "*.x.org"}]}
+---
+kind: TLSRoute
+metadata: {namespace: edge, name: terminated}
+spec: {parentRefs: [{name: public, sectionName: both-https}], hostnames: [both.org], rules: [{backendRefs: [{name: web, port: 80}]}]}
 ---
 # A tenant cannot pass a host through on its own, but can decrypt its own host.
 kind: ListenerSet

@@ -36,3 +36,23 @@ func TestResolve_RenamedPort(t *testing.T) {
 		}
 	}
 }
+
+func TestResolve_EndpointWithoutServing(t *testing.T) {
+	service := &corev1.Service{Spec: corev1.ServiceSpec{Ports: []corev1.ServicePort{{Port: 80}}}}
+	for _, tc := range []struct {
+		name       string
+		conditions discoveryv1.EndpointConditions
+		want       int
+	}{
+		{"terminating", discoveryv1.EndpointConditions{Ready: new(false), Terminating: new(true)}, 1},
+		{"only not ready", discoveryv1.EndpointConditions{Ready: new(false)}, 0},
+	} {
+		slice := &discoveryv1.EndpointSlice{
+			Ports:     []discoveryv1.EndpointPort{{Name: new(""), Port: new(int32(8080))}},
+			Endpoints: []discoveryv1.Endpoint{{Addresses: []string{"192.0.2.1"}, Conditions: tc.conditions}},
+		}
+		if got := Resolve(endpoints.Key{Port: "80"}, service, []*discoveryv1.EndpointSlice{slice}, nil); len(got.Ready) != tc.want {
+			t.Errorf("%s: got %+v, want %d servers", tc.name, got, tc.want)
+		}
+	}
+}
