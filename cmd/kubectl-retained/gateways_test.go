@@ -45,6 +45,8 @@ func TestDiffManifests_GatewayAPI(t *testing.T) {
 		"GRPCRoute":         {site, edited("HTTPRoute", "GRPCRoute"), 1, "HTTPRoutes: 1, GRPCRoutes: 1"},
 		"deep host":         {site, edited("a.x.example", "b.a.x.example"), 1, "certificate: (none) -> Secret edge/tls"},
 		"removed password":  {site, edited("nginx.ingress.kubernetes.io/auth", "note"), 1, "HTTPRoute a/site: Authenticated (BasicAuth) -> Public"},
+		"attached again":    {edited("name: public}]", "name: typo}]"), edited("nginx.ingress.kubernetes.io/auth", "note"), 1, "HTTPRoute a/site: Authenticated (BasicAuth) -> Public"},
+		"admitted again":    {edited("from: Selector", "from: Same"), edited("nginx.ingress.kubernetes.io/auth", "note"), 1, "HTTPRoute a/site: Authenticated (BasicAuth) -> Public"},
 		"match":             {site, edited("rules: [{", "rules: [{matches: [{headers: [{name: key, value: hunter2}]}], "), 1, "header key"},
 		"changed label":     {site, edited("team: 'x'", "team: z"), 1, detached + "http://a.x.example\n"},
 		"mistyped hostname": {site, edited("*.x.example", "*.y.example"), 1, detached + "https://a.x.example\n"},

@@ -41,11 +41,13 @@ maps:
   subjects.map:
     template: |
       {{ (ingress).Map "subjects" }}
+  # The protected expressions and conditions that no other route may pass on to their Service.
+  holdfast.protected-matches.map: {template: "{{ (ingress).Map `protected-matches` }}\n"}
   # Hosts that ask for TLS.
   tls.map:
     template: |
-      {{- /* The value tells package access whether a host that moves to a Gateway has a redirect to lose. */}}
-      {{- $redirects := " yes" }}{{ if and .ingress.gatewayAPI (ingress).Defaults.AllowHTTP }}{{ $redirects = " no" }}{{ end }}
+      {{- /* The value tells package access whether a host has a redirect to lose. */}}
+      {{- $redirects := " yes" }}{{ if (ingress).Defaults.AllowHTTP }}{{ $redirects = " no" }}{{ end }}
       {{- with (ingress).Secure }}{{ join (print $redirects "\n") . }}{{ $redirects }}{{ end }}
 files:
   # The message with which HAProxy asks holdfast-auth about a request.

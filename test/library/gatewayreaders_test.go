@@ -74,6 +74,8 @@ func TestGateway_Weakenings(t *testing.T) {
 		"HTTP was allowed":        {[]string{strings.Replace(ingress, "proxy-body-size: 1m", "ssl-redirect: 'false'", 1), site}, ""},
 		"redirect by annotation":  {[]string{ingress, annotate(site, "force-ssl-redirect: 'true'"), site}, "step 2: httproute:site HTTPSRedirectRemoved"},
 		"redirect is overridden":  {[]string{onSection("https", site) + redirect, site + redirect}, "step 1: httproute:site HTTPSRedirectRemoved"},
+		"attached again":          {[]string{admin, strings.Replace(admin, "name: public", "name: typo", 1), open("admin", host, forPath("/admin"))}, "step 2: httproute:admin AuthenticationRemoved"},
+		"moved while detached":    {[]string{admin, onSection("typo", admin), onSection("typo", open("admin", host, "")), open("admin", "b.x.org", "")}, "step 3: httproute:admin AuthenticationRemoved"},
 		"new site":                {[]string{redirect, site + redirect}, ""},
 		"one scheme":              {[]string{site + admin, site + onSection("https", admin)}, lostPassword},
 		"falls to a wildcard":     {[]string{wildcard + admin, wildcard}, lostPassword},
@@ -101,6 +103,24 @@ func TestGateway_Weakenings(t *testing.T) {
 	renderStep = gatewayRenderer(t, "defaults: {annotations: {ssl-redirect: 'false'}}")
 	if got := weakeningsOf([]rows.Maps{renderStep(ingress).Plan.Maps, renderStep(site).Plan.Maps}, true); got != nil {
 		t.Errorf("the fleet had no redirect to lose, but got %q", got)
+	}
+}
+
+func TestGateway_WeakeningsOfLockedRedirect(t *testing.T) {
+	certificate, key := rendertest.KeyPair(t, hostA)
+	gateway := gatewayYAML(httpListener, strings.Replace(httpsListener, "name: https", "name: https, hostname: "+hostA, 1))
+	edit := withGatewayAPI(t, "defaults: {locked: [ssl-redirect], annotations: {ssl-redirect: 'true'}}")
+	render := func(route string) rows.Maps {
+		return renderEdited(t, edit, gateway+namedServiceYAML("web")+route, rendertest.TLSSecret("edge", "tls", certificate, key)).Plan.Maps
+	}
+
+	for _, hostname := range []string{hostA, "*.x.org", ""} {
+		route := httpRouteYAML(2, "shop/site", hostname, toWeb)
+		both := render(route)
+		got := strings.Join(weakeningsOf([]rows.Maps{both, render(onSection("http", route)), both}, true), "; ")
+		if want := "step 1: httproute:site HTTPSRedirectRemoved"; got != want {
+			t.Errorf("hostname %q: got %q, want %q", hostname, got, want)
+		}
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"net/http"
+	"net/url"
 	"regexp"
 	"slices"
 	"strings"
@@ -244,16 +245,17 @@ func (c refCluster) candidates(r *http.Request) (all []refCandidate) {
 	return all
 }
 
-// isTwinOf reports whether an HTTPRoute has the same match as a GRPCRoute. For a wildcard, they must also share their namespace.
-func (c refCandidate) isTwinOf(grpc refCandidate) bool {
+// isTwinOf reports whether a route of the other kind has the same match, and a hostname that is not more specific. For a
+// wildcard, they must also share their namespace.
+func (c refCandidate) isTwinOf(first refCandidate) bool {
 	key := func(m refMatch) string {
 		if !m.exact {
 			m.path = strings.TrimSuffix(m.path, "/")
 		}
 		return fmt.Sprint(m)
 	}
-	competes := c.hostname == grpc.hostname && (c.route.namespace == grpc.route.namespace || !strings.HasPrefix(cmp.Or(c.narrower, "*"), "*"))
-	return c.route.kind == "HTTPRoute" && grpc.route.kind == "GRPCRoute" && competes && key(c.match) == key(grpc.match)
+	competes := c.route.namespace == first.route.namespace || !strings.HasPrefix(cmp.Or(first.narrower, "*"), "*")
+	return c.route.kind != first.route.kind && specificity(c.hostname) <= specificity(first.hostname) && competes && key(c.match) == key(first.match)
 }
 
 // anyResponse is expected if several namespaces compete with expressions. Other tests check that order.
@@ -270,6 +272,17 @@ func (c refCandidate) isShared(all []refCandidate) bool {
 	return len(namespaces) > 1
 }
 
+// isHidden reports whether a more specific hostname would get the requests that first leaves to its twin c.
+func (c refCandidate) isHidden(all []refCandidate, first refCandidate) bool {
+	return slices.ContainsFunc(all, func(other refCandidate) bool {
+		m := other.match
+		isBetween := specificity(c.hostname) < specificity(other.hostname) && specificity(other.hostname) <= specificity(first.hostname)
+		hasPath := !m.regex && m.holds(&http.Request{URL: &url.URL{Path: first.match.path}}) && (!m.exact || first.match.exact)
+		isFirst := other.hostname == first.hostname && other.route.kind == first.route.kind && c.isTwinOf(other)
+		return isBetween && hasPath && m.method+m.rpc == "" && !isFirst
+	})
+}
+
 var grpcContentType = regexp.MustCompile(`^application/grpc($|[+;])`)
 
 // respond returns the expected result of matchingPod.send.
@@ -282,11 +295,17 @@ func (c refCluster) respond(r *http.Request) string {
 	}
 	for _, each := range candidates {
 		rank := each.match.rank(each.hostname)
-		if slices.ContainsFunc(candidates, func(other refCandidate) bool { return other.isTwinOf(each) }) {
-			if !grpcContentType.MatchString(r.Header.Get("Content-Type")) {
+		twins := slices.DeleteFunc(slices.Clone(candidates), func(other refCandidate) bool { return !other.isTwinOf(each) })
+		if len(twins) > 0 {
+			twin := slices.MaxFunc(twins, func(a, b refCandidate) int { return specificity(a.hostname) - specificity(b.hostname) })
+			isGRPC := each.route.kind == "GRPCRoute"
+			hasOwnType := grpcContentType.MatchString(r.Header.Get("Content-Type")) == isGRPC
+			if !hasOwnType && (isGRPC || twin.hostname != each.hostname) && !twin.isHidden(candidates, each) {
 				continue
 			}
-			rank = append(rank, 1)
+			if isGRPC && twin.hostname == each.hostname {
+				rank = append(rank, 1)
+			}
 		}
 
 		if each.match.holds(r) && slices.Compare(rank, best) > 0 {

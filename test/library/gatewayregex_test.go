@@ -366,33 +366,3 @@ func TestGateway_StatusNamesEveryClosedRule(t *testing.T) {
 		t.Errorf("the status is %s", got)
 	}
 }
-
-func TestGateway_GRPCRouteSharesMatchByContentType(t *testing.T) {
-	effort.SkipIfShort(t)
-	p := startMatchingPod(t)
-	route := func(kind string, day int, service string) string {
-		return strings.Replace(httpRouteYAML(day, "shop/site", hostA, "backendRefs: [{name: "+service+", port: 80}]"), "HTTPRoute", kind, 1)
-	}
-
-	for name, tc := range map[string]struct{ routes, grpc, others string }{
-		"older HTTPRoute":        {route("HTTPRoute", 1, "s0") + route("GRPCRoute", 2, "s1"), "200 shop/s1", "200 shop/s0"},
-		"older GRPCRoute":        {route("HTTPRoute", 2, "s0") + route("GRPCRoute", 1, "s1"), "200 shop/s1", "200 shop/s0"},
-		"alone":                  {route("GRPCRoute", 1, "s1"), "200 shop/s1", "200 shop/s1"},
-		"protected":              {route("HTTPRoute", 1, "s0") + annotate(route("GRPCRoute", 2, "s1"), officeOnly), "403", "200 shop/s0"},
-		"beside a rate limit":    {annotate(route("HTTPRoute", 1, "s0"), "limit-rps: '100'") + annotate(route("GRPCRoute", 2, "s0"), officeOnly), "403", "403"},
-		"protected, one Service": {route("HTTPRoute", 1, "s0") + annotate(route("GRPCRoute", 2, "s0"), officeOnly), "403", "403"},
-	} {
-		p.Deploy(p.outputOf(gatewayYAML(httpListener) + tc.routes))
-		for _, contentType := range append(refContentTypes, "") {
-			want := tc.others
-			if grpcContentType.MatchString(contentType) {
-				want = tc.grpc
-			}
-			r := p.newRequest("http", hostA, "/a/b")
-			r.Header.Set("Content-Type", contentType)
-			if got := p.send(r); got != want {
-				t.Errorf("%s: got %q for the content type %q, want %q", name, got, contentType, want)
-			}
-		}
-	}
-}

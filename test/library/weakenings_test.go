@@ -2,6 +2,7 @@ package library
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/inspect/access"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
+	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/rendertest"
@@ -205,5 +207,48 @@ func TestWeakenings_OpeningsCannotHide(t *testing.T) {
 				t.Errorf("%s (same leader: %t): weakenings (-want +got):\n%s", name, sameLeader, diff)
 			}
 		}
+	}
+}
+
+func TestWeakenings_LostRedirectToHTTPS(t *testing.T) {
+	const lost = "step 1: app HTTPSRedirectRemoved"
+	plain := func(host, annotations string) string { return accessYAML("app", host, "/", annotations) }
+	withTLS := func(ingress string) string {
+		return strings.Replace(ingress, "rules:", "tls: [{hosts: [app.example], secretName: tls}], rules:", 1) + withCertificate
+	}
+	const host, allowHTTP, force = "app.example", "ssl-redirect: 'false'", "force-ssl-redirect: 'true'"
+	secure := withTLS(plain(host, unprotected))
+
+	renderSteps := stepRenderer(t, "")
+	for name, tc := range map[string]struct {
+		steps []string
+		want  string
+	}{
+		"annotation":          {[]string{secure, withTLS(plain(host, allowHTTP))}, lost},
+		"no TLS":              {[]string{secure, plain(host, unprotected)}, lost},
+		"with an allow list":  {[]string{withTLS(plain(host, fromOffice)), plain(host, fromOffice)}, lost},
+		"no longer forced":    {[]string{plain(host, force), plain(host, unprotected)}, lost},
+		"path of another one": {[]string{secure, secure + accessYAML("other", host, "/x", allowHTTP)}, lost},
+		"below a wildcard":    {[]string{withTLS(plain("*.example", unprotected)), withTLS(plain("*.example", allowHTTP))}, lost},
+		"recreated":           {[]string{secure, "", plain(host, unprotected)}, "step 2: app HTTPSRedirectRemoved"},
+		"forced instead":      {[]string{secure, plain(host, force), secure}, ""},
+		"added and deleted":   {[]string{plain(host, unprotected), secure, "", secure}, ""},
+		"never redirected":    {[]string{withTLS(plain(host, allowHTTP)), plain(host, unprotected)}, ""},
+	} {
+		if got := strings.Join(weakeningsOf(renderSteps(tc.steps...), true), "; "); got != tc.want {
+			t.Errorf("%s: got %q, want %q", name, got, tc.want)
+		}
+	}
+
+	byDefault := stepRenderer(t, "annotations: {"+allowHTTP+"}")(secure)[0]
+	if got := access.Compare(renderSteps(secure)[0], byDefault, nil).Weakened; len(got) != 1 || !got[0].ByDefaults {
+		t.Errorf("changed default: got %+v, want one weakening by the defaults", got)
+	}
+
+	// Release 0.1.0 wrote "yes" despite that default.
+	released := maps.Clone(byDefault)
+	released["maps/tls.map"] = plan.Map{Path: "maps/tls.map", Entries: []plan.MapEntry{{Key: host, Value: "yes"}}}
+	if got := weakeningsOf([]rows.Maps{released, byDefault}, true); got != nil {
+		t.Errorf("upgrade: got %q, want none", got)
 	}
 }

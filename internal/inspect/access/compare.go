@@ -11,6 +11,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
+	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 )
 
 // Two outputs are compared by routing sample paths through both. Regular expressions are not run, so a path has a list
@@ -120,6 +121,10 @@ func Compare(before, after rows.Maps, removed []Removed) Difference {
 	isWanted := relevantHosts(changed, removed)
 	from := newTable(before, isWanted)
 	to := newTable(after, isWanted)
+	if from.defaultsRevision == to.defaultsRevision {
+		from.checks.InheritAllowHTTP(after)
+	}
+
 	c := newComparison(from.withoutChallenges(from.sites), to.withoutChallenges(to.sites))
 
 	// 1. Compare the paths in removed with the routes that serve them now.
@@ -213,9 +218,14 @@ func (c *comparison) compareHost(host string) bool {
 	before := c.before.site(host)
 	after := c.after.site(host)
 	sites := c.before.withTables(before)
-	mayLoseRedirect := !before.IsGatewayHost() && after.IsGatewayHost()
+	mayLoseRedirect := c.mayLoseRedirect(host)
 	if !mayLoseRedirect && !slices.ContainsFunc(sites, c.before.hasProtection) {
 		return true
+	}
+
+	schemes := schemesOf(before, after)
+	if mayLoseRedirect && !after.IsGatewayHost() {
+		schemes = append(schemes, model.HTTP)
 	}
 
 	sites = append(sites, c.after.withTables(after)...)
@@ -242,7 +252,7 @@ func (c *comparison) compareHost(host string) bool {
 		// The samples for /app/ are /app, /app/, and a path below it that has no route of its own.
 		for _, path := range []string{cmp.Or(strings.TrimSuffix(start, "/"), "/"), start, start + unroutedSuffix} {
 			c.takeSteps(expressions)
-			for _, scheme := range schemesOf(before, after) {
+			for _, scheme := range schemes {
 				c.comparePath(scheme, host, path, longer)
 			}
 		}
@@ -461,8 +471,10 @@ func swapCase(r rune) rune {
 
 // limitRemoved keeps the newest entries that fit into maxRemoved and maxAllRemoved.
 func limitRemoved(all []Removed) (kept []Removed) {
+	// Most sites have a redirect to HTTPS, so those are forgotten first.
+	redirects, others := sliceutil.Partition(all, func(r Removed) bool { return r.isPath() && r.routes[len(r.routes)-1].redirectsToHTTPS })
 	counts := map[string]int{}
-	for _, r := range slices.Backward(all) {
+	for _, r := range slices.Backward(append(redirects, others...)) {
 		counts[r.access.Namespace]++
 		if counts[r.access.Namespace] <= maxRemoved && len(kept) < maxAllRemoved {
 			kept = append(kept, r)

@@ -57,7 +57,9 @@ func (c *comparison) compareExposure(changed map[string]bool, removed []Removed)
 
 		isUnserved := current == nil || current.Level == None
 		if isUnserved {
-			if mustRemember(earlier, before, after) {
+			// A route of the Gateway API that has left the output may only be detached from its listeners.
+			_, isRoute := model.GatewayKind(baseline.object.Kind)
+			if isRoute && current == nil || mustRemember(earlier, before, after) {
 				c.Removed = append(c.Removed, baseline)
 			}
 

@@ -60,6 +60,9 @@ func (t *Table) routesByScheme(scheme, host, path string) (found []possibleRoute
 			if r.redirectsToHTTPS && scheme == model.HTTPS {
 				r = t.afterProxy(r)
 			}
+			if scheme == model.HTTP && t.checks.RedirectsHost(r.Object, host) {
+				r.redirectsToHTTPS = true
+			}
 
 			found = append(found, r)
 			if r.when == "" {
@@ -74,6 +77,19 @@ func (t *Table) routesByScheme(scheme, host, path string) (found []possibleRoute
 // TLS and the route does not opt out.
 func (t *Table) redirectsHTTP(s *rows.Site, host string, a *Access) bool {
 	return a.httpsOnly || (!a.allowsHTTP && t.checks.AsksForTLS(s, host))
+}
+
+// mayLoseRedirect reports whether some route of a host's Ingresses redirected to HTTPS, and not all requests do now.
+func (c *comparison) mayLoseRedirect(host string) bool {
+	hasRoute := func(t *Table, redirects bool) bool {
+		s := t.site(host)
+		return slices.ContainsFunc(s.Rows(), func(row rows.Row) bool { return t.redirectsHTTP(s, host, t.access(s, row.Route)) == redirects })
+	}
+
+	before := c.before.site(host)
+	after := c.after.site(host)
+	c.takeSteps(len(before.Exact) + len(before.Prefixes) + len(before.Scan))
+	return hasRoute(c.before, true) && (after.IsGatewayHost() || !c.after.checks.AsksForTLS(after, host) || hasRoute(c.after, false))
 }
 
 // afterProxy adjusts a route of an HTTP listener that redirects to HTTPS, for a request whose TLS a trusted proxy has ended.
@@ -192,7 +208,7 @@ func (c *comparison) compareEncryption(before possibleRoute, after *Access) bool
 	switch {
 	case !after.reachesPods():
 		return false
-	case before.requiresHTTPS():
+	case before.requiresHTTPS() && (!isDefaultBackend || before.Kind != model.KindIngress):
 		reason = "HTTPSRedirectRemoved"
 	case before.passesThrough() && !after.passesThrough() && !isDefaultBackend:
 		reason = "PassthroughRemoved"

@@ -188,7 +188,7 @@ func (t *Table) hasProtection(s *rows.Site) bool {
 	isProtected := func(value string) bool {
 		for c := range rows.Choices(value) {
 			a := t.access(s, c.Route)
-			mayRedirect := s.Name.Scheme == model.HTTP && (a.httpsOnly || a.Redirects)
+			mayRedirect := s.Name.Scheme == model.HTTP && (a.httpsOnly || a.Redirects || t.checks.RedirectsSomeHosts(a.Object))
 			if a.isProtected() || a.passesThrough() || a.verifiesBackend || mayRedirect {
 				return true
 			}

@@ -43,7 +43,7 @@ func httpMatch(given v1.HTTPRouteMatch) match {
 
 	for _, q := range given.QueryParams {
 		m.requireExact((*string)(q.Type))
-		conditions.Query = append(conditions.Query, model.Header{Name: escapeQuery(string(q.Name)), Value: escapeQuery(q.Value)})
+		conditions.Query = append(conditions.Query, model.Header{Name: decodeQuery(string(q.Name)), Value: decodeQuery(q.Value)})
 	}
 
 	m.setConditions(conditions)
@@ -135,10 +135,13 @@ func (m *match) setConditions(c model.Conditions) {
 	}
 }
 
-var queryEscapes = strings.NewReplacer("&", "%26", "%3F", "?")
+var escapedSpace = regexp.MustCompile(`%([01].|20|7F)`)
 
-// escapeQuery escapes only the characters that a client cannot send in a query parameter.
-func escapeQuery(text string) string { return queryEscapes.Replace(urlpath.Escape(text)) }
+// decodeQuery returns the form in which the Ingress library compares the name or the value of a query parameter. It is
+// decoded, except that "&" is escaped. Applications read "+" as a space, so "+" stands for spaces and control characters.
+func decodeQuery(text string) string {
+	return strings.ReplaceAll(urlpath.Decode(escapedSpace.ReplaceAllString(urlpath.Escape(text), "+")), "&", "%26")
+}
 
 var (
 	// forwardingHeader matches the names that the Ingress library removes from the requests of untrusted peers.

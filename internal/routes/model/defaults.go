@@ -11,7 +11,9 @@ type Defaults struct {
 	// BufferBody makes requests wait for their body, unless their route has Traffic.StreamBody.
 	BufferBody bool
 	// AllowHTTP turns off the redirect to HTTPS for the hosts that ask for TLS.
-	AllowHTTP                       bool
+	AllowHTTP bool
+	// RedirectsRoutes extends that redirect to the routes of the Gateway API that serve a host with both schemes.
+	RedirectsRoutes                 bool `json:",omitempty"`
 	RequestHeaders, ResponseHeaders DefaultHeaders
 }
 

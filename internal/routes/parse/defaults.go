@@ -150,6 +150,7 @@ func (d *Defaults) parseAnnotations(pages ErrorPages) error {
 	d.client = p.Client
 	d.Parsed.Revision = model.Digest(fmt.Sprintf("%q %q %q", all, d.Locked, d.ExemptPaths))
 	d.Parsed.AllowHTTP = a.redirects.allowHTTP
+	d.Parsed.RedirectsRoutes = a.redirects.redirectTLSHosts && slices.Contains(d.Locked, "ssl-redirect")
 	d.Parsed.BufferBody = a.delivery.buffers
 	d.Parsed.Route = model.Route{Access: model.Access{Sources: &a.sources, Limits: &a.limits}, Traffic: a.traffic}
 	return nil

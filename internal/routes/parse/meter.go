@@ -202,6 +202,14 @@ func (m *meter) addDraft(c *Draft, protected bool) {
 	keyBytes := len(c.Site.String()) + c.enclosingPatternBytes + len(pattern) + strings.Count(pattern, `\`)
 	m.addRows(maxRouteRows(c, protected), keyBytes+m.routeValueBytes+2*len(service))
 	m.addPathSettings(c)
+
+	if isMatch := c.Path.Expression != nil || c.Path.Conditions != nil; protected && isMatch {
+		// See model.ProtectedMatch. Its conditions are quoted three times, and JSON doubles their backslashes.
+		const fixedBytes, conditionBytes = 200, 200
+		conditions := min(2*model.MaxProtectedMatchBytes, c.Path.Conditions.Count()*conditionBytes+6*c.Path.Conditions.Bytes())
+		m.addRows(1, fixedBytes+2*keyBytes+m.routeValueBytes+conditions)
+		m.StoredBytes += (len(pattern) + c.Path.Conditions.Bytes()) / 4
+	}
 }
 
 func maxRouteRows(c *Draft, protected bool) int {

@@ -3,6 +3,7 @@ package parse
 import (
 	"encoding/json"
 	"fmt"
+	"strings"
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
@@ -95,6 +96,9 @@ func (m *meter) addFilters(c *Draft) {
 		m.PlanBytes += escapedBytes * len(text)
 		if c.hasFilters() {
 			m.PlanBytes += 4 * m.routeValueBytes
+		}
+		if t.Headers != nil {
+			m.StoredBytes += len(strings.Join(t.Headers.RemoveRequest, "")) // a second setting finds their other spellings
 		}
 	}
 

@@ -2,7 +2,9 @@ package resolve
 
 import (
 	"cmp"
+	"slices"
 
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/internal/routes/admit"
@@ -64,6 +66,35 @@ func (r *resolver) applyDefaults(route *model.Route, inherited parse.Inheritance
 		route.Traffic.HTTPSOnly = true // otherwise browsers would send the password over plain HTTP to get the redirect
 	}
 	return err
+}
+
+// lockedHTTPSListeners returns the sorted hostnames of the HTTPS listeners that serve a route, if ssl-redirect is locked.
+func (r *resolver) lockedHTTPSListeners(m *admit.Member) []string {
+	if !r.Options.Defaults.Parsed.RedirectsRoutes {
+		return nil
+	}
+
+	hostnames := sets.New[string]()
+	for _, draft := range m.Admitted {
+		if listener, found := r.Hosts.ListenerFor(model.HTTPS, draft.Site.Host); found && draft.Site.Scheme == model.HTTPS {
+			hostnames.Insert(listener.Host)
+		}
+	}
+	return sets.List(hostnames)
+}
+
+// redirectToHTTPS redirects a route of an HTTP listener for the hosts of the given HTTPS listeners.
+func (r *resolver) redirectToHTTPS(route *model.Route, httpsListeners []string) {
+	if len(httpsListeners) == 0 || route.Site.Scheme != model.HTTP || route.ServesChallenges() {
+		return
+	}
+
+	listener, _ := r.Hosts.ListenerFor(model.HTTPS, route.Site.Host)
+	if slices.Contains(httpsListeners, listener.Host) {
+		route.Traffic.HTTPSOnly = true
+	} else if route.Site.IsBroadTable() {
+		route.Traffic.HTTPSListeners = httpsListeners // only some of the wildcard's hosts have HTTPS
+	}
 }
 
 // inheritAuthentication adds the default authentication to a route's access, and decides how it combines with the allow list.

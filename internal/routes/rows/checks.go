@@ -51,6 +51,8 @@ type CheckReader struct {
 	byID map[string][]plan.MapEntry
 	// secure has the hosts that ask for TLS.
 	secure map[string]bool
+	// listeners has the hostnames of the HTTPS listeners.
+	listeners map[string]bool
 }
 
 // rowsOf returns the rows of an ID, with "ID|" removed from their keys. The first call builds the index.
@@ -139,6 +141,36 @@ func (r *CheckReader) AsksForTLS(s *Site, host string) bool {
 		}
 	}
 	return r.secure[host] || r.secure[s.Name.Host] || s.Name == model.AnySite && r.secure[model.WildcardOf(host)]
+}
+
+// InheritAllowHTTP takes from another output with the same defaults that they turn the redirect to HTTPS off. Release 0.1.0
+// recorded that only for fleets with the Gateway API.
+func (r *CheckReader) InheritAllowHTTP(other Maps) {
+	if entries := other[tlsMap].Entries; len(entries) > 0 && entries[0].Value == "no" {
+		r.secure = map[string]bool{}
+	}
+}
+
+// RedirectsSomeHosts reports whether an object has routes with model.Traffic.HTTPSListeners.
+func (r *CheckReader) RedirectsSomeHosts(o model.Object) bool {
+	return slices.ContainsFunc(r.rowsOf(listenersID(o)), func(row plan.MapEntry) bool { return strings.HasPrefix(row.Key, listenerSetting) })
+}
+
+// RedirectsHost reports whether the HTTPS listener of a host is among the model.Traffic.HTTPSListeners of an object.
+func (r *CheckReader) RedirectsHost(o model.Object, host string) bool {
+	if r.listeners == nil {
+		r.listeners = map[string]bool{}
+		for _, row := range r.Maps[ListenersMap].Entries {
+			r.listeners[ReadListener(row.Value).Hostname] = true
+		}
+	}
+
+	for _, hostname := range model.Covering(host) {
+		if r.listeners[hostname] {
+			return r.setting(listenersID(o), listenerSetting+hostname) != ""
+		}
+	}
+	return false
 }
 
 // RedirectsToHTTPS reports whether a table's route responds with a redirect to an HTTPS URL.

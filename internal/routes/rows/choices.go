@@ -111,8 +111,12 @@ var conditionKinds = strings.NewReplacer("@:method", "method", "@:rpc", "gRPC me
 
 // Names returns texts such as "method", "header x-beta" and "query debug". They are not validated.
 func (c Conditions) Names() (names []string) {
-	for encoded := range c.all {
+	for encoded, value := range c.all {
 		name, _ := url.PathUnescape(encoded) // a malformed name stays empty
+		if name == "@:grpc" && value == "" {
+			name = "no " + name
+		}
+
 		names = append(names, conditionKinds.Replace(name))
 	}
 	return names
@@ -126,6 +130,7 @@ var (
 	conditionsInMap = regexp.MustCompile(`( |` + lineBreak + `)((?:[@&]\S*?` + conditionEnd + `)+)`)
 	// conditionsInScan matches the conditions in the key of a row of TableScanMaps, its target, and the conditions after that.
 	conditionsInScan = regexp.MustCompile(`(\(\?#\))\S* ([^|\s]*)\S*`)
+	conditionsInKey  = regexp.MustCompile(regexp.QuoteMeta(conditionsMark) + `\S*`)
 	headerFilterRow  = regexp.MustCompile(`(?m)^(\S+/=\w+\|headers) .*`)
 )
 
@@ -141,6 +146,8 @@ func WithoutValues(file string, text []byte) string {
 			parts := conditionsInMap.FindStringSubmatch(match)
 			return fmt.Sprintf("%s(%s)", parts[1], Conditions(parts[2]))
 		})
+	case path.Base(protectedMatchesMap):
+		return conditionsInKey.ReplaceAllString(string(text), "")
 	case path.Base(SettingsMap):
 		return headerFilterRow.ReplaceAllString(string(text), "$1 "+Hidden)
 	}

@@ -425,6 +425,8 @@ func (d *describer) add(r *DescribedRoute, row plan.MapEntry) {
 	switch name {
 	case "regex":
 		return // Scans has the effect
+	case "spellings":
+		return // it follows from "headers"
 	case protectedTargets:
 		if _, rewrites := r.Settings[userName("rewrite")]; rewrites {
 			r.Settings[name] = Value{Hidden, model.Digest(r.Settings[name].Exact, row.Value)}

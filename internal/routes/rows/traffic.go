@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"net/netip"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -32,6 +33,10 @@ func (s *settings) addTraffic(t *model.Traffic) {
 	}
 	if t.StreamBody {
 		s.flags = append(s.flags, "stream-body")
+	}
+
+	for _, hostname := range t.HTTPSListeners {
+		s.addRow(listenersID(s.route.From.Object), listenerSetting+hostname, "redirect")
 	}
 
 	s.flagIf(t.BufferBody, "buffer-body")
@@ -101,7 +106,12 @@ func (s *settings) addNewPath(p *model.NewPath) {
 func (s *settings) addHeaders(h *model.Headers) {
 	var fields []string
 	count := 0
-	for _, names := range [][]string{h.RemoveRequest, h.Hide, h.RemoveResponse} {
+	removed := h.RemoveRequest
+	if s.route.Site.IsTable() {
+		removed = s.addSpellings(h)
+	}
+
+	for _, names := range [][]string{removed, h.Hide, h.RemoveResponse} {
 		var list []byte
 		for _, name := range names {
 			list = appendWithLength(list, name)
@@ -135,6 +145,38 @@ func (s *settings) addHeaders(h *model.Headers) {
 	s.flagIf(len(h.RemoveRequest) > 0 && !s.route.Site.IsTable(), "request-headers")
 	s.flagIf(h.PassAuthorization, "pass-authorization")
 	s.flagIf(hasVariables, "header-variables")
+}
+
+// listenerSetting precedes each of model.Traffic.HTTPSListeners in the name of a setting.
+const listenerSetting = "https:"
+
+// listenersID returns the ID for listenerSetting. A route without flags has no ID, so it consists of the fields of its row.
+func listenersID(o model.Object) string { return o.Namespace + "/" + o.RowName() }
+
+// headerPunctuation matches the characters of a header name that CGI, PHP or WSGI turn into underscores.
+var headerPunctuation = regexp.MustCompile(`[^a-z0-9]`)
+
+// addSpellings lets a filter that removes X-User remove X_User too. The setting has each name with dashes, and its length:
+// ";x-user=%06". It returns the names to remove as they are, which include X-User if the filter sets X_User.
+func (s *settings) addSpellings(h *model.Headers) (removed []string) {
+	removed = slices.Clone(h.RemoveRequest)
+	var spellings string
+	for _, name := range h.RemoveRequest {
+		dashed := headerPunctuation.ReplaceAllString(name, "-")
+		if strings.Contains(dashed, "-") {
+			spellings += fmt.Sprintf(";%s=%%%02X", dashed, len(name)) // a valid name is short enough for one byte
+		}
+
+		isSet := slices.ContainsFunc(h.AddRequest, func(added model.Header) bool { return added.Name == name })
+		if isSet && dashed != name {
+			removed = append(removed, dashed)
+		}
+	}
+
+	if spellings != "" {
+		s.setForPath("spellings", spellings)
+	}
+	return removed
 }
 
 // appendWithLength appends text after its length, which is a variable-length integer of HAProxy's peers protocol.

@@ -32,6 +32,8 @@ var pathLimits = []int{4096, 1024, 256}
 type Expression struct {
 	// Pattern is printed from the parsed source. It has no white space, and is safe to append to another pattern.
 	Pattern string
+	// LinePattern is Pattern for a text of several lines. It matches a newline only with a dot or a negated class.
+	LinePattern string
 	// Prefix is the common prefix of Starts, in lower case. Compare it with a path plus a final slash: /app$ matches
 	// /app, and its Prefix is /app/.
 	Prefix string
@@ -142,6 +144,14 @@ func newExpression(source string, tree *syntax.Regexp, exact bool) (*Expression,
 	e.Prefix = CleanPrefix(CommonPrefix(e.Starts))
 	if err := e.limitWork(tree); err != nil {
 		return nil, err
+	}
+
+	var line expressionPrinter
+	canMatch := removeNewlines(tree)
+	line.print(tree)
+	e.LinePattern = line.String()
+	if !canMatch || line.err != nil {
+		e.LinePattern = "(?!)" // no path has a newline
 	}
 	return e, nil
 }

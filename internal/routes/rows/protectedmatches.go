@@ -1,0 +1,98 @@
+package rows
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
+)
+
+// protectedMatchesMap has a regular expression for each model.ProtectedMatch. A guarded route refuses a request if one of
+// them matches this text, after which the description of the request follows for a Gateway's host:
+//
+//	NAMESPACE/SERVICE|SITE|ID OF THE ROUTE|PATH THAT THE SERVICE RECEIVES
+//	THE NEXT LINE WITH AN ARBITRARY END, OR NOTHING IF THE CLIENT HAS CHOSEN NO PART OF A NEW PATH
+//	THE START OF THE PATH THAT THE CLIENT CANNOT CHOOSE, WHICH IS ALL OF IT WITHOUT A REWRITE
+//
+// A row does not match if the other paths meet the match too, and so do the conditions as the router reads them. The
+// route's author has then made an exception. For example, the target /admin/$1 is one for /admin/.*, but /$1 is none for /[a-z]*$.
+const protectedMatchesMap = "maps/holdfast.protected-matches.map"
+
+// conditionsMark precedes the conditions in a key of protectedMatchesMap.
+const conditionsMark = "(?#when)"
+
+func (w *writer) addProtectedMatches(sites []*model.Site) {
+	keys := sets.New[string]()
+	for _, site := range sites {
+		for _, m := range site.ProtectedMatches {
+			keys.Insert(protectedMatchKey(site.Name, m))
+		}
+	}
+
+	for _, key := range sets.List(keys) {
+		w.add("protected-matches", key, "deny")
+	}
+}
+
+func protectedMatchKey(site model.SiteName, m model.ProtectedMatch) string {
+	host := urlpath.QuoteLiteral(site.Host)
+	if suffix, isWildcard := strings.CutPrefix(site.Host, "*"); isWildcard && site.IsTable() {
+		host = `[^|]*` + urlpath.QuoteLiteral(suffix)
+	}
+
+	// A route with the same protections has already checked the request.
+	checkedBy := urlpath.QuoteLiteral(sourceID(m.ProtectedBy))
+	switch {
+	case m.Closed:
+		checkedBy = "(?!)"
+	case m.Revision != "":
+		checkedBy = m.ProtectedBy.Namespace + `/[^|]*/` + m.Revision[:accessDigestBytes]
+	}
+
+	e := ExpressionOf(m.Path)
+	path := e.Pattern
+	if m.Path.Expression != nil {
+		path = e.LinePattern
+	}
+	if path = withinLine.Replace(path); e.MaxPathBytes > 0 {
+		// A path that is too long to evaluate counts as a match.
+		path = fmt.Sprintf("(?=%s).{%d}|(?!.{%[2]d})%s", urlpath.QuoteLiteral(e.Prefix), e.MaxPathBytes+1, path)
+	}
+
+	anyReading := anyReadingOf(m.Path.Conditions)
+	routersReading := patternOf(m.Path.Conditions)
+	if len(anyReading+routersReading) > model.MaxProtectedMatchBytes {
+		// Without its conditions, the row refuses all rewrites to the path.
+		anyReading = ""
+		routersReading = ""
+	}
+
+	// The namespace of the route precedes a Service of another namespace.
+	return fmt.Sprintf(`(*LF)(?m)\A(?:[^/|]*+/)?%s/%s\|%s\|(?!%s\|)[^|]*+\|(?=(?<path>(?i)%s)).*+\n%s(?=.*+\n%s)(?!(?=$|(?&path)).*+\n(?=(?&path))%s)`,
+		m.Service.Namespace, m.Service.Name, host, checkedBy, path, conditionsMark, anyReading, routersReading)
+}
+
+// quotedPunctuation matches the characters of a quoted header name that CGI, PHP or WSGI turn into underscores.
+var quotedPunctuation = regexp.MustCompile(`\\x..|\\?[^a-z0-9]`)
+
+// anyReadingOf is like patternOf, but also accepts a later occurrence of a name, and other punctuation in that of a header.
+func anyReadingOf(conditions *model.Conditions) (pattern string) {
+	for _, c := range conditionsOf(conditions) {
+		name := urlpath.QuoteLiteral(c.name)
+		value := urlpath.QuoteLiteral(c.value)
+		if c.mark == queryMark {
+			pattern += fmt.Sprintf(`(?=.*+\n.*+\n\r(?:.*&%s%s&|&.{%d}&))`, name, value, maxQueryBytes+1)
+			continue
+		}
+
+		if isPseudoHeader := strings.HasPrefix(c.name, ":"); !isPseudoHeader {
+			name = quotedPunctuation.ReplaceAllLiteralString(urlpath.QuoteLiteral(strings.TrimSuffix(c.name, ": ")), `[\W_]`) + `:\x20`
+		}
+		pattern += fmt.Sprintf(`(?=(?s:.*)\n%s%s\r)`, name, value)
+	}
+	return pattern
+}
