@@ -1,9 +1,12 @@
 package library
 
 import (
+	"fmt"
+	"io"
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 )
 
 func TestIngressLibrary_BodySizeLimitsContentLength(t *testing.T) {
@@ -70,12 +73,6 @@ func TestIngressLibrary_BodySizeLimitsContentLength(t *testing.T) {
 			afterHost: "Content-Length: 1025\r\nExpect: 100-continue",
 			want:      http.StatusRequestEntityTooLarge,
 		},
-		{
-			name:      "chunked body is not limited, as documented",
-			path:      "/small",
-			afterHost: "Transfer-Encoding: chunked\r\n\r\n800\r\n" + strings.Repeat("x", 0x800) + "\r\n0",
-			want:      http.StatusOK,
-		},
 	}
 	for _, tc := range rawRequests {
 		t.Run(tc.name, func(t *testing.T) {
@@ -88,4 +85,96 @@ func TestIngressLibrary_BodySizeLimitsContentLength(t *testing.T) {
 			}
 		})
 	}
+}
+
+// chunks encodes a part of a chunked body. A size of 0 ends the body.
+func chunks(sizes ...int) string {
+	var text strings.Builder
+	for _, size := range sizes {
+		fmt.Fprintf(&text, "%x\r\n%s\r\n", size, strings.Repeat("x", size))
+	}
+	return text.String()
+}
+
+func TestIngressLibrary_BodySizeLimitsReceivedPartOfOtherBodies(t *testing.T) {
+	const limit = "proxy-body-size: 1K"
+	objects := startApp(t, respondBeforeBody) +
+		annotatedYAML("/light", limit) +
+		annotatedYAML("/features", limit, "enable-cors: 'true'") +
+		annotatedYAML("/wait", limit, bufferRequests) +
+		annotatedYAML("/unlimited", bufferRequests)
+	plain := serveOnTCP(t, objects, unchanged)
+	buffering := serveOnTCP(t, objects, withDefaults(t, "annotations: {"+bufferRequests+"}"))
+
+	for _, tc := range []struct {
+		name, address, path string
+		// first is sent with the headers, and later after a pause.
+		first, later string
+		want         int
+	}{
+		{"at the limit", plain, "/light", chunks(1000, 24, 0), "", http.StatusOK},
+		{"over the limit", plain, "/light", chunks(1000, 25, 0), "", http.StatusRequestEntityTooLarge},
+		{"over the limit with other annotations", plain, "/features", chunks(2048, 0), "", http.StatusRequestEntityTooLarge},
+		{"announced chunk", plain, "/light", "100000\r\nx", "", http.StatusRequestEntityTooLarge},
+		{"stream does not wait", plain, "/light", chunks(1), "", http.StatusOK},
+		{"buffered, at the limit", plain, "/wait", chunks(1000), chunks(24, 0), http.StatusOK},
+		{"buffered, split within a chunk", plain, "/wait", chunks(1024)[:500], chunks(1024)[500:] + chunks(0), http.StatusOK},
+		{"buffered, over the limit", plain, "/wait", chunks(1000), chunks(25, 0), http.StatusRequestEntityTooLarge},
+		{"buffered, larger than the buffer", plain, "/wait", "", chunks(500, 40000, 0), http.StatusRequestEntityTooLarge},
+		{"buffered, without a limit", plain, "/unlimited", "", chunks(2048, 0), http.StatusOK},
+		{"buffered by default", buffering, "/light", "", chunks(2048, 0), http.StatusRequestEntityTooLarge},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			connection := startPost(t, tc.address, tc.path, "Transfer-Encoding: chunked\r\n\r\n"+tc.first)
+			if tc.later != "" {
+				if got := statusWithin(t, connection, 50*time.Millisecond); got != 0 {
+					t.Fatalf("got status %d before the body was complete", got)
+				}
+				fmt.Fprint(connection, tc.later)
+			}
+			if got := statusWithin(t, connection, 10*time.Second); got != tc.want {
+				t.Errorf("status = %d, want %d", got, tc.want)
+			}
+		})
+	}
+
+	t.Run("HTTP/2", func(t *testing.T) {
+		transport := &http.Transport{Protocols: new(http.Protocols)}
+		transport.Protocols.SetUnencryptedHTTP2(true)
+		defer transport.CloseIdleConnections()
+
+		// The requests share a connection, and must not be charged for each other.
+		for _, tc := range []struct{ bytes, want int }{{1024, http.StatusOK}, {1025, http.StatusRequestEntityTooLarge}, {1024, http.StatusOK}} {
+			withoutLength := io.NopCloser(strings.NewReader(strings.Repeat("x", tc.bytes)))
+			request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+plain+"/wait", withoutLength)
+			if err != nil {
+				t.Fatal(err)
+			}
+			request.Host = "shop.example"
+
+			response, err := transport.RoundTrip(request)
+			if err != nil {
+				t.Fatal(err)
+			}
+			_ = response.Body.Close()
+			if response.StatusCode != tc.want {
+				t.Errorf("%d bytes: status = %d, want %d", tc.bytes, response.StatusCode, tc.want)
+			}
+		}
+	})
+
+	t.Run("requests on one HTTP/1 connection are counted separately", func(t *testing.T) {
+		connection := dialTCP(t, "", plain)
+		defer connection.Close()
+		for _, rest := range []string{
+			"Transfer-Encoding: chunked\r\n\r\n" + chunks(1024, 0),
+			"Content-Length: 1024\r\n\r\n" + strings.Repeat("x", 1024),
+			"Transfer-Encoding: chunked\r\n\r\n" + chunks(1024, 0),
+		} {
+			fmt.Fprint(connection, "POST /wait HTTP/1.1\r\nHost: shop.example\r\n"+rest)
+			if got := statusWithin(t, connection, 10*time.Second); got != http.StatusOK {
+				t.Errorf("status = %d, want 200", got)
+			}
+		}
+	})
 }

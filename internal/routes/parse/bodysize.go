@@ -15,7 +15,8 @@ type bodySize struct {
 
 var bodySizeAnnotations = []annotation[bodySize]{{
 	keys: keys(ingressNginx, "proxy-body-size"), parse: parseBodySize,
-	description: "Responds with 413 if `Content-Length` exceeds this size, such as `512k`, `8m` or `1g`. **A chunked or HTTP/2 body without that header is not limited.** " +
+	description: "Responds with 413 if `Content-Length` exceeds this size, such as `512k`, `8m` or `1g`. " +
+		"**A chunked or HTTP/2 body without that header [can exceed it](http.md#request-bodies).** " +
 		"There is no limit by default, for `0`, or for an invalid value, which causes an event.",
 }}
 
