@@ -154,8 +154,6 @@ func (p *proxy) responses(hosts []string) map[string]string {
 			}
 			secure := tls.Client(connection, &tls.Config{
 				ServerName: host, InsecureSkipVerify: true, //nolint:gosec // the test compares the certificate itself
-				// Send all requests in one record. If more arrive after HAProxy has closed the connection, responses can be lost.
-				DynamicRecordSizingDisabled: true,
 				GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 					out["https://"+host+"/ asks for a client certificate"] = "yes"
 					return &tls.Certificate{}, nil
