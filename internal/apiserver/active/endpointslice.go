@@ -16,6 +16,7 @@ import (
 	"k8s.io/apimachinery/pkg/util/wait"
 	applydiscoveryv1 "k8s.io/client-go/applyconfigurations/discovery/v1"
 	applymetav1 "k8s.io/client-go/applyconfigurations/meta/v1"
+	"k8s.io/client-go/util/retry"
 	"k8s.io/klog/v2"
 	"k8s.io/utils/ptr"
 
@@ -132,7 +133,9 @@ func (r *Replica) HandOver(ctx context.Context) {
 	if r.currentRole() == roleStandby {
 		return
 	}
-	if err := r.lock.release(limited); err != nil {
+
+	// A slow renewal can still be stored after the elector has canceled it, and cause a conflict.
+	if err := retry.RetryOnConflict(retry.DefaultRetry, func() error { return r.lock.release(limited) }); err != nil {
 		// A successor can still take over when the Lease expires, which is within HandOverLimit.
 		utilruntime.HandleErrorWithContext(ctx, err, "Releasing the Lease failed")
 	}
@@ -156,7 +159,7 @@ func (r *Replica) HandOver(ctx context.Context) {
 
 // withdraw empties the EndpointSlice and the Endpoints if the slice still points to this replica.
 func (r *Replica) withdraw(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, RenewDeadline)
+	ctx, cancel := context.WithTimeout(ctx, withdrawTimeout)
 	defer cancel()
 	slice, err := r.Slices.Get(ctx, r.sliceName(), metav1.GetOptions{})
 	if err != nil {

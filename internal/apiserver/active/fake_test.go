@@ -47,6 +47,8 @@ type fakeCluster struct {
 	// saved is a backup of the Lease.
 	saved  *coordinationv1.Lease
 	writes int
+	// nextLeaseError fails the next write of the Lease.
+	nextLeaseError error
 	// addresses lists the addresses written to the EndpointSlice, in order.
 	addresses []string
 }
@@ -124,6 +126,8 @@ type link struct {
 	// If fails is set, requests fail without effect. If lost is set, they take effect but return
 	// an error.
 	fails, lost bool
+	// leaseDelay is how long a write of the Lease takes, as with a slow webhook. It must be set before the replica starts.
+	leaseDelay time.Duration
 	// beforeSliceWrite is called once, before the next EndpointSlice update.
 	beforeSliceWrite func()
 }
@@ -173,7 +177,20 @@ func (l leaseLink) Get(ctx context.Context, _ string, _ metav1.GetOptions) (foun
 }
 
 func (l leaseLink) Update(ctx context.Context, given *coordinationv1.Lease, _ metav1.UpdateOptions) (stored *coordinationv1.Lease, err error) {
+	if l.leaseDelay > 0 {
+		limited, cancel := context.WithTimeout(ctx, RenewDeadline) // the client's timeout
+		defer cancel()
+		select {
+		case <-time.After(l.leaseDelay + time.Millisecond):
+		case <-limited.Done():
+			return nil, limited.Err()
+		}
+	}
 	err = l.call(ctx, func(c *fakeCluster) error {
+		if err := c.nextLeaseError; err != nil {
+			c.nextLeaseError = nil
+			return err
+		}
 		before := c.lease
 		if before == nil { // like kube-apiserver, create a missing Lease on update
 			before = &coordinationv1.Lease{}

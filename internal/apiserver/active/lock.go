@@ -56,6 +56,8 @@ type lock struct {
 	// lease is the Lease as last read or written, and confirmed is the time of that request.
 	lease     *coordinationv1.Lease
 	confirmed time.Time
+	// written is when this replica last acquired or renewed the Lease.
+	written time.Time
 	// highestSeen is the highest version timestamp ever read. It survives the deletion of the
 	// Lease or its restore from a backup.
 	highestSeen int64
@@ -120,7 +122,13 @@ func lacksResourceVersion(err error) bool {
 }
 
 // Update stores the election record together with the version timestamp.
+//
+// The elector has one period for reads and renewals, so Update skips the renewals that are not due.
+// The leader still gives up before the Lease expires: renewPeriod + RenewDeadline < leaseDuration.
 func (l *lock) Update(ctx context.Context, next resourcelock.LeaderElectionRecord) error {
+	if l.leading && time.Since(l.written) < renewPeriod {
+		return nil
+	}
 	if err := l.checkHandOver(ctx); err != nil {
 		return err
 	}
@@ -128,8 +136,7 @@ func (l *lock) Update(ctx context.Context, next resourcelock.LeaderElectionRecor
 }
 
 // checkHandOver returns an error if this replica should not acquire a released Lease yet, because
-// it is still verifying checkpoints and the previous holder still serves. The previous holder stops
-// serving after HandOverLimit, so this replica stops waiting one lease duration earlier.
+// it is still verifying checkpoints and the previous holder still serves. It does so for at most verdictWait.
 func (l *lock) checkHandOver(ctx context.Context) error {
 	if l.leading || holder(l.lease) != "" {
 		return nil // a renewal, or the holder has failed
@@ -143,7 +150,7 @@ func (l *lock) checkHandOver(ctx context.Context) error {
 		l.releasedVersion = l.lease.ResourceVersion
 		l.releasedAt = time.Now()
 	}
-	if time.Since(l.releasedAt) >= l.HandOverLimit-leaseDuration {
+	if time.Since(l.releasedAt) >= verdictWait {
 		return nil
 	}
 
@@ -174,6 +181,7 @@ func (l *lock) write(ctx context.Context, changed *coordinationv1.Lease, next re
 
 	l.lease = stored
 	l.confirmed = time.Now()
+	l.written = l.confirmed
 	l.versions = versions
 	l.recorded = stamp
 	if !l.leading {

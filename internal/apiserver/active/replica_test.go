@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	coordinationv1 "k8s.io/api/coordination/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 )
@@ -17,6 +19,8 @@ const (
 	first, second = "10.0.0.1", "10.0.0.2"
 	// waitTimeout is longer than any delay in this package.
 	waitTimeout = time.Minute
+	// takeoverLimit leaves the aggregator three of the 20 seconds for which the API may be down after a crash.
+	takeoverLimit = 17 * time.Second
 )
 
 // waitUntil advances virtual time until the condition is true, and returns the elapsed time.
@@ -61,7 +65,7 @@ func runWithCluster(name string, t *testing.T, run func(t *testing.T, c *fakeClu
 }
 
 func TestReplica_Takeover(t *testing.T) {
-	runWithCluster("a standby takes over within six seconds of a crash", t, func(t *testing.T, c *fakeCluster) {
+	runWithCluster("a standby takes over soon after a crash", t, func(t *testing.T, c *fakeCluster) {
 		a := start(t, c, first)
 		b := start(t, c, second)
 		waitUntil(t, "a replica is active", func() bool { return c.activeAddress() != "" })
@@ -84,8 +88,8 @@ func TestReplica_Takeover(t *testing.T) {
 			}
 		}
 		t.Logf("worst of 40 takeovers: %s", worst)
-		if worst > 6*time.Second {
-			t.Errorf("a takeover took %s, want at most 6 s", worst)
+		if worst > takeoverLimit {
+			t.Errorf("a takeover took %s, want at most %s", worst, takeoverLimit)
 		}
 	})
 
@@ -146,12 +150,54 @@ func TestReplica_Takeover(t *testing.T) {
 	})
 }
 
+func TestReplica_SlowLeaseWrites(t *testing.T) {
+	for _, delay := range []time.Duration{2 * time.Second, 5 * time.Second, 8 * time.Second} {
+		runWithCluster(delay.String(), t, func(t *testing.T, c *fakeCluster) {
+			startSlow := func(address string) *process {
+				config, to := configFor(c, address, &fakeViews{})
+				to.leaseDelay = delay
+				return startWith(t, config, to)
+			}
+
+			a := startSlow(first)
+			waitUntil(t, "the first is active", isActive(c, first))
+			b := startSlow(second)
+			time.Sleep(waitTimeout)
+
+			a.HandOver(t.Context())
+			startSlow(first)
+			time.Sleep(waitTimeout)
+
+			b.kill()
+			waitUntil(t, "the first is active again", isActive(c, first))
+			if diff := cmp.Diff([]string{first, second, first}, c.state().addresses); diff != "" {
+				t.Errorf("addresses in the EndpointSlice (-want +got):\n%s", diff)
+			}
+		})
+	}
+}
+
+func TestReplica_IdleReplicasWriteEveryTwoSeconds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster()
+		startActive(t, c)
+		start(t, c, second)
+		before := c.state().writes
+
+		time.Sleep(time.Minute)
+
+		if writes := c.state().writes - before; writes < 25 || writes > 30 {
+			t.Errorf("got %d writes in a minute, want 25 to 30", writes)
+		}
+	})
+}
+
 func TestReplica_LosesLease(t *testing.T) {
 	runWithCluster("a replica that reacquires the Lease keeps its history", t, func(t *testing.T, c *fakeCluster) {
 		p := startActive(t, c)
 		before := p.views.stamps()
 		p.link.cut(true)
-		time.Sleep(2500 * time.Millisecond)
+		waitUntil(t, "it has lost the Lease", func() bool { return !p.IsActive() })
 		p.link.cut(false)
 		time.Sleep(waitTimeout)
 		if diff := cmp.Diff(before, p.views.stamps()); diff != "" {
@@ -166,7 +212,7 @@ func TestReplica_LosesLease(t *testing.T) {
 		a := startActive(t, c)
 		b := start(t, c, second)
 		a.link.cut(true)
-		time.Sleep(2500 * time.Millisecond)
+		waitUntil(t, "it has lost the Lease", func() bool { return !a.IsActive() })
 		a.link.cut(false)
 		if a.isInactive() {
 			t.Error("the replica considers itself replaced while the EndpointSlice still points to this replica")
@@ -231,6 +277,33 @@ func TestReplica_HandOver(t *testing.T) {
 		}
 	})
 
+	for _, tc := range []struct {
+		name  string
+		err   error
+		limit time.Duration
+	}{
+		{"a failed release leaves no gap", errLink, takeoverLimit},
+		{"a release is retried after a conflict", apierrors.NewConflict(coordinationv1.Resource("leases"), "lease", errLink), 2 * time.Second},
+	} {
+		runWithCluster(tc.name, t, func(t *testing.T, c *fakeCluster) {
+			a := startActive(t, c)
+			start(t, c, second)
+			c.mu.Lock()
+			c.nextLeaseError = tc.err
+			c.mu.Unlock()
+
+			began := time.Now()
+			a.HandOver(t.Context())
+
+			if took := time.Since(began) - lag; took > tc.limit {
+				t.Errorf("the handover took %s, want at most %s", took, tc.limit)
+			}
+			if diff := cmp.Diff([]string{first, second}, c.state().addresses); diff != "" {
+				t.Errorf("addresses in the EndpointSlice (-want +got):\n%s", diff)
+			}
+		})
+	}
+
 	runWithCluster("the last replica clears the EndpointSlice", t, func(t *testing.T, c *fakeCluster) {
 		a := startActive(t, c)
 		began := time.Now()
@@ -292,7 +365,7 @@ func TestReplica_RecreatesDeletedLeaseAndEndpointSlice(t *testing.T) {
 		time.Sleep(waitTimeout)
 		a.link.cut(true)
 		c.delete(true, false)
-		if took := waitUntil(t, "the second is active", isActive(c, second)); took > 6*time.Second {
+		if took := waitUntil(t, "the second is active", isActive(c, second)); took > takeoverLimit {
 			t.Errorf("the takeover took %s", took)
 		}
 		if stamps := b.views.stamps(); stamps[1] <= a.views.stamps()[1] {
@@ -366,8 +439,8 @@ func TestReplica_WithoutVerdicts(t *testing.T) {
 	})
 	withStandby("it takes over after a crash", func(t *testing.T, c *fakeCluster, active *process, _ *Replica, _ func()) {
 		active.kill()
-		if took := waitUntil(t, "the standby is active", isActive(c, second)); took > 6*time.Second {
-			t.Errorf("the takeover took %s, want at most 6 s", took)
+		if took := waitUntil(t, "the standby is active", isActive(c, second)); took > takeoverLimit {
+			t.Errorf("the takeover took %s, want at most %s", took, takeoverLimit)
 		}
 	})
 	withStandby("a handover waits for the verdicts", func(t *testing.T, c *fakeCluster, active *process, _ *Replica, finish func()) {

@@ -9,19 +9,27 @@ import (
 	"k8s.io/apimachinery/pkg/util/validation"
 )
 
-// These timings keep a takeover after a crash under six seconds. A standby sees the last renewal
-// within one jittered retry period, waits for the Lease to expire, and acquires it within another
-// period: 3s + 2 * 2.2 * 0.4s, about 4.8s, where 2.2 is client-go's maximum jitter.
-// The rest is left for the aggregator to pick up the new endpoint.
+// The Lease has the controller's default timings, so that a slow control plane does not leave the API
+// without an active replica. After a crash, a standby sees the last renewal within one jittered retry
+// period, waits for the Lease to expire, and acquires it within another period: 15s + 2 * 2.2 * 0.4s,
+// about 17s, where 2.2 is client-go's maximum jitter.
 const (
-	leaseDuration = 3 * time.Second
+	leaseDuration = 15 * time.Second
 	// RenewDeadline is how long the leader retries a renewal. Use it as the timeout of the Lease
 	// client too.
-	RenewDeadline = 2 * time.Second
-	retryPeriod   = 400 * time.Millisecond
-	// defaultHandOverLimit is the default for Settings.HandOverLimit. Together with the server's
-	// own shutdown, it must fit into the pod's terminationGracePeriodSeconds.
-	defaultHandOverLimit = 10 * time.Second
+	RenewDeadline = 10 * time.Second
+	// renewPeriod is how often the leader writes the Lease, and retryPeriod how often a standby reads it.
+	renewPeriod = 2 * time.Second
+	retryPeriod = 400 * time.Millisecond
+
+	// defaultHandOverLimit is the default for Settings.HandOverLimit. It outlasts a Lease that could
+	// not be released. Together with withdrawTimeout and the server's own shutdown, it must fit into
+	// the pod's terminationGracePeriodSeconds.
+	defaultHandOverLimit = 20 * time.Second
+	withdrawTimeout      = 4 * time.Second
+	// verdictWait is how long a standby without verdicts postpones a handover. The rest of
+	// HandOverLimit is left for slow writes of the Lease.
+	verdictWait = 7 * time.Second
 )
 
 // Settings configures the election of the active replica.

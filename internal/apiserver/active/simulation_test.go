@@ -141,7 +141,7 @@ func (l *simulation) step() {
 		l.boot(s)
 	case n < 18:
 		s.link.cut(true)
-		time.Sleep(time.Duration(l.rand.IntN(8000)) * time.Millisecond)
+		time.Sleep(time.Duration(l.rand.Int64N(int64(2 * leaseDuration))))
 		s.link.cut(false)
 	case n < 20:
 		// Simulate clock skew: the next leader finds a version timestamp in its future.

@@ -130,9 +130,10 @@ func (s *server) start() {
 
 func (s *server) launch() {
 	s.Helper()
-	cmd := exec.Command(owncluster.Binary("holdfast-apiserver"), append(s.flags,
-		"--kubeconfig="+s.kubeconfig, "--bind-address="+s.address, "--secure-port="+serverPort, "--namespaces="+strings.Join(s.namespaces, ","),
-		"--tls-cert-file="+s.certs.path("tls.crt"), "--tls-private-key-file="+s.certs.path("tls.key"), "--shutdown-delay-duration=0s")...)
+	cmd := exec.Command(owncluster.Binary("holdfast-apiserver"), append([]string{
+		"--kubeconfig=" + s.kubeconfig, "--bind-address=" + s.address, "--secure-port=" + serverPort, "--namespaces=" + strings.Join(s.namespaces, ","),
+		"--tls-cert-file=" + s.certs.path("tls.crt"), "--tls-private-key-file=" + s.certs.path("tls.key"), "--shutdown-delay-duration=0s",
+	}, s.flags...)...)
 	cmd.Env = append(os.Environ(), "GOMEMLIMIT=440MiB") // as in the manifests
 	cmd.Stdout = s.log
 	cmd.Stderr = s.log

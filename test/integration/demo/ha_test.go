@@ -26,7 +26,7 @@ const (
 	system = "holdfast-system"
 	// takeoverLimit is how soon requests must succeed again after the active replica is killed.
 	// cacheSyncLimit is how much later an informer's cache must be up to date.
-	takeoverLimit  = 12 * time.Second
+	takeoverLimit  = 26 * time.Second
 	cacheSyncLimit = 30 * time.Second
 	rollLimit      = 3 * time.Minute
 	// The number of kubectl watches and of rolling restarts to run.
