@@ -20,6 +20,13 @@ rules:
   resources: [endpoints]
   resourceNames: [holdfast-apiserver]
   verbs: [get, update, patch, create]
+# OpenShift requires these permissions to write a pod's address into the two objects above.
+- apiGroups: [discovery.k8s.io]
+  resources: [endpointslices/restricted]
+  verbs: [create]
+- apiGroups: [""]
+  resources: [endpoints/restricted]
+  verbs: [create]
 # The Service owns the Lease and the EndpointSlice.
 - apiGroups: [""]
   resources: [services]

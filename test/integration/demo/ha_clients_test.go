@@ -259,7 +259,9 @@ func checkWritePermissions(t *testing.T) {
 	slices.Sort(writes)
 	want := []string{
 		system + ": create endpoints [] [holdfast-apiserver] [get update patch create]",
+		system + ": create endpoints/restricted [] [] [create]",
 		system + ": create endpointslices.discovery.k8s.io [] [holdfast-apiserver-active] [get update patch create delete]",
+		system + ": create endpointslices.discovery.k8s.io/restricted [] [] [create]",
 		system + ": create leases.coordination.k8s.io [] [holdfast-apiserver] [get update create delete]",
 		system + ": delete endpointslices.discovery.k8s.io [] [holdfast-apiserver-active] [get update patch create delete]",
 		system + ": delete leases.coordination.k8s.io [] [holdfast-apiserver] [get update create delete]",
