@@ -93,7 +93,8 @@ proxy:
     # Additional labels of the Service.
     labels: {}
     # `Local` preserves the client's address. It requires `externalIPs`, or the type `LoadBalancer`
-    # or `NodePort`.
+    # or `NodePort`. A `LoadBalancer` defaults to `Local`, unless `spec.ingress.listeners` has
+    # `proxyProtocol` or `trustedProxies`.
     externalTrafficPolicy: ""
     # The load balancer implementation.
     loadBalancerClass: ""
@@ -487,12 +488,11 @@ networkPolicy:
   # Install NetworkPolicies. By default, full mode has them for all pods and audit mode only for the
   # issuer.
   enabled: null
-  # The peers that may read the proxies' metrics, which name the tenants. An empty list allows none.
-  metricsFrom:
-  - namespaceSelector: {}
-    podSelector:
-      matchLabels: {app.kubernetes.io/name: prometheus}
+  # The peers that may read the proxies' metrics, which name the tenants. Null or an empty list allows
+  # none. With `monitoring.enabled`, you must set a list.
+  metricsFrom: null
   # The peers that may connect to the proxies' HTTP and HTTPS ports. An empty list allows all.
+  # Required with `spec.ingress.listeners.proxyProtocol`.
   trafficFrom: []
   # The API server's egress rules. The default allows kube-apiserver's common ports and DNS.
   apiserverEgress:

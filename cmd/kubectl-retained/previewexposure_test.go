@@ -142,3 +142,14 @@ func TestPreview_ValuesKeepClientAddressesButNotIdentityOfLoadBalancer(t *testin
 		t.Errorf("the values would take over a name or an address:\n%s", values)
 	}
 }
+
+// The preview cannot know the load balancer's addresses, and must not choose to admit everyone.
+func TestPreview_ValuesAskForPeersOfProxyProtocol(t *testing.T) {
+	for setting, want := range map[string]bool{"true": true, "false": false} {
+		_, values := previewWithValues(t, nginxConfigMap("use-proxy-protocol: '"+setting+"'"), "", "-o", "values")
+
+		if asks := strings.Contains(values, "networkPolicy.trafficFrom"); asks != want || strings.Contains(values, "trafficFrom:") {
+			t.Errorf("use-proxy-protocol is %s: want a request for trafficFrom: %t, and no value:\n%s", setting, want, values)
+		}
+	}
+}

@@ -160,7 +160,7 @@ func TestManifests_RolesHaveNoWildcards(t *testing.T) {
 }
 
 // TestManifests_NetworkPoliciesMatchContainerPorts checks that each NetworkPolicy opens exactly
-// the ports that its pods listen on.
+// the ports that its pods listen on, except for the proxies' metrics.
 func TestManifests_NetworkPoliciesMatchContainerPorts(t *testing.T) {
 	policies := 0
 	for _, overlay := range overlays(t) {
@@ -171,6 +171,10 @@ func TestManifests_NetworkPoliciesMatchContainerPorts(t *testing.T) {
 			}
 			policies++
 			listening, named := portsOf(all, policy.Metadata.Namespace, policy.Spec.PodSelector.MatchLabels)
+			if policy.Metadata.Name == "holdfast-proxy" {
+				listening = slices.DeleteFunc(listening, func(port int32) bool { return port == 8405 || port == 9445 })
+			}
+
 			var open []int32
 			for _, rule := range policy.Spec.Ingress {
 				for _, port := range rule.Ports {

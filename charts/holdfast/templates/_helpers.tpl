@@ -31,6 +31,12 @@
 {{- if gt (include "holdfast.apiserverReplicas" . | int) 1 }}true{{ end }}
 {{- end }}
 
+{{- /* Not empty if the API server and the fleets get NetworkPolicies. */}}
+{{- define "holdfast.networkPolicies" }}
+{{- $enabled := .Values.networkPolicy.enabled }}
+{{- if ternary (eq .Values.mode "full") $enabled (kindIs "invalid" $enabled) }}true{{ end }}
+{{- end }}
+
 {{- /* The namespace/name of the Helm release that owns the given object, or "/" if none does. */}}
 {{- define "holdfast.owner" }}
 {{- dig "metadata" "annotations" "meta.helm.sh/release-namespace" "" . }}/{{ dig "metadata" "annotations" "meta.helm.sh/release-name" "" . }}

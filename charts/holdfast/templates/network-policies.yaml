@@ -1,6 +1,6 @@
 {{- $v := .Values.networkPolicy }}
 {{- $ports := include "holdfast.proxyPorts" . | fromJson }}
-{{- if ternary (eq .Values.mode "full") $v.enabled (kindIs "invalid" $v.enabled) }}
+{{- if include "holdfast.networkPolicies" . }}
 {{- if .Values.apiserver.enabled }}
 # Ingress is open to all addresses, because a NetworkPolicy cannot select control plane nodes.
 apiVersion: networking.k8s.io/v1

@@ -26,6 +26,28 @@ Only this file may use lookup: the cluster's state may refuse an operation, but 
 {{- fail "proxy.autoscaling.minReplicas must not be greater than maxReplicas" }}
 {{- end }}
 
+{{- $peers := .Values.networkPolicy }}
+{{- $policySelectsProxies := and $full (include "holdfast.networkPolicies" .) (not $proxy.hostNetwork) }}
+{{- $lacksMetricsFrom := and $policySelectsProxies (kindIs "invalid" $peers.metricsFrom) }}
+{{- $metricsAdvice := "set networkPolicy.metricsFrom to the namespace of your Prometheus, such as [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}}]" }}
+{{- if and $lacksMetricsFrom .Values.monitoring.enabled }}
+{{- fail (print "monitoring.enabled: nobody may read the proxies' metrics; " $metricsAdvice) }}
+{{- end }}
+{{- /* --reuse-values keeps this default of 0.1.0. */}}
+{{- $anyPrometheus := fromYaml "{namespaceSelector: {}, podSelector: {matchLabels: {app.kubernetes.io/name: prometheus}}}" }}
+{{- if and $policySelectsProxies (has $anyPrometheus ($peers.metricsFrom | default list)) }}
+{{- fail (print "any tenant could label a pod as prometheus, and read the metrics of all tenants; " $metricsAdvice ", or to []") }}
+{{- end }}
+{{- if and $policySelectsProxies (include "holdfast.givenListeners" . | fromJson).proxyProtocol (not $peers.trafficFrom) }}
+{{- fail "with listeners.proxyProtocol, any pod could claim any client address; set networkPolicy.trafficFrom to the addresses of your load balancer, such as [{ipBlock: {cidr: 10.0.0.0/24}}]; 0.0.0.0/0 accepts the risk" }}
+{{- end }}
+{{- $choosesTrafficPolicy := and $full (eq $proxy.service.type "LoadBalancer") (not $proxy.service.externalTrafficPolicy) }}
+{{- $trafficPolicy := include "holdfast.externalTrafficPolicy" . | default "Cluster" }}
+{{- $trafficAdvice := "set proxy.service.externalTrafficPolicy to Local, which preserves the clients' addresses, or to Cluster, with which clients appear as nodes and pass allow lists for private networks" }}
+{{- if and $choosesTrafficPolicy (eq $trafficPolicy "Local") $peers.trafficFrom }}
+{{- fail (print "a LoadBalancer defaults to Local, with which networkPolicy.trafficFrom must admit the clients themselves; " $trafficAdvice) }}
+{{- end }}
+
 {{- /* lookup finds nothing in "helm template" and Argo CD. */}}
 {{- if lookup "v1" "Namespace" "" "kube-system" }}
 {{- if not .Values.setupJob.enabled }}
@@ -42,6 +64,21 @@ Only this file may use lookup: the cluster's state may refuse an operation, but 
 {{- end }}
 {{- else if ne $installedIn $apiserver.existingNamespace }}
 {{- fail (printf "apiserver.existingNamespace: Holdfast's API server is not installed in namespace %s" $apiserver.existingNamespace) }}
+{{- end }}
+
+{{- /* The API server's release scrapes all fleets. */}}
+{{- if and $lacksMetricsFrom (not $apiserver.enabled) (lookup "v1" "ConfigMap" $apiserver.existingNamespace "holdfast-dashboard") }}
+{{- fail (printf "the release in namespace %s monitors all fleets, but nobody may read the metrics of these proxies; %s" $apiserver.existingNamespace $metricsAdvice) }}
+{{- end }}
+
+{{- /* A change to Local can drop all clients, and a change to Cluster can open allow lists. */}}
+{{- if $choosesTrafficPolicy }}
+{{- range $namespace := include "holdfast.fleets" . | fromJsonArray }}
+{{- $live := lookup "v1" "Service" $namespace "proxy" | dig "spec" "externalTrafficPolicy" $trafficPolicy }}
+{{- if ne $live $trafficPolicy }}
+{{- fail (printf "the Service %s/proxy would change from %s to %s; %s" $namespace $live $trafficPolicy $trafficAdvice) }}
+{{- end }}
+{{- end }}
 {{- end }}
 
 {{- /* Helm resets omitted values, so an upgrade that forgets namespaces would delete the fleets. */}}

@@ -136,6 +136,7 @@ func TestChart_CommonLabelsReachEveryObjectAndPod(t *testing.T) {
 	const common = `mode: full
 commonLabels: {team: edge, app.kubernetes.io/name: other}
 monitoring: {enabled: true}
+networkPolicy: {metricsFrom: [{ipBlock: {cidr: 192.0.2.0/24}}]}
 apiserver: {auditLog: true}
 `
 	for _, values := range []string{"", "setupJob: {enabled: false}\nproxy: {kind: DaemonSet}", "certificates: cert-manager\nproxy: {autoscaling: {enabled: true}}"} {

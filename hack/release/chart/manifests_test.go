@@ -44,6 +44,11 @@ func TestChart_MatchesKustomize(t *testing.T) {
 			edits:  []string{"- ../../components/network-policies/apiserver\n", "- ../../components/network-policies/apiserver\n- ../../components/pull-secret\n"},
 		},
 		{
+			name: "full with monitoring", overlay: "full",
+			values: fromMonitoring + "monitoring: {enabled: true}",
+			edits:  []string{"- ../../components/network-policies/apiserver\n", "- ../../components/network-policies/apiserver\n- ../../components/monitoring\n"},
+		},
+		{
 			name: "full with the Gateway API", overlay: "full",
 			values: "{gatewayAPI: {enabled: true}, spec: {ingress: {gatewayAPI: {gateways: [examples/*]}}}}",
 			edits:  []string{"- ../components/fleet-namespace\n", "- ../components/fleet-namespace\n- ../components/gateway-api\n"},

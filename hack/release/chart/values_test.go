@@ -214,7 +214,7 @@ func TestChart_ValuesTakeEffect(t *testing.T) {
 		{"no network policies", "networkPolicy: {enabled: false}", map[string]string{
 			"NetworkPolicy/edge/holdfast-proxy": "null", "NetworkPolicy/edge/holdfast-fleet-issuer": "null", "NetworkPolicy/holdfast-system/holdfast-apiserver": "null",
 		}},
-		{"monitor labels", "monitoring: {enabled: true, additionalLabels: {release: p}, dashboardLabels: {folder: f}}", map[string]string{
+		{"monitor labels", "monitoring: {enabled: true, additionalLabels: {release: p}, dashboardLabels: {folder: f}}\n" + fromMonitoring, map[string]string{
 			"PodMonitor/holdfast-system/holdfast metadata.labels":                 "{release: p}",
 			"PodMonitor/holdfast-system/holdfast-apiserver metadata.labels":       "{release: p}",
 			"PrometheusRule/holdfast-system/holdfast metadata.labels":             "{release: p}",
@@ -230,7 +230,7 @@ func TestChart_ValuesTakeEffect(t *testing.T) {
 
 // A second release must not touch the first one's objects, even when it is uninstalled.
 func TestChart_SecondFleetSharesNoObject(t *testing.T) {
-	const common = "mode: full\nmonitoring: {enabled: true}\ngatewayAPI: {enabled: true}\nspec: {ingress: {gatewayAPI: {gateways: [a/b]}}}\n"
+	const common = fromMonitoring + "mode: full\nmonitoring: {enabled: true}\ngatewayAPI: {enabled: true}\nspec: {ingress: {gatewayAPI: {gateways: [a/b]}}}\n"
 	for _, certificates := range []string{"certificates: issuer\n", "certificates: cert-manager\n"} {
 		first := render(t, common+certificates)
 		second := render(t, common+certificates+"namespaces: [b]\ningress: {className: b}\napiserver: {enabled: false, existingNamespace: first}")

@@ -202,6 +202,11 @@ func (p *preview) compareConfigMap(c *corev1.ConfigMap) {
 		}
 	}
 
+	if p.report.Values.Listeners.ProxyProtocol {
+		p.report.Omissions = append(p.report.Omissions,
+			"Required: with proxyProtocol, any pod could claim any client address; add the chart value networkPolicy.trafficFrom with the addresses of your load balancer")
+	}
+
 	willTrustProxies := trustsProxies(&p.options) || len(p.report.Values.Listeners.TrustedProxies) > 0
 	if willTrustProxies && isTrue(validData["enable-real-ip"]) && !isTrue(validData["use-forwarded-headers"]) {
 		p.noteWithValues(findingSetting, "unlike enable-real-ip, spec.ingress.listeners.trustedProxies trusts all forwarding headers, so a forged X-Forwarded-Host can reach the applications",

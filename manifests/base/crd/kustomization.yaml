@@ -6,4 +6,5 @@ resources:
 - haproxy-haptic.org_haproxygeneralfiles.yaml
 - haproxy-haptic.org_haproxymapfiles.yaml
 - haproxy-haptic.org_haproxytemplateconfigs.yaml
+- pin-policy.yaml
 - priority.yaml

@@ -15,3 +15,17 @@ configMapGenerator:
     disableNameSuffixHash: true
     labels:
       grafana_dashboard: "1"
+patches:
+# The proxies' metrics name all tenants. Select Prometheus by its namespace, because a tenant can
+# give its own pods any label.
+- target:
+    kind: NetworkPolicy
+    name: holdfast-proxy
+  patch: |-
+    - op: add
+      path: /spec/ingress/-
+      value:
+        from:
+        - namespaceSelector:
+            matchLabels: {kubernetes.io/metadata.name: monitoring}
+        ports: [{port: 8405}, {port: 9445}]

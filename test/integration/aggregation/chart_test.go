@@ -87,6 +87,10 @@ func TestHelm_FullReleaseLifecycle(t *testing.T) {
 	// 4. A second release cannot take over the API server, but it can add a fleet.
 	second := []string{"install", "second", chart, "--namespace=haptic", smallFleet, noValidation, "--set=namespaces={haptic},ingress.className=second", noRedirect}
 	checkHelmFails(t, "already installed in namespace "+system, append(second, "--take-ownership")...)
+	// The dashboard stands for monitoring.enabled in the first release, which would need the operator's CRDs.
+	kube(t, "-n", system, "create", "configmap", "holdfast-dashboard")
+	checkHelmFails(t, "set networkPolicy.metricsFrom", append(second, "--set=apiserver.enabled=false")...)
+	kube(t, "-n", system, "delete", "configmap", "holdfast-dashboard")
 	helm(t, append(second, "--set=apiserver.enabled=false", "--wait")...)
 	// The API server can read the second fleet's namespace only while the second release exists.
 	upgradeAPIServer := func(args ...string) {

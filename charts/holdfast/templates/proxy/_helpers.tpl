@@ -3,6 +3,26 @@
 {{- merge dict (.Values.proxy.containerPorts | default dict) (dict "http" 8080 "https" 8443) | toJson }}
 {{- end }}
 
+{{- /* The listener settings in the value spec, of the Ingress library or of a custom template, as JSON. */}}
+{{- define "holdfast.givenListeners" }}
+{{- $spec := .Values.spec | default dict }}
+{{- ($spec.ingress).listeners | default ((($spec.templatingSettings).extraContext).ingress).listeners | default dict | toJson }}
+{{- end }}
+
+{{- /*
+The externalTrafficPolicy of the proxies' Service, or nothing for the default of Kubernetes. With
+Cluster, clients appear with the address of a node, and so pass an allow list for private networks.
+*/}}
+{{- define "holdfast.externalTrafficPolicy" }}
+{{- $v := .Values.proxy.service }}
+{{- $listeners := include "holdfast.givenListeners" . | fromJson }}
+{{- if $v.externalTrafficPolicy }}
+{{- $v.externalTrafficPolicy }}
+{{- else if and (eq $v.type "LoadBalancer") (not $listeners.proxyProtocol) (not $listeners.trustedProxies) -}}
+Local
+{{- end }}
+{{- end }}
+
 {{- /* Not empty if the proxies' metrics must stay on the node's loopback address. */}}
 {{- define "holdfast.localMetrics" }}
 {{- $v := .Values.proxy }}

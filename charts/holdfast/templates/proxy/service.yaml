@@ -18,7 +18,7 @@ spec:
   {{- if ne $v.type "ClusterIP" }}
   type: {{ $v.type }}
   {{- end }}
-  {{- with $v.externalTrafficPolicy }}
+  {{- with include "holdfast.externalTrafficPolicy" $ }}
   externalTrafficPolicy: {{ . }}
   {{- end }}
   {{- with $v.loadBalancerClass }}

@@ -1,5 +1,6 @@
 # Only the controllers and the recovery controller can reach the agents. HAProxy's traffic and health
-# ports are open to all clients.
+# ports are open to all clients. The metrics name all tenants, so their ports are closed until
+# components/monitoring opens them.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -23,16 +24,6 @@ spec:
     - port: 8080
     - port: 8443
     - port: 8404
-  # The metrics name backends and Ingresses, so only Prometheus can read them. The Prometheus
-  # operator sets this label.
-  - from:
-    - namespaceSelector: {}
-      podSelector:
-        matchLabels:
-          app.kubernetes.io/name: prometheus
-    ports:
-    - port: 8405
-    - port: 9445
 ---
 # Allows kubelet probes and Prometheus scrapes only.
 apiVersion: networking.k8s.io/v1

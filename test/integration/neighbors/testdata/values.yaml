@@ -1,6 +1,9 @@
 certificates: cert-manager
 gatewayAPI: {enabled: true}
 monitoring: {enabled: true}
+networkPolicy:
+  metricsFrom:
+  - namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: monitoring}}
 apiserver: {replicaCount: 1}
 proxy: {preStopSleepSeconds: 1}
 spec:
