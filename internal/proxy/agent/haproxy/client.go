@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
@@ -123,6 +124,19 @@ func (c *Client) ObserveBoth(ctx context.Context) (Observation, error) {
 		return seen, fmt.Errorf("checking the worker socket: %w", err)
 	}
 	return seen, nil
+}
+
+// LostSockets reports whether a failed reload has taken the Unix sockets from the worker that still serves. After one
+// failed reload, the next new worker binds its own socket files. If it then cannot bind a port, nothing listens on them.
+func (c *Client) LostSockets(ctx context.Context, seen Observation) bool {
+	if seen.Failed == 0 || seen.Info.PID == 0 || seen.Info.Stopping != 0 {
+		return false
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, CommandTimeout)
+	defer cancel()
+	_, err := c.QueryWorker(ctx, c.WorkerSocket, "", seen.Worker)
+	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, syscall.ENOENT)
 }
 
 // ReloadResult is the result of a reload, with the observations before and after it.

@@ -185,10 +185,15 @@ func (a *agent) refresh(ctx context.Context) {
 }
 
 // observe records the state of the master and the worker, and reloads a worker that may hold parts
-// of a rejected set.
+// of a rejected set, or that has lost its Unix sockets.
 func (a *agent) observe(ctx context.Context) {
 	seen, err := a.haproxy.Observe(ctx)
 	a.recordObservation(ctx, seen, err)
+	if a.workerStatus() == api.WorkerOwned && a.haproxy.LostSockets(ctx, seen) {
+		klog.FromContext(ctx).Info("A failed reload has replaced the worker's Unix sockets", "worker", seen.Info.PID)
+		a.distrustWorker()
+	}
+
 	a.repairWorker(ctx)
 }
 

@@ -35,6 +35,9 @@ func TestReload_ResultReflectsWorker(t *testing.T) {
 	for i := range 4 << 20 / 256 {
 		fmt.Fprintf(&bigMap, "host-%012d.example %s\n", i, strings.Repeat("x", 229))
 	}
+
+	// This case follows failed reloads, so HAProxy replaces the Unix sockets, and the agent must reload the committed set.
+	const losesSockets = "port in use, in a form that the agent does not test"
 	tests := []struct {
 		name    string
 		output  output
@@ -46,8 +49,7 @@ func TestReload_ResultReflectsWorker(t *testing.T) {
 		{"missing certificate", output{api.ConfigPath: good[api.ConfigPath] + "    bind 127.0.0.1:1 ssl crt absent.pem\n"}, "absent.pem"},
 		{"port in use, which haproxy -c does not detect",
 			output{api.ConfigPath: good[api.ConfigPath] + fmt.Sprintf("    bind %s\n", held.Addr())}, "in use"},
-		{"port in use, in a form that the agent does not test",
-			output{api.ConfigPath: good[api.ConfigPath] + fmt.Sprintf("    bind ipv4@%s\n", held.Addr())}, "in use"},
+		{losesSockets, output{api.ConfigPath: good[api.ConfigPath] + fmt.Sprintf("    bind ipv4@%s\n", held.Addr())}, "in use"},
 		{"1,500 warnings", output{api.ConfigPath: good[api.ConfigPath] + warnings}, ""},
 		{"4 MiB map", output{api.ConfigPath: good[api.ConfigPath] +
 			"    http-request deny if { path,map(big.map) -m found }\n"}.with("big.map", bigMap.String()), ""},
@@ -68,6 +70,12 @@ func TestReload_ResultReflectsWorker(t *testing.T) {
 			if tc.wantErr == "" {
 				checkLoaded(t, p, before, result, after)
 				return
+			}
+			if tc.name == losesSockets {
+				if after.HAProxy == before.HAProxy {
+					t.Error("the worker without Unix sockets still serves")
+				}
+				before.HAProxy = after.HAProxy
 			}
 			checkRejected(t, before, result, after, tc.wantErr)
 		})

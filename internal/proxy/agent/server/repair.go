@@ -40,7 +40,7 @@ func (a *agent) repairWorker(ctx context.Context) {
 		}
 
 		a.lastRepair = time.Now()
-		klog.FromContext(ctx).Info("Reloading because the worker may be running parts of a rejected file set",
+		klog.FromContext(ctx).Info("Reloading because a rejected file set may have affected the worker",
 			"worker", a.observed.Info.PID, "set", a.journal.Current)
 		outcome := a.reload(context.WithoutCancel(ctx), a.nonce())
 		if outcome.Result != api.OutcomeReload {
