@@ -22,6 +22,7 @@ const MaxDirBytes = 70
 // Layout provides the paths within the agent's directory. A set is the files of one output with their metadata.
 //
 //	current -> sets/s1/files            what HAProxy loads
+//	current.back -> sets/s0/files       the previous set; see RestoreLink
 //	nonce.cfg -> current/../nonce.cfg   tells a worker which set it has loaded
 //	journal.json                        the agent's state
 //	run/                                Unix sockets
@@ -57,13 +58,22 @@ func (l Layout) WorkerSocket() string    { return filepath.Join(l.Run(), "worker
 func (l Layout) AgentSocket() string     { return filepath.Join(l.Run(), "agent.sock") }
 
 // ForwardLink and RestoreLink are symlinks that an apply creates in advance, so that neither the
-// switch nor the restore needs free disk space.
+// switch nor the restore needs free disk space. After a commit, RestoreLink still leads to the previous set.
 func (l Layout) ForwardLink() string { return filepath.Join(l.Dir, "current.forward") }
 func (l Layout) RestoreLink() string { return filepath.Join(l.Dir, "current.back") }
 
 // OpsMarker is a symlink whose target is the ID of the set to which runtime operations update the worker. It
 // exists from before the first operation until the journal records the result.
 func (l Layout) OpsMarker() string { return filepath.Join(l.Dir, "operating") }
+
+// AdjacentFiles returns the directories of the sets that HAProxy can refer to while they are not current: the set that
+// runtime operations lead to, and then the previous set. They may not exist.
+func (l Layout) AdjacentFiles() []string {
+	if next, err := os.Readlink(l.OpsMarker()); err == nil {
+		return []string{filepath.Join(l.Set(next), FilesDir), l.RestoreLink()}
+	}
+	return []string{l.RestoreLink()}
+}
 
 // Names within a set's directory. The output's files are in their own subdirectory, so that no
 // manifest path can collide with the agent's files.

@@ -147,13 +147,14 @@ func (a *agent) removeUnusedSets(ctx context.Context) {
 	}
 }
 
-// removeTempFiles deletes the temporary files and symlinks of a finished apply.
+// removeTempFiles deletes the temporary files and symlinks of a finished apply. The restore link stays, because
+// holdfast-auth follows it.
 func (a *agent) removeTempFiles(ctx context.Context) {
 	if a.journal.Pending != nil {
 		return
 	}
 	l := a.layout
-	for _, leftover := range []string{l.Journal() + ".tmp", l.Nonce() + ".tmp", l.ForwardLink(), l.RestoreLink(), l.OpsMarker()} {
+	for _, leftover := range []string{l.Journal() + ".tmp", l.Nonce() + ".tmp", l.ForwardLink(), l.OpsMarker()} {
 		if err := a.disk.Remove(leftover); err != nil {
 			klog.FromContext(ctx).Error(err, "Failed to remove a temporary file")
 		}

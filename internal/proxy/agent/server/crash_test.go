@@ -101,7 +101,7 @@ func (p *pod) checkNoLeftovers(what string) {
 	must(p.t, err)
 	for _, entry := range entries {
 		switch entry.Name() {
-		case "current", "nonce.cfg", "journal.json", "sets", "run":
+		case "current", "current.back", "nonce.cfg", "journal.json", "sets", "run":
 		default:
 			p.t.Errorf("%s: left %s behind", what, entry.Name())
 		}

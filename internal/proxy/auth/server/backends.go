@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"net/netip"
@@ -31,24 +32,40 @@ type backends struct {
 	answers endpointfiles.Cache
 
 	mu sync.Mutex
-	// loaded describes the file from which servers and references were read.
-	loaded     fs.FileInfo
+	// loaded has the configurations that were read last, starting with the newest.
+	loaded []*configuration
+}
+
+// maxLoaded allows for the configurations of the current, the next and the previous output.
+const maxLoaded = 3
+
+// configuration has the backends of one file.
+type configuration struct {
+	file fs.FileInfo
+	// servers has a key for each backend, even if it has no servers.
 	servers    map[string][]string
 	references map[string]endpoints.Reference
 }
 
 // serversOf returns the current addresses of a backend's servers.
 func (b *backends) serversOf(backend string) ([]string, error) {
-	b.mu.Lock()
-	err := b.load()
-	listed := b.servers[backend]
-	reference, streamed := b.references[backend]
-	b.mu.Unlock()
+	config, err := findInFiles(b.dir, func(dir string) (*configuration, error) {
+		config, err := b.load(dir)
+		if err != nil {
+			return nil, err
+		}
+		if _, exists := config.servers[backend]; !exists {
+			return nil, fmt.Errorf("backend %s: %w", backend, fs.ErrNotExist)
+		}
+		return config, nil
+	})
 	if err != nil {
 		return nil, err
 	}
+
+	reference, streamed := config.references[backend]
 	if !streamed {
-		return listed, nil
+		return config.servers[backend], nil
 	}
 
 	// The agent keeps the addresses of a deleted Service for a few seconds. An unrelated pod could get one of them and
@@ -65,43 +82,46 @@ func (b *backends) serversOf(backend string) ([]string, error) {
 	return addresses, nil
 }
 
-// load reads the configuration if it has changed. It prefers the copy without streamed servers, which changes less often.
-func (b *backends) load() error {
-	file, err := os.Open(filepath.Join(b.dir, plan.UnfilledConfigPath))
+// load reads the configuration in a directory, unless it is cached. It prefers the copy without streamed servers, which
+// changes less often.
+func (b *backends) load(dir string) (*configuration, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	file, err := os.Open(filepath.Join(dir, plan.UnfilledConfigPath))
 	if errors.Is(err, fs.ErrNotExist) {
-		file, err = os.Open(filepath.Join(b.dir, api.ConfigPath))
+		file, err = os.Open(filepath.Join(dir, api.ConfigPath))
 	}
 	if err != nil {
-		return err
+		return nil, err
 	}
 
 	defer file.Close()
 	info, err := file.Stat()
 	if err != nil {
-		return err
+		return nil, err
 	}
 
-	sameFile := b.loaded != nil && os.SameFile(info, b.loaded)
-	if sameFile && info.ModTime().Equal(b.loaded.ModTime()) && info.Size() == b.loaded.Size() {
-		return nil
+	for _, c := range b.loaded {
+		if os.SameFile(info, c.file) && info.ModTime().Equal(c.file.ModTime()) && info.Size() == c.file.Size() {
+			return c, nil
+		}
 	}
 
-	config, err := io.ReadAll(io.LimitReader(file, plan.MaxApplyBytes))
+	text, err := io.ReadAll(io.LimitReader(file, plan.MaxApplyBytes))
 	if err != nil {
-		return err
+		return nil, err
 	}
 
-	servers, serversErr := parseServers(bytes.NewReader(config))
-	references, referencesErr := endpoints.References(config)
+	servers, serversErr := parseServers(bytes.NewReader(text))
+	references, referencesErr := endpoints.References(text)
 	if err := errors.Join(serversErr, referencesErr); err != nil {
-		return err
+		return nil, err
 	}
 
-	b.servers = servers
-	b.references = references
-	b.loaded = info
+	config := &configuration{file: info, servers: servers, references: references}
+	b.loaded = append([]*configuration{config}, b.loaded[:min(len(b.loaded), maxLoaded-1)]...)
 	b.answers.Clear()
-	return nil
+	return config, nil
 }
 
 // parseServers reads backends in the form in which the template function "backend" prints them. It skips servers that
@@ -120,6 +140,7 @@ func parseServers(configuration io.Reader) (map[string][]string, error) {
 		switch words[0] {
 		case "backend":
 			backend = words[1]
+			servers[backend] = nil
 		case "listen", "peers", "ring":
 			backend = ""
 		case "server":

@@ -107,7 +107,7 @@ func (b *basicAuth) findHash(path, user string) (hash string, exists bool, err e
 		return "", false, errors.New("the path leaves the configuration's directory")
 	}
 
-	file, err := os.Open(filepath.Join(b.dir, path))
+	file, err := findInFiles(b.dir, func(dir string) (*os.File, error) { return os.Open(filepath.Join(dir, path)) })
 	if err != nil {
 		return "", false, err
 	}
