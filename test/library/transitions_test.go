@@ -45,6 +45,9 @@ func TestIngressLibrary_EditsHaveNoIntermediateState(t *testing.T) {
 	root := route("root", "Prefix", "/")
 	fallback := strings.Replace(route("root", "Prefix", "/other"), "spec: {", "spec: {defaultBackend: {service: {name: web, port: {number: 80}}}, ", 1)
 	otherExpression := route("other", "ImplementationSpecific", "/x+", regex)
+	wildcard := func(objects string) string {
+		return strings.NewReplacer("edit.example", "*.wildcard.example", "name: app,", "name: any-app,", "name: root,", "name: any-root,").Replace(objects)
+	}
 	// The states of /app on each host. All hosts move to their next state at once, and then back.
 	type edit struct {
 		states [2]string
@@ -66,6 +69,11 @@ func TestIngressLibrary_EditsHaveNoIntermediateState(t *testing.T) {
 		"allow-list":       {[2]string{prefix(admits), prefix("allowlist-source-range: 127.0.0.0/8")}, "200"},
 		"hashing":          {[2]string{prefix("enable-cors: 'true'"), prefix("upstream-hash-by: $request_uri")}, "200"},
 		"other-backend":    {[2]string{prefix("affinity: cookie"), prefix("backend-protocol: GRPC", "proxy-read-timeout: '99'")}, "200"},
+		// The host leaves its wildcard, and keeps its route.
+		"wildcard-changes":    {[2]string{wildcard(prefix()), wildcard(prefix(refuses)) + prefix()}, "200"},
+		"wildcard-gains":      {[2]string{wildcard(root), wildcard(root+exact(refuses)) + root}, "200"},
+		"wildcard-loses":      {[2]string{wildcard(root + prefix(refuses)), wildcard(root) + root + prefix(refuses)}, "403"},
+		"wildcard-expression": {[2]string{wildcard(expression(refuses)), wildcard(expression()) + expression(refuses)}, "403"},
 	}
 	// Move a route between each pair of profiles: plain, light, features, affinity and hash.
 	profiles := []string{prefix(), prefix(bodyLimit, longTimeout), prefix(bodyLimit, admits), prefix("affinity: cookie"), prefix("upstream-hash-by: $request_uri")}
@@ -79,7 +87,7 @@ func TestIngressLibrary_EditsHaveNoIntermediateState(t *testing.T) {
 	states := [2]string{site, site}
 	for name, tc := range tests {
 		for i, objects := range tc.states {
-			states[i] += strings.NewReplacer("shop", name, "edit.example", name+".test").Replace(site + objects)
+			states[i] += strings.NewReplacer("shop", name, "edit.example", "www."+name+".test", "wildcard.example", name+".test").Replace(site + objects)
 		}
 	}
 	deploy(states[0])
@@ -93,7 +101,7 @@ func TestIngressLibrary_EditsHaveNoIntermediateState(t *testing.T) {
 			transport := new(http.Transport)
 			defer transport.CloseIdleConnections()
 			request, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, fmt.Sprintf("http://127.0.0.1:%d/app", p.httpPort), http.NoBody)
-			request.Host = name + ".test"
+			request.Host = "www." + name + ".test"
 			for ctx.Err() == nil {
 				response, err := transport.RoundTrip(request)
 				if err != nil {

@@ -146,9 +146,10 @@ func (c *Client) Run(ctx context.Context, ops []plan.Operation) ([]api.OpResult,
 		i := len(results)
 		op := ops[i]
 		changesRoutes := plan.IsRouteMap(op.Path)
-		continuesAppending := i > 0 && op.Kind == plan.OpMapAdd && ops[i-1].Path == op.Path
+		addsOrDeletesRow := op.Kind == plan.OpMapAdd || op.Kind == plan.OpMapDelete
+		continuesChange := i > 0 && addsOrDeletesRow && ops[i-1].Kind == op.Kind && ops[i-1].Path == op.Path
 		switch {
-		case continuesAppending: // The rows are one change of the map.
+		case continuesChange: // The rows are one change of the map.
 		case routesJustChanged && changesRoutes:
 			c.awaitRouting(ctx, lookupWait)
 		case routesJustChanged:
