@@ -87,7 +87,7 @@ func TestHop_EndsAbandonedConnections(t *testing.T) {
 	for name, bytes := range map[string]int{"client never closes": 1, "client never reads": 64 << 20} {
 		t.Run(name, func(t *testing.T) {
 			p := startPassthroughPod(t)
-			p.edits = []string{"client-fin 10s", "client-fin 1s", "tcp-ut 5m", "tcp-ut 2s", "timeout client 60s", "timeout client 1s"}
+			p.edits = []string{"client-fin 60s", "client-fin 1s", "tcp-ut 5m", "tcp-ut 2s", "timeout client 60s", "timeout client 1s"}
 			p.base = startApp(t, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write(make([]byte, bytes)) })
 			p.deploy("")
 

@@ -1,13 +1,18 @@
 package library
 
 import (
+	"context"
 	"crypto/tls"
 	"fmt"
 	"io"
+	"log"
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -28,6 +33,7 @@ func startBilingualApp(t *testing.T, useTLS bool) (port int) {
 		}
 		_, _ = io.WriteString(w, r.Proto)
 	}))
+	server.Config.ErrorLog = log.New(io.Discard, "", 0)
 	server.Config.Protocols = new(http.Protocols)
 	server.Config.Protocols.SetHTTP1(true)
 	server.Config.Protocols.SetHTTP2(true)
@@ -95,4 +101,65 @@ func TestIngressLibrary_WebSocketHandshakeHarmsNoOtherVisitor(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Handshakes have a connection pool of their own. HAProxy's threads race for the protocol that it remembers for one pool.
+func TestIngressLibrary_ConcurrentHandshakesHarmNoGRPCSVisitor(t *testing.T) {
+	effort.SkipIfShort(t)
+	objects := withAnnotations(servingYAML(startBilingualApp(t, true), "{addresses: [127.0.0.1]}"), "backend-protocol: GRPCS")
+	address := serveOnTCP(t, objects, withSetting("limits.threads: 8"))
+
+	keepRequesting(t, address, 6, webSocketHandshake...)
+	stop := keepRequesting(t, address, 6, "Connection: close") // each request needs a new connection to the pod
+	if statuses := stop(500); len(statuses) != 1 || statuses[http.StatusOK] == 0 {
+		t.Errorf("statuses of the other visitors = %v, want only 200", statuses)
+	}
+}
+
+// keepRequesting runs clients that repeat a request to shop.example. The returned function stops them after a minimum
+// number of requests, and counts the responses by status.
+func keepRequesting(t *testing.T, address string, clients int, headers ...string) (stop func(minimum int64) map[int]int) {
+	ctx, cancel := context.WithCancel(t.Context())
+	var running sync.WaitGroup
+	var sent atomic.Int64
+	var mu sync.Mutex
+	statuses := map[int]int{}
+	for range clients {
+		request, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+address+"/", http.NoBody)
+		request.Host = "shop.example"
+		for _, header := range headers {
+			name, value, _ := strings.Cut(header, ": ")
+			request.Header.Set(name, value)
+		}
+
+		running.Go(func() {
+			transport := new(http.Transport)
+			defer transport.CloseIdleConnections()
+			for ctx.Err() == nil {
+				status := 0 // no response
+				if response, err := transport.RoundTrip(request); err == nil {
+					status = response.StatusCode
+					_, _ = io.Copy(io.Discard, response.Body)
+					response.Body.Close()
+				}
+
+				sent.Add(1)
+				mu.Lock()
+				statuses[status]++
+				mu.Unlock()
+			}
+		})
+	}
+
+	stop = func(minimum int64) map[int]int {
+		for sent.Load() < minimum {
+			time.Sleep(10 * time.Millisecond)
+		}
+
+		cancel()
+		running.Wait()
+		return statuses
+	}
+	t.Cleanup(func() { stop(0) })
+	return stop
 }

@@ -34,9 +34,9 @@ type Options struct {
 	ExternalNetworks *ExternalNetworks
 	ErrorPages       ErrorPages
 	Defaults         Defaults
-	// UseLightProfile is true only for the unmodified Ingress library, because another template may
-	// lack the profile "light", or have rules of its own that this profile would skip.
-	UseLightProfile bool
+	// IsLibrary is true only for the unmodified Ingress library. Another template may lack the profile "light" or the
+	// variable with the server name, or have rules of its own that this profile would skip.
+	IsLibrary bool
 
 	sharedHosts     []string
 	sharedClientCAs []string
