@@ -4,9 +4,13 @@ package outages
 
 import (
 	"context"
+	"crypto/tls"
 	"encoding/json"
 	"errors"
+	"fmt"
+	"net"
 	"net/http"
+	"net/http/httptest"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -48,6 +52,7 @@ func TestUpgrade_AdjacentReleasesWorkTogether(t *testing.T) {
 	suite.run(t, "PreviousCheckpoint", func(s *scenario) (repair func()) {
 		shop := s.newHTTPSSite(bystander, "shop")
 		s.serve(shop)
+		rollOutProtocols := s.serveProtocolSites()
 		s.dependOnHTTPResource()
 		var stored string
 		s.restartControllers(func() {
@@ -61,6 +66,7 @@ func TestUpgrade_AdjacentReleasesWorkTogether(t *testing.T) {
 		applyManifests(s.t, current.proxies)
 		s.awaitRolledOut(proxyDeployment)
 		s.rollOut(shop)
+		rollOutProtocols()
 		if intended := s.intendedPlan(); intended != stored {
 			s.t.Errorf("the intent names plan %s, want the previous release's plan %s", intended, stored)
 		}
@@ -75,6 +81,7 @@ func TestUpgrade_AdjacentReleasesWorkTogether(t *testing.T) {
 	suite.run(t, "RollbackAndDowngrade", func(s *scenario) (repair func()) {
 		shop := s.newHTTPSSite(bystander, "shop")
 		s.serve(shop)
+		s.serveProtocolSites()
 		beforeUpgrade := s.currentCheckpoint()
 
 		s.useWorkloads(current.controlPlane + current.proxies)
@@ -103,9 +110,11 @@ func TestUpgrade_AdjacentReleasesWorkTogether(t *testing.T) {
 		return func(s *scenario) (repair func()) {
 			shop, repair := s.serveUpgradeSites()
 			s.servePasswordSite("vault")
+			rollOutProtocols := s.serveProtocolSites()
 			for _, manifests := range steps {
 				s.useWorkloads(manifests)
 				s.awaitLibraryServed(shop)
+				rollOutProtocols()
 			}
 			return repair
 		}
@@ -177,6 +186,73 @@ func (s *scenario) serveUpgradeSites() (shop *site, repair func()) {
 		never.annotations = nil
 		s.serve(never)
 	}
+}
+
+// backendProtocol is how a site's pods must be reached.
+type backendProtocol struct {
+	// name is the value of the annotation backend-protocol.
+	name    string
+	version int
+	usesTLS bool
+}
+
+// serveProtocolSites serves sites with h2c, HTTPS and GRPCS backends, whose server keywords the agents of both releases
+// must accept. The returned function replaces their pods, which makes the agents add servers with those keywords.
+func (s *scenario) serveProtocolSites() (rollOut func()) {
+	protocols := []backendProtocol{{"GRPC", 2, false}, {"HTTPS", 1, true}, {"GRPCS", 2, true}}
+	var sites []*site
+	for _, protocol := range protocols {
+		site := s.newSite(bystander, strings.ToLower(protocol.name))
+		site.annotations = map[string]string{"nginx.ingress.kubernetes.io/backend-protocol": protocol.name}
+		s.moveToProtocolPod(site, protocol)
+		sites = append(sites, site)
+	}
+	s.serve(sites...)
+
+	return func() {
+		for i, site := range sites {
+			s.moveToProtocolPod(site, protocols[i])
+		}
+
+		s.await("the new pods of all protocols are served", s.served(sites...))
+		for _, site := range sites {
+			site.app.stopOldEndpoints(rolloutGrace)
+		}
+	}
+}
+
+// moveToProtocolPod replaces the endpoint of a site with a server that refuses other protocols and server names.
+func (s *scenario) moveToProtocolPod(site *site, protocol backendProtocol) {
+	s.t.Helper()
+	listener, err := net.Listen("tcp", net.JoinHostPort(s.backendIP, "0"))
+	must(s.t, err)
+	port := listener.Addr().(*net.TCPAddr).Port
+
+	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.ProtoMajor != protocol.version || (protocol.usesTLS && r.TLS.ServerName != site.host()) {
+			w.WriteHeader(http.StatusMisdirectedRequest)
+		}
+		_, _ = fmt.Fprint(w, port)
+	})
+	server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: handler, Protocols: new(http.Protocols)}}
+	server.Config.Protocols.SetHTTP1(true)
+	server.Config.Protocols.SetHTTP2(true)
+	server.Config.Protocols.SetUnencryptedHTTP2(true)
+	if protocol.usesTLS {
+		server.TLS = &tls.Config{NextProtos: []string{"h2", "http/1.1"}}
+		server.StartTLS()
+	} else {
+		server.Start()
+	}
+	s.t.Cleanup(func() {
+		s.stopTraffic()
+		_ = server.Config.Close()
+	})
+
+	site.app.mu.Lock()
+	site.app.endpoints = append(site.app.endpoints, endpoint{port: port})
+	site.app.mu.Unlock()
+	s.put(endpointSlices, site.app.endpointSlice(site.app.name, s.backendIP, port))
 }
 
 // servePasswordSite puts a secret file into the output. The site must stay closed even if a release cannot check passwords.
