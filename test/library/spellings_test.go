@@ -211,6 +211,40 @@ func TestGateway_ProtectedMatchConcernsOnlyItsService(t *testing.T) {
 	p.expectStatuses(map[string]int{"/api/ann/edit": 200, "/public?admin=1": 200, "/api/12": 200, "/api/12?admin=%31": 403})
 }
 
+func TestGateway_ProtectedMatchesChangeWithoutReload(t *testing.T) {
+	p, base := startGatewayPod(t)
+	base += httpRouteYAML(2, "shop/a", hostA, toWeb, forPath("/api")+replacePrefix("/")+toWeb)
+	staff := func(rule string) string { return annotate(httpRouteYAML(9, "shop/staff", hostA, rule+toWeb), officeOnly) }
+
+	// These routes use up the conditions that are tested for one Service.
+	var headers []string
+	for n := range 16 {
+		headers = append(headers, fmt.Sprintf("{name: h%d, value: a}", n))
+	}
+	var crowd string
+	for n := range 16 {
+		match := fmt.Sprintf("matches: [{path: {value: /p%d}, headers: [%s]}], ", n, strings.Join(headers, ", "))
+		crowd += annotate(httpRouteYAML(3, fmt.Sprint("shop/p", n), hostB, match+toWeb), officeOnly)
+	}
+
+	p.deploy(base + staff(forPattern("/[0-9]+/view")))
+	for _, step := range []struct {
+		objects string
+		status  int
+	}{
+		{staff(forPattern("/[a-z]+/edit")), 403},
+		{staff(forPattern("/[a-z]+/view")), 200},
+		{crowd + staff(forPattern("/[a-z]+/edit", "queryParams: [{name: a, value: b}]")), 403},
+		{"", 200},
+	} {
+		p.deployWithoutReload(base + step.objects)
+		p.expectStatuses(map[string]int{"/api/ann/edit?a=b": step.status, "/api/ann": 200})
+		if err := p.Verify(); err != nil {
+			t.Error(err)
+		}
+	}
+}
+
 func TestGateway_LockedRedirectAppliesToRoutesWithHTTPS(t *testing.T) {
 	certificate, key := rendertest.KeyPair(t, "*.x.org")
 	listener := func(name, hostname string) string {
