@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"runtime"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
@@ -73,4 +74,26 @@ func FuzzExtract(f *testing.F) {
 		packed := Pack(b)
 		_, _ = Extract(append(binary.AppendUvarint(group, uint64(len(packed))), packed...), 2)
 	})
+}
+
+func TestExtract_ReusesItsBuffers(t *testing.T) {
+	const size, frames = 1 << 20, 50
+	var group, version []byte
+	for i := range frames {
+		next := make([]byte, size)
+		next[i] = 1
+		group = append(group, Compress(version, next)...)
+		version = next
+	}
+
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	got, err := Extract(group, frames-1)
+	runtime.ReadMemStats(&after)
+	if err != nil || !bytes.Equal(got, version) {
+		t.Fatalf("the last version differs, with error %v", err)
+	}
+	if versions := (after.TotalAlloc - before.TotalAlloc) / size; versions > frames/2 {
+		t.Errorf("allocated the size of %d versions for %d frames", versions, frames)
+	}
 }
