@@ -71,7 +71,7 @@ func (s *Storage) List(ctx context.Context, opts *metainternalversion.ListOption
 	if err := s.check(ctx); err != nil {
 		return nil, err
 	}
-	return s.Storage.List(ctx, opts)
+	return s.Storage.List(ctx, withPeriods(opts))
 }
 
 // Watch implements rest.Watcher.
@@ -79,7 +79,7 @@ func (s *Storage) Watch(ctx context.Context, opts *metainternalversion.ListOptio
 	if err := s.check(ctx); err != nil {
 		return nil, err
 	}
-	return s.Storage.Watch(ctx, opts)
+	return s.Storage.Watch(ctx, withPeriods(opts))
 }
 
 // check returns 503 if the log is not available. A request across all namespaces gets only a warning, because tools
