@@ -16,8 +16,9 @@ import (
 const timeHelp = `A time is written as 2026-03-01T12:00:00Z, as a duration such as 90m or 7d, as
 now, or as a time in the last day: 14:02 is local time, and 14:02Z is UTC.`
 
-// readLogs returns the change log of a template, or of all templates if the name is empty.
-func (o *options) readLogs(ctx context.Context, template string) ([]*history.Log, error) {
+// readLogs returns the change log of a template, or of all templates if the name is empty. Unless since is zero,
+// older records may be missing.
+func (o *options) readLogs(ctx context.Context, template string, since time.Time) ([]*history.Log, error) {
 	if err := o.validate(ctx); err != nil {
 		return nil, err
 	}
@@ -36,7 +37,7 @@ func (o *options) readLogs(ctx context.Context, template string) ([]*history.Log
 		return nil, err
 	}
 
-	logs, err := history.ReadLogs(ctx, cluster, template)
+	logs, err := history.ReadLogsSince(ctx, cluster, template, since)
 	o.warnIfIncomplete(cluster.Omitted())
 	if err != nil {
 		return nil, err
@@ -93,7 +94,7 @@ func (r *revisionOptions) isSet() bool { return r.template != "" || r.key != "" 
 // read returns the revision for each time or record name, and names its record on standard error.
 func (r *revisionOptions) read(ctx context.Context, o *options, refs ...string) ([]*history.Revision, error) {
 	now := time.Now()
-	logs, err := o.readLogs(ctx, r.template)
+	logs, err := o.readLogs(ctx, r.template, time.Time{})
 	if err != nil {
 		return nil, err
 	}

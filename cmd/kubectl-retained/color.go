@@ -22,6 +22,10 @@ func (c *colorMode) addFlag(cmd *cobra.Command) {
 }
 
 func isTerminal(stream any) bool {
+	if w, ok := stream.(erasingWriter); ok {
+		stream = w.Writer
+	}
+
 	file, ok := stream.(*os.File)
 	return ok && term.IsTerminal(int(file.Fd()))
 }

@@ -220,7 +220,7 @@ func diffRevisions(from, to *history.Revision, selector site.Selector) (d differ
 
 // diffCheckpoints compares two checkpoints. toRef is empty for the current one.
 func diffCheckpoints(ctx context.Context, o *options, fromRef, toRef string, selector site.Selector) (d difference, _ error) {
-	report, err := o.read(ctx, (*cli.Cluster).Contents)
+	report, err := o.read(ctx, focused((*cli.Cluster).Contents, fromRef, toRef))
 	if err != nil {
 		return d, err
 	}
@@ -327,7 +327,7 @@ func readConfig(ctx context.Context, o *options, logFlags revisionOptions, args 
 		return nil, errors.New("--key requires --at")
 	}
 
-	report, err := o.read(ctx, (*cli.Cluster).Contents)
+	report, err := o.read(ctx, focused((*cli.Cluster).Contents, args...))
 	if err != nil {
 		return nil, err
 	}

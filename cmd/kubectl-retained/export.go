@@ -61,7 +61,7 @@ func newExportCommand(o *options) *cobra.Command {
 				return errors.New("-o is required: specify a directory or a .tar file")
 			}
 
-			report, err := o.read(cmd.Context(), (*cli.Cluster).Verify)
+			report, err := o.read(cmd.Context(), focused((*cli.Cluster).Verify, args...))
 			if err != nil {
 				return err
 			}

@@ -10,10 +10,12 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/fields"
 
 	"github.com/holdfast-project/holdfast/internal/changelog/record"
 	"github.com/holdfast-project/holdfast/internal/inspect/contents"
@@ -32,6 +34,9 @@ type fakeLog struct {
 	checkpoints  views.RetainedCheckpointList
 	// forbidden is the resource or subresource that the user may not read.
 	forbidden string
+	// isOld rejects the field selector for times, as release 0.1.0 does.
+	isOld                     bool
+	sentRecords, sentContents atomic.Int32
 	// editAttestation is applied to each attestation before it is signed.
 	editAttestation func(*record.Attestation)
 }
@@ -115,10 +120,11 @@ func (l *fakeLog) serve(w http.ResponseWriter, r *http.Request, stored http.Hand
 	case last == l.forbidden, name == l.forbidden:
 		w.WriteHeader(http.StatusForbidden)
 	case last == "changerecords":
-		err = json.NewEncoder(w).Encode(map[string]any{"items": l.records})
+		err = l.serveRecords(w, r)
 	case last == "content" && l.contents[name] == nil:
 		w.WriteHeader(http.StatusNotFound)
 	case last == "content":
+		l.sentContents.Add(1)
 		_, err = w.Write(l.contents[name])
 	case last == "publickey":
 		_, err = w.Write(l.signer.Keys().PEM())
@@ -130,6 +136,18 @@ func (l *fakeLog) serve(w http.ResponseWriter, r *http.Request, stored http.Hand
 	if err != nil {
 		l.t.Error(err)
 	}
+}
+
+func (l *fakeLog) serveRecords(w http.ResponseWriter, r *http.Request) error {
+	since, isSet := fields.ParseSelectorOrDie(r.URL.Query().Get("fieldSelector")).RequiresExactMatch(views.FieldTime)
+	if isSet && l.isOld {
+		w.WriteHeader(http.StatusBadRequest)
+		return nil
+	}
+
+	selected := slices.DeleteFunc(slices.Clone(l.records), func(r *views.ChangeRecord) bool { return views.Since(r.Status.Time.Time) < since })
+	l.sentRecords.Add(int32(len(selected)))
+	return json.NewEncoder(w).Encode(map[string]any{"items": selected})
 }
 
 func (l *fakeLog) attest(name, subject string) []byte {

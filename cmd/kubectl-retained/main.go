@@ -75,10 +75,13 @@ func newCommand(name string, streams genericiooptions.IOStreams, code *int) *cob
 	}
 	cmd.SetUsageTemplate(flagSections.Replace(cmd.UsageTemplate()))
 
+	streams, working := withProgress(streams)
 	addGroup := func(title string, constructors ...func(*options) *cobra.Command) {
 		cmd.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
 		for _, create := range constructors {
-			c := create(newOptions(streams, code))
+			o := newOptions(streams, working, code)
+			c := create(o)
+			c.RunE = o.showingProgress(c.RunE)
 			c.Example = fmt.Sprintf(c.Example, name)
 			c.GroupID = title
 			cmd.AddCommand(c)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"net/http"
 	"os"
 	"os/signal"
 	"slices"
@@ -35,6 +36,7 @@ type options struct {
 	genericiooptions.IOStreams
 	// exitCode receives the exit code of a command that completes without an error.
 	exitCode      *int
+	progress      *progress
 	config        *genericclioptions.ConfigFlags
 	files         []string
 	formats       []string
@@ -45,8 +47,8 @@ type options struct {
 	onlyFleet string
 }
 
-func newOptions(streams genericiooptions.IOStreams, code *int) *options {
-	o := &options{IOStreams: streams, exitCode: code, color: "auto", config: genericclioptions.NewConfigFlags(true)}
+func newOptions(streams genericiooptions.IOStreams, p *progress, code *int) *options {
+	o := &options{IOStreams: streams, progress: p, exitCode: code, color: "auto", config: genericclioptions.NewConfigFlags(true)}
 	// Omit the --cache-dir flag. The plugin caches nothing.
 	o.config.CacheDir = nil
 	return o
@@ -140,6 +142,14 @@ func (o *options) fromFiles() bool { return len(o.files) > 0 }
 // clusterQuery builds the report for a command from a cluster.
 type clusterQuery func(*cli.Cluster, context.Context) (*cli.Report, error)
 
+// focused returns a query for a command that needs only the current checkpoint and those that refs name.
+func focused(query clusterQuery, refs ...string) clusterQuery {
+	return func(c *cli.Cluster, ctx context.Context) (*cli.Report, error) {
+		defer c.FocusOn(refs...)()
+		return query(c, ctx)
+	}
+}
+
 // read builds a report from the files given with -f, or otherwise by running query against the
 // cluster.
 func (o *options) read(ctx context.Context, query clusterQuery) (*cli.Report, error) {
@@ -215,6 +225,7 @@ func (o *options) readInput(ctx context.Context) (*cli.Input, error) {
 
 // cluster returns a client for the cluster and namespace that the flags select.
 func (o *options) cluster() (*cli.Cluster, error) {
+	o.progress.stop() // see requestCounter
 	namespace, explicit, err := o.config.ToRawKubeConfigLoader().Namespace()
 	if err != nil {
 		return nil, err
@@ -229,6 +240,8 @@ func (o *options) cluster() (*cli.Cluster, error) {
 	}
 
 	config.WarningHandler = rest.NewWarningWriter(o.ErrOut, rest.WarningWriterOptions{Deduplicate: true})
+	config = rest.CopyConfig(config)
+	config.Wrap(func(next http.RoundTripper) http.RoundTripper { return requestCounter{next, o.progress} })
 	cluster, err := cli.NewCluster(config, namespace)
 	if err != nil {
 		return nil, err
@@ -327,6 +340,7 @@ func (o *options) completeFromReport(maxArgs int, query clusterQuery, extract fu
 		defer cancel()
 		quiet := *o
 		quiet.ErrOut = io.Discard
+		quiet.progress = &progress{}
 		report, err := quiet.readViews(ctx, query)
 		if err != nil {
 			return nil, cobra.ShellCompDirectiveError

@@ -15,7 +15,7 @@ import (
 func TestReference_Commands(t *testing.T) {
 	streams := genericiooptions.NewTestIOStreamsDiscard()
 	shared := pflag.NewFlagSet("kubectl", pflag.ContinueOnError)
-	newOptions(streams, new(int)).config.AddFlags(shared)
+	newOptions(streams, &progress{}, new(int)).config.AddFlags(shared)
 	logflags.Add(shared, "v")
 
 	var index [][]string

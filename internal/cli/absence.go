@@ -33,6 +33,8 @@ func (in *Input) absenceInCluster(namespace string) inventory.AbsenceFunc {
 		switch {
 		case hiddenByForbiddenList, in.forbiddenObjects[id]:
 			return checkpoint.Forbidden
+		case in.outOfFocus.Has(id):
+			return checkpoint.NotInInput
 		case in.replacedFiles[id] && referencedBy == nil:
 			return checkpoint.Pending
 		}

@@ -13,6 +13,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
@@ -35,9 +36,10 @@ type Input struct {
 	// whereas files may just omit it.
 	Live    bool
 	objects map[ObjectKey]*inputObject
-	// sorted caches the sorted keys of objects. Keys are never removed, so the cache is valid
-	// while the lengths match.
+	// sorted caches the sorted keys of objects. It is valid while the lengths match, so removing a key must reset it.
 	sorted []ObjectKey
+	// outOfFocus are the checkpoints that exist, but were removed from objects. See Cluster.FocusOn.
+	outOfFocus sets.Set[ObjectKey]
 	// forbiddenKinds are the kinds that the user has no permission to list. forbiddenObjects are
 	// the objects that the user has no permission to get.
 	forbiddenKinds   map[string]bool
@@ -77,6 +79,7 @@ func NewInput(live bool) *Input {
 		Budget:           rawinput.NewBudget(),
 		Live:             live,
 		objects:          map[ObjectKey]*inputObject{},
+		outOfFocus:       sets.New[ObjectKey](),
 		forbiddenKinds:   map[string]bool{},
 		forbiddenObjects: map[ObjectKey]bool{},
 		replacedFiles:    map[ObjectKey]bool{},

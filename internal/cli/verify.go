@@ -222,7 +222,7 @@ func (r *Report) checkPointers(cfg *v1alpha1.HAProxyCfg, absence inventory.Absen
 
 	hasCheckpoints := slices.ContainsFunc(ObjectsOf[*v1alpha1.HAProxyCfg](r.Input, cfg.Namespace), convert.IsCheckpoint)
 	for _, p := range pointers {
-		if r.Input.CheckpointIn(cfg.Namespace, p.Name) != nil {
+		if r.Input.CheckpointIn(cfg.Namespace, p.Name) != nil || r.Input.outOfFocus.Has(ObjectKey{v1alpha1.KindCfg, cfg.Namespace, p.Name}) {
 			continue
 		}
 

@@ -137,6 +137,7 @@ func (r *run) list(
 
 // readServed sets r.served and r.owners from the intent's checkpoint or, until that is stored, from the newest one.
 func (r *run) readServed(ctx context.Context, template *v1alpha1.HAProxyTemplateConfig) error {
+	defer r.Cluster.FocusOn()()
 	stored, err := r.Cluster.VerifyWithoutSecrets(ctx, r.Namespace)
 	if err != nil {
 		return err

@@ -143,6 +143,12 @@ func (r *run) tableOf(o *checkpoint.Output) *contents.Table {
 	}
 
 	for path := range uses {
+		key := fmt.Sprintf("%#v", uses[path])
+		if known := r.certificates[key]; known != nil {
+			files[path] = known
+			continue
+		}
+
 		secret, err := preview.StandInSecret(uses[path], r.Now)
 		if err != nil {
 			r.report.Skip("the TLS names of %s: %v", path, err)
@@ -150,6 +156,7 @@ func (r *run) tableOf(o *checkpoint.Output) *contents.Table {
 		}
 
 		files[path] = secret.Data[corev1.TLSCertKey]
+		r.certificates[key] = files[path]
 	}
 	return contents.New(o.Plan, func(path string) []byte { return files[path] }, nil)
 }

@@ -8,6 +8,7 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
@@ -43,6 +44,32 @@ func (l *Log) String() string {
 func ReadLogs(ctx context.Context, c *cli.Cluster, template string) ([]*Log, error) {
 	records, err := c.Records(ctx, template)
 	return logsOf(records, template, c), err
+}
+
+// ReadLogsSince is like ReadLogs, but may omit the records that Print does not need for the period from since on.
+// Print describes a deployment by the one before it, so the logs reach back that far.
+func ReadLogsSince(ctx context.Context, c *cli.Cluster, template string, since time.Time) ([]*Log, error) {
+	if since.IsZero() {
+		return ReadLogs(ctx, c, template)
+	}
+
+	isEarlierDeployment := func(r *views.ChangeRecord) bool {
+		s := &r.Status
+		return s.Type == views.ChangeDeployed && s.Time.Time.Before(since) && s.Reported != nil && s.Content != nil
+	}
+	isTooShort := func(l *Log) bool { return !slices.ContainsFunc(l.Records, isEarlierDeployment) }
+	for _, margin := range []time.Duration{time.Hour, 24 * time.Hour, 7 * 24 * time.Hour} {
+		records, err := c.RecordsSince(ctx, template, since.Add(-margin))
+		if apierrors.IsBadRequest(err) {
+			break // the API server is older than the plugin
+		}
+
+		logs := logsOf(records, template, c)
+		if err != nil || len(logs) > 0 && !slices.ContainsFunc(logs, isTooShort) {
+			return logs, err
+		}
+	}
+	return ReadLogs(ctx, c, template)
 }
 
 // LogsIn is like ReadLogs, for the records in an input.

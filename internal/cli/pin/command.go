@@ -48,6 +48,7 @@ type Command struct {
 
 // Pause pins the fleet to its intended output, unless it has a pin.
 func (c *Command) Pause(ctx context.Context) error {
+	defer c.Cluster.FocusOn()()
 	f, err := c.readWithCheckpoints(ctx)
 	if err != nil {
 		return err

@@ -76,8 +76,7 @@ func (c *Command) readSelected(ctx context.Context, ref string) *fleet {
 
 	var selected []checkpoint.Pointer
 	for i, p := range pointers {
-		name := checkpoint.ViewName(p.Name)
-		isTarget := ref == name || ref == p.Name || cli.HasHashPrefix(name, ref)
+		isTarget := cli.MayName(ref, f.intent.Namespace, p.Name)
 		isNewest := i == 0
 		isIntended := p.Checksum == f.intended().Checksum
 		if isTarget || isNewest || isIntended { // the last two are the candidates of findRunning

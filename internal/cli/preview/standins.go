@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"math/big"
 	"slices"
+	"sync"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -104,6 +105,9 @@ func StandInService(uses []routes.Dependency) *corev1.Service {
 	return s
 }
 
+// standInKey needs no randomness, because it is never served.
+var standInKey = sync.OnceValue(func() ed25519.PrivateKey { return ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize)) })
+
 // StandInSecret returns a password file, or a certificate for the hosts that use it, which is also a CA.
 // There must be at least one use.
 func StandInSecret(uses []routes.Dependency, now time.Time) (*corev1.Secret, error) {
@@ -131,8 +135,7 @@ func StandInSecret(uses []routes.Dependency, now time.Time) (*corev1.Secret, err
 		BasicConstraintsValid: true,
 	}
 
-	// Ed25519 needs no randomness. The key is never served.
-	key := ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
+	key := standInKey()
 	certificate, err := x509.CreateCertificate(nil, template, template, key.Public(), key)
 	if err != nil {
 		return nil, err

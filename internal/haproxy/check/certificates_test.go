@@ -398,3 +398,25 @@ func TestCheck_BatchesLoadEveryCertificate(t *testing.T) {
 		})
 	}
 }
+
+func TestWithoutCertificatesOf_KeepsWhatChanged(t *testing.T) {
+	base := newSite("A", "B", "C")
+	for name, tc := range map[string]struct {
+		after site
+		want  string
+	}{
+		"nothing, so only the default stays": {base, "a"},
+		"a certificate":                      {base.with("ssl/c.pem", "new"), "a c"},
+		"a TLS setting":                      {base.global("ssl-default-bind-ciphers NULL"), "a b c"},
+	} {
+		var got []string
+		for _, a := range WithoutCertificatesOf(base.output(), tc.after.output()).Artifacts {
+			if file, ok := strings.CutPrefix(a.RuntimePath, "ssl/"); ok {
+				got = append(got, strings.TrimSuffix(file, ".pem"))
+			}
+		}
+		if diff := cmp.Diff(strings.Fields(tc.want), got); diff != "" {
+			t.Errorf("after changing %s, the certificates are (-want +got):\n%s", name, diff)
+		}
+	}
+}
