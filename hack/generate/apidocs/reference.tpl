@@ -21,6 +21,8 @@ Each kind lists the fields that you can use with `--field-selector`. For example
 of fleets that are not known to work. A selector cannot look into a list, so `status.ready`, `status.recoverable` and `status.verified` repeat the status of
 the condition with that name.
 
+`status.time` takes a time in UTC and two dots. `status.time=2026-03-01T12:00:00Z..` selects the ChangeRecords from then on, and all unverified ones.
+
 The aggregated API server responds with 400 Bad Request to a value that can never match, such as a misspelled state.
 
 ## The files subresource
