@@ -63,7 +63,7 @@ build-all: haproxy devcluster build ## Also provide HAProxy and the development 
 
 # Measurements must be comparable between machines. The longer levels compare the fake API server with the same release of Kubernetes.
 # The neighbors need a MutatingAdmissionPolicy, which the prebuilt release does not serve.
-ci-extra test-all nightly stages test-neighbors bench bench-peers bench-scale soak soak-views: export CONTROL_PLANE := source
+ci-extra test-all nightly stages test-neighbors bench bench-peers bench-commands bench-scale soak soak-views: export CONTROL_PLANE := source
 
 .PHONY: generate
 generate: ## Regenerate code, CRDs and the reference pages.

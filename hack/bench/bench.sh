@@ -7,6 +7,7 @@
 #	hack/bench/bench.sh peers -kind=Ingress  # or HTTPRoute: measures one side of the comparison of these kinds
 #	hack/bench/bench.sh scale -fleets 3      # measures many proxies and many fleets
 #	hack/bench/bench.sh ordinary -rows cpu   # measures a busy fleet of ordinary applications
+#	hack/bench/bench.sh commands             # times kubectl and the plugin against such a fleet
 #	hack/bench/bench.sh platform             # measures 10,000 of them on four fleets
 #	hack/bench/bench.sh soak -soak 1h        # looks for leaks in such a fleet
 #
@@ -68,7 +69,7 @@ quietly() {
 start() {
 	quietly "$cluster" up --bin "$1"
 	quietly "$cluster" kubectl apply --server-side -k "$checkout/manifests/base/crd"
-	if [[ $2 == */gateway-manifests ]]; then
+	if [[ $2 == */gateway-manifests || $2 == */commands-manifests ]]; then
 		hack/setup/definitions.sh "$bin/definitions"
 		quietly "$cluster" kubectl apply --server-side -f "$bin/definitions/gateway-api"
 	fi
@@ -91,6 +92,10 @@ elif [[ ${1:-} == ordinary ]]; then
 	cp -r "$checkout/manifests" "$work"
 	cp -r test/bench/ordinary-manifests "$work/test/bench"
 	start "$bin" "$work/test/bench/ordinary-manifests"
+elif [[ ${1:-} == commands ]]; then
+	set -- -plugin "$bin/kubectl-retained" -kubectl "$bin/kubectl" -only "$@"
+	PATH=$bin:$PATH # diff -f runs haproxy
+	start "$bin" test/bench/commands-manifests
 elif [[ ${1:-} == platform ]]; then
 	set -- -plugin "$bin/kubectl-retained" -only "$@"
 	PATH=$bin:$PATH

@@ -13,6 +13,11 @@ WINDOW ?= 1m
 bench-peers: build-all ## Compare Holdfast with the traefik on PATH. [APPLICATIONS=300,3000]
 	@hack/bench/bench.sh peers -applications $(APPLICATIONS) -window $(WINDOW) $(BENCHFLAGS)
 
+.PHONY: bench-commands
+bench-commands: APPLICATIONS = 300,3000
+bench-commands: build-all ## Time kubectl get and the plugin's commands. [APPLICATIONS=300,3000] [RUN='^plain: history']
+	@hack/bench/bench.sh commands -applications $(APPLICATIONS) -commands '$(RUN)' -repeats 3 $(BENCHFLAGS)
+
 .PHONY: bench-scale
 bench-scale: deps build-all helm ## Measure 3,000 applications on one fleet, 10,000 on four, up to 50 proxies, and ten fleets.
 	@hack/bench/bench.sh ordinary -window $(WINDOW) $(BENCHFLAGS)

@@ -37,11 +37,12 @@ type settings struct {
 	results, environment string
 	ordinary             ordinarySettings
 	platform             platformSettings
+	commands             commandSettings
 }
 
 func main() {
 	var s settings
-	flag.StringVar(&s.only, "only", "", "comma-separated benchmarks to run: "+strings.Join(names(), ", ")+" (default: all except ingresses, requests, passthrough, peers, ordinary, platform, soak, scale and docs)")
+	flag.StringVar(&s.only, "only", "", "comma-separated benchmarks to run: "+strings.Join(names(), ", ")+" (default: all except ingresses, requests, passthrough, peers, ordinary, commands, platform, soak, scale and docs)")
 	flag.IntVar(&s.checkpoints, "checkpoints", 1000, "number of checkpoints to store")
 	flag.IntVar(&s.certificates, "certificates", 3000, "number of certificates of the fleet in the restart benchmark")
 	flag.IntVar(&s.rounds, "rounds", 200, "number of rounds in the tamper benchmark")
@@ -52,7 +53,7 @@ func main() {
 	flag.DurationVar(&s.window, "window", time.Minute, "duration of each measurement of CPU usage, recoverability and etcd writes under churn")
 	flag.DurationVar(&s.idle, "idle", time.Minute, "duration of the measurements of idling, and of isolated changes in the peers benchmark; use a multiple of driftPreventionInterval")
 	s.applications = []int{3000}
-	flag.Func("applications", "comma-separated numbers of applications in the peers and ingresses benchmarks (default 3000)", sizesFlag(&s.applications, minApplications))
+	flag.Func("applications", "comma-separated numbers of applications in the peers, commands and ingresses benchmarks (default 3000)", sizesFlag(&s.applications, minApplications))
 	flag.IntVar(&s.baseline, "baseline", 300, "number of applications of each fleet in the scale benchmark")
 	flag.IntVar(&s.routes, "routes", 3000, "number of routes that the peers benchmark adds one by one")
 	flag.IntVar(&s.changes, "changes", 3, "number of changes of each kind whose median the peers and ordinary benchmarks report")
@@ -66,6 +67,7 @@ func main() {
 	flag.StringVar(&s.environment, "environment", "", "description of the versions and the machine, to store with the results")
 	s.ordinary.addFlags()
 	s.platform.addFlags()
+	s.commands.addFlags()
 	flag.Parse()
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -122,6 +124,7 @@ func benchmarks() []benchmark {
 		{name: "passthrough", measure: measurePassthroughCost, local: true, demo: true},
 		{name: "peers", measure: measurePeers, demo: true},
 		{name: "ordinary", measure: measureOrdinary, demo: true},
+		{name: "commands", measure: measureCommands, demo: true},
 		{name: "platform", measure: measurePlatform, demo: true},
 		{name: "soak", measure: measureSoak, demo: true},
 		{name: "scale", measure: measureScale, demo: true},

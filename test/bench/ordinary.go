@@ -68,7 +68,7 @@ func (s *ordinarySettings) addFlags() {
 	flag.IntVar(&s.small, "small", 100, "number of ordinary applications in the row recoverable-small")
 	flag.IntVar(&s.medium, "medium", 1000, "number of ordinary applications in the row cpu and in the soak")
 	flag.IntVar(&s.large, "large", 3000, "number of ordinary applications in the other rows")
-	flag.IntVar(&s.repeats, "repeats", 5, "number of measurements in the rows rollback, failover and recovery")
+	flag.IntVar(&s.repeats, "repeats", 5, "number of measurements in the rows rollback, failover and recovery, and of the commands that have a target")
 	flag.IntVar(&s.manyProxies, "many-proxies", 20, "number of proxies in the row etcd-many")
 	flag.IntVar(&s.memoryChanges, "memory-changes", 300, "number of changes in the row memory")
 	flag.DurationVar(&s.memoryInterval, "memory-interval", time.Second, "time between two changes in the row memory")
