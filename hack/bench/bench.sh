@@ -77,8 +77,6 @@ start() {
 	quietly "$cluster" kubectl apply --server-side -k "$2"
 }
 
-commit=$(git describe --always --dirty --abbrev=8 2>/dev/null || echo unknown)
-
 say "building the benchmarks"
 CGO_ENABLED=0 go build -ldflags=-w -o "$work/bench" ./test/bench
 say "starting a cluster"
@@ -101,14 +99,14 @@ elif [[ ${1:-} == platform ]]; then
 	PATH=$bin:$PATH
 	quietly "$cluster" up --bin "$bin"
 elif [[ ${1:-} == soak ]]; then
-	set -- -plugin "$bin/kubectl-retained" -etcdctl "$bin/etcdctl" -environment "$(nproc) cores, at commit $commit" -results "$PWD/_output/bench" -only "$@"
+	set -- -plugin "$bin/kubectl-retained" -etcdctl "$bin/etcdctl" -environment "$(nproc) cores" -results "$PWD/_output/bench" -only "$@"
 	start "$bin" test/bench/ordinary-manifests
 elif [[ ${1:-} == peers || ${1:-} == scale ]]; then
 	# Report the version that the pods use.
 	PATH=$bin:$PATH
 	sha=without
 	! grep -qwE 'sha_ni|sha2' /proc/cpuinfo || sha=with
-	environment="HAProxy $(haproxy -v | sed -nE '1s/.*version ([0-9.]+).*/\1/p')$peer, $(nproc) cores $sha SHA instructions, at commit $commit"
+	environment="HAProxy $(haproxy -v | sed -nE '1s/.*version ([0-9.]+).*/\1/p')$peer, $(nproc) cores $sha SHA instructions"
 	say "$environment"
 	set -- -only "$1" -plugin "$bin/kubectl-retained" -environment "$environment" -results "$PWD/_output/bench" -manifests "$work/manifests.yaml" "${@:2}"
 	manifests=test/bench/peers-manifests

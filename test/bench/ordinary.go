@@ -72,8 +72,8 @@ func (s *ordinarySettings) addFlags() {
 	flag.IntVar(&s.manyProxies, "many-proxies", 20, "number of proxies in the row etcd-many")
 	flag.IntVar(&s.memoryChanges, "memory-changes", 300, "number of changes in the row memory")
 	flag.DurationVar(&s.memoryInterval, "memory-interval", time.Second, "time between two changes in the row memory")
-	flag.DurationVar(&s.cpuBefore, "cpu-before", 0, "result of the row cpu for commit ff1d04a6 on this machine; the target is half of it")
-	flag.DurationVar(&s.latencyBefore, "latency-before", 0, "median latency of a new application in the row latency for commit 508f90c8 on this machine; the target is at most 10% more")
+	flag.DurationVar(&s.cpuBefore, "cpu-before", 0, "result of the row cpu for an earlier build on this machine; the target is half of it")
+	flag.DurationVar(&s.latencyBefore, "latency-before", 0, "median latency of a new application in the row latency for an earlier build on this machine; the target is at most 10% more")
 }
 
 // ordinaryRow is a measurement of a fleet with size applications.

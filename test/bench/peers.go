@@ -50,7 +50,8 @@ func measurePeers(ctx context.Context, c *cluster, s settings, r *report) error 
 		return err
 	}
 	saved := &peerResults{Conditions: fmt.Sprintf("%s. Latencies are medians of %d changes. "+
-		"CPU usage was measured for %.0f s without changes, and for %.0f s while endpoints changed (%.0f s for Traefik).",
+		"CPU usage was measured for %.0f s without changes, and for %.0f s while endpoints changed (%.0f s for Traefik). "+
+		"The agent's memory includes the proxy's in-memory volume.",
 		s.environment, s.changes, s.idle.Seconds(), s.window.Seconds(), s.window.Seconds()/traefikChurnDivisor)}
 	products := []product{c.holdfast()}
 	if s.withTraefik {
@@ -239,10 +240,10 @@ func (t *trial) measureIdle(ctx context.Context) (cpuUsage, error) {
 	if err != nil {
 		return idle, err
 	}
-	t.record(idleMemory, found.residentMiB())
-	t.recordParts(idleMemory, func(part string) float64 { return found.byPart()[part].residentMiB() })
-	t.record(idlePrivateMemory, found.privateMiB())
-	t.recordParts(idlePrivateMemory, func(part string) float64 { return found.byPart()[part].privateMiB() })
+	t.record(idleMemory, found.memoryMiB())
+	t.recordParts(idleMemory, func(part string) float64 { return found.byPart()[part].memoryMiB() })
+	t.record(idlePrivateMemory, found.privateMemoryMiB())
+	t.recordParts(idlePrivateMemory, func(part string) float64 { return found.byPart()[part].privateMemoryMiB() })
 	return idle, nil
 }
 

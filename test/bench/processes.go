@@ -173,6 +173,32 @@ func (ps processes) privateMiB() (total float64) {
 	return total
 }
 
+// volumeMiB returns the size of the files in the agents' in-memory volumes. Kubernetes counts them as the pod's memory,
+// but they are in no process's resident set.
+func (ps processes) volumeMiB() (total float64) {
+	counted := map[any]bool{} // probes run the agent's program with the same volume
+	for _, p := range ps {
+		if partByName[p.Comm] != partAgent {
+			continue
+		}
+
+		volume := fmt.Sprintf("/proc/%d/root/var/lib/holdfast", p.PID)
+		var file syscall.Stat_t
+		var usage syscall.Statfs_t
+		if syscall.Stat(volume, &file) != nil || syscall.Statfs(volume, &usage) != nil || counted[file.Dev] {
+			continue // the process may have exited
+		}
+
+		counted[file.Dev] = true
+		total += float64(usage.Blocks-usage.Bfree) * float64(usage.Bsize) / (1 << 20)
+	}
+	return total
+}
+
+// memoryMiB and privateMemoryMiB add the in-memory volumes to residentMiB and privateMiB.
+func (ps processes) memoryMiB() float64        { return ps.residentMiB() + ps.volumeMiB() }
+func (ps processes) privateMemoryMiB() float64 { return ps.privateMiB() + ps.volumeMiB() }
+
 // newestWorker returns the PID of the most recently started HAProxy worker, or 0 if there is none.
 // A worker is an HAProxy process whose parent is one, too.
 func (ps processes) newestWorker() (pid int) {
@@ -187,7 +213,7 @@ func (ps processes) newestWorker() (pid int) {
 	return pid
 }
 
-// memoryPeaks has the highest samples of resident memory, in MiB.
+// memoryPeaks has the highest samples of processes.memoryMiB.
 type memoryPeaks struct {
 	total, proxyPod float64
 	byPart          map[string]float64
@@ -202,10 +228,10 @@ func (p product) sampleMemory(ctx context.Context) memoryPeaks {
 			continue
 		}
 		grouped := found.byPart()
-		peaks.total = max(peaks.total, found.residentMiB())
-		peaks.proxyPod = max(peaks.proxyPod, slices.Concat(grouped[partAgent], grouped[partHAProxy], grouped[partAuth]).residentMiB())
+		peaks.total = max(peaks.total, found.memoryMiB())
+		peaks.proxyPod = max(peaks.proxyPod, slices.Concat(grouped[partAgent], grouped[partHAProxy], grouped[partAuth]).memoryMiB())
 		for part, members := range grouped {
-			peaks.byPart[part] = max(peaks.byPart[part], members.residentMiB())
+			peaks.byPart[part] = max(peaks.byPart[part], members.memoryMiB())
 		}
 	}
 	return peaks

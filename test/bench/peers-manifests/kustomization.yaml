@@ -2,11 +2,18 @@
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:
-- ../../../manifests/overlays/full
+- ../../../manifests/base/crd
+- ../../../manifests/base/apiserver
+- ../../../manifests/overlays/full/fleet
 - ../../../manifests/examples
-# Traefik also runs as one process.
+# These are the components of overlays/full, except for high-availability. Traefik also runs as one process, and the
+# chart runs no election for one API server.
+components:
+- ../../../manifests/components/change-log
+- ../../../manifests/components/served-routes
+- ../../../manifests/components/issuer/apiserver
+- ../../../manifests/components/network-policies/apiserver
 replicas:
-- {name: holdfast-apiserver, count: 1}
 - {name: holdfast-controller, count: 0}
 - {name: holdfast-recovery, count: 0}
 - {name: proxy, count: 0}
@@ -30,4 +37,5 @@ patches:
       value: 1
 - target: {kind: Deployment, name: holdfast-apiserver}
   patch: |-
+    - {op: add, path: /spec/template/spec/containers/0/args/-, value: --namespaces=edge}
     - {op: add, path: /spec/template/spec/containers/0/args/-, value: --profiling}
