@@ -45,6 +45,8 @@ type PodStatus struct {
 	ReadySince time.Time
 	// NeverStarted is true if the HAProxy container is waiting for its first start.
 	NeverStarted bool
+	// Exited is true if the HAProxy container has exited, and has not been restarted.
+	Exited bool
 	// MissingImage is an image of the pod that cannot be pulled, or empty.
 	MissingImage string
 }
@@ -167,6 +169,9 @@ func statusOf(pod *corev1.Pod) (s PodStatus) {
 		return c.State.Waiting == nil || c.RestartCount > 0 || c.LastTerminationState.Terminated != nil
 	}
 	s.NeverStarted = len(containers) > 0 && !slices.ContainsFunc(containers, hasStarted)
+
+	mayRun := func(c corev1.ContainerStatus) bool { return c.State.Terminated == nil }
+	s.Exited = len(containers) > 0 && !slices.ContainsFunc(containers, mayRun)
 	return s
 }
 

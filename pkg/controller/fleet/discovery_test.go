@@ -123,6 +123,9 @@ func TestStatusOf(t *testing.T) {
 			InitContainerStatuses: []corev1.ContainerStatus{waiting("init", "InvalidImageName", 0)},
 			ContainerStatuses:     []corev1.ContainerStatus{waiting("haproxy", "PodInitializing", 0)},
 		}, PodStatus{NeverStarted: true, MissingImage: "init:1"}},
+		{"HAProxy has exited", containers(running("agent"), corev1.ContainerStatus{
+			Name: "haproxy", State: corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{}},
+		}), PodStatus{Exited: true}},
 		{"HAProxy crashes", containers(waiting("haproxy", "CrashLoopBackOff", 2)), PodStatus{}},
 		{"other names, one runs", containers(running("a"), waiting("b", "ContainerCreating", 0)), PodStatus{}},
 		{"other names, none started", containers(waiting("a", "ContainerCreating", 0), waiting("b", "ContainerCreating", 0)), PodStatus{NeverStarted: true}},

@@ -2,8 +2,10 @@ package recovery
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
@@ -103,6 +105,10 @@ func (o observation) unreachableRefusal() *selection.Refusal {
 		refusal.Cause = selection.CausePodStarting
 		refusal.Transient = true
 		refusal.Remedy = "Wait for the pod's agent to start"
+	case o.mode.IgnoresHarmlessPods() && o.pod.Terminating && errors.Is(o.err, syscall.ECONNREFUSED):
+		// The agent exits after HAProxy, and the kubelet takes a moment to report that.
+		refusal.Transient = true
+		refusal.Remedy = "Wait for the pod to terminate"
 	case o.mode.IgnoresHarmlessPods() && o.pod.Status.NotReady:
 		// Transient refusals are retried often, so recovery continues as soon as the pod is ignored.
 		refusal.Transient = true

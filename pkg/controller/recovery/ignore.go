@@ -25,6 +25,7 @@ const (
 // The reasons for ignoring a pod, as events and status show them.
 const (
 	ignoredNeverStarted = "HAProxy never started"
+	ignoredStopped      = "terminating, and HAProxy has stopped"
 	ignoredUnreachable  = "unreachable and not Ready"
 	ignoredCanary       = "runs the output of a canary"
 	ignoredBehind       = "behind the intent"
@@ -44,10 +45,21 @@ func (o observation) reasonWithoutTraffic() string {
 	// The pod's status can be out of date, so a worker that the agent reports takes precedence.
 	case o.pod.Status.NeverStarted && (o.state == nil || !o.state.HAProxy.HasWorker()):
 		return ignoredNeverStarted
+	case o.pod.Terminating && o.hasHAProxyStopped():
+		return ignoredStopped
 	case o.isUnreachable() && o.pod.Status.NotReady && o.notReadyFor >= notReadyGrace:
 		return ignoredUnreachable
 	}
 	return ""
+}
+
+// hasHAProxyStopped asks the agent, or the pod's status once the agent has exited too. A worker that does not respond, or
+// that drains, has not stopped.
+func (o observation) hasHAProxyStopped() bool {
+	if o.state == nil {
+		return o.pod.Status.Exited
+	}
+	return o.state.MasterStatus == api.MasterAbsent && !o.state.HAProxy.HasWorker()
 }
 
 // stateTimeout returns the timeout for the pod's state request. A request to a pod that is not
@@ -56,7 +68,7 @@ func (o observation) stateTimeout() time.Duration {
 	switch {
 	case !o.mode.IgnoresHarmlessPods():
 		return callTimeout
-	case o.pod.Status.NeverStarted:
+	case o.pod.Status.NeverStarted, o.pod.Terminating && o.pod.Status.Exited:
 		return notReadyTimeout
 	case o.pod.Status.NotReady:
 		return max(notReadyGrace-o.notReadyFor, notReadyTimeout)

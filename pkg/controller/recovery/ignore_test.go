@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -62,6 +63,15 @@ func (e *testEnv) addSilent(name string, status fleet.PodStatus) *fakeAgent {
 	return a
 }
 
+// addWithoutWorker adds a configured pod in which no worker responds.
+func (e *testEnv) addWithoutWorker(name string, o *checkpoint.Output, master api.MasterStatus) *fakeAgent {
+	return e.add(name, modifiedState(fleettest.ConfiguredState(e.t, o), func(s *api.State) {
+		s.WorkerStatus = api.WorkerAbsent
+		s.MasterStatus = master
+		s.HAProxy = api.HAProxy{}
+	}))
+}
+
 func notReadyNow() fleet.PodStatus { return fleet.PodStatus{NotReady: true, NotReadySince: time.Now()} }
 
 func TestAgreement_IgnoresOnlyHarmlessPods(t *testing.T) {
@@ -91,6 +101,23 @@ func TestAgreement_IgnoresOnlyHarmlessPods(t *testing.T) {
 		{name: "HAProxy runs although the status says that it never started", add: func(env *testEnv) {
 			env.addRunning("odd", earlier, 3, 11).pod.Status = fleet.PodStatus{NotReady: true, NeverStarted: true}
 		}, refusal: selection.CausePodOnAnotherPlan},
+		{name: "terminating, and HAProxy has exited", add: func(env *testEnv) { env.addWithoutWorker("odd", intended, api.MasterAbsent).pod.Terminating = true },
+			ignored: ignoredStopped, refusal: selection.CausePodWorkerUnknown},
+		{name: "terminating, and all containers have exited", add: func(env *testEnv) { env.addSilent("odd", fleet.PodStatus{Exited: true}).pod.Terminating = true },
+			ignored: ignoredStopped, refusal: selection.CausePodUnreachable},
+		{name: "terminating, and HAProxy hangs", add: func(env *testEnv) {
+			env.addWithoutWorker("odd", intended, api.MasterUnresponsive).pod.Terminating = true
+		},
+			refusal: selection.CausePodWorkerUnknown},
+		{name: "terminating and serving", add: func(env *testEnv) {
+			a := env.addRunning("odd", earlier, 3, 11)
+			a.pod.Terminating = true
+			a.pod.Status.Exited = true
+		}, refusal: selection.CausePodOnAnotherPlan},
+		{name: "terminating and silent", add: func(env *testEnv) { env.addSilent("odd", fleet.PodStatus{}).pod.Terminating = true },
+			refusal: selection.CausePodUnreachable},
+		{name: "HAProxy restarts", add: func(env *testEnv) { env.addWithoutWorker("odd", intended, api.MasterAbsent).pod.Status.Exited = true },
+			refusal: selection.CausePodWorkerUnknown},
 		{name: "lost node", add: func(env *testEnv) { env.addSilent("odd", notReadyNow()) },
 			ignored: ignoredUnreachable, refusal: selection.CausePodUnreachable, mentions: "kubectl delete pod -n ns odd --force"},
 		{name: "not Ready without a transition time", add: func(env *testEnv) { env.addSilent("odd", fleet.PodStatus{NotReady: true}) },
@@ -278,6 +305,23 @@ func TestRehearsal_IsUnknownIfNoPodIsReachable(t *testing.T) {
 			repaired.With(func() { repaired.Down = nil })
 			env.advanceTime(fleet.DefaultDriftInterval)
 			env.wantRehearsals(t, "after one pod has responded", unknown, "True Recoverable "+one.Checksum()+" []")
+		})
+	})
+}
+
+func TestRehearsal_KeepsResultUntilKubeletReportsExit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		one := fleettest.SiteOutput(t, "one")
+		env := newTestEnv(t, fleettest.Publish(t, one))
+		env.add("healthy", fleettest.ConfiguredState(t, one))
+		deleted := env.add("deleted", fleettest.ConfiguredState(t, one))
+		env.runRehearsing(t, func(running *runningFleet) {
+			env.advanceTime(40 * time.Second)
+			env.with(func() { deleted.pod.Terminating = true })
+			deleted.With(func() { deleted.Down = fmt.Errorf("dial: %w", syscall.ECONNREFUSED) })
+			running.Wake()
+			env.advanceTime(2 * fleet.DefaultDriftInterval)
+			env.wantRehearsals(t, "after the agent has exited", "True Recoverable "+one.Checksum()+" []")
 		})
 	})
 }
