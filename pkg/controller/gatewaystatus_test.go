@@ -137,6 +137,13 @@ func (s *statusScenario) editRoute(name, parent, hosts, service string) {
 	s.editSpec("HTTPRoute", "shop/"+name, fmt.Sprintf("parentRefs: [{name: %s}], hostnames: [%s], rules: [{backendRefs: [{name: %s, port: 80}]}]", parent, hosts, service))
 }
 
+// applyDespiteGate deploys an edit of the template that removes routes.
+func (s *statusScenario) applyDespiteGate() {
+	s.apply()
+	pass(10 * time.Second)
+	s.overrideRefusal()
+}
+
 func (s *statusScenario) expectRouteEvent(name, reason string) {
 	s.t.Helper()
 	uid := s.storedRoute(name).GetUID()
@@ -307,6 +314,14 @@ func TestGatewayStatus_ReleasesObjects(t *testing.T) {
 		"the Gateway is deleted":                  {remove, []string{"a"}},
 		"the Gateway is deleted without a leader": {func(s *statusScenario) { s.restart(func() { remove(s) }) }, []string{"a"}},
 		"the Gateway leaves":                      {func(s *statusScenario) { s.editGateway("other") }, []string{"a", "main Accepted@0=Pending Programmed@0=Pending"}},
+		"an edit of gateways drops the Gateway": {func(s *statusScenario) {
+			s.spec.Ingress.GatewayAPI.Gateways = []string{"shop/other"}
+			s.applyDespiteGate()
+		}, []string{"a", "main Accepted@0=Pending Programmed@0=Pending"}},
+		"an edit of class drops the Gateway": {func(s *statusScenario) {
+			s.spec.Ingress.GatewayAPI.Class = "other"
+			s.applyDespiteGate()
+		}, []string{"a", "main Accepted@0=Pending Programmed@0=Pending"}},
 		"another controller is faster": {func(s *statusScenario) {
 			s.pod.setDelay(time.Second)
 			s.editGateway("other")

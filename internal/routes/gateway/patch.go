@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"reflect"
 	"slices"
+	"strings"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -13,6 +14,7 @@ import (
 	v1 "sigs.k8s.io/gateway-api/apis/v1"
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
 // These are the CRDs' limits for the entries of all controllers together.
@@ -54,8 +56,17 @@ func (s *Status) Patch(stored *unstructured.Unstructured, watched Watched, now t
 }
 
 // mayWriteEntry reports whether the fleet is responsible for the entry that a route's status has for a parent. The
-// entry's controllerName is not enough to decide that, because all fleets of a class share it.
-func (s *Status) mayWriteEntry(parent model.Object, watched Watched) bool {
+// entry's controllerName is not enough to decide that, because all fleets of a class share it. No fleet serves a released
+// parent, so any may remove its entries, which after an edit of the class have another controllerName.
+func (s *Status) mayWriteEntry(entry jsonObject, parent model.Object, watched Watched) bool {
+	controller, _ := entry["controllerName"].(string)
+	if strings.HasPrefix(controller, v1alpha1.GatewayControllerPrefix) && isReleased(parent, watched) {
+		return true
+	}
+	if controller != s.Config.ControllerName() {
+		return false
+	}
+
 	byName := Parents{Config: s.Config, Namespaces: watched.Namespaces} // an entry stays the fleet's if its Gateway gets another class
 	if parent.Kind != model.KindListenerSet {
 		return byName.Has(parent)
@@ -105,10 +116,26 @@ func (o *ObjectStatus) ReleasePatch(stored *unstructured.Unstructured, now time.
 			Type:    kind,
 			Status:  metav1.ConditionUnknown,
 			Reason:  string(v1.GatewayReasonPending),
-			Message: "the " + stored.GetKind() + " has left its fleet, and waits for a controller",
+			Message: releasedMessage(stored.GetKind()),
 		})
 	}
 	return patcher{stored: stored, now: now}.gateway(&ObjectStatus{Gateway: &pending})
+}
+
+func releasedMessage(kind string) string {
+	return "the " + kind + " has left its fleet, and waits for a controller"
+}
+
+// isReleased reports whether a parent still has the status of ReleasePatch. Only the message tells it from the CRD's default,
+// which a recreated Gateway has while its fleet is pinned.
+func isReleased(parent model.Object, watched Watched) bool {
+	if model.RoleOf(parent.Kind) != model.RoleGateways {
+		return false
+	}
+
+	stored := watched.Get(parent)
+	released := jsonObject{"type": accepted, "message": releasedMessage(parent.Kind)}
+	return stored != nil && find(items(stored.Object["status"], "conditions"), released, "type", "message") != nil
 }
 
 // patcher merges a desired status into that of one object.
@@ -166,7 +193,7 @@ func (p patcher) gateway(desired *ObjectStatus) jsonObject {
 func (p patcher) route(s *Status, watched Watched, desired *ObjectStatus) jsonObject {
 	isReplaced := func(entry jsonObject) bool {
 		parent := parentOf(p.stored.GetNamespace(), fromJSONObject[v1.ParentReference](entry["parentRef"]))
-		if entry["controllerName"] != s.Config.ControllerName() || !s.mayWriteEntry(parent, watched) {
+		if !s.mayWriteEntry(entry, parent, watched) {
 			return false
 		}
 
@@ -193,7 +220,7 @@ func (p patcher) route(s *Status, watched Watched, desired *ObjectStatus) jsonOb
 func (p patcher) policy(s *Status, watched Watched, desired *ObjectStatus) jsonObject {
 	isReplaced := func(entry jsonObject) bool {
 		ancestor := parentOf(p.stored.GetNamespace(), fromJSONObject[v1.ParentReference](entry["ancestorRef"]))
-		return entry["controllerName"] == s.Config.ControllerName() && s.mayWriteEntry(ancestor, watched)
+		return s.mayWriteEntry(entry, ancestor, watched)
 	}
 
 	stored := items(p.status(), "ancestors")
