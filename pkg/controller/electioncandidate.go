@@ -41,6 +41,8 @@ type electionCandidate struct {
 	template *v1alpha1.HAProxyTemplateConfig
 	status   *status.TemplateWriter
 	hasLed   atomic.Bool
+	// continues is as in fencing.TermIdentity. drained is the epoch of the term that led when the candidate ended, or 0.
+	continues, drained uint64
 
 	mu sync.Mutex
 	// startFailure says why no term can start. It is empty if nothing prevents one.
@@ -82,6 +84,9 @@ func (c *Controller) runElections(ctx context.Context) error {
 			Cached:   c.replica.Templates.Current,
 		})
 		cand := &electionCandidate{controller: c, template: template, status: writer}
+		if previous != nil && replica.HasSameSettingsExceptPin(previous.template, template) {
+			cand.continues = previous.drained
+		}
 		if err := cand.run(ctx); err != nil {
 			return err
 		}
@@ -126,6 +131,7 @@ func (cand *electionCandidate) run(ctx context.Context) error {
 		klog.FromContext(ctx).Info("Restarting leader election because the template was replaced or its pin or settings changed")
 	})
 	settings := election.SettingsFor(cand.template, c.replica.Identity)
+	settings.Continues = cand.continues
 	settings.HasExpired = c.replica.Exits.HasExpired
 	settings.OnStartFailure = cand.reportStartFailure
 	e := election.New(settings, c.replica.Kubernetes.CoordinationV1().Leases(c.options.Namespace), c.replica.TemplateClient, cand,
@@ -182,7 +188,8 @@ func (cand *electionCandidate) Lead(ctx context.Context, term *election.Term) {
 }
 
 // Drain drains the running term, if there is one.
-func (cand *electionCandidate) Drain(ctx context.Context, _ *election.Term) {
+func (cand *electionCandidate) Drain(ctx context.Context, term *election.Term) {
+	cand.drained = term.Epoch()
 	if t := cand.controller.term.Load(); t != nil {
 		t.Drain(ctx)
 	}

@@ -488,3 +488,33 @@ func TestPin_StrictModeIgnoresIt(t *testing.T) {
 		}
 	})
 }
+
+func TestPin_BeginsNoNewLeadership(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		s.setEndpoint("10.0.0.1")
+		s.restart()
+		since := s.intent().Epoch
+		for _, pin := range []string{v1alpha1.PinCurrent, s.firstCheckpoint(), ""} {
+			s.setPin(pin)
+			pass(20 * time.Second)
+			if got := s.intent(); got.LeaderSince != since || got.Epoch == since {
+				t.Errorf("with the pin %q, epoch %d has a leader since %d, want %d", pin, got.Epoch, got.LeaderSince, since)
+			}
+		}
+
+		expectNewLeadership := func(after string) {
+			t.Helper()
+			if got := s.intent(); got.LeaderSince != 0 {
+				t.Errorf("after %s, epoch %d continues the leadership of epoch %d", after, got.Epoch, got.LeaderSince)
+			}
+		}
+		s.failRequests(errors.New("unreachable"), func(c fakeapi.Call) bool { return c.Resource == "leases" })
+		pass(time.Minute)
+		s.server.Hooks(fakeapi.Hooks{})
+		pass(time.Minute)
+		expectNewLeadership("a lost Lease")
+
+		s.restart(func() { s.setPin(v1alpha1.PinCurrent) })
+		expectNewLeadership("a restart")
+	})
+}

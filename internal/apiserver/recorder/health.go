@@ -1,6 +1,7 @@
 package recorder
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -62,7 +63,7 @@ func (h *health) resume(c *views.Change) {
 
 // observe returns the records that are due.
 func (h *health) observe(now time.Time, o *inventory.Observation) []views.Change {
-	return slices.Concat(h.observePin(now, o.Status.Pin), h.observeTerm(now, o.Status.Intent), h.observeConditions(now, o.Status))
+	return slices.Concat(h.observePin(now, o.Status.Pin), h.observeTerm(now, o.Status.Intent, o.Intent.LeaderSince), h.observeConditions(now, o.Status))
 }
 
 // observePin returns a record if a pin was set, changed or removed. Even a brief pin gets one. pin may be nil.
@@ -80,13 +81,14 @@ func (h *health) observePin(now time.Time, pin *views.Pin) []views.Change {
 }
 
 // observeTerm returns a record if another term has claimed the intent, which may be nil. Terms that end while the
-// rate limit applies get none, and show only as a jump of the epoch.
-func (h *health) observeTerm(now time.Time, intent *views.Intent) []views.Change {
+// rate limit applies get none, and show only as a jump of the epoch. So do those that only the pin began, for which
+// leaderSince is an earlier epoch.
+func (h *health) observeTerm(now time.Time, intent *views.Intent, leaderSince uint64) []views.Change {
 	if intent == nil || now.Before(h.termLimit.allowedAt(healthAllowance, healthInterval)) {
 		return nil
 	}
 
-	change := newChange(views.ChangeHealth, now, reasonLeaderElected, describeTerm(intent))
+	change := newChange(views.ChangeHealth, now, reasonLeaderElected, describeTerm(intent.Holder, cmp.Or(int64(leaderSince), intent.Epoch)))
 	if change.Summary == h.term.Summary {
 		return nil
 	}

@@ -9,6 +9,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/holdfast-project/holdfast/internal/changelog/record"
+	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -147,5 +148,24 @@ func TestHealth_CrashLoopLeavesRoomForOtherRecords(t *testing.T) {
 	want := fmt.Sprintf("controller is the leader, in epoch %d", epoch+1)
 	if len(written) == 0 || written[0].Summary != want {
 		t.Errorf("got %+v, want %q", written, want)
+	}
+}
+
+func TestHealth_OmitsTermThatOnlyThePinBegan(t *testing.T) {
+	h := newHealth()
+	var got []string
+	for _, intent := range []fencing.Intent{{Epoch: 1}, {Epoch: 2, LeaderSince: 1}, {Epoch: 4, LeaderSince: 1}, {Epoch: 5}, {Epoch: 7, LeaderSince: 6}} {
+		status := &views.DeploymentIntentStatus{Intent: &views.Intent{Holder: "a_1f", Epoch: int64(intent.Epoch)}}
+		for _, c := range h.observe(time.Now(), &inventory.Observation{Status: status, Intent: intent}) {
+			got = append(got, c.Summary)
+
+			h = newHealth() // the recorder restarts
+			h.resume(&c)
+		}
+	}
+
+	want := []string{"a is the leader, in epoch 1", "a is the leader, in epoch 5", "a is the leader, in epoch 6"}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("summaries (-want +got):\n%s", diff)
 	}
 }

@@ -36,12 +36,12 @@ func describePin(now time.Time, pin *views.Pin) views.Change {
 	return change
 }
 
-func describeTerm(intent *views.Intent) string {
-	leader := cmp.Or(fencing.PodOf(intent.Holder), "an unnamed controller")
-	if fencing.IsRecoveryHolder(intent.Holder) {
+func describeTerm(holder string, epoch int64) string {
+	leader := cmp.Or(fencing.PodOf(holder), "an unnamed controller")
+	if fencing.IsRecoveryHolder(holder) {
 		leader = "the recovery controller " + leader
 	}
-	return fmt.Sprintf("%s is the leader, in epoch %d", leader, intent.Epoch)
+	return fmt.Sprintf("%s is the leader, in epoch %d", leader, epoch)
 }
 
 // statements says what a condition means, both while it is True and while it is False.

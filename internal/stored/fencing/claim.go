@@ -1,6 +1,7 @@
 package fencing
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -104,6 +105,12 @@ func claimWith(retained RetainedLease, election ElectionLease, t TermIdentity) (
 
 	// Active is not carried over, because the new term has not started a recovery yet.
 	intent := Intent{UID: t.TemplateUID, Epoch: epoch, Claim: t.Claim, Holder: t.Holder}
+	switch previous := stored.Value; {
+	case previous.Claim == t.Claim:
+		intent.LeaderSince = previous.LeaderSince
+	case previous.Holder == t.Holder && previous.Epoch == t.Continues:
+		intent.LeaderSince = cmp.Or(previous.LeaderSince, previous.Epoch)
+	}
 
 	// The fields that belong to an output come from last, which is the legacy intent if HAPTIC has deployed since.
 	last, _ := inheritedIntent(stored, election.LegacyIntent, t.TemplateUID)

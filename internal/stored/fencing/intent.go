@@ -25,6 +25,9 @@ type Intent struct {
 	// Holder is the identity of the leader process. It is optional, because HAPTIC 0.5 and 0.6 do
 	// not write it.
 	Holder string `json:"holder,omitempty"`
+	// LeaderSince is the epoch in which Holder became the leader, if only changes of the pin have ended its terms since.
+	// Otherwise it is zero. Only the change log reads it.
+	LeaderSince uint64 `json:"leaderSince,omitempty"`
 	// Active is set while recovery from a checkpoint is active.
 	Active *ActiveRecovery `json:"active,omitempty"`
 	// History is empty in intents that were not written by Holdfast.

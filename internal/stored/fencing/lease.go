@@ -59,6 +59,8 @@ type TermIdentity struct {
 	// FirstEpoch is the epoch that the term started with, before it was raised to exceed a pod's floor, the
 	// highest epoch that the pod has seen. It is 0 until the term has claimed both Leases.
 	FirstEpoch uint64
+	// Continues is the epoch of this process's last term if only a change of the pin ended it, and otherwise 0.
+	Continues uint64
 	// Standalone is true if leader election is disabled. There is no leader-election Lease then.
 	Standalone bool
 }

@@ -35,7 +35,7 @@ func newTerm(e *Election, c *candidate, won fencing.ElectionLease, end context.C
 		state: fencing.TermIdentity{
 			TemplateUID: e.settings.Template.UID, TemplateName: e.settings.Template.Name,
 			Holder: e.settings.Identity, LeaseUID: won.UID, Transitions: won.Transitions,
-			Claim: rand.Text(), Standalone: e.settings.Standalone,
+			Claim: rand.Text(), Standalone: e.settings.Standalone, Continues: e.settings.Continues,
 		},
 	}
 }

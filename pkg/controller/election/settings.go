@@ -55,6 +55,8 @@ type Settings struct {
 	LeaseName string
 	// Identity must change every time the process starts. See NewIdentity.
 	Identity string
+	// Continues is as in fencing.TermIdentity.
+	Continues uint64
 
 	LeaseDuration, RenewDeadline, RetryPeriod time.Duration
 	// Standalone disables leader election. The process is then fenced only by its claim on the

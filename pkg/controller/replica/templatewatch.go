@@ -37,7 +37,12 @@ func AffectsOutput(before, after *v1alpha1.HAProxyTemplateConfig) bool {
 // HasSameSettings reports whether an election that started with one version of the template can continue with the
 // current one, which may be nil.
 func HasSameSettings(started, current *v1alpha1.HAProxyTemplateConfig) bool {
-	if current == nil || current.UID != started.UID || current.Pin() != started.Pin() {
+	return HasSameSettingsExceptPin(started, current) && current.Pin() == started.Pin()
+}
+
+// HasSameSettingsExceptPin is like HasSameSettings, but ignores the pin.
+func HasSameSettingsExceptPin(started, current *v1alpha1.HAProxyTemplateConfig) bool {
+	if current == nil || current.UID != started.UID {
 		return false
 	}
 	return equality.Semantic.DeepEqual(current.Spec.Controller, started.Spec.Controller) &&
