@@ -296,3 +296,48 @@ func TestHistory_ListsHostsOfGatewaysAndListenerSets(t *testing.T) {
 		s.expectCauses("Gateway edge/public")
 	})
 }
+
+func TestHistory_NamesWriterOfTemplateOnlyForAnEditThatSetsFields(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		expectWriter := func(step string, isNamed bool) {
+			t.Helper()
+			pass(30 * time.Second)
+			causes := s.intent().History[0].Change.Causes
+			if len(causes) == 0 || causes[0].Kind != v1alpha1.KindTemplateConfig || (causes[0].FieldManager != "") != isNamed {
+				t.Errorf("%s: causes = %+v, want the template, with a writer: %t", step, causes, isNamed)
+			}
+		}
+		s.setEndpoint("10.0.0.1")
+		s.restart()
+		first := s.firstCheckpoint()
+		s.spec.Maps = map[string]v1alpha1.Template{"a.map": {Template: "a a\n"}, "b.map": {Template: "b b\n"}}
+		s.apply()
+		expectWriter("edit", true)
+
+		delete(s.spec.Maps, "b.map")
+		s.apply()
+		expectWriter("removal", false)
+
+		s.setPin(first)
+		pass(20 * time.Second)
+		s.setPin("")
+		expectWriter("resume", false)
+	})
+}
+
+func TestChangeHeld_SaysWhetherTheEditClosesRoutes(t *testing.T) {
+	for annotations, want := range map[string]string{
+		"tag: faulty":                    "This object is held, and its proven revision stays in use: ",
+		"tag: faulty, " + adminAllowList: "This object is held, and its requests get 403: ",
+	} {
+		runTenants(t, func(t *testing.T, s *tenants) {
+			s.setAdminIngress("")
+			s.restart()
+			s.setAdminIngress(annotations)
+			pass(time.Minute)
+			if got := s.warnings("ChangeHeld"); len(got) != 1 || !strings.HasPrefix(got[0], want) {
+				t.Errorf("events = %q, want one that starts with %q", got, want)
+			}
+		})
+	}
+}

@@ -1,9 +1,12 @@
 package controller
 
 import (
+	"context"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -16,6 +19,7 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/certificates"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
+	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
 )
 
 // useIngressLibrary selects the Ingress library and creates the site shop.example.
@@ -180,5 +184,36 @@ func TestIngress_ReferencedSecretsSurviveARestartAndLeaveWhenDeleted(t *testing.
 		if isStored() {
 			t.Error("the deleted key is still stored")
 		}
+	})
+}
+
+func TestIngress_WarnsUsersOfSecretWhoseWatchFails(t *testing.T) {
+	runScenario(t, func(t *testing.T, s *scenario) {
+		const passwords = "data: {auth: dXNlcjp7U0hBfVc2cGg1TW01UHo4R2dpVUxiUGd6RzM3bWo5Zz0K}"
+		s.objects = nil // the watches use the fake API server
+		s.useIngressLibrary("{}", "[]")
+		s.putYAML("Secret", "shop/users", passwords)
+		s.setAdminIngress("nginx.ingress.kubernetes.io/auth-type: basic, nginx.ingress.kubernetes.io/auth-secret: users")
+		var isBroken atomic.Bool
+		fail := func(_ context.Context, c fakeapi.Call) error {
+			if isBroken.Load() && c.Resource == "secrets" && c.Namespace == "shop" {
+				return errors.New("unavailable")
+			}
+			return nil
+		}
+		s.server.Hooks(fakeapi.Hooks{Before: fail, Event: func(ctx context.Context, c fakeapi.Call, _, _ string) error { return fail(ctx, c) }})
+		s.restart()
+
+		isBroken.Store(true)
+		s.putYAML("Secret", "shop/users", "data: {auth: ''}")
+		pass(90 * time.Second)
+		if got := s.warnings("ReferenceStale"); len(got) != 1 || !strings.Contains(got[0], "shop/users cannot be watched") {
+			t.Errorf("events = %q, want one about the Secret", got)
+		}
+		s.expectCondition(v1alpha1.ConditionReady, "True")
+
+		isBroken.Store(false)
+		pass(3 * time.Minute)
+		s.expectWarning("ProblemResolved", "ReferenceStale")
 	})
 }

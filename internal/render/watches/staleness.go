@@ -1,6 +1,7 @@
 package watches
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -11,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
 
@@ -135,6 +137,37 @@ func (s *Set) Problems() []string {
 		}
 	}
 	return out
+}
+
+// StaleReferences returns a problem for each user of a referenced Secret or ConfigMap whose cached content may be outdated,
+// by the rule of Problems. The result is sorted.
+func (s *Set) StaleReferences() (problems []model.Problem) {
+	for _, w := range s.currentWatches() {
+		if w.references != nil {
+			problems = append(problems, w.references.problems(time.Now())...)
+		}
+	}
+
+	slices.SortFunc(problems, func(a, b model.Problem) int { return cmp.Or(a.Compare(b.Object), cmp.Compare(a.Message, b.Message)) })
+	return slices.Compact(problems)
+}
+
+func (r *referenceWatch) problems(now time.Time) (problems []model.Problem) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for name, w := range r.objects {
+		// An object that was never read counts as missing, which its users already report.
+		if w.problem(now) == "" || !w.informers[0].HasSynced() {
+			continue
+		}
+
+		for _, user := range r.users[name] {
+			problems = append(problems, model.NewProblem(model.Origin{Object: user}, model.ReasonReferenceStale,
+				"%s cannot be watched, so changes such as a revoked password or CA have no effect; "+
+					"ask the operator to check the controller's permissions and log", name).AsDifference())
+		}
+	}
+	return problems
 }
 
 func (s *Set) currentWatches() []*watch {

@@ -39,14 +39,14 @@ func editable(o *unstructured.Unstructured) map[string]any {
 	return fields
 }
 
-// setsFields reports whether an edit has added or changed a value. Kubernetes records no field manager for a removal,
+// SetsFields reports whether an edit has added or changed a value. Kubernetes records no field manager for a removal,
 // so the last manager must not be named as the author of an edit that only removes values.
-func setsFields(before, after any) bool {
+func SetsFields(before, after any) bool {
 	switch after := after.(type) {
 	case map[string]any:
 		fields, _ := before.(map[string]any)
 		for name, value := range after {
-			if setsFields(fields[name], value) {
+			if SetsFields(fields[name], value) {
 				return true
 			}
 		}
@@ -56,7 +56,7 @@ func setsFields(before, after any) bool {
 		// [a b c] to [a c] leaves none, and [a b] to [a x] leaves x.
 		items, _ := before.([]any)
 		for _, item := range items {
-			if len(after) > 0 && !setsFields(item, after[0]) {
+			if len(after) > 0 && !SetsFields(item, after[0]) {
 				after = after[1:]
 			}
 		}
@@ -70,7 +70,7 @@ func Cause(c render.ObjectChange) fencing.ChangeCause {
 	cause := fencing.ChangeCause{Kind: cmp.Or(c.New, c.Old).GetKind(), Namespace: c.Key.Namespace, Name: c.Key.Name, Deleted: c.New == nil}
 	if c.New != nil && c.Key.Resource != render.DocumentResource {
 		cause.ResourceVersion = c.New.GetResourceVersion()
-		if c.Old == nil || setsFields(editable(c.Old), editable(c.New)) {
+		if c.Old == nil || SetsFields(editable(c.Old), editable(c.New)) {
 			cause.FieldManager = watches.FieldManagerOf(c.New)
 		}
 	}

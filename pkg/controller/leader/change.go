@@ -8,6 +8,7 @@ import (
 	"sync"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/inspect/access"
@@ -260,19 +261,37 @@ func (s serviceChanges) addTo(c *fencing.Change, table *contents.Table) *fencing
 }
 
 // causesOf returns why one revision of the template has replaced another: an edit, a new Ingress library, or both.
-func (r *revisions) causesOf(before, after string) (causes []fencing.ChangeCause) {
+func (r *revisions) causesOf(last lastRecorded, after string) (causes []fencing.ChangeCause) {
+	before := last.template
 	isUpgrade := before == r.upgrade.from
 	if before == "" {
 		isUpgrade = r.hasOtherLibrary()
 	}
 
 	if !isUpgrade || after != r.upgrade.to {
-		causes = append(causes, r.causeOf(after))
+		cause := r.causeOf(after)
+		if last.exists() && before != after && !r.hasAuthor(before, after) {
+			cause.FieldManager = ""
+		}
+
+		causes = append(causes, cause)
 	}
 	if isUpgrade {
 		causes = append(causes, fencing.ChangeCause{Kind: fencing.KindRelease, Name: r.inputs.library.Release})
 	}
 	return causes
+}
+
+// hasAuthor reports whether the template's last writer can be named for the step between two revisions. Kubernetes records
+// nobody for a removal. That includes the removal of the pin after a rollback, whose intent has no revision.
+func (r *revisions) hasAuthor(before, after string) bool {
+	if r.byHash[before] == nil {
+		return before != ""
+	}
+
+	from, _ := runtime.DefaultUnstructuredConverter.ToUnstructured(r.byHash[before].stored.Spec) // API types always convert
+	to, _ := runtime.DefaultUnstructuredConverter.ToUnstructured(r.byHash[after].stored.Spec)
+	return describe.SetsFields(from, to)
 }
 
 // causeOf identifies a revision of the template. The writer is known only for the newest one.

@@ -295,6 +295,7 @@ func (l *loop) updateState(report queue.QueueReport, isRecorded bool) {
 	s.Library = l.revisions.libraryStatus
 	s.Recorded = l.intent.last.id
 	s.WatchError = strings.Join(l.revisions.inputs.watches.Problems(), "; ")
+	s.StaleReferences = l.revisions.inputs.watches.StaleReferences()
 	s.FetchError = strings.Join(l.revisions.inputs.documents.Problems(), "; ")
 	if isRecorded {
 		s.Deployed = report.Output

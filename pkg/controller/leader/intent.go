@@ -155,7 +155,7 @@ func (w *intentWriter) addChangeLog(
 		difference = w.last.accessTo(next.Plan.Maps, w.removed)
 		unmerged := w.last.unmergedChanges(record.Objects, changes, difference.Changed)
 		causes := slices.Concat(changes, w.revisions.withoutScopeChanges(record.Template, unmerged))
-		described.Change = w.last.changeTo(record, causes, w.revisions.causesOf(w.last.template, record.Template))
+		described.Change = w.last.changeTo(record, causes, w.revisions.causesOf(w.last, record.Template))
 	}
 
 	described.Change = services.addTo(described.Change, record.Output.Table)

@@ -114,8 +114,9 @@ type Reporter struct {
 	lastEvent  map[string]string
 	notified   map[queue.Key]string
 	lastOutput *build.BuiltOutput
-	// endpointProblems are the last reported problems about omitted endpoints.
+	// endpointProblems and staleReferences are the last reported problems that no output has.
 	endpointProblems   []model.Problem
+	staleReferences    []model.Problem
 	endpointsCountedAt time.Time
 
 	// blocked is true while the last reported state has no usable output.
@@ -169,7 +170,7 @@ func (r *Reporter) Report(ctx context.Context, s State) {
 	r.Metrics.observeState(s)
 	r.blocked.Store(s.Blocked != nil)
 	if s.Output != nil {
-		r.reportRoutes(s.Output)
+		r.reportRoutes(s.Output, s.StaleReferences)
 	}
 
 	r.emitWarnings(s)
@@ -181,7 +182,7 @@ func (r *Reporter) Report(ctx context.Context, s State) {
 		r.Status.Remove(v1alpha1.ConditionHTTPResources)
 	}
 
-	conditions = append(conditions, r.heldCondition(s.Held))
+	conditions = append(conditions, r.heldCondition(s.Held, s.Output))
 	if store, applies := r.storeCondition(s); applies {
 		conditions = append(conditions, store)
 	} else {
@@ -267,22 +268,24 @@ const minRecountInterval = 10 * time.Second
 
 // reportRoutes reports the problems of an output and of its current endpoints, if they have changed. Streamed
 // endpoints do not wake the loop, so their problems can take about a minute to appear.
-func (r *Reporter) reportRoutes(output *build.BuiltOutput) {
-	if output == r.lastOutput && time.Since(r.endpointsCountedAt) < minRecountInterval {
+func (r *Reporter) reportRoutes(output *build.BuiltOutput, staleReferences []model.Problem) {
+	isUnchanged := output == r.lastOutput && slices.Equal(staleReferences, r.staleReferences)
+	if isUnchanged && time.Since(r.endpointsCountedAt) < minRecountInterval {
 		return
 	}
 
 	r.endpointsCountedAt = time.Now()
 	omitted, endpointProblems := output.Services.Omitted(r.Endpoints)
 	r.Metrics.OmittedEndpoints.Set(float64(omitted))
-	if output == r.lastOutput && slices.Equal(endpointProblems, r.endpointProblems) {
+	if isUnchanged && slices.Equal(endpointProblems, r.endpointProblems) {
 		return
 	}
 
 	r.lastOutput = output
 	r.endpointProblems = endpointProblems
+	r.staleReferences = staleReferences
 	report := output.Routes
-	report.Problems = slices.Concat(report.Problems, endpointProblems)
+	report.Problems = slices.Concat(report.Problems, endpointProblems, staleReferences)
 	r.Metrics.observeProblems(report)
 	r.Ingresses.Report(report)
 }
@@ -378,8 +381,8 @@ func describeEarlierRevisions(held []fleetstatus.HeldChange) string {
 }
 
 // heldCondition lists the held changes of objects and HTTP resources. Each one gets an event per revision.
-func (r *Reporter) heldCondition(entries []queue.Held) metav1.Condition {
-	r.reportNewlyHeld(entries)
+func (r *Reporter) heldCondition(entries []queue.Held, output *build.BuiltOutput) metav1.Condition {
+	r.reportNewlyHeld(entries, output)
 	if len(entries) == 0 {
 		return NewCondition(v1alpha1.ConditionInputsAccepted, true, ReasonAccepted, "")
 	}
@@ -397,7 +400,7 @@ func (r *Reporter) heldCondition(entries []queue.Held) metav1.Condition {
 }
 
 // reportNewlyHeld emits an event for each held revision that has not had one.
-func (r *Reporter) reportNewlyHeld(entries []queue.Held) {
+func (r *Reporter) reportNewlyHeld(entries []queue.Held, output *build.BuiltOutput) {
 	notified := make(map[queue.Key]string, len(entries))
 	for _, e := range entries {
 		// Two kinds of entries get no event. One without a message was reported by the previous leader. One without a hash
@@ -407,23 +410,38 @@ func (r *Reporter) reportNewlyHeld(entries []queue.Held) {
 			continue
 		}
 
-		r.reportHeld(e)
+		r.reportHeld(e, consequenceOf(e, output))
 	}
 
 	r.notified = notified
 }
 
-// reportHeld emits the ChangeHeld event. Tenants read the events of their objects, so an error that names an object of
-// another namespace goes to the template.
-func (r *Reporter) reportHeld(held queue.Held) {
-	consequence := "is held and not used: "
+// consequenceOf says what a hold means for an object. output may be nil.
+func consequenceOf(held queue.Held, output *build.BuiltOutput) string {
 	switch {
 	case held.New == nil:
-		consequence = "stays in use, because its deletion is held: "
-	case held.Old != nil:
-		consequence = "is held, and its proven revision stays in use: "
+		return "stays in use, because its deletion is held: "
+	case held.Old == nil:
+		return "is held and not used: "
 	}
 
+	name := model.Object{Kind: held.New.GetKind(), Namespace: held.Key.Namespace, Name: held.Key.Name}
+	closesRoutes := func(p model.Problem) bool { return p.Object == name && p.Reason == model.ReasonAccessRuleRejected }
+	role := render.TraitsOf(held.New).Role
+	isKeptCertificate := held.Old == held.New
+	affectsAccess := role != model.RoleOther || name.Kind == "Secret" && !isKeptCertificate
+	switch {
+	case output != nil && slices.ContainsFunc(output.Routes.Problems, closesRoutes):
+		return "is held, and its requests get 403: "
+	case affectsAccess && role != model.RoleRoutes:
+		return "is held, and its proven revision stays in use, except that routes are closed if the edit could restrict their access: "
+	}
+	return "is held, and its proven revision stays in use: "
+}
+
+// reportHeld emits the ChangeHeld event. Tenants read the events of their objects, so an error that names an object of
+// another namespace goes to the template.
+func (r *Reporter) reportHeld(held queue.Held, consequence string) {
 	message := held.Message
 	isDocument := held.Key.Resource == render.DocumentResource
 	isForeign := func(key queue.Key) bool { return key.Namespace != "" && key.Namespace != held.Key.Namespace }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
@@ -47,6 +48,8 @@ type State struct {
 	// RecordError is the error of the last attempt to write the intent. WatchError and FetchError list the failing watches
 	// and the failing fetches of HTTP resources.
 	RecordError, WatchError, FetchError string
+	// StaleReferences are the problems of the objects that use a Secret or ConfigMap whose watch fails.
+	StaleReferences []model.Problem
 	// StoreProblems are the parts of the inputs that could not be restored or stored.
 	StoreProblems []string
 }
