@@ -59,6 +59,7 @@ linters:
           - "**/internal/routes/**"
           - "**/internal/stored/fleetmode/*.go"
           - "**/internal/stored/fleetstatus/*.go"
+          - "**/internal/stored/unreachable/*.go"
           - "**/internal/inspect/**"
           - "**/internal/changelog/record/*.go"
           - "**/pkg/controller/queue/*.go"
@@ -122,6 +123,7 @@ linters:
           allow:
           - github.com/holdfast-project/holdfast/internal/endpoints
           - github.com/holdfast-project/holdfast/internal/stored/plan
+          - github.com/holdfast-project/holdfast/internal/stored/unreachable
           - github.com/holdfast-project/holdfast/internal/util/
           deny:
           - {pkg: github.com/holdfast-project/holdfast/, desc: see internal/endpoints/doc.go}
@@ -186,6 +188,7 @@ linters:
           - github.com/holdfast-project/holdfast/internal/routes/rows
           - github.com/holdfast-project/holdfast/internal/proxy/
           - github.com/holdfast-project/holdfast/internal/stored/plan
+          - github.com/holdfast-project/holdfast/internal/stored/unreachable
           - github.com/holdfast-project/holdfast/internal/util/
           deny:
           - {pkg: github.com/holdfast-project/holdfast/, desc: see internal/proxy/doc.go}

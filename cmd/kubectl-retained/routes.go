@@ -133,7 +133,7 @@ func (r *routesOptions) run(cmd *cobra.Command, args []string) error {
 	}
 
 	if isTable && selector.Host != "" {
-		routelist.Explain(r.Out, found, selector.Host, !r.fromFiles())
+		routelist.Explain(r.Out, found, selector.Host)
 	}
 
 	hasHistory := selector.Host != "" || selector.Namespace != ""

@@ -97,9 +97,9 @@ func TestRoutes_FindsSiteByHost(t *testing.T) {
 	f.addView("shop/named.like.host", "web", "other.test")
 
 	const history = "kubectl retained history -n edge --site "
-	f.expect("routes https://ledger.test/pay", "ledger.test/ -> Service ledger:80", "endpoints: ready", history+"ledger.test", "!blog")
+	f.expect("routes https://ledger.test/pay", "ledger.test/ -> Service ledger:80", "!endpoints", history+"ledger.test", "!blog")
 	f.expect("routes cart.test", "httproute:detached", "NotAttached: not admitted; ask", "!UNKNOWN", "!endpoints")
-	f.expect("routes empty.test", "NoEndpoints: none is ready", "!endpoints: ready")
+	f.expect("routes empty.test", "NoEndpoints: none is ready")
 	f.expect("routes a.shop.test", "*.shop.test/ -> Service wild:80")
 	f.expect("routes named.like.host", "other.test", "!None of")
 	f.expect("routes shop/ledger", "ledger.test", "!blog")
@@ -107,8 +107,8 @@ func TestRoutes_FindsSiteByHost(t *testing.T) {
 	f.expect("routes gone.test", history+"gone.test", "!UNKNOWN")
 
 	f.addView("shop/httproute:vault", "vault", "vault.test").Routes[0].BackendVerified = true
-	f.expect("routes vault.test", "vault.test/ -> Service vault:80, verified")
-	f.expect("routes ledger.test", "!verified")
+	f.expect("routes vault.test", "vault.test/ -> Service vault:80, TLS by BackendTLSPolicy", "!verified")
+	f.expect("routes ledger.test", "!BackendTLSPolicy")
 
 	f.addView("edge/errors", "errors", "*")
 	f.expect("routes ledger.test", "!errors")

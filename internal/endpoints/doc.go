@@ -10,5 +10,5 @@
 //
 // See docs/concepts/endpoints.md and docs/design/endpoints.md for the rules.
 //
-// This group must work while rendering fails, so it imports only stored/plan and util.
+// This group must work while rendering fails, so it imports only stored/plan, stored/unreachable and util.
 package endpoints

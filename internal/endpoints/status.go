@@ -4,6 +4,8 @@ import (
 	"errors"
 	"slices"
 	"time"
+
+	"github.com/holdfast-project/holdfast/internal/stored/unreachable"
 )
 
 const (
@@ -29,6 +31,8 @@ type Status struct {
 	UnknownNamespaces []string `json:"unknown_namespaces,omitempty"`
 	// LimitedNamespaces have endpoints that get no requests because of a limit.
 	LimitedNamespaces []string `json:"limited_namespaces,omitempty"`
+	// Unreachable has the backends with endpoints to which HAProxy cannot connect.
+	Unreachable unreachable.List `json:"unreachable,omitzero"`
 }
 
 // Validate returns an error if the status exceeds its limits, or lists an invalid namespace.
@@ -41,5 +45,5 @@ func (s *Status) Validate() error {
 			return errors.New("the status lists too many or invalid namespaces")
 		}
 	}
-	return nil
+	return s.Unreachable.Validate()
 }

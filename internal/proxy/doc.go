@@ -1,6 +1,6 @@
 // Package proxy groups the programs that run beside HAProxy in a proxy pod, and their protocols: the agent and the
 // authentication helper.
 //
-// The group has no access to the Kubernetes API. It may import endpoints, stored/plan, routes/rows, routes/policy,
+// The group has no access to the Kubernetes API. It may import endpoints, stored/plan, stored/unreachable, routes/rows, routes/policy,
 // haproxy/syntax and util.
 package proxy

@@ -22,7 +22,7 @@ import (
 )
 
 // trafficMetricsLines matches the lines of the configuration that send the traffic metrics.
-const trafficMetricsLines = "log .* profile traffic|http-after-response (do-log|set-log-level)"
+const trafficMetricsLines = "log .* profile (traffic|unanswered)|http-request set-log-level warning|http-after-response (do-log|set-log-level)"
 
 // routeAnnotations are used in turn by the annotated routes.
 var routeAnnotations = []string{

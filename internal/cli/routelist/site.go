@@ -57,9 +57,8 @@ func HistoryCommand(all []*views.ServedRoute, selector site.Selector) string {
 	return display.Printable(fmt.Sprintf("kubectl retained history %s --site %s", scope, selector))
 }
 
-// Explain lists for each view what happens to the requests for a host, and the problems. isLive means that the views are
-// those of a cluster, and so include the leader's report on endpoints.
-func Explain(out io.Writer, found []*views.ServedRoute, host string, isLive bool) {
+// Explain lists for each view what happens to the requests for a host, and the problems.
+func Explain(out io.Writer, found []*views.ServedRoute, host string) {
 	for _, v := range found {
 		var lines []string
 		for _, f := range v.Status.Fleets {
@@ -71,10 +70,6 @@ func Explain(out io.Writer, found []*views.ServedRoute, host string, isLive bool
 			if f.OmittedRoutes > 0 {
 				lines = append(lines, fmt.Sprint("paths that are not listed: ", f.OmittedRoutes))
 			}
-		}
-
-		if isLive && hasEndpoints(&v.Status) {
-			lines = append(lines, "endpoints: ready, as last reported")
 		}
 
 		lines = append(lines, describeProblems(&v.Status)...)
@@ -101,7 +96,7 @@ func describePath(r views.RoutePath) string {
 		text += " -> " + string(r.Action)
 	}
 	if r.BackendVerified {
-		text += ", verified"
+		text += ", TLS by BackendTLSPolicy"
 	}
 	if r.Weight != nil {
 		text += fmt.Sprintf(", weight %d/%d", *r.Weight, r.TotalWeight)
@@ -114,21 +109,6 @@ func describePath(r views.RoutePath) string {
 		text += " (" + string(protection) + ")"
 	}
 	return text
-}
-
-// hasEndpoints reports whether an object forwards requests, and its view would say so if a Service had no endpoints.
-func hasEndpoints(s *views.ServedRouteStatus) bool {
-	doubts := []string{served.ReasonNoEndpoints, string(model.ReasonServiceNotFound), served.ReasonFleetBlocked}
-	forwards := false
-	for _, f := range s.Fleets {
-		isDoubtful := slices.ContainsFunc(f.Problems, func(p views.RouteProblem) bool { return slices.Contains(doubts, p.Reason) })
-		if isDoubtful || f.State == views.RouteUnknown {
-			return false
-		}
-
-		forwards = forwards || slices.ContainsFunc(f.Routes, func(r views.RoutePath) bool { return r.Action.LeadsToService() })
-	}
-	return forwards
 }
 
 // describeProblems returns each problem with its fix, the worst first.

@@ -38,6 +38,12 @@ func ReadRoute(value string) Route {
 	}
 }
 
+// SendsClientsHost reports whether the named backend uses TLS with the request's host as the server name.
+func SendsClientsHost(backend string) bool {
+	usesTLS := strings.Contains(backend, ".https") || strings.Contains(backend, ".grpcs")
+	return usesTLS && !IsVerified(backend)
+}
+
 // IsSuspended reports whether the route is closed only until its protections can be enforced. See model.Action.Suspended.
 func (r Route) IsSuspended() bool {
 	return r.Backend == ClosedBackend && strings.HasPrefix(r.ID, suspendedID)

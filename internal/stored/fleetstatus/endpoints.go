@@ -3,6 +3,8 @@ package fleetstatus
 import (
 	"slices"
 	"strings"
+
+	"github.com/holdfast-project/holdfast/internal/util/sliceutil"
 )
 
 // EndpointState says how current the streamed endpoints of a pod are. It is empty if the pod's output names no Service.
@@ -40,16 +42,10 @@ const maxBackendBytes = 10 << 10
 //
 // A name starts with its namespace and "_". For example, a_x, a_y and b_x are taken in the order a_x, b_x, a_y.
 func firstBackends(names []string) []string {
-	names = slices.Sorted(slices.Values(names))
-	turn := map[string]int{}
-	counts := map[string]int{}
-	for _, name := range names {
+	names = sliceutil.TakeTurns(slices.Sorted(slices.Values(names)), func(name string) string {
 		namespace, _, _ := strings.Cut(name, "_")
-		counts[namespace]++
-		turn[name] = counts[namespace]
-	}
-
-	slices.SortStableFunc(names, func(a, b string) int { return turn[a] - turn[b] })
+		return namespace
+	})
 
 	// Keep the names until their total size as JSON, with quotes and commas, exceeds the limit, and drop the rest.
 	totalBytes := 0

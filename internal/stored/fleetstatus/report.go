@@ -12,6 +12,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
+	"github.com/holdfast-project/holdfast/internal/stored/unreachable"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
 
@@ -77,6 +78,8 @@ type LeaderReport struct {
 
 	// EmptyBackends names the backends without endpoints, within maxBackendBytes. It also waits for the next periodic report.
 	EmptyBackends []string `json:"emptyBackends,omitempty"`
+	// Unreachable sums the lists of the Ready pods, and waits for the next periodic report too. Ignore it once the report has expired.
+	Unreachable unreachable.List `json:"unreachable,omitzero"`
 
 	// Drift lists the recent findings of the agents, oldest first.
 	Drift []Drift `json:"drift,omitempty"`
@@ -252,6 +255,7 @@ func (r *LeaderReport) bound() {
 	r.Held = firstListed(r.Held, &r.OmittedHeld)
 	r.Waiting = firstListed(r.Waiting, &r.OmittedWaiting)
 	r.EmptyBackends = firstBackends(r.EmptyBackends)
+	r.Unreachable = r.Unreachable.Bounded()
 	r.UnknownNamespaces = firstNamespaces(r.UnknownNamespaces)
 	r.LimitedNamespaces = firstNamespaces(r.LimitedNamespaces)
 	r.Drift = slices.Clone(r.Drift[max(0, len(r.Drift)-MaxListed):])

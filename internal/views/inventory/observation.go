@@ -23,7 +23,8 @@ type Observation struct {
 	Status *views.DeploymentIntentStatus
 	Intent fencing.Intent
 	// Report is the leader's last report, even if it has expired. It may be nil.
-	Report *fleetstatus.LeaderReport
+	Report        *fleetstatus.LeaderReport
+	ReportExpired bool
 	// Created is when the template was created.
 	Created time.Time
 	// Changes holds the history entries that have a Change, oldest first. Their outcomes include what the pods report.
@@ -77,6 +78,7 @@ func (n *Namespace) Observe(v *views.DeploymentIntent) *Observation {
 
 	o := &Observation{Status: &v.Status, Created: t.Created, Intact: map[string]bool{}}
 	o.Report = leases.Report
+	o.ReportExpired = !leases.ReportExpired.IsZero()
 	if leases.Report != nil {
 		o.Drift = leases.Report.Drift
 	}

@@ -1,6 +1,7 @@
 package served
 
 import (
+	"maps"
 	"slices"
 
 	"k8s.io/apimachinery/pkg/util/sets"
@@ -21,7 +22,8 @@ const (
 type Live struct {
 	Intent fencing.Intent
 	// Report is the last report, even if it has expired. It may be nil.
-	Report *fleetstatus.LeaderReport
+	Report        *fleetstatus.LeaderReport
+	ReportExpired bool
 	// Proxies has the pods as they are now. It may be nil.
 	Proxies *views.Proxies
 	// Pinned is true while the template has a pin.
@@ -32,7 +34,7 @@ type Live struct {
 
 // LiveOf returns the state of an observed fleet.
 func LiveOf(o *inventory.Observation) Live {
-	live := Live{Intent: o.Intent, Proxies: o.Status.Proxies, Pinned: o.Status.Pin != nil}
+	live := Live{Intent: o.Intent, Proxies: o.Status.Proxies, Pinned: o.Status.Pin != nil, ReportExpired: o.ReportExpired}
 	if o.Report != nil {
 		// Prefer the DeploymentIntent's condition, which also turns False when the leader is gone.
 		live.Report = new(*o.Report)
@@ -46,6 +48,7 @@ func LiveOf(o *inventory.Observation) Live {
 func (c *Checkpoint) Entries(live Live) []Entry {
 	unverified := c.findUnverifiedAccess(&live)
 	empty := live.emptyBackends()
+	failures := live.connectionFailures()
 
 	entries := make([]Entry, len(c.entries))
 	for i := range c.entries {
@@ -53,6 +56,7 @@ func (c *Checkpoint) Entries(live Live) []Entry {
 		entries[i] = e.Entry
 		s := &entries[i].Status
 		e.reportEmptyBackend(s, empty)
+		e.reportUnreachable(s, failures, empty)
 		unverified.withdrawFrom(s, e)
 		if live.Pinned {
 			appendProblem(s, dependenciesPinned)
@@ -101,7 +105,8 @@ func (f forward) noEndpoints() views.RouteProblem {
 func (c *Checkpoint) SameEntries(a, b Live) bool {
 	sameAccess := c.findUnverifiedAccess(&a).equal(c.findUnverifiedAccess(&b))
 	sameFleetState := a.isBlocked() == b.isBlocked() && a.Pinned == b.Pinned
-	return sameAccess && a.emptyBackends().Equal(b.emptyBackends()) && sameFleetState
+	sameBackends := a.emptyBackends().Equal(b.emptyBackends()) && maps.Equal(a.connectionFailures(), b.connectionFailures())
+	return sameAccess && sameBackends && sameFleetState
 }
 
 func (l Live) isBlocked() bool { return l.Report != nil && l.Report.Rendering.IsFalse() }

@@ -14,6 +14,10 @@ const (
 	ReasonNamespaceNotWatched = "NamespaceNotWatched"
 	// ReasonNoEndpoints means that a Service of the object, or that of its auth-url, has no ready endpoints.
 	ReasonNoEndpoints = "NoEndpoints"
+	// ReasonConnectionFailed means that a Service of the object has ready endpoints, but proxies cannot connect to them.
+	ReasonConnectionFailed = "ConnectionFailed"
+	// ReasonBackendTLSFailed means that the TLS handshake with the pods of a Service with a BackendTLSPolicy fails.
+	ReasonBackendTLSFailed = "BackendTLSFailed"
 	// ReasonNoCertificate means that the HTTPS listener of a route has no certificate for one of its hosts.
 	ReasonNoCertificate = "NoCertificate"
 	// ReasonCertificateUnread means that the expiry of a certificate is unknown, because its Secret was not read.

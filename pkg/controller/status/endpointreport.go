@@ -6,6 +6,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/endpoints"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
+	"github.com/holdfast-project/holdfast/internal/stored/unreachable"
 )
 
 // EndpointSender is the part of this process's sender that the report needs. Agents send their status to every
@@ -34,6 +35,17 @@ func reportEndpoints(report *fleetstatus.LeaderReport, pod *fleetstatus.Pod, nam
 	case namesServices:
 		pod.Endpoints = fleetstatus.EndpointsUnverified
 	}
+}
+
+// unreachableBackends sums the fresh lists of the Ready pods.
+func unreachableBackends(pods []fleetstatus.Pod, sender EndpointSender) unreachable.List {
+	var lists []unreachable.List
+	for _, pod := range pods {
+		if status, fresh := sender.PodStatus(pod.UID); fresh && pod.Ready {
+			lists = append(lists, status.Unreachable)
+		}
+	}
+	return unreachable.Sum(lists)
 }
 
 // endpointStateOf evaluates a fresh status of an agent.

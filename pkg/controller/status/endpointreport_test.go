@@ -3,11 +3,16 @@ package status
 import (
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
 	"github.com/holdfast-project/holdfast/internal/endpoints"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
+	"github.com/holdfast-project/holdfast/internal/stored/unreachable"
 )
 
 // fixedSender has a fresh status for each pod in the map.
@@ -71,5 +76,76 @@ func TestReportEndpoints(t *testing.T) {
 				t.Errorf("written at once = %t, but only a new verdict may cause a write", written)
 			}
 		})
+	}
+}
+
+func TestUnreachableBackends_CountReadyPodsAndWaitForPeriodicReport(t *testing.T) {
+	failing := func(backends ...unreachable.Backend) endpoints.Status {
+		return endpoints.Status{Unreachable: unreachable.List{Backends: backends}}
+	}
+	web := unreachable.Backend{Name: "shop_web_80", Proxies: 1}
+	sender := fixedSender{pods: map[string]endpoints.Status{
+		"a":       failing(web, unreachable.Backend{Name: "blog_web_80", Proxies: 7}),
+		"b":       failing(unreachable.Backend{Name: web.Name, Proxies: 1, TLS: true}),
+		"unready": failing(web),
+	}}
+	pods := []fleetstatus.Pod{{UID: "a", Ready: true}, {UID: "b", Ready: true}, {UID: "silent", Ready: true}, {UID: "unready"}}
+
+	report := &fleetstatus.LeaderReport{Unreachable: unreachableBackends(pods, sender)}
+	want := unreachable.List{Backends: []unreachable.Backend{{Name: "blog_web_80", Proxies: 1}, {Name: web.Name, Proxies: 2, TLS: true}}}
+	if diff := cmp.Diff(want, report.Unreachable); diff != "" {
+		t.Errorf("unreachable backends (-want +got):\n%s", diff)
+	}
+
+	healthy := &fleetstatus.LeaderReport{}
+	if report.Supersedes(healthy) || healthy.Supersedes(report) {
+		t.Error("a change of the list causes a write")
+	}
+
+	healthy.Follow(report, time.Time{})
+	if got := healthy.Unreachable.Backends; len(got) > 0 {
+		t.Errorf("a new leader has inherited %v", got)
+	}
+}
+
+func TestUnreachableBackends_OneNamespaceLeavesRoomForAnother(t *testing.T) {
+	const victim, count = "zoo_web_80", 1000
+	sender := fixedSender{pods: map[string]endpoints.Status{}}
+	var pods []fleetstatus.Pod
+	for pod := range fleetstatus.MaxListed {
+		// The pods disagree, and the names have the maximum length.
+		list := unreachable.List{Backends: []unreachable.Backend{{Name: victim}}}
+		for i := range count {
+			list.Backends = append(list.Backends, unreachable.Backend{Name: fmt.Sprintf("greedy_%0121d", i+pod), TLS: true})
+		}
+		if err := (&endpoints.Status{Unreachable: list}).Validate(); err == nil {
+			t.Fatal("a status with the whole list is valid")
+		}
+
+		status := endpoints.Status{Unreachable: list.Bounded()}
+		if err := status.Validate(); err != nil {
+			t.Fatal(err)
+		}
+
+		uid := fmt.Sprint(pod)
+		sender.pods[uid] = status
+		pods = append(pods, fleetstatus.Pod{UID: uid, Ready: true, Progress: fleetstatus.Progress{Error: strings.Repeat("x", 1000)}})
+	}
+
+	healthy := fleetstatus.True(fleetstatus.ReasonAsExpected, "")
+	report := &fleetstatus.LeaderReport{Rendering: healthy, InUse: healthy, Unreachable: unreachableBackends(pods, sender)}
+	report.SetPods(pods)
+	report.Follow(nil, time.Now())
+	stored := fleetstatus.Decode(report.Encode())
+	if stored == nil {
+		t.Fatalf("the report of %d bytes cannot be read", len(report.Encode()))
+	}
+
+	got := stored.Unreachable
+	if len(got.Backends) != unreachable.MaxListed || got.Omitted != count+1-unreachable.MaxListed {
+		t.Errorf("%d backends are listed and %d omitted, want %d of %d", len(got.Backends), got.Omitted, unreachable.MaxListed, count+1)
+	}
+	if !slices.Contains(got.Backends, unreachable.Backend{Name: victim, Proxies: len(pods)}) {
+		t.Errorf("%s is not listed for all pods", victim)
 	}
 }

@@ -120,7 +120,9 @@ func newAgent(config Config, layout filestore.Layout, disk *filestore.Disk) *age
 		outputs:      map[string]*streamed.ParsedOutput{},
 		filled:       map[string]filledConfig{},
 	}
-	a.endpoints = streamed.New(streamed.Config{Files: endpointfiles.In(layout.Dir), HAProxy: a.haproxy, MaxDraining: maxDraining})
+	a.endpoints = streamed.New(streamed.Config{
+		Files: endpointfiles.In(layout.Dir), HAProxy: a.haproxy, MaxDraining: maxDraining, Failures: &a.traffic.Failures,
+	})
 	registerEndpointsStatus(config.Registry, a.endpoints.Status)
 	return a
 }

@@ -186,5 +186,6 @@ func (u *Updater) tick(ctx context.Context) {
 	nextReport := *u.report.Load()
 	nextReport.limited = u.worker.limitedNamespaces()
 	nextReport.avoided = u.worker.avoidedPods()
+	nextReport.unreachable = u.config.Failures.List(u.worker.hasEndpoints)
 	u.report.Store(&nextReport)
 }

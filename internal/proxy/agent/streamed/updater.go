@@ -27,6 +27,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/endpointfiles"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/traffic"
+	"github.com/holdfast-project/holdfast/internal/stored/unreachable"
 	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 )
 
@@ -39,6 +40,8 @@ type Config struct {
 	HAProxy *haproxy.Client
 	// MaxDraining limits the removed servers that keep their open requests.
 	MaxDraining int
+	// Failures is the source of endpoints.Status.Unreachable.
+	Failures *traffic.Failures
 }
 
 // Updater holds the pod's endpoint state, and applies it to the current worker. It is safe for concurrent use.
@@ -79,8 +82,9 @@ type report struct {
 	failingSince, unappliedSince time.Time
 	needsReload                  bool
 	// limited names the namespaces that exceed their limit on servers.
-	limited []string
-	avoided map[types.NamespacedName]int
+	limited     []string
+	avoided     map[types.NamespacedName]int
+	unreachable unreachable.List
 }
 
 // New returns an Updater with the stored endpoint state. It does nothing until Track is called.
@@ -92,7 +96,9 @@ func New(config Config) *Updater {
 	}
 	u.worker = newWorker(&u.config, haproxy.WorkerInfo{})
 	u.report.Store(&report{})
-	u.follower = follower.New(follower.Config{Stored: stored, ConfirmedAt: confirmedAt, UnappliedFor: u.unappliedFor, Limited: u.limited})
+	u.follower = follower.New(follower.Config{
+		Stored: stored, ConfirmedAt: confirmedAt, UnappliedFor: u.unappliedFor, Limited: u.limited, Unreachable: u.unreachable,
+	})
 	return u
 }
 
@@ -111,6 +117,8 @@ func (u *Updater) NeedsReload() bool { return u.report.Load().needsReload }
 func (u *Updater) Revision() uint64 { return u.revision.Load() }
 
 func (u *Updater) limited() []string { return u.report.Load().limited }
+
+func (u *Updater) unreachable() unreachable.List { return u.report.Load().unreachable }
 
 func (u *Updater) unappliedFor() time.Duration {
 	if since := u.report.Load().unappliedSince; !since.IsZero() {

@@ -111,6 +111,12 @@ func (w *worker) setAnswers(keys []endpoints.Key, answers map[endpoints.Key]endp
 // has reports whether b still belongs to the worker's output. switchTo removes and replaces backends.
 func (w *worker) has(b *backend) bool { return w.byName[b.name] == b }
 
+// hasEndpoints reports whether the named backend has a ready endpoint.
+func (w *worker) hasEndpoints(name string) bool {
+	b := w.byName[name]
+	return b != nil && len(b.want.Ready) > 0 && !b.want.NoneReady
+}
+
 // queueDue queues the backends that have a retry due, or a server that was avoided after failures and may be used again.
 func (w *worker) queueDue(now time.Time) {
 	for _, backends := range w.byNamespace {

@@ -168,6 +168,7 @@ func TestMetrics_SeriesOfDeletedRoutesGoAway(t *testing.T) {
 
 func FuzzRecord(f *testing.F) {
 	f.Add(sampleLines)
+	f.Add("<4>unanswered CC 1 0 b\n<6>503 SC,a,-/1 0 0 b|c|d|e> EREFUSED\n")
 	f.Add("<6>200 -- 0 0 b|\xff|a|b\n")
 	f.Fuzz(func(t *testing.T, lines string) {
 		registry := prometheus.NewRegistry()
