@@ -2,6 +2,9 @@ module github.com/holdfast-project/holdfast
 
 go 1.26.0
 
+// HAProxy accepts a certificate with a negative serial number, and some bundles of public roots have one.
+godebug x509negativeserial=1
+
 require (
 	github.com/Masterminds/sprig/v3 v3.3.0
 	github.com/aymanbagabas/go-udiff v0.4.2

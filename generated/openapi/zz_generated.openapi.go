@@ -320,7 +320,7 @@ func schema_pkg_apis_retained_v1alpha1_Certificate(ref common.ReferenceCallback)
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "Certificate describes the first certificate of a file, and not the rest of its chain. For a file of client CAs (ca/NAMESPACE_SECRET_ID.crt) or revocation lists (.crl), it describes the entry that expires first, without names or a checksum.",
+				Description: "Certificate describes the first certificate of a file, and not the rest of its chain. For a file of client CAs (ca/NAMESPACE_SECRET_ID.crt) or revocation lists (.crl), it describes the entry that expires first, without names or a checksum. For backend CAs (ca/backend.ID.crt), it is the root that expires last.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"path": {
@@ -391,7 +391,7 @@ func schema_pkg_apis_retained_v1alpha1_Certificates(ref common.ReferenceCallback
 	return common.OpenAPIDefinition{
 		Schema: spec.Schema{
 			SchemaProps: spec.SchemaProps{
-				Description: "Certificates summarizes the certificate files of a checkpoint, including its client CAs and their revocation lists.",
+				Description: "Certificates summarizes the certificate files of a checkpoint, including its backend CAs, client CAs and revocation lists.",
 				Type:        []string{"object"},
 				Properties: map[string]spec.Schema{
 					"count": {
@@ -2621,7 +2621,7 @@ func schema_pkg_apis_retained_v1alpha1_RouteFleet(ref common.ReferenceCallback) 
 					},
 					"certificateNotAfter": {
 						SchemaProps: spec.SchemaProps{
-							Description: "certificateNotAfter is when the first of the served certificates, client CAs and revocation lists expires.",
+							Description: "certificateNotAfter is when the first of the served certificates, backend CAs, client CAs and revocation lists expires.",
 							Ref:         ref(v1.Time{}.OpenAPIModelName()),
 						},
 					},
@@ -2994,7 +2994,7 @@ func schema_pkg_apis_retained_v1alpha1_RouteSummary(ref common.ReferenceCallback
 					},
 					"certificateNotAfter": {
 						SchemaProps: spec.SchemaProps{
-							Description: "certificateNotAfter is when the first of the served certificates, client CAs and revocation lists expires.",
+							Description: "certificateNotAfter is when the first of the served certificates, backend CAs, client CAs and revocation lists expires.",
 							Ref:         ref(v1.Time{}.OpenAPIModelName()),
 						},
 					},
@@ -3287,7 +3287,7 @@ func schema_pkg_apis_retained_v1alpha1_ServedRouteStatus(ref common.ReferenceCal
 					},
 					"certificateNotAfter": {
 						SchemaProps: spec.SchemaProps{
-							Description: "certificateNotAfter is when the first of the served certificates, client CAs and revocation lists expires.",
+							Description: "certificateNotAfter is when the first of the served certificates, backend CAs, client CAs and revocation lists expires.",
 							Ref:         ref(v1.Time{}.OpenAPIModelName()),
 						},
 					},

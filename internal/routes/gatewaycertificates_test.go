@@ -134,3 +134,43 @@ func TestDecide_LimitsNamesFromTenantsCertificates(t *testing.T) {
 		})
 	}
 }
+
+func TestDecide_ListenerNeedsCertificatesOnlyForItsOwnRoutes(t *testing.T) {
+	secret := secretOf(t, "edge/tls", 2027, "t.test")
+	for section, wantProblem := range map[string]bool{"http": false, "https": true} {
+		route := strings.Replace(routeFor("u", "u.test"), "name: public}", "name: public, sectionName: "+section+"}", 1)
+		out := decideWithSecrets(t, []*secrets.Secret{secret}, gatewayLine(plainListener+secureListener), routeFor("edge", "t.test"), route)
+		got := slices.ContainsFunc(out.Problems, func(p model.Problem) bool { return p.Reason == model.ReasonCertificateInvalid })
+		if got != wantProblem {
+			t.Errorf("with a route on the listener %s, the problems are %v", section, out.Problems)
+		}
+	}
+}
+
+func TestEncodeOutcomes_RouteShowsHeldRenewalOfItsListener(t *testing.T) {
+	served := secretOf(t, "edge/tls", 2027, "a.test")
+	for name, renew := range map[string]func(*Input){
+		"held":     func(in *Input) { in.Held.Secrets = []*secrets.Secret{secretOf(t, "edge/tls", 2028, "a.test")} },
+		"unusable": func(in *Input) { in.Secrets = []*secrets.Secret{secretOf(t, "edge/tls", 2028, "b.test")} },
+	} {
+		t.Run(name, func(t *testing.T) {
+			in, options := decodeInput(t, []string{gatewayLine(secureListener), routeFor("shop", "a.test")})
+			in.Secrets = []*secrets.Secret{served}
+			options.GatewayAPI = &v1alpha1.GatewayAPI{Class: "holdfast"}
+			in.Served = decide(t, in, options).ServedCertificates
+			renew(in)
+
+			_, all, err := DecodeOutcomes(string(EncodeOutcomes(decide(t, in, options), StoredTemplate{})))
+			if err != nil {
+				t.Fatal(err)
+			}
+
+			isHeld := func(p StoredProblem) bool {
+				return p.Reason == string(model.ReasonRenewalHeld) && strings.Contains(p.Message, "listener https") && !strings.Contains(p.Message, "edge")
+			}
+			if !all[0].Differs || !slices.ContainsFunc(all[0].Problems, isHeld) {
+				t.Errorf("the route has the outcome %+v, want RenewalHeld for its listener", all[0])
+			}
+		})
+	}
+}

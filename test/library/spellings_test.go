@@ -214,7 +214,9 @@ func TestGateway_ProtectedMatchConcernsOnlyItsService(t *testing.T) {
 func TestGateway_ProtectedMatchesChangeWithoutReload(t *testing.T) {
 	p, base := startGatewayPod(t)
 	base += httpRouteYAML(2, "shop/a", hostA, toWeb, forPath("/api")+replacePrefix("/")+toWeb)
-	staff := func(rule string) string { return annotate(httpRouteYAML(9, "shop/staff", hostA, rule+toWeb), officeOnly) }
+	staff := func(rule string) string {
+		return annotate(httpRouteYAML(9, "shop/staff", hostA, rule+toWeb), officeOnly)
+	}
 
 	// These routes use up the conditions that are tested for one Service.
 	var headers []string

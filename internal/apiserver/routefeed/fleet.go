@@ -95,6 +95,9 @@ func (fl *fleet) currentLive() served.Live {
 	if fl.stale || unreadable || slices.ContainsFunc(o.Damage, isIntended) {
 		live.UnverifiedReason = "NotVerified"
 	}
+	if fl.content != nil {
+		live.Now = fl.content.LastExpiry(time.Now())
+	}
 	return live
 }
 

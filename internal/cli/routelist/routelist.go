@@ -91,6 +91,7 @@ func entriesOf(r *cli.Report, intent *views.DeploymentIntent) ([]served.Entry, e
 	}
 
 	live := r.Leases[intent]
+	live.Now = r.Input.TimeOf(intent.Namespace)
 	if !r.Input.Live { // a backup without Leases is assumed to agree with its checkpoint
 		live.Intent.Checksum = cmp.Or(live.Intent.Checksum, v.Status.Checksum)
 		live.Report = cmp.Or(live.Report, &fleetstatus.LeaderReport{})

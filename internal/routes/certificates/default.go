@@ -108,7 +108,7 @@ func (d *chooser) scheduleSwitch(preferred, other *secrets.KeyPair) {
 // useFallbackDefault chooses the certificate for the clients that send no server name, or an unknown one. Unless the
 // fleet names a default certificate, they belong to the listener without a hostname. The generated certificate comes last.
 func (d *chooser) useFallbackDefault() {
-	for _, s := range d.hostlessSecrets {
+	for _, s := range d.listenerSecrets[model.AnyHost] {
 		if !d.defaultCert.exists() && d.Options.DefaultCertificate.Name == "" {
 			d.defaultCert = d.currentOrKept(defaultContent(s.Secret), unknownHost)
 		}

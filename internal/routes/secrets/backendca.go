@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"crypto/x509"
-	"errors"
 	"fmt"
 	"sync"
 
@@ -74,7 +73,7 @@ func (x *Index) BackendCA(name model.Object) (*BackendCA, error) {
 	lazy := source.backendCA
 	lazy.once.Do(func() { lazy.ca, lazy.err = parseBackendCA(source.Data[CAKey]) })
 	if lazy.err != nil {
-		return nil, model.Errorf("%s of %s is invalid; store PEM certificates of up to %d bytes each in it", CAKey, name, maxCABytes)
+		return nil, invalidCAs(name, lazy.err)
 	}
 	return lazy.ca, nil
 }
@@ -86,17 +85,10 @@ func parseBackendCA(text []byte) (*BackendCA, error) {
 	ca := &BackendCA{}
 	distinct := sets.New[string]()
 	var err error
-	ca.PEM, err = convertPEM(text, "CERTIFICATE", func(der []byte) ([]byte, error) {
-		if len(der) > maxCABytes {
-			return nil, errors.New("too large")
-		}
-
-		distinct.Insert(string(der))
-		certificate, err := x509.ParseCertificate(der)
-		if err == nil && bytes.Equal(certificate.RawIssuer, certificate.RawSubject) {
-			ca.HasRoot = true
-		}
-		return der, err
+	ca.PEM, err = convertCAs(text, func(certificate *x509.Certificate) ([]byte, error) {
+		distinct.Insert(string(certificate.Raw))
+		ca.HasRoot = ca.HasRoot || IsRoot(certificate)
+		return certificate.Raw, nil
 	})
 	ca.Count = distinct.Len()
 	ca.digest = sha256.Sum256(ca.PEM)

@@ -7,7 +7,6 @@ import (
 	"crypto/x509/pkix"
 	"encoding/asn1"
 	"encoding/pem"
-	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -18,9 +17,6 @@ import (
 
 // maxClientCAs bounds the certificates in ca.crt. A handshake names all of them in one message.
 const maxClientCAs = 200
-
-// maxCABytes keeps the PEM form of each certificate below plan.MaxPEMBytes.
-const maxCABytes = 8 << 10
 
 // ClientCA is what a crt-list line verifies client certificates against.
 //
@@ -88,24 +84,20 @@ func parseClientCA(secret *Secret, depth int) (*ClientCA, error) {
 	count := 0
 	hasRoot := false
 	var err error
-	ca.certificates, err = convertPEM(secret.Data[CAKey], "CERTIFICATE", func(der []byte) ([]byte, error) {
+	ca.certificates, err = convertCAs(secret.Data[CAKey], func(certificate *x509.Certificate) ([]byte, error) {
 		count++
-		if len(der) > maxCABytes {
-			return nil, errors.New("too large")
-		}
-
-		certificate, err := x509.ParseCertificate(der)
-		isRoot := err == nil && bytes.Equal(certificate.RawIssuer, certificate.RawSubject)
-		if !isRoot {
-			return der, err
+		if !IsRoot(certificate) {
+			return certificate.Raw, nil
 		}
 
 		hasRoot = true
 		return limitPathLength(certificate, depth)
 	})
 	switch {
-	case err != nil || count > maxClientCAs:
-		return nil, model.Errorf("ca.crt of %s is invalid; store 1 to %d PEM certificates of up to %d bytes in it", secret, maxClientCAs, maxCABytes)
+	case err != nil:
+		return nil, invalidCAs(secret.Object, err)
+	case count > maxClientCAs:
+		return nil, model.Errorf("ca.crt of %s has more than %d certificates; remove the CAs that no client uses", secret, maxClientCAs)
 	case !hasRoot:
 		return nil, model.Errorf("ca.crt of %s has no root certificate; add the whole chain", secret)
 	}
@@ -145,7 +137,7 @@ func convertPEM(text []byte, kind string, convert func(der []byte) ([]byte, erro
 
 	// pem.Decode silently skips malformed blocks, so compare the count with the number of BEGIN lines.
 	if len(out) == 0 || blocks != bytes.Count(text, []byte("-----BEGIN ")) {
-		return nil, errors.New("malformed PEM")
+		return nil, errMalformedPEM
 	}
 	return out, nil
 }

@@ -50,7 +50,7 @@ func readCertificates(stored *checkpoint.StoredChild, summary *checkpoint.ChildS
 	}
 
 	isRecords := stored.Path == pack.RecordsPath
-	isCA := isClientCA(stored.Family, stored.Path)
+	isCA := isTrustFile(stored.Family, stored.Path)
 	isParsable := (isCA || holdsCertificates(stored.Family, stored.Path)) && summary.Sum.Size <= maxCertificateFileBytes
 	if !isRecords && !isParsable {
 		return nil
@@ -62,6 +62,9 @@ func readCertificates(stored *checkpoint.StoredChild, summary *checkpoint.ChildS
 	}
 	if isRecords {
 		return &fileCertificates{count: len(pack.CertificatePaths(content))}
+	}
+	if isCA && strings.Contains(stored.Path, plan.BackendCAPrefix) {
+		return &fileCertificates{count: 1, parsed: parseBackendCA(stored.Path, content)}
 	}
 	if isCA {
 		return &fileCertificates{count: 1, parsed: parseClientCA(stored.Path, content)}
@@ -89,12 +92,28 @@ func holdsCertificates(family checkpoint.Family, path string) bool {
 	return isPack || family == checkpoint.Certificate
 }
 
-// isClientCA reports whether a file has the CAs or the revocation lists for client certificates. Other CA files can be
-// bundles of public roots, in which an expired one is normal.
-func isClientCA(family checkpoint.Family, path string) bool {
+// isTrustFile reports whether a file has the CAs that verify backends or clients, or the revocation lists for clients.
+// Nothing is known about the purpose of a custom template's other CA files.
+func isTrustFile(family checkpoint.Family, path string) bool {
 	isInCADirectory := strings.Contains("/"+path, "/"+secrets.CADir) // the added slashes make it match a whole segment
-	isForBackends := strings.Contains(path, plan.BackendCAPrefix)
-	return family == checkpoint.CA && isInCADirectory && !isForBackends
+	return family == checkpoint.CA && isInCADirectory
+}
+
+// parseBackendCA describes the root that expires last in a file, because an expired one is normal in a bundle of public
+// roots. The result has at most one entry.
+func parseBackendCA(path string, content []byte) (last []views.Certificate) {
+	for block, rest := pem.Decode(content); block != nil; block, rest = pem.Decode(rest) {
+		certificate, err := x509.ParseCertificate(block.Bytes)
+		if err != nil {
+			return nil
+		}
+
+		notAfter := clampExpiry(certificate.NotAfter)
+		if secrets.IsRoot(certificate) && (last == nil || last[0].NotAfter.Before(&notAfter)) {
+			last = []views.Certificate{{Path: path, NotAfter: notAfter, Fingerprint: fmt.Sprintf("%x", sha256.Sum256(block.Bytes))}}
+		}
+	}
+	return last
 }
 
 // parseClientCA describes the CA or the revocation list that expires first in a file. The result has at most one entry.
@@ -182,7 +201,7 @@ func (n *Namespace) checkpointCertificates(verdict *checkpoint.Verification) *vi
 		switch {
 		case a.Path == pack.RecordsPath:
 			recorded = found.count
-		case a.Family == checkpoint.Certificate, isClientCA(a.Family, a.Path):
+		case a.Family == checkpoint.Certificate, isTrustFile(a.Family, a.Path):
 			single++
 		case holdsCertificates(a.Family, a.Path):
 			packed += max(found.count, 1) // an unreadable pack has at least one

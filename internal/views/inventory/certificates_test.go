@@ -63,11 +63,15 @@ func TestReadCertificate_ClampsExpiry(t *testing.T) {
 	}
 }
 
-func TestReadCertificates_FindsFirstExpiryOfClientCA(t *testing.T) {
+func TestReadCertificates_FindsExpiryOfCAs(t *testing.T) {
 	root := certificates.NewAuthority(t, "root")
 	soon := time.Now().Add(time.Hour).Truncate(time.Second)
 	later := soon.Add(time.Hour)
 	intermediate, _ := root.Issue("intermediate", func(c *x509.Certificate) { c.NotAfter = soon })
+
+	shortLived, _ := root.Issue("root", func(c *x509.Certificate) { c.NotAfter = soon }) // it has the name of its issuer
+	longLived, _ := root.Issue("root", func(c *x509.Certificate) { c.NotAfter = later })
+	outliving, _ := root.Issue("intermediate", func(c *x509.Certificate) { c.NotAfter = later })
 
 	// Version 1, without a next update. Nothing here checks the signature.
 	algorithm := pkix.AlgorithmIdentifier{Algorithm: asn1.ObjectIdentifier{1, 2, 840, 10045, 4, 3, 2}}
@@ -85,6 +89,8 @@ func TestReadCertificates_FindsFirstExpiryOfClientCA(t *testing.T) {
 		"lists":           {"ca/a.crl", slices.Concat(root.RevokeUntil(later), root.RevokeUntil(soon), root.RevokeUntil(later)), []int64{soon.Unix()}},
 		"no next update":  {"ca/a.crl", pem.EncodeToMemory(&pem.Block{Type: "X509 CRL", Bytes: endless}), []int64{maxExpiry}},
 		"malformed entry": {"ca/a.crl", slices.Concat(root.RevokeUntil(later), pem.EncodeToMemory(&pem.Block{Type: "X509 CRL"})), nil},
+		"backend's roots": {"ca/backend.1.crt", slices.Concat(shortLived, longLived, shortLived), []int64{later.Unix()}},
+		"backend's chain": {"ca/backend.1.crt", slices.Concat(outliving, shortLived), []int64{soon.Unix()}},
 		"other bundle":    {"ssl/roots.pem", root.PEM, nil},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/inspect/contents"
+	"github.com/holdfast-project/holdfast/internal/routes"
+	"github.com/holdfast-project/holdfast/internal/routes/certificates"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
@@ -37,15 +39,25 @@ var clientCAFile = regexp.MustCompile(` (?:ca|crl)-file ([^\s\]]+)`)
 // maxClientCAFiles bounds the work for a hostile line. A valid one has at most one of each option.
 const maxClientCAFiles = 2
 
-// indexCertificates returns the hosts' own certificates, and their client CAs or revocation lists.
-func indexCertificates(files map[string][]byte, all []views.Certificate) (index, clientCAs certificateIndex) {
+// tlsIndex has all certificates that the traffic of an output depends on.
+type tlsIndex struct {
+	// hosts has the hosts' own certificates, and clientCAs their client CAs or revocation lists.
+	hosts, clientCAs certificateIndex
+	// unrouted has the certificates for the names that no route names, by the hostname of their listener.
+	unrouted certificateIndex
+	// backendCAs is keyed by rows.VerificationID.
+	backendCAs map[string]*views.RouteCertificate
+	listeners  map[string]certificates.RoutedListener
+}
+
+func indexCertificates(files map[string][]byte, all []views.Certificate, template *routes.StoredTemplate) *tlsIndex {
 	byPath := make(map[string]*views.RouteCertificate, len(all))
 	for _, c := range all {
 		byPath[c.Path] = &views.RouteCertificate{NotAfter: c.NotAfter, Fingerprint: c.Fingerprint}
 	}
 
-	index = certificateIndex{}
-	clientCAs = certificateIndex{}
+	index := certificateIndex{}
+	clientCAs := certificateIndex{}
 	var fallback *views.RouteCertificate
 	for line := range strings.Lines(string(files[crtListPath])) {
 		for _, entry := range contents.ParseCRTList(line) {
@@ -67,7 +79,48 @@ func indexCertificates(files map[string][]byte, all []views.Certificate) (index,
 			index[row.Key] = fallback
 		}
 	}
-	return index, clientCAs
+
+	x := &tlsIndex{
+		hosts: index, clientCAs: clientCAs, listeners: template.Listeners,
+		unrouted: certificateIndex{model.AnyHost: fallback}, backendCAs: map[string]*views.RouteCertificate{},
+	}
+	for host, listener := range template.Listeners {
+		for _, path := range listener.Files {
+			x.unrouted.add([]string{host}, cmp.Or(byPath[path], unreadCertificate))
+		}
+	}
+
+	for id, path := range template.BackendCAs {
+		x.backendCAs[id] = cmp.Or(byPath[path], unreadCertificate)
+	}
+	return x
+}
+
+// certificateOf returns the certificate that expires first among those with which a path is served, or nil.
+func (x *tlsIndex) certificateOf(site model.SiteName) *views.RouteCertificate {
+	own := x.hosts.lookup(site.Host)
+	other := x.unrouted[site.Host]
+	if site.IsBroadTable() && other != nil && (own == nil || other.NotAfter.Before(&own.NotAfter)) {
+		return other
+	}
+	return own
+}
+
+// listenerPrefix returns the start of a message about the listener of a site, for a reader in a namespace. It is
+// empty for an Ingress, and if the output does not name its listeners.
+func (x *tlsIndex) listenerPrefix(site model.SiteName, namespace string) string {
+	if !site.IsTable() || len(site.Host) > maxNameBytes {
+		return ""
+	}
+
+	for _, host := range model.Covering(site.Host) {
+		if l, found := x.listeners[host]; found {
+			parent := model.Object{Kind: l.Kind, Namespace: l.Namespace, Name: l.Parent}
+			p := model.NewProblem(model.Origin{Object: model.Object{Namespace: namespace}}, "", "listener %s of %s: ", l.Name, parent)
+			return clean(p.ForTenant().Message, maxTextBytes)
+		}
+	}
+	return ""
 }
 
 // add records a certificate for the SNI filters that have none that expires earlier.
@@ -92,12 +145,16 @@ func needsCertificate(row rows.Row) bool {
 	return row.Route != "" && row.Site.Scheme != model.HTTP && !rows.ReadRoute(row.Route).PassesThrough()
 }
 
-// reportMissing marks s as Degraded if a Gateway's HTTPS listener has no certificate for one of its hosts. An Ingress has
-// such a problem in its outcome, but a listener's Secret is the Gateway's, which has no view.
-func (x certificateIndex) reportMissing(s *views.RouteFleet, paths []rows.Row) {
+// reportMissing marks s as Degraded if a Gateway's HTTPS listener has no certificate for one of its hosts. The outcome
+// usually says why, but not if an earlier release wrote it, or if the certificate was withheld to protect another host.
+func (x *tlsIndex) reportMissing(s *views.RouteFleet, paths []rows.Row) {
+	if slices.ContainsFunc(s.Problems, func(p views.RouteProblem) bool { return p.Reason == ReasonNoCertificate }) {
+		return
+	}
+
 	at := slices.IndexFunc(paths, func(row rows.Row) bool {
 		isSingleHost := !strings.HasPrefix(row.Site.Host, "*")
-		return needsCertificate(row) && row.Site.Scheme == model.HTTPS && isSingleHost && x.lookup(row.Site.Host) == nil
+		return needsCertificate(row) && row.Site.Scheme == model.HTTPS && isSingleHost && x.hosts.lookup(row.Site.Host) == nil
 	})
 	if at < 0 || reachesNoService(s.State) {
 		return

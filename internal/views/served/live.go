@@ -3,6 +3,7 @@ package served
 import (
 	"maps"
 	"slices"
+	"time"
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
@@ -30,6 +31,8 @@ type Live struct {
 	Pinned bool
 	// UnverifiedReason is a reason code if the caller cannot verify the checkpoint, and otherwise empty.
 	UnverifiedReason string
+	// Now decides which certificates have expired. If it is zero, none has.
+	Now time.Time
 }
 
 // LiveOf returns the state of an observed fleet.
@@ -58,6 +61,7 @@ func (c *Checkpoint) Entries(live Live) []Entry {
 		e.reportEmptyBackend(s, empty)
 		e.reportUnreachable(s, failures, empty)
 		unverified.withdrawFrom(s, e)
+		e.reportExpired(s, live.Now)
 		if live.Pinned {
 			appendProblem(s, dependenciesPinned)
 		} else if live.isBlocked() {
@@ -104,7 +108,7 @@ func (f forward) noEndpoints() views.RouteProblem {
 // SameEntries reports whether Entries is certain to return the same result for a and b. It computes no entry.
 func (c *Checkpoint) SameEntries(a, b Live) bool {
 	sameAccess := c.findUnverifiedAccess(&a).equal(c.findUnverifiedAccess(&b))
-	sameFleetState := a.isBlocked() == b.isBlocked() && a.Pinned == b.Pinned
+	sameFleetState := a.isBlocked() == b.isBlocked() && a.Pinned == b.Pinned && a.Now.Equal(b.Now)
 	sameBackends := a.emptyBackends().Equal(b.emptyBackends()) && maps.Equal(a.connectionFailures(), b.connectionFailures())
 	return sameAccess && sameBackends && sameFleetState
 }

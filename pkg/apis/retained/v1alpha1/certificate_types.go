@@ -4,7 +4,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// Certificates summarizes the certificate files of a checkpoint, including its client CAs and their revocation lists.
+// Certificates summarizes the certificate files of a checkpoint, including its backend CAs, client CAs and revocation lists.
 type Certificates struct {
 	// count is the number of certificate files: those listed, those omitted and those unreadable.
 	Count int32 `json:"count"`
@@ -22,7 +22,7 @@ type Certificates struct {
 }
 
 // Certificate describes the first certificate of a file, and not the rest of its chain. For a file of client CAs
-// (ca/NAMESPACE_SECRET_ID.crt) or revocation lists (.crl), it describes the entry that expires first, without names or a checksum.
+// (ca/NAMESPACE_SECRET_ID.crt) or revocation lists (.crl), it describes the entry that expires first, without names or a checksum. For backend CAs (ca/backend.ID.crt), it is the root that expires last.
 type Certificate struct {
 	// path is the path of the file on the proxies.
 	Path string `json:"path"`

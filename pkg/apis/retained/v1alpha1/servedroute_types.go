@@ -133,7 +133,7 @@ type RouteSummary struct {
 	// access is that of the most open path: Public, Unknown, Restricted, Authenticated or None, in that order.
 	// Redirects count only if the object has no route to a Service.
 	Access Access `json:"access"`
-	// certificateNotAfter is when the first of the served certificates, client CAs and revocation lists expires.
+	// certificateNotAfter is when the first of the served certificates, backend CAs, client CAs and revocation lists expires.
 	// +optional
 	CertificateNotAfter *metav1.Time `json:"certificateNotAfter,omitempty"`
 	// reason is a machine-readable code for the worst problem.
