@@ -77,9 +77,12 @@ linters:
         pure-preview:
           list-mode: lax
           files:
-          - "**/internal/cli/preview/*.go"
-          - "!**/internal/cli/preview/{cluster,files,print,settings}.go"
+          - "**/internal/cli/commands/preview/*.go"
+          - "**/internal/cli/manifests/standin/*.go"
+          - "!**/internal/cli/commands/preview/{cluster,files,print,settings}.go"
           - "!$test"
+          allow:
+          - github.com/holdfast-project/holdfast/internal/cli/manifests/standin
           deny:
           - {pkg: k8s.io/client-go, desc: the prediction must not perform I/O}
           - {pkg: k8s.io/klog, desc: the prediction must not perform I/O}
@@ -264,18 +267,15 @@ linters:
         # One package of the plugin runs templates.
         cli-renderer:
           list-mode: lax
-          files: ["**/internal/cli/**", "**/cmd/kubectl-retained/**", "!**/internal/cli/dryrun/**", "!$test", "!**/hack/**"]
+          files: ["**/internal/cli/**", "**/cmd/kubectl-retained/**", "!**/internal/cli/commands/dryrun/**", "!$test", "!**/hack/**"]
           deny:
-          - {pkg: github.com/holdfast-project/holdfast/internal/render, desc: only internal/cli/dryrun may render}
-        # The code that the plugin's commands share imports none of them.
-        cli-shared:
+          - {pkg: github.com/holdfast-project/holdfast/internal/render, desc: only internal/cli/commands/dryrun may render}
+        # Neither a command nor the code that the commands share imports a command.
+        cli-commands:
           list-mode: lax
-          files: ["**/internal/cli/*.go", "**/internal/cli/display/*.go", "**/internal/cli/rawinput/*.go", "!$test"]
-          allow:
-          - github.com/holdfast-project/holdfast/internal/cli/display
-          - github.com/holdfast-project/holdfast/internal/cli/rawinput
+          files: ["**/internal/cli/**", "!$test", "!**/hack/**"]
           deny:
-          - {pkg: github.com/holdfast-project/holdfast/internal/cli, desc: move the code to the command's package}
+          - {pkg: github.com/holdfast-project/holdfast/internal/cli/commands, desc: move shared code out of the folder commands}
         # Only the process and its terms combine the steps of the controller.
         controller-parts:
           list-mode: lax

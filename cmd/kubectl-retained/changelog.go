@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/holdfast-project/holdfast/internal/changelog/record"
-	"github.com/holdfast-project/holdfast/internal/cli"
-	"github.com/holdfast-project/holdfast/internal/cli/history"
+	"github.com/holdfast-project/holdfast/internal/cli/changes"
+	"github.com/holdfast-project/holdfast/internal/cli/source"
 )
 
 const timeHelp = `A time is written as 2026-03-01T12:00:00Z, as a duration such as 90m or 7d, as
@@ -18,7 +18,7 @@ now, or as a time in the last day: 14:02 is local time, and 14:02Z is UTC.`
 
 // readLogs returns the change log of a template, or of all templates if the name is empty. Unless since is zero,
 // older records may be missing.
-func (o *options) readLogs(ctx context.Context, template string, since time.Time) ([]*history.Log, error) {
+func (o *options) readLogs(ctx context.Context, template string, since time.Time) ([]*changes.Log, error) {
 	if err := o.validate(ctx); err != nil {
 		return nil, err
 	}
@@ -28,8 +28,8 @@ func (o *options) readLogs(ctx context.Context, template string, since time.Time
 			return nil, err
 		}
 
-		checkpoints, _ := cli.Verify(input)
-		return withNames(history.LogsIn(input, template), checkpoints), nil
+		checkpoints, _ := source.Verify(input)
+		return withNames(changes.LogsIn(input, template), checkpoints), nil
 	}
 
 	cluster, err := o.clusterToRead(ctx)
@@ -37,7 +37,7 @@ func (o *options) readLogs(ctx context.Context, template string, since time.Time
 		return nil, err
 	}
 
-	logs, err := history.ReadLogsSince(ctx, cluster, template, since)
+	logs, err := changes.ReadLogsSince(ctx, cluster, template, since)
 	o.warnIfIncomplete(cluster.Omitted())
 	if err != nil {
 		return nil, err
@@ -48,13 +48,13 @@ func (o *options) readLogs(ctx context.Context, template string, since time.Time
 }
 
 // withNames gives each log the names of its checkpoints. The report is nil if they could not be read, and the logs then show checksums.
-func withNames(logs []*history.Log, report *cli.Report) []*history.Log {
+func withNames(logs []*changes.Log, report *source.Report) []*changes.Log {
 	if report == nil {
 		return logs
 	}
 	for _, l := range logs {
-		l.Names = history.NamesOf(report, l.Namespace, l.Template)
-		l.Intended = history.IntendedChecksum(report, l.Namespace, l.Template)
+		l.Names = changes.NamesOf(report, l.Namespace, l.Template)
+		l.Intended = changes.IntendedChecksum(report, l.Namespace, l.Template)
 	}
 	return logs
 }
@@ -92,14 +92,14 @@ func (r *revisionOptions) addFlags(cmd *cobra.Command) {
 func (r *revisionOptions) isSet() bool { return r.template != "" || r.key != "" }
 
 // read returns the revision for each time or record name, and names its record on standard error.
-func (r *revisionOptions) read(ctx context.Context, o *options, refs ...string) ([]*history.Revision, error) {
+func (r *revisionOptions) read(ctx context.Context, o *options, refs ...string) ([]*changes.Revision, error) {
 	now := time.Now()
 	logs, err := o.readLogs(ctx, r.template, time.Time{})
 	if err != nil {
 		return nil, err
 	}
 
-	log, err := history.OnlyLog(logs)
+	log, err := changes.OnlyLog(logs)
 	if err != nil {
 		return nil, err
 	}
@@ -113,9 +113,9 @@ func (r *revisionOptions) read(ctx context.Context, o *options, refs ...string) 
 		}
 	}
 
-	var revisions []*history.Revision
+	var revisions []*changes.Revision
 	for _, ref := range refs {
-		revision, err := history.ReadRevision(ctx, log, ref, now)
+		revision, err := changes.ReadRevision(ctx, log, ref, now)
 		if err != nil {
 			return nil, err
 		}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/holdfast-project/holdfast/internal/cli/check"
+	"github.com/holdfast-project/holdfast/internal/cli/commands/check"
 )
 
 const checkHelp = `Check that the aggregated API is installed, reachable and up to date, that it

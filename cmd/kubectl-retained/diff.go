@@ -10,12 +10,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/changes"
 	"github.com/holdfast-project/holdfast/internal/cli/compare"
-	"github.com/holdfast-project/holdfast/internal/cli/content"
-	"github.com/holdfast-project/holdfast/internal/cli/diff"
-	"github.com/holdfast-project/holdfast/internal/cli/history"
 	"github.com/holdfast-project/holdfast/internal/cli/site"
+	"github.com/holdfast-project/holdfast/internal/cli/source"
+	"github.com/holdfast-project/holdfast/internal/cli/source/content"
 	"github.com/holdfast-project/holdfast/internal/endpoints"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
@@ -161,7 +160,7 @@ func newDiffCommand(o *options) *cobra.Command {
 type difference struct {
 	// text is empty if the configuration is the same.
 	text     string
-	services history.ServiceEdits
+	services changes.ServiceEdits
 }
 
 func (d difference) print(o *options) error {
@@ -191,7 +190,7 @@ func readDiff(ctx context.Context, o *options, logFlags revisionOptions, selecto
 	}
 
 	switch {
-	case slices.ContainsFunc(refs, history.IsRevision):
+	case slices.ContainsFunc(refs, changes.IsRevision):
 		revisions, err := logFlags.read(ctx, o, refs[0], cmp.Or(toRef, "now"))
 		if err != nil {
 			return difference{}, err
@@ -203,11 +202,11 @@ func readDiff(ctx context.Context, o *options, logFlags revisionOptions, selecto
 	return diffCheckpoints(ctx, o, refs[0], toRef, selector)
 }
 
-func diffRevisions(from, to *history.Revision, selector site.Selector) (d difference) {
+func diffRevisions(from, to *changes.Revision, selector site.Selector) (d difference) {
 	if selector.IsZero() {
-		d.text = history.DiffRevisions(from, to)
+		d.text = changes.DiffRevisions(from, to)
 	} else {
-		d.text = diff.Selected(from.Output(), to.Output(), selector)
+		d.text = compare.Selected(from.Output(), to.Output(), selector)
 	}
 
 	if to.Time.Before(from.Time) {
@@ -220,13 +219,13 @@ func diffRevisions(from, to *history.Revision, selector site.Selector) (d differ
 
 // diffCheckpoints compares two checkpoints. toRef is empty for the current one.
 func diffCheckpoints(ctx context.Context, o *options, fromRef, toRef string, selector site.Selector) (d difference, _ error) {
-	report, err := o.read(ctx, focused((*cli.Cluster).Contents, fromRef, toRef))
+	report, err := o.read(ctx, focused((*source.Cluster).Contents, fromRef, toRef))
 	if err != nil {
 		return d, err
 	}
 
 	// The comparison itself names the Secrets that may differ.
-	report.Notices = slices.DeleteFunc(report.Notices, func(n cli.Notice) bool { return n.UnreadableKind == v1alpha1.KindSecret })
+	report.Notices = slices.DeleteFunc(report.Notices, func(n source.Notice) bool { return n.UnreadableKind == v1alpha1.KindSecret })
 	if err := report.PrintOmissions(o.ErrOut); err != nil {
 		return d, err
 	}
@@ -250,9 +249,9 @@ func diffCheckpoints(ctx context.Context, o *options, fromRef, toRef string, sel
 	}
 
 	if selector.IsZero() {
-		d.text = diff.Checkpoints(from, to)
+		d.text = compare.Checkpoints(from, to)
 	} else {
-		d.text = diff.Selected(compare.Of(from), compare.Of(to), selector)
+		d.text = compare.Selected(compare.Of(from), compare.Of(to), selector)
 	}
 
 	isWithItself := !isToNow && from.View.UID == to.View.UID
@@ -271,8 +270,8 @@ func diffCheckpoints(ctx context.Context, o *options, fromRef, toRef string, sel
 	}
 
 	cluster.Namespace = from.View.Namespace
-	logs := history.ReadBriefly(ctx, cluster, from.View.Status.Template.Name)
-	d.services = history.ServiceEditsBetween(logs, from.View, end, compare.ServicesOf(compare.Of(from), selector))
+	logs := changes.ReadBriefly(ctx, cluster, from.View.Status.Template.Name)
+	d.services = changes.ServiceEditsBetween(logs, from.View, end, compare.ServicesOf(compare.Of(from), selector))
 	return d, nil
 }
 
@@ -327,7 +326,7 @@ func readConfig(ctx context.Context, o *options, logFlags revisionOptions, args 
 		return nil, errors.New("--key requires --at")
 	}
 
-	report, err := o.read(ctx, focused((*cli.Cluster).Contents, args...))
+	report, err := o.read(ctx, focused((*source.Cluster).Contents, args...))
 	if err != nil {
 		return nil, err
 	}
@@ -347,7 +346,7 @@ func readConfig(ctx context.Context, o *options, logFlags revisionOptions, args 
 
 // currentCheckpoint returns the namespace/name of the checkpoint that a fleet runs. If that has not been stored, it warns and
 // returns the newest one. An empty namespace or template matches any, but only one fleet may match.
-func currentCheckpoint(o *options, report *cli.Report, namespace, template string) (string, error) {
+func currentCheckpoint(o *options, report *source.Report, namespace, template string) (string, error) {
 	var intents []*views.DeploymentIntent
 	for _, intent := range report.Intents {
 		inNamespace := namespace == "" || intent.Namespace == namespace
@@ -370,5 +369,5 @@ func currentCheckpoint(o *options, report *cli.Report, namespace, template strin
 	if current.Name != intents[0].Status.Checkpoint {
 		fmt.Fprintf(o.ErrOut, "Warning: no checkpoint is known to hold the current configuration; showing the newest one, %s\n", current.Name)
 	}
-	return cli.DisplayName(current), nil
+	return source.DisplayName(current), nil
 }

@@ -15,11 +15,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/commands/dryrun"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
-	"github.com/holdfast-project/holdfast/internal/cli/dryrun"
-	"github.com/holdfast-project/holdfast/internal/cli/preview"
-	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
+	"github.com/holdfast-project/holdfast/internal/cli/manifests"
+	"github.com/holdfast-project/holdfast/internal/cli/source"
 )
 
 // diffExitCodes maps the result for manifests to an exit code. Keep it in sync with diffHelp.
@@ -105,7 +104,7 @@ func (m *manifestOptions) writeReport(ctx context.Context, o *options, template 
 }
 
 func (m *manifestOptions) request(ctx context.Context, o *options, template string) (r dryrun.Request, err error) {
-	if slices.Contains(o.files, rawinput.StandardInput) && slices.Contains(m.base, rawinput.StandardInput) {
+	if slices.Contains(o.files, manifests.StandardInput) && slices.Contains(m.base, manifests.StandardInput) {
 		return r, errors.New("standard input can be read only once")
 	}
 
@@ -114,12 +113,12 @@ func (m *manifestOptions) request(ctx context.Context, o *options, template stri
 		r.HAProxy, _ = filepath.Abs(path) // HAProxy runs in another directory
 	}
 
-	r.Files, err = preview.ReadManifests(&cli.Files{Paths: o.files, Stdin: o.In})
+	r.Files, err = dryrun.ReadManifests(&source.Files{Paths: o.files, Stdin: o.In})
 	if err != nil {
 		return r, err
 	}
 
-	r.Base, err = preview.ReadManifests(&cli.Files{Paths: m.base, Stdin: o.In})
+	r.Base, err = dryrun.ReadManifests(&source.Files{Paths: m.base, Stdin: o.In})
 	if err != nil {
 		return r, err
 	}

@@ -3,7 +3,7 @@ package main
 import (
 	"github.com/spf13/cobra"
 
-	"github.com/holdfast-project/holdfast/internal/cli/dryrun"
+	"github.com/holdfast-project/holdfast/internal/cli/commands/dryrun"
 )
 
 const expandHelp = `Print the complete template that spec.ingress stands for, with the Ingress

@@ -9,9 +9,9 @@ import (
 	"github.com/spf13/cobra"
 	"k8s.io/component-base/version"
 
-	"github.com/holdfast-project/holdfast/internal/cli"
-	"github.com/holdfast-project/holdfast/internal/cli/export"
-	"github.com/holdfast-project/holdfast/internal/cli/history"
+	"github.com/holdfast-project/holdfast/internal/cli/changes"
+	"github.com/holdfast-project/holdfast/internal/cli/commands/export"
+	"github.com/holdfast-project/holdfast/internal/cli/source"
 )
 
 const exportHelp = `Export a checkpoint to a directory, or to an archive if the name ends in .tar.
@@ -61,7 +61,7 @@ func newExportCommand(o *options) *cobra.Command {
 				return errors.New("-o is required: specify a directory or a .tar file")
 			}
 
-			report, err := o.read(cmd.Context(), focused((*cli.Cluster).Verify, args...))
+			report, err := o.read(cmd.Context(), focused((*source.Cluster).Verify, args...))
 			if err != nil {
 				return err
 			}
@@ -105,7 +105,7 @@ func addLogAndAttest(ctx context.Context, o *options, x *export.Export, withLog 
 		return err
 	}
 	if withLog {
-		logs, err := history.ReadLogs(ctx, cluster, "")
+		logs, err := changes.ReadLogs(ctx, cluster, "")
 		if err != nil {
 			return err
 		}

@@ -10,18 +10,18 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/holdfast-project/holdfast/internal/cli"
-	"github.com/holdfast-project/holdfast/internal/cli/content"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/cli/source"
+	"github.com/holdfast-project/holdfast/internal/cli/source/content"
 	"github.com/holdfast-project/holdfast/internal/haproxy/check"
 	"github.com/holdfast-project/holdfast/internal/haproxy/redact"
 )
 
 // haproxyResults maps HAProxy's validation result to an exit code. Keep it in sync with verifyHelp.
-var haproxyResults = map[check.Validity]cli.Result{
-	check.Valid:   cli.ResultVerified,
-	check.Refused: cli.ResultDamaged,
-	check.Unknown: cli.ResultUnknown,
+var haproxyResults = map[check.Validity]source.Result{
+	check.Valid:   source.ResultVerified,
+	check.Refused: source.ResultDamaged,
+	check.Unknown: source.ResultUnknown,
 }
 
 // defaultPathOrigin matches the directive with which HAPTIC templates set the pod's file
@@ -41,7 +41,7 @@ func (h *haproxyOptions) addFlags(cmd *cobra.Command) {
 }
 
 // run validates the selected checkpoint or, if that is nil, the intended checkpoint of each template.
-func (h *haproxyOptions) run(ctx context.Context, o *options, report *cli.Report, selected *cli.Checkpoint) error {
+func (h *haproxyOptions) run(ctx context.Context, o *options, report *source.Report, selected *source.Checkpoint) error {
 	// Handle signals so that the temporary directory, which contains private keys, is always removed.
 	ctx, stop := signalContext(ctx)
 	defer stop()
@@ -69,9 +69,9 @@ func (h *haproxyOptions) run(ctx context.Context, o *options, report *cli.Report
 }
 
 // checkpointsToValidate returns names of the form "namespace/name". skipped names the templates that have no intended checkpoint.
-func checkpointsToValidate(report *cli.Report, selected *cli.Checkpoint) (names []string, skipped error) {
+func checkpointsToValidate(report *source.Report, selected *source.Checkpoint) (names []string, skipped error) {
 	if selected != nil {
-		return []string{cli.DisplayName(selected.View)}, nil
+		return []string{source.DisplayName(selected.View)}, nil
 	}
 	if len(report.Intents) == 0 {
 		return nil, errors.New("HAProxy validated nothing, because no template was found; pass the name of a checkpoint")
@@ -91,7 +91,7 @@ func checkpointsToValidate(report *cli.Report, selected *cli.Checkpoint) (names 
 
 // validate runs HAProxy on a checkpoint, and returns a redacted verdict.
 // The outcome is Unknown if the checkpoint is unsafe to validate, or if it passes with stand-in certificates.
-func (h *haproxyOptions) validate(ctx context.Context, report *cli.Report, name string) (check.Validation, error) {
+func (h *haproxyOptions) validate(ctx context.Context, report *source.Report, name string) (check.Validation, error) {
 	restored, err := content.Restore(ctx, report, name)
 	if err != nil {
 		return check.Validation{}, err

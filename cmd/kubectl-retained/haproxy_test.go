@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/source"
 )
 
 // The command reports HAProxy's result and always removes its temporary directory.
@@ -72,7 +72,7 @@ func TestVerifyWithHAProxy_RejectionOutranksUnknown(t *testing.T) {
 	for _, tc := range []struct{ a, b, want int }{{0, 0, 0}, {0, 2, 2}, {2, 0, 2}, {1, 2, 1}, {2, 1, 1}} {
 		got := tc.a
 		o := &options{exitCode: &got}
-		o.addResult(cli.Result(tc.b))
+		o.addResult(source.Result(tc.b))
 		if got != tc.want {
 			t.Errorf("exit code after results %d and %d = %d, want %d", tc.a, tc.b, got, tc.want)
 		}

@@ -19,7 +19,7 @@ import (
 	"k8s.io/klog/v2"
 )
 
-const testdataDir = "../../internal/cli/verify/testdata/"
+const testdataDir = "../../internal/cli/commands/verify/testdata/"
 
 // runPlugin runs the plugin in-process. args[0] is the program name.
 func runPlugin(t *testing.T, stdin string, args ...string) (code int, out, errOut string) {

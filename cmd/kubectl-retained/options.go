@@ -22,7 +22,7 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/klog/v2"
 
-	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/source"
 	"github.com/holdfast-project/holdfast/internal/util/logflags"
 	"github.com/holdfast-project/holdfast/internal/util/timeutil"
 )
@@ -140,11 +140,11 @@ func (o *options) validate(ctx context.Context) error {
 func (o *options) fromFiles() bool { return len(o.files) > 0 }
 
 // clusterQuery builds the report for a command from a cluster.
-type clusterQuery func(*cli.Cluster, context.Context) (*cli.Report, error)
+type clusterQuery func(*source.Cluster, context.Context) (*source.Report, error)
 
 // focused returns a query for a command that needs only the current checkpoint and those that refs name.
 func focused(query clusterQuery, refs ...string) clusterQuery {
-	return func(c *cli.Cluster, ctx context.Context) (*cli.Report, error) {
+	return func(c *source.Cluster, ctx context.Context) (*source.Report, error) {
 		defer c.FocusOn(refs...)()
 		return query(c, ctx)
 	}
@@ -152,7 +152,7 @@ func focused(query clusterQuery, refs ...string) clusterQuery {
 
 // read builds a report from the files given with -f, or otherwise by running query against the
 // cluster.
-func (o *options) read(ctx context.Context, query clusterQuery) (*cli.Report, error) {
+func (o *options) read(ctx context.Context, query clusterQuery) (*source.Report, error) {
 	if err := o.validate(ctx); err != nil {
 		return nil, err
 	}
@@ -161,7 +161,7 @@ func (o *options) read(ctx context.Context, query clusterQuery) (*cli.Report, er
 		if err != nil {
 			return nil, err
 		}
-		return cli.Verify(input)
+		return source.Verify(input)
 	}
 
 	cluster, err := o.clusterToRead(ctx)
@@ -178,7 +178,7 @@ func (o *options) read(ctx context.Context, query clusterQuery) (*cli.Report, er
 
 // readViews is like read, for queries that prefer the aggregated API. It warns if the query fell
 // back to the stored objects.
-func (o *options) readViews(ctx context.Context, query clusterQuery) (*cli.Report, error) {
+func (o *options) readViews(ctx context.Context, query clusterQuery) (*source.Report, error) {
 	report, err := o.read(ctx, query)
 	if err == nil && report.APIError != nil {
 		err = o.warnOfFallback(report.APIError)
@@ -188,7 +188,7 @@ func (o *options) readViews(ctx context.Context, query clusterQuery) (*cli.Repor
 
 // warnOfFallback says why the stored objects were read instead of the aggregated API.
 func (o *options) warnOfFallback(apiErr error) error {
-	if errors.Is(apiErr, cli.ErrNotServed) {
+	if errors.Is(apiErr, source.ErrNotServed) {
 		_, err := fmt.Fprintln(o.ErrOut, "the aggregated API does not serve this namespace, so the stored objects were read instead")
 		return err
 	}
@@ -202,16 +202,16 @@ func (o *options) warnIfIncomplete(why error) {
 		return
 	}
 	fmt.Fprintf(o.ErrOut, "Warning: the result is incomplete: %v\n", why)
-	o.addResult(cli.ResultUnknown)
+	o.addResult(source.ResultUnknown)
 }
 
 // addResult sets the exit code for one part of a command's work, unless an earlier part had a worse result.
-func (o *options) addResult(result cli.Result) {
-	*o.exitCode = int(cli.Worse(cli.Result(*o.exitCode), result))
+func (o *options) addResult(result source.Result) {
+	*o.exitCode = int(source.Worse(source.Result(*o.exitCode), result))
 }
 
-func (o *options) readInput(ctx context.Context) (*cli.Input, error) {
-	files := cli.Files{Paths: o.files, Stdin: o.In, Namespace: *o.config.Namespace}
+func (o *options) readInput(ctx context.Context) (*source.Input, error) {
+	files := source.Files{Paths: o.files, Stdin: o.In, Namespace: *o.config.Namespace}
 	if o.allNamespaces && files.Namespace != "" {
 		return nil, errors.New("-A and -n cannot be used together")
 	}
@@ -224,7 +224,7 @@ func (o *options) readInput(ctx context.Context) (*cli.Input, error) {
 }
 
 // cluster returns a client for the cluster and namespace that the flags select.
-func (o *options) cluster() (*cli.Cluster, error) {
+func (o *options) cluster() (*source.Cluster, error) {
 	o.progress.stop() // see requestCounter
 	namespace, explicit, err := o.config.ToRawKubeConfigLoader().Namespace()
 	if err != nil {
@@ -242,7 +242,7 @@ func (o *options) cluster() (*cli.Cluster, error) {
 	config.WarningHandler = rest.NewWarningWriter(o.ErrOut, rest.WarningWriterOptions{Deduplicate: true})
 	config = rest.CopyConfig(config)
 	config.Wrap(func(next http.RoundTripper) http.RoundTripper { return requestCounter{next, o.progress} })
-	cluster, err := cli.NewCluster(config, namespace)
+	cluster, err := source.NewCluster(config, namespace)
 	if err != nil {
 		return nil, err
 	}
@@ -253,7 +253,7 @@ func (o *options) cluster() (*cli.Cluster, error) {
 
 // clusterToRead is like cluster, for a command that modifies nothing. If no namespace was chosen and the user can see
 // only one fleet, it selects that fleet, and says so once.
-func (o *options) clusterToRead(ctx context.Context) (*cli.Cluster, error) {
+func (o *options) clusterToRead(ctx context.Context) (*source.Cluster, error) {
 	cluster, err := o.cluster()
 	if err != nil {
 		return cluster, err
@@ -298,7 +298,7 @@ const completionTimeout = 3 * time.Second
 
 // completeCheckpoints completes checkpoint names for up to maxArgs arguments.
 func (o *options) completeCheckpoints(maxArgs int) cobra.CompletionFunc {
-	return o.completeFromReport(maxArgs, (*cli.Cluster).List, func(r *cli.Report) (names []string) {
+	return o.completeFromReport(maxArgs, (*source.Cluster).List, func(r *source.Report) (names []string) {
 		for _, c := range r.Checkpoints {
 			names = append(names, cobra.CompletionWithDesc(c.View.Name, string(c.View.Status.State)))
 		}
@@ -308,7 +308,7 @@ func (o *options) completeCheckpoints(maxArgs int) cobra.CompletionFunc {
 
 // completeTemplates completes one template name.
 func (o *options) completeTemplates() cobra.CompletionFunc {
-	return o.completeFromReport(1, (*cli.Cluster).Intents, func(r *cli.Report) (names []string) {
+	return o.completeFromReport(1, (*source.Cluster).Intents, func(r *source.Report) (names []string) {
 		for _, intent := range r.Intents {
 			names = append(names, intent.Name)
 		}
@@ -320,7 +320,7 @@ func (o *options) completeTemplates() cobra.CompletionFunc {
 func (o *options) completeNamespaces(cmd *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
 	everywhere := *o
 	everywhere.allNamespaces = !o.fromFiles()
-	return everywhere.completeFromReport(1, (*cli.Cluster).Intents, func(r *cli.Report) (names []string) {
+	return everywhere.completeFromReport(1, (*source.Cluster).Intents, func(r *source.Report) (names []string) {
 		for _, intent := range r.Intents {
 			names = append(names, intent.Namespace)
 		}
@@ -330,7 +330,7 @@ func (o *options) completeNamespaces(cmd *cobra.Command, _ []string, typed strin
 
 // completeFromReport completes up to maxArgs arguments with names extracted from a report. It
 // prints no errors, because they would disrupt the command line that the user is typing.
-func (o *options) completeFromReport(maxArgs int, query clusterQuery, extract func(*cli.Report) []string) cobra.CompletionFunc {
+func (o *options) completeFromReport(maxArgs int, query clusterQuery, extract func(*source.Report) []string) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 		if len(args) >= maxArgs {
 			return nil, cobra.ShellCompDirectiveNoFileComp

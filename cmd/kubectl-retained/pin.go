@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/holdfast-project/holdfast/internal/cli/dryrun"
-	"github.com/holdfast-project/holdfast/internal/cli/pin"
+	"github.com/holdfast-project/holdfast/internal/cli/commands/dryrun"
+	"github.com/holdfast-project/holdfast/internal/cli/commands/pin"
 )
 
 const pinHelp = `

@@ -14,7 +14,8 @@ import (
 
 	"sigs.k8s.io/yaml"
 
-	"github.com/holdfast-project/holdfast/internal/cli/preview"
+	"github.com/holdfast-project/holdfast/internal/cli/commands/preview"
+	"github.com/holdfast-project/holdfast/internal/cli/manifests/standin"
 	"github.com/holdfast-project/holdfast/internal/routes"
 )
 
@@ -448,7 +449,7 @@ func TestPreview_FailsOnlyForNoticeableDifferences(t *testing.T) {
 		return strings.Replace(nginxConfigMap(data), "ingress-nginx-controller", "other", 1)
 	}
 	secret := func(host string) string {
-		s, err := preview.StandInSecret([]routes.Dependency{{Hosts: []string{host}}}, time.Now())
+		s, err := standin.Secret([]routes.Dependency{{Hosts: []string{host}}}, time.Now())
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/cobra"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
 
-	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
+	"github.com/holdfast-project/holdfast/internal/cli/manifests"
 )
 
 const (
@@ -54,7 +54,7 @@ func withProgress(streams genericiooptions.IOStreams) (genericiooptions.IOStream
 func (o *options) showingProgress(run func(*cobra.Command, []string) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, args []string) error {
 		defer o.progress.stop()
-		if o.fromFiles() && !slices.Contains(o.files, rawinput.StandardInput) {
+		if o.fromFiles() && !slices.Contains(o.files, manifests.StandardInput) {
 			o.progress.start()
 		}
 		return run(cmd, args)

@@ -10,10 +10,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/commands/routelist"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
-	"github.com/holdfast-project/holdfast/internal/cli/routelist"
 	"github.com/holdfast-project/holdfast/internal/cli/site"
+	"github.com/holdfast-project/holdfast/internal/cli/source"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
@@ -84,7 +84,7 @@ func (r *routesOptions) run(cmd *cobra.Command, args []string) error {
 	}
 
 	scope := "in the files"
-	report, err := r.readViews(cmd.Context(), func(c *cli.Cluster, ctx context.Context) (*cli.Report, error) {
+	report, err := r.readViews(cmd.Context(), func(c *source.Cluster, ctx context.Context) (*source.Report, error) {
 		scope = "in all namespaces"
 		if c.Namespace != "" {
 			scope = "in or served from namespace " + c.Namespace
@@ -96,8 +96,8 @@ func (r *routesOptions) run(cmd *cobra.Command, args []string) error {
 	}
 
 	// 1. Select the views.
-	all, incompleteErr := routelist.Of(report)
-	found, isNamed := routelist.Select(all, selector)
+	all, incompleteErr := source.ServedRoutesOf(report)
+	found, isNamed := site.Select(all, selector)
 	readNothing := len(all) == 0 && incompleteErr != nil
 	if !isNamed && !readNothing {
 		fmt.Fprintf(r.ErrOut, "None of the %d Ingresses and routes %s has the name or host %s.\n", len(all), scope, display.Printable(selector.String()))
@@ -111,7 +111,7 @@ func (r *routesOptions) run(cmd *cobra.Command, args []string) error {
 
 	matchesNothing := !isNamed && !readNothing && len(found) == 0
 	if matchesNothing {
-		r.addResult(cli.ResultUnknown)
+		r.addResult(source.ResultUnknown)
 	}
 	if r.public {
 		found = slices.DeleteFunc(found, func(v *views.ServedRoute) bool { return !routelist.MayBePublic(v) })

@@ -12,8 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/holdfast-project/holdfast/internal/cli"
-	"github.com/holdfast-project/holdfast/internal/cli/status"
+	"github.com/holdfast-project/holdfast/internal/cli/commands/status"
+	"github.com/holdfast-project/holdfast/internal/cli/source"
 )
 
 const statusHelp = `Print the DeploymentIntent of each template: whether the fleet is Ready,
@@ -149,10 +149,10 @@ func printStatus(o *options, found *status.Status, watch bool) error {
 
 // readStatus returns the status of the files given with -f, or otherwise the result of query.
 func readStatus(
-	ctx context.Context, o *options, query func(context.Context, *cli.Cluster) (*status.Status, error),
+	ctx context.Context, o *options, query func(context.Context, *source.Cluster) (*status.Status, error),
 ) (found *status.Status, err error) {
 	// readViews calls the function only for a cluster. It passes on only the report, so the function saves the status in found.
-	report, err := o.readViews(ctx, func(c *cli.Cluster, ctx context.Context) (*cli.Report, error) {
+	report, err := o.readViews(ctx, func(c *source.Cluster, ctx context.Context) (*source.Report, error) {
 		found, err = query(ctx, c)
 		if err != nil {
 			return nil, err

@@ -6,10 +6,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/commands/export"
+	"github.com/holdfast-project/holdfast/internal/cli/commands/verify"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
-	"github.com/holdfast-project/holdfast/internal/cli/export"
-	"github.com/holdfast-project/holdfast/internal/cli/verify"
+	"github.com/holdfast-project/holdfast/internal/cli/source"
 	"github.com/holdfast-project/holdfast/internal/haproxy/check"
 )
 
@@ -77,14 +77,14 @@ func newVerifyCommand(o *options) *cobra.Command {
 				return err
 			}
 
-			var selected *cli.Checkpoint
+			var selected *source.Checkpoint
 			if len(args) > 0 {
 				selected, err = report.Find(args[0])
 				if err != nil {
 					return err
 				}
 
-				report.Checkpoints = []cli.Checkpoint{*selected}
+				report.Checkpoints = []source.Checkpoint{*selected}
 			}
 
 			o.addResult(report.Result())
@@ -105,13 +105,13 @@ func newVerifyCommand(o *options) *cobra.Command {
 	return cmd
 }
 
-func readVerified(ctx context.Context, o *options, key string) (*cli.Report, error) {
+func readVerified(ctx context.Context, o *options, key string) (*source.Report, error) {
 	if key == "" {
-		return o.read(ctx, (*cli.Cluster).Verify)
+		return o.read(ctx, (*source.Cluster).Verify)
 	}
 	keys, err := o.readKeys(ctx, key)
 	if err != nil {
 		return nil, err
 	}
-	return export.VerifyAttested(&cli.Files{Paths: o.files, Stdin: o.In}, keys)
+	return export.VerifyAttested(&source.Files{Paths: o.files, Stdin: o.In}, keys)
 }

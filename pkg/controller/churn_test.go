@@ -14,7 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/source"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
@@ -89,7 +89,7 @@ func (s *churnScenario) expectRefused(pod *proxyPod, reason checkpoint.Reason) {
 }
 
 // verify runs the plugin's verification on the stored objects. Its views are those of the API server.
-func (in *installation) verify() *cli.Report {
+func (in *installation) verify() *source.Report {
 	in.t.Helper()
 	var items []map[string]any
 	for _, resource := range []string{"haproxytemplateconfigs", "haproxycfgs", "haproxymapfiles", "haproxygeneralfiles", "leases", "secrets"} {
@@ -97,9 +97,9 @@ func (in *installation) verify() *cli.Report {
 	}
 	raw, err := json.Marshal(map[string]any{"apiVersion": "v1", "kind": "List", "items": items})
 	in.must(err)
-	input, err := (&cli.Files{Paths: []string{"-"}, Stdin: bytes.NewReader(raw)}).Read()
+	input, err := (&source.Files{Paths: []string{"-"}, Stdin: bytes.NewReader(raw)}).Read()
 	in.must(err)
-	report, err := cli.Verify(input)
+	report, err := source.Verify(input)
 	in.must(err)
 	return report
 }

@@ -15,7 +15,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/source"
 	"github.com/holdfast-project/holdfast/internal/haproxy/check"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
@@ -264,7 +264,7 @@ func TestDelta_StartsNoPod(t *testing.T) {
 				tc.fault(s.scenario)
 				if tc.failsVerify {
 					s.expectRecoverable("False/NotVerified") // before any rehearsal
-					if report := s.verify(); report.Result() != cli.ResultDamaged {
+					if report := s.verify(); report.Result() != source.ResultDamaged {
 						t.Errorf("verify found no damage: %v", report.Notices)
 					}
 				}

@@ -21,9 +21,9 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 
-	"github.com/holdfast-project/holdfast/internal/cli"
-	"github.com/holdfast-project/holdfast/internal/cli/dryrun"
-	"github.com/holdfast-project/holdfast/internal/cli/preview"
+	"github.com/holdfast-project/holdfast/internal/cli/commands/dryrun"
+	"github.com/holdfast-project/holdfast/internal/cli/manifests/standin"
+	"github.com/holdfast-project/holdfast/internal/cli/source"
 	"github.com/holdfast-project/holdfast/internal/routes"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
@@ -65,10 +65,10 @@ func (p pluginTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	return p.next.RoundTrip(r)
 }
 
-func (s *scenario) pluginCluster(forbidden string) *cli.Cluster {
+func (s *scenario) pluginCluster(forbidden string) *source.Cluster {
 	config := s.server.Config("plugin")
 	config.Transport = pluginTransport{s, config.Transport, forbidden}
-	cluster, err := cli.NewCluster(config, namespace)
+	cluster, err := source.NewCluster(config, namespace)
 	s.must(err)
 	return cluster
 }
@@ -78,10 +78,10 @@ func (s *scenario) dryRun(manifests, base string) *dryrun.ImpactReport {
 	return s.dryRunOn(s.pluginCluster(""), manifests, base)
 }
 
-func (s *scenario) dryRunOn(cluster *cli.Cluster, manifests, base string) *dryrun.ImpactReport {
+func (s *scenario) dryRunOn(cluster *source.Cluster, manifests, base string) *dryrun.ImpactReport {
 	s.t.Helper()
-	read := func(text string) preview.Manifests {
-		found, err := preview.ReadManifests(&cli.Files{Paths: []string{"-"}, Stdin: strings.NewReader(text)})
+	read := func(text string) dryrun.Manifests {
+		found, err := dryrun.ReadManifests(&source.Files{Paths: []string{"-"}, Stdin: strings.NewReader(text)})
 		s.must(err)
 		return found
 	}
@@ -328,7 +328,7 @@ func TestDryRun_PrintsPendingSettingsAndAccess(t *testing.T) {
 		}
 		s.addSites("wiki", "bank")
 		s.enableTLS("bank")
-		ca, err := preview.StandInSecret([]routes.Dependency{{Hosts: []string{"ca.example"}}}, time.Now())
+		ca, err := standin.Secret([]routes.Dependency{{Hosts: []string{"ca.example"}}}, time.Now())
 		s.must(err)
 		encode := base64.StdEncoding.EncodeToString
 		s.putYAML("Secret", "edge/holdfast-fallback-certificate", "{type: Opaque, data: {tls.crt: "+encode(ca.Data["tls.crt"])+", tls.key: "+encode(ca.Data["tls.key"])+"}}")

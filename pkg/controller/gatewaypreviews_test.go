@@ -12,12 +12,12 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/holdfast-project/holdfast/internal/cli"
-	"github.com/holdfast-project/holdfast/internal/cli/content"
-	"github.com/holdfast-project/holdfast/internal/cli/diff"
-	"github.com/holdfast-project/holdfast/internal/cli/dryrun"
-	"github.com/holdfast-project/holdfast/internal/cli/pin"
-	"github.com/holdfast-project/holdfast/internal/cli/routelist"
+	"github.com/holdfast-project/holdfast/internal/cli/commands/dryrun"
+	"github.com/holdfast-project/holdfast/internal/cli/commands/pin"
+	"github.com/holdfast-project/holdfast/internal/cli/commands/routelist"
+	"github.com/holdfast-project/holdfast/internal/cli/compare"
+	"github.com/holdfast-project/holdfast/internal/cli/source"
+	"github.com/holdfast-project/holdfast/internal/cli/source/content"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
@@ -34,10 +34,10 @@ func (a acceptingDryRuns) RoundTrip(r *http.Request) (*http.Response, error) {
 	return a.next.RoundTrip(r)
 }
 
-func (s *tenants) gatewayCluster() *cli.Cluster {
+func (s *tenants) gatewayCluster() *source.Cluster {
 	config := s.server.Config("plugin")
 	config.Transport = acceptingDryRuns{config.Transport}
-	cluster, err := cli.NewCluster(config, namespace)
+	cluster, err := source.NewCluster(config, namespace)
 	s.must(err)
 	return cluster
 }
@@ -140,9 +140,9 @@ func TestGatewayPreviews_DiffAndResumeHideValues(t *testing.T) {
 		s.must(err)
 		from, fromErr := content.Restore(t.Context(), report, earlier)
 		to, toErr := content.Restore(t.Context(), report, s.firstCheckpoint())
-		all, err := routelist.Of(report)
+		all, err := source.ServedRoutesOf(report)
 		s.must(errors.Join(fromErr, toErr, err))
-		expectPreview(t, diff.Checkpoints(from, to), summary, "(header key, query q)shop_web_80", "|headers (value not shown)")
+		expectPreview(t, compare.Checkpoints(from, to), summary, "(header key, query q)shop_web_80", "|headers (value not shown)")
 
 		text.Reset()
 		s.must(routelist.Print(&text, all, "yaml", time.Now()))

@@ -16,9 +16,9 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	gatewayv1 "sigs.k8s.io/gateway-api/apis/v1"
 
-	"github.com/holdfast-project/holdfast/internal/cli/content"
-	"github.com/holdfast-project/holdfast/internal/cli/diff"
-	"github.com/holdfast-project/holdfast/internal/cli/dryrun"
+	"github.com/holdfast-project/holdfast/internal/cli/commands/dryrun"
+	"github.com/holdfast-project/holdfast/internal/cli/compare"
+	"github.com/holdfast-project/holdfast/internal/cli/source/content"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fencing"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -562,7 +562,7 @@ func TestListenerSet_IsCauseOfChange(t *testing.T) {
 		from, fromErr := content.Restore(t.Context(), report, earlier)
 		to, toErr := content.Restore(t.Context(), report, s.firstCheckpoint())
 		s.must(errors.Join(fromErr, toErr))
-		expectPreview(t, diff.Checkpoints(from, to), "HTTPRoute team/web:", "removed team.example@https", "team.example of namespace team", noFleetChange)
+		expectPreview(t, compare.Checkpoints(from, to), "HTTPRoute team/web:", "removed team.example@https", "team.example of namespace team", noFleetChange)
 	})
 }
 

@@ -13,8 +13,8 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/client-go/kubernetes"
 
-	"github.com/holdfast-project/holdfast/internal/cli"
-	"github.com/holdfast-project/holdfast/internal/cli/dryrun"
+	"github.com/holdfast-project/holdfast/internal/cli/commands/dryrun"
+	"github.com/holdfast-project/holdfast/internal/cli/source"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"
@@ -209,8 +209,8 @@ func (s *tenants) rollBackGateways(change func()) {
 }
 
 // directCluster is for the plugin if all objects are in fakeapi.
-func (s *tenants) directCluster() *cli.Cluster {
-	cluster, err := cli.NewCluster(s.server.Config("plugin"), namespace)
+func (s *tenants) directCluster() *source.Cluster {
+	cluster, err := source.NewCluster(s.server.Config("plugin"), namespace)
 	s.must(err)
 	return cluster
 }

@@ -17,7 +17,7 @@ import (
 	celconfig "k8s.io/apiserver/pkg/apis/cel"
 	"k8s.io/client-go/dynamic"
 
-	"github.com/holdfast-project/holdfast/internal/cli/templateschema"
+	"github.com/holdfast-project/holdfast/internal/cli/manifests/templateschema"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 	"github.com/holdfast-project/holdfast/test/framework/fakeapi"

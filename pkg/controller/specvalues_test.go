@@ -14,7 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/utils/ptr"
 
-	"github.com/holdfast-project/holdfast/internal/cli/templateschema"
+	"github.com/holdfast-project/holdfast/internal/cli/manifests/templateschema"
 )
 
 // This file derives extreme and malformed values for every field of the spec from the CRD.

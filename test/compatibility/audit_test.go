@@ -16,9 +16,9 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/changelog/record"
 	"github.com/holdfast-project/holdfast/internal/changelog/store"
-	"github.com/holdfast-project/holdfast/internal/cli"
-	"github.com/holdfast-project/holdfast/internal/cli/export"
-	"github.com/holdfast-project/holdfast/internal/cli/history"
+	"github.com/holdfast-project/holdfast/internal/cli/changes"
+	"github.com/holdfast-project/holdfast/internal/cli/commands/export"
+	"github.com/holdfast-project/holdfast/internal/cli/source"
 	"github.com/holdfast-project/holdfast/internal/inspect/contents"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
@@ -80,7 +80,7 @@ func TestChangeLog_VerifiesAndContinues(t *testing.T) {
 		log, fleet := openLog(t, release)
 		head := expectAuthentic(t, keys, log.Records(fleet))
 
-		backup, err := (&cli.Files{Paths: []string{release + "/log.yaml"}}).Read()
+		backup, err := (&source.Files{Paths: []string{release + "/log.yaml"}}).Read()
 		must(t, err)
 		if diff := cmp.Diff(head, expectAuthentic(t, keys, backup.Records)); diff != "" {
 			t.Errorf("the head that the plugin reads from a backup (-want +got):\n%s", diff)
@@ -128,11 +128,11 @@ func TestChangeLog_KeepsContent(t *testing.T) {
 func TestExport_VerifiesWithTheAuditorsKey(t *testing.T) {
 	forEachRelease(t, func(t *testing.T, release string) {
 		keys := publicKeys(t, release)
-		report, err := export.VerifyAttested(&cli.Files{Paths: []string{release + "/export.tar.gz"}}, keys)
+		report, err := export.VerifyAttested(&source.Files{Paths: []string{release + "/export.tar.gz"}}, keys)
 		must(t, err)
 		expectVerified(t, report)
 
-		log, err := history.OnlyLog(history.LogsIn(report.Input, fleetName))
+		log, err := changes.OnlyLog(changes.LogsIn(report.Input, fleetName))
 		must(t, err)
 		expectAuthentic(t, keys, log.Records)
 	})

@@ -25,7 +25,7 @@ import (
 	"k8s.io/klog/v2"
 	"k8s.io/klog/v2/ktesting"
 
-	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/source"
 	"github.com/holdfast-project/holdfast/internal/haproxy/check"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/client"
@@ -190,9 +190,9 @@ func (c *cluster) startRequest() client.ApplyRequest {
 }
 
 // verify reads the cluster as kubectl retained verify does.
-func (c *cluster) verify() *cli.Report {
+func (c *cluster) verify() *source.Report {
 	c.t.Helper()
-	reader, err := cli.NewCluster(c.server.Config(fakeapi.Admin), fleetName)
+	reader, err := source.NewCluster(c.server.Config(fakeapi.Admin), fleetName)
 	must(c.t, err)
 	report, err := reader.Verify(c.t.Context())
 	must(c.t, err)

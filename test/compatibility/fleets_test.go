@@ -10,10 +10,9 @@ import (
 	"github.com/google/go-cmp/cmp"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-	"github.com/holdfast-project/holdfast/internal/cli"
-	"github.com/holdfast-project/holdfast/internal/cli/content"
-	"github.com/holdfast-project/holdfast/internal/cli/rawinput"
-	"github.com/holdfast-project/holdfast/internal/cli/routelist"
+	"github.com/holdfast-project/holdfast/internal/cli/manifests"
+	"github.com/holdfast-project/holdfast/internal/cli/source"
+	"github.com/holdfast-project/holdfast/internal/cli/source/content"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/pkg/controller"
@@ -22,19 +21,19 @@ import (
 var fleets = []string{"ingress", "delta", "gateway", "pinned", "strict"}
 
 // verifyBackup reads a frozen fleet as kubectl retained verify -f does.
-func verifyBackup(t *testing.T, objects []byte) *cli.Report {
+func verifyBackup(t *testing.T, objects []byte) *source.Report {
 	t.Helper()
-	input, err := (&cli.Files{Paths: []string{rawinput.StandardInput}, Stdin: bytes.NewReader(objects), Namespace: fleetName}).Read()
+	input, err := (&source.Files{Paths: []string{manifests.StandardInput}, Stdin: bytes.NewReader(objects), Namespace: fleetName}).Read()
 	must(t, err)
-	report, err := cli.Verify(input)
+	report, err := source.Verify(input)
 	must(t, err)
 	return report
 }
 
 // expectVerified checks that a report has checkpoints, and that the output of each can be restored.
-func expectVerified(t *testing.T, report *cli.Report) {
+func expectVerified(t *testing.T, report *source.Report) {
 	t.Helper()
-	if report.Result() != cli.ResultVerified || len(report.Checkpoints) == 0 {
+	if report.Result() != source.ResultVerified || len(report.Checkpoints) == 0 {
 		t.Errorf("the result is %d for %d checkpoints, with the notices %v", report.Result(), len(report.Checkpoints), report.Notices)
 	}
 
@@ -64,9 +63,9 @@ type route struct {
 	Paths []string
 }
 
-func routesOf(t *testing.T, report *cli.Report) map[string]route {
+func routesOf(t *testing.T, report *source.Report) map[string]route {
 	t.Helper()
-	all, err := routelist.Of(report)
+	all, err := source.ServedRoutesOf(report)
 	must(t, err)
 	routes := map[string]route{}
 	for _, v := range all {

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"github.com/holdfast-project/holdfast/internal/changelog/record"
-	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/source"
 	"github.com/holdfast-project/holdfast/internal/endpoints"
 	"github.com/holdfast-project/holdfast/internal/endpoints/stream"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
@@ -28,7 +28,7 @@ func TestSamples_StoredTypes(t *testing.T) {
 	frozen.CheckType[v1alpha1.HAProxyCfgSpec](t, "haproxycfg-spec")
 	frozen.CheckType[v1alpha1.HAProxyCfgStatus](t, "haproxycfg-status")
 	frozen.CheckType[filestore.Set](t, "agent-file-set")
-	frozen.CheckType[cli.ExportManifest](t, "export-manifest")
+	frozen.CheckType[source.ExportManifest](t, "export-manifest")
 	frozen.CheckType[record.Attestation](t, "export-attestation")
 }
 

@@ -16,12 +16,11 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
-	"github.com/holdfast-project/holdfast/internal/cli"
-	"github.com/holdfast-project/holdfast/internal/cli/content"
-	"github.com/holdfast-project/holdfast/internal/cli/diff"
-	"github.com/holdfast-project/holdfast/internal/cli/dryrun"
-	"github.com/holdfast-project/holdfast/internal/cli/pin"
-	"github.com/holdfast-project/holdfast/internal/cli/preview"
+	"github.com/holdfast-project/holdfast/internal/cli/commands/dryrun"
+	"github.com/holdfast-project/holdfast/internal/cli/commands/pin"
+	"github.com/holdfast-project/holdfast/internal/cli/compare"
+	"github.com/holdfast-project/holdfast/internal/cli/source"
+	"github.com/holdfast-project/holdfast/internal/cli/source/content"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/fleetstatus"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -68,7 +67,7 @@ func (s clusterState) output(t *testing.T) *checkpoint.Output {
 }
 
 // cluster serves the checkpoints of e, and the template and objects of s. It forbids Secrets outside of the fleet's namespace.
-func (s clusterState) cluster(t *testing.T, e *clitest.Fixture) *cli.Cluster {
+func (s clusterState) cluster(t *testing.T, e *clitest.Fixture) *source.Cluster {
 	e.Template.Spec = s.template(t).Spec
 	stored := e.WithAPI(t)
 	watched := rendertest.WatchedObjects(t, []byte(s.objects), expanded(t, e.Template))
@@ -117,14 +116,14 @@ func previewsOf(t *testing.T, before, after clusterState) map[string]string {
 	from, fromErr := content.Restore(ctx, report, deployed.Predecessor.Name)
 	to, err := content.Restore(ctx, report, deployed.Newest.Name)
 	must(fromErr, err)
-	summary, _, _ := strings.Cut(diff.Checkpoints(from, to), "--- ")
+	summary, _, _ := strings.Cut(compare.Checkpoints(from, to), "--- ")
 
 	rolledBack := clitest.Of(t, newer, older)
 	must(dryrun.PrintPending(ctx, &resume, after.cluster(t, rolledBack), clitest.Namespace, ""))
 
-	read := func(s clusterState) preview.Manifests {
+	read := func(s clusterState) dryrun.Manifests {
 		template, encodeErr := json.Marshal(s.template(t))
-		found, err := preview.ReadManifests(&cli.Files{Paths: []string{"-"}, Stdin: strings.NewReader(s.objects + "---\n" + string(template))})
+		found, err := dryrun.ReadManifests(&source.Files{Paths: []string{"-"}, Stdin: strings.NewReader(s.objects + "---\n" + string(template))})
 		must(encodeErr, err)
 		return found
 	}

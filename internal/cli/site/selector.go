@@ -1,4 +1,4 @@
-// Package site reads the name by which a user asks about one site.
+// Package site reads the name by which a user asks about one site, and finds its ServedRoutes.
 package site
 
 import (

@@ -18,7 +18,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/client-go/rest"
 
-	"github.com/holdfast-project/holdfast/internal/cli"
+	"github.com/holdfast-project/holdfast/internal/cli/source"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
@@ -219,11 +219,11 @@ func (e *Fixture) WithAPI(t *testing.T) *Server {
 }
 
 // ClusterOf starts a server and returns a client for it.
-func ClusterOf(t *testing.T, server http.Handler, inNamespace string) *cli.Cluster {
+func ClusterOf(t *testing.T, server http.Handler, inNamespace string) *source.Cluster {
 	t.Helper()
 	listener := httptest.NewServer(server)
 	t.Cleanup(listener.Close)
-	cluster, err := cli.NewCluster(&rest.Config{Host: listener.URL}, inNamespace)
+	cluster, err := source.NewCluster(&rest.Config{Host: listener.URL}, inNamespace)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -238,7 +238,7 @@ var (
 
 // ClusterAs returns a Cluster for a user who cannot read the denied resources. If api is set, it
 // replaces the aggregated API's lists.
-func ClusterAs(t *testing.T, s *Server, inNamespace string, denied []string, api http.HandlerFunc) *cli.Cluster {
+func ClusterAs(t *testing.T, s *Server, inNamespace string, denied []string, api http.HandlerFunc) *source.Cluster {
 	t.Helper()
 	s.Failures = map[string]int{}
 	for _, resource := range denied {

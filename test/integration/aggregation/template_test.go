@@ -10,7 +10,7 @@ import (
 
 	"k8s.io/apiextensions-apiserver/pkg/apiserver/schema"
 
-	"github.com/holdfast-project/holdfast/internal/cli/templateschema"
+	"github.com/holdfast-project/holdfast/internal/cli/manifests/templateschema"
 	"github.com/holdfast-project/holdfast/test/framework/owncluster"
 )
 

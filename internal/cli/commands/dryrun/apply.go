@@ -1,0 +1,134 @@
+package dryrun
+
+import (
+	"cmp"
+	"maps"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/labels"
+	utiljson "k8s.io/apimachinery/pkg/util/json"
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/cli/manifests/standin"
+)
+
+// applyFiles returns the objects after applying the new manifests (r.Files), and deleting the objects that only the
+// previous manifests (r.Base) have.
+func (r *run) applyFiles(current map[objectID]*object) inputs {
+	base := map[objectID]*object{}
+	for _, o := range r.Base.Objects {
+		base[idOf(o)] = o
+	}
+
+	proposed := inputs{objects: maps.Clone(current), deleted: sets.KeySet(base)}
+	for _, o := range r.Files.Objects {
+		id := idOf(o)
+		proposed.deleted.Delete(id)
+		proposed.objects[id] = applied(o, base[id], current[id], r.Now)
+	}
+
+	maps.DeleteFunc(proposed.objects, func(id objectID, _ *object) bool { return proposed.isDeleted(id) })
+	return proposed
+}
+
+// serverFields are ignored in a manifest. For example, an early creationTimestamp must not win a host.
+var serverFields = [][]string{
+	{"status"}, {"metadata", "uid"}, {"metadata", "creationTimestamp"}, {"metadata", "deletionTimestamp"},
+	{"metadata", "generation"}, {"metadata", "resourceVersion"},
+}
+
+// applied returns the object that applying a manifest would store. Like kubectl apply, it merges three versions:
+//   - manifest is the new manifest. Its fields are set.
+//   - base is the previous manifest, or nil. Fields that were applied before and are now omitted are removed (see lastApplied).
+//   - live is the existing object, or nil for a new one. Its other fields are kept.
+func applied(manifest, base, live *object, now time.Time) *object {
+	if live == nil {
+		live = &object{}
+		live.SetUID("00000000-0000-0000-0000-000000000000")
+		live.SetCreationTimestamp(metav1.NewTime(now))
+		live.SetGeneration(1)
+	}
+
+	o := live.DeepCopy()
+	merge(o.Object, lastApplied(base, live), manifest.DeepCopy().Object)
+	for _, path := range serverFields {
+		unstructured.RemoveNestedField(o.Object, path...)
+		if value, found, _ := unstructured.NestedFieldNoCopy(live.Object, path...); found {
+			_ = unstructured.SetNestedField(o.Object, value, path...) // the render reports malformed metadata
+		}
+	}
+
+	if spec, ok := o.Object["spec"].(map[string]any); ok && o.GroupVersionKind() == serviceKind {
+		setServiceDefaults(spec, live)
+	}
+	if o.GroupVersionKind() == namespaceKind {
+		o.SetLabels(labels.Merge(o.GetLabels(), labels.Set{corev1.LabelMetadataName: o.GetName()}))
+	}
+	return o
+}
+
+// lastApplied returns the fields that were applied before: those in kubectl's last-applied annotation and those in base.
+// If neither exists, it returns all fields of live, so that the removal of a protection is not missed.
+func lastApplied(base, live *object) map[string]any {
+	var recorded map[string]any
+	err := utiljson.Unmarshal([]byte(live.GetAnnotations()[corev1.LastAppliedConfigAnnotation]), &recorded)
+	if err != nil || recorded == nil {
+		return cmp.Or(base, live).Object
+	}
+	if base != nil {
+		merge(recorded, nil, base.Object)
+	}
+	return recorded
+}
+
+// merge sets the fields of next in target, and removes those that only previous has. Lists are replaced.
+func merge(target, previous, next map[string]any) {
+	for key := range previous {
+		if next[key] == nil {
+			delete(target, key)
+		}
+	}
+
+	for key, value := range next {
+		switch value := value.(type) {
+		case nil:
+			delete(target, key)
+		case map[string]any:
+			nested, isMap := target[key].(map[string]any)
+			if !isMap {
+				nested = map[string]any{}
+				target[key] = nested
+			}
+
+			earlier, _ := previous[key].(map[string]any)
+			merge(nested, earlier, value)
+		default:
+			target[key] = value
+		}
+	}
+}
+
+// setServiceDefaults sets the fields that the API server would.
+func setServiceDefaults(spec map[string]any, live *object) {
+	setDefault := func(in map[string]any, key string, value any) {
+		if in[key] == nil || in[key] == "" {
+			in[key] = value
+		}
+	}
+	setDefault(spec, "type", string(corev1.ServiceTypeClusterIP))
+	if spec["type"] != string(corev1.ServiceTypeExternalName) {
+		assigned, _, _ := unstructured.NestedString(live.Object, "spec", "clusterIP")
+		setDefault(spec, "clusterIP", cmp.Or(assigned, standin.ClusterIP))
+	}
+
+	ports, _ := spec["ports"].([]any)
+	for _, item := range ports {
+		if port, ok := item.(map[string]any); ok {
+			setDefault(port, "protocol", string(corev1.ProtocolTCP))
+			setDefault(port, "targetPort", port["port"])
+		}
+	}
+}

@@ -1,0 +1,162 @@
+package dryrun
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/holdfast-project/holdfast/internal/cli/compare"
+	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/cli/manifests/standin"
+	"github.com/holdfast-project/holdfast/internal/cli/source"
+	"github.com/holdfast-project/holdfast/internal/inspect/contents"
+	"github.com/holdfast-project/holdfast/internal/render"
+	"github.com/holdfast-project/holdfast/internal/routes"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/views/inventory"
+)
+
+// PrintPending compares the served checkpoint with the output for the cluster's current inputs. For a pinned fleet, that is
+// the effect of resuming.
+func PrintPending(ctx context.Context, out io.Writer, cluster *source.Cluster, namespace, template string) error {
+	r := newRun(Request{Cluster: cluster, Namespace: namespace, Template: template, Now: time.Now()})
+	_, current, err := r.readCluster(ctx)
+	if err != nil {
+		return err
+	}
+	if len(r.report.NotChecked) > 0 {
+		return fmt.Errorf("cannot check %s", display.Printable(r.report.NotChecked[0]))
+	}
+
+	r.noteUnreadInputs(current.template, current.template)
+	pending, held, err := r.renderWithHolds(ctx, current)
+	if err != nil {
+		return fmt.Errorf("rendering the cluster's inputs: %s", display.Printable(err.Error()))
+	}
+
+	isCertain := r.keepFetchedFiles(pending)
+	r.compare(redacted(r.served, current.template), pending)
+
+	var heldLines []string
+	for _, e := range held {
+		delete(r.report.Objects, e.Object)
+		heldLines = append(heldLines, fmt.Sprintf("%s: %s", e.Object, e.mistake.Text()))
+	}
+
+	if !isCertain {
+		r.report.Skip("the content of the HTTP resources, because nothing is fetched")
+		r.report.FleetUncertain = true
+		for _, change := range r.report.Fleet {
+			change.Text += " (uncertain: rendered with empty HTTP resources)"
+		}
+	}
+	if r.noteOtherLibrary(current.template) {
+		r.report.FleetUncertain = true
+		r.report.Warn("another Ingress library", "the changes of the fleet's settings may come from the plugin's release")
+	}
+
+	r.noteDefaultCertificate(ctx, pending)
+	r.report.assume("HAProxy accepts the configuration. This preview does not run haproxy -c.")
+	r.report.assume("The tenants' Secrets exist and are valid. Their changes since the pin take effect too, but are not shown.")
+	removesGatewayAccess := r.report.RemovesGatewayAccess()
+	parents := r.parentsOfAffectedRoutes(pending)
+	for _, p := range pending.allProblems() {
+		isAffected := r.report.Objects[p.Object] != nil
+		mayBeCause := removesGatewayAccess && (p.Kind == model.KindGateway || parents.Has(p.Object))
+		if isAffected || mayBeCause {
+			r.report.Warn("problems of the affected objects", fmt.Sprintf("%s: %s: %s", p.Object, p.Reason, p.Text()))
+		}
+	}
+
+	if !r.servedIsIntended {
+		r.report.Skip("the running configuration, which has no checkpoint; the newest checkpoint was compared instead")
+	}
+
+	deployed := routes.RevisionsOf(r.served).Union(routes.RevisionsOf(r.undone))
+	refused := pending.refusals(nil, render.Served{Table: contents.Of(r.served, nil), Deployed: deployed})
+	r.report.Warn("no room; these are held, and can lose their routes if the rollback has undone their last edit", describeRefusals(refused)...)
+	r.warnOfGate(pending)
+
+	var text strings.Builder
+	compare.WriteSection(&text, "Mistyped edits that stay held, while their earlier revisions are served", heldLines, 0)
+	_, err = io.WriteString(out, r.report.WithReminder(text.String()+r.report.text()))
+	return err
+}
+
+// defaultCertificatePath holds the default certificate, or else the fallback certificate.
+const defaultCertificatePath = "ssl/_default.pem"
+
+// noteDefaultCertificate reports that the default certificate may change, unless it is and stays the fallback certificate.
+func (r *run) noteDefaultCertificate(ctx context.Context, pending *rendering) {
+	if secret := optionsOf(pending.template).DefaultCertificate; secret.Name != "" {
+		r.report.Skip("whether the checkpoint's default certificate is from %s; after a pause, the gate refuses another Secret that is missing or unusable", secret)
+	} else if _, exists := redacted(r.served, nil).Versions[defaultCertificatePath]; exists && !r.servesFallback(ctx) {
+		r.report.Skip("the checkpoint's default certificate, which the fallback certificate may replace, because the template has no spec.ingress.tls.defaultCertificate")
+	}
+}
+
+// servesFallback reports whether the aggregated API shows that the default certificate is a generated one, which is for no real host.
+func (r *run) servesFallback(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, source.ProbeTimeout)
+	defer cancel()
+	complete, err := r.Cluster.FetchComplete(ctx, r.servedView)
+	if err != nil {
+		return false
+	}
+
+	for _, c := range inventory.CertificatesOf(complete) {
+		if c.Path == defaultCertificatePath {
+			return len(c.Names) == 1 && strings.HasSuffix(c.Names[0], ".invalid")
+		}
+	}
+	return false
+}
+
+// warnOfGate predicts the gate's verdict on resuming. After a pause, only the removals by a new template count. After a
+// rollback all do, because the controller cannot tell them from deleted Ingresses.
+func (r *run) warnOfGate(pending *rendering) {
+	excess := contents.ExcessRemovals(r.tableOf(r.served), r.tableOf(pending.output), pending.NamesWithoutCertificate,
+		pending.maxRemovedPercent())
+	if excess == nil {
+		return
+	}
+	kind := "the gate will refuse this, and block all changes until you restore the routes or set the override that status then shows"
+	if !r.rolledBack {
+		kind = "many removals, which the gate allows only if edited or deleted objects cause them"
+	}
+	r.report.Warn(kind, excess.Message)
+}
+
+// tableOf returns the table of an output whose certificates were not read. It assumes that each covers its SNI filters.
+func (r *run) tableOf(o *checkpoint.Output) *contents.Table {
+	files := redacted(o, nil).Files
+	uses := map[string][]routes.Dependency{}
+	for _, entry := range contents.ParseCRTList(string(files[compare.CRTListPath])) {
+		hosts := slices.DeleteFunc(entry.SNIFilters, func(filter string) bool { return strings.HasSuffix(filter, ".invalid") })
+		uses[entry.Cert] = append(uses[entry.Cert], routes.Dependency{Hosts: hosts})
+	}
+
+	for path := range uses {
+		key := fmt.Sprintf("%#v", uses[path])
+		if known := r.certificates[key]; known != nil {
+			files[path] = known
+			continue
+		}
+
+		secret, err := standin.Secret(uses[path], r.Now)
+		if err != nil {
+			r.report.Skip("the TLS names of %s: %v", path, err)
+			continue
+		}
+
+		files[path] = secret.Data[corev1.TLSCertKey]
+		r.certificates[key] = files[path]
+	}
+	return contents.New(o.Plan, func(path string) []byte { return files[path] }, nil)
+}

@@ -1,0 +1,56 @@
+// Package routelist filters and prints ServedRoutes, for the routes command.
+package routelist
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+
+	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/views/served"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+	"github.com/holdfast-project/holdfast/pkg/registry/servedroute/columns"
+)
+
+// MayBePublic reports whether the access of an object is Public or Unknown.
+func MayBePublic(v *views.ServedRoute) bool {
+	return v.Status.Access == views.AccessPublic || v.Status.Access == views.AccessUnknown
+}
+
+// MayExpireBy reports whether an object has a certificate that expires by a time, or whose expiry is unknown.
+func MayExpireBy(v *views.ServedRoute, t time.Time) bool {
+	if v.Status.State == views.RouteUnknown {
+		return true
+	}
+	if expiry := v.Status.CertificateNotAfter; expiry != nil && !expiry.After(t) {
+		return true
+	}
+	return slices.ContainsFunc(v.Status.Fleets, func(f views.RouteFleet) bool {
+		return f.State == views.RouteUnknown ||
+			slices.ContainsFunc(f.Problems, func(p views.RouteProblem) bool { return p.Reason == served.CertificateUnread.Reason })
+	})
+}
+
+// Print prints ServedRoutes in one of display.TableFormats. The table is that of the aggregated API, but always shows the hosts.
+func Print(out io.Writer, all []*views.ServedRoute, format string, now time.Time) error {
+	if len(all) == 0 && display.IsTable(format) {
+		_, err := fmt.Fprintln(out, "No Ingresses or routes found.")
+		return err
+	}
+
+	table := &metav1.Table{ColumnDefinitions: slices.Clone(columns.Definitions)}
+	for i, column := range table.ColumnDefinitions {
+		if column.Name == "Hosts" {
+			table.ColumnDefinitions[i].Priority = 0
+		}
+	}
+
+	for _, v := range all {
+		table.Rows = append(table.Rows, metav1.TableRow{Object: runtime.RawExtension{Object: v}, Cells: columns.Cells(v, now)})
+	}
+	return display.PrintTable(out, table, format, true)
+}

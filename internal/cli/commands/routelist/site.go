@@ -1,0 +1,104 @@
+package routelist
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"strings"
+
+	"k8s.io/apimachinery/pkg/util/sets"
+
+	"github.com/holdfast-project/holdfast/internal/cli/compare"
+	"github.com/holdfast-project/holdfast/internal/cli/display"
+	"github.com/holdfast-project/holdfast/internal/cli/site"
+	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/views/served"
+	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
+)
+
+// HistoryCommand returns the command that prints the history of a site. It names the fleets' namespace if the views have only one.
+func HistoryCommand(all []*views.ServedRoute, selector site.Selector) string {
+	namespaces := sets.New[string]()
+	for _, v := range all {
+		for _, f := range v.Status.Fleets {
+			namespaces.Insert(f.Namespace)
+		}
+	}
+
+	scope := "-A"
+	if len(namespaces) == 1 {
+		scope = "-n " + namespaces.UnsortedList()[0]
+	}
+	return display.Printable(fmt.Sprintf("kubectl retained history %s --site %s", scope, selector))
+}
+
+// Explain lists for each view what happens to the requests for a host, and the problems.
+func Explain(out io.Writer, found []*views.ServedRoute, host string) {
+	for _, v := range found {
+		var lines []string
+		for _, f := range v.Status.Fleets {
+			for _, r := range f.Routes {
+				if model.Covers(cmp.Or(r.Host, model.AnyHost), host) {
+					lines = append(lines, describePath(r))
+				}
+			}
+			if f.OmittedRoutes > 0 {
+				lines = append(lines, fmt.Sprint("paths that are not listed: ", f.OmittedRoutes))
+			}
+		}
+
+		lines = append(lines, describeProblems(&v.Status)...)
+		compare.WriteSection(out, model.ParseRowName(v.Namespace, v.Name).String(), lines, 0)
+	}
+}
+
+// describePath returns a text such as "shop.example/ -> Service web:80 (AllowList)".
+func describePath(r views.RoutePath) string {
+	text := cmp.Or(r.Host, model.AnyHost) + r.Path
+	if r.Scheme != "" {
+		text = r.Scheme + "://" + text
+	}
+	if len(r.Matches) > 0 {
+		text += " with " + strings.Join(r.Matches, ", ")
+	}
+
+	switch r.Action {
+	case views.ActionForward:
+		text += " -> Service " + r.Service
+	case views.ActionPassthrough:
+		text += " -> Passthrough to Service " + r.Service
+	default:
+		text += " -> " + string(r.Action)
+	}
+	if r.BackendVerified {
+		text += ", TLS by BackendTLSPolicy"
+	}
+	if r.Weight != nil {
+		text += fmt.Sprintf(", weight %d/%d", *r.Weight, r.TotalWeight)
+	}
+
+	for _, split := range r.Splits {
+		text += fmt.Sprintf(", or Service %s for %s", split.Service, split.Requests)
+	}
+	for _, protection := range r.Protections {
+		text += " (" + string(protection) + ")"
+	}
+	return text
+}
+
+// describeProblems returns each problem with its fix, the worst first.
+func describeProblems(s *views.ServedRouteStatus) (lines []string) {
+	worst := s.Explanation()
+	if worst != "" {
+		lines = append(lines, cmp.Or(s.Reason, string(s.State))+": "+worst)
+	}
+
+	for _, f := range s.Fleets {
+		for _, p := range f.Problems {
+			if !strings.HasPrefix(worst, p.Message) {
+				lines = append(lines, p.Reason+": "+served.WithFix(p))
+			}
+		}
+	}
+	return lines
+}

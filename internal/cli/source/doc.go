@@ -1,0 +1,18 @@
+// Package source reads the input of the kubectl-retained plugin into a Report: from the aggregated API, or by verifying
+// the stored objects of a cluster, a backup or an export.
+//
+// Guarantees:
+//   - Views and verdicts match those of the aggregated API for the same objects, because both use
+//     internal/views/inventory.
+//   - Views, verdicts and notices never contain file content. Only an export with Secrets contains keys.
+//   - Input size is limited, and malformed input never causes a panic.
+//   - Incomplete input (a partial backup, stripped UIDs, missing RBAC permissions) is reported as
+//     Unknown, never as damage.
+//
+// Limitations:
+//   - The whole input is held in memory.
+//   - Agents are not contacted. Recovery can still reject a verified checkpoint if the pods run a
+//     different output.
+//   - Condition timestamps come from managedFields, which kubectl omits by default. Without them,
+//     creation timestamps are used.
+package source
