@@ -21,8 +21,10 @@ type Budget struct {
 	// Containers counts archives and exports, and Entries counts archive members, documents and
 	// list items. Each takes time even if it is empty.
 	Containers, Entries Allowance
-	// YAMLIndicators approximates the number of YAML nodes, which are slow to parse.
-	YAMLIndicators Allowance
+	// YAMLValues counts the values of YAML documents, which are slow to parse. AliasBytes counts what their aliases copy.
+	YAMLValues, AliasBytes Allowance
+	// ManifestValues counts the values of untyped objects, which take many times their size in memory.
+	ManifestValues Allowance
 }
 
 // NewBudget returns limits that leave room for the backup of a large cluster.
@@ -34,7 +36,9 @@ func NewBudget() Budget {
 		UnpackedBytes:  Allowance{Limit: 4 << 30, Unit: "bytes to unpack"},
 		Containers:     Allowance{Limit: 1000, Unit: "archives and exports"},
 		Entries:        Allowance{Limit: 2_000_000, Unit: "files, documents and list items"},
-		YAMLIndicators: Allowance{Limit: 4 * MaxYAMLIndicators, Unit: "YAML lines and separators"},
+		YAMLValues:     Allowance{Limit: 16_000_000, Unit: "YAML values"},
+		AliasBytes:     Allowance{Limit: 32 << 20, Unit: "bytes that YAML aliases copy"},
+		ManifestValues: Allowance{Limit: 5_000_000, Unit: "values in manifests"},
 	}
 }
 

@@ -1,8 +1,10 @@
 package manifests
 
 import (
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 	"os"
 	"path/filepath"
 )
@@ -13,6 +15,9 @@ import (
 //
 // Like kubectl, it reads no archives, and does not skip files that are named like macOS metadata.
 func OpenCheckout(name string, stdin io.Reader, budget *Budget) (*Tree, error) {
+	if filepath.IsAbs(name) {
+		name = filepath.Clean(name) // so that the path that is checked is the one that is opened
+	}
 	if name != StandardInput {
 		if err := checkNamedPath(name); err != nil {
 			return nil, err
@@ -37,43 +42,28 @@ func checkNamedPath(name string) error {
 	if err != nil {
 		return err
 	}
+	if relative, err := filepath.Rel(workDir, name); err == nil { // only an absolute name is converted
+		name = relative
+	}
+
 	isRoot := filepath.Dir(workDir) == workDir
-	inWorkDir := filepath.IsLocal(name) || isWithin(workDir, name)
-	if isRoot || !inWorkDir {
+	if isRoot || !filepath.IsLocal(name) {
 		return nil
 	}
 	return checkStaysWithin(workDir, name)
 }
 
-// checkStaysWithin returns an error if name is outside dir after resolving symlinks.
+// checkStaysWithin returns an error unless a path relative to dir resolves without leaving it.
 func checkStaysWithin(dir, name string) error {
-	root, err := resolvePath(dir)
+	root, err := os.OpenRoot(dir)
 	if err != nil {
 		return err
 	}
+	defer root.Close()
 
-	target, err := resolvePath(name)
-	if err != nil {
+	_, err = root.Stat(name)
+	if err == nil || errors.Is(err, fs.ErrNotExist) || errors.Is(err, fs.ErrPermission) {
 		return err
 	}
-	if !isWithin(root, target) {
-		return fmt.Errorf("%s leads out of %s through a symlink; pass its target instead", name, dir)
-	}
-	return nil
-}
-
-func resolvePath(name string) (string, error) {
-	if !filepath.IsAbs(name) {
-		workDir, err := os.Getwd()
-		if err != nil {
-			return "", err
-		}
-		name = workDir + string(filepath.Separator) + name // filepath.Abs would remove ".." before resolving symlinks
-	}
-	return filepath.EvalSymlinks(name)
-}
-
-func isWithin(dir, name string) bool {
-	relative, err := filepath.Rel(dir, name)
-	return err == nil && filepath.IsLocal(relative)
+	return fmt.Errorf("%s leads out of %s through a symlink, or has an absolute one; pass its target instead", name, dir)
 }

@@ -8,11 +8,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strconv"
+	"regexp"
 	"strings"
 
-	"github.com/go-json-experiment/json/jsontext"
-	"go.yaml.in/yaml/v3"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
@@ -21,42 +21,54 @@ import (
 // but a single List may hold the whole input.
 const maxDocument = 512 << 20
 
-var errDocumentTooLarge = fmt.Errorf("%w: a document exceeds %d bytes", ErrTooLarge, maxDocument)
+// Text decodes a file as kubectl does: as UTF-8, unless a byte order mark says UTF-16.
+func Text(file io.Reader) io.Reader {
+	return transform.NewReader(file, unicode.BOMOverride(unicode.UTF8.NewDecoder()))
+}
 
-// EachDocument splits a stream at YAML document markers and calls handle for each non-blank
+// eachDocument splits a stream at YAML document markers and calls handle for each non-blank
 // document. This is safe for JSON, where no line can start with a marker. The document bytes are
 // only valid until handle returns.
-//
-// Unrelated Secrets are dropped from YAML Lists (see documentBuffer).
-func EachDocument(r io.Reader, handle func(number int, document []byte) error) error {
-	lines := bufio.NewScanner(r)
-	lines.Buffer(nil, maxDocument)
-	buffer := documentBuffer{itemStart: noItem}
-	for lines.Scan() {
-		line := lines.Bytes()
-		if rest, mark := cutDocumentMarker(line); mark {
+func eachDocument(r io.Reader, dropsSecrets bool, handle func(number int, document []byte) error) error {
+	lines := bufio.NewReader(r)
+	buffer := documentBuffer{itemStart: noItem, dropsSecrets: dropsSecrets}
+	for isLineStart := true; ; {
+		part, isIncomplete, err := lines.ReadLine()
+		if errors.Is(err, io.EOF) {
+			return buffer.flush(handle)
+		}
+		if err != nil {
+			return err
+		}
+
+		if isLineStart && documentMarker.Match(part) {
 			if err := buffer.flush(handle); err != nil {
 				return err
 			}
 
-			line = rest
+			// "..." stays, which makes any content after it invalid. kubectl would silently ignore that content.
+			part = bytes.TrimPrefix(part, []byte("---"))
 		}
-		if err := buffer.addLine(line); err != nil {
-			return err
+		if isLineStart {
+			buffer.startLine(part)
 		}
-	}
+		if len(buffer.text)+len(part) >= maxDocument {
+			return fmt.Errorf("%w: a document exceeds %d bytes", ErrTooLarge, maxDocument)
+		}
 
-	if err := lines.Err(); errors.Is(err, bufio.ErrTooLong) {
-		return errDocumentTooLarge
-	} else if err != nil {
-		return err
+		buffer.text = append(buffer.text, part...)
+		isLineStart = !isIncomplete
+		if isLineStart {
+			buffer.text = append(buffer.text, '\n')
+		}
 	}
-	return buffer.flush(handle)
 }
+
+var documentMarker = regexp.MustCompile(`^(---|\.\.\.)($|[\s#])`)
 
 // documentBuffer collects the lines of one document at a time.
 //
-// Unrelated Secrets are dropped from YAML Lists before parsing. A namespace can hold hundreds of
+// Unrelated Secrets are dropped from the YAML Lists of a backup before parsing. A namespace can hold hundreds of
 // megabytes of them, and parsing YAML needs many times the input size in memory.
 //
 // List items are recognized by their indentation, as kubectl prints them:
@@ -66,7 +78,8 @@ func EachDocument(r io.Reader, handle func(number int, document []byte) error) e
 //	  kind: Secret
 //	kind: List         # ends it
 type documentBuffer struct {
-	text []byte
+	text         []byte
+	dropsSecrets bool
 	// itemStart is the offset in text of the current List item, or noItem.
 	itemStart int
 	// count is the number of non-blank documents so far.
@@ -75,7 +88,7 @@ type documentBuffer struct {
 
 const noItem = -1
 
-func (b *documentBuffer) addLine(line []byte) error {
+func (b *documentBuffer) startLine(line []byte) {
 	// An unindented line ends the item. If it begins with a dash, it also starts the next one.
 	isUnindented := len(line) > 0 && line[0] != ' ' && line[0] != '\t'
 	if isUnindented {
@@ -84,17 +97,11 @@ func (b *documentBuffer) addLine(line []byte) error {
 			b.itemStart = len(b.text)
 		}
 	}
-	if len(b.text)+len(line) >= maxDocument {
-		return errDocumentTooLarge
-	}
-
-	b.text = append(append(b.text, line...), '\n')
-	return nil
 }
 
 // endItem ends the current List item, and drops it if it is an unrelated Secret.
 func (b *documentBuffer) endItem() {
-	if b.itemStart != noItem && isUnrelatedSecret(b.text[b.itemStart:]) {
+	if b.dropsSecrets && b.itemStart != noItem && isUnrelatedSecret(b.text[b.itemStart:]) {
 		b.text = b.text[:b.itemStart]
 	}
 	b.itemStart = noItem
@@ -105,7 +112,7 @@ func (b *documentBuffer) flush(handle func(number int, document []byte) error) e
 	b.endItem()
 	document := b.text
 	b.text = b.text[:0]
-	if IsBlank(document) {
+	if isBlank(document) {
 		return nil
 	}
 	b.count++
@@ -123,23 +130,12 @@ func IsUnrelated(text []byte) bool {
 	return !bytes.Contains(text, []byte(v1alpha1.GroupName)) && !bytes.Contains(text, []byte("-content-"))
 }
 
-// cutDocumentMarker returns the rest of a line that starts with a YAML document marker.
-func cutDocumentMarker(line []byte) (rest []byte, found bool) {
-	for _, mark := range [...]string{"---", "..."} {
-		rest, ok := bytes.CutPrefix(line, []byte(mark))
-		if ok && (len(rest) == 0 || bytes.ContainsRune([]byte(" \t\r\n"), rune(rest[0]))) {
-			return rest, true
-		}
-	}
-	return nil, false
-}
-
-// IsBlank reports whether a document contains only comments, directives and white space.
-func IsBlank(document []byte) bool {
+// isBlank reports whether a document contains only comments, directives, end markers and white space.
+func isBlank(document []byte) bool {
 	// In YAML 1.1, each of these characters ends a comment.
 	isLineBreak := func(r rune) bool { return bytes.ContainsRune([]byte("\n\r\u0085\u2028\u2029"), r) }
 	for line := range bytes.FieldsFuncSeq(document, isLineBreak) {
-		line = bytes.TrimSpace(line)
+		line = bytes.TrimSpace(bytes.TrimPrefix(line, []byte("...")))
 		isContent := len(line) > 0 && line[0] != '#' && line[0] != '%'
 		if isContent {
 			return false
@@ -147,140 +143,6 @@ func IsBlank(document []byte) bool {
 	}
 	return true
 }
-
-// ToJSON converts a YAML or JSON document to JSON. Its errors read as the rest of a sentence that
-// starts with the name of the source.
-func ToJSON(document []byte, budget *Budget) ([]byte, error) {
-	if bytes.HasPrefix(document, []byte("\xff\xfe")) || bytes.HasPrefix(document, []byte("\xfe\xff")) {
-		// PowerShell's output redirection writes UTF-16.
-		return nil, errors.New("is encoded as UTF-16; only UTF-8 is supported")
-	}
-	document = bytes.TrimPrefix(document, []byte("\xef\xbb\xbf")) // the byte order mark of UTF-8
-	if trimmed := bytes.TrimLeft(document, " \t\r\n"); len(trimmed) > 0 && trimmed[0] == '{' {
-		return document, nil
-	}
-	return YAMLToJSON(document, budget)
-}
-
-const (
-	// MaxNesting limits the nesting depth of YAML values. Stored objects have fewer than ten
-	// levels.
-	MaxNesting = 100
-	// MaxYAMLIndicators limits the number of characters in a YAML document that can start a node.
-	// Each node costs a few hundred bytes of memory, however short it is.
-	MaxYAMLIndicators = 8 << 20
-)
-
-// YAMLToJSON converts one YAML document to JSON. It rejects aliases: tools that write Kubernetes
-// objects do not use them, and a few bytes of aliases can expand to exhaust memory.
-func YAMLToJSON(document []byte, budget *Budget) ([]byte, error) {
-	if err := ChargeYAMLIndicators(document, budget); err != nil {
-		return nil, err
-	}
-
-	decoder := yaml.NewDecoder(bytes.NewReader(document))
-	var root yaml.Node
-	if err := decoder.Decode(&root); err != nil {
-		return nil, YAMLError(err)
-	}
-	if err := decoder.Decode(new(yaml.Node)); !errors.Is(err, io.EOF) {
-		return nil, errors.New("has unexpected content after the end of the YAML document")
-	}
-
-	var out bytes.Buffer
-
-	// Allow duplicate fields here, so that the object decoder can report them by name.
-	err := writeNode(jsontext.NewEncoder(&out, jsontext.AllowDuplicateNames(true)), &root, 0)
-	return out.Bytes(), err
-}
-
-// ChargeYAMLIndicators rejects a document whose nodes would take too much memory or time.
-func ChargeYAMLIndicators(document []byte, budget *Budget) error {
-	marks := 0
-	for _, mark := range "\n,[{:-" {
-		marks += bytes.Count(document, []byte(string(mark)))
-	}
-	if marks > MaxYAMLIndicators {
-		return fmt.Errorf("%w: a YAML document has more than %d lines and separators; use JSON instead", ErrTooLarge, MaxYAMLIndicators)
-	}
-	return budget.YAMLIndicators.Charge(int64(marks))
-}
-
-// YAMLError strips quoted text from a parser error, because that text comes from the input and may
-// be secret.
-func YAMLError(err error) error {
-	message, _, _ := strings.Cut(err.Error(), "'")
-	message, _, _ = strings.Cut(message, "`")
-	return fmt.Errorf("is not valid YAML: %s", strings.TrimSpace(message))
-}
-
-func writeNode(out *jsontext.Encoder, n *yaml.Node, depth int) error {
-	if depth > MaxNesting {
-		return fmt.Errorf("line %d: values are nested more than %d deep", n.Line, MaxNesting)
-	}
-
-	start := jsontext.BeginArray
-	end := jsontext.EndArray
-	switch n.Kind {
-	case yaml.DocumentNode:
-		return writeNode(out, n.Content[0], depth)
-	case yaml.ScalarNode:
-		return out.WriteToken(scalarToken(n))
-	case yaml.AliasNode:
-		return fmt.Errorf("line %d: anchors and aliases are not supported", n.Line)
-	case yaml.MappingNode:
-		start = jsontext.BeginObject
-		end = jsontext.EndObject
-	}
-
-	if err := out.WriteToken(start); err != nil {
-		return err
-	}
-
-	for i, item := range n.Content {
-		if n.Kind == yaml.MappingNode && i%2 == 0 { // keys and values alternate
-			if item.Kind != yaml.ScalarNode {
-				return fmt.Errorf("line %d: a mapping key is not a string", item.Line)
-			}
-
-			item.Style = yaml.DoubleQuotedStyle // JSON keys are always strings
-		}
-		if err := writeNode(out, item, depth+1); err != nil {
-			return err
-		}
-	}
-	return out.WriteToken(end)
-}
-
-// scalarToken converts a YAML scalar to JSON. An unquoted scalar stays a string unless it is
-// clearly null, a boolean or an integer. Stored objects contain no floats, and some YAML writers
-// do not quote a checksum such as 12e4567890123456, which would parse as one.
-func scalarToken(n *yaml.Node) jsontext.Token {
-	const quoted = yaml.DoubleQuotedStyle | yaml.SingleQuotedStyle | yaml.LiteralStyle | yaml.FoldedStyle
-	taggedAsString := n.Style&yaml.TaggedStyle != 0 && n.Tag == "!!str"
-	if n.Style&quoted != 0 || taggedAsString {
-		return jsontext.String(n.Value)
-	}
-
-	switch n.Value {
-	case "", "~", "null", "Null", "NULL":
-		return jsontext.Null
-	case "true", "True", "TRUE":
-		return jsontext.True
-	case "false", "False", "FALSE":
-		return jsontext.False
-	}
-
-	// Only the canonical form counts as an integer, so a checksum with leading zeros stays a
-	// string.
-	if number, err := strconv.ParseInt(n.Value, 10, 64); err == nil && strconv.FormatInt(number, 10) == n.Value {
-		return jsontext.Int(number)
-	}
-	return jsontext.String(n.Value)
-}
-
-// MaxLists limits the nesting depth of Lists.
-const MaxLists = 4
 
 // DecodeError describes a JSON decoding error without quoting the input, which may be secret.
 func DecodeError(err error) error {

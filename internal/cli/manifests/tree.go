@@ -133,7 +133,7 @@ func (t *Tree) addEntry(name, treePath string, entry fs.DirEntry, seen map[strin
 
 	isRead := info.IsDir() || HasExtension(name, Extensions)
 	if t.isCheckout && isRead {
-		if err := checkStaysWithin(t.Name, name); err != nil {
+		if err := checkStaysWithin(t.Name, treePath); err != nil {
 			return err
 		}
 	}

@@ -70,7 +70,7 @@ func TestInputBudget_IsSharedByNestedArchives(t *testing.T) {
 		{"archives", ".json", "{}", func(b *manifests.Budget) { b.Containers.Limit = 5 }},
 		{"documents", ".yaml", strings.Repeat("a: [\n---\n", 20), func(b *manifests.Budget) { b.Entries.Limit = 100 }},
 		{"JSON values", ".json", strings.Repeat("{}", 20), func(b *manifests.Budget) { b.Entries.Limit = 100 }},
-		{"YAML nodes", ".yaml", strings.Repeat("- a\n", 20), func(b *manifests.Budget) { b.YAMLIndicators.Limit = 100 }},
+		{"YAML nodes", ".yaml", strings.Repeat("- a\n", 20), func(b *manifests.Budget) { b.YAMLValues.Limit = 100 }},
 	}
 	for _, tc := range tests {
 		t.Run(tc.name, func(t *testing.T) {
@@ -100,12 +100,6 @@ func TestFiles_RejectsSmallHostileArchives(t *testing.T) {
 		if !errors.Is(err, manifests.ErrTooLarge) || len(err.Error()) > 200 {
 			t.Errorf("%s: error %.300v, want a short size limit error", name, err)
 		}
-	}
-}
-
-func TestYAMLToJSON_LimitsOneDocument(t *testing.T) {
-	if _, err := manifests.YAMLToJSON(bytes.Repeat([]byte("- a\n"), manifests.MaxYAMLIndicators/2+1), new(manifests.NewBudget())); !errors.Is(err, manifests.ErrTooLarge) {
-		t.Errorf("YAMLToJSON() error = %v, want a size limit error", err)
 	}
 }
 

@@ -1,6 +1,8 @@
 package source
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -13,10 +15,12 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/kubernetes/scheme"
 	"k8s.io/client-go/rest"
+	"k8s.io/client-go/tools/pager"
 	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/internal/cli/manifests"
@@ -317,7 +321,7 @@ func (c *Cluster) readAll(ctx context.Context, in *Input, resource *inventory.Re
 
 	itemType := metav1.TypeMeta{APIVersion: resource.GroupVersion().String(), Kind: resource.Kind}
 	for _, item := range items {
-		if err := in.readValue(item, itemType, "the cluster", 0); err != nil {
+		if err := in.readObject(manifests.Object{TypeMeta: itemType, JSON: item, Where: "the cluster"}, false); err != nil {
 			return err
 		}
 	}
@@ -372,21 +376,15 @@ func (c *Cluster) DiscoverAnyVersion(ctx context.Context, resource schema.GroupV
 func (c *Cluster) list(
 	ctx context.Context, version schema.GroupVersion, resource string, options metav1.ListOptions,
 ) (items []json.RawMessage, err error) {
-	budget := manifests.NewBudget()
-	for {
-		raw, err := c.listPage(ctx, version, resource, &options)
-		if apierrors.IsResourceExpired(err) && options.Continue != "" {
-			// The continue token expired. Start over without pagination.
-			options.Continue = ""
-			options.Limit = 0
-			items = nil
+	var budget manifests.Budget
+	readPage := func(ctx context.Context, options metav1.ListOptions) (runtime.Object, error) {
+		if options.Continue == "" { // the pager starts over if a token expires
 			budget = manifests.NewBudget()
-			continue
+			items = nil
 		}
-		if err == nil {
-			err = budget.Consume(len(raw))
-		}
-		if err != nil {
+
+		raw, err := c.listPage(ctx, version, resource, &options)
+		if err := cmp.Or(err, budget.Consume(len(raw))); err != nil {
 			return nil, err
 		}
 
@@ -399,11 +397,12 @@ func (c *Cluster) list(
 		}
 
 		items = append(items, page.Items...)
-		options.Continue = page.Metadata.Continue
-		if options.Continue == "" {
-			return items, nil
-		}
+		return &metav1.List{ListMeta: page.Metadata}, nil
 	}
+	if _, _, err := pager.New(readPage).List(ctx, options); err != nil {
+		return nil, err
+	}
+	return items, nil
 }
 
 // listPage returns one page of a list. It returns ErrNotServed if the aggregated API warns that it
@@ -482,7 +481,7 @@ func (c *Cluster) readFile(ctx context.Context, in *Input, id ObjectKey) error {
 	case err != nil:
 		return fmt.Errorf("reading %s %s: %w", resource.Resource, id.Name, err)
 	}
-	return in.readJSON(raw, "the cluster")
+	return in.walker(false).ReadStream(bytes.NewReader(raw), "the cluster")
 }
 
 // request builds a GET request for a resource. An empty namespace means all namespaces.

@@ -1,12 +1,10 @@
 package source
 
 import (
-	"bytes"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -23,138 +21,57 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-// readObjects reads a stream of YAML or JSON documents. source names the stream in errors.
-//
-// Each step calls the next, and passes on where, a location for errors such as "edge.yaml, document 3":
-//  1. readObjects splits the stream into documents, and converts them to JSON.
-//  2. readJSON splits a document into values.
-//  3. readValue unwraps Lists.
-//  4. readObject skips the kinds that the plugin does not need.
-//  5. decode adds the typed object to the input.
-func (in *Input) readObjects(stream io.Reader, source string) error {
-	return manifests.EachDocument(stream, func(number int, document []byte) error {
-		where := source
-		if number > 1 {
-			where = fmt.Sprintf("%s, document %d", source, number)
-		}
-		if err := in.Budget.Entries.Charge(1); err != nil {
-			return err
-		}
-
-		raw, err := manifests.ToJSON(document, &in.Budget)
-		if err != nil {
-			err = fmt.Errorf("%s %w", where, err)
-		} else {
-			err = in.readJSON(raw, where)
-		}
-
-		malformed := err != nil && !errors.Is(err, manifests.ErrTooLarge)
-		if malformed && in.lenient && manifests.IsUnrelated(document) {
-			in.Ignored++ // for example a Helm template, a CI pipeline, or another application's encrypted Secret
-			return nil
-		}
-		return err
-	})
-}
-
-// readJSON reads a sequence of JSON values.
-func (in *Input) readJSON(raw []byte, where string) error {
-	decoder := json.NewDecoder(bytes.NewReader(raw))
-	for {
-		var value json.RawMessage
-		err := decoder.Decode(&value)
-		if errors.Is(err, io.EOF) {
-			return nil
-		}
-		if err != nil {
-			return fmt.Errorf("%s is not valid JSON: %w", where, manifests.DecodeError(err))
-		}
-		if err := in.readValue(value, metav1.TypeMeta{}, where, 0); err != nil {
-			return err
-		}
+// walker returns a reader that adds the objects of a backup or a response to the input. If it is lenient, it skips
+// unrelated documents instead of failing, such as a Helm template, the index of a backup tool, or another application's
+// encrypted Secret.
+func (in *Input) walker(isLenient bool) *manifests.Walker {
+	return &manifests.Walker{
+		Budget:   &in.Budget,
+		IsBackup: true,
+		Add:      func(o manifests.Object) error { return in.readObject(o, isLenient) },
+		OnPage:   func(kind string) { in.partialKinds[kind] = true },
+		Tolerate: func(document []byte, _ error) bool {
+			isSkipped := isLenient && manifests.IsUnrelated(document)
+			if isSkipped {
+				in.Ignored++
+			}
+			return isSkipped
+		},
 	}
-}
-
-// readValue reads an object or a List. implied is the type of items in a typed List, which can
-// omit apiVersion and kind.
-func (in *Input) readValue(raw json.RawMessage, implied metav1.TypeMeta, where string, depth int) error {
-	if err := in.Budget.Entries.Charge(1); err != nil {
-		return err
-	}
-
-	var head struct {
-		metav1.TypeMeta `json:",inline"`
-		Items           json.RawMessage `json:"items"`
-		Metadata        struct {
-			Continue string `json:"continue"`
-		} `json:"metadata"`
-	}
-	repeated, err := kjson.UnmarshalStrict(raw, &head, kjson.DisallowDuplicateFields)
-	if head.Kind == "" {
-		head.TypeMeta = implied
-	}
-
-	switch untyped := head.Kind == "" || head.APIVersion == ""; {
-	case in.lenient && (err != nil || untyped):
-		in.Ignored++
-		return nil
-	case err != nil:
-		return fmt.Errorf("%s contains a value that is not an object: %w", where, manifests.DecodeError(err))
-	case untyped:
-		return fmt.Errorf("%s contains an object without apiVersion or kind", where)
-	}
-
-	kind, isList := strings.CutSuffix(head.Kind, "List")
-	if !isList {
-		return in.readObject(raw, head.TypeMeta, where)
-	}
-
-	// Only a duplicate items field loses data. Other duplicate fields are harmless.
-	if err := errors.Join(repeated...); err != nil && strings.Contains(err.Error(), `"items"`) {
-		return fmt.Errorf("%s: a List has two items fields; separate concatenated Lists with ---", where)
-	}
-	if depth >= manifests.MaxLists {
-		return fmt.Errorf("%s: Lists are nested more than %d deep", where, manifests.MaxLists)
-	}
-	if head.Metadata.Continue != "" {
-		in.partialKinds[kind] = true
-	}
-
-	var items []json.RawMessage
-	if len(head.Items) > 0 && json.Unmarshal(head.Items, &items) != nil {
-		return fmt.Errorf("%s: the items field of a List is not an array", where)
-	}
-
-	for _, item := range items {
-		if err := in.readValue(item, metav1.TypeMeta{APIVersion: head.APIVersion, Kind: kind}, where, depth+1); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 // readObject reads one object, and skips it if its kind is irrelevant.
-func (in *Input) readObject(raw json.RawMessage, kind metav1.TypeMeta, where string) error {
-	gv, err := schema.ParseGroupVersion(kind.APIVersion)
-	if err != nil {
-		return fmt.Errorf("%s contains an object with an invalid apiVersion", where)
-	}
-	if gv == views.SchemeGroupVersion && kind.Kind == recordKind {
-		return in.readRecord(raw, where)
+func (in *Input) readObject(o manifests.Object, isLenient bool) error {
+	switch isUntyped := o.Kind == "" || o.APIVersion == ""; {
+	case isUntyped && isLenient:
+		in.Ignored++
+		return nil
+	case o.JSON[0] != '{':
+		return fmt.Errorf("%s contains a value that is not an object", o.Where)
+	case isUntyped:
+		return fmt.Errorf("%s contains an object without apiVersion or kind", o.Where)
 	}
 
-	known := ResourceOf(kind.Kind)
-	if known == nil || known.GroupVersion() != gv || isUnrelatedPodOrEvent(kind.Kind, raw) {
+	gv, err := schema.ParseGroupVersion(o.APIVersion)
+	if err != nil {
+		return fmt.Errorf("%s contains an object with an invalid apiVersion", o.Where)
+	}
+	if gv == views.SchemeGroupVersion && o.Kind == recordKind {
+		return in.readRecord(o.JSON, o.Where)
+	}
+
+	known := ResourceOf(o.Kind)
+	if known == nil || known.GroupVersion() != gv || isUnrelatedPodOrEvent(o.Kind, o.JSON) {
 		in.Ignored++
 		if gv.Group == v1alpha1.GroupName {
-			in.unsupportedKinds[gv.String()+" "+kind.Kind]++
+			in.unsupportedKinds[gv.String()+" "+o.Kind]++
 		}
 		return nil
 	}
-	if err := in.Budget.Consume(len(raw) + len(where)); err != nil {
+	if err := in.Budget.Consume(len(o.JSON) + len(o.Where)); err != nil {
 		return err
 	}
-	return in.decode(raw, known, where)
+	return in.decode(o.JSON, known, o.Where)
 }
 
 // isUnrelatedPodOrEvent reports whether an object is a Pod that is not a proxy, or an Event that is not about a template.

@@ -85,7 +85,7 @@ func (in *Input) readFrom(t *manifests.Tree, file string) error {
 		return err
 	}
 	if t.Single {
-		return errors.Join(in.readObjects(content, t.Name), content.Close())
+		return errors.Join(in.walker(false).ReadStream(content, t.Name), content.Close())
 	}
 
 	source := path.Join(t.Name, file)
@@ -102,8 +102,5 @@ func (in *Input) readFrom(t *manifests.Tree, file string) error {
 		return in.ReadTree(nested)
 	}
 
-	// While lenient is set, readObjects skips unrelated files, such as the indexes that backup tools store next to the objects.
-	in.lenient = true
-	defer func() { in.lenient = false }()
-	return errors.Join(in.readObjects(content, source), content.Close())
+	return errors.Join(in.walker(true).ReadStream(content, source), content.Close())
 }

@@ -30,8 +30,6 @@ type Input struct {
 	// namespace, if set, is the default for objects that have none. Objects in other namespaces
 	// are dropped.
 	namespace string
-	// lenient skips documents that are not Kubernetes objects instead of failing.
-	lenient bool
 	// Live is true if the input comes from a cluster. A missing object then does not exist,
 	// whereas files may just omit it.
 	Live    bool

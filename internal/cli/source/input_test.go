@@ -2,6 +2,7 @@ package source_test
 
 import (
 	"bytes"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -16,6 +17,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	"sigs.k8s.io/yaml"
+	"sigs.k8s.io/yaml/kyaml"
 
 	"github.com/holdfast-project/holdfast/internal/cli/manifests"
 	"github.com/holdfast-project/holdfast/internal/cli/source"
@@ -54,6 +57,10 @@ func TestFiles_ReadsAllEncodings(t *testing.T) {
 		{name: "every object twice", input: append(each(asYAML, "---\n"), each(asYAML, "---\n")...)},
 		{name: "a byte order mark before JSON", input: append([]byte("\xef\xbb\xbf"), clitest.MarshalJSON(t, list)...)},
 		{name: "a byte order mark before YAML", input: append([]byte("\xef\xbb\xbf"), e.YAML(t)...)},
+		{name: "UTF-16, as PowerShell writes it", input: asUTF16(binary.LittleEndian, bytes.ReplaceAll(each(asYAML, "---\n"), []byte("\n"), []byte("\r\n")))},
+		{name: "JSON in big-endian UTF-16", input: asUTF16(binary.BigEndian, clitest.MarshalJSON(t, list))},
+		{name: "an alias", input: append([]byte("x: &kind List\nkind: *kind\napiVersion: v1\n"), clitest.MarshalYAML(t, map[string]any{"items": objects})...)},
+		{name: "empty documents", input: each(asYAML, "---\nnull\n---#comment\n")},
 		{name: "YAML in flow style", input: append([]byte("# flow\n"), clitest.MarshalJSON(t, list)...)},
 	}
 	for _, tc := range tests {
@@ -61,6 +68,33 @@ func TestFiles_ReadsAllEncodings(t *testing.T) {
 			clitest.WantHealthy(t, clitest.VerifyBytes(t, tc.input))
 		})
 	}
+}
+
+func asUTF16(order binary.AppendByteOrder, text []byte) (encoded []byte) {
+	for _, unit := range utf16.Encode([]rune("\ufeff" + string(text))) {
+		encoded = order.AppendUint16(encoded, unit)
+	}
+	return encoded
+}
+
+// The encoder of kubectl's -o kyaml writes a backslash too many if a line starts with a carriage return. kubectl would
+// restore the altered file, so that backup is damaged.
+func TestFiles_ReadsKYAML(t *testing.T) {
+	var out bytes.Buffer
+	list := map[string]any{"kind": "List", "apiVersion": "v1", "items": clitest.New(t).Stored()}
+	if err := new(kyaml.Encoder).FromObject(list, &out); err != nil {
+		t.Fatal(err)
+	}
+
+	asKubectlReads, err := yaml.YAMLToJSON(out.Bytes())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff(clitest.Findings(clitest.VerifyBytes(t, asKubectlReads)), clitest.Findings(clitest.VerifyBytes(t, out.Bytes()))); diff != "" {
+		t.Errorf("findings (-want +got):\n%s", diff)
+	}
+
+	clitest.WantHealthy(t, clitest.VerifyBytes(t, bytes.ReplaceAll(out.Bytes(), []byte(` \\r`), []byte(` \r`))))
 }
 
 // typedLists writes one List per kind, as lists of built-in kinds look.
@@ -126,27 +160,21 @@ func TestFiles_Namespace(t *testing.T) {
 func TestFiles_RejectsMalformedInput(t *testing.T) {
 	const secret = "apiVersion: v1\nkind: Secret\nmetadata: {name: n, namespace: edge}\n"
 	const cfg = "apiVersion: haproxy-haptic.org/v1alpha1\nkind: HAProxyCfg\nmetadata: {name: n, namespace: edge, uid: u}\n"
-	utf16Text := []byte("\xff\xfe")
-	for _, unit := range utf16.Encode([]rune(cfg)) {
-		utf16Text = append(utf16Text, byte(unit), byte(unit>>8))
-	}
 	tests := []struct {
 		name, input, want string
 	}{
 		{name: "invalid YAML", input: "a: [", want: "standard input is not valid YAML: yaml: line 1"},
 		{name: "truncated JSON", input: `{"apiVersion":"v1","items":[`, want: "standard input is not valid JSON: unexpected end of input"},
-		{name: "JSON syntax error", input: `{"apiVersion":never-shown}`, want: "syntax error at byte 16"},
-		{name: "plain string", input: "never-shown", want: "a value that is not an object: found a JSON string"},
+		{name: "JSON syntax error", input: `{"apiVersion":never-shown]`, want: "syntax error at byte 16"},
+		{name: "plain string", input: "never-shown", want: "a value that is not an object"},
 		{name: "no kind", input: "apiVersion: v1\n", want: "without apiVersion or kind"},
-		{name: "List items is not an array", input: "apiVersion: v1\nkind: List\nitems: {a: b}\n", want: "the items field of a List is not an array"},
-		{name: "two Lists without a document marker", input: strings.Repeat("apiVersion: v1\nkind: List\nitems: []\n", 2), want: "a List has two items fields"},
-		{name: "List item is not an object", input: "apiVersion: v1\nkind: List\nitems: [never-shown]\n", want: "not an object: found a JSON string"},
+		{name: "List items is not an array", input: "apiVersion: v1\nkind: List\nitems: {a: b}\n", want: "a List whose items are not an array"},
+		{name: "two Lists without a document marker", input: strings.Repeat("apiVersion: v1\nkind: List\nitems: []\n", 2), want: "a List with two items fields"},
+		{name: "List item is not an object", input: "apiVersion: v1\nkind: List\nitems: [never-shown]\n", want: "not an object"},
 		{name: "deeply nested Lists", input: strings.Repeat(`{"apiVersion":"v1","kind":"List","items":[`, 9) + strings.Repeat("]}", 9), want: "nested more than 4 deep"},
-		{name: "an alias", input: "a: &never-shown b\nc: *never-shown\n", want: "anchors and aliases are not supported"},
 		{name: "an unknown alias", input: "c: *never-shown\n", want: "unknown anchor"},
 		{name: "deep nesting", input: strings.Repeat("[", 200) + strings.Repeat("]", 200), want: "nested more than 100 deep"},
-		{name: "a key that is a list", input: "? [a]\n: b\n", want: "a mapping key is not a string"},
-		{name: "UTF-16", input: string(utf16Text), want: "UTF-16"},
+		{name: "a key that is a list", input: "? [a]\n: b\n", want: "a mapping key that is not a string"},
 		{name: "field of the wrong type", input: cfg + "spec: {content: 12345}\n", want: "field spec.content has unexpected type number"},
 		{name: "data that is not base64", input: secret + "data: {certificate: never-shown}\n", want: "a field is not valid base64"},
 		{name: "duplicate field", input: cfg + "spec: {content: a, content: never-shown}\n", want: `duplicate field "spec.content"`},
@@ -309,36 +337,6 @@ func TestFiles_RejectsInvalidPaths(t *testing.T) {
 				t.Errorf("error %v, want one with %q", err, tc.want)
 			}
 		})
-	}
-}
-
-// YAML writers leave some strings unquoted that parsers would read as numbers or booleans.
-func TestYAMLToJSON_KeepsAmbiguousScalarsAsStrings(t *testing.T) {
-	tests := []struct{ yaml, json string }{
-		{"12e4567890123456", `"12e4567890123456"`},
-		{"0123456789012345", `"0123456789012345"`},
-		{"1_000", `"1_000"`},
-		{"0x1F", `"0x1F"`},
-		{"1:30", `"1:30"`},
-		{"2026-03-01T12:00:00Z", `"2026-03-01T12:00:00Z"`},
-		{"yes", `"yes"`},
-		{"1.5", `"1.5"`},
-		{"12", "12"},
-		{"-3", "-3"},
-		{`"12"`, `"12"`},
-		{"!!str 12", `"12"`},
-		{"true", "true"},
-		{"~", "null"},
-	}
-	for _, tc := range tests {
-		got, err := manifests.YAMLToJSON([]byte("a: "+tc.yaml), new(manifests.NewBudget()))
-		if err != nil {
-			t.Errorf("%s: %v", tc.yaml, err)
-			continue
-		}
-		if want := `{"a":` + tc.json + "}\n"; string(got) != want {
-			t.Errorf("%s became %s, want %s", tc.yaml, got, want)
-		}
 	}
 }
 

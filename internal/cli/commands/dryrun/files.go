@@ -1,14 +1,12 @@
 package dryrun
 
 import (
-	"encoding/json"
 	"errors"
 	"fmt"
 	"regexp"
 	"strings"
 
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-	utiljson "k8s.io/apimachinery/pkg/util/json"
 
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/cli/manifests"
@@ -26,19 +24,23 @@ type Manifests struct {
 func ReadManifests(f *source.Files) (Manifests, error) {
 	var objects []*unstructured.Unstructured
 	r := &manifests.Reader{Budget: manifests.NewBudget(), Relevant: mayMentionKind}
-	r.Add = func(o *unstructured.Unstructured, version, kind, where string) error {
-		if kind == "" || o.Object["metadata"] == nil {
-			return nil // for example a kubeconfig, which no template may read
+	r.Add = func(o manifests.Object) error {
+		if o.Kind == "" {
+			return nil
 		}
 
-		decoded, err := normalizeManifest(o, version, kind, &r.Budget)
-		if err != nil {
+		decoded, err := r.Decode(o)
+		if err != nil || decoded.Object["metadata"] == nil { // for example a kubeconfig, which no template may read
 			return err
+		}
+		if o.Kind == "Secret" {
+			metadata := map[string]any{"namespace": decoded.GetNamespace(), "name": decoded.GetName()}
+			decoded.Object = map[string]any{"apiVersion": o.APIVersion, "kind": o.Kind, "metadata": metadata}
 		}
 
 		objects = append(objects, decoded)
-		if kind == "ConfigMap" {
-			return readEmbedded(r, decoded, where)
+		if o.Kind == "ConfigMap" {
+			return readEmbedded(r, decoded, o.Where)
 		}
 		return nil
 	}
@@ -72,41 +74,19 @@ func readEmbedded(r *manifests.Reader, configMap *unstructured.Unstructured, whe
 func readSetupObjects(r *manifests.Reader, objects string) error {
 	add := r.Add
 	defer func() { r.Add = add }()
-	r.Add = func(o *unstructured.Unstructured, version, kind, where string) error {
-		switch kind {
+	r.Add = func(o manifests.Object) error {
+		switch o.Kind {
 		case "CustomResourceDefinition", "Namespace", "HAProxyTemplateConfig":
-			return add(o, version, kind, where)
+			return add(o)
 		}
 		return errors.New("has a kind that the setup Job refuses")
 	}
-	if err := r.ReadFile([]byte(objects), "objects.yaml", true); err != nil {
+	if err := r.ReadFile(strings.NewReader(objects), "objects.yaml", true); err != nil {
 		return fmt.Errorf("is invalid: %w", err)
 	}
 	return nil
 }
 
-// normalizeManifest returns an object with its apiVersion and kind set. Of a Secret, it keeps only the name and
-// namespace. It modifies o.
-func normalizeManifest(o *unstructured.Unstructured, version, kind string, budget *manifests.Budget) (*unstructured.Unstructured, error) {
-	if kind == "Secret" {
-		o.Object = map[string]any{"metadata": map[string]any{"namespace": o.GetNamespace(), "name": o.GetName()}}
-	}
-
-	o.SetAPIVersion(version)
-	o.SetKind(kind)
-	raw, err := json.Marshal(o.Object)
-	if err := errors.Join(err, budget.Consume(len(raw))); err != nil {
-		return nil, err
-	}
-
-	// Decode again, so that integers have the same type as in objects from a cluster.
-	decoded := &unstructured.Unstructured{}
-	if err := utiljson.Unmarshal(raw, &decoded.Object); err != nil {
-		return nil, manifests.DecodeError(err)
-	}
-	return decoded, nil
-}
-
 // mayMentionKind matches a document that may be a Kubernetes object, because it may have the key "kind". An author could
-// disguise that key, so it also matches escapes ("\x6bind"), tags (!!binary) and the zero bytes of UTF-16.
+// disguise that key, so it also matches escapes ("\x6bind"), tags (!!binary) and the zero bytes of UTF-16 without a byte order mark.
 var mayMentionKind = regexp.MustCompile(`\bkind\b|\\[xuU\r\n]|!\S|\x00`)

@@ -4,13 +4,11 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"regexp"
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/cli/manifests"
@@ -51,30 +49,37 @@ func ReadFiles(f *source.Files) (*Input, error) {
 var mentionsPreviewedKind = regexp.MustCompile(`kind["']?\s*:\s*["']?(Ingress|IngressClass|Service|ConfigMap)(List)?\b`)
 
 // addTyped adds an object to r.in if a preview needs its kind. An unusable object is listed in r.Unread.
-func (r *manifestReader) addTyped(o *unstructured.Unstructured, version, kind, where string) error {
-	o.SetNamespace(cmp.Or(o.GetNamespace(), r.namespace))
-	id := model.Object{Kind: kind, Namespace: o.GetNamespace(), Name: o.GetName()}
-	skip := func(why string) error {
-		r.Unread = append(r.Unread, fmt.Sprintf("%s in %s, because %s", display.Printable(id.String()), where, why))
+func (r *manifestReader) addTyped(manifest manifests.Object) error {
+	decode := r.decoderFor(manifest.APIVersion + " " + manifest.Kind)
+	if decode == nil && manifest.Kind != "Ingress" {
 		return nil
 	}
-	decode := r.decoderFor(version + " " + kind)
-	if decode == nil && kind == "Ingress" {
-		return skip("its apiVersion is not networking.k8s.io/v1")
+
+	o, err := r.Decode(manifest)
+	if err != nil {
+		return err
 	}
 
-	isEncrypted := kind == "Secret" && o.Object["sops"] != nil
-	if decode == nil || isEncrypted {
+	o.SetNamespace(cmp.Or(o.GetNamespace(), r.namespace))
+	id := model.Object{Kind: manifest.Kind, Namespace: o.GetNamespace(), Name: o.GetName()}
+	skip := func(why string) error {
+		r.Unread = append(r.Unread, fmt.Sprintf("%s in %s, because %s", display.Printable(id.String()), manifest.Where, why))
+		return nil
+	}
+	if decode == nil {
+		return skip("its apiVersion is not networking.k8s.io/v1")
+	}
+	if isEncrypted := id.Kind == "Secret" && o.Object["sops"] != nil; isEncrypted {
 		return nil
 	}
 
 	raw, err := json.Marshal(o.Object)
-	if err := errors.Join(err, r.Budget.Consume(len(raw))); err != nil {
+	if err != nil {
 		return err
 	}
 
 	// Deployments and DaemonSets are only searched for the flags of ingress-nginx, so equal names are no conflict.
-	isWorkload := version == "apps/v1"
+	isWorkload := manifest.APIVersion == "apps/v1"
 	if first, seen := r.seen[id]; seen && !isWorkload {
 		if bytes.Equal(first, raw) {
 			return nil
