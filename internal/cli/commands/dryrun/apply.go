@@ -2,36 +2,44 @@ package dryrun
 
 import (
 	"cmp"
+	"encoding/json"
+	"fmt"
 	"maps"
 	"time"
 
+	jsonpatch "gopkg.in/evanphx/json-patch.v4"
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/labels"
 	utiljson "k8s.io/apimachinery/pkg/util/json"
+	"k8s.io/apimachinery/pkg/util/jsonmergepatch"
 	"k8s.io/apimachinery/pkg/util/sets"
 
+	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/cli/manifests/standin"
 )
 
 // applyFiles returns the objects after applying the new manifests (r.Files), and deleting the objects that only the
 // previous manifests (r.Base) have.
-func (r *run) applyFiles(current map[objectID]*object) inputs {
+func (r *run) applyFiles(current map[objectID]*object) (proposed inputs, err error) {
 	base := map[objectID]*object{}
 	for _, o := range r.Base.Objects {
 		base[idOf(o)] = o
 	}
 
-	proposed := inputs{objects: maps.Clone(current), deleted: sets.KeySet(base)}
+	proposed = inputs{objects: maps.Clone(current), deleted: sets.KeySet(base)}
 	for _, o := range r.Files.Objects {
 		id := idOf(o)
 		proposed.deleted.Delete(id)
-		proposed.objects[id] = applied(o, base[id], current[id], r.Now)
+		proposed.objects[id], err = applied(o, base[id], current[id], r.Now)
+		if err != nil {
+			return proposed, err
+		}
 	}
 
 	maps.DeleteFunc(proposed.objects, func(id objectID, _ *object) bool { return proposed.isDeleted(id) })
-	return proposed
+	return proposed, nil
 }
 
 // serverFields are ignored in a manifest. For example, an early creationTimestamp must not win a host.
@@ -44,7 +52,16 @@ var serverFields = [][]string{
 //   - manifest is the new manifest. Its fields are set.
 //   - base is the previous manifest, or nil. Fields that were applied before and are now omitted are removed (see lastApplied).
 //   - live is the existing object, or nil for a new one. Its other fields are kept.
-func applied(manifest, base, live *object, now time.Time) *object {
+func applied(manifest, base, live *object, now time.Time) (*object, error) {
+	merged, err := merge(manifest, base, cmp.Or(live, &object{Object: map[string]any{}}))
+	if err != nil { // the error can quote a Secret
+		return nil, fmt.Errorf("the fields of %s cannot be merged; check their types", display.Printable(idOf(manifest).String()))
+	}
+	return withServerFields(merged, live, now), nil
+}
+
+// withServerFields sets the fields of o that the API server owns or defaults. live is nil for a new object.
+func withServerFields(o, live *object, now time.Time) *object {
 	if live == nil {
 		live = &object{}
 		live.SetUID("00000000-0000-0000-0000-000000000000")
@@ -52,8 +69,6 @@ func applied(manifest, base, live *object, now time.Time) *object {
 		live.SetGeneration(1)
 	}
 
-	o := live.DeepCopy()
-	merge(o.Object, lastApplied(base, live), manifest.DeepCopy().Object)
 	for _, path := range serverFields {
 		unstructured.RemoveNestedField(o.Object, path...)
 		if value, found, _ := unstructured.NestedFieldNoCopy(live.Object, path...); found {
@@ -70,45 +85,33 @@ func applied(manifest, base, live *object, now time.Time) *object {
 	return o
 }
 
-// lastApplied returns the fields that were applied before: those in kubectl's last-applied annotation and those in base.
-// If neither exists, it returns all fields of live, so that the removal of a protection is not missed.
-func lastApplied(base, live *object) map[string]any {
-	var recorded map[string]any
-	err := utiljson.Unmarshal([]byte(live.GetAnnotations()[corev1.LastAppliedConfigAnnotation]), &recorded)
-	if err != nil || recorded == nil {
-		return cmp.Or(base, live).Object
-	}
-	if base != nil {
-		merge(recorded, nil, base.Object)
-	}
-	return recorded
+// merge patches live as kubectl apply does for a custom resource. Lists are replaced.
+func merge(manifest, base, live *object) (*object, error) {
+	previous, previousErr := lastApplied(base, live)
+	next, nextErr := json.Marshal(manifest.Object)
+	current, currentErr := json.Marshal(live.Object)
+	patch, patchErr := jsonmergepatch.CreateThreeWayJSONMergePatch(previous, next, current)
+	raw, err := jsonpatch.MergePatch(current, patch)
+
+	merged := &object{}
+	return merged, cmp.Or(previousErr, nextErr, currentErr, patchErr, err, utiljson.Unmarshal(raw, &merged.Object))
 }
 
-// merge sets the fields of next in target, and removes those that only previous has. Lists are replaced.
-func merge(target, previous, next map[string]any) {
-	for key := range previous {
-		if next[key] == nil {
-			delete(target, key)
-		}
+// lastApplied returns the fields that were applied before: those in kubectl's last-applied annotation and those in base.
+// If neither exists, it returns all fields of live, so that the removal of a protection is not missed.
+func lastApplied(base, live *object) ([]byte, error) {
+	recorded := []byte(live.GetAnnotations()[corev1.LastAppliedConfigAnnotation])
+	var fields map[string]any
+	isRecorded := json.Unmarshal(recorded, &fields) == nil && fields != nil
+	if isRecorded && base == nil {
+		return recorded, nil
 	}
 
-	for key, value := range next {
-		switch value := value.(type) {
-		case nil:
-			delete(target, key)
-		case map[string]any:
-			nested, isMap := target[key].(map[string]any)
-			if !isMap {
-				nested = map[string]any{}
-				target[key] = nested
-			}
-
-			earlier, _ := previous[key].(map[string]any)
-			merge(nested, earlier, value)
-		default:
-			target[key] = value
-		}
+	previous, err := json.Marshal(cmp.Or(base, live).Object)
+	if err != nil || !isRecorded {
+		return previous, err
 	}
+	return jsonpatch.MergePatch(recorded, previous)
 }
 
 // setServiceDefaults sets the fields that the API server would.

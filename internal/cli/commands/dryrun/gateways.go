@@ -61,7 +61,7 @@ func (r *run) addNamespaces(objects map[objectID]*object) {
 		namespace := &object{}
 		namespace.SetGroupVersionKind(namespaceKind)
 		namespace.SetName(id.name)
-		objects[id] = applied(namespace, nil, nil, r.Now)
+		objects[id] = withServerFields(namespace, nil, r.Now)
 		r.report.assume("The Namespaces that were not read have no labels except their names.")
 	}
 }

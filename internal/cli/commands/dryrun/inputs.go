@@ -80,7 +80,10 @@ func (r *run) load(ctx context.Context) (current, proposed inputs, err error) {
 
 	r.report.Template = id.namespace + "/" + id.name
 
-	proposed = r.applyFiles(current.objects)
+	proposed, err = r.applyFiles(current.objects)
+	if err != nil {
+		return current, proposed, err
+	}
 	if proposed.objects[id] == nil {
 		r.fail(fmt.Sprintf("%s would be deleted with its checkpoints; if it is meant to stay, add it to -f", id))
 		return current, proposed, nil
@@ -113,11 +116,14 @@ func (r *run) readBase(context.Context) (id objectID, base inputs, err error) {
 	id = idOf(template)
 	base.objects = map[objectID]*object{}
 	for _, o := range r.Base.Objects {
-		base.objects[idOf(o)] = applied(o, nil, nil, r.Now.Add(-time.Hour))
+		base.objects[idOf(o)], err = applied(o, nil, nil, r.Now.Add(-time.Hour))
+		if err != nil {
+			return id, base, err
+		}
 	}
 
 	if len(base.objects) > 0 {
-		base.template, err = decodeTemplate(cmp.Or(base.objects[id], applied(template, nil, nil, r.Now)))
+		base.template, err = decodeTemplate(cmp.Or(base.objects[id], withServerFields(template.DeepCopy(), nil, r.Now)))
 	}
 	return id, base, err
 }
