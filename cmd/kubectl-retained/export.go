@@ -14,7 +14,9 @@ import (
 	"github.com/holdfast-project/holdfast/internal/cli/source"
 )
 
-const exportHelp = `Export a checkpoint to a directory, or to an archive if the name ends in .tar.
+const exportHelp = `Export a checkpoint to a directory, or to an archive if the name ends in .tar,
+.tar.gz or .tgz. Other formats and standard output are refused.
+
 The export contains the stored objects, the configuration and files as the
 proxies had them, and a manifest that lists everything that was left out. An
 export from a cluster also has an attestation, in which the API server signs its
@@ -60,6 +62,9 @@ func newExportCommand(o *options) *cobra.Command {
 			if to == "" {
 				return errors.New("-o is required: specify a directory or a .tar file")
 			}
+			if err := export.CheckName(to); err != nil {
+				return err
+			}
 
 			report, err := o.read(cmd.Context(), focused((*source.Cluster).Verify, args...))
 			if err != nil {
@@ -89,7 +94,7 @@ func newExportCommand(o *options) *cobra.Command {
 		},
 	}
 	flags := cmd.Flags()
-	flags.StringVarP(&to, "output", "o", "", "Directory to create, or archive if the name ends in .tar. The path must not exist.")
+	flags.StringVarP(&to, "output", "o", "", "Directory to create, or archive if the name ends in .tar, .tar.gz or .tgz. The path must not exist.")
 	flags.BoolVar(&settings.Secrets, "with-secrets", false, "Include certificates, private keys and CA bundles.")
 	flags.BoolVar(&withLog, "with-log", false, "Include the fleet's change records, without their content.")
 	o.addFlags(cmd, "Search")

@@ -24,9 +24,35 @@ func (l *fakeLog) export(name string, wantCode int) string {
 	return to
 }
 
+func TestExport_WritesWhatTheNameSaysOrNothing(t *testing.T) {
+	l := newFakeLog(t)
+	for name, want := range map[string]string{
+		"a.tar": "tar", "a.TAR": "tar", "a.tar.gz": "gzip", "a.tgz": "gzip", "shop.example": "directory", "json/": "directory",
+		"-": "nothing", "json": "nothing", "a.yaml": "nothing", "a.zip": "nothing", "a.gz": "nothing", "a.tar.zst": "nothing", ".tar": "nothing",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Chdir(t.TempDir())
+			code, _, errOut := runPlugin(t, "", "kubectl-retained", "export", "--with-secrets", "-o", name, l.checkpoints.Items[1].Name, "-n", "edge", "--server", l.url)
+
+			got := "tar"
+			switch entries, _ := os.ReadDir("."); {
+			case len(entries) == 0:
+				got = "nothing"
+			case entries[0].IsDir():
+				got = "directory"
+			case strings.HasPrefix(read(t, name), "\x1f\x8b"):
+				got = "gzip"
+			}
+			if got != want || (code == exitError) != (want == "nothing") {
+				t.Errorf("wrote %s with exit code %d, want %s: %s", got, code, want, errOut)
+			}
+		})
+	}
+}
+
 func TestVerifyKey_AcceptsUntouchedExport(t *testing.T) {
 	l := newFakeLog(t)
-	for _, name := range []string{"directory", "archive.tar"} {
+	for _, name := range []string{"directory", "archive.tar", "archive.tar.gz"} {
 		export := l.export(name, 0)
 		l.expect("verify --key KEY -f "+export, 0, "unchanged since")
 		l.expect("verify -f "+export, 2, "")

@@ -3,6 +3,7 @@ package export
 import (
 	"archive/tar"
 	"bytes"
+	"compress/gzip"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -23,10 +25,25 @@ import (
 const (
 	exportFileMode      = 0o600
 	exportDirectoryMode = 0o700
-	archiveSuffix       = ".tar"
 )
 
-// Write writes the export to a new path: as an archive if the path ends in .tar, and as a
+var (
+	// archiveName has the name without its extension, and the part of the extension that stands for gzip.
+	archiveName = regexp.MustCompile(`(?i)^(.+)\.(?:tar|(tar\.gz|tgz))$`)
+	// otherFormat matches the names with which a user asks for something that an export cannot be.
+	otherFormat = regexp.MustCompile(`(?i)^-$|(^|\.)(json|k?ya?ml|tar|t?gz|t?bz2?|t?xz|t?zstd?|lz4|zip|7z|rar)$`)
+)
+
+// CheckName returns an error if a path suggests another format, in which case nobody would expect a directory with keys.
+// A final slash asks for a directory.
+func CheckName(to string) error {
+	if _, name := filepath.Split(to); otherFormat.MatchString(name) && !archiveName.MatchString(name) {
+		return fmt.Errorf("cannot export to %q: name a directory, or a file that ends in .tar, .tar.gz or .tgz", to)
+	}
+	return nil
+}
+
+// Write writes the export to a new path: as an archive if the path ends in .tar, .tar.gz or .tgz, and as a
 // directory otherwise. It returns fs.ErrExist if the path exists.
 //
 // The export is written to a temporary location and then moved, so an interruption never leaves a
@@ -49,10 +66,10 @@ func (x *Export) writeAndMove(ctx context.Context, partial, to string) error {
 	name := filepath.Base(to)
 	directory := filepath.Join(partial, name)
 	contents := x.contents
-	top, isArchive := strings.CutSuffix(name, archiveSuffix)
-	isArchive = isArchive && top != ""
+	parts := archiveName.FindStringSubmatch(name)
+	isArchive := parts != nil
 	if isArchive {
-		archive, err := x.archive(top)
+		archive, err := x.archive(parts[1], parts[2] != "")
 		if err != nil {
 			return fmt.Errorf("writing the export: %w", err)
 		}
@@ -127,7 +144,7 @@ func writeFile(root *os.Root, name string, content []byte) error {
 }
 
 // archive returns the export as a tar archive with one top-level directory.
-func (x *Export) archive(top string) ([]byte, error) {
+func (x *Export) archive(top string, isCompressed bool) ([]byte, error) {
 	var out bytes.Buffer
 	w := tar.NewWriter(&out)
 	for _, name := range slices.Sorted(maps.Keys(x.contents)) {
@@ -143,8 +160,15 @@ func (x *Export) archive(top string) ([]byte, error) {
 		}
 	}
 
-	err := w.Close()
-	return out.Bytes(), err
+	if err := w.Close(); err != nil || !isCompressed {
+		return out.Bytes(), err
+	}
+
+	var compressed bytes.Buffer
+	gz := gzip.NewWriter(&compressed)
+	_, err := out.WriteTo(gz)
+	err = errors.Join(err, gz.Close())
+	return compressed.Bytes(), err
 }
 
 // PrintSummary writes a one-line summary to out, and lists the omitted parts on errOut.
