@@ -1,8 +1,10 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"time"
 
@@ -10,6 +12,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/changelog/record"
 	"github.com/holdfast-project/holdfast/internal/cli/changes"
+	"github.com/holdfast-project/holdfast/internal/cli/manifests"
 	"github.com/holdfast-project/holdfast/internal/cli/source"
 )
 
@@ -73,6 +76,9 @@ func (o *options) readKeys(ctx context.Context, file string) (keys record.Keys, 
 	}
 
 	raw, err := os.ReadFile(file)
+	if err == nil {
+		raw, err = io.ReadAll(manifests.Text(bytes.NewReader(raw)))
+	}
 	if err != nil {
 		return keys, err
 	}

@@ -5,13 +5,13 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
-	"k8s.io/component-base/version"
 
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/clitest"
@@ -115,9 +115,12 @@ func TestHelp_ListsConnectionFlagsApart(t *testing.T) {
 	}
 }
 
-func TestVersion(t *testing.T) {
+func TestVersion_IsThatOfTheModuleAfterGoInstall(t *testing.T) {
+	readBuildInfo = func() (*debug.BuildInfo, bool) { return &debug.BuildInfo{Main: debug.Module{Version: "v0.2.1"}}, true }
+	t.Cleanup(func() { readBuildInfo = debug.ReadBuildInfo })
+
 	_, out, _ := runPlugin(t, "", "kubectl-retained", "version")
-	if diff := cmp.Diff("kubectl retained version "+version.Get().GitVersion+"\n", out); diff != "" {
+	if diff := cmp.Diff("kubectl retained version v0.2.1\n", out); diff != "" {
 		t.Errorf("output (-want +got):\n%s", diff)
 	}
 }

@@ -190,7 +190,7 @@ func TestDiffManifests_HostileCheckout(t *testing.T) {
 		{name: "link that stays inside", file: "a", target: ".", path: ".", text: "NoChange"},
 		{name: "escape sequence", file: "\x1b\n::error::.yaml", target: "missing", path: ".", code: exitError, text: "??::error::"},
 		{name: "macOS name", file: "._a.yaml", content: hiddenIngress, path: ".", code: 1, text: "hidden.example"},
-		{name: "UTF-16", file: "a.yaml", content: "\xff\xfe" + strings.Join(strings.Split(hiddenIngress, ""), "\x00") + "\x00", path: ".", code: 1, text: "hidden.example"},
+		{name: "UTF-16", file: "a.yaml", content: asUTF16(hiddenIngress), path: ".", code: 1, text: "hidden.example"},
 		{name: "UTF-16 without a byte order mark", file: "a.yaml", content: "k\x00i\x00n\x00d\x00:\x00", path: ".", code: 2, text: "not valid YAML"},
 		{name: "object that kubectl ignores", file: "a.yaml", content: "a: b\n...\n" + hiddenIngress, path: ".", code: 2, text: "not valid YAML"},
 		{name: "escaped key", file: "a.json", content: `{"\u006bind": "Ingress"} x`, path: ".", code: 2, text: "not valid JSON"},

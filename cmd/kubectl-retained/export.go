@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"k8s.io/component-base/version"
 
 	"github.com/holdfast-project/holdfast/internal/cli/changes"
 	"github.com/holdfast-project/holdfast/internal/cli/commands/export"
@@ -47,7 +46,7 @@ const exportExamples = `  # Create an archive without private keys, for example 
   %[1]s verify -f checkpoint --key holdfast.pub`
 
 func newExportCommand(o *options) *cobra.Command {
-	settings := export.Settings{Version: "kubectl-retained " + version.Get().GitVersion}
+	settings := export.Settings{Version: "kubectl-retained " + pluginVersion()}
 	var to string
 	var withLog bool
 	cmd := &cobra.Command{

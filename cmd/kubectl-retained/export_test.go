@@ -60,6 +60,17 @@ func TestVerifyKey_AcceptsUntouchedExport(t *testing.T) {
 	}
 }
 
+func TestVerifyKey_ReadsKeyThatPowerShellSaved(t *testing.T) {
+	l := newFakeLog(t)
+	write(t, l.keyFile, asUTF16(read(t, l.keyFile)))
+	l.expect("history --verify --key KEY", 0, l.head())
+}
+
+// asUTF16 encodes an ASCII text as PowerShell's redirection does.
+func asUTF16(text string) string {
+	return "\xff\xfe" + strings.Join(strings.Split(strings.ReplaceAll(text, "\n", "\r\n"), ""), "\x00") + "\x00"
+}
+
 func TestVerifyKey_RejectsAnyModification(t *testing.T) {
 	l := newFakeLog(t)
 	dir := l.export("export", 0)

@@ -3,14 +3,17 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime/debug"
 	"strings"
 
 	"github.com/spf13/cobra"
 	"k8s.io/cli-runtime/pkg/genericiooptions"
+	_ "k8s.io/client-go/plugin/pkg/client/auth" // the auth providers of a kubeconfig, as in kubectl
 	"k8s.io/component-base/version"
 )
 
@@ -69,7 +72,7 @@ func newCommand(name string, streams genericiooptions.IOStreams, code *int) *cob
 		Use:           "kubectl-retained",
 		Annotations:   map[string]string{cobra.CommandDisplayNameAnnotation: name},
 		Short:         "Inspect, verify and roll back an HAProxy fleet",
-		Version:       version.Get().GitVersion,
+		Version:       pluginVersion(),
 		SilenceErrors: true,
 		SilenceUsage:  true,
 	}
@@ -96,6 +99,18 @@ func newCommand(name string, streams genericiooptions.IOStreams, code *int) *cob
 	cmd.SetCompletionCommandGroupID("Other commands")
 	return cmd
 }
+
+// pluginVersion returns the version that a release build links in. go install sets only the version of the module.
+func pluginVersion() string {
+	linked := version.Get().GitVersion
+	if info, ok := readBuildInfo(); ok && strings.HasPrefix(linked, "v0.0.0-master") {
+		return cmp.Or(info.Main.Version, "(devel)")
+	}
+	return linked
+}
+
+// readBuildInfo is replaced by tests.
+var readBuildInfo = debug.ReadBuildInfo
 
 const versionHelp = `Print the version of the plugin. It does not connect to a cluster.
 

@@ -6,8 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"k8s.io/component-base/version"
-
 	"github.com/holdfast-project/holdfast/test/framework/clitest"
 )
 
@@ -17,7 +15,7 @@ func TestReport_NamesContextAndVersion(t *testing.T) {
 	kubeconfig := t.TempDir() + "/config"
 	write(t, kubeconfig, fmt.Sprintf(`{"current-context": "production", "clusters": [{"name": "c", "cluster": {"server": %q}}],
 		"contexts": [{"name": "production", "context": {"cluster": "c"}}, {"name": "<staging>", "context": {"cluster": "c"}}]}`, server.URL))
-	release, _, _ := strings.Cut(version.Get().GitVersion, "+")
+	release, _, _ := strings.Cut(pluginVersion(), "+")
 	for flags, want := range map[string]string{
 		"":                       "context <code>production</code>",
 		"--context <staging>":    "context <code>&lt;staging&gt;</code>",
