@@ -10,6 +10,7 @@ import (
 	"io"
 	"regexp"
 	"strings"
+	"time"
 
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
@@ -163,6 +164,8 @@ func DecodeError(err error) error {
 		return fmt.Errorf("syntax error at byte %d", syntax.Offset)
 	case errors.As(err, &encoding):
 		return errors.New("a field is not valid base64")
+	case errors.As(err, new(*time.ParseError)):
+		return errors.New("a time is not written like 2026-03-01T12:00:00Z")
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		return errors.New("unexpected end of input")
 	}

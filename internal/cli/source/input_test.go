@@ -176,6 +176,7 @@ func TestFiles_RejectsMalformedInput(t *testing.T) {
 		{name: "deep nesting", input: strings.Repeat("[", 200) + strings.Repeat("]", 200), want: "nested more than 100 deep"},
 		{name: "a key that is a list", input: "? [a]\n: b\n", want: "a mapping key that is not a string"},
 		{name: "field of the wrong type", input: cfg + "spec: {content: 12345}\n", want: "field spec.content has unexpected type number"},
+		{name: "invalid time", input: "{apiVersion: v1, kind: Secret, metadata: {creationTimestamp: never-shown}}", want: "a time is not written like"},
 		{name: "data that is not base64", input: secret + "data: {certificate: never-shown}\n", want: "a field is not valid base64"},
 		{name: "duplicate field", input: cfg + "spec: {content: a, content: never-shown}\n", want: `duplicate field "spec.content"`},
 		{name: "no name", input: "apiVersion: v1\nkind: Secret\nmetadata: {namespace: edge}\n", want: "missing or invalid metadata.name"},
