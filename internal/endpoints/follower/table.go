@@ -33,6 +33,8 @@ type table struct {
 	// changed has the keys whose answer has changed. signal is raised for each such change.
 	changed map[endpoints.Key]bool
 	signal  wakeup.Signal
+	// summary caches the result of status, which every heartbeat needs. It is nil after a change.
+	summary *endpoints.Status
 }
 
 func newTable(stored map[endpoints.Key]endpoints.Answer, now time.Time) *table {
@@ -65,6 +67,7 @@ func (t *table) subscribe(references []endpoints.Reference) bool {
 	sameKeys := maps.EqualFunc(entries, t.entries, func(_, _ entry) bool { return true })
 	same := sameKeys && maps.Equal(limits, t.limits)
 	t.entries = entries
+	t.summary = nil
 	t.limits = limits
 	maps.DeleteFunc(t.graceEnds, func(key endpoints.Key, _ time.Time) bool { return !entries[key].answered })
 	return !same
@@ -139,7 +142,9 @@ func (t *table) store(key endpoints.Key, e entry) {
 		t.changed[key] = true
 		t.signal.Raise()
 	}
+
 	t.entries[key] = e
+	t.summary = nil
 }
 
 // hasConfirmedAnswer reports whether the followed sender knows any of the keys.
@@ -153,6 +158,10 @@ func (t *table) hasConfirmedAnswer() bool {
 }
 
 func (t *table) status() endpoints.Status {
+	if t.summary != nil {
+		return *t.summary
+	}
+
 	status := endpoints.Status{Subscribed: len(t.entries)}
 	unknown := map[string]bool{}
 	limited := map[string]bool{}
@@ -170,9 +179,11 @@ func (t *table) status() endpoints.Status {
 
 	status.UnknownNamespaces = firstNames(unknown)
 	status.LimitedNamespaces = firstNames(limited)
+	t.summary = &status
 	return status
 }
 
 func firstNames(set map[string]bool) []string {
-	return slices.Sorted(maps.Keys(set))[:min(len(set), endpoints.MaxListedNamespaces)]
+	// The result is shared, so appending to it must copy it.
+	return slices.Clip(slices.Sorted(maps.Keys(set))[:min(len(set), endpoints.MaxListedNamespaces)])
 }

@@ -89,18 +89,27 @@ func (c *Conn) Run(commands ...string) ([]string, error) {
 
 // readResponse reads up to the next prompt, and returns the text before it. The size limit is that of a server table.
 func (c *Conn) readResponse() (string, error) {
-	var response []byte
-	for len(response) < MaxServerTableBytes {
-		// ReadSlice can stop only at a single byte, so stop at each space and test for the whole prompt. ErrBufferFull
-		// only means that the buffer had no space character, and part is still valid.
-		part, err := c.reader.ReadSlice(prompt[len(prompt)-1])
+	var response bytes.Buffer
+	for response.Len() < MaxServerTableBytes {
+		// ErrBufferFull only means that the line is longer than the buffer, and part is still valid.
+		part, err := c.reader.ReadSlice(prompt[0])
 		if err != nil && !errors.Is(err, bufio.ErrBufferFull) {
 			return "", err
 		}
 
-		response = append(response, part...)
-		if text, ended := bytes.CutSuffix(response, []byte(prompt)); ended {
-			return string(text), nil
+		response.Write(part)
+		if err != nil {
+			continue
+		}
+
+		// After every line, at least the rest of the prompt follows.
+		next, err := c.reader.Peek(len(prompt) - 1)
+		if err != nil {
+			return "", err
+		}
+		if string(next) == prompt[1:] {
+			_, err = c.reader.Discard(len(next))
+			return strings.TrimSuffix(response.String(), prompt[:1]), err
 		}
 	}
 	return "", fmt.Errorf("exceeds %d bytes", MaxServerTableBytes)

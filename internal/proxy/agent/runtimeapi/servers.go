@@ -245,7 +245,18 @@ func (c *Client) checkServers(response string, requested sets.Set[string]) error
 	if err != nil {
 		return err
 	}
+	return c.compareServerTable(actual, requested)
+}
 
+// CompareListedServers is CompareServers for a caller that has already listed all of the worker's servers.
+func (c *Client) CompareListedServers(actual map[string][]haproxy.Server) error {
+	if _, err := c.Config(); err != nil || c.servers() == nil {
+		return err
+	}
+	return c.compareServerTable(actual, sets.KeySet(c.servers().servers))
+}
+
+func (c *Client) compareServerTable(actual map[string][]haproxy.Server, requested sets.Set[string]) error {
 	for _, backend := range sets.List(requested.Union(sets.KeySet(actual))) {
 		missing := sets.KeySet(c.servers().servers[backend])
 		for _, got := range actual[backend] {

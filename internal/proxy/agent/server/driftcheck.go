@@ -87,7 +87,11 @@ func (d *driftCheck) steps() []driftStep {
 		},
 		d.listLoadedFiles,
 		func(ctx context.Context, c *runtimeapi.Client) error {
-			return errors.Join(c.CompareServers(ctx), a.auditEndpoints(ctx))
+			actual, err := haproxy.ListServers(ctx, a.haproxy.WorkerSocket, "")
+			if err != nil {
+				return err
+			}
+			return errors.Join(c.CompareListedServers(actual), a.auditServers(ctx, actual))
 		},
 		func(ctx context.Context, c *runtimeapi.Client) error { return c.CompareCRTLists(ctx) },
 	}

@@ -174,7 +174,7 @@ func (a *agent) correctNewWorker(ctx context.Context, loaded haproxy.Observation
 // auditEndpoints compares the worker's streamed servers with the endpoint state. It records a difference as past
 // drift, because the difference is corrected at once.
 func (a *agent) auditEndpoints(ctx context.Context) error {
-	if a.outputOf(a.current) == nil || a.workerStatus() != api.WorkerOwned || a.isStopping() {
+	if !a.hasStreamedServers() {
 		return nil
 	}
 
@@ -183,6 +183,18 @@ func (a *agent) auditEndpoints(ctx context.Context) error {
 	actual, err := haproxy.ListServers(ctx, a.haproxy.WorkerSocket, "")
 	if err != nil {
 		return err
+	}
+	return a.auditServers(ctx, actual)
+}
+
+func (a *agent) hasStreamedServers() bool {
+	return a.outputOf(a.current) != nil && a.workerStatus() == api.WorkerOwned && !a.isStopping()
+}
+
+// auditServers is auditEndpoints for a caller that has already listed the worker's servers.
+func (a *agent) auditServers(ctx context.Context, actual map[string][]haproxy.Server) error {
+	if !a.hasStreamedServers() {
+		return nil
 	}
 
 	detail, err := a.endpoints.Audit(ctx, a.observed.WorkerID(), actual)

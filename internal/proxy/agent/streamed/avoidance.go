@@ -176,7 +176,7 @@ func (u *Updater) observe(ctx context.Context, outcomes []traffic.Outcome) (queu
 // avoidedPods counts the avoided pods by Service. If a Service has several backends, the highest count applies.
 func (w *worker) avoidedPods() map[types.NamespacedName]int {
 	counts := map[types.NamespacedName]int{}
-	for _, b := range w.byName {
+	for b := range w.active {
 		if count := len(b.avoidance.avoided(b.want.Ready)); count > 0 {
 			service := types.NamespacedName{Namespace: b.reference.Namespace, Name: b.reference.Service}
 			counts[service] = max(counts[service], count)

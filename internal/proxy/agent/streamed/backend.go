@@ -89,6 +89,11 @@ func (b *backend) isDue(now time.Time) bool {
 	return b.rejections > 0
 }
 
+// isQuiet reports whether nothing about the backend can become due, or must be reported.
+func (b *backend) isQuiet() bool {
+	return len(b.draining) == 0 && b.rejections == 0 && b.avoidance.len() == 0 && b.want.Omitted == 0
+}
+
 // index holds the backends of an output.
 type index struct {
 	byName      map[string]*backend

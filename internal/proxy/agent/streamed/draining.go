@@ -88,18 +88,17 @@ func (w *worker) deleteRemoved(ctx context.Context, conn *haproxy.Conn, b *backe
 
 // limitDraining marks the oldest draining servers of the namespaces that exceed their fair share of the limit.
 func (w *worker) limitDraining() {
-	var lists [][]*drainingServer
-	var demands []int
-	for _, backends := range w.byNamespace {
-		var list []*drainingServer
-		for _, b := range backends {
-			list = slices.AppendSeq(list, maps.Values(b.draining))
+	byNamespace := map[string][]*drainingServer{}
+	for b := range w.active {
+		for _, s := range b.draining {
+			byNamespace[b.reference.Namespace] = append(byNamespace[b.reference.Namespace], s)
 		}
+	}
 
-		if len(list) > 0 {
-			lists = append(lists, list)
-			demands = append(demands, len(list))
-		}
+	lists := slices.Collect(maps.Values(byNamespace))
+	demands := make([]int, len(lists))
+	for i, list := range lists {
+		demands[i] = len(list)
 	}
 
 	for i, quota := range endpoints.Quotas(demands, w.config.MaxDraining) {

@@ -1,6 +1,7 @@
 package streamed
 
 import (
+	"fmt"
 	"net/netip"
 	"regexp"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/holdfast-project/holdfast/internal/endpoints"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
 )
 
 func backendIn(namespace, name string) *backend {
@@ -35,7 +37,8 @@ func TestLimitDraining_ClosesOldestOfLargestNamespace(t *testing.T) {
 	since := func(second int64) *drainingServer { return &drainingServer{since: time.Unix(second, 0)} }
 	large := &backend{draining: map[string]*drainingServer{"old": since(2), "newer": since(3), "newest": since(4)}}
 	small := &backend{draining: map[string]*drainingServer{"oldest": since(1)}}
-	w := &worker{config: &Config{MaxDraining: 3}, index: index{byNamespace: map[string][]*backend{"a": {large}, "b": {small}}}}
+	small.reference.Namespace = "other"
+	w := &worker{config: &Config{MaxDraining: 3}, active: map[*backend]bool{large: true, small: true}}
 	w.limitDraining()
 	for _, b := range []*backend{large, small} {
 		for name, s := range b.draining {
@@ -115,4 +118,33 @@ func FuzzDerives(f *testing.F) {
 			t.Errorf("accepted %q", filled)
 		}
 	})
+}
+
+func TestWorker_TickVisitsOnlyBackendsWithWork(t *testing.T) {
+	w := newWorker(&Config{}, haproxy.WorkerInfo{})
+	now := time.Now()
+	for i := range 3000 {
+		b := backendIn("a", fmt.Sprint(i))
+		switch i {
+		case 0:
+			b.rejections = 1
+		case 1:
+			b.draining = map[string]*drainingServer{"old": {nextAttempt: now.Add(time.Hour)}}
+		case 2:
+			b.avoidance.until = map[netip.AddrPort]time.Time{{}: now.Add(avoidTime)}
+		case 3:
+			b.want.Omitted = 1
+		}
+		w.markChanged(b)
+	}
+
+	w.queueDue(now)
+	if limited := w.limitedNamespaces(); len(w.active) != 4 || !slices.Equal(limited, []string{"a"}) {
+		t.Errorf("the next tick visits %d backends, and %q are limited, want 4 and a", len(w.active), limited)
+	}
+
+	w.queueDue(now.Add(avoidTime))
+	if len(w.active) != 3 {
+		t.Errorf("after the avoidance, the next tick visits %d backends, want 3", len(w.active))
+	}
 }

@@ -42,6 +42,8 @@ type worker struct {
 	unapplied map[*backend]time.Time
 	// awaited holds the backends for which Updater.Sync waits.
 	awaited map[*backend]bool
+	// active has every backend that is not backend.isQuiet, so that a tick need not visit the others.
+	active map[*backend]bool
 	// drift describes a change by someone else, until Updater.Audit returns it.
 	drift string
 }
@@ -49,7 +51,7 @@ type worker struct {
 func newWorker(config *Config, info haproxy.WorkerInfo) *worker {
 	return &worker{
 		config: config, id: haproxy.WorkerID{PID: info.PID, Start: info.StartTime}, nonce: info.Description,
-		queue: newQueue(), unapplied: map[*backend]time.Time{}, awaited: map[*backend]bool{},
+		queue: newQueue(), unapplied: map[*backend]time.Time{}, awaited: map[*backend]bool{}, active: map[*backend]bool{},
 	}
 }
 
@@ -63,6 +65,7 @@ func (w *worker) start(o *ParsedOutput, answers map[endpoints.Key]endpoints.Answ
 	}
 
 	for name, b := range w.byName {
+		w.active[b] = true
 		b.exists = len(actual[name]) > 0
 		commands, removed := b.commands(actual[name])
 		if len(commands) > 0 {
@@ -81,6 +84,7 @@ func (w *worker) switchTo(o *ParsedOutput, answers map[endpoints.Key]endpoints.A
 	w.output = o
 	w.index = newIndex(o, answers, previous)
 	maps.DeleteFunc(w.unapplied, func(b *backend, _ time.Time) bool { return !w.has(b) })
+	maps.DeleteFunc(w.active, func(b *backend, _ bool) bool { return !w.has(b) })
 	maps.DeleteFunc(w.awaited, func(b *backend, _ bool) bool { return !w.has(b) })
 	for _, backends := range w.byNamespace {
 		w.markChanged(divideLimit(backends)...)
@@ -119,26 +123,32 @@ func (w *worker) hasEndpoints(name string) bool {
 
 // queueDue queues the backends that have a retry due, or a server that was avoided after failures and may be used again.
 func (w *worker) queueDue(now time.Time) {
-	for _, backends := range w.byNamespace {
-		for _, b := range backends {
-			if b.avoidance.expire(now) {
-				w.markChanged(b)
-			}
-			if b.isDue(now) {
-				w.queue.push(b)
-			}
+	stillActive := map[*backend]bool{} // a new map, because iterating takes time in proportion to the largest past size
+	for b := range w.active {
+		if b.avoidance.expire(now) {
+			w.markChanged(b)
+		}
+		if b.isDue(now) {
+			w.queue.push(b)
+		}
+		if !b.isQuiet() {
+			stillActive[b] = true
 		}
 	}
+
+	w.active = stillActive
 }
 
 // limitedNamespaces returns the namespaces that exceed their limit on servers.
 func (w *worker) limitedNamespaces() (limited []string) {
-	for namespace, backends := range w.byNamespace {
-		if slices.ContainsFunc(backends, func(b *backend) bool { return b.want.Omitted > 0 }) {
-			limited = append(limited, namespace)
+	for b := range w.active {
+		if b.want.Omitted > 0 {
+			limited = append(limited, b.reference.Namespace)
 		}
 	}
-	return limited
+
+	slices.Sort(limited)
+	return slices.Compact(limited)
 }
 
 func (w *worker) markChanged(backends ...*backend) {
@@ -146,6 +156,8 @@ func (w *worker) markChanged(backends ...*backend) {
 		if w.unapplied[b].IsZero() {
 			w.unapplied[b] = time.Now()
 		}
+
+		w.active[b] = true
 		w.queue.push(b)
 	}
 }
@@ -153,6 +165,7 @@ func (w *worker) markChanged(backends ...*backend) {
 // reconcile gives a backend one turn: it reads its servers, sends a bounded number of commands, and reads the result
 // back. It queues the backend again if work remains. An error means that the connection has failed.
 func (w *worker) reconcile(ctx context.Context, conn *haproxy.Conn, b *backend) error {
+	w.active[b] = true
 	actual, err := conn.Servers(b.name)
 	switch {
 	// Someone else has deleted the backend. Repeated rejections lead to a reload, which brings it back.
