@@ -313,6 +313,14 @@ func (s *Set) Ingress(name cache.ObjectName) *networkingv1.Ingress {
 	return nil
 }
 
+// IngressVersion returns the resourceVersion of the result of Ingress, or "". It does not convert the object.
+func (s *Set) IngressVersion(name cache.ObjectName) string {
+	if o := s.Cached(networkingv1.SchemeGroupVersion.WithResource("ingresses"), name); o != nil {
+		return o.GetResourceVersion()
+	}
+	return ""
+}
+
 // Excluded returns the cached object with a key if filter does not include it, and otherwise nil.
 func (s *Set) Excluded(key render.ObjectKey, filter *render.ChangeFilter) *unstructured.Unstructured {
 	for _, w := range s.currentWatches() {

@@ -109,6 +109,7 @@ func NewTerm(
 			Template:  template,
 			Events:    r.Events,
 			Cached:    rendering.Inputs.watches.Ingress,
+			Version:   rendering.Inputs.watches.IngressVersion,
 			Get:       r.GetIngress,
 			Patch:     r.PatchIngressStatus,
 			CheckTerm: term.Check,

@@ -39,6 +39,8 @@ const (
 type target struct {
 	rendered *networkingv1.Ingress
 	state    ingressState
+	// correctVersion is the last resourceVersion that needed no write, or "".
+	correctVersion string
 }
 
 // addressWriter keeps status.loadBalancer of each Ingress at its desired value.
@@ -86,6 +88,7 @@ func (w *addressWriter) update(r routes.StatusReport) {
 	}
 
 	addressesChanged := len(r.Addresses) > 0 && (!w.publishing || !reflect.DeepEqual(r.Addresses, w.addresses))
+	wasPublishing := w.publishing
 	w.publishing = len(r.Addresses) > 0
 	if addressesChanged {
 		w.addresses = r.Addresses
@@ -97,20 +100,24 @@ func (w *addressWriter) update(r routes.StatusReport) {
 	}
 
 	for name, t := range targets {
-		if addressesChanged || clusterIPsChanged || t != w.targets[name] {
+		before := w.targets[name]
+		if addressesChanged || clusterIPsChanged || t.rendered != before.rendered || t.state != before.state {
 			w.queue.Add(name)
+		} else if wasPublishing == w.publishing {
+			targets[name] = before
 		}
 	}
 
 	w.targets = targets
 }
 
-// resync queues all Ingresses that are not waiting for a retry.
+// resync queues the Ingresses that have changed since they were correct, and are not waiting for a retry.
 func (w *addressWriter) resync() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for name := range w.targets {
-		if w.queue.NumRequeues(name) == 0 {
+	for name, t := range w.targets {
+		isCorrect := t.correctVersion != "" && t.correctVersion == w.config.Version(name)
+		if !isCorrect && w.queue.NumRequeues(name) == 0 {
 			w.queue.Add(name)
 		}
 	}
@@ -128,18 +135,25 @@ func (w *addressWriter) sync(ctx context.Context, name cache.ObjectName) error {
 	if err != nil {
 		return err
 	}
+
+	synced := target{rendered: t.rendered, state: t.state}
 	if current != nil {
-		if desired, changed := w.desiredAddresses(t, current); changed {
-			if err := w.write(ctx, current, desired); err != nil {
-				return err
-			}
+		desired, changed := w.desiredAddresses(t, current)
+		if !changed {
+			synced.correctVersion = current.ResourceVersion
+		} else if err := w.write(ctx, current, desired); err != nil {
+			return err
 		}
 	}
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if t.state == stateReleased && w.targets[name] == t {
+	switch {
+	case w.targets[name] != t: // update has replaced it
+	case t.state == stateReleased:
 		delete(w.targets, name)
+	default:
+		w.targets[name] = synced
 	}
 	return nil
 }

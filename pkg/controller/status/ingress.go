@@ -30,6 +30,8 @@ type IngressConfig struct {
 	Events   EventRecorder
 	// Cached returns an Ingress from the watch cache, or nil.
 	Cached func(name cache.ObjectName) *networkingv1.Ingress
+	// Version returns the resourceVersion of the result of Cached, or "". It is much cheaper.
+	Version func(name cache.ObjectName) string
 	// Get returns an Ingress from the API server, or nil.
 	Get func(ctx context.Context, name cache.ObjectName) (*networkingv1.Ingress, error)
 	// Patch applies a merge patch to the status of an Ingress.

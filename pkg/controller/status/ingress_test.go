@@ -122,7 +122,7 @@ func withIngressWriter(t *testing.T, test func(t *testing.T, s *fakeIngressAPI))
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		s := &fakeIngressAPI{stored: map[string]*networkingv1.Ingress{}}
-		s.writer = NewIngressWriter(IngressConfig{Template: &v1alpha1.HAProxyTemplateConfig{}, Events: s, Cached: s.cached, Get: s.get, Patch: s.patch, CheckTerm: s.check})
+		s.writer = NewIngressWriter(IngressConfig{Template: &v1alpha1.HAProxyTemplateConfig{}, Events: s, Cached: s.cached, Version: s.version, Get: s.get, Patch: s.patch, CheckTerm: s.check})
 		ctx, stop := context.WithCancel(t.Context())
 		var running sync.WaitGroup
 		running.Go(func() { s.writer.Run(ctx) })
@@ -130,6 +130,13 @@ func withIngressWriter(t *testing.T, test func(t *testing.T, s *fakeIngressAPI))
 		stop()
 		running.Wait()
 	})
+}
+
+func (s *fakeIngressAPI) version(name cache.ObjectName) string {
+	if cached := s.cached(name); cached != nil {
+		return cached.ResourceVersion
+	}
+	return ""
 }
 
 func served(name, uid, version, address string) *networkingv1.Ingress {

@@ -1,0 +1,42 @@
+package controller
+
+import (
+	"fmt"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
+)
+
+// BenchmarkIdleLeader measures, with 3,000 TLS applications, the live heap and the idle minute of a leader that has taken
+// over and deployed four changes. The figures include the fake API server and agent. Run it with -benchtime=1x.
+func BenchmarkIdleLeader(b *testing.B) {
+	s := newLargeScenario(b)
+	s.launch()
+	s.poll(func() bool {
+		return strings.HasPrefix(strings.Join(s.condition(v1alpha1.ConditionRetained), " "), "True")
+	})
+	s.leader.end()
+
+	s.launch()
+	defer s.leader.end()
+	for i := range 4 {
+		loaded := len(s.pod.loaded())
+		s.putYAML("Ingress", "team-7/new", `spec: {ingressClassName: holdfast, rules: [`+rule(fmt.Sprint("new.example", i), "/", "app-70")+`]}`)
+		s.poll(func() bool { return len(s.pod.loaded()) > loaded })
+	}
+
+	time.Sleep(25 * time.Second) // for the checkpoint and its rehearsal
+	b.ReportMetric(liveHeapMiB(), "MiB")
+
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	began, _ := cpuSeconds()
+	time.Sleep(time.Minute)
+	ended, _ := cpuSeconds()
+	runtime.ReadMemStats(&after)
+	b.ReportMetric(ended-began, "cpu-s/min")
+	b.ReportMetric(float64(after.TotalAlloc-before.TotalAlloc)/(1<<20), "MiB/min")
+}
