@@ -240,6 +240,13 @@ func (t *trial) measureIdle(ctx context.Context) (cpuUsage, error) {
 	if err != nil {
 		return idle, err
 	}
+	if t.name == holdfast {
+		volume := found.volumeMiB()
+		if volume == 0 {
+			return idle, errors.New("found no in-memory volume of the proxy")
+		}
+		logf("    in-memory volume: %.1f MiB", volume)
+	}
 	t.record(idleMemory, found.memoryMiB())
 	t.recordParts(idleMemory, func(part string) float64 { return found.byPart()[part].memoryMiB() })
 	t.record(idlePrivateMemory, found.privateMemoryMiB())
