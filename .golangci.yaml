@@ -49,6 +49,7 @@ linters:
           - "**/internal/stored/checkpoint/*.go"
           - "**/internal/stored/fencing/*.go"
           - "**/internal/proxy/agent/api/*.go"
+          - "**/internal/proxy/agent/fence/*.go"
           - "**/internal/endpoints/*.go"
           - "**/internal/endpoints/addresses/*.go"
           - "**/internal/haproxy/syntax/*.go"

@@ -131,8 +131,8 @@ func TestApply_FailureKeepsLastSuccessfulEntry(t *testing.T) {
 // A pod that was unreachable when the term started has the same epoch from another term.
 func TestEpoch_RaisedAboveEqualFloor(t *testing.T) {
 	f := newEnvWithPods(t, "a")
-	f.agent("a").Fence = api.Token{LeaderEpoch: f.epoch}
-	f.agent("a").Term = "another claim"
+	f.agent("a").Fence.Token = api.Token{LeaderEpoch: f.epoch}
+	f.agent("a").Fence.Term = "another claim"
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		d.Deploy(rendered(t, 1, "one"))
 		synctest.Wait()
@@ -149,7 +149,7 @@ func TestEpoch_AnnouncedToAllPodsBeforeUse(t *testing.T) {
 		b := f.agent("b")
 		c := f.agent("c")
 		b.With(func() { b.AnnounceDelay = 2 * time.Second })
-		f.add("d", fleettest.BootstrapState()).Fence = api.Token{LeaderEpoch: 20}
+		f.add("d", fleettest.BootstrapState()).Fence.Token = api.Token{LeaderEpoch: 20}
 		d.Wake()
 		synctest.Wait()
 		d.Deploy(rendered(t, 1, "one"))
@@ -168,8 +168,8 @@ func TestEpoch_AnnouncedToAllPodsBeforeUse(t *testing.T) {
 // reported for an announcement or for an apply.
 func TestEpoch_ExcessiveFloorDoesNotHideValidFloor(t *testing.T) {
 	f := newEnvWithPods(t, "a", "b")
-	f.agent("a").Fence = api.Token{LeaderEpoch: 1 << 40}
-	f.agent("b").Fence = api.Token{LeaderEpoch: 20}
+	f.agent("a").Fence.Token = api.Token{LeaderEpoch: 1 << 40}
+	f.agent("b").Fence.Token = api.Token{LeaderEpoch: 20}
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		d.Deploy(rendered(t, 1, "one"))
 		synctest.Wait()
@@ -180,7 +180,7 @@ func TestEpoch_ExcessiveFloorDoesNotHideValidFloor(t *testing.T) {
 			t.Errorf("pod b is at token %+v, want epoch 21", got)
 		}
 		b := f.agent("b")
-		b.With(func() { b.Fence = api.Token{LeaderEpoch: 30} })
+		b.With(func() { b.Fence.Token = api.Token{LeaderEpoch: 30} })
 		d.Deploy(rendered(t, 2, "two"))
 		advanceTime(5 * initialRetryDelay)
 		if diff := cmp.Diff([]uint64{20, 30}, f.reclaims); diff != "" {
@@ -195,7 +195,7 @@ func TestAnnounce_IgnoresFloorOfWrongPod(t *testing.T) {
 	meant := f.agent("a").pod
 	other := meant
 	other.UID = "another-uid"
-	f.join(other, fleettest.BootstrapState()).Fence = api.Token{LeaderEpoch: 20}
+	f.join(other, fleettest.BootstrapState()).Fence.Token = api.Token{LeaderEpoch: 20}
 	if floors := Announce(t.Context(), f, f, web, []Pod{meant}); len(floors) > 0 {
 		t.Errorf("Announce() = %v, want no floors", floors)
 	}
@@ -236,7 +236,7 @@ func TestPrepare_RejectsInvalidOutput(t *testing.T) {
 // deleted. The later term must raise its epoch.
 func TestEpoch_RaisedIfAnotherTermUsedIt(t *testing.T) {
 	f := newEnvWithPods(t, "a")
-	f.agent("a").Fence = api.Token{LeaderEpoch: f.epoch, RenderSeq: 9}
+	f.agent("a").Fence.Token = api.Token{LeaderEpoch: f.epoch, RenderSeq: 9}
 	inTerm(t, f, func(t *testing.T, d *Fleet) {
 		d.Deploy(rendered(t, 1, "one"))
 		advanceTime(2 * initialRetryDelay)
@@ -286,13 +286,13 @@ func TestEpoch_NotRaisedAboveOwnFloor(t *testing.T) {
 		synctest.Wait()
 		f.with(func() { f.epoch = 8 })
 		a.With(func() {
-			a.Fence = api.Token{LeaderEpoch: 8}
-			a.Term = ownClaim
+			a.Fence.Token = api.Token{LeaderEpoch: 8}
+			a.Fence.Term = ownClaim
 		})
 		advanceTime(5 * time.Second)
 		a.Before = func() {
 			f.with(func() { f.epoch = 9 })
-			a.Fence = api.Token{LeaderEpoch: 9}
+			a.Fence.Token = api.Token{LeaderEpoch: 9}
 		}
 		d.Deploy(rendered(t, 1, "one"))
 		synctest.Wait()

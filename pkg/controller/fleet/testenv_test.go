@@ -252,7 +252,7 @@ func (a *fakeAgent) applyCount() (applies int) {
 }
 
 func (a *fakeAgent) token() (token api.Token) {
-	a.With(func() { token = a.Fence })
+	a.With(func() { token = a.Fence.Token })
 	return token
 }
 

@@ -197,7 +197,7 @@ func TestRecovery_RaisesEpochAbovePodFloor(t *testing.T) {
 					// Let the leader send its epoch to all pods first. Otherwise it would learn their higher epochs in a random order.
 					time.Sleep(time.Millisecond)
 					for i, floor := range tc.floors {
-						pods[i].With(func() { pods[i].Fence = api.Token{LeaderEpoch: max(floor, pods[i].Fence.LeaderEpoch)} })
+						pods[i].With(func() { pods[i].Fence.Token = api.Token{LeaderEpoch: max(floor, pods[i].Fence.Floor())} })
 					}
 				}
 				env.runBlocked(t, func(running *runningFleet) {

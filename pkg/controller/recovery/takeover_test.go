@@ -18,8 +18,8 @@ func (e *testEnv) addForeign(templateName string, o *checkpoint.Output, floor ui
 	state.TemplateUID = "other-uid"
 	state.TemplateName = templateName
 	a := e.add("a", state)
-	a.Fence = api.Token{LeaderEpoch: floor}
-	a.Term = "other-claim"
+	a.Fence.Token = api.Token{LeaderEpoch: floor}
+	a.Fence.Term = "other-claim"
 	a.Applied.Files = map[string][]byte{api.ConfigPath: o.Configuration}
 	for _, artifact := range o.Artifacts {
 		a.Applied.Files[artifact.RuntimePath] = artifact.Content

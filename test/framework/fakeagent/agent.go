@@ -1,8 +1,8 @@
 // Package fakeagent simulates the agent and the HAProxy of a proxy pod in memory, so that tests can
 // run in virtual time. Package agenttest runs the real agent instead.
 //
-// The fake checks what the real agent checks: the target, the epoch, the token, the phase, the
-// baseline and the digests of all files. Every reload succeeds unless the test injects a fault.
+// Like the real agent, the fake admits requests with package fence, and checks the digests of all
+// files. Every reload succeeds unless the test injects a fault.
 package fakeagent
 
 import (
@@ -17,6 +17,7 @@ import (
 	"github.com/holdfast-project/holdfast/internal/endpoints/follower"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/client"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/fence"
 )
 
 // DefaultVersion is the HAProxy version that a new Agent reports.
@@ -52,9 +53,7 @@ type Agent struct {
 	name, uid string
 
 	State *api.State
-	// Fence is the highest token that the pod has seen, and Term the term that sent it.
-	Fence api.Token
-	Term  string
+	Fence fence.Fence
 	// Applied is the output that State describes.
 	Applied Output
 	// CanaryPlan is the plan of the last canary that the pod committed.
@@ -63,9 +62,7 @@ type Agent struct {
 	Behavior
 	Record
 
-	// fencePlan is the plan that was sent with Fence.
-	fencePlan planRef
-	reloaded  time.Time
+	reloaded time.Time
 	// beforeSchedule is restored if the scheduled reload fails.
 	beforeSchedule appliedSet
 	// waiting cancels the requests that are delayed or hang.
@@ -225,7 +222,7 @@ func (a *Agent) ReadLocked(ctx context.Context, target client.Target, opts clien
 	state := *a.State
 	state.Files = maps.Clone(state.Files)
 	state.Verified = state.Verified && opts.Verify
-	state.EpochFloor = a.Fence.LeaderEpoch
+	state.EpochFloor = a.Fence.Floor()
 	if a.follower != nil {
 		state.Endpoints = a.follower.Status()
 	}
@@ -243,49 +240,46 @@ func (a *Agent) AnnounceLocked(ctx context.Context, target client.Target, epoch 
 	if err := a.sleep(ctx, a.AnnounceDelay); err != nil {
 		return api.Floor{}, err
 	}
-	if err := a.checkEpoch(epoch, target.Term); err != nil {
-		return api.Floor{}, err
+	raised, c := a.Fence.Announce(epoch, target.Term)
+	if c != nil {
+		return api.Floor{}, a.conflict(c)
 	}
+
+	a.Fence = raised
 	a.Announced = append(a.Announced, epoch)
-	if epoch > a.Fence.LeaderEpoch {
-		a.Fence = api.Token{LeaderEpoch: epoch}
-		a.Term = target.Term
-		a.fencePlan = planRef{}
-	}
 	return api.Floor{Floor: epoch}, nil
 }
 
 // receive fails a request that does not reach the agent, or that is for another pod or template.
 func (a *Agent) receive(ctx context.Context, target client.Target) error {
-	s := a.State
 	switch {
 	case a.Hang:
 		return a.wait(ctx, nil)
 	case a.Down != nil:
 		return a.Down
 	case target.PodUID != a.uid:
-		return a.conflict(api.ReasonWrongPod)
-	case s.TemplateUID != "" && s.TemplateUID != target.TemplateUID && (s.TemplateName == "" || s.TemplateName != target.TemplateName):
-		return a.conflict(api.ReasonWrongTemplate)
+		return a.conflict(api.NewConflict(api.ReasonWrongPod, "simulated"))
 	}
-	return nil
+	return a.conflict(fence.CheckTemplate(templateOf(target), a.template()))
 }
 
-func (a *Agent) checkEpoch(epoch uint64, term string) error {
-	floor := a.Fence.LeaderEpoch
-	switch {
-	case epoch < floor, epoch == floor && floor > 0 && term != a.Term:
-		return a.conflict(api.ReasonStaleEpoch)
-	case floor > 0 && epoch-floor > api.MaxEpochJump:
-		return a.conflict(api.ReasonEpochJump)
-	}
-	return nil
+func templateOf(target client.Target) fence.Template {
+	return fence.Template{UID: target.TemplateUID, Name: target.TemplateName}
 }
 
-func (a *Agent) conflict(reason api.Reason) error {
+func (a *Agent) template() fence.Template {
+	return fence.Template{UID: a.State.TemplateUID, Name: a.State.TemplateName}
+}
+
+// conflict adds the pod's state to a conflict, and returns it as the client would. It returns nil if c is nil.
+func (a *Agent) conflict(c *api.Conflict) error {
+	if c == nil {
+		return nil
+	}
+
 	s := a.State
 	return &client.ConflictError{Pod: a.name, Conflict: api.Conflict{
-		Reason: reason, Message: "simulated", Plans: s.Plans, AppliedToken: s.AppliedToken, EpochFloor: a.Fence.LeaderEpoch,
+		Reason: c.Reason, Message: c.Message, Plans: s.Plans, AppliedToken: s.AppliedToken, EpochFloor: a.Fence.Floor(),
 		Phase: s.Phase, PodUID: a.uid, TemplateUID: s.TemplateUID, TemplateName: s.TemplateName,
 	}}
 }

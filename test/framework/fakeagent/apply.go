@@ -10,6 +10,7 @@ import (
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/client"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/fence"
 	"github.com/holdfast-project/holdfast/internal/util/bytediff"
 )
 
@@ -22,8 +23,6 @@ const (
 	BeforeCommit CanaryStep = "before commit"
 	AfterCommit  CanaryStep = "after commit"
 )
-
-type planRef struct{ id, proof string }
 
 // appliedSet is everything that the pod stores about an accepted apply.
 type appliedSet struct {
@@ -102,31 +101,19 @@ func (a *Agent) admit(m *api.Manifest, target client.Target) error {
 	s := a.State
 	if a.Conflicts > 0 {
 		a.Conflicts--
-		return a.conflict(api.ReasonPrevMismatch)
+		return a.conflict(api.NewConflict(api.ReasonPrevMismatch, "simulated"))
 	}
-	if s.TemplateUID != "" && s.TemplateUID != target.TemplateUID && m.ExpectedPhase == api.PhaseBootstrap {
-		return a.conflict(api.ReasonWrongTemplate) // A recovery never takes over a pod.
+	if c := fence.CheckTakeover(m, templateOf(target), a.template()); c != nil {
+		return a.conflict(c)
 	}
-	if err := a.checkEpoch(m.Token.LeaderEpoch, target.Term); err != nil {
-		return err
+
+	raised, c := a.Fence.Admit(m, target.Term)
+	if c != nil {
+		return a.conflict(c)
 	}
-	plan := planRef{m.PlanID, m.PlanProof}
-	switch {
-	case m.Token.Before(a.Fence):
-		return a.conflict(api.ReasonStaleEpoch)
-	case m.Token == a.Fence && a.fencePlan.id != "" && a.fencePlan != plan:
-		return a.conflict(api.ReasonTokenReused)
-	}
-	a.Fence = m.Token
-	a.Term = target.Term
-	a.fencePlan = plan
-	switch {
-	case m.ExpectedPhase != "" && m.ExpectedPhase != s.Phase:
-		return a.conflict(api.ReasonPhaseMismatch)
-	case m.ExpectedPrevPlanID != s.AppliedPlanID, m.ExpectedPrevPlanProof != s.AppliedPlanProof, m.ExpectedPrevToken != s.AppliedToken:
-		return a.conflict(api.ReasonPrevMismatch)
-	}
-	return nil
+
+	a.Fence = raised
+	return a.conflict(fence.CheckBaseline(m, s.Phase, api.PlanRef{ID: s.AppliedPlanID, Proof: s.AppliedPlanProof}, s.AppliedToken))
 }
 
 // expandPatch replaces the content of a request with that which its patch yields, for readUpload to verify.
@@ -184,7 +171,7 @@ func (a *Agent) activate(up *upload) (*api.Result, error) {
 	wait := max(a.Schedule, time.Until(a.reloaded.Add(a.ReloadInterval)))
 	if m.Canary != nil && s.ReloadPendingAt != nil && a.pacedRejection(a.Applied) != "" {
 		a.store(a.beforeSchedule) // A canary first runs the scheduled reload.
-		return nil, a.conflict(api.ReasonPrevMismatch)
+		return nil, a.conflict(api.NewConflict(api.ReasonPrevMismatch, "simulated"))
 	}
 	if m.Canary == nil && wait > 0 && a.pacedRejection(up.Output) != "" {
 		return a.scheduleReload(up, wait), nil

@@ -1,5 +1,5 @@
 // Command mutants runs mutation tests against the simulation. Each mutant disables one safety
-// check in the controllers. The command runs the test that the table names for it, or random
+// check in the controllers or in the agent's fence. The command runs the test that the table names for it, or random
 // schedules until the first violation, and fails if a mutant is not detected. -run selects mutants
 // by name.
 //

@@ -40,6 +40,7 @@ const (
 	fleetPackage      = "pkg/controller/fleet"
 	recoveryPackage   = "pkg/controller/recovery"
 
+	agentFence     = "internal/proxy/agent/fence/fence.go"
 	fencingIntent  = "internal/stored/fencing/intent.go"
 	fencingOrigin  = "internal/stored/fencing/origin.go"
 	inputSecret    = "internal/stored/convert/inputsecret.go"
@@ -125,6 +126,11 @@ var mutants = []mutant{
 		"	if MUTANT {\n		return max(l.Epoch, 1), nil\n	}\n	return nextEpoch(l.Epoch)\n"}, {fencingClaim,
 		"	if floor := storedFloor(retained, election, t);",
 		"	if floor := storedFloor(retained, election, t); !MUTANT &&"}}},
+	{"agent accepts an earlier epoch", fromSeed(1), []edit{{agentFence,
+		"	case epoch < floor:\n",
+		"	case epoch < floor && MUTANT:\n	case epoch < floor:\n"}, {agentFence,
+		"	if m.Token.Before(f.Token) {",
+		"	if m.Token.Before(f.Token) && !(MUTANT && m.Token.LeaderEpoch < f.Floor()) {"}}},
 	{"claim below a stored epoch", fromSeed(1), []edit{{fencingClaim,
 		" !t.Standalone && floor >= t.Epoch {",
 		" !t.Standalone && floor >= t.Epoch && !MUTANT {"}}},

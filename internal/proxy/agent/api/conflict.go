@@ -40,6 +40,11 @@ type Conflict struct {
 	TemplateName string `json:"template_name,omitempty"`
 }
 
+// NewConflict returns a conflict without the pod's state, which the agent adds before it responds.
+func NewConflict(reason Reason, format string, args ...any) *Conflict {
+	return &Conflict{Reason: reason, Message: fmt.Sprintf(format, args...)}
+}
+
 func (c *Conflict) Error() string { return string(c.Reason) + ": " + c.Message }
 
 // Missing is the body of a 409 response that asks for files. The client must resend the same

@@ -83,6 +83,15 @@ type Manifest struct {
 	Canary *Canary `json:"canary,omitempty"`
 }
 
+// PlanRef identifies a plan. The ID is a fast hash that can collide; the proof is a SHA-256.
+type PlanRef struct {
+	ID    string `json:"id"`
+	Proof string `json:"proof"`
+}
+
+// PlanRef returns the identity of the manifest's plan.
+func (m *Manifest) PlanRef() PlanRef { return PlanRef{ID: m.PlanID, Proof: m.PlanProof} }
+
 // Announcement is the request body of RouteEpoch. A new leader announces its epoch before it
 // changes any pod.
 type Announcement struct {

@@ -90,7 +90,7 @@ func (s *Set) ReadFile(l Layout, path string) ([]byte, error) {
 // that it originally loaded. Any other worker with the same nonce loaded the set itself.
 type UpdatedWorker struct {
 	haproxy.WorkerID
-	Loaded PlanRef `json:"loaded"`
+	Loaded api.PlanRef `json:"loaded"`
 }
 
 // Is reports whether the observed worker is this worker. It is false for a nil receiver.
@@ -98,14 +98,8 @@ func (m *UpdatedWorker) Is(seen haproxy.Observation) bool {
 	return m != nil && m.WorkerID == seen.WorkerID()
 }
 
-// PlanRef identifies a plan. The ID is a fast hash that can collide; the proof is a SHA-256.
-type PlanRef struct {
-	ID    string `json:"id"`
-	Proof string `json:"proof"`
-}
-
 // Ref returns the identity of the set's plan.
-func (s *Set) Ref() PlanRef { return PlanRef{ID: s.PlanID, Proof: s.PlanProof} }
+func (s *Set) Ref() api.PlanRef { return api.PlanRef{ID: s.PlanID, Proof: s.PlanProof} }
 
 // IsOutput reports whether the set came from a controller, as opposed to the bootstrap
 // configuration.

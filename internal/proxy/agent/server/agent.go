@@ -292,9 +292,9 @@ func (a *agent) phase() api.Phase {
 }
 
 // committedPlan returns the plan of the current set. It is empty unless the pod is configured.
-func (a *agent) committedPlan() filestore.PlanRef {
+func (a *agent) committedPlan() api.PlanRef {
 	if a.phase() != api.PhaseConfigured {
-		return filestore.PlanRef{}
+		return api.PlanRef{}
 	}
 	return a.current.Ref()
 }
@@ -302,7 +302,7 @@ func (a *agent) committedPlan() filestore.PlanRef {
 // appliedPlan returns the last accepted plan, or an empty reference if that is unknown. A
 // scheduled plan counts as applied even if the pod is otherwise disowned, because its reload
 // replaces whatever is running.
-func (a *agent) appliedPlan() filestore.PlanRef {
+func (a *agent) appliedPlan() api.PlanRef {
 	if a.journal.Scheduled != nil {
 		return a.journal.Scheduled.Plan
 	}

@@ -13,6 +13,7 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/fence"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
 )
 
@@ -22,7 +23,7 @@ type upload struct {
 	manifest api.Manifest
 	// manifestHash identifies a retry of the same manifest, in either encoding.
 	manifestHash string
-	template     templateRef
+	template     fence.Template
 	// term is the claim of the sender's leadership term.
 	term    string
 	plan    []byte
@@ -89,40 +90,37 @@ func (a *agent) apply(ctx context.Context, up *upload) (*api.Result, error) {
 func (a *agent) applyLocked(ctx context.Context, up *upload) (*api.Result, error) {
 	m := &up.manifest
 	a.observe(ctx)
-	if conflict := checkTemplate(up.template, a.journal.template()); conflict != nil {
+	if conflict := fence.CheckTemplate(up.template, a.journal.template()); conflict != nil {
+		return nil, conflict
+	}
+	if conflict := fence.CheckTakeover(m, up.template, a.journal.template()); conflict != nil {
 		return nil, conflict
 	}
 
-	// checkTemplate accepts another UID only from a template that was deleted and recreated under the same name.
-	takeover := a.journal.TemplateUID != "" && a.journal.TemplateUID != up.template.uid
-	isRecovery := m.ExpectedPhase == api.PhaseBootstrap
-	if takeover && isRecovery {
-		const format = "this pod belongs to template %s, and a recovery cannot take it over"
-		return nil, newConflict(api.ReasonWrongTemplate, format, a.journal.TemplateUID)
-	}
-	if conflict := checkFence(a.journal, m, up.term); conflict != nil {
+	raised, conflict := a.journal.Fence.Admit(m, up.term)
+	if conflict != nil {
 		return nil, conflict
 	}
 	if a.isRetry(m, up.manifestHash) {
 		return a.journal.LastApply, up.staging.Discard()
 	}
 
-	a.raiseFence(m, up.term)
+	a.raiseFence(raised)
 	j := a.journal
-	if conflict := checkBaseline(m, a.phase(), a.appliedPlan(), j.token()); conflict != nil {
+	if conflict := fence.CheckBaseline(m, a.phase(), a.appliedPlan(), j.token()); conflict != nil {
 		a.cancelFencedReload(ctx)
 		return nil, conflict
 	}
 	if j.TemplateUID == "" {
 		// The pod belongs to no template yet, so it now belongs to the sender's.
-		j.TemplateUID = up.template.uid
-		j.TemplateName = up.template.name
+		j.TemplateUID = up.template.UID
+		j.TemplateName = up.template.Name
 		a.journalDirty = true
 	}
 
 	pending := pendingApply{Token: m.Token, Manifest: up.manifestHash}
-	if takeover {
-		pending.NewTemplateUID = up.template.uid
+	if j.TemplateUID != up.template.UID { // the template was deleted and recreated under the same name
+		pending.NewTemplateUID = up.template.UID
 	}
 	if err := a.awaitEndpoints(ctx, up); err != nil {
 		return nil, err
@@ -133,16 +131,15 @@ func (a *agent) applyLocked(ctx context.Context, up *upload) (*api.Result, error
 	return a.applyOutput(ctx, up, pending)
 }
 
-// raiseFence records the manifest's token as the highest that the pod has seen. It is persisted with the apply's result.
-func (a *agent) raiseFence(m *api.Manifest, term string) {
-	j := a.journal
-	if j.Fence == m.Token && j.FencePlan == planOf(m) {
-		return
+// raiseFence updates the fence in the journal, which is persisted before the response. It reports whether the fence changed.
+func (a *agent) raiseFence(raised fence.Fence) bool {
+	if a.journal.Fence == raised {
+		return false
 	}
-	j.Fence = m.Token
-	j.FencePlan = planOf(m)
-	j.FenceTerm = term
+
+	a.journal.Fence = raised
 	a.journalDirty = true
+	return true
 }
 
 // isRetry reports whether this exact manifest was the last successful apply and is still in
@@ -172,7 +169,7 @@ const (
 
 // chooseMethod returns the cheapest method that can apply a manifest.
 func (a *agent) chooseMethod(ctx context.Context, m *api.Manifest) applyMethod {
-	isSameOutput := m.Mode == api.ModeAuto && a.committedPlan() == planOf(m) && a.current.SameFiles(m.Files)
+	isSameOutput := m.Mode == api.ModeAuto && a.committedPlan() == m.PlanRef() && a.current.SameFiles(m.Files)
 	isFileOnly := m.Mode == api.ModeAuto && !isSameOutput && a.isFileOnlyChange(m.Files)
 
 	// Before leaving the worker as it is, check that it and the files still match the committed set. If they do not,
@@ -341,14 +338,11 @@ func (a *agent) announce(ctx context.Context, epoch uint64, term string) (api.Fl
 	}
 
 	defer a.lock.Release(1)
-	if conflict := checkEpoch(a.journal, epoch, term); conflict != nil {
+	raised, conflict := a.journal.Fence.Announce(epoch, term)
+	if conflict != nil {
 		return api.Floor{}, conflict
 	}
-	if epoch > a.journal.Fence.LeaderEpoch {
-		a.journal.Fence = api.Token{LeaderEpoch: epoch}
-		a.journal.FencePlan = filestore.PlanRef{}
-		a.journal.FenceTerm = term
-		a.journalDirty = true
+	if a.raiseFence(raised) {
 		a.cancelFencedReload(ctx)
 		klog.FromContext(ctx).V(2).Info("Raised the epoch floor", "epoch", epoch)
 	}
@@ -360,5 +354,5 @@ func (a *agent) announce(ctx context.Context, epoch uint64, term string) (api.Fl
 	}
 
 	a.publishState()
-	return api.Floor{Floor: a.journal.Fence.LeaderEpoch}, nil
+	return api.Floor{Floor: a.journal.Fence.Floor()}, nil
 }

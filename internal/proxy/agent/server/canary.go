@@ -13,6 +13,7 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/fence"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
 )
@@ -84,7 +85,7 @@ func (a *agent) applyCanary(ctx context.Context, up *upload, p pendingApply) (*a
 		if a.journal.Scheduled != nil {
 			return nil, errCanaryNotStarted("the scheduled reload cannot run yet")
 		}
-		if conflict := checkBaseline(m, a.phase(), a.appliedPlan(), a.journal.token()); conflict != nil {
+		if conflict := fence.CheckBaseline(m, a.phase(), a.appliedPlan(), a.journal.token()); conflict != nil {
 			return nil, conflict
 		}
 	}

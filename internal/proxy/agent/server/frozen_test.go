@@ -18,7 +18,7 @@ func TestLoadJournal_ReadsEveryRelease(t *testing.T) {
 		if err != nil {
 			t.Fatalf("%s: %v", filepath.Base(release), err)
 		}
-		if j.TemplateName != "edge" || j.Fence.IsZero() || j.AppliedToken.IsZero() || len(j.Good) == 0 {
+		if j.TemplateName != "edge" || j.Fence.Token.IsZero() || j.AppliedToken.IsZero() || len(j.Good) == 0 {
 			t.Errorf("%s: the journal lacks the template, a token or the verified sets: %+v", filepath.Base(release), j)
 		}
 	}

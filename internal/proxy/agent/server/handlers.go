@@ -15,6 +15,7 @@ import (
 	"k8s.io/klog/v2"
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/fence"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/internal/util/bounded"
@@ -79,22 +80,22 @@ func (s *Server) requireTarget(next routeFunc) routeFunc {
 		}
 
 		if requested, actual := r.Header.Get(api.HeaderPodUID), s.agent.config.PodUID; requested != actual {
-			return nil, newConflict(api.ReasonWrongPod, "this pod has UID %s, but the request is for %q", actual, requested)
+			return nil, api.NewConflict(api.ReasonWrongPod, "this pod has UID %s, but the request is for %q", actual, requested)
 		}
 
 		template := requestTemplate(r)
-		if len(template.name) > api.MaxTemplateNameBytes {
+		if len(template.Name) > api.MaxTemplateNameBytes {
 			return nil, badRequest(api.StageRequest, "header %s exceeds %d bytes", api.HeaderTemplateName, api.MaxTemplateNameBytes)
 		}
-		if c := checkTemplate(template, s.agent.published.Load().journal.template()); c != nil {
+		if c := fence.CheckTemplate(template, s.agent.published.Load().journal.template()); c != nil {
 			return nil, c
 		}
 		return next(w, r)
 	}
 }
 
-func requestTemplate(r *http.Request) templateRef {
-	return templateRef{uid: r.Header.Get(api.HeaderTemplateUID), name: r.Header.Get(api.HeaderTemplateName)}
+func requestTemplate(r *http.Request) fence.Template {
+	return fence.Template{UID: r.Header.Get(api.HeaderTemplateUID), Name: r.Header.Get(api.HeaderTemplateName)}
 }
 
 func (s *Server) state(_ http.ResponseWriter, r *http.Request) (any, error) {

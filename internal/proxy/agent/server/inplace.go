@@ -43,9 +43,9 @@ func (a *agent) canUpdateInPlace(m *api.Manifest) bool {
 
 // runningPlan returns the plan that the current worker loaded at its start. The worker must have
 // the status api.WorkerOwned. After an in-place update, the result is older than the committed plan.
-func (a *agent) runningPlan() filestore.PlanRef {
+func (a *agent) runningPlan() api.PlanRef {
 	committed := a.committedPlan()
-	if committed != (filestore.PlanRef{}) && a.current.UpdatedWorker.Is(a.observed) {
+	if committed != (api.PlanRef{}) && a.current.UpdatedWorker.Is(a.observed) {
 		return a.current.UpdatedWorker.Loaded
 	}
 	return committed

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/fence"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
 	"github.com/holdfast-project/holdfast/internal/util/bounded"
@@ -28,14 +29,9 @@ type journal struct {
 	TemplateUID  string `json:"template_uid,omitempty"`
 	TemplateName string `json:"template_name,omitempty"`
 
-	// Fence is the highest token that this pod has seen, including those of rejected applies and
-	// epoch announcements. FencePlan and FenceTerm are the plan and term that came with it. The
-	// fence is separate from AppliedToken so that a pod that never accepted an output remains a
-	// bootstrap pod.
-	Fence        api.Token         `json:"fence"`
-	FencePlan    filestore.PlanRef `json:"fence_plan"`
-	FenceTerm    string            `json:"fence_term,omitempty"`
-	AppliedToken api.Token         `json:"applied_token"`
+	// Fence is separate from AppliedToken so that a pod that never accepted an output remains a bootstrap pod.
+	fence.Fence
+	AppliedToken api.Token `json:"applied_token"`
 	// Generation counts the commits.
 	Generation uint64 `json:"generation"`
 
@@ -91,10 +87,10 @@ type pendingApply struct {
 
 // scheduledApply is an accepted apply whose reload is deferred.
 type scheduledApply struct {
-	Set      string            `json:"set"`
-	Plan     filestore.PlanRef `json:"plan"`
-	Token    api.Token         `json:"token"`
-	Manifest string            `json:"manifest"`
+	Set      string      `json:"set"`
+	Plan     api.PlanRef `json:"plan"`
+	Token    api.Token   `json:"token"`
+	Manifest string      `json:"manifest"`
 	// NewTemplateUID is the same as in pendingApply.
 	NewTemplateUID string `json:"new_template_uid,omitempty"`
 	// Due is the time of the reload. A newer apply replaces the set but keeps this time.
@@ -105,8 +101,8 @@ type scheduledApply struct {
 
 // goodSet is a set that a worker was verified to run.
 type goodSet struct {
-	Set  string            `json:"set"`
-	Plan filestore.PlanRef `json:"plan"`
+	Set  string      `json:"set"`
+	Plan api.PlanRef `json:"plan"`
 }
 
 func decodeJournal(raw []byte) (*journal, error) {
@@ -186,8 +182,8 @@ func (j *journal) slots() map[string]bool {
 	return named
 }
 
-func (j *journal) template() templateRef {
-	return templateRef{uid: j.TemplateUID, name: j.TemplateName}
+func (j *journal) template() fence.Template {
+	return fence.Template{UID: j.TemplateUID, Name: j.TemplateName}
 }
 
 // token returns the token of the last accepted output, even if its reload is still scheduled.

@@ -11,6 +11,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
+	"github.com/holdfast-project/holdfast/internal/proxy/agent/fence"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/filestore"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
 )
@@ -188,11 +189,11 @@ func TestRestart_LostJournalDisownsPod(t *testing.T) {
 func TestInitialize_KeepsFence(t *testing.T) {
 	l := filestore.Layout{Dir: t.TempDir()}
 	d := &filestore.Disk{}
-	must(t, saveJournal(d, l, &journal{Current: filestore.NewSetID("s0"), Fence: api.Token{LeaderEpoch: 3}, FenceTerm: "leader"}))
+	must(t, saveJournal(d, l, &journal{Current: filestore.NewSetID("s0"), Fence: fence.Fence{Token: api.Token{LeaderEpoch: 3}, Term: "leader"}}))
 	must(t, initializeDir(t.Context(), d, l, nil))
 	j, err := loadJournal(l)
 	must(t, err)
-	if c := checkEpoch(j, 3, "leader"); c != nil {
+	if _, c := j.Fence.Announce(3, "leader"); c != nil {
 		t.Errorf("current leader is rejected: %v", c)
 	}
 }

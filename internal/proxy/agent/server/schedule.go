@@ -114,11 +114,11 @@ func (a *agent) runScheduledReload(ctx context.Context, s *scheduledApply) {
 // Once the pod has seen a later epoch, it must not load outputs from earlier ones.
 func (a *agent) cancelFencedReload(ctx context.Context) bool {
 	s := a.journal.Scheduled
-	if s == nil || s.Token.LeaderEpoch >= a.journal.Fence.LeaderEpoch {
+	if s == nil || s.Token.LeaderEpoch >= a.journal.Fence.Floor() {
 		return false
 	}
 	const format = "epoch %d started before the scheduled reload from epoch %d was due"
-	message := fmt.Sprintf(format, a.journal.Fence.LeaderEpoch, s.Token.LeaderEpoch)
+	message := fmt.Sprintf(format, a.journal.Fence.Floor(), s.Token.LeaderEpoch)
 	a.cancelScheduledReload(ctx, &api.ErrorDetail{Stage: api.StageFenced, Message: message})
 	return true
 }

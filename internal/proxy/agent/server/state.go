@@ -43,7 +43,7 @@ func (a *agent) publishState() {
 		Generation:         j.Generation,
 		Plans:              a.plans(),
 		AppliedToken:       j.token(),
-		EpochFloor:         j.Fence.LeaderEpoch,
+		EpochFloor:         j.Fence.Floor(),
 		LastApply:          j.LastApply,
 		LastDrift:          a.lastDrift,
 		LastEviction:       a.lastEviction,

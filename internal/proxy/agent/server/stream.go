@@ -21,7 +21,7 @@ const reauthorizeInterval = 5 * time.Second
 // it need not be the leader.
 func (s *Server) streamEndpoints(w http.ResponseWriter, r *http.Request) {
 	if requested, actual := r.Header.Values(api.HeaderPodUID), s.agent.config.PodUID; !slices.Equal(requested, []string{actual}) {
-		conflict := newConflict(api.ReasonWrongPod, "this pod has UID %s, but the request is for %q", actual, requested)
+		conflict := api.NewConflict(api.ReasonWrongPod, "this pod has UID %s, but the request is for %q", actual, requested)
 		writeJSON(w, http.StatusConflict, conflict)
 		return
 	}

@@ -41,7 +41,7 @@ func (a *agent) receive(form *multipart.Reader, up *upload) error {
 	}
 
 	// Reject fenced requests early. applyLocked repeats the check under the lock.
-	if c := checkFence(&published.journal, &up.manifest, up.term); c != nil {
+	if _, c := published.journal.Fence.Admit(&up.manifest, up.term); c != nil {
 		return c
 	}
 
