@@ -24,6 +24,7 @@ import (
 	clienttesting "k8s.io/client-go/testing"
 	"sigs.k8s.io/yaml"
 
+	"github.com/holdfast-project/holdfast/internal/apiserver/watchloop"
 	"github.com/holdfast-project/holdfast/internal/routes"
 	"github.com/holdfast-project/holdfast/internal/routes/gateway"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
@@ -88,9 +89,16 @@ func (c *gatewayCluster) install(resource string) {
 	c.errs[resource] = nil
 }
 
-// respondWith sets the error of some resources or else of all, ends the watches, and waits for the retries.
+// respondWith calls interrupt, and waits for the retries.
 func (c *gatewayCluster) respondWith(err error, resources ...string) {
+	c.interrupt(err, resources...)
+	time.Sleep(2 * watchBackoff.Max)
+}
+
+// interrupt sets the error of some resources or else of all, and ends the watches. No time passes.
+func (c *gatewayCluster) interrupt(err error, resources ...string) {
 	c.mu.Lock()
+	defer c.mu.Unlock()
 	for resource := range c.errs {
 		if len(resources) == 0 || slices.Contains(resources, resource) {
 			c.errs[resource] = err
@@ -99,8 +107,6 @@ func (c *gatewayCluster) respondWith(err error, resources ...string) {
 	for _, w := range c.watches {
 		w.Stop()
 	}
-	c.mu.Unlock()
-	time.Sleep(2 * watchBackoff.Max)
 }
 
 // put creates or replaces an object, and returns the line that the outcomes would have for it.
@@ -176,6 +182,46 @@ func TestFeed_FollowsGatewayCRDsAndPermissions(t *testing.T) {
 	})
 }
 
+func TestFeed_RestartOfKubeAPIServerDeletesNoView(t *testing.T) {
+	for name, tc := range map[string]struct {
+		err      error
+		duration time.Duration
+	}{
+		"one 404":              {errNoCRD, time.Millisecond},
+		"404 for some seconds": {errNoCRD, 8 * time.Second},
+		"403 for some seconds": {errWithheld, 8 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, "", func(w *world) {
+				w.put("Gateway", "public", "gatewayClassName: edge")
+				w.put("HTTPRoute", "new", "parentRefs: [{name: public}]")
+				w.observe("edge", w.storeWithHeader(withGateways+w.put("HTTPRoute", "pay", ""), "1"))
+				w.crds.respondWith(nil)
+				before := []string{"httproute:new edge Pending Unknown Progressing False", "httproute:pay edge Served None True"}
+				w.expectRoutes(before...)
+
+				watcher, err := w.cache.Watch(w.Context(), "web", &internalversion.ListOptions{}, w.Check)
+				w.must(err)
+				defer watcher.Stop()
+				go func() {
+					for event := range watcher.ResultChan() {
+						if event.Type == watch.Deleted {
+							w.Error("a view was deleted")
+						}
+					}
+				}()
+
+				w.crds.interrupt(tc.err)
+				time.Sleep(tc.duration)
+				w.expectRoutes("httproute:new edge Pending Unknown Progressing Unknown", "httproute:pay edge Served None Unknown")
+
+				w.crds.respondWith(nil)
+				w.expectRoutes(before...)
+			})
+		})
+	}
+}
+
 func TestFeed_OnlyAMissingCRDCountsAsEmpty(t *testing.T) {
 	run(t, "", func(w *world) {
 		w.observe("edge", w.storeWithHeader(withGateways+w.put("HTTPRoute", "pay", ""), "1"))
@@ -230,7 +276,7 @@ func TestFeed_NoticesNewCRDAtOnce(t *testing.T) {
 func TestFeed_HangingListOfRoutesHidesNoIngress(t *testing.T) {
 	run(t, "", func(w *world) {
 		w.observe("edge", w.storeWithHeader(strings.TrimSpace(withGateways), "1", w.apply("web/pay", "edge", "")))
-		w.sources[model.KindHTTPRoute].fail(errNotListed)
+		w.sources[model.KindHTTPRoute].fail(watchloop.Failure{Err: errNotListed})
 		if w.Check() == nil {
 			w.Error("the views are served without waiting for the initial list")
 		}

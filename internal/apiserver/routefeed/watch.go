@@ -8,7 +8,6 @@ import (
 	"time"
 
 	networkingv1 "k8s.io/api/networking/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -19,6 +18,7 @@ import (
 	"k8s.io/klog/v2"
 	"k8s.io/utils/ptr"
 
+	"github.com/holdfast-project/holdfast/internal/apiserver/watchloop"
 	"github.com/holdfast-project/holdfast/internal/routes/gateway"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/parse"
@@ -135,36 +135,33 @@ type listWatcher[L runtime.Object] interface {
 // runWatch fills w until ctx is done. It logs only the first of consecutive failures, because they never end
 // if the administrator has chosen not to grant the permission.
 func runWatch[L runtime.Object](ctx context.Context, w *watchStore, client listWatcher[L]) {
-	lw := cache.ToListWatcherWithWatchListSemantics(&cache.ListWatch{
-		ListWithContextFunc: func(ctx context.Context, opts metav1.ListOptions) (runtime.Object, error) {
-			return client.List(ctx, opts)
-		},
-		WatchFuncWithContext: client.Watch,
-	}, w.feed.client)
-	reflector := cache.NewReflectorWithOptions(lw, nil, w, cache.ReflectorOptions{Name: "routefeed", TypeDescription: w.resource})
+	list := func(ctx context.Context, opts metav1.ListOptions) (runtime.Object, error) {
+		return client.List(ctx, opts)
+	}
+	loop := watchloop.Loop{Kind: w.resource, List: list, Watch: client.Watch, Client: w.feed.client, Store: w}
 	var isLogged bool
-	for failures := 1; ctx.Err() == nil; failures++ {
-		err := reflector.ListAndWatchWithContext(ctx)
-		switch {
-		case err == nil || ctx.Err() != nil:
-			failures = 1
-		case w.ofGatewayAPI && apierrors.IsNotFound(err):
+	for failure := range loop.Failures(ctx) {
+		delay := watchBackoff.Delay(failure.Count)
+		if failure.Cause == watchloop.Absent {
+			delay = max(delay, watchloop.AbsentRetry)
+		}
+
+		isRefused := w.ofGatewayAPI && failure.Cause != watchloop.Other && !failure.MayBeTransient
+		if isRefused && failure.Cause == watchloop.Absent {
 			w.markAbsent()
-		default:
-			if w.fail(err) {
-				failures = 1
+		} else {
+			if isFirst := w.fail(failure); isFirst {
 				isLogged = false
 			}
 
-			isUnneeded := w.ofGatewayAPI && apierrors.IsForbidden(err) && !w.feed.servesGateways()
+			isUnneeded := isRefused && !w.feed.servesGateways()
 			if !isLogged && !isUnneeded {
-				klog.FromContext(ctx).Info("Watch for ServedRoutes failed, will retry", "resource", w.resource, "err", err)
+				klog.FromContext(ctx).Info("Watch for ServedRoutes failed, will retry", "resource", w.resource, "err", failure.Err)
 				isLogged = true
 			}
 		}
 
-		isRefused := w.ofGatewayAPI && (apierrors.IsNotFound(err) || apierrors.IsForbidden(err))
-		w.awaitRetry(ctx, watchBackoff.Delay(failures), isRefused)
+		w.awaitRetry(ctx, delay, isRefused)
 	}
 }
 
@@ -211,13 +208,13 @@ func (w *watchStore) retryIfAbsent() {
 }
 
 // fail marks the objects as outdated. It returns true for the first of consecutive failures.
-func (w *watchStore) fail(err error) bool {
+func (w *watchStore) fail(failure watchloop.Failure) bool {
 	w.feed.mu.Lock()
 	defer w.feed.mu.Unlock()
 	first := w.err == nil || errors.Is(w.err, errNotListed)
-	w.err = err
+	w.err = failure.Err
 	w.isAbsent = false
-	if apierrors.IsForbidden(err) {
+	if failure.Cause == watchloop.Forbidden && !failure.MayBeTransient {
 		w.objects = nil
 	}
 	w.feed.syncAll()

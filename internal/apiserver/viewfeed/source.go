@@ -6,7 +6,6 @@ import (
 	"sync"
 	"time"
 
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
@@ -14,6 +13,7 @@ import (
 	"k8s.io/client-go/tools/cache"
 	"k8s.io/klog/v2"
 
+	"github.com/holdfast-project/holdfast/internal/apiserver/watchloop"
 	"github.com/holdfast-project/holdfast/internal/util/backoff"
 	"github.com/holdfast-project/holdfast/internal/util/wakeup"
 	"github.com/holdfast-project/holdfast/internal/util/watcherrors"
@@ -22,7 +22,7 @@ import (
 
 const (
 	// absentRetry is how often to check whether a missing CRD has been installed.
-	absentRetry = 5 * time.Second
+	absentRetry = watchloop.AbsentRetry
 	// failedRetry is the first retry delay after any other error.
 	failedRetry = time.Second
 	// maxRetry is the longest delay for a forbidden or absent kind. Watches are renewed about as
@@ -30,17 +30,12 @@ const (
 	maxRetry = 5 * time.Minute
 	// minWakeupDelay is the part of a delay that retryForbidden cannot skip.
 	minWakeupDelay = 5 * time.Second
-	// splitThreshold is the number of consecutive Forbidden responses after which a cluster-wide
-	// source that has worked is replaced by one per namespace. A restarting kube-apiserver may briefly deny requests.
-	splitThreshold = 5
-	// absentThreshold is the number of consecutive NotFound responses after which the objects of a
-	// previously installed kind are removed. A restarting kube-apiserver may briefly not serve all
-	// CRDs.
-	absentThreshold = 3
 )
 
 var (
-	failedBackoff    = backoff.Exponential{Initial: failedRetry, Max: 5 * time.Second}
+	failedBackoff = backoff.Exponential{Initial: failedRetry, Max: 5 * time.Second}
+	// relistBackoff is for attempts that may have read every object before they failed.
+	relistBackoff    = backoff.Exponential{Initial: failedRetry, Max: 30 * time.Second}
 	forbiddenBackoff = backoff.Exponential{Initial: failedRetry, Max: maxRetry}
 )
 
@@ -93,57 +88,34 @@ func (s *source) String() string {
 	return s.Kind + " in namespace " + s.namespace
 }
 
-// run streams objects until ctx is done. It probes the kind with a list request before it starts a
-// reflector. A kind that is not installed or is forbidden is logged once and then retried with a
-// backoff, whereas a reflector would log an error on every retry.
-//
-// The error that ends an attempt decides what happens before the next one:
-//   - NotFound: the CRD is not installed, so the objects are removed (see absentThreshold).
-//   - Forbidden: a cluster-wide source is replaced by one per namespace, if possible (see splitThreshold). Any other
+// run streams objects until ctx is done. The cause of a failure decides what happens before the next attempt:
+//   - Absent: the objects are removed.
+//   - Forbidden: a cluster-wide source is replaced by one per namespace, if possible. Any other
 //     source becomes forbidden if it may not even list.
 //   - Any other error: the objects are kept, and the source counts as failing.
 func (s *source) run(ctx context.Context) {
 	logger := klog.FromContext(ctx).WithValues("kind", s.Kind, "namespace", s.namespace)
 	ctx = klog.NewContext(ctx, logger)
 
-	// The numbers of errors since the last successful watch.
-	var missing, denied, failed int
-
-	// Until the first successful watch, a single NotFound or Forbidden response is conclusive.
-	hasWatched := false
-	for ctx.Err() == nil {
-		_, err := s.feed.config.Client.List(ctx, s.Kind, s.namespace, s.AddSelectors(s.namespace, metav1.ListOptions{Limit: 1}))
-		listed := err == nil
-		if listed {
-			var watched bool
-			watched, err = s.runReflector(ctx)
-			if watched {
-				hasWatched = true
-				missing = 0
-				denied = 0
-				failed = 0
-			}
+	loop := watchloop.Loop{Kind: s.Kind, Example: s.Example, List: s.list, Watch: s.watch, Store: s}
+	for failure := range loop.Failures(ctx) {
+		if failure.Listed {
+			s.feed.markFailing(s)
 		}
 
 		var delay time.Duration
-		switch {
-		case ctx.Err() != nil:
-			return
-		case isAbsent(err):
-			missing++
-			delay = s.absentBackoff().Delay(missing)
-			mayBeTransient := hasWatched && missing < absentThreshold
-			if mayBeTransient {
+		switch failure.Cause {
+		case watchloop.Absent:
+			delay = s.absentBackoff().Delay(failure.Count)
+			if failure.MayBeTransient {
 				s.feed.markFailing(s)
 			} else if s.feed.replace(s, nil, stateAbsent) {
 				logger.Info("CRD is not installed, continuing without it")
 			}
-		case apierrors.IsForbidden(err):
-			denied++
-			delay = forbiddenBackoff.Delay(denied)
+		case watchloop.Forbidden:
+			delay = forbiddenBackoff.Delay(failure.Count)
 			canSplit := s.feed.canSplit(s)
-			mayBeTransient := hasWatched && denied < splitThreshold
-			if canSplit && !mayBeTransient {
+			if canSplit && !failure.MayBeTransient {
 				logger.Info("No cluster-wide permission, watching each namespace separately")
 				s.feed.split(s)
 				return
@@ -151,18 +123,22 @@ func (s *source) run(ctx context.Context) {
 			if s.required {
 				s.feed.markFailing(s)
 			}
-			if !canSplit && !listed && s.feed.replace(s, nil, stateForbidden) {
-				logger.Info("No permission to list stored objects", "err", err)
+			if !canSplit && !failure.Listed && s.feed.replace(s, nil, stateForbidden) {
+				logger.Info("No permission to list stored objects", "err", failure.Err)
 			}
-		default:
-			failed++
-			delay = failedBackoff.Delay(failed)
-			s.feed.markFailing(s)
-			logger.V(2).Info("Listing stored objects failed, will retry", "err", err)
+		case watchloop.Other:
+			if failure.Listed {
+				delay = relistBackoff.Delay(failure.Count)
+				logger.Error(failure.Err, "Watching stored objects failed, will retry")
+			} else {
+				delay = failedBackoff.Delay(failure.Count)
+				s.feed.markFailing(s)
+				logger.V(2).Info("Listing stored objects failed, will retry", "err", failure.Err)
+			}
 		}
 
 		if woken := s.wait(ctx, delay); woken {
-			denied = 0 // reset the backoff: a user has seen the error, and may be about to grant the permission
+			loop.ResetCount(watchloop.Forbidden) // a user has seen the error, and may be about to grant the permission
 		}
 	}
 }
@@ -197,55 +173,28 @@ func (s *source) wait(ctx context.Context, delay time.Duration) (woken bool) {
 	}
 }
 
-// isAbsent reports whether err means that a kind is not installed. Listing an installed kind never
-// returns 404.
-func isAbsent(err error) bool {
-	return apierrors.IsNotFound(err) || meta.IsNoMatchError(err)
+func (s *source) list(ctx context.Context, opts metav1.ListOptions) (runtime.Object, error) {
+	return s.feed.config.Client.List(ctx, s.Kind, s.namespace, s.AddSelectors(s.namespace, opts))
 }
 
-// runReflector runs a reflector until ctx is done or the kind becomes absent or forbidden. The
-// source counts as healthy only once a watch is established, because lists can succeed while
+// watch opens a watch. The source counts as healthy only while one is established, because lists can succeed while
 // watches fail.
-//
-// It returns whether a watch was established, and the error that stopped the reflector. An open
-// watch keeps delivering events after its permission is revoked, so the views stay current until
-// the reflector renews it.
-func (s *source) runReflector(ctx context.Context) (watched bool, err error) {
-	ctx, stop := context.WithCancelCause(ctx)
-	defer stop(nil)
-	handleError := func(err error) {
-		if err != nil && ctx.Err() == nil {
+func (s *source) watch(ctx context.Context, opts metav1.ListOptions) (watch.Interface, error) {
+	handleError := func(error) {
+		if ctx.Err() == nil {
 			s.feed.markFailing(s)
 		}
-		if isAbsent(err) || apierrors.IsForbidden(err) {
-			stop(err)
-		}
 	}
-	lw := &cache.ListWatch{
-		ListWithContextFunc: func(ctx context.Context, opts metav1.ListOptions) (runtime.Object, error) {
-			list, err := s.feed.config.Client.List(ctx, s.Kind, s.namespace, s.AddSelectors(s.namespace, opts))
-			handleError(err)
-			return list, err
-		},
-		WatchFuncWithContext: func(ctx context.Context, opts metav1.ListOptions) (watch.Interface, error) {
-			w, err := s.feed.config.Client.Watch(ctx, s.Kind, s.namespace, s.AddSelectors(s.namespace, opts))
-			handleError(err)
-			if err != nil {
-				return nil, err
-			}
+	w, err := s.feed.config.Client.Watch(ctx, s.Kind, s.namespace, s.AddSelectors(s.namespace, opts))
+	if err != nil {
+		handleError(err)
+		return nil, err
+	}
 
-			s.feed.mu.Lock()
-			defer s.feed.mu.Unlock()
-			s.feed.markHealthy(s)
-			watched = true
-			return watcherrors.Observe(w, handleError), nil
-		},
-	}
-	logger := klog.FromContext(ctx)
-	cache.NewReflectorWithOptions(lw, s.Example, s, cache.ReflectorOptions{
-		Name: "viewfeed", TypeDescription: s.Kind, Logger: &logger,
-	}).RunWithContext(ctx)
-	return watched, context.Cause(ctx)
+	s.feed.mu.Lock()
+	defer s.feed.mu.Unlock()
+	s.feed.markHealthy(s)
+	return watcherrors.Observe(w, handleError), nil
 }
 
 // read reduces an object of the stream with ingest. Objects outside the served namespaces are not decoded.
