@@ -12,6 +12,12 @@ const (
 	betaPrefix  = "service.beta.kubernetes.io/"
 	awsInternal = betaPrefix + "aws-load-balancer-internal: 'true'"
 	officeRange = "loadBalancerSourceRanges: [192.0.2.0/24]"
+	dualStack   = "ipFamilyPolicy: RequireDualStack, ipFamilies: [IPv6, IPv4]"
+
+	toolAnnotations = "meta.helm.sh/release-name: a, kubectl.kubernetes.io/last-applied-configuration: proxy-protocol, argocd.argoproj.io/tracking-id: a, " +
+		"kustomize.toolkit.fluxcd.io/prune: disabled, prometheus.io/scrape: 'true', external-dns.alpha.kubernetes.io/hostname: a.example"
+	defaultFields = "clusterIP: 192.0.2.9, ipFamilies: [IPv4], ipFamilyPolicy: SingleStack, sessionAffinity: None, externalTrafficPolicy: Cluster, " +
+		"internalTrafficPolicy: Cluster, allocateLoadBalancerNodePorts: true, ports: [{port: 80, nodePort: 30080}, {port: 443, nodePort: 30443}]"
 )
 
 // nginxBalancer returns a Service for the pods of ingress-nginx.
@@ -93,13 +99,22 @@ func TestPreview_ComparesExposure(t *testing.T) {
 		objects, service, want string
 		exit                   int
 	}{
-		"public":            {objects: publishing + nginxBalancer("lb", betaPrefix+"aws-load-balancer-type: nlb", "")},
-		"public scheme":     {objects: publishing + nginxBalancer("lb", betaPrefix+"aws-load-balancer-scheme: internet-facing", "loadBalancerClass: service.k8s.aws/nlb")},
-		"not internal":      {objects: publishing + nginxBalancer("lb", betaPrefix+"azure-load-balancer-internal: 'false'", "")},
-		"all addresses":     {objects: publishing + nginxBalancer("lb", "", "loadBalancerSourceRanges: [0.0.0.0/0]")},
-		"DNS name":          {objects: publishing + nginxBalancer("lb", "external-dns.alpha.kubernetes.io/internal-hostname: a.example", "")},
-		"status of Google":  {objects: publishing + nginxBalancer("lb", "service.kubernetes.io/firewall-rule: k8s2-a", "")},
-		"second Service":    {objects: publishing + nginxBalancer("lb", "", "") + nginxBalancer("second", awsInternal, "")},
+		"public":                 {objects: publishing + nginxBalancer("lb", betaPrefix+"aws-load-balancer-type: nlb", ""), exit: 1, want: "LoadBalancer: "},
+		"public scheme":          {objects: publishing + nginxBalancer("lb", betaPrefix+"aws-load-balancer-scheme: internet-facing", "loadBalancerClass: service.k8s.aws/nlb"), exit: 1, want: "LoadBalancer: "},
+		"not internal":           {objects: publishing + nginxBalancer("lb", betaPrefix+"azure-load-balancer-internal: 'false'", ""), exit: 1, want: "LoadBalancer: "},
+		"all addresses":          {objects: publishing + nginxBalancer("lb", "", "loadBalancerSourceRanges: [0.0.0.0/0]")},
+		"DNS name":               {objects: publishing + nginxBalancer("lb", "external-dns.alpha.kubernetes.io/internal-hostname: a.example", "")},
+		"status of Google":       {objects: publishing + nginxBalancer("lb", "service.kubernetes.io/firewall-rule: k8s2-a", ""), exit: 1, want: "LoadBalancer: "},
+		"second Service":         {objects: publishing + nginxBalancer("lb", "", "") + nginxBalancer("second", awsInternal, ""), exit: 1, want: "a fleet of its own"},
+		"second, public Service": {objects: publishing + office + nginxBalancer("second", "", ""), service: officeRange, exit: 1, want: "[service/old/second]"},
+		"metrics Service":        {objects: publishing + nginxBalancer("lb", "", "") + strings.Replace(nginxBalancer("metrics", "a: b", ""), "LoadBalancer", "ClusterIP", 1)},
+		"defaults and tools":     {objects: publishing + nginxBalancer("lb", toolAnnotations, defaultFields)},
+		"chart's default policy": {objects: publishing + nginxBalancer("lb", "", "externalTrafficPolicy: Local"), service: "type: LoadBalancer"},
+		"only one family":        {objects: publishing + nginxBalancer("lb", "", dualStack), service: "ipFamilies: [IPv6]", exit: 1, want: "sets ipFamilies"},
+		"port of a TCP service": {
+			objects: labeled("--tcp-services-configmap=old/ingress-nginx-controller") + nginxConfigMap("'22': 'a/git:22'") + nginxBalancer("lb", "", "ports: [{port: 22}]"),
+			exit:    1, want: "Differences for the whole fleet: 1 ",
+		},
 		"nothing published": {objects: labeled("") + internal, exit: 1},
 		"other pods":        {objects: nginxController("") + internal, want: "its Service was not found"},
 		"other namespace":   {objects: labeled("") + strings.Replace(internal, "namespace: old", "namespace: a", 1)},
@@ -107,7 +122,7 @@ func TestPreview_ComparesExposure(t *testing.T) {
 		"same ranges":       {objects: publishing + office, service: officeRange},
 		"wider ranges":      {objects: publishing + office, service: "loadBalancerSourceRanges: [192.0.2.0/24, 0.0.0.0/1]", exit: 1},
 		"overridden ranges": {
-			objects: publishing + office, exit: 1, want: "differs in loadBalancerSourceRanges",
+			objects: publishing + office, exit: 1, want: "differ in loadBalancerSourceRanges",
 			service: "loadBalancerSourceRanges: [0.0.0.0/1], annotations: {" + betaPrefix + "load-balancer-source-ranges: 192.0.2.0/24}",
 		},
 		"unrelated annotation": {objects: publishing + internal, service: "annotations: {a: b, " + awsInternal + "}"},
@@ -138,7 +153,7 @@ func TestPreview_ValuesKeepClientAddressesButNotIdentityOfLoadBalancer(t *testin
 	_, values := previewWithValues(t, nginxController("--publish-service=old/lb")+service, "", "-o", "values")
 
 	clitest.WantText(t, values, "externalTrafficPolicy: Local", "type: LoadBalancer", "admits all clients")
-	if strings.Contains(values, "old") || strings.Contains(values, "192.0.2.1") {
+	if _, settings, _ := strings.Cut(values, "\nproxy:"); strings.Contains(settings, "old") || strings.Contains(values, "192.0.2.1") {
 		t.Errorf("the values would take over a name or an address:\n%s", values)
 	}
 }
@@ -151,5 +166,95 @@ func TestPreview_ValuesAskForPeersOfProxyProtocol(t *testing.T) {
 		if asks := strings.Contains(values, "networkPolicy.trafficFrom"); asks != want || strings.Contains(values, "trafficFrom:") {
 			t.Errorf("use-proxy-protocol is %s: want a request for trafficFrom: %t, and no value:\n%s", setting, want, values)
 		}
+	}
+}
+
+func TestPreview_ValuesAdmitTrustedPeersOfProxyProtocol(t *testing.T) {
+	for networks, want := range map[string][]string{
+		"10.0.0.1/24, 2001:db8::1": {"trafficFrom:", "cidr: 10.0.0.0/24", "cidr: 2001:db8::1/128"},
+		"10.0.0.0/24, 0.0.0.0/0":   {"# Required: "},
+		"10.0.0.0/24, nonsense":    {"# Required: "},
+	} {
+		_, values := previewWithValues(t, nginxConfigMap("use-proxy-protocol: 'true', proxy-real-ip-cidr: '"+networks+"'"), "", "-o", "values")
+
+		clitest.WantText(t, values, want...)
+	}
+}
+
+func TestPreview_ValuesCarrySettingsOfLoadBalancer(t *testing.T) {
+	proxied := nginxConfigMap("use-proxy-protocol: 'true'")
+	balancer := func(annotations, spec string) string { return nginxBalancer("lb", annotations, spec) }
+
+	for name, tc := range map[string]struct{ objects, setting, carried string }{
+		"AWS":             {proxied + balancer(betaPrefix+"aws-load-balancer-proxy-protocol: '*'", ""), "aws-load-balancer-proxy-protocol", "proxy-protocol: '*'"},
+		"AWS attributes":  {proxied + balancer(betaPrefix+"aws-load-balancer-target-group-attributes: proxy_protocol_v2.enabled=true", ""), "attributes", "v2.enabled=true"},
+		"Hetzner":         {proxied + balancer("load-balancer.hetzner.cloud/uses-proxyprotocol: 'true'", ""), "uses-proxyprotocol", "uses-proxyprotocol:"},
+		"IBM":             {proxied + balancer("service.kubernetes.io/ibm-load-balancer-cloud-provider-enable-features: proxy-protocol", ""), "features", "features:"},
+		"Oracle":          {proxied + balancer("oci-network-load-balancer.oraclecloud.com/is-ppv2-enabled: 'true'", ""), "is-ppv2-enabled", "ppv2-enabled:"},
+		"no ConfigMap":    {balancer("loadbalancer.openstack.org/proxy-protocol: 'true'", ""), "proxy-protocol", "proxyProtocol: true"},
+		"PROXY is off":    {balancer("loadbalancer.openstack.org/proxy-protocol: 'false'", ""), "proxy-protocol", "ingress: {}"},
+		"both families":   {balancer("", dualStack), "ipFamilies", "- IPv6\n    - IPv4\n    ipFamilyPolicy: RequireDualStack"},
+		"only the policy": {balancer("", "ipFamilyPolicy: PreferDualStack"), "ipFamilies", "ipFamilyPolicy: PreferDualStack"},
+		"only IPv6":       {balancer("", "ipFamilies: [IPv6]"), "ipFamilies", "- IPv6"},
+		"second Service":  {balancer("", "") + nginxBalancer("v6", "", "ipFamilies: [IPv6]"), "ipFamilies", "ipFamilyPolicy: PreferDualStack"},
+		"local traffic":   {balancer("", "externalTrafficPolicy: Local"), "externalTrafficPolicy", "externalTrafficPolicy: Local"},
+		"default policy":  {balancer("", "loadBalancerClass: a.example/b"), "loadBalancerClass", "externalTrafficPolicy: Cluster"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			exit, out := previewWithValues(t, tc.objects, "spec: {ingress: {listeners: {proxyProtocol: true}}}")
+			if exit != 1 || !strings.Contains(out, tc.setting+"]") {
+				t.Errorf("exit code = %d, want 1 and a finding for %s:\n%s", exit, tc.setting, out)
+			}
+
+			_, values := previewWithValues(t, tc.objects, "", "-o", "values")
+			clitest.WantText(t, values, tc.carried, "type: LoadBalancer")
+
+			if exit, out := previewWithValues(t, tc.objects, values); exit != 0 {
+				t.Errorf("exit code = %d with the printed values:\n%s%s", exit, values, out)
+			}
+		})
+	}
+}
+
+func TestPreview_FailsUntilOtherSettingsOfLoadBalancerAreCopiedOrAccepted(t *testing.T) {
+	for setting, tc := range map[string]struct{ annotations, spec, copied string }{
+		"loadBalancerIP":                {spec: "loadBalancerIP: 10.0.0.5", copied: "loadBalancerIP: 10.0.0.5"},
+		"externalIPs":                   {spec: "externalIPs: [10.0.0.5]", copied: "externalIPs: [10.0.0.5]"},
+		"ports/8080":                    {spec: "ports: [{port: 8080}]", copied: "ports: {http: 8080}"},
+		"sessionAffinity":               {spec: "sessionAffinity: ClientIP"},
+		"internalTrafficPolicy":         {spec: "internalTrafficPolicy: Local"},
+		"allocateLoadBalancerNodePorts": {spec: "allocateLoadBalancerNodePorts: false"},
+		"publishNotReadyAddresses":      {spec: "publishNotReadyAddresses: true"},
+		"trafficDistribution":           {spec: "trafficDistribution: PreferClose"},
+		"kubernetes.io/elb.id":          {annotations: "kubernetes.io/elb.id: hunter2"},
+		"kubernetes.io/elb.autocreate":  {annotations: `kubernetes.io/elb.autocreate: '{"type":"inner","name":"hunter2"}'`},
+		"a.example/internal-ip":         {annotations: "a.example/internal-ip: 10.0.0.5"},
+		"a.example/balancer-name":       {annotations: "a.example/balancer-name: hunter2-proxy-protocol"},
+		"a.example/empty":               {annotations: "a.example/empty: ''"},
+		"nothelm.sh/unknown":            {annotations: "nothelm.sh/unknown: hunter2"},
+	} {
+		t.Run(setting, func(t *testing.T) {
+			objects := nginxBalancer("lb", tc.annotations, tc.spec)
+			_, values := previewWithValues(t, objects, "", "-o", "values")
+			clitest.WantText(t, values, "# Differs: the Service old/lb sets "+setting)
+			if strings.Contains(values, "hunter2") || strings.Contains(values, "10.0.0.5") || strings.Contains(values, "type: LoadBalancer") {
+				t.Errorf("the values would take over a name or an address, or create a public load balancer:\n%s", values)
+			}
+
+			name := "service/old/lb:" + setting
+			if exit, out := previewWithValues(t, objects, values, "--accept", "service/old/lb,GlobalSetting"); exit != 1 || !strings.Contains(out, "["+name+"]") {
+				t.Errorf("exit code = %d with the printed values, want 1 and the name %s:\n%s", exit, name, out)
+			}
+			if exit, out := previewWithValues(t, objects, values, "--accept", name); exit != 0 {
+				t.Errorf("exit code = %d after accepting:\n%s", exit, out)
+			}
+
+			if tc.annotations != "" {
+				tc.copied = "annotations: {" + tc.annotations + "}"
+			}
+			if exit, out := previewWithValues(t, objects, "proxy: {service: {"+tc.copied+"}}"); exit != 0 && tc.copied != "" {
+				t.Errorf("exit code = %d after copying:\n%s", exit, out)
+			}
+		})
 	}
 }

@@ -3,6 +3,7 @@ package preview
 import (
 	"fmt"
 	"maps"
+	"net/netip"
 	"slices"
 	"strings"
 
@@ -112,7 +113,10 @@ var globalSettings = []globalSetting{
 	{keys: "service-upstream stream-snippet proxy-add-original-uri-header", harmless: off, fix: noSuchSetting},
 }
 
-const keyFullChain = "compute-full-forwarded-for"
+const (
+	keyFullChain      = "compute-full-forwarded-for"
+	keyRealIPNetworks = "proxy-real-ip-cidr"
+)
 
 const (
 	sameAnnotation     = "set the annotation of the same name on each Ingress that needs it"
@@ -158,11 +162,12 @@ func (p *preview) compareConfigMap(c *corev1.ConfigMap) {
 		isHarmless := !slices.Contains(s.keysIn(c), key)
 		couldTurnOnHSTS := hasBalancer && strings.HasPrefix(key, "hsts")
 		isSuperseded := key == "enable-real-ip" && isTrue(validData["use-proxy-protocol"])
-		if isHeaderSize || isHarmless || isSuperseded || couldTurnOnHSTS {
+		isInPolicy := key == keyRealIPNetworks && len(proxyProtocolPeers(c)) > 0
+		if isHeaderSize || isHarmless || isInPolicy || isSuperseded || couldTurnOnHSTS {
 			continue
 		}
 
-		grantsTrust := key == "use-forwarded-headers" || key == "enable-real-ip" || key == "proxy-real-ip-cidr"
+		grantsTrust := key == "use-forwarded-headers" || key == "enable-real-ip" || key == keyRealIPNetworks
 		if grantsTrust && p.balancerEndsTLS && !trustsProxies(&p.options) {
 			p.noteWithValues(findingSetting, key+" is not carried over, because clients could forge their address through a network load balancer",
 				"list only HTTP load balancers in spec.ingress.listeners.trustedProxies")
@@ -184,7 +189,7 @@ func (p *preview) compareConfigMap(c *corev1.ConfigMap) {
 		isTranslated := !isInvalid && hasTranslation && validData[key] != ""
 		if isTranslated {
 			p.report.Values = values
-			s.fix = "install the chart with the file that -o values prints"
+			s.fix = installValues
 		}
 
 		wanted := p.options.DeepCopy()
@@ -202,16 +207,45 @@ func (p *preview) compareConfigMap(c *corev1.ConfigMap) {
 		}
 	}
 
-	if p.report.Values.Listeners.ProxyProtocol {
-		p.report.Omissions = append(p.report.Omissions,
-			"Required: with proxyProtocol, any pod could claim any client address; add the chart value networkPolicy.trafficFrom with the addresses of your load balancer")
-	}
-
 	willTrustProxies := trustsProxies(&p.options) || len(p.report.Values.Listeners.TrustedProxies) > 0
 	if willTrustProxies && isTrue(validData["enable-real-ip"]) && !isTrue(validData["use-forwarded-headers"]) {
 		p.noteWithValues(findingSetting, "unlike enable-real-ip, spec.ingress.listeners.trustedProxies trusts all forwarding headers, so a forged X-Forwarded-Host can reach the applications",
 			"let the load balancer replace or remove Forwarded and the X-Forwarded-* headers of clients")
 	}
+}
+
+// requireTrafficFrom completes values with proxyProtocol, which the chart refuses without networkPolicy.trafficFrom.
+func (p *preview) requireTrafficFrom() {
+	if !p.report.Values.Listeners.ProxyProtocol {
+		return
+	}
+
+	for _, c := range p.configMaps {
+		p.report.TrafficFrom = append(p.report.TrafficFrom, proxyProtocolPeers(c)...)
+	}
+
+	comment := "Note: networkPolicy.trafficFrom has the networks of " + keyRealIPNetworks + "; unlike with ingress-nginx, other addresses cannot connect at all"
+	if len(p.report.TrafficFrom) == 0 {
+		comment = "Required: with proxyProtocol, any pod could claim any client address, so Helm refuses these values without the network of your load balancer; " +
+			"add --set 'networkPolicy.trafficFrom[0].ipBlock.cidr=CIDR'"
+	}
+	p.report.Omissions = append(p.report.Omissions, comment)
+}
+
+// proxyProtocolPeers returns the networks whose PROXY header ingress-nginx trusts, or nil if it trusts everyone's.
+func proxyProtocolPeers(c *corev1.ConfigMap) (peers []networkingv1.NetworkPolicyPeer) {
+	for _, text := range listOf[string](c.Data[keyRealIPNetworks]) {
+		network, _ := netip.ParsePrefix(text)
+		if address, err := netip.ParseAddr(text); err == nil {
+			network = netip.PrefixFrom(address, address.BitLen())
+		}
+		if network.Bits() <= 0 || !isTrue(c.Data["use-proxy-protocol"]) {
+			return nil
+		}
+
+		peers = append(peers, networkingv1.NetworkPolicyPeer{IPBlock: &networkingv1.IPBlock{CIDR: network.Masked().String()}})
+	}
+	return peers
 }
 
 // requiredKey returns the key without which ingress-nginx ignores another one, or "".

@@ -157,6 +157,7 @@ func (p *preview) compareController() {
 		bufferSize = cmp.Or(bufferSize, c.Data["proxy-buffer-size"])
 	}
 
+	p.requireTrafficFrom()
 	p.compareAuthBuffers(bufferSize, slices.ContainsFunc(configMaps, func(c *corev1.ConfigMap) bool {
 		return c.Data["global-auth-url"] != ""
 	}))

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
@@ -14,157 +14,202 @@ import (
 	"k8s.io/utils/ptr"
 )
 
-// ProxyService is the part of the chart's value proxy.service that decides who can reach the fleet.
-type ProxyService struct {
-	Type                     corev1.ServiceType                  `json:"type,omitempty"`
-	Annotations              map[string]string                   `json:"annotations,omitempty"`
-	ExternalTrafficPolicy    corev1.ServiceExternalTrafficPolicy `json:"externalTrafficPolicy,omitempty"`
-	LoadBalancerClass        string                              `json:"loadBalancerClass,omitempty"`
-	LoadBalancerSourceRanges []string                            `json:"loadBalancerSourceRanges,omitempty"`
+const (
+	installValues = "install the chart with the file that -o values prints"
+	useOwnFleet   = "a fleet has one Service, so give this load balancer a fleet of its own"
+	copyOrReplace = "copy it to proxy.service if the chart has that value, but give the fleet its own name, address or ID; " +
+		"before you accept the difference, check that the setting keeps no clients out"
+)
+
+// loadBalancer is a Service through which clients reach ingress-nginx.
+type loadBalancer struct {
+	ProxyService
+	name        string
+	spec        *corev1.ServiceSpec
+	isPublished bool
 }
 
-const (
-	annotationAWSType   = "service.beta.kubernetes.io/aws-load-balancer-type"
-	annotationAWSScheme = "service.beta.kubernetes.io/aws-load-balancer-scheme"
-)
-
-// The cloud providers use the same few words, so these expressions also cover providers that nobody has listed.
-var (
-	// restrictingKey matches the annotations that make a load balancer private or give it a firewall, unless they are "false".
-	restrictingKey = regexp.MustCompile(`/.*(internal|private$|disable-public-network|balancer-firewall|firewall-id|acl-|allowed-|(allow|deny)-rules|` +
-		`deny-all|balancer-security-groups?$|prefix-lists)`)
-	// choosingKey matches the annotations that choose the kind or the network of a load balancer. A restriction depends on
-	// them. For example, the built-in controller of AWS ignores the scheme, and takes over if the type is missing.
-	choosingKey = regexp.MustCompile(`(?i)(balancer|ip|address|target)-type$|-scheme$|-network$|subnet(s|-id|\d)?$|address-pool$|elb\.autocreate$`)
-	// privateValue matches the values of those annotations, and the classes, that choose a private load balancer.
-	privateValue = regexp.MustCompile(`(?i)internal|intranet|private|\binner\b|tailscale`)
-)
-
-// exposure returns s without the annotations that do not affect who can connect. Others could take the name or the
-// address of the old load balancer. The annotation for source ranges becomes the field, which overrides it.
-func (s ProxyService) exposure() ProxyService {
-	ranges := s.LoadBalancerSourceRanges
-	if len(ranges) == 0 {
-		ranges = []string{s.Annotations[corev1.AnnotationLoadBalancerSourceRangesKey]}
+// compareExposure reports each setting of the load balancers of ingress-nginx that the operator's values lack. An unknown
+// annotation differs too, because it may be the one that keeps the load balancer private, or makes it work at all.
+func (p *preview) compareExposure() {
+	balancers := p.in.loadBalancers(p.options.Classes())
+	if len(balancers) == 0 {
+		p.notChecked("the settings of the load balancer of ingress-nginx, such as source ranges, because its Service was not found")
+		return
 	}
-	ranges = strings.Fields(strings.ReplaceAll(strings.Join(ranges, " "), ",", " "))
-	s.LoadBalancerSourceRanges = sets.List(sets.New(ranges...))
 
-	s.Annotations = maps.Clone(s.Annotations)
-	maps.DeleteFunc(s.Annotations, func(key, value string) bool {
-		isForDNS := strings.HasPrefix(key, "external-dns.")
-		affectsExposure := restricts(key, value) || choosingKey.MatchString(key)
-		return isForDNS || !affectsExposure
-	})
+	printed := valuesFor(balancers)
+	for _, b := range balancers {
+		p.compareBalancer(b, printed, len(balancers) > 1)
+	}
+
+	// Most load balancers are public by default, so the values ask for one only if they have settings for it.
+	if len(p.lackedBy(ProxyService{}, loadBalancer{ProxyService: printed, spec: &corev1.ServiceSpec{}})) > 0 {
+		p.report.ProxyService = &printed
+		if !printed.isRestricted() {
+			p.report.Omissions = append(p.report.Omissions,
+				"Note: proxy.service admits all clients; if something else restricts the load balancer of ingress-nginx, such as a firewall or a label of its Service, copy that too")
+		}
+	}
+
+	// If the ConfigMap was found, its key use-proxy-protocol decides.
+	if len(p.configMaps) == 0 && printed.sendsProxyProtocol() {
+		p.report.Values.Listeners.ProxyProtocol = true
+		if !p.options.Listeners.ProxyProtocol {
+			message := "the Service " + balancers[0].name + " asks for the PROXY protocol, but spec.ingress.listeners.proxyProtocol is not set"
+			p.addGlobal(newFinding(Differs, findingSetting, message, installValues).about("use-proxy-protocol"))
+		}
+	}
+}
+
+// compareBalancer reports the restrictions of a load balancer in one finding, and each other setting in its own.
+func (p *preview) compareBalancer(b loadBalancer, printed ProxyService, hasSiblings bool) {
+	subject := "service/" + b.name
+	given := p.givenService()
+	lackedByGiven := p.lackedBy(given, b)
+	lackedByPrinted := p.lackedBy(printed, b)
+
+	// An additional setting matters too. It can override a restriction, or lock out the clients of a second load balancer.
+	if b.isRestricted() || (hasSiblings && printed.isRestricted()) {
+		problem := "the Service " + b.name + " and the chart value proxy.service admit different clients, because they differ in "
+		fix := installValues
+		if lost := b.exposureDifferences(printed); len(lost) > 0 {
+			fix = useOwnFleet
+			p.report.Omissions = slices.Insert(p.report.Omissions, 0, "PROTECTION LOST: "+problem+strings.Join(lost, ", ")+"; "+fix)
+			lackedByPrinted.Delete(lost...)
+		}
+		if missing := b.exposureDifferences(given); len(missing) > 0 {
+			p.addGlobal(newFinding(Differs, findingProtection, problem+strings.Join(missing, ", "), fix).about(subject))
+			lackedByGiven.Delete(missing...)
+		}
+	}
+
+	for _, name := range sets.List(lackedByGiven.Union(lackedByPrinted)) {
+		message := fmt.Sprintf("the Service %s sets %s, which the chart value proxy.service lacks or sets differently", b.name, name)
+		f := newFinding(Differs, findingLoadBalancer, message, installValues).about(subject + ":" + name)
+		if lackedByPrinted.Has(name) {
+			f.Fix = copyOrReplace
+			p.printWithValues(f)
+		}
+		if lackedByGiven.Has(name) {
+			p.addGlobal(f)
+		}
+	}
+}
+
+// givenService returns the operator's proxy.service with the chart's default for externalTrafficPolicy.
+func (p *preview) givenService() ProxyService {
+	s := p.ProxyService
+	if s.Type == corev1.ServiceTypeLoadBalancer && !p.options.Listeners.ProxyProtocol && !trustsProxies(&p.options) {
+		s.ExternalTrafficPolicy = cmp.Or(s.ExternalTrafficPolicy, corev1.ServiceExternalTrafficPolicyLocal)
+	}
 	return s
 }
 
-// restricts reports whether an annotation keeps some clients out.
-func restricts(key, value string) bool {
-	if choosingKey.MatchString(key) && privateValue.MatchString(value) {
-		return true
+// lackedBy names the fields and annotations of a load balancer that values lack or set differently. It omits the
+// defaults of Kubernetes, and what Kubernetes allocates.
+func (p *preview) lackedBy(values ProxyService, b loadBalancer) sets.Set[string] {
+	const local = corev1.ServiceExternalTrafficPolicyLocal
+	ranges := b.exposure().LoadBalancerSourceRanges
+	givenRanges := values.exposure().LoadBalancerSourceRanges
+	admitsAll := len(givenRanges) == 0 && !slices.ContainsFunc(ranges, isAddressOrSubnet)
+	isLacked := map[string]bool{
+		"loadBalancerSourceRanges": len(ranges) > 0 && !admitsAll && !slices.Equal(ranges, givenRanges),
+		"loadBalancerClass":        b.LoadBalancerClass != "" && b.LoadBalancerClass != values.LoadBalancerClass,
+		"loadBalancerIP":           b.LoadBalancerIP != "" && b.LoadBalancerIP != values.LoadBalancerIP,
+		"externalIPs":              !sets.New(values.ExternalIPs...).HasAll(b.ExternalIPs...),
+		"externalTrafficPolicy":    b.ExternalTrafficPolicy == local && values.ExternalTrafficPolicy != local,
+		"ipFamilies":               !values.families().IsSuperset(b.families()),
+
+		// The chart has no values for these fields.
+		"sessionAffinity":               b.spec.SessionAffinity == corev1.ServiceAffinityClientIP,
+		"internalTrafficPolicy":         ptr.Deref(b.spec.InternalTrafficPolicy, "") == corev1.ServiceInternalTrafficPolicyLocal,
+		"allocateLoadBalancerNodePorts": !ptr.Deref(b.spec.AllocateLoadBalancerNodePorts, true),
+		"publishNotReadyAddresses":      b.spec.PublishNotReadyAddresses,
+		"trafficDistribution":           b.spec.TrafficDistribution != nil,
 	}
-	return restrictingKey.MatchString(key) && value != "" && !strings.EqualFold(value, "false")
+
+	for key, value := range b.Annotations {
+		given, isGiven := values.Annotations[key]
+		isExempt := toolKey.MatchString(key) || key == corev1.AnnotationLoadBalancerSourceRangesKey
+		isLacked[key] = isLacked[key] || (!isExempt && (!isGiven || given != value))
+	}
+
+	servedPorts := []int32{cmp.Or(values.Ports["http"], 80), cmp.Or(values.Ports["https"], 443)}
+	for _, port := range b.spec.Ports {
+		number := strconv.Itoa(int(port.Port))
+		isLacked["ports/"+number] = !slices.Contains(servedPorts, port.Port) && !p.isStreamPort(number)
+	}
+
+	maps.DeleteFunc(isLacked, func(_ string, lacked bool) bool { return !lacked })
+	return sets.KeySet(isLacked)
 }
 
-// isRestricted reports whether only some clients can connect.
-func (s ProxyService) isRestricted() bool {
-	for key, value := range s.Annotations {
-		if restricts(key, value) {
-			return true
-		}
+// valuesFor returns the settings of the first load balancer that the fleet can have too, with the IP families of all.
+func valuesFor(balancers []loadBalancer) ProxyService {
+	first := balancers[0]
+	values := first.exposure()
+	values.Type = first.Type
+	maps.Copy(values.Annotations, first.proxyProtocolAnnotations())
+
+	// The chart defaults to Local, unlike Kubernetes, and refuses a policy for the type ClusterIP.
+	if first.isOnNodes() {
+		values.ExternalTrafficPolicy = cmp.Or(first.ExternalTrafficPolicy, corev1.ServiceExternalTrafficPolicyCluster)
 	}
 
-	// The AWS Load Balancer Controller and EKS Auto Mode create an internal load balancer by default.
-	isOfAWSController := slices.Contains([]string{"service.k8s.aws/nlb", "eks.amazonaws.com/nlb"}, s.LoadBalancerClass) ||
-		slices.Contains([]string{"external", "nlb-ip"}, s.Annotations[annotationAWSType])
-	isPrivateByDefault := isOfAWSController && s.Annotations[annotationAWSScheme] == ""
+	families := sets.New[corev1.IPFamily]()
+	for _, b := range balancers {
+		families = families.Union(b.families())
+	}
 
-	hasRanges := len(s.LoadBalancerSourceRanges) > 0 && !slices.Contains(s.LoadBalancerSourceRanges, "0.0.0.0/0")
-	return hasRanges || isPrivateByDefault || privateValue.MatchString(s.LoadBalancerClass)
+	if families.Has(corev1.IPv6Protocol) {
+		values.IPFamilies = first.IPFamilies
+	}
+	if len(families) > 1 {
+		values.IPFamilyPolicy = corev1.IPFamilyPolicyPreferDualStack
+	}
+	if first.IPFamilyPolicy == corev1.IPFamilyPolicyRequireDualStack {
+		values.IPFamilyPolicy = first.IPFamilyPolicy
+	}
+	return values
 }
 
-// differencesFrom names the fields and annotations in which two exposures differ.
-func (s ProxyService) differencesFrom(other ProxyService) (names []string) {
-	if !slices.Equal(s.LoadBalancerSourceRanges, other.LoadBalancerSourceRanges) {
-		names = append(names, "loadBalancerSourceRanges")
-	}
-	if s.LoadBalancerClass != other.LoadBalancerClass {
-		names = append(names, "loadBalancerClass")
-	}
-
-	for _, key := range sets.List(sets.KeySet(s.Annotations).Union(sets.KeySet(other.Annotations))) {
-		if s.Annotations[key] != other.Annotations[key] {
-			names = append(names, "the annotation "+key)
-		}
-	}
-	return names
+func (s ProxyService) isOnNodes() bool {
+	return s.Type == corev1.ServiceTypeLoadBalancer || s.Type == corev1.ServiceTypeNodePort
 }
 
-// compareExposure reports each Service of ingress-nginx that admits only some clients, until the values have the same
-// restrictions. It carries the first such Service over, or else one that preserves the clients' addresses.
-func (p *preview) compareExposure() {
-	services := p.in.servicesOfIngressNginx(p.options.Classes())
-	if len(services) == 0 {
-		p.notChecked("whether the load balancer of ingress-nginx is internal or has source ranges, because its Service was not found")
-	}
-
-	var firstRestricted, firstPreservingAddresses *ProxyService
-	for _, s := range services {
-		nginxService := ProxyService{
+// loadBalancers returns the Services of ingress-nginx that are published, or reachable from outside the cluster. A published
+// LoadBalancer comes first, and then the restricted ones. Without a workload, it relies on the label that the chart and
+// the manifests of ingress-nginx use.
+func (in *Input) loadBalancers(classes []string) (found []loadBalancer) {
+	workloads := in.workloadsFor(classes)
+	for _, s := range in.Services {
+		b := loadBalancer{name: s.Namespace + "/" + s.Name, spec: &s.Spec, ProxyService: ProxyService{
 			Type: s.Spec.Type, Annotations: s.Annotations, ExternalTrafficPolicy: s.Spec.ExternalTrafficPolicy,
 			LoadBalancerSourceRanges: s.Spec.LoadBalancerSourceRanges, LoadBalancerClass: ptr.Deref(s.Spec.LoadBalancerClass, ""),
-		}.exposure()
-		isLocal := nginxService.ExternalTrafficPolicy == corev1.ServiceExternalTrafficPolicyLocal
-		if isLocal && nginxService.Type != corev1.ServiceTypeClusterIP {
-			firstPreservingAddresses = cmp.Or(firstPreservingAddresses, &nginxService)
-		}
-		if !nginxService.isRestricted() {
-			continue
+			LoadBalancerIP: s.Spec.LoadBalancerIP, ExternalIPs: s.Spec.ExternalIPs,
+			IPFamilyPolicy: ptr.Deref(s.Spec.IPFamilyPolicy, ""), IPFamilies: s.Spec.IPFamilies,
+		}}
+
+		selectsPods := len(workloads) == 0 && s.Spec.Selector["app.kubernetes.io/name"] == "ingress-nginx"
+		for _, w := range workloads {
+			selectsPods = selectsPods || w.isSelectedBy(s)
+			b.isPublished = b.isPublished || w.flags()["--publish-service"] == b.name
 		}
 
-		firstRestricted = cmp.Or(firstRestricted, &nginxService)
-		problem := fmt.Sprintf("the Service %s/%s admits only some clients, but the chart value proxy.service differs in ", s.Namespace, s.Name)
-		fix := "install the chart with the file that -o values prints"
-		if lost := nginxService.differencesFrom(*firstRestricted); len(lost) > 0 {
-			fix = "a fleet has one Service, so give this load balancer a fleet of its own"
-			p.report.Omissions = slices.Insert(p.report.Omissions, 0, "PROTECTION LOST: "+problem+strings.Join(lost, ", ")+"; "+fix)
-		}
-		if missing := nginxService.differencesFrom(p.ProxyService.exposure()); len(missing) > 0 {
-			p.addGlobal(newFinding(Differs, findingProtection, problem+strings.Join(missing, ", "), fix).about("service/" + s.Namespace + "/" + s.Name))
+		isExposed := b.isOnNodes() || len(b.ExternalIPs) > 0
+		if b.isPublished || (selectsPods && isExposed) {
+			found = append(found, b)
 		}
 	}
 
-	p.report.ProxyService = cmp.Or(firstRestricted, firstPreservingAddresses)
-	if firstRestricted == nil && firstPreservingAddresses != nil {
-		p.report.Omissions = append(p.report.Omissions,
-			"Note: proxy.service admits all clients; if something else restricts the load balancer of ingress-nginx, such as a firewall, copy that too")
-	}
-}
-
-// servicesOfIngressNginx returns the load balancer whose address each installation publishes, or else all Services of its pods.
-// Without a workload, it relies on the label that the chart and the manifests of ingress-nginx use.
-func (in *Input) servicesOfIngressNginx(classes []string) (found []*corev1.Service) {
-	workloads := in.workloadsFor(classes)
-	if len(workloads) == 0 {
-		return in.servicesThat(func(s *corev1.Service) bool { return s.Spec.Selector["app.kubernetes.io/name"] == "ingress-nginx" })
-	}
-
-	for _, w := range workloads {
-		published := w.flags()["--publish-service"]
-		isPublished := func(s *corev1.Service) bool { return s.Namespace+"/"+s.Name == published }
-		services := in.servicesThat(isPublished)
-		if len(services) == 0 || services[0].Spec.Type != corev1.ServiceTypeLoadBalancer {
-			services = in.servicesThat(func(s *corev1.Service) bool { return isPublished(s) || w.isSelectedBy(s) })
-		}
-
-		found = append(found, services...)
-	}
+	slices.SortStableFunc(found, func(a, b loadBalancer) int { return a.rank() - b.rank() })
 	return found
 }
 
-func (in *Input) servicesThat(match func(*corev1.Service) bool) []*corev1.Service {
-	return slices.DeleteFunc(slices.Clone(in.Services), func(s *corev1.Service) bool { return !match(s) })
+func (b loadBalancer) rank() int {
+	isBalancer := b.Type == corev1.ServiceTypeLoadBalancer
+	return slices.Index([]bool{isBalancer && b.isPublished, b.isRestricted(), isBalancer, b.isOnNodes(), true}, true)
 }
 
 func (w *Workload) isSelectedBy(s *corev1.Service) bool {

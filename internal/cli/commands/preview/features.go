@@ -32,7 +32,7 @@ func (p *preview) noteBodyLimits(configMaps []*corev1.ConfigMap) {
 
 	isLimit := func(size string) bool { return strings.ContainsAny(size, "123456789") } // unlike "0m" or "off"
 	if slices.ContainsFunc(sizes, isLimit) {
-		p.addGlobal(newFinding(Works, findingBodySize, key+" limits only the requests that have a Content-Length header, so a larger chunked body reaches the application", ""))
+		p.addGlobal(newFinding(Works, findingBodySize, key+" checks only the start of a body without Content-Length, so a larger chunked body can reach the application", ""))
 	}
 }
 

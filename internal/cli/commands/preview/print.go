@@ -49,7 +49,7 @@ func Print(out io.Writer, r *MigrationReport, format string) error {
 	}
 
 	if !reflect.ValueOf(*r.SuggestedSettings).IsZero() {
-		values, err := chartValues(r.SuggestedSettings, nil)
+		values, err := (&MigrationReport{Values: r.SuggestedSettings}).chartValues()
 		if err != nil {
 			return fmt.Errorf("encoding the suggested values: %w", err)
 		}
@@ -68,7 +68,7 @@ func Print(out io.Writer, r *MigrationReport, format string) error {
 }
 
 func printValues(out io.Writer, r *MigrationReport) error {
-	values, err := chartValues(r.Values, r.ProxyService)
+	values, err := r.chartValues()
 	if err != nil {
 		return fmt.Errorf("encoding the values: %w", err)
 	}

@@ -3,6 +3,8 @@ package preview
 import (
 	"slices"
 
+	networkingv1 "k8s.io/api/networking/v1"
+
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 )
 
@@ -51,6 +53,8 @@ type MigrationReport struct {
 	Values *v1alpha1.IngressConfig `json:"-"`
 	// ProxyService is printed with Values. It is nil if the Service of ingress-nginx has nothing to carry over.
 	ProxyService *ProxyService `json:"-"`
+	// TrafficFrom is printed with Values. It has the networks that may send the PROXY protocol, if ingress-nginx names them.
+	TrafficFrom []networkingv1.NetworkPolicyPeer `json:"-"`
 	// Summary counts the Ingresses by verdict.
 	Summary map[Compatibility]int `json:"summary"`
 }
@@ -127,5 +131,6 @@ const (
 	findingCatchAll      = "CatchAll"
 	findingSnippet       = "SnippetDisabled"
 	findingHeaderNames   = "HeaderNames"
+	findingLoadBalancer  = "LoadBalancer"
 	findingSetting       = "GlobalSetting"
 )

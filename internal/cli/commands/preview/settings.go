@@ -82,11 +82,14 @@ func ValidateSettings(ctx context.Context, config *v1alpha1.IngressConfig) error
 	return templateschema.Validate(ctx, map[string]any{"ingress": fields}, nil)
 }
 
-// chartValues returns the YAML of the chart's values for the settings. service may be nil.
-func chartValues(config *v1alpha1.IngressConfig, service *ProxyService) ([]byte, error) {
-	values := map[string]any{"spec": map[string]any{"ingress": config}}
-	if service != nil {
-		values["proxy"] = map[string]any{"service": service}
+// chartValues returns the YAML of the chart's values for Values, ProxyService and TrafficFrom.
+func (r *MigrationReport) chartValues() ([]byte, error) {
+	values := map[string]any{"spec": map[string]any{"ingress": r.Values}}
+	if r.ProxyService != nil {
+		values["proxy"] = map[string]any{"service": r.ProxyService}
+	}
+	if r.TrafficFrom != nil {
+		values["networkPolicy"] = map[string]any{"trafficFrom": r.TrafficFrom}
 	}
 	return yaml.Marshal(values)
 }

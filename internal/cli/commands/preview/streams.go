@@ -60,6 +60,13 @@ func hasRuleFor(i *networkingv1.Ingress, host string) bool {
 // streamTarget matches "namespace/service:port". A first PROXY after it decodes that protocol, and a second one sends it.
 var streamTarget = regexp.MustCompile(`^([a-z0-9-]+/[a-z0-9-]+):([a-z0-9-]+)(?::[^:]*(?::([^:]*))?)?$`)
 
+// isStreamPort reports whether reportStreams has a finding for a port.
+func (p *preview) isStreamPort(port string) bool {
+	return slices.ContainsFunc(p.controllers, func(flags map[string]string) bool {
+		return p.in.entriesOf(flags["--tcp-services-configmap"])[port]+p.in.entriesOf(flags["--udp-services-configmap"])[port] != ""
+	})
+}
+
 // reportStreams reports each port in the ConfigMap of TCP or UDP services. protocol is "tcp" or "udp".
 func (p *preview) reportStreams(flags map[string]string, protocol string) {
 	flag := protocol + "-services-configmap"
