@@ -171,7 +171,8 @@ func TestPreview_AdviceHoldsForTraffic(t *testing.T) {
 	})
 	objects += annotatedYAML("/plain", "proxy-read-timeout: '50'") + annotatedYAML("/edited", "configuration-snippet: 'proxy_set_header A b;'")
 	const rules = `http-request deny if { req.fhdr(User-Agent) -i -m reg 'badbot' }
-http-request deny if { req.fhdr(Referer) -i -m reg 'spam\.test' }`
+http-request deny if { req.fhdr(Referer) -i -m reg 'spam\.test' }
+http-request deny if { var(txn.host) -m str shop.example } !{ method GET HEAD }`
 	address := serveOnTCP(t, objects, withRules(t, rules, ""))
 
 	for _, tc := range []struct{ name, request, header, want string }{
@@ -191,5 +192,11 @@ http-request deny if { req.fhdr(Referer) -i -m reg 'spam\.test' }`
 				t.Errorf("response = %q, want %q", got.body, tc.want)
 			}
 		})
+	}
+
+	for method, want := range map[string]int{"GET": http.StatusOK, "DELETE": http.StatusForbidden} {
+		if got := exchange(t, dialTCP(t, "", address), method+" /plain HTTP/1.1", "Host: Shop.Example.:80"); got.status != want {
+			t.Errorf("%s: status = %d, want %d", method, got.status, want)
+		}
 	}
 }

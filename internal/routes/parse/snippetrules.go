@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -93,11 +94,22 @@ func (b *block) parse(text string, kind blockKind) error {
 	}
 	if err != nil {
 		*b = block{}
+		if testsMethod(directives) {
+			err = fmt.Errorf("%w; to restrict methods, ask the operator for a rule in spec.ingress.requestRules, and to answer preflight requests, set enable-cors", err)
+		}
 		return fmt.Errorf("%w; move what snippets do not support to annotations or to the application", err)
 	}
 
 	slices.SortStableFunc(b.locations, func(x, y snippetRule) int { return cmp.Compare(y.precedence, x.precedence) })
 	return nil
+}
+
+// testsMethod reports whether a snippet has limit_except, or an if on the request's method.
+func testsMethod(directives []directive) bool {
+	return slices.ContainsFunc(directives, func(d directive) bool {
+		isCondition := strings.HasPrefix(d.words[0], "if") && strings.Contains(strings.Join(d.words, " "), "request_method")
+		return isCondition || d.words[0] == "limit_except" || testsMethod(d.block)
+	})
 }
 
 // addAll applies all directives. It returns the first error, and records the names of all unusable directives.
@@ -194,6 +206,13 @@ func (b *block) addReturn(args []string) (err error) {
 	return nil
 }
 
+var (
+	namedVariable = regexp.MustCompile(`\$\{?[A-Za-z_]`)
+	// commonVariable matches the variables that an error may quote. Other text after a $ may be part of a credential.
+	commonVariable = regexp.MustCompile(`\$\{?((request_|document_)?uri|(is_)?args|query_string|host|scheme|namespace|` +
+		`(arg|http|cookie|request|remote|server|service|ingress)_[a-z_]{1,32})\b\}?`)
+)
+
 // addRewrite applies "rewrite SOURCE REPLACEMENT [FLAG]". It supports redirects, and rewrites that go straight to the Service.
 func (b *block) addRewrite(source, replacement, flag string) error {
 	match, err := urlpath.ParseSearch(source, false)
@@ -208,10 +227,14 @@ func (b *block) addRewrite(source, replacement, flag string) error {
 		rule.destination, err = parseReplacement(absoluteURL(replacement), http.StatusMovedPermanently)
 	case flag == "redirect", absoluteLocationPattern.MatchString(replacement):
 		rule.destination, err = parseReplacement(absoluteURL(replacement), http.StatusFound)
-	case forwards:
-		rule.destination, err = parseReplacement(replacement, http.StatusFound)
+	case namedVariable.MatchString(replacement):
+		return fmt.Errorf("has the unsupported variable %s in its path; use only $1 to $9 for the groups of the expression, or remove the directive if it only restores the original path",
+			cmp.Or(commonVariable.FindString(replacement), "$NAME"))
 	default:
-		return errors.New("would make nginx choose a location again, or serve a file; end it with redirect or permanent, or with break directly in a configuration-snippet")
+		rule.destination, err = parseReplacement(replacement, http.StatusFound)
+		if err == nil && !forwards {
+			return errors.New("would make nginx choose a location again, or serve a file; end it with redirect or permanent, or with break directly in a configuration-snippet")
+		}
 	}
 
 	if err != nil {

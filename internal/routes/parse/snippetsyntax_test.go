@@ -52,3 +52,23 @@ func TestBlock_TellsUnsupportedFromMalformed(t *testing.T) {
 		}
 	}
 }
+
+func TestBlock_AdvisesOnlyWhatItAccepts(t *testing.T) {
+	for _, tc := range []struct{ text, want, unwanted string }{
+		{"rewrite ^ $request_uri;", "variable $request_uri in", "break"},
+		{"rewrite ^ /a${uri} last;", "variable ${uri} in", "break"},
+		{"rewrite ^ /a?b=$arg_c break;", "variable $arg_c in", "redirect"},
+		{"rewrite ^ /a?key=$hunter2;", "unsupported variable", "hunter2"},
+		{"rewrite ^ /a%20b;", "without escapes", "break"},
+		{"limit_except GET { deny all; }", "requestRules", "GET"},
+		{"gzip on; location /a { limit_except GET { deny all; } }", "requestRules", "GET"},
+		{"if ($request_method = 'PUT') { return 405; }", "requestRules", "PUT"},
+		{"if($request_method !~ ^(GET|POST)$ ) { return 405; }", "requestRules", "GET"},
+		{"if ($host = a) { return 403; }", "is not supported", "requestRules"},
+	} {
+		err := new(block).parse(tc.text, configurationSnippet)
+		if err == nil || !strings.Contains(err.Error(), tc.want) || strings.Contains(err.Error(), tc.unwanted) {
+			t.Errorf("parse(%q) = %v, want %q and not %q", tc.text, err, tc.want, tc.unwanted)
+		}
+	}
+}

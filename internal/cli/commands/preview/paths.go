@@ -2,11 +2,13 @@ package preview
 
 import (
 	"fmt"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
 
 	networkingv1 "k8s.io/api/networking/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/internal/routes/model"
@@ -19,6 +21,8 @@ const (
 	nonLiteralChars = `*()[]|$`
 	// operatorsAllowedInPrefix are operators of regular expressions that Holdfast accepts in a Prefix path, and reads literally.
 	operatorsAllowedInPrefix = `()[]$+`
+	// operatorsRefusedInPrefix make Holdfast refuse a Prefix path too.
+	operatorsRefusedInPrefix = `|^*{}\`
 	// regexOperators end the literal start of a path that ingress-nginx reads as a regular expression.
 	regexOperators = `()[]{}|$*+?\`
 )
@@ -61,7 +65,7 @@ func (p *preview) comparePaths(host string, locations []location) {
 				))
 			}
 		case networkingv1.PathTypeImplementationSpecific:
-			p.compareImplementationSpecific(host, l)
+			p.compareImplementationSpecific(host, l, locations)
 		}
 	}
 }
@@ -74,17 +78,26 @@ func (l location) isRoot() bool { return l.Path == "" || l.Path == "/" }
 func (l location) isChallenge() bool { return strings.HasPrefix(l.Path, acmePrefix) }
 
 // compareImplementationSpecific handles a path that ingress-nginx reads as a literal string prefix: /app matches /apple too.
-func (p *preview) compareImplementationSpecific(host string, l location) {
-	reportDifference := func(message string) {
-		p.resultOf(l.owner).add(newFinding(Differs, findingPathMatching,
-			fmt.Sprintf("host %s, ImplementationSpecific path %.80q: %s", host, l.Path, message),
-			"use the path type Prefix, or set use-regex"))
+func (p *preview) compareImplementationSpecific(host string, l location, locations []location) {
+	const readsLiterally = "ingress-nginx reads it literally without use-regex, but Holdfast does not"
+	const usePrefix = "use the path type Prefix, or set use-regex"
+	report := func(verdict Compatibility, message, fix string) {
+		message = fmt.Sprintf("host %s, ImplementationSpecific path %.80q: %s", host, l.Path, message)
+		p.resultOf(l.owner).add(newFinding(verdict, findingPathMatching, message, fix))
 	}
+
+	prefix, isWildcard := l.wildcardPrefix()
 	switch {
 	case l.isChallenge():
 		return
+	case isWildcard && l.servesLike(nginxLocationFor(prefix, locations)):
+		report(Works, "ingress-nginx reads the * literally, but the same Service gets its requests through another path", "")
+	case isWildcard:
+		report(Differs, readsLiterally, "remove the * if the Service should get all requests below that path, or else remove the path")
+	case strings.ContainsAny(l.Path, operatorsRefusedInPrefix):
+		report(Differs, readsLiterally, "set use-regex if it is an expression, or else use the path type Exact")
 	case strings.ContainsAny(l.Path, nonLiteralChars):
-		reportDifference("ingress-nginx reads it literally without use-regex, but Holdfast does not")
+		report(Differs, readsLiterally, usePrefix)
 	case p.isStringPrefix(host, l.Path):
 		return
 	case strings.HasSuffix(l.Path, "/"):
@@ -92,8 +105,45 @@ func (p *preview) compareImplementationSpecific(host string, l location) {
 			Works, findingPathMatching, fmt.Sprintf("ImplementationSpecific path %.80q: %s", l.Path, lastSlashDifference), "",
 		))
 	default:
-		reportDifference(fmt.Sprintf("ingress-nginx also matches %.80q, but Holdfast matches whole segments on shared hosts and beside protections", l.Path+"x"))
+		report(Differs, fmt.Sprintf("ingress-nginx also matches %.80q, but Holdfast matches whole segments on shared hosts and beside protections", l.Path+"x"), usePrefix)
 	}
+}
+
+// wildcardPrefix returns /app/ for the ImplementationSpecific path /app/*, which Holdfast reads as that prefix.
+func (l location) wildcardPrefix() (prefix string, isWildcard bool) {
+	prefix = strings.TrimSuffix(l.Path, "*")
+	isSpecific := keyOf("", l.HTTPIngressPath).pathType == networkingv1.PathTypeImplementationSpecific
+	return prefix, isSpecific && strings.HasSuffix(l.Path, "/*") && !strings.ContainsAny(prefix, nonLiteralChars)
+}
+
+// nginxLocationFor returns the location that gets the requests below a directory on a host without expressions, or nil.
+func nginxLocationFor(directory string, locations []location) (longest *location) {
+	for _, l := range locations {
+		key := keyOf("", l.HTTPIngressPath)
+		if key.pathType == networkingv1.PathTypePrefix {
+			key.path = strings.TrimRight(key.path, "/") + "/"
+		}
+
+		matches := key.pathType != networkingv1.PathTypeExact && strings.HasPrefix(directory, key.path)
+		if matches && (longest == nil || len(l.Path) > len(longest.Path)) {
+			longest = &l
+		}
+	}
+	return longest
+}
+
+// servesLike reports whether two locations have the same Service and the same annotations of ingress-nginx. other may be nil.
+func (l location) servesLike(other *location) bool {
+	if other == nil || l.owner.Namespace != other.owner.Namespace || !reflect.DeepEqual(l.Backend, other.Backend) {
+		return false
+	}
+
+	for key := range sets.KeySet(l.owner.Annotations).Union(sets.KeySet(other.owner.Annotations)) {
+		if strings.HasPrefix(key, "nginx.ingress.kubernetes.io/") && l.owner.Annotations[key] != other.owner.Annotations[key] {
+			return false
+		}
+	}
+	return true
 }
 
 // isStringPrefix reports whether Holdfast lets a path such as /app also match /apple. host is a result of parse.RuleHost.
@@ -131,7 +181,7 @@ func (p *preview) regexPathDifference(host string, l location) (message, fix str
 	if l.needsRegex() {
 		return "", "" // the path's own Ingress asks for an expression, so Holdfast reads it as one too
 	}
-	if len(l.Path) <= 1 {
+	if prefix, isWildcard := l.wildcardPrefix(); len(l.Path) <= 1 || (isWildcard && prefix == "/") {
 		return "", "" // the root matches every request either way
 	}
 	if p.matchesLikeRegex(host, l.Path) {
