@@ -74,10 +74,16 @@ func TestWalker_KeepsAmbiguousScalarsOfBackupsAsStrings(t *testing.T) {
 }
 
 func TestWalker_RejectsInvalidYAML(t *testing.T) {
+	bomb := "a0: &a0 {a: b}\n"
+	for i := range 30 {
+		bomb += fmt.Sprintf("a%d: &a%[1]d {<<: [*a%d, *a%[2]d, *a%[2]d]}\n", i+1, i)
+	}
+
 	for document, want := range map[string]string{
 		"a: &a [*a]":              "nested more than 100 deep",
 		"a: &a {<<: *a}":          "nested more than 100 deep",
 		"<<: hunter2":             "merges a value that is not a mapping",
+		bomb:                      "too large after expanding",
 		"a: .inf":                 "not finite",
 		"a: b\n...\nc: hunter2":   "document 2 is not valid YAML",
 		"a: b\r---\rc: hunter2\r": "unexpected content after the end",
@@ -90,17 +96,12 @@ func TestWalker_RejectsInvalidYAML(t *testing.T) {
 
 func TestReader_RefusesMillionsOfValuesBeforeDecodingThem(t *testing.T) {
 	const count = 8_000_000
-	bomb := "a0: &a0 {a: b}\n"
-	for i := range 30 {
-		bomb += fmt.Sprintf("a%d: &a%[1]d {<<: [*a%d, *a%[2]d, *a%[2]d]}\n", i+1, i)
-	}
-
 	for name, text := range map[string]string{
 		"YAML list":    "kind: A\na: [" + strings.Repeat("1,", count) + "1]",
 		"YAML mapping": "kind: A\n" + strings.Repeat("a: 1\n", count/2),
 		"YAML keys":    "kind: A\n" + strings.Repeat("?\r", count/2),
 		"JSON":         `{"kind": "A", "a": [` + strings.Repeat("1,", count) + "1]}",
-		"aliases":      bomb,
+		"aliases":      strings.Repeat("---\na: &a "+strings.Repeat("x", 1000)+"\nb: ["+strings.Repeat("*a,", 60)+"]\n", 1000),
 	} {
 		r := &Reader{Budget: NewBudget()}
 		r.Add = func(o Object) error {

@@ -43,7 +43,11 @@ func (w *Walker) yamlToJSON(document []byte) ([]byte, error) {
 	if err := decoder.Decode(new(yaml.Node)); !errors.Is(err, io.EOF) {
 		return nil, errors.New("has unexpected content after the end of the YAML document")
 	}
-	if err := w.measure(&root, 0, false); err != nil {
+
+	// Aliases may multiply the size of a document only by a small factor, plus 64 KiB for short documents.
+	const maxExpansion = 8
+	room := maxExpansion*len(document) + 1<<16
+	if err := w.measure(&root, &room, 0, false); err != nil {
 		return nil, err
 	}
 
@@ -67,13 +71,19 @@ func countValues(text []byte) (count int64) {
 	return count
 }
 
-// measure checks the depth of a node, and charges what its aliases would copy. It thereby rejects cycles.
-func (w *Walker) measure(n *yaml.Node, depth int, isCopy bool) (err error) {
+// measure checks the depth and size that a node would have with its aliases expanded, and thereby rejects cycles.
+// room is the number of bytes that the document has left.
+func (w *Walker) measure(n *yaml.Node, room *int, depth int, isCopy bool) (err error) {
 	if depth > maxNesting {
 		return fmt.Errorf("has values that are nested more than %d deep, in line %d", maxNesting, n.Line)
 	}
 	if n.Alias != nil {
-		return w.measure(n.Alias, depth+1, true)
+		return w.measure(n.Alias, room, depth+1, true)
+	}
+
+	*room -= 1 + len(n.Value)
+	if *room < 0 {
+		return errors.New("is too large after expanding its YAML aliases; write some of them out")
 	}
 	if isCopy {
 		const emptyValueBytes = 16
@@ -81,7 +91,7 @@ func (w *Walker) measure(n *yaml.Node, depth int, isCopy bool) (err error) {
 	}
 
 	for i := 0; err == nil && i < len(n.Content); i++ {
-		err = w.measure(n.Content[i], depth+1, isCopy)
+		err = w.measure(n.Content[i], room, depth+1, isCopy)
 	}
 	return err
 }
