@@ -19,11 +19,11 @@ import (
 )
 
 // runSmallFleet serves shop.example from the Ingress library, with a size limit that a few dozen
-// routes reach. The library itself takes about half of it.
+// routes reach. The library itself takes more than half of it.
 func runSmallFleet(t *testing.T, test func(t *testing.T, s *scenario)) {
 	t.Helper()
 	runScenario(t, func(t *testing.T, s *scenario) {
-		s.sizeLimit = 64 << 10
+		s.sizeLimit = 68 << 10
 		s.useIngressLibrary("{}", "[{hosts: [shop.example], secretName: tls}]")
 		s.spec.Controller.ConfigPublishing.CompressionThreshold = new(int64(1))
 		s.setCertificate("shop/tls", true)

@@ -3,11 +3,14 @@ package controller
 import (
 	"bytes"
 	"crypto/x509"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/holdfast-project/holdfast/internal/haproxy/check"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
@@ -910,14 +913,27 @@ func TestOverride_ExpiresWithItsRefusal(t *testing.T) {
 	}
 }
 
-// An Ingress has no effect on a host that another namespace owns. It becomes active when that owner is deleted.
+// shareHost adds a host to tenants.sharedHosts of the expanded template.
+func (s *tenants) shareHost(host string) {
+	s.t.Helper()
+	context := s.spec.TemplatingSettings.ExtraContext
+	var settings map[string]any
+	s.must(json.Unmarshal(context.Raw, &settings))
+	s.must(unstructured.SetNestedStringSlice(settings, []string{host}, "ingress", "tenants", "sharedHosts"))
+
+	var err error
+	context.Raw, err = json.Marshal(settings)
+	s.must(err)
+}
+
+// On a shared host, an Ingress has no effect on a path that another namespace has. It becomes active when that one is deleted.
 func TestDormantObject_LosesNoRouteWhenItBecomesActive(t *testing.T) {
 	effort.SkipIfShort(t)
 	const host = "*.tenant.example"
 	// Each function returns the further fields of the Ingress, and the Service of its dormant rule.
 	tests := map[string]func(s *tenants) (fields, service string){
 		"too large": func(s *tenants) (string, string) {
-			s.sizeLimit = 48 << 10
+			s.sizeLimit = 52 << 10
 			s.spec.Controller.ConfigPublishing.CompressionThreshold = new(int64(1))
 			var hosts []string
 			for i := range 1000 {
@@ -938,6 +954,7 @@ func TestDormantObject_LosesNoRouteWhenItBecomesActive(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			forEach(t, []disruption{sameLeader, newLeader}, func(_ *testing.T, s *tenants, d disruption) {
 				fields, service := prepare(s)
+				s.shareHost(host)
 				s.addSites("wiki", "owner", "staging")
 				s.putYAML("Ingress", "owner/holder", `spec: {ingressClassName: holdfast, rules: [`+rule(host, "/", "web")+`]}`)
 				s.restart()
