@@ -85,6 +85,12 @@ recovery-churn: build-all # Measure recoverability and kill leaders while endpoi
 healthy-churn: build-all # Check that routine operations never make Serving False: make healthy-churn [SAMPLE_FOR=5m].
 	$(OUTAGES) -timeout 0 -run '^TestServing_' -healthy-for $(SAMPLE_FOR)
 
+APPS ?= 1000
+
+.PHONY: healthy-apps
+healthy-apps: build-all # Check that ordinary troubles of applications are not reported as unreachable pods: make healthy-apps [APPS=1000].
+	$(OUTAGES) -run '^TestServedRoutes_' -wait 3m -healthy-apps $(APPS)
+
 TENANT_PAUSE ?= 0s
 
 .PHONY: bystander

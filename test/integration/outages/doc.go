@@ -33,6 +33,7 @@
 // endpoints change, and kills its leader repeatedly.
 //
 // "make healthy-churn" checks that Serving is never False during routine operations.
+// "make healthy-apps" checks that no healthy application is reported as unreachable.
 //
 // "make test-upgrade FROM=directory" checks an upgrade from a built checkout of the previous release.
 package outages

@@ -205,9 +205,26 @@ func thousandEndpointChanges(s *scenario) (repair func()) {
 // Leases at most once a second. The Lease with the intent is never renewed. The periodic resync may also add each pod
 // once to the status of each file of an earlier output.
 func checkOnlyPeriodicWrites(since time.Time) error {
-	log, err := os.ReadFile(filepath.Join(owncluster.StateDir(), "logs", "audit.log"))
+	renewals, err := countRenewals(since)
 	if err != nil {
 		return err
+	}
+	if renewals[leaderLease] == 0 {
+		return errors.New("the audit log lacks the leader's renewals")
+	}
+	for name, count := range renewals {
+		if elapsed := time.Since(since); count > int(elapsed.Seconds())+1 {
+			return fmt.Errorf("the Lease %s was written %d times in %s", name, count, elapsed)
+		}
+	}
+	return nil
+}
+
+// countRenewals returns the number of writes of each Lease. It fails if it finds a write that is not periodic.
+func countRenewals(since time.Time, ignoredVerbs ...string) (map[string]int, error) {
+	log, err := os.ReadFile(filepath.Join(owncluster.StateDir(), "logs", "audit.log"))
+	if err != nil {
+		return nil, err
 	}
 	renewals := map[string]int{}
 	resynced := map[string]bool{}
@@ -221,23 +238,15 @@ func checkOnlyPeriodicWrites(since time.Time) error {
 		}
 		target := event.ObjectRef
 		switch {
-		case target == nil, !strings.Contains(event.User.Username, ":holdfast-"):
+		case target == nil, !strings.Contains(event.User.Username, ":holdfast-"), slices.Contains(ignoredVerbs, event.Verb):
 		case strings.HasSuffix(target.Resource, "reviews"), strings.Contains(event.RequestURI, "dryRun="): // not stored
 		case target.Resource == "leases" && target.Name != checkpoint.RetainedStateLeaseName(templateName):
 			renewals[target.Name]++
 		case strings.HasSuffix(target.Resource, "files") && target.Subresource == "status" && !resynced[event.RequestURI]:
 			resynced[event.RequestURI] = true
 		default:
-			return fmt.Errorf("%s sent %s %s", event.User.Username, event.Verb, event.RequestURI)
+			return nil, fmt.Errorf("%s sent %s %s", event.User.Username, event.Verb, event.RequestURI)
 		}
 	}
-	if renewals[leaderLease] == 0 {
-		return errors.New("the audit log lacks the leader's renewals")
-	}
-	for name, count := range renewals {
-		if elapsed := time.Since(since); count > int(elapsed.Seconds())+1 {
-			return fmt.Errorf("the Lease %s was written %d times in %s", name, count, elapsed)
-		}
-	}
-	return nil
+	return renewals, nil
 }

@@ -120,6 +120,7 @@ var scenarios = []namedScenario{
 	{"TLSPassthrough", tlsPassthrough, fleetReady},
 	{"BackendCARotated", backendCARotated, fleetReady},
 	{"BackendImpostors", backendImpostors, fleetReady},
+	{"UnreachablePods", unreachablePods, fleetReady},
 	{"GatewayOptionalCRD", gatewayOptionalCRD, fleetReady},
 	{"GatewayCRDsDeleted", gatewayCRDsDeleted, fleetFrozen},
 	{"EtcdRestored", etcdRestored, fleetReady},
