@@ -21,7 +21,6 @@ const (
 
 	performancePage = "docs/design/performance.md"
 	capacityPage    = "docs/tasks/capacity.md"
-	chartFile       = "docs/images/comparison.svg"
 	soakPage        = "docs/design/soak.md"
 	soakChartFile   = "docs/images/soak.svg"
 )
@@ -146,8 +145,30 @@ func documentRequests(dir string) error {
 		replaceGenerated(performancePage, generator+": features", strings.TrimPrefix(features.String(), "\n")))
 }
 
-// chartCaption says what the chart compares. The conditions of the measurement are in performancePage.
-const chartCaption = "Holdfast's bars add up one proxy, one controller, the API server and the supporting pods. Traefik is a single process.\n"
+// headline returns the README's figures. The conditions of the measurement are in performancePage.
+func headline(c *comparison) (string, error) {
+	figures := []struct {
+		quantity
+		format string
+	}{
+		{endpointLatency, "* An endpoint change is served after %.0f ms (Traefik: %.0f ms).\n"},
+		{applicationLatency, "* A new application is served after %.0f ms (Traefik: %.0f ms).\n"},
+		{churnCPU, "* While endpoints change, Holdfast uses %.0f%% of a core (Traefik: %.0f%%).\n"},
+	}
+
+	var text strings.Builder
+	fmt.Fprintf(&text, "With %d applications and one proxy:\n\n", c.Size)
+	for _, figure := range figures {
+		values := c.values(figure.quantity)
+		ofHoldfast, hasHoldfast := values[holdfast]
+		ofTraefik, hasTraefik := values[traefik]
+		if !hasHoldfast || !hasTraefik {
+			return "", fmt.Errorf("%q was not measured for both products", figure.Title)
+		}
+		fmt.Fprintf(&text, figure.format, ofHoldfast, ofTraefik)
+	}
+	return text.String(), nil
+}
 
 func documentPeers(dir string) error {
 	var results peerResults
@@ -158,7 +179,7 @@ func documentPeers(dir string) error {
 		return fmt.Errorf("%s has no results", peersFile)
 	}
 	largest := results.Comparisons[len(results.Comparisons)-1]
-	chart, err := drawChart(largest)
+	figures, err := headline(largest)
 	if err != nil {
 		return err
 	}
@@ -169,10 +190,8 @@ func documentPeers(dir string) error {
 	}
 	largest.printBreakEven(&tables)
 
-	image := fmt.Sprintf("![Latency, CPU usage and memory of Holdfast and Traefik with %d applications](%s)\n\n", largest.Size, chartFile)
 	return errors.Join(
-		os.WriteFile(chartFile, chart, 0o600),
-		replaceGenerated("README.md", generator, image+chartCaption),
+		replaceGenerated("README.md", generator, figures),
 		replaceGenerated(performancePage, generator, conditions+tables.String()))
 }
 
