@@ -93,6 +93,66 @@ func TestDiffManifests_Results(t *testing.T) {
 	}
 }
 
+func TestDiffManifests_EditsThatTheOutputHides(t *testing.T) {
+	object := func(version, kind, name, fields string) string {
+		return fmt.Sprintf("---\n{apiVersion: %s, kind: %s, metadata: {namespace: a, name: %s}, %s}\n", version, kind, name, fields)
+	}
+	site := libraryTemplate(t) + "    tls: {defaultCertificate: {namespace: a, name: default}}\n" +
+		nginxIngress("a/a", "x.example/", "auth-type: basic", "auth-secret: users") +
+		strings.Replace(nginxIngress("a/other", "y.example/", "auth-type: basic", "auth-secret: foreign"), "Name: nginx", "Name: other", 1) +
+		webService("selector: {app: web}, ports: [{port: 80}]") +
+		object("v1", "Secret", "users", "stringData: {auth: hunter2}") +
+		object("v1", "Secret", "default", "stringData: {tls.key: first}") +
+		object("v1", "Secret", "foreign", "stringData: {auth: theirs}") +
+		object("v1", "Service", "unused", "spec: {selector: {app: unused}, stray: 1}") +
+		object("v1", "Service", "idle", "spec: {selector: {app: idle}}") +
+		object("v1", "Endpoints", "web", "subsets: [{addresses: [{ip: 192.0.2.1}]}]") +
+		object("bitnami.com/v1alpha1", "SealedSecret", "users", "spec: {encryptedData: {auth: sealed}}") +
+		object("helm.toolkit.fluxcd.io/v2", "HelmRelease", "shop", "spec: {values: {by: helm}}") +
+		object("kustomize.toolkit.fluxcd.io/v1", "Kustomization", "shop", "spec: {path: flux}") +
+		object("argoproj.io/v1alpha1", "Application", "shop", "spec: {project: argo}") +
+		"---\n{kind: Kustomization, resources: [a.yaml]}\n"
+
+	for _, tc := range []struct {
+		name, old, new string
+		code           int
+		text           string
+	}{
+		{"unchanged", "", "", 0, "NoChange"},
+		{"emptied passwords", "auth: hunter2", "auth: ''", 1, "Ingress a/a:\n  * Secret a/users: changed"},
+		{"encoded passwords", "stringData: {auth: hunter2}", "type: Opaque, data: {auth: aHVudGVyMg==}", 0, "NoChange"},
+		{"sealed passwords", "auth: sealed", "auth: x", 1, "Ingress a/a:\n  * SealedSecret a/users: changed"},
+		{"default certificate", "key: first", "key: hunter2", 1, "settings:\n  * Secret a/default: changed"},
+		{"Secret of another class", "theirs", "x", 0, "NoChange"},
+		{"selector", "app: web", "app: wbe", 1, "Ingress a/a:\n  * Service a/web: changed spec.selector\n"},
+		{"target port", "[{port: 80}]", "[{port: 80, targetPort: 81}]", 1, "Service a/web: changed spec.ports\n"},
+		{"default target port", "[{port: 80}]", "[{port: 80, targetPort: 80}]", 0, "NoChange"},
+		{"unused Service", "app: idle", "app: x", 0, "NoChange"},
+		{"endpoints", "192.0.2.1", "192.0.2.2", 1, "Ingress a/a:\n  * Endpoints a/web: changed"},
+		{"HelmRelease", "by: helm", "by: hunter2", 2, "HelmRelease a/shop generates; pass the rendered output"},
+		{"Kustomization of Flux", "path: flux", "path: x", 2, "Kustomization a/shop generates"},
+		{"Application", "project: argo", "project: x", 2, "Application a/shop generates"},
+		{"Kustomization", "[a.yaml]", "[]", 2, "pass the rendered output"},
+		{"unknown field", "rules:", "rule:", 4, "Ingress a/a is invalid: unknown field spec.rule;"},
+		{"wrong case", "pathType", "pathtype", 4, "unknown field spec.rules[0].http.paths[0].pathtype;"},
+		{"quoted port", "number: 80", "number: '80'", 4, "backend.service.port.number has unexpected type string"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			expectLocalDiff(t, site, strings.Replace(site, tc.old, tc.new, 1), tc.code, tc.text)
+		})
+	}
+
+	t.Run("removed pin", func(t *testing.T) {
+		template := customTemplate("", "")
+		expectLocalDiff(t, strings.Replace(template, "edge", "edge, annotations: {haproxy-haptic.org/pin: old}", 1), template, 2, "would resume the fleet")
+	})
+	t.Run("Kustomization without a kind", func(t *testing.T) {
+		t.Chdir(t.TempDir())
+		write(t, "kustomization.yaml", "resources: []")
+		expectLocalDiff(t, site, site, 2, "kustomization.yaml generates", "-f", ".")
+	})
+}
+
 func TestDiffManifests_ErrorsNameSettings(t *testing.T) {
 	library := libraryTemplate(t)
 	for setting, want := range map[string]string{
@@ -257,7 +317,7 @@ func TestDiffManifests_HostileFiles(t *testing.T) {
 		{"CI command", customTemplate("", "{{ fail `##vso[task.uploadfile]` }}"), 4, "#?vso["},
 		{"kubeconfig", customTemplate("watchedResources: {c: {apiVersion: v1, resources: configs}},", `# read{{ if resources "c" }}{{ fail "found" }}{{ end }}`) + "---\n{apiVersion: v1, kind: Config, users: [hunter2]}", 1, "haproxy.cfg"},
 		{"wrong type in a template", customTemplate("maps: 1,", ""), 4, "spec.maps: must be of type object"},
-		{"wrong type in an object", libraryTemplate(t) + webService("ports: [1, null], type: [], clusterIP: {}"), 4, "rendering fails"},
+		{"wrong type in an object", libraryTemplate(t) + webService("ports: [1, null], type: [], clusterIP: {}"), 4, "Service a/web is invalid: field spec."},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			expectLocalDiff(t, customTemplate("", ""), tc.files, tc.code, tc.text, "--server", server.URL)

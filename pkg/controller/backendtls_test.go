@@ -419,6 +419,9 @@ func TestBackendTLS_DryRun(t *testing.T) {
 			{name: "new", files: policy("blog", served), want: dryrun.Changes, parts: []string{"HTTPRoute blog/web", "BackendTLSPolicy: (none) -> verified", noFleetChange}},
 			{name: "other CA", files: policy("shop", tlsPolicySpec("ConfigMap/next")), want: dryrun.Changes, parts: []string{"BackendTLSPolicy: changed", noFleetChange}},
 			{name: "options", files: policy("shop", served+", options: {a.b/c: d}"), want: dryrun.WouldFail, parts: []string{"spec.options is not supported"}},
+			{name: "CA without a base", files: manifestOf("ConfigMap", "shop/ca", "", ""), want: dryrun.Changes, parts: []string{"HTTPRoute shop/web:\n  * ConfigMap shop/ca: ", noFleetChange}},
+			{name: "unused CA", files: manifestOf("ConfigMap", "blog/ca", "", ""), want: dryrun.NoChange},
+			{name: "other version", files: strings.Replace(policy("shop", served), "/v1", "/v1alpha3", 1), want: dryrun.NotChecked, parts: []string{"apiVersion", "!closed"}},
 			{name: "deleted", base: policy("shop", served), want: dryrun.Changes, parts: []string{"BackendVerificationRemoved"}},
 		} {
 			report := s.dryRunOn(s.gatewayCluster(), tc.files, tc.base)

@@ -212,6 +212,25 @@ func TestDryRun_HostKeepsServedOwner(t *testing.T) {
 	})
 }
 
+func TestDryRun_ComparesDependenciesWithCluster(t *testing.T) {
+	runTenants(t, func(_ *testing.T, s *tenants) {
+		const spec = "type: NodePort, selector: {app: web}, ports: [{name: http, port: 80"
+		s.putYAML("Service", "shop/web", "spec: {"+spec+`, targetPort: 80, protocol: TCP, nodePort: 30080}], clusterIP: 192.0.2.9, clusterIPs: [192.0.2.9],
+			ipFamilies: [IPv4], ipFamilyPolicy: SingleStack, sessionAffinity: None, internalTrafficPolicy: Cluster, externalTrafficPolicy: Cluster}`)
+		s.enableTLS("shop")
+		s.restart()
+
+		service := func(rest string) string { return manifestOf("Service", "shop/web", "", spec+rest) }
+		s.expectDryRun(s.dryRun(service("}], publishNotReadyAddresses: false"), ""), dryrun.NoChange, "")
+		s.expectDryRun(s.dryRun(service(", targetPort: 81}]"), ""), dryrun.Changes, "Ingress shop/web:\n  * Service shop/web: changed spec.ports\n")
+
+		secret := manifestOf("Secret", "shop/tls", "", "")
+		s.expectDryRun(s.dryRun(secret, ""), dryrun.Changes, "Ingress shop/web:\n  * Secret shop/tls: is new or may have changed")
+		s.expectDryRun(s.dryRun(secret, secret), dryrun.NoChange, "")
+		s.expectDryRun(s.dryRun(manifestOf("Secret", "blog/tls", "", ""), ""), dryrun.NoChange, "")
+	})
+}
+
 func TestDryRun_AgreesWithGate(t *testing.T) {
 	effort.SkipIfShort(t)
 	runTenants(t, func(_ *testing.T, s *tenants) {

@@ -17,6 +17,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 
+	"github.com/holdfast-project/holdfast/internal/cli/commands/dryrun"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
 	"github.com/holdfast-project/holdfast/test/framework/effort"
@@ -433,6 +434,13 @@ func TestGatewayInputs_DefaultOfNewerCRDIsNoEdit(t *testing.T) {
 		setRoute("wiki", "lax")
 		pass(10 * time.Second)
 		s.within(0, "a new route is served", reaches("wiki"))
+
+		edit := manifestOf("HTTPRoute", "wiki/web", "", `parentRefs: [{namespace: edge, name: public}], hostnames: [wiki.example],
+			rules: [{backendRefs: [{name: web, port: 80}]}]`)
+		s.expectDryRun(s.dryRunOn(s.directCluster(), edit, ""), dryrun.NoChange, "")
+		s.failRequests(errors.New("denied"), func(c fakeapi.Call) bool { return c.Name == routeCRD && !c.MetadataOnly })
+		s.expectDryRun(s.dryRunOn(s.directCluster(), edit, ""), dryrun.NotChecked, "the defaults of a newer CRD")
+		s.server.Hooks(fakeapi.Hooks{})
 
 		setRoute("blog", "strict")
 		s.expectUnreachable(promptly, "blog")

@@ -92,15 +92,7 @@ func (g *crdGuard) readSchema(ctx context.Context, version string) (map[string]a
 	if err != nil {
 		return nil, fmt.Errorf("reading the defaults of CRD %s: %w", g.name, stableError(err))
 	}
-
-	versions, _, _ := unstructured.NestedSlice(crd.Object, "spec", "versions")
-	for _, each := range versions {
-		if fields, _ := each.(map[string]any); fields["name"] == version {
-			found, _, err := unstructured.NestedMap(fields, "schema", "openAPIV3Schema")
-			return found, err
-		}
-	}
-	return map[string]any{}, nil // without defaults, unknown fields close their rules
+	return gateway.SchemaOf(crd.Object, version), nil
 }
 
 // defaultsRemover returns a function that applies gateway.RemoveDefaults to the objects of one list or watch request.

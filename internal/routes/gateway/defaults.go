@@ -23,6 +23,18 @@ func UnknownFields(object map[string]any) []string {
 
 func (r *Revision) unknownFields() []string { return r.unknown }
 
+// SchemaOf returns the OpenAPI schema of one version of an unstructured CRD. It is empty if there is no such version, so
+// that unknown fields close their rules.
+func SchemaOf(crd map[string]any, version string) map[string]any {
+	versions, _ := fieldOf(crd["spec"], "versions").([]any)
+	for _, each := range versions {
+		if schema, ok := fieldOf(fieldOf(each, "schema"), "openAPIV3Schema").(jsonObject); ok && fieldOf(each, "name") == version {
+			return schema
+		}
+	}
+	return jsonObject{}
+}
+
 // RemoveDefaults removes the unknown fields of an unstructured object that equal their default in its OpenAPI schema.
 func RemoveDefaults(object, schema map[string]any) {
 	// Repeat, because one pass finds at most maxUnknownFields.

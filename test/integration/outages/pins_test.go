@@ -181,11 +181,8 @@ func rollbackWithHeldTypo(s *scenario) (repair func()) {
 		defer stopWatching()
 		out, err := s.plugin("resume", "--yes")
 		must(s.t, err)
-		if !containsAll(out, "are served:\n  * Ingress "+tenant+"/"+shop.name+": ", "has undone: "+bystander+"/"+blog.name+".") {
-			s.t.Error("the preview does not say which typo stays held, and which is deployed")
-		}
-		if strings.Contains(out, "the gate") {
-			s.t.Error("the preview counts the held typo as a removal")
+		if !containsAll(out, "are deployed):\n  * Ingress "+tenant+"/"+shop.name+": ", "has undone: "+bystander+"/"+blog.name+".") {
+			s.t.Error("the preview does not say which typo may be held, and which is deployed")
 		}
 
 		s.awaitEarlierRevision(tenant+"/"+shop.name, "WouldBreakPath")

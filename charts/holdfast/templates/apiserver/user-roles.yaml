@@ -101,6 +101,18 @@ rules:
 - apiGroups: [gateway.networking.k8s.io]
   resources: [gateways, listenersets, httproutes, grpcroutes, tlsroutes, referencegrants, backendtlspolicies]
   verbs: [list]
+# A newer CRD can add defaults, which must not be mistaken for unknown fields.
+- apiGroups: [apiextensions.k8s.io]
+  resources: [customresourcedefinitions]
+  resourceNames:
+  - gateways.gateway.networking.k8s.io
+  - httproutes.gateway.networking.k8s.io
+  - grpcroutes.gateway.networking.k8s.io
+  - tlsroutes.gateway.networking.k8s.io
+  - listenersets.gateway.networking.k8s.io
+  - referencegrants.gateway.networking.k8s.io
+  - backendtlspolicies.gateway.networking.k8s.io
+  verbs: [get]
 - apiGroups: [gateway.envoyproxy.io]
   resources: [securitypolicies, envoyextensionpolicies, clienttrafficpolicies]
   verbs: [list]

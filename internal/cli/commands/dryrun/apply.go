@@ -23,11 +23,7 @@ import (
 // applyFiles returns the objects after applying the new manifests (r.Files), and deleting the objects that only the
 // previous manifests (r.Base) have.
 func (r *run) applyFiles(current map[objectID]*object) (proposed inputs, err error) {
-	base := map[objectID]*object{}
-	for _, o := range r.Base.Objects {
-		base[idOf(o)] = o
-	}
-
+	base := byID(r.Base.Objects)
 	proposed = inputs{objects: maps.Clone(current), deleted: sets.KeySet(base)}
 	for _, o := range r.Files.Objects {
 		id := idOf(o)
@@ -117,21 +113,48 @@ func lastApplied(base, live *object) ([]byte, error) {
 // setServiceDefaults sets the fields that the API server would.
 func setServiceDefaults(spec map[string]any, live *object) {
 	setDefault := func(in map[string]any, key string, value any) {
-		if in[key] == nil || in[key] == "" {
+		if isUnset := in[key] == nil || in[key] == "" || in[key] == int64(0); isUnset && value != nil {
 			in[key] = value
 		}
 	}
+	liveSpec, _, _ := unstructured.NestedMap(live.Object, "spec")
+
 	setDefault(spec, "type", string(corev1.ServiceTypeClusterIP))
+	setDefault(spec, "sessionAffinity", string(corev1.ServiceAffinityNone))
 	if spec["type"] != string(corev1.ServiceTypeExternalName) {
-		assigned, _, _ := unstructured.NestedString(live.Object, "spec", "clusterIP")
-		setDefault(spec, "clusterIP", cmp.Or(assigned, standin.ClusterIP))
+		setDefault(spec, "clusterIP", liveSpec["clusterIP"])
+		setDefault(spec, "clusterIP", standin.ClusterIP)
+		setDefault(spec, "internalTrafficPolicy", string(corev1.ServiceInternalTrafficPolicyCluster))
+	}
+	if spec["type"] == string(corev1.ServiceTypeLoadBalancer) {
+		setDefault(spec, "allocateLoadBalancerNodePorts", true)
+	}
+	if spec["type"] == string(corev1.ServiceTypeLoadBalancer) || spec["type"] == string(corev1.ServiceTypeNodePort) || spec["externalIPs"] != nil {
+		setDefault(spec, "externalTrafficPolicy", string(corev1.ServiceExternalTrafficPolicyCluster))
 	}
 
-	ports, _ := spec["ports"].([]any)
-	for _, item := range ports {
+	for _, assigned := range []string{"clusterIPs", "ipFamilies", "ipFamilyPolicy", "healthCheckNodePort", "sessionAffinityConfig"} {
+		setDefault(spec, assigned, liveSpec[assigned])
+	}
+
+	nodePorts := map[string]any{} // by the name of the port
+	for _, port := range portsOf(liveSpec) {
+		nodePorts[fmt.Sprint(port["name"])] = port["nodePort"]
+	}
+
+	for _, port := range portsOf(spec) {
+		setDefault(port, "protocol", string(corev1.ProtocolTCP))
+		setDefault(port, "targetPort", port["port"])
+		setDefault(port, "nodePort", nodePorts[fmt.Sprint(port["name"])])
+	}
+}
+
+func portsOf(spec map[string]any) (ports []map[string]any) {
+	items, _ := spec["ports"].([]any)
+	for _, item := range items {
 		if port, ok := item.(map[string]any); ok {
-			setDefault(port, "protocol", string(corev1.ProtocolTCP))
-			setDefault(port, "targetPort", port["port"])
+			ports = append(ports, port)
 		}
 	}
+	return ports
 }

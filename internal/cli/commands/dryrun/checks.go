@@ -18,7 +18,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routes/admit"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
-	"github.com/holdfast-project/holdfast/internal/routes/parse"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -260,12 +259,8 @@ func (r *run) noteOtherFleets(after *rendering) {
 		}
 	}
 
-	for _, i := range after.Served {
-		others.Delete(parse.ObjectOf(i).String())
-	}
-
-	for _, o := range after.OtherKinds {
-		others.Delete(model.Object{Kind: o.Kind, Namespace: o.Namespace, Name: o.Name}.String())
+	for o := range after.ownObjects() {
+		others.Delete(o.String())
 	}
 
 	if len(others) > 0 && optionsOf(after.template).Class != "" {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 
+	apiextensionsv1 "k8s.io/apiextensions-apiserver/pkg/apis/apiextensions/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
@@ -23,7 +24,7 @@ import (
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
-// This file has all requests to the cluster. None of them depends on the manifests.
+// This file has all requests to the cluster. The manifests cannot make it read other objects, except the CRDs of the Gateway API.
 
 // readCluster reads the installed template, the objects that it watches, and the served checkpoint.
 func (r *run) readCluster(ctx context.Context) (id objectID, current inputs, err error) {
@@ -133,6 +134,37 @@ func (r *run) list(
 		objects[i] = o
 	}
 	return objects, nil
+}
+
+// removeCRDDefaults removes the fields that a newer CRD of the Gateway API adds to every object, as the controller does.
+func (r *run) removeCRDDefaults(ctx context.Context, all ...inputs) {
+	for _, kind := range model.InputKinds {
+		var objects []*object
+		for _, in := range all {
+			for id, o := range in.objects {
+				if id.Group == model.GatewayGroup && id.Kind == kind.Name && len(gateway.UnknownFields(o.Object)) > 0 {
+					objects = append(objects, o)
+				}
+			}
+		}
+		if r.Cluster == nil || len(objects) == 0 {
+			continue
+		}
+
+		var crd map[string]any
+		name := kind.GroupVersionResource().GroupResource().String()
+		raw, err := r.Cluster.GetRaw(ctx, apiextensionsv1.SchemeGroupVersion, "", "customresourcedefinitions", name)
+		if err := cmp.Or(err, utiljson.Unmarshal(raw, &crd)); err != nil {
+			r.report.Skip("the %s objects with unknown fields, which seem closed but may only have the defaults of a newer CRD: %v", kind.Name, err)
+			r.lacksInputs = true
+			continue
+		}
+
+		openAPI := gateway.SchemaOf(crd, kind.Version)
+		for _, o := range objects {
+			gateway.RemoveDefaults(o.Object, openAPI)
+		}
+	}
 }
 
 // readServed sets r.served and r.owners from the intent's checkpoint or, until that is stored, from the newest one.

@@ -8,6 +8,7 @@
 package dryrun
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -16,6 +17,7 @@ import (
 
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/cli/compare"
 	"github.com/holdfast-project/holdfast/internal/cli/source"
@@ -110,13 +112,28 @@ func (r *run) validateManifests() error {
 		r.lacksInputs = true
 	}
 
-	if len(r.Files.Objects)+len(r.Base.Objects) == 0 && !r.lacksInputs {
+	r.noteEditedGenerators()
+
+	hasGenerators := len(r.Files.generators)+len(r.Base.generators) > 0
+	if len(r.Files.Objects)+len(r.Base.Objects) == 0 && !r.lacksInputs && !hasGenerators {
 		return errors.New("the files contain no Kubernetes objects")
 	}
 	if slices.ContainsFunc(r.Files.Objects, func(o *object) bool { return o.GetKind() == v1alpha1.KindCfg }) {
 		return errors.New("the files are a backup, because they contain an HAProxyCfg; specify FROM and TO to compare its checkpoints")
 	}
 	return nil
+}
+
+// noteEditedGenerators reports the generators that only one of Files and Base has with the same content.
+func (r *run) noteEditedGenerators() {
+	names := sets.New[string]()
+	for digest := range sets.KeySet(r.Files.generators).SymmetricDifference(sets.KeySet(r.Base.generators)) {
+		names.Insert(cmp.Or(r.Files.generators[digest], r.Base.generators[digest]))
+	}
+
+	for _, name := range sets.List(names) {
+		r.report.Skip("the objects that %s generates; pass the rendered output instead, such as that of helm template or kustomize build", name)
+	}
 }
 
 func (r *run) predict(ctx context.Context, current, proposed inputs) {
@@ -157,6 +174,7 @@ func (r *run) predict(ctx context.Context, current, proposed inputs) {
 	after = r.checkHolds(ctx, before, after)
 	r.checkGate(ctx, before, after)
 	r.compare(before.forComparison(), after)
+	r.compareDependencies(before, after)
 	if r.report.AffectsUsersOfSecrets() {
 		r.report.assume("The Secrets of the affected objects exist and are valid.")
 	}

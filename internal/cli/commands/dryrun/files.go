@@ -1,11 +1,16 @@
 package dryrun
 
 import (
+	"cmp"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"regexp"
 	"strings"
 
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 
 	"github.com/holdfast-project/holdfast/internal/cli/display"
@@ -18,34 +23,90 @@ type Manifests struct {
 	Objects []*unstructured.Unstructured
 	// Unread describes the documents that had to be skipped.
 	Unread []string
+	// digests has the result of contentDigest for each object with a dependencyOf. Templates and reports must not get them,
+	// because they would allow guessing a Secret.
+	digests map[*object]digest
+	// generators names the documents from which another tool generates objects, by their content.
+	generators map[digest]string
 }
 
-// ReadManifests reads objects of all kinds. It sets no default namespace, and keeps only the names of Secrets.
+type digest [sha256.Size]byte
+
+func digestOf(fields map[string]any) digest {
+	raw, _ := json.Marshal(fields) // they were decoded from JSON
+	return sha256.Sum256(raw)
+}
+
+// contentDigest covers all fields but the metadata and the status. A Secret has the same digest with data or stringData.
+func contentDigest(o *object) digest {
+	fields := o.DeepCopy().Object
+	if o.GroupVersionKind() == secretKind {
+		texts, _ := fields["stringData"].(map[string]any)
+		for key, text := range texts {
+			_ = unstructured.SetNestedField(fields, base64.StdEncoding.EncodeToString(fmt.Append(nil, text)), "data", key)
+		}
+
+		if _, isMerged := fields["data"].(map[string]any); isMerged {
+			delete(fields, "stringData")
+		}
+
+		fields["type"] = cmp.Or(fields["type"], any(string(corev1.SecretTypeOpaque)))
+	}
+
+	delete(fields, "metadata")
+	delete(fields, "status")
+	return digestOf(fields)
+}
+
+// generatorType matches the API group and the kind of the objects with which Kustomize, Flux, K3s and Argo CD generate others.
+var generatorType = regexp.MustCompile(
+	`^(Kustomization|Application(Set)?\.argoproj\.io|\w+\.(kustomize\.config\.k8s\.io|(kustomize|helm|source)\.toolkit\.fluxcd\.io|helm\.cattle\.io))$`)
+
+// generatorFile matches the location of a document of Kustomize or Helm that needs no kind.
+var generatorFile = regexp.MustCompile(`(^|/)(kustomization\.ya?ml|Kustomization|Chart\.yaml|values[^/]*\.ya?ml)$`)
+
+// ReadManifests reads objects of all kinds. It sets no default namespace, and keeps only the names and digests of Secrets.
 func ReadManifests(f *source.Files) (Manifests, error) {
-	var objects []*unstructured.Unstructured
+	m := Manifests{digests: map[*object]digest{}, generators: map[digest]string{}}
 	r := &manifests.Reader{Budget: manifests.NewBudget(), Relevant: mayMentionKind}
 	r.Add = func(o manifests.Object) error {
-		if o.Kind == "" {
+		if o.Kind == "" && !generatorFile.MatchString(o.Where) {
 			return nil
 		}
 
 		decoded, err := r.Decode(o)
-		if err != nil || decoded.Object["metadata"] == nil { // for example a kubeconfig, which no template may read
+		if err != nil {
 			return err
+		}
+		if o.Kind == "" || generatorType.MatchString(o.GroupVersionKind().GroupKind().String()) {
+			name := o.Where
+			if decoded.GetName() != "" {
+				name = idOf(decoded).String()
+			}
+
+			m.generators[digestOf(decoded.Object)] = name
+		}
+		if o.Kind == "" || decoded.Object["metadata"] == nil { // for example a kubeconfig, which no template may read
+			return nil
+		}
+
+		if dependencyOf(decoded).Kind != "" {
+			m.digests[decoded] = contentDigest(decoded)
 		}
 		if o.Kind == "Secret" {
 			metadata := map[string]any{"namespace": decoded.GetNamespace(), "name": decoded.GetName()}
 			decoded.Object = map[string]any{"apiVersion": o.APIVersion, "kind": o.Kind, "metadata": metadata}
 		}
 
-		objects = append(objects, decoded)
+		m.Objects = append(m.Objects, decoded)
 		if o.Kind == "ConfigMap" {
 			return readEmbedded(r, decoded, o.Where)
 		}
 		return nil
 	}
 	err := r.ReadPaths(f.Paths, f.Stdin, manifests.OpenCheckout)
-	return Manifests{Objects: objects, Unread: r.Unread}, err
+	m.Unread = r.Unread
+	return m, err
 }
 
 // mentionsTemplate matches the manifest of a template.

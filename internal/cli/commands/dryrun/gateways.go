@@ -76,6 +76,7 @@ func (r *run) gatewayDependencies(objects routes.Objects, options *parse.Options
 	}
 
 	hostsByListener := map[string][]string{}
+	routesByListener := map[string][]model.Object{}
 	for _, route := range objects.GatewayAPI.Routes {
 		declared := graph.Declare(route)
 		all = append(all, routes.DependenciesOf(declared, options)...)
@@ -88,12 +89,29 @@ func (r *run) gatewayDependencies(objects routes.Objects, options *parse.Options
 
 			listener, _ := candidates.For(model.HTTPS, rule.Site.Host)
 			hostsByListener[listener.Host] = append(hostsByListener[listener.Host], rule.Site.Host)
+			if rule.Site.Scheme != model.HTTP {
+				routesByListener[listener.Host] = append(routesByListener[listener.Host], declared.Object)
+			}
+		}
+	}
+
+	routesByService := map[model.Object][]model.Object{}
+	for _, d := range all {
+		if model.UsesBackendTLS(d.User.Kind) {
+			routesByService[d.Object] = append(routesByService[d.Object], d.User)
 		}
 	}
 
 	for _, policy := range objects.GatewayAPI.BackendTLS {
+		users := []model.Object{policy.Object()}
+		for _, target := range policy.Spec.TargetRefs {
+			users = append(users, routesByService[policy.Object().Sibling(serviceKind.Kind, string(target.Name))]...)
+		}
+
 		for _, source := range policy.References(options).All() {
-			all = append(all, routes.Dependency{Object: source})
+			for _, user := range users {
+				all = append(all, routes.Dependency{User: user, Object: source})
+			}
 		}
 	}
 
@@ -115,7 +133,10 @@ func (r *run) gatewayDependencies(objects routes.Objects, options *parse.Options
 				}
 			}
 
-			all = append(all, routes.Dependency{Object: entry.Object(), Hosts: sets.List(names)})
+			all = append(all, routes.Dependency{User: declared.Object, Object: entry.Object(), Hosts: sets.List(names)})
+			for _, route := range routesByListener[hostname] {
+				all = append(all, routes.Dependency{User: route, Object: entry.Object()})
+			}
 		}
 	}
 	return all

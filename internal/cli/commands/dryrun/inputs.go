@@ -35,6 +35,15 @@ func idOf(o *object) objectID {
 	return objectID{canonicalKind(o.GroupVersionKind()), o.GetNamespace(), o.GetName()}
 }
 
+// byID keeps the last of several manifests of one object.
+func byID(objects []*object) map[objectID]*object {
+	all := make(map[objectID]*object, len(objects))
+	for _, o := range objects {
+		all[idOf(o)] = o
+	}
+	return all
+}
+
 func (id objectID) String() string {
 	return model.Object{Kind: id.Kind, Namespace: id.namespace, Name: id.name}.String()
 }
@@ -74,6 +83,7 @@ func (r *run) load(ctx context.Context) (current, proposed inputs, err error) {
 	}
 	if r.Cluster != nil {
 		r.setNamespaces()
+		r.convertPolicies()
 		r.noteStatus(current.template)
 		r.noteOtherLibrary(current.template)
 	}
@@ -97,6 +107,12 @@ func (r *run) load(ctx context.Context) (current, proposed inputs, err error) {
 
 	r.guessResources(current.template)
 	r.guessResources(proposed.template)
+	r.checkFields()
+	if len(r.report.Failures) > 0 {
+		return current, inputs{}, nil
+	}
+
+	r.removeCRDDefaults(ctx, current, proposed)
 	r.noteIgnoredFiles(id)
 	r.noteConflictingFiles()
 	r.noteUnrenderedSettings(current.template, proposed.template)
@@ -108,6 +124,7 @@ func (r *run) load(ctx context.Context) (current, proposed inputs, err error) {
 // template among them, that of -f is used. Without any objects, the inputs have no template.
 func (r *run) readBase(context.Context) (id objectID, base inputs, err error) {
 	r.setNamespaces()
+	r.convertPolicies()
 	template, err := r.chooseTemplate(r.Files.Objects, "the files")
 	if err != nil {
 		return id, base, err
@@ -203,11 +220,7 @@ func (r *run) setNamespaces() {
 
 // noteConflictingFiles reports the objects that have different manifests. The last one is rendered, but another may be applied.
 func (r *run) noteConflictingFiles() {
-	relevant := sets.New(templateKind.Kind)
-	for _, described := range r.resources {
-		relevant.Insert(described.Kind)
-	}
-
+	relevant := r.watchedKinds().Insert(templateKind.Kind)
 	seen := map[objectID]*object{}
 	for _, o := range r.Files.Objects {
 		id := idOf(o)
@@ -224,6 +237,9 @@ func (r *run) noteConflictingFiles() {
 func (r *run) noteUnrenderedSettings(current, proposed *v1alpha1.HAProxyTemplateConfig) {
 	if pin := proposed.Pin(); pin != "" && pin != current.Pin() {
 		r.report.Skip("the annotation %s, which would pause or roll back the fleet; use the pause or rollback command instead", v1alpha1.AnnotationPin)
+	}
+	if proposed.Pin() == "" && current.Pin() != "" {
+		r.report.Skip("the removal of the annotation %s, which would resume the fleet; use the resume command instead, or pass --base to show that the manifest never had it", v1alpha1.AnnotationPin)
 	}
 	if current != nil && defaultSecretsOf(current) != defaultSecretsOf(proposed) {
 		r.report.Warn("the default certificate", "the template names another Secret for it")
@@ -253,7 +269,7 @@ func (r *run) noteIgnoredFiles(template objectID) {
 		switch {
 		case id.Kind == templateKind.Kind && id != template:
 			r.report.Skip("%s, because it is not this fleet's template", id)
-		case id.GroupVersionKind == secretKind: // every preview says that Secrets are not checked
+		case id.GroupVersionKind == secretKind: // compareDependencies reports it
 		case id.Kind == model.KindGateway && id.Group == "networking.istio.io": // another kind with the same name
 		case len(watched) > 0 && !slices.Contains(watched, id.GroupVersion().String()):
 			r.report.Skip("%s, because its apiVersion is not %s", id, slices.Min(watched))

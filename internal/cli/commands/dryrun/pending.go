@@ -1,6 +1,7 @@
 package dryrun
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -9,6 +10,7 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/cli/compare"
 	"github.com/holdfast-project/holdfast/internal/cli/display"
@@ -18,7 +20,9 @@ import (
 	"github.com/holdfast-project/holdfast/internal/render"
 	"github.com/holdfast-project/holdfast/internal/routes"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
+	"github.com/holdfast-project/holdfast/internal/routes/parse"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
+	"github.com/holdfast-project/holdfast/internal/util/textutil"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 )
 
@@ -35,19 +39,14 @@ func PrintPending(ctx context.Context, out io.Writer, cluster *source.Cluster, n
 	}
 
 	r.noteUnreadInputs(current.template, current.template)
-	pending, held, err := r.renderWithHolds(ctx, current)
+	r.removeCRDDefaults(ctx, current)
+	pending, err := r.render(ctx, current)
 	if err != nil {
 		return fmt.Errorf("rendering the cluster's inputs: %s", display.Printable(err.Error()))
 	}
 
 	isCertain := r.keepFetchedFiles(pending)
 	r.compare(redacted(r.served, current.template), pending)
-
-	var heldLines []string
-	for _, e := range held {
-		delete(r.report.Objects, e.Object)
-		heldLines = append(heldLines, fmt.Sprintf("%s: %s", e.Object, e.mistake.Text()))
-	}
 
 	if !isCertain {
 		r.report.Skip("the content of the HTTP resources, because nothing is fetched")
@@ -81,12 +80,61 @@ func PrintPending(ctx context.Context, out io.Writer, cluster *source.Cluster, n
 	deployed := routes.RevisionsOf(r.served).Union(routes.RevisionsOf(r.undone))
 	refused := pending.refusals(nil, render.Served{Table: contents.Of(r.served, nil), Deployed: deployed})
 	r.report.Warn("no room; these are held, and can lose their routes if the rollback has undone their last edit", describeRefusals(refused)...)
+	r.warnOfRefusals(pending)
 	r.warnOfGate(pending)
 
+	mistakes := r.mistakenEdits(pending)
 	var text strings.Builder
-	compare.WriteSection(&text, "Mistyped edits that stay held, while their earlier revisions are served", heldLines, 0)
+	compare.WriteSection(&text,
+		"Edits with a mistake, which are held or deployed (the changes and the gate's verdict below assume that they are deployed)", mistakes, 0)
 	_, err = io.WriteString(out, r.report.WithReminder(text.String()+r.report.text()))
 	return err
+}
+
+// mistakenEdits describes the edits of working Ingresses that close a path. The controller may hold them, which depends on
+// their earlier revisions (see admit.Breakage). Those are stored in a Secret, so a preview cannot tell.
+func (r *run) mistakenEdits(pending *rendering) (lines []string) {
+	served := routes.OutcomesOf(r.served)
+	stored := routes.OutcomesOf(r.rendered)
+	edited := sets.New[model.Object]()
+	var undone []string
+	for _, ingress := range pending.Served {
+		o := parse.ObjectOf(ingress)
+		switch was := served[o]; {
+		case was.UID != string(ingress.UID), was.Digest == "", was.Closed:
+			// It has no working revision.
+		case r.rendered != nil && (was.UID != stored[o].UID || was.Digest != stored[o].Digest):
+			undone = append(undone, o.QualifiedName())
+		case was.Digest != parse.Digest(ingress):
+			edited.Insert(o)
+		}
+	}
+
+	if len(undone) > 0 {
+		slices.Sort(undone)
+		r.report.assume("Mistakes are deployed for the Ingresses whose last edit the rollback has undone: %s.", textutil.List(undone, maxListed))
+	}
+
+	for _, p := range pending.Problems {
+		if edited.Has(p.Object) && p.Effect == model.Closed {
+			lines = append(lines, fmt.Sprintf("%s: %s", p.Object, p.Text()))
+		}
+	}
+	return lines
+}
+
+// warnOfRefusals names the objects that are refused now, but were not before the pin. The comparison misses those that the
+// checkpoint lacks too. For example, a rollback has returned a host to its former owner, who keeps it.
+func (r *run) warnOfRefusals(pending *rendering) {
+	beforePin := routes.OutcomesOf(cmp.Or(r.undone, r.served))
+	for _, p := range pending.Problems {
+		was, existed := beforePin[p.Object]
+		isRefused := p.Effect == model.Taken || existed && p.Effect >= model.Closed
+		isKnown := was.Closed || slices.ContainsFunc(was.Problems, func(old routes.StoredProblem) bool { return old.Reason == string(p.Reason) })
+		if isRefused && !isKnown && r.report.Objects[p.Object] == nil {
+			r.report.Warn("objects that stay refused, and were served before the pin or are new", fmt.Sprintf("%s: %s: %s", p.Object, p.Reason, p.Text()))
+		}
+	}
 }
 
 // defaultCertificatePath holds the default certificate, or else the fallback certificate.

@@ -11,6 +11,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/runtime"
+	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/cli/compare"
 	"github.com/holdfast-project/holdfast/internal/cli/manifests/standin"
@@ -40,6 +41,19 @@ func (r *rendering) forComparison() *compare.Side {
 	o := redacted(r.output, r.template)
 	o.HasStandIns = true
 	return o
+}
+
+// ownObjects returns the Ingresses and the objects of the Gateway API that are meant for the fleet.
+func (r *rendering) ownObjects() sets.Set[model.Object] {
+	own := sets.New[model.Object]()
+	for _, i := range r.Served {
+		own.Insert(parse.ObjectOf(i))
+	}
+
+	for _, o := range r.OtherKinds {
+		own.Insert(model.Object{Kind: o.Kind, Namespace: o.Namespace, Name: o.Name})
+	}
+	return own
 }
 
 // redacted prepares an output for a comparison. template may be nil.
