@@ -44,13 +44,21 @@ func TestPinCommands_AskOnTerminal(t *testing.T) {
 		} {
 			t.Run(name+"/"+tc.name, func(t *testing.T) {
 				server, writes := startPausedCluster(t)
-				exit := answerOnTerminal(t, "kubectl-retained "+command+" -n edge --timeout 0 --server "+server, tc.keys)
+				exit := answerOnTerminal(t, "kubectl-retained "+command+" -n edge --timeout 0 --server "+server, "edge/web? [y/N] ", tc.keys)
 				if exit != tc.exit || writes.Load() != tc.writes {
 					t.Errorf("%s after %d writes, want %s after %d", exit, writes.Load(), tc.exit, tc.writes)
 				}
 			})
 		}
 	}
+}
+
+func TestPinCommands_QuestionNamesCurrentContext(t *testing.T) {
+	server, _ := startPausedCluster(t)
+	kubeconfig := t.TempDir() + "/config"
+	write(t, kubeconfig, fmt.Sprintf("{current-context: production, contexts: [{name: production, context: {cluster: c}}], clusters: [{name: c, cluster: {server: %q}}]}", server))
+
+	answerOnTerminal(t, "kubectl-retained resume -n edge --kubeconfig "+kubeconfig, "Resume edge/web in context production? [y/N] ", "n\r")
 }
 
 // startPausedCluster serves a fleet with a pin, and counts the writes that are not dry runs.
@@ -77,7 +85,7 @@ func startPausedCluster(t *testing.T) (url string, writes *atomic.Int32) {
 }
 
 // answerOnTerminal runs the plugin on a pseudo-terminal, types keys at its prompt, and returns how the process ended.
-func answerOnTerminal(t *testing.T, args, keys string) string {
+func answerOnTerminal(t *testing.T, args, prompt, keys string) string {
 	t.Helper()
 	must := func(err error) {
 		t.Helper()
@@ -111,7 +119,6 @@ func answerOnTerminal(t *testing.T, args, keys string) string {
 	var screen strings.Builder
 	output := bufio.NewScanner(master)
 	output.Split(bufio.ScanBytes)
-	const prompt = "edge/web? [y/N] "
 	for output.Scan() {
 		screen.Write(output.Bytes())
 		if strings.HasSuffix(screen.String(), prompt) {

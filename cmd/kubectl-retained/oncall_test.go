@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	authorizationv1 "k8s.io/api/authorization/v1"
 	rbacv1 "k8s.io/api/rbac/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
@@ -33,7 +34,9 @@ type onCall struct {
 	t     *testing.T
 	url   string
 	rules []rbacv1.PolicyRule
-	mu    sync.Mutex
+	// mayBeDenied means that the test has taken permissions away.
+	mayBeDenied bool
+	mu          sync.Mutex
 }
 
 func newOnCall(t *testing.T) *onCall {
@@ -53,8 +56,8 @@ func newOnCall(t *testing.T) *onCall {
 			c.rules = append(c.rules, role.Rules...)
 		}
 	}
-	for _, grant := range regexp.MustCompile(`--verb=(\w+) --resource=(\w+)\.(\S+)`).FindAllStringSubmatch(page, -1) {
-		c.rules = append(c.rules, rbacv1.PolicyRule{Verbs: grant[1:2], Resources: grant[2:3], APIGroups: grant[3:4]})
+	for _, grant := range regexp.MustCompile(`--verb=(\S+) --resource=([\w/,]+)\.?(\S*)`).FindAllStringSubmatch(page, -1) {
+		c.rules = append(c.rules, rbacv1.PolicyRule{Verbs: strings.Split(grant[1], ","), Resources: strings.Split(grant[2], ","), APIGroups: grant[3:4]})
 	}
 	server := httptest.NewServer(c)
 	t.Cleanup(server.Close)
@@ -85,13 +88,12 @@ func (c *onCall) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if verb == "get" && match[3] == "" {
 		verb = "list"
 	}
-	allows := func(rule rbacv1.PolicyRule) bool {
-		return slices.Contains(rule.APIGroups, match[1]) && slices.Contains(rule.Resources, resource) && slices.Contains(rule.Verbs, verb)
-	}
 	switch {
-	case resource != "selfsubjectaccessreviews" && !slices.ContainsFunc(c.rules, allows):
+	case resource == "selfsubjectaccessreviews":
+		c.review(w, r)
+	case !c.allows(verb, match[1], resource):
 		// Verification asks for these, and works without them.
-		if !slices.Contains([]string{"secrets", "pods", "events"}, resource) {
+		if !c.mayBeDenied && !slices.Contains([]string{"secrets", "pods", "events"}, resource) {
 			c.t.Errorf("the role does not allow %s %s", verb, resource)
 		}
 		w.WriteHeader(http.StatusForbidden)
@@ -102,6 +104,24 @@ func (c *onCall) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	default:
 		c.WithAPI(c.t).ServeHTTP(w, r)
 	}
+}
+
+func (c *onCall) allows(verb, group, resource string) bool {
+	return slices.ContainsFunc(c.rules, func(rule rbacv1.PolicyRule) bool {
+		return slices.Contains(rule.APIGroups, group) && slices.Contains(rule.Resources, resource) && slices.Contains(rule.Verbs, verb)
+	})
+}
+
+func (c *onCall) review(w http.ResponseWriter, r *http.Request) {
+	var review authorizationv1.SelfSubjectAccessReview
+	if err := json.NewDecoder(r.Body).Decode(&review); err != nil {
+		c.t.Error(err)
+		return
+	}
+
+	p := review.Spec.ResourceAttributes
+	review.Status.Allowed = c.allows(p.Verb, p.Group, strings.TrimSuffix(p.Resource+"/"+p.Subresource, "/"))
+	_ = json.NewEncoder(w).Encode(review)
 }
 
 func (c *onCall) patch(r *http.Request) {
@@ -361,7 +381,7 @@ func TestOnCall_PinInStrictMode(t *testing.T) {
 	c := newOnCall(t)
 	c.Template.Annotations = map[string]string{v1alpha1.AnnotationPin: v1alpha1.PinCurrent}
 	c.Template.Spec.Recovery.Strict = true
-	c.expect("status", "PinIgnored", "remove the pin")
+	c.expect("status", "PinIgnored", "run kubectl retained resume")
 	c.expect("pause --yes", "strict mode ignores pins")
 	c.expect("resume --yes", "Removed the pin", "!error")
 	c.expect("status", "!PinIgnored")

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"os"
 	"os/signal"
 	"slices"
@@ -22,6 +23,7 @@ import (
 	"k8s.io/client-go/rest"
 	"k8s.io/klog/v2"
 
+	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/cli/source"
 	"github.com/holdfast-project/holdfast/internal/util/logflags"
 	"github.com/holdfast-project/holdfast/internal/util/timeutil"
@@ -248,7 +250,35 @@ func (o *options) cluster() (*source.Cluster, error) {
 	}
 
 	cluster.NamespaceFromKubeconfig = !explicit && !o.allNamespaces
+	cluster.Kubectl = o.kubectl()
 	return cluster, nil
+}
+
+// kubectl returns the connection flags that suggested commands repeat. It omits tokens and passwords.
+func (o *options) kubectl() (k display.Kubectl) {
+	keep := func(flags *[]string, name, value string) {
+		if value != "" {
+			*flags = append(*flags, name, value)
+		}
+	}
+
+	server := *o.config.APIServer
+	if address, err := url.Parse(server); err == nil && address.User != nil {
+		address.User = nil
+		server = address.String()
+	}
+
+	keep(&k.ClusterFlags, "--kubeconfig", *o.config.KubeConfig)
+	keep(&k.ClusterFlags, "--context", *o.config.Context)
+	keep(&k.ClusterFlags, "--cluster", *o.config.ClusterName)
+	keep(&k.ClusterFlags, "--server", server)
+
+	keep(&k.UserFlags, "--user", *o.config.AuthInfoName)
+	keep(&k.UserFlags, "--as", *o.config.Impersonate)
+	for _, group := range *o.config.ImpersonateGroup {
+		keep(&k.UserFlags, "--as-group", group)
+	}
+	return k
 }
 
 // clusterToRead is like cluster, for a command that modifies nothing. If no namespace was chosen and the user can see

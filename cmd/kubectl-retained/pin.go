@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -29,7 +28,7 @@ Exit codes:
 
 const pauseHelp = `Pin a fleet to its current checkpoint, unless it already has a pin. Until you
 resume, all changes wait, including revocations and certificate renewals.
-Streamed endpoints stay current, and new proxies start.` + pinHelp
+Edits of Services still apply, endpoints stay current, and new proxies start.` + pinHelp
 
 const rollbackHelp = `Return a fleet to an earlier checkpoint, and pin it there until you resume.
 Without CHECKPOINT, list the checkpoints. CHANGE names the Ingresses and routes
@@ -42,6 +41,10 @@ The command warns if the rollback reopens a path, brings back a credential or
 needs a missing Service. It then lists the affected routes, asks for
 confirmation, and waits for the proxies. It also works if only the recovery
 controller runs.
+
+With --yes, the command exits with 3 if the rollback weakens access, replaces a
+password file or a client CA, or restores a reference without its
+ReferenceGrant. Add --reopen to accept that.
 
 A rollback restores the proxies' configuration, not the cluster's objects.` + pinHelp
 
@@ -94,8 +97,10 @@ func newRollbackCommand(o *options) *cobra.Command {
 		Args: cobra.MaximumNArgs(1), ValidArgsFunction: o.completeCheckpoints(1),
 	}
 	reason := addReasonFlag(cmd)
+	reopen := cmd.Flags().Bool("reopen", false, "With --yes, roll back even if that undoes a revocation or a protection.")
 	return withPinFlags(cmd, o, func(ctx context.Context, c *pin.Command, args []string) error {
 		c.Reason = *reason
+		c.Reopen = *reopen
 		if len(args) > 0 {
 			return c.Rollback(ctx, args[0])
 		}
@@ -124,7 +129,7 @@ func newResumeCommand(o *options) *cobra.Command {
 
 // withPinFlags gives a command the flags and exit codes that pause, rollback and resume share.
 func withPinFlags(cmd *cobra.Command, o *options, run func(context.Context, *pin.Command, []string) error) *cobra.Command {
-	c := &pin.Command{Timeout: 3 * time.Minute, Out: o.Out}
+	c := &pin.Command{Timeout: pin.DefaultTimeout, Out: o.Out}
 	var yes bool
 	cmd.Flags().BoolVarP(&yes, "yes", "y", false, "Do not ask for confirmation.")
 	cmd.Flags().BoolVar(&c.DryRun, "dry-run", false, "Show the effects and check the permissions, but change nothing.")
@@ -143,6 +148,8 @@ func withPinFlags(cmd *cobra.Command, o *options, run func(context.Context, *pin
 		if err != nil {
 			return err
 		}
+
+		c.Context = o.contextName()
 		if !yes {
 			c.Confirm = o.confirm
 		}

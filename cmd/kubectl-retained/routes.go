@@ -84,7 +84,9 @@ func (r *routesOptions) run(cmd *cobra.Command, args []string) error {
 	}
 
 	scope := "in the files"
+	var cluster *source.Cluster
 	report, err := r.readViews(cmd.Context(), func(c *source.Cluster, ctx context.Context) (*source.Report, error) {
+		cluster = c
 		scope = "in all namespaces"
 		if c.Namespace != "" {
 			scope = "in or served from namespace " + c.Namespace
@@ -142,7 +144,7 @@ func (r *routesOptions) run(cmd *cobra.Command, args []string) error {
 			found = all
 		}
 
-		fmt.Fprintf(r.Out, "To see what changed, run:\n  %s\n", routelist.HistoryCommand(found, selector))
+		fmt.Fprint(r.Out, cluster.Suggest(cmd.Context(), routelist.HistoryCommand(found, selector)))
 	}
 
 	r.warnIfIncomplete(incompleteErr)

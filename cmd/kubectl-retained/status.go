@@ -102,11 +102,13 @@ func newStatusCommand(o *options) *cobra.Command {
 }
 
 // watchStatus prints the status of a cluster until it is interrupted. The last status decides the exit code.
+// Before the first one, the health is unknown.
 func watchStatus(ctx context.Context, o *options) error {
 	if o.fromFiles() {
 		return errors.New("--watch cannot be used with -f")
 	}
 
+	*o.exitCode = statusExitCodes[status.HealthUnknown]
 	ctx, stop := signalContext(ctx)
 	defer stop()
 	for {

@@ -37,8 +37,8 @@ type Log struct {
 	cluster *source.Cluster
 }
 
-// IsLive reports whether the log was read from a cluster, which also serves the content of its records.
-func (l *Log) IsLive() bool { return l.cluster != nil }
+// Cluster returns the cluster from which the log was read, or nil for files.
+func (l *Log) Cluster() *source.Cluster { return l.cluster }
 
 func (l *Log) String() string {
 	return display.Printable(l.Namespace) + "/" + display.Printable(l.Template)
@@ -144,7 +144,7 @@ func (l *Log) Content(ctx context.Context, r *views.ChangeRecord) (*record.Conte
 	case apierrors.IsNotFound(err), apierrors.IsGone(err):
 		return nil, missing(err.Error())
 	case err != nil:
-		return nil, source.WithContentAdvice(err, l.Namespace)
+		return nil, l.cluster.WithContentAdvice(err, l.Namespace)
 	}
 
 	content, err := record.DecodeContent(raw, r.Status.Content.Digest)

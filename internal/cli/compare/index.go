@@ -22,6 +22,9 @@ const CRTListPath, tlsMapPath = "files/certificates.txt", "maps/tls.map"
 // certificateSetting names the setting that has the Secret of a route's certificate.
 const certificateSetting = "certificate"
 
+// passthroughSetting names the setting of the routes of a listener that passes TLS through.
+const passthroughSetting = "TLS listener"
+
 // emptyHostSetting names the setting of a host that is served, but has no routes.
 func emptyHostSetting(host string) string { return "host " + host }
 
@@ -133,6 +136,9 @@ func (x *index) addLibrary(withoutSecrets bool) {
 		}
 
 		for _, r := range routes {
+			if r.Row.PassesThrough() && name != passthroughSetting {
+				continue // the proxy does not terminate its TLS
+			}
 			if r.Settings[name] != value {
 				r.Settings.Add(name, value.Shown, value.Exact)
 			}
@@ -155,7 +161,7 @@ func (x *index) addLibrary(withoutSecrets bool) {
 	for l := range listeners {
 		name := "HTTPS listener"
 		if l.PassesThrough {
-			name = "TLS listener"
+			name = passthroughSetting
 		}
 
 		if strings.HasPrefix(l.Hostname, "*") {
@@ -275,7 +281,7 @@ func (x *index) hasMoreGatewayAccess(other *index) bool {
 	}
 
 	for key, r := range x.routes {
-		if r.Object == fleet || r.Object.Kind == model.KindIngress || r.IsClosed() {
+		if !isOfGateway(r.Object) || r.IsClosed() {
 			continue
 		}
 

@@ -23,6 +23,7 @@ import (
 	"k8s.io/client-go/tools/pager"
 	"k8s.io/utils/ptr"
 
+	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/cli/manifests"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/stored/convert"
@@ -61,6 +62,8 @@ type Cluster struct {
 	NamespaceFromKubeconfig bool
 	// Namespace is empty for all namespaces.
 	Namespace string
+	// Kubectl formats the commands that are suggested for this cluster.
+	Kubectl display.Kubectl
 
 	client rest.Interface
 	// skipped are the kinds that are treated as forbidden without a request.
@@ -126,6 +129,7 @@ func (c *Cluster) VerifyWithoutSecrets(ctx context.Context, namespace string) (*
 	scope := &Cluster{
 		client:    c.client,
 		Namespace: namespace,
+		Kubectl:   c.Kubectl,
 		focus:     c.focus,
 		skipped:   []string{v1alpha1.KindSecret, inventory.KindPod, inventory.KindEvent},
 	}

@@ -10,6 +10,7 @@ import (
 	authorizationv1 "k8s.io/api/authorization/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
+	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 	"github.com/holdfast-project/holdfast/internal/views/inventory"
 	"github.com/holdfast-project/holdfast/pkg/apis/haptic/v1alpha1"
@@ -20,7 +21,8 @@ type Permission = authorizationv1.ResourceAttributes
 
 // Command is a kubectl command that the plugin suggests.
 type Command struct {
-	Line string
+	// Args follow "kubectl".
+	Args []string
 	// Purpose completes "An administrator can", which replaces the line for users who may not run it.
 	Purpose string
 	Needs   Permission
@@ -36,6 +38,27 @@ func (c *Cluster) IsPermitted(ctx context.Context, p Permission) (bool, error) {
 		return false, fmt.Errorf("creating a SelfSubjectAccessReview: %w", err)
 	}
 	return review.Status.Allowed, nil
+}
+
+// Suggest returns a paragraph with a command if the user may run it, and otherwise one that says whom to ask.
+func (c *Cluster) Suggest(ctx context.Context, command Command) string {
+	ctx, cancel := context.WithTimeout(ctx, ProbeTimeout)
+	defer cancel()
+
+	purpose := display.Printable(command.Purpose)
+	if permitted, _ := c.IsPermitted(ctx, command.Needs); !permitted {
+		return fmt.Sprintf("An administrator can %s.\n", purpose)
+	}
+	return fmt.Sprintf("To %s, run:\n  %s\n", purpose, c.Kubectl.Command(command.Args...))
+}
+
+// BindCommand returns the command with which a cluster administrator grants a ClusterRole. An empty namespace means all.
+func (c *Cluster) BindCommand(role, namespace string) string {
+	args := []string{"create", "rolebinding", role, "-n", namespace}
+	if namespace == "" {
+		args = []string{"create", "clusterrolebinding", role}
+	}
+	return c.Kubectl.ForAdministrator().Command(append(args, "--clusterrole="+role, "--user=NAME")...)
 }
 
 // NotServedFix returns the fix for ErrNotServed.
@@ -58,12 +81,12 @@ func (c *Cluster) NamespaceFix(fix string) string {
 }
 
 // WithContentAdvice names the missing role if a request for content was denied.
-func WithContentAdvice(err error, namespace string) error {
+func (c *Cluster) WithContentAdvice(err error, namespace string) error {
 	if !apierrors.IsForbidden(err) {
 		return err
 	}
-	return fmt.Errorf("%w\nReading content requires the retained-config-reader role. An administrator can grant it with:\n"+
-		"  kubectl create rolebinding retained-config-reader -n %s --clusterrole=retained-config-reader --user=NAME", err, namespace)
+	return fmt.Errorf("%w\nReading content requires the retained-config-reader role. A cluster administrator can grant it with:\n  %s",
+		err, c.BindCommand("retained-config-reader", namespace))
 }
 
 // ReasonNotServed means that the aggregated API does not serve a requested namespace.

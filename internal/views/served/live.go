@@ -129,5 +129,6 @@ var dependenciesFrozen = views.RouteProblem{
 
 // dependenciesPinned replaces dependenciesFrozen while the fleet is pinned.
 var dependenciesPinned = views.RouteProblem{
-	Reason: ReasonPinned, Message: "the fleet is pinned to a checkpoint, so it may still use Secrets that were edited or deleted", Fix: askToResume,
+	Reason: ReasonPinned, Message: "the fleet is pinned to a checkpoint, so it may still use Secrets that were edited or deleted",
+	Fix: "if the site fails, check its Service, whose edits still apply; for a Secret, " + askToResume,
 }

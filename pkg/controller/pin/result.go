@@ -56,7 +56,7 @@ func retrying(value, cause string) fleetstatus.Pin {
 }
 
 func unusable(cause string) string {
-	return fmt.Sprintf("the annotation %s cannot be applied: %s. Pin another checkpoint with `kubectl retained rollback`, or run `kubectl retained resume`",
+	return fmt.Sprintf("the annotation %s cannot be applied: %s. Roll back to another checkpoint, or resume",
 		v1alpha1.AnnotationPin, strings.TrimSuffix(cause, "."))
 }
 

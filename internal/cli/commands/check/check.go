@@ -24,12 +24,12 @@ const apiServiceName = "v1alpha1." + views.GroupName
 
 var (
 	describeAPIServer = source.Command{
-		Line:    "kubectl -n holdfast-system describe pods",
+		Args:    []string{"-n", "holdfast-system", "describe", "pods"},
 		Purpose: "check the pods in namespace holdfast-system",
 		Needs:   source.Permission{Verb: "list", Resource: "pods", Namespace: "holdfast-system"},
 	}
 	apiServerLogs = source.Command{
-		Line:    "kubectl -n holdfast-system logs deployment/holdfast-apiserver",
+		Args:    []string{"-n", "holdfast-system", "logs", "deployment/holdfast-apiserver"},
 		Purpose: "read the logs of holdfast-apiserver",
 		Needs:   source.Permission{Verb: "get", Resource: "pods", Subresource: "log", Namespace: "holdfast-system"},
 	}
@@ -76,14 +76,12 @@ func Run(ctx context.Context, c *source.Cluster) (problems []string, err error) 
 	}
 	if !permitted {
 		where := "all namespaces"
-		binding := "clusterrolebinding retained-viewer"
 		if c.Namespace != "" {
 			where = "namespace " + c.Namespace
-			binding = "rolebinding retained-viewer -n " + c.Namespace
 		}
 
 		add("not permitted", "you cannot list "+source.CheckpointViews+" in "+where,
-			c.NamespaceFix("ask an administrator to run kubectl create "+binding+" --clusterrole=retained-viewer --user=NAME"))
+			c.NamespaceFix("ask an administrator to run "+c.BindCommand("retained-viewer", c.Namespace)))
 	}
 	if !reachable || !permitted {
 		return problems, nil
@@ -127,7 +125,7 @@ func unavailableReason(ctx context.Context, c *source.Cluster, requestErr error)
 // advise returns the command if the user may run it, and otherwise what to ask an administrator for.
 func advise(ctx context.Context, c *source.Cluster, suggested source.Command) string {
 	if permitted, _ := c.IsPermitted(ctx, suggested.Needs); permitted {
-		return "run " + suggested.Line
+		return "run " + c.Kubectl.Command(suggested.Args...)
 	}
 	return "ask an administrator to " + suggested.Purpose
 }

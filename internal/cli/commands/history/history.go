@@ -72,6 +72,7 @@ func (o *Options) onlyCounts(r *views.ChangeRecord) bool {
 func Print(ctx context.Context, out, notes io.Writer, logs []*changes.Log, o Options) error {
 	var selected []*views.ChangeRecord
 	counted := 0
+	adviceWithoutRecords := ""
 	for _, l := range logs {
 		var shown []int
 		for i, r := range slices.Backward(l.Records) {
@@ -87,6 +88,14 @@ func Print(ctx context.Context, out, notes io.Writer, logs []*changes.Log, o Opt
 
 		if err := o.printLog(ctx, out, l, shown); err != nil {
 			return err
+		}
+
+		// With several fleets, the advice is only for those that have a record about the site.
+		advises := o.Site != nil && o.Format != "json" && !o.Patch && !o.Weakened && l.Cluster() != nil
+		if advises && len(shown) > 0 {
+			fmt.Fprint(out, o.Site.advise(ctx, l, shown))
+		} else if advises && len(logs) == 1 {
+			adviceWithoutRecords = o.Site.advise(ctx, l, nil)
 		}
 	}
 
@@ -104,6 +113,8 @@ func Print(ctx context.Context, out, notes io.Writer, logs []*changes.Log, o Opt
 	if counted > 0 {
 		fmt.Fprintf(notes, "Other records that may concern the site: %d. Omit --site to see them.\n", counted)
 	}
+
+	fmt.Fprint(notes, adviceWithoutRecords)
 	return nil
 }
 
@@ -140,14 +151,6 @@ func (o *Options) printLog(ctx context.Context, out io.Writer, l *changes.Log, i
 		}
 
 		text.Reset()
-	}
-
-	newest := slices.IndexFunc(indexes, func(i int) bool {
-		s := &l.Records[i].Status
-		return s.Type == views.ChangeDeployed && !changes.IsRollback(s.Reported) && !changes.IsResume(s, l.Records[:i])
-	})
-	if o.Site != nil && !o.Patch && l.IsLive() && newest >= 0 {
-		text.WriteString(o.Site.nextStep(l, indexes[newest]))
 	}
 
 	_, err := io.WriteString(out, text.String())

@@ -1,14 +1,12 @@
 package history
 
 import (
-	"fmt"
 	"slices"
 
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/utils/ptr"
 
 	"github.com/holdfast-project/holdfast/internal/cli/changes"
-	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/cli/site"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/rows"
@@ -25,12 +23,15 @@ type Site struct {
 	// objects are its Ingresses, routes and Services, and namespaces those of the first two.
 	objects    sets.Set[model.Object]
 	namespaces sets.Set[string]
+	// isMissing means that the routes were read, and that none has the name or the host.
+	isMissing bool
 }
 
 // NewSite finds a site among the current views. If it has none, for example after its deletion, it is known only by the selector.
 func NewSite(selector site.Selector, all []*views.ServedRoute) *Site {
 	s := &Site{Selector: selector, objects: sets.New[model.Object](), namespaces: sets.New(selector.Namespace).Delete("")}
 	found, isNamed := site.Select(all, selector)
+	s.isMissing = len(all) > 0 && !isNamed
 	if selector.Host != "" {
 		s.hosts = append(s.hosts, selector.Host)
 	}
@@ -63,6 +64,8 @@ type relevance int
 const (
 	unrelated relevance = iota
 	undecided
+	// fleetWide is an edit of the template or an upgrade. It can affect every site, but is not known to affect this one.
+	fleetWide
 	related
 )
 
@@ -108,11 +111,16 @@ func omitsHosts(d *views.RoutingDiff) bool {
 func (s *Site) relevanceOfCause(o model.Object, diff *views.RoutingDiff) relevance {
 	role := model.RoleOf(o.Kind)
 	isShared := role == model.RoleGateways || role == model.RoleGrants
+	isOfFleet := o.Kind == v1alpha1.KindTemplateConfig || o.Kind == fencing.KindRelease
 	isSitesNamespace := o.Kind == "Namespace" && s.namespaces.Has(o.Name)
 	isNeighbor := s.namespaces.Has(o.Namespace) || isSitesNamespace
 	switch {
-	case s.has(o), o.Kind == v1alpha1.KindTemplateConfig, o.Kind == fencing.KindRelease:
+	case s.has(o):
 		return related
+	case isOfFleet && s.isMissing:
+		return undecided
+	case isOfFleet:
+		return fleetWide
 	case role == model.RoleRoutes, o.Kind == "Service":
 		return unrelated
 	case omitsHosts(diff) && (isNeighbor || isShared): // a Gateway or a Secret can serve more hosts than a record lists
@@ -159,41 +167,4 @@ func withoutAuditDetails(s *views.ChangeRecordStatus) *views.ChangeRecordStatus 
 		s.Reported.Diff.Certificates = nil
 	}
 	return s
-}
-
-// nextStep returns a sentence with the command that shows the effect of record i, or "" if there is none.
-func (s *Site) nextStep(l *changes.Log, i int) string {
-	if service, found := s.editedService(l.Records[i].Status.Reported); found {
-		command := fmt.Sprintf("kubectl describe service -n %s %s", service.Namespace, service.Name)
-		return "A rollback cannot undo a change of a Service. To check its selector and ports, run:\n  " + display.Printable(command) + "\n"
-	}
-
-	for _, r := range slices.Backward(l.Records[:i]) {
-		if r.Status.Content == nil {
-			continue
-		}
-
-		command := fmt.Sprintf("kubectl retained diff -n %s %s --site %s", l.Namespace, r.Name, s)
-		if l.Template != l.Namespace {
-			command += " --template " + l.Template
-		}
-		return "To see the effect of the newest edit, run:\n  " + display.Printable(command) + "\n"
-	}
-	return ""
-}
-
-// editedService returns the site's Service if a change, which may be nil, names no other object of the site.
-func (s *Site) editedService(r *views.ReportedChange) (service model.Object, found bool) {
-	if r == nil {
-		return service, false
-	}
-
-	own := slices.DeleteFunc(slices.Clone(r.Causes), func(o views.ChangedObject) bool { return !s.has(changes.ObjectOf(o)) })
-	if len(own) == 0 && len(r.Causes) == 1 {
-		own = r.Causes // the record lists the site's host
-	}
-	if len(own) != 1 || own[0].Kind != "Service" {
-		return service, false
-	}
-	return changes.ObjectOf(own[0]), true
 }

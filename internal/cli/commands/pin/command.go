@@ -31,13 +31,20 @@ var (
 	ErrUnconfirmed = errors.New("the result is not known yet")
 )
 
+// DefaultTimeout is the default of Command.Timeout on the command line.
+const DefaultTimeout = 3 * time.Minute
+
 // Command holds the settings of one invocation.
 type Command struct {
 	Cluster *source.Cluster
+	// Context is the name of the kubeconfig context, which the question shows. It may be empty.
+	Context string
 	// Template may be empty if the namespace has only one.
 	Template string
 	// Reason explains a pause or a rollback. If it is empty, a pinned fleet keeps its reason.
 	Reason string
+	// Reopen lets a rollback undo a revocation or a protection although nobody is asked.
+	Reopen bool
 	DryRun bool
 	// Timeout limits the wait for the result. Zero means not to wait.
 	Timeout time.Duration
@@ -88,7 +95,7 @@ func (c *Command) warnOfExpiry(ctx context.Context, f *fleet) {
 	}
 }
 
-const whilePinned = "Until you resume, all changes wait, including revocations and renewals. Streamed endpoints stay current."
+const whilePinned = "Until you resume, all changes wait, including revocations and renewals. Edits of Services still apply, and endpoints stay current."
 
 // Rollback pins the fleet to the checkpoint that source.Report.Find selects.
 func (c *Command) Rollback(ctx context.Context, ref string) error {
@@ -108,14 +115,22 @@ func (c *Command) Rollback(ctx context.Context, ref string) error {
 	c.printReason(f)
 	fmt.Fprint(c.Out, shown.WithReminder(shown.Text(c.lineLimit())))
 	if shown.runningName != "" && shown.runningName != shown.target.Name {
-		c.printf("To see the lines that differ, run: kubectl retained diff -n %s %s %s",
-			f.intent.Namespace, shown.runningName, shown.target.Name)
+		c.printf("To see the lines that differ, run: %s",
+			c.Cluster.Kubectl.Command("retained", "diff", "-n", f.intent.Namespace, shown.runningName, shown.target.Name))
 	}
 
 	fmt.Fprint(c.Out, edits.List, edits.Caveat)
 	c.printf(whilePinned)
+	needsReopen := len(shown.reopened) > 0 && !c.Reopen
+	if needsReopen && c.DryRun {
+		c.printf("This rollback reopens access, so --yes also requires --reopen.")
+	}
+
 	if proceed, err := c.approve(ctx, f, shown.target.Name, "Roll back"); !proceed {
 		return err
+	}
+	if needsReopen && c.Confirm == nil {
+		return c.refuseToReopen(f, shown)
 	}
 	if c.Confirm != nil && !c.isUnchanged(ctx, f) {
 		// While the user was reading, the checkpoint may have been dropped, or a path may have been closed.
@@ -189,7 +204,12 @@ func (c *Command) approve(ctx context.Context, f *fleet, value, verb string) (bo
 		return true, nil
 	}
 
-	err := c.Confirm(fmt.Sprintf("%s %s?", verb, f))
+	question := fmt.Sprintf("%s %s", verb, f)
+	if c.Context != "" {
+		question += " in context " + c.Context
+	}
+
+	err := c.Confirm(display.Printable(question) + "?")
 	return err == nil, err
 }
 
@@ -201,7 +221,8 @@ func (c *Command) apply(ctx context.Context, f *fleet, value string) error {
 	if value == "" {
 		c.printf("Removed the pin.")
 	} else {
-		c.printf("Set the pin. To remove it, run: kubectl retained resume -n %s --template %s", f.intent.Namespace, f.intent.Name)
+		c.printf("Set the pin. To remove it, run: %s",
+			c.Cluster.Kubectl.Command("retained", "resume", "-n", f.intent.Namespace, "--template", f.intent.Name))
 	}
 	if c.Timeout == 0 || !f.honorsPins() {
 		return nil

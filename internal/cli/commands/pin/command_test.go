@@ -278,3 +278,39 @@ func TestRisks(t *testing.T) {
 func earlierHash(w *world) string {
 	return strings.TrimPrefix(checkpoint.ViewName(w.Predecessor.Name), "web-")[:8]
 }
+
+func TestQuestion_NamesContext(t *testing.T) {
+	w := newWorld(t)
+	w.Context = "production"
+	w.Confirm = errors.New
+
+	clitest.WantText(t, fmt.Sprint(w.Pause(t.Context())), "Pause edge/web in context production?")
+}
+
+func TestFitNames(t *testing.T) {
+	long := "shop/" + strings.Repeat("a", 250)
+	for _, tc := range []struct {
+		names []string
+		want  string
+	}{
+		{nil, ""},
+		{[]string{"a/b", "c/d"}, "a/b, c/d"},
+		{slices.Repeat([]string{"payments/checkout-api"}, 500), "payments/checkout-api, payments/checkout-api and 498 more"},
+		{[]string{long}, long[:57] + "…"},
+		{[]string{long, "a/b"}, long[:46] + "… and 1 more"},
+	} {
+		if got := fitNames(tc.names); got != tc.want {
+			t.Errorf("got %q, want %q", got, tc.want)
+		}
+	}
+}
+
+func TestVerifiesOnlyBackends_OfCustomTemplate(t *testing.T) {
+	const server, bind = "  server s 192.0.2.1:443 ssl ca-file ca/own.crt\n", "  bind :443 ssl ca-file ca/own.crt\n"
+	for config, want := range map[string]bool{server: true, bind: false, server + bind: false, "": false} {
+		output := &compare.Side{Files: map[string][]byte{plan.ConfigPath: []byte(config)}}
+		if got := verifiesOnlyBackends(output, "ca/own.crt"); got != want {
+			t.Errorf("got %t for %q, want %t", got, config, want)
+		}
+	}
+}

@@ -32,6 +32,8 @@ type effects struct {
 	targetOutput *compare.Side
 	// runningName is empty if the fleet has no usable checkpoint to compare the target with.
 	runningName string
+	// reopened describes the revocations and protections that the rollback is known to undo.
+	reopened []string
 }
 
 // addsRiskTo reports whether e has a warning that is not among the effects already shown.
@@ -132,8 +134,10 @@ func (c *Command) effectsOf(ctx context.Context, f *fleet, target, verifiedTarge
 	e.noteUncheckedAccess(runningPlan, targetPlan)
 
 	// 3. Warn of the risks of returning to an earlier state.
-	for _, path := range returningCredentials(runningPlan, targetPlan) {
-		e.Warn("earlier passwords and CA bundles that return", e.Describe(path))
+	e.reopened = slices.Clone(e.Warnings[compare.WeakenedWarning])
+	e.warnOfCredentials(runningPlan, targetPlan)
+	if err := e.warnOfRevokedGrants(ctx, c.Cluster); err != nil {
+		e.Skip("whether the ReferenceGrants of the returning routes still exist: %v", err)
 	}
 
 	e.warnOfKeys(runningOutput, targetOutput, targetPlan)
@@ -158,7 +162,7 @@ func (e *effects) noteUncheckedAccess(runningPlan, targetPlan *plan.Plan) {
 func (e *effects) warnOfGatewayAccess() {
 	if e.AddsGatewayAccess() {
 		e.Warn("the Gateway API's objects and their status are not rolled back",
-			"a rollback restores access that a ReferenceGrant, a Gateway or a Namespace's labels have revoked since",
+			"a rollback restores access that a Gateway, a ListenerSet or a Namespace's labels have revoked since",
 			"it does not restore deleted DNS records; repair the objects and resume, so that their routes are Accepted again")
 	}
 }

@@ -54,8 +54,8 @@ func (c *Command) List(ctx context.Context) error {
 	}
 
 	fmt.Fprintln(table, "\nFind the lowest row of the incident whose CHANGE names the site, and pass the name of the row below it.")
-	fmt.Fprintf(table, "If none does, the cause may be a Service, which a rollback cannot repair. Run: kubectl retained history -n %s --site HOST\n",
-		f.intent.Namespace)
+	fmt.Fprintln(table, "A long CHANGE may omit the site. The cause may also be a Service, which a rollback cannot repair.")
+	fmt.Fprintln(table, "To list the site's changes, run:", c.Cluster.Kubectl.Command("retained", "history", "-n", f.intent.Namespace, "--site", "HOST"))
 	return table.Flush()
 }
 
@@ -84,8 +84,8 @@ func (f *fleet) describeChanges(ctx context.Context, newestFirst []*views.Retain
 	return append(changes, "-")
 }
 
-// maxNamedObjects bounds a row, because a change of the fleet's defaults can affect every object.
-const maxNamedObjects = 10
+// maxChangeBytes bounds the column CHANGE, because a change of the fleet's defaults can affect every object.
+const maxChangeBytes = 60
 
 // describeDifference names the objects that differ between two checkpoints. A checkpoint that cannot be read is nil.
 func describeDifference(older, newer *compare.Side) string {
@@ -96,5 +96,20 @@ func describeDifference(older, newer *compare.Side) string {
 	if fleetDiffers {
 		names = slices.Insert(names, 0, "fleet settings or files")
 	}
-	return cmp.Or(textutil.List(names, maxNamedObjects), "no route changed")
+	return cmp.Or(fitNames(names), "no route changed")
+}
+
+// fitNames lists as many names as fit into maxChangeBytes, and counts the others. It shortens the first name if necessary.
+func fitNames(names []string) string {
+	for count := min(len(names), maxChangeBytes); count > 0; count-- {
+		text := textutil.List(names, count)
+		if len(text) <= maxChangeBytes {
+			return text
+		}
+		if count == 1 {
+			others := text[len(names[0]):]
+			return textutil.Truncate(names[0], maxChangeBytes-len(others)) + others
+		}
+	}
+	return ""
 }

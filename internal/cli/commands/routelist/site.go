@@ -4,20 +4,21 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"k8s.io/apimachinery/pkg/util/sets"
 
 	"github.com/holdfast-project/holdfast/internal/cli/compare"
-	"github.com/holdfast-project/holdfast/internal/cli/display"
 	"github.com/holdfast-project/holdfast/internal/cli/site"
+	"github.com/holdfast-project/holdfast/internal/cli/source"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/views/served"
 	views "github.com/holdfast-project/holdfast/pkg/apis/retained/v1alpha1"
 )
 
 // HistoryCommand returns the command that prints the history of a site. It names the fleets' namespace if the views have only one.
-func HistoryCommand(all []*views.ServedRoute, selector site.Selector) string {
+func HistoryCommand(all []*views.ServedRoute, selector site.Selector) source.Command {
 	namespaces := sets.New[string]()
 	for _, v := range all {
 		for _, f := range v.Status.Fleets {
@@ -25,11 +26,18 @@ func HistoryCommand(all []*views.ServedRoute, selector site.Selector) string {
 		}
 	}
 
-	scope := "-A"
+	namespace := ""
+	scope := []string{"-A"}
 	if len(namespaces) == 1 {
-		scope = "-n " + namespaces.UnsortedList()[0]
+		namespace = namespaces.UnsortedList()[0]
+		scope = []string{"-n", namespace}
 	}
-	return display.Printable(fmt.Sprintf("kubectl retained history %s --site %s", scope, selector))
+
+	return source.Command{
+		Args:    slices.Concat([]string{"retained", "history"}, scope, []string{"--site", selector.String()}),
+		Purpose: "see what changed",
+		Needs:   source.Permission{Verb: "list", Group: views.GroupName, Resource: source.RecordViews, Namespace: namespace},
+	}
 }
 
 // Explain lists for each view what happens to the requests for a host, and the problems.

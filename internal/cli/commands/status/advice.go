@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"regexp"
+	"strings"
 
 	"github.com/holdfast-project/holdfast/internal/cli/source"
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
@@ -21,7 +22,7 @@ var remedies = map[checkpoint.Reason]string{
 	fleetstatus.ReasonWatchesFailing:    "Grant the controller the RBAC verbs list and watch, or install the CRD. This error is shown until the watches have worked for a minute.",
 	fleetstatus.ReasonInputUnavailable:  "Restore the input. If it is a forbidden watched resource, grant the controller the RBAC verbs list and watch on it.",
 	fleetstatus.ReasonInputsLoading:     "Wait: in a large cluster, a new leader needs time to list all objects. If the message has an error, fix its cause.",
-	fleetstatus.ReasonAuthRestarted:     "Read the events of the pod, and run kubectl logs --previous -c auth for it.",
+	fleetstatus.ReasonAuthRestarted:     "Read the events of the pod, and the previous log of its container auth.",
 	fleetstatus.ReasonPinUnusable:       "Roll back to another checkpoint, or resume.",
 	fleetstatus.ReasonMostBackendsEmpty: "Check that the pods of the applications are Ready.",
 
@@ -101,7 +102,7 @@ func podCommandsIn(namespace, message string) []source.Command {
 			found = append(found, describeCommand(namespace, kind, name))
 		case "delete":
 			found = append(found, source.Command{
-				Line:    fmt.Sprintf("kubectl delete pod -n %s %s%s", namespace, name, forceFlags),
+				Args:    append([]string{"delete", "pod", "-n", namespace, name}, strings.Fields(forceFlags)...),
 				Purpose: "delete pod " + name,
 				Needs:   source.Permission{Verb: "delete", Resource: "pods", Namespace: namespace, Name: name},
 			})
@@ -116,7 +117,7 @@ func describeCommand(namespace, kind, name string) source.Command {
 		group = "apps"
 	}
 	return source.Command{
-		Line:    fmt.Sprintf("kubectl describe %s -n %s %s", kind, namespace, name),
+		Args:    []string{"describe", kind, "-n", namespace, name},
 		Purpose: fmt.Sprintf("describe %s %s", kind, name),
 		Needs:   source.Permission{Verb: "get", Group: group, Resource: kind + "s", Namespace: namespace, Name: name},
 	}
@@ -124,7 +125,7 @@ func describeCommand(namespace, kind, name string) source.Command {
 
 func logsCommand(namespace, pod string) source.Command {
 	return source.Command{
-		Line:    fmt.Sprintf("kubectl logs -n %s %s --all-containers --tail=20", namespace, pod),
+		Args:    []string{"logs", "-n", namespace, pod, "--all-containers", "--tail=20"},
 		Purpose: "read the logs of pod " + pod,
 		Needs:   source.Permission{Verb: "get", Resource: "pods", Subresource: "log", Namespace: namespace, Name: pod},
 	}
@@ -132,7 +133,7 @@ func logsCommand(namespace, pod string) source.Command {
 
 func overrideCommand(intent *views.DeploymentIntent) source.Command {
 	return source.Command{
-		Line:    v1alpha1.OverrideCommand(intent, intent.Status.Override),
+		Args:    strings.Fields(v1alpha1.OverrideCommand(intent, intent.Status.Override))[1:],
 		Purpose: "set the template's override annotation to " + intent.Status.Override,
 		Needs:   patchTemplate(intent),
 	}
@@ -140,7 +141,7 @@ func overrideCommand(intent *views.DeploymentIntent) source.Command {
 
 func pinCommand(intent *views.DeploymentIntent, verb, purpose string) source.Command {
 	return source.Command{
-		Line:    fmt.Sprintf("kubectl retained %s -n %s --template %s", verb, intent.Namespace, intent.Name),
+		Args:    []string{"retained", verb, "-n", intent.Namespace, "--template", intent.Name},
 		Purpose: purpose,
 		Needs:   patchTemplate(intent),
 	}
@@ -158,14 +159,14 @@ func patchTemplate(intent *views.DeploymentIntent) source.Permission {
 
 // heldEventsCommand covers all namespaces, because each event is in the namespace of the held object.
 var heldEventsCommand = source.Command{
-	Line:    "kubectl get events -A --field-selector reason=ChangeHeld",
+	Args:    []string{"get", "events", "-A", "--field-selector", "reason=ChangeHeld"},
 	Purpose: "list the ChangeHeld events, which give the causes",
 	Needs:   source.Permission{Verb: "list", Resource: "events"},
 }
 
 // isSafe reports whether the command can be pasted into a shell.
 func isSafe(c source.Command) bool {
-	return shellSafe.MatchString(c.Line) && (c.Needs.Name == "" || safeArgument.MatchString(c.Needs.Name))
+	return shellSafe.MatchString(strings.Join(c.Args, " ")) && (c.Needs.Name == "" || safeArgument.MatchString(c.Needs.Name))
 }
 
 // reviewAdvice records which of the suggested commands the user may run. A review that fails counts as
@@ -173,6 +174,7 @@ func isSafe(c source.Command) bool {
 func (s *Status) reviewAdvice(ctx context.Context, c *source.Cluster) {
 	ctx, cancel := context.WithTimeout(ctx, source.ProbeTimeout)
 	defer cancel()
+	s.kubectl = c.Kubectl
 	s.permitted = map[source.Permission]bool{}
 	for _, intent := range s.Intents {
 		for _, suggested := range newScreen(s, intent).commands {

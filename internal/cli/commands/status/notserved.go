@@ -29,7 +29,7 @@ var worstForVisitors = []views.RouteState{
 }
 
 var listNotServedCommand = source.Command{
-	Line:    "kubectl get servedroutes -A -o wide --field-selector status.state!=Served",
+	Args:    []string{"get", "servedroutes", "-A", "-o", "wide", "--field-selector", "status.state!=Served"},
 	Purpose: "list them with their causes",
 	Needs:   source.Permission{Verb: "list", Group: views.GroupName, Resource: source.RouteViews},
 }

@@ -43,6 +43,7 @@ type screen struct {
 	NotServed string
 
 	permitted map[source.Permission]bool
+	kubectl   display.Kubectl
 	intent    *views.DeploymentIntent
 	// checkpoint matches the intent. It may be nil.
 	checkpoint *views.RetainedCheckpoint
@@ -58,7 +59,7 @@ var shownConditions = []string{views.ConditionReady, views.ConditionRendering, v
 
 func newScreen(status *Status, intent *views.DeploymentIntent) *screen {
 	r := status.Report
-	s := &screen{permitted: status.permitted, intent: intent, now: r.Input.TimeOf(intent.Namespace)}
+	s := &screen{permitted: status.permitted, kubectl: status.kubectl, intent: intent, now: r.Input.TimeOf(intent.Namespace)}
 	for _, c := range r.CheckpointsOf(intent) {
 		if c.Name == intent.Status.Checkpoint {
 			s.checkpoint = c
@@ -116,7 +117,7 @@ func (s *screen) suggest(commands ...source.Command) {
 
 		s.commands = append(s.commands, c)
 		if s.permitted[c.Needs] {
-			s.add(display.CommandLabel, "%s", c.Line)
+			s.add(display.CommandLabel, "%s", s.kubectl.Command(c.Args...))
 		} else {
 			s.add("ask", "An administrator can %s.", c.Purpose)
 		}

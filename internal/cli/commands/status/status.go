@@ -47,6 +47,7 @@ type Status struct {
 	otherTemplates []string
 	// permitted says which of the suggested commands the user may run. It is nil if the report was read from files.
 	permitted map[source.Permission]bool
+	kubectl   display.Kubectl
 }
 
 // New returns the status of the templates in a report.

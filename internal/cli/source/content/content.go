@@ -234,7 +234,7 @@ func fetchViewable(ctx context.Context, c *source.Cluster, v *views.RetainedChec
 		request = request.Param("path", path)
 	}
 	text, err := source.BodyOf(request.Do(ctx))
-	return text, source.WithContentAdvice(err, v.Namespace)
+	return text, c.WithContentAdvice(err, v.Namespace)
 }
 
 // fetchOutput fetches a checkpoint's content from the aggregated API. Certificates and CA bundles are
