@@ -50,7 +50,9 @@ func TestGatewayRoles_MatchTheTableOfKinds(t *testing.T) {
 	for _, kind := range model.InputKinds {
 		resource := kind.GroupVersionResource().GroupResource()
 		allow(previewer, resource, "list")
-		want.Insert(permission{Role: controller, Verb: "get", Resource: "customresourcedefinitions.apiextensions.k8s.io", Name: resource.String()})
+		for _, role := range []string{controller, previewer} {
+			want.Insert(permission{Role: role, Verb: "get", Resource: "customresourcedefinitions.apiextensions.k8s.io", Name: resource.String()})
+		}
 	}
 
 	allow(controller, schema.GroupResource{Resource: "configmaps"}, "list", "watch")

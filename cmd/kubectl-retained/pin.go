@@ -51,8 +51,8 @@ A rollback restores the proxies' configuration, not the cluster's objects.` + pi
 const resumeHelp = `Remove the pin of a pause or a rollback, and wait until the fleet is Ready.
 The controller deploys the cluster as it is now, so repair the cause first.
 Before it asks for confirmation, the command shows the affected routes and the
-mistyped edits that stay held. It warns if the controller would refuse to remove
-that many routes.` + pinHelp
+mistyped edits that may be held. It warns if the controller would refuse to
+remove that many routes.` + pinHelp
 
 const pauseExamples = `  # Stop deploying changes
   %[1]s pause -n edge --reason=INC-4711`
