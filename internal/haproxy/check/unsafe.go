@@ -110,10 +110,7 @@ func (f includedFiles) checksFor(file string) (checks []lineCheck) {
 
 // crtListProblem checks a line of a crt-list, which starts with the path of a certificate.
 func crtListProblem(line string) string {
-	if line == "\n" || strings.HasPrefix(line, "#") {
-		return ""
-	}
-	return plainLineProblem("crt " + strings.NewReplacer("[", " ", "]", " ").Replace(line))
+	return wordsProblem(append([]string{"crt"}, syntax.ParseCRTListLine(line).Words...))
 }
 
 // plainLineProblem checks a line of a file in which quotation marks have no meaning.

@@ -1,4 +1,4 @@
-// Package syntax reads a line of a configuration as HAProxy does. The package is pure.
+// Package syntax reads a line of a configuration or a crt-list as HAProxy does. The package is pure.
 package syntax
 
 import (

@@ -271,17 +271,11 @@ func (b *tlsBuilder) readList(file plan.File) ([]plan.CRTListEntry, bool) {
 	return ParseCRTList(string(content)), content != nil || file.Size == 0
 }
 
-// ParseCRTList parses lines of the form "FILE [OPTIONS] FILTER...". It drops the options.
-func ParseCRTList(text string) (entries []plan.CRTListEntry) {
-	for line := range strings.Lines(text) {
-		if before, rest, ok := strings.Cut(line, "["); ok && !strings.Contains(before, "#") {
-			_, after, _ := strings.Cut(rest, "]")
-			line = before + " " + after
-		}
-
-		line, _, _ = strings.Cut(line, "#") // a crt-list has no quoting
-		if words := strings.Fields(line); len(words) > 0 {
-			entries = append(entries, plan.CRTListEntry{Cert: words[0], SNIFilters: words[1:]})
+// ParseCRTList returns the entries of a crt-list, without their options.
+func ParseCRTList(content string) (entries []plan.CRTListEntry) {
+	for text := range strings.Lines(content) {
+		if line := syntax.ParseCRTListLine(text); line.Certificate != "" {
+			entries = append(entries, plan.CRTListEntry{Cert: line.Certificate, SNIFilters: line.Filters})
 		}
 	}
 	return entries

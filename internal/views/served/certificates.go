@@ -2,11 +2,10 @@ package served
 
 import (
 	"cmp"
-	"regexp"
 	"slices"
 	"strings"
 
-	"github.com/holdfast-project/holdfast/internal/inspect/contents"
+	"github.com/holdfast-project/holdfast/internal/haproxy/syntax"
 	"github.com/holdfast-project/holdfast/internal/routes"
 	"github.com/holdfast-project/holdfast/internal/routes/certificates"
 	"github.com/holdfast-project/holdfast/internal/routes/model"
@@ -33,12 +32,6 @@ var unreadCertificate = &views.RouteCertificate{}
 // certificateIndex has the certificate that expires first for each SNI filter, including exclusions ("!HOST").
 type certificateIndex map[string]*views.RouteCertificate
 
-// clientCAFile matches the options of a crt-list line that name the client CAs and their revocation lists.
-var clientCAFile = regexp.MustCompile(` (?:ca|crl)-file ([^\s\]]+)`)
-
-// maxClientCAFiles bounds the work for a hostile line. A valid one has at most one of each option.
-const maxClientCAFiles = 2
-
 // tlsIndex has all certificates that the traffic of an output depends on.
 type tlsIndex struct {
 	// hosts has the hosts' own certificates, and clientCAs their client CAs or revocation lists.
@@ -59,16 +52,17 @@ func indexCertificates(files map[string][]byte, all []views.Certificate, templat
 	index := certificateIndex{}
 	clientCAs := certificateIndex{}
 	var fallback *views.RouteCertificate
-	for line := range strings.Lines(string(files[crtListPath])) {
-		for _, entry := range contents.ParseCRTList(line) {
-			c := cmp.Or(byPath[entry.Cert], unreadCertificate)
-			if strings.HasPrefix(entry.Cert, "ssl/_default") {
-				fallback = cmp.Or(fallback, c)
-			}
+	for text := range strings.Lines(string(files[crtListPath])) {
+		line := syntax.ParseCRTListLine(text)
+		c := cmp.Or(byPath[line.Certificate], unreadCertificate)
+		if strings.HasPrefix(line.Certificate, "ssl/_default") {
+			fallback = cmp.Or(fallback, c)
+		}
 
-			index.add(entry.SNIFilters, c)
-			for _, option := range clientCAFile.FindAllStringSubmatch(line, maxClientCAFiles) {
-				clientCAs.add(entry.SNIFilters, cmp.Or(byPath[option[1]], unreadCertificate))
+		index.add(line.Filters, c)
+		for _, option := range []string{"ca-file", "crl-file"} {
+			if path := line.Option(option); path != "" {
+				clientCAs.add(line.Filters, cmp.Or(byPath[path], unreadCertificate))
 			}
 		}
 	}

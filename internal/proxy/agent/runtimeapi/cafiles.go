@@ -6,6 +6,7 @@ import (
 	"path"
 	"strings"
 
+	"github.com/holdfast-project/holdfast/internal/haproxy/syntax"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 )
 
@@ -24,7 +25,7 @@ func caStore(file string) (store, blockType string) {
 //	add ssl ca-file PATH <<   (for each further payload)
 //	commit ssl ca-file PATH
 func (c *Client) addCAFile(ctx context.Context, file string) error {
-	if !isPlainPath(file) {
+	if !syntax.IsPlainPath(file) {
 		return opError("CA path is not a valid CLI argument")
 	}
 
@@ -73,7 +74,7 @@ func (c *Client) addCAFile(ctx context.Context, file string) error {
 
 // deleteCAFile unloads a CA file or revocation list. HAProxy refuses if a crt-list uses it.
 func (c *Client) deleteCAFile(ctx context.Context, file string) error {
-	if !isPlainPath(file) {
+	if !syntax.IsPlainPath(file) {
 		return opError("CA path is not a valid CLI argument")
 	}
 	store, _ := caStore(file)

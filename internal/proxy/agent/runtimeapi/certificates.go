@@ -9,9 +9,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/holdfast-project/holdfast/internal/haproxy/syntax"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
-	"github.com/holdfast-project/holdfast/internal/util/textutil"
 )
 
 // This file compares a worker's certificates with the files in Client.Files ("the set"), and replaces, adds and deletes
@@ -153,17 +153,6 @@ func firstCertificate(content []byte) []byte {
 	return nil
 }
 
-// isPlainPath reports whether a path is safe as a CLI argument without escaping.
-func isPlainPath(path string) bool {
-	for i, c := range path {
-		isSeparator := i > 0 && strings.ContainsRune("_./-", c)
-		if !textutil.IsAlphanumeric(c) && !isSeparator {
-			return false
-		}
-	}
-	return path != ""
-}
-
 // replaceCertificate replaces a certificate that the worker has loaded.
 func (c *Client) replaceCertificate(ctx context.Context, file string) error {
 	loaded, err := c.checkCertificate(ctx, file)
@@ -227,7 +216,7 @@ func (c *Client) deleteCertificate(ctx context.Context, file string) error {
 // checkCertificate verifies that a certificate consists of this file alone, and that no transaction
 // was open when the update began. It returns the names of the certificates that the worker had then.
 func (c *Client) checkCertificate(ctx context.Context, file string) ([]string, error) {
-	if !isPlainPath(file) {
+	if !syntax.IsPlainPath(file) {
 		return nil, opError("certificate path is not a valid CLI argument")
 	}
 

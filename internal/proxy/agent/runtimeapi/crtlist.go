@@ -4,24 +4,21 @@ import (
 	"context"
 	"crypto/x509"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
+	"github.com/holdfast-project/holdfast/internal/haproxy/syntax"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/api"
 	"github.com/holdfast-project/holdfast/internal/proxy/agent/haproxy"
 	"github.com/holdfast-project/holdfast/internal/stored/plan"
 )
 
-// A crt-list tells HAProxy which certificate to serve for which hosts (the SNI filters):
-//
-//	ssl/shop.pem *.example.com !admin.example.com
-//	ssl/api.pem [verify optional ca-file ssl/clients.crt] api.example.com
+// A crt-list selects the certificate for each host (see syntax.CRTListLine).
 //
 // The runtime API can only append and delete lines, so an updated worker may have them in another order than the file.
 // An update therefore fails, and the agent reloads, if the order could matter:
 //
-//   - A line has another form than those above, so its effect is unknown (parseCRTList).
+//   - A line is not plain (syntax.CRTListLine.IsPlain), so its effect is unknown (parseCRTList).
 //   - Two lines compete for a host (contestedCertificates).
 //   - The first line changes. Without strict-sni, it selects the default certificate.
 
@@ -29,61 +26,34 @@ import (
 // listing adds line numbers and must fit in haproxy.MaxResponseBytes.
 const maxCRTListBytes = haproxy.MaxResponseBytes / 2
 
-// crtListLine is a certificate's path, optionally clientOptions, and its SNI filters, separated by single spaces.
+// crtListLine is a line as HAProxy reports it, with single spaces between its words.
 type crtListLine string
-
-// clientOptions matches the options that verify client certificates, spelled as HAProxy reports them.
-var clientOptions = regexp.MustCompile(`^\[verify (?:optional|required) ca-file [\w./-]+(?: crl-file [\w./-]+)?\] `)
-
-// split returns the line's clientOptions, if any, and the words that follow.
-func (l crtListLine) split() (options string, filters []string) {
-	_, rest, _ := strings.Cut(string(l), " ")
-	if strings.HasPrefix(rest, "[") {
-		options = clientOptions.FindString(rest)
-	}
-	return options, strings.Split(rest[len(options):], " ")
-}
 
 func (l crtListLine) certificate() string {
 	path, _, _ := strings.Cut(string(l), " ")
 	return path
 }
 
-// hosts returns the filters that select the certificate, in lower case as HAProxy matches them.
-// Negative filters are omitted, because they affect only their own line.
-func (l crtListLine) hosts() []string {
-	_, filters := crtListLine(strings.ToLower(string(l))).split()
-	return slices.DeleteFunc(filters, func(filter string) bool { return filter[0] == '!' })
-}
-
-// isSNIFilter reports whether word is a host or a wildcard, which may be negated. It is false for
-// "*", which makes a certificate a default.
-func isSNIFilter(word string) bool {
-	return isPlainPath(strings.TrimPrefix(strings.TrimPrefix(word, "!"), "*."))
-}
+// selectsHost is false for a negative filter, which affects only its own line.
+func selectsHost(filter string) bool { return filter[0] != '!' }
 
 // parseCRTList parses a crt-list in which each line names a certificate among files and the hosts
 // to serve it for. It returns nil for any other list. HAProxy takes the hosts of a line without
 // filters from the certificate, and does not report most options as they were written.
 func parseCRTList(content string, files map[string]api.File) []crtListLine {
 	var lines []crtListLine
-	var words []string
 	for text := range strings.Lines(content) {
-		words = slices.AppendSeq(words[:0], strings.FieldsFuncSeq(text, func(r rune) bool { return r == ' ' || r == '\t' || r == '\n' }))
-		if len(words) == 0 || text[0] == '#' {
+		line := syntax.ParseCRTListLine(text)
+		if line.Certificate == "" {
 			continue
 		}
 
-		line := crtListLine(strings.Join(words, " "))
-		_, filters := line.split()
-		namesCertificate := files[words[0]].Kind == plan.FileCert && isPlainPath(words[0])
-		validFilters := !slices.ContainsFunc(filters, func(filter string) bool { return !isSNIFilter(filter) })
-		selectsHost := validFilters && slices.ContainsFunc(filters, func(filter string) bool { return filter[0] != '!' })
-		if len(text) >= api.MaxLineBytes || !namesCertificate || !selectsHost {
+		namesCertificate := files[line.Certificate].Kind == plan.FileCert
+		if len(text) >= api.MaxLineBytes || !line.IsPlain() || !namesCertificate || !slices.ContainsFunc(line.Filters, selectsHost) {
 			return nil
 		}
 
-		lines = append(lines, line)
+		lines = append(lines, crtListLine(line.String()))
 	}
 	return lines
 }
@@ -94,10 +64,12 @@ func parseCRTList(content string, files map[string]api.File) []crtListLine {
 func contestedCertificates(lines []crtListLine, keyType func(path string) x509.PublicKeyAlgorithm) map[string]bool {
 	type use struct{ certificate, options string }
 	usesByHost := make(map[string][]use, len(lines))
-	for _, line := range lines {
-		options, _ := line.split()
-		for _, host := range line.hosts() {
-			if u := (use{line.certificate(), options}); !slices.Contains(usesByHost[host], u) {
+	for _, text := range lines {
+		line := syntax.ParseCRTListLine(string(text))
+		u := use{line.Certificate, strings.Join(line.Options, " ")}
+		for _, filter := range line.Filters {
+			host := strings.ToLower(filter) // as HAProxy matches it
+			if selectsHost(filter) && !slices.Contains(usesByHost[host], u) {
 				usesByHost[host] = append(usesByHost[host], u)
 			}
 		}
@@ -156,7 +128,7 @@ func (c *Client) readCRTLists() (map[string]crtList, error) {
 	lists := map[string]crtList{}
 	for path, use := range plan.FindCRTLists([]byte(config)) {
 		file, isInSet := c.Files[path]
-		if !isInSet || file.Size > maxCRTListBytes || !isPlainPath(path) {
+		if !isInSet || file.Size > maxCRTListBytes || !syntax.IsPlainPath(path) {
 			continue
 		}
 
