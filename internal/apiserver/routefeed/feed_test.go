@@ -580,3 +580,24 @@ func TestFeed_StatesProblemAndFixOnce(t *testing.T) {
 		}
 	})
 }
+
+// The controller does not give such an Ingress the default class, so its view must not wait for the fleet.
+func TestFeed_EmptyClassAnnotationMatchesNoClass(t *testing.T) {
+	run(t, "", func(w *world) {
+		class, err := w.cluster.NetworkingV1().IngressClasses().Get(w.Context(), "edge", metav1.GetOptions{})
+		w.must(err)
+		class.Annotations = map[string]string{networkingv1.AnnotationIsDefaultIngressClass: "true"}
+		_, err = w.cluster.NetworkingV1().IngressClasses().Update(w.Context(), class, metav1.UpdateOptions{})
+		w.must(err)
+		w.observe("edge", w.store("edge", "1"))
+
+		for name, annotations := range map[string]map[string]string{"web/classless": nil, "web/empty": {parse.ClassAnnotation: ""}} {
+			i := newIngress(name, "", "")
+			i.Spec.IngressClassName = nil
+			i.Annotations = annotations
+			_, err := w.cluster.NetworkingV1().Ingresses("web").Create(w.Context(), i, metav1.CreateOptions{})
+			w.must(err)
+		}
+		w.expect("", "classless edge Pending Unknown Progressing", "empty Unavailable Unknown ClassNotFound")
+	})
+}

@@ -45,7 +45,8 @@ var (
 type watchedObject struct {
 	metav1.ObjectMeta
 	// class is that of an Ingress, and digest that of an Ingress or a route.
-	class, digest string
+	class  parse.Class
+	digest string
 	// generationDigest is that of a route's parse.Declaration.
 	generationDigest string
 	// hosts are those that an Ingress or a route declares.
@@ -76,12 +77,9 @@ func reduce(obj any) *watchedObject {
 			o.addHost(rule.Host)
 		}
 
-		o.class = ptr.Deref(obj.Spec.IngressClassName, "")
-		if class, found := obj.Annotations[parse.ClassAnnotation]; found {
-			o.class = class
-		}
+		o.class = parse.ClassOf(obj)
 	case *networkingv1.IngressClass:
-		o.isDefault = obj.Annotations[networkingv1.AnnotationIsDefaultIngressClass] == "true"
+		o.isDefault = parse.IsDefaultClass(obj)
 		o.isForeign = obj.Spec.Controller != controllerName
 	case *unstructured.Unstructured:
 		o.readGatewayAPI(obj)

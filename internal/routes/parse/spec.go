@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 
@@ -16,29 +15,6 @@ import (
 	"github.com/holdfast-project/holdfast/internal/routes/model"
 	"github.com/holdfast-project/holdfast/internal/routes/urlpath"
 )
-
-// ClassAnnotation is the deprecated way to set the class of an Ingress.
-const ClassAnnotation = "kubernetes.io/ingress.class"
-
-// SameClass reports whether two revisions of an Ingress request their class in the same way.
-func SameClass(a, b *networkingv1.Ingress) bool {
-	return a.Annotations[ClassAnnotation] == b.Annotations[ClassAnnotation] && ptr.Equal(a.Spec.IngressClassName, b.Spec.IngressClassName)
-}
-
-// HasClass reports whether an Ingress has a served class. The deprecated annotation takes
-// precedence over spec.ingressClassName, as the Ingress API recommends. An Ingress without a class
-// matches if a served class is the cluster's default.
-func HasClass(i *networkingv1.Ingress, served []string, classes []*networkingv1.IngressClass) bool {
-	if class, ok := i.Annotations[ClassAnnotation]; ok {
-		return slices.Contains(served, class)
-	}
-	if i.Spec.IngressClassName != nil {
-		return slices.Contains(served, *i.Spec.IngressClassName)
-	}
-	return slices.ContainsFunc(classes, func(c *networkingv1.IngressClass) bool {
-		return slices.Contains(served, c.Name) && c.Annotations[networkingv1.AnnotationIsDefaultIngressClass] == "true"
-	})
-}
 
 // canonicalHost returns host in lower-case ASCII (Punycode) without a trailing dot. An empty host
 // is valid and stays empty.

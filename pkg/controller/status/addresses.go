@@ -182,7 +182,7 @@ func (w *addressWriter) desiredAddresses(t target, cached *networkingv1.Ingress)
 	switch {
 	case cached.UID != t.rendered.UID:
 		return nil, false
-	case t.state != stateReleased && !parse.SameClass(cached, t.rendered):
+	case t.state != stateReleased && parse.ClassOf(cached) != parse.ClassOf(t.rendered):
 		return nil, false // the Ingress may belong to another controller now, which the next report will show
 	case t.state == stateServed && w.publishing:
 		return w.addresses, !reflect.DeepEqual(current, w.addresses)
