@@ -85,20 +85,20 @@ func (o *options) readKeys(ctx context.Context, file string) (keys record.Keys, 
 	return record.ParseKeys(raw)
 }
 
-// revisionOptions holds the flags of the commands that read content from the change log.
-type revisionOptions struct{ template, key string }
+// changeLogFlags holds the flags of the commands that read content from the change log.
+type changeLogFlags struct{ template, key string }
 
-func (r *revisionOptions) addFlags(cmd *cobra.Command) {
+func (r *changeLogFlags) addFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&r.template, "template", "", "Name of the template, if the namespace has several.")
 	cmd.Flags().StringVar(&r.key, "key", "", "Verify the change log with the public key in this file first.")
 	cmd.PreRunE = rejectEmpty("key")
 }
 
 // isSet reports whether --template or --key has a value.
-func (r *revisionOptions) isSet() bool { return r.template != "" || r.key != "" }
+func (r *changeLogFlags) isSet() bool { return r.template != "" || r.key != "" }
 
 // read returns the revision for each time or record name, and names its record on standard error.
-func (r *revisionOptions) read(ctx context.Context, o *options, refs ...string) ([]*changes.Revision, error) {
+func (r *changeLogFlags) read(ctx context.Context, o *options, refs ...string) ([]*changes.Revision, error) {
 	now := time.Now()
 	logs, err := o.readLogs(ctx, r.template, time.Time{})
 	if err != nil {

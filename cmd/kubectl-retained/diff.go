@@ -117,7 +117,7 @@ const configExamples = `  # Print the current HAProxy configuration
 var errLogFlagsWithCheckpoint = errors.New("--key and --template apply to the change log, not to checkpoints")
 
 func newDiffCommand(o *options) *cobra.Command {
-	var logFlags revisionOptions
+	var logFlags changeLogFlags
 	var manifests manifestOptions
 	var siteName string
 	cmd := &cobra.Command{
@@ -183,7 +183,7 @@ func (d difference) print(o *options) error {
 
 // readDiff compares two moments of the change log, such as "1h" and "now", or two checkpoints, such as "4e61de13" and
 // "c37ac098". If one reference is a moment, the other must be one too. A single one is compared with what runs now.
-func readDiff(ctx context.Context, o *options, logFlags revisionOptions, selector site.Selector, refs []string) (difference, error) {
+func readDiff(ctx context.Context, o *options, logFlags changeLogFlags, selector site.Selector, refs []string) (difference, error) {
 	toRef := ""
 	if len(refs) > 1 {
 		toRef = refs[1]
@@ -277,7 +277,7 @@ func diffCheckpoints(ctx context.Context, o *options, fromRef, toRef string, sel
 
 func newConfigCommand(o *options) *cobra.Command {
 	var path, at string
-	var logFlags revisionOptions
+	var logFlags changeLogFlags
 	cmd := &cobra.Command{
 		Use:     "config [CHECKPOINT|--at TIME] [-f FILE|DIR|-]...",
 		Short:   "Print the configuration or a file of a checkpoint or moment",
@@ -308,7 +308,7 @@ func newConfigCommand(o *options) *cobra.Command {
 
 // readConfig returns a file of the checkpoint in args, of the moment that --at names, or else of the current checkpoint.
 // An empty path selects the HAProxy configuration.
-func readConfig(ctx context.Context, o *options, logFlags revisionOptions, args []string, at, path string) ([]byte, error) {
+func readConfig(ctx context.Context, o *options, logFlags changeLogFlags, args []string, at, path string) ([]byte, error) {
 	hasCheckpoint := len(args) > 0
 	hasMoment := at != ""
 	switch {

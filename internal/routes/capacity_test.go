@@ -248,11 +248,11 @@ func TestAdmit_AfterRollbackOnlyGrownNamespaceLosesObjects(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			d := &Decider{Options: optionsOf(t, "class: holdfast, limits: {namespaces: {'*': {routes: 100}}}")}
 			changes := Changes{
-				Changed: sets.New[model.Object](), Deployed: sets.New[StoredRevision](),
+				Changed: sets.New[model.Object](), Deployed: sets.New[ObjectDigest](),
 				ServedRoutes: map[model.Object]int{}, ServedTLSNames: sets.New("t.example", "u.example"),
 			}
 			for _, i := range inputOf(t, tc.before+";"+ofVictim).Ingresses {
-				changes.Deployed.Insert(StoredRevision{Object: parse.ObjectOf(i), Digest: parse.Digest(i)})
+				changes.Deployed.Insert(ObjectDigest{Object: parse.ObjectOf(i), Digest: parse.Digest(i)})
 				if i.Name != "tls" {
 					changes.ServedRoutes[parse.ObjectOf(i)] = map[string]int{"u": tc.served, "t": 1}[i.Namespace]
 				}

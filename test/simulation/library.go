@@ -64,7 +64,7 @@ func (w *world) templateHash() string {
 	expanded, err := w.release.expand(w.spec, namespace)
 	w.must(err)
 	spec, _ := inputstore.RenderSpec(w.spec)
-	return inputstore.NewRevision(spec, library.Digest(expanded), string(w.release)).Hash
+	return inputstore.NewTemplate(spec, library.Digest(expanded), string(w.release)).Hash
 }
 
 func libraryFaults() []fault {

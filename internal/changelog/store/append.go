@@ -138,7 +138,7 @@ func (s *Store) extend(ctx context.Context, id chainID, cut record.Cut, changes 
 
 		// 3. Store it.
 		written, err := write(ctx, s.opts.Secrets,
-			newSecret(id.segmentName(next.first), next.revision, id.fleet, partRecords, next.encode()))
+			newSecret(id.segmentName(next.first), next.version, id.fleet, partRecords, next.encode()))
 		if err != nil {
 			// The write may have been applied despite the error. The next load finds out.
 			s.unconfirmed[id] = added
@@ -146,7 +146,7 @@ func (s *Store) extend(ctx context.Context, id chainID, cut record.Cut, changes 
 		}
 
 		delete(s.unconfirmed, id)
-		next.revision = revisionOf(written)
+		next.version = versionOf(written)
 		c.segments = append(slices.Clip(c.segments), &next)
 		s.setChain(id, c)
 		for _, r := range added {

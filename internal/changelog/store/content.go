@@ -46,10 +46,10 @@ var ErrNoContent = errors.New("the record has no content")
 
 // chunk describes one of the Secrets whose data, concatenated, forms a group.
 type chunk struct {
-	revision revision
-	group    string
-	bytes    int64
-	created  time.Time
+	version secretVersion
+	group   string
+	bytes   int64
+	created time.Time
 }
 
 func chunkName(group string, n int) string { return fmt.Sprintf("%s-%s-%d", partContent, group, n) }
@@ -60,7 +60,7 @@ func chunkOf(m *metav1.ObjectMeta) chunk {
 	if err != nil || size < 0 || size > chunkBytes {
 		size = chunkBytes
 	}
-	return chunk{revision: revisionOf(m), group: group, bytes: size, created: m.CreationTimestamp.Time}
+	return chunk{version: versionOf(m), group: group, bytes: size, created: m.CreationTimestamp.Time}
 }
 
 // group is the state of a group that is being written. Its ID is random, and only the process that began it adds to it,
@@ -69,7 +69,7 @@ type group struct {
 	id       string
 	versions map[versionKey]*views.RecordedContent
 	bytes    int
-	chunks   []revision
+	chunks   []secretVersion
 	// tail is the data of the last chunk, and newest is the last version.
 	tail, newest []byte
 }
@@ -83,7 +83,7 @@ type versionKey struct {
 // intact reports whether the group's Secrets are as this process wrote them.
 func (g *group) intact(stored map[string]chunk) bool {
 	for n, r := range g.chunks {
-		if stored[chunkName(g.id, n)].revision != r {
+		if stored[chunkName(g.id, n)].version != r {
 			return false
 		}
 	}
@@ -143,7 +143,7 @@ func (s *Store) attachContent(ctx context.Context, f record.Fleet, change *views
 func (s *Store) writeFrame(ctx context.Context, f record.Fleet, g *group, frame []byte) error {
 	for data := range slices.Chunk(frame, chunkBytes) {
 		if len(g.chunks) == 0 || len(g.tail)+len(data) > rewriteBytes {
-			g.chunks = append(g.chunks, revision{})
+			g.chunks = append(g.chunks, secretVersion{})
 			g.tail = nil
 		}
 
@@ -154,7 +154,7 @@ func (s *Store) writeFrame(ctx context.Context, f record.Fleet, g *group, frame 
 			return err
 		}
 
-		g.chunks[n] = revisionOf(written)
+		g.chunks[n] = versionOf(written)
 		s.mu.Lock()
 		s.chunks[written.Name] = chunkOf(&written.ObjectMeta)
 		s.mu.Unlock()

@@ -150,7 +150,7 @@ func (s *Store) writeKeySecret(ctx context.Context, secret *corev1.Secret, part 
 		return secret, nil
 	}
 	if ptr.Deref(secret.Immutable, false) || secret.Type != secretType {
-		if err := remove(ctx, s.opts.Secrets, keyName, revisionOf(secret)); err != nil {
+		if err := remove(ctx, s.opts.Secrets, keyName, versionOf(secret)); err != nil {
 			return nil, err
 		}
 

@@ -131,7 +131,7 @@ func (s *Store) pruneChain(ctx context.Context, id chainID, cut record.Cut, expi
 		if !expired && segment.span().Last > cut.Records {
 			break
 		}
-		if err := remove(ctx, s.opts.Secrets, id.segmentName(segment.first), segment.revision); err != nil {
+		if err := remove(ctx, s.opts.Secrets, id.segmentName(segment.first), segment.version); err != nil {
 			return err
 		}
 	}
@@ -160,7 +160,7 @@ func (s *Store) removeUnusedContent(ctx context.Context) error {
 		if keep || awaitsRecord {
 			continue
 		}
-		if err := remove(ctx, s.opts.Secrets, name, chunk.revision); err != nil {
+		if err := remove(ctx, s.opts.Secrets, name, chunk.version); err != nil {
 			return err
 		}
 	}

@@ -95,16 +95,18 @@ func NewSecrets(config *rest.Config, namespace string) (Secrets, error) {
 	}, nil
 }
 
-// revision identifies the content of a Secret. It is zero if the Secret does not exist.
-type revision struct {
+// secretVersion identifies the content of a Secret. It is zero if the Secret does not exist.
+type secretVersion struct {
 	uid             types.UID
 	resourceVersion string
 }
 
-func revisionOf(o metav1.Object) revision { return revision{o.GetUID(), o.GetResourceVersion()} }
+func versionOf(o metav1.Object) secretVersion {
+	return secretVersion{o.GetUID(), o.GetResourceVersion()}
+}
 
-// newSecret returns a Secret that replaces the revision old.
-func newSecret(name string, old revision, f record.Fleet, part string, data []byte) *corev1.Secret {
+// newSecret returns a Secret that replaces the version old.
+func newSecret(name string, old secretVersion, f record.Fleet, part string, data []byte) *corev1.Secret {
 	return &corev1.Secret{
 		ObjectMeta: metav1.ObjectMeta{
 			Name: name, UID: old.uid, ResourceVersion: old.resourceVersion,
@@ -131,7 +133,7 @@ func write(ctx context.Context, secrets Secrets, secret *corev1.Secret) (written
 	return written, nil
 }
 
-func remove(ctx context.Context, secrets Secrets, name string, r revision) error {
+func remove(ctx context.Context, secrets Secrets, name string, r secretVersion) error {
 	err := secrets.Delete(ctx, name, metav1.DeleteOptions{
 		Preconditions: &metav1.Preconditions{UID: &r.uid, ResourceVersion: &r.resourceVersion},
 	})

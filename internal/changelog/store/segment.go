@@ -58,9 +58,9 @@ func parseSegment(m *metav1.ObjectMeta) (id chainID, first int64, ok bool) {
 // segment holds the consecutive records of one Secret. A stored segment has at least one record, and
 // is not modified.
 type segment struct {
-	revision revision
-	first    int64
-	records  []*views.ChangeRecord
+	version secretVersion
+	first   int64
+	records []*views.ChangeRecord
 }
 
 // storedRecord is one line of a segment. It differs from an envelope in that the payload is not in
@@ -89,7 +89,7 @@ func parseLine(line []byte) (views.Envelope, bool) {
 
 // decodeSegment never fails. Anything that does not verify becomes an Unverified record.
 func decodeSegment(secret *corev1.Secret, id chainID, first int64, keys record.Keys) *segment {
-	s := &segment{revision: revisionOf(secret), first: first}
+	s := &segment{version: versionOf(secret), first: first}
 	text, _ := record.Unpack(secret.Data[partRecords], 2*segmentBytes) // after an error, text is empty and yields one Unverified record
 	for i, line := range bytes.SplitN(bytes.TrimSuffix(text, []byte("\n")), []byte("\n"), segmentRecords+1) {
 		envelope, readable := parseLine(line)

@@ -89,12 +89,12 @@ func (s *Store) readSegments(
 	ctx context.Context, secrets []metav1.PartialObjectMetadata, keys record.Keys,
 ) (map[chainID][]*segment, []record.Problem, error) {
 	sameKeys := slices.Equal(keys.IDs(), s.keys.IDs())
-	known := map[revision]*segment{}
+	known := map[secretVersion]*segment{}
 	found := map[chainID][]*segment{}
 	for id, c := range s.chains {
 		found[id] = nil // include a chain even if all its Secrets are gone
 		for _, segment := range c.segments {
-			known[segment.revision] = segment
+			known[segment.version] = segment
 		}
 	}
 
@@ -114,13 +114,13 @@ func (s *Store) readSegments(
 			continue
 		}
 
-		segment := known[revisionOf(m)]
+		segment := known[versionOf(m)]
 		if segment == nil || !sameKeys {
 			secret, err := s.opts.Secrets.Get(ctx, m.Name, metav1.GetOptions{})
 			if err != nil {
 				return nil, nil, fmt.Errorf("reading Secret %s: %w", m.Name, err)
 			}
-			if revisionOf(secret) != revisionOf(m) {
+			if versionOf(secret) != versionOf(m) {
 				// Its records may refer to records of other chains that the list lacks, which would look like a loss.
 				return nil, nil, fmt.Errorf("reading Secret %s: it changed while the log was being loaded", m.Name)
 			}

@@ -54,7 +54,7 @@ func Revisions(rendered, waiting, held []*parse.Declaration, inFleet func(*parse
 		}
 	}
 
-	addPending := func(p pendingRevision) {
+	addPending := func(p pendingDeclaration) {
 		p.inFleet = inFleet(p.Declaration) && !p.Canary
 		if served := servedWithEdit[p.Object]; served != nil {
 			served.addEdit(p, problems)
@@ -63,11 +63,11 @@ func Revisions(rendered, waiting, held []*parse.Declaration, inFleet func(*parse
 		}
 	}
 	for _, d := range held {
-		addPending(pendingRevision{Declaration: d, held: true})
+		addPending(pendingDeclaration{Declaration: d, held: true})
 	}
 
 	for _, d := range waiting {
-		addPending(pendingRevision{Declaration: d})
+		addPending(pendingDeclaration{Declaration: d})
 	}
 
 	slices.SortFunc(all, func(a, b *Member) int { return parse.ByAge(a.Declaration, b.Declaration) })
@@ -77,8 +77,8 @@ func Revisions(rendered, waiting, held []*parse.Declaration, inFleet func(*parse
 	return all
 }
 
-// pendingRevision is a revision that is not rendered: it is held, or waits for its turn.
-type pendingRevision struct {
+// pendingDeclaration is a revision that is not rendered: it is held, or waits for its turn.
+type pendingDeclaration struct {
 	*parse.Declaration
 	held bool
 	// inFleet is false if the revision does not belong to the fleet, or is a canary Ingress.
@@ -86,7 +86,7 @@ type pendingRevision struct {
 }
 
 // addEdit records the pending edit of a served member. Only a held edit can withdraw the served revision.
-func (m *Member) addEdit(edit pendingRevision, problems model.Problems) {
+func (m *Member) addEdit(edit pendingDeclaration, problems model.Problems) {
 	edit.Declaration = edit.WithoutTypo(m.Declaration) // a typo closes paths only once it is deployed
 	if edit.inFleet {
 		m.Pending = edit.Declaration

@@ -13,9 +13,9 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/checkpoint"
 )
 
-// Served are the certificates of an output, by TLS name. A name keeps its certificate in the next output
+// ByName has the certificates of an output, by TLS name. A name keeps its certificate in the next output
 // if the new content of its Secret is unusable for it. The value is immutable, and the zero value has no certificates.
-type Served struct{ *servedCertificates }
+type ByName struct{ *servedCertificates }
 
 type servedCertificates struct {
 	// byHost has several files for a name that has both an RSA and an ECDSA certificate.
@@ -38,7 +38,7 @@ type certificateFile struct {
 
 // Of returns the certificates that the template function "ingress" added to an output. pathsByName has the output's
 // certificate files for each TLS name.
-func Of(o *checkpoint.Output, pathsByName map[string][]string) Served {
+func Of(o *checkpoint.Output, pathsByName map[string][]string) ByName {
 	served := &servedCertificates{byHost: map[string][]*certificateFile{}}
 
 	// The copies of a certificate for different client CAs count as one file.
@@ -68,7 +68,7 @@ func Of(o *checkpoint.Output, pathsByName map[string][]string) Served {
 			}
 		}
 	}
-	return Served{served}
+	return ByName{served}
 }
 
 // unknownHost stands for the clients whose SNI matches no certificate.
@@ -80,7 +80,7 @@ func suits(pair *secrets.KeyPair, host string) bool {
 }
 
 // earlierFile returns the file that is served for host from the same Secret as current and in the same role, or nil.
-func (s Served) earlierFile(host string, current choice) *certificateFile {
+func (s ByName) earlierFile(host string, current choice) *certificateFile {
 	hasSameSource := func(f *certificateFile) bool {
 		return f.isDefault == current.isDefault && f.hasPair() && f.pair().SecretID == current.secret.ID
 	}
@@ -99,7 +99,7 @@ func (s Served) earlierFile(host string, current choice) *certificateFile {
 }
 
 // hasDefaultOfOtherSecret reports whether a host has a crt-list line for a default certificate that is not from secret.
-func (s Served) hasDefaultOfOtherSecret(host string, secret *secrets.Secret) bool {
+func (s ByName) hasDefaultOfOtherSecret(host string, secret *secrets.Secret) bool {
 	return slices.ContainsFunc(s.orEmpty().byHost[host], func(f *certificateFile) bool {
 		return f.isDefault && f.hasPair() && f.pair().SecretID != secret.ID
 	})
@@ -109,7 +109,7 @@ func (s Served) hasDefaultOfOtherSecret(host string, secret *secrets.Secret) boo
 func fileSuffix(content []byte) string { return "_" + model.Digest(string(content)) + ".pem" }
 
 // Equal reports whether both values have the same certificates for the same names.
-func (s Served) Equal(other Served) bool {
+func (s ByName) Equal(other ByName) bool {
 	a := s.orEmpty()
 	b := other.orEmpty()
 	return a.defaultCert.equal(b.defaultCert) && maps.EqualFunc(a.byHost, b.byHost, sameFiles)
@@ -127,7 +127,7 @@ func sameFiles(a, b []*certificateFile) bool {
 	return true
 }
 
-func (s Served) orEmpty() servedCertificates {
+func (s ByName) orEmpty() servedCertificates {
 	if s.servedCertificates == nil {
 		return servedCertificates{}
 	}

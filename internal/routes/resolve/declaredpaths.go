@@ -29,11 +29,11 @@ type declaredPaths struct {
 // declaredPath is a path with the state of its revision. Draft is nil if there is no such path.
 type declaredPath struct {
 	*parse.Draft
-	revisionState
+	servingState
 }
 
-// revisionState says whether a revision of an object is served, and whether it is closed or withdrawn.
-type revisionState struct{ served, closed bool }
+// servingState says whether a revision of an object is served, and whether it is closed or withdrawn.
+type servingState struct{ served, closed bool }
 
 // variableSpellings gives one spelling to each variable that match looks for.
 var variableSpellings = strings.NewReplacer(
@@ -165,7 +165,7 @@ func (r *resolver) declaredPathsOf(namespace string) map[model.SiteName]*declare
 			continue
 		}
 
-		addDeclaredPaths(sites, m.Declaration, revisionState{served: m.Served, closed: m.Closed || m.Withdrawn})
+		addDeclaredPaths(sites, m.Declaration, servingState{served: m.Served, closed: m.Closed || m.Withdrawn})
 		if m.Served && m.Pending != nil {
 			edits = append(edits, m.Pending)
 		}
@@ -173,7 +173,7 @@ func (r *resolver) declaredPathsOf(namespace string) map[model.SiteName]*declare
 
 	// Add the pending edits last, because the first declaration of a path stays, and a served one must win.
 	for _, edit := range edits {
-		addDeclaredPaths(sites, edit, revisionState{served: false})
+		addDeclaredPaths(sites, edit, servingState{served: false})
 	}
 	return sites
 }
@@ -184,7 +184,7 @@ func (r *resolver) declaredPathsOn(namespace string, site model.SiteName) *decla
 }
 
 // addDeclaredPaths adds the paths of a revision to sites. If a path is declared twice, the first one stays.
-func addDeclaredPaths(sites map[model.SiteName]*declaredPaths, revision *parse.Declaration, state revisionState) {
+func addDeclaredPaths(sites map[model.SiteName]*declaredPaths, revision *parse.Declaration, state servingState) {
 	for draft := range revision.Drafts {
 		if !draft.Listed { // not an element of http.paths
 			continue
@@ -197,7 +197,7 @@ func addDeclaredPaths(sites map[model.SiteName]*declaredPaths, revision *parse.D
 		if e := draft.Path.Expression; e != nil && draft.Site.IsTable() {
 			matchesEveryPath := e.IsCatchAll && e.Prefix == "/"
 			if !matchesEveryPath {
-				paths.expressions = append(paths.expressions, declaredPath{Draft: draft, revisionState: state})
+				paths.expressions = append(paths.expressions, declaredPath{Draft: draft, servingState: state})
 			}
 
 			continue
@@ -211,7 +211,7 @@ func addDeclaredPaths(sites map[model.SiteName]*declaredPaths, revision *parse.D
 			paths.mayUseExpressions = true
 		}
 		if key := (model.Key{Kind: draft.Literal.Kind, Value: draft.Literal.Value}); !paths.literal[key].exists() {
-			paths.literal[key] = declaredPath{Draft: draft, revisionState: state}
+			paths.literal[key] = declaredPath{Draft: draft, servingState: state}
 		}
 	}
 }

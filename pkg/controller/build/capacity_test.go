@@ -54,7 +54,7 @@ func libraryTemplate() *v1alpha1.HAProxyTemplateConfig {
 }
 
 func newFiller(t testing.TB, limit int, options ...string) *filler {
-	f := &filler{TB: t, attempt: Attempt{Objects: render.Snapshot{}, Served: &Served{}}, authority: testcerts.NewAuthority(t, "authority")}
+	f := &filler{TB: t, attempt: Attempt{Objects: render.Snapshot{}, Served: &FleetContents{}}, authority: testcerts.NewAuthority(t, "authority")}
 	template := libraryTemplate()
 	if slices.Contains(options, withGatewayAPI) {
 		template.Spec = *must(library.Expand(&v1alpha1.HAProxyTemplateConfigSpec{Ingress: &v1alpha1.IngressConfig{GatewayAPI: &v1alpha1.GatewayAPI{}}}, "edge"))

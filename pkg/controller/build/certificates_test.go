@@ -65,10 +65,10 @@ func TestJudge_RejectedCertificateFailsOnlyIfItIsServed(t *testing.T) {
 	}
 	strong := siteWithKey(2048)
 	weak := siteWithKey(1024)
-	first := build(library, Attempt{Objects: strong, Served: &Served{}}).Output
-	served := &Served{Certificates: first.Routes.ServedCertificates}
+	first := build(library, Attempt{Objects: strong, Served: &FleetContents{}}).Output
+	served := &FleetContents{Certificates: first.Routes.ServedCertificates}
 
-	if got := build(library, Attempt{Objects: weak, Served: &Served{}}); got.Failure != nil || !strings.Contains(fmt.Sprint(got.Output.Routes.Problems), "ee key too small") {
+	if got := build(library, Attempt{Objects: weak, Served: &FleetContents{}}); got.Failure != nil || !strings.Contains(fmt.Sprint(got.Output.Routes.Problems), "ee key too small") {
 		t.Errorf("new site with a weak key: %+v, want an output with a problem", got.Failure)
 	}
 	if got := build(library, Attempt{Objects: weak, Served: served}); got.Failure != nil || !plan.DifferOnlyInServers(got.Output.Prepared.Plan, first.Prepared.Plan) {

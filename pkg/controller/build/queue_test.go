@@ -38,7 +38,7 @@ type libraryFleet struct {
 	objects  map[queue.Key]*queue.Object
 	version  int
 	// served is what a new leader reads. renders counts the outputs that were built.
-	served  build.Served
+	served  build.FleetContents
 	renders int
 }
 
@@ -122,7 +122,7 @@ func (f *libraryFleet) answer(effect queue.Effect, observed queue.Observed) []qu
 // rollBack makes the current output the pinned one, and loses the base.
 func (f *libraryFleet) rollBack() {
 	output := f.machine.Report().Output
-	f.served = build.Served{Table: output.Table, Owners: output.Routes.Owners, Deployed: routes.RevisionsOf(output.Prepared.Output)}
+	f.served = build.FleetContents{Table: output.Table, Owners: output.Routes.Owners, Deployed: routes.RevisionsOf(output.Prepared.Output)}
 	f.machine = queue.New(queue.Stored{})
 }
 

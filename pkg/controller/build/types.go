@@ -82,22 +82,22 @@ type Attempt struct {
 	// Intended is the output that the fleet should run now. It is nil until the term has one.
 	Intended *BuiltOutput
 	// Served describes what the fleet serves. It is nil if that has not been read yet.
-	Served *Served
+	Served *FleetContents
 	// Reserved are the addresses that strict mode never lists as servers.
 	Reserved addresses.Reserved
 	// Validated are outputs that HAProxy has accepted. Nil elements are ignored.
 	Validated []*BuiltOutput
 }
 
-// Served describes what the fleet serves.
-type Served struct {
+// FleetContents describes what the fleet serves.
+type FleetContents struct {
 	Table *contents.Table
 	// Certificates may be kept for TLS names whose Secret has become unusable.
-	Certificates certificates.Served
+	Certificates certificates.ByName
 	Owners       model.Owners
 	// Deployed has the revisions of objects that the proxies run, or ran before a rollback. It is set
 	// only if the leader starts from a stored checkpoint, instead of an output that it has rendered.
-	Deployed sets.Set[routes.StoredRevision]
+	Deployed sets.Set[routes.ObjectDigest]
 }
 
 // BuiltOutput is a rendered output that fits into the fleet. It is never modified.

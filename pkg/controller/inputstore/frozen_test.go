@@ -8,5 +8,5 @@ import (
 
 func TestSamples_KeepEveryField(t *testing.T) {
 	frozen.CheckType[entry](t, "inputs-entry")
-	frozen.CheckType[storedRevision](t, "inputs-template")
+	frozen.CheckType[templateJSON](t, "inputs-template")
 }

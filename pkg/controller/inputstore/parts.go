@@ -45,7 +45,7 @@ type parts struct {
 // encodeParts reuses what it can of previous, which may be nil.
 func encodeParts(state State, previous *parts) *parts {
 	known := &cmp.Or(previous, &parts{}).encoding
-	p := &parts{encoding: encoding{entries: make(map[revisionKey]*entry, len(known.entries))}, indexes: map[string][]string{}}
+	p := &parts{encoding: encoding{entries: make(map[watchedObject]*entry, len(known.entries))}, indexes: map[string][]string{}}
 	p.hashes = state.Hashes
 	p.refs = p.addInputs(state.InputContent, state.Held, known)
 	if state.Proven != nil {

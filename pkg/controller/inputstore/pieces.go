@@ -82,15 +82,15 @@ type piece struct {
 	omittedNamespaces []string
 }
 
-// revisionKey identifies a revision under one of the names by which the template watches it.
-type revisionKey struct {
+// watchedObject identifies a revision under one of the names by which the template watches it.
+type watchedObject struct {
 	resource string
 	object   *queue.Object
 }
 
 // encoding remembers the results of encoding one State, so that the next one encodes only what has changed.
 type encoding struct {
-	entries map[revisionKey]*entry
+	entries map[watchedObject]*entry
 	pieces  []*piece
 	hashes  queue.Hashes
 }
@@ -126,7 +126,7 @@ func (c *encoding) entriesByBucket(objects render.Snapshot, held []queue.Held, p
 		}
 
 		for _, o := range kind.Objects {
-			e := c.entryOf(revisionKey{resource, o}, previous)
+			e := c.entryOf(watchedObject{resource, o}, previous)
 			if h, isHeld := unmatched[e.key()]; isHeld {
 				delete(unmatched, h.Key)
 				e = withHold(*e, h)
@@ -177,7 +177,7 @@ func withHold(e entry, h queue.Held) *entry {
 }
 
 // entryOf returns the entry for a revision, from the cache if possible.
-func (c *encoding) entryOf(key revisionKey, previous *encoding) *entry {
+func (c *encoding) entryOf(key watchedObject, previous *encoding) *entry {
 	e := cmp.Or(c.entries[key], previous.entries[key])
 	if e == nil {
 		o := key.object

@@ -87,7 +87,7 @@ func (f *fixture) restore(s *Store, refs fencing.InputRefs) Inherited {
 }
 
 func version(n int) State {
-	return State{InputContent: InputContent{Template: NewRevision(&v1alpha1.HAProxyTemplateConfigSpec{HAProxyConfig: v1alpha1.Template{Template: fmt.Sprint(n)}}, "", "")}}
+	return State{InputContent: InputContent{Template: NewTemplate(&v1alpha1.HAProxyTemplateConfigSpec{HAProxyConfig: v1alpha1.Template{Template: fmt.Sprint(n)}}, "", "")}}
 }
 
 // A deletion arrives after the Secret is used again, by the same leader or by its successor.

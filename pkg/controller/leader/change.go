@@ -170,7 +170,7 @@ func (last lastRecorded) unmergedChanges(
 
 // withoutScopeChanges corrects the changes of objects that have entered or left the scope of a template revision. For
 // example, an Ingress that has moved to another class was edited and not deleted, and its Service has not changed at all.
-func (r *revisions) withoutScopeChanges(template string, changes []render.ObjectChange) (corrected []render.ObjectChange) {
+func (r *compiledTemplates) withoutScopeChanges(template string, changes []render.ObjectChange) (corrected []render.ObjectChange) {
 	filter := r.byHash[template].filter
 	for _, c := range changes {
 		mayBeCause := true
@@ -261,7 +261,7 @@ func (s serviceChanges) addTo(c *fencing.Change, table *contents.Table) *fencing
 }
 
 // causesOf returns why one revision of the template has replaced another: an edit, a new Ingress library, or both.
-func (r *revisions) causesOf(last lastRecorded, after string) (causes []fencing.ChangeCause) {
+func (r *compiledTemplates) causesOf(last lastRecorded, after string) (causes []fencing.ChangeCause) {
 	before := last.template
 	isUpgrade := before == r.upgrade.from
 	if before == "" {
@@ -284,7 +284,7 @@ func (r *revisions) causesOf(last lastRecorded, after string) (causes []fencing.
 
 // hasAuthor reports whether the template's last writer can be named for the step between two revisions. Kubernetes records
 // nobody for a removal. That includes the removal of the pin after a rollback, whose intent has no revision.
-func (r *revisions) hasAuthor(before, after string) bool {
+func (r *compiledTemplates) hasAuthor(before, after string) bool {
 	if r.byHash[before] == nil {
 		return before != ""
 	}
@@ -295,7 +295,7 @@ func (r *revisions) hasAuthor(before, after string) bool {
 }
 
 // causeOf identifies a revision of the template. The writer is known only for the newest one.
-func (r *revisions) causeOf(hash string) fencing.ChangeCause {
+func (r *compiledTemplates) causeOf(hash string) fencing.ChangeCause {
 	cause := fencing.ChangeCause{Kind: v1alpha1.KindTemplateConfig, Namespace: r.template.Namespace, Name: r.template.Name}
 	if hash == r.newest.hash {
 		cause.ResourceVersion = r.template.ResourceVersion

@@ -90,10 +90,10 @@ func (in *InputSources) update(ctx context.Context) {
 	}
 }
 
-// revision is one compiled revision of the template.
-type revision struct {
+// compiledTemplate is one compiled revision of the template.
+type compiledTemplate struct {
 	// stored has the user's spec, and spec is its expansion.
-	stored *inputstore.Revision
+	stored *inputstore.Template
 	spec   *v1alpha1.HAProxyTemplateConfigSpec
 	// hash and specHash are the fields Template and Spec of queue.Source.
 	hash, specHash string
@@ -110,9 +110,9 @@ type revision struct {
 }
 
 // compile compiles a revision of template.
-func compile(template *v1alpha1.HAProxyTemplateConfig, stored *inputstore.Revision, expanded expansion) *revision {
+func compile(template *v1alpha1.HAProxyTemplateConfig, stored *inputstore.Template, expanded expansion) *compiledTemplate {
 	spec := expanded.spec
-	rev := &revision{stored: stored, spec: spec, hash: stored.Hash, digest: expanded.digest, firstSeen: time.Now()}
+	rev := &compiledTemplate{stored: stored, spec: spec, hash: stored.Hash, digest: expanded.digest, firstSeen: time.Now()}
 	if spec.Ingress != nil {
 		rev.specHash = inputstore.SpecHash(stored.Spec)
 	}
@@ -130,7 +130,7 @@ func compile(template *v1alpha1.HAProxyTemplateConfig, stored *inputstore.Revisi
 
 // load returns everything that a revision is rendered from. If only an HTTP resource is missing, the source
 // still has the watched objects, so that a blocked leader can name the changes that wait.
-func (in *InputSources) load(ctx context.Context, rev *revision) queue.Source {
+func (in *InputSources) load(ctx context.Context, rev *compiledTemplate) queue.Source {
 	source := queue.Source{Template: rev.hash, Spec: rev.specHash}
 	err := rev.err
 	if err == nil {
@@ -151,7 +151,7 @@ func (in *InputSources) load(ctx context.Context, rev *revision) queue.Source {
 	return source
 }
 
-func (in *InputSources) snapshot(ctx context.Context, rev *revision) (render.Snapshot, error) {
+func (in *InputSources) snapshot(ctx context.Context, rev *compiledTemplate) (render.Snapshot, error) {
 	objects, err := in.watches.Snapshot(ctx, watches.Of(rev.spec), rev.filter)
 	if err != nil {
 		return nil, err
@@ -228,7 +228,7 @@ func documentsToStore(newest, spec *v1alpha1.HAProxyTemplateConfigSpec, objects 
 }
 
 // postponedUntil returns when the filter releases the new objects that it has postponed, or zero. rev may be nil.
-func (rev *revision) postponedUntil() time.Time {
+func (rev *compiledTemplate) postponedUntil() time.Time {
 	if rev == nil || rev.filter == nil {
 		return time.Time{}
 	}

@@ -30,7 +30,7 @@ type intentWriter struct {
 	observer  *observer
 	deltas    *deltaKeeper
 	// revisions names the causes of a change for the change log. It is nil if the term is pinned.
-	revisions *revisions
+	revisions *compiledTemplates
 
 	// current is the output that the fleet was last given, or nil.
 	current *fleet.Prepared

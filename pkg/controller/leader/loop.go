@@ -37,7 +37,7 @@ var RetryBackoff = backoff.Exponential{Initial: 2 * time.Second, Max: time.Minut
 type loop struct {
 	components
 	templateClient hapticv1alpha1.HAProxyTemplateConfigInterface
-	revisions      *revisions
+	revisions      *compiledTemplates
 	builder        build.Builder
 	checker        replica.Checker
 	pods           *fleet.Discovery
@@ -84,12 +84,12 @@ func newLoop(t *Term, r *replica.Replica, rendering *Rendering, template types.U
 	l := &loop{
 		components: t.components, templateClient: r.TemplateClient, checker: r.Checker, pods: r.Pods, endpoints: r.Sender.Lookup,
 		served: &rendering.Served, release: rendering.Library.Release, changed: rendering.InputsChanged, started: time.Now(),
-		revisions: &revisions{
+		revisions: &compiledTemplates{
 			uid:       template,
 			templates: r.Templates,
 			inputs:    rendering.Inputs,
 			reserved:  &rendering.Reserved,
-			byHash:    map[string]*revision{},
+			byHash:    map[string]*compiledTemplate{},
 		},
 		builder: build.Builder{Limit: rendering.SizeLimit, StoredSize: t.publisher.CheckSize},
 	}
@@ -297,7 +297,7 @@ func (l *loop) observe(life lifetimes) {
 
 // scheduleNextRead sets the timer for the changes of the inputs that no notification will announce.
 func (l *loop) scheduleNextRead(observed *queue.Observed, loadStarted time.Time) {
-	for _, rev := range []*revision{l.revisions.newest, l.revisions.base} {
+	for _, rev := range []*compiledTemplate{l.revisions.newest, l.revisions.base} {
 		// Wake when the revision's filter releases the objects that it has postponed. If the inputs could not be
 		// loaded, that time may be in the past, and waking for it would cause a busy loop.
 		if at := rev.postponedUntil(); at.After(loadStarted) {

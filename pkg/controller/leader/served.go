@@ -23,30 +23,30 @@ import (
 // outlives the template, whose checkpoints are deleted with it. It is safe for concurrent use.
 type ServedMemory struct {
 	// get is a function, so that an inherited output is parsed only if a render needs it.
-	get atomic.Pointer[func() build.Served]
+	get atomic.Pointer[func() build.FleetContents]
 }
 
 // IsEmpty reports whether the process has neither deployed nor inherited an output.
 func (m *ServedMemory) IsEmpty() bool { return m.get.Load() == nil }
 
 // load returns what is remembered. The result has no Table.
-func (m *ServedMemory) load() build.Served {
+func (m *ServedMemory) load() build.FleetContents {
 	if get := m.get.Load(); get != nil {
 		return (*get)()
 	}
-	return build.Served{}
+	return build.FleetContents{}
 }
 
 func (m *ServedMemory) storeReport(r *routes.StatusReport) {
-	served := build.Served{Certificates: r.ServedCertificates, Owners: r.Owners}
-	m.get.Store(new(func() build.Served { return served }))
+	served := build.FleetContents{Certificates: r.ServedCertificates, Owners: r.Owners}
+	m.get.Store(new(func() build.FleetContents { return served }))
 }
 
 // storeCheckpoint takes the certificates and revisions from a checkpoint, which a pod has loaded, and the owners from
 // latest, which may be newer.
 func (m *ServedMemory) storeCheckpoint(o, latest *checkpoint.Output) {
-	m.get.Store(new(sync.OnceValue(func() build.Served {
-		return build.Served{Certificates: render.CertificatesOf(o), Owners: routes.OwnersOf(latest), Deployed: routes.RevisionsOf(o)}
+	m.get.Store(new(sync.OnceValue(func() build.FleetContents {
+		return build.FleetContents{Certificates: render.CertificatesOf(o), Owners: routes.OwnersOf(latest), Deployed: routes.RevisionsOf(o)}
 	})))
 }
 
@@ -105,14 +105,14 @@ func (l *loop) inheritCheckpoints(ctx context.Context) error {
 
 // withUndone adds the revisions and the host owners that a rollback has removed. Otherwise an older Ingress of another
 // namespace would get such a host on resuming. It reads the newest undone output that has a checkpoint.
-func (l *loop) withUndone(ctx context.Context, served build.Served) (build.Served, error) {
+func (l *loop) withUndone(ctx context.Context, served build.FleetContents) (build.FleetContents, error) {
 	for _, entry := range l.undone {
 		output, err := l.recovery.LoadCheckpoint(ctx, fencing.Intent{PlanID: entry.PlanID, Checksum: entry.Checksum})
 		if refusal, ok := errors.AsType[*selection.Refusal](err); ok && refusal.Cause != selection.CauseSnapshotChanged {
 			continue // this output has no usable checkpoint; CauseSnapshotChanged only means that the read raced with a write
 		}
 		if err != nil {
-			return build.Served{}, fmt.Errorf("reading the checkpoint from before the rollback: %w", err)
+			return build.FleetContents{}, fmt.Errorf("reading the checkpoint from before the rollback: %w", err)
 		}
 
 		served.Owners = routes.OwnersOf(output).With(served.Owners)

@@ -140,7 +140,7 @@ type ReadServed struct{ Canary *fencing.CanaryRecord }
 
 // ServedRead answers ReadServed.
 type ServedRead struct {
-	Served build.Served
+	Served build.FleetContents
 	Err    error
 }
 

@@ -13,8 +13,8 @@ import (
 	"github.com/holdfast-project/holdfast/internal/stored/selection"
 )
 
-// Served is what a leader can find out about the fleet before it has deployed anything.
-type Served struct {
+// RoutingTable is what a leader can find out about the fleet before it has deployed anything.
+type RoutingTable struct {
 	// Table is nil, which is the empty table, if nothing is served.
 	Table *contents.Table
 	// PlanID identifies the output that Table describes, as an intent would.
@@ -31,11 +31,11 @@ type Served struct {
 //
 // It returns an error if a Ready pod does not report its plan and nothing else is
 // known. The caller should retry later. Served changes nothing and does not depend on Run.
-func (r *Recovery) Served(ctx context.Context, canary *fencing.CanaryRecord, stored Checkpoints) (served Served, _ error) {
+func (r *Recovery) Served(ctx context.Context, canary *fencing.CanaryRecord, stored Checkpoints) (served RoutingTable, _ error) {
 	p, isCanary, podErr := r.fleet.ServedPlan(ctx, canary)
 	switch {
 	case ctx.Err() != nil:
-		return Served{}, ctx.Err()
+		return RoutingTable{}, ctx.Err()
 	case p != nil && (!isCanary || stored.newest == nil):
 		served.Table = contents.New(p.Plan, nil, contents.Of(stored.Served(), nil))
 		served.PlanID = p.ID
@@ -43,7 +43,7 @@ func (r *Recovery) Served(ctx context.Context, canary *fencing.CanaryRecord, sto
 		served.Table = contents.Of(stored.newest, nil)
 		served.PlanID = stored.newest.PlanID()
 	default:
-		return Served{}, podErr
+		return RoutingTable{}, podErr
 	}
 	return served, nil
 }

@@ -94,7 +94,7 @@ func TestServed(t *testing.T) {
 				pods := fleet.New(fleet.Settings{Template: template}, fleet.Dependencies{Agents: env, Term: env, Pods: env.discovered})
 				f := &Recovery{fleet: pods, config: Config{Template: template, Term: env, Haptic: env.store.haptic, Core: env.store.core}}
 				began := time.Now()
-				var served Served
+				var served RoutingTable
 				stored, err := f.ReadCheckpoints(t.Context())
 				if err == nil {
 					served, err = f.Served(t.Context(), canary, stored)

@@ -47,7 +47,7 @@ func TestServed_IgnoresPodsOfAnotherTemplate(t *testing.T) {
 	env := newTestEnv(t)
 	env.addForeign("other", fleettest.SiteOutput(t, "1"), 3)
 	inTerm(t, env, func(t *testing.T, f *runningFleet) {
-		if served, err := f.Served(t.Context(), nil, Checkpoints{}); served != (Served{}) || err != nil {
+		if served, err := f.Served(t.Context(), nil, Checkpoints{}); served != (RoutingTable{}) || err != nil {
 			t.Errorf("Served() = %+v, %v, want nothing", served, err)
 		}
 	})

@@ -9,13 +9,13 @@ import (
 
 func TestRevision_CustomTemplateIsStoredAsItsSpec(t *testing.T) {
 	spec := &v1alpha1.HAProxyTemplateConfigSpec{HAProxyConfig: v1alpha1.Template{Template: "global"}}
-	if r := NewRevision(spec, "", "v1"); !bytes.Equal(r.content, encode(spec)) || r.Hash != digest(r.content) {
+	if r := NewTemplate(spec, "", "v1"); !bytes.Equal(r.content, encode(spec)) || r.Hash != digest(r.content) {
 		t.Errorf("revision %s is stored as %s, want %s", r.Hash, r.content, encode(spec))
 	}
 }
 
 func TestRevision_CheckFieldsFindsSettingOfAnotherRelease(t *testing.T) {
-	r := NewRevision(&v1alpha1.HAProxyTemplateConfigSpec{Ingress: &v1alpha1.IngressConfig{}}, "digest", "v1")
+	r := NewTemplate(&v1alpha1.HAProxyTemplateConfigSpec{Ingress: &v1alpha1.IngressConfig{}}, "digest", "v1")
 	if err := r.CheckFields(); err != nil {
 		t.Errorf("CheckFields() = %v for a revision of this release", err)
 	}
@@ -28,7 +28,7 @@ func TestRevision_CheckFieldsFindsSettingOfAnotherRelease(t *testing.T) {
 // The previous release refuses to render a revision with a field that it does not know.
 func TestRevision_ReleaseAddsNoField(t *testing.T) {
 	spec := &v1alpha1.HAProxyTemplateConfigSpec{Ingress: &v1alpha1.IngressConfig{}}
-	content := NewRevision(spec, "digest", "v1").content
+	content := NewTemplate(spec, "digest", "v1").content
 	if rest := bytes.Replace(content, []byte(`,"libraryDigest":"digest v1"`), nil, 1); !bytes.Equal(rest, encode(spec)) {
 		t.Errorf("the revision is stored as %s, want only the spec and libraryDigest", content)
 	}

@@ -19,8 +19,8 @@ import (
 	"github.com/holdfast-project/holdfast/pkg/controller/replica"
 )
 
-// revisions holds the compiled revisions of the template that a term may render, and reads their inputs.
-type revisions struct {
+// compiledTemplates holds the compiled revisions of the template that a term may render, and reads their inputs.
+type compiledTemplates struct {
 	uid       types.UID
 	templates *replica.TemplateWatch
 	inputs    *InputSources
@@ -29,14 +29,14 @@ type revisions struct {
 
 	// template is the object that newest was compiled from.
 	template      *v1alpha1.HAProxyTemplateConfig
-	newest        *revision
+	newest        *compiledTemplate
 	libraryStatus v1alpha1.LibraryStatus
 	// base is the revision in the queue's base, or nil if that is not known. It differs from newest while an edit of the
 	// template waits or is held, so the inputs of both are watched. If the queue's base, baseHash, is outdated, base
 	// is its spec with this release's library.
-	base     *revision
+	base     *compiledTemplate
 	baseHash string
-	byHash   map[string]*revision
+	byHash   map[string]*compiledTemplate
 	// upgrade is zero unless the term has had an outdated base.
 	upgrade upgrade
 	// releaseChange compares this release with the one that rendered last before the term.
@@ -47,7 +47,7 @@ type revisions struct {
 type upgrade struct{ from, to string }
 
 // refresh compiles the newest template if it has changed. It returns false if the term's template is gone or pinned.
-func (r *revisions) refresh() bool {
+func (r *compiledTemplates) refresh() bool {
 	template := r.templates.Current()
 	if template == nil || template.UID != r.uid || template.Pin() != "" {
 		return false
@@ -61,7 +61,7 @@ func (r *revisions) refresh() bool {
 }
 
 // add expands and compiles a user's spec, unless that has been done.
-func (r *revisions) add(spec *v1alpha1.HAProxyTemplateConfigSpec) *revision {
+func (r *compiledTemplates) add(spec *v1alpha1.HAProxyTemplateConfigSpec) *compiledTemplate {
 	spec, specHash := inputstore.RenderSpec(spec)
 	for _, rev := range r.byHash {
 		if rev.expandedFrom == specHash {
@@ -70,7 +70,7 @@ func (r *revisions) add(spec *v1alpha1.HAProxyTemplateConfigSpec) *revision {
 	}
 
 	expanded := r.inputs.library.expansionOf(spec, r.template.Namespace)
-	stored := inputstore.NewRevision(spec, expanded.digest, r.inputs.library.Release)
+	stored := inputstore.NewTemplate(spec, expanded.digest, r.inputs.library.Release)
 	if r.byHash[stored.Hash] == nil {
 		r.byHash[stored.Hash] = compile(r.template, stored, expanded)
 	}
@@ -80,7 +80,7 @@ func (r *revisions) add(spec *v1alpha1.HAProxyTemplateConfigSpec) *revision {
 }
 
 // restore adds a revision that a predecessor has stored, under its stored hash.
-func (r *revisions) restore(stored *inputstore.Revision) {
+func (r *compiledTemplates) restore(stored *inputstore.Template) {
 	if r.byHash[stored.Hash] != nil {
 		return
 	}
@@ -95,7 +95,7 @@ func (r *revisions) restore(stored *inputstore.Revision) {
 	case stored.Spec.Ingress == nil:
 		r.byHash[stored.Hash] = compile(r.template, stored, expansion{spec: stored.Spec, err: refusal})
 	case r.add(stored.Spec).hash != stored.Hash:
-		rev := &revision{stored: stored, spec: stored.Spec, hash: stored.Hash, outdated: true}
+		rev := &compiledTemplate{stored: stored, spec: stored.Spec, hash: stored.Hash, outdated: true}
 		if refusal != nil {
 			rev.err = &render.Error{Reason: render.ReasonTemplateInvalid, Err: refusal}
 		}
@@ -105,13 +105,13 @@ func (r *revisions) restore(stored *inputstore.Revision) {
 }
 
 // follow watches the inputs of the machine's base template, and forgets the revisions that it cannot return to.
-func (r *revisions) follow(ctx context.Context, machine *queue.Machine) {
+func (r *compiledTemplates) follow(ctx context.Context, machine *queue.Machine) {
 	r.setBase(ctx, machine.Template())
 	keep := append(machine.Templates(), r.newest.hash, r.upgrade.to)
-	maps.DeleteFunc(r.byHash, func(hash string, _ *revision) bool { return !slices.Contains(keep, hash) })
+	maps.DeleteFunc(r.byHash, func(hash string, _ *compiledTemplate) bool { return !slices.Contains(keep, hash) })
 }
 
-func (r *revisions) setBase(ctx context.Context, hash string) {
+func (r *compiledTemplates) setBase(ctx context.Context, hash string) {
 	base := r.byHash[hash]
 	if base != nil && base.outdated {
 		if base.err == nil {
@@ -130,7 +130,7 @@ func (r *revisions) setBase(ctx context.Context, hash string) {
 
 // isBaseOutdated reports whether another Ingress library has rendered the base. A custom template that spec.ingress is
 // about to replace counts too, because it is usually a copy of an earlier library.
-func (r *revisions) isBaseOutdated() bool {
+func (r *compiledTemplates) isBaseOutdated() bool {
 	if r.base == nil {
 		return false
 	}
@@ -140,12 +140,12 @@ func (r *revisions) isBaseOutdated() bool {
 
 // hasOtherLibrary reports whether the newest template uses the Ingress library, and another release rendered last before
 // the term. Unlike isBaseOutdated, it also works without a base.
-func (r *revisions) hasOtherLibrary() bool {
+func (r *compiledTemplates) hasOtherLibrary() bool {
 	return r.releaseChange != fencing.SameRelease && r.newest.spec.Ingress != nil
 }
 
 // baseSpec returns nil if the base template is not known.
-func (r *revisions) baseSpec() *v1alpha1.HAProxyTemplateConfigSpec {
+func (r *compiledTemplates) baseSpec() *v1alpha1.HAProxyTemplateConfigSpec {
 	if r.base == nil {
 		return nil
 	}
@@ -153,17 +153,17 @@ func (r *revisions) baseSpec() *v1alpha1.HAProxyTemplateConfigSpec {
 }
 
 // stop ends the watches that only the leader needs.
-func (r *revisions) stop(ctx context.Context) {
+func (r *compiledTemplates) stop(ctx context.Context) {
 	r.inputs.setBase(ctx, nil)
 	r.inputs.watches.StopReferences()
 }
 
-func (r *revisions) renderer(hash string) *render.Renderer { return r.byHash[hash].renderer }
+func (r *compiledTemplates) renderer(hash string) *render.Renderer { return r.byHash[hash].renderer }
 
-func (r *revisions) policy() queue.Policy { return queue.PolicyOf(r.template) }
+func (r *compiledTemplates) policy() queue.Policy { return queue.PolicyOf(r.template) }
 
 // load reads the inputs of the newest and the base revision.
-func (r *revisions) load(ctx context.Context) queue.Observed {
+func (r *compiledTemplates) load(ctx context.Context) queue.Observed {
 	observed := queue.Observed{Newest: r.inputs.load(ctx, r.newest), OtherLibrary: r.hasOtherLibrary(), Policy: r.policy()}
 	baseListsEndpoints := r.base != nil && !r.base.spec.Mode().StreamsEndpoints()
 	if !observed.Policy.Mode.StreamsEndpoints() || baseListsEndpoints {
